@@ -64,10 +64,12 @@ fault-quick: ## kill -9 scenarios with fixed seeds and the drills of the runbook
 .PHONY: fault
 fault: ## every fault scenario, the drills and the measurements, with a table of their accounts; an hour. SEED=… repeats one
 	$(GO) test -count=1 -timeout=3h -run Fault -v ./test/fault -args -rounds=20 -drills -failover=20 -rolling=200 -idle=1000 -seed=$(SEED)
-	$(MAKE) histories
+	$(MAKE) histories SEED=$(SEED)
 
-# A seed of its own for each run of fault; it is printed with the accounts.
-SEED ?= $(shell date +%s)
+# A fresh seed for each run of make. SEED=… repeats a run.
+ifndef SEED
+SEED := $(shell date +%s)
+endif
 
 .PHONY: failover
 failover: ## what 20 kills and planned moves cost a publisher and a consumer
@@ -82,12 +84,19 @@ rolling: ## a rolling restart of a fleet of 200 partitions under load; on a quie
 	$(GO) test -count=1 -timeout=1h -run TestFaultRollingMany -v ./test/fault -args -rolling=200
 
 .PHONY: soak
-soak: ## long fault runs with fresh seeds; never in CI
-	$(GO) test -count=1 -timeout=4h -run Fault ./test/fault -args -rounds=100
+soak: ## all random tests and long fault runs with a fresh seed; hours, never in CI. SEED=… repeats one
+	TIERQ_TEST_SEED=$(SEED) RAPID_CHECKS=1000 $(GO) test -count=1 -timeout=2h ./...
+	$(GO) test -count=1 -timeout=4h -run Fault ./test/fault -args -rounds=100 -seed=$(SEED)
+
+ROUNDS ?= 2
+
+.PHONY: flake
+flake: ## all tests beside a busy CPU, then with GOMAXPROCS=1, ROUNDS times; never in CI
+	GO=$(GO) .ci/flake $(ROUNDS) ./...
 
 .PHONY: histories
 histories: ## a minute of a broken network with a fresh seed; publishes and acks are checked for linearizability
-	$(GO) test -count=1 -run TestHistories -v ./node -args -history=60s -history-seed=0
+	$(GO) test -count=1 -run TestHistories -v ./node -args -history=60s -history-seed=$(SEED)
 
 .PHONY: scale
 scale: ## ten million messages of backlog, a thousand groups, a thousand consumers; minutes, on a quiet machine

@@ -2,7 +2,6 @@ package host
 
 import (
 	"math/rand/v2"
-	"os"
 	"strconv"
 	"testing"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/testseed"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -19,13 +19,7 @@ import (
 // TIERQ_TEST_SEED repeats a run's choices.
 func TestMembershipChurn(t *testing.T) {
 	f := newTestFleet(t, 4, 2)
-	seed := uint64(time.Now().UnixNano())
-	if s := os.Getenv("TIERQ_TEST_SEED"); s != "" {
-		var err error
-		seed, err = strconv.ParseUint(s, 10, 64)
-		require.NoError(t, err)
-	}
-	t.Logf("seed %d", seed)
+	seed := testseed.Or(t, 1)
 	random := rand.New(rand.NewPCG(seed, 1))
 	f.startAll()
 	shards := []uint64{f.create(1, "a", 3, 0).Shards[0], f.create(1, "b", 2, 1).Shards[0], f.create(1, "c", 2, 1).Shards[0]}

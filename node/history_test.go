@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/faultnet"
+	"github.com/tierq/tierq/internal/testseed"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -27,7 +28,7 @@ import (
 
 var (
 	historyFor  = flag.Duration("history", 3*time.Second, "how long TestHistories breaks the network")
-	historySeed = flag.Uint64("history-seed", 20261130, "seed of TestHistories; 0: a fresh one")
+	historySeed = flag.Uint64("history-seed", 0, "seed of TestHistories; 0: TIERQ_TEST_SEED, or a fixed one")
 )
 
 // outcome is what a call says of its effect.
@@ -178,7 +179,7 @@ func TestHistories(t *testing.T) {
 	t.Parallel()
 	seed := *historySeed
 	if seed == 0 {
-		seed = rand.Uint64()
+		seed = testseed.Or(t, 20261130)
 	}
 	t.Logf("seed %d (-history-seed)", seed)
 	f := openFaultFleet(t, layoutOf{full: 3}, *historyFor+90*time.Second)

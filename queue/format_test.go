@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/testseed"
 )
 
 // One value of every kind, by name: what the golden bytes pin, and what the decoders are fed from.
@@ -313,8 +315,7 @@ func FuzzStoredValue(f *testing.F) {
 
 // Damaged values of every kind: a decoder either reports corruption or gives a value that can be encoded.
 func TestStoredValueMutations(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testseed.Or(t, 1)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	for kind, good := range storedValues(t) {
 		for range 2000 {

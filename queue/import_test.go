@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/testseed"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/queuetest"
@@ -107,7 +108,7 @@ func see(t testing.TB, m *queuetest.Machine) (s seen) {
 
 // TestImport brings a random state into a fresh shard by chunks, with a reopening at any of them, and continues it.
 func TestImport(t *testing.T) {
-	for seed := range uint64(6) {
+	for _, seed := range testseed.Several(t, 0, 6) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) { importRun(t, seed) })
 	}
 }

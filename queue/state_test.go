@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/testseed"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/queuetest"
@@ -67,8 +68,7 @@ func TestRandomCommands(t *testing.T) {
 	if testing.Short() {
 		runs = 6
 	}
-	for i := range runs {
-		seed := uint64(i)
+	for _, seed := range testseed.Several(t, 0, runs) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) { randomRun(t, seed) })
 	}
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"github.com/tierq/tierq/internal/testseed"
 )
 
 // lane record helpers: bytes as a writer with other ideas might have left them.
@@ -273,8 +275,7 @@ func FuzzDecodeWatermark(f *testing.F) {
 }
 
 func TestWatermarkFlippedBytesNeverPassAsAnotherEncoding(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testseed.Or(t, 1)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	w := diverged()
 	good := w.Encode()

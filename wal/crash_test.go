@@ -13,6 +13,8 @@ import (
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/testseed"
 )
 
 // TestPowerLoss turns the power off at every mutating call of a schedule, lets some of what was not synced
@@ -38,13 +40,14 @@ func crashOptions(seed int64) Options {
 }
 
 func crashSeeds(t *testing.T) []int64 {
-	seeds := []int64{1, 2}
+	first := int64(testseed.Or(t, 1))
+	seeds := []int64{first, first + 1}
 	if s := os.Getenv("WAL_SEED"); s != "" {
 		n, err := strconv.ParseInt(s, 10, 64)
 		require.NoError(t, err)
 		seeds = []int64{n}
 	} else if !testing.Short() {
-		for s := int64(3); s <= 20; s++ {
+		for s := first + 2; s < first+20; s++ {
 			seeds = append(seeds, s)
 		}
 	}

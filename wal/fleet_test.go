@@ -3,6 +3,7 @@ package wal
 import (
 	"bufio"
 	"context"
+	crand "crypto/rand"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
@@ -24,6 +25,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/testseed"
 )
 
 const (
@@ -143,9 +145,11 @@ func fleetPropose(nh *dragonboat.NodeHost, shard uint64, stop chan struct{}) {
 			return
 		default:
 		}
-		id := rand.Uint64()
+		var unique [8]byte // among all processes and their restarts
+		_, _ = crand.Read(unique[:])
+		id := binary.LittleEndian.Uint64(unique[:])
 		cmd := binary.LittleEndian.AppendUint64(make([]byte, 0, 300), id)
-		cmd = append(cmd, make([]byte, rand.Intn(290))...)
+		cmd = append(cmd, make([]byte, id%290)...)
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		if _, err := nh.SyncPropose(ctx, nh.GetNoOPSession(shard), cmd); err == nil {
 			fmt.Printf("ok %d %d\n", shard, id)
@@ -294,7 +298,7 @@ func TestKillFleet(t *testing.T) {
 		require.NoError(t, err)
 		rounds = n
 	}
-	const seed = 3
+	seed := int64(testseed.Or(t, 3))
 	rng := rand.New(rand.NewSource(seed))
 	f := &fleet{t: t, hosts: make([]*fleetHost, 3), acked: map[uint64]map[uint64]bool{}}
 	dir := t.TempDir()

@@ -11,6 +11,8 @@ import (
 
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/testseed"
 )
 
 // The bytes of format version 1. If this test fails, every log out there is unreadable: make a new version.
@@ -143,7 +145,7 @@ func decodeAnything(t *testing.T, typ byte, body []byte) {
 
 // The same as FuzzRecord, with a fixed seed, for every run of the tests.
 func TestDecodersSurviveDamage(t *testing.T) {
-	const seed = 11
+	seed := int64(testseed.Or(t, 11))
 	rng := rand.New(rand.NewSource(seed))
 	bodies := [][]byte{nil, appendEntries(nil, goldenEntries()), appendRuns(nil, []run{{5, 1000, 3}, {1005, 1, 4}}),
 		meta{hasState: true, last: 5}.append(nil), appendSeqs(nil, []uint64{1, 5})}

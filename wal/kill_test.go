@@ -10,10 +10,11 @@ import (
 	"runtime/debug"
 	"strconv"
 	"testing"
-	"time"
 
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/testseed"
 )
 
 const killDirEnv = "TIERQ_WAL_KILL_DIR"
@@ -56,11 +57,11 @@ func killVictim(dir string) error {
 }
 
 func killWriter(l *Log, shard uint64) error {
-	rng := rand.New(rand.NewSource(time.Now().UnixNano()))
 	next := uint64(1)
 	if rs, err := l.ReadRaftState(shard, 1, 0); err == nil {
 		next = rs.FirstIndex + rs.EntryCount
 	}
+	rng := rand.New(rand.NewSource(int64(shard<<32 | next)))
 	for {
 		n := uint64(1 + rng.Intn(5))
 		ents := make([]raftpb.Entry, n)
@@ -101,7 +102,7 @@ func TestKill(t *testing.T) {
 		require.NoError(t, err)
 		rounds = n
 	}
-	const seed = 5
+	seed := int64(testseed.Or(t, 5))
 	rng := rand.New(rand.NewSource(seed))
 	dir := t.TempDir()
 	acked := map[uint64]uint64{}

@@ -10,6 +10,8 @@ import (
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/testseed"
 )
 
 // generator makes operations as Raft would: entries follow one another and never replace committed
@@ -313,7 +315,8 @@ func TestModelWithRestarts(t *testing.T) {
 	if testing.Short() {
 		seeds = 6
 	}
-	for seed := int64(1); seed <= seeds; seed++ {
+	first := int64(testseed.Or(t, 1))
+	for seed := first; seed < first+seeds; seed++ {
 		t.Run(fmt.Sprintf("seed-%d", seed), func(t *testing.T) {
 			rng := rand.New(rand.NewSource(seed))
 			fs := newCrashFS()

@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -22,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/testseed"
 )
 
 // TestApplyAgreesWithTheEngine asks a real fleet for random config changes, right and wrong ones, and
@@ -30,13 +29,7 @@ import (
 //
 // TIERQ_TEST_SEED repeats a run.
 func TestApplyAgreesWithTheEngine(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
-	if s := os.Getenv("TIERQ_TEST_SEED"); s != "" {
-		var err error
-		seed, err = strconv.ParseUint(s, 10, 64)
-		require.NoError(t, err)
-	}
-	t.Logf("seed %d", seed)
+	seed := testseed.Or(t, 1)
 	shards, changes := uint64(16), 40
 	if testing.Short() {
 		shards, changes = 4, 20

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	_ "github.com/tierq/tierq/internal/testseed" // fixes rapid's seed
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )

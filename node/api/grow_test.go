@@ -15,6 +15,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/testseed"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -238,8 +239,7 @@ func TestGroupsWhileGrowing(t *testing.T) {
 	if testing.Short() {
 		rounds = 100
 	}
-	first := rand.Uint64()
-	t.Logf("seed %d", first)
+	first := testseed.Or(t, 1)
 	for round := range uint64(rounds) {
 		synctest.Test(t, func(t *testing.T) { growOnce(t, first+round) })
 		if t.Failed() {

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"github.com/tierq/tierq/internal/testseed"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -162,8 +163,7 @@ func TestLateCommandsChangeNothing(t *testing.T) {
 
 // TestRandomCrashes crashes outboxes at random points, moves the home, lets letters die meanwhile, and replays proposals.
 func TestRandomCrashes(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
+	seed := testseed.Or(t, 1)
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	w := newWorld(t, deadLetterQueue("dead"))
 	w.shard("dead", 20)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/testseed"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/clienttest"
@@ -91,8 +92,7 @@ type breaker struct {
 }
 
 func newBreaker(t *testing.T, every, most int, kinds ...string) *breaker {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testseed.Or(t, 1)
 	return &breaker{rand: rand.New(rand.NewPCG(seed, 1)), kinds: kinds, every: every, left: most}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/tierq/tierq/internal/testseed"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -26,7 +27,7 @@ type chaos struct {
 
 // G4, G5: whatever happens to homes, an acked message is never delivered again, and every message is acked in the end.
 func TestChaos(t *testing.T) {
-	for seed := range uint64(8) {
+	for _, seed := range testseed.Several(t, 0, 8) {
 		bubble(t, 3, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, _ *Keeper) {
 			t.Logf("seed %d", seed)
 			c := &chaos{

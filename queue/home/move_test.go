@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/tierq/tierq/internal/testseed"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -350,7 +351,7 @@ type mover struct {
 // Planned moves under load redeliver nothing: every message is delivered once, and every ack succeeds, at one home or
 // the other, whenever it comes.
 func TestMovesUnderLoadRedeliverNothing(t *testing.T) {
-	for seed := range uint64(4) {
+	for _, seed := range testseed.Several(t, 0, 4) {
 		two(t, func(t *testing.T, r *fakeRaft, ka, kb *Keeper) {
 			t.Logf("seed %d", seed)
 			const messages, consumers = 400, 8

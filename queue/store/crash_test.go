@@ -6,17 +6,18 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/testseed"
 )
 
 // TestPowerLossLeavesEachShardAPrefix: many shards write and sync at once, installs switch, and the power goes at a
 // random moment with a random share of unsynced data kept. Then each shard is exactly what its stored applied index
 // says, and at or above what Sync had promised.
 func TestPowerLossLeavesEachShardAPrefix(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
+	seed := testseed.Or(t, 1)
 	rounds := 24
 	if testing.Short() {
 		rounds = 6

@@ -53,6 +53,7 @@ var rules = map[string]rule{
 	"node/outbox":                       {ours: []string{"queue", "queue/code", "host/event"}},
 	"node":                              {ours: []string{"queue/certs", "queue/...", "queue", "wal", "witness", "swarm", "host", "host/...", "node/..."}},
 	"cmd/tierq":                         {ours: []string{"queue/certs", "node", "node/backup", "queue/client", "queue/code", "queue/api/...", "wal"}},
+	"internal/testseed":                 {},
 	"test/arch":                         {},
 	"test/scenario":                     {ours: []string{"*"}, dragonboat: true},
 	"test/fault":                        {ours: []string{"*"}, dragonboat: true},
