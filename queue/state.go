@@ -18,6 +18,9 @@ const NewShardFormatLevel = 4
 // maxFormatLevel is the highest level that this version can apply.
 const maxFormatLevel = 4
 
+// MaxFormatLevel returns the highest format level that this version can apply.
+func MaxFormatLevel() uint32 { return maxFormatLevel }
+
 // levelPurgedDead is the format level from which on the removal of a dead letter counts as purged.
 const levelPurgedDead = 3
 

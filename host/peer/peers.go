@@ -97,6 +97,8 @@ type Config struct {
 	Silence  time.Duration // without a report after which a host is not alive
 	// CommandLevel says which commands of the catalog this host understands.
 	CommandLevel uint32
+	// FormatLevel is the highest format level of shards that this host applies.
+	FormatLevel uint32
 	Wall         func() time.Time
 	Boot         func() time.Duration // the time since boot
 	Logger       *zap.Logger

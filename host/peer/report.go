@@ -34,6 +34,7 @@ type other struct {
 	low       bool   // its disk is nearly full
 	skewed    bool   // it does not take up its wall clock
 	level     uint32 // of the catalog's commands that it understands
+	format    uint32 // the highest format level of shards that it applies
 	damaged   []DamagedReplica
 
 	// Its wall clock at boot time 0 of this host, as its last answer showed: a step of this host's own wall clock does not move it.
@@ -117,6 +118,17 @@ func (p *Peers) CommandLevel(hostID uint64) uint32 {
 		return o.level
 	}
 	return 0
+}
+
+// FormatLevel returns the highest format level of shards that a host applies, as the host last reported. Versions up
+// to level 4 report 0. reported is false if this process has had no report from the host.
+func (p *Peers) FormatLevel(hostID uint64) (level uint32, reported bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if o, ok := p.others[hostID]; ok {
+		return o.format, !o.reported.IsZero()
+	}
+	return 0, false
 }
 
 // Damaged returns the replicas of a host that is heard of whose state on its disk is damaged, as it last told.
@@ -239,7 +251,7 @@ func (p *Peers) takeReport(r *peerv1.ReportRequest, from string, at time.Time) (
 	o.heard, o.catalog, o.low, o.skewed = time.Now(), r.CatalogVersion, r.LowSpace, r.ClockRefused
 	o.reported, o.from, o.sure = o.heard, from, later(o.sure, at)
 	o.ended = o.ended && o.lost()
-	o.level, o.damaged = r.CommandLevel, nil
+	o.level, o.format, o.damaged = r.CommandLevel, r.FormatLevel, nil
 	for _, d := range r.Damaged {
 		o.damaged = append(o.damaged, DamagedReplica{Shard: d.ShardId, Replica: d.ReplicaId})
 	}
@@ -273,6 +285,7 @@ func (p *Peers) reportLoop() {
 			about := &peerv1.ReportRequest{
 				HostId: p.cfg.HostID, ProcessId: p.processID, CatalogVersion: version, LowSpace: p.cfg.Backend.LowSpace(),
 				ClockRefused: p.cfg.Backend.ClockRefused(), CommandLevel: p.cfg.CommandLevel,
+				FormatLevel: p.cfg.FormatLevel,
 			}
 			for _, d := range p.cfg.Backend.Damaged() {
 				about.Damaged = append(about.Damaged, &peerv1.DamagedReplica{ShardId: d.Shard, ReplicaId: d.Replica})

@@ -562,7 +562,9 @@ type ReportRequest struct {
 	// Which commands of the catalog the host's version understands: 0 those of the first version, 1 also reseat.
 	CommandLevel uint32 `protobuf:"varint,9,opt,name=command_level,json=commandLevel,proto3" json:"command_level,omitempty"`
 	// The replicas whose state on the host's disk is damaged, whether they run or not.
-	Damaged       []*DamagedReplica `protobuf:"bytes,10,rep,name=damaged,proto3" json:"damaged,omitempty"`
+	Damaged []*DamagedReplica `protobuf:"bytes,10,rep,name=damaged,proto3" json:"damaged,omitempty"`
+	// The highest format level of shards that the host's version applies. Versions up to level 4 send 0.
+	FormatLevel   uint32 `protobuf:"varint,11,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -665,6 +667,13 @@ func (x *ReportRequest) GetDamaged() []*DamagedReplica {
 		return x.Damaged
 	}
 	return nil
+}
+
+func (x *ReportRequest) GetFormatLevel() uint32 {
+	if x != nil {
+		return x.FormatLevel
+	}
+	return 0
 }
 
 type DamagedReplica struct {
@@ -1275,7 +1284,7 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\x15ProposeCatalogRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\fR\acommand\"0\n" +
 	"\x16ProposeCatalogResponse\x12\x16\n" +
-	"\x06result\x18\x01 \x01(\fR\x06result\"\xf4\x02\n" +
+	"\x06result\x18\x01 \x01(\fR\x06result\"\x97\x03\n" +
 	"\rReportRequest\x12\x17\n" +
 	"\ahost_id\x18\x01 \x01(\x04R\x06hostId\x12\x1d\n" +
 	"\n" +
@@ -1288,7 +1297,8 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\rclock_refused\x18\b \x01(\bR\fclockRefused\x12#\n" +
 	"\rcommand_level\x18\t \x01(\rR\fcommandLevel\x127\n" +
 	"\adamaged\x18\n" +
-	" \x03(\v2\x1d.tierq.peer.v1.DamagedReplicaR\adamaged\"J\n" +
+	" \x03(\v2\x1d.tierq.peer.v1.DamagedReplicaR\adamaged\x12!\n" +
+	"\fformat_level\x18\v \x01(\rR\vformatLevel\"J\n" +
 	"\x0eDamagedReplica\x12\x19\n" +
 	"\bshard_id\x18\x01 \x01(\x04R\ashardId\x12\x1d\n" +
 	"\n" +
