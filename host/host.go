@@ -233,10 +233,10 @@ func (h *RaftHost) openPeers() (err error) {
 		Interval:     h.cfg.ReportInterval,
 		Silence:      h.cfg.Silence,
 		CommandLevel: catalog.CommandLevel, FormatLevel: queue.MaxFormatLevel(),
-		Logger:       h.log,
-		TLS:          h.cfg.TLS,
-		Cert:         h.checkCert,
-		Through:      through,
+		Logger:  h.log,
+		TLS:     h.cfg.TLS,
+		Cert:    h.checkCert,
+		Through: through,
 	})
 	h.endings.losses = h.peers
 	h.clock = newClock(h.cfg.WallClock, h.cfg.BootClock, h.peers.ClockOffsets)

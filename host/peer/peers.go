@@ -99,10 +99,10 @@ type Config struct {
 	CommandLevel uint32
 	// FormatLevel is the highest format level of shards that this host applies.
 	FormatLevel uint32
-	Wall         func() time.Time
-	Boot         func() time.Duration // the time since boot
-	Logger       *zap.Logger
-	TLS          *certs.Store // nil: plain text. Else mutual, with one CA for all hosts
+	Wall        func() time.Time
+	Boot        func() time.Duration // the time since boot
+	Logger      *zap.Logger
+	TLS         *certs.Store // nil: plain text. Else mutual, with one CA for all hosts
 	// Cert says whether a certificate is that of a host; nil takes any.
 	Cert func(cert *x509.Certificate, hostID uint64) error
 
