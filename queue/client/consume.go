@@ -16,6 +16,9 @@ import (
 
 // Handler works on one message. nil acks it; an error nacks it, see NackAfter, Reject and ErrRelease for other ends. Its
 // context ends when the lease is lost, or when the consumer stops and DrainTimeout has passed.
+//
+// If a Handler panics or calls runtime.Goexit, its message is nacked with that as the reason and the consumer goes on.
+// The stack goes to Options.Logger, or without one to the standard log.
 type Handler func(ctx context.Context, d *Delivery) error
 
 // ErrRelease, returned by a Handler, gives the message back without counting a failure.
@@ -65,7 +68,7 @@ type ConsumeOptions struct {
 	DrainTimeout time.Duration
 	// AckTimeout bounds one settling call. Defaults to 30 s.
 	AckTimeout time.Duration
-	// OnSettled, if set, hears of every message that was settled; it must not block.
+	// OnSettled, if set, hears of every message that was settled; it must not block. A panic in it is only logged.
 	OnSettled func(d *Delivery, s Settled)
 }
 
@@ -305,11 +308,23 @@ func (l *consumer) worker(ctx context.Context, i int) {
 		if j == nil {
 			return
 		}
-		l.pace.begin(i)
-		l.handle(ctx, j)
+		l.work(ctx, i, j)
+	}
+}
+
+// work handles one job as worker i. If the handler ends the goroutine with runtime.Goexit, a new worker takes over.
+func (l *consumer) work(ctx context.Context, i int, j *job) {
+	returned := false
+	defer func() {
 		l.pace.end(i)
 		j.lane.free(j)
-	}
+		if !returned {
+			l.workers.Go(func() { l.worker(ctx, i) })
+		}
+	}()
+	l.pace.begin(i)
+	l.handle(ctx, j)
+	returned = true
 }
 
 // releaseQueued gives back what no handler will see.
@@ -359,27 +374,41 @@ func (l *consumer) handle(ctx context.Context, j *job) {
 		_, _ = j.lane.settle(call, &settling{kind: "release"}, []string{j.Receipt})
 		return
 	}
-	err := l.h(hctx, j.Delivery)
-	cancel()
-	l.leases.drop(j)
+	var end *settling
+	returned := false
+	defer func() {
+		if !returned {
+			end = &settling{kind: "nack", delay: -1, reason: reasonOf(l.crashed("handler", j, recover()))}
+		}
+		cancel()
+		l.leases.drop(j)
+		if end == nil {
+			j.lane.acks.add(j)
+		} else {
+			l.settle(j, end)
+		}
+	}()
+	end = outcomeOf(l.h(hctx, j.Delivery))
+	returned = true
+}
+
+// outcomeOf returns how a handler's result settles its message; nil is an ack. The methods of err may panic too.
+func outcomeOf(err error) *settling {
 	var reject *Reject
 	switch {
 	case err == nil:
-		j.lane.acks.add(j)
-		return
+		return nil
 	case errors.Is(err, ErrRelease):
-		l.settle(j, &settling{kind: "release"})
-		return
+		return &settling{kind: "release"}
 	case errors.As(err, &reject):
-		l.settle(j, &settling{kind: "reject", reason: reasonOf(reject.Reason)})
-		return
+		return &settling{kind: "reject", reason: reasonOf(reject.Reason)}
 	}
 	s := &settling{kind: "nack", delay: -1, reason: reasonOf(err.Error())}
 	var after *NackAfter
 	if errors.As(err, &after) {
 		s.delay = after.Delay
 	}
-	l.settle(j, s)
+	return s
 }
 
 // reasonOf makes of what a handler says what a dead letter keeps: text, and not too long. Anything else would be refused, and the
@@ -405,8 +434,8 @@ func (l *consumer) settled(js []*job, rs []Settled) {
 		if rs[i].Err != nil {
 			l.c.log.Debug("not settled", zap.String("queue", l.queue), zap.Uint64("address", j.Address), zap.Error(rs[i].Err))
 		}
-		if l.o.OnSettled != nil {
-			l.o.OnSettled(j.Delivery, rs[i])
-		}
+	}
+	if l.o.OnSettled != nil {
+		l.notifySettled(js, rs)
 	}
 }
