@@ -353,7 +353,7 @@ func (n *Node) ListDelayed(ctx context.Context, r api.ListDelayed) (api.DelayedP
 			continue
 		}
 		page.Messages = append(page.Messages, m)
-		if size += len(m.Message.Body); size > maxAnswerBytes && i < len(keys)-1 {
+		if size += m.Message.Bytes(); size > maxAnswerBytes && i < len(keys)-1 {
 			page.More = true
 			break
 		}
@@ -376,7 +376,7 @@ func (d *desk) delayed(k queue.DelayedKey, body bool) (m api.DelayedMessage, ok 
 	return m, ok, err
 }
 
-// maxAnswerBytes bounds the bodies of one answer, but for the last one.
+// maxAnswerBytes bounds what is read for one answer, but for the last message. The API cuts the answer to size.
 const maxAnswerBytes = 4 << 20
 
 // ChangeDelayed implements api.Backend on any replica: apply decides whether the message is still what was seen.
@@ -477,7 +477,7 @@ func (n *Node) ListDead(ctx context.Context, r api.Dead) ([]queue.DeadLetter, qu
 		}
 		if len(full) == 1 && full[0].Address == w.at.Address {
 			out = append(out, full[0])
-			size += len(full[0].Message.Body)
+			size += full[0].Message.Bytes()
 		}
 	}
 	return out, w.from, d.readFault(w.err)

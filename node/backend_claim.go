@@ -14,6 +14,7 @@ func (n *Node) ClaimIdle(ctx context.Context, r api.ClaimIdle) (api.Claimed, err
 		return api.Claimed{}, err
 	}
 	req := home.ClaimRequest{Consumer: r.Consumer, MinIdle: r.MinIdle, Max: r.Max, MaxBytes: r.MaxBytes}
+	req.StrictMaxBytes = r.StrictMaxBytes
 	if r.Lease != nil {
 		req.Lease, req.HasLease = *r.Lease, true
 	}

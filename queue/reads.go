@@ -104,6 +104,11 @@ func (s *QueueStateMachine) Message(a Address) (m StoredMessage, ok bool, err er
 	return StoredMessage{}, false, nil
 }
 
+// Bytes is what a message counts for in every limit: body, key, and names and values of its headers.
+func (m *StoredMessage) Bytes() int {
+	return (&Message{Key: m.Key, Headers: m.Headers, Body: m.Body}).Bytes()
+}
+
 // messageWalk reads the first message by its key: often there is no other. For those behind it one iterator is cheaper than to search every
 // table for each.
 type messageWalk struct {
@@ -383,7 +388,7 @@ func (s *QueueStateMachine) DeadLetters(id GroupID, from Address, limit int, wit
 			}
 			d.Message, err = readMessage(a, true, parked.value())
 			check(err)
-			bytes += len(d.Message.Body)
+			bytes += d.Message.Bytes()
 		}
 		list = append(list, d)
 	}

@@ -174,7 +174,7 @@ type LookupPublish struct {
 const (
 	defaultPage = 100
 	maxPage     = 1000
-	// browseBytes bounds the bodies of one answer, but for the last one.
+	// browseBytes bounds what is read for one answer, but for the last message. cutPage cuts the answer to size.
 	browseBytes = 4 << 20
 	maxReason   = 255
 )
@@ -585,9 +585,7 @@ func (s adminService) browseAll(ctx context.Context, m *tierqv1.BrowseRequest, n
 		if err != nil {
 			return 0, 0, err
 		}
-		for _, b := range resp.Msg.GetMessages() {
-			bytes += len(b.GetBody())
-		}
+		bytes += proto.Size(resp.Msg)
 		out.Messages = append(out.Messages, resp.Msg.GetMessages()...)
 		return uint64(len(resp.Msg.GetMessages())), resp.Msg.GetNextAddress(), nil
 	})

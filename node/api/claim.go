@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -21,6 +22,8 @@ type ClaimIdle struct {
 	Max       int
 	MaxBytes  int
 	Lease     *time.Duration
+	// StrictMaxBytes applies MaxBytes to the first message too.
+	StrictMaxBytes bool
 }
 
 // Claimed is what a claim brought.
@@ -34,35 +37,59 @@ type Claimed struct {
 // ClaimIdle is forwarded to the home. Partitions are claimed from one after the other: how many are wanted of the next
 // depends on the last.
 func (s groupService) ClaimIdle(ctx context.Context, req *connect.Request[tierqv1.ClaimIdleRequest]) (*connect.Response[tierqv1.ClaimIdleResponse], error) {
-	r, err := claimIdle(req.Msg)
+	size := emptyAnswer(req.Header())
+	return s.claimInto(ctx, req.Msg, &size)
+}
+
+// claimInto claims what an answer of this size has room for.
+func (s groupService) claimInto(ctx context.Context, m *tierqv1.ClaimIdleRequest,
+	size *answerSize) (*connect.Response[tierqv1.ClaimIdleResponse], error) {
+	r, err := claimIdle(m)
 	if err != nil {
 		return nil, err
 	}
+	r.MaxBytes = min(r.MaxBytes, size.payloadRoom(r.Max))
 	got, err := s.backend.ClaimIdle(ctx, r)
 	if n, ok := several(err); ok {
-		return s.claimFromEach(ctx, req.Msg, r, n)
+		return s.claimFromEach(ctx, m, r, n, size)
+	}
+	out := &tierqv1.ClaimIdleResponse{
+		Messages:     protoMessages(got.Deliveries, r.Partition),
+		DeadLettered: uint32(got.Dead), Skipped: uint32(got.Skipped), Epoch: uint64(got.Epoch),
 	}
 	if err != nil {
-		return elsewhere(ctx, s.Server, err, req.Msg, func(ctx context.Context, host uint64, r *connect.Request[tierqv1.ClaimIdleRequest]) (*connect.Response[tierqv1.ClaimIdleResponse], error) {
+		m = proto.CloneOf(m)
+		m.MaxBytes = uint32(r.MaxBytes)
+		resp, err := elsewhere(ctx, s.Server, err, m, func(ctx context.Context, host uint64, r *connect.Request[tierqv1.ClaimIdleRequest]) (*connect.Response[tierqv1.ClaimIdleResponse], error) {
 			return s.client(host).ClaimIdle(ctx, r)
 		})
+		if err != nil {
+			return nil, err
+		}
+		out = resp.Msg
 	}
-	out := &tierqv1.ClaimIdleResponse{DeadLettered: uint32(got.Dead), Skipped: uint32(got.Skipped), Epoch: uint64(got.Epoch)}
-	for _, d := range got.Deliveries {
-		out.Messages = append(out.Messages, protoMessage(d, r.Partition))
-	}
+	// A rest remains only in JSON, or if the home runs a version without strict_max_bytes.
+	taken, rest := fit(size, out.Messages)
+	s.giveBack(ctx, r.Queue, r.Group, rest)
+	out.Messages, out.Skipped = taken, out.Skipped+uint32(len(rest))
 	return connect.NewResponse(out), nil
 }
 
 // claimFromEach claims from n partitions. A partition that fails ends it; what was claimed until then is returned, since
 // an error would leave it to nobody.
-func (s groupService) claimFromEach(ctx context.Context, m *tierqv1.ClaimIdleRequest, r ClaimIdle, n int) (*connect.Response[tierqv1.ClaimIdleResponse], error) {
+func (s groupService) claimFromEach(ctx context.Context, m *tierqv1.ClaimIdleRequest, r ClaimIdle, n int,
+	size *answerSize) (*connect.Response[tierqv1.ClaimIdleResponse], error) {
 	out := &tierqv1.ClaimIdleResponse{}
 	bytes := r.MaxBytes
-	for p := 0; p < n && len(out.Messages) < r.Max && bytes > 0; p++ {
+	for p := range n {
+		left := r.Max - len(out.Messages)
+		if left <= 0 || bytes <= 0 || size.payloadRoom(left) <= 0 {
+			break
+		}
 		one := inPartition(m, uint32(p))
-		one.MaxMessages, one.MaxBytes = uint32(r.Max-len(out.Messages)), uint32(bytes)
-		resp, err := s.ClaimIdle(ctx, connect.NewRequest(one))
+		one.MaxMessages, one.MaxBytes = uint32(left), uint32(bytes)
+		one.StrictMaxBytes = r.StrictMaxBytes || len(out.Messages) > 0
+		resp, err := s.claimInto(ctx, one, size)
 		if err != nil {
 			if len(out.Messages)+int(out.DeadLettered) > 0 {
 				break
@@ -70,9 +97,7 @@ func (s groupService) claimFromEach(ctx context.Context, m *tierqv1.ClaimIdleReq
 			return nil, err
 		}
 		out.Messages = append(out.Messages, resp.Msg.GetMessages()...)
-		for _, got := range resp.Msg.GetMessages() {
-			bytes -= len(got.GetBody())
-		}
+		bytes -= payloadOf(resp.Msg.GetMessages()...)
 		out.DeadLettered += resp.Msg.GetDeadLettered()
 		out.Skipped += resp.Msg.GetSkipped()
 		out.Epoch = resp.Msg.GetEpoch()
@@ -92,5 +117,6 @@ func claimIdle(m *tierqv1.ClaimIdleRequest) (ClaimIdle, error) {
 	return ClaimIdle{
 		Queue: m.GetQueue(), Partition: m.Partition, Group: groupName(m.GetGroup()), Consumer: m.GetConsumer(), Max: w.Max, MaxBytes: w.MaxBytes,
 		Lease: w.Lease, MinIdle: time.Duration(m.GetMinIdleMs()) * time.Millisecond,
+		StrictMaxBytes: m.GetStrictMaxBytes(),
 	}, nil
 }

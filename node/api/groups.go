@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -179,10 +180,12 @@ func (s groupService) Receive(ctx context.Context, req *connect.Request[tierqv1.
 	if err != nil {
 		return nil, err
 	}
+	size := emptyAnswer(req.Header())
+	r.MaxBytes = min(r.MaxBytes, size.payloadRoom(r.Max))
 	ds, epoch, err := s.backend.Receive(ctx, r)
 	var many *SeveralError
 	if errors.As(err, &many) {
-		out, err := s.receiveAny(ctx, r, &many.Queue)
+		out, err := s.receiveAny(ctx, r, &many.Queue, size)
 		if err != nil {
 			return nil, err
 		}
@@ -192,11 +195,9 @@ func (s groupService) Receive(ctx context.Context, req *connect.Request[tierqv1.
 		return nil, err
 	}
 	n, _ := s.backend.PartitionCount(ctx, r.Queue)
-	out := &tierqv1.ReceiveResponse{Epoch: uint64(epoch), Messages: make([]*tierqv1.Message, len(ds)), Partitions: n}
-	for i, d := range ds {
-		out.Messages[i] = protoMessage(d, r.Partition)
-	}
-	return connect.NewResponse(out), nil
+	messages, rest := fit(&size, protoMessages(ds, r.Partition))
+	s.giveBack(ctx, r.Queue, r.Group, rest)
+	return connect.NewResponse(&tierqv1.ReceiveResponse{Epoch: uint64(epoch), Messages: messages, Partitions: n}), nil
 }
 
 func receive(m *tierqv1.ReceiveRequest) (Receive, error) {
@@ -211,7 +212,7 @@ func receive(m *tierqv1.ReceiveRequest) (Receive, error) {
 		return r, code.New(code.InvalidArgument, "max_messages: %d, at most %d are allowed", r.Max, maxReceive)
 	}
 	if r.MaxBytes == 0 {
-		r.MaxBytes = 4 << 20
+		r.MaxBytes = maxReceiveBytes
 	}
 	r.MaxBytes = min(r.MaxBytes, maxReceiveBytes)
 	if m.WaitMs != nil {
@@ -438,6 +439,9 @@ func (s groupService) listDeadOfAll(ctx context.Context, m *tierqv1.ListDeadLett
 	out := &tierqv1.ListDeadLettersResponse{}
 	var err error
 	out.NextPartition, out.NextAddress, err = walk(ctx, n, m.GetFromPartition(), m.GetFromAddress(), uint64(limit), func(p uint32, from, left uint64) (uint64, uint64, error) {
+		if proto.Size(out) >= answerBytes {
+			return 0, max(from, 1), nil
+		}
 		one := inPartition(m, p)
 		one.FromAddress, one.Limit = from, uint32(left)
 		resp, err := s.ListDeadLetters(ctx, connect.NewRequest(one))

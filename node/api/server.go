@@ -28,8 +28,8 @@ const (
 	maxWait = 20 * time.Second
 	// maxReceive bounds the messages of one receive, maxSettle the receipts of one settle.
 	maxReceive = 1000
-	// maxReceiveBytes bounds the bytes of one receive, but for the first message: an answer is held in memory here, and clients take 64 MiB.
-	maxReceiveBytes = 32 << 20
+	// maxReceiveBytes is the default and the greatest max_bytes of a receive. The size of an answer bounds it further.
+	maxReceiveBytes = 4 << 20
 	maxSettle       = 1000
 )
 
@@ -101,7 +101,7 @@ func (s *Server) Mount(mux Mux) {
 	mux.Handle(tierqv1connect.NewStreamServiceHandler(streamService{s}, opts...))
 }
 
-// intercept gives every call a deadline, and every error its details.
+// intercept gives every call a deadline, every page its size, and every error its details.
 func (s *Server) intercept(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
 		if _, ok := ctx.Deadline(); !ok {
@@ -111,6 +111,7 @@ func (s *Server) intercept(next connect.UnaryFunc) connect.UnaryFunc {
 		}
 		resp, err := next(ctx, req)
 		if err == nil {
+			cutPage(emptyAnswer(req.Header()), resp.Any())
 			return resp, nil
 		}
 		if _, ok := err.(*connect.Error); !ok {

@@ -285,12 +285,12 @@ func joinPublish(parts []*publishPart, n int) (*tierqv1.PublishResponse, error) 
 
 // receiveAny serves a receive that names no partition from those whose home is this host: what is ready at once, else what
 // comes first.
-func (s groupService) receiveAny(ctx context.Context, r Receive, q *QueueInfo) (*tierqv1.ReceiveResponse, error) {
+func (s groupService) receiveAny(ctx context.Context, r Receive, q *QueueInfo, size answerSize) (*tierqv1.ReceiveResponse, error) {
 	if r.MinIndex != 0 {
 		return nil, code.New(code.InvalidArgument, "partition: min_index is of one partition, queue %q has %d: name it", q.Name, len(q.Partitions))
 	}
 	n := uint32(len(q.Partitions))
-	a := &anyReceive{s: s, r: r, out: &tierqv1.ReceiveResponse{Partitions: n}}
+	a := &anyReceive{s: s, r: r, size: size, out: &tierqv1.ReceiveResponse{Partitions: n}}
 	a.lookAround(ctx, s.turns.next(q), n)
 	switch {
 	case len(a.out.Messages) > 0 || r.Wait == 0 && len(a.here) > 0:
@@ -313,6 +313,9 @@ type anyReceive struct {
 	mu     sync.Mutex
 	here   []uint32
 	out    *tierqv1.ReceiveResponse
+	size   answerSize
+	bytes  int  // the payload of out
+	full   bool // a message did not fit, so no further partition is asked
 	failed error
 }
 
@@ -367,20 +370,17 @@ func (a *anyReceive) look(ctx context.Context, p uint32) {
 	if a.told(p, err) {
 		return
 	}
-	if rest := a.take(p, ds, uint64(epoch)); len(rest) > 0 {
-		a.s.giveBack(a.r, p, rest)
-	}
+	a.s.giveBack(ctx, a.r.Queue, a.r.Group, a.take(p, ds, uint64(epoch)))
 }
 
 // room is what may still be taken.
 func (a *anyReceive) room() (messages, bytes int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	bytes = a.r.MaxBytes
-	for _, m := range a.out.Messages {
-		bytes -= len(m.GetBody())
+	if a.full {
+		return 0, 0
 	}
-	return a.r.Max - len(a.out.Messages), bytes
+	return a.r.Max - len(a.out.Messages), a.r.MaxBytes - a.bytes
 }
 
 // told notes a partition that is served elsewhere.
@@ -403,18 +403,28 @@ func (a *anyReceive) told(p uint32, err error) bool {
 }
 
 // take takes what a partition that is served here has handed out, and returns what there is no room for.
-func (a *anyReceive) take(p uint32, ds []Delivery, epoch uint64) (rest []Delivery) {
+func (a *anyReceive) take(p uint32, ds []Delivery, epoch uint64) (rest []*tierqv1.Message) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.here = append(a.here, p)
 	if len(ds) > 0 || a.out.Epoch == 0 {
 		a.out.Epoch = epoch
 	}
-	n := min(len(ds), a.r.Max-len(a.out.Messages))
-	for _, d := range ds[:n] {
-		a.out.Messages = append(a.out.Messages, protoMessage(d, &p))
+	return a.addLocked(protoMessages(ds, &p))
+}
+
+// addLocked adds messages to the answer and returns those that do not fit. A home hands out its first message whatever
+// its size, but only the first of the whole answer may exceed the bounds.
+func (a *anyReceive) addLocked(list []*tierqv1.Message) (rest []*tierqv1.Message) {
+	for i, m := range list {
+		have, bytes := len(a.out.Messages), a.bytes+payloadOf(m)
+		if have == a.r.Max || have > 0 && bytes > a.r.MaxBytes || !a.size.add(m) {
+			a.full = true
+			return list[i:]
+		}
+		a.out.Messages, a.bytes = append(a.out.Messages, m), bytes
 	}
-	return ds[n:]
+	return nil
 }
 
 // wait waits for the first partition that has something. What another one has handed out in the same moment is given back
@@ -429,7 +439,6 @@ func (a *anyReceive) wait(ctx context.Context) error {
 	for _, p := range a.here {
 		wg.Go(func() {
 			ds, epoch, err := a.s.backend.Receive(ctx, a.of(p))
-			won := false
 			switch {
 			case err == nil || ctx.Err() != nil:
 			case asCode(err).Code == code.NoLeader: // at the end of its wait, which is the others' too
@@ -448,19 +457,15 @@ func (a *anyReceive) wait(ctx context.Context) error {
 			if len(ds) == 0 {
 				return
 			}
+			rest := protoMessages(ds, &p)
 			a.mu.Lock()
-			won = len(a.out.Messages) == 0
-			if won {
+			if len(a.out.Messages) == 0 {
 				a.out.Epoch = uint64(epoch)
-				for _, d := range ds {
-					a.out.Messages = append(a.out.Messages, protoMessage(d, &p))
-				}
+				rest = a.addLocked(rest)
 			}
 			a.mu.Unlock()
 			stop()
-			if !won {
-				a.s.giveBack(a.r, p, ds)
-			}
+			a.s.giveBack(ctx, a.r.Queue, a.r.Group, rest)
 		})
 	}
 	wg.Wait()
@@ -473,17 +478,6 @@ func (a *anyReceive) wait(ctx context.Context) error {
 		return nil
 	}
 	return failed
-}
-
-// giveBack releases what never left.
-func (s groupService) giveBack(r Receive, p uint32, ds []Delivery) {
-	ctx, cancel := context.WithTimeout(context.Background(), releaseTimeout)
-	defer cancel()
-	receipts := make([]string, len(ds))
-	for i, d := range ds {
-		receipts[i] = d.Receipt
-	}
-	_, _ = s.backend.Settle(ctx, Settle{Kind: SettleRelease, Queue: r.Queue, Partition: &p, Group: r.Group, Receipts: receipts})
 }
 
 // shardOfReceipt reads the shard of a receipt (docs/format/receipt.md). The home checks the receipt.

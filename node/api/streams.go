@@ -33,9 +33,8 @@ const (
 	defaultWindowBytes    = 2 << 20
 	maxWindowMessages     = 10_000
 	maxWindowBytes        = 64 << 20
-	// pushBatch and pushBytes bound the messages of one push, settlePipeline the settles of one stream that are in flight.
+	// pushBatch bounds the messages of one push, settlePipeline the settles of one stream that are in flight.
 	pushBatch      = 256
-	pushBytes      = 4 << 20
 	settlePipeline = 64
 	// pushWait is the long poll behind a stream. The consumer does not see its end, unless no leader is known then: a consumer
 	// of a home that is cut off from the fleet is told so within this time.
@@ -163,6 +162,7 @@ func (s streamService) Consume(ctx context.Context, stream *connect.BidiStream[t
 	if err != nil {
 		return toConnect(err)
 	}
+	c.tenant = TenantOf(ctx)
 	return toConnect(c.run(ctx))
 }
 
@@ -171,6 +171,7 @@ type consumer struct {
 	s        streamService
 	stream   *connect.BidiStream[tierqv1.ConsumeRequest, tierqv1.ConsumeResponse]
 	receive  Receive
+	tenant   string
 	window   int
 	windowB  int
 	sendMu   sync.Mutex
@@ -296,13 +297,15 @@ func (c *consumer) end() {
 
 // push hands out while the window has room, until the stream drains or ends.
 func (c *consumer) push(ctx context.Context) error {
+	empty := emptyAnswer(c.stream.RequestHeader())
 	for {
 		n, b, ok := c.awaitRoom()
 		if !ok || ctx.Err() != nil {
 			return nil
 		}
 		r := c.receive
-		r.Max, r.MaxBytes = min(n, pushBatch), min(b, pushBytes)
+		r.Max = min(n, pushBatch)
+		r.MaxBytes = min(b, empty.payloadRoom(r.Max))
 		call, cancel := context.WithTimeout(ctx, pushWait+longPollSlack)
 		ds, _, err := c.s.backend.Receive(call, r)
 		cancel()
@@ -320,16 +323,13 @@ func (c *consumer) push(ctx context.Context) error {
 		}
 		ds, surplus := c.hold(ds)
 		c.release(surplus)
-		if len(ds) == 0 {
-			continue
-		}
-		out := &tierqv1.ConsumeMessages{Messages: make([]*tierqv1.Message, len(ds))}
-		for i, d := range ds {
-			out.Messages[i] = protoMessage(d, r.Partition)
-		}
-		if err := c.send(&tierqv1.ConsumeResponse{Response: &tierqv1.ConsumeResponse_Messages{Messages: out}}); err != nil {
-			c.breaks(err)
-			return err
+		for rest := protoMessages(ds, r.Partition); len(rest) > 0; {
+			size, out := empty, &tierqv1.ConsumeMessages{}
+			out.Messages, rest = fit(&size, rest)
+			if err := c.send(&tierqv1.ConsumeResponse{Response: &tierqv1.ConsumeResponse_Messages{Messages: out}}); err != nil {
+				c.breaks(err)
+				return err
+			}
 		}
 	}
 }
@@ -508,7 +508,10 @@ func (c *consumer) settle(ctx context.Context, m *tierqv1.ConsumeSettle, hurry b
 		e := asCode(err)
 		results = make([]*tierqv1.SettleResult, len(m.GetReceipts()))
 		for i := range results {
-			results[i] = &tierqv1.SettleResult{Code: uint32(e.Code), Name: e.Code.String(), Text: sentence(e), Effect: effect(e.Effect)}
+			results[i] = &tierqv1.SettleResult{Code: uint32(e.Code), Name: e.Code.String(), Effect: effect(e.Effect)}
+			if i < maxSettle { // The refusal of too many receipts must not be larger than the request.
+				results[i].Text = sentence(e)
+			}
 		}
 	}
 	if m.GetKind() != "extend" {
@@ -548,7 +551,7 @@ func (c *consumer) release(receipts []string) { c.settleAll(SettleRelease, recei
 
 // settleAll settles without the consumer.
 func (c *consumer) settleAll(kind SettleKind, receipts []string) {
-	ctx, cancel := context.WithTimeout(context.Background(), releaseTimeout)
+	ctx, cancel := context.WithTimeout(WithTenant(context.Background(), c.tenant), releaseTimeout)
 	defer cancel()
 	for len(receipts) > 0 && ctx.Err() == nil {
 		part := receipts[:min(len(receipts), maxSettle)]

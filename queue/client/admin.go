@@ -104,13 +104,20 @@ func (c *Client) MoveGroup(ctx context.Context, queue, name string, toHost uint6
 }
 
 // ListDeadLetters lists a group's dead letters from an address on; limit 0 means 100. next is 0 at the end.
+// Otherwise pass it as from for the next page: it is an address in partition 0, and includes the partition in others.
 func (c *Client) ListDeadLetters(ctx context.Context, queue, group string, from uint64, limit uint32) (dead []*tierqv1.DeadLetter, next uint64, err error) {
-	res, err := call(ctx, c, read(homeOf(queue, group)), listDead,
-		&tierqv1.ListDeadLettersRequest{Queue: queue, Group: group, FromAddress: from, Limit: limit})
+	const addressBits = 48
+	res, err := call(ctx, c, read(homeOf(queue, group)), listDead, &tierqv1.ListDeadLettersRequest{
+		Queue: queue, Group: group, Limit: limit,
+		FromPartition: uint32(from >> addressBits), FromAddress: from & (1<<addressBits - 1),
+	})
 	if err != nil {
 		return nil, 0, err
 	}
-	return res.DeadLetters, res.NextAddress, nil
+	if res.NextAddress != 0 {
+		next = uint64(res.NextPartition)<<addressBits | res.NextAddress
+	}
+	return res.DeadLetters, next, nil
 }
 
 // RedriveDeadLetters makes dead letters deliverable again; without addresses, all. A host ends a long call before its

@@ -28,7 +28,7 @@ type apis struct {
 	snapshot func() tierqv1connect.SnapshotServiceClient
 }
 
-// maxResponseBytes bounds one answer: a receive returns 4 MiB by default, and one message of 16 MiB whatever is asked.
+// maxResponseBytes bounds one answer: one message may have 16 MiB, and hosts of older versions send up to 32 MiB.
 const maxResponseBytes = 64 << 20
 
 func newAPIs(hc connect.HTTPClient, scheme, addr string) *apis {

@@ -31,6 +31,8 @@ type ClaimRequest struct {
 	// Lease overrides the group's lease when HasLease is set: 0 to MaxLease.
 	Lease    time.Duration
 	HasLease bool
+	// StrictMaxBytes applies MaxBytes to the first message too.
+	StrictMaxBytes bool
 }
 
 // Claimed is what a claim brought.
@@ -106,6 +108,7 @@ func (g *group) beginClaim(ctx context.Context, req *ClaimRequest) (*call, []*op
 	}
 	l, now, stamp := g.led, g.k.o.Boot(), g.k.o.Stamp()
 	t := take{max: max(req.Max, 1), maxBytes: req.MaxBytes, lease: ms(l.cfg.LeaseMs), consumer: req.Consumer}
+	t.strict = req.StrictMaxBytes
 	if req.HasLease {
 		t.lease = req.Lease
 	}
@@ -212,7 +215,7 @@ func (l *Ledger) idleLeases(t take, minIdle, now time.Duration) ([]*entry, error
 			return nil, err
 		}
 		if len(page) > 0 && page[0].Address == e.address {
-			if bytes += page[0].Size; n > 0 && bytes > t.maxBytes {
+			if bytes += page[0].Size; (n > 0 || t.strict) && bytes > t.maxBytes {
 				break
 			}
 		}

@@ -11,6 +11,7 @@ type take struct {
 	max, maxBytes int
 	lease         time.Duration
 	consumer      string
+	strict        bool // of a claim: maxBytes holds for the first message too
 }
 
 // hindrance says why a receive that got nothing got nothing.
@@ -40,7 +41,7 @@ func (l *Ledger) take(t take, now time.Duration, stamp queue.Stamp, out []Delive
 	}
 	messages := l.reader.Messages()
 	defer messages.Close()
-	bytes := 0
+	bytes, before := 0, len(out)
 	for n := min(t.max, room); n > 0; {
 		e, err := l.pick(now, stamp)
 		if err != nil {
@@ -57,8 +58,8 @@ func (l *Ledger) take(t take, now time.Duration, stamp queue.Stamp, out []Delive
 		if !ok {
 			continue
 		}
-		size := messageBytes(&m)
-		if bytes > 0 && bytes+size > t.maxBytes {
+		size := m.Bytes()
+		if len(out) > before && bytes+size > t.maxBytes {
 			l.putBack(e)
 			break
 		}
@@ -249,13 +250,4 @@ func (l *Ledger) begin(o *op, now time.Duration) {
 		o.e.exp = o
 	}
 	l.expires.add(o, now)
-}
-
-// messageBytes is what a message counts against a receive's bytes.
-func messageBytes(m *queue.StoredMessage) int {
-	n := len(m.Body) + len(m.Key)
-	for _, h := range m.Headers {
-		n += len(h.Name) + len(h.Value)
-	}
-	return n
 }

@@ -8,6 +8,9 @@
 //
 // Every refusal carries an ErrorDetail with a code of the registry (docs/reference/errors.md), the effect of the call,
 // and where to go. Durations are milliseconds; a delay or a time to live is a duration, never a point in time.
+//
+// An answer or push that carries messages stays below 4 MiB as encoded, unless its only message is larger. A page can
+// therefore be shorter than its limit: follow its cursor to the end.
 
 package tierqv1
 
@@ -3034,7 +3037,8 @@ type ReceiveRequest struct {
 	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	// 1 to 1,000; 0 means 1.
 	MaxMessages uint32 `protobuf:"varint,3,opt,name=max_messages,json=maxMessages,proto3" json:"max_messages,omitempty"`
-	// 0 means 4 MiB; more than 32 MiB are taken for that. At least one message is returned whatever its size.
+	// Bounds bodies, keys and headers; 0 means as much as fits. The encoded answer stays below 4 MiB in any case.
+	// At least one message is returned whatever its size.
 	MaxBytes uint32 `protobuf:"varint,4,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
 	// Long poll: up to 20,000; absent means 5,000; 0 returns at once.
 	WaitMs *uint32 `protobuf:"varint,5,opt,name=wait_ms,json=waitMs,proto3,oneof" json:"wait_ms,omitempty"`
@@ -3445,14 +3449,16 @@ type ClaimIdleRequest struct {
 	MinIdleMs uint64 `protobuf:"varint,4,opt,name=min_idle_ms,json=minIdleMs,proto3" json:"min_idle_ms,omitempty"`
 	// 1 to 1,000; 0 means 1. Those idle longest come first.
 	MaxMessages uint32 `protobuf:"varint,5,opt,name=max_messages,json=maxMessages,proto3" json:"max_messages,omitempty"`
-	// 0 means 4 MiB; more than 32 MiB are taken for that. At least one message is claimed whatever its size.
+	// As in ReceiveRequest. At least one message is claimed whatever its size, unless strict_max_bytes is set.
 	MaxBytes uint32 `protobuf:"varint,6,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
 	// Overrides the group's lease: 0 to 12 h.
 	LeaseMs *uint64 `protobuf:"varint,7,opt,name=lease_ms,json=leaseMs,proto3,oneof" json:"lease_ms,omitempty"`
 	// Absent: all, one after the other, until max_messages are claimed.
-	Partition     *uint32 `protobuf:"varint,8,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Partition *uint32 `protobuf:"varint,8,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	// Apply max_bytes to the first message too.
+	StrictMaxBytes bool `protobuf:"varint,9,opt,name=strict_max_bytes,json=strictMaxBytes,proto3" json:"strict_max_bytes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ClaimIdleRequest) Reset() {
@@ -3541,12 +3547,19 @@ func (x *ClaimIdleRequest) GetPartition() uint32 {
 	return 0
 }
 
+func (x *ClaimIdleRequest) GetStrictMaxBytes() bool {
+	if x != nil {
+		return x.StrictMaxBytes
+	}
+	return false
+}
+
 type ClaimIdleResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Messages []*Message             `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
 	// Messages that had no attempt left.
 	DeadLettered uint32 `protobuf:"varint,2,opt,name=dead_lettered,json=deadLettered,proto3" json:"dead_lettered,omitempty"`
-	// Messages that were settled in the same moment.
+	// Messages that were settled in the same moment, or were released because the answer had no room for them.
 	Skipped       uint32 `protobuf:"varint,3,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	Epoch         uint64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -8426,7 +8439,7 @@ type BrowseRequest struct {
 	FromAddress uint64 `protobuf:"varint,3,opt,name=from_address,json=fromAddress,proto3" json:"from_address,omitempty"`
 	// 0 means 100; at most 1,000.
 	Limit uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
-	// Bodies are cut to so many bytes; absent means whole, and little more than 4 MiB in one answer.
+	// Bodies are cut to so many bytes; absent means whole.
 	MaxBodyBytes *uint32 `protobuf:"varint,5,opt,name=max_body_bytes,json=maxBodyBytes,proto3,oneof" json:"max_body_bytes,omitempty"`
 	// With no partition named: where to begin.
 	FromPartition uint32 `protobuf:"varint,6,opt,name=from_partition,json=fromPartition,proto3" json:"from_partition,omitempty"`
@@ -9165,7 +9178,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\telsewhere\x18\x03 \x03(\v2\x17.tierq.v1.PartitionHomeR\telsewhere\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x04 \x01(\rR\n" +
-	"partitions\"\x98\x02\n" +
+	"partitions\"\xc2\x02\n" +
 	"\x10ClaimIdleRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1a\n" +
@@ -9174,7 +9187,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\fmax_messages\x18\x05 \x01(\rR\vmaxMessages\x12\x1b\n" +
 	"\tmax_bytes\x18\x06 \x01(\rR\bmaxBytes\x12\x1e\n" +
 	"\blease_ms\x18\a \x01(\x04H\x00R\aleaseMs\x88\x01\x01\x12!\n" +
-	"\tpartition\x18\b \x01(\rH\x01R\tpartition\x88\x01\x01B\v\n" +
+	"\tpartition\x18\b \x01(\rH\x01R\tpartition\x88\x01\x01\x12(\n" +
+	"\x10strict_max_bytes\x18\t \x01(\bR\x0estrictMaxBytesB\v\n" +
 	"\t_lease_msB\f\n" +
 	"\n" +
 	"_partition\"\x97\x01\n" +

@@ -6,6 +6,9 @@
 //
 // Every refusal carries an ErrorDetail with a code of the registry (docs/reference/errors.md), the effect of the call,
 // and where to go. Durations are milliseconds; a delay or a time to live is a duration, never a point in time.
+//
+// An answer or push that carries messages stays below 4 MiB as encoded, unless its only message is larger. A page can
+// therefore be shorter than its limit: follow its cursor to the end.
 package tierqv1connect
 
 import (
