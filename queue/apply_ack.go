@@ -54,6 +54,7 @@ type finisher struct {
 	lease  keyCursor
 	dead   keyCursor
 	parked keyCursor
+	unseen keyCursor
 }
 
 func newFinisher(t *tx, g *group) *finisher {
@@ -62,8 +63,9 @@ func newFinisher(t *tx, g *group) *finisher {
 		lease:  groupCursorOf(t.r, kindLease, g.id, g.c.Leased > 0),
 		dead:   groupCursorOf(t.r, kindDead, g.id, g.c.Dead > 0),
 		parked: keyCursor{r: t.r, prefix: []byte{kindParked}, some: t.meta.Counters.Parked > 0},
+		unseen: keyCursor{r: t.r, prefix: []byte{kindUnseen}, some: true},
 	}
-	for _, c := range [...]*keyCursor{&f.retry, &f.lease, &f.dead, &f.parked} {
+	for _, c := range [...]*keyCursor{&f.retry, &f.lease, &f.dead, &f.parked, &f.unseen} {
 		c.reach = finishReach
 	}
 	return f
@@ -78,6 +80,7 @@ func (f *finisher) close() {
 	f.lease.close()
 	f.dead.close()
 	f.parked.close()
+	f.unseen.close()
 }
 
 func (f *finisher) ack(a Address) AckState {
@@ -97,6 +100,7 @@ func (f *finisher) ack(a Address) AckState {
 	} else {
 		f.g.c.Acked++
 	}
+	f.seen(a)
 	f.finish(a)
 	return AckDone
 }

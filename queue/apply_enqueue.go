@@ -195,10 +195,14 @@ func (e *enqueuer) admit(m *Message, count *Counters) code.Code {
 // append stores a message under the next address.
 func (e *enqueuer) append(p *Publish, m *Message) Address {
 	e.meta.Last++
-	a, clock := e.meta.Last, e.meta.Clock
+	a, clock := e.meta.Last, e.now()
 	h := messageHead{size: uint64(m.Bytes()), stamp: clock, expiresAt: m.ExpiresAt, producer: p.Producer, seq: m.Seq, key: m.Key}
 	if h.expiresAt == 0 && e.meta.Options.TTLMs > 0 {
-		h.expiresAt = clock + Stamp(e.meta.Options.TTLMs)
+		begin := clock
+		if e.meta.FormatLevel >= LevelLife {
+			begin = max(clock, m.VisibleAt)
+		}
+		h.expiresAt = begin + Stamp(e.meta.Options.TTLMs)
 	}
 	if h.expiresAt != 0 {
 		e.expiring++
@@ -243,27 +247,32 @@ func hashDedup(id []byte) dedupHash {
 	return dedupHash(sum[:dedupHashBytes])
 }
 
-// dedup finds the address that a dedup id stands for. A clamped command forgets nothing by age: its clock may be wrong.
+// dedup finds the address that a dedup id stands for. Below LevelLife a clamped command takes every stored id for known.
 func (e *enqueuer) dedup(h dedupHash) (Address, bool) {
 	if a, ok := e.dedups[h]; ok {
 		return a, true
 	}
 	v, ok := e.storedDedup(h)
+	if e.meta.FormatLevel >= LevelLife {
+		return v.address, ok && v.expiresAt > e.now() && !e.endedUnseen(v.address)
+	}
 	return v.address, ok && (e.clamped || v.expiresAt > e.meta.Clock)
 }
 
-func (e *enqueuer) storedDedup(h dedupHash) (dedupValue, bool) {
+func (t *tx) storedDedup(h dedupHash) (dedupValue, bool) {
 	var v dedupValue
-	ok, err := e.r.View(appendDedupKey(e.key[:0], h), v.decode)
+	ok, err := t.r.View(appendDedupKey(t.key[:0], h), v.decode)
 	check(err)
 	return v, ok
 }
 
 func (e *enqueuer) remember(h dedupHash, a Address) {
-	if old, ok := e.storedDedup(h); ok { // run out, not yet forgotten
+	if old, ok := e.storedDedup(h); ok { // run out or free, not yet forgotten
 		e.b.Delete(appendDedupAgeKey(e.key[:0], old.expiresAt, h))
+		e.dropUnseen(old.address)
 	}
-	v := dedupValue{address: a, expiresAt: e.meta.Clock + Stamp(e.meta.Options.DedupMs)}
+	e.markUnseen(a)
+	v := dedupValue{address: a, expiresAt: e.now() + Stamp(e.meta.Options.DedupMs)}
 	e.b.Set(appendDedupKey(e.key[:0], h), v.encode(e.val[:0]))
 	e.b.Set(appendDedupAgeKey(e.key[:0], v.expiresAt, h), nil)
 	if e.dedups == nil {

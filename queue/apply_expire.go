@@ -15,7 +15,7 @@ const maxRewriteBytes = 1 << 20
 //	lease    not dead           records the lease, or moves its deadline; from level 4 on not-before is when it was handed out
 //	release  not dead           attempts stay; not-before as given; drops the recorded lease
 //	claim    not dead           attempts + 1; drops the recorded lease; the claim generation moves by one per command
-//	redrive  dead, not exporting  attempts 0, round + 1
+//	redrive  dead, not exporting  attempts 0, round + 1; from level 5 on a new life begins
 //	export   dead               moves it along its export: see expirer.export
 //
 // A dead entry is also skipped, with the stored change number unchanged, when the messages that the command parked
@@ -102,6 +102,7 @@ func (x *expirer) entry(c *ExpireEntry) ExpireResult {
 	if deadKind != e.isDead || !x.apply(c, e) {
 		return r
 	}
+	x.finisher.seen(c.Address)
 	return e.result(true)
 }
 
@@ -111,7 +112,7 @@ func (x *expirer) apply(c *ExpireEntry, e *entryState) bool {
 	case ExpireUpdate:
 		e.retry.Attempts, e.retry.NotBefore, e.retry.Reason = c.Attempts, c.NotBefore, c.Reason
 		if e.retry.firstFailure == 0 {
-			e.retry.firstFailure = x.meta.Clock
+			e.retry.firstFailure = x.now()
 		}
 		x.g.c.Retries++
 		x.dropLease(c.Address, e)
@@ -176,9 +177,9 @@ func (x *expirer) die(c *ExpireEntry, e *entryState) bool {
 	}
 	e.isDead = true
 	e.dead = DeadLetter{Address: c.Address, Change: e.retry.Change, Round: e.retry.Round, Attempts: c.Attempts,
-		Reason: c.Reason, FirstFailure: e.retry.firstFailure, DeadAt: x.meta.Clock}
+		Reason: c.Reason, FirstFailure: e.retry.firstFailure, DeadAt: x.now()}
 	if e.dead.FirstFailure == 0 {
-		e.dead.FirstFailure = x.meta.Clock
+		e.dead.FirstFailure = x.now()
 	}
 	e.retry = retryValue{}
 	if x.g.config.DeadLetterQueue != "" {
@@ -204,6 +205,9 @@ func (x *expirer) redrive(c *ExpireEntry, e *entryState) bool {
 	x.b.Delete(appendGroupAddressKey(x.key[:0], kindDead, x.g.id, c.Address))
 	e.isDead = false
 	e.retry = retryValue{RetryState: RetryState{Change: d.Change + 1, Round: d.Round + 1, NotBefore: c.NotBefore}}
+	if x.meta.FormatLevel >= LevelLife {
+		e.retry.RedrivenAt = x.now()
+	}
 	x.b.Set(appendGroupAddressKey(x.key[:0], kindRetry, x.g.id, c.Address), e.retry.encode(x.val[:0]))
 	e.dead = DeadLetter{}
 	x.g.c.Dead--
@@ -227,7 +231,7 @@ func (t *tx) park(a Address, flag byte, rewritten *uint64) bool {
 		return false
 	}
 	*rewritten += h.size + 1
-	moved, err := rewriteMessage(value, h.flags|flag, h.visibleAt)
+	moved, err := rewriteMessage(value, h.flags|flag, h.visibleAt, h.expiresAt)
 	check(err)
 	t.b.Delete(appendMessageKey(t.key[:0], a))
 	t.b.Set(appendKey1(t.key[:0], kindParked, uint64(a)), moved)

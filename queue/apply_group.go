@@ -17,7 +17,7 @@ const MaxGroups = 1024
 // is refused with GroupExistsMismatch; LimitReached beyond MaxGroups.
 // Delete: range deletes, nothing is walked; UnknownGroup; MutationFenced unless the epoch is the expected one.
 // Messages that only this group held back are reclaimed by Retention commands.
-// Reset: the group starts anew at a point not below the line: finished ranges, retry state, recorded leases and dead
+// Reset: the group starts anew, as a new group would: finished ranges, retry state, recorded leases and dead
 // letters go, epoch + 1. The home stays, and so do HomeIndex and Released: no Home has been committed.
 // Configure: MutationFenced unless the config version is the expected one.
 //
@@ -108,9 +108,10 @@ func (t *tx) resetGroup(g *group, at Start) {
 	t.event.Redrive = true
 }
 
-// startOf finds the address above which a group starts: not below the line, not above the last address.
+// startOf finds the address above which a group starts: not below the earliest, not above the last address.
 func (t *tx) startOf(s Start) Address {
-	at := t.meta.Line
+	least := t.earliest()
+	at := least
 	switch s.Kind {
 	case StartLatest:
 		at = t.meta.Last
@@ -119,14 +120,15 @@ func (t *tx) startOf(s Start) Address {
 			at = Address(s.At - 1)
 		}
 	case StartTime:
-		at = min(firstSince(t.r, &t.meta, kindMessage, Stamp(s.At)), firstSince(t.r, &t.meta, kindParked, Stamp(s.At))) - 1
+		at = min(firstSince(t.r, &t.meta, kindMessage, t.meta.Line, Stamp(s.At)),
+			firstSince(t.r, &t.meta, kindParked, least, Stamp(s.At))) - 1
 	}
-	return min(max(at, t.meta.Line), t.meta.Last)
+	return min(max(at, least), t.meta.Last)
 }
 
-// firstSince finds the least address above the line of a kind of messages whose stamp is at or after a time; the next
+// firstSince finds the least address above another of a kind of messages whose stamp is at or after a time; the next
 // one to be assigned if there is none. Stamps rise with addresses, so it searches by halves.
-func firstSince(r store.Reader, m *metaValue, kind byte, at Stamp) Address {
+func firstSince(r store.Reader, m *metaValue, kind byte, above Address, at Stamp) Address {
 	it := openIter(r, []byte{kind}, []byte{kind + 1})
 	defer it.Close()
 	seek := func(a Address) (Address, bool) {
@@ -136,7 +138,7 @@ func firstSince(r store.Reader, m *metaValue, kind byte, at Stamp) Address {
 		}
 		return Address(lastU64(it.Key())), true
 	}
-	low, high := m.Line+1, m.Last+1
+	low, high := above+1, m.Last+1
 	for low < high {
 		mid := low + (high-low)/2
 		found, ok := seek(mid)

@@ -13,22 +13,23 @@ import (
 //	             buckets, and counts at most maxHousekeeping messages of the last one: propose it again for the rest.
 //	Reclaim      deletes messages that every group has finished (not in log mode, not without groups), and messages
 //	             whose expires-at has come: those are finished as expired for every group where they are neither
-//	             dead nor held by a recorded lease that runs.
+//	             dead, nor held by a recorded lease that runs, nor in a life that a redrive began (life.go).
 //	DropTo       finishes everything at or below it for every group (Expired), also what is leased, delayed or dead,
-//	             and deletes it (Dropped).
+//	             and deletes it (Dropped). It stops before a message that was redriven within the retention age.
 //	PurgeTo      the same, counted as Purged.
 //	Park         parks messages that a group has not finished, so that the line can pass them.
 //	Delayed      cancels or reschedules: Skipped when the message is no more delayed, or its visible-at is another
 //	             one or has come; UnknownMessage when it does not exist.
 //	Options      MutationFenced unless its Version is the stored one; the stored version moves by one.
 //	Retire       publishes are refused from here on.
-//	FormatLevel  never falls; LimitReached above what this version knows.
+//	FormatLevel  never falls; LimitReached above what this version knows, or with Binding a PoisonError.
 //	Forget       forgets what outboxes have published: only for those whose source exists no more.
 //	Import       takes a chunk of a saved state into a fresh shard (import.go); alone in its command.
 //	Recover      begins a new life of the shard (recovery.go); alone in its command.
 //	CheckpointID is stored, so that replicas can compare their state right after this entry.
 //
-// An empty command goes on removing entries of the delayed index that a purge left behind, like every other.
+// An empty command goes on removing entries of the delayed index that a purge left behind, and mapping what is gone
+// (gone.go), like every other.
 //
 // Version 1: as above.
 func (t *tx) retention(c *Retention, r *Result) {
@@ -44,20 +45,21 @@ func (t *tx) retention(c *Retention, r *Result) {
 		t.recover(c.Recover, r)
 		return
 	}
-	if t.imp != nil { // only options get here
+	if t.imp != nil { // only options and the level get here
 		t.setOptions(c)
 		r.Version = t.meta.Options.Version
 		return
 	}
 	t.reclaimTo(c.ReclaimLine)
 	t.reclaim(c.Reclaim)
-	t.dropTo(c.DropTo, false)
+	t.dropTo(t.spareRedriven(c.DropTo), false)
 	t.dropTo(c.PurgeTo, true)
 	t.parkAll(c.Park)
 	r.Delayed = t.changeDelayed(c.Delayed)
 	t.setOptions(c)
 	t.forgetOutboxes(c.Forget)
 	t.sweep()
+	t.mapGone()
 	r.Version = t.meta.Options.Version
 }
 
@@ -79,7 +81,7 @@ func (t *tx) setOptions(c *Retention) {
 		m.Options.Version = version + 1
 	}
 	m.Retired = m.Retired || c.Retire
-	m.FormatLevel = max(m.FormatLevel, c.FormatLevel)
+	t.raiseLevel(c.FormatLevel)
 	if c.CheckpointID != 0 {
 		m.checkpoint = c.CheckpointID
 	}
@@ -104,24 +106,13 @@ func (t *tx) reclaimTo(to Address) {
 // finishedLine is the greatest address up to which nothing in place is wanted; not much above to.
 func (t *tx) finishedLine(to Address) Address {
 	if t.meta.Options.Mode == ModeLog || len(t.liveGroups()) == 0 {
-		return t.firstInPlace(t.meta.Line+1) - 1
+		return firstOf(t.r, &t.meta, kindMessage, t.meta.Line+1) - 1
 	}
 	line := to
 	for _, id := range t.liveGroups() {
 		line = min(line, t.holdOf(id, to))
 	}
 	return line
-}
-
-// firstInPlace finds the least address at or above a that holds a message in place; the next to be assigned if none.
-func (t *tx) firstInPlace(a Address) Address {
-	it := openIter(t.r, appendMessageKey(nil, a), []byte{kindMessage + 1})
-	defer it.Close()
-	if it.First() {
-		return Address(lastU64(it.Key()))
-	}
-	check(it.Err())
-	return t.meta.Last + 1
 }
 
 // holdOf is the greatest address, up to a bound, at or below which everything that a group has not finished is
@@ -187,6 +178,9 @@ const maxReadBytes = 8 << 20
 
 // takeInPlace deletes the messages in place at or below an address, and returns how many there were.
 func (t *tx) takeInPlace(to Address) (n uint64) {
+	if to <= t.meta.Line {
+		return 0
+	}
 	t.writeCounts()
 	last := bucketOf(to)
 	t.eachCount(bucketOf(t.meta.Line+1), last, func(b uint64, v *countValue) {
@@ -275,12 +269,14 @@ func (t *tx) walkHeads(kind byte, first, last Address, f func(a Address, h *mess
 
 // moveLine records that nothing is in place at or below an address. What is gone is remembered above the least floor of
 // the groups: one that began after an address had gone, and holds something parked below it, knows of it only by this.
+// It is also remembered above the earliest start of a later group.
 func (t *tx) moveLine(to Address) {
 	t.meta.Line = to
 	s := t.goneSet()
 	if s.empty() {
 		return
 	}
+	to = t.earliest()
 	for _, id := range t.liveGroups() {
 		to = min(to, t.group(id).wm.Floor())
 	}
@@ -331,9 +327,9 @@ func (t *tx) reclaimOne(a Address) {
 	}
 	h, err := readHead(value)
 	check(err)
-	expired := h.expiresAt != 0 && h.expiresAt <= t.meta.Clock && !t.clamped
+	expired := t.expired(&h)
 	if expired {
-		t.expireFor(a)
+		t.expireFor(a, &h)
 	}
 	keeps := t.meta.Options.Mode == ModeLog || len(t.liveGroups()) == 0
 	if !expired && keeps || !t.finishedByAll(a) {
@@ -347,15 +343,16 @@ func (t *tx) reclaimOne(a Address) {
 	}
 }
 
-// expireFor finishes an expired message for the groups where it is neither dead nor leased.
-func (t *tx) expireFor(a Address) {
+// expireFor finishes an expired message for the groups where it is neither dead, nor leased, nor redriven.
+func (t *tx) expireFor(a Address, h *messageHead) {
 	for _, id := range t.liveGroups() {
 		g := t.group(id)
-		if !g.owns(a, t.meta.Last) || t.isFinished(g, a) || t.isDead(id, a) || t.isLeased(id, a) {
+		if !g.owns(a, t.meta.Last) || t.isFinished(g, a) || t.isDead(id, a) || t.isLeased(id, a) || t.livesOn(g, a, h) {
 			continue
 		}
 		t.finishFor(t.edit(id), a)
 		t.edit(id).c.Expired++
+		t.event.Expired = true
 	}
 }
 
@@ -452,7 +449,11 @@ func (t *tx) changeOne(c DelayedChange, rewritten *uint64) code.Code {
 		return code.Backpressure
 	}
 	*rewritten += h.size + 1
-	moved, err := rewriteMessage(value, h.flags, c.NewVisibleAt)
+	expiresAt := h.expiresAt
+	if t.meta.FormatLevel >= LevelLife {
+		expiresAt = h.life().from(max(h.stamp, c.NewVisibleAt)).end
+	}
+	moved, err := rewriteMessage(value, h.flags, c.NewVisibleAt, expiresAt)
 	check(err)
 	t.b.Delete(appendDelayedKey(t.key[:0], DelayedKey{h.visibleAt, c.Address}))
 	t.b.Set(appendDelayedKey(t.key[:0], DelayedKey{c.NewVisibleAt, c.Address}), nil)

@@ -35,6 +35,11 @@ func (s *QueueStateMachine) Check() (err error) {
 func (c *checker) vanished() (err error) {
 	defer recoverFault(&err)
 	c.nearOf(c.gone)
+	gone := c.rangesOf(goneSet)
+	for a := emptyTo(c.snap, &c.meta) + 1; a <= c.meta.mapped; a++ {
+		_, stored := c.stored[a]
+		invariant(10, stored != covered(gone[laneOf(a)], a), "%s is both stored and gone, or neither", a)
+	}
 	return nil
 }
 
@@ -274,10 +279,16 @@ func (c *checker) lanesOf(g *group, finished func(Address) bool) {
 // mirrors checks the records by age.
 func (c *checker) mirrors() (err error) {
 	defer recoverFault(&err)
+	named := make(map[Address]bool)
 	c.mirror("dedup", kindDedup, kindDedupAge, func(key, value []byte) []byte {
 		var d dedupValue
 		check(d.decode(value))
+		named[d.address] = true
 		return appendDedupAgeKey(nil, d.expiresAt, dedupHash(key[1:]))
+	})
+	c.each(kindUnseen, func(key, _ []byte) {
+		a := Address(lastU64(key))
+		invariant(11, named[a] && a <= c.meta.unseenTo, "%s is unseen without a dedup id, or above the bound", a)
 	})
 	c.mirror("operation", kindOp, kindOpAge, func(key, value []byte) []byte {
 		var o opValue

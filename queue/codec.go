@@ -37,7 +37,8 @@ const (
 	flagForget     // a list of outboxes to forget follows the fields
 	flagImport     // a chunk of an import follows that
 	flagRecover    // a recovery ends the command
-	retentionFlags = flagRetire | flagForget | flagImport | flagRecover
+	flagBinding    // versions up to level 4 do not decode it, and so stop their replica
+	retentionFlags = flagRetire | flagForget | flagImport | flagRecover | flagBinding
 )
 
 // Bounds of the decoder where Validate's are not structural.
@@ -380,6 +381,9 @@ func (c *Retention) append(dst []byte) []byte {
 	if c.Import != nil {
 		flags |= flagImport
 	}
+	if c.Binding {
+		flags |= flagBinding
+	}
 	if c.Recover != nil {
 		flags |= flagRecover
 	}
@@ -447,7 +451,7 @@ func (d *decoder) retention(s Stamp) *Retention {
 		c.Options = &o
 	}
 	flags := d.enum("retention flags", retentionFlags)
-	c.Retire = flags&flagRetire != 0
+	c.Retire, c.Binding = flags&flagRetire != 0, flags&flagBinding != 0
 	c.FormatLevel = d.uint32("format level")
 	c.CheckpointID = d.uint64("checkpoint id")
 	if flags&flagForget != 0 {

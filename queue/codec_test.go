@@ -111,6 +111,7 @@ func variants() map[string]Command {
 		"retention_import": &Retention{Stamp: at, Import: &Import{ID: 0xfeed, Chunk: 3, Pairs: importedPairs()}},
 		"retention_imported": &Retention{Stamp: at, Import: &Import{ID: 0xfeed, Chunk: 4,
 			Meta: (&metaValue{Meta: Meta{Applied: 9, Last: 7, FormatLevel: 3, Options: initialOptions}, nextGroup: 2}).encode(nil), Keys: 2, Bytes: 33}},
+		"retention_binding": &Retention{Stamp: at, FormatLevel: 5, Binding: true},
 		"retention_recover": &Retention{Stamp: at, Recover: &Recovery{Expected: 1 << 40}},
 		"stamp_max":         &Home{Stamp: MaxStamp, Group: math.MaxUint64, ExpectedHome: math.MaxUint64, ExpectedEpoch: math.MaxUint64, NewHome: math.MaxUint64},
 	}

@@ -159,6 +159,7 @@ type Retention struct {
 	Options      *QueueOptions   // Version names the version it was decided on
 	Retire       bool            // the queue is being deleted: publishes are refused from here
 	FormatLevel  uint32          // raise the format level
+	Binding      bool            // a replica whose version lacks FormatLevel stops, where it would refuse and differ
 	CheckpointID uint64          // marks an index for anti-entropy
 	Forget       []Producer      // outboxes (ProducerOutbox) whose source exists no more: what they have published is forgotten
 	Import       *Import         // a chunk of a saved state, for a fresh shard; it stands alone

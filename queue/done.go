@@ -151,6 +151,7 @@ func (c *rangeCursor) Close() {
 // add puts a range into a set that is being edited. It must not overlap what the set holds.
 func (t *tx) addRange(s *rangeSet, add laneRange) {
 	l := laneOf(add.first)
+	s.low[l] = min(s.low[l], add.first)
 	top := &s.top[l]
 	switch {
 	case top.last == 0:

@@ -8,3 +8,10 @@ func LowerMaxNear(t *testing.T, n int) {
 	t.Cleanup(func() { maxNear = before })
 	maxNear = n
 }
+
+// LowerMaxMapped makes the steps of mapGone small, for a test that does not run beside others.
+func LowerMaxMapped(t *testing.T, n int) {
+	before := maxMapped
+	t.Cleanup(func() { maxMapped = before })
+	maxMapped = n
+}

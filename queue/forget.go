@@ -44,6 +44,9 @@ func (t *tx) forgetDedups() {
 			if _, renewed := t.dedups[h]; renewed {
 				return // remember has replaced it
 			}
+			if v, ok := t.storedDedup(h); ok {
+				t.dropUnseen(v.address)
+			}
 			t.b.Delete(key)
 			t.b.Delete(appendDedupKey(t.key[:0], h))
 		})

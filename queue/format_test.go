@@ -40,7 +40,12 @@ func storedValues(t testing.TB) map[string][]byte {
 	dead := DeadLetter{Change: 4, Round: 1, Attempts: 5, Reason: "lease ran out", FirstFailure: 1, DeadAt: 2, ExportNumber: 8, ExportState: ExportExporting, Target: 40}
 	op := opValue{expiresAt: 1_764_543_600_000, fingerprint: 0x0123456789abcdef, result: EncodeResult(nil, &Result{Code: 0x7000, Group: 6})}
 	count := countValue{messages: 10, bytes: 2560, parked: 2, parkedBytes: 512, delayed: 1}
+	raised, redriven := meta, retry
+	raised.FormatLevel, raised.mapped, raised.unseenTo = LevelLife, 95, 480
+	redriven.RedrivenAt = 1_764_457_198_000
 	return map[string][]byte{
+		"meta2":         raised.encode(nil),
+		"retry2":        redriven.encode(nil),
 		"meta":          meta.encode(nil),
 		"message":       messageValue(t, fullMessage(), messageHead{stamp: 1_764_457_200_123, visibleAt: 9, expiresAt: 10, producer: Producer{Kind: ProducerClient, ID: 0xfeedface}, seq: 20}),
 		"message_plain": messageValue(t, &Message{Body: []byte("hello")}, messageHead{stamp: 1_764_457_200_123}),
@@ -77,7 +82,7 @@ func messageValue(t testing.TB, m *Message, h messageHead) []byte {
 // decodeStored decodes a value of a kind and encodes it again.
 func decodeStored(kind string, b []byte) ([]byte, error) {
 	switch kind {
-	case "meta":
+	case "meta", "meta2":
 		var v metaValue
 		err := v.decode(b)
 		return v.encode(nil), err
@@ -102,7 +107,7 @@ func decodeStored(kind string, b []byte) ([]byte, error) {
 			return nil, err
 		}
 		return v.encode(nil), nil
-	case "retry":
+	case "retry", "retry2":
 		var v retryValue
 		err := v.decode(b)
 		return v.encode(nil), err
@@ -188,7 +193,7 @@ func TestStoredMessageKeepsEverything(t *testing.T) {
 	b[len(b)-10] ^= 1 // the reader got copies
 	require.Equal(t, "first", string(got.Body))
 
-	moved, err := rewriteMessage(messageValue(t, m, head), messageDelayed, 1<<40)
+	moved, err := rewriteMessage(messageValue(t, m, head), messageDelayed, 1<<40, 3)
 	require.NoError(t, err)
 	got, err = readMessage(77, true, moved)
 	require.NoError(t, err)
@@ -248,6 +253,7 @@ func keysInOrder() [][]byte {
 		appendKey2(nil, kindExport, 1, 255),
 		appendKey2(nil, kindExport, 1, 256),
 		importKey,
+		appendKey1(nil, kindUnseen, 5),
 		{kindEnd},
 	}
 }

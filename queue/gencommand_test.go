@@ -72,6 +72,9 @@ func (g *generator) stamp() queue.Stamp {
 
 func (g *generator) command() queue.Command {
 	s := g.stamp()
+	if g.n.level < 5 && g.chance("raise", 3) {
+		return &queue.Retention{Stamp: s, FormatLevel: 5, Binding: true}
+	}
 	if len(g.n.groups) == 0 && (g.strict || g.chance("first group", 60)) {
 		return g.create(s)
 	}
@@ -526,6 +529,7 @@ func (g *generator) queueOptions() *queue.QueueOptions {
 		o.Ordering = queue.OrderKey - o.Ordering
 	case 5:
 		o.Mode = queue.ModeLog - o.Mode
+		o.RetainMs = pick(g, "retain ms", uint64(0), 10_000, 600_000)
 	case 6:
 		o.TTLMs = 3000 - o.TTLMs
 	case 7:

@@ -258,17 +258,6 @@ func (t *tx) goneSet() *rangeSet {
 	return t.s.gone
 }
 
-// vanish records that an address above the line exists for nobody any more. Every group that owns it has finished it.
-func (t *tx) vanish(a Address) {
-	if a <= t.meta.Line {
-		return
-	}
-	if t.gone == nil {
-		t.gone = t.s.gone.clone()
-	}
-	t.addRange(t.gone, laneRange{a, a})
-}
-
 // settle recomputes all lanes of a group and writes it.
 func (t *tx) settle(g *group) {
 	for l := range lanes {
@@ -293,7 +282,10 @@ func (t *tx) raise(g *group, a Address) {
 
 // begins makes the group start above a.
 func (t *tx) begins(g *group, a Address) {
-	g.start, g.hold, g.wm = a, a, NewWatermark(a)
+	for a < t.meta.Line && t.meta.unmapped() { // only if housekeeping is behind
+		t.mapGone()
+	}
+	g.start, g.hold, g.wm = a, max(a, t.meta.Line), NewWatermark(a)
 	for l := range lanes {
 		g.setNext(l, t.freeFrom(g, firstInLane(l, a)))
 	}

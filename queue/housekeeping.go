@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 )
@@ -11,9 +12,11 @@ type Chores struct {
 	Reclaim []Address // expired messages, and parked ones that no group wants any more
 	Park    []Address // stragglers of a stalled line
 	DropTo  Address   // log mode: retention has passed these
-	Sweep   bool      // an empty Retention goes on sweeping the delayed index
+	Sweep   bool      // an empty Retention goes on sweeping the delayed index, or mapping what is gone
 	// Next is where the next look for expired and unwanted messages goes on; 0: it came to the end.
 	Next Address
+	// Again is when the next of the messages that this call looked at expires; 0: none does.
+	Again Stamp
 }
 
 // Empty says whether there is nothing to propose. An idle shard writes nothing.
@@ -44,9 +47,10 @@ func (s *QueueStateMachine) Chores(now Stamp, from Address) (c Chores, err error
 	k := s.everything()
 	defer k.close()
 	k.now = now
-	c.Sweep = k.meta.sweeping
+	c.Sweep = k.meta.sweeping || k.meta.unmapped()
 	k.line(&c)
 	k.scan(&c, from, s.expiry.needed())
+	c.Again = k.again
 	s.expiry.looked(k.sawExpiry, c.Next == 0)
 	if k.meta.Options.Mode == ModeLog {
 		c.DropTo = k.retained()
@@ -102,13 +106,18 @@ type housekeeper struct {
 	now       Stamp
 	groups    []*group
 	sawExpiry bool
+	again     Stamp
 }
 
 // line finds how far the line can move, and the stragglers if it is stalled.
 func (k *housekeeper) line(c *Chores) {
 	m := &k.meta
 	if m.Options.Mode == ModeLog || len(k.groups) == 0 {
-		if first := k.firstInPlace(m.Line + 1); first-1 > m.Line {
+		first := firstOf(k.snap, m, kindMessage, m.Line+1)
+		if m.FormatLevel < LevelLife { // no group could start below the line
+			first = min(first, firstOf(k.snap, m, kindParked, m.Line+1))
+		}
+		if first-1 > m.Line {
 			c.Line = first - 1
 		}
 		return
@@ -126,16 +135,6 @@ func (k *housekeeper) line(c *Chores) {
 	if k.stalled(lowest, wanted, most) {
 		c.Park = k.stragglers(lowest)
 	}
-}
-
-func (k *housekeeper) firstInPlace(a Address) Address {
-	it := openIter(k.snap, appendMessageKey(nil, a), []byte{kindMessage + 1})
-	defer it.Close()
-	if it.First() {
-		return Address(lastU64(it.Key()))
-	}
-	check(it.Err())
-	return k.meta.Last + 1
 }
 
 // hold looks for the lowest unfinished address of a group that is in place, a bounded number of parked ones on.
@@ -259,17 +258,25 @@ func nextKey(cursors ...*keyCursor) Address {
 }
 
 func (k *housekeeper) reclaimable(w *wants, a Address, parked bool, h *messageHead) bool {
-	if h.expiresAt != 0 && h.expiresAt <= k.now {
-		return !w.held(a, k.now)
+	old := k.meta.FormatLevel < LevelLife
+	l := h.life()
+	if l.over(k.now) {
+		ends, held := k.expiry(w, a, l)
+		return !held || ends && !old // at an old level apply would also end the life that a redrive began
+	}
+	k.lookAgain(l.end)
+	if old && !slices.ContainsFunc(k.groups, func(g *group) bool { return g.owns(a, k.meta.Last) }) {
+		return false // see adoptOrphans
 	}
 	return parked && k.meta.Options.Mode == ModeWork && len(k.groups) > 0 && !w.any(a)
 }
 
 // wants tells what groups still want, or hold on to.
 type wants struct {
-	walks  []*unfinished
-	dead   []keyCursor
-	leases []keyCursor
+	walks   []*unfinished
+	dead    []keyCursor
+	leases  []keyCursor
+	retries []keyCursor
 }
 
 func (k *housekeeper) wants() *wants {
@@ -278,6 +285,7 @@ func (k *housekeeper) wants() *wants {
 		w.walks = append(w.walks, newUnfinished(k.snap, g, k.gone, k.meta.Last))
 		w.dead = append(w.dead, groupCursorOf(k.snap, kindDead, g.id, g.c.Dead > 0))
 		w.leases = append(w.leases, groupCursorOf(k.snap, kindLease, g.id, g.c.Leased > 0))
+		w.retries = append(w.retries, groupCursorOf(k.snap, kindRetry, g.id, g.c.Retrying > 0))
 	}
 	return w
 }
@@ -287,6 +295,7 @@ func (w *wants) close() {
 		w.walks[i].close()
 		w.dead[i].close()
 		w.leases[i].close()
+		w.retries[i].close()
 	}
 }
 
@@ -299,58 +308,44 @@ func (w *wants) any(a Address) bool {
 	return false
 }
 
-// held says whether a message is a dead letter, or leased at a time, somewhere, so that expiry must leave it.
-func (w *wants) held(a Address, now Stamp) bool {
-	for i := range w.dead {
-		if w.dead[i].has(a) {
-			return true
-		}
-		if w.leases[i].has(a) {
-			l, err := readLease(w.leases[i].value())
-			check(err)
-			if l.Deadline > now {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// retained finds up to where log mode's retention drops: by age, messages and bytes, the last two by whole buckets.
-func (k *housekeeper) retained() Address {
-	o, m := &k.meta.Options, &k.meta
-	to := Address(0)
-	if o.RetainMs > 0 && k.now > Stamp(o.RetainMs) {
-		since := firstSince(k.snap, m, kindMessage, k.now-Stamp(o.RetainMs))
-		to = max(to, since-1)
-	}
-	if o.RetainMessages > 0 && m.Counters.Messages > o.RetainMessages || o.RetainBytes > 0 && m.Counters.Bytes > o.RetainBytes {
-		to = max(to, k.beyondSize())
-	}
-	if to <= m.Line {
-		return 0
-	}
-	return to
-}
-
-// beyondSize finds the last address of the newest bucket without which a limit of retention is still reached.
-func (k *housekeeper) beyondSize() (to Address) {
-	o, messages, bytes := &k.meta.Options, k.meta.Counters.Messages, k.meta.Counters.Bytes
-	it := openIter(k.snap, []byte{kindCount}, []byte{kindCount + 1})
-	defer it.Close()
-	for ok := it.First(); ok; ok = it.Next() {
-		raw, err := it.Value()
-		check(err)
-		var v countValue
-		check(v.decode(raw))
-		messages, bytes = messages-v.messages-v.parked, bytes-v.bytes-v.parkedBytes
-		enough := o.RetainMessages > 0 && messages >= o.RetainMessages || o.RetainBytes > 0 && bytes >= o.RetainBytes
-		if last := bucketLast(lastU64(it.Key())); enough && last < k.meta.Last {
-			to = last
+// expiry looks at a message whose first life is over. ends says that a group can finish the message as expired now.
+// held says that a group keeps the message: as a dead letter, under a lease, or for the life that a redrive began.
+func (k *housekeeper) expiry(w *wants, a Address, first life) (ends, held bool) {
+	for i, u := range w.walks {
+		if x, ok := u.next(a); !ok || x != a {
 			continue
 		}
-		break
+		if l := w.lifeIn(i, a, first); l.over(k.now) {
+			ends = true
+		} else {
+			held = true
+			k.lookAgain(l.end)
+		}
 	}
-	check(it.Err())
-	return to
+	return ends, held
+}
+
+// lifeIn is the life of an unfinished message in the i-th group, lengthened by a recorded lease.
+func (w *wants) lifeIn(i int, a Address, l life) life {
+	if w.dead[i].has(a) {
+		return life{}
+	}
+	if w.retries[i].has(a) {
+		r, err := readRetryState(w.retries[i].value())
+		check(err)
+		l = l.in(&r)
+	}
+	if l.end != 0 && w.leases[i].has(a) {
+		lease, err := readLease(w.leases[i].value())
+		check(err)
+		l.end = max(l.end, lease.Deadline)
+	}
+	return l
+}
+
+// lookAgain notes a time at which a message expires; 0 is none.
+func (k *housekeeper) lookAgain(at Stamp) {
+	if at != 0 && (k.again == 0 || at < k.again) {
+		k.again = at
+	}
 }

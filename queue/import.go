@@ -17,7 +17,7 @@ import (
 //	a Recovery      ends the import (recovery.go)
 //
 // From the first chunk on until the Recovery the shard has an import record, and refuses every other command but a change of
-// its options. Until the last chunk its keys mean nothing: no read shows them.
+// its options or its level. Until the last chunk its keys mean nothing: no read shows them.
 
 const (
 	// MaxImportBytes bounds the pairs of one chunk, unless it is a single larger one.
@@ -106,7 +106,10 @@ func (i *importValue) mayApply(c Command) bool {
 		return true
 	}
 	plain := Retention{Stamp: r.Stamp, Options: r.Options}
-	return r.Options != nil && bytes.Equal(appendCommand(nil, r), appendCommand(nil, &plain))
+	if r.Binding {
+		plain.FormatLevel, plain.Binding = r.FormatLevel, true
+	}
+	return (r.Options != nil || r.Binding) && bytes.Equal(appendCommand(nil, r), appendCommand(nil, &plain))
 }
 
 // importChunk takes one chunk. Result.Version is the chunk that is due.

@@ -24,7 +24,8 @@ const (
 	kindCount       = 0x11 // bucket of bucketSize addresses
 	kindExport      = 0x12 // group id, export number
 	kindImport      = 0x13 // –: an import that is under way
-	kindEnd         = 0x14 // above all keys
+	kindUnseen      = 0x14 // address
+	kindEnd         = 0x15 // above all keys
 )
 
 const (
@@ -34,7 +35,7 @@ const (
 	bucketSize = 4096
 	// dedupHashBytes is how much of SHA-256 of a dedup id names it. Part of the format.
 	dedupHashBytes = 16
-	// goneSet is the group id under which done ranges say that an address above the least floor of the groups exists no more.
+	// goneSet is the group id under which done ranges say that an address exists no more (gone.go).
 	goneSet GroupID = 0
 )
 

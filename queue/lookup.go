@@ -43,7 +43,7 @@ func (s *QueueStateMachine) everything() *housekeeper {
 }
 
 // Browse reads stored messages in address order from an address on: at most limit, and little more than maxBytes of
-// bodies. Messages that every group of a work-mode queue has finished are left out, though they may still be stored.
+// payload. Messages that every group of a work-mode queue has finished are left out, though they may still be stored.
 // next is where to go on, 0 at the end; a call may return fewer than limit, even none, and a next.
 func (s *QueueStateMachine) Browse(from Address, limit, maxBytes int) (list []StoredMessage, next Address, err error) {
 	defer recoverFault(&err)
@@ -75,7 +75,7 @@ func (s *QueueStateMachine) Browse(from Address, limit, maxBytes int) (list []St
 			m, err := readMessage(a, cur == &parked, cur.value())
 			check(err)
 			list = append(list, m)
-			size += len(m.Body)
+			size += m.Bytes()
 		}
 		a++
 	}

@@ -135,6 +135,9 @@ func (p *pair) keepHouse(t *rapid.T) {
 		if round == 50 {
 			t.Fatalf("housekeeping does not come to an end: %+v", c)
 		}
+		if kept := p.naive.firstRetained(now); c.DropTo >= kept && p.naive.ordered() {
+			t.Fatalf("housekeeping drops up to %s, and %s is within the retention age", c.DropTo, kept)
+		}
 		if from = c.Next; !c.Empty() {
 			p.apply(t, c.Retention(now))
 		}
@@ -153,12 +156,18 @@ func (n *naive) kept(now queue.Stamp) error {
 		if !m.Parked && (keeps || !n.finishedByAll(a)) {
 			line = min(line, a-1)
 		}
-		if m.Parked && !keeps && n.finishedByAll(a) {
+		if n.level < 5 && keeps && a > n.line {
+			line = min(line, a-1)
+		}
+		if m.Parked && !keeps && n.finishedByAll(a) && (n.level >= 5 || a > n.leastStart()) {
 			return fmt.Errorf("%s is parked and nobody wants it", a)
 		}
-		if m.ExpiresAt != 0 && m.ExpiresAt <= now && !n.held(a) {
+		if over(m.end(nil), now) && !n.held(a) {
 			return fmt.Errorf("%s has run out", a)
 		}
+	}
+	if stored := n.addresses(); len(stored) > 0 && stored[0] < n.firstRetained(now) {
+		return fmt.Errorf("%s is beyond the retention age", stored[0])
 	}
 	if n.line != line {
 		return fmt.Errorf("the line is %s, and could be %s", n.line, line)
@@ -166,10 +175,10 @@ func (n *naive) kept(now queue.Stamp) error {
 	return nil
 }
 
-// held says whether a group has a message dead or leased.
+// held says whether a group has a message dead, leased, or redriven and alive.
 func (n *naive) held(a queue.Address) bool {
 	for _, g := range n.groups {
-		if _, leased := g.leases[a]; leased || g.dead[a] != nil {
+		if _, leased := g.leases[a]; leased || g.dead[a] != nil || !over(n.messages[a].end(g.retries[a]), n.clock) {
 			return true
 		}
 	}
@@ -210,6 +219,7 @@ func (s *shards) open() *queuetest.Machine {
 // an older one, some are late copies of earlier ones, some carry stamps far ahead. Everything that can be read must be
 // the same after each. Some runs begin far up, across the border of two buckets.
 func TestModel(t *testing.T) {
+	queue.LowerMaxMapped(t, 2)
 	machines := newShards(t)
 	reached := map[string]int{}
 	rapid.Check(t, func(rt *rapid.T) {

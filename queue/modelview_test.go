@@ -157,7 +157,8 @@ func (n *naive) state(g *naiveGroup, a queue.Address) observedState {
 
 func (n *naive) deliverable(g *naiveGroup, a queue.Address) queue.Deliverable {
 	m := n.messages[a]
-	d := queue.Deliverable{Address: a, VisibleAt: m.VisibleAt, ExpiresAt: m.ExpiresAt, Parked: m.Parked, Size: int(m.size)}
+	d := queue.Deliverable{Address: a, VisibleAt: m.VisibleAt, ExpiresAt: m.end(g.retries[a]), Parked: m.Parked,
+		Size: int(m.size)}
 	if n.options.Ordering == queue.OrderKey {
 		d.Key = m.Key
 	}

@@ -28,11 +28,13 @@ type naive struct {
 	ops       map[uint64]naiveOp
 	groups    map[queue.GroupID]*naiveGroup
 	nextGroup queue.GroupID
+	unseen    map[queue.Address]bool // published from level 5 on, and no consumer has had it
 
 	// Of the command being applied.
-	stamp   queue.Stamp
-	clamped bool
-	used    map[queue.Producer]*naiveProducer
+	stamp      queue.Stamp
+	clamped    bool
+	lastBefore queue.Address
+	used       map[queue.Producer]*naiveProducer
 }
 
 type naiveMessage struct {
@@ -93,7 +95,7 @@ type naiveRetry struct {
 }
 
 func newNaive() *naive {
-	n := &naive{level: queue.NewShardFormatLevel, nextGroup: 1,
+	n := &naive{level: queue.NewShardFormatLevel, nextGroup: 1, unseen: map[queue.Address]bool{},
 		messages: map[queue.Address]*naiveMessage{}, producers: map[queue.Producer]*naiveProducer{},
 		dedups: map[string]naiveDedup{}, ops: map[uint64]naiveOp{}, groups: map[queue.GroupID]*naiveGroup{}}
 	n.options.EnsureDefaults()
@@ -104,7 +106,7 @@ func (n *naive) apply(index queue.Index, c queue.Command) queue.Result {
 	if index <= n.applied {
 		return queue.Result{Code: code.Unknown, Index: index, Clock: n.clock}
 	}
-	n.applied = index
+	n.applied, n.lastBefore = index, n.last
 	n.tick(c.CommandStamp())
 	n.used = map[queue.Producer]*naiveProducer{}
 	r := queue.Result{Code: code.OK}
@@ -167,7 +169,7 @@ func (n *naive) once(id uint64, same queue.Command, r *queue.Result, apply func(
 		return
 	}
 	apply()
-	n.ops[id] = naiveOp{command: command, result: *r, expiresAt: n.clock + 24*queue.Hour}
+	n.ops[id] = naiveOp{command: command, result: *r, expiresAt: n.now() + 24*queue.Hour}
 }
 
 // forget: a clamped command forgets nothing by age.
@@ -258,7 +260,7 @@ func (n *naive) mayStore(p *queue.Publish, m *queue.Message) bool {
 			return false
 		}
 	}
-	if d, ok := n.dedups[string(m.DedupID)]; ok && len(m.DedupID) > 0 && (n.clamped || d.expiresAt > n.clock) {
+	if d, ok := n.dedups[string(m.DedupID)]; ok && len(m.DedupID) > 0 && n.known(d) {
 		return false
 	}
 	c := n.admit(m, 0, 0)
@@ -324,7 +326,7 @@ func (n *naive) publish(p *queue.Publish) queue.PublishResult {
 	if x != nil {
 		n.used[p.Producer] = x
 		x.begin(p)
-		x.use = max(x.use, n.clock-n.clock%60_000)
+		x.use = max(x.use, n.now()-n.now()%60_000)
 	}
 	r := queue.PublishResult{Code: code.OK}
 	for i := range p.Messages {
@@ -427,8 +429,7 @@ func (n *naive) classify(p *queue.Publish, m *queue.Message, x *naiveProducer) (
 		}
 	}
 	if len(m.DedupID) > 0 {
-		// A clamped command forgets nothing by age.
-		if d, ok := n.dedups[string(m.DedupID)]; ok && (n.clamped || d.expiresAt > n.clock) {
+		if d, ok := n.dedups[string(m.DedupID)]; ok && n.known(d) {
 			return d.address, true, code.OK
 		}
 	}
@@ -470,12 +471,16 @@ func (n *naive) message(p *queue.Publish, m *queue.Message, x *naiveProducer) qu
 func (n *naive) append(p *queue.Publish, m *queue.Message) queue.Address {
 	n.last++
 	s := &naiveMessage{size: uint64(m.Bytes())}
-	s.StoredMessage = queue.StoredMessage{Address: n.last, Stamp: n.clock, ExpiresAt: m.ExpiresAt,
+	s.StoredMessage = queue.StoredMessage{Address: n.last, Stamp: n.now(), ExpiresAt: m.ExpiresAt,
 		Producer: p.Producer, Seq: m.Seq, Key: m.Key, Headers: m.Headers, Body: m.Body}
 	if s.ExpiresAt == 0 && n.options.TTLMs > 0 {
 		s.ExpiresAt = n.clock + queue.Stamp(n.options.TTLMs)
+		if n.level >= 5 {
+			s.ExpiresAt = max(n.now(), m.VisibleAt) + queue.Stamp(n.options.TTLMs)
+		}
 	}
-	if m.VisibleAt > n.clock {
+	n.unseen[n.last] = n.level >= 5
+	if m.VisibleAt > n.now() {
 		s.VisibleAt, s.Parked, s.delayed = m.VisibleAt, true, true
 	}
 	n.messages[n.last] = s
@@ -483,7 +488,7 @@ func (n *naive) append(p *queue.Publish, m *queue.Message) queue.Address {
 		g.assigned[n.last] = true
 	}
 	if len(m.DedupID) > 0 {
-		n.dedups[string(m.DedupID)] = naiveDedup{n.last, n.clock + queue.Stamp(n.options.DedupMs)}
+		n.dedups[string(m.DedupID)] = naiveDedup{n.last, n.now() + queue.Stamp(n.options.DedupMs)}
 	}
 	c := &n.counters
 	c.Published++
@@ -584,6 +589,7 @@ func (n *naive) ackOne(g *naiveGroup, a queue.Address) queue.AckState {
 	case g.dead[a] != nil && g.dead[a].ExportState >= queue.ExportExporting:
 		return queue.AckDead
 	}
+	delete(n.unseen, a)
 	f := acked
 	if g.dead[a] != nil {
 		f = purged
@@ -658,9 +664,12 @@ func (n *naive) create(c *queue.Group, r *queue.Result) {
 	describe(r, g)
 }
 
-// begin makes a group start anew: what is stored above its start is its own.
-func (n *naive) begin(g *naiveGroup, s queue.Start) {
-	start := n.line
+func (n *naive) startOf(s queue.Start) queue.Address {
+	least := n.line
+	if stored := n.addresses(); n.level >= 5 && len(stored) > 0 {
+		least = min(least, stored[0]-1)
+	}
+	start := least
 	switch s.Kind {
 	case queue.StartLatest:
 		start = n.last
@@ -669,12 +678,20 @@ func (n *naive) begin(g *naiveGroup, s queue.Start) {
 	case queue.StartTime:
 		start = n.last
 		for a, m := range n.messages {
-			if a > n.line && m.Stamp >= queue.Stamp(s.At) {
+			if a > least && m.Stamp >= queue.Stamp(s.At) {
 				start = min(start, a-1)
 			}
 		}
+		if !n.ordered() {
+			start = min(n.bisect(false, n.line, queue.Stamp(s.At)), n.bisect(true, least, queue.Stamp(s.At))) - 1
+		}
 	}
-	g.info.Start = min(max(start, n.line), n.last)
+	return min(max(start, least), n.last)
+}
+
+// begin makes a group start anew: what is stored above its start is its own.
+func (n *naive) begin(g *naiveGroup, s queue.Start) {
+	g.info.Start = n.startOf(s)
 	g.floor = g.info.Start
 	g.assigned, g.fates = map[queue.Address]bool{}, map[queue.Address]fate{}
 	g.retries, g.leases = map[queue.Address]*naiveRetry{}, map[queue.Address]queue.RecordedLease{}
@@ -713,6 +730,9 @@ func (n *naive) expire(c *queue.Expire, r *queue.Result) {
 	claimed := false
 	for i := range c.Entries {
 		e := n.expireOne(g, &c.Entries[i])
+		if e.Applied {
+			delete(n.unseen, c.Entries[i].Address)
+		}
 		claimed = claimed || e.Applied && c.Entries[i].Kind == queue.ExpireClaim
 		r.Expires = append(r.Expires, e)
 	}
@@ -758,7 +778,7 @@ func (n *naive) expireOne(g *naiveGroup, e *queue.ExpireEntry) queue.ExpireResul
 		x.Attempts, x.NotBefore, x.Reason = e.Attempts, e.NotBefore, e.Reason
 		g.info.Counters.Retries++
 		if x.firstFailure == 0 {
-			x.firstFailure = n.clock
+			x.firstFailure = n.now()
 		}
 	case queue.ExpireRelease:
 		x.NotBefore = e.NotBefore
@@ -772,9 +792,9 @@ func (n *naive) die(g *naiveGroup, e *queue.ExpireEntry, x *naiveRetry) *queue.D
 	delete(g.retries, e.Address)
 	delete(g.leases, e.Address)
 	d := &queue.DeadLetter{Address: e.Address, Change: x.Change + 1, Round: x.Round, Attempts: e.Attempts,
-		Reason: e.Reason, FirstFailure: x.firstFailure, DeadAt: n.clock}
+		Reason: e.Reason, FirstFailure: x.firstFailure, DeadAt: n.now()}
 	if d.FirstFailure == 0 {
-		d.FirstFailure = n.clock
+		d.FirstFailure = n.now()
 	}
 	if g.info.Config.DeadLetterQueue != "" {
 		g.exports++
@@ -797,6 +817,9 @@ func (n *naive) expireDead(g *naiveGroup, e *queue.ExpireEntry, d *queue.DeadLet
 		delete(g.dead, e.Address)
 		g.info.Counters.Redriven++
 		x := &naiveRetry{RetryState: queue.RetryState{Change: d.Change + 1, Round: d.Round + 1, NotBefore: e.NotBefore}}
+		if n.level >= 5 {
+			x.RedrivenAt = n.now()
+		}
 		g.retries[e.Address] = x
 		return queue.ExpireResult{Applied: true, Change: x.Change, Round: x.Round}
 	case e.Kind == queue.ExpireExport && e.ExportState == queue.ExportExporting && d.ExportState < queue.ExportExporting:
@@ -833,7 +856,7 @@ func (n *naive) retention(c *queue.Retention, r *queue.Result) {
 	case c.Options != nil && c.Options.Version != n.options.Version:
 		r.Code = code.MutationFenced
 		return
-	case c.FormatLevel > queue.NewShardFormatLevel:
+	case c.FormatLevel > 5:
 		r.Code = code.LimitReached
 		return
 	}
@@ -841,7 +864,7 @@ func (n *naive) retention(c *queue.Retention, r *queue.Result) {
 	for _, a := range c.Reclaim {
 		n.reclaim(a)
 	}
-	n.drop(c.DropTo, false)
+	n.drop(n.spare(c.DropTo), false)
 	n.drop(c.PurgeTo, true)
 	for _, a := range c.Park {
 		if m := n.messages[a]; m != nil && a > n.line && !n.finishedByAll(a) {
@@ -861,7 +884,10 @@ func (n *naive) retention(c *queue.Retention, r *queue.Result) {
 		delete(n.producers, p)
 	}
 	n.retired = n.retired || c.Retire
-	n.level = max(n.level, c.FormatLevel)
+	if n.level < 5 && c.FormatLevel == 5 {
+		n.level = 5
+		n.adopt()
+	}
 	r.Version = n.options.Version
 }
 
@@ -911,11 +937,12 @@ func (n *naive) reclaim(a queue.Address) {
 	if m == nil {
 		return
 	}
-	ranOut := m.ExpiresAt != 0 && m.ExpiresAt <= n.clock && !n.clamped
+	ranOut := over(m.ExpiresAt, n.clock) && !n.clamped && (n.level < 5 || over(m.end(nil), n.clock))
 	if ranOut {
 		for _, g := range n.groups {
 			l, leased := g.leases[a]
-			if !g.finished(a) && g.dead[a] == nil && !(leased && l.Deadline > n.clock) {
+			livesOn := n.level >= 5 && !over(m.end(g.retries[a]), n.clock)
+			if !g.finished(a) && !livesOn && g.dead[a] == nil && !(leased && l.Deadline > n.clock) {
 				g.finish(a, expired)
 			}
 		}
@@ -971,6 +998,9 @@ func (n *naive) changeDelayed(d queue.DelayedChange) code.Code {
 	case !m.delayed || m.VisibleAt != d.Expected || m.VisibleAt <= n.clock:
 		return code.Skipped
 	case d.NewVisibleAt != 0:
+		if n.level >= 5 && m.ExpiresAt != 0 {
+			m.ExpiresAt = max(m.Stamp, d.NewVisibleAt) + m.ttl()
+		}
 		m.VisibleAt = d.NewVisibleAt
 		return code.OK
 	}

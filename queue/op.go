@@ -34,7 +34,7 @@ func (t *tx) once(id, fingerprint uint64, r *Result, apply func()) {
 }
 
 func (t *tx) keepOp(id, fingerprint uint64, r *Result) {
-	v := opValue{expiresAt: t.meta.Clock + opKept, fingerprint: fingerprint, result: EncodeResult(nil, r)}
+	v := opValue{expiresAt: t.now() + opKept, fingerprint: fingerprint, result: EncodeResult(nil, r)}
 	t.b.Set(appendKey1(t.key[:0], kindOp, id), v.encode(t.val[:0]))
 	t.b.Set(appendKey2(t.key[:0], kindOpAge, uint64(v.expiresAt), id), nil)
 }

@@ -156,7 +156,7 @@ func (e *enqueuer) stale(x *producer, p *Publish) bool {
 		return false
 	}
 	x.v.epoch, x.v.recovery = p.ProducerEpoch, now-1
-	x.v.use = e.meta.Clock - e.meta.Clock%useGrain
+	x.v.use = e.now() - e.now()%useGrain
 	x.changed = true
 	return true
 }
@@ -170,7 +170,7 @@ func begins(p *Publish) bool {
 func (e *enqueuer) touch(x *producer, p *Publish) {
 	before := *x.v
 	x.v.renew(p, e.meta.RecoveryNumber)
-	x.v.use = max(x.v.use, e.meta.Clock-e.meta.Clock%useGrain)
+	x.v.use = max(x.v.use, e.now()-e.now()%useGrain)
 	if before.epoch != x.v.epoch || before.recovery != x.v.recovery || before.low != x.v.low || before.use != x.v.use {
 		x.changed = x.changed || x.stored
 	}

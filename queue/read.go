@@ -92,6 +92,8 @@ type RetryState struct {
 	Attempts  uint32
 	NotBefore Stamp
 	Reason    string
+	// RedrivenAt is the time of the last redrive; 0: there was none, or it was applied below LevelLife.
+	RedrivenAt Stamp
 }
 
 // RecordedLease is a lease that apply knows.
@@ -107,7 +109,7 @@ type RecordedLease struct {
 type Deliverable struct {
 	Address   Address
 	VisibleAt Stamp
-	ExpiresAt Stamp
+	ExpiresAt Stamp // for this group: see StoredMessage.LifeEnd
 	Parked    bool
 	Key       []byte // nil in queues without key order
 	Size      int    // bytes of body, headers and key
@@ -157,7 +159,7 @@ type Reader interface {
 	// Deliverables lists unfinished, not dead messages of a group with from <= address in address order,
 	// at most limit, and the address to go on from (0: the end was reached). Parked messages are included
 	// (delayed ones too: VisibleAt tells) only when withParked; a home of a queue without key order takes
-	// delayed messages from Due and stragglers once from ParkedStragglers.
+	// delayed messages from Due.
 	Deliverables(id GroupID, from Address, limit int, withParked bool) ([]Deliverable, Address, error)
 	// ParkedStragglers lists parked, not delayed-in-the-index, unfinished messages of a group from an address on.
 	ParkedStragglers(id GroupID, from Address, limit int) ([]Deliverable, Address, error)
@@ -191,5 +193,6 @@ type Applied struct {
 	Delayed  bool      // the delayed index got a new entry or a change
 	Exports  []GroupID // groups of which a dead letter got an export number, or moved along its export
 	Redrive  bool      // some messages became deliverable out of order (redrive, purge, reset)
+	Expired  bool      // a group has finished a message whose life was over
 	Groups   []GroupID // groups created, deleted, reset, configured, or given a home
 }

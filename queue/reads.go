@@ -243,7 +243,7 @@ func (l *lister) describe(a Address, parked bool) Deliverable {
 	}
 	h, err := readHead(c.value())
 	check(err)
-	d := Deliverable{Address: a, VisibleAt: h.visibleAt, ExpiresAt: h.expiresAt, Parked: parked, Size: int(h.size)}
+	d := Deliverable{Address: a, VisibleAt: h.visibleAt, Parked: parked, Size: int(h.size)}
 	if l.meta.Options.Ordering == OrderKey && len(h.key) > 0 {
 		d.Key = append([]byte(nil), h.key...)
 	}
@@ -251,6 +251,7 @@ func (l *lister) describe(a Address, parked bool) Deliverable {
 		d.Retry, err = readRetryState(l.retry.value())
 		check(err)
 	}
+	d.ExpiresAt = h.life().in(&d.Retry).end
 	if d.HasLease = l.lease.has(a); d.HasLease {
 		d.Lease, err = readLease(l.lease.value())
 		check(err)

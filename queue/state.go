@@ -12,14 +12,12 @@ import (
 	"github.com/tierq/tierq/queue/store"
 )
 
-// NewShardFormatLevel is the format level that a new shard starts at.
+// NewShardFormatLevel is the format level that a new shard starts at. Replicas of all versions must agree on that
+// level, so it stays; a command raises it.
 const NewShardFormatLevel = 4
 
 // maxFormatLevel is the highest level that this version can apply.
-const maxFormatLevel = 4
-
-// MaxFormatLevel returns the highest format level that this version can apply.
-func MaxFormatLevel() uint32 { return maxFormatLevel }
+const maxFormatLevel = LevelLife
 
 // levelPurgedDead is the format level from which on the removal of a dead letter counts as purged.
 const levelPurgedDead = 3
@@ -57,7 +55,8 @@ type Options struct {
 // leased is what its keys say; (6) each lane's W is the address before its next unfinished position, or the last
 // address, and not below W_floor, when the group last changed; (7) what a group has not finished exists; (8) dedup,
 // operation and producer records and their mirrors by age agree; (9) the index by export number holds each group's numbered
-// dead letters.
+// dead letters; (10) from the first stored message up to meta.mapped an address is either stored or gone; (11) an
+// unseen key belongs to a dedup record.
 type QueueStateMachine struct {
 	shard *store.Shard
 	opts  Options
@@ -226,6 +225,9 @@ func (s *QueueStateMachine) Apply(index Index, cmd []byte) (result Result, err e
 		}
 	}()
 	c, err := DecodeCommand(cmd)
+	if err == nil {
+		err = unknownLevel(c)
+	}
 	if err != nil {
 		return Result{}, poison(index, cmd, err, nil)
 	}

@@ -82,6 +82,9 @@ func randomRun(t *testing.T, seed uint64) {
 		require.Equal(t, code.OK, m.Do(&queue.Retention{Stamp: t0, Options: &o}).Code)
 	}
 	for n := range 300 {
+		if n == int(seed%5)*75 {
+			m.Do(&queue.Retention{Stamp: x.now, FormatLevel: queue.LevelLife, Binding: true})
+		}
 		c := x.command()
 		r := m.Do(c)
 		require.NoError(t, m.Check(), "seed %d, command %d %T %+v, result %+v", seed, n, c, c, r)

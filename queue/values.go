@@ -11,6 +11,7 @@ import (
 // canonical: one state has one encoding, since replicas compare bytes.
 const (
 	metaFormat     = 1
+	metaFormat2    = 2 // from LevelLife on, so that an older version does not open the shard
 	messageFormat  = 1
 	producerFormat = 1
 	// producerFormat2 is that of a producer that has registered since the shard's first recovery.
@@ -18,6 +19,7 @@ const (
 	dedupFormat     = 1
 	groupFormat     = 1
 	retryFormat     = 1
+	retryFormat2    = 2 // with the time of the redrive
 	leaseFormat     = 1
 	leaseFormat2    = 2 // with the time of the hand-out
 	deadFormat      = 1
@@ -62,6 +64,14 @@ func readValue(what string, format byte, b []byte) (valueReader, error) {
 		return valueReader{}, fmt.Errorf("%w: %s value % .16x: want format %d", ErrCorrupt, what, b, format)
 	}
 	return valueReader{b: b[1:]}, nil
+}
+
+// formatOf returns the newer of two formats if a value has it, and otherwise the older.
+func formatOf(b []byte, older, newer byte) byte {
+	if len(b) > 0 && b[0] == newer {
+		return newer
+	}
+	return older
 }
 
 func (r *valueReader) fail() { r.b, r.bad = nil, true }
@@ -125,10 +135,16 @@ type metaValue struct {
 	purgedTo Address
 	sweeping bool
 	sweepAt  DelayedKey
+	mapped   Address // the gone set is complete up to here (gone.go)
+	unseenTo Address // no unseen key lies above (unseen.go)
 }
 
 func (m *metaValue) encode(dst []byte) []byte {
-	dst = append(dst, metaFormat)
+	if m.FormatLevel < LevelLife {
+		dst = append(dst, metaFormat)
+	} else {
+		dst = putUint(putUint(append(dst, metaFormat2), uint64(m.mapped)), uint64(m.unseenTo))
+	}
 	dst = putUint(dst, uint64(m.Applied))
 	dst = putUint(dst, uint64(m.Clock))
 	dst = putUint(dst, uint64(m.Last))
@@ -149,9 +165,13 @@ func (m *metaValue) encode(dst []byte) []byte {
 }
 
 func (m *metaValue) decode(b []byte) error {
-	r, err := readValue("meta", metaFormat, b)
+	format := formatOf(b, metaFormat, metaFormat2)
+	r, err := readValue("meta", format, b)
 	if err != nil {
 		return err
+	}
+	if format == metaFormat2 {
+		m.mapped, m.unseenTo = Address(r.uint()), Address(r.uint())
 	}
 	m.Applied = Index(r.uint())
 	m.Clock = Stamp(r.uint())
@@ -159,6 +179,9 @@ func (m *metaValue) decode(b []byte) error {
 	m.Line = Address(r.uint())
 	m.nextGroup = GroupID(r.uint())
 	m.FormatLevel = uint32(r.uint())
+	if (format == metaFormat2) != (m.FormatLevel >= LevelLife) {
+		r.fail()
+	}
 	m.RecoveryNumber = r.uint()
 	m.Retired = r.bool()
 	m.checkpoint = r.uint()
@@ -314,8 +337,8 @@ func readMessage(a Address, parked bool, value []byte) (StoredMessage, error) {
 	return m, r.done("message")
 }
 
-// rewriteMessage makes a copy of a value with other flags and visible-at.
-func rewriteMessage(value []byte, flags byte, visibleAt Stamp) ([]byte, error) {
+// rewriteMessage makes a copy of a value with other flags, visible-at and expires-at.
+func rewriteMessage(value []byte, flags byte, visibleAt, expiresAt Stamp) ([]byte, error) {
 	if len(value) < 4 || crc32.Checksum(value[:len(value)-4], castagnoli) != be.Uint32(value[len(value)-4:]) {
 		return nil, fmt.Errorf("%w: message: %w", ErrCorrupt, ErrDamaged)
 	}
@@ -324,7 +347,7 @@ func rewriteMessage(value []byte, flags byte, visibleAt Stamp) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	h.flags, h.visibleAt = flags, visibleAt
+	h.flags, h.visibleAt, h.expiresAt = flags, visibleAt, expiresAt
 	out := make([]byte, 0, len(value)+10)
 	out = append(h.put(out, value[2]), r.b...)
 	return be.AppendUint32(out, crc32.Checksum(out, castagnoli)), nil
@@ -371,10 +394,7 @@ func (p *producerValue) encode(dst []byte) []byte {
 }
 
 func (p *producerValue) decode(b []byte) error {
-	format := byte(producerFormat)
-	if len(b) > 0 && b[0] == producerFormat2 {
-		format = producerFormat2
-	}
+	format := formatOf(b, producerFormat, producerFormat2)
 	r, err := readValue("producer", format, b)
 	if err != nil {
 		return err
@@ -426,7 +446,11 @@ type retryValue struct {
 }
 
 func (v *retryValue) encode(dst []byte) []byte {
-	dst = append(dst, retryFormat)
+	if v.RedrivenAt == 0 {
+		dst = append(dst, retryFormat)
+	} else {
+		dst = putUint(append(dst, retryFormat2), uint64(v.RedrivenAt))
+	}
 	dst = putUint(dst, uint64(v.Change))
 	dst = putUint(dst, uint64(v.Round))
 	dst = putUint(dst, uint64(v.Attempts))
@@ -436,9 +460,15 @@ func (v *retryValue) encode(dst []byte) []byte {
 }
 
 func (v *retryValue) decode(b []byte) error {
-	r, err := readValue("retry", retryFormat, b)
+	format := formatOf(b, retryFormat, retryFormat2)
+	r, err := readValue("retry", format, b)
 	if err != nil {
 		return err
+	}
+	if format == retryFormat2 {
+		if v.RedrivenAt = Stamp(r.uint()); v.RedrivenAt == 0 {
+			r.fail() // one value has one encoding
+		}
 	}
 	v.Change, v.Round, v.Attempts = Change(r.uint()), uint32(r.uint()), uint32(r.uint())
 	v.NotBefore, v.firstFailure = Stamp(r.uint()), Stamp(r.uint())
@@ -460,10 +490,7 @@ func putLease(dst []byte, l *RecordedLease) []byte {
 }
 
 func readLease(b []byte) (RecordedLease, error) {
-	format := byte(leaseFormat)
-	if len(b) > 0 && b[0] == leaseFormat2 {
-		format = leaseFormat2
-	}
+	format := formatOf(b, leaseFormat, leaseFormat2)
 	r, err := readValue("lease", format, b)
 	if err != nil {
 		return RecordedLease{}, err

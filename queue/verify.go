@@ -29,7 +29,7 @@ var keyShapes = map[byte]struct{ least, most int }{
 	kindProducer: {18, 18}, kindProducerUse: {26, 26}, kindDedup: {1 + dedupHashBytes, 1 + dedupHashBytes},
 	kindDedupAge: {9 + dedupHashBytes, 9 + dedupHashBytes}, kindGroup: {9, 9}, kindGroupName: {2, 1 + MaxNameBytes},
 	kindDone: {18, 18}, kindRetry: {17, 17}, kindLease: {17, 17}, kindDead: {17, 17}, kindOp: {9, 9}, kindOpAge: {17, 17},
-	kindCount: {9, 9}, kindExport: {17, 17}, kindImport: {1, 1},
+	kindCount: {9, 9}, kindExport: {17, 17}, kindImport: {1, 1}, kindUnseen: {9, 9},
 }
 
 func verifyValue(key, value []byte) error {

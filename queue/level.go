@@ -1,0 +1,78 @@
+package queue
+
+import "fmt"
+
+// LevelLife is the format level from which on apply follows all of docs/concepts/message-life.md.
+// docs/format/command.md lists what changes.
+const LevelLife = 5
+
+// MaxFormatLevel returns the highest format level that this version can apply.
+func MaxFormatLevel() uint32 { return maxFormatLevel }
+
+// unknownLevel returns an error if a command binds the shard to a level that this version cannot apply.
+func unknownLevel(c Command) error {
+	if r, ok := c.(*Retention); ok && r.Binding && r.FormatLevel > maxFormatLevel {
+		return fmt.Errorf("format level %d: this version applies up to %d: upgrade this host",
+			r.FormatLevel, maxFormatLevel)
+	}
+	return nil
+}
+
+// raiseLevel moves the shard to a level, unless the shard is there already.
+func (t *tx) raiseLevel(to uint32) {
+	was := t.meta.FormatLevel
+	t.meta.FormatLevel = max(was, to)
+	if was < LevelLife && to >= LevelLife && t.imp == nil {
+		t.adoptOrphans()
+	}
+}
+
+// adoptOrphans hands parked messages that no group of a work queue owns to the first groups, if those asked for them.
+// Below LevelLife a group cannot start below the line. Housekeeping keeps the messages that the group missed until here.
+func (t *tx) adoptOrphans() {
+	if t.meta.Options.Mode != ModeWork {
+		return
+	}
+	least := t.meta.Line
+	for _, id := range t.liveGroups() {
+		least = min(least, t.group(id).start)
+	}
+	for _, id := range t.liveGroups() {
+		if g := t.group(id); g.start == least {
+			if at := t.startOf(g.created); firstOf(t.r, &t.meta, kindParked, at+1) <= least {
+				t.lowerStart(t.edit(id), at)
+			}
+		}
+	}
+}
+
+// lowerStart gives a group the stored messages above an address below its start. The group keeps what it has finished.
+// The epoch moves as in a reset, so that the home reads the group anew.
+func (t *tx) lowerStart(g *group, at Address) {
+	for l := range lanes {
+		if first := firstInLane(l, g.start); first < g.next[l] {
+			t.addRange(g.done, laneRange{first, g.next[l] - lanes})
+		}
+	}
+	base := g.base - (t.storedAbove(at) - t.storedAbove(g.start))
+	t.begins(g, at)
+	g.base = base
+	g.epoch++
+	t.event.Groups = append(t.event.Groups, g.id)
+}
+
+// Level returns the least format level that a shard must have before the chunk is proposed, or 0 if any will do. An
+// older version refuses records that it does not know, and its replica would then differ from the others.
+func (c *Import) Level() (level uint32) {
+	var m metaValue
+	if c.Meta != nil && m.decode(c.Meta) == nil && m.FormatLevel >= LevelLife {
+		return m.FormatLevel
+	}
+	_ = eachPair(c.Pairs, func(key, value []byte) error { // Validate refuses pairs that do not parse
+		if key[0] == kindUnseen || key[0] == kindRetry && len(value) > 0 && value[0] == retryFormat2 {
+			level = LevelLife
+		}
+		return nil
+	})
+	return level
+}
