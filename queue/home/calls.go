@@ -330,6 +330,11 @@ func (g *group) beginDead(ctx context.Context, addresses []queue.Address, n int,
 		g.fault(err)
 		return nil, nil, code.New(code.Internal, "reading the dead letters of group %q", g.info.Name)
 	}
+	if redrive {
+		if err := g.mayRedrive(found); err != nil {
+			return nil, nil, err
+		}
+	}
 	c := newCall(len(found))
 	named := make([]queue.Address, len(found))
 	now := g.k.o.Boot()

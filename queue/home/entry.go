@@ -24,6 +24,7 @@ type entry struct {
 	address   queue.Address
 	change    queue.Change
 	notBefore queue.Stamp // 0: at once
+	expiresAt queue.Stamp // the end of its life as last read; 0: none
 	round     uint32
 	attempts  uint32 // recorded failures
 	slot      int32  // index in the heap that holds it
@@ -32,6 +33,7 @@ type entry struct {
 	recorded  bool // a record of the lease was proposed, so apply has it or may yet have it
 	kept      bool // apply has it
 	unseen    bool // its consumer broke off before a handler had it: to run out counts nothing
+	unchecked bool // a recheck met it with an unresolved command
 	dead      bool // a dead letter that is only here for its unresolved command
 
 	lease    queue.LeaseName // the present lease, or the last one if it ran out and nobody has had the message since
@@ -150,7 +152,7 @@ type entryHeap struct {
 }
 
 func byNotBefore(a, b *entry) bool {
-	return a.notBefore < b.notBefore || a.notBefore == b.notBefore && a.address < b.address
+	return a.wake() < b.wake() || a.wake() == b.wake() && a.address < b.address
 }
 
 func byDeadline(a, b *entry) bool {

@@ -143,8 +143,8 @@ func (g *group) endLedger(refusal code.Code, decisive bool) {
 
 // shut answers everybody: the keeper closes.
 func (g *group) shut() {
-	g.endLedger(code.ShuttingDown, false)
-	g.waiters.failAll(code.New(code.ShuttingDown, ""))
+	g.endLedger(g.k.why.Code, false)
+	g.waiters.failAll(g.k.closedError())
 	g.note()
 	g.disarm()
 	g.announce()
@@ -515,7 +515,7 @@ func (g *group) await(ctx context.Context, want bool, cond func() (bool, error))
 		case <-ctx.Done():
 			err = ctx.Err()
 		case <-g.k.ctx.Done():
-			err = code.New(code.ShuttingDown, "")
+			err = g.k.closedError()
 		}
 		g.mu.Lock()
 		if err != nil {

@@ -139,6 +139,9 @@ type messageSource interface {
 // finished elsewhere (purged, cancelled), rescheduled, or is past its time to live.
 func (l *Ledger) load(from messageSource, e *entry, stamp queue.Stamp) (queue.StoredMessage, bool, error) {
 	m, ok, err := from.Message(e.address)
+	if ok && err == nil {
+		err = l.readLife(e, &m)
+	}
 	switch {
 	case err != nil:
 		return m, false, err

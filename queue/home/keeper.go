@@ -31,6 +31,7 @@ type Keeper struct {
 
 	mu        sync.Mutex
 	closed    bool
+	why       code.Error // the answer of a closed keeper; it does not change after closed is set
 	lease     *Lease
 	reading   bool          // a ReadIndex is on its way
 	readHold  time.Duration // no read before it: the last one failed
@@ -73,13 +74,16 @@ func (k *Keeper) Applied(a queue.Applied) {
 	if a.Delayed {
 		k.marks.delayed.Add(1)
 	}
+	if a.Expired {
+		k.marks.expired.Add(1)
+	}
 	if a.Redrive {
 		k.marks.disorder.Add(1)
 	}
 	if len(a.Groups) > 0 {
 		k.version.Add(1)
 	}
-	if a.Appended || a.Delayed || a.Redrive || len(a.Groups) > 0 {
+	if a.Appended || a.Delayed || a.Redrive || a.Expired || len(a.Groups) > 0 {
 		k.nudge()
 	}
 }
@@ -296,7 +300,7 @@ func (k *Keeper) group(name string) (*group, error) {
 	g, closed := k.names[name], k.closed
 	k.mu.Unlock()
 	if closed {
-		return nil, code.New(code.ShuttingDown, "")
+		return nil, k.closedError()
 	}
 	if g != nil {
 		return g, nil
@@ -369,8 +373,21 @@ func (k *Keeper) Stats() []GroupStats {
 // Close stops everything and waits for it, or for ctx. Parked receives are answered ShuttingDown, unresolved acks
 // with an unknown outcome. It hands nothing over: call ReleaseAll first. It may be called twice.
 func (k *Keeper) Close(ctx context.Context) error {
+	return k.CloseWith(ctx, code.New(code.ShuttingDown, ""))
+}
+
+// closedError is the answer of a keeper that is closed.
+func (k *Keeper) closedError() *code.Error {
+	why := k.why
+	return &why
+}
+
+// CloseWith is Close with another answer than ShuttingDown. The answer of the first call stays.
+func (k *Keeper) CloseWith(ctx context.Context, why *code.Error) error {
 	k.mu.Lock()
-	k.closed = true
+	if !k.closed {
+		k.closed, k.why = true, *why
+	}
 	if k.retry != nil {
 		k.retry.Stop()
 	}

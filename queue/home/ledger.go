@@ -17,8 +17,6 @@ const (
 	lookAhead      = 131_072
 	readAhead      = 256 // messages of one read
 	maxPages       = 8   // reads of one pick
-	straggleGap    = 4096
-	straggleEvery  = 5 * time.Second
 	sweepEvery     = time.Second
 	recheckChunk   = 256
 	activeGrace    = 10 * time.Second // an idle single active consumer keeps its place so long
@@ -32,6 +30,7 @@ var redriveAhead = 2 * lookAhead // tests lower it
 type marks struct {
 	last     atomic.Uint64 // the greatest address assigned
 	delayed  atomic.Uint64 // +1 per change of the delayed index
+	expired  atomic.Uint64 // +1 when messages were finished as expired
 	disorder atomic.Uint64 // +1 when messages became deliverable, or finished, out of order
 }
 
@@ -58,8 +57,7 @@ func (m *marks) noteLast(a queue.Address) {
 //  3. Of one key at most one message is leased or ready, and it is the first tracked one.
 //  4. leased and every consumer's held are the numbers of live leases.
 //  5. A lease without a record is among the ages, in order of hand-out, unless a command for its message is unresolved.
-//  6. Every unfinished message below scan is tracked, was passed by the straggler scan's rules, or is in the delayed
-//     index above the due cursor.
+//  6. Every unfinished message below scan is tracked, has expired, or is in the delayed index above the due cursor.
 type Ledger struct {
 	reader queue.Reader
 	marks  *marks
@@ -94,10 +92,8 @@ type Ledger struct {
 	expires  batcher
 	counters counters
 
-	scan      queue.Address // everything below was read
-	unread    bool          // pick stopped before it found anything, or the end
-	straggle  queue.Address // parked stragglers below were read, after scan had passed them
-	straggled time.Duration // when
+	scan   queue.Address // everything below was read
+	unread bool          // pick stopped before it found anything, or the end
 
 	dueAfter  queue.DelayedKey // the delayed index was read up to here
 	dueAt     queue.Stamp      // nothing more is due before it
@@ -109,6 +105,8 @@ type Ledger struct {
 
 	disorderSeen uint64
 	delayedSeen  uint64
+	expiredSeen  uint64
+	unchecked    bool // some entry is
 	recheckFrom  time.Duration
 	recheck      []queue.Address // tracked addresses that are yet to be compared with the state
 }
@@ -128,6 +126,7 @@ func newLedger(r queue.Reader, m *marks, g queue.GroupInfo, o queue.QueueOptions
 		scan:   max(g.Floor, g.Start) + 1,
 	}
 	l.dueSeen, l.disorderSeen, l.delayedSeen = m.delayed.Load(), m.disorder.Load(), l.delayedMark()
+	l.expiredSeen = m.expired.Load()
 	m.noteLast(r.Meta().Last)
 	if l.keyed && g.Counters.Leased == 0 {
 		return l, nil // the scan meets retrying messages at their place in their key
@@ -169,6 +168,7 @@ func (l *Ledger) discover(d *queue.Deliverable, now time.Duration, stamp queue.S
 	e := &entry{
 		address: d.Address, change: d.Retry.Change, round: d.Retry.Round, attempts: d.Retry.Attempts,
 		notBefore: max(d.Retry.NotBefore, d.VisibleAt), reason: d.Retry.Reason, place: placeBusy,
+		expiresAt: d.ExpiresAt,
 	}
 	if e.notBefore <= stamp && !d.HasRetry {
 		e.notBefore = 0

@@ -75,7 +75,7 @@ func (k *Keeper) Look(group string, a queue.Address) (Seen, error) {
 
 // outdated says whether messages were finished or moved out of order since the ledger was last compared with the state.
 func (l *Ledger) outdated() bool {
-	return len(l.recheck) > 0 || l.disorderSeen != l.marks.disorder.Load()
+	return len(l.recheck) > 0 || l.recheckDue()
 }
 
 func (l *Ledger) look(a queue.Address, now time.Duration, stamp queue.Stamp) Seen {

@@ -181,7 +181,7 @@ func (g *group) park(w *waiter, wait time.Duration) {
 	case w.finished:
 	case g.k.ctx.Err() != nil: // before shut came to this group
 		g.waiters.remove(w)
-		w.finish(nil, code.New(code.ShuttingDown, ""))
+		w.finish(nil, g.k.closedError())
 		g.note()
 	default:
 		g.dismiss(w)

@@ -7,11 +7,9 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// Where messages come from. Without key order there are three sources: the scan of messages in address order; the
-// delayed index by due time; and, behind the scan, parked stragglers: a message may be parked after the scan's read
-// passed it or before the scan reached it, and the second case is met by reading the stragglers of a range only
-// after the scan has read it. With key order one scan reads everything in address order, delayed ones too, since a
-// delayed head blocks its key.
+// Where messages come from. Without key order there are two sources: the delayed index by due time, and the scan of all
+// other messages, parked or in place, in address order. With key order one scan reads everything in address order,
+// delayed ones too, since a delayed head blocks its key.
 
 // pick takes the next message that may be handed out now out of its structure; nil if there is none. Messages that
 // were given back or failed go first, by not-before and address, then delayed ones that are due, then fresh ones.
@@ -20,7 +18,7 @@ import (
 func (l *Ledger) pick(now time.Duration, stamp queue.Stamp) (*entry, error) {
 	l.unread = false
 	for pages := 0; ; pages++ {
-		if e := l.timed.peek(); e != nil && e.notBefore <= stamp {
+		if e := l.timed.peek(); e != nil && e.wake() <= stamp {
 			l.timed.remove(e)
 			return e, nil
 		}
@@ -63,7 +61,7 @@ func (l *Ledger) full() bool {
 	return len(l.tracked)-l.leased >= bound
 }
 
-// readAhead reads one more page of the scan or of the stragglers; false when there is nothing to read now.
+// readAhead reads one more page of the scan; false when there is nothing to read now.
 func (l *Ledger) readAhead(now time.Duration, stamp queue.Stamp) (bool, error) {
 	if l.full() {
 		return false, nil
@@ -72,20 +70,19 @@ func (l *Ledger) readAhead(now time.Duration, stamp queue.Stamp) (bool, error) {
 	if l.scan <= last {
 		return true, l.readScan(last, now, stamp)
 	}
-	if !l.keyed && l.stragglersDue(now) {
-		return true, l.readStragglers(now, stamp)
-	}
 	return false, nil
 }
 
 // readScan reads the next page in address order. last was assigned, and is visible, before the read.
 func (l *Ledger) readScan(last queue.Address, now time.Duration, stamp queue.Stamp) error {
-	page, next, err := l.reader.Deliverables(l.id, l.scan, readAhead, l.keyed)
+	page, next, err := l.scanPage()
 	if err != nil {
 		return err
 	}
 	for i := range page {
-		l.discover(&page[i], now, stamp)
+		if l.keyed || !page[i].Delayed() {
+			l.discover(&page[i], now, stamp)
+		}
 		last = max(last, page[i].Address)
 	}
 	if next == 0 {
@@ -95,32 +92,17 @@ func (l *Ledger) readScan(last queue.Address, now time.Duration, stamp queue.Sta
 	return nil
 }
 
-// stragglersDue says whether the range between the straggler scan and the scan is worth a read: it is wide, or it
-// was not looked at for a while. A message is parked only when very many finished ones lie above it.
-func (l *Ledger) stragglersDue(now time.Duration) bool {
-	if l.straggle >= l.scan {
-		return false
-	}
-	return l.straggled == 0 || l.scan-l.straggle >= straggleGap || now-l.straggled >= straggleEvery
+// undelayed is a reader that skips delayed messages without reading them; *queue.QueueStateMachine is one.
+type undelayed interface {
+	Undelayed(id queue.GroupID, from queue.Address, limit int) ([]queue.Deliverable, queue.Address, error)
 }
 
-func (l *Ledger) readStragglers(now time.Duration, stamp queue.Stamp) error {
-	page, next, err := l.reader.ParkedStragglers(l.id, l.straggle, readAhead)
-	if err != nil {
-		return err
+// scanPage reads from the scan on. Without key order the page may leave out delayed messages.
+func (l *Ledger) scanPage() ([]queue.Deliverable, queue.Address, error) {
+	if r, ok := l.reader.(undelayed); ok && !l.keyed {
+		return r.Undelayed(l.id, l.scan, readAhead)
 	}
-	for i := range page {
-		if page[i].Address >= l.scan {
-			next = 0
-			break
-		}
-		l.discover(&page[i], now, stamp)
-	}
-	if next == 0 || next > l.scan {
-		next = l.scan
-	}
-	l.straggle, l.straggled = next, max(now, 1)
-	return nil
+	return l.reader.Deliverables(l.id, l.scan, readAhead, true)
 }
 
 // readDue reads delayed messages that have become due into their buffer, when it is empty.
@@ -205,71 +187,12 @@ func (l *Ledger) takeDue(a queue.Address, now time.Duration, stamp queue.Stamp) 
 	return nil
 }
 
-// tidy compares some of what is tracked with the state after messages were finished or moved out of order:
-// purged, cancelled, rescheduled. Without it a purged head would block its key until its due time. It says whether it
-// looked at anything: then something may be ready that was not.
-func (l *Ledger) tidy(now time.Duration, stamp queue.Stamp) (looked bool, err error) {
-	l.planRecheck(now, stamp)
-	looked = len(l.recheck) > 0
-	for n := min(len(l.recheck), recheckChunk); n > 0; n-- {
-		a := l.recheck[len(l.recheck)-1]
-		l.recheck = l.recheck[:len(l.recheck)-1]
-		if e := l.tracked[a]; e != nil && e.resolved() {
-			if err := l.recheckOne(e, stamp); err != nil {
-				return looked, err
-			}
-		}
-	}
-	return looked, nil
-}
-
-// planRecheck lists what is to be compared, at a bounded rate: everything after a disorder, delayed heads of keys
-// after a change of the delayed index.
-func (l *Ledger) planRecheck(now time.Duration, stamp queue.Stamp) {
-	disorder, delayed := l.marks.disorder.Load(), l.delayedMark()
-	if disorder == l.disorderSeen && delayed == l.delayedSeen || len(l.recheck) > 0 || now < l.recheckFrom {
-		return
-	}
-	all := disorder != l.disorderSeen
-	l.disorderSeen, l.delayedSeen, l.recheckFrom = disorder, delayed, now+sweepEvery
-	for a, e := range l.tracked {
-		if all || e.place == placeTimed && e.notBefore > stamp {
-			l.recheck = append(l.recheck, a)
-		}
-	}
-}
-
-// delayedMark is the change mark of the delayed index where tracked entries depend on it.
-func (l *Ledger) delayedMark() uint64 {
-	if !l.keyed {
-		return 0
-	}
-	return l.marks.delayed.Load()
-}
-
-func (l *Ledger) recheckOne(e *entry, stamp queue.Stamp) error {
-	page, _, err := l.reader.Deliverables(l.id, e.address, 1, true)
-	if err != nil {
-		return err
-	}
-	if len(page) == 0 || page[0].Address != e.address {
-		l.drop(e)
-		return nil
-	}
-	due := max(page[0].VisibleAt, page[0].Retry.NotBefore)
-	if e.place == placeTimed && e.notBefore > stamp && e.notBefore != due {
-		l.timed.remove(e)
-		l.requeue(e, due)
-	}
-	return nil
-}
-
 // nextReady is when, as a stamp, the next message becomes deliverable that is not yet; math.MaxUint64 if none is
 // known.
 func (l *Ledger) nextReady() queue.Stamp {
 	next := queue.Stamp(math.MaxUint64)
 	if e := l.timed.peek(); e != nil {
-		next = e.notBefore
+		next = e.wake()
 	}
 	if !l.keyed && !l.full() {
 		next = min(next, l.dueAt)

@@ -514,13 +514,10 @@ func (l *Ledger) nextEvent(now time.Duration, stamp queue.Stamp, waiting bool) t
 	if !l.keyed && l.sweep {
 		soon(l.sweepFrom)
 	}
-	if !l.keyed && l.straggle < l.scan {
-		soon(l.straggled + straggleEvery)
-	}
 	if len(l.recheck) > 0 || l.unread {
 		return now
 	}
-	if l.disorderSeen != l.marks.disorder.Load() || l.delayedSeen != l.delayedMark() {
+	if l.recheckDue() {
 		soon(l.recheckFrom)
 	}
 	return at
