@@ -548,6 +548,9 @@ func (n *Node) MoveGroup(ctx context.Context, name string, p api.Partition, grou
 // Receive implements api.Backend at the group's home; elsewhere it fails at once with the home's address.
 func (n *Node) Receive(ctx context.Context, r api.Receive) ([]api.Delivery, queue.Epoch, error) {
 	q, d, err := n.deskOf(ctx, r.Queue, r.Partition)
+	if err := n.pinQueue(&r, q); err != nil {
+		return nil, 0, err
+	}
 	if err != nil {
 		return nil, 0, n.toClient(err)
 	}
@@ -577,7 +580,7 @@ func (n *Node) Receive(ctx context.Context, r api.Receive) ([]api.Delivery, queu
 	}
 	got, err := d.keeper.Receive(ctx, name, req)
 	if err := d.emptyHanded(len(got), r.Wait, err); err != nil {
-		return nil, 0, n.withHome(d, name, err)
+		return nil, 0, n.unlessDeleted(q, n.withHome(d, name, err))
 	}
 	out := deliveries(got)
 	n.metrics.delivered.Add(float64(len(out)))

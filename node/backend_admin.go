@@ -404,6 +404,9 @@ func (n *Node) ChangeDelayed(ctx context.Context, r api.ChangeDelayed) (queue.St
 			return 0, code.New(code.DelayTooLong, "delay_ms: %d, this queue allows %d: shorten it, or raise the queue's max delay", r.Delay.Milliseconds(), limit)
 		}
 		change.NewVisibleAt = now + queue.Stamp(r.Delay.Milliseconds())
+		if err := mayReschedule(d.reader.Meta(), &m, change.NewVisibleAt); err != nil {
+			return 0, err
+		}
 	}
 	res, err := d.proposed(ctx, &queue.Retention{Stamp: now, Delayed: []queue.DelayedChange{change}})
 	switch {

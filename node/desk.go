@@ -46,6 +46,10 @@ type fleet interface {
 	Serves(host, shard uint64) bool
 	// Gone lists those groups of a shard that exist no more, and never will; none when that cannot be told here now.
 	Gone(ctx context.Context, shard uint64, groups []queue.GroupID) []queue.GroupID
+	// behind names hosts that keep a shard from the newest format level; 0 for none.
+	behind(shard uint64) (older, unheard uint64)
+	// whyClosed is the answer to calls that wait at a shard's desk when the desk closes.
+	whyClosed(shard uint64) *code.Error
 }
 
 type replicaHost struct {
@@ -150,11 +154,12 @@ func openDesk(o deskOptions) (*desk, error) {
 // Close stops the desk; homes that have not been released before are left to be replaced.
 func (d *desk) Close(ctx context.Context) error {
 	d.stop()
+	why := d.fleet.whyClosed(d.shard)
 	d.batcher.Close()
 	if d.outbox != nil {
 		d.outbox.Close()
 	}
-	err := d.keeper.Close(ctx)
+	err := d.keeper.CloseWith(ctx, why)
 	d.done.Wait()
 	return err
 }
@@ -256,6 +261,10 @@ func (d *desk) publish(ctx context.Context, p queue.Publish, delays, ttls []time
 		return publishOutcome{err: &code.Error{Code: code.ReadOnlyDegraded, Effect: code.EffectNone, RetryAfterMs: readOnlyRetry,
 			Text: "the partition has no quorum for writes in time" + d.silentHosts() + ", nothing was stored: repeat after a pause"}}
 	}
+	ttls, err := d.atOldLevel(ctx, &p, ttls)
+	if err != nil {
+		return publishOutcome{err: err}
+	}
 	out := d.batcher.Publish(ctx, p, delays, ttls, queued)
 	if out.err == nil && strict && out.copies < 2 {
 		// It is stored, but not as the queue demands: only a repeat can tell when it is.
@@ -279,6 +288,11 @@ func (d *desk) hint(p *queue.Publish, delays []time.Duration) error {
 		if limit := meta.Options.MaxDelayMs; uint64(delay.Milliseconds()) > limit {
 			return code.New(code.DelayTooLong, "messages[%d].delay_ms: %d, this queue allows %d", i, delay.Milliseconds(), limit)
 		}
+		if outlastsRetention(&meta.Options, uint64(delay.Milliseconds())) {
+			return code.New(code.DelayTooLong, "messages[%d].delay_ms: %d, and the queue retains messages for %d ms: "+
+				"shorten the delay, or raise the age with `tierq queue configure --retain-age`",
+				i, delay.Milliseconds(), meta.Options.RetainMs)
+		}
 	}
 	return nil
 }
@@ -286,6 +300,9 @@ func (d *desk) hint(p *queue.Publish, delays []time.Duration) error {
 // configure brings the shard's options to the catalog's. Proposing them twice does no harm: a change names the version
 // that it was decided on.
 func (d *desk) configure(ctx context.Context) error {
+	if err := d.raiseLevel(ctx); err != nil {
+		return err
+	}
 	want, ok := d.fleet.Options(d.shard)
 	fresh := false
 	for range 4 {
@@ -335,6 +352,9 @@ func (d *desk) createGroup(ctx context.Context, name string, cfg queue.GroupConf
 	cfg.EnsureDefaults()
 	if err := cfg.Validate(); err != nil {
 		return queue.GroupInfo{}, code.New(code.InvalidArgument, "%v", err)
+	}
+	if err := d.raiseLevel(ctx); err != nil {
+		return queue.GroupInfo{}, err
 	}
 	res, err := d.proposed(ctx, &queue.Group{
 		Stamp: d.raft.Stamp(), Op: queue.GroupCreate, OperationID: op, Name: name, Start: start, Config: cfg, FirstHome: first,

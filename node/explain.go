@@ -93,6 +93,7 @@ func (x *explainer) stored(m *queue.StoredMessage) error {
 	if err != nil {
 		return x.d.readFault(err)
 	}
+	m.ExpiresAt = m.LifeEnd(retry)
 	if failed {
 		x.out.Attempts, x.out.Reason = retry.Attempts, retry.Reason
 	}

@@ -27,6 +27,10 @@ const (
 	// missingFor is how long an alive host may be without the home's replica: reports come every 300 ms, and a
 	// replica that starts again takes a moment.
 	missingFor = 3 * time.Second
+	// maxRecordWaitMs bounds how long expiry waits for a group to record its leases; recordCommitMs is added for the
+	// commit of the record.
+	maxRecordWaitMs = 10_000
+	recordCommitMs  = 500
 )
 
 // housekeep runs while the replica runs and acts only while this host leads the shard: it brings the shard's options to
@@ -70,6 +74,7 @@ type housekeeper struct {
 	missing    map[queue.GroupID]time.Time // since when the home's replica is not there
 	state      choreReader
 	from       queue.Address // where the look for expired messages goes on; 0: from the beginning
+	again      queue.Stamp   // when the next message expires, as far as that look has come; 0: none does
 	nextChores time.Time
 	nextRest   time.Time
 	nextForget time.Time
@@ -100,6 +105,9 @@ func (k *housekeeper) round(ctx context.Context) {
 		k.known = k.reader.Groups()
 	}
 	k.replaceHomes(ctx)
+	if err := k.raiseLevel(ctx); err != nil {
+		k.log.Debug("format level not raised yet", zap.Error(err))
+	}
 	k.chores(ctx)
 	k.forget(ctx)
 }
@@ -185,11 +193,14 @@ func (k *housekeeper) chores(ctx context.Context) {
 		return
 	}
 	k.moved.Store(false)
-	c, err := k.state.Chores(k.raft.Stamp(), k.from)
+	c, err := k.state.Chores(k.expiryTime(), k.from)
 	if err != nil {
 		k.log.Error("the state cannot be read for housekeeping", zap.Error(err))
 		k.nextChores = now.Add(choreRest)
 		return
+	}
+	if k.from == 0 || k.again == 0 || c.Again != 0 && c.Again < k.again {
+		k.again = c.Again
 	}
 	k.from = c.Next
 	k.nextChores = now.Add(choreEvery)
@@ -211,5 +222,15 @@ func (k *housekeeper) due(now time.Time) bool {
 	if now.Before(k.nextChores) {
 		return false
 	}
-	return k.moved.Load() || k.from != 0 || !now.Before(k.nextRest)
+	return k.moved.Load() || k.from != 0 || !now.Before(k.nextRest) || k.again != 0 && k.again <= k.expiryTime()
+}
+
+// expiryTime is the time by which chores find expired messages. It lies in the past, so that a lease that began just
+// before the end of a life is recorded first and keeps its message. Homes hand out nothing expired meanwhile.
+func (k *housekeeper) expiryTime() queue.Stamp {
+	var wait queue.Stamp
+	for i := range k.known {
+		wait = max(wait, queue.Stamp(min(k.known[i].Config.RecordAfterMs, maxRecordWaitMs)+recordCommitMs))
+	}
+	return max(k.raft.Stamp(), wait) - wait
 }

@@ -16,8 +16,9 @@ import (
 
 // fakeFleet is three full replicas on hosts of the same numbers.
 type fakeFleet struct {
-	dead, down map[uint64]bool
-	gone       map[queue.Producer]bool
+	older, unheard uint64
+	dead, down     map[uint64]bool
+	gone           map[queue.Producer]bool
 }
 
 func (f *fakeFleet) Options(uint64) (queue.QueueOptions, bool) { return queue.QueueOptions{}, true }
@@ -25,6 +26,8 @@ func (f *fakeFleet) Refresh(context.Context) error             { return nil }
 func (f *fakeFleet) FullReplicas(uint64) []replicaHost {
 	return []replicaHost{{1, 1}, {2, 2}, {3, 3}}
 }
+func (f *fakeFleet) behind(uint64) (older, unheard uint64) { return f.older, f.unheard }
+func (f *fakeFleet) whyClosed(uint64) *code.Error          { return code.New(code.ShuttingDown, "") }
 func (f *fakeFleet) Gone(_ context.Context, shard uint64, groups []queue.GroupID) (gone []queue.GroupID) {
 	for _, id := range groups {
 		if f.gone[queue.Producer{Kind: queue.ProducerOutbox, ID: shard, Sub: uint64(id)}] {

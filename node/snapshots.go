@@ -219,6 +219,9 @@ func (n *Node) ImportChunk(ctx context.Context, r api.Restore, partition uint32,
 	if low := d.raft.LowSpace(); low != 0 {
 		return 0, &code.Error{Code: code.StorageHighWatermark, Effect: code.EffectNone, Text: fmt.Sprintf("the disk of host %d is nearly full: add space, and repeat the restore, which goes on", low)}
 	}
+	if err := d.mayImport(ctx, &c); err != nil {
+		return 0, err
+	}
 	res, err := d.proposed(ctx, &queue.Retention{Stamp: d.raft.Stamp(), Import: &c})
 	if isCode(err, code.MutationFenced) {
 		return 0, code.New(code.MutationFenced, "partition %d is at chunk %d of its restore: repeat the restore, which goes on there", partition, res.Version)

@@ -4,6 +4,7 @@ package api
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/tierq/tierq/queue"
@@ -177,6 +178,9 @@ type Receive struct {
 	Lease     *time.Duration
 	Consumer  string
 	MinIndex  queue.Index
+	// QueueID, if not nil, is shared by the receives of one call or stream. The first of them stores the id of its
+	// queue, and the others are refused by a later queue of that name.
+	QueueID *atomic.Uint64
 }
 
 // Delivery is one message handed out.

@@ -290,6 +290,7 @@ func (s groupService) receiveAny(ctx context.Context, r Receive, q *QueueInfo, s
 		return nil, code.New(code.InvalidArgument, "partition: min_index is of one partition, queue %q has %d: name it", q.Name, len(q.Partitions))
 	}
 	n := uint32(len(q.Partitions))
+	r.QueueID = new(atomic.Uint64)
 	a := &anyReceive{s: s, r: r, size: size, out: &tierqv1.ReceiveResponse{Partitions: n}}
 	a.lookAround(ctx, s.turns.next(q), n)
 	switch {

@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -203,6 +204,7 @@ func newConsumer(s streamService, stream *connect.BidiStream[tierqv1.ConsumeRequ
 	if err != nil {
 		return nil, err
 	}
+	r.QueueID = new(atomic.Uint64)
 	c := &consumer{s: s, stream: stream, receive: r, window: int(m.GetWindowMessages()), windowB: int(m.GetWindowBytes()), held: map[string]*heldMessage{},
 		handlers: int(m.GetHandlers())}
 	c.room = sync.NewCond(&c.mu)
