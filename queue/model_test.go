@@ -119,6 +119,9 @@ func (p *pair) compare(t *rapid.T) {
 	}
 }
 
+// mappedAtOnce is how many parked messages a command of TestModel maps: so few that mapping is often under way.
+const mappedAtOnce = 2
+
 // keepHouse does what the shard's housekeeper would, until there is nothing to do: it must come to an end, since an
 // idle shard writes nothing, and leave nothing behind.
 func (p *pair) keepHouse(t *rapid.T) {
@@ -132,7 +135,7 @@ func (p *pair) keepHouse(t *rapid.T) {
 		if c.Empty() && c.Next == 0 {
 			break
 		}
-		if round == 50 {
+		if round >= 50+len(p.naive.messages)/mappedAtOnce {
 			t.Fatalf("housekeeping does not come to an end: %+v", c)
 		}
 		if kept := p.naive.firstRetained(now); c.DropTo >= kept && p.naive.ordered() {
@@ -219,7 +222,7 @@ func (s *shards) open() *queuetest.Machine {
 // an older one, some are late copies of earlier ones, some carry stamps far ahead. Everything that can be read must be
 // the same after each. Some runs begin far up, across the border of two buckets.
 func TestModel(t *testing.T) {
-	queue.LowerMaxMapped(t, 2)
+	queue.LowerMaxMapped(t, mappedAtOnce)
 	machines := newShards(t)
 	reached := map[string]int{}
 	rapid.Check(t, func(rt *rapid.T) {

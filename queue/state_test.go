@@ -107,6 +107,8 @@ type randomizer struct {
 	now   queue.Stamp
 	small bool
 	seq   queue.Seq
+	// noChores leaves out housekeeping's commands, which differ between versions.
+	noChores bool
 }
 
 func (x *randomizer) address() queue.Address {
@@ -248,7 +250,7 @@ func (x *randomizer) retention() queue.Command {
 	switch x.IntN(10) {
 	case 8, 9:
 		chores, err := x.m.Chores(x.now, 0)
-		if err == nil && !chores.Empty() {
+		if err == nil && !chores.Empty() && !x.noChores {
 			return chores.Retention(x.now)
 		}
 	case 0:

@@ -1,0 +1,39 @@
+package queue_test
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/queuetest"
+)
+
+// TestLevelFourAppliesAsReleased: replicas of two versions share a shard during an upgrade, so every result and every
+// stored byte of level 4 must stay as released. The sum is what this test computes at commit a5e6d50. After a change
+// of the randomizer, run the test there with that randomizer.
+func TestLevelFourAppliesAsReleased(t *testing.T) {
+	sum := sha256.New()
+	for seed, o := range []queue.QueueOptions{
+		{}, {TTLMs: 3000}, {Mode: queue.ModeLog, RetainMs: 5000}, {Overflow: queue.OverflowDropOldest, MaxMessages: 50},
+	} {
+		m := queuetest.New(t)
+		o.EnsureDefaults()
+		m.Do(&queue.Retention{Stamp: t0, Options: &o})
+		x := &randomizer{Rand: rand.New(rand.NewPCG(uint64(seed), 4)), m: m, now: t0, small: true, noChores: true}
+		for n := range 500 {
+			if n%100 == 99 {
+				x.now += 5 * queue.Hour
+			}
+			r := m.Do(x.command())
+			_, digest, err := m.Digest()
+			require.NoError(t, err)
+			sum.Write(queue.EncodeResult(digest[:], &r))
+		}
+	}
+	require.Equal(t, "77b67a5a7608f2dcfff82d411a36b105b1fde48e291bd985de739eb96bfd14ec",
+		hex.EncodeToString(sum.Sum(nil)))
+}
