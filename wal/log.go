@@ -115,6 +115,7 @@ func (l *Log) start() error {
 	if err := l.recover(); err != nil {
 		return err
 	}
+	l.fs = patientFS{l.fs, l.logger} // A start without descriptors fails at once.
 	if err := l.metrics.registerSegments(l); err != nil {
 		return err
 	}

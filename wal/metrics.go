@@ -85,12 +85,13 @@ func (m *metrics) batchWritten(bytes, saves int, write, sync time.Duration) {
 
 func (m *metrics) rotated(d time.Duration) { m.sealSeconds.Observe(d.Seconds()) }
 
-// segmentCollector reports each segment's size and live share at scrape time.
+// segmentCollector reports the segments' size and live share at scrape time.
 type segmentCollector struct{ l *Log }
 
 var (
 	liveRatioDesc = prometheus.NewDesc("tierq_wal_segment_live_ratio",
-		"Share of a segment of the Raft log that something still needs.", []string{"segment"}, nil)
+		"Share of the Raft log that something still needs: of the oldest segment, the active one, and all.",
+		[]string{"segment"}, nil)
 	segmentBytesDesc = prometheus.NewDesc("tierq_wal_segment_bytes",
 		"Size of all segments of the Raft log.", nil, nil)
 	replicasDesc = prometheus.NewDesc("tierq_wal_replicas", "Replicas in the Raft log.", nil, nil)
@@ -108,12 +109,17 @@ func (c segmentCollector) Describe(ch chan<- *prometheus.Desc) {
 func (c segmentCollector) Collect(ch chan<- prometheus.Metric) {
 	c.l.mu.Lock()
 	defer c.l.mu.Unlock()
-	total, spans := int64(0), 0
+	total, live, spans := int64(0), int64(0), 0
 	for _, s := range c.l.segments {
 		total += int64(s.h.size)
-		ch <- prometheus.MustNewConstMetric(liveRatioDesc, prometheus.GaugeValue,
-			float64(s.live)/float64(s.h.size), fmt.Sprintf("%d", s.h.seq))
+		live += s.live
 	}
+	ratio := func(segment string, live, size int64) {
+		ch <- prometheus.MustNewConstMetric(liveRatioDesc, prometheus.GaugeValue, float64(live)/float64(size), segment)
+	}
+	ratio("oldest", c.l.segments[0].live, int64(c.l.segments[0].h.size))
+	ratio("active", c.l.active.live, int64(c.l.active.h.size))
+	ratio("all", live, total)
 	for _, r := range c.l.replicas {
 		spans += len(r.spans)
 	}

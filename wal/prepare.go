@@ -30,10 +30,11 @@ type spare struct {
 	size int64 // 0 if not known
 }
 
-// prepareOrder asks for the segment seq, of at least size bytes.
+// prepareOrder asks for the segment seq, of size bytes if the disk has plenty of room.
 type prepareOrder struct {
 	seq  uint64
 	size int64
+	need int64   // the least size that will do
 	rate float64 // bytes a second at which the last segment was filled; 0 if not known
 	busy bool    // the log is written so fast that the disk has no time for zeros
 }
@@ -126,6 +127,8 @@ func fitsOrder(size, want int64) bool { return size >= want && size <= 2*want }
 
 // takeSpare returns a pre-written file for the order: a spare, or a new one.
 func (l *Log) takeSpare(o prepareOrder) (file, string, int64, error) {
+	wanted := o.size
+	o.size = l.affordable(o)
 	for {
 		sp, ok := l.popSpare()
 		if !ok {
@@ -135,7 +138,7 @@ func (l *Log) takeSpare(o prepareOrder) (file, string, int64, error) {
 		if err != nil {
 			return nil, "", 0, fmt.Errorf("wal: open spare: %w", err)
 		}
-		if size, err := f.Size(); err == nil && size%pageBytes == 0 && fitsOrder(size, o.size) {
+		if size, err := f.Size(); err == nil && size%pageBytes == 0 && size >= o.size && size <= 2*wanted {
 			return f, sp.path, size, nil
 		}
 		if err := errors.Join(f.Close(), l.fs.Remove(sp.path)); err != nil {
@@ -301,7 +304,7 @@ func (l *Log) takePrepared(need int64) (*segment, error) {
 	if size > maxSegmentBytes {
 		return nil, fmt.Errorf("wal: one save of %d bytes does not fit into a segment", need)
 	}
-	o := prepareOrder{seq: l.active.h.seq + 1, size: size, busy: true} // somebody waits
+	o := prepareOrder{seq: l.active.h.seq + 1, size: size, need: need, busy: true} // somebody waits
 	s, err := l.prepareSegment(o)
 	if o.size = max(firstSegmentBytes, need); err != nil && o.size < size {
 		return l.prepareSegment(o) // a full disk may have room for a small one

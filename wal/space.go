@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/internal/openfiles"
 )
 
 // spaceInterval is how often the free space and the open files are looked at.
@@ -26,15 +28,22 @@ func (l *Log) spaceLoop() {
 	}
 }
 
-// maxIdleFiles is how many sealed segments stay open after a cold read.
-const maxIdleFiles = 64
+// affordable returns the size of a new file for an order. The file takes at most an eighth of the free space, unless
+// a save needs more: on a full disk the store needs the rest, so that consumers can drain.
+func (l *Log) affordable(o prepareOrder) int64 {
+	free, err := l.fs.FreeBytes(l.o.Dir)
+	if err != nil {
+		return o.size // checkSpace reports the error.
+	}
+	return min(o.size, max(int64(free/8)/pageBytes*pageBytes, firstSegmentBytes, o.need))
+}
 
 // trimFiles closes the files of sealed segments that nobody reads, if there are many.
 func (l *Log) trimFiles() {
 	l.mu.Lock()
 	segs := append([]*segment(nil), l.segments...)
 	l.mu.Unlock()
-	open := 0
+	open, maxIdleFiles := 0, openfiles.ForLog(openfiles.Limit())
 	for _, s := range segs {
 		if !s.isOpen() {
 			continue
