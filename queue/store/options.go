@@ -35,7 +35,7 @@ type Options struct {
 	//
 	// Defaults to 64 MiB. Must be at least 64 KiB.
 	MaxUnflushedBytes int64
-	// MaxOpenFiles bounds the table files held open.
+	// MaxOpenFiles bounds the table files held open. A sixteenth of the process's limit bounds them too.
 	//
 	// Defaults to 1,000.
 	MaxOpenFiles int
@@ -92,7 +92,7 @@ const pebbleFormat = pebble.FormatValueSeparation
 
 func (s *Store) pebbleOptions() *pebble.Options {
 	o := &pebble.Options{
-		FS:                          s.opts.FS,
+		FS:                          patientFS{s.opts.FS, s},
 		Logger:                      pebbleLogger{s},
 		CacheSize:                   s.opts.CacheBytes,
 		DisableWAL:                  true,
@@ -125,7 +125,15 @@ func (s *Store) events() *pebble.EventListener {
 	var mu sync.Mutex
 	var flushErr error
 	return &pebble.EventListener{
+		WriteStallBegin: func(i pebble.WriteStallBeginInfo) {
+			s.health.stall.begin(s.opts.Logger, stallLogAfter, "writes wait ("+i.Reason+")")
+		},
+		WriteStallEnd: s.health.stall.end,
+		FlushBegin: func(pebble.FlushInfo) {
+			s.health.flush.begin(s.opts.Logger, flushLogAfter, "a flush is slow")
+		},
 		FlushEnd: func(i pebble.FlushInfo) {
+			s.health.flush.end()
 			mu.Lock()
 			defer mu.Unlock()
 			flushErr = i.Err

@@ -31,6 +31,8 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/tierq/tierq/internal/openfiles"
 )
 
 // formatVersion is the version of this package's own keys. Part of the format.
@@ -51,6 +53,8 @@ type Store struct {
 	fresh bool // Open made it
 	flush flusher
 
+	health health
+
 	// commits counts finished commits; a commit's number is taken after it returned.
 	commits atomic.Uint64
 
@@ -68,6 +72,10 @@ func Open(dir string, opts Options) (*Store, error) {
 	}
 	s := &Store{dir: dir, opts: opts, shards: make(map[uint64]*Shard)}
 	popts := s.pebbleOptions()
+	// Pebble's own cache holds at least 64 files, however low the limit is.
+	files := min(opts.MaxOpenFiles, openfiles.ForStore(openfiles.Limit()))
+	popts.FileCache = pebble.NewFileCache(min(popts.Experimental.FileCacheShards, files/16), files)
+	defer popts.FileCache.Unref()
 	db, err := pebble.Open(dir, popts)
 	if err != nil {
 		return nil, fmt.Errorf("open store %s: %w", dir, err)
@@ -273,6 +281,7 @@ func (s *Store) Close() error {
 		h.mu.Unlock()
 	}
 	s.flush.close()
+	s.health.levels.close()
 	if err := s.db.Close(); err != nil {
 		return fmt.Errorf("close store %s: %w", s.dir, err)
 	}
