@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
+	"strconv"
 	"sync"
 	"time"
 
@@ -20,10 +21,11 @@ import (
 )
 
 // procs makes GOMAXPROCS at least 4: a blocking fsync holds a scheduler slot, so on two cores two slots would stand
-// idle while the disk works.
+// idle while the disk works. It goes no higher, since Go's default follows a container's CPU limit. A number in the
+// environment holds as it is.
 func procs() {
-	if runtime.GOMAXPROCS(0) < 4 {
-		runtime.GOMAXPROCS(max(4, 2*runtime.NumCPU()))
+	if given, _ := strconv.Atoi(os.Getenv("GOMAXPROCS")); given <= 0 && runtime.GOMAXPROCS(0) < 4 {
+		runtime.GOMAXPROCS(4)
 	}
 }
 
