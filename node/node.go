@@ -23,6 +23,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/peer/peerv1/peerv1connect"
+	"github.com/tierq/tierq/internal/openfiles"
 	"github.com/tierq/tierq/node/admin"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
@@ -109,8 +110,11 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 	if err := n.bind(&ls); err != nil {
 		return nil, err
 	}
+	processFiles.Reserve(n, len(cfg.Hosts))
+	warnOfFileLimit(n.log)
 	defer func() {
 		if err != nil {
+			processFiles.Cancel(n)
 			closeListeners(ls)
 		}
 	}()
@@ -124,6 +128,7 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 	}
 	n.catalog = n.raft.Catalog()
 	n.registry.MustRegister(newCollector(n), movesCollector{n}, endedCollector{n}, buildInfo(cfg.Version))
+	n.registry.MustRegister(storeCollector(n.raft.StoreHealth))
 	n.watchCerts()
 	n.serve(ls)
 	n.raft.Start()
@@ -183,12 +188,15 @@ func (n *Node) hostConfig(ls Listeners) host.Config {
 
 // serve starts the listeners. The public services are also registered on the peer API, where they do not forward.
 func (n *Node) serve(ls Listeners) {
+	refused := connMetrics(n.registry)
 	if ls.API != nil {
 		count := func(c code.Code) { n.metrics.refused.WithLabelValues(c.String()).Inc() }
-		local := api.NewServer(api.Options{Backend: n, Logger: n.log, OnRefusal: count})
+		local := api.NewServer(api.Options{Backend: withLimits{n}, Logger: n.log, OnRefusal: count})
 		local.Mount(api.Forwarded(n.raft.Peers()))
 		n.raft.Peers().Handle(peerv1connect.NewOutboxServiceHandler(exportService{n}))
-		public := api.NewServer(api.Options{Backend: n, Logger: n.log, Forward: api.ForwardTenant(n.raft.Peers().Client), Admit: n.admit, OnForward: n.metrics.forwarded.Inc, OnRefusal: count})
+		backend := &withDefaultGroups{Backend: withLimits{n}, node: n}
+		public := api.NewServer(api.Options{Backend: backend, Logger: n.log, Forward: api.ForwardTenant(n.raft.Peers().Client), Admit: n.admit, OnForward: n.metrics.forwarded.Inc, OnRefusal: count})
+		backend.ensure = public.EnsureDefaultGroup
 		mux := http.NewServeMux()
 		public.Mount(mux)
 		n.growing = n.driveGrowths(public)
@@ -197,6 +205,7 @@ func (n *Node) serve(ls Listeners) {
 		if n.apiCerts != nil {
 			n.api.TLSConfig = n.apiCerts.Server("h2", "http/1.1")
 		}
+		limitConns(n.api, openfiles.Clients, n.log, refused)
 		go n.run("API", n.api, ls.API)
 	}
 	if ls.Admin != nil {
@@ -204,6 +213,7 @@ func (n *Node) serve(ls Listeners) {
 		n.admin = newServer(admin.Handler(admin.Options{
 			Gatherer: n.gatherer(), Healthy: n.healthy, Ready: n.ready, Stats: n.stats, AllStats: n.allStats,
 		}))
+		limitConns(n.admin, openfiles.Admin, n.log, refused)
 		go n.run("admin", n.admin, ls.Admin)
 	}
 }
@@ -225,7 +235,8 @@ func newServer(h http.Handler) *http.Server {
 	p.SetHTTP2(true)
 	p.SetUnencryptedHTTP2(true)
 	return &http.Server{Handler: h, Protocols: p, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
-		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: 4096, MaxReceiveBufferPerConnection: 8 << 20, MaxReceiveBufferPerStream: 4 << 20}}
+		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: 4096, MaxReceiveBufferPerConnection: 8 << 20, MaxReceiveBufferPerStream: 4 << 20,
+			SendPingTimeout: pingAfter, PingTimeout: pingTimeout}}
 }
 
 // APIAddr and AdminAddr are the bound addresses; nil without that listener.
@@ -257,6 +268,7 @@ func (n *Node) stop() error {
 }
 
 func (n *Node) close() error {
+	defer processFiles.Cancel(n)
 	n.watching()
 	if n.growing != nil {
 		n.growing()
@@ -451,6 +463,7 @@ func (n *Node) onCatalog(v *catalog.View) {
 	was := n.catalog
 	n.catalog = v
 	n.access.keepTenants(v)
+	processFiles.Reserve(n, max(len(v.Hosts()), len(n.cfg.Hosts)))
 	close(n.news)
 	n.news = make(chan struct{})
 	for shard, d := range n.desks {

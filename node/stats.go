@@ -46,6 +46,7 @@ type PartitionStats struct {
 	Recovery    uint64         `json:"recovery_number"`
 	Counters    queue.Counters `json:"counters"`
 	Groups      []GroupStats   `json:"groups"`
+	FillRatio   float64        `json:"fill_ratio"` // publishes are refused at 1
 }
 
 // GroupStats is one group; what is known at its home only is 0 elsewhere.
@@ -134,6 +135,7 @@ func (n *Node) fillPartition(p *PartitionStats, d *desk) {
 	p.Here, p.Replica = true, uint64(d.self)
 	p.Applied, p.Clock, p.Last, p.Line = uint64(meta.Applied), uint64(meta.Clock), uint64(meta.Last), uint64(meta.Line)
 	p.FormatLevel, p.Recovery, p.Counters = meta.FormatLevel, meta.RecoveryNumber, meta.Counters
+	p.FillRatio = fillRatio(meta.Options, meta.Counters)
 	atHome := map[queue.GroupID]home.GroupStats{}
 	for _, s := range d.keeper.Stats() {
 		atHome[s.Group] = s
@@ -203,7 +205,7 @@ var (
 	descUptime  = prometheus.NewDesc("tierq_host_uptime_seconds", "Time since this host started.", nil, nil)
 	descDesks   = prometheus.NewDesc("tierq_replicas", "Full replicas that run on this host.", nil, nil)
 	descQuorum  = prometheus.NewDesc("tierq_quorum_state", "0 healthy, 1 soft, 2 read-only, 3 electing, 4 quarantined.", []string{"queue", "partition"}, nil)
-	descTerm    = prometheus.NewDesc("tierq_leader_epoch", "Raft term of the leader as this host knows it; only rises.", []string{"queue", "partition"}, nil)
+	descTerm    = prometheus.NewDesc("tierq_leader_epoch", "Raft term of the leader as this host knows it; 0 while it knows none.", []string{"queue", "partition"}, nil)
 	descLast    = prometheus.NewDesc("tierq_partition_last_address", "Greatest address of the partition; a decrease is fatal.", []string{"queue", "partition"}, nil)
 	descStored  = prometheus.NewDesc("tierq_partition_messages", "Messages stored.", []string{"queue", "partition"}, nil)
 	descBytes   = prometheus.NewDesc("tierq_partition_bytes", "Their bytes.", []string{"queue", "partition"}, nil)
@@ -223,6 +225,14 @@ var (
 	descDead    = prometheus.NewDesc("tierq_group_dead", "Dead letters now.", []string{"queue", "partition", "group"}, nil)
 )
 
+var (
+	descDeadTotal = prometheus.NewDesc("tierq_group_dead_total",
+		"Dead letters ever made. Every full replica has the same number.", []string{"queue", "partition", "group"}, nil)
+	descFill = prometheus.NewDesc("tierq_partition_fill_ratio",
+		"Share of the partition's limit in use; publishes are refused at 1. Always 0 with overflow drop-oldest.",
+		[]string{"queue", "partition"}, nil)
+)
+
 func newCollector(n *Node) prometheus.Collector { return collector{n} }
 
 func bit(b bool) float64 {
@@ -237,6 +247,8 @@ func (c collector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{descUptime, descDesks, descCert, descClock, descRefused, descLow, descPeer, descQuorum, descCopies, descTerm, descLast, descStored, descBytes, descLag, descFlight, descWaiting, descRetries, descDead, descExports, descParked, descGrowing} {
 		ch <- d
 	}
+	ch <- descDeadTotal
+	ch <- descFill
 }
 
 // Collect implements prometheus.Collector.
@@ -281,7 +293,10 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 			gauge(descLast, float64(p.Last), name, part)
 			gauge(descStored, float64(p.Counters.Messages), name, part)
 			gauge(descBytes, float64(p.Counters.Bytes), name, part)
+			gauge(descFill, p.FillRatio, name, part)
 			for _, g := range p.Groups {
+				ch <- prometheus.MustNewConstMetric(descDeadTotal, prometheus.CounterValue, float64(g.Counters.DeadTotal),
+					name, part, g.Name)
 				gauge(descLag, float64(g.Counters.Unfinished), name, part, g.Name)
 				gauge(descDead, float64(g.Counters.Dead), name, part, g.Name)
 				gauge(descExports, float64(g.Exports), name, part, g.Name)

@@ -107,6 +107,8 @@ type PartitionInfo struct {
 	Term        uint64
 	QuorumState uint32
 	DataCopies  uint32
+	// Full says what fills a partition that is at or near its limit. Only DescribeQueue sets it.
+	Full string
 }
 
 // ReplicaInfo is one member of a shard.
@@ -138,6 +140,7 @@ type PublishReply struct {
 	LeaderAPI  string
 	Warning    uint32 // a code that rides beside success, FOLLOWER_LAG; 0: none
 	Partitions uint32 // that the queue has
+	Full       string // the text for messages refused with QUEUE_FULL; empty: the registry's
 }
 
 // CreateGroup asks for a consumer group. HomeHost 0 lets the fleet choose.
@@ -264,6 +267,13 @@ type Fleet struct {
 	CatalogLeader  uint64
 	CatalogTerm    uint64
 	Hosts          []HostInfo
+	OpenFiles      OpenFiles
+}
+
+// OpenFiles is a host's limit of open files and its use; see tierqv1.OpenFiles.
+type OpenFiles struct {
+	Limit, Advised              int
+	Connections, MaxConnections int
 }
 
 // HostInfo is one host of the fleet; Silent is how long nothing was heard of it.

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"net/http"
 
 	"connectrpc.com/connect"
 
@@ -24,6 +25,11 @@ func toConnect(err error) error {
 		out.AddDetail(d)
 	}
 	return out
+}
+
+// Refuse answers a request with a refusal in the request's own protocol, without reading it.
+func Refuse(w http.ResponseWriter, r *http.Request, e *code.Error) {
+	_ = connect.NewErrorWriter().Write(w, r, toConnect(e)) // A client that is gone needs no answer.
 }
 
 // asCode finds the *code.Error in err. A deadline that ran out before anything was tried, and any other unexpected

@@ -261,6 +261,9 @@ func protoPublish(r PublishReply, partition Partition) *tierqv1.PublishResponse 
 		if m.Code != code.OK {
 			p.Code, p.Name, p.Text = uint32(m.Code), m.Code.String(), m.Code.Info().Text
 		}
+		if m.Code == code.QueueFull && r.Full != "" {
+			p.Text = r.Full
+		}
 		out.Results[i] = p
 	}
 	return out
@@ -303,7 +306,7 @@ func protoQueue(i QueueInfo) *tierqv1.Queue {
 	for _, p := range i.Partitions {
 		pp := &tierqv1.Partition{
 			Number: p.Number, Shard: p.Shard, LeaderHost: p.LeaderHost, LeaderEpoch: p.Term, LeaderApi: p.LeaderAPI,
-			QuorumState: p.QuorumState, DataCopies: p.DataCopies,
+			QuorumState: p.QuorumState, DataCopies: p.DataCopies, Full: p.Full,
 		}
 		for _, r := range p.Replicas {
 			pp.Replicas = append(pp.Replicas, &tierqv1.Replica{ReplicaId: uint64(r.Replica), Host: r.Host, Role: r.Role, Api: r.API})

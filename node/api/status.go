@@ -25,6 +25,10 @@ func (s statusService) FleetStatus(context.Context, *connect.Request[tierqv1.Fle
 	out := &tierqv1.FleetStatusResponse{
 		FleetId: f.ID, Host: f.Self, Version: f.Version, UptimeMs: uint64(f.Uptime.Milliseconds()), CatalogVersion: f.CatalogVersion,
 		CatalogLeaderHost: f.CatalogLeader, CatalogLeaderEpoch: f.CatalogTerm,
+		OpenFiles: &tierqv1.OpenFiles{
+			Limit: uint64(f.OpenFiles.Limit), Advised: uint64(f.OpenFiles.Advised),
+			Connections: uint64(f.OpenFiles.Connections), MaxConnections: uint64(f.OpenFiles.MaxConnections),
+		},
 	}
 	for _, h := range f.Hosts {
 		out.Hosts = append(out.Hosts, &tierqv1.Host{

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/queue/certs"
+	"github.com/tierq/tierq/queue/code"
 )
 
 // Options configure a Client. All are per process and fixed when New returns; the zero value of a field means its
@@ -57,6 +58,9 @@ type Options struct {
 
 	// PublishTimeout is how long an asynchronous publish, or one whose context has no deadline, is tried. Defaults to 30s.
 	PublishTimeout time.Duration
+	// OnPublishRefused, if set, hears of each publish request that is refused for now, as with QUEUE_FULL, and will be
+	// tried again. It is called from several goroutines, and must neither block nor change err.
+	OnPublishRefused func(queue string, err *code.Error)
 	// CallTimeout bounds every other call whose context has no deadline. Defaults to 30s.
 	CallTimeout time.Duration
 	// AttemptTimeout bounds one try of a call at one host; a long poll adds its wait. Defaults to 5s.

@@ -439,12 +439,13 @@ func (s *stream) run(b *batch) {
 		var from string
 		res, err := call(b.ctx, s.c, how{
 			to: s.route(), mutates: true, idempotent: true, brisk: true, timeout: s.c.opts.PublishTimeout, from: &from,
-			failed: func(e *code.Error) { s.tryFailed(b, sent, e) },
+			failed: func(e *code.Error) { s.tryFailed(b, sent, e); s.tellRefused(e) },
 		}, s.publishStub(b.placed), req)
 		if err == nil && res.LeaderApi != "" {
 			s.c.router.hint(s.route(), res.LeaderApi, from)
 		}
 		b.items[0].p.placer.hear(res.GetPartitions())
+		s.tellRefusedIn(res)
 		pause, more := s.settle(b, sent, res, err)
 		if !more {
 			return

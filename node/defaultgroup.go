@@ -1,0 +1,117 @@
+package node
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/queue"
+)
+
+// defaultGroupRetry is how long receives leave a queue alone after a partition did not take the default group.
+const defaultGroupRetry = 5 * time.Second
+
+// withDefaultGroups is a backend whose receives create the default group in every partition, as `group create` does for
+// other groups. Otherwise lists and metrics would leave out the partitions that no receive has come to.
+type withDefaultGroups struct {
+	api.Backend
+	node *Node
+	// ensure creates the group in one partition, on whichever host, unless it is there.
+	ensure func(ctx context.Context, queue string, partition uint32) error
+	queues sync.Map // queue id to *defaultGroup
+}
+
+// defaultGroup is what this host knows of one queue's default group.
+type defaultGroup struct {
+	mu       sync.Mutex
+	seen     map[uint64]queue.GroupID // by shard: the group's id here when all partitions had the group
+	failedAt time.Time
+}
+
+func (b *withDefaultGroups) Receive(ctx context.Context, r api.Receive) ([]api.Delivery, queue.Epoch, error) {
+	if r.Group == api.DefaultGroup {
+		if q, err := b.node.queueByName(ctx, r.Queue); err == nil && len(q.Shards) > 1 {
+			b.complete(ctx, q, r.Partition)
+		}
+	}
+	return b.Backend.Receive(ctx, r)
+}
+
+// complete creates the group where it may be missing. It holds up one receive briefly and fails none: a receive creates
+// the group in its own partition anyway.
+func (b *withDefaultGroups) complete(ctx context.Context, q catalog.Queue, p api.Partition) {
+	asked := q.Shards
+	if p != nil {
+		if int(*p) >= len(asked) {
+			return
+		}
+		asked = asked[*p : *p+1]
+	}
+	g := b.groupOf(q.ID)
+	if !g.mu.TryLock() {
+		return
+	}
+	defer g.mu.Unlock()
+	if b.unchanged(g, asked) || time.Since(g.failedAt) < defaultGroupRetry {
+		return
+	}
+	ctx, cancel := briefly(ctx)
+	defer cancel()
+	var calls sync.WaitGroup
+	var failed atomic.Bool
+	for p, shard := range q.Shards {
+		if id, _ := b.local(shard); id == 0 {
+			calls.Go(func() { failed.CompareAndSwap(false, b.ensure(ctx, q.Name, uint32(p)) != nil) })
+		}
+	}
+	if calls.Wait(); failed.Load() {
+		g.failedAt = time.Now()
+		return
+	}
+	for _, shard := range q.Shards {
+		g.seen[shard], _ = b.local(shard)
+	}
+}
+
+// unchanged reports whether the group was complete, and has not been deleted from these shards since.
+func (b *withDefaultGroups) unchanged(g *defaultGroup, shards []uint64) bool {
+	for _, shard := range shards {
+		if id, here := b.local(shard); here && (id == 0 || id != g.seen[shard]) {
+			return false
+		}
+	}
+	return true
+}
+
+// local returns the id of the default group in this host's replica of a shard, 0 if there is no group or no replica.
+func (b *withDefaultGroups) local(shard uint64) (id queue.GroupID, here bool) {
+	b.node.mu.RLock()
+	d := b.node.desks[shard]
+	b.node.mu.RUnlock()
+	if d == nil {
+		return 0, false
+	}
+	g, _ := d.reader.GroupByName(api.DefaultGroup)
+	return g.ID, true
+}
+
+// groupOf returns the record of a queue. With each new record it forgets those of deleted queues.
+func (b *withDefaultGroups) groupOf(id uint64) *defaultGroup {
+	g, ok := b.queues.Load(id)
+	if !ok {
+		exists := map[any]bool{}
+		for _, q := range b.node.view().AllQueues() {
+			exists[q.ID] = true
+		}
+		for known := range b.queues.Range {
+			if !exists[known] {
+				b.queues.Delete(known)
+			}
+		}
+		g, _ = b.queues.LoadOrStore(id, &defaultGroup{seen: map[uint64]queue.GroupID{}})
+	}
+	return g.(*defaultGroup)
+}
