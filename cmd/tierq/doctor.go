@@ -116,6 +116,7 @@ func (a *app) examine(ctx context.Context, c *client.Client, names, admin []stri
 		return err
 	}
 	d.examineFleet(st)
+	a.examineFiles(ctx, d, st)
 	if l, err := c.ListHosts(ctx); err == nil { // it takes an operator
 		d.examineMoves(l.Moves)
 		d.examineClocks(l.Hosts)
@@ -197,6 +198,9 @@ func (d *doctor) examineQueue(q *tierqv1.Queue, gs []*tierqv1.Group, hosts []*ti
 		subject := fmt.Sprintf("%s/%d", q.Name, p.Number)
 		d.check("leader", subject, p.LeaderHost != 0, resultFail, "no leader: bring back a majority of its hosts")
 		d.check("quorum", subject, p.QuorumState == 0 || p.LeaderHost == 0, resultWarn, "%s", quorumName(p.QuorumState))
+		if p.Full != "" {
+			d.check("limits", subject, false, resultWarn, "full or nearly full: %s", p.Full)
+		}
 		full[p.Number] = map[uint64]bool{}
 		fulls := uint32(0)
 		for _, r := range p.Replicas {

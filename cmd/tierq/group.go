@@ -146,6 +146,7 @@ func groupList(a *app) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				a.notePartialGroups(ctx, c, args[0], gs)
 				return a.print(groupTableOf(gs, split))
 			})
 		},

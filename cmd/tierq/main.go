@@ -21,6 +21,9 @@ func main() {
 
 // run executes one command line. It ends when ctx does.
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+	if _, safe := stderr.(*os.File); !safe {
+		stderr = &lockedWriter{w: stderr}
+	}
 	a := &app{in: stdin, out: stdout, err: stderr}
 	root := a.rootCommand()
 	root.SetArgs(args)

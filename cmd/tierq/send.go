@@ -122,6 +122,7 @@ func (a *app) sendOne(ctx context.Context, queue string, m client.Message, on cl
 	}
 	o.FailFast = a.timeout == 0 // somebody who names a time wants it used
 	o.PublishTimeout = a.tryFor(sendTimeout)
+	o.OnPublishRefused = a.noteWaits(o.PublishTimeout)
 	return withOptions(ctx, o, func(ctx context.Context, c *client.Client) error {
 		ctx, cancel := context.WithTimeout(ctx, o.PublishTimeout)
 		defer cancel()
@@ -163,6 +164,7 @@ func (a *app) sendLines(ctx context.Context, queue string, m client.Message, f s
 		return err
 	}
 	o.PublishTimeout = a.tryFor(sendTimeout)
+	o.OnPublishRefused = a.noteWaits(o.PublishTimeout)
 	o.MaxBatchMessages, o.Unordered, o.RefreshEvery = f.batch, f.unordered, 30*time.Second
 	began := time.Now()
 	s := &lineSender{queue: queue, m: m, total: inputSize(a.in)}

@@ -47,6 +47,7 @@ func (a *app) sendAtomic(ctx context.Context, queue string, m client.Message, on
 		return usagef("--atomic: stdin has no line")
 	}
 	o.FailFast, o.MaxBatchMessages, o.PublishTimeout = a.timeout == 0, maxAtomicLines, a.tryFor(sendTimeout)
+	o.OnPublishRefused = a.noteWaits(o.PublishTimeout)
 	return withOptions(ctx, o, func(ctx context.Context, c *client.Client) error {
 		ctx, cancel := context.WithTimeout(ctx, o.PublishTimeout)
 		defer cancel()
