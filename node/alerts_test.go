@@ -40,7 +40,7 @@ func testAlerts(f *adminFleet) {
 			}
 		}
 	}
-	series := regexp.MustCompile(`\btierq_[a-z_]+`)
+	series := regexp.MustCompile(`\btierq_[a-z0-9_]+`)
 	label := regexp.MustCompile(`([a-z_]+) *=~?"|by \(([a-z, ]+)\)|\$labels\.([a-z]+)|\{\{([a-z]+)\}\}`)
 	check := func(where, expr, text string) {
 		names := series.FindAllString(expr, -1)

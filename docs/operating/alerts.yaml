@@ -1,5 +1,6 @@
 # Prometheus alert rules of a TierQ fleet. Scrape the admin listener of every host at /metrics. The runbook is
 # docs/operating/runbook.md; every rule names its section, and the section names the rule.
+# Every full replica exposes the series of its partition, so rules take their maximum first: see metrics.md.
 groups:
   - name: tierq
     rules:
@@ -45,7 +46,7 @@ groups:
           summary: "{{ $value }} replicas of {{ $labels.instance }} are damaged on its disk: they are rebuilt, or cannot be yet."
           runbook_url: docs/operating/runbook.md#rb-2
       - alert: TierQLeaderChanged
-        expr: max by (queue, partition) (changes(tierq_leader_epoch[10m])) > 0
+        expr: changes((max by (queue, partition) (tierq_leader_epoch) > 0)[10m:15s]) > 0
         labels: {severity: warn}
         annotations:
           summary: "Partition {{ $labels.partition }} of queue {{ $labels.queue }} has elected a leader within 10 minutes."
@@ -91,14 +92,25 @@ groups:
           summary: "One write or fsync of a hundred takes over 100 ms on {{ $labels.instance }}."
           runbook_url: docs/operating/runbook.md#rb-12
       - alert: TierQBacklogGrows
-        expr: sum by (queue, group) (tierq_group_unfinished) > 10000 and sum by (queue, group) (deriv(tierq_group_unfinished[15m])) > 0
+        expr: |
+          sum by (queue, group) (max by (queue, partition, group) (tierq_group_unfinished)) > 10000
+          and deriv(sum by (queue, group) (max by (queue, partition, group) (tierq_group_unfinished))[15m:1m]) > 0
         for: 30m
         labels: {severity: warn}
         annotations:
           summary: "Group {{ $labels.group }} of queue {{ $labels.queue }} falls behind."
           runbook_url: docs/operating/runbook.md#rb-13
       - alert: TierQDeadLetters
-        expr: sum by (queue, group) (increase(tierq_group_dead[10m])) > 0
+        # The second half is for hosts of a version without the counter.
+        expr: |
+          sum by (queue, group) (
+            max by (queue, partition, group) (tierq_group_dead_total)
+            - min_over_time(max by (queue, partition, group) (tierq_group_dead_total)[10m:15s])
+          ) > 0
+          or sum by (queue, group) (
+            max by (queue, partition, group) (tierq_group_dead)
+            - min_over_time(max by (queue, partition, group) (tierq_group_dead)[10m:15s])
+          ) > 0
         labels: {severity: warn}
         annotations:
           summary: "Group {{ $labels.group }} of queue {{ $labels.queue }} has new dead letters."
@@ -129,3 +141,23 @@ groups:
         annotations:
           summary: "The clock of host {{ $labels.instance }} differs from the others': it publishes and delivers nothing."
           runbook_url: docs/operating/runbook.md#rb-17
+      - alert: TierQStoreStalled
+        expr: rate(tierq_store_stalled_seconds_total[2m]) > 0.1 or tierq_store_flushing_seconds > 30
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "The store of {{ $labels.instance }} stalls: its replicas cannot apply."
+          runbook_url: docs/operating/runbook.md#rb-12
+      - alert: TierQQueueFull
+        expr: max by (queue, partition) (tierq_partition_fill_ratio) >= 0.9
+        for: 5m
+        labels: {severity: warn}
+        annotations:
+          summary: "Partition {{ $labels.partition }} of queue {{ $labels.queue }} is at or near its limit."
+          runbook_url: docs/operating/runbook.md#rb-15
+      - alert: TierQConnectionsRefused
+        expr: increase(tierq_connections_refused_total[5m]) > 0
+        labels: {severity: warn}
+        annotations:
+          summary: "{{ $labels.instance }} refuses connections: its limit of open files is too low for its clients."
+          runbook_url: docs/operating/runbook.md#rb-15
