@@ -53,7 +53,8 @@ func (d *desk) raiseLevel(ctx context.Context) error {
 // proposeLevel proposes the newest format level. An error has no effect that the caller's own call would notice.
 func (d *desk) proposeLevel(ctx context.Context) error {
 	used, level := d.reader.Meta().Last > 0, queue.MaxFormatLevel()
-	if _, err := d.proposed(ctx, &queue.Retention{Stamp: d.raft.Stamp(), FormatLevel: level, Binding: true}); err != nil {
+	_, err := d.proposed(ctx, &queue.Retention{Stamp: d.raft.Stamp(), FormatLevel: level, Binding: true})
+	if err != nil {
 		return notBegun(err)
 	}
 	if used {

@@ -247,7 +247,7 @@ func hashDedup(id []byte) dedupHash {
 	return dedupHash(sum[:dedupHashBytes])
 }
 
-// dedup finds the address that a dedup id stands for. Below LevelLife a clamped command takes every stored id for known.
+// dedup finds the address that a dedup id stands for. Below LevelLife a clamped command knows every stored id.
 func (e *enqueuer) dedup(h dedupHash) (Address, bool) {
 	if a, ok := e.dedups[h]; ok {
 		return a, true

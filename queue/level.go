@@ -28,7 +28,7 @@ func (t *tx) raiseLevel(to uint32) {
 }
 
 // adoptOrphans hands parked messages that no group of a work queue owns to the first groups, if those asked for them.
-// Below LevelLife a group cannot start below the line. Housekeeping keeps the messages that the group missed until here.
+// Below LevelLife a group cannot start below the line. Housekeeping has kept what the group missed.
 func (t *tx) adoptOrphans() {
 	if t.meta.Options.Mode != ModeWork {
 		return
