@@ -1,0 +1,69 @@
+package usermodel
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Counts say what became of the acknowledged messages. Each message counts once.
+type Counts struct {
+	Stories   int // told to the end
+	Undecided int // stories that stopped at an unknown outcome
+
+	Delivered int            // to at least one group, and withheld from none
+	Listed    int            // never delivered, and still stored
+	Ended     map[string]int // never delivered, by the rule that ended them
+	Lost      int            // or withheld
+}
+
+// Add adds other to c.
+func (c *Counts) Add(other Counts) {
+	c.Stories += other.Stories
+	c.Undecided += other.Undecided
+	c.Delivered += other.Delivered
+	c.Listed += other.Listed
+	c.Lost += other.Lost
+	if c.Ended == nil {
+		c.Ended = map[string]int{}
+	}
+	for name, n := range other.Ended {
+		c.Ended[name] += n
+	}
+}
+
+func (c Counts) String() string {
+	var ended int
+	var each []string
+	for _, name := range slices.Sorted(maps.Keys(c.Ended)) {
+		ended += c.Ended[name]
+		each = append(each, fmt.Sprintf("%s %d", name, c.Ended[name]))
+	}
+	return fmt.Sprintf("stories=%d undecided=%d delivered=%d listed=%d ended-by-rule=%d (%s) lost=%d",
+		c.Stories, c.Undecided, c.Delivered, c.Listed, ended, strings.Join(each, ", "), c.Lost)
+}
+
+func (s *story) counts() Counts {
+	c := Counts{Ended: map[string]int{}}
+	switch {
+	case s.err == nil:
+		c.Stories++
+	case errors.Is(s.err, errUndecided):
+		c.Undecided++
+	}
+	for _, m := range s.messages {
+		switch {
+		case m.lost:
+			c.Lost++
+		case m.handedOut:
+			c.Delivered++
+		case m.gone || m.unlisted:
+			c.Ended[string(m.endedBy)]++
+		default:
+			c.Listed++
+		}
+	}
+	return c
+}

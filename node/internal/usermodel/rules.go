@@ -1,0 +1,291 @@
+package usermodel
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	pb "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+// rule is a row of the docs' table "What ends a message".
+type rule string
+
+const (
+	byWorkMode rule = "work-mode"
+	byLife     rule = "ttl"
+	byAge      rule = "retain-age"
+	bySize     rule = "retain-size"
+	byOverflow rule = "drop-oldest"
+	byCancel   rule = "cancel"
+	byPurge    rule = "purge"
+)
+
+// retentionBlock is the number of addresses that retention by count or bytes removes at a time.
+const retentionBlock = 4096
+
+// books hold what a user can know of one queue. Their methods are the docs' rules, and call nothing.
+type books struct {
+	options  *pb.QueueOptions
+	messages []*message // by address
+	groups   []*group
+	last     uint64 // address
+}
+
+// message is an acknowledged message.
+type message struct {
+	address        uint64
+	body, key      string
+	published, due span
+	stamp          uint64 // the time of the publish as browse shows it
+	delayed        bool
+	life           time.Duration // 0: no end
+
+	handedOut bool
+	got       bool // certainly, in the sense of the rule for dedup ids
+	endedBy   rule // may have removed the message since browse last showed it
+	unlisted  bool // at the last browse
+	gone      bool // certainly, since goneAt at the latest
+	goneAt    span
+	lost      bool
+}
+
+type group struct {
+	name   string
+	config *pb.GroupConfig
+	epoch  uint64 // of the last reset
+	debts  map[*message]*debt
+	copied map[*message]bool // to the dead-letter queue
+}
+
+// debt is a message that a group should have and has not finished.
+type debt struct {
+	dead      bool
+	mayBeDead bool  // the last attempt was handed out, and its end was not seen
+	retry     span  // the end of a nack's delay
+	redriven  *span // nil: never
+	receipt   string
+	leaseEnd  span
+	recorded  bool // the lease survives its home
+}
+
+func (m *message) String() string { return fmt.Sprint("#", m.address) }
+
+func (m *message) remove(by rule, at span) { m.gone, m.goneAt, m.endedBy = true, at, by }
+
+// lifeEnd returns when the message expires for the group that has d, or for any other if d is nil.
+func (m *message) lifeEnd(d *debt) span {
+	switch {
+	case m.life == 0:
+		return never
+	case d != nil && d.redriven != nil:
+		return d.redriven.add(m.life)
+	}
+	return m.due.add(m.life)
+}
+
+// held says whether a consumer certainly has a lease.
+func (d *debt) held(now span) bool { return d.recorded && now.before(d.leaseEnd) }
+
+func (d *debt) mayBeHeld(now span) bool { return !d.leaseEnd.before(now) }
+
+func (d *debt) endLease() { d.leaseEnd, d.recorded = span{}, false }
+
+// wants says whether the group certainly still wants m.
+func (g *group) wants(m *message, now span) bool {
+	d := g.debts[m]
+	return d != nil && (d.dead || d.held(now) || now.before(m.lifeEnd(d)))
+}
+
+// awaits says whether the group certainly wants m, and not as a dead letter.
+func (g *group) awaits(m *message, now span) bool {
+	d := g.debts[m]
+	return g.wants(m, now) && !d.dead && (!d.mayBeDead || d.held(now))
+}
+
+// mayAwait is false if m has certainly ended for the group or is its dead letter.
+func (g *group) mayAwait(m *message, now span) bool {
+	d := g.debts[m]
+	return d != nil && !d.dead && (d.mayBeHeld(now) || !m.lifeEnd(d).before(now))
+}
+
+// ready says whether m certainly waits for nothing but its key and a consumer.
+func (g *group) ready(m *message, now span) bool {
+	d := g.debts[m]
+	return g.wants(m, now) && !d.dead && !d.mayBeHeld(now) && d.retry.before(now) && (!m.delayed || m.due.before(now))
+}
+
+// stored returns the messages that are not known to be gone and satisfy all conditions.
+func (b *books) stored(conditions ...func(*message) bool) []*message {
+	return slices.DeleteFunc(slices.Clone(b.messages), func(m *message) bool {
+		return m.gone || slices.ContainsFunc(conditions, func(holds func(*message) bool) bool { return !holds(m) })
+	})
+}
+
+func (b *books) find(address uint64) *message {
+	if i := slices.IndexFunc(b.messages, func(m *message) bool { return m.address == address }); i >= 0 {
+		return b.messages[i]
+	}
+	return nil
+}
+
+// start gives a new or reset group its stored messages.
+func (b *books) start(g *group, at *pb.Start) {
+	g.debts, g.copied = map[*message]*debt{}, map[*message]bool{}
+	for _, m := range b.stored() {
+		if at.At != "latest" && m.address >= at.Address && m.stamp >= at.UnixMs {
+			g.debts[m] = &debt{}
+		}
+	}
+}
+
+// noteEnds notes for each message whether a rule allows its removal by now.
+func (b *books) noteEnds(now span) {
+	for _, m := range b.stored() {
+		switch {
+		case m.endedBy == bySize || b.beyondSize(m):
+			m.endedBy = bySize
+		case b.beyondAge(m, now):
+			m.endedBy = byAge
+		case b.options.Overflow == pb.Overflow_OVERFLOW_DROP_OLDEST && b.overfull(m.address, 0):
+			m.endedBy = byOverflow
+		case m.endedBy == "":
+			m.endedBy = b.unwanted(m, now)
+		}
+	}
+}
+
+// unwanted returns the rule that may remove m because no group wants it, or "".
+func (b *books) unwanted(m *message, now span) rule {
+	wanted := slices.ContainsFunc(b.groups, func(g *group) bool {
+		if g.config.DeadLetterQueue != "" { // a dead letter may have been copied; unsent checks that later
+			return g.awaits(m, now)
+		}
+		return g.wants(m, now)
+	})
+	switch {
+	case !wanted && !now.before(m.lifeEnd(nil)):
+		return byLife
+	case !wanted && b.options.Mode == pb.QueueMode_QUEUE_MODE_WORK && len(b.groups) > 0:
+		return byWorkMode
+	}
+	return ""
+}
+
+// mayLinger says whether m may be stored though browse does not show it. Browse leaves out a message that all groups
+// of a work queue have finished, but a group that comes before the removal still gets the message.
+func (b *books) mayLinger(m *message, now span) bool {
+	return b.options.Mode == pb.QueueMode_QUEUE_MODE_WORK && len(b.groups) > 0 &&
+		!slices.ContainsFunc(b.groups, func(g *group) bool { return g.wants(m, now) })
+}
+
+// unsent says whether m is a dead letter that has not reached its dead-letter queue, and that no rule ends.
+func (b *books) unsent(m *message) bool {
+	return (m.endedBy == byLife || m.endedBy == byWorkMode) && slices.ContainsFunc(b.groups, func(g *group) bool {
+		return g.debts[m] != nil && g.debts[m].dead
+	})
+}
+
+func (b *books) beyondAge(m *message, now span) bool {
+	age := duration(b.options.RetainMs)
+	return age > 0 && !now.before(m.due.add(age)) && !slices.ContainsFunc(b.groups, func(g *group) bool {
+		return g.awaits(m, now) && g.debts[m].redriven != nil && now.before(g.debts[m].redriven.add(age))
+	})
+}
+
+func (b *books) beyondSize(m *message) bool {
+	o := b.options
+	if o.RetainMessages == 0 && o.RetainBytes == 0 {
+		return false
+	}
+	count, bytes := b.sizeFrom(m.address + 1)
+	return o.RetainMessages > 0 && count >= o.RetainMessages || o.RetainBytes > 0 && bytes >= o.RetainBytes
+}
+
+// overfull says whether the messages from an address on, and more new ones, may exceed the queue's limit.
+func (b *books) overfull(from uint64, more int) bool {
+	if b.options.MaxMessages == 0 {
+		return false
+	}
+	count, _ := b.sizeFrom(from)
+	return count+uint64(more) > b.options.MaxMessages
+}
+
+func (b *books) sizeFrom(address uint64) (count, bytes uint64) {
+	for _, m := range b.messages {
+		if !m.gone && m.address >= address {
+			count, bytes = count+1, bytes+uint64(len(m.body)+len(m.key))
+		}
+	}
+	return count, bytes
+}
+
+// sameKey returns the other stored messages with which m takes turns.
+func (b *books) sameKey(m *message) []*message {
+	if b.options.Ordering != pb.Ordering_ORDERING_KEY || m.key == "" {
+		return nil
+	}
+	return b.stored(func(other *message) bool { return other != m && other.key == m.key })
+}
+
+// owed returns a message that the group must get, or list as dead, if its consumer goes on asking; nil if none.
+func (b *books) owed(g *group, now span) *message {
+	held := b.stored(func(m *message) bool { return g.debts[m] != nil && g.debts[m].mayBeHeld(now) })
+	if b.options.Paused || g.config.Paused || g.config.MaxInFlight > 0 && len(held) >= int(g.config.MaxInFlight) {
+		return nil
+	}
+	for _, m := range b.stored() {
+		// A redriven message may wait behind later messages of its key.
+		mayBlock := func(other *message) bool {
+			return g.mayAwait(other, now) && !g.ready(other, now) && (other.address < m.address || g.debts[m].redriven != nil)
+		}
+		if g.ready(m, now) && !slices.ContainsFunc(b.sameKey(m), mayBlock) {
+			return m
+		}
+	}
+	return nil
+}
+
+// objection says why the group must not get m now; "" if it may.
+func (b *books) objection(g *group, m *message, now span) string {
+	d := g.debts[m]
+	switch {
+	case d == nil:
+		return "the group has finished it, or starts behind it"
+	case m.gone && m.goneAt.before(now):
+		return "it was removed"
+	case d.dead:
+		return "it is a dead letter"
+	case d.held(now):
+		return "a consumer holds it"
+	case now.before(m.due) || now.before(d.retry):
+		return "it is not due"
+	case m.lifeEnd(d).before(now):
+		return "its life is over"
+	}
+	for _, other := range b.sameKey(m) {
+		if m.endedBy != "" || other.endedBy != "" || !g.awaits(other, now) {
+			continue
+		}
+		if o := g.debts[other]; o.held(now) || other.address < m.address && o.redriven == nil {
+			return fmt.Sprint(other, " has its key")
+		}
+	}
+	return ""
+}
+
+// dedup says whether the id of first is certainly known now, or certainly free.
+func (b *books) dedup(first *message, now span) (known, free bool) {
+	if first == nil {
+		return false, true
+	}
+	windowEnd, lifeEnd := first.published.add(duration(b.options.DedupMs)), first.lifeEnd(nil)
+	known = now.before(windowEnd) && (first.got || first.endedBy == "" && now.before(lifeEnd))
+	free = windowEnd.before(now) || !first.handedOut && (first.gone || lifeEnd.before(now))
+	return known, free
+}
+
+// mayBeTooLate says whether the queue may refuse to make a message due at that time.
+func (b *books) mayBeTooLate(published, due span) bool {
+	return b.options.RetainMs > 0 && !due.before(published.add(duration(b.options.RetainMs)))
+}

@@ -1,0 +1,86 @@
+package usermodel
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	pb "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+func minute(n int64) span { return between(time.Unix(60*n, 0), time.Unix(60*n, 0)) }
+
+// example returns a queue with key order, one group, and two messages of one key. The first message is due at minute 10
+// and lives for 5 minutes.
+func example() (b *books, g *group, first, second *message) {
+	first = &message{address: 1, key: "k", published: minute(0), due: minute(10), delayed: true, life: 5 * time.Minute}
+	second = &message{address: 2, key: "k", published: minute(0), due: minute(0)}
+	g = &group{config: &pb.GroupConfig{}}
+	options := &pb.QueueOptions{Ordering: pb.Ordering_ORDERING_KEY, DedupMs: ms(time.Hour)}
+	b = &books{options: options, messages: []*message{first, second}, groups: []*group{g}}
+	b.start(g, &pb.Start{})
+	return b, g, first, second
+}
+
+func TestOnlyARuleEndsAMessage(t *testing.T) {
+	log := &pb.QueueOptions{Mode: pb.QueueMode_QUEUE_MODE_LOG, RetainMs: ms(30 * time.Minute)}
+	for name, c := range map[string]struct {
+		debt    *debt
+		options *pb.QueueOptions
+		noGroup bool
+		at      int64
+		want    rule
+	}{
+		"alive":                  {debt: &debt{}, at: 14},
+		"expired":                {debt: &debt{}, at: 15, want: byLife},
+		"before the first group": {noGroup: true, at: 14},
+		"finished":               {at: 14, want: byWorkMode},
+		"finished in a log":      {options: log, at: 14},
+		"leased":                 {debt: &debt{recorded: true, leaseEnd: minute(30)}, at: 29},
+		"redriven":               {debt: &debt{redriven: new(minute(50))}, options: log, at: 54},
+		"dead":                   {debt: &debt{dead: true}, options: log, at: 39},
+		"dead and old":           {debt: &debt{dead: true}, options: log, at: 40, want: byAge},
+	} {
+		b, g, m, _ := example()
+		g.debts[m] = c.debt
+		if c.options != nil {
+			b.options = c.options
+		}
+		if c.noGroup {
+			b.groups = nil
+		}
+		b.noteEnds(minute(c.at))
+		require.Equal(t, c.want, m.endedBy, name)
+	}
+}
+
+func TestMissingMessageIsLost(t *testing.T) {
+	b, _, _, _ := example()
+	s := &story{books: *b, link: link{clock: func() time.Time { return minute(20).from }}}
+	s.err = s.compareStored(nil)
+	require.ErrorContains(t, s.err, "lost: #2")
+	require.Equal(t, Counts{Ended: map[string]int{"ttl": 1}, Lost: 1}, s.counts())
+}
+
+func TestExpiredHeadFreesItsKey(t *testing.T) {
+	b, g, first, second := example()
+	require.Equal(t, "it is not due", b.objection(g, first, minute(9)))
+	require.Same(t, first, b.owed(g, minute(11)))
+	g.debts[first].retry = minute(600)
+	require.Equal(t, "#1 has its key", b.objection(g, second, minute(14)))
+	require.Empty(t, b.objection(g, second, minute(15)), "the life may be over")
+	require.Nil(t, b.owed(g, minute(15)), "the life may not be over")
+	require.Same(t, second, b.owed(g, minute(16)))
+}
+
+func TestDedupIDOfAPurgedMessage(t *testing.T) {
+	for _, got := range []bool{false, true} {
+		b, _, _, m := example()
+		m.handedOut, m.got = got, got
+		m.remove(byPurge, minute(1))
+		known, free := b.dedup(m, minute(2))
+		require.Equal(t, got, known)
+		require.Equal(t, !got, free)
+	}
+}

@@ -1,0 +1,120 @@
+// Package usermodel checks a fleet against docs/concepts/message-life.md, through the public API alone. Its one rule:
+// an acknowledged message is delivered to every group that should have it, or is still listed, or was ended by a rule
+// that the docs name, at a time that they allow.
+//
+// The model is written from the docs and the .proto file, and must not borrow from the state machine: a belief that
+// both share is a fault that neither finds.
+//
+// A story is one queue with random options and one user who does random things to the queue. An episode tells many
+// stories side by side, in rounds. Between two rounds the clock jumps, and sometimes hosts restart.
+//
+// The verdict does not depend on the machine's speed. The time of an event is a span around the call that caused the
+// event, and the model objects only to what is wrong for every time in the span. A story stops, as undecided, at a
+// change whose outcome the fleet does not tell. The seed fixes options and choices, but not the fleet's timing, so a
+// fault comes with the trace of its story.
+package usermodel
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	pb "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+// Fleet is the fleet under test. Advance and Restart are called while no call is under way, and return when
+// every full host runs its replica of every queue.
+type Fleet interface {
+	// Addrs returns the API addresses of the full hosts.
+	Addrs() []string
+	// Now returns the time of all hosts.
+	Now() time.Time
+	// Advance lets time pass for all hosts at once.
+	Advance(time.Duration)
+	// Restart stops some or all hosts and starts them again.
+	Restart(*rand.Rand)
+	// Logf writes to the log of the test.
+	Logf(format string, args ...any)
+}
+
+const (
+	stories       = 24 // of an episode
+	rounds        = 12
+	stepsPerRound = 8
+	// roundTime is the least real time of a round. The fleet's housekeeping gets the chance to do harm in that time;
+	// no verdict relies on it.
+	roundTime = 400 * time.Millisecond
+	// deadLetterQueue takes the dead letters of all stories.
+	deadLetterQueue = "letters"
+)
+
+// Episode runs one episode on an empty fleet. The error joins the first fault of each story.
+func Episode(ctx context.Context, fleet Fleet, seed uint64) (Counts, error) {
+	link := dial(ctx, fleet)
+	defer link.hangUp()
+	if _, err := repeatable(link, api.CreateQueue, &pb.CreateQueueRequest{Name: deadLetterQueue}); err != nil {
+		return Counts{}, err
+	}
+	all := make([]*story, stories)
+	for i := range all {
+		all[i] = newStory(*link, fmt.Sprint("story-", i), rand.New(rand.NewPCG(seed, uint64(i)+1)))
+	}
+	random := rand.New(rand.NewPCG(seed, 0))
+	restartAt, idleAt := random.IntN(rounds), rounds/2+random.IntN(rounds/2)
+	together(all, (*story).begin)
+	for round := range rounds {
+		least := time.After(roundTime)
+		together(all, (*story).round)
+		<-least
+		jump := pick(random, minutes(2, 7, 7, 16, 16, 45)...)
+		if round == idleAt {
+			jump = time.Duration(3+random.IntN(100)) * time.Hour
+		}
+		fleet.Advance(jump)
+		if round == restartAt {
+			link.hangUp()
+			fleet.Restart(random)
+			together(all, func(s *story) error { s.note("hosts have restarted"); return s.audit() })
+		}
+	}
+	together(all, (*story).finish)
+
+	var counts Counts
+	var faults []error
+	for _, s := range all {
+		counts.Add(s.counts())
+		if errors.Is(s.err, errUndecided) {
+			fleet.Logf("%s is undecided: %v", s.queue, s.err)
+		} else if s.err != nil {
+			faults = append(faults, s.report())
+		}
+	}
+	return counts, errors.Join(faults...)
+}
+
+// together takes a step in every story that has not stopped.
+func together(all []*story, step func(*story) error) {
+	var running sync.WaitGroup
+	for _, s := range all {
+		if s.err == nil {
+			running.Go(func() { s.err = step(s) })
+		}
+	}
+	running.Wait()
+}
+
+func pick[T any](random *rand.Rand, of ...T) T { return of[random.IntN(len(of))] }
+
+func minutes(each ...time.Duration) []time.Duration {
+	for i := range each {
+		each[i] *= time.Minute
+	}
+	return each
+}
+
+func ms(d time.Duration) uint64 { return uint64(d.Milliseconds()) }
+
+func duration(ms uint64) time.Duration { return time.Duration(ms) * time.Millisecond }

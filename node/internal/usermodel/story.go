@@ -1,0 +1,152 @@
+package usermodel
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	pb "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+// story is one queue, its user, and the user's books.
+type story struct {
+	link
+	books
+	queue  string
+	random *rand.Rand
+	steps  []func(*story) error // to draw from
+	began  time.Time
+
+	serial     int                 // of bodies and group names
+	dedupIDs   map[string]*message // the message that last took each id
+	nextLetter uint64              // the first unread address of the dead-letter queue
+	trace      []string
+	err        error // has stopped the story
+}
+
+// repertoire lists what a user does, and how often. Each story leaves out some optional steps, so that no step always
+// clears away what another has built.
+var repertoire = []struct {
+	step     func(*story) error
+	weight   int
+	optional bool
+}{
+	{(*story).publish, 12, false},
+	{(*story).consumeSome, 5, true},
+	{(*story).consumeAll, 5, false},
+	{(*story).settleHeld, 2, true},
+	{(*story).createGroup, 2, false},
+	{(*story).useDefaultGroup, 1, true},
+	{(*story).resetGroup, 1, true},
+	{(*story).deleteGroup, 1, true},
+	{(*story).pauseGroup, 1, true},
+	{(*story).redrive, 3, false},
+	{(*story).purgeDead, 1, true},
+	{(*story).purge, 1, true},
+	{(*story).cancel, 1, true},
+	{(*story).reschedule, 2, true},
+	{(*story).configure, 1, true},
+}
+
+func newStory(l link, queue string, random *rand.Rand) *story {
+	s := &story{link: l, queue: queue, random: random, began: l.clock(), dedupIDs: map[string]*message{}}
+	s.options = randomOptions(random)
+	for _, r := range repertoire {
+		if !r.optional || s.oneIn(2) {
+			for range r.weight {
+				s.steps = append(s.steps, r.step)
+			}
+		}
+	}
+	return s
+}
+
+func randomOptions(r *rand.Rand) *pb.QueueOptions {
+	o := &pb.QueueOptions{
+		Mode:     pick(r, pb.QueueMode_QUEUE_MODE_WORK, pb.QueueMode_QUEUE_MODE_LOG),
+		Ordering: pick(r, pb.Ordering_ORDERING_NONE, pb.Ordering_ORDERING_KEY),
+		TtlMs:    randomQueueLife(r),
+		DedupMs:  ms(pick(r, minutes(5, 60, 10_000)...)),
+	}
+	if r.IntN(4) == 0 {
+		o.MaxMessages = 5 + r.Uint64N(20)
+		o.Overflow = pick(r, pb.Overflow_OVERFLOW_REJECT, pb.Overflow_OVERFLOW_DROP_OLDEST)
+	}
+	if o.Mode == pb.QueueMode_QUEUE_MODE_LOG {
+		o.RetainMs = ms(pick(r, minutes(0, 27, 100, 10_000)...))
+		o.RetainMessages = pick[uint64](r, 0, 0, 0, 0, 12)
+		o.RetainBytes = pick[uint64](r, 0, 0, 0, 0, 150)
+	}
+	return o
+}
+
+func randomQueueLife(r *rand.Rand) uint64 { return ms(pick(r, minutes(0, 0, 12, 40)...)) }
+
+func (s *story) oneIn(n int) bool { return s.random.IntN(n) == 0 }
+
+func (s *story) begin() error {
+	s.note("create queue {%v}", s.options)
+	if _, err := repeatable(&s.link, api.CreateQueue, &pb.CreateQueueRequest{Name: s.queue, Options: s.options}); err != nil {
+		return err
+	}
+	if o := s.options; o.MaxMessages == 0 && o.RetainMessages+o.RetainBytes > 0 {
+		if err := s.skipAddresses(retentionBlock - 15); err != nil {
+			return err
+		}
+	}
+	if s.oneIn(2) {
+		return s.createGroup()
+	}
+	return nil
+}
+
+func (s *story) round() error {
+	if s.oneIn(8) {
+		return nil // the queue is idle
+	}
+	for range stepsPerRound {
+		if err := pick(s.random, s.steps...)(s); err != nil {
+			return err
+		}
+	}
+	return s.audit()
+}
+
+// finish asks for everything that is still owed, also to a group that comes last.
+func (s *story) finish() error {
+	if s.options.Paused {
+		if err := s.setOptions(func(o *pb.QueueOptions) { o.Paused = false }); err != nil {
+			return err
+		}
+	}
+	if err := s.addGroup(&pb.Start{At: "earliest"}); err != nil {
+		return err
+	}
+	for _, g := range s.groups {
+		if err := s.setPaused(g, false); err != nil {
+			return err
+		}
+		if err := s.drain(g, []verb{ack}); err != nil {
+			return err
+		}
+	}
+	return s.audit()
+}
+
+// change makes a call that changes the queue. The books' old state may have held until the answer, so change notes
+// what that state allowed before the caller enters the new state.
+func change[Q, A any](s *story, m method[Q, A], request *Q) (*A, error) {
+	answer, err := call(&s.link, m, request, false)
+	s.noteEnds(s.during)
+	return answer, err
+}
+
+func (s *story) note(format string, args ...any) {
+	at := s.clock().Sub(s.began).Round(10 * time.Millisecond)
+	s.trace = append(s.trace, fmt.Sprintf("%14v  ", at)+fmt.Sprintf(format, args...))
+}
+
+func (s *story) report() error {
+	return fmt.Errorf("%s: %w\n%s\nthe story stops", s.queue, s.err, strings.Join(s.trace, "\n"))
+}
