@@ -420,7 +420,8 @@ func (h *host) certs(use string) string {
 	return filepath.Join(h.f.dir, fmt.Sprintf("%s-%d", use, h.id))
 }
 
-// drillUpgrade is RB-11: to another version of the program, and back.
+// drillUpgrade is RB-11: to another version of the program, and back. The way back needs two versions of one
+// format level; TestUpgrade goes from one level to the next.
 func drillUpgrade(d *drilling) {
 	l := d.load("rb-11", nil)
 	d.do("look")

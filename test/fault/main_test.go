@@ -17,7 +17,7 @@ var (
 	roundsFlag = flag.Int("rounds", 2, "rounds of kills in TestFaultKillLoop")
 	linesFlag  = flag.Int("lines", 120_000, "lines of real text in TestFaultRealInput")
 	binaryFlag = flag.String("tierq", "", "the binary to test; by default one is built")
-	otherFlag  = flag.String("other", "", "another version's binary, for the drill of upgrades; by default the same program is built under another version")
+	otherFlag  = flag.String("other", "", "the binary of another version with the same format level, for the drill of upgrades; by default the same program is built under another version")
 	logFlag    = flag.String("log", "info", "log level of the hosts")
 	keepFlag   = flag.Bool("keep", false, "keep data and logs of passed tests too")
 )

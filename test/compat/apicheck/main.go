@@ -1,0 +1,116 @@
+// Apicheck compares a module's exported Go API with the record of a release, by the rules of apidiff. Apicheck is a
+// module of its own, which keeps its dependencies out of the product's go.mod.
+//
+//	apicheck record MODULE_DIR RECORD
+//	apicheck check  MODULE_DIR RECORD
+package main
+
+import (
+	"errors"
+	"fmt"
+	"go/types"
+	"os"
+	"regexp"
+	"strings"
+
+	"golang.org/x/exp/apidiff"
+	"golang.org/x/tools/go/packages"
+	"golang.org/x/tools/txtar"
+)
+
+func main() {
+	if err := run(os.Args[1:]); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+func run(args []string) error {
+	if len(args) != 3 || args[0] != "record" && args[0] != "check" {
+		return errors.New("usage: apicheck record|check MODULE_DIR RECORD")
+	}
+	m, err := load(args[1])
+	if err != nil {
+		return err
+	}
+	if args[0] == "record" {
+		record := m.record()
+		if err := m.compare(record, func(string, apidiff.Change) bool { return false }); err != nil {
+			return fmt.Errorf("the record would differ from the module:\n%w", err)
+		}
+		return os.WriteFile(args[2], txtar.Format(record), 0o644)
+	}
+	record, err := txtar.ParseFile(args[2])
+	if err != nil {
+		return err
+	}
+	if len(record.Files) == 0 {
+		return fmt.Errorf("%s records no package", args[2])
+	}
+	if err := m.compare(record, harmless); err != nil {
+		return fmt.Errorf("these changes break programs that use the release; add beside the old names instead:\n%w", err)
+	}
+	fmt.Printf("ok: the API of all %d released packages is kept\n", len(record.Files))
+	return nil
+}
+
+var newServiceMethod = regexp.MustCompile(`^\w+Service(Client|Handler)\.\w+: added$`)
+
+// harmless allows compatible changes, and new methods of generated services.
+func harmless(path string, c apidiff.Change) bool {
+	return c.Compatible || strings.HasSuffix(path, "connect") && newServiceMethod.MatchString(c.Message)
+}
+
+// module holds the types of a module and of all that the module imports.
+type module struct {
+	public []*types.Package
+	all    map[string]*types.Package
+}
+
+func load(dir string) (*module, error) {
+	mode := packages.NeedName | packages.NeedTypes | packages.NeedImports | packages.NeedDeps
+	roots, err := packages.Load(&packages.Config{Dir: dir, Mode: mode}, "./...")
+	if err != nil {
+		return nil, err
+	}
+	if packages.PrintErrors(roots) > 0 {
+		return nil, fmt.Errorf("the module in %s does not compile", dir)
+	}
+	m := &module{all: map[string]*types.Package{}}
+	for p := range packages.Postorder(roots) {
+		m.all[p.PkgPath] = p.Types
+	}
+	for _, p := range roots {
+		if p.Name != "main" && !strings.Contains(p.PkgPath+"/", "/internal/") && p.Types.Scope().Len() > 0 {
+			m.public = append(m.public, p.Types)
+		}
+	}
+	return m, nil
+}
+
+// Import implements types.Importer.
+func (m *module) Import(path string) (*types.Package, error) {
+	if p, ok := m.all[path]; ok {
+		return p, nil
+	}
+	return nil, fmt.Errorf("package %s: removed", path)
+}
+
+// compare joins the changes since the record that are not allowed.
+func (m *module) compare(record *txtar.Archive, allowed func(path string, c apidiff.Change) bool) error {
+	var breaks []error
+	for _, file := range record.Files {
+		released, errReleased := m.read(file)
+		present, errPresent := m.Import(file.Name)
+		if err := errors.Join(errReleased, errPresent); err != nil {
+			breaks = append(breaks, err)
+			continue
+		}
+		for _, c := range apidiff.Changes(released, present).Changes {
+			if !allowed(file.Name, c) {
+				breaks = append(breaks, fmt.Errorf("%s: %s", file.Name, c.Message))
+			}
+		}
+	}
+	return errors.Join(breaks...)
+}

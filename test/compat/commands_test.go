@@ -1,0 +1,46 @@
+package compat
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// TestCommandsAndFlagsAreKept finds every command of the release, and every flag with its type and default.
+func TestCommandsAndFlagsAreKept(t *testing.T) {
+	now := present(t).commands(t)
+	for _, line := range lines(t, "commands.txt") {
+		if !slices.Contains(now, line) {
+			t.Errorf("the release has `%s`, this commit has not", line)
+		}
+	}
+}
+
+var (
+	commandLine = regexp.MustCompile(`(?m)^  (\S+)`)
+	// flagLine matches the names and type of a flag, and a default that is a single value.
+	flagLine = regexp.MustCompile(`(?m)^ +((?:-\w, )?--\S+(?: \S+)?)  .*?( \(default \S+\))?$`)
+)
+
+// commands walks --help from a command down, and returns one line for each command and flag.
+func (p program) commands(t *testing.T, path ...string) []string {
+	name := strings.Join(append([]string{"tierq"}, path...), " ")
+	help := p.run(t, slices.Concat(path, []string{"--help"})...)
+	all := []string{name}
+	for _, flag := range flagLine.FindAllStringSubmatch(section(help, "Flags"), -1) {
+		if flag[1] != "-h, --help" {
+			all = append(all, name+" "+flag[1]+flag[2])
+		}
+	}
+	for _, sub := range commandLine.FindAllStringSubmatch(section(help, "Available Commands"), -1) {
+		all = append(all, p.commands(t, slices.Concat(path, sub[1:])...)...)
+	}
+	return all
+}
+
+func section(help, title string) string {
+	_, rest, _ := strings.Cut(help, "\n"+title+":\n")
+	body, _, _ := strings.Cut(rest, "\n\n")
+	return body
+}

@@ -1,0 +1,74 @@
+package compat
+
+import (
+	"bytes"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+var buildDir string
+
+func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "3") // fleets wait more than they compute
+	m.Run()
+	_ = os.RemoveAll(buildDir)
+}
+
+var build = sync.OnceValue(func() (err error) {
+	if buildDir, err = os.MkdirTemp("", "tierq-compat-"); err != nil {
+		return err
+	}
+	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", buildDir, "../../cmd/tierq").CombinedOutput(); err != nil {
+		return fmt.Errorf("build tierq: %w\n%s", err, out)
+	}
+	return nil
+})
+
+// program is a tierq binary, and the fleet that its commands go to.
+type program struct{ path, addr string }
+
+// present returns the program of this commit.
+func present(t *testing.T) program {
+	if testing.Short() {
+		t.Skip("starts processes: not under -short")
+	}
+	t.Parallel()
+	require.NoError(t, build())
+	return program{path: filepath.Join(buildDir, "tierq")}
+}
+
+// run returns what a command prints. The command must succeed.
+func (p program) run(t *testing.T, args ...string) string {
+	t.Helper()
+	if p.addr != "" {
+		args = append(args, "--addr", p.addr, "--timeout", "60s", "--json")
+	}
+	var stderr bytes.Buffer
+	cmd := exec.Command(p.path, args...)
+	cmd.Env, cmd.Stderr = []string{}, &stderr // TIERQ_ADDR and the like would change defaults
+	out, err := cmd.Output()
+	require.NoError(t, err, "tierq %s\n%s%s", strings.Join(args, " "), out, &stderr)
+	return string(out)
+}
+
+// lines returns the lines of a file in testdata, without comments and empty lines.
+func lines(t *testing.T, name string) (all []string) {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("testdata", name))
+	require.NoError(t, err)
+	for line := range strings.Lines(string(text)) {
+		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
+			all = append(all, line)
+		}
+	}
+	require.NotEmpty(t, all, name)
+	return all
+}
