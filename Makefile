@@ -5,6 +5,9 @@ GO ?= go
 # The packages whose races would lose messages; their tests run under the race detector too.
 CORE := ./queue ./queue/store ./queue/replica ./queue/home ./queue/client ./wal ./witness ./swarm ./host/catalog ./host/peer ./host/event ./host/faultnet ./host/raftnet ./node/api ./node/outbox
 
+# The build tags of files that `go test ./...` leaves out.
+TAGS := generate,promtool,record,upgrade
+
 .PHONY: help
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -27,13 +30,14 @@ fmt: ## fail on files that gofmt would change
 
 .PHONY: vet
 vet: ## go vet
-	$(GO) vet ./...
-	$(GO) vet -tags generate ./queue/api/gen
+	$(GO) vet -tags $(TAGS) ./...
+	$(GO) -C test/compat/apicheck vet .
 
 .PHONY: staticcheck
 staticcheck: ## staticcheck, at the version of go.mod
 	$(GO) tool staticcheck ./...
-	$(GO) tool staticcheck -tags generate ./queue/api/gen
+	$(GO) tool staticcheck -tags $(TAGS) ./...
+	tool=$$($(GO) tool -n staticcheck) && cd test/compat/apicheck && $$tool .
 
 .PHONY: generated
 generated: ## fail unless the generated code is fresh
@@ -42,6 +46,7 @@ generated: ## fail unless the generated code is fresh
 .PHONY: tidy
 tidy: ## fail unless go.mod and go.sum are tidy
 	$(GO) mod tidy -diff
+	$(GO) -C test/compat/apicheck mod tidy -diff
 
 .PHONY: arch
 arch: ## the arrows between the packages
@@ -56,6 +61,31 @@ race: ## the core packages' short tests under the race detector
 race-all: ## all tests, the fault scenarios and drills among them, under the race detector; half an hour, never in CI
 	GOFLAGS=-race GORACE=halt_on_error=1 $(GO) test -count=1 -timeout=1h ./...
 	GOFLAGS=-race GORACE=halt_on_error=1 $(GO) test -count=1 -timeout=1h -run Fault ./test/fault -args -rounds=2 -drills
+
+.PHONY: compat
+compat: compat-api compat-upgrade ## what worked with the release still works: API, commands, data, a rolling upgrade
+	$(GO) test ./test/compat
+
+.PHONY: compat-api
+compat-api: ## apidiff against the record of the release
+	$(GO) -C test/compat/apicheck test .
+	$(GO) -C test/compat/apicheck run . check ../../.. ../testdata/api.txt
+
+# Builds the release in $$release, for the rest of a recipe's line.
+WITH_RELEASE = release=$$(mktemp -d) && trap 'rm -rf "$$release"' EXIT && GO=$(GO) test/compat/build-release "$$release"
+
+.PHONY: compat-upgrade
+compat-upgrade: ## upgrade a fleet of the release host by host while it is used (needs git history)
+	$(WITH_RELEASE) && $(GO) test -count=1 -tags upgrade -run TestUpgrade -v ./test/fault -args -release="$$release/tierq"
+
+.PHONY: compat-record
+compat-record: ## write the records in test/compat/testdata anew from the release (needs git history)
+	$(WITH_RELEASE) && $(GO) -C test/compat/apicheck run . record "$$release" ../testdata/api.txt && \
+		$(GO) test -count=1 -tags record -run TestRecord ./test/compat -args -release="$$release/tierq"
+
+.PHONY: alerts
+alerts: ## evaluate the alert rules and the dashboard on a real fleet's metrics (needs promtool)
+	$(GO) test -count=1 -tags promtool -run TestRulesOnARealFleet ./node
 
 .PHONY: fault-quick
 fault-quick: ## kill -9 scenarios with fixed seeds and the drills of the runbook, on real processes
@@ -75,6 +105,14 @@ endif
 failover: ## what 20 kills and planned moves cost a publisher and a consumer
 	$(GO) test -count=1 -timeout=1h -run TestFaultFailover -v ./test/fault -args -failover=20
 
+.PHONY: measure-lag
+measure-lag: ## publishes beside a follower whose apply is held, and beside a slow link; on a quiet machine
+	$(GO) test -count=1 -timeout=20m -run 'TestMeasure(HeldApply|SlowLink)' -v ./node -args -measure-lag
+
+.PHONY: full-disk
+full-disk: ## hosts on small file systems that fill up; as root, because it mounts them
+	$(GO) test -count=1 -run TestSmallDisk -v ./test/fault -args -small-disks
+
 .PHONY: idle
 idle: ## memory and CPU of a thousand idle partitions, in both profiles; on a quiet machine
 	$(GO) test -count=1 -timeout=1h -run TestFaultIdleShards -v ./test/fault -args -idle=1000
@@ -87,6 +125,13 @@ rolling: ## a rolling restart of a fleet of 200 partitions under load; on a quie
 soak: ## all random tests and long fault runs with a fresh seed; hours, never in CI. SEED=… repeats one
 	TIERQ_TEST_SEED=$(SEED) RAPID_CHECKS=1000 $(GO) test -count=1 -timeout=2h ./...
 	$(GO) test -count=1 -timeout=4h -run Fault ./test/fault -args -rounds=100 -seed=$(SEED)
+	$(MAKE) soak-model SEED=$(SEED)
+
+DURATION ?= 2h
+
+.PHONY: soak-model
+soak-model: ## the users' model with a fresh seed, for DURATION (2h); prints the seed and what became of the messages
+	TIERQ_TEST_SEED=$(SEED) $(GO) test -count=1 -timeout=0 -run 'TestUsersModel$$' -v ./node -args -model=$(DURATION)
 
 ROUNDS ?= 2
 
