@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
-	"github.com/tierq/tierq/internal/testseed"
 	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/test/testseed"
 )
 
 // TestMembershipChurn drains hosts, takes drains back, moves replicas, and restarts hosts at random under running publishers. In the end

@@ -18,12 +18,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/faultnet"
-	"github.com/tierq/tierq/internal/testseed"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/test/testseed"
 )
 
 var (

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host"
-	"github.com/tierq/tierq/internal/testseed"
 	"github.com/tierq/tierq/node/internal/usermodel"
+	"github.com/tierq/tierq/test/testseed"
 )
 
 var modelFor = flag.Duration("model", 0, "how long TestUsersModel begins new episodes; 0: one episode")

@@ -7,10 +7,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/internal/testseed"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/queuetest"
+	"github.com/tierq/tierq/test/testseed"
 )
 
 // TestRangesAreWhatIsStored acks in random order, with few and many ranges in memory: what is in memory must always be

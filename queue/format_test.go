@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/internal/testseed"
+	"github.com/tierq/tierq/test/testseed"
 )
 
 // One value of every kind, by name: what the golden bytes pin, and what the decoders are fed from.

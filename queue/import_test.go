@@ -8,10 +8,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/internal/testseed"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/queuetest"
+	"github.com/tierq/tierq/test/testseed"
 )
 
 type statePair struct{ key, value []byte }

@@ -14,7 +14,7 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/internal/testseed"
+	"github.com/tierq/tierq/test/testseed"
 )
 
 // TestPowerLoss turns the power off at every mutating call of a schedule, lets some of what was not synced

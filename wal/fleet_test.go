@@ -25,7 +25,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/freeport"
-	"github.com/tierq/tierq/internal/testseed"
+	"github.com/tierq/tierq/test/testseed"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/internal/testseed"
+	"github.com/tierq/tierq/test/testseed"
 )
 
 // The bytes of format version 1. If this test fails, every log out there is unreadable: make a new version.

@@ -20,7 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/freeport"
-	"github.com/tierq/tierq/internal/testseed"
+	"github.com/tierq/tierq/test/testseed"
 )
 
 // TestApplyAgreesWithTheEngine asks a real fleet for random config changes, right and wrong ones, and

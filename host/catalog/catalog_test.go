@@ -14,9 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	_ "github.com/tierq/tierq/internal/testseed" // fixes rapid's seed
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
+	_ "github.com/tierq/tierq/test/testseed" // fixes rapid's seed
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the golden files")

@@ -15,10 +15,10 @@ import (
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/internal/testseed"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/test/testseed"
 )
 
 // growing is a queue that grows: its groups by shard, and the catalog's part. Every call waits at its begin until the test lets it happen,

@@ -13,11 +13,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/internal/testseed"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/clienttest"
 	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/test/testseed"
 )
 
 // partitioned is a fleet of three hosts with a queue q of n partitions, group g, whose leaders and homes are spread.

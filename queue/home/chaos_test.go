@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"github.com/tierq/tierq/internal/testseed"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/test/testseed"
 )
 
 // chaos is a shard of three replicas whose homes are moved, killed, cut off and stalled while consumers follow them.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"github.com/tierq/tierq/internal/testseed"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/test/testseed"
 )
 
 // two runs a test with a keeper on each of two replicas.

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/internal/testseed"
+	"github.com/tierq/tierq/test/testseed"
 )
 
 // TestPowerLossLeavesEachShardAPrefix: many shards write and sync at once, installs switch, and the power goes at a

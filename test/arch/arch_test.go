@@ -55,7 +55,7 @@ var rules = map[string]rule{
 	"node/outbox":                       {ours: []string{"queue", "queue/code", "host/event"}},
 	"node":                              {ours: []string{"internal/openfiles", "queue/certs", "queue/...", "queue", "wal", "witness", "swarm", "host", "host/...", "node/..."}},
 	"cmd/tierq":                         {ours: []string{"queue/certs", "node", "node/backup", "queue/client", "queue/code", "queue/api/...", "wal"}},
-	"internal/testseed":                 {},
+	"test/testseed":                     {},
 	"test/arch":                         {},
 	"test/compat":                       {},
 	"test/scenario":                     {ours: []string{"*"}, dragonboat: true},

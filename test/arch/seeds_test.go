@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const testseed = module + "/internal/testseed"
+const testseed = module + "/test/testseed"
 
 // TestSeedsAreFixed fails on a test whose random choices differ from run to run.
 func TestSeedsAreFixed(t *testing.T) {
