@@ -252,7 +252,8 @@ func notProposed(shard uint64, err error) *code.Error {
 	switch {
 	case errors.Is(err, dragonboat.ErrShardNotReady), errors.Is(err, dragonboat.ErrShardNotInitialized):
 		return noLeader(shard, err)
-	case errors.Is(err, dragonboat.ErrShardNotFound), errors.Is(err, dragonboat.ErrInvalidOperation):
+	case errors.Is(err, dragonboat.ErrShardNotFound), errors.Is(err, dragonboat.ErrInvalidOperation),
+		errors.Is(err, dragonboat.ErrShardClosed):
 		return notReplica(shard)
 	case errors.Is(err, dragonboat.ErrSystemBusy):
 		e.Code, e.Text = code.Backpressure, code.Backpressure.Info().Text
@@ -261,7 +262,7 @@ func notProposed(shard uint64, err error) *code.Error {
 		e.Code, e.Text = code.TooLarge, code.TooLarge.Info().Text
 	case errors.Is(err, dragonboat.ErrTimeoutTooSmall):
 		e.Code, e.Text = code.DeadlineExceeded, code.DeadlineExceeded.Info().Text
-	case errors.Is(err, dragonboat.ErrClosed), errors.Is(err, dragonboat.ErrShardClosed):
+	case errors.Is(err, dragonboat.ErrClosed):
 		e.Code, e.Text = code.ShuttingDown, code.ShuttingDown.Info().Text
 	}
 	return e
