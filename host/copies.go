@@ -43,8 +43,9 @@ type copyState struct {
 	report  peer.CopyReport
 	at      time.Time // of the last progress
 	inSync  bool
-	rejoin  uint64 // the index that it must have to be in sync again; 0: not asked yet
-	present bool   // its host's stream is open
+	rejoin  uint64    // the index that it must have to be in sync again; 0: not asked yet
+	askedAt time.Time // when rejoin was set
+	present bool      // its host's stream is open
 }
 
 func newCopies() *copies { return &copies{shards: map[uint64]*shardCopies{}} }
@@ -143,10 +144,18 @@ func (st *copyState) takeLocked(r peer.CopyReport, term, leaderApplied uint64) {
 		}
 		r.Applied = max(r.Applied, was.Applied)
 	}
-	st.report, st.at = r, time.Now()
+	// Only a longer log is progress: a replica that takes no entries still answers, and would hold up the witness.
+	now := time.Now()
+	if !st.inSync || r.Term != st.report.Term || r.Durable > st.report.Durable {
+		st.at = now
+	}
+	st.report = r
 	if !st.inSync {
-		if st.rejoin == 0 {
-			st.rejoin = max(leaderApplied, 1)
+		// A replica that took long to reach its mark is behind by all that was written meanwhile. In sync, it would
+		// hold up the witness, and so every commit, until it had that too. It gets a new mark instead.
+		slow := r.Applied >= st.rejoin && now.Sub(st.askedAt) > copyTimeout && !covers(r, term, leaderApplied)
+		if st.rejoin == 0 || slow {
+			st.rejoin, st.askedAt = max(leaderApplied, 1), now
 		}
 		// The catalog, which is in memory, reports no applied index.
 		if st.inSync = r.Applied >= st.rejoin || r.Shard == catalog.ShardID && covers(r, term, st.rejoin); st.inSync {
