@@ -80,6 +80,7 @@ func (t *Transport) dial(ctx context.Context, target string) (*link, error) {
 		}
 	}
 	setUserTimeout(tc.NetConn())
+	limitUnsent(tc.NetConn())
 	l := &link{c: tc, lost: make(chan struct{})}
 	go l.wait()
 	return l, nil

@@ -218,6 +218,7 @@ func (t *Plain) dial(ctx context.Context, target string) (*plainConn, error) {
 		return nil, err
 	}
 	setUserTimeout(c)
+	limitUnsent(c)
 	return &plainConn{c: c}, nil
 }
 

@@ -37,7 +37,7 @@ const (
 	frameTimeout = 5 * time.Second        // for pieceBytes, once a frame has begun
 	endTimeout   = 10 * time.Second       // for the answer to the end of a stream of chunks
 	acceptPause  = 100 * time.Millisecond // after a failed accept, as when files run out
-	maxInbound   = 1024                   // connections from elsewhere
+	maxInbound   = 2048                   // connections from elsewhere
 )
 
 // keepAlive finds a host that is gone and to which nothing is sent; unacknowledged data are found by setUserTimeout.
