@@ -106,6 +106,9 @@ type Config struct {
 	// Cert says whether a certificate is that of a host; nil takes any.
 	Cert func(cert *x509.Certificate, hostID uint64) error
 
+	// SpareBytes, if not nil, returns the room that this host has for whole states.
+	SpareBytes func() uint64
+
 	// Through, if not nil, is what calls to a host go through before they are sent: a test's broken network.
 	Through func(hostID uint64, under http.RoundTripper) http.RoundTripper
 }

@@ -36,6 +36,7 @@ type other struct {
 	level     uint32 // of the catalog's commands that it understands
 	format    uint32 // the highest format level of shards that it applies
 	damaged   []DamagedReplica
+	spare     *uint64 // its room for whole states; nil: it does not say
 
 	// Its wall clock at boot time 0 of this host, as its last answer showed: a step of this host's own wall clock does not move it.
 	wallMs  int64
@@ -108,6 +109,17 @@ func (p *Peers) LowSpace(hostID uint64) bool {
 	defer p.mu.Unlock()
 	o, ok := p.others[hostID]
 	return ok && o.low && o.alive(p.cfg.Silence)
+}
+
+// SpareBytes returns the room that a host has for whole states, as the host last reported. told is false if the host
+// is silent, or its version does not say.
+func (p *Peers) SpareBytes(hostID uint64) (spare uint64, told bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if o, ok := p.others[hostID]; ok && o.spare != nil && o.alive(p.cfg.Silence) {
+		return *o.spare, true
+	}
+	return 0, false
 }
 
 // CommandLevel returns which commands of the catalog a host's version understands, as it last told; 0 of one that was never heard of.
@@ -252,6 +264,7 @@ func (p *Peers) takeReport(r *peerv1.ReportRequest, from string, at time.Time) (
 	o.reported, o.from, o.sure = o.heard, from, later(o.sure, at)
 	o.ended = o.ended && o.lost()
 	o.level, o.format, o.damaged = r.CommandLevel, r.FormatLevel, nil
+	o.spare = r.SpareBytes
 	for _, d := range r.Damaged {
 		o.damaged = append(o.damaged, DamagedReplica{Shard: d.ShardId, Replica: d.ReplicaId})
 	}
@@ -286,6 +299,9 @@ func (p *Peers) reportLoop() {
 				HostId: p.cfg.HostID, ProcessId: p.processID, CatalogVersion: version, LowSpace: p.cfg.Backend.LowSpace(),
 				ClockRefused: p.cfg.Backend.ClockRefused(), CommandLevel: p.cfg.CommandLevel,
 				FormatLevel: p.cfg.FormatLevel,
+			}
+			if p.cfg.SpareBytes != nil {
+				about.SpareBytes = new(p.cfg.SpareBytes())
 			}
 			for _, d := range p.cfg.Backend.Damaged() {
 				about.Damaged = append(about.Damaged, &peerv1.DamagedReplica{ShardId: d.Shard, ReplicaId: d.Replica})

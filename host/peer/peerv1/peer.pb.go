@@ -564,7 +564,9 @@ type ReportRequest struct {
 	// The replicas whose state on the host's disk is damaged, whether they run or not.
 	Damaged []*DamagedReplica `protobuf:"bytes,10,rep,name=damaged,proto3" json:"damaged,omitempty"`
 	// The highest format level of shards that the host's version applies. Versions up to level 4 send 0.
-	FormatLevel   uint32 `protobuf:"varint,11,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"`
+	FormatLevel uint32 `protobuf:"varint,11,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"`
+	// The free bytes above the low-space line that no whole state has been promised. Older versions do not say.
+	SpareBytes    *uint64 `protobuf:"varint,12,opt,name=spare_bytes,json=spareBytes,proto3,oneof" json:"spare_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -672,6 +674,13 @@ func (x *ReportRequest) GetDamaged() []*DamagedReplica {
 func (x *ReportRequest) GetFormatLevel() uint32 {
 	if x != nil {
 		return x.FormatLevel
+	}
+	return 0
+}
+
+func (x *ReportRequest) GetSpareBytes() uint64 {
+	if x != nil && x.SpareBytes != nil {
+		return *x.SpareBytes
 	}
 	return 0
 }
@@ -1284,7 +1293,7 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\x15ProposeCatalogRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\fR\acommand\"0\n" +
 	"\x16ProposeCatalogResponse\x12\x16\n" +
-	"\x06result\x18\x01 \x01(\fR\x06result\"\x97\x03\n" +
+	"\x06result\x18\x01 \x01(\fR\x06result\"\xcd\x03\n" +
 	"\rReportRequest\x12\x17\n" +
 	"\ahost_id\x18\x01 \x01(\x04R\x06hostId\x12\x1d\n" +
 	"\n" +
@@ -1298,7 +1307,10 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\rcommand_level\x18\t \x01(\rR\fcommandLevel\x127\n" +
 	"\adamaged\x18\n" +
 	" \x03(\v2\x1d.tierq.peer.v1.DamagedReplicaR\adamaged\x12!\n" +
-	"\fformat_level\x18\v \x01(\rR\vformatLevel\"J\n" +
+	"\fformat_level\x18\v \x01(\rR\vformatLevel\x12$\n" +
+	"\vspare_bytes\x18\f \x01(\x04H\x00R\n" +
+	"spareBytes\x88\x01\x01B\x0e\n" +
+	"\f_spare_bytes\"J\n" +
 	"\x0eDamagedReplica\x12\x19\n" +
 	"\bshard_id\x18\x01 \x01(\x04R\ashardId\x12\x1d\n" +
 	"\n" +
@@ -1424,6 +1436,7 @@ func file_peerv1_peer_proto_init() {
 	if File_peerv1_peer_proto != nil {
 		return
 	}
+	file_peerv1_peer_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
