@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/room"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/certs"
 	"github.com/tierq/tierq/queue/replica"
@@ -93,7 +94,7 @@ type Config struct {
 	ManyShards bool
 
 	// SnapshotEntries is after how many entries a replica's log is cut; a quarter of them stay, for replicas that are behind
-	// by less.
+	// by less. While a follower catches up, its leader keeps up to eight times as many.
 	//
 	// Defaults to 20,000.
 	SnapshotEntries uint64
@@ -122,6 +123,9 @@ type Config struct {
 
 	// LowSpaceBytes is the free space of the data directory below which LowSpace says so. Defaults to 1 GiB.
 	LowSpaceBytes uint64
+
+	// diskUsage, if not nil, stands in for the file system when room is compared. Tests only.
+	diskUsage func() (room.Usage, error)
 
 	// WallClock and BootClock default to the machine's; tests inject theirs.
 	WallClock func() time.Time

@@ -74,6 +74,7 @@ func (e *raftEvents) LeaderUpdated(info raftio.LeaderInfo) {
 	h := e.h
 	leader := queue.ReplicaID(info.LeaderID)
 	h.leaders.set(info.ShardID, leadership{leader, info.Term})
+	h.outbound.forget(info.ShardID)
 	if info.LeaderID == info.ReplicaID {
 		h.poke() // there may be members to add
 	}
@@ -110,12 +111,15 @@ func (e *systemEvents) SendSnapshotAborted(info raftio.SnapshotInfo) {
 	e.h.log.Info("snapshot not delivered", zap.Uint64("shard", info.ShardID), zap.Uint64("to", info.ReplicaID), zap.Uint64("index", info.Index))
 }
 
+func (e *systemEvents) SnapshotRecovered(info raftio.SnapshotInfo) {
+	e.h.snapshotAt(info.ShardID, info.Index)
+}
+
 func (e *systemEvents) NodeHostShuttingDown()                     {}
 func (e *systemEvents) NodeDeleted(raftio.NodeInfo)               {}
 func (e *systemEvents) NodeReady(raftio.NodeInfo)                 {}
 func (e *systemEvents) SendSnapshotStarted(raftio.SnapshotInfo)   {}
 func (e *systemEvents) SendSnapshotCompleted(raftio.SnapshotInfo) {}
-func (e *systemEvents) SnapshotRecovered(raftio.SnapshotInfo)     {}
 func (e *systemEvents) SnapshotCreated(raftio.SnapshotInfo)       {}
 func (e *systemEvents) SnapshotCompacted(raftio.SnapshotInfo)     {}
 func (e *systemEvents) LogCompacted(raftio.EntryInfo)             {}

@@ -27,6 +27,7 @@ type states struct {
 func openStates(dir string, h *RaftHost) (*states, error) {
 	s, err := h.openStore(dir, func() (*store.Store, error) {
 		return store.Open(dir, store.Options{
+			MaxUnflushedBytes: h.maxUnflushedBytes(),
 			Logger:            h.log.Named("store").Sugar(),
 			OnBackgroundError: func(err error) { h.log.Error("the store has a fault", zap.Error(err)) },
 		})
@@ -39,10 +40,10 @@ func openStates(dir string, h *RaftHost) (*states, error) {
 
 // options says what a replica's state machine tells the host.
 func (s *states) options(run *running) replica.Options {
-	h := s.h
+	h, key := s.h, replicaKey{run.shard, uint64(run.id)}
 	return replica.Options{
 		Store:       s.store,
-		Installer:   h.cfg.Installer,
+		Installer:   fittingInstaller{h.cfg.Installer, h, key},
 		EvidenceDir: filepath.Join(h.cfg.DataDir, evidenceDir),
 		OnOpen:      func(_, _ uint64, m *queue.QueueStateMachine) { h.opened(run, m) },
 		OnApplied:   func(_, _ uint64, a queue.Applied) { h.appliedUpdate(run, a) },
@@ -50,7 +51,8 @@ func (s *states) options(run *running) replica.Options {
 		OnStuck: func(shard, _ uint64, err error, evidence string) {
 			var poison *queue.PoisonError
 			bad := isDamage(err)
-			h.stuck(shard, &trouble{err: err, evidence: evidence, forGood: bad || errors.As(err, &poison), damaged: bad})
+			h.stuck(shard, &trouble{err: err, evidence: evidence, forGood: bad || errors.As(err, &poison), damaged: bad,
+				lasts: h.stillLacksRoom(key, err)})
 		},
 		OnSaveFailed: func(shard, id uint64, err error) {
 			if isDamage(err) {
@@ -124,6 +126,7 @@ func (l *liveState) get() (queue.Reader, bool) {
 
 // startFull starts a full replica of a queue's shard. The engine opens its state in another goroutine.
 func (h *RaftHost) startFull(members map[uint64]string, join bool, run *running, cfg config.Config) error {
+	cfg.SnapshotEntries *= latestCut
 	create := replica.Create(h.states.options(run))
 	if err := h.nodeHost.StartOnDiskReplica(members, join, create, cfg); err != nil {
 		return err
@@ -149,6 +152,7 @@ func (h *RaftHost) opened(run *running, m *queue.QueueStateMachine) {
 func (h *RaftHost) appliedUpdate(run *running, a queue.Applied) {
 	run.applied.Store(uint64(a.Index))
 	h.tellCopy(run)
+	h.cutLog(run)
 	run.state.call(func(r queue.Reader) {
 		run.clock.observe(r.Meta().Clock, h.clock.Boot())
 		if h.cfg.OnApplied != nil {

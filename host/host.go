@@ -19,6 +19,8 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/flow"
+	"github.com/tierq/tierq/host/internal/room"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -57,6 +59,10 @@ type RaftHost struct {
 	catalog  *catalog.Machine
 	leaders  *leaderBoard
 	copies   *copies
+	sender   *flow.Sender
+	disk     *room.Disk
+	inbound  *stateReceiver
+	outbound *stateSender
 	book     *addressBook
 	gate     *gate
 	holds    holds
@@ -117,6 +123,8 @@ type running struct {
 	session *client.Session
 	clock   shardClock
 	state   liveState // full replicas of queues
+	intake  intake
+	cut     logCut
 
 	hasWitness atomic.Bool   // the shard has one: copies are reported (G1)
 	applied    atomic.Uint64 // as the state machine last told
@@ -136,7 +144,7 @@ func Open(cfg Config) (_ *RaftHost, err error) {
 	h := newRaftHost(cfg)
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, h.release())
+			err = errors.Join(explainFullDisk(err), h.release())
 		}
 	}()
 	if err := h.openData(); err != nil {
@@ -170,6 +178,8 @@ func newRaftHost(cfg Config) *RaftHost {
 	}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	h.endings = newEndings(h)
+	h.disk = room.NewDisk(h.diskUsage, cfg.LowSpaceBytes)
+	h.inbound, h.outbound = &stateReceiver{h: h}, &stateSender{h: h}
 	h.view.Store(catalog.NewState().Seal())
 	h.catalog = &catalog.Machine{OnChange: h.signalApplied, OnPoison: func(err error) { h.stuck(catalog.ShardID, &trouble{err: err, forGood: true}) }}
 	h.registry = NewRegistry()
@@ -181,6 +191,9 @@ func newRaftHost(cfg Config) *RaftHost {
 // openData takes the directory and what is in it but the engine.
 func (h *RaftHost) openData() (err error) {
 	if h.lock, err = lockDir(h.cfg.DataDir); err != nil {
+		return err
+	}
+	if err := h.makeRoomToStart(); err != nil {
 		return err
 	}
 	self, _ := h.cfg.self()
@@ -233,10 +246,11 @@ func (h *RaftHost) openPeers() (err error) {
 		Interval:     h.cfg.ReportInterval,
 		Silence:      h.cfg.Silence,
 		CommandLevel: catalog.CommandLevel, FormatLevel: queue.MaxFormatLevel(),
-		Logger:  h.log,
-		TLS:     h.cfg.TLS,
-		Cert:    h.checkCert,
-		Through: through,
+		Logger:     h.log,
+		TLS:        h.cfg.TLS,
+		Cert:       h.checkCert,
+		SpareBytes: h.disk.Spare,
+		Through:    through,
 	})
 	h.endings.losses = h.peers
 	h.clock = newClock(h.cfg.WallClock, h.cfg.BootClock, h.peers.ClockOffsets)
@@ -274,6 +288,7 @@ func (h *RaftHost) openEngine() error {
 	if err := checkListen(nhc.GetListenAddress()); err != nil {
 		return err
 	}
+	h.sender = h.newSender()
 	h.nodeHost, err = newNodeHost(nhc)
 	return err
 }
@@ -349,6 +364,8 @@ func (h *RaftHost) Start() {
 		h.goTask(h.reconcileLoop)
 		h.goTask(h.findHosts)
 		h.goTask(h.endings.run)
+		h.goTask(h.inbound.run)
+		h.goTask(h.keepReserve)
 	})
 }
 

@@ -37,7 +37,7 @@ func lockDir(dir string) (*dirLock, error) {
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
 	l := &dirLock{f: f}
-	if err := l.writeHolder(); err != nil {
+	if err := l.writeHolder(); err != nil && !saysDiskFull(err) { // the lock holds without the process id
 		return nil, errors.Join(fmt.Errorf("lock %s: %w", path, err), l.release())
 	}
 	return l, nil

@@ -359,7 +359,7 @@ func (h *RaftHost) Planned() []catalog.Planned {
 			out = append(out, p)
 		}
 	}
-	for _, p := range v.Evacuation(h.mayReceive) {
+	for _, p := range h.evacuation(v) {
 		if !planned[p.Shard] {
 			out = append(out, p)
 		}

@@ -154,6 +154,7 @@ func (h *RaftHost) stopReplica(shard uint64) {
 	}
 	h.leaders.forget(shard)
 	h.copies.forget(shard)
+	h.outbound.forget(shard)
 	h.log.Info("replica stopped", event.Is("replica-stopped"), zap.Uint64("shard", shard), zap.Uint64("replica", uint64(run.id)))
 	if run.state.stop() && h.cfg.OnReplicaStopped != nil {
 		h.cfg.OnReplicaStopped(shard)
@@ -187,9 +188,10 @@ func (h *RaftHost) removeData(ctx context.Context, key replicaKey, birth catalog
 // trouble is why a replica had to be stopped.
 type trouble struct {
 	err      error
-	evidence string    // a file, if one was written
-	forGood  bool      // until the host starts again
-	until    time.Time // else it is started again then
+	evidence string      // a file, if one was written
+	forGood  bool        // until the host starts again
+	until    time.Time   // else it is started again then
+	lasts    func() bool // if not nil, the replica also rests while this is true
 	handled  bool
 	damaged  bool // what is on this host's disk is at fault
 }
@@ -216,8 +218,10 @@ func (h *RaftHost) stuck(shard uint64, t *trouble) {
 func (h *RaftHost) resting(shard uint64) error {
 	h.troubleMu.Lock()
 	defer h.troubleMu.Unlock()
-	if t := h.troubles[shard]; t != nil && (t.forGood || time.Now().Before(t.until)) {
+	if t := h.troubles[shard]; t != nil && (t.forGood || time.Now().Before(t.until) || t.lasts != nil && t.lasts()) {
 		return fmt.Errorf("the replica was stopped: %w", t.err)
+	} else if t != nil {
+		t.lasts = nil
 	}
 	return nil
 }

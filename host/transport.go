@@ -33,7 +33,8 @@ type transports struct{ h *RaftHost }
 func (t *transports) Create(nhc config.NodeHostConfig, requests raftio.MessageHandler, chunks raftio.ChunkHandler) raftio.ITransport {
 	t.h.endings.connect(requests, nhc.GetDeploymentID())
 	gate := &gatekeeper{fleet: t.h.fleetName, deployment: nhc.GetDeploymentID(), log: t.h.log}
-	requests, chunks = gate.messages(t.h.readMarks(requests)), gate.chunks(t.h.noteInstalls(chunks))
+	requests = gate.messages(t.h.readMarks(t.h.paceMessages(requests)))
+	chunks = gate.chunks(t.h.inbound.chunks(t.h.noteInstalls(chunks)))
 	var under raftio.ITransport
 	if t.h.cfg.TLS == nil {
 		under = raftnet.NewPlain(nhc.GetListenAddress(), t.h.log, requests, chunks)
@@ -46,6 +47,8 @@ func (t *transports) Create(nhc config.NodeHostConfig, requests raftio.MessageHa
 	under = &signingTransport{under, t.h.fleetName}
 	under = &markingTransport{under, t.h}
 	under = &reconnecting{ITransport: under, ctx: t.h.ctx, process: t.h.processAt}
+	under = t.h.sender.Transport(under)
+	under = &stateTransport{under, t.h.outbound}
 	return &holdingTransport{ITransport: under, h: t.h}
 }
 

@@ -1,0 +1,42 @@
+package host
+
+import (
+	"sync/atomic"
+
+	"github.com/lni/dragonboat/v4"
+)
+
+// latestCut is the multiple of Config.SnapshotEntries at which the engine cuts a queue's log by itself.
+//
+// The host asks for the ordinary cuts, and puts them off while a follower catches up. Otherwise a follower behind a
+// slow link would find the log cut after each whole state, and need the next one.
+const latestCut = 8
+
+// logCut is the applied index beyond which a replica's log is cut next; 0 until the replica's snapshot is known.
+type logCut struct{ after atomic.Uint64 }
+
+// snapshotAt notes the snapshot that a replica has started from or installed.
+func (h *RaftHost) snapshotAt(shard, index uint64) {
+	if run, err := h.running(shard); err == nil {
+		run.cut.after.Store(index + h.cfg.SnapshotEntries)
+		h.cutLog(run)
+	}
+}
+
+// cutLog asks the engine for a snapshot if one is due. It does not wait.
+func (h *RaftHost) cutLog(run *running) {
+	after, applied := run.cut.after.Load(), run.applied.Load()
+	if after == 0 || applied <= after {
+		return
+	}
+	// The longer log must not be what brings the disk to its line.
+	if putOff := h.sender.CatchingUp(run.shard) && h.disk.Spare() > h.cfg.LowSpaceBytes; putOff || !h.gate.enter() {
+		return
+	}
+	defer h.gate.leave()
+	// After an error the next apply asks again.
+	timeout := h.engineTime(h.cfg.ProposeTimeout)
+	if _, err := h.nodeHost.RequestSnapshot(run.shard, dragonboat.DefaultSnapshotOption, timeout); err == nil {
+		run.cut.after.Store(applied + h.cfg.SnapshotEntries)
+	}
+}

@@ -1,0 +1,192 @@
+package host
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/lni/dragonboat/v4/raftpb"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/room"
+)
+
+// fakeDisks gives every host of a fleet a disk with 1 TiB free, but for one that has what the test says.
+type fakeDisks struct {
+	small, free atomic.Uint64
+	events      *event.Ring // of the host that was started last
+}
+
+func (d *fakeDisks) tune(c *Config) {
+	d.events = event.NewRing(1000)
+	c.Logger, c.LowSpaceBytes = d.events.Watch(zap.NewNop()), 8<<20
+	c.diskUsage = func() (room.Usage, error) {
+		if d.small.Load() == c.HostID {
+			return room.Usage{Free: d.free.Load(), Total: 64 << 20}, nil
+		}
+		return room.Usage{Free: 1 << 40, Total: 1 << 40}, nil
+	}
+}
+
+func (d *fakeDisks) awaitNoRoom(l *lagging) {
+	l.t.Helper()
+	eventually(l.t, "the follower has no room", func() bool { return hasEvent(d.events, "no-room", l.shard) })
+}
+
+func TestDiskFillsWhileStateArrives(t *testing.T) {
+	f := newTestFleet(t, 2, 1)
+	var disks fakeDisks
+	wait, release := barrier(t)
+	f.tune = func(c *Config) {
+		disks.tune(c)
+		c.SnapshotEntries = 20
+		c.Faults = tap{chunk: func(c *raftpb.Chunk) {
+			if c.ChunkId == 1 {
+				wait()
+			}
+		}}
+	}
+	l := startLagging(f, 2)
+	l.stop(l.follower)
+	l.publish(6, 1<<20)
+	l.outrunLog()
+	l.start(l.follower)
+	parts := func() int { return len(l.hosts[l.follower].snapshotFiles().find("*/*.receiving/*")) }
+	eventually(t, "a part has arrived", func() bool { return parts() > 0 })
+	disks.small.Store(l.follower)
+	release()
+	disks.awaitNoRoom(l)
+	eventually(t, "the part is removed", func() bool { return parts() == 0 })
+	disks.small.Store(0)
+	l.awaitCaughtUp()
+}
+
+// TestReceivedStateWaitsForRoom fills the disk during an install, and restarts the host with the state lying there.
+func TestReceivedStateWaitsForRoom(t *testing.T) {
+	f := newTestFleet(t, 2, 1)
+	var disks fakeDisks
+	var filled atomic.Bool
+	f.tune = func(c *Config) {
+		disks.tune(c)
+		c.SnapshotEntries = 20
+		c.Installer = hookedInstaller{before: func() {
+			if !filled.Swap(true) {
+				disks.small.Store(c.HostID)
+			}
+		}}
+	}
+	l := startLagging(f, 2)
+	other := l.create(1, "other", 2, 1).Shards[0]
+	l.stop(l.follower)
+	l.publish(6, 1<<20)
+	l.outrunLog()
+	disks.free.Store(5 << 20)
+	for range 2 {
+		l.stop(l.follower)
+		l.start(l.follower)
+		disks.awaitNoRoom(l)
+		l.enqueue(l.hosts[l.follower], other)
+	}
+	h := l.hosts[l.follower]
+	eventually(t, "the replica rests", func() bool { return h.resting(l.shard) != nil })
+	h.troubleMu.Lock()
+	h.troubles[l.shard].until = h.begun // the pause is over
+	h.troubleMu.Unlock()
+	require.ErrorContains(t, h.resting(l.shard), "add space")
+	disks.small.Store(0)
+	l.awaitCaughtUp()
+}
+
+func TestMissedEntriesWaitForRoom(t *testing.T) {
+	f := newTestFleet(t, 2, 1)
+	var disks fakeDisks
+	f.tune = disks.tune
+	l := startLagging(f, 2)
+	l.stop(l.follower)
+	l.publish(4, 1<<20)
+	disks.small.Store(l.follower)
+	disks.free.Store(6 << 20)
+	l.start(l.follower)
+	disks.awaitNoRoom(l)
+	l.publish(5, 1)
+	eventually(t, "the replica is open", func() bool { _, ok := l.hosts[l.follower].Reader(l.shard); return ok })
+	reader, _ := l.hosts[l.follower].Reader(l.shard)
+	require.Less(t, reader.Meta().Counters.Bytes, uint64(2<<20))
+	disks.small.Store(0)
+	l.awaitCaughtUp()
+}
+
+func TestEvacuationSkipsHostWithoutRoom(t *testing.T) {
+	f := newTestFleet(t, 2, 1)
+	var disks fakeDisks
+	f.tune = disks.tune
+	l := startLagging(f, 2)
+	l.publish(5, 1<<20)
+	l.awaitCaughtUp()
+	disks.small.Store(4)
+	disks.free.Store(16 << 20) // above the line, but not by twice the state
+	l.join(4, catalog.HostFull)
+	for _, h := range l.full(l.shard) {
+		eventually(t, "host 4 has reported", func() bool { _, told := h.peers.SpareBytes(4); return told })
+	}
+	l.change(&catalog.DrainHost{HostID: l.follower})
+	eventually(t, "the plan names the lack of room", func() bool {
+		plan := l.writer.evacuation(l.writer.Catalog())
+		return len(plan) == 1 && plan[0].ToHost == 0 && strings.Contains(plan[0].Reason, "host 4 has no room")
+	})
+	disks.small.Store(0)
+	l.follower = 4
+	l.awaitCaughtUp()
+}
+
+func TestStartOnFullDiskFreesTheReserve(t *testing.T) {
+	f := newTestFleet(t, 2, 0)
+	var disks fakeDisks
+	f.tune = disks.tune
+	disks.small.Store(1)
+	path := filepath.Join(f.config(1).DataDir, reserveFile)
+	made := func() bool {
+		info, err := os.Stat(path)
+		return err == nil && info.Size() == 8<<20
+	}
+	disks.free.Store(60 << 20)
+	f.start(1)
+	eventually(t, "the reserve is made", made)
+	f.stop(1)
+
+	disks.free.Store(0)
+	f.start(1)
+	require.NoFileExists(t, path)
+	require.True(t, hasEvent(disks.events, "reserve-used", 0))
+	disks.free.Store(60 << 20)
+	eventually(t, "the reserve is made again", made)
+}
+
+func TestFailedWriteOfChunkIsARefusal(t *testing.T) {
+	cfg := Config{HostID: 1, DataDir: t.TempDir()}
+	var disks fakeDisks
+	disks.tune(&cfg)
+	h := newRaftHost(cfg)
+	defer h.cancel()
+	spare := h.disk.Spare()
+	var cause error
+	take := h.inbound.chunks(func(raftpb.Chunk) bool { panic(fmt.Sprintf("failed to save chunk: %v", cause)) })
+	chunk := raftpb.Chunk{ShardID: 7, From: 1, ReplicaID: 2, Index: 9, FileSize: 100}
+
+	cause = syscall.ENOSPC
+	require.False(t, take(chunk))
+	require.True(t, hasEvent(disks.events, "no-room", 7))
+	require.Equal(t, spare, h.disk.Spare(), "the promise has ended")
+
+	cause, chunk.ChunkId = syscall.EIO, 1
+	require.False(t, take(chunk), "the rest of the stream does not reach the engine")
+	chunk.ChunkId = 0
+	require.Panics(t, func() { take(chunk) }, "a broken disk still ends the host")
+}

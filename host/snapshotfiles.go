@@ -1,0 +1,54 @@
+package host
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+// snapshotFiles is the engine's directory. The engine has no API for the whole states in it:
+//
+//	HOSTNAME/DEPLOYMENT/snapshot-part-N/snapshot-SHARD-REPLICA/
+//	    snapshot-INDEX-FROM.receiving/   a part of a state
+//	    snapshot-INDEX/*.gbsnap          a received state, which the engine empties after the install
+type snapshotFiles string
+
+func (h *RaftHost) snapshotFiles() snapshotFiles {
+	return snapshotFiles(filepath.Join(h.cfg.DataDir, raftDir))
+}
+
+func (d snapshotFiles) find(pattern string) []string {
+	paths, _ := fs.Glob(os.DirFS(string(d)), "*/*/snapshot-part-*/"+pattern) // fails only for a bad pattern
+	for i := range paths {
+		paths[i] = filepath.Join(string(d), paths[i])
+	}
+	return paths
+}
+
+// receivedBytes returns the size of a replica's newest received state, 0 if there is none.
+func (d snapshotFiles) receivedBytes(key replicaKey) (size uint64) {
+	// The index has a fixed width, so the newest is the last.
+	pattern := fmt.Sprintf("snapshot-%d-%d/snapshot-????????????????/*.gbsnap", key.shard, key.replica)
+	for _, path := range d.find(pattern) {
+		if info, err := os.Stat(path); err == nil {
+			size = uint64(info.Size())
+		}
+	}
+	return size
+}
+
+// removeParts removes what broken streams have left of a shard's state. The engine would keep it for 15 minutes.
+func (d snapshotFiles) removeParts(shard uint64) error {
+	return d.remove(fmt.Sprintf("snapshot-%d-*/*.receiving", shard))
+}
+
+func (d snapshotFiles) removeAllParts() error { return d.remove("snapshot-*/*.receiving") }
+
+func (d snapshotFiles) remove(pattern string) (err error) {
+	for _, path := range d.find(pattern) {
+		err = errors.Join(err, os.RemoveAll(path))
+	}
+	return err
+}

@@ -1,0 +1,74 @@
+package host
+
+import (
+	"errors"
+	"io"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/room"
+	"github.com/tierq/tierq/queue/replica"
+)
+
+// installStepBytes is how much an install writes between two looks at the free space.
+const installStepBytes = 4 << 20
+
+// fittingInstaller fails an install that the disk has no room for, before a flush of the store does. The replica is
+// then stopped, and the received state stays.
+type fittingInstaller struct {
+	replica.Installer
+	h   *RaftHost
+	key replicaKey
+}
+
+// Load implements replica.Installer.
+func (i fittingInstaller) Load(
+	r io.Reader, shard uint64, set func(key, value []byte) error, stop <-chan struct{},
+) (uint64, error) {
+	disk, store := i.h.disk, i.h.states.store
+	defer disk.EndInstall(shard)
+	size := i.h.snapshotFiles().receivedBytes(i.key)
+	if err := disk.Install(shard, size); err != nil {
+		return 0, i.refused(err)
+	}
+	var written, checked, flushed uint64
+	index, err := i.Installer.Load(r, shard, func(key, value []byte) error {
+		if written-checked >= installStepBytes {
+			checked = written
+			if disk.Install(shard, size-flushed) != nil || disk.Spare() == 0 {
+				// Only after a flush is it known how much of the promise the free space shows already.
+				store.Sync()
+				flushed = min(written, size)
+				if err := disk.Install(shard, size-flushed); err != nil {
+					return i.refused(err)
+				}
+			}
+		}
+		written += uint64(len(key) + len(value))
+		return set(key, value)
+	}, stop)
+	if err == nil {
+		store.Sync() // the promise must last until the room is used
+	}
+	return index, err
+}
+
+func (i fittingInstaller) refused(err error) error {
+	i.h.log.Warn("a received state is not installed for lack of room, and its replica waits",
+		event.Is("no-room"), zap.Uint64("shard", i.key.shard), zap.Error(err))
+	return err
+}
+
+// stillLacksRoom returns a test of whether an install that failed with err would fail again; nil if room was not
+// the cause.
+func (h *RaftHost) stillLacksRoom(key replicaKey, err error) func() bool {
+	if _, lack := errors.AsType[*room.LackError](err); !lack {
+		return nil
+	}
+	size := h.snapshotFiles().receivedBytes(key)
+	return func() bool {
+		defer h.disk.EndInstall(key.shard)
+		return h.disk.Install(key.shard, size) != nil
+	}
+}

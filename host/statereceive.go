@@ -1,0 +1,134 @@
+package host
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/lni/dragonboat/v4/raftio"
+	"github.com/lni/dragonboat/v4/raftpb"
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/queue"
+)
+
+// streamSilence is the time without a chunk after which a stream counts as broken.
+const streamSilence = time.Minute
+
+// stateReceiver gives the engine only those chunks of whole states that the disk has room for. The engine ends the
+// process if it cannot write a chunk.
+type stateReceiver struct {
+	h       *RaftHost
+	streams sync.Map // shard → *inboundState
+}
+
+// inboundState is the newest stream of one shard.
+type inboundState struct {
+	mu            sync.Mutex // held while the engine writes a chunk
+	id            streamID   // zero: no stream is open
+	size, written uint64
+	chunkAt       time.Time
+	forgotten     bool // it is no longer in stateReceiver.streams
+	warning       occasionally
+}
+
+type streamID struct{ from, to, index uint64 }
+
+// chunks stands before the engine's handler. A refused chunk ends the sender's connection.
+func (r *stateReceiver) chunks(next raftio.ChunkHandler) raftio.ChunkHandler {
+	return func(chunk raftpb.Chunk) bool {
+		s := r.lock(chunk.ShardID)
+		defer s.mu.Unlock()
+		id := streamID{chunk.From, chunk.ReplicaID, chunk.Index}
+		if chunk.ChunkId == 0 {
+			r.endLocked(chunk.ShardID, s)
+			s.id, s.size, s.written = id, r.sizeOf(&chunk), 0
+		}
+		if s.id != id {
+			return false
+		}
+		s.chunkAt = time.Now()
+		taken, err := r.writeLocked(s, chunk, next)
+		if err != nil && s.warning.due() {
+			r.h.log.Warn("a whole state is refused for lack of room, and its replica waits",
+				event.Is("no-room"), zap.Uint64("shard", chunk.ShardID), zap.Error(err))
+		}
+		if !taken || chunk.IsLastChunk() {
+			r.endLocked(chunk.ShardID, s)
+		}
+		return taken
+	}
+}
+
+func (r *stateReceiver) lock(shard uint64) *inboundState {
+	for {
+		v, _ := r.streams.LoadOrStore(shard, &inboundState{})
+		s := v.(*inboundState)
+		if s.mu.Lock(); !s.forgotten {
+			return s
+		}
+		s.mu.Unlock()
+	}
+}
+
+// sizeOf estimates a stream's size from its first chunk. An older sender announces none, but reports what it stores.
+func (r *stateReceiver) sizeOf(first *raftpb.Chunk) uint64 {
+	if size := max(first.FileSize, first.FileInfo.FileSize); size > 0 {
+		return size
+	}
+	sender, _ := r.h.hostOf(first.ShardID, queue.ReplicaID(first.From))
+	report, _ := r.h.peers.Reported(sender, first.ShardID)
+	return report.StoredBytes
+}
+
+// writeLocked hands a chunk to the engine. An error is a lack of room.
+func (r *stateReceiver) writeLocked(s *inboundState, c raftpb.Chunk, next raftio.ChunkHandler) (taken bool, err error) {
+	after := s.written + uint64(len(c.Data))
+	if c.ShardID != catalog.ShardID { // a host needs the catalog even to free its disk
+		if err := r.h.disk.Receive(c.ShardID, max(s.size, after), s.written); err != nil {
+			return false, err
+		}
+	}
+	s.written = after
+	defer func() {
+		// Another program may have taken the room. The engine's handler releases its locks as it panics.
+		if failure := recover(); failure != nil {
+			if !saysDiskFull(failure) {
+				panic(failure)
+			}
+			err = fmt.Errorf("the disk filled up after %d MiB: add space, or move the replica", after>>20)
+		}
+	}()
+	return next(c), nil
+}
+
+// endLocked frees the promise and the part of a stream, if one is open.
+func (r *stateReceiver) endLocked(shard uint64, s *inboundState) {
+	if s.id == (streamID{}) {
+		return
+	}
+	s.id = streamID{}
+	r.h.disk.EndReceive(shard)
+	if err := r.h.snapshotFiles().removeParts(shard); err != nil {
+		r.h.log.Warn("a part of a whole state is not removed", zap.Uint64("shard", shard), zap.Error(err))
+	}
+}
+
+// run ends the streams whose senders are gone.
+func (r *stateReceiver) run(ctx context.Context) {
+	for ; ctx.Err() == nil; pause(ctx, streamSilence/4) {
+		r.streams.Range(func(shard, v any) bool {
+			s := v.(*inboundState)
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			if s.forgotten = time.Since(s.chunkAt) >= streamSilence; s.forgotten {
+				r.endLocked(shard.(uint64), s)
+				r.streams.Delete(shard)
+			}
+			return true
+		})
+	}
+}

@@ -1,0 +1,202 @@
+package host
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/lni/dragonboat/v4/raftio"
+	"github.com/lni/dragonboat/v4/raftpb"
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/room"
+	"github.com/tierq/tierq/queue"
+)
+
+const (
+	// statesAtOnce bounds the whole states on their way to one host. On a slow link more would all miss their
+	// deadlines, and begin again.
+	statesAtOnce = 4
+	// storedMessageBytes is about what a message takes in a whole state beside its body, headers and key.
+	storedMessageBytes = 64
+	// surplusMemory is how long it counts that a state was larger than its estimate.
+	surplusMemory = 10 * time.Minute
+)
+
+// stateSender compares a queue's whole state with the receiver's room before the state is sent.
+//
+// The engine must not see a refusal: after any failed stream it sends that host nothing, of any shard, for up to a
+// second, and then tries again. So the stream is discarded here, and the follower's answers are kept from the engine
+// until there is room. The engine takes the follower for switched off, and goes on sending it heartbeats.
+type stateSender struct {
+	h       *RaftHost
+	turns   sync.Map // Raft address → chan struct{}, with a token for each state on its way
+	waiting sync.Map // replicaKey → *occasionally, the warning of a follower that waits for room
+	surplus sync.Map // shard → surplus
+}
+
+// surplus is by how much a stream has exceeded its estimate, which leaves out dedup ids and what groups track.
+type surplus struct {
+	bytes uint64
+	at    time.Time
+}
+
+// messageBytes estimates what the messages of this host's replica take in a whole state.
+func (s *stateSender) messageBytes(shard uint64) uint64 {
+	reader, ok := s.h.Reader(shard)
+	if !ok {
+		return 0
+	}
+	c := reader.Meta().Counters
+	return c.Bytes + c.Messages*storedMessageBytes
+}
+
+// size estimates the whole state of this host's replica.
+func (s *stateSender) size(shard uint64) uint64 {
+	size := s.messageBytes(shard)
+	if v, ok := s.surplus.Load(shard); ok && time.Since(v.(surplus).at) < surplusMemory {
+		size += v.(surplus).bytes
+	}
+	return size
+}
+
+// lacksRoom returns how many bytes a host lacks for a whole state; 0 also if the host does not say. An older version
+// says only whether its disk is nearly full.
+func (h *RaftHost) lacksRoom(hostID, stateBytes uint64) uint64 {
+	spare, told := h.peers.SpareBytes(hostID)
+	if hostID == h.cfg.HostID {
+		spare, told = h.disk.Spare(), true
+	}
+	if stateBytes <= room.SmallState || !told && !h.peers.LowSpace(hostID) {
+		return 0
+	}
+	need := room.ForState(stateBytes)
+	return need - min(need, spare)
+}
+
+// mustWait says whether a follower lacks the room for a whole state, and notes the answer for hears.
+func (s *stateSender) mustWait(to replicaKey) bool {
+	hostID, _ := s.h.hostOf(to.shard, queue.ReplicaID(to.replica))
+	size := s.size(to.shard)
+	lack := s.h.lacksRoom(hostID, size)
+	if lack == 0 {
+		s.waiting.Delete(to)
+		return false
+	}
+	if warning, _ := s.waiting.LoadOrStore(to, &occasionally{}); warning.(*occasionally).due() {
+		s.h.log.Warn("a replica's host has no room for the whole state: add space there, or move the replica",
+			event.Is("no-room"), zap.Uint64("shard", to.shard), zap.Uint64("peer", hostID),
+			zap.Uint64("state_bytes", size), zap.Uint64("lacking_bytes", lack))
+	}
+	return true
+}
+
+// hears says whether the engine is to get a message.
+func (s *stateSender) hears(m *raftpb.Message) bool {
+	if m.Type != raftpb.HeartbeatResp && m.Type != raftpb.ReplicateResp {
+		return true
+	}
+	from := replicaKey{m.ShardID, m.From}
+	_, waits := s.waiting.Load(from)
+	if waits && m.Type == raftpb.ReplicateResp && !m.Reject { // an earlier state has arrived after all
+		s.waiting.Delete(from)
+		return true
+	}
+	return !waits || !s.mustWait(from)
+}
+
+// forget drops what is known of a shard. Under another leader a waiting follower may have caught up.
+func (s *stateSender) forget(shard uint64) {
+	s.surplus.Delete(shard)
+	s.waiting.Range(func(key, _ any) bool {
+		if key.(replicaKey).shard == shard {
+			s.waiting.Delete(key)
+		}
+		return true
+	})
+}
+
+// stateTransport sends whole states by the rules of a stateSender.
+type stateTransport struct {
+	raftio.ITransport
+	s *stateSender
+}
+
+// GetSnapshotConnection implements raftio.ITransport. It connects with the first chunk.
+func (t *stateTransport) GetSnapshotConnection(ctx context.Context, target string) (raftio.ISnapshotConnection, error) {
+	return &outboundState{t: t, ctx: ctx, target: target}, nil
+}
+
+// outboundState is one stream. The engine uses it from one goroutine.
+type outboundState struct {
+	t      *stateTransport
+	ctx    context.Context
+	target string
+
+	conn           raftio.ISnapshotConnection // nil after the first chunk: the stream is discarded
+	turn           chan struct{}              // holds a token of this stream, if not nil
+	estimate, sent uint64
+}
+
+// SendChunk implements raftio.ISnapshotConnection.
+func (o *outboundState) SendChunk(chunk raftpb.Chunk) error {
+	s, ofQueue := o.t.s, chunk.ShardID != catalog.ShardID && !chunk.Witness
+	if chunk.ChunkId == 0 {
+		if err := o.begin(&chunk, ofQueue); err != nil {
+			return err
+		}
+	}
+	if o.sent += uint64(len(chunk.Data)); ofQueue && o.sent > o.estimate {
+		s.surplus.Store(chunk.ShardID, surplus{o.sent - o.estimate, time.Now()})
+	}
+	if o.conn == nil {
+		return nil
+	}
+	if ofQueue {
+		s.h.sender.SendingState(chunk.ShardID, chunk.ReplicaID)
+	}
+	err := o.conn.SendChunk(chunk)
+	if chunk.IsLastChunk() {
+		// Close waits until the receiver has the state. Ten ticks after this call returns, the engine asks the
+		// follower, and sends the whole state again if it has not arrived.
+		o.Close()
+	}
+	return err
+}
+
+// begin waits for the stream's turn and connects, unless the receiver lacks room.
+func (o *outboundState) begin(first *raftpb.Chunk, ofQueue bool) error {
+	if s := o.t.s; ofQueue {
+		o.estimate = s.messageBytes(first.ShardID)
+		turns, _ := s.turns.LoadOrStore(o.target, make(chan struct{}, statesAtOnce))
+		select {
+		case turns.(chan struct{}) <- struct{}{}:
+			o.turn = turns.(chan struct{})
+		case <-o.ctx.Done():
+			return o.ctx.Err()
+		}
+		if s.mustWait(replicaKey{first.ShardID, first.ReplicaID}) {
+			o.Close()
+			return nil
+		}
+		first.FileInfo.FileSize = s.size(first.ShardID) // the engine ignores FileInfo unless HasFileInfo is set
+	}
+	conn, err := o.t.ITransport.GetSnapshotConnection(o.ctx, o.target)
+	if err == nil {
+		o.conn = conn
+	}
+	return err
+}
+
+// Close implements raftio.ISnapshotConnection. It may be called twice.
+func (o *outboundState) Close() {
+	if o.conn != nil {
+		o.conn.Close()
+	}
+	if o.turn != nil {
+		<-o.turn
+	}
+	o.conn, o.turn = nil, nil
+}
