@@ -19,7 +19,7 @@ type dirLock struct{ f *os.File }
 // lockDir takes the lock of a data directory, which it creates if absent. A second holder, in this process or another, is
 // refused at once. The lock ends with the process, however that ends.
 func lockDir(dir string) (*dirLock, error) {
-	if err := os.MkdirAll(dir, 0o750); err != nil {
+	if err := makeDirectory(dir, syncDirectory); err != nil {
 		return nil, fmt.Errorf("create the data directory: %w", err)
 	}
 	path := filepath.Join(dir, lockFile)
