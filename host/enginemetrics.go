@@ -2,9 +2,11 @@ package host
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/VictoriaMetrics/metrics"
 	"github.com/lni/dragonboat/v4"
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
@@ -13,7 +15,7 @@ import (
 )
 
 // EngineGatherer returns the Raft engine's own series (dragonboat_*), which are one set for the process. All are
-// untyped, and a counter of a removed replica stays.
+// untyped. A replica's series end when the replica stops.
 func EngineGatherer() prometheus.Gatherer { return prometheus.GathererFunc(gatherEngine) }
 
 func gatherEngine() ([]*dto.MetricFamily, error) {
@@ -32,4 +34,25 @@ func gatherEngine() ([]*dto.MetricFamily, error) {
 	}
 	slices.SortFunc(families, func(a, b *dto.MetricFamily) int { return strings.Compare(a.GetName(), b.GetName()) })
 	return families, nil
+}
+
+// replicaSeries are the series that the engine registers for each replica, after "dragonboat_raftnode_".
+var replicaSeries = [...]string{
+	"has_leader", "term", "campaign_launched_total", "campaign_skipped_total", "snapshot_rejected_total",
+	"replication_rejected_total", "proposal_dropped_total", "read_index_dropped_total",
+}
+
+// dropReplicaSeries removes the series of a replica that has stopped. The engine never does, and a gauge that stays
+// registered goes on reading the stopped replica after the next start.
+func dropReplicaSeries(run *running) {
+	for _, name := range replicaSeries {
+		metrics.UnregisterMetric(
+			fmt.Sprintf(`dragonboat_raftnode_%s{shardid="%d",replicaid="%d"}`, name, run.shard, uint64(run.id)))
+	}
+}
+
+// dropTransportGauges lets the next NodeHost of this process register its own gauges of connections.
+func dropTransportGauges() {
+	metrics.UnregisterMetric("dragonboat_transport_message_connections")
+	metrics.UnregisterMetric("dragonboat_transport_snapshot_connections")
 }

@@ -288,6 +288,7 @@ func (h *RaftHost) openEngine() error {
 	if err := checkListen(nhc.GetListenAddress()); err != nil {
 		return err
 	}
+	dropTransportGauges()
 	h.sender = h.newSender()
 	h.nodeHost, err = newNodeHost(nhc)
 	return err

@@ -49,6 +49,7 @@ func (h *RaftHost) startReplica(p catalog.Placement, r catalog.Replica) error {
 	err := h.callEngine(p, r, run)
 	if err != nil {
 		h.replicas.Delete(p.Shard)
+		dropReplicaSeries(run)
 		return errors.Join(err, h.journal.record(key, stepUp, 0))
 	}
 	returned := stepStarted
@@ -155,6 +156,7 @@ func (h *RaftHost) stopReplica(shard uint64) {
 	h.leaders.forget(shard)
 	h.copies.forget(shard)
 	h.outbound.forget(shard)
+	dropReplicaSeries(run)
 	h.log.Info("replica stopped", event.Is("replica-stopped"), zap.Uint64("shard", shard), zap.Uint64("replica", uint64(run.id)))
 	if run.state.stop() && h.cfg.OnReplicaStopped != nil {
 		h.cfg.OnReplicaStopped(shard)
