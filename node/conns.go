@@ -25,6 +25,8 @@ const (
 	unackedTimeout = 30 * time.Second
 	// refusalTime is how long a connection beyond the limit may stay to hear the reason.
 	refusalTime = 2 * time.Second
+	// refusalWait is how long a listener stops accepting while earlier refusals are being answered.
+	refusalWait = 100 * time.Millisecond
 )
 
 // processFiles is shared by the hosts of a process, as the limit of open files is.
@@ -39,7 +41,7 @@ func warnOfFileLimit(log *zap.Logger) {
 }
 
 // connGate keeps the connections of one server within a pool of processFiles. A connection beyond the pool is refused
-// with a reason, or closed at once if too many are being refused already.
+// with a reason, or closed without one if the refusals before it take too long.
 type connGate struct {
 	pool    openfiles.Pool
 	log     *zap.Logger
@@ -79,13 +81,22 @@ func (g *connGate) enter(ctx context.Context, c net.Conn) context.Context {
 		g.log.Warn("connections are refused to keep files for the log, the store and the peers: raise `ulimit -n`",
 			event.Is("connections-refused"), zap.Stringer("listener", c.LocalAddr()), zap.Int("limit", openfiles.Limit()))
 	})
-	if processFiles.Take(openfiles.Refusals) {
+	if takeRefusal() {
 		end := time.AfterFunc(refusalTime, func() { _ = c.Close() })
 		g.open.Store(c, func() { end.Stop(); processFiles.Return(openfiles.Refusals) })
 	} else {
 		_ = c.Close()
 	}
 	return context.WithValue(ctx, refusedKey{}, true)
+}
+
+func takeRefusal() bool {
+	for began := time.Now(); !processFiles.Take(openfiles.Refusals); time.Sleep(time.Millisecond) {
+		if time.Since(began) > refusalWait {
+			return false
+		}
+	}
+	return true
 }
 
 func (g *connGate) changed(c net.Conn, state http.ConnState) {
