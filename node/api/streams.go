@@ -131,7 +131,9 @@ func (s streamService) publishOne(ctx context.Context, workers *hands.Hands, req
 
 func (s streamService) refusedPublish(err error) *tierqv1.PublishStreamResponse {
 	detail := detailOf(err)
-	s.onRefusal(code.Code(detail.Code))
+	if _, forwarded := err.(*connect.Error); !forwarded { // The host that refused has counted it.
+		s.onRefusal(code.Code(detail.Code))
+	}
 	return &tierqv1.PublishStreamResponse{Outcome: &tierqv1.PublishStreamResponse_Refused{Refused: detail}}
 }
 
