@@ -28,7 +28,7 @@ type sizedQueue struct {
 }
 
 func TestAnswersStayBelowFourMiB(t *testing.T) {
-	d, ctx := devFleet(t, 5*time.Minute)
+	d, ctx := steadyFleet(t)
 	repeat := func(n, body int, headers ...client.Header) []client.Message {
 		return slices.Repeat([]client.Message{{Body: make([]byte, body), Headers: headers}}, n)
 	}
@@ -44,7 +44,7 @@ func TestAnswersStayBelowFourMiB(t *testing.T) {
 			encoding: connect.WithProtoJSON()},
 	} {
 		q.partitionFleet, q.http = partitionFleet{T: t, d: d, ctx: ctx}, &http.Client{Transport: transport}
-		q.c = q.client(client.Options{})
+		q.c = q.client(patientClient)
 		q.queue(q.name, 2, &tierqv1.QueueOptions{Mode: tierqv1.QueueMode_QUEUE_MODE_LOG, MaxBodyBytes: 3 << 20})
 		q.fill(0)
 		run := func(name string, test func()) {
@@ -77,7 +77,8 @@ func (q *sizedQueue) fill(delay time.Duration) {
 
 func (q *sizedQueue) group(name string) string {
 	_, err := q.c.CreateGroup(q.ctx, &tierqv1.CreateGroupRequest{
-		Queue: q.name, Name: name, HomeHost: 1, Config: &tierqv1.GroupConfig{LeaseMs: 3_600_000, RecordAfterMs: 1},
+		Queue: q.name, Name: name, HomeHost: 1,
+		Config: &tierqv1.GroupConfig{LeaseMs: 3_600_000, RecordAfterMs: 3_600_000},
 	})
 	require.NoError(q, err)
 	return name
@@ -170,11 +171,13 @@ func (q *sizedQueue) testConsume() {
 
 // leaseAll receives every message with the Go client, which takes answers of any size.
 func (q *sizedQueue) leaseAll(group string) (receipts []string) {
-	for len(receipts) < q.total() {
-		ds, err := q.c.Receive(q.ctx, q.name, group, client.ReceiveOptions{Max: 1000})
-		require.NoError(q, err)
-		for _, d := range ds {
-			receipts = append(receipts, d.Receipt)
+	for p, messages := range q.messages {
+		for want := len(receipts) + len(messages); len(receipts) < want; {
+			ds, err := q.c.Receive(q.ctx, q.name, group, client.ReceiveOptions{Max: 1000, Partition: new(uint32(p))})
+			require.NoError(q, err)
+			for _, d := range ds {
+				receipts = append(receipts, d.Receipt)
+			}
 		}
 	}
 	return receipts
@@ -201,9 +204,8 @@ func (q *sizedQueue) testClaim() {
 		require.Zero(q, released, "protobuf always has room for what was claimed")
 	}
 	for released > 0 {
-		ds, err := q.c.Receive(q.ctx, q.name, req.Group, client.ReceiveOptions{})
-		require.NoError(q, err)
-		released -= len(ds)
+		again := &tierqv1.ReceiveRequest{Queue: q.name, Group: req.Group}
+		released -= len(askSized[tierqv1.ReceiveResponse](q, rpc.GroupServiceReceiveProcedure, again).Messages)
 	}
 }
 
@@ -252,9 +254,9 @@ func (q *sizedQueue) testDelayed() {
 }
 
 func TestMessageAboveFourMiBComesAlone(t *testing.T) {
-	d, ctx := devFleet(t, 2*time.Minute)
+	d, ctx := steadyFleet(t)
 	f := &partitionFleet{T: t, d: d, ctx: ctx}
-	f.c = f.client(client.Options{})
+	f.c = f.client(patientClient)
 	f.queue("q", 1, &tierqv1.QueueOptions{MaxBodyBytes: 5 << 20})
 	messages := []client.Message{{}, {Body: make([]byte, 5<<20)}, {}}
 	_, err := f.c.Publish(ctx, "q", messages...)

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
@@ -18,10 +17,12 @@ import (
 
 // The only worker of a consumer survives every way in which a handler or OnSettled can fail to return.
 func TestHandlerThatPanicsFailsOnlyItsMessage(t *testing.T) {
-	d, ctx := devFleet(t, 2*time.Minute)
+	d, ctx := steadyFleet(t)
 	core, logs := observer.New(zap.ErrorLevel)
 	f := &partitionFleet{T: t, d: d, ctx: ctx}
-	f.c = f.client(client.Options{Logger: zap.New(core)})
+	options := patientClient
+	options.Logger = zap.New(core)
+	f.c = f.client(options)
 	f.queue("q", 1, nil)
 	_, err := f.c.CreateGroup(ctx, &tierqv1.CreateGroupRequest{
 		Queue: "q", Name: "g", Config: &tierqv1.GroupConfig{MaxAttempts: 1},

@@ -14,7 +14,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
@@ -138,9 +137,9 @@ func panelQueries(t *testing.T) map[string][]string {
 
 // TestRulesOnARealFleet evaluates the alert rules and the dashboard with promtool: `make alerts`.
 func TestRulesOnARealFleet(t *testing.T) {
-	d, ctx := devFleet(t, 10*time.Minute)
+	d, ctx := steadyFleet(t)
 	r := &recording{partitionFleet: &partitionFleet{T: t, d: d, ctx: ctx}}
-	r.c = r.client(client.Options{})
+	r.c = r.client(patientClient)
 	r.queue("q", 2, nil)
 	_, err := r.c.CreateGroup(ctx, &tierqv1.CreateGroupRequest{Queue: "q", Name: "g"})
 	require.NoError(t, err)

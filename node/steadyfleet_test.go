@@ -1,0 +1,45 @@
+package node
+
+import (
+	"context"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go.uber.org/zap/zaptest"
+
+	"github.com/tierq/tierq/host"
+	"github.com/tierq/tierq/queue/client"
+)
+
+// patientClient never gives up on an answer that is only slow. The leases in such an answer would be lost.
+var patientClient = client.Options{AttemptTimeout: 5 * time.Minute, PingTimeout: 5 * time.Minute}
+
+// steadyFleet is a devFleet whose hosts do not take each other for dead on a busy machine, so homes keep their leases.
+func steadyFleet(t *testing.T) (*Dev, context.Context) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("-short opens no fleet")
+	}
+	t.Parallel()
+	ports, err := FreePorts(1)
+	require.NoError(t, err)
+	dir, d := t.TempDir(), &Dev{}
+	t.Cleanup(func() { require.NoError(t, d.Close()) })
+	hosts, err := devHosts(DevConfig{Dir: dir, API: addr(ports[0])})
+	require.NoError(t, err)
+	for _, h := range hosts {
+		cfg := Config{Host: h.ID, Data: filepath.Join(dir, itoa(h.ID)), Hosts: hosts, Admin: "127.0.0.1:0"}
+		n, err := open(cfg, Listeners{}, zaptest.NewLogger(t, zaptest.Level(zapLevel)),
+			func(c *host.Config) { c.Silence = time.Minute })
+		require.NoError(t, err)
+		d.Nodes = append(d.Nodes, n)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
+	t.Cleanup(cancel)
+	for _, n := range d.Nodes {
+		require.NoError(t, n.AwaitReady(ctx))
+	}
+	return d, ctx
+}
