@@ -12,8 +12,8 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/tierq/tierq/host/event"
-	"github.com/tierq/tierq/internal/openfiles"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/openfiles"
 	"github.com/tierq/tierq/queue/code"
 )
 

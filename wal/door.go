@@ -97,6 +97,11 @@ type Options struct {
 	// Defaults to 2.
 	RecycleSegments int
 
+	// MaxIdleFiles is how many segments that nobody reads stay open; below 0, none.
+	//
+	// Defaults to 64.
+	MaxIdleFiles int
+
 	// CacheBytes bounds the recent entries kept in memory over all replicas.
 	//
 	// Defaults to 64 MiB.
@@ -129,6 +134,9 @@ type SpaceReport struct {
 
 // EnsureDefaults fills in the fields that have a default and are zero.
 func (o *Options) EnsureDefaults() {
+	if o.MaxIdleFiles == 0 {
+		o.MaxIdleFiles = 64
+	}
 	if o.Kind == "" {
 		o.Kind = KindOwn
 	}

@@ -1,9 +1,11 @@
 package wal
 
 import (
-	"go.uber.org/zap"
+	"errors"
+	"syscall"
+	"time"
 
-	"github.com/tierq/tierq/internal/openfiles"
+	"go.uber.org/zap"
 )
 
 // patientFS waits for a file descriptor when there is none. An open that fails for this reason has changed nothing on
@@ -13,19 +15,29 @@ type patientFS struct {
 	logger *zap.Logger
 }
 
-func (fs patientFS) waiting(err error) {
-	fs.logger.Warn("the Raft log waits for a file descriptor: raise `ulimit -n`", zap.Error(err))
+// retry gives up after a minute: a host that stops is restarted, and a host that hangs is not.
+func (fs patientFS) retry(open func() (file, error)) (file, error) {
+	for began, first := time.Now(), true; ; first = false {
+		f, err := open()
+		if !errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE) || time.Since(began) >= time.Minute {
+			return f, err
+		}
+		if first {
+			fs.logger.Warn("the Raft log waits for a file descriptor: raise `ulimit -n`", zap.Error(err))
+		}
+		time.Sleep(20 * time.Millisecond)
+	}
 }
 
 func (fs patientFS) Create(name string) (file, error) {
-	return openfiles.Retry(fs.waiting, func() (file, error) { return fs.fileSystem.Create(name) })
+	return fs.retry(func() (file, error) { return fs.fileSystem.Create(name) })
 }
 
 func (fs patientFS) Open(name string) (file, error) {
-	return openfiles.Retry(fs.waiting, func() (file, error) { return fs.fileSystem.Open(name) })
+	return fs.retry(func() (file, error) { return fs.fileSystem.Open(name) })
 }
 
 func (fs patientFS) SyncDir(dir string) error {
-	_, err := openfiles.Retry(fs.waiting, func() (any, error) { return nil, fs.fileSystem.SyncDir(dir) })
+	_, err := fs.retry(func() (file, error) { return nil, fs.fileSystem.SyncDir(dir) })
 	return err
 }

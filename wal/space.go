@@ -4,8 +4,6 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-
-	"github.com/tierq/tierq/internal/openfiles"
 )
 
 // spaceInterval is how often the free space and the open files are looked at.
@@ -43,12 +41,12 @@ func (l *Log) trimFiles() {
 	l.mu.Lock()
 	segs := append([]*segment(nil), l.segments...)
 	l.mu.Unlock()
-	open, maxIdleFiles := 0, openfiles.ForLog(openfiles.Limit())
+	open := 0
 	for _, s := range segs {
 		if !s.isOpen() {
 			continue
 		}
-		if open++; open <= maxIdleFiles {
+		if open++; open <= l.o.MaxIdleFiles {
 			continue
 		}
 		if err := s.closeIdle(); err != nil {

@@ -35,9 +35,9 @@ type Options struct {
 	//
 	// Defaults to 64 MiB. Must be at least 64 KiB.
 	MaxUnflushedBytes int64
-	// MaxOpenFiles bounds the table files held open. A sixteenth of the process's limit bounds them too.
+	// MaxOpenFiles bounds the table files held open.
 	//
-	// Defaults to 1,000.
+	// Defaults to 1,000. Must be at least 16.
 	MaxOpenFiles int
 	// OnBackgroundError hears of failures of compactions and of damaged blocks. It must not block and must not call
 	// the store. May be nil.
@@ -69,6 +69,9 @@ func (o *Options) EnsureDefaults() {
 	}
 }
 
+// minOpenFiles is the least size of the file cache, and of each of its shards.
+const minOpenFiles = 16
+
 // Validate joins every problem.
 func (o *Options) Validate() error {
 	var problems []error
@@ -81,8 +84,8 @@ func (o *Options) Validate() error {
 	if o.MaxUnflushedBytes < 64<<10 {
 		problems = append(problems, fmt.Errorf("MaxUnflushedBytes %d is below 64 KiB", o.MaxUnflushedBytes))
 	}
-	if o.MaxOpenFiles < 64 {
-		problems = append(problems, fmt.Errorf("MaxOpenFiles %d is below 64", o.MaxOpenFiles))
+	if o.MaxOpenFiles < minOpenFiles {
+		problems = append(problems, fmt.Errorf("MaxOpenFiles %d is below %d", o.MaxOpenFiles, minOpenFiles))
 	}
 	return errors.Join(problems...)
 }

@@ -31,8 +31,6 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
-
-	"github.com/tierq/tierq/internal/openfiles"
 )
 
 // formatVersion is the version of this package's own keys. Part of the format.
@@ -73,8 +71,8 @@ func Open(dir string, opts Options) (*Store, error) {
 	s := &Store{dir: dir, opts: opts, shards: make(map[uint64]*Shard)}
 	popts := s.pebbleOptions()
 	// Pebble's own cache holds at least 64 files, however low the limit is.
-	files := min(opts.MaxOpenFiles, openfiles.ForStore(openfiles.Limit()))
-	popts.FileCache = pebble.NewFileCache(min(popts.Experimental.FileCacheShards, files/16), files)
+	files := opts.MaxOpenFiles
+	popts.FileCache = pebble.NewFileCache(min(popts.Experimental.FileCacheShards, files/minOpenFiles), files)
 	defer popts.FileCache.Unref()
 	db, err := pebble.Open(dir, popts)
 	if err != nil {

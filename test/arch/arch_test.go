@@ -22,11 +22,11 @@ type rule struct {
 
 // rules is the whole table: a package that is not in it fails, and so does an arrow that is not in it.
 var rules = map[string]rule{
-	"internal/openfiles":                {},
+	"node/internal/openfiles":           {},
 	"queue/code":                        {},
 	"queue/api/tierq/v1":                {},
 	"queue/api/tierq/v1/tierqv1connect": {ours: []string{"queue/api/tierq/v1"}},
-	"queue/store":                       {ours: []string{"internal/openfiles"}},
+	"queue/store":                       {},
 	"queue":                             {ours: []string{"queue/code", "queue/store"}},
 	"queue/queuetest":                   {ours: []string{"queue", "queue/code", "queue/store"}},
 	"queue/replica":                     {ours: []string{"queue", "queue/store", "queue/code"}, dragonboat: true},
@@ -36,7 +36,7 @@ var rules = map[string]rule{
 	"queue/hands":                       {},
 	"queue/client":                      {ours: []string{"queue/certs", "queue/code", "queue/hands", "queue/api/..."}},
 	"queue/client/clienttest":           {ours: []string{"queue/code", "queue/api/..."}},
-	"wal":                               {ours: []string{"internal/openfiles"}, dragonboat: true},
+	"wal":                               {dragonboat: true},
 	"witness":                           {dragonboat: true},
 	"swarm":                             {},
 	"host":                              {ours: []string{"queue/certs", "wal", "witness", "queue", "queue/code", "queue/store", "queue/replica", "host/catalog", "host/event", "host/peer", "host/peer/...", "host/raftnet", "host/internal/..."}, dragonboat: true},
@@ -55,7 +55,7 @@ var rules = map[string]rule{
 	"node/backup":                       {ours: []string{"host", "wal", "swarm", "queue", "queue/code", "queue/api/..."}},
 	"node/internal/usermodel":           {ours: []string{"queue/code", "queue/api/..."}},
 	"node/outbox":                       {ours: []string{"queue", "queue/code", "host/event"}},
-	"node":                              {ours: []string{"internal/openfiles", "queue/certs", "queue/...", "queue", "wal", "witness", "swarm", "host", "host/...", "node/..."}},
+	"node":                              {ours: []string{"queue/certs", "queue/...", "queue", "wal", "witness", "swarm", "host", "host/...", "node/..."}},
 	"cmd/tierq":                         {ours: []string{"queue/certs", "node", "node/backup", "queue/client", "queue/code", "queue/api/...", "wal"}},
 	"test/testseed":                     {},
 	"test/arch":                         {},

@@ -3,10 +3,8 @@
 package openfiles
 
 import (
-	"errors"
 	"math"
 	"syscall"
-	"time"
 )
 
 // Limit returns how many files this process may have open. Go raises the soft limit to the hard one at the start.
@@ -31,29 +29,4 @@ func ForHost(limit, hosts int) int {
 		perPeer = 32 // Raft and peer connections in both directions
 	)
 	return own + perPeer*(hosts-1) + ForStore(limit) + ForLog(limit)
-}
-
-const (
-	retryPause = 20 * time.Millisecond
-	// patience ends a wait that does not help. A host that stops is restarted, and a host that hangs is not.
-	patience = time.Minute
-)
-
-// Retry calls open again while the process or the machine has no descriptor left, for up to a minute. It calls waiting
-// once, before the first pause.
-func Retry[F any](waiting func(error), open func() (F, error)) (F, error) {
-	f, err := open()
-	if !exhausted(err) {
-		return f, err
-	}
-	waiting(err)
-	for began := time.Now(); exhausted(err) && time.Since(began) < patience; {
-		time.Sleep(retryPause)
-		f, err = open()
-	}
-	return f, err
-}
-
-func exhausted(err error) bool {
-	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }

@@ -1,11 +1,7 @@
 package openfiles
 
 import (
-	"os"
-	"syscall"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -31,15 +27,4 @@ func TestBudget(t *testing.T) {
 		limit = row[0]
 		require.Equal(t, row[1], b.Usage().MaxClients)
 	}
-}
-
-func TestRetryEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		for errno, wait := range map[error]time.Duration{syscall.ENFILE: patience, syscall.EIO: 0} {
-			began := time.Now()
-			_, err := Retry(func(error) {}, func() (int, error) { return 0, &os.PathError{Err: errno} })
-			require.ErrorIs(t, err, errno)
-			require.Equal(t, wait, time.Since(began))
-		}
-	})
 }
