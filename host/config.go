@@ -124,6 +124,10 @@ type Config struct {
 	// LowSpaceBytes is the free space of the data directory below which LowSpace says so. Defaults to 1 GiB.
 	LowSpaceBytes uint64
 
+	// StoreOpenFiles and LogIdleFiles bound the files that the store and the Raft log keep open. 0 means their
+	// defaults.
+	StoreOpenFiles, LogIdleFiles int
+
 	// diskUsage, if not nil, stands in for the file system when room is compared. Tests only.
 	diskUsage func() (room.Usage, error)
 

@@ -27,6 +27,7 @@ type states struct {
 func openStates(dir string, h *RaftHost) (*states, error) {
 	s, err := h.openStore(dir, func() (*store.Store, error) {
 		return store.Open(dir, store.Options{
+			MaxOpenFiles:      h.cfg.StoreOpenFiles,
 			MaxUnflushedBytes: h.maxUnflushedBytes(),
 			Logger:            h.log.Named("store").Sugar(),
 			OnBackgroundError: func(err error) { h.log.Error("the store has a fault", zap.Error(err)) },

@@ -315,6 +315,7 @@ func (h *RaftHost) nodeHostConfig(dir string) (config.NodeHostConfig, error) {
 		HostID:        h.cfg.HostID,
 		ExecWorkers:   h.cfg.ExecWorkers,
 		LowSpaceBytes: h.cfg.LowSpaceBytes,
+		MaxIdleFiles:  h.cfg.LogIdleFiles,
 		OnLastEntry:   h.lastEntry,
 		OnOpen:        func(l *wal.Log) { h.raftLog.Store(l) },
 		OnSpace:       h.onSpace,
