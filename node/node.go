@@ -176,6 +176,8 @@ func (n *Node) hostConfig(ls Listeners) host.Config {
 		OnEnded:          n.onEnded,
 		OnCatalog:        n.onCatalog,
 	}
+	limit := openfiles.Limit()
+	c.StoreOpenFiles, c.LogIdleFiles = openfiles.ForStore(limit), openfiles.ForLog(limit)
 	for _, h := range n.cfg.Hosts {
 		role := catalog.HostFull
 		if h.Role == RoleWitness {
