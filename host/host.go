@@ -245,12 +245,13 @@ func (h *RaftHost) openPeers() (err error) {
 		Backend:      &peerBackend{h},
 		Interval:     h.cfg.ReportInterval,
 		Silence:      h.cfg.Silence,
-		CommandLevel: catalog.CommandLevel, FormatLevel: queue.MaxFormatLevel(),
-		Logger:     h.log,
-		TLS:        h.cfg.TLS,
-		Cert:       h.checkCert,
-		SpareBytes: h.disk.Spare,
-		Through:    through,
+		CommandLevel: catalog.CommandLevel,
+		FormatLevel:  queue.MaxFormatLevel(),
+		Logger:       h.log,
+		TLS:          h.cfg.TLS,
+		Cert:         h.checkCert,
+		SpareBytes:   h.disk.Spare,
+		Through:      through,
 	})
 	h.endings.losses = h.peers
 	h.clock = newClock(h.cfg.WallClock, h.cfg.BootClock, h.peers.ClockOffsets)

@@ -60,7 +60,8 @@ func (s groupService) claimInto(ctx context.Context, m *tierqv1.ClaimIdleRequest
 	if err != nil {
 		m = proto.CloneOf(m)
 		m.MaxBytes = uint32(r.MaxBytes)
-		resp, err := elsewhere(ctx, s.Server, err, m, func(ctx context.Context, host uint64, r *connect.Request[tierqv1.ClaimIdleRequest]) (*connect.Response[tierqv1.ClaimIdleResponse], error) {
+		resp, err := elsewhere(ctx, s.Server, err, m, func(ctx context.Context, host uint64,
+			r *connect.Request[tierqv1.ClaimIdleRequest]) (*connect.Response[tierqv1.ClaimIdleResponse], error) {
 			return s.client(host).ClaimIdle(ctx, r)
 		})
 		if err != nil {
