@@ -152,7 +152,7 @@ func TestLeaseUnderHandler(t *testing.T) {
 			<-hctx.Done()
 			once.Do(func() { close(ended) }) // the message comes again until the consumer stops
 			return hctx.Err()
-		}, client.ConsumeOptions{})
+		}, client.ConsumeOptions{DrainTimeout: 100 * time.Millisecond}) // a second handler ends only with the drain
 	}()
 	clock.fire()
 	require.Eventually(t, func() bool { return f.Calls("Extend") == 1 }, 30*time.Second, time.Millisecond)

@@ -123,6 +123,7 @@ func TestPublishStreamBreaks(t *testing.T) {
 		for name, kinds := range map[string][]string{"streams": {"PublishStream"}, "publishes": {"Publish"}, "all": {"PublishStream", "Publish", "LocateQueue"}} {
 			t.Run(fmt.Sprintf("%s strict=%v", name, strict), func(t *testing.T) {
 				onlyAllIfShort(t, name)
+				t.Parallel()
 				f := partitioned(t, 4)
 				f.SetStrictSequence(strict)
 				o := quick(f.Addrs()...)

@@ -28,6 +28,7 @@ const commandLines = 30_000
 // --follow`, with a kill -9 of the host that is home and leader in the middle.
 func TestFaultCommandLine(t *testing.T) {
 	needsProcesses(t)
+	t.Parallel()
 	newRand(t)
 	f := newFleet(t, 2, 1)
 	one := f.full()[0]

@@ -16,6 +16,7 @@ import (
 // it must deliver nothing and take no ack under its old epoch, however soon it is asked (G4, G5).
 func TestFaultFrozenHome(t *testing.T) {
 	needsProcesses(t)
+	t.Parallel()
 	newRand(t)
 	f := newFleet(t, 2, 1)
 	c := f.client(client.Options{})

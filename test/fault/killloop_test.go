@@ -23,6 +23,7 @@ const loadRate = 1500
 // are equal.
 func TestFaultKillLoop(t *testing.T) {
 	needsProcesses(t)
+	t.Parallel()
 	for _, layout := range []struct{ full, witnesses int }{{2, 1}, {3, 0}} {
 		t.Run(fmt.Sprintf("%d full and %d witnesses", layout.full, layout.witnesses), func(t *testing.T) {
 			killLoop(t, newFleet(t, layout.full, layout.witnesses))

@@ -52,6 +52,7 @@ func (f *fleet) publishSeqs(queue string, producer, low, first, last uint64) []*
 // came late, every one is stored once.
 func TestFaultProducer(t *testing.T) {
 	needsProcesses(t)
+	t.Parallel()
 	r := newRand(t)
 	f := newFleet(t, 2, 1)
 	c := f.client(client.Options{})
@@ -160,6 +161,7 @@ func (f *fleet) stored(queue string) uint64 {
 // the leader's process is frozen with publishes under way, and goes on when another one leads.
 func TestFaultClientProducer(t *testing.T) {
 	needsProcesses(t)
+	t.Parallel()
 	newRand(t)
 	f := newFleet(t, 2, 1)
 	c := f.client(client.Options{AttemptTimeout: 2 * time.Second})

@@ -14,6 +14,7 @@ import (
 // status 0, no publish fails, nothing is lost, and neither publishers nor consumers stand still for as long as after a kill.
 func TestFaultRollingRestart(t *testing.T) {
 	needsProcesses(t)
+	t.Parallel()
 	newRand(t)
 	f := newFleet(t, 2, 1)
 	c := f.client(client.Options{})

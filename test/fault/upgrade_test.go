@@ -3,7 +3,6 @@
 package fault
 
 import (
-	"context"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -105,16 +104,7 @@ func (u *upgrade) loadQueue(name string) {
 		stopPublisher()
 		u.awaitFinished(name, "workers", readyWithin)
 		stopConsumer()
-		ctx, cancel := context.WithTimeout(u.t.Context(), readyWithin)
-		defer cancel()
-		for from := uint64(1); from != 0; {
-			dead, next, err := c.ListDeadLetters(ctx, name, "workers", from, 1000)
-			require.NoError(u.t, err)
-			for _, letter := range dead {
-				a.deadLetter(letter.Body)
-			}
-			from = next
-		}
+		noteDeadLetters(u.t, c, a, name, "workers")
 		totals := a.verifyPart(u.t, name)
 		require.Zero(u.t, totals.refused+totals.unknown)
 	})

@@ -20,6 +20,7 @@ func TestGuides(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds the program and opens a fleet: not under -short")
 	}
+	t.Parallel()
 	bash, err := exec.LookPath("bash")
 	if err != nil {
 		t.Skip("there is no bash")

@@ -29,6 +29,7 @@ func TestScenarios(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes half a minute: not under -short")
 	}
+	t.Parallel()
 	c := openFleet(t)
 	scripts, err := filepath.Glob("testdata/script/*.txt")
 	require.NoError(t, err)
