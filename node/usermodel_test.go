@@ -36,6 +36,7 @@ func TestUsersModel(t *testing.T) {
 		})
 	}
 	t.Logf("seed %d, %v: %v", first, time.Since(began).Round(time.Second), total)
+	require.Positive(t, total.Stories)
 	require.Positive(t, total.Delivered)
 }
 
@@ -48,10 +49,11 @@ type modelFleet struct {
 // openModelFleet opens two full hosts and a witness for an odd seed, else three full hosts.
 func openModelFleet(t *testing.T, seed uint64) modelFleet {
 	clock, witnesses := &movableClock{booted: time.Now().Add(-time.Hour)}, int(seed%2)
-	return modelFleet{openFaultFleet(t, layoutOf{full: 3 - witnesses, witnesses: witnesses, adjust: func(c *host.Config) {
+	layout := layoutOf{full: 3 - witnesses, witnesses: witnesses, adjust: func(c *host.Config) {
 		c.WallClock, c.BootClock = clock.Now, clock.boot
 		c.RTT = 0 // the default
-	}}, time.Hour), clock}
+	}}
+	return modelFleet{openFaultFleet(t, layout, time.Hour), clock}
 }
 
 func (f modelFleet) Addrs() (addrs []string) {

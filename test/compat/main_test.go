@@ -26,7 +26,8 @@ var build = sync.OnceValue(func() (err error) {
 	if buildDir, err = os.MkdirTemp("", "tierq-compat-"); err != nil {
 		return err
 	}
-	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", buildDir, "../../cmd/tierq").CombinedOutput(); err != nil {
+	cmd := exec.Command("go", "build", "-ldflags=-s -w", "-o", buildDir, "../../cmd/tierq")
+	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("build tierq: %w\n%s", err, out)
 	}
 	return nil

@@ -129,7 +129,8 @@ func (s *story) died(g *group, m *message, body []byte) error {
 func (s *story) readLetters() error {
 	more := slices.ContainsFunc(s.groups, func(g *group) bool { return g.config.DeadLetterQueue != "" })
 	for more {
-		list, err := repeatable(&s.link, api.Browse, &pb.BrowseRequest{Queue: deadLetterQueue, FromAddress: s.nextLetter})
+		list, err := repeatable(&s.link, api.Browse,
+			&pb.BrowseRequest{Queue: deadLetterQueue, FromAddress: s.nextLetter})
 		if err != nil {
 			return err
 		}

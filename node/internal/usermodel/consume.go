@@ -87,7 +87,8 @@ func (s *story) drain(g *group, verbs []verb) error {
 
 func (s *story) receive(g *group, most uint32) (*pb.ReceiveResponse, error) {
 	answer, err := change(s, api.Receive, &pb.ReceiveRequest{
-		Queue: s.queue, Group: g.name, Consumer: "user", MaxMessages: most, WaitMs: new(uint32), LeaseMs: new(ms(lease)),
+		Queue: s.queue, Group: g.name, Consumer: "user",
+		MaxMessages: most, WaitMs: new(uint32), LeaseMs: new(ms(lease)),
 	})
 	if codeOf(err) == code.ConsumerLimit {
 		return &pb.ReceiveResponse{}, nil

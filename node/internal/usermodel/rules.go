@@ -237,7 +237,8 @@ func (b *books) owed(g *group, now span) *message {
 	for _, m := range b.stored() {
 		// A redriven message may wait behind later messages of its key.
 		mayBlock := func(other *message) bool {
-			return g.mayAwait(other, now) && !g.ready(other, now) && (other.address < m.address || g.debts[m].redriven != nil)
+			return g.mayAwait(other, now) && !g.ready(other, now) &&
+				(other.address < m.address || g.debts[m].redriven != nil)
 		}
 		if g.ready(m, now) && !slices.ContainsFunc(b.sameKey(m), mayBlock) {
 			return m

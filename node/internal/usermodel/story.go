@@ -87,7 +87,8 @@ func (s *story) oneIn(n int) bool { return s.random.IntN(n) == 0 }
 
 func (s *story) begin() error {
 	s.note("create queue {%v}", s.options)
-	if _, err := repeatable(&s.link, api.CreateQueue, &pb.CreateQueueRequest{Name: s.queue, Options: s.options}); err != nil {
+	request := &pb.CreateQueueRequest{Name: s.queue, Options: s.options}
+	if _, err := repeatable(&s.link, api.CreateQueue, request); err != nil {
 		return err
 	}
 	if o := s.options; o.MaxMessages == 0 && o.RetainMessages+o.RetainBytes > 0 {

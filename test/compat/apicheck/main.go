@@ -48,7 +48,7 @@ func run(args []string) error {
 		return fmt.Errorf("%s records no package", args[2])
 	}
 	if err := m.compare(record, harmless); err != nil {
-		return fmt.Errorf("these changes break programs that use the release; add beside the old names instead:\n%w", err)
+		return fmt.Errorf("these changes break users of the release; add beside the old names instead:\n%w", err)
 	}
 	fmt.Printf("ok: the API of all %d released packages is kept\n", len(record.Files))
 	return nil
