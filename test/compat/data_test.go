@@ -61,18 +61,11 @@ func unpack(t *testing.T, name string) (dir string, written time.Time) {
 	return dir, written
 }
 
-// openFleet opens the hosts of `tierq dev` and returns an API address. Their clock starts ten minutes after written, so
+// openFleet opens the hosts in dir and returns an API address. Their clock starts ten minutes after written, so
 // the delays and dedup ids of a record never grow old.
 func openFleet(t *testing.T, dir string, written time.Time) string {
 	began := time.Now()
-	hosts := []node.HostConfig{
-		{ID: 1, Role: node.RoleFull, Domain: "a", API: freeport.For(t)},
-		{ID: 2, Role: node.RoleFull, Domain: "b", API: freeport.For(t)},
-		{ID: 3, Role: node.RoleWitness, Domain: "c"},
-	}
-	for i := range hosts {
-		hosts[i].Raft, hosts[i].Peer = freeport.For(t), freeport.For(t)
-	}
+	hosts := fleetOf(func() string { return freeport.For(t) })
 	fleet := &node.Dev{}
 	t.Cleanup(func() { require.NoError(t, fleet.Close()) })
 	for _, h := range hosts {
@@ -88,4 +81,13 @@ func openFleet(t *testing.T, dir string, written time.Time) string {
 		require.NoError(t, n.AwaitReady(ctx))
 	}
 	return hosts[0].API
+}
+
+// fleetOf lists the recorded fleet's hosts at new addresses.
+func fleetOf(free func() string) []node.HostConfig {
+	return []node.HostConfig{
+		{ID: 1, Role: node.RoleFull, Domain: "a", Raft: free(), Peer: free(), API: free()},
+		{ID: 2, Role: node.RoleFull, Domain: "b", Raft: free(), Peer: free(), API: free()},
+		{ID: 3, Role: node.RoleWitness, Domain: "c", Raft: free(), Peer: free()},
+	}
 }

@@ -7,12 +7,12 @@ import (
 	"bytes"
 	"encoding/json"
 	"flag"
+	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -31,10 +31,10 @@ func TestRecord(t *testing.T) {
 	writeLines(t, "commands.txt", p.commands(t))
 
 	data, backup := t.TempDir(), t.TempDir()
-	stop := p.dev(t, data)
+	stop := p.serve(t, data)
 	p.play(t, "flushed.txt")
 	stop(syscall.SIGTERM)
-	stop = p.dev(t, data)
+	stop = p.serve(t, data)
 	tables := storeTables(t, data)
 	p.play(t, "unflushed.txt")
 	p.run(t, "snapshot", "save", "--all", backup)
@@ -43,27 +43,50 @@ func TestRecord(t *testing.T) {
 	pack(t, data, "data.zip")
 	pack(t, backup, "backup.zip")
 
-	stop = p.dev(t, data)
+	stop = p.serve(t, data)
 	p.recordAnswers(t, "data.answers.txt")
 	stop(syscall.SIGKILL)
-	p.dev(t, t.TempDir())
+	p.serve(t, t.TempDir())
 	p.run(t, "snapshot", "restore", backup)
 	p.recordAnswers(t, "backup.answers.txt")
 }
 
-// dev starts `tierq dev` and sends the following commands there.
-func (p *program) dev(t *testing.T, dir string) (stop func(os.Signal)) {
-	p.addr = freeport.For(t)
-	cmd := exec.Command(p.path, "dev", "--dir", dir, "--api", p.addr, "--admin", freeport.For(t))
-	cmd.Stderr = t.Output()
-	out, err := cmd.StdoutPipe()
-	require.NoError(t, err)
-	require.NoError(t, cmd.Start())
-	wait := sync.OnceValue(cmd.Wait)
-	stop = func(s os.Signal) { _, _ = cmd.Process.Signal(s), wait() }
+// serve starts two full hosts and a witness, and sends the following commands there.
+//
+// Hosts that open the record call the addresses in the recorded catalog until they learn the new ones. The recorded
+// addresses are therefore on a loopback IP that no other test uses.
+func (p *program) serve(t *testing.T, dir string) (stop func(os.Signal)) {
+	free := func() string { return strings.Replace(freeport.For(t), "127.0.0.1", "127.71.88.1", 1) }
+	hosts := fleetOf(free)
+	p.addr = hosts[0].API
+	var running []*exec.Cmd
+	stop = func(s os.Signal) {
+		for _, cmd := range running {
+			_ = cmd.Process.Signal(s)
+		}
+		for _, cmd := range running {
+			_ = cmd.Wait()
+		}
+		running = nil
+	}
 	t.Cleanup(func() { stop(syscall.SIGKILL) })
-	_, err = out.Read(make([]byte, 1)) // the fleet speaks when it is ready
-	require.NoError(t, err)
+	for i, verb := range []string{"serve", "serve", "witness"} {
+		config := fmt.Appendf(nil, "host: %d\ndata: %s/host-%[1]d\nadmin: \"off\"\nlog: warn\nhosts:\n", i+1, dir)
+		for _, h := range hosts {
+			config = fmt.Appendf(config, "- {id: %d, role: %s, domain: %s, raft: %q, peer: %q, api: %q}\n",
+				h.ID, h.Role, h.Domain, h.Raft, h.Peer, h.API)
+		}
+		path := filepath.Join(t.TempDir(), "host.yaml")
+		require.NoError(t, os.WriteFile(path, config, 0o600))
+		cmd := exec.Command(p.path, verb, "--config", path)
+		cmd.Stderr = t.Output()
+		require.NoError(t, cmd.Start())
+		running = append(running, cmd)
+	}
+	require.Eventually(t, func() bool {
+		out, _ := exec.Command(p.path, "status", "--json", "--addr", p.addr).Output()
+		return bytes.Count(out, []byte(`"alive":true`)) == len(hosts) && bytes.Contains(out, []byte(hosts[1].API))
+	}, time.Minute, 100*time.Millisecond, "the fleet forms")
 	return stop
 }
 
