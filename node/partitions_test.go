@@ -69,7 +69,7 @@ func TestPartitions(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			f := &partitionFleet{T: t, d: d, ctx: ctx}
-			f.c = f.client(client.Options{})
+			f.c = f.client(client.Options{AttemptTimeout: time.Minute}) // a repeated purge or redrive counts less
 			test.run(f)
 		})
 	}
