@@ -166,6 +166,7 @@ func (g *group) startClaimed(ctx context.Context, led *Ledger, ds []Delivery) er
 	if len(ds) == 0 {
 		return nil
 	}
+	g.renewLease(ctx, led)
 	now := g.k.o.Boot()
 	open := g.led == led && g.k.gate(&g.term, now) == GateOpen
 	if !open || ctx.Err() != nil {
@@ -185,6 +186,23 @@ func (g *group) startClaimed(ctx context.Context, led *Ledger, ds []Delivery) er
 		ds[i].Receipt = g.k.receipts.Encode(r)
 	}
 	return nil
+}
+
+// renewTries is for how many home leases a claim waits for a new one.
+const renewTries = 5
+
+// renewLease waits for a new home lease if the last one has ended while a claim was committed. The claimed messages
+// have counted an attempt, which would be wasted if they were given back.
+func (g *group) renewLease(ctx context.Context, led *Ledger) {
+	settled := func() bool { return g.led != led || g.k.gate(&g.term, g.k.o.Boot()) != GateLease }
+	if settled() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, renewTries*g.k.o.HomeLease)
+	defer cancel()
+	g.opening++
+	defer func() { g.opening-- }()
+	_ = g.await(ctx, true, func() (bool, error) { return settled(), nil }) // the caller looks at the gate again
 }
 
 // idleLeases finds the leases that a consumer may claim, those first that were idle longest.

@@ -229,3 +229,24 @@ func TestClaimMakesNoSecondActiveConsumer(t *testing.T) {
 		require.Len(t, get(t, k, ReceiveRequest{Consumer: "other"}), 1)
 	})
 }
+
+// A claim that commits after the end of the home lease renews that lease. Without a quorum it hands out nothing.
+func TestClaimOutlastsTheHomeLease(t *testing.T) {
+	for _, cut := range []bool{false, true} {
+		bubble(t, 1, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, k *Keeper) {
+			serving(t, r, queue.GroupConfig{LeaseMs: 60_000, RecordAfterMs: 60_000}, 1)
+			require.Len(t, get(t, k, ReceiveRequest{Consumer: "gone"}), 1)
+			pass(800 * time.Millisecond)
+			r.setDelay(400 * time.Millisecond)
+			time.AfterFunc(100*time.Millisecond, func() { r.replicas[0].setCut(cut) })
+			got, err := k.ClaimIdle(within(time.Minute), "g", ClaimRequest{Consumer: "new"})
+			if cut {
+				require.Equal(t, code.Unavailable, refusal(t, err))
+				require.Empty(t, got.Deliveries)
+				return
+			}
+			require.NoError(t, err)
+			require.Equal(t, []int{1}, bodies(got.Deliveries))
+		})
+	}
+}
