@@ -534,6 +534,9 @@ func (h *RaftHost) ProposeCatalog(ctx context.Context, c catalog.Command) (catal
 	if err := h.await(ctx, h.formed); err != nil {
 		return catalog.Result{}, err
 	}
+	if err := h.levelFor(ctx, c); err != nil {
+		return catalog.Result{}, err
+	}
 	b := catalog.Encode(c)
 	effect := code.EffectNone
 	for here := h.holdsCatalog(); ; here = !here && h.holdsCatalog() {

@@ -245,7 +245,7 @@ func (h *RaftHost) openPeers() (err error) {
 		Backend:      &peerBackend{h},
 		Interval:     h.cfg.ReportInterval,
 		Silence:      h.cfg.Silence,
-		CommandLevel: catalog.CommandLevel,
+		CommandLevel: catalog.LevelLimits,
 		FormatLevel:  queue.MaxFormatLevel(),
 		Logger:       h.log,
 		TLS:          h.cfg.TLS,

@@ -73,6 +73,7 @@ type Tenant struct {
 	// MaxBytes bounds what the tenant's queues store, as the hosts see to it (the catalog does not know); 0: no bound.
 	MaxBytes uint64
 	Version  uint64 // +1 per change
+	Limits   Limits
 }
 
 // AccessToken lets its bearer act for a tenant in some roles. The secret itself is not kept: Hash is SHA-256 of its 32 random bytes.
@@ -104,7 +105,10 @@ func (*RevokeAccessToken) tag() uint8 { return tagRevokeAccessToken }
 
 func (c *PutTenant) encode(e *encoder) {
 	e.tenant(c.Tenant)
-	if c.Tenant.MaxBytes > 0 { // left out where there is none: what was written before there were any stays as it is
+	if c.Tenant.Limits != (Limits{}) {
+		e.u64(c.Tenant.MaxBytes)
+		e.limits(c.Tenant.Limits)
+	} else if c.Tenant.MaxBytes > 0 { // left out where there is none: what was written before there were any stays as it is
 		e.u64(c.Tenant.MaxBytes)
 	}
 }
@@ -112,7 +116,9 @@ func (c *PutTenant) encode(e *encoder) {
 func (d *decoder) putTenant() *PutTenant {
 	c := &PutTenant{Tenant: d.tenant()}
 	if d.err == nil && len(d.b) > 0 {
-		if c.Tenant.MaxBytes = d.u64(); c.Tenant.MaxBytes == 0 {
+		if c.Tenant.MaxBytes = d.u64(); len(d.b) > 0 {
+			c.Tenant.Limits = d.limits()
+		} else if c.Tenant.MaxBytes == 0 {
 			d.err = errMalformed
 		}
 	}
@@ -169,9 +175,13 @@ func (s *State) putTenant(c *PutTenant) (bool, *refusal) {
 	if !validName(want.Name) || want.Name == StagingTenant {
 		return false, refuse(code.InvalidName, "%q is not a tenant's name: %s", clip(want.Name), code.InvalidName.Info().Text)
 	}
+	if want.Limits != (Limits{}) && s.d.level < LevelLimits {
+		return false, refuse(code.InvalidArgument, "limits need a catalog of level %d", LevelLimits)
+	}
 	have, ok := s.d.tenant(want.Name)
 	want.ID = have.ID
-	if ok && have.ID != 0 && have.MaxQueues == want.MaxQueues && have.PublishRate == want.PublishRate && have.MaxBytes == want.MaxBytes {
+	if ok && have.ID != 0 && have.MaxQueues == want.MaxQueues && have.PublishRate == want.PublishRate &&
+		have.MaxBytes == want.MaxBytes && have.Limits == want.Limits {
 		return false, nil
 	}
 	if have.Version != want.Version {
@@ -181,10 +191,7 @@ func (s *State) putTenant(c *PutTenant) (bool, *refusal) {
 		if len(s.d.tenants) >= MaxTenants {
 			return false, refuse(code.LimitReached, "there are %d tenants, which is the limit: delete some", MaxTenants)
 		}
-		want.ID = 1
-		for id := range s.d.tenants {
-			want.ID = max(want.ID, id+1)
-		}
+		want.ID = s.d.newTenantID()
 	}
 	want.Version = have.Version + 1
 	s.d.tenants[want.ID] = want
@@ -213,18 +220,6 @@ func (d *data) queuesOf(tenant string) (n uint32) {
 		}
 	}
 	return n
-}
-
-// mayOwnMore says whether a tenant may have one more queue.
-func (d *data) mayOwnMore(tenant string) *refusal {
-	t, ok := d.tenant(tenant)
-	switch {
-	case !ok:
-		return refuse(code.NotPermitted, "there is no tenant %q: make it with `tierq tenant put`", clip(tenant))
-	case t.MaxQueues != 0 && d.queuesOf(tenant) >= t.MaxQueues:
-		return refuse(code.LimitReached, "tenant %s may have %d queues: delete one, or raise the quota with `tierq tenant put`", tenant, t.MaxQueues)
-	}
-	return nil
 }
 
 func (s *State) createAccessToken(c *CreateAccessToken) (bool, *refusal) {
@@ -265,7 +260,25 @@ func (v *View) Tenants() []Tenant {
 }
 
 // Tenant returns a tenant; the default one exists without a record.
-func (v *View) Tenant(name string) (Tenant, bool) { return v.d.tenant(name) }
+func (v *View) Tenant(name string) (Tenant, bool) {
+	if t, ok := v.d.tenants[v.byTenant[name]]; ok {
+		return t, true
+	}
+	return Tenant{Name: name}, name == DefaultTenant || name == StagingTenant
+}
+
+// TenantID returns what tells a tenant from earlier and later ones of its name; "" is DefaultTenant. The id is 0 for
+// the default tenant, which outlives its record, and for an owner of queues that has no record.
+func (v *View) TenantID(name string) (id uint64, ok bool) {
+	if name == "" || name == DefaultTenant || name == StagingTenant {
+		return 0, true
+	}
+	id, ok = v.byTenant[name]
+	return id, ok
+}
+
+// ValidName reports whether a queue or a tenant can have a name.
+func ValidName(name string) bool { return validName(name) }
 
 // AccessTokens returns the tokens by id.
 func (v *View) AccessTokens() []AccessToken {

@@ -8,7 +8,7 @@ import (
 
 // Command is one change of the catalog: *InitFleet, *RegisterHost, *CreateQueue, *ConfigureQueue, *DeleteQueue, *ReplicaReport,
 // *MoveQueue, *JoinHost, *CreateJoinToken, *DrainHost, *RemoveHost, *StartMove, *MoveReport, *Reseat, *PutTenant, *DeleteTenant,
-// *CreateAccessToken, *RevokeAccessToken, *GrowQueue, *GrowthReport.
+// *CreateAccessToken, *RevokeAccessToken, *GrowQueue, *GrowthReport, *RaiseLevel.
 //
 // Encoded form: version byte, tag byte, fields. Decode never panics, allocates in proportion to its input, and refuses
 // trailing bytes and unknown versions and tags.
@@ -35,6 +35,7 @@ const (
 	tagStartMove       = 11
 	tagMoveReport      = 12
 	tagReseat          = 13
+	tagRaiseLevel      = 14
 	tagMoveQueue       = 16
 
 	tagPutTenant         = 24
@@ -61,7 +62,7 @@ type RegisterHost struct{ Host Host }
 
 // CreateQueue makes a queue and places its shards. Layouts are 3, 5 (replicas, no witness), and 2 with one witness. The same creation
 // again is answered with the queue that exists; other options under the name are refused with QueueExistsMismatch. An
-// operation id is random and names one creation for ever: a late copy cannot bring back a queue that was deleted since.
+// operation id names one creation of its tenant: a late copy cannot bring back a queue that was deleted since.
 type CreateQueue struct {
 	OperationID uint64
 	Tenant      string // "": DefaultTenant
@@ -226,6 +227,8 @@ func (d *decoder) command(tag uint8) Command {
 		return &GrowthReport{QueueID: d.u64(), Growth: d.u64(), Event: GrowthEvent(d.u8())}
 	case tagStartMove:
 		return &StartMove{Shard: d.u64(), From: queue.ReplicaID(d.u64()), ToHost: d.u64()}
+	case tagRaiseLevel:
+		return &RaiseLevel{Level: d.level()}
 	case tagReseat:
 		return &Reseat{Shard: d.u64(), From: queue.ReplicaID(d.u64()), ToHost: d.u64()}
 	case tagMoveReport:

@@ -160,6 +160,9 @@ func (s *State) growQueue(c *GrowQueue, r *Result) (bool, *refusal) {
 	case c.Partitions > MaxPartitions:
 		return false, refuse(code.InvalidArgument, "a queue has at most %d partitions, not %d", MaxPartitions, c.Partitions)
 	}
+	if refused := s.d.withinLimits(q.Tenant, 0, int(c.Partitions-have)); refused != nil {
+		return false, refused
+	}
 	more := q
 	more.Options.Partitions = c.Partitions - have
 	placed, refused := s.place(more)

@@ -55,6 +55,15 @@ func (s *State) moveQueue(c *MoveQueue, r *Result) (bool, *refusal) {
 	case !taken && c.ReplaceID != 0:
 		return false, refuse(code.MutationFenced, "queue %s, which was to be replaced, does not exist any more", to.Name)
 	}
+	if to.Tenant != q.Tenant {
+		queues, partitions := 1, s.d.shardCount(q)
+		if taken {
+			queues, partitions = 0, partitions-s.d.shardCount(there)
+		}
+		if refused := s.d.withinLimits(to.Tenant, queues, partitions); refused != nil {
+			return false, refused
+		}
+	}
 	if taken {
 		s.drop(there)
 	}

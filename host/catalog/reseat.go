@@ -8,7 +8,8 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// CommandLevel is the set of commands that this version understands; a host tells the others. 1: Reseat. A command of a level that a host does
+// CommandLevel is the level of commands that includes Reseat; LevelLimits follows. A host tells the others the highest
+// level that its version understands. A command of a level that a host does
 // not know stops its replica of the catalog, so none is proposed unasked before all hosts know it.
 const CommandLevel = 1
 

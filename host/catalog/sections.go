@@ -13,9 +13,11 @@ const (
 	sectionRemoved      = 3
 	sectionMoves        = 4
 	sectionJoinTokens   = 5
+	sectionLevel        = 6
 	sectionTenants      = 16
 	sectionAccessTokens = 17
 	sectionTenantBytes  = 18
+	sectionTenantLimits = 19
 	sectionGrowths      = 24
 	sectionGrowthsBegun = 25
 )
@@ -34,9 +36,11 @@ func (d *data) sections() []section {
 		{sectionRemoved, list(d.removed, func(e *encoder, id uint64, _ bool) { e.u64(id) })},
 		{sectionMoves, list(d.moves, func(e *encoder, _ uint64, m Move) { e.move(m) })},
 		{sectionJoinTokens, list(d.joinTokens, func(e *encoder, _ uint64, t JoinToken) { e.joinToken(t) })},
+		{sectionLevel, d.encodedLevel()},
 		{sectionTenants, list(d.tenants, func(e *encoder, _ uint64, t Tenant) { e.tenant(t) })},
 		{sectionAccessTokens, list(d.accessTokens, func(e *encoder, _ uint64, t AccessToken) { e.accessToken(t) })},
 		{sectionTenantBytes, list(d.tenantBytes(), func(e *encoder, id, v uint64) { e.u64(id); e.u64(v) })},
+		{sectionTenantLimits, list(d.tenantLimits(), func(e *encoder, id uint64, l Limits) { e.u64(id); e.limits(l) })},
 		{sectionGrowths, list(d.growths, func(e *encoder, _ uint64, g Growth) { e.growth(g) })},
 		{sectionGrowthsBegun, list(d.growthsBegun(), func(e *encoder, id, v uint64) { e.u64(id); e.u64(v) })},
 	}
@@ -111,6 +115,10 @@ func (d *decoder) section(tag uint16, out *data) {
 		if d.err == nil && !out.setTenantBytes(limits) {
 			d.err = errMalformed
 		}
+	case sectionLevel:
+		out.level = d.level()
+	case sectionTenantLimits:
+		d.tenantLimits(out)
 	case sectionGrowths:
 		unlist(d, growthBytes, out.growths, func() (uint64, Growth) { g := d.growth(); return g.QueueID, g })
 	case sectionGrowthsBegun:

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -29,6 +30,7 @@ type State struct {
 // data is everything that a snapshot holds. The slices inside its records are never changed in place: Views share them.
 type data struct {
 	version   uint64
+	level     uint32 // 0 before the first RaiseLevel
 	fleet     FleetID
 	macKey    [32]byte
 	nextShard uint64
@@ -37,7 +39,7 @@ type data struct {
 	hosts      map[uint64]Host
 	queues     map[QueueKey]Queue
 	placements map[uint64]Placement
-	created    map[uint64]uint64 // operation id of a creation → queue id, for ever
+	created    map[uint64]uint64 // creationKey of an operation id → queue id
 
 	incarnations map[uint64]uint64    // host → that of its data directory
 	hostStates   map[uint64]HostState // without the active ones
@@ -138,6 +140,8 @@ func (s *State) apply(c Command, r *Result) (changed bool, _ *refusal) {
 		return s.startMove(c)
 	case *MoveReport:
 		return s.reportMove(c)
+	case *RaiseLevel:
+		return s.raiseLevel(c)
 	case *Reseat:
 		return s.reseat(c)
 	}
@@ -230,10 +234,9 @@ func (s *State) createQueue(c *CreateQueue, r *Result) (bool, *refusal) {
 		r.Queue = q
 		return false, compare(q, want)
 	}
-	if id, ok := s.d.created[c.OperationID]; ok {
-		return false, refuse(code.MutationFenced, "this creation was done before, as queue %d, which was deleted since", id)
-	}
-	if refused := s.d.mayOwnMore(want.Tenant); refused != nil {
+	refused = cmp.Or(s.d.usedOperation(want), s.d.mayOwn(want.Tenant, 1, 0),
+		s.d.withinLimits(want.Tenant, 0, int(want.Options.Partitions)))
+	if refused != nil {
 		return false, refused
 	}
 	placed, refused := s.place(want)
@@ -249,7 +252,7 @@ func (s *State) createQueue(c *CreateQueue, r *Result) (bool, *refusal) {
 		want.Shards = append(want.Shards, p.Shard)
 	}
 	s.d.queues[want.Key()] = want
-	s.d.created[c.OperationID] = want.ID
+	s.d.rememberCreation(want)
 	r.Queue = want
 	return true, nil
 }

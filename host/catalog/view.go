@@ -14,10 +14,11 @@ import (
 // View is an immutable copy of the catalog at one version. Records that it returns share memory with it: they must not be
 // changed. The zero *View is not valid; an empty catalog's view has Version 0.
 type View struct {
-	d       data
-	byHost  map[uint64][]uint64 // host → shards with a replica on it, ascending, deleted ones included
-	byToken map[[32]byte]uint64 // hash of an access token → its id
-	byQueue map[uint64]Queue    // by id
+	d        data
+	byHost   map[uint64][]uint64 // host → shards with a replica on it, ascending, deleted ones included
+	byToken  map[[32]byte]uint64 // hash of an access token → its id
+	byQueue  map[uint64]Queue    // by id
+	byTenant map[string]uint64   // name → id; 0 for an owner of queues that has no record
 }
 
 // Seal makes the view of the present version, if it is not made yet, and returns it. It must not run beside Apply.
@@ -27,6 +28,7 @@ func (s *State) Seal() *View {
 	}
 	v := newView(data{
 		version:    s.d.version,
+		level:      s.d.level,
 		fleet:      s.d.fleet,
 		macKey:     s.d.macKey,
 		nextShard:  s.d.nextShard,
@@ -51,8 +53,13 @@ func (s *State) Seal() *View {
 
 func newView(d data) *View {
 	v := &View{d: d, byHost: make(map[uint64][]uint64), byToken: make(map[[32]byte]uint64), byQueue: make(map[uint64]Queue, len(d.queues))}
+	v.byTenant = make(map[string]uint64, len(d.tenants))
 	for _, q := range d.queues {
 		v.byQueue[q.ID] = q
+		v.byTenant[q.Tenant] = 0
+	}
+	for id, t := range d.tenants {
+		v.byTenant[t.Name] = id
 	}
 	for id, t := range d.accessTokens {
 		v.byToken[t.Hash] = id

@@ -1,0 +1,124 @@
+package catalog
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"maps"
+	"slices"
+
+	"github.com/tierq/tierq/queue/code"
+)
+
+// LevelLimits is the catalog's level above CommandLevel. At this level tenants have Limits, a tenant's id is never
+// used again, and the operation ids of creations are each tenant's own. A host of an older version can neither apply
+// nor read a catalog of this level.
+const LevelLimits = 2
+
+// keptCreations is for how many of the fleet's newest queues the creation's operation id is remembered at LevelLimits.
+const keptCreations = 1 << 14
+
+// RaiseLevel switches the catalog to the rules of a level. A level that the catalog has reached is OK.
+type RaiseLevel struct{ Level uint32 }
+
+func (*RaiseLevel) tag() uint8          { return tagRaiseLevel }
+func (c *RaiseLevel) encode(e *encoder) { e.u32(c.Level) }
+
+// level reads a level that this version can apply.
+func (d *decoder) level() uint32 {
+	level := d.u32()
+	if level != LevelLimits {
+		d.err = errMalformed
+	}
+	return level
+}
+
+// encodedLevel is the section of the level; nil before the first raise.
+func (d *data) encodedLevel() []byte {
+	if d.level == 0 {
+		return nil
+	}
+	e := &encoder{}
+	e.u32(d.level)
+	return e.b
+}
+
+// Level returns the level by whose rules the catalog applies commands.
+func (v *View) Level() uint32 { return max(v.d.level, CommandLevel) }
+
+func (s *State) raiseLevel(c *RaiseLevel) (bool, *refusal) {
+	if c.Level != LevelLimits {
+		return false, refuse(code.InvalidArgument, "level: %d, this version has %d", c.Level, LevelLimits)
+	}
+	if s.d.level >= c.Level {
+		return false, nil
+	}
+	s.d.recordOwners()
+	s.d.level = c.Level
+	// The tenant of a deleted queue is not known, so the id of that creation stays the default tenant's.
+	for _, q := range s.d.queues {
+		delete(s.d.created, q.OperationID)
+	}
+	for _, q := range s.d.queues {
+		key := s.d.creationKey(q.Tenant, q.OperationID)
+		s.d.created[key] = max(s.d.created[key], q.ID)
+	}
+	return true, nil
+}
+
+// recordOwners gives a record to each owner of queues that has none. Below LevelLimits a restore can make such owners.
+func (d *data) recordOwners() {
+	owners := map[string]bool{}
+	for key := range d.queues {
+		owners[key.Tenant] = true
+	}
+	for _, name := range slices.Sorted(maps.Keys(owners)) {
+		if _, ok := d.tenant(name); !ok {
+			id := d.newTenantID()
+			d.tenants[id] = Tenant{ID: id, Name: name, Version: 1}
+		}
+	}
+}
+
+// newTenantID returns the id for a new record. Each id so far has taken a change, so none lies above the version.
+func (d *data) newTenantID() uint64 {
+	if d.level >= LevelLimits {
+		return d.version + 1
+	}
+	next := uint64(1)
+	for id := range d.tenants {
+		next = max(next, id+1)
+	}
+	return next
+}
+
+// creationKey returns the key of a tenant's operation id in data.created. The fleet's secret keeps a tenant from
+// choosing an id that has another tenant's key.
+func (d *data) creationKey(tenant string, operationID uint64) uint64 {
+	if d.level < LevelLimits || tenant == DefaultTenant || tenant == StagingTenant {
+		return operationID
+	}
+	t, _ := d.tenant(tenant)
+	sum := sha256.Sum256(slices.Concat(d.macKey[:],
+		binary.BigEndian.AppendUint64(nil, t.ID), binary.BigEndian.AppendUint64(nil, operationID)))
+	return binary.BigEndian.Uint64(sum[:])
+}
+
+// rememberCreation notes the operation id of a new queue, and forgets the oldest ones.
+func (d *data) rememberCreation(q Queue) {
+	d.created[d.creationKey(q.Tenant, q.OperationID)] = q.ID
+	if d.level >= LevelLimits && len(d.created) > keptCreations {
+		maps.DeleteFunc(d.created, func(_, id uint64) bool { return id+keptCreations <= q.ID })
+	}
+}
+
+// usedOperation refuses a creation whose operation id has made a queue before.
+func (d *data) usedOperation(want Queue) *refusal {
+	id, used := d.created[d.creationKey(want.Tenant, want.OperationID)]
+	if !used {
+		return nil
+	}
+	if _, exists := d.queueByID(id); exists {
+		return refuse(code.MutationFenced, "operation_id: %d has created another queue: use a new id", want.OperationID)
+	}
+	return refuse(code.MutationFenced, "this creation was done before, as queue %d, which was deleted since", id)
+}

@@ -1,0 +1,130 @@
+package catalog
+
+import (
+	"cmp"
+
+	"github.com/tierq/tierq/queue/code"
+)
+
+// DefaultTenantPartitions bounds the partitions of a tenant that has no such quota of its own. The default tenant is
+// bounded by its hosts alone. Part of the catalog's behaviour at LevelLimits.
+const DefaultTenantPartitions = 512
+
+// Limits are the quotas of a tenant for which 0 means a default. They need LevelLimits. The catalog enforces
+// MaxPartitions, and the hosts enforce the others.
+type Limits struct {
+	MaxPartitions, MaxGroups, MaxLeases, MaxStreams uint32
+}
+
+const limitsBytes = 4 * 4
+
+func (e *encoder) limits(l Limits) {
+	e.u32(l.MaxPartitions)
+	e.u32(l.MaxGroups)
+	e.u32(l.MaxLeases)
+	e.u32(l.MaxStreams)
+}
+
+// limits reads limits that are not all defaults: those are never written.
+func (d *decoder) limits() Limits {
+	l := Limits{MaxPartitions: d.u32(), MaxGroups: d.u32(), MaxLeases: d.u32(), MaxStreams: d.u32()}
+	if l == (Limits{}) {
+		d.err = errMalformed
+	}
+	return l
+}
+
+// tenantLimits returns the limits that are not all defaults, by tenant id.
+func (d *data) tenantLimits() map[uint64]Limits {
+	out := map[uint64]Limits{}
+	for id, t := range d.tenants {
+		if t.Limits != (Limits{}) {
+			out[id] = t.Limits
+		}
+	}
+	return out
+}
+
+// tenantLimits reads the section of limits into the tenants of out.
+func (d *decoder) tenantLimits(out *data) {
+	all := map[uint64]Limits{}
+	unlist(d, 8+limitsBytes, all, func() (uint64, Limits) { return d.u64(), d.limits() })
+	for id, l := range all {
+		t, ok := out.tenants[id]
+		if !ok {
+			d.err = errMalformed
+			return
+		}
+		t.Limits = l
+		out.tenants[id] = t
+	}
+}
+
+// PartitionLimit returns how many partitions the tenant's queues may have together; 0: no bound.
+func (t Tenant) PartitionLimit() uint32 {
+	if t.Name == DefaultTenant || t.Name == StagingTenant {
+		return t.Limits.MaxPartitions
+	}
+	return cmp.Or(t.Limits.MaxPartitions, DefaultTenantPartitions)
+}
+
+// PartitionsOf counts the partitions of a tenant's queues, with those that the queues are growing by.
+func (v *View) PartitionsOf(tenant string) uint32 {
+	return v.d.partitionsOf(cmp.Or(tenant, DefaultTenant))
+}
+
+// MayOwn returns a *code.Error if the tenant does not exist, or may not have so many more queues and partitions.
+// A number that is not positive passes, so a tenant above its quota can still replace a queue.
+func (v *View) MayOwn(tenant string, queues, partitions int) error {
+	if r := v.d.mayOwn(cmp.Or(tenant, DefaultTenant), queues, partitions); r != nil {
+		return code.New(r.code, "%s", r.detail)
+	}
+	return nil
+}
+
+func (d *data) partitionsOf(tenant string) (n uint32) {
+	for _, q := range d.queues {
+		if q.Tenant == tenant {
+			n += uint32(d.shardCount(q))
+		}
+	}
+	return n
+}
+
+func (d *data) shardCount(q Queue) int {
+	if g := d.growths[q.ID]; !g.Opened {
+		return len(q.Shards) + len(g.Shards)
+	}
+	return len(q.Shards)
+}
+
+func (d *data) mayOwn(tenant string, queues, partitions int) *refusal {
+	t, ok := d.tenant(tenant)
+	if !ok {
+		return noTenant(tenant)
+	}
+	if queues > 0 && t.MaxQueues != 0 && int(d.queuesOf(tenant))+queues > int(t.MaxQueues) {
+		return refuse(code.LimitReached,
+			"tenant %s may have %d queues: delete one, or raise the quota with `tierq tenant put`", tenant, t.MaxQueues)
+	}
+	if limit := int(t.PartitionLimit()); partitions > 0 && limit != 0 {
+		if have := int(d.partitionsOf(tenant)); have+partitions > limit {
+			return refuse(code.LimitReached, "partitions: tenant %s has %d and may have %d, so %d more do not fit: "+
+				"delete a queue, or raise the quota with `tierq tenant put --max-partitions`",
+				tenant, have, limit, partitions)
+		}
+	}
+	return nil
+}
+
+// withinLimits is mayOwn for the commands that check quotas only from LevelLimits on.
+func (d *data) withinLimits(tenant string, queues, partitions int) *refusal {
+	if d.level < LevelLimits {
+		return nil
+	}
+	return d.mayOwn(tenant, queues, partitions)
+}
+
+func noTenant(name string) *refusal {
+	return refuse(code.NotPermitted, "there is no tenant %q: make it with `tierq tenant put`", clip(name))
+}
