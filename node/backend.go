@@ -24,16 +24,22 @@ const catalogTimeout = 8 * time.Second
 
 // queueByName finds a queue in the local view, and asks the catalog linearizably before it says that there is none.
 func (n *Node) queueByName(ctx context.Context, name string) (catalog.Queue, error) {
-	tenant := api.TenantOf(ctx)
-	if q, ok := n.view().Queue(tenant, name); ok {
+	if q, ok := queueIn(ctx, n.view(), name); ok {
 		return q, nil
 	}
 	v, err := n.raft.ReadCatalog(ctx)
 	if err != nil {
 		return catalog.Queue{}, err
 	}
-	if q, ok := v.Queue(tenant, name); ok {
+	if q, ok := queueIn(ctx, v, name); ok {
 		return q, nil
+	}
+	if err := outlived(ctx, v); err != nil {
+		return catalog.Queue{}, err
+	}
+	if !catalog.ValidName(name) {
+		return catalog.Queue{}, code.New(code.UnknownQueue, "queue: no queue can have this name: %s",
+			code.InvalidName.Info().Text)
 	}
 	return catalog.Queue{}, code.New(code.UnknownQueue, "queue %q does not exist: create it with `tierq queue create %s`", name, name)
 }
@@ -48,7 +54,7 @@ func (n *Node) queueWith(ctx context.Context, name string, p api.Partition) (cat
 	if err != nil {
 		return q, err
 	}
-	if now, ok := v.Queue(api.TenantOf(ctx), name); ok {
+	if now, ok := queueIn(ctx, v, name); ok {
 		q = now
 	}
 	return q, nil
@@ -136,6 +142,9 @@ func (n *Node) CreateQueue(ctx context.Context, r api.CreateQueue) (api.QueueInf
 		}
 		replicas, witnesses = layout(v)
 	}
+	if err := outlived(ctx, n.raft.Catalog()); err != nil {
+		return api.QueueInfo{}, false, err
+	}
 	tenant := api.TenantOf(ctx)
 	_, existed := n.view().Queue(tenant, r.Name)
 	q, err := n.raft.CreateQueue(ctx, catalog.CreateQueue{
@@ -205,7 +214,11 @@ func (n *Node) holds(shard uint64) bool {
 // ListQueues implements api.Backend.
 func (n *Node) ListQueues(ctx context.Context, prefix string) ([]api.QueueInfo, error) {
 	var out []api.QueueInfo
-	for _, q := range n.fleetView(ctx).Queues(api.TenantOf(ctx)) {
+	v := n.fleetView(ctx)
+	if err := outlived(ctx, n.raft.Catalog()); err != nil {
+		return nil, err
+	}
+	for _, q := range v.Queues(api.TenantOf(ctx)) {
 		if strings.HasPrefix(q.Name, prefix) {
 			out = append(out, n.queueInfo(q))
 		}

@@ -38,10 +38,12 @@ func (e exports) Source() (string, uint32, bool) {
 
 // Route implements outbox.Targets: a keyed letter goes to its key's partition, the others take turns.
 func (e exports) Route(ctx context.Context, name string, d *queue.DeadLetter) (outbox.Target, error) {
-	if own, ok := e.n.view().QueueOfShard(e.shard); ok {
-		ctx = api.WithTenant(ctx, own.Tenant)
+	v := e.n.view()
+	own, ok := v.QueueOfShard(e.shard)
+	if !ok { // Without the source's tenant the name would be looked up in the default one.
+		return outbox.Target{}, code.New(code.Unavailable, "the queue of shard %d is not in the catalog", e.shard)
 	}
-	q, err := e.n.queueByName(ctx, name)
+	q, err := e.n.queueByName(asOwner(ctx, v, own), name)
 	if err != nil {
 		return outbox.Target{}, err
 	}
@@ -239,7 +241,7 @@ func (n *Node) deadLetterQueuesOf(ctx context.Context, q catalog.Queue) (names [
 		return nil, err
 	}
 	c, base := api.ForwardTenant(n.raft.Peers().Client)(where.Host)
-	ctx = api.WithTenant(ctx, q.Tenant)
+	ctx = asOwner(ctx, n.view(), q)
 	resp, err := tierqv1connect.NewGroupServiceClient(c, base, connect.WithGRPC()).ListGroups(ctx, connect.NewRequest(&tierqv1.ListGroupsRequest{Queue: q.Name, Partition: new(uint32)}))
 	if err != nil {
 		return nil, peer.FromConnect(err)

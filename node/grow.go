@@ -112,7 +112,7 @@ func (d *driver) advance(ctx context.Context, queueID uint64) error {
 		if !ok || !growing {
 			return nil
 		}
-		ctx := api.WithTenant(ctx, q.Tenant)
+		ctx := asOwner(ctx, v, q)
 		d.at(ctx, growthBegun, g)
 		if err := d.n.servesAll(g.Shards); err != nil {
 			return err
@@ -327,7 +327,7 @@ func (n *Node) CancelGrowth(ctx context.Context, name string) (api.QueueInfo, er
 	if err != nil {
 		return api.QueueInfo{}, err
 	}
-	q, ok := v.Queue(api.TenantOf(ctx), name)
+	q, ok := queueIn(ctx, v, name)
 	if !ok {
 		return api.QueueInfo{}, code.New(code.UnknownQueue, "queue %q does not exist", name)
 	}
@@ -349,7 +349,7 @@ func (n *Node) CancelGrowth(ctx context.Context, name string) (api.QueueInfo, er
 func (n *Node) PartitionCount(ctx context.Context, name string) (uint32, <-chan struct{}) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
-	q, _ := n.catalog.Queue(api.TenantOf(ctx), name)
+	q, _ := queueIn(ctx, n.catalog, name)
 	return uint32(len(q.Shards)), n.news
 }
 
@@ -370,7 +370,7 @@ func (n *Node) GroupPartitions(ctx context.Context, name string) (api.Partitions
 	if err != nil {
 		v = n.view()
 	}
-	q, ok := v.Queue(api.TenantOf(ctx), name)
+	q, ok := queueIn(ctx, v, name)
 	switch {
 	case ok:
 		return api.Partitions{Shards: v.AllShards(q), Open: len(q.Shards)}, nil
@@ -392,7 +392,7 @@ func (n *Node) groupDesk(ctx context.Context, name string, p api.Partition) (cat
 			return q, nil, err
 		}
 	}
-	q, _ = v.Queue(api.TenantOf(ctx), name)
+	q, _ = queueIn(ctx, v, name)
 	all := v.AllShards(q)
 	if int(*p) >= len(all) {
 		return q, nil, code.New(code.UnknownPartition, "partition: %d, queue %q has %d, numbered from 0", *p, q.Name, len(q.Shards))
@@ -410,7 +410,7 @@ func (n *Node) closedGroup(ctx context.Context, name string, p api.Partition, g 
 	if err != nil {
 		return err
 	}
-	q, ok := v.Queue(api.TenantOf(ctx), name)
+	q, ok := queueIn(ctx, v, name)
 	if !ok || p == nil || int(*p) < len(q.Shards) {
 		return code.New(code.MutationFenced, "the partition of group %q is open", g.Name)
 	}

@@ -193,11 +193,16 @@ func (n *Node) serve(ls Listeners) {
 	refused := connMetrics(n.registry)
 	if ls.API != nil {
 		count := func(c code.Code) { n.metrics.refused.WithLabelValues(c.String()).Inc() }
-		local := api.NewServer(api.Options{Backend: withLimits{n}, Logger: n.log, OnRefusal: count})
+		failed := newFailures(n.registry).reporter(n.log, workGiveBack,
+			"leases were not given back: they run out, which costs each message an attempt")
+		local := api.NewServer(api.Options{Backend: withLimits{n}, Logger: n.log, OnRefusal: count, OnFailure: failed})
 		local.Mount(api.Forwarded(n.raft.Peers()))
 		n.raft.Peers().Handle(peerv1connect.NewOutboxServiceHandler(exportService{n}))
 		backend := &withDefaultGroups{Backend: withLimits{n}, node: n}
-		public := api.NewServer(api.Options{Backend: backend, Logger: n.log, Forward: api.ForwardTenant(n.raft.Peers().Client), Admit: n.admit, OnForward: n.metrics.forwarded.Inc, OnRefusal: count})
+		public := api.NewServer(api.Options{
+			Backend: backend, Logger: n.log, Forward: api.ForwardTenant(n.raft.Peers().Client), Admit: n.admit,
+			OnForward: n.metrics.forwarded.Inc, OnRefusal: count, OnFailure: failed,
+		})
 		backend.ensure = public.EnsureDefaultGroup
 		mux := http.NewServeMux()
 		public.Mount(mux)

@@ -97,13 +97,11 @@ func (s groupService) giveBack(ctx context.Context, queueName, group string, uns
 	if len(unsent) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
-	defer cancel()
 	r := Settle{Kind: SettleRelease, Queue: queueName, Partition: &unsent[0].Partition, Group: group}
 	for _, m := range unsent {
 		r.Receipts = append(r.Receipts, m.GetReceipt())
 	}
-	_, _ = s.settleAtHome(ctx, r)
+	s.settleUnasked(ctx, r)
 }
 
 // cutPage shortens a page of stored messages to one answer, and points its cursor at the rest. The page may come from

@@ -55,6 +55,6 @@ func TestUnsentMessagesGoBackToTheirTenant(t *testing.T) {
 	ctx, cancel := context.WithCancel(WithTenant(t.Context(), "acme"))
 	cancel()
 	groupService{s}.giveBack(ctx, "q", "g", []*tierqv1.Message{{Receipt: "r"}})
-	(&consumer{s: streamService{s}, tenant: "acme"}).release([]string{"r"})
+	(&consumer{s: streamService{s}}).release(ctx, []string{"r"})
 	require.Equal(t, []string{"acme", "acme"}, b.tenants)
 }

@@ -115,9 +115,14 @@ func Authorize(bearers Bearers, onRefusal func(code.Code), next http.Handler) ht
 	})
 }
 
-func authorize(bearers Bearers, r *http.Request) (Caller, *code.Error) {
+func bearerToken(r *http.Request) (string, bool) {
 	scheme, token, ok := strings.Cut(r.Header.Get("Authorization"), " ")
-	if !ok || !strings.EqualFold(scheme, "Bearer") {
+	return token, ok && strings.EqualFold(scheme, "Bearer")
+}
+
+func authorize(bearers Bearers, r *http.Request) (Caller, *code.Error) {
+	token, ok := bearerToken(r)
+	if !ok {
 		return Caller{}, code.New(code.NotAuthenticated, "this fleet wants a token: send it as `Authorization: Bearer TOKEN`, or give it to tierq with --token-file or TIERQ_TOKEN")
 	}
 	caller, ok := bearers(token)

@@ -43,6 +43,7 @@ type Server struct {
 	// onForward and onRefusal count; they may be nil.
 	onForward func()
 	onRefusal func(code.Code)
+	onFailure func(ctx context.Context, queue string, err error)
 	admit     func(ctx context.Context, messages int) error
 }
 
@@ -62,6 +63,8 @@ type Options struct {
 	Logger    *zap.Logger
 	OnForward func()
 	OnRefusal func(code.Code)
+	// OnFailure is told of leases that could not be given back for a consumer; it may be nil.
+	OnFailure func(ctx context.Context, queue string, err error)
 	// Admit may refuse the messages of a publish before anything is done with them; nil admits all.
 	Admit func(ctx context.Context, messages int) error
 }
@@ -69,6 +72,7 @@ type Options struct {
 // NewServer makes a server; register its handlers with Mount.
 func NewServer(o Options) *Server {
 	s := &Server{turns: new(turns), backend: o.Backend, forward: o.Forward, log: o.Logger, onForward: o.OnForward, onRefusal: o.OnRefusal, admit: o.Admit}
+	s.onFailure = o.OnFailure
 	if s.log == nil {
 		s.log = zap.NewNop()
 	}
@@ -89,7 +93,7 @@ func (s *Server) Mount(mux Mux) {
 	opts := []connect.HandlerOption{
 		connect.WithReadMaxBytes(maxRequestBytes),
 		connect.WithCompressMinBytes(math.MaxInt), // compressing answers costs more CPU than the network they save
-		connect.WithInterceptors(connect.UnaryInterceptorFunc(s.intercept)),
+		connect.WithInterceptors(endWithCause{}, connect.UnaryInterceptorFunc(s.intercept)),
 	}
 	mux.Handle(tierqv1connect.NewQueueServiceHandler(queueService{s}, opts...))
 	mux.Handle(tierqv1connect.NewGroupServiceHandler(groupService{s}, opts...))

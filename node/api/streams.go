@@ -165,7 +165,6 @@ func (s streamService) Consume(ctx context.Context, stream *connect.BidiStream[t
 	if err != nil {
 		return toConnect(err)
 	}
-	c.tenant = TenantOf(ctx)
 	return toConnect(c.run(ctx))
 }
 
@@ -174,7 +173,6 @@ type consumer struct {
 	s        streamService
 	stream   *connect.BidiStream[tierqv1.ConsumeRequest, tierqv1.ConsumeResponse]
 	receive  Receive
-	tenant   string
 	window   int
 	windowB  int
 	sendMu   sync.Mutex
@@ -248,7 +246,7 @@ func (c *consumer) run(ctx context.Context) error {
 	select {
 	case err = <-pushed: // the home changed, sending failed, or it drains
 		if err == nil {
-			c.release(c.unsent)
+			c.release(ctx, c.unsent)
 			c.unsent = nil
 			select { // what is out may still be settled
 			case err = <-read:
@@ -267,11 +265,11 @@ func (c *consumer) run(ctx context.Context) error {
 	cancel()
 	c.end()
 	if closed {
-		c.release(slices.Collect(maps.Keys(c.held)))
+		c.release(ctx, slices.Collect(maps.Keys(c.held)))
 	}
-	c.release(c.unsent)
+	c.release(ctx, c.unsent)
 	c.breaks(call.Err())
-	c.settleAll(SettleUnseen, c.unseen())
+	c.settleAll(ctx, SettleUnseen, c.unseen())
 	return err
 }
 
@@ -326,7 +324,7 @@ func (c *consumer) push(ctx context.Context) error {
 			continue
 		}
 		ds, surplus := c.hold(ds)
-		c.release(surplus)
+		c.release(ctx, surplus)
 		for rest := protoMessages(ds, r.Partition); len(rest) > 0; {
 			size, out := empty, &tierqv1.ConsumeMessages{}
 			out.Messages, rest = fit(&size, rest)
@@ -551,15 +549,15 @@ func (c *consumer) settleResults(ctx context.Context, m *tierqv1.ConsumeSettle, 
 // release gives leases back without counting: after a clean close what the consumer did not settle, and always what
 // never left. A consumer that broke off may have seen its messages: their leases run out, and those count that a handler may
 // have had.
-func (c *consumer) release(receipts []string) { c.settleAll(SettleRelease, receipts) }
+func (c *consumer) release(ctx context.Context, receipts []string) {
+	c.settleAll(ctx, SettleRelease, receipts)
+}
 
-// settleAll settles without the consumer.
-func (c *consumer) settleAll(kind SettleKind, receipts []string) {
-	ctx, cancel := context.WithTimeout(WithTenant(context.Background(), c.tenant), releaseTimeout)
-	defer cancel()
-	for len(receipts) > 0 && ctx.Err() == nil {
-		part := receipts[:min(len(receipts), maxSettle)]
-		receipts = receipts[len(part):]
-		_, _ = c.s.backend.Settle(ctx, Settle{Kind: kind, Queue: c.receive.Queue, Partition: c.receive.Partition, Group: c.receive.Group, Receipts: part})
-	}
+// settleAll settles without the consumer. A stream that names no partition has messages of the first one, also if the
+// queue has grown since.
+func (c *consumer) settleAll(ctx context.Context, kind SettleKind, receipts []string) {
+	groupService(c.s).settleUnasked(ctx, Settle{
+		Kind: kind, Queue: c.receive.Queue, Partition: cmp.Or(c.receive.Partition, new(uint32)),
+		Group: c.receive.Group, Receipts: receipts,
+	})
 }

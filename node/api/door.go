@@ -1,0 +1,196 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
+	"github.com/tierq/tierq/queue/code"
+)
+
+const (
+	// recheckEvery is how often a lasting call's token and tenant are looked up again.
+	recheckEvery = time.Second
+	// lastWordTimeout is how long an ended call may take to send its refusal to a client that does not read.
+	lastWordTimeout = 3 * time.Second
+)
+
+// lasting holds the calls that stay open for as long as their client likes: streams and the long poll.
+var lasting = map[string]bool{
+	tierqv1connect.StreamServicePublishStreamProcedure: true,
+	tierqv1connect.StreamServiceConsumeProcedure:       true,
+	tierqv1connect.GroupServiceReceiveProcedure:        true,
+	tierqv1connect.SnapshotServiceSaveShardProcedure:   true,
+}
+
+// Tenants is the fleet's list of tenants.
+type Tenants interface {
+	// Resolve returns the id of a tenant, or refuses an unknown name. The name is whatever a caller sent.
+	Resolve(ctx context.Context, name string) (id uint64, err error)
+	// Exists reports, without waiting, whether the name still belongs to the tenant that Resolve found.
+	Exists(name string, id uint64) bool
+}
+
+// Door decides whose call a request is, before anything of the request is read. The door also ends a lasting call
+// with AUTH_FAILED once the call's token is revoked or its tenant is deleted.
+type Door struct {
+	// Bearers is nil if no tokens are wanted. Every caller is then an operator, and may name a tenant.
+	Bearers   Bearers
+	Tenants   Tenants
+	OnRefusal func(code.Code)
+}
+
+// Guard returns next behind the door.
+func (d Door) Guard(next http.Handler) http.Handler {
+	named := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if worksWithoutTenant(r.URL.Path) {
+			next.ServeHTTP(w, r.WithContext(d.knownOrDefault(r.Context())))
+			return
+		}
+		name := TenantOf(r.Context())
+		id, err := d.Tenants.Resolve(r.Context(), name)
+		if err != nil {
+			d.OnRefusal(asCode(err).Code)
+			Refuse(w, r, asCode(err))
+			return
+		}
+		ctx := WithTenantID(r.Context(), name, id)
+		if lasting[r.URL.Path] {
+			var stop func()
+			token, _ := bearerToken(r)
+			ctx, stop = watchCall(ctx, w, r.ProtoMajor, func() *code.Error { return d.recheck(token, name, id) })
+			defer stop()
+		}
+		next.ServeHTTP(w, r.WithContext(ctx))
+	})
+	if d.Bearers == nil {
+		return NamedTenant(named)
+	}
+	return Authorize(d.Bearers, d.OnRefusal, named)
+}
+
+// worksWithoutTenant reports whether a client needs the call in order to create the tenant that it is set up for.
+func worksWithoutTenant(procedure string) bool {
+	return procedure == tierqv1connect.StatusServiceFleetStatusProcedure ||
+		strings.HasPrefix(procedure, "/"+tierqv1connect.AccessServiceName+"/")
+}
+
+// knownOrDefault keeps an unknown name, which only an operator can send, out of budgets, metrics and logs.
+func (d Door) knownOrDefault(ctx context.Context) context.Context {
+	if d.Tenants.Exists(TenantOf(ctx), 0) {
+		return ctx
+	}
+	return WithTenant(ctx, "")
+}
+
+// recheck returns why a call may not go on, or nil.
+func (d Door) recheck(token, tenant string, id uint64) (refusal *code.Error) {
+	if d.Bearers != nil {
+		if _, ok := d.Bearers(token); !ok {
+			refusal = code.New(code.AuthFailed, "the token was revoked: `tierq token create` makes another one")
+		}
+	}
+	if !d.Tenants.Exists(tenant, id) {
+		refusal = TenantDeleted(tenant)
+	}
+	if refusal != nil {
+		d.OnRefusal(refusal.Code)
+	}
+	return refusal
+}
+
+// watchCall repeats check until stop is called. A refusal becomes the cause of the context's end, and interrupts a
+// handler that waits for its client.
+func watchCall(
+	ctx context.Context, w http.ResponseWriter, httpVersion int, check func() *code.Error,
+) (_ context.Context, stop func()) {
+	ctx, end := context.WithCancelCause(ctx)
+	var mu sync.Mutex // w must not be used after the handler has returned
+	var timer *time.Timer
+	mu.Lock()
+	defer mu.Unlock()
+	timer = time.AfterFunc(recheckEvery, func() {
+		mu.Lock()
+		defer mu.Unlock()
+		if ctx.Err() != nil {
+			return
+		}
+		refusal := check()
+		if refusal == nil {
+			timer.Reset(recheckEvery)
+			return
+		}
+		end(refusal)
+		// A deadline can only fail to be set if the connection is gone.
+		conn := http.NewResponseController(w)
+		_ = conn.SetWriteDeadline(time.Now().Add(lastWordTimeout))
+		if httpVersion > 1 { // HTTP/1.1 has no request streams, and a failed read would end later calls too.
+			_ = conn.SetReadDeadline(time.Unix(1, 0))
+		}
+	})
+	return ctx, func() {
+		mu.Lock()
+		defer mu.Unlock()
+		timer.Stop()
+		end(nil)
+	}
+}
+
+// orDismissal returns the refusal with which the door has ended the call of ctx, and err if the door has not.
+func orDismissal(ctx context.Context, err error) error {
+	if ctx.Err() == nil {
+		return err
+	}
+	if refusal, ok := errors.AsType[*code.Error](context.Cause(ctx)); ok {
+		return toConnect(refusal)
+	}
+	return err
+}
+
+// endWithCause is an interceptor that tells a client why the door has ended its call.
+type endWithCause struct{}
+
+func (endWithCause) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
+	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
+		resp, err := next(ctx, req)
+		if err == nil && !emptyPoll(resp.Any()) {
+			return resp, nil
+		}
+		if err = orDismissal(ctx, err); err != nil {
+			return nil, err
+		}
+		return resp, nil
+	}
+}
+
+func emptyPoll(answer any) bool {
+	poll, ok := answer.(*tierqv1.ReceiveResponse)
+	return ok && len(poll.GetMessages()) == 0
+}
+
+func (endWithCause) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
+	return next
+}
+
+func (endWithCause) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
+	return func(ctx context.Context, conn connect.StreamingHandlerConn) error {
+		return orDismissal(ctx, next(ctx, watchedStream{conn, ctx}))
+	}
+}
+
+// watchedStream drops the requests that were still buffered when the door ended the stream.
+type watchedStream struct {
+	connect.StreamingHandlerConn
+	ctx context.Context
+}
+
+func (s watchedStream) Receive(m any) error {
+	return orDismissal(s.ctx, s.StreamingHandlerConn.Receive(m))
+}

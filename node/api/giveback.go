@@ -1,0 +1,56 @@
+package api
+
+import (
+	"context"
+	"slices"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// settleUnasked settles leases for a consumer that will not do so itself. It runs for the tenant of ctx, even if ctx
+// has ended. A failure is reported: the leases then run out, which costs each message an attempt.
+func (s groupService) settleUnasked(ctx context.Context, r Settle) {
+	if len(r.Receipts) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
+	defer cancel()
+	settle := s.settleAtHome
+	if r.Kind == SettleUnseen { // Hosts have no call for this kind among themselves.
+		settle = s.settleHere
+	}
+	var failure error
+	for r.Receipts = range slices.Chunk(r.Receipts, maxSettle) {
+		results, err := settle(ctx, r)
+		if err != nil && !leaseIsOver(asCode(err).Code) {
+			failure = err
+		}
+		for _, result := range results {
+			if c := code.Code(result.GetCode()); !leaseIsOver(c) {
+				failure = code.New(c, "%s", result.GetText())
+			}
+		}
+	}
+	if failure != nil && s.onFailure != nil {
+		s.onFailure(ctx, r.Queue, failure)
+	}
+}
+
+func (s groupService) settleHere(ctx context.Context, r Settle) ([]*tierqv1.SettleResult, error) {
+	resp, err := s.settle(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	return resp.Msg.GetResults(), nil
+}
+
+// leaseIsOver reports whether the answer to a settle leaves nothing to give back.
+func leaseIsOver(c code.Code) bool {
+	switch c {
+	case code.OK, code.NotOwner, code.StaleOwner, code.ShuttingDown, // a home's leases end with the home
+		code.UnknownGroup, code.UnknownQueue, code.AuthFailed: // the group, the queue or the tenant was deleted
+		return true
+	}
+	return c.Info().Class == code.ClassNoop
+}
