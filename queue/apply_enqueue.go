@@ -270,6 +270,8 @@ func (e *enqueuer) remember(h dedupHash, a Address) {
 	if old, ok := e.storedDedup(h); ok { // run out or free, not yet forgotten
 		e.b.Delete(appendDedupAgeKey(e.key[:0], old.expiresAt, h))
 		e.dropUnseen(old.address)
+	} else {
+		e.newDedups++
 	}
 	e.markUnseen(a)
 	v := dedupValue{address: a, expiresAt: e.now() + Stamp(e.meta.Options.DedupMs)}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"runtime/debug"
 	"slices"
 	"sync"
@@ -69,6 +70,7 @@ type QueueStateMachine struct {
 	names  map[string]GroupID
 	gone   *rangeSet    // what it points to never changes
 	imp    *importValue // the import that is under way, nil for none; what it points to never changes
+	dedups *dedupCount  // replaced at every reload
 
 	// expiry is a hint for Chores; it decides nothing in apply.
 	expiry expiryHint
@@ -159,7 +161,7 @@ func (s *QueueStateMachine) ReloadAfter(change func() error) (err error) {
 	defer recoverFault(&err)
 	check(change())
 	s.meta = loadMeta(s.shard)
-	s.deriveLocked()
+	s.deriveLocked(dedupsAtOpen)
 	return nil
 }
 
@@ -312,6 +314,7 @@ type tx struct {
 
 	producers []*producer           // used by this command
 	dedups    map[dedupHash]Address // taken by this command
+	newDedups int64                 // stored less forgotten
 
 	goneCursor *rangeCursor
 	cursors    []groupCursor
@@ -382,12 +385,13 @@ func (t *tx) commit() {
 	check(s.shard.Commit(t.b))
 	s.expiry.appended.Add(t.expiring) // after the commit: see Chores
 	s.meta, s.tail, s.imp = t.meta, t.tail, t.imp
+	s.dedups.n += t.newDedups
 	if t.gone != nil {
 		s.gone = t.gone
 	}
 	t.publishGroups()
 	if t.reload {
-		s.deriveLocked()
+		s.deriveLocked(math.MaxInt64) // a restore is checked against the quota next
 		t.event.Groups = append(t.event.Groups, s.ids...)
 	}
 	t.event.Last = t.meta.Last

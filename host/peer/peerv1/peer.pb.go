@@ -806,7 +806,10 @@ type ShardReport struct {
 	// The replica was stopped.
 	Gone bool `protobuf:"varint,8,opt,name=gone,proto3" json:"gone,omitempty"`
 	// What a full replica's partition stores, as of the applied index.
-	StoredBytes   uint64 `protobuf:"varint,9,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`
+	StoredBytes uint64 `protobuf:"varint,9,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`
+	// What the byte quota charges beside stored_bytes, and the partition's groups. Older versions send 0.
+	OverheadBytes uint64 `protobuf:"varint,10,opt,name=overhead_bytes,json=overheadBytes,proto3" json:"overhead_bytes,omitempty"`
+	Groups        uint32 `protobuf:"varint,11,opt,name=groups,proto3" json:"groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -900,6 +903,20 @@ func (x *ShardReport) GetGone() bool {
 func (x *ShardReport) GetStoredBytes() uint64 {
 	if x != nil {
 		return x.StoredBytes
+	}
+	return 0
+}
+
+func (x *ShardReport) GetOverheadBytes() uint64 {
+	if x != nil {
+		return x.OverheadBytes
+	}
+	return 0
+}
+
+func (x *ShardReport) GetGroups() uint32 {
+	if x != nil {
+		return x.Groups
 	}
 	return 0
 }
@@ -1258,6 +1275,308 @@ func (x *ErrorDetail) GetRetryAfterMs() uint32 {
 	return 0
 }
 
+type ReserveGroupsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Random, not 0.
+	Id     uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Tenant string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Reservations with equal keys are for the same groups, and share their room.
+	Key string `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	// New groups by host id.
+	Groups         map[uint64]uint32 `protobuf:"bytes,4,rep,name=groups,proto3" json:"groups,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	CatalogVersion uint64            `protobuf:"varint,5,opt,name=catalog_version,json=catalogVersion,proto3" json:"catalog_version,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *ReserveGroupsRequest) Reset() {
+	*x = ReserveGroupsRequest{}
+	mi := &file_peerv1_peer_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReserveGroupsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReserveGroupsRequest) ProtoMessage() {}
+
+func (x *ReserveGroupsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_peerv1_peer_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReserveGroupsRequest.ProtoReflect.Descriptor instead.
+func (*ReserveGroupsRequest) Descriptor() ([]byte, []int) {
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *ReserveGroupsRequest) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *ReserveGroupsRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *ReserveGroupsRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *ReserveGroupsRequest) GetGroups() map[uint64]uint32 {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *ReserveGroupsRequest) GetCatalogVersion() uint64 {
+	if x != nil {
+		return x.CatalogVersion
+	}
+	return 0
+}
+
+type ReserveGroupsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReserveGroupsResponse) Reset() {
+	*x = ReserveGroupsResponse{}
+	mi := &file_peerv1_peer_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReserveGroupsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReserveGroupsResponse) ProtoMessage() {}
+
+func (x *ReserveGroupsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_peerv1_peer_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReserveGroupsResponse.ProtoReflect.Descriptor instead.
+func (*ReserveGroupsResponse) Descriptor() ([]byte, []int) {
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{21}
+}
+
+type SettleGroupsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The reservation that has ended; 0: none.
+	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// A partition whose groups have changed: shard_id, applied_index and groups.
+	Changed        *ShardReport `protobuf:"bytes,2,opt,name=changed,proto3" json:"changed,omitempty"`
+	CatalogVersion uint64       `protobuf:"varint,3,opt,name=catalog_version,json=catalogVersion,proto3" json:"catalog_version,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *SettleGroupsRequest) Reset() {
+	*x = SettleGroupsRequest{}
+	mi := &file_peerv1_peer_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SettleGroupsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SettleGroupsRequest) ProtoMessage() {}
+
+func (x *SettleGroupsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_peerv1_peer_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SettleGroupsRequest.ProtoReflect.Descriptor instead.
+func (*SettleGroupsRequest) Descriptor() ([]byte, []int) {
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *SettleGroupsRequest) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *SettleGroupsRequest) GetChanged() *ShardReport {
+	if x != nil {
+		return x.Changed
+	}
+	return nil
+}
+
+func (x *SettleGroupsRequest) GetCatalogVersion() uint64 {
+	if x != nil {
+		return x.CatalogVersion
+	}
+	return 0
+}
+
+type SettleGroupsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SettleGroupsResponse) Reset() {
+	*x = SettleGroupsResponse{}
+	mi := &file_peerv1_peer_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SettleGroupsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SettleGroupsResponse) ProtoMessage() {}
+
+func (x *SettleGroupsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_peerv1_peer_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SettleGroupsResponse.ProtoReflect.Descriptor instead.
+func (*SettleGroupsResponse) Descriptor() ([]byte, []int) {
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{23}
+}
+
+type TenantUseRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantUseRequest) Reset() {
+	*x = TenantUseRequest{}
+	mi := &file_peerv1_peer_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantUseRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantUseRequest) ProtoMessage() {}
+
+func (x *TenantUseRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_peerv1_peer_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantUseRequest.ProtoReflect.Descriptor instead.
+func (*TenantUseRequest) Descriptor() ([]byte, []int) {
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{24}
+}
+
+type TenantUseResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// By tenant name.
+	Leases        map[string]uint32 `protobuf:"bytes,1,rep,name=leases,proto3" json:"leases,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Streams       map[string]uint32 `protobuf:"bytes,2,rep,name=streams,proto3" json:"streams,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantUseResponse) Reset() {
+	*x = TenantUseResponse{}
+	mi := &file_peerv1_peer_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantUseResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantUseResponse) ProtoMessage() {}
+
+func (x *TenantUseResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_peerv1_peer_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantUseResponse.ProtoReflect.Descriptor instead.
+func (*TenantUseResponse) Descriptor() ([]byte, []int) {
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *TenantUseResponse) GetLeases() map[string]uint32 {
+	if x != nil {
+		return x.Leases
+	}
+	return nil
+}
+
+func (x *TenantUseResponse) GetStreams() map[string]uint32 {
+	if x != nil {
+		return x.Streams
+	}
+	return nil
+}
+
 var File_peerv1_peer_proto protoreflect.FileDescriptor
 
 const file_peerv1_peer_proto_rawDesc = "" +
@@ -1317,7 +1636,7 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"replica_id\x18\x02 \x01(\x04R\treplicaId\"F\n" +
 	"\x0eReportResponse\x12\x17\n" +
 	"\awall_ms\x18\x01 \x01(\x03R\x06wallMs\x12\x1b\n" +
-	"\tneed_full\x18\x02 \x01(\bR\bneedFull\"\x90\x02\n" +
+	"\tneed_full\x18\x02 \x01(\bR\bneedFull\"\xcf\x02\n" +
 	"\vShardReport\x12\x19\n" +
 	"\bshard_id\x18\x01 \x01(\x04R\ashardId\x12\x1d\n" +
 	"\n" +
@@ -1329,7 +1648,10 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\tleader_id\x18\x06 \x01(\x04R\bleaderId\x12\x12\n" +
 	"\x04term\x18\a \x01(\x04R\x04term\x12\x12\n" +
 	"\x04gone\x18\b \x01(\bR\x04gone\x12!\n" +
-	"\fstored_bytes\x18\t \x01(\x04R\vstoredBytes\"&\n" +
+	"\fstored_bytes\x18\t \x01(\x04R\vstoredBytes\x12%\n" +
+	"\x0eoverhead_bytes\x18\n" +
+	" \x01(\x04R\roverheadBytes\x12\x16\n" +
+	"\x06groups\x18\v \x01(\rR\x06groups\"&\n" +
 	"\vLostRequest\x12\x17\n" +
 	"\ahost_id\x18\x01 \x01(\x04R\x06hostId\"\"\n" +
 	"\fLostResponse\x12\x12\n" +
@@ -1356,7 +1678,32 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"leaderHost\x12\x1d\n" +
 	"\n" +
 	"leader_api\x18\b \x01(\tR\tleaderApi\x12$\n" +
-	"\x0eretry_after_ms\x18\t \x01(\rR\fretryAfterMs2\xb1\x04\n" +
+	"\x0eretry_after_ms\x18\t \x01(\rR\fretryAfterMs\"\xfd\x01\n" +
+	"\x14ReserveGroupsRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
+	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x10\n" +
+	"\x03key\x18\x03 \x01(\tR\x03key\x12G\n" +
+	"\x06groups\x18\x04 \x03(\v2/.tierq.peer.v1.ReserveGroupsRequest.GroupsEntryR\x06groups\x12'\n" +
+	"\x0fcatalog_version\x18\x05 \x01(\x04R\x0ecatalogVersion\x1a9\n" +
+	"\vGroupsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\x17\n" +
+	"\x15ReserveGroupsResponse\"\x84\x01\n" +
+	"\x13SettleGroupsRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x124\n" +
+	"\achanged\x18\x02 \x01(\v2\x1a.tierq.peer.v1.ShardReportR\achanged\x12'\n" +
+	"\x0fcatalog_version\x18\x03 \x01(\x04R\x0ecatalogVersion\"\x16\n" +
+	"\x14SettleGroupsResponse\"\x12\n" +
+	"\x10TenantUseRequest\"\x99\x02\n" +
+	"\x11TenantUseResponse\x12D\n" +
+	"\x06leases\x18\x01 \x03(\v2,.tierq.peer.v1.TenantUseResponse.LeasesEntryR\x06leases\x12G\n" +
+	"\astreams\x18\x02 \x03(\v2-.tierq.peer.v1.TenantUseResponse.StreamsEntryR\astreams\x1a9\n" +
+	"\vLeasesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\x1a:\n" +
+	"\fStreamsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x012\xb1\x04\n" +
 	"\vPeerService\x12B\n" +
 	"\x05Hello\x12\x1b.tierq.peer.v1.HelloRequest\x1a\x1c.tierq.peer.v1.HelloResponse\x12W\n" +
 	"\fWatchCatalog\x12\".tierq.peer.v1.WatchCatalogRequest\x1a#.tierq.peer.v1.WatchCatalogResponse\x12U\n" +
@@ -1366,7 +1713,11 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\x06Copies\x12\x1c.tierq.peer.v1.CopiesRequest\x1a\x1d.tierq.peer.v1.CopiesResponse(\x01\x12?\n" +
 	"\x04Lost\x12\x1a.tierq.peer.v1.LostRequest\x1a\x1b.tierq.peer.v1.LostResponse2e\n" +
 	"\rOutboxService\x12T\n" +
-	"\aPublish\x12#.tierq.peer.v1.OutboxPublishRequest\x1a$.tierq.peer.v1.OutboxPublishResponseB0Z.github.com/tierq/tierq/host/peer/peerv1;peerv1b\x06proto3"
+	"\aPublish\x12#.tierq.peer.v1.OutboxPublishRequest\x1a$.tierq.peer.v1.OutboxPublishResponse2\x93\x02\n" +
+	"\fQuotaService\x12Z\n" +
+	"\rReserveGroups\x12#.tierq.peer.v1.ReserveGroupsRequest\x1a$.tierq.peer.v1.ReserveGroupsResponse\x12W\n" +
+	"\fSettleGroups\x12\".tierq.peer.v1.SettleGroupsRequest\x1a#.tierq.peer.v1.SettleGroupsResponse\x12N\n" +
+	"\tTenantUse\x12\x1f.tierq.peer.v1.TenantUseRequest\x1a .tierq.peer.v1.TenantUseResponseB0Z.github.com/tierq/tierq/host/peer/peerv1;peerv1b\x06proto3"
 
 var (
 	file_peerv1_peer_proto_rawDescOnce sync.Once
@@ -1380,7 +1731,7 @@ func file_peerv1_peer_proto_rawDescGZIP() []byte {
 	return file_peerv1_peer_proto_rawDescData
 }
 
-var file_peerv1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_peerv1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_peerv1_peer_proto_goTypes = []any{
 	(*OutboxPublishRequest)(nil),   // 0: tierq.peer.v1.OutboxPublishRequest
 	(*OutboxPublishResponse)(nil),  // 1: tierq.peer.v1.OutboxPublishResponse
@@ -1402,33 +1753,52 @@ var file_peerv1_peer_proto_goTypes = []any{
 	(*CopyReport)(nil),             // 17: tierq.peer.v1.CopyReport
 	(*CopiesResponse)(nil),         // 18: tierq.peer.v1.CopiesResponse
 	(*ErrorDetail)(nil),            // 19: tierq.peer.v1.ErrorDetail
+	(*ReserveGroupsRequest)(nil),   // 20: tierq.peer.v1.ReserveGroupsRequest
+	(*ReserveGroupsResponse)(nil),  // 21: tierq.peer.v1.ReserveGroupsResponse
+	(*SettleGroupsRequest)(nil),    // 22: tierq.peer.v1.SettleGroupsRequest
+	(*SettleGroupsResponse)(nil),   // 23: tierq.peer.v1.SettleGroupsResponse
+	(*TenantUseRequest)(nil),       // 24: tierq.peer.v1.TenantUseRequest
+	(*TenantUseResponse)(nil),      // 25: tierq.peer.v1.TenantUseResponse
+	nil,                            // 26: tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
+	nil,                            // 27: tierq.peer.v1.TenantUseResponse.LeasesEntry
+	nil,                            // 28: tierq.peer.v1.TenantUseResponse.StreamsEntry
 }
 var file_peerv1_peer_proto_depIdxs = []int32{
 	4,  // 0: tierq.peer.v1.HelloResponse.members:type_name -> tierq.peer.v1.CatalogMember
 	13, // 1: tierq.peer.v1.ReportRequest.shards:type_name -> tierq.peer.v1.ShardReport
 	11, // 2: tierq.peer.v1.ReportRequest.damaged:type_name -> tierq.peer.v1.DamagedReplica
 	17, // 3: tierq.peer.v1.CopiesRequest.reports:type_name -> tierq.peer.v1.CopyReport
-	2,  // 4: tierq.peer.v1.PeerService.Hello:input_type -> tierq.peer.v1.HelloRequest
-	5,  // 5: tierq.peer.v1.PeerService.WatchCatalog:input_type -> tierq.peer.v1.WatchCatalogRequest
-	7,  // 6: tierq.peer.v1.PeerService.ReadCatalog:input_type -> tierq.peer.v1.ReadCatalogRequest
-	8,  // 7: tierq.peer.v1.PeerService.ProposeCatalog:input_type -> tierq.peer.v1.ProposeCatalogRequest
-	10, // 8: tierq.peer.v1.PeerService.Report:input_type -> tierq.peer.v1.ReportRequest
-	16, // 9: tierq.peer.v1.PeerService.Copies:input_type -> tierq.peer.v1.CopiesRequest
-	14, // 10: tierq.peer.v1.PeerService.Lost:input_type -> tierq.peer.v1.LostRequest
-	0,  // 11: tierq.peer.v1.OutboxService.Publish:input_type -> tierq.peer.v1.OutboxPublishRequest
-	3,  // 12: tierq.peer.v1.PeerService.Hello:output_type -> tierq.peer.v1.HelloResponse
-	6,  // 13: tierq.peer.v1.PeerService.WatchCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
-	6,  // 14: tierq.peer.v1.PeerService.ReadCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
-	9,  // 15: tierq.peer.v1.PeerService.ProposeCatalog:output_type -> tierq.peer.v1.ProposeCatalogResponse
-	12, // 16: tierq.peer.v1.PeerService.Report:output_type -> tierq.peer.v1.ReportResponse
-	18, // 17: tierq.peer.v1.PeerService.Copies:output_type -> tierq.peer.v1.CopiesResponse
-	15, // 18: tierq.peer.v1.PeerService.Lost:output_type -> tierq.peer.v1.LostResponse
-	1,  // 19: tierq.peer.v1.OutboxService.Publish:output_type -> tierq.peer.v1.OutboxPublishResponse
-	12, // [12:20] is the sub-list for method output_type
-	4,  // [4:12] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	26, // 4: tierq.peer.v1.ReserveGroupsRequest.groups:type_name -> tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
+	13, // 5: tierq.peer.v1.SettleGroupsRequest.changed:type_name -> tierq.peer.v1.ShardReport
+	27, // 6: tierq.peer.v1.TenantUseResponse.leases:type_name -> tierq.peer.v1.TenantUseResponse.LeasesEntry
+	28, // 7: tierq.peer.v1.TenantUseResponse.streams:type_name -> tierq.peer.v1.TenantUseResponse.StreamsEntry
+	2,  // 8: tierq.peer.v1.PeerService.Hello:input_type -> tierq.peer.v1.HelloRequest
+	5,  // 9: tierq.peer.v1.PeerService.WatchCatalog:input_type -> tierq.peer.v1.WatchCatalogRequest
+	7,  // 10: tierq.peer.v1.PeerService.ReadCatalog:input_type -> tierq.peer.v1.ReadCatalogRequest
+	8,  // 11: tierq.peer.v1.PeerService.ProposeCatalog:input_type -> tierq.peer.v1.ProposeCatalogRequest
+	10, // 12: tierq.peer.v1.PeerService.Report:input_type -> tierq.peer.v1.ReportRequest
+	16, // 13: tierq.peer.v1.PeerService.Copies:input_type -> tierq.peer.v1.CopiesRequest
+	14, // 14: tierq.peer.v1.PeerService.Lost:input_type -> tierq.peer.v1.LostRequest
+	0,  // 15: tierq.peer.v1.OutboxService.Publish:input_type -> tierq.peer.v1.OutboxPublishRequest
+	20, // 16: tierq.peer.v1.QuotaService.ReserveGroups:input_type -> tierq.peer.v1.ReserveGroupsRequest
+	22, // 17: tierq.peer.v1.QuotaService.SettleGroups:input_type -> tierq.peer.v1.SettleGroupsRequest
+	24, // 18: tierq.peer.v1.QuotaService.TenantUse:input_type -> tierq.peer.v1.TenantUseRequest
+	3,  // 19: tierq.peer.v1.PeerService.Hello:output_type -> tierq.peer.v1.HelloResponse
+	6,  // 20: tierq.peer.v1.PeerService.WatchCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
+	6,  // 21: tierq.peer.v1.PeerService.ReadCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
+	9,  // 22: tierq.peer.v1.PeerService.ProposeCatalog:output_type -> tierq.peer.v1.ProposeCatalogResponse
+	12, // 23: tierq.peer.v1.PeerService.Report:output_type -> tierq.peer.v1.ReportResponse
+	18, // 24: tierq.peer.v1.PeerService.Copies:output_type -> tierq.peer.v1.CopiesResponse
+	15, // 25: tierq.peer.v1.PeerService.Lost:output_type -> tierq.peer.v1.LostResponse
+	1,  // 26: tierq.peer.v1.OutboxService.Publish:output_type -> tierq.peer.v1.OutboxPublishResponse
+	21, // 27: tierq.peer.v1.QuotaService.ReserveGroups:output_type -> tierq.peer.v1.ReserveGroupsResponse
+	23, // 28: tierq.peer.v1.QuotaService.SettleGroups:output_type -> tierq.peer.v1.SettleGroupsResponse
+	25, // 29: tierq.peer.v1.QuotaService.TenantUse:output_type -> tierq.peer.v1.TenantUseResponse
+	19, // [19:30] is the sub-list for method output_type
+	8,  // [8:19] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_peerv1_peer_proto_init() }
@@ -1443,9 +1813,9 @@ func file_peerv1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peerv1_peer_proto_rawDesc), len(file_peerv1_peer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   29,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   3,
 		},
 		GoTypes:           file_peerv1_peer_proto_goTypes,
 		DependencyIndexes: file_peerv1_peer_proto_depIdxs,

@@ -28,6 +28,8 @@ const (
 	PeerServiceName = "tierq.peer.v1.PeerService"
 	// OutboxServiceName is the fully-qualified name of the OutboxService service.
 	OutboxServiceName = "tierq.peer.v1.OutboxService"
+	// QuotaServiceName is the fully-qualified name of the QuotaService service.
+	QuotaServiceName = "tierq.peer.v1.QuotaService"
 )
 
 // These constants are the fully-qualified names of the RPCs defined in this package. They're
@@ -56,6 +58,14 @@ const (
 	PeerServiceLostProcedure = "/tierq.peer.v1.PeerService/Lost"
 	// OutboxServicePublishProcedure is the fully-qualified name of the OutboxService's Publish RPC.
 	OutboxServicePublishProcedure = "/tierq.peer.v1.OutboxService/Publish"
+	// QuotaServiceReserveGroupsProcedure is the fully-qualified name of the QuotaService's
+	// ReserveGroups RPC.
+	QuotaServiceReserveGroupsProcedure = "/tierq.peer.v1.QuotaService/ReserveGroups"
+	// QuotaServiceSettleGroupsProcedure is the fully-qualified name of the QuotaService's SettleGroups
+	// RPC.
+	QuotaServiceSettleGroupsProcedure = "/tierq.peer.v1.QuotaService/SettleGroups"
+	// QuotaServiceTenantUseProcedure is the fully-qualified name of the QuotaService's TenantUse RPC.
+	QuotaServiceTenantUseProcedure = "/tierq.peer.v1.QuotaService/TenantUse"
 )
 
 // PeerServiceClient is a client for the tierq.peer.v1.PeerService service.
@@ -374,4 +384,132 @@ type UnimplementedOutboxServiceHandler struct{}
 
 func (UnimplementedOutboxServiceHandler) Publish(context.Context, *connect.Request[peerv1.OutboxPublishRequest]) (*connect.Response[peerv1.OutboxPublishResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("tierq.peer.v1.OutboxService.Publish is not implemented"))
+}
+
+// QuotaServiceClient is a client for the tierq.peer.v1.QuotaService service.
+type QuotaServiceClient interface {
+	// ReserveGroups sets room aside for new groups. Hosts ask the catalog's leader, so that one host sees all creations.
+	ReserveGroups(context.Context, *connect.Request[peerv1.ReserveGroupsRequest]) (*connect.Response[peerv1.ReserveGroupsResponse], error)
+	// SettleGroups tells that host what has become of a reservation or of a partition's groups.
+	SettleGroups(context.Context, *connect.Request[peerv1.SettleGroupsRequest]) (*connect.Response[peerv1.SettleGroupsResponse], error)
+	// TenantUse returns what the tenants hold in the memory of the host.
+	TenantUse(context.Context, *connect.Request[peerv1.TenantUseRequest]) (*connect.Response[peerv1.TenantUseResponse], error)
+}
+
+// NewQuotaServiceClient constructs a client for the tierq.peer.v1.QuotaService service. By default,
+// it uses the Connect protocol with the binary Protobuf Codec, asks for gzipped responses, and
+// sends uncompressed requests. To use the gRPC or gRPC-Web protocols, supply the connect.WithGRPC()
+// or connect.WithGRPCWeb() options.
+//
+// The URL supplied here should be the base URL for the Connect or gRPC server (for example,
+// http://api.acme.com or https://acme.com/grpc).
+func NewQuotaServiceClient(httpClient connect.HTTPClient, baseURL string, opts ...connect.ClientOption) QuotaServiceClient {
+	baseURL = strings.TrimRight(baseURL, "/")
+	quotaServiceMethods := peerv1.File_peerv1_peer_proto.Services().ByName("QuotaService").Methods()
+	return &quotaServiceClient{
+		reserveGroups: connect.NewClient[peerv1.ReserveGroupsRequest, peerv1.ReserveGroupsResponse](
+			httpClient,
+			baseURL+QuotaServiceReserveGroupsProcedure,
+			connect.WithSchema(quotaServiceMethods.ByName("ReserveGroups")),
+			connect.WithClientOptions(opts...),
+		),
+		settleGroups: connect.NewClient[peerv1.SettleGroupsRequest, peerv1.SettleGroupsResponse](
+			httpClient,
+			baseURL+QuotaServiceSettleGroupsProcedure,
+			connect.WithSchema(quotaServiceMethods.ByName("SettleGroups")),
+			connect.WithClientOptions(opts...),
+		),
+		tenantUse: connect.NewClient[peerv1.TenantUseRequest, peerv1.TenantUseResponse](
+			httpClient,
+			baseURL+QuotaServiceTenantUseProcedure,
+			connect.WithSchema(quotaServiceMethods.ByName("TenantUse")),
+			connect.WithClientOptions(opts...),
+		),
+	}
+}
+
+// quotaServiceClient implements QuotaServiceClient.
+type quotaServiceClient struct {
+	reserveGroups *connect.Client[peerv1.ReserveGroupsRequest, peerv1.ReserveGroupsResponse]
+	settleGroups  *connect.Client[peerv1.SettleGroupsRequest, peerv1.SettleGroupsResponse]
+	tenantUse     *connect.Client[peerv1.TenantUseRequest, peerv1.TenantUseResponse]
+}
+
+// ReserveGroups calls tierq.peer.v1.QuotaService.ReserveGroups.
+func (c *quotaServiceClient) ReserveGroups(ctx context.Context, req *connect.Request[peerv1.ReserveGroupsRequest]) (*connect.Response[peerv1.ReserveGroupsResponse], error) {
+	return c.reserveGroups.CallUnary(ctx, req)
+}
+
+// SettleGroups calls tierq.peer.v1.QuotaService.SettleGroups.
+func (c *quotaServiceClient) SettleGroups(ctx context.Context, req *connect.Request[peerv1.SettleGroupsRequest]) (*connect.Response[peerv1.SettleGroupsResponse], error) {
+	return c.settleGroups.CallUnary(ctx, req)
+}
+
+// TenantUse calls tierq.peer.v1.QuotaService.TenantUse.
+func (c *quotaServiceClient) TenantUse(ctx context.Context, req *connect.Request[peerv1.TenantUseRequest]) (*connect.Response[peerv1.TenantUseResponse], error) {
+	return c.tenantUse.CallUnary(ctx, req)
+}
+
+// QuotaServiceHandler is an implementation of the tierq.peer.v1.QuotaService service.
+type QuotaServiceHandler interface {
+	// ReserveGroups sets room aside for new groups. Hosts ask the catalog's leader, so that one host sees all creations.
+	ReserveGroups(context.Context, *connect.Request[peerv1.ReserveGroupsRequest]) (*connect.Response[peerv1.ReserveGroupsResponse], error)
+	// SettleGroups tells that host what has become of a reservation or of a partition's groups.
+	SettleGroups(context.Context, *connect.Request[peerv1.SettleGroupsRequest]) (*connect.Response[peerv1.SettleGroupsResponse], error)
+	// TenantUse returns what the tenants hold in the memory of the host.
+	TenantUse(context.Context, *connect.Request[peerv1.TenantUseRequest]) (*connect.Response[peerv1.TenantUseResponse], error)
+}
+
+// NewQuotaServiceHandler builds an HTTP handler from the service implementation. It returns the
+// path on which to mount the handler and the handler itself.
+//
+// By default, handlers support the Connect, gRPC, and gRPC-Web protocols with the binary Protobuf
+// and JSON codecs. They also support gzip compression.
+func NewQuotaServiceHandler(svc QuotaServiceHandler, opts ...connect.HandlerOption) (string, http.Handler) {
+	quotaServiceMethods := peerv1.File_peerv1_peer_proto.Services().ByName("QuotaService").Methods()
+	quotaServiceReserveGroupsHandler := connect.NewUnaryHandler(
+		QuotaServiceReserveGroupsProcedure,
+		svc.ReserveGroups,
+		connect.WithSchema(quotaServiceMethods.ByName("ReserveGroups")),
+		connect.WithHandlerOptions(opts...),
+	)
+	quotaServiceSettleGroupsHandler := connect.NewUnaryHandler(
+		QuotaServiceSettleGroupsProcedure,
+		svc.SettleGroups,
+		connect.WithSchema(quotaServiceMethods.ByName("SettleGroups")),
+		connect.WithHandlerOptions(opts...),
+	)
+	quotaServiceTenantUseHandler := connect.NewUnaryHandler(
+		QuotaServiceTenantUseProcedure,
+		svc.TenantUse,
+		connect.WithSchema(quotaServiceMethods.ByName("TenantUse")),
+		connect.WithHandlerOptions(opts...),
+	)
+	return "/tierq.peer.v1.QuotaService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case QuotaServiceReserveGroupsProcedure:
+			quotaServiceReserveGroupsHandler.ServeHTTP(w, r)
+		case QuotaServiceSettleGroupsProcedure:
+			quotaServiceSettleGroupsHandler.ServeHTTP(w, r)
+		case QuotaServiceTenantUseProcedure:
+			quotaServiceTenantUseHandler.ServeHTTP(w, r)
+		default:
+			http.NotFound(w, r)
+		}
+	})
+}
+
+// UnimplementedQuotaServiceHandler returns CodeUnimplemented from all methods.
+type UnimplementedQuotaServiceHandler struct{}
+
+func (UnimplementedQuotaServiceHandler) ReserveGroups(context.Context, *connect.Request[peerv1.ReserveGroupsRequest]) (*connect.Response[peerv1.ReserveGroupsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("tierq.peer.v1.QuotaService.ReserveGroups is not implemented"))
+}
+
+func (UnimplementedQuotaServiceHandler) SettleGroups(context.Context, *connect.Request[peerv1.SettleGroupsRequest]) (*connect.Response[peerv1.SettleGroupsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("tierq.peer.v1.QuotaService.SettleGroups is not implemented"))
+}
+
+func (UnimplementedQuotaServiceHandler) TenantUse(context.Context, *connect.Request[peerv1.TenantUseRequest]) (*connect.Response[peerv1.TenantUseResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("tierq.peer.v1.QuotaService.TenantUse is not implemented"))
 }

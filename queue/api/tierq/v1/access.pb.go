@@ -29,10 +29,23 @@ type Tenant struct {
 	// Messages a second through each host; 0: no bound.
 	PublishRate uint32 `protobuf:"varint,3,opt,name=publish_rate,json=publishRate,proto3" json:"publish_rate,omitempty"`
 	Queues      uint32 `protobuf:"varint,4,opt,name=queues,proto3" json:"queues,omitempty"`
-	// Bytes (bodies, headers, keys) that its queues may store together, kept within a second or so; 0: no bound.
+	// The bound of charged_bytes, kept within a second or so; 0: no bound.
 	MaxBytes uint64 `protobuf:"varint,5,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
-	// What they store, as the host that answers has heard.
-	StoredBytes   uint64 `protobuf:"varint,6,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`
+	// The bodies, headers and keys that its queues store, as the host that answers has heard.
+	StoredBytes uint64 `protobuf:"varint,6,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`
+	// PutTenant keeps each of these four quotas if its field is absent; 0: the default. Partitions count in the whole
+	// fleet, the others on each host.
+	MaxPartitions *uint32 `protobuf:"varint,7,opt,name=max_partitions,json=maxPartitions,proto3,oneof" json:"max_partitions,omitempty"`
+	MaxGroups     *uint32 `protobuf:"varint,8,opt,name=max_groups,json=maxGroups,proto3,oneof" json:"max_groups,omitempty"`
+	MaxLeases     *uint32 `protobuf:"varint,9,opt,name=max_leases,json=maxLeases,proto3,oneof" json:"max_leases,omitempty"`
+	MaxStreams    *uint32 `protobuf:"varint,10,opt,name=max_streams,json=maxStreams,proto3,oneof" json:"max_streams,omitempty"`
+	// What counts against max_bytes: stored_bytes, and an overhead for each message, dedup id and other record.
+	ChargedBytes uint64 `protobuf:"varint,11,opt,name=charged_bytes,json=chargedBytes,proto3" json:"charged_bytes,omitempty"`
+	// Only in ListTenants. Groups, leases and streams are those of the host on which the tenant has the most.
+	Partitions    *QuotaUse `protobuf:"bytes,12,opt,name=partitions,proto3" json:"partitions,omitempty"`
+	Groups        *QuotaUse `protobuf:"bytes,13,opt,name=groups,proto3" json:"groups,omitempty"`
+	Leases        *QuotaUse `protobuf:"bytes,14,opt,name=leases,proto3" json:"leases,omitempty"`
+	Streams       *QuotaUse `protobuf:"bytes,15,opt,name=streams,proto3" json:"streams,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -109,6 +122,122 @@ func (x *Tenant) GetStoredBytes() uint64 {
 	return 0
 }
 
+func (x *Tenant) GetMaxPartitions() uint32 {
+	if x != nil && x.MaxPartitions != nil {
+		return *x.MaxPartitions
+	}
+	return 0
+}
+
+func (x *Tenant) GetMaxGroups() uint32 {
+	if x != nil && x.MaxGroups != nil {
+		return *x.MaxGroups
+	}
+	return 0
+}
+
+func (x *Tenant) GetMaxLeases() uint32 {
+	if x != nil && x.MaxLeases != nil {
+		return *x.MaxLeases
+	}
+	return 0
+}
+
+func (x *Tenant) GetMaxStreams() uint32 {
+	if x != nil && x.MaxStreams != nil {
+		return *x.MaxStreams
+	}
+	return 0
+}
+
+func (x *Tenant) GetChargedBytes() uint64 {
+	if x != nil {
+		return x.ChargedBytes
+	}
+	return 0
+}
+
+func (x *Tenant) GetPartitions() *QuotaUse {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+func (x *Tenant) GetGroups() *QuotaUse {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *Tenant) GetLeases() *QuotaUse {
+	if x != nil {
+		return x.Leases
+	}
+	return nil
+}
+
+func (x *Tenant) GetStreams() *QuotaUse {
+	if x != nil {
+		return x.Streams
+	}
+	return nil
+}
+
+type QuotaUse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Used  uint32                 `protobuf:"varint,1,opt,name=used,proto3" json:"used,omitempty"`
+	// The quota in force, which may be a default; 0: no bound.
+	Limit         uint32 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuotaUse) Reset() {
+	*x = QuotaUse{}
+	mi := &file_tierq_v1_access_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuotaUse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuotaUse) ProtoMessage() {}
+
+func (x *QuotaUse) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_access_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuotaUse.ProtoReflect.Descriptor instead.
+func (*QuotaUse) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_access_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *QuotaUse) GetUsed() uint32 {
+	if x != nil {
+		return x.Used
+	}
+	return 0
+}
+
+func (x *QuotaUse) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
 type ListTenantsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -117,7 +246,7 @@ type ListTenantsRequest struct {
 
 func (x *ListTenantsRequest) Reset() {
 	*x = ListTenantsRequest{}
-	mi := &file_tierq_v1_access_proto_msgTypes[1]
+	mi := &file_tierq_v1_access_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -129,7 +258,7 @@ func (x *ListTenantsRequest) String() string {
 func (*ListTenantsRequest) ProtoMessage() {}
 
 func (x *ListTenantsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_access_proto_msgTypes[1]
+	mi := &file_tierq_v1_access_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -142,7 +271,7 @@ func (x *ListTenantsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTenantsRequest.ProtoReflect.Descriptor instead.
 func (*ListTenantsRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_access_proto_rawDescGZIP(), []int{1}
+	return file_tierq_v1_access_proto_rawDescGZIP(), []int{2}
 }
 
 type ListTenantsResponse struct {
@@ -154,7 +283,7 @@ type ListTenantsResponse struct {
 
 func (x *ListTenantsResponse) Reset() {
 	*x = ListTenantsResponse{}
-	mi := &file_tierq_v1_access_proto_msgTypes[2]
+	mi := &file_tierq_v1_access_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -166,7 +295,7 @@ func (x *ListTenantsResponse) String() string {
 func (*ListTenantsResponse) ProtoMessage() {}
 
 func (x *ListTenantsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_access_proto_msgTypes[2]
+	mi := &file_tierq_v1_access_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -179,7 +308,7 @@ func (x *ListTenantsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTenantsResponse.ProtoReflect.Descriptor instead.
 func (*ListTenantsResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_access_proto_rawDescGZIP(), []int{2}
+	return file_tierq_v1_access_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ListTenantsResponse) GetTenants() []*Tenant {
@@ -198,7 +327,7 @@ type PutTenantRequest struct {
 
 func (x *PutTenantRequest) Reset() {
 	*x = PutTenantRequest{}
-	mi := &file_tierq_v1_access_proto_msgTypes[3]
+	mi := &file_tierq_v1_access_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -210,7 +339,7 @@ func (x *PutTenantRequest) String() string {
 func (*PutTenantRequest) ProtoMessage() {}
 
 func (x *PutTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_access_proto_msgTypes[3]
+	mi := &file_tierq_v1_access_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -223,7 +352,7 @@ func (x *PutTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutTenantRequest.ProtoReflect.Descriptor instead.
 func (*PutTenantRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_access_proto_rawDescGZIP(), []int{3}
+	return file_tierq_v1_access_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PutTenantRequest) GetTenant() *Tenant {
@@ -241,7 +370,7 @@ type PutTenantResponse struct {
 
 func (x *PutTenantResponse) Reset() {
 	*x = PutTenantResponse{}
-	mi := &file_tierq_v1_access_proto_msgTypes[4]
+	mi := &file_tierq_v1_access_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -253,7 +382,7 @@ func (x *PutTenantResponse) String() string {
 func (*PutTenantResponse) ProtoMessage() {}
 
 func (x *PutTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_access_proto_msgTypes[4]
+	mi := &file_tierq_v1_access_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -266,7 +395,7 @@ func (x *PutTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutTenantResponse.ProtoReflect.Descriptor instead.
 func (*PutTenantResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_access_proto_rawDescGZIP(), []int{4}
+	return file_tierq_v1_access_proto_rawDescGZIP(), []int{5}
 }
 
 type DeleteTenantRequest struct {
@@ -278,7 +407,7 @@ type DeleteTenantRequest struct {
 
 func (x *DeleteTenantRequest) Reset() {
 	*x = DeleteTenantRequest{}
-	mi := &file_tierq_v1_access_proto_msgTypes[5]
+	mi := &file_tierq_v1_access_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -290,7 +419,7 @@ func (x *DeleteTenantRequest) String() string {
 func (*DeleteTenantRequest) ProtoMessage() {}
 
 func (x *DeleteTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_access_proto_msgTypes[5]
+	mi := &file_tierq_v1_access_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -303,7 +432,7 @@ func (x *DeleteTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTenantRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTenantRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_access_proto_rawDescGZIP(), []int{5}
+	return file_tierq_v1_access_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DeleteTenantRequest) GetName() string {
@@ -321,7 +450,7 @@ type DeleteTenantResponse struct {
 
 func (x *DeleteTenantResponse) Reset() {
 	*x = DeleteTenantResponse{}
-	mi := &file_tierq_v1_access_proto_msgTypes[6]
+	mi := &file_tierq_v1_access_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -333,7 +462,7 @@ func (x *DeleteTenantResponse) String() string {
 func (*DeleteTenantResponse) ProtoMessage() {}
 
 func (x *DeleteTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_access_proto_msgTypes[6]
+	mi := &file_tierq_v1_access_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -346,7 +475,7 @@ func (x *DeleteTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTenantResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTenantResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_access_proto_rawDescGZIP(), []int{6}
+	return file_tierq_v1_access_proto_rawDescGZIP(), []int{7}
 }
 
 type Token struct {
@@ -363,7 +492,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_tierq_v1_access_proto_msgTypes[7]
+	mi := &file_tierq_v1_access_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -375,7 +504,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_access_proto_msgTypes[7]
+	mi := &file_tierq_v1_access_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -388,7 +517,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_access_proto_rawDescGZIP(), []int{7}
+	return file_tierq_v1_access_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Token) GetId() uint64 {
@@ -427,7 +556,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_tierq_v1_access_proto_msgTypes[8]
+	mi := &file_tierq_v1_access_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -439,7 +568,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_access_proto_msgTypes[8]
+	mi := &file_tierq_v1_access_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -452,7 +581,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_access_proto_rawDescGZIP(), []int{8}
+	return file_tierq_v1_access_proto_rawDescGZIP(), []int{9}
 }
 
 type ListTokensResponse struct {
@@ -464,7 +593,7 @@ type ListTokensResponse struct {
 
 func (x *ListTokensResponse) Reset() {
 	*x = ListTokensResponse{}
-	mi := &file_tierq_v1_access_proto_msgTypes[9]
+	mi := &file_tierq_v1_access_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -476,7 +605,7 @@ func (x *ListTokensResponse) String() string {
 func (*ListTokensResponse) ProtoMessage() {}
 
 func (x *ListTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_access_proto_msgTypes[9]
+	mi := &file_tierq_v1_access_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -489,7 +618,7 @@ func (x *ListTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensResponse.ProtoReflect.Descriptor instead.
 func (*ListTokensResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_access_proto_rawDescGZIP(), []int{9}
+	return file_tierq_v1_access_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListTokensResponse) GetTokens() []*Token {
@@ -509,7 +638,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_tierq_v1_access_proto_msgTypes[10]
+	mi := &file_tierq_v1_access_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -521,7 +650,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_access_proto_msgTypes[10]
+	mi := &file_tierq_v1_access_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -534,7 +663,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_access_proto_rawDescGZIP(), []int{10}
+	return file_tierq_v1_access_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CreateTokenRequest) GetToken() *Token {
@@ -555,7 +684,7 @@ type CreateTokenResponse struct {
 
 func (x *CreateTokenResponse) Reset() {
 	*x = CreateTokenResponse{}
-	mi := &file_tierq_v1_access_proto_msgTypes[11]
+	mi := &file_tierq_v1_access_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -567,7 +696,7 @@ func (x *CreateTokenResponse) String() string {
 func (*CreateTokenResponse) ProtoMessage() {}
 
 func (x *CreateTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_access_proto_msgTypes[11]
+	mi := &file_tierq_v1_access_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -580,7 +709,7 @@ func (x *CreateTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateTokenResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_access_proto_rawDescGZIP(), []int{11}
+	return file_tierq_v1_access_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CreateTokenResponse) GetId() uint64 {
@@ -606,7 +735,7 @@ type RevokeTokenRequest struct {
 
 func (x *RevokeTokenRequest) Reset() {
 	*x = RevokeTokenRequest{}
-	mi := &file_tierq_v1_access_proto_msgTypes[12]
+	mi := &file_tierq_v1_access_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -618,7 +747,7 @@ func (x *RevokeTokenRequest) String() string {
 func (*RevokeTokenRequest) ProtoMessage() {}
 
 func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_access_proto_msgTypes[12]
+	mi := &file_tierq_v1_access_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -631,7 +760,7 @@ func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokenRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokenRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_access_proto_rawDescGZIP(), []int{12}
+	return file_tierq_v1_access_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RevokeTokenRequest) GetId() uint64 {
@@ -649,7 +778,7 @@ type RevokeTokenResponse struct {
 
 func (x *RevokeTokenResponse) Reset() {
 	*x = RevokeTokenResponse{}
-	mi := &file_tierq_v1_access_proto_msgTypes[13]
+	mi := &file_tierq_v1_access_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -661,7 +790,7 @@ func (x *RevokeTokenResponse) String() string {
 func (*RevokeTokenResponse) ProtoMessage() {}
 
 func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_access_proto_msgTypes[13]
+	mi := &file_tierq_v1_access_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -674,14 +803,14 @@ func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokenResponse.ProtoReflect.Descriptor instead.
 func (*RevokeTokenResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_access_proto_rawDescGZIP(), []int{13}
+	return file_tierq_v1_access_proto_rawDescGZIP(), []int{14}
 }
 
 var File_tierq_v1_access_proto protoreflect.FileDescriptor
 
 const file_tierq_v1_access_proto_rawDesc = "" +
 	"\n" +
-	"\x15tierq/v1/access.proto\x12\btierq.v1\"\xb6\x01\n" +
+	"\x15tierq/v1/access.proto\x12\btierq.v1\"\xf0\x04\n" +
 	"\x06Tenant\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -689,7 +818,29 @@ const file_tierq_v1_access_proto_rawDesc = "" +
 	"\fpublish_rate\x18\x03 \x01(\rR\vpublishRate\x12\x16\n" +
 	"\x06queues\x18\x04 \x01(\rR\x06queues\x12\x1b\n" +
 	"\tmax_bytes\x18\x05 \x01(\x04R\bmaxBytes\x12!\n" +
-	"\fstored_bytes\x18\x06 \x01(\x04R\vstoredBytes\"\x14\n" +
+	"\fstored_bytes\x18\x06 \x01(\x04R\vstoredBytes\x12*\n" +
+	"\x0emax_partitions\x18\a \x01(\rH\x00R\rmaxPartitions\x88\x01\x01\x12\"\n" +
+	"\n" +
+	"max_groups\x18\b \x01(\rH\x01R\tmaxGroups\x88\x01\x01\x12\"\n" +
+	"\n" +
+	"max_leases\x18\t \x01(\rH\x02R\tmaxLeases\x88\x01\x01\x12$\n" +
+	"\vmax_streams\x18\n" +
+	" \x01(\rH\x03R\n" +
+	"maxStreams\x88\x01\x01\x12#\n" +
+	"\rcharged_bytes\x18\v \x01(\x04R\fchargedBytes\x122\n" +
+	"\n" +
+	"partitions\x18\f \x01(\v2\x12.tierq.v1.QuotaUseR\n" +
+	"partitions\x12*\n" +
+	"\x06groups\x18\r \x01(\v2\x12.tierq.v1.QuotaUseR\x06groups\x12*\n" +
+	"\x06leases\x18\x0e \x01(\v2\x12.tierq.v1.QuotaUseR\x06leases\x12,\n" +
+	"\astreams\x18\x0f \x01(\v2\x12.tierq.v1.QuotaUseR\astreamsB\x11\n" +
+	"\x0f_max_partitionsB\r\n" +
+	"\v_max_groupsB\r\n" +
+	"\v_max_leasesB\x0e\n" +
+	"\f_max_streams\"4\n" +
+	"\bQuotaUse\x12\x12\n" +
+	"\x04used\x18\x01 \x01(\rR\x04used\x12\x14\n" +
+	"\x05limit\x18\x02 \x01(\rR\x05limit\"\x14\n" +
 	"\x12ListTenantsRequest\"A\n" +
 	"\x13ListTenantsResponse\x12*\n" +
 	"\atenants\x18\x01 \x03(\v2\x10.tierq.v1.TenantR\atenants\"<\n" +
@@ -736,45 +887,50 @@ func file_tierq_v1_access_proto_rawDescGZIP() []byte {
 	return file_tierq_v1_access_proto_rawDescData
 }
 
-var file_tierq_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_tierq_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_tierq_v1_access_proto_goTypes = []any{
 	(*Tenant)(nil),               // 0: tierq.v1.Tenant
-	(*ListTenantsRequest)(nil),   // 1: tierq.v1.ListTenantsRequest
-	(*ListTenantsResponse)(nil),  // 2: tierq.v1.ListTenantsResponse
-	(*PutTenantRequest)(nil),     // 3: tierq.v1.PutTenantRequest
-	(*PutTenantResponse)(nil),    // 4: tierq.v1.PutTenantResponse
-	(*DeleteTenantRequest)(nil),  // 5: tierq.v1.DeleteTenantRequest
-	(*DeleteTenantResponse)(nil), // 6: tierq.v1.DeleteTenantResponse
-	(*Token)(nil),                // 7: tierq.v1.Token
-	(*ListTokensRequest)(nil),    // 8: tierq.v1.ListTokensRequest
-	(*ListTokensResponse)(nil),   // 9: tierq.v1.ListTokensResponse
-	(*CreateTokenRequest)(nil),   // 10: tierq.v1.CreateTokenRequest
-	(*CreateTokenResponse)(nil),  // 11: tierq.v1.CreateTokenResponse
-	(*RevokeTokenRequest)(nil),   // 12: tierq.v1.RevokeTokenRequest
-	(*RevokeTokenResponse)(nil),  // 13: tierq.v1.RevokeTokenResponse
+	(*QuotaUse)(nil),             // 1: tierq.v1.QuotaUse
+	(*ListTenantsRequest)(nil),   // 2: tierq.v1.ListTenantsRequest
+	(*ListTenantsResponse)(nil),  // 3: tierq.v1.ListTenantsResponse
+	(*PutTenantRequest)(nil),     // 4: tierq.v1.PutTenantRequest
+	(*PutTenantResponse)(nil),    // 5: tierq.v1.PutTenantResponse
+	(*DeleteTenantRequest)(nil),  // 6: tierq.v1.DeleteTenantRequest
+	(*DeleteTenantResponse)(nil), // 7: tierq.v1.DeleteTenantResponse
+	(*Token)(nil),                // 8: tierq.v1.Token
+	(*ListTokensRequest)(nil),    // 9: tierq.v1.ListTokensRequest
+	(*ListTokensResponse)(nil),   // 10: tierq.v1.ListTokensResponse
+	(*CreateTokenRequest)(nil),   // 11: tierq.v1.CreateTokenRequest
+	(*CreateTokenResponse)(nil),  // 12: tierq.v1.CreateTokenResponse
+	(*RevokeTokenRequest)(nil),   // 13: tierq.v1.RevokeTokenRequest
+	(*RevokeTokenResponse)(nil),  // 14: tierq.v1.RevokeTokenResponse
 }
 var file_tierq_v1_access_proto_depIdxs = []int32{
-	0,  // 0: tierq.v1.ListTenantsResponse.tenants:type_name -> tierq.v1.Tenant
-	0,  // 1: tierq.v1.PutTenantRequest.tenant:type_name -> tierq.v1.Tenant
-	7,  // 2: tierq.v1.ListTokensResponse.tokens:type_name -> tierq.v1.Token
-	7,  // 3: tierq.v1.CreateTokenRequest.token:type_name -> tierq.v1.Token
-	1,  // 4: tierq.v1.AccessService.ListTenants:input_type -> tierq.v1.ListTenantsRequest
-	3,  // 5: tierq.v1.AccessService.PutTenant:input_type -> tierq.v1.PutTenantRequest
-	5,  // 6: tierq.v1.AccessService.DeleteTenant:input_type -> tierq.v1.DeleteTenantRequest
-	8,  // 7: tierq.v1.AccessService.ListTokens:input_type -> tierq.v1.ListTokensRequest
-	10, // 8: tierq.v1.AccessService.CreateToken:input_type -> tierq.v1.CreateTokenRequest
-	12, // 9: tierq.v1.AccessService.RevokeToken:input_type -> tierq.v1.RevokeTokenRequest
-	2,  // 10: tierq.v1.AccessService.ListTenants:output_type -> tierq.v1.ListTenantsResponse
-	4,  // 11: tierq.v1.AccessService.PutTenant:output_type -> tierq.v1.PutTenantResponse
-	6,  // 12: tierq.v1.AccessService.DeleteTenant:output_type -> tierq.v1.DeleteTenantResponse
-	9,  // 13: tierq.v1.AccessService.ListTokens:output_type -> tierq.v1.ListTokensResponse
-	11, // 14: tierq.v1.AccessService.CreateToken:output_type -> tierq.v1.CreateTokenResponse
-	13, // 15: tierq.v1.AccessService.RevokeToken:output_type -> tierq.v1.RevokeTokenResponse
-	10, // [10:16] is the sub-list for method output_type
-	4,  // [4:10] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	1,  // 0: tierq.v1.Tenant.partitions:type_name -> tierq.v1.QuotaUse
+	1,  // 1: tierq.v1.Tenant.groups:type_name -> tierq.v1.QuotaUse
+	1,  // 2: tierq.v1.Tenant.leases:type_name -> tierq.v1.QuotaUse
+	1,  // 3: tierq.v1.Tenant.streams:type_name -> tierq.v1.QuotaUse
+	0,  // 4: tierq.v1.ListTenantsResponse.tenants:type_name -> tierq.v1.Tenant
+	0,  // 5: tierq.v1.PutTenantRequest.tenant:type_name -> tierq.v1.Tenant
+	8,  // 6: tierq.v1.ListTokensResponse.tokens:type_name -> tierq.v1.Token
+	8,  // 7: tierq.v1.CreateTokenRequest.token:type_name -> tierq.v1.Token
+	2,  // 8: tierq.v1.AccessService.ListTenants:input_type -> tierq.v1.ListTenantsRequest
+	4,  // 9: tierq.v1.AccessService.PutTenant:input_type -> tierq.v1.PutTenantRequest
+	6,  // 10: tierq.v1.AccessService.DeleteTenant:input_type -> tierq.v1.DeleteTenantRequest
+	9,  // 11: tierq.v1.AccessService.ListTokens:input_type -> tierq.v1.ListTokensRequest
+	11, // 12: tierq.v1.AccessService.CreateToken:input_type -> tierq.v1.CreateTokenRequest
+	13, // 13: tierq.v1.AccessService.RevokeToken:input_type -> tierq.v1.RevokeTokenRequest
+	3,  // 14: tierq.v1.AccessService.ListTenants:output_type -> tierq.v1.ListTenantsResponse
+	5,  // 15: tierq.v1.AccessService.PutTenant:output_type -> tierq.v1.PutTenantResponse
+	7,  // 16: tierq.v1.AccessService.DeleteTenant:output_type -> tierq.v1.DeleteTenantResponse
+	10, // 17: tierq.v1.AccessService.ListTokens:output_type -> tierq.v1.ListTokensResponse
+	12, // 18: tierq.v1.AccessService.CreateToken:output_type -> tierq.v1.CreateTokenResponse
+	14, // 19: tierq.v1.AccessService.RevokeToken:output_type -> tierq.v1.RevokeTokenResponse
+	14, // [14:20] is the sub-list for method output_type
+	8,  // [8:14] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_access_proto_init() }
@@ -782,13 +938,14 @@ func file_tierq_v1_access_proto_init() {
 	if File_tierq_v1_access_proto != nil {
 		return
 	}
+	file_tierq_v1_access_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tierq_v1_access_proto_rawDesc), len(file_tierq_v1_access_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,0 +1,111 @@
+package queue
+
+import (
+	"context"
+	"math"
+
+	"github.com/tierq/tierq/queue/store"
+)
+
+// What a byte quota charges beside bodies, headers and keys: about the size of each record and its index entries.
+const (
+	messageCharge  = 48
+	producerCharge = 48
+	recordCharge   = 64 // a dedup id, a delay, and a group's retry state, recorded lease or dead letter
+)
+
+// dedupsAtOpen bounds the dedup ids that Open counts, so that a long dedup window does not slow a start.
+const dedupsAtOpen = 10_000
+
+// Usage is what a partition counts against its tenant's quotas. Usage is derived from the state and is not stored.
+type Usage struct {
+	Applied Index
+	// Bytes is Counters.Bytes. OverheadBytes is the charge for the records around these bytes.
+	Bytes, OverheadBytes uint64
+	Groups               uint32
+}
+
+// UsageOf returns the usage of a partition. Only a *QueueStateMachine knows its overhead.
+func UsageOf(r Reader) Usage {
+	if s, ok := r.(interface{ Usage() Usage }); ok {
+		return s.Usage()
+	}
+	meta, groups := r.ReadStats()
+	return Usage{Applied: meta.Applied, Bytes: meta.Counters.Bytes, Groups: uint32(len(groups))}
+}
+
+// Usage reads no key. The overhead lacks some dedup ids until DedupsCounted.
+func (s *QueueStateMachine) Usage() Usage {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	c := &s.meta.Counters
+	records := c.Delayed + uint64(max(s.dedups.n, 0))
+	for _, g := range s.groups {
+		records += g.c.Retrying + g.c.Leased + g.c.Dead
+	}
+	return Usage{
+		Applied: s.meta.Applied, Bytes: c.Bytes, Groups: uint32(len(s.ids)),
+		OverheadBytes: c.Messages*messageCharge + c.Producers*producerCharge + records*recordCharge,
+	}
+}
+
+// dedupCount is the number of stored dedup ids. The count decides nothing in apply.
+type dedupCount struct {
+	n     int64
+	whole bool // false: n is too low by a constant
+}
+
+// countDedups counts stored dedup ids until limit is reached or ctx ends.
+func countDedups(ctx context.Context, r store.Reader, limit int64) *dedupCount {
+	it := openIter(r, []byte{kindDedupAge}, []byte{kindDedupAge + 1})
+	defer it.Close()
+	c := new(dedupCount)
+	for ok := it.First(); ok; ok = it.Next() {
+		if c.n == limit || ctx.Err() != nil {
+			return c
+		}
+		c.n++
+	}
+	check(it.Err())
+	c.whole = true
+	return c
+}
+
+// DedupsCounted reports whether Usage includes every dedup id. If not, call CountDedups.
+func (s *QueueStateMachine) DedupsCounted() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.dedups.whole
+}
+
+// CountDedups completes the count that Open or Reload began. The call reads every dedup id, and may run beside Apply.
+func (s *QueueStateMachine) CountDedups(ctx context.Context) (err error) {
+	defer recoverFault(&err)
+	s.mu.RLock()
+	count, before, snap := s.dedups, s.dedups.n, s.shard.Snapshot()
+	s.mu.RUnlock()
+	defer snap.Close()
+	found := countDedups(ctx, snap, math.MaxInt64)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if found.whole && !count.whole { // After a reload, count is no longer in use.
+		count.n, count.whole = count.n+found.n-before, true
+	}
+	return ctx.Err()
+}
+
+// Overdue reports whether a dedup id or a producer has run out by now and is still stored. Every command forgets some
+// of those, so only a partition without commands keeps them.
+func (s *QueueStateMachine) Overdue(now Stamp) (overdue bool, err error) {
+	defer recoverFault(&err)
+	v := s.view(0)
+	defer v.close()
+	holds := func(kind byte, upTo Stamp) bool {
+		it := openIter(v.snap, []byte{kind}, appendKey1(nil, kind, uint64(upTo)+1))
+		defer it.Close()
+		found := it.First()
+		check(it.Err())
+		return found
+	}
+	return holds(kindDedupAge, now) || now > producerIdle && holds(kindProducerUse, now-producerIdle), nil
+}
