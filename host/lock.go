@@ -22,8 +22,11 @@ func lockDir(dir string) (*dirLock, error) {
 	if err := makeDirectory(dir, syncDirectory); err != nil {
 		return nil, fmt.Errorf("create the data directory: %w", err)
 	}
+	if err := makePrivate(dir); err != nil {
+		return nil, fmt.Errorf("make the data directory private: %w", err)
+	}
 	path := filepath.Join(dir, lockFile)
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o640)
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("lock the data directory: %w", err)
 	}

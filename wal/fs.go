@@ -112,7 +112,7 @@ func (osFS) FreeBytes(dir string) (uint64, error) {
 
 // Lock uses flock, which, unlike fcntl's locks, also excludes a second opener in this process.
 func (osFS) Lock(name string) (func() error, error) {
-	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
+	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return nil, err
 	}
