@@ -90,6 +90,8 @@ type Config struct {
 	Auth *AuthConfig `yaml:"auth"`
 	// Insecure names the listeners that may bind other than loopback without TLS: any of api, raft, peer, admin.
 	Insecure []string `yaml:"insecure"`
+	// BrowserAllow lists further host names and origins from which a browser may call the listeners without tokens.
+	BrowserAllow []string `yaml:"browser_allow"`
 	// LowSpaceBytes is the free space of the data directory's disk below which publishes are refused with 0x4004 while
 	// consumers go on. Defaults to 1 GiB.
 	LowSpaceBytes uint64 `yaml:"low_space_bytes"`
@@ -225,6 +227,9 @@ func (c *Config) Validate() error {
 		problems = append(problems, c.bindProblems()...)
 	}
 	problems = append(problems, c.tlsProblems()...)
+	if _, err := c.browserPolicy(); err != nil {
+		problems = append(problems, err)
+	}
 	return errors.Join(problems...)
 }
 

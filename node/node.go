@@ -112,6 +112,7 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 	}
 	processFiles.Reserve(n, len(cfg.Hosts))
 	warnOfFileLimit(n.log)
+	warnOfOpenSecrets(&cfg, n.log)
 	defer func() {
 		if err != nil {
 			processFiles.Cancel(n)
@@ -191,6 +192,12 @@ func (n *Node) hostConfig(ls Listeners) host.Config {
 // serve starts the listeners. The public services are also registered on the peer API, where they do not forward.
 func (n *Node) serve(ls Listeners) {
 	refused := connMetrics(n.registry)
+	n.raft.Peers().ConfigureServer(func(s *http.Server) {
+		s.ErrorLog = newServerLog(n.log, "peer")
+		if n.peerCerts == nil {
+			n.refuseForeignPages(s)
+		}
+	})
 	if ls.API != nil {
 		count := func(c code.Code) { n.metrics.refused.WithLabelValues(c.String()).Inc() }
 		failed := newFailures(n.registry).reporter(n.log, workGiveBack,
@@ -212,6 +219,10 @@ func (n *Node) serve(ls Listeners) {
 		if n.apiCerts != nil {
 			n.api.TLSConfig = n.apiCerts.Server("h2", "http/1.1")
 		}
+		n.api.ErrorLog = newServerLog(n.log, "api")
+		if !n.access.required {
+			n.refuseForeignPages(n.api)
+		}
 		limitConns(n.api, openfiles.Clients, n.log, refused)
 		go n.run("API", n.api, ls.API)
 	}
@@ -220,6 +231,8 @@ func (n *Node) serve(ls Listeners) {
 		n.admin = newServer(admin.Handler(admin.Options{
 			Gatherer: n.gatherer(), Healthy: n.healthy, Ready: n.ready, Stats: n.stats, AllStats: n.allStats,
 		}))
+		n.admin.ErrorLog = newServerLog(n.log, "admin")
+		n.refuseForeignPages(n.admin)
 		limitConns(n.admin, openfiles.Admin, n.log, refused)
 		go n.run("admin", n.admin, ls.Admin)
 	}

@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -84,6 +85,8 @@ type DevConfig struct {
 	Dir string
 	// API and Admin are the addresses of host 1. Default to 127.0.0.1:7188 and 127.0.0.1:7191. The others get free ports.
 	API, Admin string
+	// BrowserAllow is Config.BrowserAllow of all hosts, separated by commas.
+	BrowserAllow string
 	// Log is the level for the log on stderr. Defaults to warn.
 	Log string
 	// Version is the program's, as it is shown to operators.
@@ -150,6 +153,7 @@ func OpenDev(c DevConfig, log *zap.Logger) (_ *Dev, err error) {
 	}()
 	for i, h := range hosts {
 		cfg := Config{Host: h.ID, Data: filepath.Join(c.Dir, "host-"+itoa(h.ID)), Hosts: hosts, Admin: "127.0.0.1:0", Log: c.Log, Version: c.Version}
+		cfg.BrowserAllow = strings.Fields(strings.ReplaceAll(c.BrowserAllow, ",", " "))
 		if i == 0 {
 			cfg.Admin = c.Admin
 		}
@@ -164,7 +168,7 @@ func OpenDev(c DevConfig, log *zap.Logger) (_ *Dev, err error) {
 
 // devHosts lists the fleet: host 1 at the given address, everything else on free ports.
 func devHosts(c DevConfig) ([]HostConfig, error) {
-	if err := os.MkdirAll(c.Dir, 0o755); err != nil {
+	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
 		return nil, err
 	}
 	ports, err := FreePorts(8)

@@ -22,6 +22,7 @@ type rule struct {
 
 // rules is the whole table: a package that is not in it fails, and so does an arrow that is not in it.
 var rules = map[string]rule{
+	"node/internal/browser":             {},
 	"node/internal/openfiles":           {},
 	"queue/code":                        {},
 	"queue/api/tierq/v1":                {},
@@ -52,7 +53,7 @@ var rules = map[string]rule{
 	"host/peer/peerv1/peerv1connect":    {ours: []string{"host/peer/peerv1"}},
 	"node/api":                          {ours: []string{"queue", "queue/code", "queue/hands", "queue/api/...", "host/event", "host/peer"}},
 	"node/admin":                        {ours: []string{"queue", "queue/code", "queue/api/...", "host/peer"}},
-	"node/backup":                       {ours: []string{"host", "wal", "swarm", "queue", "queue/code", "queue/api/..."}},
+	"node/backup":                       {ours: []string{"host", "host/catalog", "wal", "swarm", "queue", "queue/code", "queue/api/..."}},
 	"node/internal/usermodel":           {ours: []string{"queue/code", "queue/api/..."}},
 	"node/outbox":                       {ours: []string{"queue", "queue/code", "host/event"}},
 	"node":                              {ours: []string{"queue/certs", "queue/...", "queue", "wal", "witness", "swarm", "host", "host/...", "node/..."}},
