@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/tierq/tierq/queue"
 )
@@ -14,7 +15,7 @@ func (r *Replica) writeEvidence(p *queue.PoisonError) (path string, err error) {
 	if r.opts.EvidenceDir == "" {
 		return "", nil
 	}
-	if err := os.MkdirAll(r.opts.EvidenceDir, 0o750); err != nil {
+	if err := os.MkdirAll(r.opts.EvidenceDir, 0o700); err != nil {
 		return "", fmt.Errorf("make the evidence directory: %w", err)
 	}
 	path = filepath.Join(r.opts.EvidenceDir, fmt.Sprintf("poison-shard%d-replica%d-index%d.txt", r.shard, r.replica, uint64(p.Index)))
@@ -26,7 +27,7 @@ func (r *Replica) writeEvidence(p *queue.PoisonError) (path string, err error) {
 }
 
 func writeDurably(path, text string) error {
-	f, err := os.Create(path)
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC|syscall.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return err
 	}
