@@ -109,6 +109,12 @@ failover: ## what 20 kills and planned moves cost a publisher and a consumer
 measure-lag: ## publishes beside a follower whose apply is held, and beside a slow link; on a quiet machine
 	$(GO) test -count=1 -timeout=20m -run 'TestMeasure(HeldApply|SlowLink)' -v ./node -args -measure-lag
 
+ACTS ?= .
+
+.PHONY: neighbours
+neighbours: ## a quiet tenant beside one that goes over every limit; on a quiet machine. ACTS=leases picks acts
+	$(GO) test -count=1 -timeout=20m -run 'TestNeighbours$$' -v ./test/fault -args -neighbours='$(ACTS)'
+
 .PHONY: full-disk
 full-disk: ## hosts on small file systems that fill up; as root, because it mounts them
 	$(GO) test -count=1 -run TestSmallDisk -v ./test/fault -args -small-disks
