@@ -320,8 +320,9 @@ func (h *RaftHost) reports() []peer.ShardReport {
 		leader, term := h.ownLeader(run.shard)
 		report := peer.ShardReport{Shard: run.shard, Replica: uint64(run.id), Leader: uint64(leader), Term: term}
 		if reader, ok := run.state.get(); ok {
-			m := reader.Meta()
-			report.Applied, report.StoredBytes = uint64(m.Applied), m.Counters.Bytes
+			u := queue.UsageOf(reader)
+			report.Applied, report.StoredBytes = uint64(u.Applied), u.Bytes
+			report.OverheadBytes, report.Groups = u.OverheadBytes, u.Groups
 		}
 		run.lastMu.Lock()
 		report.LastIndex, report.LastTerm = run.lastIndex, run.lastTerm

@@ -50,6 +50,8 @@ type ShardReport struct {
 	Leader         uint64 // replica id, 0: unknown
 	Term           uint64
 	StoredBytes    uint64 // of a full replica's partition, at Applied
+	OverheadBytes  uint64 // see queue.Usage
+	Groups         uint32
 }
 
 // DamagedReplica is one whose state on its host's disk is damaged.

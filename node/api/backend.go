@@ -184,6 +184,8 @@ type Receive struct {
 	// QueueID, if not nil, is shared by the receives of one call or stream. The first of them stores the id of its
 	// queue, and the others are refused by a later queue of that name.
 	QueueID *atomic.Uint64
+	// Held counts the receipts that the calling stream remembers.
+	Held int
 }
 
 // Delivery is one message handed out.

@@ -36,6 +36,11 @@ func (s groupService) CreateGroup(ctx context.Context, req *connect.Request[tier
 	if err != nil {
 		return nil, err
 	}
+	ctx, done, err := s.admitGroup(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
 	if m.Partition == nil {
 		return s.createEverywhere(ctx, m)
 	}

@@ -246,6 +246,7 @@ func groupEverywhere[Req, Resp any, P request[Req]](ctx context.Context, s *Serv
 // partition 0 first, so one that is in another partition and, as a later look tells, not in partition 0 was deleted there. In a partition
 // that is open none is deleted: somebody may be making it again.
 func (s *Server) MatchGroups(ctx context.Context, queueName string, from, to int, closed bool) (level bool, err error) {
+	ctx = withGroupsAdmitted(ctx) // GrowQueue has counted the copies.
 	g := &matching{s: groupService{s}, queue: queueName, closed: closed}
 	have := make([]map[string]*tierqv1.Group, to)
 	for p := from; p < to; p++ {

@@ -120,7 +120,13 @@ func (s queueService) Publish(ctx context.Context, req *connect.Request[tierqv1.
 	if err := s.admit(ctx, len(req.Msg.GetMessages())); err != nil {
 		return nil, err
 	}
-	return s.publishOne(ctx, req)
+	resp, err := s.publishOne(ctx, req)
+	if err != nil {
+		s.refund(ctx, len(req.Msg.GetMessages()), nil, detailOf(err))
+		return nil, err
+	}
+	s.refund(ctx, len(req.Msg.GetMessages()), resp.Msg, nil)
+	return resp, nil
 }
 
 // publishOne publishes what was admitted.

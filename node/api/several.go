@@ -294,6 +294,8 @@ func (s groupService) receiveAny(ctx context.Context, r Receive, q *QueueInfo, s
 	a := &anyReceive{s: s, r: r, size: size, out: &tierqv1.ReceiveResponse{Partitions: n}}
 	a.lookAround(ctx, s.turns.next(q), n)
 	switch {
+	case len(a.out.Messages) == 0 && a.overQuota != nil:
+		return nil, a.overQuota
 	case len(a.out.Messages) > 0 || r.Wait == 0 && len(a.here) > 0:
 	case len(a.here) == 0:
 		return nil, a.failed
@@ -318,6 +320,20 @@ type anyReceive struct {
 	bytes  int  // the payload of out
 	full   bool // a message did not fit, so no further partition is asked
 	failed error
+
+	overQuota error // a partition's refusal for the quota of leases
+}
+
+// notesQuota reports whether err is a refusal for the quota of leases, and remembers it if so.
+func (a *anyReceive) notesQuota(err error) bool {
+	e, ok := errors.AsType[*code.Error](err)
+	if !ok || e.Code != code.ConsumerLimit || e.RetryAfterMs == 0 {
+		return false
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.overQuota = err
+	return true
 }
 
 func (a *anyReceive) of(p uint32) Receive {
@@ -368,7 +384,7 @@ func (a *anyReceive) look(ctx context.Context, p uint32) {
 		return
 	}
 	ds, epoch, err := a.s.backend.Receive(ctx, r)
-	if a.told(p, err) {
+	if a.notesQuota(err) || a.told(p, err) {
 		return
 	}
 	a.s.giveBack(ctx, a.r.Queue, a.r.Group, a.take(p, ds, uint64(epoch)))
@@ -442,6 +458,8 @@ func (a *anyReceive) wait(ctx context.Context) error {
 			ds, epoch, err := a.s.backend.Receive(ctx, a.of(p))
 			switch {
 			case err == nil || ctx.Err() != nil:
+			case a.notesQuota(err):
+				stop()
 			case asCode(err).Code == code.NoLeader: // at the end of its wait, which is the others' too
 				a.told(p, err)
 				leaderless.Add(1)
@@ -473,6 +491,8 @@ func (a *anyReceive) wait(ctx context.Context) error {
 	switch {
 	case len(a.out.Messages) > 0:
 		return nil
+	case a.overQuota != nil:
+		return a.overQuota
 	case int(leaderless.Load()) == len(a.here):
 		return failed // nothing is served here any more
 	case len(a.out.Elsewhere) > 0:

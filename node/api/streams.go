@@ -84,7 +84,9 @@ func (s streamService) PublishStream(ctx context.Context, stream *connect.BidiSt
 // publishOne hands a publish to the backend before it returns, so that requests keep their order, and answers later.
 func (s streamService) publishOne(ctx context.Context, workers *hands.Hands, req *tierqv1.PublishRequest, tell func(*tierqv1.PublishStreamResponse)) {
 	began := time.Now()
+	admitted := 0
 	answer := func(out *tierqv1.PublishStreamResponse) {
+		s.refund(ctx, admitted, out.GetPublished(), out.GetRefused())
 		out.ServedUs = uint32(min(max(time.Since(began).Microseconds(), 1), math.MaxUint32))
 		tell(out)
 	}
@@ -96,6 +98,7 @@ func (s streamService) publishOne(ctx context.Context, workers *hands.Hands, req
 		answer(s.refusedPublish(err))
 		return
 	}
+	admitted = len(req.GetMessages())
 	queued := make(chan struct{})
 	workers.Do(func() {
 		ctx, cancel := context.WithTimeout(ctx, defaultDeadline)
@@ -306,6 +309,9 @@ func (c *consumer) push(ctx context.Context) error {
 			return nil
 		}
 		r := c.receive
+		c.mu.Lock()
+		r.Held = len(c.held)
+		c.mu.Unlock()
 		r.Max = min(n, pushBatch)
 		r.MaxBytes = min(b, empty.payloadRoom(r.Max))
 		call, cancel := context.WithTimeout(ctx, pushWait+longPollSlack)
