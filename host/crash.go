@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"sync"
+	"syscall"
 
 	"go.uber.org/zap"
 
@@ -41,7 +42,7 @@ func (h *RaftHost) openCrashFile() (panicked bool, err error) {
 		}
 		h.log.Error("the last process of this host ended by a panic", event.Is("crashed"), zap.String("file", last))
 	}
-	if h.crash, err = os.Create(path); err != nil {
+	if h.crash, err = os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC|syscall.O_NOFOLLOW, 0o600); err != nil {
 		return panicked, fmt.Errorf("open the crash file: %w", err)
 	}
 	crashMu.Lock()

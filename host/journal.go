@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"syscall"
 )
 
 const journalFile = "replicas.journal"
@@ -91,7 +92,7 @@ func openJournal(dir string, panicked bool) (*journal, error) {
 	if err := replaceFile(path, whole); err != nil {
 		return nil, fmt.Errorf("write the journal of replicas: %w", err)
 	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|syscall.O_NOFOLLOW, 0)
 	if err != nil {
 		return nil, fmt.Errorf("open the journal of replicas: %w", err)
 	}

@@ -24,7 +24,7 @@ func makeDirectory(dir string, sync func(dir string) error) error {
 			return err
 		}
 	}
-	if err := os.MkdirAll(dir, 0o750); err != nil {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
 	return sync(parent)

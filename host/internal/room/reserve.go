@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -24,7 +25,7 @@ func (r Reserve) Needed(u Usage) bool { return u.Free < r.Size(u) }
 
 // Free removes the file, and reports whether there was one.
 func (r Reserve) Free() (bool, error) {
-	f, err := os.OpenFile(r.Path, os.O_WRONLY|os.O_TRUNC, 0)
+	f, err := os.OpenFile(r.Path, os.O_WRONLY|os.O_TRUNC|syscall.O_NOFOLLOW, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -48,7 +49,7 @@ func (r Reserve) Make(u Usage, line uint64) (bool, error) {
 	if u.Free < 3*size || u.Free >= line && u.Free-size < line {
 		return false, nil
 	}
-	f, err := os.OpenFile(r.Path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o640)
+	f, err := os.OpenFile(r.Path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC|syscall.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return false, fmt.Errorf("make the reserve: %w", err)
 	}
