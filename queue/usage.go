@@ -39,13 +39,13 @@ func (s *QueueStateMachine) Usage() Usage {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	c := &s.meta.Counters
-	records := c.Delayed + uint64(max(s.dedups.n, 0))
+	records := uint64(max(s.dedups.n, 0))
 	for _, g := range s.groups {
 		records += g.c.Retrying + g.c.Leased + g.c.Dead
 	}
 	return Usage{
 		Applied: s.meta.Applied, Bytes: c.Bytes, Groups: uint32(len(s.ids)),
-		OverheadBytes: c.Messages*messageCharge + c.Producers*producerCharge + records*recordCharge,
+		OverheadBytes: c.overheadBytes() + records*recordCharge,
 	}
 }
 
@@ -108,4 +108,30 @@ func (s *QueueStateMachine) Overdue(now Stamp) (overdue bool, err error) {
 		return found
 	}
 	return holds(kindDedupAge, now) || now > producerIdle && holds(kindProducerUse, now-producerIdle), nil
+}
+
+// AddPair adds one key and value of a partition's saved state. All pairs together give the partition's Usage. An error
+// wraps ErrCorrupt.
+func (u *Usage) AddPair(key, value []byte) error {
+	if len(key) == 0 {
+		return corruptf("an empty key")
+	}
+	switch key[0] {
+	case kindMeta:
+		var m metaValue
+		if err := m.decode(value); err != nil {
+			return err
+		}
+		u.Applied, u.Bytes = m.Applied, u.Bytes+m.Counters.Bytes
+		u.OverheadBytes += m.Counters.overheadBytes()
+	case kindGroup:
+		u.Groups++
+	case kindDedup, kindRetry, kindLease, kindDead:
+		u.OverheadBytes += recordCharge
+	}
+	return nil
+}
+
+func (c *Counters) overheadBytes() uint64 {
+	return c.Messages*messageCharge + c.Producers*producerCharge + c.Delayed*recordCharge
 }
