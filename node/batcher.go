@@ -2,9 +2,11 @@ package node
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/tierq/tierq/node/internal/intake"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -101,6 +103,9 @@ func (b *batcher) Publish(ctx context.Context, p queue.Publish, delays, ttls []t
 		if b.withdraw(pp) {
 			return publishOutcome{err: &code.Error{Code: code.DeadlineExceeded, Effect: code.EffectNone, Cause: ctx.Err()}}
 		}
+		// Raft still holds the messages. A caller that gives up must not get room for more.
+		release := intake.Retain(ctx)
+		go func() { <-pp.done; release() }()
 		return publishOutcome{err: code.Maybe(code.QuorumLost, ctx.Err(), "the publish was proposed but not confirmed in time: repeat it with the same producer id and seq")}
 	}
 }
@@ -111,7 +116,7 @@ func (b *batcher) withdraw(pp *pendingPublish) bool {
 	defer b.mu.Unlock()
 	for i, w := range b.waiting {
 		if w == pp {
-			b.waiting = append(b.waiting[:i], b.waiting[i+1:]...)
+			b.waiting = slices.Delete(b.waiting, i, i+1)
 			b.bytes -= pp.size
 			b.messages -= len(pp.publish.Messages)
 			return true

@@ -95,6 +95,9 @@ type Config struct {
 	// LowSpaceBytes is the free space of the data directory's disk below which publishes are refused with 0x4004 while
 	// consumers go on. Defaults to 1 GiB.
 	LowSpaceBytes uint64 `yaml:"low_space_bytes"`
+	// RequestBudgetBytes bounds the requests that the API holds at once; one tenant gets a quarter. Forwarded calls and
+	// answers each have as much again. Defaults to 256 MiB. Must be in [64 MiB, 1 TiB].
+	RequestBudgetBytes int `yaml:"request_budget_bytes"`
 	// Profile is what the host is tuned for: default or many-shards; the same on all hosts. Defaults to default.
 	Profile Profile `yaml:"profile"`
 	// Log is the least level that is logged: debug, info, warn or error. Defaults to info.
@@ -186,6 +189,9 @@ func (c *Config) Validate() error {
 	}
 	if c.Profile != ProfileDefault && c.Profile != ProfileManyShards {
 		bad("profile: %q: use default or many-shards", c.Profile)
+	}
+	if err := validateRequestBudget(c.RequestBudgetBytes); err != nil {
+		bad("%w", err)
 	}
 	if len(c.Hosts) == 0 {
 		bad("hosts: list every host of the fleet with id, role, raft, peer and api")

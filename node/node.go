@@ -25,6 +25,7 @@ import (
 	"github.com/tierq/tierq/host/peer/peerv1/peerv1connect"
 	"github.com/tierq/tierq/node/admin"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/intake"
 	"github.com/tierq/tierq/node/internal/openfiles"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/certs"
@@ -202,13 +203,16 @@ func (n *Node) serve(ls Listeners) {
 		count := func(c code.Code) { n.metrics.refused.WithLabelValues(c.String()).Inc() }
 		failed := newFailures(n.registry).reporter(n.log, workGiveBack,
 			"leases were not given back: they run out, which costs each message an attempt")
-		local := api.NewServer(api.Options{Backend: withLimits{n}, Logger: n.log, OnRefusal: count, OnFailure: failed})
+		publicGate, peerGate := n.openGates()
+		local := api.NewServer(api.Options{
+			Backend: withLimits{n}, Logger: n.log, OnRefusal: count, OnFailure: failed, Gate: peerGate,
+		})
 		local.Mount(api.Forwarded(n.raft.Peers()))
 		n.raft.Peers().Handle(peerv1connect.NewOutboxServiceHandler(exportService{n}))
 		backend := &withDefaultGroups{Backend: withLimits{n}, node: n}
 		public := api.NewServer(api.Options{
 			Backend: backend, Logger: n.log, Forward: api.ForwardTenant(n.raft.Peers().Client), Admit: n.admit,
-			OnForward: n.metrics.forwarded.Inc, OnRefusal: count, OnFailure: failed,
+			OnForward: n.metrics.forwarded.Inc, Gate: publicGate, OnRefusal: count, OnFailure: failed,
 		})
 		backend.ensure = public.EnsureDefaultGroup
 		mux := http.NewServeMux()
@@ -254,9 +258,10 @@ func newServer(h http.Handler) *http.Server {
 	p.SetHTTP1(true)
 	p.SetHTTP2(true)
 	p.SetUnencryptedHTTP2(true)
-	return &http.Server{Handler: h, Protocols: p, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
-		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: 4096, MaxReceiveBufferPerConnection: 8 << 20, MaxReceiveBufferPerStream: 4 << 20,
-			SendPingTimeout: pingAfter, PingTimeout: pingTimeout}}
+	s := &http.Server{Handler: h, Protocols: p, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
+		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: 4096, SendPingTimeout: pingAfter, PingTimeout: pingTimeout}}
+	intake.Bound(s)
+	return s
 }
 
 // APIAddr and AdminAddr are the bound addresses; nil without that listener.

@@ -7,6 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/node/internal/intake"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -20,7 +21,7 @@ func toConnect(err error) error {
 		return ce
 	}
 	e := asCode(err)
-	out := connect.NewError(connectCode(e), errors.New(e.Error()))
+	out := connect.NewError(connectCode(e), errors.New(plainText(e.Error())))
 	if d, derr := connect.NewErrorDetail(Detail(e)); derr == nil {
 		out.AddDetail(d)
 	}
@@ -50,7 +51,7 @@ func sentence(e *code.Error) string {
 	if e.Text == "" {
 		return e.Code.Info().Text
 	}
-	return e.Text
+	return plainText(e.Text)
 }
 
 // Detail is the wire form of an error.
@@ -82,6 +83,9 @@ func connectCode(e *code.Error) connect.Code {
 			return connect.CodeInternal
 		}
 		return connect.CodeDeadlineExceeded
+	}
+	if e.Cause == intake.ErrCompression {
+		return connect.CodeUnimplemented
 	}
 	switch e.Code {
 	case code.UnknownQueue, code.UnknownGroup, code.UnknownPartition, code.UnknownMessage, code.UnknownHost:

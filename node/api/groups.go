@@ -585,7 +585,7 @@ func startOf(s *tierqv1.Start) (queue.Start, error) {
 	case "time":
 		return queue.Start{Kind: queue.StartTime, At: s.GetUnixMs()}, nil
 	}
-	return queue.Start{}, code.New(code.InvalidArgument, "start.at: %q: use earliest, latest, address or time", s.GetAt())
+	return queue.Start{}, code.New(code.InvalidArgument, "start.at: %.32q: use earliest, latest, address or time", s.GetAt())
 }
 
 func groupConfig(c *tierqv1.GroupConfig) queue.GroupConfig {

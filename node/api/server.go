@@ -11,7 +11,9 @@ import (
 
 	"connectrpc.com/connect"
 	"go.uber.org/zap"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/node/internal/intake"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
@@ -19,8 +21,6 @@ import (
 
 // Bounds of a call.
 const (
-	// maxRequestBytes bounds a request's encoded bytes: the greatest message and room for its headers.
-	maxRequestBytes = 24 << 20
 	// defaultDeadline holds for calls without a deadline of their own, and longPollSlack is added to a receive's wait.
 	defaultDeadline = 10 * time.Second
 	longPollSlack   = 10 * time.Second
@@ -40,6 +40,7 @@ type Server struct {
 	forward Forward
 	log     *zap.Logger
 	turns   *turns
+	gate    *intake.Gate
 	// onForward and onRefusal count; they may be nil.
 	onForward func()
 	onRefusal func(code.Code)
@@ -65,6 +66,8 @@ type Options struct {
 	OnRefusal func(code.Code)
 	// OnFailure is told of leases that could not be given back for a consumer; it may be nil.
 	OnFailure func(ctx context.Context, queue string, err error)
+	// Gate is the budget of requests; nil makes one of the default size.
+	Gate *intake.Gate
 	// Admit may refuse the messages of a publish before anything is done with them; nil admits all.
 	Admit func(ctx context.Context, messages int) error
 }
@@ -73,6 +76,9 @@ type Options struct {
 func NewServer(o Options) *Server {
 	s := &Server{turns: new(turns), backend: o.Backend, forward: o.Forward, log: o.Logger, onForward: o.OnForward, onRefusal: o.OnRefusal, admit: o.Admit}
 	s.onFailure = o.OnFailure
+	if s.gate = o.Gate; s.gate == nil {
+		s.gate = intake.NewGate(intake.Options{})
+	}
 	if s.log == nil {
 		s.log = zap.NewNop()
 	}
@@ -90,10 +96,10 @@ func NewServer(o Options) *Server {
 
 // Mount registers the services on mux.
 func (s *Server) Mount(mux Mux) {
+	mux = gatedMux{mux, s.gate}
 	opts := []connect.HandlerOption{
-		connect.WithReadMaxBytes(maxRequestBytes),
 		connect.WithCompressMinBytes(math.MaxInt), // compressing answers costs more CPU than the network they save
-		connect.WithInterceptors(endWithCause{}, connect.UnaryInterceptorFunc(s.intercept)),
+		connect.WithInterceptors(endWithCause{}, serverStreams{s}, connect.UnaryInterceptorFunc(s.intercept)),
 	}
 	mux.Handle(tierqv1connect.NewQueueServiceHandler(queueService{s}, opts...))
 	mux.Handle(tierqv1connect.NewGroupServiceHandler(groupService{s}, opts...))
@@ -105,15 +111,10 @@ func (s *Server) Mount(mux Mux) {
 	mux.Handle(tierqv1connect.NewStreamServiceHandler(streamService{s}, opts...))
 }
 
-// intercept gives every call a deadline, every page its size, and every error its details.
+// intercept gives every page its size, and every error its details.
 func (s *Server) intercept(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
-		if _, ok := ctx.Deadline(); !ok {
-			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeout(ctx, deadlineOf(req.Any()))
-			defer cancel()
-		}
-		resp, err := next(ctx, req)
+		resp, err := serveUnary(ctx, req, next)
 		if err == nil {
 			cutPage(emptyAnswer(req.Header()), resp.Any())
 			return resp, nil
@@ -127,6 +128,22 @@ func (s *Server) intercept(next connect.UnaryFunc) connect.UnaryFunc {
 		}
 		return nil, toConnect(err)
 	}
+}
+
+// serveUnary reads a call's request, and serves it with a deadline.
+func serveUnary(ctx context.Context, req connect.AnyRequest, next connect.UnaryFunc) (connect.AnyResponse, error) {
+	msg := req.Any().(proto.Message)
+	hold, err := readUnary(ctx, msg)
+	if err != nil {
+		return nil, err
+	}
+	defer hold.Served()
+	if _, ok := ctx.Deadline(); !ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, deadlineOf(msg))
+		defer cancel()
+	}
+	return next(hold.Context(ctx), req)
 }
 
 func deadlineOf(req any) time.Duration {
@@ -188,7 +205,7 @@ const unreachedRetry = 50
 func forwardFailure(err error) error {
 	var ce *connect.Error
 	if errors.As(err, &ce) && len(ce.Details()) > 0 {
-		out := connect.NewError(ce.Code(), errors.New(ce.Message()))
+		out := connect.NewError(ce.Code(), errors.New(plainText(ce.Message())))
 		for _, d := range ce.Details() {
 			out.AddDetail(d)
 		}

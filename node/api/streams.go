@@ -16,6 +16,7 @@ import (
 
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 
+	"github.com/tierq/tierq/node/internal/intake"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/hands"
@@ -46,16 +47,23 @@ const (
 
 // PublishStream publishes in the order of the requests and answers in that order.
 func (s streamService) PublishStream(ctx context.Context, stream *connect.BidiStream[tierqv1.PublishRequest, tierqv1.PublishStreamResponse]) error {
-	type slot chan *tierqv1.PublishStreamResponse
-	order := make(chan slot, publishPipeline)
+	type outcome struct {
+		answer *tierqv1.PublishStreamResponse
+		hold   *intake.Hold
+	}
+	order := make(chan chan outcome, publishPipeline)
 	sent := make(chan error, 1)
 	go func() { // the only sender
 		var err error
 		for one := range order {
-			out := <-one
-			if err == nil {
-				err = stream.Send(out)
+			out, ok := <-one
+			if !ok {
+				continue
 			}
+			if err == nil {
+				err = stream.Send(out.answer)
+			}
+			out.hold.Release()
 		}
 		sent <- err
 	}()
@@ -64,17 +72,27 @@ func (s streamService) PublishStream(ctx context.Context, stream *connect.BidiSt
 	defer workers.Close()
 	var failed error
 	for {
-		req, err := stream.Receive()
+		one := make(chan outcome, 1)
+		order <- one // before the read, so that a full pipeline holds no further request
+		req, err := readStreamed[tierqv1.PublishRequest](ctx, s.Server)
 		if err != nil {
 			if !errors.Is(err, io.EOF) {
 				failed = err
 			}
+			close(one)
 			break
 		}
-		one := make(slot, 1)
-		order <- one
+		if req.refusal != nil {
+			one <- outcome{s.refusedPublish(req.refusal), req.hold}
+			continue
+		}
 		wg.Add(1)
-		s.publishOne(ctx, workers, req, func(out *tierqv1.PublishStreamResponse) { one <- out; wg.Done() })
+		hold := req.hold
+		s.publishOne(hold.Context(ctx), workers, req.msg, func(out *tierqv1.PublishStreamResponse) {
+			hold.Served()
+			one <- outcome{out, hold}
+			wg.Done()
+		})
 	}
 	wg.Wait()
 	close(order)
@@ -157,7 +175,7 @@ func detailOf(err error) *tierqv1.ErrorDetail {
 // Consume pushes deliveries and takes settles until the consumer closes its side, the home changes, or the context ends. After a
 // drain it only takes settles.
 func (s streamService) Consume(ctx context.Context, stream *connect.BidiStream[tierqv1.ConsumeRequest, tierqv1.ConsumeResponse]) error {
-	first, err := stream.Receive()
+	first, err := readOpening[tierqv1.ConsumeRequest](ctx, s.Server)
 	if err != nil {
 		return err
 	}
@@ -305,6 +323,7 @@ func (c *consumer) push(ctx context.Context) error {
 	empty := emptyAnswer(c.stream.RequestHeader())
 	for {
 		n, b, ok := c.awaitRoom()
+		intake.CallOf(ctx).AwaitReaders(ctx)
 		if !ok || ctx.Err() != nil {
 			return nil
 		}
@@ -472,14 +491,20 @@ func (c *consumer) read(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for {
-		req, err := c.stream.Receive()
+		in, err := readStreamed[tierqv1.ConsumeRequest](ctx, c.s.Server)
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		if err != nil {
 			return err
 		}
+		req := in.msg
+		if req.GetSettle() == nil {
+			in.hold.Release()
+		}
 		switch {
+		case in.refusal != nil && req.GetSettle() == nil: // No answer could name the request.
+			return c.s.endStream(in.refusal)
 		case req.GetDrain():
 			c.mu.Lock()
 			c.draining = true
@@ -499,7 +524,7 @@ func (c *consumer) read(ctx context.Context) error {
 			wg.Add(1)
 			go func() {
 				defer func() { <-slots; wg.Done() }()
-				c.settle(ctx, req.GetSettle(), hurry)
+				c.settle(ctx, in, hurry)
 			}()
 		default:
 			return code.New(code.InvalidArgument, "request: a stream is started once; then send settle, window or drain")
@@ -509,23 +534,37 @@ func (c *consumer) read(ctx context.Context) error {
 
 var settleKinds = map[string]SettleKind{"ack": SettleAck, "nack": SettleNack, "release": SettleRelease, "reject": SettleReject, "extend": SettleExtend}
 
-func (c *consumer) settle(ctx context.Context, m *tierqv1.ConsumeSettle, hurry bool) {
-	out := &tierqv1.ConsumeSettled{Id: m.GetId()}
-	results, err := c.settleResults(ctx, m, hurry)
-	if err != nil { // the whole call was refused: so is every receipt
-		e := asCode(err)
-		results = make([]*tierqv1.SettleResult, len(m.GetReceipts()))
-		for i := range results {
-			results[i] = &tierqv1.SettleResult{Code: uint32(e.Code), Name: e.Code.String(), Effect: effect(e.Effect)}
-			if i < maxSettle { // The refusal of too many receipts must not be larger than the request.
-				results[i].Text = sentence(e)
-			}
+// refuseSettle refuses each receipt of a settle. A settle with too many receipts has none here, and gets one result.
+// Only the first result explains a fault of the request.
+func refuseSettle(e *code.Error, receipts int) []*tierqv1.SettleResult {
+	if e.Code == code.BatchTooLarge {
+		receipts = 1
+	}
+	results, text := make([]*tierqv1.SettleResult, receipts), sentence(e)
+	for i := range results {
+		results[i] = &tierqv1.SettleResult{Code: uint32(e.Code), Name: e.Code.String(), Effect: effect(e.Effect)}
+		if i == 0 || e.Code != code.InvalidArgument {
+			results[i].Text = text
 		}
+	}
+	return results
+}
+
+func (c *consumer) settle(ctx context.Context, in streamed[*tierqv1.ConsumeRequest], hurry bool) {
+	defer in.hold.Release()
+	m, err := in.msg.GetSettle(), in.refusal
+	out := &tierqv1.ConsumeSettled{Id: m.GetId()}
+	if err == nil {
+		out.Results, err = c.settleResults(ctx, m, hurry)
+	}
+	if err != nil {
+		out.Results = refuseSettle(asCode(err), len(m.GetReceipts()))
 	}
 	if m.GetKind() != "extend" {
 		c.settled(m.GetReceipts())
 	}
-	out.Results = results
+	m.Reset() // The send may last, and the request is not charged meanwhile.
+	in.hold.Served()
 	// A failed send ends the stream at its reader.
 	_ = c.send(&tierqv1.ConsumeResponse{Response: &tierqv1.ConsumeResponse_Settled{Settled: out}})
 }
@@ -533,7 +572,7 @@ func (c *consumer) settle(ctx context.Context, m *tierqv1.ConsumeSettle, hurry b
 func (c *consumer) settleResults(ctx context.Context, m *tierqv1.ConsumeSettle, hurry bool) ([]*tierqv1.SettleResult, error) {
 	kind, ok := settleKinds[m.GetKind()]
 	if !ok {
-		return nil, code.New(code.InvalidArgument, "settle.kind: %q: use ack, nack, release, reject or extend", m.GetKind())
+		return nil, code.New(code.InvalidArgument, "settle.kind: use ack, nack, release, reject or extend")
 	}
 	if err := errors.Join(withinLease("settle.lease_ms", m.GetLeaseMs()), withinLease("settle.delay_ms", m.GetDelayMs())); err != nil {
 		return nil, err

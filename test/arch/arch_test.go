@@ -23,6 +23,9 @@ type rule struct {
 // rules is the whole table: a package that is not in it fails, and so does an arrow that is not in it.
 var rules = map[string]rule{
 	"node/internal/browser":             {},
+	"node/internal/budget":              {},
+	"node/internal/shape":               {},
+	"node/internal/intake":              {ours: []string{"queue/code", "node/internal/budget", "node/internal/shape"}},
 	"node/internal/openfiles":           {},
 	"queue/code":                        {},
 	"queue/api/tierq/v1":                {},
@@ -51,7 +54,7 @@ var rules = map[string]rule{
 	"host/faultnet":                     {dragonboat: true},
 	"host/peer/peerv1":                  {},
 	"host/peer/peerv1/peerv1connect":    {ours: []string{"host/peer/peerv1"}},
-	"node/api":                          {ours: []string{"queue", "queue/code", "queue/hands", "queue/api/...", "host/event", "host/peer"}},
+	"node/api":                          {ours: []string{"queue", "queue/code", "queue/hands", "queue/api/...", "host/event", "host/peer", "node/internal/intake", "node/internal/shape"}},
 	"node/admin":                        {ours: []string{"queue", "queue/code", "queue/api/...", "host/peer"}},
 	"node/backup":                       {ours: []string{"host", "host/catalog", "wal", "swarm", "queue", "queue/code", "queue/api/..."}},
 	"node/internal/usermodel":           {ours: []string{"queue/code", "queue/api/..."}},

@@ -1,0 +1,82 @@
+package api
+
+import (
+	"cmp"
+	"strings"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/tierq/tierq/node/internal/shape"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// maxStringBytes bounds the strings of a request before a handler, which may be stricter, sees or quotes them.
+const maxStringBytes = 255
+
+// listRule bounds a repeated field or map. cost is the memory of one element from its decoding to its result.
+type listRule struct {
+	count, cost int
+	code        code.Code
+}
+
+// listRules has a rule for the name of each repeated field and map in any request.
+var listRules = map[protoreflect.Name]listRule{
+	"messages":  {queue.MaxBatchMessages, 512, code.BatchTooLarge},
+	"headers":   {queue.MaxHeaders, 128, code.InvalidArgument},
+	"receipts":  {maxSettle, 256, code.BatchTooLarge},
+	"addresses": {maxDeadAddresses, 32, code.BatchTooLarge},
+	"delays_ms": {queue.MaxDelays, 16, code.InvalidArgument},
+	"roles":     {64, 32, code.InvalidArgument},
+}
+
+// ruleOf also bounds the pieces of a singular message, and a list that lacks a rule.
+func ruleOf(f protoreflect.FieldDescriptor) listRule {
+	return cmp.Or(listRules[f.Name()], listRule{maxSettle, 256, code.InvalidArgument})
+}
+
+func limitOf(f protoreflect.FieldDescriptor) shape.Limit {
+	rule := ruleOf(f)
+	l := shape.Limit{Count: rule.count, Cost: rule.cost}
+	switch {
+	case f.Kind() != protoreflect.StringKind:
+	case f.Name() == "receipts": // A bad receipt has a result of its own, which does not quote the receipt.
+	case f.FullName() == "tierq.v1.Header.name":
+		l.Bytes = queue.MaxHeaderBytes
+	default:
+		l.Bytes = maxStringBytes
+	}
+	return l
+}
+
+// refuseExcess gives a field above its limit the code that its handler has for a smaller excess.
+func refuseExcess(e *shape.Excess) *code.Error {
+	if e.Unit == "bytes" {
+		c := longStringCode(e.Field)
+		if c == code.InvalidArgument {
+			return code.New(c, "%s: more than %d bytes: shorten it", e.Path, e.Limit)
+		}
+		return code.New(c, "%s: more than %d bytes: %s", e.Path, e.Limit, code.InvalidName.Info().Text)
+	}
+	c := ruleOf(e.Field).code
+	if c == code.BatchTooLarge {
+		return code.New(c, "%v: split it", e)
+	}
+	return code.New(c, "%v", e)
+}
+
+func longStringCode(f protoreflect.FieldDescriptor) code.Code {
+	message := string(f.ContainingMessage().Name())
+	switch message + "." + string(f.Name()) {
+	case "CreateQueueRequest.name", "CreateGroupRequest.name", "SnapshotQueueRequest.name", "SaveShardRequest.queue",
+		"Restore.name", "Tenant.name":
+		return code.InvalidName
+	}
+	switch name := f.Name(); {
+	case name == "queue", name == "name" && strings.HasSuffix(message, "QueueRequest"):
+		return code.UnknownQueue
+	case name == "group", name == "name" && strings.HasSuffix(message, "GroupRequest"):
+		return code.UnknownGroup
+	}
+	return code.InvalidArgument
+}

@@ -1,0 +1,186 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+
+	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/shape"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// gatedMux registers services behind a gate. Their handlers read requests with readUnary or readStreamed, never
+// through Connect.
+type gatedMux struct {
+	next Mux
+	gate *intake.Gate
+}
+
+func (m gatedMux) Handle(pattern string, h http.Handler) {
+	procedures := proceduresOf(pattern)
+	m.next.Handle(pattern, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		p := procedures[r.URL.Path]
+		if p == nil {
+			http.NotFound(w, r)
+			return
+		}
+		m.gate.Serve(w, r, cmp.Or(TenantOf(r.Context()), "default"), p, h)
+	}))
+}
+
+// proceduresOf describes the procedures of the service at a path such as "/tierq.v1.QueueService/".
+func proceduresOf(path string) map[string]*intake.Procedure {
+	service, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(strings.Trim(path, "/")))
+	if err != nil {
+		panic("BUG: no service at " + path)
+	}
+	out := map[string]*intake.Procedure{}
+	methods := service.(protoreflect.ServiceDescriptor).Methods()
+	for i := range methods.Len() {
+		m := methods.Get(i)
+		p := &intake.Procedure{Shape: shape.Of(m.Input(), limitOf), Stream: m.IsStreamingClient(), Refuse: refuseExcess}
+		switch m.Input().Name() {
+		case "PublishRequest":
+			p.Publish = true
+		case "ConsumeRequest":
+			p.Identify = identifySettle
+		}
+		out[path+string(m.Name())] = p
+	}
+	return out
+}
+
+// readUnary reads the request of a unary call into msg, and finds room for an answer with stored messages.
+func readUnary(ctx context.Context, msg proto.Message) (*intake.Hold, error) {
+	hold, err := intake.CallOf(ctx).Receive(ctx, msg)
+	if err != nil {
+		return nil, err
+	}
+	switch msg.(type) {
+	case *tierqv1.ReceiveRequest: // A long poll holds nothing while it waits.
+		err = hold.ReserveAnswer(ctx, 0)
+		hold.Release()
+	case *tierqv1.BrowseRequest, *tierqv1.ListDeadLettersRequest, *tierqv1.ListDelayedRequest,
+		*tierqv1.ClaimIdleRequest:
+		err = hold.ReserveAnswer(ctx, intake.PageBytes)
+	}
+	if err == nil && ctx.Err() != nil {
+		err = &code.Error{Code: code.DeadlineExceeded, Effect: code.EffectNone, Cause: ctx.Err()}
+	}
+	return hold, err
+}
+
+// streamed is one request of a stream. If refusal is set, msg is incomplete and the stream can go on.
+type streamed[P any] struct {
+	msg     P
+	hold    *intake.Hold
+	refusal error
+}
+
+// readStreamed reads the next request of the stream that ctx belongs to. An error ends the stream: it is io.EOF or a
+// *connect.Error. Otherwise the caller must release the hold.
+func readStreamed[T any, P request[T]](ctx context.Context, s *Server) (streamed[P], error) {
+	call, r := intake.CallOf(ctx), streamed[P]{msg: new(T)}
+	r.hold, r.refusal = call.Receive(ctx, r.msg)
+	if err := orDismissal(ctx, nil); err != nil { // Requests may have been buffered when the door ended the stream.
+		r.hold.Release()
+		return r, err
+	}
+	if call.Ended() {
+		return r, s.endStream(r.refusal)
+	}
+	return r, nil
+}
+
+// readOpening reads the request that opens a stream of answers. The request is small, and stays without a charge.
+func readOpening[T any, P request[T]](ctx context.Context, s *Server) (P, error) {
+	r, err := readStreamed[T, P](ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	r.hold.Release()
+	return r.msg, s.endStream(r.refusal)
+}
+
+// serverStreams is an interceptor that reads the request of a call with a stream of answers.
+type serverStreams struct{ s *Server }
+
+func (serverStreams) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc { return next }
+
+func (serverStreams) WrapStreamingClient(next connect.StreamingClientFunc) connect.StreamingClientFunc {
+	return next
+}
+
+func (i serverStreams) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
+	return func(ctx context.Context, conn connect.StreamingHandlerConn) error {
+		return next(ctx, serverStream{conn, ctx, i.s})
+	}
+}
+
+type serverStream struct {
+	connect.StreamingHandlerConn
+	ctx context.Context
+	s   *Server
+}
+
+// Receive replaces the gate's empty message with the real one.
+func (c serverStream) Receive(msg any) error {
+	if err := c.StreamingHandlerConn.Receive(msg); err != nil {
+		return err
+	}
+	hold, err := intake.CallOf(c.ctx).Receive(c.ctx, msg.(proto.Message))
+	hold.Release()
+	return c.s.endStream(err)
+}
+
+// endStream counts and converts a refusal. Any other error stays as it is.
+func (s *Server) endStream(err error) error {
+	if e, ok := err.(*code.Error); ok {
+		s.onRefusal(e.Code)
+		return toConnect(e)
+	}
+	return err
+}
+
+// identifySettle copies the id of a settle whose receipts must not be built. An id that cannot be read is 0.
+func identifySettle(data []byte, isJSON bool, msg proto.Message) {
+	const settleField, idField = 2, 1
+	settle := new(tierqv1.ConsumeSettle)
+	if isJSON {
+		var outline struct{ Settle struct{ ID json.Number } }
+		_ = json.Unmarshal(data, &outline)
+		settle.Id, _ = strconv.ParseUint(outline.Settle.ID.String(), 10, 64)
+	} else {
+		inner, _ := protowire.ConsumeBytes(findField(data, settleField))
+		settle.Id, _ = protowire.ConsumeVarint(findField(inner, idField))
+	}
+	msg.(*tierqv1.ConsumeRequest).Request = &tierqv1.ConsumeRequest_Settle{Settle: settle}
+}
+
+// findField returns data from the first value of a field on, or nil.
+func findField(data []byte, want protowire.Number) []byte {
+	for {
+		number, wire, n := protowire.ConsumeTag(data)
+		if n < 0 || wire == protowire.StartGroupType {
+			return nil
+		}
+		if data = data[n:]; number == want {
+			return data
+		}
+		if n = protowire.ConsumeFieldValue(number, wire, data); n < 0 {
+			return nil
+		}
+		data = data[n:]
+	}
+}

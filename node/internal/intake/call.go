@@ -1,0 +1,127 @@
+package intake
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tierq/tierq/node/internal/shape"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// Procedure describes the requests of one procedure.
+type Procedure struct {
+	Shape *shape.Shape
+	// Stream is set if the client sends any number of messages, and Publish if they carry messages for a queue.
+	Stream, Publish bool
+	// Refuse words the refusal of a field above its limit.
+	Refuse func(*shape.Excess) *code.Error
+	// Identify, if set, is called in place of the decoder for a message with too many elements. It copies into msg
+	// what the answer needs to name the request. A message with a long string is then decoded, and refused too.
+	Identify func(data []byte, json bool, msg proto.Message)
+}
+
+// Call is one HTTP request behind a Gate.
+type Call struct {
+	gate       *Gate
+	procedure  *Procedure
+	tenant     string
+	conn       string
+	http1      bool
+	length     int64 // of the body; -1: unknown
+	fixedBytes int
+	format     format
+	body       body
+	writer     writer
+
+	prefix [prefixBytes]byte
+	skip   int64 // bytes of a refused message that are still to come
+	failed error // ends the reading
+	only   *Hold // of a call that has one message
+}
+
+type callKey struct{}
+
+// CallOf returns the call that ctx belongs to. ctx must come from Gate.Serve.
+func CallOf(ctx context.Context) *Call { return ctx.Value(callKey{}).(*Call) }
+
+// Serve passes a request to a Connect handler, whose interceptors or streams must read it with Call.Receive.
+func (g *Gate) Serve(w http.ResponseWriter, r *http.Request, tenant string, p *Procedure, next http.Handler) {
+	c := &Call{
+		gate: g, procedure: p, tenant: tenant, conn: r.RemoteAddr, http1: r.ProtoMajor == 1, length: r.ContentLength,
+		fixedBytes: messageBytes,
+	}
+	if !p.Stream {
+		c.fixedBytes = callBytes + headerBytes(r)
+	}
+	c.body.call, c.body.from = c, r.Body
+	c.writer.call, c.writer.ResponseWriter = c, w
+	if c.http1 {
+		c.setReadDeadline(time.Time{}) // The body's own deadline replaces the listener's.
+	}
+	inner := r.WithContext(context.WithValue(r.Context(), callKey{}, c))
+	c.format, c.failed = formatOf(inner)
+	inner.Body = io.NopCloser(strings.NewReader(c.format.emptyMessage()))
+	defer c.end()
+	next.ServeHTTP(&c.writer, inner)
+}
+
+func (c *Call) end() {
+	if c.only != nil {
+		c.only.Release()
+	}
+	c.body.watch.close()
+	if c.bodyLeft() {
+		c.writer.sendEarlyAnswer()
+	}
+	c.writer.watch.close()
+}
+
+// bodyLeft reports whether an HTTP/1 client may still be sending.
+func (c *Call) bodyLeft() bool { return c.http1 && c.length != 0 && !c.body.ended }
+
+func (c *Call) setReadDeadline(t time.Time) {
+	_ = http.NewResponseController(c.writer.ResponseWriter).SetReadDeadline(t) // It fails on a closed connection.
+}
+
+func (c *Call) poolFor(bytes int) *pool {
+	switch {
+	case bytes > smallBytes:
+		return &c.gate.large
+	case c.procedure.Publish:
+		return &c.gate.publishes
+	}
+	return &c.gate.calls
+}
+
+// unreadInMemory returns how much the server buffers while the rest of a message is not read.
+func (c *Call) unreadInMemory(rest int) int {
+	switch {
+	case c.http1:
+		return 0
+	case c.procedure.Stream && c.procedure.Publish: // The next messages follow.
+		return streamWindow
+	}
+	return min(rest, streamWindow)
+}
+
+// AwaitReaders returns once the tenant's unread answers leave room for more, or ctx has ended.
+func (c *Call) AwaitReaders(ctx context.Context) {
+	p := &c.gate.answers
+	for !p.Fits(c.tenant, 0) && ctx.Err() == nil && !p.Take(ctx, c.tenant, 0, 0, time.Minute) {
+	}
+}
+
+func headerBytes(r *http.Request) int {
+	n := len(r.RequestURI)
+	for name, values := range r.Header {
+		for _, v := range values {
+			n += len(name) + len(v) + 32 // as HTTP/2 counts a field
+		}
+	}
+	return n
+}

@@ -1,0 +1,88 @@
+package intake
+
+import (
+	"context"
+	"errors"
+	"regexp"
+
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tierq/tierq/node/internal/shape"
+)
+
+// maxUnknownBytes bounds the unknown fields that a request keeps for a newer host that it may be forwarded to. More
+// are dropped: a request is copied for each partition, and a long poll keeps its request without a charge.
+const maxUnknownBytes = 1 << 10
+
+func (c *Call) measure(data []byte) (shape.Size, error) {
+	if c.format.json {
+		return c.procedure.Shape.JSON(data)
+	}
+	return c.procedure.Shape.Binary(data)
+}
+
+// checkBeginning refuses a message whose first bytes break a limit.
+func (c *Call) checkBeginning(data []byte) error {
+	if c.procedure.Identify != nil {
+		return nil // The answer needs the whole message.
+	}
+	size, err := c.measure(data)
+	if excess, ok := errors.AsType[*shape.Excess](err); ok {
+		return c.procedure.Refuse(excess)
+	}
+	if size.Long != nil {
+		return c.procedure.Refuse(size.Long)
+	}
+	return nil
+}
+
+// decode counts, charges and builds a message. msg does not refer to data afterwards.
+func (c *Call) decode(ctx context.Context, h *Hold, data []byte, msg proto.Message) error {
+	if len(data) == 0 && c.format.enveloped {
+		return nil
+	}
+	p := c.procedure
+	size, err := c.measure(data)
+	switch excess, tooMany := errors.AsType[*shape.Excess](err); {
+	case tooMany:
+		if p.Identify != nil {
+			p.Identify(data, c.format.json, msg)
+		}
+		return p.Refuse(excess)
+	case err != nil:
+		return c.fail(c.undecodable(err))
+	case size.Long != nil && p.Identify == nil:
+		return p.Refuse(size.Long)
+	}
+	if err := h.resize(ctx, len(data)+size.Built, len(data), 0); err != nil {
+		return err
+	}
+	h.built = size.Built
+	if c.format.json {
+		err = protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(data, msg)
+	} else {
+		err = proto.UnmarshalOptions{DiscardUnknown: size.Unknown > maxUnknownBytes}.Unmarshal(data, msg)
+	}
+	if err != nil {
+		return c.fail(c.undecodable(err))
+	}
+	if size.Long != nil {
+		return p.Refuse(size.Long)
+	}
+	return nil
+}
+
+// jsonFault finds the position and the field in an error of protojson. The rest of the error quotes the input.
+var jsonFault = regexp.MustCompile(`^[^(]{0,32}(\(line \d+:\d+\)(: invalid value for \w+ field \w+)?)`)
+
+func (c *Call) undecodable(err error) error {
+	if !c.format.json {
+		return malformed("it is not this call's message in protobuf, or a string is not UTF-8")
+	}
+	why := "it is not this call's message in JSON"
+	if m := jsonFault.FindStringSubmatch(err.Error()); m != nil {
+		why += " " + m[1]
+	}
+	return malformed(why)
+}

@@ -1,0 +1,135 @@
+package intake
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/tierq/tierq/queue/code"
+)
+
+// retryAfterMs is the pause that a refusal for the budget asks for.
+const retryAfterMs = 100
+
+// Hold is the charge of one message. Its owner must call Release. Only Retain is safe for concurrent use.
+type Hold struct {
+	call   *Call
+	pool   *pool // nil: nothing is charged
+	bytes  int
+	built  int // the cost of the message's elements; the answer has a result for each
+	answer int // charged to the pool of answers
+	waited time.Duration
+	served bool
+	others atomic.Int32 // users of the request beside the owner; -1 after the last user
+}
+
+// resize sets the charge to the fixed one plus bytes. buffered is the memory that the message occupies so far, and
+// unread is how much the client may send meanwhile. A message above the share is charged the share, so it runs alone.
+func (h *Hold) resize(ctx context.Context, bytes, buffered, unread int) error {
+	c := h.call
+	p := c.poolFor(c.fixedBytes + bytes)
+	if h.pool == &c.gate.large {
+		p = h.pool
+	}
+	bytes = min(c.fixedBytes+bytes, p.Share())
+	switch {
+	case p == h.pool && bytes == h.bytes:
+	case p == h.pool && bytes < h.bytes:
+		p.Return(c.tenant, h.bytes-bytes)
+	case p == h.pool && p.Grow(c.tenant, bytes-h.bytes):
+	default:
+		h.returnRequest()
+		if err := h.take(ctx, p, bytes, buffered, unread); err != nil {
+			return err
+		}
+	}
+	h.pool, h.bytes = p, bytes
+	return nil
+}
+
+func (h *Hold) take(ctx context.Context, p *pool, bytes, buffered, unread int) error {
+	c := h.call
+	if p.TryTake(c.tenant, bytes) {
+		return nil
+	}
+	if unread = c.unreadInMemory(unread); c.gate.park(c.conn, unread) {
+		defer c.gate.park(c.conn, -unread)
+		began := time.Now()
+		ok := p.Take(ctx, c.tenant, bytes, c.fixedBytes+buffered+unread, patience-h.waited)
+		if h.waited += time.Since(began); ok {
+			return nil
+		}
+	}
+	p.refused.Add(1)
+	e := code.New(code.Backpressure, "the tenant has too many bytes in flight at this host (pool %q): "+
+		"repeat after a pause, do less at once, or raise request_budget_bytes", p.name)
+	e.RetryAfterMs = retryAfterMs
+	return e
+}
+
+// ReserveAnswer takes room for an answer of up to bytes before the answer is built. Zero bytes only wait for the
+// tenant's earlier answers to be read. The error is a BACKPRESSURE refusal.
+func (h *Hold) ReserveAnswer(ctx context.Context, bytes int) error {
+	p := &h.call.gate.answers
+	bytes = min(bytes, p.Share())
+	err := h.take(ctx, p, bytes, 0, 0)
+	if err == nil {
+		h.answer += bytes
+	}
+	return err
+}
+
+// Served gives the request's bytes back, and charges the answer until Release. A client that does not read its
+// answers then holds up no other request.
+func (h *Hold) Served() {
+	if h.served {
+		return
+	}
+	h.served = true
+	h.leave()
+	h.answer += h.built
+	h.call.gate.answers.Force(h.call.tenant, h.built)
+}
+
+// Release gives everything back. It may be called more than once.
+func (h *Hold) Release() {
+	if !h.served {
+		h.served = true
+		h.leave()
+	}
+	if h.answer > 0 {
+		h.call.gate.answers.Return(h.call.tenant, h.answer)
+		h.answer = 0
+	}
+}
+
+func (h *Hold) leave() {
+	if h.others.Add(-1) < 0 {
+		h.returnRequest()
+	}
+}
+
+func (h *Hold) returnRequest() {
+	if h.pool != nil {
+		h.pool.Return(h.call.tenant, h.bytes)
+		h.pool, h.bytes = nil, 0
+	}
+}
+
+type holdKey struct{}
+
+// Context returns a context in which Retain finds h.
+func (h *Hold) Context(ctx context.Context) context.Context {
+	return context.WithValue(ctx, holdKey{}, h)
+}
+
+// Retain keeps the request of ctx charged until release is called, for work that goes on after its caller has left.
+// It must be called while the request is being served. It does nothing if ctx has no request.
+func Retain(ctx context.Context) (release func()) {
+	h, ok := ctx.Value(holdKey{}).(*Hold)
+	if !ok {
+		return func() {}
+	}
+	h.others.Add(1)
+	return h.leave
+}
