@@ -56,6 +56,9 @@ type Options struct {
 	ProposeTimeout time.Duration
 	// MaxWaiters bounds the parked receives of one group. Defaults to 10,000.
 	MaxWaiters int
+	// Account returns the account that a group is charged to, whenever this process begins to serve the group.
+	// Defaults to no bounds but those of each group.
+	Account func() *Account
 	// Logger gets state changes and faults. Defaults to none.
 	Logger *zap.Logger
 	// Rand gives the jitter of redeliveries. Safe for concurrent use. Defaults to math/rand/v2.
@@ -79,6 +82,8 @@ type ReceiveRequest struct {
 	// consumers` go by. "" is anonymous: only the group's limit holds, and a group with a single active consumer
 	// refuses it.
 	Consumer string
+	// Patient spends all of Wait at the lease quota. Other receives are refused there after a moment.
+	Patient bool
 }
 
 // Delivery is one message under one lease.

@@ -13,6 +13,8 @@
 //   - Keeper: all groups of one shard on this host. It drives the ledgers: calls of consumers, what the apply
 //     goroutine tells, timers, reads and proposals.
 //
+// A Budget bounds the leases and the look-ahead of all ledgers of a host, and of each tenant.
+//
 // The package does not know Raft, hosts, or listeners: it is given a Reader of applied state, a function that
 // proposes, one that asks a ReadIndex, and the clocks.
 //

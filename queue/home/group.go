@@ -41,6 +41,7 @@ type group struct {
 	failure    error // why the last command was not queued; nil: it was
 	timer      *time.Timer
 	timerAt    time.Duration
+	refuseAt   time.Duration // when receives that wait for the lease quota are refused; 0: none waits
 	changed    chan struct{} // closed at the next pump; nil: nobody waits for it
 }
 
@@ -73,7 +74,9 @@ func (g *group) pump() {
 		l.runOut(now, stamp)
 		l.recordDue(now, stamp)
 		g.flush(l, now, stamp)
-		again = min(again, l.nextEvent(now, stamp, g.waiters.n > 0))
+		again = min(again, g.refuseStarved(now), l.nextEvent(now, stamp, g.waiters.n > 0))
+		l.peak = max(l.peak, len(l.tracked))
+		l.share.report(l.leased, len(l.tracked), g.starved())
 	}
 	g.arm(again, now)
 	g.announce()
@@ -137,6 +140,7 @@ func (g *group) remove() {
 func (g *group) endLedger(refusal code.Code, decisive bool) {
 	if g.led != nil {
 		g.led.end(refusal, decisive)
+		g.led.share.report(0, 0, false)
 		g.led = nil
 	}
 }
@@ -216,6 +220,9 @@ func (g *group) prepare() (again time.Duration, ok bool) {
 		return g.obtain(), false
 	}
 	if g.led == nil {
+		if g.k.ctx.Err() != nil {
+			return never, false // Nobody would end the ledger, and return its share.
+		}
 		stamp := g.k.o.Stamp()
 		if stamp == 0 {
 			return g.k.o.Boot() + time.Second, false // recorded deadlines cannot be told from those that are over
@@ -234,7 +241,8 @@ func (g *group) prepare() (again time.Duration, ok bool) {
 
 // build makes the ledger of the present epoch from the state, which includes its Home, at a stamp that is not 0.
 func (g *group) build(stamp queue.Stamp) error {
-	l, err := newLedger(g.k.o.Reader, &g.k.marks, g.info, g.k.o.Reader.Meta().Options, g.k.o.Rand, g.k.o.Boot(), stamp)
+	l, err := newLedger(g.k.o.Reader, &g.k.marks, g.info, g.k.o.Reader.Meta().Options, g.k.o.Rand, g.k.o.Boot(), stamp,
+		g.charge)
 	if err != nil {
 		return err
 	}
@@ -257,6 +265,7 @@ func (g *group) handOut() (again time.Duration) {
 		again = min(again, at)
 		switch {
 		case served:
+			g.refuseAt = 0
 			g.waiters.remove(w)
 		case w.why != ownLimit && w.why != standby:
 			g.why, w.why = w.why, nothing

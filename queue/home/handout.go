@@ -26,6 +26,7 @@ const (
 	gated                        // something is ready, but the home may not start deliveries
 	overtracked                  // the look-ahead is used up by retrying and blocked messages
 	reading                      // the end of what may be ready is not reached
+	overQuota                    // something is ready, but the tenant or the host holds all the leases that it may
 )
 
 // take leases ready messages to one consumer and appends them to out. Each is in the ledger, leased, when take
@@ -57,6 +58,12 @@ func (l *Ledger) take(t take, now time.Duration, stamp queue.Stamp, out []Delive
 		}
 		if !ok {
 			continue
+		}
+		if len(out) == before { // Only a group that has a message asks for leases.
+			if n = l.share.acquire(l.leased, n); n == 0 {
+				l.putBack(e)
+				return out, overQuota, nil
+			}
 		}
 		size := m.Bytes()
 		if len(out) > before && bytes+size > t.maxBytes {

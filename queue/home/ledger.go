@@ -63,6 +63,10 @@ type Ledger struct {
 	marks  *marks
 	random func() uint64
 
+	share  *share        // nil: no budget
+	picked time.Duration // when a message was last asked for
+	peak   int           // of len(tracked), since the last compaction
+
 	id    queue.GroupID
 	epoch queue.Epoch
 	start queue.Address
@@ -114,9 +118,9 @@ type Ledger struct {
 type counters struct{ handed, acked, failed, dead uint64 }
 
 // newLedger builds the ledger of a group whose Home for this process is applied. The group must have been read
-// after that apply, and this is called after it.
+// after that apply, and this is called after it. Each of setup runs before anything is read.
 func newLedger(r queue.Reader, m *marks, g queue.GroupInfo, o queue.QueueOptions, random func() uint64,
-	now time.Duration, stamp queue.Stamp) (*Ledger, error) {
+	now time.Duration, stamp queue.Stamp, setup ...func(*Ledger)) (*Ledger, error) {
 	l := &Ledger{
 		reader: r, marks: m, random: random,
 		id: g.ID, epoch: g.Epoch, start: g.Start, cfg: policy(g.Config), keyed: o.Ordering == queue.OrderKey,
@@ -128,22 +132,31 @@ func newLedger(r queue.Reader, m *marks, g queue.GroupInfo, o queue.QueueOptions
 	l.dueSeen, l.disorderSeen, l.delayedSeen = m.delayed.Load(), m.disorder.Load(), l.delayedMark()
 	l.expiredSeen = m.expired.Load()
 	m.noteLast(r.Meta().Last)
+	for _, f := range setup {
+		f(l)
+	}
+	return l, l.readRetrying(g, now, stamp)
+}
+
+// readRetrying tracks the recorded leases, and the retrying messages that the budget has room for. The scans find the
+// others.
+func (l *Ledger) readRetrying(g queue.GroupInfo, now time.Duration, stamp queue.Stamp) error {
 	if l.keyed && g.Counters.Leased == 0 {
-		return l, nil // the scan meets retrying messages at their place in their key
+		return nil // the scan meets retrying messages at their place in their key
 	}
 	for from := queue.Address(0); ; {
-		page, next, err := r.Retrying(l.id, from, readAhead)
+		page, next, err := l.reader.Retrying(l.id, from, readAhead)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		for i := range page {
 			// With key order a message that is out blocks its key, so it is known before the scan meets the others.
-			if !l.keyed || page[i].HasLease {
+			if page[i].HasLease || !l.keyed && l.pressure() == relaxed {
 				l.discover(&page[i], now, stamp)
 			}
 		}
 		if next == 0 {
-			return l, nil
+			return nil
 		}
 		from = next
 	}

@@ -294,6 +294,7 @@ func (w *ledgerWorld) actions() map[string]func(*rapid.T) {
 	acts := map[string]func(*rapid.T){
 		"":        func(t *rapid.T) { w.t = t; require.NoError(t, w.led.Check()) },
 		"enqueue": step(func() { w.enqueue(draw(1, 4, "messages")) }),
+		"trim":    step(func() { w.led.shed(); w.led.compact() }),
 		"time":    step(func() { w.pass(draw(1, 3000, "ms")) }),
 		"receive": step(func() {
 			w.receive([]string{"", "x", "y"}[draw(0, 2, "consumer")], draw(1, 5, "max"), time.Duration(draw(0, 4000, "lease"))*time.Millisecond)

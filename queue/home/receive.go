@@ -15,6 +15,7 @@ type waiter struct {
 	take       take
 	leaseSet   bool
 	short      bool // does not wait for messages, only for the home lease
+	patient    bool // waits for the lease quota too
 	why        hindrance
 	finished   bool
 	ch         chan struct{} // closed when finished; nil: nobody is parked on it
@@ -40,6 +41,7 @@ type waiters struct {
 	first, last *waiter
 	n           int
 	shorts      int
+	patient     int
 }
 
 func (l *waiters) add(w *waiter) {
@@ -51,6 +53,9 @@ func (l *waiters) add(w *waiter) {
 	}
 	l.last = w
 	l.n++
+	if w.patient {
+		l.patient++
+	}
 	if w.short {
 		l.shorts++
 	}
@@ -69,6 +74,9 @@ func (l *waiters) remove(w *waiter) {
 	}
 	w.prev, w.next = nil, nil
 	l.n--
+	if w.patient {
+		l.patient--
+	}
 	if w.short {
 		l.shorts--
 	}
@@ -92,7 +100,7 @@ func (l *waiters) failAll(err error) {
 //	NotOwner          this replica is not the group's home: HomeOf says who is; at once, also while waiting
 //	InvalidArgument   a field is out of bounds, or a single active consumer has no name
 //	MaxWaitingPulls   too many receives wait already
-//	ConsumerLimit     the wait ended with the group's or the consumer's in-flight limit reached
+//	ConsumerLimit     the wait ended with the group's or the consumer's in-flight limit reached, or the lease quota is
 //	GroupPaused       the wait ended with the group or queue paused
 //	ReadOnlyDegraded, NoLeader …  the wait ended without the home lease: the shard has no quorum
 //	DeadlineExceeded  ctx ended
@@ -108,7 +116,7 @@ func (k *Keeper) Receive(ctx context.Context, group string, req ReceiveRequest) 
 		return nil, err
 	}
 	w := &waiter{
-		ctx: ctx, leaseSet: req.HasLease, short: req.Wait == 0,
+		ctx: ctx, leaseSet: req.HasLease, short: req.Wait == 0, patient: req.Patient,
 		take: take{max: max(req.Max, 1), maxBytes: req.MaxBytes, lease: req.Lease, consumer: req.Consumer},
 	}
 	if w.take.maxBytes == 0 {
@@ -218,6 +226,10 @@ func (g *group) reason(w *waiter) error {
 	switch why {
 	case limited, ownLimit:
 		return code.New(code.ConsumerLimit, "")
+	case overQuota:
+		if g.led != nil {
+			return g.led.share.account.refusal()
+		}
 	case paused:
 		return code.New(code.GroupPaused, "group %q or its queue is paused: resume it", g.info.Name)
 	case gated:

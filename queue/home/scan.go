@@ -16,7 +16,7 @@ import (
 //
 // It reads a bounded number of pages; unread says that it stopped there, and the caller should come again.
 func (l *Ledger) pick(now time.Duration, stamp queue.Stamp) (*entry, error) {
-	l.unread = false
+	l.unread, l.picked = false, now
 	for pages := 0; ; pages++ {
 		if e := l.timed.peek(); e != nil && e.wake() <= stamp {
 			l.timed.remove(e)
@@ -58,7 +58,7 @@ func (l *Ledger) full() bool {
 	if l.keyed {
 		bound = lookAheadKeyed
 	}
-	return len(l.tracked)-l.leased >= bound
+	return len(l.tracked)-l.leased >= bound || len(l.tracked) >= shortPage && l.pressure() == exhausted
 }
 
 // readAhead reads one more page of the scan; false when there is nothing to read now.
@@ -100,9 +100,9 @@ type undelayed interface {
 // scanPage reads from the scan on. Without key order the page may leave out delayed messages.
 func (l *Ledger) scanPage() ([]queue.Deliverable, queue.Address, error) {
 	if r, ok := l.reader.(undelayed); ok && !l.keyed {
-		return r.Undelayed(l.id, l.scan, readAhead)
+		return r.Undelayed(l.id, l.scan, l.pageSize())
 	}
-	return l.reader.Deliverables(l.id, l.scan, readAhead, true)
+	return l.reader.Deliverables(l.id, l.scan, l.pageSize(), true)
 }
 
 // readDue reads delayed messages that have become due into their buffer, when it is empty.
@@ -143,8 +143,8 @@ func (l *Ledger) beginSweep(now time.Duration) {
 }
 
 func (l *Ledger) readDuePage(now time.Duration, stamp queue.Stamp) error {
-	clock := l.reader.Meta().Clock
-	keys, err := l.reader.Due(l.dueAfter, stamp, readAhead)
+	clock, size := l.reader.Meta().Clock, l.pageSize()
+	keys, err := l.reader.Due(l.dueAfter, stamp, size)
 	if err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func (l *Ledger) readDuePage(now time.Duration, stamp queue.Stamp) error {
 	}
 	l.clockSeen = clock
 	l.swept += len(keys)
-	if len(keys) == readAhead {
+	if len(keys) == size {
 		return nil
 	}
 	next, any, err := l.reader.NextDue(l.dueAfter)

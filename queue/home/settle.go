@@ -498,6 +498,9 @@ func (l *Ledger) nextEvent(now time.Duration, stamp queue.Stamp, waiting bool) t
 		}
 		at = min(at, own)
 	}
+	if l.share != nil && l.leased > 0 && len(l.recheck) > 0 {
+		return now // Other groups may wait for the leases of purged messages.
+	}
 	if !waiting {
 		return at
 	}

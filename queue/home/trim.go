@@ -1,0 +1,85 @@
+package home
+
+import (
+	"maps"
+	"time"
+
+	"github.com/tierq/tierq/queue"
+)
+
+const (
+	// shortPage is how many messages a ledger reads at once under pressure.
+	shortPage = 16
+	// idleAfter is how long nobody must have asked a ledger for a message before the ledger counts as idle.
+	idleAfter = 5 * time.Second
+)
+
+// Trim gives back what groups hold without need: leases of purged messages, the look-ahead of idle groups while the
+// budget is tight, and the capacity left by a burst. Call Trim about once a second if Options.Account is set.
+func (k *Keeper) Trim() {
+	for _, g := range k.list(nil) {
+		g.mu.Lock()
+		g.trim()
+		g.mu.Unlock()
+	}
+}
+
+func (g *group) trim() {
+	l := g.led
+	if l == nil {
+		return
+	}
+	idle := g.k.o.Boot()-l.picked >= idleAfter && (g.waiters.n == 0 || g.why == paused)
+	shed := idle && len(l.tracked) > l.leased && l.pressure() >= tight
+	if shed {
+		l.shed()
+	}
+	if l.peak > 4*max(len(l.tracked), shortPage) {
+		l.compact()
+	}
+	if shed || l.leased > 0 && l.outdated() || g.waiters.n > 0 && g.why == overtracked {
+		g.pump()
+	}
+}
+
+func (l *Ledger) pressure() pressure { return l.share.pressure(len(l.tracked)) }
+
+// pageSize is how many messages the next read may bring.
+func (l *Ledger) pageSize() int {
+	if l.pressure() >= tight {
+		return shortPage
+	}
+	return readAhead
+}
+
+// shed forgets the messages that only wait, and turns the scans back so that they find these messages again.
+func (l *Ledger) shed() {
+	for _, e := range l.tracked {
+		if l.keyed && e.round > 0 {
+			return // Only the ledger knows the place of a redriven message in its key.
+		}
+	}
+	for _, e := range l.tracked {
+		if !e.live && e.resolved() {
+			l.scan = min(l.scan, e.address)
+			l.drop(e)
+		}
+	}
+	l.dueAfter, l.dueAt = queue.DelayedKey{}, 0
+}
+
+// compact reallocates the ledger's maps and slices, which never shrink by themselves.
+func (l *Ledger) compact() {
+	l.tracked = maps.Collect(maps.All(l.tracked))
+	l.chains = maps.Collect(maps.All(l.chains))
+	l.holders = maps.Collect(maps.All(l.holders))
+	l.timed.items, l.leases.items = refit(l.timed.items), refit(l.leases.items)
+	l.acks.waiting, l.expires.waiting = refit(l.acks.waiting), refit(l.expires.waiting)
+	l.recheck = refit(l.recheck)
+	for _, b := range [...]*buffer{&l.fresh, &l.due} {
+		b.items, b.head = refit(b.items[b.head:]), 0
+	}
+	l.peak = len(l.tracked)
+}
+
+func refit[T any](s []T) []T { return append([]T(nil), s...) }
