@@ -9,8 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue/code"
@@ -22,13 +20,13 @@ type access struct {
 	operator *[sha256.Size]byte // hash of the operator's token of the configuration; nil: none
 
 	mu    sync.Mutex
-	rates map[string]*rate.Limiter // by tenant
-	bytes map[string]*byteQuota    // by tenant
+	rates map[string]*publishRate // by tenant
+	bytes map[string]*byteQuota   // by tenant
 }
 
 // openAccess reads what the configuration says about tokens.
 func openAccess(c *AuthConfig) (*access, error) {
-	a := &access{rates: map[string]*rate.Limiter{}, bytes: map[string]*byteQuota{}}
+	a := &access{rates: map[string]*publishRate{}, bytes: map[string]*byteQuota{}}
 	if c == nil {
 		return a, nil
 	}
@@ -54,7 +52,7 @@ func NewOperatorToken() string {
 	return text
 }
 
-// admit takes messages from the rate of ctx's tenant. A batch that is larger than a second's worth passes when a second's worth is there.
+// admit takes messages from the rate of ctx's tenant.
 func (n *Node) admit(ctx context.Context, messages int) error {
 	tenant := api.TenantOf(ctx)
 	if tenant == "" {
@@ -64,22 +62,20 @@ func (n *Node) admit(ctx context.Context, messages int) error {
 	if err := n.admitBytes(t); err != nil || t.PublishRate == 0 {
 		return err
 	}
-	r := n.access.limiter(tenant, t.PublishRate).ReserveN(time.Now(), min(messages, int(t.PublishRate)))
-	wait := r.Delay()
+	wait := n.access.limiter(tenant, t.PublishRate).take(messages, time.Now())
 	if wait == 0 {
 		return nil
 	}
-	r.Cancel()
 	return &code.Error{Code: code.RateLimited, Effect: code.EffectNone, RetryAfterMs: uint32(min(wait.Milliseconds()+1, 60_000)),
-		Text: fmt.Sprintf("the tenant may publish %d messages a second through each host: slow down, or raise the quota with `tierq tenant put`", t.PublishRate)}
+		Text: fmt.Sprintf("the tenant may publish %d messages a second through each host: slow down, or raise the quota with `tierq tenant put --publish-rate`", t.PublishRate)}
 }
 
-func (a *access) limiter(tenant string, perSecond uint32) *rate.Limiter {
+func (a *access) limiter(tenant string, perSecond uint32) *publishRate {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	l := a.rates[tenant]
-	if l == nil || l.Burst() != int(perSecond) {
-		l = rate.NewLimiter(rate.Limit(perSecond), int(perSecond))
+	if l == nil || l.perSecond != float64(perSecond) {
+		l = &publishRate{perSecond: float64(perSecond)}
 		a.rates[tenant] = l
 	}
 	return l
@@ -90,7 +86,7 @@ func (a *access) keepTenants(v *catalog.View) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	gone := func(name string) bool { _, ok := v.Tenant(name); return !ok && name != catalog.DefaultTenant }
-	maps.DeleteFunc(a.rates, func(name string, _ *rate.Limiter) bool { return gone(name) })
+	maps.DeleteFunc(a.rates, func(name string, _ *publishRate) bool { return gone(name) })
 	maps.DeleteFunc(a.bytes, func(name string, _ *byteQuota) bool { return gone(name) })
 }
 
@@ -109,17 +105,7 @@ func (n *Node) ListTenants(ctx context.Context) ([]api.TenantInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	info := func(t catalog.Tenant) api.TenantInfo {
-		return api.TenantInfo{Name: t.Name, MaxQueues: t.MaxQueues, PublishRate: t.PublishRate, Queues: uint32(len(v.Queues(t.Name))), MaxBytes: t.MaxBytes, StoredBytes: n.tenantBytes(v, t.Name)}
-	}
-	var out []api.TenantInfo
-	if t, _ := v.Tenant(catalog.DefaultTenant); t.ID == 0 {
-		out = append(out, info(t))
-	}
-	for _, t := range v.Tenants() {
-		out = append(out, info(t))
-	}
-	return out, nil
+	return n.tenantInfos(v, n.askUses(ctx, v)), nil
 }
 
 // PutTenant implements api.Access.
@@ -130,7 +116,14 @@ func (n *Node) PutTenant(ctx context.Context, t api.TenantInfo) error {
 			return err
 		}
 		have, _ := v.Tenant(t.Name)
-		err = n.change(ctx, &catalog.PutTenant{Tenant: catalog.Tenant{Name: t.Name, MaxQueues: t.MaxQueues, PublishRate: t.PublishRate, MaxBytes: t.MaxBytes, Version: have.Version}})
+		limits := catalog.Limits{
+			MaxPartitions: t.Partitions.Or(have.Limits.MaxPartitions), MaxGroups: t.Groups.Or(have.Limits.MaxGroups),
+			MaxLeases: t.Leases.Or(have.Limits.MaxLeases), MaxStreams: t.Streams.Or(have.Limits.MaxStreams),
+		}
+		err = n.change(ctx, &catalog.PutTenant{Tenant: catalog.Tenant{
+			Name: t.Name, MaxQueues: t.MaxQueues, PublishRate: t.PublishRate, MaxBytes: t.MaxBytes, Limits: limits,
+			Version: have.Version,
+		}})
 		if !isCode(err, code.MutationFenced) || try == fencedTries {
 			return err
 		}

@@ -440,6 +440,7 @@ func (n *Node) CreateGroup(ctx context.Context, r api.CreateGroup) (api.GroupInf
 	if err != nil {
 		return api.GroupInfo{}, err
 	}
+	n.groupsChanged(ctx, d)
 	return n.groupInfo(q.Name, d, g), nil
 }
 
@@ -515,6 +516,9 @@ func (n *Node) DeleteGroup(ctx context.Context, name string, p api.Partition, gr
 		}
 	}
 	_, err = d.proposed(ctx, &queue.Group{Stamp: d.raft.Stamp(), Op: queue.GroupDelete, OperationID: operation(0), ID: g.ID, ExpectedEpoch: g.Epoch})
+	if err == nil {
+		n.groupsChanged(ctx, d)
+	}
 	return err
 }
 
@@ -545,7 +549,9 @@ func (n *Node) MoveGroup(ctx context.Context, name string, p api.Partition, grou
 	switch host, ok := d.hostOf(g.Home); {
 	case g.Home == to:
 	case g.Home == d.self:
-		err = d.keeper.Move(ctx, group, to)
+		if err = n.admitMove(ctx, d, g, toHost); err == nil {
+			err = d.keeper.Move(ctx, group, to)
+		}
 	case ok && n.Alive(host):
 		return api.GroupInfo{}, n.elsewhere(host, &code.Error{Code: code.NotOwner, Effect: code.EffectNone})
 	default:
@@ -575,19 +581,15 @@ func (n *Node) Receive(ctx context.Context, r api.Receive) ([]api.Delivery, queu
 	name := r.Group
 	g, err := d.group(ctx, name)
 	if isCode(err, code.UnknownGroup) && name == api.DefaultGroup {
-		home := d.self // of several partitions the homes are spread, or one host would serve them all
-		if len(q.Shards) > 1 {
-			home = 0
-		}
-		g, err = d.createGroup(ctx, name, queue.GroupConfig{}, queue.Start{}, home, operation(0))
-		if isCode(err, code.GroupExistsMismatch) || isCode(err, code.MutationFenced) {
-			g, err = d.group(ctx, name)
-		}
+		g, err = n.createDefaultGroup(ctx, q, d)
 	}
 	if err != nil {
 		return nil, 0, err
 	}
 	req := home.ReceiveRequest{Max: r.Max, MaxBytes: r.MaxBytes, Wait: r.Wait, Consumer: r.Consumer}
+	if s := seatOf(ctx); s != nil {
+		req.Patient = s.stream
+	}
 	if r.Lease != nil {
 		req.Lease, req.HasLease = *r.Lease, true
 	}

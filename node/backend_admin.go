@@ -216,7 +216,7 @@ func (n *Node) PauseQueue(ctx context.Context, name string, paused bool) (api.Qu
 		if err != nil {
 			return api.QueueInfo{}, err
 		}
-		q, ok := v.Queue(api.TenantOf(ctx), name)
+		q, ok := queueIn(ctx, v, name)
 		if !ok {
 			return api.QueueInfo{}, code.New(code.UnknownQueue, "queue %q does not exist: create it with `tierq queue create %s`", name, name)
 		}

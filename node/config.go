@@ -98,6 +98,8 @@ type Config struct {
 	// RequestBudgetBytes bounds the requests that the API holds at once; one tenant gets a quarter. Forwarded calls and
 	// answers each have as much again. Defaults to 256 MiB. Must be in [64 MiB, 1 TiB].
 	RequestBudgetBytes int `yaml:"request_budget_bytes"`
+	// Bounds limit the leases, streams and groups of all tenants together.
+	Bounds Bounds `yaml:"bounds"`
 	// Profile is what the host is tuned for: default or many-shards; the same on all hosts. Defaults to default.
 	Profile Profile `yaml:"profile"`
 	// Log is the least level that is logged: debug, info, warn or error. Defaults to info.

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
 )
 
 // defaultGroupRetry is how long receives leave a queue alone after a partition did not take the default group.
@@ -35,6 +37,9 @@ func (b *withDefaultGroups) Receive(ctx context.Context, r api.Receive) ([]api.D
 	if r.Group == api.DefaultGroup {
 		if q, err := b.node.queueByName(ctx, r.Queue); err == nil && len(q.Shards) > 1 {
 			b.complete(ctx, q, r.Partition)
+			if err := b.refuseGroupless(ctx, q, r.Partition); err != nil {
+				return nil, 0, err
+			}
 		}
 	}
 	return b.Backend.Receive(ctx, r)
@@ -58,7 +63,13 @@ func (b *withDefaultGroups) complete(ctx context.Context, q catalog.Queue, p api
 	if b.unchanged(g, asked) || time.Since(g.failedAt) < defaultGroupRetry {
 		return
 	}
-	ctx, cancel := briefly(ctx)
+	done, err := b.node.admitGroup(ctx, q, nil, api.DefaultGroup)
+	if err != nil {
+		g.failedAt = time.Now()
+		return
+	}
+	defer done()
+	ctx, cancel := briefly(context.WithValue(ctx, reservedKey{}, true))
 	defer cancel()
 	var calls sync.WaitGroup
 	var failed atomic.Bool
@@ -74,6 +85,41 @@ func (b *withDefaultGroups) complete(ctx context.Context, q catalog.Queue, p api
 	for _, shard := range q.Shards {
 		g.seen[shard], _ = b.local(shard)
 	}
+}
+
+// refuseGroupless returns the quota's refusal to a receive over all partitions if none of them here has the group. The
+// receive would take the refusals of its parts for an empty queue.
+func (b *withDefaultGroups) refuseGroupless(ctx context.Context, q catalog.Queue, p api.Partition) error {
+	if p != nil || !slices.ContainsFunc(q.Shards, b.node.holds) ||
+		slices.ContainsFunc(q.Shards, func(shard uint64) bool { return b.node.holdsGroup(shard, api.DefaultGroup) }) {
+		return nil
+	}
+	done, err := b.node.admitGroup(ctx, q, nil, api.DefaultGroup)
+	if err == nil {
+		done()
+	}
+	return err
+}
+
+// createDefaultGroup creates the default group in one partition, if the quota has room for the group in all.
+func (n *Node) createDefaultGroup(ctx context.Context, q catalog.Queue, d *desk) (queue.GroupInfo, error) {
+	done, err := n.admitGroup(ctx, q, nil, api.DefaultGroup)
+	if err != nil {
+		return queue.GroupInfo{}, err
+	}
+	defer done()
+	home := d.self
+	if len(q.Shards) > 1 {
+		home = 0 // Spread the homes, or one host would serve all partitions.
+	}
+	g, err := d.createGroup(ctx, api.DefaultGroup, queue.GroupConfig{}, queue.Start{}, home, operation(0))
+	if isCode(err, code.GroupExistsMismatch) || isCode(err, code.MutationFenced) {
+		return d.group(ctx, api.DefaultGroup)
+	}
+	if err == nil {
+		n.groupsChanged(ctx, d)
+	}
+	return g, err
 }
 
 // unchanged reports whether the group was complete, and has not been deleted from these shards since.

@@ -73,6 +73,7 @@ type desk struct {
 	receipt *home.Receipts
 	batcher *batcher
 	outbox  *outbox.Outbox // nil: the state has no exports
+	owner   *shardOwner    // nil: no quotas
 	boot    func() time.Duration
 	metrics *metrics
 	log     *zap.Logger
@@ -103,6 +104,7 @@ type deskOptions struct {
 	Raft       raft
 	Fleet      fleet
 	Targets    outbox.Targets
+	Owner      *shardOwner
 	Level      *quorumLevel
 	Lags       func() bool
 	ReceiptKey []byte
@@ -124,9 +126,13 @@ func openDesk(o deskOptions) (*desk, error) {
 	if d.lags == nil {
 		d.lags = func() bool { return false }
 	}
+	var account func() *home.Account
+	if d.owner = o.Owner; d.owner != nil {
+		account = d.owner.leases
+	}
 	k, err := home.NewKeeper(home.Options{
 		Shard: o.Shard, Self: o.Self, Reader: o.Reader, Propose: d.proposeForHome, ReadIndex: o.Raft.ReadIndex, Stamp: o.Raft.Stamp,
-		Boot: o.Boot, ReceiptKey: o.ReceiptKey, ProposeTimeout: proposeTimeout, Logger: d.log,
+		Boot: o.Boot, ReceiptKey: o.ReceiptKey, ProposeTimeout: proposeTimeout, Logger: d.log, Account: account,
 	})
 	if err != nil {
 		return nil, err

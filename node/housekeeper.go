@@ -43,6 +43,7 @@ func (d *desk) housekeep(ctx context.Context) {
 	if r, ok := d.reader.(choreReader); ok {
 		k.state = r
 	}
+	counts := &upkeep{desk: d}
 	for {
 		select {
 		case <-ctx.Done():
@@ -51,6 +52,7 @@ func (d *desk) housekeep(ctx context.Context) {
 		case <-d.wake:
 			d.configured.Store(false)
 		}
+		counts.look(ctx, time.Now())
 		if d.leads() {
 			d.quorumState()
 			k.round(ctx)

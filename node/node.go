@@ -63,6 +63,7 @@ type Node struct {
 	planned time.Time
 
 	access *access
+	quotas *quotas
 
 	peerCerts, apiCerts *certs.Store // nil: plain text
 	watching            func()       // ends the watch of the files
@@ -99,6 +100,7 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 	n.log = n.events.Watch(log).With(zap.Uint64("host", cfg.Host))
 	n.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	n.metrics = newMetrics(n.registry)
+	n.quotas = newQuotas(cfg.Bounds)
 	if n.access, err = openAccess(cfg.Auth); err != nil {
 		return nil, err
 	}
@@ -209,17 +211,19 @@ func (n *Node) serve(ls Listeners) {
 		})
 		local.Mount(api.Forwarded(n.raft.Peers()))
 		n.raft.Peers().Handle(peerv1connect.NewOutboxServiceHandler(exportService{n}))
+		n.raft.Peers().Handle(peerv1connect.NewQuotaServiceHandler(quotaService{n}))
+		n.registry.MustRegister(quotaCollector{n})
 		backend := &withDefaultGroups{Backend: withLimits{n}, node: n}
 		public := api.NewServer(api.Options{
-			Backend: backend, Logger: n.log, Forward: api.ForwardTenant(n.raft.Peers().Client), Admit: n.admit,
+			Backend: withQuotas{backend, n}, Logger: n.log, Forward: api.ForwardTenant(n.raft.Peers().Client), Admit: n.admit,
 			OnForward: n.metrics.forwarded.Inc, Gate: publicGate, OnRefusal: count, OnFailure: failed,
 		})
-		backend.ensure = public.EnsureDefaultGroup
+		backend.ensure, n.quotas.hasGroup = public.EnsureDefaultGroup, public.HasGroup
 		mux := http.NewServeMux()
 		public.Mount(mux)
 		n.growing = n.driveGrowths(public)
 		n.apiAddr = ls.API.Addr()
-		n.api = newServer(n.guard(mux, count))
+		n.api = newServer(n.guard(n.seatCalls(mux, count), count))
 		if n.apiCerts != nil {
 			n.api.TLSConfig = n.apiCerts.Server("h2", "http/1.1")
 		}
@@ -424,7 +428,7 @@ func (n *Node) onStarted(shard uint64, replica queue.ReplicaID, r queue.Reader) 
 	}
 	d, err := openDesk(deskOptions{
 		Shard: shard, Self: replica, Host: n.id, Reader: r, Raft: hostRaft{n.raft, shard, level}, Level: level, Lags: func() bool { return n.lags(shard, level) }, Fleet: n, Targets: exports{n, shard}, ReceiptKey: key[:],
-		Boot: n.raft.Clock().Boot, Tick: tick, Metrics: n.metrics, Logger: n.log,
+		Boot: n.raft.Clock().Boot, Tick: tick, Metrics: n.metrics, Logger: n.log, Owner: &shardOwner{n, shard},
 	})
 	if err != nil {
 		n.log.Error("replica is not served", zap.Uint64("shard", shard), zap.Error(err))
@@ -483,6 +487,7 @@ func (n *Node) onEnded(uint64) {
 }
 
 func (n *Node) onCatalog(v *catalog.View) {
+	n.quotas.follow(v)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	was := n.catalog

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -53,38 +54,48 @@ func (n *Node) admitBytes(t catalog.Tenant) error {
 		n.access.bytes[t.Name] = q
 	}
 	n.access.mu.Unlock()
-	over, stored := q.look(t.MaxBytes, time.Now(), func() uint64 { return n.tenantBytes(n.view(), t.Name) })
+	over, stored := q.look(t.MaxBytes, time.Now(), func() uint64 {
+		v := n.view()
+		_, charged := n.queueBytes(v, v.Queues(t.Name)...)
+		return charged
+	})
 	if !over {
 		return nil
 	}
 	return &code.Error{Code: code.QuotaExceeded, Effect: code.EffectNone, RetryAfterMs: 1000,
-		Text: fmt.Sprintf("the tenant's queues store %d bytes and may store %d: consume, purge, or raise the quota with `tierq tenant put`", stored, t.MaxBytes)}
+		Text: fmt.Sprintf("the tenant's queues store %d bytes, with the overhead of messages and dedup ids, and may "+
+			"store %d: consume, purge, or raise the quota with `tierq tenant put --max-bytes`", stored, t.MaxBytes)}
 }
 
-// tenantBytes adds up what a tenant's queues store: of each partition the newest that this host has or was told.
-func (n *Node) tenantBytes(v *catalog.View, tenant string) (sum uint64) {
-	for _, q := range v.Queues(tenant) {
+// queueBytes adds up the bodies, headers and keys that some queues store, and what the byte quota charges for them.
+func (n *Node) queueBytes(v *catalog.View, queues ...catalog.Queue) (stored, charged uint64) {
+	for _, q := range queues {
 		for _, shard := range q.Shards {
-			sum += n.shardBytes(v, shard)
+			u := n.shardUsage(v, shard)
+			stored, charged = stored+u.Bytes, charged+u.Bytes+u.OverheadBytes
 		}
 	}
-	return sum
+	return stored, charged
 }
 
-func (n *Node) shardBytes(v *catalog.View, shard uint64) (bytes uint64) {
-	var applied uint64
+// shardUsage returns the newest usage of a partition that this host has or was told.
+func (n *Node) shardUsage(v *catalog.View, shard uint64) (u queue.Usage) {
 	if r, ok := n.raft.Reader(shard); ok {
-		m := r.Meta()
-		applied, bytes = uint64(m.Applied), m.Counters.Bytes
+		u = queue.UsageOf(r)
 	}
 	p, _ := v.Placement(shard)
 	for _, r := range p.Replicas {
 		if r.Birth == catalog.BirthWitness || r.HostID == n.id {
 			continue
 		}
-		if told, ok := n.raft.Peers().Reported(r.HostID, shard); ok && told.Applied > applied {
-			applied, bytes = told.Applied, told.StoredBytes
+		told, ok := n.raft.Peers().Reported(r.HostID, shard)
+		switch applied := queue.Index(told.Applied); {
+		case !ok || applied < u.Applied:
+		case applied == u.Applied: // Hosts of an older version report neither overhead nor groups.
+			u.OverheadBytes, u.Groups = max(u.OverheadBytes, told.OverheadBytes), max(u.Groups, told.Groups)
+		default:
+			u = queue.Usage{Applied: applied, Bytes: told.StoredBytes, OverheadBytes: told.OverheadBytes, Groups: told.Groups}
 		}
 	}
-	return bytes
+	return u
 }

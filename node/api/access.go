@@ -28,6 +28,41 @@ type TenantInfo struct {
 	Queues      uint32
 	MaxBytes    uint64
 	StoredBytes uint64
+	// ChargedBytes counts against MaxBytes: StoredBytes and the overhead of messages, dedup ids and other records.
+	ChargedBytes uint64
+
+	Partitions, Groups, Leases, Streams Quota
+}
+
+// Quota is one of the quotas that have a default.
+type Quota struct {
+	// Max is what an operator has set, if HasMax; 0 is the default. PutTenant keeps a quota without HasMax.
+	Max    uint32
+	HasMax bool
+	// ListTenants tells the use and the limit in force; a limit of 0 is no bound.
+	Used, Limit uint32
+}
+
+// Or returns Max if HasMax, and otherwise the present setting.
+func (q Quota) Or(present uint32) uint32 {
+	if q.HasMax {
+		return q.Max
+	}
+	return present
+}
+
+func quotaOf(field *uint32) Quota {
+	if field == nil {
+		return Quota{}
+	}
+	return Quota{Max: *field, HasMax: true}
+}
+
+func protoQuota(q Quota) (set *uint32, use *tierqv1.QuotaUse) {
+	if q.HasMax {
+		set = &q.Max
+	}
+	return set, &tierqv1.QuotaUse{Used: q.Used, Limit: q.Limit}
 }
 
 // TokenInfo is a token without its secret.
@@ -48,7 +83,15 @@ func (s accessService) ListTenants(ctx context.Context, _ *connect.Request[tierq
 	}
 	out := &tierqv1.ListTenantsResponse{}
 	for _, t := range ts {
-		out.Tenants = append(out.Tenants, &tierqv1.Tenant{Name: t.Name, MaxQueues: t.MaxQueues, PublishRate: t.PublishRate, Queues: t.Queues, MaxBytes: t.MaxBytes, StoredBytes: t.StoredBytes})
+		one := &tierqv1.Tenant{
+			Name: t.Name, MaxQueues: t.MaxQueues, PublishRate: t.PublishRate, Queues: t.Queues,
+			MaxBytes: t.MaxBytes, StoredBytes: t.StoredBytes, ChargedBytes: t.ChargedBytes,
+		}
+		one.MaxPartitions, one.Partitions = protoQuota(t.Partitions)
+		one.MaxGroups, one.Groups = protoQuota(t.Groups)
+		one.MaxLeases, one.Leases = protoQuota(t.Leases)
+		one.MaxStreams, one.Streams = protoQuota(t.Streams)
+		out.Tenants = append(out.Tenants, one)
 	}
 	return connect.NewResponse(out), nil
 }
@@ -58,7 +101,11 @@ func (s accessService) PutTenant(ctx context.Context, req *connect.Request[tierq
 	if err := validName("tenant.name", t.GetName()); err != nil {
 		return nil, err
 	}
-	err := s.backend.PutTenant(ctx, TenantInfo{Name: t.GetName(), MaxQueues: t.GetMaxQueues(), PublishRate: t.GetPublishRate(), MaxBytes: t.GetMaxBytes()})
+	err := s.backend.PutTenant(ctx, TenantInfo{
+		Name: t.GetName(), MaxQueues: t.GetMaxQueues(), PublishRate: t.GetPublishRate(), MaxBytes: t.GetMaxBytes(),
+		Partitions: quotaOf(t.MaxPartitions), Groups: quotaOf(t.MaxGroups),
+		Leases: quotaOf(t.MaxLeases), Streams: quotaOf(t.MaxStreams),
+	})
 	return connect.NewResponse(&tierqv1.PutTenantResponse{}), err
 }
 

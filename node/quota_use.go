@@ -1,0 +1,123 @@
+package node
+
+import (
+	"context"
+	"sync"
+
+	"connectrpc.com/connect"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/peer/peerv1"
+	"github.com/tierq/tierq/host/peer/peerv1/peerv1connect"
+	"github.com/tierq/tierq/node/api"
+)
+
+// hostUses is what tenants hold in memory, by host id. The entry of a host that did not answer is nil.
+type hostUses map[uint64]*peerv1.TenantUseResponse
+
+// askUses asks all full hosts.
+func (n *Node) askUses(ctx context.Context, v *catalog.View) hostUses {
+	ctx, cancel := briefly(ctx)
+	defer cancel()
+	hosts := v.Hosts()
+	answers := make([]*peerv1.TenantUseResponse, len(hosts))
+	var asked sync.WaitGroup
+	for i, h := range hosts {
+		if h.ID != n.id && h.Role == catalog.HostFull && n.Alive(h.ID) {
+			asked.Go(func() {
+				c := peerv1connect.NewQuotaServiceClient(n.raft.Peers().Client(h.ID))
+				if resp, err := c.TenantUse(ctx, connect.NewRequest(&peerv1.TenantUseRequest{})); err == nil {
+					answers[i] = resp.Msg
+				}
+			})
+		}
+	}
+	asked.Wait()
+	uses := hostUses{}
+	for i, h := range hosts {
+		uses[h.ID] = answers[i]
+	}
+	uses[n.id] = n.quotas.use()
+	return uses
+}
+
+// tenantInfos describes every tenant. A quota that holds on each host shows the greatest use among the hosts of uses.
+func (n *Node) tenantInfos(v *catalog.View, uses hostUses) []api.TenantInfo {
+	queues := map[string][]catalog.Queue{}
+	for _, q := range v.AllQueues() {
+		queues[q.Tenant] = append(queues[q.Tenant], q)
+	}
+	tenants := allTenants(v)
+	out := make([]api.TenantInfo, len(tenants))
+	for i, t := range tenants {
+		limits := n.quotas.bounds.of(t, len(tenants) == 1)
+		quota := func(set, limit uint32) api.Quota { return api.Quota{Max: set, HasMax: set != 0, Limit: limit} }
+		info := api.TenantInfo{
+			Name: t.Name, MaxQueues: t.MaxQueues, PublishRate: t.PublishRate, MaxBytes: t.MaxBytes,
+			Queues:     uint32(len(queues[t.Name])),
+			Partitions: quota(t.Limits.MaxPartitions, t.PartitionLimit()),
+			Groups:     quota(t.Limits.MaxGroups, limits.MaxGroups),
+			Leases:     quota(t.Limits.MaxLeases, limits.MaxLeases),
+			Streams:    quota(t.Limits.MaxStreams, limits.MaxStreams),
+		}
+		info.StoredBytes, info.ChargedBytes = n.queueBytes(v, queues[t.Name]...)
+		info.Partitions.Used = v.PartitionsOf(t.Name)
+		groups := n.countGroups(v, queues[t.Name]...)
+		for host, use := range uses {
+			info.Groups.Used = max(info.Groups.Used, groups[host])
+			info.Leases.Used = max(info.Leases.Used, use.GetLeases()[t.Name])
+			info.Streams.Used = max(info.Streams.Used, use.GetStreams()[t.Name])
+		}
+		out[i] = info
+	}
+	return out
+}
+
+var (
+	descTenantUsed = prometheus.NewDesc("tierq_tenant_quota_used",
+		"What the tenant uses: queues, partitions and bytes in the fleet; groups, leases and streams on this host.",
+		[]string{"tenant", "quota"}, nil)
+	descTenantLimit = prometheus.NewDesc("tierq_tenant_quota_limit",
+		"The tenant's quota in force; absent if there is no bound.", []string{"tenant", "quota"}, nil)
+	descHostUsed = prometheus.NewDesc("tierq_host_bound_used",
+		"Groups, leases and streams of all tenants on this host.", []string{"bound"}, nil)
+	descHostLimit = prometheus.NewDesc("tierq_host_bound_limit",
+		"This host's bound on groups, leases and streams.", []string{"bound"}, nil)
+)
+
+// quotaCollector shows use beside quota.
+type quotaCollector struct{ n *Node }
+
+// Describe implements prometheus.Collector.
+func (quotaCollector) Describe(ch chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{descTenantUsed, descTenantLimit, descHostUsed, descHostLimit} {
+		ch <- d
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (c quotaCollector) Collect(ch chan<- prometheus.Metric) {
+	n := c.n
+	pair := func(usedDesc, limitDesc *prometheus.Desc, used, limit uint64, labels ...string) {
+		ch <- prometheus.MustNewConstMetric(usedDesc, prometheus.GaugeValue, float64(used), labels...)
+		if limit != 0 {
+			ch <- prometheus.MustNewConstMetric(limitDesc, prometheus.GaugeValue, float64(limit), labels...)
+		}
+	}
+	var groups, streams uint64
+	for _, t := range n.tenantInfos(n.view(), hostUses{n.id: n.quotas.use()}) {
+		pair(descTenantUsed, descTenantLimit, t.ChargedBytes, t.MaxBytes, t.Name, "bytes")
+		for name, q := range map[string]api.Quota{
+			"queues":     {Used: t.Queues, Limit: t.MaxQueues},
+			"partitions": t.Partitions, "groups": t.Groups, "leases": t.Leases, "streams": t.Streams,
+		} {
+			pair(descTenantUsed, descTenantLimit, uint64(q.Used), uint64(q.Limit), t.Name, name)
+		}
+		groups, streams = groups+uint64(t.Groups.Used), streams+uint64(t.Streams.Used)
+	}
+	bounds := n.quotas.bounds
+	pair(descHostUsed, descHostLimit, groups, uint64(bounds.MaxGroups), "groups")
+	pair(descHostUsed, descHostLimit, uint64(n.quotas.leases.Leases()), uint64(bounds.MaxLeases), "leases")
+	pair(descHostUsed, descHostLimit, streams, uint64(bounds.MaxStreams), "streams")
+}
