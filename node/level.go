@@ -44,6 +44,7 @@ type quorumLevel struct {
 	marks func() (commit, applied uint64)
 
 	mu       sync.Mutex
+	apply    applyWatch
 	next     uint64
 	pending  map[uint64]time.Duration // when each was proposed
 	readOnly bool
@@ -80,6 +81,7 @@ func (l *quorumLevel) began(now time.Duration) uint64 {
 	defer l.mu.Unlock()
 	l.next++
 	l.pending[l.next] = now
+	l.watchApplyLocked()
 	return l.next
 }
 
@@ -115,7 +117,8 @@ func (l *quorumLevel) advanceLocked(now time.Duration) {
 	if oldest < slowProposal {
 		return
 	}
-	if applies := l.appliesLateLocked(now); oldest >= quorumAckTimeout && !applies {
+	committed := l.apply.excuses(oldest, now)
+	if applies := l.appliesLateLocked(now); oldest >= quorumAckTimeout && !applies && !committed {
 		l.readOnly = true
 	}
 }

@@ -422,6 +422,10 @@ func (n *Node) onStarted(shard uint64, replica queue.ReplicaID, r queue.Reader) 
 		marks, _ := n.raft.LogMarks(shard)
 		return marks.Commit, uint64(r.Meta().Applied)
 	}
+	level.apply = applyWatch{boot: n.raft.Clock().Boot, onlyApplying: func() bool {
+		marks, _ := n.raft.LogMarks(shard)
+		return marks.Commit == marks.Last && uint64(r.Meta().Applied) < marks.Commit
+	}}
 	var tick time.Duration
 	if n.cfg.Profile == ProfileManyShards {
 		tick = housekeepTickMany
