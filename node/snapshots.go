@@ -132,6 +132,15 @@ func (n *Node) BeginRestore(ctx context.Context, r api.BeginRestore) (int, bool,
 	if err := r.Options.Validate(); err != nil {
 		return 0, false, code.New(code.InvalidArgument, "options: %v", err)
 	}
+	queues, partitions := 1, int(max(r.Options.Partitions, 1))
+	if taken {
+		queues, partitions = 0, partitions-len(v.AllShards(have))
+	}
+	if queues > 0 || partitions > 0 {
+		if err := v.MayOwn(r.Tenant, queues, partitions); err != nil {
+			return 0, false, err
+		}
+	}
 	q, err := n.stage(ctx, r)
 	if err != nil {
 		return 0, false, err
@@ -242,12 +251,33 @@ func (n *Node) RecoverPartition(ctx context.Context, r api.Restore, partition ui
 	p, importing := d.importing()
 	switch {
 	case !importing && number > 0:
-		return number, nil // it came before
+		return number, d.forgetSavedOutboxes(ctx) // it came before
 	case !importing || !p.Loaded:
 		return 0, code.New(code.MutationFenced, "partition %d has not got all chunks: repeat the restore, which goes on", partition)
 	}
 	res, err := d.proposed(ctx, &queue.Retention{Stamp: d.raft.Stamp(), Recover: &queue.Recovery{Expected: number}})
-	return res.Version, err
+	if err != nil {
+		return res.Version, err
+	}
+	return res.Version, d.forgetSavedOutboxes(ctx)
+}
+
+// forgetSavedOutboxes makes a restored dead-letter queue forget who has sent it letters. Senders are known by their
+// shard, and in this fleet another queue may get that shard: its first letters would be dropped as repeats.
+func (d *desk) forgetSavedOutboxes(ctx context.Context) error {
+	state, ok := d.reader.(outboxReader)
+	if !ok || d.reader.Meta().FormatLevel < queue.LevelForget {
+		return nil
+	}
+	for {
+		list, err := state.Outboxes(queue.Producer{}, forgetBatch)
+		if err != nil || len(list) == 0 {
+			return err
+		}
+		if _, err := d.proposed(ctx, &queue.Retention{Stamp: d.raft.Stamp(), Forget: list}); err != nil {
+			return err
+		}
+	}
 }
 
 // FinishRestore implements api.Snapshots.
@@ -263,6 +293,11 @@ func (n *Node) FinishRestore(ctx context.Context, r api.Restore, replace uint64)
 	if err != nil {
 		return 0, err
 	}
+	done, err := n.admitRestore(ctx, r.Tenant, q, replace)
+	if err != nil {
+		return 0, err
+	}
+	defer done()
 	res, err := n.raft.ProposeCatalog(ctx, &catalog.MoveQueue{
 		ExpectedID: q.ID, FromTenant: q.Tenant, FromName: q.Name, ToTenant: r.Tenant, ToName: r.Name, ReplaceID: replace,
 	})
