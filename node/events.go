@@ -36,6 +36,13 @@ func (n *Node) ListEvents(ctx context.Context, r api.ListEvents) ([]api.HostEven
 		for _, s := range q.Shards {
 			shards[s] = true
 		}
+	} else if r.OwnTenant {
+		shards = map[uint64]bool{0: true, catalog.ShardID: true} // events of the host and the catalog concern everybody
+		for _, q := range v.Queues(api.TenantOf(ctx)) {
+			for _, s := range v.AllShards(q) {
+				shards[s] = true
+			}
+		}
 	}
 	kept, newest := n.events.Since(r.After, r.Limit, func(e *event.Event) bool {
 		return (r.Event == "" || e.Name == r.Event) && (shards == nil || shards[e.Shard])

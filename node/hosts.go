@@ -126,7 +126,7 @@ func (n *Node) moveUnderWay(v *catalog.View, m catalog.Move) api.ReplicaMove {
 	if m.Undo {
 		out.Step, out.Reason = "undo", "the new replica did not come: it is taken back"
 	}
-	out.Queue = queueName(v, m.Shard)
+	out.Tenant, out.Queue = tenantName(v, m.Shard), queueName(v, m.Shard)
 	return out
 }
 
@@ -134,12 +134,17 @@ func (n *Node) plannedMove(v *catalog.View, m catalog.Planned) api.ReplicaMove {
 	p, _ := v.Placement(m.Shard)
 	out := api.ReplicaMove{
 		Shard: m.Shard, Queue: queueName(v, m.Shard), Partition: p.Partition, Replica: uint64(m.From), From: m.FromHost, To: m.ToHost,
-		Step: "planned", Why: m.Why, Reason: m.Reason,
+		Step: "planned", Why: m.Why, Reason: m.Reason, Tenant: tenantName(v, m.Shard),
 	}
 	if !m.Possible() {
 		out.Step = "blocked"
 	}
 	return out
+}
+
+func tenantName(v *catalog.View, shard uint64) string {
+	q, _ := v.QueueOfShard(shard)
+	return q.Tenant
 }
 
 func queueName(v *catalog.View, shard uint64) string {
@@ -197,7 +202,10 @@ func (n *Node) Rebalance(ctx context.Context, dryRun bool) (api.Rebalanced, erro
 	}
 	for _, m := range n.leaderPlan(v) {
 		p, _ := v.Placement(m.shard)
-		out.Leaders = append(out.Leaders, api.LeaderMove{Shard: m.shard, Queue: queueName(v, m.shard), Partition: p.Partition, From: m.from, To: m.to})
+		out.Leaders = append(out.Leaders, api.LeaderMove{
+			Shard: m.shard, Tenant: tenantName(v, m.shard), Queue: queueName(v, m.shard), Partition: p.Partition,
+			From: m.from, To: m.to,
+		})
 	}
 	return out, nil
 }

@@ -81,7 +81,11 @@ type ParkedStats struct {
 // stats reads one queue; every partition at one applied index.
 func (n *Node) stats(ctx context.Context, name string) (any, error) {
 	if tenant, own, ok := strings.Cut(name, "/"); ok {
-		ctx, name = api.WithTenant(ctx, tenant), own
+		id, err := tenants{n}.Resolve(ctx, tenant)
+		if err != nil {
+			return nil, err
+		}
+		ctx, name = api.WithTenantID(ctx, tenant, id), own
 	}
 	q, err := n.queueByName(ctx, name)
 	if err != nil {

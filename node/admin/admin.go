@@ -73,8 +73,8 @@ func stats(w http.ResponseWriter, r *http.Request, o Options) {
 	}
 	if err != nil {
 		status := http.StatusServiceUnavailable
-		if e, ok := err.(*code.Error); ok && e.Code == code.UnknownQueue {
-			status = http.StatusNotFound
+		if e, ok := err.(*code.Error); ok && (e.Code == code.UnknownQueue || e.Code == code.NotPermitted) {
+			status = http.StatusNotFound // no such queue, or no such tenant
 		}
 		http.Error(w, err.Error(), status)
 		return

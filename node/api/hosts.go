@@ -36,6 +36,8 @@ type ListEvents struct {
 	Host, After  uint64
 	Limit        int
 	Queue, Event string
+	// OwnTenant leaves out the events of partitions that are not of the caller's tenant.
+	OwnTenant bool
 }
 
 // HostEvent is one event, and the queue that its shard belongs to.
@@ -81,6 +83,7 @@ type ReplicaMove struct {
 	Step      string
 	Why       string
 	Reason    string
+	Tenant    string
 }
 
 // Rebalanced is what is left to make even, and what was begun.
@@ -97,6 +100,7 @@ type LeaderMove struct {
 	Queue     string
 	Partition uint32
 	From, To  uint64
+	Tenant    string
 }
 
 // defaultJoinTokenTTL is how long a join token can be used when its maker does not say.
@@ -126,7 +130,7 @@ func protoMoves(moves []ReplicaMove) []*tierqv1.ReplicaMove {
 	for _, m := range moves {
 		out = append(out, &tierqv1.ReplicaMove{
 			Shard: m.Shard, Queue: m.Queue, Partition: m.Partition, Replica: m.Replica, FromHost: m.From, ToHost: m.To,
-			Step: m.Step, Why: m.Why, Reason: m.Reason,
+			Step: m.Step, Why: m.Why, Reason: m.Reason, Tenant: m.Tenant,
 		})
 	}
 	return out
@@ -166,7 +170,9 @@ func (s fleetService) Rebalance(ctx context.Context, req *connect.Request[tierqv
 	}
 	out := &tierqv1.RebalanceResponse{Moves: protoMoves(r.Moves), Started: uint32(r.Started), UnderWay: uint32(r.UnderWay)}
 	for _, m := range r.Leaders {
-		out.Leaders = append(out.Leaders, &tierqv1.LeaderMove{Shard: m.Shard, Queue: m.Queue, Partition: m.Partition, FromHost: m.From, ToHost: m.To})
+		out.Leaders = append(out.Leaders, &tierqv1.LeaderMove{
+			Shard: m.Shard, Tenant: m.Tenant, Queue: m.Queue, Partition: m.Partition, FromHost: m.From, ToHost: m.To,
+		})
 	}
 	return connect.NewResponse(out), nil
 }
@@ -223,6 +229,7 @@ const (
 func (s fleetService) ListEvents(ctx context.Context, req *connect.Request[tierqv1.ListEventsRequest]) (*connect.Response[tierqv1.ListEventsResponse], error) {
 	m := req.Msg
 	r := ListEvents{Host: m.GetHost(), After: m.GetAfter(), Limit: int(m.GetLimit()), Queue: m.GetQueue(), Event: m.GetEvent()}
+	r.OwnTenant = m.GetOwnTenant()
 	switch {
 	case r.Host == 0:
 		return nil, code.New(code.InvalidArgument, "host: name one")

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"time"
@@ -20,11 +21,11 @@ func (s statusService) client(host uint64) tierqv1connect.StatusServiceClient {
 	return tierqv1connect.NewStatusServiceClient(httpClient, base, connect.WithGRPC())
 }
 
-func (s statusService) FleetStatus(context.Context, *connect.Request[tierqv1.FleetStatusRequest]) (*connect.Response[tierqv1.FleetStatusResponse], error) {
+func (s statusService) FleetStatus(ctx context.Context, _ *connect.Request[tierqv1.FleetStatusRequest]) (*connect.Response[tierqv1.FleetStatusResponse], error) {
 	f := s.backend.Fleet()
 	out := &tierqv1.FleetStatusResponse{
 		FleetId: f.ID, Host: f.Self, Version: f.Version, UptimeMs: uint64(f.Uptime.Milliseconds()), CatalogVersion: f.CatalogVersion,
-		CatalogLeaderHost: f.CatalogLeader, CatalogLeaderEpoch: f.CatalogTerm,
+		CatalogLeaderHost: f.CatalogLeader, CatalogLeaderEpoch: f.CatalogTerm, Tenant: cmp.Or(TenantOf(ctx), "default"),
 		OpenFiles: &tierqv1.OpenFiles{
 			Limit: uint64(f.OpenFiles.Limit), Advised: uint64(f.OpenFiles.Advised),
 			Connections: uint64(f.OpenFiles.Connections), MaxConnections: uint64(f.OpenFiles.MaxConnections),

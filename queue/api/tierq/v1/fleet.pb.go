@@ -269,8 +269,10 @@ type ReplicaMove struct {
 	// What it waits for: add, catch-up, leave, remove, undo, and where the old one leaves first, yield, clear, wipe; or planned, blocked.
 	Step string `protobuf:"bytes,7,opt,name=step,proto3" json:"step,omitempty"`
 	// lost, damaged, rebuild, draining, or balance; of the catalog also silent, or voters.
-	Why           string `protobuf:"bytes,8,opt,name=why,proto3" json:"why,omitempty"`
-	Reason        string `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
+	Why    string `protobuf:"bytes,8,opt,name=why,proto3" json:"why,omitempty"`
+	Reason string `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The queue's tenant.
+	Tenant        string `protobuf:"bytes,10,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -364,6 +366,13 @@ func (x *ReplicaMove) GetWhy() string {
 func (x *ReplicaMove) GetReason() string {
 	if x != nil {
 		return x.Reason
+	}
+	return ""
+}
+
+func (x *ReplicaMove) GetTenant() string {
+	if x != nil {
+		return x.Tenant
 	}
 	return ""
 }
@@ -859,12 +868,14 @@ func (x *RebalanceResponse) GetLeaders() []*LeaderMove {
 }
 
 type LeaderMove struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Shard         uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
-	Queue         string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
-	Partition     uint32                 `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
-	FromHost      uint64                 `protobuf:"varint,4,opt,name=from_host,json=fromHost,proto3" json:"from_host,omitempty"`
-	ToHost        uint64                 `protobuf:"varint,5,opt,name=to_host,json=toHost,proto3" json:"to_host,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Shard     uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Partition uint32                 `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
+	FromHost  uint64                 `protobuf:"varint,4,opt,name=from_host,json=fromHost,proto3" json:"from_host,omitempty"`
+	ToHost    uint64                 `protobuf:"varint,5,opt,name=to_host,json=toHost,proto3" json:"to_host,omitempty"`
+	// The queue's tenant.
+	Tenant        string `protobuf:"bytes,6,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -932,6 +943,13 @@ func (x *LeaderMove) GetToHost() uint64 {
 		return x.ToHost
 	}
 	return 0
+}
+
+func (x *LeaderMove) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
 }
 
 type MoveLeaderRequest struct {
@@ -1177,8 +1195,10 @@ type ListEventsRequest struct {
 	// At most so many, the newest; 0: 100. At most 2,000.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	// Only those of a queue of the caller's tenant, or of a name.
-	Queue         string `protobuf:"bytes,4,opt,name=queue,proto3" json:"queue,omitempty"`
-	Event         string `protobuf:"bytes,5,opt,name=event,proto3" json:"event,omitempty"`
+	Queue string `protobuf:"bytes,4,opt,name=queue,proto3" json:"queue,omitempty"`
+	Event string `protobuf:"bytes,5,opt,name=event,proto3" json:"event,omitempty"`
+	// Leave out the events of partitions that are not of the caller's tenant.
+	OwnTenant     bool `protobuf:"varint,6,opt,name=own_tenant,json=ownTenant,proto3" json:"own_tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1246,6 +1266,13 @@ func (x *ListEventsRequest) GetEvent() string {
 		return x.Event
 	}
 	return ""
+}
+
+func (x *ListEventsRequest) GetOwnTenant() bool {
+	if x != nil {
+		return x.OwnTenant
+	}
+	return false
 }
 
 type FleetEvent struct {
@@ -1445,7 +1472,7 @@ const file_tierq_v1_fleet_proto_rawDesc = "" +
 	"\x0fclock_offset_ms\x18\v \x01(\x12R\rclockOffsetMs\x12\x1f\n" +
 	"\vclock_known\x18\f \x01(\bR\n" +
 	"clockKnown\x12#\n" +
-	"\rclock_refused\x18\r \x01(\bR\fclockRefused\"\xe5\x01\n" +
+	"\rclock_refused\x18\r \x01(\bR\fclockRefused\"\xfd\x01\n" +
 	"\vReplicaMove\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
@@ -1455,7 +1482,9 @@ const file_tierq_v1_fleet_proto_rawDesc = "" +
 	"\ato_host\x18\x06 \x01(\x04R\x06toHost\x12\x12\n" +
 	"\x04step\x18\a \x01(\tR\x04step\x12\x10\n" +
 	"\x03why\x18\b \x01(\tR\x03why\x12\x16\n" +
-	"\x06reason\x18\t \x01(\tR\x06reason\"A\n" +
+	"\x06reason\x18\t \x01(\tR\x06reason\x12\x16\n" +
+	"\x06tenant\x18\n" +
+	" \x01(\tR\x06tenant\"A\n" +
 	"\x15RebuildReplicaRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\x04R\x04host\"\x18\n" +
@@ -1481,14 +1510,15 @@ const file_tierq_v1_fleet_proto_rawDesc = "" +
 	"\x05moves\x18\x01 \x03(\v2\x15.tierq.v1.ReplicaMoveR\x05moves\x12\x18\n" +
 	"\astarted\x18\x02 \x01(\rR\astarted\x12\x1b\n" +
 	"\tunder_way\x18\x03 \x01(\rR\bunderWay\x12.\n" +
-	"\aleaders\x18\x04 \x03(\v2\x14.tierq.v1.LeaderMoveR\aleaders\"\x8c\x01\n" +
+	"\aleaders\x18\x04 \x03(\v2\x14.tierq.v1.LeaderMoveR\aleaders\"\xa4\x01\n" +
 	"\n" +
 	"LeaderMove\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
 	"\tpartition\x18\x03 \x01(\rR\tpartition\x12\x1b\n" +
 	"\tfrom_host\x18\x04 \x01(\x04R\bfromHost\x12\x17\n" +
-	"\ato_host\x18\x05 \x01(\x04R\x06toHost\"B\n" +
+	"\ato_host\x18\x05 \x01(\x04R\x06toHost\x12\x16\n" +
+	"\x06tenant\x18\x06 \x01(\tR\x06tenant\"B\n" +
 	"\x11MoveLeaderRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x17\n" +
 	"\ato_host\x18\x02 \x01(\x04R\x06toHost\"\x14\n" +
@@ -1504,13 +1534,15 @@ const file_tierq_v1_fleet_proto_rawDesc = "" +
 	"\toffset_ms\x18\x04 \x01(\x12R\boffsetMs\x12\x14\n" +
 	"\x05asked\x18\x05 \x01(\rR\x05asked\x12\x18\n" +
 	"\arefused\x18\x06 \x01(\bR\arefused\x12\x1a\n" +
-	"\baccepted\x18\a \x01(\bR\baccepted\"\x7f\n" +
+	"\baccepted\x18\a \x01(\bR\baccepted\"\x9e\x01\n" +
 	"\x11ListEventsRequest\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\x04R\x04host\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x14\n" +
 	"\x05queue\x18\x04 \x01(\tR\x05queue\x12\x14\n" +
-	"\x05event\x18\x05 \x01(\tR\x05event\"\xc5\x02\n" +
+	"\x05event\x18\x05 \x01(\tR\x05event\x12\x1d\n" +
+	"\n" +
+	"own_tenant\x18\x06 \x01(\bR\townTenant\"\xc5\x02\n" +
 	"\n" +
 	"FleetEvent\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12 \n" +

@@ -5799,7 +5799,9 @@ type FleetStatusResponse struct {
 	CatalogLeaderHost  uint64                 `protobuf:"varint,7,opt,name=catalog_leader_host,json=catalogLeaderHost,proto3" json:"catalog_leader_host,omitempty"`
 	CatalogLeaderEpoch uint64                 `protobuf:"varint,8,opt,name=catalog_leader_epoch,json=catalogLeaderEpoch,proto3" json:"catalog_leader_epoch,omitempty"`
 	// Of the host that answers.
-	OpenFiles     *OpenFiles `protobuf:"bytes,9,opt,name=open_files,json=openFiles,proto3" json:"open_files,omitempty"`
+	OpenFiles *OpenFiles `protobuf:"bytes,9,opt,name=open_files,json=openFiles,proto3" json:"open_files,omitempty"`
+	// The tenant that the call was made for; "default" if the call named an unknown one. Older hosts leave it empty.
+	Tenant        string `protobuf:"bytes,10,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5895,6 +5897,13 @@ func (x *FleetStatusResponse) GetOpenFiles() *OpenFiles {
 		return x.OpenFiles
 	}
 	return nil
+}
+
+func (x *FleetStatusResponse) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
 }
 
 type OpenFiles struct {
@@ -9475,7 +9484,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x05alive\x18\x05 \x01(\bR\x05alive\x12\x12\n" +
 	"\x04self\x18\x06 \x01(\bR\x04self\x12\x1b\n" +
 	"\tsilent_ms\x18\a \x01(\x04R\bsilentMs\"\x14\n" +
-	"\x12FleetStatusRequest\"\xe0\x02\n" +
+	"\x12FleetStatusRequest\"\xf8\x02\n" +
 	"\x13FleetStatusResponse\x12\x19\n" +
 	"\bfleet_id\x18\x01 \x01(\tR\afleetId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\x04R\x04host\x12\x18\n" +
@@ -9486,7 +9495,9 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x13catalog_leader_host\x18\a \x01(\x04R\x11catalogLeaderHost\x120\n" +
 	"\x14catalog_leader_epoch\x18\b \x01(\x04R\x12catalogLeaderEpoch\x122\n" +
 	"\n" +
-	"open_files\x18\t \x01(\v2\x13.tierq.v1.OpenFilesR\topenFiles\"\x86\x01\n" +
+	"open_files\x18\t \x01(\v2\x13.tierq.v1.OpenFilesR\topenFiles\x12\x16\n" +
+	"\x06tenant\x18\n" +
+	" \x01(\tR\x06tenant\"\x86\x01\n" +
 	"\tOpenFiles\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\x04R\x05limit\x12\x18\n" +
 	"\aadvised\x18\x02 \x01(\x04R\aadvised\x12 \n" +
