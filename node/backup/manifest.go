@@ -18,12 +18,15 @@ const (
 	// ManifestFile is the manifest's name. A directory without it is no backup.
 	ManifestFile = "manifest.json"
 
-	manifestFormat  = "tierq-backup"
+	manifestFormat = "tierq-backup"
+	// The versions of a manifest: without tenants, and with them. Part of the format; do not renumber.
 	manifestVersion = 1
+	versionTenants  = 2
 	// maxManifestBytes bounds a manifest that is read, maxQueues and maxPartitions what it lists.
 	maxManifestBytes = 64 << 20
 	maxQueues        = 100_000
 	maxPartitions    = 4096
+	maxTenants       = 4096
 )
 
 // ErrCorrupt is wrapped by every error about the bytes of a backup.
@@ -42,16 +45,20 @@ type Manifest struct {
 	ID        string `json:"id"`
 	CreatedMs int64  `json:"created_unix_ms"`
 	// Fleet is the id of the fleet that it was taken from.
-	Fleet  string  `json:"fleet"`
-	Queues []Queue `json:"queues"`
+	Fleet string `json:"fleet"`
+	// Tenants are the saved tenants, also those without queues; none in version 1.
+	Tenants []Tenant `json:"tenants,omitempty"`
+	Queues  []Queue  `json:"queues"`
 	// Checksum is CRC-32C, 8 hexadecimal digits, of the encoding with it empty.
 	Checksum string `json:"checksum"`
 }
 
 // Queue is one queue of a backup.
 type Queue struct {
-	Name string `json:"name"`
-	ID   uint64 `json:"queue_id"`
+	// Tenant is one of Manifest.Tenants; empty in version 1.
+	Tenant string `json:"tenant,omitempty"`
+	Name   string `json:"name"`
+	ID     uint64 `json:"queue_id"`
 	// Options are the queue's, encoded as in docs/format/command.md, in hexadecimal.
 	Options    string      `json:"options"`
 	Replicas   uint32      `json:"replicas"`
@@ -127,8 +134,8 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 	switch {
 	case m.Format != manifestFormat:
 		return bad("at offset 0: its format is %q, not %q", m.Format, manifestFormat)
-	case m.Version != manifestVersion:
-		return bad("at offset 0: version %d: this binary reads version %d", m.Version, manifestVersion)
+	case m.Version != manifestVersion && m.Version != versionTenants:
+		return bad("at offset 0: version %d: this binary reads versions 1 to %d", m.Version, versionTenants)
 	}
 	again, err := m.Encode()
 	if err != nil {
@@ -180,13 +187,21 @@ func (m *Manifest) check() error {
 	if len(m.Queues) == 0 || len(m.Queues) > maxQueues {
 		return fmt.Errorf("%d queues", len(m.Queues))
 	}
+	tenants, err := m.checkTenants()
+	if err != nil {
+		return err
+	}
 	names, files := map[string]bool{}, map[string]bool{}
 	for i := range m.Queues {
 		q := &m.Queues[i]
-		if names[q.Name] {
-			return fmt.Errorf("queue %s is there twice", q.Name)
+		name := FullName(q.Tenant, q.Name)
+		if !tenants[q.Tenant] {
+			return fmt.Errorf("queue %.200q is of no tenant of the backup", name)
 		}
-		names[q.Name] = true
+		if names[name] {
+			return fmt.Errorf("queue %s is there twice", name)
+		}
+		names[name] = true
 		if err := q.check(files); err != nil {
 			return fmt.Errorf("queue %q: %w", q.Name, err)
 		}
@@ -255,6 +270,9 @@ const streamSuffix = ".stream"
 // validFile accepts the names that fileOf makes, and so no path.
 func validFile(s string) bool {
 	name, ok := strings.CutSuffix(s, streamSuffix)
+	if tenant, rest, marked := strings.Cut(name, tenantMark); marked && validName(tenant) {
+		name = rest
+	}
 	queueName, number, found := cutLast(name, ".")
 	return ok && found && validName(queueName) && number != "" && strings.Trim(number, "0123456789") == ""
 }

@@ -35,6 +35,8 @@ type RestoreOptions struct {
 	// Replicas and Witnesses are the layout of the restored queues; 0: as they were.
 	Replicas, Witnesses uint32
 	Progress            Progress
+	// FromTenant is the only tenant of the backup to take queues from; empty: any.
+	FromTenant string
 }
 
 // Restored is one queue that Restore has restored. Before says that it was complete when Restore began.
@@ -44,10 +46,13 @@ type Restored struct {
 	Partitions int
 	Messages   uint64
 	Before     bool
+	// Tenant is the tenant that has the queue now; only Fleet.Restore sets it.
+	Tenant string
 }
 
 // Restore brings queues of a backup into a fleet. It verifies all that it will restore before anything is created, and refuses
 // a name that is taken. It may be repeated after any failure: it goes on with what is there.
+// The queues go into the tenant of to, so they must be of one tenant; Fleet.Restore takes several.
 func Restore(ctx context.Context, to Target, dir string, o RestoreOptions) ([]Restored, error) {
 	m, err := Open(dir)
 	if err != nil {
@@ -57,20 +62,32 @@ func Restore(ctx context.Context, to Target, dir string, o RestoreOptions) ([]Re
 	if err != nil {
 		return nil, err
 	}
-	var errs []error
-	for _, q := range list {
-		for n := range q.Partitions {
-			errs = append(errs, q.Partitions[n].verify(dir, nil, queue.VerifyPair))
-		}
+	jobs, err := m.jobs(dir, "", list, o)
+	if err == nil {
+		err = beginTaken(ctx, to, jobs)
 	}
-	if err := errors.Join(errs...); err != nil {
+	if err != nil {
 		return nil, err
 	}
+	return run(ctx, to, jobs)
+}
+
+// jobs verifies and measures the queues that go into one tenant.
+func (m *Manifest) jobs(dir, into string, list []*Queue, o RestoreOptions) ([]*job, error) {
 	var jobs []*job
+	var errs []error
 	for _, q := range list {
-		jobs = append(jobs, &job{to: to, dir: dir, q: q, o: o, id: &tierqv1.Restore{BackupId: m.BackupID(), Name: nameOf(q, o)}})
+		j := &job{dir: dir, q: q, o: o, id: m.restoreOf(q, o), label: FullName(into, nameOf(q, o))}
+		for n := range q.Partitions {
+			errs = append(errs, q.Partitions[n].verify(dir, nil, j.measure))
+		}
+		jobs = append(jobs, j)
 	}
-	return run(ctx, jobs)
+	return jobs, errors.Join(errs...)
+}
+
+func (m *Manifest) restoreOf(q *Queue, o RestoreOptions) *tierqv1.Restore {
+	return &tierqv1.Restore{BackupId: m.restoreID(q), Name: nameOf(q, o)}
 }
 
 func nameOf(q *Queue, o RestoreOptions) string {
@@ -109,40 +126,46 @@ func Abort(ctx context.Context, to Aborter, dir string, o RestoreOptions) error 
 	}
 	list, err := m.selected(o)
 	for _, q := range list {
-		err = errors.Join(err, to.AbortRestore(ctx, &tierqv1.AbortRestoreRequest{Restore: &tierqv1.Restore{BackupId: m.BackupID(), Name: nameOf(q, o)}}))
+		err = errors.Join(err, to.AbortRestore(ctx, &tierqv1.AbortRestoreRequest{Restore: m.restoreOf(q, o)}))
 	}
 	return err
 }
 
-// selected returns the queues to restore.
-func (m *Manifest) selected(o RestoreOptions) (list []*Queue, err error) {
-	for i := range m.Queues {
-		if o.Queue == "" || m.Queues[i].Name == o.Queue {
-			list = append(list, &m.Queues[i])
-		}
+// selected returns the queues to restore through a client of one tenant.
+func (m *Manifest) selected(o RestoreOptions) ([]*Queue, error) {
+	shares, err := m.shares("", o)
+	if err != nil {
+		return nil, err
 	}
-	switch {
-	case len(list) == 0:
-		return nil, fmt.Errorf("the backup holds no queue %s", o.Queue)
-	case len(list) > 1 && (o.As != "" || o.Replace != 0):
-		return nil, fmt.Errorf("the backup holds %d queues: name the one that is to get another name", len(list))
+	if shares = withQueues(shares); len(shares) != 1 {
+		return nil, fmt.Errorf("queues of %d tenants are selected: set FromTenant, or use Fleet.Restore", len(shares))
 	}
-	return list, nil
+	return shares[0].queues, nil
 }
 
-// run begins all jobs, those first whose name is taken: they are either done or refused, and then nothing has been created.
-func run(ctx context.Context, jobs []*job) (done []Restored, err error) {
-	for _, taken := range [...]bool{true, false} {
-		for _, j := range jobs {
-			if taken {
-				j.taken, err = j.exists(ctx)
-			}
-			if err == nil && j.taken == taken {
-				err = j.begin(ctx)
-			}
-			if err != nil {
-				return nil, fmt.Errorf("queue %s: %w", j.id.Name, err)
-			}
+// beginTaken begins the jobs whose name is taken. They are done, replace a queue, or are refused, and then nothing has
+// been created.
+func beginTaken(ctx context.Context, to Target, jobs []*job) (err error) {
+	for _, j := range jobs {
+		j.to = to
+		if j.taken, err = j.exists(ctx); j.taken {
+			err = j.begin(ctx)
+		}
+		if err != nil {
+			return fmt.Errorf("queue %s: %w", j.id.Name, err)
+		}
+	}
+	return nil
+}
+
+// run begins the jobs that beginTaken has left, and then completes all.
+func run(ctx context.Context, to Target, jobs []*job) (done []Restored, err error) {
+	for _, j := range jobs {
+		if j.to = to; j.taken {
+			continue
+		}
+		if err := j.begin(ctx); err != nil {
+			return nil, fmt.Errorf("queue %s: %w", j.id.Name, err)
 		}
 	}
 	for _, j := range jobs {
@@ -162,8 +185,17 @@ type job struct {
 	q        *Queue
 	o        RestoreOptions
 	id       *tierqv1.Restore
+	label    string      // the queue's name in reports of progress
+	usage    queue.Usage // of all partitions
 	taken    bool
 	finished bool
+}
+
+func (j *job) measure(key, value []byte) error {
+	if err := queue.VerifyPair(key, value); err != nil {
+		return err
+	}
+	return j.usage.AddPair(key, value)
 }
 
 func (j *job) exists(ctx context.Context) (bool, error) {
@@ -245,7 +277,7 @@ type chunks struct {
 func (c *chunks) send() error {
 	p := &c.job.q.Partitions[c.partition]
 	// The file is verified once more as it is read; the last chunk, without which nothing counts, goes only then.
-	err := p.verify(c.job.dir, meterOf(c.job.o.Progress, c.job.id.Name, c.partition, p.Bytes), func(key, value []byte) error {
+	err := p.verify(c.job.dir, meterOf(c.job.o.Progress, c.job.label, c.partition, p.Bytes), func(key, value []byte) error {
 		c.failed = c.take(key, value)
 		return c.failed
 	})

@@ -1,14 +1,18 @@
 package backup
 
 import (
+	"cmp"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/tierq/tierq/host"
+	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/swarm"
 	"github.com/tierq/tierq/wal"
@@ -18,6 +22,7 @@ import (
 type Plan struct {
 	Shards  []PlanShard
 	salvage *host.Salvage
+	tenants []Tenant
 }
 
 // PlanShard is one partition of a plan.
@@ -48,6 +53,14 @@ func (s *PlanShard) MayBeLost() (entries uint64, known bool) {
 // OpenPlan opens the data directory of a stopped host, and looks into the logs of others, which are data directories or their wal
 // directories, of hosts that are stopped or copies. It is for the queues of one tenant, "" is the default one; names selects some of them, nil is all.
 func OpenPlan(dir string, others []string, tenant string, names []string) (*Plan, error) {
+	return openPlan(dir, others, cmp.Or(tenant, DefaultTenant), names)
+}
+
+// OpenFleetPlan is OpenPlan for all queues of all tenants.
+func OpenFleetPlan(dir string, others []string) (*Plan, error) { return openPlan(dir, others, "", nil) }
+
+// openPlan takes "" for all tenants.
+func openPlan(dir string, others []string, tenant string, names []string) (*Plan, error) {
 	s, err := host.OpenSalvage(dir)
 	if err != nil {
 		return nil, err
@@ -59,10 +72,37 @@ func OpenPlan(dir string, others []string, tenant string, names []string) (*Plan
 	return p, nil
 }
 
+// tenantsIn lists the tenants of a catalog by name, with those that have queues and no record.
+func tenantsIn(v *catalog.View) []Tenant {
+	quotas := map[string]Quotas{DefaultTenant: {}}
+	for _, q := range v.AllQueues() {
+		quotas[q.Tenant] = Quotas{}
+	}
+	for _, t := range v.Tenants() {
+		quotas[t.Name] = quotasInCatalog(t)
+	}
+	delete(quotas, catalog.StagingTenant)
+	var list []Tenant
+	for _, name := range slices.Sorted(maps.Keys(quotas)) {
+		list = append(list, Tenant{name, quotas[name]})
+	}
+	return list
+}
+
 func (p *Plan) fill(others []string, tenant string, names []string) error {
-	list, err := p.salvage.Shards(tenant)
-	if err != nil {
-		return err
+	var list []host.SalvageShard
+	for _, t := range tenantsIn(p.salvage.Catalog()) {
+		if tenant != "" && t.Name != tenant {
+			continue
+		}
+		shards, err := p.salvage.Shards(t.Name)
+		if err != nil {
+			return fmt.Errorf("tenant %s: %w", t.Name, err)
+		}
+		p.tenants, list = append(p.tenants, t), append(list, shards...)
+	}
+	if len(p.tenants) == 0 {
+		return fmt.Errorf("this host knows no tenant %.100q", tenant)
 	}
 	known, err := lastKnown(others)
 	if err != nil {
@@ -87,7 +127,7 @@ func (p *Plan) fill(others []string, tenant string, names []string) error {
 		}
 	}
 	if len(p.Shards) == 0 {
-		return errors.New("this host knows no queue of this tenant")
+		return errors.New("this host knows no queue to recover")
 	}
 	return nil
 }
@@ -126,11 +166,19 @@ func (p *Plan) Number() (n uint64) {
 func (p *Plan) Missing() (names []string) {
 	for i := range p.Shards {
 		s := &p.Shards[i]
-		if n := len(names); s.NoCopy() && (n == 0 || names[n-1] != s.Queue.Name) {
-			names = append(names, s.Queue.Name)
+		if n := len(names); s.NoCopy() && (n == 0 || names[n-1] != p.nameOf(s)) {
+			names = append(names, p.nameOf(s))
 		}
 	}
 	return names
+}
+
+// nameOf names a partition's queue, with its tenant if the plan has several.
+func (p *Plan) nameOf(s *PlanShard) string {
+	if len(p.tenants) > 1 {
+		return FullName(s.Queue.Tenant, s.Queue.Name)
+	}
+	return s.Queue.Name
 }
 
 // Close ends the plan and releases the data directory.
@@ -144,6 +192,7 @@ func (p *Plan) Save(dir string, progress Progress) (*Manifest, error) {
 		return nil, err
 	}
 	m.Fleet = p.salvage.Fleet()
+	m.nameTenants(p.tenants, len(tenantsIn(p.salvage.Catalog())))
 	if err := prepare(dir); err != nil {
 		return nil, err
 	}
@@ -153,18 +202,20 @@ func (p *Plan) Save(dir string, progress Progress) (*Manifest, error) {
 	}
 	for i := range p.Shards {
 		s := &p.Shards[i]
-		if missing[s.Queue.Name] {
+		if missing[p.nameOf(s)] {
 			continue
 		}
 		if s.Partition == 0 {
-			m.Queues = append(m.Queues, Queue{Name: s.Queue.Name, ID: s.Queue.ID, Options: hex.EncodeToString(queue.AppendQueueOptions(nil, s.Queue.Options)),
-				Replicas: s.Queue.Replicas, Witnesses: s.Queue.Witnesses})
-		}
-		out, err := p.saveShard(s, dir, progress)
-		if err != nil {
-			return nil, fmt.Errorf("queue %s, partition %d: %w", s.Queue.Name, s.Partition, err)
+			q := m.newQueue(s.Queue.Tenant, s.Queue.Name)
+			q.ID, q.Replicas, q.Witnesses = s.Queue.ID, s.Queue.Replicas, s.Queue.Witnesses
+			q.Options = hex.EncodeToString(queue.AppendQueueOptions(nil, s.Queue.Options))
+			m.Queues = append(m.Queues, q)
 		}
 		q := &m.Queues[len(m.Queues)-1]
+		out, err := p.saveShard(s, dir, m.fileOf(q, int(s.Partition)), progress)
+		if err != nil {
+			return nil, fmt.Errorf("queue %s, partition %d: %w", p.nameOf(s), s.Partition, err)
+		}
 		q.Partitions = append(q.Partitions, out)
 	}
 	if len(m.Queues) == 0 {
@@ -173,15 +224,18 @@ func (p *Plan) Save(dir string, progress Progress) (*Manifest, error) {
 	return m, m.write(dir)
 }
 
-func (p *Plan) saveShard(s *PlanShard, dir string, progress Progress) (out Partition, err error) {
+func (p *Plan) saveShard(s *PlanShard, dir, file string, progress Progress) (out Partition, err error) {
 	work := filepath.Join(dir, "work"+tempSuffix)
 	if err := os.RemoveAll(work); err != nil {
 		return out, err
 	}
+	if err := os.Mkdir(work, 0o700); err != nil { // fails if somebody has put a link there meanwhile
+		return out, err
+	}
 	defer func() { err = errors.Join(err, os.RemoveAll(work)) }()
-	err = p.salvage.Stream(s.SalvageShard, work, func(z *queue.Frozen) error {
+	err = p.salvage.Stream(s.SalvageShard, filepath.Join(work, "state"), func(z *queue.Frozen) error {
 		var err error
-		out, err = writeStream(dir, fileOf(s.Queue.Name, int(s.Partition)), meterOf(progress, s.Queue.Name, int(s.Partition), 0), func(w io.Writer) error {
+		out, err = writeStream(dir, file, meterOf(progress, p.nameOf(s), int(s.Partition), 0), func(w io.Writer) error {
 			return new(swarm.Installer).Save(w, s.Shard, uint64(z.Meta.Applied), z.Meta.FormatLevel, z.Each, nil)
 		})
 		return err

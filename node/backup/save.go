@@ -47,23 +47,40 @@ func pause(ctx context.Context, d time.Duration) {
 
 // Save writes a backup of queues to a directory, which it makes, or which a save that did not end has left. The manifest comes
 // last, when all else is durable: without it the directory is no backup. Each partition is whole, at one index of its own.
+// The backup names no tenant; Fleet.Save writes one that does.
 func Save(ctx context.Context, from Source, queues []string, dir string, progress Progress) (*Manifest, error) {
+	s, err := newSaving(dir, progress)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.queues(ctx, from, "", queues); err != nil {
+		return nil, err
+	}
+	return s.m, s.m.write(dir)
+}
+
+// saving is a backup that is being written.
+type saving struct {
+	m        *Manifest
+	dir      string
+	progress Progress
+}
+
+func newSaving(dir string, progress Progress) (*saving, error) {
 	m, err := newManifest()
 	if err != nil {
 		return nil, err
 	}
-	if err := prepare(dir); err != nil {
-		return nil, err
-	}
-	for _, name := range queues {
-		q, fleet, err := saveQueue(ctx, from, name, dir, progress)
-		if err != nil {
-			return nil, fmt.Errorf("queue %s: %w", name, err)
+	return &saving{m: m, dir: dir, progress: progress}, prepare(dir)
+}
+
+func (s *saving) queues(ctx context.Context, from Source, tenant string, names []string) error {
+	for _, name := range names {
+		if _, err := s.queue(ctx, from, tenant, name); err != nil {
+			return fmt.Errorf("queue %s: %w", name, err)
 		}
-		m.Queues = append(m.Queues, q)
-		m.Fleet = fleet
 	}
-	return m, m.write(dir)
+	return nil
 }
 
 func newManifest() (*Manifest, error) {
@@ -88,6 +105,8 @@ func prepare(dir string) error {
 		switch name := e.Name(); {
 		case name == ManifestFile:
 			return fmt.Errorf("%s holds a backup already: name another directory", dir)
+		case e.Type()&fs.ModeSymlink != 0:
+			return fmt.Errorf("%s holds the link %s, which no save makes: name an empty or a new directory", dir, name)
 		case validFile(name), filepath.Ext(name) == tempSuffix:
 		default:
 			return fmt.Errorf("%s holds %s, which is not of a backup: name an empty or a new directory", dir, name)
@@ -125,7 +144,12 @@ type file struct {
 }
 
 func create(dir, name string) (*file, error) {
-	f, err := os.OpenFile(filepath.Join(dir, name+tempSuffix), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o640)
+	// A file that is there may be a link, or open to others: it is replaced, not written to.
+	path := filepath.Join(dir, name+tempSuffix)
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o640)
 	if err != nil {
 		return nil, err
 	}
@@ -161,24 +185,29 @@ func syncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-func saveQueue(ctx context.Context, from Source, name, dir string, progress Progress) (Queue, string, error) {
+// queue saves a queue and adds it to the manifest. With an error it returns the partitions that were written.
+func (s *saving) queue(ctx context.Context, from Source, tenant, name string) (Queue, error) {
+	q := s.m.newQueue(tenant, name)
 	r, err := from.SnapshotQueue(ctx, name)
 	if err != nil {
-		return Queue{}, "", err
+		return q, err
 	}
-	q := Queue{Name: name, ID: r.QueueId, Options: hex.EncodeToString(r.Options), Replicas: r.Replicas, Witnesses: r.Witnesses}
+	q.ID, q.Options, q.Replicas, q.Witnesses = r.QueueId, hex.EncodeToString(r.Options), r.Replicas, r.Witnesses
 	for i, p := range r.Partitions {
-		saved, err := savePartition(ctx, from, name, i, p, dir, progress)
+		saved, err := s.partition(ctx, from, &q, i, p)
 		if err != nil {
-			return q, "", fmt.Errorf("partition %d: %w", i, err)
+			return q, fmt.Errorf("partition %d: %w", i, err)
 		}
 		q.Partitions = append(q.Partitions, saved)
 	}
-	return q, r.FleetId, nil
+	s.m.Queues, s.m.Fleet = append(s.m.Queues, q), r.FleetId
+	return q, nil
 }
 
-// savePartition takes the stream of the first host that delivers it whole.
-func savePartition(ctx context.Context, from Source, name string, number int, p *tierqv1.SnapshotPartition, dir string, progress Progress) (out Partition, err error) {
+// partition takes the stream of the first host that delivers it whole.
+func (s *saving) partition(
+	ctx context.Context, from Source, q *Queue, number int, p *tierqv1.SnapshotPartition,
+) (out Partition, err error) {
 	if len(p.Apis) == 0 {
 		return out, code.New(code.Unavailable, "no host with a full replica answers")
 	}
@@ -187,8 +216,9 @@ func savePartition(ctx context.Context, from Source, name string, number int, p 
 			pause(ctx, savePause)
 		}
 		for _, addr := range p.Apis {
-			out, err = writeStream(dir, fileOf(name, number), meterOf(progress, name, number, 0), func(w io.Writer) error {
-				return from.SaveShard(ctx, addr, name, uint32(number), w)
+			meter := meterOf(s.progress, FullName(q.Tenant, q.Name), number, 0)
+			out, err = writeStream(s.dir, s.m.fileOf(q, number), meter, func(w io.Writer) error {
+				return from.SaveShard(ctx, addr, q.Name, uint32(number), w)
 			})
 			if err == nil && out.Shard != p.Shard {
 				err = fmt.Errorf("%w: %s sent shard %d, not %d", ErrCorrupt, addr, out.Shard, p.Shard)

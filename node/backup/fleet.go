@@ -1,0 +1,69 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// Client is an operator's connection that acts for one tenant; *client.Client is one.
+type Client interface {
+	Source
+	Target
+	Aborter
+	FleetStatus(ctx context.Context) (*tierqv1.FleetStatusResponse, error)
+	ListQueues(ctx context.Context, prefix string) ([]*tierqv1.Queue, error)
+	ListTenants(ctx context.Context) ([]*tierqv1.Tenant, error)
+	PutTenant(ctx context.Context, t *tierqv1.Tenant) error
+}
+
+// Fleet saves and restores the queues of several tenants.
+type Fleet struct {
+	// As runs f with a client for a tenant; "" is the tenant of the operator's token.
+	As func(ctx context.Context, tenant string, f func(Client) error) error
+	// Tenant is the only tenant to save, or to restore into; "": none was named.
+	Tenant string
+	// Note is told, a sentence at a time, what was left out or changed beside the queues. It may be nil.
+	Note func(text string)
+}
+
+func (f Fleet) notef(format string, args ...any) {
+	if f.Note != nil {
+		f.Note(fmt.Sprintf(format, args...))
+	}
+}
+
+func (f Fleet) status(ctx context.Context) (st *tierqv1.FleetStatusResponse, err error) {
+	err = f.As(ctx, "", func(c Client) error {
+		st, err = c.FleetStatus(ctx)
+		return err
+	})
+	return st, err
+}
+
+func (f Fleet) tenants(ctx context.Context) (map[string]*tierqv1.Tenant, error) {
+	byName := map[string]*tierqv1.Tenant{}
+	return byName, f.As(ctx, "", func(c Client) error {
+		list, err := c.ListTenants(ctx)
+		for _, t := range list {
+			byName[t.Name] = t
+		}
+		return err
+	})
+}
+
+func (f Fleet) put(ctx context.Context, tenant string, q Quotas) error {
+	return f.As(ctx, "", func(c Client) error { return c.PutTenant(ctx, q.request(tenant)) })
+}
+
+func noTenant(name string) error {
+	return code.New(code.NotPermitted, "there is no tenant %.100q: `tierq tenant list` shows the tenants", name)
+}
+
+func isCode(err error, c code.Code) bool {
+	e, ok := errors.AsType[*code.Error](err)
+	return ok && e.Code == c
+}

@@ -1,0 +1,191 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// tenantRestore restores one share.
+type tenantRestore struct {
+	share
+	// tenant is share.into, with the token's tenant by name; "" if the host is too old to tell that name.
+	tenant string
+	jobs   []*job
+}
+
+// open reads a backup's manifest and decides what goes where.
+func (f Fleet) open(ctx context.Context, dir string, o RestoreOptions) (*Manifest, []share, error) {
+	m, err := Open(dir)
+	if err != nil {
+		return nil, nil, err
+	}
+	shares, err := m.shares(f.Tenant, o)
+	if _, several := errors.AsType[*ambiguousError](err); !several || o.Queue == "" {
+		return m, shares, err
+	}
+	// A queue's name without a tenant means the token's queue, as in every other command.
+	st, statusErr := f.status(ctx)
+	if statusErr != nil {
+		return nil, nil, statusErr
+	}
+	if own, ownErr := m.shares(st.Tenant, o); ownErr == nil {
+		return m, own, nil
+	}
+	return nil, nil, err
+}
+
+// Restore brings the queues of a backup into their tenants, or into f.Tenant, and makes the tenants that are missing.
+// Damage, a taken name and a quota that is too low are refused before anything is created. Restore may be repeated
+// after any failure: it goes on with what is there.
+func (f Fleet) Restore(ctx context.Context, dir string, o RestoreOptions) ([]Restored, error) {
+	m, shares, err := f.open(ctx, dir, o)
+	if err != nil {
+		return nil, err
+	}
+	var restores []*tenantRestore
+	for _, s := range shares {
+		jobs, damage := m.jobs(dir, s.into, s.queues, o)
+		restores, err = append(restores, &tenantRestore{share: s, jobs: jobs}), errors.Join(err, damage)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if left := len(m.Tenants) - len(shares); left > 0 {
+		f.notef("the restore takes from tenant %s only: %d other tenants of the backup are left out",
+			shares[0].from.Name, left)
+	}
+	have, err := f.prepare(ctx, restores)
+	if err != nil {
+		return nil, err
+	}
+	var done []Restored
+	for _, r := range restores {
+		err := f.withRoom(ctx, r, have[r.tenant], func(c Client) error {
+			list, err := run(ctx, c, r.jobs)
+			for _, q := range list {
+				q.Tenant = r.tenant
+				done = append(done, q)
+			}
+			return err
+		})
+		if err != nil {
+			return done, err
+		}
+	}
+	return done, nil
+}
+
+// prepare checks all restores, then makes their tenants, and returns the fleet's tenants as they are afterwards.
+func (f Fleet) prepare(ctx context.Context, restores []*tenantRestore) (map[string]*tierqv1.Tenant, error) {
+	st, err := f.status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	have, err := f.tenants(ctx)
+	if err != nil {
+		return nil, err
+	}
+	fullHosts := len(slices.DeleteFunc(st.Hosts, func(h *tierqv1.Host) bool { return h.Role != "full" }))
+	for _, r := range restores {
+		r.tenant = cmp.Or(r.into, st.Tenant)
+		if have[r.tenant] == nil && r.into != "" {
+			if r.into != r.from.Name {
+				return nil, noTenant(r.into)
+			}
+			continue
+		}
+		if err := f.As(ctx, r.into, func(c Client) error { return beginTaken(ctx, c, r.jobs) }); err != nil {
+			return nil, err
+		}
+		if err := r.admit(have[r.tenant], fullHosts); err != nil {
+			return nil, err
+		}
+	}
+	for _, r := range restores {
+		if r.from.Name != "" && r.from.Name == r.into {
+			if err := f.ensureTenant(ctx, r.from, have[r.into]); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return f.tenants(ctx)
+}
+
+// ensureTenant makes a saved tenant if have is nil. The default tenant is never missing: it takes the saved quotas as
+// long as it has neither queues nor quotas.
+func (f Fleet) ensureTenant(ctx context.Context, saved Tenant, have *tierqv1.Tenant) error {
+	var note string
+	switch {
+	case have == nil:
+		note = "tenant %s was made with its saved quotas. A backup holds no tokens: run `tierq token create %[1]s`"
+	case quotasOf(have) == saved.Quotas:
+		return nil
+	case saved.Name == DefaultTenant && have.Queues == 0 && quotasOf(have) == Quotas{}:
+		note = "tenant %s was given its saved quotas"
+	default:
+		f.notef("tenant %s keeps its quotas, which differ from the saved ones in %s", saved.Name, ManifestFile)
+		return nil
+	}
+	if err := f.put(ctx, saved.Name, saved.Quotas); err != nil {
+		return err
+	}
+	f.notef(note, saved.Name)
+	return nil
+}
+
+// Replaced returns the value for RestoreOptions.Replace: the id of the queue that has the restored queue's name now.
+func (f Fleet) Replaced(ctx context.Context, dir string, o RestoreOptions) (id uint64, err error) {
+	o.Replace = 1 // any id selects exactly one queue
+	_, shares, err := f.open(ctx, dir, o)
+	if err != nil {
+		return 0, err
+	}
+	err = f.As(ctx, shares[0].into, func(c Client) error {
+		q, err := c.SnapshotQueue(ctx, nameOf(shares[0].queues[0], o))
+		id = q.GetQueueId()
+		return err
+	})
+	return id, err
+}
+
+// Abort removes the unfinished queues of a restore. Finished queues and tenants stay. It is an error if there is
+// nothing to remove.
+func (f Fleet) Abort(ctx context.Context, dir string, o RestoreOptions) error {
+	m, shares, err := f.open(ctx, dir, o)
+	if err != nil {
+		return err
+	}
+	have, err := f.tenants(ctx)
+	if err != nil {
+		return err
+	}
+	if f.Tenant != "" && have[f.Tenant] == nil {
+		return noTenant(f.Tenant)
+	}
+	removed := 0
+	for _, s := range shares {
+		if s.into != "" && have[s.into] == nil {
+			continue
+		}
+		err = errors.Join(err, f.As(ctx, s.into, func(c Client) error {
+			for _, q := range s.queues {
+				err := c.AbortRestore(ctx, &tierqv1.AbortRestoreRequest{Restore: m.restoreOf(q, o)})
+				if err == nil {
+					removed++
+				} else if !isCode(err, code.UnknownQueue) {
+					return err
+				}
+			}
+			return nil
+		}))
+	}
+	if err == nil && removed == 0 {
+		return code.New(code.UnknownQueue, "no restore of this backup is under way: give the flags of the restore")
+	}
+	return err
+}

@@ -1,0 +1,113 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/tierq/tierq/queue/code"
+)
+
+// ErrNoQueues is returned by SaveAll if it finds no queue.
+var ErrNoQueues = errors.New("there is nothing to save")
+
+// SaveAll writes a backup of every tenant, or of f.Tenant, with its quotas and all its queues. The directory is
+// treated as by the function Save. A queue that is deleted meanwhile is left out, with a note.
+func (f Fleet) SaveAll(ctx context.Context, dir string, progress Progress) (*Manifest, error) {
+	all, err := f.tenants(ctx)
+	if err != nil {
+		return nil, err
+	}
+	names := slices.Sorted(maps.Keys(all))
+	if f.Tenant != "" {
+		if all[f.Tenant] == nil {
+			return nil, noTenant(f.Tenant)
+		}
+		if names = []string{f.Tenant}; len(all) > 1 {
+			f.notef("only tenant %s is saved, and %d other tenants are left out: name no tenant to save all",
+				f.Tenant, len(all)-1)
+		}
+	}
+	if !slices.ContainsFunc(names, func(name string) bool { return all[name].Queues > 0 }) {
+		return nil, ErrNoQueues
+	}
+	var saved []Tenant
+	for _, name := range names {
+		saved = append(saved, Tenant{name, quotasOf(all[name])})
+	}
+	s, err := newSaving(dir, progress)
+	if err != nil {
+		return nil, err
+	}
+	s.m.nameTenants(saved, len(all))
+	for _, name := range names {
+		if all[name].Queues == 0 {
+			continue
+		}
+		if err := f.As(ctx, name, func(c Client) error { return f.saveTenant(ctx, c, s, name) }); err != nil {
+			return nil, err
+		}
+	}
+	if len(s.m.Queues) == 0 {
+		return nil, ErrNoQueues
+	}
+	return s.m, s.m.write(dir)
+}
+
+func (f Fleet) saveTenant(ctx context.Context, c Client, s *saving, tenant string) error {
+	list, err := c.ListQueues(ctx, "")
+	if err != nil {
+		return err
+	}
+	for _, listed := range list {
+		q, err := s.queue(ctx, c, tenant, listed.Name)
+		if isCode(err, code.UnknownQueue) {
+			f.notef("queue %s was deleted meanwhile, and is left out", FullName(tenant, q.Name))
+			err = nil
+			for _, p := range q.Partitions {
+				err = errors.Join(err, os.Remove(filepath.Join(s.dir, p.File)))
+			}
+		}
+		if err != nil {
+			return fmt.Errorf("queue %s: %w", q.Name, err)
+		}
+	}
+	return nil
+}
+
+// Save writes a backup of some queues of f.Tenant, or of the token's tenant. Unlike the function Save, it names the
+// tenant in the backup.
+func (f Fleet) Save(ctx context.Context, queues []string, dir string, progress Progress) (*Manifest, error) {
+	st, err := f.status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	tenant := cmp.Or(f.Tenant, st.Tenant)
+	all, err := f.tenants(ctx)
+	switch {
+	case isCode(err, code.NotPermitted):
+		return nil, err
+	case err != nil: // A queue that has a quorum can be saved while the catalog has none.
+		f.notef("the tenant's quotas are left out, because they cannot be read: %v", err)
+	case tenant != "" && all[tenant] == nil:
+		return nil, noTenant(tenant)
+	}
+	s, err := newSaving(dir, progress)
+	if err != nil {
+		return nil, err
+	}
+	if tenant != "" {
+		s.m.nameTenants([]Tenant{{tenant, quotasOf(all[tenant])}}, len(all))
+	} else if len(all) > 1 {
+		f.notef("the backup names no tenant, because the host is too old to tell the token's: say --tenant")
+	}
+	if err := f.As(ctx, f.Tenant, func(c Client) error { return s.queues(ctx, c, tenant, queues) }); err != nil {
+		return nil, err
+	}
+	return s.m, s.m.write(dir)
+}
