@@ -18,11 +18,32 @@ import (
 // authFlags are who calls. A token on the command line would be seen by everybody on the machine, so there is no flag for one.
 type authFlags struct {
 	file, tenant string
+	text         *string // the token, once it was read
 }
 
 func (f *authFlags) register(fs *pflag.FlagSet) {
 	fs.StringVar(&f.file, "token-file", os.Getenv("TIERQ_TOKEN_FILE"), "file with the token, where the fleet wants one (env TIERQ_TOKEN_FILE, or TIERQ_TOKEN for the token itself)")
 	fs.StringVar(&f.tenant, "tenant", os.Getenv("TIERQ_TENANT"), "for operators: the tenant to act for (env TIERQ_TENANT)")
+}
+
+// readCredentials reads the token once: a command may make several clients, and the file may be a pipe.
+func (a *app) readCredentials() error {
+	if a.auth.text != nil {
+		return nil
+	}
+	if a.auth.tenant != "" {
+		if err := checkName("tenant", a.auth.tenant); err != nil {
+			return err
+		}
+	}
+	token, err := a.auth.token()
+	if err != nil {
+		return err
+	}
+	a.auth.text = &token
+	a.warnOfOpenSecret("--token-file", a.auth.file)
+	a.warnOfOpenSecret("--cert-key", a.tls.key)
+	return nil
 }
 
 // token is empty without one.
@@ -41,8 +62,11 @@ func tokenCommand(a *app) *cobra.Command {
 	return parent("token", "keep the tokens with which clients call", tokenCreate(a), tokenList(a), tokenRevoke(a), tokenGenerate(a))
 }
 
+const tokenFileHelp = "write the token to this new file, which only you can read, and do not show it"
+
 func tokenCreate(a *app) *cobra.Command {
 	t := &tierqv1.Token{}
+	var file string
 	c := &cobra.Command{
 		Use:   "create TENANT",
 		Short: "make a token for a tenant, and show it this once",
@@ -50,18 +74,24 @@ func tokenCreate(a *app) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t.Tenant = args[0]
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				res, err := c.CreateToken(ctx, t)
+				var id uint64
+				shown, err := a.keepToken(file, func() (string, error) {
+					res, err := c.CreateToken(ctx, t)
+					id = res.GetId()
+					return res.GetToken(), err
+				})
 				if err != nil {
 					return err
 				}
 				out := newTable("TOKEN_ID", "TENANT", "ROLES", "TOKEN")
-				out.add(res.Id, t.Tenant, strings.Join(t.Roles, ","), res.Token)
+				out.add(id, t.Tenant, strings.Join(t.Roles, ","), shown)
 				return a.print(out)
 			})
 		},
 	}
 	c.Flags().StringSliceVar(&t.Roles, "role", nil, "what it may do: produce, consume, admin (all of its tenant), operator (everything)")
 	c.Flags().StringVar(&t.Name, "name", "", "what it is for")
+	c.Flags().StringVar(&file, "file", "", tokenFileHelp)
 	return c
 }
 
@@ -72,6 +102,9 @@ func tokenList(a *app) *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				if err := a.checkTenant(ctx, c); err != nil {
+					return err
+				}
 				ts, err := c.ListTokens(ctx)
 				if err != nil {
 					return err
@@ -102,14 +135,20 @@ func tokenRevoke(a *app) *cobra.Command {
 }
 
 func tokenGenerate(a *app) *cobra.Command {
-	return &cobra.Command{
+	var file string
+	c := &cobra.Command{
 		Use:   "generate",
 		Short: "print a random token for a host's auth.operator_token_file",
 		Long:  "Print a random token. It means nothing to a fleet until a host's configuration names a file that holds it: its bearer is an\noperator then, and makes the other tokens.",
 		Args:  cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			_, err := fmt.Fprintln(a.out, node.NewOperatorToken())
+			shown, err := a.keepToken(file, func() (string, error) { return node.NewOperatorToken(), nil })
+			if err == nil && file == "" {
+				_, err = fmt.Fprintln(a.out, shown)
+			}
 			return err
 		},
 	}
+	c.Flags().StringVar(&file, "file", "", tokenFileHelp)
+	return c
 }

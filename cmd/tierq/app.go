@@ -32,6 +32,10 @@ var version = ""
 type app struct {
 	in       io.Reader
 	out, err io.Writer
+	// screen is stderr without the filter that err has, for the progress line.
+	screen io.Writer
+	// outIsTerminal says that a person reads stdout. A pipe or a file gets the bodies of messages as they are.
+	outIsTerminal bool
 
 	addr    string
 	json    bool
@@ -129,7 +133,11 @@ func (a *app) exit(err error) int {
 	var check *checkError
 	switch {
 	case errors.As(err, &refused):
-		a.complain(errorLine(refused))
+		line := errorLine(refused)
+		if in, ok := errors.AsType[*tenantError](err); ok {
+			line += " (in tenant " + in.tenant + ")"
+		}
+		a.complain(line)
 		return exitOf(refused)
 	case errors.As(err, &check):
 		a.complain(check.text)
@@ -190,10 +198,10 @@ func (a *app) options() (client.Options, error) {
 	if o.TLS, err = a.tls.store(); err != nil {
 		return o, err
 	}
-	if o.Token, err = a.auth.token(); err != nil {
+	if err := a.readCredentials(); err != nil {
 		return o, err
 	}
-	o.Tenant = a.auth.tenant
+	o.Token, o.Tenant = *a.auth.text, a.auth.tenant
 	o.EnsureDefaults()
 	if err = o.Validate(); err != nil {
 		return o, usagef("--addr: %v", err)

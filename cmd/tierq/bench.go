@@ -113,7 +113,7 @@ func (a *app) bench(ctx context.Context, f benchFlags) error {
 			}
 			b.queues = append(b.queues, name)
 		}
-		stop := startProgress(a.err, f.progress, b.line)
+		stop := startProgress(a.screen, f.progress, b.line)
 		defer stop()
 		return b.runAll(ctx, c, t)
 	})

@@ -15,7 +15,7 @@ func devCommand(a *app) *cobra.Command {
 			"the default ports, so that the other commands find it. Stop it with Ctrl-C; the data stay in --dir.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg.Out, cfg.Version = a.out, versionText()
+			cfg.Out, cfg.Version = filtered{a.out, plainLines}, versionText()
 			return hostError(node.RunDev(cmd.Context(), cfg))
 		},
 	}
@@ -23,6 +23,8 @@ func devCommand(a *app) *cobra.Command {
 	fs.StringVar(&cfg.Dir, "dir", "./tierq-data", "directory of the hosts' data")
 	fs.StringVar(&cfg.API, "api", defaultAddr, "API address of the first host")
 	fs.StringVar(&cfg.Admin, "admin", "127.0.0.1:7191", "admin address of the first host")
+	fs.StringVar(&cfg.BrowserAllow, "browser-allow", "",
+		"further host names and origins from which a browser may call, separated by commas")
 	fs.StringVar(&cfg.Log, "log", "warn", "least level that is logged on stderr: debug, info, warn, error")
 	return c
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -9,8 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/node/backup"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/code"
 )
 
 // doctor is one examination: every check is a row, one for all subjects that passed, one for each that did not.
@@ -18,6 +21,10 @@ type doctor struct {
 	order    []string
 	passed   map[string]int
 	findings []finding
+
+	hosts      []*tierqv1.Host
+	wholeFleet bool   // the queues of all tenants are examined
+	prefix     string // goes before each subject: the tenant whose queues are being examined
 }
 
 type finding struct{ check, result, subject, detail string }
@@ -40,7 +47,7 @@ func (d *doctor) check(name, subject string, ok bool, bad, format string, args .
 		d.passed[name]++
 		return
 	}
-	d.findings = append(d.findings, finding{name, bad, subject, fmt.Sprintf(format, args...)})
+	d.findings = append(d.findings, finding{name, bad, d.prefix + subject, fmt.Sprintf(format, args...)})
 }
 
 func (d *doctor) table() *table {
@@ -77,6 +84,7 @@ func doctorCommand(a *app) *cobra.Command {
 		Long: "Check what must hold at any moment: that hosts answer, that queues have leaders, quorums and copies, that replicas are\n" +
 			"equal, that every group has one home, and that its counters add up. --admin names the hosts' admin listeners, whose\n" +
 			"/stats are read at one applied index per shard; without it the sums are not checked.\n\n" +
+			"An operator who names neither queues nor --tenant gets all tenants examined, with subjects like TENANT/QUEUE.\n\n" +
 			"--accept-clock HOST is for a host that refuses calls with CLOCK_SKEW although its clock is right: it shows the clock and, with --yes,\n" +
 			"makes the host take it up until it starts again. Delays and TTLs of that host's partitions go by that clock from then on.",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -88,9 +96,7 @@ func doctorCommand(a *app) *cobra.Command {
 			if clock != "" {
 				return a.acceptClock(cmd.Context(), clock, yes)
 			}
-			return a.withClientFor(cmd.Context(), time.Minute, func(ctx context.Context, c *client.Client) error {
-				return a.examine(ctx, c, args, splitList(admin))
-			})
+			return a.examine(cmd.Context(), args, splitList(admin))
 		},
 	}
 	c.Flags().StringVar(&clock, "accept-clock", "", "the full host that is to take its clock up as it is; nothing is checked")
@@ -109,66 +115,43 @@ func splitList(s string) []string {
 	return out
 }
 
-func (a *app) examine(ctx context.Context, c *client.Client, names, admin []string) error {
+// examine gives the fleet, and then each tenant, a minute, unless --timeout bounds the whole.
+func (a *app) examine(ctx context.Context, names, admin []string) error {
+	ctx, cancel := a.withinTimeout(ctx)
+	defer cancel()
 	d := newDoctor()
-	st, err := c.FleetStatus(ctx)
+	var tenants []string
+	err := a.withClientFor(ctx, time.Minute, func(ctx context.Context, c *client.Client) (err error) {
+		tenants, err = a.examineWhole(ctx, c, d, len(names) == 0)
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	d.examineFleet(st)
-	a.examineFiles(ctx, d, st)
-	if l, err := c.ListHosts(ctx); err == nil { // it takes an operator
-		d.examineMoves(l.Moves)
-		d.examineClocks(l.Hosts)
-	}
-	if ts, err := c.ListTenants(ctx); err == nil { // as does this
-		d.examineTenants(ts)
-	}
-	if len(names) == 0 {
-		qs, err := c.ListQueues(ctx, "")
-		if err != nil {
+	var queues []examinedQueue
+	var unread error
+	for _, tenant := range tenants {
+		in := a.as(tenant)
+		if d.wholeFleet {
+			d.prefix = backup.FullName(tenant, "")
+		}
+		err := in.withClientFor(ctx, time.Minute, func(ctx context.Context, c *client.Client) error {
+			found, err := in.examineQueues(ctx, c, d, names)
+			queues = append(queues, found...)
 			return err
+		})
+		if d.prefix = ""; err == nil {
+			continue
 		}
-		for _, q := range qs {
-			names = append(names, q.Name)
+		if len(tenants) == 1 {
+			return a.inTenant(tenant, err)
 		}
+		// One tenant's trouble must not hide the findings about the others.
+		d.check("queues", tenant, false, resultFail, "some of the tenant's queues are left out: %v", err)
+		unread = cmp.Or(unread, a.inTenant(tenant, err))
 	}
-	ways := deadLetterWays{}
-	for _, name := range names {
-		q, err := c.DescribeQueue(ctx, name)
-		if err != nil {
-			return err
-		}
-		gs, err := c.ListGroups(ctx, name)
-		if err != nil {
-			return err
-		}
-		if err := a.askLeaders(ctx, q); err != nil { // only they know the copies
-			return err
-		}
-		d.examineQueue(q, gs, st.Hosts)
-		ways.add(name, gs)
-		if growths, err := c.Growths(ctx, name); err == nil { // hosts of an earlier version do not tell
-			d.examineGrowths(name, growths)
-		}
-		d.examineNext(q, st.Hosts)
-		for _, p := range q.Partitions {
-			dg, err := c.ShardDigest(ctx, name, p.Number)
-			if err != nil {
-				d.check("digests", name, false, resultWarn, "%v", err)
-				continue
-			}
-			equal, _, detail := compareDigests(dg.Replicas)
-			d.check("digests", name, equal, resultFail, "the replicas differ: %s", detail)
-		}
-	}
-	ways.follow(ctx, c)
-	d.examineLoops(ways, names)
-	if len(admin) > 0 {
-		d.examineStats(ctx, admin, names)
-	}
-	t := d.table()
-	if err := a.print(t); err != nil {
+	d.examineStats(ctx, admin, queues)
+	if err := cmp.Or(a.print(d.table()), unread); err != nil {
 		return err
 	}
 	if n := d.failed(); n > 0 {
@@ -177,19 +160,79 @@ func (a *app) examine(ctx context.Context, c *client.Client, names, admin []stri
 	return nil
 }
 
+// examinedQueue is a queue as /stats knows it.
+type examinedQueue struct {
+	fullName string
+	id       uint64
+}
+
+// examineQueues checks some queues of c's tenant, or all if none is named.
+func (a *app) examineQueues(
+	ctx context.Context, c *client.Client, d *doctor, names []string,
+) (found []examinedQueue, err error) {
+	all := len(names) == 0
+	if all {
+		qs, err := c.ListQueues(ctx, "")
+		if err != nil {
+			return nil, err
+		}
+		for _, q := range qs {
+			names = append(names, q.Name)
+		}
+	}
+	ways := deadLetterWays{}
+	for _, name := range names {
+		switch id, err := a.examineOne(ctx, c, d, name, ways); {
+		case all && hasCode(err, code.UnknownQueue): // deleted since it was listed
+		case err != nil:
+			return found, err
+		default:
+			found = append(found, examinedQueue{backup.FullName(a.auth.tenant, name), id})
+		}
+	}
+	ways.follow(ctx, c)
+	d.examineLoops(ways, names)
+	return found, nil
+}
+
+// examineOne checks a queue, adds it to ways, and returns its id.
+func (a *app) examineOne(
+	ctx context.Context, c *client.Client, d *doctor, name string, ways deadLetterWays,
+) (uint64, error) {
+	q, err := c.DescribeQueue(ctx, name)
+	if err != nil {
+		return 0, err
+	}
+	gs, err := c.ListGroups(ctx, name)
+	if err != nil {
+		return 0, err
+	}
+	if err := a.askLeaders(ctx, q); err != nil { // only they know the copies
+		return 0, err
+	}
+	d.examineQueue(q, gs, d.hosts)
+	ways.add(name, gs)
+	if growths, err := c.Growths(ctx, name); err == nil { // hosts of an earlier version do not tell
+		d.examineGrowths(name, growths)
+	}
+	d.examineNext(q, d.hosts)
+	for _, p := range q.Partitions {
+		dg, err := c.ShardDigest(ctx, name, p.Number)
+		if err != nil {
+			d.check("digests", name, false, resultWarn, "%v", err)
+			continue
+		}
+		equal, _, detail := compareDigests(dg.Replicas)
+		d.check("digests", name, equal, resultFail, "the replicas differ: %s", detail)
+	}
+	return q.Id, nil
+}
+
 func (d *doctor) examineFleet(st *tierqv1.FleetStatusResponse) {
 	for _, h := range st.Hosts {
 		d.check("hosts", fmt.Sprintf("host %d", h.Id), h.Alive, resultWarn, "%s host silent for %d ms: start it, or see its log", h.Role, h.SilentMs)
 	}
 	d.check("catalog", "fleet "+st.FleetId, st.CatalogLeaderHost != 0, resultFail, "the catalog has no leader: bring back a majority of its hosts")
-}
-
-func (d *doctor) examineTenants(ts []*tierqv1.Tenant) {
-	for _, t := range ts {
-		if t.MaxBytes > 0 {
-			d.check("tenant-bytes", t.Name, t.StoredBytes < t.MaxBytes, resultWarn, "its queues store %d bytes of %d, so publishes are refused: consume, purge, or raise the quota", t.StoredBytes, t.MaxBytes)
-		}
-	}
 }
 
 func (d *doctor) examineQueue(q *tierqv1.Queue, gs []*tierqv1.Group, hosts []*tierqv1.Host) {

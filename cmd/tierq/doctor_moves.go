@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 
+	"github.com/tierq/tierq/node/backup"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
@@ -29,7 +30,7 @@ func moveSubject(m *tierqv1.ReplicaMove) string {
 	if m.Queue == "" {
 		return "(catalog)"
 	}
-	return fmt.Sprintf("%s/%d", m.Queue, m.Partition)
+	return fmt.Sprintf("%s/%d", backup.FullName(m.Tenant, m.Queue), m.Partition)
 }
 
 func moveText(m *tierqv1.ReplicaMove) string {

@@ -15,6 +15,7 @@ import (
 type (
 	queueStats struct {
 		Queue      string           `json:"queue"`
+		ID         uint64           `json:"id"`
 		Host       uint64           `json:"host"`
 		Partitions []partitionStats `json:"partitions"`
 	}
@@ -61,12 +62,15 @@ type (
 const statsTimeout = 5 * time.Second
 
 // examineStats reads /stats of every admin listener and checks each host's own state, and that hosts agree.
-func (d *doctor) examineStats(ctx context.Context, admin, queues []string) {
+func (d *doctor) examineStats(ctx context.Context, admin []string, queues []examinedQueue) {
 	seen := map[string]seenGroup{}
 	homes := map[string]uint64{}
 	for _, addr := range admin {
 		for _, queue := range queues {
-			st, err := readStats(ctx, addr, queue)
+			st, err := readStats(ctx, addr, queue.fullName)
+			if err == nil && st.ID != 0 && st.ID != queue.id {
+				err = fmt.Errorf("its queue %s is another one: name a host of this fleet, and say --tenant", st.Queue)
+			}
 			d.check("stats", addr, err == nil, resultWarn, "%v", err)
 			if err != nil {
 				break

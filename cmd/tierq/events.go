@@ -24,7 +24,8 @@ func eventsCommand(a *app) *cobra.Command {
 		Use:   "events",
 		Short: "show what has happened on the hosts lately: elections, levels of the quorum, moves, full disks",
 		Long: "Show what has happened on the full hosts lately, oldest first. Each host keeps its newest 2,000 events in memory, from its\n" +
-			"start on; its log has them all, as lines with the field \"event\". A host that does not answer is named on stderr.",
+			"start on; its log has them all, as lines with the field \"event\". A host that does not answer is named on stderr.\n" +
+			"--tenant leaves out the events of other tenants' queues.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if r.Limit == 0 || r.Limit > maxEvents {
@@ -35,6 +36,7 @@ func eventsCommand(a *app) *cobra.Command {
 					return err
 				}
 			}
+			r.OwnTenant = a.auth.tenant != ""
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error { return a.printEvents(ctx, c, r) })
 		},
 	}
@@ -69,25 +71,30 @@ func (a *app) printEvents(ctx context.Context, c *client.Client, r *tierqv1.List
 	var events []hostEvent
 	failed := map[uint64]error{}
 	for _, id := range hosts {
-		res, err := c.ListEvents(ctx, &tierqv1.ListEventsRequest{Host: id, Queue: r.Queue, Event: r.Event, Limit: r.Limit})
+		res, err := c.ListEvents(ctx, &tierqv1.ListEventsRequest{
+			Host: id, Queue: r.Queue, Event: r.Event, Limit: r.Limit, OwnTenant: r.OwnTenant,
+		})
 		if err != nil {
 			failed[id] = err
 			continue
 		}
 		for _, e := range res.Events {
-			events = append(events, hostEvent{id, e})
+			if !r.OwnTenant || e.Tenant == "" || e.Tenant == a.auth.tenant { // an older host does not filter
+				events = append(events, hostEvent{id, e})
+			}
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(failed)) {
 		if len(failed) == len(hosts) {
 			return failed[id]
 		}
-		fmt.Fprintf(a.err, "tierq: host %d: %v\n", id, failed[id])
+		a.complain(fmt.Sprintf("host %d: %v", id, failed[id]))
 	}
 	slices.SortStableFunc(events, func(x, y hostEvent) int { return cmp.Compare(x.TimeUnixMs, y.TimeUnixMs) })
-	t := newTable("TIME", "HOST", "EVENT", "QUEUE", "PARTITION", "SHARD", "TEXT", "DETAILS", "SEQ")
+	t := newTable("TIME", "HOST", "EVENT", "QUEUE", "PARTITION", "SHARD", "TEXT", "DETAILS", "SEQ", "TENANT")
 	for _, e := range events {
-		t.add(time.UnixMilli(int64(e.TimeUnixMs)).UTC().Format("2006-01-02T15:04:05.000Z"), e.host, e.Event, e.Queue, e.Partition, e.Shard, e.Text, details(e.Details), e.Seq)
+		t.add(time.UnixMilli(int64(e.TimeUnixMs)).UTC().Format("2006-01-02T15:04:05.000Z"), e.host, e.Event, e.Queue, e.Partition,
+			e.Shard, e.Text, details(e.Details), e.Seq, e.Tenant)
 	}
 	return a.print(t)
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -67,13 +66,13 @@ func movingFrom(moves []*tierqv1.ReplicaMove, host uint64) (n int) {
 }
 
 func movesTable(moves []*tierqv1.ReplicaMove) *table {
-	t := newTable("QUEUE", "PARTITION", "SHARD", "REPLICA", "FROM", "TO", "STEP", "WHY", "REASON")
+	t := newTable("QUEUE", "PARTITION", "SHARD", "REPLICA", "FROM", "TO", "STEP", "WHY", "REASON", "TENANT")
 	for _, m := range moves {
 		name := m.Queue
 		if name == "" {
 			name = "(catalog)"
 		}
-		t.add(name, m.Partition, m.Shard, m.Replica, m.FromHost, m.ToHost, m.Step, m.Why, m.Reason)
+		t.add(name, m.Partition, m.Shard, m.Replica, m.FromHost, m.ToHost, m.Step, m.Why, m.Reason, m.Tenant)
 	}
 	return t
 }
@@ -89,36 +88,20 @@ func hostToken(a *app) *cobra.Command {
 			if ttl <= 0 || ttl > 7*24*time.Hour {
 				return usagef("--ttl %v: use up to 168h", ttl)
 			}
-			keep := func(token string) (string, error) { return token, nil }
-			kept := file == ""
-			if file != "" {
-				f, err := os.OpenFile(file, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600) // before there is a token that would be lost
-				if err != nil {
-					return usagef("--file: %v", err)
-				}
-				keep = func(token string) (string, error) {
-					_, err := f.WriteString(token + "\n")
-					kept = err == nil
-					return "in " + file, errors.Join(err, f.Close())
-				}
-			}
-			err := a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				res, err := c.CreateJoinToken(ctx, uint64(ttl.Milliseconds()))
-				if err != nil {
-					return err
-				}
-				shown, err := keep(res.Token)
+			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				var expires time.Time
+				shown, err := a.keepToken(file, func() (string, error) {
+					res, err := c.CreateJoinToken(ctx, uint64(ttl.Milliseconds()))
+					expires = time.UnixMilli(int64(res.GetExpiresMs()))
+					return res.GetToken(), err
+				})
 				if err != nil {
 					return err
 				}
 				t := newTable("TOKEN", "EXPIRES")
-				t.add(shown, time.UnixMilli(int64(res.ExpiresMs)).UTC().Format(time.RFC3339))
+				t.add(shown, expires.UTC().Format(time.RFC3339))
 				return a.printOne(t)
 			})
-			if !kept { // what is left of the file would stand in the way of the next attempt
-				err = errors.Join(err, os.Remove(file))
-			}
-			return err
 		},
 	}
 	c.Flags().DurationVar(&ttl, "ttl", time.Hour, "how long it can be used")
@@ -142,6 +125,7 @@ func hostJoin(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			a.warnOfOpenSecret("--token-file", tokenFile)
 			cfg, err := node.LoadConfig(path)
 			if err != nil {
 				return configError(err)
@@ -328,12 +312,12 @@ func rebalanceCommand(a *app) *cobra.Command {
 }
 
 func rebalanceTable(p *tierqv1.RebalanceResponse) *table {
-	t := newTable("MOVES", "QUEUE", "PARTITION", "SHARD", "FROM", "TO")
+	t := newTable("MOVES", "QUEUE", "PARTITION", "SHARD", "FROM", "TO", "TENANT")
 	for _, m := range p.Moves {
-		t.add("replica", m.Queue, m.Partition, m.Shard, m.FromHost, m.ToHost)
+		t.add("replica", m.Queue, m.Partition, m.Shard, m.FromHost, m.ToHost, m.Tenant)
 	}
 	for _, m := range p.Leaders {
-		t.add("leader", m.Queue, m.Partition, m.Shard, m.FromHost, m.ToHost)
+		t.add("leader", m.Queue, m.Partition, m.Shard, m.FromHost, m.ToHost, m.Tenant)
 	}
 	return t
 }

@@ -24,11 +24,12 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	if _, safe := stderr.(*os.File); !safe {
 		stderr = &lockedWriter{w: stderr}
 	}
-	a := &app{in: stdin, out: stdout, err: stderr}
+	a := &app{in: stdin, out: stdout, err: filtered{stderr, plainLines}, screen: stderr}
+	a.outIsTerminal = isTerminal(stdout)
 	root := a.rootCommand()
 	root.SetArgs(args)
 	root.SetIn(stdin)
 	root.SetOut(stdout)
-	root.SetErr(stderr)
+	root.SetErr(a.err)
 	return a.exit(root.ExecuteContext(ctx))
 }

@@ -51,7 +51,7 @@ func (p *progress) run() {
 
 func (p *progress) draw() {
 	done, total, text := p.line()
-	fmt.Fprintf(p.w, "\r\x1b[K%s%s", bar(done, total), text)
+	fmt.Fprintf(p.w, "\r\x1b[K%s%s", bar(done, total), strings.Map(printable, text))
 }
 
 // bar draws how much of total is done; without a total, nothing.

@@ -230,7 +230,11 @@ type jsonHeader struct {
 
 func (r *receiver) write(d *client.Delivery) error {
 	if r.f.output == "body" {
-		if _, err := r.out.Write(d.Body); err != nil {
+		body := d.Body
+		if r.a.outIsTerminal {
+			body = plainLines(body)
+		}
+		if _, err := r.out.Write(body); err != nil {
 			return err
 		}
 		return r.out.WriteByte('\n')
@@ -246,7 +250,7 @@ func (r *receiver) write(d *client.Delivery) error {
 	if !d.FirstDelivered.IsZero() && (d.Attempt > 1 || d.Round > 0) {
 		m.FirstDelivered = d.FirstDelivered.UTC().Format(time.RFC3339Nano)
 	}
-	return json.NewEncoder(r.out).Encode(m)
+	return json.NewEncoder(filtered{r.out, plainJSON}).Encode(m)
 }
 
 func jsonBody(b []byte) (*string, []byte) {

@@ -170,7 +170,7 @@ func (a *app) sendLines(ctx context.Context, queue string, m client.Message, f s
 	s := &lineSender{queue: queue, m: m, total: inputSize(a.in)}
 	err = withOptions(ctx, o, func(ctx context.Context, c *client.Client) error {
 		s.c = c
-		done := startProgress(a.err, f.progress, s.line)
+		done := startProgress(a.screen, f.progress, s.line)
 		defer done()
 		return s.run(ctx, a.in)
 	})

@@ -24,7 +24,7 @@ func shardRecover(a *app) *cobra.Command {
 			"witness: their logs tell how far the shards had got.",
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			p, err := backup.OpenPlan(args[0], others, tenant, queues)
+			p, err := openPlan(args[0], others, tenant, queues)
 			if err != nil {
 				return backupError(err)
 			}
@@ -46,13 +46,21 @@ func shardRecover(a *app) *cobra.Command {
 	f := c.Flags()
 	f.StringArrayVar(&others, "other", nil, "data directory, or copy of the wal directory, of another stopped host; may be repeated")
 	f.StringArrayVar(&queues, "queue", nil, "only this queue; may be repeated (default: all)")
-	f.StringVar(&tenant, "tenant", "", "the tenant whose queues to take (default: the default tenant)")
+	f.StringVar(&tenant, "tenant", "", "the tenant whose queues to take (default: all; with --queue the default tenant)")
 	f.Uint64Var(&accept, "accept", 0, "the number that confirms what may be lost, for scripts")
 	return c
 }
 
+func openPlan(dir string, others []string, tenant string, queues []string) (*backup.Plan, error) {
+	if tenant == "" && len(queues) == 0 {
+		return backup.OpenFleetPlan(dir, others)
+	}
+	return backup.OpenPlan(dir, others, tenant, queues)
+}
+
 func (a *app) printPlan(p *backup.Plan) error {
-	t := newTable("QUEUE", "PARTITION", "SHARD", "REPLICA", "APPLIED_INDEX", "LAST_INDEX", "LAST_KNOWN_INDEX", "MAY_BE_LOST", "DATA_COPIES")
+	t := newTable("QUEUE", "PARTITION", "SHARD", "REPLICA", "APPLIED_INDEX", "LAST_INDEX", "LAST_KNOWN_INDEX", "MAY_BE_LOST", "DATA_COPIES",
+		"TENANT")
 	for i := range p.Shards {
 		s := &p.Shards[i]
 		lost, last, copies := "unknown", "unknown", 1
@@ -62,7 +70,8 @@ func (a *app) printPlan(p *backup.Plan) error {
 		if s.NoCopy() {
 			lost, copies = "all", 0
 		}
-		t.add(s.Queue.Name, s.Partition, s.Shard, uint64(s.Replica), uint64(s.Applied), s.Last, last, lost, copies)
+		t.add(s.Queue.Name, s.Partition, s.Shard, uint64(s.Replica), uint64(s.Applied), s.Last, last, lost, copies,
+			s.Queue.Tenant)
 	}
 	return a.print(t)
 }

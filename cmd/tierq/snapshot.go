@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 
@@ -28,11 +29,8 @@ func (a *app) withPatience(ctx context.Context, f func(context.Context, *client.
 	}
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if a.timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, a.timeout)
-		defer cancel()
-	}
+	ctx, cancel := a.withinTimeout(ctx)
+	defer cancel()
 	return withOptions(ctx, o, f)
 }
 
@@ -72,36 +70,50 @@ func snapshotSave(a *app) *cobra.Command {
 					return err
 				}
 			}
-			return a.withPatience(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				if all {
-					list, err := c.ListQueues(ctx, "")
-					if err != nil {
-						return err
-					}
-					for _, q := range list {
-						queues = append(queues, q.Name)
-					}
-				}
-				if len(queues) == 0 {
-					return &checkError{"the fleet has no queues: there is nothing to save"}
-				}
-				m, err := backup.Save(ctx, c, queues, dir, a.reporter("saved"))
-				if err != nil {
-					return err
-				}
-				return a.printBackup(m)
+			return a.withFleet(cmd.Context(), func(ctx context.Context, fleet backup.Fleet) error {
+				return a.save(ctx, fleet, queues, dir)
 			})
 		},
 	}
-	c.Flags().BoolVar(&all, "all", false, "every queue of the fleet")
+	c.Flags().BoolVar(&all, "all", false, "every tenant with its quotas and queues; with --tenant that tenant only")
 	return c
 }
 
+// save writes a backup of some queues, or of all if none is named.
+func (a *app) save(ctx context.Context, fleet backup.Fleet, queues []string, dir string) (err error) {
+	var m *backup.Manifest
+	if len(queues) == 0 {
+		m, err = fleet.SaveAll(ctx, dir, a.reporter("saved"))
+	} else {
+		m, err = fleet.Save(ctx, queues, dir, a.reporter("saved"))
+	}
+	switch {
+	case errors.Is(err, backup.ErrNoQueues) && fleet.Tenant != "":
+		return &checkError{fmt.Sprintf("tenant %s has no queues: %v", fleet.Tenant, err)}
+	case errors.Is(err, backup.ErrNoQueues):
+		return &checkError{"the fleet has no queues: " + err.Error()}
+	case err != nil:
+		return err
+	}
+	if len(m.Tenants) > 1 {
+		a.complain(fmt.Sprintf("%d tenants are saved with their quotas; tokens are not saved", len(m.Tenants)))
+	}
+	return a.printBackup(m)
+}
+
+func tenantNames(m *backup.Manifest) string {
+	var names []string
+	for _, t := range m.Tenants {
+		names = append(names, t.Name)
+	}
+	return strings.Join(names, ",")
+}
+
 func (a *app) printBackup(m *backup.Manifest) error {
-	t := newTable("QUEUE", "PARTITION", "SHARD", "INDEX", "KEYS", "BYTES", "FILE", "SHA256")
+	t := newTable("QUEUE", "PARTITION", "SHARD", "INDEX", "KEYS", "BYTES", "FILE", "SHA256", "TENANT")
 	for _, q := range m.Queues {
 		for n, p := range q.Partitions {
-			t.add(q.Name, n, p.Shard, p.Index, p.Keys, p.Bytes, p.File, p.SHA256)
+			t.add(q.Name, n, p.Shard, p.Index, p.Keys, p.Bytes, p.File, p.SHA256, q.Tenant)
 		}
 	}
 	return a.print(t)
@@ -117,12 +129,12 @@ func snapshotList(a *app) *cobra.Command {
 			if err != nil {
 				return backupError(err)
 			}
-			t := newTable("DIR", "CREATED", "FLEET", "QUEUES", "PARTITIONS", "BYTES", "ID", "ERROR")
+			t := newTable("DIR", "CREATED", "FLEET", "QUEUES", "PARTITIONS", "BYTES", "ID", "ERROR", "TENANTS")
 			damaged := 0
 			for _, e := range list {
 				if e.Err != nil {
 					damaged++
-					t.add(e.Dir, "", "", 0, 0, 0, "", e.Err.Error())
+					t.add(e.Dir, "", "", 0, 0, 0, "", e.Err.Error(), "")
 					continue
 				}
 				partitions, bytes := 0, uint64(0)
@@ -133,7 +145,8 @@ func snapshotList(a *app) *cobra.Command {
 					}
 				}
 				created := time.UnixMilli(e.Manifest.CreatedMs).UTC().Format(time.RFC3339)
-				t.add(e.Dir, created, e.Manifest.Fleet, len(e.Manifest.Queues), partitions, bytes, e.Manifest.ID, "")
+				t.add(e.Dir, created, e.Manifest.Fleet, len(e.Manifest.Queues), partitions, bytes, e.Manifest.ID, "",
+					tenantNames(e.Manifest))
 			}
 			if err := a.print(t); err != nil {
 				return err
@@ -182,7 +195,9 @@ func snapshotRestore(a *app) *cobra.Command {
 		Short: "restore the queues of a backup, under their own names or one as another",
 		Long: "Restore queues into this fleet, which need not be the one that they are from. All of the backup is verified before anything\n" +
 			"is created. A queue appears under its name when it is whole. Repeat the command after any failure: it goes on.\n" +
-			"Producers must register again (0x0012), and receipts of before are refused.",
+			"Producers must register again (0x0012), and receipts of before are refused.\n\n" +
+			"Each queue goes into the tenant that it was saved from. A missing tenant is made with its saved quotas, but\n" +
+			"without tokens. --tenant restores into that tenant only.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, n := range [...]string{o.As, o.Queue} {
@@ -193,21 +208,22 @@ func snapshotRestore(a *app) *cobra.Command {
 				}
 			}
 			o.Progress = a.reporter("restored")
-			return a.withPatience(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			return a.withFleet(cmd.Context(), func(ctx context.Context, fleet backup.Fleet) (err error) {
 				if abort {
-					return backupError(backup.Abort(ctx, c, args[0], o))
+					return backupError(fleet.Abort(ctx, args[0], o))
 				}
 				if replace {
-					if err := replaced(ctx, c, args[0], &o); err != nil {
+					if o.Replace, err = fleet.Replaced(ctx, args[0], o); err != nil {
 						return backupError(err)
 					}
 				}
-				return a.restore(ctx, c, args[0], o)
+				return a.restore(ctx, fleet, args[0], o)
 			})
 		},
 	}
 	f := c.Flags()
 	f.StringVar(&o.Queue, "queue", "", "restore this queue of the backup only")
+	f.StringVar(&o.FromTenant, "from-tenant", "", "take the queues of this tenant of the backup only")
 	f.StringVar(&o.As, "as", "", "the restored queue's name, for one queue")
 	f.BoolVar(&replace, "replace", false, "take the place of the queue that has the name, which is deleted then; for one queue")
 	f.BoolVar(&abort, "abort", false, "remove what an unfinished restore of this backup, under these names, has made")
@@ -216,25 +232,11 @@ func snapshotRestore(a *app) *cobra.Command {
 	return c
 }
 
-// replaced finds the queue that the restored one replaces.
-func replaced(ctx context.Context, c *client.Client, dir string, o *backup.RestoreOptions) error {
-	name, err := backup.NameOf(dir, *o)
-	if err != nil {
-		return err
-	}
-	q, err := c.SnapshotQueue(ctx, name)
-	if err != nil {
-		return err
-	}
-	o.Replace = q.QueueId
-	return nil
-}
-
-func (a *app) restore(ctx context.Context, c backup.Target, dir string, o backup.RestoreOptions) error {
-	done, err := backup.Restore(ctx, c, dir, o)
-	t := newTable("QUEUE", "QUEUE_ID", "PARTITIONS", "WAS_COMPLETE")
+func (a *app) restore(ctx context.Context, fleet backup.Fleet, dir string, o backup.RestoreOptions) error {
+	done, err := fleet.Restore(ctx, dir, o)
+	t := newTable("QUEUE", "QUEUE_ID", "PARTITIONS", "WAS_COMPLETE", "TENANT")
 	for _, r := range done {
-		t.add(r.Name, r.QueueID, r.Partitions, r.Before)
+		t.add(r.Name, r.QueueID, r.Partitions, r.Before, r.Tenant)
 	}
 	if len(done) > 0 || err == nil {
 		if perr := a.print(t); perr != nil {

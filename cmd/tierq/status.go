@@ -18,6 +18,9 @@ func statusCommand(a *app) *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				if err := a.checkTenant(ctx, c); err != nil {
+					return err
+				}
 				st, err := c.FleetStatus(ctx)
 				if err != nil {
 					return err

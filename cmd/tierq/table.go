@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -43,9 +44,10 @@ func (a *app) printOne(t *table) error {
 
 func (t *table) writeText(w io.Writer) error {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(tw, strings.Join(t.columns, "\t"))
+	shown := t.shownColumns()
+	fmt.Fprintln(tw, strings.Join(t.columns[:shown], "\t"))
 	for _, row := range t.rows {
-		for i, v := range row {
+		for i, v := range row[:min(len(row), shown)] {
 			if i > 0 {
 				fmt.Fprint(tw, "\t")
 			}
@@ -54,6 +56,15 @@ func (t *table) writeText(w io.Writer) error {
 		fmt.Fprintln(tw)
 	}
 	return tw.Flush()
+}
+
+// shownColumns leaves out a last column TENANT that no row fills, as with an older host or backup. JSON keeps it.
+func (t *table) shownColumns() int {
+	last := len(t.columns) - 1
+	if t.columns[last] == "TENANT" && !slices.ContainsFunc(t.rows, func(row []any) bool { return row[last] != "" }) {
+		return last
+	}
+	return len(t.columns)
 }
 
 // cell prints a value in a line; nothing shows as a dash, so that columns can be counted.
@@ -78,13 +89,6 @@ func cell(v any) string {
 		return "-"
 	}
 	return s
-}
-
-func printable(r rune) rune {
-	if r < ' ' || r == 0x7f {
-		return ' '
-	}
-	return r
 }
 
 func trimFloat(v float64) string {
@@ -133,7 +137,7 @@ func (t *table) object(i int) (json.RawMessage, error) {
 		if k > 0 {
 			b.WriteByte(',')
 		}
-		fmt.Fprintf(&b, "%q:%s", strings.ToLower(c), v)
+		fmt.Fprintf(&b, "%q:%s", strings.ToLower(c), plainJSON(v))
 	}
 	b.WriteByte('}')
 	return json.RawMessage(b.String()), nil

@@ -23,7 +23,7 @@ func walDump(a *app) *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			out := bufio.NewWriterSize(a.out, 256<<10)
-			err := wal.Dump(out, args[0])
+			err := wal.Dump(filtered{out, plainLines}, args[0])
 			return walError(errors.Join(err, out.Flush()))
 		},
 	}
@@ -67,9 +67,9 @@ func walStats(a *app) *cobra.Command {
 
 func (a *app) printLog(r wal.Report) error {
 	if a.json {
-		return json.NewEncoder(a.out).Encode(r)
+		return json.NewEncoder(filtered{a.out, plainJSON}).Encode(r)
 	}
-	return r.Print(a.out)
+	return r.Print(filtered{a.out, plainLines})
 }
 
 // walError tells a wrong path, which the user can mend, from a damaged log.

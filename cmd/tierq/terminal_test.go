@@ -1,0 +1,60 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+const steering = "\x1b\a\r\x7f\u0085\u009b\u061c\u200e\u200f\u2028\u2029\u202a\u202e\u2066\u2069"
+
+func requirePlain(t *testing.T, text string) {
+	t.Helper()
+	for _, r := range steering {
+		require.NotContains(t, text, string(r))
+	}
+}
+
+func TestNoSteeringCharacterIsPrinted(t *testing.T) {
+	const text = "a" + steering + "ü日本"
+	table := newTable("TEXT")
+	table.add(text)
+	var out bytes.Buffer
+	require.NoError(t, table.writeText(&out))
+	require.Regexp(t, "^TEXT\na +ü日本\n$", out.String())
+	require.Equal(t, "\ufffd", cell("\x9b"))
+
+	out.Reset()
+	require.NoError(t, table.writeJSON(&out))
+	requirePlain(t, out.String())
+	var rows []struct{ Text string }
+	require.NoError(t, json.Unmarshal(out.Bytes(), &rows))
+	require.Equal(t, text, rows[0].Text)
+
+	s := newShell(t, 1)
+	for _, args := range [][]string{{"snapshot", "verify", text}, {"status", "--" + text}, {"wal", "stats", text}} {
+		_, errs, _ := s.run(args...)
+		require.Contains(t, errs, "ü日本")
+		requirePlain(t, errs)
+	}
+	s.ok("queue", "create", "q")
+	s.ok("send", "q", text)
+	require.Equal(t, text+"\n", s.ok("receive", "q", "--ack"), "a pipe gets the body as it is")
+	s.ok("send", "q", text)
+	line := s.ok("receive", "q", "--output", "json")
+	require.Contains(t, line, "ü日本")
+	requirePlain(t, line)
+}
+
+func TestBodiesArePlainOnATerminal(t *testing.T) {
+	s := newShell(t, 1)
+	s.ok("queue", "create", "q")
+	s.ok("send", "q", "a\n\tb"+steering)
+	var out, errs bytes.Buffer
+	root := (&app{out: &out, err: &errs, outIsTerminal: true}).rootCommand()
+	root.SetArgs([]string{"--addr", s.fleet.Addrs()[0], "receive", "q"})
+	require.NoError(t, root.ExecuteContext(t.Context()))
+	require.Regexp(t, "^a\n\tb +\n$", out.String())
+}
