@@ -40,7 +40,7 @@ const (
 // bounded by what a replica keeps in memory; a chunk is about 2 MiB.
 const maxPayloadBytes = 256 << 20
 
-// pieceBytes is what is read and written under one deadline, and how far memory grows ahead of what was received.
+// pieceBytes is what is read and written under one deadline, and the memory that a header alone can take.
 const pieceBytes = 1 << 20
 
 // keepBytes bounds the memory that a connection keeps between frames.
@@ -125,7 +125,7 @@ func readFrame(r io.Reader, buf []byte, before func(begun bool) error) (k kind, 
 		}
 		n := len(payload)
 		piece := min(length-n, pieceBytes)
-		payload = slices.Grow(payload, piece)[:n+piece]
+		payload = extend(payload, piece, length)
 		if _, err := io.ReadFull(r, payload[n:]); err != nil {
 			return 0, nil, cut(err)
 		}
@@ -134,6 +134,16 @@ func readFrame(r io.Reader, buf []byte, before func(begun bool) error) (k kind, 
 		return 0, nil, fmt.Errorf("%w: the payload's sum is wrong", ErrBadFrame)
 	}
 	return k, payload, nil
+}
+
+// extend makes room for the next piece of a payload of length bytes. Memory grows at most to 20 times what has arrived,
+// so the greatest entry takes one step after its first piece. Append's small steps would allocate it five times over.
+func extend(payload []byte, piece, length int) []byte {
+	n := len(payload)
+	if n+piece > cap(payload) {
+		payload = slices.Grow(payload, max(piece, min(length, 20*n)-n))
+	}
+	return payload[:n+piece]
 }
 
 // cut makes the end within a frame an unexpected one.

@@ -145,7 +145,7 @@ func readPlain(c net.Conn, r *bufio.Reader, buf []byte) (what uint16, payload []
 		if err := begun(piece); err != nil {
 			return 0, nil, err
 		}
-		payload = slices.Grow(payload, piece)[:n+piece]
+		payload = extend(payload, piece, length)
 		if _, err := io.ReadFull(r, payload[n:]); err != nil {
 			return 0, nil, cut(err)
 		}
