@@ -84,7 +84,8 @@ func doctorCommand(a *app) *cobra.Command {
 		Long: "Check what must hold at any moment: that hosts answer, that queues have leaders, quorums and copies, that replicas are\n" +
 			"equal, that every group has one home, and that its counters add up. --admin names the hosts' admin listeners, whose\n" +
 			"/stats are read at one applied index per shard; without it the sums are not checked.\n\n" +
-			"An operator who names neither queues nor --tenant gets all tenants examined, with subjects like TENANT/QUEUE.\n\n" +
+			"An operator who names neither queues nor --tenant gets all tenants examined, " +
+			"with subjects like TENANT/QUEUE.\n\n" +
 			"--accept-clock HOST is for a host that refuses calls with CLOCK_SKEW although its clock is right: it shows the clock and, with --yes,\n" +
 			"makes the host take it up until it starts again. Delays and TTLs of that host's partitions go by that clock from then on.",
 		RunE: func(cmd *cobra.Command, args []string) error {

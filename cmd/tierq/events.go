@@ -93,8 +93,8 @@ func (a *app) printEvents(ctx context.Context, c *client.Client, r *tierqv1.List
 	slices.SortStableFunc(events, func(x, y hostEvent) int { return cmp.Compare(x.TimeUnixMs, y.TimeUnixMs) })
 	t := newTable("TIME", "HOST", "EVENT", "QUEUE", "PARTITION", "SHARD", "TEXT", "DETAILS", "SEQ", "TENANT")
 	for _, e := range events {
-		t.add(time.UnixMilli(int64(e.TimeUnixMs)).UTC().Format("2006-01-02T15:04:05.000Z"), e.host, e.Event, e.Queue, e.Partition,
-			e.Shard, e.Text, details(e.Details), e.Seq, e.Tenant)
+		t.add(time.UnixMilli(int64(e.TimeUnixMs)).UTC().Format("2006-01-02T15:04:05.000Z"), e.host, e.Event,
+			e.Queue, e.Partition, e.Shard, e.Text, details(e.Details), e.Seq, e.Tenant)
 	}
 	return a.print(t)
 }

@@ -59,8 +59,8 @@ func openPlan(dir string, others []string, tenant string, queues []string) (*bac
 }
 
 func (a *app) printPlan(p *backup.Plan) error {
-	t := newTable("QUEUE", "PARTITION", "SHARD", "REPLICA", "APPLIED_INDEX", "LAST_INDEX", "LAST_KNOWN_INDEX", "MAY_BE_LOST", "DATA_COPIES",
-		"TENANT")
+	t := newTable("QUEUE", "PARTITION", "SHARD", "REPLICA", "APPLIED_INDEX", "LAST_INDEX", "LAST_KNOWN_INDEX",
+		"MAY_BE_LOST", "DATA_COPIES", "TENANT")
 	for i := range p.Shards {
 		s := &p.Shards[i]
 		lost, last, copies := "unknown", "unknown", 1

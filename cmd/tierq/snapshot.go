@@ -196,7 +196,8 @@ func snapshotRestore(a *app) *cobra.Command {
 		Long: "Restore queues into this fleet, which need not be the one that they are from. All of the backup is verified before anything\n" +
 			"is created. A queue appears under its name when it is whole. Repeat the command after any failure: it goes on.\n" +
 			"Producers must register again (0x0012), and receipts of before are refused.\n\n" +
-			"Each queue goes into the tenant that it was saved from. A missing tenant is made with its saved quotas, but\n" +
+			"Each queue goes into the tenant that it was saved from. " +
+			"A missing tenant is made with its saved quotas, but\n" +
 			"without tokens. --tenant restores into that tenant only.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -58,7 +58,7 @@ func (t *table) writeText(w io.Writer) error {
 	return tw.Flush()
 }
 
-// shownColumns leaves out a last column TENANT that no row fills, as with an older host or backup. JSON keeps it.
+// shownColumns leaves out a last column TENANT that no row fills, as with an older host or backup.
 func (t *table) shownColumns() int {
 	last := len(t.columns) - 1
 	if t.columns[last] == "TENANT" && !slices.ContainsFunc(t.rows, func(row []any) bool { return row[last] != "" }) {
@@ -130,6 +130,9 @@ func (t *table) object(i int) (json.RawMessage, error) {
 	var b strings.Builder
 	b.WriteByte('{')
 	for k, c := range t.columns {
+		if k == len(t.columns)-1 && c == "TENANT" && t.rows[i][k] == "" {
+			break // the row is of no tenant
+		}
 		v, err := json.Marshal(t.rows[i][k])
 		if err != nil {
 			return nil, err

@@ -41,7 +41,8 @@ func openTokenFleet(t *testing.T) *tokenFleet {
 		{ID: 3, Raft: free(), Peer: free(), Role: node.RoleWitness},
 	}
 	for i, admin := range []string{f.admin, "off", "off"} {
-		c := node.Config{Host: hosts[i].ID, Hosts: hosts, Data: f.path(fmt.Sprint("host-", i+1)), Admin: admin, Auth: auth}
+		c := node.Config{Host: hosts[i].ID, Hosts: hosts, Admin: admin, Auth: auth}
+		c.Data = f.path(fmt.Sprint("host-", c.Host))
 		n, err := node.Open(c, node.Listeners{}, zap.NewNop())
 		require.NoError(t, err)
 		f.hosts.Nodes = append(f.hosts.Nodes, n)
@@ -64,7 +65,8 @@ func (f tokenFleet) in(t *testing.T) *tokenFleet {
 
 // run runs the words of line, followed by args.
 func (f *tokenFleet) run(line string, args ...string) (stdout, stderr string, exit int) {
-	all := append([]string{"--addr", f.api, "--timeout", "1m", "--token-file", f.path("operator")}, strings.Fields(line)...)
+	all := append([]string{"--addr", f.api, "--timeout", "1m", "--token-file", f.path("operator")},
+		strings.Fields(line)...)
 	var out, errs bytes.Buffer
 	exit = run(f.t.Context(), append(all, args...), strings.NewReader(""), &out, &errs)
 	return out.String(), errs.String(), exit

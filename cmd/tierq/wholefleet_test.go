@@ -133,8 +133,12 @@ func TestWholeFleet(t *testing.T) {
 	})
 	t.Run("events", func(t *testing.T) {
 		f := f.in(t)
-		require.Subset(t, f.rows("tenant", "events --limit 2000"), tenants)
-		require.Subset(t, []string{"a", ""}, f.rows("tenant", "events --tenant a"))
+		for _, tenant := range tenants {
+			f.await(`(?m) orders .* `+tenant+`$`, "events --limit 2000")
+		}
+		out, _ := f.ok("events --tenant a --json")
+		require.Contains(t, out, "fleet-formed")
+		require.NotRegexp(t, `"tenant":"(b|default)"`, out)
 		require.Equal(t, []string{"a"}, f.rows("tenant", "events --tenant a --event replica-started --host 1 --limit 1"))
 	})
 	t.Run("unknown tenant", func(t *testing.T) {
@@ -187,7 +191,8 @@ func TestWholeFleet(t *testing.T) {
 			return strings.Contains(string(written), "the-last-change")
 		}, time.Minute, 20*time.Millisecond)
 		require.NoError(t, f.hosts.Close())
-		number := regexp.MustCompile(`--accept (\d+)`).FindStringSubmatch(f.refused("shard recover", f.path("host-1"), dir))
+		plan := f.refused("shard recover", f.path("host-1"), dir)
+		number := regexp.MustCompile(`--accept (\d+)`).FindStringSubmatch(plan)
 		f.ok("shard recover --accept", number[1], f.path("host-1"), dir)
 		got, want := f.digests(dir), f.digests(saved)
 		for _, tenant := range tenants {
@@ -215,5 +220,6 @@ func TestDeadLettersAfterARestore(t *testing.T) {
 	fresh.ok("tenant put a")
 	fresh.ok("snapshot restore --tenant a", dir)
 	bury(fresh, "second")
-	require.Equal(t, old.rows("queue shard", "queue list --tenant a"), fresh.rows("queue shard", "queue list --tenant a"))
+	const list = "queue list --tenant a"
+	require.Equal(t, old.rows("queue shard", list), fresh.rows("queue shard", list))
 }

@@ -84,7 +84,8 @@ func Verify(dir string, progress Progress) (*Manifest, error) {
 		q := &m.Queues[i]
 		for n := range q.Partitions {
 			p := &q.Partitions[n]
-			errs = append(errs, p.verify(dir, meterOf(progress, FullName(q.Tenant, q.Name), n, p.Bytes), queue.VerifyPair))
+			meter := meterOf(progress, FullName(q.Tenant, q.Name), n, p.Bytes)
+			errs = append(errs, p.verify(dir, meter, queue.VerifyPair))
 		}
 	}
 	return m, errors.Join(errs...)

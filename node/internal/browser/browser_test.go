@@ -82,8 +82,8 @@ func TestCheck(t *testing.T) {
 
 func TestBadEntries(t *testing.T) {
 	for _, entry := range []string{
-		"", "*", "*.example", "a.example:80", "ftp://a.example", "https://", "https://a.example/path", "https://u@a.example",
-		"a b", strings.Repeat("a", 300),
+		"", "*", "*.example", "a.example:80", "ftp://a.example", "https://", "https://a.example/path",
+		"https://u@a.example", "a b", strings.Repeat("a", 300),
 	} {
 		_, err := NewPolicy([]string{entry})
 		require.ErrorContains(t, err, "write a host name", entry)
