@@ -161,3 +161,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses connections: its limit of open files is too low for its clients."
           runbook_url: docs/operating/runbook.md#rb-15
+      - alert: TierQTenantNearQuota
+        expr: max by (tenant, quota) (tierq_tenant_quota_used{quota=~"bytes|groups|leases|streams"} / tierq_tenant_quota_limit) >= 0.9
+        for: 5m
+        labels: {severity: warn}
+        annotations:
+          summary: "Tenant {{ $labels.tenant }} is at or near its quota of {{ $labels.quota }}."
+          runbook_url: docs/operating/runbook.md#rb-15
+      - alert: TierQHostNearBound
+        expr: tierq_host_bound_used / tierq_host_bound_limit >= 0.9
+        for: 5m
+        labels: {severity: warn}
+        annotations:
+          summary: "{{ $labels.instance }} is at or near its bound of {{ $labels.bound }}, which all tenants share."
+          runbook_url: docs/operating/runbook.md#rb-15
