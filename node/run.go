@@ -44,6 +44,7 @@ const manyShardsGC = 50
 func Run(ctx context.Context, cfg Config, log *zap.Logger) error {
 	procs()
 	collect(cfg.Profile)
+	defer limitGarbage(cfg.Profile)()
 	n, err := Open(cfg, Listeners{}, log)
 	if err != nil {
 		return err
