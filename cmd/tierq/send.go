@@ -143,6 +143,8 @@ type lineSender struct {
 	c     *client.Client
 	m     client.Message
 
+	window *sendWindow
+
 	read, acked, duplicates, refused, unknown, bytes atomic.Int64
 	total                                            int64 // bytes of stdin, if known
 	first                                            error // of the answers; read after the counter is done
@@ -167,7 +169,7 @@ func (a *app) sendLines(ctx context.Context, queue string, m client.Message, f s
 	o.OnPublishRefused = a.noteWaits(o.PublishTimeout)
 	o.MaxBatchMessages, o.Unordered, o.RefreshEvery = f.batch, f.unordered, 30*time.Second
 	began := time.Now()
-	s := &lineSender{queue: queue, m: m, total: inputSize(a.in)}
+	s := &lineSender{queue: queue, m: m, total: inputSize(a.in), window: newSendWindow(o.PublishTimeout)}
 	err = withOptions(ctx, o, func(ctx context.Context, c *client.Client) error {
 		s.c = c
 		done := startProgress(a.screen, f.progress, s.line)
@@ -208,7 +210,7 @@ func (s *lineSender) run(ctx context.Context, in io.Reader) error {
 
 func (s *lineSender) publish(ctx context.Context, in io.Reader, futures chan<- sentLine) error {
 	r := bufio.NewReaderSize(in, 256<<10)
-	for !s.failed.Load() && ctx.Err() == nil {
+	for s.window.enter(); !s.failed.Load() && ctx.Err() == nil; s.window.enter() {
 		body, err := readLine(r)
 		if err == io.EOF {
 			return nil
@@ -249,6 +251,7 @@ func readLine(r *bufio.Reader) ([]byte, error) {
 // count waits for one answer; the client bounds how long that takes.
 func (s *lineSender) count(f sentLine) {
 	p, err := f.future.Wait(context.Background())
+	defer s.window.leave(p.Elapsed)
 	var e *code.Error
 	switch {
 	case err == nil:
