@@ -254,7 +254,8 @@ func (p *pipe) finish(err error) {
 	}
 	e, _ := asError(err, p.addr, true, true)
 	p.mu.Lock()
-	none := noStreams(e) && !p.answered
+	overQuota := e.Code == code.QuotaExceeded && e.Effect == code.EffectNone // of streams: unary calls still pass
+	none := (noStreams(e) || overQuota) && !p.answered
 	if none {
 		err = errUnsent
 	}
