@@ -69,8 +69,10 @@ func longStringCode(f protoreflect.FieldDescriptor) code.Code {
 	message := string(f.ContainingMessage().Name())
 	switch message + "." + string(f.Name()) {
 	case "CreateQueueRequest.name", "CreateGroupRequest.name", "SnapshotQueueRequest.name", "SaveShardRequest.queue",
-		"Restore.name", "Tenant.name":
+		"Restore.name", "Tenant.name", "DeleteTenantRequest.name", "GroupConfig.dead_letter_queue":
 		return code.InvalidName
+	case "ListEventsRequest.queue", "ListGrowthsRequest.queue": // filters
+		return code.InvalidArgument
 	}
 	switch name := f.Name(); {
 	case name == "queue", name == "name" && strings.HasSuffix(message, "QueueRequest"):

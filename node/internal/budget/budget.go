@@ -116,6 +116,13 @@ func (p *Pool) Fits(tenant string, bytes int) bool {
 	return p.shareAdmitsLocked(tenant, bytes) && p.poolAdmitsLocked(tenant, bytes, false)
 }
 
+// WithinFloor reports whether the tenant holds no more than it gets whatever the others do.
+func (p *Pool) WithinFloor(tenant string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.accounts[tenant] <= p.floor
+}
+
 // Usage returns the bytes of each tenant that holds any.
 func (p *Pool) Usage() map[string]int {
 	p.mu.Lock()

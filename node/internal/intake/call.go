@@ -98,13 +98,13 @@ func (c *Call) poolFor(bytes int) *pool {
 	return &c.gate.calls
 }
 
-// unreadInMemory returns how much the server buffers while the rest of a message is not read.
-func (c *Call) unreadInMemory(rest int) int {
+// unreadInMemory estimates how much the server buffers while the rest of a message is not read.
+func (c *Call) unreadInMemory(read, rest int) int {
 	switch {
 	case c.http1:
 		return 0
 	case c.procedure.Stream && c.procedure.Publish: // The next messages follow.
-		return streamWindow
+		return min(usualPipeline*(read+rest), streamWindow)
 	}
 	return min(rest, streamWindow)
 }

@@ -28,7 +28,7 @@ type Hold struct {
 func (h *Hold) resize(ctx context.Context, bytes, buffered, unread int) error {
 	c := h.call
 	p := c.poolFor(c.fixedBytes + bytes)
-	if h.pool == &c.gate.large {
+	if h.pool == &c.gate.large && c.fixedBytes+bytes <= h.bytes {
 		p = h.pool
 	}
 	bytes = min(c.fixedBytes+bytes, p.Share())
@@ -39,7 +39,12 @@ func (h *Hold) resize(ctx context.Context, bytes, buffered, unread int) error {
 	case p == h.pool && p.Grow(c.tenant, bytes-h.bytes):
 	default:
 		h.returnRequest()
-		if err := h.take(ctx, p, bytes, buffered, unread); err != nil {
+		if p.TryTake(c.tenant, bytes) {
+			break
+		}
+		if large := &c.gate.large; p != large && large.TryTake(c.tenant, bytes) { // Small requests may use idle room.
+			p = large
+		} else if err := h.take(ctx, p, bytes, buffered, unread); err != nil {
 			return err
 		}
 	}
@@ -52,7 +57,7 @@ func (h *Hold) take(ctx context.Context, p *pool, bytes, buffered, unread int) e
 	if p.TryTake(c.tenant, bytes) {
 		return nil
 	}
-	if unread = c.unreadInMemory(unread); c.gate.park(c.conn, unread) {
+	if unread = c.unreadInMemory(buffered, unread); c.gate.park(c.conn, unread) {
 		defer c.gate.park(c.conn, -unread)
 		began := time.Now()
 		ok := p.Take(ctx, c.tenant, bytes, c.fixedBytes+buffered+unread, patience-h.waited)

@@ -39,6 +39,8 @@ const (
 	// An HTTP/2 client may send streamWindow bytes a stream, and connWindow bytes a connection, that nobody has read.
 	streamWindow = 1 << 20
 	connWindow   = 8 << 20
+	// usualPipeline is how many publishes the Go client sends ahead on a stream.
+	usualPipeline = 8
 	// connParked bounds the part of connWindow that waiters fill. The rest keeps the admitted requests flowing.
 	connParked = connWindow - 2*streamWindow
 

@@ -22,9 +22,9 @@ const (
 
 // Receive reads the next message into msg. Only one goroutine may call it.
 //
-// The hold is never nil. The caller must release it if the call is a stream that has not ended. The
-// error is io.EOF at the end of a stream, a *code.Error without effect, or a *connect.Error if the client is gone.
-// A stream can go on after an error unless Ended says otherwise.
+// The error is io.EOF at the end of a stream, a *code.Error without effect, or a *connect.Error if the client is gone.
+// A stream can go on after an error unless Ended says otherwise. The hold is never nil, and the caller must release
+// the hold if the call is a stream that has not ended.
 func (c *Call) Receive(ctx context.Context, msg proto.Message) (*Hold, error) {
 	h := &Hold{call: c}
 	if !c.procedure.Stream {

@@ -102,9 +102,9 @@ func (w *writer) check(_, idle time.Duration, _ int64) bool {
 	c := w.call
 	if idle > 0 && !w.stalled { // A stream that cannot answer stops reading, and its window fills.
 		w.stalled = true
-		w.charge(callBytes + c.unreadInMemory(0))
+		w.charge(callBytes + c.unreadInMemory(streamWindow, 0))
 	}
-	if idle < unreadTimeout || c.gate.answers.Fits(c.tenant, PageBytes) {
+	if idle < unreadTimeout || c.gate.answers.Fits(c.tenant, PageBytes) || c.gate.answers.WithinFloor(c.tenant) {
 		return true
 	}
 	c.gate.unreadAnswers.Add(1)
