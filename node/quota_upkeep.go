@@ -20,9 +20,11 @@ const (
 // chargedState is the part of the state that the byte quota needs; *queue.QueueStateMachine is one.
 type chargedState interface {
 	DedupsCounted() bool
-	CountDedups(ctx context.Context) error
+	CountDedups(canceled func() error) error
 	Overdue(now queue.Stamp) (bool, error)
 }
+
+var _ chargedState = (*queue.QueueStateMachine)(nil)
 
 // upkeep keeps the counts of one desk true while no call comes. The desk's housekeeper drives it.
 type upkeep struct {
@@ -60,7 +62,7 @@ func (u *upkeep) look(ctx context.Context, now time.Time) {
 // publishes nothing, so no other command would free these bytes.
 func (u *upkeep) correctBytes(ctx context.Context, state chargedState) error {
 	if !state.DedupsCounted() {
-		return state.CountDedups(ctx)
+		return state.CountDedups(ctx.Err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()

@@ -2,7 +2,6 @@ package queue
 
 import (
 	"bytes"
-	"context"
 	"encoding/binary"
 	"fmt"
 
@@ -198,8 +197,8 @@ func (t *tx) load(c *Import, v *importValue) code.Code {
 }
 
 // derive reads everything again that is derived from the keys; of a shard whose import is under way there is nothing. Needs mu.
-func (s *QueueStateMachine) deriveLocked(maxDedups int64) {
-	s.dedups = countDedups(context.Background(), s.shard, maxDedups)
+func (s *QueueStateMachine) deriveLocked(allDedups bool) {
+	s.dedups = countDedups(s.shard, func(n int64) bool { return !allDedups && n == dedupsAtOpen })
 	s.imp = loadImport(s.shard)
 	if s.imp != nil && !s.imp.loaded {
 		s.groups, s.ids, s.names = map[GroupID]*group{}, nil, map[string]GroupID{}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math"
 	"runtime/debug"
 	"slices"
 	"sync"
@@ -161,7 +160,7 @@ func (s *QueueStateMachine) ReloadAfter(change func() error) (err error) {
 	defer recoverFault(&err)
 	check(change())
 	s.meta = loadMeta(s.shard)
-	s.deriveLocked(dedupsAtOpen)
+	s.deriveLocked(false)
 	return nil
 }
 
@@ -391,7 +390,7 @@ func (t *tx) commit() {
 	}
 	t.publishGroups()
 	if t.reload {
-		s.deriveLocked(math.MaxInt64) // a restore is checked against the quota next
+		s.deriveLocked(true) // with all dedup ids: a restore is checked against the quota next
 		t.event.Groups = append(t.event.Groups, s.ids...)
 	}
 	t.event.Last = t.meta.Last

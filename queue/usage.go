@@ -1,11 +1,6 @@
 package queue
 
-import (
-	"context"
-	"math"
-
-	"github.com/tierq/tierq/queue/store"
-)
+import "github.com/tierq/tierq/queue/store"
 
 // What a byte quota charges beside bodies, headers and keys: about the size of each record and its index entries.
 const (
@@ -40,7 +35,8 @@ func (s *QueueStateMachine) Usage() Usage {
 	defer s.mu.RUnlock()
 	c := &s.meta.Counters
 	records := uint64(max(s.dedups.n, 0))
-	for _, g := range s.groups {
+	for _, id := range s.ids {
+		g := s.groups[id]
 		records += g.c.Retrying + g.c.Leased + g.c.Dead
 	}
 	return Usage{
@@ -55,13 +51,13 @@ type dedupCount struct {
 	whole bool // false: n is too low by a constant
 }
 
-// countDedups counts stored dedup ids until limit is reached or ctx ends.
-func countDedups(ctx context.Context, r store.Reader, limit int64) *dedupCount {
+// countDedups counts stored dedup ids until stop, which gets the count so far, returns true.
+func countDedups(r store.Reader, stop func(n int64) bool) *dedupCount {
 	it := openIter(r, []byte{kindDedupAge}, []byte{kindDedupAge + 1})
 	defer it.Close()
 	c := new(dedupCount)
 	for ok := it.First(); ok; ok = it.Next() {
-		if c.n == limit || ctx.Err() != nil {
+		if stop(c.n) {
 			return c
 		}
 		c.n++
@@ -79,19 +75,20 @@ func (s *QueueStateMachine) DedupsCounted() bool {
 }
 
 // CountDedups completes the count that Open or Reload began. The call reads every dedup id, and may run beside Apply.
-func (s *QueueStateMachine) CountDedups(ctx context.Context) (err error) {
+// The call gives up once canceled returns an error, and returns that error.
+func (s *QueueStateMachine) CountDedups(canceled func() error) (err error) {
 	defer recoverFault(&err)
 	s.mu.RLock()
 	count, before, snap := s.dedups, s.dedups.n, s.shard.Snapshot()
 	s.mu.RUnlock()
 	defer snap.Close()
-	found := countDedups(ctx, snap, math.MaxInt64)
+	found := countDedups(snap, func(int64) bool { return canceled() != nil })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if found.whole && !count.whole { // After a reload, count is no longer in use.
 		count.n, count.whole = count.n+found.n-before, true
 	}
-	return ctx.Err()
+	return canceled()
 }
 
 // Overdue reports whether a dedup id or a producer has run out by now and is still stored. Every command forgets some

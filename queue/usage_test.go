@@ -49,10 +49,10 @@ func TestUsageCountsDedupIDs(t *testing.T) {
 	require.NoError(t, m.Reload())
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	require.Error(t, m.CountDedups(ended))
+	require.Error(t, m.CountDedups(ended.Err))
 	require.False(t, m.DedupsCounted(), "a start counts only so many")
 	publish(11_000, 12_000)
-	require.NoError(t, m.CountDedups(t.Context()))
+	require.NoError(t, m.CountDedups(t.Context().Err))
 	require.True(t, m.DedupsCounted())
 	requireOverhead(t, m, 12_000*(48+64))
 
