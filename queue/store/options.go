@@ -94,10 +94,12 @@ func (o *Options) Validate() error {
 const pebbleFormat = pebble.FormatValueSeparation
 
 func (s *Store) pebbleOptions() *pebble.Options {
+	// Pebble takes the memtable in use and a recycled one out of the cache. Without room for them no block is cached.
+	memTables := 2 * int64(s.opts.MemTableBytes)
 	o := &pebble.Options{
 		FS:                          patientFS{s.opts.FS, s},
 		Logger:                      pebbleLogger{s},
-		CacheSize:                   s.opts.CacheBytes,
+		CacheSize:                   s.opts.CacheBytes + memTables,
 		DisableWAL:                  true,
 		FormatMajorVersion:          pebbleFormat,
 		MemTableSize:                s.opts.MemTableBytes,
@@ -116,6 +118,8 @@ func (s *Store) pebbleOptions() *pebble.Options {
 	for i := range o.Levels {
 		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 		o.Levels[i].FilterType = pebble.TableFilter
+		// A large value begins a block. Else each read of the keys before it, another shard's too, loads the value.
+		o.Levels[i].BlockSizeThreshold = 1
 	}
 	o.EnsureDefaults()
 	return o

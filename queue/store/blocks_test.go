@@ -1,0 +1,48 @@
+package store
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/stretchr/testify/require"
+)
+
+func TestLargeValueIsNotLoadedForAnotherShard(t *testing.T) {
+	s, err := Open("db", Options{FS: vfs.NewMem()})
+	require.NoError(t, err)
+	defer s.Close()
+	quiet, loud := shard(t, s, 2), shard(t, s, 3)
+	put(t, quiet, "z", "small")
+	put(t, loud, "a", "meta", "b", strings.Repeat("x", 100<<10)) // Both fit the first memtable, and so one table.
+	s.Sync()
+	it, err := quiet.NewIter([]byte("a"), []byte("zz"))
+	require.NoError(t, err)
+	defer it.Close()
+	require.True(t, it.First())
+	require.False(t, it.Next())
+	loaded := it.it.Stats().InternalStats.BlockBytes
+	require.Positive(t, loaded)
+	require.Less(t, loaded, uint64(1<<10))
+}
+
+func TestMemTablesLeaveRoomInTheCache(t *testing.T) {
+	s, err := Open("db", Options{FS: vfs.NewMem(), CacheBytes: 1 << 20, MemTableBytes: 1 << 20})
+	require.NoError(t, err)
+	defer s.Close()
+	h := shard(t, s, 2)
+	for range 30 { // Memtables double as they fill, up to their full size.
+		put(t, h, "a", strings.Repeat("x", 100<<10))
+	}
+	put(t, h, "a", "small", "b", "small")
+	s.Sync()
+	require.NoError(t, s.db.Compact(t.Context(), []byte{0}, []byte{0xff}, false))
+	dump(t, h)
+	it, err := h.NewIter([]byte("a"), []byte("z"))
+	require.NoError(t, err)
+	defer it.Close()
+	require.True(t, it.First())
+	stats := it.it.Stats().InternalStats
+	require.Positive(t, stats.BlockBytes)
+	require.Equal(t, stats.BlockBytes, stats.BlockBytesInCache)
+}
