@@ -290,6 +290,9 @@ func (l *consumer) drain(cancel context.CancelFunc) {
 
 // worthWaiting reports whether a receive may succeed later without anybody changing this program.
 func worthWaiting(e *code.Error) bool {
+	if errors.Is(e.Cause, errTokenRefused) {
+		return false
+	}
 	switch e.Code.Info().Class {
 	case code.ClassTransient, code.ClassRenegotiate:
 		return e.Code != code.ShuttingDown || e.Cause != nil // else: this client was closed
