@@ -303,7 +303,15 @@ func TestReplicasAgree(t *testing.T) {
 func drawCommand(t *rapid.T) Command {
 	small := func(label string) uint64 { return rapid.Uint64Range(0, 5).Draw(t, label) }
 	name := rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "name")
-	switch rapid.IntRange(0, 16).Draw(t, "command") {
+	tenant := rapid.SampledFrom([]string{"", "", "a"}).Draw(t, "tenant")
+	switch rapid.IntRange(0, 19).Draw(t, "command") {
+	case 17:
+		return &RaiseLevel{LevelLimits}
+	case 18:
+		limits := Limits{MaxPartitions: uint32(small("partitions"))}
+		return &PutTenant{Tenant{Name: name, Version: small("version"), Limits: limits}}
+	case 19:
+		return &DeleteTenant{name}
 	case 0:
 		return &InitFleet{FleetID: FleetID{byte(small("fleet"))}, Members: []Replica{{ID: 1, HostID: 1, Birth: BirthInitial}}}
 	case 1, 2:
@@ -313,7 +321,7 @@ func drawCommand(t *rapid.T) Command {
 	case 3:
 		layout := rapid.SampledFrom([][2]uint32{{3, 0}, {2, 1}, {1, 0}}).Draw(t, "layout")
 		return &CreateQueue{OperationID: small("operation"), Name: name, Replicas: layout[0], Witnesses: layout[1],
-			Options: queue.QueueOptions{Partitions: uint32(small("partitions"))}}
+			Tenant: tenant, Options: queue.QueueOptions{Partitions: uint32(small("partitions"))}}
 	case 4:
 		return &ConfigureQueue{Name: name, ExpectedID: small("id"), Options: queue.QueueOptions{Version: small("version"), TTLMs: small("ttl")}}
 	case 5:
@@ -378,6 +386,9 @@ func golden() map[string][]byte {
 		"put-tenant":        Encode(&PutTenant{Tenant{ID: 2, Name: "acme", MaxQueues: 3, PublishRate: 4, Version: 5}}),
 		"put-tenant-bytes":  Encode(&PutTenant{Tenant{ID: 2, Name: "acme", MaxQueues: 3, PublishRate: 4, MaxBytes: 6, Version: 5}}),
 		"view-tenant-bytes": EncodeView(goldenTenantBytes(v)),
+		"raise-level":       Encode(&RaiseLevel{LevelLimits}),
+		"put-tenant-limits": Encode(&PutTenant{Tenant{ID: 2, Name: "acme", Version: 5, Limits: Limits{1, 2, 3, 4}}}),
+		"view-limits":       EncodeView(goldenLimits(v)),
 		"delete-tenant":     Encode(&DeleteTenant{Name: "acme"}),
 		"create-token":      Encode(&CreateAccessToken{AccessToken{ID: 6, Hash: [32]byte{7}, Tenant: "acme", Roles: RoleProduce | RoleConsume, Name: "web"}}),
 		"revoke-token":      Encode(&RevokeAccessToken{ID: 6}),
