@@ -118,6 +118,7 @@ func (s queueService) DeleteQueue(ctx context.Context, req *connect.Request[tier
 
 func (s queueService) Publish(ctx context.Context, req *connect.Request[tierqv1.PublishRequest]) (*connect.Response[tierqv1.PublishResponse], error) {
 	if err := s.admit(ctx, len(req.Msg.GetMessages())); err != nil {
+		holdRefusal(ctx, len(req.Msg.GetMessages()), err)
 		return nil, err
 	}
 	resp, err := s.publishOne(ctx, req)
