@@ -23,6 +23,7 @@ type withDefaultGroups struct {
 	node *Node
 	// ensure creates the group in one partition, on whichever host, unless it is there.
 	ensure func(ctx context.Context, queue string, partition uint32) error
+	failed func(ctx context.Context, queue string, err error)
 	queues sync.Map // queue id to *defaultGroup
 }
 
@@ -75,7 +76,11 @@ func (b *withDefaultGroups) complete(ctx context.Context, q catalog.Queue, p api
 	var failed atomic.Bool
 	for p, shard := range q.Shards {
 		if id, _ := b.local(shard); id == 0 {
-			calls.Go(func() { failed.CompareAndSwap(false, b.ensure(ctx, q.Name, uint32(p)) != nil) })
+			calls.Go(func() {
+				if err := b.ensure(ctx, q.Name, uint32(p)); err != nil && failed.CompareAndSwap(false, true) {
+					b.failed(ctx, q.Name, err)
+				}
+			})
 		}
 	}
 	if calls.Wait(); failed.Load() {

@@ -143,6 +143,7 @@ func openDesk(o deskOptions) (*desk, error) {
 		d.outbox = outbox.New(outbox.Options{
 			Shard: o.Shard, Self: o.Self, State: state, Targets: o.Targets, Propose: d.proposeForHome, ReadIndex: o.Raft.ReadIndex, Stamp: o.Raft.Stamp,
 			Now: o.Boot, Exported: o.Metrics.countExports, Logger: d.log,
+			OnParked: func() { o.Metrics.failures.count(workDeadLetters) },
 		})
 	}
 	d.groups.Store(true)

@@ -40,6 +40,7 @@ func (k *housekeeper) forget(ctx context.Context) {
 	for ctx.Err() == nil && len(gone) < forgetBatch {
 		list, err := state.Outboxes(after, forgetBatch)
 		if err != nil {
+			k.metrics.failures.count(workHousekeeping)
 			k.log.Error("the outboxes cannot be read", zap.Error(err))
 			return
 		}
@@ -58,6 +59,7 @@ func (k *housekeeper) forget(ctx context.Context) {
 		return
 	}
 	if _, err := k.propose(ctx, &queue.Retention{Stamp: k.raft.Stamp(), Forget: forget}); err != nil {
+		k.metrics.failures.count(workHousekeeping)
 		k.log.Debug("outboxes not forgotten", zap.Error(err))
 	}
 }

@@ -291,6 +291,7 @@ func (d *driver) tell(g catalog.Growth, err error) {
 	}
 	if time.Since(w.told) >= growReminder {
 		w.told = time.Now()
+		d.n.metrics.failures.count(workGrowth)
 		d.n.log.Warn("a queue is growing and does not get on: `tierq queue grow QUEUE --cancel` takes back what is not open", zap.Uint64("queue", g.QueueID), zap.Error(err))
 	}
 	d.waits[g.ID()] = w

@@ -197,6 +197,7 @@ func (k *housekeeper) chores(ctx context.Context) {
 	k.moved.Store(false)
 	c, err := k.state.Chores(k.expiryTime(), k.from)
 	if err != nil {
+		k.metrics.failures.count(workHousekeeping)
 		k.log.Error("the state cannot be read for housekeeping", zap.Error(err))
 		k.nextChores = now.Add(choreRest)
 		return
@@ -215,6 +216,7 @@ func (k *housekeeper) chores(ctx context.Context) {
 	k.metrics.chores.Inc()
 	if _, err := k.propose(ctx, c.Retention(k.raft.Stamp())); err != nil {
 		k.moved.Store(true)
+		k.metrics.failures.count(workHousekeeping)
 		k.log.Debug("housekeeping not proposed", zap.Error(err))
 	}
 }

@@ -17,6 +17,7 @@ type metrics struct {
 	chores        prometheus.Counter
 	exported      prometheus.Counter
 	exportGivenUp prometheus.Counter
+	failures      failures
 }
 
 func newMetrics(reg prometheus.Registerer) *metrics {
@@ -37,6 +38,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	m.exportGivenUp = prometheus.NewCounter(prometheus.CounterOpts{Name: "tierq_outbox_given_up_total", Help: "Dead letters that no queue could take, which stay where they are."})
 	reg.MustRegister(m.exported, m.exportGivenUp, m.published, m.publishedB, m.duplicates, m.refused, m.delivered, m.settled, m.forwarded,
 		m.batchMessages, m.commitSeconds, m.homesReplaced, m.chores)
+	m.failures = newFailures(reg)
 	return m
 }
 

@@ -203,7 +203,7 @@ func (n *Node) serve(ls Listeners) {
 	})
 	if ls.API != nil {
 		count := func(c code.Code) { n.metrics.refused.WithLabelValues(c.String()).Inc() }
-		failed := newFailures(n.registry).reporter(n.log, workGiveBack,
+		failed := n.metrics.failures.reporter(n.log, workGiveBack,
 			"leases were not given back: they run out, which costs each message an attempt")
 		publicGate, peerGate := n.openGates()
 		local := api.NewServer(api.Options{
@@ -218,6 +218,8 @@ func (n *Node) serve(ls Listeners) {
 			Backend: withQuotas{backend, n}, Logger: n.log, Forward: api.ForwardTenant(n.raft.Peers().Client), Admit: n.admit,
 			OnForward: n.metrics.forwarded.Inc, Gate: publicGate, OnRefusal: count, OnFailure: failed,
 		})
+		backend.failed = n.metrics.failures.reporter(n.log, workDefaultGroup,
+			"a partition did not take the default group: a later receive tries again")
 		backend.ensure, n.quotas.hasGroup = public.EnsureDefaultGroup, public.HasGroup
 		mux := http.NewServeMux()
 		public.Mount(mux)

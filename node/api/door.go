@@ -181,16 +181,6 @@ func (endWithCause) WrapStreamingClient(next connect.StreamingClientFunc) connec
 
 func (endWithCause) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
 	return func(ctx context.Context, conn connect.StreamingHandlerConn) error {
-		return orDismissal(ctx, next(ctx, watchedStream{conn, ctx}))
+		return orDismissal(ctx, next(ctx, conn))
 	}
-}
-
-// watchedStream drops the requests that were still buffered when the door ended the stream.
-type watchedStream struct {
-	connect.StreamingHandlerConn
-	ctx context.Context
-}
-
-func (s watchedStream) Receive(m any) error {
-	return orDismissal(s.ctx, s.StreamingHandlerConn.Receive(m))
 }

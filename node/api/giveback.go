@@ -27,7 +27,7 @@ func (s groupService) settleUnasked(ctx context.Context, r Settle) {
 			failure = err
 		}
 		for _, result := range results {
-			if c := code.Code(result.GetCode()); !leaseIsOver(c) {
+			if c := code.Code(result.GetCode()); c != 0 && !leaseIsOver(c) {
 				failure = code.New(c, "%s", result.GetText())
 			}
 		}

@@ -69,6 +69,8 @@ type Options struct {
 	After func(d time.Duration) <-chan time.Time
 	// Exported counts letters that were marked as exported, and those that were given up.
 	Exported func(exported, givenUp int)
+	// OnParked, if set, is called when an error stops a group's letters. It must not block.
+	OnParked func()
 	Logger   *zap.Logger
 }
 

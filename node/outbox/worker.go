@@ -121,6 +121,9 @@ func (w *worker) park(p *Parked) {
 		w.log.Info("dead letters go on", event.Is("dead-letters-go-on"))
 	case p != nil && w.parked == nil:
 		p.Since = w.b.o.Now()
+		if w.b.o.OnParked != nil {
+			w.b.o.OnParked()
+		}
 		w.log.Warn("dead letters are parked", event.Is("dead-letters-parked"), zap.String("dead-letter queue", p.Queue), zap.Uint64("target shard", p.Target),
 			zap.Uint64("export number", p.Number), zap.Error(p.Err))
 	case p != nil:

@@ -41,8 +41,10 @@ type link struct {
 }
 
 func dial(ctx context.Context, fleet Fleet) *link {
-	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: stories}, Timeout: patience}
-	l := &link{ctx: ctx, clock: fleet.Now, hangUp: client.CloseIdleConnections}
+	transport := &http.Transport{MaxIdleConnsPerHost: stories}
+	client := fleet.Client(transport)
+	client.Timeout = patience
+	l := &link{ctx: ctx, clock: fleet.Now, hangUp: transport.CloseIdleConnections}
 	for _, addr := range fleet.Addrs() {
 		l.hosts = append(l.hosts, api{
 			tierqv1connect.NewQueueServiceClient(client, "http://"+addr),

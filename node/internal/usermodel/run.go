@@ -19,6 +19,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"sync"
 	"time"
 
@@ -30,6 +31,10 @@ import (
 type Fleet interface {
 	// Addrs returns the API addresses of the full hosts.
 	Addrs() []string
+	// Client returns a client whose calls are those of the users' tenant.
+	Client(http.RoundTripper) *http.Client
+	// Namesake creates a queue in another tenant, and fails the test if the episode touches that queue.
+	Namesake(queue string)
 	// Now returns the time of all hosts.
 	Now() time.Time
 	// Advance lets time pass for all hosts at once.
@@ -58,9 +63,11 @@ func Episode(ctx context.Context, fleet Fleet, seed uint64) (Counts, error) {
 	if _, err := repeatable(link, api.CreateQueue, &pb.CreateQueueRequest{Name: deadLetterQueue}); err != nil {
 		return Counts{}, err
 	}
+	fleet.Namesake(deadLetterQueue)
 	all := make([]*story, stories)
 	for i := range all {
 		all[i] = newStory(*link, fmt.Sprint("story-", i), rand.New(rand.NewPCG(seed, uint64(i)+1)))
+		fleet.Namesake(all[i].queue)
 	}
 	random := rand.New(rand.NewPCG(seed, 0))
 	restartAt, idleAt := random.IntN(rounds), rounds/2+random.IntN(rounds/2)

@@ -1,0 +1,102 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+
+	"github.com/tierq/tierq/queue/code"
+)
+
+// everyTenant has each name, with id 7.
+type everyTenant struct{}
+
+func (everyTenant) Resolve(context.Context, string) (uint64, error) { return 7, nil }
+func (everyTenant) Exists(string, uint64) bool                      { return true }
+
+func TestEveryLastingCallEndsWithinFiveSeconds(t *testing.T) {
+	var procedures []string
+	protoregistry.GlobalFiles.RangeFilesByPackage("tierq.v1", func(file protoreflect.FileDescriptor) bool {
+		for i := range file.Services().Len() {
+			service := file.Services().Get(i)
+			for j := range service.Methods().Len() {
+				m := service.Methods().Get(j)
+				if m.IsStreamingClient() || m.IsStreamingServer() || m.Input().Fields().ByName("wait_ms") != nil {
+					procedures = append(procedures, fmt.Sprintf("/%s/%s", service.FullName(), m.Name()))
+				}
+			}
+		}
+		return true
+	})
+	require.Len(t, procedures, len(lasting))
+	for _, procedure := range procedures {
+		synctest.Test(t, func(t *testing.T) {
+			var revoked atomic.Bool
+			door := Door{Tenants: everyTenant{}, OnRefusal: func(code.Code) {}, Bearers: func(string) (Caller, bool) {
+				return Caller{Tenant: "acme", Roles: RoleOperator}, !revoked.Load()
+			}}
+			r := httptest.NewRequest(http.MethodPost, procedure, nil)
+			r.Header.Set("Authorization", "Bearer x")
+			door.Guard(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				<-time.After(time.Hour + time.Millisecond)
+				require.NoError(t, r.Context().Err())
+				revoked.Store(true)
+				<-time.After(5*time.Second - lastWordTimeout)
+				require.ErrorContains(t, orDismissal(r.Context(), nil), "AUTH_FAILED", procedure)
+			})).ServeHTTP(httptest.NewRecorder(), r)
+			require.True(t, revoked.Load())
+		})
+	}
+}
+
+func TestTenantIDIsForwarded(t *testing.T) {
+	mux := http.NewServeMux()
+	Forwarded(mux).Handle("/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Seen", fmt.Sprint(TenantOf(r.Context()), TenantIDOf(r.Context())))
+	}))
+	peer := httptest.NewServer(mux)
+	defer peer.Close()
+	c, base := ForwardTenant(func(uint64) (*http.Client, string) { return peer.Client(), peer.URL })(2)
+	r, err := http.NewRequestWithContext(WithTenantID(t.Context(), "acme", 7), http.MethodGet, base, nil)
+	require.NoError(t, err)
+	answer, err := c.Do(r)
+	require.NoError(t, err)
+	require.NoError(t, answer.Body.Close())
+	require.Equal(t, "acme7", answer.Header.Get("Seen"))
+}
+
+// refusingSettles refuses a whole settle, or its one receipt.
+type refusingSettles struct {
+	Backend
+	whole, one error
+}
+
+func (b refusingSettles) Settle(context.Context, Settle) ([]SettleResult, error) {
+	return []SettleResult{{Err: b.one}}, b.whole
+}
+
+func TestFailedGiveBackIsReported(t *testing.T) {
+	for b, want := range map[refusingSettles][]string{
+		{}: nil,
+		{one: code.New(code.UnknownDelivery, "")}: nil,
+		{one: code.New(code.QuorumLost, "")}:      {"acme/q QUORUM_LOST"},
+		{whole: code.New(code.NoLeader, "")}:      {"acme/q NO_LEADER"},
+	} {
+		var got []string
+		s := NewServer(Options{Backend: b, OnFailure: func(ctx context.Context, queue string, err error) {
+			got = append(got, fmt.Sprintf("%s/%s %v", TenantOf(ctx), queue, asCode(err).Code))
+		}})
+		release := Settle{Kind: SettleRelease, Queue: "q", Receipts: []string{"r"}}
+		groupService{s}.settleUnasked(WithTenant(t.Context(), "acme"), release)
+		require.Equal(t, want, got)
+	}
+}
