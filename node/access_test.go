@@ -21,10 +21,15 @@ const operatorToken = "tierq-00112233445566778899aabbccddeeff0011223344556677889
 // openGuarded is a fleet that wants tokens.
 func openGuarded(t *testing.T) *Dev {
 	t.Helper()
-	dir := t.TempDir()
-	file := filepath.Join(dir, "operator")
+	want := wantTokens(t)
+	return openDevWith(t, t.TempDir(), func(_ HostConfig, c *Config) { want(c) })
+}
+
+// wantTokens makes a host require tokens, with operatorToken as the operator's.
+func wantTokens(t *testing.T) func(*Config) {
+	file := filepath.Join(t.TempDir(), "operator")
 	require.NoError(t, os.WriteFile(file, []byte(operatorToken+"\n"), 0o600))
-	return openDevWith(t, dir, func(_ HostConfig, c *Config) { c.Auth = &AuthConfig{Required: true, OperatorTokenFile: file} })
+	return func(c *Config) { c.Auth = &AuthConfig{Required: true, OperatorTokenFile: file} }
 }
 
 // A fleet that wants tokens: what each may do, over every host, and that tenants neither see nor disturb each other (G10).

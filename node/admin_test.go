@@ -64,6 +64,7 @@ func (f *adminFleet) refused(want code.Code, err error) {
 
 func (f *adminFleet) create(name string, o queue.QueueOptions) {
 	f.t.Helper()
+	namesake(f.t, f.ctx, f.d.allNodes, name)
 	must(f, func(n *Node) (bool, error) {
 		_, ok, err := n.CreateQueue(f.ctx, api.CreateQueue{Name: name, Options: o})
 		return ok, err
@@ -143,7 +144,7 @@ func onOneFleet(t *testing.T, each time.Duration, tests map[string]func(*adminFl
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), each)
 			defer cancel()
-			test(&adminFleet{t: t, d: d, ctx: ctx})
+			test(&adminFleet{t: t, d: d, ctx: inTenant(t, ctx, d.Nodes)})
 		})
 	}
 }

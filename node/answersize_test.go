@@ -29,6 +29,7 @@ type sizedQueue struct {
 
 func TestAnswersStayBelowFourMiB(t *testing.T) {
 	d, ctx := steadyFleet(t)
+	ctx = inTenant(t, ctx, d.Nodes)
 	repeat := func(n, body int, headers ...client.Header) []client.Message {
 		return slices.Repeat([]client.Message{{Body: make([]byte, body), Headers: headers}}, n)
 	}
@@ -43,7 +44,7 @@ func TestAnswersStayBelowFourMiB(t *testing.T) {
 		{name: "json", messages: [2][]client.Message{repeat(12, 0, escaped), repeat(1, 1<<20)},
 			encoding: connect.WithProtoJSON()},
 	} {
-		q.partitionFleet, q.http = partitionFleet{T: t, d: d, ctx: ctx}, &http.Client{Transport: transport}
+		q.partitionFleet, q.http = partitionFleet{T: t, d: d, ctx: ctx}, tenantHTTP(transport)
 		q.c = q.client(patientClient)
 		q.queue(q.name, 2, &tierqv1.QueueOptions{Mode: tierqv1.QueueMode_QUEUE_MODE_LOG, MaxBodyBytes: 3 << 20})
 		q.fill(0)
@@ -255,6 +256,7 @@ func (q *sizedQueue) testDelayed() {
 
 func TestMessageAboveFourMiBComesAlone(t *testing.T) {
 	d, ctx := steadyFleet(t)
+	ctx = inTenant(t, ctx, d.Nodes)
 	f := &partitionFleet{T: t, d: d, ctx: ctx}
 	f.c = f.client(patientClient)
 	f.queue("q", 1, &tierqv1.QueueOptions{MaxBodyBytes: 5 << 20})

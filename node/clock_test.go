@@ -30,6 +30,7 @@ func TestClockJumps(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
 	defer cancel()
 
+	ctx = inTenant(t, ctx, d.Nodes)
 	f := &adminFleet{t: t, d: d, ctx: ctx}
 	f.create("q", queue.QueueOptions{})
 	publish := func(body string, delay time.Duration) {

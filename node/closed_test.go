@@ -16,6 +16,7 @@ import (
 // deleted gets nothing of the next queue of that name.
 func TestWhyAHomeCloses(t *testing.T) {
 	d, ctx := devFleet(t, time.Minute)
+	ctx = inTenant(t, ctx, d.Nodes)
 	f := &adminFleet{t: t, d: d, ctx: ctx}
 	create := func() (shard uint64) {
 		f.create("q", queue.QueueOptions{})

@@ -108,7 +108,7 @@ func testExportsOverMoves(f *adminFleet) {
 // moveLeader hands a queue's leader to the other full host.
 func (f *adminFleet) moveLeader(name string) {
 	f.t.Helper()
-	q, ok := f.d.Nodes[0].view().Queue("", name)
+	q, ok := f.d.Nodes[0].view().Queue(testTenant, name)
 	require.True(f.t, ok)
 	require.Eventually(f.t, func() bool {
 		for _, n := range f.d.Nodes[:2] {
@@ -188,7 +188,7 @@ func testExportsToAFullQueue(f *adminFleet) {
 		if n.id != g.HomeHost {
 			return nil, &api.ElsewhereError{Host: g.HomeHost, Cause: code.New(code.NotOwner, "")}
 		}
-		q, _ := n.view().Queue("", "full")
+		q, _ := n.view().Queue(testTenant, "full")
 		return n.queueStats(q).Partitions[0].Groups[0].Parked, nil
 	})
 	require.Equal(f.t, "QUEUE_FULL", stats.Code)
@@ -197,7 +197,7 @@ func testExportsToAFullQueue(f *adminFleet) {
 	var waiting float64
 	for _, m := range families {
 		for _, x := range m.GetMetric() {
-			if m.GetName() == "tierq_outbox_waiting" && x.GetLabel()[2].GetValue() == "full" {
+			if m.GetName() == "tierq_outbox_waiting" && x.GetLabel()[2].GetValue() == testTenant+"/full" {
 				waiting = x.GetGauge().GetValue()
 			}
 		}
@@ -348,6 +348,7 @@ func TestExportsOverARestart(t *testing.T) {
 	d := openDev(t, dir)
 	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
 	defer cancel()
+	ctx = inTenant(t, ctx, d.Nodes)
 	f := &adminFleet{t: t, d: d, ctx: ctx}
 	want := f.waitingExports(5, 30)
 	require.NoError(t, d.Close())
@@ -380,6 +381,7 @@ func TestExportsOverALostHost(t *testing.T) {
 	defer func() { _ = d.Close() }()
 	ctx, cancel := context.WithTimeout(t.Context(), 120*time.Second)
 	defer cancel()
+	ctx = inTenant(t, ctx, d.Nodes)
 	f := &adminFleet{t: t, d: d, ctx: ctx}
 	want := f.waitingExports(20, 60)
 	lost, rest := d.Nodes[0], d.Nodes[1]
@@ -387,7 +389,7 @@ func TestExportsOverALostHost(t *testing.T) {
 		lost, rest = rest, lost
 	}
 	for _, name := range []string{"shop", "shop.dead"} {
-		q, _ := rest.view().Queue("", name)
+		q, _ := rest.view().Queue(testTenant, name)
 		if dsk, err := rest.desk(q.Shards[0]); err == nil && dsk.leads() {
 			f.moveLeader(name)
 		}

@@ -20,6 +20,7 @@ import (
 // once. Drivers that stop are in TestGrowWhileDriversStop, and in the model of node/api (TestGroupsWhileGrowing).
 func TestGrow(t *testing.T) {
 	d, ctx := devFleet(t, 2*time.Minute)
+	ctx = inTenant(t, ctx, d.Nodes)
 	f := &partitionFleet{T: t, d: d, ctx: ctx}
 	f.c = f.client(client.Options{})
 	for _, test := range []struct {
@@ -60,7 +61,7 @@ func (f *partitionFleet) grown(name string, partitions int) {
 	f.Helper()
 	require.Eventually(f, func() bool {
 		for _, n := range f.d.Nodes[:2] {
-			q, ok := n.view().Queue("", name)
+			q, ok := n.view().Queue(testTenant, name)
 			if !ok || len(q.Shards) != partitions || len(n.view().Growths()) > 0 {
 				return false
 			}

@@ -119,7 +119,7 @@ func (f *growFleet) open() {
 
 func (f *growFleet) client() *client.Client {
 	f.Helper()
-	o := client.Options{}
+	o := client.Options{Tenant: testTenant}
 	for _, n := range f.full() {
 		o.Addrs = append(o.Addrs, n.APIAddr().String())
 	}
@@ -212,7 +212,7 @@ func (f *growFleet) grow(name string, s growthStop, more int, all bool) {
 func (f *growFleet) told(driver uint64, more int) {
 	f.Helper()
 	for i, n := range f.nodes {
-		c, err := client.New(client.Options{Addrs: []string{n.APIAddr().String()}, RefreshEvery: -1})
+		c, err := client.New(client.Options{Addrs: []string{n.APIAddr().String()}, RefreshEvery: -1, Tenant: testTenant})
 		require.NoError(f, err)
 		var gs []*tierqv1.Growth
 		require.Eventually(f, func() bool {
@@ -256,7 +256,7 @@ func (f *growFleet) grown() {
 	f.Helper()
 	f.eventually(fmt.Sprintf("%d partitions", f.partitions), func() bool {
 		return !slices.ContainsFunc(f.running(), func(n *Node) bool {
-			q, _ := n.view().Queue("", "q")
+			q, _ := n.view().Queue(testTenant, "q")
 			return len(q.Shards) != f.partitions || len(n.view().Growths()) > 0
 		})
 	})

@@ -18,6 +18,7 @@ import (
 // The only worker of a consumer survives every way in which a handler or OnSettled can fail to return.
 func TestHandlerThatPanicsFailsOnlyItsMessage(t *testing.T) {
 	d, ctx := steadyFleet(t)
+	ctx = inTenant(t, ctx, d.Nodes)
 	core, logs := observer.New(zap.ErrorLevel)
 	f := &partitionFleet{T: t, d: d, ctx: ctx}
 	options := patientClient

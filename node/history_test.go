@@ -186,7 +186,8 @@ func TestHistories(t *testing.T) {
 	f.group("g", f.nodes[0])
 	h := &history{f: f, begun: time.Now(), acked: map[string]queue.Address{}}
 	for i := range f.full() {
-		h.callers = append(h.callers, tierqv1connect.NewQueueServiceClient(http.DefaultClient, "http://"+f.nodes[i].APIAddr().String()))
+		base := "http://" + f.nodes[i].APIAddr().String()
+		h.callers = append(h.callers, tierqv1connect.NewQueueServiceClient(tenantHTTP(http.DefaultTransport), base))
 	}
 	ctx, cancel := context.WithCancel(f.ctx)
 	defer cancel()

@@ -51,7 +51,7 @@ func TestMessageLife(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			f := lifeFleet{&adminFleet{t: t, d: d, ctx: ctx}, c.name, ahead}
+			f := lifeFleet{&adminFleet{t: t, d: d, ctx: inTenant(t, ctx, d.Nodes)}, c.name, ahead}
 			f.pass(0)
 			f.create(f.q, c.options)
 			c.run(f)

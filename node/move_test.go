@@ -34,6 +34,8 @@ func TestPlannedMovesRedeliverNothing(t *testing.T) {
 	defer func() { require.NoError(t, d.Close()) }()
 	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
 	defer cancel()
+	ctx = inTenant(t, ctx, d.Nodes)
+	namesake(t, ctx, d.allNodes, "moved")
 	_, _, err := d.Nodes[0].CreateQueue(ctx, api.CreateQueue{Name: "moved"})
 	require.NoError(t, err)
 	_, err = d.Nodes[0].CreateGroup(ctx, api.CreateGroup{Queue: "moved", Name: "g", HomeHost: d.Nodes[0].id, OperationID: 1})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -29,6 +30,9 @@ func (f *partitionFleet) client(o client.Options) *client.Client {
 	for _, n := range f.d.Nodes[:2] {
 		o.Addrs = append(o.Addrs, n.APIAddr().String())
 	}
+	if o.Tenant == "" {
+		o.Tenant = api.TenantOf(f.ctx)
+	}
 	c, err := client.New(o)
 	require.NoError(f, err)
 	f.Cleanup(func() { _ = c.Close(context.Background()) })
@@ -37,6 +41,7 @@ func (f *partitionFleet) client(o client.Options) *client.Client {
 
 func (f *partitionFleet) queue(name string, partitions uint32, o *tierqv1.QueueOptions) *tierqv1.Queue {
 	f.Helper()
+	namesake(f.T, f.ctx, f.d.allNodes, name)
 	res, err := f.c.CreateQueue(f.ctx, &tierqv1.CreateQueueRequest{Name: name, Partitions: partitions, Options: o})
 	require.NoError(f, err) // a client that has repeated it is told that the queue is there
 	require.Len(f, res.Queue.Partitions, int(partitions))
@@ -55,6 +60,7 @@ func (f *partitionFleet) refused(err error, want code.Code) {
 // order by key over home moves.
 func TestPartitions(t *testing.T) {
 	d, ctx := devFleet(t, 4*time.Minute)
+	ctx = inTenant(t, ctx, d.Nodes)
 	for _, test := range []struct {
 		name string
 		run  func(*partitionFleet)

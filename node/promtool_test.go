@@ -267,6 +267,8 @@ func testFaultsRaiseAlerts(t *testing.T, quiet map[string]string) {
 		{alert: "TierQStoreStalled", series: `tierq_store_stalled_seconds_total`, perMinute: 30},
 		{alert: "TierQStoreStalled", series: `tierq_store_flushing_seconds`, perMinute: 60},
 		{alert: "TierQConnectionsRefused", series: `tierq_connections_refused_total`, perMinute: 1},
+		{alert: "TierQTenantNearQuota", series: `tierq_tenant_quota_used.*leases`, bad: 290_000},
+		{alert: "TierQHostNearBound", series: `tierq_host_bound_used.*streams`, bad: 11_000},
 		{alert: "TierQCertificateEnds", series: `tierq_certificate_expiry_seconds`, good: 1e7, bad: 60, absent: true},
 		{alert: "TierQDeadLettersParked", series: `tierq_outbox_parked_seconds`, perMinute: 60, absent: true},
 		{alert: "TierQGrowthStandsStill", series: `tierq_queue_growing_seconds`, perMinute: 60, absent: true},

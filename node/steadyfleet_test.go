@@ -17,7 +17,7 @@ import (
 var patientClient = client.Options{AttemptTimeout: 5 * time.Minute, PingTimeout: 5 * time.Minute}
 
 // steadyFleet is a devFleet whose hosts do not take each other for dead on a busy machine, so homes keep their leases.
-func steadyFleet(t *testing.T) (*Dev, context.Context) {
+func steadyFleet(t *testing.T, more ...func(*Config)) (*Dev, context.Context) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("-short opens no fleet")
@@ -31,6 +31,9 @@ func steadyFleet(t *testing.T) (*Dev, context.Context) {
 	require.NoError(t, err)
 	for _, h := range hosts {
 		cfg := Config{Host: h.ID, Data: filepath.Join(dir, itoa(h.ID)), Hosts: hosts, Admin: "127.0.0.1:0"}
+		for _, adjust := range more {
+			adjust(&cfg)
+		}
 		n, err := open(cfg, Listeners{}, zaptest.NewLogger(t, zaptest.Level(zapLevel)),
 			func(c *host.Config) { c.Silence = time.Minute })
 		require.NoError(t, err)
@@ -40,6 +43,12 @@ func steadyFleet(t *testing.T) (*Dev, context.Context) {
 	t.Cleanup(cancel)
 	for _, n := range d.Nodes {
 		require.NoError(t, n.AwaitReady(ctx))
+	}
+	for _, n := range d.Nodes { // The catalog takes its newest level only after these reports.
+		for _, other := range d.Nodes {
+			reported := func() bool { return n == other || n.raft.Peers().CommandLevel(other.id) > 0 }
+			require.Eventually(t, reported, time.Minute, time.Millisecond)
+		}
 	}
 	return d, ctx
 }

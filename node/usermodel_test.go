@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -56,6 +57,10 @@ func openModelFleet(t *testing.T, seed uint64) modelFleet {
 	return modelFleet{openFaultFleet(t, layout, time.Hour), clock}
 }
 
+func (f modelFleet) Client(next http.RoundTripper) *http.Client { return tenantHTTP(next) }
+
+func (f modelFleet) Namesake(queue string) { namesake(f.T, f.ctx, f.running, queue) }
+
 func (f modelFleet) Addrs() (addrs []string) {
 	for _, c := range f.configs {
 		if c.Self().Role == RoleFull {
@@ -98,10 +103,10 @@ func (f modelFleet) Restart(random *rand.Rand) {
 func (f modelFleet) awaitReplicas() {
 	for _, n := range f.running()[:len(f.Addrs())] {
 		require.Eventually(f, func() bool {
-			queues, err := n.ListQueues(f.ctx, "")
+			v, err := n.raft.ReadCatalog(f.ctx)
 			n.mu.RLock()
 			defer n.mu.RUnlock()
-			return err == nil && len(n.desks) == len(queues)
+			return err == nil && len(n.desks) == len(v.AllQueues())
 		}, time.Minute, 5*time.Millisecond, "host %d runs all replicas", n.id)
 	}
 }

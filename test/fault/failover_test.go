@@ -32,7 +32,7 @@ func TestFaultFailover(t *testing.T) {
 	for _, layout := range []struct{ full, witnesses int }{{3, 0}, {2, 1}} {
 		t.Run(fmt.Sprintf("%d full and %d witnesses", layout.full, layout.witnesses), func(t *testing.T) {
 			newRand(t)
-			f := newFleet(t, layout.full, layout.witnesses)
+			f := newTenantFleet(t, layout.full, layout.witnesses)
 			t.Run("kill -9", func(t *testing.T) { failoverKills(t, f) })
 			t.Run("SIGTERM", func(t *testing.T) { failoverStops(t, f) })
 			t.Run("group move", func(t *testing.T) { failoverMoves(t, f) })

@@ -39,6 +39,7 @@ type fleet struct {
 	hosts []*host
 	tls   *certs.Store // of clients, where the API speaks TLS
 
+	tenant    string             // of its clients; empty: the default one
 	published map[string]*totals // by queue, in TestFaultMatrix
 }
 
@@ -396,6 +397,9 @@ func (f *fleet) client(o client.Options) *client.Client {
 	if o.Logger == nil {
 		o.Logger = f.clientLog()
 	}
+	if o.Tenant == "" {
+		o.Tenant = f.tenant
+	}
 	if o.TLS == nil {
 		o.TLS = f.tls
 	}
@@ -432,6 +436,7 @@ func (f *fleet) createQueue(c *client.Client, name string, o *tierqv1.QueueOptio
 	if _, err := c.CreateQueue(ctx, &tierqv1.CreateQueueRequest{Name: name, Options: o}); err != nil {
 		f.t.Fatalf("create queue %s: %v", name, err)
 	}
+	f.createNamesake(name)
 	f.awaitConverged(name)
 }
 

@@ -18,7 +18,7 @@ func TestFaultFrozenHome(t *testing.T) {
 	needsProcesses(t)
 	t.Parallel()
 	newRand(t)
-	f := newFleet(t, 2, 1)
+	f := newTenantFleet(t, 2, 1)
 	c := f.client(client.Options{})
 	f.createQueue(c, "frozen-home", nil)
 	old := f.other(f.leaderHost("frozen-home"))

@@ -25,7 +25,7 @@ const idleTime = 5 * time.Second
 func TestFaultIdle(t *testing.T) {
 	needsProcesses(t)
 	newRand(t)
-	f := newFleet(t, 2, 1)
+	f := newTenantFleet(t, 2, 1)
 	c := f.client(client.Options{RefreshEvery: -1})
 	const queues = 3
 	for i := range queues {

@@ -26,7 +26,7 @@ func TestFaultKillLoop(t *testing.T) {
 	t.Parallel()
 	for _, layout := range []struct{ full, witnesses int }{{2, 1}, {3, 0}} {
 		t.Run(fmt.Sprintf("%d full and %d witnesses", layout.full, layout.witnesses), func(t *testing.T) {
-			killLoop(t, newFleet(t, layout.full, layout.witnesses))
+			killLoop(t, newTenantFleet(t, layout.full, layout.witnesses))
 		})
 	}
 	t.Run("mutual TLS", func(t *testing.T) {

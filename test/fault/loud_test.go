@@ -111,7 +111,9 @@ func (l *loudTenant) timed(call func() error) (ok bool) {
 	began := time.Now()
 	err := call()
 	took, answer := time.Since(began), codeOf(err).String()
-	if err != nil && codeOf(err) == 0 {
+	if err == nil {
+		answer = "OK"
+	} else if codeOf(err) == 0 {
 		answer = "no code (" + connect.CodeOf(err).String() + ")"
 	}
 	l.mu.Lock()
@@ -246,10 +248,13 @@ func (l *loudTenant) hoardLeases() {
 	groups := tierqv1connect.NewGroupServiceClient(l.conn(0))
 	for i := range 125 * 20 {
 		l.timed(func() error {
-			_, err := groups.Receive(l.Context(), connect.NewRequest(&tierqv1.ReceiveRequest{
+			got, err := groups.Receive(l.Context(), connect.NewRequest(&tierqv1.ReceiveRequest{
 				Queue: "scratch", Group: fmt.Sprint("g", i/20), MaxMessages: 1000,
 				WaitMs: proto.Uint32(0), LeaseMs: proto.Uint64(3_600_000),
 			}))
+			if err == nil {
+				l.report.Answers["leased"] += len(got.Msg.Messages)
+			}
 			return err
 		})
 	}
@@ -334,16 +339,4 @@ func (l *loudTenant) settleStream(s *tierqv1.ConsumeSettle) (body []byte) {
 		body = append(binary.BigEndian.AppendUint32(append(body, 0), uint32(len(b))), b...)
 	}
 	return body
-}
-
-// withHeader adds a header to each request.
-type withHeader struct {
-	next        http.RoundTripper
-	name, value string
-}
-
-func (w withHeader) RoundTrip(r *http.Request) (*http.Response, error) {
-	r = r.Clone(r.Context())
-	r.Header.Set(w.name, w.value)
-	return w.next.RoundTrip(r)
 }

@@ -51,6 +51,7 @@ func TestNeighbours(t *testing.T) {
 		}
 	}
 	require.Greater(t, len(rows), 1, "no act matches -neighbours")
+	rows = append(rows, n.measure("alone again", rest))
 	quiet.stop()
 	printNeighbours(rows, quiet)
 	require.Empty(t, quiet.errs)
@@ -100,6 +101,7 @@ func (n *neighbours) moveIn(tenant string) (*client.Client, string) {
 }
 
 // perform runs an act in a process of its own, so that the quiet client does not share a heap with the loud one.
+// The process has the lowest priority, because a real tenant does not use the CPUs of the hosts.
 func (n *neighbours) perform(act loudAct) (report loudReport) {
 	t := n.t
 	require.NoError(t, n.operator.PutTenant(t.Context(), &tierqv1.Tenant{Name: "loud", PublishRate: act.rate}))
@@ -107,7 +109,8 @@ func (n *neighbours) perform(act loudAct) (report loudReport) {
 	order := loudOrder{act.name, at.LeaderApi, at.LeaderHost, n.loudToken, filepath.Join(n.dir, "report.json")}
 	text, err := json.Marshal(order)
 	require.NoError(t, err)
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestLoudNeighbour$", "-loud="+string(text))
+	cmd := exec.CommandContext(t.Context(), "nice", "-n", "19",
+		os.Args[0], "-test.run=^TestLoudNeighbour$", "-loud="+string(text))
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s: %s", act.name, out)
 	text, err = os.ReadFile(order.ReportFile)
@@ -154,12 +157,13 @@ func (n *neighbours) measure(name string, act func() loudReport) neighbourRow {
 }
 
 func printNeighbours(rows []neighbourRow, quiet *quietTenant) {
-	all := neighbourRow{name: "all acts", from: rows[1].from, to: rows[len(rows)-1].to}
+	all := neighbourRow{name: "all acts", from: rows[1].from, to: rows[len(rows)-2].to}
 	for _, r := range rows[1:] {
 		all.peakMiB, all.SlowestRefusal = r.peakMiB, max(all.SlowestRefusal, r.SlowestRefusal)
 		all.leaderChanges += r.leaderChanges
 	}
-	ratio := func(r neighbourRow) float64 { return float64(quiet.p99(r)) / float64(quiet.p99(rows[0])) }
+	alone := min(quiet.p99(rows[0]), quiet.p99(rows[len(rows)-1])) // a hiccup of the machine must not flatter
+	ratio := func(r neighbourRow) float64 { return float64(quiet.p99(r)) / float64(alone) }
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "act\ts\tquiet P99\t× alone\tpeak MiB so far\tleader changes\tslowest refusal\tloud answers")
 	for _, r := range append(rows, all) {
@@ -202,7 +206,11 @@ func startQuiet(t *testing.T, c *client.Client) *quietTenant {
 		}
 	})
 	consumer.Go(func() {
-		o := client.ConsumeOptions{OnSettled: func(_ *client.Delivery, s client.Settled) { q.fail(s.Err) }}
+		o := client.ConsumeOptions{OnSettled: func(_ *client.Delivery, s client.Settled) {
+			if s.Err != nil {
+				q.fail(s.Err)
+			}
+		}}
 		if err := c.Consume(consuming, "orders", "", q.handle, o); consuming.Err() == nil {
 			q.fail(fmt.Errorf("the consumer ended: %w", err))
 		}

@@ -41,7 +41,7 @@ func (h *host) post(t *testing.T, method, body string) (status int, answer []byt
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+h.api+"/tierq.v1."+method, bytes.NewReader([]byte(body)))
 	require.NoError(t, err)
 	req.Header.Set("Content-Type", "application/json")
-	res, err := http.DefaultClient.Do(req)
+	res, err := h.f.plainHTTP().Do(req)
 	require.NoError(t, err)
 	defer func() { _ = res.Body.Close() }()
 	answer, err = io.ReadAll(res.Body)
@@ -65,7 +65,7 @@ func (h *host) postRefused(t *testing.T, method, body string) refusal {
 func TestFaultNotHome(t *testing.T) {
 	needsProcesses(t)
 	newRand(t)
-	f := newFleet(t, 2, 1)
+	f := newTenantFleet(t, 2, 1)
 	c := f.client(client.Options{})
 	f.createQueue(c, "sent-home", nil)
 	home, wrong := f.full()[0], f.full()[1]

@@ -54,7 +54,7 @@ func TestFaultProducer(t *testing.T) {
 	needsProcesses(t)
 	t.Parallel()
 	r := newRand(t)
-	f := newFleet(t, 2, 1)
+	f := newTenantFleet(t, 2, 1)
 	c := f.client(client.Options{})
 	f.createQueue(c, "producer", nil)
 
@@ -163,7 +163,7 @@ func TestFaultClientProducer(t *testing.T) {
 	needsProcesses(t)
 	t.Parallel()
 	newRand(t)
-	f := newFleet(t, 2, 1)
+	f := newTenantFleet(t, 2, 1)
 	c := f.client(client.Options{AttemptTimeout: 2 * time.Second})
 	f.createQueue(c, "frozen", nil)
 	leader := f.leaderHost("frozen")

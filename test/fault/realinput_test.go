@@ -30,7 +30,7 @@ func TestFaultRealInput(t *testing.T) {
 	t.Parallel()
 	newRand(t)
 	lines := realLines(t, *linesFlag)
-	f := newFleet(t, 2, 1)
+	f := newTenantFleet(t, 2, 1)
 	pub := f.client(client.Options{})
 	f.createQueue(pub, "lines", nil)
 	leader := f.leaderHost("lines")

@@ -103,7 +103,7 @@ func TestFaultReceipts(t *testing.T) {
 	needsProcesses(t)
 	t.Parallel()
 	newRand(t)
-	f := newFleet(t, 2, 1)
+	f := newTenantFleet(t, 2, 1)
 	c := f.client(client.Options{})
 	f.createQueue(c, "receipts", nil)
 	_, err := c.Publish(context.Background(), "receipts", client.Message{Body: []byte("the only one")})

@@ -16,7 +16,7 @@ func TestFaultRollingRestart(t *testing.T) {
 	needsProcesses(t)
 	t.Parallel()
 	newRand(t)
-	f := newFleet(t, 2, 1)
+	f := newTenantFleet(t, 2, 1)
 	c := f.client(client.Options{})
 	f.createQueue(c, "rolling", nil)
 	f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: "rolling", Name: "workers"})

@@ -11,9 +11,11 @@ import (
 	"testing"
 	"time"
 
+	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/client"
 )
 
@@ -33,6 +35,7 @@ func TestUpgrade(t *testing.T) {
 			u.oldCommand("send", "reminders", "call back", "--delay", "3s")
 			u.oldCommand("queue", "create", "idle", "--partitions", "2")
 			u.queues = append(u.queues, "reminders", "idle")
+			u.oldCommand("tenant", "put", "acme", "--max-queues", "9")
 
 			full := u.full()
 			u.swap(full[0], tierq(t))
@@ -42,6 +45,8 @@ func TestUpgrade(t *testing.T) {
 				u.swap(h, tierq(t))
 				u.loadQueue(fmt.Sprint("mixed-", h.id))
 				u.staysAt(releasedLevel)
+				u.serveTenant(h, fmt.Sprint("mixed-", h.id))
+				require.ErrorContains(t, u.limitTenant(h), "upgrade that host")
 			}
 			last := full[len(full)-1]
 			u.takeOut(last)
@@ -49,8 +54,11 @@ func TestUpgrade(t *testing.T) {
 			u.bringBack(last, tierq(t))
 			u.reaches(presentLevel)
 			for _, witness := range u.hosts[len(full):] {
+				require.ErrorContains(t, u.limitTenant(last), "upgrade that host")
 				u.swap(witness, tierq(t))
 			}
+			eventually(t, readyWithin, "the new quotas can be set", func() error { return u.limitTenant(last) })
+			u.serveTenant(last, "after")
 			u.loadQueue("after")
 			u.reaches(presentLevel)
 			u.returnTooLate(full[0])
@@ -109,6 +117,26 @@ func (u *upgrade) loadQueue(name string) {
 		require.Zero(u.t, totals.refused+totals.unknown)
 	})
 	awaitAcks(u.t, a, 50)
+}
+
+// serveTenant moves a message through a new queue of the tenant that the release has made, beginning at h.
+func (u *upgrade) serveTenant(h *host, queue string) {
+	c := u.client(client.Options{Addrs: []string{h.api}, Tenant: "acme"})
+	_, err := c.CreateQueue(u.t.Context(), &tierqv1.CreateQueueRequest{Name: queue, Partitions: 2})
+	require.NoError(u.t, err)
+	u.createGroup(c, &tierqv1.CreateGroupRequest{Queue: queue, Name: "g"})
+	_, err = c.Publish(u.t.Context(), queue, client.Message{Body: []byte("hello")})
+	require.NoError(u.t, err)
+	got := u.oldCommand("receive", queue, "--tenant", "acme", "--group", "g", "--wait", "20s", "--ack")
+	require.Equal(u.t, "hello\n", got)
+}
+
+// limitTenant asks h for a quota that the release does not know.
+func (u *upgrade) limitTenant(h *host) error {
+	access := tierqv1connect.NewAccessServiceClient(u.plainHTTP(), "http://"+h.api)
+	tenant := &tierqv1.Tenant{Name: "acme", MaxPartitions: new(uint32(100))}
+	_, err := access.PutTenant(u.t.Context(), connect.NewRequest(&tierqv1.PutTenantRequest{Tenant: tenant}))
+	return err
 }
 
 // finish checks every account, and that the replicas of every partition are equal.

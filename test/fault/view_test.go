@@ -31,7 +31,7 @@ func (h *host) raw() raw {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.calls == nil {
-		r := newRaw(http.DefaultClient, "http://"+h.api)
+		r := newRaw(h.f.plainHTTP(), "http://"+h.api)
 		h.calls = &r
 	}
 	return *h.calls
@@ -184,7 +184,7 @@ func (g groupStats) balanced() error {
 
 // stats reads a queue's first partition off h's admin listener.
 func (h *host) stats(queue string) (*queueStats, error) {
-	body, err := h.get("/stats?queue=" + queue)
+	body, err := h.get("/stats?queue=" + h.f.fullName(queue))
 	if err != nil {
 		return nil, fmt.Errorf("host %d: %w", h.id, err)
 	}

@@ -30,27 +30,38 @@ func TestScenarios(t *testing.T) {
 		t.Skip("takes half a minute: not under -short")
 	}
 	t.Parallel()
-	c := openFleet(t)
+	c, other := openFleet(t)
 	scripts, err := filepath.Glob("testdata/script/*.txt")
 	require.NoError(t, err)
 	require.NotEmpty(t, scripts)
 	for _, path := range scripts {
 		name := strings.TrimSuffix(filepath.Base(path), ".txt")
 		t.Run(name, func(t *testing.T) {
+			_, err := other.CreateQueue(t.Context(), &tierqv1.CreateQueueRequest{Name: name})
+			require.NoError(t, err)
 			s := &script{c: c, queue: name, receipts: map[string]string{}, epochs: map[string]uint64{}, waiting: map[string]chan string{}, changed: time.Now()}
 			datadriven.RunTest(t, path, s.run)
+			namesake, err := other.DescribeQueue(t.Context(), name)
+			require.NoError(t, err)
+			require.Zero(t, namesake.LastAddress)
+			require.Empty(t, namesake.Groups)
 		})
 	}
 }
 
-// openFleet starts a fleet in this process that ends with the test.
-func openFleet(t *testing.T) *client.Client {
+// openFleet starts a fleet in this process that ends with the test. It returns clients of the scripts' tenant and of
+// the default one.
+func openFleet(t *testing.T) (own, other *client.Client) {
 	t.Helper()
-	c, _ := openFleetAt(t)
-	return c
+	other, addrs := openFleetAt(t)
+	require.NoError(t, other.PutTenant(t.Context(), &tierqv1.Tenant{Name: "team"}))
+	own, err := client.New(client.Options{Addrs: addrs, Tenant: "team"})
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = own.Close(context.Background()) })
+	return own, other
 }
 
-// openFleetAt is openFleet, and tells the API addresses of the hosts.
+// openFleetAt starts such a fleet, and returns a client of the default tenant and the API addresses of the hosts.
 func openFleetAt(t *testing.T) (*client.Client, []string) {
 	t.Helper()
 	api, admin := freeport.For(t), freeport.For(t)
