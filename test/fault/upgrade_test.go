@@ -57,14 +57,15 @@ func TestUpgrade(t *testing.T) {
 				require.ErrorContains(t, u.limitTenant(last), "upgrade that host")
 				u.swap(witness, tierq(t))
 			}
+			u.returnTooLate(full[0])
 			eventually(t, readyWithin, "the new quotas can be set", func() error { return u.limitTenant(last) })
 			u.serveTenant(last, "after")
 			u.loadQueue("after")
 			u.reaches(presentLevel)
-			u.returnTooLate(full[0])
 
 			require.Equal(t, "call back\n", u.oldCommand("receive", "reminders", "--wait", "20s", "--ack"))
 			u.finish()
+			u.returnAfterTheCatalog(full[0])
 		})
 	}
 }
@@ -188,6 +189,26 @@ func (u *upgrade) returnTooLate(h *host) {
 	awaitAcksOfAll(u.t, u.books, 50)
 	h.stop()
 	u.bringBack(h, tierq(u.t))
+}
+
+// returnAfterTheCatalog runs the release on a catalog of the new level. The host does not get ready, and is unharmed.
+func (u *upgrade) returnAfterTheCatalog(h *host) {
+	h.stop()
+	h.program = *releaseFlag
+	h.start()
+	eventually(u.t, readyWithin, "the release stops its replica of the catalog", func() error {
+		if !strings.Contains(tail(h.log, 1000), `"event":"replica-stuck","shard":1,`) {
+			return errNotYet
+		}
+		return nil
+	})
+	require.Error(u.t, h.ready())
+	h.kill()
+	h.program = tierq(u.t)
+	h.restart()
+	for _, name := range u.queues {
+		u.awaitConverged(name)
+	}
 }
 
 // staysAt checks the level after some seconds of load. A level never falls, so the check covers the time before.
