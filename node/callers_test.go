@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -122,19 +123,17 @@ func TestLeasesGoBackInEveryTenant(t *testing.T) {
 		f.excused(9)
 	})
 	run("windows", 4, func(f *partitionFleet, _ tierqv1connect.StreamServiceClient) {
-		for range 20 {
-			f.publishEmpty("windows", 50)
-		}
-		ctx, stop := context.WithTimeout(ctx, 2*time.Minute)
+		ctx, stop := context.WithCancel(ctx)
+		var consumer sync.WaitGroup
+		defer consumer.Wait()
 		defer stop()
 		var handled atomic.Int64
-		_ = f.c.Consume(ctx, "windows", "g", func(context.Context, *client.Delivery) error {
-			if handled.Add(1) == 1010 {
-				stop()
-			}
-			return nil
-		}, client.ConsumeOptions{MaxInFlight: 16})
-		require.EqualValues(f, 1010, handled.Load())
+		handle := func(context.Context, *client.Delivery) error { handled.Add(1); return nil }
+		consumer.Go(func() { _ = f.c.Consume(ctx, "windows", "g", handle, client.ConsumeOptions{MaxInFlight: 16}) })
+		for sent := int64(60); sent <= 1010; sent += 50 { // Each batch makes the client move its window.
+			f.publishEmpty("windows", 50)
+			require.Eventually(f, func() bool { return handled.Load() == sent }, time.Minute, time.Millisecond)
+		}
 	})
 }
 

@@ -101,7 +101,6 @@ func (n *neighbours) moveIn(tenant string) (*client.Client, string) {
 }
 
 // perform runs an act in a process of its own, so that the quiet client does not share a heap with the loud one.
-// The process has the lowest priority, because a real tenant does not use the CPUs of the hosts.
 func (n *neighbours) perform(act loudAct) (report loudReport) {
 	t := n.t
 	require.NoError(t, n.operator.PutTenant(t.Context(), &tierqv1.Tenant{Name: "loud", PublishRate: act.rate}))
@@ -109,8 +108,7 @@ func (n *neighbours) perform(act loudAct) (report loudReport) {
 	order := loudOrder{act.name, at.LeaderApi, at.LeaderHost, n.loudToken, filepath.Join(n.dir, "report.json")}
 	text, err := json.Marshal(order)
 	require.NoError(t, err)
-	cmd := exec.CommandContext(t.Context(), "nice", "-n", "19",
-		os.Args[0], "-test.run=^TestLoudNeighbour$", "-loud="+string(text))
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestLoudNeighbour$", "-loud="+string(text))
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s: %s", act.name, out)
 	text, err = os.ReadFile(order.ReportFile)

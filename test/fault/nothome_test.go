@@ -110,7 +110,8 @@ func TestFaultNotHome(t *testing.T) {
 
 	t.Run("command line", func(t *testing.T) {
 		publish("for the command line")
-		r := cli(t, cliTime, nil, "--addr", wrong.api, "receive", "sent-home", "--group", "g", "--ack")
+		r := cli(t, cliTime, nil, "--addr", wrong.api, "--tenant", f.tenant,
+			"receive", "sent-home", "--group", "g", "--ack")
 		require.Zero(t, r.exit, r.stderr)
 		require.Equal(t, "for the command line\n", r.stdout)
 	})
