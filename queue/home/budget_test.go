@@ -158,9 +158,12 @@ func TestLookAheadIsBoundedAcrossGroups(t *testing.T) {
 		b.trim()
 		require.Less(b, b.account.Tracked(), lookAheadKeyed)
 		for _, g := range b.k.list(nil) {
-			require.LessOrEqual(b, cap(g.led.timed.items), 4*max(len(g.led.tracked), shortPage))
-			if len(g.led.tracked) == 0 {
-				require.EqualValues(b, 1, b.take(g.info.Name, 1)[0].Message.Address, "forgotten messages come again")
+			g.mu.Lock()
+			name, room, tracked := g.info.Name, cap(g.led.timed.items), len(g.led.tracked)
+			g.mu.Unlock()
+			require.LessOrEqual(b, room, 4*max(tracked, shortPage))
+			if tracked == 0 {
+				require.EqualValues(b, 1, b.take(name, 1)[0].Message.Address, "forgotten messages come again")
 			}
 		}
 	})
