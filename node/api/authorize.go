@@ -72,6 +72,8 @@ var needed = map[string]Role{
 	tierqv1connect.AdminServiceCancelDelayedProcedure:      RoleAdmin,
 	tierqv1connect.AdminServiceRescheduleDelayedProcedure:  RoleAdmin,
 	tierqv1connect.StatusServiceShardDigestProcedure:       RoleAdmin,
+	tierqv1connect.CheckServiceCheckStatusProcedure:        RoleAdmin,
+	tierqv1connect.CheckServiceShardDiffProcedure:          RoleAdmin,
 }
 
 // neededBy returns the role that a call takes, and its name.

@@ -14,7 +14,13 @@ import (
 )
 
 // operatorsOnly are the calls that are meant to take an operator. A call that is neither here nor in needed was forgotten.
-var operatorsOnly = map[string]bool{"/tierq.v1.StatusService/BenchPropose": true}
+var operatorsOnly = map[string]bool{
+	"/tierq.v1.StatusService/BenchPropose": true,
+	// A round uses the snapshots and the read rate that all tenants of a host share.
+	"/tierq.v1.CheckService/BeginCheck":     true,
+	"/tierq.v1.CheckService/AwaitCheck":     true,
+	"/tierq.v1.CheckService/ReleaseReplica": true,
+}
 
 // Whole services for operators.
 var operatorServices = map[protoreflect.FullName]bool{"tierq.v1.FleetService": true, "tierq.v1.SnapshotService": true, "tierq.v1.AccessService": true}

@@ -38,6 +38,7 @@ const (
 // refused with the right host's name, so that a call is forwarded at most twice, by the host that took it.
 type Server struct {
 	backend Backend
+	checks  Checks
 	forward Forward
 	log     *zap.Logger
 	turns   *turns
@@ -60,6 +61,8 @@ type Mux interface {
 // Options configure a Server.
 type Options struct {
 	Backend Backend
+	// Checks serves CheckService; nil leaves that service out.
+	Checks Checks
 	// Forward finds other hosts' peer APIs; nil refuses calls that belong elsewhere.
 	Forward   Forward
 	Logger    *zap.Logger
@@ -76,7 +79,7 @@ type Options struct {
 // NewServer makes a server; register its handlers with Mount.
 func NewServer(o Options) *Server {
 	s := &Server{turns: new(turns), backend: o.Backend, forward: o.Forward, log: o.Logger, onForward: o.OnForward, onRefusal: o.OnRefusal, admit: o.Admit}
-	s.onFailure = o.OnFailure
+	s.checks, s.onFailure = o.Checks, o.OnFailure
 	if s.gate = o.Gate; s.gate == nil {
 		s.gate = intake.NewGate(intake.Options{})
 	}
@@ -110,6 +113,9 @@ func (s *Server) Mount(mux Mux) {
 	mux.Handle(tierqv1connect.NewAccessServiceHandler(accessService{s}, opts...))
 	mux.Handle(tierqv1connect.NewSnapshotServiceHandler(snapshotService{s}, opts...))
 	mux.Handle(tierqv1connect.NewStreamServiceHandler(streamService{s}, opts...))
+	if s.checks != nil {
+		mux.Handle(tierqv1connect.NewCheckServiceHandler(checkService{s}, opts...))
+	}
 }
 
 // intercept gives every page its size, and every error its details.

@@ -51,6 +51,9 @@ func (f *fakeBackend) Settle(_ context.Context, r Settle) ([]SettleResult, error
 func serve(t *testing.T, o Options) *httptest.Server {
 	t.Helper()
 	mux := http.NewServeMux()
+	if o.Checks == nil {
+		o.Checks = struct{ Checks }{} // The service is mounted, and a call that gets this far panics.
+	}
 	NewServer(o).Mount(mux)
 	s := httptest.NewUnstartedServer(mux)
 	p := new(http.Protocols)

@@ -783,7 +783,7 @@ type Partition struct {
 	// The Raft term.
 	LeaderEpoch uint64 `protobuf:"varint,5,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
 	LeaderApi   string `protobuf:"bytes,6,opt,name=leader_api,json=leaderApi,proto3" json:"leader_api,omitempty"`
-	// 0 healthy, 1 soft, 2 read-only, 3 electing. No host sends 4 (quarantined).
+	// 0 healthy, 1 soft, 2 read-only, 3 electing, 4 quarantined (no sound full replica runs).
 	QuorumState uint32 `protobuf:"varint,7,opt,name=quorum_state,json=quorumState,proto3" json:"quorum_state,omitempty"`
 	DataCopies  uint32 `protobuf:"varint,8,opt,name=data_copies,json=dataCopies,proto3" json:"data_copies,omitempty"`
 	// From DescribeQueue, if the partition has reached 90 % of a limit at which it refuses publishes: what fills it.

@@ -1,0 +1,200 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// Checks is one host's part of tierq.v1.CheckService. A method returns *ElsewhereError if another host must answer.
+type Checks interface {
+	// Shard finds a partition of the calling tenant. The other methods trust the shard that they are given.
+	Shard(ctx context.Context, queue string, partition uint32) (uint64, error)
+	// Begin starts a round at this host, or joins the running round.
+	Begin(shard uint64) (*tierqv1.BeginCheckResponse, error)
+	// Await returns a host's round when the round is done or ctx ends, and nil if the round is lost.
+	Await(ctx context.Context, shard, host, round uint64) (*tierqv1.CheckRound, error)
+	// Status returns the reported standing of all full replicas, and the history of this host's replica.
+	Status(shard uint64) *tierqv1.CheckStatusResponse
+	// Diff returns the newest evidence of the shard's hosts.
+	Diff(ctx context.Context, shard uint64) (*tierqv1.ShardDiffResponse, error)
+	// Release ends the quarantine of a host's replica.
+	Release(shard, host uint64) error
+}
+
+const (
+	defaultDiffKeys = 100
+	maxDiffKeys     = 1000
+	// peerPatience bounds the wait for a host that answers from memory, so that a frozen host does not hold the call.
+	peerPatience = 3 * time.Second
+)
+
+// checkService implements tierq.v1.CheckService.
+type checkService struct{ *Server }
+
+type checkClient = tierqv1connect.CheckServiceClient
+
+// checkMethod is a method expression of checkClient.
+type checkMethod[Req, Res any] func(checkClient, context.Context, *connect.Request[Req]) (*connect.Response[Res], error)
+
+// answerOrForward returns this host's answer if err is nil, and otherwise asks the host that err names.
+func answerOrForward[Req, Res any](ctx context.Context, s checkService, method checkMethod[Req, Res], req *Req,
+	res *Res, err error) (*connect.Response[Res], error) {
+	if err == nil {
+		return connect.NewResponse(res), nil
+	}
+	return elsewhere(ctx, s.Server, err, req,
+		func(ctx context.Context, host uint64, req *connect.Request[Req]) (*connect.Response[Res], error) {
+			res, err := method(s.client(host), ctx, req)
+			if connect.CodeOf(err) == connect.CodeUnimplemented {
+				err = toConnect(code.New(code.Malformed, "%s: finish the upgrade", tooOldToCheck(host)))
+			}
+			return res, err
+		})
+}
+
+func tooOldToCheck(host uint64) string {
+	return fmt.Sprintf("host %d runs an older version, which does not compare replicas", host)
+}
+
+func (s checkService) client(host uint64) checkClient {
+	httpClient, base := s.forward(host)
+	return tierqv1connect.NewCheckServiceClient(httpClient, base, connect.WithGRPC())
+}
+
+func (s checkService) BeginCheck(ctx context.Context,
+	req *connect.Request[tierqv1.BeginCheckRequest]) (*connect.Response[tierqv1.BeginCheckResponse], error) {
+	m := req.Msg
+	shard, err := s.checks.Shard(ctx, m.GetQueue(), m.GetPartition())
+	if err != nil {
+		return nil, err
+	}
+	res, err := s.checks.Begin(shard)
+	return answerOrForward(ctx, s, checkClient.BeginCheck, m, res, err)
+}
+
+func (s checkService) AwaitCheck(ctx context.Context,
+	req *connect.Request[tierqv1.AwaitCheckRequest]) (*connect.Response[tierqv1.AwaitCheckResponse], error) {
+	m := req.Msg
+	wait := time.Duration(m.GetWaitMs()) * time.Millisecond
+	switch {
+	case m.GetHost() == 0:
+		return nil, code.New(code.InvalidArgument, "host: missing, use the host that BeginCheck returned")
+	case m.GetRoundId() == 0:
+		return nil, code.New(code.InvalidArgument, "round_id: missing, use the id that BeginCheck returned")
+	case wait > maxWait:
+		return nil, code.New(code.InvalidArgument, "wait_ms: %d, use 0 to %d", m.GetWaitMs(), maxWait.Milliseconds())
+	}
+	shard, err := s.checks.Shard(ctx, m.GetQueue(), m.GetPartition())
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait+peerPatience)
+	defer cancel()
+	waiting, stop := context.WithTimeout(ctx, wait)
+	defer stop()
+	round, err := s.checks.Await(waiting, shard, m.GetHost(), m.GetRoundId())
+	return answerOrForward(ctx, s, checkClient.AwaitCheck, m, &tierqv1.AwaitCheckResponse{Round: round}, err)
+}
+
+// CheckStatus asks the host of each replica, because only that host knows the replica's history.
+func (s checkService) CheckStatus(ctx context.Context,
+	req *connect.Request[tierqv1.CheckStatusRequest]) (*connect.Response[tierqv1.CheckStatusResponse], error) {
+	m := req.Msg
+	shard, err := s.checks.Shard(ctx, m.GetQueue(), m.GetPartition())
+	if err != nil {
+		return nil, err
+	}
+	out := s.checks.Status(shard)
+	if s.forward == nil { // Another host asks.
+		return connect.NewResponse(out), nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, peerPatience)
+	defer cancel()
+	self := s.backend.Fleet().Self
+	rounds := make([]*tierqv1.CheckRound, len(out.Replicas))
+	var asking sync.WaitGroup
+	for i, r := range out.Replicas {
+		if r.Host != self && r.Error == "" {
+			asking.Go(func() { out.Replicas[i], rounds[i] = s.statusAt(ctx, m, r) })
+		}
+	}
+	asking.Wait()
+	for _, r := range rounds {
+		if isLater(r, out.Last) {
+			out.Last = r
+		}
+	}
+	return connect.NewResponse(out), nil
+}
+
+// isLater orders rounds by log index if both have an index, because the hosts' clocks may differ.
+func isLater(a, b *tierqv1.CheckRound) bool {
+	if a.GetIndex() != 0 && b.GetIndex() != 0 && a.Index != b.Index {
+		return a.Index > b.Index
+	}
+	return a.GetBeganUnixMs() > b.GetBeganUnixMs()
+}
+
+// statusAt returns what a replica's own host says, or the reported standing with an error.
+func (s checkService) statusAt(ctx context.Context, m *tierqv1.CheckStatusRequest,
+	reported *tierqv1.ReplicaStanding) (*tierqv1.ReplicaStanding, *tierqv1.CheckRound) {
+	res, err := s.client(reported.Host).CheckStatus(ctx, connect.NewRequest(m))
+	switch {
+	case connect.CodeOf(err) == connect.CodeUnimplemented:
+		reported.Error = tooOldToCheck(reported.Host)
+	case err != nil:
+		reported.Error = fmt.Sprintf("host %d did not answer", reported.Host)
+	default:
+		for _, own := range res.Msg.GetReplicas() {
+			if own.ReplicaId == reported.ReplicaId {
+				return own, res.Msg.GetLast()
+			}
+		}
+		reported.Error = fmt.Sprintf("host %d does not hold the replica now", reported.Host)
+	}
+	return reported, nil
+}
+
+func (s checkService) ShardDiff(ctx context.Context,
+	req *connect.Request[tierqv1.ShardDiffRequest]) (*connect.Response[tierqv1.ShardDiffResponse], error) {
+	m := req.Msg
+	limit := cmp.Or(m.GetLimit(), defaultDiffKeys)
+	if limit > maxDiffKeys {
+		return nil, code.New(code.InvalidArgument, "limit: %d, use 1 to %d", limit, maxDiffKeys)
+	}
+	shard, err := s.checks.Shard(ctx, m.GetQueue(), m.GetPartition())
+	if err != nil {
+		return nil, err
+	}
+	out, err := s.checks.Diff(ctx, shard)
+	if err != nil {
+		return nil, err
+	}
+	size, found := emptyAnswer(req.Header()), len(out.Differences)
+	out.Differences, _ = fit(&size, out.Differences[:min(found, int(limit))])
+	out.Omitted = uint32(found - len(out.Differences))
+	return connect.NewResponse(out), nil
+}
+
+func (s checkService) ReleaseReplica(ctx context.Context,
+	req *connect.Request[tierqv1.ReleaseReplicaRequest]) (*connect.Response[tierqv1.ReleaseReplicaResponse], error) {
+	m := req.Msg
+	if m.GetHost() == 0 {
+		return nil, code.New(code.InvalidArgument, "host: missing, name the host of the quarantined replica")
+	}
+	shard, err := s.checks.Shard(ctx, m.GetQueue(), m.GetPartition())
+	if err != nil {
+		return nil, err
+	}
+	err = s.checks.Release(shard, m.GetHost())
+	return answerOrForward(ctx, s, checkClient.ReleaseReplica, m, &tierqv1.ReleaseReplicaResponse{}, err)
+}
