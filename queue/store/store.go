@@ -31,6 +31,7 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable"
 )
 
 // formatVersion is the version of this package's own keys. Part of the format.
@@ -52,6 +53,8 @@ type Store struct {
 	flush flusher
 
 	health health
+	// tableOptions open a table without the block cache.
+	tableOptions sstable.ReaderOptions
 
 	// commits counts finished commits; a commit's number is taken after it returned.
 	commits atomic.Uint64
@@ -78,7 +81,7 @@ func Open(dir string, opts Options) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open store %s: %w", dir, err)
 	}
-	s.db = db
+	s.db, s.tableOptions = db, popts.MakeReaderOptions()
 	s.flush.init(s)
 	if err := s.prepare(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open store %s: %w", dir, err), db.Close())

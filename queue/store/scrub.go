@@ -1,0 +1,80 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// Scrub reads the blocks of the live incarnation from the medium, past Pebble's cache and on Linux past the operating
+// system's, and checks their checksums. A table's filter and range deletions count as blocks of every shard in the
+// table. Scrub pins no files and leaves out what is flushed or compacted after its start.
+//
+// pace, unless nil, is told of the bytes read; its error ends the work and is returned. IsDamaged holds for a wrong
+// checksum, for a table that is missing or short, and for a block that the medium cannot read. ErrSuperseded says that
+// the shard was deleted or the store closed.
+func (h *Shard) Scrub(pace func(bytes int) error) error {
+	sp := h.space.Load()
+	tables, err := h.tables(sp)
+	if err != nil {
+		return err
+	}
+	m := &medium{pace: pace}
+	for _, t := range tables {
+		err := h.store.scrubTable(m, t, sp)
+		switch {
+		case m.stopped != nil:
+			return m.stopped
+		case errors.Is(err, fs.ErrNotExist):
+			err = damagedf("%v", err)
+		}
+		if IsDamaged(err) {
+			err = h.blame(t, sp, err)
+		}
+		if err != nil {
+			return fmt.Errorf("scrub shard %d: table %s: %w", h.id, h.store.tablePath(t), err)
+		}
+	}
+	return nil
+}
+
+// blame returns damage if the table still matters to the shard.
+func (h *Shard) blame(t pebble.SSTableInfo, sp *space, damage error) error {
+	now, err := h.tables(sp)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(now, func(x pebble.SSTableInfo) bool { return x.BackingSSTNum == t.BackingSSTNum }) {
+		return nil // a compaction has replaced the table
+	}
+	if h.space.Load() != sp {
+		return nil // an install has replaced the incarnation
+	}
+	return damage
+}
+
+// tables lists the tables whose bounds overlap an incarnation.
+func (h *Shard) tables(sp *space) ([]pebble.SSTableInfo, error) {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	if h.dead {
+		return nil, fmt.Errorf("tables of shard %d: %w", h.id, ErrSuperseded)
+	}
+	return h.store.tables(sp.prefix, sp.end)
+}
+
+func (s *Store) tables(lower, upper []byte) ([]pebble.SSTableInfo, error) {
+	levels, err := s.db.SSTables(pebble.WithKeyRangeFilter(lower, upper))
+	return slices.Concat(levels...), err
+}
+
+func (s *Store) tablePath(t pebble.SSTableInfo) string {
+	return s.opts.FS.PathJoin(s.dir, t.BackingSSTNum.String()+".sst")
+}
+
+func damagedf(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", pebble.ErrCorruption, fmt.Sprintf(format, args...))
+}
