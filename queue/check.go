@@ -1,9 +1,9 @@
 package queue
 
 import (
+	"errors"
 	"fmt"
 	"slices"
-	"sort"
 
 	"github.com/tierq/tierq/queue/store"
 )
@@ -14,45 +14,94 @@ func (s *QueueStateMachine) Check() (err error) {
 	defer recoverFault(&err)
 	all := s.everything()
 	defer all.close()
-	c := &checker{view: all.view, stored: make(map[Address]bool), buckets: make(map[uint64]*countValue)}
-	if err := c.messages(); err != nil {
-		return err
-	}
-	if err := c.counters(); err != nil {
-		return err
-	}
-	for _, g := range all.groups {
-		if err := c.groupOf(g); err != nil {
-			return fmt.Errorf("group %d: %w", g.id, err)
-		}
-	}
-	if err := c.vanished(); err != nil {
-		return err
-	}
-	return c.mirrors()
+	c := &checker{snap: all.snap, meta: all.meta}
+	return c.run(all.groups, all.gone)
 }
 
-func (c *checker) vanished() (err error) {
+// checker walks one snapshot. Its methods panic with a fault, unless they return an error.
+type checker struct {
+	snap *store.Snapshot
+	meta metaValue
+
+	pace    func(bytes int) error // may be nil
+	unpaced int                   // bytes that pace has not been told of
+
+	gone           [lanes][]laneRange
+	stored, parked addressSet
+	delayed        keySum
+	buckets        map[uint64]*countValue
+	sum            Counters
+	key            [32]byte
+}
+
+// paceBytes is how much a checker reads between two calls of pace.
+const paceBytes = 64 << 10
+
+// run checks everything. gone and each group's done set are what a machine has in memory; nil without a machine.
+func (c *checker) run(groups []*group, gone *rangeSet) (err error) {
 	defer recoverFault(&err)
-	c.nearOf(c.gone)
-	gone := c.rangesOf(goneSet)
-	for a := emptyTo(c.snap, &c.meta) + 1; a <= c.meta.mapped; a++ {
-		_, stored := c.stored[a]
-		invariant(10, stored != covered(gone[laneOf(a)], a), "%s is both stored and gone, or neither", a)
+	if imp := loadImport(c.snap); imp != nil && !imp.loaded {
+		return nil // the keys mean nothing before the last chunk
 	}
+	m := &c.meta
+	invariant(4, max(m.Last, m.Line, m.mapped) <= MaxAddress, "last %s, line %s or mapped %s is no address",
+		m.Last, m.Line, m.mapped)
+	c.stored, c.parked, c.buckets = addressSet{}, addressSet{}, map[uint64]*countValue{}
+	c.gone = c.rangesOf(goneSet)
+	c.messages()
+	c.counters()
+	for _, g := range groups {
+		err := c.groupOf(g)
+		if errors.Is(err, ErrCorrupt) {
+			err = fmt.Errorf("group %d: %w", g.id, err)
+		}
+		check(err)
+		c.pause()
+	}
+	if gone != nil {
+		checkNear(gone, &c.gone)
+	}
+	c.vanished()
+	c.mirrors()
+	c.pause()
 	return nil
 }
 
-type checker struct {
-	*view
-	stored  map[Address]bool // true: parked
-	delayed map[DelayedKey]bool
-	buckets map[uint64]*countValue
-	sum     Counters
+func (c *checker) vanished() {
+	empty := emptyTo(c.snap, &c.meta)
+	for l := range lanes {
+		for r := range gaps(c.gone[l], laneRange{firstInLane(l, empty), c.meta.mapped}) {
+			if a, ok := c.stored.lacks(r); ok {
+				violated(10, "%s is neither stored nor gone", a)
+			}
+		}
+	}
 }
 
 func (c *checker) each(kind byte, f func(key, value []byte)) {
-	eachKey(c.snap, []byte{kind}, []byte{kind + 1}, f)
+	c.walk([]byte{kind}, []byte{kind + 1}, f)
+}
+
+func (c *checker) eachOf(kind byte, id GroupID, f func(key, value []byte)) {
+	c.walk(appendKey1(nil, kind, uint64(id)), appendKey1(nil, kind, uint64(id)+1), f)
+}
+
+// walk gives f only keys that have the shape of their kind.
+func (c *checker) walk(lower, upper []byte, f func(key, value []byte)) {
+	eachKey(c.snap, lower, upper, func(key, value []byte) {
+		check(verifyKey(key))
+		f(key, value)
+		if c.unpaced += len(key) + len(value); c.unpaced >= paceBytes {
+			c.pause()
+		}
+	})
+}
+
+func (c *checker) pause() {
+	if c.pace != nil {
+		check(c.pace(c.unpaced))
+	}
+	c.unpaced = 0
 }
 
 func eachKey(r store.Reader, lower, upper []byte, f func(key, value []byte)) {
@@ -68,46 +117,45 @@ func eachKey(r store.Reader, lower, upper []byte, f func(key, value []byte)) {
 
 func invariant(n int, ok bool, format string, args ...any) {
 	if !ok {
-		check(fmt.Errorf("invariant %d: "+format, append([]any{n}, args...)...))
+		violated(n, format, args...)
 	}
 }
 
-func (c *checker) messages() (err error) {
-	defer recoverFault(&err)
-	c.delayed = make(map[DelayedKey]bool)
+// violated is for checks of every message, where the arguments of invariant would be allocated each time.
+func violated(n int, format string, args ...any) {
+	check(corruptf("invariant %d: %s", n, fmt.Sprintf(format, args...)))
+}
+
+func (c *checker) messages() {
 	for _, kind := range [...]byte{kindMessage, kindParked} {
 		c.each(kind, func(key, value []byte) { c.message(Address(lastU64(key)), kind == kindParked, value) })
 	}
-	stale := 0
+	var entries keySum
 	c.each(kindDelayed, func(key, _ []byte) {
-		k := delayedKeyOf(key)
-		if c.meta.sweeping && k.Address <= c.meta.purgedTo {
-			stale++
-			return
+		if !c.meta.sweeping || delayedKeyOf(key).Address > c.meta.purgedTo {
+			entries.add(key)
 		}
-		invariant(1, c.delayed[k], "delayed entry %v has no message", k)
-		delete(c.delayed, k)
 	})
-	invariant(1, len(c.delayed) == 0, "%d delayed messages have no entry", len(c.delayed))
+	invariant(1, entries == c.delayed, "%d delayed entries do not match %d delayed messages", entries.n, c.delayed.n)
 	c.each(kindProducer, func([]byte, []byte) { c.sum.Producers++ })
-	return nil
 }
 
 func (c *checker) message(a Address, parked bool, value []byte) {
-	h, err := readHead(value)
+	h, size, err := verifyMessage(a, value)
 	check(err)
-	m, err := readMessage(a, parked, value)
-	check(err)
-	size := len(m.Body) + len(m.Key)
-	for _, x := range m.Headers {
-		size += len(x.Name) + len(x.Value)
+	switch {
+	case uint64(size) != h.size:
+		violated(1, "message %s of %d bytes says %d", a, size, h.size)
+	case a < 1 || a > c.meta.Last:
+		violated(1, "message %s above the last address %s", a, c.meta.Last)
+	case parked && c.stored.has(a):
+		violated(4, "message %s is in place and parked", a)
+	case !parked && a <= c.meta.Line:
+		violated(4, "message %s in place below the line %s", a, c.meta.Line)
+	case a <= c.meta.mapped && covered(c.gone[laneOf(a)], a):
+		violated(10, "%s is both stored and gone", a)
 	}
-	invariant(1, uint64(size) == h.size, "message %s of %d bytes says %d", a, size, h.size)
-	invariant(1, a >= 1 && a <= c.meta.Last, "message %s above the last address %s", a, c.meta.Last)
-	_, twice := c.stored[a]
-	invariant(4, !twice, "message %s is in place and parked", a)
-	invariant(4, parked || a > c.meta.Line, "message %s in place below the line %s", a, c.meta.Line)
-	c.stored[a] = parked
+	c.stored.add(a)
 	b := c.buckets[bucketOf(a)]
 	if b == nil {
 		b = &countValue{}
@@ -120,18 +168,18 @@ func (c *checker) message(a Address, parked bool, value []byte) {
 		b.bytes += h.size
 		return
 	}
+	c.parked.add(a)
 	b.parked++
 	b.parkedBytes += h.size
 	c.sum.Parked++
 	if h.flags&messageDelayed != 0 {
 		b.delayed++
 		c.sum.Delayed++
-		c.delayed[DelayedKey{h.visibleAt, a}] = true
+		c.delayed.add(appendDelayedKey(c.key[:0], DelayedKey{h.visibleAt, a}))
 	}
 }
 
-func (c *checker) counters() (err error) {
-	defer recoverFault(&err)
+func (c *checker) counters() {
 	m, s := &c.meta.Counters, &c.sum
 	invariant(1, m.Messages == s.Messages && m.Bytes == s.Bytes && m.Parked == s.Parked && m.Delayed == s.Delayed && m.Producers == s.Producers,
 		"counters %+v, walked %+v", *m, *s)
@@ -144,24 +192,26 @@ func (c *checker) counters() (err error) {
 		delete(c.buckets, lastU64(key))
 	})
 	invariant(3, len(c.buckets) == 0, "%d buckets have no count record", len(c.buckets))
-	return nil
 }
 
 // groupOf checks a group against what its keys say.
 func (c *checker) groupOf(g *group) (err error) {
 	defer recoverFault(&err)
 	var kept GroupCounters
-	dead, numbered := make(map[Address]bool), make(map[uint64]Address)
+	var numbered keySum
+	dead := addressSet{}
 	perGroup := func(kind byte, f func(a Address, value []byte)) {
-		eachKey(c.snap, appendKey1(nil, kind, uint64(g.id)), appendKey1(nil, kind, uint64(g.id)+1), func(key, value []byte) { f(Address(lastU64(key)), value) })
+		c.eachOf(kind, g.id, func(key, value []byte) { f(Address(lastU64(key)), value) })
 	}
-	finished := c.finishedBy(g)
+	own := c.rangesOf(g.id)
+	finished := c.finishedBy(g, &own)
+	c.lanesOf(g, finished)
 	perGroup(kindDead, func(a Address, value []byte) {
 		d, err := readDead(a, value)
 		check(err)
-		dead[a] = true
+		dead.add(a)
 		if d.ExportNumber != 0 {
-			numbered[d.ExportNumber] = a
+			numbered.add(appendKey2(c.key[:0], kindExport, d.ExportNumber, uint64(a)))
 		}
 		invariant(9, (d.ExportNumber != 0) == (d.ExportState != ExportNone) && d.ExportNumber <= g.exported, "dead letter %s is %d with export number %d of %d", a, d.ExportState, d.ExportNumber, g.exported)
 		kept.Dead++
@@ -169,40 +219,44 @@ func (c *checker) groupOf(g *group) (err error) {
 	})
 	perGroup(kindRetry, func(a Address, _ []byte) {
 		kept.Retrying++
-		invariant(5, g.owns(a, c.meta.Last) && !finished(a) && !dead[a], "retry state of %s, which is finished or dead", a)
+		invariant(5, g.owns(a, c.meta.Last) && !finished(a) && !dead.has(a), "retry state of %s, which is finished or dead", a)
 	})
 	perGroup(kindLease, func(a Address, _ []byte) {
 		kept.Leased++
-		invariant(5, g.owns(a, c.meta.Last) && !finished(a) && !dead[a], "lease of %s, which is finished or dead", a)
+		invariant(5, g.owns(a, c.meta.Last) && !finished(a) && !dead.has(a), "lease of %s, which is finished or dead", a)
 	})
-	open := uint64(0)
-	for a := g.start + 1; a <= c.meta.Last; a++ {
-		if finished(a) {
-			continue
-		}
-		parked, ok := c.stored[a]
-		invariant(7, ok, "%s is not finished and does not exist", a)
-		invariant(7, parked || a > g.hold, "%s is not finished, in place, and below hold %s", a, g.hold)
-		if !dead[a] {
-			open++
-		}
-	}
+	open := c.notFinished(g, &own) - kept.Dead
 	invariant(5, g.c.Dead == kept.Dead && g.c.Retrying == kept.Retrying && g.c.Leased == kept.Leased && g.unfinished(&c.meta) == open,
 		"counters %+v with %d unfinished, walked %+v with %d", g.c, g.unfinished(&c.meta), kept, open)
 	c.exportsOf(g, numbered)
-	c.lanesOf(g, finished)
-	c.nearOf(g.done)
+	if g.done != nil {
+		invariant(9, numbered.n == g.exports, "%d numbered dead letters, %d counted", numbered.n, g.exports)
+		checkNear(g.done, &own)
+	}
 	return nil
 }
 
-// nearOf checks what a set has in memory against what it has stored.
-func (c *checker) nearOf(s *rangeSet) {
-	var stored [lanes][]laneRange
-	eachKey(c.snap, appendKey1(nil, kindDone, uint64(s.id)), appendKey1(nil, kindDone, uint64(s.id)+1), func(key, value []byte) {
-		last, err := decodeDone(value)
-		check(err)
-		stored[key[9]] = append(stored[key[9]], laneRange{Address(lastU64(key)), last})
-	})
+// notFinished counts the addresses that a group has not finished, and checks that their messages exist. It goes by
+// ranges, so finished addresses cost nothing.
+func (c *checker) notFinished(g *group, own *[lanes][]laneRange) (n uint64) {
+	for l := range lanes {
+		for notDone := range gaps(own[l], laneRange{firstInLane(l, g.wm.W(l)), c.meta.Last}) {
+			for r := range gaps(c.gone[l], notDone) {
+				if a, ok := c.stored.lacks(r); ok {
+					violated(7, "%s is not finished and does not exist", a)
+				}
+				if a, ok := c.parked.lacks(laneRange{r.first, min(r.last, g.hold)}); ok {
+					violated(7, "%s is not finished, in place, and below hold %s", a, g.hold)
+				}
+				n += laneCount(l, r.first-1, r.last)
+			}
+		}
+	}
+	return n
+}
+
+// checkNear checks what a set has in memory against what it has stored.
+func checkNear(s *rangeSet, stored *[lanes][]laneRange) {
 	for l := range lanes {
 		var top laneRange
 		rest := stored[l]
@@ -220,20 +274,18 @@ func (c *checker) nearOf(s *rangeSet) {
 }
 
 // exportsOf checks the index by export number against the numbered dead letters.
-func (c *checker) exportsOf(g *group, numbered map[uint64]Address) {
-	invariant(9, uint64(len(numbered)) == g.exports, "%d numbered dead letters, %d counted", len(numbered), g.exports)
-	eachKey(c.snap, appendKey1(nil, kindExport, uint64(g.id)), appendKey1(nil, kindExport, uint64(g.id)+1), func(key, value []byte) {
+func (c *checker) exportsOf(g *group, numbered keySum) {
+	var index keySum
+	c.eachOf(kindExport, g.id, func(key, value []byte) {
 		a, err := decodeExport(value)
 		check(err)
-		invariant(9, numbered[lastU64(key)] == a, "export number %d stands for %s, the dead letter says %s", lastU64(key), a, numbered[lastU64(key)])
-		delete(numbered, lastU64(key))
+		index.add(appendKey2(c.key[:0], kindExport, lastU64(key), uint64(a)))
 	})
-	invariant(9, len(numbered) == 0, "%d numbered dead letters are not in the index", len(numbered))
+	invariant(9, index == numbered, "%d export numbers do not match %d numbered dead letters", index.n, numbered.n)
 }
 
-// finishedBy reads all ranges of a group and of what is gone.
-func (c *checker) finishedBy(g *group) func(Address) bool {
-	own, gone := c.rangesOf(g.id), c.rangesOf(goneSet)
+// finishedBy returns a test for the addresses that a group with these done ranges has finished.
+func (c *checker) finishedBy(g *group, own *[lanes][]laneRange) func(Address) bool {
 	for l, list := range own {
 		for _, r := range list {
 			invariant(6, r.first > g.wm.W(l), "range of %s at or below W", r.first)
@@ -241,17 +293,18 @@ func (c *checker) finishedBy(g *group) func(Address) bool {
 	}
 	return func(a Address) bool {
 		l := laneOf(a)
-		return a <= g.start || a <= g.wm.W(l) || covered(own[l], a) || covered(gone[l], a)
+		return a <= g.start || a <= g.wm.W(l) || covered(own[l], a) || covered(c.gone[l], a)
 	}
 }
 
 // rangesOf reads the ranges of a set by lane, in order.
 func (c *checker) rangesOf(id GroupID) (lists [lanes][]laneRange) {
-	eachKey(c.snap, appendKey1(nil, kindDone, uint64(id)), appendKey1(nil, kindDone, uint64(id)+1), func(key, value []byte) {
+	c.eachOf(kindDone, id, func(key, value []byte) {
 		last, err := decodeDone(value)
 		check(err)
 		r, l := laneRange{Address(lastU64(key)), last}, int(key[9])
-		invariant(6, laneOf(r.first) == l && laneOf(last) == l && r.first <= last, "range %s..%s in lane %d", r.first, last, l)
+		invariant(6, laneOf(r.first) == l && laneOf(last) == l && r.first <= last && last <= MaxAddress,
+			"range %s..%s in lane %d", r.first, last, l)
 		if n := len(lists[l]); n > 0 {
 			invariant(6, lists[l][n-1].last < r.first, "%s lies in two ranges", r.first)
 		}
@@ -260,35 +313,28 @@ func (c *checker) rangesOf(id GroupID) (lists [lanes][]laneRange) {
 	return lists
 }
 
-// covered says whether one of a lane's ranges, which are in order, holds a.
-func covered(list []laneRange, a Address) bool {
-	i := sort.Search(len(list), func(i int) bool { return list[i].last >= a })
-	return i < len(list) && list[i].first <= a
-}
-
 func (c *checker) lanesOf(g *group, finished func(Address) bool) {
 	check(g.wm.Check())
 	for l := range lanes {
 		next := firstInLane(l, g.wm.W(l))
-		invariant(6, next == g.next[l], "lane %d: next %s, W says %s", l, g.next[l], next)
+		invariant(6, g.done == nil || next == g.next[l], "lane %d: next %s, W says %s", l, g.next[l], next)
 		invariant(6, next > c.meta.Last || !finished(next), "lane %d: W %s, but %s is finished", l, g.wm.W(l), next)
 	}
 	invariant(6, g.wm.Floor() >= g.start, "floor %s below start %s", g.wm.Floor(), g.start)
 }
 
 // mirrors checks the records by age.
-func (c *checker) mirrors() (err error) {
-	defer recoverFault(&err)
-	named := make(map[Address]bool)
+func (c *checker) mirrors() {
+	named := addressSet{}
 	c.mirror("dedup", kindDedup, kindDedupAge, func(key, value []byte) []byte {
 		var d dedupValue
 		check(d.decode(value))
-		named[d.address] = true
-		return appendDedupAgeKey(nil, d.expiresAt, dedupHash(key[1:]))
+		named.add(d.address)
+		return appendDedupAgeKey(c.key[:0], d.expiresAt, dedupHash(key[1:]))
 	})
 	c.each(kindUnseen, func(key, _ []byte) {
 		a := Address(lastU64(key))
-		invariant(11, named[a] && a <= c.meta.unseenTo, "%s is unseen without a dedup id, or above the bound", a)
+		invariant(11, named.has(a) && a <= c.meta.unseenTo, "%s is unseen without a dedup id, or above the bound", a)
 	})
 	c.mirror("operation", kindOp, kindOpAge, func(key, value []byte) []byte {
 		var o opValue
@@ -303,19 +349,15 @@ func (c *checker) mirrors() (err error) {
 		}
 		return appendProducerUseKey(nil, p.use, Producer{ProducerKind(key[1]), be.Uint64(key[2:]), be.Uint64(key[10:])})
 	})
-	return nil
 }
 
 func (c *checker) mirror(what string, kind, age byte, want func(key, value []byte) []byte) {
-	expected := make(map[string]bool)
+	var expected, found keySum
 	c.each(kind, func(key, value []byte) {
 		if k := want(key, value); k != nil {
-			expected[string(k)] = true
+			expected.add(k)
 		}
 	})
-	c.each(age, func(key, _ []byte) {
-		invariant(8, expected[string(key)], "%s by age % x has no record", what, key)
-		delete(expected, string(key))
-	})
-	invariant(8, len(expected) == 0, "%d %s records are not mirrored by age", len(expected), what)
+	c.each(age, func(key, _ []byte) { found.add(key) })
+	invariant(8, found == expected, "%d %s records do not match their %d keys by age", expected.n, what, found.n)
 }

@@ -117,6 +117,9 @@ func (p *pair) compare(t *rapid.T) {
 	if err := p.real.Check(); err != nil {
 		t.Fatalf("check: %v", err)
 	}
+	if err := checkKeys(p.real.Shard()); err != nil {
+		t.Fatalf("check of the keys alone: %v", err)
+	}
 }
 
 // mappedAtOnce is how many parked messages a command of TestModel maps: so few that mapping is often under way.

@@ -305,10 +305,17 @@ func fillMessage(dst, head []byte, m *Message) {
 	be.AppendUint32(out, crc32.Checksum(out, castagnoli))
 }
 
+func verifyChecksum(a Address, value []byte) error {
+	if len(value) < 4 || crc32.Checksum(value[:len(value)-4], castagnoli) != be.Uint32(value[len(value)-4:]) {
+		return fmt.Errorf("%w: message %s: %w", ErrCorrupt, a, ErrDamaged)
+	}
+	return nil
+}
+
 // readMessage decodes and verifies a whole value; the result aliases nothing.
 func readMessage(a Address, parked bool, value []byte) (StoredMessage, error) {
-	if len(value) < 4 || crc32.Checksum(value[:len(value)-4], castagnoli) != be.Uint32(value[len(value)-4:]) {
-		return StoredMessage{}, fmt.Errorf("%w: message %s: %w", ErrCorrupt, a, ErrDamaged)
+	if err := verifyChecksum(a, value); err != nil {
+		return StoredMessage{}, err
 	}
 	b := append([]byte(nil), value[:len(value)-4]...)
 	var h messageHead

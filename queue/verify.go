@@ -5,15 +5,8 @@ import "fmt"
 // VerifyPair checks one key and value of a shard's key space by themselves: that the key has the shape of its kind and the value
 // decodes, with its own checksum where it has one. An error wraps ErrCorrupt. It does not know the other keys.
 func VerifyPair(key, value []byte) error {
-	if len(key) == 0 {
-		return corruptf("an empty key")
-	}
-	want, ok := keyShapes[key[0]]
-	if !ok {
-		return corruptf("key % x is of an unknown kind", clipBytes(key))
-	}
-	if len(key) < want.least || len(key) > want.most {
-		return corruptf("key % x: keys of its kind have %d to %d bytes", clipBytes(key), want.least, want.most)
+	if err := verifyKey(key); err != nil {
+		return err
 	}
 	if err := verifyValue(key, value); err != nil {
 		return fmt.Errorf("key % x: %w", clipBytes(key), err)
@@ -21,10 +14,24 @@ func VerifyPair(key, value []byte) error {
 	return nil
 }
 
+func verifyKey(key []byte) error {
+	if len(key) == 0 {
+		return corruptf("an empty key")
+	}
+	want := keyShapes[key[0]]
+	if want.most == 0 {
+		return corruptf("key % x is of an unknown kind", clipBytes(key))
+	}
+	if len(key) < want.least || len(key) > want.most {
+		return corruptf("key % x: keys of its kind have %d to %d bytes", clipBytes(key), want.least, want.most)
+	}
+	return nil
+}
+
 func clipBytes(b []byte) []byte { return b[:min(len(b), 32)] }
 
 // keyShapes are the lengths of keys by kind.
-var keyShapes = map[byte]struct{ least, most int }{
+var keyShapes = [256]struct{ least, most int }{
 	kindMeta: {1, 1}, kindMessage: {9, 9}, kindParked: {9, 9}, kindDelayed: {17, 17},
 	kindProducer: {18, 18}, kindProducerUse: {26, 26}, kindDedup: {1 + dedupHashBytes, 1 + dedupHashBytes},
 	kindDedupAge: {9 + dedupHashBytes, 9 + dedupHashBytes}, kindGroup: {9, 9}, kindGroupName: {2, 1 + MaxNameBytes},
@@ -37,7 +44,7 @@ func verifyValue(key, value []byte) error {
 	case kindMeta:
 		return new(metaValue).decode(value)
 	case kindMessage, kindParked:
-		_, err := readMessage(Address(lastU64(key)), key[0] == kindParked, value)
+		_, _, err := verifyMessage(Address(lastU64(key)), value)
 		return err
 	case kindProducer:
 		return new(producerValue).decode(value)
@@ -83,4 +90,30 @@ func verifyDone(key, value []byte) error {
 		return corruptf("range %s..%s in lane %d", first, last, key[9])
 	}
 	return err
+}
+
+// verifyMessage accepts what readMessage accepts, without allocating. size counts the body, key and headers as found.
+func verifyMessage(a Address, value []byte) (h messageHead, size int, err error) {
+	if err := verifyChecksum(a, value); err != nil {
+		return h, 0, err
+	}
+	h, body, err := scanMessage(value, func(name, value []byte) { size += len(name) + len(value) })
+	return h, size + len(h.key) + len(body), err
+}
+
+// scanMessage parses a message value in place and ignores its checksum.
+func scanMessage(value []byte, header func(name, value []byte)) (h messageHead, body []byte, err error) {
+	r, err := h.read(value[:max(len(value)-4, 0)])
+	if err != nil {
+		return h, nil, err
+	}
+	n := r.uint()
+	if n > MaxHeaders {
+		r.fail()
+	}
+	for ; n > 0 && !r.bad; n-- {
+		header(r.bytes(), r.bytes())
+	}
+	body = r.bytes()
+	return h, body, r.done("message")
 }
