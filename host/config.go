@@ -20,6 +20,7 @@ import (
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/certs"
 	"github.com/tierq/tierq/queue/replica"
+	"github.com/tierq/tierq/queue/store"
 	"github.com/tierq/tierq/wal"
 )
 
@@ -161,6 +162,11 @@ type Config struct {
 	// OnPoisoned is called when a replica of this host was stopped because it cannot apply a committed entry. It stays so
 	// until the host starts again.
 	OnPoisoned func(shard uint64, err error)
+	// OnCheckpoint gets a snapshot of a full replica exactly behind a checkpoint entry, and must close the snapshot.
+	OnCheckpoint func(shard uint64, replica queue.ReplicaID, index queue.Index, s *store.Snapshot)
+	// OnWithheld is called when a started replica must stop serving, or may serve again. A replica can be withheld from
+	// its start, so OnReplicaStarted must ask RaftHost.Withheld.
+	OnWithheld func(shard uint64, replica queue.ReplicaID, r queue.Reader, withheld bool)
 }
 
 // Faults is a broken network, as package faultnet has it.

@@ -23,6 +23,7 @@ const copyTimeout = 300 * time.Millisecond
 type copies struct {
 	mu     sync.Mutex
 	shards map[uint64]*shardCopies
+	barred map[uint64]standings // a quarantined replica is no copy, but the witness still waits for it
 }
 
 // newborn is how long after the start of a new shard here its other full replicas are expected to tell of themselves for the first time.
@@ -191,6 +192,13 @@ func (c *copies) forget(shard uint64) {
 	}
 }
 
+// bar takes the standings of all shards.
+func (c *copies) bar(table map[uint64]standings) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.barred = table
+}
+
 // covers says whether a report counts for an index under the leader's term.
 func covers(r peer.CopyReport, term, index uint64) bool {
 	return r.Term == term && r.Durable >= index || r.Applied >= index
@@ -202,16 +210,21 @@ func (c *copies) look(shard, term, index uint64, synced bool) (have, may int, ch
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.shardLocked(shard)
-	have, may = s.countLocked(term, index)
+	var barred standings
+	if !synced {
+		barred = c.barred[shard]
+	}
+	have, may = s.countLocked(term, index, barred)
 	if !synced && time.Now().Before(s.until) {
 		may = max(may, s.expected-have)
 	}
 	return have, may, s.waitLocked()
 }
 
-func (s *shardCopies) countLocked(term, index uint64) (have, may int) {
-	for _, st := range s.replicas {
+func (s *shardCopies) countLocked(term, index uint64, barred standings) (have, may int) {
+	for id, st := range s.replicas {
 		switch {
+		case barred.of(queue.ReplicaID(id)).Quarantined:
 		case st.present && covers(st.report, term, index):
 			have++
 		case st.inSync:
@@ -244,8 +257,9 @@ func (c *copies) inSync(shard uint64) (n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s, ok := c.shards[shard]; ok {
-		for _, st := range s.replicas {
-			if st.inSync && covers(st.report, s.toldTerm, s.told) {
+		for id, st := range s.replicas {
+			barred := c.barred[shard].of(queue.ReplicaID(id)).Quarantined
+			if st.inSync && !barred && covers(st.report, s.toldTerm, s.told) {
 				n++
 			}
 		}
@@ -259,7 +273,7 @@ func (c *copies) mayTell(shard, term, index uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.shardLocked(shard)
-	if _, may := s.countLocked(term, index); may > 0 {
+	if _, may := s.countLocked(term, index, nil); may > 0 {
 		return false
 	}
 	s.tellLocked(term, index)
@@ -308,12 +322,18 @@ func needsReports(p catalog.Placement) bool {
 }
 
 // InSync returns how many full replicas of a shard that this host leads are in sync, this host's included.
+// Quarantined replicas do not count.
 func (h *RaftHost) InSync(shard uint64) int {
 	p, ok := h.placement(shard)
 	if !ok {
 		return 1
 	}
-	if !needsReports(p) {
+	all := h.isolation.of(shard)
+	if all.anyQuarantined() {
+		if own, _ := h.SelfReplica(shard); all.of(own).Quarantined {
+			return h.copies.inSync(shard)
+		}
+	} else if !needsReports(p) {
 		return 2
 	}
 	return 1 + h.copies.inSync(shard)
@@ -347,7 +367,7 @@ func (h *RaftHost) AwaitInSync(ctx context.Context, shard uint64) int {
 // 2, or 1 as soon as no other full replica is in sync (G1). It returns at the latest when ctx ends.
 func (h *RaftHost) AwaitCopies(ctx context.Context, shard uint64, index queue.Index) int {
 	p, ok := h.placement(shard)
-	if ok && !needsReports(p) {
+	if ok && !needsReports(p) && !h.isolation.of(shard).anyQuarantined() {
 		return 2
 	}
 	_, term := h.ownLeader(shard)
@@ -424,12 +444,15 @@ func (b *peerBackend) CopiesFor(hostID uint64) []peer.CopyReport {
 
 // reportsCopies says whether a leader elsewhere needs to know of this replica's disk.
 func (r *running) reportsCopies() bool {
-	return !r.witness && r.hasWitness.Load()
+	return !r.witness && (r.hasWitness.Load() || r.restraint.counting.Load())
 }
 
 // copyReport says how far the replica is. While a state that came whole is not installed yet, the log's word does not
 // count: what it covers is not on this disk.
 func (r *running) copyReport() peer.CopyReport {
+	if r.restraint.noCopy.Load() {
+		return peer.CopyReport{Shard: r.shard, Replica: uint64(r.id)}
+	}
 	out := peer.CopyReport{Shard: r.shard, Replica: uint64(r.id), Applied: r.applied.Load()}
 	r.lastMu.Lock()
 	out.Durable, out.Term = r.lastIndex, r.lastTerm

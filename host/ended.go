@@ -203,6 +203,8 @@ type lostShard struct {
 	term  uint64
 	rank  int // of this host's replica among those that may lead
 	ranks int
+
+	standings standings
 }
 
 // led lists the shards that a host led, that this one may lead, and that have a quorum without it among the hosts that agree; those in
@@ -219,7 +221,8 @@ func (e *endings) led(hostID uint64, agree, begun map[uint64]bool) []lostShard {
 		if r, led := p.Replica(leader); !ok || !led || r.HostID != hostID {
 			return true
 		}
-		if s := (lostShard{shard: run.shard, run: run, dead: leader, term: term}); s.place(p, agree) {
+		s := lostShard{shard: run.shard, run: run, dead: leader, term: term, standings: e.h.isolation.of(run.shard)}
+		if s.place(p, agree) {
 			begun[run.shard] = true
 			out = append(out, s)
 		}
@@ -243,7 +246,7 @@ func (s *lostShard) place(p catalog.Placement, agree map[uint64]bool) bool {
 			continue
 		}
 		with++
-		if r.Birth != catalog.BirthWitness {
+		if r.Birth != catalog.BirthWitness && !s.standings.of(r.ID).Quarantined {
 			may = append(may, r.ID)
 		}
 	}

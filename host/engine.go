@@ -166,6 +166,10 @@ func (h *RaftHost) TransferLeader(ctx context.Context, shard uint64, to queue.Re
 	if r, ok := p.Replica(to); ok && r.Birth == catalog.BirthWitness {
 		return code.New(code.InvalidArgument, "replica %d of shard %d is a witness: leadership goes only to a full replica", to, shard)
 	}
+	if h.withholds(shard, to) {
+		return code.New(code.InvalidArgument, "replica %d of shard %d is quarantined or disputed, and must not lead",
+			to, shard)
+	}
 	for {
 		changed := h.leaders.changed.wait()
 		if leader, _ := h.ownLeader(shard); leader == to {
@@ -352,7 +356,10 @@ func (h *RaftHost) successor(run *running) (to queue.ReplicaID) {
 	p, _ := h.placement(run.shard)
 	var most uint64
 	for _, r := range p.Replicas {
-		if r.ID == run.id || r.Birth == catalog.BirthWitness || r.State != catalog.ReplicaStarted || !r.Votes() || h.Catalog().Leaves(run.shard, r.ID) {
+		if r.ID == run.id || r.Birth == catalog.BirthWitness || r.State != catalog.ReplicaStarted || !r.Votes() {
+			continue
+		}
+		if !h.Stays(run.shard, r.ID) || h.withholds(run.shard, r.ID) {
 			continue
 		}
 		report, ok := h.peers.Reported(r.HostID, run.shard)

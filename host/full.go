@@ -49,6 +49,13 @@ func (s *states) options(run *running) replica.Options {
 		OnOpen:      func(_, _ uint64, m *queue.QueueStateMachine) { h.opened(run, m) },
 		OnApplied:   func(_, _ uint64, a queue.Applied) { h.appliedUpdate(run, a) },
 		OnInstalled: func(_, _ uint64, _ queue.Index) { h.installed(run) },
+		OnCheckpoint: func(_, _, _ uint64, index queue.Index, snapshot *store.Snapshot) {
+			if h.cfg.OnCheckpoint == nil {
+				_ = snapshot.Close()
+				return
+			}
+			h.cfg.OnCheckpoint(run.shard, run.id, index, snapshot)
+		},
 		OnStuck: func(shard, _ uint64, err error, evidence string) {
 			var poison *queue.PoisonError
 			bad := isDamage(err)
@@ -144,9 +151,11 @@ func (h *RaftHost) opened(run *running, m *queue.QueueStateMachine) {
 	run.clock.observe(meta.Clock, h.clock.Boot())
 	run.applied.Store(uint64(meta.Applied))
 	run.state.open(m)
-	if h.cfg.OnReplicaStarted != nil {
-		run.state.call(func(r queue.Reader) { h.cfg.OnReplicaStarted(run.shard, run.id, r) })
-	}
+	h.isolation.open(run, func() {
+		if h.cfg.OnReplicaStarted != nil {
+			run.state.call(func(r queue.Reader) { h.cfg.OnReplicaStarted(run.shard, run.id, r) })
+		}
+	})
 }
 
 // appliedUpdate is called by the state machine after each Update.
@@ -188,7 +197,7 @@ func (h *RaftHost) hasOptions(v *catalog.View, shard uint64) bool {
 // applyOptions brings a shard that this host leads to the options that the catalog has for its queue.
 func (h *RaftHost) applyOptions(ctx context.Context, p catalog.Placement) error {
 	reader, has := h.Reader(p.Shard)
-	if !has || h.hasOptions(h.Catalog(), p.Shard) {
+	if !has || h.Withheld(p.Shard, h.cfg.HostID) || h.hasOptions(h.Catalog(), p.Shard) {
 		return nil
 	}
 	stored := reader.Meta().Options

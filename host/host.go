@@ -70,6 +70,8 @@ type RaftHost struct {
 	lowSpace atomic.Bool // this host's disk is nearly full
 	raftLog  atomic.Pointer[wal.Log]
 
+	isolation *isolation
+
 	viewMu  sync.Mutex                   // orders changes of view
 	view    atomic.Pointer[catalog.View] // never nil
 	changed *broadcast                   // a newer view
@@ -126,6 +128,8 @@ type running struct {
 	intake  intake
 	cut     logCut
 
+	restraint restraint
+
 	hasWitness atomic.Bool   // the shard has one: copies are reported (G1)
 	applied    atomic.Uint64 // as the state machine last told
 	received   atomic.Uint64 // index of the newest snapshot of which something was received
@@ -156,6 +160,7 @@ func Open(cfg Config) (_ *RaftHost, err error) {
 	if err := errors.Join(h.checkFleet(), h.checkAlone()); err != nil {
 		return nil, err
 	}
+	h.isolation.enforce()
 	return h, h.openEngine()
 }
 
@@ -178,6 +183,7 @@ func newRaftHost(cfg Config) *RaftHost {
 	}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	h.endings = newEndings(h)
+	h.isolation = newIsolation(h)
 	h.disk = room.NewDisk(h.diskUsage, cfg.LowSpaceBytes)
 	h.inbound, h.outbound = &stateReceiver{h: h}, &stateSender{h: h}
 	h.view.Store(catalog.NewState().Seal())
@@ -208,6 +214,9 @@ func (h *RaftHost) openData() (err error) {
 		return err
 	}
 	if err := h.loadCatalogCopy(); err != nil {
+		return err
+	}
+	if err := h.loadMarks(); err != nil {
 		return err
 	}
 	if self.Role == catalog.HostFull {
@@ -251,6 +260,8 @@ func (h *RaftHost) openPeers() (err error) {
 		TLS:          h.cfg.TLS,
 		Cert:         h.checkCert,
 		SpareBytes:   h.disk.Spare,
+		Standings:    h.isolation.reports,
+		OnStandings:  h.isolation.poke,
 		Through:      through,
 	})
 	h.endings.losses = h.peers
@@ -369,6 +380,7 @@ func (h *RaftHost) Start() {
 		h.goTask(h.endings.run)
 		h.goTask(h.inbound.run)
 		h.goTask(h.keepReserve)
+		h.goTask(h.isolation.run)
 	})
 }
 

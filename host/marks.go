@@ -98,7 +98,7 @@ func (h *RaftHost) mark(m *raftpb.Message) {
 		return
 	}
 	// The engine sends this after the save. While a state that came whole is not installed, the log's word does not count.
-	if applied := run.applied.Load(); applied >= run.received.Load() {
+	if applied := run.applied.Load(); applied >= run.received.Load() && !run.restraint.noCopy.Load() {
 		m.HintHigh, m.Commit = copyMark, applied
 	}
 }

@@ -66,6 +66,9 @@ func (h *RaftHost) advanceMove(ctx context.Context, p catalog.Placement) error {
 	}
 	to, _ := p.Replica(m.To)
 	from, _ := p.Replica(m.From)
+	if refused := h.forbids(m); refused != nil {
+		return moveWaits(m, "%s", refused.Text)
+	}
 	switch {
 	case m.Undo:
 		return h.removeMember(ctx, m, members, to)
@@ -146,6 +149,9 @@ func (h *RaftHost) addMember(ctx context.Context, m catalog.Move, members Member
 		if _, err := h.reported(m, to); err != nil {
 			return err
 		}
+		if err := h.fillFromSide(m); err != nil {
+			return err
+		}
 		add := h.nodeHost.SyncRequestAddNonVoting
 		if to.Birth == catalog.BirthWitness {
 			add = h.nodeHost.SyncRequestAddWitness
@@ -223,6 +229,9 @@ func (h *RaftHost) leave(ctx context.Context, p catalog.Placement, r catalog.Rep
 	m, ok := h.Catalog().Move(p.Shard)
 	if !ok || m.Undo || m.From != r.ID || m.Step != catalog.MoveLeave && m.Step != catalog.MoveYield {
 		return nil
+	}
+	if refused := h.forbids(m); refused != nil {
+		return moveWaits(m, "%s", refused.Text)
 	}
 	if h.cfg.OnLeave != nil && r.Birth != catalog.BirthWitness && p.Shard != catalog.ShardID {
 		if err := h.cfg.OnLeave(ctx, p.Shard); err != nil {
@@ -352,19 +361,13 @@ func (h *RaftHost) Planned() []catalog.Planned {
 	if step, ok := v.CatalogStep(alive, h.longSilent); ok {
 		out = append(out, step)
 	}
-	planned := make(map[uint64]bool)
+	plan := h.heals(v)
 	for _, d := range h.damaged(v) {
-		if p, ok := v.PlanRebuild(d.shard, queue.ReplicaID(d.replica), "damaged", h.mayReceive); ok && !planned[d.shard] {
-			planned[d.shard] = true
-			out = append(out, p)
+		if p, ok := v.PlanRebuild(d.shard, queue.ReplicaID(d.replica), "damaged", h.mayReceive); ok {
+			plan = append(plan, p)
 		}
 	}
-	for _, p := range h.evacuation(v) {
-		if !planned[p.Shard] {
-			out = append(out, p)
-		}
-	}
-	return out
+	return append(out, h.onePerShard(append(plan, h.evacuation(v)...))...)
 }
 
 // longSilent says whether a host that votes in the catalog has been silent for so long that another one takes its place.
@@ -406,6 +409,9 @@ func (h *RaftHost) Rebuild(ctx context.Context, shard, hostID uint64) error {
 	}
 	if !ok || r.State == catalog.ReplicaRetired || r.State == catalog.ReplicaRemoved {
 		return code.New(code.NotReplica, "host %d has no replica of shard %d", hostID, shard)
+	}
+	if refused := h.needsSound(shard, r.ID); refused != nil {
+		return refused
 	}
 	if err := errors.Join(h.notYet(v), h.dispensable(p, r)); err != nil {
 		return err
@@ -452,7 +458,9 @@ func (h *RaftHost) hopeless(v *catalog.View, m catalog.Move) string {
 	p, _ := v.Placement(m.Shard)
 	to, _ := p.Replica(m.To)
 	alive, since := h.Alive(to.HostID)
-	switch {
+	switch refused := h.forbids(m); {
+	case refused != nil && !m.Undo && (m.Step < catalog.MoveRemove || m.Step == catalog.MoveYield):
+		return refused.Text
 	case m.Undo || m.Step >= catalog.MoveRemove:
 		return ""
 	case to.State == catalog.ReplicaLost:

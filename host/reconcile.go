@@ -445,6 +445,9 @@ func (h *RaftHost) removeHere(ctx context.Context, key replicaKey, birth catalog
 			return err
 		}
 	}
+	if err := h.isolation.forget(key); err != nil {
+		return err
+	}
 	h.forgetTrouble(key.shard)
 	h.log.Info("data of a replica removed", event.Is("replica-data-removed"), zap.Uint64("shard", key.shard), zap.Uint64("replica", key.replica))
 	return h.journal.record(key, stepRemoved, 0)

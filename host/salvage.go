@@ -41,6 +41,7 @@ type SalvageShard struct {
 	Commit    uint64 // what the replica knew to be committed, as last saved
 	Last      uint64 // the last entry of its log
 	LastTerm  uint64
+	Standing  Standing
 }
 
 // OpenSalvage opens the data directory of a stopped host. A host that runs, or a directory that does not know its fleet's queues,
@@ -139,6 +140,7 @@ func (s *Salvage) shard(q catalog.Queue, number uint32, shard uint64) (SalvageSh
 		return out, err
 	}
 	out.Replica, out.Applied, out.Term, out.Commit = r.ID, m.Meta().Applied, rs.State.Term, rs.State.Commit
+	out.Standing = newQuarantineDir(s.dir).mark(replicaKey{shard, uint64(r.ID)})
 	out.Last, out.LastTerm, err = s.lastEntry(shard, uint64(r.ID))
 	out.Last = max(out.Last, uint64(out.Applied))
 	return out, err

@@ -76,8 +76,13 @@ func (h *RaftHost) lacksRoom(hostID, stateBytes uint64) uint64 {
 	return need - min(need, spare)
 }
 
-// mustWait says whether a follower lacks the room for a whole state, and notes the answer for hears.
+// mustWait says whether a follower lacks the room for a whole state, or this host's replica is withheld. It notes the
+// answer for hears.
 func (s *stateSender) mustWait(to replicaKey) bool {
+	if s.h.Withheld(to.shard, s.h.cfg.HostID) {
+		s.waiting.LoadOrStore(to, &occasionally{})
+		return true
+	}
 	hostID, _ := s.h.hostOf(to.shard, queue.ReplicaID(to.replica))
 	size := s.size(to.shard)
 	lack := s.h.lacksRoom(hostID, size)
@@ -150,6 +155,9 @@ func (o *outboundState) SendChunk(chunk raftpb.Chunk) error {
 	}
 	if o.sent += uint64(len(chunk.Data)); ofQueue && o.sent > o.estimate {
 		s.surplus.Store(chunk.ShardID, surplus{o.sent - o.estimate, time.Now()})
+	}
+	if ofQueue && s.h.Withheld(chunk.ShardID, s.h.cfg.HostID) {
+		o.Close() // the receiver never installs a part
 	}
 	if o.conn == nil {
 		return nil

@@ -52,6 +52,9 @@ type ShardReport struct {
 	StoredBytes    uint64 // of a full replica's partition, at Applied
 	OverheadBytes  uint64 // see queue.Usage
 	Groups         uint32
+
+	// Hidden makes older versions take the replica for stopped.
+	Hidden bool
 }
 
 // DamagedReplica is one whose state on its host's disk is damaged.
@@ -111,6 +114,11 @@ type Config struct {
 	// SpareBytes, if not nil, returns the room that this host has for whole states.
 	SpareBytes func() uint64
 
+	// Standings, if not nil, returns this host's quarantined and disputed replicas.
+	Standings func() []StandingReport
+	// OnStandings, if not nil, is called when another host's standings change. It must not block or call Peers.
+	OnStandings func()
+
 	// Through, if not nil, is what calls to a host go through before they are sent: a test's broken network.
 	Through func(hostID uint64, under http.RoundTripper) http.RoundTripper
 }
@@ -124,6 +132,7 @@ type Peers struct {
 	mux       *http.ServeMux
 	server    *http.Server
 	transport *http.Transport
+	soon      chan struct{} // a report is due now
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -155,6 +164,7 @@ func New(cfg Config) *Peers {
 		streams:   make(map[uint64]uint64),
 		conns:     make(map[uint64]int),
 	}
+	p.soon = make(chan struct{}, 1)
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	var both, h2 http.Protocols
 	both.SetHTTP1(true)

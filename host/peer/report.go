@@ -38,6 +38,9 @@ type other struct {
 	damaged   []DamagedReplica
 	spare     *uint64 // its room for whole states; nil: it does not say
 
+	standings        []StandingReport
+	ignoresStandings bool
+
 	// Its wall clock at boot time 0 of this host, as its last answer showed: a step of this host's own wall clock does not move it.
 	wallMs  int64
 	hasWall bool
@@ -265,6 +268,7 @@ func (p *Peers) takeReport(r *peerv1.ReportRequest, from string, at time.Time) (
 	o.ended = o.ended && o.lost()
 	o.level, o.format, o.damaged = r.CommandLevel, r.FormatLevel, nil
 	o.spare = r.SpareBytes
+	p.takeStandingsLocked(o, r)
 	for _, d := range r.Damaged {
 		o.damaged = append(o.damaged, DamagedReplica{Shard: d.ShardId, Replica: d.ReplicaId})
 	}
@@ -276,14 +280,14 @@ func (p *Peers) takeReport(r *peerv1.ReportRequest, from string, at time.Time) (
 	}
 	o.processID, o.sequence = r.ProcessId, r.Sequence
 	for _, s := range r.Shards {
-		if s.Gone {
+		if s.Gone && !s.Hidden {
 			delete(o.shards, s.ShardId)
 			continue
 		}
 		o.shards[s.ShardId] = ShardReport{
 			Shard: s.ShardId, Replica: s.ReplicaId, Applied: s.AppliedIndex,
 			LastIndex: s.LastIndex, LastTerm: s.LastTerm, Leader: s.LeaderId, Term: s.Term, StoredBytes: s.StoredBytes,
-			OverheadBytes: s.OverheadBytes, Groups: s.Groups,
+			OverheadBytes: s.OverheadBytes, Groups: s.Groups, Hidden: s.Hidden,
 		}
 	}
 	return false, nil
@@ -301,6 +305,7 @@ func (p *Peers) reportLoop() {
 				ClockRefused: p.cfg.Backend.ClockRefused(), CommandLevel: p.cfg.CommandLevel,
 				FormatLevel: p.cfg.FormatLevel,
 			}
+			p.addStandings(about)
 			if p.cfg.SpareBytes != nil {
 				about.SpareBytes = new(p.cfg.SpareBytes())
 			}
@@ -315,6 +320,7 @@ func (p *Peers) reportLoop() {
 		case <-p.ctx.Done():
 			return
 		case <-ticker.C:
+		case <-p.soon:
 		}
 	}
 }
@@ -353,7 +359,7 @@ func changes(told map[uint64]ShardReport, shards []ShardReport) []*peerv1.ShardR
 		out = append(out, &peerv1.ShardReport{
 			ShardId: s.Shard, ReplicaId: s.Replica, AppliedIndex: s.Applied,
 			LastIndex: s.LastIndex, LastTerm: s.LastTerm, LeaderId: s.Leader, Term: s.Term, StoredBytes: s.StoredBytes,
-			OverheadBytes: s.OverheadBytes, Groups: s.Groups,
+			OverheadBytes: s.OverheadBytes, Groups: s.Groups, Hidden: s.Hidden, Gone: s.Hidden,
 		})
 	}
 	for shard := range told {

@@ -36,6 +36,19 @@ type PlanShard struct {
 // NoCopy says that this host has no full replica of the partition.
 func (s *PlanShard) NoCopy() bool { return s.Replica == 0 }
 
+// Warning says why the replica's state may be wrong; "" if no check has found a fault.
+func (s *PlanShard) Warning() string {
+	switch {
+	case s.Standing.Quarantined:
+		return fmt.Sprintf("the replica is quarantined (%s), and the recovery keeps its faults: "+
+			"use another host's directory or a backup if you can", s.Standing.Reason)
+	case s.Standing.Disputed:
+		return fmt.Sprintf("the replica differed from another replica at index %d, and the recovery keeps this side",
+			s.Standing.Index)
+	}
+	return ""
+}
+
 // MayBeLost bounds the log entries that are lost, each of which may hold many messages; known is false when no other log tells.
 //
 // A log that has seen a later term may have replaced entries above this replica's commit index, so that is then the bound.

@@ -566,9 +566,13 @@ type ReportRequest struct {
 	// The highest format level of shards that the host's version applies. Versions up to level 4 send 0.
 	FormatLevel uint32 `protobuf:"varint,11,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"`
 	// The free bytes above the low-space line that no whole state has been promised. Older versions do not say.
-	SpareBytes    *uint64 `protobuf:"varint,12,opt,name=spare_bytes,json=spareBytes,proto3,oneof" json:"spare_bytes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SpareBytes *uint64 `protobuf:"varint,12,opt,name=spare_bytes,json=spareBytes,proto3,oneof" json:"spare_bytes,omitempty"`
+	// The host's replicas that are quarantined or disputed, whether they run or not.
+	Standings []*ReplicaStanding `protobuf:"bytes,13,rep,name=standings,proto3" json:"standings,omitempty"`
+	// The host's version acts on the standings of other hosts.
+	ReadsStandings bool `protobuf:"varint,14,opt,name=reads_standings,json=readsStandings,proto3" json:"reads_standings,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ReportRequest) Reset() {
@@ -685,6 +689,132 @@ func (x *ReportRequest) GetSpareBytes() uint64 {
 	return 0
 }
 
+func (x *ReportRequest) GetStandings() []*ReplicaStanding {
+	if x != nil {
+		return x.Standings
+	}
+	return nil
+}
+
+func (x *ReportRequest) GetReadsStandings() bool {
+	if x != nil {
+		return x.ReadsStandings
+	}
+	return false
+}
+
+type ReplicaStanding struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	ShardId     uint64                 `protobuf:"varint,1,opt,name=shard_id,json=shardId,proto3" json:"shard_id,omitempty"`
+	ReplicaId   uint64                 `protobuf:"varint,2,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
+	Quarantined bool                   `protobuf:"varint,3,opt,name=quarantined,proto3" json:"quarantined,omitempty"`
+	// The quarantined replica is to be rebuilt.
+	Heal     bool `protobuf:"varint,4,opt,name=heal,proto3" json:"heal,omitempty"`
+	Disputed bool `protobuf:"varint,5,opt,name=disputed,proto3" json:"disputed,omitempty"`
+	// The side of the dispute that is to serve.
+	ServingId uint64 `protobuf:"varint,6,opt,name=serving_id,json=servingId,proto3" json:"serving_id,omitempty"`
+	// The log index of the verdict.
+	Index  uint64 `protobuf:"varint,7,opt,name=index,proto3" json:"index,omitempty"`
+	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The replica leads, and its log reaches no sound replica.
+	Stranded      bool `protobuf:"varint,9,opt,name=stranded,proto3" json:"stranded,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplicaStanding) Reset() {
+	*x = ReplicaStanding{}
+	mi := &file_peerv1_peer_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplicaStanding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplicaStanding) ProtoMessage() {}
+
+func (x *ReplicaStanding) ProtoReflect() protoreflect.Message {
+	mi := &file_peerv1_peer_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplicaStanding.ProtoReflect.Descriptor instead.
+func (*ReplicaStanding) Descriptor() ([]byte, []int) {
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ReplicaStanding) GetShardId() uint64 {
+	if x != nil {
+		return x.ShardId
+	}
+	return 0
+}
+
+func (x *ReplicaStanding) GetReplicaId() uint64 {
+	if x != nil {
+		return x.ReplicaId
+	}
+	return 0
+}
+
+func (x *ReplicaStanding) GetQuarantined() bool {
+	if x != nil {
+		return x.Quarantined
+	}
+	return false
+}
+
+func (x *ReplicaStanding) GetHeal() bool {
+	if x != nil {
+		return x.Heal
+	}
+	return false
+}
+
+func (x *ReplicaStanding) GetDisputed() bool {
+	if x != nil {
+		return x.Disputed
+	}
+	return false
+}
+
+func (x *ReplicaStanding) GetServingId() uint64 {
+	if x != nil {
+		return x.ServingId
+	}
+	return 0
+}
+
+func (x *ReplicaStanding) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *ReplicaStanding) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *ReplicaStanding) GetStranded() bool {
+	if x != nil {
+		return x.Stranded
+	}
+	return false
+}
+
 type DamagedReplica struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ShardId       uint64                 `protobuf:"varint,1,opt,name=shard_id,json=shardId,proto3" json:"shard_id,omitempty"`
@@ -695,7 +825,7 @@ type DamagedReplica struct {
 
 func (x *DamagedReplica) Reset() {
 	*x = DamagedReplica{}
-	mi := &file_peerv1_peer_proto_msgTypes[11]
+	mi := &file_peerv1_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -707,7 +837,7 @@ func (x *DamagedReplica) String() string {
 func (*DamagedReplica) ProtoMessage() {}
 
 func (x *DamagedReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[11]
+	mi := &file_peerv1_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -720,7 +850,7 @@ func (x *DamagedReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DamagedReplica.ProtoReflect.Descriptor instead.
 func (*DamagedReplica) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{11}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DamagedReplica) GetShardId() uint64 {
@@ -749,7 +879,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[12]
+	mi := &file_peerv1_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -761,7 +891,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[12]
+	mi := &file_peerv1_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -774,7 +904,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{12}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ReportResponse) GetWallMs() int64 {
@@ -810,13 +940,15 @@ type ShardReport struct {
 	// What the byte quota charges beside stored_bytes, and the partition's groups. Older versions send 0.
 	OverheadBytes uint64 `protobuf:"varint,10,opt,name=overhead_bytes,json=overheadBytes,proto3" json:"overhead_bytes,omitempty"`
 	Groups        uint32 `protobuf:"varint,11,opt,name=groups,proto3" json:"groups,omitempty"`
+	// The replica runs but serves nothing. `gone` is set too, so that older versions give the replica no work.
+	Hidden        bool `protobuf:"varint,12,opt,name=hidden,proto3" json:"hidden,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ShardReport) Reset() {
 	*x = ShardReport{}
-	mi := &file_peerv1_peer_proto_msgTypes[13]
+	mi := &file_peerv1_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -828,7 +960,7 @@ func (x *ShardReport) String() string {
 func (*ShardReport) ProtoMessage() {}
 
 func (x *ShardReport) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[13]
+	mi := &file_peerv1_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -841,7 +973,7 @@ func (x *ShardReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardReport.ProtoReflect.Descriptor instead.
 func (*ShardReport) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{13}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ShardReport) GetShardId() uint64 {
@@ -921,6 +1053,13 @@ func (x *ShardReport) GetGroups() uint32 {
 	return 0
 }
 
+func (x *ShardReport) GetHidden() bool {
+	if x != nil {
+		return x.Hidden
+	}
+	return false
+}
+
 type LostRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	HostId        uint64                 `protobuf:"varint,1,opt,name=host_id,json=hostId,proto3" json:"host_id,omitempty"`
@@ -930,7 +1069,7 @@ type LostRequest struct {
 
 func (x *LostRequest) Reset() {
 	*x = LostRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[14]
+	mi := &file_peerv1_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -942,7 +1081,7 @@ func (x *LostRequest) String() string {
 func (*LostRequest) ProtoMessage() {}
 
 func (x *LostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[14]
+	mi := &file_peerv1_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -955,7 +1094,7 @@ func (x *LostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostRequest.ProtoReflect.Descriptor instead.
 func (*LostRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{14}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LostRequest) GetHostId() uint64 {
@@ -974,7 +1113,7 @@ type LostResponse struct {
 
 func (x *LostResponse) Reset() {
 	*x = LostResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[15]
+	mi := &file_peerv1_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -986,7 +1125,7 @@ func (x *LostResponse) String() string {
 func (*LostResponse) ProtoMessage() {}
 
 func (x *LostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[15]
+	mi := &file_peerv1_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -999,7 +1138,7 @@ func (x *LostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostResponse.ProtoReflect.Descriptor instead.
 func (*LostResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{15}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LostResponse) GetLost() bool {
@@ -1018,7 +1157,7 @@ type CopiesRequest struct {
 
 func (x *CopiesRequest) Reset() {
 	*x = CopiesRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[16]
+	mi := &file_peerv1_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1030,7 +1169,7 @@ func (x *CopiesRequest) String() string {
 func (*CopiesRequest) ProtoMessage() {}
 
 func (x *CopiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[16]
+	mi := &file_peerv1_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1043,7 +1182,7 @@ func (x *CopiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRequest.ProtoReflect.Descriptor instead.
 func (*CopiesRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{16}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CopiesRequest) GetReports() []*CopyReport {
@@ -1067,7 +1206,7 @@ type CopyReport struct {
 
 func (x *CopyReport) Reset() {
 	*x = CopyReport{}
-	mi := &file_peerv1_peer_proto_msgTypes[17]
+	mi := &file_peerv1_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1079,7 +1218,7 @@ func (x *CopyReport) String() string {
 func (*CopyReport) ProtoMessage() {}
 
 func (x *CopyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[17]
+	mi := &file_peerv1_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1092,7 +1231,7 @@ func (x *CopyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyReport.ProtoReflect.Descriptor instead.
 func (*CopyReport) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{17}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CopyReport) GetShardId() uint64 {
@@ -1138,7 +1277,7 @@ type CopiesResponse struct {
 
 func (x *CopiesResponse) Reset() {
 	*x = CopiesResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[18]
+	mi := &file_peerv1_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1150,7 +1289,7 @@ func (x *CopiesResponse) String() string {
 func (*CopiesResponse) ProtoMessage() {}
 
 func (x *CopiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[18]
+	mi := &file_peerv1_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1163,7 +1302,7 @@ func (x *CopiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesResponse.ProtoReflect.Descriptor instead.
 func (*CopiesResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{18}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{19}
 }
 
 // ErrorDetail is a failure or a refusal with its registry code (queue/code), as a detail of a connect error.
@@ -1184,7 +1323,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_peerv1_peer_proto_msgTypes[19]
+	mi := &file_peerv1_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1196,7 +1335,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[19]
+	mi := &file_peerv1_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1209,7 +1348,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{19}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ErrorDetail) GetCode() uint32 {
@@ -1291,7 +1430,7 @@ type ReserveGroupsRequest struct {
 
 func (x *ReserveGroupsRequest) Reset() {
 	*x = ReserveGroupsRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[20]
+	mi := &file_peerv1_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1303,7 +1442,7 @@ func (x *ReserveGroupsRequest) String() string {
 func (*ReserveGroupsRequest) ProtoMessage() {}
 
 func (x *ReserveGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[20]
+	mi := &file_peerv1_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1316,7 +1455,7 @@ func (x *ReserveGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ReserveGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{20}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReserveGroupsRequest) GetId() uint64 {
@@ -1362,7 +1501,7 @@ type ReserveGroupsResponse struct {
 
 func (x *ReserveGroupsResponse) Reset() {
 	*x = ReserveGroupsResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[21]
+	mi := &file_peerv1_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1374,7 +1513,7 @@ func (x *ReserveGroupsResponse) String() string {
 func (*ReserveGroupsResponse) ProtoMessage() {}
 
 func (x *ReserveGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[21]
+	mi := &file_peerv1_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1387,7 +1526,7 @@ func (x *ReserveGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ReserveGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{21}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{22}
 }
 
 type SettleGroupsRequest struct {
@@ -1403,7 +1542,7 @@ type SettleGroupsRequest struct {
 
 func (x *SettleGroupsRequest) Reset() {
 	*x = SettleGroupsRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[22]
+	mi := &file_peerv1_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1415,7 +1554,7 @@ func (x *SettleGroupsRequest) String() string {
 func (*SettleGroupsRequest) ProtoMessage() {}
 
 func (x *SettleGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[22]
+	mi := &file_peerv1_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1428,7 +1567,7 @@ func (x *SettleGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleGroupsRequest.ProtoReflect.Descriptor instead.
 func (*SettleGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{22}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SettleGroupsRequest) GetId() uint64 {
@@ -1460,7 +1599,7 @@ type SettleGroupsResponse struct {
 
 func (x *SettleGroupsResponse) Reset() {
 	*x = SettleGroupsResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[23]
+	mi := &file_peerv1_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1472,7 +1611,7 @@ func (x *SettleGroupsResponse) String() string {
 func (*SettleGroupsResponse) ProtoMessage() {}
 
 func (x *SettleGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[23]
+	mi := &file_peerv1_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1485,7 +1624,7 @@ func (x *SettleGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleGroupsResponse.ProtoReflect.Descriptor instead.
 func (*SettleGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{23}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{24}
 }
 
 type TenantUseRequest struct {
@@ -1496,7 +1635,7 @@ type TenantUseRequest struct {
 
 func (x *TenantUseRequest) Reset() {
 	*x = TenantUseRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[24]
+	mi := &file_peerv1_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1508,7 +1647,7 @@ func (x *TenantUseRequest) String() string {
 func (*TenantUseRequest) ProtoMessage() {}
 
 func (x *TenantUseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[24]
+	mi := &file_peerv1_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1521,7 +1660,7 @@ func (x *TenantUseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantUseRequest.ProtoReflect.Descriptor instead.
 func (*TenantUseRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{24}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{25}
 }
 
 type TenantUseResponse struct {
@@ -1535,7 +1674,7 @@ type TenantUseResponse struct {
 
 func (x *TenantUseResponse) Reset() {
 	*x = TenantUseResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[25]
+	mi := &file_peerv1_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1547,7 +1686,7 @@ func (x *TenantUseResponse) String() string {
 func (*TenantUseResponse) ProtoMessage() {}
 
 func (x *TenantUseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[25]
+	mi := &file_peerv1_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1560,7 +1699,7 @@ func (x *TenantUseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantUseResponse.ProtoReflect.Descriptor instead.
 func (*TenantUseResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{25}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *TenantUseResponse) GetLeases() map[string]uint32 {
@@ -1612,7 +1751,7 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\x15ProposeCatalogRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\fR\acommand\"0\n" +
 	"\x16ProposeCatalogResponse\x12\x16\n" +
-	"\x06result\x18\x01 \x01(\fR\x06result\"\xcd\x03\n" +
+	"\x06result\x18\x01 \x01(\fR\x06result\"\xb4\x04\n" +
 	"\rReportRequest\x12\x17\n" +
 	"\ahost_id\x18\x01 \x01(\x04R\x06hostId\x12\x1d\n" +
 	"\n" +
@@ -1628,15 +1767,29 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	" \x03(\v2\x1d.tierq.peer.v1.DamagedReplicaR\adamaged\x12!\n" +
 	"\fformat_level\x18\v \x01(\rR\vformatLevel\x12$\n" +
 	"\vspare_bytes\x18\f \x01(\x04H\x00R\n" +
-	"spareBytes\x88\x01\x01B\x0e\n" +
-	"\f_spare_bytes\"J\n" +
+	"spareBytes\x88\x01\x01\x12<\n" +
+	"\tstandings\x18\r \x03(\v2\x1e.tierq.peer.v1.ReplicaStandingR\tstandings\x12'\n" +
+	"\x0freads_standings\x18\x0e \x01(\bR\x0ereadsStandingsB\x0e\n" +
+	"\f_spare_bytes\"\x86\x02\n" +
+	"\x0fReplicaStanding\x12\x19\n" +
+	"\bshard_id\x18\x01 \x01(\x04R\ashardId\x12\x1d\n" +
+	"\n" +
+	"replica_id\x18\x02 \x01(\x04R\treplicaId\x12 \n" +
+	"\vquarantined\x18\x03 \x01(\bR\vquarantined\x12\x12\n" +
+	"\x04heal\x18\x04 \x01(\bR\x04heal\x12\x1a\n" +
+	"\bdisputed\x18\x05 \x01(\bR\bdisputed\x12\x1d\n" +
+	"\n" +
+	"serving_id\x18\x06 \x01(\x04R\tservingId\x12\x14\n" +
+	"\x05index\x18\a \x01(\x04R\x05index\x12\x16\n" +
+	"\x06reason\x18\b \x01(\tR\x06reason\x12\x1a\n" +
+	"\bstranded\x18\t \x01(\bR\bstranded\"J\n" +
 	"\x0eDamagedReplica\x12\x19\n" +
 	"\bshard_id\x18\x01 \x01(\x04R\ashardId\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x02 \x01(\x04R\treplicaId\"F\n" +
 	"\x0eReportResponse\x12\x17\n" +
 	"\awall_ms\x18\x01 \x01(\x03R\x06wallMs\x12\x1b\n" +
-	"\tneed_full\x18\x02 \x01(\bR\bneedFull\"\xcf\x02\n" +
+	"\tneed_full\x18\x02 \x01(\bR\bneedFull\"\xe7\x02\n" +
 	"\vShardReport\x12\x19\n" +
 	"\bshard_id\x18\x01 \x01(\x04R\ashardId\x12\x1d\n" +
 	"\n" +
@@ -1651,7 +1804,8 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\fstored_bytes\x18\t \x01(\x04R\vstoredBytes\x12%\n" +
 	"\x0eoverhead_bytes\x18\n" +
 	" \x01(\x04R\roverheadBytes\x12\x16\n" +
-	"\x06groups\x18\v \x01(\rR\x06groups\"&\n" +
+	"\x06groups\x18\v \x01(\rR\x06groups\x12\x16\n" +
+	"\x06hidden\x18\f \x01(\bR\x06hidden\"&\n" +
 	"\vLostRequest\x12\x17\n" +
 	"\ahost_id\x18\x01 \x01(\x04R\x06hostId\"\"\n" +
 	"\fLostResponse\x12\x12\n" +
@@ -1731,7 +1885,7 @@ func file_peerv1_peer_proto_rawDescGZIP() []byte {
 	return file_peerv1_peer_proto_rawDescData
 }
 
-var file_peerv1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_peerv1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_peerv1_peer_proto_goTypes = []any{
 	(*OutboxPublishRequest)(nil),   // 0: tierq.peer.v1.OutboxPublishRequest
 	(*OutboxPublishResponse)(nil),  // 1: tierq.peer.v1.OutboxPublishResponse
@@ -1744,61 +1898,63 @@ var file_peerv1_peer_proto_goTypes = []any{
 	(*ProposeCatalogRequest)(nil),  // 8: tierq.peer.v1.ProposeCatalogRequest
 	(*ProposeCatalogResponse)(nil), // 9: tierq.peer.v1.ProposeCatalogResponse
 	(*ReportRequest)(nil),          // 10: tierq.peer.v1.ReportRequest
-	(*DamagedReplica)(nil),         // 11: tierq.peer.v1.DamagedReplica
-	(*ReportResponse)(nil),         // 12: tierq.peer.v1.ReportResponse
-	(*ShardReport)(nil),            // 13: tierq.peer.v1.ShardReport
-	(*LostRequest)(nil),            // 14: tierq.peer.v1.LostRequest
-	(*LostResponse)(nil),           // 15: tierq.peer.v1.LostResponse
-	(*CopiesRequest)(nil),          // 16: tierq.peer.v1.CopiesRequest
-	(*CopyReport)(nil),             // 17: tierq.peer.v1.CopyReport
-	(*CopiesResponse)(nil),         // 18: tierq.peer.v1.CopiesResponse
-	(*ErrorDetail)(nil),            // 19: tierq.peer.v1.ErrorDetail
-	(*ReserveGroupsRequest)(nil),   // 20: tierq.peer.v1.ReserveGroupsRequest
-	(*ReserveGroupsResponse)(nil),  // 21: tierq.peer.v1.ReserveGroupsResponse
-	(*SettleGroupsRequest)(nil),    // 22: tierq.peer.v1.SettleGroupsRequest
-	(*SettleGroupsResponse)(nil),   // 23: tierq.peer.v1.SettleGroupsResponse
-	(*TenantUseRequest)(nil),       // 24: tierq.peer.v1.TenantUseRequest
-	(*TenantUseResponse)(nil),      // 25: tierq.peer.v1.TenantUseResponse
-	nil,                            // 26: tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
-	nil,                            // 27: tierq.peer.v1.TenantUseResponse.LeasesEntry
-	nil,                            // 28: tierq.peer.v1.TenantUseResponse.StreamsEntry
+	(*ReplicaStanding)(nil),        // 11: tierq.peer.v1.ReplicaStanding
+	(*DamagedReplica)(nil),         // 12: tierq.peer.v1.DamagedReplica
+	(*ReportResponse)(nil),         // 13: tierq.peer.v1.ReportResponse
+	(*ShardReport)(nil),            // 14: tierq.peer.v1.ShardReport
+	(*LostRequest)(nil),            // 15: tierq.peer.v1.LostRequest
+	(*LostResponse)(nil),           // 16: tierq.peer.v1.LostResponse
+	(*CopiesRequest)(nil),          // 17: tierq.peer.v1.CopiesRequest
+	(*CopyReport)(nil),             // 18: tierq.peer.v1.CopyReport
+	(*CopiesResponse)(nil),         // 19: tierq.peer.v1.CopiesResponse
+	(*ErrorDetail)(nil),            // 20: tierq.peer.v1.ErrorDetail
+	(*ReserveGroupsRequest)(nil),   // 21: tierq.peer.v1.ReserveGroupsRequest
+	(*ReserveGroupsResponse)(nil),  // 22: tierq.peer.v1.ReserveGroupsResponse
+	(*SettleGroupsRequest)(nil),    // 23: tierq.peer.v1.SettleGroupsRequest
+	(*SettleGroupsResponse)(nil),   // 24: tierq.peer.v1.SettleGroupsResponse
+	(*TenantUseRequest)(nil),       // 25: tierq.peer.v1.TenantUseRequest
+	(*TenantUseResponse)(nil),      // 26: tierq.peer.v1.TenantUseResponse
+	nil,                            // 27: tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
+	nil,                            // 28: tierq.peer.v1.TenantUseResponse.LeasesEntry
+	nil,                            // 29: tierq.peer.v1.TenantUseResponse.StreamsEntry
 }
 var file_peerv1_peer_proto_depIdxs = []int32{
 	4,  // 0: tierq.peer.v1.HelloResponse.members:type_name -> tierq.peer.v1.CatalogMember
-	13, // 1: tierq.peer.v1.ReportRequest.shards:type_name -> tierq.peer.v1.ShardReport
-	11, // 2: tierq.peer.v1.ReportRequest.damaged:type_name -> tierq.peer.v1.DamagedReplica
-	17, // 3: tierq.peer.v1.CopiesRequest.reports:type_name -> tierq.peer.v1.CopyReport
-	26, // 4: tierq.peer.v1.ReserveGroupsRequest.groups:type_name -> tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
-	13, // 5: tierq.peer.v1.SettleGroupsRequest.changed:type_name -> tierq.peer.v1.ShardReport
-	27, // 6: tierq.peer.v1.TenantUseResponse.leases:type_name -> tierq.peer.v1.TenantUseResponse.LeasesEntry
-	28, // 7: tierq.peer.v1.TenantUseResponse.streams:type_name -> tierq.peer.v1.TenantUseResponse.StreamsEntry
-	2,  // 8: tierq.peer.v1.PeerService.Hello:input_type -> tierq.peer.v1.HelloRequest
-	5,  // 9: tierq.peer.v1.PeerService.WatchCatalog:input_type -> tierq.peer.v1.WatchCatalogRequest
-	7,  // 10: tierq.peer.v1.PeerService.ReadCatalog:input_type -> tierq.peer.v1.ReadCatalogRequest
-	8,  // 11: tierq.peer.v1.PeerService.ProposeCatalog:input_type -> tierq.peer.v1.ProposeCatalogRequest
-	10, // 12: tierq.peer.v1.PeerService.Report:input_type -> tierq.peer.v1.ReportRequest
-	16, // 13: tierq.peer.v1.PeerService.Copies:input_type -> tierq.peer.v1.CopiesRequest
-	14, // 14: tierq.peer.v1.PeerService.Lost:input_type -> tierq.peer.v1.LostRequest
-	0,  // 15: tierq.peer.v1.OutboxService.Publish:input_type -> tierq.peer.v1.OutboxPublishRequest
-	20, // 16: tierq.peer.v1.QuotaService.ReserveGroups:input_type -> tierq.peer.v1.ReserveGroupsRequest
-	22, // 17: tierq.peer.v1.QuotaService.SettleGroups:input_type -> tierq.peer.v1.SettleGroupsRequest
-	24, // 18: tierq.peer.v1.QuotaService.TenantUse:input_type -> tierq.peer.v1.TenantUseRequest
-	3,  // 19: tierq.peer.v1.PeerService.Hello:output_type -> tierq.peer.v1.HelloResponse
-	6,  // 20: tierq.peer.v1.PeerService.WatchCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
-	6,  // 21: tierq.peer.v1.PeerService.ReadCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
-	9,  // 22: tierq.peer.v1.PeerService.ProposeCatalog:output_type -> tierq.peer.v1.ProposeCatalogResponse
-	12, // 23: tierq.peer.v1.PeerService.Report:output_type -> tierq.peer.v1.ReportResponse
-	18, // 24: tierq.peer.v1.PeerService.Copies:output_type -> tierq.peer.v1.CopiesResponse
-	15, // 25: tierq.peer.v1.PeerService.Lost:output_type -> tierq.peer.v1.LostResponse
-	1,  // 26: tierq.peer.v1.OutboxService.Publish:output_type -> tierq.peer.v1.OutboxPublishResponse
-	21, // 27: tierq.peer.v1.QuotaService.ReserveGroups:output_type -> tierq.peer.v1.ReserveGroupsResponse
-	23, // 28: tierq.peer.v1.QuotaService.SettleGroups:output_type -> tierq.peer.v1.SettleGroupsResponse
-	25, // 29: tierq.peer.v1.QuotaService.TenantUse:output_type -> tierq.peer.v1.TenantUseResponse
-	19, // [19:30] is the sub-list for method output_type
-	8,  // [8:19] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	14, // 1: tierq.peer.v1.ReportRequest.shards:type_name -> tierq.peer.v1.ShardReport
+	12, // 2: tierq.peer.v1.ReportRequest.damaged:type_name -> tierq.peer.v1.DamagedReplica
+	11, // 3: tierq.peer.v1.ReportRequest.standings:type_name -> tierq.peer.v1.ReplicaStanding
+	18, // 4: tierq.peer.v1.CopiesRequest.reports:type_name -> tierq.peer.v1.CopyReport
+	27, // 5: tierq.peer.v1.ReserveGroupsRequest.groups:type_name -> tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
+	14, // 6: tierq.peer.v1.SettleGroupsRequest.changed:type_name -> tierq.peer.v1.ShardReport
+	28, // 7: tierq.peer.v1.TenantUseResponse.leases:type_name -> tierq.peer.v1.TenantUseResponse.LeasesEntry
+	29, // 8: tierq.peer.v1.TenantUseResponse.streams:type_name -> tierq.peer.v1.TenantUseResponse.StreamsEntry
+	2,  // 9: tierq.peer.v1.PeerService.Hello:input_type -> tierq.peer.v1.HelloRequest
+	5,  // 10: tierq.peer.v1.PeerService.WatchCatalog:input_type -> tierq.peer.v1.WatchCatalogRequest
+	7,  // 11: tierq.peer.v1.PeerService.ReadCatalog:input_type -> tierq.peer.v1.ReadCatalogRequest
+	8,  // 12: tierq.peer.v1.PeerService.ProposeCatalog:input_type -> tierq.peer.v1.ProposeCatalogRequest
+	10, // 13: tierq.peer.v1.PeerService.Report:input_type -> tierq.peer.v1.ReportRequest
+	17, // 14: tierq.peer.v1.PeerService.Copies:input_type -> tierq.peer.v1.CopiesRequest
+	15, // 15: tierq.peer.v1.PeerService.Lost:input_type -> tierq.peer.v1.LostRequest
+	0,  // 16: tierq.peer.v1.OutboxService.Publish:input_type -> tierq.peer.v1.OutboxPublishRequest
+	21, // 17: tierq.peer.v1.QuotaService.ReserveGroups:input_type -> tierq.peer.v1.ReserveGroupsRequest
+	23, // 18: tierq.peer.v1.QuotaService.SettleGroups:input_type -> tierq.peer.v1.SettleGroupsRequest
+	25, // 19: tierq.peer.v1.QuotaService.TenantUse:input_type -> tierq.peer.v1.TenantUseRequest
+	3,  // 20: tierq.peer.v1.PeerService.Hello:output_type -> tierq.peer.v1.HelloResponse
+	6,  // 21: tierq.peer.v1.PeerService.WatchCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
+	6,  // 22: tierq.peer.v1.PeerService.ReadCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
+	9,  // 23: tierq.peer.v1.PeerService.ProposeCatalog:output_type -> tierq.peer.v1.ProposeCatalogResponse
+	13, // 24: tierq.peer.v1.PeerService.Report:output_type -> tierq.peer.v1.ReportResponse
+	19, // 25: tierq.peer.v1.PeerService.Copies:output_type -> tierq.peer.v1.CopiesResponse
+	16, // 26: tierq.peer.v1.PeerService.Lost:output_type -> tierq.peer.v1.LostResponse
+	1,  // 27: tierq.peer.v1.OutboxService.Publish:output_type -> tierq.peer.v1.OutboxPublishResponse
+	22, // 28: tierq.peer.v1.QuotaService.ReserveGroups:output_type -> tierq.peer.v1.ReserveGroupsResponse
+	24, // 29: tierq.peer.v1.QuotaService.SettleGroups:output_type -> tierq.peer.v1.SettleGroupsResponse
+	26, // 30: tierq.peer.v1.QuotaService.TenantUse:output_type -> tierq.peer.v1.TenantUseResponse
+	20, // [20:31] is the sub-list for method output_type
+	9,  // [9:20] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_peerv1_peer_proto_init() }
@@ -1813,7 +1969,7 @@ func file_peerv1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peerv1_peer_proto_rawDesc), len(file_peerv1_peer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   29,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   3,
 		},
