@@ -19,26 +19,34 @@ const (
 // medium reads one file after another past the operating system's cache. It keeps the bytes of its last read.
 type medium struct {
 	vfs.File
-	direct bool
+	// buffered asks for reads that renew the cache, so that Pebble will read the same bytes.
+	buffered bool
+	direct   bool
 
 	pace    func(bytes int) error // may be nil
 	stopped error                 // the error of pace
 
 	window []byte
 	offset int64 // of window in the file
+	// askedFrom and askedTo bound the last ReadAt: the block at fault, if the table reader fails.
+	askedFrom, askedTo int64
 }
 
 func (m *medium) open(fs vfs.FS, path string) (err error) {
 	if m.File, err = fs.Open(path); err != nil {
 		return err
 	}
-	m.window, m.direct = m.window[:0], bypassCache(m.File)
+	m.window, m.askedFrom, m.askedTo = m.window[:0], 0, 0
+	if m.direct = !m.buffered && readDirectly(m.File); !m.direct {
+		dropCache(m.File)
+	}
 	return nil
 }
 
 // ReadAt serves Pebble's table reader.
 func (m *medium) ReadAt(p []byte, offset int64) (int, error) {
-	b, err := m.bytes(offset, offset+int64(len(p)), offset+4*sectorBytes)
+	m.askedFrom, m.askedTo = offset, offset+int64(len(p))
+	b, err := m.bytes(offset, m.askedTo, offset+4*sectorBytes)
 	return copy(p, b), err
 }
 

@@ -5,17 +5,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// bypassCache makes the reads of a file go to the medium, and says whether they are direct. Direct reads leave the
-// cached pages to the consumers.
-func bypassCache(f vfs.File) (direct bool) {
-	if f.Fd() == vfs.InvalidFd {
-		return false
-	}
-	if _, err := unix.FcntlInt(f.Fd(), unix.F_SETFL, unix.O_DIRECT); err != nil {
-		dropCache(f)
-		return false
-	}
-	return true
+// readDirectly makes the reads of a file go to the medium, if the file system can. The cached pages stay for the
+// consumers.
+func readDirectly(f vfs.File) bool {
+	_, err := unix.FcntlInt(f.Fd(), unix.F_SETFL, unix.O_DIRECT)
+	return err == nil
 }
 
 // dropCache ends direct reads and evicts the file's pages instead. Tables are synced, so their pages are clean.

@@ -114,6 +114,8 @@ func (s *Store) pebbleOptions() *pebble.Options {
 		MaxOpenFiles:              s.opts.MaxOpenFiles,
 		EventListener:             s.events(),
 	}
+	// An excision that fails must fail by itself, and not as part of a flush.
+	o.Experimental.DisableIngestAsFlushable = func() bool { return true }
 	o.TargetFileSizes[0] = 4 << 20
 	for i := range o.Levels {
 		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
@@ -153,10 +155,14 @@ func (s *Store) events() *pebble.EventListener {
 				s.fatal(fmt.Errorf("flush: %w", err))
 				return
 			}
-			s.backgroundError(err)
+			if !IsDamaged(err) || s.damage.mayLog() {
+				s.backgroundError(err)
+			}
 		},
 		DataCorruption: func(i pebble.DataCorruptionInfo) {
-			s.backgroundError(fmt.Errorf("damaged file %s: %w", i.Path, i.Details))
+			if s.damage.add(i.Path); s.damage.mayLog() {
+				s.backgroundError(fmt.Errorf("damaged file %s: %w", i.Path, i.Details))
+			}
 		},
 	}
 }

@@ -17,6 +17,15 @@ import (
 // checksum, for a table that is missing or short, and for a block that the medium cannot read. ErrSuperseded says that
 // the shard was deleted or the store closed.
 func (h *Shard) Scrub(pace func(bytes int) error) error {
+	known := h.store.damage.count()
+	err := h.scrub(pace)
+	if err == nil || IsDamaged(err) {
+		h.scrubbed.Store(known)
+	}
+	return err
+}
+
+func (h *Shard) scrub(pace func(bytes int) error) error {
 	sp := h.space.Load()
 	tables, err := h.tables(sp)
 	if err != nil {
@@ -47,13 +56,19 @@ func (h *Shard) blame(t pebble.SSTableInfo, sp *space, damage error) error {
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(now, func(x pebble.SSTableInfo) bool { return x.BackingSSTNum == t.BackingSSTNum }) {
+	if !hasFileOf(now, t) {
 		return nil // a compaction has replaced the table
 	}
-	if h.space.Load() != sp {
-		return nil // an install has replaced the incarnation
+	path := h.store.tablePath(t)
+	h.store.damage.add(path)
+	if h.space.Load() != sp || h.store.damage.hasLeft(path, h.id) {
+		return nil // the keys are of an earlier incarnation or replica
 	}
 	return damage
+}
+
+func hasFileOf(tables []pebble.SSTableInfo, t pebble.SSTableInfo) bool {
+	return slices.ContainsFunc(tables, func(x pebble.SSTableInfo) bool { return x.BackingSSTNum == t.BackingSSTNum })
 }
 
 // tables lists the tables whose bounds overlap an incarnation.

@@ -27,6 +27,8 @@ type Shard struct {
 	space atomic.Pointer[space]
 	// dirty is the number that Sync must wait for: at or above that of the shard's last commit.
 	dirty atomic.Uint64
+	// scrubbed is how many damaged tables the store knew at the start of the last Scrub that came to a result.
+	scrubbed atomic.Int64
 
 	// mu is held for reading by Commit, for writing by what changes the incarnation.
 	mu      sync.RWMutex

@@ -53,6 +53,7 @@ type Store struct {
 	flush flusher
 
 	health health
+	damage damageList
 	// tableOptions open a table without the block cache.
 	tableOptions sstable.ReaderOptions
 
@@ -199,6 +200,11 @@ func (s *Store) Shards() ([]uint64, error) {
 func (s *Store) DeleteShard(id uint64) error {
 	h, err := s.Shard(id)
 	if IsDamaged(err) { // it has no handle, so nobody uses it
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.closed {
+			return ErrClosed
+		}
 		return s.deleteRange(id)
 	}
 	if err != nil {
@@ -215,6 +221,7 @@ func (s *Store) deleteRange(id uint64) error {
 	if err := s.commit(b); err != nil {
 		return fmt.Errorf("delete shard %d: %w", id, err)
 	}
+	s.clearDamage(id)
 	return nil
 }
 

@@ -3,9 +3,6 @@ package store
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
-	"hash/crc32"
-	"math/bits"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -69,12 +66,16 @@ func (s *Store) scrubTable(m *medium, t pebble.SSTableInfo, sp *space) error {
 
 // clip narrows a range to a table's bounds: the file of a virtual table also holds keys that were cut out.
 func clip(t pebble.SSTableInfo, lower, upper []byte) (lo, up []byte) {
-	end := t.Largest.UserKey
-	if !t.Largest.IsExclusiveSentinel() {
-		end = append(slices.Clone(end), 0)
-	}
 	return slices.MaxFunc([][]byte{lower, t.Smallest.UserKey}, bytes.Compare),
-		slices.MinFunc([][]byte{upper, end}, bytes.Compare)
+		slices.MinFunc([][]byte{upper, tableEnd(t)}, bytes.Compare)
+}
+
+// tableEnd is the first key above a table.
+func tableEnd(t pebble.SSTableInfo) []byte {
+	if t.Largest.IsExclusiveSentinel() {
+		return t.Largest.UserKey
+	}
+	return append(slices.Clone(t.Largest.UserKey), 0)
 }
 
 // dataBlocks lists the blocks that can hold keys in [lower, upper).
@@ -134,8 +135,6 @@ func walkTable(r *sstable.Reader, lower, upper []byte) error {
 
 func blockEnd(b block.Handle) int64 { return int64(b.Offset + b.Length + block.TrailerLen) }
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
 // checkBlock compares a block with its masked CRC-32C, and may read on to the offset ahead. After a mismatch Pebble's
 // ValidateChecksum searches for the flipped bit, which takes minutes in the block of a large message.
 func checkBlock(m *medium, b block.Handle, ahead int64) error {
@@ -146,8 +145,7 @@ func checkBlock(m *medium, b block.Handle, ahead int64) error {
 	if err != nil {
 		return err
 	}
-	n := len(raw) - crc32.Size
-	if bits.RotateLeft32(crc32.Checksum(raw[:n], castagnoli), 17)+0xa282ead8 != binary.LittleEndian.Uint32(raw[n:]) {
+	if found, stated := checksums(raw); found != stated {
 		return damagedf("the block of %d bytes at offset %d has a wrong checksum", b.Length, b.Offset)
 	}
 	return nil
