@@ -174,6 +174,11 @@ func queueDescribe(a *app) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				for _, p := range q.Partitions {
+					if quorumName(p.QuorumState) == "quarantined" {
+						fmt.Fprintf(a.err, "partition %d is quarantined: the counts and groups leave it out\n", p.Number)
+					}
+				}
 				return a.printQueue(q, growthOf(ctx, c, args[0]))
 			})
 		},

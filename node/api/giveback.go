@@ -49,6 +49,7 @@ func (s groupService) settleHere(ctx context.Context, r Settle) ([]*tierqv1.Sett
 func leaseIsOver(c code.Code) bool {
 	switch c {
 	case code.OK, code.NotOwner, code.StaleOwner, code.ShuttingDown, // a home's leases end with the home
+		code.NotReplica, code.Divergent, // and a home ends with its replica
 		code.UnknownGroup, code.UnknownQueue, code.AuthFailed: // the group, the queue or the tenant was deleted
 		return true
 	}

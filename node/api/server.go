@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"math"
 	"net"
 	"net/http"
@@ -39,6 +40,7 @@ const (
 type Server struct {
 	backend Backend
 	checks  Checks
+	examine func(ctx context.Context, name string, partition uint32, w io.Writer) error
 	forward Forward
 	log     *zap.Logger
 	turns   *turns
@@ -63,6 +65,8 @@ type Options struct {
 	Backend Backend
 	// Checks serves CheckService; nil leaves that service out.
 	Checks Checks
+	// Examine is Backend.SaveShard that also reads a replica that serves nothing; nil uses Backend.SaveShard.
+	Examine func(ctx context.Context, name string, partition uint32, w io.Writer) error
 	// Forward finds other hosts' peer APIs; nil refuses calls that belong elsewhere.
 	Forward   Forward
 	Logger    *zap.Logger
@@ -79,7 +83,7 @@ type Options struct {
 // NewServer makes a server; register its handlers with Mount.
 func NewServer(o Options) *Server {
 	s := &Server{turns: new(turns), backend: o.Backend, forward: o.Forward, log: o.Logger, onForward: o.OnForward, onRefusal: o.OnRefusal, admit: o.Admit}
-	s.checks, s.onFailure = o.Checks, o.OnFailure
+	s.checks, s.examine, s.onFailure = o.Checks, o.Examine, o.OnFailure
 	if s.gate = o.Gate; s.gate == nil {
 		s.gate = intake.NewGate(intake.Options{})
 	}
@@ -193,7 +197,7 @@ func elsewhere[Req, Resp any](ctx context.Context, s *Server, err error, req *Re
 // this one.
 func (s *Server) nextHop(asked uint64, refusal *tierqv1.ErrorDetail) uint64 {
 	switch code.Code(refusal.GetCode()) {
-	case code.NotOwner, code.NotReplica, code.StaleLeader:
+	case code.NotOwner, code.NotReplica, code.StaleLeader, code.Divergent:
 	default:
 		return 0
 	}

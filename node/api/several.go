@@ -412,7 +412,7 @@ func (a *anyReceive) told(p uint32, err error) bool {
 		a.failed = err
 	}
 	switch e.Code {
-	case code.NotOwner, code.NotReplica, code.NoLeader, code.UnknownGroup, code.InvalidArgument:
+	case code.NotOwner, code.NotReplica, code.Divergent, code.NoLeader, code.UnknownGroup, code.InvalidArgument:
 		a.out.Elsewhere = append(a.out.Elsewhere, &tierqv1.PartitionHome{Partition: p, Host: e.HomeHost, Api: e.HomeAPI, Epoch: e.Epoch})
 		return true
 	}

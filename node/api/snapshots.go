@@ -41,6 +41,8 @@ type SavedQueue struct {
 type SavedPartition struct {
 	Shard uint64
 	APIs  []string
+	// WithheldAPIs are the hosts whose replica may be examined, but not saved.
+	WithheldAPIs []string
 }
 
 // Restore names a restore.
@@ -87,7 +89,9 @@ func (s snapshotService) SnapshotQueue(ctx context.Context, req *connect.Request
 		FleetId: q.Fleet, QueueId: q.ID, Options: queue.AppendQueueOptions(nil, q.Options), Replicas: q.Replicas, Witnesses: q.Witnesses,
 	}
 	for i, p := range q.Partitions {
-		out.Partitions = append(out.Partitions, &tierqv1.SnapshotPartition{Number: uint32(i), Shard: p.Shard, Apis: p.APIs})
+		out.Partitions = append(out.Partitions, &tierqv1.SnapshotPartition{
+			Number: uint32(i), Shard: p.Shard, Apis: p.APIs, WithheldApis: p.WithheldAPIs,
+		})
 	}
 	return connect.NewResponse(out), nil
 }
@@ -98,7 +102,11 @@ func (s snapshotService) SaveShard(ctx context.Context, req *connect.Request[tie
 		return toConnect(err)
 	}
 	w := &pieces{send: func(b []byte) error { return stream.Send(&tierqv1.SaveShardResponse{Data: b}) }}
-	err := s.backend.SaveShard(ctx, req.Msg.GetQueue(), req.Msg.GetPartition(), w)
+	save := s.backend.SaveShard
+	if req.Msg.GetExamine() && s.examine != nil {
+		save = s.examine
+	}
+	err := save(ctx, req.Msg.GetQueue(), req.Msg.GetPartition(), w)
 	if err == nil {
 		err = w.flush()
 	}

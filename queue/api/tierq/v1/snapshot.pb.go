@@ -155,7 +155,9 @@ type SnapshotPartition struct {
 	Number uint32                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	Shard  uint64                 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
 	// API addresses of the hosts with a full replica: those that do not lead the partition first.
-	Apis          []string `protobuf:"bytes,3,rep,name=apis,proto3" json:"apis,omitempty"`
+	Apis []string `protobuf:"bytes,3,rep,name=apis,proto3" json:"apis,omitempty"`
+	// API addresses of the hosts whose replica serves nothing, because of a quarantine or a dispute.
+	WithheldApis  []string `protobuf:"bytes,4,rep,name=withheld_apis,json=withheldApis,proto3" json:"withheld_apis,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -211,10 +213,19 @@ func (x *SnapshotPartition) GetApis() []string {
 	return nil
 }
 
+func (x *SnapshotPartition) GetWithheldApis() []string {
+	if x != nil {
+		return x.WithheldApis
+	}
+	return nil
+}
+
 type SaveShardRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Queue         string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	Partition     uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Queue     string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	Partition uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	// Also read a replica that serves nothing. Never set this for a backup.
+	Examine       bool `protobuf:"varint,3,opt,name=examine,proto3" json:"examine,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -261,6 +272,13 @@ func (x *SaveShardRequest) GetPartition() uint32 {
 		return x.Partition
 	}
 	return 0
+}
+
+func (x *SaveShardRequest) GetExamine() bool {
+	if x != nil {
+		return x.Examine
+	}
+	return false
 }
 
 // The data of all responses together are one stream of swarm/FORMAT.md.
@@ -1035,14 +1053,16 @@ const file_tierq_v1_snapshot_proto_rawDesc = "" +
 	"\twitnesses\x18\x05 \x01(\rR\twitnesses\x12;\n" +
 	"\n" +
 	"partitions\x18\x06 \x03(\v2\x1b.tierq.v1.SnapshotPartitionR\n" +
-	"partitions\"U\n" +
+	"partitions\"z\n" +
 	"\x11SnapshotPartition\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x12\n" +
-	"\x04apis\x18\x03 \x03(\tR\x04apis\"F\n" +
+	"\x04apis\x18\x03 \x03(\tR\x04apis\x12#\n" +
+	"\rwithheld_apis\x18\x04 \x03(\tR\fwithheldApis\"`\n" +
 	"\x10SaveShardRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1c\n" +
-	"\tpartition\x18\x02 \x01(\rR\tpartition\"'\n" +
+	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x18\n" +
+	"\aexamine\x18\x03 \x01(\bR\aexamine\"'\n" +
 	"\x11SaveShardResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\":\n" +
 	"\aRestore\x12\x1b\n" +
