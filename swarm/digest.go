@@ -2,8 +2,8 @@
 // one index, by which a replica is brought to another one's state. It does not know what keys mean, beyond which of
 // them end in an address, nor where they are stored: it works over the small interfaces that it declares.
 //
-// First form: the whole state in one stream (swarm/FORMAT.md). Exchange of blocks by content comes later, on
-// the same bucket hashes.
+// An Auditor compares the replicas of each shard at checkpoints, and says which of them is wrong (swarm/DESIGN.md).
+// swarm/FORMAT.md has the formats.
 package swarm
 
 import (

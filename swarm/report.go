@@ -118,4 +118,6 @@ type History struct {
 	Compared, Scrubbed time.Time
 	// Overdue says that the replica has needed a comparison for three intervals.
 	Overdue bool
+	// Flawed says that the replica serves with a bad record, because no other replica is better.
+	Flawed bool
 }

@@ -1,0 +1,209 @@
+package swarm
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+)
+
+// AuditOptions are per process.
+type AuditOptions struct {
+	Host   Host
+	Schema Schema
+	// Self is this host's id. A replica is compared soon after its host's Version has changed.
+	Self    uint64
+	Version string
+	// Dir holds what the host remembers of its checks. It is made when needed.
+	Dir string
+
+	// Interval is the longest time from a shard's first change to its next round. Defaults to a day.
+	Interval time.Duration
+	// ScrubInterval is how often a replica is read from the medium. Defaults to 7 days.
+	ScrubInterval time.Duration
+	// SnapshotHold bounds the life of a snapshot, which pins files. Defaults to 10 minutes.
+	SnapshotHold time.Duration
+	// ReadBytesPerSecond bounds all reads of the Auditor together. Defaults to 32 MiB.
+	ReadBytesPerSecond int64
+
+	// The hooks must be set. OnRound hears of each round that this host has run; afterAlarm says that no round was
+	// equal since the last alarm. OnScrub hears how a scrub ended, and OnError of a file that was not read or written.
+	OnRound func(r Report, afterAlarm bool)
+	OnScrub func(shard uint64, err error)
+	OnError func(error)
+}
+
+// EnsureDefaults fills zero values.
+func (o *AuditOptions) EnsureDefaults() {
+	o.Interval = cmp.Or(o.Interval, 24*time.Hour)
+	o.ScrubInterval = cmp.Or(o.ScrubInterval, 7*24*time.Hour)
+	o.SnapshotHold = cmp.Or(o.SnapshotHold, 10*time.Minute)
+	o.ReadBytesPerSecond = cmp.Or(o.ReadBytesPerSecond, 32<<20)
+}
+
+// Auditor is a full host's part in anti-entropy (DESIGN.md). It digests the host's checkpoints, runs the rounds of the
+// shards that the host leads, and scrubs. Safe for concurrent use.
+type Auditor struct {
+	opts    AuditOptions
+	host    Host
+	pacer   *pacer
+	prover  *prover
+	records *records
+	rounds  *rounds
+	tasks   *tasks
+}
+
+// NewAuditor reads the records in Dir. The Auditor takes news of replicas at once, and schedules work after Start.
+func NewAuditor(opts AuditOptions) *Auditor {
+	opts.EnsureDefaults()
+	a := &Auditor{opts: opts, host: opts.Host, pacer: newPacer(opts.ReadBytesPerSecond), tasks: newTasks()}
+	a.prover = &prover{a: a, proofs: map[uint64]*proof{}}
+	a.records = loadRecords(opts.Dir, opts.OnError)
+	a.rounds = newRounds(a)
+	return a
+}
+
+// Start begins the background work.
+func (a *Auditor) Start() {
+	tick := min(5*time.Second, a.soon()/2, a.opts.ScrubInterval/4)
+	ask, scrub := asker{a, map[uint64]time.Time{}}, scrubber{a, map[uint64]time.Time{}}
+	for _, work := range []func(context.Context){ask.keepUp, a.runDueRounds, scrub.runDue} {
+		a.tasks.start(func(ctx context.Context) {
+			for pause(ctx, tick) {
+				work(ctx)
+			}
+		})
+	}
+}
+
+// Close ends all work and closes every snapshot. It may be called more than once.
+func (a *Auditor) Close() {
+	a.tasks.close()
+	a.records.saveAll()
+}
+
+// Started tells of a replica that has opened its state. Like Stopped, Installed and Checkpointed, it does not block.
+func (a *Auditor) Started(shard, replica, applied uint64) {
+	if a.records.get(shard).Replica == replica {
+		return
+	}
+	a.records.change(shard, func(r *record) {
+		*r = record{Replica: replica, Since: time.Now(), Wanted: r.Replica != 0,
+			Last: r.Last, Alarm: r.Alarm, Heal: r.Heal}
+		if applied == 0 {
+			r.Version = a.opts.Version
+		} else { // an unknown version has written the state
+			r.Wanted = true
+		}
+	})
+}
+
+// Stopped tells of a replica that no longer runs.
+func (a *Auditor) Stopped(shard uint64) { a.prover.drop(shard) }
+
+// Installed tells of a replica that has taken another replica's whole state.
+func (a *Auditor) Installed(shard uint64) {
+	a.prover.drop(shard)
+	a.records.change(shard, func(r *record) { r.Copy, r.Wanted, r.Flawed = true, true, false })
+	a.tasks.start(func(context.Context) { a.records.save(shard) })
+}
+
+// Checkpointed takes the state right after a checkpoint entry, and closes it.
+func (a *Auditor) Checkpointed(shard, index uint64, s Snapshot) { a.prover.admit(shard, index, 0, s) }
+
+// History returns what is known of the host's replica of a shard; false if none runs.
+func (a *Auditor) History(shard uint64) (History, bool) {
+	own, ok := a.host.Replica(shard)
+	r := a.records.get(shard)
+	overdue := !r.Needed.IsZero() && time.Since(r.Needed) > overdueIntervals*a.opts.Interval
+	return History{Last: r.Last, Compared: r.Compared, Scrubbed: r.Scrubbed, Overdue: overdue,
+		Flawed: r.Flawed && !own.Quarantined}, ok
+}
+
+// AuditStats are a host's numbers for metrics.
+type AuditStats struct {
+	// ReadBytes counts all reads, and Snapshots the open snapshots of rounds.
+	ReadBytes uint64
+	Snapshots int
+	// Overdue and Flawed count the host's replicas with that History.
+	Overdue, Flawed int
+}
+
+// Stats returns the present numbers.
+func (a *Auditor) Stats() AuditStats {
+	s := AuditStats{ReadBytes: a.pacer.total.Load(), Snapshots: int(a.prover.open.Load())}
+	for _, shard := range a.records.shards() {
+		h, ok := a.History(shard)
+		if ok && h.Overdue {
+			s.Overdue++
+		}
+		if ok && h.Flawed {
+			s.Flawed++
+		}
+	}
+	return s
+}
+
+// tasks owns the goroutines of an Auditor, and the calls that use its host.
+type tasks struct {
+	ctx    context.Context
+	cancel context.CancelFunc
+	mu     sync.Mutex // orders enter and close
+	active sync.WaitGroup
+}
+
+func newTasks() *tasks {
+	t := &tasks{}
+	t.ctx, t.cancel = context.WithCancel(context.Background())
+	return t
+}
+
+// enter returns false after close. Otherwise the caller must call leave.
+func (t *tasks) enter() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.ctx.Err() != nil {
+		return false
+	}
+	t.active.Add(1)
+	return true
+}
+
+func (t *tasks) leave() { t.active.Done() }
+
+// start runs f in a goroutine; false after close.
+func (t *tasks) start(f func(context.Context)) bool {
+	if !t.enter() {
+		return false
+	}
+	go func() {
+		defer t.leave()
+		f(t.ctx)
+	}()
+	return true
+}
+
+func (t *tasks) close() {
+	t.mu.Lock()
+	t.cancel()
+	t.mu.Unlock()
+	t.active.Wait()
+}
+
+// pause waits, and returns false if ctx has ended.
+func pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+	return ctx.Err() == nil
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
