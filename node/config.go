@@ -100,6 +100,8 @@ type Config struct {
 	RequestBudgetBytes int `yaml:"request_budget_bytes"`
 	// Bounds limit the leases, streams and groups of all tenants together.
 	Bounds Bounds `yaml:"bounds"`
+	// AntiEntropy schedules the comparisons of replicas, and the scrub.
+	AntiEntropy AntiEntropy `yaml:"anti_entropy"`
 	// Profile is what the host is tuned for: default or many-shards; the same on all hosts. Defaults to default.
 	Profile Profile `yaml:"profile"`
 	// Log is the least level that is logged: debug, info, warn or error. Defaults to info.
@@ -235,6 +237,7 @@ func (c *Config) Validate() error {
 		problems = append(problems, c.bindProblems()...)
 	}
 	problems = append(problems, c.tlsProblems()...)
+	problems = append(problems, c.AntiEntropy.problems()...)
 	if _, err := c.browserPolicy(); err != nil {
 		problems = append(problems, err)
 	}

@@ -64,6 +64,7 @@ type Node struct {
 
 	access *access
 	quotas *quotas
+	audit  *swarm.Auditor // nil on a witness host
 
 	peerCerts, apiCerts *certs.Store // nil: plain text
 	watching            func()       // ends the watch of the files
@@ -134,6 +135,7 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 	n.registry.MustRegister(newCollector(n), movesCollector{n}, endedCollector{n}, buildInfo(cfg.Version))
 	n.registry.MustRegister(storeCollector(n.raft.StoreHealth))
 	n.watchCerts()
+	n.openAudit()
 	n.serve(ls)
 	n.raft.Start()
 	return n, nil
@@ -173,6 +175,7 @@ func (n *Node) hostConfig(ls Listeners) host.Config {
 		ManyShards:       n.cfg.Profile == ProfileManyShards,
 		OnApplied:        n.onApplied,
 		OnInstalled:      n.onInstalled,
+		OnCheckpoint:     n.onCheckpoint,
 		OnReplicaStarted: n.onStarted,
 		OnReplicaStopped: n.onStopped,
 		OnLeave:          n.onLeave,
@@ -301,6 +304,9 @@ func (n *Node) stop() error {
 func (n *Node) close() error {
 	defer processFiles.Cancel(n)
 	n.watching()
+	if n.audit != nil {
+		n.audit.Close()
+	}
 	if n.growing != nil {
 		n.growing()
 	}
@@ -405,6 +411,7 @@ func (n *Node) onApplied(shard uint64, a queue.Applied) {
 }
 
 func (n *Node) onInstalled(shard uint64) {
+	n.audit.Installed(shard)
 	n.mu.RLock()
 	d := n.desks[shard]
 	n.mu.RUnlock()
@@ -418,6 +425,7 @@ func (n *Node) onInstalled(shard uint64) {
 }
 
 func (n *Node) onStarted(shard uint64, replica queue.ReplicaID, r queue.Reader) {
+	n.audit.Started(shard, uint64(replica), uint64(r.Meta().Applied))
 	key := n.raft.Catalog().MACKey()
 	level := newQuorumLevel()
 	level.marks = func() (commit, applied uint64) {
@@ -447,6 +455,7 @@ func (n *Node) onStarted(shard uint64, replica queue.ReplicaID, r queue.Reader) 
 }
 
 func (n *Node) onStopped(shard uint64) {
+	n.audit.Stopped(shard)
 	n.mu.Lock()
 	d := n.desks[shard]
 	delete(n.desks, shard)

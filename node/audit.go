@@ -1,0 +1,85 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"slices"
+
+	"connectrpc.com/connect"
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/peer/peerv1"
+	"github.com/tierq/tierq/host/peer/peerv1/peerv1connect"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/queue/store"
+	"github.com/tierq/tierq/swarm"
+)
+
+// checksDir holds the auditor's records in the data directory.
+const checksDir = "checks"
+
+var queueSchema = swarm.Schema{
+	VerifyPair: queue.VerifyPair, DescribeKey: queue.DescribeKey, DescribeValue: queue.DescribeValue,
+	IsDamage: func(err error) bool { return store.IsDamaged(err) || errors.Is(err, queue.ErrDamaged) },
+}
+
+// openAudit gives a full host its auditor. It runs before the Raft host starts.
+func (n *Node) openAudit() {
+	if n.cfg.Self().Role != RoleFull {
+		return
+	}
+	c, news := n.cfg.AntiEntropy, newAuditNews(n)
+	n.audit = swarm.NewAuditor(swarm.AuditOptions{
+		Host: auditHost{n}, Schema: queueSchema, Self: n.id, Version: n.cfg.Version,
+		Dir:      filepath.Join(n.cfg.Data, checksDir),
+		Interval: c.Interval, ScrubInterval: c.ScrubInterval, SnapshotHold: c.SnapshotHold,
+		ReadBytesPerSecond: c.ReadBytesPerSecond, OnRound: news.round, OnScrub: news.scrub,
+		OnError: func(err error) { n.log.Warn("a record of the checks of replicas is missing", zap.Error(err)) },
+	})
+	n.registry.MustRegister(news.rounds, news.scrubs, auditCollector{n.audit})
+	n.raft.Peers().Handle(peerv1connect.NewAuditServiceHandler(auditService{n.audit},
+		connect.WithReadMaxBytes(swarm.MaxCallBytes)))
+	n.audit.Start()
+}
+
+func (n *Node) onCheckpoint(shard uint64, _ queue.ReplicaID, index queue.Index, s *store.Snapshot) {
+	n.audit.Checkpointed(shard, uint64(index), auditSnapshot{s})
+}
+
+// beginCheck starts a round, or names the host that runs the shard's rounds: the leader's host, or the first host that
+// can compare if the leader cannot.
+func (n *Node) beginCheck(shard uint64) (swarm.Report, error) {
+	h := auditHost{n}
+	able := slices.DeleteFunc(h.Members(shard), func(m swarm.Member) bool { return m.Absent != "" })
+	_, leader, _, known := n.raft.Leader(shard)
+	if !known || !n.Alive(leader) {
+		return swarm.Report{}, &code.Error{Code: code.NoLeader, Effect: code.EffectNone, RetryAfterMs: 200}
+	}
+	if len(able) == 0 {
+		return swarm.Report{}, code.New(code.LimitReached,
+			"no running host of the partition has a version that compares replicas: upgrade those hosts")
+	}
+	runner := able[max(0, slices.IndexFunc(able, func(m swarm.Member) bool { return m.Host == leader }))].Host
+	if runner != n.id {
+		return swarm.Report{}, n.elsewhere(runner, &code.Error{Code: code.StaleLeader, Effect: code.EffectNone})
+	}
+	if _, runs := h.Replica(shard); !runs {
+		return swarm.Report{}, code.New(code.Unavailable, "the replica does not run yet: repeat after a pause")
+	}
+	return n.audit.Check(shard), nil
+}
+
+// auditService implements the peer API's AuditService.
+type auditService struct{ audit *swarm.Auditor }
+
+func (s auditService) Audit(
+	ctx context.Context, req *connect.Request[peerv1.AuditRequest],
+) (*connect.Response[peerv1.AuditResponse], error) {
+	out, err := s.audit.Serve(ctx, req.Msg.Request)
+	if err != nil {
+		return nil, connect.NewError(connect.CodeInvalidArgument, err)
+	}
+	return connect.NewResponse(&peerv1.AuditResponse{Response: out}), nil
+}

@@ -1,0 +1,165 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"connectrpc.com/connect"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/host/peer/peerv1"
+	"github.com/tierq/tierq/host/peer/peerv1/peerv1connect"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/store"
+	"github.com/tierq/tierq/swarm"
+)
+
+var (
+	errOlderVersion = errors.New("the host runs an older version")
+	errStopped      = errors.New("the replica has stopped")
+)
+
+// auditHost implements swarm.Host. It uses no desk, because a quarantined replica is compared too.
+type auditHost struct{ n *Node }
+
+func (h auditHost) machine(shard uint64) (*queue.QueueStateMachine, bool) {
+	reader, runs := h.n.raft.Reader(shard)
+	m, ok := reader.(*queue.QueueStateMachine)
+	return m, runs && ok
+}
+
+func (h auditHost) Replica(shard uint64) (swarm.Replica, bool) {
+	raft := h.n.raft
+	id, runs := raft.SelfReplica(shard)
+	m, open := h.machine(shard)
+	if !runs || !open || tenantName(raft.Catalog(), shard) == catalog.StagingTenant {
+		return swarm.Replica{}, false
+	}
+	_, leader, _, _ := raft.Leader(shard)
+	meta := m.Meta()
+	return swarm.Replica{
+		ID: uint64(id), LeaderHost: leader, Applied: uint64(meta.Applied), Checkpoint: m.Checkpoint(),
+		Recovery: meta.RecoveryNumber, SizeBytes: meta.Counters.Bytes, Unused: meta.Last == 0,
+		Quarantined: raft.Standing(shard, id).Quarantined,
+	}, true
+}
+
+func (h auditHost) Snapshot(shard uint64) (swarm.Snapshot, uint64, error) {
+	m, ok := h.machine(shard)
+	if !ok {
+		return nil, 0, errStopped
+	}
+	s := m.Shard().Snapshot()
+	meta, _, err := queue.PositionOf(s)
+	if err != nil {
+		return nil, 0, errors.Join(err, s.Close())
+	}
+	return auditSnapshot{s}, uint64(meta.Applied), nil
+}
+
+func (h auditHost) CheckMedium(shard uint64, pace swarm.Pace) error {
+	m, ok := h.machine(shard)
+	if !ok {
+		return errStopped
+	}
+	return m.Shard().Scrub(pace)
+}
+
+func (h auditHost) Members(shard uint64) (out []swarm.Member) {
+	n := h.n
+	for _, r := range n.FullReplicas(shard) {
+		m := swarm.Member{Replica: uint64(r.Replica), Host: r.Host}
+		m.Quarantined = n.raft.Standing(shard, r.Replica).Quarantined
+		if level, reported := n.raft.Peers().FormatLevel(r.Host); !n.Alive(r.Host) {
+			m.Absent = "the host is silent"
+		} else if reported && level < queue.LevelLife {
+			m.Absent = errOlderVersion.Error()
+		}
+		out = append(out, m)
+	}
+	return out
+}
+
+func (h auditHost) Deleted(shard uint64) bool {
+	p, _ := h.n.raft.Catalog().Placement(shard)
+	return p.Deleted
+}
+
+func (h auditHost) Propose(ctx context.Context, shard, checkpoint uint64) (uint64, error) {
+	stamp, err := h.n.raft.Stamp(shard)
+	if err != nil {
+		return 0, err
+	}
+	cmd, err := queue.EncodeCommand(nil, &queue.Retention{Stamp: stamp, CheckpointID: checkpoint})
+	if err != nil {
+		return 0, err
+	}
+	res, err := h.n.raft.Propose(ctx, shard, cmd)
+	if err != nil {
+		return 0, err
+	}
+	return uint64(res.Index), refusal(res)
+}
+
+func (h auditHost) Call(ctx context.Context, host uint64, request []byte) ([]byte, error) {
+	httpClient, base := h.n.raft.Peers().Client(host)
+	client := peerv1connect.NewAuditServiceClient(httpClient, base, connect.WithReadMaxBytes(swarm.MaxCallBytes))
+	resp, err := client.Audit(ctx, connect.NewRequest(&peerv1.AuditRequest{Request: request}))
+	switch {
+	case err == nil:
+		return resp.Msg.Response, nil
+	case connect.CodeOf(err) == connect.CodeUnimplemented:
+		return nil, errOlderVersion
+	case ctx.Err() != nil:
+		return nil, errors.New("the host did not answer in time")
+	}
+	return nil, peer.FromConnect(err)
+}
+
+func (h auditHost) Enforce(r swarm.Report, own swarm.ReplicaReport) error {
+	raft, id := h.n.raft, queue.ReplicaID(own.Replica)
+	switch own.Outcome {
+	case swarm.OutcomeWrong:
+		return raft.Quarantine(r.Shard, id, r.Index, own.Reason, own.Heal)
+	case swarm.OutcomeDifferent:
+		return raft.Dispute(r.Shard, id, r.Index, queue.ReplicaID(r.Serving))
+	}
+	return raft.EndDispute(r.Shard)
+}
+
+func (h auditHost) Damaged(shard uint64, err error) { h.n.raft.ReadFailed(shard, err) }
+
+func (h auditHost) LowSpace() bool { return h.n.raft.SpaceIsLow() }
+
+func (h auditHost) SaveEvidence(shard, replica uint64, data []byte) error {
+	return h.n.raft.SaveEvidence(shard, queue.ReplicaID(replica), data)
+}
+
+func (h auditHost) Evidence(shard uint64) ([]byte, error) { return h.n.raft.Evidence(shard) }
+
+// auditSnapshot implements swarm.Snapshot.
+type auditSnapshot struct{ *store.Snapshot }
+
+func (s auditSnapshot) Scan(from []byte, yield func(key, value []byte) error) error {
+	it, err := s.NewIter(from, nil)
+	if err != nil {
+		return err
+	}
+	for ok := it.First(); ok; ok = err == nil && it.Next() {
+		var value []byte
+		if value, err = it.Value(); err == nil {
+			err = yield(it.Key(), value)
+		}
+	}
+	return cmp.Or(err, it.Err(), it.Close())
+}
+
+func (s auditSnapshot) CheckInvariants(pace swarm.Pace) (broken string, err error) {
+	err = queue.CheckSnapshot(s.Snapshot, pace)
+	if errors.Is(err, queue.ErrCorrupt) {
+		return err.Error(), nil
+	}
+	return "", err
+}
