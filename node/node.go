@@ -211,6 +211,7 @@ func (n *Node) serve(ls Listeners) {
 		publicGate, peerGate := n.openGates()
 		local := api.NewServer(api.Options{
 			Backend: withLimits{n}, Logger: n.log, OnRefusal: count, OnFailure: failed, Gate: peerGate,
+			Checks: checks{n},
 		})
 		local.Mount(api.Forwarded(n.raft.Peers()))
 		n.raft.Peers().Handle(peerv1connect.NewOutboxServiceHandler(exportService{n}))
@@ -220,6 +221,7 @@ func (n *Node) serve(ls Listeners) {
 		public := api.NewServer(api.Options{
 			Backend: withQuotas{backend, n}, Logger: n.log, Forward: api.ForwardTenant(n.raft.Peers().Client), Admit: n.admit,
 			OnForward: n.metrics.forwarded.Inc, Gate: publicGate, OnRefusal: count, OnFailure: failed,
+			Checks: checks{n},
 		})
 		backend.failed = n.metrics.failures.reporter(n.log, workDefaultGroup,
 			"a partition did not take the default group: a later receive tries again")

@@ -26,6 +26,7 @@ type apis struct {
 	access func() tierqv1connect.AccessServiceClient
 
 	snapshot func() tierqv1connect.SnapshotServiceClient
+	check    func() tierqv1connect.CheckServiceClient
 }
 
 // maxResponseBytes bounds one answer: one message may have 16 MiB, and hosts of older versions send up to 32 MiB.
@@ -44,6 +45,7 @@ func newAPIs(hc connect.HTTPClient, scheme, addr string) *apis {
 		access: stubs(tierqv1connect.NewAccessServiceClient, hc, base),
 
 		snapshot: stubs(tierqv1connect.NewSnapshotServiceClient, hc, base),
+		check:    stubs(tierqv1connect.NewCheckServiceClient, hc, base),
 	}
 }
 

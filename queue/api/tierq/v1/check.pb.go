@@ -584,7 +584,7 @@ type ReplicaStanding struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ReplicaId uint64                 `protobuf:"varint,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
 	Host      uint64                 `protobuf:"varint,2,opt,name=host,proto3" json:"host,omitempty"`
-	// ok, quarantined, or disputed: one side of an undecided difference.
+	// ok, quarantined, disputed (one side of an undecided difference), or flawed (serves with a bad record).
 	Standing string `protobuf:"bytes,3,opt,name=standing,proto3" json:"standing,omitempty"`
 	// Why the replica is quarantined.
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
