@@ -69,7 +69,8 @@ func (a *app) rootCommand() *cobra.Command {
 	fs := root.PersistentFlags()
 	fs.StringVar(&a.addr, "addr", addr, "API addresses of the fleet, separated by commas (env TIERQ_ADDR)")
 	fs.BoolVar(&a.json, "json", false, "print JSON for scripts")
-	fs.DurationVar(&a.timeout, "timeout", 0, "how long to try (default 10s; send, digest, doctor: 60s)")
+	fs.DurationVar(&a.timeout, "timeout", 0,
+		"how long to try (default 10s; send, digest, doctor: 60s; shard check: no limit)")
 	a.tls.register(fs)
 	a.auth.register(fs)
 	for _, command := range commands {

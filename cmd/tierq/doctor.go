@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,8 +24,9 @@ type doctor struct {
 	findings []finding
 
 	hosts      []*tierqv1.Host
-	wholeFleet bool   // the queues of all tenants are examined
-	prefix     string // goes before each subject: the tenant whose queues are being examined
+	wholeFleet bool          // the queues of all tenants are examined
+	prefix     string        // goes before each subject: the tenant whose queues are being examined
+	waited     time.Duration // for queues that stand still
 }
 
 type finding struct{ check, result, subject, detail string }
@@ -81,8 +83,9 @@ func doctorCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "doctor [QUEUE...]",
 		Short: "check the invariants of the fleet, its queues and groups; exit 4 when one does not hold",
-		Long: "Check what must hold at any moment: that hosts answer, that queues have leaders, quorums and copies, that replicas are\n" +
-			"equal, that every group has one home, and that its counters add up. --admin names the hosts' admin listeners, whose\n" +
+		Long: "Check what must hold at any moment: that hosts answer, that queues have leaders, quorums and copies,\n" +
+			"that replicas are equal and none is quarantined, that every group has one home, and that its counters\n" +
+			"add up. --admin names the hosts' admin listeners, whose\n" +
 			"/stats are read at one applied index per shard; without it the sums are not checked.\n\n" +
 			"An operator who names neither queues nor --tenant gets all tenants examined, " +
 			"with subjects like TENANT/QUEUE.\n\n" +
@@ -200,33 +203,53 @@ func (a *app) examineQueues(
 func (a *app) examineOne(
 	ctx context.Context, c *client.Client, d *doctor, name string, ways deadLetterWays,
 ) (uint64, error) {
-	q, err := c.DescribeQueue(ctx, name)
+	located, err := c.LocateQueue(ctx, name)
 	if err != nil {
 		return 0, err
 	}
-	gs, err := c.ListGroups(ctx, name)
-	if err != nil {
-		return 0, err
-	}
-	if err := a.askLeaders(ctx, q); err != nil { // only they know the copies
-		return 0, err
+	q := &tierqv1.Queue{Name: name, Id: located.Id, Partitions: located.Partitions}
+	reading, done := d.patienceFor(ctx, q)
+	described, gs, unread := a.describeWhole(reading, c, name)
+	done()
+	switch {
+	case unread == nil:
+		q = described
+	case hasCode(unread, code.UnknownQueue) || !slices.ContainsFunc(q.Partitions, standsStill):
+		return 0, unread
+	default:
+		d.check("groups", name, false, resultFail, "not examined, because a partition stands still")
 	}
 	d.examineQueue(q, gs, d.hosts)
 	ways.add(name, gs)
-	if growths, err := c.Growths(ctx, name); err == nil { // hosts of an earlier version do not tell
-		d.examineGrowths(name, growths)
+	if unread == nil {
+		if growths, err := c.Growths(ctx, name); err == nil { // hosts of an earlier version do not tell
+			d.examineGrowths(name, growths)
+		}
 	}
 	d.examineNext(q, d.hosts)
 	for _, p := range q.Partitions {
-		dg, err := c.ShardDigest(ctx, name, p.Number)
-		if err != nil {
-			d.check("digests", name, false, resultWarn, "%v", err)
-			continue
+		t := target{a.auth.tenant, name, p.Number}
+		st := d.examineStanding(ctx, c, t)
+		if unread == nil || !standsStill(p) {
+			d.examineDigests(ctx, c, t, st.GetLast())
 		}
-		equal, _, detail := compareDigests(dg.Replicas)
-		d.check("digests", name, equal, resultFail, "the replicas differ: %s", detail)
 	}
 	return q.Id, nil
+}
+
+// describeWhole reads a queue, its groups, and the copies, which only the leaders know.
+func (a *app) describeWhole(
+	ctx context.Context, c *client.Client, name string,
+) (*tierqv1.Queue, []*tierqv1.Group, error) {
+	q, err := c.DescribeQueue(ctx, name)
+	if err != nil {
+		return nil, nil, err
+	}
+	gs, err := c.ListGroups(ctx, name)
+	if err != nil {
+		return nil, nil, err
+	}
+	return q, gs, a.askLeaders(ctx, q)
 }
 
 func (d *doctor) examineFleet(st *tierqv1.FleetStatusResponse) {

@@ -152,7 +152,7 @@ func mayPass(err error) bool {
 	case code.ClassTransient, code.ClassRenegotiate, code.ClassNoop:
 		return true
 	}
-	return false
+	return e.Code == code.Divergent // The home moves to a sound replica.
 }
 
 // round does one receive: take, write, flush, and only then ack.

@@ -4,31 +4,41 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/code"
 )
 
 func shardCommand(a *app) *cobra.Command {
-	return parent("shard", "look at the replicas of a queue's partition, make one anew, and recover from what is left of them", shardDigest(a), shardVerify(a), shardRebuild(a), shardRecover(a))
+	return parent("shard", "look at the replicas of a queue's partition, make one anew, and recover from what is left of them",
+		shardCheck(a), shardDiff(a), shardDigest(a), shardVerify(a), shardRebuild(a), shardRelease(a), shardRecover(a))
 }
 
 func shardDigest(a *app) *cobra.Command {
 	var in partitionFlag
 	var wait bool
 	c := &cobra.Command{
-		Use:   "digest QUEUE",
+		Use:   "digest QUEUE[/PARTITION]",
 		Short: "compare the state of the full replicas; exit 4 when they differ at equal index",
-		Args:  cobra.ExactArgs(1),
+		Long: "Show each full replica's digest at its own applied index, its standing, and its outcome at the last\n" +
+			"checkpoint. Exit 4 if digests differ at one index, or a replica is quarantined, disputed or flawed.\n" +
+			"The replicas of a busy queue answer at different indexes: use tierq shard check.",
+		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkName("queue", args[0]); err != nil {
+			targets, err := a.targets(cmd.Context(), args[0], in)
+			if err != nil {
 				return err
 			}
 			return a.withClientFor(cmd.Context(), time.Minute, func(ctx context.Context, c *client.Client) error {
-				return a.digests(ctx, c, args[0], in, wait)
+				for _, t := range targets {
+					err = errors.Join(err, a.digest(ctx, c, t, wait))
+				}
+				return err
 			})
 		},
 	}
@@ -39,25 +49,15 @@ func shardDigest(a *app) *cobra.Command {
 
 const digestPause = 200 * time.Millisecond
 
-// digests compares one partition, or each.
-func (a *app) digests(ctx context.Context, c *client.Client, queue string, in partitionFlag, wait bool) error {
-	if in.given != nil {
-		return a.digest(ctx, c, queue, *in.given, wait)
-	}
-	q, err := c.LocateQueue(ctx, queue)
-	if err != nil {
+func (a *app) digest(ctx context.Context, c *client.Client, t target, wait bool) error {
+	st, err := c.CheckStatus(ctx, t.queue, t.partition)
+	if err != nil && !hasCode(err, code.Malformed) { // Hosts of an older version have only digests.
 		return err
 	}
-	for _, p := range q.Partitions {
-		err = errors.Join(err, a.digest(ctx, c, queue, p.Number, wait))
-	}
-	return err
-}
-
-func (a *app) digest(ctx context.Context, c *client.Client, queue string, partition uint32, wait bool) error {
+	alarms := t.alarms(st)
 	var res *tierqv1.ShardDigestResponse
 	for {
-		now, err := c.ShardDigest(ctx, queue, partition)
+		now, err := c.ShardDigest(ctx, t.queue, t.partition)
 		switch {
 		case err == nil:
 			res = now
@@ -65,30 +65,49 @@ func (a *app) digest(ctx context.Context, c *client.Client, queue string, partit
 			return err
 		} // else the time has run out: what was seen last is told
 		equal, comparable, detail := compareDigests(res.Replicas)
-		if !comparable && wait {
+		if !comparable && wait && len(alarms) == 0 {
 			select {
 			case <-time.After(digestPause):
 				continue
 			case <-ctx.Done():
 			}
 		}
-		t := newTable("SHARD", "REPLICA", "HOST", "APPLIED_INDEX", "DIGEST", "ERROR")
-		for _, r := range res.Replicas {
-			t.add(res.Shard, r.ReplicaId, r.Host, r.AppliedIndex, r.Digest, r.Error)
-		}
-		if err := a.print(t); err != nil {
+		if err := a.print(digestTable(res, st)); err != nil {
 			return err
 		}
 		switch {
+		case len(alarms) > 0:
+			return &checkError{fmt.Sprintf("%s: %s", t, strings.Join(alarms, "; "))}
 		case !equal:
-			return &checkError{"the replicas differ: " + detail + ": tierq shard verify may say which of them is wrong; RB-2 of the runbook says what to do"}
+			return &checkError{"the replicas differ: " + detail + ": " + t.command("check") +
+				" may say which of them is wrong; RB-2 of the runbook says what to do"}
 		case !comparable && wait:
-			return &checkError{"not comparable: " + detail + ": pause the traffic, or bring the missing replica back"}
+			return &checkError{"not comparable: " + detail + ": bring a missing replica back, or run " +
+				t.command("check")}
 		case !comparable:
-			fmt.Fprintln(a.err, "not comparable: "+detail+": run it again with --wait while nothing is published")
+			fmt.Fprintf(a.err, "not comparable: %s: %s compares at one index\n", detail, t.command("check"))
 		}
 		return nil
 	}
+}
+
+// digestTable has the columns of the last checkpoint only if st is not nil.
+func digestTable(res *tierqv1.ShardDigestResponse, st *tierqv1.CheckStatusResponse) *table {
+	t := newTable("SHARD", "REPLICA", "HOST", "APPLIED_INDEX", "DIGEST", "ERROR")
+	if st != nil {
+		t.columns = append(t.columns, "STANDING", "CHECKPOINT", "CHECKED", "OUTCOME")
+	}
+	for _, r := range res.Replicas {
+		last := st.GetLast()
+		checked := ofReplica(last.GetReplicas(), r.ReplicaId)
+		if checked == nil { // The replica is newer than the round.
+			last = nil
+		}
+		t.add(res.Shard, r.ReplicaId, r.Host, r.AppliedIndex, r.Digest, r.Error,
+			ofReplica(st.GetReplicas(), r.ReplicaId).GetStanding(),
+			last.GetIndex(), timeCell(last.GetBeganUnixMs()), checked.GetOutcome())
+	}
+	return t
 }
 
 // compareDigests looks for two replicas with different digests at one index. comparable says that all of them answered

@@ -84,6 +84,11 @@ func (a *app) confirm(p *backup.Plan, accept uint64, given bool) error {
 	if names := p.Missing(); len(names) > 0 {
 		fmt.Fprintf(a.err, "This host has not all of %s: that is left out.\n", strings.Join(names, ", "))
 	}
+	for i := range p.Shards {
+		if s := &p.Shards[i]; s.Warning() != "" {
+			fmt.Fprintf(a.err, "%s/%d: %s\n", backup.FullName(s.Queue.Tenant, s.Queue.Name), s.Partition, s.Warning())
+		}
+	}
 	if !given && isTerminal(a.out) {
 		fmt.Fprintf(a.err, "Type %d to go on: ", n)
 		line, _ := bufio.NewReader(a.in).ReadString('\n')

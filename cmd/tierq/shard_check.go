@@ -1,0 +1,157 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/code"
+)
+
+func shardCheck(a *app) *cobra.Command {
+	var in partitionFlag
+	c := &cobra.Command{
+		Use:   "check QUEUE[/PARTITION]",
+		Short: "compare the full replicas at a checkpoint now, also on a busy queue; exit 4 unless all are equal",
+		Long: "Run a round of anti-entropy now: each full replica reads its state at the same log index, and checks\n" +
+			"its disk. The verdict takes effect, so a wrong replica is quarantined. Progress goes to stderr.\n" +
+			"The command takes an operator, and has no time limit but --timeout.\n\n" +
+			"Exit 0 if all replicas are equal, else 4. The verdict not_compared is no alarm: a replica was left out.",
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			targets, err := a.targets(cmd.Context(), args[0], in)
+			if err != nil {
+				return err
+			}
+			return a.withPatience(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				return a.checkAll(ctx, c, targets)
+			})
+		},
+	}
+	in.add(c, "all, one after the other")
+	return c
+}
+
+// checkAll prints the rounds that have ended, even if a later round fails.
+func (a *app) checkAll(ctx context.Context, c *client.Client, targets []target) (failed error) {
+	rows := newTable("PARTITION", "SHARD", "INDEX", "VERDICT", "REPLICA", "HOST", "OUTCOME", "KEYS", "DIGEST", "REASON")
+	var findings []string
+	for _, t := range targets {
+		round, err := c.CheckShard(ctx, t.queue, t.partition, a.checkProgress(t))
+		if err != nil && ctx.Err() != nil {
+			findings = append(findings, fmt.Sprintf("%s: no verdict yet, and a begun round goes on: see %s later",
+				t, t.command("digest")))
+			break
+		}
+		if hasCode(err, code.NoLeader) { // The other partitions may have leaders.
+			findings = append(findings, fmt.Sprintf("%s: not compared, because the partition has no leader: "+
+				"run `tierq doctor`", t))
+			continue
+		}
+		if failed = err; err != nil {
+			break
+		}
+		for _, r := range round.Replicas {
+			rows.add(t.partition, round.Shard, round.Index, round.Verdict, r.ReplicaId, r.Host, r.Outcome, r.Keys,
+				a.shortDigest(r.Digest), r.Reason)
+		}
+		if round.Verdict != verdictEqual {
+			findings = append(findings, fmt.Sprintf("%s: %s", t, t.roundAdvice(round)))
+		}
+	}
+	if len(rows.rows) > 0 || failed == nil {
+		if err := a.print(rows); err != nil {
+			return err
+		}
+	}
+	if last := len(findings) - 1; failed == nil && last >= 0 {
+		findings, failed = findings[:last], &checkError{findings[last]}
+	}
+	for _, f := range findings {
+		a.complain(f)
+	}
+	return failed
+}
+
+// shortDigest keeps a table narrow. JSON has the whole digest.
+func (a *app) shortDigest(digest string) string {
+	if a.json {
+		return digest
+	}
+	return digest[:min(len(digest), 16)]
+}
+
+// roundAdvice explains a verdict other than equal, and says what to type.
+func (t target) roundAdvice(round *tierqv1.CheckRound) string {
+	var advice []string
+	for _, r := range round.Replicas {
+		if r.Outcome == outcomeWrong {
+			advice = append(advice, t.wrongAdvice(r.Host, "", r.Heal))
+		}
+	}
+	switch round.Verdict {
+	case verdictDivergent:
+		if len(advice) == len(round.Replicas) {
+			return t.allWrongAdvice()
+		}
+	case verdictUndecided:
+		advice = append(advice, t.undecidedAdvice(round.ServingHost))
+	case verdictFlawed:
+		advice = append(advice, flawedAdvice)
+	case verdictNotCompared:
+		advice = append(advice, "no difference was found, but not all replicas were compared, which is no alarm: "+
+			"see REASON, and repeat "+t.command("check"))
+	default:
+		advice = append(advice, "the verdict is "+round.Verdict+": see RB-2 of the runbook")
+	}
+	return strings.Join(advice, "; ")
+}
+
+// checkProgressEvery is the least time between two lines about one phase.
+const checkProgressEvery = 2 * time.Second
+
+// checkProgress returns a function that prints how far a partition's round is.
+func (a *app) checkProgress(t target) func(*tierqv1.CheckRound) {
+	var last *tierqv1.CheckRound
+	var printed time.Time
+	return func(round *tierqv1.CheckRound) {
+		switch {
+		case last == nil:
+		case last.Id != round.Id:
+			fmt.Fprintf(a.err, "%s: the round was lost with its host, and another round has begun\n", t)
+		case last.Phase == round.Phase && time.Since(printed) < checkProgressEvery:
+			return
+		}
+		last, printed = round, time.Now()
+		fmt.Fprintf(a.err, "%s: %s\n", t, phaseText(round))
+	}
+}
+
+func phaseText(round *tierqv1.CheckRound) string {
+	const mib = 1 << 20
+	var hosts []string
+	switch round.Phase {
+	case "checkpoint":
+		return "committing a checkpoint"
+	case "digest":
+		for _, r := range round.Replicas {
+			hosts = append(hosts, fmt.Sprintf("host %d %.1f of %.1f MiB",
+				r.Host, float64(r.ReadBytes)/mib, float64(max(r.ReadBytes, r.SizeBytes))/mib))
+		}
+		return fmt.Sprintf("reading the state at index %d: %s", round.Index, strings.Join(hosts, ", "))
+	case "inspect":
+		for _, r := range round.Replicas {
+			again := r.ReadBytes - min(r.ReadBytes, r.SizeBytes)
+			hosts = append(hosts, fmt.Sprintf("host %d %.1f MiB", r.Host, float64(again)/mib))
+		}
+		return "checking the disks: " + strings.Join(hosts, ", ")
+	case "diff":
+		return "collecting the keys that differ"
+	}
+	return round.Phase
+}

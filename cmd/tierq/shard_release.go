@@ -1,0 +1,88 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+)
+
+func shardRelease(a *app) *cobra.Command {
+	var host uint64
+	var yes bool
+	c := &cobra.Command{
+		Use:   "release QUEUE[/PARTITION] --host HOST",
+		Short: "end a replica's quarantine without a repair, if no sound replica is left",
+		Long: "Let a quarantined replica serve again as it is. The replica may deliver wrong data, and copy them\n" +
+			"to other replicas. If a sound replica exists, use tierq shard rebuild instead. The command takes an\n" +
+			"operator. Without --yes it shows the replica, changes nothing, and exits with 4.",
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if host == 0 {
+				return usagef("say --host: the host of the quarantined replica, as `tierq doctor` shows")
+			}
+			targets, err := a.targets(cmd.Context(), args[0], partitionFlag{})
+			if err != nil {
+				return err
+			}
+			if len(targets) != 1 {
+				return usagef("queue %s has %d partitions: say which one, as %[1]s/0", args[0], len(targets))
+			}
+			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				return a.releaseReplica(ctx, c, targets[0], host, yes)
+			})
+		},
+	}
+	c.Flags().Uint64Var(&host, "host", 0, "the host of the quarantined replica")
+	c.Flags().BoolVar(&yes, "yes", false, "do it, after a look without")
+	return c
+}
+
+func (a *app) releaseReplica(ctx context.Context, c *client.Client, t target, host uint64, yes bool) error {
+	st, err := c.CheckStatus(ctx, t.queue, t.partition)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(st.Replicas, func(r *tierqv1.ReplicaStanding) bool { return r.Host == host })
+	if i < 0 {
+		return usagef("--host %d has no full replica of %s; %s lists the replicas", host, t, t.command("digest"))
+	}
+	r := st.Replicas[i]
+	result, refusal := "unchanged", ""
+	switch {
+	case r.Error != "":
+		refusal = r.Error + ": only the replica's own host can end a quarantine"
+	case r.Standing == standingDisputed && hasRival(st, r):
+		refusal = "the replica is not quarantined; " + t.undecidedAdvice(0)
+	case r.Standing != standingQuarantined:
+		result = "not quarantined"
+	case !yes:
+		refusal = t.releaseWarning(st, host)
+	default:
+		if err := c.ReleaseReplica(ctx, t.queue, t.partition, host); err != nil {
+			return err
+		}
+		result = "released"
+	}
+	row := newTable("PARTITION", "SHARD", "REPLICA", "HOST", "RESULT", "REASON")
+	row.add(t.partition, st.Shard, r.ReplicaId, host, result, r.Reason)
+	if err := a.printOne(row); err != nil || refusal == "" {
+		return err
+	}
+	return &checkError{"nothing was changed: " + refusal}
+}
+
+func (t target) releaseWarning(st *tierqv1.CheckStatusResponse, host uint64) string {
+	text := "a released replica may deliver wrong data, and copy them to other replicas. Accept that with --yes"
+	for _, r := range st.Replicas {
+		if r.Standing != standingQuarantined {
+			return fmt.Sprintf("%s. The replica on host %d is not quarantined, so prefer %s while host %[2]d runs",
+				text, r.Host, t.command("rebuild", "--host", host))
+		}
+	}
+	return text
+}

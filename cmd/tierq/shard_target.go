@@ -1,0 +1,59 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/tierq/tierq/node/backup"
+	"github.com/tierq/tierq/queue/client"
+)
+
+// target is one partition of a queue. The tenant is empty if the token decides.
+type target struct {
+	tenant, queue string
+	partition     uint32
+}
+
+func (t target) String() string { return fmt.Sprintf("%s/%d", t.queue, t.partition) }
+
+// command returns a `tierq shard` command for the partition, in backquotes and ready to be typed.
+func (t target) command(verb string, flags ...any) string {
+	words := append([]any{"tierq shard", verb, t}, flags...)
+	if t.tenant != "" && t.tenant != backup.DefaultTenant {
+		words = append(words, "--tenant", t.tenant)
+	}
+	return "`" + strings.TrimSpace(fmt.Sprintln(words...)) + "`"
+}
+
+// targets returns the partitions that QUEUE, QUEUE/PARTITION, or QUEUE with --partition names. The host that gets a
+// call for a named partition checks that the partition exists.
+func (a *app) targets(ctx context.Context, text string, in partitionFlag) ([]target, error) {
+	name, number, named := strings.Cut(text, "/")
+	if err := checkName("queue", name); err != nil {
+		return nil, err
+	}
+	if named {
+		n, err := strconv.ParseUint(number, 10, 32)
+		if err != nil {
+			return nil, usagef("partition %q: use a number from 0, and name a tenant with --tenant", number)
+		}
+		if in.given != nil {
+			return nil, usagef("%s names a partition: leave out --partition", text)
+		}
+		in.given = new(uint32(n))
+	}
+	var all []target
+	err := a.withClient(ctx, func(ctx context.Context, c *client.Client) error {
+		q, err := c.LocateQueue(ctx, name)
+		for _, p := range q.GetPartitions() {
+			all = append(all, target{a.auth.tenant, name, p.Number})
+		}
+		return err
+	})
+	if in.given != nil {
+		all = []target{{a.auth.tenant, name, *in.given}}
+	}
+	return all, err
+}
