@@ -32,7 +32,7 @@ func (s *Store) clearDamage(id uint64) {
 	}
 }
 
-// excise cuts a span out of all tables without reading the blocks inside.
+// excise cuts a span out of all tables without reading the blocks inside, or else repairs the edge of the span.
 func (s *Store) excise(span pebble.KeyRange) error {
 	tables, err := s.tables(span.Start, span.End)
 	if err != nil {
@@ -42,13 +42,25 @@ func (s *Store) excise(span pebble.KeyRange) error {
 	for _, t := range tables {
 		err := s.checkEdges(m, t, span)
 		if IsDamaged(err) && s.restoreBit(s.tablePath(t), m.askedFrom, m.askedTo) {
-			err = s.checkEdges(m, t, span)
+			// No cut follows: Excise could join a read that began before the repair, and inherit its failure.
+			return s.damageLeft(m, span)
 		}
 		if err != nil && s.holds(t, span) {
 			return fmt.Errorf("table %s: %w", s.tablePath(t), err)
 		}
 	}
 	return s.db.Excise(context.Background(), span)
+}
+
+// damageLeft scrubs a span in the tables with known damage.
+func (s *Store) damageLeft(m *medium, span pebble.KeyRange) error {
+	tables, err := s.tables(span.Start, span.End)
+	for _, t := range s.onlyDamaged(tables) {
+		if err := s.scrubTable(m, t, &space{prefix: span.Start, end: span.End}); err != nil && s.holds(t, span) {
+			return fmt.Errorf("table %s: %w", s.tablePath(t), err)
+		}
+	}
+	return err
 }
 
 // holds is false once a compaction has replaced a table.

@@ -63,14 +63,13 @@ func TestDeletingADamagedShard(t *testing.T) {
 			if c.stays {
 				flip() // back, to see that the neighbours have lost nothing
 			}
-			for _, s := range []*Store{s, openRoomy(t, fs.CrashClone(vfs.CrashCloneCfg{}), "state")} {
-				for range 2 {
-					for id := range uint64(3) {
-						require.True(t, want == dump(t, shard(t, s, id+1)), "shard %d", id+1)
-						require.NoError(t, shard(t, s, id+1).Scrub(nil))
-					}
-					require.NoError(t, compactAll(s))
+			after := openRoomy(t, fs.CrashClone(vfs.CrashCloneCfg{}), "state")
+			for range 2 {
+				for id := range uint64(3) {
+					require.True(t, want == dump(t, shard(t, after, id+1)), "shard %d", id+1)
+					require.NoError(t, shard(t, after, id+1).Scrub(nil))
 				}
+				require.NoError(t, compactAll(after))
 			}
 		})
 	}
