@@ -36,6 +36,7 @@ type isolation struct {
 	warning  occasionally
 
 	enforceMu sync.Mutex
+	due       []catalog.Planned // the heals for which the reconcile loop was woken
 
 	mu  sync.Mutex
 	own map[replicaKey]Standing
@@ -220,8 +221,10 @@ func (i *isolation) enforce() {
 			i.restrain(shard)
 		}
 	}
-	if !maps.EqualFunc(before, table, slices.Equal) {
-		i.h.poke() // a heal may be due
+	due := slices.DeleteFunc(i.h.heals(v), func(m catalog.Planned) bool { return !i.h.Vet(m).Possible() })
+	if !slices.Equal(due, i.due) || !maps.EqualFunc(before, table, slices.Equal) {
+		i.due = due
+		i.h.poke()
 	}
 }
 

@@ -82,11 +82,13 @@ func (n *Node) desk(shard uint64) (*desk, error) {
 	if closing {
 		return nil, code.New(code.ShuttingDown, "")
 	}
+	if n.raft.Halted(shard) || d == nil && n.withholds(n.id, shard) {
+		return nil, n.divert(shard)
+	}
 	if d != nil {
 		return d, nil
 	}
-	_, leader, _, _ := n.raft.Leader(shard)
-	if host := deskHost(n.FullReplicas(shard), leader, n.id, n.Alive); host != 0 {
+	if host := n.servingHost(shard); host != 0 {
 		return nil, n.elsewhere(host, &code.Error{Code: code.NotReplica, Effect: code.EffectNone})
 	}
 	return nil, &code.Error{Code: code.NoLeader, Effect: code.EffectNone, RetryAfterMs: 100,
@@ -230,6 +232,9 @@ func (n *Node) ListQueues(ctx context.Context, prefix string) ([]api.QueueInfo, 
 func (n *Node) DescribeQueue(ctx context.Context, name string, p api.Partition) (api.QueueInfo, error) {
 	n.fleetView(ctx)
 	q, d, err := n.deskOf(ctx, name, p)
+	if isCode(err, code.Divergent) { // A halted partition is described without its state.
+		return n.queueInfo(q), nil
+	}
 	if err != nil {
 		return api.QueueInfo{}, err
 	}
@@ -240,7 +245,7 @@ func (n *Node) DescribeQueue(ctx context.Context, name string, p api.Partition) 
 	info.HasState = true
 	info.Messages, info.Bytes, info.Delayed, info.Last = meta.Counters.Messages, meta.Counters.Bytes, meta.Counters.Delayed, meta.Last
 	info.Groups = n.groupInfos(q.Name, d, groups)
-	return info, nil
+	return info, d.fence.or(nil)
 }
 
 // freshenTimeout bounds a read barrier that the answer does not depend on.
@@ -308,7 +313,7 @@ func (n *Node) queueInfo(q catalog.Queue) api.QueueInfo {
 				part.LeaderAPI = h.ClientAddr
 			}
 		} else {
-			part.QuorumState = quorumElecting
+			part.QuorumState = n.quorumAt(shard, 0)
 		}
 		info.Partitions = append(info.Partitions, part)
 	}
@@ -446,6 +451,9 @@ func (n *Node) CreateGroup(ctx context.Context, r api.CreateGroup) (api.GroupInf
 
 // replicaOn finds the full replica of a shard on a host.
 func (n *Node) replicaOn(shard, host uint64) (queue.ReplicaID, error) {
+	if err := n.refuseWithheld(host, shard); err != nil {
+		return 0, err
+	}
 	for _, r := range n.FullReplicas(shard) {
 		if r.Host == host && !n.Settled(shard, r.Replica) {
 			return 0, code.New(code.InvalidArgument, "the replica of host %d comes or leaves: `tierq host list` shows its move", host)
@@ -469,7 +477,7 @@ func (n *Node) ListGroups(ctx context.Context, name string, p api.Partition) ([]
 	if err := d.raft.ReadIndex(ctx); err != nil {
 		return nil, err
 	}
-	return n.groupInfos(q.Name, d, d.reader.Groups()), nil
+	return n.groupInfos(q.Name, d, d.reader.Groups()), d.fence.or(nil)
 }
 
 // groupInfos describes groups, and how long the oldest message of each has waited.
@@ -552,7 +560,7 @@ func (n *Node) MoveGroup(ctx context.Context, name string, p api.Partition, grou
 		if err = n.admitMove(ctx, d, g, toHost); err == nil {
 			err = d.keeper.Move(ctx, group, to)
 		}
-	case ok && n.Alive(host):
+	case ok && n.Alive(host) && !d.withholds(host):
 		return api.GroupInfo{}, n.elsewhere(host, &code.Error{Code: code.NotOwner, Effect: code.EffectNone})
 	default:
 		_, err = d.proposed(ctx, &queue.Home{Stamp: d.raft.Stamp(), Group: g.ID, ExpectedHome: g.Home, ExpectedEpoch: g.Epoch, NewHome: to})
@@ -566,6 +574,14 @@ func (n *Node) MoveGroup(ctx context.Context, name string, p api.Partition, grou
 
 // Receive implements api.Backend at the group's home; elsewhere it fails at once with the home's address.
 func (n *Node) Receive(ctx context.Context, r api.Receive) ([]api.Delivery, queue.Epoch, error) {
+	out, epoch, err := n.receive(ctx, r)
+	if err != nil && r.QueueID != nil { // a stream, or a receive over all partitions
+		err = asPassing(err, code.NotOwner)
+	}
+	return out, epoch, err
+}
+
+func (n *Node) receive(ctx context.Context, r api.Receive) ([]api.Delivery, queue.Epoch, error) {
 	q, d, err := n.deskOf(ctx, r.Queue, r.Partition)
 	if err := n.pinQueue(&r, q); err != nil {
 		return nil, 0, err
@@ -594,7 +610,7 @@ func (n *Node) Receive(ctx context.Context, r api.Receive) ([]api.Delivery, queu
 		req.Lease, req.HasLease = *r.Lease, true
 	}
 	got, err := d.keeper.Receive(ctx, name, req)
-	if err := d.emptyHanded(len(got), r.Wait, err); err != nil {
+	if err := d.fence.or(d.emptyHanded(len(got), r.Wait, err)); err != nil {
 		return nil, 0, n.unlessDeleted(q, n.withHome(d, name, err))
 	}
 	out := deliveries(got)
@@ -636,6 +652,9 @@ func (n *Node) withHome(d *desk, group string, err error) error {
 	if !errors.As(err, &c) || c.Code != code.NotOwner {
 		return err
 	}
+	if d.fence.isClosed() {
+		return d.fence.refusal()
+	}
 	replica, epoch, ok := d.keeper.HomeOf(group)
 	if !ok {
 		return err
@@ -666,6 +685,9 @@ func (n *Node) Settle(ctx context.Context, r api.Settle) ([]api.SettleResult, er
 	items, err := settle(ctx, d.keeper, r)
 	if err != nil {
 		return nil, n.withHome(d, r.Group, err)
+	}
+	if d.fence.isClosed() {
+		return nil, doubted()
 	}
 	out := make([]api.SettleResult, len(items))
 	ok := 0
@@ -724,26 +746,17 @@ func settle(ctx context.Context, k *home.Keeper, r api.Settle) ([]home.ItemResul
 
 // Digest implements api.Backend.
 func (n *Node) Digest(ctx context.Context, name string, partition uint32) (api.ReplicaDigest, error) {
-	q, err := n.queueByName(ctx, name)
+	shard, reader, err := n.examine(ctx, name, partition)
 	if err != nil {
 		return api.ReplicaDigest{}, err
 	}
-	shard, err := n.shardOf(q, &partition)
-	if err != nil {
-		return api.ReplicaDigest{}, err
-	}
-	d, err := n.desk(shard)
-	if err != nil {
-		return api.ReplicaDigest{}, n.toClient(err)
-	}
-	// Best effort: without a quorum the digest at the local applied index is still of use.
-	d.freshen(ctx)
-	index, sum, err := d.reader.Digest()
+	index, sum, err := reader.Digest()
 	n.raft.ReadFailed(shard, err)
 	if err != nil {
 		return api.ReplicaDigest{}, code.New(code.Internal, "the digest cannot be read: see the host's log")
 	}
-	return api.ReplicaDigest{Shard: shard, Replica: d.self, Host: n.id, Applied: index, Digest: sum}, nil
+	self, _ := n.raft.SelfReplica(shard)
+	return api.ReplicaDigest{Shard: shard, Replica: self, Host: n.id, Applied: index, Digest: sum}, nil
 }
 
 // Fleet implements api.Backend.

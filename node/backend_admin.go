@@ -59,15 +59,20 @@ func (n *Node) atHome(ctx context.Context, name string, p api.Partition, group s
 		return nil, g, err
 	}
 	if host, ok := d.hostOf(g.Home); g.Home != d.self && ok {
+		if d.handsOn(host) {
+			return nil, g, &code.Error{Code: code.Unavailable, Effect: code.EffectNone, RetryAfterMs: 100,
+				Text: "the group's home is being replaced: repeat after a pause"}
+		}
 		return nil, g, n.elsewhere(host, &code.Error{Code: code.NotOwner, Effect: code.EffectNone, Epoch: uint64(g.Epoch)})
 	}
 	return d, g, nil
 }
 
-// readFault hides a failed read of the state from the caller; it is in the log of whoever met it.
+// readFault hides a failed read of the state from the caller; it is in the log of whoever met it. A read also fails
+// if the replica was withheld meanwhile.
 func (d *desk) readFault(err error) error {
 	if err == nil {
-		return nil
+		return d.fence.or(nil)
 	}
 	return &code.Error{Code: code.Internal, Effect: code.EffectNone, Cause: err, Text: "the state cannot be read: see the host's log"}
 }
@@ -114,6 +119,8 @@ func (n *Node) PurgeQueue(ctx context.Context, r api.PurgeQueue) (api.PurgeReply
 		return api.PurgeReply{}, err
 	}
 	switch _, host, _, ok := n.raft.Leader(shard); {
+	case n.raft.Halted(shard):
+		return api.PurgeReply{}, n.divergent(shard)
 	case !ok:
 		return api.PurgeReply{}, &code.Error{Code: code.NoLeader, Effect: code.EffectNone, RetryAfterMs: 200}
 	case host != n.id:
@@ -191,7 +198,7 @@ func (n *Node) awaitOptions(ctx context.Context, q catalog.Queue) {
 		n.mu.RLock()
 		d := n.desks[shard]
 		n.mu.RUnlock()
-		for d != nil && !sameOptions(withPartition(d.reader.Meta().Options, 0), withPartition(q.Options, 0)) {
+		for d != nil && !d.fence.isClosed() && !sameOptions(withPartition(d.reader.Meta().Options, 0), withPartition(q.Options, 0)) {
 			select {
 			case <-ctx.Done():
 				return
@@ -358,7 +365,7 @@ func (n *Node) ListDelayed(ctx context.Context, r api.ListDelayed) (api.DelayedP
 			break
 		}
 	}
-	return page, nil
+	return page, d.fence.or(nil)
 }
 
 // delayed reads a message of the delayed index; false when it has changed since the index was read.
@@ -572,6 +579,9 @@ func (n *Node) dead(ctx context.Context, r api.Dead, call deadCall) (api.DeadRep
 		err = t.named(ctx, g.ID, r.Addresses)
 	} else {
 		err = t.walk(ctx, d.deadWalk(g.ID, r))
+	}
+	if r.DryRun {
+		err = d.fence.or(err)
 	}
 	if err != nil && t.reply.Done > 0 && t.reply.Next != 0 {
 		// Part of it is done, which an error would deny: the caller goes on from Next, and meets the error there.

@@ -19,6 +19,9 @@ func (n *Node) ClaimIdle(ctx context.Context, r api.ClaimIdle) (api.Claimed, err
 		req.Lease, req.HasLease = *r.Lease, true
 	}
 	got, err := d.keeper.ClaimIdle(ctx, r.Group, req)
+	if err == nil && d.fence.isClosed() {
+		err = doubted()
+	}
 	if err != nil {
 		return api.Claimed{}, n.withHome(d, r.Group, err)
 	}

@@ -95,7 +95,8 @@ func (b *withDefaultGroups) complete(ctx context.Context, q catalog.Queue, p api
 // refuseGroupless returns the quota's refusal to a receive over all partitions if none of them here has the group. The
 // receive would take the refusals of its parts for an empty queue.
 func (b *withDefaultGroups) refuseGroupless(ctx context.Context, q catalog.Queue, p api.Partition) error {
-	if p != nil || !slices.ContainsFunc(q.Shards, b.node.holds) ||
+	serves := func(shard uint64) bool { return b.node.holds(shard) && !b.node.withholds(b.node.id, shard) }
+	if p != nil || !slices.ContainsFunc(q.Shards, serves) ||
 		slices.ContainsFunc(q.Shards, func(shard uint64) bool { return b.node.holdsGroup(shard, api.DefaultGroup) }) {
 		return nil
 	}

@@ -68,6 +68,7 @@ type desk struct {
 	host    uint64
 	reader  queue.Reader
 	raft    raft
+	fence   *fence
 	fleet   fleet
 	keeper  *home.Keeper
 	receipt *home.Receipts
@@ -102,6 +103,7 @@ type deskOptions struct {
 	Host       uint64
 	Reader     queue.Reader
 	Raft       raft
+	Fence      *fence
 	Fleet      fleet
 	Targets    outbox.Targets
 	Owner      *shardOwner
@@ -119,7 +121,7 @@ func openDesk(o deskOptions) (*desk, error) {
 		shard: o.Shard, self: o.Self, host: o.Host, reader: o.Reader, raft: o.Raft, fleet: o.Fleet, metrics: o.Metrics,
 		boot: o.Boot, hold: leaderHold, tick: o.Tick, log: o.Logger.With(zap.Uint64("shard", o.Shard)), wake: make(chan struct{}, 1), purging: make(chan struct{}, 1),
 	}
-	d.level, d.lags = o.Level, o.Lags
+	d.level, d.lags, d.fence = o.Level, o.Lags, o.Fence
 	if d.level == nil {
 		d.level = newQuorumLevel()
 	}
@@ -162,6 +164,9 @@ func openDesk(o deskOptions) (*desk, error) {
 func (d *desk) Close(ctx context.Context) error {
 	d.stop()
 	why := d.fleet.whyClosed(d.shard)
+	if d.fence.isClosed() {
+		why = code.New(code.NotOwner, "") // withHome says where to go
+	}
 	d.batcher.Close()
 	if d.outbox != nil {
 		d.outbox.Close()
@@ -252,7 +257,7 @@ func (d *desk) publish(ctx context.Context, p queue.Publish, delays, ttls []time
 		return publishOutcome{err: err}
 	}
 	if err := d.hint(&p, delays); err != nil {
-		return publishOutcome{err: err}
+		return publishOutcome{err: d.fence.or(err)}
 	}
 	if low := d.raft.LowSpace(); low != 0 {
 		return publishOutcome{err: &code.Error{
@@ -273,6 +278,9 @@ func (d *desk) publish(ctx context.Context, p queue.Publish, delays, ttls []time
 		return publishOutcome{err: err}
 	}
 	out := d.batcher.Publish(ctx, p, delays, ttls, queued)
+	if out.err == nil && d.fence.isClosed() {
+		return publishOutcome{err: doubted()}
+	}
 	if out.err == nil && strict && out.copies < 2 {
 		// It is stored, but not as the queue demands: only a repeat can tell when it is.
 		out.err = code.Maybe(code.QuorumLost, nil, "stored on one disk only, and the queue is strict: repeat with the same producer id and seq")

@@ -34,7 +34,7 @@ func (n *Node) Explain(ctx context.Context, r api.Explain) (api.Explanation, err
 	default:
 		x.whole()
 	}
-	return x.out, err
+	return x.out, d.fence.or(err)
 }
 
 // explainer finds what holds up one message, key, or group.

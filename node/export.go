@@ -75,6 +75,9 @@ func (e exports) Publish(ctx context.Context, shard uint64, p queue.Publish) (qu
 	if gone, _ := e.Gone(ctx, shard); gone {
 		return queue.PublishResult{}, code.New(code.UnknownQueue, "the queue of shard %d was deleted", shard)
 	}
+	if e.n.withholds(e.n.id, e.shard) {
+		return queue.PublishResult{}, e.n.divergent(e.shard)
+	}
 	res, err := e.n.publishExport(ctx, shard, p)
 	for range exportHops {
 		host := hostOfRefusal(err)
@@ -103,7 +106,7 @@ func hostOfRefusal(err error) uint64 {
 func (n *Node) publishExport(ctx context.Context, shard uint64, p queue.Publish) (queue.PublishResult, error) {
 	d, err := n.desk(shard)
 	if err != nil {
-		return queue.PublishResult{}, err
+		return queue.PublishResult{}, asPassing(err, code.NotReplica)
 	}
 	leader, host, _, ok := d.raft.Leader()
 	switch {
@@ -113,7 +116,7 @@ func (n *Node) publishExport(ctx context.Context, shard uint64, p queue.Publish)
 		return queue.PublishResult{}, n.elsewhere(host, &code.Error{Code: code.StaleLeader, Effect: code.EffectNone, RetryAfterMs: 50})
 	}
 	out := d.publish(ctx, p, nil, nil, nil)
-	return out.result, out.err
+	return out.result, asPassing(out.err, code.NotReplica)
 }
 
 // publishExportAt publishes at another host.

@@ -23,7 +23,7 @@ func (n *Node) awaitLeader(ctx context.Context, d *desk, size int) (leader queue
 	for first := true; ; first = false {
 		changed := n.changed()
 		leader, host, _, ok := d.raft.Leader()
-		if ok && (leader == d.self || n.Alive(host)) {
+		if ok && (leader == d.self || n.Alive(host) && !d.handsOn(host)) {
 			d.heardOfLeader()
 			return leader, host, nil
 		}

@@ -189,6 +189,9 @@ func (n *Node) Rebalance(ctx context.Context, dryRun bool) (api.Rebalanced, erro
 	}
 	out := api.Rebalanced{UnderWay: len(v.Moves())}
 	for _, planned := range v.Rebalance(n.Alive) {
+		if !n.raft.Vet(planned).Possible() {
+			continue
+		}
 		out.Moves = append(out.Moves, n.plannedMove(v, planned))
 		if dryRun || out.UnderWay >= catalog.MaxMoves {
 			continue
@@ -224,6 +227,9 @@ func (n *Node) MoveLeader(ctx context.Context, shard, toHost uint64) error {
 	if !ok || p.Deleted {
 		return code.New(code.UnknownPartition, "shard %d is not in the catalog", shard)
 	}
+	if err := n.refuseWithheld(toHost, shard); err != nil {
+		return err
+	}
 	to, ok := p.OnHost(toHost)
 	if !ok || to.Birth == catalog.BirthWitness || !n.Settled(shard, to.ID) {
 		return code.New(code.InvalidArgument, "host %d has no full replica of shard %d that can lead", toHost, shard)
@@ -240,12 +246,12 @@ func (n *Node) MoveLeader(ctx context.Context, shard, toHost uint64) error {
 	return n.raft.HandOver(ctx, shard, to.ID)
 }
 
-// Settled says whether a replica votes and stays: only such a one is given homes and leadership.
+// Settled says whether a replica votes, stays and may serve: only such a one is given homes and leadership.
 func (n *Node) Settled(shard uint64, id queue.ReplicaID) bool {
 	v := n.view()
 	p, _ := v.Placement(shard)
 	r, ok := p.Replica(id)
-	return ok && r.Votes() && !v.Leaves(shard, id)
+	return ok && r.Votes() && n.raft.Stays(shard, id) && !n.withholds(r.HostID, shard)
 }
 
 // settler is the part of a fleet that knows which replicas come and go; Node is one.

@@ -146,7 +146,7 @@ func (k *housekeeper) replaceHomes(ctx context.Context) {
 // missingFor when the host is there but its replica is not (stopped, or it does not open).
 func (k *housekeeper) absent(g queue.GroupInfo, now time.Time) bool {
 	host, ok := k.hostOf(g.Home)
-	if !ok || !k.fleet.Alive(host) {
+	if !ok || !k.fleet.Alive(host) || k.withholds(host) {
 		return true
 	}
 	if k.fleet.Serves(host, k.shard) {

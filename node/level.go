@@ -14,6 +14,7 @@ const (
 	quorumSoft     = 1 // level 1: a full replica is out of sync or behind the soft gap; publishes are OK with FOLLOWER_LAG
 	quorumReadOnly = 2 // level 0: publishes are refused; deliveries and acks go on while a quorum can be reached
 	quorumElecting = 3 // no leader is known
+	quorumHalted   = 4 // level -2: a replica is quarantined, and no sound one can serve
 )
 
 const (

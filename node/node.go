@@ -179,6 +179,7 @@ func (n *Node) hostConfig(ls Listeners) host.Config {
 		OnReplicaStarted: n.onStarted,
 		OnReplicaStopped: n.onStopped,
 		OnLeave:          n.onLeave,
+		OnWithheld:       n.onWithheld,
 		OnLeader:         n.onLeader,
 		OnEnded:          n.onEnded,
 		OnCatalog:        n.onCatalog,
@@ -219,6 +220,7 @@ func (n *Node) serve(ls Listeners) {
 		n.registry.MustRegister(quotaCollector{n})
 		backend := &withDefaultGroups{Backend: withLimits{n}, node: n}
 		public := api.NewServer(api.Options{
+			Examine: n.ExamineShard,
 			Backend: withQuotas{backend, n}, Logger: n.log, Forward: api.ForwardTenant(n.raft.Peers().Client), Admit: n.admit,
 			OnForward: n.metrics.forwarded.Inc, Gate: publicGate, OnRefusal: count, OnFailure: failed,
 			Checks: checks{n},
@@ -414,10 +416,12 @@ func (n *Node) onApplied(shard uint64, a queue.Applied) {
 
 func (n *Node) onInstalled(shard uint64) {
 	n.audit.Installed(shard)
-	n.mu.RLock()
-	d := n.desks[shard]
-	n.mu.RUnlock()
-	if d != nil {
+	n.reloadDesk(shard)
+}
+
+// reloadDesk makes a desk forget what it knows of its replica's state.
+func (n *Node) reloadDesk(shard uint64) {
+	if d := n.deskHere(shard); d != nil {
 		d.keeper.Installed()
 		if d.outbox != nil {
 			d.outbox.Installed()
@@ -428,7 +432,14 @@ func (n *Node) onInstalled(shard uint64) {
 
 func (n *Node) onStarted(shard uint64, replica queue.ReplicaID, r queue.Reader) {
 	n.audit.Started(shard, uint64(replica), uint64(r.Meta().Applied))
+	if !n.withholds(n.id, shard) {
+		n.startDesk(shard, replica, r)
+	}
+}
+
+func (n *Node) startDesk(shard uint64, replica queue.ReplicaID, r queue.Reader) {
 	key := n.raft.Catalog().MACKey()
+	fence := &fence{refusal: func() *code.Error { return n.divergent(shard) }}
 	level := newQuorumLevel()
 	level.marks = func() (commit, applied uint64) {
 		marks, _ := n.raft.LogMarks(shard)
@@ -443,7 +454,9 @@ func (n *Node) onStarted(shard uint64, replica queue.ReplicaID, r queue.Reader) 
 		tick = housekeepTickMany
 	}
 	d, err := openDesk(deskOptions{
-		Shard: shard, Self: replica, Host: n.id, Reader: r, Raft: hostRaft{n.raft, shard, level}, Level: level, Lags: func() bool { return n.lags(shard, level) }, Fleet: n, Targets: exports{n, shard}, ReceiptKey: key[:],
+		Shard: shard, Self: replica, Host: n.id, Reader: r, Raft: fencedRaft{hostRaft{n.raft, shard, level}, fence},
+		Fence: fence, Level: level, Lags: func() bool { return n.lags(shard, level) },
+		Fleet: n, Targets: exports{n, shard}, ReceiptKey: key[:],
 		Boot: n.raft.Clock().Boot, Tick: tick, Metrics: n.metrics, Logger: n.log, Owner: &shardOwner{n, shard},
 	})
 	if err != nil {
@@ -458,6 +471,10 @@ func (n *Node) onStarted(shard uint64, replica queue.ReplicaID, r queue.Reader) 
 
 func (n *Node) onStopped(shard uint64) {
 	n.audit.Stopped(shard)
+	n.stopDesk(shard)
+}
+
+func (n *Node) stopDesk(shard uint64) {
 	n.mu.Lock()
 	d := n.desks[shard]
 	delete(n.desks, shard)
@@ -551,6 +568,9 @@ func (n *Node) Refresh(ctx context.Context) error {
 // Serves implements fleet: an alive host whose replica was stopped, or never came up, or whose clock is refused, serves nobody. Nor
 // does one that is heard of and does not answer: it does not hear this host, so it would know nothing of what it is given to do.
 func (n *Node) Serves(id, shard uint64) bool {
+	if n.withholds(id, shard) {
+		return false
+	}
 	_, refused, _ := n.clockOf(id)
 	if id == n.id {
 		_, ok := n.raft.SelfReplica(shard)

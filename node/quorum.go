@@ -20,6 +20,10 @@ var quorumNames = [...]string{quorumHealthy: "healthy", quorumSoft: "soft", quor
 // no more, also while those that are left cannot elect another one.
 func (n *Node) quorumAt(shard, leaderHost uint64) uint32 {
 	switch {
+	case n.raft.Halted(shard):
+		return quorumHalted
+	case leaderHost == 0 || n.handsOn(leaderHost, shard):
+		return quorumElecting
 	case leaderHost == n.id:
 		return n.quorumState(shard)
 	case !n.Alive(leaderHost):
@@ -127,14 +131,14 @@ func (d *desk) silentHosts() string {
 // reportsAge is how old what a host has told of its log may be: the interval of the reports, and their way.
 const reportsAge = 400 * time.Millisecond
 
-// lags says whether another full replica of a shard that this host leads is silent or behind the soft gap.
+// lags says whether another full replica of a shard that this host leads is silent, quarantined or behind the soft gap.
 func (n *Node) lags(shard uint64, level *quorumLevel) bool {
 	now := n.raft.Clock().Boot()
 	for _, r := range n.FullReplicas(shard) {
 		if r.Host == n.id {
 			continue
 		}
-		if !n.Alive(r.Host) {
+		if !n.Alive(r.Host) || n.raft.Standing(shard, r.Replica).Quarantined {
 			return true
 		}
 		report, ok := n.raft.Peers().Reported(r.Host, shard)

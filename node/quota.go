@@ -80,12 +80,12 @@ func (n *Node) queueBytes(v *catalog.View, queues ...catalog.Queue) (stored, cha
 
 // shardUsage returns the newest usage of a partition that this host has or was told.
 func (n *Node) shardUsage(v *catalog.View, shard uint64) (u queue.Usage) {
-	if r, ok := n.raft.Reader(shard); ok {
+	if r, ok := n.servingReader(shard); ok {
 		u = queue.UsageOf(r)
 	}
 	p, _ := v.Placement(shard)
 	for _, r := range p.Replicas {
-		if r.Birth == catalog.BirthWitness || r.HostID == n.id {
+		if r.Birth == catalog.BirthWitness || r.HostID == n.id || n.withholds(r.HostID, shard) {
 			continue
 		}
 		told, ok := n.raft.Peers().Reported(r.HostID, shard)

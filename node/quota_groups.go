@@ -91,7 +91,7 @@ func (n *Node) admitGroup(ctx context.Context, q catalog.Queue, p api.Partition,
 }
 
 func (n *Node) holdsGroup(shard uint64, name string) bool {
-	r, ok := n.raft.Reader(shard)
+	r, ok := n.servingReader(shard)
 	if ok {
 		_, ok = r.GroupByName(name)
 	}

@@ -32,6 +32,8 @@ func (n *Node) SnapshotQueue(ctx context.Context, name string) (api.SavedQueue, 
 		for _, r := range n.FullReplicas(shard) {
 			h, ok := v.Host(r.Host)
 			switch {
+			case ok && n.withholds(r.Host, shard) && n.Alive(r.Host):
+				p.WithheldAPIs = append(p.WithheldAPIs, h.ClientAddr)
 			case !ok || !n.Serves(r.Host, shard):
 			case r.Host == leader:
 				last = append(last, h.ClientAddr)
@@ -60,17 +62,21 @@ func (n *Node) SaveShard(ctx context.Context, name string, partition uint32, w i
 	if err != nil {
 		return err
 	}
-	state, ok := d.reader.(freezer)
+	return d.fence.or(n.streamState(ctx, d.shard, d.reader, fencedWriter{w, d.fence}))
+}
+
+func (n *Node) streamState(ctx context.Context, shard uint64, r queue.Reader, w io.Writer) error {
+	state, ok := r.(freezer)
 	if !ok {
-		return code.New(code.Internal, "the state of shard %d cannot be streamed", d.shard)
+		return code.New(code.Internal, "the state of shard %d cannot be streamed", shard)
 	}
 	z := state.Freeze()
 	defer func() { _ = z.Close() }()
 	if z.Meta.Applied == 0 { // its leader is about to give it its options
 		return &code.Error{Code: code.Unavailable, Effect: code.EffectNone, RetryAfterMs: 300}
 	}
-	err = new(swarm.Installer).Save(w, d.shard, uint64(z.Meta.Applied), z.Meta.FormatLevel, z.Each, ctx.Done())
-	n.raft.ReadFailed(d.shard, err)
+	err := new(swarm.Installer).Save(w, shard, uint64(z.Meta.Applied), z.Meta.FormatLevel, z.Each, ctx.Done())
+	n.raft.ReadFailed(shard, err)
 	return err
 }
 

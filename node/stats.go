@@ -47,6 +47,9 @@ type PartitionStats struct {
 	Counters    queue.Counters `json:"counters"`
 	Groups      []GroupStats   `json:"groups"`
 	FillRatio   float64        `json:"fill_ratio"` // publishes are refused at 1
+
+	// Withheld says that this host's replica is quarantined, or does not serve during a dispute. Here is then false.
+	Withheld bool `json:"withheld,omitempty"`
 }
 
 // GroupStats is one group; what is known at its home only is 0 elsewhere.
@@ -121,12 +124,12 @@ func (n *Node) queueStats(q catalog.Queue) QueueStats {
 			}
 			p.QuorumState = int(n.quorumAt(shard, host))
 		} else {
-			p.QuorumState = quorumElecting
+			p.QuorumState = int(n.quorumAt(shard, 0))
 		}
 		n.mu.RLock()
 		d := n.desks[shard]
 		n.mu.RUnlock()
-		if d != nil {
+		if p.Withheld = n.withholds(n.id, shard); d != nil && !p.Withheld {
 			n.fillPartition(&p, d)
 		}
 		out.Partitions = append(out.Partitions, p)
@@ -210,8 +213,8 @@ var (
 	descDesks  = prometheus.NewDesc("tierq_replicas", "Full replicas that run on this host.", nil, nil)
 	descQuorum = prometheus.NewDesc("tierq_quorum_state",
 		"State of the partition: 0 healthy, 1 soft (a full replica lags or is down), 2 read-only (publishes "+
-			"are refused), 3 electing (no leader). Only the leader's host shows 1 and 2. No host shows 4 "+
-			"(quarantined).", []string{"queue", "partition"}, nil)
+			"are refused), 3 electing (no leader), 4 quarantined (no sound full replica can serve). Only the "+
+			"leader's host shows 1 and 2.", []string{"queue", "partition"}, nil)
 	descTerm = prometheus.NewDesc("tierq_leader_epoch",
 		"Raft term of the partition's leader, which rises with each election; 0 while this host knows no "+
 			"leader.", []string{"queue", "partition"}, nil)
@@ -288,6 +291,8 @@ func (c collector) Describe(ch chan<- *prometheus.Desc) {
 	}
 	ch <- descDeadTotal
 	ch <- descFill
+	ch <- descQuarantined
+	ch <- descUndecided
 }
 
 // Collect implements prometheus.Collector.
@@ -298,7 +303,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	gauge(descUptime, nowSince(n))
 	n.mu.RLock()
-	gauge(descDesks, float64(len(n.desks)))
+	replicas := len(n.desks)
 	n.mu.RUnlock()
 	for use, ends := range n.certEnds() {
 		gauge(descCert, time.Until(ends).Seconds(), use)
@@ -320,7 +325,8 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	for _, q := range n.view().AllQueues() {
 		name := statsName(q)
 		for _, p := range n.queueStats(q).Partitions {
-			if !p.Here {
+			n.collectStanding(ch, name, &p)
+			if !p.Here && !p.Withheld {
 				continue
 			}
 			part := itoa(uint64(p.Partition))
@@ -328,6 +334,12 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 			gauge(descTerm, float64(p.Term), name, part)
 			if p.LeaderHost == n.id {
 				gauge(descCopies, float64(p.DataCopies), name, part)
+			}
+			if p.Withheld {
+				if _, runs := n.raft.Reader(p.Shard); runs {
+					replicas++
+				}
+				continue
 			}
 			gauge(descLast, float64(p.Last), name, part)
 			gauge(descStored, float64(p.Counters.Messages), name, part)
@@ -350,4 +362,5 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 			}
 		}
 	}
+	gauge(descDesks, float64(replicas))
 }

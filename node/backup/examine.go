@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"io"
+	"slices"
 )
 
 // Examined is what reading one replica whole found.
@@ -13,6 +14,11 @@ type Examined struct {
 	Err       error     // why it could not be read to its end, or what is wrong with a record
 }
 
+// examiner is a Source that also reads quarantined and disputed replicas; *client.Client is one.
+type examiner interface {
+	ExamineShard(ctx context.Context, addr, queue string, partition uint32, w io.Writer) error
+}
+
 // Examine reads every full replica of a queue that is there, each at one index, and checks every record by itself. Nothing is kept. It
 // fails when the queue cannot be found; what is wrong with a replica is in its own result.
 func Examine(ctx context.Context, from Source, name string, progress Progress) ([]Examined, error) {
@@ -20,11 +26,15 @@ func Examine(ctx context.Context, from Source, name string, progress Progress) (
 	if err != nil {
 		return nil, err
 	}
+	read := from.SaveShard
+	if e, ok := from.(examiner); ok {
+		read = e.ExamineShard
+	}
 	var all []Examined
 	for number, p := range r.Partitions {
-		for _, addr := range p.Apis {
+		for _, addr := range slices.Concat(p.Apis, p.WithheldApis) {
 			t := newTee(io.Discard, meterOf(progress, name, number, 0))
-			sourceErr := from.SaveShard(ctx, addr, name, uint32(number), t)
+			sourceErr := read(ctx, addr, name, uint32(number), t)
 			out, err := t.end(sourceErr)
 			all = append(all, Examined{Partition: number, API: addr, Found: out, Err: err})
 		}

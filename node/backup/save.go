@@ -208,6 +208,9 @@ func (s *saving) queue(ctx context.Context, from Source, tenant, name string) (Q
 func (s *saving) partition(
 	ctx context.Context, from Source, q *Queue, number int, p *tierqv1.SnapshotPartition,
 ) (out Partition, err error) {
+	if len(p.Apis) == 0 && len(p.WithheldApis) > 0 {
+		return out, code.New(code.Divergent, "only quarantined replicas answer: start the host of a sound replica")
+	}
 	if len(p.Apis) == 0 {
 		return out, code.New(code.Unavailable, "no host with a full replica answers")
 	}

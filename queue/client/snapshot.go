@@ -84,7 +84,16 @@ func (c *Client) AbortRestore(ctx context.Context, req *tierqv1.AbortRestoreRequ
 // SaveShard writes a partition's state to w as one host streams it, and returns when the host has ended the stream. It makes one
 // attempt at one address; what w got after an error is of no use.
 func (c *Client) SaveShard(ctx context.Context, addr, queue string, partition uint32, w io.Writer) error {
-	stream, err := c.apisOf(normalAddr(addr)).snapshot().SaveShard(ctx, connect.NewRequest(&tierqv1.SaveShardRequest{Queue: queue, Partition: partition}))
+	return c.streamShard(ctx, addr, &tierqv1.SaveShardRequest{Queue: queue, Partition: partition}, w)
+}
+
+// ExamineShard is SaveShard for a diagnosis: it also reads a quarantined or disputed replica. The result is no backup.
+func (c *Client) ExamineShard(ctx context.Context, addr, queue string, partition uint32, w io.Writer) error {
+	return c.streamShard(ctx, addr, &tierqv1.SaveShardRequest{Queue: queue, Partition: partition, Examine: true}, w)
+}
+
+func (c *Client) streamShard(ctx context.Context, addr string, req *tierqv1.SaveShardRequest, w io.Writer) error {
+	stream, err := c.apisOf(normalAddr(addr)).snapshot().SaveShard(ctx, connect.NewRequest(req))
 	if err != nil {
 		return saveFailed(err, addr)
 	}
