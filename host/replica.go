@@ -42,6 +42,7 @@ func (h *RaftHost) startReplica(p catalog.Placement, r catalog.Replica) error {
 		session: h.nodeHost.GetNoOPSession(p.Shard),
 	}
 	run.hasWitness.Store(needsReports(p))
+	run.restraint.withheld.Store(h.isolation.of(p.Shard).of(r.ID).Quarantined)
 	if err := h.recall(run); err != nil {
 		return errors.Join(err, h.journal.record(key, stepUp, 0))
 	}
