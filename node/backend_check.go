@@ -123,7 +123,7 @@ func protoRound(r swarm.Report) *tierqv1.CheckRound {
 		}
 		out.Replicas = append(out.Replicas, &tierqv1.CheckedReplica{
 			ReplicaId: p.Replica, Host: p.Host, Outcome: string(p.Outcome), Reason: protoText(p.Reason), Heal: p.Heal,
-			Digest: p.Root, Keys: p.Keys, ReadBytes: p.ReadBytes, SizeBytes: p.SizeBytes,
+			Root: p.Root, Keys: p.Keys, ReadBytes: p.ReadBytes, SizeBytes: p.SizeBytes,
 		})
 	}
 	return out

@@ -26,7 +26,7 @@ type doctor struct {
 	hosts      []*tierqv1.Host
 	wholeFleet bool          // the queues of all tenants are examined
 	prefix     string        // goes before each subject: the tenant whose queues are being examined
-	waited     time.Duration // for queues that stand still
+	waited     time.Duration // for shards that stand still
 }
 
 type finding struct{ check, result, subject, detail string }
@@ -208,13 +208,14 @@ func (a *app) examineOne(
 		return 0, err
 	}
 	q := &tierqv1.Queue{Name: name, Id: located.Id, Partitions: located.Partitions}
-	reading, done := d.patienceFor(ctx, q)
+	stalled := slices.ContainsFunc(q.Partitions, d.standsStill)
+	reading, done := d.patience(ctx, stalled)
 	described, gs, unread := a.describeWhole(reading, c, name)
 	done()
 	switch {
 	case unread == nil:
 		q = described
-	case hasCode(unread, code.UnknownQueue) || !slices.ContainsFunc(q.Partitions, standsStill):
+	case hasCode(unread, code.UnknownQueue) || !stalled:
 		return 0, unread
 	default:
 		d.check("groups", name, false, resultFail, "not examined, because a partition stands still")
@@ -230,7 +231,7 @@ func (a *app) examineOne(
 	for _, p := range q.Partitions {
 		t := target{a.auth.tenant, name, p.Number}
 		st := d.examineStanding(ctx, c, t)
-		if unread == nil || !standsStill(p) {
+		if unread == nil || !d.standsStill(p) {
 			d.examineDigests(ctx, c, t, st.GetLast())
 		}
 	}

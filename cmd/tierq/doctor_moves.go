@@ -12,7 +12,7 @@ func (d *doctor) examineMoves(moves []*tierqv1.ReplicaMove) {
 	wrong := 0
 	for _, m := range moves {
 		switch m.Why {
-		case "lost", "damaged", "rebuild", "silent":
+		case "lost", "damaged", "quarantined", "rebuild", "silent":
 		default:
 			if m.Step != "blocked" {
 				continue
@@ -36,7 +36,7 @@ func moveSubject(m *tierqv1.ReplicaMove) string {
 func moveText(m *tierqv1.ReplicaMove) string {
 	what := fmt.Sprintf("the replica on host %d", m.FromHost)
 	switch m.Why {
-	case "lost", "damaged", "silent":
+	case "lost", "damaged", "quarantined", "silent":
 		what += " is " + m.Why
 	case "draining":
 		what += " is to leave its host"

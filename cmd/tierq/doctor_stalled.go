@@ -8,18 +8,22 @@ import (
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
-// electionGrace is how long the doctor waits in all for queues that stand still. An election ends sooner.
+// electionGrace is how long the doctor waits in all for shards that stand still. An election ends sooner.
 const electionGrace = 5 * time.Second
 
 // standsStill reports whether reads of a partition's groups would wait.
-func standsStill(p *tierqv1.Partition) bool {
+func (d *doctor) standsStill(p *tierqv1.Partition) bool {
 	state := quorumName(p.QuorumState)
-	return p.LeaderHost == 0 || state == "electing" || state == "quarantined"
+	return p.LeaderHost == 0 || isSilent(d.hosts, p.LeaderHost) || state == "electing" || state == "quarantined"
 }
 
-// patienceFor bounds the reads of a queue that stands still, so that the other queues are examined too.
-func (d *doctor) patienceFor(ctx context.Context, q *tierqv1.Queue) (context.Context, context.CancelFunc) {
-	if !slices.ContainsFunc(q.Partitions, standsStill) {
+func isSilent(hosts []*tierqv1.Host, id uint64) bool {
+	return slices.ContainsFunc(hosts, func(h *tierqv1.Host) bool { return h.Id == id && !h.Alive })
+}
+
+// patience bounds the reads of a shard that stands still, so that the other shards are examined too.
+func (d *doctor) patience(ctx context.Context, stalled bool) (context.Context, context.CancelFunc) {
+	if !stalled {
 		return context.WithCancel(ctx)
 	}
 	began, grace := time.Now(), electionGrace-d.waited

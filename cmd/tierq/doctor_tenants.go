@@ -26,7 +26,9 @@ func (a *app) examineWhole(ctx context.Context, c *client.Client, d *doctor, all
 		d.examineClocks(l.Hosts)
 	}
 	own := cmp.Or(a.auth.tenant, st.Tenant)
-	tenants, err := c.ListTenants(ctx)
+	listing, done := d.patience(ctx, st.CatalogLeaderHost == 0 || isSilent(st.Hosts, st.CatalogLeaderHost))
+	tenants, err := c.ListTenants(listing)
+	done()
 	d.examineTenants(tenants)
 	switch {
 	case hasCode(err, code.NotPermitted):

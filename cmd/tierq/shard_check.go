@@ -39,26 +39,26 @@ func shardCheck(a *app) *cobra.Command {
 
 // checkAll prints the rounds that have ended, even if a later round fails.
 func (a *app) checkAll(ctx context.Context, c *client.Client, targets []target) (failed error) {
-	rows := newTable("PARTITION", "SHARD", "INDEX", "VERDICT", "REPLICA", "HOST", "OUTCOME", "KEYS", "DIGEST", "REASON")
+	rows := newTable("PARTITION", "SHARD", "INDEX", "VERDICT", "REPLICA", "HOST", "OUTCOME", "KEYS", "ROOT", "REASON")
 	var findings []string
 	for _, t := range targets {
 		round, err := c.CheckShard(ctx, t.queue, t.partition, a.checkProgress(t))
-		if err != nil && ctx.Err() != nil {
-			findings = append(findings, fmt.Sprintf("%s: no verdict yet, and a begun round goes on: see %s later",
-				t, t.command("digest")))
-			break
-		}
 		if hasCode(err, code.NoLeader) { // The other partitions may have leaders.
 			findings = append(findings, fmt.Sprintf("%s: not compared, because the partition has no leader: "+
 				"run `tierq doctor`", t))
 			continue
+		}
+		if err != nil && ctx.Err() != nil {
+			findings = append(findings, fmt.Sprintf("%s: the wait has ended without a verdict, and a begun round "+
+				"goes on: see %s later", t, t.command("digest")))
+			break
 		}
 		if failed = err; err != nil {
 			break
 		}
 		for _, r := range round.Replicas {
 			rows.add(t.partition, round.Shard, round.Index, round.Verdict, r.ReplicaId, r.Host, r.Outcome, r.Keys,
-				a.shortDigest(r.Digest), r.Reason)
+				a.shortRoot(r.Root), r.Reason)
 		}
 		if round.Verdict != verdictEqual {
 			findings = append(findings, fmt.Sprintf("%s: %s", t, t.roundAdvice(round)))
@@ -78,12 +78,12 @@ func (a *app) checkAll(ctx context.Context, c *client.Client, targets []target) 
 	return failed
 }
 
-// shortDigest keeps a table narrow. JSON has the whole digest.
-func (a *app) shortDigest(digest string) string {
+// shortRoot keeps a table narrow. JSON has the whole root.
+func (a *app) shortRoot(root string) string {
 	if a.json {
-		return digest
+		return root
 	}
-	return digest[:min(len(digest), 16)]
+	return root[:min(len(root), 16)]
 }
 
 // roundAdvice explains a verdict other than equal, and says what to type.

@@ -24,9 +24,10 @@ import (
 // release does.
 type checkShell struct {
 	*shell
-	addr   string
-	status *tierqv1.CheckStatusResponse
-	diff   *tierqv1.ShardDiffResponse
+	addr      string
+	status    *tierqv1.CheckStatusResponse
+	statusErr error
+	diff      *tierqv1.ShardDiffResponse
 
 	mu sync.Mutex
 	// rounds are the answers to AwaitCheck, in order; nil is a lost round.
@@ -84,7 +85,7 @@ func (s *checkShell) AwaitCheck(context.Context,
 
 func (s *checkShell) CheckStatus(context.Context,
 	*connect.Request[tierqv1.CheckStatusRequest]) (*connect.Response[tierqv1.CheckStatusResponse], error) {
-	return connect.NewResponse(s.status), nil
+	return connect.NewResponse(s.status), s.statusErr
 }
 
 func (s *checkShell) ShardDiff(context.Context,
@@ -147,7 +148,7 @@ func TestShardCheckBeginsAgain(t *testing.T) {
 	s := (&checkShell{rounds: []*tierqv1.CheckRound{reading, nil, doneRound("equal", "equal")}}).start(t, "2")
 	out, errs := s.exits(exitOK, "shard check q/1 --json")
 	require.JSONEq(t, `[{"partition":1,"shard":2,"index":7,"verdict":"equal","replica":1,"host":1,"outcome":"equal",
-		"keys":3,"digest":"","reason":""}]`, out)
+		"keys":3,"root":"","reason":""}]`, out)
 	require.Contains(t, errs, "host 1 1.0 of 4.0 MiB")
 	require.Contains(t, errs, "another round has begun")
 	require.Equal(t, []uint32{1, 1}, s.begun)
@@ -164,6 +165,15 @@ func TestShardCheckPassesOverOlderHosts(t *testing.T) {
 		require.Contains(t, errs, "runs an older version")
 	}
 	s.ok("shard", "check", "q", "--addr", strings.Join(append(s.fleet.Addrs(), s.addr), ","))
+}
+
+// A host of the first release demands an operator for every call that it does not know.
+func TestAnAdminAtAnOlderHost(t *testing.T) {
+	refusal := code.New(code.NotPermitted, "the token lacks the role for this: operator")
+	s := (&checkShell{statusErr: clienttest.Refusal(refusal)}).start(t, "1")
+	s.exits(exitOK, "shard digest q")
+	out, _ := s.exits(exitOK, "doctor q")
+	require.NotContains(t, out, "standing")
 }
 
 func TestShardCommandsRefuseBadUse(t *testing.T) {

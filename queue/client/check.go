@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -98,8 +99,7 @@ func callCheck[Req, Res any](ctx context.Context, c *Client, h how,
 	}
 	for older := map[string]bool{}; ; older[addr] = true {
 		res, err := call(ctx, c, h, at, req)
-		e, ok := errors.AsType[*code.Error](err)
-		if !ok || connect.CodeOf(e.Cause) != connect.CodeUnimplemented || e.Effect != code.EffectNone {
+		if !lacksCall(req, err) {
 			return res, err
 		}
 		if older[addr] {
@@ -108,4 +108,20 @@ func callCheck[Req, Res any](ctx context.Context, c *Client, h how,
 		}
 		c.router.moveOn(addr)
 	}
+}
+
+// lacksCall reports whether an error says that the host does not know the call of req.
+func lacksCall(req any, err error) bool {
+	e, ok := errors.AsType[*code.Error](err)
+	if !ok || e.Effect != code.EffectNone {
+		return false
+	}
+	switch req.(type) {
+	case *tierqv1.CheckStatusRequest, *tierqv1.ShardDiffRequest:
+		// These calls take an admin, but a host demands an operator for every call that it does not know.
+		if e.Code == code.NotPermitted && strings.HasSuffix(e.Text, ": operator") {
+			return true
+		}
+	}
+	return connect.CodeOf(e.Cause) == connect.CodeUnimplemented
 }

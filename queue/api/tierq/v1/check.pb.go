@@ -135,12 +135,12 @@ type CheckedReplica struct {
 	Reason  string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The fleet rebuilds this wrong replica unasked.
 	Heal bool `protobuf:"varint,5,opt,name=heal,proto3" json:"heal,omitempty"`
-	// Hex; empty if the replica gave none.
-	Digest string `protobuf:"bytes,6,opt,name=digest,proto3" json:"digest,omitempty"`
-	Keys   uint64 `protobuf:"varint,7,opt,name=keys,proto3" json:"keys,omitempty"`
+	// The Merkle root in hex, which is another hash than ShardDigest's; empty if the replica gave none.
+	Root string `protobuf:"bytes,6,opt,name=root,proto3" json:"root,omitempty"`
+	Keys uint64 `protobuf:"varint,7,opt,name=keys,proto3" json:"keys,omitempty"`
 	// Phase inspect reads the state again, so read_bytes can pass size_bytes.
 	ReadBytes uint64 `protobuf:"varint,8,opt,name=read_bytes,json=readBytes,proto3" json:"read_bytes,omitempty"`
-	// An estimate until digest is set.
+	// An estimate until root is set.
 	SizeBytes     uint64 `protobuf:"varint,9,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -211,9 +211,9 @@ func (x *CheckedReplica) GetHeal() bool {
 	return false
 }
 
-func (x *CheckedReplica) GetDigest() string {
+func (x *CheckedReplica) GetRoot() string {
 	if x != nil {
-		return x.Digest
+		return x.Root
 	}
 	return ""
 }
@@ -1103,15 +1103,15 @@ const file_tierq_v1_check_proto_rawDesc = "" +
 	"\x05phase\x18\x05 \x01(\tR\x05phase\x12\x18\n" +
 	"\averdict\x18\x06 \x01(\tR\averdict\x12!\n" +
 	"\fserving_host\x18\a \x01(\x04R\vservingHost\x124\n" +
-	"\breplicas\x18\b \x03(\v2\x18.tierq.v1.CheckedReplicaR\breplicas\"\xf3\x01\n" +
+	"\breplicas\x18\b \x03(\v2\x18.tierq.v1.CheckedReplicaR\breplicas\"\xef\x01\n" +
 	"\x0eCheckedReplica\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\x04R\treplicaId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\x04R\x04host\x12\x18\n" +
 	"\aoutcome\x18\x03 \x01(\tR\aoutcome\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x12\n" +
-	"\x04heal\x18\x05 \x01(\bR\x04heal\x12\x16\n" +
-	"\x06digest\x18\x06 \x01(\tR\x06digest\x12\x12\n" +
+	"\x04heal\x18\x05 \x01(\bR\x04heal\x12\x12\n" +
+	"\x04root\x18\x06 \x01(\tR\x04root\x12\x12\n" +
 	"\x04keys\x18\a \x01(\x04R\x04keys\x12\x1d\n" +
 	"\n" +
 	"read_bytes\x18\b \x01(\x04R\treadBytes\x12\x1d\n" +
