@@ -24,6 +24,8 @@ func testAlerts(f *adminFleet) {
 		// Only there when something is wrong, or with TLS.
 		"tierq_outbox_parked_seconds":      {"queue", "partition", "group", "code"},
 		"tierq_queue_growing_seconds":      {"queue", "phase"},
+		"tierq_replica_quarantined":        {"queue", "partition"},
+		"tierq_divergent_undecided":        {"queue", "partition"},
 		"tierq_refusals_total":             {"code"},
 		"tierq_certificate_expiry_seconds": {"use"},
 	}

@@ -158,6 +158,7 @@ func TestRulesOnARealFleet(t *testing.T) {
 	}
 	t.Run("traffic", r.evaluate)
 	t.Run("restart of a follower", func(t *testing.T) { testRestartRaisesNothing(t, quiet) })
+	t.Run("rounds without a finding", func(t *testing.T) { testQuietRoundsRaiseNothing(t, quiet) })
 	t.Run("faults", func(t *testing.T) { testFaultsRaiseAlerts(t, quiet) })
 }
 
@@ -244,6 +245,16 @@ func testRestartRaisesNothing(t *testing.T, quiet map[string]string) {
 	r.evaluate(t)
 }
 
+func testQuietRoundsRaiseNothing(t *testing.T, quiet map[string]string) {
+	r := &recording{scrapes: []map[string]string{maps.Clone(quiet)}}
+	r.hold(8, func(values map[string]string, minute int) {
+		require.Positive(t, setSeries(values, `^tierq_check_.*"(equal|not_compared|sound)"`, minute))
+	})
+	r.expectAlert("TierQReplicasDiffered", false)
+	r.expectAlert("TierQScrubFailed", false)
+	r.evaluate(t)
+}
+
 // testFaultsRaiseAlerts covers the other rules. It writes into a real scrape the values that a fault would give.
 func testFaultsRaiseAlerts(t *testing.T, quiet map[string]string) {
 	faults := []struct {
@@ -255,6 +266,13 @@ func testFaultsRaiseAlerts(t *testing.T, quiet map[string]string) {
 		{alert: "TierQReadOnly", series: `tierq_quorum_state`, bad: 2},
 		{alert: "TierQQuorumSoft", series: `tierq_quorum_state`, bad: 1},
 		{alert: "TierQQuarantined", series: `tierq_quorum_state`, bad: 4},
+		{alert: "TierQQuarantined", series: `tierq_replica_quarantined`, bad: 1, absent: true},
+		{alert: "TierQUndecided", series: `tierq_divergent_undecided`, bad: 1, absent: true},
+		// One finding, which was healed before any scrape saw a gauge.
+		{alert: "TierQReplicasDiffered", series: `tierq_check_rounds_total.*"divergent"`, bad: 1},
+		{alert: "TierQScrubFailed", series: `tierq_check_scrubs_total.*"damaged"`, bad: 1},
+		{alert: "TierQReplicasFlawed", series: `tierq_check_flawed_replicas`, bad: 1},
+		{alert: "TierQCheckOverdue", series: `tierq_check_overdue_replicas`, bad: 1},
 		{alert: "TierQOneDataCopy", series: `tierq_data_copies`, good: 2, bad: 1},
 		{alert: "TierQReplicaDamaged", series: `tierq_replicas_damaged`, bad: 1},
 		{alert: "TierQLeaderChanged", series: `tierq_leader_epoch`, good: 2, bad: 3},

@@ -33,10 +33,42 @@ groups:
           summary: "Queue {{ $labels.queue }}, partition {{ $labels.partition }}: new messages are on one disk only."
           runbook_url: docs/operate/runbook.md#rb-1
       - alert: TierQQuarantined
-        expr: count by (queue, partition) (tierq_quorum_state == 4) > 0
+        expr: count by (queue, partition) (tierq_replica_quarantined == 1 or tierq_quorum_state == 4) > 0
         labels: {severity: page}
         annotations:
           summary: "A replica of partition {{ $labels.partition }} of queue {{ $labels.queue }} differs from the others, and is isolated."
+          runbook_url: docs/operate/runbook.md#rb-2
+      - alert: TierQUndecided
+        expr: count by (queue, partition) (tierq_divergent_undecided == 1) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "The replicas of {{ $labels.queue }}/{{ $labels.partition }} differ: an operator must choose a side."
+          runbook_url: docs/operate/runbook.md#rb-2
+      # A quarantine can begin and end between two scrapes, so this rule reads a counter.
+      - alert: TierQReplicasDiffered
+        expr: sum by (instance) (increase(tierq_check_rounds_total{verdict=~"divergent.*"}[1h])) > 0
+        labels: {severity: warn}
+        annotations:
+          summary: "{{ $labels.instance }} found differing replicas within the last hour: see `tierq events`."
+          runbook_url: docs/operate/runbook.md#rb-2
+      - alert: TierQReplicasFlawed
+        expr: sum by (instance) (tierq_check_flawed_replicas) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $value }} partitions on {{ $labels.instance }} have the same bad record in all replicas."
+          runbook_url: docs/operate/runbook.md#rb-2
+      - alert: TierQCheckOverdue
+        expr: sum by (instance) (tierq_check_overdue_replicas) > 0
+        for: 5m
+        labels: {severity: warn}
+        annotations:
+          summary: "{{ $value }} replicas of {{ $labels.instance }} have waited three intervals for a comparison."
+          runbook_url: docs/operate/runbook.md#rb-2
+      - alert: TierQScrubFailed
+        expr: sum by (instance) (increase(tierq_check_scrubs_total{result=~"damaged|failed"}[1h])) > 0
+        labels: {severity: warn}
+        annotations:
+          summary: "A scrub of {{ $labels.instance }} found damage, or could not read, within the last hour."
           runbook_url: docs/operate/runbook.md#rb-2
       - alert: TierQReplicaDamaged
         expr: sum by (instance) (tierq_replicas_damaged) > 0

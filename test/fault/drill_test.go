@@ -44,6 +44,7 @@ const (
 	long   drillKind = iota // has hosts of its own, under -drills
 	shared                  // breaks and mends one fleet of two full hosts and a witness, with others of its kind, under -drills
 	quick                   // the same, in every run
+	forged                  // has hosts of its own, in every run: TestFaultWrongReplica
 )
 
 // drills are all of them.
@@ -60,6 +61,8 @@ var drills = []drill{
 	{"RB-17", []string{"look", "accept", "over"}, drillClock, shared, ""},
 	{"RB-1", []string{"look", "over"}, drillReadOnly, long, "no-outcome"},
 	{"RB-2", []string{"look", "verify", "replace", "over"}, drillDivergent, long, ""},
+	{"RB-2", []string{"look", "check", "rebuild", "over"}, drillUndecided, forged, "undecided"},
+	{"RB-2", []string{"check", "over"}, drillOutvoted, forged, "outvoted"},
 	{"RB-5", []string{"look", "purge", "over"}, drillDiskLow, long, ""},
 	{"RB-6", []string{"look", "replace", "over"}, drillWitnessLost, long, "replaced"},
 	{"RB-7", []string{"save", "verify", "start", "restore", "over"}, drillBothLost, long, ""},
@@ -77,7 +80,7 @@ func TestFaultDrill(t *testing.T) {
 	newRand(t)
 	var f *fleet
 	for _, d := range drills {
-		if d.kind == long {
+		if d.kind == long || d.kind == forged {
 			continue
 		}
 		if d.kind == quick || *drillsFlag {
@@ -122,8 +125,9 @@ func (f *fleet) drill(t *testing.T, d drill) {
 	s := sections[slices.IndexFunc(sections, func(s *section) bool { return s.id == d.section })]
 	name := strings.TrimSuffix(d.section+"-"+d.name, "-")
 	t.Run(name, func(t *testing.T) {
-		r := &drilling{t: t, name: name, section: s, ran: map[string]bool{}, vars: map[string]string{}, bin: t.TempDir(), began: time.Now()}
+		r := &drilling{t: t, name: name, section: s, ran: map[string]bool{}, vars: map[string]string{}, bin: t.TempDir()}
 		require.NoError(t, os.Symlink(tierq(t), filepath.Join(r.bin, "tierq")))
+		r.began = time.Now()
 		fmt.Fprintf(&r.text, "%s %s\n\n", s.id, s.title)
 		defer r.store()
 		if f != nil {

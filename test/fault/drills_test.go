@@ -101,6 +101,7 @@ func drillDivergent(d *drilling) {
 	wrong := d.f.other(leader)
 	q, err := d.f.describe("rb-2")
 	require.NoError(d.t, err)
+	d.proveEqual()
 	wrong.stop()
 	damage(d.t, wrong, q.Partitions[0].Shard)
 	wrong.restart()
@@ -115,6 +116,9 @@ func drillDivergent(d *drilling) {
 	wrong.gone = true
 	d.use(d.f)
 	d.do("over")
+	d.f.awaitTwoCopies("rb-2")
+	d.show("tierq shard digest $QUEUE --wait", 0)
+	d.show("tierq shard verify $QUEUE", 0)
 	l.consumeAll(d.f)
 }
 
