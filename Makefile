@@ -83,7 +83,7 @@ WITH_RELEASE = release=$$(mktemp -d) && trap 'rm -rf "$$release"' EXIT && GO=$(G
 
 .PHONY: compat-upgrade
 compat-upgrade: ## upgrade a fleet of the release host by host while it is used (needs git history)
-	$(WITH_RELEASE) && $(GO) test -count=1 -tags upgrade -run TestUpgrade -v ./test/fault -args -release="$$release/tierq"
+	$(WITH_RELEASE) && $(GO) test -count=1 -timeout=30m -tags upgrade -run TestUpgrade -v ./test/fault -args -release="$$release/tierq"
 
 .PHONY: compat-record
 compat-record: ## write the records in test/compat/testdata anew from the release (needs git history)

@@ -1,0 +1,167 @@
+//go:build upgrade
+
+package fault
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+)
+
+// TestUpgradeRaisesNoFalseAlarm compares replicas while one host runs the release, as follower and as leader. That host
+// is not compared. After its upgrade a round comes unasked, and finds that the release has computed the same state.
+func TestUpgradeRaisesNoFalseAlarm(t *testing.T) {
+	for witnesses := range 2 {
+		t.Run(fmt.Sprintf("%d full and %d witnesses", 3-witnesses, witnesses), func(t *testing.T) {
+			m := startMixed(t, 3-witnesses, witnesses)
+			m.loadQueue("busy")
+			m.createQueue(m.c, "varied", nil)
+			m.createGroup(m.c, &tierqv1.CreateGroupRequest{Queue: "varied", Name: "g"})
+			m.queues = append(m.queues, "varied")
+			for _, leader := range []*host{m.old, m.other(m.old)} {
+				for _, name := range m.queues {
+					m.vary()
+					m.requireLeftOut(m.checkUnder(leader, name))
+				}
+			}
+			if witnesses == 0 { // a scheduled round needs two hosts that can compare
+				m.requireLeftOut(m.awaitRound("busy", "not_compared", time.Now()))
+			}
+
+			// With a long interval, only the new version can be the reason for the next round.
+			for _, h := range m.full()[1:] {
+				m.setInterval(h, "24h")
+				m.swap(h, tierq(t))
+			}
+			upgraded := time.Now()
+			m.swap(m.old, tierq(t))
+			for _, name := range m.queues {
+				require.Len(t, m.awaitRound(name, "equal", upgraded).Replicas, len(m.full()))
+			}
+			m.finish()
+			for _, h := range m.hosts {
+				log, err := os.ReadFile(h.log)
+				require.NoError(t, err)
+				for _, event := range []string{"s-differ", "s-flawed", "-quarantined", "-damaged", "-stuck"} {
+					require.Zero(t, strings.Count(string(log), `"event":"replica`+event), "host %d: %s", h.id, event)
+				}
+			}
+		})
+	}
+}
+
+// mixed is a fleet whose first host runs the release. Its hosts also differ in processors, time zone and locale.
+type mixed struct {
+	*upgrade
+	old *host
+	c   *client.Client
+}
+
+func startMixed(t *testing.T, full, witnesses int) mixed {
+	require.NotEmpty(t, *releaseFlag, "run `make compat-upgrade`")
+	m := mixed{upgrade: &upgrade{fleet: layFleet(t, full, witnesses), books: map[string]*account{}}}
+	m.old = m.hosts[0]
+	m.old.program = *releaseFlag
+	for _, h := range m.full()[1:] {
+		m.setInterval(h, "2s")
+	}
+	for i, place := range []string{"TZ=UTC LANG=C", "TZ=Asia/Kathmandu LANG=tr_TR", "TZ=America/Lima LANG=de_DE"} {
+		m.hosts[i].within = strings.Fields(fmt.Sprintf("env GOMAXPROCS=%d %s", 1<<i, place))
+		m.hosts[i].start()
+	}
+	m.awaitReady()
+	m.c = m.client(client.Options{})
+	return m
+}
+
+func (m mixed) setInterval(h *host, interval string) {
+	config := m.yaml(h) + "anti_entropy: {scrub_interval: 3s, interval: " + interval + "}\n"
+	require.NoError(m.t, os.WriteFile(h.config, []byte(config), 0o600))
+}
+
+// vary gives the queue "varied" delays, times to live, duplicates, a purge, retries, dead letters and open leases.
+func (m mixed) vary() {
+	ctx := m.t.Context()
+	done := func(_ any, err error) { m.t.Helper(); require.NoError(m.t, err) }
+	messages := make([]client.Message, 200)
+	for i := range messages {
+		messages[i] = []client.Message{
+			{}, {Delay: time.Second}, {Delay: time.Hour}, {TTL: time.Second}, {DedupID: []byte{byte(i % 50)}},
+		}[i%5]
+		messages[i].Body = fmt.Append(nil, i)
+	}
+	published, err := m.c.Publish(ctx, "varied", messages...)
+	require.NoError(m.t, err)
+	m.oldCommand("queue", "purge", "varied", "--to", fmt.Sprint(published[0].Address/2+1))
+	done(m.c.RedriveSelected(ctx, &tierqv1.RedriveDeadLettersRequest{Queue: "varied", Group: "g"}))
+	got, err := m.c.Receive(ctx, "varied", "g", client.ReceiveOptions{Max: 40, Wait: 20 * time.Second})
+	require.NoError(m.t, err)
+	require.NotEmpty(m.t, got)
+	for i, d := range got {
+		switch i % 4 {
+		case 0:
+			done(m.c.Reject(ctx, "varied", "g", "bad", d.Receipt))
+		case 1:
+			done(m.c.Nack(ctx, "varied", "g", time.Minute, "later", d.Receipt))
+		case 2:
+			done(m.c.Ack(ctx, "varied", "g", d.Receipt))
+		}
+	}
+}
+
+// checkUnder returns a round during which a given host led. The fleet moves the lead back by itself.
+func (m mixed) checkUnder(leader *host, queue string) (r *tierqv1.CheckRound) {
+	q, err := m.describe(queue)
+	require.NoError(m.t, err)
+	eventually(m.t, readyWithin, fmt.Sprintf("a round of %s while host %d leads", queue, leader.id), func() error {
+		if err := m.c.MoveLeader(m.t.Context(), q.Partitions[0].Shard, leader.id); err != nil {
+			return err
+		}
+		r, err = m.c.CheckShard(m.t.Context(), queue, 0, nil)
+		require.NoError(m.t, err)
+		if m.leaderHost(queue) != leader {
+			return errNotYet
+		}
+		return nil
+	})
+	return r
+}
+
+func (m mixed) requireLeftOut(r *tierqv1.CheckRound) {
+	require.Equal(m.t, "not_compared", r.Verdict, "%v", r)
+	require.Len(m.t, r.Replicas, len(m.full()))
+	for _, row := range r.Replicas {
+		require.Equal(m.t, row.Host == m.old.id, row.Digest == "", "%v", r)
+		if row.Host == m.old.id {
+			require.Equal(m.t, "not_compared", row.Outcome)
+			require.Contains(m.t, row.Reason, "older version")
+		} else if len(r.Replicas) == 3 {
+			require.Equal(m.t, "equal", row.Outcome, "%v", r)
+		}
+	}
+}
+
+// awaitRound waits for a round that nobody asked for. The lead is kept from the release, which schedules no rounds.
+func (m mixed) awaitRound(queue, verdict string, after time.Time) (r *tierqv1.CheckRound) {
+	eventually(m.t, 3*readyWithin, "a scheduled round of "+queue+" is "+verdict, func() error {
+		status, err := m.c.CheckStatus(m.t.Context(), queue, 0)
+		if err != nil {
+			return err
+		}
+		if r = status.Last; r.GetVerdict() == verdict && r.BeganUnixMs > uint64(after.UnixMilli()) {
+			return nil
+		}
+		if m.leaderHost(queue).program == *releaseFlag {
+			_ = m.c.MoveLeader(m.t.Context(), status.Shard, m.other(m.old).id)
+		}
+		return fmt.Errorf("the last round is %v", r)
+	})
+	return r
+}
