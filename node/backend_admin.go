@@ -198,7 +198,8 @@ func (n *Node) awaitOptions(ctx context.Context, q catalog.Queue) {
 		n.mu.RLock()
 		d := n.desks[shard]
 		n.mu.RUnlock()
-		for d != nil && !d.fence.isClosed() && !sameOptions(withPartition(d.reader.Meta().Options, 0), withPartition(q.Options, 0)) {
+		for d != nil && !d.fence.isClosed() &&
+			!sameOptions(withPartition(d.reader.Meta().Options, 0), withPartition(q.Options, 0)) {
 			select {
 			case <-ctx.Done():
 				return

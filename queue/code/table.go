@@ -61,7 +61,8 @@ var table = []Info{
 	{StaleLeader, "STALE_LEADER_EPOCH", ClassRenegotiate, "the leader has changed: ask again"},
 	{LeaseExpired, "LEASE_EXPIRED", ClassRenegotiate, "the home's lease ended: ask again"},
 	{Divergent, "DIVERGENT_COMMITTED", ClassOperator,
-		"the replica is quarantined or disputed: go to the host that the details name; if they name none, run `tierq doctor`"},
+		"the replica is quarantined or disputed: go to the host that the details name; " +
+			"if they name none, run `tierq doctor`"},
 	{NoLeader, "NO_LEADER", ClassTransient, "the shard has no leader now: repeat after a pause"},
 	{ShuttingDown, "SHUTTING_DOWN", ClassTransient, "this host is stopping: go to another one"},
 	{ClockSkew, "CLOCK_SKEW", ClassOperator, "this host's clock differs from the fleet's: fix it, or run `tierq doctor --accept-clock`"},
