@@ -144,7 +144,7 @@ func (a *Auditor) answerStage(ctx context.Context, q *request, own Replica) resp
 	}
 	p, err := a.prover.obtain(q)
 	if err != nil {
-		out.Finding = &finding{Skipped: clip(err.Error())}
+		out.Finding = new(skipped(err))
 		return out
 	}
 	s := &p.digest

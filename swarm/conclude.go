@@ -18,7 +18,7 @@ func (a *Auditor) conclude(q *request, own Replica) error {
 		defer a.prover.dropIf(func(other *proof) bool { return other == p })
 	}
 	last := a.records.get(q.Shard).Last
-	if report.Index < last.Index || report.Round == last.Round && last.Phase == PhaseDone {
+	if report.Index < last.Index && last.Index <= own.Applied || report.Round == last.Round && last.Phase == PhaseDone {
 		return nil // a late or repeated call
 	}
 	row.Heal = row.Heal && final

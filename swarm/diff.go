@@ -154,7 +154,7 @@ func scanUntil(s Snapshot, from []byte, yield func(key, value []byte) error) err
 // page lists keys of a bucket. next is the first key that is left out, or nil at the end of the bucket.
 func (p *proof) page(bucket uint64, from []byte) (list []keyHash, next []byte, err error) {
 	size := 0
-	err = p.paced(0, func(pace Pace) error {
+	err = p.paced(p.ctx, 0, func(pace Pace) error {
 		return scanUntil(p.snapshot, from, func(key, value []byte) error {
 			if len(key) == 0 || bucketID(bucketOf(key)) != bucket {
 				return errEnough
@@ -174,7 +174,7 @@ func (p *proof) page(bucket uint64, from []byte) (list []keyHash, next []byte, e
 // values describes what the replica holds under each key.
 func (p *proof) values(keys [][]byte) ([]Side, error) {
 	sides, room := make([]Side, len(keys)), maxValueBytes
-	return sides, p.paced(0, func(pace Pace) error {
+	return sides, p.paced(p.ctx, 0, func(pace Pace) error {
 		for i, want := range keys {
 			side := &sides[i]
 			side.Missing = true

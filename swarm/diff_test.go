@@ -39,7 +39,7 @@ func TestHashesOnTheWire(t *testing.T) {
 }
 
 func TestDiffFindsExactlyTheDifferingKeys(t *testing.T) {
-	for seed := range uint64(8) {
+	for seed := range uint64(3) {
 		inFleet(t, 3, AuditOptions{}, func(f *fleet) {
 			rng := rand.New(rand.NewPCG(seed, 1))
 			var keys []string

@@ -234,8 +234,8 @@ func (h *fakeHost) Replica(shard uint64) (out Replica, ok bool) {
 
 func (h *fakeHost) snapshotLocked(shard uint64) *fakeSnapshot {
 	h.open++
-	s := &fakeSnapshot{h, *h.replicas[shard]}
-	s.pairs = maps.Clone(s.pairs)
+	s := &fakeSnapshot{h: h, fakeReplica: *h.replicas[shard]}
+	s.pairs, s.keys = maps.Clone(s.pairs), slices.Sorted(maps.Keys(s.pairs))
 	return s
 }
 
@@ -337,29 +337,28 @@ func (h *fakeHost) Evidence(uint64) (data []byte, _ error) {
 type fakeSnapshot struct {
 	h *fakeHost
 	fakeReplica
+	keys []string
 }
 
 func (s *fakeSnapshot) Scan(from []byte, yield func(key, value []byte) error) error {
 	if s.pairs == nil {
 		panic("the snapshot is closed")
 	}
-	start := string(from)
-	if value, ok := s.pairs[start]; ok { // spares a read of one key the sort
-		if err := yield(from, []byte(value)); err != nil {
+	start, _ := slices.BinarySearch(s.keys, string(from))
+	for _, key := range s.keys[start:] {
+		if err := yield([]byte(key), []byte(s.pairs[key])); err != nil {
 			return err
-		}
-	}
-	for _, key := range slices.Sorted(maps.Keys(s.pairs)) {
-		if key > start {
-			if err := yield([]byte(key), []byte(s.pairs[key])); err != nil {
-				return err
-			}
 		}
 	}
 	return s.reads
 }
 
-func (s *fakeSnapshot) CheckInvariants(Pace) (string, error) { return s.broken, nil }
+func (s *fakeSnapshot) CheckInvariants(pace Pace) (string, error) {
+	if err := pace(int(s.SizeBytes)); err != nil {
+		return "", err
+	}
+	return s.broken, nil
+}
 
 func (s *fakeSnapshot) Close() error {
 	s.pairs = nil

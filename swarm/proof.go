@@ -3,6 +3,7 @@ package swarm
 import (
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -46,6 +47,12 @@ type finding struct {
 	Broken string `json:"broken,omitempty"`
 	// Skipped says why the stage did not end. It proves nothing about the state.
 	Skipped string `json:"skipped,omitempty"`
+	// Missed says that the replica has no snapshot of this checkpoint, and may have one of the next.
+	Missed bool `json:"missed,omitempty"`
+}
+
+func skipped(why error) finding {
+	return finding{Skipped: clip(why.Error()), Missed: errors.Is(why, errPassed) || errors.Is(why, errBusy)}
 }
 
 func (s *stage) end(f finding) {
@@ -70,11 +77,14 @@ func (p *proof) refuse(why error) {
 // run reads the snapshot as far as the round asks, and closes the snapshot when the proof is released.
 func (p *proof) run() {
 	defer time.AfterFunc(p.a.opts.SnapshotHold, func() { p.release(errTooSlow) }).Stop()
+	// The inspection leaves the last tenth of the snapshot's life to the diff.
+	inspecting, cancel := context.WithTimeoutCause(p.ctx, p.a.opts.SnapshotHold/10*9, errTooSlow)
+	defer cancel()
 	own, _ := p.a.host.Replica(p.shard)
 	p.digest.end(p.takeDigest(own.SizeBytes))
 	select {
 	case invariants := <-p.inspect:
-		p.inspection.end(p.takeInspection(own.SizeBytes, invariants))
+		p.inspection.end(p.takeInspection(inspecting, own.SizeBytes, invariants))
 	case <-p.ctx.Done():
 		p.inspection.end(p.failure(context.Cause(p.ctx)))
 	}
@@ -85,13 +95,13 @@ func (p *proof) run() {
 }
 
 // paced runs a read of the snapshot, unless the proof was released. A small state goes before a large state.
-func (p *proof) paced(sizeBytes uint64, read func(Pace) error) error {
+func (p *proof) paced(ctx context.Context, sizeBytes uint64, read func(Pace) error) error {
 	p.snapshotMu.RLock()
 	defer p.snapshotMu.RUnlock()
 	if p.ctx.Err() != nil {
 		return context.Cause(p.ctx)
 	}
-	return p.a.pacer.run(p.ctx, sizeBytes, func(pace Pace) error {
+	return p.a.pacer.run(ctx, sizeBytes, func(pace Pace) error {
 		return read(func(bytes int) error {
 			p.read.Add(uint64(bytes))
 			return pace(bytes)
@@ -104,12 +114,12 @@ func (p *proof) failure(err error) finding {
 	if p.a.opts.Schema.IsDamage(err) {
 		return finding{Fault: clip("the disk is damaged: " + err.Error())}
 	}
-	return finding{Skipped: clip(err.Error())}
+	return skipped(err)
 }
 
 func (p *proof) takeDigest(sizeBytes uint64) finding {
 	v := verifier{verify: p.a.opts.Schema.VerifyPair, Digester: Digester{OnBucket: p.tree.add}}
-	err := p.paced(sizeBytes, func(pace Pace) error {
+	err := p.paced(p.ctx, sizeBytes, func(pace Pace) error {
 		return p.snapshot.Scan(nil, func(key, value []byte) error {
 			v.add(key, value)
 			return pace(len(key) + len(value))
@@ -121,8 +131,8 @@ func (p *proof) takeDigest(sizeBytes uint64) finding {
 	return v.finding()
 }
 
-func (p *proof) takeInspection(sizeBytes uint64, invariants bool) (f finding) {
-	err := p.paced(sizeBytes, func(pace Pace) (err error) {
+func (p *proof) takeInspection(ctx context.Context, sizeBytes uint64, invariants bool) (f finding) {
+	err := p.paced(ctx, sizeBytes, func(pace Pace) (err error) {
 		if invariants {
 			if f.Broken, err = p.snapshot.CheckInvariants(pace); err != nil {
 				return err
@@ -130,11 +140,13 @@ func (p *proof) takeInspection(sizeBytes uint64, invariants bool) (f finding) {
 		}
 		return p.a.host.CheckMedium(p.shard, pace)
 	})
+	broken := clip(f.Broken)
 	if err != nil {
-		return p.failure(err)
+		f = p.failure(err)
+	} else {
+		p.a.records.change(p.shard, func(r *record) { r.Scrubbed = time.Now() })
 	}
-	p.a.records.change(p.shard, func(r *record) { r.Scrubbed = time.Now() })
-	f.Broken = clip(f.Broken)
+	f.Broken = broken
 	return f
 }
 

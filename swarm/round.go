@@ -15,6 +15,8 @@ const (
 	retryEvery = 100 * time.Millisecond
 	// behindFor is how long a round waits for a replica that comes no closer to the checkpoint.
 	behindFor = 30 * time.Second
+	// maxAttempts bounds the checkpoints of a round on demand.
+	maxAttempts = 3
 )
 
 // round is one comparison of a shard's replicas. Once its checkpoint is committed, a round does not need the lead.
@@ -48,6 +50,15 @@ func (r *round) progress() Report {
 
 // run returns the final report. If ctx ends, the round gives no verdict, and the report means nothing.
 func (r *round) run(ctx context.Context) Report {
+	for n := 1; ; n++ {
+		if report, again := r.attempt(ctx, r.onDemand && n < maxAttempts); !again || !pause(ctx, keepEvery) {
+			return report
+		}
+	}
+}
+
+// attempt compares at one checkpoint. If mayRepeat is set, it gives no verdict when a replica missed the checkpoint.
+func (r *round) attempt(ctx context.Context, mayRepeat bool) (_ Report, again bool) {
 	index, err := r.checkpoint(ctx)
 	r.seat(index)
 	if err != nil || len(r.seats) == 0 {
@@ -56,7 +67,7 @@ func (r *round) run(ctx context.Context) Report {
 				s.decide(OutcomeNotCompared, "no checkpoint was committed: %v", err)
 			}
 		})
-		return r.ruled(ruling{verdict: VerdictNotCompared}, PhaseDone)
+		return r.ruled(ruling{verdict: VerdictNotCompared}, PhaseDone), false
 	}
 	defer r.keepProofs(ctx)()
 	r.gather(ctx, r.present(), request{Op: opDigest})
@@ -65,9 +76,14 @@ func (r *round) run(ctx context.Context) Report {
 		r.update(func() { r.report.Phase = PhaseInspect })
 		r.gather(ctx, r.seats.where((*seat).hasRoot), request{Op: opInspect, Invariants: differ})
 	}
-	if ctx.Err() != nil {
-		return Report{}
+	missed := r.seats.any(func(s *seat) bool { return s.digest.Missed || s.inspection.Missed })
+	if ctx.Err() != nil || missed && mayRepeat {
+		return Report{}, true
 	}
+	return r.decide(ctx, differ), false
+}
+
+func (r *round) decide(ctx context.Context, differ bool) Report {
 	own, _ := r.a.host.Replica(r.shard)
 	var rule ruling
 	r.update(func() { rule = r.seats.judge(time.Now(), own.LeaderHost) })
@@ -82,7 +98,7 @@ func (r *round) run(ctx context.Context) Report {
 // checkpoint returns the index at which to compare. An idle shard already stands at one index, and needs no entry.
 func (r *round) checkpoint(ctx context.Context) (index uint64, err error) {
 	last := r.a.records.get(r.shard).Last
-	for began := time.Now(); ; {
+	for id, began := uint64(0), time.Now(); ; {
 		own, ok := r.a.host.Replica(r.shard)
 		if !ok {
 			return 0, errNoReplica
@@ -90,8 +106,8 @@ func (r *round) checkpoint(ctx context.Context) (index uint64, err error) {
 		if !r.onDemand && (own.Applied == last.Index || own.Unused && last.Round == 0) {
 			return own.Applied, nil
 		}
-		id := max(own.Applied, 1)
-		if id == own.Checkpoint { // a restored state brings its own id, and only a new id takes a snapshot
+		// Only a new id takes a snapshot. A failed proposal may yet commit, and a restored state brings its own id.
+		if id = max(own.Applied, id+1); id == own.Checkpoint {
 			id++
 		}
 		attempt, cancel := context.WithTimeout(ctx, callTimeout)
@@ -106,7 +122,7 @@ func (r *round) checkpoint(ctx context.Context) (index uint64, err error) {
 func (r *round) seat(index uint64) {
 	members := r.a.host.Members(r.shard)
 	r.update(func() {
-		r.report.Index, r.report.Phase = index, PhaseDigest
+		r.report.Index, r.report.Phase, r.seats = index, PhaseDigest, nil
 		for _, m := range members {
 			r.seats = append(r.seats, &seat{ReplicaReport: ReplicaReport{Replica: m.Replica, Host: m.Host},
 				absent: m.Absent != "", past: past{Quarantined: m.Quarantined}, digest: finding{Skipped: m.Absent}})
@@ -187,7 +203,7 @@ func (r *round) awaitFinding(ctx context.Context, s *seat, q request) finding {
 			err = context.Cause(ctx)
 		}
 		if err != nil {
-			return finding{Skipped: clip(err.Error())}
+			return skipped(err)
 		}
 		r.update(func() {
 			if s.ReadBytes = out.ReadBytes; q.Op == opDigest {

@@ -172,3 +172,38 @@ func TestReplayedCheckpointsGiveWay(t *testing.T) {
 		require.Equal(f.t, VerdictEqual, f.check().Verdict)
 	})
 }
+
+func TestSlowInspectionLeavesTimeForTheDiff(t *testing.T) {
+	inFleet(t, 2, AuditOptions{ReadBytesPerSecond: 1 << 20, SnapshotHold: 30 * time.Second}, func(f *fleet) {
+		f.publish(theShard, BucketAddresses, 20, mebibyte)
+		changed(1)(f, 2)
+		require.Contains(f.t, f.check().Replicas[0].Reason, "the invariants were not checked")
+		require.Len(f.t, f.evidence().Differences, 1)
+	})
+}
+
+func TestCheckTakesAnotherCheckpointIfOneWasMissed(t *testing.T) {
+	inFleet(t, 2, AuditOptions{}, func(f *fleet) {
+		var once sync.Once
+		f.onCall = func(uint64, request) error {
+			once.Do(func() {
+				f.publish(theShard, 100, 1, "later")
+				f.host(2).audit.Installed(theShard)
+			})
+			return nil
+		}
+		require.Equal(f.t, VerdictEqual, f.check().Verdict)
+		require.Equal(f.t, [2]int{2, 1}, f.counts())
+	})
+}
+
+func TestCheckWaitsForAFormerLeadersRound(t *testing.T) {
+	inFleet(t, 2, AuditOptions{ReadBytesPerSecond: 1 << 20}, func(f *fleet) {
+		f.publish(theShard, 100, 10, mebibyte)
+		first := f.host(2).audit.Check(theShard)
+		f.pass(time.Second)
+		require.Equal(f.t, VerdictEqual, f.check().Verdict)
+		require.Equal(f.t, VerdictEqual, f.await(2, first).Verdict)
+		require.Equal(f.t, [2]int{2, 2}, f.counts())
+	})
+}

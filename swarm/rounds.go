@@ -115,6 +115,9 @@ func (rs *rounds) run(ctx context.Context, r, before *round) {
 	if before != nil {
 		<-before.done
 	}
+	for rs.a.prover.inRound(r.shard) && ctx.Err() == nil { // a new checkpoint would end a former leader's round
+		pause(ctx, retryEvery)
+	}
 	if r.onDemand {
 		rs.slots <- struct{}{}
 		defer func() { <-rs.slots }()

@@ -162,7 +162,9 @@ func (all seats) markDispute(leaderHost uint64) (serving uint64) {
 	if sound := all.sound(); sound.differ() {
 		for _, s := range sound {
 			why := "sound, and no majority decides"
-			if s.past.Copy {
+			if s.inspection.Skipped != "" {
+				why = "no majority decides, and the invariants were not checked: " + s.inspection.Skipped
+			} else if s.past.Copy {
 				why = "sound, but a recent copy of another replica, which has no vote"
 			}
 			s.decide(OutcomeDifferent, "%s", cmp.Or(s.fault(), why))
