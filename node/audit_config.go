@@ -2,34 +2,73 @@ package node
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"time"
+
+	"gopkg.in/yaml.v3"
 )
 
 // AntiEntropy says how often and how fast replicas are compared and scrubbed (docs/operate/anti-entropy.md). 0 is the
 // default. All full hosts of a fleet are configured alike. Each duration must be in [1s, 8760h].
 type AntiEntropy struct {
 	// Interval is the longest time from a partition's first change to its next comparison. Defaults to 24h.
-	Interval time.Duration `yaml:"interval"`
+	Interval time.Duration `yaml:"interval,omitempty"`
 	// ScrubInterval is how often each replica is read from the disk, past all caches. Defaults to 168h.
-	ScrubInterval time.Duration `yaml:"scrub_interval"`
+	ScrubInterval time.Duration `yaml:"scrub_interval,omitempty"`
 	// ReadBytesPerSecond bounds these reads on the host. Defaults to 32 MiB. Must be in [1 MiB, 16 GiB].
 	ReadBytesPerSecond int64 `yaml:"read_bytes_per_second"`
 	// SnapshotHold is how long a comparison may keep files from being deleted. Defaults to 10m.
-	SnapshotHold time.Duration `yaml:"snapshot_hold"`
+	SnapshotHold time.Duration `yaml:"snapshot_hold,omitempty"`
+}
+
+const (
+	readRateKey = "read_bytes_per_second"
+	useReadRate = "use 1048576 (1 MiB) to 17179869184 (16 GiB)"
+	useDuration = "use 1s to 8760h"
+)
+
+func (c AntiEntropy) durations() map[string]time.Duration {
+	return map[string]time.Duration{
+		"interval": c.Interval, "scrub_interval": c.ScrubInterval, "snapshot_hold": c.SnapshotHold,
+	}
 }
 
 func (c AntiEntropy) problems() (out []error) {
-	duration := func(key string, d time.Duration) {
-		if d != 0 && (d < time.Second || d > 8760*time.Hour) {
-			out = append(out, fmt.Errorf("anti_entropy.%s: %v: use 1s to 8760h", key, d))
+	durations := c.durations()
+	for _, key := range slices.Sorted(maps.Keys(durations)) {
+		if d := durations[key]; d != 0 && (d < time.Second || d > 8760*time.Hour) {
+			out = append(out, fmt.Errorf("anti_entropy.%s: %v: %s", key, d, useDuration))
 		}
 	}
-	duration("interval", c.Interval)
-	duration("scrub_interval", c.ScrubInterval)
-	duration("snapshot_hold", c.SnapshotHold)
 	if n := c.ReadBytesPerSecond; n != 0 && (n < 1<<20 || n > 16<<30) {
-		out = append(out, fmt.Errorf("anti_entropy.read_bytes_per_second: %d: "+
-			"use 1048576 (1 MiB) to 17179869184 (16 GiB)", n))
+		out = append(out, fmt.Errorf("anti_entropy.%s: %d: %s", readRateKey, n, useReadRate))
 	}
 	return out
+}
+
+// UnmarshalYAML names the key of a value that does not parse, which the decoder does not. It refuses a duration of 0,
+// which a reader would take for "off". Only this form of the method keeps the decoder's check for unknown keys.
+func (c *AntiEntropy) UnmarshalYAML(decode func(any) error) error {
+	var values map[string]yaml.Node
+	if decode(&values) != nil {
+		return &yaml.TypeError{Errors: []string{"anti_entropy: use a mapping with each key once, as {interval: 24h}"}}
+	}
+	var bad []string
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		value, d := values[key], time.Duration(0)
+		switch _, isDuration := c.durations()[key]; {
+		case isDuration && value.Decode(&d) != nil:
+			bad = append(bad, fmt.Sprintf("anti_entropy.%s: %q: use a number with s, m or h, as 24h", key, value.Value))
+		case isDuration && d == 0:
+			bad = append(bad, fmt.Sprintf("anti_entropy.%s: 0s: %s", key, useDuration))
+		case key == readRateKey && value.Decode(new(int64)) != nil:
+			bad = append(bad, fmt.Sprintf("anti_entropy.%s: %q: %s", key, value.Value, useReadRate))
+		}
+	}
+	if bad != nil {
+		return &yaml.TypeError{Errors: bad}
+	}
+	type plain AntiEntropy
+	return decode((*plain)(c))
 }
