@@ -1,0 +1,191 @@
+package fault
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+)
+
+var checkpointsFlag = flag.Bool("checkpoints", false, "run the measurements TestCheckpointCost*")
+
+func needsCheckpointsFlag(t *testing.T) {
+	needsProcesses(t)
+	if !*checkpointsFlag {
+		t.Skip("takes minutes: ask for it with -checkpoints")
+	}
+}
+
+// TestCheckpointCostOfAGibibyte prints the CPU of a round, and the latency of publishes before and during rounds.
+func TestCheckpointCostOfAGibibyte(t *testing.T) {
+	needsCheckpointsFlag(t)
+	f := newFleet(t, 2, 1)
+	c := f.client(client.Options{})
+	f.createQueue(c, "big", nil)
+	random := rand.NewChaCha8([32]byte{})
+	for range 2048 {
+		batch := make([]client.Message, 512)
+		for i := range batch {
+			batch[i].Body = make([]byte, 1024)
+			_, _ = random.Read(batch[i].Body)
+		}
+		_, err := c.Publish(t.Context(), "big", batch...)
+		require.NoError(t, err)
+	}
+	f.awaitCalm()
+	f.measureRoundCPU(c)
+
+	var mu sync.Mutex
+	phase, took := "", map[string][]time.Duration{}
+	enter := func(next string) {
+		mu.Lock()
+		defer mu.Unlock()
+		phase = next
+	}
+	stop := publishEachMillisecond(t, c, random, func(d time.Duration) {
+		mu.Lock()
+		defer mu.Unlock()
+		took[phase] = append(took[phase], d)
+	})
+	const rounds = 3
+	for i := range rounds {
+		watchRound(t, c, func(next string) { enter(fmt.Sprint(next, i)) })
+	}
+	stop()
+	p99 := func(phase string, round int) float64 {
+		all := slices.Sorted(slices.Values(took[fmt.Sprint(phase, round)]))
+		return all[len(all)*99/100].Seconds() * 1000
+	}
+	for i := range rounds {
+		before, digest, disk := p99("before", i), p99("digest", i), p99("inspect", i)
+		measured(t, "publish P99 at 1,000/s: before %.2f ms, digest %.2f ms (x %.2f), disk check %.2f ms (x %.2f)",
+			before, digest, digest/before, disk, disk/before)
+	}
+}
+
+// watchRound lets 30 s pass as the phase "before", runs a round, and tells when each phase begins.
+func watchRound(t *testing.T, c *client.Client, enter func(phase string)) {
+	enter("before")
+	<-time.After(30 * time.Second)
+	enter("digest")
+	var once sync.Once
+	round, err := c.CheckShard(t.Context(), "big", 0, func(r *tierqv1.CheckRound) {
+		if r.Phase == "inspect" {
+			once.Do(func() { enter(r.Phase) })
+		}
+	})
+	require.NoError(t, err)
+	require.Equal(t, "equal", round.Verdict)
+	enter("done")
+}
+
+func (f *fleet) measureRoundCPU(c *client.Client) {
+	var at []time.Time
+	cpu := map[*host][]float64{}
+	watchRound(f.t, c, func(string) {
+		at = append(at, time.Now())
+		for _, h := range f.full() {
+			cpu[h] = append(cpu[h], float64(h.cpuTicks())/ticksPerSecond)
+		}
+	})
+	seconds := func(phase int) float64 { return at[phase+1].Sub(at[phase]).Seconds() }
+	for _, h := range f.full() {
+		idle := (cpu[h][1] - cpu[h][0]) / seconds(0)
+		cost := func(phase int) float64 { return cpu[h][phase+1] - cpu[h][phase] - idle*seconds(phase) }
+		measured(f.t, "host %d, CPU above idle (%.3f cores): digest %.2f s in %.0f s, disk check %.2f s in %.0f s",
+			h.id, idle, cost(1), seconds(1), cost(2), seconds(2))
+	}
+}
+
+// publishEachMillisecond publishes without waiting for answers, and counts each latency from the due time.
+func publishEachMillisecond(t *testing.T, c *client.Client, random *rand.ChaCha8, took func(time.Duration)) func() {
+	ctx, cancel := context.WithCancel(t.Context())
+	var all sync.WaitGroup
+	all.Go(func() {
+		for due := time.Now(); ctx.Err() == nil; due = due.Add(time.Millisecond) {
+			<-time.After(time.Until(due))
+			body := make([]byte, 1024)
+			_, _ = random.Read(body)
+			answer := c.PublishAsync(t.Context(), "big", client.Message{Body: body})
+			all.Go(func() {
+				_, err := answer.Wait(t.Context())
+				assert.NoError(t, err)
+				took(time.Since(due))
+			})
+		}
+	})
+	return func() {
+		cancel()
+		all.Wait()
+	}
+}
+
+// TestCheckpointCostOfIdleShards shows that 1,000 shards write nothing once their last message has been compared.
+func TestCheckpointCostOfIdleShards(t *testing.T) {
+	needsCheckpointsFlag(t)
+	const interval, periods = 15 * time.Second, 6
+	f := layFleet(t, 2, 1)
+	for _, h := range f.hosts {
+		h.configure(fmt.Sprintf("profile: many-shards\nanti_entropy: {interval: %v, scrub_interval: 1m}\n", interval))
+		h.start()
+	}
+	f.awaitReady()
+	c := f.client(client.Options{RefreshEvery: -1, PublishTimeout: 2 * readyWithin})
+	names := make([]string, 1000)
+	for i := range names {
+		names[i] = fmt.Sprintf("idle-%04d", i)
+	}
+	f.createQueues(c, names)
+	for _, name := range names {
+		_, err := c.Publish(t.Context(), name, client.Message{Body: []byte("last")})
+		require.NoError(t, err)
+	}
+	const rounds, scrubs = "tierq_check_rounds_total", `tierq_check_scrubs_total{result="sound"}`
+	for last := -1; last != f.sumOfSeries(rounds); <-time.After(2 * interval) {
+		last = f.sumOfSeries(rounds)
+	}
+	applied := func() (sum uint64) {
+		for _, name := range names {
+			index, err := f.hosts[0].applied(name)
+			require.NoError(t, err)
+			sum += index
+		}
+		return sum
+	}
+	entries, ran, scrubbed := applied(), f.sumOfSeries(rounds), f.sumOfSeries(scrubs)
+	equal := f.sumOfSeries(rounds + `{verdict="equal"}`)
+	<-time.After(periods * interval)
+	measured(t, "%d shards, after %d rounds (%d equal), over %d intervals of %v: %d entries, %d rounds, %d scrubs",
+		len(names), ran, equal, periods, interval, applied()-entries, f.sumOfSeries(rounds)-ran,
+		f.sumOfSeries(scrubs)-scrubbed)
+	require.GreaterOrEqual(t, equal, len(names))
+	require.Equal(t, entries, applied())
+}
+
+// sumOfSeries adds up the full hosts' counters whose lines begin with a prefix.
+func (f *fleet) sumOfSeries(prefix string) (sum int) {
+	for _, h := range f.full() {
+		raw, err := h.get("/metrics")
+		require.NoError(f.t, err)
+		for line := range strings.Lines(string(raw)) {
+			if strings.HasPrefix(line, prefix) {
+				n, err := strconv.Atoi(strings.Fields(line)[1])
+				require.NoError(f.t, err)
+				sum += n
+			}
+		}
+	}
+	return sum
+}
