@@ -67,6 +67,11 @@ func (h auditHost) CheckMedium(shard uint64, pace swarm.Pace) error {
 	return m.Shard().Scrub(pace)
 }
 
+func (h auditHost) Suspect(shard uint64) bool {
+	m, ok := h.machine(shard)
+	return ok && m.Shard().Suspect()
+}
+
 func (h auditHost) Members(shard uint64) (out []swarm.Member) {
 	n := h.n
 	for _, r := range n.FullReplicas(shard) {

@@ -51,6 +51,7 @@ type fakeReplica struct {
 	heal          bool
 	serving       uint64
 	damaged       bool
+	suspect       bool
 }
 
 type fakeHost struct {
@@ -245,8 +246,13 @@ func (h *fakeHost) Snapshot(shard uint64) (s Snapshot, index uint64, _ error) {
 }
 
 func (h *fakeHost) CheckMedium(shard uint64, _ Pace) (err error) {
-	h.f.locked(func() { err = h.replicas[shard].medium })
+	h.f.locked(func() { err, h.replicas[shard].suspect = h.replicas[shard].medium, false })
 	return err
+}
+
+func (h *fakeHost) Suspect(shard uint64) (suspect bool) {
+	h.f.locked(func() { suspect = h.replicas[shard] != nil && h.replicas[shard].suspect })
+	return suspect
 }
 
 func (h *fakeHost) Members(shard uint64) (out []Member) {

@@ -10,6 +10,8 @@ type Host interface {
 	Snapshot(shard uint64) (Snapshot, uint64, error)
 	// CheckMedium checks that replica's bytes on the disk, past all caches.
 	CheckMedium(shard uint64, pace Pace) error
+	// Suspect says that the replica shares a file in which damage was met since its last CheckMedium.
+	Suspect(shard uint64) bool
 	// Members lists a shard's full replicas, voting or not.
 	Members(shard uint64) []Member
 	// Deleted says that a shard is gone for good.

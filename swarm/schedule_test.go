@@ -137,3 +137,14 @@ func TestScrubReadsEachSliceOnce(t *testing.T) {
 		require.Equal(f.t, [2]int{1, 1}, f.counts(), "the scrub's root is the round's root")
 	})
 }
+
+func TestSuspectIsScrubbedAtOnce(t *testing.T) {
+	inFleet(t, 2, AuditOptions{}, func(f *fleet) {
+		f.change(2, func(r *fakeReplica) { r.suspect = true })
+		f.pass(time.Minute)
+		require.Equal(f.t, VerdictEqual, f.history(2).Last.Verdict)
+		f.change(2, func(r *fakeReplica) { r.suspect, r.medium = true, errRot })
+		f.pass(10 * time.Second)
+		require.True(f.t, f.replica(2).damaged)
+	})
+}

@@ -30,12 +30,13 @@ func (s scrubber) runDue(ctx context.Context) {
 		}
 	}
 	for _, shard := range s.records.shards() {
-		r := s.records.get(shard)
-		if !elapsed(r.Since, period, shard) || !elapsed(r.Scrubbed, period, shard) || !s.failed[shard].IsZero() {
+		r, suspect := s.records.get(shard), s.host.Suspect(shard)
+		due := suspect || elapsed(r.Since, period, shard) && elapsed(r.Scrubbed, period, shard)
+		if !due || !s.failed[shard].IsZero() {
 			continue
 		}
 		own, runs := s.host.Replica(shard)
-		if !runs || own.Quarantined {
+		if !runs || own.Quarantined || s.prover.inRound(shard) {
 			continue
 		}
 		err := s.scrub(ctx, shard, r)
@@ -43,15 +44,16 @@ func (s scrubber) runDue(ctx context.Context) {
 			return
 		}
 		if now, runs := s.host.Replica(shard); runs && now.ID == own.ID {
-			s.finish(shard, err)
+			s.finish(shard, suspect, err)
 		}
 	}
 }
 
 // finish records a sound scrub only. The host forgets damage when it restarts, so the damage must be found again.
-func (s scrubber) finish(shard uint64, err error) {
+// A sound suspect asks for a round, because the removal of the damage changes its file.
+func (s scrubber) finish(shard uint64, suspect bool, err error) {
 	if err == nil {
-		s.records.change(shard, func(r *record) { r.Scrubbed = time.Now() })
+		s.records.change(shard, func(r *record) { r.Scrubbed, r.Wanted = time.Now(), r.Wanted || suspect })
 	} else if s.failed[shard] = time.Now(); s.opts.Schema.IsDamage(err) {
 		s.host.Damaged(shard, err)
 	}
