@@ -81,7 +81,7 @@ func (c checks) standing(shard uint64, r replicaHost) *tierqv1.ReplicaStanding {
 func (c checks) Diff(ctx context.Context, shard uint64) (*tierqv1.ShardDiffResponse, error) {
 	evidence, _, err := c.n.audit.Evidence(ctx, shard)
 	if err != nil {
-		return nil, err
+		return nil, code.New(code.Unavailable, "the evidence cannot be read (%v): repeat, or see that host's log", err)
 	}
 	out := &tierqv1.ShardDiffResponse{Round: protoRound(evidence.Report), Incomplete: protoText(evidence.Incomplete)}
 	for _, d := range evidence.Differences {
