@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/tierq/tierq/queue/store"
 )
@@ -126,6 +127,23 @@ func violated(n int, format string, args ...any) {
 	check(corruptf("invariant %d: %s", n, fmt.Sprintf(format, args...)))
 }
 
+// tally is a stored counter beside the number that the keys give.
+type tally struct {
+	name           string
+	counted, found uint64
+}
+
+// sameCounts names only the counters that differ.
+func sameCounts(n int, all ...tally) {
+	var wrong []string
+	for _, t := range all {
+		if t.counted != t.found {
+			wrong = append(wrong, fmt.Sprintf("%s: %d counted, %d found", t.name, t.counted, t.found))
+		}
+	}
+	invariant(n, len(wrong) == 0, "%s", strings.Join(wrong, "; "))
+}
+
 func (c *checker) messages() {
 	for _, kind := range [...]byte{kindMessage, kindParked} {
 		c.each(kind, func(key, value []byte) { c.message(Address(lastU64(key)), kind == kindParked, value) })
@@ -181,9 +199,11 @@ func (c *checker) message(a Address, parked bool, value []byte) {
 
 func (c *checker) counters() {
 	m, s := &c.meta.Counters, &c.sum
-	invariant(1, m.Messages == s.Messages && m.Bytes == s.Bytes && m.Parked == s.Parked && m.Delayed == s.Delayed && m.Producers == s.Producers,
-		"counters %+v, walked %+v", *m, *s)
-	invariant(2, m.Published == m.Messages+m.Reclaimed+m.Purged+m.Dropped+m.Expired+m.Cancelled, "published %+v", *m)
+	sameCounts(1, tally{"messages", m.Messages, s.Messages}, tally{"bytes", m.Bytes, s.Bytes},
+		tally{"parked", m.Parked, s.Parked}, tally{"delayed", m.Delayed, s.Delayed},
+		tally{"producers", m.Producers, s.Producers})
+	sameCounts(2, tally{"published", m.Published,
+		m.Messages + m.Reclaimed + m.Purged + m.Dropped + m.Expired + m.Cancelled})
 	c.each(kindCount, func(key, value []byte) {
 		var v countValue
 		check(v.decode(value))
@@ -226,8 +246,8 @@ func (c *checker) groupOf(g *group) (err error) {
 		invariant(5, g.owns(a, c.meta.Last) && !finished(a) && !dead.has(a), "lease of %s, which is finished or dead", a)
 	})
 	open := c.notFinished(g, &own) - kept.Dead
-	invariant(5, g.c.Dead == kept.Dead && g.c.Retrying == kept.Retrying && g.c.Leased == kept.Leased && g.unfinished(&c.meta) == open,
-		"counters %+v with %d unfinished, walked %+v with %d", g.c, g.unfinished(&c.meta), kept, open)
+	sameCounts(5, tally{"dead", g.c.Dead, kept.Dead}, tally{"retrying", g.c.Retrying, kept.Retrying},
+		tally{"leased", g.c.Leased, kept.Leased}, tally{"unfinished", g.unfinished(&c.meta), open})
 	c.exportsOf(g, numbered)
 	if g.done != nil {
 		invariant(9, numbered.n == g.exports, "%d numbered dead letters, %d counted", numbered.n, g.exports)

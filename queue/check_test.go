@@ -32,6 +32,7 @@ func variedState(t testing.TB) (*queuetest.Machine, []statePair) {
 		own, pairs := statePairs(t, m)
 		kinds := slices.CompactFunc(slices.Clone(pairs), func(a, b statePair) bool { return a.key[0] == b.key[0] })
 		if len(kinds) == 18 {
+			m.Store.Sync() // a walk is then spared the overwritten versions
 			return m, append(pairs, statePair{[]byte{1}, own})
 		}
 	}
@@ -59,6 +60,14 @@ func checkReplaced(t *testing.T, h *store.Shard, old statePair, others ...stateP
 		require.EqualError(t, checkKeys(h), err.Error())
 	}
 	return err
+}
+
+func TestCheckSnapshotNamesTheCountersThatDiffer(t *testing.T) {
+	m := queuetest.New(t)
+	m.Do(publish(t0, "body"))
+	_, pairs := statePairs(t, m)
+	require.EqualError(t, checkReplaced(t, m.Shard(), pairs[0]),
+		"queue: corrupt state: invariant 1: messages: 1 counted, 0 found; bytes: 4 counted, 0 found")
 }
 
 func TestCheckSnapshotFindsWrongKeys(t *testing.T) {
