@@ -138,7 +138,7 @@ func (m mixed) requireLeftOut(r *tierqv1.CheckRound) {
 	require.Equal(m.t, "not_compared", r.Verdict, "%v", r)
 	require.Len(m.t, r.Replicas, len(m.full()))
 	for _, row := range r.Replicas {
-		require.Equal(m.t, row.Host == m.old.id, row.Digest == "", "%v", r)
+		require.Equal(m.t, row.Host == m.old.id, row.Root == "", "%v", r)
 		if row.Host == m.old.id {
 			require.Equal(m.t, "not_compared", row.Outcome)
 			require.Contains(m.t, row.Reason, "older version")
