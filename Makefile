@@ -94,6 +94,10 @@ compat-record: ## write the records in test/compat/testdata anew from the releas
 alerts: ## evaluate the alert rules and the dashboard on a real fleet's metrics (needs promtool)
 	$(GO) test -count=1 -tags promtool -run TestRulesOnARealFleet ./node
 
+.PHONY: checkpoints
+checkpoints: ## what a round over 1 GiB costs, and what 1,000 idle shards write; on a quiet machine
+	$(GO) test -count=1 -timeout=40m -run TestCheckpointCost -v ./test/fault -args -checkpoints
+
 .PHONY: fault-quick
 fault-quick: ## kill -9 scenarios with fixed seeds and the drills of the runbook, on real processes
 	$(GO) test -count=1 -run Fault ./test/fault -args -rounds=2 -drills
