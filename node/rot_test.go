@@ -1,0 +1,120 @@
+package node
+
+import (
+	"bytes"
+	"errors"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/swarm"
+)
+
+// rotFleet has its messages in table files, and also in the caches, which hide what happens to the files.
+type rotFleet struct {
+	comparedFleet
+	messages []queue.Message
+}
+
+func openRotFleet(t *testing.T, l layoutOf) rotFleet {
+	f := rotFleet{openComparedFleet(t, l), make([]queue.Message, 100)}
+	noise := rand.NewChaCha8([32]byte{})
+	for i := range f.messages {
+		f.messages[i].Body = make([]byte, 1000)
+		_, _ = noise.Read(f.messages[i].Body)
+	}
+	f.publishBatch(1, f.messages)
+	f.requireEqual()
+	for _, n := range f.full() {
+		f.stateOn(n).Shard().Sync()
+	}
+	f.requireMessages()
+	return f
+}
+
+func (f rotFleet) requireMessages() {
+	for _, n := range f.full() {
+		for i, want := range f.messages {
+			got, _, err := f.stateOn(n).Message(queue.Address(i + 1))
+			require.NoError(f, err)
+			require.Equal(f, want.Body, got.Body, "message %d on host %d", i+1, n.id)
+		}
+	}
+}
+
+// flip changes one bit of a message in a host's table file, and returns the replica that it hits.
+func (f rotFleet) flip(n *Node, message int) queue.ReplicaID {
+	hit := f.replicaID(n)
+	tables, err := filepath.Glob(filepath.Join(n.cfg.Data, "state", "*.sst"))
+	require.NoError(f, err)
+	for _, path := range tables {
+		content, _ := os.ReadFile(path)
+		if at := bytes.Index(content, f.messages[message].Body[500:532]); at >= 0 {
+			file, err := os.OpenFile(path, os.O_WRONLY, 0)
+			require.NoError(f, err)
+			_, err = file.WriteAt([]byte{content[at] ^ 1}, int64(at))
+			require.NoError(f, errors.Join(err, file.Close()))
+			return hit
+		}
+	}
+	f.Fatalf("no table of host %d holds message %d", n.id, message)
+	return 0
+}
+
+func TestRoundFindsAFlippedBit(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		full             int
+		leader, follower bool
+	}{
+		"one of three":      {full: 3, follower: true},
+		"one of two":        {full: 2, follower: true},
+		"the leader of two": {full: 2, leader: true},
+		"two of three":      {full: 3, leader: true, follower: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := openRotFleet(t, layoutOf{full: c.full})
+			hit, leader := map[*Node]queue.ReplicaID{}, f.awaitLeader(nil)
+			if c.leader {
+				hit[leader] = f.flip(leader, 30)
+			}
+			if n := slices.DeleteFunc(f.full(), func(n *Node) bool { return n == leader })[0]; c.follower {
+				hit[n] = f.flip(n, 70)
+			}
+			r := f.verdict()
+			require.Equal(t, swarm.VerdictDivergent, r.Verdict, "%+v", r)
+			for _, row := range r.Replicas {
+				_, damaged := hit[f.nodes[row.Host-1]]
+				require.Equal(t, damaged, row.Outcome == swarm.OutcomeWrong, "%+v", row)
+				if damaged {
+					require.Contains(t, row.Reason, "checksum")
+				}
+			}
+			for n, old := range hit {
+				f.awaitSuccessor(n, old)
+			}
+			f.requireEqual()
+			f.requireMessages()
+		})
+	}
+}
+
+func TestScrubFindsAFlippedBitInAnIdleQueue(t *testing.T) {
+	f := openRotFleet(t, layoutOf{full: 2, config: func(c *Config) { c.AntiEntropy.ScrubInterval = time.Second }})
+	victim, sound := f.full()[0], f.stateOn(f.full()[1])
+	f.eventually("the last entry of housekeeping", func() bool { return sound.Meta().FormatLevel >= queue.LevelLife })
+	applied, old := f.requireEqual().Index, f.flip(victim, 50)
+	f.eventually("the damage is found", func() bool {
+		return len(victim.raft.Damaged()) > 0 || f.replicaID(victim) != old
+	})
+	require.EqualValues(t, applied, sound.Meta().Applied, "a scrub writes no entry")
+	f.awaitSuccessor(victim, old)
+	f.requireEqual()
+	f.requireMessages()
+}
