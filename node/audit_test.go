@@ -209,6 +209,21 @@ func TestSoundReplicasThatDifferWaitForTheOperator(t *testing.T) {
 	f.load.end()
 }
 
+// A replay of the log would bring back the side that the operator has discarded.
+func TestRebuildCopiesTheSideThatWasKept(t *testing.T) {
+	f := openPairFleet(t, layoutOf{full: 2})
+	f.load.end()
+	discarded := f.awaitLeader(nil)
+	old := f.replicaOn(discarded)
+	f.alter(f.nodes[2-discarded.id], 1, forgePair)
+	require.Equal(t, swarm.VerdictUndecided, f.compare().Verdict)
+	f.eventually("the rebuild is accepted", func() bool {
+		return discarded.RebuildReplica(f.ctx, f.shard, discarded.id) == nil
+	})
+	f.awaitRebuilt(discarded, old)
+	require.Equal(t, swarm.VerdictEqual, f.compare().Verdict)
+}
+
 // roundTrap holds the calls of a round from the first call that contains a text.
 type roundTrap struct {
 	text             string
