@@ -130,6 +130,8 @@ func (h auditHost) Enforce(r swarm.Report, own swarm.ReplicaReport) error {
 		return raft.Quarantine(r.Shard, id, r.Index, own.Reason, own.Heal)
 	case swarm.OutcomeDifferent:
 		return raft.Dispute(r.Shard, id, r.Index, queue.ReplicaID(r.Serving))
+	case swarm.OutcomeNotCompared: // a rebuild may still have to copy this side
+		return nil
 	}
 	return raft.EndDispute(r.Shard)
 }

@@ -55,6 +55,10 @@ func (v Verdict) alarms() bool {
 	return v == VerdictDivergent || v == VerdictUndecided || v == VerdictFlawed
 }
 
+func (r ReplicaReport) suspect() bool {
+	return r.Outcome == OutcomeWrong || r.Outcome == OutcomeDifferent
+}
+
 // examined says that a further round would tell nothing new about the replica.
 func (r ReplicaReport) examined() bool { return r.Root != "" || r.Outcome == OutcomeWrong }
 

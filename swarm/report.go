@@ -26,6 +26,8 @@ type Outcome string
 const (
 	// OutcomeEqual says that the replica is sound and agrees with all compared replicas that are not wrong.
 	OutcomeEqual Outcome = "equal"
+	// OutcomeSound says that the replica passed its own checks, and that all other compared replicas are wrong.
+	OutcomeSound Outcome = "sound"
 	// OutcomeNotCompared says that the replica gave no digest, or was the only one that did.
 	OutcomeNotCompared Outcome = "not_compared"
 	// OutcomeWrong says that the replica is quarantined, by this round or an earlier round.

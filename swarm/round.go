@@ -244,7 +244,8 @@ func (r *round) announce(ctx context.Context, rule ruling, phase Phase) Report {
 	return r.ruled(rule, phase)
 }
 
-// collectEvidence gives the differing keys to each replica that is wrong or different.
+// collectEvidence gives the differing keys to every replica, because a suspect's host may leave the shard. Only the
+// suspects get whole values.
 func (r *round) collectEvidence(ctx context.Context, rule ruling) {
 	e := &Evidence{Report: r.ruled(rule, PhaseDone)}
 	var err error
@@ -258,10 +259,16 @@ func (r *round) collectEvidence(ctx context.Context, rule ruling) {
 	if err != nil {
 		e.Incomplete = clip(err.Error())
 	}
+	isNews := func(s *seat) bool { return s.suspect() && !s.past.Quarantined && len(s.past.Rivals) == 0 }
+	if len(e.Differences) == 0 && !r.seats.any(isNews) {
+		return // an empty diff must not replace earlier evidence
+	}
 	r.present().inParallel(func(s *seat) {
-		known := s.past.Quarantined || len(s.past.Rivals) > 0
-		if !s.isWrong() && s.Outcome != OutcomeDifferent || known && len(e.Differences) == 0 {
-			return // an empty diff must not replace earlier evidence
+		e := e
+		if !s.suspect() {
+			e = e.withoutValues()
+		} else if len(e.Differences) == 0 && !isNews(s) {
+			return
 		}
 		if _, err := r.ask(ctx, s, request{Op: opSaveEvidence, Evidence: e}, diffTimeout); err != nil {
 			r.a.opts.OnError(fmt.Errorf("send the evidence of shard %d to host %d: %w", r.shard, s.Host, err))

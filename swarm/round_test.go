@@ -103,7 +103,9 @@ func TestIsolationComesBeforeTheDiffAndHealAfter(t *testing.T) {
 			return nil
 		}
 		f.check()
-		require.Len(f.t, f.wire[opSaveEvidence], 1)
+		require.Len(f.t, f.wire[opSaveEvidence], 2)
+		f.host(2).stop()
+		require.Len(f.t, f.evidence().Differences, 1, "without the wrong replica's host")
 	})
 }
 

@@ -69,7 +69,7 @@ func (a *Auditor) noteNeed(shard uint64, own Replica) (soon bool) {
 // suspectLeft says whether a replica that a round found wrong or different is no longer in the shard.
 func (a *Auditor) suspectLeft(last Report) bool {
 	return slices.ContainsFunc(last.Replicas, func(row ReplicaReport) bool {
-		return (row.Outcome == OutcomeWrong || row.Outcome == OutcomeDifferent) &&
+		return row.suspect() &&
 			!slices.ContainsFunc(a.host.Members(last.Shard), func(m Member) bool { return m.Replica == row.Replica })
 	})
 }

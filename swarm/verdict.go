@@ -138,8 +138,10 @@ func (all seats) markAgreement() {
 		case s.isWrong():
 		case !s.hasRoot():
 			s.decide(OutcomeNotCompared, "%s", cmp.Or(s.fault(), s.digest.Skipped))
+		case sound < 2 && s.fault() == "" && all.any((*seat).isWrong):
+			s.decide(OutcomeSound, "the replica passed its own checks")
 		case sound < 2:
-			s.decide(OutcomeNotCompared, "%s", cmp.Or(s.fault(), "sound, but no other sound replica gave a digest"))
+			s.decide(OutcomeNotCompared, "%s", cmp.Or(s.fault(), "no other replica gave a digest"))
 		case s.fault() == "" && s.inspection.Skipped != "":
 			s.decide(OutcomeEqual, "the disk was not checked: %s", s.inspection.Skipped)
 		default:

@@ -130,7 +130,7 @@ type CheckedReplica struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ReplicaId uint64                 `protobuf:"varint,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
 	Host      uint64                 `protobuf:"varint,2,opt,name=host,proto3" json:"host,omitempty"`
-	// equal, not_compared, wrong or different; empty until the round has a verdict.
+	// equal, sound (the others are wrong), not_compared, wrong or different; empty until the round has a verdict.
 	Outcome string `protobuf:"bytes,3,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	Reason  string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The fleet rebuilds this wrong replica unasked.
