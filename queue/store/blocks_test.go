@@ -9,12 +9,18 @@ import (
 )
 
 func TestLargeValueIsNotLoadedForAnotherShard(t *testing.T) {
+	large := strings.Repeat("x", 100<<10) // Both shards fit the first memtable, and so one table.
+	requireNotLoaded(t, "small", "a", "meta", "b", large)
+	requireNotLoaded(t, "", "a", "", "b", large)
+}
+
+func requireNotLoaded(t *testing.T, quietValue string, loudPairs ...string) {
 	s, err := Open("db", Options{FS: vfs.NewMem()})
 	require.NoError(t, err)
 	defer s.Close()
 	quiet, loud := shard(t, s, 2), shard(t, s, 3)
-	put(t, quiet, "z", "small")
-	put(t, loud, "a", "meta", "b", strings.Repeat("x", 100<<10)) // Both fit the first memtable, and so one table.
+	put(t, quiet, "z", quietValue)
+	put(t, loud, loudPairs...)
 	s.Sync()
 	it, err := quiet.NewIter([]byte("a"), []byte("zz"))
 	require.NoError(t, err)

@@ -93,6 +93,10 @@ func (o *Options) Validate() error {
 // pebbleFormat is pinned: a newer binary must not raise it by being started.
 const pebbleFormat = pebble.FormatValueSeparation
 
+// blockBytes is twice Pebble's default, because most of a scan's cost comes with each block. It cannot grow further: a
+// block ends before a large value only once it has 1 % of this size, and two short pairs must reach that.
+const blockBytes = 8 << 10
+
 func (s *Store) pebbleOptions() *pebble.Options {
 	// Pebble takes the memtable in use and a recycled one out of the cache. Without room for them no block is cached.
 	memTables := 2 * int64(s.opts.MemTableBytes)
@@ -122,6 +126,7 @@ func (s *Store) pebbleOptions() *pebble.Options {
 		o.Levels[i].FilterType = pebble.TableFilter
 		// A large value begins a block. Else each read of the keys before it, another shard's too, loads the value.
 		o.Levels[i].BlockSizeThreshold = 1
+		o.Levels[i].BlockSize, o.Levels[i].IndexBlockSize = blockBytes, 4<<10
 	}
 	o.EnsureDefaults()
 	return o

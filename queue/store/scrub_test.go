@@ -24,9 +24,9 @@ func openRoomy(t testing.TB, fs vfs.FS, dir string) *Store {
 	return s
 }
 
-// fillShard writes n values of 1,000 bytes that do not compress.
+// fillShard writes n values that do not compress. Three of them fill a block.
 func fillShard(t testing.TB, h *Shard, n int) {
-	noise, value := rand.NewChaCha8([32]byte{}), make([]byte, 1000)
+	noise, value := rand.NewChaCha8([32]byte{}), make([]byte, blockBytes/4-20)
 	for i := range n {
 		_, _ = noise.Read(value)
 		put(t, h, fmt.Sprintf("%08d", i), string(value))
@@ -118,7 +118,7 @@ func TestScrubFindsAFlipInEveryByte(t *testing.T) {
 }
 
 func TestScrubOfTinyShardsInOneTable(t *testing.T) {
-	x := shareTable(t, openRoomy(t, vfs.NewMem(), "state"), slices.Repeat([]int{3}, 1000)...)
+	x := shareTable(t, openRoomy(t, vfs.NewMem(), "state"), slices.Repeat([]int{2}, 900)...)
 	read := 0
 	require.NoError(t, shard(t, x.Store, 500).Scrub(func(n int) error { read += n; return nil }))
 	require.Greater(t, read, 3000)
@@ -127,7 +127,7 @@ func TestScrubOfTinyShardsInOneTable(t *testing.T) {
 	require.Greater(t, len(x.layout.Index), 2)
 	x.flip(t, x.layout.Index[0].Offset)
 	require.True(t, IsDamaged(shard(t, x.Store, 1).Scrub(nil)))
-	require.NoError(t, shard(t, x.Store, 1000).Scrub(nil), "another part of the index has its keys")
+	require.NoError(t, shard(t, x.Store, 900).Scrub(nil), "another part of the index has its keys")
 }
 
 func TestScrubOfAShortOrMissingTable(t *testing.T) {
