@@ -19,7 +19,10 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-var checkpointsFlag = flag.Bool("checkpoints", false, "run the measurements TestCheckpointCost*")
+var (
+	checkpointsFlag    = flag.Bool("checkpoints", false, "run the measurements TestCheckpointCost*")
+	checkpointRateFlag = flag.Int("checkpoint-rate", 200, "publishes a second beside the measured rounds")
+)
 
 func needsCheckpointsFlag(t *testing.T) {
 	needsProcesses(t)
@@ -54,7 +57,7 @@ func TestCheckpointCostOfAGibibyte(t *testing.T) {
 		defer mu.Unlock()
 		phase = next
 	}
-	stop := publishEachMillisecond(t, c, random, func(d time.Duration) {
+	stop := publishAtRate(t, c, random, func(d time.Duration) {
 		mu.Lock()
 		defer mu.Unlock()
 		took[phase] = append(took[phase], d)
@@ -64,15 +67,23 @@ func TestCheckpointCostOfAGibibyte(t *testing.T) {
 		watchRound(t, c, func(next string) { enter(fmt.Sprint(next, i)) })
 	}
 	stop()
-	p99 := func(phase string, round int) float64 {
-		all := slices.Sorted(slices.Values(took[fmt.Sprint(phase, round)]))
-		return all[len(all)*99/100].Seconds() * 1000
+	report := func(name string, from, to int) {
+		p99 := func(phase string) float64 {
+			var all []time.Duration
+			for i := from; i < to; i++ {
+				all = append(all, took[fmt.Sprint(phase, i)]...)
+			}
+			slices.Sort(all)
+			return all[len(all)*99/100].Seconds() * 1000
+		}
+		before, digest, disk := p99("before"), p99("digest"), p99("inspect")
+		measured(t, "%s, publish P99 at %d/s: before %.2f ms, digest %.2f ms (x %.2f), disk check %.2f ms (x %.2f)",
+			name, *checkpointRateFlag, before, digest, digest/before, disk, disk/before)
 	}
 	for i := range rounds {
-		before, digest, disk := p99("before", i), p99("digest", i), p99("inspect", i)
-		measured(t, "publish P99 at 1,000/s: before %.2f ms, digest %.2f ms (x %.2f), disk check %.2f ms (x %.2f)",
-			before, digest, digest/before, disk, disk/before)
+		report(fmt.Sprint("round ", i+1), i, i+1)
 	}
+	report("all rounds", 0, rounds)
 }
 
 // watchRound lets 30 s pass as the phase "before", runs a round, and tells when each phase begins.
@@ -109,12 +120,12 @@ func (f *fleet) measureRoundCPU(c *client.Client) {
 	}
 }
 
-// publishEachMillisecond publishes without waiting for answers, and counts each latency from the due time.
-func publishEachMillisecond(t *testing.T, c *client.Client, random *rand.ChaCha8, took func(time.Duration)) func() {
+// publishAtRate publishes without waiting for answers, and counts each latency from the due time.
+func publishAtRate(t *testing.T, c *client.Client, random *rand.ChaCha8, took func(time.Duration)) func() {
 	ctx, cancel := context.WithCancel(t.Context())
 	var all sync.WaitGroup
 	all.Go(func() {
-		for due := time.Now(); ctx.Err() == nil; due = due.Add(time.Millisecond) {
+		for due := time.Now(); ctx.Err() == nil; due = due.Add(time.Second / time.Duration(*checkpointRateFlag)) {
 			<-time.After(time.Until(due))
 			body := make([]byte, 1024)
 			_, _ = random.Read(body)
