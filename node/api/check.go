@@ -102,6 +102,7 @@ func (s checkService) AwaitCheck(ctx context.Context,
 	waiting, stop := context.WithTimeout(ctx, wait)
 	defer stop()
 	round, err := s.checks.Await(waiting, shard, m.GetHost(), m.GetRoundId())
+	err = orDismissal(ctx, err)
 	return answerOrForward(ctx, s, checkClient.AwaitCheck, m, &tierqv1.AwaitCheckResponse{Round: round}, err)
 }
 

@@ -22,12 +22,13 @@ const (
 	lastWordTimeout = 3 * time.Second
 )
 
-// lasting holds the calls that stay open for as long as their client likes: streams and the long poll.
+// lasting holds the calls that stay open for as long as their client likes: streams and long polls.
 var lasting = map[string]bool{
 	tierqv1connect.StreamServicePublishStreamProcedure: true,
 	tierqv1connect.StreamServiceConsumeProcedure:       true,
 	tierqv1connect.GroupServiceReceiveProcedure:        true,
 	tierqv1connect.SnapshotServiceSaveShardProcedure:   true,
+	tierqv1connect.CheckServiceAwaitCheckProcedure:     true,
 }
 
 // Tenants is the fleet's list of tenants.
