@@ -133,7 +133,8 @@ func (f pairFleet) readLate() {
 	lease := time.Second
 	f.eventually("group late gets the first messages", func() bool {
 		for _, n := range f.full() {
-			ds, _, _ := n.Receive(f.ctx, api.Receive{Queue: "q", Group: "late", Max: 4, MaxBytes: 1 << 20, Lease: &lease})
+			ds, _, _ := n.Receive(f.ctx,
+				api.Receive{Queue: "q", Group: "late", Max: 4, MaxBytes: 1 << 20, Lease: &lease})
 			for _, d := range ds {
 				require.NotContains(f, string(d.Message.Body), "X", "from host %d", n.id)
 				seen[d.Message.Address] = true

@@ -239,7 +239,8 @@ func (c *checker) groupOf(g *group) (err error) {
 	})
 	perGroup(kindRetry, func(a Address, _ []byte) {
 		kept.Retrying++
-		invariant(5, g.owns(a, c.meta.Last) && !finished(a) && !dead.has(a), "retry state of %s, which is finished or dead", a)
+		invariant(5, g.owns(a, c.meta.Last) && !finished(a) && !dead.has(a),
+			"retry state of %s, which is finished or dead", a)
 	})
 	perGroup(kindLease, func(a Address, _ []byte) {
 		kept.Leased++

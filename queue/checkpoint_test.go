@@ -18,9 +18,9 @@ import (
 	"github.com/tierq/tierq/test/testseed"
 )
 
-// TestCheckpointsOfEqualStatesAgree gives one log to three replicas, each with its own batches, flushes, restarts, power
-// losses and installs. Every checkpoint that a replica applies must give a sound snapshot with the digest of that
-// index, however late the snapshot is read.
+// TestCheckpointsOfEqualStatesAgree gives one log to three replicas, each with its own batches, flushes, restarts,
+// power losses and installs. Every checkpoint that a replica applies must give a sound snapshot with the digest of
+// that index, however late the snapshot is read.
 func TestCheckpointsOfEqualStatesAgree(t *testing.T) {
 	for _, seed := range testseed.Several(t, 0, 6) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {

@@ -180,7 +180,8 @@ func describeGroup(g group) string {
 	}
 	counters := g.c
 	g.c, g.wm = GroupCounters{}, Watermark{}
-	return fmt.Sprintf("%s counters={%s} watermark={%s}", describeFields(g), describeFields(counters), describeFields(wm))
+	return fmt.Sprintf("%s counters={%s} watermark={%s}",
+		describeFields(g), describeFields(counters), describeFields(wm))
 }
 
 func describeProducer(p Producer) string {

@@ -43,11 +43,12 @@ func TestVerdicts(t *testing.T) {
 		harms []harm
 		want  string
 	}{
-		"equal":              {[]harm{fine, fine, fine}, "equal: equal equal equal"},
-		"one of three":       {[]harm{fine, changed(1), fine}, "divergent: equal wrong+heal equal"},
-		"the leader":         {[]harm{changed(1), fine, fine}, "divergent: wrong+heal equal equal"},
-		"one of two":         {[]harm{fine, changed(1)}, "divergent_undecided: different different"},
-		"all differ":         {[]harm{fine, changed(1), changed(2)}, "divergent_undecided: different different different"},
+		"equal":        {[]harm{fine, fine, fine}, "equal: equal equal equal"},
+		"one of three": {[]harm{fine, changed(1), fine}, "divergent: equal wrong+heal equal"},
+		"the leader":   {[]harm{changed(1), fine, fine}, "divergent: wrong+heal equal equal"},
+		"one of two":   {[]harm{fine, changed(1)}, "divergent_undecided: different different"},
+		"all differ": {[]harm{fine, changed(1), changed(2)},
+			"divergent_undecided: different different different"},
 		"checksum":           {[]harm{rotten(1), fine}, "divergent: wrong+heal sound"},
 		"invariant":          {[]harm{fine, missing}, "divergent: sound wrong+heal"},
 		"block":              {[]harm{fine, badBlock}, "divergent: sound wrong+heal"},

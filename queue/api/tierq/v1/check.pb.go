@@ -906,7 +906,7 @@ func (x *KeyDifference) GetSides() []*KeySide {
 	return nil
 }
 
-// What one replica holds under a key.
+// One replica's value of a key.
 type KeySide struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ReplicaId uint64                 `protobuf:"varint,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
