@@ -9,24 +9,25 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable"
 )
 
-// clearDamage rids the store of the known damage under a shard that was just deleted. A range deletion alone does not:
+// clearDamage rids the store of the known damage under a span that was just deleted. A range deletion alone does not:
 // a compaction reads the blocks that it drops, so it would fail for ever, and in the end all writes would stall.
-// Nobody may write to the shard meanwhile.
-func (s *Store) clearDamage(id uint64) {
+// Nobody may write to the span meanwhile. wasLive says that the span held the live incarnation of shard id.
+func (s *Store) clearDamage(id uint64, span pebble.KeyRange, wasLive bool) {
 	if s.damage.count() == 0 {
 		return
 	}
-	span := pebble.KeyRange{Start: appendPrefix(nil, id, 0), End: shardEnd(id)}
 	tables, err := s.tables(span.Start, span.End)
 	if tables = s.onlyDamaged(tables); err != nil || len(tables) == 0 {
 		return
 	}
 	for _, t := range tables {
-		s.damage.leave(s.tablePath(t), id)
+		if wasLive {
+			s.damage.leave(s.tablePath(t), id)
+		}
 	}
 	s.Sync() // an excision is durable at once, and must not overtake earlier commits
 	if err := s.excise(span); err != nil {
-		s.backgroundError(fmt.Errorf("shard %d is deleted, but its damage stays and compactions may fail: "+
+		s.backgroundError(fmt.Errorf("a state of shard %d is deleted, but its damage stays and compactions may fail: "+
 			"if every queue has a sound replica elsewhere, stop the host, move %s away and start the host: %v",
 			id, s.dir, err))
 	}

@@ -22,7 +22,7 @@ type Install struct {
 // installBatchBytes is how much is collected before it is committed.
 const installBatchBytes = 1 << 20
 
-// BeginInstall starts an install. It is refused while another one of the shard is under way.
+// BeginInstall starts an install and drops the stage. It is refused while another one of the shard is under way.
 func (h *Shard) BeginInstall() (*Install, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -31,6 +31,9 @@ func (h *Shard) BeginInstall() (*Install, error) {
 	}
 	if h.pointer.installing != 0 {
 		return nil, fmt.Errorf("install of shard %d: another one is under way", h.id)
+	}
+	if err := h.dropStageLocked(); err != nil {
+		return nil, err
 	}
 	p := h.pointer
 	p.last++

@@ -89,7 +89,7 @@ func successor(prefix []byte) []byte {
 	return append(append([]byte(nil), prefix...), 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff)
 }
 
-// dropLeftovers removes every incarnation of a shard but the live one, and the installing mark.
+// dropLeftovers removes every incarnation of a shard but the live one and the stage, and the installing mark.
 func (s *Store) dropLeftovers(id uint64) error {
 	p, err := s.readPointer(id)
 	if err != nil {
@@ -97,6 +97,12 @@ func (s *Store) dropLeftovers(id uint64) error {
 	}
 	below := [2][]byte{appendPrefix(nil, id, 1), appendPrefix(nil, id, p.live)}
 	above := [2][]byte{incarnationEnd(id, p.live), shardEnd(id)}
+	if staged, err := s.hasStage(id, p); err != nil {
+		return err
+	} else if staged {
+		s.staged.Store(id, nil)
+		above[1] = appendPrefix(nil, id, p.last)
+	}
 	b := s.db.NewBatch()
 	for _, r := range [][2][]byte{below, above} {
 		some, err := s.anyKey(r[0], r[1])

@@ -33,6 +33,7 @@ type Shard struct {
 	// mu is held for reading by Commit, for writing by what changes the incarnation.
 	mu      sync.RWMutex
 	pointer pointer
+	stage   *Stage // nil: none
 	dead    bool
 }
 

@@ -5,6 +5,8 @@
 //
 //	shard u64 | incarnation u64 | key …      integers big-endian; what follows the 16 bytes belongs to the caller
 //	shard u64 | 0               | 0x01       the shard's pointer: which incarnation is live, which is being installed
+//	shard u64 | 0               | 0x02       which incarnation is the shard's Stage
+//	shard u64 | 0               | 0x03       the mark that came with a stage's state
 //	0         | 0               | 0x01       the store's format version
 //
 // Shard 0 is reserved. Callers name keys relative to a shard's live incarnation, so an incarnation reaches no digest,
@@ -59,6 +61,8 @@ type Store struct {
 
 	// commits counts finished commits; a commit's number is taken after it returned.
 	commits atomic.Uint64
+	// staged has the ids of the shards with a stage as its keys.
+	staged sync.Map
 
 	mu     sync.Mutex
 	closed bool
@@ -170,6 +174,9 @@ func (s *Store) Shard(id uint64) (*Shard, error) {
 	}
 	h := &Shard{store: s, id: id}
 	h.adoptLocked(p)
+	if _, ok := s.staged.Load(id); ok {
+		h.openStageLocked()
+	}
 	s.shards[id] = h
 	return h, nil
 }
@@ -221,7 +228,8 @@ func (s *Store) deleteRange(id uint64) error {
 	if err := s.commit(b); err != nil {
 		return fmt.Errorf("delete shard %d: %w", id, err)
 	}
-	s.clearDamage(id)
+	s.staged.Delete(id)
+	s.clearDamage(id, pebble.KeyRange{Start: appendPrefix(nil, id, 0), End: shardEnd(id)}, true)
 	return nil
 }
 
