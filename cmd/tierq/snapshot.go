@@ -54,11 +54,14 @@ func (a *app) reporter(verb string) backup.Progress {
 
 func snapshotSave(a *app) *cobra.Command {
 	var all bool
+	var base string
 	c := &cobra.Command{
 		Use:   "save QUEUE... DIR",
 		Short: "save queues whole to a new directory, while they go on",
 		Long: "Save queues, with messages, groups, attempts, dead letters and delayed messages, to a new directory. Each partition is saved\n" +
-			"at one index, streamed from one of its replicas. The directory is a backup once it has a " + backup.ManifestFile + ".",
+			"at one index, streamed from one of its replicas. The directory is a backup once it has a " + backup.ManifestFile + ".\n\n" +
+			"With --base, only new records are written, and the rest is shared with the base by hard links.\n" +
+			"The new directory is complete by itself, so the base can be deleted.",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			dir, queues := args[len(args)-1], args[:len(args)-1]
@@ -71,11 +74,13 @@ func snapshotSave(a *app) *cobra.Command {
 				}
 			}
 			return a.withFleet(cmd.Context(), func(ctx context.Context, fleet backup.Fleet) error {
+				fleet.Base = base
 				return a.save(ctx, fleet, queues, dir)
 			})
 		},
 	}
 	c.Flags().BoolVar(&all, "all", false, "every tenant with its quotas and queues; with --tenant that tenant only")
+	c.Flags().StringVar(&base, "base", "", "an earlier backup in `DIR`, on the same file system: write only what is new")
 	return c
 }
 
@@ -88,6 +93,10 @@ func (a *app) save(ctx context.Context, fleet backup.Fleet, queues []string, dir
 		m, err = fleet.Save(ctx, queues, dir, a.reporter("saved"))
 	}
 	switch {
+	case errors.Is(err, backup.ErrBase) && backup.IsCorrupt(err):
+		return &checkError{err.Error() + ": give --base another backup, or leave the flag out"}
+	case errors.Is(err, backup.ErrBase):
+		return usagef("%v: give --base a finished backup, or leave the flag out", err)
 	case errors.Is(err, backup.ErrNoQueues) && fleet.Tenant != "":
 		return &checkError{fmt.Sprintf("tenant %s has no queues: %v", fleet.Tenant, err)}
 	case errors.Is(err, backup.ErrNoQueues):
@@ -98,7 +107,27 @@ func (a *app) save(ctx context.Context, fleet backup.Fleet, queues []string, dir
 	if len(m.Tenants) > 1 {
 		a.complain(fmt.Sprintf("%d tenants are saved with their quotas; tokens are not saved", len(m.Tenants)))
 	}
+	if fleet.Base != "" {
+		return a.printIncrement(m)
+	}
 	return a.printBackup(m)
+}
+
+// printIncrement is printBackup with the bytes that a save on a base has written and reused.
+func (a *app) printIncrement(m *backup.Manifest) error {
+	t := newTable("QUEUE", "PARTITION", "SHARD", "INDEX", "KEYS", "BYTES", "FILE", "SHA256",
+		"WRITTEN", "REUSED", "TENANT")
+	var total, reused uint64
+	for _, q := range m.Queues {
+		for n, p := range q.Partitions {
+			t.add(q.Name, n, p.Shard, p.Index, p.Keys, p.TotalBytes(), p.File, p.SHA256,
+				p.TotalBytes()-p.ReusedBytes, p.ReusedBytes, q.Tenant)
+			total, reused = total+p.TotalBytes(), reused+p.ReusedBytes
+		}
+	}
+	a.complain(fmt.Sprintf("%d bytes written (%.1f %%), %d bytes reused from the base",
+		total-reused, 100*float64(total-reused)/float64(total), reused))
+	return a.print(t)
 }
 
 func tenantNames(m *backup.Manifest) string {
@@ -113,7 +142,7 @@ func (a *app) printBackup(m *backup.Manifest) error {
 	t := newTable("QUEUE", "PARTITION", "SHARD", "INDEX", "KEYS", "BYTES", "FILE", "SHA256", "TENANT")
 	for _, q := range m.Queues {
 		for n, p := range q.Partitions {
-			t.add(q.Name, n, p.Shard, p.Index, p.Keys, p.Bytes, p.File, p.SHA256, q.Tenant)
+			t.add(q.Name, n, p.Shard, p.Index, p.Keys, p.TotalBytes(), p.File, p.SHA256, q.Tenant)
 		}
 	}
 	return a.print(t)
@@ -141,7 +170,7 @@ func snapshotList(a *app) *cobra.Command {
 				for _, q := range e.Manifest.Queues {
 					partitions += len(q.Partitions)
 					for _, p := range q.Partitions {
-						bytes += p.Bytes
+						bytes += p.TotalBytes()
 					}
 				}
 				created := time.UnixMilli(e.Manifest.CreatedMs).UTC().Format(time.RFC3339)

@@ -28,6 +28,10 @@ type Fleet struct {
 	Tenant string
 	// Note is told, a sentence at a time, what was left out or changed beside the queues. It may be nil.
 	Note func(text string)
+	// Base is the directory of an earlier backup, or "". A save shares the base's files by hard links and writes only
+	// what is new. The new backup is complete without the base. A partition whose files in the base are damaged or
+	// cannot be linked is written whole, with a note.
+	Base string
 }
 
 func (f Fleet) notef(format string, args ...any) {

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/tierq/tierq/queue/code"
@@ -19,6 +17,10 @@ var ErrNoQueues = errors.New("there is nothing to save")
 // SaveAll writes a backup of every tenant, or of f.Tenant, with its quotas and all its queues. The directory is
 // treated as by the function Save. A queue that is deleted meanwhile is left out, with a note.
 func (f Fleet) SaveAll(ctx context.Context, dir string, progress Progress) (*Manifest, error) {
+	base, err := f.openBase()
+	if err != nil {
+		return nil, err
+	}
 	all, err := f.tenants(ctx)
 	if err != nil {
 		return nil, err
@@ -40,7 +42,7 @@ func (f Fleet) SaveAll(ctx context.Context, dir string, progress Progress) (*Man
 	for _, name := range names {
 		saved = append(saved, Tenant{name, quotasOf(all[name])})
 	}
-	s, err := newSaving(dir, progress)
+	s, err := newSaving(dir, base, progress)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +72,7 @@ func (f Fleet) saveTenant(ctx context.Context, c Client, s *saving, tenant strin
 			f.notef("queue %s was deleted meanwhile, and is left out", FullName(tenant, q.Name))
 			err = nil
 			for _, p := range q.Partitions {
-				err = errors.Join(err, os.Remove(filepath.Join(s.dir, p.File)))
+				err = errors.Join(err, p.remove(s.dir))
 			}
 		}
 		if err != nil {
@@ -83,6 +85,10 @@ func (f Fleet) saveTenant(ctx context.Context, c Client, s *saving, tenant strin
 // Save writes a backup of some queues of f.Tenant, or of the token's tenant. Unlike the function Save, it names the
 // tenant in the backup.
 func (f Fleet) Save(ctx context.Context, queues []string, dir string, progress Progress) (*Manifest, error) {
+	base, err := f.openBase()
+	if err != nil {
+		return nil, err
+	}
 	st, err := f.status(ctx)
 	if err != nil {
 		return nil, err
@@ -97,7 +103,7 @@ func (f Fleet) Save(ctx context.Context, queues []string, dir string, progress P
 	case tenant != "" && all[tenant] == nil:
 		return nil, noTenant(tenant)
 	}
-	s, err := newSaving(dir, progress)
+	s, err := newSaving(dir, base, progress)
 	if err != nil {
 		return nil, err
 	}

@@ -19,9 +19,10 @@ const (
 	ManifestFile = "manifest.json"
 
 	manifestFormat = "tierq-backup"
-	// The versions of a manifest: without tenants, and with them. Part of the format; do not renumber.
+	// The versions of a manifest: without tenants, with tenants, and with packs. Part of the format; do not renumber.
 	manifestVersion = 1
 	versionTenants  = 2
+	versionPacks    = 3
 	// maxManifestBytes bounds a manifest that is read, maxQueues and maxPartitions what it lists.
 	maxManifestBytes = 64 << 20
 	maxQueues        = 100_000
@@ -55,7 +56,7 @@ type Manifest struct {
 
 // Queue is one queue of a backup.
 type Queue struct {
-	// Tenant is one of Manifest.Tenants; empty in version 1.
+	// Tenant is one of Manifest.Tenants; empty if the manifest lists none.
 	Tenant string `json:"tenant,omitempty"`
 	Name   string `json:"name"`
 	ID     uint64 `json:"queue_id"`
@@ -71,7 +72,8 @@ type Partition struct {
 	Shard uint64 `json:"shard"`
 	Index uint64 `json:"index"`
 	Level uint32 `json:"format_level"`
-	// File is the stream's name in the directory, Bytes its length and SHA256 its hash.
+	// File is the stream's name in the directory, Bytes its length and SHA256 its hash. If PackBytes is not 0,
+	// the file is an index of packs.
 	File   string `json:"file"`
 	Bytes  uint64 `json:"bytes"`
 	SHA256 string `json:"sha256"`
@@ -81,6 +83,39 @@ type Partition struct {
 	Root       string `json:"root"`
 	// Salvaged tells of a state that was taken from a stopped host, with what its log still had; nil: from a fleet that runs.
 	Salvaged *Salvaged `json:"salvaged,omitempty"`
+	// PackBytes is the length of all packs of a partition that was saved on a base. ReusedBytes is the part that the
+	// save linked and did not write.
+	PackBytes   uint64 `json:"pack_bytes,omitempty"`
+	ReusedBytes uint64 `json:"reused_bytes,omitempty"`
+}
+
+// TotalBytes returns the length of all files of the partition.
+func (p *Partition) TotalBytes() uint64 { return p.Bytes + p.PackBytes }
+
+func (p *Partition) packed() bool { return p.PackBytes > 0 }
+
+// validFiles checks the fields that differ between a stream and packs.
+func (p *Partition) validFiles() bool {
+	if !p.packed() {
+		return validFile(p.File) && p.ReusedBytes == 0
+	}
+	name, ok := strings.CutSuffix(p.File, indexSuffix)
+	return ok && validFile(name+streamSuffix) && p.Bytes <= maxIndexBytes && p.ReusedBytes <= p.PackBytes
+}
+
+// leastVersion returns the oldest version that can describe the backup. A manifest has no other version.
+func (m *Manifest) leastVersion() int {
+	for _, q := range m.Queues {
+		for _, p := range q.Partitions {
+			if p.packed() {
+				return versionPacks
+			}
+		}
+	}
+	if len(m.Tenants) > 0 {
+		return versionTenants
+	}
+	return manifestVersion
 }
 
 // Salvaged is what a forced recovery knew of a replica. What the shard committed above LastIndex, on hosts that are gone, is lost.
@@ -134,8 +169,8 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 	switch {
 	case m.Format != manifestFormat:
 		return bad("at offset 0: its format is %q, not %q", m.Format, manifestFormat)
-	case m.Version != manifestVersion && m.Version != versionTenants:
-		return bad("at offset 0: version %d: this binary reads versions 1 to %d", m.Version, versionTenants)
+	case m.Version < manifestVersion || m.Version > versionPacks:
+		return bad("at offset 0: version %d: this binary reads versions 1 to %d", m.Version, versionPacks)
 	}
 	again, err := m.Encode()
 	if err != nil {
@@ -187,6 +222,9 @@ func (m *Manifest) check() error {
 	if len(m.Queues) == 0 || len(m.Queues) > maxQueues {
 		return fmt.Errorf("%d queues", len(m.Queues))
 	}
+	if want := m.leastVersion(); m.Version != want {
+		return fmt.Errorf("version %d with the fields of version %d", m.Version, want)
+	}
 	tenants, err := m.checkTenants()
 	if err != nil {
 		return err
@@ -225,7 +263,7 @@ func (q *Queue) check(files map[string]bool) error {
 	}
 	for i := range q.Partitions {
 		p := &q.Partitions[i]
-		if files[p.File] || !validFile(p.File) || !isHash(p.SHA256) || !isHash(p.Root) || p.Shard == 0 || p.Index == 0 || p.Keys == 0 {
+		if files[p.File] || !p.validFiles() || !isHash(p.SHA256) || !isHash(p.Root) || p.Shard == 0 || p.Index == 0 || p.Keys == 0 {
 			return fmt.Errorf("partition %d: a field that no backup has", i)
 		}
 		files[p.File] = true

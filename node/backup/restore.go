@@ -277,7 +277,8 @@ type chunks struct {
 func (c *chunks) send() error {
 	p := &c.job.q.Partitions[c.partition]
 	// The file is verified once more as it is read; the last chunk, without which nothing counts, goes only then.
-	err := p.verify(c.job.dir, meterOf(c.job.o.Progress, c.job.label, c.partition, p.Bytes), func(key, value []byte) error {
+	meter := meterOf(c.job.o.Progress, c.job.label, c.partition, p.TotalBytes())
+	err := p.verify(c.job.dir, meter, func(key, value []byte) error {
 		c.failed = c.take(key, value)
 		return c.failed
 	})

@@ -12,6 +12,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -49,7 +51,7 @@ func pause(ctx context.Context, d time.Duration) {
 // last, when all else is durable: without it the directory is no backup. Each partition is whole, at one index of its own.
 // The backup names no tenant; Fleet.Save writes one that does.
 func Save(ctx context.Context, from Source, queues []string, dir string, progress Progress) (*Manifest, error) {
-	s, err := newSaving(dir, progress)
+	s, err := newSaving(dir, nil, progress)
 	if err != nil {
 		return nil, err
 	}
@@ -63,19 +65,23 @@ func Save(ctx context.Context, from Source, queues []string, dir string, progres
 type saving struct {
 	m        *Manifest
 	dir      string
+	base     *base // nil: none
 	progress Progress
 }
 
-func newSaving(dir string, progress Progress) (*saving, error) {
+func newSaving(dir string, base *base, progress Progress) (*saving, error) {
 	m, err := newManifest()
 	if err != nil {
 		return nil, err
 	}
-	return &saving{m: m, dir: dir, progress: progress}, prepare(dir)
+	return &saving{m: m, dir: dir, base: base, progress: progress}, prepare(dir)
 }
 
 func (s *saving) queues(ctx context.Context, from Source, tenant string, names []string) error {
-	for _, name := range names {
+	for i, name := range names {
+		if slices.Contains(names[:i], name) {
+			continue
+		}
 		if _, err := s.queue(ctx, from, tenant, name); err != nil {
 			return fmt.Errorf("queue %s: %w", name, err)
 		}
@@ -107,10 +113,23 @@ func prepare(dir string) error {
 			return fmt.Errorf("%s holds a backup already: name another directory", dir)
 		case e.Type()&fs.ModeSymlink != 0:
 			return fmt.Errorf("%s holds the link %s, which no save makes: name an empty or a new directory", dir, name)
-		case validFile(name), filepath.Ext(name) == tempSuffix:
+		case validFile(name), validPackedFile(name), filepath.Ext(name) == tempSuffix:
 		default:
 			return fmt.Errorf("%s holds %s, which is not of a backup: name an empty or a new directory", dir, name)
 		}
+	}
+	for _, e := range entries { // the next save would not replace these, and packs take space
+		if validPackedFile(strings.TrimSuffix(e.Name(), tempSuffix)) {
+			err = errors.Join(err, os.Remove(filepath.Join(dir, e.Name())))
+		}
+	}
+	return err
+}
+
+// removeFile removes a file that may be missing.
+func removeFile(path string) error {
+	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
 	}
 	return nil
 }
@@ -120,6 +139,7 @@ const tempSuffix = ".tmp"
 
 // write makes the manifest durable, and with it the backup.
 func (m *Manifest) write(dir string) error {
+	m.Version = m.leastVersion()
 	b, err := m.Encode()
 	if err != nil {
 		return err
@@ -127,7 +147,11 @@ func (m *Manifest) write(dir string) error {
 	if err := m.check(); err != nil {
 		return fmt.Errorf("BUG: a manifest that cannot be read: %w", err)
 	}
-	f, err := create(dir, ManifestFile)
+	return writeFile(dir, ManifestFile, b)
+}
+
+func writeFile(dir, name string, b []byte) error {
+	f, err := create(dir, name)
 	if err != nil {
 		return err
 	}
@@ -146,7 +170,7 @@ type file struct {
 func create(dir, name string) (*file, error) {
 	// A file that is there may be a link, or open to others: it is replaced, not written to.
 	path := filepath.Join(dir, name+tempSuffix)
-	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := removeFile(path); err != nil {
 		return nil, err
 	}
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o640)
@@ -214,17 +238,18 @@ func (s *saving) partition(
 	if len(p.Apis) == 0 {
 		return out, code.New(code.Unavailable, "no host with a full replica answers")
 	}
+	write := s.writer(ctx, q, number)
 	for round := range saveRounds {
 		if round > 0 {
 			pause(ctx, savePause)
 		}
 		for _, addr := range p.Apis {
-			meter := meterOf(s.progress, FullName(q.Tenant, q.Name), number, 0)
-			out, err = writeStream(s.dir, s.m.fileOf(q, number), meter, func(w io.Writer) error {
+			out, err = write(func(w io.Writer) error {
 				return from.SaveShard(ctx, addr, q.Name, uint32(number), w)
 			})
 			if err == nil && out.Shard != p.Shard {
 				err = fmt.Errorf("%w: %s sent shard %d, not %d", ErrCorrupt, addr, out.Shard, p.Shard)
+				err = errors.Join(err, out.remove(s.dir))
 			}
 			if err == nil || ctx.Err() != nil {
 				return out, err
@@ -232,6 +257,24 @@ func (s *saving) partition(
 		}
 	}
 	return out, err
+}
+
+// writer returns the function that writes a partition from one host's stream. The function builds on the base until
+// the base has failed once.
+func (s *saving) writer(ctx context.Context, q *Queue, number int) func(func(io.Writer) error) (Partition, error) {
+	old, file := s.base.partition(q, number), s.m.fileOf(q, number)
+	meter := func() func(uint64) { return meterOf(s.progress, FullName(q.Tenant, q.Name), number, 0) }
+	return func(source func(io.Writer) error) (Partition, error) {
+		if old != nil {
+			out, err := s.base.write(ctx, old, stemOf(s.dir, file), meter(), source)
+			if _, ofBase := errors.AsType[*baseError](err); !ofBase || ctx.Err() != nil {
+				return out, err
+			}
+			s.base.noteUnused(q, number, err)
+			old = nil
+		}
+		return writeStream(s.dir, file, meter(), source)
+	}
 }
 
 // writeStream writes one stream to a file and checks it on its way, so that one that is cut is found before it counts.

@@ -64,7 +64,7 @@ func (m *Manifest) nameTenants(saved []Tenant, inFleet int) {
 
 // newQueue begins the record of a queue.
 func (m *Manifest) newQueue(tenant, name string) Queue {
-	if m.Version < versionTenants {
+	if len(m.Tenants) == 0 {
 		return Queue{Name: name}
 	}
 	return Queue{Tenant: tenant, Name: name}
@@ -93,7 +93,7 @@ func FullName(tenant, queue string) string {
 // names that tenants choose, so each queue gets an id of its own. Version 1 keeps the backup's id: an older program may
 // have begun the restore.
 func (m *Manifest) restoreID(q *Queue) uint64 {
-	if m.Version < versionTenants {
+	if len(m.Tenants) == 0 {
 		return m.BackupID()
 	}
 	sum := sha256.Sum256([]byte(m.ID + "/" + q.Tenant + "/" + q.Name))
@@ -102,10 +102,10 @@ func (m *Manifest) restoreID(q *Queue) uint64 {
 
 // checkTenants returns the values that Queue.Tenant may have.
 func (m *Manifest) checkTenants() (map[string]bool, error) {
-	if named := len(m.Tenants) > 0; named != (m.Version >= versionTenants) || len(m.Tenants) > maxTenants {
-		return nil, fmt.Errorf("%d tenants in version %d", len(m.Tenants), m.Version)
+	if len(m.Tenants) > maxTenants {
+		return nil, fmt.Errorf("%d tenants", len(m.Tenants))
 	}
-	known := map[string]bool{"": m.Version < versionTenants}
+	known := map[string]bool{"": len(m.Tenants) == 0}
 	for _, t := range m.Tenants {
 		if !validName(t.Name) || t.Name == catalog.StagingTenant || known[t.Name] {
 			return nil, fmt.Errorf("tenant %.100q: not a tenant's name, or there twice", t.Name)

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -84,7 +85,7 @@ func Verify(dir string, progress Progress) (*Manifest, error) {
 		q := &m.Queues[i]
 		for n := range q.Partitions {
 			p := &q.Partitions[n]
-			meter := meterOf(progress, FullName(q.Tenant, q.Name), n, p.Bytes)
+			meter := meterOf(progress, FullName(q.Tenant, q.Name), n, p.TotalBytes())
 			errs = append(errs, p.verify(dir, meter, queue.VerifyPair))
 		}
 	}
@@ -93,6 +94,9 @@ func Verify(dir string, progress Progress) (*Manifest, error) {
 
 // verify reads a partition's stream and compares it with the manifest. take gets every pair.
 func (p *Partition) verify(dir string, meter func(uint64), take func(key, value []byte) error) error {
+	if p.packed() {
+		return p.verifyPacks(context.Background(), dir, meter, take)
+	}
 	path := filepath.Join(dir, p.File)
 	f, err := os.Open(path)
 	if err != nil {
