@@ -68,6 +68,12 @@ type Config struct {
 	// neither send nor take a whole state.
 	Installer replica.Installer
 
+	// Fetcher brings a replica only what it lacks, and heals in place. Without a Fetcher, or with a stock log, this
+	// host's replicas take streams and are rebuilt.
+	Fetcher Fetcher
+	// MinFetchBytes is the size below which this host's leaders stream a state. Defaults to 16 MiB.
+	MinFetchBytes uint64
+
 	// Logger should name the host, where a process has several. Defaults to a no-op logger.
 	Logger *zap.Logger
 
@@ -195,6 +201,7 @@ func (c *Config) EnsureDefaults() {
 	setDefault(&c.Silence, time.Second)
 	setDefault(&c.CatalogPatience, 5*time.Minute)
 	setDefault(&c.LowSpaceBytes, 1<<30)
+	setDefault(&c.MinFetchBytes, 16<<20)
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()
 	}

@@ -118,6 +118,10 @@ type Config struct {
 	Standings func() []StandingReport
 	// OnStandings, if not nil, is called when another host's standings change. It must not block or call Peers.
 	OnStandings func()
+	// CatchUp, if not nil, returns what this host reports of catch-up.
+	CatchUp func() CatchUp
+	// OnCatchUp, if not nil, is called for each report with a fetch or an invitation. It must not block or call Peers.
+	OnCatchUp func()
 
 	// Through, if not nil, is what calls to a host go through before they are sent: a test's broken network.
 	Through func(hostID uint64, under http.RoundTripper) http.RoundTripper

@@ -40,6 +40,7 @@ type other struct {
 
 	standings        []StandingReport
 	ignoresStandings bool
+	catchUp          CatchUp
 
 	// Its wall clock at boot time 0 of this host, as its last answer showed: a step of this host's own wall clock does not move it.
 	wallMs  int64
@@ -269,6 +270,7 @@ func (p *Peers) takeReport(r *peerv1.ReportRequest, from string, at time.Time) (
 	o.level, o.format, o.damaged = r.CommandLevel, r.FormatLevel, nil
 	o.spare = r.SpareBytes
 	p.takeStandingsLocked(o, r)
+	p.takeCatchUpLocked(o, r)
 	for _, d := range r.Damaged {
 		o.damaged = append(o.damaged, DamagedReplica{Shard: d.ShardId, Replica: d.ReplicaId})
 	}
@@ -306,6 +308,7 @@ func (p *Peers) reportLoop() {
 				FormatLevel: p.cfg.FormatLevel,
 			}
 			p.addStandings(about)
+			p.addCatchUp(about)
 			if p.cfg.SpareBytes != nil {
 				about.SpareBytes = new(p.cfg.SpareBytes())
 			}

@@ -6,7 +6,7 @@ import (
 	"github.com/tierq/tierq/host/peer/peerv1"
 )
 
-// StandingReport is a replica that is quarantined or disputed, as its host reports it.
+// StandingReport is a replica that is quarantined, disputed or unproven, as its host reports it.
 type StandingReport struct {
 	Shard, Replica              uint64
 	Quarantined, Heal, Disputed bool
@@ -14,6 +14,7 @@ type StandingReport struct {
 	Reason                      string
 	// Stranded says that the replica leads, and that its log reaches no sound replica.
 	Stranded bool
+	Unproven bool
 }
 
 // Standings returns the standings that the other hosts last reported. A silent host's standings stay.
@@ -50,7 +51,7 @@ func (p *Peers) addStandings(r *peerv1.ReportRequest) {
 	for _, s := range p.cfg.Standings() {
 		r.Standings = append(r.Standings, &peerv1.ReplicaStanding{
 			ShardId: s.Shard, ReplicaId: s.Replica, Quarantined: s.Quarantined, Heal: s.Heal, Disputed: s.Disputed,
-			ServingId: s.Serving, Index: s.Index, Reason: s.Reason, Stranded: s.Stranded,
+			ServingId: s.Serving, Index: s.Index, Reason: s.Reason, Stranded: s.Stranded, Unproven: s.Unproven,
 		})
 	}
 }
@@ -61,7 +62,7 @@ func (p *Peers) takeStandingsLocked(o *other, r *peerv1.ReportRequest) {
 	for _, s := range r.Standings {
 		o.standings = append(o.standings, StandingReport{
 			Shard: s.ShardId, Replica: s.ReplicaId, Quarantined: s.Quarantined, Heal: s.Heal, Disputed: s.Disputed,
-			Serving: s.ServingId, Index: s.Index, Reason: s.Reason, Stranded: s.Stranded,
+			Serving: s.ServingId, Index: s.Index, Reason: s.Reason, Stranded: s.Stranded, Unproven: s.Unproven,
 		})
 	}
 	if p.cfg.OnStandings != nil && !slices.Equal(before, o.standings) {

@@ -567,12 +567,16 @@ type ReportRequest struct {
 	FormatLevel uint32 `protobuf:"varint,11,opt,name=format_level,json=formatLevel,proto3" json:"format_level,omitempty"`
 	// The free bytes above the low-space line that no whole state has been promised. Older versions do not say.
 	SpareBytes *uint64 `protobuf:"varint,12,opt,name=spare_bytes,json=spareBytes,proto3,oneof" json:"spare_bytes,omitempty"`
-	// The host's replicas that are quarantined or disputed, whether they run or not.
+	// The host's replicas that are quarantined, disputed or unproven, whether they run or not.
 	Standings []*ReplicaStanding `protobuf:"bytes,13,rep,name=standings,proto3" json:"standings,omitempty"`
 	// The host's version acts on the standings of other hosts.
 	ReadsStandings bool `protobuf:"varint,14,opt,name=reads_standings,json=readsStandings,proto3" json:"reads_standings,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The host fetches states beside Raft, and serves them.
+	FetchesStates bool            `protobuf:"varint,15,opt,name=fetches_states,json=fetchesStates,proto3" json:"fetches_states,omitempty"`
+	Fetches       []*ReplicaFetch `protobuf:"bytes,16,rep,name=fetches,proto3" json:"fetches,omitempty"`
+	Invitations   []*Invitation   `protobuf:"bytes,17,rep,name=invitations,proto3" json:"invitations,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReportRequest) Reset() {
@@ -703,6 +707,225 @@ func (x *ReportRequest) GetReadsStandings() bool {
 	return false
 }
 
+func (x *ReportRequest) GetFetchesStates() bool {
+	if x != nil {
+		return x.FetchesStates
+	}
+	return false
+}
+
+func (x *ReportRequest) GetFetches() []*ReplicaFetch {
+	if x != nil {
+		return x.Fetches
+	}
+	return nil
+}
+
+func (x *ReportRequest) GetInvitations() []*Invitation {
+	if x != nil {
+		return x.Invitations
+	}
+	return nil
+}
+
+// ReplicaFetch is a replica of the host that catches up beside Raft.
+type ReplicaFetch struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	ShardId   uint64                 `protobuf:"varint,1,opt,name=shard_id,json=shardId,proto3" json:"shard_id,omitempty"`
+	ReplicaId uint64                 `protobuf:"varint,2,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
+	Heal      bool                   `protobuf:"varint,3,opt,name=heal,proto3" json:"heal,omitempty"`
+	// waiting, listing, copying, building, switching, replaying or given_up.
+	Phase  string `protobuf:"bytes,4,opt,name=phase,proto3" json:"phase,omitempty"`
+	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Changes whenever any work gets done.
+	Steps          uint64                 `protobuf:"varint,6,opt,name=steps,proto3" json:"steps,omitempty"`
+	MissingBytes   uint64                 `protobuf:"varint,7,opt,name=missing_bytes,json=missingBytes,proto3" json:"missing_bytes,omitempty"`
+	FetchedBytes   uint64                 `protobuf:"varint,8,opt,name=fetched_bytes,json=fetchedBytes,proto3" json:"fetched_bytes,omitempty"`
+	ReusedBytes    uint64                 `protobuf:"varint,9,opt,name=reused_bytes,json=reusedBytes,proto3" json:"reused_bytes,omitempty"`
+	BytesPerSecond uint64                 `protobuf:"varint,10,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
+	Sources        []*ReplicaFetch_Source `protobuf:"bytes,11,rep,name=sources,proto3" json:"sources,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *ReplicaFetch) Reset() {
+	*x = ReplicaFetch{}
+	mi := &file_peerv1_peer_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplicaFetch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplicaFetch) ProtoMessage() {}
+
+func (x *ReplicaFetch) ProtoReflect() protoreflect.Message {
+	mi := &file_peerv1_peer_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplicaFetch.ProtoReflect.Descriptor instead.
+func (*ReplicaFetch) Descriptor() ([]byte, []int) {
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ReplicaFetch) GetShardId() uint64 {
+	if x != nil {
+		return x.ShardId
+	}
+	return 0
+}
+
+func (x *ReplicaFetch) GetReplicaId() uint64 {
+	if x != nil {
+		return x.ReplicaId
+	}
+	return 0
+}
+
+func (x *ReplicaFetch) GetHeal() bool {
+	if x != nil {
+		return x.Heal
+	}
+	return false
+}
+
+func (x *ReplicaFetch) GetPhase() string {
+	if x != nil {
+		return x.Phase
+	}
+	return ""
+}
+
+func (x *ReplicaFetch) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *ReplicaFetch) GetSteps() uint64 {
+	if x != nil {
+		return x.Steps
+	}
+	return 0
+}
+
+func (x *ReplicaFetch) GetMissingBytes() uint64 {
+	if x != nil {
+		return x.MissingBytes
+	}
+	return 0
+}
+
+func (x *ReplicaFetch) GetFetchedBytes() uint64 {
+	if x != nil {
+		return x.FetchedBytes
+	}
+	return 0
+}
+
+func (x *ReplicaFetch) GetReusedBytes() uint64 {
+	if x != nil {
+		return x.ReusedBytes
+	}
+	return 0
+}
+
+func (x *ReplicaFetch) GetBytesPerSecond() uint64 {
+	if x != nil {
+		return x.BytesPerSecond
+	}
+	return 0
+}
+
+func (x *ReplicaFetch) GetSources() []*ReplicaFetch_Source {
+	if x != nil {
+		return x.Sources
+	}
+	return nil
+}
+
+// Invitation names a replica that the log of the host's leader does not reach.
+type Invitation struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	ShardId   uint64                 `protobuf:"varint,1,opt,name=shard_id,json=shardId,proto3" json:"shard_id,omitempty"`
+	ReplicaId uint64                 `protobuf:"varint,2,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
+	// The first entry of the leader's log.
+	FirstIndex uint64 `protobuf:"varint,3,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`
+	// The applied index from which the leader keeps its log; 0: the log is not held yet.
+	HeldFrom      uint64 `protobuf:"varint,4,opt,name=held_from,json=heldFrom,proto3" json:"held_from,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Invitation) Reset() {
+	*x = Invitation{}
+	mi := &file_peerv1_peer_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Invitation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Invitation) ProtoMessage() {}
+
+func (x *Invitation) ProtoReflect() protoreflect.Message {
+	mi := &file_peerv1_peer_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Invitation.ProtoReflect.Descriptor instead.
+func (*Invitation) Descriptor() ([]byte, []int) {
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Invitation) GetShardId() uint64 {
+	if x != nil {
+		return x.ShardId
+	}
+	return 0
+}
+
+func (x *Invitation) GetReplicaId() uint64 {
+	if x != nil {
+		return x.ReplicaId
+	}
+	return 0
+}
+
+func (x *Invitation) GetFirstIndex() uint64 {
+	if x != nil {
+		return x.FirstIndex
+	}
+	return 0
+}
+
+func (x *Invitation) GetHeldFrom() uint64 {
+	if x != nil {
+		return x.HeldFrom
+	}
+	return 0
+}
+
 type ReplicaStanding struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	ShardId     uint64                 `protobuf:"varint,1,opt,name=shard_id,json=shardId,proto3" json:"shard_id,omitempty"`
@@ -717,14 +940,16 @@ type ReplicaStanding struct {
 	Index  uint64 `protobuf:"varint,7,opt,name=index,proto3" json:"index,omitempty"`
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The replica leads, and its log reaches no sound replica.
-	Stranded      bool `protobuf:"varint,9,opt,name=stranded,proto3" json:"stranded,omitempty"`
+	Stranded bool `protobuf:"varint,9,opt,name=stranded,proto3" json:"stranded,omitempty"`
+	// The replica has fetched its state at `index`, and no round has agreed since.
+	Unproven      bool `protobuf:"varint,10,opt,name=unproven,proto3" json:"unproven,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReplicaStanding) Reset() {
 	*x = ReplicaStanding{}
-	mi := &file_peerv1_peer_proto_msgTypes[11]
+	mi := &file_peerv1_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -736,7 +961,7 @@ func (x *ReplicaStanding) String() string {
 func (*ReplicaStanding) ProtoMessage() {}
 
 func (x *ReplicaStanding) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[11]
+	mi := &file_peerv1_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -749,7 +974,7 @@ func (x *ReplicaStanding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStanding.ProtoReflect.Descriptor instead.
 func (*ReplicaStanding) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{11}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ReplicaStanding) GetShardId() uint64 {
@@ -815,6 +1040,13 @@ func (x *ReplicaStanding) GetStranded() bool {
 	return false
 }
 
+func (x *ReplicaStanding) GetUnproven() bool {
+	if x != nil {
+		return x.Unproven
+	}
+	return false
+}
+
 type DamagedReplica struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ShardId       uint64                 `protobuf:"varint,1,opt,name=shard_id,json=shardId,proto3" json:"shard_id,omitempty"`
@@ -825,7 +1057,7 @@ type DamagedReplica struct {
 
 func (x *DamagedReplica) Reset() {
 	*x = DamagedReplica{}
-	mi := &file_peerv1_peer_proto_msgTypes[12]
+	mi := &file_peerv1_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -837,7 +1069,7 @@ func (x *DamagedReplica) String() string {
 func (*DamagedReplica) ProtoMessage() {}
 
 func (x *DamagedReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[12]
+	mi := &file_peerv1_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -850,7 +1082,7 @@ func (x *DamagedReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DamagedReplica.ProtoReflect.Descriptor instead.
 func (*DamagedReplica) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{12}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DamagedReplica) GetShardId() uint64 {
@@ -879,7 +1111,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[13]
+	mi := &file_peerv1_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -891,7 +1123,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[13]
+	mi := &file_peerv1_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -904,7 +1136,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{13}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReportResponse) GetWallMs() int64 {
@@ -948,7 +1180,7 @@ type ShardReport struct {
 
 func (x *ShardReport) Reset() {
 	*x = ShardReport{}
-	mi := &file_peerv1_peer_proto_msgTypes[14]
+	mi := &file_peerv1_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -960,7 +1192,7 @@ func (x *ShardReport) String() string {
 func (*ShardReport) ProtoMessage() {}
 
 func (x *ShardReport) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[14]
+	mi := &file_peerv1_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -973,7 +1205,7 @@ func (x *ShardReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardReport.ProtoReflect.Descriptor instead.
 func (*ShardReport) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{14}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ShardReport) GetShardId() uint64 {
@@ -1069,7 +1301,7 @@ type LostRequest struct {
 
 func (x *LostRequest) Reset() {
 	*x = LostRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[15]
+	mi := &file_peerv1_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1081,7 +1313,7 @@ func (x *LostRequest) String() string {
 func (*LostRequest) ProtoMessage() {}
 
 func (x *LostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[15]
+	mi := &file_peerv1_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1094,7 +1326,7 @@ func (x *LostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostRequest.ProtoReflect.Descriptor instead.
 func (*LostRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{15}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LostRequest) GetHostId() uint64 {
@@ -1113,7 +1345,7 @@ type LostResponse struct {
 
 func (x *LostResponse) Reset() {
 	*x = LostResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[16]
+	mi := &file_peerv1_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1125,7 +1357,7 @@ func (x *LostResponse) String() string {
 func (*LostResponse) ProtoMessage() {}
 
 func (x *LostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[16]
+	mi := &file_peerv1_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1138,7 +1370,7 @@ func (x *LostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostResponse.ProtoReflect.Descriptor instead.
 func (*LostResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{16}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LostResponse) GetLost() bool {
@@ -1157,7 +1389,7 @@ type CopiesRequest struct {
 
 func (x *CopiesRequest) Reset() {
 	*x = CopiesRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[17]
+	mi := &file_peerv1_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1169,7 +1401,7 @@ func (x *CopiesRequest) String() string {
 func (*CopiesRequest) ProtoMessage() {}
 
 func (x *CopiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[17]
+	mi := &file_peerv1_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1182,7 +1414,7 @@ func (x *CopiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRequest.ProtoReflect.Descriptor instead.
 func (*CopiesRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{17}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CopiesRequest) GetReports() []*CopyReport {
@@ -1206,7 +1438,7 @@ type CopyReport struct {
 
 func (x *CopyReport) Reset() {
 	*x = CopyReport{}
-	mi := &file_peerv1_peer_proto_msgTypes[18]
+	mi := &file_peerv1_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1218,7 +1450,7 @@ func (x *CopyReport) String() string {
 func (*CopyReport) ProtoMessage() {}
 
 func (x *CopyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[18]
+	mi := &file_peerv1_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1231,7 +1463,7 @@ func (x *CopyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyReport.ProtoReflect.Descriptor instead.
 func (*CopyReport) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{18}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CopyReport) GetShardId() uint64 {
@@ -1277,7 +1509,7 @@ type CopiesResponse struct {
 
 func (x *CopiesResponse) Reset() {
 	*x = CopiesResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[19]
+	mi := &file_peerv1_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1289,7 +1521,7 @@ func (x *CopiesResponse) String() string {
 func (*CopiesResponse) ProtoMessage() {}
 
 func (x *CopiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[19]
+	mi := &file_peerv1_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1302,7 +1534,7 @@ func (x *CopiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesResponse.ProtoReflect.Descriptor instead.
 func (*CopiesResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{19}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{21}
 }
 
 // ErrorDetail is a failure or a refusal with its registry code (queue/code), as a detail of a connect error.
@@ -1323,7 +1555,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_peerv1_peer_proto_msgTypes[20]
+	mi := &file_peerv1_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1335,7 +1567,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[20]
+	mi := &file_peerv1_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1348,7 +1580,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{20}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ErrorDetail) GetCode() uint32 {
@@ -1430,7 +1662,7 @@ type ReserveGroupsRequest struct {
 
 func (x *ReserveGroupsRequest) Reset() {
 	*x = ReserveGroupsRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[21]
+	mi := &file_peerv1_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1442,7 +1674,7 @@ func (x *ReserveGroupsRequest) String() string {
 func (*ReserveGroupsRequest) ProtoMessage() {}
 
 func (x *ReserveGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[21]
+	mi := &file_peerv1_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1455,7 +1687,7 @@ func (x *ReserveGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ReserveGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{21}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReserveGroupsRequest) GetId() uint64 {
@@ -1501,7 +1733,7 @@ type ReserveGroupsResponse struct {
 
 func (x *ReserveGroupsResponse) Reset() {
 	*x = ReserveGroupsResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[22]
+	mi := &file_peerv1_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1513,7 +1745,7 @@ func (x *ReserveGroupsResponse) String() string {
 func (*ReserveGroupsResponse) ProtoMessage() {}
 
 func (x *ReserveGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[22]
+	mi := &file_peerv1_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1526,7 +1758,7 @@ func (x *ReserveGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ReserveGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{22}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{24}
 }
 
 type SettleGroupsRequest struct {
@@ -1542,7 +1774,7 @@ type SettleGroupsRequest struct {
 
 func (x *SettleGroupsRequest) Reset() {
 	*x = SettleGroupsRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[23]
+	mi := &file_peerv1_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1554,7 +1786,7 @@ func (x *SettleGroupsRequest) String() string {
 func (*SettleGroupsRequest) ProtoMessage() {}
 
 func (x *SettleGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[23]
+	mi := &file_peerv1_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1567,7 +1799,7 @@ func (x *SettleGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleGroupsRequest.ProtoReflect.Descriptor instead.
 func (*SettleGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{23}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SettleGroupsRequest) GetId() uint64 {
@@ -1599,7 +1831,7 @@ type SettleGroupsResponse struct {
 
 func (x *SettleGroupsResponse) Reset() {
 	*x = SettleGroupsResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[24]
+	mi := &file_peerv1_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1611,7 +1843,7 @@ func (x *SettleGroupsResponse) String() string {
 func (*SettleGroupsResponse) ProtoMessage() {}
 
 func (x *SettleGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[24]
+	mi := &file_peerv1_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1624,7 +1856,7 @@ func (x *SettleGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleGroupsResponse.ProtoReflect.Descriptor instead.
 func (*SettleGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{24}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{26}
 }
 
 type TenantUseRequest struct {
@@ -1635,7 +1867,7 @@ type TenantUseRequest struct {
 
 func (x *TenantUseRequest) Reset() {
 	*x = TenantUseRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[25]
+	mi := &file_peerv1_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1647,7 +1879,7 @@ func (x *TenantUseRequest) String() string {
 func (*TenantUseRequest) ProtoMessage() {}
 
 func (x *TenantUseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[25]
+	mi := &file_peerv1_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1660,7 +1892,7 @@ func (x *TenantUseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantUseRequest.ProtoReflect.Descriptor instead.
 func (*TenantUseRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{25}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{27}
 }
 
 type TenantUseResponse struct {
@@ -1674,7 +1906,7 @@ type TenantUseResponse struct {
 
 func (x *TenantUseResponse) Reset() {
 	*x = TenantUseResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[26]
+	mi := &file_peerv1_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1686,7 +1918,7 @@ func (x *TenantUseResponse) String() string {
 func (*TenantUseResponse) ProtoMessage() {}
 
 func (x *TenantUseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[26]
+	mi := &file_peerv1_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1699,7 +1931,7 @@ func (x *TenantUseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantUseResponse.ProtoReflect.Descriptor instead.
 func (*TenantUseResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{26}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TenantUseResponse) GetLeases() map[string]uint32 {
@@ -1714,6 +1946,66 @@ func (x *TenantUseResponse) GetStreams() map[string]uint32 {
 		return x.Streams
 	}
 	return nil
+}
+
+type ReplicaFetch_Source struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	HostId        uint64                 `protobuf:"varint,1,opt,name=host_id,json=hostId,proto3" json:"host_id,omitempty"`
+	Bytes         uint64                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	LeftOut       string                 `protobuf:"bytes,3,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplicaFetch_Source) Reset() {
+	*x = ReplicaFetch_Source{}
+	mi := &file_peerv1_peer_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplicaFetch_Source) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplicaFetch_Source) ProtoMessage() {}
+
+func (x *ReplicaFetch_Source) ProtoReflect() protoreflect.Message {
+	mi := &file_peerv1_peer_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplicaFetch_Source.ProtoReflect.Descriptor instead.
+func (*ReplicaFetch_Source) Descriptor() ([]byte, []int) {
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{11, 0}
+}
+
+func (x *ReplicaFetch_Source) GetHostId() uint64 {
+	if x != nil {
+		return x.HostId
+	}
+	return 0
+}
+
+func (x *ReplicaFetch_Source) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *ReplicaFetch_Source) GetLeftOut() string {
+	if x != nil {
+		return x.LeftOut
+	}
+	return ""
 }
 
 var File_peerv1_peer_proto protoreflect.FileDescriptor
@@ -1751,7 +2043,7 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\x15ProposeCatalogRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\fR\acommand\"0\n" +
 	"\x16ProposeCatalogResponse\x12\x16\n" +
-	"\x06result\x18\x01 \x01(\fR\x06result\"\xb4\x04\n" +
+	"\x06result\x18\x01 \x01(\fR\x06result\"\xcf\x05\n" +
 	"\rReportRequest\x12\x17\n" +
 	"\ahost_id\x18\x01 \x01(\x04R\x06hostId\x12\x1d\n" +
 	"\n" +
@@ -1769,8 +2061,37 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\vspare_bytes\x18\f \x01(\x04H\x00R\n" +
 	"spareBytes\x88\x01\x01\x12<\n" +
 	"\tstandings\x18\r \x03(\v2\x1e.tierq.peer.v1.ReplicaStandingR\tstandings\x12'\n" +
-	"\x0freads_standings\x18\x0e \x01(\bR\x0ereadsStandingsB\x0e\n" +
-	"\f_spare_bytes\"\x86\x02\n" +
+	"\x0freads_standings\x18\x0e \x01(\bR\x0ereadsStandings\x12%\n" +
+	"\x0efetches_states\x18\x0f \x01(\bR\rfetchesStates\x125\n" +
+	"\afetches\x18\x10 \x03(\v2\x1b.tierq.peer.v1.ReplicaFetchR\afetches\x12;\n" +
+	"\vinvitations\x18\x11 \x03(\v2\x19.tierq.peer.v1.InvitationR\vinvitationsB\x0e\n" +
+	"\f_spare_bytes\"\xc9\x03\n" +
+	"\fReplicaFetch\x12\x19\n" +
+	"\bshard_id\x18\x01 \x01(\x04R\ashardId\x12\x1d\n" +
+	"\n" +
+	"replica_id\x18\x02 \x01(\x04R\treplicaId\x12\x12\n" +
+	"\x04heal\x18\x03 \x01(\bR\x04heal\x12\x14\n" +
+	"\x05phase\x18\x04 \x01(\tR\x05phase\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x14\n" +
+	"\x05steps\x18\x06 \x01(\x04R\x05steps\x12#\n" +
+	"\rmissing_bytes\x18\a \x01(\x04R\fmissingBytes\x12#\n" +
+	"\rfetched_bytes\x18\b \x01(\x04R\ffetchedBytes\x12!\n" +
+	"\freused_bytes\x18\t \x01(\x04R\vreusedBytes\x12(\n" +
+	"\x10bytes_per_second\x18\n" +
+	" \x01(\x04R\x0ebytesPerSecond\x12<\n" +
+	"\asources\x18\v \x03(\v2\".tierq.peer.v1.ReplicaFetch.SourceR\asources\x1aR\n" +
+	"\x06Source\x12\x17\n" +
+	"\ahost_id\x18\x01 \x01(\x04R\x06hostId\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x19\n" +
+	"\bleft_out\x18\x03 \x01(\tR\aleftOut\"\x84\x01\n" +
+	"\n" +
+	"Invitation\x12\x19\n" +
+	"\bshard_id\x18\x01 \x01(\x04R\ashardId\x12\x1d\n" +
+	"\n" +
+	"replica_id\x18\x02 \x01(\x04R\treplicaId\x12\x1f\n" +
+	"\vfirst_index\x18\x03 \x01(\x04R\n" +
+	"firstIndex\x12\x1b\n" +
+	"\theld_from\x18\x04 \x01(\x04R\bheldFrom\"\xa2\x02\n" +
 	"\x0fReplicaStanding\x12\x19\n" +
 	"\bshard_id\x18\x01 \x01(\x04R\ashardId\x12\x1d\n" +
 	"\n" +
@@ -1782,7 +2103,9 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"serving_id\x18\x06 \x01(\x04R\tservingId\x12\x14\n" +
 	"\x05index\x18\a \x01(\x04R\x05index\x12\x16\n" +
 	"\x06reason\x18\b \x01(\tR\x06reason\x12\x1a\n" +
-	"\bstranded\x18\t \x01(\bR\bstranded\"J\n" +
+	"\bstranded\x18\t \x01(\bR\bstranded\x12\x1a\n" +
+	"\bunproven\x18\n" +
+	" \x01(\bR\bunproven\"J\n" +
 	"\x0eDamagedReplica\x12\x19\n" +
 	"\bshard_id\x18\x01 \x01(\x04R\ashardId\x12\x1d\n" +
 	"\n" +
@@ -1885,7 +2208,7 @@ func file_peerv1_peer_proto_rawDescGZIP() []byte {
 	return file_peerv1_peer_proto_rawDescData
 }
 
-var file_peerv1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_peerv1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_peerv1_peer_proto_goTypes = []any{
 	(*OutboxPublishRequest)(nil),   // 0: tierq.peer.v1.OutboxPublishRequest
 	(*OutboxPublishResponse)(nil),  // 1: tierq.peer.v1.OutboxPublishResponse
@@ -1898,63 +2221,69 @@ var file_peerv1_peer_proto_goTypes = []any{
 	(*ProposeCatalogRequest)(nil),  // 8: tierq.peer.v1.ProposeCatalogRequest
 	(*ProposeCatalogResponse)(nil), // 9: tierq.peer.v1.ProposeCatalogResponse
 	(*ReportRequest)(nil),          // 10: tierq.peer.v1.ReportRequest
-	(*ReplicaStanding)(nil),        // 11: tierq.peer.v1.ReplicaStanding
-	(*DamagedReplica)(nil),         // 12: tierq.peer.v1.DamagedReplica
-	(*ReportResponse)(nil),         // 13: tierq.peer.v1.ReportResponse
-	(*ShardReport)(nil),            // 14: tierq.peer.v1.ShardReport
-	(*LostRequest)(nil),            // 15: tierq.peer.v1.LostRequest
-	(*LostResponse)(nil),           // 16: tierq.peer.v1.LostResponse
-	(*CopiesRequest)(nil),          // 17: tierq.peer.v1.CopiesRequest
-	(*CopyReport)(nil),             // 18: tierq.peer.v1.CopyReport
-	(*CopiesResponse)(nil),         // 19: tierq.peer.v1.CopiesResponse
-	(*ErrorDetail)(nil),            // 20: tierq.peer.v1.ErrorDetail
-	(*ReserveGroupsRequest)(nil),   // 21: tierq.peer.v1.ReserveGroupsRequest
-	(*ReserveGroupsResponse)(nil),  // 22: tierq.peer.v1.ReserveGroupsResponse
-	(*SettleGroupsRequest)(nil),    // 23: tierq.peer.v1.SettleGroupsRequest
-	(*SettleGroupsResponse)(nil),   // 24: tierq.peer.v1.SettleGroupsResponse
-	(*TenantUseRequest)(nil),       // 25: tierq.peer.v1.TenantUseRequest
-	(*TenantUseResponse)(nil),      // 26: tierq.peer.v1.TenantUseResponse
-	nil,                            // 27: tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
-	nil,                            // 28: tierq.peer.v1.TenantUseResponse.LeasesEntry
-	nil,                            // 29: tierq.peer.v1.TenantUseResponse.StreamsEntry
+	(*ReplicaFetch)(nil),           // 11: tierq.peer.v1.ReplicaFetch
+	(*Invitation)(nil),             // 12: tierq.peer.v1.Invitation
+	(*ReplicaStanding)(nil),        // 13: tierq.peer.v1.ReplicaStanding
+	(*DamagedReplica)(nil),         // 14: tierq.peer.v1.DamagedReplica
+	(*ReportResponse)(nil),         // 15: tierq.peer.v1.ReportResponse
+	(*ShardReport)(nil),            // 16: tierq.peer.v1.ShardReport
+	(*LostRequest)(nil),            // 17: tierq.peer.v1.LostRequest
+	(*LostResponse)(nil),           // 18: tierq.peer.v1.LostResponse
+	(*CopiesRequest)(nil),          // 19: tierq.peer.v1.CopiesRequest
+	(*CopyReport)(nil),             // 20: tierq.peer.v1.CopyReport
+	(*CopiesResponse)(nil),         // 21: tierq.peer.v1.CopiesResponse
+	(*ErrorDetail)(nil),            // 22: tierq.peer.v1.ErrorDetail
+	(*ReserveGroupsRequest)(nil),   // 23: tierq.peer.v1.ReserveGroupsRequest
+	(*ReserveGroupsResponse)(nil),  // 24: tierq.peer.v1.ReserveGroupsResponse
+	(*SettleGroupsRequest)(nil),    // 25: tierq.peer.v1.SettleGroupsRequest
+	(*SettleGroupsResponse)(nil),   // 26: tierq.peer.v1.SettleGroupsResponse
+	(*TenantUseRequest)(nil),       // 27: tierq.peer.v1.TenantUseRequest
+	(*TenantUseResponse)(nil),      // 28: tierq.peer.v1.TenantUseResponse
+	(*ReplicaFetch_Source)(nil),    // 29: tierq.peer.v1.ReplicaFetch.Source
+	nil,                            // 30: tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
+	nil,                            // 31: tierq.peer.v1.TenantUseResponse.LeasesEntry
+	nil,                            // 32: tierq.peer.v1.TenantUseResponse.StreamsEntry
 }
 var file_peerv1_peer_proto_depIdxs = []int32{
 	4,  // 0: tierq.peer.v1.HelloResponse.members:type_name -> tierq.peer.v1.CatalogMember
-	14, // 1: tierq.peer.v1.ReportRequest.shards:type_name -> tierq.peer.v1.ShardReport
-	12, // 2: tierq.peer.v1.ReportRequest.damaged:type_name -> tierq.peer.v1.DamagedReplica
-	11, // 3: tierq.peer.v1.ReportRequest.standings:type_name -> tierq.peer.v1.ReplicaStanding
-	18, // 4: tierq.peer.v1.CopiesRequest.reports:type_name -> tierq.peer.v1.CopyReport
-	27, // 5: tierq.peer.v1.ReserveGroupsRequest.groups:type_name -> tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
-	14, // 6: tierq.peer.v1.SettleGroupsRequest.changed:type_name -> tierq.peer.v1.ShardReport
-	28, // 7: tierq.peer.v1.TenantUseResponse.leases:type_name -> tierq.peer.v1.TenantUseResponse.LeasesEntry
-	29, // 8: tierq.peer.v1.TenantUseResponse.streams:type_name -> tierq.peer.v1.TenantUseResponse.StreamsEntry
-	2,  // 9: tierq.peer.v1.PeerService.Hello:input_type -> tierq.peer.v1.HelloRequest
-	5,  // 10: tierq.peer.v1.PeerService.WatchCatalog:input_type -> tierq.peer.v1.WatchCatalogRequest
-	7,  // 11: tierq.peer.v1.PeerService.ReadCatalog:input_type -> tierq.peer.v1.ReadCatalogRequest
-	8,  // 12: tierq.peer.v1.PeerService.ProposeCatalog:input_type -> tierq.peer.v1.ProposeCatalogRequest
-	10, // 13: tierq.peer.v1.PeerService.Report:input_type -> tierq.peer.v1.ReportRequest
-	17, // 14: tierq.peer.v1.PeerService.Copies:input_type -> tierq.peer.v1.CopiesRequest
-	15, // 15: tierq.peer.v1.PeerService.Lost:input_type -> tierq.peer.v1.LostRequest
-	0,  // 16: tierq.peer.v1.OutboxService.Publish:input_type -> tierq.peer.v1.OutboxPublishRequest
-	21, // 17: tierq.peer.v1.QuotaService.ReserveGroups:input_type -> tierq.peer.v1.ReserveGroupsRequest
-	23, // 18: tierq.peer.v1.QuotaService.SettleGroups:input_type -> tierq.peer.v1.SettleGroupsRequest
-	25, // 19: tierq.peer.v1.QuotaService.TenantUse:input_type -> tierq.peer.v1.TenantUseRequest
-	3,  // 20: tierq.peer.v1.PeerService.Hello:output_type -> tierq.peer.v1.HelloResponse
-	6,  // 21: tierq.peer.v1.PeerService.WatchCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
-	6,  // 22: tierq.peer.v1.PeerService.ReadCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
-	9,  // 23: tierq.peer.v1.PeerService.ProposeCatalog:output_type -> tierq.peer.v1.ProposeCatalogResponse
-	13, // 24: tierq.peer.v1.PeerService.Report:output_type -> tierq.peer.v1.ReportResponse
-	19, // 25: tierq.peer.v1.PeerService.Copies:output_type -> tierq.peer.v1.CopiesResponse
-	16, // 26: tierq.peer.v1.PeerService.Lost:output_type -> tierq.peer.v1.LostResponse
-	1,  // 27: tierq.peer.v1.OutboxService.Publish:output_type -> tierq.peer.v1.OutboxPublishResponse
-	22, // 28: tierq.peer.v1.QuotaService.ReserveGroups:output_type -> tierq.peer.v1.ReserveGroupsResponse
-	24, // 29: tierq.peer.v1.QuotaService.SettleGroups:output_type -> tierq.peer.v1.SettleGroupsResponse
-	26, // 30: tierq.peer.v1.QuotaService.TenantUse:output_type -> tierq.peer.v1.TenantUseResponse
-	20, // [20:31] is the sub-list for method output_type
-	9,  // [9:20] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	16, // 1: tierq.peer.v1.ReportRequest.shards:type_name -> tierq.peer.v1.ShardReport
+	14, // 2: tierq.peer.v1.ReportRequest.damaged:type_name -> tierq.peer.v1.DamagedReplica
+	13, // 3: tierq.peer.v1.ReportRequest.standings:type_name -> tierq.peer.v1.ReplicaStanding
+	11, // 4: tierq.peer.v1.ReportRequest.fetches:type_name -> tierq.peer.v1.ReplicaFetch
+	12, // 5: tierq.peer.v1.ReportRequest.invitations:type_name -> tierq.peer.v1.Invitation
+	29, // 6: tierq.peer.v1.ReplicaFetch.sources:type_name -> tierq.peer.v1.ReplicaFetch.Source
+	20, // 7: tierq.peer.v1.CopiesRequest.reports:type_name -> tierq.peer.v1.CopyReport
+	30, // 8: tierq.peer.v1.ReserveGroupsRequest.groups:type_name -> tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
+	16, // 9: tierq.peer.v1.SettleGroupsRequest.changed:type_name -> tierq.peer.v1.ShardReport
+	31, // 10: tierq.peer.v1.TenantUseResponse.leases:type_name -> tierq.peer.v1.TenantUseResponse.LeasesEntry
+	32, // 11: tierq.peer.v1.TenantUseResponse.streams:type_name -> tierq.peer.v1.TenantUseResponse.StreamsEntry
+	2,  // 12: tierq.peer.v1.PeerService.Hello:input_type -> tierq.peer.v1.HelloRequest
+	5,  // 13: tierq.peer.v1.PeerService.WatchCatalog:input_type -> tierq.peer.v1.WatchCatalogRequest
+	7,  // 14: tierq.peer.v1.PeerService.ReadCatalog:input_type -> tierq.peer.v1.ReadCatalogRequest
+	8,  // 15: tierq.peer.v1.PeerService.ProposeCatalog:input_type -> tierq.peer.v1.ProposeCatalogRequest
+	10, // 16: tierq.peer.v1.PeerService.Report:input_type -> tierq.peer.v1.ReportRequest
+	19, // 17: tierq.peer.v1.PeerService.Copies:input_type -> tierq.peer.v1.CopiesRequest
+	17, // 18: tierq.peer.v1.PeerService.Lost:input_type -> tierq.peer.v1.LostRequest
+	0,  // 19: tierq.peer.v1.OutboxService.Publish:input_type -> tierq.peer.v1.OutboxPublishRequest
+	23, // 20: tierq.peer.v1.QuotaService.ReserveGroups:input_type -> tierq.peer.v1.ReserveGroupsRequest
+	25, // 21: tierq.peer.v1.QuotaService.SettleGroups:input_type -> tierq.peer.v1.SettleGroupsRequest
+	27, // 22: tierq.peer.v1.QuotaService.TenantUse:input_type -> tierq.peer.v1.TenantUseRequest
+	3,  // 23: tierq.peer.v1.PeerService.Hello:output_type -> tierq.peer.v1.HelloResponse
+	6,  // 24: tierq.peer.v1.PeerService.WatchCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
+	6,  // 25: tierq.peer.v1.PeerService.ReadCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
+	9,  // 26: tierq.peer.v1.PeerService.ProposeCatalog:output_type -> tierq.peer.v1.ProposeCatalogResponse
+	15, // 27: tierq.peer.v1.PeerService.Report:output_type -> tierq.peer.v1.ReportResponse
+	21, // 28: tierq.peer.v1.PeerService.Copies:output_type -> tierq.peer.v1.CopiesResponse
+	18, // 29: tierq.peer.v1.PeerService.Lost:output_type -> tierq.peer.v1.LostResponse
+	1,  // 30: tierq.peer.v1.OutboxService.Publish:output_type -> tierq.peer.v1.OutboxPublishResponse
+	24, // 31: tierq.peer.v1.QuotaService.ReserveGroups:output_type -> tierq.peer.v1.ReserveGroupsResponse
+	26, // 32: tierq.peer.v1.QuotaService.SettleGroups:output_type -> tierq.peer.v1.SettleGroupsResponse
+	28, // 33: tierq.peer.v1.QuotaService.TenantUse:output_type -> tierq.peer.v1.TenantUseResponse
+	23, // [23:34] is the sub-list for method output_type
+	12, // [12:23] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_peerv1_peer_proto_init() }
@@ -1969,7 +2298,7 @@ func file_peerv1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peerv1_peer_proto_rawDesc), len(file_peerv1_peer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   30,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   3,
 		},
