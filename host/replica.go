@@ -26,12 +26,29 @@ var errBusyReplica = errors.New("the engine has not let go of the replica yet")
 
 // startReplica starts this host's replica r of p in the role of its birth. The caller has recorded that it may.
 func (h *RaftHost) startReplica(p catalog.Placement, r catalog.Replica) error {
-	key := replicaKey{p.Shard, uint64(r.ID)}
-	rec := h.journal.get(key)
-	defer h.beginStart(rec.starts > 0)()
+	defer h.beginStart(h.journal.get(replicaKey{p.Shard, uint64(r.ID)}).starts > 0)()
 	mu := h.shardLock(p.Shard)
 	mu.Lock()
 	defer mu.Unlock()
+	if _, runs := h.SelfReplica(p.Shard); runs {
+		return nil // a switch has started it meanwhile
+	}
+	return h.startReplicaLocked(p, r)
+}
+
+// startReplicaLocked needs beginStart and the shard's lock.
+func (h *RaftHost) startReplicaLocked(p catalog.Placement, r catalog.Replica) error {
+	key := replicaKey{p.Shard, uint64(r.ID)}
+	rec := h.journal.get(key)
+	if rec.begun && r.Birth != catalog.BirthWitness && p.Shard != catalog.ShardID {
+		if err := h.finishSwitch(key); err != nil {
+			return err
+		}
+	}
+	// The engine's start removes the part of a stream under way, and would panic at that stream's next chunk.
+	stream := h.inbound.lock(p.Shard)
+	defer stream.mu.Unlock()
+	h.inbound.endLocked(p.Shard, stream)
 	if err := h.journal.record(key, stepStarting, 0); err != nil {
 		return err
 	}
@@ -146,6 +163,10 @@ func (h *RaftHost) stopReplica(shard uint64) {
 	mu := h.shardLock(shard)
 	mu.Lock()
 	defer mu.Unlock()
+	h.stopReplicaLocked(shard)
+}
+
+func (h *RaftHost) stopReplicaLocked(shard uint64) {
 	v, ok := h.replicas.LoadAndDelete(shard)
 	if !ok {
 		return

@@ -142,8 +142,25 @@ func (s *Salvage) shard(q catalog.Queue, number uint32, shard uint64) (SalvageSh
 	out.Replica, out.Applied, out.Term, out.Commit = r.ID, m.Meta().Applied, rs.State.Term, rs.State.Commit
 	out.Standing = newQuarantineDir(s.dir).mark(replicaKey{shard, uint64(r.ID)})
 	out.Last, out.LastTerm, err = s.lastEntry(shard, uint64(r.ID))
+	if a, ok := s.dueAnchor(out); ok {
+		out.Commit, out.Last, out.LastTerm = a.index, a.index, a.term
+	}
 	out.Last = max(out.Last, uint64(out.Applied))
 	return out, err
+}
+
+// dueAnchor returns the anchor of an interrupted switch, if the next start would replace the replica's log by it.
+func (s *Salvage) dueAnchor(sh SalvageShard) (anchor, bool) {
+	h, err := s.store.Shard(sh.Shard)
+	if err != nil {
+		return anchor{}, false
+	}
+	a, marked, _ := markedAnchor(h) // a start ignores a bad mark too
+	if !marked {
+		return anchor{}, false
+	}
+	fit, err := anchoredLog{s.log, replicaKey{sh.Shard, uint64(sh.Replica)}}.fit(a)
+	return a, err == nil && fit == logLacks
 }
 
 func (s *Salvage) lastEntry(shard, replica uint64) (index, term uint64, err error) {
@@ -243,7 +260,18 @@ func (s *Salvage) copyState(shard uint64, to *store.Store) error {
 
 // applyTail applies the log's entries above what the store held.
 func (s *Salvage) applyTail(sh SalvageShard, m *queue.QueueStateMachine) error {
-	for next := uint64(sh.Applied) + 1; next <= sh.Last; {
+	if _, ok := s.dueAnchor(sh); ok {
+		return nil
+	}
+	record, err := s.log.GetSnapshot(sh.Shard, uint64(sh.Replica))
+	if err != nil {
+		return err
+	}
+	held := uint64(sh.Applied)
+	if record.OnDiskIndex <= held {
+		held = max(held, record.Index) // no command lies between
+	}
+	for next := held + 1; next <= sh.Last; {
 		list, _, err := s.log.IterateEntries(nil, 0, sh.Shard, uint64(sh.Replica), next, sh.Last+1, tailBytes)
 		if err != nil {
 			return err

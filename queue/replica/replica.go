@@ -73,15 +73,20 @@ type Replica struct {
 	opts           Options
 	shard, replica uint64
 	stopc          <-chan struct{} // of Open
+	release        func()          // ends the use of the store
 	machine        atomic.Pointer[queue.QueueStateMachine]
 	stuck          atomic.Bool // on a poison entry, which dragonboat counts as applied and the store does not
 }
 
 var _ sm.IOnDiskStateMachine = (*Replica)(nil)
 
-// New makes the state machine that dragonboat asks for.
+// New makes the state machine that dragonboat asks for. Store.AwaitUnused waits for its Close.
 func New(shard, replica uint64, opts Options) *Replica {
-	return &Replica{opts: opts, shard: shard, replica: replica}
+	r := &Replica{opts: opts, shard: shard, replica: replica}
+	if opts.Store != nil {
+		r.release = opts.Store.Use(shard)
+	}
+	return r
 }
 
 // Create returns New as dragonboat wants it.
@@ -230,4 +235,9 @@ func (r *Replica) Sync() error {
 }
 
 // Close implements IOnDiskStateMachine. Reads go on: the store outlives the replica.
-func (r *Replica) Close() error { return nil }
+func (r *Replica) Close() error {
+	if r.release != nil {
+		r.release()
+	}
+	return nil
+}

@@ -162,6 +162,26 @@ func (g *Stage) View(key []byte, f func([]byte) error) (bool, error) {
 	return true, f(v)
 }
 
+// ReadSnapshot takes a snapshot of the staged keys for one short read, as Shard.ReadSnapshot does.
+func (g *Stage) ReadSnapshot() (*Snapshot, error) {
+	g.shard.mu.RLock()
+	defer g.shard.mu.RUnlock()
+	if err := g.errLocked(); err != nil {
+		return nil, err
+	}
+	return &Snapshot{es: g.shard.store.db.NewSnapshot(), space: g.space}, nil
+}
+
+// DiskUsage estimates the stage's bytes on disk; what is not flushed is not counted.
+func (g *Stage) DiskUsage() (uint64, error) {
+	g.shard.mu.RLock()
+	defer g.shard.mu.RUnlock()
+	if err := g.errLocked(); err != nil {
+		return 0, err
+	}
+	return g.shard.store.db.EstimateDiskUsage(g.space.prefix, g.space.end)
+}
+
 // NewBatch starts a batch of the stage. Close it, or give it to Commit.
 func (g *Stage) NewBatch() *Batch {
 	return &Batch{shard: g.shard, space: g.space, b: g.shard.store.db.NewBatch()}

@@ -63,6 +63,8 @@ type Store struct {
 	commits atomic.Uint64
 	// staged has the ids of the shards with a stage as its keys.
 	staged sync.Map
+	// users maps the channel that ends each Use to its shard.
+	users sync.Map
 
 	mu     sync.Mutex
 	closed bool

@@ -1,0 +1,290 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/store"
+)
+
+// errStaleFetch says that a fetched state no longer fits its replica. Nothing has changed, and a new fetch may succeed.
+var errStaleFetch = errors.New("the replica has moved on since its state was fetched")
+
+// stateSwitch orders that a fetched state replace the state of a replica.
+type stateSwitch struct {
+	key    replicaKey
+	index  uint64 // the applied index of the fetched state
+	anchor []byte // from Listing
+	stage  *store.Stage
+	whole  bool          // the stage is the whole state; otherwise the state at base, less drop, plus the stage is
+	drop   []store.Range // of a merge
+	base   uint64        // of a merge
+	// placed, unless nil, is called once the new state is durable, before the start. It must not start or stop replicas.
+	placed func()
+	// after, unless nil, is called after each step: the place of a test's crash.
+	after func(switchStep)
+}
+
+type switchStep string
+
+const (
+	switchStopped   switchStep = "stop"
+	switchHasTerm   switchStep = "term"
+	switchCommitted switchStep = "state"
+	switchSynced    switchStep = "sync"
+	switchRecorded  switchStep = "record"
+)
+
+// switcher carries out one stateSwitch.
+type switcher struct {
+	stateSwitch
+	h     *RaftHost
+	at    anchor
+	log   anchoredLog
+	shard *store.Shard
+}
+
+// switchState stops a replica, puts a fetched state in place, ties the log to that state, and starts the replica. It
+// returns how long the replica was stopped. The replica may be stopped already, and the state may be older than its own.
+//
+// An error before the call of placed leaves the old state and the stage. After any error the replica runs again if it
+// may, at the latest by the reconcile loop.
+func (h *RaftHost) switchState(ctx context.Context, s stateSwitch) (stopped time.Duration, err error) {
+	if !h.gate.enter() {
+		return 0, shuttingDown()
+	}
+	defer h.gate.leave()
+	w := &switcher{stateSwitch: s, h: h, log: anchoredLog{h.raftLog.Load(), s.key}}
+	if w.after == nil {
+		w.after = func(switchStep) {}
+	}
+	if stopped, err = w.run(ctx); errors.Is(err, store.ErrSuperseded) {
+		err = fmt.Errorf("%w: %w", errStaleFetch, err)
+	}
+	if err != nil {
+		err = fmt.Errorf("switch shard %d to index %d: %w", s.key.shard, s.index, err)
+	}
+	return stopped, err
+}
+
+func (w *switcher) run(ctx context.Context) (time.Duration, error) {
+	h := w.h
+	if err := w.open(); err != nil {
+		return 0, err
+	}
+	h.states.store.Sync() // leaves little for the flush during the stop
+	if !w.whole {
+		defer h.disk.EndInstall(w.key.shard)
+		if err := w.reserveForMerge(); err != nil {
+			return 0, err
+		}
+	}
+	// The locks keep the reconcile loop from starting or removing the replica halfway.
+	defer h.beginStart(h.journal.get(w.key).starts > 0)()
+	mu := h.shardLock(w.key.shard)
+	mu.Lock()
+	defer mu.Unlock()
+	if err := errors.Join(ctx.Err(), w.check()); err != nil {
+		return 0, err
+	}
+	defer h.poke()
+	began := time.Now()
+	h.stopReplicaLocked(w.key.shard)
+	err := errors.Join(w.replace(ctx), w.start())
+	return time.Since(began), err
+}
+
+// open checks that order, anchor and stage belong together.
+func (w *switcher) open() (err error) {
+	if w.log.log == nil {
+		return errStockLog
+	}
+	if w.at, err = decodeAnchor(w.anchor); err != nil {
+		return err
+	}
+	if w.at.shard != w.key.shard || w.at.applied != w.index {
+		return fmt.Errorf("the anchor is of shard %d at index %d", w.at.shard, w.at.applied)
+	}
+	staged, err := w.stage.ReadSnapshot()
+	if err != nil {
+		return err
+	}
+	applied, err := takeApplied(staged)
+	if err != nil {
+		return err
+	}
+	if applied == 0 && !w.whole {
+		applied = w.base
+	}
+	if applied != w.index {
+		return fmt.Errorf("the staged state is at index %d", applied)
+	}
+	w.shard, err = w.h.states.store.Shard(w.key.shard)
+	return err
+}
+
+// takeApplied returns the applied index of a snapshot, 0 for an empty state, and closes the snapshot.
+func takeApplied(s *store.Snapshot) (uint64, error) {
+	meta, _, err := queue.PositionOf(s)
+	return uint64(meta.Applied), errors.Join(err, s.Close())
+}
+
+// reserveForMerge asks for the room to write the staged keys a second time. A flush without room would end the host.
+func (w *switcher) reserveForMerge() error {
+	size, err := w.stage.DiskUsage()
+	if err != nil {
+		return err
+	}
+	return w.h.disk.Install(w.key.shard, size)
+}
+
+// replica returns the replica, unless it must not run. A replica that has lost its log has forgotten its votes, and a
+// new state must not bring it back.
+func (w *switcher) replica() (catalog.Placement, catalog.Replica, error) {
+	p, _ := w.h.placement(w.key.shard)
+	r, here := p.OnHost(w.h.cfg.HostID)
+	switch rec := w.h.journal.get(w.key); {
+	case w.h.ctx.Err() != nil:
+		return p, r, shuttingDown()
+	case rec.lost || rec.begun && !rec.removing && !w.h.nodeHost.HasNodeInfo(w.key.shard, w.key.replica):
+		return p, r, errLost
+	case !here || uint64(r.ID) != w.key.replica || p.Deleted || r.State.Gone() || rec.removing || !rec.begun:
+		return p, r, notReplica(w.key.shard)
+	case rec.starts >= maxStarts:
+		return p, r, errLeftOut
+	}
+	return p, r, nil
+}
+
+// check says why the state does not fit the replica now.
+func (w *switcher) check() error {
+	_, r, err := w.replica()
+	if err != nil {
+		return err
+	}
+	if !w.at.admits(r) {
+		return fmt.Errorf("the anchor's membership has no place for replica %d", r.ID)
+	}
+	if err := w.stage.Err(); err != nil {
+		return err
+	}
+	// A record above the state's index does no harm if no command lies between.
+	if record, err := w.log.log.GetSnapshot(w.key.shard, w.key.replica); err != nil {
+		return err
+	} else if record.OnDiskIndex > w.index {
+		return fmt.Errorf("%w: its snapshot record needs a state at index %d", errStaleFetch, record.OnDiskIndex)
+	}
+	if w.whole {
+		return nil
+	}
+	applied, err := takeApplied(w.shard.ReadSnapshot())
+	if err == nil && applied != w.base {
+		err = fmt.Errorf("%w: it has applied index %d, not %d", errStaleFetch, applied, w.base)
+	}
+	return err
+}
+
+// replace changes the store and the log of the stopped replica. The store has no log of its own, so the state is
+// flushed before the record may drop entries.
+func (w *switcher) replace(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
+	defer cancel()
+	defer context.AfterFunc(w.h.ctx, cancel)()
+	// The engine closes the state machine when its last worker has let go, so the log rests too.
+	if err := w.h.states.store.AwaitUnused(ctx, w.key.shard); err != nil {
+		return fmt.Errorf("%w: %w", errBusyReplica, err)
+	}
+	w.after(switchStopped)
+	if err := w.check(); err != nil {
+		return err
+	}
+	if _, err := w.log.fit(w.at); err != nil {
+		return err
+	}
+	if err := w.log.saveTerm(w.at); err != nil {
+		return err
+	}
+	w.after(switchHasTerm)
+	if err := w.commit(); err != nil {
+		return err
+	}
+	w.after(switchCommitted)
+	w.shard.Sync()
+	w.after(switchSynced)
+	if w.placed != nil {
+		w.placed()
+	}
+	if err := w.h.finishSwitch(w.key); err != nil {
+		return err
+	}
+	w.after(switchRecorded)
+	return nil
+}
+
+// commit writes the state and the mark in one batch.
+func (w *switcher) commit() error {
+	w.stage.SetMark(w.anchor)
+	if w.whole {
+		return w.stage.Adopt()
+	}
+	return w.stage.Merge(w.drop)
+}
+
+// start starts the replica, unless a trouble keeps it stopped.
+func (w *switcher) start() error {
+	for began := time.Now(); ; pause(w.h.ctx, 5*time.Millisecond) {
+		p, r, err := w.replica()
+		if err != nil || w.h.resting(w.key.shard) != nil {
+			return err
+		}
+		if err := w.h.startReplicaLocked(p, r); !errors.Is(err, errBusyReplica) || time.Since(began) > time.Second {
+			return err
+		}
+	}
+}
+
+// finishSwitch saves the snapshot record that a mark in the store asks for. It precedes every start of a full replica.
+//
+// A mark that cannot be used stays, and the replica starts without the record. The state is then ahead of the log: the
+// engine skips the entries that the state has, and the replica catches up again.
+func (h *RaftHost) finishSwitch(key replicaKey) error {
+	log := anchoredLog{h.raftLog.Load(), key}
+	shard, err := h.states.store.Shard(key.shard)
+	if err != nil || log.log == nil {
+		return nil // the state machine reports a shard that does not open
+	}
+	a, marked, err := markedAnchor(shard)
+	if err != nil {
+		h.log.Warn("the mark of a fetched state is ignored, and the replica may have to catch up again",
+			zap.Uint64("shard", key.shard), zap.Error(err))
+	}
+	if !marked {
+		return nil
+	}
+	if err := log.saveRecord(a); err != nil {
+		return fmt.Errorf("save the snapshot record of shard %d at index %d: %w", key.shard, a.index, err)
+	}
+	return shard.ClearMark()
+}
+
+// markedAnchor returns the anchor of a switch whose state is in the store and whose record may be missing.
+func markedAnchor(shard *store.Shard) (a anchor, marked bool, err error) {
+	mark, found, err := shard.Mark()
+	if !found || err != nil {
+		return a, false, err
+	}
+	if a, err = decodeAnchor(mark); err != nil {
+		return a, false, err
+	}
+	applied, err := takeApplied(shard.ReadSnapshot())
+	if err == nil && (a.shard != shard.ID() || applied < a.applied) {
+		err = fmt.Errorf("the mark is of shard %d at index %d, the state at index %d", a.shard, a.applied, applied)
+	}
+	return a, err == nil, err
+}
