@@ -102,6 +102,8 @@ type Config struct {
 	Bounds Bounds `yaml:"bounds"`
 	// AntiEntropy schedules the comparisons of replicas, and the scrub.
 	AntiEntropy AntiEntropy `yaml:"anti_entropy"`
+	// CatchUp bounds the fetches of replicas that the log no longer reaches.
+	CatchUp CatchUp `yaml:"catch_up"`
 	// Profile is what the host is tuned for: default or many-shards; the same on all hosts. Defaults to default.
 	Profile Profile `yaml:"profile"`
 	// Log is the least level that is logged: debug, info, warn or error. Defaults to info.
@@ -238,6 +240,7 @@ func (c *Config) Validate() error {
 	}
 	problems = append(problems, c.tlsProblems()...)
 	problems = append(problems, c.AntiEntropy.problems()...)
+	problems = append(problems, c.CatchUp.problems()...)
 	if _, err := c.browserPolicy(); err != nil {
 		problems = append(problems, err)
 	}

@@ -65,6 +65,7 @@ type Node struct {
 	access *access
 	quotas *quotas
 	audit  *swarm.Auditor // nil on a witness host
+	fetch  *exchange
 
 	peerCerts, apiCerts *certs.Store // nil: plain text
 	watching            func()       // ends the watch of the files
@@ -123,7 +124,11 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 			closeListeners(ls)
 		}
 	}()
+	n.fetch = newExchange(n)
 	raft := n.hostConfig(ls)
+	if cfg.Self().Role == RoleFull {
+		raft.Fetcher, raft.MinFetchBytes = n.fetch.fetcher(), uint64(cfg.CatchUp.MinStateBytes)
+	}
 	if adjust != nil {
 		adjust(&raft)
 	}
@@ -136,6 +141,7 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 	n.registry.MustRegister(storeCollector(n.raft.StoreHealth))
 	n.watchCerts()
 	n.openAudit()
+	n.fetch.serve()
 	n.serve(ls)
 	n.raft.Start()
 	return n, nil
@@ -184,6 +190,7 @@ func (n *Node) hostConfig(ls Listeners) host.Config {
 		OnEnded:          n.onEnded,
 		OnCatalog:        n.onCatalog,
 	}
+	c.SnapshotEntries = uint64(n.cfg.CatchUp.LogEntries)
 	limit := openfiles.Limit()
 	c.StoreOpenFiles, c.LogIdleFiles = openfiles.ForStore(limit), openfiles.ForLog(limit)
 	for _, h := range n.cfg.Hosts {
@@ -308,6 +315,7 @@ func (n *Node) stop() error {
 func (n *Node) close() error {
 	defer processFiles.Cancel(n)
 	n.watching()
+	n.fetch.source.Close()
 	if n.audit != nil {
 		n.audit.Close()
 	}
@@ -416,6 +424,7 @@ func (n *Node) onApplied(shard uint64, a queue.Applied) {
 
 func (n *Node) onInstalled(shard uint64) {
 	n.audit.Installed(shard)
+	n.fetch.source.Stopped(shard)
 	n.reloadDesk(shard)
 }
 
@@ -471,6 +480,7 @@ func (n *Node) startDesk(shard uint64, replica queue.ReplicaID, r queue.Reader) 
 
 func (n *Node) onStopped(shard uint64) {
 	n.audit.Stopped(shard)
+	n.fetch.source.Stopped(shard)
 	n.stopDesk(shard)
 }
 
