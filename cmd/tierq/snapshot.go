@@ -59,7 +59,8 @@ func snapshotSave(a *app) *cobra.Command {
 		Use:   "save QUEUE... DIR",
 		Short: "save queues whole to a new directory, while they go on",
 		Long: "Save queues, with messages, groups, attempts, dead letters and delayed messages, to a new directory. Each partition is saved\n" +
-			"at one index, streamed from one of its replicas. The directory is a backup once it has a " + backup.ManifestFile + ".\n\n" +
+			"at one index, streamed from one of its replicas. The directory is a backup once it has a " +
+			backup.ManifestFile + ".\n\n" +
 			"With --base, only new records are written, and the rest is shared with the base by hard links.\n" +
 			"The new directory is complete by itself, so the base can be deleted.",
 		Args: cobra.MinimumNArgs(1),

@@ -263,7 +263,8 @@ func (q *Queue) check(files map[string]bool) error {
 	}
 	for i := range q.Partitions {
 		p := &q.Partitions[i]
-		if files[p.File] || !p.validFiles() || !isHash(p.SHA256) || !isHash(p.Root) || p.Shard == 0 || p.Index == 0 || p.Keys == 0 {
+		if files[p.File] || !p.validFiles() || !isHash(p.SHA256) || !isHash(p.Root) ||
+			p.Shard == 0 || p.Index == 0 || p.Keys == 0 {
 			return fmt.Errorf("partition %d: a field that no backup has", i)
 		}
 		files[p.File] = true
