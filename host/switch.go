@@ -48,6 +48,7 @@ type switcher struct {
 	at    anchor
 	log   anchoredLog
 	shard *store.Shard
+	merge *store.Batch // nil for a whole state
 }
 
 // switchState stops a replica, puts a fetched state in place, ties the log to that state, and starts the replica. It
@@ -73,18 +74,23 @@ func (h *RaftHost) switchState(ctx context.Context, s stateSwitch) (stopped time
 	return stopped, err
 }
 
-func (w *switcher) run(ctx context.Context) (time.Duration, error) {
+func (w *switcher) run(ctx context.Context) (stopped time.Duration, err error) {
 	h := w.h
 	if err := w.open(); err != nil {
 		return 0, err
 	}
-	h.states.store.Sync() // leaves little for the flush during the stop
 	if !w.whole {
-		defer h.disk.EndInstall(w.key.shard)
-		if err := w.reserveForMerge(); err != nil {
+		if w.merge, err = w.stage.PrepareMerge(w.drop); err != nil {
 			return 0, err
 		}
+		defer w.merge.Close()
+		// The staged keys are written a second time, and a flush without room would end the host.
+		if err := h.disk.Install(w.key.shard, uint64(w.merge.Bytes())); err != nil {
+			return 0, err
+		}
+		defer h.disk.EndInstall(w.key.shard)
 	}
+	h.states.store.Sync() // leaves little for the flush during the stop
 	// The locks keep the reconcile loop from starting or removing the replica halfway.
 	defer h.beginStart(h.journal.get(w.key).starts > 0)()
 	mu := h.shardLock(w.key.shard)
@@ -96,7 +102,7 @@ func (w *switcher) run(ctx context.Context) (time.Duration, error) {
 	defer h.poke()
 	began := time.Now()
 	h.stopReplicaLocked(w.key.shard)
-	err := errors.Join(w.replace(ctx), w.start())
+	err = errors.Join(w.replace(ctx), w.start())
 	return time.Since(began), err
 }
 
@@ -133,15 +139,6 @@ func (w *switcher) open() (err error) {
 func takeApplied(s *store.Snapshot) (uint64, error) {
 	meta, _, err := queue.PositionOf(s)
 	return uint64(meta.Applied), errors.Join(err, s.Close())
-}
-
-// reserveForMerge asks for the room to write the staged keys a second time. A flush without room would end the host.
-func (w *switcher) reserveForMerge() error {
-	size, err := w.stage.DiskUsage()
-	if err != nil {
-		return err
-	}
-	return w.h.disk.Install(w.key.shard, size)
 }
 
 // replica returns the replica, unless it must not run. A replica that has lost its log has forgotten its votes, and a
@@ -233,7 +230,7 @@ func (w *switcher) commit() error {
 	if w.whole {
 		return w.stage.Adopt()
 	}
-	return w.stage.Merge(w.drop)
+	return w.stage.CommitMerge(w.merge)
 }
 
 // start starts the replica, unless a trouble keeps it stopped.

@@ -172,16 +172,6 @@ func (g *Stage) ReadSnapshot() (*Snapshot, error) {
 	return &Snapshot{es: g.shard.store.db.NewSnapshot(), space: g.space}, nil
 }
 
-// DiskUsage estimates the stage's bytes on disk; what is not flushed is not counted.
-func (g *Stage) DiskUsage() (uint64, error) {
-	g.shard.mu.RLock()
-	defer g.shard.mu.RUnlock()
-	if err := g.errLocked(); err != nil {
-		return 0, err
-	}
-	return g.shard.store.db.EstimateDiskUsage(g.space.prefix, g.space.end)
-}
-
 // NewBatch starts a batch of the stage. Close it, or give it to Commit.
 func (g *Stage) NewBatch() *Batch {
 	return &Batch{shard: g.shard, space: g.space, b: g.shard.store.db.NewBatch()}
@@ -232,14 +222,17 @@ func (g *Stage) Adopt() error {
 // that is durable after a Sync. A batch above 256 MiB is refused. After an error nothing has changed. The shard must
 // have no other writer.
 func (g *Stage) Merge(drop []Range) error {
-	h := g.shard
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if err := g.errLocked(); err != nil {
+	b, err := g.PrepareMerge(drop)
+	if err != nil {
 		return err
 	}
-	b := h.NewBatch()
-	defer b.Close()
+	return g.CommitMerge(b)
+}
+
+// PrepareMerge builds the batch of a Merge from the keys that are staged now. That is most of the work, and may run
+// beside the shard's writer. Close the batch, or give it to CommitMerge.
+func (g *Stage) PrepareMerge(drop []Range) (*Batch, error) {
+	b := g.shard.NewBatch()
 	for _, r := range drop {
 		switch {
 		case r.Upper != nil && bytes.Compare(r.Lower, r.Upper) >= 0: // empty
@@ -250,14 +243,25 @@ func (g *Stage) Merge(drop []Range) error {
 		}
 	}
 	if err := g.copyTo(b); err != nil {
-		return fmt.Errorf("merge the stage of shard %d: %w", h.id, err)
+		return nil, errors.Join(fmt.Errorf("merge the stage of shard %d: %w", g.shard.id, err), b.Close())
+	}
+	return b, nil
+}
+
+// CommitMerge completes a Merge, and closes the batch.
+func (g *Stage) CommitMerge(b *Batch) error {
+	h := g.shard
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if err := g.errLocked(); err != nil {
+		return errors.Join(err, b.Close())
 	}
 	g.putMarkLocked(b.b)
 	return h.endStageLocked(b.take(), g.space)
 }
 
 func (g *Stage) copyTo(b *Batch) error {
-	it, err := newIter(g.shard.store.db, g.space, nil, nil)
+	it, err := g.NewIter(nil, nil)
 	if err != nil {
 		return err
 	}

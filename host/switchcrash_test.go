@@ -1,0 +1,210 @@
+package host
+
+import (
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/store"
+)
+
+// switchCrashes holds the disks of a fleet whose host 2 has made six switches in step: of an old voter, a new member and
+// a heal, each by a merge and by an adoption.
+type switchCrashes struct {
+	switchFleet
+	orders []stateSwitch
+	others map[uint64]diskImage
+	at     map[switchStep]diskImage // of host 2
+}
+
+func recordSwitches(t *testing.T) *switchCrashes {
+	f := startSwitchFleet(t, 2, 1)
+	c := &switchCrashes{switchFleet: f, others: map[uint64]diskImage{}, at: map[switchStep]diskImage{}}
+	shards := f.newShards(6, 2, 1)
+	voters, members, heals := shards[:2], shards[2:4], shards[4:]
+	f.stop(2)
+	for _, shard := range voters {
+		f.cut(shard, 1)
+	}
+	f.start(2)
+	for _, shard := range members {
+		f.awaitRuns(shard, 2)
+		f.cut(shard, 1)
+		f.renew(shard)
+	}
+	for i, shard := range shards {
+		listed, s := f.list(shard)
+		f.enqueue(f.hosts[1], shard) // to be replayed
+		if s.whole = i%2 == 0; slices.Contains(heals, shard) {
+			f.awaitEqual(shard, 2)
+			f.spoil(shard)
+		}
+		c.orders = append(c.orders, f.stage(listed, s))
+	}
+	for _, id := range []uint64{1, 3} {
+		f.stop(id)
+		c.others[id] = takeImage(t, f.config(id).DataDir)
+	}
+	c.switchInStep()
+	f.stop(2)
+	return c
+}
+
+func (c *switchCrashes) switchInStep() {
+	steps := []switchStep{switchStopped, switchHasTerm, switchCommitted, switchSynced, switchRecorded}
+	wait, open := map[switchStep]func(){}, map[switchStep]func(){}
+	for _, step := range steps {
+		wait[step], open[step] = barrier(c.t)
+	}
+	arrived := make(chan error, len(c.orders)*(len(steps)+1))
+	awaitAll := func() {
+		for range c.orders {
+			require.NoError(c.t, <-arrived)
+		}
+	}
+	for _, s := range c.orders {
+		s.after = func(step switchStep) {
+			arrived <- nil
+			wait[step]()
+		}
+		go func() { arrived <- c.try(s) }()
+	}
+	for _, step := range steps {
+		awaitAll()
+		c.at[step] = takeImage(c.t, c.config(2).DataDir)
+		c.at[step][catalogFile] = catalog.EncodeView(c.hosts[2].Catalog()) // the host writes its copy late
+		open[step]()
+	}
+	awaitAll()
+}
+
+// from runs a subtest on the stopped fleet, with the given disk at host 2.
+func (c *switchCrashes) from(name string, image diskImage, test func(*testing.T)) {
+	parent := c.t
+	defer func() { c.t = parent }()
+	parent.Run(name, func(t *testing.T) {
+		c.t = t
+		defer c.stopAll()
+		image.restore(t, c.config(2).DataDir)
+		for id, image := range c.others {
+			image.restore(t, c.config(id).DataDir)
+		}
+		test(t)
+	})
+}
+
+// resume starts host 2 alone. Unless the states were placed, it repeats the switches from the stages on its disk.
+func (c *switchCrashes) resume(placed bool) {
+	c.start(2)
+	for _, s := range c.orders {
+		c.awaitRuns(s.key.shard, 2)
+		require.Equal(c.t, !placed, slices.Contains(c.hosts[2].states.store.Staged(), s.key.shard))
+		if !placed {
+			var err error
+			s.stage, err = c.stored(s.key.shard).Stage()
+			require.NoError(c.t, err)
+			require.NoError(c.t, c.try(s))
+		}
+		marks, _ := c.hosts[2].LogMarks(s.key.shard)
+		require.GreaterOrEqual(c.t, marks.Snapshot, s.index)
+		_, marked, err := c.stored(s.key.shard).Mark()
+		require.NoError(c.t, err)
+		require.False(c.t, marked)
+	}
+}
+
+func (c *switchCrashes) endEqualAndLead() {
+	c.start(1, 3)
+	for _, s := range c.orders {
+		c.awaitEqual(s.key.shard, 2)
+		c.lead(s.key.shard)
+		c.awaitEqual(s.key.shard, 2)
+		require.Equal(c.t, s.key.replica, c.replicaOn(s.key.shard, 2), "the replica was not rebuilt")
+	}
+}
+
+// salvage checks that an offline recovery from host 2 reaches at least the fetched states.
+func (c *switchCrashes) salvage() {
+	s, err := OpenSalvage(c.config(2).DataDir)
+	require.NoError(c.t, err)
+	defer s.Close()
+	shards, err := s.Shards("")
+	require.NoError(c.t, err)
+	for i, order := range c.orders {
+		require.GreaterOrEqual(c.t, shards[i].Last, order.index)
+		require.NoError(c.t, s.Stream(shards[i], filepath.Join(c.t.TempDir(), "work"), func(z *queue.Frozen) error {
+			require.GreaterOrEqual(c.t, uint64(z.Meta.Applied), order.index)
+			return nil
+		}))
+	}
+}
+
+func TestSwitchSurvivesCrashes(t *testing.T) {
+	c := recordSwitches(t)
+	committed, synced, recorded := c.at[switchCommitted], c.at[switchSynced], c.at[switchRecorded]
+	for _, crash := range []struct {
+		name   string
+		image  diskImage
+		placed bool
+	}{
+		{"kill after the stop", c.at[switchStopped], false},
+		{"kill after the term", c.at[switchHasTerm], false},
+		{"kill after the state", committed, false},
+		{"power loss in the flush", committed.tornFlush(synced), false},
+		{"kill after the sync", synced, true},
+		{"power loss in the records", synced.tornLog(recorded, 60), true},
+		{"kill after the record", recorded, true},
+	} {
+		c.from(crash.name, crash.image, func(*testing.T) {
+			c.resume(crash.placed)
+			c.endEqualAndLead()
+		})
+	}
+	c.from("salvage before the record", synced, func(*testing.T) { c.salvage() })
+	c.from("salvage after the record", recorded, func(*testing.T) { c.salvage() })
+
+	// A binary that knows no marks starts in the same way.
+	c.from("unreadable marks", synced, func(t *testing.T) {
+		st, err := store.Open(filepath.Join(c.config(2).DataDir, stateDir), store.Options{})
+		require.NoError(t, err)
+		for _, s := range c.orders {
+			shard, err := st.Shard(s.key.shard)
+			require.NoError(t, err)
+			setSwitchMark(t, shard, s.anchor[1:])
+		}
+		require.NoError(t, st.Close())
+		c.streams.Store(true)
+		c.start(2)
+		c.endEqualAndLead()
+	})
+
+	// Three images cover every step: stages alone, marks without records, and marks with records.
+	for _, step := range []switchStep{switchCommitted, switchSynced, switchRecorded} {
+		for _, part := range []string{walDir, stateDir} {
+			c.from(part+" deleted after the "+string(step), c.at[step].without(part), func(*testing.T) { c.staysLost() })
+		}
+	}
+}
+
+// staysLost checks that neither a mark nor a stage brings back a replica that has lost its log or its store.
+func (c *switchCrashes) staysLost() {
+	c.start(2)
+	h := c.hosts[2]
+	for _, s := range c.orders {
+		eventually(c.t, "the replica is lost", func() bool { return h.journal.get(s.key).lost })
+		before, _ := h.raftLog.Load().Marks(s.key.shard, s.key.replica)
+		var err error
+		s.stage, err = c.stored(s.key.shard).Stage()
+		require.NoError(c.t, err)
+		s.whole, s.base = false, s.index // lets an empty stage pass too
+		require.ErrorIs(c.t, c.try(s), errLost)
+		after, _ := h.raftLog.Load().Marks(s.key.shard, s.key.replica)
+		require.Equal(c.t, before, after)
+		_, runs := h.SelfReplica(s.key.shard)
+		require.False(c.t, runs)
+	}
+}

@@ -1,0 +1,155 @@
+package host
+
+import (
+	"encoding/binary"
+	"encoding/hex"
+	"hash/crc32"
+	"slices"
+	"testing"
+
+	"github.com/lni/dragonboat/v4/raftpb"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/store"
+	"github.com/tierq/tierq/wal"
+)
+
+func sampleAnchor() anchor {
+	return anchor{shard: 7, applied: 3, index: 4, term: 5, members: raftpb.Membership{
+		ConfigChangeId: 2, Addresses: map[uint64]string{1: Target(10)}, Removed: map[uint64]bool{2: true},
+		Witnesses: map[uint64]string{3: Target(11)}, NonVotings: map[uint64]string{4: Target(12)},
+	}}
+}
+
+func TestGoldenAnchor(t *testing.T) {
+	b := sampleAnchor().encode()
+	require.Equal(t, "5451414e43480001"+
+		"0000000000000007"+"0000000000000003"+"0000000000000004"+"0000000000000005"+"0000000000000002"+
+		"000000000000000101000000000000000a"+"0000000000000002040000000000000000"+
+		"000000000000000303000000000000000b"+"000000000000000402000000000000000c"+"cf7310ff", hex.EncodeToString(b))
+	got, err := decodeAnchor(b)
+	require.NoError(t, err)
+	require.Equal(t, sampleAnchor(), got)
+	for i := range b {
+		_, err := decodeAnchor(b[:i])
+		require.Error(t, err, "cut at %d", i)
+		b[i] ^= 1
+		_, err = decodeAnchor(b)
+		require.Error(t, err, "flipped at %d", i)
+		b[i] ^= 1
+	}
+}
+
+func FuzzAnchor(f *testing.F) {
+	b := sampleAnchor().encode()
+	f.Add(b[:len(b)-crc32.Size])
+	f.Add(b[:anchorHeadBytes])
+	f.Fuzz(func(t *testing.T, b []byte) {
+		b = binary.BigEndian.AppendUint32(slices.Clone(b), crc32.Checksum(b, crcTable))
+		if a, err := decodeAnchor(b); err == nil {
+			require.Equal(t, b, a.encode())
+			require.NotEmpty(t, a.members.Addresses)
+			require.LessOrEqual(t, a.members.ConfigChangeId, a.index)
+		}
+	})
+}
+
+func TestAnchorAdmits(t *testing.T) {
+	for birth, want := range map[catalog.Birth][]queue.ReplicaID{
+		catalog.BirthInitial: {1}, catalog.BirthNonVoting: {1, 4, 5}, catalog.BirthWitness: nil,
+	} {
+		for id := queue.ReplicaID(1); id <= 5; id++ {
+			got := sampleAnchor().admits(catalog.Replica{ID: id, Birth: birth})
+			require.Equal(t, slices.Contains(want, id), got, "replica %d, born %s", id, birth)
+		}
+	}
+}
+
+// logWith opens the log of replica 1 of shard 7, and saves one entry for each term. The entries hold no valid command.
+func logWith(t *testing.T, dir string, state raftpb.State, terms ...uint64) anchoredLog {
+	log, err := wal.Open(wal.Options{Dir: dir})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, log.Close()) })
+	u := raftpb.Update{ShardID: 7, ReplicaID: 1, State: state}
+	for i, term := range terms {
+		u.EntriesToSave = append(u.EntriesToSave, raftpb.Entry{Index: uint64(i + 1), Term: term, Cmd: []byte("junk")})
+	}
+	require.NoError(t, log.SaveRaftState([]raftpb.Update{u}, 0))
+	return anchoredLog{log, replicaKey{7, 1}}
+}
+
+func TestRecordFollowsRaftsRestore(t *testing.T) {
+	state := func(term, vote, commit uint64) raftpb.State {
+		return raftpb.State{Term: term, Vote: vote, Commit: commit}
+	}
+	a := sampleAnchor() // entry 4 of term 5
+	for name, c := range map[string]struct {
+		before, after raftpb.State
+		terms         []uint64
+		last          uint64
+	}{
+		"an empty log":                   {state(0, 0, 0), state(5, 0, 4), nil, 4},
+		"an older term loses its vote":   {state(2, 3, 1), state(5, 0, 4), []uint64{1, 2}, 4},
+		"the same term keeps its vote":   {state(5, 3, 1), state(5, 3, 4), []uint64{1, 2}, 4},
+		"a conflicting tail goes":        {state(9, 3, 1), state(9, 3, 4), []uint64{1, 2, 2, 2, 2, 2}, 4},
+		"an acknowledged tail stays":     {state(6, 3, 1), state(6, 3, 4), []uint64{1, 5, 5, 5, 5, 6}, 6},
+		"the commit index does not fall": {state(6, 3, 5), state(6, 3, 5), []uint64{1, 5, 5, 5, 5, 6}, 6},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir, boot := t.TempDir(), raftpb.Bootstrap{Join: true, Type: raftpb.OnDiskStateMachine}
+			l := logWith(t, dir, c.before, c.terms...)
+			require.NoError(t, l.log.SaveBootstrapInfo(7, 1, boot))
+			for range 2 {
+				require.NoError(t, l.saveRecord(a))
+				killed := takeImage(t, dir)
+				dir = t.TempDir()
+				killed.restore(t, dir)
+				l = logWith(t, dir, raftpb.State{})
+				saved, err := l.log.ReadRaftState(7, 1, 0)
+				require.NoError(t, err)
+				require.Equal(t, c.after, saved.State)
+				marks, _ := l.log.Marks(7, 1)
+				require.Equal(t, wal.Marks{Commit: c.after.Commit, Last: c.last, SnapshotIndex: 4}, marks)
+				got, err := l.log.GetBootstrapInfo(7, 1)
+				require.NoError(t, err)
+				require.Equal(t, boot, got)
+			}
+		})
+	}
+	require.ErrorContains(t, logWith(t, t.TempDir(), state(5, 0, 4), 1, 2, 2, 2).saveRecord(a), "committed entry 4")
+}
+
+// The log has a conflicting tail at first, and then a record above the state's index.
+func TestSalvageSkipsWhatAnAnchorCovers(t *testing.T) {
+	l, a := logWith(t, t.TempDir(), raftpb.State{Term: 5, Commit: 1}, 1, 2, 2, 2, 2, 2), sampleAnchor()
+	st, err := store.Open(t.TempDir(), store.Options{})
+	require.NoError(t, err)
+	defer st.Close()
+	shard, err := st.Shard(7)
+	require.NoError(t, err)
+	setSwitchMark(t, shard, a.encode())
+	_, marked, err := markedAnchor(shard)
+	require.ErrorContains(t, err, "the state at index 0")
+	require.False(t, marked, "a mark without its state must not replace the log")
+	m, err := queue.Open(shard, queue.Options{})
+	require.NoError(t, err)
+	cmd, err := queue.EncodeCommand(nil, &queue.Retention{})
+	require.NoError(t, err)
+	_, err = m.Apply(3, cmd)
+	require.NoError(t, err)
+
+	s := &Salvage{log: l.log, store: st}
+	require.NoError(t, s.applyTail(SalvageShard{Shard: 7, Replica: 1, Applied: 3, Last: 6}, m))
+	require.NoError(t, l.saveRecord(a))
+	require.NoError(t, s.applyTail(SalvageShard{Shard: 7, Replica: 1, Applied: 3, Last: 4}, m))
+	require.EqualValues(t, 3, m.Meta().Applied)
+}
+
+func setSwitchMark(t *testing.T, shard *store.Shard, mark []byte) {
+	stage, err := shard.Stage()
+	require.NoError(t, err)
+	stage.SetMark(mark)
+	require.NoError(t, stage.Merge(nil))
+}
