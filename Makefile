@@ -98,6 +98,10 @@ alerts: ## evaluate the alert rules and the dashboard on a real fleet's metrics 
 checkpoints: ## what a round over 1 GiB costs, and what 1,000 idle shards write; on a quiet machine
 	$(GO) test -count=1 -timeout=40m -run TestCheckpointCost -v ./test/fault -args -checkpoints
 
+.PHONY: bench-catchup
+bench-catchup: ## what a host's return and a heal cost at 1 GiB, beside Raft's stream; on a quiet machine
+	$(GO) test -count=1 -timeout=60m -run TestCatchUpCost -v ./test/fault -args -catchup=1024
+
 .PHONY: fault-quick
 fault-quick: ## kill -9 scenarios with fixed seeds and the drills of the runbook, on real processes
 	$(GO) test -count=1 -run Fault ./test/fault -args -rounds=2 -drills

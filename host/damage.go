@@ -18,7 +18,8 @@ import (
 )
 
 // A replica whose state on this host's disk is damaged is this shard's trouble alone: it is stopped, unless only a reader has met the damage, and
-// told of in the reports to the other hosts. The catalog's leader has it rebuilt, if the others can go on meanwhile. Nothing of it is
+// told of in the reports to the other hosts. Its host heals it in place (fetchjob.go).
+// If that fails, the catalog's leader has it rebuilt, if the others can go on meanwhile. Nothing of it is
 // kept: after a restart the replica is started as any other, and meets the damage again or not. Its data are removed when it is out of
 // its shard, and not before.
 
@@ -39,6 +40,7 @@ func (h *RaftHost) noteDamage(shard uint64, id queue.ReplicaID, err error) {
 		return
 	}
 	h.damages[shard] = damage{replica: id, err: err}
+	h.catchUp.poke()
 	h.log.Error("a replica is damaged on this host's disk", event.Is("replica-damaged"), zap.Uint64("shard", shard), zap.Uint64("replica", uint64(id)), zap.Error(err))
 }
 

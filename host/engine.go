@@ -167,8 +167,8 @@ func (h *RaftHost) TransferLeader(ctx context.Context, shard uint64, to queue.Re
 		return code.New(code.InvalidArgument, "replica %d of shard %d is a witness: leadership goes only to a full replica", to, shard)
 	}
 	if h.withholds(shard, to) {
-		return code.New(code.InvalidArgument, "replica %d of shard %d is quarantined or disputed, and must not lead",
-			to, shard)
+		return code.New(code.InvalidArgument, "replica %d of shard %d is quarantined, disputed or unproven, "+
+			"and must not lead", to, shard)
 	}
 	for {
 		changed := h.leaders.changed.wait()

@@ -134,7 +134,7 @@ func (l *liveState) get() (queue.Reader, bool) {
 
 // startFull starts a full replica of a queue's shard. The engine opens its state in another goroutine.
 func (h *RaftHost) startFull(members map[uint64]string, join bool, run *running, cfg config.Config) error {
-	cfg.SnapshotEntries *= latestCut
+	cfg.SnapshotEntries = 0 // the host asks for every cut (logcut.go)
 	create := replica.Create(h.states.options(run))
 	if err := h.nodeHost.StartOnDiskReplica(members, join, create, cfg); err != nil {
 		return err

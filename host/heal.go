@@ -93,12 +93,13 @@ func (h *RaftHost) forbids(m catalog.Move) *code.Error {
 	return h.needsSound(m.Shard, m.From)
 }
 
-// heals plans the rebuilds of quarantined replicas.
+// heals plans the rebuilds of the quarantined replicas that cannot be healed in place.
 func (h *RaftHost) heals(v *catalog.View) (plan []catalog.Planned) {
 	table := *h.isolation.table.Load()
 	for _, shard := range slices.Sorted(maps.Keys(table)) {
 		for _, s := range table[shard] {
-			if m, ok := v.PlanRebuild(shard, queue.ReplicaID(s.Replica), "quarantined", h.mayReceive); ok && s.Heal {
+			m, ok := v.PlanRebuild(shard, queue.ReplicaID(s.Replica), "quarantined", h.mayReceive)
+			if ok && s.Heal && !h.catchUp.healsInPlace(replicaKey{shard, s.Replica}) {
 				plan = append(plan, m)
 			}
 		}
@@ -132,17 +133,18 @@ func (h *RaftHost) onePerShard(plan []catalog.Planned) (out []catalog.Planned) {
 	return out
 }
 
-// fillFromSide makes the new replica of a disputed shard a copy of the serving side. A log that was never cut would be
-// replayed instead, and could bring back the side that the operator has discarded. So the first entry is cut off.
-func (h *RaftHost) fillFromSide(m catalog.Move) error {
+// fillFromState cuts the first entry off the leader's log, so that a new replica takes a state and does not replay the
+// whole log. A large state then comes from all replicas. In a dispute, a replay could bring back the discarded side.
+func (h *RaftHost) fillFromState(m catalog.Move) error {
 	serving := h.ServingSide(m.Shard)
-	if serving == 0 || !h.isFull(m.Shard, uint64(m.To)) {
+	if serving == 0 && !h.outbound.mayInvite(replicaKey{m.Shard, uint64(m.To)}) || !h.isFull(m.Shard, uint64(m.To)) {
 		return nil
 	}
-	if own, _ := h.SelfReplica(m.Shard); own != serving {
+	own, _ := h.SelfReplica(m.Shard)
+	if serving != 0 && own != serving {
 		return moveWaits(m, "replica %d is to lead first", serving)
 	}
-	return engineLogs{h}.read(m.Shard, uint64(serving), func(log dragonboat.ReadonlyLogReader) error {
+	return engineLogs{h}.read(m.Shard, uint64(own), func(log dragonboat.ReadonlyLogReader) error {
 		if first, _ := log.GetRange(); first > 1 {
 			return nil
 		}

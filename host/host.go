@@ -71,6 +71,7 @@ type RaftHost struct {
 	raftLog  atomic.Pointer[wal.Log]
 
 	isolation *isolation
+	catchUp   *catchUp
 
 	viewMu  sync.Mutex                   // orders changes of view
 	view    atomic.Pointer[catalog.View] // never nil
@@ -184,6 +185,7 @@ func newRaftHost(cfg Config) *RaftHost {
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	h.endings = newEndings(h)
 	h.isolation = newIsolation(h)
+	h.catchUp = newCatchUp(h)
 	h.disk = room.NewDisk(h.diskUsage, cfg.LowSpaceBytes)
 	h.inbound, h.outbound = &stateReceiver{h: h}, &stateSender{h: h}
 	h.view.Store(catalog.NewState().Seal())
@@ -262,6 +264,8 @@ func (h *RaftHost) openPeers() (err error) {
 		SpareBytes:   h.disk.Spare,
 		Standings:    h.isolation.reports,
 		OnStandings:  h.isolation.poke,
+		CatchUp:      h.catchUp.report,
+		OnCatchUp:    h.catchUp.poke,
 		Through:      through,
 	})
 	h.endings.losses = h.peers
@@ -381,6 +385,7 @@ func (h *RaftHost) Start() {
 		h.goTask(h.inbound.run)
 		h.goTask(h.keepReserve)
 		h.goTask(h.isolation.run)
+		h.goTask(h.catchUp.run)
 	})
 }
 

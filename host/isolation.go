@@ -125,6 +125,7 @@ func (i *isolation) announce(key replicaKey, s Standing) {
 	i.set(key, s)
 	i.enforce()
 	i.h.peers.ReportSoon()
+	i.h.catchUp.poke()
 	i.poke()
 }
 
@@ -154,7 +155,7 @@ func (i *isolation) reports() (out []peer.StandingReport) {
 	for key, s := range own {
 		out = append(out, peer.StandingReport{
 			Shard: key.shard, Replica: key.replica, Quarantined: s.Quarantined, Heal: s.Heal, Disputed: s.Disputed,
-			Serving: uint64(s.Serving), Index: s.Index, Reason: s.Reason,
+			Serving: uint64(s.Serving), Index: s.Index, Reason: s.Reason, Unproven: s.Unproven,
 			Stranded: s.Quarantined && i.h.stranded(key.shard),
 		})
 	}

@@ -6,14 +6,17 @@ import (
 	"github.com/lni/dragonboat/v4"
 )
 
-// latestCut is the multiple of Config.SnapshotEntries at which the engine cuts a queue's log by itself.
+// latestCut is the multiple of Config.SnapshotEntries at which a queue's log is cut unless a fetch holds the log.
 //
-// The host asks for the ordinary cuts, and puts them off while a follower catches up. Otherwise a follower behind a
+// The host asks for all cuts, and puts them off while a follower catches up. Otherwise a follower behind a
 // slow link would find the log cut after each whole state, and need the next one.
 const latestCut = 8
 
-// logCut is the applied index beyond which a replica's log is cut next; 0 until the replica's snapshot is known.
-type logCut struct{ after atomic.Uint64 }
+// logCut says when a replica's log is cut.
+type logCut struct {
+	after  atomic.Uint64 // the applied index beyond which a cut is due; 0 until the replica's snapshot is known
+	heldAt atomic.Uint64 // the applied index at which a fetch last put a cut off
+}
 
 // snapshotAt notes the snapshot that a replica has started from or installed.
 func (h *RaftHost) snapshotAt(shard, index uint64) {
@@ -29,8 +32,14 @@ func (h *RaftHost) cutLog(run *running) {
 	if after == 0 || applied <= after {
 		return
 	}
+	if h.catchUp.holds.Holds(run.shard) {
+		run.cut.heldAt.Store(applied)
+		return
+	}
+	overdue := applied > max(after, run.cut.heldAt.Load())+(latestCut-1)*h.cfg.SnapshotEntries
 	// The longer log must not be what brings the disk to its line.
-	if putOff := h.sender.CatchingUp(run.shard) && h.disk.Spare() > h.cfg.LowSpaceBytes; putOff || !h.gate.enter() {
+	putOff := !overdue && h.sender.CatchingUp(run.shard) && h.disk.Spare() > h.cfg.LowSpaceBytes
+	if putOff || !h.gate.enter() {
 		return
 	}
 	defer h.gate.leave()

@@ -149,7 +149,7 @@ func (h *RaftHost) addMember(ctx context.Context, m catalog.Move, members Member
 		if _, err := h.reported(m, to); err != nil {
 			return err
 		}
-		if err := h.fillFromSide(m); err != nil {
+		if err := h.fillFromState(m); err != nil {
 			return err
 		}
 		add := h.nodeHost.SyncRequestAddNonVoting
@@ -213,6 +213,9 @@ func (h *RaftHost) caughtUp(m catalog.Move, to catalog.Replica) error {
 
 // awaitLeave goes on when the old replica's host cannot hand homes over: the catalog hears from that host itself when it has.
 func (h *RaftHost) awaitLeave(ctx context.Context, m catalog.Move, from catalog.Replica) error {
+	if err := h.needsProof(m); err != nil {
+		return err
+	}
 	since, _ := h.leaving.LoadOrStore(replicaKey{m.Shard, uint64(m.From)}, time.Now())
 	_, runs := h.peers.Reported(from.HostID, m.Shard)
 	alive, _ := h.Alive(from.HostID)
@@ -232,6 +235,9 @@ func (h *RaftHost) leave(ctx context.Context, p catalog.Placement, r catalog.Rep
 	}
 	if refused := h.forbids(m); refused != nil {
 		return moveWaits(m, "%s", refused.Text)
+	}
+	if err := h.needsProof(m); err != nil {
+		return err
 	}
 	if h.cfg.OnLeave != nil && r.Birth != catalog.BirthWitness && p.Shard != catalog.ShardID {
 		if err := h.cfg.OnLeave(ctx, p.Shard); err != nil {
@@ -363,7 +369,8 @@ func (h *RaftHost) Planned() []catalog.Planned {
 	}
 	plan := h.heals(v)
 	for _, d := range h.damaged(v) {
-		if p, ok := v.PlanRebuild(d.shard, queue.ReplicaID(d.replica), "damaged", h.mayReceive); ok {
+		p, ok := v.PlanRebuild(d.shard, queue.ReplicaID(d.replica), "damaged", h.mayReceive)
+		if ok && !h.catchUp.healsInPlace(d) {
 			plan = append(plan, p)
 		}
 	}

@@ -22,20 +22,22 @@ const (
 
 // Standing is the verdict on one full replica (DESIGN.md#quarantine-and-dispute). The zero value is a sound replica.
 type Standing struct {
-	// Quarantined says that the replica is wrong, and Heal that the replica is rebuilt unasked.
+	// Quarantined says that the replica is wrong, and Heal that the replica is healed unasked.
 	Quarantined, Heal bool
 	// Disputed says that the replica differs from another replica, and that nobody knows which is right.
 	Disputed bool
+	// Unproven says that the replica has fetched its state, and that no round has agreed since.
+	Unproven bool
 	// Serving is the side of the dispute that is to serve.
 	Serving queue.ReplicaID
-	// Index is the log index of the verdict.
+	// Index is the log index of the verdict, or of the fetched state.
 	Index uint64
 	// Reason explains a quarantine in one printable line of at most 512 bytes.
 	Reason string
 }
 
 // Quarantine isolates this host's replica of a shard: the replica serves nothing once the call returns. With heal the
-// replica is rebuilt as soon as a sound replica leads. A repeat can only turn heal on. A quarantine replaces a dispute.
+// replica is healed in place, or else rebuilt. A repeat can only turn heal on. A quarantine replaces a dispute.
 //
 // The only error is NOT_REPLICA. If the mark cannot be written, the quarantine holds and the host tries again.
 func (h *RaftHost) Quarantine(shard uint64, replica queue.ReplicaID, index uint64, reason string, heal bool) error {
@@ -55,7 +57,7 @@ func (h *RaftHost) Quarantine(shard uint64, replica queue.ReplicaID, index uint6
 }
 
 func (h *RaftHost) logQuarantine(key replicaKey, s Standing) {
-	h.log.Error("a replica is quarantined, and serves nothing until it is rebuilt", event.Is("replica-quarantined"),
+	h.log.Error("a replica is quarantined, and serves nothing until it is healed", event.Is("replica-quarantined"),
 		zap.Uint64("shard", key.shard), zap.Uint64("replica", key.replica), zap.Uint64("index", s.Index),
 		zap.String("reason", s.Reason))
 }
@@ -85,13 +87,13 @@ func (h *RaftHost) EndDispute(shard uint64) error {
 	return err
 }
 
-// Release lifts the quarantine of this host's replica, if there is one: the replica serves its state as it is. A
-// rebuild that has begun goes on. After an error the quarantine stays.
+// Release lifts the quarantine of this host's replica, or waives its proof: the replica serves its state as it is. A
+// rebuild that has begun goes on. After an error the standing stays.
 func (h *RaftHost) Release(shard uint64) error {
 	key := h.present(shard)
-	lifted, err := h.isolation.lift(key, func(s Standing) bool { return s.Quarantined })
+	lifted, err := h.isolation.lift(key, func(s Standing) bool { return s.Quarantined || s.Unproven })
 	if lifted {
-		h.log.Warn("an operator has lifted a replica's quarantine", event.Is("replica-released"),
+		h.log.Warn("an operator has accepted a replica's state as it is", event.Is("replica-released"),
 			zap.Uint64("shard", shard), zap.Uint64("replica", key.replica))
 	}
 	return err

@@ -35,6 +35,7 @@ type storedMark struct {
 	Quarantined bool   `json:"quarantined"`
 	Heal        bool   `json:"heal"`
 	Disputed    bool   `json:"disputed"`
+	Unproven    bool   `json:"unproven,omitempty"`
 	Serving     uint64 `json:"serving"`
 	Index       uint64 `json:"index"`
 	Reason      string `json:"reason"`
@@ -53,7 +54,7 @@ func (m storedMark) sum() uint32 {
 
 func encodeMark(s Standing) []byte {
 	m := storedMark{
-		Version: markVersion, Quarantined: s.Quarantined, Heal: s.Heal, Disputed: s.Disputed,
+		Version: markVersion, Quarantined: s.Quarantined, Heal: s.Heal, Disputed: s.Disputed, Unproven: s.Unproven,
 		Serving: uint64(s.Serving), Index: s.Index, Reason: s.Reason,
 	}
 	m.Checksum = m.sum()
@@ -69,11 +70,11 @@ func decodeMark(b []byte) (Standing, error) {
 		return Standing{}, fmt.Errorf("version %d is unknown", m.Version)
 	case m.Checksum != m.sum():
 		return Standing{}, errors.New("the checksum is wrong")
-	case m.Quarantined == m.Disputed:
-		return Standing{}, errors.New("a replica is either quarantined or disputed")
+	case m.Quarantined && m.Disputed, m.Unproven == (m.Quarantined || m.Disputed):
+		return Standing{}, errors.New("a replica is either quarantined, disputed or unproven")
 	}
 	return Standing{
-		Quarantined: m.Quarantined, Heal: m.Heal, Disputed: m.Disputed,
+		Quarantined: m.Quarantined, Heal: m.Heal, Disputed: m.Disputed, Unproven: m.Unproven,
 		Serving: queue.ReplicaID(m.Serving), Index: m.Index, Reason: cleanReason(m.Reason),
 	}, nil
 }

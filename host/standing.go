@@ -12,7 +12,7 @@ import (
 // unheardGrace is how long a starting host assumes that the hosts which have not reported yet run their replicas.
 const unheardGrace = 3 * time.Second
 
-// standings are the quarantined and disputed replicas of one shard, by replica id.
+// standings are the quarantined, disputed and unproven replicas of one shard, by replica id.
 type standings []peer.StandingReport
 
 func (all standings) of(id queue.ReplicaID) peer.StandingReport {
@@ -39,13 +39,13 @@ func (all standings) isSide(id queue.ReplicaID) bool {
 func (h *RaftHost) Standing(shard uint64, replica queue.ReplicaID) Standing {
 	s := h.isolation.of(shard).of(replica)
 	return Standing{
-		Quarantined: s.Quarantined, Heal: s.Heal, Disputed: s.Disputed,
+		Quarantined: s.Quarantined, Heal: s.Heal, Disputed: s.Disputed, Unproven: s.Unproven,
 		Serving: queue.ReplicaID(s.Serving), Index: s.Index, Reason: cleanReason(s.Reason),
 	}
 }
 
-// Withheld says whether a host's full replica must serve nothing: the replica is quarantined, or another replica serves
-// the shard during a dispute. The answer for this host agrees with Config.OnWithheld.
+// Withheld says whether a host's full replica must serve nothing: the replica is quarantined, awaits its proof, or
+// another replica serves the shard during a dispute. The answer for this host agrees with Config.OnWithheld.
 func (h *RaftHost) Withheld(shard, hostID uint64) bool {
 	if hostID == h.cfg.HostID {
 		if run, ok := h.replicas.Load(shard); ok {
@@ -64,8 +64,10 @@ func (h *RaftHost) withholds(shard uint64, id queue.ReplicaID) bool {
 	if h.isolation.of(shard).of(id).Quarantined {
 		return true
 	}
-	serving := h.ServingSide(shard)
-	return serving != 0 && serving != id
+	if serving := h.ServingSide(shard); serving != 0 {
+		return serving != id
+	}
+	return h.awaitsProof(shard, id)
 }
 
 // ServingSide returns the only replica that serves a disputed shard now; 0 if no running replica is disputed.
@@ -83,7 +85,7 @@ func (h *RaftHost) ServingSide(shard uint64) queue.ReplicaID {
 	var candidates []candidate
 	for _, r := range h.soundReplicas(shard) {
 		candidates = append(candidates, candidate{
-			id: r.ID, level: !h.farBehind(shard, r), stays: !h.Catalog().Leaves(shard, r.ID),
+			id: r.ID, level: !h.farBehind(shard, r), stays: !h.Catalog().Leaves(shard, r.ID) && !all.of(r.ID).Unproven,
 			named: uint64(r.ID) == newest.Serving, side: all.isSide(r.ID),
 		})
 	}
@@ -113,18 +115,20 @@ func bestCandidate(candidates []candidate) (id queue.ReplicaID) {
 	return id
 }
 
+// appliedAt returns the applied index of a host's replica, as far as this host knows.
+func (h *RaftHost) appliedAt(shard, hostID uint64) (index uint64, known bool) {
+	if run, err := h.running(shard); err == nil && hostID == h.cfg.HostID {
+		return run.applied.Load(), true
+	}
+	report, ok := h.peers.Reported(hostID, shard)
+	return report.Applied, ok
+}
+
 // farBehind says whether a replica lacks half of what the leader's log always reaches.
 func (h *RaftHost) farBehind(shard uint64, r catalog.Replica) bool {
-	applied := func(hostID uint64) (uint64, bool) {
-		if run, err := h.running(shard); err == nil && hostID == h.cfg.HostID {
-			return run.applied.Load(), true
-		}
-		report, ok := h.peers.Reported(hostID, shard)
-		return report.Applied, ok
-	}
 	_, leader, _, _ := h.Leader(shard)
-	want, _ := applied(leader)
-	has, known := applied(r.HostID)
+	want, _ := h.appliedAt(shard, leader)
+	has, known := h.appliedAt(shard, r.HostID)
 	return known && has+h.cfg.SnapshotEntries/8 < want
 }
 
@@ -168,7 +172,11 @@ func (h *RaftHost) Halted(shard uint64) bool {
 
 // Stays says whether a replica is not on its way out of its shard, or has to serve on because no other replica may.
 func (h *RaftHost) Stays(shard uint64, id queue.ReplicaID) bool {
-	return !h.Catalog().Leaves(shard, id) || h.ServingSide(shard) == id || h.needsSound(shard, id) != nil
+	if !h.Catalog().Leaves(shard, id) || h.ServingSide(shard) == id || h.needsSound(shard, id) != nil {
+		return true
+	}
+	m, moves := h.Catalog().Move(shard)
+	return moves && h.needsProof(m) != nil
 }
 
 // hidden says whether hosts of older versions are told that this host's replica has stopped. Such hosts then give the

@@ -51,6 +51,7 @@ func (r *stateReceiver) chunks(next raftio.ChunkHandler) raftio.ChunkHandler {
 			return false
 		}
 		s.chunkAt = time.Now()
+		r.h.catchUp.streamArrives(chunk.ShardID)
 		taken, err := r.writeLocked(s, chunk, next)
 		if err != nil && s.warning.due() {
 			r.h.log.Warn("a whole state is refused for lack of room, and its replica waits",

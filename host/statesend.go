@@ -3,6 +3,7 @@ package host
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lni/dragonboat/v4/raftio"
@@ -35,6 +36,9 @@ type stateSender struct {
 	turns   sync.Map // Raft address → chan struct{}, with a token for each state on its way
 	waiting sync.Map // replicaKey → *occasionally, the warning of a follower that waits for room
 	surplus sync.Map // shard → surplus
+	granted sync.Map // shard → time.Time, since when a follower waits for a real stream (invite.go)
+
+	sentBytes atomic.Uint64
 }
 
 // surplus is by how much a stream has exceeded its estimate, which leaves out dedup ids and what groups track.
@@ -105,7 +109,8 @@ func (s *stateSender) hears(m *raftpb.Message) bool {
 	}
 	from := replicaKey{m.ShardID, m.From}
 	_, waits := s.waiting.Load(from)
-	if waits && m.Type == raftpb.ReplicateResp && !m.Reject { // an earlier state has arrived after all
+	arrived := m.Type == raftpb.ReplicateResp && !m.Reject // an earlier state has arrived after all
+	if waits && (arrived || s.mayInvite(from)) {
 		s.waiting.Delete(from)
 		return true
 	}
@@ -115,6 +120,7 @@ func (s *stateSender) hears(m *raftpb.Message) bool {
 // forget drops what is known of a shard. Under another leader a waiting follower may have caught up.
 func (s *stateSender) forget(shard uint64) {
 	s.surplus.Delete(shard)
+	s.granted.Delete(shard)
 	s.waiting.Range(func(key, _ any) bool {
 		if key.(replicaKey).shard == shard {
 			s.waiting.Delete(key)
@@ -164,6 +170,7 @@ func (o *outboundState) SendChunk(chunk raftpb.Chunk) error {
 	}
 	if ofQueue {
 		s.h.sender.SendingState(chunk.ShardID, chunk.ReplicaID)
+		s.sentBytes.Add(uint64(len(chunk.Data)))
 	}
 	err := o.conn.SendChunk(chunk)
 	if chunk.IsLastChunk() {
@@ -174,10 +181,13 @@ func (o *outboundState) SendChunk(chunk raftpb.Chunk) error {
 	return err
 }
 
-// begin waits for the stream's turn and connects, unless the receiver lacks room.
+// begin waits for the stream's turn and connects, unless the receiver fetches the state or lacks room.
 func (o *outboundState) begin(first *raftpb.Chunk, ofQueue bool) error {
 	if s := o.t.s; ofQueue {
 		o.estimate = s.messageBytes(first.ShardID)
+		if s.discards(first) {
+			return nil
+		}
 		turns, _ := s.turns.LoadOrStore(o.target, make(chan struct{}, statesAtOnce))
 		select {
 		case turns.(chan struct{}) <- struct{}{}:

@@ -38,7 +38,7 @@ func (n *Node) openAudit() {
 		ReadBytesPerSecond: c.ReadBytesPerSecond, OnRound: news.round, OnScrub: news.scrub,
 		OnError: func(err error) { n.log.Warn("a record of the checks of replicas is missing", zap.Error(err)) },
 	})
-	n.registry.MustRegister(news.rounds, news.scrubs, auditCollector{n.audit})
+	n.registry.MustRegister(news.rounds, news.scrubs, auditCollector{n.audit}, catchUpCollector{n})
 	n.raft.Peers().Handle(peerv1connect.NewAuditServiceHandler(auditService{n.audit},
 		connect.WithReadMaxBytes(swarm.MaxCallBytes)))
 	n.audit.Start()

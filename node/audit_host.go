@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"connectrpc.com/connect"
 
@@ -38,11 +39,11 @@ func (h auditHost) Replica(shard uint64) (swarm.Replica, bool) {
 		return swarm.Replica{}, false
 	}
 	_, leader, _, _ := raft.Leader(shard)
-	meta := m.Meta()
+	meta, standing := m.Meta(), raft.Standing(shard, id)
 	return swarm.Replica{
 		ID: uint64(id), LeaderHost: leader, Applied: uint64(meta.Applied), Checkpoint: m.Checkpoint(),
 		Recovery: meta.RecoveryNumber, SizeBytes: meta.Counters.Bytes, Unused: meta.Last == 0,
-		Quarantined: raft.Standing(shard, id).Quarantined,
+		Quarantined: standing.Quarantined, Unproven: standing.Unproven,
 	}, true
 }
 
@@ -76,15 +77,37 @@ func (h auditHost) Members(shard uint64) (out []swarm.Member) {
 	n := h.n
 	for _, r := range n.FullReplicas(shard) {
 		m := swarm.Member{Replica: uint64(r.Replica), Host: r.Host}
-		m.Quarantined = n.raft.Standing(shard, r.Replica).Quarantined
+		standing := n.raft.Standing(shard, r.Replica)
+		m.Quarantined, m.Unproven = standing.Quarantined, standing.Unproven
 		if level, reported := n.raft.Peers().FormatLevel(r.Host); !n.Alive(r.Host) {
 			m.Absent = "the host is silent"
 		} else if reported && level < queue.LevelLife {
 			m.Absent = errOlderVersion.Error()
+		} else if h.catchesUp(shard, m.Replica) {
+			m.Absent = "the replica is catching up"
 		}
 		out = append(out, m)
 	}
 	return out
+}
+
+// catchesUp says whether a replica fetches a state in place of entries, and so would not reach a checkpoint.
+func (h auditHost) catchesUp(shard, replica uint64) bool {
+	return slices.ContainsFunc(h.n.raft.Fetches(), func(f peer.FetchReport) bool {
+		applies := f.Phase == peer.PhaseReplaying || f.Heal && f.Phase != peer.PhaseSwitching
+		return f.Shard == shard && f.Replica == replica && !applies
+	})
+}
+
+func (h auditHost) Unproven() (shards []uint64) {
+	for _, s := range h.n.raft.Unproven() {
+		shards = append(shards, s.Shard)
+	}
+	return slices.Compact(shards)
+}
+
+func (h auditHost) Proven(shard, replica, index uint64) error {
+	return h.n.raft.Proven(shard, queue.ReplicaID(replica), index)
 }
 
 func (h auditHost) Deleted(shard uint64) bool {

@@ -172,14 +172,14 @@ func TestAlteredPairIsFoundIsolatedAndHealed(t *testing.T) {
 			for _, row := range r.Replicas {
 				require.Equal(t, wrong[f.nodes[row.Host-1]] != 0, row.Outcome == swarm.OutcomeWrong && row.Heal)
 			}
-			for n, old := range wrong {
-				d, err := n.desk(f.shard)
-				require.True(t, err != nil || d.self != old, "the wrong replica still serves")
+			for n := range wrong {
+				_, err := n.desk(f.shard)
+				require.True(t, err != nil || f.replaced(n), "the wrong replica still serves")
 				t.Logf("host %d answers: %v", n.id, err)
 			}
 			f.readLate()
 			for n, old := range wrong {
-				f.awaitRebuilt(n, old)
+				f.awaitHealed(n, old)
 			}
 			require.Equal(t, keys, f.differingKeys())
 			f.load.goesOn()
@@ -280,20 +280,21 @@ func TestInterruptedRoundIsRepeated(t *testing.T) {
 				f.alter(wrong, 1, forgePair)
 				// If the suspect has become the leader, its own evidence takes no call.
 				f.eventually("the round has come that far", func() bool {
-					return isDone(trap.reached) || f.replicaOn(wrong) != old
+					return isDone(trap.reached) || f.replaced(wrong)
 				})
 				victim := int(map[string]*Node{"leader": f.awaitLeader(nil), "suspect": wrong}[who].id - 1)
 				f.stop(victim)
 				close(trap.release)
 				f.start(victim)
 				wrong = f.nodes[wrong.id-1]
-				f.awaitRebuilt(wrong, old)
-				f.eventually("the new replica is compared", func() bool {
+				f.awaitHealed(wrong, old)
+				f.eventually("the healed replica is compared", func() bool {
 					h, _ := wrong.audit.History(f.shard)
 					return !h.Compared.IsZero() && h.Last.Verdict == swarm.VerdictEqual
 				})
-				p, _ := wrong.raft.Catalog().Placement(f.shard)
-				require.Len(t, p.Replicas, 4, "only the wrong replica was rebuilt")
+				for _, n := range f.full() {
+					require.Equal(t, n == wrong, f.replaced(n), "only the wrong replica was healed")
+				}
 				f.readLate()
 				f.load.end()
 			})
@@ -329,8 +330,7 @@ func TestRoundOnALowDisk(t *testing.T) {
 	require.Equal(t, swarm.VerdictDivergent, f.compare().Verdict)
 	require.Equal(t, [][]byte{key}, f.differingKeys())
 	f.readLate()
-	require.True(t, wrong.raft.Standing(f.shard, old).Quarantined, "no rebuild without room")
-	f.awaitRebuilt(restart(0), old)
+	f.awaitHealed(wrong, old) // a small state fits below the line
 	require.Equal(t, swarm.VerdictEqual, f.compare().Verdict)
 }
 

@@ -48,9 +48,14 @@ func (c checks) Await(ctx context.Context, shard, host, round uint64) (*tierqv1.
 }
 
 func (c checks) Status(shard uint64) *tierqv1.CheckStatusResponse {
-	out := &tierqv1.CheckStatusResponse{Shard: shard}
+	out, catchUps := &tierqv1.CheckStatusResponse{Shard: shard}, c.n.catchUps()
 	for _, r := range c.n.FullReplicas(shard) {
 		row := c.standing(shard, r)
+		for _, u := range catchUps {
+			if u.Shard == shard && u.ReplicaId == row.ReplicaId {
+				row.CatchUp = u
+			}
+		}
 		if r.Host == c.n.id {
 			history, _ := c.n.audit.History(shard)
 			out.Last, row.Overdue = protoRound(history.Last), history.Overdue
@@ -72,6 +77,8 @@ func (c checks) standing(shard uint64, r replicaHost) *tierqv1.ReplicaStanding {
 	switch {
 	case s.Quarantined:
 		row.Standing, row.Reason, row.Heal = "quarantined", protoText(s.Reason), s.Heal
+	case s.Unproven:
+		row.Standing = "unproven"
 	case s.Disputed:
 		row.Standing, row.Serving = "disputed", c.n.raft.ServingSide(shard) == r.Replica
 	}

@@ -19,7 +19,7 @@ type comparedFleet struct{ *faultFleet }
 func openComparedFleet(t *testing.T, l layoutOf) comparedFleet {
 	t.Parallel()
 	adjust := l.adjust
-	l.witnesses, l.adjust = 3-l.full, func(c *host.Config) {
+	l.witnesses, l.adjust = max(0, 3-l.full), func(c *host.Config) {
 		if c.Silence = 10 * time.Second; adjust != nil { // a starved host must not count as absent
 			adjust(c)
 		}

@@ -10,7 +10,7 @@ var descMoves = prometheus.NewDesc("tierq_replica_moves",
 
 var descDamaged = prometheus.NewDesc("tierq_replicas_damaged",
 	"Replicas with damaged data on this host's disk. Such a replica stops or gives up leading, and is "+
-		"rebuilt.", nil, nil)
+		"healed or rebuilt.", nil, nil)
 
 // movesCollector counts the replicas that leave their hosts when it is asked.
 type movesCollector struct{ n *Node }

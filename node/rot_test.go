@@ -97,7 +97,7 @@ func TestRoundFindsAFlippedBit(t *testing.T) {
 				}
 			}
 			for n, old := range hit {
-				f.awaitSuccessor(n, old)
+				f.awaitHealed(n, old)
 			}
 			f.requireEqual()
 			f.requireMessages()
@@ -110,11 +110,9 @@ func TestScrubFindsAFlippedBitInAnIdleQueue(t *testing.T) {
 	victim, sound := f.full()[0], f.stateOn(f.full()[1])
 	f.eventually("the last entry of housekeeping", func() bool { return sound.Meta().FormatLevel >= queue.LevelLife })
 	applied, old := f.requireEqual().Index, f.flip(victim, 50)
-	f.eventually("the damage is found", func() bool {
-		return len(victim.raft.Damaged()) > 0 || f.replicaID(victim) != old
-	})
-	require.EqualValues(t, applied, sound.Meta().Applied, "a scrub writes no entry")
-	f.awaitSuccessor(victim, old)
+	f.awaitEvent(victim, "replica-damaged")
+	require.Equal(t, itoa(applied), f.awaitEvent(victim, "catch-up-switched")["index"], "a scrub writes no entry")
+	f.awaitHealed(victim, old)
 	f.requireEqual()
 	f.requireMessages()
 }

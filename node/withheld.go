@@ -86,8 +86,11 @@ func (n *Node) divergent(shard uint64) *code.Error {
 		return e
 	}
 	why := "may differ from the one that serves"
-	if own, _ := p.OnHost(n.id); n.raft.Standing(shard, own.ID).Quarantined {
+	own, _ := p.OnHost(n.id)
+	if s := n.raft.Standing(shard, own.ID); s.Quarantined {
 		why = "is quarantined"
+	} else if s.Unproven {
+		why = "has caught up, and waits for its proof"
 	}
 	e := code.New(code.Divergent, "the replica of %s on host %d %s: go to host %d at %s",
 		name, n.id, why, to.ID, to.ClientAddr)
@@ -123,8 +126,8 @@ func (n *Node) refuseWithheld(host, shard uint64) error {
 	if !n.withholds(host, shard) {
 		return nil
 	}
-	return code.New(code.InvalidArgument, "the replica of host %d is quarantined or in a dispute, and serves nothing: "+
-		"choose another host, and run `tierq doctor`", host)
+	return code.New(code.InvalidArgument, "the replica of host %d is quarantined, in a dispute or not proven yet, "+
+		"and serves nothing: choose another host, and run `tierq doctor`", host)
 }
 
 // servingReader returns the state of this host's replica, unless the replica is withheld.

@@ -65,6 +65,7 @@ func NewAuditor(opts AuditOptions) *Auditor {
 
 // Start begins the background work.
 func (a *Auditor) Start() {
+	a.tasks.start(a.proveFetched)
 	tick := min(5*time.Second, a.soon()/2, a.opts.ScrubInterval/4)
 	ask, scrub := asker{a, map[uint64]time.Time{}}, scrubber{a, map[uint64]time.Time{}}
 	for _, work := range []func(context.Context){ask.keepUp, a.runDueRounds, scrub.runDue} {
@@ -104,7 +105,7 @@ func (a *Auditor) Stopped(shard uint64) { a.prover.drop(shard) }
 // Installed tells of a replica that has taken another replica's whole state.
 func (a *Auditor) Installed(shard uint64) {
 	a.prover.drop(shard)
-	a.records.change(shard, func(r *record) { r.Copy, r.Wanted, r.Flawed = true, true, false })
+	a.records.change(shard, func(r *record) { r.Copy, r.Wanted, r.Flawed, r.Healed = true, true, false, r.Heal.At })
 	a.tasks.start(func(context.Context) { a.records.save(shard) })
 }
 

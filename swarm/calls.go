@@ -142,6 +142,10 @@ func (a *Auditor) answerStage(ctx context.Context, q *request, own Replica) resp
 		out.Behind = q.Index - own.Applied
 		return out
 	}
+	if q.Op == opInspect && own.Unproven && a.prover.find(q) == nil { // the round's digest is of the former state
+		out.Finding = new(skipped(errPassed))
+		return out
+	}
 	p, err := a.prover.obtain(q)
 	if err != nil {
 		out.Finding = new(skipped(err))

@@ -21,6 +21,9 @@ func (a *Auditor) conclude(q *request, own Replica) error {
 	if report.Index < last.Index && last.Index <= own.Applied || report.Round == last.Round && last.Phase == PhaseDone {
 		return nil // a late or repeated call
 	}
+	if own.Unproven && p == nil {
+		return nil // the round has not seen the fetched state, and may have judged the state before it
+	}
 	row.Heal = row.Heal && final
 	if err := a.host.Enforce(report, row); err != nil {
 		return err
@@ -42,6 +45,9 @@ func (a *Auditor) conclude(q *request, own Replica) error {
 		r.Copy = r.Copy && (row.Outcome != OutcomeEqual || report.examined() < len(report.Replicas))
 	})
 	a.records.save(q.Shard)
+	if own.Unproven && final && row.Outcome == OutcomeEqual {
+		return a.host.Proven(q.Shard, own.ID, report.Index)
+	}
 	return nil
 }
 

@@ -259,7 +259,7 @@ func (h *fakeHost) Members(shard uint64) (out []Member) {
 	h.f.locked(func() {
 		for _, other := range h.f.hosts {
 			if r := other.replicas[shard]; r != nil {
-				out = append(out, Member{r.ID, other.id, r.Quarantined, other.absent})
+				out = append(out, Member{r.ID, other.id, r.Quarantined, r.Unproven, other.absent})
 			}
 		}
 	})
@@ -314,6 +314,7 @@ func (h *fakeHost) Enforce(report Report, own ReplicaReport) error {
 	h.f.locked(func() {
 		r := h.replicas[report.Shard]
 		r.Quarantined, r.heal, r.serving = r.Quarantined || own.Outcome == OutcomeWrong, r.heal || own.Heal, 0
+		r.Unproven = r.Unproven && !own.suspect()
 		if own.Outcome == OutcomeDifferent {
 			r.serving = report.Serving
 		}

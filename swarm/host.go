@@ -14,6 +14,8 @@ type Host interface {
 	Suspect(shard uint64) bool
 	// Members lists a shard's full replicas, voting or not.
 	Members(shard uint64) []Member
+	// Unproven lists the shards with an unproven replica on any host.
+	Unproven() []uint64
 	// Deleted says that a shard is gone for good.
 	Deleted(shard uint64) bool
 
@@ -24,6 +26,8 @@ type Host interface {
 
 	// Enforce puts a verdict in force for the host's own replica. It may be repeated.
 	Enforce(report Report, own ReplicaReport) error
+	// Proven hears that the host's unproven replica has agreed at an index.
+	Proven(shard, replica, index uint64) error
 	// Damaged hears of damage that was found outside a round.
 	Damaged(shard uint64, err error)
 	// LowSpace says that the disk is nearly full.
@@ -44,12 +48,14 @@ type Replica struct {
 	SizeBytes   uint64
 	Unused      bool
 	Quarantined bool
+	// Unproven says that the state was fetched, and that no round has agreed since.
+	Unproven bool
 }
 
 // Member is a full replica on any host.
 type Member struct {
-	Replica, Host uint64
-	Quarantined   bool
+	Replica, Host         uint64
+	Quarantined, Unproven bool
 	// Absent says why the replica cannot be asked; empty if it can.
 	Absent string
 }

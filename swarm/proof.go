@@ -76,9 +76,10 @@ func (p *proof) refuse(why error) {
 
 // run reads the snapshot as far as the round asks, and closes the snapshot when the proof is released.
 func (p *proof) run() {
-	defer time.AfterFunc(p.a.opts.SnapshotHold, func() { p.release(errTooSlow) }).Stop()
+	hold := p.a.holdOf(p.shard)
+	defer time.AfterFunc(hold, func() { p.release(errTooSlow) }).Stop()
 	// The inspection leaves the last tenth of the snapshot's life to the diff.
-	inspecting, cancel := context.WithTimeoutCause(p.ctx, p.a.opts.SnapshotHold/10*9, errTooSlow)
+	inspecting, cancel := context.WithTimeoutCause(p.ctx, hold/10*9, errTooSlow)
 	defer cancel()
 	own, _ := p.a.host.Replica(p.shard)
 	p.digest.end(p.takeDigest(own.SizeBytes))

@@ -159,6 +159,6 @@ func (v *prover) dropLocked(shard uint64) {
 }
 
 // holdContext ends when a snapshot that is taken now must be closed.
-func (a *Auditor) holdContext(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeoutCause(ctx, a.opts.SnapshotHold, errTooSlow)
+func (a *Auditor) holdContext(ctx context.Context, shard uint64) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, a.holdOf(shard), errTooSlow)
 }

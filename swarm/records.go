@@ -33,6 +33,8 @@ type record struct {
 	Wanted bool      `json:"wanted,omitempty"`
 	// Copy says that the state came from another replica, and that not all replicas have agreed since.
 	Copy bool `json:"copy,omitempty"`
+	// Healed is the time of the last heal that was granted before the state was replaced. That grant is used up.
+	Healed time.Time `json:"healed,omitzero"`
 	// Flawed says that a round has judged a fault of this replica.
 	Flawed   bool      `json:"flawed,omitempty"`
 	Scrubbed time.Time `json:"scrubbed,omitzero"`

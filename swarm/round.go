@@ -181,7 +181,7 @@ func (all seats) inParallel(f func(*seat)) {
 
 // gather waits until some replicas have ended a stage.
 func (r *round) gather(ctx context.Context, from seats, q request) {
-	ctx, cancel := r.a.holdContext(ctx)
+	ctx, cancel := r.a.holdContext(ctx, r.shard)
 	defer cancel()
 	from.inParallel(func(s *seat) {
 		f := r.awaitFinding(ctx, s, q)

@@ -87,7 +87,7 @@ func (s scrubber) scrub(ctx context.Context, shard uint64, r record) error {
 func (s scrubber) readSlice(
 	ctx context.Context, shard uint64, from []byte, v *verifier,
 ) (next []byte, index uint64, err error) {
-	ctx, cancel := s.holdContext(ctx)
+	ctx, cancel := s.holdContext(ctx, shard)
 	defer cancel()
 	snapshot, index, err := s.host.Snapshot(shard)
 	if err != nil {

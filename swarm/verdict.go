@@ -13,10 +13,11 @@ const healEvery = 7 * 24 * time.Hour
 
 // past is what a replica remembers that bears on a verdict. Part of the format.
 type past struct {
-	Quarantined bool `json:"quarantined,omitempty"`
-	Copy        bool `json:"copy,omitempty"`
-	Flawed      bool `json:"flawed,omitempty"`
-	Heal        heal `json:"heal,omitzero"`
+	Quarantined bool      `json:"quarantined,omitempty"`
+	Copy        bool      `json:"copy,omitempty"`
+	Flawed      bool      `json:"flawed,omitempty"`
+	Heal        heal      `json:"heal,omitzero"`
+	Healed      time.Time `json:"healed,omitzero"`
 	// Index is that of the last round. If that round was undecided, Rivals are its sides.
 	Index   uint64   `json:"index,omitempty"`
 	Rivals  []uint64 `json:"rivals,omitempty"`
@@ -24,8 +25,8 @@ type past struct {
 }
 
 func pastOf(r record, own Replica) past {
-	p := past{Quarantined: own.Quarantined, Copy: r.Copy, Flawed: r.Flawed, Heal: r.Heal,
-		Index: r.Last.Index, Serving: r.Last.Serving}
+	p := past{Quarantined: own.Quarantined, Copy: r.Copy || own.Unproven, Flawed: r.Flawed, Heal: r.Heal,
+		Healed: r.Healed, Index: r.Last.Index, Serving: r.Last.Serving}
 	for _, row := range r.Last.Replicas {
 		if row.Outcome == OutcomeDifferent {
 			p.Rivals = append(p.Rivals, row.Replica)
@@ -183,7 +184,7 @@ func (all seats) markDispute(leaderHost uint64) (serving uint64) {
 	return serving
 }
 
-// grantHeal says which wrong replicas are rebuilt, and returns the shard's last heal after that.
+// grantHeal says which wrong replicas are healed, and returns the shard's last heal after that.
 func (all seats) grantHeal(now time.Time, v Verdict) heal {
 	last := slices.MaxFunc(all, func(a, b *seat) int { return a.past.Heal.At.Compare(b.past.Heal.At) }).past.Heal
 	wrong := all.where((*seat).isWrong)
@@ -197,7 +198,7 @@ func (all seats) grantHeal(now time.Time, v Verdict) heal {
 		}
 	}
 	for _, s := range wrong {
-		if s.Heal = slices.Contains(last.Replicas, s.Replica); !s.Heal {
+		if s.Heal = slices.Contains(last.Replicas, s.Replica) && !s.past.Healed.Equal(last.At); !s.Heal {
 			s.Reason += "; no automatic rebuild, because the last one was at " + last.At.UTC().Format(time.RFC3339)
 		}
 	}

@@ -27,6 +27,7 @@ func (d *doctor) examineStanding(ctx context.Context, c *client.Client, t target
 		d.check("standing", t.String(), true, "", "")
 	}
 	for _, r := range st.Replicas {
+		d.examineCatchUp(t, r.CatchUp)
 		if r.Error == "" {
 			d.check("checkpoints", t.String(), !r.Overdue, resultWarn,
 				"the comparison of the replica on host %d is overdue (last: %s): %s says why",

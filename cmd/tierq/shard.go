@@ -17,7 +17,8 @@ import (
 func shardCommand(a *app) *cobra.Command {
 	return parent("shard",
 		"look at the replicas of a queue's partition, make one anew, and recover from what is left of them",
-		shardCheck(a), shardDiff(a), shardDigest(a), shardVerify(a), shardRebuild(a), shardRelease(a), shardRecover(a))
+		shardCheck(a), shardDiff(a), shardDigest(a), shardVerify(a), shardRebuild(a), shardRelease(a), shardRecover(a),
+		shardWatch(a))
 }
 
 func shardDigest(a *app) *cobra.Command {

@@ -32,6 +32,7 @@ type checkShell struct {
 	mu sync.Mutex
 	// rounds are the answers to AwaitCheck, in order; nil is a lost round.
 	rounds   []*tierqv1.CheckRound
+	catchUps []*tierqv1.CatchUp
 	begun    []uint32
 	released []uint64
 }
@@ -127,7 +128,7 @@ func TestShardCheckNamesTheNextStep(t *testing.T) {
 	healed := doneRound("divergent", "equal", "wrong")
 	healed.Replicas[1].Heal = true
 	for want, round := range map[string]*tierqv1.CheckRound{
-		"the fleet rebuilds it":                            healed,
+		"the fleet heals it": healed,
 		"`tierq shard rebuild q/0 --host 2 --tenant acme`": doneRound("divergent", "equal", "wrong"),
 		"tierq shard release q/0":                          doneRound("divergent", "wrong", "wrong"),
 		"none is known to be wrong":                        doneRound("divergent_undecided", "different", "different"),

@@ -19,7 +19,8 @@ func shardRelease(a *app) *cobra.Command {
 		Short: "end a replica's quarantine without a repair, if no sound replica is left",
 		Long: "Let a quarantined replica serve again as it is. The replica may deliver wrong data, and copy them\n" +
 			"to other replicas. If a sound replica exists, use tierq shard rebuild instead. The command takes an\n" +
-			"operator. Without --yes it shows the replica, changes nothing, and exits with 4.",
+			"operator. Without --yes it shows the replica, changes nothing, and exits with 4.\n" +
+			"The command also lets a replica serve that has caught up and waits for its proof.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if host == 0 {
@@ -58,7 +59,9 @@ func (a *app) releaseReplica(ctx context.Context, c *client.Client, t target, ho
 		refusal = r.Error + ": only the replica's own host can end a quarantine"
 	case r.Standing == standingDisputed && hasRival(st, r):
 		refusal = "the replica is not quarantined; " + t.undecidedAdvice(0)
-	case r.Standing != standingQuarantined:
+	case r.Standing == standingUnproven && !yes:
+		refusal = "the replica would serve a fetched state that no round has compared. Accept that with --yes"
+	case r.Standing != standingQuarantined && r.Standing != standingUnproven:
 		result = "not quarantined"
 	case !yes:
 		refusal = t.releaseWarning(st, host)

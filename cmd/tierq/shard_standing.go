@@ -22,6 +22,7 @@ const (
 
 	standingQuarantined = "quarantined"
 	standingDisputed    = "disputed"
+	standingUnproven    = "unproven"
 	standingFlawed      = "flawed"
 )
 
@@ -73,8 +74,7 @@ func (t target) wrongAdvice(host uint64, reason string, heal bool) string {
 		what += " (" + reason + ")"
 	}
 	if heal {
-		return fmt.Sprintf("%s, and the fleet rebuilds it: see %s and `tierq host list --moves`",
-			what, t.command("diff"))
+		return fmt.Sprintf("%s, and the fleet heals it: see %s and %s", what, t.command("diff"), t.command("watch"))
 	}
 	return fmt.Sprintf("%s, and waits for you: see %s, then run %s",
 		what, t.command("diff"), t.command("rebuild", "--host", host))

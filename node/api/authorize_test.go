@@ -20,6 +20,8 @@ var operatorsOnly = map[string]bool{
 	"/tierq.v1.CheckService/BeginCheck":     true,
 	"/tierq.v1.CheckService/AwaitCheck":     true,
 	"/tierq.v1.CheckService/ReleaseReplica": true,
+	// The list names the queues of all tenants.
+	"/tierq.v1.CheckService/ListCatchUps": true,
 }
 
 // Whole services for operators.

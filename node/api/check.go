@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -28,11 +29,14 @@ type Checks interface {
 	Diff(ctx context.Context, shard uint64) (*tierqv1.ShardDiffResponse, error)
 	// Release ends the quarantine of a host's replica.
 	Release(shard, host uint64) error
+	// CatchUps returns the replicas that catch up: all, the calling tenant's, or those of one of its queues.
+	CatchUps(ctx context.Context, queue string, ownTenant bool) ([]*tierqv1.CatchUp, error)
 }
 
 const (
 	defaultDiffKeys = 100
 	maxDiffKeys     = 1000
+	maxCatchUps     = 1000
 	// peerPatience bounds the wait for a host that answers from memory, so that a frozen host does not hold the call.
 	peerPatience = 3 * time.Second
 )
@@ -198,4 +202,16 @@ func (s checkService) ReleaseReplica(ctx context.Context,
 	}
 	err = s.checks.Release(shard, m.GetHost())
 	return answerOrForward(ctx, s, checkClient.ReleaseReplica, m, &tierqv1.ReleaseReplicaResponse{}, err)
+}
+
+func (s checkService) ListCatchUps(ctx context.Context,
+	req *connect.Request[tierqv1.ListCatchUpsRequest]) (*connect.Response[tierqv1.ListCatchUpsResponse], error) {
+	all, err := s.checks.CatchUps(ctx, req.Msg.GetQueue(), req.Msg.GetOwnTenant())
+	if err != nil {
+		return nil, err
+	}
+	rank := map[string]int{"waiting": 1}
+	slices.SortStableFunc(all, func(a, b *tierqv1.CatchUp) int { return rank[a.Phase] - rank[b.Phase] })
+	shown := all[:min(len(all), maxCatchUps)]
+	return connect.NewResponse(&tierqv1.ListCatchUpsResponse{CatchUps: shown, Omitted: uint32(len(all) - len(shown))}), nil
 }

@@ -78,11 +78,17 @@ func (c *Client) ShardDiff(ctx context.Context, req *tierqv1.ShardDiffRequest) (
 }
 
 // ReleaseReplica ends the quarantine of a host's replica without a repair, so the replica may serve wrong data. The
-// call takes an operator, and changes nothing if the replica is not quarantined.
+// call takes an operator, and changes nothing if the replica is neither quarantined nor unproven.
 func (c *Client) ReleaseReplica(ctx context.Context, queue string, partition uint32, host uint64) error {
 	_, err := callCheck(ctx, c, write(true), checkStubs.ReleaseReplica,
 		&tierqv1.ReleaseReplicaRequest{Queue: queue, Partition: partition, Host: host})
 	return err
+}
+
+// ListCatchUps returns the replicas that fetch a state, or wait for its proof. The call takes an operator.
+func (c *Client) ListCatchUps(ctx context.Context,
+	req *tierqv1.ListCatchUpsRequest) (*tierqv1.ListCatchUpsResponse, error) {
+	return callCheck(ctx, c, read(route{}), checkStubs.ListCatchUps, req)
 }
 
 // callCheck is call for CheckService. It passes over the hosts of an older version, which lack the service, and

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -188,15 +186,7 @@ func TestCheckpointCostOfIdleShards(t *testing.T) {
 // sumOfSeries adds up the full hosts' counters whose lines begin with a prefix.
 func (f *fleet) sumOfSeries(prefix string) (sum int) {
 	for _, h := range f.full() {
-		raw, err := h.get("/metrics")
-		require.NoError(f.t, err)
-		for line := range strings.Lines(string(raw)) {
-			if strings.HasPrefix(line, prefix) {
-				n, err := strconv.Atoi(strings.Fields(line)[1])
-				require.NoError(f.t, err)
-				sum += n
-			}
-		}
+		sum += int(h.series(prefix))
 	}
 	return sum
 }

@@ -70,19 +70,16 @@ func drillOutvoted(d *drilling) {
 	found := d.do("check")
 	require.Regexp(t, fmt.Sprintf(`divergent +\d+ +%d +wrong`, wrong.id), found)
 	require.Regexp(t, fmt.Sprintf(` %d +wrong .*FAKED`, wrong.id), found)
-	require.Contains(t, found, "the fleet rebuilds it")
+	require.Contains(t, found, "the fleet heals it")
 	d.say("the wrong replica serves nothing after the verdict")
 	require.Contains(t, d.show(browse, 0), "drill")
 	l.goesOn()
 
-	rebuilt := regexp.MustCompile(fmt.Sprintf(`\n0 +\d+ +4 +%d +full`, wrong.id))
-	eventually(t, readyWithin, "the fourth replica of the shard votes", func() error {
-		if out := d.shell("tierq queue describe $QUEUE").stdout; !rebuilt.MatchString(out) {
-			return fmt.Errorf("the queue is\n%s", out)
-		}
-		return nil
-	})
-	d.say("the fleet has rebuilt the replica unasked")
+	wrong.awaitEventCount("catch-up-proven", 0)
+	d.show("tierq shard watch $QUEUE --once", 0)
+	require.Empty(t, wrong.events("replica-data-removed"))
+	d.say("the fleet has healed the replica in place: it was stopped for %v, and no membership has changed",
+		wrong.events("catch-up-switched")[0]["stopped"])
 	d.do("over")
 	require.Contains(t, d.show(browse, 0), "drill")
 	events := d.show("tierq events --queue $QUEUE", 0)

@@ -55,6 +55,7 @@ type Disk struct {
 
 	mu       sync.Mutex
 	streams  promises
+	fetches  promises
 	installs promises
 	taken    uint64 // of the ration of missed entries
 	takenAt  time.Time
@@ -72,7 +73,7 @@ func (p promises) sum() (n uint64) {
 
 // NewDisk returns a Disk. line is the free space below which the host refuses publishes.
 func NewDisk(stat func() (Usage, error), line uint64) *Disk {
-	return &Disk{stat: stat, line: min(line, unlimited), streams: promises{}, installs: promises{}}
+	return &Disk{stat: stat, line: min(line, unlimited), streams: promises{}, fetches: promises{}, installs: promises{}}
 }
 
 // unlimited exceeds every disk, and a few of it can be added without overflow.
@@ -98,7 +99,7 @@ func (d *Disk) Spare() uint64 {
 	free := d.free()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return free - min(free, d.line+d.streams.sum()+d.installs.sum())
+	return free - min(free, d.line+d.promisedLocked())
 }
 
 // Receive promises room for the rest of a shard's whole state, of which written bytes are on disk already. After a
@@ -106,21 +107,39 @@ func (d *Disk) Spare() uint64 {
 // free space does not waste it.
 func (d *Disk) Receive(shard, size, written uint64) error {
 	size = min(max(size, written), unlimited)
+	return d.promise(d.streams, shard, ForState(size)-written, size <= SmallState, written > 0)
+}
+
+func (d *Disk) promise(p promises, shard, rest uint64, small, begun bool) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	delete(d.streams, shard)
-	rest, keep := ForState(size)-written, d.line
+	delete(p, shard)
+	keep := d.line
 	switch {
-	case size <= SmallState:
+	case small:
 		keep = min(keep, SmallState)
-	case written > 0:
+	case begun:
 		keep /= 2
 	}
-	err := d.check(keep + rest + d.streams.sum() + d.installs.sum())
+	err := d.check(keep + rest + d.promisedLocked())
 	if err == nil {
-		d.streams[shard] = rest
+		p[shard] = rest
 	}
 	return err
+}
+
+func (d *Disk) promisedLocked() uint64 { return d.streams.sum() + d.fetches.sum() + d.installs.sum() }
+
+// Fetch is Receive for records that go straight into the store, of which rest bytes are still to come.
+func (d *Disk) Fetch(shard, rest uint64, begun bool) error {
+	return d.promise(d.fetches, shard, min(rest, unlimited), rest <= SmallState, begun)
+}
+
+// EndFetch takes back the promise of Fetch.
+func (d *Disk) EndFetch(shard uint64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.fetches, shard)
 }
 
 // EndReceive takes back the promise of Receive.

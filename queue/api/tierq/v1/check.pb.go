@@ -133,7 +133,7 @@ type CheckedReplica struct {
 	// equal, sound (the others are wrong), not_compared, wrong or different; empty until the round has a verdict.
 	Outcome string `protobuf:"bytes,3,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	Reason  string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	// The fleet rebuilds this wrong replica unasked.
+	// The fleet heals this wrong replica unasked.
 	Heal bool `protobuf:"varint,5,opt,name=heal,proto3" json:"heal,omitempty"`
 	// The Merkle root in hex, which is another hash than ShardDigest's; empty if the replica gave none.
 	Root string `protobuf:"bytes,6,opt,name=root,proto3" json:"root,omitempty"`
@@ -584,13 +584,14 @@ type ReplicaStanding struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ReplicaId uint64                 `protobuf:"varint,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
 	Host      uint64                 `protobuf:"varint,2,opt,name=host,proto3" json:"host,omitempty"`
-	// ok, quarantined, disputed (one side of an undecided difference), or flawed (serves with a bad record).
+	// ok, quarantined, disputed (one side of an undecided difference), unproven (fetched, and not compared yet), or
+	// flawed (serves with a bad record).
 	Standing string `protobuf:"bytes,3,opt,name=standing,proto3" json:"standing,omitempty"`
 	// Why the replica is quarantined.
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The log index at which the quarantine or the dispute began.
 	Index uint64 `protobuf:"varint,5,opt,name=index,proto3" json:"index,omitempty"`
-	// The fleet rebuilds this quarantined replica unasked.
+	// The fleet heals this quarantined replica unasked.
 	Heal bool `protobuf:"varint,6,opt,name=heal,proto3" json:"heal,omitempty"`
 	// Leadership and homes gather at this disputed replica.
 	Serving bool `protobuf:"varint,7,opt,name=serving,proto3" json:"serving,omitempty"`
@@ -601,7 +602,9 @@ type ReplicaStanding struct {
 	// The replica has needed a comparison for three intervals.
 	Overdue bool `protobuf:"varint,10,opt,name=overdue,proto3" json:"overdue,omitempty"`
 	// Why the replica's host did not answer. The times are then unknown, and the standing is the last reported.
-	Error         string `protobuf:"bytes,11,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,11,opt,name=error,proto3" json:"error,omitempty"`
+	// Absent unless the replica catches up.
+	CatchUp       *CatchUp `protobuf:"bytes,12,opt,name=catch_up,json=catchUp,proto3" json:"catch_up,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -711,6 +714,13 @@ func (x *ReplicaStanding) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *ReplicaStanding) GetCatchUp() *CatchUp {
+	if x != nil {
+		return x.CatchUp
+	}
+	return nil
 }
 
 type ShardDiffRequest struct {
@@ -1089,6 +1099,328 @@ func (*ReleaseReplicaResponse) Descriptor() ([]byte, []int) {
 	return file_tierq_v1_check_proto_rawDescGZIP(), []int{14}
 }
 
+type ListCatchUpsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A queue of the calling tenant; empty means all queues.
+	Queue string `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	// Leaves out the queues of other tenants.
+	OwnTenant     bool `protobuf:"varint,2,opt,name=own_tenant,json=ownTenant,proto3" json:"own_tenant,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListCatchUpsRequest) Reset() {
+	*x = ListCatchUpsRequest{}
+	mi := &file_tierq_v1_check_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListCatchUpsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListCatchUpsRequest) ProtoMessage() {}
+
+func (x *ListCatchUpsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_check_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListCatchUpsRequest.ProtoReflect.Descriptor instead.
+func (*ListCatchUpsRequest) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_check_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *ListCatchUpsRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *ListCatchUpsRequest) GetOwnTenant() bool {
+	if x != nil {
+		return x.OwnTenant
+	}
+	return false
+}
+
+type ListCatchUpsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At most 1,000, the waiting replicas last.
+	CatchUps      []*CatchUp `protobuf:"bytes,1,rep,name=catch_ups,json=catchUps,proto3" json:"catch_ups,omitempty"`
+	Omitted       uint32     `protobuf:"varint,2,opt,name=omitted,proto3" json:"omitted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListCatchUpsResponse) Reset() {
+	*x = ListCatchUpsResponse{}
+	mi := &file_tierq_v1_check_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListCatchUpsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListCatchUpsResponse) ProtoMessage() {}
+
+func (x *ListCatchUpsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_check_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListCatchUpsResponse.ProtoReflect.Descriptor instead.
+func (*ListCatchUpsResponse) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_check_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *ListCatchUpsResponse) GetCatchUps() []*CatchUp {
+	if x != nil {
+		return x.CatchUps
+	}
+	return nil
+}
+
+func (x *ListCatchUpsResponse) GetOmitted() uint32 {
+	if x != nil {
+		return x.Omitted
+	}
+	return 0
+}
+
+// A replica that fetches its state from the other replicas, as the replica's host last reported.
+type CatchUp struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Tenant    string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Queue     string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	Partition uint32                 `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
+	Shard     uint64                 `protobuf:"varint,4,opt,name=shard,proto3" json:"shard,omitempty"`
+	ReplicaId uint64                 `protobuf:"varint,5,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
+	Host      uint64                 `protobuf:"varint,6,opt,name=host,proto3" json:"host,omitempty"`
+	// The replica's own state is wrong or damaged.
+	Heal bool `protobuf:"varint,7,opt,name=heal,proto3" json:"heal,omitempty"`
+	// waiting, listing, copying, building, switching, replaying, proving, or given_up (a stream or a rebuild follows).
+	Phase string `protobuf:"bytes,8,opt,name=phase,proto3" json:"phase,omitempty"`
+	// Why the replica waits, or has given up.
+	Reason       string `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
+	MissingBytes uint64 `protobuf:"varint,10,opt,name=missing_bytes,json=missingBytes,proto3" json:"missing_bytes,omitempty"`
+	// The part of missing_bytes that has arrived.
+	FetchedBytes uint64 `protobuf:"varint,11,opt,name=fetched_bytes,json=fetchedBytes,proto3" json:"fetched_bytes,omitempty"`
+	// What the replica had on its disk already.
+	ReusedBytes    uint64           `protobuf:"varint,12,opt,name=reused_bytes,json=reusedBytes,proto3" json:"reused_bytes,omitempty"`
+	BytesPerSecond uint64           `protobuf:"varint,13,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
+	Sources        []*CatchUpSource `protobuf:"bytes,14,rep,name=sources,proto3" json:"sources,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *CatchUp) Reset() {
+	*x = CatchUp{}
+	mi := &file_tierq_v1_check_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CatchUp) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CatchUp) ProtoMessage() {}
+
+func (x *CatchUp) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_check_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CatchUp.ProtoReflect.Descriptor instead.
+func (*CatchUp) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_check_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *CatchUp) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *CatchUp) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *CatchUp) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *CatchUp) GetShard() uint64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *CatchUp) GetReplicaId() uint64 {
+	if x != nil {
+		return x.ReplicaId
+	}
+	return 0
+}
+
+func (x *CatchUp) GetHost() uint64 {
+	if x != nil {
+		return x.Host
+	}
+	return 0
+}
+
+func (x *CatchUp) GetHeal() bool {
+	if x != nil {
+		return x.Heal
+	}
+	return false
+}
+
+func (x *CatchUp) GetPhase() string {
+	if x != nil {
+		return x.Phase
+	}
+	return ""
+}
+
+func (x *CatchUp) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *CatchUp) GetMissingBytes() uint64 {
+	if x != nil {
+		return x.MissingBytes
+	}
+	return 0
+}
+
+func (x *CatchUp) GetFetchedBytes() uint64 {
+	if x != nil {
+		return x.FetchedBytes
+	}
+	return 0
+}
+
+func (x *CatchUp) GetReusedBytes() uint64 {
+	if x != nil {
+		return x.ReusedBytes
+	}
+	return 0
+}
+
+func (x *CatchUp) GetBytesPerSecond() uint64 {
+	if x != nil {
+		return x.BytesPerSecond
+	}
+	return 0
+}
+
+func (x *CatchUp) GetSources() []*CatchUpSource {
+	if x != nil {
+		return x.Sources
+	}
+	return nil
+}
+
+type CatchUpSource struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Host  uint64                 `protobuf:"varint,1,opt,name=host,proto3" json:"host,omitempty"`
+	Bytes uint64                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// Why the host is no longer asked; empty while the host is in use.
+	LeftOut       string `protobuf:"bytes,3,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CatchUpSource) Reset() {
+	*x = CatchUpSource{}
+	mi := &file_tierq_v1_check_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CatchUpSource) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CatchUpSource) ProtoMessage() {}
+
+func (x *CatchUpSource) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_check_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CatchUpSource.ProtoReflect.Descriptor instead.
+func (*CatchUpSource) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_check_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *CatchUpSource) GetHost() uint64 {
+	if x != nil {
+		return x.Host
+	}
+	return 0
+}
+
+func (x *CatchUpSource) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *CatchUpSource) GetLeftOut() string {
+	if x != nil {
+		return x.LeftOut
+	}
+	return ""
+}
+
 var File_tierq_v1_check_proto protoreflect.FileDescriptor
 
 const file_tierq_v1_check_proto_rawDesc = "" +
@@ -1137,7 +1469,7 @@ const file_tierq_v1_check_proto_rawDesc = "" +
 	"\x13CheckStatusResponse\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12(\n" +
 	"\x04last\x18\x02 \x01(\v2\x14.tierq.v1.CheckRoundR\x04last\x125\n" +
-	"\breplicas\x18\x03 \x03(\v2\x19.tierq.v1.ReplicaStandingR\breplicas\"\xc0\x02\n" +
+	"\breplicas\x18\x03 \x03(\v2\x19.tierq.v1.ReplicaStandingR\breplicas\"\xee\x02\n" +
 	"\x0fReplicaStanding\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\x04R\treplicaId\x12\x12\n" +
@@ -1151,7 +1483,8 @@ const file_tierq_v1_check_proto_rawDesc = "" +
 	"\x10scrubbed_unix_ms\x18\t \x01(\x04R\x0escrubbedUnixMs\x12\x18\n" +
 	"\aoverdue\x18\n" +
 	" \x01(\bR\aoverdue\x12\x14\n" +
-	"\x05error\x18\v \x01(\tR\x05error\"\\\n" +
+	"\x05error\x18\v \x01(\tR\x05error\x12,\n" +
+	"\bcatch_up\x18\f \x01(\v2\x11.tierq.v1.CatchUpR\acatchUp\"\\\n" +
 	"\x10ShardDiffRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x14\n" +
@@ -1180,7 +1513,35 @@ const file_tierq_v1_check_proto_rawDesc = "" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x12\n" +
 	"\x04host\x18\x03 \x01(\x04R\x04host\"\x18\n" +
-	"\x16ReleaseReplicaResponse2\x87\x03\n" +
+	"\x16ReleaseReplicaResponse\"J\n" +
+	"\x13ListCatchUpsRequest\x12\x14\n" +
+	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1d\n" +
+	"\n" +
+	"own_tenant\x18\x02 \x01(\bR\townTenant\"`\n" +
+	"\x14ListCatchUpsResponse\x12.\n" +
+	"\tcatch_ups\x18\x01 \x03(\v2\x11.tierq.v1.CatchUpR\bcatchUps\x12\x18\n" +
+	"\aomitted\x18\x02 \x01(\rR\aomitted\"\xaa\x03\n" +
+	"\aCatchUp\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
+	"\tpartition\x18\x03 \x01(\rR\tpartition\x12\x14\n" +
+	"\x05shard\x18\x04 \x01(\x04R\x05shard\x12\x1d\n" +
+	"\n" +
+	"replica_id\x18\x05 \x01(\x04R\treplicaId\x12\x12\n" +
+	"\x04host\x18\x06 \x01(\x04R\x04host\x12\x12\n" +
+	"\x04heal\x18\a \x01(\bR\x04heal\x12\x14\n" +
+	"\x05phase\x18\b \x01(\tR\x05phase\x12\x16\n" +
+	"\x06reason\x18\t \x01(\tR\x06reason\x12#\n" +
+	"\rmissing_bytes\x18\n" +
+	" \x01(\x04R\fmissingBytes\x12#\n" +
+	"\rfetched_bytes\x18\v \x01(\x04R\ffetchedBytes\x12!\n" +
+	"\freused_bytes\x18\f \x01(\x04R\vreusedBytes\x12(\n" +
+	"\x10bytes_per_second\x18\r \x01(\x04R\x0ebytesPerSecond\x121\n" +
+	"\asources\x18\x0e \x03(\v2\x17.tierq.v1.CatchUpSourceR\asources\"T\n" +
+	"\rCatchUpSource\x12\x12\n" +
+	"\x04host\x18\x01 \x01(\x04R\x04host\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x19\n" +
+	"\bleft_out\x18\x03 \x01(\tR\aleftOut2\xd6\x03\n" +
 	"\fCheckService\x12G\n" +
 	"\n" +
 	"BeginCheck\x12\x1b.tierq.v1.BeginCheckRequest\x1a\x1c.tierq.v1.BeginCheckResponse\x12G\n" +
@@ -1188,7 +1549,8 @@ const file_tierq_v1_check_proto_rawDesc = "" +
 	"AwaitCheck\x12\x1b.tierq.v1.AwaitCheckRequest\x1a\x1c.tierq.v1.AwaitCheckResponse\x12J\n" +
 	"\vCheckStatus\x12\x1c.tierq.v1.CheckStatusRequest\x1a\x1d.tierq.v1.CheckStatusResponse\x12D\n" +
 	"\tShardDiff\x12\x1a.tierq.v1.ShardDiffRequest\x1a\x1b.tierq.v1.ShardDiffResponse\x12S\n" +
-	"\x0eReleaseReplica\x12\x1f.tierq.v1.ReleaseReplicaRequest\x1a .tierq.v1.ReleaseReplicaResponseB3Z1github.com/tierq/tierq/queue/api/tierq/v1;tierqv1b\x06proto3"
+	"\x0eReleaseReplica\x12\x1f.tierq.v1.ReleaseReplicaRequest\x1a .tierq.v1.ReleaseReplicaResponse\x12M\n" +
+	"\fListCatchUps\x12\x1d.tierq.v1.ListCatchUpsRequest\x1a\x1e.tierq.v1.ListCatchUpsResponseB3Z1github.com/tierq/tierq/queue/api/tierq/v1;tierqv1b\x06proto3"
 
 var (
 	file_tierq_v1_check_proto_rawDescOnce sync.Once
@@ -1202,7 +1564,7 @@ func file_tierq_v1_check_proto_rawDescGZIP() []byte {
 	return file_tierq_v1_check_proto_rawDescData
 }
 
-var file_tierq_v1_check_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_tierq_v1_check_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_tierq_v1_check_proto_goTypes = []any{
 	(*CheckRound)(nil),             // 0: tierq.v1.CheckRound
 	(*CheckedReplica)(nil),         // 1: tierq.v1.CheckedReplica
@@ -1219,6 +1581,10 @@ var file_tierq_v1_check_proto_goTypes = []any{
 	(*KeySide)(nil),                // 12: tierq.v1.KeySide
 	(*ReleaseReplicaRequest)(nil),  // 13: tierq.v1.ReleaseReplicaRequest
 	(*ReleaseReplicaResponse)(nil), // 14: tierq.v1.ReleaseReplicaResponse
+	(*ListCatchUpsRequest)(nil),    // 15: tierq.v1.ListCatchUpsRequest
+	(*ListCatchUpsResponse)(nil),   // 16: tierq.v1.ListCatchUpsResponse
+	(*CatchUp)(nil),                // 17: tierq.v1.CatchUp
+	(*CatchUpSource)(nil),          // 18: tierq.v1.CatchUpSource
 }
 var file_tierq_v1_check_proto_depIdxs = []int32{
 	1,  // 0: tierq.v1.CheckRound.replicas:type_name -> tierq.v1.CheckedReplica
@@ -1226,24 +1592,29 @@ var file_tierq_v1_check_proto_depIdxs = []int32{
 	0,  // 2: tierq.v1.AwaitCheckResponse.round:type_name -> tierq.v1.CheckRound
 	0,  // 3: tierq.v1.CheckStatusResponse.last:type_name -> tierq.v1.CheckRound
 	8,  // 4: tierq.v1.CheckStatusResponse.replicas:type_name -> tierq.v1.ReplicaStanding
-	0,  // 5: tierq.v1.ShardDiffResponse.round:type_name -> tierq.v1.CheckRound
-	11, // 6: tierq.v1.ShardDiffResponse.differences:type_name -> tierq.v1.KeyDifference
-	12, // 7: tierq.v1.KeyDifference.sides:type_name -> tierq.v1.KeySide
-	2,  // 8: tierq.v1.CheckService.BeginCheck:input_type -> tierq.v1.BeginCheckRequest
-	4,  // 9: tierq.v1.CheckService.AwaitCheck:input_type -> tierq.v1.AwaitCheckRequest
-	6,  // 10: tierq.v1.CheckService.CheckStatus:input_type -> tierq.v1.CheckStatusRequest
-	9,  // 11: tierq.v1.CheckService.ShardDiff:input_type -> tierq.v1.ShardDiffRequest
-	13, // 12: tierq.v1.CheckService.ReleaseReplica:input_type -> tierq.v1.ReleaseReplicaRequest
-	3,  // 13: tierq.v1.CheckService.BeginCheck:output_type -> tierq.v1.BeginCheckResponse
-	5,  // 14: tierq.v1.CheckService.AwaitCheck:output_type -> tierq.v1.AwaitCheckResponse
-	7,  // 15: tierq.v1.CheckService.CheckStatus:output_type -> tierq.v1.CheckStatusResponse
-	10, // 16: tierq.v1.CheckService.ShardDiff:output_type -> tierq.v1.ShardDiffResponse
-	14, // 17: tierq.v1.CheckService.ReleaseReplica:output_type -> tierq.v1.ReleaseReplicaResponse
-	13, // [13:18] is the sub-list for method output_type
-	8,  // [8:13] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	17, // 5: tierq.v1.ReplicaStanding.catch_up:type_name -> tierq.v1.CatchUp
+	0,  // 6: tierq.v1.ShardDiffResponse.round:type_name -> tierq.v1.CheckRound
+	11, // 7: tierq.v1.ShardDiffResponse.differences:type_name -> tierq.v1.KeyDifference
+	12, // 8: tierq.v1.KeyDifference.sides:type_name -> tierq.v1.KeySide
+	17, // 9: tierq.v1.ListCatchUpsResponse.catch_ups:type_name -> tierq.v1.CatchUp
+	18, // 10: tierq.v1.CatchUp.sources:type_name -> tierq.v1.CatchUpSource
+	2,  // 11: tierq.v1.CheckService.BeginCheck:input_type -> tierq.v1.BeginCheckRequest
+	4,  // 12: tierq.v1.CheckService.AwaitCheck:input_type -> tierq.v1.AwaitCheckRequest
+	6,  // 13: tierq.v1.CheckService.CheckStatus:input_type -> tierq.v1.CheckStatusRequest
+	9,  // 14: tierq.v1.CheckService.ShardDiff:input_type -> tierq.v1.ShardDiffRequest
+	13, // 15: tierq.v1.CheckService.ReleaseReplica:input_type -> tierq.v1.ReleaseReplicaRequest
+	15, // 16: tierq.v1.CheckService.ListCatchUps:input_type -> tierq.v1.ListCatchUpsRequest
+	3,  // 17: tierq.v1.CheckService.BeginCheck:output_type -> tierq.v1.BeginCheckResponse
+	5,  // 18: tierq.v1.CheckService.AwaitCheck:output_type -> tierq.v1.AwaitCheckResponse
+	7,  // 19: tierq.v1.CheckService.CheckStatus:output_type -> tierq.v1.CheckStatusResponse
+	10, // 20: tierq.v1.CheckService.ShardDiff:output_type -> tierq.v1.ShardDiffResponse
+	14, // 21: tierq.v1.CheckService.ReleaseReplica:output_type -> tierq.v1.ReleaseReplicaResponse
+	16, // 22: tierq.v1.CheckService.ListCatchUps:output_type -> tierq.v1.ListCatchUpsResponse
+	17, // [17:23] is the sub-list for method output_type
+	11, // [11:17] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_check_proto_init() }
@@ -1257,7 +1628,7 @@ func file_tierq_v1_check_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tierq_v1_check_proto_rawDesc), len(file_tierq_v1_check_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

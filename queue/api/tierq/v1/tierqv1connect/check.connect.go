@@ -45,6 +45,9 @@ const (
 	// CheckServiceReleaseReplicaProcedure is the fully-qualified name of the CheckService's
 	// ReleaseReplica RPC.
 	CheckServiceReleaseReplicaProcedure = "/tierq.v1.CheckService/ReleaseReplica"
+	// CheckServiceListCatchUpsProcedure is the fully-qualified name of the CheckService's ListCatchUps
+	// RPC.
+	CheckServiceListCatchUpsProcedure = "/tierq.v1.CheckService/ListCatchUps"
 )
 
 // CheckServiceClient is a client for the tierq.v1.CheckService service.
@@ -57,8 +60,10 @@ type CheckServiceClient interface {
 	CheckStatus(context.Context, *connect.Request[v1.CheckStatusRequest]) (*connect.Response[v1.CheckStatusResponse], error)
 	// ShardDiff returns the keys of the newest round that found a difference, even if the difference was healed since.
 	ShardDiff(context.Context, *connect.Request[v1.ShardDiffRequest]) (*connect.Response[v1.ShardDiffResponse], error)
-	// ReleaseReplica ends a quarantine without a repair, so the replica may serve wrong data.
+	// ReleaseReplica ends a quarantine without a repair, or waives a proof, so the replica may serve wrong data.
 	ReleaseReplica(context.Context, *connect.Request[v1.ReleaseReplicaRequest]) (*connect.Response[v1.ReleaseReplicaResponse], error)
+	// ListCatchUps returns the replicas that fetch a state from the other replicas, or wait for its proof.
+	ListCatchUps(context.Context, *connect.Request[v1.ListCatchUpsRequest]) (*connect.Response[v1.ListCatchUpsResponse], error)
 }
 
 // NewCheckServiceClient constructs a client for the tierq.v1.CheckService service. By default, it
@@ -102,6 +107,12 @@ func NewCheckServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 			connect.WithSchema(checkServiceMethods.ByName("ReleaseReplica")),
 			connect.WithClientOptions(opts...),
 		),
+		listCatchUps: connect.NewClient[v1.ListCatchUpsRequest, v1.ListCatchUpsResponse](
+			httpClient,
+			baseURL+CheckServiceListCatchUpsProcedure,
+			connect.WithSchema(checkServiceMethods.ByName("ListCatchUps")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
@@ -112,6 +123,7 @@ type checkServiceClient struct {
 	checkStatus    *connect.Client[v1.CheckStatusRequest, v1.CheckStatusResponse]
 	shardDiff      *connect.Client[v1.ShardDiffRequest, v1.ShardDiffResponse]
 	releaseReplica *connect.Client[v1.ReleaseReplicaRequest, v1.ReleaseReplicaResponse]
+	listCatchUps   *connect.Client[v1.ListCatchUpsRequest, v1.ListCatchUpsResponse]
 }
 
 // BeginCheck calls tierq.v1.CheckService.BeginCheck.
@@ -139,6 +151,11 @@ func (c *checkServiceClient) ReleaseReplica(ctx context.Context, req *connect.Re
 	return c.releaseReplica.CallUnary(ctx, req)
 }
 
+// ListCatchUps calls tierq.v1.CheckService.ListCatchUps.
+func (c *checkServiceClient) ListCatchUps(ctx context.Context, req *connect.Request[v1.ListCatchUpsRequest]) (*connect.Response[v1.ListCatchUpsResponse], error) {
+	return c.listCatchUps.CallUnary(ctx, req)
+}
+
 // CheckServiceHandler is an implementation of the tierq.v1.CheckService service.
 type CheckServiceHandler interface {
 	// BeginCheck starts a round, or joins the running round, and returns at once.
@@ -149,8 +166,10 @@ type CheckServiceHandler interface {
 	CheckStatus(context.Context, *connect.Request[v1.CheckStatusRequest]) (*connect.Response[v1.CheckStatusResponse], error)
 	// ShardDiff returns the keys of the newest round that found a difference, even if the difference was healed since.
 	ShardDiff(context.Context, *connect.Request[v1.ShardDiffRequest]) (*connect.Response[v1.ShardDiffResponse], error)
-	// ReleaseReplica ends a quarantine without a repair, so the replica may serve wrong data.
+	// ReleaseReplica ends a quarantine without a repair, or waives a proof, so the replica may serve wrong data.
 	ReleaseReplica(context.Context, *connect.Request[v1.ReleaseReplicaRequest]) (*connect.Response[v1.ReleaseReplicaResponse], error)
+	// ListCatchUps returns the replicas that fetch a state from the other replicas, or wait for its proof.
+	ListCatchUps(context.Context, *connect.Request[v1.ListCatchUpsRequest]) (*connect.Response[v1.ListCatchUpsResponse], error)
 }
 
 // NewCheckServiceHandler builds an HTTP handler from the service implementation. It returns the
@@ -190,6 +209,12 @@ func NewCheckServiceHandler(svc CheckServiceHandler, opts ...connect.HandlerOpti
 		connect.WithSchema(checkServiceMethods.ByName("ReleaseReplica")),
 		connect.WithHandlerOptions(opts...),
 	)
+	checkServiceListCatchUpsHandler := connect.NewUnaryHandler(
+		CheckServiceListCatchUpsProcedure,
+		svc.ListCatchUps,
+		connect.WithSchema(checkServiceMethods.ByName("ListCatchUps")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/tierq.v1.CheckService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case CheckServiceBeginCheckProcedure:
@@ -202,6 +227,8 @@ func NewCheckServiceHandler(svc CheckServiceHandler, opts ...connect.HandlerOpti
 			checkServiceShardDiffHandler.ServeHTTP(w, r)
 		case CheckServiceReleaseReplicaProcedure:
 			checkServiceReleaseReplicaHandler.ServeHTTP(w, r)
+		case CheckServiceListCatchUpsProcedure:
+			checkServiceListCatchUpsHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -229,4 +256,8 @@ func (UnimplementedCheckServiceHandler) ShardDiff(context.Context, *connect.Requ
 
 func (UnimplementedCheckServiceHandler) ReleaseReplica(context.Context, *connect.Request[v1.ReleaseReplicaRequest]) (*connect.Response[v1.ReleaseReplicaResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("tierq.v1.CheckService.ReleaseReplica is not implemented"))
+}
+
+func (UnimplementedCheckServiceHandler) ListCatchUps(context.Context, *connect.Request[v1.ListCatchUpsRequest]) (*connect.Response[v1.ListCatchUpsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("tierq.v1.CheckService.ListCatchUps is not implemented"))
 }

@@ -1,0 +1,160 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+)
+
+const (
+	watchEvery = time.Second
+	// quietLooks is how many empty answers in a row end a watch. A host that has just started needs a moment to begin.
+	quietLooks = 4
+)
+
+// catchUpWatch is one run of `tierq shard watch`.
+type catchUpWatch struct {
+	*app
+	request      tierqv1.ListCatchUpsRequest
+	only         *target
+	once, follow bool
+}
+
+func shardWatch(a *app) *cobra.Command {
+	w := &catchUpWatch{app: a}
+	c := &cobra.Command{
+		Use:   "watch [QUEUE[/PARTITION]]",
+		Short: "follow the replicas that catch up or heal: phase, progress, rate and sources",
+		Long: "Follow the replicas that fetch their state from the other replicas. The command prints a table when\n" +
+			"something has changed, at most once a second, and ends when no replica has fetched for 3 s. A replica\n" +
+			"that catches up from the log, or takes a small state through Raft, is not listed.\n" +
+			"The command takes an operator. Exit 4 if --timeout or a signal ends it while a replica is listed.",
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if w.once && w.follow {
+				return usagef("say --once or --follow, not both")
+			}
+			if w.request.OwnTenant = a.auth.tenant != ""; len(args) == 1 {
+				if err := w.narrow(cmd.Context(), args[0]); err != nil {
+					return err
+				}
+			}
+			return a.withPatience(cmd.Context(), w.run)
+		},
+	}
+	c.Flags().BoolVar(&w.once, "once", false, "print the present state, and end")
+	c.Flags().BoolVar(&w.follow, "follow", false, "go on when no replica catches up")
+	return c
+}
+
+// narrow limits the watch to QUEUE or QUEUE/PARTITION.
+func (w *catchUpWatch) narrow(ctx context.Context, name string) error {
+	targets, err := w.targets(ctx, name, partitionFlag{})
+	var named bool
+	if w.request.Queue, _, named = strings.Cut(name, "/"); err != nil || !named {
+		return err
+	}
+	w.only = &targets[0]
+	return w.withClient(ctx, func(ctx context.Context, c *client.Client) error {
+		_, err := c.CheckStatus(ctx, w.only.queue, w.only.partition) // refuses a partition that does not exist
+		return err
+	})
+}
+
+func (w *catchUpWatch) run(ctx context.Context, c *client.Client) error {
+	var last *tierqv1.ListCatchUpsResponse
+	for quiet := 0; ctx.Err() == nil; {
+		now, err := c.ListCatchUps(ctx, &w.request)
+		if ctx.Err() != nil && last != nil {
+			break
+		}
+		if err != nil {
+			return err
+		}
+		now.CatchUps = slices.DeleteFunc(now.CatchUps, func(r *tierqv1.CatchUp) bool {
+			return w.only != nil && r.Partition != w.only.partition
+		})
+		if !proto.Equal(last, now) {
+			err = w.show(now)
+		}
+		if last, quiet = now, quiet+1; len(now.CatchUps) > 0 {
+			quiet = 0
+		}
+		if err != nil || w.once || quiet >= quietLooks && !w.follow {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(watchEvery):
+		}
+	}
+	if len(last.GetCatchUps()) > 0 {
+		return &checkError{"the watch has ended, and the catch-up goes on: run `tierq shard watch` again"}
+	}
+	return nil
+}
+
+func (w *catchUpWatch) show(res *tierqv1.ListCatchUpsResponse) error {
+	if len(res.CatchUps) == 0 && !w.json {
+		_, err := fmt.Fprintln(w.out, "no replica is catching up")
+		return err
+	}
+	t := newTable("QUEUE", "PARTITION", "HOST", "HEAL", "PHASE", "FETCHED", "MISSING", "REUSED", "PER_SECOND",
+		"SOURCES", "REASON", "TENANT")
+	for _, r := range res.CatchUps {
+		t.add(r.Queue, r.Partition, r.Host, r.Heal, r.Phase, w.size(r.FetchedBytes), w.size(r.MissingBytes),
+			w.size(r.ReusedBytes), w.size(r.BytesPerSecond), w.sources(r.Sources), r.Reason, r.Tenant)
+	}
+	if res.Omitted > 0 {
+		w.complain(fmt.Sprintf("%d more replicas are not shown: name a queue", res.Omitted))
+	}
+	return w.print(t)
+}
+
+// size is a number of bytes in JSON, and MiB in a table.
+func (w *catchUpWatch) size(bytes uint64) any {
+	switch {
+	case w.json:
+		return bytes
+	case bytes == 0:
+		return ""
+	}
+	return fmt.Sprintf("%.1f MiB", float64(bytes)/(1<<20))
+}
+
+func (w *catchUpWatch) sources(all []*tierqv1.CatchUpSource) any {
+	objects, texts := []map[string]any{}, []string{}
+	for _, s := range all {
+		objects = append(objects, map[string]any{"host": s.Host, "bytes": s.Bytes, "left_out": s.LeftOut})
+		text := fmt.Sprintf("host %d: %v", s.Host, w.size(max(s.Bytes, 1)))
+		if s.LeftOut != "" {
+			text += " (left out: " + s.LeftOut + ")"
+		}
+		texts = append(texts, text)
+	}
+	if w.json {
+		return objects
+	}
+	return strings.Join(texts, ", ")
+}
+
+// examineCatchUp warns of a replica that does not serve yet.
+func (d *doctor) examineCatchUp(t target, r *tierqv1.CatchUp) {
+	if r == nil {
+		return
+	}
+	what := "catches up"
+	if r.Heal {
+		what = "is wrong or damaged, and heals"
+	}
+	d.check("catch-up", t.String(), false, resultWarn, "the replica on host %d %s (%s): see %s",
+		r.Host, what, strings.TrimSuffix(r.Phase+": "+r.Reason, ": "), t.command("watch"))
+}

@@ -1,0 +1,274 @@
+package host
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/hold"
+	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/queue"
+)
+
+const (
+	// catchUpTick is how often a host looks at fetches and holds. A host without any rests.
+	catchUpTick = 50 * time.Millisecond
+	// fetchSilence is how long the fetches of a silent host still count.
+	fetchSilence = 10 * time.Second
+	// probeTicks bounds the time from one placeholder of a leader to the next.
+	probeTicks = 20
+)
+
+// catchUp runs this host's fetches, and holds its logs for the fetches of all hosts (DESIGN.md#catch-up).
+type catchUp struct {
+	h     *RaftHost
+	holds hold.Table
+	wake  chan struct{}
+	turns chan struct{} // a token for each fetch that runs
+	jobs  sync.Map      // shard → *fetchJob; only run adds to it
+	// mended holds the replicas whose damage was healed in place. Further damage gets a rebuild.
+	mended sync.Map
+
+	fetched, healed, givenUp atomic.Uint64
+}
+
+func newCatchUp(h *RaftHost) *catchUp {
+	return &catchUp{
+		h: h, holds: hold.Table{Lapse: 3*time.Second + probeTicks*h.cfg.RTT},
+		wake: make(chan struct{}, 1), turns: make(chan struct{}, statesAtOnce),
+	}
+}
+
+func (k replicaKey) held() hold.Key { return hold.Key{Shard: k.shard, Replica: k.replica} }
+
+func (c *catchUp) poke() {
+	select {
+	case c.wake <- struct{}{}:
+	default:
+	}
+}
+
+// able says whether this host fetches and serves states. A switch cannot write its record to a stock log.
+func (c *catchUp) able() bool {
+	return c.h.cfg.Fetcher != nil && c.h.states != nil && c.h.raftLog.Load() != nil
+}
+
+func (c *catchUp) run(ctx context.Context) {
+	for c.able() {
+		c.beginJobs()
+		fetches := c.h.Fetches()
+		c.updateHolds(fetches)
+		c.jobs.Range(func(_, j any) bool {
+			j.(*fetchJob).review()
+			return true
+		})
+		var tick <-chan time.Time
+		if stages := c.dropStages(); stages+len(fetches)+len(c.holds.All()) > 0 {
+			tick = time.After(catchUpTick)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
+		case <-c.wake:
+		}
+	}
+}
+
+// beginJobs gives a job to each replica of this host that is invited, or is to be healed.
+func (c *catchUp) beginJobs() {
+	for _, s := range c.h.isolation.reports() {
+		c.begin(replicaKey{s.Shard, s.Replica})
+	}
+	for _, d := range c.h.Damaged() {
+		c.begin(replicaKey{d.Shard, d.Replica})
+	}
+	for _, host := range c.h.Catalog().Hosts() {
+		told, _ := c.h.peers.CatchUp(host.ID)
+		for _, i := range told.Invitations {
+			c.begin(replicaKey{i.Shard, i.Replica})
+		}
+	}
+}
+
+func (c *catchUp) begin(key replicaKey) {
+	if _, runs := c.jobs.Load(key.shard); runs || !c.stays(key) {
+		return
+	}
+	heal := c.needsHeal(key)
+	if _, invited := c.invitation(key); !heal && (!invited || c.level(key.shard)) {
+		return
+	}
+	j := newFetchJob(c, key, heal)
+	c.jobs.Store(key.shard, j)
+	c.h.goTask(func(ctx context.Context) {
+		j.run(ctx)
+		c.jobs.Delete(key.shard)
+		c.h.peers.ReportSoon()
+		c.poke()
+	})
+}
+
+// stays says whether a replica is this host's, and its data are neither lost nor being removed.
+func (c *catchUp) stays(key replicaKey) bool {
+	rec := c.h.journal.get(key)
+	return key.replica != 0 && c.h.present(key.shard) == key && !rec.lost && !rec.removing
+}
+
+func (c *catchUp) needsHeal(key replicaKey) bool {
+	return c.h.isolation.get(key).Heal || hasShard(c.h.Damaged(), key.shard)
+}
+
+// invitation returns the leader's invitation of a replica of this host, unless the leader's log reaches the replica.
+func (c *catchUp) invitation(key replicaKey) (peer.Invitation, bool) {
+	_, leader, _, _ := c.h.Leader(key.shard)
+	told, age := c.h.peers.CatchUp(leader)
+	marks, runs := c.h.LogMarks(key.shard)
+	for _, i := range told.Invitations {
+		if (replicaKey{i.Shard, i.Replica}) == key {
+			return i, runs && age < fetchSilence && max(marks.Commit, marks.Snapshot)+1 < i.First
+		}
+	}
+	return peer.Invitation{}, false
+}
+
+// level says whether this host's replica has applied all that its leader last reported.
+func (c *catchUp) level(shard uint64) bool {
+	run, err := c.h.running(shard)
+	_, leader, _, _ := c.h.Leader(shard)
+	report, told := c.h.peers.Reported(leader, shard)
+	return err == nil && (leader == c.h.cfg.HostID || told && run.applied.Load() >= max(report.Applied, 1))
+}
+
+func (c *catchUp) updateHolds(all []peer.FetchReport) {
+	h := c.h
+	var fetches []hold.Fetch
+	for _, r := range all {
+		f := hold.Fetch{
+			Key: hold.Key{Shard: r.Shard, Replica: r.Replica}, Steps: r.Steps,
+			Waiting: r.Phase == peer.PhaseWaiting, GivenUp: r.Phase == peer.PhaseGivenUp,
+		}
+		if run, err := h.running(r.Shard); err == nil {
+			f.Applied = run.applied.Load()
+		} else if r.Host != h.cfg.HostID {
+			continue
+		}
+		log, _ := h.raftLog.Load().Replica(r.Shard, h.present(r.Shard).replica)
+		f.LogBytes = uint64(log.EntryBytes)
+		fetches = append(fetches, f)
+	}
+	for key, s := range c.holds.Update(fetches, h.disk.Spare(), time.Now()) {
+		h.peers.ReportSoon()
+		if s.First != 0 && s.Refused != nil && !errors.Is(s.Refused, hold.ErrGivenUp) {
+			h.log.Warn("the leader no longer waits for a replica's fetch, and streams the whole state",
+				event.Is("hold-ended"), zap.Uint64("shard", key.Shard), zap.Uint64("replica", key.Replica),
+				zap.Error(s.Refused))
+		}
+	}
+}
+
+// dropStages frees the stages that no fetch will use, and returns how many stages there were.
+func (c *catchUp) dropStages() int {
+	staged := c.h.states.store.Staged()
+	for _, shard := range staged {
+		if _, runs := c.jobs.Load(shard); !runs && (!c.stays(c.h.present(shard)) || c.level(shard)) {
+			c.dropStage(shard)
+		}
+	}
+	return len(staged)
+}
+
+func (c *catchUp) dropStage(shard uint64) {
+	s, err := c.h.states.store.Shard(shard)
+	if err == nil {
+		err = s.DropStage()
+	}
+	if err != nil {
+		c.h.log.Debug("a stage is not dropped yet", zap.Uint64("shard", shard), zap.Error(err))
+	}
+}
+
+// streamArrives ends the fetch of a shard whose leader sends the whole state.
+func (c *catchUp) streamArrives(shard uint64) {
+	if j, ok := c.jobs.Load(shard); ok {
+		j.(*fetchJob).cancel(errStreamed)
+	}
+}
+
+// report returns what this host tells the others.
+func (c *catchUp) report() peer.CatchUp {
+	out := peer.CatchUp{Able: c.able()}
+	c.jobs.Range(func(_, j any) bool {
+		out.Fetches = append(out.Fetches, j.(*fetchJob).status.get())
+		return true
+	})
+	for key, s := range c.holds.All() {
+		i := peer.Invitation{Shard: key.Shard, Replica: key.Replica, First: s.First}
+		if s.Held {
+			i.HeldFrom = max(s.From, 1)
+		}
+		if s.First != 0 && s.Refused == nil {
+			out.Invitations = append(out.Invitations, i)
+		}
+	}
+	return out
+}
+
+func (c *catchUp) toldBy(hostID uint64) (told peer.CatchUp, age time.Duration) {
+	if hostID == c.h.cfg.HostID {
+		return c.report(), 0
+	}
+	return c.h.peers.CatchUp(hostID)
+}
+
+// healsInPlace says whether a wrong or damaged replica is left to its own host, and is not rebuilt.
+func (c *catchUp) healsInPlace(key replicaKey) bool {
+	hostID, _ := c.h.hostOf(key.shard, queue.ReplicaID(key.replica))
+	told, _ := c.toldBy(hostID)
+	return told.Able && !slices.ContainsFunc(told.Fetches, func(f peer.FetchReport) bool {
+		return f.Shard == key.shard && f.Heal && f.Phase == peer.PhaseGivenUp
+	})
+}
+
+// Fetches returns the fleet's replicas that catch up beside Raft, as their hosts last reported, by shard and host.
+func (h *RaftHost) Fetches() (all []peer.FetchReport) {
+	for _, host := range h.Catalog().Hosts() {
+		if told, age := h.catchUp.toldBy(host.ID); age < fetchSilence {
+			all = append(all, told.Fetches...)
+		}
+	}
+	slices.SortFunc(all, func(a, b peer.FetchReport) int {
+		return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.Host, b.Host))
+	})
+	return all
+}
+
+// CatchUpStats are a host's numbers for metrics.
+type CatchUpStats struct {
+	// Fetched, Healed and GivenUp count how this host's fetches have ended.
+	Fetched, Healed, GivenUp uint64
+	// StreamedBytes counts the whole states of queues that this host has sent through Raft.
+	StreamedBytes uint64
+	// Holds is the number of replicas for which this host keeps a log now.
+	Holds int
+}
+
+// CatchUpStats returns the present numbers.
+func (h *RaftHost) CatchUpStats() CatchUpStats {
+	c := h.catchUp
+	s := CatchUpStats{Fetched: c.fetched.Load(), Healed: c.healed.Load(), GivenUp: c.givenUp.Load(),
+		StreamedBytes: h.outbound.sentBytes.Load()}
+	for _, state := range c.holds.All() {
+		if state.Held {
+			s.Holds++
+		}
+	}
+	return s
+}

@@ -1,0 +1,88 @@
+package host
+
+import (
+	"bytes"
+	"crypto/rand"
+	"io"
+	"time"
+
+	"github.com/lni/dragonboat/v4"
+	"github.com/lni/dragonboat/v4/raftpb"
+
+	"github.com/tierq/tierq/queue"
+)
+
+// The engine asks for a state without saying for which follower. So a large state is first answered by a placeholder,
+// whose chunk names the follower and never leaves the host. The engine takes the placeholder for delivered, which
+// changes no match index, and probes the follower ten ticks later. A follower that still fetches rejects the probe and
+// causes the next placeholder. A follower that has switched answers with its new position.
+
+// placeholder is random, so that no user's message can pass for it.
+var placeholder = []byte(rand.Text())
+
+const (
+	// maxPlaceholderBytes bounds the first chunk of a placeholder, with the engine's header.
+	maxPlaceholderBytes = 4 << 10
+	// grantFor is how long a shard's states are real for a follower whose stream does not begin.
+	grantFor = time.Minute
+)
+
+func isPlaceholder(first *raftpb.Chunk) bool {
+	return len(first.Data) <= maxPlaceholderBytes && bytes.Contains(first.Data, placeholder)
+}
+
+// Save implements replica.Installer.
+func (i fittingInstaller) Save(
+	w io.Writer, shard, index uint64, level uint32, each func(func(k, v []byte) error) error, stop <-chan struct{},
+) error {
+	s := i.h.outbound
+	if at, granted := s.granted.Load(shard); !s.isLarge(shard) || granted && time.Since(at.(time.Time)) < grantFor {
+		return i.Installer.Save(w, shard, index, level, each, stop)
+	}
+	_, err := w.Write(placeholder)
+	return err
+}
+
+// isLarge says whether this host's state of a shard is worth a fetch.
+func (s *stateSender) isLarge(shard uint64) bool {
+	return s.h.catchUp.able() && s.size(shard) >= s.h.cfg.MinFetchBytes
+}
+
+// mayInvite says whether a follower is to fetch a state. A host that has just started gets time for its first report.
+func (s *stateSender) mayInvite(to replicaKey) bool {
+	h := s.h
+	hostID, _ := h.hostOf(to.shard, queue.ReplicaID(to.replica))
+	told, age := h.peers.CatchUp(hostID)
+	return s.isLarge(to.shard) && (told.Able || age >= h.cfg.Silence) && !h.Withheld(to.shard, h.cfg.HostID) &&
+		h.catchUp.holds.Of(to.held()).Refused == nil
+}
+
+// discards says whether a stream stays on this host. It invites the follower, or has the next state be real.
+func (s *stateSender) discards(first *raftpb.Chunk) bool {
+	to := replicaKey{first.ShardID, first.ReplicaID}
+	switch {
+	case s.mayInvite(to):
+		s.invite(to, first.From)
+	case !isPlaceholder(first):
+		s.granted.Delete(to.shard)
+		return false
+	case !s.mustWait(to):
+		s.granted.Store(to.shard, time.Now())
+	}
+	return true
+}
+
+func (s *stateSender) invite(to replicaKey, leader uint64) {
+	c := s.h.catchUp
+	news := c.holds.Of(to.held()).First == 0
+	// An error means that the leader has stopped.
+	_ = engineLogs{s.h}.read(to.shard, leader, func(log dragonboat.ReadonlyLogReader) error {
+		first, _ := log.GetRange()
+		c.holds.Invite(to.held(), first, time.Now())
+		return nil
+	})
+	if news {
+		c.poke()
+		s.h.peers.ReportSoon()
+	}
+}
