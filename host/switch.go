@@ -25,7 +25,7 @@ type stateSwitch struct {
 	whole  bool          // the stage is the whole state; otherwise the state at base, less drop, plus the stage is
 	drop   []store.Range // of a merge
 	base   uint64        // of a merge
-	// placed, unless nil, is called once the new state is durable, before the start. It must not start or stop replicas.
+	// placed, unless nil, runs once the new state is durable, before the start. It must not start or stop replicas.
 	placed func()
 	// after, unless nil, is called after each step: the place of a test's crash.
 	after func(switchStep)
@@ -52,7 +52,7 @@ type switcher struct {
 }
 
 // switchState stops a replica, puts a fetched state in place, ties the log to that state, and starts the replica. It
-// returns how long the replica was stopped. The replica may be stopped already, and the state may be older than its own.
+// returns how long the replica was stopped. The replica may be stopped already, and its state may go back.
 //
 // An error before the call of placed leaves the old state and the stage. After any error the replica runs again if it
 // may, at the latest by the reconcile loop.

@@ -21,8 +21,8 @@ import (
 	"github.com/tierq/tierq/queue/store"
 )
 
-// switchFleet is a fleet in which host 1 lists and host 2 switches. Logs are cut and states are streamed only on demand,
-// so that no stream hides a switch that failed.
+// switchFleet is a fleet in which host 1 lists and host 2 switches. Logs are cut and states are streamed only on
+// demand, so that no stream hides a switch that failed.
 type switchFleet struct {
 	*testFleet
 	streams *atomic.Bool
@@ -214,7 +214,9 @@ func (f switchFleet) lead(shard uint64) {
 // renew replaces the replica at host 2 by a new member that the log does not reach.
 func (f switchFleet) renew(shard uint64) {
 	had, _ := f.hosts[2].SelfReplica(shard)
-	eventually(f.t, "the rebuild begins", func() bool { return f.hosts[1].Rebuild(within(f.t, patience), shard, 2) == nil })
+	eventually(f.t, "the rebuild begins", func() bool {
+		return f.hosts[1].Rebuild(within(f.t, patience), shard, 2) == nil
+	})
 	eventually(f.t, "the new member runs", func() bool { id, _ := f.hosts[2].SelfReplica(shard); return id > had })
 }
 
@@ -268,7 +270,7 @@ func TestSwitchOfAMemberBornNonVoting(t *testing.T) {
 	require.Equal(t, map[uint64]bool{uint64(had): true}, a.members.Removed)
 	require.Equal(t, Target(2), a.members.Addresses[late.key.replica])
 	require.NoError(t, f.try(late))
-	require.NoError(t, f.try(f.fetch(shard, false)), "the own record is above the state's index, with no command between")
+	require.NoError(t, f.try(f.fetch(shard, false)), "the own record is above the state, with no command between")
 	f.lead(shard)
 	f.awaitEqual(shard, 2)
 
@@ -319,7 +321,9 @@ func TestRefusedSwitchChangesNothing(t *testing.T) {
 		{"checksum", false, false, func(s *stateSwitch) { s.anchor[20]++ }},
 		{"anchor is of shard", false, false, forge(func(_ *stateSwitch, a *anchor) { a.shard++ })},
 		{"staged state", false, false, forge(func(s *stateSwitch, a *anchor) { s.index++; a.applied++; a.index++ })},
-		{"no place", false, false, forge(func(s *stateSwitch, a *anchor) { delete(a.members.Addresses, s.key.replica) })},
+		{"no place", false, false, forge(func(s *stateSwitch, a *anchor) {
+			delete(a.members.Addresses, s.key.replica)
+		})},
 		{"anchor's term", false, true, forge(func(_ *stateSwitch, a *anchor) { a.index, a.term = a.applied, 1<<20 })},
 	} {
 		f.enqueue(h, shard)

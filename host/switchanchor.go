@@ -69,7 +69,8 @@ func decodeAnchor(b []byte) (anchor, error) {
 		return anchor{}, fmt.Errorf("the anchor has %d bytes: want %d to %d",
 			len(b), anchorHeadBytes+crc32.Size, maxAnchorBytes)
 	case string(b[:len(anchorMagic)]) != anchorMagic:
-		return anchor{}, fmt.Errorf("the anchor begins with %q: this binary reads %q", b[:len(anchorMagic)], anchorMagic)
+		return anchor{}, fmt.Errorf("the anchor begins with %q: this binary reads %q",
+			b[:len(anchorMagic)], anchorMagic)
 	case crc32.Checksum(b[:end], crcTable) != binary.BigEndian.Uint32(b[end:]):
 		return anchor{}, errors.New("the anchor does not match its checksum")
 	case (end-anchorHeadBytes)%anchorRowBytes != 0:
@@ -97,7 +98,7 @@ func decodeAnchor(b []byte) (anchor, error) {
 	}
 	change, voters := a.members.ConfigChangeId, len(a.members.Addresses)
 	if min(a.applied, a.term, change) == 0 || max(a.applied, change) > a.index || voters == 0 {
-		return anchor{}, fmt.Errorf("the anchor's state %d, index %d, term %d, config change %d and %d voters do not fit",
+		return anchor{}, fmt.Errorf("the anchor's state %d, index %d, term %d, change %d and %d voters do not fit",
 			a.applied, a.index, a.term, change, voters)
 	}
 	return a, nil

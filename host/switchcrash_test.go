@@ -12,8 +12,8 @@ import (
 	"github.com/tierq/tierq/queue/store"
 )
 
-// switchCrashes holds the disks of a fleet whose host 2 has made six switches in step: of an old voter, a new member and
-// a heal, each by a merge and by an adoption.
+// switchCrashes holds the disks of a fleet whose host 2 has made six switches in step: of an old voter, a new member
+// and a heal, each by a merge and by an adoption.
 type switchCrashes struct {
 	switchFleet
 	orders []stateSwitch
@@ -185,7 +185,7 @@ func TestSwitchSurvivesCrashes(t *testing.T) {
 	// Three images cover every step: stages alone, marks without records, and marks with records.
 	for _, step := range []switchStep{switchCommitted, switchSynced, switchRecorded} {
 		for _, part := range []string{walDir, stateDir} {
-			c.from(part+" deleted after the "+string(step), c.at[step].without(part), func(*testing.T) { c.staysLost() })
+			c.from(part+" gone after the "+string(step), c.at[step].without(part), func(*testing.T) { c.staysLost() })
 		}
 	}
 }

@@ -53,7 +53,7 @@ func (image diskImage) without(prefix string) diskImage {
 	return out
 }
 
-// tornFlush returns a power loss in the flush that leads to next: half of each table, and a part of the manifest's edit.
+// tornFlush returns a power loss in the flush that leads to next: half of each table, and a cut manifest.
 func (image diskImage) tornFlush(next diskImage) diskImage {
 	out := maps.Clone(image)
 	for path, content := range next {
