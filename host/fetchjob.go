@@ -128,6 +128,9 @@ func (j *fetchJob) persist() error {
 		case lacksRoom: // a stream would need even more
 			j.awaitRoom(lack)
 		default:
+			if store.IsDamaged(err) {
+				j.c.dropStage(j.key.shard)
+			}
 			if failures++; failures == fetchTries {
 				return err
 			}

@@ -116,3 +116,18 @@ func TestScrubFindsAFlippedBitInAnIdleQueue(t *testing.T) {
 	f.requireEqual()
 	f.requireMessages()
 }
+
+func TestReplicaThatDoesNotOpenIsHealedOnceAndThenRebuilt(t *testing.T) {
+	f := openRotFleet(t, layoutOf{full: 2})
+	n := f.nodes[1]
+	f.stop(1)
+	id := f.flip(n, len(f.messages)-1) // the block also holds keys that a start reads
+	f.start(1)
+	n = f.nodes[1]
+	f.awaitEvent(n, "replica-stuck")
+	f.awaitHealed(n, id)
+	f.requireMessages()
+	n.raft.ReadFailed(f.shard, queue.ErrDamaged)
+	f.awaitSuccessor(n, id)
+	f.requireEqual()
+}

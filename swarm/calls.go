@@ -142,10 +142,6 @@ func (a *Auditor) answerStage(ctx context.Context, q *request, own Replica) resp
 		out.Behind = q.Index - own.Applied
 		return out
 	}
-	if q.Op == opInspect && own.Unproven && a.prover.find(q) == nil { // the round's digest is of the former state
-		out.Finding = new(skipped(errPassed))
-		return out
-	}
 	p, err := a.prover.obtain(q)
 	if err != nil {
 		out.Finding = new(skipped(err))
@@ -161,7 +157,9 @@ func (a *Auditor) answerStage(ctx context.Context, q *request, own Replica) resp
 	}
 	select {
 	case <-s.done:
-		out.Finding = &s.finding
+		if out.Finding = &s.finding; q.Op == opDigest {
+			p.told.Store(true)
+		}
 	case <-time.After(progressWait):
 	case <-ctx.Done():
 	}

@@ -21,7 +21,7 @@ func (a *Auditor) conclude(q *request, own Replica) error {
 	if report.Index < last.Index && last.Index <= own.Applied || report.Round == last.Round && last.Phase == PhaseDone {
 		return nil // a late or repeated call
 	}
-	if own.Unproven && p == nil {
+	if own.Unproven && (p == nil || !p.told.Load()) {
 		return nil // the round has not seen the fetched state, and may have judged the state before it
 	}
 	row.Heal = row.Heal && final

@@ -18,6 +18,7 @@ type proof struct {
 	ctx     context.Context
 	release context.CancelCauseFunc
 	read    atomic.Uint64
+	told    atomic.Bool // the round has been given the digest
 
 	// The prover's mu guards round and asked.
 	round uint64

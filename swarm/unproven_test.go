@@ -89,7 +89,11 @@ func TestVerdictOnTheFormerStateSparesAHealedReplica(t *testing.T) {
 			f.locked(func() {
 				f.onCall = func(to uint64, q request) error {
 					if to == 3 && q.Op == op {
-						once.Do(func() { f.switchTo(3, 1) })
+						once.Do(func() {
+							f.switchTo(3, 1)
+							s, index, _ := f.host(3).Snapshot(theShard)
+							f.host(3).audit.Checkpointed(theShard, index, s) // the replay meets the round's checkpoint
+						})
 					}
 					return nil
 				}

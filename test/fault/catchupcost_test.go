@@ -202,9 +202,9 @@ func (b *catchUpBench) measure(member *host, before time.Duration, reachLevel fu
 		bytes += leader.series(streamed) - hadStreamed
 		return fmt.Sprintf("%.1f MiB (%.1f %%)", bytes/(1<<20), 100*bytes/float64(b.messages<<10))
 	}
-	var stopped any = "-"
+	stopped := "-"
 	if switches := member.events("catch-up-switched"); len(switches) > 0 {
-		stopped = switches[len(switches)-1]["stopped"]
+		stopped = fmt.Sprintf("%.2f s", switches[len(switches)-1]["stopped"])
 	}
 	require.Empty(b.t, member.events("catch-up-given-up"))
 	cells := fmt.Sprintf("%s\t%s\t%.1f s\t%.1f s\t%v\t%.1f ms\tx %.1f\tx %.1f",

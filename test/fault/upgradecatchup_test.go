@@ -3,7 +3,6 @@
 package fault
 
 import (
-	"fmt"
 	"os"
 	"testing"
 
@@ -25,13 +24,11 @@ func TestUpgradeCatchesUpAcrossVersions(t *testing.T) {
 	u.createQueue(c, "q", nil)
 	u.queues = append(u.queues, "q")
 	publishNoise(t, c, "q", 20, 1<<20)
+	q, err := u.describe("q")
+	require.NoError(t, err)
 	absence := func(leader, away *host, entries uint64) {
 		eventually(t, readyWithin, "the lead moves", func() error {
-			cli(t, readyWithin, nil, "leader", "transfer", "q", "--to", fmt.Sprint(leader.id), "--addr", newer.api)
-			if u.leaderHost("q") != leader {
-				return errNotYet
-			}
-			return nil
+			return c.MoveLeader(t.Context(), q.Partitions[0].Shard, leader.id)
 		})
 		away.kill()
 		u.outrun("q", entries, func() { publishNoise(t, c, "q", 200, 8) })

@@ -78,7 +78,7 @@ func drillOutvoted(d *drilling) {
 	wrong.awaitEventCount("catch-up-proven", 0)
 	d.show("tierq shard watch $QUEUE --once", 0)
 	require.Empty(t, wrong.events("replica-data-removed"))
-	d.say("the fleet has healed the replica in place: it was stopped for %v, and no membership has changed",
+	d.say("the fleet has healed the replica in place: it was stopped for %.3f s, and no membership has changed",
 		wrong.events("catch-up-switched")[0]["stopped"])
 	d.do("over")
 	require.Contains(t, d.show(browse, 0), "drill")
