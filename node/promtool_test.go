@@ -274,6 +274,7 @@ func testFaultsRaiseAlerts(t *testing.T, quiet map[string]string) {
 		{alert: "TierQReplicasFlawed", series: `tierq_check_flawed_replicas`, bad: 1},
 		{alert: "TierQCheckOverdue", series: `tierq_check_overdue_replicas`, bad: 1},
 		{alert: "TierQOneDataCopy", series: `tierq_data_copies`, good: 2, bad: 1},
+		{alert: "TierQCatchUpStuck", series: `tierq_catchup_replicas{phase="proving"}`, bad: 1},
 		{alert: "TierQReplicaDamaged", series: `tierq_replicas_damaged`, bad: 1},
 		{alert: "TierQLeaderChanged", series: `tierq_leader_epoch`, good: 2, bad: 3},
 		{alert: "TierQHostSilent", series: `tierq_host_heard.host="2"`, good: 1},

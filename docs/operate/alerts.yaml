@@ -75,8 +75,15 @@ groups:
         for: 1m
         labels: {severity: warn}
         annotations:
-          summary: "{{ $value }} replicas of {{ $labels.instance }} are damaged on its disk: they are rebuilt, or cannot be yet."
+          summary: "{{ $value }} replicas of {{ $labels.instance }} are damaged on its disk: they are healed, or cannot be yet."
           runbook_url: docs/operate/runbook.md#rb-2
+      - alert: TierQCatchUpStuck
+        expr: sum by (instance) (tierq_catchup_replicas{phase=~"waiting|proving|given_up"}) > 0
+        for: 30m
+        labels: {severity: warn}
+        annotations:
+          summary: "{{ $value }} replicas of {{ $labels.instance }} wait to catch up, or for their proof."
+          runbook_url: docs/operate/runbook.md#rb-1
       - alert: TierQLeaderChanged
         expr: changes((max by (queue, partition) (tierq_leader_epoch) > 0)[10m:15s]) > 0
         labels: {severity: warn}
