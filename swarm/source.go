@@ -76,11 +76,10 @@ func (s *Source) prepare(ctx context.Context, request []byte, beat func() error)
 	}
 	work, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(s.tasks.ctx, cancel)()
 	var alive atomic.Bool
-	pace := s.reads.pace(work, 1, func() error { alive.Store(true); return nil })
+	worked := func() error { alive.Store(true); return nil }
 	done := make(chan []byte, 1)
-	if !s.tasks.start(func(context.Context) { done <- s.seal(s.answer(work, &q, pace)) }) {
+	if !s.tasks.start(func(context.Context) { done <- s.seal(s.answer(work, &q, worked)) }) {
 		return s.seal(nil, errNotNow), nil
 	}
 	for err == nil {
@@ -113,8 +112,11 @@ func (s *Source) seal(reply []byte, err error) []byte {
 	return appendSum(append([]byte{fetchVersion, status}, clip(err.Error())...), 0)
 }
 
-func (s *Source) answer(ctx context.Context, q *fetchRequest, pace Pace) ([]byte, error) {
-	reply := []byte{fetchVersion, statusOK}
+func (s *Source) answer(ctx context.Context, q *fetchRequest, worked func() error) ([]byte, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(s.tasks.ctx, cancel)()
+	reply, pace := []byte{fetchVersion, statusOK}, s.reads.pace(ctx, 1, worked)
 	switch {
 	case q.op < fetchOpen || q.op > fetchScrub:
 		return nil, errMalformed
@@ -140,6 +142,7 @@ func (s *Source) answer(ctx context.Context, q *fetchRequest, pace Pace) ([]byte
 		return nil, errNotNow
 	}
 	defer p.users.leave()
+	defer context.AfterFunc(p.users.ctx, cancel)()
 	p.lease.Reset(listingLease)
 	switch q.op {
 	case fetchAddresses:
