@@ -7,9 +7,13 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
 	"github.com/stretchr/testify/require"
 	"gopkg.in/yaml.v3"
 
+	"github.com/tierq/tierq/host"
+	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/queuetest"
 	"github.com/tierq/tierq/queue/store"
@@ -40,7 +44,7 @@ func TestFetchedStateFollowsRandomHistories(t *testing.T) {
 			}
 		}
 		c := l.Groups()[0].Counters
-		require.NotContains(t, []uint64{c.Acked, c.Expired, c.Purged, c.Retries, c.DeadTotal}, uint64(0), "seed %d", seed)
+		require.NotZero(t, min(c.Acked, c.Expired, c.Purged, c.Retries, c.DeadTotal), "seed %d: %+v", seed, c)
 	}
 	require.Greater(t, min(ways[true], ways[false]), 10)
 }
@@ -151,5 +155,31 @@ func TestCatchUpConfigNamesABadKey(t *testing.T) {
 			err = c.Validate()
 		}
 		require.ErrorContains(t, err, want)
+	}
+}
+
+// A witness host lacks the service, as an older version does.
+func TestFetchedStateComesOverTLS(t *testing.T) {
+	f := openRotFleet(t, layoutOf{full: 2, tls: true})
+	n, source, witness := f.nodes[0], f.nodes[1], f.nodes[2]
+	member := queuetest.New(t)
+	stage, err := member.Shard().Stage()
+	require.NoError(t, err)
+	own := member.Shard().Snapshot()
+	defer own.Close()
+	var got stagedFetch
+	_, err = n.fetch.fetcher().Fetch(f.ctx, host.FetchOrder{
+		Shard: f.shard, Own: own, Stage: stage, Sources: func() []uint64 { return []uint64{witness.id, source.id} },
+		Room: func(uint64) error { return nil }, Progress: func(p peer.FetchProgress) { got.progress = p },
+	})
+	require.NoError(t, err)
+	require.Equal(t, []string{"older_version", ""}, got.leftOut())
+	require.NoError(t, member.ReloadAfter(stage.Adopt))
+	require.NoError(t, member.Check())
+	require.EqualValues(t, len(f.messages), member.Meta().Counters.Messages)
+	for _, c := range []prometheus.Counter{source.fetch.sent, n.fetch.received.WithLabelValues(itoa(source.id))} {
+		var m dto.Metric
+		require.NoError(t, c.Write(&m))
+		require.InEpsilon(t, got.progress.FetchedBytes, m.Counter.GetValue(), 0.1)
 	}
 }

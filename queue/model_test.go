@@ -120,6 +120,9 @@ func (p *pair) compare(t *rapid.T) {
 	if err := checkKeys(p.real.Shard()); err != nil {
 		t.Fatalf("check of the keys alone: %v", err)
 	}
+	if _, err := checkInventory(p.real.Shard()); err != nil {
+		t.Fatalf("inventory: %v", err)
+	}
 }
 
 // mappedAtOnce is how many parked messages a command of TestModel maps: so few that mapping is often under way.
