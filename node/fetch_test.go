@@ -158,28 +158,54 @@ func TestCatchUpConfigNamesABadKey(t *testing.T) {
 	}
 }
 
-// A witness host lacks the service, as an older version does.
-func TestFetchedStateComesOverTLS(t *testing.T) {
-	f := openRotFleet(t, layoutOf{full: 2, tls: true})
-	n, source, witness := f.nodes[0], f.nodes[1], f.nodes[2]
+// fetchAside lets host 1 fetch the shard into another store, and checks the result.
+func (f rotFleet) fetchAside(t *testing.T, sources ...uint64) *stagedFetch {
 	member := queuetest.New(t)
 	stage, err := member.Shard().Stage()
 	require.NoError(t, err)
 	own := member.Shard().Snapshot()
 	defer own.Close()
-	var got stagedFetch
-	_, err = n.fetch.fetcher().Fetch(f.ctx, host.FetchOrder{
-		Shard: f.shard, Own: own, Stage: stage, Sources: func() []uint64 { return []uint64{witness.id, source.id} },
+	got := new(stagedFetch)
+	_, err = f.nodes[0].fetch.fetcher().Fetch(f.ctx, host.FetchOrder{
+		Shard: f.shard, Own: own, Stage: stage, Sources: func() []uint64 { return sources },
 		Room: func(uint64) error { return nil }, Progress: func(p peer.FetchProgress) { got.progress = p },
 	})
 	require.NoError(t, err)
-	require.Equal(t, []string{"older_version", ""}, got.leftOut())
 	require.NoError(t, member.ReloadAfter(stage.Adopt))
 	require.NoError(t, member.Check())
 	require.EqualValues(t, len(f.messages), member.Meta().Counters.Messages)
-	for _, c := range []prometheus.Counter{source.fetch.sent, n.fetch.received.WithLabelValues(itoa(source.id))} {
-		var m dto.Metric
-		require.NoError(t, c.Write(&m))
-		require.InEpsilon(t, got.progress.FetchedBytes, m.Counter.GetValue(), 0.1)
+	return got
+}
+
+func counterValue(t *testing.T, c prometheus.Counter) float64 {
+	var m dto.Metric
+	require.NoError(t, c.Write(&m))
+	return m.Counter.GetValue()
+}
+
+// A witness host lacks the service, as an older version does.
+func TestFetchedStateComesOverTLS(t *testing.T) {
+	f := openRotFleet(t, layoutOf{full: 2, tls: true})
+	got := f.fetchAside(t, 3, 2)
+	require.Equal(t, []string{"older_version", ""}, got.leftOut())
+	for _, c := range []prometheus.Counter{f.nodes[1].fetch.sent, f.nodes[0].fetch.received.WithLabelValues("2")} {
+		require.InEpsilon(t, got.progress.FetchedBytes, counterValue(t, c), 0.1)
 	}
+}
+
+func TestFetchedStateNamesARottenSource(t *testing.T) {
+	f := openRotFleet(t, layoutOf{full: 3})
+	shard, key := f.stateOn(f.nodes[1]).Shard(), binary.BigEndian.AppendUint64([]byte{2}, 50)
+	value, _, err := shard.Get(key)
+	require.NoError(t, err)
+	value[500] ^= 1
+	b := shard.NewBatch()
+	b.Set(key, value)
+	require.NoError(t, shard.Commit(b))
+
+	require.Equal(t, []string{"damaged", ""}, f.fetchAside(t, 2, 3).leftOut())
+	require.Subset(t, f.awaitEvent(f.nodes[0], "source-left-out"), map[string]string{"peer": "2", "reason": "damaged"})
+	require.EqualValues(t, 1, counterValue(t, f.nodes[0].fetch.faults.WithLabelValues("2", "damaged")))
+	f.awaitHealed(f.nodes[1], f.replicaID(f.nodes[1]))
+	f.requireMessages()
 }

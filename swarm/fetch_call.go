@@ -10,8 +10,8 @@ import (
 const (
 	// stallAfter is how long a source may send nothing while a call waits.
 	stallAfter = 10 * time.Second
-	// noticeWait bounds a call whose loss does no harm, because the end of a fetch waits for the call.
-	noticeWait = time.Second
+	// noticeWait bounds a release or a request to scrub. The end of a fetch waits for these calls.
+	noticeWait = 3 * time.Second
 )
 
 // Fault says why a source is left out of a fetch.
