@@ -282,7 +282,7 @@ func (h *RaftHost) stopOne(shard uint64, t *trouble) {
 	fields := []zap.Field{event.Is("replica-stuck"), zap.Uint64("shard", shard), zap.Error(t.err), zap.String("evidence", t.evidence)}
 	switch {
 	case t.damaged:
-		h.log.Error("this replica's state is damaged: it is stopped until it is rebuilt, or this host starts again", fields...)
+		h.log.Error("this replica's state is damaged: it is stopped until it is healed or rebuilt, or this host starts again", fields...)
 	case t.forGood:
 		h.log.Error("this replica cannot apply a committed entry: it is stopped until this host starts again, with a version that can", fields...)
 	default:
