@@ -21,7 +21,7 @@ var catchUpFlag = flag.Int("catchup", 0, "run the measurement TestCatchUpCost, o
 
 const (
 	benchLogEntries = 1000
-	baselineTime    = 15 * time.Second
+	baselineTime    = 20 * time.Second
 )
 
 // TestCatchUpCost prints what a host's return costs, by a fetch and by Raft's stream, and what a heal costs.
@@ -38,7 +38,7 @@ func TestCatchUpCost(t *testing.T) {
 			t.Run(fmt.Sprint(way, sources), func(t *testing.T) {
 				b := startCatchUpBench(t, way, sources+1)
 				row := func(name, cells string) { fmt.Fprintf(table, "%s\t%d\t%s\t%s\n", way, sources, name, cells) }
-				row("1 %, random TTL", b.absence(b.expire))
+				b.publish(b.messages, noTTL)
 				for _, percent := range []int{1, 10, 100} {
 					row(fmt.Sprint(percent, " %"), b.absence(func() { b.turnOver(b.messages * percent / 100) }))
 				}
@@ -48,6 +48,11 @@ func TestCatchUpCost(t *testing.T) {
 			})
 		}
 	}
+	t.Run("ttl", func(t *testing.T) { // once only: the search for expired messages takes nine minutes a GiB
+		b := startCatchUpBench(t, "fetch", 3)
+		b.fillWithTTLs()
+		fmt.Fprintf(table, "fetch\t2\t1 %%, random TTL\t%s\n", b.absence(b.expire))
+	})
 }
 
 // catchUpBench has one queue, "big", of 1 KiB messages that do not compress.
@@ -69,6 +74,10 @@ func startCatchUpBench(t *testing.T, way string, full int) *catchUpBench {
 	b.c = b.client(client.Options{})
 	b.createQueue(b.c, "big", nil)
 	b.createGroup(b.c, &tierqv1.CreateGroupRequest{Queue: "big", Name: "unread"})
+	return b
+}
+
+func (b *catchUpBench) fillWithTTLs() {
 	b.expiry = time.Now().Add(3*baselineTime + time.Duration(*catchUpFlag)*70*time.Millisecond)
 	random := rand.New(b.noise)
 	b.publish(b.messages, func() time.Duration {
@@ -78,7 +87,6 @@ func startCatchUpBench(t *testing.T, way string, full int) *catchUpBench {
 		b.expiring++
 		return time.Until(b.expiry)
 	})
-	return b
 }
 
 // publish writes enough entries for two cuts of the log.
@@ -98,7 +106,7 @@ func (b *catchUpBench) publish(messages int, ttl func() time.Duration) {
 func noTTL() time.Duration { return 0 }
 
 func (b *catchUpBench) awaitStored(atMost uint64) {
-	eventually(b.t, 10*time.Minute, "old messages are gone", func() error {
+	eventually(b.t, 20*time.Minute, "old messages are gone", func() error {
 		if n := b.stored("big"); n > atMost {
 			return fmt.Errorf("%d messages are stored, %d too many", n, n-atMost)
 		}
@@ -166,7 +174,7 @@ func (b *catchUpBench) absence(meanwhile func()) string {
 	<-time.After(baselineTime / 3) // for the compactions of what was written
 	return b.measure(member, before, func() {
 		member.restart()
-		for !member.isLevel("big") {
+		for member.series(`tierq_catchup_replicas{phase="proving"}`) == 0 && !member.isLevel("big") {
 			<-time.After(200 * time.Millisecond)
 		}
 	})
