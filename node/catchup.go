@@ -71,7 +71,7 @@ func (c checks) CatchUps(ctx context.Context, queue string, ownTenant bool) ([]*
 
 var (
 	descCatchUps = prometheus.NewDesc("tierq_catchup_replicas",
-		"This host's replicas that catch up, by phase. A phase without replicas is absent.", []string{"phase"}, nil)
+		"This host's replicas that catch up, by phase.", []string{"phase"}, nil)
 	descCatchUpRest = prometheus.NewDesc("tierq_catchup_remaining_bytes",
 		"Bytes that this host's running fetches have listed and not received yet.", nil, nil)
 	descCatchUpEnds = prometheus.NewDesc("tierq_catchup_fetches_total",
@@ -94,7 +94,9 @@ func (catchUpCollector) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (c catchUpCollector) Collect(ch chan<- prometheus.Metric) {
-	byPhase, rest := map[string]float64{}, uint64(0)
+	byPhase := map[string]float64{peer.PhaseWaiting: 0, peer.PhaseListing: 0, "copying": 0, "building": 0,
+		peer.PhaseSwitching: 0, peer.PhaseReplaying: 0, phaseProving: 0, peer.PhaseGivenUp: 0}
+	var rest uint64
 	for _, r := range c.n.catchUps() {
 		if r.Host != c.n.id {
 			continue

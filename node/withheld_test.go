@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"sync"
@@ -160,7 +161,9 @@ func TestQuarantinedReplicaServesNothing(t *testing.T) {
 	require.EqualValues(t, -1, f.gauge(sound, "tierq_replica_quarantined"))
 
 	f.quarantine(wrong, true)
-	f.eventually("the new replica serves", func() bool { return f.home(wrong, "g") != 0 })
+	f.awaitEvent(wrong, "catch-up-switched")
+	require.NoError(t, wrong.raft.Proven(f.shard, f.replica(wrong), math.MaxUint64))
+	f.eventually("the healed replica serves", func() bool { return f.home(wrong, "g") != 0 })
 	f.eventually("two copies", func() bool { return pass("healed").DataCopies == 2 })
 	require.EqualValues(t, -1, f.gauge(wrong, "tierq_replica_quarantined"))
 	stop()
