@@ -260,6 +260,7 @@ func testFaultsRaiseAlerts(t *testing.T, quiet map[string]string) {
 	faults := []struct {
 		alert, series        string
 		good, bad, perMinute int
+		patience             int  // The rule is silent for so many minutes of the fault.
 		absent               bool // A healthy fleet without TLS has no such series.
 	}{
 		{alert: "TierQNoLeader", series: `tierq_quorum_state`, bad: 3},
@@ -274,7 +275,9 @@ func testFaultsRaiseAlerts(t *testing.T, quiet map[string]string) {
 		{alert: "TierQReplicasFlawed", series: `tierq_check_flawed_replicas`, bad: 1},
 		{alert: "TierQCheckOverdue", series: `tierq_check_overdue_replicas`, bad: 1},
 		{alert: "TierQOneDataCopy", series: `tierq_data_copies`, good: 2, bad: 1},
-		{alert: "TierQCatchUpStuck", series: `tierq_catchup_replicas{phase="proving"}`, bad: 1},
+		{alert: "TierQCatchUpStuck", series: `tierq_catchup_replicas.*"waiting"`, bad: 1, patience: 29},
+		{alert: "TierQCatchUpStuck", series: `tierq_catchup_replicas.*"proving"`, bad: 1, patience: 29},
+		{alert: "TierQCatchUpStuck", series: `tierq_catchup_replicas.*"given_up"`, bad: 1, patience: 29},
 		{alert: "TierQReplicaDamaged", series: `tierq_replicas_damaged`, bad: 1},
 		{alert: "TierQLeaderChanged", series: `tierq_leader_epoch`, good: 2, bad: 3},
 		{alert: "TierQHostSilent", series: `tierq_host_heard.host="2"`, good: 1},
@@ -303,6 +306,7 @@ func testFaultsRaiseAlerts(t *testing.T, quiet map[string]string) {
 			}
 			require.Positive(t, setSeries(r.scrapes[0], f.series, f.good), "no host exposes %s", f.series)
 			r.hold(8, nil)
+			r.hold(f.patience, func(values map[string]string, _ int) { setSeries(values, f.series, f.bad) })
 			r.expectAlert(f.alert, false)
 			r.hold(8, func(values map[string]string, minute int) {
 				setSeries(values, f.series, f.bad+(minute+1)*f.perMinute)
