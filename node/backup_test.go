@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/zap/zaptest"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
@@ -411,7 +410,7 @@ func (f *hosts) running() (list []*Node) {
 
 func (f *hosts) start(id uint64) {
 	f.t.Helper()
-	n, err := Open(f.configs[id-1], Listeners{}, zaptest.NewLogger(f.t, zaptest.Level(zapLevel)))
+	n, err := Open(f.configs[id-1], Listeners{}, testLog(f.t, zapLevel))
 	require.NoError(f.t, err)
 	f.nodes[id] = n
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zapcore"
-	"go.uber.org/zap/zaptest"
 
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
@@ -21,7 +20,7 @@ func openDev(t *testing.T, dir string) *Dev {
 	t.Helper()
 	ports, err := FreePorts(2)
 	require.NoError(t, err)
-	d, err := OpenDev(DevConfig{Dir: dir, API: addr(ports[0]), Admin: addr(ports[1])}, zaptest.NewLogger(t, zaptest.Level(zapLevel)))
+	d, err := OpenDev(DevConfig{Dir: dir, API: addr(ports[0]), Admin: addr(ports[1])}, testLog(t, zapLevel))
 	require.NoError(t, err)
 	// A test that fails on its way leaves no host behind whose directory is taken away: that would end the process, and hide why.
 	t.Cleanup(func() { _ = d.Close() })
@@ -60,7 +59,7 @@ func openDevWith(t *testing.T, dir string, more func(HostConfig, *Config)) *Dev 
 	for _, h := range hosts {
 		cfg := Config{Host: h.ID, Data: filepath.Join(dir, "host-"+itoa(h.ID)), Hosts: hosts, Admin: "127.0.0.1:0"}
 		more(h, &cfg)
-		n, err := Open(cfg, Listeners{}, zaptest.NewLogger(t, zaptest.Level(zapLevel)))
+		n, err := Open(cfg, Listeners{}, testLog(t, zapLevel))
 		require.NoError(t, err)
 		d.Nodes = append(d.Nodes, n)
 	}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
-	"go.uber.org/zap/zaptest"
 
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/faultnet"
@@ -55,7 +54,7 @@ func openFaultFleet(t *testing.T, l layoutOf, within time.Duration) *faultFleet 
 		t.Skip("-short opens no fleet")
 	}
 	procs()
-	f := &faultFleet{T: t, net: faultnet.New(1), log: zaptest.NewLogger(t, zaptest.Level(zap.WarnLevel)), nodes: make([]*Node, l.full+l.witnesses)}
+	f := &faultFleet{T: t, net: faultnet.New(1), log: testLog(t, zap.WarnLevel), nodes: make([]*Node, l.full+l.witnesses)}
 	f.adjust = func(c *host.Config) {
 		c.RTT, c.Faults = fleetTick, f.net
 		if l.adjust != nil {

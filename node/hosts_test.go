@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/zap/zaptest"
 
 	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -137,7 +136,7 @@ func joinDev(t *testing.T, ctx context.Context, d *Dev, dir string, id uint64) *
 	cfg.Hosts = append(append([]HostConfig(nil), cfg.Hosts...), HostConfig{
 		ID: id, Role: RoleFull, Raft: addr(ports[0]), Peer: addr(ports[1]), API: addr(ports[2]), Domain: "joined-" + itoa(id),
 	})
-	log := zaptest.NewLogger(t, zaptest.Level(zapLevel))
+	log := testLog(t, zapLevel)
 	token, _, err := d.Nodes[0].CreateJoinToken(ctx, time.Minute)
 	require.NoError(t, err)
 	require.Error(t, Join(ctx, cfg, token[:len(token)-2]+"00", log))

@@ -14,7 +14,6 @@ import (
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/zap/zaptest"
 
 	"github.com/tierq/tierq/host"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -446,7 +445,7 @@ func openQuotaFleet(t *testing.T, dir string, b Bounds) *Dev {
 	t.Cleanup(func() { require.NoError(t, d.Close()) })
 	for _, h := range hosts {
 		cfg := Config{Host: h.ID, Data: filepath.Join(dir, itoa(h.ID)), Hosts: hosts, Admin: "off", Bounds: b}
-		n, err := open(cfg, Listeners{}, zaptest.NewLogger(t, zaptest.Level(zapLevel)),
+		n, err := open(cfg, Listeners{}, testLog(t, zapLevel),
 			func(c *host.Config) { c.Silence, c.ElectionTicks = time.Minute, 30 })
 		require.NoError(t, err)
 		d.Nodes = append(d.Nodes, n)

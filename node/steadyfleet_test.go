@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/zap/zaptest"
 
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/queue/client"
@@ -34,7 +33,7 @@ func steadyFleet(t *testing.T, more ...func(*Config)) (*Dev, context.Context) {
 		for _, adjust := range more {
 			adjust(&cfg)
 		}
-		n, err := open(cfg, Listeners{}, zaptest.NewLogger(t, zaptest.Level(zapLevel)),
+		n, err := open(cfg, Listeners{}, testLog(t, zapLevel),
 			func(c *host.Config) { c.Silence = time.Minute })
 		require.NoError(t, err)
 		d.Nodes = append(d.Nodes, n)
