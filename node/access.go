@@ -124,7 +124,7 @@ func (n *Node) PutTenant(ctx context.Context, t api.TenantInfo) error {
 			Name: t.Name, MaxQueues: t.MaxQueues, PublishRate: t.PublishRate, MaxBytes: t.MaxBytes, Limits: limits,
 			Version: have.Version,
 		}})
-		if !isCode(err, code.MutationFenced) || try == fencedTries {
+		if !code.Is(err, code.MutationFenced) || try == fencedTries {
 			return err
 		}
 	}

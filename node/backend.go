@@ -232,7 +232,8 @@ func (n *Node) ListQueues(ctx context.Context, prefix string) ([]api.QueueInfo, 
 func (n *Node) DescribeQueue(ctx context.Context, name string, p api.Partition) (api.QueueInfo, error) {
 	n.fleetView(ctx)
 	q, d, err := n.deskOf(ctx, name, p)
-	if isCode(err, code.Divergent) { // A halted partition is described without its state.
+	if _, diverted := err.(*api.ElsewhereError); !diverted && code.Is(err, code.Divergent) {
+		// A halted partition is described without its state.
 		return n.queueInfo(q), nil
 	}
 	if err != nil {
@@ -596,7 +597,7 @@ func (n *Node) receive(ctx context.Context, r api.Receive) ([]api.Delivery, queu
 	}
 	name := r.Group
 	g, err := d.group(ctx, name)
-	if isCode(err, code.UnknownGroup) && name == api.DefaultGroup {
+	if code.Is(err, code.UnknownGroup) && name == api.DefaultGroup {
 		g, err = n.createDefaultGroup(ctx, q, d)
 	}
 	if err != nil {
@@ -622,7 +623,7 @@ func (n *Node) receive(ctx context.Context, r api.Receive) ([]api.Delivery, queu
 // known: this host may be cut off from a fleet that has made another host the home, and "nothing", or "paused", would keep the
 // consumer here for ever.
 func (d *desk) emptyHanded(got int, wait time.Duration, err error) error {
-	if got > 0 || wait == 0 || err != nil && !isCode(err, code.ConsumerLimit) && !isCode(err, code.GroupPaused) {
+	if got > 0 || wait == 0 || err != nil && !code.Is(err, code.ConsumerLimit) && !code.Is(err, code.GroupPaused) {
 		return err
 	}
 	if _, _, _, ok := d.raft.Leader(); ok {

@@ -148,7 +148,7 @@ func (n *Node) PurgeQueue(ctx context.Context, r api.PurgeQueue) (api.PurgeReply
 		return api.PurgeReply{}, nil
 	}
 	_, err = d.proposed(ctx, &queue.Retention{Stamp: d.raft.Stamp(), OperationID: operation(r.OperationID), PurgeTo: to})
-	if isCode(err, code.MutationFenced) && r.All && r.OperationID != 0 {
+	if code.Is(err, code.MutationFenced) && r.All && r.OperationID != 0 {
 		return api.PurgeReply{Repeated: true}, nil // done under this id, when another message was the last one
 	}
 	if err != nil {
@@ -231,7 +231,7 @@ func (n *Node) PauseQueue(ctx context.Context, name string, paused bool) (api.Qu
 		o := q.Options
 		o.Paused = paused
 		info, err := n.setOptions(ctx, q, o)
-		if isCode(err, code.MutationFenced) && try < fencedTries {
+		if code.Is(err, code.MutationFenced) && try < fencedTries {
 			continue
 		}
 		return info, err
@@ -267,7 +267,7 @@ func (n *Node) PauseGroup(ctx context.Context, name string, p api.Partition, gro
 			cfg.Paused = paused
 			g, err = d.configureGroup(ctx, g.ID, cfg, g.ConfigVersion)
 		}
-		if isCode(err, code.MutationFenced) && try < fencedTries {
+		if code.Is(err, code.MutationFenced) && try < fencedTries {
 			continue
 		}
 		if err != nil {

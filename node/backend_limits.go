@@ -22,7 +22,7 @@ func (b withLimits) Fleet() api.Fleet {
 func (b withLimits) Publish(ctx context.Context, r api.Publish) (api.PublishReply, error) {
 	reply, err := b.Node.Publish(ctx, r)
 	full := func(m queue.MessageResult) bool { return m.Code == code.QueueFull }
-	if !isCode(err, code.QueueFull) && !slices.ContainsFunc(reply.Result.Messages, full) {
+	if !code.Is(err, code.QueueFull) && !slices.ContainsFunc(reply.Result.Messages, full) {
 		return reply, err
 	}
 	if _, d, gone := b.deskOf(ctx, r.Queue, r.Partition); gone == nil {

@@ -199,7 +199,7 @@ func publishToLeader(ctx context.Context, d *Dev, p api.Publish) error {
 		for _, n := range d.Nodes[:2] {
 			_, err := n.Publish(ctx, p)
 			var e *api.ElsewhereError
-			if !errors.As(err, &e) && !isCode(err, code.NoLeader) || ctx.Err() != nil {
+			if !errors.As(err, &e) && !code.Is(err, code.NoLeader) || ctx.Err() != nil {
 				return err
 			}
 		}

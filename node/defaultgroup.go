@@ -119,7 +119,7 @@ func (n *Node) createDefaultGroup(ctx context.Context, q catalog.Queue, d *desk)
 		home = 0 // Spread the homes, or one host would serve all partitions.
 	}
 	g, err := d.createGroup(ctx, api.DefaultGroup, queue.GroupConfig{}, queue.Start{}, home, operation(0))
-	if isCode(err, code.GroupExistsMismatch) || isCode(err, code.MutationFenced) {
+	if code.Is(err, code.GroupExistsMismatch) || code.Is(err, code.MutationFenced) {
 		return d.group(ctx, api.DefaultGroup)
 	}
 	if err == nil {

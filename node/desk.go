@@ -341,7 +341,7 @@ func (d *desk) configure(ctx context.Context) error {
 		next := want
 		next.Version = have.Version
 		_, err := d.proposed(ctx, &queue.Retention{Stamp: d.raft.Stamp(), Options: &next})
-		if err != nil && !isCode(err, code.MutationFenced) {
+		if err != nil && !code.Is(err, code.MutationFenced) {
 			return err
 		}
 	}
@@ -352,11 +352,6 @@ func (d *desk) configure(ctx context.Context) error {
 func sameOptions(a, b queue.QueueOptions) bool {
 	a.Version, b.Version = 0, 0
 	return a == b
-}
-
-func isCode(err error, c code.Code) bool {
-	e, ok := err.(*code.Error)
-	return ok && e.Code == c
 }
 
 // createGroup makes a group; FirstHome 0 chooses one of the alive full replicas by a hash of shard and name.

@@ -203,7 +203,7 @@ func (n *Node) mayNameDeadLetterQueue(ctx context.Context, shard uint64, name st
 		}
 		seen[last] = true
 		q, err := n.queueByName(ctx, last)
-		if isCode(err, code.UnknownQueue) && len(way) > 1 {
+		if code.Is(err, code.UnknownQueue) && len(way) > 1 {
 			continue // it is missing: nothing comes through it
 		}
 		if err != nil {

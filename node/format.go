@@ -66,7 +66,7 @@ func (d *desk) proposeLevel(ctx context.Context) error {
 
 // notBegun turns the unknown outcome of a step that prepares a call into a refusal of the call, which was not tried.
 func notBegun(err error) error {
-	if isCode(err, code.QuorumLost) {
+	if code.Is(err, code.QuorumLost) {
 		return &code.Error{Code: code.NoLeader, Effect: code.EffectNone, RetryAfterMs: 200, Cause: err}
 	}
 	return err

@@ -42,7 +42,7 @@ func TestNewBackupNeedsNewHosts(t *testing.T) {
 	require.NoError(t, d.mayImport(t.Context(), &queue.Import{ID: 1}))
 	require.ErrorContains(t, d.mayImport(t.Context(), chunk), "host 2 cannot apply")
 	*f = fakeFleet{unheard: 2}
-	require.True(t, isCode(d.mayImport(t.Context(), chunk), code.Unavailable))
+	require.True(t, code.Is(d.mayImport(t.Context(), chunk), code.Unavailable))
 	require.Empty(t, m.Log)
 	f.dead = map[uint64]bool{2: true}
 	require.NoError(t, d.mayImport(t.Context(), chunk))
@@ -62,7 +62,7 @@ func TestProposerKeepsLivesAtTheOldLevel(t *testing.T) {
 
 	delayed := &queue.StoredMessage{Stamp: 1000, VisibleAt: 2000, ExpiresAt: 4000}
 	require.NoError(t, mayReschedule(m.Meta(), delayed, 3000))
-	require.True(t, isCode(mayReschedule(m.Meta(), delayed, 4000), code.DelayTooLong))
+	require.True(t, code.Is(mayReschedule(m.Meta(), delayed, 4000), code.DelayTooLong))
 }
 
 // TestExpiryWaitsForLeaseRecords: an idle housekeeper wakes when a life has ended and a lease would be on record.

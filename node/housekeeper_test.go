@@ -171,9 +171,9 @@ func TestEmptyLongPollWithoutLeader(t *testing.T) {
 	d := &desk{raft: fakeRaft{}}
 	paused, gone := code.New(code.GroupPaused, ""), code.New(code.UnknownGroup, "")
 	err := d.emptyHanded(0, time.Second, nil)
-	require.True(t, isCode(err, code.NoLeader))
+	require.True(t, code.Is(err, code.NoLeader))
 	require.Equal(t, code.EffectNone, err.(*code.Error).Effect)
-	require.True(t, isCode(d.emptyHanded(0, time.Second, paused), code.NoLeader))
+	require.True(t, code.Is(d.emptyHanded(0, time.Second, paused), code.NoLeader))
 	require.Equal(t, gone, d.emptyHanded(0, time.Second, gone))
 	require.NoError(t, d.emptyHanded(1, time.Second, nil))
 	require.NoError(t, d.emptyHanded(0, 0, nil), "it has only looked")

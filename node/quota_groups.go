@@ -159,7 +159,7 @@ func (n *Node) reserveGroups(ctx context.Context, tenant, key string, need hostG
 	defer cancel()
 	arbiter := n.arbiter()
 	_, err = arbiter.ReserveGroups(call, connect.NewRequest(r))
-	if err = peer.FromConnect(err); err != nil && !isCode(err, code.LimitReached) && !isCode(err, code.QuotaExceeded) {
+	if err = peer.FromConnect(err); err != nil && !code.Is(err, code.LimitReached) && !code.Is(err, code.QuotaExceeded) {
 		n.log.Debug("the arbiter of groups does not answer: this host decides", zap.Error(err))
 		arbiter = quotaService{n}
 		_, err = arbiter.ReserveGroups(ctx, connect.NewRequest(r))

@@ -162,7 +162,7 @@ func (n *Node) stage(ctx context.Context, r api.BeginRestore) (q catalog.Queue, 
 			OperationID: restoreOperation(r.Restore) + attempt, Tenant: catalog.StagingTenant, Name: stagingName(r.Restore),
 			Options: r.Options, Replicas: r.Replicas, Witnesses: r.Witnesses,
 		})
-		if !isCode(err, code.MutationFenced) {
+		if !code.Is(err, code.MutationFenced) {
 			break
 		}
 	}
@@ -238,7 +238,7 @@ func (n *Node) ImportChunk(ctx context.Context, r api.Restore, partition uint32,
 		return 0, err
 	}
 	res, err := d.proposed(ctx, &queue.Retention{Stamp: d.raft.Stamp(), Import: &c})
-	if isCode(err, code.MutationFenced) {
+	if code.Is(err, code.MutationFenced) {
 		return 0, code.New(code.MutationFenced, "partition %d is at chunk %d of its restore: repeat the restore, which goes on there", partition, res.Version)
 	}
 	return res.Version, err

@@ -149,7 +149,7 @@ func (n *Node) examine(ctx context.Context, name string, partition uint32) (shar
 	r, runs := n.raft.Reader(shard)
 	if d, err := n.desk(shard); err == nil {
 		r = d.reader
-	} else if !runs || isCode(err, code.ShuttingDown) {
+	} else if !runs || code.Is(err, code.ShuttingDown) {
 		return 0, nil, n.toClient(err)
 	}
 	ctx, cancel := briefly(ctx)

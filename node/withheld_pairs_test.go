@@ -25,7 +25,7 @@ func TestStrictQueueWaitsForTheHeal(t *testing.T) {
 		_, err := n.Publish(f.ctx, api.Publish{Queue: "q", Publish: queue.Publish{Messages: []queue.Message{{}}}})
 		return err
 	}
-	f.eventually("a publish is refused", func() bool { return isCode(publish(sound), code.InSyncNotEnough) })
+	f.eventually("a publish is refused", func() bool { return code.Is(publish(sound), code.InSyncNotEnough) })
 	f.quarantine(wrong, true)
 	f.eventually("a publish is taken", func() bool { return publish(f.awaitLeader(nil)) == nil })
 }

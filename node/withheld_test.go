@@ -127,16 +127,16 @@ func TestQuarantinedReplicaServesNothing(t *testing.T) {
 	f.eventually("the backup breaks off", func() bool {
 		err := wrong.SaveShard(f.ctx, "q", 0, onWrite(func() { f.quarantine(wrong, false) }))
 		require.Error(t, err)
-		return isCode(err, code.Divergent)
+		return code.Is(err, code.Divergent)
 	})
 	f.requireRefusals(wrong)
 	_, err := old.propose(f.ctx, &queue.Retention{})
-	require.True(t, isCode(err, code.Divergent), "a call that still has the desk: %v", err)
-	require.True(t, isCode(old.raft.ReadIndex(f.ctx), code.Divergent))
-	require.True(t, isCode(old.readFault(nil), code.Divergent))
+	require.True(t, code.Is(err, code.Divergent), "a call that still has the desk: %v", err)
+	require.True(t, code.Is(old.raft.ReadIndex(f.ctx), code.Divergent))
+	require.True(t, code.Is(old.readFault(nil), code.Divergent))
 	f.eventually("a stream gets a code that older clients follow", func() bool {
 		_, _, err := wrong.Receive(f.ctx, api.Receive{Queue: "q", Group: "g", QueueID: new(atomic.Uint64)})
-		return isCode(err, code.NotOwner) && err.(*code.Error).HomeHost == sound.id
+		return code.Is(err, code.NotOwner) && err.(*code.Error).HomeHost == sound.id
 	})
 
 	pass("during")

@@ -187,7 +187,7 @@ func (a *app) examineQueues(
 	ways := deadLetterWays{}
 	for _, name := range names {
 		switch id, err := a.examineOne(ctx, c, d, name, ways); {
-		case all && hasCode(err, code.UnknownQueue): // deleted since it was listed
+		case all && code.Is(err, code.UnknownQueue): // deleted since it was listed
 		case err != nil:
 			return found, err
 		default:
@@ -215,7 +215,7 @@ func (a *app) examineOne(
 	switch {
 	case unread == nil:
 		q = described
-	case hasCode(unread, code.UnknownQueue) || !stalled:
+	case code.Is(unread, code.UnknownQueue) || !stalled:
 		return 0, unread
 	default:
 		d.check("groups", name, false, resultFail, "not examined, because a partition stands still")

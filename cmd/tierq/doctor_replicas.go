@@ -14,7 +14,7 @@ import (
 func (d *doctor) examineStanding(ctx context.Context, c *client.Client, t target) *tierqv1.CheckStatusResponse {
 	st, err := c.CheckStatus(ctx, t.queue, t.partition)
 	if err != nil {
-		if !hasCode(err, code.Malformed) { // Hosts of an older version run no rounds.
+		if !code.Is(err, code.Malformed) { // Hosts of an older version run no rounds.
 			d.check("standing", t.String(), false, resultWarn, "%v", err)
 		}
 		return nil

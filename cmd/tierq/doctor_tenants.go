@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -31,7 +30,7 @@ func (a *app) examineWhole(ctx context.Context, c *client.Client, d *doctor, all
 	done()
 	d.examineTenants(tenants)
 	switch {
-	case hasCode(err, code.NotPermitted):
+	case code.Is(err, code.NotPermitted):
 		a.complain("only the token's tenant is examined: other tenants, quotas, clocks and moves of replicas " +
 			"are left out, because they take an operator's token")
 	case !allQueues:
@@ -54,11 +53,6 @@ func (a *app) examineWhole(ctx context.Context, c *client.Client, d *doctor, all
 			"name no tenant to examine all", own, len(tenants)-1))
 	}
 	return []string{own}, nil
-}
-
-func hasCode(err error, c code.Code) bool {
-	e, ok := errors.AsType[*code.Error](err)
-	return ok && e.Code == c
 }
 
 func (d *doctor) examineTenants(ts []*tierqv1.Tenant) {

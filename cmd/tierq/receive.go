@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"time"
 	"unicode/utf8"
@@ -114,10 +113,10 @@ func (r *receiver) run(ctx context.Context) error {
 	for {
 		n, err := r.round(ctx)
 		switch {
-		case ctx.Err() != nil && err == nil, ctx.Err() != nil && r.f.follow && isCode(err):
+		case ctx.Err() != nil && err == nil, ctx.Err() != nil && r.f.follow && code.Of(err) != nil:
 			return nil // stopped by the user
 		case err != nil && r.f.follow && mayPass(err):
-			r.a.complain(errorLine(codeOf(err)) + " (going on)")
+			r.a.complain(errorLine(code.Of(err)) + " (going on)")
 			continue
 		case err != nil:
 			return err
@@ -134,17 +133,9 @@ func (r *receiver) run(ctx context.Context) error {
 	}
 }
 
-func isCode(err error) bool { return codeOf(err) != nil }
-
-func codeOf(err error) *code.Error {
-	var e *code.Error
-	errors.As(err, &e)
-	return e
-}
-
 // mayPass reports whether following goes on after err: somebody is being elected or restarted.
 func mayPass(err error) bool {
-	e := codeOf(err)
+	e := code.Of(err)
 	if e == nil {
 		return false
 	}

@@ -53,7 +53,7 @@ const digestPause = 200 * time.Millisecond
 
 func (a *app) digest(ctx context.Context, c *client.Client, t target, wait bool) error {
 	st, err := c.CheckStatus(ctx, t.queue, t.partition)
-	if err != nil && !hasCode(err, code.Malformed) { // Hosts of an older version have only digests.
+	if err != nil && !code.Is(err, code.Malformed) { // Hosts of an older version have only digests.
 		return err
 	}
 	alarms := t.alarms(st)

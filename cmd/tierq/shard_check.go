@@ -43,7 +43,7 @@ func (a *app) checkAll(ctx context.Context, c *client.Client, targets []target) 
 	var findings []string
 	for _, t := range targets {
 		round, err := c.CheckShard(ctx, t.queue, t.partition, a.checkProgress(t))
-		if hasCode(err, code.NoLeader) { // The other partitions may have leaders.
+		if code.Is(err, code.NoLeader) { // The other partitions may have leaders.
 			findings = append(findings, fmt.Sprintf("%s: not compared, because the partition has no leader: "+
 				"run `tierq doctor`", t))
 			continue

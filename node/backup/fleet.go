@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -65,9 +64,4 @@ func (f Fleet) put(ctx context.Context, tenant string, q Quotas) error {
 
 func noTenant(name string) error {
 	return code.New(code.NotPermitted, "there is no tenant %.100q: `tierq tenant list` shows the tenants", name)
-}
-
-func isCode(err error, c code.Code) bool {
-	e, ok := errors.AsType[*code.Error](err)
-	return ok && e.Code == c
 }

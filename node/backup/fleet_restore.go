@@ -177,7 +177,7 @@ func (f Fleet) Abort(ctx context.Context, dir string, o RestoreOptions) error {
 				err := c.AbortRestore(ctx, &tierqv1.AbortRestoreRequest{Restore: m.restoreOf(q, o)})
 				if err == nil {
 					removed++
-				} else if !isCode(err, code.UnknownQueue) {
+				} else if !code.Is(err, code.UnknownQueue) {
 					return err
 				}
 			}

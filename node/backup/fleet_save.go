@@ -68,7 +68,7 @@ func (f Fleet) saveTenant(ctx context.Context, c Client, s *saving, tenant strin
 	}
 	for _, listed := range list {
 		q, err := s.queue(ctx, c, tenant, listed.Name)
-		if isCode(err, code.UnknownQueue) {
+		if code.Is(err, code.UnknownQueue) {
 			f.notef("queue %s was deleted meanwhile, and is left out", FullName(tenant, q.Name))
 			err = nil
 			for _, p := range q.Partitions {
@@ -96,7 +96,7 @@ func (f Fleet) Save(ctx context.Context, queues []string, dir string, progress P
 	tenant := cmp.Or(f.Tenant, st.Tenant)
 	all, err := f.tenants(ctx)
 	switch {
-	case isCode(err, code.NotPermitted):
+	case code.Is(err, code.NotPermitted):
 		return nil, err
 	case err != nil: // A queue that has a quorum can be saved while the catalog has none.
 		f.notef("the tenant's quotas are left out, because they cannot be read: %v", err)

@@ -3,7 +3,11 @@
 // meaning; unassigned numbers decode to themselves and read "UNKNOWN(0x....)".
 package code
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
 
 // Code is a registered outcome. The zero value is invalid on purpose: a result that was never set is not success.
 type Code uint16
@@ -57,3 +61,15 @@ func (e *Error) Error() string {
 
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Cause }
+
+// Of returns the *Error that err is or wraps, or nil if there is none.
+func Of(err error) *Error {
+	e, _ := errors.AsType[*Error](err)
+	return e
+}
+
+// Is reports whether err is or wraps an *Error with one of the codes.
+func Is(err error, codes ...Code) bool {
+	e := Of(err)
+	return e != nil && slices.Contains(codes, e.Code)
+}
