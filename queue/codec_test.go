@@ -511,10 +511,12 @@ func TestValidate(t *testing.T) {
 func TestValidateName(t *testing.T) {
 	for _, ok := range []string{"a", "Orders-2026_v1.fifo", "0", "-", "_", strings.Repeat("x", 80)} {
 		require.NoError(t, ValidateName(ok), ok)
+		require.True(t, ValidName(ok), ok)
 	}
 	for _, bad := range []string{"", ".a", "$a", "$default", "a b", "a/b", "é", "a\x00", strings.Repeat("x", 81)} {
 		var e *code.Error
 		require.ErrorAs(t, ValidateName(bad), &e, "%q", bad)
+		require.False(t, ValidName(bad), "%q", bad)
 		require.Equal(t, code.InvalidName, e.Code)
 	}
 	require.NoError(t, ValidateGroupName(DefaultGroup))

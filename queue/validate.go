@@ -42,6 +42,9 @@ func ValidateName(name string) error {
 	return nil
 }
 
+// ValidName reports whether a queue, a group or a tenant may have the name: see ValidateName.
+func ValidName(name string) bool { return ValidateName(name) == nil }
+
 func nameByte(c byte) bool {
 	return c >= 'A' && c <= 'Z' || c >= 'a' && c <= 'z' || c >= '0' && c <= '9' || c == '.' || c == '_' || c == '-'
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -249,19 +250,16 @@ func withOptions(ctx context.Context, o client.Options, f func(context.Context, 
 
 // checkName refuses what no fleet would take, before asking one.
 func checkName(what, name string) error {
-	ok := name != "" && len(name) <= 80 && name[0] != '.' && name[0] != '$'
-	for _, r := range name {
-		ok = ok && (r == '.' || r == '_' || r == '-' || ('0' <= r && r <= '9') || ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z'))
-	}
-	if !ok {
-		return usagef("%s name %q: names are 1 to 80 of A-Z a-z 0-9 . _ - and begin with neither . nor $", what, name)
+	if !queue.ValidName(name) {
+		return usagef("%s name %q: names are 1 to %d of A-Z a-z 0-9 . _ - and begin with neither . nor $",
+			what, name, queue.MaxNameBytes)
 	}
 	return nil
 }
 
 // checkGroup is checkName for a group, of which the default one has a name that nobody can create.
 func checkGroup(name string) error {
-	if name == "" || name == "$default" {
+	if name == "" || name == queue.DefaultGroup {
 		return nil
 	}
 	return checkName("group", name)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -172,7 +173,7 @@ func (d *data) tenant(name string) (Tenant, bool) {
 
 func (s *State) putTenant(c *PutTenant) (bool, *refusal) {
 	want := c.Tenant
-	if !validName(want.Name) || want.Name == StagingTenant {
+	if !queue.ValidName(want.Name) || want.Name == StagingTenant {
 		return false, refuse(code.InvalidName, "%q is not a tenant's name: %s", clip(want.Name), code.InvalidName.Info().Text)
 	}
 	if want.Limits != (Limits{}) && s.d.level < LevelLimits {
@@ -278,7 +279,7 @@ func (v *View) TenantID(name string) (id uint64, ok bool) {
 }
 
 // ValidName reports whether a queue or a tenant can have a name.
-func ValidName(name string) bool { return validName(name) }
+func ValidName(name string) bool { return queue.ValidName(name) }
 
 // AccessTokens returns the tokens by id.
 func (v *View) AccessTokens() []AccessToken {

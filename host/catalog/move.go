@@ -1,6 +1,9 @@
 package catalog
 
-import "github.com/tierq/tierq/queue/code"
+import (
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
+)
 
 // StagingTenant owns the queues that a restore is filling: no client names it, so nobody sees them before they are complete.
 const StagingTenant = "_restore"
@@ -34,7 +37,7 @@ func (s *State) moveQueue(c *MoveQueue, r *Result) (bool, *refusal) {
 	if to.Tenant == "" {
 		to.Tenant = DefaultTenant
 	}
-	if !validName(to.Name) || !validName(to.Tenant) {
+	if !queue.ValidName(to.Name) || !queue.ValidName(to.Tenant) {
 		return false, refuse(code.InvalidName, "%q is not a queue's name: %s", clip(to.Name), code.InvalidName.Info().Text)
 	}
 	there, taken := s.d.queues[to]

@@ -268,9 +268,9 @@ func wanted(c *CreateQueue) (Queue, *refusal) {
 	switch {
 	case c.OperationID == 0:
 		return q, refuse(code.InvalidArgument, "a creation needs an operation id")
-	case !validName(q.Name):
+	case !queue.ValidName(q.Name):
 		return q, refuse(code.InvalidName, "%q is not a queue's name: %s", clip(q.Name), code.InvalidName.Info().Text)
-	case !validName(q.Tenant):
+	case !queue.ValidName(q.Tenant):
 		return q, refuse(code.InvalidName, "%q is not a tenant's name: %s", clip(q.Tenant), code.InvalidName.Info().Text)
 	case q.Options.Partitions > MaxPartitions:
 		return q, refuse(code.InvalidArgument, "a queue has at most %d partitions, not %d", MaxPartitions, q.Options.Partitions)
@@ -452,21 +452,6 @@ func (s *State) checkPlacement(p Placement) error {
 		}
 	}
 	return nil
-}
-
-// validName accepts 1 to 80 of A-Z a-z 0-9 . _ -, not beginning with . or $.
-func validName(name string) bool {
-	if name == "" || len(name) > queue.MaxNameBytes || name[0] == '.' {
-		return false
-	}
-	for _, c := range []byte(name) {
-		switch {
-		case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9', c == '.', c == '_', c == '-':
-		default:
-			return false
-		}
-	}
-	return true
 }
 
 // clip bounds what a refusal repeats of a name that may be anything.

@@ -563,12 +563,7 @@ func validGroup(field, name string) error {
 
 // validName refuses a name that no queue or group may have, naming the field.
 func validName(field, name string) error {
-	bad := name == "" || len(name) > queue.MaxNameBytes || name[0] == '.' || name[0] == '$'
-	for i := 0; i < len(name) && !bad; i++ {
-		c := name[i]
-		bad = !(c >= 'A' && c <= 'Z' || c >= 'a' && c <= 'z' || c >= '0' && c <= '9' || c == '.' || c == '_' || c == '-')
-	}
-	if bad {
+	if !queue.ValidName(name) {
 		return code.New(code.InvalidName, "%s: %q is not a name: use 1 to %d of A-Z a-z 0-9 . _ - that begin with neither . nor $", field, name, queue.MaxNameBytes)
 	}
 	return nil

@@ -248,7 +248,7 @@ func (m *Manifest) check() error {
 }
 
 func (q *Queue) check(files map[string]bool) error {
-	if !validName(q.Name) {
+	if !queue.ValidName(q.Name) {
 		return errors.New("not a queue's name")
 	}
 	o, err := q.QueueOptions()
@@ -293,27 +293,17 @@ func isHash(s string) bool {
 	return err == nil && len(b) == 32 && s == strings.ToLower(s)
 }
 
-// validName accepts what a queue may be called.
-func validName(s string) bool {
-	if s == "" || len(s) > queue.MaxNameBytes || s[0] == '.' {
-		return false
-	}
-	return strings.Trim(s, nameBytes) == "" && !strings.ContainsFunc(s, func(r rune) bool { return !strings.ContainsRune(nameBytes, r) })
-}
-
-const nameBytes = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-"
-
 // streamSuffix ends the name of a stream's file.
 const streamSuffix = ".stream"
 
 // validFile accepts the names that fileOf makes, and so no path.
 func validFile(s string) bool {
 	name, ok := strings.CutSuffix(s, streamSuffix)
-	if tenant, rest, marked := strings.Cut(name, tenantMark); marked && validName(tenant) {
+	if tenant, rest, marked := strings.Cut(name, tenantMark); marked && queue.ValidName(tenant) {
 		name = rest
 	}
 	queueName, number, found := cutLast(name, ".")
-	return ok && found && validName(queueName) && number != "" && strings.Trim(number, "0123456789") == ""
+	return ok && found && queue.ValidName(queueName) && number != "" && strings.Trim(number, "0123456789") == ""
 }
 
 func cutLast(s, sep string) (before, after string, found bool) {

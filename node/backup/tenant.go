@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
@@ -107,7 +108,7 @@ func (m *Manifest) checkTenants() (map[string]bool, error) {
 	}
 	known := map[string]bool{"": len(m.Tenants) == 0}
 	for _, t := range m.Tenants {
-		if !validName(t.Name) || t.Name == catalog.StagingTenant || known[t.Name] {
+		if !queue.ValidName(t.Name) || t.Name == catalog.StagingTenant || known[t.Name] {
 			return nil, fmt.Errorf("tenant %.100q: not a tenant's name, or there twice", t.Name)
 		}
 		known[t.Name] = true

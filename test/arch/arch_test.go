@@ -61,7 +61,7 @@ var rules = map[string]rule{
 	"node/internal/usermodel":           {ours: []string{"queue/code", "queue/api/..."}},
 	"node/outbox":                       {ours: []string{"queue", "queue/code", "host/event"}},
 	"node":                              {ours: []string{"queue/certs", "queue/...", "queue", "wal", "witness", "swarm", "host", "host/...", "node/..."}},
-	"cmd/tierq":                         {ours: []string{"queue/certs", "node", "node/backup", "queue/client", "queue/code", "queue/api/...", "wal"}},
+	"cmd/tierq":                         {ours: []string{"queue/certs", "node", "node/backup", "queue", "queue/client", "queue/code", "queue/api/...", "wal"}},
 	"test/testseed":                     {},
 	"test/arch":                         {},
 	"test/reference":                    {},
