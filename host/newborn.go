@@ -1,9 +1,7 @@
 package host
 
 import (
-	"cmp"
 	"context"
-	"slices"
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -18,20 +16,13 @@ var newbornTries = []time.Duration{50 * time.Millisecond, 150 * time.Millisecond
 // bootstrapTerm is the term of a shard that had no election yet.
 const bootstrapTerm = 1
 
-// firstLeader is the replica that begins a new shard's first election: the one whose turn it is to lead, as node's balance has it for queues
-// of several partitions; single ones are spread by shard.
+// firstLeader is the replica that begins a new shard's first election: the one whose turn it is to lead.
 func firstLeader(p catalog.Placement, partitions int) (first queue.ReplicaID, other queue.ReplicaID) {
-	members := slices.DeleteFunc(slices.Clone(p.Replicas), func(r catalog.Replica) bool { return r.Birth != catalog.BirthInitial })
-	if len(members) < 2 {
+	turns := p.Turns(partitions, func(r catalog.Replica) bool { return r.Birth == catalog.BirthInitial })
+	if len(turns) < 2 {
 		return 0, 0
 	}
-	slices.SortFunc(members, func(a, b catalog.Replica) int { return cmp.Compare(a.HostID, b.HostID) })
-	turn := p.Shard
-	if partitions > 1 {
-		turn = uint64(p.Partition)
-	}
-	at := int(turn % uint64(len(members)))
-	return members[at].ID, members[(at+1)%len(members)].ID
+	return turns[0].ID, turns[1].ID
 }
 
 // leadNewborn begins the first election of a shard that this host has just made its replica of, if it is the one to lead: a new queue
