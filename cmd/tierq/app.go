@@ -125,8 +125,8 @@ type checkError struct{ text string }
 
 func (e *checkError) Error() string { return e.text }
 
-// exit prints err, if any, and returns the exit code.
-func (a *app) exit(err error) int {
+// exit prints the error of a command, if any, and returns the exit code.
+func (a *app) exit(c *cobra.Command, err error) int {
 	if err == nil {
 		return exitOK
 	}
@@ -145,7 +145,7 @@ func (a *app) exit(err error) int {
 		a.complain(check.text)
 		return exitRefused
 	case errors.As(err, &usage) || !a.began:
-		a.complain(err.Error() + ": see `tierq --help`")
+		a.complain(err.Error() + ": see `" + c.CommandPath() + " --help`")
 		return exitUsage
 	}
 	a.complain(err.Error())
@@ -246,6 +246,16 @@ func withOptions(ctx context.Context, o client.Options, f func(context.Context, 
 		_ = c.Close(done)
 	}()
 	return f(ctx, c)
+}
+
+// queueArgs checks the count of a command's arguments, and that the first names a queue.
+func queueArgs(count cobra.PositionalArgs) cobra.PositionalArgs {
+	return cobra.MatchAll(count, func(_ *cobra.Command, args []string) error { return checkName("queue", args[0]) })
+}
+
+// groupArgs is queueArgs for a command whose second argument names a group.
+func groupArgs(count cobra.PositionalArgs) cobra.PositionalArgs {
+	return cobra.MatchAll(queueArgs(count), func(_ *cobra.Command, args []string) error { return checkGroup(args[1]) })
 }
 
 // checkName refuses what no fleet would take, before asking one.

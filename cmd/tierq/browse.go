@@ -24,11 +24,8 @@ func browseCommand(a *app) *cobra.Command {
 		Short: "look at messages without taking them",
 		Long: "Show stored messages in address order: delayed, leased and dead ones too, and nothing changes. For people a body is cut to\n" +
 			"64 bytes; --json prints it whole.",
-		Args: cobra.ExactArgs(1),
+		Args: queueArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkName("queue", args[0]); err != nil {
-				return err
-			}
 			if limit < 1 {
 				return usagef("--limit %d: it is at least 1", limit)
 			}
@@ -90,11 +87,8 @@ func lookupCommand(a *app) *cobra.Command {
 		Short: "tell whether and where a producer's seq was stored",
 		Long: "Tell what became of a publish: stored (and its address), not-stored (it can still be published), forgotten (it lies below\n" +
 			"what the producer has declared answered), or unknown-producer.",
-		Args: cobra.ExactArgs(3),
+		Args: queueArgs(cobra.ExactArgs(3)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkName("queue", args[0]); err != nil {
-				return err
-			}
 			producer, err := strconv.ParseUint(args[1], 10, 64)
 			if err != nil || producer == 0 {
 				return usagef("producer %q: it is the producer's number, as `tierq browse` shows it", args[1])

@@ -20,11 +20,8 @@ func delayedList(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list QUEUE",
 		Short: "list delayed messages in the order in which they become due",
-		Args:  cobra.ExactArgs(1),
+		Args:  queueArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkName("queue", args[0]); err != nil {
-				return err
-			}
 			if limit < 1 {
 				return usagef("--limit %d: it is at least 1", limit)
 			}

@@ -57,29 +57,24 @@ func groupTableOf(gs []*tierqv1.Group, split bool) *table {
 
 func groupCreate(a *app) *cobra.Command {
 	var (
-		cfg            tierqv1.GroupConfig
-		start          string
-		lease, backoff time.Duration
-		record         time.Duration
-		home           uint64
+		policy policyFlags
+		cfg    tierqv1.GroupConfig
+		start  string
+		home   uint64
 	)
 	c := &cobra.Command{
 		Use:   "create QUEUE GROUP",
 		Short: "create a consumer group; the same create again gives the same answer",
-		Args:  cobra.ExactArgs(2),
+		Args:  groupArgs(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkNames(args[0], args[1]); err != nil {
-				return err
-			}
 			s, err := parseStart(start)
 			if err != nil {
 				return err
 			}
-			if lease < 0 || lease > 12*time.Hour || backoff < 0 || record < 0 || record > 12*time.Hour {
-				return usagef("--lease and --record-after are 0 to 12h, --backoff not below 0")
+			if err := policy.check(); err != nil {
+				return err
 			}
-			cfg.LeaseMs, cfg.BackoffBaseMs = uint64(lease.Milliseconds()), uint64(backoff.Milliseconds())
-			cfg.RecordAfterMs = uint64(record.Milliseconds())
+			policy.apply(&cfg)
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				g, err := c.CreateGroup(ctx, &tierqv1.CreateGroupRequest{Queue: args[0], Name: args[1], Config: &cfg, Start: s, HomeHost: home})
 				if err != nil {
@@ -91,16 +86,9 @@ func groupCreate(a *app) *cobra.Command {
 	}
 	f := c.Flags()
 	f.StringVar(&start, "start", "earliest", "earliest, latest, address:N, or time:RFC3339")
-	f.DurationVar(&lease, "lease", 0, "how long a received message stays hidden (default 30s)")
-	f.Uint32Var(&cfg.MaxAttempts, "max-attempts", 0, "failures before a dead letter (default 5)")
-	f.DurationVar(&backoff, "backoff", 0, "pause after the first failure, doubled by each further one (default 1s)")
-	f.Uint32Var(&cfg.MaxInFlight, "max-in-flight", 0, "messages leased at once (default: the fleet's)")
-	f.Uint32Var(&cfg.MaxInFlightPerConsumer, "max-in-flight-per-consumer", 0, "messages leased at once by one consumer")
-	f.BoolVar(&cfg.SingleActiveConsumer, "single-active-consumer", false, "hand out to one consumer at a time")
 	f.BoolVar(&cfg.Paused, "paused", false, "hand out nothing yet")
-	f.DurationVar(&record, "record-after", 0, "a lease open so long outlives its home (default 1s)")
-	f.StringVar(&cfg.DeadLetterQueue, "dead-letter-queue", "", "queue that dead letters go on to (default: they stay)")
 	f.Uint64Var(&home, "home", 0, "host that serves the group (default: the fleet chooses)")
+	policy.add(c)
 	return c
 }
 
@@ -136,11 +124,8 @@ func groupList(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list QUEUE",
 		Short: "list a queue's groups",
-		Args:  cobra.ExactArgs(1),
+		Args:  queueArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkName("queue", args[0]); err != nil {
-				return err
-			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				gs, err := c.ListGroups(ctx, args[0])
 				if err != nil {
@@ -160,11 +145,8 @@ func groupMove(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "move QUEUE GROUP HOST",
 		Short: "hand a group to another host",
-		Args:  cobra.ExactArgs(3),
+		Args:  groupArgs(cobra.ExactArgs(3)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkNames(args[0], args[1]); err != nil {
-				return err
-			}
 			host, err := strconv.ParseUint(args[2], 10, 64)
 			if err != nil || host == 0 {
 				return usagef("host %q: it is a host's number, see `tierq status`", args[2])
@@ -188,11 +170,8 @@ func groupReset(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "reset QUEUE GROUP --start WHERE",
 		Short: "move a group's start: what lies after it is delivered again",
-		Args:  cobra.ExactArgs(2),
+		Args:  groupArgs(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkNames(args[0], args[1]); err != nil {
-				return err
-			}
 			if start == "" {
 				return usagef("say --start: earliest, latest, address:N, or time:RFC3339")
 			}
@@ -218,11 +197,8 @@ func groupDelete(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "delete QUEUE GROUP",
 		Short: "delete a group and what it knows; the messages stay",
-		Args:  cobra.ExactArgs(2),
+		Args:  groupArgs(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkNames(args[0], args[1]); err != nil {
-				return err
-			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				if err := c.DeleteGroup(ctx, args[0], args[1]); err != nil {
 					return err

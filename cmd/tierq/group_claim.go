@@ -25,11 +25,8 @@ func groupClaim(a *app) *cobra.Command {
 			"idle longest, and print them as `tierq receive` does. Each counts an attempt; one without an attempt left becomes a\n" +
 			"dead letter. The receipts of their former holders are refused from then on. With --release they are then given back,\n" +
 			"so that any consumer gets them at once.",
-		Args: cobra.ExactArgs(2),
+		Args: groupArgs(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkNames(args[0], args[1]); err != nil {
-				return err
-			}
 			switch {
 			case !cmd.Flags().Changed("min-idle"):
 				return usagef("say --min-idle: how long a message must have been held in vain; 0s takes all that is held")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
@@ -20,11 +19,8 @@ func groupConsumers(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "consumers QUEUE GROUP",
 		Short: "show who holds what",
-		Args:  cobra.ExactArgs(2),
+		Args:  groupArgs(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkNames(args[0], args[1]); err != nil {
-				return err
-			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				res, err := c.ListConsumers(ctx, args[0], args[1], messages, in.list()...)
 				if err != nil {
@@ -62,11 +58,8 @@ func groupExplain(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "explain QUEUE GROUP [ADDRESS]",
 		Short: "tell why a message, a key, or the whole group is not delivered",
-		Args:  cobra.RangeArgs(2, 3),
+		Args:  groupArgs(cobra.RangeArgs(2, 3)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkNames(args[0], args[1]); err != nil {
-				return err
-			}
 			req := &tierqv1.ExplainGroupRequest{Queue: args[0], Group: args[1], Partition: in.given}
 			if key != "" {
 				req.Key = []byte(key)
@@ -122,11 +115,8 @@ func groupSwitch(a *app, use, short string, do func(*client.Client, context.Cont
 	return &cobra.Command{
 		Use:   use + " QUEUE GROUP",
 		Short: short,
-		Args:  cobra.ExactArgs(2),
+		Args:  groupArgs(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkNames(args[0], args[1]); err != nil {
-				return err
-			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				g, err := do(c, ctx, args[0], args[1])
 				if err != nil {
@@ -147,11 +137,8 @@ func groupLag(a *app) *cobra.Command {
 		Short: "show how far behind each group is",
 		Long: "Show what each group has not finished, and how long the oldest message that could have been finished has waited.\n" +
 			"IN_FLIGHT and WAITING are 0 for a group whose home does not answer within a second.",
-		Args: cobra.ExactArgs(1),
+		Args: queueArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkName("queue", args[0]); err != nil {
-				return err
-			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				gs, err := c.ListGroups(ctx, args[0])
 				if err != nil {
@@ -171,48 +158,16 @@ func groupLag(a *app) *cobra.Command {
 }
 
 func groupConfigure(a *app) *cobra.Command {
-	var (
-		given                   tierqv1.GroupConfig
-		lease, backoff, longest time.Duration
-		record                  time.Duration
-		factor                  float64
-		jitter                  uint32
-		delays                  []time.Duration
-	)
+	var policy policyFlags
 	c := &cobra.Command{
 		Use:   "configure QUEUE GROUP",
 		Short: "change a group's policy; without flags, show it",
 		Long: "Change what the given flags name, and show all. It holds for leases and failures from then on; receipts stay good. The\n" +
 			"change is refused when somebody else has made one meanwhile.",
-		Args: cobra.ExactArgs(2),
+		Args: groupArgs(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkNames(args[0], args[1]); err != nil {
+			if err := policy.check(); err != nil {
 				return err
-			}
-			if lease < 0 || lease > 12*time.Hour || backoff < 0 || longest < 0 || factor < 0 || factor > 100 || jitter > 100 || record < 0 || record > 12*time.Hour {
-				return usagef("--lease and --record-after are 0 to 12h, --backoff and --backoff-cap not below 0, --backoff-factor 1 to 100, --jitter 0 to 100")
-			}
-			var delaysMs []uint64
-			for _, d := range delays {
-				if d < 0 {
-					return usagef("--delays %s: none is below 0", d)
-				}
-				delaysMs = append(delaysMs, uint64(d.Milliseconds()))
-			}
-			change := func(c *tierqv1.GroupConfig) {
-				whenGiven(cmd, "lease", &c.LeaseMs, uint64(lease.Milliseconds()))
-				whenGiven(cmd, "max-attempts", &c.MaxAttempts, given.MaxAttempts)
-				whenGiven(cmd, "backoff", &c.BackoffBaseMs, uint64(backoff.Milliseconds()))
-				whenGiven(cmd, "backoff-factor", &c.BackoffFactorPermille, uint32(factor*1000))
-				whenGiven(cmd, "backoff", &c.BackoffCapMs, max(c.BackoffCapMs, c.BackoffBaseMs)) // as at a creation
-				whenGiven(cmd, "backoff-cap", &c.BackoffCapMs, uint64(longest.Milliseconds()))
-				whenGiven(cmd, "jitter", &c.JitterPermille, jitter*10)
-				whenGiven(cmd, "delays", &c.DelaysMs, delaysMs)
-				whenGiven(cmd, "max-in-flight", &c.MaxInFlight, given.MaxInFlight)
-				whenGiven(cmd, "max-in-flight-per-consumer", &c.MaxInFlightPerConsumer, given.MaxInFlightPerConsumer)
-				whenGiven(cmd, "single-active-consumer", &c.SingleActiveConsumer, given.SingleActiveConsumer)
-				whenGiven(cmd, "record-after", &c.RecordAfterMs, uint64(record.Milliseconds()))
-				whenGiven(cmd, "dead-letter-queue", &c.DeadLetterQueue, given.DeadLetterQueue)
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				g, err := findGroup(ctx, c, args[0], args[1])
@@ -220,7 +175,7 @@ func groupConfigure(a *app) *cobra.Command {
 					return err
 				}
 				want := proto.CloneOf(g.Config)
-				change(want)
+				policy.apply(want)
 				if !proto.Equal(want, g.Config) {
 					if g, err = c.ConfigureGroup(ctx, args[0], args[1], want, g.ConfigVersion); err != nil {
 						return err
@@ -230,19 +185,7 @@ func groupConfigure(a *app) *cobra.Command {
 			})
 		},
 	}
-	f := c.Flags()
-	f.DurationVar(&lease, "lease", 0, "how long a received message stays hidden")
-	f.Uint32Var(&given.MaxAttempts, "max-attempts", 0, "failures before a dead letter")
-	f.DurationVar(&backoff, "backoff", 0, "pause after the first failure")
-	f.Float64Var(&factor, "backoff-factor", 0, "how much longer each further pause is")
-	f.DurationVar(&longest, "backoff-cap", 0, "longest pause")
-	f.Uint32Var(&jitter, "jitter", 0, "up to so many percent on top of a pause; 0 is the default")
-	f.DurationSliceVar(&delays, "delays", nil, "pauses after the first, second, … failure in place of the backoff; the last one repeats; none: --delays=")
-	f.Uint32Var(&given.MaxInFlight, "max-in-flight", 0, "messages leased at once")
-	f.Uint32Var(&given.MaxInFlightPerConsumer, "max-in-flight-per-consumer", 0, "messages leased at once by one named consumer; 0 is no limit of its own")
-	f.BoolVar(&given.SingleActiveConsumer, "single-active-consumer", false, "hand out to one consumer at a time")
-	f.DurationVar(&record, "record-after", 0, "a lease open so long outlives its home; 0 is the default, 1s")
-	f.StringVar(&given.DeadLetterQueue, "dead-letter-queue", "", "queue that dead letters go on to; they stay: --dead-letter-queue=")
+	policy.add(c)
 	return c
 }
 

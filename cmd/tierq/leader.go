@@ -18,11 +18,8 @@ func leaderGet(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "get QUEUE",
 		Short: "show the leader's host and term (leader_epoch), and how healthy the quorum is; exit 4 without a leader",
-		Args:  cobra.ExactArgs(1),
+		Args:  queueArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkName("queue", args[0]); err != nil {
-				return err
-			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				q, err := c.DescribeQueue(ctx, args[0])
 				if err != nil {

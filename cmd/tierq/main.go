@@ -31,5 +31,5 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	root.SetIn(stdin)
 	root.SetOut(stdout)
 	root.SetErr(a.err)
-	return a.exit(root.ExecuteContext(ctx))
+	return a.exit(root.ExecuteContextC(ctx))
 }

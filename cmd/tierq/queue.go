@@ -1,9 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -18,30 +18,20 @@ func queueCommand(a *app) *cobra.Command {
 
 func queueCreate(a *app) *cobra.Command {
 	var (
-		req                            tierqv1.CreateQueueRequest
-		opts                           tierqv1.QueueOptions
-		ordering, overflow, durability string
-		ttl, maxDelay                  time.Duration
-		keep                           keepFlags
+		req      tierqv1.CreateQueueRequest
+		opts     tierqv1.QueueOptions
+		ordering string
+		options  queueFlags
 	)
 	c := &cobra.Command{
 		Use:   "create NAME",
 		Short: "create a queue; the same create again is answered `existed`",
-		Args:  cobra.ExactArgs(1),
+		Args:  queueArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkName("queue", args[0]); err != nil {
+			if err := cmp.Or(choose("ordering", ordering, "none", "key", &opts.Ordering), options.check()); err != nil {
 				return err
 			}
-			if err := queueChoices(&opts, ordering, overflow, durability); err != nil {
-				return err
-			}
-			if ttl < 0 || maxDelay < 0 {
-				return usagef("--ttl and --max-delay cannot be below zero")
-			}
-			if err := keep.apply(cmd, &opts); err != nil {
-				return err
-			}
-			opts.TtlMs, opts.MaxDelayMs = uint64(ttl.Milliseconds()), uint64(maxDelay.Milliseconds())
+			options.apply(&opts)
 			req.Name, req.Options = args[0], &opts
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				res, err := c.CreateQueue(ctx, &req)
@@ -57,41 +47,8 @@ func queueCreate(a *app) *cobra.Command {
 	f.Uint32Var(&req.Replicas, "replicas", 0, "full replicas: 2 with one witness, 3, or 5 (default: what the fleet can hold)")
 	f.Uint32Var(&req.Witnesses, "witnesses", 0, "witness replicas")
 	f.StringVar(&ordering, "ordering", "none", "none, or key: one message of a key at a time, in order")
-	f.StringVar(&overflow, "overflow", "reject", "what a full queue does: reject, or drop-oldest")
-	f.StringVar(&durability, "durability", "available", "without a second copy: available answers with one, strict refuses")
-	f.BoolVar(&opts.StrictSequence, "strict-sequence", false, "demand contiguous seqs of every producer")
-	f.Uint32Var(&opts.MaxBodyBytes, "max-body-bytes", 0, "largest body (default 1 MiB)")
-	f.Uint64Var(&opts.MaxBytes, "max-bytes", 0, "limit of each partition (default 16 GiB)")
-	f.Uint64Var(&opts.MaxMessages, "max-messages", 0, "limit of each partition (default none)")
-	f.DurationVar(&ttl, "ttl", 0, "time to live of messages (default none)")
-	f.DurationVar(&maxDelay, "max-delay", 0, "longest delay of a message (default 720h)")
-	keep.add(c)
+	options.add(c)
 	return c
-}
-
-func queueChoices(o *tierqv1.QueueOptions, ordering, overflow, durability string) error {
-	switch ordering {
-	case "none":
-	case "key":
-		o.Ordering = tierqv1.Ordering_ORDERING_KEY
-	default:
-		return usagef("--ordering %q: it is none or key", ordering)
-	}
-	switch overflow {
-	case "reject":
-	case "drop-oldest":
-		o.Overflow = tierqv1.Overflow_OVERFLOW_DROP_OLDEST
-	default:
-		return usagef("--overflow %q: it is reject or drop-oldest", overflow)
-	}
-	switch durability {
-	case "available":
-	case "strict":
-		o.Durability = tierqv1.Durability_DURABILITY_STRICT
-	default:
-		return usagef("--durability %q: it is available or strict", durability)
-	}
-	return nil
 }
 
 func createdTable(res *tierqv1.CreateQueueResponse) *table {
@@ -164,11 +121,8 @@ func queueDescribe(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "describe NAME",
 		Short: "show a queue with its partitions and groups",
-		Args:  cobra.ExactArgs(1),
+		Args:  queueArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkName("queue", args[0]); err != nil {
-				return err
-			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				q, err := c.DescribeQueue(ctx, args[0])
 				if err != nil {
@@ -242,11 +196,8 @@ func queueDelete(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "delete NAME",
 		Short: "delete a queue with all its messages and groups",
-		Args:  cobra.ExactArgs(1),
+		Args:  queueArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkName("queue", args[0]); err != nil {
-				return err
-			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				if err := c.DeleteQueue(ctx, args[0]); err != nil {
 					return err

@@ -41,11 +41,8 @@ func sendCommand(a *app) *cobra.Command {
 		Long: "Publish MESSAGE, or with --lines every line of stdin without its line end. A line counts as acked when a quorum has\n" +
 			"it on disk. While hosts fail over, the same lines are tried again with the same seqs, each for --timeout, so none is\n" +
 			"stored twice; DUPLICATES counts those that a repeat found stored already.",
-		Args: cobra.RangeArgs(1, 2),
+		Args: queueArgs(cobra.RangeArgs(1, 2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkName("queue", args[0]); err != nil {
-				return err
-			}
 			m, err := f.message()
 			switch {
 			case err != nil:
