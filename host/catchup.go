@@ -48,12 +48,7 @@ func newCatchUp(h *RaftHost) *catchUp {
 
 func (k replicaKey) held() hold.Key { return hold.Key{Shard: k.shard, Replica: k.replica} }
 
-func (c *catchUp) poke() {
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
-}
+func (c *catchUp) poke() { nudge(c.wake) }
 
 // able says whether this host fetches and serves states. A switch cannot write its record to a stock log.
 func (c *catchUp) able() bool {

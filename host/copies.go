@@ -21,6 +21,8 @@ const copyTimeout = 300 * time.Millisecond
 // A report counts for index i if its term is the leader's and durable >= i: by Raft's log matching the whole prefix is
 // then the leader's. Else only if applied >= i: what is applied is committed, and on that disk.
 type copies struct {
+	h *RaftHost
+
 	mu     sync.Mutex
 	shards map[uint64]*shardCopies
 	barred map[uint64]standings // a quarantined replica is no copy, but the witness still waits for it
@@ -49,7 +51,7 @@ type copyState struct {
 	present bool      // its host's stream is open
 }
 
-func newCopies() *copies { return &copies{shards: map[uint64]*shardCopies{}} }
+func newCopies(h *RaftHost) *copies { return &copies{h: h, shards: map[uint64]*shardCopies{}} }
 
 func (c *copies) shardLocked(shard uint64) *shardCopies {
 	s, ok := c.shards[shard]
@@ -192,6 +194,16 @@ func (c *copies) forget(shard uint64) {
 	}
 }
 
+// drop forgets what a replica that is out of its shard reported.
+func (c *copies) drop(shard, replica uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s, ok := c.shards[shard]; ok {
+		delete(s.replicas, replica)
+		s.signalLocked()
+	}
+}
+
 // bar takes the standings of all shards.
 func (c *copies) bar(table map[uint64]standings) {
 	c.mu.Lock()
@@ -323,44 +335,11 @@ func needsReports(p catalog.Placement) bool {
 
 // InSync returns how many full replicas of a shard that this host leads are in sync, this host's included.
 // Quarantined replicas do not count.
-func (h *RaftHost) InSync(shard uint64) int {
-	p, ok := h.placement(shard)
-	if !ok {
-		return 1
-	}
-	all := h.isolation.of(shard)
-	if all.anyQuarantined() {
-		if own, _ := h.SelfReplica(shard); all.of(own).Quarantined {
-			return h.copies.inSync(shard)
-		}
-	} else if !needsReports(p) {
-		return 2
-	}
-	return 1 + h.copies.inSync(shard)
-}
+func (h *RaftHost) InSync(shard uint64) int { return h.copies.allInSync(shard) }
 
 // AwaitInSync is InSync, but while a shard is new here, for at most a second, it waits for the other full replicas to tell of themselves.
 func (h *RaftHost) AwaitInSync(ctx context.Context, shard uint64) int {
-	if n := h.InSync(shard); n > 1 {
-		return n
-	}
-	for {
-		young, changed := h.copies.newborn(shard)
-		n := h.InSync(shard)
-		if n > 1 || !young {
-			return n
-		}
-		timer := time.NewTimer(copyTimeout / 3)
-		select {
-		case <-changed:
-		case <-timer.C:
-		case <-ctx.Done():
-			return n
-		case <-h.ctx.Done():
-			return n
-		}
-		timer.Stop()
-	}
+	return h.copies.awaitInSync(ctx, shard)
 }
 
 // AwaitCopies waits until two full replicas have a committed entry of a shard that this host leads on disk, and returns
@@ -371,16 +350,56 @@ func (h *RaftHost) AwaitCopies(ctx context.Context, shard uint64, index queue.In
 		return 2
 	}
 	_, term := h.ownLeader(shard)
-	return h.awaitCopies(ctx, shard, term, uint64(index), false)
+	return h.copies.await(ctx, shard, term, uint64(index), false)
 }
 
-// awaitCopies is AwaitCopies for an entry that a leader of a term sent. With all it waits until no full replica is in sync
+// allInSync is inSync with this host's replica.
+func (c *copies) allInSync(shard uint64) int {
+	p, ok := c.h.placement(shard)
+	if !ok {
+		return 1
+	}
+	all := c.h.isolation.of(shard)
+	if all.anyQuarantined() {
+		if own, _ := c.h.SelfReplica(shard); all.of(own).Quarantined {
+			return c.inSync(shard)
+		}
+	} else if !needsReports(p) {
+		return 2
+	}
+	return 1 + c.inSync(shard)
+}
+
+func (c *copies) awaitInSync(ctx context.Context, shard uint64) int {
+	if n := c.allInSync(shard); n > 1 {
+		return n
+	}
+	for {
+		young, changed := c.newborn(shard)
+		n := c.allInSync(shard)
+		if n > 1 || !young {
+			return n
+		}
+		timer := time.NewTimer(copyTimeout / 3)
+		select {
+		case <-changed:
+		case <-timer.C:
+		case <-ctx.Done():
+			return n
+		case <-c.h.ctx.Done():
+			return n
+		}
+		timer.Stop()
+	}
+}
+
+// await is AwaitCopies for an entry that a leader of a term sent. With all it waits until no full replica is in sync
 // that lacks the entry.
-func (h *RaftHost) awaitCopies(ctx context.Context, shard, term, index uint64, all bool) int {
+func (c *copies) await(ctx context.Context, shard, term, index uint64, all bool) int {
 	began := time.Now()
 	var timer *time.Timer
 	for {
-		have, may, changed := h.copies.look(shard, term, index, all)
+		have, may, changed := c.look(shard, term, index, all)
 		switch {
 		case have > 0 && (!all || may == 0):
 			return 2
@@ -394,33 +413,33 @@ func (h *RaftHost) awaitCopies(ctx context.Context, shard, term, index uint64, a
 		select {
 		case <-changed:
 		case <-timer.C:
-			h.copies.late(shard, term, index, began)
+			c.late(shard, term, index, began)
 			timer.Reset(copyTimeout / 3)
 		case <-ctx.Done():
 			return 1
-		case <-h.ctx.Done():
+		case <-c.h.ctx.Done():
 			return 1
 		}
 	}
 }
 
-// tellCopy tells the leader's host what this host's full replica has on disk. It is called by the log's and the apply
+// reportOwn tells the leader's host what this host's full replica has on disk. It is called by the log's and the apply
 // goroutines and does not block.
-func (h *RaftHost) tellCopy(run *running) {
+func (c *copies) reportOwn(run *running) {
 	if !run.reportsCopies() {
 		return
 	}
-	leader, _ := h.ownLeader(run.shard)
-	h.tellCopyTo(run, leader)
+	leader, _ := c.h.ownLeader(run.shard)
+	c.reportOwnTo(run, leader)
 }
 
-// tellCopyTo is tellCopy for a leader that the engine has told of and does not know itself yet.
-func (h *RaftHost) tellCopyTo(run *running, leader queue.ReplicaID) {
+// reportOwnTo is reportOwn for a leader that the engine has told of and does not know itself yet.
+func (c *copies) reportOwnTo(run *running, leader queue.ReplicaID) {
 	if !run.reportsCopies() || leader == 0 || leader == run.id {
 		return
 	}
-	if host, ok := h.hostOf(run.shard, leader); ok && host != h.cfg.HostID {
-		h.peers.ReportCopy(host, run.copyReport(), run.marksFor(leader))
+	if host, ok := c.h.hostOf(run.shard, leader); ok && host != c.h.cfg.HostID {
+		c.h.peers.ReportCopy(host, run.copyReport(), run.marksFor(leader))
 	}
 }
 

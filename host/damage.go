@@ -30,61 +30,46 @@ func isDamage(err error) bool {
 }
 
 // noteDamage notes that a replica of this host is damaged.
-func (h *RaftHost) noteDamage(shard uint64, id queue.ReplicaID, err error) {
-	h.troubleMu.Lock()
-	defer h.troubleMu.Unlock()
-	if h.damages == nil {
-		h.damages = make(map[uint64]damage)
-	}
-	if old, ok := h.damages[shard]; ok && old.replica == id {
+func (t *troubles) noteDamage(shard uint64, id queue.ReplicaID, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.damages[shard] == id {
 		return
 	}
-	h.damages[shard] = damage{replica: id, err: err}
-	h.catchUp.poke()
-	h.log.Error("a replica is damaged on this host's disk", event.Is("replica-damaged"), zap.Uint64("shard", shard), zap.Uint64("replica", uint64(id)), zap.Error(err))
+	t.damages[shard] = id
+	t.h.catchUp.poke()
+	t.h.log.Error("a replica is damaged on this host's disk", event.Is("replica-damaged"), zap.Uint64("shard", shard), zap.Uint64("replica", uint64(id)), zap.Error(err))
 }
 
 // ReadFailed is told of an error of a read of this host's replica of a shard; nil is none. A replica that is damaged runs on, and leaves when another
 // one can lead.
 func (h *RaftHost) ReadFailed(shard uint64, err error) {
 	if id, ok := h.SelfReplica(shard); ok && isDamage(err) {
-		h.noteDamage(shard, id, err)
+		h.troubles.noteDamage(shard, id, err)
 	}
 }
 
-// damage is what is known of a damaged replica.
-type damage struct {
-	replica queue.ReplicaID
-	err     error
-}
-
-// forgetTrouble is called when a replica's data are removed: the next one of the shard begins anew.
-func (h *RaftHost) forgetTrouble(shard uint64) {
-	h.troubleMu.Lock()
-	defer h.troubleMu.Unlock()
-	delete(h.damages, shard)
-	delete(h.troubles, shard)
-}
-
 // Damaged returns this host's replicas whose state is damaged, by shard.
-func (h *RaftHost) Damaged() []peer.DamagedReplica {
-	h.troubleMu.Lock()
-	defer h.troubleMu.Unlock()
+func (h *RaftHost) Damaged() []peer.DamagedReplica { return h.troubles.damagedHere() }
+
+func (t *troubles) damagedHere() []peer.DamagedReplica {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	var out []peer.DamagedReplica
-	for shard, d := range h.damages {
-		out = append(out, peer.DamagedReplica{Shard: shard, Replica: uint64(d.replica)})
+	for shard, id := range t.damages {
+		out = append(out, peer.DamagedReplica{Shard: shard, Replica: uint64(id)})
 	}
 	slices.SortFunc(out, func(a, b peer.DamagedReplica) int { return int(a.Shard) - int(b.Shard) })
 	return out
 }
 
-// damaged returns the replicas of all hosts that are told to be damaged.
-func (h *RaftHost) damaged(v *catalog.View) []replicaKey {
+// damagedInFleet returns the replicas of all hosts that are told to be damaged.
+func (t *troubles) damagedInFleet(v *catalog.View) []replicaKey {
 	var out []replicaKey
 	for _, host := range v.Hosts() {
-		told := h.peers.Damaged(host.ID)
-		if host.ID == h.cfg.HostID {
-			told = h.Damaged()
+		told := t.h.peers.Damaged(host.ID)
+		if host.ID == t.h.cfg.HostID {
+			told = t.damagedHere()
 		}
 		for _, d := range told {
 			out = append(out, replicaKey{d.Shard, d.Replica})
@@ -95,13 +80,13 @@ func (h *RaftHost) damaged(v *catalog.View) []replicaKey {
 
 // openStore opens the store of a full host. One that is not there, or is damaged as a whole, is made anew, and every replica that had its
 // state in it is lost; the damaged one is kept beside it. What is lost is on disk before the new store is.
-func (h *RaftHost) openStore(dir string, open func() (*store.Store, error)) (*store.Store, error) {
+func (t *troubles) openStore(dir string, open func() (*store.Store, error)) (*store.Store, error) {
 	found, err := exists(dir)
 	if err != nil {
 		return nil, fmt.Errorf("look for the store: %w", err)
 	}
 	if !found {
-		if err := h.loseStates(); err != nil {
+		if err := t.loseStates(); err != nil {
 			return nil, err
 		}
 		return open()
@@ -111,14 +96,14 @@ func (h *RaftHost) openStore(dir string, open func() (*store.Store, error)) (*st
 	case err == nil && !s.Fresh():
 		return s, nil
 	case err == nil:
-		return s, errors.Join(h.loseStates())
+		return s, errors.Join(t.loseStates())
 	case !store.IsDamaged(err) && !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	}
 	aside := fmt.Sprintf("%s.damaged-%d", dir, time.Now().UnixNano())
-	h.log.Error("the store is damaged as a whole: every replica in it is lost, and is made again from the others; the directory is kept",
+	t.h.log.Error("the store is damaged as a whole: every replica in it is lost, and is made again from the others; the directory is kept",
 		event.Is("store-damaged"), zap.String("as", aside), zap.Error(err))
-	if err := h.loseStates(); err != nil {
+	if err := t.loseStates(); err != nil {
 		return nil, err
 	}
 	if err := os.Rename(dir, aside); err != nil {
@@ -128,12 +113,12 @@ func (h *RaftHost) openStore(dir string, open func() (*store.Store, error)) (*st
 }
 
 // loseStates records that every replica which had its state in the store is lost. The catalog's is not in it.
-func (h *RaftHost) loseStates() error {
-	for _, key := range h.journal.begun() {
+func (t *troubles) loseStates() error {
+	for _, key := range t.h.journal.begun() {
 		if key.shard == catalog.ShardID {
 			continue
 		}
-		if err := h.journal.record(key, stepLost, 0); err != nil {
+		if err := t.h.journal.record(key, stepLost, 0); err != nil {
 			return err
 		}
 	}

@@ -37,10 +37,7 @@ func (g *gate) enter() bool {
 
 func (g *gate) leave() {
 	if g.inside.Add(-1) == gateClosed {
-		select {
-		case g.empty <- struct{}{}:
-		default: // it knows
-		}
+		nudge(g.empty)
 	}
 }
 

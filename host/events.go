@@ -79,7 +79,7 @@ func (e *raftEvents) LeaderUpdated(info raftio.LeaderInfo) {
 		h.poke() // there may be members to add
 	}
 	if v, ok := h.replicas.Load(info.ShardID); ok {
-		h.tellCopyTo(v.(*running), leader)
+		h.copies.reportOwnTo(v.(*running), leader)
 	}
 	if h.cfg.OnLeader != nil {
 		h.cfg.OnLeader(info.ShardID, leader, info.Term)
@@ -124,3 +124,11 @@ func (e *systemEvents) SnapshotCreated(raftio.SnapshotInfo)       {}
 func (e *systemEvents) SnapshotCompacted(raftio.SnapshotInfo)     {}
 func (e *systemEvents) LogCompacted(raftio.EntryInfo)             {}
 func (e *systemEvents) LogDBCompacted(raftio.EntryInfo)           {}
+
+// nudge puts a token into a channel that holds one, unless a token waits there already.
+func nudge(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

@@ -295,7 +295,7 @@ func (j *fetchJob) placed(index uint64) {
 		if hasShard(j.h.Damaged(), j.key.shard) {
 			j.c.mended.Store(j.key, true)
 		}
-		j.h.forgetTrouble(j.key.shard)
+		j.h.troubles.forget(j.key.shard)
 		_ = j.h.isolation.markUnproven(j.key, index, true) // until the mark is written, a restart heals again
 	}
 	if j.h.cfg.OnInstalled != nil {

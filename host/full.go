@@ -25,7 +25,7 @@ type states struct {
 
 // openStates opens the store of a full host.
 func openStates(dir string, h *RaftHost) (*states, error) {
-	s, err := h.openStore(dir, func() (*store.Store, error) {
+	s, err := h.troubles.openStore(dir, func() (*store.Store, error) {
 		return store.Open(dir, store.Options{
 			MaxOpenFiles:      h.cfg.StoreOpenFiles,
 			MaxUnflushedBytes: h.maxUnflushedBytes(),
@@ -59,12 +59,12 @@ func (s *states) options(run *running) replica.Options {
 		OnStuck: func(shard, _ uint64, err error, evidence string) {
 			var poison *queue.PoisonError
 			bad := isDamage(err)
-			h.stuck(shard, &trouble{err: err, evidence: evidence, forGood: bad || errors.As(err, &poison), damaged: bad,
+			h.troubles.stuck(shard, &trouble{err: err, evidence: evidence, forGood: bad || errors.As(err, &poison), damaged: bad,
 				lasts: h.stillLacksRoom(key, err)})
 		},
 		OnSaveFailed: func(shard, id uint64, err error) {
 			if isDamage(err) {
-				h.noteDamage(shard, queue.ReplicaID(id), err)
+				h.troubles.noteDamage(shard, queue.ReplicaID(id), err)
 			}
 			h.log.Warn("a snapshot was not streamed, and will be asked for again", zap.Uint64("shard", shard), zap.Error(err))
 		},
@@ -161,7 +161,7 @@ func (h *RaftHost) opened(run *running, m *queue.QueueStateMachine) {
 // appliedUpdate is called by the state machine after each Update.
 func (h *RaftHost) appliedUpdate(run *running, a queue.Applied) {
 	run.applied.Store(uint64(a.Index))
-	h.tellCopy(run)
+	h.copies.reportOwn(run)
 	h.cutLog(run)
 	run.state.call(func(r queue.Reader) {
 		run.clock.observe(r.Meta().Clock, h.clock.Boot())
@@ -174,7 +174,7 @@ func (h *RaftHost) appliedUpdate(run *running, a queue.Applied) {
 func (h *RaftHost) installed(run *running) {
 	run.state.call(func(r queue.Reader) {
 		run.applied.Store(uint64(r.Meta().Applied))
-		h.tellCopy(run)
+		h.copies.reportOwn(run)
 		run.clock.observe(r.Meta().Clock, h.clock.Boot())
 		if h.cfg.OnInstalled != nil {
 			h.cfg.OnInstalled(run.shard)

@@ -22,7 +22,7 @@ func (h *RaftHost) needsSound(shard uint64, id queue.ReplicaID) *code.Error {
 	if !ok || gone.Birth == catalog.BirthWitness || !gone.Votes() {
 		return nil
 	}
-	damaged := h.damaged(h.Catalog())
+	damaged := h.troubles.damagedInFleet(h.Catalog())
 	remains := func(r catalog.Replica) bool {
 		return r.ID != id && h.runs(shard, r.ID, r.HostID) && !slices.Contains(damaged, replicaKey{shard, uint64(r.ID)})
 	}

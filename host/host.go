@@ -67,6 +67,7 @@ type RaftHost struct {
 	gate     *gate
 	holds    holds
 	endings  *endings
+	troubles *troubles
 	lowSpace atomic.Bool // this host's disk is nearly full
 	raftLog  atomic.Pointer[wal.Log]
 
@@ -91,11 +92,7 @@ type RaftHost struct {
 	shardMu  [64]sync.Mutex // serialize starts and stops of a shard
 	replicas sync.Map       // shard → *running
 
-	troubleMu   sync.Mutex
-	troubles    map[uint64]*trouble // of shards whose replica had to be stopped
-	damages     map[uint64]damage   // by shard
-	troubleWake chan struct{}
-	conflictAt  atomic.Int64 // unix seconds of the last report
+	conflictAt atomic.Int64 // unix seconds of the last report
 
 	begun   time.Time
 	leaving sync.Map // replicaKey → since when its homes are being handed over, where this host leads
@@ -167,29 +164,28 @@ func Open(cfg Config) (_ *RaftHost, err error) {
 
 func newRaftHost(cfg Config) *RaftHost {
 	h := &RaftHost{
-		cfg:         cfg,
-		log:         cfg.Logger,
-		leaders:     newLeaderBoard(),
-		copies:      newCopies(),
-		changed:     newBroadcast(),
-		wake:        make(chan struct{}, 1),
-		applied:     make(chan struct{}, 1),
-		gate:        newGate(),
-		formed:      make(chan struct{}),
-		ready:       make(chan struct{}),
-		troubles:    make(map[uint64]*trouble),
-		troubleWake: make(chan struct{}, 1),
-		begun:       time.Now(),
-		refused:     make(chan struct{}),
+		cfg:     cfg,
+		log:     cfg.Logger,
+		leaders: newLeaderBoard(),
+		changed: newBroadcast(),
+		wake:    make(chan struct{}, 1),
+		applied: make(chan struct{}, 1),
+		gate:    newGate(),
+		formed:  make(chan struct{}),
+		ready:   make(chan struct{}),
+		begun:   time.Now(),
+		refused: make(chan struct{}),
 	}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
-	h.endings = newEndings(h)
+	h.copies, h.endings, h.troubles = newCopies(h), newEndings(h), newTroubles(h)
 	h.isolation = newIsolation(h)
 	h.catchUp = newCatchUp(h)
 	h.disk = room.NewDisk(h.diskUsage, cfg.LowSpaceBytes)
 	h.inbound, h.outbound = &stateReceiver{h: h}, &stateSender{h: h}
 	h.view.Store(catalog.NewState().Seal())
-	h.catalog = &catalog.Machine{OnChange: h.signalApplied, OnPoison: func(err error) { h.stuck(catalog.ShardID, &trouble{err: err, forGood: true}) }}
+	h.catalog = &catalog.Machine{OnChange: h.signalApplied, OnPoison: func(err error) {
+		h.troubles.stuck(catalog.ShardID, &trouble{err: err, forGood: true})
+	}}
 	h.registry = NewRegistry()
 	h.registry.OnConflict = h.conflict
 	h.book = newAddressBook(h.registry, cfg.Hosts)
@@ -378,7 +374,7 @@ func (h *RaftHost) Start() {
 		h.peers.Start()
 		h.goTask(h.joinFleet)
 		h.goTask(h.followCatalog)
-		h.goTask(h.stopStuck)
+		h.goTask(h.troubles.run)
 		h.goTask(h.reconcileLoop)
 		h.goTask(h.findHosts)
 		h.goTask(h.endings.run)

@@ -62,12 +62,7 @@ func newIsolation(h *RaftHost) *isolation {
 	return i
 }
 
-func (i *isolation) poke() {
-	select {
-	case i.wake <- struct{}{}:
-	default:
-	}
-}
+func (i *isolation) poke() { nudge(i.wake) }
 
 // of returns a shard's standings; nil for nearly every shard. It takes no lock.
 func (i *isolation) of(shard uint64) standings { return (*i.table.Load())[shard] }
@@ -264,14 +259,14 @@ func (i *isolation) countCopies(run *running) {
 	if counting := all.anyQuarantined(); r.counting.Swap(counting) != counting && !run.hasWitness.Load() {
 		if counting {
 			h.copies.expect(run.shard, len(h.soundReplicas(run.shard))-1) // their first reports are on the way
-			h.tellCopy(run)
+			h.copies.reportOwn(run)
 		} else {
 			h.copies.forget(run.shard)
 		}
 	}
 	_, leader, _, _ := h.Leader(run.shard)
 	if noCopy := all.of(run.id).Quarantined && h.peers.IgnoresStandings(leader); r.noCopy.Swap(noCopy) != noCopy {
-		h.tellCopy(run)
+		h.copies.reportOwn(run)
 	}
 }
 

@@ -20,19 +20,19 @@ import (
 const copyMark = 0x7188_0001
 
 // readMarks takes up what the messages that arrive say beside Raft's part.
-func (h *RaftHost) readMarks(next raftio.MessageHandler) raftio.MessageHandler {
+func (c *copies) readMarks(next raftio.MessageHandler) raftio.MessageHandler {
 	return func(batch raftpb.MessageBatch) {
 		for i := range batch.Requests {
 			if m := &batch.Requests[i]; m.Type == raftpb.Replicate || m.Type == raftpb.ReplicateResp {
-				h.readMark(m)
+				c.readMark(m)
 			}
 		}
 		next(batch)
 	}
 }
 
-func (h *RaftHost) readMark(m *raftpb.Message) {
-	v, ok := h.replicas.Load(m.ShardID)
+func (c *copies) readMark(m *raftpb.Message) {
+	v, ok := c.h.replicas.Load(m.ShardID)
 	if !ok {
 		return
 	}
@@ -47,15 +47,15 @@ func (h *RaftHost) readMark(m *raftpb.Message) {
 	case marked && !m.Reject:
 		r := peer.CopyReport{Shard: m.ShardID, Replica: m.From, Durable: m.LogIndex, Term: m.Term, Applied: m.Commit}
 		m.HintHigh, m.Commit = 0, 0
-		_, term := h.ownLeader(m.ShardID)
-		h.copies.marked(r, term, run.applied.Load())
+		_, term := c.h.ownLeader(m.ShardID)
+		c.marked(r, term, run.applied.Load())
 	}
 }
 
 // markingTransport marks what this host sends.
 type markingTransport struct {
 	raftio.ITransport
-	h *RaftHost
+	copies *copies
 }
 
 // GetConnection implements raftio.ITransport.
@@ -64,28 +64,28 @@ func (t *markingTransport) GetConnection(ctx context.Context, target string) (ra
 	if err != nil {
 		return nil, err
 	}
-	return &markingConn{c, t.h}, nil
+	return &markingConn{c, t.copies}, nil
 }
 
 type markingConn struct {
 	raftio.IConnection
-	h *RaftHost
+	copies *copies
 }
 
 // SendMessageBatch implements raftio.IConnection. The batch is the engine's, which is done with it when this returns.
 func (c *markingConn) SendMessageBatch(batch raftpb.MessageBatch) error {
 	for i := range batch.Requests {
-		c.h.mark(&batch.Requests[i])
+		c.copies.mark(&batch.Requests[i])
 	}
 	return c.IConnection.SendMessageBatch(batch)
 }
 
 // mark marks one message.
-func (h *RaftHost) mark(m *raftpb.Message) {
+func (c *copies) mark(m *raftpb.Message) {
 	if m.Type != raftpb.Replicate && (m.Type != raftpb.ReplicateResp || m.Reject) {
 		return
 	}
-	v, ok := h.replicas.Load(m.ShardID)
+	v, ok := c.h.replicas.Load(m.ShardID)
 	if !ok {
 		return
 	}
@@ -117,9 +117,9 @@ func (r *running) noteReceived(index uint64) {
 }
 
 // noteInstalls notes that a whole state comes before the engine has any of it.
-func (h *RaftHost) noteInstalls(next raftio.ChunkHandler) raftio.ChunkHandler {
+func (c *copies) noteInstalls(next raftio.ChunkHandler) raftio.ChunkHandler {
 	return func(chunk raftpb.Chunk) bool {
-		if v, ok := h.replicas.Load(chunk.ShardID); ok {
+		if v, ok := c.h.replicas.Load(chunk.ShardID); ok {
 			if run := v.(*running); uint64(run.id) == chunk.ReplicaID {
 				run.noteReceived(chunk.Index)
 			}

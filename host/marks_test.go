@@ -29,9 +29,9 @@ func markedHost(t *testing.T, replica queue.ReplicaID) (*RaftHost, *running) {
 func deliver(t *testing.T, from, to *RaftHost, m raftpb.Message) raftpb.Message {
 	t.Helper()
 	wire := &recorder{}
-	require.NoError(t, (&markingConn{wire, from}).SendMessageBatch(raftpb.MessageBatch{Requests: []raftpb.Message{m}}))
+	require.NoError(t, (&markingConn{wire, from.copies}).SendMessageBatch(raftpb.MessageBatch{Requests: []raftpb.Message{m}}))
 	var got raftpb.MessageBatch
-	to.readMarks(func(b raftpb.MessageBatch) { got = b })(raftpb.MessageBatch{Requests: wire.sent})
+	to.copies.readMarks(func(b raftpb.MessageBatch) { got = b })(raftpb.MessageBatch{Requests: wire.sent})
 	require.Len(t, got.Requests, 1)
 	return got.Requests[0]
 }
@@ -69,7 +69,7 @@ func TestMarks(t *testing.T) {
 	require.False(t, has(6))
 
 	// A whole state is on its way: what it covers is in the log's record only.
-	follower.noteInstalls(func(raftpb.Chunk) bool { return true })(raftpb.Chunk{ShardID: shard, ReplicaID: 2, Index: 50})
+	follower.copies.noteInstalls(func(raftpb.Chunk) bool { return true })(raftpb.Chunk{ShardID: shard, ReplicaID: 2, Index: 50})
 	deliver(t, follower, leader, answer(50))
 	require.False(t, has(50))
 	leader.copies.report(2, peer.CopyReport{Shard: shard, Replica: 2, Applied: 4}, 3, 4)
@@ -89,7 +89,7 @@ func TestMarksWhileTheNextStateComes(t *testing.T) {
 	h, run := markedHost(t, 2)
 	h.log = zap.NewNop()
 	run.lastIndex, run.lastTerm = 200, 3
-	take := h.noteInstalls(func(raftpb.Chunk) bool { return true })
+	take := h.copies.noteInstalls(func(raftpb.Chunk) bool { return true })
 	require.True(t, take(raftpb.Chunk{ShardID: run.shard, ReplicaID: 2, Index: 200}))
 	(&systemEvents{h: h}).SnapshotReceived(raftio.SnapshotInfo{ShardID: run.shard, ReplicaID: 2, Index: 100})
 	run.applied.Store(100)
@@ -101,7 +101,7 @@ func TestMarksWhileTheNextStateComes(t *testing.T) {
 // TestMarksOfOlderVersions: a leader that sends no marks is told in time by reports.
 func TestMarksOfOlderVersions(t *testing.T) {
 	follower, run := markedHost(t, 2)
-	read := follower.readMarks(func(raftpb.MessageBatch) {})
+	read := follower.copies.readMarks(func(raftpb.MessageBatch) {})
 	m := replicate(run.shard, 2, 4, 1)
 	m.HintHigh = copyMark
 	read(raftpb.MessageBatch{Requests: []raftpb.Message{m}})

@@ -287,16 +287,6 @@ func (h *RaftHost) stepDown(ctx context.Context, m catalog.Move) error {
 	return nil
 }
 
-// drop forgets what a replica that is out of its shard reported.
-func (c *copies) drop(shard, replica uint64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if s, ok := c.shards[shard]; ok {
-		delete(s.replicas, replica)
-		s.signalLocked()
-	}
-}
-
 // reportMove tells the catalog what was done. A test may stop here, as a crash would.
 func (h *RaftHost) reportMove(ctx context.Context, m catalog.Move, e catalog.MoveEvent) error {
 	if h.beforeMoveReport != nil {
@@ -368,7 +358,7 @@ func (h *RaftHost) Planned() []catalog.Planned {
 		out = append(out, step)
 	}
 	plan := h.heals(v)
-	for _, d := range h.damaged(v) {
+	for _, d := range h.troubles.damagedInFleet(v) {
 		p, ok := v.PlanRebuild(d.shard, queue.ReplicaID(d.replica), "damaged", h.mayReceive)
 		if ok && !h.catchUp.healsInPlace(d) {
 			plan = append(plan, p)

@@ -28,30 +28,30 @@ func firstLeader(p catalog.Placement, partitions int) (first queue.ReplicaID, ot
 // leadNewborn begins the first election of a shard that this host has just made its replica of, if it is the one to lead: a new queue
 // need not wait for an election timeout. By the message of a handover, as for a leader that has ended (host/DESIGN.md#elections); it counts only in
 // the term before the first election.
-func (h *RaftHost) leadNewborn(p catalog.Placement, run *running) {
+func (e *endings) leadNewborn(p catalog.Placement, run *running) {
 	if p.QueueID == 0 || run.witness {
 		return
 	}
 	partitions := 1
-	if q, ok := h.Catalog().QueueOfShard(p.Shard); ok {
+	if q, ok := e.h.Catalog().QueueOfShard(p.Shard); ok {
 		partitions = len(q.Shards)
 	}
-	h.copies.expect(p.Shard, len(p.Initial())-1)
+	e.h.copies.expect(p.Shard, len(p.Initial())-1)
 	first, other := firstLeader(p, partitions)
 	if first != run.id {
 		return
 	}
-	h.goTask(func(ctx context.Context) {
+	e.h.goTask(func(ctx context.Context) {
 		began := time.Now()
 		for _, at := range newbornTries {
 			pause(ctx, at-time.Since(began))
-			if leader, _ := h.ownLeader(p.Shard); leader != 0 || ctx.Err() != nil {
+			if leader, _ := e.h.ownLeader(p.Shard); leader != 0 || ctx.Err() != nil {
 				return
 			}
-			if _, err := h.clock.Wall(); err != nil {
+			if _, err := e.h.clock.Wall(); err != nil {
 				return // nothing is published where the clock is refused
 			}
-			h.endings.campaign(lostShard{shard: p.Shard, run: run, dead: other}, bootstrapTerm)
+			e.campaign(lostShard{shard: p.Shard, run: run, dead: other}, bootstrapTerm)
 		}
 	})
 }

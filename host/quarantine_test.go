@@ -228,7 +228,7 @@ func TestDisputedSideBehindTheLogCatchesUp(t *testing.T) {
 }
 
 func TestWitnessWaitsForQuarantinedReplica(t *testing.T) {
-	c := newCopies()
+	c := newCopies(nil)
 	c.bar(map[uint64]standings{2: {{Shard: 2, Replica: 5, Quarantined: true}}})
 	c.report(5, peer.CopyReport{Shard: 2, Replica: 5, Durable: 9, Term: 1, Applied: 9}, 1, 9)
 	have, may, _ := c.look(2, 1, 9, false)

@@ -424,7 +424,7 @@ func TestDamagedState(t *testing.T) {
 	f.ready()
 	f.serves(good)
 	f.enqueue(f.hosts[2], good)
-	eventually(t, "the replica is stopped", func() bool { return f.hosts[2].resting(bad) != nil })
+	eventually(t, "the replica is stopped", func() bool { return f.hosts[2].troubles.resting(bad) != nil })
 	_, ok := f.hosts[2].Reader(bad)
 	require.False(t, ok)
 	f.stop(2)

@@ -26,20 +26,10 @@ var (
 )
 
 // poke wakes the reconcile loop. It never blocks.
-func (h *RaftHost) poke() {
-	select {
-	case h.wake <- struct{}{}:
-	default:
-	}
-}
+func (h *RaftHost) poke() { nudge(h.wake) }
 
 // signalApplied wakes whoever follows the catalog of this host's own replica. It never blocks.
-func (h *RaftHost) signalApplied() {
-	select {
-	case h.applied <- struct{}{}:
-	default:
-	}
-}
+func (h *RaftHost) signalApplied() { nudge(h.applied) }
 
 // itemsAtOnce bounds the shards that are worked on at the same time: a shard may wait for its leader, or for the catalog, and
 // the others must not wait with it.
@@ -325,7 +315,7 @@ func (h *RaftHost) rests(p catalog.Placement) bool {
 func (h *RaftHost) admitReplica(ctx context.Context, p catalog.Placement, r catalog.Replica) error {
 	key := replicaKey{p.Shard, uint64(r.ID)}
 	rec := h.journal.get(key)
-	if err := h.resting(p.Shard); err != nil {
+	if err := h.troubles.resting(p.Shard); err != nil {
 		return err
 	}
 	switch {
@@ -448,7 +438,7 @@ func (h *RaftHost) removeHere(ctx context.Context, key replicaKey, birth catalog
 	if err := h.isolation.forget(key); err != nil {
 		return err
 	}
-	h.forgetTrouble(key.shard)
+	h.troubles.forget(key.shard)
 	h.log.Info("data of a replica removed", event.Is("replica-data-removed"), zap.Uint64("shard", key.shard), zap.Uint64("replica", key.replica))
 	return h.journal.record(key, stepRemoved, 0)
 }

@@ -80,7 +80,7 @@ func (h *RaftHost) startReplicaLocked(p catalog.Placement, r catalog.Replica) er
 	h.log.Info("replica started", event.Is("replica-started"), zap.Uint64("shard", p.Shard), zap.Uint64("replica", uint64(r.ID)), zap.Stringer("birth", r.Birth))
 	h.signalApplied()
 	if r.Birth == catalog.BirthInitial && !rec.begun {
-		h.leadNewborn(p, run)
+		h.endings.leadNewborn(p, run)
 	}
 	return nil
 }
@@ -209,105 +209,12 @@ func (h *RaftHost) removeData(ctx context.Context, key replicaKey, birth catalog
 	return h.states.remove(key.shard)
 }
 
-// trouble is why a replica had to be stopped.
-type trouble struct {
-	err      error
-	evidence string      // a file, if one was written
-	forGood  bool        // until the host starts again
-	until    time.Time   // else it is started again then
-	lasts    func() bool // if not nil, the replica also rests while this is true
-	handled  bool
-	damaged  bool // what is on this host's disk is at fault
-}
-
-// restartPause is how long a replica rests that was stopped because its state did not open or an install failed.
-const restartPause = 5 * time.Second
-
-// stuck is called in an engine's goroutine that waits until the replica is stopped.
-func (h *RaftHost) stuck(shard uint64, t *trouble) {
-	t.until = time.Now().Add(restartPause)
-	if id, ok := h.SelfReplica(shard); ok && t.damaged {
-		h.noteDamage(shard, id, t.err)
-	}
-	h.troubleMu.Lock()
-	h.troubles[shard] = t
-	h.troubleMu.Unlock()
-	select {
-	case h.troubleWake <- struct{}{}:
-	default:
-	}
-}
-
-// resting returns why a replica must not be started now, nil if it may.
-func (h *RaftHost) resting(shard uint64) error {
-	h.troubleMu.Lock()
-	defer h.troubleMu.Unlock()
-	if t := h.troubles[shard]; t != nil && (t.forGood || time.Now().Before(t.until) || t.lasts != nil && t.lasts()) {
-		return fmt.Errorf("the replica was stopped: %w", t.err)
-	} else if t != nil {
-		t.lasts = nil
-	}
-	return nil
-}
-
-// stopStuck stops the replicas that wait for it.
-func (h *RaftHost) stopStuck(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-h.troubleWake:
-		}
-		for shard, t := range h.newTroubles() {
-			h.stopOne(shard, t)
-		}
-	}
-}
-
-func (h *RaftHost) newTroubles() map[uint64]*trouble {
-	h.troubleMu.Lock()
-	defer h.troubleMu.Unlock()
-	found := make(map[uint64]*trouble)
-	for shard, t := range h.troubles {
-		if !t.handled {
-			t.handled = true
-			found[shard] = t
-		}
-	}
-	return found
-}
-
-// stopOne stops a stuck replica. The engine is told first, without the lock of starts: a start may be what is stuck.
-func (h *RaftHost) stopOne(shard uint64, t *trouble) {
-	fields := []zap.Field{event.Is("replica-stuck"), zap.Uint64("shard", shard), zap.Error(t.err), zap.String("evidence", t.evidence)}
-	switch {
-	case t.damaged:
-		h.log.Error("this replica's state is damaged: it is stopped until it is healed or rebuilt, or this host starts again", fields...)
-	case t.forGood:
-		h.log.Error("this replica cannot apply a committed entry: it is stopped until this host starts again, with a version that can", fields...)
-	default:
-		h.log.Error("this replica is stopped, and started again later", fields...)
-	}
-	if id, ok := h.SelfReplica(shard); ok {
-		if err := h.nodeHost.StopReplica(shard, uint64(id)); err != nil {
-			h.log.Debug("replica not stopped", zap.Uint64("shard", shard), zap.Error(err))
-		}
-	}
-	if shard == catalog.ShardID {
-		h.catalog.Release()
-	}
-	h.stopReplica(shard)
-	if t.forGood && h.cfg.OnPoisoned != nil {
-		h.cfg.OnPoisoned(shard, t.err)
-	}
-}
-
 // lastEntry is called by the log after each durable save.
 func (h *RaftHost) lastEntry(shard, replica, index, term uint64) {
 	if v, ok := h.replicas.Load(shard); ok {
 		run := v.(*running)
 		run.saved(index, term)
-		h.tellCopy(run)
+		h.copies.reportOwn(run)
 	}
 	if h.cfg.OnLastEntry != nil {
 		h.cfg.OnLastEntry(shard, queue.ReplicaID(replica), queue.Index(index), term)

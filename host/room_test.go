@@ -95,11 +95,11 @@ func TestReceivedStateWaitsForRoom(t *testing.T) {
 		l.enqueue(l.hosts[l.follower], other)
 	}
 	h := l.hosts[l.follower]
-	eventually(t, "the replica rests", func() bool { return h.resting(l.shard) != nil })
-	h.troubleMu.Lock()
-	h.troubles[l.shard].until = h.begun // the pause is over
-	h.troubleMu.Unlock()
-	require.ErrorContains(t, h.resting(l.shard), "add space")
+	eventually(t, "the replica rests", func() bool { return h.troubles.resting(l.shard) != nil })
+	h.troubles.mu.Lock()
+	h.troubles.stopped[l.shard].until = h.begun // the pause is over
+	h.troubles.mu.Unlock()
+	require.ErrorContains(t, h.troubles.resting(l.shard), "add space")
 	disks.small.Store(0)
 	l.awaitCaughtUp()
 }

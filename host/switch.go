@@ -237,7 +237,7 @@ func (w *switcher) commit() error {
 func (w *switcher) start() error {
 	for began := time.Now(); ; pause(w.h.ctx, 5*time.Millisecond) {
 		p, r, err := w.replica()
-		if err != nil || w.h.resting(w.key.shard) != nil {
+		if err != nil || w.h.troubles.resting(w.key.shard) != nil {
 			return err
 		}
 		if err := w.h.startReplicaLocked(p, r); !errors.Is(err, errBusyReplica) || time.Since(began) > time.Second {

@@ -370,10 +370,10 @@ func TestSwitchBesideTheHostsOtherWork(t *testing.T) {
 
 	// A trouble has stopped the replica for good.
 	s = f.fetch(shard, true)
-	h.stuck(shard, &trouble{err: queue.ErrDamaged, forGood: true})
+	h.troubles.stuck(shard, &trouble{err: queue.ErrDamaged, forGood: true})
 	eventually(t, "the replica is stopped", func() bool { _, runs := h.SelfReplica(shard); return !runs })
 	f.spoil(shard)
-	s.placed = func() { h.forgetTrouble(shard) }
+	s.placed = func() { h.troubles.forget(shard) }
 	require.NoError(t, f.try(s))
 	f.awaitEqual(shard, 2)
 

@@ -33,8 +33,8 @@ type transports struct{ h *RaftHost }
 func (t *transports) Create(nhc config.NodeHostConfig, requests raftio.MessageHandler, chunks raftio.ChunkHandler) raftio.ITransport {
 	t.h.endings.connect(requests, nhc.GetDeploymentID())
 	gate := &gatekeeper{fleet: t.h.fleetName, deployment: nhc.GetDeploymentID(), log: t.h.log}
-	requests = gate.messages(t.h.readMarks(t.h.paceMessages(requests)))
-	chunks = gate.chunks(t.h.inbound.chunks(t.h.noteInstalls(chunks)))
+	requests = gate.messages(t.h.copies.readMarks(t.h.paceMessages(requests)))
+	chunks = gate.chunks(t.h.inbound.chunks(t.h.copies.noteInstalls(chunks)))
 	var under raftio.ITransport
 	if t.h.cfg.TLS == nil {
 		under = raftnet.NewPlain(nhc.GetListenAddress(), t.h.log, requests, chunks)
@@ -45,7 +45,7 @@ func (t *transports) Create(nhc config.NodeHostConfig, requests raftio.MessageHa
 		under = t.h.cfg.Faults.Raft(t.h.cfg.HostID, under, t.h.book.hostAt)
 	}
 	under = &signingTransport{under, t.h.fleetName}
-	under = &markingTransport{under, t.h}
+	under = &markingTransport{under, t.h.copies}
 	under = &reconnecting{ITransport: under, ctx: t.h.ctx, process: t.h.processAt}
 	under = t.h.sender.Transport(under)
 	under = &stateTransport{under, t.h.outbound}
@@ -203,7 +203,7 @@ func (c *holdingConn) release(ctx context.Context, shard uint64) {
 		}
 		first := queued[0]
 		c.mu.Unlock()
-		c.h.awaitCopies(ctx, shard, first.Term, lastOf(&first), true)
+		c.h.copies.await(ctx, shard, first.Term, lastOf(&first), true)
 		c.pause(ctx, &first)
 		err := ctx.Err() // at the end of the host nothing is let go that still had to wait
 		if err == nil {

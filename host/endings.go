@@ -47,7 +47,8 @@ const (
 	hastenAtOnce = 32
 )
 
-// endings looks after hosts whose connections have ended.
+// endings looks after hosts whose connections have ended, and begins the elections that need not wait for a timeout:
+// those of the shards that such a host led, and the first one of a new shard (newborn.go).
 type endings struct {
 	h    *RaftHost
 	news chan uint64 // hosts whose last connection has ended
