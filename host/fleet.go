@@ -545,8 +545,8 @@ func (h *RaftHost) ProposeCatalog(ctx context.Context, c catalog.Command) (catal
 			h.AwaitCatalog(ctx, r.Version) //nolint:errcheck // the command was answered, which is what counts
 			return r, nil
 		}
-		var e *code.Error
-		if !errors.As(err, &e) {
+		e := code.Of(err)
+		if e == nil {
 			e = &code.Error{Code: code.Internal, Effect: code.EffectMaybe, Cause: err}
 		}
 		effect = max(effect, e.Effect)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -25,8 +24,7 @@ func (h *RaftHost) incarnation() uint64 {
 
 // refusedForGood says whether the catalog's answer to a host stays the same.
 func refusedForGood(err error) bool {
-	var e *code.Error
-	return errors.As(err, &e) && slices.Contains([]code.Code{code.HostRefused, code.AuthFailed, code.NotAuthenticated}, e.Code)
+	return code.Is(err, code.HostRefused, code.AuthFailed, code.NotAuthenticated)
 }
 
 // CreateJoinToken makes a token with which one host can join the fleet, once, within ttl. The fleet keeps only its hash.
@@ -134,8 +132,8 @@ func (h *RaftHost) join(ctx context.Context, tokenID uint64, hash [sha256.Size]b
 			if err == nil {
 				return r.Host, r.Err()
 			}
-			var e *code.Error
-			if !errors.As(err, &e) || !worthRepeating(e) {
+			e := code.Of(err)
+			if e == nil || !worthRepeating(e) {
 				return catalog.Host{}, err
 			}
 			if e.Code != code.NotReplica { // that is no news

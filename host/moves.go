@@ -315,8 +315,7 @@ func (h *RaftHost) planMoves(ctx context.Context) error {
 			err = r.Err()
 		}
 		// A refusal means that the catalog has changed since: the next round looks at it.
-		var refused *code.Error
-		if errors.As(err, &refused) && refused.Effect == code.EffectNone && !passes(err) {
+		if refused := code.Of(err); refused != nil && refused.Effect == code.EffectNone && !passes(err) {
 			h.log.Debug("the catalog did not take a plan", zap.Error(err))
 			return
 		}

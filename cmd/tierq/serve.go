@@ -70,8 +70,7 @@ func configError(err error) error {
 
 // hostError keeps a host's own refusals (a directory in use, another host's data) one line with the code's remedy.
 func hostError(err error) error {
-	var e *code.Error
-	if err == nil || errors.Is(err, context.Canceled) || errors.As(err, &e) {
+	if err == nil || errors.Is(err, context.Canceled) || code.Of(err) != nil {
 		return err
 	}
 	return fmt.Errorf("the host cannot run: %w", err)

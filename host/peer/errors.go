@@ -17,8 +17,8 @@ func ToConnect(err error) error {
 	if err == nil {
 		return nil
 	}
-	var e *code.Error
-	if !errors.As(err, &e) {
+	e := code.Of(err)
+	if e == nil {
 		e = &code.Error{Code: code.Internal, Effect: code.EffectMaybe}
 	}
 	out := connect.NewError(connectCode(e), errors.New(e.Error()))
@@ -50,8 +50,7 @@ func FromConnect(err error) error {
 	if err == nil {
 		return nil
 	}
-	var own *code.Error
-	if errors.As(err, &own) {
+	if own := code.Of(err); own != nil {
 		return own
 	}
 	if e, ok := remote(err); ok {

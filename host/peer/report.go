@@ -415,8 +415,7 @@ func (p *Peers) send(hostID uint64, r *peerv1.ReportRequest, shards []ShardRepor
 
 // unheard is why a report got no answer. It had no effect that anybody waits for, so that none came in time is not an unknown outcome.
 func unheard(err error) error {
-	var e *code.Error
-	if errors.As(FromConnect(err), &e) && e.Code == code.QuorumLost {
+	if code.Is(FromConnect(err), code.QuorumLost) {
 		return &code.Error{Code: code.Unavailable, Effect: code.EffectNone, Text: "the other host did not answer in time", Cause: err}
 	}
 	return FromConnect(err)

@@ -200,8 +200,7 @@ func (j *job) measure(key, value []byte) error {
 
 func (j *job) exists(ctx context.Context) (bool, error) {
 	_, err := j.to.LocateQueue(ctx, j.id.Name)
-	var e *code.Error
-	if errors.As(err, &e) && e.Code == code.UnknownQueue {
+	if code.Is(err, code.UnknownQueue) {
 		return false, nil
 	}
 	return err == nil, err

@@ -2,7 +2,6 @@ package outbox
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -225,19 +224,8 @@ func (w *worker) fit(target uint64) int {
 
 // aboutMessages says whether fewer messages might be taken where many were refused.
 func aboutMessages(err error) bool {
-	switch codeOf(err) {
-	case code.QueueFull, code.TooLarge, code.BatchTooLarge, code.InvalidArgument, code.SeqExpired, code.Backpressure:
-		return true
-	}
-	return false
-}
-
-func codeOf(err error) code.Code {
-	var e *code.Error
-	if errors.As(err, &e) {
-		return e.Code
-	}
-	return code.Internal
+	return code.Is(err, code.QueueFull, code.TooLarge, code.BatchTooLarge, code.InvalidArgument, code.SeqExpired,
+		code.Backpressure)
 }
 
 // attempt publishes letters, all or none. Each has been stored as exporting to this target.

@@ -214,8 +214,7 @@ func (t *tries) redirected(l *link, e *code.Error) bool {
 // outOfTime is the error of a call whose context ended: the last refusal if there is one, since it says why.
 func (t *tries) outOfTime(ctx context.Context) error {
 	cause := context.Cause(ctx)
-	var closed *code.Error
-	if errors.As(cause, &closed) {
+	if closed := code.Of(cause); closed != nil {
 		return sticky(closed, t.maybe)
 	}
 	if t.maybe {

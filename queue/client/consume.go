@@ -178,10 +178,10 @@ func (l *consumer) partitions(ctx context.Context) (uint32, error) {
 			return n, nil
 		case ctx.Err() != nil:
 			return 0, nil
-		case !worthWaiting(codeOf(err)):
+		case !worthWaiting(callError(err)):
 			return 0, err
 		}
-		if l.c.sleep(ctx, l.c.retryPause(refused, codeOf(err))) != nil {
+		if l.c.sleep(ctx, l.c.retryPause(refused, callError(err))) != nil {
 			return 0, nil
 		}
 	}

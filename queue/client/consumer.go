@@ -203,7 +203,7 @@ func settle[Req any](ctx context.Context, c *Client, to route, receipts []string
 	h := how{to: to, mutates: true, idempotent: s.repeats(), failed: func(e *code.Error) { maybe = maybe || e.Effect == code.EffectMaybe }}
 	res, err := call(ctx, c, h, f, req)
 	if err != nil {
-		return settleAll(receipts, codeOf(err)), err
+		return settleAll(receipts, callError(err)), err
 	}
 	return settledOf(receipts, res.Results, maybe)
 }
@@ -272,7 +272,7 @@ func (c *Client) receiveAround(ctx context.Context, queue, group string, o Recei
 			res, err := c.receive(try, homeIn(queue, p, group), nil, one)
 			cancel()
 			switch {
-			case err != nil && !passes(codeOf(err)):
+			case err != nil && !passes(callError(err)):
 				return nil, err
 			case err != nil:
 				failed = err
@@ -289,7 +289,7 @@ func (c *Client) receiveAround(ctx context.Context, queue, group string, o Recei
 		case time.Since(began) < wait && ctx.Err() == nil && answered:
 		case time.Since(began) < wait && ctx.Err() == nil:
 			// Some refusals come at once, such as that too many wait already.
-			if c.sleep(ctx, min(c.retryPause(round, codeOf(failed)), wait-time.Since(began))) != nil {
+			if c.sleep(ctx, min(c.retryPause(round, callError(failed)), wait-time.Since(began))) != nil {
 				return nil, failed
 			}
 		case answered:

@@ -16,8 +16,7 @@ import (
 // failed. sent says that bytes of the request may have left this process; mutates that the call changes something, so
 // that a lost answer is an unknown outcome.
 func asError(err error, addr string, sent, mutates bool) (e *code.Error, answered bool) {
-	var known *code.Error
-	if errors.As(err, &known) {
+	if known := code.Of(err); known != nil {
 		return known, true
 	}
 	var ce *connect.Error

@@ -84,7 +84,7 @@ func (n *lane) serve(ctx context.Context) error {
 		if err == nil {
 			continue
 		}
-		e := codeOf(err)
+		e := callError(err)
 		if !worthWaiting(e) {
 			return err
 		}

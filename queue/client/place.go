@@ -27,7 +27,7 @@ func (c *Client) locate(ctx context.Context, queue string) (located, error) {
 	h.from = &from
 	res, err := call(ctx, c, h, locateQueue, &tierqv1.LocateQueueRequest{Name: queue})
 	if err != nil {
-		if codeOf(err).Code == code.Malformed {
+		if callError(err).Code == code.Malformed {
 			return located{partitions: 1}, nil // a host that does not know the call knows no partitions either
 		}
 		return located{}, err
@@ -260,7 +260,7 @@ func (l *placer) asked(at located, err error) bool {
 		l.asking = false
 		return true
 	}
-	e := codeOf(err)
+	e := callError(err)
 	again := worthWaiting(e) && !l.c.opts.FailFast && l.c.base.Err() == nil
 	for _, w := range list {
 		if again && time.Now().Before(w.p.deadline) {

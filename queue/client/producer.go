@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -291,10 +290,9 @@ func firstError(rs []Published) error {
 	return nil
 }
 
-// codeOf reads the error of a call, which is always a *code.Error.
-func codeOf(err error) *code.Error {
-	var e *code.Error
-	if errors.As(err, &e) {
+// callError reads the error of a call, which is always a *code.Error.
+func callError(err error) *code.Error {
+	if e := code.Of(err); e != nil {
 		return e
 	}
 	return &code.Error{Code: code.Internal, Effect: code.EffectMaybe, Text: err.Error(), Cause: err}

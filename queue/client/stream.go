@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -514,7 +513,7 @@ func (s *stream) settle(b *batch, sent []*item, res *tierqv1.PublishResponse, er
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil {
-		pause = s.refusedLocked(b, sent, codeOf(err))
+		pause = s.refusedLocked(b, sent, callError(err))
 	} else {
 		pause = s.answeredLocked(b, sent, res)
 	}
@@ -568,8 +567,7 @@ func (s *stream) refusedLocked(b *batch, sent []*item, e *code.Error) time.Durat
 // isGap reports whether the last try was refused for a gap. An earlier one that may have been applied, which tryFailed has
 // noted, does not make the gap go away: had it been, its repeat would have been answered as one.
 func isGap(e *code.Error) bool {
-	var last *code.Error
-	return e.Code == code.SeqGap || (errors.As(e.Cause, &last) && last.Code == code.SeqGap)
+	return e.Code == code.SeqGap || code.Is(e.Cause, code.SeqGap)
 }
 
 // blamesOne reports whether one message of a request can be what the whole was refused for.

@@ -246,7 +246,7 @@ func (g *group) finish(ctx context.Context, c *call) []ItemResult {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if c.left > 0 {
-		untried := plain(codeOf(g.failure, code.DeadlineExceeded))
+		untried := plain(codeOr(g.failure, code.DeadlineExceeded))
 		unknown := ItemResult{Code: code.QuorumLost, Effect: code.EffectMaybe}
 		if g.led == nil {
 			c.abandon(unknown)
@@ -317,7 +317,7 @@ func (g *group) beginDead(ctx context.Context, addresses []queue.Address, n int,
 	}
 	if redrive && g.led.doubtful {
 		if err := g.handOver(ctx, g.k.o.Self); err != nil { // whatever became of it, nothing was redriven
-			return nil, nil, &code.Error{Code: codeOf(err, code.Unavailable), Effect: code.EffectNone, Cause: err}
+			return nil, nil, &code.Error{Code: codeOr(err, code.Unavailable), Effect: code.EffectNone, Cause: err}
 		}
 		return g.beginDead(ctx, addresses, n, redrive)
 	}

@@ -429,9 +429,9 @@ func effectOf(err error) code.Effect {
 	return code.EffectMaybe
 }
 
-// codeOf is an error's registry code, or another one.
-func codeOf(err error, or code.Code) code.Code {
-	if e := new(code.Error); errors.As(err, &e) && e.Code != 0 {
+// codeOr is an error's registry code, or another one.
+func codeOr(err error, or code.Code) code.Code {
+	if e := code.Of(err); e != nil && e.Code != 0 {
 		return e.Code
 	}
 	return or

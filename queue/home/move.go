@@ -128,7 +128,7 @@ func (g *group) carryHome(ctx context.Context, cmd *queue.Home) (queue.Result, e
 		if unknown {
 			return res, code.Maybe(code.QuorumLost, err, "the move of the group may still happen: ask for its home")
 		}
-		return res, &code.Error{Code: codeOf(err, code.Unavailable), Effect: code.EffectNone, Cause: err}
+		return res, &code.Error{Code: codeOr(err, code.Unavailable), Effect: code.EffectNone, Cause: err}
 	}
 }
 

@@ -437,7 +437,7 @@ func (m *mover) follow(at int, ds []Delivery, do func(*Keeper, []string) ([]Item
 	for len(ds) > 0 {
 		items, err := do(m.keepers[at], receipts(ds...))
 		if err != nil {
-			if codeOf(err, 0) != code.NotOwner {
+			if codeOr(err, 0) != code.NotOwner {
 				m.t.Errorf("settle: %v", err)
 				return at
 			}

@@ -248,7 +248,7 @@ func (g *group) gateReason() error {
 		return nil
 	}
 	return &code.Error{
-		Code: codeOf(err, code.ReadOnlyDegraded), Effect: code.EffectNone, Cause: err,
+		Code: codeOr(err, code.ReadOnlyDegraded), Effect: code.EffectNone, Cause: err,
 		Text: "the home of group " + g.info.Name + " cannot reach a quorum: deliveries are paused until it can",
 	}
 }

@@ -47,7 +47,7 @@ func extendLater(k *Keeper, receipt string, d time.Duration) <-chan code.Code {
 	go func() {
 		items, err := k.Extend(within(time.Minute), "g", []ExtendItem{{Receipt: receipt, Lease: d}})
 		if err != nil {
-			ch <- codeOf(err, code.Internal)
+			ch <- codeOr(err, code.Internal)
 			return
 		}
 		ch <- items[0].Code

@@ -104,8 +104,7 @@ func (v *view) PublishStream(ctx context.Context, stream *connect.BidiStream[tie
 }
 
 func detailOf(err error) *tierqv1.ErrorDetail {
-	var e *code.Error
-	if errors.As(err, &e) {
+	if e := code.Of(err); e != nil {
 		err = Refusal(e)
 	}
 	var ce *connect.Error
