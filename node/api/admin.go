@@ -1,19 +1,15 @@
 package api
 
 import (
-	"cmp"
 	"context"
-	"fmt"
-	"math"
-	"slices"
 	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
-	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -182,19 +178,6 @@ const (
 // adminService implements tierq.v1.AdminService.
 type adminService struct{ *Server }
 
-func (s adminService) client(host uint64) tierqv1connect.AdminServiceClient {
-	httpClient, base := s.forward(host)
-	return tierqv1connect.NewAdminServiceClient(httpClient, base, connect.WithGRPC())
-}
-
-// over forwards a call that another host must answer.
-func over[Req, Resp any](ctx context.Context, s adminService, err error, m *Req,
-	call func(tierqv1connect.AdminServiceClient, context.Context, *connect.Request[Req]) (*connect.Response[Resp], error)) (*connect.Response[Resp], error) {
-	return elsewhere(ctx, s.Server, err, m, func(ctx context.Context, host uint64, r *connect.Request[Req]) (*connect.Response[Resp], error) {
-		return call(s.client(host), ctx, r)
-	})
-}
-
 func (s adminService) PurgeQueue(ctx context.Context, req *connect.Request[tierqv1.PurgeQueueRequest]) (*connect.Response[tierqv1.PurgeQueueResponse], error) {
 	m := req.Msg
 	to, err := addressOf("to_address", m.GetToAddress())
@@ -204,31 +187,26 @@ func (s adminService) PurgeQueue(ctx context.Context, req *connect.Request[tierq
 	case (to == 0) != m.GetAll():
 		return nil, code.New(code.InvalidArgument, "to_address, all: give exactly one of them")
 	}
-	r, err := s.backend.PurgeQueue(ctx, PurgeQueue{Queue: m.GetQueue(), Partition: m.Partition, To: to, All: m.GetAll(), OperationID: m.GetOperationId()})
-	if n, ok := several(err); ok {
-		return s.purgeAll(ctx, m, n)
-	}
-	if err != nil {
-		return over(ctx, s, err, m, tierqv1connect.AdminServiceClient.PurgeQueue)
-	}
-	return connect.NewResponse(&tierqv1.PurgeQueueResponse{Purged: r.Purged, PurgedTo: uint64(r.To), Repeated: r.Repeated}), nil
+	return route.All(ctx, s.router, m, s.purgeAll, func() (*tierqv1.PurgeQueueResponse, error) {
+		r, err := s.backend.PurgeQueue(ctx, PurgeQueue{Queue: m.GetQueue(), Partition: m.Partition, To: to, All: m.GetAll(), OperationID: m.GetOperationId()})
+		return &tierqv1.PurgeQueueResponse{Purged: r.Purged, PurgedTo: uint64(r.To), Repeated: r.Repeated}, err
+	})
 }
 
 // purgeAll purges every partition. Each remembers the operation for itself.
-func (s adminService) purgeAll(ctx context.Context, m *tierqv1.PurgeQueueRequest, n int) (*connect.Response[tierqv1.PurgeQueueResponse], error) {
+func (s adminService) purgeAll(ctx context.Context, m *tierqv1.PurgeQueueRequest,
+	n int) (*tierqv1.PurgeQueueResponse, error) {
 	if !m.GetAll() {
 		return nil, code.New(code.InvalidArgument, "partition: to_address is of one partition, the queue has %d: name it", n)
 	}
-	parts, err := forEach(ctx, m, n, s.PurgeQueue)
-	if err != nil {
-		return nil, err
-	}
-	out := &tierqv1.PurgeQueueResponse{Repeated: true}
-	for _, p := range parts {
-		out.Purged += p.GetPurged()
-		out.Repeated = out.Repeated && p.GetRepeated()
-	}
-	return connect.NewResponse(out), nil
+	return route.Each(s.PurgeQueue, func(parts []*tierqv1.PurgeQueueResponse) *tierqv1.PurgeQueueResponse {
+		out := &tierqv1.PurgeQueueResponse{Repeated: true}
+		for _, p := range parts {
+			out.Purged += p.GetPurged()
+			out.Repeated = out.Repeated && p.GetRepeated()
+		}
+		return out
+	})(ctx, m, n)
 }
 
 func (s adminService) ConfigureQueue(ctx context.Context, req *connect.Request[tierqv1.ConfigureQueueRequest]) (*connect.Response[tierqv1.ConfigureQueueResponse], error) {
@@ -238,27 +216,24 @@ func (s adminService) ConfigureQueue(ctx context.Context, req *connect.Request[t
 	}
 	o := queueOptions(m.GetOptions())
 	o.Version = m.GetOptions().GetVersion()
-	info, err := s.backend.ConfigureQueue(ctx, m.GetQueue(), o)
-	if err != nil {
-		return over(ctx, s, err, m, tierqv1connect.AdminServiceClient.ConfigureQueue)
-	}
-	return connect.NewResponse(&tierqv1.ConfigureQueueResponse{Queue: protoQueue(info)}), nil
+	return route.One(ctx, s.router, m, func() (*tierqv1.ConfigureQueueResponse, error) {
+		info, err := s.backend.ConfigureQueue(ctx, m.GetQueue(), o)
+		return &tierqv1.ConfigureQueueResponse{Queue: protoQueue(info)}, err
+	})
 }
 
 func (s adminService) PauseQueue(ctx context.Context, req *connect.Request[tierqv1.PauseQueueRequest]) (*connect.Response[tierqv1.PauseQueueResponse], error) {
-	info, err := s.backend.PauseQueue(ctx, req.Msg.GetQueue(), true)
-	if err != nil {
-		return over(ctx, s, err, req.Msg, tierqv1connect.AdminServiceClient.PauseQueue)
-	}
-	return connect.NewResponse(&tierqv1.PauseQueueResponse{Queue: protoQueue(info)}), nil
+	return route.One(ctx, s.router, req.Msg, func() (*tierqv1.PauseQueueResponse, error) {
+		info, err := s.backend.PauseQueue(ctx, req.Msg.GetQueue(), true)
+		return &tierqv1.PauseQueueResponse{Queue: protoQueue(info)}, err
+	})
 }
 
 func (s adminService) ResumeQueue(ctx context.Context, req *connect.Request[tierqv1.ResumeQueueRequest]) (*connect.Response[tierqv1.ResumeQueueResponse], error) {
-	info, err := s.backend.PauseQueue(ctx, req.Msg.GetQueue(), false)
-	if err != nil {
-		return over(ctx, s, err, req.Msg, tierqv1connect.AdminServiceClient.ResumeQueue)
-	}
-	return connect.NewResponse(&tierqv1.ResumeQueueResponse{Queue: protoQueue(info)}), nil
+	return route.One(ctx, s.router, req.Msg, func() (*tierqv1.ResumeQueueResponse, error) {
+		info, err := s.backend.PauseQueue(ctx, req.Msg.GetQueue(), false)
+		return &tierqv1.ResumeQueueResponse{Queue: protoQueue(info)}, err
+	})
 }
 
 func (s adminService) ConfigureGroup(ctx context.Context, req *connect.Request[tierqv1.ConfigureGroupRequest]) (*connect.Response[tierqv1.ConfigureGroupResponse], error) {
@@ -269,91 +244,50 @@ func (s adminService) ConfigureGroup(ctx context.Context, req *connect.Request[t
 	if m.Partition == nil {
 		return s.configureEverywhere(ctx, m)
 	}
-	g, err := s.backend.ConfigureGroup(ctx, m.GetQueue(), m.Partition, groupName(m.GetName()), groupConfig(m.GetConfig()), m.GetExpectedVersion())
-	if err != nil {
-		return over(ctx, s, err, m, tierqv1connect.AdminServiceClient.ConfigureGroup)
-	}
-	return connect.NewResponse(&tierqv1.ConfigureGroupResponse{Group: protoGroup(g)}), nil
+	return route.One(ctx, s.router, m, func() (*tierqv1.ConfigureGroupResponse, error) {
+		g, err := s.backend.ConfigureGroup(ctx, m.GetQueue(), m.Partition, groupName(m.GetName()), groupConfig(m.GetConfig()), m.GetExpectedVersion())
+		return &tierqv1.ConfigureGroupResponse{Group: protoGroup(g)}, err
+	})
 }
 
 func (s adminService) PauseGroup(ctx context.Context, req *connect.Request[tierqv1.PauseGroupRequest]) (*connect.Response[tierqv1.PauseGroupResponse], error) {
 	if req.Msg.Partition == nil {
-		g, err := groupEverywhere(ctx, s.Server, req.Msg.GetQueue(), req.Msg, s.PauseGroup, (*tierqv1.PauseGroupResponse).GetGroup)
-		if err != nil {
-			return nil, err
-		}
-		return connect.NewResponse(&tierqv1.PauseGroupResponse{Group: g}), nil
+		return route.EachEverywhere(ctx, s.router, req.Msg.GetQueue(), req.Msg, s.PauseGroup, route.MergeGroup)
 	}
-	g, err := s.backend.PauseGroup(ctx, req.Msg.GetQueue(), req.Msg.Partition, groupName(req.Msg.GetName()), true)
-	if err != nil {
-		return over(ctx, s, err, req.Msg, tierqv1connect.AdminServiceClient.PauseGroup)
-	}
-	return connect.NewResponse(&tierqv1.PauseGroupResponse{Group: protoGroup(g)}), nil
+	return route.One(ctx, s.router, req.Msg, func() (*tierqv1.PauseGroupResponse, error) {
+		g, err := s.backend.PauseGroup(ctx, req.Msg.GetQueue(), req.Msg.Partition, groupName(req.Msg.GetName()), true)
+		return &tierqv1.PauseGroupResponse{Group: protoGroup(g)}, err
+	})
 }
 
 func (s adminService) ResumeGroup(ctx context.Context, req *connect.Request[tierqv1.ResumeGroupRequest]) (*connect.Response[tierqv1.ResumeGroupResponse], error) {
 	if req.Msg.Partition == nil {
-		g, err := groupEverywhere(ctx, s.Server, req.Msg.GetQueue(), req.Msg, s.ResumeGroup, (*tierqv1.ResumeGroupResponse).GetGroup)
-		if err != nil {
-			return nil, err
-		}
-		return connect.NewResponse(&tierqv1.ResumeGroupResponse{Group: g}), nil
+		return route.EachEverywhere(ctx, s.router, req.Msg.GetQueue(), req.Msg, s.ResumeGroup, route.MergeGroup)
 	}
-	g, err := s.backend.PauseGroup(ctx, req.Msg.GetQueue(), req.Msg.Partition, groupName(req.Msg.GetName()), false)
-	if err != nil {
-		return over(ctx, s, err, req.Msg, tierqv1connect.AdminServiceClient.ResumeGroup)
-	}
-	return connect.NewResponse(&tierqv1.ResumeGroupResponse{Group: protoGroup(g)}), nil
+	return route.One(ctx, s.router, req.Msg, func() (*tierqv1.ResumeGroupResponse, error) {
+		g, err := s.backend.PauseGroup(ctx, req.Msg.GetQueue(), req.Msg.Partition, groupName(req.Msg.GetName()), false)
+		return &tierqv1.ResumeGroupResponse{Group: protoGroup(g)}, err
+	})
 }
 
 func (s adminService) ListConsumers(ctx context.Context, req *connect.Request[tierqv1.ListConsumersRequest]) (*connect.Response[tierqv1.ListConsumersResponse], error) {
-	c, err := s.backend.Consumers(ctx, req.Msg.GetQueue(), req.Msg.Partition, groupName(req.Msg.GetGroup()), req.Msg.GetWithMessages())
-	if n, ok := several(err); ok {
-		parts, err := forEach(ctx, req.Msg, n, s.ListConsumers)
-		if err != nil {
-			return nil, err
+	each := route.Each(s.ListConsumers, route.MergeConsumers)
+	return route.All(ctx, s.router, req.Msg, each, func() (*tierqv1.ListConsumersResponse, error) {
+		c, err := s.backend.Consumers(ctx, req.Msg.GetQueue(), req.Msg.Partition, groupName(req.Msg.GetGroup()), req.Msg.GetWithMessages())
+		out := &tierqv1.ListConsumersResponse{
+			InFlight: uint64(c.InFlight), MaxInFlight: uint64(c.Max), WaitingReceives: uint64(c.Waiting), HomeHost: c.HomeHost, HomeApi: c.HomeAPI, Epoch: uint64(c.Epoch),
 		}
-		return connect.NewResponse(mergeConsumers(parts)), nil
-	}
-	if err != nil {
-		return over(ctx, s, err, req.Msg, tierqv1connect.AdminServiceClient.ListConsumers)
-	}
-	out := &tierqv1.ListConsumersResponse{
-		InFlight: uint64(c.InFlight), MaxInFlight: uint64(c.Max), WaitingReceives: uint64(c.Waiting), HomeHost: c.HomeHost, HomeApi: c.HomeAPI, Epoch: uint64(c.Epoch),
-	}
-	for _, x := range c.Consumers {
-		p := &tierqv1.Consumer{Name: x.Name, InFlight: uint64(x.InFlight), Active: x.Active}
-		for _, h := range x.Held {
-			p.Messages = append(p.Messages, &tierqv1.HeldMessage{
-				Address: uint64(h.Address), Attempt: h.Attempt, Partition: req.Msg.GetPartition(), HeldMs: uint64(h.For.Milliseconds()), LeftMs: uint64(h.Left.Milliseconds()),
-			})
-		}
-		out.Consumers = append(out.Consumers, p)
-	}
-	return connect.NewResponse(out), nil
-}
-
-// mergeConsumers puts together what the homes of all partitions know of a group's consumers.
-func mergeConsumers(parts []*tierqv1.ListConsumersResponse) *tierqv1.ListConsumersResponse {
-	out := &tierqv1.ListConsumersResponse{HomeHost: parts[0].GetHomeHost(), HomeApi: parts[0].GetHomeApi(), Epoch: parts[0].GetEpoch()}
-	byName := map[string]*tierqv1.Consumer{}
-	for _, p := range parts {
-		out.InFlight += p.GetInFlight()
-		out.MaxInFlight += p.GetMaxInFlight()
-		out.WaitingReceives += p.GetWaitingReceives()
-		for _, c := range p.GetConsumers() {
-			sum := byName[c.GetName()]
-			if sum == nil {
-				sum = &tierqv1.Consumer{Name: c.GetName()}
-				byName[c.GetName()] = sum
-				out.Consumers = append(out.Consumers, sum)
+		for _, x := range c.Consumers {
+			p := &tierqv1.Consumer{Name: x.Name, InFlight: uint64(x.InFlight), Active: x.Active}
+			for _, h := range x.Held {
+				p.Messages = append(p.Messages, &tierqv1.HeldMessage{
+					Address: uint64(h.Address), Attempt: h.Attempt, Partition: req.Msg.GetPartition(), HeldMs: uint64(h.For.Milliseconds()), LeftMs: uint64(h.Left.Milliseconds()),
+				})
 			}
-			sum.InFlight += c.GetInFlight()
-			sum.Active = sum.Active || c.GetActive()
-			sum.Messages = append(sum.Messages, c.GetMessages()...)
+			out.Consumers = append(out.Consumers, p)
 		}
-	}
-	return out
+		return out, err
+	})
 }
 
 func (s adminService) ExplainGroup(ctx context.Context, req *connect.Request[tierqv1.ExplainGroupRequest]) (*connect.Response[tierqv1.ExplainGroupResponse], error) {
@@ -367,59 +301,29 @@ func (s adminService) ExplainGroup(ctx context.Context, req *connect.Request[tie
 	case len(m.GetKey()) > queue.MaxKeyBytes:
 		return nil, code.New(code.InvalidArgument, "key: %d bytes, at most %d are allowed", len(m.GetKey()), queue.MaxKeyBytes)
 	}
-	e, err := s.backend.Explain(ctx, Explain{Queue: m.GetQueue(), Partition: m.Partition, Group: groupName(m.GetGroup()), Address: a, Key: m.GetKey()})
-	if n, ok := several(err); ok && a == 0 {
-		return s.explainAll(ctx, m, n)
-	}
-	if err != nil {
-		return over(ctx, s, err, m, tierqv1connect.AdminServiceClient.ExplainGroup)
-	}
-	return connect.NewResponse(&tierqv1.ExplainGroupResponse{
-		Verdict: e.Verdict, Text: e.Text, Address: uint64(e.Address), Attempts: e.Attempts, Reason: e.Reason, NotBeforeUnixMs: uint64(e.NotBefore),
-		LeaseDeadlineUnixMs: uint64(e.Deadline), LeaseConsumer: e.Consumer, BlockedBy: uint64(e.BlockedBy), Key: e.Key, Behind: uint64(e.Behind),
-		HomeHost: e.HomeHost, Epoch: uint64(e.Group.Epoch), HomeState: e.HomeState, Ready: uint64(e.Ready), InFlight: uint64(e.InFlight),
-		MaxInFlight: uint64(e.Group.Config.MaxInFlight), Retrying: uint64(e.Retrying), BlockedKeys: uint64(e.BlockedKeys), BlockedMessages: uint64(e.Blocked),
-		Unresolved: uint64(e.Unresolved), WaitingReceives: uint64(e.Waiting), Unfinished: e.Group.Counters.Unfinished, Dead: e.Group.Counters.Dead,
-		Partition: m.GetPartition(),
-	}), nil
+	return route.All(ctx, s.router, m, s.explainAll, func() (*tierqv1.ExplainGroupResponse, error) {
+		e, err := s.backend.Explain(ctx, Explain{Queue: m.GetQueue(), Partition: m.Partition, Group: groupName(m.GetGroup()), Address: a, Key: m.GetKey()})
+		return &tierqv1.ExplainGroupResponse{
+			Verdict: e.Verdict, Text: e.Text, Address: uint64(e.Address), Attempts: e.Attempts, Reason: e.Reason, NotBeforeUnixMs: uint64(e.NotBefore),
+			LeaseDeadlineUnixMs: uint64(e.Deadline), LeaseConsumer: e.Consumer, BlockedBy: uint64(e.BlockedBy), Key: e.Key, Behind: uint64(e.Behind),
+			HomeHost: e.HomeHost, Epoch: uint64(e.Group.Epoch), HomeState: e.HomeState, Ready: uint64(e.Ready), InFlight: uint64(e.InFlight),
+			MaxInFlight: uint64(e.Group.Config.MaxInFlight), Retrying: uint64(e.Retrying), BlockedKeys: uint64(e.BlockedKeys), BlockedMessages: uint64(e.Blocked),
+			Unresolved: uint64(e.Unresolved), WaitingReceives: uint64(e.Waiting), Unfinished: e.Group.Counters.Unfinished, Dead: e.Group.Counters.Dead,
+			Partition: m.GetPartition(),
+		}, err
+	})
 }
 
 // explainAll explains a key in its partition, and a group as a whole in all of them.
-func (s adminService) explainAll(ctx context.Context, m *tierqv1.ExplainGroupRequest, n int) (*connect.Response[tierqv1.ExplainGroupResponse], error) {
-	if len(m.GetKey()) > 0 {
-		return s.ExplainGroup(ctx, connect.NewRequest(inPartition(m, tierqv1.PartitionOfKey(m.GetKey(), uint32(n)))))
+func (s adminService) explainAll(ctx context.Context, m *tierqv1.ExplainGroupRequest,
+	n int) (*tierqv1.ExplainGroupResponse, error) {
+	switch {
+	case m.GetAddress() != 0:
+		return nil, needsPartition(m.GetQueue(), n)
+	case len(m.GetKey()) > 0:
+		return route.Call(ctx, s.ExplainGroup, route.InPartition(m, tierqv1.PartitionOfKey(m.GetKey(), uint32(n))))
 	}
-	parts, err := forEach(ctx, m, n, s.ExplainGroup)
-	if err != nil {
-		return nil, err
-	}
-	worst := parts[0]
-	for _, p := range parts {
-		if stuck(p) && !stuck(worst) || p.GetVerdict() == "ready" && worst.GetVerdict() == "idle" {
-			worst = p
-		}
-	}
-	out := proto.Clone(worst).(*tierqv1.ExplainGroupResponse)
-	out.Text = fmt.Sprintf("partition %d: %s", out.GetPartition(), out.GetText())
-	out.Ready, out.InFlight, out.Retrying, out.BlockedKeys, out.BlockedMessages, out.Unresolved, out.WaitingReceives, out.Unfinished, out.Dead = 0, 0, 0, 0, 0, 0, 0, 0, 0
-	for _, p := range parts {
-		out.Ready += p.GetReady()
-		out.InFlight += p.GetInFlight()
-		out.Retrying += p.GetRetrying()
-		out.BlockedKeys += p.GetBlockedKeys()
-		out.BlockedMessages += p.GetBlockedMessages()
-		out.Unresolved += p.GetUnresolved()
-		out.WaitingReceives += p.GetWaitingReceives()
-		out.Unfinished += p.GetUnfinished()
-		out.Dead += p.GetDead()
-	}
-	out.Partitions = parts
-	return connect.NewResponse(out), nil
-}
-
-// stuck says that something is left and that it does not come out by itself.
-func stuck(e *tierqv1.ExplainGroupResponse) bool {
-	return e.GetUnfinished() > 0 && e.GetVerdict() != "ready" && e.GetVerdict() != "idle"
+	return route.Each(s.ExplainGroup, route.MergeExplanations)(ctx, m, n)
 }
 
 func (s adminService) ListDelayed(ctx context.Context, req *connect.Request[tierqv1.ListDelayedRequest]) (*connect.Response[tierqv1.ListDelayedResponse], error) {
@@ -432,33 +336,31 @@ func (s adminService) ListDelayed(ctx context.Context, req *connect.Request[tier
 	if err != nil {
 		return nil, err
 	}
-	p, err := s.backend.ListDelayed(ctx, ListDelayed{
-		Queue: m.GetQueue(), Partition: m.Partition, Limit: limit, Bodies: m.GetWithBodies(),
-		After: queue.DelayedKey{VisibleAt: min(queue.Stamp(m.GetAfter().GetVisibleUnixMs()), queue.MaxStamp), Address: after},
+	return route.All(ctx, s.router, m, s.listDelayedOfAll, func() (*tierqv1.ListDelayedResponse, error) {
+		p, err := s.backend.ListDelayed(ctx, ListDelayed{
+			Queue: m.GetQueue(), Partition: m.Partition, Limit: limit, Bodies: m.GetWithBodies(),
+			After: queue.DelayedKey{VisibleAt: min(queue.Stamp(m.GetAfter().GetVisibleUnixMs()), queue.MaxStamp), Address: after},
+		})
+		out := &tierqv1.ListDelayedResponse{Total: p.Total}
+		for i := range p.Messages {
+			one := protoDelayed(&p.Messages[i])
+			one.Partition = m.GetPartition()
+			out.Messages = append(out.Messages, one)
+		}
+		if p.More {
+			out.Next = &tierqv1.DelayedPosition{VisibleUnixMs: uint64(p.Next.VisibleAt), Address: uint64(p.Next.Address), Partition: m.GetPartition()}
+		}
+		return out, err
 	})
-	if n, ok := several(err); ok {
-		return s.listDelayedOfAll(ctx, m, n, limit)
-	}
-	if err != nil {
-		return over(ctx, s, err, m, tierqv1connect.AdminServiceClient.ListDelayed)
-	}
-	out := &tierqv1.ListDelayedResponse{Total: p.Total}
-	for i := range p.Messages {
-		one := protoDelayed(&p.Messages[i])
-		one.Partition = m.GetPartition()
-		out.Messages = append(out.Messages, one)
-	}
-	if p.More {
-		out.Next = &tierqv1.DelayedPosition{VisibleUnixMs: uint64(p.Next.VisibleAt), Address: uint64(p.Next.Address), Partition: m.GetPartition()}
-	}
-	return connect.NewResponse(out), nil
 }
 
-// listDelayedOfAll merges a page of each partition by due time, then partition, then address.
-func (s adminService) listDelayedOfAll(ctx context.Context, m *tierqv1.ListDelayedRequest, n, limit int) (*connect.Response[tierqv1.ListDelayedResponse], error) {
-	after := m.GetAfter()
-	parts, err := forEach(ctx, m, n, func(ctx context.Context, r *connect.Request[tierqv1.ListDelayedRequest]) (*connect.Response[tierqv1.ListDelayedResponse], error) {
-		switch p := r.Msg.GetPartition(); {
+// listDelayedOfAll reads a page of each partition behind the position of the request.
+func (s adminService) listDelayedOfAll(ctx context.Context, m *tierqv1.ListDelayedRequest,
+	n int) (*tierqv1.ListDelayedResponse, error) {
+	limit, _ := pageOf(m.GetLimit()) // The handler has checked the limit.
+	return route.Each(func(ctx context.Context,
+		r *connect.Request[tierqv1.ListDelayedRequest]) (*connect.Response[tierqv1.ListDelayedResponse], error) {
+		switch p, after := r.Msg.GetPartition(), m.GetAfter(); {
 		case after == nil || p == after.GetPartition():
 		case p < after.GetPartition(): // had its turn at this time
 			r.Msg.After.Address = uint64(queue.MaxAddress)
@@ -466,42 +368,9 @@ func (s adminService) listDelayedOfAll(ctx context.Context, m *tierqv1.ListDelay
 			r.Msg.After.Address = 0
 		}
 		return s.ListDelayed(ctx, r)
-	})
-	if err != nil {
-		return nil, err
-	}
-	out, more := &tierqv1.ListDelayedResponse{}, false
-	end := &tierqv1.DelayedPosition{VisibleUnixMs: math.MaxUint64} // where the pages that are cut go on, the first one
-	for _, p := range parts {
-		out.Total += p.GetTotal()
-		out.Messages = append(out.Messages, p.GetMessages()...)
-		if next := p.GetNext(); next != nil {
-			more = true
-			if comparePositions(next, end) < 0 {
-				end = next
-			}
-		}
-	}
-	at := func(d *tierqv1.DelayedMessage) *tierqv1.DelayedPosition {
-		return &tierqv1.DelayedPosition{VisibleUnixMs: d.GetVisibleUnixMs(), Partition: d.GetPartition(), Address: d.GetAddress()}
-	}
-	slices.SortFunc(out.Messages, func(a, b *tierqv1.DelayedMessage) int { return comparePositions(at(a), at(b)) })
-	// Behind the end of a page that is cut, its partition may have more.
-	if i := slices.IndexFunc(out.Messages, func(d *tierqv1.DelayedMessage) bool { return comparePositions(at(d), end) > 0 }); i >= 0 {
-		out.Messages = out.Messages[:i]
-	}
-	if len(out.Messages) > limit {
-		out.Messages, more = out.Messages[:limit], true
-		end = at(out.Messages[limit-1])
-	}
-	if more {
-		out.Next = end
-	}
-	return connect.NewResponse(out), nil
-}
-
-func comparePositions(a, b *tierqv1.DelayedPosition) int {
-	return cmp.Or(cmp.Compare(a.GetVisibleUnixMs(), b.GetVisibleUnixMs()), cmp.Compare(a.GetPartition(), b.GetPartition()), cmp.Compare(a.GetAddress(), b.GetAddress()))
+	}, func(parts []*tierqv1.ListDelayedResponse) *tierqv1.ListDelayedResponse {
+		return route.MergeDelayed(parts, limit)
+	})(ctx, m, n)
 }
 
 func protoDelayed(m *DelayedMessage) *tierqv1.DelayedMessage {
@@ -517,13 +386,12 @@ func (s adminService) CancelDelayed(ctx context.Context, req *connect.Request[ti
 	if err != nil {
 		return nil, err
 	}
-	_, err = s.backend.ChangeDelayed(ctx, ChangeDelayed{
-		Queue: m.GetQueue(), Partition: m.Partition, Address: a, Expected: queue.Stamp(m.GetExpectedVisibleUnixMs()), Cancel: true,
+	return route.One(ctx, s.router, m, func() (*tierqv1.ChangeDelayedResponse, error) {
+		_, err := s.backend.ChangeDelayed(ctx, ChangeDelayed{
+			Queue: m.GetQueue(), Partition: m.Partition, Address: a, Expected: queue.Stamp(m.GetExpectedVisibleUnixMs()), Cancel: true,
+		})
+		return &tierqv1.ChangeDelayedResponse{Address: uint64(a)}, err
 	})
-	if err != nil {
-		return over(ctx, s, err, m, tierqv1connect.AdminServiceClient.CancelDelayed)
-	}
-	return connect.NewResponse(&tierqv1.ChangeDelayedResponse{Address: uint64(a)}), nil
 }
 
 func (s adminService) RescheduleDelayed(ctx context.Context, req *connect.Request[tierqv1.RescheduleDelayedRequest]) (*connect.Response[tierqv1.ChangeDelayedResponse], error) {
@@ -535,14 +403,13 @@ func (s adminService) RescheduleDelayed(ctx context.Context, req *connect.Reques
 	case m.GetDelayMs() == 0 || m.GetDelayMs() > maxDurationMs:
 		return nil, code.New(code.InvalidArgument, "delay_ms: %d, use 1 to %d: the message becomes due so long from now", m.GetDelayMs(), uint64(maxDurationMs))
 	}
-	at, err := s.backend.ChangeDelayed(ctx, ChangeDelayed{
-		Queue: m.GetQueue(), Partition: m.Partition, Address: a, Expected: queue.Stamp(m.GetExpectedVisibleUnixMs()),
-		Delay: time.Duration(m.GetDelayMs()) * time.Millisecond,
+	return route.One(ctx, s.router, m, func() (*tierqv1.ChangeDelayedResponse, error) {
+		at, err := s.backend.ChangeDelayed(ctx, ChangeDelayed{
+			Queue: m.GetQueue(), Partition: m.Partition, Address: a, Expected: queue.Stamp(m.GetExpectedVisibleUnixMs()),
+			Delay: time.Duration(m.GetDelayMs()) * time.Millisecond,
+		})
+		return &tierqv1.ChangeDelayedResponse{Address: uint64(a), VisibleUnixMs: uint64(at)}, err
 	})
-	if err != nil {
-		return over(ctx, s, err, m, tierqv1connect.AdminServiceClient.RescheduleDelayed)
-	}
-	return connect.NewResponse(&tierqv1.ChangeDelayedResponse{Address: uint64(a), VisibleUnixMs: uint64(at)}), nil
 }
 
 func (s adminService) Browse(ctx context.Context, req *connect.Request[tierqv1.BrowseRequest]) (*connect.Response[tierqv1.BrowseResponse], error) {
@@ -555,44 +422,40 @@ func (s adminService) Browse(ctx context.Context, req *connect.Request[tierqv1.B
 	if err != nil {
 		return nil, err
 	}
-	list, next, err := s.backend.Browse(ctx, Browse{Queue: m.GetQueue(), Partition: m.Partition, From: from, Limit: limit, MaxBytes: browseBytes})
-	if n, ok := several(err); ok {
-		return s.browseAll(ctx, m, n, limit)
-	}
-	if err != nil {
-		return over(ctx, s, err, m, tierqv1connect.AdminServiceClient.Browse)
-	}
-	out := &tierqv1.BrowseResponse{NextAddress: uint64(next)}
-	for i := range list {
-		one := protoBrowsed(&list[i], m.MaxBodyBytes)
-		one.Partition = m.GetPartition()
-		out.Messages = append(out.Messages, one)
-	}
-	return connect.NewResponse(out), nil
+	return route.All(ctx, s.router, m, s.browseAll, func() (*tierqv1.BrowseResponse, error) {
+		list, next, err := s.backend.Browse(ctx, Browse{Queue: m.GetQueue(), Partition: m.Partition, From: from, Limit: limit, MaxBytes: browseBytes})
+		out := &tierqv1.BrowseResponse{NextAddress: uint64(next)}
+		for i := range list {
+			one := protoBrowsed(&list[i], m.MaxBodyBytes)
+			one.Partition = m.GetPartition()
+			out.Messages = append(out.Messages, one)
+		}
+		return out, err
+	})
 }
 
 // browseAll goes through the partitions; bytes are bounded per partition.
-func (s adminService) browseAll(ctx context.Context, m *tierqv1.BrowseRequest, n, limit int) (*connect.Response[tierqv1.BrowseResponse], error) {
+func (s adminService) browseAll(ctx context.Context, m *tierqv1.BrowseRequest,
+	n int) (*tierqv1.BrowseResponse, error) {
+	limit, _ := pageOf(m.GetLimit()) // The handler has checked the limit.
 	out, bytes := &tierqv1.BrowseResponse{}, 0
 	var err error
-	out.NextPartition, out.NextAddress, err = walk(ctx, n, m.GetFromPartition(), m.GetFromAddress(), uint64(limit), func(p uint32, from, left uint64) (uint64, uint64, error) {
-		if bytes >= browseBytes {
-			return 0, max(from, 1), nil
-		}
-		one := inPartition(m, p)
-		one.FromAddress, one.Limit = from, uint32(left)
-		resp, err := s.Browse(ctx, connect.NewRequest(one))
-		if err != nil {
-			return 0, 0, err
-		}
-		bytes += proto.Size(resp.Msg)
-		out.Messages = append(out.Messages, resp.Msg.GetMessages()...)
-		return uint64(len(resp.Msg.GetMessages())), resp.Msg.GetNextAddress(), nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(out), nil
+	out.NextPartition, out.NextAddress, err = route.Walk(ctx, n, m.GetFromPartition(), m.GetFromAddress(),
+		uint64(limit), func(p uint32, from, left uint64) (uint64, uint64, error) {
+			if bytes >= browseBytes {
+				return 0, max(from, 1), nil
+			}
+			one := route.InPartition(m, p)
+			one.FromAddress, one.Limit = from, uint32(left)
+			resp, err := route.Call(ctx, s.Browse, one)
+			if err != nil {
+				return 0, 0, err
+			}
+			bytes += proto.Size(resp)
+			out.Messages = append(out.Messages, resp.GetMessages()...)
+			return uint64(len(resp.GetMessages())), resp.GetNextAddress(), nil
+		})
+	return out, err
 }
 
 func protoBrowsed(m *queue.StoredMessage, most *uint32) *tierqv1.BrowsedMessage {
@@ -618,15 +481,14 @@ func (s adminService) LookupPublish(ctx context.Context, req *connect.Request[ti
 		return nil, code.New(code.InvalidArgument, "seq: %d, use 1 to %d", m.GetSeq(), queue.MaxSeq)
 	}
 	seq := queue.Seq(m.GetSeq())
-	found, exists, err := s.backend.LookupPublish(ctx, LookupPublish{
-		Queue: m.GetQueue(), Partition: m.Partition, Producer: queue.Producer{Kind: queue.ProducerClient, ID: m.GetProducerId()}, Seq: seq,
+	return route.One(ctx, s.router, m, func() (*tierqv1.LookupPublishResponse, error) {
+		found, exists, err := s.backend.LookupPublish(ctx, LookupPublish{
+			Queue: m.GetQueue(), Partition: m.Partition, Producer: queue.Producer{Kind: queue.ProducerClient, ID: m.GetProducerId()}, Seq: seq,
+		})
+		return &tierqv1.LookupPublishResponse{
+			Outcome: lookupOutcome(found, seq), Address: uint64(found.Address), Exists: exists, ProducerEpoch: found.Epoch, Low: uint64(found.Low), LastSeq: uint64(found.Last),
+		}, err
 	})
-	if err != nil {
-		return over(ctx, s, err, m, tierqv1connect.AdminServiceClient.LookupPublish)
-	}
-	return connect.NewResponse(&tierqv1.LookupPublishResponse{
-		Outcome: lookupOutcome(found, seq), Address: uint64(found.Address), Exists: exists, ProducerEpoch: found.Epoch, Low: uint64(found.Low), LastSeq: uint64(found.Last),
-	}), nil
 }
 
 func lookupOutcome(l queue.PublishLookup, seq queue.Seq) string {

@@ -15,7 +15,7 @@ import (
 
 // adminBackend records what reaches it; every other method panics on its nil embedded interface.
 type adminBackend struct {
-	Backend
+	unknownQueues
 	dead    Dead
 	options queue.QueueOptions
 	purge   PurgeQueue
@@ -158,7 +158,7 @@ func TestAdminForwards(t *testing.T) {
 
 // lister is one host that is home of one group, and knows no more of the other's than the state says.
 type lister struct {
-	Backend
+	unknownQueues
 	self uint64
 }
 

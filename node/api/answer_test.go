@@ -38,7 +38,7 @@ func TestDeliveryOverheadCoversEveryField(t *testing.T) {
 
 // settleTenants records the tenant of each settle that has time left.
 type settleTenants struct {
-	Backend
+	unknownQueues
 	tenants []string
 }
 

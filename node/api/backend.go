@@ -4,10 +4,13 @@ package api
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
+	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
 )
 
 // Backend is what the listeners need of a host. Every method returns by its context's deadline. A method that must be
@@ -70,7 +73,7 @@ type Partition = *uint32
 // SeveralError says that a call has named no partition of a queue that has several.
 type SeveralError struct{ Queue QueueInfo }
 
-func (e *SeveralError) Error() string { return needsPartition(&e.Queue).Error() }
+func (e *SeveralError) Error() string { return e.Unwrap().Error() }
 
 // CreateQueue asks for a queue. Replicas 0 means what the fleet can hold, 0 partitions are 1.
 type CreateQueue struct {
@@ -312,4 +315,23 @@ type BenchResult struct {
 	Commands, Messages int
 	Elapsed            time.Duration
 	P50, P99           time.Duration
+}
+
+// needsPartition refuses what only makes sense in one partition.
+func needsPartition(queue string, n int) *code.Error {
+	return code.New(code.InvalidArgument, "partition: queue %q has %d: name one of them, from 0", queue, n)
+}
+
+// Unwrap returns the refusal of calls that are not made for each partition.
+func (e *SeveralError) Unwrap() error { return needsPartition(e.Queue.Name, len(e.Queue.Partitions)) }
+
+// placeOf is the only reader of ElsewhereError and SeveralError.
+func placeOf(err error) route.Place {
+	if e, ok := errors.AsType[*ElsewhereError](err); ok {
+		return route.Place{Host: e.Host, Refusal: e.Cause}
+	}
+	if e, ok := errors.AsType[*SeveralError](err); ok {
+		return route.Place{Partitions: len(e.Queue.Partitions), Refusal: err}
+	}
+	return route.Place{Refusal: err}
 }

@@ -10,8 +10,8 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/node/internal/route"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
-	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -44,36 +44,6 @@ const (
 // checkService implements tierq.v1.CheckService.
 type checkService struct{ *Server }
 
-type checkClient = tierqv1connect.CheckServiceClient
-
-// checkMethod is a method expression of checkClient.
-type checkMethod[Req, Res any] func(checkClient, context.Context, *connect.Request[Req]) (*connect.Response[Res], error)
-
-// answerOrForward returns this host's answer if err is nil, and otherwise asks the host that err names.
-func answerOrForward[Req, Res any](ctx context.Context, s checkService, method checkMethod[Req, Res], req *Req,
-	res *Res, err error) (*connect.Response[Res], error) {
-	if err == nil {
-		return connect.NewResponse(res), nil
-	}
-	return elsewhere(ctx, s.Server, err, req,
-		func(ctx context.Context, host uint64, req *connect.Request[Req]) (*connect.Response[Res], error) {
-			res, err := method(s.client(host), ctx, req)
-			if connect.CodeOf(err) == connect.CodeUnimplemented {
-				err = toConnect(code.New(code.Malformed, "%s: finish the upgrade", tooOldToCheck(host)))
-			}
-			return res, err
-		})
-}
-
-func tooOldToCheck(host uint64) string {
-	return fmt.Sprintf("host %d runs an older version, which does not compare replicas", host)
-}
-
-func (s checkService) client(host uint64) checkClient {
-	httpClient, base := s.forward(host)
-	return tierqv1connect.NewCheckServiceClient(httpClient, base, connect.WithGRPC())
-}
-
 func (s checkService) BeginCheck(ctx context.Context,
 	req *connect.Request[tierqv1.BeginCheckRequest]) (*connect.Response[tierqv1.BeginCheckResponse], error) {
 	m := req.Msg
@@ -81,8 +51,9 @@ func (s checkService) BeginCheck(ctx context.Context,
 	if err != nil {
 		return nil, err
 	}
-	res, err := s.checks.Begin(shard)
-	return answerOrForward(ctx, s, checkClient.BeginCheck, m, res, err)
+	return route.One(ctx, s.router, m, func() (*tierqv1.BeginCheckResponse, error) {
+		return s.checks.Begin(shard)
+	})
 }
 
 func (s checkService) AwaitCheck(ctx context.Context,
@@ -105,9 +76,10 @@ func (s checkService) AwaitCheck(ctx context.Context,
 	defer cancel()
 	waiting, stop := context.WithTimeout(ctx, wait)
 	defer stop()
-	round, err := s.checks.Await(waiting, shard, m.GetHost(), m.GetRoundId())
-	err = orDismissal(ctx, err)
-	return answerOrForward(ctx, s, checkClient.AwaitCheck, m, &tierqv1.AwaitCheckResponse{Round: round}, err)
+	return route.One(ctx, s.router, m, func() (*tierqv1.AwaitCheckResponse, error) {
+		round, err := s.checks.Await(waiting, shard, m.GetHost(), m.GetRoundId())
+		return &tierqv1.AwaitCheckResponse{Round: round}, orDismissal(ctx, err)
+	})
 }
 
 // CheckStatus asks the host of each replica, because only that host knows the replica's history.
@@ -119,12 +91,12 @@ func (s checkService) CheckStatus(ctx context.Context,
 		return nil, err
 	}
 	out := s.checks.Status(shard)
-	if s.forward == nil { // Another host asks.
+	if s.router.Peer == nil { // Another host asks.
 		return connect.NewResponse(out), nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerPatience)
 	defer cancel()
-	self := s.backend.Fleet().Self
+	self := s.router.Self()
 	rounds := make([]*tierqv1.CheckRound, len(out.Replicas))
 	var asking sync.WaitGroup
 	for i, r := range out.Replicas {
@@ -152,16 +124,16 @@ func isLater(a, b *tierqv1.CheckRound) bool {
 // statusAt returns what a replica's own host says, or the reported standing with an error.
 func (s checkService) statusAt(ctx context.Context, m *tierqv1.CheckStatusRequest,
 	reported *tierqv1.ReplicaStanding) (*tierqv1.ReplicaStanding, *tierqv1.CheckRound) {
-	res, err := s.client(reported.Host).CheckStatus(ctx, connect.NewRequest(m))
+	res, err := route.Ask[tierqv1.CheckStatusResponse](ctx, s.router, reported.Host, m)
 	switch {
-	case connect.CodeOf(err) == connect.CodeUnimplemented:
-		reported.Error = tooOldToCheck(reported.Host)
+	case code.Is(err, code.Malformed):
+		reported.Error = fmt.Sprintf("host %d runs an older version, which does not compare replicas", reported.Host)
 	case err != nil:
 		reported.Error = fmt.Sprintf("host %d did not answer", reported.Host)
 	default:
-		for _, own := range res.Msg.GetReplicas() {
+		for _, own := range res.GetReplicas() {
 			if own.ReplicaId == reported.ReplicaId {
-				return own, res.Msg.GetLast()
+				return own, res.GetLast()
 			}
 		}
 		reported.Error = fmt.Sprintf("host %d does not hold the replica now", reported.Host)
@@ -200,8 +172,9 @@ func (s checkService) ReleaseReplica(ctx context.Context,
 	if err != nil {
 		return nil, err
 	}
-	err = s.checks.Release(shard, m.GetHost())
-	return answerOrForward(ctx, s, checkClient.ReleaseReplica, m, &tierqv1.ReleaseReplicaResponse{}, err)
+	return route.One(ctx, s.router, m, func() (*tierqv1.ReleaseReplicaResponse, error) {
+		return &tierqv1.ReleaseReplicaResponse{}, s.checks.Release(shard, m.GetHost())
+	})
 }
 
 func (s checkService) ListCatchUps(ctx context.Context,

@@ -7,6 +7,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -49,37 +50,40 @@ func (s groupService) claimInto(ctx context.Context, m *tierqv1.ClaimIdleRequest
 		return nil, err
 	}
 	r.MaxBytes = min(r.MaxBytes, size.payloadRoom(r.Max))
-	got, err := s.backend.ClaimIdle(ctx, r)
-	if n, ok := several(err); ok {
+	each := func(ctx context.Context, m *tierqv1.ClaimIdleRequest, n int) (*tierqv1.ClaimIdleResponse, error) {
 		return s.claimFromEach(ctx, m, r, n, size)
 	}
-	out := &tierqv1.ClaimIdleResponse{
-		Messages:     protoMessages(got.Deliveries, r.Partition),
-		DeadLettered: uint32(got.Dead), Skipped: uint32(got.Skipped), Epoch: uint64(got.Epoch),
-	}
+	m = proto.CloneOf(m)
+	m.MaxBytes = uint32(r.MaxBytes)
+	return route.All(ctx, s.router, m, each, func() (*tierqv1.ClaimIdleResponse, error) {
+		return s.claimFromOne(ctx, m, r, size)
+	})
+}
+
+func (s groupService) claimFromOne(ctx context.Context, m *tierqv1.ClaimIdleRequest, r ClaimIdle,
+	size *answerSize) (*tierqv1.ClaimIdleResponse, error) {
+	resp, err := route.One(ctx, s.router, m, func() (*tierqv1.ClaimIdleResponse, error) {
+		got, err := s.backend.ClaimIdle(ctx, r)
+		return &tierqv1.ClaimIdleResponse{
+			Messages:     protoMessages(got.Deliveries, r.Partition),
+			DeadLettered: uint32(got.Dead), Skipped: uint32(got.Skipped), Epoch: uint64(got.Epoch),
+		}, err
+	})
 	if err != nil {
-		m = proto.CloneOf(m)
-		m.MaxBytes = uint32(r.MaxBytes)
-		resp, err := elsewhere(ctx, s.Server, err, m, func(ctx context.Context, host uint64,
-			r *connect.Request[tierqv1.ClaimIdleRequest]) (*connect.Response[tierqv1.ClaimIdleResponse], error) {
-			return s.client(host).ClaimIdle(ctx, r)
-		})
-		if err != nil {
-			return nil, err
-		}
-		out = resp.Msg
+		return nil, err
 	}
 	// A rest remains only in JSON, or if the home runs a version without strict_max_bytes.
+	out := resp.Msg
 	taken, rest := fit(size, out.Messages)
 	s.giveBack(ctx, r.Queue, r.Group, rest)
 	out.Messages, out.Skipped = taken, out.Skipped+uint32(len(rest))
-	return connect.NewResponse(out), nil
+	return out, nil
 }
 
 // claimFromEach claims from n partitions. A partition that fails ends it; what was claimed until then is returned, since
 // an error would leave it to nobody.
 func (s groupService) claimFromEach(ctx context.Context, m *tierqv1.ClaimIdleRequest, r ClaimIdle, n int,
-	size *answerSize) (*connect.Response[tierqv1.ClaimIdleResponse], error) {
+	size *answerSize) (*tierqv1.ClaimIdleResponse, error) {
 	out := &tierqv1.ClaimIdleResponse{}
 	bytes := r.MaxBytes
 	for p := range n {
@@ -87,7 +91,7 @@ func (s groupService) claimFromEach(ctx context.Context, m *tierqv1.ClaimIdleReq
 		if left <= 0 || bytes <= 0 || size.payloadRoom(left) <= 0 {
 			break
 		}
-		one := inPartition(m, uint32(p))
+		one := route.InPartition(m, uint32(p))
 		one.MaxMessages, one.MaxBytes = uint32(left), uint32(bytes)
 		one.StrictMaxBytes = r.StrictMaxBytes || len(out.Messages) > 0
 		resp, err := s.claimInto(ctx, one, size)
@@ -103,7 +107,7 @@ func (s groupService) claimFromEach(ctx context.Context, m *tierqv1.ClaimIdleReq
 		out.Skipped += resp.Msg.GetSkipped()
 		out.Epoch = resp.Msg.GetEpoch()
 	}
-	return connect.NewResponse(out), nil
+	return out, nil
 }
 
 func claimIdle(m *tierqv1.ClaimIdleRequest) (ClaimIdle, error) {

@@ -14,7 +14,7 @@ import (
 
 // claimBackend has a message for each partition of a queue of three; partition 2 has nobody at home.
 type claimBackend struct {
-	Backend
+	unknownQueues
 	asked  []ClaimIdle
 	config queue.GroupConfig
 }

@@ -14,6 +14,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/refusal"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -218,7 +219,7 @@ func (c *consumer) unseen() []string {
 // pauses says whether a refusal is one that the next long poll may find over: the group is paused, or its consumers hold as much as
 // they may. Both come at the end of the wait.
 func pauses(err error) bool {
-	switch asCode(err).Code {
+	switch refusal.Of(err).Code {
 	case code.ConsumerLimit, code.GroupPaused:
 		return true
 	}
@@ -369,11 +370,10 @@ func refuseSettle(e *code.Error, receipts int) []*tierqv1.SettleResult {
 	if e.Code == code.BatchTooLarge {
 		receipts = 1
 	}
-	results, text := make([]*tierqv1.SettleResult, receipts), sentence(e)
+	results := make([]*tierqv1.SettleResult, receipts)
 	for i := range results {
-		results[i] = &tierqv1.SettleResult{Code: uint32(e.Code), Name: e.Code.String(), Effect: effect(e.Effect)}
-		if i == 0 || e.Code != code.InvalidArgument {
-			results[i].Text = text
+		if results[i] = refusal.SettleResult(e); i > 0 && e.Code == code.InvalidArgument {
+			results[i].Text = ""
 		}
 	}
 	return results
@@ -387,7 +387,7 @@ func (c *consumer) settle(ctx context.Context, in streamed[*tierqv1.ConsumeReque
 		out.Results, err = c.settleResults(ctx, m, hurry)
 	}
 	if err != nil {
-		out.Results = refuseSettle(asCode(err), len(m.GetReceipts()))
+		out.Results = refuseSettle(refusal.Of(err), len(m.GetReceipts()))
 	}
 	if m.GetKind() != "extend" {
 		c.settled(m.GetReceipts())

@@ -5,6 +5,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/node/internal/refusal"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -15,7 +16,7 @@ func (s *Server) EnsureDefaultGroup(ctx context.Context, queueName string, parti
 	_, err := groupService{s}.CreateGroup(ctx, connect.NewRequest(&tierqv1.CreateGroupRequest{
 		Queue: queueName, Name: DefaultGroup, Partition: &partition,
 	}))
-	if err != nil && code.Code(detailOf(err).GetCode()) == code.GroupExistsMismatch {
+	if err != nil && refusal.Of(err).Code == code.GroupExistsMismatch {
 		return nil
 	}
 	return err

@@ -10,6 +10,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/node/internal/refusal"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
@@ -58,8 +59,8 @@ func (d Door) Guard(next http.Handler) http.Handler {
 		name := TenantOf(r.Context())
 		id, err := d.Tenants.Resolve(r.Context(), name)
 		if err != nil {
-			d.OnRefusal(asCode(err).Code)
-			Refuse(w, r, asCode(err))
+			d.OnRefusal(refusal.Of(err).Code)
+			Refuse(w, r, refusal.Of(err))
 			return
 		}
 		ctx := WithTenantID(r.Context(), name, id)

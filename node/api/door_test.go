@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"github.com/tierq/tierq/node/internal/refusal"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -76,7 +77,7 @@ func TestTenantIDIsForwarded(t *testing.T) {
 
 // refusingSettles refuses a whole settle, or its one receipt.
 type refusingSettles struct {
-	Backend
+	unknownQueues
 	whole, one error
 }
 
@@ -93,7 +94,7 @@ func TestFailedGiveBackIsReported(t *testing.T) {
 	} {
 		var got []string
 		s := NewServer(Options{Backend: b, OnFailure: func(ctx context.Context, queue string, err error) {
-			got = append(got, fmt.Sprintf("%s/%s %v", TenantOf(ctx), queue, asCode(err).Code))
+			got = append(got, fmt.Sprintf("%s/%s %v", TenantOf(ctx), queue, refusal.Of(err).Code))
 		}})
 		release := Settle{Kind: SettleRelease, Queue: "q", Receipts: []string{"r"}}
 		groupService{s}.settleUnasked(WithTenant(t.Context(), "acme"), release)

@@ -1,13 +1,13 @@
 package api
 
 import (
-	"context"
 	"errors"
 	"net/http"
 
 	"connectrpc.com/connect"
 
 	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/refusal"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -20,8 +20,8 @@ func toConnect(err error) error {
 	if ce, ok := err.(*connect.Error); ok { // not errors.As: a *code.Error may be caused by one
 		return ce
 	}
-	e := asCode(err)
-	out := connect.NewError(connectCode(e), errors.New(plainText(e.Error())))
+	e := refusal.Of(err)
+	out := connect.NewError(connectCode(e), errors.New(refusal.PlainText(e.Error())))
 	if d, derr := connect.NewErrorDetail(Detail(e)); derr == nil {
 		out.AddDetail(d)
 	}
@@ -33,47 +33,8 @@ func Refuse(w http.ResponseWriter, r *http.Request, e *code.Error) {
 	_ = connect.NewErrorWriter().Write(w, r, toConnect(e)) // A client that is gone needs no answer.
 }
 
-// asCode finds the *code.Error in err. A deadline that ran out before anything was tried, and any other unexpected
-// failure, get codes of their own; the text of an unexpected failure stays in the log.
-func asCode(err error) *code.Error {
-	var e *code.Error
-	if errors.As(err, &e) {
-		return e
-	}
-	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
-		return code.Maybe(code.QuorumLost, err, "the time ran out before the outcome was known")
-	}
-	return code.Maybe(code.Internal, err, "an internal fault: see the host's log")
-}
-
-// sentence is what an error says beside its name.
-func sentence(e *code.Error) string {
-	if e.Text == "" {
-		return e.Code.Info().Text
-	}
-	return plainText(e.Text)
-}
-
 // Detail is the wire form of an error.
-func Detail(e *code.Error) *tierqv1.ErrorDetail {
-	return &tierqv1.ErrorDetail{
-		Code: uint32(e.Code), Name: e.Code.String(), Effect: effect(e.Effect), Text: sentence(e),
-		HomeHost: e.HomeHost, HomeApi: e.HomeAPI, Epoch: e.Epoch,
-		LeaderHost: e.LeaderHost, LeaderApi: e.LeaderAPI, RetryAfterMs: e.RetryAfterMs,
-	}
-}
-
-func effect(e code.Effect) tierqv1.Effect {
-	switch e {
-	case code.EffectNone:
-		return tierqv1.Effect_EFFECT_NONE
-	case code.EffectMaybe:
-		return tierqv1.Effect_EFFECT_MAYBE
-	case code.EffectDone:
-		return tierqv1.Effect_EFFECT_DONE
-	}
-	return tierqv1.Effect_EFFECT_UNSPECIFIED
-}
+func Detail(e *code.Error) *tierqv1.ErrorDetail { return refusal.Detail(e) }
 
 // connectCode maps a registry code to the gRPC status that generic clients understand. Unknown outcomes are never
 // "unavailable": middleware repeats those by itself.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/node/internal/refusal"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -22,11 +22,11 @@ func (s groupService) settleUnasked(ctx context.Context, r Settle) {
 	}
 	var failure error
 	for r.Receipts = range slices.Chunk(r.Receipts, maxSettle) {
-		results, err := settle(ctx, r)
-		if err != nil && !leaseIsOver(asCode(err).Code) {
+		resp, err := settle(ctx, r)
+		if err != nil && !leaseIsOver(refusal.Of(err).Code) {
 			failure = err
 		}
-		for _, result := range results {
+		for _, result := range resp.GetResults() {
 			if c := code.Code(result.GetCode()); c != 0 && !leaseIsOver(c) {
 				failure = code.New(c, "%s", result.GetText())
 			}
@@ -35,14 +35,6 @@ func (s groupService) settleUnasked(ctx context.Context, r Settle) {
 	if failure != nil && s.onFailure != nil {
 		s.onFailure(ctx, r.Queue, failure)
 	}
-}
-
-func (s groupService) settleHere(ctx context.Context, r Settle) ([]*tierqv1.SettleResult, error) {
-	resp, err := s.settle(ctx, r)
-	if err != nil {
-		return nil, err
-	}
-	return resp.Msg.GetResults(), nil
 }
 
 // leaseIsOver reports whether the answer to a settle leaves nothing to give back.

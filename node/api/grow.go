@@ -2,14 +2,15 @@ package api
 
 import (
 	"context"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/route"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
-	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -22,102 +23,15 @@ type Partitions struct {
 	Open   int
 }
 
-// everywhere makes a call about a group in every partition, also in those that are not open yet: in partition 0 first, which decides, and
-// then in the others side by side. If the queue has begun to grow meanwhile it goes on with the new ones: once it returns, whoever opens
-// partitions after that has seen the group as the call has left it. It returns the answers of the open partitions. Its error is the first
-// one's that has one; what the others did stays done, so every such call may be repeated.
-func everywhere[Req, Resp any, P request[Req]](ctx context.Context, s *Server, queueName string, m P,
-	call func(ctx context.Context, one P, partition int, at Partitions) (*Resp, error)) ([]*Resp, error) {
-	done, absent := map[uint64]*Resp{}, map[uint64]bool{}
-	for {
-		at, err := s.backend.GroupPartitions(ctx, queueName)
-		if err != nil {
-			return nil, err
-		}
-		var todo []int
-		for p, shard := range at.Shards {
-			if done[shard] == nil && (p < at.Open || !absent[shard]) {
-				todo = append(todo, p)
-			}
-		}
-		switch {
-		case len(todo) == 0:
-			out := make([]*Resp, at.Open)
-			for p := range out {
-				out[p] = done[at.Shards[p]]
-			}
-			return out, nil
-		case todo[0] == 0:
-			todo = todo[:1]
-		}
-		answers, errs := make([]*Resp, len(todo)), make([]error, len(todo))
-		var wg sync.WaitGroup
-		for i, p := range todo {
-			wg.Go(func() {
-				answers[i], errs[i] = call(ctx, inPartition[Req, P](m, uint32(p)), p, at)
-			})
-		}
-		wg.Wait()
-		var waits error
-		for i, p := range todo {
-			if errs[i] == nil {
-				done[at.Shards[p]] = answers[i]
-				continue
-			}
-			if len(at.Shards) > 1 {
-				errs[i] = ofPartition(uint32(p), errs[i])
-			}
-			switch {
-			case p >= at.Open && code.Code(detailOf(errs[i]).GetCode()) == code.UnknownGroup:
-				absent[at.Shards[p]] = true // it is made later, as it is in partition 0 then
-			case p >= at.Open && comes(errs[i]):
-				waits = errs[i]
-			default:
-				return nil, errs[i]
-			}
-		}
-		if waits != nil && pause(ctx, growPause) != nil {
-			return nil, waits
-		}
-	}
-}
-
-// growPause is how long a call waits for a partition that is being made.
-const growPause = 50 * time.Millisecond
-
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// comes says whether a partition that is not open refuses a call because it is not there yet, or not any more.
-func comes(err error) bool {
-	c := code.Code(detailOf(err).GetCode())
-	return c == code.UnknownPartition || c == code.QueueRetired || c.Info().Class == code.ClassTransient || c.Info().Class == code.ClassRenegotiate
-}
-
-// wholeGroup is the group of a call that was made everywhere.
-func wholeGroup[Resp any](parts []*Resp, group func(*Resp) *tierqv1.Group) *tierqv1.Group {
-	if len(parts) == 1 {
-		return group(parts[0])
-	}
-	return mergeGroup(groupsOf(parts, group))
-}
-
 // createEverywhere makes a group. In partitions that are not open it begins at their beginning, which is behind nothing. Where the group
 // is already it follows partition 0, which decides about policy and begin.
 func (s groupService) createEverywhere(ctx context.Context, m *tierqv1.CreateGroupRequest) (*connect.Response[tierqv1.CreateGroupResponse], error) {
-	parts, err := everywhere(ctx, s.Server, m.GetQueue(), m, func(ctx context.Context, one *tierqv1.CreateGroupRequest, p int, at Partitions) (*tierqv1.CreateGroupResponse, error) {
-		if p >= at.Open {
+	return route.Everywhere(ctx, s.router, m.GetQueue(), m, func(one *tierqv1.CreateGroupRequest,
+		p, open int) (*tierqv1.CreateGroupResponse, error) {
+		if p >= open {
 			one.Start, one.HomeHost = nil, 0
-		} else if at.Open > 1 {
-			if err := oneStart(m.GetStart(), at.Open); err != nil {
+		} else if open > 1 {
+			if err := oneStart(m.GetStart(), open); err != nil {
 				return nil, err
 			}
 		}
@@ -125,7 +39,7 @@ func (s groupService) createEverywhere(ctx context.Context, m *tierqv1.CreateGro
 		if err == nil {
 			return resp.Msg, nil
 		}
-		if p == 0 || code.Code(detailOf(err).GetCode()) != code.GroupExistsMismatch {
+		if p == 0 || refusal.Of(err).Code != code.GroupExistsMismatch {
 			return nil, err
 		}
 		have, err := s.groupIn(ctx, m.GetQueue(), uint32(p), m.GetName())
@@ -146,11 +60,7 @@ func (s groupService) createEverywhere(ctx context.Context, m *tierqv1.CreateGro
 			return nil, err
 		}
 		return &tierqv1.CreateGroupResponse{Group: changed.Msg.GetGroup()}, nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&tierqv1.CreateGroupResponse{Group: wholeGroup(parts, (*tierqv1.CreateGroupResponse).GetGroup)}), nil
+	}, route.MergeGroup)
 }
 
 // groupIn finds a group in one partition; nil if it is not there.
@@ -174,36 +84,31 @@ func (s groupService) groupsIn(ctx context.Context, queueName string, p uint32) 
 
 // deleteEverywhere deletes a group. Where it was deleted before, by a call that failed half way, it need not be.
 func (s groupService) deleteEverywhere(ctx context.Context, m *tierqv1.DeleteGroupRequest) (*connect.Response[tierqv1.DeleteGroupResponse], error) {
-	var mu sync.Mutex
-	deleted, unknown := 0, error(nil)
-	_, err := everywhere(ctx, s.Server, m.GetQueue(), m, func(ctx context.Context, one *tierqv1.DeleteGroupRequest, _ int, _ Partitions) (*tierqv1.DeleteGroupResponse, error) {
-		resp, err := s.DeleteGroup(ctx, connect.NewRequest(one))
-		mu.Lock()
-		defer mu.Unlock()
-		if err != nil && code.Code(detailOf(err).GetCode()) == code.UnknownGroup {
-			unknown = err
+	var deleted atomic.Bool
+	var unknown atomic.Pointer[error]
+	resp, err := route.Everywhere(ctx, s.router, m.GetQueue(), m, func(one *tierqv1.DeleteGroupRequest,
+		_, _ int) (*tierqv1.DeleteGroupResponse, error) {
+		_, err := route.Call(ctx, s.DeleteGroup, one)
+		if err == nil {
+			deleted.Store(true)
+		} else if refusal.Of(err).Code == code.UnknownGroup {
+			unknown.Store(&err)
 			return &tierqv1.DeleteGroupResponse{}, nil
 		}
-		if err != nil {
-			return nil, err
-		}
-		deleted++
-		return resp.Msg, nil
-	})
-	switch {
-	case err != nil:
-		return nil, err
-	case deleted == 0:
-		return nil, unknown
+		return &tierqv1.DeleteGroupResponse{}, err
+	}, func(parts []*tierqv1.DeleteGroupResponse) *tierqv1.DeleteGroupResponse { return parts[0] })
+	if err == nil && !deleted.Load() {
+		return nil, *unknown.Load()
 	}
-	return connect.NewResponse(&tierqv1.DeleteGroupResponse{}), nil
+	return resp, err
 }
 
 // configureEverywhere replaces a group's policy. The version of partition 0 decides; the others follow whatever version they are at, so
 // that a call that failed half way is mended by the next.
 func (s adminService) configureEverywhere(ctx context.Context, m *tierqv1.ConfigureGroupRequest) (*connect.Response[tierqv1.ConfigureGroupResponse], error) {
 	name := groupName(m.GetName())
-	parts, err := everywhere(ctx, s.Server, m.GetQueue(), m, func(ctx context.Context, one *tierqv1.ConfigureGroupRequest, p int, _ Partitions) (*tierqv1.ConfigureGroupResponse, error) {
+	return route.Everywhere(ctx, s.router, m.GetQueue(), m, func(one *tierqv1.ConfigureGroupRequest,
+		p, _ int) (*tierqv1.ConfigureGroupResponse, error) {
 		if p > 0 {
 			g, err := groupService(s).groupIn(ctx, m.GetQueue(), uint32(p), name)
 			if err != nil {
@@ -213,32 +118,8 @@ func (s adminService) configureEverywhere(ctx context.Context, m *tierqv1.Config
 				one.ExpectedVersion = g.GetConfigVersion()
 			}
 		}
-		resp, err := s.ConfigureGroup(ctx, connect.NewRequest(one))
-		if err != nil {
-			return nil, err
-		}
-		return resp.Msg, nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&tierqv1.ConfigureGroupResponse{Group: wholeGroup(parts, (*tierqv1.ConfigureGroupResponse).GetGroup)}), nil
-}
-
-// groupEverywhere makes a call everywhere whose parts are independent of each other, and returns the group.
-func groupEverywhere[Req, Resp any, P request[Req]](ctx context.Context, s *Server, queueName string, m P,
-	call func(context.Context, *connect.Request[Req]) (*connect.Response[Resp], error), group func(*Resp) *tierqv1.Group) (*tierqv1.Group, error) {
-	parts, err := everywhere(ctx, s, queueName, m, func(ctx context.Context, one P, _ int, _ Partitions) (*Resp, error) {
-		resp, err := call(ctx, connect.NewRequest((*Req)(one)))
-		if err != nil {
-			return nil, err
-		}
-		return resp.Msg, nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	return wholeGroup(parts, group), nil
+		return route.Call(ctx, s.ConfigureGroup, one)
+	}, route.MergeGroup)
 }
 
 // MatchGroups makes the groups of a queue's partitions from..to-1 those of partition 0, with its policies, and says whether they were so
@@ -251,16 +132,16 @@ func (s *Server) MatchGroups(ctx context.Context, queueName string, from, to int
 	have := make([]map[string]*tierqv1.Group, to)
 	for p := from; p < to; p++ {
 		if have[p], err = g.s.groupsIn(ctx, queueName, uint32(p)); err != nil {
-			return false, ofPartition(uint32(p), err)
+			return false, route.OfPartition(uint32(p), err)
 		}
 	}
 	want, err := g.s.groupsIn(ctx, queueName, 0)
 	if err != nil {
-		return false, ofPartition(0, err)
+		return false, route.OfPartition(0, err)
 	}
 	for p := from; p < to; p++ {
 		if err := g.match(ctx, uint32(p), have[p], want); err != nil {
-			return false, ofPartition(uint32(p), err)
+			return false, route.OfPartition(uint32(p), err)
 		}
 	}
 	return g.changes == 0, nil
@@ -308,7 +189,7 @@ func (g *matching) match(ctx context.Context, p uint32, have, want map[string]*t
 func (g *matching) delete(ctx context.Context, p uint32, h *tierqv1.Group) error {
 	g.changes++
 	_, err := g.s.DeleteGroup(ctx, connect.NewRequest(&tierqv1.DeleteGroupRequest{Queue: g.queue, Name: h.GetName(), Partition: &p, Id: h.GetId()}))
-	if err != nil && code.Code(detailOf(err).GetCode()) == code.UnknownGroup {
+	if err != nil && refusal.Of(err).Code == code.UnknownGroup {
 		return nil
 	}
 	return err
@@ -326,11 +207,10 @@ func (s adminService) GrowQueue(ctx context.Context, req *connect.Request[tierqv
 			return s.backend.GrowQueue(ctx, name, m.GetPartitions())
 		}
 	}
-	info, err := grow(ctx, m.GetQueue())
-	if err != nil {
-		return over(ctx, s, err, m, tierqv1connect.AdminServiceClient.GrowQueue)
-	}
-	return connect.NewResponse(&tierqv1.GrowQueueResponse{Queue: protoQueue(info)}), nil
+	return route.One(ctx, s.router, m, func() (*tierqv1.GrowQueueResponse, error) {
+		info, err := grow(ctx, m.GetQueue())
+		return &tierqv1.GrowQueueResponse{Queue: protoQueue(info)}, err
+	})
 }
 
 // Growth is a queue that grows; see tierqv1.Growth.
@@ -348,20 +228,19 @@ type Growth struct {
 
 // ListGrowths tells how far growths are.
 func (s adminService) ListGrowths(ctx context.Context, req *connect.Request[tierqv1.ListGrowthsRequest]) (*connect.Response[tierqv1.ListGrowthsResponse], error) {
-	list, err := s.backend.Growths(ctx, req.Msg.GetQueue())
-	if err != nil {
-		return over(ctx, s, err, req.Msg, tierqv1connect.AdminServiceClient.ListGrowths)
-	}
-	out := &tierqv1.ListGrowthsResponse{}
-	for _, g := range list {
-		one := &tierqv1.Growth{
-			Queue: g.Queue, From: uint32(g.From), To: uint32(g.To), Phase: g.Phase, ForMs: uint64(g.For.Milliseconds()), Waits: g.Waits,
-			Shard: g.Shard, Partition: g.Partition, Host: g.Host,
+	return route.One(ctx, s.router, req.Msg, func() (*tierqv1.ListGrowthsResponse, error) {
+		list, err := s.backend.Growths(ctx, req.Msg.GetQueue())
+		out := &tierqv1.ListGrowthsResponse{}
+		for _, g := range list {
+			one := &tierqv1.Growth{
+				Queue: g.Queue, From: uint32(g.From), To: uint32(g.To), Phase: g.Phase, ForMs: uint64(g.For.Milliseconds()), Waits: g.Waits,
+				Shard: g.Shard, Partition: g.Partition, Host: g.Host,
+			}
+			if !g.Begun.IsZero() {
+				one.BeganUnixMs = uint64(g.Begun.UnixMilli())
+			}
+			out.Growths = append(out.Growths, one)
 		}
-		if !g.Begun.IsZero() {
-			one.BeganUnixMs = uint64(g.Begun.UnixMilli())
-		}
-		out.Growths = append(out.Growths, one)
-	}
-	return connect.NewResponse(out), nil
+		return out, err
+	})
 }

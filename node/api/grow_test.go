@@ -15,6 +15,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/node/internal/refusal"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -24,7 +25,7 @@ import (
 // growing is a queue that grows: its groups by shard, and the catalog's part. Every call waits at its begin until the test lets it happen,
 // in one moment.
 type growing struct {
-	Backend
+	unknownQueues
 	t *testing.T
 
 	shards   []uint64
@@ -220,7 +221,7 @@ func (g *growing) user(ctx context.Context, s *Server, random *rand.Rand, name s
 						Queue: "q", Name: name, Config: &tierqv1.GroupConfig{MaxAttempts: random.Uint32N(99) + 1}, ExpectedVersion: version}))
 				}
 			}
-			if err == nil || code.Code(detailOf(err).GetCode()) == code.UnknownGroup && !exists {
+			if err == nil || refusal.Of(err).Code == code.UnknownGroup && !exists {
 				break
 			}
 		}
@@ -290,7 +291,7 @@ func growOnce(t *testing.T, seed uint64) {
 			ended := live == 0
 			mu.Unlock()
 			if !ended {
-				<-time.After(growPause) // of the bubble's clock: a call waits for a partition
+				<-time.After(50 * time.Millisecond) // of the bubble's clock: a call waits for a partition
 				continue
 			}
 			if g.finished {

@@ -7,9 +7,9 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
-	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -182,13 +182,9 @@ func (s fleetService) MoveLeader(ctx context.Context, req *connect.Request[tierq
 	if m.GetShard() == 0 || m.GetToHost() == 0 {
 		return nil, code.New(code.InvalidArgument, "shard, to_host: name both")
 	}
-	if err := s.backend.MoveLeader(ctx, m.GetShard(), m.GetToHost()); err != nil {
-		return elsewhere(ctx, s.Server, err, m, func(ctx context.Context, host uint64, r *connect.Request[tierqv1.MoveLeaderRequest]) (*connect.Response[tierqv1.MoveLeaderResponse], error) {
-			httpClient, base := s.forward(host)
-			return tierqv1connect.NewFleetServiceClient(httpClient, base, connect.WithGRPC()).MoveLeader(ctx, r)
-		})
-	}
-	return connect.NewResponse(&tierqv1.MoveLeaderResponse{}), nil
+	return route.One(ctx, s.router, m, func() (*tierqv1.MoveLeaderResponse, error) {
+		return &tierqv1.MoveLeaderResponse{}, s.backend.MoveLeader(ctx, m.GetShard(), m.GetToHost())
+	})
 }
 
 func (s fleetService) RebuildReplica(ctx context.Context, req *connect.Request[tierqv1.RebuildReplicaRequest]) (*connect.Response[tierqv1.RebuildReplicaResponse], error) {
@@ -207,17 +203,13 @@ func (s fleetService) AcceptClock(ctx context.Context, req *connect.Request[tier
 	if m.GetHost() == 0 {
 		return nil, code.New(code.InvalidArgument, "host: name one")
 	}
-	c, err := s.backend.AcceptClock(ctx, m.GetHost(), m.GetDryRun())
-	if err != nil {
-		return elsewhere(ctx, s.Server, err, m, func(ctx context.Context, host uint64, r *connect.Request[tierqv1.AcceptClockRequest]) (*connect.Response[tierqv1.AcceptClockResponse], error) {
-			httpClient, base := s.forward(host)
-			return tierqv1connect.NewFleetServiceClient(httpClient, base, connect.WithGRPC()).AcceptClock(ctx, r)
-		})
-	}
-	return connect.NewResponse(&tierqv1.AcceptClockResponse{
-		Host: m.GetHost(), WallUnixMs: uint64(c.Wall), GoesByUnixMs: uint64(c.GoesBy), OffsetMs: c.Offset.Milliseconds(), Asked: uint32(c.Asked),
-		Refused: c.Refused, Accepted: !m.GetDryRun(),
-	}), nil
+	return route.One(ctx, s.router, m, func() (*tierqv1.AcceptClockResponse, error) {
+		c, err := s.backend.AcceptClock(ctx, m.GetHost(), m.GetDryRun())
+		return &tierqv1.AcceptClockResponse{
+			Host: m.GetHost(), WallUnixMs: uint64(c.Wall), GoesByUnixMs: uint64(c.GoesBy), OffsetMs: c.Offset.Milliseconds(), Asked: uint32(c.Asked),
+			Refused: c.Refused, Accepted: !m.GetDryRun(),
+		}, err
+	})
 }
 
 // maxEvents is how many events one call returns; defaultEvents how many when it does not say.
@@ -238,19 +230,15 @@ func (s fleetService) ListEvents(ctx context.Context, req *connect.Request[tierq
 	case r.Limit == 0:
 		r.Limit = defaultEvents
 	}
-	events, newest, err := s.backend.ListEvents(ctx, r)
-	if err != nil {
-		return elsewhere(ctx, s.Server, err, m, func(ctx context.Context, host uint64, r *connect.Request[tierqv1.ListEventsRequest]) (*connect.Response[tierqv1.ListEventsResponse], error) {
-			httpClient, base := s.forward(host)
-			return tierqv1connect.NewFleetServiceClient(httpClient, base, connect.WithGRPC()).ListEvents(ctx, r)
-		})
-	}
-	out := &tierqv1.ListEventsResponse{Host: r.Host, Newest: newest}
-	for _, e := range events {
-		out.Events = append(out.Events, &tierqv1.FleetEvent{
-			Seq: e.Seq, TimeUnixMs: uint64(e.Time.UnixMilli()), Event: e.Name, Text: e.Text, Shard: e.Shard,
-			Tenant: e.Tenant, Queue: e.Queue, Partition: e.Partition, Details: e.Details,
-		})
-	}
-	return connect.NewResponse(out), nil
+	return route.One(ctx, s.router, m, func() (*tierqv1.ListEventsResponse, error) {
+		events, newest, err := s.backend.ListEvents(ctx, r)
+		out := &tierqv1.ListEventsResponse{Host: r.Host, Newest: newest}
+		for _, e := range events {
+			out.Events = append(out.Events, &tierqv1.FleetEvent{
+				Seq: e.Seq, TimeUnixMs: uint64(e.Time.UnixMilli()), Event: e.Name, Text: e.Text, Shard: e.Shard,
+				Tenant: e.Tenant, Queue: e.Queue, Partition: e.Partition, Details: e.Details,
+			})
+		}
+		return out, err
+	})
 }

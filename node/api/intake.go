@@ -184,3 +184,9 @@ func findField(data []byte, want protowire.Number) []byte {
 		data = data[n:]
 	}
 }
+
+// request is a pointer to a request's type.
+type request[T any] interface {
+	*T
+	proto.Message
+}

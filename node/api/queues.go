@@ -2,25 +2,20 @@ package api
 
 import (
 	"context"
-	"errors"
 	"math"
 	"time"
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
-	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
 )
 
 // queueService implements tierq.v1.QueueService.
 type queueService struct{ *Server }
-
-func (s queueService) client(host uint64) tierqv1connect.QueueServiceClient {
-	httpClient, base := s.forward(host)
-	return tierqv1connect.NewQueueServiceClient(httpClient, base, connect.WithGRPC())
-}
 
 func (s queueService) CreateQueue(ctx context.Context, req *connect.Request[tierqv1.CreateQueueRequest]) (*connect.Response[tierqv1.CreateQueueResponse], error) {
 	m := req.Msg
@@ -28,15 +23,12 @@ func (s queueService) CreateQueue(ctx context.Context, req *connect.Request[tier
 	if err := validName("name", m.GetName()); err != nil {
 		return nil, err
 	}
-	info, created, err := s.backend.CreateQueue(ctx, CreateQueue{
-		Name: m.GetName(), Options: opts, Partitions: m.GetPartitions(), Replicas: int(m.GetReplicas()), Witnesses: int(m.GetWitnesses()), OperationID: m.GetOperationId(),
-	})
-	if err != nil {
-		return elsewhere(ctx, s.Server, err, m, func(ctx context.Context, host uint64, r *connect.Request[tierqv1.CreateQueueRequest]) (*connect.Response[tierqv1.CreateQueueResponse], error) {
-			return s.client(host).CreateQueue(ctx, r)
+	return route.One(ctx, s.router, m, func() (*tierqv1.CreateQueueResponse, error) {
+		info, created, err := s.backend.CreateQueue(ctx, CreateQueue{
+			Name: m.GetName(), Options: opts, Partitions: m.GetPartitions(), Replicas: int(m.GetReplicas()), Witnesses: int(m.GetWitnesses()), OperationID: m.GetOperationId(),
 		})
-	}
-	return connect.NewResponse(&tierqv1.CreateQueueResponse{Queue: protoQueue(info), Created: created}), nil
+		return &tierqv1.CreateQueueResponse{Queue: protoQueue(info), Created: created}, err
+	})
 }
 
 func (s queueService) ListQueues(ctx context.Context, req *connect.Request[tierqv1.ListQueuesRequest]) (*connect.Response[tierqv1.ListQueuesResponse], error) {
@@ -52,50 +44,32 @@ func (s queueService) ListQueues(ctx context.Context, req *connect.Request[tierq
 }
 
 func (s queueService) DescribeQueue(ctx context.Context, req *connect.Request[tierqv1.DescribeQueueRequest]) (*connect.Response[tierqv1.DescribeQueueResponse], error) {
-	info, err := s.backend.DescribeQueue(ctx, req.Msg.GetName(), req.Msg.Partition)
-	if n, ok := several(err); ok {
-		parts, err := s.describeEach(ctx, req.Msg, n)
-		if err != nil {
-			return nil, err
-		}
-		return connect.NewResponse(&tierqv1.DescribeQueueResponse{Queue: mergeQueue(parts)}), nil
-	}
-	if err != nil {
-		return elsewhere(ctx, s.Server, err, req.Msg, func(ctx context.Context, host uint64, r *connect.Request[tierqv1.DescribeQueueRequest]) (*connect.Response[tierqv1.DescribeQueueResponse], error) {
-			return s.client(host).DescribeQueue(ctx, r)
-		})
-	}
-	q := protoQueue(info)
-	groupService(s).askHomes(ctx, q.GetName(), req.Msg.Partition, q.GetGroups())
-	return connect.NewResponse(&tierqv1.DescribeQueueResponse{Queue: q}), nil
+	each := route.Each(s.describeAtLeader, route.MergeQueue)
+	return route.All(ctx, s.router, req.Msg, each, func() (*tierqv1.DescribeQueueResponse, error) {
+		info, err := s.backend.DescribeQueue(ctx, req.Msg.GetName(), req.Msg.Partition)
+		q := protoQueue(info)
+		groupService(s).askHomes(ctx, q.GetName(), req.Msg.Partition, q.GetGroups())
+		return &tierqv1.DescribeQueueResponse{Queue: q}, err
+	})
 }
 
-// describeEach describes every partition, at its leader's host if that answers: only there is it known how many disks hold
-// new messages.
-func (s queueService) describeEach(ctx context.Context, m *tierqv1.DescribeQueueRequest, n int) ([]*tierqv1.Queue, error) {
-	info, err := s.backend.LocateQueue(ctx, m.GetName())
-	if err != nil {
-		return nil, err
-	}
-	self := s.backend.Fleet().Self
-	parts, err := forEach(ctx, m, n, func(ctx context.Context, r *connect.Request[tierqv1.DescribeQueueRequest]) (*connect.Response[tierqv1.DescribeQueueResponse], error) {
-		if p := int(r.Msg.GetPartition()); p < len(info.Partitions) && s.forward != nil {
-			if leader := info.Partitions[p].LeaderHost; leader != 0 && leader != self {
-				asked, cancel := context.WithTimeout(ctx, homeAnswer)
-				defer cancel()
-				if resp, err := s.client(leader).DescribeQueue(asked, connect.NewRequest(r.Msg)); err == nil {
-					groupService(s).askHomes(ctx, m.GetName(), r.Msg.Partition, resp.Msg.GetQueue().GetGroups())
-					return resp, nil
-				}
+// describeAtLeader describes one partition, at its leader's host if that answers: only that host knows how many disks
+// hold new messages.
+func (s queueService) describeAtLeader(ctx context.Context,
+	req *connect.Request[tierqv1.DescribeQueueRequest]) (*connect.Response[tierqv1.DescribeQueueResponse], error) {
+	m := req.Msg
+	info, _ := s.backend.LocateQueue(ctx, m.GetName()) // DescribeQueue reports a failure.
+	if p := int(m.GetPartition()); p < len(info.Partitions) && s.router.Peer != nil {
+		if leader := info.Partitions[p].LeaderHost; leader != 0 && leader != s.router.Self() {
+			asked, cancel := context.WithTimeout(ctx, homeAnswer)
+			defer cancel()
+			if out, err := route.Ask[tierqv1.DescribeQueueResponse](asked, s.router, leader, m); err == nil {
+				groupService(s).askHomes(ctx, m.GetName(), m.Partition, out.GetQueue().GetGroups())
+				return connect.NewResponse(out), nil
 			}
 		}
-		return s.DescribeQueue(ctx, r)
-	})
-	out := make([]*tierqv1.Queue, len(parts))
-	for i, p := range parts {
-		out[i] = p.GetQueue()
 	}
-	return out, err
+	return s.DescribeQueue(ctx, req)
 }
 
 func (s queueService) LocateQueue(ctx context.Context, req *connect.Request[tierqv1.LocateQueueRequest]) (*connect.Response[tierqv1.LocateQueueResponse], error) {
@@ -108,12 +82,9 @@ func (s queueService) LocateQueue(ctx context.Context, req *connect.Request[tier
 }
 
 func (s queueService) DeleteQueue(ctx context.Context, req *connect.Request[tierqv1.DeleteQueueRequest]) (*connect.Response[tierqv1.DeleteQueueResponse], error) {
-	if err := s.backend.DeleteQueue(ctx, req.Msg.GetName()); err != nil {
-		return elsewhere(ctx, s.Server, err, req.Msg, func(ctx context.Context, host uint64, r *connect.Request[tierqv1.DeleteQueueRequest]) (*connect.Response[tierqv1.DeleteQueueResponse], error) {
-			return s.client(host).DeleteQueue(ctx, r)
-		})
-	}
-	return connect.NewResponse(&tierqv1.DeleteQueueResponse{}), nil
+	return route.One(ctx, s.router, req.Msg, func() (*tierqv1.DeleteQueueResponse, error) {
+		return &tierqv1.DeleteQueueResponse{}, s.backend.DeleteQueue(ctx, req.Msg.GetName())
+	})
 }
 
 func (s queueService) Publish(ctx context.Context, req *connect.Request[tierqv1.PublishRequest]) (*connect.Response[tierqv1.PublishResponse], error) {
@@ -123,7 +94,7 @@ func (s queueService) Publish(ctx context.Context, req *connect.Request[tierqv1.
 	}
 	resp, err := s.publishOne(ctx, req)
 	if err != nil {
-		s.refund(ctx, len(req.Msg.GetMessages()), nil, detailOf(err))
+		s.refund(ctx, len(req.Msg.GetMessages()), nil, refusal.DetailOf(err))
 		return nil, err
 	}
 	s.refund(ctx, len(req.Msg.GetMessages()), resp.Msg, nil)
@@ -136,21 +107,21 @@ func (s queueService) publishOne(ctx context.Context, req *connect.Request[tierq
 	if err != nil {
 		return nil, err
 	}
-	reply, err := s.backend.Publish(ctx, p)
-	var many *SeveralError
-	if errors.As(err, &many) {
-		resp, err := s.publishAny(ctx, req.Msg, &many.Queue)
-		if err != nil {
-			return nil, err
-		}
-		return connect.NewResponse(resp), nil
-	}
-	if err != nil {
-		return elsewhere(ctx, s.Server, err, req.Msg, func(ctx context.Context, host uint64, r *connect.Request[tierqv1.PublishRequest]) (*connect.Response[tierqv1.PublishResponse], error) {
-			return s.client(host).Publish(ctx, r)
-		})
-	}
-	return connect.NewResponse(protoPublish(reply, p.Partition)), nil
+	return s.routePublish(ctx, req.Msg, p)
+}
+
+// routePublish takes a checked publish to the leaders of its partitions.
+func (s queueService) routePublish(ctx context.Context, m *tierqv1.PublishRequest,
+	p Publish) (*connect.Response[tierqv1.PublishResponse], error) {
+	return route.All(ctx, s.router, m, s.publishInParts, func() (*tierqv1.PublishResponse, error) {
+		reply, err := s.backend.Publish(ctx, p)
+		return protoPublish(reply, p.Partition), err
+	})
+}
+
+func (s queueService) publishInParts(ctx context.Context, m *tierqv1.PublishRequest,
+	n int) (*tierqv1.PublishResponse, error) {
+	return route.Publish(ctx, s.publishOne, m, n, func() uint32 { return s.turn(ctx, m.GetQueue(), n) })
 }
 
 // publish checks a request and turns it into what a partition takes.

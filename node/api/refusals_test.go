@@ -13,6 +13,6 @@ func TestForwardedRefusalCountsOnce(t *testing.T) {
 	var counted []code.Code
 	s := streamService{NewServer(Options{OnRefusal: func(c code.Code) { counted = append(counted, c) }})}
 	s.refusedPublish(code.New(code.Backpressure, ""))
-	s.refusedPublish(forwardFailure(toConnect(code.New(code.QueueFull, ""))))
+	s.refusedPublish(toConnect(code.New(code.QueueFull, "")))
 	require.Equal(t, []code.Code{code.Backpressure}, counted)
 }

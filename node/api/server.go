@@ -1,12 +1,9 @@
 package api
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"io"
 	"math"
-	"net"
 	"net/http"
 	"time"
 
@@ -15,7 +12,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tierq/tierq/node/internal/intake"
-	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -41,12 +39,10 @@ type Server struct {
 	backend Backend
 	checks  Checks
 	examine func(ctx context.Context, name string, partition uint32, w io.Writer) error
-	forward Forward
+	router  *route.Router
 	log     *zap.Logger
-	turns   *turns
 	gate    *intake.Gate
-	// onForward and onRefusal count; they may be nil.
-	onForward func()
+	// onRefusal counts.
 	onRefusal func(code.Code)
 	onFailure func(ctx context.Context, queue string, err error)
 	admit     func(ctx context.Context, messages int) error
@@ -82,16 +78,13 @@ type Options struct {
 
 // NewServer makes a server; register its handlers with Mount.
 func NewServer(o Options) *Server {
-	s := &Server{turns: new(turns), backend: o.Backend, forward: o.Forward, log: o.Logger, onForward: o.OnForward, onRefusal: o.OnRefusal, admit: o.Admit}
+	s := &Server{backend: o.Backend, router: newRouter(o), log: o.Logger, onRefusal: o.OnRefusal, admit: o.Admit}
 	s.checks, s.examine, s.onFailure = o.Checks, o.Examine, o.OnFailure
 	if s.gate = o.Gate; s.gate == nil {
 		s.gate = intake.NewGate(intake.Options{})
 	}
 	if s.log == nil {
 		s.log = zap.NewNop()
-	}
-	if s.onForward == nil {
-		s.onForward = func() {}
 	}
 	if s.onRefusal == nil {
 		s.onRefusal = func(code.Code) {}
@@ -100,6 +93,30 @@ func NewServer(o Options) *Server {
 		s.admit = func(context.Context, int) error { return nil }
 	}
 	return s
+}
+
+func newRouter(o Options) *route.Router {
+	r := &route.Router{
+		Peer: o.Forward, PlaceOf: placeOf, OnForward: o.OnForward,
+		Self: func() uint64 { return o.Backend.Fleet().Self },
+		Partitions: func(ctx context.Context, queue string) int {
+			n, _ := o.Backend.PartitionCount(ctx, queue)
+			return int(n)
+		},
+		Shards: func(ctx context.Context, queue string) ([]uint64, int, error) {
+			p, err := o.Backend.GroupPartitions(ctx, queue)
+			return p.Shards, p.Open, err
+		},
+	}
+	if r.OnForward == nil {
+		r.OnForward = func() {}
+	}
+	return r
+}
+
+// turn chooses one of a queue's n partitions, each in its turn.
+func (s *Server) turn(ctx context.Context, queue string, n int) uint32 {
+	return s.router.Turn([2]string{TenantOf(ctx), queue}, n)
 }
 
 // Mount registers the services on mux.
@@ -131,7 +148,7 @@ func (s *Server) intercept(next connect.UnaryFunc) connect.UnaryFunc {
 			return resp, nil
 		}
 		if _, ok := err.(*connect.Error); !ok {
-			e := asCode(err)
+			e := refusal.Of(err)
 			s.onRefusal(e.Code)
 			if e.Code == code.Internal {
 				s.log.Error("call failed", zap.String("procedure", req.Spec().Procedure), zap.Error(err))
@@ -163,68 +180,4 @@ func deadlineOf(req any) time.Duration {
 		return defaultDeadline
 	}
 	return time.Duration(r.GetWaitMs())*time.Millisecond + longPollSlack
-}
-
-// elsewhere forwards a call that another host must answer to that host's peer API, and once more if that one knows better: a host
-// without a replica of the partition does not know who is the home of a group.
-func elsewhere[Req, Resp any](ctx context.Context, s *Server, err error, req *Req,
-	call func(ctx context.Context, host uint64, req *connect.Request[Req]) (*connect.Response[Resp], error)) (*connect.Response[Resp], error) {
-	var e *ElsewhereError
-	if !errors.As(err, &e) {
-		return nil, err
-	}
-	if s.forward == nil || e.Host == 0 {
-		return nil, e.Cause
-	}
-	s.onForward()
-	resp, err := call(ctx, e.Host, connect.NewRequest(req))
-	if err == nil {
-		return resp, nil
-	}
-	err = forwardFailure(err)
-	next := s.nextHop(e.Host, detailOf(err))
-	if next == 0 {
-		return nil, err
-	}
-	s.onForward()
-	if resp, err = call(ctx, next, connect.NewRequest(req)); err != nil {
-		return nil, forwardFailure(err)
-	}
-	return resp, nil
-}
-
-// nextHop is the host that a refusal without effect names as the right one, 0 if it names none but the one that was asked, or
-// this one.
-func (s *Server) nextHop(asked uint64, refusal *tierqv1.ErrorDetail) uint64 {
-	switch code.Code(refusal.GetCode()) {
-	case code.NotOwner, code.NotReplica, code.StaleLeader, code.Divergent:
-	default:
-		return 0
-	}
-	next := cmp.Or(refusal.GetHomeHost(), refusal.GetLeaderHost())
-	if refusal.GetEffect() != tierqv1.Effect_EFFECT_NONE || next == 0 || next == asked || next == s.backend.Fleet().Self {
-		return 0
-	}
-	return next
-}
-
-// unreachedRetry is when a caller should repeat what could not be forwarded because nothing listens at the other host: it has probably ended, and this
-// host learns of that in less.
-const unreachedRetry = 50
-
-// forwardFailure passes the other host's refusal on as it is, and turns a transport failure into an unknown outcome.
-func forwardFailure(err error) error {
-	var ce *connect.Error
-	if errors.As(err, &ce) && len(ce.Details()) > 0 {
-		out := connect.NewError(ce.Code(), errors.New(plainText(ce.Message())))
-		for _, d := range ce.Details() {
-			out.AddDetail(d)
-		}
-		return out
-	}
-	var op *net.OpError
-	if errors.As(err, &op) && op.Op == "dial" {
-		return &code.Error{Code: code.Unavailable, Effect: code.EffectNone, RetryAfterMs: unreachedRetry, Cause: err}
-	}
-	return code.Maybe(code.QuorumLost, err, "the host that serves this did not answer: the outcome is unknown")
 }

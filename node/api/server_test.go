@@ -206,3 +206,8 @@ func wireDetail(t *testing.T, err error) *tierqv1.ErrorDetail {
 	require.NoError(t, err)
 	return v.(*tierqv1.ErrorDetail)
 }
+
+// unknownQueues is the base of fake backends. Its look-ups find no queue, so each call goes to the fake's own method.
+type unknownQueues struct{ Backend }
+
+func (unknownQueues) PartitionCount(context.Context, string) (uint32, <-chan struct{}) { return 0, nil }

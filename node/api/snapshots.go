@@ -6,9 +6,10 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
-	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -72,11 +73,6 @@ type RestoreStatus struct {
 // snapshotService implements tierq.v1.SnapshotService.
 type snapshotService struct{ *Server }
 
-func (s snapshotService) client(host uint64) tierqv1connect.SnapshotServiceClient {
-	httpClient, base := s.forward(host)
-	return tierqv1connect.NewSnapshotServiceClient(httpClient, base, connect.WithGRPC())
-}
-
 func (s snapshotService) SnapshotQueue(ctx context.Context, req *connect.Request[tierqv1.SnapshotQueueRequest]) (*connect.Response[tierqv1.SnapshotQueueResponse], error) {
 	if err := validName("name", req.Msg.GetName()); err != nil {
 		return nil, err
@@ -110,11 +106,8 @@ func (s snapshotService) SaveShard(ctx context.Context, req *connect.Request[tie
 	if err == nil {
 		err = w.flush()
 	}
-	if e, ok := err.(*ElsewhereError); ok {
-		err = e.Cause
-	}
-	if err != nil {
-		s.onRefusal(asCode(err).Code)
+	if err = placeOf(err).Refusal; err != nil {
+		s.onRefusal(refusal.Of(err).Code)
 	}
 	return toConnect(err)
 }
@@ -175,13 +168,11 @@ func (s snapshotService) RestoreStatus(ctx context.Context, req *connect.Request
 	if err != nil {
 		return nil, err
 	}
-	st, err := s.backend.RestoreStatus(ctx, r, req.Msg.GetPartition())
-	if err != nil {
-		return elsewhere(ctx, s.Server, err, req.Msg, func(ctx context.Context, host uint64, r *connect.Request[tierqv1.RestoreStatusRequest]) (*connect.Response[tierqv1.RestoreStatusResponse], error) {
-			return s.client(host).RestoreStatus(ctx, r)
-		})
-	}
-	return connect.NewResponse(&tierqv1.RestoreStatusResponse{NextChunk: st.Next, Loaded: st.Loaded, Recovered: st.Recovered, Shard: st.Shard}), nil
+	return route.One(ctx, s.router, req.Msg, func() (*tierqv1.RestoreStatusResponse, error) {
+		st, err := s.backend.RestoreStatus(ctx, r, req.Msg.GetPartition())
+		return &tierqv1.RestoreStatusResponse{
+			NextChunk: st.Next, Loaded: st.Loaded, Recovered: st.Recovered, Shard: st.Shard}, err
+	})
 }
 
 func (s snapshotService) ImportChunk(ctx context.Context, req *connect.Request[tierqv1.ImportChunkRequest]) (*connect.Response[tierqv1.ImportChunkResponse], error) {
@@ -194,13 +185,10 @@ func (s snapshotService) ImportChunk(ctx context.Context, req *connect.Request[t
 	if len(m.GetMeta()) > 0 {
 		c.Meta = m.GetMeta()
 	}
-	next, err := s.backend.ImportChunk(ctx, r, m.GetPartition(), c)
-	if err != nil {
-		return elsewhere(ctx, s.Server, err, m, func(ctx context.Context, host uint64, r *connect.Request[tierqv1.ImportChunkRequest]) (*connect.Response[tierqv1.ImportChunkResponse], error) {
-			return s.client(host).ImportChunk(ctx, r)
-		})
-	}
-	return connect.NewResponse(&tierqv1.ImportChunkResponse{NextChunk: next}), nil
+	return route.One(ctx, s.router, m, func() (*tierqv1.ImportChunkResponse, error) {
+		next, err := s.backend.ImportChunk(ctx, r, m.GetPartition(), c)
+		return &tierqv1.ImportChunkResponse{NextChunk: next}, err
+	})
 }
 
 func (s snapshotService) RecoverPartition(ctx context.Context, req *connect.Request[tierqv1.RecoverPartitionRequest]) (*connect.Response[tierqv1.RecoverPartitionResponse], error) {
@@ -208,13 +196,10 @@ func (s snapshotService) RecoverPartition(ctx context.Context, req *connect.Requ
 	if err != nil {
 		return nil, err
 	}
-	n, err := s.backend.RecoverPartition(ctx, r, req.Msg.GetPartition())
-	if err != nil {
-		return elsewhere(ctx, s.Server, err, req.Msg, func(ctx context.Context, host uint64, r *connect.Request[tierqv1.RecoverPartitionRequest]) (*connect.Response[tierqv1.RecoverPartitionResponse], error) {
-			return s.client(host).RecoverPartition(ctx, r)
-		})
-	}
-	return connect.NewResponse(&tierqv1.RecoverPartitionResponse{RecoveryNumber: n}), nil
+	return route.One(ctx, s.router, req.Msg, func() (*tierqv1.RecoverPartitionResponse, error) {
+		n, err := s.backend.RecoverPartition(ctx, r, req.Msg.GetPartition())
+		return &tierqv1.RecoverPartitionResponse{RecoveryNumber: n}, err
+	})
 }
 
 func (s snapshotService) FinishRestore(ctx context.Context, req *connect.Request[tierqv1.FinishRestoreRequest]) (*connect.Response[tierqv1.FinishRestoreResponse], error) {

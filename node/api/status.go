@@ -8,18 +8,13 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/node/internal/route"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
-	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
 )
 
 // statusService implements tierq.v1.StatusService.
 type statusService struct{ *Server }
-
-func (s statusService) client(host uint64) tierqv1connect.StatusServiceClient {
-	httpClient, base := s.forward(host)
-	return tierqv1connect.NewStatusServiceClient(httpClient, base, connect.WithGRPC())
-}
 
 func (s statusService) FleetStatus(ctx context.Context, _ *connect.Request[tierqv1.FleetStatusRequest]) (*connect.Response[tierqv1.FleetStatusResponse], error) {
 	f := s.backend.Fleet()
@@ -44,7 +39,7 @@ func (s statusService) FleetStatus(ctx context.Context, _ *connect.Request[tierq
 // ShardDigest asks every full replica, this host's own included; one that does not answer gets an error in its row.
 func (s statusService) ShardDigest(ctx context.Context, req *connect.Request[tierqv1.ShardDigestRequest]) (*connect.Response[tierqv1.ShardDigestResponse], error) {
 	m := req.Msg
-	if s.forward == nil { // asked by another host: only our own replica
+	if s.router.Peer == nil { // asked by another host: only our own replica
 		d, err := s.backend.Digest(ctx, m.GetQueue(), m.GetPartition())
 		if err != nil {
 			return nil, err
@@ -72,19 +67,19 @@ func (s statusService) digestOf(ctx context.Context, m *tierqv1.ShardDigestReque
 	fail := func(err error) *tierqv1.ReplicaDigest {
 		return &tierqv1.ReplicaDigest{ReplicaId: uint64(r.Replica), Host: r.Host, Error: err.Error()}
 	}
-	if r.Host == s.backend.Fleet().Self {
+	if r.Host == s.router.Self() {
 		d, err := s.backend.Digest(ctx, m.GetQueue(), m.GetPartition())
 		if err != nil {
 			return fail(err)
 		}
 		return protoDigest(d)
 	}
-	resp, err := s.client(r.Host).ShardDigest(ctx, connect.NewRequest(m))
+	resp, err := route.Ask[tierqv1.ShardDigestResponse](ctx, s.router, r.Host, m)
 	if err != nil {
 		return fail(err)
 	}
-	if len(resp.Msg.GetReplicas()) == 1 {
-		return resp.Msg.GetReplicas()[0]
+	if len(resp.GetReplicas()) == 1 {
+		return resp.GetReplicas()[0]
 	}
 	return fail(code.New(code.Unavailable, "host %d did not answer", r.Host))
 }
@@ -112,14 +107,11 @@ func (s statusService) BenchPropose(ctx context.Context, req *connect.Request[ti
 	case r.MessageBytes > 1<<20:
 		return nil, code.New(code.InvalidArgument, "message_bytes: %d, use 0 to 1048576", r.MessageBytes)
 	}
-	res, err := s.backend.BenchPropose(ctx, r)
-	if err != nil {
-		return elsewhere(ctx, s.Server, err, m, func(ctx context.Context, host uint64, r *connect.Request[tierqv1.BenchProposeRequest]) (*connect.Response[tierqv1.BenchProposeResponse], error) {
-			return s.client(host).BenchPropose(ctx, r)
-		})
-	}
-	return connect.NewResponse(&tierqv1.BenchProposeResponse{
-		Commands: uint64(res.Commands), Messages: uint64(res.Messages), ElapsedUs: uint64(res.Elapsed.Microseconds()),
-		P50Us: uint64(res.P50.Microseconds()), P99Us: uint64(res.P99.Microseconds()),
-	}), nil
+	return route.One(ctx, s.router, m, func() (*tierqv1.BenchProposeResponse, error) {
+		res, err := s.backend.BenchPropose(ctx, r)
+		return &tierqv1.BenchProposeResponse{
+			Commands: uint64(res.Commands), Messages: uint64(res.Messages), ElapsedUs: uint64(res.Elapsed.Microseconds()),
+			P50Us: uint64(res.P50.Microseconds()), P99Us: uint64(res.P99.Microseconds()),
+		}, err
+	})
 }

@@ -10,10 +10,10 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
-
 	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/refusal"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/hands"
 )
@@ -119,24 +119,7 @@ func (s streamService) publishOne(ctx context.Context, workers *hands.Hands, req
 		defer cancel()
 		p.Queued = sync.OnceFunc(func() { close(queued) })
 		defer p.Queued()
-		reply, err := s.backend.Publish(ctx, p)
-		if err == nil {
-			answer(&tierqv1.PublishStreamResponse{Outcome: &tierqv1.PublishStreamResponse_Published{Published: protoPublish(reply, p.Partition)}})
-			return
-		}
-		var many *SeveralError
-		if errors.As(err, &many) {
-			whole, err := queueService(s).publishAny(ctx, req, &many.Queue)
-			if err != nil {
-				answer(s.refusedPublish(err))
-				return
-			}
-			answer(&tierqv1.PublishStreamResponse{Outcome: &tierqv1.PublishStreamResponse_Published{Published: whole}})
-			return
-		}
-		resp, err := elsewhere(ctx, s.Server, err, req, func(ctx context.Context, host uint64, r *connect.Request[tierqv1.PublishRequest]) (*connect.Response[tierqv1.PublishResponse], error) {
-			return queueService(s).client(host).Publish(ctx, r)
-		})
+		resp, err := queueService(s).routePublish(ctx, req, p)
 		if err != nil {
 			answer(s.refusedPublish(err))
 			return
@@ -147,25 +130,11 @@ func (s streamService) publishOne(ctx context.Context, workers *hands.Hands, req
 }
 
 func (s streamService) refusedPublish(err error) *tierqv1.PublishStreamResponse {
-	detail := detailOf(err)
+	detail := refusal.DetailOf(err)
 	if _, forwarded := err.(*connect.Error); !forwarded { // The host that refused has counted it.
 		s.onRefusal(code.Code(detail.Code))
 	}
 	return &tierqv1.PublishStreamResponse{Outcome: &tierqv1.PublishStreamResponse_Refused{Refused: detail}}
-}
-
-// detailOf returns the detail that a refusal has or gets.
-func detailOf(err error) *tierqv1.ErrorDetail {
-	if ce, ok := err.(*connect.Error); ok {
-		for _, d := range ce.Details() {
-			if v, err := d.Value(); err == nil {
-				if out, ok := v.(*tierqv1.ErrorDetail); ok {
-					return out
-				}
-			}
-		}
-	}
-	return Detail(asCode(err))
 }
 
 // Consume pushes deliveries and takes settles until the consumer closes its side, the home changes, or the context ends. After a

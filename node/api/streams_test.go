@@ -95,7 +95,7 @@ func TestPublishStreamKeepsOrder(t *testing.T) {
 
 // slowBackend is fakeBackend without its unsynchronised call counter.
 type slowBackend struct {
-	Backend
+	unknownQueues
 	publish func(Publish) (PublishReply, error)
 }
 

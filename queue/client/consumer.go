@@ -219,7 +219,7 @@ func settledOf(receipts []string, results []*tierqv1.SettleResult, maybe bool) (
 	for i, r := range results {
 		out[i] = Settled{Receipt: receipts[i], Address: r.Address, Already: r.Already}
 		if cd := code.Code(r.Code); cd != 0 && cd != code.OK {
-			out[i].Err = sticky(&code.Error{Code: cd, Effect: effectOf(r.Effect, cd), Text: r.Text}, maybe)
+			out[i].Err = sticky((&tierqv1.ErrorDetail{Code: r.Code, Effect: r.Effect, Text: r.Text}).Err(), maybe)
 			if first == nil {
 				first = out[i].Err
 			}

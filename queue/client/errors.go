@@ -49,27 +49,13 @@ func fromDetail(ce *connect.Error) *code.Error {
 		if !ok {
 			continue
 		}
-		e := errorOf(m)
+		e := m.Err()
 		e.Cause = ce
 		return e
 	}
 	return nil
 }
 
-func effectOf(e tierqv1.Effect, c code.Code) code.Effect {
-	switch e {
-	case tierqv1.Effect_EFFECT_MAYBE:
-		return code.EffectMaybe
-	case tierqv1.Effect_EFFECT_DONE:
-		return code.EffectDone
-	case tierqv1.Effect_EFFECT_NONE:
-		return code.EffectNone
-	}
-	if c == code.QuorumLost {
-		return code.EffectMaybe
-	}
-	return code.EffectNone
-}
 
 // fromStatus reads an answer without a detail: from a proxy, from connect's own checks, or from a handler that panicked.
 func fromStatus(ce *connect.Error, addr string, mutates bool) *code.Error {

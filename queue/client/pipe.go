@@ -244,7 +244,7 @@ func answerOf(m *tierqv1.PublishStreamResponse) pipeAnswer {
 		return pipeAnswer{res: r, served: served}
 	}
 	d := m.GetRefused()
-	return pipeAnswer{err: errorOf(d), served: served}
+	return pipeAnswer{err: d.Err(), served: served}
 }
 
 // finish answers what is waiting with the reason of the end.
@@ -293,11 +293,3 @@ func (s *stream) pipeEnded(none, worked bool) {
 	}
 }
 
-// errorOf reads a refusal that came inside a stream.
-func errorOf(d *tierqv1.ErrorDetail) *code.Error {
-	return &code.Error{
-		Code: code.Code(d.GetCode()), Effect: effectOf(d.GetEffect(), code.Code(d.GetCode())), Text: d.GetText(),
-		HomeHost: d.GetHomeHost(), HomeAPI: d.GetHomeApi(), Epoch: d.GetEpoch(),
-		LeaderHost: d.GetLeaderHost(), LeaderAPI: d.GetLeaderApi(), RetryAfterMs: d.GetRetryAfterMs(),
-	}
-}

@@ -55,6 +55,8 @@ func newParted(self, other uint64, here ...uint32) *parted {
 
 func (p *parted) PartitionCount(context.Context, string) (uint32, <-chan struct{}) { return 4, nil }
 
+func (p *parted) LocateQueue(context.Context, string) (QueueInfo, error) { return p.info(), nil }
+
 func (p *parted) Fleet() Fleet { return Fleet{Self: p.self} }
 
 func (p *parted) info() QueueInfo {
@@ -262,19 +264,6 @@ func TestPublishOverPartitionsRefused(t *testing.T) {
 	refused(batch("b", "b"), code.QueueFull)
 }
 
-// A batch of which no part is known to be stored, and one may be, is of unknown outcome: whoever repeats what is told to have no effect
-// would store that part twice.
-func TestSplitPublishOfUnknownOutcome(t *testing.T) {
-	none := &publishPart{request: &tierqv1.PublishRequest{}, places: []int{0}, err: &code.Error{Code: code.NoLeader, Effect: code.EffectNone}}
-	maybe := &publishPart{request: &tierqv1.PublishRequest{}, places: []int{1}, err: code.Maybe(code.QuorumLost, nil, "")}
-	for _, parts := range [][]*publishPart{{none, maybe}, {maybe, none}} {
-		_, err := joinPublish(parts, 2)
-		require.Equal(t, tierqv1.Effect_EFFECT_MAYBE, detailOf(err).GetEffect())
-	}
-	_, err := joinPublish([]*publishPart{none, none}, 2)
-	require.Equal(t, tierqv1.Effect_EFFECT_NONE, detailOf(err).GetEffect())
-}
-
 // A receive serves what is at home here and names the other homes; what waits is answered by whichever comes first.
 func TestReceiveFromAny(t *testing.T) {
 	one, _, _, c := twoHosts(t)
@@ -445,52 +434,9 @@ func TestDeleteEverywhere(t *testing.T) {
 	require.Contains(t, wireDetail(t, del()).Text, "leader")
 }
 
-// A walk goes on where it ended, whatever bounds it.
-func TestWalk(t *testing.T) {
-	const n = 3
-	list := [n][]uint64{{1, 4, 9}, {}, {2, 3}}
-	for limit := range uint64(7) {
-		for page := uint64(1); page < 4; page++ {
-			var got []string
-			p, a, err := uint32(0), uint64(0), error(nil)
-			for range 20 {
-				p, a, err = walk(t.Context(), n, p, a, limit, func(p uint32, from, left uint64) (done, next uint64, err error) {
-					for _, x := range list[p] {
-						if x < from {
-							continue
-						}
-						if done == page || limit > 0 && done == left {
-							return done, x, nil
-						}
-						got = append(got, fmt.Sprint(p, "/", x))
-						done++
-					}
-					return done, 0, nil
-				})
-				require.NoError(t, err)
-				if a == 0 {
-					break
-				}
-			}
-			require.Equal(t, []string{"0/1", "0/4", "0/9", "2/2", "2/3"}, got, "limit %d page %d", limit, page)
-		}
-	}
-	_, _, err := walk(t.Context(), n, 3, 0, 0, nil)
-	require.Error(t, err)
-	// An error behind the first partition is left for the next walk.
-	p, a, err := walk(t.Context(), n, 0, 0, 0, func(p uint32, _, _ uint64) (uint64, uint64, error) {
-		if p == 1 {
-			return 0, 0, context.Canceled
-		}
-		return 1, 0, nil
-	})
-	require.NoError(t, err)
-	require.Equal(t, []uint64{1, 1}, []uint64{uint64(p), a})
-}
-
 // delayedShelf has delayed messages in each partition, as (due, address).
 type delayedShelf struct {
-	Backend
+	unknownQueues
 	due [4][]queue.DelayedKey
 }
 

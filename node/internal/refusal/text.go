@@ -1,4 +1,4 @@
-package api
+package refusal
 
 import (
 	"strings"
@@ -9,9 +9,9 @@ import (
 // maxTextBytes bounds the text of a refusal.
 const maxTextBytes = 1000
 
-// plainText makes a refusal's text one short line of printable characters. A long text loses its middle, because the
+// PlainText makes a refusal's text one short line of printable characters. A long text loses its middle, because the
 // beginning names the field and the end names the fix.
-func plainText(text string) string {
+func PlainText(text string) string {
 	text = strings.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) || r == utf8.RuneError {
 			return '?'

@@ -1,0 +1,141 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/route"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
+)
+
+func (s groupService) Ack(ctx context.Context, req *connect.Request[tierqv1.AckRequest]) (*connect.Response[tierqv1.SettleResponse], error) {
+	m := req.Msg
+	return s.settle(ctx, Settle{Kind: SettleAck, Queue: m.GetQueue(), Partition: m.Partition, Group: m.GetGroup(), Receipts: m.GetReceipts()})
+}
+
+func (s groupService) Nack(ctx context.Context, req *connect.Request[tierqv1.NackRequest]) (*connect.Response[tierqv1.SettleResponse], error) {
+	m := req.Msg
+	r := Settle{Kind: SettleNack, Queue: m.GetQueue(), Partition: m.Partition, Group: m.GetGroup(), Receipts: m.GetReceipts(), Reason: m.GetReason()}
+	if m.DelayMs != nil {
+		if err := withinLease("delay_ms", m.GetDelayMs()); err != nil {
+			return nil, err
+		}
+		d := time.Duration(m.GetDelayMs()) * time.Millisecond
+		r.Delay = &d
+	}
+	return s.settle(ctx, r)
+}
+
+func (s groupService) Release(ctx context.Context, req *connect.Request[tierqv1.ReleaseRequest]) (*connect.Response[tierqv1.SettleResponse], error) {
+	m := req.Msg
+	return s.settle(ctx, Settle{Kind: SettleRelease, Queue: m.GetQueue(), Partition: m.Partition, Group: m.GetGroup(), Receipts: m.GetReceipts()})
+}
+
+func (s groupService) Reject(ctx context.Context, req *connect.Request[tierqv1.RejectRequest]) (*connect.Response[tierqv1.SettleResponse], error) {
+	m := req.Msg
+	return s.settle(ctx, Settle{Kind: SettleReject, Queue: m.GetQueue(), Partition: m.Partition, Group: m.GetGroup(), Receipts: m.GetReceipts(), Reason: m.GetReason()})
+}
+
+func (s groupService) Extend(ctx context.Context, req *connect.Request[tierqv1.ExtendRequest]) (*connect.Response[tierqv1.SettleResponse], error) {
+	m := req.Msg
+	if err := withinLease("lease_ms", m.GetLeaseMs()); err != nil {
+		return nil, err
+	}
+	return s.settle(ctx, Settle{Kind: SettleExtend, Queue: m.GetQueue(), Partition: m.Partition, Group: m.GetGroup(), Receipts: m.GetReceipts(), Lease: time.Duration(m.GetLeaseMs()) * time.Millisecond})
+}
+
+// settle serves receipts of one partition only at its home, whose address the client keeps. Receipts of several
+// partitions go to their homes, because the client cannot tell them apart.
+func (s groupService) settle(ctx context.Context, r Settle) (*connect.Response[tierqv1.SettleResponse], error) {
+	r.Group = groupName(r.Group)
+	switch {
+	case len(r.Receipts) == 0:
+		return nil, code.New(code.BatchEmpty, "receipts: the batch is empty: send at least one receipt")
+	case len(r.Receipts) > maxSettle:
+		return nil, code.New(code.BatchTooLarge, "receipts: %d in one call, at most %d are allowed: split it", len(r.Receipts), maxSettle)
+	case len(r.Reason) > 255:
+		return nil, code.New(code.InvalidArgument, "reason: %d bytes, at most 255 are allowed", len(r.Reason))
+	}
+	if r.Partition == nil && s.router.Partitions(ctx, r.Queue) > 1 {
+		return route.Answer(s.settleInPartitions(ctx, r))
+	}
+	out, err := s.settleHere(ctx, r)
+	if placeOf(err).Partitions > 0 { // The queue is new to this host, or has just grown.
+		out, err = s.settleInPartitions(ctx, r)
+	}
+	return route.Answer(out, err)
+}
+
+func (s groupService) settleInPartitions(ctx context.Context, r Settle) (*tierqv1.SettleResponse, error) {
+	q, err := s.backend.LocateQueue(ctx, r.Queue)
+	if err != nil {
+		return nil, err
+	}
+	shards := make([]uint64, len(q.Partitions))
+	for i, p := range q.Partitions {
+		shards[i] = p.Shard
+	}
+	return route.Settle(r.Receipts, shards, func(p uint32, receipts []string) (*tierqv1.SettleResponse, error) {
+		one := r
+		one.Partition, one.Receipts = &p, receipts
+		return s.settleAtHome(ctx, one)
+	})
+}
+
+func (s groupService) settleHere(ctx context.Context, r Settle) (*tierqv1.SettleResponse, error) {
+	results, err := s.backend.Settle(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	out := &tierqv1.SettleResponse{Results: make([]*tierqv1.SettleResult, len(results))}
+	for i, res := range results {
+		p := &tierqv1.SettleResult{}
+		if res.Err != nil {
+			p = refusal.SettleResult(refusal.Of(res.Err))
+			s.onRefusal(code.Code(p.Code))
+		}
+		p.Address, p.Already = uint64(res.Address), res.Already
+		out.Results[i] = p
+	}
+	return out, nil
+}
+
+// settleAtHome settles receipts of one partition here, or at the home that this host's refusal names.
+func (s groupService) settleAtHome(ctx context.Context, r Settle) (*tierqv1.SettleResponse, error) {
+	out, err := s.settleHere(ctx, r)
+	e := code.Of(err)
+	if s.router.Peer == nil || e == nil || e.HomeHost == 0 || e.HomeHost == s.router.Self() ||
+		e.Effect != code.EffectNone {
+		return out, err
+	}
+	return s.settleAt(ctx, e.HomeHost, r)
+}
+
+// settleAt makes a settle at another host.
+func (s groupService) settleAt(ctx context.Context, host uint64, r Settle) (*tierqv1.SettleResponse, error) {
+	switch r.Kind {
+	case SettleAck:
+		return route.Forward[tierqv1.SettleResponse](ctx, s.router, host, &tierqv1.AckRequest{
+			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts})
+	case SettleNack:
+		m := &tierqv1.NackRequest{
+			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts, Reason: r.Reason}
+		if r.Delay != nil {
+			m.DelayMs = new(uint64(r.Delay.Milliseconds()))
+		}
+		return route.Forward[tierqv1.SettleResponse](ctx, s.router, host, m)
+	case SettleRelease:
+		return route.Forward[tierqv1.SettleResponse](ctx, s.router, host, &tierqv1.ReleaseRequest{
+			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts})
+	case SettleReject:
+		return route.Forward[tierqv1.SettleResponse](ctx, s.router, host, &tierqv1.RejectRequest{
+			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts, Reason: r.Reason})
+	}
+	return route.Forward[tierqv1.SettleResponse](ctx, s.router, host, &tierqv1.ExtendRequest{
+		Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts,
+		LeaseMs: uint64(r.Lease.Milliseconds())})
+}
