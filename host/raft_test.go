@@ -21,6 +21,7 @@ import (
 	"github.com/tierq/tierq/queue/store"
 )
 
+// within returns a context that ends after d, or with the test.
 func within(t *testing.T, d time.Duration) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), d)

@@ -76,7 +76,7 @@ func TestTokensAndTenants(t *testing.T) {
 		require.NoError(t, err)
 		hash := res.Token
 		for _, n := range both {
-			require.Eventually(t, func() bool { _, ok := n.bearer(hash); return ok }, 30*time.Second, 5*time.Millisecond)
+			require.Eventually(t, func() bool { _, ok := n.access.Bearer(hash); return ok }, 30*time.Second, 5*time.Millisecond)
 		}
 		return res.Token, res.Id
 	}
@@ -160,7 +160,7 @@ func TestTokensAndTenants(t *testing.T) {
 	// Revoked is revoked, at every host.
 	require.NoError(t, op.RevokeToken(ctx, idA))
 	for _, n := range both {
-		require.Eventually(t, func() bool { _, ok := n.bearer(consumeA); return !ok }, 30*time.Second, 5*time.Millisecond)
+		require.Eventually(t, func() bool { _, ok := n.access.Bearer(consumeA); return !ok }, 30*time.Second, 5*time.Millisecond)
 		_, err := at(consumeA, n).ListQueues(ctx, "")
 		refused(err, code.AuthFailed, "revoked")
 	}
@@ -176,7 +176,7 @@ func testStoredBytes(ctx context.Context, t *testing.T, d *Dev, op, z *client.Cl
 		t.Helper()
 		require.NoError(t, op.PutTenant(ctx, &tierqv1.Tenant{Name: "zeta", PublishRate: 1000, MaxBytes: bytes}))
 		for _, n := range d.Nodes[:2] {
-			require.Eventually(t, func() bool { tn, _ := n.view().Tenant("zeta"); return tn.MaxBytes == bytes }, 30*time.Second, 5*time.Millisecond)
+			require.Eventually(t, func() bool { tn, _ := n.member.View().Tenant("zeta"); return tn.MaxBytes == bytes }, 30*time.Second, 5*time.Millisecond)
 		}
 	}
 	quota(100)
@@ -186,11 +186,11 @@ func testStoredBytes(ctx context.Context, t *testing.T, d *Dev, op, z *client.Cl
 		t.Helper()
 		for _, n := range d.Nodes[:2] {
 			require.Eventually(t, func() bool {
-				err := n.admit(api.WithTenant(ctx, "zeta"), 0)
+				err := n.quotas.Admit(api.WithTenant(ctx, "zeta"), 0)
 				var e *code.Error
 				return want == (errors.As(err, &e) && e.Code == code.QuotaExceeded && e.Effect == code.EffectNone)
 			}, 90*time.Second, 5*time.Millisecond, "host %d", n.id)
-			require.NoError(t, n.admit(api.WithTenant(ctx, "acme"), 0))
+			require.NoError(t, n.quotas.Admit(api.WithTenant(ctx, "acme"), 0))
 		}
 	}
 	over(true)

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -465,7 +466,7 @@ func testDead(f *adminFleet) {
 	begun := time.Now()
 	require.Equal(f.t, api.DeadReply{Done: 11}, redrive(api.Dead{ReasonPrefix: "timeout", From: first.Next, Rate: 20}))
 	require.GreaterOrEqual(f.t, time.Since(begun), 450*time.Millisecond, "eleven at twenty a second, in steps of two")
-	ctx, cancel := context.WithTimeout(f.ctx, endMargin+300*time.Millisecond)
+	ctx, cancel := context.WithTimeout(f.ctx, partition.EndMargin+300*time.Millisecond)
 	defer cancel()
 	slow := must(f, func(n *Node) (api.DeadReply, error) {
 		return n.RedriveDead(ctx, api.Dead{Queue: "dead", Group: "g", Rate: 5})

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"connectrpc.com/connect"
+	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/peer/peerv1"
@@ -38,7 +39,8 @@ func (n *Node) openAudit() {
 		ReadBytesPerSecond: c.ReadBytesPerSecond, OnRound: news.round, OnScrub: news.scrub,
 		OnError: func(err error) { n.log.Warn("a record of the checks of replicas is missing", zap.Error(err)) },
 	})
-	n.registry.MustRegister(news.rounds, news.scrubs, auditCollector{n.audit}, catchUpCollector{n})
+	n.registry.MustRegister(news.rounds, news.scrubs, auditCollector{n.audit},
+		prometheus.CollectorFunc(n.collectCatchUps))
 	n.raft.Peers().Handle(peerv1connect.NewAuditServiceHandler(auditService{n.audit},
 		connect.WithReadMaxBytes(swarm.MaxCallBytes)))
 	n.audit.Start()
@@ -63,7 +65,7 @@ func (n *Node) beginCheck(shard uint64) (swarm.Report, error) {
 	}
 	runner := able[max(0, slices.IndexFunc(able, func(m swarm.Member) bool { return m.Host == leader }))].Host
 	if runner != n.id {
-		return swarm.Report{}, n.elsewhere(runner, &code.Error{Code: code.StaleLeader, Effect: code.EffectNone})
+		return swarm.Report{}, n.member.Elsewhere(runner, &code.Error{Code: code.StaleLeader, Effect: code.EffectNone})
 	}
 	if _, runs := h.Replica(shard); !runs {
 		return swarm.Report{}, code.New(code.Unavailable, "the replica does not run yet: repeat after a pause")

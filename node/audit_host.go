@@ -12,6 +12,8 @@ import (
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/host/peer/peerv1"
 	"github.com/tierq/tierq/host/peer/peerv1/peerv1connect"
+	"github.com/tierq/tierq/node/internal/fleet"
+	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/store"
 	"github.com/tierq/tierq/swarm"
@@ -22,7 +24,7 @@ var (
 	errStopped      = errors.New("the replica has stopped")
 )
 
-// auditHost implements swarm.Host. It uses no desk, because a quarantined replica is compared too.
+// auditHost implements swarm.Host. It uses no partition in service, because a quarantined replica is compared too.
 type auditHost struct{ n *Node }
 
 func (h auditHost) machine(shard uint64) (*queue.QueueStateMachine, bool) {
@@ -35,7 +37,7 @@ func (h auditHost) Replica(shard uint64) (swarm.Replica, bool) {
 	raft := h.n.raft
 	id, runs := raft.SelfReplica(shard)
 	m, open := h.machine(shard)
-	if !runs || !open || tenantName(raft.Catalog(), shard) == catalog.StagingTenant {
+	if !runs || !open || fleet.TenantName(raft.Catalog(), shard) == catalog.StagingTenant {
 		return swarm.Replica{}, false
 	}
 	_, leader, _, _ := raft.Leader(shard)
@@ -75,7 +77,7 @@ func (h auditHost) Suspect(shard uint64) bool {
 
 func (h auditHost) Members(shard uint64) (out []swarm.Member) {
 	n := h.n
-	for _, r := range n.FullReplicas(shard) {
+	for _, r := range n.member.FullReplicas(shard) {
 		m := swarm.Member{Replica: uint64(r.Replica), Host: r.Host}
 		standing := n.raft.Standing(shard, r.Replica)
 		m.Quarantined, m.Unproven = standing.Quarantined, standing.Unproven
@@ -128,7 +130,7 @@ func (h auditHost) Propose(ctx context.Context, shard, checkpoint uint64) (uint6
 	if err != nil {
 		return 0, err
 	}
-	return uint64(res.Index), refusal(res)
+	return uint64(res.Index), partition.Refusal(res)
 }
 
 func (h auditHost) Call(ctx context.Context, host uint64, request []byte) ([]byte, error) {

@@ -173,7 +173,7 @@ func TestAlteredPairIsFoundIsolatedAndHealed(t *testing.T) {
 				require.Equal(t, wrong[f.nodes[row.Host-1]] != 0, row.Outcome == swarm.OutcomeWrong && row.Heal)
 			}
 			for n := range wrong {
-				_, err := n.desk(f.shard)
+				_, err := n.member.Partition(f.shard)
 				require.True(t, err != nil || f.replaced(n), "the wrong replica still serves")
 				t.Logf("host %d answers: %v", n.id, err)
 			}

@@ -32,10 +32,10 @@ type contents struct {
 // contentsOf reads a queue's only partition at a host that has a replica of it.
 func contentsOf(ctx context.Context, t *testing.T, n *Node, name string) (c contents) {
 	t.Helper()
-	_, d, err := n.deskOf(ctx, name, nil)
+	_, d, err := n.member.PartitionOf(ctx, name, nil)
 	require.NoError(t, err)
-	require.NoError(t, d.raft.ReadIndex(ctx))
-	m := d.reader.(*queue.QueueStateMachine)
+	require.NoError(t, d.Barrier(ctx))
+	m := d.State().(*queue.QueueStateMachine)
 	require.NoError(t, m.Check())
 	for a := queue.Address(1); a <= min(m.Meta().Last, 10_000); a++ {
 		msg, ok, err := m.Message(a)
@@ -246,8 +246,8 @@ func TestForcedRecovery(t *testing.T) {
 	}
 	kept := publish(1).Result.Messages[0].Address
 	require.Eventually(t, func() bool { // the other host has it
-		_, dk, err := d.Nodes[1].deskOf(ctx, "orders", nil)
-		return err == nil && dk.reader.Meta().Last >= kept
+		_, dk, err := d.Nodes[1].member.PartitionOf(ctx, "orders", nil)
+		return err == nil && dk.State().Meta().Last >= kept
 	}, 30*time.Second, 20*time.Millisecond)
 	require.Eventually(t, func() bool { // and knows of the queue also when it is stopped
 		b, err := os.ReadFile(filepath.Join(dir, "host-2", "catalog.copy"))

@@ -171,7 +171,7 @@ func TestRevokedTokenEndsItsCalls(t *testing.T) {
 		made, err := f.c.CreateToken(ctx, &tierqv1.Token{Tenant: testTenant, Roles: []string{"admin"}})
 		require.NoError(t, err)
 		for _, n := range d.Nodes[:2] {
-			require.Eventually(t, func() bool { _, ok := n.bearer(made.Token); return ok }, time.Minute, time.Millisecond)
+			require.Eventually(t, func() bool { _, ok := n.access.Bearer(made.Token); return ok }, time.Minute, time.Millisecond)
 		}
 		return made
 	}

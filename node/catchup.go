@@ -9,6 +9,7 @@ import (
 
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/fleet"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
@@ -16,15 +17,15 @@ const phaseProving = "proving"
 
 // catchUps returns the fleet's replicas that fetch a state or wait for its proof.
 func (n *Node) catchUps() (rows []*tierqv1.CatchUp) {
-	v := n.view()
+	v := n.member.View()
 	for _, f := range n.withProofs(n.raft.Fetches()) {
 		p, known := v.Placement(f.Shard)
 		if !known || p.Deleted {
 			continue
 		}
 		row := &tierqv1.CatchUp{
-			Tenant: tenantName(v, f.Shard), Queue: queueName(v, f.Shard), Partition: p.Partition, Shard: f.Shard,
-			ReplicaId: f.Replica, Host: f.Host, Heal: f.Heal, Phase: f.Phase, Reason: f.Reason,
+			Tenant: fleet.TenantName(v, f.Shard), Queue: fleet.QueueName(v, f.Shard), Partition: p.Partition,
+			Shard: f.Shard, ReplicaId: f.Replica, Host: f.Host, Heal: f.Heal, Phase: f.Phase, Reason: f.Reason,
 			MissingBytes: f.MissingBytes, FetchedBytes: f.FetchedBytes, ReusedBytes: f.ReusedBytes,
 			BytesPerSecond: f.BytesPerSecond,
 		}
@@ -64,7 +65,7 @@ func (c checks) CatchUps(ctx context.Context, queue string, ownTenant bool) ([]*
 		}
 	}
 	return slices.DeleteFunc(c.n.catchUps(), func(r *tierqv1.CatchUp) bool {
-		q, _ := c.n.view().QueueOfShard(r.Shard)
+		q, _ := c.n.member.View().QueueOfShard(r.Shard)
 		return queue != "" && r.Queue != queue || (queue != "" || ownTenant) && q.Tenant != api.TenantOf(ctx)
 	}), nil
 }
@@ -82,23 +83,13 @@ var (
 		"Bytes of whole states that this host has sent through Raft's stream.", nil, nil)
 )
 
-// catchUpCollector shows the host's part in catch-up.
-type catchUpCollector struct{ n *Node }
-
-// Describe implements prometheus.Collector.
-func (catchUpCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descCatchUps, descCatchUpRest, descCatchUpEnds, descCatchUpHolds, descStreamed} {
-		ch <- d
-	}
-}
-
-// Collect implements prometheus.Collector.
-func (c catchUpCollector) Collect(ch chan<- prometheus.Metric) {
+// collectCatchUps shows the host's part in catch-up.
+func (n *Node) collectCatchUps(ch chan<- prometheus.Metric) {
 	byPhase := map[string]float64{peer.PhaseWaiting: 0, peer.PhaseListing: 0, "copying": 0, "building": 0,
 		peer.PhaseSwitching: 0, peer.PhaseReplaying: 0, phaseProving: 0, peer.PhaseGivenUp: 0}
 	var rest uint64
-	for _, r := range c.n.catchUps() {
-		if r.Host != c.n.id {
+	for _, r := range n.catchUps() {
+		if r.Host != n.id {
 			continue
 		}
 		if byPhase[r.Phase]++; r.Phase != peer.PhaseGivenUp {
@@ -108,7 +99,7 @@ func (c catchUpCollector) Collect(ch chan<- prometheus.Metric) {
 	for phase, count := range byPhase {
 		ch <- prometheus.MustNewConstMetric(descCatchUps, prometheus.GaugeValue, count, phase)
 	}
-	s := c.n.raft.CatchUpStats()
+	s := n.raft.CatchUpStats()
 	for result, count := range map[string]uint64{"fetched": s.Fetched, "healed": s.Healed, "given_up": s.GivenUp} {
 		ch <- prometheus.MustNewConstMetric(descCatchUpEnds, prometheus.CounterValue, float64(count), result)
 	}

@@ -120,7 +120,7 @@ func (f *catchUpFleet) pass(entries int) {
 
 func (f *catchUpFleet) holders() []*Node {
 	return slices.DeleteFunc(f.full(), func(n *Node) bool {
-		p, _ := n.view().Placement(f.shard)
+		p, _ := n.member.View().Placement(f.shard)
 		r, ok := p.OnHost(n.id)
 		return !ok || r.State.Gone()
 	})
@@ -161,8 +161,8 @@ func (f *catchUpFleet) settle() {
 	applied := f.stateOn(f.awaitLeader(nil)).Meta().Applied
 	f.eventually("every replica has caught up", func() bool {
 		return !slices.ContainsFunc(f.holders(), func(n *Node) bool {
-			r, ok := n.servingReader(f.shard)
-			return !ok || r.Meta().Applied < applied || len(n.catchUps())+len(n.view().Moves()) > 0
+			r, ok := n.member.ServingReader(f.shard)
+			return !ok || r.Meta().Applied < applied || len(n.catchUps())+len(n.member.View().Moves()) > 0
 		})
 	})
 }
@@ -217,7 +217,7 @@ func (f *faultFleet) awaitHealed(n *Node, id queue.ReplicaID) {
 		return f.replaced(n) && n.raft.Standing(f.shard, id) == host.Standing{} &&
 			!slices.ContainsFunc(f.full(), func(at *Node) bool { return len(at.catchUps()) > 0 })
 	})
-	p, _ := n.view().Placement(f.shard)
+	p, _ := n.member.View().Placement(f.shard)
 	require.Len(f, p.Replicas, len(f.nodes), "a heal changes no membership")
 }
 
@@ -297,7 +297,7 @@ func TestMoveKeepsTheOldReplicaUntilTheProof(t *testing.T) {
 	f.proofs.armed.Store(true)
 	f.atSomeHost("a drain", func(ctx context.Context, at *Node) error { return at.DrainHost(ctx, leaving.id, false) })
 	f.eventually("the new replica votes, and its verdict is on the way", func() bool {
-		return isDone(f.proofs.reached) && leaving.view().Leaves(f.shard, f.replicaID(leaving))
+		return isDone(f.proofs.reached) && leaving.member.View().Leaves(f.shard, f.replicaID(leaving))
 	})
 	f.pass(5 * shortLog)
 	require.Contains(t, f.holders(), leaving)
@@ -317,7 +317,7 @@ func TestUnprovenReplicaServesOnlyAlone(t *testing.T) {
 	n = f.bringBack(n.id)
 	f.fill() // the replica counts as a data copy
 	f.eventually("the replica is withheld after its restart", func() bool {
-		return n.deskHere(f.shard) == nil && !n.raft.IsSource(f.shard) && other.refuseWithheld(n.id, f.shard) != nil
+		return n.member.Local(f.shard) == nil && !n.raft.IsSource(f.shard) && other.member.Withholds(n.id, f.shard)
 	})
 	f.sameState()
 

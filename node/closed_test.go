@@ -23,7 +23,7 @@ func TestWhyAHomeCloses(t *testing.T) {
 		q := must(f, func(n *Node) (api.QueueInfo, error) { return n.LocateQueue(ctx, "q") })
 		for _, n := range d.Nodes {
 			require.Eventually(t, func() bool {
-				_, ok := n.view().Placement(q.Partitions[0].Shard)
+				_, ok := n.member.View().Placement(q.Partitions[0].Shard)
 				return ok
 			}, time.Minute, 5*time.Millisecond)
 		}
@@ -42,9 +42,9 @@ func TestWhyAHomeCloses(t *testing.T) {
 	_, err := try(f, receive)
 	f.refused(code.UnknownQueue, err)
 
-	f.refused(code.UnknownQueue, d.Nodes[0].whyClosed(first))
-	f.refused(code.Unavailable, d.Nodes[0].whyClosed(second))
-	f.refused(code.NotReplica, d.Nodes[2].whyClosed(second))
+	f.refused(code.UnknownQueue, d.Nodes[0].member.WhyClosed(first))
+	f.refused(code.Unavailable, d.Nodes[0].member.WhyClosed(second))
+	f.refused(code.NotReplica, d.Nodes[2].member.WhyClosed(second))
 	require.NoError(t, d.Nodes[0].stop())
-	f.refused(code.ShuttingDown, d.Nodes[0].whyClosed(second))
+	f.refused(code.ShuttingDown, d.Nodes[0].member.WhyClosed(second))
 }

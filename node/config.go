@@ -2,7 +2,6 @@ package node
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -14,7 +13,7 @@ import (
 	"go.uber.org/zap/zapcore"
 	"gopkg.in/yaml.v3"
 
-	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/internal/fleet"
 )
 
 // Role is what a host does for its shards.
@@ -115,7 +114,9 @@ type Config struct {
 	wall func() time.Time // nil: the machine's; a test's
 
 	// growthAt, if not nil, is called by a test's host that drives a growth, at each of its steps.
-	growthAt func(ctx context.Context, host uint64, step growthStep, g catalog.Growth)
+	growthAt fleet.GrowthHook
+	// leaderHold, if not nil, is for how long a test's host holds publishes that find no leader.
+	leaderHold func() time.Duration
 }
 
 // LoadConfig reads and validates a host's file.
@@ -339,4 +340,15 @@ func (c *Config) Self() HostConfig {
 		}
 	}
 	return HostConfig{}
+}
+
+// Bounds limit what all tenants together hold on a host (docs/operate/quotas.md). 0 is the default. All full hosts
+// of a fleet are configured alike.
+type Bounds struct {
+	// MaxLeases bounds the messages that homes on the host have handed out. Defaults to 300,000.
+	MaxLeases uint32 `yaml:"max_leases"`
+	// MaxStreams bounds open streams and waiting receives. Defaults to 12,000.
+	MaxStreams uint32 `yaml:"max_streams"`
+	// MaxGroups bounds the groups of the host's replicas; a group counts once in each partition. Defaults to 15,000.
+	MaxGroups uint32 `yaml:"max_groups"`
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/faultnet"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -40,7 +41,7 @@ func (f *faultFleet) deafLeader(w *traffic) {
 	old := f.awaitLeader(nil)
 	began := time.Now()
 	f.deaf(old.id, faultnet.Rule{Cut: true})
-	f.eventually("the old leader is read-only, or knows that it leads no more", func() bool { return f.level(old) >= quorumReadOnly })
+	f.eventually("the old leader is read-only, or knows that it leads no more", func() bool { return f.level(old) >= partition.QuorumReadOnly })
 	next := f.awaitLeader(old)
 	f.Logf("the leader hears nobody: host %d leads in place of host %d after %v", next.id, old.id, time.Since(began))
 	f.eventually("the old leader has stepped down", func() bool {
@@ -48,7 +49,7 @@ func (f *faultFleet) deafLeader(w *traffic) {
 		return !ok || at != old.id
 	})
 	w.goesOn()
-	f.eventually("the new leader misses a full replica", func() bool { return f.level(next) == quorumSoft })
+	f.eventually("the new leader misses a full replica", func() bool { return f.level(next) == partition.QuorumSoft })
 	f.net.Heal()
 	f.awaitHealthy()
 	w.goesOn()
@@ -138,9 +139,9 @@ func (f *faultFleet) hungCommits(w *traffic) {
 	before := w.refused[code.ReadOnlyDegraded]
 	w.mu.Unlock()
 	leads := f.awaitLeader(nil)
-	f.everywhere(faultnet.Rule{Delay: quorumAckTimeout, Only: faultnet.Entries})
+	f.everywhere(faultnet.Rule{Delay: partition.QuorumAckTimeout, Only: faultnet.Entries})
 	f.eventually("publishes are refused", func() bool { return w.refusals(code.ReadOnlyDegraded) > before+20 })
-	require.Equal(f, uint32(quorumReadOnly), f.level(f.awaitLeader(nil)))
+	require.Equal(f, uint32(partition.QuorumReadOnly), f.level(f.awaitLeader(nil)))
 	h := w.handed()
 	f.eventually("deliveries go on", func() bool { return w.handed() > h })
 	f.net.Heal()
@@ -182,7 +183,7 @@ func (f *faultFleet) fullHostsApart(w *traffic) {
 	f.net.Both(f.configs[0].Host, f.configs[1].Host, faultnet.Rule{Cut: true})
 	f.eventually("one leads alone, at level 1", func() bool {
 		leads := f.leader()
-		return leads != nil && f.level(leads) == quorumSoft && leads.raft.InSync(f.shard) == 1
+		return leads != nil && f.level(leads) == partition.QuorumSoft && leads.raft.InSync(f.shard) == 1
 	})
 	w.goesOn()
 	f.eventually("the time with one copy is among the events of the leader's host", func() bool {
@@ -201,7 +202,7 @@ func (f *faultFleet) fullHostsApart(w *traffic) {
 			return false
 		}
 		for _, n := range f.full() {
-			if n != leads && f.level(n) != quorumElecting {
+			if n != leads && f.level(n) != partition.QuorumElecting {
 				return false
 			}
 		}
@@ -256,8 +257,8 @@ func (f *faultFleet) catchesUp(w *traffic, i int) {
 	f.Helper()
 	p := w.published()
 	f.eventually("the host catches up", func() bool {
-		d, err := f.nodes[i].desk(f.shard)
-		return err == nil && d.reader.Meta().Last >= queue.Address(p)
+		d, err := f.nodes[i].member.Partition(f.shard)
+		return err == nil && d.State().Meta().Last >= queue.Address(p)
 	})
 }
 

@@ -9,6 +9,8 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/fleet"
+	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -36,7 +38,7 @@ type defaultGroup struct {
 
 func (b *withDefaultGroups) Receive(ctx context.Context, r api.Receive) ([]api.Delivery, queue.Epoch, error) {
 	if r.Group == api.DefaultGroup {
-		if q, err := b.node.queueByName(ctx, r.Queue); err == nil && len(q.Shards) > 1 {
+		if q, err := b.node.member.Queue(ctx, r.Queue); err == nil && len(q.Shards) > 1 {
 			b.complete(ctx, q, r.Partition)
 			if err := b.refuseGroupless(ctx, q, r.Partition); err != nil {
 				return nil, 0, err
@@ -64,13 +66,13 @@ func (b *withDefaultGroups) complete(ctx context.Context, q catalog.Queue, p api
 	if b.unchanged(g, asked) || time.Since(g.failedAt) < defaultGroupRetry {
 		return
 	}
-	done, err := b.node.admitGroup(ctx, q, nil, api.DefaultGroup)
+	done, err := b.node.quotas.AdmitGroup(ctx, q, nil, api.DefaultGroup)
 	if err != nil {
 		g.failedAt = time.Now()
 		return
 	}
 	defer done()
-	ctx, cancel := briefly(context.WithValue(ctx, reservedKey{}, true))
+	ctx, cancel := partition.Briefly(fleet.Reserved(ctx))
 	defer cancel()
 	var calls sync.WaitGroup
 	var failed atomic.Bool
@@ -95,12 +97,14 @@ func (b *withDefaultGroups) complete(ctx context.Context, q catalog.Queue, p api
 // refuseGroupless returns the quota's refusal to a receive over all partitions if none of them here has the group. The
 // receive would take the refusals of its parts for an empty queue.
 func (b *withDefaultGroups) refuseGroupless(ctx context.Context, q catalog.Queue, p api.Partition) error {
-	serves := func(shard uint64) bool { return b.node.holds(shard) && !b.node.withholds(b.node.id, shard) }
-	if p != nil || !slices.ContainsFunc(q.Shards, serves) ||
-		slices.ContainsFunc(q.Shards, func(shard uint64) bool { return b.node.holdsGroup(shard, api.DefaultGroup) }) {
+	serves := func(shard uint64) bool {
+		return b.node.member.Holds(shard) && !b.node.member.Withholds(b.node.id, shard)
+	}
+	has := func(shard uint64) bool { return b.node.quotas.HoldsGroup(shard, api.DefaultGroup) }
+	if p != nil || !slices.ContainsFunc(q.Shards, serves) || slices.ContainsFunc(q.Shards, has) {
 		return nil
 	}
-	done, err := b.node.admitGroup(ctx, q, nil, api.DefaultGroup)
+	done, err := b.node.quotas.AdmitGroup(ctx, q, nil, api.DefaultGroup)
 	if err == nil {
 		done()
 	}
@@ -108,24 +112,23 @@ func (b *withDefaultGroups) refuseGroupless(ctx context.Context, q catalog.Queue
 }
 
 // createDefaultGroup creates the default group in one partition, if the quota has room for the group in all.
-func (n *Node) createDefaultGroup(ctx context.Context, q catalog.Queue, d *desk) (queue.GroupInfo, error) {
-	done, err := n.admitGroup(ctx, q, nil, api.DefaultGroup)
+func (n *Node) createDefaultGroup(
+	ctx context.Context, q catalog.Queue, part *partition.Partition,
+) (queue.GroupInfo, error) {
+	done, err := n.quotas.AdmitGroup(ctx, q, nil, api.DefaultGroup)
 	if err != nil {
 		return queue.GroupInfo{}, err
 	}
 	defer done()
-	home := d.self
+	home := part.Self()
 	if len(q.Shards) > 1 {
 		home = 0 // Spread the homes, or one host would serve all partitions.
 	}
-	g, err := d.createGroup(ctx, api.DefaultGroup, queue.GroupConfig{}, queue.Start{}, home, operation(0))
-	if code.Is(err, code.GroupExistsMismatch) || code.Is(err, code.MutationFenced) {
-		return d.group(ctx, api.DefaultGroup)
+	g, err := part.CreateGroup(ctx, api.CreateGroup{Queue: q.Name, Name: api.DefaultGroup}, home)
+	if code.Is(err, code.GroupExistsMismatch, code.MutationFenced) {
+		return part.FindGroup(ctx, api.DefaultGroup)
 	}
-	if err == nil {
-		n.groupsChanged(ctx, d)
-	}
-	return g, err
+	return g.GroupInfo, err
 }
 
 // unchanged reports whether the group was complete, and has not been deleted from these shards since.
@@ -140,13 +143,11 @@ func (b *withDefaultGroups) unchanged(g *defaultGroup, shards []uint64) bool {
 
 // local returns the id of the default group in this host's replica of a shard, 0 if there is no group or no replica.
 func (b *withDefaultGroups) local(shard uint64) (id queue.GroupID, here bool) {
-	b.node.mu.RLock()
-	d := b.node.desks[shard]
-	b.node.mu.RUnlock()
-	if d == nil {
+	part := b.node.member.Local(shard)
+	if part == nil {
 		return 0, false
 	}
-	g, _ := d.reader.GroupByName(api.DefaultGroup)
+	g, _ := part.State().GroupByName(api.DefaultGroup)
 	return g.ID, true
 }
 
@@ -155,7 +156,7 @@ func (b *withDefaultGroups) groupOf(id uint64) *defaultGroup {
 	g, ok := b.queues.Load(id)
 	if !ok {
 		exists := map[any]bool{}
-		for _, q := range b.node.view().AllQueues() {
+		for _, q := range b.node.member.View().AllQueues() {
 			exists[q.ID] = true
 		}
 		for known := range b.queues.Range {

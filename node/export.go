@@ -13,6 +13,7 @@ import (
 	"github.com/tierq/tierq/host/peer/peerv1"
 	"github.com/tierq/tierq/host/peer/peerv1/peerv1connect"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/fleet"
 	"github.com/tierq/tierq/node/outbox"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -26,11 +27,11 @@ type exports struct {
 	shard uint64
 }
 
-var _ outbox.Targets = exports{}
+var _ peerv1connect.OutboxServiceHandler = exportService{}
 
 // Source implements outbox.Targets.
 func (e exports) Source() (string, uint32, bool) {
-	v := e.n.view()
+	v := e.n.member.View()
 	q, ok := v.QueueOfShard(e.shard)
 	p, _ := v.Placement(e.shard)
 	return q.Name, p.Partition, ok
@@ -38,12 +39,12 @@ func (e exports) Source() (string, uint32, bool) {
 
 // Route implements outbox.Targets: a keyed letter goes to its key's partition, the others take turns.
 func (e exports) Route(ctx context.Context, name string, d *queue.DeadLetter) (outbox.Target, error) {
-	v := e.n.view()
+	v := e.n.member.View()
 	own, ok := v.QueueOfShard(e.shard)
 	if !ok { // Without the source's tenant the name would be looked up in the default one.
 		return outbox.Target{}, code.New(code.Unavailable, "the queue of shard %d is not in the catalog", e.shard)
 	}
-	q, err := e.n.queueByName(asOwner(ctx, v, own), name)
+	q, err := e.n.member.Queue(fleet.AsOwner(ctx, v, own), name)
 	if err != nil {
 		return outbox.Target{}, err
 	}
@@ -63,7 +64,7 @@ func exportPartition(d *queue.DeadLetter, n int) uint64 {
 
 // Gone implements outbox.Targets. A view that says so is never too old: a deleted shard stays deleted.
 func (e exports) Gone(_ context.Context, shard uint64) (bool, error) {
-	p, ok := e.n.view().Placement(shard)
+	p, ok := e.n.member.View().Placement(shard)
 	return ok && p.Deleted, nil
 }
 
@@ -75,8 +76,8 @@ func (e exports) Publish(ctx context.Context, shard uint64, p queue.Publish) (qu
 	if gone, _ := e.Gone(ctx, shard); gone {
 		return queue.PublishResult{}, code.New(code.UnknownQueue, "the queue of shard %d was deleted", shard)
 	}
-	if e.n.withholds(e.n.id, e.shard) {
-		return queue.PublishResult{}, e.n.divergent(e.shard)
+	if e.n.member.Withholds(e.n.id, e.shard) {
+		return queue.PublishResult{}, e.n.member.Divergent(e.shard)
 	}
 	res, err := e.n.publishExport(ctx, shard, p)
 	for range exportHops {
@@ -86,17 +87,21 @@ func (e exports) Publish(ctx context.Context, shard uint64, p queue.Publish) (qu
 		}
 		res, err = e.n.publishExportAt(ctx, host, shard, p)
 	}
-	var where *api.ElsewhereError
-	if errors.As(err, &where) {
-		err = where.Cause
+	return res, causeOf(err)
+}
+
+// causeOf returns the refusal inside an *api.ElsewhereError, and any other error as it is.
+func causeOf(err error) error {
+	if where, ok := errors.AsType[*api.ElsewhereError](err); ok {
+		return where.Cause
 	}
-	return res, err
+	return err
 }
 
 // hostOfRefusal is the host that a refusal without effect sends the caller to; 0: none.
 func hostOfRefusal(err error) uint64 {
-	var e *code.Error
-	if !errors.As(err, &e) || e.Effect != code.EffectNone || e.Code != code.StaleLeader && e.Code != code.NotReplica {
+	e := code.Of(err)
+	if e == nil || e.Effect != code.EffectNone || e.Code != code.StaleLeader && e.Code != code.NotReplica {
 		return 0
 	}
 	return e.LeaderHost
@@ -104,19 +109,12 @@ func hostOfRefusal(err error) uint64 {
 
 // publishExport publishes here, or says which host to ask.
 func (n *Node) publishExport(ctx context.Context, shard uint64, p queue.Publish) (queue.PublishResult, error) {
-	d, err := n.desk(shard)
+	part, err := n.member.Partition(shard)
 	if err != nil {
 		return queue.PublishResult{}, asPassing(err, code.NotReplica)
 	}
-	leader, host, _, ok := d.raft.Leader()
-	switch {
-	case !ok:
-		return queue.PublishResult{}, &code.Error{Code: code.NoLeader, Effect: code.EffectNone, RetryAfterMs: 200}
-	case leader != d.self:
-		return queue.PublishResult{}, n.elsewhere(host, &code.Error{Code: code.StaleLeader, Effect: code.EffectNone, RetryAfterMs: 50})
-	}
-	out := d.publish(ctx, p, nil, nil, nil)
-	return out.result, asPassing(out.err, code.NotReplica)
+	res, err := part.PublishExport(ctx, p)
+	return res, asPassing(err, code.NotReplica)
 }
 
 // publishExportAt publishes at another host.
@@ -140,8 +138,6 @@ func (n *Node) publishExportAt(ctx context.Context, host, shard uint64, p queue.
 // exportService takes what the outboxes of other hosts carry.
 type exportService struct{ n *Node }
 
-var _ peerv1connect.OutboxServiceHandler = exportService{}
-
 // Publish implements peerv1connect.OutboxServiceHandler.
 func (s exportService) Publish(ctx context.Context, r *connect.Request[peerv1.OutboxPublishRequest]) (*connect.Response[peerv1.OutboxPublishResponse], error) {
 	p, err := exportOf(r.Msg.GetCommand())
@@ -149,12 +145,8 @@ func (s exportService) Publish(ctx context.Context, r *connect.Request[peerv1.Ou
 		return nil, peer.ToConnect(err)
 	}
 	res, err := s.n.publishExport(ctx, r.Msg.GetShard(), p)
-	var where *api.ElsewhereError
-	if errors.As(err, &where) {
-		err = where.Cause
-	}
 	if err != nil {
-		return nil, peer.ToConnect(err)
+		return nil, peer.ToConnect(causeOf(err))
 	}
 	out := queue.Result{Code: code.OK, Publishes: []queue.PublishResult{res}}
 	return connect.NewResponse(&peerv1.OutboxPublishResponse{Result: queue.EncodeResult(nil, &out)}), nil
@@ -202,7 +194,7 @@ func (n *Node) mayNameDeadLetterQueue(ctx context.Context, shard uint64, name st
 			continue
 		}
 		seen[last] = true
-		q, err := n.queueByName(ctx, last)
+		q, err := n.member.Queue(ctx, last)
 		if code.Is(err, code.UnknownQueue) && len(way) > 1 {
 			continue // it is missing: nothing comes through it
 		}
@@ -227,12 +219,12 @@ func loopRefused(source string, way []string) error {
 
 // deadLetterQueuesOf lists the queues that the groups of a queue name for their dead letters.
 func (n *Node) deadLetterQueuesOf(ctx context.Context, q catalog.Queue) (names []string, err error) {
-	d, err := n.desk(q.Shards[0])
+	part, err := n.member.Partition(q.Shards[0])
 	if err == nil {
-		if err := d.raft.ReadIndex(ctx); err != nil {
+		if err := part.Barrier(ctx); err != nil {
 			return nil, err
 		}
-		for _, g := range d.reader.Groups() {
+		for _, g := range part.State().Groups() {
 			if to := g.Config.DeadLetterQueue; to != "" {
 				names = append(names, to)
 			}
@@ -244,7 +236,7 @@ func (n *Node) deadLetterQueuesOf(ctx context.Context, q catalog.Queue) (names [
 		return nil, err
 	}
 	c, base := api.ForwardTenant(n.raft.Peers().Client)(where.Host)
-	ctx = asOwner(ctx, n.view(), q)
+	ctx = fleet.AsOwner(ctx, n.member.View(), q)
 	resp, err := tierqv1connect.NewGroupServiceClient(c, base, connect.WithGRPC()).ListGroups(ctx, connect.NewRequest(&tierqv1.ListGroupsRequest{Queue: q.Name, Partition: new(uint32)}))
 	if err != nil {
 		return nil, peer.FromConnect(err)
@@ -255,18 +247,4 @@ func (n *Node) deadLetterQueuesOf(ctx context.Context, q catalog.Queue) (names [
 		}
 	}
 	return names, nil
-}
-
-// parkedExport is why the dead letters of a group do not go on, as its home knows.
-func (d *desk) parkedExport(id queue.GroupID) *api.ParkedExport {
-	if d.outbox == nil {
-		return nil
-	}
-	p, ok := d.outbox.Parked(id)
-	if !ok {
-		return nil
-	}
-	e := &code.Error{Code: code.Internal, Text: code.Internal.Info().Text}
-	errors.As(p.Err, &e)
-	return &api.ParkedExport{Code: e.Code, Text: e.Text, For: d.boot() - p.Since, Address: p.At, Queue: p.Queue}
 }

@@ -108,18 +108,20 @@ func testExportsOverMoves(f *adminFleet) {
 // moveLeader hands a queue's leader to the other full host.
 func (f *adminFleet) moveLeader(name string) {
 	f.t.Helper()
-	q, ok := f.d.Nodes[0].view().Queue(testTenant, name)
+	q, ok := f.d.Nodes[0].member.View().Queue(testTenant, name)
 	require.True(f.t, ok)
 	require.Eventually(f.t, func() bool {
 		for _, n := range f.d.Nodes[:2] {
-			dsk, err := n.desk(q.Shards[0])
-			if err != nil || !dsk.leads() {
+			part, err := n.member.Partition(q.Shards[0])
+			if err != nil || part.MustLead() != nil {
 				continue
 			}
 			ctx, cancel := context.WithTimeout(f.ctx, 5*time.Second)
 			defer cancel()
-			if n.raft.TransferLeader(ctx, q.Shards[0], dsk.otherReplica()) == nil {
-				return true
+			for _, r := range n.FullReplicas(q.Shards[0]) {
+				if r.Host != n.id && n.raft.TransferLeader(ctx, q.Shards[0], r.Replica) == nil {
+					return true
+				}
 			}
 		}
 		return false
@@ -188,7 +190,7 @@ func testExportsToAFullQueue(f *adminFleet) {
 		if n.id != g.HomeHost {
 			return nil, &api.ElsewhereError{Host: g.HomeHost, Cause: code.New(code.NotOwner, "")}
 		}
-		q, _ := n.view().Queue(testTenant, "full")
+		q, _ := n.member.View().Queue(testTenant, "full")
 		return n.queueStats(q).Partitions[0].Groups[0].Parked, nil
 	})
 	require.Equal(f.t, "QUEUE_FULL", stats.Code)
@@ -245,12 +247,13 @@ func testB16Ring(f *adminFleet) {
 	queues := []string{"ring.a", "ring.b"}
 	for i, name := range queues {
 		f.create(name, queue.QueueOptions{})
-		must(f, func(n *Node) (queue.GroupInfo, error) {
-			_, d, err := n.deskOf(f.ctx, name, nil)
+		must(f, func(n *Node) (api.GroupInfo, error) {
+			_, d, err := n.member.PartitionOf(f.ctx, name, nil)
 			if err != nil {
-				return queue.GroupInfo{}, err
+				return api.GroupInfo{}, err
 			}
-			return d.createGroup(f.ctx, "g", queue.GroupConfig{DeadLetterQueue: queues[1-i]}, queue.Start{}, 0, operation(0))
+			cfg := queue.GroupConfig{DeadLetterQueue: queues[1-i]}
+			return d.CreateGroup(f.ctx, api.CreateGroup{Name: "g", Config: cfg}, 0)
 		})
 	}
 	const messages = 10
@@ -389,8 +392,8 @@ func TestExportsOverALostHost(t *testing.T) {
 		lost, rest = rest, lost
 	}
 	for _, name := range []string{"shop", "shop.dead"} {
-		q, _ := rest.view().Queue(testTenant, name)
-		if dsk, err := rest.desk(q.Shards[0]); err == nil && dsk.leads() {
+		q, _ := rest.member.View().Queue(testTenant, name)
+		if part, err := rest.member.Partition(q.Shards[0]); err == nil && part.MustLead() == nil {
 			f.moveLeader(name)
 		}
 	}

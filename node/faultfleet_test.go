@@ -17,9 +17,11 @@ import (
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/faultnet"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/certs/certstest"
 	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/queue/home"
 )
 
 // faultFleet is a fleet in this process with a broken network between its hosts. It has one queue, "q", of one partition.
@@ -245,9 +247,9 @@ func (f *faultFleet) follower() *Node {
 func (f *faultFleet) level(n *Node) uint32 {
 	q, ok := n.raft.Catalog().QueueOfShard(f.shard)
 	if !ok {
-		return quorumElecting
+		return partition.QuorumElecting
 	}
-	return n.queueInfo(q).Partitions[0].QuorumState
+	return n.member.QueueInfo(q).Partitions[0].QuorumState
 }
 
 // awaitHealthy waits until every full host says that the partition is healthy: level 2.
@@ -255,7 +257,7 @@ func (f *faultFleet) awaitHealthy() {
 	f.Helper()
 	f.eventually("level 2 again", func() bool {
 		for _, n := range f.full() {
-			if f.level(n) != quorumHealthy {
+			if f.level(n) != partition.QuorumHealthy {
 				return false
 			}
 		}
@@ -274,13 +276,13 @@ func (f *faultFleet) group(name string, at *Node) {
 
 // home is the host of a group's home, as a host sees it.
 func (f *faultFleet) home(n *Node, group string) uint64 {
-	d, err := n.desk(f.shard)
+	d, err := n.member.Partition(f.shard)
 	if err != nil {
 		return 0
 	}
-	g, _ := d.reader.GroupByName(group)
-	at, _ := d.hostOf(g.Home)
-	return at
+	g, _ := d.State().GroupByName(group)
+	at, _ := n.member.View().HostOf(f.shard, g.Home)
+	return at.ID
 }
 
 // traffic publishes to a fault fleet and consumes from it, at any host that takes it, and keeps the account.
@@ -408,11 +410,8 @@ func (w *traffic) receive(n *Node) (some bool) {
 	if err != nil || len(ds) == 0 {
 		return false
 	}
-	d, err := n.desk(w.f.shard)
-	if err != nil {
-		return false
-	}
-	rc, err := d.receipt.Decode(ds[0].Receipt)
+	key := n.member.View().MACKey()
+	rc, err := home.NewReceipts(key[:]).Decode(ds[0].Receipt)
 	if err != nil {
 		w.fault("a receipt of host %d: %v", n.id, err)
 	}
@@ -515,11 +514,11 @@ func (w *traffic) end() {
 
 // left says whether a host's replica has something to deliver, or is not there.
 func (w *traffic) left(n *Node) bool {
-	d, err := n.desk(w.f.shard)
+	d, err := n.member.Partition(w.f.shard)
 	if err != nil {
 		return true
 	}
-	g, ok := d.reader.GroupByName(w.group)
+	g, ok := d.State().GroupByName(w.group)
 	c := g.Counters
 	return !ok || c.Unfinished > 0 || c.Acked < uint64(w.published())
 }
@@ -547,9 +546,9 @@ func (w *traffic) check() {
 		homes[h.epoch] = h.host
 	}
 	w.checkOrder()
-	d, err := w.f.full()[0].desk(w.f.shard)
+	d, err := w.f.full()[0].member.Partition(w.f.shard)
 	require.NoError(w.f, err)
-	g, _ := d.reader.GroupByName(w.group)
+	g, _ := d.State().GroupByName(w.group)
 	require.Equal(w.f, g.Counters.Assigned, g.Counters.Acked, "%+v", g.Counters)
 	w.f.Logf("account: acknowledged %d, delivered %d (%d again), lost 0, epochs %v, refused %v", len(w.acked), len(w.delivered), duplicates, homes, w.refused)
 }

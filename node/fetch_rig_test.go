@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/queuetest"
 	"github.com/tierq/tierq/queue/store"
@@ -118,7 +119,7 @@ func (l *queueLife) begin() *queueLife {
 	l.Do(&queue.Retention{Stamp: l.now, FormatLevel: queue.LevelLife, Binding: true})
 	create := &queue.Group{Stamp: l.now, Op: queue.GroupCreate, OperationID: 1, Name: "g", FirstHome: 1}
 	create.Config.EnsureDefaults()
-	require.NoError(l.t, refusal(l.Do(create)))
+	require.NoError(l.t, partition.Refusal(l.Do(create)))
 	return l
 }
 
@@ -207,7 +208,7 @@ func (l *queueLife) restore(saved *queuetest.Machine, between func()) {
 	last := queue.Import{ID: 1}
 	do := func(c queue.Retention) {
 		c.Stamp = l.now
-		require.NoError(l.t, refusal(l.Do(&c)))
+		require.NoError(l.t, partition.Refusal(l.Do(&c)))
 		between()
 	}
 	require.NoError(l.t, s.Each(func(key, value []byte) error {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/queuetest"
 	"github.com/tierq/tierq/queue/store"
@@ -30,7 +31,7 @@ func TestFetchedStateFollowsRandomHistories(t *testing.T) {
 				l.step()
 			}
 			if round == 12 {
-				require.NoError(t, refusal(l.Do(&queue.Retention{Stamp: l.now, Recover: &queue.Recovery{}})))
+				require.NoError(t, partition.Refusal(l.Do(&queue.Retention{Stamp: l.now, Recover: &queue.Recovery{}})))
 			}
 			from := []*queuetest.Machine{l.Machine, lagging}
 			if l.IntN(3) == 0 { // the other source is ahead of the lister

@@ -61,8 +61,8 @@ func (f *partitionFleet) grown(name string, partitions int) {
 	f.Helper()
 	require.Eventually(f, func() bool {
 		for _, n := range f.d.Nodes[:2] {
-			q, ok := n.view().Queue(testTenant, name)
-			if !ok || len(q.Shards) != partitions || len(n.view().Growths()) > 0 {
+			q, ok := n.member.View().Queue(testTenant, name)
+			if !ok || len(q.Shards) != partitions || len(n.member.View().Growths()) > 0 {
 				return false
 			}
 		}
@@ -193,5 +193,5 @@ func testGrowCancel(f *partitionFleet) {
 	_, err = f.c.GrowQueue(f.ctx, "cancelled", 5)
 	require.NoError(f, err)
 	require.NoError(f, f.c.DeleteQueue(f.ctx, "cancelled"))
-	require.Eventually(f, func() bool { return len(f.d.Nodes[0].view().Growths()) == 0 }, time.Minute, 10*time.Millisecond)
+	require.Eventually(f, func() bool { return len(f.d.Nodes[0].member.View().Growths()) == 0 }, time.Minute, 10*time.Millisecond)
 }

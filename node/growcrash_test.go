@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/internal/fleet"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -29,10 +30,10 @@ func TestGrowWhileDriversStop(t *testing.T) {
 		more int
 		all  bool // stop all hosts
 	}{
-		{"the plan is recorded", growthStop{step: growthBegun}, 1, false},
-		{"some shards have a leader", growthStop{step: growthBegun, leaders: 1}, 2, false},
-		{"all is ready to be opened", growthStop{step: growthOpening}, 1, true},
-		{"they are open", growthStop{step: growthFinishing}, 1, false},
+		{"the plan is recorded", growthStop{step: fleet.GrowthBegun}, 1, false},
+		{"some shards have a leader", growthStop{step: fleet.GrowthBegun, leaders: 1}, 2, false},
+		{"all is ready to be opened", growthStop{step: fleet.GrowthOpening}, 1, true},
+		{"they are open", growthStop{step: fleet.GrowthFinishing}, 1, false},
 	} {
 		began := time.Now()
 		f.grow(r.name, r.stop, r.more, r.all)
@@ -43,7 +44,7 @@ func TestGrowWhileDriversStop(t *testing.T) {
 
 // growthStop is where the driver of a growth stops: at a step, once so many of the new shards have a leader.
 type growthStop struct {
-	step    growthStep
+	step    fleet.GrowthStep
 	leaders int
 }
 
@@ -63,7 +64,7 @@ func (b *growthBreaker) arm(s growthStop, leaders func(catalog.Growth) int) <-ch
 	return b.held
 }
 
-func (b *growthBreaker) at(ctx context.Context, host uint64, s growthStep, g catalog.Growth) {
+func (b *growthBreaker) at(ctx context.Context, host uint64, s fleet.GrowthStep, g catalog.Growth) {
 	b.mu.Lock()
 	hold := b.armed && s == b.stop.step && b.leaders(g) >= b.stop.leaders
 	if hold {
@@ -256,8 +257,8 @@ func (f *growFleet) grown() {
 	f.Helper()
 	f.eventually(fmt.Sprintf("%d partitions", f.partitions), func() bool {
 		return !slices.ContainsFunc(f.running(), func(n *Node) bool {
-			q, _ := n.view().Queue(testTenant, "q")
-			return len(q.Shards) != f.partitions || len(n.view().Growths()) > 0
+			q, _ := n.member.View().Queue(testTenant, "q")
+			return len(q.Shards) != f.partitions || len(n.member.View().Growths()) > 0
 		})
 	})
 }

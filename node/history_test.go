@@ -405,11 +405,11 @@ func (h *history) drain() {
 	h.f.Helper()
 	h.f.eventually("everything is finished", func() bool {
 		for _, n := range h.f.full() {
-			d, err := n.desk(h.f.shard)
+			d, err := n.member.Partition(h.f.shard)
 			if err != nil {
 				return false
 			}
-			if g, ok := d.reader.GroupByName("g"); !ok || g.Counters.Unfinished > 0 {
+			if g, ok := d.State().GroupByName("g"); !ok || g.Counters.Unfinished > 0 {
 				return false
 			}
 		}
@@ -427,9 +427,9 @@ func (h *history) check(t *testing.T) {
 			delivered[in.address] = true
 		}
 	}
-	d, err := h.f.full()[0].desk(h.f.shard)
+	d, err := h.f.full()[0].member.Partition(h.f.shard)
 	require.NoError(t, err)
-	g, _ := d.reader.GroupByName("g")
+	g, _ := d.State().GroupByName("g")
 	finished := map[queue.Address]string{}
 	lost := 0
 	for message, at := range h.acked {

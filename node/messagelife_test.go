@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -60,11 +61,11 @@ func TestMessageLife(t *testing.T) {
 }
 
 // await waits until ok holds for a full host.
-func (f lifeFleet) await(what string, ok func(*desk) bool) {
+func (f lifeFleet) await(what string, ok func(*partition.Partition) bool) {
 	f.t.Helper()
 	require.Eventually(f.t, func() bool {
 		return slices.ContainsFunc(f.d.Nodes[:2], func(n *Node) bool {
-			_, d, err := n.deskOf(f.ctx, f.q, nil)
+			_, d, err := n.member.PartitionOf(f.ctx, f.q, nil)
 			return err == nil && ok(d)
 		})
 	}, time.Minute, 5*time.Millisecond, what)
@@ -79,7 +80,7 @@ func (f lifeFleet) pass(d time.Duration) {
 	for _, n := range f.d.Nodes {
 		for _, other := range f.d.Nodes {
 			require.Eventually(f.t, func() bool {
-				offset, refused, known := n.clockOf(other.id)
+				offset, refused, known := n.member.ClockOf(other.id)
 				return n == other || known && !refused && offset.Abs() < time.Second &&
 					n.raft.Peers().Process(other.id) != 0
 			}, time.Minute, 5*time.Millisecond)
@@ -109,7 +110,7 @@ func (f lifeFleet) gets(group string, want ...string) (all []api.Delivery) {
 }
 
 func (f lifeFleet) awaitLine(line queue.Address) {
-	f.await("housekeeping", func(d *desk) bool { return d.reader.Meta().Line >= line })
+	f.await("housekeeping", func(d *partition.Partition) bool { return d.State().Meta().Line >= line })
 }
 
 func (f lifeFleet) reschedule(a queue.Address, delay time.Duration) error {
@@ -169,7 +170,7 @@ func (f lifeFleet) lifeBeginsWhenDue() {
 	require.NoError(f.t, f.reschedule(2, 2*time.Hour+time.Minute))
 	f.pass(2*time.Hour + 2*time.Minute)
 	f.gets("w", "delayed", "moved")
-	f.await("expiry", func(d *desk) bool { return d.reader.Meta().Counters.Expired == 1 })
+	f.await("expiry", func(d *partition.Partition) bool { return d.State().Meta().Counters.Expired == 1 })
 }
 
 func (f lifeFleet) redrive() {
@@ -213,7 +214,7 @@ func (f lifeFleet) deletedQueue() {
 		})
 		answer <- err
 	}()
-	f.await("a waiting consumer", func(d *desk) bool { return d.statsOf(g.ID).Waiters == 1 })
+	f.await("a waiting consumer", func(d *partition.Partition) bool { return d.HomeStats()[g.ID].Waiters == 1 })
 	must(f.adminFleet, func(n *Node) (bool, error) { return true, n.DeleteQueue(f.ctx, f.q) })
 	f.refused(code.UnknownQueue, <-answer)
 }

@@ -1,86 +1,72 @@
 package node
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+	"golang.org/x/time/rate"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/partition"
+	"github.com/tierq/tierq/queue/store"
+)
+
+// The kinds of work that a host does for a queue with no caller to tell of an error.
+const (
+	workGiveBack     = "give_back"
+	workDefaultGroup = "default_group"
+	workGrowth       = "growth"
+	workDeadLetters  = "dead_letters"
+	workHousekeeping = "housekeeping"
+)
 
 // metrics are a host's own series, all named tierq_*. Safe for concurrent use.
 type metrics struct {
-	published     prometheus.Counter
-	publishedB    prometheus.Counter
-	duplicates    prometheus.Counter
-	refused       *prometheus.CounterVec
-	delivered     prometheus.Counter
-	settled       *prometheus.CounterVec
-	forwarded     prometheus.Counter
-	batchMessages prometheus.Histogram
-	commitSeconds prometheus.Histogram
-	homesReplaced prometheus.Counter
-	chores        prometheus.Counter
-	exported      prometheus.Counter
-	exportGivenUp prometheus.Counter
-	failures      failures
+	refused    *prometheus.CounterVec
+	failures   *prometheus.CounterVec // of background work
+	forwarded  prometheus.Counter
+	partitions *partition.Metrics
 }
 
 func newMetrics(reg prometheus.Registerer) *metrics {
-	m := &metrics{
-		published: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "tierq_messages_published_total",
-			Help: "Messages that this host has stored as a leader, without duplicates.",
-		}),
-		publishedB: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "tierq_bytes_published_total",
-			Help: "Bytes of the bodies, keys and headers that this host has stored as a leader.",
-		}),
-		duplicates: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "tierq_publish_duplicates_total",
-			Help: "Published messages that were not stored again, because their seq or dedup id was known.",
-		}),
-		refused: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "tierq_refusals_total",
-			Help: "Calls that were refused or failed, and single refused messages of publishes, by error code.",
-		}, []string{"code"}),
-		delivered: prometheus.NewCounter(prometheus.CounterOpts{Name: "tierq_messages_delivered_total", Help: "Messages handed out by homes on this host, redeliveries included."}),
-		settled: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "tierq_messages_settled_total",
-			Help: "Receipts that homes on this host have settled, by kind: ack, nack, release, reject, extend, or " +
-				"unseen (pushed to a stream that broke before a handler had the message).",
-		}, []string{"kind"}),
-		forwarded: prometheus.NewCounter(prometheus.CounterOpts{Name: "tierq_calls_forwarded_total", Help: "Calls handed to another host of the fleet."}),
-		batchMessages: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name:    "tierq_batch_messages",
-			Help:    "Messages in each batch of publishes that this host has proposed as a leader.",
-			Buckets: prometheus.ExponentialBuckets(1, 2, 14),
-		}),
-		commitSeconds: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name:    "tierq_commit_seconds",
-			Help:    "Time that this host, as a leader, took to replicate and apply a batch of publishes.",
-			Buckets: prometheus.ExponentialBuckets(0.00025, 2, 16),
-		}),
-		homesReplaced: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "tierq_homes_replaced_total",
-			Help: "Times that this host, as a leader, proposed a new home for a group whose home was silent.",
-		}),
-		chores: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "tierq_housekeeping_proposals_total",
-			Help: "Clean-up commands that this host has proposed, such as the removal of finished or expired " +
-				"messages.",
-		}),
-	}
-	m.exported = prometheus.NewCounter(prometheus.CounterOpts{Name: "tierq_outbox_exported_total", Help: "Dead letters that homes on this host have carried to their dead-letter queues."})
-	m.exportGivenUp = prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "tierq_outbox_given_up_total",
-		Help: "Dead letters that homes on this host have given up moving to a dead-letter queue. The letters stay " +
-			"in their group.",
+	m := &metrics{}
+	m.refused = prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "tierq_refusals_total",
+		Help: "Calls that were refused or failed, and single refused messages of publishes, by error code.",
+	}, []string{"code"})
+	m.forwarded = prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "tierq_calls_forwarded_total", Help: "Calls handed to another host of the fleet.",
 	})
-	reg.MustRegister(m.exported, m.exportGivenUp, m.published, m.publishedB, m.duplicates, m.refused, m.delivered, m.settled, m.forwarded,
-		m.batchMessages, m.commitSeconds, m.homesReplaced, m.chores)
-	m.failures = newFailures(reg)
+	m.failures = prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "tierq_background_errors_total",
+		Help: "Errors that no caller hears of, by work: give_back, default_group, growth, dead_letters or " +
+			"housekeeping. A failed give_back costs messages an attempt; other work is tried again. The log has " +
+			"the cause. A failed proposal of housekeeping, which a leader change can cause, is logged only at " +
+			"debug level.",
+	}, []string{"work"})
+	for _, work := range []string{workGiveBack, workDefaultGroup, workGrowth, workDeadLetters, workHousekeeping} {
+		m.failures.WithLabelValues(work)
+	}
+	reg.MustRegister(m.refused, m.forwarded, m.failures)
+	m.partitions = partition.NewMetrics(reg, m.refused,
+		m.failures.WithLabelValues(workDeadLetters), m.failures.WithLabelValues(workHousekeeping))
 	return m
 }
 
-// countExports counts what an outbox has done.
-func (m *metrics) countExports(exported, givenUp int) {
-	m.exported.Add(float64(exported))
-	m.exportGivenUp.Add(float64(givenUp))
+// reporter returns a function that counts each error of one kind of work, and logs at most one a second.
+func (m *metrics) reporter(log *zap.Logger, work, text string) func(ctx context.Context, queue string, err error) {
+	often := &rate.Sometimes{Interval: time.Second}
+	return func(ctx context.Context, queue string, err error) {
+		m.failures.WithLabelValues(work).Inc()
+		often.Do(func() {
+			log.Warn(text, zap.String("tenant", cmp.Or(api.TenantOf(ctx), catalog.DefaultTenant)),
+				zap.String("queue", queue), zap.Error(err))
+		})
+	}
 }
 
 // buildInfo is the series that says which program a host runs.
@@ -92,4 +78,72 @@ func buildInfo(version string) prometheus.Collector {
 	})
 	g.Set(1)
 	return g
+}
+
+var (
+	descEnded = prometheus.NewDesc("tierq_hosts_ended_total",
+		"Times that this host saw another host's process end: its connections broke and its ports were "+
+			"closed.", nil, nil)
+	descHastened = prometheus.NewDesc("tierq_elections_hastened_total", "Elections that this host began at once because the leader's host had ended.", nil, nil)
+)
+
+// collectEnded counts the hosts that have ended when it is asked.
+func (n *Node) collectEnded(ch chan<- prometheus.Metric) {
+	hosts, elections := n.raft.Ended()
+	ch <- prometheus.MustNewConstMetric(descEnded, prometheus.CounterValue, float64(hosts))
+	ch <- prometheus.MustNewConstMetric(descHastened, prometheus.CounterValue, float64(elections))
+}
+
+var descMoves = prometheus.NewDesc("tierq_replica_moves",
+	"Replicas in the fleet that must be replaced, by state: moving (under way), planned (waiting), or "+
+		"blocked (no host can take the replica).", []string{"state"}, nil)
+
+var descDamaged = prometheus.NewDesc("tierq_replicas_damaged",
+	"Replicas with damaged data on this host's disk. Such a replica stops or gives up leading, and is "+
+		"healed or rebuilt.", nil, nil)
+
+// collectMoves counts the replicas that leave their hosts when it is asked.
+func (n *Node) collectMoves(ch chan<- prometheus.Metric) {
+	v := n.member.View()
+	count := map[string]int{"moving": len(v.Moves()), "planned": 0, "blocked": 0}
+	for _, m := range n.raft.Planned() {
+		if m.Possible() {
+			count["planned"]++
+		} else {
+			count["blocked"]++
+		}
+	}
+	ch <- prometheus.MustNewConstMetric(descDamaged, prometheus.GaugeValue, float64(len(n.raft.Damaged())))
+	for state, replicas := range count {
+		ch <- prometheus.MustNewConstMetric(descMoves, prometheus.GaugeValue, float64(replicas), state)
+	}
+}
+
+var (
+	descStalled = prometheus.NewDesc("tierq_store_stalled",
+		"1 while the store holds all writes back, so that every replica on this host stands still.", nil, nil)
+	descStalledTotal = prometheus.NewDesc("tierq_store_stalled_seconds_total",
+		"Time for which the store has held writes back, the present stall included.", nil, nil)
+	descFlushing = prometheus.NewDesc("tierq_store_flushing_seconds",
+		"Age of the store's running flush from memory to disk; 0 if no flush runs.", nil, nil)
+	descSublevels = prometheus.NewDesc("tierq_store_l0_sublevels",
+		"Layers of flushed files that wait for compaction in level 0 of the store. Writes stall at 64.",
+		nil, nil)
+	descDebt = prometheus.NewDesc("tierq_store_compaction_debt_bytes",
+		"Bytes that the store estimates it has yet to compact.", nil, nil)
+)
+
+// storeCollector exposes the health of a full host's store.
+func storeCollector(read func() (store.Health, bool)) prometheus.CollectorFunc {
+	return func(ch chan<- prometheus.Metric) {
+		h, ok := read()
+		if !ok {
+			return
+		}
+		ch <- prometheus.MustNewConstMetric(descStalled, prometheus.GaugeValue, bit(h.Stalled))
+		ch <- prometheus.MustNewConstMetric(descStalledTotal, prometheus.CounterValue, h.StalledTotal.Seconds())
+		ch <- prometheus.MustNewConstMetric(descFlushing, prometheus.GaugeValue, h.Flushing.Seconds())
+		ch <- prometheus.MustNewConstMetric(descSublevels, prometheus.GaugeValue, float64(h.L0Sublevels))
+		ch <- prometheus.MustNewConstMetric(descDebt, prometheus.GaugeValue, float64(h.CompactionDebtBytes))
+	}
 }

@@ -40,7 +40,7 @@ type recording struct {
 func (r *recording) scrape() {
 	values := map[string]string{}
 	for _, n := range r.d.Nodes {
-		for _, q := range n.view().AllQueues() {
+		for _, q := range n.member.View().AllQueues() {
 			for _, shard := range q.Shards {
 				for n.APIAddr() != nil && n.raft.ReadIndex(r.ctx, shard) != nil {
 					require.NoError(r, r.ctx.Err())

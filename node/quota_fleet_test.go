@@ -67,7 +67,7 @@ func (f *quotaTenant) put(t *tierqv1.Tenant) {
 	f.await(func(t *assert.CollectT) {
 		v, err := f.d.Nodes[0].raft.ReadCatalog(f.ctx)
 		require.NoError(t, err)
-		require.GreaterOrEqual(t, min(f.d.Nodes[0].view().Version(), f.d.Nodes[1].view().Version()), v.Version())
+		require.GreaterOrEqual(t, min(f.d.Nodes[0].member.View().Version(), f.d.Nodes[1].member.View().Version()), v.Version())
 	})
 }
 
@@ -76,12 +76,12 @@ func (f *quotaTenant) create(partitions uint32, options *tierqv1.QueueOptions, g
 	require.NoError(f, err)
 	f.await(func(t *assert.CollectT) { // Calls that are not repeated need partitions that have committed before.
 		for _, n := range f.d.Nodes[:2] {
-			q, ok := n.view().Queue(f.name, "q")
+			q, ok := n.member.View().Queue(f.name, "q")
 			require.True(t, ok)
 			for _, shard := range q.Shards {
-				d, err := n.desk(shard)
+				d, err := n.member.Partition(shard)
 				require.NoError(t, err)
-				require.NotZero(t, d.reader.Meta().Options.Version)
+				require.NotZero(t, d.State().Meta().Options.Version)
 			}
 		}
 	})
@@ -317,7 +317,7 @@ func testGroupQuota(f *quotaTenant) {
 	require.NoError(f, grow())
 	requireOverQuota(f, create(0, "late"), code.LimitReached, "--max-groups")
 	f.await(func(t *assert.CollectT) {
-		q, _ := f.d.Nodes[0].view().Queue(f.name, "q")
+		q, _ := f.d.Nodes[0].member.View().Queue(f.name, "q")
 		require.Len(t, q.Shards, 3)
 	})
 	f.awaitUse("groups", 9)
@@ -393,8 +393,8 @@ func testRestoreQuota(f *quotaTenant) {
 	source.awaitUse("bytes", 1120)
 	admit := func(bytes uint64, groups uint32) error {
 		f.put(&tierqv1.Tenant{MaxBytes: bytes, MaxGroups: &groups})
-		filled, _ := f.d.Nodes[0].view().Queue(source.name, "q")
-		done, err := f.d.Nodes[0].admitRestore(f.ctx, f.name, filled, 0)
+		filled, _ := f.d.Nodes[0].member.View().Queue(source.name, "q")
+		done, err := f.d.Nodes[0].quotas.AdmitRestore(f.ctx, f.name, filled, 0)
 		if err == nil {
 			done()
 		}

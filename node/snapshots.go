@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/swarm"
@@ -19,20 +20,20 @@ import (
 
 // SnapshotQueue implements api.Snapshots.
 func (n *Node) SnapshotQueue(ctx context.Context, name string) (api.SavedQueue, error) {
-	q, err := n.queueByName(ctx, name)
+	q, err := n.member.Queue(ctx, name)
 	if err != nil {
 		return api.SavedQueue{}, err
 	}
-	v := n.view()
+	v := n.member.View()
 	out := api.SavedQueue{Fleet: v.Fleet().String(), ID: q.ID, Options: q.Options, Replicas: q.Replicas, Witnesses: q.Witnesses}
 	for _, shard := range q.Shards {
 		_, leader, _, _ := n.raft.Leader(shard)
 		p := api.SavedPartition{Shard: shard}
 		var last []string
-		for _, r := range n.FullReplicas(shard) {
+		for _, r := range n.member.FullReplicas(shard) {
 			h, ok := v.Host(r.Host)
 			switch {
-			case ok && n.withholds(r.Host, shard) && n.Alive(r.Host):
+			case ok && n.member.Withholds(r.Host, shard) && n.Alive(r.Host):
 				p.WithheldAPIs = append(p.WithheldAPIs, h.ClientAddr)
 			case !ok || !n.Serves(r.Host, shard):
 			case r.Host == leader:
@@ -47,29 +48,18 @@ func (n *Node) SnapshotQueue(ctx context.Context, name string) (api.SavedQueue, 
 	return out, nil
 }
 
-// freezer is the part of the state that backups read; *queue.QueueStateMachine is one.
-type freezer interface{ Freeze() *queue.Frozen }
-
 // SaveShard implements api.Snapshots.
-func (n *Node) SaveShard(ctx context.Context, name string, partition uint32, w io.Writer) error {
-	_, d, err := n.deskOf(ctx, name, &partition)
+func (n *Node) SaveShard(ctx context.Context, name string, number uint32, w io.Writer) error {
+	_, part, err := n.member.PartitionOf(ctx, name, &number)
 	if err != nil {
-		return n.toClient(err)
+		return toClient(err)
 	}
-	barrier, cancel := context.WithTimeout(ctx, proposeTimeout)
-	err = d.raft.ReadIndex(barrier)
-	cancel()
-	if err != nil {
-		return err
-	}
-	return d.fence.or(n.streamState(ctx, d.shard, d.reader, fencedWriter{w, d.fence}))
+	return part.Save(ctx, w, func(s partition.State, w io.Writer) error {
+		return n.streamState(ctx, part.Shard(), s, w)
+	})
 }
 
-func (n *Node) streamState(ctx context.Context, shard uint64, r queue.Reader, w io.Writer) error {
-	state, ok := r.(freezer)
-	if !ok {
-		return code.New(code.Internal, "the state of shard %d cannot be streamed", shard)
-	}
+func (n *Node) streamState(ctx context.Context, shard uint64, state partition.State, w io.Writer) error {
 	z := state.Freeze()
 	defer func() { _ = z.Close() }()
 	if z.Meta.Applied == 0 { // its leader is about to give it its options
@@ -107,7 +97,7 @@ func restored(q catalog.Queue, r api.Restore) bool {
 // staged finds the queue that a restore fills.
 func (n *Node) staged(ctx context.Context, r api.Restore) (catalog.Queue, error) {
 	name := stagingName(r)
-	if q, ok := n.view().Queue(catalog.StagingTenant, name); ok {
+	if q, ok := n.member.View().Queue(catalog.StagingTenant, name); ok {
 		return q, nil
 	}
 	v, err := n.raft.ReadCatalog(ctx)
@@ -151,7 +141,7 @@ func (n *Node) BeginRestore(ctx context.Context, r api.BeginRestore) (int, bool,
 	if err != nil {
 		return 0, false, err
 	}
-	n.awaitServed(ctx, q)
+	n.member.AwaitServed(ctx, q)
 	return len(q.Shards), false, nil
 }
 
@@ -169,121 +159,21 @@ func (n *Node) stage(ctx context.Context, r api.BeginRestore) (q catalog.Queue, 
 	return q, err
 }
 
-// leaderDesk returns the desk of a partition of a restore if this host leads it.
-func (n *Node) leaderDesk(ctx context.Context, r api.Restore, partition uint32) (*desk, error) {
+// restoring returns a partition of a restore if this host leads it.
+func (n *Node) restoring(ctx context.Context, r api.Restore, number uint32) (*partition.Partition, error) {
 	q, err := n.staged(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	shard, err := n.shardOf(q, &partition)
+	shard, err := n.member.ShardOf(q, &number)
 	if err != nil {
 		return nil, err
 	}
-	d, err := n.desk(shard)
+	part, err := n.member.Partition(shard)
 	if err != nil {
 		return nil, err
 	}
-	leader, host, _, ok := d.raft.Leader()
-	switch {
-	case !ok:
-		return nil, &code.Error{Code: code.NoLeader, Effect: code.EffectNone, RetryAfterMs: 200}
-	case leader != d.self:
-		return nil, n.elsewhere(host, &code.Error{Code: code.StaleLeader, Effect: code.EffectNone, RetryAfterMs: 50})
-	}
-	return d, nil
-}
-
-// importer is the part of the state that knows how far an import is; *queue.QueueStateMachine is one.
-type importer interface {
-	Importing() (queue.ImportProgress, bool)
-}
-
-// RestoreStatus implements api.Snapshots.
-func (n *Node) RestoreStatus(ctx context.Context, r api.Restore, partition uint32) (api.RestoreStatus, error) {
-	d, err := n.leaderDesk(ctx, r, partition)
-	if err != nil {
-		return api.RestoreStatus{}, err
-	}
-	if err := d.raft.ReadIndex(ctx); err != nil {
-		return api.RestoreStatus{}, err
-	}
-	st := api.RestoreStatus{Shard: d.shard}
-	if p, ok := d.importing(); ok {
-		st.Next, st.Loaded = p.Next, p.Loaded
-		return st, nil
-	}
-	st.Recovered = d.reader.Meta().RecoveryNumber > 0
-	st.Loaded = st.Recovered
-	return st, nil
-}
-
-func (d *desk) importing() (queue.ImportProgress, bool) {
-	i, ok := d.reader.(importer)
-	if !ok {
-		return queue.ImportProgress{}, false
-	}
-	return i.Importing()
-}
-
-// ImportChunk implements api.Snapshots.
-func (n *Node) ImportChunk(ctx context.Context, r api.Restore, partition uint32, c queue.Import) (uint64, error) {
-	d, err := n.leaderDesk(ctx, r, partition)
-	if err != nil {
-		return 0, err
-	}
-	if low := d.raft.LowSpace(); low != 0 {
-		return 0, &code.Error{Code: code.StorageHighWatermark, Effect: code.EffectNone, Text: fmt.Sprintf("the disk of host %d is nearly full: add space, and repeat the restore, which goes on", low)}
-	}
-	if err := d.mayImport(ctx, &c); err != nil {
-		return 0, err
-	}
-	res, err := d.proposed(ctx, &queue.Retention{Stamp: d.raft.Stamp(), Import: &c})
-	if code.Is(err, code.MutationFenced) {
-		return 0, code.New(code.MutationFenced, "partition %d is at chunk %d of its restore: repeat the restore, which goes on there", partition, res.Version)
-	}
-	return res.Version, err
-}
-
-// RecoverPartition implements api.Snapshots.
-func (n *Node) RecoverPartition(ctx context.Context, r api.Restore, partition uint32) (uint64, error) {
-	d, err := n.leaderDesk(ctx, r, partition)
-	if err != nil {
-		return 0, err
-	}
-	if err := d.raft.ReadIndex(ctx); err != nil {
-		return 0, err
-	}
-	number := d.reader.Meta().RecoveryNumber
-	p, importing := d.importing()
-	switch {
-	case !importing && number > 0:
-		return number, d.forgetSavedOutboxes(ctx) // it came before
-	case !importing || !p.Loaded:
-		return 0, code.New(code.MutationFenced, "partition %d has not got all chunks: repeat the restore, which goes on", partition)
-	}
-	res, err := d.proposed(ctx, &queue.Retention{Stamp: d.raft.Stamp(), Recover: &queue.Recovery{Expected: number}})
-	if err != nil {
-		return res.Version, err
-	}
-	return res.Version, d.forgetSavedOutboxes(ctx)
-}
-
-// forgetSavedOutboxes makes a restored dead-letter queue forget who has sent it letters. Senders are known by their
-// shard, and in this fleet another queue may get that shard: its first letters would be dropped as repeats.
-func (d *desk) forgetSavedOutboxes(ctx context.Context) error {
-	state, ok := d.reader.(outboxReader)
-	if !ok || d.reader.Meta().FormatLevel < queue.LevelForget {
-		return nil
-	}
-	for {
-		list, err := state.Outboxes(queue.Producer{}, forgetBatch)
-		if err != nil || len(list) == 0 {
-			return err
-		}
-		if _, err := d.proposed(ctx, &queue.Retention{Stamp: d.raft.Stamp(), Forget: list}); err != nil {
-			return err
-		}
-	}
+	return part, part.MustLead()
 }
 
 // FinishRestore implements api.Snapshots.
@@ -299,17 +189,14 @@ func (n *Node) FinishRestore(ctx context.Context, r api.Restore, replace uint64)
 	if err != nil {
 		return 0, err
 	}
-	done, err := n.admitRestore(ctx, r.Tenant, q, replace)
+	done, err := n.quotas.AdmitRestore(ctx, r.Tenant, q, replace)
 	if err != nil {
 		return 0, err
 	}
 	defer done()
-	res, err := n.raft.ProposeCatalog(ctx, &catalog.MoveQueue{
+	_, err = n.member.Change(ctx, &catalog.MoveQueue{
 		ExpectedID: q.ID, FromTenant: q.Tenant, FromName: q.Name, ToTenant: r.Tenant, ToName: r.Name, ReplaceID: replace,
 	})
-	if err == nil {
-		err = res.Err()
-	}
 	return q.ID, err
 }
 
@@ -319,5 +206,32 @@ func (n *Node) AbortRestore(ctx context.Context, r api.Restore) error {
 	if err != nil {
 		return err
 	}
-	return n.raft.DeleteQueue(ctx, catalog.DeleteQueue{OperationID: operation(0), Tenant: q.Tenant, Name: q.Name, ExpectedID: q.ID})
+	return n.raft.DeleteQueue(ctx, catalog.DeleteQueue{OperationID: partition.Operation(0), Tenant: q.Tenant, Name: q.Name, ExpectedID: q.ID})
+}
+
+// RestoreStatus implements api.Snapshots.
+func (n *Node) RestoreStatus(ctx context.Context, r api.Restore, partition uint32) (api.RestoreStatus, error) {
+	part, err := n.restoring(ctx, r, partition)
+	if err != nil {
+		return api.RestoreStatus{}, err
+	}
+	return part.RestoreStatus(ctx)
+}
+
+// ImportChunk implements api.Snapshots.
+func (n *Node) ImportChunk(ctx context.Context, r api.Restore, partition uint32, c queue.Import) (uint64, error) {
+	part, err := n.restoring(ctx, r, partition)
+	if err != nil {
+		return 0, err
+	}
+	return part.ImportChunk(ctx, partition, c)
+}
+
+// RecoverPartition implements api.Snapshots.
+func (n *Node) RecoverPartition(ctx context.Context, r api.Restore, partition uint32) (uint64, error) {
+	part, err := n.restoring(ctx, r, partition)
+	if err != nil {
+		return 0, err
+	}
+	return part.Recover(ctx, partition)
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/fleet"
+	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/home"
@@ -84,13 +86,13 @@ type ParkedStats struct {
 // stats reads one queue; every partition at one applied index.
 func (n *Node) stats(ctx context.Context, name string) (any, error) {
 	if tenant, own, ok := strings.Cut(name, "/"); ok {
-		id, err := tenants{n}.Resolve(ctx, tenant)
+		id, err := n.access.Resolve(ctx, tenant)
 		if err != nil {
 			return nil, err
 		}
 		ctx, name = api.WithTenantID(ctx, tenant, id), own
 	}
-	q, err := n.queueByName(ctx, name)
+	q, err := n.member.Queue(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -99,81 +101,60 @@ func (n *Node) stats(ctx context.Context, name string) (any, error) {
 
 func (n *Node) allStats(context.Context) (any, error) {
 	out := []QueueStats{}
-	for _, q := range n.view().AllQueues() {
+	for _, q := range n.member.View().AllQueues() {
 		out = append(out, n.queueStats(q))
 	}
 	return out, nil
 }
 
-// statsName is a queue's name beside those of all tenants: of another tenant than the default one, after it and a slash.
-func statsName(q catalog.Queue) string {
-	if q.Tenant == catalog.DefaultTenant {
-		return q.Name
-	}
-	return q.Tenant + "/" + q.Name
-}
-
 func (n *Node) queueStats(q catalog.Queue) QueueStats {
-	out := QueueStats{Queue: statsName(q), ID: q.ID, Host: n.id}
+	out := QueueStats{Queue: fleet.QualifiedName(q), ID: q.ID, Host: n.id}
 	for i, shard := range q.Shards {
-		p := PartitionStats{Partition: i, Shard: shard, Groups: []GroupStats{}}
-		if _, host, term, ok := n.raft.Leader(shard); ok {
-			p.LeaderHost, p.Term = host, term
-			if host == n.id {
-				p.DataCopies = n.raft.InSync(shard)
-			}
-			p.QuorumState = int(n.quorumAt(shard, host))
-		} else {
-			p.QuorumState = int(n.quorumAt(shard, 0))
+		at, part := n.member.Leadership(shard), n.member.Local(shard)
+		p := PartitionStats{
+			Partition: i, Shard: shard, Groups: []GroupStats{},
+			LeaderHost: at.LeaderHost, Term: at.Term, DataCopies: int(at.DataCopies), QuorumState: int(at.QuorumState),
 		}
-		n.mu.RLock()
-		d := n.desks[shard]
-		n.mu.RUnlock()
-		if p.Withheld = n.withholds(n.id, shard); d != nil && !p.Withheld {
-			n.fillPartition(&p, d)
+		if p.Withheld = n.member.Withholds(n.id, shard); part != nil && !p.Withheld {
+			n.fillPartition(&p, part)
 		}
 		out.Partitions = append(out.Partitions, p)
 	}
 	return out
 }
 
-func (n *Node) fillPartition(p *PartitionStats, d *desk) {
-	meta, groups := d.reader.ReadStats()
-	p.Here, p.Replica = true, uint64(d.self)
+func (n *Node) fillPartition(p *PartitionStats, part *partition.Partition) {
+	meta, groups := part.State().ReadStats()
+	p.Here, p.Replica = true, uint64(part.Self())
 	p.Applied, p.Clock, p.Last, p.Line = uint64(meta.Applied), uint64(meta.Clock), uint64(meta.Last), uint64(meta.Line)
 	p.FormatLevel, p.Recovery, p.Counters = meta.FormatLevel, meta.RecoveryNumber, meta.Counters
-	p.FillRatio = fillRatio(meta.Options, meta.Counters)
-	atHome := map[queue.GroupID]home.GroupStats{}
-	for _, s := range d.keeper.Stats() {
-		atHome[s.Group] = s
-	}
+	p.FillRatio = partition.FillRatio(meta.Options, meta.Counters)
+	atHome := part.HomeStats()
 	for _, g := range groups {
 		gs := GroupStats{
 			Name: g.Name, ID: uint64(g.ID), HomeReplica: uint64(g.Home), Epoch: uint64(g.Epoch), Start: uint64(g.Start), Floor: uint64(g.Floor),
 			WatermarkBytes: g.WatermarkBytes, MaxInFlight: g.Config.MaxInFlight, MaxPerConsumer: g.Config.MaxInFlightPerConsumer, Counters: g.Counters,
 		}
-		if h, ok := n.view().HostOf(d.shard, g.Home); ok {
+		if h, ok := n.member.View().HostOf(part.Shard(), g.Home); ok {
 			gs.HomeHost = h.ID
 		}
-		if s, ok := atHome[g.ID]; ok && g.Home == d.self {
+		if s, ok := atHome[g.ID]; ok && g.Home == part.Self() {
 			gs.AtHome = &s
 		}
 		gs.DeadLetterQueue, gs.Exports = g.Config.DeadLetterQueue, g.Exports
-		if x := d.parkedExport(g.ID); x != nil {
+		if x := part.ParkedExport(g.ID); x != nil {
 			gs.Parked = &ParkedStats{Code: x.Code.String(), Text: x.Text, ForMs: uint64(x.For.Milliseconds()), Address: uint64(x.Address), DeadLetterQueue: x.Queue}
 		}
 		p.Groups = append(p.Groups, gs)
 	}
-	if m, ok := n.raft.LogMarks(d.shard); ok {
+	if m, ok := n.raft.LogMarks(part.Shard()); ok {
 		p.LogCommit, p.LogLast, p.LogSnapshot = m.Commit, m.Last, m.Snapshot
 	}
 }
 
 // healthy is nil while the process works: a failed fsync ends it, so there is no unhealthy state that answers.
 func (n *Node) healthy() error {
-	n.mu.RLock()
-	defer n.mu.RUnlock()
-	if n.closing {
+	if n.member.Closing() {
 		return code.New(code.ShuttingDown, "")
 	}
 	return nil
@@ -189,10 +170,8 @@ func (n *Node) ready() error {
 	if err := n.raft.AwaitReady(ctx); err != nil {
 		return err
 	}
-	n.mu.RLock()
-	defer n.mu.RUnlock()
 	var errs []error
-	for shard := range n.desks {
+	for shard := range n.member.InService() {
 		if _, host, _, ok := n.raft.Leader(shard); !ok || !n.Alive(host) {
 			errs = append(errs, fmt.Errorf("shard %d has no leader", shard))
 		}
@@ -209,9 +188,9 @@ func (n *Node) gatherer() prometheus.Gatherer {
 type collector struct{ n *Node }
 
 var (
-	descUptime = prometheus.NewDesc("tierq_host_uptime_seconds", "Time since this host started.", nil, nil)
-	descDesks  = prometheus.NewDesc("tierq_replicas", "Full replicas that run on this host.", nil, nil)
-	descQuorum = prometheus.NewDesc("tierq_quorum_state",
+	descUptime   = prometheus.NewDesc("tierq_host_uptime_seconds", "Time since this host started.", nil, nil)
+	descReplicas = prometheus.NewDesc("tierq_replicas", "Full replicas that run on this host.", nil, nil)
+	descQuorum   = prometheus.NewDesc("tierq_quorum_state",
 		"State of the partition: 0 healthy, 1 soft (a full replica lags or is down), 2 read-only (publishes "+
 			"are refused), 3 electing (no leader), 4 quarantined (no sound full replica can serve). Only the "+
 			"leader's host shows 1 and 2.", []string{"queue", "partition"}, nil)
@@ -275,8 +254,6 @@ var (
 			"refused at 1. Always 0 with overflow drop-oldest.", []string{"queue", "partition"}, nil)
 )
 
-func newCollector(n *Node) prometheus.Collector { return collector{n} }
-
 func bit(b bool) float64 {
 	if b {
 		return 1
@@ -286,7 +263,7 @@ func bit(b bool) float64 {
 
 // Describe implements prometheus.Collector.
 func (c collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descUptime, descDesks, descCert, descClock, descRefused, descLow, descPeer, descQuorum, descCopies, descTerm, descLast, descStored, descBytes, descLag, descFlight, descWaiting, descRetries, descDead, descExports, descParked, descGrowing} {
+	for _, d := range []*prometheus.Desc{descUptime, descReplicas, descCert, descClock, descRefused, descLow, descPeer, descQuorum, descCopies, descTerm, descLast, descStored, descBytes, descLag, descFlight, descWaiting, descRetries, descDead, descExports, descParked, descGrowing} {
 		ch <- d
 	}
 	ch <- descDeadTotal
@@ -301,10 +278,8 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
-	gauge(descUptime, nowSince(n))
-	n.mu.RLock()
-	replicas := len(n.desks)
-	n.mu.RUnlock()
+	gauge(descUptime, n.member.Uptime().Seconds())
+	replicas := len(n.member.InService())
 	for use, ends := range n.certEnds() {
 		gauge(descCert, time.Until(ends).Seconds(), use)
 	}
@@ -312,18 +287,18 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(descClock, clock.Offset.Seconds())
 	gauge(descRefused, bit(clock.Refused))
 	gauge(descLow, bit(n.raft.SpaceIsLow()))
-	for _, h := range n.view().Hosts() {
+	for _, h := range n.member.View().Hosts() {
 		if h.ID != n.id {
 			gauge(descPeer, bit(n.Alive(h.ID)), itoa(h.ID), h.Role.String())
 		}
 	}
-	if n.leadsCatalog() {
-		for _, g := range n.growths(n.view(), "", "") {
+	if n.member.LeadsCatalog() {
+		for _, g := range n.growths.In(n.member.View(), "", "") {
 			gauge(descGrowing, g.For.Seconds(), g.Queue, g.Phase)
 		}
 	}
-	for _, q := range n.view().AllQueues() {
-		name := statsName(q)
+	for _, q := range n.member.View().AllQueues() {
+		name := fleet.QualifiedName(q)
 		for _, p := range n.queueStats(q).Partitions {
 			n.collectStanding(ch, name, &p)
 			if !p.Here && !p.Withheld {
@@ -362,5 +337,5 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 			}
 		}
 	}
-	gauge(descDesks, float64(replicas))
+	gauge(descReplicas, float64(replicas))
 }

@@ -20,7 +20,7 @@ func inTenant(t *testing.T, ctx context.Context, nodes []*Node) context.Context 
 	t.Helper()
 	require.NoError(t, nodes[0].PutTenant(ctx, api.TenantInfo{Name: testTenant}))
 	for _, n := range nodes {
-		require.Eventually(t, func() bool { _, ok := n.view().Tenant(testTenant); return ok }, time.Minute, time.Millisecond)
+		require.Eventually(t, func() bool { _, ok := n.member.View().Tenant(testTenant); return ok }, time.Minute, time.Millisecond)
 	}
 	return api.WithTenant(ctx, testTenant)
 }
@@ -36,8 +36,8 @@ func namesake(t *testing.T, ctx context.Context, nodes func() []*Node, name stri
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		for _, n := range nodes() {
-			if d, err := n.desk(q.Partitions[0].Shard); err == nil {
-				meta, groups := d.reader.ReadStats()
+			if d, err := n.member.Partition(q.Partitions[0].Shard); err == nil {
+				meta, groups := d.State().ReadStats()
 				require.Zero(t, meta.Last, "messages in the default tenant's %s", name)
 				require.Empty(t, groups, "groups in the default tenant's %s", name)
 			}

@@ -104,9 +104,7 @@ func (f modelFleet) awaitReplicas() {
 	for _, n := range f.running()[:len(f.Addrs())] {
 		require.Eventually(f, func() bool {
 			v, err := n.raft.ReadCatalog(f.ctx)
-			n.mu.RLock()
-			defer n.mu.RUnlock()
-			return err == nil && len(n.desks) == len(v.AllQueues())
+			return err == nil && len(n.member.InService()) == len(v.AllQueues())
 		}, time.Minute, 5*time.Millisecond, "host %d runs all replicas", n.id)
 	}
 }

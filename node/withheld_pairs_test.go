@@ -16,7 +16,7 @@ func TestStrictQueueWaitsForTheHeal(t *testing.T) {
 	f, sound, wrong := openVerdictFleet(t)
 	f.quarantine(wrong, false)
 	f.eventually("the queue is strict", func() bool {
-		q, _ := wrong.view().QueueOfShard(f.shard)
+		q, _ := wrong.member.View().QueueOfShard(f.shard)
 		q.Options.Durability = queue.DurabilityStrict
 		_, err := wrong.ConfigureQueue(f.ctx, "q", q.Options)
 		return err == nil
@@ -61,8 +61,8 @@ func TestDeadLettersAndGrowthPassAQuarantinedReplica(t *testing.T) {
 
 	succeeds("growth", func() (any, error) { return c.GrowQueue(f.ctx, "q", 2) })
 	f.eventually("the new partition is open and has the group", func() bool {
-		q, _ := wrong.view().QueueOfShard(f.shard)
-		return len(q.Shards) == 2 && wrong.holdsGroup(q.Shards[1], "g")
+		q, _ := wrong.member.View().QueueOfShard(f.shard)
+		return len(q.Shards) == 2 && wrong.quotas.HoldsGroup(q.Shards[1], "g")
 	})
 	require.True(t, wrong.raft.Standing(f.shard, f.replica(wrong)).Quarantined)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/backup"
+	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -39,7 +40,7 @@ func openVerdictFleet(t *testing.T) (f verdictFleet, leader, follower *Node) {
 }
 
 func (f verdictFleet) replica(n *Node) queue.ReplicaID {
-	p, _ := n.view().Placement(f.shard)
+	p, _ := n.member.View().Placement(f.shard)
 	r, _ := p.OnHost(n.id)
 	return r.ID
 }
@@ -92,7 +93,7 @@ func (f verdictFleet) requireRefusals(n *Node) {
 		e, ok := errors.AsType[*code.Error](err)
 		require.True(f, ok && e.Code == code.Divergent && e.Effect == code.EffectNone, "%s: %v", call, err)
 	}
-	require.False(f, n.holdsGroup(f.shard, "g"))
+	require.False(f, n.quotas.HoldsGroup(f.shard, "g"))
 	require.EqualValues(f, -1, f.gauge(n, "tierq_partition_messages"))
 }
 
@@ -123,17 +124,18 @@ func TestQuarantinedReplicaServesNothing(t *testing.T) {
 	pass("before")
 
 	// The verdict comes during a backup, and while the consumer's stream waits.
-	old := wrong.deskHere(f.shard)
+	old := wrong.member.Local(f.shard)
 	f.eventually("the backup breaks off", func() bool {
 		err := wrong.SaveShard(f.ctx, "q", 0, onWrite(func() { f.quarantine(wrong, false) }))
 		require.Error(t, err)
 		return code.Is(err, code.Divergent)
 	})
 	f.requireRefusals(wrong)
-	_, err := old.propose(f.ctx, &queue.Retention{})
-	require.True(t, code.Is(err, code.Divergent), "a call that still has the desk: %v", err)
-	require.True(t, code.Is(old.raft.ReadIndex(f.ctx), code.Divergent))
-	require.True(t, code.Is(old.readFault(nil), code.Divergent))
+	_, err := old.CreateGroup(f.ctx, api.CreateGroup{Name: "late"}, 0)
+	require.True(t, code.Is(err, code.Divergent), "a call that still has the partition: %v", err)
+	require.True(t, code.Is(old.Barrier(f.ctx), code.Divergent))
+	_, _, err = old.Browse(f.ctx, api.Browse{Limit: 1, MaxBytes: 1})
+	require.True(t, code.Is(err, code.Divergent), "a read: %v", err)
 	f.eventually("a stream gets a code that older clients follow", func() bool {
 		_, _, err := wrong.Receive(f.ctx, api.Receive{Queue: "q", Group: "g", QueueID: new(atomic.Uint64)})
 		return code.Is(err, code.NotOwner) && err.(*code.Error).HomeHost == sound.id
@@ -142,11 +144,11 @@ func TestQuarantinedReplicaServesNothing(t *testing.T) {
 	pass("during")
 	f.awaitGathered(sound)
 	require.EqualValues(t, 1, pass("after").DataCopies)
-	f.eventually("the state is soft", func() bool { return f.level(sound) == quorumSoft })
+	f.eventually("the state is soft", func() bool { return f.level(sound) == partition.QuorumSoft })
 	page, err := f.client(wrong).Browse(f.ctx, &tierqv1.BrowseRequest{Queue: "q"})
 	require.NoError(t, err, "%v", page)
 	require.ErrorContains(t, sound.MoveLeader(f.ctx, f.shard, wrong.id), "quarantined")
-	_, err = sound.replicaOn(f.shard, wrong.id)
+	_, err = sound.member.ReplicaOn(f.shard, wrong.id)
 	require.ErrorContains(t, err, "quarantined")
 	_, err = wrong.Digest(f.ctx, "q", 0)
 	require.NoError(t, err)
@@ -193,13 +195,13 @@ func TestPartitionHaltsWithoutSoundReplica(t *testing.T) {
 	f.requireRefusals(wrong)
 
 	for _, n := range f.full() {
-		f.eventually("the partition halts", func() bool { return f.gauge(n, "tierq_quorum_state") == quorumHalted })
+		f.eventually("the partition halts", func() bool { return f.gauge(n, "tierq_quorum_state") == partition.QuorumHalted })
 		f.requireRefusals(n)
-		_, err := n.desk(f.shard)
+		_, err := n.member.Partition(f.shard)
 		require.ErrorContains(t, err, "tierq shard release")
 		q, err := f.client(n).DescribeQueue(f.ctx, "q")
 		require.NoError(t, err)
-		require.EqualValues(t, quorumHalted, q.Partitions[0].QuorumState)
+		require.EqualValues(t, partition.QuorumHalted, q.Partitions[0].QuorumState)
 	}
 
 	require.NoError(t, sound.raft.Release(f.shard))

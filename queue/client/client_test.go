@@ -38,6 +38,7 @@ func open(t *testing.T, o client.Options) *client.Client {
 	return c
 }
 
+// within returns a context that ends after d, or with the test.
 func within(t *testing.T, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	t.Cleanup(cancel)

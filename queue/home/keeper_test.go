@@ -28,6 +28,7 @@ func bubble(t *testing.T, n int, o queue.QueueOptions, f func(t *testing.T, r *f
 	})
 }
 
+// within returns a context that ends after d.
 func within(d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	context.AfterFunc(ctx, cancel)

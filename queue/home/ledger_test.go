@@ -280,6 +280,7 @@ func (w *ledgerWorld) enqueue(n int) {
 	w.commit(cmd)
 }
 
+// pass moves the world's clock on.
 func (w *ledgerWorld) pass(ms int) { w.now += time.Duration(ms) * time.Millisecond }
 
 func (w *ledgerWorld) actions() map[string]func(*rapid.T) {

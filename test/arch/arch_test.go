@@ -62,6 +62,8 @@ var rules = map[string]rule{
 	"node/admin":              {ours: []string{"queue", "queue/code", "queue/api/...", "host/peer"}},
 	"node/backup":             {ours: []string{"host", "host/catalog", "wal", "swarm", "queue", "queue/code", "queue/api/..."}},
 	"node/internal/usermodel": {ours: []string{"queue/code", "queue/api/..."}},
+	"node/internal/partition": {ours: []string{"queue", "queue/code", "queue/home", "host", "host/catalog", "host/event", "node/api", "node/outbox", "node/internal/intake"}},
+	"node/internal/fleet":     {ours: []string{"queue", "queue/code", "queue/home", "queue/api/...", "host", "host/catalog", "host/event", "host/peer", "host/peer/...", "node/api", "node/internal/partition"}},
 	"node/outbox":             {ours: []string{"queue", "queue/code", "host/event"}},
 	"node":                    {ours: []string{"queue/certs", "queue/...", "queue", "wal", "witness", "swarm", "host", "host/...", "node/..."}},
 	"cmd/tierq":               {ours: []string{"queue/certs", "node", "node/backup", "queue", "queue/client", "queue/code", "queue/api/...", "wal"}},

@@ -1,0 +1,99 @@
+package node
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/fleet"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// Receive implements api.Backend at the group's home; elsewhere it fails at once with the home's address.
+func (n *Node) Receive(ctx context.Context, r api.Receive) ([]api.Delivery, queue.Epoch, error) {
+	out, epoch, err := n.receive(ctx, r)
+	if err != nil && r.QueueID != nil { // a stream, or a receive over all partitions
+		err = asPassing(err, code.NotOwner)
+	}
+	return out, epoch, err
+}
+
+func (n *Node) receive(ctx context.Context, r api.Receive) ([]api.Delivery, queue.Epoch, error) {
+	q, part, err := n.member.PartitionOf(ctx, r.Queue, r.Partition)
+	if err := n.pinQueue(&r, q); err != nil {
+		return nil, 0, err
+	}
+	if err != nil {
+		return nil, 0, toClient(err)
+	}
+	if r.MinIndex > part.State().Meta().Applied {
+		if err := part.Barrier(ctx); err != nil {
+			return nil, 0, err
+		}
+	}
+	g, err := part.FindGroup(ctx, r.Group)
+	if code.Is(err, code.UnknownGroup) && r.Group == api.DefaultGroup {
+		g, err = n.createDefaultGroup(ctx, q, part)
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	out, err := part.Receive(ctx, r, fleet.InStream(ctx))
+	if err != nil {
+		return nil, 0, n.unlessDeleted(q, err)
+	}
+	return out, g.Epoch, nil
+}
+
+// Settle implements api.Backend at the group's home.
+func (n *Node) Settle(ctx context.Context, r api.Settle) ([]api.SettleResult, error) {
+	_, part, err := n.member.PartitionOf(ctx, r.Queue, r.Partition)
+	if err != nil {
+		return nil, toClient(err)
+	}
+	return part.Settle(ctx, r)
+}
+
+// toClient turns "elsewhere" into a refusal that names where to go: receive and settle calls are not forwarded.
+func toClient(err error) error {
+	var e *api.ElsewhereError
+	if !errors.As(err, &e) {
+		return err
+	}
+	if c := code.Of(e.Cause); c != nil {
+		out := *c
+		out.HomeHost, out.HomeAPI = out.LeaderHost, out.LeaderAPI
+		return &out
+	}
+	return e.Cause
+}
+
+// pinQueue ties a consumer to the queue that its first receive found, and refuses a later queue of that name.
+func (n *Node) pinQueue(r *api.Receive, q catalog.Queue) error {
+	if r.QueueID == nil || q.ID == 0 || r.QueueID.CompareAndSwap(0, q.ID) || r.QueueID.Load() == q.ID {
+		return nil
+	}
+	return n.deleted(q)
+}
+
+// unlessDeleted returns the error of a receive, unless the queue was deleted meanwhile. Any other answer would make
+// the consumer try again, and take messages from the next queue of that name.
+func (n *Node) unlessDeleted(q catalog.Queue, err error) error {
+	if p, ok := n.raft.Catalog().Placement(q.Shards[0]); ok && !p.Deleted {
+		return err
+	}
+	return n.deleted(q)
+}
+
+// deleted is the answer to a consumer whose queue is gone. A consumer goes on if a recovered queue has taken the name.
+func (n *Node) deleted(q catalog.Queue) error {
+	now, _ := n.raft.Catalog().Queue(q.Tenant, q.Name)
+	for _, shard := range now.Shards {
+		if part, err := n.member.Partition(shard); err == nil && part.State().Meta().RecoveryNumber > 0 {
+			return code.New(code.Unavailable, "queue %q was recovered: repeat the call", q.Name)
+		}
+	}
+	return code.New(code.UnknownQueue, "queue %q was deleted: create it with `tierq queue create %s`", q.Name, q.Name)
+}

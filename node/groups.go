@@ -1,0 +1,171 @@
+package node
+
+import (
+	"context"
+
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/fleet"
+	"github.com/tierq/tierq/node/internal/partition"
+	"github.com/tierq/tierq/queue"
+)
+
+// group reads the group of a call, after a barrier.
+func (n *Node) group(ctx context.Context, name string, p api.Partition, group string) (partition.Group, error) {
+	_, part, err := n.member.PartitionOfGroups(ctx, name, p)
+	if err != nil {
+		return partition.Group{}, err
+	}
+	return part.Group(ctx, name, group)
+}
+
+// atHome is group at the group's home, or says which host that is.
+func (n *Node) atHome(ctx context.Context, name string, p api.Partition, group string) (partition.Group, error) {
+	g, err := n.group(ctx, name, p, group)
+	if err != nil {
+		return g, err
+	}
+	return g, g.AtHome()
+}
+
+// CreateGroup implements api.Backend.
+func (n *Node) CreateGroup(ctx context.Context, r api.CreateGroup) (api.GroupInfo, error) {
+	_, part, err := n.member.PartitionOfGroups(ctx, r.Queue, r.Partition)
+	if err != nil {
+		return api.GroupInfo{}, err
+	}
+	first := queue.ReplicaID(0)
+	if r.HomeHost != 0 {
+		if first, err = n.member.ReplicaOn(part.Shard(), r.HomeHost); err != nil {
+			return api.GroupInfo{}, err
+		}
+	}
+	// Skip the check if the group exists with this dead-letter queue: the call is a repeat.
+	if have, ok := part.State().GroupByName(r.Name); !ok || have.Config.DeadLetterQueue != r.Config.DeadLetterQueue {
+		if err := n.mayNameDeadLetterQueue(ctx, part.Shard(), r.Config.DeadLetterQueue); err != nil {
+			return api.GroupInfo{}, err
+		}
+	}
+	return part.CreateGroup(ctx, r, first)
+}
+
+// ListGroups implements api.Backend.
+func (n *Node) ListGroups(ctx context.Context, name string, p api.Partition) ([]api.GroupInfo, error) {
+	_, part, err := n.member.PartitionOfGroups(ctx, name, p)
+	if err != nil {
+		return nil, err
+	}
+	return part.ListGroups(ctx, name)
+}
+
+// DeleteGroup implements api.Backend.
+func (n *Node) DeleteGroup(ctx context.Context, name string, p api.Partition, group string, id queue.GroupID) error {
+	g, err := n.group(ctx, name, p, group)
+	if err == nil && id != 0 {
+		err = n.growths.ClosedGroup(ctx, name, p, g.Info(), id)
+	}
+	if err != nil {
+		return err
+	}
+	return g.Delete(ctx)
+}
+
+// ResetGroup implements api.Backend.
+func (n *Node) ResetGroup(ctx context.Context, name string, p api.Partition, group string, start queue.Start) (api.GroupInfo, error) {
+	g, err := n.group(ctx, name, p, group)
+	if err != nil {
+		return api.GroupInfo{}, err
+	}
+	return g.Reset(ctx, start)
+}
+
+// MoveGroup implements api.Backend.
+func (n *Node) MoveGroup(ctx context.Context, name string, p api.Partition, group string, toHost uint64) (api.GroupInfo, error) {
+	g, err := n.group(ctx, name, p, group)
+	if err != nil {
+		return api.GroupInfo{}, err
+	}
+	to, err := n.member.ReplicaOn(g.Shard(), toHost)
+	if err != nil {
+		return api.GroupInfo{}, err
+	}
+	return g.Move(ctx, to, toHost)
+}
+
+// ConfigureGroup implements api.Backend.
+func (n *Node) ConfigureGroup(ctx context.Context, name string, p api.Partition, group string, cfg queue.GroupConfig, version uint64) (api.GroupInfo, error) {
+	g, err := n.group(ctx, name, p, group)
+	if err != nil {
+		return api.GroupInfo{}, err
+	}
+	if cfg.DeadLetterQueue != g.Info().Config.DeadLetterQueue {
+		if err := n.mayNameDeadLetterQueue(ctx, g.Shard(), cfg.DeadLetterQueue); err != nil {
+			return api.GroupInfo{}, err
+		}
+	}
+	return g.Configure(ctx, cfg, version)
+}
+
+// PauseGroup implements api.Backend.
+func (n *Node) PauseGroup(ctx context.Context, name string, p api.Partition, group string, paused bool) (api.GroupInfo, error) {
+	return fleet.RetryFenced(func() (api.GroupInfo, error) {
+		g, err := n.group(ctx, name, p, group)
+		if err != nil {
+			return api.GroupInfo{}, err
+		}
+		return g.Pause(ctx, paused)
+	})
+}
+
+// Consumers implements api.Backend at the group's home.
+func (n *Node) Consumers(ctx context.Context, name string, p api.Partition, group string, withMessages bool) (api.Consumers, error) {
+	g, err := n.atHome(ctx, name, p, group)
+	if err != nil {
+		return api.Consumers{}, err
+	}
+	return g.Consumers(withMessages)
+}
+
+// ClaimIdle implements api.Backend at the group's home.
+func (n *Node) ClaimIdle(ctx context.Context, r api.ClaimIdle) (api.Claimed, error) {
+	g, err := n.atHome(ctx, r.Queue, r.Partition, r.Group)
+	if err != nil {
+		return api.Claimed{}, err
+	}
+	return g.ClaimIdle(ctx, r)
+}
+
+// Explain implements api.Backend at the group's home.
+func (n *Node) Explain(ctx context.Context, r api.Explain) (api.Explanation, error) {
+	g, err := n.atHome(ctx, r.Queue, r.Partition, r.Group)
+	if err != nil {
+		return api.Explanation{}, err
+	}
+	return g.Explain(ctx, r)
+}
+
+// ListDead implements api.Backend on any replica.
+func (n *Node) ListDead(ctx context.Context, r api.Dead) ([]queue.DeadLetter, queue.Address, error) {
+	g, err := n.group(ctx, r.Queue, r.Partition, r.Group)
+	if err != nil {
+		return nil, 0, err
+	}
+	return g.ListDead(ctx, r)
+}
+
+// RedriveDead implements api.Backend at the group's home.
+func (n *Node) RedriveDead(ctx context.Context, r api.Dead) (api.DeadReply, error) {
+	g, err := n.atHome(ctx, r.Queue, r.Partition, r.Group)
+	if err != nil {
+		return api.DeadReply{}, err
+	}
+	return g.RedriveDead(ctx, r)
+}
+
+// PurgeDead implements api.Backend at the group's home.
+func (n *Node) PurgeDead(ctx context.Context, r api.Dead) (api.DeadReply, error) {
+	g, err := n.atHome(ctx, r.Queue, r.Partition, r.Group)
+	if err != nil {
+		return api.DeadReply{}, err
+	}
+	return g.PurgeDead(ctx, r)
+}

@@ -1,0 +1,89 @@
+package fleet
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// Access has the fleet's tenants and tokens, and knows who calls. It implements api.Access and api.Tenants.
+type Access struct {
+	*Member
+	quotas   *Quotas
+	required bool
+	operator *[sha256.Size]byte
+}
+
+// NewAccess takes whether calls need a token, and the hash of the operator's token of the configuration, or nil.
+func NewAccess(quotas *Quotas, required bool, operator *[sha256.Size]byte) *Access {
+	return &Access{quotas.Member, quotas, required, operator}
+}
+
+// ListTenants implements api.Access.
+func (a *Access) ListTenants(ctx context.Context) ([]api.TenantInfo, error) {
+	v, err := a.raft.ReadCatalog(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return a.quotas.tenantInfos(v, a.quotas.askUses(ctx, v)), nil
+}
+
+// PutTenant implements api.Access.
+func (a *Access) PutTenant(ctx context.Context, t api.TenantInfo) error {
+	_, err := RetryFenced(func() (catalog.Result, error) {
+		v, err := a.raft.ReadCatalog(ctx)
+		if err != nil {
+			return catalog.Result{}, err
+		}
+		have, _ := v.Tenant(t.Name)
+		limits := catalog.Limits{
+			MaxPartitions: t.Partitions.Or(have.Limits.MaxPartitions), MaxGroups: t.Groups.Or(have.Limits.MaxGroups),
+			MaxLeases: t.Leases.Or(have.Limits.MaxLeases), MaxStreams: t.Streams.Or(have.Limits.MaxStreams),
+		}
+		return a.Change(ctx, &catalog.PutTenant{Tenant: catalog.Tenant{
+			Name: t.Name, MaxQueues: t.MaxQueues, PublishRate: t.PublishRate, MaxBytes: t.MaxBytes, Limits: limits,
+			Version: have.Version,
+		}})
+	})
+	return err
+}
+
+// DeleteTenant implements api.Access.
+func (a *Access) DeleteTenant(ctx context.Context, name string) error {
+	_, err := a.Change(ctx, &catalog.DeleteTenant{Name: name})
+	return err
+}
+
+// ListTokens implements api.Access.
+func (a *Access) ListTokens(ctx context.Context) ([]api.TokenInfo, error) {
+	v, err := a.raft.ReadCatalog(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var out []api.TokenInfo
+	for _, t := range v.AccessTokens() {
+		out = append(out, api.TokenInfo{ID: t.ID, Tenant: t.Tenant, Roles: t.Roles.Names(), Name: t.Name})
+	}
+	return out, nil
+}
+
+// CreateToken implements api.Access.
+func (a *Access) CreateToken(ctx context.Context, t api.TokenInfo) (uint64, string, error) {
+	roles, err := catalog.ParseRoles(t.Roles)
+	if err != nil {
+		return 0, "", code.New(code.InvalidArgument, "roles: %v", err)
+	}
+	token, text := catalog.NewAccessToken(cmp.Or(t.Tenant, catalog.DefaultTenant), roles, t.Name)
+	_, err = a.Change(ctx, &catalog.CreateAccessToken{Token: token})
+	return token.ID, text, err
+}
+
+// RevokeToken implements api.Access.
+func (a *Access) RevokeToken(ctx context.Context, id uint64) error {
+	_, err := a.Change(ctx, &catalog.RevokeAccessToken{ID: id})
+	return err
+}

@@ -1,0 +1,229 @@
+package fleet
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// Hosts implements api.Hosts.
+type Hosts struct {
+	*Leaders
+	Events *event.Ring
+}
+
+// ListHosts implements api.Hosts.
+func (hs *Hosts) ListHosts(ctx context.Context) (api.HostList, error) {
+	v := hs.FreshView(ctx)
+	leads := map[uint64]int{}
+	for _, hostID := range hs.leaders(v) {
+		leads[hostID]++
+	}
+	var out api.HostList
+	for _, h := range v.Hosts() {
+		offset, refused, known := hs.ClockOf(h.ID)
+		out.Hosts = append(out.Hosts, api.HostDetail{
+			Clock: offset, ClockKnown: known, ClockRefused: refused,
+			HostInfo: hs.HostInfo(h),
+			State:    v.HostState(h.ID).String(), Raft: h.RaftAddr, Replicas: v.Left(h.ID), Leaders: leads[h.ID],
+		})
+	}
+	for _, m := range v.Moves() {
+		out.Moves = append(out.Moves, moveUnderWay(v, m))
+	}
+	for _, planned := range hs.raft.Planned() {
+		out.Moves = append(out.Moves, plannedMove(v, planned))
+	}
+	return out, nil
+}
+
+// AcceptClock implements api.Hosts.
+func (hs *Hosts) AcceptClock(_ context.Context, hostID uint64, dryRun bool) (api.ClockState, error) {
+	if hostID != hs.id {
+		return api.ClockState{}, hs.askItself(hostID, "host %d is a witness: nothing goes by its clock")
+	}
+	clock := hs.raft.Clock()
+	r := clock.Reading()
+	if !dryRun {
+		hs.log.Warn("the clock is taken up as it is, as an operator said", event.Is("clock-accepted"), zap.Duration("offset", r.Offset), zap.Int("asked", r.Asked), zap.Bool("refused", r.Refused))
+		clock.Accept()
+	}
+	return api.ClockState{Wall: r.Wall, GoesBy: r.GoesBy, Offset: r.Offset, Asked: r.Asked, Refused: r.Refused}, nil
+}
+
+// askItself sends a call on to another full host. A witness is refused with a text that takes its id.
+func (hs *Hosts) askItself(id uint64, witness string) error {
+	switch h, ok := hs.View().Host(id); {
+	case !ok:
+		return code.New(code.UnknownHost, "host %d is not in the fleet", id)
+	case h.Role != catalog.HostFull:
+		return code.New(code.InvalidArgument, witness, id)
+	}
+	return hs.Elsewhere(id, code.New(code.Unavailable, "host %d must answer itself", id))
+}
+
+func moveUnderWay(v *catalog.View, m catalog.Move) api.ReplicaMove {
+	p, _ := v.Placement(m.Shard)
+	from, _ := p.Replica(m.From)
+	to, _ := p.Replica(m.To)
+	out := api.ReplicaMove{Shard: m.Shard, Partition: p.Partition, Replica: uint64(m.From), From: from.HostID, To: to.HostID, Step: m.Step.String(), Why: "balance"}
+	switch {
+	case m.Widens():
+		out.Why, out.Replica = "voters", uint64(m.To)
+	case m.Narrows():
+		out.Why, out.To = "voters", 0
+	case from.State == catalog.ReplicaLost:
+		out.Why = "lost"
+	case p.Rebuilds(m):
+		out.Why = "rebuild"
+	case v.HostState(from.HostID) == catalog.HostDraining:
+		out.Why = "draining"
+	}
+	if p.Rebuilds(m) {
+		out.To = from.HostID
+	}
+	if m.Undo {
+		out.Step, out.Reason = "undo", "the new replica did not come: it is taken back"
+	}
+	out.Tenant, out.Queue = TenantName(v, m.Shard), QueueName(v, m.Shard)
+	return out
+}
+
+func plannedMove(v *catalog.View, m catalog.Planned) api.ReplicaMove {
+	p, _ := v.Placement(m.Shard)
+	out := api.ReplicaMove{
+		Shard: m.Shard, Queue: QueueName(v, m.Shard), Partition: p.Partition, Replica: uint64(m.From), From: m.FromHost, To: m.ToHost,
+		Step: "planned", Why: m.Why, Reason: m.Reason, Tenant: TenantName(v, m.Shard),
+	}
+	if !m.Possible() {
+		out.Step = "blocked"
+	}
+	return out
+}
+
+// CreateJoinToken implements api.Hosts.
+func (hs *Hosts) CreateJoinToken(ctx context.Context, ttl time.Duration) (string, time.Time, error) {
+	return hs.raft.CreateJoinToken(ctx, ttl)
+}
+
+// DrainHost implements api.Hosts.
+func (hs *Hosts) DrainHost(ctx context.Context, hostID uint64, cancel bool) error {
+	_, err := hs.Change(ctx, &catalog.DrainHost{HostID: hostID, Cancel: cancel})
+	return err
+}
+
+// RemoveHost implements api.Hosts.
+func (hs *Hosts) RemoveHost(ctx context.Context, hostID uint64, lost bool) (bool, error) {
+	if _, err := hs.Change(ctx, &catalog.RemoveHost{HostID: hostID, Lost: lost}); err != nil {
+		return false, err
+	}
+	return hs.raft.Catalog().RemovedHost(hostID), nil
+}
+
+// Rebalance implements api.Hosts.
+func (hs *Hosts) Rebalance(ctx context.Context, dryRun bool) (api.Rebalanced, error) {
+	v, err := hs.raft.ReadCatalog(ctx)
+	if err != nil {
+		return api.Rebalanced{}, err
+	}
+	out := api.Rebalanced{UnderWay: len(v.Moves())}
+	for _, planned := range v.Rebalance(hs.Alive) {
+		if !hs.raft.Vet(planned).Possible() {
+			continue
+		}
+		out.Moves = append(out.Moves, plannedMove(v, planned))
+		if dryRun || out.UnderWay >= catalog.MaxMoves {
+			continue
+		}
+		if _, err := hs.Change(ctx, planned.Command()); err != nil {
+			if code.Is(err, code.LimitReached, code.MutationFenced) {
+				continue // the fleet has begun others meanwhile
+			}
+			return out, err
+		}
+		out.Started++
+		out.UnderWay++
+	}
+	for _, m := range hs.leaderPlan(v) {
+		p, _ := v.Placement(m.shard)
+		out.Leaders = append(out.Leaders, api.LeaderMove{
+			Shard: m.shard, Tenant: TenantName(v, m.shard), Queue: QueueName(v, m.shard), Partition: p.Partition,
+			From: m.from, To: m.to,
+		})
+	}
+	return out, nil
+}
+
+// RebuildReplica implements api.Hosts.
+func (hs *Hosts) RebuildReplica(ctx context.Context, shard, hostID uint64) error {
+	return hs.raft.Rebuild(ctx, shard, hostID)
+}
+
+// MoveLeader implements api.Hosts.
+func (hs *Hosts) MoveLeader(ctx context.Context, shard, toHost uint64) error {
+	p, ok := hs.View().Placement(shard)
+	if !ok || p.Deleted {
+		return code.New(code.UnknownPartition, "shard %d is not in the catalog", shard)
+	}
+	if err := hs.refuseWithheld(toHost, shard); err != nil {
+		return err
+	}
+	to, ok := p.OnHost(toHost)
+	if !ok || to.Birth == catalog.BirthWitness || !hs.Settled(shard, to.ID) {
+		return code.New(code.InvalidArgument, "host %d has no full replica of shard %d that can lead", toHost, shard)
+	}
+	_, hostID, _, known := hs.raft.Leader(shard)
+	switch {
+	case !known:
+		return &code.Error{Code: code.NoLeader, Effect: code.EffectNone, RetryAfterMs: 200}
+	case hostID == toHost:
+		return nil
+	case hostID != hs.id:
+		return hs.Elsewhere(hostID, &code.Error{Code: code.StaleLeader, Effect: code.EffectNone})
+	}
+	return hs.raft.HandOver(ctx, shard, to.ID)
+}
+
+// ListEvents implements api.Hosts.
+func (hs *Hosts) ListEvents(ctx context.Context, r api.ListEvents) ([]api.HostEvent, uint64, error) {
+	v := hs.View()
+	if r.Host != hs.id {
+		return nil, 0, hs.askItself(r.Host, "host: %d is a witness, which has no API: its log has its events")
+	}
+	var shards map[uint64]bool // nil: all
+	if r.Queue != "" {
+		q, err := hs.Queue(ctx, r.Queue)
+		if err != nil {
+			return nil, 0, err
+		}
+		shards = make(map[uint64]bool, len(q.Shards))
+		for _, s := range q.Shards {
+			shards[s] = true
+		}
+	} else if r.OwnTenant {
+		shards = map[uint64]bool{0: true, catalog.ShardID: true} // events of the host and the catalog concern everybody
+		for _, q := range v.Queues(api.TenantOf(ctx)) {
+			for _, s := range v.AllShards(q) {
+				shards[s] = true
+			}
+		}
+	}
+	kept, newest := hs.Events.Since(r.After, r.Limit, func(e *event.Event) bool {
+		return (r.Event == "" || e.Name == r.Event) && (shards == nil || shards[e.Shard])
+	})
+	events := make([]api.HostEvent, len(kept))
+	for i, e := range kept {
+		events[i] = api.HostEvent{Event: e}
+		if q, ok := v.QueueOfShard(e.Shard); ok {
+			events[i].Tenant, events[i].Queue, events[i].Partition = q.Tenant, q.Name, uint32(slices.Index(q.Shards, e.Shard))
+		}
+	}
+	return events, newest, nil
+}

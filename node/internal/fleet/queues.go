@@ -1,0 +1,187 @@
+package fleet
+
+import (
+	"context"
+	"time"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// catalogTimeout bounds the wait for the shards of a new queue to be served.
+const catalogTimeout = 8 * time.Second
+
+// Queue finds a queue in the local view, and asks the catalog linearizably before it says that there is none.
+func (m *Member) Queue(ctx context.Context, name string) (catalog.Queue, error) {
+	if q, ok := QueueIn(ctx, m.View(), name); ok {
+		return q, nil
+	}
+	v, err := m.raft.ReadCatalog(ctx)
+	if err != nil {
+		return catalog.Queue{}, err
+	}
+	if q, ok := QueueIn(ctx, v, name); ok {
+		return q, nil
+	}
+	if err := Outlived(ctx, v); err != nil {
+		return catalog.Queue{}, err
+	}
+	if !catalog.ValidName(name) {
+		return catalog.Queue{}, code.New(code.UnknownQueue, "queue: no queue can have this name: %s",
+			code.InvalidName.Info().Text)
+	}
+	return catalog.Queue{}, UnknownQueue(name)
+}
+
+// UnknownQueue is the refusal for a name that no queue has.
+func UnknownQueue(name string) error {
+	return code.New(code.UnknownQueue, "queue %q does not exist: create it with `tierq queue create %s`", name, name)
+}
+
+// Locate finds a queue and the shard of one of its partitions. It also asks the catalog linearizably before it says
+// that a partition does not exist: the queue may have grown.
+func (m *Member) Locate(ctx context.Context, name string, p api.Partition) (q catalog.Queue, shard uint64, err error) {
+	if q, err = m.Queue(ctx, name); err != nil {
+		return q, 0, err
+	}
+	if p != nil && int(*p) >= len(q.Shards) && *p < catalog.MaxPartitions {
+		v, err := m.raft.ReadCatalog(ctx)
+		if err != nil {
+			return q, 0, err
+		}
+		if now, ok := QueueIn(ctx, v, name); ok {
+			q = now
+		}
+	}
+	shard, err = m.ShardOf(q, p)
+	return q, shard, err
+}
+
+// ShardOf finds a partition's shard; without a partition, the only one's.
+func (m *Member) ShardOf(q catalog.Queue, p api.Partition) (uint64, error) {
+	switch {
+	case p == nil && len(q.Shards) > 1:
+		return 0, &api.SeveralError{Queue: m.QueueInfo(q)}
+	case p == nil:
+		return q.Shards[0], nil
+	case int(*p) >= len(q.Shards):
+		return 0, code.New(code.UnknownPartition, "partition: %d, queue %q has %d, numbered from 0", *p, q.Name, len(q.Shards))
+	}
+	return q.Shards[*p], nil
+}
+
+// PartitionCount implements api.Backend.
+func (m *Member) PartitionCount(ctx context.Context, name string) (uint32, <-chan struct{}) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	q, _ := QueueIn(ctx, m.catalog, name)
+	return uint32(len(q.Shards)), m.news
+}
+
+// AwaitServed waits until each shard is known here, its leader too if this host has a replica, and its witnesses are members, so that a publish right after
+// the creation works, and one host may be lost from then on: without its witness a queue of two full replicas has no quorum
+// but both. It is a courtesy: the queue exists either way.
+func (m *Member) AwaitServed(ctx context.Context, q catalog.Queue) {
+	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
+	defer cancel()
+	for {
+		changed := m.Changed()
+		served := true
+		for _, s := range q.Shards {
+			_, known := m.View().Placement(s) // what the catalog has answered may not have come here yet
+			if _, _, _, ok := m.raft.Leader(s); !known || !ok && m.Holds(s) || !m.complete(s) {
+				served = false
+			}
+		}
+		if served {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+}
+
+// AwaitOptions waits until the replicas here have applied a queue's options. It is a courtesy: their leaders bring the
+// shards to the catalog's options in any case.
+func (m *Member) AwaitOptions(ctx context.Context, q catalog.Queue) {
+	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
+	defer cancel()
+	for _, shard := range q.Shards {
+		if part := m.Local(shard); part != nil {
+			part.AwaitOptions(ctx, q.Options)
+		}
+	}
+}
+
+// QueueInfo describes a queue without its state.
+func (m *Member) QueueInfo(q catalog.Queue) api.QueueInfo {
+	v := m.View()
+	info := api.QueueInfo{Name: q.Name, ID: q.ID, Options: q.Options}
+	if g, ok := v.Growth(q.ID); ok && !g.Opened {
+		info.GrowingTo = uint32(len(v.AllShards(q)))
+	}
+	for i, shard := range q.Shards {
+		part := m.Leadership(shard)
+		part.Number = uint32(i)
+		if placement, ok := v.Placement(shard); ok {
+			for _, r := range placement.Replicas {
+				if r.State == catalog.ReplicaRemoved || r.State == catalog.ReplicaRetired {
+					continue
+				}
+				h, _ := v.Host(r.HostID)
+				part.Replicas = append(part.Replicas, api.ReplicaInfo{Replica: r.ID, Host: r.HostID, Role: roleName(r), API: h.ClientAddr})
+			}
+		}
+		info.Partitions = append(info.Partitions, part)
+	}
+	return info
+}
+
+// Leadership describes a partition's leader and quorum as far as this host knows them.
+func (m *Member) Leadership(shard uint64) api.PartitionInfo {
+	info := api.PartitionInfo{Shard: shard}
+	if _, host, term, ok := m.raft.Leader(shard); ok {
+		h, _ := m.View().Host(host)
+		info.LeaderHost, info.LeaderAPI, info.Term = host, h.ClientAddr, term
+		if host == m.id {
+			info.DataCopies = uint32(m.raft.InSync(shard))
+		}
+	}
+	info.QuorumState = m.quorumAt(shard, info.LeaderHost)
+	return info
+}
+
+func roleName(r catalog.Replica) string {
+	switch {
+	case r.Birth == catalog.BirthWitness:
+		return "witness"
+	case r.Birth == catalog.BirthNonVoting && !r.Member:
+		return "non-voting"
+	}
+	return "full"
+}
+
+// QualifiedName is a queue's name beside those of all tenants: of another tenant than the default one, after it and a slash.
+func QualifiedName(q catalog.Queue) string {
+	if q.Tenant == catalog.DefaultTenant {
+		return q.Name
+	}
+	return q.Tenant + "/" + q.Name
+}
+
+// TenantName names the tenant of a shard; empty if the shard has no queue.
+func TenantName(v *catalog.View, shard uint64) string {
+	q, _ := v.QueueOfShard(shard)
+	return q.Tenant
+}
+
+// QueueName names the queue of a shard; empty if there is none.
+func QueueName(v *catalog.View, shard uint64) string {
+	q, _ := v.QueueOfShard(shard)
+	return q.Name
+}

@@ -1,0 +1,229 @@
+package fleet
+
+import (
+	"cmp"
+	"context"
+	"sync"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/peer/peerv1"
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/queue/home"
+)
+
+// Quotas counts what tenants hold on this host, and refuses what exceeds their quotas.
+type Quotas struct {
+	*Member
+	publishes publishQuotas
+	bounds    Bounds
+	leases    *home.Budget
+	groups    groupArbiter
+	// HasGroup asks a partition on any host. The field is set before the API is served.
+	HasGroup func(ctx context.Context, queue string, partition uint32, group string) (bool, error)
+
+	mu       sync.Mutex
+	version  uint64              // of the catalog that accounts follows
+	accounts map[string]*account // by tenant
+	streams  int
+}
+
+// account is what one tenant holds on this host. The counts of streams are guarded by Quotas.mu.
+type account struct {
+	leases              *home.Account
+	streams, maxStreams int
+}
+
+// NewQuotas returns the Quotas of a host with these bounds.
+func NewQuotas(m *Member, b Bounds) *Quotas {
+	b = b.withDefaults()
+	return &Quotas{Member: m, publishes: newPublishQuotas(), bounds: b, leases: home.NewBudget(int(b.MaxLeases))}
+}
+
+// Follow takes up a newer catalog.
+func (qs *Quotas) Follow(v *catalog.View) {
+	qs.follow(v)
+	qs.publishes.keepTenants(v)
+}
+
+// follow takes up the tenants and quotas of a catalog, unless a newer one was seen.
+func (qs *Quotas) follow(v *catalog.View) {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	if qs.accounts != nil && v.Version() <= qs.version {
+		return
+	}
+	tenants, accounts := allTenants(v), map[string]*account{}
+	for _, t := range tenants {
+		a, limits := qs.accounts[t.Name], qs.bounds.of(t, len(tenants) == 1)
+		if a == nil {
+			a = &account{leases: qs.leases.NewAccount(0)}
+		}
+		a.leases.SetLimit(int(limits.MaxLeases))
+		a.maxStreams, accounts[t.Name] = int(limits.MaxStreams), a
+	}
+	qs.version, qs.accounts = v.Version(), accounts
+}
+
+// account returns a tenant's account. The last calls of a deleted tenant count for the host only.
+func (qs *Quotas) account(v *catalog.View, tenant string) *account {
+	qs.follow(v)
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	if a := qs.accounts[tenant]; a != nil {
+		return a
+	}
+	limits := qs.bounds.of(catalog.Tenant{}, false)
+	return &account{leases: qs.leases.NewAccount(int(limits.MaxLeases)), maxStreams: int(limits.MaxStreams)}
+}
+
+// use returns what each tenant holds.
+func (qs *Quotas) use() *peerv1.TenantUseResponse {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	out := &peerv1.TenantUseResponse{Leases: map[string]uint32{}, Streams: map[string]uint32{}}
+	for name, a := range qs.accounts {
+		out.Leases[name], out.Streams[name] = uint32(a.leases.Leases()), uint32(a.streams)
+	}
+	return out
+}
+
+// Leases returns the account of a shard's tenant. Ask anew for each use: a restore moves a queue to its tenant.
+func (qs *Quotas) Leases(shard uint64) *home.Account {
+	v := qs.raft.Catalog()
+	return qs.account(v, TenantName(v, shard)).leases
+}
+
+// HasByteQuota says whether a shard's tenant has a limit of bytes.
+func (qs *Quotas) HasByteQuota(shard uint64) bool {
+	v := qs.raft.Catalog()
+	t, _ := v.Tenant(TenantName(v, shard))
+	return t.MaxBytes != 0
+}
+
+// AdmitMove refuses to move a group's leases to a host on which they would exceed the tenant's quota. The new home must
+// honour them, so repeated moves could otherwise gather any number there. Only replicas on this host are counted.
+func (qs *Quotas) AdmitMove(ctx context.Context, leases, toHost uint64) error {
+	if leases == 0 {
+		return nil
+	}
+	v, tenant, there := qs.View(), callingTenant(ctx), uint64(0)
+	for shard, other := range qs.InService() {
+		if q, _ := v.QueueOfShard(shard); q.Tenant != tenant {
+			continue
+		}
+		for _, g := range other.State().Groups() {
+			if h, _ := v.HostOf(shard, g.Home); h.ID == toHost {
+				there += g.Counters.Leased
+			}
+		}
+	}
+	if limit := qs.bounds.in(v, tenant).MaxLeases; there > 0 && there+leases > uint64(limit) {
+		return code.New(code.LimitReached, "the group holds %d leases, and the tenant holds %d of %d on host %d: "+
+			"ack messages first, or raise the quota with `tierq tenant put --max-leases`", leases, there, limit, toHost)
+	}
+	return nil
+}
+
+// Bounds is node.Bounds: what all tenants together may hold on a host. 0 is the default.
+type Bounds struct{ MaxLeases, MaxStreams, MaxGroups uint32 }
+
+// tenantParts is how many tenants with default quotas fill a host.
+const tenantParts = 3
+
+func (b Bounds) withDefaults() Bounds {
+	return Bounds{cmp.Or(b.MaxLeases, 300_000), cmp.Or(b.MaxStreams, 12_000), cmp.Or(b.MaxGroups, 15_000)}
+}
+
+// of returns the quotas in force for a tenant on a host with these bounds. The fleet's only tenant gets the whole host.
+func (b Bounds) of(t catalog.Tenant, alone bool) Bounds {
+	quota := func(set, host uint32) uint32 {
+		if alone {
+			return cmp.Or(set, host)
+		}
+		return cmp.Or(set, host/tenantParts, 1)
+	}
+	return Bounds{
+		MaxLeases:  quota(t.Limits.MaxLeases, b.MaxLeases),
+		MaxStreams: quota(t.Limits.MaxStreams, b.MaxStreams),
+		MaxGroups:  quota(t.Limits.MaxGroups, b.MaxGroups),
+	}
+}
+
+// in is like of for the tenant of a name.
+func (b Bounds) in(v *catalog.View, tenant string) Bounds {
+	t, _ := v.Tenant(tenant)
+	return b.of(t, len(allTenants(v)) == 1)
+}
+
+// allTenants lists the tenants, including those without a record: the default tenant if that was never put, and owners
+// of queues that an older version restored into an unknown tenant.
+func allTenants(v *catalog.View) []catalog.Tenant {
+	tenants := v.Tenants()
+	if t, _ := v.Tenant(catalog.DefaultTenant); t.ID == 0 {
+		tenants = append([]catalog.Tenant{t}, tenants...)
+	}
+	listed := map[string]bool{}
+	for _, t := range tenants {
+		listed[t.Name] = true
+	}
+	for _, q := range v.AllQueues() {
+		if !listed[q.Tenant] {
+			listed[q.Tenant], tenants = true, append(tenants, catalog.Tenant{Name: q.Tenant})
+		}
+	}
+	return tenants
+}
+
+// withQuotas is the backend of the API listener. It must be the outermost wrapper, or the server misses api.Quotas.
+type withQuotas struct {
+	api.Backend
+	quotas *Quotas
+}
+
+// Enforce returns a backend that holds the callers of b to their quotas.
+func (qs *Quotas) Enforce(b api.Backend) api.Backend { return withQuotas{b, qs} }
+
+var _ api.Quotas = withQuotas{}
+
+func (b withQuotas) Receive(ctx context.Context, r api.Receive) ([]api.Delivery, queue.Epoch, error) {
+	if err := b.quotas.admitReceive(ctx, &r); err != nil {
+		return nil, 0, err
+	}
+	return b.Backend.Receive(ctx, r)
+}
+
+// reservedKey is the mark of Reserved.
+type reservedKey struct{}
+
+// Reserved marks the context of creations of groups for which the caller holds a reservation.
+func Reserved(ctx context.Context) context.Context {
+	return context.WithValue(ctx, reservedKey{}, true)
+}
+
+func (b withQuotas) AdmitGroup(ctx context.Context, queueName string, p api.Partition, name string) (func(), error) {
+	if ctx.Value(reservedKey{}) != nil {
+		return func() {}, nil
+	}
+	q, err := b.quotas.Queue(ctx, queueName)
+	if err != nil {
+		return nil, err
+	}
+	return b.quotas.AdmitGroup(ctx, q, p, name)
+}
+
+func (b withQuotas) GrowQueue(ctx context.Context, name string, partitions uint32) (api.QueueInfo, error) {
+	done, err := b.quotas.admitGrowth(ctx, name, partitions)
+	if err != nil {
+		return api.QueueInfo{}, err
+	}
+	defer done()
+	return b.Backend.GrowQueue(ctx, name, partitions)
+}
+
+func (b withQuotas) Refund(ctx context.Context, messages int) {
+	if t, _ := b.quotas.View().Tenant(callingTenant(ctx)); t.PublishRate != 0 {
+		b.quotas.publishes.limiter(t.Name, t.PublishRate).refund(messages)
+	}
+}

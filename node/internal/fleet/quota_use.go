@@ -1,0 +1,120 @@
+package fleet
+
+import (
+	"context"
+	"sync"
+
+	"connectrpc.com/connect"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/peer/peerv1"
+	"github.com/tierq/tierq/host/peer/peerv1/peerv1connect"
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/partition"
+)
+
+// hostUses is what tenants hold in memory, by host id. The entry of a host that did not answer is nil.
+type hostUses map[uint64]*peerv1.TenantUseResponse
+
+// askUses asks all full hosts.
+func (qs *Quotas) askUses(ctx context.Context, v *catalog.View) hostUses {
+	ctx, cancel := partition.Briefly(ctx)
+	defer cancel()
+	hosts := v.Hosts()
+	answers := make([]*peerv1.TenantUseResponse, len(hosts))
+	var asked sync.WaitGroup
+	for i, h := range hosts {
+		if h.ID != qs.id && h.Role == catalog.HostFull && qs.Alive(h.ID) {
+			asked.Go(func() {
+				c := peerv1connect.NewQuotaServiceClient(qs.raft.Peers().Client(h.ID))
+				if resp, err := c.TenantUse(ctx, connect.NewRequest(&peerv1.TenantUseRequest{})); err == nil {
+					answers[i] = resp.Msg
+				}
+			})
+		}
+	}
+	asked.Wait()
+	uses := hostUses{}
+	for i, h := range hosts {
+		uses[h.ID] = answers[i]
+	}
+	uses[qs.id] = qs.use()
+	return uses
+}
+
+// tenantInfos describes every tenant. A quota that holds on each host shows the greatest use among the hosts of uses.
+func (qs *Quotas) tenantInfos(v *catalog.View, uses hostUses) []api.TenantInfo {
+	queues := map[string][]catalog.Queue{}
+	for _, q := range v.AllQueues() {
+		queues[q.Tenant] = append(queues[q.Tenant], q)
+	}
+	tenants := allTenants(v)
+	out := make([]api.TenantInfo, len(tenants))
+	for i, t := range tenants {
+		limits := qs.bounds.of(t, len(tenants) == 1)
+		quota := func(set, limit uint32) api.Quota { return api.Quota{Max: set, HasMax: set != 0, Limit: limit} }
+		info := api.TenantInfo{
+			Name: t.Name, MaxQueues: t.MaxQueues, PublishRate: t.PublishRate, MaxBytes: t.MaxBytes,
+			Queues:     uint32(len(queues[t.Name])),
+			Partitions: quota(t.Limits.MaxPartitions, t.PartitionLimit()),
+			Groups:     quota(t.Limits.MaxGroups, limits.MaxGroups),
+			Leases:     quota(t.Limits.MaxLeases, limits.MaxLeases),
+			Streams:    quota(t.Limits.MaxStreams, limits.MaxStreams),
+		}
+		info.StoredBytes, info.ChargedBytes = qs.queueBytes(v, queues[t.Name]...)
+		info.Partitions.Used = v.PartitionsOf(t.Name)
+		groups := qs.countGroups(v, queues[t.Name]...)
+		for host, use := range uses {
+			info.Groups.Used = max(info.Groups.Used, groups[host])
+			info.Leases.Used = max(info.Leases.Used, use.GetLeases()[t.Name])
+			info.Streams.Used = max(info.Streams.Used, use.GetStreams()[t.Name])
+		}
+		out[i] = info
+	}
+	return out
+}
+
+var (
+	descTenantUsed = prometheus.NewDesc("tierq_tenant_quota_used",
+		"The tenant's use of a quota. Every full host shows the whole fleet's queues, partitions and bytes, "+
+			"and its own groups, leases and streams.", []string{"tenant", "quota"}, nil)
+	descTenantLimit = prometheus.NewDesc("tierq_tenant_quota_limit",
+		"The tenant's quota in force; absent if there is no bound.", []string{"tenant", "quota"}, nil)
+	descHostUsed = prometheus.NewDesc("tierq_host_bound_used",
+		"Groups, leases and streams of all tenants on this host.", []string{"bound"}, nil)
+	descHostLimit = prometheus.NewDesc("tierq_host_bound_limit",
+		"This host's bound on groups, leases and streams.", []string{"bound"}, nil)
+)
+
+// Describe implements prometheus.Collector.
+func (*Quotas) Describe(ch chan<- *prometheus.Desc) {
+	for _, desc := range []*prometheus.Desc{descTenantUsed, descTenantLimit, descHostUsed, descHostLimit} {
+		ch <- desc
+	}
+}
+
+// Collect implements prometheus.Collector: it shows use beside quota.
+func (qs *Quotas) Collect(ch chan<- prometheus.Metric) {
+	pair := func(usedDesc, limitDesc *prometheus.Desc, used, limit uint64, labels ...string) {
+		ch <- prometheus.MustNewConstMetric(usedDesc, prometheus.GaugeValue, float64(used), labels...)
+		if limit != 0 {
+			ch <- prometheus.MustNewConstMetric(limitDesc, prometheus.GaugeValue, float64(limit), labels...)
+		}
+	}
+	var groups, streams uint64
+	for _, t := range qs.tenantInfos(qs.View(), hostUses{qs.id: qs.use()}) {
+		pair(descTenantUsed, descTenantLimit, t.ChargedBytes, t.MaxBytes, t.Name, "bytes")
+		for name, q := range map[string]api.Quota{
+			"queues":     {Used: t.Queues, Limit: t.MaxQueues},
+			"partitions": t.Partitions, "groups": t.Groups, "leases": t.Leases, "streams": t.Streams,
+		} {
+			pair(descTenantUsed, descTenantLimit, uint64(q.Used), uint64(q.Limit), t.Name, name)
+		}
+		groups, streams = groups+uint64(t.Groups.Used), streams+uint64(t.Streams.Used)
+	}
+	bounds := qs.bounds
+	pair(descHostUsed, descHostLimit, groups, uint64(bounds.MaxGroups), "groups")
+	pair(descHostUsed, descHostLimit, uint64(qs.leases.Leases()), uint64(bounds.MaxLeases), "leases")
+	pair(descHostUsed, descHostLimit, streams, uint64(bounds.MaxStreams), "streams")
+}

@@ -1,0 +1,180 @@
+package fleet
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/internal/partition"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// Placement returns where a shard's replicas live; it has none if the catalog does not know the shard.
+func (m *Member) Placement(shard uint64) catalog.Placement {
+	p, _ := m.View().Placement(shard)
+	return p
+}
+
+// Options are a shard's options as the catalog has them; false when its queue is gone.
+func (m *Member) Options(shard uint64) (queue.QueueOptions, bool) {
+	return m.raft.Catalog().OptionsOf(shard)
+}
+
+// FullReplicas lists a shard's planned and started full replicas with their hosts, by replica id.
+func (m *Member) FullReplicas(shard uint64) []partition.Replica {
+	var out []partition.Replica
+	for _, r := range m.Placement(shard).Replicas {
+		if r.Birth != catalog.BirthWitness && (r.State == catalog.ReplicaPlanned || r.State == catalog.ReplicaStarted) {
+			out = append(out, partition.Replica{Replica: r.ID, Host: r.HostID})
+		}
+	}
+	return out
+}
+
+// Holds says whether this host has, or will have, a full replica of a shard.
+func (m *Member) Holds(shard uint64) bool {
+	return slices.ContainsFunc(m.FullReplicas(shard), func(r partition.Replica) bool { return r.Host == m.id })
+}
+
+// complete says whether the witnesses of a shard have been added to its members.
+func (m *Member) complete(shard uint64) bool {
+	return !slices.ContainsFunc(m.Placement(shard).Replicas, func(r catalog.Replica) bool {
+		return r.Birth == catalog.BirthWitness && !r.Member && r.State < catalog.ReplicaLost
+	})
+}
+
+// SilentHosts are those of a shard's hosts of which this one does not hear, with or without witnesses.
+func (m *Member) SilentHosts(shard uint64, witnesses bool) string {
+	var silent []string
+	for _, r := range m.Placement(shard).Replicas {
+		if r.State <= catalog.ReplicaStarted && (witnesses || r.Birth != catalog.BirthWitness) && !m.Alive(r.HostID) {
+			silent = append(silent, strconv.FormatUint(r.HostID, 10))
+		}
+	}
+	return strings.Join(silent, ", ")
+}
+
+// Serves says whether a host is alive and runs a replica of a shard. An alive host whose replica was stopped, or never
+// came up, or whose clock is refused, serves nobody. Nor does one that is heard of and does not answer: it does not
+// hear this host, so it would know nothing of what it is given to do.
+func (m *Member) Serves(id, shard uint64) bool {
+	if m.Withholds(id, shard) {
+		return false
+	}
+	_, refused, _ := m.ClockOf(id)
+	if id == m.id {
+		_, ok := m.raft.SelfReplica(shard)
+		return ok && !refused
+	}
+	if refused || !m.Alive(id) {
+		return false
+	}
+	_, ok := m.raft.Peers().Reported(id, shard)
+	return ok && m.raft.Peers().Answers(id) || time.Since(m.started) < startGrace
+}
+
+// Settled says whether a replica votes, stays and may serve: only such a one is given homes and leadership.
+func (m *Member) Settled(shard uint64, id queue.ReplicaID) bool {
+	p := m.Placement(shard)
+	r, ok := p.Replica(id)
+	return ok && r.Votes() && m.raft.Stays(shard, id) && !m.Withholds(r.HostID, shard)
+}
+
+// ReplicaOn finds the full replica of a shard on a host.
+func (m *Member) ReplicaOn(shard, host uint64) (queue.ReplicaID, error) {
+	if err := m.refuseWithheld(host, shard); err != nil {
+		return 0, err
+	}
+	for _, r := range m.FullReplicas(shard) {
+		if r.Host == host && !m.Settled(shard, r.Replica) {
+			return 0, code.New(code.InvalidArgument, "the replica of host %d comes or leaves: `tierq host list` shows its move", host)
+		}
+		if r.Host == host {
+			return r.Replica, nil
+		}
+	}
+	if _, ok := m.View().Host(host); !ok {
+		return 0, code.New(code.UnknownHost, "host %d is not in the fleet", host)
+	}
+	return 0, code.New(code.InvalidArgument, "host %d holds no full replica of the queue: `tierq queue describe` lists those that do", host)
+}
+
+// Behind names hosts that keep a shard from the newest format level; 0 for none.
+// older is a full host that has reported an older version. Any full host counts, because a
+// replica may move there. unheard is a host with a full replica of the shard that has not reported to this process.
+func (m *Member) Behind(shard uint64) (older, unheard uint64) {
+	v := m.raft.Catalog()
+	p, _ := v.Placement(shard)
+	for _, h := range v.Hosts() {
+		if h.ID == m.id || h.Role != catalog.HostFull {
+			continue
+		}
+		holds := slices.ContainsFunc(p.Replicas, func(r catalog.Replica) bool {
+			return r.HostID == h.ID && r.Birth != catalog.BirthWitness && r.State < catalog.ReplicaLost
+		})
+		switch level, reported := m.raft.Peers().FormatLevel(h.ID); {
+		case level >= queue.MaxFormatLevel():
+		case reported && (holds || v.HostState(h.ID) == catalog.HostActive):
+			older = h.ID
+		case !reported && (holds || time.Since(m.started) < startGrace):
+			unheard = h.ID
+		}
+	}
+	return older, unheard
+}
+
+// Withholds says whether a host's replica of a shard must serve nothing.
+func (m *Member) Withholds(host, shard uint64) bool { return m.raft.Withheld(shard, host) }
+
+// HandsOn says whether such a host also knows so, and gives up its lead and its homes.
+// A host of an older version leads on during a dispute.
+func (m *Member) HandsOn(host, shard uint64) bool {
+	return m.Withholds(host, shard) && !m.raft.Peers().IgnoresStandings(host)
+}
+
+// refuseWithheld refuses to give a home or the lead to a withheld replica.
+func (m *Member) refuseWithheld(host, shard uint64) error {
+	if !m.Withholds(host, shard) {
+		return nil
+	}
+	return code.New(code.InvalidArgument, "the replica of host %d is quarantined, in a dispute or not proven yet, "+
+		"and serves nothing: choose another host, and run `tierq doctor`", host)
+}
+
+// ServingReader returns the state of this host's replica, unless the replica is withheld.
+func (m *Member) ServingReader(shard uint64) (queue.Reader, bool) {
+	r, ok := m.raft.Reader(shard)
+	return r, ok && !m.Withholds(m.id, shard)
+}
+
+// haltedRetry is when a caller should ask a partition again that has no sound replica, in milliseconds.
+const haltedRetry = 500
+
+// Divergent is the answer for a shard that is halted, or whose replica on this host is withheld.
+func (m *Member) Divergent(shard uint64) *code.Error {
+	v := m.View()
+	p, _ := v.Placement(shard)
+	name := fmt.Sprintf("%s/%d", QueueName(v, shard), p.Partition)
+	to, ok := v.Host(m.servingHost(shard))
+	if !ok || m.raft.Halted(shard) {
+		e := code.New(code.Divergent, "partition %s is stopped: a replica is quarantined, and no sound one can serve: "+
+			"start a sound replica's host, or accept the quarantined state with `tierq shard release`", name)
+		e.RetryAfterMs = haltedRetry
+		return e
+	}
+	why := "may differ from the one that serves"
+	own, _ := p.OnHost(m.id)
+	if s := m.raft.Standing(shard, own.ID); s.Quarantined {
+		why = "is quarantined"
+	} else if s.Unproven {
+		why = "has caught up, and waits for its proof"
+	}
+	e := code.New(code.Divergent, "the replica of %s on host %d %s: go to host %d at %s",
+		name, m.id, why, to.ID, to.ClientAddr)
+	e.LeaderHost, e.LeaderAPI, e.HomeHost, e.HomeAPI = to.ID, to.ClientAddr, to.ID, to.ClientAddr
+	return e
+}

@@ -1,0 +1,179 @@
+package partition
+
+import (
+	"context"
+	"time"
+
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// Group is a group of a partition as one call has read it, after a barrier.
+type Group struct {
+	p     *Partition
+	queue string
+	info  queue.GroupInfo
+}
+
+// Group reads a group after a barrier. The answers of the Group carry queueName.
+func (p *Partition) Group(ctx context.Context, queueName, name string) (Group, error) {
+	if err := p.Barrier(ctx); err != nil {
+		return Group{}, err
+	}
+	info, err := p.FindGroup(ctx, name)
+	return Group{p, queueName, info}, err
+}
+
+// FindGroup finds a group by name, after a read barrier if it is not known here yet.
+func (p *Partition) FindGroup(ctx context.Context, name string) (queue.GroupInfo, error) {
+	if g, ok := p.reader.GroupByName(name); ok {
+		return g, nil
+	}
+	if err := p.raft.ReadIndex(ctx); err != nil {
+		return queue.GroupInfo{}, err
+	}
+	if g, ok := p.reader.GroupByName(name); ok {
+		return g, nil
+	}
+	return queue.GroupInfo{}, code.New(code.UnknownGroup, "group %q does not exist: create it with `tierq group create QUEUE %s`", name, name)
+}
+
+// Info is the group as it was read.
+func (g Group) Info() queue.GroupInfo { return g.info }
+
+// Shard is the shard of the group's partition.
+func (g Group) Shard() uint64 { return g.p.shard }
+
+// CreateGroup makes a group whose home is first; 0 chooses one of the alive full replicas by a hash of shard and name.
+func (p *Partition) CreateGroup(ctx context.Context, r api.CreateGroup, first queue.ReplicaID) (api.GroupInfo, error) {
+	if first == 0 {
+		first = p.spread(r.Name)
+	}
+	r.Config.EnsureDefaults()
+	if err := r.Config.Validate(); err != nil {
+		return api.GroupInfo{}, code.New(code.InvalidArgument, "%v", err)
+	}
+	if err := p.raiseLevel(ctx); err != nil {
+		return api.GroupInfo{}, err
+	}
+	res, err := p.proposed(ctx, &queue.Group{
+		Stamp: p.raft.Stamp(), Op: queue.GroupCreate, OperationID: Operation(r.OperationID),
+		Name: r.Name, Start: r.Start, Config: r.Config, FirstHome: first,
+	})
+	if err != nil {
+		return api.GroupInfo{}, err
+	}
+	g, ok := p.reader.Group(res.Group)
+	if !ok {
+		return api.GroupInfo{}, code.New(code.UnknownGroup, "group %q was deleted at once", r.Name)
+	}
+	p.quotas.GroupsChanged(ctx, p.shard, queue.UsageOf(p.reader))
+	return p.groupInfo(r.Queue, g, p.HomeStats()), nil
+}
+
+// Delete deletes the group, unless its epoch has changed since it was read.
+func (g Group) Delete(ctx context.Context) error {
+	err := g.propose(ctx, queue.Group{Op: queue.GroupDelete, ExpectedEpoch: g.info.Epoch})
+	if err == nil {
+		g.p.quotas.GroupsChanged(ctx, g.p.shard, queue.UsageOf(g.p.reader))
+	}
+	return err
+}
+
+// Reset gives the group another start, unless its epoch has changed since it was read.
+func (g Group) Reset(ctx context.Context, start queue.Start) (api.GroupInfo, error) {
+	return g.after(g.propose(ctx, queue.Group{Op: queue.GroupReset, ExpectedEpoch: g.info.Epoch, Start: start}))
+}
+
+// Configure replaces one version of the group's configuration; what clients cannot set stays.
+func (g Group) Configure(ctx context.Context, cfg queue.GroupConfig, version uint64) (api.GroupInfo, error) {
+	cfg.EnsureDefaults()
+	if err := cfg.Validate(); err != nil {
+		return api.GroupInfo{}, code.New(code.InvalidArgument, "config: %v", err)
+	}
+	info, err := g.after(g.propose(ctx, queue.Group{Op: queue.GroupConfigure, ExpectedVersion: version, Config: cfg}))
+	if err == nil && info.ID == 0 {
+		return api.GroupInfo{}, code.New(code.UnknownGroup, "the group was deleted meanwhile")
+	}
+	return info, err
+}
+
+// Pause pauses or resumes the group, unless its configuration has changed since it was read.
+func (g Group) Pause(ctx context.Context, paused bool) (api.GroupInfo, error) {
+	cfg := g.info.Config
+	if cfg.Paused == paused {
+		return g.p.groupInfo(g.queue, g.info, g.p.HomeStats()), nil
+	}
+	cfg.Paused = paused
+	return g.Configure(ctx, cfg, g.info.ConfigVersion)
+}
+
+func (g Group) propose(ctx context.Context, cmd queue.Group) error {
+	cmd.Stamp, cmd.OperationID, cmd.ID = g.p.raft.Stamp(), Operation(0), g.info.ID
+	_, err := g.p.proposed(ctx, &cmd)
+	return err
+}
+
+// after describes the group after a change that has ended with err.
+func (g Group) after(err error) (api.GroupInfo, error) {
+	if err != nil {
+		return api.GroupInfo{}, err
+	}
+	now, _ := g.p.reader.Group(g.info.ID)
+	return g.p.groupInfo(g.queue, now, g.p.HomeStats()), nil
+}
+
+// ListGroups describes all groups after a barrier.
+func (p *Partition) ListGroups(ctx context.Context, queueName string) ([]api.GroupInfo, error) {
+	if err := p.Barrier(ctx); err != nil {
+		return nil, err
+	}
+	return p.groupInfos(queueName, p.reader.Groups()), p.fence.or(nil)
+}
+
+// Describe adds the partition's state and groups to the description of its queue.
+func (p *Partition) Describe(info api.QueueInfo) (api.QueueInfo, error) {
+	meta, groups := p.reader.ReadStats()
+	info.HasState, info.Last = true, meta.Last
+	info.Messages, info.Bytes, info.Delayed = meta.Counters.Messages, meta.Counters.Bytes, meta.Counters.Delayed
+	info.Groups = p.groupInfos(info.Name, groups)
+	return info, p.fence.or(nil)
+}
+
+// groupInfos describes groups, and how long the oldest message of each has waited.
+func (p *Partition) groupInfos(queueName string, groups []queue.GroupInfo) []api.GroupInfo {
+	stats := p.HomeStats()
+	out, begun := make([]api.GroupInfo, len(groups)), time.Now()
+	for i, g := range groups {
+		out[i] = p.groupInfo(queueName, g, stats)
+		if g.Counters.Unfinished > 0 && time.Since(begun) < oldestTime {
+			p.addOldest(&out[i])
+		}
+	}
+	return out
+}
+
+func (p *Partition) groupInfo(queueName string, g queue.GroupInfo, stats HomeStats) api.GroupInfo {
+	h, _ := p.fleet.View().HostOf(p.shard, g.Home)
+	return api.GroupInfo{
+		GroupInfo: g, Queue: queueName, Partition: p.fleet.Placement(p.shard).Partition, Parked: p.ParkedExport(g.ID),
+		InFlight: stats[g.ID].Leased, Waiting: stats[g.ID].Waiters, HomeHost: h.ID, HomeAPI: h.ClientAddr,
+	}
+}
+
+// oldestTime bounds how long one list of groups looks for oldest messages.
+const oldestTime = 2 * time.Second
+
+// addOldest adds how long a group's oldest message has waited. A failed read leaves it out: it is seen elsewhere.
+func (p *Partition) addOldest(info *api.GroupInfo) {
+	now := p.raft.Stamp()
+	a, since, found, err := p.reader.Oldest(info.ID, now)
+	if err != nil || !found {
+		return
+	}
+	info.Oldest = a
+	if now > since {
+		info.OldestAge = time.Duration(now-since) * time.Millisecond
+	}
+}

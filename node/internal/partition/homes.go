@@ -1,0 +1,145 @@
+package partition
+
+import (
+	"context"
+	"fmt"
+	"hash/fnv"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/queue/home"
+)
+
+// HomeStats is what this host knows as the home of groups. A group that nobody has used here is missing.
+type HomeStats map[queue.GroupID]home.GroupStats
+
+// HomeStats returns the figures of now.
+func (p *Partition) HomeStats() HomeStats {
+	stats := HomeStats{}
+	for _, s := range p.keeper.Stats() {
+		stats[s.Group] = s
+	}
+	return stats
+}
+
+// AtHome returns nil at the group's home, or says which host that is.
+func (g Group) AtHome() error {
+	switch host, ok := g.p.hostOf(g.info.Home); {
+	case g.info.Home == g.p.self || !ok:
+		return nil
+	case g.p.fleet.HandsOn(host, g.p.shard):
+		return &code.Error{Code: code.Unavailable, Effect: code.EffectNone, RetryAfterMs: 100,
+			Text: "the group's home is being replaced: repeat after a pause"}
+	default:
+		refusal := &code.Error{Code: code.NotOwner, Effect: code.EffectNone, Epoch: uint64(g.info.Epoch)}
+		return g.p.fleet.Elsewhere(host, refusal)
+	}
+}
+
+// withHome completes a NOT_OWNER refusal with the home's host and address.
+func (p *Partition) withHome(group string, err error) error {
+	if !code.Is(err, code.NotOwner) {
+		return err
+	}
+	if p.fence.isClosed() {
+		return p.fence.refusal()
+	}
+	replica, epoch, ok := p.keeper.HomeOf(group)
+	if !ok {
+		return err
+	}
+	out := *code.Of(err)
+	out.Epoch = uint64(epoch)
+	if h, ok := p.fleet.View().HostOf(p.shard, replica); ok {
+		out.HomeHost, out.HomeAPI = h.ID, h.ClientAddr
+		out.Text = fmt.Sprintf("host %d at %s is the home of group %s: go there", h.ID, h.ClientAddr, group)
+	}
+	return &out
+}
+
+// Move makes a replica on toHost the group's home. The home hands over, released, so that nothing waits. A home whose
+// host is silent is replaced as a dead one is.
+func (g Group) Move(ctx context.Context, to queue.ReplicaID, toHost uint64) (_ api.GroupInfo, err error) {
+	p, from := g.p, g.info.Home
+	switch host, ok := p.hostOf(from); {
+	case from == to:
+	case from == p.self:
+		leases := max(g.info.Counters.Leased, uint64(p.HomeStats()[g.info.ID].Leased))
+		if err = p.quotas.AdmitMove(ctx, leases, toHost); err == nil {
+			err = p.keeper.Move(ctx, g.info.Name, to)
+		}
+	case ok && p.fleet.Alive(host) && !p.fleet.Withholds(host, p.shard):
+		err = p.fleet.Elsewhere(host, &code.Error{Code: code.NotOwner, Effect: code.EffectNone})
+	default:
+		_, err = p.proposed(ctx, &queue.Home{
+			Stamp: p.raft.Stamp(), Group: g.info.ID, ExpectedHome: from, ExpectedEpoch: g.info.Epoch, NewHome: to,
+		})
+	}
+	return g.after(err)
+}
+
+// ReleaseHomes hands every home to another alive full replica before a stop, so that nobody has to wait for a lease.
+func (p *Partition) ReleaseHomes(ctx context.Context) {
+	other := p.otherReplica()
+	if other == 0 {
+		return
+	}
+	if err := p.keeper.ReleaseAll(ctx, func(string) queue.ReplicaID { return other }); err != nil {
+		p.log.Info("homes not handed over: they will be replaced", zap.Error(err))
+	}
+}
+
+// Leave hands the homes of a replica that leaves its shard over.
+func (p *Partition) Leave(ctx context.Context) error {
+	if err := p.keeper.ReleaseAll(ctx, p.spread); err != nil {
+		return err
+	}
+	left := 0
+	for _, g := range p.reader.Groups() {
+		if g.Home == p.self {
+			left++
+		}
+	}
+	if left > 0 {
+		return fmt.Errorf("%d groups have their home here", left)
+	}
+	return nil
+}
+
+func (p *Partition) hostOf(r queue.ReplicaID) (uint64, bool) {
+	for _, f := range p.fleet.FullReplicas(p.shard) {
+		if f.Replica == r {
+			return f.Host, true
+		}
+	}
+	return 0, false
+}
+
+// spread chooses the home of a group by name: one of the alive full replicas, by hash; 0 when none is alive.
+func (p *Partition) spread(name string) queue.ReplicaID {
+	var alive []queue.ReplicaID
+	for _, f := range p.fleet.FullReplicas(p.shard) {
+		if p.fleet.Serves(f.Host, p.shard) && p.fleet.Settled(p.shard, f.Replica) {
+			alive = append(alive, f.Replica)
+		}
+	}
+	if len(alive) == 0 {
+		return 0
+	}
+	h := fnv.New32a()
+	_, _ = h.Write([]byte(name))
+	return alive[(uint64(h.Sum32())+p.shard)%uint64(len(alive))]
+}
+
+// otherReplica is an alive full replica on another host, 0 if there is none.
+func (p *Partition) otherReplica() queue.ReplicaID {
+	for _, f := range p.fleet.FullReplicas(p.shard) {
+		if f.Host != p.host && p.fleet.Serves(f.Host, p.shard) && p.fleet.Settled(p.shard, f.Replica) {
+			return f.Replica
+		}
+	}
+	return 0
+}

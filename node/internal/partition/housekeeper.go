@@ -1,0 +1,199 @@
+package partition
+
+import (
+	"context"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/queue"
+)
+
+const (
+	// housekeepTick is how often a housekeeper looks; an idle shard then costs two atomic loads.
+	housekeepTick = 250 * time.Millisecond
+	// housekeepTickMany is the same in the profile many-shards.
+	housekeepTickMany = time.Second
+	// followTicks is how many of them pass between two looks at a shard that another host leads; news of a leader wakes it.
+	followTicks = 4
+	// choreEvery is how often a shard that moves is asked for chores, choreRest one that does not.
+	choreEvery = 500 * time.Millisecond
+	choreRest  = 30 * time.Second
+	// replaceEvery bounds how often one group's home is proposed to be replaced.
+	replaceEvery = time.Second
+	// missingFor is how long an alive host may be without the home's replica: reports come every 300 ms, and a
+	// replica that starts again takes a moment.
+	missingFor = 3 * time.Second
+	// maxRecordWaitMs bounds how long expiry waits for a group to record its leases; recordCommitMs is added for the
+	// commit of the record.
+	maxRecordWaitMs = 10_000
+	recordCommitMs  = 500
+)
+
+// housekeep runs while the replica runs and acts only while this host leads the shard: it brings the shard's options to
+// the catalog's, replaces homes whose host is silent, and proposes the state's chores. An idle shard writes nothing.
+func (p *Partition) housekeep(ctx context.Context) {
+	tick := p.tick
+	timer := time.NewTimer(tick)
+	defer timer.Stop()
+	k := &housekeeper{Partition: p, replaced: map[queue.GroupID]time.Time{}, missing: map[queue.GroupID]time.Time{}}
+	counts := &upkeep{Partition: p}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C:
+		case <-p.wake:
+			p.configured.Store(false)
+		}
+		counts.look(ctx, time.Now())
+		if p.leads() {
+			p.QuorumState()
+			k.round(ctx)
+			timer.Reset(tick)
+		} else {
+			next := followTicks * tick
+			if p.level.isReadOnly(p.boot()) {
+				p.probe()
+				next = tick
+			}
+			k.follow(time.Now())
+			timer.Reset(next)
+		}
+	}
+}
+
+type housekeeper struct {
+	*Partition
+	known      []queue.GroupInfo
+	replaced   map[queue.GroupID]time.Time
+	missing    map[queue.GroupID]time.Time // since when the home's replica is not there
+	from       queue.Address               // where the look for expired messages goes on; 0: from the beginning
+	again      queue.Stamp                 // when the next message expires, as far as that look has come; 0: none does
+	nextChores time.Time
+	nextRest   time.Time
+	nextForget time.Time
+	gone       map[queue.Producer]bool // outboxes whose source was gone at the last look
+	balance    balance
+}
+
+func (k *housekeeper) round(ctx context.Context) {
+	k.handOver(ctx, time.Now())
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
+	if !k.configured.Load() {
+		if err := k.configure(ctx); err != nil {
+			k.log.Debug("options not brought to the catalog's yet", zap.Error(err))
+		}
+	}
+	if k.groups.Swap(false) || k.known == nil {
+		k.known = k.reader.Groups()
+	}
+	k.replaceHomes(ctx)
+	if err := k.raiseLevel(ctx); err != nil {
+		k.log.Debug("format level not raised yet", zap.Error(err))
+	}
+	k.chores(ctx)
+	k.forget(ctx)
+}
+
+// replaceHomes proposes a new home for every group whose home's host is silent or gone.
+func (k *housekeeper) replaceHomes(ctx context.Context) {
+	now := time.Now()
+	for _, g := range k.known {
+		if !k.absent(g, now) || now.Sub(k.replaced[g.ID]) < replaceEvery {
+			continue
+		}
+		next := k.spread(g.Name)
+		if next == 0 || next == g.Home {
+			continue
+		}
+		k.replaced[g.ID] = time.Now()
+		k.metrics.homesReplaced.Inc()
+		k.log.Info("home is silent: proposing another one", event.Is("home-silent"), zap.String("group", g.Name), zap.Uint64("home", uint64(g.Home)),
+			zap.Uint64("next", uint64(next)), zap.Uint64("epoch", uint64(g.Epoch)))
+		res, err := k.propose(ctx, &queue.Home{
+			Stamp: k.raft.Stamp(), Group: g.ID, ExpectedHome: g.Home, ExpectedEpoch: g.Epoch, NewHome: next,
+		})
+		if err == nil {
+			err = Refusal(res)
+		}
+		if err != nil {
+			k.log.Info("home not replaced", zap.String("group", g.Name), zap.Error(err))
+		}
+		k.groups.Store(true)
+	}
+}
+
+// absent says whether a group's home cannot serve: at once when its host is silent or gone from the shard, and after
+// missingFor when the host is there but its replica is not (stopped, or it does not open).
+func (k *housekeeper) absent(g queue.GroupInfo, now time.Time) bool {
+	host, ok := k.hostOf(g.Home)
+	if !ok || !k.fleet.Alive(host) || k.fleet.Withholds(host, k.shard) {
+		return true
+	}
+	if k.fleet.Serves(host, k.shard) {
+		delete(k.missing, g.ID)
+		return false
+	}
+	since, ok := k.missing[g.ID]
+	if !ok {
+		k.missing[g.ID] = now
+		return false
+	}
+	return now.Sub(since) >= missingFor
+}
+
+// chores proposes what the state says is to be done: moving the line, parking stragglers, finishing what has expired,
+// and dropping what a log-mode queue need not keep. The state is asked once a choreEvery while something moves, and
+// once a choreRest when nothing does, for what runs out by time.
+func (k *housekeeper) chores(ctx context.Context) {
+	now := time.Now()
+	if !k.due(now) {
+		return
+	}
+	k.moved.Store(false)
+	c, err := k.reader.Chores(k.expiryTime(), k.from)
+	if err != nil {
+		k.metrics.choreErrors.Inc()
+		k.log.Error("the state cannot be read for housekeeping", zap.Error(err))
+		k.nextChores = now.Add(choreRest)
+		return
+	}
+	if k.from == 0 || k.again == 0 || c.Again != 0 && c.Again < k.again {
+		k.again = c.Again
+	}
+	k.from = c.Next
+	k.nextChores = now.Add(choreEvery)
+	if c.Next == 0 {
+		k.nextRest = now.Add(choreRest)
+	}
+	if c.Empty() {
+		return
+	}
+	k.metrics.chores.Inc()
+	if _, err := k.propose(ctx, c.Retention(k.raft.Stamp())); err != nil {
+		k.moved.Store(true)
+		k.metrics.choreErrors.Inc()
+		k.log.Debug("housekeeping not proposed", zap.Error(err))
+	}
+}
+
+// due says whether the state is to be asked now.
+func (k *housekeeper) due(now time.Time) bool {
+	if now.Before(k.nextChores) {
+		return false
+	}
+	return k.moved.Load() || k.from != 0 || !now.Before(k.nextRest) || k.again != 0 && k.again <= k.expiryTime()
+}
+
+// expiryTime is the time by which chores find expired messages. It lies in the past, so that a lease that began just
+// before the end of a life is recorded first and keeps its message. Homes hand out nothing expired meanwhile.
+func (k *housekeeper) expiryTime() queue.Stamp {
+	var wait queue.Stamp
+	for i := range k.known {
+		wait = max(wait, queue.Stamp(min(k.known[i].Config.RecordAfterMs, maxRecordWaitMs)+recordCommitMs))
+	}
+	return max(k.raft.Stamp(), wait) - wait
+}

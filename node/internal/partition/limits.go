@@ -1,0 +1,78 @@
+package partition
+
+import (
+	"fmt"
+
+	"github.com/tierq/tierq/queue"
+)
+
+// Fill says how much the partition holds, who keeps it there and what frees it, and whether that is worth a report.
+func (p *Partition) Fill() (text string, nearly bool) {
+	meta, groups := p.reader.ReadStats()
+	return explainFill(meta, groups), FillRatio(meta.Options, meta.Counters) >= nearlyFull
+}
+
+// nearlyFull is the fill ratio from which a partition is reported. The alert TierQQueueFull has the same number.
+const nearlyFull = 0.9
+
+// FillRatio returns how near a partition is to refusing publishes. It is at least 1 if a message of the mean size does
+// not fit, and 0 if the queue drops its oldest messages instead.
+func FillRatio(o queue.QueueOptions, c queue.Counters) float64 {
+	if o.Overflow == queue.OverflowDropOldest || c.Messages == 0 {
+		return 0
+	}
+	ratio := max(shareOf(c.Messages, o.MaxMessages), shareOf(c.Bytes, o.MaxBytes))
+	if c.Bytes+c.Bytes/c.Messages > o.MaxBytes {
+		return max(ratio, 1)
+	}
+	return ratio
+}
+
+func shareOf(used, limit uint64) float64 {
+	if limit == 0 {
+		return 0
+	}
+	return float64(used) / float64(limit)
+}
+
+// explainFill says how much a partition holds, who keeps it there, and what frees it. The text goes with each refused
+// message of a batch, so it names one group only.
+func explainFill(m queue.Meta, groups []queue.GroupInfo) string {
+	o, c := m.Options, m.Counters
+	amount, flags := fmt.Sprintf("%d of %d bytes", c.Bytes, o.MaxBytes), "--max-bytes"
+	switch {
+	case o.MaxMessages == 0:
+	case c.Messages >= o.MaxMessages:
+		amount, flags = fmt.Sprintf("%d of %d messages", c.Messages, o.MaxMessages), "--max-messages"
+	default: // A batch or a large message can meet either limit.
+		amount = fmt.Sprintf("%d of %d messages and %s", c.Messages, o.MaxMessages, amount)
+		flags = "--max-messages or --max-bytes"
+	}
+	return fmt.Sprintf("the partition holds %s; %s, or raise %s", amount, fillCause(m, groups), flags)
+}
+
+func fillCause(m queue.Meta, groups []queue.GroupInfo) string {
+	var worst queue.GroupInfo
+	for _, g := range groups {
+		if g.Counters.Dead+g.Counters.Unfinished > worst.Counters.Dead+worst.Counters.Unfinished {
+			worst = g
+		}
+	}
+	dead, behind := worst.Counters.Dead, worst.Counters.Unfinished
+	switch {
+	case m.Counters.Messages == 0:
+		return "the publish alone is too large: send less at once"
+	case m.Options.Mode == queue.ModeLog:
+		return "log mode keeps finished messages: lower the retention, purge"
+	case len(groups) == 0:
+		return "the queue has no group: consume, purge"
+	case dead+behind == 0:
+		return "every group is done and the room is being freed: wait"
+	case dead >= behind:
+		return fmt.Sprintf("group %s has %d dead letters: use `tierq dead redrive` or `tierq dead purge`", worst.Name, dead)
+	case 2*m.Counters.Delayed > behind:
+		return fmt.Sprintf("%d were sent with a delay and group %s is %d behind: consume when due, cancel",
+			m.Counters.Delayed, worst.Name, behind)
+	}
+	return fmt.Sprintf("group %s is %d messages behind: consume, delete the group if it is unused", worst.Name, behind)
+}

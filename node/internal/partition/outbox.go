@@ -1,0 +1,131 @@
+package partition
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
+)
+
+const (
+	// forgetEvery is how often a housekeeper looks for outboxes to forget. One is forgotten at the second look that finds its
+	// source gone: what that had on its way has come by then.
+	forgetEvery = 10 * time.Minute
+	// forgetBatch bounds how many outboxes one look treats.
+	forgetBatch = queue.MaxHousekeeping
+	// goneTimeout bounds the look at one source: one without a quorum must not use up the round of a shard that has one.
+	goneTimeout = 400 * time.Millisecond
+)
+
+// PublishExport takes the publish of an outbox at the leader's host; any other host names that one.
+func (p *Partition) PublishExport(ctx context.Context, pub queue.Publish) (queue.PublishResult, error) {
+	if err := p.MustLead(); err != nil {
+		return queue.PublishResult{}, err
+	}
+	out := p.publish(ctx, pub, nil, nil, nil)
+	return out.result, out.err
+}
+
+// ParkedExport is why the dead letters of a group do not go on, as its home knows.
+func (p *Partition) ParkedExport(id queue.GroupID) *api.ParkedExport {
+	at, ok := p.outbox.Parked(id)
+	if !ok {
+		return nil
+	}
+	e := &code.Error{Code: code.Internal, Text: code.Internal.Info().Text}
+	errors.As(at.Err, &e)
+	return &api.ParkedExport{Code: e.Code, Text: e.Text, For: p.boot() - at.Since, Address: at.At, Queue: at.Queue}
+}
+
+// forget makes the shard forget what the dead-letter outboxes of deleted groups and queues have published. No time makes it
+// forget those of others: their repeats must find the first copy.
+func (k *housekeeper) forget(ctx context.Context) {
+	now := time.Now()
+	if now.Before(k.nextForget) || k.reader.Meta().FormatLevel < queue.LevelForget {
+		return
+	}
+	k.nextForget = now.Add(forgetEvery)
+	var forget []queue.Producer
+	gone := map[queue.Producer]bool{}
+	var after queue.Producer
+	for ctx.Err() == nil && len(gone) < forgetBatch {
+		list, err := k.reader.Outboxes(after, forgetBatch)
+		if err != nil {
+			k.metrics.choreErrors.Inc()
+			k.log.Error("the outboxes cannot be read", zap.Error(err))
+			return
+		}
+		if len(list) == 0 {
+			break
+		}
+		after = list[len(list)-1]
+		for _, p := range k.goneOf(ctx, list) {
+			if gone[p] = true; k.gone[p] && len(forget) < forgetBatch {
+				forget = append(forget, p)
+			}
+		}
+	}
+	k.gone = gone
+	if len(forget) == 0 {
+		return
+	}
+	if _, err := k.propose(ctx, &queue.Retention{Stamp: k.raft.Stamp(), Forget: forget}); err != nil {
+		k.metrics.choreErrors.Inc()
+		k.log.Debug("outboxes not forgotten", zap.Error(err))
+	}
+}
+
+// goneOf picks the outboxes whose source exists no more. The list is in order of shard.
+func (k *housekeeper) goneOf(ctx context.Context, list []queue.Producer) (gone []queue.Producer) {
+	for len(list) > 0 {
+		n := slices.IndexFunc(list, func(p queue.Producer) bool { return p.ID != list[0].ID })
+		if n < 0 {
+			n = len(list)
+		}
+		groups := make([]queue.GroupID, n)
+		for i, p := range list[:n] {
+			groups[i] = queue.GroupID(p.Sub)
+		}
+		for _, id := range k.fleet.Gone(ctx, list[0].ID, groups) {
+			gone = append(gone, queue.Producer{Kind: queue.ProducerOutbox, ID: list[0].ID, Sub: uint64(id)})
+		}
+		list = list[n:]
+	}
+	return gone
+}
+
+// Gone returns those of some groups that the partition has had and has no more; none if that cannot be told now.
+func (p *Partition) Gone(ctx context.Context, groups []queue.GroupID) []queue.GroupID {
+	ctx, cancel := context.WithTimeout(ctx, goneTimeout)
+	defer cancel()
+	if p.raft.ReadIndex(ctx) != nil {
+		return nil // the next look asks again
+	}
+	return slices.DeleteFunc(slices.Clone(groups), func(id queue.GroupID) bool {
+		_, ok := p.reader.Group(id)
+		return ok
+	})
+}
+
+// forgetSavedOutboxes makes a restored dead-letter queue forget who has sent it letters. Senders are known by their
+// shard, and in this fleet another queue may get that shard: its first letters would be dropped as repeats.
+func (p *Partition) forgetSavedOutboxes(ctx context.Context) error {
+	if p.reader.Meta().FormatLevel < queue.LevelForget {
+		return nil
+	}
+	for {
+		list, err := p.reader.Outboxes(queue.Producer{}, forgetBatch)
+		if err != nil || len(list) == 0 {
+			return err
+		}
+		if _, err := p.proposed(ctx, &queue.Retention{Stamp: p.raft.Stamp(), Forget: list}); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,177 @@
+package partition
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// Publish goes through the batcher at the leader's host; any other host names that one. A publish that finds no leader
+// is held for a while. The caller adds the number of partitions to the reply.
+func (p *Partition) Publish(ctx context.Context, r api.Publish) (api.PublishReply, error) {
+	leader, host, err := p.awaitLeader(ctx, publishSize(&r.Publish))
+	if err != nil {
+		return api.PublishReply{}, err
+	}
+	if leader != p.self {
+		return api.PublishReply{}, p.fleet.Elsewhere(host, &code.Error{Code: code.StaleLeader, Effect: code.EffectNone,
+			RetryAfterMs: 50, Text: "this host does not lead the partition: go to the leader that the details name"})
+	}
+	out := p.publish(ctx, r.Publish, r.Delays, r.TTLs, r.Queued)
+	if out.err != nil {
+		return api.PublishReply{}, out.err
+	}
+	if c := out.result.Code; c != code.OK {
+		return api.PublishReply{}, &code.Error{Code: c, Effect: code.EffectNone, RetryAfterMs: RetryAfter(c)}
+	}
+	p.metrics.countPublish(&r.Publish, out.result)
+	self, _ := p.fleet.View().Host(p.host)
+	return api.PublishReply{
+		Result: out.result, Shard: p.shard, Index: out.index, DataCopies: uint32(out.copies),
+		LeaderHost: p.host, LeaderAPI: self.ClientAddr, Warning: uint32(p.warning(out.copies)),
+	}, nil
+}
+
+// RetryAfter is the pause, in milliseconds, before a publish that apply has refused is repeated.
+func RetryAfter(c code.Code) uint32 {
+	if c.Info().Class == code.ClassTransient {
+		return 100
+	}
+	return 0
+}
+
+// publish sends a publish through the batcher, after the shard has its options.
+func (p *Partition) publish(ctx context.Context, pub queue.Publish, delays, ttls []time.Duration, queued func()) publishOutcome {
+	if !p.configured.Load() {
+		if err := p.configure(ctx); err != nil {
+			return publishOutcome{err: err}
+		}
+	}
+	// Checked alone: in a batch, one bad publish would fail those of others.
+	if err := queue.Validate(&queue.Enqueue{Stamp: 1, Publishes: []queue.Publish{pub}}); err != nil {
+		return publishOutcome{err: err}
+	}
+	if err := p.hint(&pub, delays); err != nil {
+		return publishOutcome{err: p.fence.or(err)}
+	}
+	if low := p.raft.LowSpace(); low != 0 {
+		return publishOutcome{err: &code.Error{
+			Code: code.StorageHighWatermark, Effect: code.EffectNone, RetryAfterMs: 1000,
+			Text: fmt.Sprintf("the disk of host %d is nearly full: publishes are refused and consumers go on; consume, purge, or add space", low),
+		}}
+	}
+	strict := p.reader.Meta().Options.Durability == queue.DurabilityStrict
+	if strict && p.raft.AwaitInSync(ctx) < 2 {
+		return publishOutcome{err: &code.Error{Code: code.InSyncNotEnough, Effect: code.EffectNone, RetryAfterMs: 500}}
+	}
+	if p.QuorumState() == QuorumReadOnly {
+		return publishOutcome{err: &code.Error{Code: code.ReadOnlyDegraded, Effect: code.EffectNone, RetryAfterMs: readOnlyRetry,
+			Text: "the partition has no quorum for writes in time" + p.silent() + ", nothing was stored: repeat after a pause"}}
+	}
+	ttls, err := p.atOldLevel(ctx, &pub, ttls)
+	if err != nil {
+		return publishOutcome{err: err}
+	}
+	out := p.batcher.Publish(ctx, pub, delays, ttls, queued)
+	if out.err == nil && p.fence.isClosed() {
+		return publishOutcome{err: doubted()}
+	}
+	if out.err == nil && strict && out.copies < 2 {
+		// It is stored, but not as the queue demands: only a repeat can tell when it is.
+		out.err = code.Maybe(code.QuorumLost, nil, "stored on one disk only, and the queue is strict: repeat with the same producer id and seq")
+	}
+	return out
+}
+
+// hint refuses early what apply would refuse, and what apply cannot know.
+func (p *Partition) hint(pub *queue.Publish, delays []time.Duration) error {
+	meta := p.reader.Meta()
+	if meta.Retired {
+		return code.New(code.QueueRetired, "")
+	}
+	for i := range pub.Messages {
+		if n := len(pub.Messages[i].Body); n > int(meta.Options.MaxBodyBytes) {
+			return code.New(code.TooLarge, "messages[%d].body: %d bytes, this queue allows %d: send less, or raise the queue's max body bytes", i, n, meta.Options.MaxBodyBytes)
+		}
+	}
+	for i, delay := range delays {
+		if limit := meta.Options.MaxDelayMs; uint64(delay.Milliseconds()) > limit {
+			return code.New(code.DelayTooLong, "messages[%d].delay_ms: %d, this queue allows %d", i, delay.Milliseconds(), limit)
+		}
+		if outlastsRetention(&meta.Options, uint64(delay.Milliseconds())) {
+			return code.New(code.DelayTooLong, "messages[%d].delay_ms: %d, and the queue retains messages for %d ms: "+
+				"shorten the delay, or raise the age with `tierq queue configure --retain-age`",
+				i, delay.Milliseconds(), meta.Options.RetainMs)
+		}
+	}
+	return nil
+}
+
+// LeaderHold is for how long publishes are held once one has found its partition without a leader: an election takes a second at most where a
+// quorum is. A caller with less time waits for half of it, so that it still hears why.
+const LeaderHold = 1500 * time.Millisecond
+
+// leaderlessAgain is when publishes are held anew: nobody says that a leader was silent for a while and is back.
+const leaderlessAgain = time.Minute
+
+// awaitLeader returns the replica that leads the shard, and its host. While none is known, or only one whose host is
+// silent, it waits for another one, and then fails with NO_LEADER: a client that repeats meanwhile would learn later of
+// it. Once LeaderHold is over nothing is held until there is a leader again: who asks a host that is cut off should ask
+// another one at once. What is held is bounded as what waits for its turn is; size is what the publish adds to it.
+func (p *Partition) awaitLeader(ctx context.Context, size int) (leader queue.ReplicaID, host uint64, err error) {
+	for first := true; ; first = false {
+		changed := p.fleet.Changed()
+		leader, host, _, ok := p.raft.Leader()
+		if ok && (leader == p.self || p.fleet.Alive(host) && !p.fleet.HandsOn(host, p.shard)) {
+			p.heardOfLeader()
+			return leader, host, nil
+		}
+		if first {
+			held := p.held.Add(int64(size))
+			defer p.held.Add(-int64(size))
+			wait := p.mayHold()
+			if held > queuedBytes || wait <= 0 {
+				return 0, 0, noLeaderYet()
+			}
+			if end, ok := ctx.Deadline(); ok {
+				wait = min(wait, time.Until(end)/2)
+			}
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, wait)
+			defer cancel()
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return 0, 0, noLeaderYet()
+		}
+	}
+}
+
+// mayHold is how much longer publishes are held that find no leader, as this one does.
+func (p *Partition) mayHold() time.Duration {
+	now, hold := int64(p.boot()), LeaderHold
+	if p.hold != nil {
+		hold = p.hold()
+	}
+	since := p.leaderless.Load()
+	if since == 0 || time.Duration(now-since) > leaderlessAgain {
+		p.leaderless.CompareAndSwap(since, max(now, 1))
+		return hold
+	}
+	return hold - time.Duration(now-since)
+}
+
+func (p *Partition) heardOfLeader() {
+	if p.leaderless.Load() != 0 {
+		p.leaderless.Store(0)
+	}
+}
+
+func noLeaderYet() error {
+	return &code.Error{Code: code.NoLeader, Effect: code.EffectNone, RetryAfterMs: 100}
+}

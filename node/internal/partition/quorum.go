@@ -1,0 +1,102 @@
+package partition
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// quorumNames are the states in the log's words.
+var quorumNames = [...]string{QuorumHealthy: "healthy", QuorumSoft: "soft", QuorumReadOnly: "read-only", QuorumElecting: "electing"}
+
+// QuorumState is what this host, as the leader's, says of the quorum. It writes a line when that changes, and sees to the barrier
+// that ends a read-only time.
+func (p *Partition) QuorumState() uint32 {
+	now, copies := p.boot(), p.raft.InSync()
+	strict := p.reader.Meta().Options.Durability == queue.DurabilityStrict
+	state := uint32(QuorumHealthy)
+	soft := p.level.soft(copies < 2 || p.lags(), now)
+	switch {
+	case p.level.isReadOnly(now):
+		state = QuorumReadOnly
+		p.probe()
+	case strict && copies < 2:
+		state = QuorumReadOnly
+	case soft:
+		state = QuorumSoft
+	}
+	if was := p.quorum.Swap(state); was != state {
+		p.log.Info("the quorum state has changed", event.Is("quorum"), zap.String("from", quorumNames[was]), zap.String("to", quorumNames[state]),
+			zap.Int("dataCopies", copies), zap.Bool("strict", strict))
+	}
+	return state
+}
+
+// lags says whether another full replica is silent, quarantined or behind the soft gap.
+func (p *Partition) lags() bool {
+	return slices.ContainsFunc(p.fleet.FullReplicas(p.shard), func(r Replica) bool {
+		return r.Host != p.host && (!p.fleet.Alive(r.Host) || p.raft.Lags(r))
+	})
+}
+
+// warning is what rides beside an OK: FOLLOWER_LAG at level 1.
+func (p *Partition) warning(copies int) code.Code {
+	if copies < 2 || p.quorum.Load() == QuorumSoft {
+		return code.FollowerLag
+	}
+	return 0
+}
+
+// probe reads by the quorum, and proposes a barrier: a command that changes nothing but the shard's clock. One at a time.
+func (p *Partition) probe() {
+	if !p.probing.CompareAndSwap(false, true) {
+		return
+	}
+	go func() {
+		defer p.probing.Store(false)
+		ctx, cancel := context.WithTimeout(p.leadership.current(), QuorumAckTimeout)
+		defer cancel()
+		var read sync.WaitGroup
+		defer read.Wait()
+		read.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, barrierWithin)
+			defer cancel()
+			p.level.read(p.raft.ReadIndex(ctx) == nil)
+		})
+		mark, began := p.level.mark(), p.boot()
+		if _, err := p.propose(ctx, &queue.Retention{Stamp: p.raft.Stamp()}); err == nil {
+			p.level.barrier(mark, p.boot()-began)
+		}
+	}()
+}
+
+// mayCommit refuses what a home would decide that reaches no quorum: it changes nothing, and the messages stay leased. A home that does reach one
+// goes on while publishes are refused.
+func (p *Partition) mayCommit() error {
+	now := p.boot()
+	if p.level.isReadOnly(now) {
+		p.probe()
+	}
+	if !p.level.isCutOff(now) {
+		return nil
+	}
+	return &code.Error{Code: code.ReadOnlyDegraded, Effect: code.EffectNone, RetryAfterMs: readOnlyRetry,
+		Text: "this host reaches no quorum of the partition" + p.silent() + ": nothing has changed, and what is leased stays so; repeat after a pause"}
+}
+
+// readOnlyRetry is when a caller should repeat what was refused because there is no quorum in time.
+const readOnlyRetry = 250
+
+// silent is the part of a refusal that names the silent hosts of full replicas; empty if there are none.
+func (p *Partition) silent() string {
+	if hosts := p.fleet.SilentHosts(p.shard, false); hosts != "" {
+		return " (silent: host " + hosts + ")"
+	}
+	return ""
+}

@@ -1,0 +1,54 @@
+package node
+
+import (
+	"context"
+	"slices"
+
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/partition"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// withLimits is the backend of the listeners. It adds to a Node's answers how near the host and its queues are to their
+// limits, and why.
+type withLimits struct{ *Node }
+
+func (b withLimits) Fleet() api.Fleet {
+	f, u := b.Node.Fleet(), processFiles.Usage()
+	f.OpenFiles = api.OpenFiles{Limit: u.Limit, Advised: u.Advised, Connections: u.Clients, MaxConnections: u.MaxClients}
+	return f
+}
+
+func (b withLimits) Publish(ctx context.Context, r api.Publish) (api.PublishReply, error) {
+	reply, err := b.Node.Publish(ctx, r)
+	full := func(m queue.MessageResult) bool { return m.Code == code.QueueFull }
+	if !code.Is(err, code.QueueFull) && !slices.ContainsFunc(reply.Result.Messages, full) {
+		return reply, err
+	}
+	if _, part, gone := b.member.PartitionOf(ctx, r.Queue, r.Partition); gone == nil {
+		reply.Full, _ = part.Fill()
+	}
+	if err != nil {
+		err = &code.Error{
+			Code: code.QueueFull, Effect: code.EffectNone, Text: reply.Full,
+			RetryAfterMs: partition.RetryAfter(code.QueueFull),
+		}
+	}
+	return reply, err
+}
+
+func (b withLimits) DescribeQueue(ctx context.Context, name string, p api.Partition) (api.QueueInfo, error) {
+	info, err := b.Node.DescribeQueue(ctx, name, p)
+	for i, part := range info.Partitions {
+		if p != nil && *p != part.Number {
+			continue
+		}
+		if local, gone := b.member.Partition(part.Shard); gone == nil {
+			if text, nearly := local.Fill(); nearly {
+				info.Partitions[i].Full = text
+			}
+		}
+	}
+	return info, err
+}

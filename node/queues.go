@@ -1,0 +1,179 @@
+package node
+
+import (
+	"context"
+	"strings"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/fleet"
+	"github.com/tierq/tierq/node/internal/partition"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// Node implements api.Backend: it finds the shard, the partition in service, or the host that must answer.
+var _ api.Backend = (*Node)(nil)
+
+// CreateQueue implements api.Backend: it proposes the queue and waits until this fleet serves it.
+func (n *Node) CreateQueue(ctx context.Context, r api.CreateQueue) (api.QueueInfo, bool, error) {
+	opts := r.Options
+	opts.Partitions = r.Partitions
+	opts.EnsureDefaults()
+	if err := opts.Validate(); err != nil {
+		return api.QueueInfo{}, false, code.New(code.InvalidArgument, "%v", err)
+	}
+	replicas, witnesses := r.Replicas, r.Witnesses
+	if replicas == 0 {
+		v, err := n.raft.ReadCatalog(ctx) // this host may not have seen the last hosts register
+		if err != nil {
+			return api.QueueInfo{}, false, err
+		}
+		replicas, witnesses = layout(v)
+	}
+	if err := fleet.Outlived(ctx, n.raft.Catalog()); err != nil {
+		return api.QueueInfo{}, false, err
+	}
+	tenant := api.TenantOf(ctx)
+	_, existed := n.member.View().Queue(tenant, r.Name)
+	q, err := n.raft.CreateQueue(ctx, catalog.CreateQueue{
+		OperationID: partition.Operation(r.OperationID), Tenant: tenant, Name: r.Name, Options: opts, Replicas: uint32(replicas), Witnesses: uint32(witnesses),
+	})
+	if err != nil {
+		return api.QueueInfo{}, false, err
+	}
+	n.member.AwaitServed(ctx, q)
+	return n.member.QueueInfo(q), !existed, nil
+}
+
+// layout is what a fleet can hold: three full replicas, or two and a witness.
+func layout(v *catalog.View) (replicas, witnesses int) {
+	full := 0
+	for _, h := range v.Hosts() {
+		if h.Role == catalog.HostFull && v.HostState(h.ID) == catalog.HostActive {
+			full++
+		}
+	}
+	if full >= 3 {
+		return 3, 0
+	}
+	return 2, 1
+}
+
+// ListQueues implements api.Backend.
+func (n *Node) ListQueues(ctx context.Context, prefix string) ([]api.QueueInfo, error) {
+	var out []api.QueueInfo
+	v := n.member.FreshView(ctx)
+	if err := fleet.Outlived(ctx, n.raft.Catalog()); err != nil {
+		return nil, err
+	}
+	for _, q := range v.Queues(api.TenantOf(ctx)) {
+		if strings.HasPrefix(q.Name, prefix) {
+			out = append(out, n.member.QueueInfo(q))
+		}
+	}
+	return out, nil
+}
+
+// DescribeQueue implements api.Backend. A queue that was deleted before the call is unknown, whichever host deleted it.
+func (n *Node) DescribeQueue(ctx context.Context, name string, p api.Partition) (api.QueueInfo, error) {
+	n.member.FreshView(ctx)
+	q, part, err := n.member.PartitionOf(ctx, name, p)
+	if _, diverted := err.(*api.ElsewhereError); !diverted && code.Is(err, code.Divergent) {
+		// A halted partition is described without its state.
+		return n.member.QueueInfo(q), nil
+	}
+	if err != nil {
+		return api.QueueInfo{}, err
+	}
+	// A partition without a leader is still described, as this host last saw it.
+	part.Freshen(ctx)
+	return part.Describe(n.member.QueueInfo(q))
+}
+
+// LocateQueue implements api.Backend.
+func (n *Node) LocateQueue(ctx context.Context, name string) (api.QueueInfo, error) {
+	q, err := n.member.Queue(ctx, name)
+	if err != nil {
+		return api.QueueInfo{}, err
+	}
+	return n.member.QueueInfo(q), nil
+}
+
+// DeleteQueue implements api.Backend.
+func (n *Node) DeleteQueue(ctx context.Context, name string) error {
+	q, err := n.member.Queue(ctx, name)
+	if err != nil {
+		return err
+	}
+	return n.raft.DeleteQueue(ctx, catalog.DeleteQueue{OperationID: partition.Operation(0), Tenant: q.Tenant, Name: name, ExpectedID: q.ID})
+}
+
+// ConfigureQueue implements api.Backend: the catalog decides, then the shards follow.
+func (n *Node) ConfigureQueue(ctx context.Context, name string, o queue.QueueOptions) (api.QueueInfo, error) {
+	q, err := n.member.Queue(ctx, name)
+	if err != nil {
+		return api.QueueInfo{}, err
+	}
+	if o.Ordering != q.Options.Ordering {
+		return api.QueueInfo{}, code.New(code.InvalidArgument, "options.ordering: the order of a queue cannot change: create another queue and move the consumers over")
+	}
+	return n.setOptions(ctx, q, o)
+}
+
+// setOptions proposes options and waits until this host's replicas have them.
+func (n *Node) setOptions(ctx context.Context, q catalog.Queue, o queue.QueueOptions) (api.QueueInfo, error) {
+	o.Partition, o.Partitions = q.Options.Partition, q.Options.Partitions
+	o.EnsureDefaults()
+	if err := o.Validate(); err != nil {
+		return api.QueueInfo{}, code.New(code.InvalidArgument, "options: %v", err)
+	}
+	res, err := n.member.Change(ctx, &catalog.ConfigureQueue{Tenant: q.Tenant, Name: q.Name, ExpectedID: q.ID, Options: o})
+	if err != nil {
+		return api.QueueInfo{}, err
+	}
+	n.member.AwaitOptions(ctx, res.Queue)
+	return n.member.QueueInfo(res.Queue), nil
+}
+
+// PauseQueue implements api.Backend.
+func (n *Node) PauseQueue(ctx context.Context, name string, paused bool) (api.QueueInfo, error) {
+	return fleet.RetryFenced(func() (api.QueueInfo, error) {
+		v, err := n.raft.ReadCatalog(ctx)
+		if err != nil {
+			return api.QueueInfo{}, err
+		}
+		q, ok := fleet.QueueIn(ctx, v, name)
+		if !ok {
+			return api.QueueInfo{}, fleet.UnknownQueue(name)
+		}
+		o := q.Options
+		o.Paused = paused
+		return n.setOptions(ctx, q, o)
+	})
+}
+
+// PurgeQueue implements api.Backend at the leader's host.
+func (n *Node) PurgeQueue(ctx context.Context, r api.PurgeQueue) (api.PurgeReply, error) {
+	q, err := n.member.Queue(ctx, r.Queue)
+	if err != nil {
+		return api.PurgeReply{}, err
+	}
+	shard, err := n.member.ShardOf(q, r.Partition)
+	if err != nil {
+		return api.PurgeReply{}, err
+	}
+	switch _, host, _, ok := n.raft.Leader(shard); {
+	case n.raft.Halted(shard):
+		return api.PurgeReply{}, n.member.Divergent(shard)
+	case !ok:
+		return api.PurgeReply{}, &code.Error{Code: code.NoLeader, Effect: code.EffectNone, RetryAfterMs: 200}
+	case host != n.id:
+		return api.PurgeReply{}, n.member.Elsewhere(host, &code.Error{Code: code.StaleLeader, Effect: code.EffectNone, RetryAfterMs: 50})
+	}
+	part, err := n.member.Partition(shard)
+	if err != nil {
+		return api.PurgeReply{}, err
+	}
+	return part.Purge(ctx, r)
+}
