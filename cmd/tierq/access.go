@@ -100,22 +100,20 @@ func tokenList(a *app) *cobra.Command {
 		Use:   "list",
 		Short: "show the tokens; their secrets are kept nowhere",
 		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				if err := a.checkTenant(ctx, c); err != nil {
-					return err
-				}
-				ts, err := c.ListTokens(ctx)
-				if err != nil {
-					return err
-				}
-				out := newTable("TOKEN_ID", "TENANT", "ROLES", "NAME")
-				for _, t := range ts {
-					out.add(t.Id, t.Tenant, strings.Join(t.Roles, ","), t.Name)
-				}
-				return a.print(out)
-			})
-		},
+		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
+			if err := a.checkTenant(ctx, c); err != nil {
+				return err
+			}
+			ts, err := c.ListTokens(ctx)
+			if err != nil {
+				return err
+			}
+			out := newTable("TOKEN_ID", "TENANT", "ROLES", "NAME")
+			for _, t := range ts {
+				out.add(t.Id, t.Tenant, strings.Join(t.Roles, ","), t.Name)
+			}
+			return a.print(out)
+		}),
 	}
 }
 

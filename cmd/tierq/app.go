@@ -218,6 +218,13 @@ func (a *app) tryFor(d time.Duration) time.Duration {
 	return d
 }
 
+// calling makes a command's function of one that needs a client.
+func (a *app) calling(f func(context.Context, *client.Client, []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error { return f(ctx, c, args) })
+	}
+}
+
 // withClient runs f with a client that gives up as soon as no address answers, within --timeout.
 func (a *app) withClient(ctx context.Context, f func(context.Context, *client.Client) error) error {
 	return a.withClientFor(ctx, 10*time.Second, f)
@@ -225,13 +232,18 @@ func (a *app) withClient(ctx context.Context, f func(context.Context, *client.Cl
 
 // withClientFor is withClient with another default for --timeout.
 func (a *app) withClientFor(ctx context.Context, d time.Duration, f func(context.Context, *client.Client) error) error {
+	ctx, cancel := context.WithTimeout(ctx, a.tryFor(d))
+	defer cancel()
+	return a.failingFast(ctx, f)
+}
+
+// failingFast runs f with a client that gives up as soon as no address answers.
+func (a *app) failingFast(ctx context.Context, f func(context.Context, *client.Client) error) error {
 	o, err := a.options()
 	if err != nil {
 		return err
 	}
 	o.FailFast = true
-	ctx, cancel := context.WithTimeout(ctx, a.tryFor(d))
-	defer cancel()
 	return withOptions(ctx, o, f)
 }
 

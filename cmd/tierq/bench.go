@@ -98,13 +98,8 @@ func (a *app) bench(ctx context.Context, f benchFlags) error {
 	b := &bench{a: a, f: f}
 	b.total.Store(int64(len(f.sizes)*len(f.inFlight)) * 2 * f.duration.Milliseconds())
 	b.what.Store("fdatasync")
-	o, err := a.options()
-	if err != nil {
-		return err
-	}
-	o.FailFast = true
 	t := newTable("BYTES", "IN_FLIGHT", "QUEUES", "PER_SECOND", "P50_US", "P99_US", "FDATASYNC_P50_US", "X_SYNC", "PROPOSE_PER_SECOND", "PROPOSE_P50_US", "OF_PROPOSE", "MESSAGES")
-	err = withOptions(ctx, o, func(ctx context.Context, c *client.Client) error {
+	err := a.failingFast(ctx, func(ctx context.Context, c *client.Client) error {
 		defer b.cleanUp(ctx, c)
 		for range f.queues {
 			name := fmt.Sprintf("bench-%08x", rand.Uint32())

@@ -72,12 +72,16 @@ func browseRow(m *tierqv1.BrowsedMessage, whole bool) []any {
 	if !whole {
 		return append(row, strings.ToValidUTF8(string(m.Body), "?"))
 	}
-	text, raw := jsonBody(m.Body)
-	row = append(row, text, json.RawMessage("null"))
-	if raw != nil {
-		row[len(row)-1] = raw
+	return append(row, bodyCells(m.Body)...)
+}
+
+// bodyCells returns the columns BODY and BODY_BASE64, of which one is null.
+func bodyCells(body []byte) []any {
+	text, raw := jsonBody(body)
+	if raw == nil {
+		return []any{text, json.RawMessage("null")}
 	}
-	return row
+	return []any{text, raw}
 }
 
 func lookupCommand(a *app) *cobra.Command {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 	"strconv"
@@ -97,11 +96,7 @@ func (a *app) listDead(ctx context.Context, c *client.Client, req *tierqv1.ListD
 func deadRow(d *tierqv1.DeadLetter, body bool) []any {
 	row := []any{d.Address, d.Attempts, d.Reason, stamp(d.FirstFailureUnixMs), stamp(d.DeadUnixMs), len(d.Body), d.ExportState, d.ExportNumber}
 	if body {
-		text, raw := jsonBody(d.Body)
-		row = append(row, text, json.RawMessage("null"))
-		if raw != nil {
-			row[len(row)-1] = raw
-		}
+		row = append(row, bodyCells(d.Body)...)
 	}
 	return row
 }
@@ -164,12 +159,7 @@ func (f *deadSelection) args(args []string) ([]uint64, error) {
 // rounds repeats a call about dead letters until it says that nothing is left, each with the time of a call of its own.
 // A round that fails names where to go on.
 func (a *app) rounds(ctx context.Context, f *deadSelection, round func(ctx context.Context, c *client.Client, from, limit uint64) (done, next uint64, err error)) error {
-	o, err := a.options()
-	if err != nil {
-		return err
-	}
-	o.FailFast = true
-	return withOptions(ctx, o, func(ctx context.Context, c *client.Client) error {
+	return a.failingFast(ctx, func(ctx context.Context, c *client.Client) error {
 		for from, left := f.from, f.limit; ; {
 			done, next, err := round(ctx, c, from, left)
 			switch {

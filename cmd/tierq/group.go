@@ -125,16 +125,14 @@ func groupList(a *app) *cobra.Command {
 		Use:   "list QUEUE",
 		Short: "list a queue's groups",
 		Args:  queueArgs(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				gs, err := c.ListGroups(ctx, args[0])
-				if err != nil {
-					return err
-				}
-				a.notePartialGroups(ctx, c, args[0], gs)
-				return a.print(groupTableOf(gs, split))
-			})
-		},
+		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
+			gs, err := c.ListGroups(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			a.notePartialGroups(ctx, c, args[0], gs)
+			return a.print(groupTableOf(gs, split))
+		}),
 	}
 	splitFlag(c, &split)
 	return c
@@ -198,15 +196,13 @@ func groupDelete(a *app) *cobra.Command {
 		Use:   "delete QUEUE GROUP",
 		Short: "delete a group and what it knows; the messages stay",
 		Args:  groupArgs(cobra.ExactArgs(2)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				if err := c.DeleteGroup(ctx, args[0], args[1]); err != nil {
-					return err
-				}
-				t := newTable("GROUP", "RESULT")
-				t.add(args[1], "deleted")
-				return a.printOne(t)
-			})
-		},
+		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
+			if err := c.DeleteGroup(ctx, args[0], args[1]); err != nil {
+				return err
+			}
+			t := newTable("GROUP", "RESULT")
+			t.add(args[1], "deleted")
+			return a.printOne(t)
+		}),
 	}
 }

@@ -20,22 +20,20 @@ func groupConsumers(a *app) *cobra.Command {
 		Use:   "consumers QUEUE GROUP",
 		Short: "show who holds what",
 		Args:  groupArgs(cobra.ExactArgs(2)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				res, err := c.ListConsumers(ctx, args[0], args[1], messages, in.list()...)
-				if err != nil {
-					return err
-				}
-				if messages {
-					return a.print(heldTable(res))
-				}
-				t := newTable("CONSUMER", "IN_FLIGHT", "ACTIVE")
-				for _, x := range res.Consumers {
-					t.add(x.Name, x.InFlight, x.Active)
-				}
-				return a.print(t)
-			})
-		},
+		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
+			res, err := c.ListConsumers(ctx, args[0], args[1], messages, in.list()...)
+			if err != nil {
+				return err
+			}
+			if messages {
+				return a.print(heldTable(res))
+			}
+			t := newTable("CONSUMER", "IN_FLIGHT", "ACTIVE")
+			for _, x := range res.Consumers {
+				t.add(x.Name, x.InFlight, x.Active)
+			}
+			return a.print(t)
+		}),
 	}
 	c.Flags().BoolVar(&messages, "messages", false, "list the messages that they hold, 1,000 at most of a partition")
 	in.add(c, allPartitions)
@@ -116,17 +114,15 @@ func groupSwitch(a *app, use, short string, do func(*client.Client, context.Cont
 		Use:   use + " QUEUE GROUP",
 		Short: short,
 		Args:  groupArgs(cobra.ExactArgs(2)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				g, err := do(c, ctx, args[0], args[1])
-				if err != nil {
-					return err
-				}
-				t := newTable("GROUP", "PAUSED", "CONFIG_VERSION")
-				t.add(g.Name, g.Config.GetPaused(), g.ConfigVersion)
-				return a.printOne(t)
-			})
-		},
+		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
+			g, err := do(c, ctx, args[0], args[1])
+			if err != nil {
+				return err
+			}
+			t := newTable("GROUP", "PAUSED", "CONFIG_VERSION")
+			t.add(g.Name, g.Config.GetPaused(), g.ConfigVersion)
+			return a.printOne(t)
+		}),
 	}
 }
 
@@ -138,20 +134,18 @@ func groupLag(a *app) *cobra.Command {
 		Long: "Show what each group has not finished, and how long the oldest message that could have been finished has waited.\n" +
 			"IN_FLIGHT and WAITING are 0 for a group whose home does not answer within a second.",
 		Args: queueArgs(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				gs, err := c.ListGroups(ctx, args[0])
-				if err != nil {
-					return err
-				}
-				a.notePartialGroups(ctx, c, args[0], gs)
-				t := newTable("GROUP", "UNFINISHED", "IN_FLIGHT", "RETRYING", "DEAD", "WAITING", "OLDEST_ADDRESS", "OLDEST_AGE_MS", "PAUSED", "EXPORTS", "PARKED")
-				for _, g := range byPartition(t, gs, split) {
-					t.rows = append(t.rows, withPartition(g, split, g.Name, g.Unfinished, g.InFlight, g.Retrying, g.Dead, g.WaitingReceives, g.OldestAddress, g.OldestAgeMs, g.Config.GetPaused(), g.Exports, g.GetParked().GetName()))
-				}
-				return a.print(t)
-			})
-		},
+		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
+			gs, err := c.ListGroups(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			a.notePartialGroups(ctx, c, args[0], gs)
+			t := newTable("GROUP", "UNFINISHED", "IN_FLIGHT", "RETRYING", "DEAD", "WAITING", "OLDEST_ADDRESS", "OLDEST_AGE_MS", "PAUSED", "EXPORTS", "PARKED")
+			for _, g := range byPartition(t, gs, split) {
+				t.rows = append(t.rows, withPartition(g, split, g.Name, g.Unfinished, g.InFlight, g.Retrying, g.Dead, g.WaitingReceives, g.OldestAddress, g.OldestAgeMs, g.Config.GetPaused(), g.Exports, g.GetParked().GetName()))
+			}
+			return a.print(t)
+		}),
 	}
 	splitFlag(c, &split)
 	return c

@@ -34,22 +34,20 @@ func hostList(a *app) *cobra.Command {
 		Use:   "list",
 		Short: "show the hosts and what each has; with --moves the replicas that are being replaced",
 		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				l, err := c.ListHosts(ctx)
-				if err != nil {
-					return err
-				}
-				if moves {
-					return a.print(movesTable(l.Moves))
-				}
-				t := newTable("HOST", "ROLE", "STATE", "ALIVE", "REPLICAS", "LEADERS", "MOVING", "DOMAIN", "API", "PEER", "RAFT")
-				for _, h := range l.Hosts {
-					t.add(h.Id, h.Role, h.State, h.Alive, h.Replicas, h.Leaders, movingFrom(l.Moves, h.Id), h.Domain, h.Api, h.Peer, h.Raft)
-				}
-				return a.print(t)
-			})
-		},
+		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
+			l, err := c.ListHosts(ctx)
+			if err != nil {
+				return err
+			}
+			if moves {
+				return a.print(movesTable(l.Moves))
+			}
+			t := newTable("HOST", "ROLE", "STATE", "ALIVE", "REPLICAS", "LEADERS", "MOVING", "DOMAIN", "API", "PEER", "RAFT")
+			for _, h := range l.Hosts {
+				t.add(h.Id, h.Role, h.State, h.Alive, h.Replicas, h.Leaders, movingFrom(l.Moves, h.Id), h.Domain, h.Api, h.Peer, h.Raft)
+			}
+			return a.print(t)
+		}),
 	}
 	c.Flags().BoolVar(&moves, "moves", false, "show the replicas that are, or should be, on their way, and what each waits for")
 	return c

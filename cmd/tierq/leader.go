@@ -19,30 +19,28 @@ func leaderGet(a *app) *cobra.Command {
 		Use:   "get QUEUE",
 		Short: "show the leader's host and term (leader_epoch), and how healthy the quorum is; exit 4 without a leader",
 		Args:  queueArgs(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				q, err := c.DescribeQueue(ctx, args[0])
-				if err != nil {
-					return err
-				}
-				if err := a.askLeaders(ctx, q); err != nil {
-					return err
-				}
-				t := newTable("LEADER_ID", "LEADER_EPOCH", "QUORUM_STATE", "DATA_COPIES", "PARTITION", "SHARD", "LEADER_API")
-				led := len(q.Partitions) > 0
-				for _, p := range q.Partitions {
-					t.add(p.LeaderHost, p.LeaderEpoch, quorumName(p.QuorumState), p.DataCopies, p.Number, p.Shard, p.LeaderApi)
-					led = led && p.LeaderHost != 0
-				}
-				if err := a.print(t); err != nil {
-					return err
-				}
-				if !led {
-					return code.New(code.NoLeader, "")
-				}
-				return nil
-			})
-		},
+		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
+			q, err := c.DescribeQueue(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			if err := a.askLeaders(ctx, q); err != nil {
+				return err
+			}
+			t := newTable("LEADER_ID", "LEADER_EPOCH", "QUORUM_STATE", "DATA_COPIES", "PARTITION", "SHARD", "LEADER_API")
+			led := len(q.Partitions) > 0
+			for _, p := range q.Partitions {
+				t.add(p.LeaderHost, p.LeaderEpoch, quorumName(p.QuorumState), p.DataCopies, p.Number, p.Shard, p.LeaderApi)
+				led = led && p.LeaderHost != 0
+			}
+			if err := a.print(t); err != nil {
+				return err
+			}
+			if !led {
+				return code.New(code.NoLeader, "")
+			}
+			return nil
+		}),
 	}
 }
 

@@ -75,20 +75,18 @@ func queueList(a *app) *cobra.Command {
 		Use:   "list",
 		Short: "list queues",
 		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				qs, err := c.ListQueues(ctx, prefix)
-				if err != nil {
-					return err
-				}
-				t := newTable("QUEUE", "ID", "PARTITIONS", "ORDERING", "DURABILITY", "SHARD", "LEADER", "QUORUM")
-				for _, q := range qs {
-					p := firstPartition(q)
-					t.add(q.Name, q.Id, len(q.Partitions), orderingName(q.Options), durabilityName(q.Options), p.GetShard(), p.GetLeaderHost(), quorumName(p.GetQuorumState()))
-				}
-				return a.print(t)
-			})
-		},
+		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
+			qs, err := c.ListQueues(ctx, prefix)
+			if err != nil {
+				return err
+			}
+			t := newTable("QUEUE", "ID", "PARTITIONS", "ORDERING", "DURABILITY", "SHARD", "LEADER", "QUORUM")
+			for _, q := range qs {
+				p := firstPartition(q)
+				t.add(q.Name, q.Id, len(q.Partitions), orderingName(q.Options), durabilityName(q.Options), p.GetShard(), p.GetLeaderHost(), quorumName(p.GetQuorumState()))
+			}
+			return a.print(t)
+		}),
 	}
 	c.Flags().StringVar(&prefix, "prefix", "", "only queues whose names begin so")
 	return c
@@ -122,20 +120,18 @@ func queueDescribe(a *app) *cobra.Command {
 		Use:   "describe NAME",
 		Short: "show a queue with its partitions and groups",
 		Args:  queueArgs(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				q, err := c.DescribeQueue(ctx, args[0])
-				if err != nil {
-					return err
+		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
+			q, err := c.DescribeQueue(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			for _, p := range q.Partitions {
+				if quorumName(p.QuorumState) == "quarantined" {
+					fmt.Fprintf(a.err, "partition %d is quarantined: the counts and groups leave it out\n", p.Number)
 				}
-				for _, p := range q.Partitions {
-					if quorumName(p.QuorumState) == "quarantined" {
-						fmt.Fprintf(a.err, "partition %d is quarantined: the counts and groups leave it out\n", p.Number)
-					}
-				}
-				return a.printQueue(q, growthOf(ctx, c, args[0]))
-			})
-		},
+			}
+			return a.printQueue(q, growthOf(ctx, c, args[0]))
+		}),
 	}
 }
 
@@ -197,15 +193,13 @@ func queueDelete(a *app) *cobra.Command {
 		Use:   "delete NAME",
 		Short: "delete a queue with all its messages and groups",
 		Args:  queueArgs(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				if err := c.DeleteQueue(ctx, args[0]); err != nil {
-					return err
-				}
-				t := newTable("QUEUE", "RESULT")
-				t.add(args[0], "deleted")
-				return a.printOne(t)
-			})
-		},
+		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
+			if err := c.DeleteQueue(ctx, args[0]); err != nil {
+				return err
+			}
+			t := newTable("QUEUE", "RESULT")
+			t.add(args[0], "deleted")
+			return a.printOne(t)
+		}),
 	}
 }

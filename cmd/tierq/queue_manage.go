@@ -55,17 +55,15 @@ func queueSwitch(a *app, use, short string, do func(*client.Client, context.Cont
 		Use:   use + " QUEUE",
 		Short: short,
 		Args:  queueArgs(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				q, err := do(c, ctx, args[0])
-				if err != nil {
-					return err
-				}
-				t := newTable("QUEUE", "PAUSED", "VERSION")
-				t.add(q.Name, q.Options.GetPaused(), q.Options.GetVersion())
-				return a.printOne(t)
-			})
-		},
+		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
+			q, err := do(c, ctx, args[0])
+			if err != nil {
+				return err
+			}
+			t := newTable("QUEUE", "PAUSED", "VERSION")
+			t.add(q.Name, q.Options.GetPaused(), q.Options.GetVersion())
+			return a.printOne(t)
+		}),
 	}
 }
 

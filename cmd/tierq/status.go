@@ -16,18 +16,16 @@ func statusCommand(a *app) *cobra.Command {
 		Use:   "status",
 		Short: "show the fleet and its hosts",
 		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				if err := a.checkTenant(ctx, c); err != nil {
-					return err
-				}
-				st, err := c.FleetStatus(ctx)
-				if err != nil {
-					return err
-				}
-				return a.printStatus(st)
-			})
-		},
+		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
+			if err := a.checkTenant(ctx, c); err != nil {
+				return err
+			}
+			st, err := c.FleetStatus(ctx)
+			if err != nil {
+				return err
+			}
+			return a.printStatus(st)
+		}),
 	}
 }
 

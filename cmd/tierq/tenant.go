@@ -101,15 +101,13 @@ func tenantList(a *app) *cobra.Command {
 		Use:   "list",
 		Short: "show the tenants with their quotas",
 		Args:  cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				ts, err := c.ListTenants(ctx)
-				if err != nil {
-					return err
-				}
-				return a.print(tenantTable(ts, true))
-			})
-		},
+		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
+			ts, err := c.ListTenants(ctx)
+			if err != nil {
+				return err
+			}
+			return a.print(tenantTable(ts, true))
+		}),
 	}
 }
 
