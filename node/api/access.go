@@ -5,6 +5,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/node/internal/route"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -131,10 +132,7 @@ func (s accessService) ListTokens(ctx context.Context, _ *connect.Request[tierqv
 func (s accessService) CreateToken(ctx context.Context, req *connect.Request[tierqv1.CreateTokenRequest]) (*connect.Response[tierqv1.CreateTokenResponse], error) {
 	t := req.Msg.GetToken()
 	id, text, err := s.backend.CreateToken(ctx, TokenInfo{Tenant: t.GetTenant(), Roles: t.GetRoles(), Name: t.GetName()})
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&tierqv1.CreateTokenResponse{Id: id, Token: text}), nil
+	return route.Answer(&tierqv1.CreateTokenResponse{Id: id, Token: text}, err)
 }
 
 func (s accessService) RevokeToken(ctx context.Context, req *connect.Request[tierqv1.RevokeTokenRequest]) (*connect.Response[tierqv1.RevokeTokenResponse], error) {

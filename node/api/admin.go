@@ -448,12 +448,9 @@ func (s adminService) browseAll(ctx context.Context, m *tierqv1.BrowseRequest,
 			one := route.InPartition(m, p)
 			one.FromAddress, one.Limit = from, uint32(left)
 			resp, err := route.Call(ctx, s.Browse, one)
-			if err != nil {
-				return 0, 0, err
-			}
 			bytes += proto.Size(resp)
 			out.Messages = append(out.Messages, resp.GetMessages()...)
-			return uint64(len(resp.GetMessages())), resp.GetNextAddress(), nil
+			return uint64(len(resp.GetMessages())), resp.GetNextAddress(), err
 		})
 	return out, err
 }

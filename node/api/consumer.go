@@ -219,11 +219,7 @@ func (c *consumer) unseen() []string {
 // pauses says whether a refusal is one that the next long poll may find over: the group is paused, or its consumers hold as much as
 // they may. Both come at the end of the wait.
 func pauses(err error) bool {
-	switch refusal.Of(err).Code {
-	case code.ConsumerLimit, code.GroupPaused:
-		return true
-	}
-	return false
+	return code.Is(refusal.Of(err), code.ConsumerLimit, code.GroupPaused)
 }
 
 // awaitRoom waits until the window has room for a message; false when the stream ends or drains.

@@ -82,11 +82,8 @@ func (s groupService) listDeadOfAll(ctx context.Context, m *tierqv1.ListDeadLett
 			one := route.InPartition(m, p)
 			one.FromAddress, one.Limit = from, uint32(left)
 			resp, err := route.Call(ctx, s.ListDeadLetters, one)
-			if err != nil {
-				return 0, 0, err
-			}
 			out.DeadLetters = append(out.DeadLetters, resp.GetDeadLetters()...)
-			return uint64(len(resp.GetDeadLetters())), resp.GetNextAddress(), nil
+			return uint64(len(resp.GetDeadLetters())), resp.GetNextAddress(), err
 		})
 	return out, err
 }
@@ -103,12 +100,9 @@ func (s groupService) redriveAll(ctx context.Context, m *tierqv1.RedriveDeadLett
 			one := route.InPartition(m, p)
 			one.FromAddress, one.Limit = from, left
 			resp, err := route.Call(ctx, s.RedriveDeadLetters, one)
-			if err != nil {
-				return 0, 0, err
-			}
 			out.Redriven, out.Skipped = out.Redriven+resp.GetRedriven(), out.Skipped+resp.GetSkipped()
 			out.Matched += resp.GetMatched()
-			return resp.GetRedriven() + resp.GetSkipped() + resp.GetMatched(), resp.GetNextAddress(), nil
+			return resp.GetRedriven() + resp.GetSkipped() + resp.GetMatched(), resp.GetNextAddress(), err
 		})
 	return out, err
 }
@@ -125,11 +119,8 @@ func (s groupService) purgeDeadOfAll(ctx context.Context, m *tierqv1.PurgeDeadLe
 			one := route.InPartition(m, p)
 			one.FromAddress, one.Limit = from, left
 			resp, err := route.Call(ctx, s.PurgeDeadLetters, one)
-			if err != nil {
-				return 0, 0, err
-			}
 			out.Purged, out.Matched = out.Purged+resp.GetPurged(), out.Matched+resp.GetMatched()
-			return resp.GetPurged() + resp.GetMatched(), resp.GetNextAddress(), nil
+			return resp.GetPurged() + resp.GetMatched(), resp.GetNextAddress(), err
 		})
 	return out, err
 }

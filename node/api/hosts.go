@@ -142,25 +142,17 @@ func (s fleetService) CreateJoinToken(ctx context.Context, req *connect.Request[
 		ttl = defaultJoinTokenTTL
 	}
 	token, expires, err := s.backend.CreateJoinToken(ctx, ttl)
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&tierqv1.CreateJoinTokenResponse{Token: token, ExpiresMs: uint64(expires.UnixMilli())}), nil
+	return route.Answer(&tierqv1.CreateJoinTokenResponse{Token: token, ExpiresMs: uint64(expires.UnixMilli())}, err)
 }
 
 func (s fleetService) DrainHost(ctx context.Context, req *connect.Request[tierqv1.DrainHostRequest]) (*connect.Response[tierqv1.DrainHostResponse], error) {
-	if err := s.backend.DrainHost(ctx, req.Msg.GetHost(), req.Msg.GetCancel()); err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&tierqv1.DrainHostResponse{}), nil
+	return route.Answer(&tierqv1.DrainHostResponse{},
+		s.backend.DrainHost(ctx, req.Msg.GetHost(), req.Msg.GetCancel()))
 }
 
 func (s fleetService) RemoveHost(ctx context.Context, req *connect.Request[tierqv1.RemoveHostRequest]) (*connect.Response[tierqv1.RemoveHostResponse], error) {
 	removed, err := s.backend.RemoveHost(ctx, req.Msg.GetHost(), req.Msg.GetLost())
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&tierqv1.RemoveHostResponse{Removed: removed}), nil
+	return route.Answer(&tierqv1.RemoveHostResponse{Removed: removed}, err)
 }
 
 func (s fleetService) Rebalance(ctx context.Context, req *connect.Request[tierqv1.RebalanceRequest]) (*connect.Response[tierqv1.RebalanceResponse], error) {
@@ -192,10 +184,7 @@ func (s fleetService) RebuildReplica(ctx context.Context, req *connect.Request[t
 	if m.GetShard() == 0 || m.GetHost() == 0 {
 		return nil, code.New(code.InvalidArgument, "shard, host: name both")
 	}
-	if err := s.backend.RebuildReplica(ctx, m.GetShard(), m.GetHost()); err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&tierqv1.RebuildReplicaResponse{}), nil
+	return route.Answer(&tierqv1.RebuildReplicaResponse{}, s.backend.RebuildReplica(ctx, m.GetShard(), m.GetHost()))
 }
 
 func (s fleetService) AcceptClock(ctx context.Context, req *connect.Request[tierqv1.AcceptClockRequest]) (*connect.Response[tierqv1.AcceptClockResponse], error) {

@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -151,8 +150,7 @@ type anyReceive struct {
 
 // notesQuota reports whether err is a refusal for the quota of leases, and remembers it if so.
 func (a *anyReceive) notesQuota(err error) bool {
-	e, ok := errors.AsType[*code.Error](err)
-	if !ok || e.Code != code.ConsumerLimit || e.RetryAfterMs == 0 {
+	if !code.Is(err, code.ConsumerLimit) || code.Of(err).RetryAfterMs == 0 {
 		return false
 	}
 	a.mu.Lock()
@@ -227,8 +225,8 @@ func (a *anyReceive) room() (messages, bytes int) {
 
 // told notes a partition that is served elsewhere.
 func (a *anyReceive) told(p uint32, err error) bool {
-	var e *code.Error
-	if err == nil || !errors.As(err, &e) {
+	e := code.Of(err)
+	if e == nil {
 		return false
 	}
 	a.mu.Lock()

@@ -157,10 +157,7 @@ func (s snapshotService) BeginRestore(ctx context.Context, req *connect.Request[
 		return nil, code.New(code.InvalidArgument, "options: %v", err)
 	}
 	n, finished, err := s.backend.BeginRestore(ctx, BeginRestore{Restore: r, Options: opts, Replicas: m.GetReplicas(), Witnesses: m.GetWitnesses(), Replace: m.GetReplaceQueueId()})
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&tierqv1.BeginRestoreResponse{Partitions: uint32(n), Finished: finished}), nil
+	return route.Answer(&tierqv1.BeginRestoreResponse{Partitions: uint32(n), Finished: finished}, err)
 }
 
 func (s snapshotService) RestoreStatus(ctx context.Context, req *connect.Request[tierqv1.RestoreStatusRequest]) (*connect.Response[tierqv1.RestoreStatusResponse], error) {
@@ -208,10 +205,7 @@ func (s snapshotService) FinishRestore(ctx context.Context, req *connect.Request
 		return nil, err
 	}
 	id, err := s.backend.FinishRestore(ctx, r, req.Msg.GetReplaceQueueId())
-	if err != nil {
-		return nil, err
-	}
-	return connect.NewResponse(&tierqv1.FinishRestoreResponse{QueueId: id}), nil
+	return route.Answer(&tierqv1.FinishRestoreResponse{QueueId: id}, err)
 }
 
 func (s snapshotService) AbortRestore(ctx context.Context, req *connect.Request[tierqv1.AbortRestoreRequest]) (*connect.Response[tierqv1.AbortRestoreResponse], error) {

@@ -21,7 +21,9 @@ func asError(err error, addr string, sent, mutates bool) (e *code.Error, answere
 	}
 	var ce *connect.Error
 	if errors.As(err, &ce) && connect.IsWireError(err) {
-		if e := fromDetail(ce); e != nil {
+		if d := tierqv1.DetailOf(ce); d != nil {
+			e := d.Err()
+			e.Cause = ce
 			return e, true
 		}
 		return fromStatus(ce, addr, mutates), true
@@ -38,24 +40,6 @@ func asError(err error, addr string, sent, mutates bool) (e *code.Error, answere
 	}
 	return &code.Error{Code: unreachableCode(effect), Effect: effect, Text: unreachableText(addr, effect, err), Cause: err}, false
 }
-
-func fromDetail(ce *connect.Error) *code.Error {
-	for _, d := range ce.Details() {
-		v, err := d.Value()
-		if err != nil {
-			continue
-		}
-		m, ok := v.(*tierqv1.ErrorDetail)
-		if !ok {
-			continue
-		}
-		e := m.Err()
-		e.Cause = ce
-		return e
-	}
-	return nil
-}
-
 
 // fromStatus reads an answer without a detail: from a proxy, from connect's own checks, or from a handler that panicked.
 func fromStatus(ce *connect.Error, addr string, mutates bool) *code.Error {

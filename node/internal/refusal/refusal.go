@@ -6,8 +6,6 @@ import (
 	"context"
 	"errors"
 
-	"connectrpc.com/connect"
-
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -18,7 +16,7 @@ func Of(err error) *code.Error {
 	if e := code.Of(err); e != nil {
 		return e
 	}
-	if d := sent(err); d != nil {
+	if d := tierqv1.DetailOf(err); d != nil {
 		return d.Err()
 	}
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
@@ -58,23 +56,10 @@ func effect(e code.Effect) tierqv1.Effect {
 
 // DetailOf returns the detail that a refusal has or gets.
 func DetailOf(err error) *tierqv1.ErrorDetail {
-	if d := sent(err); d != nil {
+	if d := tierqv1.DetailOf(err); d != nil && code.Of(err) == nil {
 		return d
 	}
 	return Detail(Of(err))
-}
-
-// sent returns the detail of another host's refusal, or nil.
-func sent(err error) *tierqv1.ErrorDetail {
-	if ce, ok := err.(*connect.Error); ok {
-		for _, d := range ce.Details() {
-			v, _ := d.Value()
-			if out, ok := v.(*tierqv1.ErrorDetail); ok {
-				return out
-			}
-		}
-	}
-	return nil
 }
 
 // SettleResult is the answer for one receipt that was refused.

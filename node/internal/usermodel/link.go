@@ -71,7 +71,7 @@ func call[Q, A any](l *link, m method[Q, A], request *Q, harmless bool) (*A, err
 		if err == nil {
 			return answer.Msg, nil
 		}
-		detail := detailOf(err)
+		detail := pb.DetailOf(err)
 		switch {
 		case detail != nil && !passes(code.Code(detail.Code)), l.clock().Sub(began) > patience:
 			return nil, fmt.Errorf("%T{%v}: %w", request, request, err)
@@ -95,17 +95,4 @@ func passes(c code.Code) bool {
 	return c.Info().Class == code.ClassTransient || c.Info().Class == code.ClassRenegotiate
 }
 
-func detailOf(err error) *pb.ErrorDetail {
-	if refusal, ok := errors.AsType[*connect.Error](err); ok {
-		for _, d := range refusal.Details() {
-			if value, err := d.Value(); err == nil {
-				if detail, ok := value.(*pb.ErrorDetail); ok {
-					return detail
-				}
-			}
-		}
-	}
-	return nil
-}
-
-func codeOf(err error) code.Code { return code.Code(detailOf(err).GetCode()) }
+func codeOf(err error) code.Code { return code.Code(pb.DetailOf(err).GetCode()) }

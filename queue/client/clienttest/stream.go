@@ -1,6 +1,7 @@
 package clienttest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -107,17 +108,8 @@ func detailOf(err error) *tierqv1.ErrorDetail {
 	if e := code.Of(err); e != nil {
 		err = Refusal(e)
 	}
-	var ce *connect.Error
-	if errors.As(err, &ce) {
-		for _, d := range ce.Details() {
-			if v, err := d.Value(); err == nil {
-				if out, ok := v.(*tierqv1.ErrorDetail); ok {
-					return out
-				}
-			}
-		}
-	}
-	return &tierqv1.ErrorDetail{Code: uint32(code.Internal), Effect: tierqv1.Effect_EFFECT_MAYBE}
+	unknown := &tierqv1.ErrorDetail{Code: uint32(code.Internal), Effect: tierqv1.Effect_EFFECT_MAYBE}
+	return cmp.Or(tierqv1.DetailOf(err), unknown)
 }
 
 // consuming is one Consume stream.

@@ -1,6 +1,25 @@
 package tierqv1
 
-import "github.com/tierq/tierq/queue/code"
+import (
+	"errors"
+
+	"connectrpc.com/connect"
+
+	"github.com/tierq/tierq/queue/code"
+)
+
+// DetailOf returns the detail of a call's error, or nil if no host has sent one.
+func DetailOf(err error) *ErrorDetail {
+	if ce, ok := errors.AsType[*connect.Error](err); ok {
+		for _, d := range ce.Details() {
+			value, _ := d.Value() // Details of unknown types are passed over.
+			if detail, ok := value.(*ErrorDetail); ok {
+				return detail
+			}
+		}
+	}
+	return nil
+}
 
 // Err returns the refusal as an error.
 func (x *ErrorDetail) Err() *code.Error {
