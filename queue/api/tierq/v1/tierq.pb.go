@@ -3058,7 +3058,9 @@ type ReceiveRequest struct {
 	// Read-your-writes: wait until the home has applied this index of the shard.
 	MinIndex uint64 `protobuf:"varint,8,opt,name=min_index,json=minIndex,proto3" json:"min_index,omitempty"`
 	// Absent: every partition whose home is the host that is asked.
-	Partition     *uint32 `protobuf:"varint,9,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	Partition *uint32 `protobuf:"varint,9,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	// Any full host serves the call from the homes, of all partitions if none is named, and never answers NOT_OWNER.
+	Forward       bool `protobuf:"varint,10,opt,name=forward,proto3" json:"forward,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3154,6 +3156,13 @@ func (x *ReceiveRequest) GetPartition() uint32 {
 		return *x.Partition
 	}
 	return 0
+}
+
+func (x *ReceiveRequest) GetForward() bool {
+	if x != nil {
+		return x.Forward
+	}
+	return false
 }
 
 type Message struct {
@@ -3639,7 +3648,9 @@ type AckRequest struct {
 	Group    string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	Receipts []string               `protobuf:"bytes,3,rep,name=receipts,proto3" json:"receipts,omitempty"`
 	// Absent: those of the receipts, and the call may go to any full host when there are several.
-	Partition     *uint32 `protobuf:"varint,4,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	Partition *uint32 `protobuf:"varint,4,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	// Any full host carries the call to the home.
+	Forward       bool `protobuf:"varint,5,opt,name=forward,proto3" json:"forward,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3702,6 +3713,13 @@ func (x *AckRequest) GetPartition() uint32 {
 	return 0
 }
 
+func (x *AckRequest) GetForward() bool {
+	if x != nil {
+		return x.Forward
+	}
+	return false
+}
+
 type NackRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Queue    string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -3710,7 +3728,9 @@ type NackRequest struct {
 	DelayMs  *uint64                `protobuf:"varint,4,opt,name=delay_ms,json=delayMs,proto3,oneof" json:"delay_ms,omitempty"`
 	Reason   string                 `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Absent: those of the receipts, and the call may go to any full host when there are several.
-	Partition     *uint32 `protobuf:"varint,6,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	Partition *uint32 `protobuf:"varint,6,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	// Any full host carries the call to the home.
+	Forward       bool `protobuf:"varint,7,opt,name=forward,proto3" json:"forward,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3787,13 +3807,22 @@ func (x *NackRequest) GetPartition() uint32 {
 	return 0
 }
 
+func (x *NackRequest) GetForward() bool {
+	if x != nil {
+		return x.Forward
+	}
+	return false
+}
+
 type ReleaseRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Queue    string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Group    string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	Receipts []string               `protobuf:"bytes,3,rep,name=receipts,proto3" json:"receipts,omitempty"`
 	// Absent: those of the receipts, and the call may go to any full host when there are several.
-	Partition     *uint32 `protobuf:"varint,4,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	Partition *uint32 `protobuf:"varint,4,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	// Any full host carries the call to the home.
+	Forward       bool `protobuf:"varint,5,opt,name=forward,proto3" json:"forward,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3856,6 +3885,13 @@ func (x *ReleaseRequest) GetPartition() uint32 {
 	return 0
 }
 
+func (x *ReleaseRequest) GetForward() bool {
+	if x != nil {
+		return x.Forward
+	}
+	return false
+}
+
 type RejectRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Queue    string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -3863,7 +3899,9 @@ type RejectRequest struct {
 	Receipts []string               `protobuf:"bytes,3,rep,name=receipts,proto3" json:"receipts,omitempty"`
 	Reason   string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Absent: those of the receipts, and the call may go to any full host when there are several.
-	Partition     *uint32 `protobuf:"varint,5,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	Partition *uint32 `protobuf:"varint,5,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	// Any full host carries the call to the home.
+	Forward       bool `protobuf:"varint,6,opt,name=forward,proto3" json:"forward,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3933,6 +3971,13 @@ func (x *RejectRequest) GetPartition() uint32 {
 	return 0
 }
 
+func (x *RejectRequest) GetForward() bool {
+	if x != nil {
+		return x.Forward
+	}
+	return false
+}
+
 type ExtendRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Queue    string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -3940,7 +3985,9 @@ type ExtendRequest struct {
 	Receipts []string               `protobuf:"bytes,3,rep,name=receipts,proto3" json:"receipts,omitempty"`
 	LeaseMs  uint64                 `protobuf:"varint,4,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
 	// Absent: those of the receipts, and the call may go to any full host when there are several.
-	Partition     *uint32 `protobuf:"varint,5,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	Partition *uint32 `protobuf:"varint,5,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	// Any full host carries the call to the home.
+	Forward       bool `protobuf:"varint,6,opt,name=forward,proto3" json:"forward,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4008,6 +4055,13 @@ func (x *ExtendRequest) GetPartition() uint32 {
 		return *x.Partition
 	}
 	return 0
+}
+
+func (x *ExtendRequest) GetForward() bool {
+	if x != nil {
+		return x.Forward
+	}
+	return false
 }
 
 // SettleResult answers one receipt, in the request's order. The call itself is OK even when some were refused.
@@ -4248,7 +4302,10 @@ type ConsumeStart struct {
 	Partition *uint32 `protobuf:"varint,7,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	// How many messages the consumer works on at once, in the order in which they come. When it breaks off, the leases of what is
 	// behind them run out without counting. 0: all count.
-	Handlers      uint32 `protobuf:"varint,8,opt,name=handlers,proto3" json:"handlers,omitempty"`
+	Handlers uint32 `protobuf:"varint,8,opt,name=handlers,proto3" json:"handlers,omitempty"`
+	// Any full host serves the stream from the homes, of all partitions if none is named. The stream goes on when a
+	// home changes.
+	Forward       bool `protobuf:"varint,9,opt,name=forward,proto3" json:"forward,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4337,6 +4394,13 @@ func (x *ConsumeStart) GetHandlers() uint32 {
 		return x.Handlers
 	}
 	return 0
+}
+
+func (x *ConsumeStart) GetForward() bool {
+	if x != nil {
+		return x.Forward
+	}
+	return false
 }
 
 type ConsumeSettle struct {
@@ -9232,7 +9296,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\n" +
 	"_partition\":\n" +
 	"\x11MoveGroupResponse\x12%\n" +
-	"\x05group\x18\x01 \x01(\v2\x0f.tierq.v1.GroupR\x05group\"\xbd\x02\n" +
+	"\x05group\x18\x01 \x01(\v2\x0f.tierq.v1.GroupR\x05group\"\xd7\x02\n" +
 	"\x0eReceiveRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12!\n" +
@@ -9242,7 +9306,9 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\blease_ms\x18\x06 \x01(\x04H\x01R\aleaseMs\x88\x01\x01\x12\x1a\n" +
 	"\bconsumer\x18\a \x01(\tR\bconsumer\x12\x1b\n" +
 	"\tmin_index\x18\b \x01(\x04R\bminIndex\x12!\n" +
-	"\tpartition\x18\t \x01(\rH\x02R\tpartition\x88\x01\x01B\n" +
+	"\tpartition\x18\t \x01(\rH\x02R\tpartition\x88\x01\x01\x12\x18\n" +
+	"\aforward\x18\n" +
+	" \x01(\bR\aforwardB\n" +
 	"\n" +
 	"\b_wait_msB\v\n" +
 	"\t_lease_msB\f\n" +
@@ -9294,46 +9360,51 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\bmessages\x18\x01 \x03(\v2\x11.tierq.v1.MessageR\bmessages\x12#\n" +
 	"\rdead_lettered\x18\x02 \x01(\rR\fdeadLettered\x12\x18\n" +
 	"\askipped\x18\x03 \x01(\rR\askipped\x12\x14\n" +
-	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"\x85\x01\n" +
+	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"\x9f\x01\n" +
 	"\n" +
 	"AckRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1a\n" +
 	"\breceipts\x18\x03 \x03(\tR\breceipts\x12!\n" +
-	"\tpartition\x18\x04 \x01(\rH\x00R\tpartition\x88\x01\x01B\f\n" +
+	"\tpartition\x18\x04 \x01(\rH\x00R\tpartition\x88\x01\x01\x12\x18\n" +
+	"\aforward\x18\x05 \x01(\bR\aforwardB\f\n" +
 	"\n" +
-	"_partition\"\xcb\x01\n" +
+	"_partition\"\xe5\x01\n" +
 	"\vNackRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1a\n" +
 	"\breceipts\x18\x03 \x03(\tR\breceipts\x12\x1e\n" +
 	"\bdelay_ms\x18\x04 \x01(\x04H\x00R\adelayMs\x88\x01\x01\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x12!\n" +
-	"\tpartition\x18\x06 \x01(\rH\x01R\tpartition\x88\x01\x01B\v\n" +
+	"\tpartition\x18\x06 \x01(\rH\x01R\tpartition\x88\x01\x01\x12\x18\n" +
+	"\aforward\x18\a \x01(\bR\aforwardB\v\n" +
 	"\t_delay_msB\f\n" +
 	"\n" +
-	"_partition\"\x89\x01\n" +
+	"_partition\"\xa3\x01\n" +
 	"\x0eReleaseRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1a\n" +
 	"\breceipts\x18\x03 \x03(\tR\breceipts\x12!\n" +
-	"\tpartition\x18\x04 \x01(\rH\x00R\tpartition\x88\x01\x01B\f\n" +
+	"\tpartition\x18\x04 \x01(\rH\x00R\tpartition\x88\x01\x01\x12\x18\n" +
+	"\aforward\x18\x05 \x01(\bR\aforwardB\f\n" +
 	"\n" +
-	"_partition\"\xa0\x01\n" +
+	"_partition\"\xba\x01\n" +
 	"\rRejectRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1a\n" +
 	"\breceipts\x18\x03 \x03(\tR\breceipts\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12!\n" +
-	"\tpartition\x18\x05 \x01(\rH\x00R\tpartition\x88\x01\x01B\f\n" +
+	"\tpartition\x18\x05 \x01(\rH\x00R\tpartition\x88\x01\x01\x12\x18\n" +
+	"\aforward\x18\x06 \x01(\bR\aforwardB\f\n" +
 	"\n" +
-	"_partition\"\xa3\x01\n" +
+	"_partition\"\xbd\x01\n" +
 	"\rExtendRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1a\n" +
 	"\breceipts\x18\x03 \x03(\tR\breceipts\x12\x19\n" +
 	"\blease_ms\x18\x04 \x01(\x04R\aleaseMs\x12!\n" +
-	"\tpartition\x18\x05 \x01(\rH\x00R\tpartition\x88\x01\x01B\f\n" +
+	"\tpartition\x18\x05 \x01(\rH\x00R\tpartition\x88\x01\x01\x12\x18\n" +
+	"\aforward\x18\x06 \x01(\bR\aforwardB\f\n" +
 	"\n" +
 	"_partition\"\xa8\x01\n" +
 	"\fSettleResult\x12\x12\n" +
@@ -9349,7 +9420,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\tpublished\x18\x01 \x01(\v2\x19.tierq.v1.PublishResponseH\x00R\tpublished\x121\n" +
 	"\arefused\x18\x02 \x01(\v2\x15.tierq.v1.ErrorDetailH\x00R\arefused\x12\x1b\n" +
 	"\tserved_us\x18\x03 \x01(\rR\bservedUsB\t\n" +
-	"\aoutcome\"\x9c\x02\n" +
+	"\aoutcome\"\xb6\x02\n" +
 	"\fConsumeStart\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1a\n" +
@@ -9358,7 +9429,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x0fwindow_messages\x18\x05 \x01(\rR\x0ewindowMessages\x12!\n" +
 	"\fwindow_bytes\x18\x06 \x01(\rR\vwindowBytes\x12!\n" +
 	"\tpartition\x18\a \x01(\rH\x01R\tpartition\x88\x01\x01\x12\x1a\n" +
-	"\bhandlers\x18\b \x01(\rR\bhandlersB\v\n" +
+	"\bhandlers\x18\b \x01(\rR\bhandlers\x12\x18\n" +
+	"\aforward\x18\t \x01(\bR\aforwardB\v\n" +
 	"\t_lease_msB\f\n" +
 	"\n" +
 	"_partition\"\xc9\x01\n" +
