@@ -44,6 +44,7 @@ func limitOf(f protoreflect.FieldDescriptor) shape.Limit {
 	switch {
 	case f.Kind() != protoreflect.StringKind:
 	case f.Name() == "receipts": // A bad receipt has a result of its own, which does not quote the receipt.
+	case f.FullName() == "tierq.v1.OutMessage.body_text": // It has the limits of a body.
 	case f.FullName() == "tierq.v1.Header.name":
 		l.Bytes = queue.MaxHeaderBytes
 	default:

@@ -93,8 +93,8 @@ func TestEveryListAndStringOfEveryCallIsBounded(t *testing.T) {
 		if f.IsList() || f.IsMap() {
 			require.Contains(t, listRules, f.Name(), "%s needs a rule", f.FullName())
 			limit, want = ruleOf(f).count, ruleOf(f).code
-		} else if f.Kind() != protoreflect.StringKind {
-			continue
+		} else if f.Kind() != protoreflect.StringKind || f.Name() == "body_text" {
+			continue // TestBodyText has the bound of a body.
 		}
 		checked++
 		for _, d := range []dialect{dialects[2], dialects[4]} {

@@ -23,19 +23,19 @@ import (
 // gatedMux registers services behind a gate. Their handlers read requests with readUnary or readStreamed, never
 // through Connect.
 type gatedMux struct {
-	next Mux
-	gate *intake.Gate
+	next   Mux
+	server *Server
 }
 
 func (m gatedMux) Handle(pattern string, h http.Handler) {
-	procedures := proceduresOf(pattern)
+	procedures, h := proceduresOf(pattern), m.server.explainStatus(h)
 	m.next.Handle(pattern, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		p := procedures[r.URL.Path]
 		if p == nil {
 			http.NotFound(w, r)
 			return
 		}
-		m.gate.Serve(w, r, cmp.Or(TenantOf(r.Context()), "default"), p, h)
+		m.server.gate.Serve(w, r, cmp.Or(TenantOf(r.Context()), "default"), p, h)
 	}))
 }
 
@@ -50,9 +50,10 @@ func proceduresOf(path string) map[string]*intake.Procedure {
 	for i := range methods.Len() {
 		m := methods.Get(i)
 		p := &intake.Procedure{Shape: shape.Of(m.Input(), limitOf), Stream: m.IsStreamingClient(), Refuse: refuseExcess}
+		p.RefuseBase64 = refuseBase64
 		switch m.Input().Name() {
 		case "PublishRequest":
-			p.Publish = true
+			p.Publish, p.Finish = true, textToBodies
 		case "ConsumeRequest":
 			p.Identify = identifySettle
 		}

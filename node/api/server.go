@@ -121,7 +121,7 @@ func (s *Server) turn(ctx context.Context, queue string, n int) uint32 {
 
 // Mount registers the services on mux.
 func (s *Server) Mount(mux Mux) {
-	mux = gatedMux{mux, s.gate}
+	mux = gatedMux{mux, s}
 	opts := []connect.HandlerOption{
 		connect.WithCompressMinBytes(math.MaxInt), // compressing answers costs more CPU than the network they save
 		connect.WithInterceptors(endWithCause{}, serverStreams{s}, connect.UnaryInterceptorFunc(s.intercept)),

@@ -93,7 +93,8 @@ func TestPublishRefusesBadInput(t *testing.T) {
 		"header no name":    {`{"queue":"q","messages":[{"headers":[{"value":"YQ=="}]}]}`, "headers[0].name"},
 		"delay of an aeon":  {`{"queue":"q","messages":[{"delayMs":"9999999999999"}]}`, "delay_ms"},
 		"bad base64":        {`{"queue":"q","messages":[{"body":"%%%"}]}`, "body"},
-		"unknown field":     {`{"queue":"q","mesages":[]}`, "send at least one message"},
+		"unknown field":     {`{"queue":"q","letters":[]}`, "send at least one message"},
+		"misspelt field":    {`{"queue":"q","mesages":[]}`, "write messages"},
 		"body of 17 MiB":    {`{"queue":"q","messages":[{"body":"` + strings.Repeat("YWFh", 17<<20/3) + `"}]}`, "no queue allows more than"},
 		"wrong type number": {`{"queue":7}`, "queue"},
 	} {

@@ -305,7 +305,7 @@ func (gs *Growths) CancelGrowth(ctx context.Context, name string) (api.QueueInfo
 	}
 	q, ok := QueueIn(ctx, v, name)
 	if !ok {
-		return api.QueueInfo{}, code.New(code.UnknownQueue, "queue %q does not exist", name)
+		return api.QueueInfo{}, UnknownQueue(name)
 	}
 	g, growing := v.Growth(q.ID)
 	if !growing {

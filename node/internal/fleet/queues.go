@@ -27,15 +27,17 @@ func (m *Member) Queue(ctx context.Context, name string) (catalog.Queue, error) 
 	if err := Outlived(ctx, v); err != nil {
 		return catalog.Queue{}, err
 	}
-	if !catalog.ValidName(name) {
-		return catalog.Queue{}, code.New(code.UnknownQueue, "queue: no queue can have this name: %s",
-			code.InvalidName.Info().Text)
-	}
 	return catalog.Queue{}, UnknownQueue(name)
 }
 
 // UnknownQueue is the refusal for a name that no queue has.
 func UnknownQueue(name string) error {
+	switch {
+	case name == "":
+		return code.New(code.UnknownQueue, "queue: say which")
+	case !catalog.ValidName(name):
+		return code.New(code.UnknownQueue, "queue: no queue can have this name: %s", code.InvalidName.Info().Text)
+	}
 	return code.New(code.UnknownQueue, "queue %q does not exist: create it with `tierq queue create %s`", name, name)
 }
 

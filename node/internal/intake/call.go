@@ -20,6 +20,10 @@ type Procedure struct {
 	Stream, Publish bool
 	// Refuse words the refusal of a field above its limit.
 	Refuse func(*shape.Excess) *code.Error
+	// RefuseBase64 words the refusal of a JSON field that is not base64.
+	RefuseBase64 func(*shape.NotBase64) *code.Error
+	// Finish, if set, may change or refuse a decoded message.
+	Finish func(proto.Message) error
 	// Identify, if set, is called in place of the decoder for a message with too many elements. It copies into msg
 	// what the answer needs to name the request. A message with a long string is then decoded, and refused too.
 	Identify func(data []byte, json bool, msg proto.Message)
@@ -38,10 +42,11 @@ type Call struct {
 	body       body
 	writer     writer
 
-	prefix [prefixBytes]byte
-	skip   int64 // bytes of a refused message that are still to come
-	failed error // ends the reading
-	only   *Hold // of a call that has one message
+	received int // messages that Receive has begun
+	prefix   [prefixBytes]byte
+	skip     int64 // bytes of a refused message that are still to come
+	failed   error // ends the reading
+	only     *Hold // of a call that has one message
 }
 
 type callKey struct{}

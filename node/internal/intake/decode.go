@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tierq/tierq/node/internal/shape"
+	"github.com/tierq/tierq/queue/code"
 )
 
 // maxUnknownBytes bounds the unknown fields that a request keeps for a newer host that it may be forwarded to. More
@@ -52,8 +53,10 @@ func (c *Call) decode(ctx context.Context, h *Hold, data []byte, msg proto.Messa
 		return p.Refuse(excess)
 	case err != nil:
 		return c.fail(c.undecodable(err))
-	case size.Long != nil && p.Identify == nil:
-		return p.Refuse(size.Long)
+	}
+	refusal := c.refusalOf(size)
+	if refusal != nil && p.Identify == nil {
+		return refusal
 	}
 	if err := h.resize(ctx, len(data)+size.Built, len(data), 0); err != nil {
 		return err
@@ -64,13 +67,38 @@ func (c *Call) decode(ctx context.Context, h *Hold, data []byte, msg proto.Messa
 	} else {
 		err = proto.UnmarshalOptions{DiscardUnknown: size.Unknown > maxUnknownBytes}.Unmarshal(data, msg)
 	}
-	if err != nil {
-		return c.fail(c.undecodable(err))
+	switch {
+	case err != nil:
+		return c.fail(c.whyRefused(data, err))
+	case refusal != nil:
+		return refusal
 	}
-	if size.Long != nil {
-		return p.Refuse(size.Long)
+	c.nameIgnored(size.Ignored)
+	if p.Finish != nil {
+		return p.Finish(msg)
 	}
 	return nil
+}
+
+// refusalOf returns the refusal of a message that is safe to decode, or nil.
+func (c *Call) refusalOf(size shape.Size) error {
+	switch {
+	case size.Long != nil:
+		return c.procedure.Refuse(size.Long)
+	case size.NearMiss != nil:
+		return code.New(code.InvalidArgument, "%v", size.NearMiss)
+	}
+	return nil
+}
+
+// whyRefused explains an error of the decoder.
+func (c *Call) whyRefused(data []byte, err error) error {
+	if c.format.json {
+		if bad := c.procedure.Shape.FindNotBase64(data); bad != nil {
+			return c.procedure.RefuseBase64(bad)
+		}
+	}
+	return c.undecodable(err)
 }
 
 // jsonFault finds the position and the field in an error of protojson. The rest of the error quotes the input.

@@ -26,6 +26,7 @@ const (
 // A stream can go on after an error unless Ended says otherwise. The hold is never nil, and the caller must release
 // the hold if the call is a stream that has not ended.
 func (c *Call) Receive(ctx context.Context, msg proto.Message) (*Hold, error) {
+	c.received++
 	h := &Hold{call: c}
 	if !c.procedure.Stream {
 		c.only = h

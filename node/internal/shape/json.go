@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"strings"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
 const (
@@ -21,7 +23,9 @@ var unknown = new(field)
 // scanner walks JSON in place. The tokenizer of encoding/json would copy every token.
 type scanner struct {
 	tally
-	rest []byte
+	rest        []byte
+	strangers   map[stranger]*suspect
+	checkBase64 bool
 }
 
 // JSON measures a message in protobuf's JSON mapping. The error is an *Excess or ErrMalformed.
@@ -36,7 +40,9 @@ func (s *scanner) value(f *field, depth int) error {
 	case depth > maxDepth:
 		return ErrMalformed
 	case s.take('{'):
-		return s.sequence('}', func() error { return s.member(f, depth+1) })
+		o := object{of: f}
+		defer s.judge(&o)
+		return s.sequence('}', func() error { return s.member(&o, depth+1) })
 	case s.take('['):
 		return s.sequence(']', func() error {
 			if err := s.add(f, 1); err != nil {
@@ -45,9 +51,7 @@ func (s *scanner) value(f *field, depth int) error {
 			return s.value(f, depth+1)
 		})
 	case len(s.rest) > 0 && s.rest[0] == '"':
-		quoted, err := s.quoted()
-		s.quotedText(f, quoted)
-		return err
+		return s.stringValue(f)
 	}
 	n := 0
 	for n < len(s.rest) && strings.IndexByte(`,:"[]{}`, s.rest[n]) < 0 {
@@ -56,6 +60,20 @@ func (s *scanner) value(f *field, depth int) error {
 	if s.rest = s.rest[n:]; n == 0 {
 		return ErrMalformed
 	}
+	return nil
+}
+
+func (s *scanner) stringValue(f *field) error {
+	quoted, err := s.quoted()
+	switch {
+	case err != nil:
+		return err
+	case f.kind == protoreflect.EnumKind:
+		s.enumValue(f, unquote(quoted, maxNameBytes))
+	case f.kind == protoreflect.BytesKind && s.checkBase64:
+		return s.base64(f, quoted)
+	}
+	s.quotedText(f, quoted)
 	return nil
 }
 
@@ -72,7 +90,8 @@ func (s *scanner) sequence(end byte, item func() error) error {
 	return nil
 }
 
-func (s *scanner) member(of *field, depth int) error {
+func (s *scanner) member(o *object, depth int) error {
+	of := o.of
 	key, err := s.quoted()
 	if err != nil || !s.take(':') {
 		return ErrMalformed
@@ -84,9 +103,12 @@ func (s *scanner) member(of *field, depth int) error {
 		s.quotedText(of.byName["key"], key)
 		return s.value(of.byName["value"], depth)
 	}
-	if f := of.byName[string(unquote(key, maxNameBytes))]; f != nil {
+	name := unquote(key, maxNameBytes)
+	if f := of.byName[string(name)]; f != nil {
+		o.present |= 1 << f.desc.Index()
 		return s.value(f, depth)
 	}
+	s.unknownField(o, name)
 	return s.value(unknown, depth)
 }
 

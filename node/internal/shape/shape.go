@@ -1,6 +1,8 @@
 // Package shape measures an encoded protobuf message, binary or JSON, without building it. Two bytes on the wire can
 // become hundreds in memory, so a server counts first and decodes afterwards.
 //
+// In JSON the package also finds the names that the decoder would ignore, and the cause of bad base64.
+//
 // The package does not validate: the decoder may still refuse a message that passes here.
 package shape
 
@@ -33,6 +35,7 @@ const maxCounters = 16
 type field struct {
 	Limit
 	desc       protoreflect.FieldDescriptor
+	message    protoreflect.MessageDescriptor // nil unless the field is a message or map
 	kind       protoreflect.Kind
 	repeated   bool
 	first, end int
@@ -48,7 +51,7 @@ func Of(m protoreflect.MessageDescriptor, limit func(protoreflect.FieldDescripto
 }
 
 func (f *field) addChildren(m protoreflect.MessageDescriptor, limit func(protoreflect.FieldDescriptor) Limit) {
-	f.byName = map[string]*field{}
+	f.message, f.byName = m, map[string]*field{}
 	for i := range m.Fields().Len() {
 		d := m.Fields().Get(i)
 		c := &field{Limit: limit(d), desc: d, kind: d.Kind(), repeated: d.IsList() || d.IsMap(), first: f.end, end: f.end}
@@ -76,6 +79,11 @@ type Size struct {
 	Unknown int
 	// Long is the first string above its limit, if any. A long string is safe to decode, so measuring goes on.
 	Long *Excess
+	// Ignored lists the unknown fields and enum values of JSON, each once, as in "messages[0].note" or "mode=fast".
+	// The names are cut short and percent-encoded.
+	Ignored []string
+	// NearMiss is the first of those that resembles a known name, if any.
+	NearMiss *NearMiss
 }
 
 // ErrMalformed means that the input is cut short or is not in the encoding. An excess before that point takes

@@ -1,6 +1,7 @@
 package shape
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 
@@ -19,7 +20,7 @@ message Outer {
   map<string, Inner> by_name = 3;
   repeated fixed32 fixed = 4;
 }
-message Inner { repeated uint64 some_numbers = 1; string text = 2; repeated string texts = 3; }`
+message Inner { repeated uint64 some_numbers = 1; string text = 2; repeated string texts = 3; bytes data = 4; }`
 
 // most is the limit of every list and string in these tests.
 const most = 3
@@ -138,4 +139,27 @@ func fuzz(f *testing.F, measure func(*Shape, []byte) (Size, error), unmarshal fu
 			}
 		}
 	})
+}
+
+// FuzzBase64 holds the explanation of bad base64 to the decoder's verdict.
+func FuzzBase64(f *testing.F) {
+	s, desc := testShape(f)
+	for _, text := range []string{"", "aGk", "aGk=", "aGk==", "hello", "a+b_", "aGVs\nbG8h", "aGk=\n", "ä"} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		data, err := json.Marshal(map[string]any{"one": map[string]string{"data": text}})
+		require.NoError(t, err)
+		refused := protojson.Unmarshal(data, dynamicpb.NewMessage(desc)) != nil
+		require.Equal(t, refused, s.FindNotBase64(data) != nil)
+	})
+}
+
+func TestWordsAreNoNearMisses(t *testing.T) {
+	for _, pair := range [][2]string{
+		{"log", "low"}, {"set", "seq"}, {"id", "at"}, {"time", "name"}, {"data", "body"}, {"maxRetries", "maxAttempts"},
+		{"retainBytes", "retainMs"}, {"", "id"}, {"q", "queue"},
+	} {
+		require.False(t, Resembles(pair[0], pair[1]), "%q", pair)
+	}
 }

@@ -1436,7 +1436,9 @@ type OutMessage struct {
 	// Dedup id; at most 255 bytes; remembered for the queue's dedup_ms.
 	DedupId []byte `protobuf:"bytes,6,opt,name=dedup_id,json=dedupId,proto3" json:"dedup_id,omitempty"`
 	// The producer's seq, when the request has a producer id. 0: the previous message's seq + 1.
-	Seq           uint64 `protobuf:"varint,7,opt,name=seq,proto3" json:"seq,omitempty"`
+	Seq uint64 `protobuf:"varint,7,opt,name=seq,proto3" json:"seq,omitempty"`
+	// The body as text, in place of body, which JSON has in base64. Hosts of the first release ignore this field.
+	BodyText      string `protobuf:"bytes,15,opt,name=body_text,json=bodyText,proto3" json:"body_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1518,6 +1520,13 @@ func (x *OutMessage) GetSeq() uint64 {
 		return x.Seq
 	}
 	return 0
+}
+
+func (x *OutMessage) GetBodyText() string {
+	if x != nil {
+		return x.BodyText
+	}
+	return ""
 }
 
 type PublishRequest struct {
@@ -9136,7 +9145,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x13DeleteQueueResponse\"2\n" +
 	"\x06Header\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value\"\xbd\x01\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\"\xda\x01\n" +
 	"\n" +
 	"OutMessage\x12\x12\n" +
 	"\x04body\x18\x01 \x01(\fR\x04body\x12*\n" +
@@ -9145,7 +9154,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\bdelay_ms\x18\x04 \x01(\x04R\adelayMs\x12\x15\n" +
 	"\x06ttl_ms\x18\x05 \x01(\x04R\x05ttlMs\x12\x19\n" +
 	"\bdedup_id\x18\x06 \x01(\fR\adedupId\x12\x10\n" +
-	"\x03seq\x18\a \x01(\x04R\x03seq\"\xee\x02\n" +
+	"\x03seq\x18\a \x01(\x04R\x03seq\x12\x1b\n" +
+	"\tbody_text\x18\x0f \x01(\tR\bbodyText\"\xee\x02\n" +
 	"\x0ePublishRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x120\n" +
 	"\bmessages\x18\x02 \x03(\v2\x14.tierq.v1.OutMessageR\bmessages\x12\x1f\n" +
