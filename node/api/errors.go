@@ -36,40 +36,10 @@ func Refuse(w http.ResponseWriter, r *http.Request, e *code.Error) {
 // Detail is the wire form of an error.
 func Detail(e *code.Error) *tierqv1.ErrorDetail { return refusal.Detail(e) }
 
-// connectCode maps a registry code to the gRPC status that generic clients understand. Unknown outcomes are never
-// "unavailable": middleware repeats those by itself.
+// connectCode returns the gRPC status that generic clients understand.
 func connectCode(e *code.Error) connect.Code {
-	if e.Effect == code.EffectMaybe {
-		if e.Code == code.Internal {
-			return connect.CodeInternal
-		}
-		return connect.CodeDeadlineExceeded
-	}
 	if e.Cause == intake.ErrCompression {
 		return connect.CodeUnimplemented
 	}
-	switch e.Code {
-	case code.UnknownQueue, code.UnknownGroup, code.UnknownPartition, code.UnknownMessage, code.UnknownHost:
-		return connect.CodeNotFound
-	case code.QueueExistsMismatch, code.GroupExistsMismatch:
-		return connect.CodeAlreadyExists
-	case code.QueueFull, code.Backpressure, code.QuotaExceeded, code.RateLimited, code.StorageHighWatermark,
-		code.LimitReached, code.ConsumerLimit, code.MaxWaitingPulls:
-		return connect.CodeResourceExhausted
-	case code.NotAuthenticated, code.AuthFailed:
-		return connect.CodeUnauthenticated
-	case code.NotPermitted:
-		return connect.CodePermissionDenied
-	case code.DeadlineExceeded:
-		return connect.CodeDeadlineExceeded
-	case code.Internal:
-		return connect.CodeInternal
-	}
-	switch e.Code.Info().Class {
-	case code.ClassTransient:
-		return connect.CodeUnavailable
-	case code.ClassRenegotiate, code.ClassOperator, code.ClassNoop:
-		return connect.CodeFailedPrecondition
-	}
-	return connect.CodeInvalidArgument
+	return connect.Code(e.Status())
 }

@@ -216,15 +216,31 @@ In Go, ask-again is ClassRenegotiate, retry is ClassTransient, and nothing-to-do
 
 Numbers only grow: none is renumbered, reused, or given another meaning. A number that a client does not know reads
 ` + "`UNKNOWN(0x....)`" + ` and counts as permanent: a newer host has answered.
+
+The tables give the gRPC and HTTP status of a call that fails with the effect *none*. With the effect *maybe*, every
+code but INTERNAL has DEADLINE_EXCEEDED and 504. See
+[what a proxy may repeat](../use/http-api.md#proxies-and-balancers).
 `)
 	for _, s := range segments {
-		fmt.Fprintf(&b, "\n## %s (0x%04x–0x%04x)\n\n| code | name | class | text |\n|---|---|---|---|\n", s.title, uint16(s.first), uint16(s.last))
+		fmt.Fprintf(&b, "\n## %s (0x%04x–0x%04x)\n\n", s.title, uint16(s.first), uint16(s.last))
+		b.WriteString("| code | name | class | gRPC | HTTP | text |\n|---|---|---|---|---|---|\n")
 		for _, i := range All() {
 			if i.Code >= s.first && i.Code <= s.last {
 				class, text := cmp.Or(printedNames[i.Class], classNames[i.Class]), strings.ReplaceAll(i.Text, "|", `\|`)
-				fmt.Fprintf(&b, "| 0x%04x | %s | %s | %s |\n", uint16(i.Code), i.Name, class, text)
+				fmt.Fprintf(&b, "| 0x%04x | %s | %s | %s | %s |\n", uint16(i.Code), i.Name, class, statusCells(i), text)
 			}
 		}
 	}
 	return b.String()
+}
+
+func statusCells(i Info) string {
+	e := New(i.Code, "")
+	switch {
+	case i.Class == ClassOK || i.Class == ClassWarning:
+		return "OK | 200"
+	case i.Code == QuorumLost || i.Code == Unknown: // These come only with an unknown outcome.
+		e.Effect = EffectMaybe
+	}
+	return fmt.Sprintf("%s | %d", e.Status(), e.Status().HTTP())
 }

@@ -1,0 +1,53 @@
+package api
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"connectrpc.com/connect"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/queue/code"
+)
+
+// refusingWith returns what a gRPC client and curl get for a publish that fails with e.
+func refusingWith(t *testing.T, e *code.Error) (connect.Code, int) {
+	s := serve(t, Options{Backend: &slowBackend{publish: func(Publish) (PublishReply, error) {
+		return PublishReply{}, e
+	}}})
+	defer s.Close()
+	err := publishVia(s.Client(), s.URL, publishOf("q", 1), connect.WithGRPC())
+	require.EqualValues(t, e.Code, wireDetail(t, err).GetCode())
+	return connect.CodeOf(err), publishJSON(t, s, "{}").status
+}
+
+// The manual's table is made from Error.Status.
+func TestClientsGetTheStatusesOfTheManual(t *testing.T) {
+	for _, info := range code.All() {
+		for _, e := range []*code.Error{code.New(info.Code, ""), code.Maybe(info.Code, nil, "")} {
+			grpc, status := refusingWith(t, e)
+			require.Equal(t, e.Status().String(), strings.ToUpper(grpc.String()), info.Name)
+			require.Equal(t, e.Status().HTTP(), status, info.Name)
+			if e.Effect == code.EffectMaybe {
+				require.Contains(t, []int{http.StatusInternalServerError, http.StatusGatewayTimeout}, status, info.Name)
+			}
+		}
+	}
+}
+
+func TestStatusSaysWhetherToRepeat(t *testing.T) {
+	for want, codes := range map[connect.Code][]code.Code{
+		connect.CodeAborted:     {code.ExpectedLastAddress, code.MutationFenced, code.UnknownDelivery},
+		connect.CodeUnavailable: {code.ClockSkew, code.StaleLeader, code.NoLeader, code.ShuttingDown},
+		connect.CodeFailedPrecondition: {
+			code.NotOwner, code.Skipped, code.QueueRetired, code.DeadExporting, code.ReplicaNeeded, code.NoPlacement,
+		},
+		connect.CodeInvalidArgument: {code.InvalidName, code.TooLarge, code.Malformed},
+	} {
+		for _, c := range codes {
+			got, _ := refusingWith(t, code.New(c, ""))
+			require.Equal(t, want, got, c.String())
+		}
+	}
+}
