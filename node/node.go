@@ -25,8 +25,10 @@ import (
 	"github.com/tierq/tierq/node/admin"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/fleet"
+	"github.com/tierq/tierq/node/internal/health"
 	"github.com/tierq/tierq/node/internal/intake"
 	"github.com/tierq/tierq/node/internal/openfiles"
+	"github.com/tierq/tierq/node/internal/reflection"
 	"github.com/tierq/tierq/queue/certs"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/swarm"
@@ -67,6 +69,7 @@ type Node struct {
 	growing             func()       // ends the driving of growths; nil on a witness host
 
 	api, admin *http.Server
+	health     health.State
 	apiAddr    net.Addr
 	adminAddr  net.Addr
 	closeOnce  sync.Once
@@ -228,6 +231,7 @@ func (n *Node) serve(ls Listeners) {
 		backend.ensure, n.quotas.HasGroup = public.EnsureDefaultGroup, public.HasGroup
 		mux := http.NewServeMux()
 		public.Mount(mux)
+		reflection.Mount(mux)
 		n.growing = n.growths.Drive(public)
 		n.apiAddr = ls.API.Addr()
 		n.api = newServer(n.access.Guard(n.quotas.SeatCalls(mux, count), count))
@@ -238,6 +242,7 @@ func (n *Node) serve(ls Listeners) {
 		if !n.cfg.needsTokens() {
 			n.refuseForeignPages(n.api)
 		}
+		n.api.Handler = n.health.Front(func() bool { return canServe(n) }, n.api.Handler)
 		limitConns(n.api, openfiles.Clients, n.log, refused)
 		go n.run("API", n.api, ls.API)
 	}
@@ -287,6 +292,7 @@ func (n *Node) AwaitReady(ctx context.Context) error { return n.raft.AwaitReady(
 // may be called more than once.
 func (n *Node) Close() error {
 	n.closeOnce.Do(func() {
+		n.health.Stop()
 		ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 		var homes sync.WaitGroup
 		for _, part := range n.member.InService() {

@@ -6,6 +6,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/node/internal/reflection"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -36,6 +37,9 @@ var needed = map[string]Role{
 	tierqv1connect.QueueServiceDescribeQueueProcedure: RoleProduce | RoleConsume,
 	tierqv1connect.QueueServiceLocateQueueProcedure:   RoleProduce | RoleConsume,
 	tierqv1connect.StatusServiceFleetStatusProcedure:  RoleProduce | RoleConsume,
+
+	reflection.V1:      RoleProduce | RoleConsume,
+	reflection.V1Alpha: RoleProduce | RoleConsume,
 
 	tierqv1connect.StreamServiceConsumeProcedure:        RoleConsume,
 	tierqv1connect.GroupServiceReceiveProcedure:         RoleConsume,

@@ -24,6 +24,8 @@ type rule struct {
 var rules = map[string]rule{
 	"node/internal/browser":             {},
 	"node/internal/budget":              {},
+	"node/internal/health":              {},
+	"node/internal/reflection":          {ours: []string{"queue/api/tierq/v1"}},
 	"node/internal/shape":               {},
 	"node/internal/intake":              {ours: []string{"queue/code", "node/internal/budget", "node/internal/shape"}},
 	"node/internal/refusal":             {ours: []string{"queue/code", "queue/api/..."}},
@@ -58,7 +60,7 @@ var rules = map[string]rule{
 	"host/peer/peerv1":                  {},
 	"host/peer/peerv1/peerv1connect":    {ours: []string{"host/peer/peerv1"}},
 	"node/api": {ours: []string{"queue", "queue/code", "queue/hands", "queue/api/...", "host/event", "host/peer", "node/internal/intake", "node/internal/shape",
-		"node/internal/refusal", "node/internal/route"}},
+		"node/internal/reflection", "node/internal/refusal", "node/internal/route"}},
 	"node/admin":              {ours: []string{"queue", "queue/code", "queue/api/...", "host/peer"}},
 	"node/backup":             {ours: []string{"host", "host/catalog", "wal", "swarm", "queue", "queue/code", "queue/api/..."}},
 	"node/internal/usermodel": {ours: []string{"queue/code", "queue/api/..."}},
