@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"testing"
@@ -220,9 +221,15 @@ func requireCode(t *testing.T, want code.Code, err error) {
 // copyDir copies a data directory as a crash would leave it: what a store has in memory is not there.
 func copyDir(t *testing.T, from string) string {
 	t.Helper()
-	to := filepath.Join(t.TempDir(), "copy")
-	require.NoError(t, os.CopyFS(to, os.DirFS(from)))
-	return to
+	for {
+		// The host runs. A file that it renames or removes spoils the copy, which then begins anew.
+		to := filepath.Join(t.TempDir(), "copy")
+		if err := os.CopyFS(to, os.DirFS(from)); !errors.Is(err, fs.ErrNotExist) {
+			require.NoError(t, err)
+			return to
+		}
+		require.DirExists(t, from)
+	}
 }
 
 // TestForcedRecovery: the host with the newest copy of everything, the catalog's too, is gone for good. What the other full host has is
