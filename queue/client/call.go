@@ -94,6 +94,7 @@ func call[Req, Res any](ctx context.Context, c *Client, h how, f stub[Req, Res],
 		if err != nil {
 			return nil, err
 		}
+		t.direct = !c.setForward(req)
 		res, e := try(ctx, c, h, t.timeout(ctx), l, f, req)
 		if e == nil {
 			if h.from != nil {
@@ -132,6 +133,7 @@ type tries struct {
 	hops    int
 	refused int
 	avoid   string
+	direct  bool // the last try did not ask to be forwarded
 }
 
 // next waits for a host to try.
@@ -201,6 +203,10 @@ func (t *tries) redirected(l *link, e *code.Error) bool {
 	if addr = t.c.router.hint(t.h.to, addr, l.addr); addr == "" {
 		t.c.router.forget(t.h.to, l.addr)
 		return false
+	}
+	if t.direct && t.hops < maxHops && e.Code == code.NotOwner && t.c.forwards() {
+		t.hops++
+		return true // The host that has answered can forward the call.
 	}
 	if addr == l.addr || t.hops >= maxHops || !t.c.router.usable(addr) {
 		t.hops = 0

@@ -70,8 +70,9 @@ func New(o Options) (*Client, error) {
 		buffer:  newBuffer(o.MaxBufferedMessages, o.MaxBufferedBytes),
 	}
 	c.router = newRouter(o.Addrs, o.Clock, c.reconnectPause, func() time.Duration { return c.jitter(o.RetryCap, o.RetryCap, 0) })
+	c.router.forwarding.always = o.Forward
 	c.base, c.end = context.WithCancel(context.Background())
-	if o.RefreshEvery > 0 {
+	if o.RefreshEvery > 0 && !o.Forward {
 		c.wg.Add(1)
 		go c.keepLearning()
 	}

@@ -260,6 +260,13 @@ func (c *Client) receiveAround(ctx context.Context, queue, group string, o Recei
 		served := make([]bool, n)
 		answered, failed := false, error(nil)
 		for i := range n {
+			if c.forwards() { // One host waits at all homes.
+				o.Wait = max(wait-time.Since(began), 0)
+				res, err := c.receive(ctx, homeOf(queue, group), nil, o)
+				if err != nil || len(res.Messages) > 0 || len(res.Elsewhere) == 0 {
+					return deliveriesOf(res), err
+				}
+			}
 			p := (i + uint32(round)) % n
 			if served[p] {
 				continue
@@ -287,6 +294,7 @@ func (c *Client) receiveAround(ctx context.Context, queue, group string, o Recei
 		}
 		switch {
 		case time.Since(began) < wait && ctx.Err() == nil && answered:
+		case round == 0 && c.forwards() && ctx.Err() == nil: // A home has turned out to be unreachable.
 		case time.Since(began) < wait && ctx.Err() == nil:
 			// Some refusals come at once, such as that too many wait already.
 			if c.sleep(ctx, min(c.retryPause(round, callError(failed)), wait-time.Since(began))) != nil {

@@ -243,7 +243,7 @@ func (n *lane) open(ctx context.Context, l *link) (*session, *code.Error) {
 	context.AfterFunc(sctx, s.cut)
 	start := &tierqv1.ConsumeStart{
 		Queue: n.l.queue, Partition: proto.Uint32(n.number), Group: n.l.group, Consumer: n.l.o.Consumer,
-		WindowMessages: messages, WindowBytes: bytes, Handlers: uint32(n.l.o.Concurrency),
+		WindowMessages: messages, WindowBytes: bytes, Handlers: uint32(n.l.o.Concurrency), Forward: c.forwards(),
 	}
 	if n.l.o.Lease > 0 {
 		start.LeaseMs = proto.Uint64(wireMillis(n.l.o.Lease))

@@ -94,6 +94,8 @@ type link struct {
 	state    State
 	failures int       // since the last answer
 	due      time.Time // Backoff: not before
+	failing  time.Time // the first of these failures
+	known    bool      // the host has answered at some time
 	denied   int       // AUTH_FAILED in a row
 	fatal    *code.Error
 }
@@ -146,7 +148,7 @@ func (l *link) answered() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.fireLocked(EventAnswered)
-	l.failures, l.denied = 0, 0
+	l.failures, l.denied, l.known = 0, 0, true
 }
 
 // failed notes that the host is not there, and reports whether it was until now. A failure of a call that overlapped another one's
@@ -158,9 +160,19 @@ func (l *link) failed(now time.Time, pause func(n int) time.Duration) (news bool
 	if !l.fireLocked(EventFailed) {
 		return false
 	}
+	if l.failures == 0 {
+		l.failing = now
+	}
 	l.due = now.Add(pause(l.failures))
 	l.failures++
 	return news
+}
+
+// unreachable reports whether the host fails, and has either never answered or has failed for longer than patience.
+func (l *link) unreachable(now time.Time, patience time.Duration) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.state == Backoff && (!l.known || now.Sub(l.failing) > patience)
 }
 
 // renew takes a pause for the first of its row: the host may be back since it began.

@@ -22,6 +22,9 @@ type Options struct {
 	// Addrs are API addresses (host:port) of any full hosts of one fleet. They are seeds: the client learns the other
 	// hosts from them and keeps trying each of them for ever. Required.
 	Addrs []string
+	// Forward makes the client use only Addrs, and has those hosts forward what belongs elsewhere. Set Forward behind a
+	// load balancer. Without Forward, the client has its consumers forwarded only while it cannot reach a home.
+	Forward bool
 
 	// ProducerID names this producer to the fleet. Two processes must never share one.
 	//

@@ -35,7 +35,8 @@ type router struct {
 	clock Clock
 	pause func(n int) time.Duration
 	// hintPause bounds what is left of an address's pause when a hint names it.
-	hintPause func() time.Duration
+	hintPause  func() time.Duration
+	forwarding forwarding
 
 	mu      sync.Mutex
 	seeds   []string
@@ -157,7 +158,7 @@ func (r *router) fatalLocked(addrs []string) *code.Error {
 // returns the address, or "" if there is none to remember.
 func (r *router) hint(to route, addr, namedBy string) string {
 	addr = completeAddr(addr, namedBy)
-	if addr == "" || to.kind == toAny {
+	if addr == "" || to.kind == toAny || r.forwarding.always {
 		return ""
 	}
 	r.mu.Lock()
@@ -166,6 +167,9 @@ func (r *router) hint(to route, addr, namedBy string) string {
 		clear(r.hints)
 	}
 	r.hints[to] = addr
+	if to.kind == toHome {
+		r.forwarding.homeNamed(r.linkLocked(addr), r.clock.Now())
+	}
 	// A host that is named as the one to go to is up in the fleet's eyes: do not sit out a long pause of our own.
 	r.linkLocked(addr).hasten(r.clock.Now().Add(r.hintPause()))
 	return addr
