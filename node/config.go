@@ -91,6 +91,8 @@ type Config struct {
 	Insecure []string `yaml:"insecure"`
 	// BrowserAllow lists further host names and origins from which a browser may call the listeners without tokens.
 	BrowserAllow []string `yaml:"browser_allow"`
+	// ForwardConsumers makes this host serve every consumer from all homes, as if its calls had set `forward`.
+	ForwardConsumers bool `yaml:"forward_consumers"`
 	// LowSpaceBytes is the free space of the data directory's disk below which publishes are refused with 0x4004 while
 	// consumers go on. Defaults to 1 GiB.
 	LowSpaceBytes uint64 `yaml:"low_space_bytes"`

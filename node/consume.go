@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -56,7 +57,23 @@ func (n *Node) Settle(ctx context.Context, r api.Settle) ([]api.SettleResult, er
 	return part.Settle(ctx, r)
 }
 
-// toClient turns "elsewhere" into a refusal that names where to go: receive and settle calls are not forwarded.
+// homes implements api.HomesFunc.
+func (n *Node) homes(ctx context.Context, r api.Receive) ([]uint64, error) {
+	if n.member.Closing() {
+		return nil, code.New(code.ShuttingDown, "")
+	}
+	q, shard, err := n.member.Locate(ctx, r.Queue, r.Partition)
+	shards := []uint64{shard}
+	if r.Partition == nil && q.ID != 0 {
+		shards, err = q.Shards, nil
+	}
+	if err = cmp.Or(err, n.pinQueue(&r, q)); err != nil {
+		return nil, err
+	}
+	return n.member.Homes(shards, r.Group), n.quotas.AdmitReceive(ctx, &r)
+}
+
+// toClient turns "elsewhere" into a refusal that names where a consumer should go.
 func toClient(err error) error {
 	var e *api.ElsewhereError
 	if !errors.As(err, &e) {
@@ -65,6 +82,10 @@ func toClient(err error) error {
 	if c := code.Of(e.Cause); c != nil {
 		out := *c
 		out.HomeHost, out.HomeAPI = out.LeaderHost, out.LeaderAPI
+		if out.Code == code.NotReplica {
+			out.Text = "this host does not hold the partition: go to " + out.HomeAPI +
+				", or set `forward: true` in the call"
+		}
 		return &out
 	}
 	return e.Cause

@@ -215,6 +215,7 @@ func (n *Node) serve(ls Listeners) {
 			Checks: checks{n},
 		})
 		local.Mount(api.Forwarded(n.raft.Peers()))
+		local.MountPolls(api.Forwarded(n.raft.Peers()))
 		n.raft.Peers().Handle(peerv1connect.NewOutboxServiceHandler(exportService{n}))
 		n.raft.Peers().Handle(peerv1connect.NewQuotaServiceHandler(n.quotas.Service()))
 		n.registry.MustRegister(n.quotas)
@@ -224,7 +225,7 @@ func (n *Node) serve(ls Listeners) {
 			Backend: n.quotas.Enforce(backend), Logger: n.log, Admit: n.quotas.Admit,
 			Forward:   api.ForwardTenant(n.raft.Peers().Client),
 			OnForward: n.metrics.forwarded.Inc, Gate: publicGate, OnRefusal: count, OnFailure: failed,
-			Checks: checks{n},
+			Checks: checks{n}, Homes: n.homes, ForwardConsumers: n.cfg.ForwardConsumers,
 		})
 		backend.failed = n.metrics.reporter(n.log, workDefaultGroup,
 			"a partition did not take the default group: a later receive tries again")

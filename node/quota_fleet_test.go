@@ -247,6 +247,9 @@ func testStreamQuota(f *quotaTenant) {
 	first, err := f.consume("g")
 	require.NoError(f, err)
 	requireOverQuota(f, f.receive(f.ctx, "g", 1), code.MaxWaitingPulls, "counts as 2")
+	_, err = tierqv1connect.NewGroupServiceClient(f.at(0)).Receive(f.ctx,
+		connect.NewRequest(&tierqv1.ReceiveRequest{Queue: "q", Group: "g", Forward: true}))
+	requireOverQuota(f, err, code.MaxWaitingPulls, "counts as 2")
 	second, err := f.consume("g")
 	require.NoError(f, err)
 	_, err = f.consume("g")

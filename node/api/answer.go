@@ -72,17 +72,6 @@ func fit[M proto.Message](a *answerSize, list []M) (taken, rest []M) {
 	return list, nil
 }
 
-// payloadOf returns what messages count against a caller's max_bytes.
-func payloadOf(messages ...*tierqv1.Message) (bytes int) {
-	for _, m := range messages {
-		bytes += len(m.GetBody()) + len(m.GetKey())
-		for _, h := range m.GetHeaders() {
-			bytes += len(h.GetName()) + len(h.GetValue())
-		}
-	}
-	return bytes
-}
-
 func protoMessages(ds []Delivery, partition Partition) []*tierqv1.Message {
 	out := make([]*tierqv1.Message, len(ds))
 	for i, d := range ds {
@@ -91,17 +80,16 @@ func protoMessages(ds []Delivery, partition Partition) []*tierqv1.Message {
 	return out
 }
 
-// giveBack releases leased messages of one partition that will not be sent, even if ctx has ended. If the release
-// fails, the leases run out.
+// giveBack releases leased messages that will not be sent, even if ctx has ended. If the release fails, the leases run
+// out.
 func (s groupService) giveBack(ctx context.Context, queueName, group string, unsent []*tierqv1.Message) {
-	if len(unsent) == 0 {
-		return
-	}
-	r := Settle{Kind: SettleRelease, Queue: queueName, Partition: &unsent[0].Partition, Group: group}
+	receipts := map[uint32][]string{}
 	for _, m := range unsent {
-		r.Receipts = append(r.Receipts, m.GetReceipt())
+		receipts[m.Partition] = append(receipts[m.Partition], m.Receipt)
 	}
-	s.settleUnasked(ctx, r)
+	for p, part := range receipts {
+		s.settleUnasked(ctx, Settle{Kind: SettleRelease, Queue: queueName, Partition: &p, Group: group, Receipts: part})
+	}
 }
 
 // cutPage shortens a page of stored messages to one answer, and points its cursor at the rest. The page may come from

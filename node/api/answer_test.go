@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
@@ -33,7 +34,7 @@ func TestDeliveryOverheadCoversEveryField(t *testing.T) {
 			require.True(t, r.Has(f), "give %s its greatest value", f.Name())
 		}
 	}
-	require.LessOrEqual(t, new(answerSize).of(m)-payloadOf(m), deliveryOverhead)
+	require.LessOrEqual(t, new(answerSize).of(m)-route.Payload(m), deliveryOverhead)
 }
 
 // settleTenants records the tenant of each settle that has time left.

@@ -231,6 +231,8 @@ type Settle struct {
 	Reason    string
 	Lease     time.Duration
 	Patient   bool // of an ack: it may wait for others
+	// Forward makes the Server carry the settle to the home. A Backend ignores the field.
+	Forward bool
 }
 
 // SettleResult answers one receipt: Err nil means OK.

@@ -102,7 +102,7 @@ func (s groupService) claimFromEach(ctx context.Context, m *tierqv1.ClaimIdleReq
 			return nil, err
 		}
 		out.Messages = append(out.Messages, resp.Msg.GetMessages()...)
-		bytes -= payloadOf(resp.Msg.GetMessages()...)
+		bytes -= route.Payload(resp.Msg.GetMessages()...)
 		out.DeadLettered += resp.Msg.GetDeadLettered()
 		out.Skipped += resp.Msg.GetSkipped()
 		out.Epoch = resp.Msg.GetEpoch()

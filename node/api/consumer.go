@@ -24,6 +24,7 @@ type consumer struct {
 	s        streamService
 	stream   *connect.BidiStream[tierqv1.ConsumeRequest, tierqv1.ConsumeResponse]
 	receive  Receive
+	forward  bool
 	window   int
 	windowB  int
 	sendMu   sync.Mutex
@@ -57,7 +58,7 @@ func newConsumer(s streamService, stream *connect.BidiStream[tierqv1.ConsumeRequ
 	}
 	r.QueueID = new(atomic.Uint64)
 	c := &consumer{s: s, stream: stream, receive: r, window: int(m.GetWindowMessages()), windowB: int(m.GetWindowBytes()), held: map[string]*heldMessage{},
-		handlers: int(m.GetHandlers())}
+		handlers: int(m.GetHandlers()), forward: s.forwards(m.GetForward())}
 	c.room = sync.NewCond(&c.mu)
 	if c.window == 0 {
 		c.window = defaultWindowMessages
@@ -164,7 +165,7 @@ func (c *consumer) push(ctx context.Context) error {
 		r.Max = min(n, pushBatch)
 		r.MaxBytes = min(b, empty.payloadRoom(r.Max))
 		call, cancel := context.WithTimeout(ctx, pushWait+longPollSlack)
-		ds, _, err := c.s.backend.Receive(call, r)
+		ds, err := c.next(call, r)
 		cancel()
 		if ctx.Err() != nil {
 			for _, d := range ds {
@@ -180,7 +181,7 @@ func (c *consumer) push(ctx context.Context) error {
 		}
 		ds, surplus := c.hold(ds)
 		c.release(ctx, surplus)
-		for rest := protoMessages(ds, r.Partition); len(rest) > 0; {
+		for rest := ds; len(rest) > 0; {
 			size, out := empty, &tierqv1.ConsumeMessages{}
 			out.Messages, rest = fit(&size, rest)
 			if err := c.send(&tierqv1.ConsumeResponse{Response: &tierqv1.ConsumeResponse_Messages{Messages: out}}); err != nil {
@@ -189,6 +190,16 @@ func (c *consumer) push(ctx context.Context) error {
 			}
 		}
 	}
+}
+
+// next waits for messages.
+func (c *consumer) next(ctx context.Context, r Receive) ([]*tierqv1.Message, error) {
+	if c.forward {
+		out, err := groupService(c.s).receiveForwarded(ctx, r)
+		return out.GetMessages(), err
+	}
+	ds, _, err := c.s.backend.Receive(ctx, r)
+	return protoMessages(ds, r.Partition), err
 }
 
 // breaks notes that the consumer is gone, if there is an error.
@@ -233,12 +244,12 @@ func (c *consumer) awaitRoom() (messages, bytes int, ok bool) {
 }
 
 // hold takes deliveries into the window. What has no room any more, because it was made smaller, is not sent but given back.
-func (c *consumer) hold(ds []Delivery) (held []Delivery, surplus []string) {
+func (c *consumer) hold(ds []*tierqv1.Message) (held []*tierqv1.Message, surplus []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	room := min(max(c.window-c.out, 0), len(ds))
 	for _, d := range ds[:room] {
-		size := len(d.Message.Body) + len(d.Message.Key)
+		size := len(d.Body) + len(d.Key)
 		c.handed++
 		c.held[d.Receipt] = &heldMessage{order: c.handed, bytes: size}
 		c.out++
@@ -403,6 +414,7 @@ func (c *consumer) settleResults(ctx context.Context, m *tierqv1.ConsumeSettle, 
 		return nil, err
 	}
 	r := Settle{Kind: kind, Queue: c.receive.Queue, Partition: c.receive.Partition, Group: c.receive.Group, Receipts: m.GetReceipts(), Reason: m.GetReason(), Lease: time.Duration(m.GetLeaseMs()) * time.Millisecond, Patient: m.GetPatient() && !hurry}
+	r.Forward = c.forward
 	if m.DelayMs != nil {
 		d := time.Duration(m.GetDelayMs()) * time.Millisecond
 		r.Delay = &d
@@ -423,11 +435,15 @@ func (c *consumer) release(ctx context.Context, receipts []string) {
 	c.settleAll(ctx, SettleRelease, receipts)
 }
 
-// settleAll settles without the consumer. A stream that names no partition has messages of the first one, also if the
-// queue has grown since.
+// settleAll settles without the consumer. A stream that names no partition and is not forwarded has messages of the
+// first one, also if the queue has grown since.
 func (c *consumer) settleAll(ctx context.Context, kind SettleKind, receipts []string) {
-	groupService(c.s).settleUnasked(ctx, Settle{
-		Kind: kind, Queue: c.receive.Queue, Partition: cmp.Or(c.receive.Partition, new(uint32)),
-		Group: c.receive.Group, Receipts: receipts,
-	})
+	r := Settle{
+		Kind: kind, Queue: c.receive.Queue, Partition: c.receive.Partition, Group: c.receive.Group, Receipts: receipts,
+		Forward: c.forward,
+	}
+	if !c.forward {
+		r.Partition = cmp.Or(r.Partition, new(uint32))
+	}
+	groupService(c.s).settleUnasked(ctx, r)
 }

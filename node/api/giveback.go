@@ -17,9 +17,13 @@ func (s groupService) settleUnasked(ctx context.Context, r Settle) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
 	defer cancel()
 	settle := s.settleAtHome
-	if r.Kind == SettleUnseen { // Hosts have no call for this kind among themselves.
+	switch {
+	case r.Partition == nil && r.Forward:
+		settle = s.settleInPartitions
+	case r.Kind == SettleUnseen && !r.Forward: // The stream's home was here, and a new home counts all leases.
 		settle = s.settleHere
 	}
+	r.Forward = false // Leases end with their home, so nothing waits for the next home.
 	var failure error
 	for r.Receipts = range slices.Chunk(r.Receipts, maxSettle) {
 		resp, err := settle(ctx, r)

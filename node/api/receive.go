@@ -17,7 +17,7 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// Receive is never forwarded: the home's address goes back to the client, which keeps it.
+// Receive sends the home's address back to a client that has come to another host, unless the call is to be forwarded.
 func (s groupService) Receive(ctx context.Context, req *connect.Request[tierqv1.ReceiveRequest]) (*connect.Response[tierqv1.ReceiveResponse], error) {
 	r, err := receive(req.Msg)
 	if err != nil {
@@ -25,9 +25,24 @@ func (s groupService) Receive(ctx context.Context, req *connect.Request[tierqv1.
 	}
 	size := emptyAnswer(req.Header())
 	r.MaxBytes = min(r.MaxBytes, size.payloadRoom(r.Max))
+	if !s.forwards(req.Msg.GetForward()) {
+		return route.Answer(s.receiveHere(ctx, r, size))
+	}
+	out, err := s.receiveForwarded(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	taken, rest := fit(&size, out.Messages)
+	s.giveBack(ctx, r.Queue, r.Group, rest)
+	out.Messages = taken
+	return connect.NewResponse(out), nil
+}
+
+// receiveHere receives from the partitions whose home is this host.
+func (s groupService) receiveHere(ctx context.Context, r Receive, size answerSize) (*tierqv1.ReceiveResponse, error) {
 	ds, epoch, err := s.backend.Receive(ctx, r)
 	if n := placeOf(err).Partitions; n > 0 {
-		return route.Answer(s.receiveAny(ctx, r, uint32(n), size))
+		return s.receiveAny(ctx, r, uint32(n), size)
 	}
 	if err != nil {
 		return nil, err
@@ -35,7 +50,7 @@ func (s groupService) Receive(ctx context.Context, req *connect.Request[tierqv1.
 	n, _ := s.backend.PartitionCount(ctx, r.Queue)
 	messages, rest := fit(&size, protoMessages(ds, r.Partition))
 	s.giveBack(ctx, r.Queue, r.Group, rest)
-	return connect.NewResponse(&tierqv1.ReceiveResponse{Epoch: uint64(epoch), Messages: messages, Partitions: n}), nil
+	return &tierqv1.ReceiveResponse{Epoch: uint64(epoch), Messages: messages, Partitions: n}, nil
 }
 
 func receive(m *tierqv1.ReceiveRequest) (Receive, error) {
@@ -114,7 +129,7 @@ func (s groupService) receiveAny(ctx context.Context, r Receive, n uint32,
 		return nil, code.New(code.InvalidArgument,
 			"partition: min_index is of one partition, queue %q has %d: name it", r.Queue, n)
 	}
-	r.QueueID = new(atomic.Uint64)
+	r.QueueID = cmp.Or(r.QueueID, new(atomic.Uint64))
 	a := &anyReceive{s: s, r: r, size: size, out: &tierqv1.ReceiveResponse{Partitions: n}}
 	a.lookAround(ctx, s.turn(ctx, r.Queue, int(n)), n)
 	switch {
@@ -165,9 +180,6 @@ func (a *anyReceive) of(p uint32) Receive {
 	return one
 }
 
-// lookPatience is how long a look at one partition holds up the next: one whose home waits for a quorum answers late.
-const lookPatience = 20 * time.Millisecond
-
 // lookAround looks at n partitions, from one on, until there is enough. One after the other, as each wants what the others have
 // left; but those that answer late are waited for side by side, and not at all once there is something.
 func (a *anyReceive) lookAround(ctx context.Context, first, n uint32) {
@@ -182,7 +194,7 @@ func (a *anyReceive) lookAround(ctx context.Context, first, n uint32) {
 		})
 		select {
 		case <-done:
-		case <-time.After(lookPatience):
+		case <-time.After(route.LookPatience):
 		}
 	}
 	if a.got() > 0 {
@@ -231,7 +243,7 @@ func (a *anyReceive) told(p uint32, err error) bool {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.failed == nil {
+	if a.failed == nil || e.Code == code.InvalidArgument { // No other host would take such a request.
 		a.failed = err
 	}
 	switch e.Code {
@@ -257,7 +269,7 @@ func (a *anyReceive) take(p uint32, ds []Delivery, epoch uint64) (rest []*tierqv
 // its size, but only the first of the whole answer may exceed the bounds.
 func (a *anyReceive) addLocked(list []*tierqv1.Message) (rest []*tierqv1.Message) {
 	for i, m := range list {
-		have, bytes := len(a.out.Messages), a.bytes+payloadOf(m)
+		have, bytes := len(a.out.Messages), a.bytes+route.Payload(m)
 		if have == a.r.Max || have > 0 && bytes > a.r.MaxBytes || !a.size.add(m) {
 			a.full = true
 			return list[i:]

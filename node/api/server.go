@@ -36,12 +36,14 @@ const (
 // Server serves tierq.v1 over a Backend. Forward is nil on the peer API: there a call that belongs elsewhere is
 // refused with the right host's name, so that a call is forwarded at most twice, by the host that took it.
 type Server struct {
-	backend Backend
-	checks  Checks
-	examine func(ctx context.Context, name string, partition uint32, w io.Writer) error
-	router  *route.Router
-	log     *zap.Logger
-	gate    *intake.Gate
+	backend          Backend
+	checks           Checks
+	examine          func(ctx context.Context, name string, partition uint32, w io.Writer) error
+	router           *route.Router
+	log              *zap.Logger
+	gate             *intake.Gate
+	homes            HomesFunc
+	forwardConsumers bool
 	// onRefusal counts.
 	onRefusal func(code.Code)
 	onFailure func(ctx context.Context, queue string, err error)
@@ -74,12 +76,17 @@ type Options struct {
 	Gate *intake.Gate
 	// Admit may refuse the messages of a publish before anything is done with them; nil admits all.
 	Admit func(ctx context.Context, messages int) error
+	// Homes looks up where a forwarded receive goes; nil begins at this host, and follows its redirects.
+	Homes HomesFunc
+	// ForwardConsumers forwards receives, consume streams and settles that do not ask for it.
+	ForwardConsumers bool
 }
 
 // NewServer makes a server; register its handlers with Mount.
 func NewServer(o Options) *Server {
 	s := &Server{backend: o.Backend, router: newRouter(o), log: o.Logger, onRefusal: o.OnRefusal, admit: o.Admit}
 	s.checks, s.examine, s.onFailure = o.Checks, o.Examine, o.OnFailure
+	s.homes, s.forwardConsumers = o.Homes, o.ForwardConsumers
 	if s.gate = o.Gate; s.gate == nil {
 		s.gate = intake.NewGate(intake.Options{})
 	}

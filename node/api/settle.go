@@ -13,13 +13,15 @@ import (
 )
 
 func (s groupService) Ack(ctx context.Context, req *connect.Request[tierqv1.AckRequest]) (*connect.Response[tierqv1.SettleResponse], error) {
-	m := req.Msg
-	return s.settle(ctx, Settle{Kind: SettleAck, Queue: m.GetQueue(), Partition: m.Partition, Group: m.GetGroup(), Receipts: m.GetReceipts()})
+	r := settleOf(SettleAck, req.Msg, req.Msg.Partition)
+	r.Patient = req.Msg.GetPatient()
+	return s.settle(ctx, r)
 }
 
 func (s groupService) Nack(ctx context.Context, req *connect.Request[tierqv1.NackRequest]) (*connect.Response[tierqv1.SettleResponse], error) {
 	m := req.Msg
-	r := Settle{Kind: SettleNack, Queue: m.GetQueue(), Partition: m.Partition, Group: m.GetGroup(), Receipts: m.GetReceipts(), Reason: m.GetReason()}
+	r := settleOf(SettleNack, m, m.Partition)
+	r.Reason = m.GetReason()
 	if m.DelayMs != nil {
 		if err := withinLease("delay_ms", m.GetDelayMs()); err != nil {
 			return nil, err
@@ -31,13 +33,17 @@ func (s groupService) Nack(ctx context.Context, req *connect.Request[tierqv1.Nac
 }
 
 func (s groupService) Release(ctx context.Context, req *connect.Request[tierqv1.ReleaseRequest]) (*connect.Response[tierqv1.SettleResponse], error) {
-	m := req.Msg
-	return s.settle(ctx, Settle{Kind: SettleRelease, Queue: m.GetQueue(), Partition: m.Partition, Group: m.GetGroup(), Receipts: m.GetReceipts()})
+	r := settleOf(SettleRelease, req.Msg, req.Msg.Partition)
+	if req.Msg.GetAtLeaseEnd() {
+		r.Kind = SettleUnseen
+	}
+	return s.settle(ctx, r)
 }
 
 func (s groupService) Reject(ctx context.Context, req *connect.Request[tierqv1.RejectRequest]) (*connect.Response[tierqv1.SettleResponse], error) {
-	m := req.Msg
-	return s.settle(ctx, Settle{Kind: SettleReject, Queue: m.GetQueue(), Partition: m.Partition, Group: m.GetGroup(), Receipts: m.GetReceipts(), Reason: m.GetReason()})
+	r := settleOf(SettleReject, req.Msg, req.Msg.Partition)
+	r.Reason = req.Msg.GetReason()
+	return s.settle(ctx, r)
 }
 
 func (s groupService) Extend(ctx context.Context, req *connect.Request[tierqv1.ExtendRequest]) (*connect.Response[tierqv1.SettleResponse], error) {
@@ -45,13 +51,30 @@ func (s groupService) Extend(ctx context.Context, req *connect.Request[tierqv1.E
 	if err := withinLease("lease_ms", m.GetLeaseMs()); err != nil {
 		return nil, err
 	}
-	return s.settle(ctx, Settle{Kind: SettleExtend, Queue: m.GetQueue(), Partition: m.Partition, Group: m.GetGroup(), Receipts: m.GetReceipts(), Lease: time.Duration(m.GetLeaseMs()) * time.Millisecond})
+	r := settleOf(SettleExtend, m, m.Partition)
+	r.Lease = time.Duration(m.GetLeaseMs()) * time.Millisecond
+	return s.settle(ctx, r)
 }
 
-// settle serves receipts of one partition only at its home, whose address the client keeps. Receipts of several
-// partitions go to their homes, because the client cannot tell them apart.
+// settleRequest is what the five settles have in common.
+type settleRequest interface {
+	GetQueue() string
+	GetGroup() string
+	GetReceipts() []string
+	GetForward() bool
+}
+
+func settleOf(kind SettleKind, m settleRequest, p Partition) Settle {
+	return Settle{
+		Kind: kind, Queue: m.GetQueue(), Partition: p, Group: m.GetGroup(), Receipts: m.GetReceipts(),
+		Forward: m.GetForward(),
+	}
+}
+
+// settle serves receipts of one partition only at its home, unless the call is to be forwarded. Receipts of several
+// partitions always go to their homes, because the client cannot tell them apart.
 func (s groupService) settle(ctx context.Context, r Settle) (*connect.Response[tierqv1.SettleResponse], error) {
-	r.Group = groupName(r.Group)
+	r.Group, r.Forward = groupName(r.Group), s.forwards(r.Forward)
 	switch {
 	case len(r.Receipts) == 0:
 		return nil, code.New(code.BatchEmpty, "receipts: the batch is empty: send at least one receipt")
@@ -63,7 +86,11 @@ func (s groupService) settle(ctx context.Context, r Settle) (*connect.Response[t
 	if r.Partition == nil && s.router.Partitions(ctx, r.Queue) > 1 {
 		return route.Answer(s.settleInPartitions(ctx, r))
 	}
-	out, err := s.settleHere(ctx, r)
+	settle := s.settleHere
+	if r.Forward {
+		settle = s.settleForwarded
+	}
+	out, err := settle(ctx, r)
 	if placeOf(err).Partitions > 0 { // The queue is new to this host, or has just grown.
 		out, err = s.settleInPartitions(ctx, r)
 	}
@@ -82,8 +109,15 @@ func (s groupService) settleInPartitions(ctx context.Context, r Settle) (*tierqv
 	return route.Settle(r.Receipts, shards, func(p uint32, receipts []string) (*tierqv1.SettleResponse, error) {
 		one := r
 		one.Partition, one.Receipts = &p, receipts
+		if r.Forward {
+			return s.settleForwarded(ctx, one)
+		}
 		return s.settleAtHome(ctx, one)
 	})
+}
+
+func (s groupService) settleForwarded(ctx context.Context, r Settle) (*tierqv1.SettleResponse, error) {
+	return route.SettleAnywhere(ctx, func() (*tierqv1.SettleResponse, error) { return s.settleAtHome(ctx, r) })
 }
 
 func (s groupService) settleHere(ctx context.Context, r Settle) (*tierqv1.SettleResponse, error) {
@@ -120,7 +154,7 @@ func (s groupService) settleAt(ctx context.Context, host uint64, r Settle) (*tie
 	switch r.Kind {
 	case SettleAck:
 		return route.Forward[tierqv1.SettleResponse](ctx, s.router, host, &tierqv1.AckRequest{
-			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts})
+			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts, Patient: r.Patient})
 	case SettleNack:
 		m := &tierqv1.NackRequest{
 			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts, Reason: r.Reason}
@@ -128,9 +162,10 @@ func (s groupService) settleAt(ctx context.Context, host uint64, r Settle) (*tie
 			m.DelayMs = new(uint64(r.Delay.Milliseconds()))
 		}
 		return route.Forward[tierqv1.SettleResponse](ctx, s.router, host, m)
-	case SettleRelease:
+	case SettleRelease, SettleUnseen:
 		return route.Forward[tierqv1.SettleResponse](ctx, s.router, host, &tierqv1.ReleaseRequest{
-			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts})
+			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts,
+			AtLeaseEnd: r.Kind == SettleUnseen})
 	case SettleReject:
 		return route.Forward[tierqv1.SettleResponse](ctx, s.router, host, &tierqv1.RejectRequest{
 			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts, Reason: r.Reason})

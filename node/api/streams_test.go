@@ -532,7 +532,7 @@ func TestConsumeWindowIsConfirmed(t *testing.T) {
 // A message that was fetched under a larger window than the present one is given back, not sent.
 func TestConsumeSurplusIsGivenBack(t *testing.T) {
 	c := &consumer{window: 2, held: map[string]*heldMessage{}}
-	held, surplus := c.hold([]Delivery{{Receipt: "a"}, {Receipt: "b"}, {Receipt: "c"}})
+	held, surplus := c.hold([]*tierqv1.Message{{Receipt: "a"}, {Receipt: "b"}, {Receipt: "c"}})
 	require.Len(t, held, 2)
 	require.Equal(t, []string{"c"}, surplus)
 	require.Equal(t, []int{2, 2}, []int{c.out, int(c.handed)})

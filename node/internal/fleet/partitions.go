@@ -77,6 +77,21 @@ func hostToAsk(replicas []partition.Replica, leader, self uint64, alive func(hos
 	return host
 }
 
+// Homes returns the host of a group's home in each shard. For a shard that this host does not serve, Homes returns the
+// hosts of all full replicas.
+func (m *Member) Homes(shards []uint64, group string) (hosts []uint64) {
+	for _, shard := range shards {
+		if part, err := m.Partition(shard); err == nil {
+			hosts = append(hosts, part.HomeHost(group))
+			continue
+		}
+		for _, r := range m.FullReplicas(shard) {
+			hosts = append(hosts, r.Host)
+		}
+	}
+	return hosts
+}
+
 // PartitionOf returns a queue and one of its partitions.
 func (m *Member) PartitionOf(
 	ctx context.Context, name string, p api.Partition,

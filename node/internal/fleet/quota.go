@@ -188,7 +188,7 @@ func (qs *Quotas) Enforce(b api.Backend) api.Backend { return withQuotas{b, qs} 
 var _ api.Quotas = withQuotas{}
 
 func (b withQuotas) Receive(ctx context.Context, r api.Receive) ([]api.Delivery, queue.Epoch, error) {
-	if err := b.quotas.admitReceive(ctx, &r); err != nil {
+	if err := b.quotas.AdmitReceive(ctx, &r); err != nil {
 		return nil, 0, err
 	}
 	return b.Backend.Receive(ctx, r)

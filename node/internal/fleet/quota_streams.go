@@ -3,6 +3,7 @@ package fleet
 import (
 	"context"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/tierq/tierq/node/api"
@@ -25,6 +26,8 @@ type seat struct {
 	account *account
 	stream  bool
 	size    int // guarded by Quotas.mu
+	// spread is what a stream takes for waiting in all partitions.
+	spread atomic.Int32
 }
 
 type seatKey struct{}
@@ -83,14 +86,19 @@ func (qs *Quotas) SeatCalls(next http.Handler, onRefusal func(code.Code)) http.H
 	})
 }
 
-// admitReceive sizes the seat of a call that is about to receive.
-func (qs *Quotas) admitReceive(ctx context.Context, r *api.Receive) error {
+// AdmitReceive sizes the seat of a call that is about to receive.
+func (qs *Quotas) AdmitReceive(ctx context.Context, r *api.Receive) error {
 	s := seatOf(ctx)
 	switch {
 	case s == nil || r.Wait == 0:
 	case s.stream:
+		if r.Partition == nil {
+			partitions, _ := qs.PartitionCount(ctx, r.Queue)
+			s.spread.Store(int32(partitions / partitionsPerStream))
+		}
 		// A stream remembers a receipt until its consumer settles it, even after the lease has run out.
-		if refusal := qs.resize(s, 1+r.Held/receiptsPerStream, code.ConsumerLimit); refusal != nil {
+		size := 1 + int(s.spread.Load()) + r.Held/receiptsPerStream
+		if refusal := qs.resize(s, size, code.ConsumerLimit); refusal != nil {
 			select {
 			case <-time.After(streamPause):
 			case <-ctx.Done():

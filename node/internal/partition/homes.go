@@ -39,6 +39,16 @@ func (g Group) AtHome() error {
 	}
 }
 
+// HomeHost returns the host of a group's home as this replica knows it, or this host if the group is unknown here.
+func (p *Partition) HomeHost(group string) uint64 {
+	if replica, _, ok := p.keeper.HomeOf(group); ok {
+		if host, ok := p.hostOf(replica); ok {
+			return host
+		}
+	}
+	return p.host
+}
+
 // withHome completes a NOT_OWNER refusal with the home's host and address.
 func (p *Partition) withHome(group string, err error) error {
 	if !code.Is(err, code.NotOwner) {
@@ -55,7 +65,8 @@ func (p *Partition) withHome(group string, err error) error {
 	out.Epoch = uint64(epoch)
 	if h, ok := p.fleet.View().HostOf(p.shard, replica); ok {
 		out.HomeHost, out.HomeAPI = h.ID, h.ClientAddr
-		out.Text = fmt.Sprintf("host %d at %s is the home of group %s: go there", h.ID, h.ClientAddr, group)
+		out.Text = fmt.Sprintf("host %d at %s is the home of group %s: go there, or set `forward: true` in the call",
+			h.ID, h.ClientAddr, group)
 	}
 	return &out
 }

@@ -65,8 +65,7 @@ func (r *Router) nextHop(asked uint64, err error) uint64 {
 	}
 	e := refusal.Of(err)
 	next := cmp.Or(e.HomeHost, e.LeaderHost)
-	if !code.Is(e, code.NotOwner, code.NotReplica, code.StaleLeader, code.Divergent) || e.Effect != code.EffectNone ||
-		next == asked || next == r.Self() {
+	if !redirects(e) || e.Effect != code.EffectNone || next == asked || next == r.Self() {
 		return 0
 	}
 	return next

@@ -5,6 +5,7 @@
 //	One         the call belongs to one host: the leader's, the home's, or any with a replica
 //	All         like One, but a call that names no partition of several goes to the partitions
 //	Everywhere  a change of a group goes to every partition, also to those of a growth
+//	Gather      a forwarded receive goes to the homes of all partitions
 //
 // The package knows neither Raft nor the backend. Only the host that took a call forwards it, at most twice.
 package route

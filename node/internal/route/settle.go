@@ -1,10 +1,12 @@
 package route
 
 import (
+	"context"
 	"encoding/base64"
 	"encoding/binary"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/tierq/tierq/node/internal/refusal"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -55,4 +57,38 @@ func shardOfReceipt(text string) (uint64, bool) {
 		return 0, false
 	}
 	return binary.BigEndian.Uint64(raw[1:]), true
+}
+
+// settlePatience is how long a forwarded settle waits for a home that moves.
+const settlePatience = 3 * time.Second
+
+// SettleAnywhere repeats a settle of one partition while the home moves, and hides redirects from the consumer.
+func SettleAnywhere(ctx context.Context,
+	settle func() (*tierqv1.SettleResponse, error)) (*tierqv1.SettleResponse, error) {
+	patience := settlePatience
+	if end, ok := ctx.Deadline(); ok {
+		patience = min(patience, time.Until(end)/2)
+	}
+	waiting, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	for {
+		out, err := settle()
+		redirected := 0
+		for i, result := range out.GetResults() {
+			if redirects(&code.Error{Code: code.Code(result.Code)}) {
+				out.Results[i] = refusal.SettleResult(refusal.Of(Unreached(nil)))
+				redirected++
+			}
+		}
+		if err != nil {
+			e := refusal.Of(err)
+			if e.Effect != code.EffectNone || !redirects(e) && e.Code != code.Unavailable {
+				return nil, err
+			}
+			err = Unreached(err)
+		}
+		if redirected < len(out.GetResults()) || pause(waiting, shortPoll/2) != nil {
+			return out, err
+		}
+	}
 }

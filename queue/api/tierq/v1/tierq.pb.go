@@ -3066,7 +3066,7 @@ type ReceiveRequest struct {
 	Consumer string `protobuf:"bytes,7,opt,name=consumer,proto3" json:"consumer,omitempty"`
 	// Read-your-writes: wait until the home has applied this index of the shard.
 	MinIndex uint64 `protobuf:"varint,8,opt,name=min_index,json=minIndex,proto3" json:"min_index,omitempty"`
-	// Absent: every partition whose home is the host that is asked.
+	// Absent: every partition whose home is the host that is asked, or with `forward` every partition.
 	Partition *uint32 `protobuf:"varint,9,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	// Any full host serves the call from the homes, of all partitions if none is named, and never answers NOT_OWNER.
 	Forward       bool `protobuf:"varint,10,opt,name=forward,proto3" json:"forward,omitempty"`
@@ -3659,7 +3659,9 @@ type AckRequest struct {
 	// Absent: those of the receipts, and the call may go to any full host when there are several.
 	Partition *uint32 `protobuf:"varint,4,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	// Any full host carries the call to the home.
-	Forward       bool `protobuf:"varint,5,opt,name=forward,proto3" json:"forward,omitempty"`
+	Forward bool `protobuf:"varint,5,opt,name=forward,proto3" json:"forward,omitempty"`
+	// As in ConsumeSettle.
+	Patient       bool `protobuf:"varint,6,opt,name=patient,proto3" json:"patient,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3725,6 +3727,13 @@ func (x *AckRequest) GetPartition() uint32 {
 func (x *AckRequest) GetForward() bool {
 	if x != nil {
 		return x.Forward
+	}
+	return false
+}
+
+func (x *AckRequest) GetPatient() bool {
+	if x != nil {
+		return x.Patient
 	}
 	return false
 }
@@ -3831,7 +3840,9 @@ type ReleaseRequest struct {
 	// Absent: those of the receipts, and the call may go to any full host when there are several.
 	Partition *uint32 `protobuf:"varint,4,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	// Any full host carries the call to the home.
-	Forward       bool `protobuf:"varint,5,opt,name=forward,proto3" json:"forward,omitempty"`
+	Forward bool `protobuf:"varint,5,opt,name=forward,proto3" json:"forward,omitempty"`
+	// The leases last until they run out, and then count no attempt.
+	AtLeaseEnd    bool `protobuf:"varint,6,opt,name=at_lease_end,json=atLeaseEnd,proto3" json:"at_lease_end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3897,6 +3908,13 @@ func (x *ReleaseRequest) GetPartition() uint32 {
 func (x *ReleaseRequest) GetForward() bool {
 	if x != nil {
 		return x.Forward
+	}
+	return false
+}
+
+func (x *ReleaseRequest) GetAtLeaseEnd() bool {
+	if x != nil {
+		return x.AtLeaseEnd
 	}
 	return false
 }
@@ -4307,7 +4325,7 @@ type ConsumeStart struct {
 	// The window: how much may be out unsettled. 0 means 256 messages, 2 MiB. One message is sent whatever its size.
 	WindowMessages uint32 `protobuf:"varint,5,opt,name=window_messages,json=windowMessages,proto3" json:"window_messages,omitempty"`
 	WindowBytes    uint32 `protobuf:"varint,6,opt,name=window_bytes,json=windowBytes,proto3" json:"window_bytes,omitempty"`
-	// Must be named when the queue has several: a consumer has a stream for each.
+	// Without `forward` it must be named when the queue has several: a consumer has a stream for each.
 	Partition *uint32 `protobuf:"varint,7,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	// How many messages the consumer works on at once, in the order in which they come. When it breaks off, the leases of what is
 	// behind them run out without counting. 0: all count.
@@ -9370,14 +9388,15 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\bmessages\x18\x01 \x03(\v2\x11.tierq.v1.MessageR\bmessages\x12#\n" +
 	"\rdead_lettered\x18\x02 \x01(\rR\fdeadLettered\x12\x18\n" +
 	"\askipped\x18\x03 \x01(\rR\askipped\x12\x14\n" +
-	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"\x9f\x01\n" +
+	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"\xb9\x01\n" +
 	"\n" +
 	"AckRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1a\n" +
 	"\breceipts\x18\x03 \x03(\tR\breceipts\x12!\n" +
 	"\tpartition\x18\x04 \x01(\rH\x00R\tpartition\x88\x01\x01\x12\x18\n" +
-	"\aforward\x18\x05 \x01(\bR\aforwardB\f\n" +
+	"\aforward\x18\x05 \x01(\bR\aforward\x12\x18\n" +
+	"\apatient\x18\x06 \x01(\bR\apatientB\f\n" +
 	"\n" +
 	"_partition\"\xe5\x01\n" +
 	"\vNackRequest\x12\x14\n" +
@@ -9390,13 +9409,15 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\aforward\x18\a \x01(\bR\aforwardB\v\n" +
 	"\t_delay_msB\f\n" +
 	"\n" +
-	"_partition\"\xa3\x01\n" +
+	"_partition\"\xc5\x01\n" +
 	"\x0eReleaseRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1a\n" +
 	"\breceipts\x18\x03 \x03(\tR\breceipts\x12!\n" +
 	"\tpartition\x18\x04 \x01(\rH\x00R\tpartition\x88\x01\x01\x12\x18\n" +
-	"\aforward\x18\x05 \x01(\bR\aforwardB\f\n" +
+	"\aforward\x18\x05 \x01(\bR\aforward\x12 \n" +
+	"\fat_lease_end\x18\x06 \x01(\bR\n" +
+	"atLeaseEndB\f\n" +
 	"\n" +
 	"_partition\"\xba\x01\n" +
 	"\rRejectRequest\x12\x14\n" +

@@ -850,7 +850,7 @@ type StreamServiceClient interface {
 	// nothing; after an unknown outcome the client repeats with the same seqs.
 	PublishStream(context.Context) *connect.BidiStreamForClient[v1.PublishRequest, v1.PublishStreamResponse]
 	// Consume pushes messages while the consumer's window has room, and takes its settles. The first request must be
-	// start. It must go to the group's home; when the home changes, the stream ends with NOT_OWNER and the address.
+	// start. Without `forward` the stream must go to the group's home, and ends with NOT_OWNER when the home changes.
 	// Settling returns credit. If the client closes its sending side, the open leases are released and count no failure.
 	// If the stream is cancelled or breaks, the leases run out and count: see ConsumeStart.handlers.
 	Consume(context.Context) *connect.BidiStreamForClient[v1.ConsumeRequest, v1.ConsumeResponse]
@@ -904,7 +904,7 @@ type StreamServiceHandler interface {
 	// nothing; after an unknown outcome the client repeats with the same seqs.
 	PublishStream(context.Context, *connect.BidiStream[v1.PublishRequest, v1.PublishStreamResponse]) error
 	// Consume pushes messages while the consumer's window has room, and takes its settles. The first request must be
-	// start. It must go to the group's home; when the home changes, the stream ends with NOT_OWNER and the address.
+	// start. Without `forward` the stream must go to the group's home, and ends with NOT_OWNER when the home changes.
 	// Settling returns credit. If the client closes its sending side, the open leases are released and count no failure.
 	// If the stream is cancelled or breaks, the leases run out and count: see ConsumeStart.handlers.
 	Consume(context.Context, *connect.BidiStream[v1.ConsumeRequest, v1.ConsumeResponse]) error

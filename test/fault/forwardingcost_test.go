@@ -1,0 +1,89 @@
+package fault
+
+import (
+	"flag"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+)
+
+var forwardingFlag = flag.Bool("forwarding", false, "measure forwarded consumers beside direct ones")
+
+// TestForwardingCost drains the same backlog directly and through one host, in turns, and prints the medians. The
+// home of a single partition is the other host, so every message is forwarded. Four partitions have homes on both.
+func TestForwardingCost(t *testing.T) {
+	if !*forwardingFlag {
+		t.Skip("a measurement: run `make bench-forward`")
+	}
+	const rounds = 5
+	f := newFleet(t, 2, 1)
+	direct := f.client(client.Options{})
+	clients := []*client.Client{direct, f.client(client.Options{Addrs: []string{f.hosts[0].api}, Forward: true})}
+	for i, c := range []struct {
+		name       string
+		partitions uint32
+		home       uint64
+		messages   int
+		drain      func(c *client.Client, queue, group string, n int)
+	}{
+		{"Consume", 1, 2, 200_000, f.drain},
+		{"Consume", 4, 0, 200_000, f.drain},
+		{"Receive of 16 and Ack, 8 workers", 1, 2, 50_000, f.drainByCalls},
+		{"Receive of 16 and Ack, 8 workers", 4, 0, 50_000, f.drainByCalls},
+	} {
+		queue := fmt.Sprint("q", i)
+		_, err := direct.CreateQueue(t.Context(), &tierqv1.CreateQueueRequest{Name: queue, Partitions: c.partitions})
+		require.NoError(t, err)
+		for turn := range 2 * rounds {
+			f.createGroup(direct,
+				&tierqv1.CreateGroupRequest{Queue: queue, Name: fmt.Sprint("g", turn), HomeHost: c.home})
+		}
+		f.createGroup(direct, &tierqv1.CreateGroupRequest{Queue: queue, Name: "keeps-the-backlog"})
+		f.fill(direct, queue, c.messages)
+		var rates [2][]float64
+		for turn := range 2 * rounds {
+			began := time.Now()
+			c.drain(clients[turn%2], queue, fmt.Sprint("g", turn), c.messages)
+			rates[turn%2] = append(rates[turn%2], float64(c.messages)/time.Since(began).Seconds())
+		}
+		slices.Sort(rates[0])
+		slices.Sort(rates[1])
+		near, far := rates[0][rounds/2], rates[1][rounds/2]
+		t.Logf("%s, %d partitions: direct %.0f/s, forwarded %.0f/s: %.0f %%",
+			c.name, c.partitions, near, far, 100*far/near)
+	}
+}
+
+// drainByCalls receives and acks n messages of a group without streams.
+func (f *fleet) drainByCalls(c *client.Client, queue, group string, n int) {
+	var acked atomic.Int64
+	var workers sync.WaitGroup
+	for range 8 {
+		workers.Go(func() {
+			for acked.Load() < int64(n) {
+				got, err := c.Receive(f.t.Context(), queue, group, client.ReceiveOptions{Max: 16, Wait: client.NoWait})
+				receipts := make([]string, len(got))
+				for i, d := range got {
+					receipts[i] = d.Receipt
+				}
+				if len(got) > 0 {
+					_, err = c.Ack(f.t.Context(), queue, group, receipts...)
+				}
+				if !assert.NoError(f.t, err) {
+					return
+				}
+				acked.Add(int64(len(got)))
+			}
+		})
+	}
+	workers.Wait()
+}
