@@ -6,7 +6,7 @@ GO ?= go
 CORE := ./queue ./queue/store ./queue/replica ./queue/home ./queue/client ./wal ./witness ./swarm ./host/catalog ./host/peer ./host/event ./host/faultnet ./host/raftnet ./node/api ./node/internal/route ./node/outbox ./node/internal/partition ./node/internal/fleet
 
 # The build tags of files that `go test ./...` leaves out.
-TAGS := generate,promtool,record,upgrade
+TAGS := examples,generate,promtool,record,upgrade
 
 .PHONY: help
 help: ## list the targets
@@ -93,6 +93,16 @@ compat-record: ## write the records in test/compat/testdata anew from the releas
 .PHONY: alerts
 alerts: ## evaluate the alert rules and the dashboard on a real fleet's metrics (needs promtool)
 	$(GO) test -count=1 -tags promtool -run TestRulesOnARealFleet ./node
+
+.PHONY: examples
+examples: ## run, lint and type-check the programs of docs/examples (needs haproxy, and docs/examples/environment.yml)
+	$(GO) test -count=1 -tags examples -run TestExamples ./test/fault
+	cd docs/examples/python && ruff check . && ruff format --check . && mypy producer.py worker.py
+	cd docs/examples/typescript && npx biome ci . && npx tsc
+
+.PHONY: bench-forward
+bench-forward: ## forwarded consumers beside direct ones, in one run; on a quiet machine
+	$(GO) test -count=1 -run TestForwardingCost -v ./test/fault -args -forwarding
 
 .PHONY: checkpoints
 checkpoints: ## what a round over 1 GiB costs, and what 1,000 idle shards write; on a quiet machine

@@ -292,4 +292,3 @@ func (s *stream) pipeEnded(none, worked bool) {
 		s.unaryUntil = s.c.opts.Clock.Now().Add(pollFor)
 	}
 }
-

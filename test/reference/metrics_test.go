@@ -61,6 +61,9 @@ func TestNamedMetricsExist(t *testing.T) {
 		require.NoError(t, err)
 		for _, page := range pages {
 			for _, named := range regexp.MustCompile(`\btierq_[\w*]+`).FindAllString(readFile(t, page), -1) {
+				if strings.HasPrefix(named, "tierq_pb") { // a module that is generated from tierq.proto
+					continue
+				}
 				exists := slices.ContainsFunc(series, func(s string) bool { ok, _ := path.Match(named, s); return ok })
 				assert.True(t, exists, "%s names %s, which does not exist", page, named)
 			}

@@ -1,0 +1,12 @@
+# What the examples need, from conda-forge: micromamba create -f environment.yml
+name: tierq-examples
+channels: [conda-forge]
+dependencies:
+  - python=3.14
+  - grpcio=1.78
+  - grpcio-tools=1.78
+  - types-protobuf
+  - mypy=1.20
+  - ruff=0.16
+  - nodejs=24
+  - grpcurl
