@@ -47,6 +47,7 @@ generated: ## fail unless the generated code is fresh
 .PHONY: docs
 docs: ## write the generated pages in docs/reference anew
 	$(GO) test ./queue/code -run 'TestErrorsPage$$' -rewrite
+	$(GO) test ./node/internal/plainhttp -run 'TestOpenAPIPage$$' -rewrite
 	$(GO) test ./cmd/tierq -run 'TestReference$$' -update
 	$(GO) test ./test/reference -run 'Page$$' -rewrite
 

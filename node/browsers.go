@@ -19,13 +19,14 @@ func (c *Config) browserPolicy() (*browser.Policy, error) {
 }
 
 // refuseForeignPages puts the configuration's policy for browsers in front of a server's handler.
-func (n *Node) refuseForeignPages(s *http.Server) {
+func (n *Node) refuseForeignPages(s *http.Server) { s.Handler = withoutForeignPages(n, s.Handler) }
+
+func withoutForeignPages(n *Node, next http.Handler) http.Handler {
 	policy, err := n.cfg.browserPolicy()
 	if err != nil {
 		panic("BUG: the configuration was not validated: " + err.Error())
 	}
-	next := s.Handler
-	s.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		err := policy.Check(r)
 		if err == nil {
 			next.ServeHTTP(w, r)

@@ -28,6 +28,7 @@ import (
 	"github.com/tierq/tierq/node/internal/health"
 	"github.com/tierq/tierq/node/internal/intake"
 	"github.com/tierq/tierq/node/internal/openfiles"
+	"github.com/tierq/tierq/node/internal/plainhttp"
 	"github.com/tierq/tierq/node/internal/reflection"
 	"github.com/tierq/tierq/queue/certs"
 	"github.com/tierq/tierq/queue/code"
@@ -235,7 +236,8 @@ func (n *Node) serve(ls Listeners) {
 		reflection.Mount(mux)
 		n.growing = n.growths.Drive(public)
 		n.apiAddr = ls.API.Addr()
-		n.api = newServer(n.access.Guard(n.quotas.SeatCalls(mux, count), count))
+		guard := func(h http.Handler) http.Handler { return n.access.Guard(n.quotas.SeatCalls(h, count), count) }
+		n.api = newServer(plainhttp.Split(withoutForeignPages(n, public.PlainHTTP(guard)), guard(mux)))
 		if n.apiCerts != nil {
 			n.api.TLSConfig = n.apiCerts.Server("h2", "http/1.1")
 		}

@@ -6,6 +6,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/node/internal/plainhttp"
 	"github.com/tierq/tierq/node/internal/reflection"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
@@ -106,8 +107,8 @@ func Authorize(bearers Bearers, onRefusal func(code.Code), next http.Handler) ht
 		caller, refused := authorize(bearers, r)
 		if refused != nil {
 			onRefusal(refused.Code)
-			if errs.IsSupported(r) {
-				_ = errs.Write(w, r, toConnect(refused))
+			if errs.IsSupported(r) || plainhttp.Owns(r) {
+				Refuse(w, r, refused)
 				return
 			}
 			status := http.StatusUnauthorized

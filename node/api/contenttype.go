@@ -39,7 +39,7 @@ func (w *bareRefusals) WriteHeader(status int) {
 		return
 	}
 	w.onRefusal(refusal.Code)
-	anyClient := &http.Request{Header: http.Header{}} // It gets JSON.
+	anyClient := &http.Request{URL: w.request.URL} // It gets JSON.
 	Refuse(fixedStatus{w.ResponseWriter, status}, anyClient, refusal)
 }
 

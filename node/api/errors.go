@@ -7,6 +7,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/plainhttp"
 	"github.com/tierq/tierq/node/internal/refusal"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -30,6 +31,10 @@ func toConnect(err error) error {
 
 // Refuse answers a request with a refusal in the request's own protocol, without reading it.
 func Refuse(w http.ResponseWriter, r *http.Request, e *code.Error) {
+	if plainhttp.Owns(r) {
+		plainhttp.Refuse(w, e)
+		return
+	}
 	_ = connect.NewErrorWriter().Write(w, r, toConnect(e)) // A client that is gone needs no answer.
 }
 

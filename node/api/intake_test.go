@@ -54,7 +54,9 @@ func withPipedHost(t *testing.T, peer bool, test func(*testing.T, *pipedHost)) {
 		intake.Bound(s)
 		gate := intake.NewGate(intake.Options{Bytes: pipedBudget, Peer: peer})
 		h.registry.MustRegister(gate)
-		NewServer(Options{Backend: h, Gate: gate}).Mount(mux)
+		server := NewServer(Options{Backend: h, Gate: gate})
+		server.Mount(mux)
+		mux.Handle("/v1/", server.PlainHTTP(NamedTenant))
 		h.running.Go(func() { _ = s.Serve(h) })
 		defer func() {
 			_ = s.Close()
@@ -121,7 +123,9 @@ func (h *pipedHost) Publish(ctx context.Context, p Publish) (PublishReply, error
 	case "retained":
 		time.AfterFunc(time.Second, intake.Retain(ctx))
 	}
-	return PublishReply{Index: index}, nil
+	reply := storedAs(queue.MessageResult{Code: code.OK})
+	reply.Index = index
+	return reply, nil
 }
 
 func (h *pipedHost) PartitionCount(context.Context, string) (uint32, <-chan struct{}) { return 1, nil }

@@ -15,7 +15,9 @@ import (
 
 // Procedure describes the requests of one procedure.
 type Procedure struct {
+	// Shape measures the messages. Raw replaces it, and the hooks below, for a unary call that is not protobuf.
 	Shape *shape.Shape
+	Raw   *Raw
 	// Stream is set if the client sends any number of messages, and Publish if they carry messages for a queue.
 	Stream, Publish bool
 	// Refuse words the refusal of a field above its limit.
@@ -69,7 +71,9 @@ func (g *Gate) Serve(w http.ResponseWriter, r *http.Request, tenant string, p *P
 		c.setReadDeadline(time.Time{}) // The body's own deadline replaces the listener's.
 	}
 	inner := r.WithContext(context.WithValue(r.Context(), callKey{}, c))
-	c.format, c.failed = formatOf(inner)
+	if p.Raw == nil {
+		c.format, c.failed = formatOf(inner)
+	}
 	inner.Body = io.NopCloser(strings.NewReader(c.format.emptyMessage()))
 	defer c.end()
 	next.ServeHTTP(&c.writer, inner)

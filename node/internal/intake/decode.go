@@ -25,8 +25,8 @@ func (c *Call) measure(data []byte) (shape.Size, error) {
 
 // checkBeginning refuses a message whose first bytes break a limit.
 func (c *Call) checkBeginning(data []byte) error {
-	if c.procedure.Identify != nil {
-		return nil // The answer needs the whole message.
+	if c.procedure.Identify != nil || c.procedure.Raw != nil {
+		return nil // The answer, or the count, needs the whole message.
 	}
 	size, err := c.measure(data)
 	if excess, ok := errors.AsType[*shape.Excess](err); ok {
@@ -44,6 +44,9 @@ func (c *Call) decode(ctx context.Context, h *Hold, data []byte, msg proto.Messa
 		return nil
 	}
 	p := c.procedure
+	if p.Raw != nil {
+		return p.Raw.decode(ctx, h, data, msg)
+	}
 	size, err := c.measure(data)
 	switch excess, tooMany := errors.AsType[*shape.Excess](err); {
 	case tooMany:

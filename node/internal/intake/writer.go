@@ -64,15 +64,21 @@ func (w *writer) Write(p []byte) (written int, err error) {
 
 // Flush implements http.Flusher.
 func (w *writer) Flush() {
-	if !w.call.bodyLeft() {
-		w.flush()
-	}
+	_ = w.FlushError() // The next write fails too.
 }
 
-func (w *writer) flush() {
+// FlushError serves http.ResponseController.
+func (w *writer) FlushError() error {
+	if w.call.bodyLeft() {
+		return nil
+	}
+	return w.flush()
+}
+
+func (w *writer) flush() error {
 	w.begin(0)
 	defer w.end()
-	_ = http.NewResponseController(w.ResponseWriter).Flush() // The next write fails too.
+	return http.NewResponseController(w.ResponseWriter).Flush()
 }
 
 func (w *writer) begin(bytes int) {
@@ -124,7 +130,7 @@ func (w *writer) sendEarlyAnswer() {
 	_ = http.NewResponseController(w.ResponseWriter).EnableFullDuplex()
 	w.ResponseWriter.WriteHeader(cmp.Or(w.earlyStatus, http.StatusOK))
 	_, _ = w.ResponseWriter.Write(w.early)
-	w.flush()
+	_ = w.flush()
 	if plain && !c.body.late.Load() {
 		c.setReadDeadline(time.Now().Add(lingerTimeout))
 		_, _ = io.Copy(io.Discard, &c.body)

@@ -1,0 +1,266 @@
+openapi: 3.0.3
+info:
+  title: TierQ over plain HTTP
+  version: "1"
+  license: {name: Apache-2.0}
+  description: >-
+    Publish, receive and settle at any full host. A status of 2xx means that all of the request was done.
+    An unknown or repeated parameter is refused, and an empty parameter counts as absent.
+    Queues and groups are made with the command line or with tierq.v1.
+servers:
+  - url: http://localhost:7188
+security:
+  - {}
+  - token: []
+paths:
+  /v1/queues/{queue}/messages:
+    post:
+      operationId: publish
+      summary: Store the request's body as one message, byte for byte.
+      parameters:
+        - $ref: "#/components/parameters/queue"
+        - name: key
+          in: query
+          description: The key for order and for the partition; at most 255 bytes.
+          schema: {type: string}
+        - name: delay
+          in: query
+          description: The time until the message is due; at most the queue's longest delay.
+          schema: {$ref: "#/components/schemas/Duration"}
+        - name: ttl
+          in: query
+          description: The time to live from when the message is due. The default is the queue's.
+          schema: {$ref: "#/components/schemas/Duration"}
+        - name: dedup_id
+          in: query
+          description: A repeat with this id is stored once, within the queue's dedup window; at most 255 bytes.
+          schema: {type: string}
+      requestBody:
+        description: The message. Any Content-Type will do, and none is stored. Content-Encoding is refused.
+        content:
+          application/octet-stream:
+            schema: {type: string, format: binary}
+      responses:
+        "200":
+          description: The message is fsynced on a quorum.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Published"}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/queues/{queue}/receive:
+    post:
+      operationId: receive
+      summary: Lease messages from all partitions, and wait if none is ready.
+      parameters:
+        - $ref: "#/components/parameters/queue"
+        - $ref: "#/components/parameters/group"
+        - name: max
+          in: query
+          description: The most messages in the answer.
+          schema: {type: integer, minimum: 1, maximum: 1000, default: 1}
+        - name: wait
+          in: query
+          description: How long to wait for a first message; 0 to 20s. The default is 5s.
+          schema: {$ref: "#/components/schemas/Duration"}
+        - name: lease
+          in: query
+          description: How long the caller may hold each message; at most 12h. The default is the group's.
+          schema: {$ref: "#/components/schemas/Duration"}
+      responses:
+        "200":
+          description: The leased messages. The list is empty if none came in time.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Received"}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/queues/{queue}/ack:
+    post:
+      operationId: ack
+      summary: Finish messages.
+      parameters:
+        - $ref: "#/components/parameters/queue"
+        - $ref: "#/components/parameters/group"
+        - $ref: "#/components/parameters/receipt"
+      requestBody: {$ref: "#/components/requestBodies/Receipts"}
+      responses:
+        "200": {$ref: "#/components/responses/Settled"}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/queues/{queue}/nack:
+    post:
+      operationId: nack
+      summary: Give messages back, and count a failure for each.
+      parameters:
+        - $ref: "#/components/parameters/queue"
+        - $ref: "#/components/parameters/group"
+        - $ref: "#/components/parameters/receipt"
+        - name: delay
+          in: query
+          description: The pause before the next delivery; at most 12h. The default is the group's backoff.
+          schema: {$ref: "#/components/schemas/Duration"}
+        - $ref: "#/components/parameters/reason"
+      requestBody: {$ref: "#/components/requestBodies/Receipts"}
+      responses:
+        "200": {$ref: "#/components/responses/Settled"}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/queues/{queue}/reject:
+    post:
+      operationId: reject
+      summary: Make messages dead letters now.
+      parameters:
+        - $ref: "#/components/parameters/queue"
+        - $ref: "#/components/parameters/group"
+        - $ref: "#/components/parameters/receipt"
+        - $ref: "#/components/parameters/reason"
+      requestBody: {$ref: "#/components/requestBodies/Receipts"}
+      responses:
+        "200": {$ref: "#/components/responses/Settled"}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/queues/{queue}/extend:
+    post:
+      operationId: extend
+      summary: Lengthen leases.
+      parameters:
+        - $ref: "#/components/parameters/queue"
+        - $ref: "#/components/parameters/group"
+        - $ref: "#/components/parameters/receipt"
+        - name: lease
+          in: query
+          required: true
+          description: Each lease ends so long from now, and at most 12h after its message was handed out.
+          schema: {$ref: "#/components/schemas/Duration"}
+      requestBody: {$ref: "#/components/requestBodies/Receipts"}
+      responses:
+        "200": {$ref: "#/components/responses/Settled"}
+        default: {$ref: "#/components/responses/Failure"}
+components:
+  securitySchemes:
+    token:
+      type: http
+      scheme: bearer
+      description: >-
+        Needed with auth.required. A publish takes the role produce, and every other call the role consume.
+        An operator names a tenant with the header Tierq-Tenant.
+  parameters:
+    queue:
+      name: queue
+      in: path
+      required: true
+      schema: {type: string, minLength: 1, maxLength: 80}
+    group:
+      name: group
+      in: query
+      description: The consumer group. The default is $default, which the first receive creates.
+      schema: {type: string, maxLength: 80}
+    receipt:
+      name: receipt
+      in: query
+      description: One receipt. Several receipts go in the body instead.
+      schema: {type: string}
+    reason:
+      name: reason
+      in: query
+      description: Why the message failed; at most 255 bytes.
+      schema: {type: string}
+  requestBodies:
+    Receipts:
+      description: The receipts, unless the parameter has the only one. At most 256 KiB, with any Content-Type.
+      content:
+        application/json:
+          schema:
+            type: object
+            additionalProperties: false
+            required: [receipts]
+            properties:
+              receipts: {type: array, minItems: 1, maxItems: 1000, items: {type: string}}
+  responses:
+    Settled:
+      description: Every receipt is settled.
+      content:
+        application/json:
+          schema: {$ref: "#/components/schemas/Settled"}
+    Failure:
+      description: The request failed, wholly or in part. After 500 or 504 its outcome can be unknown.
+      headers:
+        Retry-After:
+          description: The seconds to wait before a repeat, if the host knows them.
+          schema: {type: integer}
+      content:
+        application/json:
+          schema: {$ref: "#/components/schemas/Failure"}
+  schemas:
+    Duration:
+      type: string
+      description: Numbers with the units ms, s, m, h, d or w, or 0. Words such as min and days work too.
+      example: 1h30m
+    Published:
+      type: object
+      required: [partition, address, duplicate]
+      properties:
+        partition: {type: integer}
+        address: {type: string, description: "The message's number in its partition, of 64 bits."}
+        duplicate: {type: boolean, description: An earlier request with this dedup id has stored the message.}
+        data_copies: {type: integer, description: The disks that hold the message.}
+        warning: {type: string, description: "The name of a code, such as FOLLOWER_LAG."}
+    Received:
+      type: object
+      required: [messages]
+      properties:
+        messages: {type: array, items: {$ref: "#/components/schemas/Message"}}
+    Message:
+      type: object
+      description: Bytes come as text if they are UTF-8, and otherwise in the field that ends with _base64.
+      required: [receipt, partition, address, attempt, lease_ms, published]
+      properties:
+        receipt: {type: string, description: Names this lease in a settle. It needs no escaping in a URL.}
+        body: {type: string}
+        body_base64: {type: string, format: byte}
+        key: {type: string}
+        key_base64: {type: string, format: byte}
+        headers: {type: array, items: {$ref: "#/components/schemas/Header"}}
+        partition: {type: integer}
+        address: {type: string, description: "The message's number in its partition, of 64 bits."}
+        attempt: {type: integer, description: The first delivery is attempt 1.}
+        lease_ms: {type: integer}
+        published: {type: string, format: date-time}
+        last_failure: {type: string, description: Why the message has come again.}
+    Header:
+      type: object
+      required: [name]
+      properties:
+        name: {type: string}
+        value: {type: string}
+        value_base64: {type: string, format: byte}
+    Settled:
+      type: object
+      required: [results]
+      properties:
+        results: {type: array, items: {$ref: "#/components/schemas/Result"}}
+    Result:
+      type: object
+      description: The outcome of one receipt. Results are in the order of the request.
+      required: [done]
+      properties:
+        done: {type: boolean}
+        already: {type: boolean, description: The message was finished before.}
+        error: {$ref: "#/components/schemas/Problem"}
+    Problem:
+      type: object
+      required: [code, name, text, effect]
+      properties:
+        code: {type: integer}
+        name: {type: string}
+        text: {type: string}
+        effect: {type: string, enum: [none, maybe]}
+    Failure:
+      type: object
+      required: [code, name, text, effect]
+      properties:
+        code: {type: integer, description: "A number of the registry, which `tierq errors` prints."}
+        name: {type: string, example: UNKNOWN_QUEUE}
+        text: {type: string, description: "What is wrong, and what to do."}
+        effect:
+          type: string
+          enum: [none, maybe, some]
+          description: "none: nothing has changed. maybe: the outcome is unknown. some: see results."
+        retry_after_ms: {type: integer}
+        results: {type: array, items: {$ref: "#/components/schemas/Result"}}

@@ -1,0 +1,105 @@
+package plainhttp
+
+import (
+	"maps"
+	"math"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/tierq/tierq/queue/code"
+)
+
+// maxTextBytes bounds a parameter that is text, as tierq.v1 bounds its strings.
+const maxTextBytes = 255
+
+// query reads the parameters of a request, and keeps the first refusal. An empty parameter counts as absent.
+type query struct {
+	values  url.Values
+	refusal *code.Error
+}
+
+func parseQuery(raw string, known []string) (q query) {
+	var err error
+	if q.values, err = url.ParseQuery(raw); err != nil {
+		q.refuse("the query cannot be read: percent-encode its values, with %%25 for %% and %%3B for a semicolon")
+	}
+	for _, name := range slices.Sorted(maps.Keys(q.values)) {
+		switch {
+		case !slices.Contains(known, name):
+			q.refuse("unknown parameter %.64q: this call takes %s", name, strings.Join(known, ", "))
+		case len(q.values[name]) > 1 && name == "receipt":
+			q.refuse("receipt: given %d times: send several as the body %s", len(q.values[name]), receiptsForm)
+		case len(q.values[name]) > 1:
+			q.refuse("%s: given %d times: give it once", name, len(q.values[name]))
+		}
+	}
+	return q
+}
+
+func (q *query) refuse(format string, args ...any) {
+	if q.refusal == nil {
+		q.refusal = code.New(code.InvalidArgument, format, args...)
+	}
+}
+
+func (q *query) bytes(name string) []byte { return []byte(q.values.Get(name)) }
+
+func (q *query) text(name string) string {
+	text := q.values.Get(name)
+	q.checkText(name, text)
+	return text
+}
+
+func (q *query) checkText(name, text string) {
+	switch {
+	case len(text) > maxTextBytes:
+		q.refuse("%s: more than %d bytes: shorten it", name, maxTextBytes)
+	case !utf8.ValidString(text):
+		q.refuse("%s: not UTF-8: send text", name)
+	}
+}
+
+// count returns a number above 0, and 0 if the parameter is absent.
+func (q *query) count(name string) uint32 {
+	text := q.values.Get(name)
+	n, err := strconv.ParseUint(text, 10, 32)
+	if text != "" && (err != nil || n == 0) {
+		q.refuse("%s: write a whole number from 1 on, such as 10", name)
+	}
+	return uint32(n)
+}
+
+// millis returns a duration in milliseconds, and nil if the parameter is absent.
+func (q *query) millis(name string) *uint64 {
+	text := q.values.Get(name)
+	if text == "" {
+		return nil
+	}
+	ms, ok := parseMillis(text)
+	if !ok {
+		q.refuse("%s: write a duration with its unit, such as 500ms, 30s, 5m, 1h30m or 7d", name)
+	}
+	return &ms
+}
+
+// shortMillis is millis for a field of 32 bits.
+func (q *query) shortMillis(name string) *uint32 {
+	ms := q.millis(name)
+	if ms == nil {
+		return nil
+	}
+	if *ms > math.MaxUint32 {
+		q.refuse("%s: far too long: use seconds, such as 20s", name)
+	}
+	return new(uint32(*ms))
+}
+
+func orZero(ms *uint64) uint64 {
+	if ms == nil {
+		return 0
+	}
+	return *ms
+}

@@ -1,0 +1,105 @@
+package plainhttp
+
+import (
+	"bytes"
+	"context"
+	"net/http"
+	"time"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tierq/tierq/node/internal/intake"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// noBody refuses a body, so that `curl -d max=10` is not ignored. Some libraries cannot send less than {}.
+var noBody = &intake.Procedure{Raw: &intake.Raw{
+	Decode: func(data []byte, _ proto.Message) error {
+		if !isEmpty(data) {
+			return code.New(code.InvalidArgument, "body: a receive takes none: put its parameters in the URL")
+		}
+		return nil
+	},
+}}
+
+func isEmpty(body []byte) bool {
+	body = bytes.TrimSpace(body)
+	return len(body) == 0 || string(body) == "{}"
+}
+
+type received struct {
+	Messages []message `json:"messages"`
+}
+
+// message has each field of bytes as text if the bytes are UTF-8, and otherwise as base64.
+type message struct {
+	Receipt     string   `json:"receipt"`
+	Body        *string  `json:"body,omitempty"`
+	BodyBase64  []byte   `json:"body_base64,omitempty"`
+	Key         *string  `json:"key,omitempty"`
+	KeyBase64   []byte   `json:"key_base64,omitempty"`
+	Headers     []header `json:"headers,omitempty"`
+	Partition   uint32   `json:"partition"`
+	Address     uint64   `json:"address,string"`
+	Attempt     uint32   `json:"attempt"`
+	LeaseMs     uint32   `json:"lease_ms"`
+	Published   string   `json:"published"`
+	LastFailure string   `json:"last_failure,omitempty"`
+}
+
+type header struct {
+	Name        string  `json:"name"`
+	Value       *string `json:"value,omitempty"`
+	ValueBase64 []byte  `json:"value_base64,omitempty"`
+}
+
+func receive(ctx context.Context, c *call, w http.ResponseWriter) *failure {
+	q := &c.query
+	req := &tierqv1.ReceiveRequest{
+		Queue: c.queue, Group: q.text("group"), MaxMessages: q.count("max"), WaitMs: q.shortMillis("wait"),
+		LeaseMs: q.millis("lease"), Forward: true,
+	}
+	resp, failed := invoke(ctx, c, c.Groups.Receive, req)
+	if failed != nil {
+		return failed
+	}
+	answer := received{Messages: []message{}}
+	for _, m := range resp.GetMessages() {
+		answer.Messages = append(answer.Messages, messageOf(m))
+	}
+	if c.connection.Err() != nil {
+		// A client that has only closed its sending side still reads the failure.
+		failed = failureOf(code.New(code.Unavailable, "the connection was closed before the answer: receive again"))
+	} else if writeJSON(w, http.StatusOK, answer) && http.NewResponseController(w).Flush() == nil {
+		return nil
+	}
+	c.GiveBack(ctx, c.queue, req.GetGroup(), resp.GetMessages())
+	return failed
+}
+
+func messageOf(m *tierqv1.Message) message {
+	out := message{
+		Receipt: m.GetReceipt(), Partition: m.GetPartition(), Address: m.GetAddress(), Attempt: m.GetAttempt(),
+		LeaseMs: uint32(m.GetLeaseMs()), LastFailure: m.GetLastFailure(),
+		Published: time.UnixMilli(int64(m.GetPublishedUnixMs())).UTC().Format("2006-01-02T15:04:05.000Z07:00"),
+	}
+	out.Body, out.BodyBase64 = textOrBytes(m.GetBody())
+	if len(m.GetKey()) > 0 {
+		out.Key, out.KeyBase64 = textOrBytes(m.GetKey())
+	}
+	for _, in := range m.GetHeaders() {
+		h := header{Name: in.GetName()}
+		h.Value, h.ValueBase64 = textOrBytes(in.GetValue())
+		out.Headers = append(out.Headers, h)
+	}
+	return out
+}
+
+func textOrBytes(data []byte) (*string, []byte) {
+	if utf8.Valid(data) {
+		return new(string(data)), nil
+	}
+	return nil, data
+}
