@@ -14,7 +14,6 @@ const (
 	permissionDenied   Status = 7
 	resourceExhausted  Status = 8
 	failedPrecondition Status = 9
-	aborted            Status = 10
 	internal           Status = 13
 	unavailable        Status = 14
 	unauthenticated    Status = 16
@@ -31,7 +30,6 @@ var statuses = map[Status]struct {
 	permissionDenied:   {"PERMISSION_DENIED", 403},
 	resourceExhausted:  {"RESOURCE_EXHAUSTED", 429},
 	failedPrecondition: {"FAILED_PRECONDITION", 400},
-	aborted:            {"ABORTED", 409},
 	internal:           {"INTERNAL", 500},
 	unavailable:        {"UNAVAILABLE", 503},
 	unauthenticated:    {"UNAUTHENTICATED", 401},
@@ -53,7 +51,7 @@ func (s Status) HTTP() int {
 }
 
 // Status returns the status of a call that fails with e. An unknown outcome is never UNAVAILABLE, because middleware
-// repeats such calls by itself.
+// repeats such calls by itself. Programs branch on statuses, so a released code keeps its status.
 func (e *Error) Status() Status {
 	if e.Effect == EffectMaybe && e.Code != Internal {
 		return deadlineExceeded
@@ -74,17 +72,11 @@ func (e *Error) Status() Status {
 		return deadlineExceeded
 	case Internal:
 		return internal
-	case ExpectedLastAddress, MutationFenced, StaleGeneration, StaleOwner, UnknownDelivery: // a lost race
-		return aborted
-	case QueueRetired, DeadExporting, ReplicaNeeded, NoPlacement, HostRefused, WrongFleet: // the state, not the request
-		return failedPrecondition
-	case ClockSkew, StaleLeader, LeaseExpired: // The same call can succeed at another host, or in a moment.
-		return unavailable
 	}
 	switch e.Code.Info().Class {
 	case ClassTransient:
 		return unavailable
-	case ClassRenegotiate, ClassOperator, ClassNoop: // Workers find NOT_OWNER by this status, so it must stay.
+	case ClassRenegotiate, ClassOperator, ClassNoop:
 		return failedPrecondition
 	}
 	return invalidArgument

@@ -47,7 +47,7 @@ func failureOf(e *code.Error) *failure {
 	text := parameterNames.Replace(refusal.Sentence(e))
 	f := &failure{
 		problem:      problem{Code: uint16(e.Code), Name: e.Code.String(), Text: text, Effect: effectNone},
-		RetryAfterMs: e.RetryAfterMs, status: e.Status().HTTP(),
+		RetryAfterMs: e.RetryAfterMs, status: statusOf(e),
 	}
 	if e.Effect == code.EffectMaybe {
 		f.Effect = effectMaybe
@@ -94,4 +94,16 @@ func write(w http.ResponseWriter, status int, contentType string, body []byte) (
 	w.WriteHeader(status)
 	_, err := w.Write(body)
 	return err == nil
+}
+
+// statusOf returns the status of tierq.v1, except where that status would mislead a caller or a proxy.
+func statusOf(e *code.Error) int {
+	switch {
+	case e.Effect == code.EffectMaybe:
+	case code.Is(e, code.StaleOwner, code.StaleGeneration, code.UnknownDelivery):
+		return http.StatusConflict
+	case code.Is(e, code.ClockSkew, code.StaleLeader, code.LeaseExpired):
+		return http.StatusServiceUnavailable
+	}
+	return e.Status().HTTP()
 }
