@@ -17,8 +17,8 @@ func read(to route) how { return how{to: to, idempotent: true} }
 
 func write(repeat bool) how { return how{mutates: true, idempotent: repeat} }
 
-// CreateQueue creates a queue, or returns the one that exists with the same options (Created is false then). A zero
-// operation id is replaced by a random one.
+// CreateQueue creates a queue, or returns the one that exists if it has the options that req names (Created is false
+// then). A zero operation id is replaced by a random one. EnsureQueue also changes a queue that differs.
 func (c *Client) CreateQueue(ctx context.Context, req *tierqv1.CreateQueueRequest) (*tierqv1.CreateQueueResponse, error) {
 	orOperation(&req.OperationId)
 	return call(ctx, c, write(true), createQueue, req)
@@ -60,7 +60,8 @@ func (c *Client) DeleteQueue(ctx context.Context, name string) error {
 	return err
 }
 
-// CreateGroup creates a group, or returns the one that exists with the same configuration.
+// CreateGroup creates a group, or returns the one that exists if it has the options that req names. EnsureGroup also
+// changes a group that differs.
 func (c *Client) CreateGroup(ctx context.Context, req *tierqv1.CreateGroupRequest) (*tierqv1.Group, error) {
 	orOperation(&req.OperationId)
 	res, err := call(ctx, c, write(true), createGroup, req)

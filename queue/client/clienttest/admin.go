@@ -44,14 +44,6 @@ func (v adminView) PurgeQueue(_ context.Context, r *connect.Request[tierqv1.Purg
 	return answer[tierqv1.PurgeQueueRequest, tierqv1.PurgeQueueResponse](v.f, r)
 }
 
-func (v adminView) ConfigureQueue(_ context.Context, r *connect.Request[tierqv1.ConfigureQueueRequest]) (*connect.Response[tierqv1.ConfigureQueueResponse], error) {
-	return answer[tierqv1.ConfigureQueueRequest, tierqv1.ConfigureQueueResponse](v.f, r)
-}
-
-func (v adminView) GrowQueue(_ context.Context, r *connect.Request[tierqv1.GrowQueueRequest]) (*connect.Response[tierqv1.GrowQueueResponse], error) {
-	return answer[tierqv1.GrowQueueRequest, tierqv1.GrowQueueResponse](v.f, r)
-}
-
 func (v adminView) ListGrowths(_ context.Context, r *connect.Request[tierqv1.ListGrowthsRequest]) (*connect.Response[tierqv1.ListGrowthsResponse], error) {
 	v.f.mu.Lock()
 	_, set := v.f.answers[reflect.TypeFor[tierqv1.ListGrowthsRequest]()]
@@ -68,10 +60,6 @@ func (v adminView) PauseQueue(_ context.Context, r *connect.Request[tierqv1.Paus
 
 func (v adminView) ResumeQueue(_ context.Context, r *connect.Request[tierqv1.ResumeQueueRequest]) (*connect.Response[tierqv1.ResumeQueueResponse], error) {
 	return answer[tierqv1.ResumeQueueRequest, tierqv1.ResumeQueueResponse](v.f, r)
-}
-
-func (v adminView) ConfigureGroup(_ context.Context, r *connect.Request[tierqv1.ConfigureGroupRequest]) (*connect.Response[tierqv1.ConfigureGroupResponse], error) {
-	return answer[tierqv1.ConfigureGroupRequest, tierqv1.ConfigureGroupResponse](v.f, r)
 }
 
 func (v adminView) PauseGroup(_ context.Context, r *connect.Request[tierqv1.PauseGroupRequest]) (*connect.Response[tierqv1.PauseGroupResponse], error) {

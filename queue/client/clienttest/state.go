@@ -12,6 +12,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/internal/declare"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -42,6 +43,7 @@ type producerState struct {
 type groupState struct {
 	id      uint64
 	config  *tierqv1.GroupConfig
+	version uint64 // of config
 	acked   map[uint64]bool
 	dead    map[uint64]*tierqv1.DeadLetter
 	leases  map[uint64]uint64 // address → lease number
@@ -160,8 +162,8 @@ func (v *view) CreateQueue(_ context.Context, r *connect.Request[tierqv1.CreateQ
 		q = parts[0]
 		q.parts = parts
 		f.queues[m.Name] = q
-	} else if q.options.GetOrdering() != m.Options.GetOrdering() || q.options.GetMaxBodyBytes() != m.Options.GetMaxBodyBytes() {
-		return nil, refuse(code.QueueExistsMismatch, "")
+	} else if err := declare.QueueRefusal(m.Name, declare.Queue(f.wireLocked(m.Name, q), m)); err != nil {
+		return nil, Refusal(code.Of(err))
 	}
 	return connect.NewResponse(&tierqv1.CreateQueueResponse{Queue: f.wireLocked(m.Name, q), Created: created}), nil
 }
@@ -170,7 +172,10 @@ func (v *view) CreateQueue(_ context.Context, r *connect.Request[tierqv1.CreateQ
 func (f *Fleet) Grow(queue string, n int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	q := f.queues[queue]
+	f.growLocked(f.queues[queue], n)
+}
+
+func (f *Fleet) growLocked(q *queueState, n int) {
 	for i := len(q.parts); i < n; i++ {
 		part := &queueState{id: f.nextID, number: uint32(i), options: q.options, producers: map[uint64]*producerState{}, groups: map[string]*groupState{}}
 		f.nextID++
@@ -230,7 +235,13 @@ func (v *view) LocateQueue(_ context.Context, r *connect.Request[tierqv1.LocateQ
 func (f *Fleet) groupsLocked(queue string, q *queueState) []*tierqv1.Group {
 	var out []*tierqv1.Group
 	for name, g := range q.groups {
-		out = append(out, f.groupLocked(queue, name, q, g))
+		sum := f.groupLocked(queue, name, q, g)
+		for _, part := range q.parts {
+			if g := part.groups[name]; g != nil && len(q.parts) > 1 {
+				sum.Partitions = append(sum.Partitions, f.groupLocked(queue, name, part, g))
+			}
+		}
+		out = append(out, sum)
 	}
 	slices.SortFunc(out, func(a, b *tierqv1.Group) int { return cmp.Compare(a.Id, b.Id) })
 	return out
@@ -240,6 +251,7 @@ func (f *Fleet) groupLocked(queue, name string, q *queueState, g *groupState) *t
 	w := &tierqv1.Group{
 		Queue: queue, Name: name, Id: g.id, Config: g.config, HomeHost: f.homeOf(q), HomeApi: f.apiLocked(f.homeOf(q)), Epoch: f.epochOf(q),
 		Acked: uint64(len(g.acked)), Dead: uint64(len(g.dead)), InFlight: uint64(len(g.leases)), WaitingReceives: g.waiting,
+		Partition: q.number, ConfigVersion: g.version,
 	}
 	w.Unfinished = uint64(len(q.messages)) - w.Acked - w.Dead
 	for w.Floor < uint64(len(q.messages)) && (g.acked[w.Floor+1] || g.dead[w.Floor+1] != nil) {
@@ -341,9 +353,16 @@ func newGroup(id uint64, c *tierqv1.GroupConfig) *groupState {
 
 func (v *view) CreateGroup(_ context.Context, r *connect.Request[tierqv1.CreateGroupRequest]) (*connect.Response[tierqv1.CreateGroupResponse], error) {
 	return inQueue(v, r.Msg.Queue, func(f *Fleet, q *queueState) (*tierqv1.CreateGroupResponse, error) {
+		policy := r.Msg.Config
+		if g := q.groups[r.Msg.Name]; g != nil {
+			if err := declare.GroupRefusal(r.Msg.Queue, r.Msg.Name, declare.Group(g.config, policy)); err != nil {
+				return nil, Refusal(code.Of(err))
+			}
+			policy = g.config
+		}
 		for _, part := range q.parts {
 			if part.groups[r.Msg.Name] == nil {
-				part.groups[r.Msg.Name] = newGroup(uint64(len(part.groups))+1, r.Msg.Config)
+				part.groups[r.Msg.Name] = newGroup(uint64(len(part.groups))+1, policy)
 			}
 		}
 		g := q.groups[r.Msg.Name]
@@ -404,7 +423,9 @@ func (v *view) DeleteGroup(_ context.Context, r *connect.Request[tierqv1.DeleteG
 
 func (v *view) ResetGroup(_ context.Context, r *connect.Request[tierqv1.ResetGroupRequest]) (*connect.Response[tierqv1.ResetGroupResponse], error) {
 	return inGroup(v, r.Msg.Queue, r.Msg.Name, func(f *Fleet, q *queueState, g *groupState) (*tierqv1.ResetGroupResponse, error) {
-		*g = *newGroup(g.id, g.config)
+		fresh := newGroup(g.id, g.config)
+		fresh.version = g.version
+		*g = *fresh
 		f.epoch++
 		return &tierqv1.ResetGroupResponse{Group: f.groupLocked(r.Msg.Queue, r.Msg.Name, q, g)}, nil
 	})

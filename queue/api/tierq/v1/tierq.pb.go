@@ -898,7 +898,10 @@ type Queue struct {
 	LastAddress uint64   `protobuf:"varint,8,opt,name=last_address,json=lastAddress,proto3" json:"last_address,omitempty"`
 	Groups      []*Group `protobuf:"bytes,9,rep,name=groups,proto3" json:"groups,omitempty"`
 	// The partitions that there will be; 0: the queue does not grow. Partitions lists those that are open.
-	GrowingTo     uint32 `protobuf:"varint,10,opt,name=growing_to,json=growingTo,proto3" json:"growing_to,omitempty"`
+	GrowingTo uint32 `protobuf:"varint,10,opt,name=growing_to,json=growingTo,proto3" json:"growing_to,omitempty"`
+	// The full replicas and witnesses that each partition is meant to have; 0 from a host of the first release.
+	Replicas      uint32 `protobuf:"varint,11,opt,name=replicas,proto3" json:"replicas,omitempty"`
+	Witnesses     uint32 `protobuf:"varint,12,opt,name=witnesses,proto3" json:"witnesses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -999,6 +1002,20 @@ func (x *Queue) GetGroups() []*Group {
 func (x *Queue) GetGrowingTo() uint32 {
 	if x != nil {
 		return x.GrowingTo
+	}
+	return 0
+}
+
+func (x *Queue) GetReplicas() uint32 {
+	if x != nil {
+		return x.Replicas
+	}
+	return 0
+}
+
+func (x *Queue) GetWitnesses() uint32 {
+	if x != nil {
+		return x.Witnesses
 	}
 	return 0
 }
@@ -9123,7 +9140,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\fquorum_state\x18\a \x01(\rR\vquorumState\x12\x1f\n" +
 	"\vdata_copies\x18\b \x01(\rR\n" +
 	"dataCopies\x12\x12\n" +
-	"\x04full\x18\t \x01(\tR\x04full\"\xc9\x02\n" +
+	"\x04full\x18\t \x01(\tR\x04full\"\x83\x03\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x120\n" +
@@ -9138,7 +9155,9 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x06groups\x18\t \x03(\v2\x0f.tierq.v1.GroupR\x06groups\x12\x1d\n" +
 	"\n" +
 	"growing_to\x18\n" +
-	" \x01(\rR\tgrowingTo\"+\n" +
+	" \x01(\rR\tgrowingTo\x12\x1a\n" +
+	"\breplicas\x18\v \x01(\rR\breplicas\x12\x1c\n" +
+	"\twitnesses\x18\f \x01(\rR\twitnesses\"+\n" +
 	"\x11ListQueuesRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\"=\n" +
 	"\x12ListQueuesResponse\x12'\n" +

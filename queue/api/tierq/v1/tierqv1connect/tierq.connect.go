@@ -160,7 +160,8 @@ const (
 
 // QueueServiceClient is a client for the tierq.v1.QueueService service.
 type QueueServiceClient interface {
-	// CreateQueue makes a queue. A repeat with the same options is OK.
+	// CreateQueue makes a queue. If the queue exists, the call compares only the options that it names (not 0), and
+	// refuses a difference with both values. The queue may be paused, and without key order may have more partitions.
 	CreateQueue(context.Context, *connect.Request[v1.CreateQueueRequest]) (*connect.Response[v1.CreateQueueResponse], error)
 	// ListQueues lists the tenant's queues whose names begin with a prefix.
 	ListQueues(context.Context, *connect.Request[v1.ListQueuesRequest]) (*connect.Response[v1.ListQueuesResponse], error)
@@ -268,7 +269,8 @@ func (c *queueServiceClient) Publish(ctx context.Context, req *connect.Request[v
 
 // QueueServiceHandler is an implementation of the tierq.v1.QueueService service.
 type QueueServiceHandler interface {
-	// CreateQueue makes a queue. A repeat with the same options is OK.
+	// CreateQueue makes a queue. If the queue exists, the call compares only the options that it names (not 0), and
+	// refuses a difference with both values. The queue may be paused, and without key order may have more partitions.
 	CreateQueue(context.Context, *connect.Request[v1.CreateQueueRequest]) (*connect.Response[v1.CreateQueueResponse], error)
 	// ListQueues lists the tenant's queues whose names begin with a prefix.
 	ListQueues(context.Context, *connect.Request[v1.ListQueuesRequest]) (*connect.Response[v1.ListQueuesResponse], error)
@@ -376,7 +378,9 @@ func (UnimplementedQueueServiceHandler) Publish(context.Context, *connect.Reques
 
 // GroupServiceClient is a client for the tierq.v1.GroupService service.
 type GroupServiceClient interface {
-	// CreateGroup makes a consumer group. A repeat with the same configuration is OK.
+	// CreateGroup makes a group in every partition that lacks it. If the group exists, the call compares only the
+	// options that it names (not 0), and refuses a difference with both values. Start, home_host and paused hold only
+	// for a new group.
 	CreateGroup(context.Context, *connect.Request[v1.CreateGroupRequest]) (*connect.Response[v1.CreateGroupResponse], error)
 	// ListGroups lists a queue's groups with their configurations, homes and counters.
 	ListGroups(context.Context, *connect.Request[v1.ListGroupsRequest]) (*connect.Response[v1.ListGroupsResponse], error)
@@ -611,7 +615,9 @@ func (c *groupServiceClient) PurgeDeadLetters(ctx context.Context, req *connect.
 
 // GroupServiceHandler is an implementation of the tierq.v1.GroupService service.
 type GroupServiceHandler interface {
-	// CreateGroup makes a consumer group. A repeat with the same configuration is OK.
+	// CreateGroup makes a group in every partition that lacks it. If the group exists, the call compares only the
+	// options that it names (not 0), and refuses a difference with both values. Start, home_host and paused hold only
+	// for a new group.
 	CreateGroup(context.Context, *connect.Request[v1.CreateGroupRequest]) (*connect.Response[v1.CreateGroupResponse], error)
 	// ListGroups lists a queue's groups with their configurations, homes and counters.
 	ListGroups(context.Context, *connect.Request[v1.ListGroupsRequest]) (*connect.Response[v1.ListGroupsResponse], error)
