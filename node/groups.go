@@ -33,14 +33,15 @@ func (n *Node) CreateGroup(ctx context.Context, r api.CreateGroup) (api.GroupInf
 	if err != nil {
 		return api.GroupInfo{}, err
 	}
+	have, exists := part.State().GroupByName(r.Name)
 	first := queue.ReplicaID(0)
-	if r.HomeHost != 0 {
+	if r.HomeHost != 0 && !exists { // The host may have left since the group was created.
 		if first, err = n.member.ReplicaOn(part.Shard(), r.HomeHost); err != nil {
 			return api.GroupInfo{}, err
 		}
 	}
 	// Skip the check if the group exists with this dead-letter queue: the call is a repeat.
-	if have, ok := part.State().GroupByName(r.Name); !ok || have.Config.DeadLetterQueue != r.Config.DeadLetterQueue {
+	if !exists || have.Config.DeadLetterQueue != r.Config.DeadLetterQueue {
 		if err := n.mayNameDeadLetterQueue(ctx, part.Shard(), r.Config.DeadLetterQueue); err != nil {
 			return api.GroupInfo{}, err
 		}

@@ -110,6 +110,8 @@ func testGrowUnderLoad(f *partitionFleet) {
 	require.NoError(f, f.c.DeleteGroup(f.ctx, "grows", "meanwhile1"))
 	f.grown("grows", 4)
 	_, err = f.c.CreateQueue(f.ctx, &tierqv1.CreateQueueRequest{Name: "grows", Partitions: 1})
+	require.NoError(f, err, "the program that created the queue starts again")
+	_, err = f.c.CreateQueue(f.ctx, &tierqv1.CreateQueueRequest{Name: "grows", Partitions: 5})
 	f.refused(err, code.QueueExistsMismatch)
 	require.ErrorContains(f, err, "queue grow")
 	// A client that connects now, or has seen the growth, publishes into all of them.

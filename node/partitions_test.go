@@ -103,7 +103,7 @@ func testPartitionsSpread(f *partitionFleet) {
 	again, err := f.c.CreateQueue(f.ctx, &tierqv1.CreateQueueRequest{Name: "spread", Partitions: 4})
 	require.NoError(f, err)
 	require.False(f, again.Created)
-	_, err = f.c.CreateQueue(f.ctx, &tierqv1.CreateQueueRequest{Name: "spread", Partitions: 3})
+	_, err = f.c.CreateQueue(f.ctx, &tierqv1.CreateQueueRequest{Name: "spread", Partitions: 5})
 	f.refused(err, code.QueueExistsMismatch)
 	_, err = f.c.CreateQueue(f.ctx, &tierqv1.CreateQueueRequest{Name: "wide", Partitions: 65})
 	f.refused(err, code.InvalidArgument)

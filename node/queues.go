@@ -15,7 +15,8 @@ import (
 // Node implements api.Backend: it finds the shard, the partition in service, or the host that must answer.
 var _ api.Backend = (*Node)(nil)
 
-// CreateQueue implements api.Backend: it proposes the queue and waits until this fleet serves it.
+// CreateQueue implements api.Backend: it proposes the queue and waits until this fleet serves it. Beside
+// QUEUE_EXISTS_MISMATCH it returns the queue that exists.
 func (n *Node) CreateQueue(ctx context.Context, r api.CreateQueue) (api.QueueInfo, bool, error) {
 	opts := r.Options
 	opts.Partitions = r.Partitions
@@ -39,11 +40,25 @@ func (n *Node) CreateQueue(ctx context.Context, r api.CreateQueue) (api.QueueInf
 	q, err := n.raft.CreateQueue(ctx, catalog.CreateQueue{
 		OperationID: partition.Operation(r.OperationID), Tenant: tenant, Name: r.Name, Options: opts, Replicas: uint32(replicas), Witnesses: uint32(witnesses),
 	})
+	if code.Is(err, code.QueueExistsMismatch) {
+		return n.existingQueue(ctx, q), false, err
+	}
 	if err != nil {
 		return api.QueueInfo{}, false, err
 	}
 	n.member.AwaitServed(ctx, q)
 	return n.member.QueueInfo(q), !existed, nil
+}
+
+// existingQueue describes the queue that a create has met, with a growth that began before the call.
+func (n *Node) existingQueue(ctx context.Context, q catalog.Queue) api.QueueInfo {
+	n.member.AwaitServed(ctx, q) // Another caller may have created the queue just now.
+	if v, err := n.raft.ReadCatalog(ctx); err == nil {
+		if now, ok := v.QueueByID(q.ID); ok {
+			q = now
+		}
+	}
+	return n.member.QueueInfo(q)
 }
 
 // layout is what a fleet can hold: three full replicas, or two and a witness.

@@ -64,8 +64,11 @@ func groupCreate(a *app) *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:   "create QUEUE GROUP",
-		Short: "create a consumer group; the same create again gives the same answer",
-		Args:  groupArgs(cobra.ExactArgs(2)),
+		Short: "create a consumer group, unless it exists with the given options",
+		Long: "Create a consumer group in every partition that lacks it. If the group exists, only the given\n" +
+			"flags are compared, and 0 or false asks for nothing. A difference is refused with both values:\n" +
+			"`tierq group configure` changes the group. --start, --home and --paused hold only for a new group.",
+		Args: groupArgs(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s, err := parseStart(start)
 			if err != nil {

@@ -25,8 +25,11 @@ func queueCreate(a *app) *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:   "create NAME",
-		Short: "create a queue; the same create again is answered `existed`",
-		Args:  queueArgs(cobra.ExactArgs(1)),
+		Short: "create a queue; one that has the given options already is answered `existed`",
+		Long: "Create a queue. If the queue exists, only the given flags are compared. The values 0, false,\n" +
+			"none, reject, available and work ask for nothing. A difference is refused with both values:\n" +
+			"`tierq queue configure` changes the queue.",
+		Args: queueArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := cmp.Or(choose("ordering", ordering, "none", "key", &opts.Ordering), options.check()); err != nil {
 				return err

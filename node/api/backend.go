@@ -22,6 +22,7 @@ type Backend interface {
 	Snapshots
 	Access
 
+	// CreateQueue may return the queue that exists beside QUEUE_EXISTS_MISMATCH. Only named options count then.
 	CreateQueue(ctx context.Context, r CreateQueue) (QueueInfo, bool, error)
 	ListQueues(ctx context.Context, prefix string) ([]QueueInfo, error)
 	// DescribeQueue reads a partition's state linearizably. Partitions lists all of them whichever is asked for.
@@ -92,12 +93,15 @@ type QueueInfo struct {
 	Options    queue.QueueOptions
 	Partitions []PartitionInfo
 	GrowingTo  uint32 // partitions that there will be; 0: it does not grow
-	HasState   bool
-	Messages   uint64
-	Bytes      uint64
-	Delayed    uint64
-	Last       queue.Address
-	Groups     []GroupInfo
+	// Replicas and Witnesses are what each partition is meant to have.
+	Replicas, Witnesses uint32
+
+	HasState bool
+	Messages uint64
+	Bytes    uint64
+	Delayed  uint64
+	Last     queue.Address
+	Groups   []GroupInfo
 }
 
 // PartitionInfo is one partition: its shard, its members, and who leads it now (0: nobody known).

@@ -24,8 +24,7 @@ func (s groupService) CreateGroup(ctx context.Context, req *connect.Request[tier
 	if err := validGroup("name", m.GetName()); err != nil {
 		return nil, err
 	}
-	start, err := startOf(m.GetStart())
-	if err != nil {
+	if _, err := startOf(m.GetStart()); err != nil {
 		return nil, err
 	}
 	ctx, done, err := s.admitGroup(ctx, m)
@@ -36,12 +35,7 @@ func (s groupService) CreateGroup(ctx context.Context, req *connect.Request[tier
 	if m.Partition == nil {
 		return s.createEverywhere(ctx, m)
 	}
-	return route.One(ctx, s.router, m, func() (*tierqv1.CreateGroupResponse, error) {
-		g, err := s.backend.CreateGroup(ctx, CreateGroup{
-			Queue: m.GetQueue(), Partition: m.Partition, Name: m.GetName(), Config: groupConfig(m.GetConfig()), Start: start, HomeHost: m.GetHomeHost(), OperationID: m.GetOperationId(),
-		})
-		return &tierqv1.CreateGroupResponse{Group: protoGroup(g)}, err
-	})
+	return route.Answer(s.createOne(ctx, m))
 }
 
 func (s groupService) ListGroups(ctx context.Context, req *connect.Request[tierqv1.ListGroupsRequest]) (*connect.Response[tierqv1.ListGroupsResponse], error) {
@@ -49,14 +43,20 @@ func (s groupService) ListGroups(ctx context.Context, req *connect.Request[tierq
 		return &tierqv1.ListGroupsResponse{Groups: route.MergeGroups(parts)}
 	})
 	return route.All(ctx, s.router, req.Msg, each, func() (*tierqv1.ListGroupsResponse, error) {
-		groups, err := s.backend.ListGroups(ctx, req.Msg.GetQueue(), req.Msg.Partition)
-		out := &tierqv1.ListGroupsResponse{}
-		for _, g := range groups {
-			out.Groups = append(out.Groups, protoGroup(g))
-		}
+		out, err := s.listHere(ctx, req.Msg)
 		s.askHomes(ctx, req.Msg.GetQueue(), req.Msg.Partition, out.Groups)
 		return out, err
 	})
+}
+
+// listHere lists the groups of one partition as this host's replica has them.
+func (s groupService) listHere(ctx context.Context, m *tierqv1.ListGroupsRequest) (*tierqv1.ListGroupsResponse, error) {
+	groups, err := s.backend.ListGroups(ctx, m.GetQueue(), m.Partition)
+	out := &tierqv1.ListGroupsResponse{}
+	for _, g := range groups {
+		out.Groups = append(out.Groups, protoGroup(g))
+	}
+	return out, err
 }
 
 // homeAnswer bounds the wait for what another host knows as the home of groups.

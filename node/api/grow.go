@@ -23,55 +23,16 @@ type Partitions struct {
 	Open   int
 }
 
-// createEverywhere makes a group. In partitions that are not open it begins at their beginning, which is behind nothing. Where the group
-// is already it follows partition 0, which decides about policy and begin.
-func (s groupService) createEverywhere(ctx context.Context, m *tierqv1.CreateGroupRequest) (*connect.Response[tierqv1.CreateGroupResponse], error) {
-	return route.Everywhere(ctx, s.router, m.GetQueue(), m, func(one *tierqv1.CreateGroupRequest,
-		p, open int) (*tierqv1.CreateGroupResponse, error) {
-		if p >= open {
-			one.Start, one.HomeHost = nil, 0
-		} else if open > 1 {
-			if err := oneStart(m.GetStart(), open); err != nil {
-				return nil, err
-			}
-		}
-		resp, err := s.CreateGroup(ctx, connect.NewRequest(one))
-		if err == nil {
-			return resp.Msg, nil
-		}
-		if p == 0 || refusal.Of(err).Code != code.GroupExistsMismatch {
-			return nil, err
-		}
-		have, err := s.groupIn(ctx, m.GetQueue(), uint32(p), m.GetName())
-		want := groupConfig(m.GetConfig())
-		want.EnsureDefaults()
-		switch {
-		case err != nil:
-			return nil, err
-		case have == nil:
-			return nil, code.New(code.Unavailable, "the group was deleted at once: repeat after a pause")
-		case proto.Equal(have.GetConfig(), protoGroupConfig(want)):
-			return &tierqv1.CreateGroupResponse{Group: have}, nil
-		}
-		changed, err := adminService(s).ConfigureGroup(ctx, connect.NewRequest(&tierqv1.ConfigureGroupRequest{
-			Queue: m.GetQueue(), Name: m.GetName(), Config: m.GetConfig(), ExpectedVersion: have.GetConfigVersion(), Partition: one.Partition,
-		}))
-		if err != nil {
-			return nil, err
-		}
-		return &tierqv1.CreateGroupResponse{Group: changed.Msg.GetGroup()}, nil
-	}, route.MergeGroup)
-}
-
 // groupIn finds a group in one partition; nil if it is not there.
 func (s groupService) groupIn(ctx context.Context, queueName string, p uint32, name string) (*tierqv1.Group, error) {
 	list, err := s.groupsIn(ctx, queueName, p)
 	return list[name], err
 }
 
-// groupsIn lists the groups of one partition by name.
+// groupsIn lists the groups of one partition by name, without asking their homes.
 func (s groupService) groupsIn(ctx context.Context, queueName string, p uint32) (map[string]*tierqv1.Group, error) {
-	resp, err := s.ListGroups(ctx, connect.NewRequest(&tierqv1.ListGroupsRequest{Queue: queueName, Partition: &p}))
+	m := &tierqv1.ListGroupsRequest{Queue: queueName, Partition: &p}
+	resp, err := route.One(ctx, s.router, m, func() (*tierqv1.ListGroupsResponse, error) { return s.listHere(ctx, m) })
 	if err != nil {
 		return nil, err
 	}
@@ -109,16 +70,11 @@ func (s adminService) configureEverywhere(ctx context.Context, m *tierqv1.Config
 	name := groupName(m.GetName())
 	return route.Everywhere(ctx, s.router, m.GetQueue(), m, func(one *tierqv1.ConfigureGroupRequest,
 		p, _ int) (*tierqv1.ConfigureGroupResponse, error) {
-		if p > 0 {
-			g, err := groupService(s).groupIn(ctx, m.GetQueue(), uint32(p), name)
-			if err != nil {
-				return nil, err
-			}
-			if g != nil {
-				one.ExpectedVersion = g.GetConfigVersion()
-			}
+		if p == 0 {
+			return route.Call(ctx, s.ConfigureGroup, one)
 		}
-		return route.Call(ctx, s.ConfigureGroup, one)
+		g, err := groupService(s).follow(ctx, m.GetQueue(), uint32(p), name, false)
+		return &tierqv1.ConfigureGroupResponse{Group: g}, err
 	}, route.MergeGroup)
 }
 

@@ -19,16 +19,10 @@ type queueService struct{ *Server }
 
 func (s queueService) CreateQueue(ctx context.Context, req *connect.Request[tierqv1.CreateQueueRequest]) (*connect.Response[tierqv1.CreateQueueResponse], error) {
 	m := req.Msg
-	opts := queueOptions(m.GetOptions())
 	if err := validName("name", m.GetName()); err != nil {
 		return nil, err
 	}
-	return route.One(ctx, s.router, m, func() (*tierqv1.CreateQueueResponse, error) {
-		info, created, err := s.backend.CreateQueue(ctx, CreateQueue{
-			Name: m.GetName(), Options: opts, Partitions: m.GetPartitions(), Replicas: int(m.GetReplicas()), Witnesses: int(m.GetWitnesses()), OperationID: m.GetOperationId(),
-		})
-		return &tierqv1.CreateQueueResponse{Queue: protoQueue(info), Created: created}, err
-	})
+	return route.One(ctx, s.router, m, func() (*tierqv1.CreateQueueResponse, error) { return s.createQueue(ctx, m) })
 }
 
 func (s queueService) ListQueues(ctx context.Context, req *connect.Request[tierqv1.ListQueuesRequest]) (*connect.Response[tierqv1.ListQueuesResponse], error) {
@@ -279,7 +273,7 @@ func protoOptions(o queue.QueueOptions) *tierqv1.QueueOptions {
 func protoQueue(i QueueInfo) *tierqv1.Queue {
 	q := &tierqv1.Queue{
 		Name: i.Name, Id: i.ID, Options: protoOptions(i.Options), Messages: i.Messages, Bytes: i.Bytes, Delayed: i.Delayed, LastAddress: uint64(i.Last),
-		GrowingTo: i.GrowingTo,
+		GrowingTo: i.GrowingTo, Replicas: i.Replicas, Witnesses: i.Witnesses,
 	}
 	for _, p := range i.Partitions {
 		pp := &tierqv1.Partition{

@@ -123,7 +123,7 @@ func (m *Member) AwaitOptions(ctx context.Context, q catalog.Queue) {
 // QueueInfo describes a queue without its state.
 func (m *Member) QueueInfo(q catalog.Queue) api.QueueInfo {
 	v := m.View()
-	info := api.QueueInfo{Name: q.Name, ID: q.ID, Options: q.Options}
+	info := api.QueueInfo{Name: q.Name, ID: q.ID, Options: q.Options, Replicas: q.Replicas, Witnesses: q.Witnesses}
 	if g, ok := v.Growth(q.ID); ok && !g.Opened {
 		info.GrowingTo = uint32(len(v.AllShards(q)))
 	}
