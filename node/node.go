@@ -222,7 +222,7 @@ func (n *Node) serve(ls Listeners) {
 		n.registry.MustRegister(n.quotas)
 		backend := &withDefaultGroups{Backend: withLimits{n}, node: n}
 		public := api.NewServer(api.Options{
-			Examine: n.ExamineShard,
+			Examine: n.ExamineShard, Now: n.raft.Clock().Wall,
 			Backend: n.quotas.Enforce(backend), Logger: n.log, Admit: n.quotas.Admit,
 			Forward:   api.ForwardTenant(n.raft.Peers().Client),
 			OnForward: n.metrics.forwarded.Inc, Gate: publicGate, OnRefusal: count, OnFailure: failed,

@@ -136,6 +136,8 @@ func TestExitCodes(t *testing.T) {
 		{"send q x --lines", exitUsage, "exclude"},
 		{"send q x --header novalue", exitUsage, "name=value"},
 		{"send q x --delay -1s", exitUsage, "below zero"},
+		{"send q x --due tomorrow", exitUsage, "a time with a zone"},
+		{"send q x --due 2030-01-02T15:04:05Z --delay 1s", exitUsage, "exclude each other"},
 		{"send q --lines --batch 9000", exitUsage, "1 to 8192"},
 		{"receive q --output xml", exitUsage, "body or json"},
 		{"receive q --wait 30s", exitUsage, "0 to 20s"},

@@ -22,6 +22,7 @@ type sendFlags struct {
 	key       string
 	headers   []string
 	delay     time.Duration
+	due       string
 	ttl       time.Duration
 	dedupID   string
 	batch     int
@@ -71,6 +72,8 @@ func sendCommand(a *app) *cobra.Command {
 	fs.StringVar(&f.key, "key", "", "ordering key")
 	fs.StringArrayVar(&f.headers, "header", nil, "header as name=value; may be repeated")
 	fs.DurationVar(&f.delay, "delay", 0, "hide the message for so long")
+	fs.StringVar(&f.due, "due", "",
+		"hide the message until this time, such as 2030-01-02T15:04:05Z; a past time is due now")
 	fs.DurationVar(&f.ttl, "ttl", 0, "drop the message unread after so long")
 	fs.StringVar(&f.dedupID, "dedup-id", "", "drop a second message of this id within five minutes")
 	fs.IntVar(&f.batch, "batch", 1024, "with --lines: most messages in one request, 1 to 8192")
@@ -87,6 +90,15 @@ func (f *sendFlags) message() (client.Message, error) {
 	m := client.Message{Delay: f.delay, TTL: f.ttl}
 	if f.delay < 0 || f.ttl < 0 {
 		return m, usagef("--delay and --ttl cannot be below zero")
+	}
+	if f.due != "" {
+		var err error
+		if m.Due, err = time.Parse(time.RFC3339, f.due); err != nil {
+			return m, usagef("--due %q: it is a time with a zone, such as 2030-01-02T16:04:05+01:00", f.due)
+		}
+		if f.delay != 0 {
+			return m, usagef("--delay and --due exclude each other")
+		}
 	}
 	if f.batch < 1 || f.batch > 8192 {
 		return m, usagef("--batch %d: it is 1 to 8192", f.batch)

@@ -126,7 +126,8 @@ type ReplicaInfo struct {
 	API     string
 }
 
-// Publish is one publish to one partition; Delays and TTLs are per message, nil for none.
+// Publish is one publish to one partition; Delays and TTLs are per message, nil for none. A message with
+// a due time has it as VisibleAt, and no delay.
 type Publish struct {
 	Queue     string
 	Partition Partition

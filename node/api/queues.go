@@ -107,6 +107,9 @@ func (s queueService) publishOne(ctx context.Context, req *connect.Request[tierq
 // routePublish takes a checked publish to the leaders of its partitions.
 func (s queueService) routePublish(ctx context.Context, m *tierqv1.PublishRequest,
 	p Publish) (*connect.Response[tierqv1.PublishResponse], error) {
+	if err := s.addFallbacks(m); err != nil {
+		return nil, err
+	}
 	return route.All(ctx, s.router, m, s.publishInParts, func() (*tierqv1.PublishResponse, error) {
 		reply, err := s.backend.Publish(ctx, p)
 		return protoPublish(reply, p.Partition), err
@@ -174,7 +177,7 @@ func message(p *Publish, i int, in *tierqv1.OutMessage, hasProducer bool, last *
 		return err
 	}
 	*out = queue.Message{Seq: seq, DedupID: in.GetDedupId(), Key: in.GetKey(), Headers: headers, Body: in.GetBody()}
-	if err := durationMs(&p.Delays, len(p.Publish.Messages), i, "delay_ms", in.GetDelayMs()); err != nil {
+	if err := whenDue(p, i, in); err != nil {
 		return err
 	}
 	return durationMs(&p.TTLs, len(p.Publish.Messages), i, "ttl_ms", in.GetTtlMs())

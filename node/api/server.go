@@ -14,6 +14,7 @@ import (
 	"github.com/tierq/tierq/node/internal/intake"
 	"github.com/tierq/tierq/node/internal/refusal"
 	"github.com/tierq/tierq/node/internal/route"
+	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -48,6 +49,7 @@ type Server struct {
 	onRefusal func(code.Code)
 	onFailure func(ctx context.Context, queue string, err error)
 	admit     func(ctx context.Context, messages int) error
+	now       func() (queue.Stamp, error)
 }
 
 // Forward returns the client and base URL of a host's peer API.
@@ -80,6 +82,8 @@ type Options struct {
 	Homes HomesFunc
 	// ForwardConsumers forwards receives, consume streams and settles that do not ask for it.
 	ForwardConsumers bool
+	// Now reads the fleet's time, and fails while this host's clock is refused; nil reads the system's clock.
+	Now func() (queue.Stamp, error)
 }
 
 // NewServer makes a server; register its handlers with Mount.
@@ -95,6 +99,9 @@ func NewServer(o Options) *Server {
 	}
 	if s.onRefusal == nil {
 		s.onRefusal = func(code.Code) {}
+	}
+	if s.now = o.Now; s.now == nil {
+		s.now = systemTime
 	}
 	if s.admit == nil {
 		s.admit = func(context.Context, int) error { return nil }

@@ -21,11 +21,14 @@ type Message struct {
 	Headers []Header
 	// Key is the ordering key, at most 255 bytes; none by default.
 	Key []byte
-	// Delay hides the message for so long; TTL drops it unread after so long. Milliseconds count; 0 means none.
+	// Delay hides the message for so long; TTL drops it unread after so long. Milliseconds count; 0 means none. A Delay
+	// below zero is due now.
 	Delay time.Duration
 	TTL   time.Duration
 	// DedupID makes the queue drop a second message of the same id within five minutes; at most 255 bytes.
 	DedupID []byte
+	// Due hides the message until that time on the fleet's clock, in place of a Delay. A time that is past is due now.
+	Due time.Time
 }
 
 // Header is one name-value pair. Names may repeat; order is kept.
@@ -85,8 +88,12 @@ func (m *Message) check() *code.Error {
 		return code.New(code.InvalidArgument, "the key has %d bytes: at most %d", len(m.Key), MaxKeyBytes)
 	case len(m.DedupID) > MaxKeyBytes:
 		return code.New(code.InvalidArgument, "the dedup id has %d bytes: at most %d", len(m.DedupID), MaxKeyBytes)
-	case m.Delay < 0 || m.TTL < 0:
-		return code.New(code.InvalidArgument, "a delay or time to live below zero: use 0 for none")
+	case m.TTL < 0:
+		return code.New(code.InvalidArgument, "a time to live below zero: use 0 for none")
+	case m.Delay != 0 && !m.Due.IsZero():
+		return code.New(code.InvalidArgument, "Delay and Due exclude each other: set one")
+	case m.Due.Year() > 9999:
+		return code.New(code.InvalidArgument, "Due is in the year %d: check the unit of the time", m.Due.Year())
 	}
 	for i := range m.Headers {
 		if e := checkText("a header's name", m.Headers[i].Name); e != nil {
@@ -106,9 +113,14 @@ func checkText(what string, texts ...string) *code.Error {
 	return nil
 }
 
-func (m *Message) wire(out *tierqv1.OutMessage) {
+func (m *Message) wire(out *tierqv1.OutMessage, clock Clock) {
 	out.Body, out.Headers, out.Key, out.DedupId = m.Body, wireHeaders(m.Headers), m.Key, m.DedupID
 	out.DelayMs, out.TtlMs = wireMillis(m.Delay), wireMillis(m.TTL)
+	if m.Due.After(time.UnixMilli(0)) {
+		// A host of the first release ignores the time. It waits for the delay that is left now, so it is never early.
+		due := m.Due.Add(time.Millisecond - 1).UnixMilli()
+		out.DueUnixMs, out.DelayMs, out.DelayIsFallback = uint64(due), uint64(max(due-clock.Now().UnixMilli(), 0)), true
+	}
 }
 
 // wireMillis rounds up, so that a delay is never shorter than asked.

@@ -167,7 +167,7 @@ func (s *stream) add(p *publish, msgs []Message, places []int) {
 		}
 		it := &items[j]
 		it.p, it.i, it.size = p, i, msgs[i].size()
-		msgs[i].wire(&it.msg)
+		msgs[i].wire(&it.msg, s.c.opts.Clock)
 		s.pending = append(s.pending, it)
 		s.pendingBytes += it.size
 	}

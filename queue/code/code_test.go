@@ -125,7 +125,7 @@ func TestInheritedNumbersKeepTheirMeaning(t *testing.T) {
 func TestUnassignedNumbersAreUnknown(t *testing.T) {
 	for n := range math.MaxUint16 + 1 {
 		c := Code(n)
-		if _, assigned := byCode[c]; assigned {
+		if _, assigned := byCode[c]; assigned || c == 0 {
 			continue
 		}
 		require.Equal(t, fmt.Sprintf("UNKNOWN(0x%04x)", n), c.String())
@@ -135,6 +135,8 @@ func TestUnassignedNumbersAreUnknown(t *testing.T) {
 		require.Contains(t, i.Text, "upgrade")
 	}
 	require.NotContains(t, byCode, Code(0), "a result that was never set is no code")
+	require.Equal(t, "NONE", Code(0).String(), "a result without a warning")
+	require.Equal(t, ClassPermanent, Code(0).Info().Class)
 }
 
 // A text is "what is the matter: what to do", in one sentence without a full stop.

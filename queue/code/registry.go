@@ -100,9 +100,13 @@ const (
 	WrongFleet       Code = 0x6012
 )
 
+// String returns the name of the code. The zero Code, as in a result without a warning, is NONE.
 func (c Code) String() string {
 	if i, ok := byCode[c]; ok {
 		return i.Name
+	}
+	if c == 0 {
+		return "NONE"
 	}
 	return fmt.Sprintf("UNKNOWN(0x%04x)", uint16(c))
 }

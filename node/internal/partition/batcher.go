@@ -206,6 +206,8 @@ func (pp *pendingPublish) makeAbsolute(now queue.Stamp) {
 		m := &pp.publish.Messages[i]
 		if pp.delays != nil && pp.delays[i] > 0 {
 			m.VisibleAt = now + queue.Stamp(pp.delays[i].Milliseconds())
+		} else if m.VisibleAt <= now {
+			m.VisibleAt = 0 // A due time that is past is due now, even if the shard's clock is behind.
 		}
 		if pp.ttls != nil && pp.ttls[i] > 0 {
 			m.ExpiresAt = max(now, m.VisibleAt) + queue.Stamp(pp.ttls[i].Milliseconds())

@@ -70,8 +70,8 @@ func (p *Partition) ChangeDelayed(ctx context.Context, r api.ChangeDelayed) (que
 		change.Expected = m.VisibleAt
 	}
 	if !r.Cancel {
-		if limit := p.reader.Meta().Options.MaxDelayMs; uint64(r.Delay.Milliseconds()) > limit {
-			return 0, code.New(code.DelayTooLong, "delay_ms: %d, this queue allows %d: shorten it, or raise the queue's max delay", r.Delay.Milliseconds(), limit)
+		if o, wait := p.reader.Meta().Options, uint64(r.Delay.Milliseconds()); wait > o.MaxDelayMs {
+			return 0, dueTooLate(&o, wait, "delay_ms: "+span(wait))
 		}
 		change.NewVisibleAt = now + queue.Stamp(r.Delay.Milliseconds())
 		if err := mayReschedule(p.reader.Meta(), &m, change.NewVisibleAt); err != nil {
@@ -104,9 +104,9 @@ func mayReschedule(meta queue.Meta, m *queue.StoredMessage, due queue.Stamp) err
 	}
 	wait := uint64(due - m.Stamp)
 	if outlastsRetention(&meta.Options, wait) {
-		return code.New(code.DelayTooLong, "delay_ms: the message would be due %d ms after its publish, and the queue "+
-			"retains messages for %d ms: shorten the delay, or raise the age with `tierq queue configure --retain-age`",
-			wait, meta.Options.RetainMs)
+		return code.New(code.DelayTooLong, "delay_ms: the message would be due %s after its publish, and the queue "+
+			"retains messages for %s: shorten the delay, or raise the age with `tierq queue configure --retain-age`",
+			span(wait), span(meta.Options.RetainMs))
 	}
 	if meta.FormatLevel < queue.LevelLife && m.ExpiresAt != 0 && m.ExpiresAt <= due {
 		return code.New(code.DelayTooLong, "delay_ms: the message would be due at %s and expires at %s: shorten the "+

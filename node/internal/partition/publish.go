@@ -98,17 +98,7 @@ func (p *Partition) hint(pub *queue.Publish, delays []time.Duration) error {
 			return code.New(code.TooLarge, "messages[%d].body: %d bytes, this queue allows %d: send less, or raise the queue's max body bytes", i, n, meta.Options.MaxBodyBytes)
 		}
 	}
-	for i, delay := range delays {
-		if limit := meta.Options.MaxDelayMs; uint64(delay.Milliseconds()) > limit {
-			return code.New(code.DelayTooLong, "messages[%d].delay_ms: %d, this queue allows %d", i, delay.Milliseconds(), limit)
-		}
-		if outlastsRetention(&meta.Options, uint64(delay.Milliseconds())) {
-			return code.New(code.DelayTooLong, "messages[%d].delay_ms: %d, and the queue retains messages for %d ms: "+
-				"shorten the delay, or raise the age with `tierq queue configure --retain-age`",
-				i, delay.Milliseconds(), meta.Options.RetainMs)
-		}
-	}
-	return nil
+	return p.checkDue(&meta.Options, pub, delays)
 }
 
 // LeaderHold is for how long publishes are held once one has found its partition without a leader: an election takes a second at most where a

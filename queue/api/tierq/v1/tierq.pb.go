@@ -7,7 +7,7 @@
 // The public API of TierQ. It is served as gRPC and as Connect (plain JSON over HTTP POST) on one port.
 //
 // Every refusal carries an ErrorDetail with a code of the registry (docs/reference/errors.md), the effect of the call,
-// and where to go. Durations are milliseconds; a delay or a time to live is a duration, never a point in time.
+// and where to go. Durations are milliseconds, and points in time are milliseconds since 1970 (unix_ms).
 //
 // An answer or push that carries messages stays below 4 MiB as encoded, unless its only message is larger. A page can
 // therefore be shorter than its limit: follow its cursor to the end.
@@ -1447,7 +1447,8 @@ type OutMessage struct {
 	Body    []byte                 `protobuf:"bytes,1,opt,name=body,proto3" json:"body,omitempty"`
 	Headers []*Header              `protobuf:"bytes,2,rep,name=headers,proto3" json:"headers,omitempty"`
 	// Ordering key; at most 255 bytes.
-	Key     []byte `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	Key []byte `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	// Hides the message for so long.
 	DelayMs uint64 `protobuf:"varint,4,opt,name=delay_ms,json=delayMs,proto3" json:"delay_ms,omitempty"`
 	TtlMs   uint64 `protobuf:"varint,5,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
 	// Dedup id; at most 255 bytes; remembered for the queue's dedup_ms.
@@ -1455,9 +1456,13 @@ type OutMessage struct {
 	// The producer's seq, when the request has a producer id. 0: the previous message's seq + 1.
 	Seq uint64 `protobuf:"varint,7,opt,name=seq,proto3" json:"seq,omitempty"`
 	// The body as text, in place of body, which JSON has in base64. Hosts of the first release ignore this field.
-	BodyText      string `protobuf:"bytes,15,opt,name=body_text,json=bodyText,proto3" json:"body_text,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	BodyText string `protobuf:"bytes,15,opt,name=body_text,json=bodyText,proto3" json:"body_text,omitempty"`
+	// Hides the message until this time, in place of delay_ms. A time that is past is due now.
+	DueUnixMs uint64 `protobuf:"varint,8,opt,name=due_unix_ms,json=dueUnixMs,proto3" json:"due_unix_ms,omitempty"`
+	// Allows delay_ms beside due_unix_ms. Only a host of the first release, which ignores due_unix_ms, uses that delay.
+	DelayIsFallback bool `protobuf:"varint,9,opt,name=delay_is_fallback,json=delayIsFallback,proto3" json:"delay_is_fallback,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *OutMessage) Reset() {
@@ -1544,6 +1549,20 @@ func (x *OutMessage) GetBodyText() string {
 		return x.BodyText
 	}
 	return ""
+}
+
+func (x *OutMessage) GetDueUnixMs() uint64 {
+	if x != nil {
+		return x.DueUnixMs
+	}
+	return 0
+}
+
+func (x *OutMessage) GetDelayIsFallback() bool {
+	if x != nil {
+		return x.DelayIsFallback
+	}
+	return false
 }
 
 type PublishRequest struct {
@@ -9182,7 +9201,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x13DeleteQueueResponse\"2\n" +
 	"\x06Header\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value\"\xda\x01\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\"\xa6\x02\n" +
 	"\n" +
 	"OutMessage\x12\x12\n" +
 	"\x04body\x18\x01 \x01(\fR\x04body\x12*\n" +
@@ -9192,7 +9211,9 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x06ttl_ms\x18\x05 \x01(\x04R\x05ttlMs\x12\x19\n" +
 	"\bdedup_id\x18\x06 \x01(\fR\adedupId\x12\x10\n" +
 	"\x03seq\x18\a \x01(\x04R\x03seq\x12\x1b\n" +
-	"\tbody_text\x18\x0f \x01(\tR\bbodyText\"\xee\x02\n" +
+	"\tbody_text\x18\x0f \x01(\tR\bbodyText\x12\x1e\n" +
+	"\vdue_unix_ms\x18\b \x01(\x04R\tdueUnixMs\x12*\n" +
+	"\x11delay_is_fallback\x18\t \x01(\bR\x0fdelayIsFallback\"\xee\x02\n" +
 	"\x0ePublishRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x120\n" +
 	"\bmessages\x18\x02 \x03(\v2\x14.tierq.v1.OutMessageR\bmessages\x12\x1f\n" +

@@ -5,7 +5,7 @@
 // The public API of TierQ. It is served as gRPC and as Connect (plain JSON over HTTP POST) on one port.
 //
 // Every refusal carries an ErrorDetail with a code of the registry (docs/reference/errors.md), the effect of the call,
-// and where to go. Durations are milliseconds; a delay or a time to live is a duration, never a point in time.
+// and where to go. Durations are milliseconds, and points in time are milliseconds since 1970 (unix_ms).
 //
 // An answer or push that carries messages stays below 4 MiB as encoded, unless its only message is larger. A page can
 // therefore be shorter than its limit: follow its cursor to the end.
