@@ -232,10 +232,10 @@ func testDueTimes(f *partitionFleet) {
 
 	const day = 24 * time.Hour
 	for text, m := range map[string]client.Message{
-		"delay_ms: 62 days, and this queue allows 30 days: make the message due earlier, or raise the limit with " +
-			"`tierq queue configure --max-delay`": {Delay: 62 * day},
-		"due_unix_ms: 2999-01-01T00:00:00.000Z is ":           {Due: time.Date(2999, 1, 1, 0, 0, 0, 0, time.UTC)},
-		"ahead, and the queue retains messages for 10 days: ": {Due: time.Now().Add(11 * day)},
+		"delay_ms: 5356800000 (62 days), and this queue allows 2592000000 ms (30 days): make the message due " +
+			"earlier, or raise the limit with `tierq queue configure --max-delay`": {Delay: 62 * day},
+		"due_unix_ms: 2999-01-01T00:00:00.000Z is ":     {Due: time.Date(2999, 1, 1, 0, 0, 0, 0, time.UTC)},
+		"retains messages for 864000000 ms (10 days): ": {Due: time.Now().Add(11 * day)},
 	} {
 		_, err := f.c.Publish(f.ctx, name, m)
 		f.refused(err, code.DelayTooLong)

@@ -30,6 +30,16 @@ func TestDueTimeIsChecked(t *testing.T) {
 	require.Nil(t, p.Delays)
 }
 
+// A misspelt due time must not deliver at once.
+func TestNearMissesOfTheDueTime(t *testing.T) {
+	s := serve(t, Options{Backend: &fakeBackend{}})
+	for _, name := range []string{"due", "dueAt", "due_time", "dueMs", "dueUnix"} {
+		status, out := post(t, s, "QueueService/Publish", `{"queue":"q","messages":[{"`+name+`":5}]}`)
+		require.Equal(t, http.StatusBadRequest, status, name)
+		require.Contains(t, out["message"], "dueUnixMs", name)
+	}
+}
+
 // A leader of the first release reads only delay_ms, so a forwarded message must carry the time that is left.
 func TestForwardedDueTimeCarriesADelay(t *testing.T) {
 	delays := make(chan []uint64, 1)

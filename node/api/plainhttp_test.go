@@ -76,6 +76,13 @@ func TestPlainPublishTakesTheBodyAsItIs(t *testing.T) {
 		got.Publish.Messages[0])
 	require.Equal(t, []time.Duration{90 * time.Minute}, got.Delays)
 	require.Equal(t, []time.Duration{168 * time.Hour}, got.TTLs)
+	for due, want := range map[string]queue.Stamp{
+		"1970-01-01T00:00:05.0001Z": 5001, "1970-01-01T01:00:05+01:00": 5000, "1970-01-01T01:00:05%2B01:00": 5000,
+		"1969-01-01T00:00:00Z": 1, "": 0,
+	} {
+		f.requireAnswer("q/messages?due="+due, "x", http.StatusOK, answer)
+		require.Equal(t, want, got.Publish.Messages[0].VisibleAt, due)
+	}
 
 	long := strings.Repeat("{[", 50_000)
 	for _, contentType := range []string{"", "application/json", "application/grpc"} {
@@ -116,6 +123,8 @@ func TestPlainRefusesBadInputByName(t *testing.T) {
 		{"q/messages?key=100%", "", "percent-encode"},
 		{"q/messages?key=a;delay=1h", "", "percent-encode"},
 		{"q/messages?delay=5", "", "delay: write a duration with its unit"},
+		{"q/messages?due=2030-01-02T15:04:05", "", "due: write a time with its zone"},
+		{"q/messages?due=2030-01-02T15:04:05Z&delay=1s", "", "delay and due exclude each other"},
 		{"q/messages?ttl=4000d", "", `"ttl, in ms: 345600000000 is more than ten years`},
 		{"q/messages?key=" + strings.Repeat("k", 256), "", `"key: 256 bytes, at most 255`},
 		{"q/messages", strings.Repeat("x", queue.MaxBodyBytesHard+1), `"body: 16776193 bytes`},

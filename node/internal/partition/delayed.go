@@ -2,6 +2,7 @@ package partition
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
@@ -71,7 +72,7 @@ func (p *Partition) ChangeDelayed(ctx context.Context, r api.ChangeDelayed) (que
 	}
 	if !r.Cancel {
 		if o, wait := p.reader.Meta().Options, uint64(r.Delay.Milliseconds()); wait > o.MaxDelayMs {
-			return 0, dueTooLate(&o, wait, "delay_ms: "+span(wait))
+			return 0, dueTooLate(&o, wait, fmt.Sprintf("delay_ms: %d (%s)", wait, span(wait)))
 		}
 		change.NewVisibleAt = now + queue.Stamp(r.Delay.Milliseconds())
 		if err := mayReschedule(p.reader.Meta(), &m, change.NewVisibleAt); err != nil {

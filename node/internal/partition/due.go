@@ -13,7 +13,7 @@ import (
 func (p *Partition) checkDue(o *queue.QueueOptions, pub *queue.Publish, delays []time.Duration) error {
 	for i, delay := range delays {
 		if wait := uint64(delay.Milliseconds()); tooLate(o, wait) {
-			return dueTooLate(o, wait, fmt.Sprintf("messages[%d].delay_ms: %s", i, span(wait)))
+			return dueTooLate(o, wait, fmt.Sprintf("messages[%d].delay_ms: %d (%s)", i, wait, span(wait)))
 		}
 	}
 	var now queue.Stamp
@@ -44,8 +44,8 @@ func dueTooLate(o *queue.QueueOptions, waitMs uint64, asked string) error {
 	if waitMs > o.MaxDelayMs {
 		rule, limit, flag = "this queue allows", o.MaxDelayMs, "--max-delay"
 	}
-	return code.New(code.DelayTooLong, "%s, and %s %s: make the message due earlier, or raise the limit with "+
-		"`tierq queue configure %s`", asked, rule, span(limit), flag)
+	return code.New(code.DelayTooLong, "%s, and %s %d ms (%s): make the message due earlier, or raise the limit "+
+		"with `tierq queue configure %s`", asked, rule, limit, span(limit), flag)
 }
 
 // span writes milliseconds for people: "30 days", "1 day 2h0m0.5s", "1m30s".

@@ -38,7 +38,8 @@ type failure struct {
 
 // parameterNames rewords the texts of tierq.v1, which name its fields.
 var parameterNames = strings.NewReplacer(
-	"messages[0].delay_ms:", "delay, in ms:", "messages[0].ttl_ms:", "ttl, in ms:", "messages[0].", "",
+	"messages[0].delay_ms:", "delay, in ms:", "messages[0].ttl_ms:", "ttl, in ms:",
+	"messages[0].due_unix_ms:", "due:", "messages[0].", "",
 	"delay_ms:", "delay, in ms:", "lease_ms:", "lease, in ms:", "wait_ms:", "wait, in ms:", "max_messages:", "max:",
 	"the same producer id and seq", "the same dedup_id",
 )

@@ -35,6 +35,10 @@ paths:
           in: query
           description: A repeat with this id is stored once, within the queue's dedup window; at most 255 bytes.
           schema: {type: string}
+        - name: due
+          in: query
+          description: The time at which the message is due, in place of delay. A time that is past is due now.
+          schema: {type: string, format: date-time, example: "2030-01-02T15:04:05Z"}
       requestBody:
         description: The message. Any Content-Type will do, and none is stored. Content-Encoding is refused.
         content:

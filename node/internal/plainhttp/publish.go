@@ -33,7 +33,10 @@ func publish(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 	q := &c.query
 	message := &tierqv1.OutMessage{
 		Key: q.bytes("key"), DedupId: q.bytes("dedup_id"),
-		DelayMs: orZero(q.millis("delay")), TtlMs: orZero(q.millis("ttl")),
+		DelayMs: orZero(q.millis("delay")), TtlMs: orZero(q.millis("ttl")), DueUnixMs: q.unixMillis("due"),
+	}
+	if message.DelayMs != 0 && message.DueUnixMs != 0 {
+		q.refuse("delay and due exclude each other: give one")
 	}
 	resp, failed := invoke(ctx, c, c.Queues.Publish, &tierqv1.PublishRequest{
 		Queue: c.queue, Messages: []*tierqv1.OutMessage{message},

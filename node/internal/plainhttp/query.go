@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/tierq/tierq/queue/code"
@@ -95,6 +96,20 @@ func (q *query) shortMillis(name string) *uint32 {
 		q.refuse("%s: far too long: use seconds, such as 20s", name)
 	}
 	return new(uint32(*ms))
+}
+
+// unixMillis returns a time in milliseconds since 1970, rounded up and at least 1, and 0 if the parameter is absent.
+func (q *query) unixMillis(name string) uint64 {
+	text := q.values.Get(name)
+	if text == "" {
+		return 0
+	}
+	// A + that is not encoded arrives as a blank.
+	at, err := time.Parse(time.RFC3339, strings.ReplaceAll(text, " ", "+"))
+	if err != nil {
+		q.refuse("%s: write a time with its zone, such as 2030-01-02T15:04:05Z", name)
+	}
+	return uint64(max(at.Add(time.Millisecond-1).UnixMilli(), 1))
 }
 
 func orZero(ms *uint64) uint64 {

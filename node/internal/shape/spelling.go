@@ -13,7 +13,7 @@ var (
 	ownUnits  = []string{"unixms", "ms", "bytes", "messages", "permille"}
 	timeUnits = []string{
 		"", "s", "sec", "secs", "seconds", "ms", "msec", "millis", "milliseconds", "us", "ns", "min", "mins", "minutes",
-		"hours", "days",
+		"hours", "days", "at", "time", "unix",
 	}
 )
 
