@@ -1,5 +1,5 @@
 // Package declare compares what a create asks for with a queue or group that exists. Hosts, the Go client and its
-// fake fleet share the rules:
+// fake fleet share the rules, and a deploy tool can use them to show what a create would refuse:
 //
 //   - An option at its zero value is not named, and any value satisfies it.
 //   - A pause, a start position and a home say how something new begins. Operators change them later, so they are
