@@ -71,6 +71,10 @@ paths:
           in: query
           description: How long the caller may hold each message; at most 12h. The default is the group's.
           schema: {$ref: "#/components/schemas/Duration"}
+        - name: consumer
+          in: query
+          description: The caller's name, for a group's limits. A group with a single active consumer needs the name.
+          schema: {type: string, maxLength: 80}
       responses:
         "200":
           description: The leased messages. The list is empty if none came in time.

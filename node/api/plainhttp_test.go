@@ -186,13 +186,14 @@ func TestPlainReceiveShowsTextAsText(t *testing.T) {
 		return deliveries, 1, nil
 	}})
 	const zeros = `"partition":0,"address":"0","lease_ms":0,"published":"1970-01-01T00:00:00.000Z"`
-	f.requireAnswer("q/receive?group=g&max=3&wait=0&lease=1m", "", http.StatusOK, `{"messages":[
+	f.requireAnswer("q/receive?group=g&max=3&wait=0&lease=1m&consumer=c", "", http.StatusOK, `{"messages":[
 		{"receipt":"r1","body":"<ä>\n","key":"k","partition":0,"address":"9007199254740993","attempt":2,
 		 "headers":[{"name":"a","value":"b"},{"name":"c","value_base64":"/w=="},{"name":"e","value":""}],
 		 "lease_ms":60000,"published":"2023-11-14T22:13:20.123Z","last_failure":"busy"},
 		{"receipt":"r2","body_base64":"/wA=","key_base64":"/g==","attempt":1,`+zeros+`},
 		{"receipt":"r3","body":"","attempt":0,`+zeros+`}]}`)
 	require.Equal(t, []any{"g", 3, time.Duration(0), time.Minute}, []any{got.Group, got.Max, got.Wait, *got.Lease})
+	require.Equal(t, "c", got.Consumer)
 
 	deliveries = nil
 	f.requireAnswer("q/receive?wait=0", "{}", http.StatusOK, `{"messages":[]}`)

@@ -59,7 +59,7 @@ func receive(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 	q := &c.query
 	req := &tierqv1.ReceiveRequest{
 		Queue: c.queue, Group: q.text("group"), MaxMessages: q.count("max"), WaitMs: q.shortMillis("wait"),
-		LeaseMs: q.millis("lease"), Forward: true,
+		LeaseMs: q.millis("lease"), Consumer: q.text("consumer"), Forward: true,
 	}
 	resp, failed := invoke(ctx, c, c.Groups.Receive, req)
 	if failed != nil {

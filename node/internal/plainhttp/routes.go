@@ -26,7 +26,8 @@ var routes = map[string]*route{
 		messageBody, publish,
 	},
 	"receive": {
-		tierqv1connect.GroupServiceReceiveProcedure, []string{"group", "max", "wait", "lease"}, noBody, receive,
+		tierqv1connect.GroupServiceReceiveProcedure, []string{"group", "max", "wait", "lease", "consumer"},
+		noBody, receive,
 	},
 	"ack": {
 		tierqv1connect.GroupServiceAckProcedure, []string{"group", "receipt"}, receiptsBody, ack,
