@@ -25,6 +25,7 @@ type consumer struct {
 	stream   *connect.BidiStream[tierqv1.ConsumeRequest, tierqv1.ConsumeResponse]
 	receive  Receive
 	forward  bool
+	acks     ackBatcher // of a forwarded stream
 	window   int
 	windowB  int
 	sendMu   sync.Mutex
@@ -153,6 +154,9 @@ func (c *consumer) end() {
 func (c *consumer) push(ctx context.Context) error {
 	empty := emptyAnswer(c.stream.RequestHeader())
 	for {
+		if c.batches() {
+			c.awaitHalfWindow()
+		}
 		n, b, ok := c.awaitRoom()
 		intake.CallOf(ctx).AwaitReaders(ctx)
 		if !ok || ctx.Err() != nil {
@@ -189,6 +193,29 @@ func (c *consumer) push(ctx context.Context) error {
 				return err
 			}
 		}
+	}
+}
+
+// batches reports whether the stream is forwarded, and its consumer has enough work in hand to cover a short delay.
+func (c *consumer) batches() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.forward && c.window >= lingerWindow
+}
+
+// awaitHalfWindow waits up to forwardLinger for room that is worth a call to another host.
+func (c *consumer) awaitHalfWindow() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	over := false
+	defer time.AfterFunc(forwardLinger, func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		over = true
+		c.room.Broadcast()
+	}).Stop()
+	for !over && c.window-c.out < min(c.window/2, pushBatch) {
+		c.room.Wait()
 	}
 }
 
@@ -421,11 +448,19 @@ func (c *consumer) settleResults(ctx context.Context, m *tierqv1.ConsumeSettle, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, defaultDeadline)
 	defer cancel()
-	resp, err := groupService{c.s.Server}.settle(ctx, r)
-	if err != nil {
-		return nil, err
+	send := func(receipts []string) ([]*tierqv1.SettleResult, error) {
+		r.Receipts = receipts
+		resp, err := groupService{c.s.Server}.settle(ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		return resp.Msg.GetResults(), nil
 	}
-	return resp.Msg.GetResults(), nil
+	valid := r.Reason == "" && len(r.Receipts) > 0 && len(r.Receipts) <= maxSettle // so that the batch is not refused
+	if kind == SettleAck && r.Patient && valid && c.batches() {
+		return c.acks.ack(r.Receipts, send)
+	}
+	return send(r.Receipts)
 }
 
 // release gives leases back without counting: after a clean close what the consumer did not settle, and always what

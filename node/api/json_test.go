@@ -216,7 +216,7 @@ func TestBodyText(t *testing.T) {
 	require.Equal(t, http.StatusOK, publishJSON(t, s, `{"bodyText":"`+text+`"}`).status)
 	require.Equal(t, text, <-bodies)
 	var sent tierqv1.PublishRequest
-	require.NoError(t, proto.Unmarshal((<-forwarded)[5:], &sent))
+	require.NoError(t, proto.Unmarshal(<-forwarded, &sent))
 	require.True(t, proto.Equal(&tierqv1.OutMessage{Body: []byte(text)}, sent.Messages[0]), "an old leader needs body")
 
 	publishJSON(t, s, `{"body":"aGk=","bodyText":"hi"}`).requireRefusal(t, code.InvalidArgument,

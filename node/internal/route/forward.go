@@ -33,7 +33,8 @@ func Forward[Resp, Req any](ctx context.Context, r *Router, host uint64, m *Req)
 func Ask[Resp, Req any](ctx context.Context, r *Router, host uint64, m *Req) (*Resp, error) {
 	client, base := r.Peer(host)
 	url := base + procedures()[any(m).(proto.Message).ProtoReflect().Descriptor()]
-	out, err := Call(ctx, connect.NewClient[Req, Resp](client, url, connect.WithGRPC()).CallUnary, m)
+	// The Connect protocol needs no trailers, and so fewer writes than gRPC.
+	out, err := Call(ctx, connect.NewClient[Req, Resp](client, url).CallUnary, m)
 	if err != nil {
 		return nil, failure(host, err)
 	}
