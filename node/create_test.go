@@ -101,7 +101,8 @@ func testCreateAfterAnOperator(f *partitionFleet) {
 	f.refused(createQueue(&pb.CreateQueueRequest{Replicas: 1}), code.InvalidArgument)
 	_, err = createGroup(&pb.GroupConfig{MaxAttempts: 5, LeaseMs: 5000}, 0)
 	f.refused(err, code.GroupExistsMismatch)
-	require.ErrorContains(f, err, "(max_attempts is 3, not 5): change the group with `tierq group configure operated g`")
+	require.ErrorContains(f, err,
+		"(max_attempts is 3, not 5): change the group with `tierq group configure operated g`")
 	_, err = f.c.CreateGroup(f.ctx, &pb.CreateGroupRequest{
 		Queue: name, Name: "new", Start: &pb.Start{At: "address", Address: 1},
 	})

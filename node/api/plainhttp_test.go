@@ -177,7 +177,8 @@ func TestPlainReceiveShowsTextAsText(t *testing.T) {
 	text := Delivery{Receipt: "r1", Attempt: 2, Lease: time.Minute, Reason: "busy"}
 	text.Message.Address, text.Message.Stamp = 1<<53+1, 1_700_000_000_123
 	text.Message.Body, text.Message.Key = []byte("<ä>\n"), []byte("k")
-	text.Message.Headers = []queue.Header{{Name: "a", Value: []byte("b")}, {Name: "c", Value: []byte{0xff}}, {Name: "e"}}
+	text.Message.Headers = []queue.Header{
+		{Name: "a", Value: []byte("b")}, {Name: "c", Value: []byte{0xff}}, {Name: "e"}}
 	binary := Delivery{Receipt: "r2", Attempt: 1}
 	binary.Message.Body, binary.Message.Key = []byte{0xff, 0}, []byte{0xfe}
 	deliveries := []Delivery{text, binary, {Receipt: "r3"}}

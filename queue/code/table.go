@@ -35,8 +35,12 @@ var table = []Info{
 	{ConsumerLimit, "CONSUMER_LIMIT", ClassTransient, "the in-flight limit of the group or consumer is reached: ack something first"},
 	{DeadTargetDown, "DEAD_TARGET_DOWN", ClassTransient, "the dead-letter queue cannot take it now: it stays here and is tried again"},
 	{DeadExporting, "DEAD_EXPORTING", ClassPermanent, "the dead letter is on its way to the dead-letter queue: redrive it from there"},
-	{QueueExistsMismatch, "QUEUE_EXISTS_MISMATCH", ClassPermanent, "a queue of this name exists with other options: change the queue with `tierq queue configure`, or use another name"},
-	{GroupExistsMismatch, "GROUP_EXISTS_MISMATCH", ClassPermanent, "a group of this name exists with another configuration: change the group with `tierq group configure`, or use another name"},
+	{QueueExistsMismatch, "QUEUE_EXISTS_MISMATCH", ClassPermanent,
+		"a queue of this name exists with other options: " +
+			"change the queue with `tierq queue configure`, or use another name"},
+	{GroupExistsMismatch, "GROUP_EXISTS_MISMATCH", ClassPermanent,
+		"a group of this name exists with another configuration: " +
+			"change the group with `tierq group configure`, or use another name"},
 	{MetadataReadOnly, "METADATA_READ_ONLY", ClassTransient, "the catalog has no quorum: wait, or bring its hosts back"},
 	{MetadataQuarantined, "METADATA_QUARANTINED", ClassOperator,
 		"reserved for an isolated catalog; a quarantined partition answers DIVERGENT_COMMITTED: run `tierq doctor`"},

@@ -32,7 +32,8 @@ func TestQueue(t *testing.T) {
 		"grows":             {plain, &create{Partitions: 6}, ""},
 		"an older host":     {keyed, &create{Replicas: 3, Partitions: 4}, ""},
 		"changeable": {plain, &create{Options: &options{TtlMs: 5, StrictSequence: true}, Partitions: 8},
-			"(strict_sequence is false, not true; ttl_ms is 60, not 5; partitions is 6, not 8): change the queue with " +
+			"(strict_sequence is false, not true; ttl_ms is 60, not 5; partitions is 6, not 8): " +
+				"change the queue with " +
 				"`tierq queue configure q` and `tierq queue grow q --partitions 8`, " +
 				"or with EnsureQueue of the Go client"},
 		"fixed": {plain, &create{Options: &options{Ordering: key}, Replicas: 3},
@@ -46,7 +47,8 @@ func TestQueue(t *testing.T) {
 			require.NoError(t, err, name)
 			continue
 		}
-		require.Equal(t, code.New(code.QueueExistsMismatch, `queue "q" exists with other options %s`, c.text), err, name)
+		require.Equal(t,
+			code.New(code.QueueExistsMismatch, `queue "q" exists with other options %s`, c.text), err, name)
 	}
 }
 
