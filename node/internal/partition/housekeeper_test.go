@@ -3,6 +3,7 @@ package partition
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -151,12 +152,13 @@ func (r *deadlineRaft) ReadIndex(ctx context.Context) error {
 
 func TestFreshenLeavesTimeForTheAnswer(t *testing.T) {
 	for left, want := range map[time.Duration]time.Duration{time.Hour: freshenTimeout, time.Second: time.Second / 2} {
-		r := &deadlineRaft{}
-		now := time.Now()
-		ctx, cancel := context.WithDeadline(t.Context(), now.Add(left))
-		(&Partition{raft: r}).Freshen(ctx)
-		cancel()
-		require.WithinDuration(t, now.Add(want), r.until, 250*time.Millisecond)
+		synctest.Test(t, func(t *testing.T) {
+			r := &deadlineRaft{}
+			ctx, cancel := context.WithTimeout(t.Context(), left)
+			defer cancel()
+			(&Partition{raft: r}).Freshen(ctx)
+			require.Equal(t, want, time.Until(r.until))
+		})
 	}
 }
 
