@@ -39,19 +39,21 @@ func TestForwardedConsumers(t *testing.T) {
 	}
 }
 
+// dialHostOne refuses every address but that of host 1.
+func (f *partitionFleet) dialHostOne(ctx context.Context, network, addr string) (net.Conn, error) {
+	if addr != f.d.Nodes[0].APIAddr().String() {
+		return nil, &net.OpError{Op: "dial", Err: errors.New("no route")}
+	}
+	return new(net.Dialer).DialContext(ctx, network, addr)
+}
+
 // onlyHostOne returns a client whose network refuses every address but that of host 1.
 func (f *partitionFleet) onlyHostOne(forward bool) *client.Client {
 	one, protocols := f.d.Nodes[0].APIAddr().String(), new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)
-	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
-		if addr != one {
-			return nil, &net.OpError{Op: "dial", Err: errors.New("no route")}
-		}
-		return new(net.Dialer).DialContext(ctx, network, addr)
-	}
 	o := patientClient
 	o.Addrs, o.Tenant, o.Forward = []string{one}, api.TenantOf(f.ctx), forward
-	o.HTTPClient = &http.Client{Transport: &http.Transport{Protocols: protocols, DialContext: dial}}
+	o.HTTPClient = &http.Client{Transport: &http.Transport{Protocols: protocols, DialContext: f.dialHostOne}}
 	c, err := client.New(o)
 	require.NoError(f, err)
 	f.Cleanup(func() { _ = c.Close(context.Background()) })
