@@ -19,7 +19,7 @@ import (
 // A queue of one partition grows to four while it is published into and groups are made and deleted: every message is in every group,
 // once. Drivers that stop are in TestGrowWhileDriversStop, and in the model of node/api (TestGroupsWhileGrowing).
 func TestGrow(t *testing.T) {
-	d, ctx := devFleet(t, 2*time.Minute)
+	d, ctx := steadyFleet(t)
 	ctx = inTenant(t, ctx, d.Nodes)
 	f := &partitionFleet{T: t, d: d, ctx: ctx}
 	f.c = f.client(client.Options{})
@@ -95,10 +95,12 @@ func testGrowUnderLoad(f *partitionFleet) {
 		})
 	}
 	require.Eventually(f, func() bool { return published.Load() > 50 }, time.Minute, time.Millisecond)
+	before, err := f.d.Nodes[0].member.Queue(f.ctx, "grows")
+	require.NoError(f, err)
 	q, err := f.c.GrowQueue(f.ctx, "grows", 4)
 	require.NoError(f, err)
-	require.EqualValues(f, 4, q.GrowingTo)
-	require.Len(f, q.Partitions, 1)
+	require.Contains(f, [][2]int{{1, 4}, {4, 0}}, [2]int{len(q.Partitions), int(q.GrowingTo)},
+		"the partitions and their target: the queue grows, or has grown before the answer")
 	_, err = f.c.GrowQueue(f.ctx, "grows", 3)
 	if err != nil { // else it has them, and 3 are too few
 		require.Error(f, err)
@@ -109,6 +111,7 @@ func testGrowUnderLoad(f *partitionFleet) {
 	}
 	require.NoError(f, f.c.DeleteGroup(f.ctx, "grows", "meanwhile1"))
 	f.grown("grows", 4)
+	require.Len(f, f.d.Nodes[0].member.QueueInfo(before).Partitions, 4, "the answer to a call that the growth overtook")
 	_, err = f.c.CreateQueue(f.ctx, &tierqv1.CreateQueueRequest{Name: "grows", Partitions: 1})
 	require.NoError(f, err, "the program that created the queue starts again")
 	_, err = f.c.CreateQueue(f.ctx, &tierqv1.CreateQueueRequest{Name: "grows", Partitions: 5})

@@ -186,7 +186,7 @@ func (f *growFleet) grow(name string, s growthStop, more int, all bool) {
 	case <-f.ctx.Done():
 		f.Fatalf("no driver came to where %s", name)
 	}
-	f.told(host, more)
+	f.told(host, more, s.step == fleet.GrowthFinishing)
 	stopped := []int{int(host) - 1}
 	if all {
 		stopped = []int{int(host) - 1, int(host) % 3, int(host+1) % 3}
@@ -210,7 +210,7 @@ func (f *growFleet) grow(name string, s growthStop, more int, all bool) {
 }
 
 // told: whoever asks, by any host, hears of the growth that a host drives, which has the metric; others do not.
-func (f *growFleet) told(driver uint64, more int) {
+func (f *growFleet) told(driver uint64, more int, open bool) {
 	f.Helper()
 	for i, n := range f.nodes {
 		c, err := client.New(client.Options{Addrs: []string{n.APIAddr().String()}, RefreshEvery: -1, Tenant: testTenant})
@@ -223,6 +223,14 @@ func (f *growFleet) told(driver uint64, more int) {
 		require.EqualValues(f, f.partitions-more, gs[0].From)
 		require.EqualValues(f, f.partitions, gs[0].To)
 		require.Contains(f, []string{"shards", "groups", "last-look"}, gs[0].Phase)
+		has, growingTo := f.partitions-more, f.partitions
+		if open {
+			has, growingTo = f.partitions, 0
+		}
+		require.Eventually(f, func() bool {
+			q, err := c.DescribeQueue(f.ctx, "q")
+			return err == nil && len(q.Partitions) == has && int(q.GrowingTo) == growingTo
+		}, time.Minute, 20*time.Millisecond, "host %d", i+1)
 		require.NoError(f, c.Close(f.ctx))
 	}
 	series := 0

@@ -123,6 +123,9 @@ func (m *Member) AwaitOptions(ctx context.Context, q catalog.Queue) {
 // QueueInfo describes a queue without its state.
 func (m *Member) QueueInfo(q catalog.Queue) api.QueueInfo {
 	v := m.View()
+	if grown, ok := v.QueueByID(q.ID); ok && len(grown.Shards) > len(q.Shards) {
+		q = grown // The caller's record is older than the growth, and would show neither the growth nor its result.
+	}
 	info := api.QueueInfo{Name: q.Name, ID: q.ID, Options: q.Options, Replicas: q.Replicas, Witnesses: q.Witnesses}
 	if g, ok := v.Growth(q.ID); ok && !g.Opened {
 		info.GrowingTo = uint32(len(v.AllShards(q)))
