@@ -59,7 +59,7 @@ func (f *partitionFleet) refused(err error, want code.Code) {
 // Queues of four partitions on a fleet of two full hosts and a witness: placing, sums over partitions, one consumer for all,
 // order by key over home moves.
 func TestPartitions(t *testing.T) {
-	d, ctx := devFleet(t, 4*time.Minute)
+	d, ctx := steadyFleet(t)
 	ctx = inTenant(t, ctx, d.Nodes)
 	for _, test := range []struct {
 		name string
@@ -252,11 +252,15 @@ func testPartitionsPlain(f *partitionFleet) {
 	for len(receipts) < n {
 		ds, err := f.c.Receive(f.ctx, "plain", "g", client.ReceiveOptions{Max: 9, Wait: 5 * time.Second, Consumer: "one"})
 		require.NoError(f, err)
-		require.NotEmpty(f, ds)
 		for _, d := range ds {
 			require.Equal(f, tierqv1.PartitionOfKey(d.Key, 4), d.Partition)
 			receipts = append(receipts, d.Receipt)
 			partitions[d.Partition] = true
+		}
+		// A receive gives up on a slow home, whose messages come when their leases end. These leases must last longer.
+		if len(ds) > 0 {
+			_, err = f.c.Extend(f.ctx, "plain", "g", time.Hour, receipts[len(receipts)-len(ds):]...)
+			require.NoError(f, err)
 		}
 	}
 	require.Len(f, partitions, 4)
@@ -294,16 +298,18 @@ func testPartitionsPlain(f *partitionFleet) {
 	late := f.client(client.Options{})
 	got := make(chan int, 1)
 	go func() {
-		n := 0
-		for n < 20+8 {
+		bodies := map[string]bool{}
+		for len(bodies) < 20+8 {
 			ds, err := late.Receive(f.ctx, "plain", "g", client.ReceiveOptions{Max: 50, Wait: 10 * time.Second})
 			if err != nil {
 				f.Error(err)
 				break
 			}
-			n += len(ds)
+			for _, d := range ds {
+				bodies[string(d.Body)] = true
+			}
 		}
-		got <- n
+		got <- len(bodies)
 	}()
 	for i := range 8 {
 		_, err := f.c.Publish(f.ctx, "plain", client.Message{Body: fmt.Appendf(nil, "late %d", i)})
@@ -433,6 +439,9 @@ func testPartitionsKeyOrder(f *partitionFleet) {
 	var mu sync.Mutex
 	next := map[string]int{} // of each key, the message that has not been seen yet
 	finished := map[string]bool{}
+	answered := map[string]bool{} // also those whose ack met a move, and whose outcome is unknown
+	moving, allAnswered := context.WithCancel(f.ctx)
+	defer allAnswered()
 	var broken []string
 	ctx, stop := context.WithCancel(f.ctx)
 	defer stop()
@@ -451,20 +460,21 @@ func testPartitionsKeyOrder(f *partitionFleet) {
 			next[key] = max(next[key], i+1)
 			return nil
 		}, client.ConsumeOptions{Concurrency: 8, MaxInFlight: 32, OnSettled: func(d *client.Delivery, s client.Settled) {
-			if s.Err != nil {
+			if s.Err != nil && s.Err.Effect == code.EffectNone {
 				return
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			finished[string(d.Key)+"/"+string(d.Body)] = true
-			if len(finished) == keys*each {
-				stop()
+			message := string(d.Key) + "/" + string(d.Body)
+			finished[message] = finished[message] || s.Err == nil
+			if answered[message] = true; len(answered) == keys*each {
+				allAnswered()
 			}
 		}})
 	}()
-	for move := uint64(0); ctx.Err() == nil && move < 6; move++ {
+	for move := uint64(0); moving.Err() == nil && move < 6; move++ {
 		select {
-		case <-ctx.Done():
+		case <-moving.Done():
 		case <-time.After(300 * time.Millisecond):
 			_, err := f.c.MoveGroup(f.ctx, "keyed", "g", move%2+1)
 			if err != nil {
@@ -472,8 +482,14 @@ func testPartitionsKeyOrder(f *partitionFleet) {
 			}
 		}
 	}
+	<-moving.Done()
+	require.Eventually(f, func() bool { // An ack of unknown outcome was applied, or its message comes again.
+		g, err := f.c.ListGroups(f.ctx, "keyed")
+		return err == nil && g[0].Unfinished == 0
+	}, 2*time.Minute, 10*time.Millisecond)
+	stop()
 	require.NoError(f, <-done)
-	require.Len(f, finished, keys*each)
+	require.Len(f, answered, keys*each)
 	require.Empty(f, broken)
 	g, err := f.c.ListGroups(f.ctx, "keyed")
 	require.NoError(f, err)
