@@ -217,6 +217,23 @@ func testPartitionsGroups(f *partitionFleet) {
 	f.refused(f.c.DeleteGroup(f.ctx, "groups", "g"), code.UnknownGroup)
 }
 
+// receiveAndKeep receives for the group "g", and extends the leases. A receive gives up on a slow home, whose messages
+// come again when their leases end. The wait and the extended leases both outlast that.
+func (f *partitionFleet) receiveAndKeep(c *client.Client, queue string,
+	o client.ReceiveOptions) ([]*client.Delivery, error) {
+	o.Wait = 2 * time.Minute
+	ds, err := c.Receive(f.ctx, queue, "g", o)
+	if err != nil || len(ds) == 0 {
+		return nil, err
+	}
+	var receipts []string
+	for _, d := range ds {
+		receipts = append(receipts, d.Receipt)
+	}
+	_, err = c.Extend(f.ctx, queue, "g", time.Hour, receipts...)
+	return ds, err
+}
+
 // Calls that name no partition: a receive is served by every home in turn, receipts find their partitions, lists go on from
 // partition to partition.
 func testPartitionsPlain(f *partitionFleet) {
@@ -250,17 +267,13 @@ func testPartitionsPlain(f *partitionFleet) {
 	var receipts []string
 	partitions := map[uint32]bool{}
 	for len(receipts) < n {
-		ds, err := f.c.Receive(f.ctx, "plain", "g", client.ReceiveOptions{Max: 9, Wait: 5 * time.Second, Consumer: "one"})
+		ds, err := f.receiveAndKeep(f.c, "plain", client.ReceiveOptions{Max: 9, Consumer: "one"})
 		require.NoError(f, err)
+		require.NotEmpty(f, ds)
 		for _, d := range ds {
 			require.Equal(f, tierqv1.PartitionOfKey(d.Key, 4), d.Partition)
 			receipts = append(receipts, d.Receipt)
 			partitions[d.Partition] = true
-		}
-		// A receive gives up on a slow home, whose messages come when their leases end. These leases must last longer.
-		if len(ds) > 0 {
-			_, err = f.c.Extend(f.ctx, "plain", "g", time.Hour, receipts[len(receipts)-len(ds):]...)
-			require.NoError(f, err)
 		}
 	}
 	require.Len(f, partitions, 4)
@@ -298,18 +311,16 @@ func testPartitionsPlain(f *partitionFleet) {
 	late := f.client(client.Options{})
 	got := make(chan int, 1)
 	go func() {
-		bodies := map[string]bool{}
-		for len(bodies) < 20+8 {
-			ds, err := late.Receive(f.ctx, "plain", "g", client.ReceiveOptions{Max: 50, Wait: 10 * time.Second})
+		n := 0
+		for n < 20+8 {
+			ds, err := f.receiveAndKeep(late, "plain", client.ReceiveOptions{Max: 50})
 			if err != nil {
 				f.Error(err)
 				break
 			}
-			for _, d := range ds {
-				bodies[string(d.Body)] = true
-			}
+			n += len(ds)
 		}
-		got <- len(bodies)
+		got <- n
 	}()
 	for i := range 8 {
 		_, err := f.c.Publish(f.ctx, "plain", client.Message{Body: fmt.Appendf(nil, "late %d", i)})
