@@ -2,10 +2,11 @@ package node
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
-	"os"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/notation"
 )
 
 func (c *Config) needsTokens() bool { return c.Auth != nil && c.Auth.Required }
@@ -15,11 +16,11 @@ func (c *Config) operatorToken() (*[sha256.Size]byte, error) {
 	if c.Auth == nil || c.Auth.OperatorTokenFile == "" {
 		return nil, nil
 	}
-	raw, err := os.ReadFile(c.Auth.OperatorTokenFile)
-	if err != nil {
+	token, err := notation.ReadToken(c.Auth.OperatorTokenFile)
+	if err != nil && !errors.Is(err, notation.ErrNoToken) {
 		return nil, fmt.Errorf("auth.operator_token_file: %w", err)
 	}
-	hash, ok := catalog.HashAccessToken(string(raw))
+	hash, ok := catalog.HashAccessToken(token)
 	if !ok {
 		return nil, fmt.Errorf("auth.operator_token_file: %s holds no token: write one there with `tierq token generate`", c.Auth.OperatorTokenFile)
 	}
