@@ -92,7 +92,7 @@ func moveHostDir(dir, from, to string) error {
 		return err
 	}
 	switch {
-	case hasOld && hasNew:
+	case hasOld && hasNew && !sameEntry(oldPath, newPath):
 		return fmt.Errorf("adopt hostname: both %s and %s exist, and %s names the first: move away the one that is left over from a failed start", oldPath, newPath, statusFile)
 	case !hasOld && !hasNew:
 		return fmt.Errorf("adopt hostname: %s says that the data are in %s, which does not exist: restore it, or replace this host with a fresh one", statusFile, oldPath)
@@ -103,6 +103,13 @@ func moveHostDir(dir, from, to string) error {
 	}
 	// Also when an earlier call renamed: it may have died before its sync.
 	return syncDirectory(dir)
+}
+
+// sameEntry reports whether two paths are one name to the file system, as Mac.local and mac.local are on macOS.
+func sameEntry(a, b string) bool {
+	x, errA := os.Lstat(a)
+	y, errB := os.Lstat(b)
+	return errA == nil && errB == nil && os.SameFile(x, y)
 }
 
 func readStatus(path string) (raftpb.RaftDataStatus, error) {
