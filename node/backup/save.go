@@ -147,6 +147,9 @@ func (m *Manifest) write(dir string) error {
 	if err := m.check(); err != nil {
 		return fmt.Errorf("BUG: a manifest that cannot be read: %w", err)
 	}
+	if err := m.checkCase(dir); err != nil {
+		return err
+	}
 	return writeFile(dir, ManifestFile, b)
 }
 
