@@ -29,8 +29,8 @@ const (
 // bootTime reads the clock that counts from boot, also while the machine is suspended.
 func bootTime() time.Duration {
 	var t unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {
-		panic("BUG: CLOCK_BOOTTIME: " + err.Error())
+	if err := unix.ClockGettime(bootClockID, &t); err != nil {
+		panic("BUG: read the boot clock: " + err.Error())
 	}
 	return time.Duration(t.Nano())
 }

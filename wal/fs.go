@@ -136,30 +136,7 @@ func (readOnlyFS) Open(name string) (file, error) {
 
 type osFile struct{ *os.File }
 
-func (f osFile) Sync() error {
-	for {
-		err := unix.Fdatasync(int(f.Fd()))
-		if err != unix.EINTR {
-			return err
-		}
-	}
-}
-
 var errNoAllocate = errors.New("wal: the file system cannot reserve space")
-
-func (f osFile) Allocate(size int64) error {
-	for {
-		err := unix.Fallocate(int(f.Fd()), 0, 0, size)
-		switch {
-		case err == nil:
-			return nil
-		case errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSYS):
-			return errNoAllocate
-		case !errors.Is(err, unix.EINTR):
-			return &os.PathError{Op: "fallocate", Path: f.Name(), Err: err}
-		}
-	}
-}
 
 func (f osFile) Size() (int64, error) {
 	st, err := f.Stat()

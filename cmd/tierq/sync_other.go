@@ -4,5 +4,5 @@ package main
 
 import "os"
 
-// syncData makes f durable.
+// syncData makes f durable, as the log does: by F_FULLFSYNC on macOS.
 func syncData(f *os.File) error { return f.Sync() }

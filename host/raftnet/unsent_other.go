@@ -4,5 +4,5 @@ package raftnet
 
 import "net"
 
-// limitUnsent leaves the kernel's queue as it is.
+// limitUnsent leaves the kernel's queue as it is. On a slow link, a shard's entries may wait longer behind others.
 func limitUnsent(net.Conn) {}

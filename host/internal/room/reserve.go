@@ -6,8 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"syscall"
-
-	"golang.org/x/sys/unix"
 )
 
 // Reserve is a file without content that holds room for a start on a full disk. A running host never frees it:
@@ -61,7 +59,7 @@ func (r Reserve) Make(u Usage, line uint64) (bool, error) {
 
 // allocate gives an empty file blocks. It writes them only if the file system cannot allocate without.
 func allocate(f *os.File, size int64) error {
-	if err := unix.Fallocate(int(f.Fd()), 0, 0, size); !errors.Is(err, errors.ErrUnsupported) {
+	if err := preallocate(f, size); !errors.Is(err, errors.ErrUnsupported) {
 		return err
 	}
 	for zeros := make([]byte, 1<<20); size > 0; size -= int64(len(zeros)) {

@@ -1,0 +1,7 @@
+package host
+
+import "golang.org/x/sys/unix"
+
+// bootClockID names the clock that runs during sleep, mach_continuous_time. Go's own monotonic clock is
+// mach_absolute_time, which stands still then, so a lease would outlive a closed lid.
+const bootClockID = unix.CLOCK_MONOTONIC_RAW
