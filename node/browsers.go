@@ -10,8 +10,8 @@ import (
 )
 
 func (c *Config) browserPolicy() (*browser.Policy, error) {
-	self := c.Self()
-	p, err := browser.NewPolicy(c.BrowserAllow, self.API, self.Peer, c.Admin)
+	self, bound := c.Self(), c.Bound()
+	p, err := browser.NewPolicy(c.BrowserAllow, self.clientAddr(), self.Peer, bound.API, bound.Peer, c.Admin)
 	if err != nil {
 		return nil, fmt.Errorf("browser_allow: %w", err)
 	}

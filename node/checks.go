@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/partition"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -39,7 +40,7 @@ func (c checks) Await(ctx context.Context, shard, host, round uint64) (*tierqv1.
 		}
 		return nil, nil
 	}
-	if h, ok := c.n.member.View().Host(host); !ok || h.ClientAddr == "" || !c.n.Alive(host) {
+	if h, ok := c.n.member.View().Host(host); !ok || h.Role != catalog.HostFull || !c.n.Alive(host) {
 		return nil, nil
 	}
 	return nil, c.n.member.Elsewhere(host, code.New(code.NotReplica, "host %d runs the round: ask that host", host))

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap/zapcore"
 	"gopkg.in/yaml.v3"
 
+	"github.com/tierq/tierq/node/internal/address"
 	"github.com/tierq/tierq/node/internal/fleet"
 )
 
@@ -35,7 +36,7 @@ type HostConfig struct {
 	// Raft and Peer are the addresses at which the other hosts reach its Raft transport and peer API.
 	Raft string `yaml:"raft"`
 	Peer string `yaml:"peer"`
-	// API is the address that clients are sent to; full hosts only.
+	// API is the address that clients are sent to, or NoAddress; full hosts only.
 	API string `yaml:"api"`
 	// Domain is the failure domain: two voters of one shard are never in the same one. Defaults to the host id.
 	Domain string `yaml:"domain"`
@@ -76,6 +77,8 @@ type Config struct {
 	Data string `yaml:"data"`
 	// Hosts lists the fleet.
 	Hosts []HostConfig `yaml:"hosts"`
+	// Listen is what this host binds, if not its addresses in Hosts.
+	Listen Listen `yaml:"listen"`
 	// Admin is the listener of /metrics, /healthz, /readyz, /stats and pprof. Defaults to 127.0.0.1:7191; "off" for none.
 	Admin string `yaml:"admin"`
 	// TLS protects the ports between hosts, raft and peer: each side shows its certificate. All hosts have it, or none.
@@ -221,7 +224,7 @@ func (c *Config) Validate() error {
 		for _, p := range h.problems() {
 			bad("hosts[%d].%s", i, p)
 		}
-		for _, a := range []string{h.Raft, h.Peer, h.API} {
+		for _, a := range []string{h.Raft, h.Peer, address.Told(h.clientAddr())} {
 			if other, ok := used[a]; ok && a != "" {
 				bad("hosts[%d]: address %s is already used by host %d", i, a, other)
 			}
@@ -261,7 +264,9 @@ func (h *HostConfig) problems() []string {
 	addr("peer", h.Peer)
 	switch h.Role {
 	case RoleFull:
-		addr("api", h.API)
+		if h.API != NoAddress {
+			addr("api", h.API)
+		}
 	case RoleWitness:
 		if h.API != "" {
 			out = append(out, "api: a witness has no queue listener: remove it")
@@ -271,9 +276,6 @@ func (h *HostConfig) problems() []string {
 	}
 	return out
 }
-
-// tlsFix is how a listener gets TLS; the admin listener has none.
-var tlsFix = map[string]string{"raft": "configure `tls`, or ", "peer": "configure `tls`, or ", "api": "configure `api_tls`, or "}
 
 // tlsProblems names what is missing; the files are read when the host is opened.
 func (c *Config) tlsProblems() []error {
@@ -298,41 +300,8 @@ func (c *Config) tlsProblems() []error {
 	return problems
 }
 
-// bindProblems refuses listeners beyond loopback until TLS protects them or Insecure names them.
-func (c *Config) bindProblems() []error {
-	open := map[string]bool{}
-	var problems []error
-	for _, n := range c.Insecure {
-		switch n {
-		case "api", "raft", "peer", "admin":
-			open[n] = true
-		default:
-			problems = append(problems, fmt.Errorf("insecure: %q: use api, raft, peer or admin", n))
-		}
-	}
-	self := c.Self()
-	check := func(name, addr string) {
-		host, _, err := net.SplitHostPort(addr)
-		if err != nil || addr == "" || open[name] {
-			return
-		}
-		if ip := net.ParseIP(host); host == "localhost" || ip != nil && ip.IsLoopback() {
-			return
-		}
-		problems = append(problems, fmt.Errorf("%s: %s is not a loopback address and TLS does not protect it: %sadd %q to `insecure` to accept plain text there", name, addr, tlsFix[name], name))
-	}
-	if c.TLS == nil {
-		check("raft", self.Raft)
-		check("peer", self.Peer)
-	}
-	if c.APITLS == nil {
-		check("api", self.API)
-	}
-	if c.Admin != "off" {
-		check("admin", c.Admin)
-	}
-	return problems
-}
+// Warnings lists what does not stop the host, but is probably not meant. Each names the key and the fix.
+func (c *Config) Warnings() []string { return c.addressWarnings() }
 
 // Self is this host's entry; the zero value if it is missing.
 func (c *Config) Self() HostConfig {

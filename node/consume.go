@@ -83,7 +83,7 @@ func toClient(err error) error {
 		out := *c
 		out.HomeHost, out.HomeAPI = out.LeaderHost, out.LeaderAPI
 		if out.Code == code.NotReplica {
-			out.Text = "this host does not hold the partition: go to " + out.HomeAPI +
+			out.Text = "this host does not hold the partition: go to " + cmp.Or(out.HomeAPI, "another host") +
 				", or set `forward: true` in the call"
 		}
 		return &out

@@ -24,6 +24,7 @@ import (
 	"github.com/tierq/tierq/host/peer/peerv1/peerv1connect"
 	"github.com/tierq/tierq/node/admin"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/address"
 	"github.com/tierq/tierq/node/internal/fleet"
 	"github.com/tierq/tierq/node/internal/health"
 	"github.com/tierq/tierq/node/internal/intake"
@@ -111,6 +112,9 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 	}
 	processFiles.Reserve(n, len(cfg.Hosts))
 	warnOfFileLimit(n.log)
+	for _, w := range cfg.Warnings() {
+		n.log.Warn(w)
+	}
 	warnOfOpenSecrets(&cfg, n.log)
 	defer func() {
 		if err != nil {
@@ -143,18 +147,17 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 
 // bind opens the listeners that the caller did not give.
 func (n *Node) bind(ls *Listeners) error {
-	self := n.cfg.Self()
 	listen := func(name, addr string, l *net.Listener) error {
 		if *l != nil || addr == "" || addr == "off" {
 			return nil
 		}
 		var err error
-		if *l, err = net.Listen("tcp", addr); err != nil {
+		if *l, err = address.Listen(addr); err != nil {
 			return fmt.Errorf("the %s address %s cannot be bound: %w: stop what uses it, or configure another one", name, addr, err)
 		}
 		return nil
 	}
-	err := errors.Join(listen("API", self.API, &ls.API), listen("admin", n.cfg.Admin, &ls.Admin))
+	err := errors.Join(listen("API", n.cfg.Bound().API, &ls.API), listen("admin", n.cfg.Admin, &ls.Admin))
 	if err != nil {
 		closeListeners(*ls)
 	}
@@ -184,6 +187,7 @@ func (n *Node) hostConfig(ls Listeners) host.Config {
 		OnEnded:          n.member.OnEnded,
 		OnCatalog:        n.onCatalog,
 	}
+	c.RaftListen, c.PeerListen = n.cfg.Listen.Raft, n.cfg.Listen.Peer
 	c.SnapshotEntries = uint64(n.cfg.CatchUp.LogEntries)
 	limit := openfiles.Limit()
 	c.StoreOpenFiles, c.LogIdleFiles = openfiles.ForStore(limit), openfiles.ForLog(limit)
@@ -192,7 +196,7 @@ func (n *Node) hostConfig(ls Listeners) host.Config {
 		if h.Role == RoleWitness {
 			role = catalog.HostWitness
 		}
-		c.Hosts = append(c.Hosts, host.HostSpec{ID: h.ID, Role: role, RaftAddr: h.Raft, PeerAddr: h.Peer, ClientAddr: h.API, Domain: h.Domain})
+		c.Hosts = append(c.Hosts, host.HostSpec{ID: h.ID, Role: role, RaftAddr: h.Raft, PeerAddr: h.Peer, ClientAddr: h.clientAddr(), Domain: h.Domain})
 	}
 	return c
 }
@@ -226,7 +230,7 @@ func (n *Node) serve(ls Listeners) {
 			Backend: n.quotas.Enforce(backend), Logger: n.log, Admit: n.quotas.Admit,
 			Forward:   api.ForwardTenant(n.raft.Peers().Client),
 			OnForward: n.metrics.forwarded.Inc, Gate: publicGate, OnRefusal: count, OnFailure: failed,
-			Checks: checks{n}, Homes: n.homes, ForwardConsumers: n.cfg.ForwardConsumers,
+			Checks: checks{n}, Homes: n.homes, ForwardConsumers: n.cfg.ForwardConsumers, Unnamed: n.member.Unnamed,
 		})
 		backend.failed = n.metrics.reporter(n.log, workDefaultGroup,
 			"a partition did not take the default group: a later receive tries again")
@@ -237,7 +241,7 @@ func (n *Node) serve(ls Listeners) {
 		n.growing = n.growths.Drive(public)
 		n.apiAddr = ls.API.Addr()
 		guard := func(h http.Handler) http.Handler { return n.access.Guard(n.quotas.SeatCalls(h, count), count) }
-		n.api = newServer(plainhttp.Split(withoutForeignPages(n, public.PlainHTTP(guard)), guard(mux)))
+		n.api = newServer(plainhttp.Split(withoutForeignPages(n, public.PlainHTTP(guard)), api.Relays(guard(mux))))
 		if n.apiCerts != nil {
 			n.api.TLSConfig = n.apiCerts.Server("h2", "http/1.1")
 		}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"hash/fnv"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/address"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -32,14 +34,15 @@ func (n *Node) SnapshotQueue(ctx context.Context, name string) (api.SavedQueue, 
 		var last []string
 		for _, r := range n.member.FullReplicas(shard) {
 			h, ok := v.Host(r.Host)
+			at := cmp.Or(address.Told(h.ClientAddr), api.RelayAddr(ctx, r.Host))
 			switch {
 			case ok && n.member.Withholds(r.Host, shard) && n.Alive(r.Host):
-				p.WithheldAPIs = append(p.WithheldAPIs, h.ClientAddr)
+				p.WithheldAPIs = append(p.WithheldAPIs, at)
 			case !ok || !n.Serves(r.Host, shard):
 			case r.Host == leader:
-				last = append(last, h.ClientAddr)
+				last = append(last, at)
 			default:
-				p.APIs = append(p.APIs, h.ClientAddr)
+				p.APIs = append(p.APIs, at)
 			}
 		}
 		p.APIs = append(p.APIs, last...)

@@ -1,6 +1,11 @@
 package main
 
 import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
 	"github.com/spf13/cobra"
 
 	"github.com/tierq/tierq/node"
@@ -12,10 +17,15 @@ func devCommand(a *app) *cobra.Command {
 		Use:   "dev",
 		Short: "run a whole fleet in this process, to try things: two full hosts and a witness",
 		Long: "Run two full hosts and a witness in this process, on real loopback TCP and with real disk writes. The first host has\n" +
-			"the default ports, so that the other commands find it. Stop it with Ctrl-C; the data stay in --dir.",
+			"the default ports, so that the other commands find it. Stop it with Ctrl-C; the data stay in --dir.\n\n" +
+			"In a container, use --api 0.0.0.0:7188 --insecure. Clients then need only that port, under any number.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Out, cfg.Version = filtered{a.out, plainLines}, versionText()
+			cfg.Program, cfg.ProgramAddr = programName(os.Args[0]), cmd.Flag("addr").DefValue
+			if err := cfg.Validate(); err != nil {
+				return usagef("%v", err)
+			}
 			return hostError(node.RunDev(cmd.Context(), cfg))
 		},
 	}
@@ -25,6 +35,27 @@ func devCommand(a *app) *cobra.Command {
 	fs.StringVar(&cfg.Admin, "admin", "127.0.0.1:7191", "admin address of the first host")
 	fs.StringVar(&cfg.BrowserAllow, "browser-allow", "",
 		"further host names and origins from which a browser may call, separated by commas")
+	fs.BoolVar(&cfg.Insecure, "insecure", false,
+		"let --api and --admin be other than loopback addresses, without TLS or tokens")
 	fs.StringVar(&cfg.Log, "log", "warn", "least level that is logged on stderr: debug, info, warn, error")
 	return c
+}
+
+var (
+	// builtByGoRun matches a program in go's temporary directory, or in its build cache.
+	builtByGoRun = regexp.MustCompile(`/go-build[0-9]+/b[0-9]+/exe/[^/]+$|/[0-9a-f]{2}/[0-9a-f]{64}-d/[^/]+$`)
+	plainWord    = regexp.MustCompile(`^[A-Za-z0-9_./@+-]+$`)
+)
+
+// programName returns what starts this program from a shell in the working directory. started is os.Args[0].
+func programName(started string) string {
+	if builtByGoRun.MatchString(filepath.ToSlash(started)) {
+		if _, err := os.Stat("cmd/tierq/main.go"); err == nil {
+			return "go run ./cmd/tierq"
+		}
+	}
+	if plainWord.MatchString(started) {
+		return started
+	}
+	return "'" + strings.ReplaceAll(started, "'", `'\''`) + "'"
 }

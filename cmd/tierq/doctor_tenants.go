@@ -19,10 +19,12 @@ func (a *app) examineWhole(ctx context.Context, c *client.Client, d *doctor, all
 	}
 	d.hosts = st.Hosts
 	d.examineFleet(st)
+	d.examineAPIAddresses(st.Hosts)
 	a.examineFiles(ctx, d, st)
 	if l, err := c.ListHosts(ctx); err == nil { // it takes an operator
 		d.examineMoves(l.Moves)
 		d.examineClocks(l.Hosts)
+		d.examineHostAddresses(l.Hosts)
 	}
 	own := cmp.Or(a.auth.tenant, st.Tenant)
 	listing, done := d.patience(ctx, st.CatalogLeaderHost == 0 || isSilent(st.Hosts, st.CatalogLeaderHost))

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"path"
 
 	"github.com/spf13/cobra"
 
@@ -40,7 +42,7 @@ func (a *app) printExamined(q *tierqv1.Queue, found []backup.Examined) error {
 	for _, p := range q.Partitions {
 		for _, r := range p.Replicas {
 			if r.Role == "full" {
-				hosts[r.Api] = r.Host
+				hosts[cmp.Or(r.Api, fmt.Sprint(r.Host))] = r.Host
 				full++
 			}
 		}
@@ -53,7 +55,8 @@ func (a *app) printExamined(q *tierqv1.Queue, found []backup.Examined) error {
 			result, text = resultFail, e.Err.Error()
 			bad++
 		}
-		t.add(e.Partition, hosts[e.API], result, e.Found.Index, e.Found.Keys, e.Found.Bytes, text)
+		// A host without an address is read at ADDRESS/hosts/ID.
+		t.add(e.Partition, hosts[path.Base(e.API)], result, e.Found.Index, e.Found.Keys, e.Found.Bytes, text)
 	}
 	if err := a.print(t); err != nil {
 		return err

@@ -297,6 +297,8 @@ type HostInfo struct {
 	Domain string
 	Alive  bool
 	Silent time.Duration
+	// APIUnspecified says that API is empty because the host has registered an address like 0.0.0.0:7188.
+	APIUnspecified bool
 }
 
 // ReplicaDigest is a full replica's digest at an applied index.

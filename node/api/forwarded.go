@@ -19,7 +19,7 @@ type HomesFunc func(ctx context.Context, r Receive) ([]uint64, error)
 
 // forwards reports whether this host serves a consumer from other hosts' homes.
 func (s *Server) forwards(asked bool) bool {
-	return s.router.Peer != nil && (asked || s.forwardConsumers)
+	return s.router.Peer != nil && (asked || s.forwardConsumers || s.router.Unnamed != nil && s.router.Unnamed())
 }
 
 // receiveForwarded receives from the homes of all partitions that r names.

@@ -42,9 +42,27 @@ func (s queueService) DescribeQueue(ctx context.Context, req *connect.Request[ti
 	return route.All(ctx, s.router, req.Msg, each, func() (*tierqv1.DescribeQueueResponse, error) {
 		info, err := s.backend.DescribeQueue(ctx, req.Msg.GetName(), req.Msg.Partition)
 		q := protoQueue(info)
+		s.askUnnamedLeader(ctx, req.Msg, q)
 		groupService(s).askHomes(ctx, q.GetName(), req.Msg.Partition, q.GetGroups())
 		return &tierqv1.DescribeQueueResponse{Queue: q}, err
 	})
+}
+
+// askUnnamedLeader completes one partition with what only its leader knows, if no client can ask that leader itself.
+func (s queueService) askUnnamedLeader(ctx context.Context, m *tierqv1.DescribeQueueRequest, q *tierqv1.Queue) {
+	if len(q.GetPartitions()) != 1 || s.router.Peer == nil {
+		return
+	}
+	p := q.Partitions[0]
+	if p.LeaderApi != "" || p.LeaderHost == 0 || p.LeaderHost == s.router.Self() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, homeAnswer)
+	defer cancel()
+	out, _ := route.Ask[tierqv1.DescribeQueueResponse](ctx, s.router, p.LeaderHost, m) // else the copies stay unknown
+	if at := out.GetQueue().GetPartitions(); len(at) == 1 && at[0].DataCopies != 0 {
+		q.Partitions[0] = at[0]
+	}
 }
 
 // describeAtLeader describes one partition, at its leader's host if that answers: only that host knows how many disks

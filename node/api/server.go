@@ -82,6 +82,8 @@ type Options struct {
 	Homes HomesFunc
 	// ForwardConsumers forwards receives, consume streams and settles that do not ask for it.
 	ForwardConsumers bool
+	// Unnamed reports whether a full host has no address for clients, which acts as ForwardConsumers; it may be nil.
+	Unnamed func() bool
 	// Now reads the fleet's time, and fails while this host's clock is refused; nil reads the system's clock.
 	Now func() (queue.Stamp, error)
 }
@@ -111,7 +113,7 @@ func NewServer(o Options) *Server {
 
 func newRouter(o Options) *route.Router {
 	r := &route.Router{
-		Peer: o.Forward, PlaceOf: placeOf, OnForward: o.OnForward,
+		Peer: o.Forward, PlaceOf: placeOf, OnForward: o.OnForward, Unnamed: o.Unnamed,
 		Self: func() uint64 { return o.Backend.Fleet().Self },
 		Partitions: func(ctx context.Context, queue string) int {
 			n, _ := o.Backend.PartitionCount(ctx, queue)

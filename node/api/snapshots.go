@@ -92,10 +92,13 @@ func (s snapshotService) SnapshotQueue(ctx context.Context, req *connect.Request
 	return connect.NewResponse(out), nil
 }
 
-// SaveShard is not forwarded: a refusal names the host to ask.
+// SaveShard is forwarded only to a host that its path names. A refusal names the host to ask.
 func (s snapshotService) SaveShard(ctx context.Context, req *connect.Request[tierqv1.SaveShardRequest], stream *connect.ServerStream[tierqv1.SaveShardResponse]) error {
 	if err := validName("queue", req.Msg.GetQueue()); err != nil {
 		return toConnect(err)
+	}
+	if host, ok := s.relayTo(ctx); ok {
+		return toConnect(s.relay(ctx, host, req.Msg, stream))
 	}
 	w := &pieces{send: func(b []byte) error { return stream.Send(&tierqv1.SaveShardResponse{Data: b}) }}
 	save := s.backend.SaveShard

@@ -29,6 +29,7 @@ func (s statusService) FleetStatus(ctx context.Context, _ *connect.Request[tierq
 	for _, h := range f.Hosts {
 		out.Hosts = append(out.Hosts, &tierqv1.Host{
 			Id: h.ID, Role: h.Role, Api: h.API, Domain: h.Domain, Alive: h.Alive, Self: h.ID == f.Self,
+			ApiUnspecified: h.APIUnspecified,
 			// A host that was never heard has been silent for as long as this host has listened.
 			SilentMs: uint64(min(h.Silent, f.Uptime).Milliseconds()),
 		})

@@ -22,6 +22,7 @@ type rule struct {
 
 // rules is the whole table: a package that is not in it fails, and so does an arrow that is not in it.
 var rules = map[string]rule{
+	"node/internal/address":             {},
 	"node/internal/browser":             {},
 	"node/internal/budget":              {},
 	"node/internal/health":              {},
@@ -30,7 +31,7 @@ var rules = map[string]rule{
 	"node/internal/shape":               {},
 	"node/internal/intake":              {ours: []string{"queue/code", "node/internal/budget", "node/internal/shape"}},
 	"node/internal/refusal":             {ours: []string{"queue/code", "queue/api/..."}},
-	"node/internal/route":               {ours: []string{"queue/code", "queue/api/...", "node/internal/refusal"}},
+	"node/internal/route":               {ours: []string{"node/internal/address", "queue/code", "queue/api/...", "node/internal/refusal"}},
 	"node/internal/openfiles":           {},
 	"queue/api/declare":                 {ours: []string{"queue/code", "queue/api/..."}},
 	"queue/code":                        {},
@@ -66,9 +67,9 @@ var rules = map[string]rule{
 	"node/admin":              {ours: []string{"queue", "queue/code", "queue/api/...", "host/peer"}},
 	"node/backup":             {ours: []string{"host", "host/catalog", "wal", "swarm", "queue", "queue/code", "queue/api/..."}},
 	"node/internal/usermodel": {ours: []string{"queue/code", "queue/api/..."}},
-	"node/internal/partition": {ours: []string{"queue", "queue/code", "queue/home", "host", "host/catalog", "host/event", "node/api", "node/outbox", "node/internal/intake"}},
-	"node/internal/fleet":     {ours: []string{"queue", "queue/code", "queue/home", "queue/api/...", "host", "host/catalog", "host/event", "host/peer", "host/peer/...", "node/api", "node/internal/partition"}},
 	"node/notation":           {},
+	"node/internal/partition": {ours: []string{"node/internal/address", "queue", "queue/code", "queue/home", "host", "host/catalog", "host/event", "node/api", "node/outbox", "node/internal/intake"}},
+	"node/internal/fleet":     {ours: []string{"node/internal/address", "queue", "queue/code", "queue/home", "queue/api/...", "host", "host/catalog", "host/event", "host/peer", "host/peer/...", "node/api", "node/internal/partition"}},
 	"node/outbox":             {ours: []string{"queue", "queue/code", "host/event"}},
 	"node":                    {ours: []string{"queue/certs", "queue/...", "queue", "wal", "witness", "swarm", "host", "host/...", "node/..."}},
 	"cmd/tierq":               {ours: []string{"queue/certs", "node", "node/backup", "node/notation", "queue", "queue/client", "queue/code", "queue/api/...", "wal"}},

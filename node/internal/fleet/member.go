@@ -17,6 +17,7 @@ import (
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/address"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -28,6 +29,8 @@ type Member struct {
 	raft    *host.RaftHost
 	started time.Time
 	closing atomic.Bool
+
+	addressing atomic.Pointer[addressing]
 
 	mu      sync.RWMutex
 	parts   map[uint64]*partition.Partition // in service, by shard
@@ -118,7 +121,7 @@ func (m *Member) Elsewhere(host uint64, cause *code.Error) error {
 	if !ok {
 		return cause
 	}
-	cause.LeaderHost, cause.LeaderAPI = host, h.ClientAddr
+	cause.LeaderHost, cause.LeaderAPI = host, address.Told(h.ClientAddr)
 	return &api.ElsewhereError{Host: host, Cause: cause}
 }
 
@@ -144,7 +147,8 @@ const startGrace = 3 * time.Second
 func (m *Member) HostInfo(h catalog.Host) api.HostInfo {
 	alive, silent := m.heard(h.ID)
 	return api.HostInfo{
-		ID: h.ID, Role: h.Role.String(), API: h.ClientAddr, Peer: h.PeerAddr, Domain: h.Domain, Alive: alive, Silent: silent,
+		ID: h.ID, Role: h.Role.String(), Peer: h.PeerAddr, Domain: h.Domain, Alive: alive, Silent: silent,
+		API: address.Told(h.ClientAddr), APIUnspecified: address.Unspecified(h.ClientAddr),
 	}
 }
 

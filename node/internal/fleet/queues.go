@@ -6,6 +6,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/address"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -139,7 +140,8 @@ func (m *Member) QueueInfo(q catalog.Queue) api.QueueInfo {
 					continue
 				}
 				h, _ := v.Host(r.HostID)
-				part.Replicas = append(part.Replicas, api.ReplicaInfo{Replica: r.ID, Host: r.HostID, Role: roleName(r), API: h.ClientAddr})
+				part.Replicas = append(part.Replicas,
+					api.ReplicaInfo{Replica: r.ID, Host: r.HostID, Role: roleName(r), API: address.Told(h.ClientAddr)})
 			}
 		}
 		info.Partitions = append(info.Partitions, part)
@@ -152,7 +154,7 @@ func (m *Member) Leadership(shard uint64) api.PartitionInfo {
 	info := api.PartitionInfo{Shard: shard}
 	if _, host, term, ok := m.raft.Leader(shard); ok {
 		h, _ := m.View().Host(host)
-		info.LeaderHost, info.LeaderAPI, info.Term = host, h.ClientAddr, term
+		info.LeaderHost, info.LeaderAPI, info.Term = host, address.Told(h.ClientAddr), term
 		if host == m.id {
 			info.DataCopies = uint32(m.raft.InSync(shard))
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/internal/address"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -173,8 +174,9 @@ func (m *Member) Divergent(shard uint64) *code.Error {
 	} else if s.Unproven {
 		why = "has caught up, and waits for its proof"
 	}
-	e := code.New(code.Divergent, "the replica of %s on host %d %s: go to host %d at %s",
-		name, m.id, why, to.ID, to.ClientAddr)
-	e.LeaderHost, e.LeaderAPI, e.HomeHost, e.HomeAPI = to.ID, to.ClientAddr, to.ID, to.ClientAddr
+	e := code.New(code.Divergent, "the replica of %s on host %d %s: go to host %d%s",
+		name, m.id, why, to.ID, address.At(to.ClientAddr))
+	told := address.Told(to.ClientAddr)
+	e.LeaderHost, e.LeaderAPI, e.HomeHost, e.HomeAPI = to.ID, told, to.ID, told
 	return e
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/address"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -158,7 +159,8 @@ func (p *Partition) groupInfo(queueName string, g queue.GroupInfo, stats HomeSta
 	h, _ := p.fleet.View().HostOf(p.shard, g.Home)
 	return api.GroupInfo{
 		GroupInfo: g, Queue: queueName, Partition: p.fleet.Placement(p.shard).Partition, Parked: p.ParkedExport(g.ID),
-		InFlight: stats[g.ID].Leased, Waiting: stats[g.ID].Waiters, HomeHost: h.ID, HomeAPI: h.ClientAddr,
+		InFlight: stats[g.ID].Leased, Waiting: stats[g.ID].Waiters, HomeHost: h.ID,
+		HomeAPI: address.Told(h.ClientAddr),
 	}
 }
 

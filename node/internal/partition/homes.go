@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/address"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/home"
@@ -64,9 +65,9 @@ func (p *Partition) withHome(group string, err error) error {
 	out := *code.Of(err)
 	out.Epoch = uint64(epoch)
 	if h, ok := p.fleet.View().HostOf(p.shard, replica); ok {
-		out.HomeHost, out.HomeAPI = h.ID, h.ClientAddr
-		out.Text = fmt.Sprintf("host %d at %s is the home of group %s: go there, or set `forward: true` in the call",
-			h.ID, h.ClientAddr, group)
+		out.HomeHost, out.HomeAPI = h.ID, address.Told(h.ClientAddr)
+		out.Text = fmt.Sprintf("host %d%s is the home of group %s: go there, or set `forward: true` in the call",
+			h.ID, address.At(h.ClientAddr), group)
 	}
 	return &out
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/address"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -32,7 +33,7 @@ func (p *Partition) Publish(ctx context.Context, r api.Publish) (api.PublishRepl
 	self, _ := p.fleet.View().Host(p.host)
 	return api.PublishReply{
 		Result: out.result, Shard: p.shard, Index: out.index, DataCopies: uint32(out.copies),
-		LeaderHost: p.host, LeaderAPI: self.ClientAddr, Warning: uint32(p.warning(out.copies)),
+		LeaderHost: p.host, LeaderAPI: address.Told(self.ClientAddr), Warning: uint32(p.warning(out.copies)),
 	}, nil
 }
 

@@ -38,6 +38,7 @@ func Ask[Resp, Req any](ctx context.Context, r *Router, host uint64, m *Req) (*R
 	if err != nil {
 		return nil, failure(host, err)
 	}
+	r.passAnswer(any(out).(proto.Message))
 	return out, nil
 }
 
@@ -76,14 +77,10 @@ func (r *Router) nextHop(asked uint64, err error) uint64 {
 // probably ended, and this host learns so in less time.
 const unreachedRetry = 50
 
-// failure passes a host's refusal on as it is, and turns a transport failure into an unknown outcome.
+// failure passes a host's refusal on, and turns a transport failure into an unknown outcome.
 func failure(host uint64, err error) error {
 	if ce, ok := errors.AsType[*connect.Error](err); ok && len(ce.Details()) > 0 {
-		out := connect.NewError(ce.Code(), errors.New(refusal.PlainText(ce.Message())))
-		for _, d := range ce.Details() {
-			out.AddDetail(d)
-		}
-		return out
+		return passRefusal(ce)
 	}
 	if connect.CodeOf(err) == connect.CodeUnimplemented {
 		return code.New(code.Malformed, "host %d runs an older version without this call: finish the upgrade", host)

@@ -35,6 +35,8 @@ type Router struct {
 	PlaceOf func(err error) Place
 	// OnForward counts a call that goes to another host.
 	OnForward func()
+	// Unnamed reports whether a full host has no address for clients; it may be nil.
+	Unnamed func() bool
 
 	turns sync.Map // a key of Turn to *atomic.Uint32
 }

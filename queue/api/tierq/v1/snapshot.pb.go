@@ -155,6 +155,7 @@ type SnapshotPartition struct {
 	Number uint32                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	Shard  uint64                 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
 	// API addresses of the hosts with a full replica: those that do not lead the partition first.
+	// A host without an address is named as ADDRESS/hosts/ID, and the host at ADDRESS relays SaveShard.
 	Apis []string `protobuf:"bytes,3,rep,name=apis,proto3" json:"apis,omitempty"`
 	// API addresses of the hosts whose replica serves nothing, because of a quarantine or a dispute.
 	WithheldApis  []string `protobuf:"bytes,4,rep,name=withheld_apis,json=withheldApis,proto3" json:"withheld_apis,omitempty"`

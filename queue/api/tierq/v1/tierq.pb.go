@@ -5787,17 +5787,20 @@ func (x *PurgeDeadLettersResponse) GetNextPartition() uint32 {
 }
 
 type Host struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Id     uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Role   string                 `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
-	Api    string                 `protobuf:"bytes,3,opt,name=api,proto3" json:"api,omitempty"`
-	Domain string                 `protobuf:"bytes,4,opt,name=domain,proto3" json:"domain,omitempty"`
-	Alive  bool                   `protobuf:"varint,5,opt,name=alive,proto3" json:"alive,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Role  string                 `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
+	// Empty for a witness, and for a host that has no address for clients. Stay with the address that you have.
+	Api    string `protobuf:"bytes,3,opt,name=api,proto3" json:"api,omitempty"`
+	Domain string `protobuf:"bytes,4,opt,name=domain,proto3" json:"domain,omitempty"`
+	Alive  bool   `protobuf:"varint,5,opt,name=alive,proto3" json:"alive,omitempty"`
 	// Set on the host that answers.
-	Self          bool   `protobuf:"varint,6,opt,name=self,proto3" json:"self,omitempty"`
-	SilentMs      uint64 `protobuf:"varint,7,opt,name=silent_ms,json=silentMs,proto3" json:"silent_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Self     bool   `protobuf:"varint,6,opt,name=self,proto3" json:"self,omitempty"`
+	SilentMs uint64 `protobuf:"varint,7,opt,name=silent_ms,json=silentMs,proto3" json:"silent_ms,omitempty"`
+	// api is empty because the host's file has an unspecified address, such as 0.0.0.0:7188.
+	ApiUnspecified bool `protobuf:"varint,8,opt,name=api_unspecified,json=apiUnspecified,proto3" json:"api_unspecified,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Host) Reset() {
@@ -5877,6 +5880,13 @@ func (x *Host) GetSilentMs() uint64 {
 		return x.SilentMs
 	}
 	return 0
+}
+
+func (x *Host) GetApiUnspecified() bool {
+	if x != nil {
+		return x.ApiUnspecified
+	}
+	return false
 }
 
 type FleetStatusRequest struct {
@@ -9618,7 +9628,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x06purged\x18\x01 \x01(\x04R\x06purged\x12!\n" +
 	"\fnext_address\x18\x02 \x01(\x04R\vnextAddress\x12\x18\n" +
 	"\amatched\x18\x03 \x01(\x04R\amatched\x12%\n" +
-	"\x0enext_partition\x18\x04 \x01(\rR\rnextPartition\"\x9b\x01\n" +
+	"\x0enext_partition\x18\x04 \x01(\rR\rnextPartition\"\xc4\x01\n" +
 	"\x04Host\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x10\n" +
@@ -9626,7 +9636,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x06domain\x18\x04 \x01(\tR\x06domain\x12\x14\n" +
 	"\x05alive\x18\x05 \x01(\bR\x05alive\x12\x12\n" +
 	"\x04self\x18\x06 \x01(\bR\x04self\x12\x1b\n" +
-	"\tsilent_ms\x18\a \x01(\x04R\bsilentMs\"\x14\n" +
+	"\tsilent_ms\x18\a \x01(\x04R\bsilentMs\x12'\n" +
+	"\x0fapi_unspecified\x18\b \x01(\bR\x0eapiUnspecified\"\x14\n" +
 	"\x12FleetStatusRequest\"\xf8\x02\n" +
 	"\x13FleetStatusResponse\x12\x19\n" +
 	"\bfleet_id\x18\x01 \x01(\tR\afleetId\x12\x12\n" +

@@ -1,0 +1,78 @@
+package main
+
+import (
+	"bytes"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+func TestDevPrintsCommandsThatWork(t *testing.T) {
+	d := startDev(t, 1024)
+	_, printed, _ := strings.Cut(d.log(), "Try in another terminal")
+	commands := regexp.MustCompile(`(?m)^  (\S.*)$`).FindAllStringSubmatch(printed, -1)
+	require.Len(t, commands, 5)
+	var all []byte
+	for _, command := range commands {
+		sh := exec.CommandContext(t.Context(), "sh", "-c", command[1]+" --timeout 1m")
+		sh.Env = append(os.Environ(), openFilesEnv+"=1024")
+		_, err := sh.StdinPipe()
+		require.NoError(t, err)
+		out, err := sh.CombinedOutput()
+		require.NoError(t, err, "%s: %s", command[1], out)
+		all = append(all, out...)
+	}
+	require.Contains(t, string(all), "hello")
+}
+
+func TestDevNamesItsProgram(t *testing.T) {
+	const temporary = "/tmp/go-build123/b001/exe/tierq"
+	cached := "/home/a/.cache/go-build/0f/" + strings.Repeat("0f", 32) + "-d/tierq"
+	for started, want := range map[string]string{
+		"tierq": "tierq", "./tierq": "./tierq", "/opt/ada's tools/tierq": `'/opt/ada'\''s tools/tierq'`,
+		temporary: temporary, cached: cached,
+	} {
+		assert.Equal(t, want, programName(started))
+	}
+	t.Chdir("../..")
+	for _, started := range []string{temporary, cached} {
+		assert.Equal(t, "go run ./cmd/tierq", programName(started))
+	}
+}
+
+func TestDevRefusesOpenPortsWithoutInsecure(t *testing.T) {
+	for flags, want := range map[string]string{
+		"--api 0.0.0.0:7188": "--api: 0.0.0.0:7188 is not a loopback .* add --insecure",
+		"--admin :7191":      "--admin: :7191 is not a loopback .* add --insecure",
+		"--api 7188":         `--api: "7188" is not HOST:PORT`,
+	} {
+		var out bytes.Buffer
+		dir := t.TempDir() + "/data"
+		args := append([]string{"dev", "--dir", dir}, strings.Fields(flags)...)
+		assert.Equal(t, exitUsage, run(t.Context(), args, nil, &out, &out))
+		assert.Regexp(t, want, out.String())
+		assert.NoDirExists(t, dir)
+	}
+}
+
+func TestDoctorWarnsOfUnspecifiedAddresses(t *testing.T) {
+	d := newDoctor()
+	d.examineAPIAddresses([]*tierqv1.Host{{Id: 1, ApiUnspecified: true}})
+	d.examineHostAddresses([]*tierqv1.FleetHost{{Id: 1, Raft: "0.0.0.0:7189"}})
+	require.Empty(t, d.findings, "a lone host")
+
+	d.examineAPIAddresses([]*tierqv1.Host{
+		{Id: 1, ApiUnspecified: true}, {Id: 2, Api: ":7188"}, {Id: 3, Api: "c:7188"}, {Id: 4}})
+	d.examineHostAddresses([]*tierqv1.FleetHost{{Id: 3, Raft: "c:7189"}, {Id: 4, Peer: "[::]:7190"}})
+	require.Len(t, d.findings, 3)
+	for i, want := range []string{"host 1 .*listen.api", "host 2 .*listen.api", "host 4 .*listen.peer"} {
+		assert.Regexp(t, want, d.findings[i].subject+" "+d.findings[i].detail)
+	}
+}
