@@ -387,6 +387,8 @@ func golden() map[string][]byte {
 		"put-tenant-bytes":  Encode(&PutTenant{Tenant{ID: 2, Name: "acme", MaxQueues: 3, PublishRate: 4, MaxBytes: 6, Version: 5}}),
 		"view-tenant-bytes": EncodeView(goldenTenantBytes(v)),
 		"raise-level":       Encode(&RaiseLevel{LevelLimits}),
+		"raise-single":      Encode(&RaiseLevel{LevelSingle}),
+		"replicate":         Encode(&Replicate{2, 1}),
 		"put-tenant-limits": Encode(&PutTenant{Tenant{ID: 2, Name: "acme", Version: 5, Limits: Limits{1, 2, 3, 4}}}),
 		"view-limits":       EncodeView(goldenLimits(v)),
 		"delete-tenant":     Encode(&DeleteTenant{Name: "acme"}),

@@ -8,7 +8,7 @@ import (
 
 // Command is one change of the catalog: *InitFleet, *RegisterHost, *CreateQueue, *ConfigureQueue, *DeleteQueue, *ReplicaReport,
 // *MoveQueue, *JoinHost, *CreateJoinToken, *DrainHost, *RemoveHost, *StartMove, *MoveReport, *Reseat, *PutTenant, *DeleteTenant,
-// *CreateAccessToken, *RevokeAccessToken, *GrowQueue, *GrowthReport, *RaiseLevel.
+// *CreateAccessToken, *RevokeAccessToken, *GrowQueue, *GrowthReport, *RaiseLevel, *Replicate.
 //
 // Encoded form: version byte, tag byte, fields. Decode never panics, allocates in proportion to its input, and refuses
 // trailing bytes and unknown versions and tags.
@@ -36,6 +36,7 @@ const (
 	tagMoveReport      = 12
 	tagReseat          = 13
 	tagRaiseLevel      = 14
+	tagReplicate       = 15
 	tagMoveQueue       = 16
 
 	tagPutTenant         = 24
@@ -60,9 +61,10 @@ type InitFleet struct {
 // never changes its role.
 type RegisterHost struct{ Host Host }
 
-// CreateQueue makes a queue and places its shards. Layouts are 3, 5 (replicas, no witness), and 2 with one witness. The same creation
-// again is answered with the queue that exists; other options under the name are refused with QueueExistsMismatch. An
-// operation id names one creation of its tenant: a late copy cannot bring back a queue that was deleted since.
+// CreateQueue makes a queue and places its shards. Layouts are 3, 5 (replicas, no witness), and 2 with one witness;
+// while View.Single holds, also 1. The same creation again is answered with the queue that exists; other options under
+// the name are refused with QueueExistsMismatch. An operation id names one creation of its tenant: a late copy cannot
+// bring back a queue that was deleted since.
 type CreateQueue struct {
 	OperationID uint64
 	Tenant      string // "": DefaultTenant
@@ -229,6 +231,8 @@ func (d *decoder) command(tag uint8) Command {
 		return &StartMove{Shard: d.u64(), From: queue.ReplicaID(d.u64()), ToHost: d.u64()}
 	case tagRaiseLevel:
 		return &RaiseLevel{Level: d.level()}
+	case tagReplicate:
+		return &Replicate{Replicas: d.u32(), Witnesses: d.u32()}
 	case tagReseat:
 		return &Reseat{Shard: d.u64(), From: queue.ReplicaID(d.u64()), ToHost: d.u64()}
 	case tagMoveReport:

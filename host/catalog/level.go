@@ -26,7 +26,7 @@ func (c *RaiseLevel) encode(e *encoder) { e.u32(c.Level) }
 // level reads a level that this version can apply.
 func (d *decoder) level() uint32 {
 	level := d.u32()
-	if level != LevelLimits {
+	if level != LevelLimits && level != LevelSingle {
 		d.err = errMalformed
 	}
 	return level
@@ -46,11 +46,16 @@ func (d *data) encodedLevel() []byte {
 func (v *View) Level() uint32 { return max(v.d.level, CommandLevel) }
 
 func (s *State) raiseLevel(c *RaiseLevel) (bool, *refusal) {
-	if c.Level != LevelLimits {
-		return false, refuse(code.InvalidArgument, "level: %d, this version has %d", c.Level, LevelLimits)
-	}
-	if s.d.level >= c.Level {
+	switch own := s.d.placements[ShardID]; {
+	case c.Level != LevelLimits && c.Level != LevelSingle:
+		return false, refuse(code.InvalidArgument, "level: %d, this version has %d", c.Level, LevelSingle)
+	case s.d.level >= c.Level:
 		return false, nil
+	case c.Level == LevelSingle && !own.BornSingle():
+		return false, refuse(code.InvalidArgument, "level: %d is for a fleet that began as a single server", c.Level)
+	case s.d.level >= LevelLimits:
+		s.d.level = c.Level
+		return true, nil
 	}
 	s.d.recordOwners()
 	s.d.level = c.Level

@@ -9,9 +9,14 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// checkLayout accepts 3 or 5 replicas, and 2 with one witness.
-func checkLayout(replicas, witnesses uint32) *refusal {
+// checkLayout accepts 3 or 5 replicas, and 2 with one witness. One replica is for a single host; the creation of such a
+// queue may be repeated after other hosts have joined.
+func (d *data) checkLayout(q Queue) *refusal {
+	replicas, witnesses := q.Replicas, q.Witnesses
+	_, exists := d.queues[q.Key()]
 	switch {
+	case replicas == 1 && witnesses == 0 && (d.single() || exists && d.level >= LevelSingle):
+		return nil
 	case replicas == 3 && witnesses == 0, replicas == 5 && witnesses == 0, replicas == 2 && witnesses == 1:
 		return nil
 	case replicas == 1:
@@ -63,6 +68,9 @@ func (d *data) load() map[uint64]int {
 // few hosts for it: taking full hosts first could use up its domain. The full hosts come in the order of their ids, turned so
 // that the least loaded is first.
 func (s *State) choose(load map[uint64]int, full, witnesses int) []Host {
+	if full == 1 {
+		return s.singleHost(load)
+	}
 	if witnesses == 0 {
 		return s.distinct(load, HostFull, full, nil)
 	}
@@ -108,8 +116,17 @@ func (s *State) candidates(load map[uint64]int, role HostRole) []Host {
 	return hosts
 }
 
-// noPlacement says what the fleet has and the layout needs.
+// noPlacement refuses a queue that the fleet's hosts cannot hold.
 func (s *State) noPlacement(q Queue) *refusal {
+	refused := s.tooFewHosts(q.Replicas, q.Witnesses)
+	if s.d.single() && q.Replicas > 1 {
+		refused.detail += ": a single server takes `--replicas 1`"
+	}
+	return refused
+}
+
+// tooFewHosts says what the fleet has and the layout needs.
+func (s *State) tooFewHosts(replicas, witnesses uint32) *refusal {
 	counts := make(map[HostRole]int)
 	domains := make(map[string]bool)
 	for _, h := range s.d.hosts {
@@ -118,5 +135,5 @@ func (s *State) noPlacement(q Queue) *refusal {
 	}
 	return refuse(code.NoPlacement,
 		"%d replicas and %d witnesses need as many hosts, each in a failure domain of its own: the fleet has %d full and %d witness hosts in %d domains",
-		q.Replicas, q.Witnesses, counts[HostFull], counts[HostWitness], len(domains))
+		replicas, witnesses, counts[HostFull], counts[HostWitness], len(domains))
 }

@@ -15,7 +15,7 @@ type Planned struct {
 	From     queue.ReplicaID
 	FromHost uint64
 	ToHost   uint64 // 0: nowhere
-	Why      string // what the replica leaves for: "lost", "damaged", "draining", "balance"; of the catalog also "silent", "voters"
+	Why      string // "lost", "damaged", "draining", "balance", WhyReplicate; of the catalog also "silent", "voters"
 	Reason   string // why there is no host for it
 	Rebuild  bool   // ToHost is FromHost
 	Narrows  bool   // the replica leaves, and none comes
@@ -226,6 +226,9 @@ func (v *View) movable(load map[uint64]int, from, to uint64, moved map[uint64]bo
 		r, ok := p.OnHost(from)
 		if !ok || p.Deleted || shard == ShardID || moved[shard] || r.State != ReplicaStarted || !r.Votes() || v.incomplete(p) {
 			continue
+		}
+		if voters, _ := p.Voters(); voters < 3 {
+			continue // The shards of a single host stay together until they are replicated.
 		}
 		if v.d.mayTake(load, p, r, to) == nil {
 			return Planned{Shard: shard, From: r.ID, FromHost: from, ToHost: to, Why: "balance"}, true

@@ -55,8 +55,8 @@ func (s MoveStep) String() string {
 	return fmt.Sprintf("MoveStep(%d)", uint8(s))
 }
 
-// Move replaces one replica of a shard by another one, on another host or on the same, or changes the number of the catalog's voters. A
-// shard has at most one.
+// Move replaces one replica of a shard by another one, on another host or on the same, or changes the number of
+// voters. A shard has at most one.
 //
 //	add ─► catch-up ─► leave ─► remove ─► done: From is retired          a full replica
 //	add ──────────────────────► remove ─► done                           a witness

@@ -20,7 +20,8 @@ const MaxCatalogVoters = 6
 //
 //	From ≠ 0, ToHost is its host   the replica is rebuilt there: its host can have only one replica of a shard, so the old one leaves
 //	                               before the new one comes
-//	From = 0                       the catalog gets a voter more, on ToHost
+//	From = 0                       the catalog gets a voter more, on ToHost; at LevelSingle also a shard that has
+//	                               fewer replicas than its queue's layout
 //	ToHost = 0                     the catalog loses the voter From
 //
 // It is refused with ReplicaNeeded if the replicas that stay, and are not lost, would be no majority, or none of them a full one. The
@@ -129,10 +130,12 @@ func (d *data) reseated(p Placement, c *Reseat) (Move, *refusal) {
 	return m, p.without(from)
 }
 
-// mayWiden says whether the catalog may get a voter on a host.
+// mayWiden says whether a shard may get a voter on a host.
 func (d *data) mayWiden(p Placement, hostID uint64) *refusal {
 	h, ok := d.hosts[hostID]
 	switch {
+	case p.Shard != ShardID && d.level >= LevelSingle:
+		return d.mayReplicateShard(p, hostID)
 	case p.Shard != ShardID:
 		return refuse(code.InvalidArgument, "only the catalog has more or fewer voters than it was made with")
 	case !ok:
@@ -273,7 +276,8 @@ func checkReseat(p Placement, m Move) error {
 	ok := false
 	switch {
 	case m.Widens():
-		ok = p.Shard == ShardID && hasTo && to.Birth != BirthInitial && to.State <= ReplicaLost && m.Step <= MoveCatchUp
+		ok = (p.Shard == ShardID || p.BornSingle()) && hasTo && to.Birth != BirthInitial &&
+			to.State <= ReplicaLost && m.Step <= MoveCatchUp
 	case m.Narrows():
 		ok = p.Shard == ShardID && hasFrom && from.State <= ReplicaLost && (m.Step == MoveYield || m.Step == MoveClear) && !m.Undo
 	case m.Step == MoveYield || m.Step == MoveClear:

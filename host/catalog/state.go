@@ -144,6 +144,8 @@ func (s *State) apply(c Command, r *Result) (changed bool, _ *refusal) {
 		return s.raiseLevel(c)
 	case *Reseat:
 		return s.reseat(c)
+	case *Replicate:
+		return s.replicate(c)
 	}
 	return false, refuse(code.Malformed, "unknown command")
 }
@@ -227,6 +229,7 @@ func checkHost(h Host) *refusal {
 
 func (s *State) createQueue(c *CreateQueue, r *Result) (bool, *refusal) {
 	want, refused := wanted(c)
+	refused = cmp.Or(refused, s.d.checkLayout(want))
 	if refused != nil {
 		return false, refused
 	}
@@ -275,7 +278,7 @@ func wanted(c *CreateQueue) (Queue, *refusal) {
 	case q.Options.Partitions > MaxPartitions:
 		return q, refuse(code.InvalidArgument, "a queue has at most %d partitions, not %d", MaxPartitions, q.Options.Partitions)
 	}
-	return q, checkLayout(q.Replicas, q.Witnesses)
+	return q, nil
 }
 
 // compare says whether an existing queue is the one that a creation asks for.

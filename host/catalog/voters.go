@@ -35,6 +35,8 @@ func (v *View) CatalogStep(alive, silent func(hostID uint64) bool) (Planned, boo
 	s := &voters{v: v, p: p, load: v.settledLoad(), alive: alive, silent: silent}
 	s.sort()
 	switch {
+	case p.Alone() && !v.mayReachThree(s.load, p, alive):
+		return s.stayAlone()
 	case len(s.bad) > 0:
 		m := s.replace(s.bad[0])
 		return m, m.Possible() || m.Why != "silent" // one that is silent may come back
@@ -42,6 +44,16 @@ func (v *View) CatalogStep(alive, silent func(hostID uint64) bool) (Planned, boo
 		return Planned{}, false
 	}
 	return s.shape()
+}
+
+// stayAlone is the plan of a catalog of one voter that cannot get two more: nothing, or why its host cannot leave.
+func (s *voters) stayAlone() (Planned, bool) {
+	if len(s.bad) == 0 {
+		return Planned{}, false
+	}
+	r := s.bad[0]
+	return Planned{Shard: ShardID, From: r.ID, FromHost: r.HostID, Why: s.why(r),
+		Reason: "the catalog has one voter, and needs two other hosts before that voter can leave: let them join"}, true
 }
 
 // sort looks at every seat.
