@@ -44,6 +44,9 @@ type Config struct {
 	// for the others, except this host's own addresses and domain, which it tells the catalog.
 	Hosts []HostSpec
 
+	// Single lets a host whose list names only itself form a fleet alone, with one replica of each queue.
+	Single bool
+
 	// DataDir holds everything of this host; it is created if absent.
 	DataDir string
 
@@ -238,7 +241,9 @@ func (c *Config) Validate() error {
 	}
 	if self, ok := c.self(); !ok {
 		fail("host %d is not in the list of hosts", c.HostID)
-	} else if self.Role == catalog.HostFull && c.fullHosts() < 2 {
+	} else if c.Single && (self.Role != catalog.HostFull || len(c.Hosts) > 1) {
+		fail("a single host is a full host, and its list names no other host")
+	} else if self.Role == catalog.HostFull && c.fullHosts() < 2 && !c.Single {
 		fail("a fleet needs at least 2 full hosts, the list of hosts has %d", c.fullHosts())
 	}
 	seen := make(map[string]uint64)

@@ -323,8 +323,12 @@ func (s *shardCopies) tellLocked(term, index uint64) {
 }
 
 // needsReports says whether a shard's commits may leave the bodies on one disk: it has two full replicas and a witness.
-// With three full replicas and no witness every quorum holds two.
+// With three full replicas and no witness every quorum holds two. A shard that began with one replica always reports,
+// because its running replicas outlive each change of its layout.
 func needsReports(p catalog.Placement) bool {
+	if p.BornSingle() {
+		return true
+	}
 	for _, r := range p.Replicas {
 		if r.Birth == catalog.BirthWitness && r.State != catalog.ReplicaRemoved {
 			return true

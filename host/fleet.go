@@ -86,7 +86,7 @@ func (h *RaftHost) joinFleet(ctx context.Context) {
 	}
 	close(h.formed)
 	h.poke()
-	if h.register(ctx) {
+	if h.raiseSingle(ctx) && h.register(ctx) {
 		close(h.ready)
 	}
 }

@@ -252,7 +252,7 @@ func (h *RaftHost) openPeers() (err error) {
 		Backend:      &peerBackend{h},
 		Interval:     h.cfg.ReportInterval,
 		Silence:      h.cfg.Silence,
-		CommandLevel: catalog.LevelLimits,
+		CommandLevel: catalog.LevelSingle,
 		FormatLevel:  queue.MaxFormatLevel(),
 		Logger:       h.log,
 		TLS:          h.cfg.TLS,

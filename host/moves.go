@@ -1,9 +1,11 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -169,7 +171,7 @@ func (h *RaftHost) addMember(ctx context.Context, m catalog.Move, members Member
 
 func (h *RaftHost) promote(ctx context.Context, m catalog.Move, members Membership, to catalog.Replica) error {
 	if _, votes := members.Full[to.ID]; !votes {
-		if err := h.caughtUp(m, to); err != nil {
+		if err := cmp.Or(h.caughtUp(m, to), h.needsThird(m)); err != nil {
 			return err
 		}
 		err := change(ctx, m, "promoted", func(ctx context.Context) error {
@@ -347,8 +349,8 @@ func (h *RaftHost) planMoves(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// Planned are the moves that should be made and are not under way, the most urgent first: of the catalog, of replicas that are damaged, and
-// of those that are lost or on hosts that leave.
+// Planned are the moves that should be made and are not under way, the most urgent first: of the catalog, of
+// replicas that are damaged, of those that are lost or on hosts that leave, and of shards that lack replicas.
 func (h *RaftHost) Planned() []catalog.Planned {
 	v := h.Catalog()
 	var out []catalog.Planned
@@ -363,7 +365,7 @@ func (h *RaftHost) Planned() []catalog.Planned {
 			plan = append(plan, p)
 		}
 	}
-	return append(out, h.onePerShard(append(plan, h.evacuation(v)...))...)
+	return append(out, h.onePerShard(slices.Concat(plan, h.evacuation(v), v.Replication(h.mayHold)))...)
 }
 
 // longSilent says whether a host that votes in the catalog has been silent for so long that another one takes its place.

@@ -19,10 +19,10 @@ const bootstrapTerm = 1
 // firstLeader is the replica that begins a new shard's first election: the one whose turn it is to lead.
 func firstLeader(p catalog.Placement, partitions int) (first queue.ReplicaID, other queue.ReplicaID) {
 	turns := p.Turns(partitions, func(r catalog.Replica) bool { return r.Birth == catalog.BirthInitial })
-	if len(turns) < 2 {
+	if len(turns) == 0 {
 		return 0, 0
 	}
-	return turns[0].ID, turns[1].ID
+	return turns[0].ID, turns[1%len(turns)].ID // The only replica of a single server hands over to itself.
 }
 
 // leadNewborn begins the first election of a shard that this host has just made its replica of, if it is the one to lead: a new queue

@@ -118,6 +118,7 @@ func (c *holdingConn) Close() {
 
 // SendMessageBatch implements raftio.IConnection.
 func (c *holdingConn) SendMessageBatch(batch raftpb.MessageBatch) error {
+	c.h.limitCommits(batch)
 	if rest, some := c.hold(batch); some {
 		if len(rest) == 0 {
 			return nil

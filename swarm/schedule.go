@@ -36,6 +36,8 @@ func (k asker) keepUp(ctx context.Context) {
 			k.records.remove(shard)
 			k.rounds.forget(shard)
 			delete(k.since, shard)
+		case len(k.host.Members(shard)) == 1: // A single server has nothing to compare, so no round becomes overdue.
+			delete(k.since, shard)
 		case !runs || !k.noteNeed(shard, own) || k.prover.inRound(shard):
 			delete(k.since, shard)
 		case k.since[shard].IsZero():

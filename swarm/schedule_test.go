@@ -78,6 +78,14 @@ func TestAbsentHostCostsNoRounds(t *testing.T) {
 	}
 }
 
+func TestSingleServerIsNeverOverdue(t *testing.T) {
+	inFleet(t, 1, AuditOptions{}, func(f *fleet) {
+		f.pass(4 * interval)
+		require.Equal(f.t, [2]int{0, 0}, f.counts())
+		require.False(f.t, f.history(1).Overdue)
+	})
+}
+
 func TestFailingRoundsBackOff(t *testing.T) {
 	inFleet(t, 3, AuditOptions{}, func(f *fleet) {
 		f.change(2, func(r *fakeReplica) { r.reads = errors.New("too many open files") })

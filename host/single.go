@@ -1,0 +1,100 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/lni/dragonboat/v4/raftpb"
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/catalog"
+)
+
+// raiseSingle brings the catalog of a fleet that this host has formed alone to catalog.LevelSingle, before the host is
+// ready. It returns false when ctx ends.
+func (h *RaftHost) raiseSingle(ctx context.Context) bool {
+	members := h.catalogMembers()
+	if len(members) != 1 || members[0].HostID != h.cfg.HostID {
+		return true
+	}
+	for h.Catalog().Level() < catalog.LevelSingle && ctx.Err() == nil {
+		r, err := h.ProposeCatalog(ctx, &catalog.RaiseLevel{Level: catalog.LevelSingle})
+		if err = errors.Join(err, r.Err()); err != nil {
+			h.log.Debug("the catalog's level is not raised yet", zap.Error(err))
+			pause(ctx, joinPause)
+		}
+	}
+	return ctx.Err() == nil
+}
+
+// limitCommits keeps a shard's only voter from calling an entry committed that is not on its disk yet. The engine
+// commits there as soon as it appends, and sends before it saves. A new replica would apply such an entry, and a power
+// loss here would then give the entry's index to another entry.
+func (h *RaftHost) limitCommits(batch raftpb.MessageBatch) {
+	for i := range batch.Requests {
+		m := &batch.Requests[i]
+		if m.Type != raftpb.Replicate {
+			continue
+		}
+		if p, ok := h.placement(m.ShardID); ok && p.Alone() {
+			m.Commit = min(m.Commit, h.durable(m.ShardID))
+		}
+	}
+}
+
+// durable is the last index of a shard that this host has on disk; 0 if its replica does not run.
+func (h *RaftHost) durable(shard uint64) uint64 {
+	run, err := h.running(shard)
+	if err != nil {
+		return 0
+	}
+	run.lastMu.Lock()
+	defer run.lastMu.Unlock()
+	return run.lastIndex
+}
+
+// needsThird keeps the vote from a shard's second replica while no third voter can follow.
+func (h *RaftHost) needsThird(m catalog.Move) error {
+	there := h.mayHold
+	if m.Shard == catalog.ShardID {
+		there = h.isAlive
+	}
+	if h.Catalog().MayPromote(m, there) {
+		return nil
+	}
+	return moveWaits(m, "no host can be the third voter: start the witness, or the third full host")
+}
+
+// mayHold says whether a host can be given a replica of a queue now. A witness needs no room for messages.
+func (h *RaftHost) mayHold(hostID uint64) bool {
+	if other, _ := h.Catalog().Host(hostID); other.Role == catalog.HostWitness {
+		return h.isAlive(hostID)
+	}
+	return h.mayReceive(hostID)
+}
+
+func (h *RaftHost) isAlive(hostID uint64) bool {
+	alive, _ := h.Alive(hostID)
+	return alive
+}
+
+// KnownHosts returns the fleet's hosts as a data directory last recorded them; none for a new directory. It takes no
+// lock and changes nothing.
+func KnownHosts(dataDir string) ([]catalog.Host, error) {
+	b, err := os.ReadFile(filepath.Join(dataDir, catalogFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the copy of the catalog: %w", err)
+	}
+	v, err := catalog.DecodeView(b)
+	if err != nil {
+		return nil, nil // Open warns of a damaged copy, and does without.
+	}
+	return v.Hosts(), nil
+}
