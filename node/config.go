@@ -79,6 +79,8 @@ type Config struct {
 	Hosts []HostConfig `yaml:"hosts"`
 	// Listen is what this host binds, if not its addresses in Hosts.
 	Listen Listen `yaml:"listen"`
+	// Single lets the host run alone, with one copy of each message. Hosts then lists only this host, or is left out.
+	Single bool `yaml:"single"`
 	// Admin is the listener of /metrics, /healthz, /readyz, /stats and pprof. Defaults to 127.0.0.1:7191; "off" for none.
 	Admin string `yaml:"admin"`
 	// TLS protects the ports between hosts, raft and peer: each side shows its certificate. All hosts have it, or none.
@@ -181,6 +183,7 @@ func (c *Config) EnsureDefaults() {
 	if c.Profile == "" {
 		c.Profile = ProfileDefault
 	}
+	c.defaultSingle()
 	for i := range c.Hosts {
 		h := &c.Hosts[i]
 		if h.Role == "" {
@@ -231,12 +234,7 @@ func (c *Config) Validate() error {
 			used[a] = h.ID
 		}
 	}
-	if len(c.Hosts) > 0 && full < 2 {
-		bad("hosts: %d full host(s): a replicated queue needs at least two, and a witness or a third", full)
-	}
-	if len(c.Hosts) > 0 && len(c.Hosts) < 3 {
-		bad("hosts: %d host(s): a quorum needs at least three (two full hosts and a witness will do)", len(c.Hosts))
-	}
+	problems = append(problems, c.sizeProblems(full)...)
 	if c.Host == 0 {
 		bad("host: this host's id is missing")
 	} else if !seen[c.Host] && len(c.Hosts) > 0 {

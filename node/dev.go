@@ -51,17 +51,7 @@ func (c *DevConfig) ensureDefaults() {
 // Validate checks the addresses. Its errors name the flags of `tierq dev`.
 func (c DevConfig) Validate() error {
 	c.ensureDefaults()
-	for _, l := range []keyedAddress{{"api", c.API}, {"admin", c.Admin}} {
-		switch _, _, err := net.SplitHostPort(l.addr); {
-		case l.key == "admin" && l.addr == "off":
-		case err != nil:
-			return fmt.Errorf("--%s: %q is not HOST:PORT: write an address like %s", l.key, l.addr, devAPI)
-		case !c.Insecure && !address.Loopback(l.addr):
-			return fmt.Errorf("--%s: %s is not a loopback address, and a development fleet has neither TLS nor "+
-				"tokens: add --insecure to let in everybody who reaches that port", l.key, l.addr)
-		}
-	}
-	return nil
+	return checkListenFlags(c.API, c.Admin, c.Insecure, "a development fleet")
 }
 
 // onePort reports whether clients may come from where the loopback port of host 2 is out of reach.

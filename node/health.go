@@ -20,7 +20,10 @@ func canServe(n *Node) bool {
 		return false
 	default:
 	}
-	// A host that hears no other host is in no quorum.
+	if own := n.member.Placement(catalog.ShardID); own.Alone() && own.Replicas[0].HostID == n.id {
+		return true
+	}
+	// Any other host that hears nobody is in no quorum.
 	heard := func(h catalog.Host) bool { return h.ID != n.id && n.member.Alive(h.ID) }
 	return slices.ContainsFunc(n.member.View().Hosts(), heard)
 }

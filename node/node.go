@@ -135,6 +135,7 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 		return nil, err
 	}
 	n.member.Attach(n.raft)
+	warnOfSingle(&cfg, n.raft.Catalog(), n.log)
 	n.registry.MustRegister(collector{n}, buildInfo(cfg.Version), storeCollector(n.raft.StoreHealth))
 	n.registry.MustRegister(prometheus.CollectorFunc(n.collectMoves), prometheus.CollectorFunc(n.collectEnded))
 	n.watchCerts()
@@ -188,6 +189,7 @@ func (n *Node) hostConfig(ls Listeners) host.Config {
 		OnCatalog:        n.onCatalog,
 	}
 	c.RaftListen, c.PeerListen = n.cfg.Listen.Raft, n.cfg.Listen.Peer
+	c.Single = n.cfg.Single
 	c.SnapshotEntries = uint64(n.cfg.CatchUp.LogEntries)
 	limit := openfiles.Limit()
 	c.StoreOpenFiles, c.LogIdleFiles = openfiles.ForStore(limit), openfiles.ForLog(limit)
@@ -226,7 +228,7 @@ func (n *Node) serve(ls Listeners) {
 		n.registry.MustRegister(n.quotas)
 		backend := &withDefaultGroups{Backend: withLimits{n}, node: n}
 		public := api.NewServer(api.Options{
-			Examine: n.ExamineShard, Now: n.raft.Clock().Wall,
+			Examine: n.ExamineShard, Now: n.raft.Clock().Wall, Replicate: n.member.Replicate,
 			Backend: n.quotas.Enforce(backend), Logger: n.log, Admit: n.quotas.Admit,
 			Forward:   api.ForwardTenant(n.raft.Peers().Client),
 			OnForward: n.metrics.forwarded.Inc, Gate: publicGate, OnRefusal: count, OnFailure: failed,

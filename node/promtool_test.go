@@ -160,6 +160,13 @@ func TestRulesOnARealFleet(t *testing.T) {
 	t.Run("restart of a follower", func(t *testing.T) { testRestartRaisesNothing(t, quiet) })
 	t.Run("rounds without a finding", func(t *testing.T) { testQuietRoundsRaiseNothing(t, quiet) })
 	t.Run("faults", func(t *testing.T) { testFaultsRaiseAlerts(t, quiet) })
+	t.Run("one copy is no fault of a single server", func(t *testing.T) {
+		r := &recording{scrapes: []map[string]string{maps.Clone(quiet)}}
+		require.Positive(t, setSeries(r.scrapes[0], `tierq_(data_copies|full_voters)`, 1))
+		r.hold(8, nil)
+		r.expectAlert("TierQOneDataCopy", false)
+		r.evaluate(t)
+	})
 }
 
 func (r *recording) publish(queue string, n int) {

@@ -24,21 +24,14 @@ func (n *Node) CreateQueue(ctx context.Context, r api.CreateQueue) (api.QueueInf
 	if err := opts.Validate(); err != nil {
 		return api.QueueInfo{}, false, code.New(code.InvalidArgument, "%v", err)
 	}
-	replicas, witnesses := r.Replicas, r.Witnesses
-	if replicas == 0 {
-		v, err := n.raft.ReadCatalog(ctx) // this host may not have seen the last hosts register
-		if err != nil {
-			return api.QueueInfo{}, false, err
-		}
-		replicas, witnesses = layout(v)
-	}
 	if err := fleet.Outlived(ctx, n.raft.Catalog()); err != nil {
 		return api.QueueInfo{}, false, err
 	}
 	tenant := api.TenantOf(ctx)
 	_, existed := n.member.View().Queue(tenant, r.Name)
-	q, err := n.raft.CreateQueue(ctx, catalog.CreateQueue{
-		OperationID: partition.Operation(r.OperationID), Tenant: tenant, Name: r.Name, Options: opts, Replicas: uint32(replicas), Witnesses: uint32(witnesses),
+	q, err := n.inLayout(ctx, catalog.CreateQueue{
+		OperationID: partition.Operation(r.OperationID), Tenant: tenant, Name: r.Name, Options: opts,
+		Replicas: uint32(r.Replicas), Witnesses: uint32(r.Witnesses),
 	})
 	if code.Is(err, code.QueueExistsMismatch) {
 		return n.existingQueue(ctx, q), false, err
@@ -59,20 +52,6 @@ func (n *Node) existingQueue(ctx context.Context, q catalog.Queue) api.QueueInfo
 		}
 	}
 	return n.member.QueueInfo(q)
-}
-
-// layout is what a fleet can hold: three full replicas, or two and a witness.
-func layout(v *catalog.View) (replicas, witnesses int) {
-	full := 0
-	for _, h := range v.Hosts() {
-		if h.Role == catalog.HostFull && v.HostState(h.ID) == catalog.HostActive {
-			full++
-		}
-	}
-	if full >= 3 {
-		return 3, 0
-	}
-	return 2, 1
 }
 
 // ListQueues implements api.Backend.
@@ -132,6 +111,11 @@ func (n *Node) ConfigureQueue(ctx context.Context, name string, o queue.QueueOpt
 	}
 	if o.Ordering != q.Options.Ordering {
 		return api.QueueInfo{}, code.New(code.InvalidArgument, "options.ordering: the order of a queue cannot change: create another queue and move the consumers over")
+	}
+	if o.Durability != q.Options.Durability {
+		if err := checkDurability(o, q.Replicas); err != nil {
+			return api.QueueInfo{}, err
+		}
 	}
 	return n.setOptions(ctx, q, o)
 }

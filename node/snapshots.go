@@ -148,10 +148,16 @@ func (n *Node) BeginRestore(ctx context.Context, r api.BeginRestore) (int, bool,
 	return len(q.Shards), false, nil
 }
 
-// stage creates the queue that a restore fills, or finds it.
+// stage creates the queue that a restore fills, or finds it. A single server's queue gets the layout of this fleet.
 func (n *Node) stage(ctx context.Context, r api.BeginRestore) (q catalog.Queue, err error) {
+	if r.Replicas == 1 && r.Witnesses == 0 {
+		r.Replicas = 0
+		if begun, ok := n.raft.Catalog().Queue(catalog.StagingTenant, stagingName(r.Restore)); ok {
+			r.Replicas, r.Witnesses = begun.Replicas, begun.Witnesses
+		}
+	}
 	for attempt := range uint64(restoreAttempts) {
-		q, err = n.raft.CreateQueue(ctx, catalog.CreateQueue{
+		q, err = n.inLayout(ctx, catalog.CreateQueue{
 			OperationID: restoreOperation(r.Restore) + attempt, Tenant: catalog.StagingTenant, Name: stagingName(r.Restore),
 			Options: r.Options, Replicas: r.Replicas, Witnesses: r.Witnesses,
 		})

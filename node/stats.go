@@ -225,6 +225,9 @@ var (
 	descCopies = prometheus.NewDesc("tierq_data_copies",
 		"Full replicas that are in sync, including the leader. At 1, new messages are on one disk only. "+
 			"Only the leader's host has this series.", []string{"queue", "partition"}, nil)
+	descVoters = prometheus.NewDesc("tierq_full_voters",
+		"Full replicas that vote, whether they run or not; 1 on a single server. "+
+			"Only the leader's host has this series.", []string{"queue", "partition"}, nil)
 	descCert = prometheus.NewDesc("tierq_certificate_expiry_seconds",
 		"Time until the certificate expires, by use: peer or api. Negative after the expiry, and absent "+
 			"without TLS.", []string{"use"}, nil)
@@ -263,7 +266,7 @@ func bit(b bool) float64 {
 
 // Describe implements prometheus.Collector.
 func (c collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descUptime, descReplicas, descCert, descClock, descRefused, descLow, descPeer, descQuorum, descCopies, descTerm, descLast, descStored, descBytes, descLag, descFlight, descWaiting, descRetries, descDead, descExports, descParked, descGrowing} {
+	for _, d := range []*prometheus.Desc{descUptime, descReplicas, descCert, descClock, descRefused, descLow, descPeer, descQuorum, descCopies, descVoters, descTerm, descLast, descStored, descBytes, descLag, descFlight, descWaiting, descRetries, descDead, descExports, descParked, descGrowing} {
 		ch <- d
 	}
 	ch <- descDeadTotal
@@ -309,6 +312,9 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 			gauge(descTerm, float64(p.Term), name, part)
 			if p.LeaderHost == n.id {
 				gauge(descCopies, float64(p.DataCopies), name, part)
+				placement := n.member.Placement(p.Shard)
+				_, full := placement.Voters()
+				gauge(descVoters, float64(full), name, part)
 			}
 			if p.Withheld {
 				if _, runs := n.raft.Reader(p.Shard); runs {

@@ -257,6 +257,9 @@ func (d *doctor) examineFleet(st *tierqv1.FleetStatusResponse) {
 	for _, h := range st.Hosts {
 		d.check("hosts", fmt.Sprintf("host %d", h.Id), h.Alive, resultWarn, "%s host silent for %d ms: start it, or see its log", h.Role, h.SilentMs)
 	}
+	if len(st.Hosts) == 1 {
+		d.check("copies", "fleet "+st.FleetId, false, resultWarn, "%s", singleServerText)
+	}
 	d.check("catalog", "fleet "+st.FleetId, st.CatalogLeaderHost != 0, resultFail, "the catalog has no leader: bring back a majority of its hosts")
 }
 
@@ -276,6 +279,10 @@ func (d *doctor) examineQueue(q *tierqv1.Queue, gs []*tierqv1.Group, hosts []*ti
 				fulls++
 				full[p.Number][r.Host] = true
 			}
+		}
+		if q.Replicas == 1 {
+			d.examineSingle(subject, hosts)
+			continue
 		}
 		d.check("copies", subject, p.DataCopies == 0 || p.DataCopies >= min(2, fulls), resultWarn, "only %d disk holds new messages", p.DataCopies)
 	}

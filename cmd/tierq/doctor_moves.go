@@ -34,6 +34,9 @@ func moveSubject(m *tierqv1.ReplicaMove) string {
 }
 
 func moveText(m *tierqv1.ReplicaMove) string {
+	if m.Why == "replicate" {
+		return "its next replica cannot be added now: " + m.Reason
+	}
 	what := fmt.Sprintf("the replica on host %d", m.FromHost)
 	switch m.Why {
 	case "lost", "damaged", "quarantined", "silent":

@@ -8,6 +8,9 @@ import (
 
 // examineNext says what the loss of each further host would cost a queue: one row for a host whose loss stops something.
 func (d *doctor) examineNext(q *tierqv1.Queue, hosts []*tierqv1.Host) {
+	if q.Replicas == 1 {
+		return // The row about its copies says all.
+	}
 	alive := map[uint64]bool{}
 	for _, h := range hosts {
 		alive[h.Id] = h.Alive

@@ -13,7 +13,8 @@ import (
 )
 
 func serveCommand(a *app) *cobra.Command {
-	return hostCommand("serve", "run one full host of a fleet, until stopped", node.RoleFull)
+	const short = "run one full host of a fleet, or a single server, until stopped"
+	return withSingle(hostCommand("serve", short, node.RoleFull))
 }
 
 func witnessCommand(a *app) *cobra.Command {
@@ -36,20 +37,25 @@ func hostCommand(use, short string, role node.Role) *cobra.Command {
 			if err != nil {
 				return configError(err)
 			}
-			cfg.Version = versionText()
 			if have := cfg.Self().Role; have != role {
 				return usagef("%s: host %d is a %s host: start it with `tierq %s`", path, cfg.Host, have, commandOf(have))
 			}
-			log, err := node.NewLogger(cfg.Log)
-			if err != nil {
-				return usagef("%s: log: %q is not a level: use debug, info, warn or error", path, cfg.Log)
-			}
-			defer func() { _ = log.Sync() }()
-			return hostError(node.Run(cmd.Context(), cfg, log))
+			return runHost(cmd.Context(), cfg)
 		},
 	}
 	c.Flags().StringVar(&path, "config", "", "YAML file of this host")
 	return c
+}
+
+// runHost runs the host of a valid configuration until ctx ends.
+func runHost(ctx context.Context, cfg node.Config) error {
+	cfg.Version = versionText()
+	log, err := node.NewLogger(cfg.Log)
+	if err != nil {
+		return usagef("log: %q is not a level: use debug, info, warn or error", cfg.Log)
+	}
+	defer func() { _ = log.Sync() }()
+	return hostError(node.Run(ctx, cfg, log))
 }
 
 func commandOf(r node.Role) string {

@@ -104,6 +104,9 @@ func (t target) roundAdvice(round *tierqv1.CheckRound) string {
 	case verdictFlawed:
 		advice = append(advice, flawedAdvice)
 	case verdictNotCompared:
+		if len(round.Replicas) == 1 {
+			return "the partition has one replica, so there is nothing to compare: `tierq shard verify` reads its state"
+		}
 		advice = append(advice, "no difference was found, but not all replicas were compared, which is no alarm: "+
 			"see REASON, and repeat "+t.command("check"))
 	default:

@@ -258,7 +258,8 @@ func snapshotRestore(a *app) *cobra.Command {
 	f.StringVar(&o.As, "as", "", "the restored queue's name, for one queue")
 	f.BoolVar(&replace, "replace", false, "take the place of the queue that has the name, which is deleted then; for one queue")
 	f.BoolVar(&abort, "abort", false, "remove what an unfinished restore of this backup, under these names, has made")
-	f.Uint32Var(&o.Replicas, "replicas", 0, "full replicas of the restored queues: 2, 3 or 5 (default: as they were)")
+	f.Uint32Var(&o.Replicas, "replicas", 0,
+		"full replicas of the restored queues: 2, 3 or 5; 1 on a single server (default: as they were)")
 	f.Uint32Var(&o.Witnesses, "witnesses", 0, "with --replicas: witnesses, 1 with 2 replicas")
 	return c
 }

@@ -26,7 +26,7 @@ groups:
           summary: "Partition {{ $labels.partition }} of queue {{ $labels.queue }} has a full replica that is lost or behind."
           runbook_url: docs/operate/runbook.md#rb-1
       - alert: TierQOneDataCopy
-        expr: max by (queue, partition) (tierq_data_copies) < 2
+        expr: max by (queue, partition) (tierq_data_copies) < 2 unless max by (queue, partition) (tierq_full_voters) == 1
         for: 1m
         labels: {severity: page}
         annotations:

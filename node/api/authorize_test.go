@@ -22,6 +22,8 @@ var operatorsOnly = map[string]bool{
 	"/tierq.v1.CheckService/ReleaseReplica": true,
 	// The list names the queues of all tenants.
 	"/tierq.v1.CheckService/ListCatchUps": true,
+
+	"/tierq.v1.ReplicationService/Replicate": true,
 }
 
 // Whole services for operators.

@@ -50,6 +50,8 @@ type Server struct {
 	onFailure func(ctx context.Context, queue string, err error)
 	admit     func(ctx context.Context, messages int) error
 	now       func() (queue.Stamp, error)
+
+	replication replicationService
 }
 
 // Forward returns the client and base URL of a host's peer API.
@@ -65,6 +67,8 @@ type Options struct {
 	Backend Backend
 	// Checks serves CheckService; nil leaves that service out.
 	Checks Checks
+	// Replicate serves ReplicationService; nil leaves that service out.
+	Replicate ReplicateFunc
 	// Examine is Backend.SaveShard that also reads a replica that serves nothing; nil uses Backend.SaveShard.
 	Examine func(ctx context.Context, name string, partition uint32, w io.Writer) error
 	// Forward finds other hosts' peer APIs; nil refuses calls that belong elsewhere.
@@ -91,6 +95,7 @@ type Options struct {
 // NewServer makes a server; register its handlers with Mount.
 func NewServer(o Options) *Server {
 	s := &Server{backend: o.Backend, router: newRouter(o), log: o.Logger, onRefusal: o.OnRefusal, admit: o.Admit}
+	s.replication = replicationService{o.Replicate}
 	s.checks, s.examine, s.onFailure = o.Checks, o.Examine, o.OnFailure
 	s.homes, s.forwardConsumers = o.Homes, o.ForwardConsumers
 	if s.gate = o.Gate; s.gate == nil {
@@ -152,6 +157,9 @@ func (s *Server) Mount(mux Mux) {
 	mux.Handle(tierqv1connect.NewStreamServiceHandler(streamService{s}, opts...))
 	if s.checks != nil {
 		mux.Handle(tierqv1connect.NewCheckServiceHandler(checkService{s}, opts...))
+	}
+	if s.replication.replicate != nil {
+		mux.Handle(tierqv1connect.NewReplicationServiceHandler(s.replication, opts...))
 	}
 }
 

@@ -27,6 +27,8 @@ type apis struct {
 
 	snapshot func() tierqv1connect.SnapshotServiceClient
 	check    func() tierqv1connect.CheckServiceClient
+
+	replication func() tierqv1connect.ReplicationServiceClient
 }
 
 // maxResponseBytes bounds one answer: one message may have 16 MiB, and hosts of older versions send up to 32 MiB.
@@ -46,6 +48,8 @@ func newAPIs(hc connect.HTTPClient, scheme, addr string) *apis {
 
 		snapshot: stubs(tierqv1connect.NewSnapshotServiceClient, hc, base),
 		check:    stubs(tierqv1connect.NewCheckServiceClient, hc, base),
+
+		replication: stubs(tierqv1connect.NewReplicationServiceClient, hc, base),
 	}
 }
 

@@ -54,6 +54,7 @@ type host struct {
 	dir, config, log       string
 	within                 []string // a command that runs the process somewhere else
 	program                string   // that it runs next; empty: the one under test
+	flags                  []string // in place of --config
 
 	mu      sync.Mutex
 	cmd     *exec.Cmd
@@ -183,7 +184,11 @@ func (h *host) start() {
 	if h.role == "witness" {
 		verb = "witness"
 	}
-	args := slices.Concat(h.within, []string{h.binary(), verb, "--config", h.config})
+	flags := h.flags
+	if flags == nil {
+		flags = []string{"--config", h.config}
+	}
+	args := slices.Concat(h.within, []string{h.binary(), verb}, flags)
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Dir = h.f.dir
 	cmd.Stdout, cmd.Stderr = out, out

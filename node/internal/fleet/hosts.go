@@ -75,6 +75,8 @@ func moveUnderWay(v *catalog.View, m catalog.Move) api.ReplicaMove {
 	to, _ := p.Replica(m.To)
 	out := api.ReplicaMove{Shard: m.Shard, Partition: p.Partition, Replica: uint64(m.From), From: from.HostID, To: to.HostID, Step: m.Step.String(), Why: "balance"}
 	switch {
+	case m.Widens() && m.Shard != catalog.ShardID:
+		out.Why, out.Replica = catalog.WhyReplicate, uint64(m.To)
 	case m.Widens():
 		out.Why, out.Replica = "voters", uint64(m.To)
 	case m.Narrows():

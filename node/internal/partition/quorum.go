@@ -21,7 +21,7 @@ func (p *Partition) QuorumState() uint32 {
 	now, copies := p.boot(), p.raft.InSync()
 	strict := p.reader.Meta().Options.Durability == queue.DurabilityStrict
 	state := uint32(QuorumHealthy)
-	soft := p.level.soft(copies < 2 || p.lags(), now)
+	soft := p.level.soft(p.lacksCopy(copies) || p.lags(), now)
 	switch {
 	case p.level.isReadOnly(now):
 		state = QuorumReadOnly
@@ -38,6 +38,15 @@ func (p *Partition) QuorumState() uint32 {
 	return state
 }
 
+// lacksCopy says whether the partition has fewer copies than its voters can hold. A single server lacks none.
+func (p *Partition) lacksCopy(copies int) bool {
+	if copies >= 2 {
+		return false
+	}
+	placement := p.fleet.Placement(p.shard)
+	return !placement.Alone()
+}
+
 // lags says whether another full replica is silent, quarantined or behind the soft gap.
 func (p *Partition) lags() bool {
 	return slices.ContainsFunc(p.fleet.FullReplicas(p.shard), func(r Replica) bool {
@@ -47,7 +56,7 @@ func (p *Partition) lags() bool {
 
 // warning is what rides beside an OK: FOLLOWER_LAG at level 1.
 func (p *Partition) warning(copies int) code.Code {
-	if copies < 2 || p.quorum.Load() == QuorumSoft {
+	if p.lacksCopy(copies) || p.quorum.Load() == QuorumSoft {
 		return code.FollowerLag
 	}
 	return 0

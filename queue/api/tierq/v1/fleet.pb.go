@@ -268,7 +268,7 @@ type ReplicaMove struct {
 	ToHost uint64 `protobuf:"varint,6,opt,name=to_host,json=toHost,proto3" json:"to_host,omitempty"`
 	// What it waits for: add, catch-up, leave, remove, undo, and where the old one leaves first, yield, clear, wipe; or planned, blocked.
 	Step string `protobuf:"bytes,7,opt,name=step,proto3" json:"step,omitempty"`
-	// lost, damaged, quarantined, rebuild, draining, or balance; of the catalog also silent, or voters.
+	// lost, damaged, quarantined, rebuild, draining, balance, or replicate; of the catalog also silent, or voters.
 	Why    string `protobuf:"bytes,8,opt,name=why,proto3" json:"why,omitempty"`
 	Reason string `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The queue's tenant.
