@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/lni/dragonboat/v4/raftpb"
 	"go.uber.org/zap"
@@ -80,6 +81,16 @@ func (h *RaftHost) mayHold(hostID uint64) bool {
 func (h *RaftHost) isAlive(hostID uint64) bool {
 	alive, _ := h.Alive(hostID)
 	return alive
+}
+
+// AwaitListed waits a few seconds for the hosts of this host's list that have not registered yet.
+func (h *RaftHost) AwaitListed(ctx context.Context) {
+	for begin := time.Now(); ; {
+		changed := h.changed.wait()
+		if !h.unregistered() || !h.changedWithin(ctx, changed, registrationWait-time.Since(begin)) {
+			return
+		}
+	}
 }
 
 // KnownHosts returns the fleet's hosts as a data directory last recorded them; none for a new directory. It takes no

@@ -37,6 +37,9 @@ func replicated(v *catalog.View) catalog.Replicate {
 
 // Replicate is an api.ReplicateFunc.
 func (m *Member) Replicate(ctx context.Context, dryRun bool) (*tierqv1.ReplicateResponse, error) {
+	if m.View().Single() {
+		m.raft.AwaitListed(ctx) // The other hosts may have been started a moment ago.
+	}
 	v, err := m.raft.ReadCatalog(ctx)
 	if err != nil {
 		return nil, err
