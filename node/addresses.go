@@ -135,9 +135,10 @@ func (c *Config) addressWarnings() (warnings []string) {
 // checkListenFlags checks the flags --api and --admin of a host that has no file. who is that host in a sentence.
 func checkListenFlags(api, admin string, insecure bool, who string) error {
 	for _, l := range []keyedAddress{{"api", api}, {"admin", admin}} {
-		switch _, _, err := net.SplitHostPort(l.addr); {
+		_, port, _ := net.SplitHostPort(l.addr)
+		switch number, err := strconv.ParseUint(port, 10, 16); {
 		case l.key == "admin" && l.addr == "off":
-		case err != nil:
+		case err != nil || number == 0 && l.key == "api":
 			return fmt.Errorf("--%s: %q is not HOST:PORT: write an address like %s", l.key, l.addr, devAPI)
 		case !insecure && !address.Loopback(l.addr):
 			return fmt.Errorf("--%s: %s is not a loopback address, and %s has neither TLS nor "+

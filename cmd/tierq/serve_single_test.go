@@ -1,0 +1,54 @@
+package main
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+func TestServeSingleRefusesWrongFlags(t *testing.T) {
+	s, dir := newShell(t, 1), filepath.Join(t.TempDir(), "data")
+	for flags, want := range map[string]string{
+		"":                                        "--single --data DIR",
+		"--single":                                "say --data",
+		"--data DIR":                              "add --single",
+		"--config host.yaml --api localhost:1":    "set it in the file",
+		"--single --data DIR --config host.yaml":  "`single: true`",
+		"--single --data DIR --api 7188":          `--api: "7188" is not HOST:PORT`,
+		"--single --data DIR --api localhost:0":   `--api: "localhost:0" is not HOST:PORT`,
+		"--single --data DIR --api 0.0.0.0:7188":  "add --insecure",
+		"--single --data DIR --admin [::]:7191":   "--admin: [::]:7191 is not a loopback address",
+		"--single --data DIR --admin localhost:x": `--admin: "localhost:x" is not HOST:PORT`,
+	} {
+		args := []string{"serve"}
+		for _, arg := range strings.Fields(flags) {
+			args = append(args, strings.ReplaceAll(arg, "DIR", dir))
+		}
+		_, said, exit := s.run(args...)
+		require.Equal(t, exitUsage, exit, flags)
+		require.Contains(t, said, want, flags)
+		require.NoDirExists(t, dir)
+	}
+}
+
+func TestDoctorAdvisesOnOneCopy(t *testing.T) {
+	q := &tierqv1.Queue{Name: "q", Replicas: 1, Partitions: []*tierqv1.Partition{
+		{LeaderHost: 1, DataCopies: 1, Replicas: []*tierqv1.Replica{{Host: 1, Role: "full"}}},
+	}}
+	st := &tierqv1.FleetStatusResponse{CatalogLeaderHost: 1}
+	for id, want := range []string{"take backups", "let a third host join", "the other hosts hold no copy"} {
+		st.Hosts = append(st.Hosts, &tierqv1.Host{Id: uint64(id + 1), Alive: true})
+		d := newDoctor()
+		d.examineFleet(st)
+		d.examineQueue(q, nil, st.Hosts)
+		d.examineNext(q, st.Hosts)
+		require.Len(t, d.findings, 1)
+		require.Contains(t, d.findings[0].detail, "data_copies=1")
+		require.Contains(t, d.findings[0].detail, want)
+		require.Zero(t, d.failed())
+	}
+}
