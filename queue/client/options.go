@@ -175,6 +175,10 @@ func (o *Options) Validate() error {
 			errs = append(errs, fmt.Errorf("address %q is not %s: TLS is on with Options.TLS, and only then", a, o.scheme()))
 		}
 	}
+	// HTTP refuses to send such a header, which would look like a host that cannot be reached.
+	if strings.ContainsFunc(o.Token, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }) {
+		errs = append(errs, errors.New("the Token has a line end or another control character: give only the token"))
+	}
 	if o.MaxBatchMessages < 1 || o.MaxBatchMessages > producerWindow {
 		errs = append(errs, fmt.Errorf("MaxBatchMessages %d is not in [1, %d]", o.MaxBatchMessages, producerWindow))
 	}
