@@ -20,7 +20,7 @@ var table = []Info{
 	{ExpectedLastAddress, "EXPECTED_LAST_ADDRESS", ClassPermanent, "the partition's last address is another one: read again and decide again"},
 	{AtomicRefused, "ATOMIC_REFUSED", ClassPermanent, "another message of the atomic publish was refused, so none was stored: its own code tells what to fix"},
 	{InvalidReceipt, "INVALID_RECEIPT", ClassPermanent, "this is not a receipt of this queue and group: use the one that receive returned"},
-	{DelayTooLong, "DELAY_TOO_LONG", ClassPermanent, "the delay exceeds the queue's limit: shorten it, or raise the queue's max delay"},
+	{DelayTooLong, "DELAY_TOO_LONG", ClassPermanent, "the delay exceeds the queue's limit: shorten it, or raise the limit with `tierq queue configure --max-delay`"},
 	{WrongPartition, "WRONG_PARTITION", ClassRenegotiate, "the key belongs to another partition: ask for the queue's partitions again"},
 	{AtomicPartitions, "ATOMIC_PARTITIONS", ClassPermanent, "an atomic publish must fit one partition: give its messages one key, or name the partition; transactions over partitions are not offered"},
 	{NotPermitted, "NOT_PERMITTED", ClassFatal, "the token does not allow this: use one with the role that the details name"},

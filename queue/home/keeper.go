@@ -317,7 +317,7 @@ func (k *Keeper) group(name string) (*group, error) {
 	}
 	info, ok := k.o.Reader.GroupByName(name)
 	if !ok {
-		return nil, code.New(code.UnknownGroup, "group %q does not exist: create it with `tierq group create QUEUE %s`", name, name)
+		return nil, code.New(code.UnknownGroup, "group %q does not exist: create it, or use another group", name)
 	}
 	return k.adopt(info, version), nil
 }

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -37,7 +38,9 @@ func (p *Partition) FindGroup(ctx context.Context, name string) (queue.GroupInfo
 	if g, ok := p.reader.GroupByName(name); ok {
 		return g, nil
 	}
-	return queue.GroupInfo{}, code.New(code.UnknownGroup, "group %q does not exist: create it with `tierq group create QUEUE %s`", name, name)
+	q, _ := p.fleet.View().QueueOfShard(p.shard)
+	return queue.GroupInfo{}, code.New(code.UnknownGroup,
+		"group %q does not exist: create it with `tierq group create %s %s`", name, cmp.Or(q.Name, "QUEUE"), name)
 }
 
 // Info is the group as it was read.
