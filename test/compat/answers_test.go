@@ -46,13 +46,20 @@ func decode(t *testing.T, text string) (rows []any) {
 	return rows
 }
 
-// withoutNewFields removes from each row of got the fields that the same row of want lacks.
+// withoutNewFields removes from each row of got the fields that the same row of want lacks, and does the same in
+// the lists that a row holds, such as its headers.
 func withoutNewFields(got, want []any) []any {
 	for i := range min(len(got), len(want)) {
 		maps.DeleteFunc(got[i].(map[string]any), func(name string, _ any) bool {
 			_, old := want[i].(map[string]any)[name]
 			return !old
 		})
+		for name, value := range got[i].(map[string]any) {
+			if inner, isList := value.([]any); isList {
+				old, _ := want[i].(map[string]any)[name].([]any)
+				withoutNewFields(inner, old)
+			}
+		}
 	}
 	return got
 }
