@@ -32,3 +32,15 @@ func NewOperatorToken() string {
 	_, text := catalog.NewAccessToken(catalog.DefaultTenant, catalog.RoleOperator, "")
 	return text
 }
+
+// ReadJoinToken returns the token for Join that the file at path holds. An error names the file, never its content.
+func ReadJoinToken(path string) (string, error) {
+	token, err := notation.ReadToken(path)
+	if err != nil {
+		return "", err
+	}
+	if _, _, err := catalog.ParseJoinToken(token); err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
+	return token, nil
+}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/tierq/tierq/node"
+	"github.com/tierq/tierq/node/notation"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -36,7 +38,7 @@ func (a *app) readCredentials() error {
 			return err
 		}
 	}
-	token, err := a.auth.token()
+	token, err := a.token()
 	if err != nil {
 		return err
 	}
@@ -46,16 +48,33 @@ func (a *app) readCredentials() error {
 	return nil
 }
 
-// token is empty without one.
-func (f *authFlags) token() (string, error) {
-	if f.file == "" {
-		return strings.TrimSpace(os.Getenv("TIERQ_TOKEN")), nil
+// token is empty without one. A file without a token is no error, because a fleet may want none.
+func (a *app) token() (string, error) {
+	if a.auth.file == "" {
+		token, err := notation.Token([]byte(os.Getenv("TIERQ_TOKEN")))
+		if err != nil && !errors.Is(err, notation.ErrNoToken) {
+			return "", usagef("TIERQ_TOKEN %v", err)
+		}
+		return token, nil
 	}
-	raw, err := os.ReadFile(f.file)
-	if err != nil {
+	token, err := notation.ReadToken(a.auth.file)
+	if errors.Is(err, notation.ErrNoToken) {
+		a.complain("warning: --token-file: " + err.Error())
+	} else if err != nil {
 		return "", usagef("--token-file: %v", err)
 	}
-	return strings.TrimSpace(string(raw)), nil
+	return token, nil
+}
+
+// source is added to the refusal of a token.
+func (f *authFlags) source() string {
+	switch {
+	case f.file != "":
+		return " (the token is from " + f.file + ")"
+	case os.Getenv("TIERQ_TOKEN") != "":
+		return " (the token is from TIERQ_TOKEN)"
+	}
+	return ""
 }
 
 func tokenCommand(a *app) *cobra.Command {

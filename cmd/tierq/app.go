@@ -37,6 +37,8 @@ type app struct {
 	screen io.Writer
 	// outIsTerminal says that a person reads stdout. A pipe or a file gets the bodies of messages as they are.
 	outIsTerminal bool
+	// interactive says that a person can be asked: stdin and stderr are terminals.
+	interactive bool
 
 	addr    string
 	json    bool
@@ -54,7 +56,7 @@ func (a *app) rootCommand() *cobra.Command {
 		Use:           "tierq",
 		Short:         "TierQ: a replicated message queue",
 		Version:       versionText(),
-		Args:          cobra.NoArgs,
+		Args:          noUnknownCommand,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		PersistentPreRun: func(*cobra.Command, []string) {
@@ -62,7 +64,8 @@ func (a *app) rootCommand() *cobra.Command {
 		},
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
-	root.CompletionOptions.HiddenDefaultCmd = true
+	root.SetOut(a.out)
+	root.SetFlagErrorFunc(explainFlagError)
 	addr := os.Getenv("TIERQ_ADDR")
 	if addr == "" {
 		addr = defaultAddr
@@ -77,6 +80,8 @@ func (a *app) rootCommand() *cobra.Command {
 	for _, command := range commands {
 		root.AddCommand(command(a))
 	}
+	addCompletionCommand(root)
+	a.easeTyping(root)
 	return root
 }
 
@@ -86,6 +91,7 @@ var commands = []func(*app) *cobra.Command{
 	queueCommand, groupCommand, sendCommand, receiveCommand, settleCommand, deadCommand, delayedCommand, browseCommand, lookupCommand,
 	statusCommand, tenantCommand, tokenCommand, fleetHostCommand, rebalanceCommand, replicateCommand,
 	leaderCommand, shardCommand, snapshotCommand, doctorCommand, eventsCommand, benchCommand, walCommand, errorsCommand,
+	versionCommand,
 }
 
 func versionText() string {
@@ -100,13 +106,10 @@ func versionText() string {
 
 // parent makes a command that only has subcommands.
 func parent(use, short string, children ...*cobra.Command) *cobra.Command {
-	c := &cobra.Command{Use: use, Short: short, Args: cobra.ArbitraryArgs, RunE: func(c *cobra.Command, args []string) error {
+	c := &cobra.Command{Use: use, Short: short, Args: noUnknownCommand, RunE: func(c *cobra.Command, _ []string) error {
 		var names []string
 		for _, k := range children {
 			names = append(names, k.Name())
-		}
-		if len(args) > 0 {
-			return usagef("%s has no command %q: it has %s", c.CommandPath(), args[0], strings.Join(names, ", "))
 		}
 		return usagef("%s needs a command: %s", c.CommandPath(), strings.Join(names, ", "))
 	}}
@@ -136,7 +139,7 @@ func (a *app) exit(c *cobra.Command, err error) int {
 	var check *checkError
 	switch {
 	case errors.As(err, &refused):
-		line := errorLine(refused)
+		line := a.reword(c, refused.Code, errorLine(refused))
 		if in, ok := errors.AsType[*tenantError](err); ok {
 			line += " (in tenant " + in.tenant + ")"
 		}

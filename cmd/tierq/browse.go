@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -18,6 +20,7 @@ const browseBodyBytes = 64
 func browseCommand(a *app) *cobra.Command {
 	var from uint64
 	var limit uint32
+	var at cursor
 	var in partitionFlag
 	c := &cobra.Command{
 		Use:   "browse QUEUE",
@@ -29,13 +32,20 @@ func browseCommand(a *app) *cobra.Command {
 			if limit < 1 {
 				return usagef("--limit %d: it is at least 1", limit)
 			}
+			if err := at.check(in, false); err != nil {
+				return err
+			}
+			req := &tierqv1.BrowseRequest{
+				Queue: args[0], Partition: in.given, FromPartition: at.partition, FromAddress: cmp.Or(at.address, from),
+			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				return a.browse(ctx, c, &tierqv1.BrowseRequest{Queue: args[0], Partition: in.given, FromAddress: from}, limit)
+				return a.browse(ctx, c, req, limit)
 			})
 		},
 	}
 	c.Flags().Uint64Var(&from, "from", 0, "from this address on")
 	c.Flags().Uint32Var(&limit, "limit", 100, "most messages")
+	at.add(c)
 	in.add(c, "all, one after the other")
 	return c
 }
@@ -49,26 +59,46 @@ func (a *app) browse(ctx context.Context, c *client.Client, req *tierqv1.BrowseR
 		req.MaxBodyBytes = &cut
 	}
 	t.columns = append(t.columns, "PARTITION")
-	for limit > 0 {
-		req.Limit = min(limit, 1000)
+	rows, next, err := readPages(limit, func(n uint32) ([]*tierqv1.BrowsedMessage, bool, error) {
+		req.Limit = n
 		res, err := c.Browse(ctx, req)
-		if err != nil {
-			return err
-		}
-		for _, m := range res.Messages {
-			t.rows = append(t.rows, append(browseRow(m, a.json), m.Partition))
-		}
-		limit -= min(limit, uint32(len(res.Messages)))
-		req.FromPartition = res.NextPartition
-		if req.FromAddress = res.NextAddress; res.NextAddress == 0 {
-			break
-		}
+		req.FromPartition, req.FromAddress = res.GetNextPartition(), res.GetNextAddress()
+		return res.GetMessages(), req.FromAddress != 0, err
+	})
+	if err != nil {
+		return err
+	}
+	for _, m := range rows {
+		t.rows = append(t.rows, append(browseRow(m, a.json), m.Partition))
+		alsoBinaryKey(t, m.Key)
+		alsoHeaders(t, m.Headers)
+	}
+	if next != nil {
+		return a.printCut(t, cursor{partition: next.Partition, address: next.Address})
 	}
 	return a.print(t)
 }
 
+// alsoBinaryKey adds a key that the text of the column KEY cannot hold.
+func alsoBinaryKey(t *table, key []byte) {
+	if !utf8.Valid(key) {
+		t.also("key_base64", key)
+	}
+}
+
+func alsoHeaders(t *table, headers []*tierqv1.Header) {
+	var list []jsonHeader
+	for _, h := range headers {
+		list = append(list, newJSONHeader(h.Name, h.Value))
+	}
+	if list != nil {
+		t.also("headers", list)
+	}
+}
+
 func browseRow(m *tierqv1.BrowsedMessage, whole bool) []any {
-	row := []any{m.Address, stamp(m.PublishedUnixMs), stamp(m.VisibleUnixMs), stamp(m.ExpiresUnixMs), string(m.Key), m.BodyBytes, m.ProducerId, m.Seq}
+	row := []any{m.Address, stamp(m.PublishedUnixMs), stamp(m.VisibleUnixMs), stamp(m.ExpiresUnixMs), string(m.Key),
+		m.BodyBytes, wideID(m.ProducerId), wideID(m.Seq)}
 	if !whole {
 		return append(row, strings.ToValidUTF8(string(m.Body), "?"))
 	}
@@ -90,7 +120,9 @@ func lookupCommand(a *app) *cobra.Command {
 		Use:   "lookup QUEUE PRODUCER SEQ",
 		Short: "tell whether and where a producer's seq was stored",
 		Long: "Tell what became of a publish: stored (and its address), not-stored (it can still be published), forgotten (it lies below\n" +
-			"what the producer has declared answered), or unknown-producer.",
+			"what the producer has declared answered), or unknown-producer.\n\n" +
+			"A script takes PRODUCER from producer_string of `tierq browse --json`: " +
+			"jq and JavaScript round the number.",
 		Args: queueArgs(cobra.ExactArgs(3)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			producer, err := strconv.ParseUint(args[1], 10, 64)
@@ -107,7 +139,8 @@ func lookupCommand(a *app) *cobra.Command {
 					return err
 				}
 				t := newTable("OUTCOME", "ADDRESS", "EXISTS", "PRODUCER_EPOCH", "LOW", "LAST_SEQ")
-				t.add(res.Outcome, res.Address, res.Exists, res.ProducerEpoch, res.Low, res.LastSeq)
+				t.add(res.Outcome, res.Address, res.Exists,
+					wideID(res.ProducerEpoch), wideID(res.Low), wideID(res.LastSeq))
 				return a.printOne(t)
 			})
 		},

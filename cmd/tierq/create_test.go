@@ -27,9 +27,9 @@ func TestCreateAtEveryStart(t *testing.T) {
 	f.ok("--tenant shop group resume q g")
 	deploy()
 	require.Contains(t, f.refused("queue create q --ttl 2h --token-file", admin),
-		"(ttl_ms is 3600000, not 7200000): change the queue with `tierq queue configure q`")
+		"(--ttl is 1h, not 2h): change the queue with `tierq queue configure q`")
 	require.Contains(t, f.refused("group create q g --lease 5s --token-file", admin),
-		"(lease_ms is 60000, not 5000): change the group with `tierq group configure q g`")
+		"(--lease is 1m, not 5s): change the group with `tierq group configure q g`")
 
 	token, err := os.ReadFile(f.token("shop", "consume"))
 	require.NoError(t, err)

@@ -1,14 +1,17 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"strconv"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -21,6 +24,7 @@ func deadList(a *app) *cobra.Command {
 	var group string
 	var from uint64
 	var limit uint32
+	var at cursor
 	var which deadFilter
 	var in partitionFlag
 	c := &cobra.Command{
@@ -34,10 +38,13 @@ func deadList(a *app) *cobra.Command {
 			if limit < 1 {
 				return usagef("--limit %d: it is at least 1", limit)
 			}
-			if err := which.check(); err != nil {
+			if err := cmp.Or(which.check(), at.check(in, false)); err != nil {
 				return err
 			}
-			req := &tierqv1.ListDeadLettersRequest{Queue: args[0], Partition: in.given, Group: group, FromAddress: from, ReasonPrefix: which.reason, OlderThanMs: which.ms()}
+			req := &tierqv1.ListDeadLettersRequest{
+				Queue: args[0], Partition: in.given, Group: group, ReasonPrefix: which.reason, OlderThanMs: which.ms(),
+				FromPartition: at.partition, FromAddress: cmp.Or(at.address, from),
+			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error { return a.listDead(ctx, c, req, limit) })
 		},
 	}
@@ -46,6 +53,7 @@ func deadList(a *app) *cobra.Command {
 	c.Flags().Uint32Var(&limit, "limit", 100, "most dead letters")
 	in.add(c, "all, one after the other")
 	which.add(c)
+	at.add(c)
 	return c
 }
 
@@ -75,20 +83,25 @@ func (a *app) listDead(ctx context.Context, c *client.Client, req *tierqv1.ListD
 		t.columns = append(t.columns, "BODY", "BODY_BASE64")
 	}
 	t.columns = append(t.columns, "PARTITION")
-	for left := limit; left > 0; {
-		req.Limit = min(left, 1000)
+	rows, next, err := readPages(limit, func(n uint32) ([]*tierqv1.DeadLetter, bool, error) {
+		req.Limit = n
 		res, err := c.FindDeadLetters(ctx, req)
-		if err != nil {
-			return err
+		req.FromPartition, req.FromAddress = res.GetNextPartition(), res.GetNextAddress()
+		return res.GetDeadLetters(), req.FromAddress != 0, err
+	})
+	if err != nil {
+		return err
+	}
+	for _, d := range rows {
+		t.rows = append(t.rows, append(deadRow(d, a.json), d.Partition))
+		if len(d.Key) > 0 && utf8.Valid(d.Key) {
+			t.also("key", string(d.Key))
 		}
-		for _, d := range res.DeadLetters {
-			t.rows = append(t.rows, append(deadRow(d, a.json), d.Partition))
-		}
-		left -= min(left, uint32(len(res.DeadLetters)))
-		req.FromPartition = res.NextPartition
-		if req.FromAddress = res.NextAddress; res.NextAddress == 0 {
-			break
-		}
+		alsoBinaryKey(t, d.Key)
+		alsoHeaders(t, d.Headers)
+	}
+	if next != nil {
+		return a.printCut(t, cursor{partition: next.Partition, address: next.Address})
 	}
 	return a.print(t)
 }
@@ -240,6 +253,7 @@ func unless(addresses []uint64, from uint64) uint64 {
 
 func deadPurge(a *app) *cobra.Command {
 	var f deadSelection
+	var sure confirmation
 	c := &cobra.Command{
 		Use:   "purge QUEUE [ADDRESS...]",
 		Short: "remove dead letters for good",
@@ -248,6 +262,13 @@ func deadPurge(a *app) *cobra.Command {
 			addresses, err := f.args(args)
 			if err != nil {
 				return err
+			}
+			if f.all && !f.dryRun {
+				err := sure.ask(cmd.Context(), a, "Remove dead letters of group %s of queue %s for good",
+					cmp.Or(f.group, queue.DefaultGroup), args[0])
+				if err != nil {
+					return err
+				}
 			}
 			var purged, matched uint64
 			err = a.rounds(cmd.Context(), &f, func(ctx context.Context, c *client.Client, from, limit uint64) (uint64, uint64, error) {
@@ -275,5 +296,6 @@ func deadPurge(a *app) *cobra.Command {
 		},
 	}
 	f.add(c)
+	sure.add(c)
 	return c
 }

@@ -16,6 +16,7 @@ func delayedCommand(a *app) *cobra.Command {
 
 func delayedList(a *app) *cobra.Command {
 	var limit uint32
+	var at cursor
 	var in partitionFlag
 	c := &cobra.Command{
 		Use:   "list QUEUE",
@@ -25,30 +26,46 @@ func delayedList(a *app) *cobra.Command {
 			if limit < 1 {
 				return usagef("--limit %d: it is at least 1", limit)
 			}
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				t := newTable("ADDRESS", "DUE", "PUBLISHED", "BYTES", "KEY", "PARTITION")
-				req := &tierqv1.ListDelayedRequest{Queue: args[0], Partition: in.given}
-				for left := limit; left > 0; {
-					req.Limit = min(left, 1000)
-					res, err := c.ListDelayed(ctx, req)
-					if err != nil {
-						return err
-					}
-					for _, m := range res.Messages {
-						t.add(m.Address, stamp(m.VisibleUnixMs), stamp(m.PublishedUnixMs), m.Bytes, string(m.Key), m.Partition)
-					}
-					left -= min(left, uint32(len(res.Messages)))
-					if req.After = res.Next; res.Next == nil {
-						break
-					}
+			if err := at.check(in, true); err != nil {
+				return err
+			}
+			req := &tierqv1.ListDelayedRequest{Queue: args[0], Partition: in.given}
+			if at.address != 0 {
+				req.After = &tierqv1.DelayedPosition{
+					VisibleUnixMs: at.dueMs, Address: at.address, Partition: at.partition,
 				}
-				return a.print(t)
+			}
+			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				return a.listDelayed(ctx, c, req, limit)
 			})
 		},
 	}
 	c.Flags().Uint32Var(&limit, "limit", 100, "most messages")
+	at.add(c)
 	in.add(c, allPartitions)
 	return c
+}
+
+func (a *app) listDelayed(ctx context.Context, c *client.Client, req *tierqv1.ListDelayedRequest, limit uint32) error {
+	rows, next, err := readPages(limit, func(n uint32) ([]*tierqv1.DelayedMessage, bool, error) {
+		req.Limit = n
+		res, err := c.ListDelayed(ctx, req)
+		req.After = res.GetNext()
+		return res.GetMessages(), req.After != nil, err
+	})
+	if err != nil {
+		return err
+	}
+	t := newTable("ADDRESS", "DUE", "PUBLISHED", "BYTES", "KEY", "PARTITION")
+	for _, m := range rows {
+		t.add(m.Address, stamp(m.VisibleUnixMs), stamp(m.PublishedUnixMs), m.Bytes, string(m.Key), m.Partition)
+		alsoBinaryKey(t, m.Key)
+	}
+	if next != nil {
+		last := rows[len(rows)-1] // This list goes on behind a message, not at one.
+		return a.printCut(t, cursor{last.Partition, last.Address, last.VisibleUnixMs})
+	}
+	return a.print(t)
 }
 
 // delayedArgs checks QUEUE ADDRESS and --due.

@@ -69,14 +69,18 @@ func (a *app) printEvents(ctx context.Context, c *client.Client, r *tierqv1.List
 		}
 	}
 	var events []hostEvent
+	cut := false
 	failed := map[uint64]error{}
 	for _, id := range hosts {
 		res, err := c.ListEvents(ctx, &tierqv1.ListEventsRequest{
-			Host: id, Queue: r.Queue, Event: r.Event, Limit: r.Limit, OwnTenant: r.OwnTenant,
+			Host: id, Queue: r.Queue, Event: r.Event, Limit: min(r.Limit+1, maxEvents), OwnTenant: r.OwnTenant,
 		})
 		if err != nil {
 			failed[id] = err
 			continue
+		}
+		if older := len(res.Events) - int(r.Limit); older > 0 {
+			res.Events, cut = res.Events[older:], true
 		}
 		for _, e := range res.Events {
 			if !r.OwnTenant || e.Tenant == "" || e.Tenant == a.auth.tenant { // an older host does not filter
@@ -95,6 +99,10 @@ func (a *app) printEvents(ctx context.Context, c *client.Client, r *tierqv1.List
 	for _, e := range events {
 		t.add(time.UnixMilli(int64(e.TimeUnixMs)).UTC().Format("2006-01-02T15:04:05.000Z"), e.host, e.Event,
 			e.Queue, e.Partition, e.Shard, e.Text, details(e.Details), e.Seq, e.Tenant)
+	}
+	if cut {
+		return a.printPart(t, "the list is cut to the newest %d of each host: --limit %d shows the older events too",
+			r.Limit, maxEvents)
 	}
 	return a.print(t)
 }

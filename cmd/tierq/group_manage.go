@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"strings"
@@ -26,7 +27,7 @@ func groupConsumers(a *app) *cobra.Command {
 				return err
 			}
 			if messages {
-				return a.print(heldTable(res))
+				return a.printHeld(res)
 			}
 			t := newTable("CONSUMER", "IN_FLIGHT", "ACTIVE")
 			for _, x := range res.Consumers {
@@ -38,6 +39,18 @@ func groupConsumers(a *app) *cobra.Command {
 	c.Flags().BoolVar(&messages, "messages", false, "list the messages that they hold, 1,000 at most of a partition")
 	in.add(c, allPartitions)
 	return c
+}
+
+// maxHeld is the most messages that the home of one partition lists.
+const maxHeld = 1000
+
+func (a *app) printHeld(res *tierqv1.ListConsumersResponse) error {
+	t := heldTable(res)
+	if n := len(t.rows); n >= maxHeld && uint64(n) < res.InFlight {
+		return a.printPart(t, "the list is cut to %d of %d messages, as a partition lists at most %d: "+
+			"`tierq group explain` tells who holds any other message", n, res.InFlight, maxHeld)
+	}
+	return a.print(t)
 }
 
 func heldTable(res *tierqv1.ListConsumersResponse) *table {
@@ -153,6 +166,7 @@ func groupLag(a *app) *cobra.Command {
 
 func groupConfigure(a *app) *cobra.Command {
 	var policy policyFlags
+	var paused bool
 	c := &cobra.Command{
 		Use:   "configure QUEUE GROUP",
 		Short: "change a group's policy; without flags, show it",
@@ -160,7 +174,7 @@ func groupConfigure(a *app) *cobra.Command {
 			"change is refused when somebody else has made one meanwhile.",
 		Args: groupArgs(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := policy.check(); err != nil {
+			if err := cmp.Or(refusePlacement(cmd, args[0], args[1]), policy.check()); err != nil {
 				return err
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
@@ -170,17 +184,37 @@ func groupConfigure(a *app) *cobra.Command {
 				}
 				want := proto.CloneOf(g.Config)
 				policy.apply(want)
+				whenGiven(cmd, "paused", &want.Paused, paused)
 				if !proto.Equal(want, g.Config) {
 					if g, err = c.ConfigureGroup(ctx, args[0], args[1], want, g.ConfigVersion); err != nil {
 						return err
 					}
 				}
-				return a.printOne(policyTable(g))
+				return a.printOptions(policyTable(g))
 			})
 		},
 	}
 	policy.add(c)
+	c.Flags().BoolVar(&paused, "paused", false, "hand out nothing; --paused=false resumes")
+	c.Flags().String("start", "", "refused: see tierq group reset")
+	c.Flags().Uint64("home", 0, "refused: see tierq group move")
 	return c
+}
+
+// refusePlacement explains the two flags of `group create` that are no options: each has a command of its own.
+func refusePlacement(c *cobra.Command, queue, group string) error {
+	if strings.HasPrefix(group, "$") || group == "" {
+		group = "'" + group + "'"
+	}
+	if f := c.Flags().Lookup("start"); f.Changed {
+		return usagef("--start is set at creation; `tierq group reset %s %s --start %s` moves the group there",
+			queue, group, f.Value)
+	}
+	if f := c.Flags().Lookup("home"); f.Changed {
+		return usagef("--home is set at creation; `tierq group move %s %s %s` moves the group there",
+			queue, group, f.Value)
+	}
+	return nil
 }
 
 // findGroup finds a group by name; "" is the default group.

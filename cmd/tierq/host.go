@@ -3,10 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -155,11 +153,11 @@ func joinToken(token, path string) (string, error) {
 	case token != "":
 		return token, nil
 	}
-	b, err := os.ReadFile(path)
+	token, err := node.ReadJoinToken(path)
 	if err != nil {
 		return "", usagef("--token-file: %v", err)
 	}
-	return strings.TrimSpace(string(b)), nil
+	return token, nil
 }
 
 func hostDrain(a *app) *cobra.Command {

@@ -44,13 +44,14 @@ func TestHostCommands(t *testing.T) {
 	})
 	_, _, exit := s.run("host", "token", "--file", file)
 	require.Equal(t, exitRefused, exit)
+	issued := "tierq-join-1-" + strings.Repeat("00", 32)
 	clienttest.Answer(s.fleet, func(*tierqv1.CreateJoinTokenRequest) (*tierqv1.CreateJoinTokenResponse, error) {
-		return &tierqv1.CreateJoinTokenResponse{Token: "tierq-join-1-00", ExpiresMs: 0}, nil
+		return &tierqv1.CreateJoinTokenResponse{Token: issued, ExpiresMs: 0}, nil
 	})
 	require.Contains(t, s.ok("host", "token", "--ttl", "1m", "--file", file), "in "+file, "the attempt that failed has left nothing")
 	token, err := joinToken("", file)
 	require.NoError(t, err)
-	require.Equal(t, "tierq-join-1-00", token)
+	require.Equal(t, issued, token)
 	_, errs, exit := s.run("host", "token", "--ttl", "1m", "--file", file)
 	require.Equal(t, exitUsage, exit, "a file that is there is not replaced: %s", errs)
 

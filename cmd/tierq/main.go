@@ -25,11 +25,14 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 		stderr = &lockedWriter{w: stderr}
 	}
 	a := &app{in: stdin, out: stdout, err: filtered{stderr, plainLines}, screen: stderr}
-	a.outIsTerminal = isTerminal(stdout)
+	a.outIsTerminal, a.interactive = isTerminal(stdout), isTerminal(stdin) && isTerminal(stderr)
+	return a.execute(ctx, args)
+}
+
+func (a *app) execute(ctx context.Context, args []string) int {
 	root := a.rootCommand()
 	root.SetArgs(args)
-	root.SetIn(stdin)
-	root.SetOut(stdout)
+	root.SetIn(a.in)
 	root.SetErr(a.err)
 	return a.exit(root.ExecuteContextC(ctx))
 }

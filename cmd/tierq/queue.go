@@ -75,9 +75,11 @@ func firstPartition(q *tierqv1.Queue) *tierqv1.Partition {
 
 func queueList(a *app) *cobra.Command {
 	var prefix string
+	var noCounts bool
 	c := &cobra.Command{
 		Use:   "list",
-		Short: "list queues",
+		Short: "list queues with their waiting, in-flight and dead messages",
+		Long:  queueListHelp,
 		Args:  cobra.NoArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
 			qs, err := c.ListQueues(ctx, prefix)
@@ -89,10 +91,17 @@ func queueList(a *app) *cobra.Command {
 				p := firstPartition(q)
 				t.add(q.Name, q.Id, len(q.Partitions), orderingName(q.Options), durabilityName(q.Options), p.GetShard(), p.GetLeaderHost(), quorumName(p.GetQuorumState()))
 			}
+			if !noCounts {
+				t.columns = append(t.columns, "WAITING", "IN_FLIGHT", "DEAD")
+				for i, counts := range a.countQueues(ctx, c, qs) {
+					t.rows[i] = append(t.rows[i], counts.cells()...)
+				}
+			}
 			return a.print(t)
 		}),
 	}
 	c.Flags().StringVar(&prefix, "prefix", "", "only queues whose names begin so")
+	c.Flags().BoolVar(&noCounts, "no-counts", false, "leave out the last three columns, which take a call a queue")
 	return c
 }
 
@@ -193,17 +202,26 @@ func (a *app) printQueue(q *tierqv1.Queue, g *tierqv1.Growth) error {
 }
 
 func queueDelete(a *app) *cobra.Command {
-	return &cobra.Command{
+	var sure confirmation
+	c := &cobra.Command{
 		Use:   "delete NAME",
 		Short: "delete a queue with all its messages and groups",
 		Args:  queueArgs(cobra.ExactArgs(1)),
-		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
-			if err := c.DeleteQueue(ctx, args[0]); err != nil {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			err := sure.ask(cmd.Context(), a, "Delete queue %s with all its messages and groups", args[0])
+			if err != nil {
 				return err
 			}
-			t := newTable("QUEUE", "RESULT")
-			t.add(args[0], "deleted")
-			return a.printOne(t)
-		}),
+			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				if err := c.DeleteQueue(ctx, args[0]); err != nil {
+					return err
+				}
+				t := newTable("QUEUE", "RESULT")
+				t.add(args[0], "deleted")
+				return a.printOne(t)
+			})
+		},
 	}
+	sure.add(c)
+	return c
 }

@@ -8,12 +8,12 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
-	"github.com/tierq/tierq/queue/code"
 )
 
 func queuePurge(a *app) *cobra.Command {
 	var req tierqv1.PurgeQueueRequest
 	var in partitionFlag
+	var sure confirmation
 	c := &cobra.Command{
 		Use:   "purge QUEUE",
 		Short: "remove all messages, or those up to an address, for every group",
@@ -23,6 +23,11 @@ func queuePurge(a *app) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if req.All == (req.ToAddress > 0) {
 				return usagef("say --all, or --to ADDRESS")
+			}
+			if req.All {
+				if err := sure.ask(cmd.Context(), a, "Remove all messages of %s", in.of(args[0])); err != nil {
+					return err
+				}
 			}
 			req.Queue, req.Partition = args[0], in.given
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
@@ -38,6 +43,7 @@ func queuePurge(a *app) *cobra.Command {
 	}
 	c.Flags().BoolVar(&req.All, "all", false, "all that is there now")
 	c.Flags().Uint64Var(&req.ToAddress, "to", 0, "everything up to this address")
+	sure.add(c)
 	in.add(c, "all; --to needs it when there are several")
 	return c
 }
@@ -69,7 +75,7 @@ func queueSwitch(a *app, use, short string, do func(*client.Client, context.Cont
 
 func queueConfigure(a *app) *cobra.Command {
 	var options queueFlags
-	var partitions uint32
+	var layout layoutFlags
 	c := &cobra.Command{
 		Use:   "configure QUEUE",
 		Short: "change options of a queue; without flags, show them",
@@ -84,8 +90,8 @@ func queueConfigure(a *app) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if n := len(q.Partitions); cmd.Flags().Changed("partitions") && int(partitions) != n {
-					return code.New(code.InvalidArgument, "queue %q has %d partitions: `tierq queue grow %s --partitions %d` gives a queue without key order more; with key order, create another queue with %d, and move producers, then consumers over", args[0], n, args[0], partitions, partitions)
+				if err := layout.check(q); err != nil {
+					return err
 				}
 				want := proto.CloneOf(q.Options)
 				options.apply(want)
@@ -94,11 +100,11 @@ func queueConfigure(a *app) *cobra.Command {
 						return err
 					}
 				}
-				return a.printOne(optionsTable(q))
+				return a.printOptions(optionsTable(q))
 			})
 		},
 	}
-	c.Flags().Uint32Var(&partitions, "partitions", 0, "refused unless it is what the queue has: see tierq queue grow")
+	layout.add(c)
 	options.add(c)
 	return c
 }

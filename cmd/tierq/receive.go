@@ -33,7 +33,9 @@ func receiveCommand(a *app) *cobra.Command {
 		Short: "take messages and print them",
 		Long: "Take up to --max messages of a group and print them: bodies byte for byte, each followed by a line feed, or JSON, one\n" +
 			"object a line. With --ack a message is acked after it was written; without, its lease ends by itself and it comes\n" +
-			"again. With --follow it goes on until it is stopped (Ctrl-C) or --max messages have come.",
+			"again. With --follow it goes on until it is stopped (Ctrl-C) or --max messages have come.\n\n" +
+			"--ack acks what was written, not what was read: `--max 100 --ack | head -3` shows 3 messages\n" +
+			"and acks up to 100. Say --max 3.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkNames(args[0], f.group); err != nil {
@@ -212,11 +214,20 @@ type jsonMessage struct {
 	LastFailure    string `json:"last_failure,omitempty"`
 	Round          uint32 `json:"round,omitempty"`
 	Partition      uint32 `json:"partition,omitempty"`
+	// KeyText is the key again, if that is UTF-8.
+	KeyText *string `json:"key,omitempty"`
 }
 
 type jsonHeader struct {
 	Name  string `json:"name"`
 	Value []byte `json:"value_base64"`
+	// Text is the value again, if that is UTF-8.
+	Text *string `json:"value,omitempty"`
+}
+
+func newJSONHeader(name string, value []byte) jsonHeader {
+	text, _ := jsonBody(value)
+	return jsonHeader{name, append([]byte{}, value...), text} // nil would be null
 }
 
 func (r *receiver) write(d *client.Delivery) error {
@@ -234,7 +245,10 @@ func (r *receiver) write(d *client.Delivery) error {
 		Address: d.Address, Receipt: d.Receipt, Attempt: d.Attempt, Published: d.Published.UTC().Format(time.RFC3339Nano), Key: d.Key,
 	}
 	for _, h := range d.Headers {
-		m.Headers = append(m.Headers, jsonHeader{h.Name, h.Value})
+		m.Headers = append(m.Headers, newJSONHeader(h.Name, h.Value))
+	}
+	if len(d.Key) > 0 {
+		m.KeyText, _ = jsonBody(d.Key)
 	}
 	m.Body, m.BodyBase64 = jsonBody(d.Body)
 	m.LastFailure, m.Round, m.Partition = d.LastFailure, d.Round, d.Partition

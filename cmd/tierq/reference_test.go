@@ -61,7 +61,7 @@ func writeIndex(b *strings.Builder, root *cobra.Command) {
 }
 
 func describe(b *strings.Builder, c *cobra.Command) {
-	if c.Hidden || c.Name() == "help" || c.Name() == "completion" {
+	if c.Hidden || c.Name() == "help" {
 		return
 	}
 	if c.Runnable() || !c.HasParent() {

@@ -77,7 +77,10 @@ func TestGoldenTables(t *testing.T) {
 		{"queue create orders", "QUEUE   RESULT   ID  SHARD  LEADER  PARTITIONS\norders  created  2   2      1       1\n"},
 		{"queue create orders", "QUEUE   RESULT   ID  SHARD  LEADER  PARTITIONS\norders  existed  2   2      1       1\n"},
 		{"queue create keyed --ordering key --durability strict --json", `{"queue":"keyed","result":"created","id":3,"shard":3,"leader":1,"partitions":1}` + "\n"},
-		{"queue list", "QUEUE   ID  PARTITIONS  ORDERING  DURABILITY  SHARD  LEADER  QUORUM\nkeyed   3   1           key       strict      3      1       healthy\norders  2   1           none      available   2      1       healthy\n"},
+		{"queue list", "QUEUE   ID  PARTITIONS  ORDERING  DURABILITY  SHARD  LEADER  QUORUM   WAITING  IN_FLIGHT  DEAD\n" +
+			"keyed   3   1           key       strict      3      1       healthy  0        0          0\n" +
+			"orders  2   1           none      available   2      1       healthy  0        0          0\n"},
+		{"queue list --no-counts", "QUEUE   ID  PARTITIONS  ORDERING  DURABILITY  SHARD  LEADER  QUORUM\nkeyed   3   1           key       strict      3      1       healthy\norders  2   1           none      available   2      1       healthy\n"},
 		{"queue list --prefix x --json", "[]\n"},
 		{"group create orders billing --start latest --lease 10s", "GROUP    ID  HOME  EPOCH  FLOOR  UNFINISHED  IN_FLIGHT  RETRYING  DEAD  ACKED  WAITING  HOME_API\nbilling  1   1     1      0      0           0          0         0     0      0        api1\n"},
 		{"send orders hello --key k --header a=b", "QUEUE   ADDRESS  DUPLICATE  DATA_COPIES  SHARD  INDEX  PARTITION\norders  1        no         2            2      2      0\n"},
@@ -223,7 +226,7 @@ func TestSendLines(t *testing.T) {
 	require.NoError(t, err)
 	defer f.Close()
 	s.stdin = f
-	out, errs, exit := s.run("send", "q", "--lines", "--batch", "500", "--progress")
+	out, errs, exit := s.run("send", "q", "--lines", "--raw", "--batch", "500", "--progress")
 	require.Equal(t, exitOK, exit, errs)
 	require.Greater(t, n, 3)
 	require.Contains(t, errs, "[==============================] 100%")
@@ -251,7 +254,7 @@ func TestReceive(t *testing.T) {
 	s.fleet.SetHome(2)
 	s.ok("queue", "create", "q")
 	s.stdin = strings.NewReader("one\ntwo\r\n\xfe\n")
-	s.ok("send", "q", "--lines")
+	s.ok("send", "q", "--lines", "--raw")
 
 	out, errs, exit := s.run("receive", "q", "--max", "10", "--wait", "1s")
 	require.Equal(t, exitOK, exit)

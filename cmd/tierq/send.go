@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +18,8 @@ import (
 
 type sendFlags struct {
 	lines     bool
+	file      string
+	raw       bool
 	key       string
 	headers   []string
 	delay     time.Duration
@@ -34,15 +35,22 @@ type sendFlags struct {
 	in         partitionFlag
 }
 
+const sendHelp = `Publish MESSAGE, or with --file a whole file byte for byte.
+"--file -" is stdin, but a MESSAGE "-" is that text.
+
+--lines publishes every line of stdin or --file without its line end, LF or CR LF. An empty line is an empty message.
+A byte order mark is dropped, and UTF-16 that has one becomes UTF-8. With --raw only the LF is removed.
+
+A line counts as acked when a quorum has it on disk. While hosts fail over, the same lines are tried again with the same
+seqs, each for --timeout, so none is stored twice; DUPLICATES counts those that a repeat found stored already.`
+
 func sendCommand(a *app) *cobra.Command {
 	var f sendFlags
 	c := &cobra.Command{
 		Use:   "send QUEUE [MESSAGE]",
-		Short: "publish a message, or every line of stdin",
-		Long: "Publish MESSAGE, or with --lines every line of stdin without its line end. A line counts as acked when a quorum has\n" +
-			"it on disk. While hosts fail over, the same lines are tried again with the same seqs, each for --timeout, so none is\n" +
-			"stored twice; DUPLICATES counts those that a repeat found stored already.",
-		Args: queueArgs(cobra.RangeArgs(1, 2)),
+		Short: "publish a message, a file, or every line of a file or stdin",
+		Long:  sendHelp,
+		Args:  queueArgs(cobra.RangeArgs(1, 2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m, err := f.message()
 			switch {
@@ -50,25 +58,34 @@ func sendCommand(a *app) *cobra.Command {
 				return err
 			case f.lines && len(args) == 2:
 				return usagef("MESSAGE and --lines exclude each other")
+			case cmd.Flags().Changed("file") && f.file == "":
+				return usagef("--file is empty: name a file, or - for stdin")
+			case f.file != "" && len(args) == 2:
+				return usagef("MESSAGE and --file exclude each other")
+			case f.raw && !f.lines:
+				return usagef("--raw needs --lines: a single message is always sent as it is")
 			case f.atomic && !f.lines:
 				return usagef("--atomic needs --lines: a single message is stored or not")
 			case f.lines && !f.atomic && f.in.given != nil:
 				return usagef("--partition with --lines needs --atomic")
 			case f.lines && !f.atomic && cmd.Flags().Changed("expect-last"):
 				return usagef("--expect-last with --lines needs --atomic")
-			case f.atomic:
-				return a.sendAtomic(cmd.Context(), args[0], m, f.conditions(cmd.Flags().Changed))
-			case f.lines:
-				return a.sendLines(cmd.Context(), args[0], m, f)
+			case f.lines || f.file != "":
+				return a.sendInput(cmd.Context(), args[0], m, f, f.conditions(cmd.Flags().Changed))
 			case len(args) == 1:
-				return usagef("no message: give one as argument, or --lines to send the lines of stdin")
+				return usagef("no message: give one as argument, or --file FILE, or --file - for all of stdin, " +
+					"or --lines for each line of stdin")
+			case args[1] == "-":
+				a.complain(`the message is the text "-": to send stdin, say --file -`)
 			}
 			m.Body = []byte(args[1])
 			return a.sendOne(cmd.Context(), args[0], m, f.conditions(cmd.Flags().Changed))
 		},
 	}
 	fs := c.Flags()
-	fs.BoolVar(&f.lines, "lines", false, "send every line of stdin as a message")
+	fs.BoolVar(&f.lines, "lines", false, "send every line of stdin or --file as a message")
+	fs.StringVar(&f.file, "file", "", "send this file as one message, or its lines with --lines; - is stdin")
+	fs.BoolVar(&f.raw, "raw", false, "with --lines: keep CR, a byte order mark and UTF-16 as they are")
 	fs.StringVar(&f.key, "key", "", "ordering key")
 	fs.StringArrayVar(&f.headers, "header", nil, "header as name=value; may be repeated")
 	fs.DurationVar(&f.delay, "delay", 0, "hide the message for so long")
@@ -124,6 +141,26 @@ func (f *sendFlags) message() (client.Message, error) {
 
 const sendTimeout = 60 * time.Second
 
+// sendInput publishes a file or stdin, whole or line by line.
+func (a *app) sendInput(ctx context.Context, queue string, m client.Message, f sendFlags,
+	on client.PublishOptions) error {
+	in, err := a.openInput(f.file)
+	if err != nil {
+		return err
+	}
+	defer in.close()
+	switch {
+	case f.atomic:
+		return a.sendAtomic(ctx, queue, m, on, in.lines(f.raw, a.complain))
+	case f.lines:
+		return a.sendLines(ctx, queue, m, f, in.lines(f.raw, a.complain))
+	}
+	if m.Body, err = in.body(ctx); err != nil {
+		return err
+	}
+	return a.sendOne(ctx, queue, m, on)
+}
+
 func (a *app) sendOne(ctx context.Context, queue string, m client.Message, on client.PublishOptions) error {
 	o, err := a.options()
 	if err != nil {
@@ -152,11 +189,12 @@ type lineSender struct {
 	c     *client.Client
 	m     client.Message
 
+	lines  *lineReader
 	window *sendWindow
 
 	read, acked, duplicates, refused, unknown, bytes atomic.Int64
-	total                                            int64 // bytes of stdin, if known
-	first                                            error // of the answers; read after the counter is done
+	readBytes                                        atomic.Int64 // of the lines that were read, counted as bytes is
+	first                                            error        // of the answers; read after the counter is done
 	failed                                           atomic.Bool
 }
 
@@ -169,7 +207,7 @@ type sentLine struct {
 	bytes  int
 }
 
-func (a *app) sendLines(ctx context.Context, queue string, m client.Message, f sendFlags) error {
+func (a *app) sendLines(ctx context.Context, queue string, m client.Message, f sendFlags, lines *lineReader) error {
 	o, err := a.options()
 	if err != nil {
 		return err
@@ -178,12 +216,12 @@ func (a *app) sendLines(ctx context.Context, queue string, m client.Message, f s
 	o.OnPublishRefused = a.noteWaits(o.PublishTimeout)
 	o.MaxBatchMessages, o.Unordered, o.RefreshEvery = f.batch, f.unordered, 30*time.Second
 	began := time.Now()
-	s := &lineSender{queue: queue, m: m, total: inputSize(a.in), window: newSendWindow(o.PublishTimeout)}
+	s := &lineSender{queue: queue, m: m, lines: lines, window: newSendWindow(o.PublishTimeout)}
 	err = withOptions(ctx, o, func(ctx context.Context, c *client.Client) error {
 		s.c = c
 		done := startProgress(a.screen, f.progress, s.line)
 		defer done()
-		return s.run(ctx, a.in)
+		return s.run(ctx)
 	})
 	took := time.Since(began)
 	t := newTable("QUEUE", "ACKED", "DUPLICATES", "REFUSED", "UNKNOWN", "BYTES", "SECONDS", "PER_SECOND")
@@ -194,11 +232,14 @@ func (a *app) sendLines(ctx context.Context, queue string, m client.Message, f s
 func round(v float64) float64 { return float64(int64(v*100)) / 100 }
 
 func (s *lineSender) line() (int64, int64, string) {
-	return s.bytes.Load(), s.total, fmt.Sprintf("%d acked, %d in flight, %d duplicates", s.acked.Load(), s.read.Load()-s.acked.Load()-s.refused.Load()-s.unknown.Load(), s.duplicates.Load())
+	// The input may be larger than its lines, by CRs or as UTF-16.
+	in, acked := s.lines.in, float64(s.bytes.Load())/float64(max(s.readBytes.Load(), 1))
+	return int64(acked * float64(in.taken.Load())), in.size, fmt.Sprintf("%d acked, %d in flight, %d duplicates",
+		s.acked.Load(), s.read.Load()-s.acked.Load()-s.refused.Load()-s.unknown.Load(), s.duplicates.Load())
 }
 
 // run publishes line by line until the input ends, a line fails for good, or ctx ends, and waits for all answers.
-func (s *lineSender) run(ctx context.Context, in io.Reader) error {
+func (s *lineSender) run(ctx context.Context) error {
 	futures := make(chan sentLine, maxLinesInFlight)
 	var counter sync.WaitGroup
 	counter.Add(1)
@@ -208,7 +249,7 @@ func (s *lineSender) run(ctx context.Context, in io.Reader) error {
 			s.count(f)
 		}
 	}()
-	err := s.publish(ctx, in, futures)
+	err := s.publish(ctx, futures)
 	close(futures)
 	counter.Wait()
 	if s.first != nil {
@@ -217,44 +258,25 @@ func (s *lineSender) run(ctx context.Context, in io.Reader) error {
 	return err
 }
 
-func (s *lineSender) publish(ctx context.Context, in io.Reader, futures chan<- sentLine) error {
-	r := bufio.NewReaderSize(in, 256<<10)
+func (s *lineSender) publish(ctx context.Context, futures chan<- sentLine) error {
 	for s.window.enter(); !s.failed.Load() && ctx.Err() == nil; s.window.enter() {
-		body, err := readLine(r)
+		body, err := s.lines.next()
 		if err == io.EOF {
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("line %d of stdin: %w", s.read.Load()+1, err)
+			return err
 		}
 		m := s.m
 		m.Body = body
 		s.read.Add(1)
+		s.readBytes.Add(int64(len(body)) + 1)
 		futures <- sentLine{s.c.PublishAsync(ctx, s.queue, m), len(body)}
 	}
 	if ctx.Err() != nil {
 		return errors.New("stopped before the input's end: the lines counted as ACKED are stored, the rest was not sent")
 	}
 	return nil
-}
-
-// readLine returns the next line without its line feed; a last line without one counts.
-func readLine(r *bufio.Reader) ([]byte, error) {
-	var line []byte
-	for {
-		part, err := r.ReadSlice('\n')
-		line = append(line, part...)
-		switch {
-		case err == nil:
-			return line[:len(line)-1], nil
-		case err == io.EOF && len(line) > 0:
-			return line, nil
-		case err != bufio.ErrBufferFull:
-			return nil, err
-		case len(line) > client.MaxBodyBytes+1:
-			return nil, code.New(code.TooLarge, "the line has more than %d bytes: send less, or a reference to it", client.MaxBodyBytes)
-		}
-	}
 }
 
 // count waits for one answer; the client bounds how long that takes.

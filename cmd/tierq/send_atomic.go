@@ -1,10 +1,8 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 
 	"github.com/tierq/tierq/queue/client"
@@ -22,29 +20,30 @@ func (f *sendFlags) conditions(changed func(string) bool) client.PublishOptions 
 	return o
 }
 
-// sendAtomic publishes all lines of stdin in one request: all of them are stored, or none.
-func (a *app) sendAtomic(ctx context.Context, queue string, m client.Message, on client.PublishOptions) error {
+// sendAtomic publishes all lines in one request: all of them are stored, or none.
+func (a *app) sendAtomic(ctx context.Context, queue string, m client.Message, on client.PublishOptions,
+	lines *lineReader) error {
 	o, err := a.options()
 	if err != nil {
 		return err
 	}
 	var msgs []client.Message
-	for r := bufio.NewReaderSize(a.in, 256<<10); ; {
-		body, err := readLine(r)
+	for {
+		body, err := lines.next()
 		if errors.Is(err, io.EOF) {
 			break
 		}
 		if err != nil {
-			return fmt.Errorf("line %d of stdin: %w", len(msgs)+1, err)
+			return err
 		}
 		if len(msgs) == maxAtomicLines {
-			return usagef("--atomic: stdin has more than %d lines", maxAtomicLines)
+			return usagef("--atomic: %s has more than %d lines", lines.in.name, maxAtomicLines)
 		}
 		m.Body = body
 		msgs = append(msgs, m)
 	}
 	if len(msgs) == 0 {
-		return usagef("--atomic: stdin has no line")
+		return usagef("--atomic: %s has no line", lines.in.name)
 	}
 	o.FailFast, o.MaxBatchMessages, o.PublishTimeout = a.timeout == 0, maxAtomicLines, a.tryFor(sendTimeout)
 	o.OnPublishRefused = a.noteWaits(o.PublishTimeout)

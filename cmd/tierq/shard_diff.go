@@ -74,6 +74,9 @@ func (a *app) readDiffs(ctx context.Context, c *client.Client, targets []target,
 			fmt.Fprintf(a.err, "%s: no difference is on record; %s compares now\n", t, t.command("check"))
 			continue
 		}
+		if res.Omitted > 0 && len(res.Differences) == int(limit) && limit < maxPage {
+			fmt.Fprintf(a.err, "%s: the list is cut after key %d: --limit %d shows more\n", t, limit, maxPage)
+		}
 		diffs = append(diffs, partitionDiff{res, t, st.GetLast().GetVerdict()})
 	}
 	return diffs, nil

@@ -15,7 +15,9 @@ func statusCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
 		Short: "show the fleet and its hosts",
-		Args:  cobra.NoArgs,
+		Long: "Show the fleet as one host sees it. ALIVE is the health of each host. ANSWERS only marks the host\n" +
+			"that this command asked, so `no` is not a fault. A terminal shows that column as ASKED.",
+		Args: cobra.NoArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
 			if err := a.checkTenant(ctx, c); err != nil {
 				return err
@@ -33,12 +35,20 @@ func (a *app) printStatus(st *tierqv1.FleetStatusResponse) error {
 	head := newTable("FLEET", "HOST", "VERSION", "UPTIME_S", "CATALOG_LEADER", "CATALOG_EPOCH", "CATALOG_VERSION")
 	row := []any{st.FleetId, st.Host, st.Version, st.UptimeMs / 1000, st.CatalogLeaderHost, st.CatalogLeaderEpoch, st.CatalogVersion}
 	hosts := newTable("HOST", "ROLE", "ALIVE", "ANSWERS", "API", "DOMAIN", "SILENT")
+	forPerson := a.outIsTerminal && !a.json
+	if forPerson {
+		hosts.columns[3] = "ASKED"
+	}
 	for _, h := range st.Hosts {
 		silent := any((time.Duration(h.SilentMs) * time.Millisecond).String())
 		if a.json {
 			silent = h.SilentMs
 		}
-		hosts.add(h.Id, h.Role, h.Alive, h.Self, h.Api, h.Domain, silent)
+		asked := any(h.Self)
+		if forPerson && !h.Self {
+			asked = nil
+		}
+		hosts.add(h.Id, h.Role, h.Alive, asked, h.Api, h.Domain, silent)
 	}
 	if a.json {
 		hosts.columns[6] = "SILENT_MS"

@@ -5,9 +5,12 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/tierq/tierq/node/notation"
 )
 
 // table is an answer in rows: columns in capitals for people, a JSON array of objects with the columns in lower case for
@@ -15,6 +18,26 @@ import (
 type table struct {
 	columns []string
 	rows    [][]any
+	// extras are the fields that only JSON has, by the number of their row.
+	extras map[int][]field
+}
+
+type field struct {
+	name  string
+	value any
+}
+
+// wideID is a number that its owner may choose from all 64 bits. JavaScript and jq round numbers above 2^53, so its
+// JSON has a second field, NAME_string. Any other number gets that field once it is so large.
+type wideID uint64
+
+// also adds a field to the JSON of the last row, if there is one.
+func (t *table) also(name string, value any) {
+	if t.extras == nil {
+		t.extras = map[int][]field{}
+	}
+	last := len(t.rows) - 1
+	t.extras[last] = append(t.extras[last], field{name, value})
 }
 
 func newTable(columns ...string) *table { return &table{columns: columns} }
@@ -40,6 +63,32 @@ func (a *app) printOne(t *table) error {
 		return err
 	}
 	return t.writeText(a.out)
+}
+
+// printOptions is printOne for a row that is too wide for a terminal: a person gets one column a line.
+func (a *app) printOptions(t *table) error {
+	if a.json || !a.outIsTerminal {
+		return a.printOne(t)
+	}
+	turned := newTable(t.columns[0], cell(t.rows[0][0]))
+	for i := 1; i < len(t.columns); i++ {
+		turned.add(t.columns[i], readable(t.columns[i], t.rows[0][i]))
+	}
+	return turned.writeText(a.out)
+}
+
+// readable adds the spelling of a flag to milliseconds and bytes.
+func readable(column string, v any) string {
+	text := cell(v)
+	n, err := strconv.ParseUint(text, 10, 64)
+	switch {
+	case err != nil || n < 1000:
+	case strings.HasSuffix(column, "_MS"):
+		return text + " (" + formatMillis(n) + ")"
+	case strings.HasSuffix(column, "_BYTES") && notation.FormatSize(n) != text:
+		return text + " (" + notation.FormatSize(n) + ")"
+	}
+	return text
 }
 
 func (t *table) writeText(w io.Writer) error {
@@ -71,6 +120,7 @@ func (t *table) shownColumns() int {
 func cell(v any) string {
 	s := ""
 	switch v := v.(type) {
+	case nil:
 	case float64:
 		s = trimFloat(v)
 	case bool:
@@ -129,19 +179,33 @@ func (t *table) array() (json.RawMessage, error) {
 func (t *table) object(i int) (json.RawMessage, error) {
 	var b strings.Builder
 	b.WriteByte('{')
-	for k, c := range t.columns {
-		if k == len(t.columns)-1 && c == "TENANT" && t.rows[i][k] == "" {
-			break // the row is of no tenant
-		}
-		v, err := json.Marshal(t.rows[i][k])
+	for k, f := range t.fields(i) {
+		v, err := json.Marshal(f.value)
 		if err != nil {
 			return nil, err
 		}
 		if k > 0 {
 			b.WriteByte(',')
 		}
-		fmt.Fprintf(&b, "%q:%s", strings.ToLower(c), plainJSON(v))
+		fmt.Fprintf(&b, "%q:%s", f.name, plainJSON(v))
 	}
 	b.WriteByte('}')
 	return json.RawMessage(b.String()), nil
+}
+
+// fields are the columns of one row, and behind them what only JSON has.
+func (t *table) fields(i int) []field {
+	var fields, wide []field
+	for k, c := range t.columns {
+		name, v := strings.ToLower(c), t.rows[i][k]
+		if k == len(t.columns)-1 && c == "TENANT" && v == "" {
+			break // the row is of no tenant
+		}
+		fields = append(fields, field{name, v})
+		_, isWide := v.(wideID)
+		if n, _ := v.(uint64); isWide || n >= 1<<53 {
+			wide = append(wide, field{name + "_string", fmt.Sprint(v)})
+		}
+	}
+	return slices.Concat(fields, wide, t.extras[i])
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -12,7 +13,8 @@ import (
 )
 
 func tenantCommand(a *app) *cobra.Command {
-	return parent("tenant", "keep tenants, which own queues and have quotas", tenantPut(a), tenantList(a), tenantDelete(a))
+	return parent("tenant", "keep tenants, which own queues and have quotas",
+		tenantCreate(a), tenantConfigure(a), tenantPut(a), tenantList(a), tenantDelete(a))
 }
 
 const tenantPutHelp = `Make a tenant, or change its quotas (docs/operate/quotas.md).
@@ -22,67 +24,55 @@ these flags changes nothing else. Any other call replaces --max-queues, --max-by
 repeat those that should stay.`
 
 func tenantPut(a *app) *cobra.Command {
-	t := &tierqv1.Tenant{}
-	limits := []struct {
-		flag, usage string
-		field       **uint32
-		value       uint32
-	}{
-		{flag: "max-partitions", usage: "partitions that its queues may have together", field: &t.MaxPartitions},
-		{flag: "max-groups", usage: "groups that it may have on each host, counted per partition", field: &t.MaxGroups},
-		{flag: "max-leases", usage: "messages that its consumers may hold on each host", field: &t.MaxLeases},
-		{flag: "max-streams", usage: "streams and waiting receives that it may have on each host", field: &t.MaxStreams},
+	c := &cobra.Command{Use: "put NAME", Short: "make a tenant, or replace its quotas", Long: tenantPutHelp}
+	plan := func(q *quotaFlags, name string, have *tierqv1.Tenant) (*tierqv1.Tenant, error) {
+		if q.hasTotals() || !q.hasLimits() {
+			have = nil
+		}
+		return q.over(name, have), nil
 	}
-	c := &cobra.Command{
-		Use:   "put NAME",
-		Short: "make a tenant, or replace its quotas",
-		Long:  tenantPutHelp,
-		Args:  cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			t.Name = args[0]
-			given, hasLimits := cmd.Flags().Changed, false
-			for _, l := range limits {
-				if given(l.flag) {
-					*l.field, hasLimits = &l.value, true
-				}
-			}
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				if hasLimits {
-					have, err := listedTenant(ctx, c, t.Name)
-					if err != nil {
-						return err
-					}
-					if !given("max-queues") && !given("max-bytes") && !given("publish-rate") {
-						t.MaxQueues, t.MaxBytes, t.PublishRate = have.GetMaxQueues(), have.GetMaxBytes(), have.GetPublishRate()
-					}
-				}
-				return putTenant(ctx, a, c, t, hasLimits)
-			})
-		},
-	}
-	c.Flags().Uint32Var(&t.MaxQueues, "max-queues", 0, "how many queues it may have (0: any number)")
-	c.Flags().Uint64Var(&t.MaxBytes, "max-bytes", 0, "how many bytes its queues may store together (0: any number)")
-	c.Flags().Uint32Var(&t.PublishRate, "publish-rate", 0, "messages a second that it may publish through each host (0: any number)")
-	for i, l := range limits {
-		c.Flags().Uint32Var(&limits[i].value, l.flag, 0, l.usage+" (0: the default)")
-	}
-	return c
+	return a.quotaCommand(c, a.print, plan)
 }
 
-// putTenant stores a tenant and prints the quotas that are then in force.
-func putTenant(ctx context.Context, a *app, c *client.Client, t *tierqv1.Tenant, hasLimits bool) error {
+func tenantCreate(a *app) *cobra.Command {
+	c := &cobra.Command{Use: "create NAME", Short: "create a tenant, unless it exists with the given quotas"}
+	plan := func(q *quotaFlags, name string, have *tierqv1.Tenant) (*tierqv1.Tenant, error) {
+		if have != nil {
+			return nil, q.compare(have)
+		}
+		return q.over(name, nil), nil
+	}
+	return a.quotaCommand(c, a.printOptions, plan)
+}
+
+func tenantConfigure(a *app) *cobra.Command {
+	c := &cobra.Command{Use: "configure NAME", Short: "change the given quotas of a tenant; without flags, show them"}
+	plan := func(q *quotaFlags, name string, have *tierqv1.Tenant) (*tierqv1.Tenant, error) {
+		switch {
+		case have == nil:
+			return nil, &checkError{fmt.Sprintf("tenant %q does not exist: create it with `tierq tenant create`", name)}
+		case !q.hasTotals() && !q.hasLimits():
+			return nil, nil
+		}
+		return q.over(name, have), nil
+	}
+	return a.quotaCommand(c, a.printOptions, plan)
+}
+
+// putTenant stores a tenant and returns the quotas that are then in force.
+func putTenant(ctx context.Context, c *client.Client, t *tierqv1.Tenant, hasLimits bool) (*tierqv1.Tenant, error) {
 	if err := c.PutTenant(ctx, t); err != nil {
-		return err
+		return nil, err
 	}
 	stored, err := listedTenant(ctx, c, t.Name)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if hasLimits && stored.GetLeases() == nil {
-		return code.New(code.MutationFenced, "the host runs an older version, which has ignored the quotas of "+
+		return nil, code.New(code.MutationFenced, "the host runs an older version, which has ignored the quotas of "+
 			"partitions, groups, leases and streams: upgrade every host, then repeat")
 	}
-	return a.print(tenantTable([]*tierqv1.Tenant{cmp.Or(stored, t)}, false))
+	return cmp.Or(stored, t), nil
 }
 
 // listedTenant returns nil if there is no such tenant.

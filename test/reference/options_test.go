@@ -82,7 +82,8 @@ func (o *options) Head(field, flag string) string {
 	for _, verb := range []string{"create", "configure"} {
 		_, section, _ := strings.Cut(cli, "\n## tierq "+o.command+" "+verb+"\n")
 		section, _, _ = strings.Cut(section, "\n## ")
-		if regexp.MustCompile("\n\\| `" + flag + "[ `]").MatchString(section) {
+		row := regexp.MustCompile("\n\\| `" + flag + "[ `].*").FindString(section)
+		if row != "" && !strings.Contains(row, "| refused") { // Configure knows some flags only to explain them.
 			verbs = append(verbs, verb)
 		}
 	}

@@ -1,0 +1,149 @@
+package main
+
+import (
+	"context"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/tierq/tierq/queue/client"
+)
+
+// completionTimeout is how long a tab key waits for the fleet.
+const completionTimeout = time.Second
+
+// shellSetup is the line that turns completion on in each shell.
+var shellSetup = map[string]string{
+	"bash":       "Add `source <(tierq completion bash)` to ~/.bashrc. The script needs the package bash-completion.",
+	"zsh":        "Add `source <(tierq completion zsh)` to ~/.zshrc, after compinit.",
+	"fish":       "Add `tierq completion fish | source` to ~/.config/fish/config.fish.",
+	"powershell": "Add `tierq completion powershell | Out-String | Invoke-Expression` to the profile.",
+}
+
+// addCompletionCommand adds cobra's `completion`, which writes to the output that root has now.
+func addCompletionCommand(root *cobra.Command) {
+	root.InitDefaultCompletionCmd()
+	c, _, _ := root.Find([]string{"completion"})
+	c.Short = "print a shell's script that completes commands, flags, and names of queues, groups and tenants"
+	c.Long = "Print the completion script of a shell. The script asks the fleet for the names of queues,\n" +
+		"groups and tenants, and offers none if no host answers within a second."
+	c.Args, c.RunE = noUnknownCommand, func(c *cobra.Command, _ []string) error { return c.Help() }
+	for _, shell := range c.Commands() {
+		shell.Short, shell.Long = "print the completion script for "+shell.Name(), shellSetup[shell.Name()]
+	}
+}
+
+// flagWords are the values of the flags that take one of a few words.
+var flagWords = map[string][]string{
+	"ordering":   {"none", "key"},
+	"overflow":   {"reject", "drop-oldest"},
+	"durability": {"available", "strict"},
+	"mode":       {"work", "log"},
+	"output":     {"body", "json"},
+	"start":      {"earliest", "latest"},
+	"role":       {"produce", "consume", "admin", "operator"},
+	"log":        {"debug", "info", "warn", "error"},
+}
+
+// A nameLister asks the fleet for names. args are the arguments that were typed before.
+type nameLister func(ctx context.Context, c *client.Client, args []string) ([]string, error)
+
+// nameListers are found by the name of a flag, or by the placeholder of an argument in lower case.
+var nameListers = map[string]nameLister{
+	"queue": listQueueNames, "dead-letter-queue": listQueueNames,
+	"group": listGroupNames, "tenant": listTenantNames,
+}
+
+func listQueueNames(ctx context.Context, c *client.Client, _ []string) ([]string, error) {
+	return namesOf(c.ListQueues(ctx, ""))
+}
+
+func listGroupNames(ctx context.Context, c *client.Client, args []string) ([]string, error) {
+	if len(args) == 0 {
+		return nil, nil
+	}
+	q, err := c.DescribeQueue(ctx, args[0]) // Any role may describe, but not list groups.
+	return namesOf(q.GetGroups(), err)
+}
+
+func listTenantNames(ctx context.Context, c *client.Client, _ []string) ([]string, error) {
+	return namesOf(c.ListTenants(ctx))
+}
+
+func namesOf[T interface{ GetName() string }](items []T, err error) ([]string, error) {
+	var names []string
+	for _, item := range items {
+		names = append(names, item.GetName())
+	}
+	return names, err
+}
+
+// addCompletions completes the flags of c by their names, and its arguments by their placeholders in c.Use.
+func (a *app) addCompletions(c *cobra.Command) {
+	add := func(f *pflag.Flag) {
+		// Registering fails only if the flag has a completion already, which then stays.
+		if words := flagWords[f.Name]; words != nil {
+			_ = c.RegisterFlagCompletionFunc(f.Name, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp))
+		} else if list := nameListers[f.Name]; list != nil {
+			_ = c.RegisterFlagCompletionFunc(f.Name, a.completeNames(list))
+		}
+	}
+	c.Flags().VisitAll(add)
+	c.PersistentFlags().VisitAll(add)
+	if c.HasSubCommands() || c.ValidArgsFunction != nil || c.ValidArgs != nil {
+		return
+	}
+	c.ValidArgsFunction = func(c *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+		what := placeholder(c, len(args))
+		if strings.HasSuffix(what, "dir") || what == "path" || what == "file" {
+			return nil, cobra.ShellCompDirectiveDefault
+		}
+		list := nameListers[what]
+		if list == nil || c.Name() == "create" && what == c.Parent().Name() { // a new name
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		names, directive := a.completeNames(list)(c, args, typed)
+		if strings.HasSuffix(c.Use, "... DIR") { // The word may also be the directory.
+			directive = cobra.ShellCompDirectiveDefault
+		}
+		return names, directive
+	}
+}
+
+// placeholder returns what argument i of c is: "queue" for QUEUE[/PARTITION], and for the NAME of `queue delete`.
+func placeholder(c *cobra.Command, i int) string {
+	use, _, _ := strings.Cut(c.Use, " --")
+	for at, word := range strings.Fields(use)[1:] {
+		if at < i && !strings.Contains(word, "...") {
+			continue
+		}
+		word, _, _ = strings.Cut(strings.Trim(word, "[]."), "[")
+		if word == "NAME" {
+			return c.Parent().Name()
+		}
+		return strings.ToLower(word)
+	}
+	return ""
+}
+
+// completeNames offers the names that begin with what is typed. It prints nothing, whatever goes wrong.
+func (a *app) completeNames(list nameLister) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+		quiet := *a
+		quiet.err = io.Discard
+		var names []string
+		ask := func(ctx context.Context, c *client.Client) (err error) {
+			names, err = list(ctx, c, args)
+			return err
+		}
+		_ = quiet.withClientFor(cmd.Context(), completionTimeout, ask)
+		// Some shells evaluate what they are offered, so only valid names get there.
+		return slices.DeleteFunc(names, func(name string) bool {
+			return !strings.HasPrefix(name, typed) || checkName("", name) != nil
+		}), cobra.ShellCompDirectiveNoFileComp
+	}
+}

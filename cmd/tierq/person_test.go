@@ -1,0 +1,116 @@
+package main
+
+import (
+	"context"
+	"io"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/queue/client/clienttest"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// atTerminal runs a command line as if stdin, stdout and stderr were a terminal.
+func (s *shell) atTerminal(ctx context.Context, in io.Reader, line string) (stdout, stderr string, exit int) {
+	var out, errs strings.Builder
+	a := &app{in: in, out: &out, err: &errs, screen: &errs, outIsTerminal: true, interactive: true}
+	exit = a.execute(ctx, append([]string{"--addr", s.fleet.Addr(1)}, strings.Fields(line)...))
+	return out.String(), errs.String(), exit
+}
+
+func TestAPersonIsAskedBeforeMessagesGo(t *testing.T) {
+	s := newShell(t, 1)
+	s.ok("queue", "create", "q")
+	s.ok("group", "create", "q", "g")
+	s.ok("send", "q", "kept")
+	for _, line := range []string{"queue delete q", "queue purge q --all", "dead purge q --group g --all"} {
+		for _, answer := range []string{"", "\n", "no\n", "q\n"} {
+			_, errs, exit := s.atTerminal(t.Context(), strings.NewReader(answer), line)
+			require.Equal(t, exitRefused, exit, line)
+			require.Regexp(t, `(?s)queue q.*\? \[y/N\] .*nothing was done`, errs)
+		}
+	}
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	keyboard, _ := io.Pipe()
+	defer keyboard.Close()
+	_, _, exit := s.atTerminal(stopped, keyboard, "queue delete q")
+	require.Equal(t, exitRefused, exit)
+	require.Equal(t, []string{"kept"}, s.fleet.Bodies("q"))
+
+	_, errs, exit := s.atTerminal(t.Context(), nil, "dead purge q --group g --all --yes")
+	require.Equal(t, exitOK, exit)
+	require.Empty(t, errs)
+	out, _, _ := s.atTerminal(t.Context(), strings.NewReader("Y\r\n"), "queue delete q")
+	require.Contains(t, out, "deleted")
+}
+
+func TestTheNullDeviceIsNoTerminal(t *testing.T) {
+	null, err := os.Open(os.DevNull)
+	require.NoError(t, err)
+	defer null.Close()
+	require.False(t, isTerminal(null))
+}
+
+func TestTablesForAPerson(t *testing.T) {
+	s := newShell(t, 2)
+	s.ok("queue", "create", "q", "--ttl", "7d", "--max-bytes", "1GiB")
+	s.ok("group", "create", "q", "g", "--lease", "90s")
+	for line, want := range map[string]string{
+		"queue configure q":        `(?s)^QUEUE +q\n.*\nMAX_BYTES +1073741824 \(1GiB\)\n.*\nTTL_MS +604800000 \(7d\)\n`,
+		"group configure q g":      `\nLEASE_MS +90000 \(1m30s\)\n`,
+		"queue configure q --json": `^{"queue":"q",`,
+		"status":                   `ALIVE +ASKED .*\n1 +full +yes +yes .*\n2 +full +yes +- `,
+		"status --json":            `"answers":false`,
+	} {
+		out, _, _ := s.atTerminal(t.Context(), nil, line)
+		require.Regexp(t, want, out)
+	}
+}
+
+func TestAShortLineIsSentWhileThePipeIsOpen(t *testing.T) {
+	s := newShell(t, 1)
+	s.ok("queue", "create", "q")
+	r, w := io.Pipe()
+	s.stdin = r
+	done := make(chan int)
+	go func() {
+		_, _, exit := s.run("send", "q", "--lines")
+		done <- exit
+	}()
+	_, err := io.WriteString(w, "a\n")
+	require.NoError(t, err)
+	require.Eventually(t, func() bool { return len(s.fleet.Bodies("q")) == 1 }, time.Minute, time.Millisecond)
+	require.NoError(t, w.Close())
+	require.Equal(t, exitOK, <-done)
+}
+
+func TestQueueListWithoutLeader(t *testing.T) {
+	s := newShell(t, 2)
+	s.ok("queue", "create", "q")
+	s.fleet.SetLeader(0)
+	out, errs, exit := s.run("queue", "list")
+	require.Equal(t, exitOK, exit)
+	require.Regexp(t, `electing +- +- +-\n$`, out)
+	require.Contains(t, errs, "1 of 1 queues were not counted: see `tierq queue describe q`")
+	require.Contains(t, s.ok("queue", "list", "--json"), `"waiting":null,"in_flight":null,"dead":null}`)
+}
+
+func TestQueueListGoesOnWithoutTheCountsOfAQueue(t *testing.T) {
+	never := make(chan struct{})
+	for _, fate := range []clienttest.Fate{{Err: code.New(code.NotPermitted, "")}, {Hold: never}} {
+		s := newShell(t, 1)
+		s.ok("queue", "create", "q")
+		s.fleet.SetHook(func(c clienttest.Call) clienttest.Fate {
+			if c.Procedure == "DescribeQueue" {
+				return fate
+			}
+			return clienttest.Fate{}
+		})
+		require.Regexp(t, `healthy +- +- +-\n$`, s.ok("queue", "list"))
+	}
+}

@@ -1,0 +1,127 @@
+package main
+
+import (
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tierq/tierq/node/notation"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// reword puts a host's refusal into the words of command c. A host speaks to callers of every kind: it names the
+// fields of the API, and advises creating whatever is missing.
+func (a *app) reword(c *cobra.Command, refused code.Code, line string) string {
+	switch refused {
+	case code.InvalidArgument, code.QueueExistsMismatch, code.GroupExistsMismatch:
+		return withFlagNames(c, line)
+	case code.DelayTooLong:
+		return spelledMillis.ReplaceAllString(delayField.ReplaceAllString(line, "--$1 "), "$1")
+	case code.UnknownQueue, code.UnknownGroup:
+		return withFittingAdvice(c, line)
+	case code.AuthFailed:
+		return line + a.auth.source()
+	}
+	return line
+}
+
+var (
+	delayField    = regexp.MustCompile(`(?:messages\[\d+\]\.)?(delay|due)(?:_unix)?_ms: `)
+	spelledMillis = regexp.MustCompile(`\d+(?: ms)? \(([^)]+)\)`) // 2592000000 ms (30 days)
+	createAdvice  = regexp.MustCompile("create it with `tierq (?:queue create|group create (\\S+)) [^`]*`")
+)
+
+// withFittingAdvice keeps the advice to create a missing queue or group only for the commands that come next in a
+// first setup. Whoever deletes, purges or pauses something has mistyped its name.
+func withFittingAdvice(c *cobra.Command, line string) string {
+	if slices.Contains([]string{"send", "receive", "create", "configure", "describe", "apply"}, c.Name()) {
+		return line
+	}
+	return createAdvice.ReplaceAllStringFunc(line, func(advice string) string {
+		if queue := createAdvice.FindStringSubmatch(advice)[1]; queue != "" {
+			return "`tierq group list " + queue + "` shows the groups"
+		}
+		return "`tierq queue list` shows the queues"
+	})
+}
+
+// optionFlag is the flag that sets an option, and the way in which the flag writes the option's numbers.
+type optionFlag struct {
+	name   string
+	format func(uint64) string
+}
+
+// optionFlags are found by the name of a field, in lower case and without underscores.
+var optionFlags = map[string]optionFlag{
+	"maxbodybytes":           {"max-body-bytes", notation.FormatSize},
+	"maxbytes":               {"max-bytes", notation.FormatSize},
+	"maxmessages":            {"max-messages", formatCount},
+	"ttlms":                  {"ttl", formatMillis},
+	"maxdelayms":             {"max-delay", formatMillis},
+	"retainms":               {"retain-age", formatMillis},
+	"retainbytes":            {"retain-bytes", notation.FormatSize},
+	"retainmessages":         {"retain-messages", formatCount},
+	"dedupms":                {"dedup-window", formatMillis},
+	"strictsequence":         {"strict-sequence", formatCount},
+	"mode":                   {"mode", formatCount},
+	"partitions":             {"partitions", formatCount},
+	"leasems":                {"lease", formatMillis},
+	"maxattempts":            {"max-attempts", formatCount},
+	"backoffbasems":          {"backoff", formatMillis},
+	"backofffactorpermille":  {"backoff-factor", formatPer(1000)},
+	"backoffcapms":           {"backoff-cap", formatMillis},
+	"jitterpermille":         {"jitter", formatPer(10)},
+	"delaysms":               {"delays", formatMillis},
+	"maxinflight":            {"max-in-flight", formatCount},
+	"maxinflightperconsumer": {"max-in-flight-per-consumer", formatCount},
+	"singleactiveconsumer":   {"single-active-consumer", formatCount},
+	"recordafterms":          {"record-after", formatMillis},
+	"deadletterqueue":        {"dead-letter-queue", formatCount},
+}
+
+func formatCount(n uint64) string { return strconv.FormatUint(n, 10) }
+
+func formatMillis(ms uint64) string {
+	if ms > math.MaxInt64/uint64(time.Millisecond) {
+		return formatCount(ms) + "ms"
+	}
+	return notation.FormatDuration(time.Duration(ms) * time.Millisecond)
+}
+
+func formatPer(unit float64) func(uint64) string {
+	return func(n uint64) string { return strconv.FormatFloat(float64(n)/unit, 'f', -1, 64) }
+}
+
+var (
+	// fieldAndValues matches a field as Go or the API spells it, with the values that follow. It also matches quoted
+	// text, to leave the names of queues and groups alone.
+	fieldAndValues = regexp.MustCompile("\"[^\"]*\"|`[^`]*`|" +
+		`(?:options\.|config\.|length of )?\b([A-Z]\w+|[a-z]+_\w+)(?:\[\d+\])?` +
+		`( \d+(?: is not in \[\d+, \d+\])?| is [\d,\[\]]+ not [\d,\[\]]+)?`)
+	digits = regexp.MustCompile(`\d+`)
+)
+
+// withFlagNames turns "MaxBytes 1000000" into "--max-bytes 1MB", for the options that c has as flags.
+func withFlagNames(c *cobra.Command, line string) string {
+	return fieldAndValues.ReplaceAllStringFunc(line, func(match string) string {
+		part := fieldAndValues.FindStringSubmatch(match)
+		flag, known := optionFlags[strings.ToLower(strings.ReplaceAll(part[1], "_", ""))]
+		if !known || c.Flags().Lookup(flag.name) == nil {
+			return match
+		}
+		if strings.HasPrefix(match, "length of ") {
+			return "length of --" + flag.name + part[2]
+		}
+		return "--" + flag.name + digits.ReplaceAllStringFunc(part[2], func(number string) string {
+			if n, err := strconv.ParseUint(number, 10, 64); err == nil {
+				return flag.format(n)
+			}
+			return number
+		})
+	})
+}

@@ -1,0 +1,140 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// aliases are the other names of the commands, at every level.
+var aliases = map[string][]string{
+	"send": {"publish", "pub"}, "receive": {"consume", "sub"},
+	"queue": {"queues"}, "group": {"groups"}, "tenant": {"tenants"}, "snapshot": {"snapshots"},
+	"list": {"ls"}, "delete": {"rm"}, "remove": {"rm"}, "describe": {"show", "info"},
+}
+
+// easeTyping gives c and every command below it its aliases, units and completions, so no command can lack them.
+func (a *app) easeTyping(c *cobra.Command) {
+	c.Aliases = append(c.Aliases, aliases[c.Name()]...)
+	if c.HasSubCommands() && c.HasParent() && (c.Name() == "host" || c.Name() == "token") {
+		c.Aliases = append(c.Aliases, c.Name()+"s") // but not `host token`, which makes one token
+	}
+	c.Flags().VisitAll(acceptUnits)
+	c.PersistentFlags().VisitAll(acceptUnits)
+	a.addCompletions(c)
+	for _, sub := range c.Commands() {
+		a.easeTyping(sub)
+	}
+}
+
+// noUnknownCommand is the Args of a command whose arguments can only be mistyped subcommands.
+func noUnknownCommand(c *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	hint := didYouMean(similarCommands(c, args[0]))
+	if !c.HasParent() {
+		return usagef("unknown command %q for %q%s", args[0], c.CommandPath(), hint)
+	}
+	return usagef("%s has no command %q%s: it has %s", c.CommandPath(), args[0], hint, commandNames(c))
+}
+
+func commandNames(c *cobra.Command) string {
+	var names []string
+	for _, sub := range c.Commands() {
+		names = append(names, sub.Name())
+	}
+	return strings.Join(names, ", ")
+}
+
+// similarCommands returns the commands below c that word may mean. A verb without its noun, as in `tierq create`,
+// finds the commands of the next level.
+func similarCommands(c *cobra.Command, word string) []string {
+	paths, deeper := map[string]string{}, []string(nil)
+	var names []string
+	for _, sub := range c.Commands() {
+		if !sub.IsAvailableCommand() {
+			continue
+		}
+		for _, name := range append([]string{sub.Name()}, sub.Aliases...) {
+			names, paths[name] = append(names, name), "`"+sub.CommandPath()+"`"
+		}
+		if verb, _, _ := sub.Find([]string{word}); verb != sub {
+			deeper = append(deeper, "`"+verb.CommandPath()+"`")
+		}
+	}
+	if len(deeper) > 0 {
+		return deeper
+	}
+	found := similar(word, names)
+	for i, name := range found {
+		found[i] = paths[name]
+	}
+	return slices.Compact(found)
+}
+
+// similar returns the names that begin with word or are nearest to it. It borrows cobra's search for commands.
+func similar(word string, names []string) []string {
+	search := &cobra.Command{}
+	for _, name := range names {
+		search.AddCommand(&cobra.Command{Use: name, Run: func(*cobra.Command, []string) {}})
+	}
+	// Two edits turn any short word into any other.
+	for edits := 1; edits <= min(2, len(word)/2); edits++ {
+		search.SuggestionsMinimumDistance = edits
+		if found := search.SuggestionsFor(word); len(found) > 0 {
+			return found
+		}
+	}
+	return nil
+}
+
+func didYouMean(choices []string) string {
+	if len(choices) == 0 {
+		return ""
+	}
+	return " (did you mean " + strings.Join(choices, " or ") + "?)"
+}
+
+// explainFlagError is the FlagErrorFunc of all commands.
+func explainFlagError(c *cobra.Command, err error) error {
+	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
+		if _, ours := invalid.GetFlag().Value.(withUnits); ours {
+			return fmt.Errorf("--%s %w", invalid.GetFlag().Name, invalid.Unwrap())
+		}
+	}
+	unknown, ok := errors.AsType[*pflag.NotExistError](err)
+	if !ok {
+		return err
+	}
+	if before := c.Flags().Args(); c.HasSubCommands() && len(before) > 0 {
+		return noUnknownCommand(c, before) // The flag may be right for the command that was meant.
+	}
+	word := unknown.GetSpecifiedName()
+	if letters := unknown.GetSpecifiedShortnames(); letters != "" { // -ttl for --ttl
+		word, _, _ = strings.Cut(letters, "=")
+	}
+	return fmt.Errorf("%w%s", err, didYouMean(similarFlags(c, word)))
+}
+
+// similarFlags returns the flags of c that word may mean. Failing a near miss, those are the flags that contain it.
+func similarFlags(c *cobra.Command, word string) []string {
+	var names []string
+	c.Flags().VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden {
+			names = append(names, f.Name)
+		}
+	})
+	found := similar(word, names)
+	if len(found) == 0 && len(word) > 2 {
+		found = slices.DeleteFunc(names, func(name string) bool { return !strings.Contains(name, word) })
+	}
+	for i := range found {
+		found[i] = "--" + found[i]
+	}
+	return found
+}

@@ -1,0 +1,24 @@
+package main
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+)
+
+func versionCommand(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "version",
+		Short: "print the version of this program; `tierq status` shows that of a host",
+		Args:  cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) error {
+			if a.json {
+				t := newTable("VERSION")
+				t.add(versionText())
+				return a.printOne(t)
+			}
+			_, err := fmt.Fprintln(a.out, "tierq version", versionText())
+			return err
+		},
+	}
+}
