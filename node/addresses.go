@@ -83,7 +83,8 @@ func (c *Config) bindProblems() []error {
 	problems := c.listenProblems()
 	for _, n := range c.Insecure {
 		if !slices.Contains([]string{"api", "raft", "peer", "admin"}, n) {
-			problems = append(problems, fmt.Errorf("insecure: %q: use api, raft, peer or admin", n))
+			problems = append(problems, fmt.Errorf(
+				"insecure: %.80q: use api, raft, peer or admin, or a list like [api, admin]", n))
 		}
 	}
 	check := func(name, addr string) {

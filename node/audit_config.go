@@ -5,8 +5,6 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"gopkg.in/yaml.v3"
 )
 
 // AntiEntropy says how often and how fast replicas are compared and scrubbed (docs/operate/anti-entropy.md). 0 is the
@@ -45,30 +43,4 @@ func (c AntiEntropy) problems() (out []error) {
 		out = append(out, fmt.Errorf("anti_entropy.%s: %d: %s", readRateKey, n, useReadRate))
 	}
 	return out
-}
-
-// UnmarshalYAML names the key of a value that does not parse, which the decoder does not. It refuses a duration of 0,
-// which a reader would take for "off". Only this form of the method keeps the decoder's check for unknown keys.
-func (c *AntiEntropy) UnmarshalYAML(decode func(any) error) error {
-	var values map[string]yaml.Node
-	if decode(&values) != nil {
-		return &yaml.TypeError{Errors: []string{"anti_entropy: use a mapping with each key once, as {interval: 24h}"}}
-	}
-	var bad []string
-	for _, key := range slices.Sorted(maps.Keys(values)) {
-		value, d := values[key], time.Duration(0)
-		switch _, isDuration := c.durations()[key]; {
-		case isDuration && value.Decode(&d) != nil:
-			bad = append(bad, fmt.Sprintf("anti_entropy.%s: %q: use a number with s, m or h, as 24h", key, value.Value))
-		case isDuration && d == 0:
-			bad = append(bad, fmt.Sprintf("anti_entropy.%s: 0s: %s", key, useDuration))
-		case key == readRateKey && value.Decode(new(int64)) != nil:
-			bad = append(bad, fmt.Sprintf("anti_entropy.%s: %q: %s", key, value.Value, useReadRate))
-		}
-	}
-	if bad != nil {
-		return &yaml.TypeError{Errors: bad}
-	}
-	type plain AntiEntropy
-	return decode((*plain)(c))
 }

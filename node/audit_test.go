@@ -339,11 +339,11 @@ func TestAntiEntropyKeysAreChecked(t *testing.T) {
 		"interval: 10ms":              "anti_entropy.interval: 10ms: use 1s to 8760h",
 		"scrub_interval: -1h":         "anti_entropy.scrub_interval: -1h0m0s: use 1s to 8760h",
 		"snapshot_hold: 9000h":        "anti_entropy.snapshot_hold: 9000h0m0s: use 1s to 8760h",
-		"scrub_interval: 7d":          `anti_entropy.scrub_interval: "7d": use a number with s, m or h`,
-		"interval: 60":                `anti_entropy.interval: "60": use a number with s, m or h`,
+		"scrub_interval: 7x":          `anti_entropy.scrub_interval: "7x" is not a duration`,
+		"interval: 60":                `anti_entropy.interval: "60" lacks a unit`,
 		"interval: 0s":                "anti_entropy.interval: 0s: use 1s to 8760h",
 		"read_bytes_per_second: 32":   "anti_entropy.read_bytes_per_second: 32: use 1048576",
-		"read_bytes_per_second: 32MB": `anti_entropy.read_bytes_per_second: "32MB": use 1048576`,
+		"read_bytes_per_second: 32XB": `anti_entropy.read_bytes_per_second: "32XB" has an unknown unit`,
 		"intervall: 1h":               `unknown key "intervall"`,
 	} {
 		_, err := ParseConfig([]byte("anti_entropy: {" + text + "}"))

@@ -1,17 +1,15 @@
 package node
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"net"
-	"os"
+	"slices"
 	"strconv"
-	"strings"
 	"time"
 
+	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
-	"gopkg.in/yaml.v3"
 
 	"github.com/tierq/tierq/node/internal/address"
 	"github.com/tierq/tierq/node/internal/fleet"
@@ -78,7 +76,7 @@ type Config struct {
 	// Hosts lists the fleet.
 	Hosts []HostConfig `yaml:"hosts"`
 	// Listen is what this host binds, if not its addresses in Hosts.
-	Listen Listen `yaml:"listen"`
+	Listen Listen `yaml:"listen,omitempty"`
 	// Single lets the host run alone, with one copy of each message. Hosts then lists only this host, or is left out.
 	Single bool `yaml:"single"`
 	// Admin is the listener of /metrics, /healthz, /readyz, /stats and pprof. Defaults to 127.0.0.1:7191; "off" for none.
@@ -118,6 +116,8 @@ type Config struct {
 	// Version is the program's, as it is shown to operators; not part of the file.
 	Version string `yaml:"-"`
 
+	doubts []string // what is ambiguous in the file
+
 	wall func() time.Time // nil: the machine's; a test's
 
 	// growthAt, if not nil, is called by a test's host that drives a growth, at each of its steps.
@@ -126,53 +126,12 @@ type Config struct {
 	leaderHold func() time.Duration
 }
 
-// LoadConfig reads and validates a host's file.
-func LoadConfig(path string) (Config, error) {
-	raw, err := os.ReadFile(path)
-	if err != nil {
-		return Config{}, fmt.Errorf("read the configuration: %w", err)
-	}
-	c, err := ParseConfig(raw)
-	if err != nil {
-		return Config{}, fmt.Errorf("%s: %w", path, err)
-	}
-	return c, nil
-}
-
-// ParseConfig decodes and validates a host's YAML text. It refuses unknown keys and names them.
-func ParseConfig(raw []byte) (Config, error) {
-	var c Config
-	dec := yaml.NewDecoder(bytes.NewReader(raw))
-	dec.KnownFields(true)
-	if err := dec.Decode(&c); err != nil {
-		return Config{}, explainYAML(err)
-	}
-	c.EnsureDefaults()
-	return c, c.Validate()
-}
-
-// explainYAML turns the decoder's report of an unknown key into one line that names it and the fix.
-func explainYAML(err error) error {
-	var te *yaml.TypeError
-	if errors.As(err, &te) {
-		lines := make([]string, 0, len(te.Errors))
-		for _, l := range te.Errors {
-			before, field, ok := strings.Cut(l, ": field ")
-			key, _, found := strings.Cut(field, " not found in type")
-			if ok && found {
-				l = fmt.Sprintf("unknown key %q at %s: remove it or correct its name (docs/reference/config.md lists the keys)", key, before)
-			}
-			lines = append(lines, l)
-		}
-		return errors.New(strings.Join(lines, "; "))
-	}
-	return fmt.Errorf("not a YAML mapping of known keys: %w", err)
-}
+const defaultData = "tierq-data"
 
 // EnsureDefaults fills what the file left out.
 func (c *Config) EnsureDefaults() {
 	if c.Data == "" {
-		c.Data = "tierq-data"
+		c.Data = defaultData
 	}
 	if c.Admin == "" {
 		c.Admin = "127.0.0.1:7191"
@@ -221,7 +180,7 @@ func (c *Config) Validate() error {
 			bad("hosts[%d].id: host %d is listed twice", i, h.ID)
 		}
 		seen[h.ID] = true
-		if h.Role == RoleFull {
+		if h.Role != RoleWitness { // A misspelt role is one problem, not two.
 			full++
 		}
 		for _, p := range h.problems() {
@@ -299,7 +258,13 @@ func (c *Config) tlsProblems() []error {
 }
 
 // Warnings lists what does not stop the host, but is probably not meant. Each names the key and the fix.
-func (c *Config) Warnings() []string { return c.addressWarnings() }
+func (c *Config) Warnings() []string { return slices.Concat(c.doubts, c.addressWarnings()) }
+
+func (c *Config) warn(log *zap.Logger) {
+	for _, w := range c.Warnings() {
+		log.Warn("configuration: " + w)
+	}
+}
 
 // Self is this host's entry; the zero value if it is missing.
 func (c *Config) Self() HostConfig {

@@ -3,10 +3,6 @@ package node
 import (
 	"cmp"
 	"fmt"
-	"maps"
-	"slices"
-
-	"gopkg.in/yaml.v3"
 )
 
 // CatchUp says how a replica that the log no longer reaches gets its state. 0 is the default.
@@ -44,23 +40,4 @@ func (c CatchUp) problems() (out []error) {
 		refuse("log_entries", n)
 	}
 	return out
-}
-
-// UnmarshalYAML names the key of a value that does not parse, which the decoder does not.
-func (c *CatchUp) UnmarshalYAML(decode func(any) error) error {
-	var values map[string]yaml.Node
-	var bad []string
-	if decode(&values) != nil {
-		bad = append(bad, "catch_up: use a mapping with each key once, as {bytes_per_second: 67108864}")
-	}
-	for _, key := range slices.Sorted(maps.Keys(values)) {
-		if value, advice := values[key], catchUpAdvice[key]; advice != "" && value.Decode(new(int64)) != nil {
-			bad = append(bad, fmt.Sprintf("catch_up.%s: %q: %s", key, value.Value, advice))
-		}
-	}
-	if bad != nil {
-		return &yaml.TypeError{Errors: bad}
-	}
-	type plain CatchUp
-	return decode((*plain)(c))
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 	"github.com/stretchr/testify/require"
-	"gopkg.in/yaml.v3"
 
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/peer"
@@ -145,16 +144,12 @@ func TestFetchedStateLeavesOutABadStore(t *testing.T) {
 func TestCatchUpConfigNamesABadKey(t *testing.T) {
 	for text, want := range map[string]string{
 		"bytes_per_second: 65535": "catch_up.bytes_per_second: 65535: use 65536",
-		"bytes_per_second: 64MiB": `catch_up.bytes_per_second: "64MiB": use 65536`,
+		"bytes_per_second: fast":  `catch_up.bytes_per_second: "fast" is not a size`,
 		"min_state_bytes: -1":     "catch_up.min_state_bytes: -1: use a number",
 		"log_entries: 15":         "catch_up.log_entries: 15: use 16 to",
 		"off":                     "catch_up: use a mapping",
 	} {
-		var c Config
-		err := yaml.Unmarshal([]byte(text), &c.CatchUp)
-		if err == nil {
-			err = c.Validate()
-		}
+		_, err := ParseConfig([]byte("catch_up:\n  " + text))
 		require.ErrorContains(t, err, want)
 	}
 }

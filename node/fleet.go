@@ -19,6 +19,7 @@ func Join(ctx context.Context, cfg Config, token string, log *zap.Logger) error 
 	if err := cfg.Validate(); err != nil {
 		return err
 	}
+	cfg.warn(log)
 	n := &Node{cfg: cfg, log: log}
 	if err := n.openCerts(); err != nil {
 		return err

@@ -98,6 +98,7 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 	n.log = n.events.Watch(log).With(zap.Uint64("host", cfg.Host))
 	n.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	n.metrics = newMetrics(n.registry)
+	cfg.warn(n.log)
 	if err := n.openFleet(); err != nil {
 		return nil, err
 	}
@@ -112,9 +113,6 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 	}
 	processFiles.Reserve(n, len(cfg.Hosts))
 	warnOfFileLimit(n.log)
-	for _, w := range cfg.Warnings() {
-		n.log.Warn(w)
-	}
 	warnOfOpenSecrets(&cfg, n.log)
 	defer func() {
 		if err != nil {

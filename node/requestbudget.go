@@ -16,7 +16,7 @@ func validateRequestBudget(bytes int) error {
 	if bytes == 0 || bytes >= minRequestBudget && int64(bytes) <= maxRequestBudget {
 		return nil
 	}
-	return fmt.Errorf("request_budget_bytes: %d: use 64 MiB to 1 TiB in bytes, or leave the key out", bytes)
+	return fmt.Errorf("request_budget_bytes: %d: use 64 MiB to 1 TiB, or leave the key out", bytes)
 }
 
 // openGates returns the request budgets of the API and of forwarded calls. They are separate so that two hosts that

@@ -87,7 +87,7 @@ func (a *app) rootCommand() *cobra.Command {
 
 // commands are the subcommands, in the order of the help.
 var commands = []func(*app) *cobra.Command{
-	devCommand, serveCommand, witnessCommand,
+	devCommand, serveCommand, witnessCommand, configCommand,
 	queueCommand, groupCommand, sendCommand, receiveCommand, settleCommand, deadCommand, delayedCommand, browseCommand, lookupCommand,
 	statusCommand, tenantCommand, tokenCommand, fleetHostCommand, rebalanceCommand, replicateCommand,
 	leaderCommand, shardCommand, snapshotCommand, doctorCommand, eventsCommand, benchCommand, walCommand, errorsCommand,

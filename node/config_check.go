@@ -1,0 +1,50 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host"
+	"github.com/tierq/tierq/node/yamlfile"
+)
+
+// CheckConfig reads a host's file as LoadConfig does, and also reads the certificates and the token that the file
+// names. It binds nothing and changes nothing. A finding of the kind yamlfile.Wrong stops the host, and any other is a
+// warning at the start. The Config is nil unless the file itself is valid. The error is for a file that cannot be read.
+func CheckConfig(path string) (*Config, []yamlfile.Finding, error) {
+	raw, err := configFormat.ReadFile(path)
+	if err != nil {
+		return nil, nil, fmt.Errorf("read the configuration: %w", err)
+	}
+	f := readConfig(raw)
+	if f.refused() {
+		return nil, f.Findings, nil
+	}
+	for _, warning := range f.cfg.addressWarnings() {
+		f.noteText(yamlfile.Ambiguous, warning)
+	}
+	f.checkData()
+	f.noteInvalid((&Node{cfg: f.cfg, log: zap.NewNop()}).openCerts())
+	_, err = f.cfg.operatorToken()
+	f.noteInvalid(err)
+	return &f.cfg, f.Findings, nil
+}
+
+func (f *configFile) checkData() {
+	dir := absolute(f.cfg.Data)
+	owner, _ := host.OwnerOf(dir)
+	switch info, err := os.Stat(dir); {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		f.Notef(yamlfile.Wrong, "data", "%v: name a directory that this user can use", err)
+	case !info.IsDir():
+		f.Notef(yamlfile.Wrong, "data", "%s is a file: name a directory", dir)
+	case owner.HostID != 0 && owner.HostID != f.cfg.Host:
+		f.Notef(yamlfile.Wrong, "data", "%s belongs to host %d, but this is host %d: give each host its own directory",
+			dir, owner.HostID, f.cfg.Host)
+	}
+}

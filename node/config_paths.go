@@ -1,0 +1,136 @@
+package node
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/tierq/tierq/host"
+	"github.com/tierq/tierq/node/yamlfile"
+)
+
+// The first release took ~ and ${…} in a path as they are written. What it has made or read there is still used.
+
+// readPaths expands ~ in all paths, and chooses between the literal and the expanded ones.
+func (f *configFile) readPaths() {
+	f.readPath("data", &f.cfg.Data, dataDirectory)
+	if text, set := f.Written("data"); !set && text == "~" {
+		f.Notef(yamlfile.Ambiguous, "data", "a bare ~ means no value in YAML, so the directory is ./%s: "+
+			"write that, or ~/tierq for a directory in your home", defaultData)
+	}
+	for i, t := range []*TLSFiles{f.cfg.TLS, f.cfg.APITLS} {
+		if section := []string{"tls", "api_tls"}[i]; t != nil {
+			f.readPath(section+".cert", &t.Cert, plainFile)
+			f.readPath(section+".key", &t.Key, plainFile)
+			f.readPath(section+".ca", &t.CA, plainFile)
+		}
+	}
+	if f.cfg.Auth != nil {
+		f.readPath("auth.operator_token_file", &f.cfg.Auth.OperatorTokenFile, plainFile)
+	}
+}
+
+// pathKind says how to recognize what a path names.
+type pathKind struct {
+	what  string
+	holds func(path string) bool
+	same  func(a, b string) bool
+}
+
+var (
+	dataDirectory = pathKind{"a host's data", holdsData, sameFile}
+	plainFile     = pathKind{"a file", isFile, sameContent}
+)
+
+func holdsData(dir string) bool {
+	_, used := host.OwnerOf(dir)
+	return used
+}
+
+func isFile(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && !info.IsDir()
+}
+
+func sameFile(a, b string) bool {
+	one, errOne := os.Stat(a)
+	two, errTwo := os.Stat(b)
+	return errOne == nil && errTwo == nil && os.SameFile(one, two)
+}
+
+func sameContent(a, b string) bool {
+	one, errOne := configFormat.ReadFile(a)
+	two, errTwo := configFormat.ReadFile(b)
+	return errOne == nil && errTwo == nil && bytes.Equal(one, two)
+}
+
+// shellOnly matches what a shell would expand, and this file does not.
+var shellOnly = regexp.MustCompile(`^~[^/]|(^|/)\$[A-Za-z_]`)
+
+func (f *configFile) readPath(key string, path *string, kind pathKind) {
+	written, _ := f.Written(key)
+	if *path == "" && !strings.Contains(written, "${") {
+		return
+	}
+	if shellOnly.MatchString(written) {
+		f.Notef(yamlfile.Ambiguous, key, "%.200q is taken as it is written: write ${NAME} for a variable, "+
+			"and ~/ for your own home directory", written)
+	}
+	f.expandHome(key, path)
+	unset := slices.IndexFunc(f.Findings, func(u yamlfile.Finding) bool { return u.Key == key && u.Kind == yamlfile.Unset })
+	if unset < 0 && *path == written || !kind.holds(written) {
+		return
+	}
+	switch literal := absolute(written); {
+	case unset >= 0 || *path == "":
+		if unset >= 0 {
+			f.Findings = slices.Delete(f.Findings, unset, unset+1)
+		}
+		f.Notef(yamlfile.Ambiguous, key, "the literal path %s has %s, and is used: stop the host, run `mv %s NEW` "+
+			"with an unused path, and write that path here", literal, kind.what, shellQuote(literal))
+	case !kind.holds(*path):
+		f.Notef(yamlfile.Ambiguous, key, "the literal path %s has %s, and is used in place of %s: "+
+			"stop the host, and run `%s`", literal, kind.what, absolute(*path), moveCommand(literal, absolute(*path)))
+	case !kind.same(written, *path):
+		f.Notef(yamlfile.Wrong, key, "both the literal path %s and %s have %s: move the wrong one away",
+			literal, absolute(*path), kind.what)
+	default:
+		return
+	}
+	*path = written
+}
+
+// expandHome leaves a path as it is if the home directory is unknown.
+func (f *configFile) expandHome(key string, path *string) {
+	if *path != "~" && !strings.HasPrefix(*path, "~/") {
+		return
+	}
+	home, err := os.UserHomeDir()
+	if err != nil {
+		f.Notef(yamlfile.Unset, key, "~ stands for the variable HOME, which is not set: write the whole path")
+		return
+	}
+	*path = filepath.Join(home, (*path)[1:])
+}
+
+// moveCommand never moves a directory into one that exists.
+func moveCommand(from, to string) string {
+	first := "mkdir -p " + shellQuote(filepath.Dir(to))
+	if _, err := os.Stat(to); err == nil {
+		first = "rmdir " + shellQuote(to)
+	}
+	return fmt.Sprintf("%s && mv %s %s", first, shellQuote(from), shellQuote(to))
+}
+
+func absolute(path string) string {
+	if abs, err := filepath.Abs(path); err == nil {
+		return abs
+	}
+	return path
+}
+
+func shellQuote(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }

@@ -1,0 +1,168 @@
+package yamlfile
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+
+	"gopkg.in/yaml.v3"
+)
+
+const (
+	// maxSteps bounds the work that aliases can multiply, and maxMerges how deep merge keys nest.
+	maxSteps  = 2_000_000
+	maxMerges = 32
+	// maxFindings ends the reading of a file that is not of this format at all.
+	maxFindings = 1000
+
+	unknownKey = "unknown key "
+)
+
+// decoder walks a document and a struct side by side.
+type decoder struct {
+	*File
+	format Format
+	masked bool // the text was parsed after maskVariables
+	steps  int  // that are left
+}
+
+// step reports whether the walk may go on.
+func (d *decoder) step(n *yaml.Node) bool {
+	if d.steps--; d.steps == 0 {
+		d.note(Wrong, n.Line, "", fmt.Sprintf("the file has more than %d values with its aliases: split it", maxSteps))
+	}
+	return d.steps > 0 && len(d.Findings) < maxFindings
+}
+
+func resolve(n *yaml.Node) *yaml.Node {
+	if n.Kind == yaml.AliasNode {
+		return n.Alias
+	}
+	return n
+}
+
+func isNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null" }
+
+// value reads n, which is written at line, into out.
+func (d *decoder) value(n *yaml.Node, key string, line int, out reflect.Value) {
+	if n = resolve(n); !d.step(n) {
+		return
+	}
+	d.places[key] = place{line: line, text: d.unmask(n.Value), null: isNull(n)}
+	switch kind := out.Kind(); {
+	case isNull(n):
+	case kind == reflect.Pointer:
+		out.Set(reflect.New(out.Type().Elem()))
+		d.value(n, key, line, out.Elem())
+		if d.places[key].null {
+			out.SetZero()
+		}
+	case kind == reflect.Slice:
+		d.list(n, key, out)
+	case kind == reflect.Struct && n.Kind == yaml.MappingNode:
+		d.mapping(n, key, out, map[string]bool{}, 0)
+	case kind == reflect.Struct && key == "":
+		d.note(Wrong, line, "", "not a YAML mapping of known keys: write lines like `key: value`; "+
+			d.format.Page+" lists the keys")
+	case kind == reflect.Struct:
+		d.Notef(Wrong, key, "use a mapping with keys such as `%s`", keyOf(out.Type().Field(0)))
+	case n.Kind != yaml.ScalarNode:
+		d.Notef(Wrong, key, "write one value, not a list or a mapping; quote a text that begins with [ or {")
+	default:
+		d.scalar(n, key, out)
+	}
+}
+
+// list takes one value for a list of that value. It leaves out null items.
+func (d *decoder) list(n *yaml.Node, key string, out reflect.Value) {
+	items := n.Content
+	if n.Kind != yaml.SequenceNode {
+		items = []*yaml.Node{n}
+	}
+	out.Set(reflect.MakeSlice(out.Type(), 0, 0))
+	for _, item := range items {
+		v, itemKey := reflect.New(out.Type().Elem()).Elem(), fmt.Sprintf("%s[%d]", key, out.Len())
+		d.value(item, itemKey, item.Line, v)
+		if _, set := d.Written(itemKey); set {
+			out.Set(reflect.Append(out, v))
+		}
+	}
+}
+
+// mapping reads the keys that are not done yet, and then those of the mappings that n merges.
+func (d *decoder) mapping(n *yaml.Node, path string, out reflect.Value, done map[string]bool, depth int) {
+	lines := map[string]int{}
+	var merged *yaml.Node
+	for i := 0; i < len(n.Content) && d.step(n); i += 2 {
+		k, line, v := resolve(n.Content[i]), n.Content[i].Line, n.Content[i+1]
+		name := d.unmask(k.Value)
+		key := strings.TrimPrefix(path+"."+name, ".")
+		switch field := fieldOf(out, name); {
+		case isNull(k):
+		case !field.IsValid() && k.ShortTag() != "!!merge":
+			d.noteUnknown(name, key, line, out.Type())
+		case lines[name] != 0:
+			d.note(Wrong, line, key, fmt.Sprintf("the key is already defined at line %d: keep one", lines[name]))
+		case !field.IsValid():
+			merged = resolve(v)
+		case !done[name]:
+			done[name] = true
+			d.value(v, key, line, field)
+		}
+		lines[name] = line
+	}
+	if merged != nil {
+		d.merge(merged, path, out, done, depth+1)
+	}
+}
+
+func (d *decoder) merge(n *yaml.Node, path string, out reflect.Value, done map[string]bool, depth int) {
+	sources := n.Content
+	if n.Kind != yaml.SequenceNode {
+		sources = []*yaml.Node{n}
+	}
+	for _, source := range sources {
+		if source = resolve(source); !d.step(source) {
+			return
+		}
+		if source.Kind != yaml.MappingNode || depth > maxMerges {
+			d.note(Wrong, source.Line, path, fmt.Sprintf("`<<` takes mappings, nested at most %d deep", maxMerges))
+			return
+		}
+		d.mapping(source, path, out, done, depth)
+	}
+}
+
+// keyOf returns the key of a field; "" if the file cannot set it.
+func keyOf(f reflect.StructField) string {
+	if key, _, _ := strings.Cut(f.Tag.Get("yaml"), ","); f.IsExported() && key != "-" {
+		return key
+	}
+	return ""
+}
+
+func fieldOf(v reflect.Value, key string) reflect.Value {
+	for i := range v.NumField() {
+		if key != "" && keyOf(v.Type().Field(i)) == key {
+			return v.Field(i)
+		}
+	}
+	return reflect.Value{}
+}
+
+var separators = strings.NewReplacer("_", "", "-", "", " ", "")
+
+func (d *decoder) noteUnknown(name, key string, line int, in reflect.Type) {
+	fix := fmt.Sprintf("remove it or correct its name (%s lists the keys)", d.format.Page)
+	for f := range in.Fields() {
+		known := keyOf(f)
+		if known != "" && strings.EqualFold(separators.Replace(name), separators.Replace(known)) {
+			fix = "write " + known
+		} else if outer, _, dotted := strings.Cut(name, "."); dotted && known != "" && outer == known {
+			fix = fmt.Sprintf("indent the rest of the key below `%s:`", known)
+		}
+	}
+	d.Findings = append(d.Findings, Finding{
+		Line: line, Key: fmt.Sprintf("%.200s", key), Text: fmt.Sprintf("%s%.80q at line %d: %s", unknownKey, name, line, fix),
+	})
+}
