@@ -85,14 +85,19 @@ func (s groupService) askHomes(ctx context.Context, queueName string, partition 
 		asked.Go(func() {
 			m := &tierqv1.ListGroupsRequest{Queue: queueName, Partition: partition}
 			resp, _ := route.Ask[tierqv1.ListGroupsResponse](ctx, s.router, host, m)
-			for _, told := range resp.GetGroups() {
-				if g := wanted[told.GetId()]; g != nil && told.GetHomeHost() == host {
-					g.InFlight, g.WaitingReceives, g.Parked = told.GetInFlight(), told.GetWaitingReceives(), told.GetParked()
-				}
-			}
+			copyFromHome(wanted, host, resp.GetGroups())
 		})
 	}
 	asked.Wait()
+}
+
+// copyFromHome completes the wanted groups, by id, with what a host tells of those whose home it is.
+func copyFromHome(wanted map[uint64]*tierqv1.Group, host uint64, groups []*tierqv1.Group) {
+	for _, told := range groups {
+		if g := wanted[told.GetId()]; g != nil && told.GetHomeHost() == host {
+			g.InFlight, g.WaitingReceives, g.Parked = told.GetInFlight(), told.GetWaitingReceives(), told.GetParked()
+		}
+	}
 }
 
 func (s groupService) DeleteGroup(ctx context.Context, req *connect.Request[tierqv1.DeleteGroupRequest]) (*connect.Response[tierqv1.DeleteGroupResponse], error) {

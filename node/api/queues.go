@@ -76,12 +76,30 @@ func (s queueService) describeAtLeader(ctx context.Context,
 			asked, cancel := context.WithTimeout(ctx, homeAnswer)
 			defer cancel()
 			if out, err := route.Ask[tierqv1.DescribeQueueResponse](asked, s.router, leader, m); err == nil {
+				s.addOwnHomes(ctx, m, out.GetQueue().GetGroups())
 				groupService(s).askHomes(ctx, m.GetName(), m.Partition, out.GetQueue().GetGroups())
 				return connect.NewResponse(out), nil
 			}
 		}
 	}
 	return s.DescribeQueue(ctx, req)
+}
+
+// addOwnHomes adds to another host's description of groups what only this host knows, as their home.
+func (s queueService) addOwnHomes(ctx context.Context, m *tierqv1.DescribeQueueRequest, groups []*tierqv1.Group) {
+	self, wanted := s.router.Self(), map[uint64]*tierqv1.Group{}
+	for _, g := range groups {
+		if g.HomeHost == self {
+			wanted[g.Id] = g
+		}
+	}
+	if len(wanted) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, homeAnswer)
+	defer cancel()
+	info, _ := s.backend.DescribeQueue(ctx, m.GetName(), m.Partition) // else the home's part stays unknown
+	copyFromHome(wanted, self, protoQueue(info).GetGroups())
 }
 
 func (s queueService) LocateQueue(ctx context.Context, req *connect.Request[tierqv1.LocateQueueRequest]) (*connect.Response[tierqv1.LocateQueueResponse], error) {
