@@ -3,11 +3,10 @@ package main
 import (
 	"context"
 	"strconv"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/definitions"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -104,22 +103,11 @@ func checkNames(queue, group string) error {
 }
 
 func parseStart(s string) (*tierqv1.Start, error) {
-	at, value, _ := strings.Cut(s, ":")
-	switch at {
-	case "earliest", "latest":
-		if value == "" {
-			return &tierqv1.Start{At: at}, nil
-		}
-	case "address":
-		if n, err := strconv.ParseUint(value, 10, 64); err == nil && n > 0 {
-			return &tierqv1.Start{At: at, Address: n}, nil
-		}
-	case "time":
-		if t, err := time.Parse(time.RFC3339, value); err == nil && t.UnixMilli() > 0 {
-			return &tierqv1.Start{At: at, UnixMs: uint64(t.UnixMilli())}, nil
-		}
+	start, err := definitions.ParseStart(s)
+	if err != nil {
+		return nil, usagef("--start %v", err)
 	}
-	return nil, usagef("--start %q: it is earliest, latest, address:N, or time:2006-01-02T15:04:05Z", s)
+	return start, nil
 }
 
 func groupList(a *app) *cobra.Command {

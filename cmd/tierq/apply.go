@@ -1,0 +1,176 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tierq/tierq/cmd/tierq/internal/definitions"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+)
+
+func applyCommand(a *app) *cobra.Command {
+	var path string
+	var dryRun bool
+	c := &cobra.Command{
+		Use:   "apply -f FILE",
+		Short: "create or change the tenants, queues and groups of a file, and show the difference; nothing is deleted",
+		Long: "Create or change the tenants, queues and groups that a YAML file defines (docs/use/create.md). An option\n" +
+			"that the file leaves out stays as it is. The whole file is checked before the first change, and nothing\n" +
+			"is ever deleted. `tierq export` writes such a file.",
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			file, err := a.readDefinitions(path)
+			if err != nil {
+				return err
+			}
+			err = a.withDefinitions(cmd.Context(), func(ctx context.Context, fleet definitions.Fleet) error {
+				return a.apply(ctx, fleet, file, dryRun)
+			})
+			if summary, refused := a.listProblems(path, err); refused {
+				return &checkError{summary}
+			}
+			return err
+		},
+	}
+	c.Flags().StringVarP(&path, "file", "f", "", "YAML `FILE` of definitions; - is standard input")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "check the file and show the difference, but change nothing")
+	return c
+}
+
+func (a *app) readDefinitions(path string) (*definitions.File, error) {
+	var raw []byte
+	var err error
+	switch path {
+	case "":
+		return nil, usagef("say -f FILE, or -f - for standard input")
+	case "-":
+		raw, err = definitions.Format.Read(a.in)
+	default:
+		raw, err = definitions.Format.ReadFile(path)
+	}
+	if err != nil {
+		return nil, usagef("--file: %v", err)
+	}
+	file, err := definitions.Parse(raw)
+	if summary, refused := a.listProblems(path, err); refused {
+		return nil, usagef("%s", summary)
+	}
+	return file, err
+}
+
+// listProblems prints each problem of a file that err refuses, and returns the line to end with.
+func (a *app) listProblems(path string, err error) (summary string, refused bool) {
+	problems, refused := errors.AsType[definitions.Problems](err)
+	if !refused {
+		return "", false
+	}
+	if path == "-" {
+		path = "standard input"
+	}
+	for line := range strings.Lines(problems.Error()) {
+		a.complain(path + ": " + line)
+	}
+	return fmt.Sprintf("%s is not applied because of %d problem(s)", path, len(problems)), true
+}
+
+// withDefinitions runs f with clients that give up as soon as no address answers. Only --timeout bounds the whole.
+func (a *app) withDefinitions(ctx context.Context, f func(context.Context, definitions.Fleet) error) error {
+	o, err := a.options()
+	if err != nil {
+		return err
+	}
+	o.FailFast, o.CallTimeout = true, a.tryFor(time.Minute)
+	ctx, cancel := a.withinTimeout(ctx)
+	var clients []*client.Client
+	defer func() {
+		cancel()
+		for _, c := range clients {
+			_ = c.Close(ctx) // Every call has been answered.
+		}
+	}()
+	open := func(tenant string) (*client.Client, error) {
+		o.Tenant = tenant
+		c, err := client.New(o)
+		if err == nil {
+			clients = append(clients, c)
+		}
+		return c, err
+	}
+	await := func(ctx context.Context, c *client.Client, q *tierqv1.Queue, partitions uint32) error {
+		ctx, cancel := context.WithTimeout(ctx, o.CallTimeout)
+		defer cancel()
+		_, err := a.awaitGrowth(ctx, c, q, partitions)
+		return err
+	}
+	return f(ctx, definitions.Fleet{Client: open, Tenant: a.auth.tenant, AwaitGrowth: await})
+}
+
+// applied is what `apply` prints. After a failure it has the changes that were made.
+type applied struct {
+	DryRun    bool                 `json:"dry_run"`
+	Changes   []definitions.Change `json:"changes"`
+	Unchanged int                  `json:"unchanged"`
+}
+
+func (a *app) apply(ctx context.Context, fleet definitions.Fleet, file *definitions.File, dryRun bool) error {
+	plan, err := definitions.NewPlan(ctx, fleet, file)
+	if err != nil {
+		return err
+	}
+	for _, note := range plan.Notes {
+		a.complain(note)
+	}
+	result := applied{DryRun: dryRun, Changes: []definitions.Change{}, Unchanged: plan.Unchanged}
+	done := func(c definitions.Change) {
+		if result.Changes = append(result.Changes, c); !a.json {
+			fmt.Fprint(filtered{a.out, plainLines}, changeText(c))
+		}
+	}
+	if dryRun {
+		for _, c := range plan.Changes {
+			done(c)
+		}
+	} else if err = definitions.Apply(ctx, fleet, file, plan, done); err != nil && len(result.Changes) > 0 {
+		a.complain(fmt.Sprintf("%d of %d changes are made: the same command makes the rest",
+			len(result.Changes), len(plan.Changes)))
+	}
+	if a.json {
+		return cmp.Or(err, json.NewEncoder(a.out).Encode(result))
+	}
+	if err == nil {
+		_, err = fmt.Fprintln(a.out, result.summary())
+	}
+	return err
+}
+
+func changeText(c definitions.Change) string {
+	text := c.Action + " " + c.Subject() + "\n"
+	for _, d := range c.Options {
+		from := ""
+		if d.Old != nil {
+			from = cmp.Or(*d.Old, `""`) + " → "
+		}
+		text += fmt.Sprintf("  %s: %s%s\n", d.Option, from, cmp.Or(d.New, `""`))
+	}
+	return text
+}
+
+func (r applied) summary() string {
+	count := map[string]int{}
+	for _, c := range r.Changes {
+		count[c.Action]++
+	}
+	format := "%d created, %d changed, %d unchanged"
+	if r.DryRun {
+		format = "dry run: %d to create, %d to change, %d unchanged"
+	}
+	return fmt.Sprintf(format, count[definitions.Create], count[definitions.Update], r.Unchanged)
+}

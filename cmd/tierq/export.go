@@ -1,0 +1,48 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+
+	"github.com/spf13/cobra"
+	"gopkg.in/yaml.v3"
+
+	"github.com/tierq/tierq/cmd/tierq/internal/definitions"
+)
+
+func exportCommand(a *app) *cobra.Command {
+	var short bool
+	c := &cobra.Command{
+		Use:   "export",
+		Short: "print the tenants, queues and groups as a file for tierq apply",
+		Long: "Print the definitions of tenants, queues and groups, without messages and tokens. An operator gets all\n" +
+			"tenants, or the one that --tenant names. A tenant's token gets that tenant's queues.",
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.withDefinitions(cmd.Context(), func(ctx context.Context, fleet definitions.Fleet) error {
+				file, err := definitions.Export(ctx, fleet, short)
+				if err != nil {
+					return err
+				}
+				return a.printDefinitions(file)
+			})
+		},
+	}
+	c.Flags().BoolVar(&short, "short", false, "leave out the options that have their default")
+	return c
+}
+
+// printDefinitions prints YAML, or JSON with the same keys, which `apply` reads too.
+func (a *app) printDefinitions(file *yaml.Node) error {
+	if a.json {
+		var values any
+		if err := file.Decode(&values); err != nil {
+			return err
+		}
+		return json.NewEncoder(a.out).Encode(values)
+	}
+	out := yaml.NewEncoder(a.out)
+	out.SetIndent(2)
+	return cmp.Or(out.Encode(file), out.Close())
+}

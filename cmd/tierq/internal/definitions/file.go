@@ -1,0 +1,206 @@
+// Package definitions keeps tenants, queues and groups as a YAML file (docs/use/create.md).
+//
+// Parse checks a file by itself. NewPlan compares it with a fleet, and refuses what that fleet cannot become. Apply
+// makes the changes, and Export writes a fleet's file. Nothing is ever deleted, and an option that the file leaves out
+// stays as it is.
+package definitions
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/yamlfile"
+	"github.com/tierq/tierq/queue"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+// The structs are the file's keys, in the order of an export. The tag `api` names the protocol's field of an option. A
+// nil pointer or slice is a key that is left out.
+
+type document struct {
+	Tenants []tenantSpec `yaml:"tenants"`
+	// Queues belong to the tenant that the command acts for.
+	Queues []queueSpec `yaml:"queues"`
+}
+
+type tenantSpec struct {
+	Name          string      `yaml:"name"`
+	MaxQueues     *uint32     `yaml:"max_queues" api:"max_queues"`
+	MaxPartitions *uint32     `yaml:"max_partitions" api:"max_partitions"`
+	MaxBytes      *uint64     `yaml:"max_bytes" api:"max_bytes"`
+	PublishRate   *uint32     `yaml:"publish_rate" api:"publish_rate"`
+	MaxGroups     *uint32     `yaml:"max_groups" api:"max_groups"`
+	MaxLeases     *uint32     `yaml:"max_leases" api:"max_leases"`
+	MaxStreams    *uint32     `yaml:"max_streams" api:"max_streams"`
+	Queues        []queueSpec `yaml:"queues"`
+
+	key string // in the file, as tenants[2]
+}
+
+type queueSpec struct {
+	Name           string         `yaml:"name"`
+	Partitions     *uint32        `yaml:"partitions"`
+	Replicas       *uint32        `yaml:"replicas"`
+	Witnesses      *uint32        `yaml:"witnesses"`
+	Ordering       *string        `yaml:"ordering" api:"ordering"`
+	Mode           *string        `yaml:"mode" api:"mode"`
+	Durability     *string        `yaml:"durability" api:"durability"`
+	Overflow       *string        `yaml:"overflow" api:"overflow"`
+	StrictSequence *bool          `yaml:"strict_sequence" api:"strict_sequence"`
+	MaxBodyBytes   *uint32        `yaml:"max_body_bytes" api:"max_body_bytes"`
+	MaxBytes       *uint64        `yaml:"max_bytes" api:"max_bytes"`
+	MaxMessages    *uint64        `yaml:"max_messages" api:"max_messages"`
+	TTL            *time.Duration `yaml:"ttl" api:"ttl_ms"`
+	MaxDelay       *time.Duration `yaml:"max_delay" api:"max_delay_ms"`
+	DedupWindow    *time.Duration `yaml:"dedup_window" api:"dedup_ms"`
+	RetainAge      *time.Duration `yaml:"retain_age" api:"retain_ms"`
+	RetainBytes    *uint64        `yaml:"retain_bytes" api:"retain_bytes"`
+	RetainMessages *uint64        `yaml:"retain_messages" api:"retain_messages"`
+	Paused         *bool          `yaml:"paused" api:"paused"`
+	Groups         []groupSpec    `yaml:"groups"`
+
+	key string
+}
+
+type groupSpec struct {
+	Name                   string          `yaml:"name"`
+	Start                  *string         `yaml:"start"`
+	Home                   *uint64         `yaml:"home"`
+	Lease                  *time.Duration  `yaml:"lease" api:"lease_ms"`
+	MaxAttempts            *uint32         `yaml:"max_attempts" api:"max_attempts"`
+	Backoff                *time.Duration  `yaml:"backoff" api:"backoff_base_ms"`
+	BackoffFactor          *string         `yaml:"backoff_factor" api:"backoff_factor_permille"`
+	BackoffCap             *time.Duration  `yaml:"backoff_cap" api:"backoff_cap_ms"`
+	Jitter                 *string         `yaml:"jitter" api:"jitter_permille"`
+	Delays                 []time.Duration `yaml:"delays" api:"delays_ms"`
+	DeadLetterQueue        *string         `yaml:"dead_letter_queue" api:"dead_letter_queue"`
+	MaxInFlight            *uint32         `yaml:"max_in_flight" api:"max_in_flight"`
+	MaxInFlightPerConsumer *uint32         `yaml:"max_in_flight_per_consumer" api:"max_in_flight_per_consumer"`
+	SingleActiveConsumer   *bool           `yaml:"single_active_consumer" api:"single_active_consumer"`
+	RecordAfter            *time.Duration  `yaml:"record_after" api:"record_after_ms"`
+	Paused                 *bool           `yaml:"paused" api:"paused"`
+
+	key string
+}
+
+// Format is that of a file of definitions.
+var Format = yamlfile.Format{MaxBytes: 16 << 20, Page: "docs/use/create.md"}
+
+// File is a file of definitions that is right by itself.
+type File struct {
+	doc  document
+	text *yamlfile.File
+}
+
+// Problems are all reasons for which a file is refused, by line. Nothing was changed for them.
+type Problems []yamlfile.Finding
+
+func (p Problems) Error() string { return yamlfile.Join(p).Error() }
+
+// problems takes the findings that were noted so far; nil if there are none.
+func (f *File) problems() error {
+	found := f.text.Findings
+	if f.text.Findings = nil; len(found) == 0 {
+		return nil
+	}
+	slices.SortStableFunc(found, func(a, b yamlfile.Finding) int { return cmp.Compare(a.Line, b.Line) })
+	return Problems(found)
+}
+
+func (f *File) refuse(key, format string, args ...any) {
+	f.text.Notef(yamlfile.Wrong, key, format, args...)
+}
+
+// Parse reads a file. Its error is Problems, which include whatever is ambiguous.
+func Parse(raw []byte) (*File, error) {
+	f := &File{}
+	if f.text = Format.Decode(raw, &f.doc); len(f.text.Findings) > 0 {
+		return nil, f.problems()
+	}
+	names := map[string]string{}
+	for i := range f.doc.Tenants {
+		t := &f.doc.Tenants[i]
+		t.key = fmt.Sprintf("tenants[%d]", i)
+		f.checkName(t.key, t.Name, queue.ValidName(t.Name), names)
+		if t.Name == catalog.StagingTenant {
+			f.refuse(t.key+".name", "%s is the name under which restores work: choose another name", t.Name)
+		}
+		f.checkQueues(t.key+".", t.Queues)
+	}
+	f.checkQueues("", f.doc.Queues)
+	if err := f.problems(); err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+// checkName notes the name in keys, which has the names of the list so far.
+func (f *File) checkName(key, name string, valid bool, keys map[string]string) {
+	switch first, twice := keys[name]; {
+	case name == "":
+		f.refuse(key, "the name is missing: add `name: NAME`")
+	case !valid:
+		f.refuse(key+".name", "%.100q: names are 1 to %d of A-Z a-z 0-9 . _ - and begin with no dot",
+			name, queue.MaxNameBytes)
+	case twice:
+		f.refuse(key+".name", "%q is already defined at line %d: keep one definition", name, f.text.Line(first))
+	default:
+		keys[name] = key
+	}
+}
+
+func (f *File) checkQueues(prefix string, queues []queueSpec) {
+	names := map[string]string{}
+	for i := range queues {
+		q := &queues[i]
+		q.key = fmt.Sprintf("%squeues[%d]", prefix, i)
+		f.checkName(q.key, q.Name, queue.ValidName(q.Name), names)
+		f.overlay(q.key, q, &tierqv1.QueueOptions{})
+		if n := q.Partitions; n != nil && (*n < 1 || *n > tierqv1.MaxPartitions) {
+			f.refuse(q.key+".partitions", "%d: write 1 to %d", *n, tierqv1.MaxPartitions)
+		}
+		if !slices.Contains([]layout{{}, {2, 1}, {3, 0}, {5, 0}}, q.layout()) {
+			f.refuse(q.key+".replicas", "write 3, 5, or 2 with `witnesses: 1`; "+
+				"without these keys each fleet chooses its layout, and a single server one replica")
+		}
+		f.checkGroups(q)
+	}
+}
+
+func (f *File) checkGroups(q *queueSpec) {
+	names := map[string]string{}
+	if len(q.Groups) > queue.MaxGroups {
+		f.refuse(q.key+".groups", "%d groups: a queue has at most %d", len(q.Groups), queue.MaxGroups)
+	}
+	for i := range q.Groups {
+		g := &q.Groups[i]
+		g.key = fmt.Sprintf("%s.groups[%d]", q.key, i)
+		f.checkName(g.key, g.Name, g.Name == queue.DefaultGroup || queue.ValidName(g.Name), names)
+		f.overlay(g.key, g, &tierqv1.GroupConfig{})
+		if _, err := g.start(); err != nil {
+			f.refuse(g.key+".start", "%v", err)
+		}
+	}
+}
+
+// layout is the replicas of each partition. The zero value leaves the choice to the fleet.
+type layout struct{ replicas, witnesses uint32 }
+
+func (q *queueSpec) layout() layout { return layout{valueOf(q.Replicas), valueOf(q.Witnesses)} }
+
+func (g *groupSpec) start() (*tierqv1.Start, error) {
+	if g.Start == nil {
+		return nil, nil
+	}
+	return ParseStart(*g.Start)
+}
+
+func valueOf[T any](p *T) (zero T) {
+	if p == nil {
+		return zero
+	}
+	return *p
+}

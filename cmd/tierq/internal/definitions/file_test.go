@@ -1,0 +1,121 @@
+package definitions
+
+import (
+	"errors"
+	"os"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
+	"gopkg.in/yaml.v3"
+
+	"github.com/tierq/tierq/node/api"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+// A new field of the protocol must get a key, or be listed here as no option.
+func TestTheFileHasEveryOptionOfTheProtocol(t *testing.T) {
+	for m, others := range map[proto.Message]string{
+		&tierqv1.QueueOptions{}:       "version",
+		&tierqv1.GroupConfig{}:        "",
+		&tierqv1.Tenant{}:             "name queues stored_bytes charged_bytes partitions groups leases streams",
+		&tierqv1.CreateQueueRequest{}: "name options replicas witnesses partitions operation_id",
+		&tierqv1.CreateGroupRequest{}: "queue name config start home_host operation_id partition",
+	} {
+		known, all := strings.Fields(others), []string{}
+		for _, o := range optionsOf(m) {
+			known = append(known, string(o.field.Name()))
+		}
+		fields := m.ProtoReflect().Descriptor().Fields()
+		for i := range fields.Len() {
+			all = append(all, string(fields.Get(i).Name()))
+		}
+		assert.ElementsMatch(t, all, known, "%T", m)
+	}
+}
+
+func TestThePageListsEveryKey(t *testing.T) {
+	page, err := os.ReadFile("../../../../" + Format.Page)
+	require.NoError(t, err)
+	for in, spec := range map[string]any{"tenant": tenantSpec{}, "queue": queueSpec{}, "group": groupSpec{}} {
+		var keys []string
+		for f := range reflect.TypeOf(spec).Fields() {
+			if key := f.Tag.Get("yaml"); key != "" && key != "name" {
+				keys = append(keys, key)
+			}
+		}
+		assert.Contains(t, string(page), "| a "+in+" | `"+strings.Join(keys, "`, `")+"` |")
+	}
+}
+
+func TestParseNamesKeyLineAndFix(t *testing.T) {
+	queue := func(keys string) string { return "queues:\n- {name: q, " + keys + "}" }
+	group := func(keys string) string { return "queues:\n- name: q\n  groups: {name: g, " + keys + "}" }
+	for text, want := range map[string]string{
+		"":                               "the file is empty",
+		"queues: []\n---\nqueues: []":    "line 2: a second YAML document",
+		"queues: [orders]":               "line 1: queues[0]: use a mapping with keys such as `name`",
+		"queues:\n- ttl: 1d":             "line 2: queues[0]: the name is missing",
+		"queues:\n- name: a b":           `line 2: queues[0].name: "a b": names are`,
+		"queues:\n- name: q\n- name: q":  `line 3: queues[1].name: "q" is already defined at line 2`,
+		"tenants:\n- name: a\n- name: a": `line 3: tenants[1].name: "a" is already defined at line 2`,
+		"tenants: {name: _restore}":      "choose another name",
+
+		queue("max-bytes: 1GiB"):                `unknown key "max-bytes" at line 2: write max_bytes`,
+		queue("max_bytes: 1.5"):                 "line 2: queues[0].max_bytes: 1.5 is not a whole number",
+		queue("ttl: 60"):                        `line 2: queues[0].ttl: "60" lacks a unit`,
+		queue("ttl: -1s"):                       "queues[0].ttl: -1s: write whole milliseconds",
+		queue("ttl: 100us"):                     "write whole milliseconds",
+		queue("overflow: drop"):                 `queues[0].overflow: "drop": write reject or drop-oldest`,
+		queue("partitions: 65"):                 "queues[0].partitions: 65: write 1 to 64",
+		queue("replicas: 1"):                    "queues[0].replicas: write 3, 5, or 2 with `witnesses: 1`",
+		queue("groups: [{name: g}, {name: g}]"): `queues[0].groups[1].name: "g" is already defined`,
+		queue("groups: {name: $other}"):         "names are",
+
+		group("start: first"):              `line 3: queues[0].groups[0].start: "first": it is earliest`,
+		group("jitter: 0.1"):               "write percent, such as 10% or 0.5%",
+		group("backoff_factor: 1.0001"):    "at most three decimals",
+		group("lease: '${TIERQ_NOT_SET}'"): "the variable TIERQ_NOT_SET is not set",
+	} {
+		_, err := Parse([]byte(text))
+		assert.ErrorContains(t, err, want, text)
+	}
+}
+
+// FuzzParse also checks that the options of a valid file survive an export.
+func FuzzParse(f *testing.F) {
+	f.Add([]byte("queues: {name: q, mode: log, retain_age: 1w, max_bytes: 1.5GB, groups: " +
+		"{name: '0', jitter: 2.5%, backoff_factor: 1.25, delays: [0, 1500ms], dead_letter_queue: 'null'}}"))
+	f.Fuzz(func(t *testing.T, raw []byte) {
+		file, err := Parse(raw)
+		if err != nil || len(file.doc.Queues) == 0 || len(file.doc.Queues[0].Groups) == 0 {
+			return
+		}
+		read := func(f *File) (*tierqv1.QueueOptions, *tierqv1.GroupConfig, error) {
+			q, g := &tierqv1.QueueOptions{}, &tierqv1.GroupConfig{}
+			f.overlay("", &f.doc.Queues[0], q)
+			f.overlay("", &f.doc.Queues[0].Groups[0], g)
+			q, errQueue := api.CompleteQueueOptions(q)
+			g, errGroup := api.CompleteGroupConfig(g)
+			return q, g, errors.Join(errQueue, errGroup)
+		}
+		q, g, err := read(file)
+		if err != nil {
+			return
+		}
+		root, list := mapping(), sequence()
+		put(root, "queues", list)
+		exporter{survey: &survey{}}.addQueue(named(list, "q"),
+			&tierqv1.Queue{Options: q, GrowingTo: 1}, map[string]*tierqv1.Group{"g": {Config: g}})
+		exported, err := yaml.Marshal(root)
+		require.NoError(t, err)
+		file, err = Parse(exported)
+		require.NoError(t, err, "%s", exported)
+		againQ, againG, err := read(file)
+		require.NoError(t, err)
+		require.True(t, proto.Equal(q, againQ) && proto.Equal(g, againG), "%s", exported)
+	})
+}

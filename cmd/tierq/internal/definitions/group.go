@@ -1,0 +1,93 @@
+package definitions
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tierq/tierq/node/api"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
+)
+
+func (t *tenantPlanner) planGroup(q *queueSpec, g *groupSpec) {
+	have := t.groups[q.Name][g.Name]
+	want := t.groupConfig(g, have.GetConfig())
+	change := Change{Kind: "group", Tenant: t.spec.Name, Queue: q.Name, Group: g.Name}
+	if have == nil {
+		t.add(t.createGroup(change, q, g, want))
+	} else {
+		t.add(t.updateGroup(change, g, have, want))
+	}
+}
+
+// groupConfig returns the whole policy that a group will have. have is nil for a new group.
+func (t *tenantPlanner) groupConfig(g *groupSpec, have *tierqv1.GroupConfig) *tierqv1.GroupConfig {
+	want := &tierqv1.GroupConfig{}
+	proto.Merge(want, have)
+	t.overlay(g.key, g, want)
+	if g.BackoffCap == nil && want.BackoffCapMs != 0 { // a cap rises with the first pause, as the default cap does
+		want.BackoffCapMs = max(want.BackoffCapMs, want.BackoffBaseMs)
+	}
+	want, err := api.CompleteGroupConfig(want)
+	t.refuseOptions(g.key, want, err)
+	return want
+}
+
+func (t *tenantPlanner) createGroup(c Change, q *queueSpec, g *groupSpec, want *tierqv1.GroupConfig) Change {
+	start, _ := g.start() // Parse has checked it.
+	if start != nil {
+		c.Options = append(c.Options, Difference{Option: "start", New: *g.Start})
+	}
+	if start.GetAt() == "address" && max(valueOf(q.Partitions), partitionsOf(t.queues[q.Name])) > 1 {
+		t.refuse(g.key+".start", "an address is of one partition, and queue %s has several: start by time", q.Name)
+	}
+	if home := valueOf(g.Home); home != 0 {
+		c.Options = append(c.Options, Difference{Option: "home", New: fmt.Sprint(home)})
+		if !slices.ContainsFunc(t.fleet.hosts, func(h *tierqv1.Host) bool { return h.Id == home && h.Role == "full" }) {
+			t.refuse(g.key+".home", "host %d is not a full host of the fleet: leave the key out", home)
+		}
+	}
+	defaults, _ := api.CompleteGroupConfig(nil)
+	c.Action, c.Options = Create, append(c.Options, differences(defaults, want)...)
+	c.do = func(ctx context.Context) error {
+		made, err := t.client.CreateGroup(ctx, &tierqv1.CreateGroupRequest{
+			Queue: q.Name, Name: g.Name, Config: want, Start: start, HomeHost: valueOf(g.Home)})
+		if err == nil && !proto.Equal(made.Config, want) {
+			return code.New(code.GroupExistsMismatch, "somebody else has just created the group: apply the file again")
+		}
+		return err
+	}
+	return c
+}
+
+// updateGroup also mends a group that an earlier command has left uneven over the partitions.
+func (t *tenantPlanner) updateGroup(c Change, g *groupSpec, have *tierqv1.Group, want *tierqv1.GroupConfig) Change {
+	c.Action, c.Options = Update, differences(have.Config, want)
+	for _, part := range have.Partitions {
+		for _, d := range differences(part.Config, want) {
+			listed := slices.ContainsFunc(c.Options, func(l Difference) bool { return l.Option == d.Option })
+			if !listed && (d.Option != "paused" || g.Paused != nil) {
+				d.Old = new(fmt.Sprintf("%s in partition %d", *d.Old, part.Partition))
+				c.Options = append(c.Options, d)
+			}
+		}
+	}
+	configures := len(c.Options) > 0
+	in, open := max(len(have.Partitions), 1), len(t.queues[c.Queue].Partitions)
+	if in < open {
+		c.Options = append(c.Options, number("partitions", uint32(in), uint32(open)))
+	}
+	c.do = func(ctx context.Context) (err error) {
+		if in < open {
+			_, err = t.client.CreateGroup(ctx, &tierqv1.CreateGroupRequest{Queue: c.Queue, Name: g.Name, Config: have.Config})
+		}
+		if err == nil && configures {
+			_, err = t.client.ConfigureGroup(ctx, c.Queue, g.Name, want, have.ConfigVersion)
+		}
+		return err
+	}
+	return c
+}

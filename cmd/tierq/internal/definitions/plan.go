@@ -1,0 +1,262 @@
+package definitions
+
+import (
+	"context"
+	"path"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tierq/tierq/host/catalog"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// Difference is one option of a Change, with its values as the file writes them.
+type Difference struct {
+	Option string `json:"option"`
+	// Old is nil for something new.
+	Old *string `json:"old"`
+	New string  `json:"new"`
+}
+
+// The actions of a Change.
+const (
+	Create = "create"
+	Update = "change"
+)
+
+// Change creates or changes one tenant, queue or group. A creation lists the options that are not the defaults.
+type Change struct {
+	Action string `json:"action"`
+	// Kind is tenant, queue or group.
+	Kind    string       `json:"kind"`
+	Tenant  string       `json:"tenant"`
+	Queue   string       `json:"queue,omitempty"`
+	Group   string       `json:"group,omitempty"`
+	Options []Difference `json:"options"`
+
+	do func(context.Context) error
+}
+
+// Subject names what is changed, as in "group orders/billing of tenant acme".
+func (c Change) Subject() string {
+	switch {
+	case c.Queue == "":
+		return "tenant " + c.Tenant
+	case c.Tenant == defaultTenant:
+		return c.Kind + " " + path.Join(c.Queue, c.Group)
+	}
+	return c.Kind + " " + path.Join(c.Queue, c.Group) + " of tenant " + c.Tenant
+}
+
+// Plan is what a fleet lacks of a file.
+type Plan struct {
+	// Changes are in the order in which they can be made.
+	Changes []Change
+	// Unchanged counts the definitions that the fleet has already.
+	Unchanged int
+	// Notes name what the file asks for in vain, without harm.
+	Notes []string
+}
+
+func (p *Plan) add(c Change) {
+	switch {
+	case c.Action == Create:
+		for i := range c.Options {
+			c.Options[i].Old = nil
+		}
+		c.Options = append([]Difference{}, c.Options...)
+	case len(c.Options) == 0:
+		p.Unchanged++
+		return
+	}
+	p.Changes = append(p.Changes, c)
+}
+
+// planner makes one Plan.
+type planner struct {
+	*File
+	Plan
+	fleet *survey
+}
+
+// NewPlan only reads. Its error is Problems if the fleet cannot become what the file says.
+func NewPlan(ctx context.Context, fleet Fleet, f *File) (Plan, error) {
+	s, err := fleet.survey(ctx)
+	if err != nil {
+		return Plan{}, err
+	}
+	p := &planner{File: f, fleet: s}
+	for _, t := range p.tenants() {
+		if err := p.planTenant(ctx, t); err != nil {
+			_ = f.problems() // They may follow from the failure.
+			return Plan{}, err
+		}
+	}
+	return p.Plan, f.problems()
+}
+
+// tenants returns the file's tenants, with the top-level queues in the caller's own. A tenant without a key is not
+// defined by the file.
+func (p *planner) tenants() []tenantSpec {
+	all := slices.Clone(p.doc.Tenants)
+	own := slices.IndexFunc(all, func(t tenantSpec) bool { return t.Name == p.fleet.own() })
+	if own < 0 {
+		return append(all, tenantSpec{Name: p.fleet.own(), Queues: p.doc.Queues})
+	}
+	all[own].Queues = slices.Concat(all[own].Queues, p.doc.Queues)
+	names := map[string]string{}
+	for _, q := range all[own].Queues {
+		p.checkName(q.key, q.Name, true, names)
+	}
+	return all
+}
+
+func (p *planner) planTenant(ctx context.Context, t tenantSpec) error {
+	switch foreign := t.Name != p.fleet.own(); {
+	case foreign && p.fleet.Tenant != "":
+		p.refuse(t.key, "tenant %s is not the one that --tenant names: remove the flag, or the tenant", t.Name)
+		return nil
+	case foreign && !p.fleet.operator:
+		p.refuse(t.key, "the token is for tenant %s: tenant %s takes an operator's token", p.fleet.own(), t.Name)
+		return nil
+	}
+	have, listed := p.fleet.tenant(t.Name)
+	want := p.planQuotas(&t, have, listed)
+	c, err := p.fleet.clientOf(t.Name)
+	if err != nil || len(t.Queues) == 0 {
+		return err
+	}
+	in := newTenantPlanner(p, t, c)
+	if isNew := p.fleet.operator && !listed && t.key != ""; !isNew {
+		if err := in.listQueues(ctx); err != nil {
+			return err
+		}
+	}
+	if p.fleet.operator {
+		in.checkQuotas(want)
+	}
+	return in.plan(ctx)
+}
+
+// planQuotas returns the tenant as it will be.
+func (p *planner) planQuotas(t *tenantSpec, have *tierqv1.Tenant, listed bool) *tierqv1.Tenant {
+	want := proto.CloneOf(have)
+	if t.key == "" {
+		return want
+	}
+	p.overlay(t.key, t, want)
+	for _, o := range optionsOf(want) {
+		switch _, named := o.given(t); {
+		case named && !p.fleet.operator:
+			p.refuse(t.key+"."+o.key, "quotas take an operator's token: use one, or remove the key")
+		case named && o.field.HasPresence() && o.text(want) != "0" && p.fleet.tenants[0].Leases == nil:
+			p.refuse(t.key+"."+o.key, "the host runs an older version without this quota: upgrade every host")
+		}
+	}
+	change := Change{Action: Update, Kind: "tenant", Tenant: t.Name, Options: differences(have, want)}
+	change.do = func(ctx context.Context) error { return p.fleet.root.PutTenant(ctx, want) }
+	if p.fleet.operator && !listed {
+		change.Action = Create
+	}
+	p.add(change)
+	return want
+}
+
+// tenantPlanner plans the queues and groups of one tenant.
+type tenantPlanner struct {
+	*planner
+	spec   tenantSpec
+	client *client.Client
+	specs  map[string]*queueSpec
+	queues map[string]*tierqv1.Queue            // that exist
+	groups map[string]map[string]*tierqv1.Group // that exist, of the queues that were looked at
+}
+
+func newTenantPlanner(p *planner, t tenantSpec, c *client.Client) *tenantPlanner {
+	in := &tenantPlanner{
+		planner: p, spec: t, client: c, specs: map[string]*queueSpec{},
+		queues: map[string]*tierqv1.Queue{}, groups: map[string]map[string]*tierqv1.Group{},
+	}
+	for i, q := range t.Queues {
+		in.specs[q.Name] = &t.Queues[i]
+	}
+	return in
+}
+
+func (t *tenantPlanner) listQueues(ctx context.Context) error {
+	list, err := t.client.ListQueues(ctx, "")
+	for _, q := range list {
+		t.queues[q.Name] = q
+	}
+	return err
+}
+
+// plan puts all queues before the groups, which may name them as dead-letter queues.
+func (t *tenantPlanner) plan(ctx context.Context) error {
+	for i := range t.spec.Queues {
+		t.planQueue(&t.spec.Queues[i])
+	}
+	order, err := t.deadLetterOrder(ctx)
+	for _, q := range order {
+		for i := range q.Groups {
+			t.planGroup(q, &q.Groups[i])
+		}
+	}
+	return err
+}
+
+// checkQuotas refuses new queues and partitions beyond the quotas, which only an operator can read.
+func (t *tenantPlanner) checkQuotas(quotas *tierqv1.Tenant) {
+	queues, partitions := uint32(len(t.queues)), uint32(0)
+	for _, q := range t.queues {
+		partitions += partitionsOf(q)
+	}
+	limits := catalog.Limits{MaxPartitions: quotas.GetMaxPartitions()}
+	maxPartitions := catalog.Tenant{Name: quotas.Name, Limits: limits}.PartitionLimit()
+	for _, q := range t.spec.Queues {
+		have, want := partitionsOf(t.queues[q.Name]), max(valueOf(q.Partitions), 1)
+		if want <= have {
+			continue
+		}
+		if partitions += want - have; have == 0 {
+			queues++
+		}
+		const fix = "tenant %s would have %d %s, and its quota is %d: raise max_%[3]s"
+		if have == 0 && quotas.MaxQueues > 0 && queues > quotas.MaxQueues {
+			t.refuse(q.key, fix, t.spec.Name, queues, "queues", quotas.MaxQueues)
+		} else if maxPartitions > 0 && partitions > maxPartitions {
+			t.refuse(q.key, fix, t.spec.Name, partitions, "partitions", maxPartitions)
+		}
+	}
+}
+
+// maxRounds bounds how often Apply looks again because somebody else has changed the same thing.
+const maxRounds = 5
+
+// Apply makes the changes of a plan, and calls done after each. If another caller was first, Apply plans the rest anew.
+// After an error the earlier changes stay, and the same file can be applied again.
+func Apply(ctx context.Context, fleet Fleet, f *File, plan Plan, done func(Change)) error {
+	for round := 1; ; round++ {
+		err := plan.run(ctx, done)
+		overtaken := code.Is(err, code.MutationFenced, code.QueueExistsMismatch, code.GroupExistsMismatch)
+		if !overtaken || round == maxRounds {
+			return err
+		}
+		if plan, err = NewPlan(ctx, fleet, f); err != nil {
+			return err
+		}
+	}
+}
+
+func (p Plan) run(ctx context.Context, done func(Change)) error {
+	for _, c := range p.Changes {
+		if err := c.do(ctx); err != nil {
+			return about(c.Action+" "+c.Subject(), err)
+		}
+		done(c)
+	}
+	return nil
+}

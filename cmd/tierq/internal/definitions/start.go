@@ -1,0 +1,30 @@
+package definitions
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+// ParseStart reads a group's start position, for the file and for --start.
+func ParseStart(s string) (*tierqv1.Start, error) {
+	at, value, _ := strings.Cut(s, ":")
+	switch at {
+	case "earliest", "latest":
+		if value == "" {
+			return &tierqv1.Start{At: at}, nil
+		}
+	case "address":
+		if n, err := strconv.ParseUint(value, 10, 64); err == nil && n > 0 {
+			return &tierqv1.Start{At: at, Address: n}, nil
+		}
+	case "time":
+		if t, err := time.Parse(time.RFC3339, value); err == nil && t.UnixMilli() > 0 {
+			return &tierqv1.Start{At: at, UnixMs: uint64(t.UnixMilli())}, nil
+		}
+	}
+	return nil, fmt.Errorf("%.80q: it is earliest, latest, address:N, or time:2006-01-02T15:04:05Z", s)
+}
