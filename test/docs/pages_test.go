@@ -40,7 +40,7 @@ var textExtensions = []string{".md", ".go", ".proto", ".yaml", ".json", ".txt"}
 func leftOut(dir string) bool {
 	name := path.Base(dir)
 	hidden := name[0] == '.' && dir != "." && dir != ".ci"
-	return hidden || name == "tierq-data" || name == "node_modules" ||
+	return hidden || name == "tierq-data" || name == "node_modules" || dir == "dist" ||
 		dir == "test/compat/testdata" || // records of the release
 		dir == "test/docs" // dead links on purpose
 }
