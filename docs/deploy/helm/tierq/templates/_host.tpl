@@ -1,0 +1,51 @@
+{{/* The file of a role's hosts. It takes the root as `top`, and `role`. */}}
+{{- define "tierq.hostFile" -}}
+{{- $top := .top }}
+{{- $secrets := $top.Values.secrets }}
+{{- $full := eq .role "full" }}
+{{- $insecure := list "admin" }}
+{{- if not $secrets.tls }}{{ $insecure = concat $insecure (list "raft" "peer") }}{{ end }}
+{{- if and $full (not $secrets.apiTLS) }}{{ $insecure = append $insecure "api" }}{{ end -}}
+host: ${TIERQ_HOST}
+data: /data/host
+admin: 0.0.0.0:7191
+insecure: [{{ join ", " $insecure }}]
+listen:
+  raft: 0.0.0.0:7189
+  peer: 0.0.0.0:7190
+{{- if $full }}
+  api: 0.0.0.0:7188
+forward_consumers: true
+{{- end }}
+{{- if $secrets.tls }}
+tls: {cert: /etc/tierq/tls/tls.crt, key: /etc/tierq/tls/tls.key, ca: /etc/tierq/tls/ca.crt}
+{{- end }}
+{{- if and $full $secrets.apiTLS }}
+api_tls: {cert: /etc/tierq/api-tls/tls.crt, key: /etc/tierq/api-tls/tls.key}
+{{- end }}
+{{- if $secrets.operatorToken }}
+auth: {required: true, operator_token_file: /etc/tierq/operator/token}
+{{- end }}
+hosts:
+{{- range $role := list "full" "witness" }}
+{{- $set := get $top.Values $role }}
+{{- range $i := until (int $set.replicas) }}
+{{- $id := add $set.firstID $i }}
+{{- $pod := printf "%s-%d" (include "tierq.set" (dict "top" $top "role" $role)) $id }}
+{{- $name := printf "%s.%s-hosts.%s" $pod (include "tierq.name" $top) (include "tierq.domain" $top) }}
+  - id: {{ $id }}
+    role: {{ $role }}
+    raft: {{ $name }}:7189
+    peer: {{ $name }}:7190
+    {{- if eq $role "full" }}
+    api: {{ ternary (printf "%s:7188" $name) "none" $top.Values.directClients }}
+    {{- end }}
+{{- end }}
+{{- end }}
+{{- range $key := list "host" "hosts" "single" "data" "admin" "insecure" "listen" "forward_consumers" "tls" "api_tls" "auth" }}
+{{- if hasKey $top.Values.config $key }}{{ fail (printf "config.%s: the chart sets this key: remove it" $key) }}{{ end }}
+{{- end }}
+{{- with $top.Values.config }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
