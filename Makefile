@@ -6,7 +6,7 @@ GO ?= go
 CORE := ./queue ./queue/store ./queue/replica ./queue/home ./queue/client ./wal ./witness ./swarm ./host/catalog ./host/peer ./host/event ./host/faultnet ./host/raftnet ./node/api ./node/internal/route ./node/outbox ./node/internal/partition ./node/internal/fleet
 
 # The build tags of files that `go test ./...` leaves out.
-TAGS := examples,generate,promtool,record,upgrade
+TAGS := deploy,examples,generate,promtool,record,upgrade
 
 .PHONY: help
 help: ## list the targets
@@ -15,6 +15,10 @@ help: ## list the targets
 .PHONY: build
 build: ## build ./tierq
 	$(GO) build -o tierq ./cmd/tierq
+
+.PHONY: release
+release: ## write archives, .deb packages and checksums to dist/; publishes nothing (needs docs/deploy/environment.yml)
+	.ci/release
 
 .PHONY: test
 test: ## all tests, as CI runs them
@@ -100,6 +104,22 @@ examples: ## run, lint and type-check the programs of docs/examples (needs hapro
 	$(GO) test -count=1 -tags examples -run TestExamples ./test/fault
 	cd docs/examples/python && ruff check . && ruff format --check . && mypy producer.py worker.py
 	cd docs/examples/typescript && npx biome ci . && npx tsc
+
+# The flags are those of the release, whose compiled packages serve again. `go list -export` compiles, but does not link.
+CROSS = -trimpath -gcflags='all=$(CROSS_GCFLAGS)'
+
+.PHONY: cross
+cross: ## compile all packages and tests for macOS, and the client for Windows
+	CGO_ENABLED=0 GOOS=darwin GOARCH=arm64 $(GO) list $(CROSS) -export -test ./... >/dev/null
+	CGO_ENABLED=0 GOOS=windows GOARCH=amd64 $(GO) build $(CROSS) ./queue/client
+
+# The tests have no network, so the modules are fetched first.
+.PHONY: deploy-test
+deploy-test: release ## lint, install and run the release and docs/deploy; as root on Debian, with iproute2 and systemd
+	goreleaser check
+	shellcheck .ci/release $(addprefix docs/deploy/debian/,postinst prerm postrm)
+	$(GO) mod download
+	$(GO) test -count=1 -parallel=4 -tags deploy ./test/deploy
 
 .PHONY: bench-forward
 bench-forward: ## forwarded consumers beside direct ones, in one run; on a quiet machine

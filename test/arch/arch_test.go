@@ -79,6 +79,7 @@ var rules = map[string]rule{
 	"test/testseed":  {},
 	"test/arch":      {},
 	"test/reference": {},
+	"test/deploy":    {},
 	"test/docs":      {},
 	"test/compat":    {},
 	"test/scenario":  {ours: []string{"*"}, dragonboat: true},
