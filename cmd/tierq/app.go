@@ -37,8 +37,6 @@ type app struct {
 	screen io.Writer
 	// outIsTerminal says that a person reads stdout. A pipe or a file gets the bodies of messages as they are.
 	outIsTerminal bool
-	// interactive says that a person can be asked: stdin and stderr are terminals.
-	interactive bool
 
 	addr    string
 	json    bool

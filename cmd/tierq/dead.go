@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -253,7 +252,6 @@ func unless(addresses []uint64, from uint64) uint64 {
 
 func deadPurge(a *app) *cobra.Command {
 	var f deadSelection
-	var sure confirmation
 	c := &cobra.Command{
 		Use:   "purge QUEUE [ADDRESS...]",
 		Short: "remove dead letters for good",
@@ -262,13 +260,6 @@ func deadPurge(a *app) *cobra.Command {
 			addresses, err := f.args(args)
 			if err != nil {
 				return err
-			}
-			if f.all && !f.dryRun {
-				err := sure.ask(cmd.Context(), a, "Remove dead letters of group %s of queue %s for good",
-					cmp.Or(f.group, queue.DefaultGroup), args[0])
-				if err != nil {
-					return err
-				}
 			}
 			var purged, matched uint64
 			err = a.rounds(cmd.Context(), &f, func(ctx context.Context, c *client.Client, from, limit uint64) (uint64, uint64, error) {
@@ -296,6 +287,5 @@ func deadPurge(a *app) *cobra.Command {
 		},
 	}
 	f.add(c)
-	sure.add(c)
 	return c
 }

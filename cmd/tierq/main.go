@@ -25,7 +25,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 		stderr = &lockedWriter{w: stderr}
 	}
 	a := &app{in: stdin, out: stdout, err: filtered{stderr, plainLines}, screen: stderr}
-	a.outIsTerminal, a.interactive = isTerminal(stdout), isTerminal(stdin) && isTerminal(stderr)
+	a.outIsTerminal = isTerminal(stdout)
 	return a.execute(ctx, args)
 }
 

@@ -27,14 +27,6 @@ func (f *partitionFlag) list() []uint32 {
 	return []uint32{*f.given}
 }
 
-// of names what a command acts on.
-func (f *partitionFlag) of(queue string) string {
-	if f.given == nil {
-		return "queue " + queue
-	}
-	return "partition " + f.String() + " of queue " + queue
-}
-
 // String implements pflag.Value.
 func (f *partitionFlag) String() string {
 	if f.given == nil {

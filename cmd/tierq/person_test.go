@@ -17,36 +17,21 @@ import (
 // atTerminal runs a command line as if stdin, stdout and stderr were a terminal.
 func (s *shell) atTerminal(ctx context.Context, in io.Reader, line string) (stdout, stderr string, exit int) {
 	var out, errs strings.Builder
-	a := &app{in: in, out: &out, err: &errs, screen: &errs, outIsTerminal: true, interactive: true}
+	a := &app{in: in, out: &out, err: &errs, screen: &errs, outIsTerminal: true}
 	exit = a.execute(ctx, append([]string{"--addr", s.fleet.Addr(1)}, strings.Fields(line)...))
 	return out.String(), errs.String(), exit
 }
 
-func TestAPersonIsAskedBeforeMessagesGo(t *testing.T) {
+// A script that somebody starts by hand has a terminal too, and must not meet a question.
+func TestNothingIsAskedAtATerminal(t *testing.T) {
 	s := newShell(t, 1)
 	s.ok("queue", "create", "q")
 	s.ok("group", "create", "q", "g")
-	s.ok("send", "q", "kept")
-	for _, line := range []string{"queue delete q", "queue purge q --all", "dead purge q --group g --all"} {
-		for _, answer := range []string{"", "\n", "no\n", "q\n"} {
-			_, errs, exit := s.atTerminal(t.Context(), strings.NewReader(answer), line)
-			require.Equal(t, exitRefused, exit, line)
-			require.Regexp(t, `(?s)queue q.*\? \[y/N\] .*nothing was done`, errs)
-		}
+	for _, line := range []string{"dead purge q --group g --all", "queue delete q"} {
+		_, errs, exit := s.atTerminal(t.Context(), strings.NewReader(""), line)
+		require.Equal(t, exitOK, exit, line)
+		require.Empty(t, errs)
 	}
-	stopped, stop := context.WithCancel(t.Context())
-	stop()
-	keyboard, _ := io.Pipe()
-	defer keyboard.Close()
-	_, _, exit := s.atTerminal(stopped, keyboard, "queue delete q")
-	require.Equal(t, exitRefused, exit)
-	require.Equal(t, []string{"kept"}, s.fleet.Bodies("q"))
-
-	_, errs, exit := s.atTerminal(t.Context(), nil, "dead purge q --group g --all --yes")
-	require.Equal(t, exitOK, exit)
-	require.Empty(t, errs)
-	out, _, _ := s.atTerminal(t.Context(), strings.NewReader("Y\r\n"), "queue delete q")
-	require.Contains(t, out, "deleted")
 }
 
 func TestTheNullDeviceIsNoTerminal(t *testing.T) {

@@ -202,16 +202,11 @@ func (a *app) printQueue(q *tierqv1.Queue, g *tierqv1.Growth) error {
 }
 
 func queueDelete(a *app) *cobra.Command {
-	var sure confirmation
 	c := &cobra.Command{
 		Use:   "delete NAME",
 		Short: "delete a queue with all its messages and groups",
 		Args:  queueArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			err := sure.ask(cmd.Context(), a, "Delete queue %s with all its messages and groups", args[0])
-			if err != nil {
-				return err
-			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				if err := c.DeleteQueue(ctx, args[0]); err != nil {
 					return err
@@ -222,6 +217,5 @@ func queueDelete(a *app) *cobra.Command {
 			})
 		},
 	}
-	sure.add(c)
 	return c
 }

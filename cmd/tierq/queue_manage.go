@@ -13,7 +13,6 @@ import (
 func queuePurge(a *app) *cobra.Command {
 	var req tierqv1.PurgeQueueRequest
 	var in partitionFlag
-	var sure confirmation
 	c := &cobra.Command{
 		Use:   "purge QUEUE",
 		Short: "remove all messages, or those up to an address, for every group",
@@ -23,11 +22,6 @@ func queuePurge(a *app) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if req.All == (req.ToAddress > 0) {
 				return usagef("say --all, or --to ADDRESS")
-			}
-			if req.All {
-				if err := sure.ask(cmd.Context(), a, "Remove all messages of %s", in.of(args[0])); err != nil {
-					return err
-				}
 			}
 			req.Queue, req.Partition = args[0], in.given
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
@@ -43,7 +37,6 @@ func queuePurge(a *app) *cobra.Command {
 	}
 	c.Flags().BoolVar(&req.All, "all", false, "all that is there now")
 	c.Flags().Uint64Var(&req.ToAddress, "to", 0, "everything up to this address")
-	sure.add(c)
 	in.add(c, "all; --to needs it when there are several")
 	return c
 }

@@ -114,3 +114,22 @@ func (l *lineReader) withEnd() ([]byte, error) {
 		}
 	}
 }
+
+// untilStopped lets Ctrl-C end a read of stdin. The read itself cannot be cancelled, and ends with the process.
+func untilStopped[T any](ctx context.Context, read func() (T, error)) (value T, err error) {
+	type result struct {
+		value T
+		err   error
+	}
+	done := make(chan result, 1)
+	go func() {
+		value, err := read()
+		done <- result{value, err}
+	}()
+	select {
+	case r := <-done:
+		return r.value, r.err
+	case <-ctx.Done():
+		return value, context.Cause(ctx)
+	}
+}
