@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/tierq/tierq/node/internal/address"
 )
@@ -21,6 +22,14 @@ type Listen struct {
 	API  string `yaml:"api"`
 	Raft string `yaml:"raft"`
 	Peer string `yaml:"peer"`
+}
+
+// raft is the Raft address for the engine, which takes none without a host.
+func (l Listen) raft() string {
+	if strings.HasPrefix(l.Raft, ":") {
+		return "0.0.0.0" + l.Raft
+	}
+	return l.Raft
 }
 
 // Bound returns the addresses that this host binds. A witness has no API address.

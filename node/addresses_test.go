@@ -27,13 +27,15 @@ func TestListenAddresses(t *testing.T) {
 		"told far, bound near": {text: told("queues.example:7188", "b:7188") + "listen: {api: 127.0.0.1:3}"},
 		"told near, bound far": {text: goodConfig + "listen: {peer: ':2'}", refusal: `add "peer" to`},
 		"bound far, insecure":  {text: goodConfig + "listen: {raft: 0.0.0.0:1}\ninsecure: [raft]"},
-		"no port":              {text: goodConfig + "listen: {api: localhost}", refusal: `listen.api: "localhost" is not`},
+		"no port":              {text: goodConfig + "listen: {api: a}", refusal: `listen.api: "a" is not HOST:PORT`},
 		"one port twice":       {text: goodConfig + "listen: {api: 127.0.0.1:2}", refusal: "the peer listener binds"},
-		"witness":              {text: "host: 3" + goodConfig[8:] + "listen: {api: 127.0.0.1:3}", refusal: "a witness has no"},
-		"none":                 {text: told("none", "none") + "listen: {api: 127.0.0.1:3}"},
-		"none, nothing bound":  {text: told("none", "none"), refusal: "listen.api is missing"},
+		"witness": {
+			text: "host: 3" + goodConfig[8:] + "listen: {api: 127.0.0.1:3}", refusal: "a witness has no"},
+		"none":                {text: told("none", "none") + "listen: {api: 127.0.0.1:3}"},
+		"none, nothing bound": {text: told("none", "none"), refusal: "listen.api is missing"},
 		"unspecified twice": {
-			text: told("0.0.0.0:7188", "0.0.0.0:7188") + "insecure: [api]", warning: "hosts[0].api: 0.0.0.0:7188 is an"},
+			text:    told("0.0.0.0:7188", "0.0.0.0:7188") + "insecure: [api]",
+			warning: "hosts[0].api: 0.0.0.0:7188 is an"},
 		"unspecified peer": {
 			text: strings.Replace(goodConfig, "127.0.0.1:8", "'[::]:8'", 1), warning: "move [::]:8 to listen.peer"},
 	} {
@@ -67,6 +69,8 @@ func TestHostsBindTheirListenAddresses(t *testing.T) {
 	raft := (&Node{cfg: c}).hostConfig(Listeners{})
 	require.Equal(t, []string{c.Listen.Raft, c.Listen.Peer}, []string{raft.RaftListen, raft.PeerListen})
 	require.Equal(t, c.Hosts[0].Raft, raft.Hosts[0].RaftAddr)
+	c.Listen.Raft = ":7189"
+	require.Equal(t, "0.0.0.0:7189", (&Node{cfg: c}).hostConfig(Listeners{}).RaftListen)
 }
 
 // A client that reaches only host 1 does everything there, and hears of no other address.

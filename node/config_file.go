@@ -157,7 +157,7 @@ func (f *configFile) noteDomains() {
 			first[looks] = h
 		} else if other.Domain != h.Domain {
 			f.Notef(yamlfile.Ambiguous, fmt.Sprintf("hosts[%d].domain", i), "%.80q and %.80q of host %d differ only "+
-				"by case or spaces, but count as two failure domains, so both copies of a message may be in one place: "+
+				"by case or spaces, but count as two failure domains, so both copies may be in one place: "+
 				"spell them alike, or give them different names", h.Domain, other.Domain, other.ID)
 		}
 	}

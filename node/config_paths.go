@@ -81,7 +81,9 @@ func (f *configFile) readPath(key string, path *string, kind pathKind) {
 			"and ~/ for your own home directory", written)
 	}
 	f.expandHome(key, path)
-	unset := slices.IndexFunc(f.Findings, func(u yamlfile.Finding) bool { return u.Key == key && u.Kind == yamlfile.Unset })
+	unset := slices.IndexFunc(f.Findings, func(u yamlfile.Finding) bool {
+		return u.Key == key && u.Kind == yamlfile.Unset
+	})
 	if unset < 0 && *path == written || !kind.holds(written) {
 		return
 	}

@@ -186,7 +186,7 @@ func (n *Node) hostConfig(ls Listeners) host.Config {
 		OnEnded:          n.member.OnEnded,
 		OnCatalog:        n.onCatalog,
 	}
-	c.RaftListen, c.PeerListen = n.cfg.Listen.Raft, n.cfg.Listen.Peer
+	c.RaftListen, c.PeerListen = n.cfg.Listen.raft(), n.cfg.Listen.Peer
 	c.Single = n.cfg.Single
 	c.SnapshotEntries = uint64(n.cfg.CatchUp.LogEntries)
 	limit := openfiles.Limit()

@@ -22,9 +22,9 @@ func applyCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "apply -f FILE",
 		Short: "create or change the tenants, queues and groups of a file, and show the difference; nothing is deleted",
-		Long: "Create or change the tenants, queues and groups that a YAML file defines (docs/use/create.md). An option\n" +
-			"that the file leaves out stays as it is. The whole file is checked before the first change, and nothing\n" +
-			"is ever deleted. `tierq export` writes such a file.",
+		Long: "Create or change the tenants, queues and groups that a YAML file defines (docs/use/create.md).\n" +
+			"An option that the file leaves out stays as it is. The whole file is checked before the first\n" +
+			"change, and nothing is ever deleted. `tierq export` writes such a file.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			file, err := a.readDefinitions(path)

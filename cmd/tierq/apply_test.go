@@ -122,7 +122,8 @@ change group b/g
 }
 
 func testApplyRefusals(f *tokenFleet) {
-	f.apply(`queues: [{name: keyed, ordering: key, groups: {name: g, dead_letter_queue: wide}}, {name: wide, partitions: 2}]`)
+	f.apply(`queues: [{name: keyed, ordering: key, groups: {name: g, dead_letter_queue: wide}},
+		{name: wide, partitions: 2}]`)
 	chain := ""
 	for i := range 9 {
 		chain += fmt.Sprintf("{name: c%d, groups: {name: g, dead_letter_queue: c%d}}\n- ", i, i+1)
@@ -130,24 +131,25 @@ func testApplyRefusals(f *tokenFleet) {
 	for queue, want := range map[string]string{
 		"{name: keyed, ordering: none}":                             `\.ordering: queue keyed has ordering key`,
 		"{name: wide, ordering: key}":                               `\.ordering: queue wide has ordering none`,
-		"{name: keyed, partitions: 2}":                              `\.partitions: queue keyed has key order and 1 part`,
+		"{name: keyed, partitions: 2}":                              `\.partitions: queue keyed has key order and 1`,
 		"{name: wide, partitions: 1}":                               `\.partitions: queue wide has 2 partitions`,
-		"{name: wide, replicas: 3}":                                 `\.replicas: queue wide has replicas 2 with 1 witness`,
+		"{name: wide, replicas: 3}":                                 `\.replicas: .* replicas 2 with 1 witness`,
 		"{name: x, replicas: 5}":                                    `\.replicas: the fleet has too few hosts`,
 		"{name: x, dedup_window: 8d}":                               `\.dedup_window: 8d: write 1ms to 7d`,
-		"{name: wide, max_bytes: 1kB}":                              `\.max_bytes: max_bytes 1000 is below max_body_bytes`,
+		"{name: wide, max_bytes: 1kB}":                              `\.max_bytes: .* is below max_body_bytes`,
 		"{name: wide, retain_age: 1d}":                              `\.retain_age: .* need mode log`,
 		"{name: x, groups: {name: g, jitter: 101}}":                 `\.jitter: 101%: write 0 to 100%`,
 		"{name: x, groups: {name: g, delays: 400d}}":                `\.delays: 400d: write 0 to 365d`,
 		"{name: x, groups: {name: g, home: 3}}":                     `\.home: host 3 is not a full host`,
 		"{name: wide, groups: {name: g, start: 'address:4'}}":       `\.start: an address is of one partition`,
-		"{name: x, groups: {name: g, dead_letter_queue: y}}":        `queue "y" is neither in the file nor in the fleet`,
+		"{name: x, groups: {name: g, dead_letter_queue: y}}":        `"y" is neither in the file nor in the fleet`,
 		"{name: wide, groups: {name: g, dead_letter_queue: keyed}}": `wide -> keyed -> wide`,
 		chain + "{name: c9}":                                        `more than 8 dead-letter queues`,
 	} {
 		f.refusesFile("line 3: queues.*"+want, "queues:\n- name: first\n- "+queue)
 	}
-	f.refusesFile("line 2: .* already defined at line 1", "tenants: {name: default, queues: {name: x}}\nqueues: {name: x}")
+	f.refusesFile("line 2: .* already defined at line 1",
+		"tenants: {name: default, queues: {name: x}}\nqueues: {name: x}")
 	f.refusesFile("would have 2 queues, and its quota is 1: raise max_queues",
 		"tenants: {name: small, max_queues: 1, queues: [{name: x}, {name: y}]}")
 	f.refusesFile("raise max_partitions", "tenants: {name: small, max_partitions: 1, queues: {name: x, partitions: 2}}")
@@ -155,7 +157,8 @@ func testApplyRefusals(f *tokenFleet) {
 
 func testApplyWithTokens(f *tokenFleet) {
 	f.apply("tenants: [{name: acme, max_queues: 9, max_leases: 7}, {name: other, queues: {name: secret}}]")
-	require.Contains(f.t, f.apply("tenants: {name: acme, max_leases: 0}"), "change tenant acme\n  max_leases: 7 → 0\n0 c")
+	require.Contains(f.t, f.apply("tenants: {name: acme, max_leases: 0}"),
+		"change tenant acme\n  max_leases: 7 → 0\n0 c")
 	admin := "--token-file=" + f.token("acme", "admin")
 	require.Contains(f.t, f.apply("queues: {name: q}", admin), "create queue q of tenant acme\n")
 	f.apply("tenants: {name: acme, queues: {name: q, ttl: 1h}}", admin)

@@ -19,8 +19,9 @@ func configCheck(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "check FILE",
 		Short: "check a host's file, and show its data directory and addresses; exit 4 on an error or a warning",
-		Long: "Read a host's file as tierq serve would, with the certificates and the token that it names. Nothing is\n" +
-			"started or changed. An error stops the host. With a warning the host starts, but probably not as meant.\n" +
+		Long: "Read a host's file as tierq serve would, with the certificates and the token that it names.\n" +
+			"Nothing is started or changed. An error stops the host. With a warning the host starts, but\n" +
+			"probably not as meant.\n\n" +
 			"Run the check as the host's user, in its working directory and with its environment.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -32,7 +33,8 @@ func configCheck(a *app) *cobra.Command {
 				return err
 			}
 			if len(findings) > 0 {
-				return &checkError{fmt.Sprintf("%s has %d problem(s); the first: %v", args[0], len(findings), findings[0])}
+				return &checkError{fmt.Sprintf("%s has %d problem(s); the first: %v",
+					args[0], len(findings), findings[0])}
 			}
 			return nil
 		},

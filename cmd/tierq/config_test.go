@@ -32,7 +32,7 @@ hosts:
 	require.Regexp(t, `(?s)data +/.*/tierq-data\napi +a.example:3\n.*listen.api +localhost:9\n`, out)
 
 	for more, want := range map[string]string{
-		"low_space_bytes: 1.5\n---\nlog: debug": `(?s)listen.api.*warning +7 +low_space_bytes.*warning +8 +a second YAML`,
+		"low_space_bytes: 1.5\n---\nlog: debug": `(?s)admin.*warning +7 +low_space_bytes.*warning +8 +a second YAML`,
 		"colour: red\nlog: []":                  `(?s)^LEVEL.*error +7 +unknown key.*error +8 +log`,
 		"api_tls: {cert: c.pem, key: k.pem}":    `error +7 +api_tls.cert.*c.pem`,
 		"auth: {operator_token_file: none}":     `error +7 +auth.operator_token_file: open none`,

@@ -16,8 +16,8 @@ func exportCommand(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "export",
 		Short: "print the tenants, queues and groups as a file for tierq apply",
-		Long: "Print the definitions of tenants, queues and groups, without messages and tokens. An operator gets all\n" +
-			"tenants, or the one that --tenant names. A tenant's token gets that tenant's queues.",
+		Long: "Print the definitions of tenants, queues and groups, without messages and tokens. An operator\n" +
+			"gets all tenants, or the one that --tenant names. A tenant's token gets that tenant's queues.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withDefinitions(cmd.Context(), func(ctx context.Context, fleet definitions.Fleet) error {

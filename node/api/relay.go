@@ -63,7 +63,8 @@ func (s snapshotService) relayTo(ctx context.Context) (uint64, bool) {
 
 func (s snapshotService) relay(ctx context.Context, host uint64, m *tierqv1.SaveShardRequest,
 	stream *connect.ServerStream[tierqv1.SaveShardResponse]) error {
-	if !slices.ContainsFunc(s.backend.Fleet().Hosts, func(h HostInfo) bool { return h.ID == host && h.Role == "full" }) {
+	wanted := func(h HostInfo) bool { return h.ID == host && h.Role == "full" }
+	if !slices.ContainsFunc(s.backend.Fleet().Hosts, wanted) {
 		return code.New(code.UnknownHost, "host %d is not a full host of the fleet", host)
 	}
 	return route.Relay(ctx, s.router, host, m, stream.Send)

@@ -163,6 +163,7 @@ func (d *decoder) noteUnknown(name, key string, line int, in reflect.Type) {
 		}
 	}
 	d.Findings = append(d.Findings, Finding{
-		Line: line, Key: fmt.Sprintf("%.200s", key), Text: fmt.Sprintf("%s%.80q at line %d: %s", unknownKey, name, line, fix),
+		Line: line, Key: fmt.Sprintf("%.200s", key),
+		Text: fmt.Sprintf("%s%.80q at line %d: %s", unknownKey, name, line, fix),
 	})
 }

@@ -239,7 +239,7 @@ func (d *decoder) noteSyntax(err error, text string) {
 	case tab != nil:
 		line, fix = lineOf(tab), "indent with spaces, not with tabs"
 	case strings.Contains(text, ":\u00a0"):
-		line, fix = lineOf([]int{strings.Index(text, ":\u00a0")}), "replace the no-break space after the colon by a space"
+		line, fix = lineOf([]int{strings.Index(text, ":\u00a0")}), "replace the no-break space after the colon"
 	case strings.HasPrefix(text, "```"):
 		line, fix = 1, "remove the Markdown fence"
 	case six != nil:

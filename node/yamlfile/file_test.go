@@ -70,7 +70,8 @@ func TestInputIsBounded(t *testing.T) {
 }
 
 func FuzzDecode(f *testing.F) {
-	f.Add([]byte("name: ${A}\nmax_bytes: 1.5KiB\nwait: 7d\non: 'yes'\ntags: [${B:-b}]\nparts: [&a {id: 010}, {<<: *a}]\n---\n"))
+	f.Add([]byte("name: ${A}\nmax_bytes: 1.5KiB\nwait: 7d\non: 'yes'\ntags: [${B:-b}]\n" +
+		"parts: [&a {id: 010}, {<<: *a}]\n---\n"))
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		for _, found := range format.Decode(raw, new(sample)).Findings {
 			require.NotEmpty(t, found.Text)

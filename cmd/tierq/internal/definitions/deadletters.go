@@ -63,7 +63,8 @@ func (t *tenantPlanner) deadLetterQueues(name string) []string {
 			byGroup[g.Name] = *g.DeadLetterQueue
 		}
 	}
-	return slices.DeleteFunc(slices.Compact(slices.Sorted(maps.Values(byGroup))), func(to string) bool { return to == "" })
+	named := slices.Compact(slices.Sorted(maps.Values(byGroup)))
+	return slices.DeleteFunc(named, func(to string) bool { return to == "" })
 }
 
 // checkWay passes a way that the group has already, as the hosts do.

@@ -34,7 +34,8 @@ func Export(ctx context.Context, fleet Fleet, short bool) (*yaml.Node, error) {
 		return nil, err
 	}
 	e, root := exporter{s, short}, mapping()
-	tenants := slices.SortedFunc(slices.Values(s.tenants), func(a, b *tierqv1.Tenant) int { return cmp.Compare(a.Name, b.Name) })
+	tenants := slices.SortedFunc(slices.Values(s.tenants),
+		func(a, b *tierqv1.Tenant) int { return cmp.Compare(a.Name, b.Name) })
 	if s.Tenant != "" {
 		only, _ := s.tenant(s.Tenant)
 		tenants = []*tierqv1.Tenant{only}

@@ -82,7 +82,8 @@ func (t *tenantPlanner) updateGroup(c Change, g *groupSpec, have *tierqv1.Group,
 	}
 	c.do = func(ctx context.Context) (err error) {
 		if in < open {
-			_, err = t.client.CreateGroup(ctx, &tierqv1.CreateGroupRequest{Queue: c.Queue, Name: g.Name, Config: have.Config})
+			_, err = t.client.CreateGroup(ctx,
+				&tierqv1.CreateGroupRequest{Queue: c.Queue, Name: g.Name, Config: have.Config})
 		}
 		if err == nil && configures {
 			_, err = t.client.ConfigureGroup(ctx, c.Queue, g.Name, want, have.ConfigVersion)

@@ -33,7 +33,8 @@ func init() {
 		message := m.ProtoReflect().Descriptor()
 		for f := range reflect.TypeOf(spec).Fields() {
 			if name := protoreflect.Name(f.Tag.Get("api")); name != "" {
-				options[message] = append(options[message], option{f.Tag.Get("yaml"), f.Index[0], message.Fields().ByName(name)})
+				options[message] = append(options[message],
+					option{f.Tag.Get("yaml"), f.Index[0], message.Fields().ByName(name)})
 			}
 		}
 	}
