@@ -108,15 +108,30 @@ func (f *configFile) readPath(key string, path *string, kind pathKind) {
 
 // expandHome leaves a path as it is if the home directory is unknown.
 func (f *configFile) expandHome(key string, path *string) {
-	if *path != "~" && !strings.HasPrefix(*path, "~/") {
-		return
+	var known bool
+	if *path, known = withHome(*path); !known {
+		f.Notef(yamlfile.Unset, key, "~ stands for the variable HOME, which is not set: write the whole path")
+	}
+}
+
+// withHome replaces a leading ~. If the home directory is unknown, it returns the path as it is, and false.
+func withHome(path string) (string, bool) {
+	if path != "~" && !strings.HasPrefix(path, "~/") {
+		return path, true
 	}
 	home, err := os.UserHomeDir()
 	if err != nil {
-		f.Notef(yamlfile.Unset, key, "~ stands for the variable HOME, which is not set: write the whole path")
-		return
+		return path, false
 	}
-	*path = filepath.Join(home, (*path)[1:])
+	return filepath.Join(home, path[1:]), true
+}
+
+// flagDirectory replaces the ~ that a shell leaves in --data=~/x, unless the literal directory exists.
+func flagDirectory(path string) string {
+	if _, err := os.Stat(path); err != nil {
+		path, _ = withHome(path)
+	}
+	return path
 }
 
 // moveCommand never moves a directory into one that exists.

@@ -46,6 +46,7 @@ const devAPI = "127.0.0.1:7188"
 
 func (c *DevConfig) ensureDefaults() {
 	c.Dir, c.API, c.Admin = cmp.Or(c.Dir, "tierq-data"), cmp.Or(c.API, devAPI), cmp.Or(c.Admin, "127.0.0.1:7191")
+	c.Dir = flagDirectory(c.Dir)
 }
 
 // Validate checks the addresses. Its errors name the flags of `tierq dev`.

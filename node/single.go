@@ -73,6 +73,7 @@ type SingleOptions struct {
 // Config returns the server's configuration. Its Raft and peer ports are on loopback: where they were at the last
 // start, else 7189 and 7190 beside the default API port, else free ports.
 func (o SingleOptions) Config() (Config, error) {
+	o.Data = flagDirectory(o.Data)
 	o.API, o.Admin = cmp.Or(o.API, singleAPI), cmp.Or(o.Admin, singleAdmin)
 	if err := checkListenFlags(o.API, o.Admin, o.Insecure, "a server without a file"); err != nil {
 		return Config{}, err

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -52,6 +53,22 @@ func TestSingleWithoutAFile(t *testing.T) {
 	require.Equal(t, [2]string{NoAddress, o.API}, [2]string{c.Self().API, c.Bound().API})
 	require.Empty(t, c.Warnings())
 	require.NoDirExists(t, o.Data)
+}
+
+func TestTildeInAFlag(t *testing.T) {
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	t.Chdir(t.TempDir())
+	c, err := SingleOptions{Data: "~/data", API: "127.0.0.1:1234"}.Config()
+	require.NoError(t, err)
+	require.Equal(t, filepath.Join(home, "data"), c.Data)
+
+	require.NoError(t, os.MkdirAll("~/old", 0o700))
+	for dir, want := range map[string]string{"~/old": "~/old", "~/new": filepath.Join(home, "new")} {
+		dev := DevConfig{Dir: dir}
+		dev.ensureDefaults()
+		require.Equal(t, want, dev.Dir)
+	}
 }
 
 // growing is a single server, and the hosts that join it.
