@@ -105,13 +105,13 @@ examples: ## run, lint and type-check the programs of docs/examples (needs hapro
 	cd docs/examples/python && ruff check . && ruff format --check . && mypy producer.py worker.py
 	cd docs/examples/typescript && npx biome ci . && npx tsc
 
-# The flags are those of the release, whose compiled packages serve again. `go list -export` compiles, but does not link.
-CROSS = -trimpath -gcflags='all=$(CROSS_GCFLAGS)'
-
 .PHONY: cross
-cross: ## compile all packages and tests for macOS, and the client for Windows
-	CGO_ENABLED=0 GOOS=darwin GOARCH=arm64 $(GO) list $(CROSS) -export -test ./... >/dev/null
-	CGO_ENABLED=0 GOOS=windows GOARCH=amd64 $(GO) build $(CROSS) ./queue/client
+cross: windows ## vet all packages and tests for macOS; make release builds the program for it
+	CGO_ENABLED=0 GOOS=darwin GOARCH=arm64 $(GO) vet -trimpath ./...
+
+.PHONY: windows
+windows: ## compile the client for Windows
+	CGO_ENABLED=0 GOOS=windows GOARCH=amd64 $(GO) build -trimpath -gcflags='all=$(CROSS_GCFLAGS)' ./queue/client
 
 # The tests have no network, so the modules are fetched first.
 .PHONY: deploy-test
