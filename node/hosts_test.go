@@ -111,6 +111,7 @@ func joinDev(t *testing.T, ctx context.Context, d *Dev, dir string, id uint64) *
 	require.NoError(t, err)
 	cfg := d.Nodes[0].cfg
 	cfg.Host, cfg.Admin, cfg.Data = id, "off", filepath.Join(dir, "host-"+itoa(id))
+	cfg.Listen = Listen{}
 	cfg.Hosts = append(append([]HostConfig(nil), cfg.Hosts...), HostConfig{
 		ID: id, Role: RoleFull, Raft: addr(ports[0]), Peer: addr(ports[1]), API: addr(ports[2]), Domain: "joined-" + itoa(id),
 	})
