@@ -23,8 +23,8 @@ func TestFirstLeader(t *testing.T) {
 	first, other = firstLeader(p, 1)
 	require.Equal(t, []queue.ReplicaID{1, 3}, []queue.ReplicaID{first, other}, "shard 8: the third")
 	p.Replicas = p.Replicas[:1]
-	first, _ = firstLeader(p, 1)
-	require.Zero(t, first)
+	first, other = firstLeader(p, 1)
+	require.Equal(t, []queue.ReplicaID{1, 1}, []queue.ReplicaID{first, other}, "a single server's only replica")
 }
 
 // TestNewbornIsLedAtOnce: the replica whose turn it is begins a new shard's first election, and no other one does.
