@@ -245,7 +245,7 @@ func badCommands(t *testing.T, h *host) {
 		{"create a queue that exists otherwise", nil, []string{"queue", "create", "good", "--max-body-bytes", "4096"}, exitRefused, "QUEUE_EXISTS_MISMATCH"},
 		{"create a group with a bad name", nil, []string{"group", "create", "good", "$bad"}, exitUsage, "names are"},
 		{"describe an unknown queue", nil, []string{"queue", "describe", "nosuch"}, exitRefused, "tierq queue create"},
-		{"delete an unknown group", nil, []string{"group", "delete", "good", "nosuch"}, exitRefused, "tierq group create"},
+		{"delete an unknown group", nil, []string{"group", "delete", "good", "nosuch"}, exitRefused, "tierq group list good"},
 		{"move to an unknown host", nil, []string{"group", "move", "good", "g", "9"}, exitRefused, "UNKNOWN_HOST"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
