@@ -14,15 +14,21 @@ snapshot:
   version_template: "{{ .Env.VERSION }}"
 
 builds:
-  - main: ./cmd/tierq
-    goos: [linux, darwin]
-    goarch: [amd64, arm64]
+  - &program
+    id: first-architectures
+    main: ./cmd/tierq
+    targets: [linux_amd64, darwin_arm64]
     flags: [-trimpath]
     # CI saves time by not optimizing the programs that it cannot run.
     gcflags:
       - all={{ if or (ne .Os "linux") (ne .Arch .Runtime.Goarch) }}{{ envOrDefault "CROSS_GCFLAGS" "" }}{{ end }}
     ldflags: ["-s -w -X main.version=v{{ .Version }}"]
     mod_timestamp: "{{ .Env.SOURCE_DATE_EPOCH }}"
+  # With ONE_ARCH set, each system gets one architecture. A machine of arm64 still needs its own program.
+  - <<: *program
+    id: other-architectures
+    targets: [linux_arm64, darwin_amd64]
+    skip: '{{ and (isEnvSet "ONE_ARCH") (eq .Runtime.Goarch "amd64") }}'
 
 archives:
   - wrap_in_directory: true

@@ -25,8 +25,11 @@ test: ## all tests, as CI runs them
 	$(GO) test ./...
 
 .PHONY: check
-check: fmt vet staticcheck generated tidy arch race ## what must hold for every commit (tests included)
+check: lint arch race ## what must hold for every commit (tests included)
 	$(GO) test -short ./...
+
+.PHONY: lint
+lint: fmt vet staticcheck generated tidy ## the checks that run no test
 
 .PHONY: fmt
 fmt: ## fail on files that gofmt would change

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -27,9 +28,13 @@ func releaseVersion(t *testing.T) string {
 func TestArchives(t *testing.T) {
 	check := exec.Command("sha256sum", "--check", "--strict", "checksums.txt")
 	check.Dir = dist
-	require.Equal(t, 6, strings.Count(output(t, check), ": OK"), "four archives and two packages")
+	platforms := []string{"linux_amd64", "darwin_arm64", "linux_arm64", "darwin_amd64"}
+	if os.Getenv("ONE_ARCH") != "" && runtime.GOARCH == "amd64" {
+		platforms = platforms[:2]
+	}
+	require.Equal(t, len(platforms)*3/2, strings.Count(output(t, check), ": OK"), "archives, and packages for Linux")
 
-	for _, platform := range []string{"linux_amd64", "linux_arm64", "darwin_amd64", "darwin_arm64"} {
+	for _, platform := range platforms {
 		name, dir := "tierq_"+releaseVersion(t)+"_"+platform, t.TempDir()
 		run(t, "tar", "-xzf", filepath.Join(dist, name+".tar.gz"), "-C", dir)
 		for _, file := range []string{"LICENSE", "man/tierq-send.1.gz", "completions/_tierq"} {
