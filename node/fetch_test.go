@@ -80,7 +80,7 @@ func TestFetchedStateMovesLittleAfterOnePercent(t *testing.T) {
 
 func TestFetchedStateHealsADamagedBlock(t *testing.T) {
 	l, dir := newQueueLife(t, queuetest.New(t), 1).begin(), t.TempDir()
-	l.publish(3000, 1024)
+	l.publish(6000, 1024) // The damaged block of 32 KiB is 0.5 % of this.
 	st, err := store.Open(dir, store.Options{})
 	require.NoError(t, err)
 	defer st.Close()

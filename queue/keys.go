@@ -1,6 +1,10 @@
 package queue
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/tierq/tierq/queue/store"
+)
 
 // The key space of a shard. A key is kind | …, integers big-endian; queue/store puts shard | incarnation before it
 // (queue/FORMAT.md#state). Part of the format; do not renumber.
@@ -27,6 +31,9 @@ const (
 	kindUnseen      = 0x14 // address
 	kindEnd         = 0x15 // above all keys
 )
+
+// The store cuts its tables at message keys: this fails to compile unless both packages mean the same byte.
+var _ = [1]struct{}{}[kindMessage-store.MessageKind]
 
 const (
 	// lanes is how many lanes an address space is dealt to: lane = address mod lanes. Part of the format.

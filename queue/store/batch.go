@@ -14,24 +14,32 @@ type Batch struct {
 	shard *Shard
 	space *space
 	b     *pebble.Batch
+	// messageBytes counts what was set under MessageKind.
+	messageBytes int
 }
 
 func newBatch(h *Shard, b *pebble.Batch) *Batch { return &Batch{shard: h, space: h.space.Load(), b: b} }
 
 // Set writes a value.
 func (b *Batch) Set(key, value []byte) {
-	op := b.b.SetDeferred(prefixLen+len(key), len(value))
-	b.space.put(op.Key, key)
+	op := b.beginSet(key, len(value))
 	copy(op.Value, value)
 	must(op.Finish())
 }
 
 // SetFunc writes a value of n bytes that fill puts into place; all n must be set. It saves the copy of a large value.
 func (b *Batch) SetFunc(key []byte, n int, fill func(dst []byte)) {
-	op := b.b.SetDeferred(prefixLen+len(key), n)
-	b.space.put(op.Key, key)
+	op := b.beginSet(key, n)
 	fill(op.Value)
 	must(op.Finish())
+}
+
+// beginSet writes a key, and makes room for its value of n bytes.
+func (b *Batch) beginSet(key []byte, n int) *pebble.DeferredBatchOp {
+	op := b.b.SetDeferred(prefixLen+len(key), n)
+	b.space.put(op.Key, key)
+	b.messageBytes += messageBytes(key, n)
+	return op
 }
 
 // Delete removes a key; it need not exist.

@@ -52,3 +52,40 @@ func TestMemTablesLeaveRoomInTheCache(t *testing.T) {
 	require.Positive(t, stats.BlockBytes)
 	require.Equal(t, stats.BlockBytes, stats.BlockBytesInCache)
 }
+
+func TestBlocksAreFilled(t *testing.T) {
+	x := shareTable(t, openRoomy(t, vfs.NewMem(), "db"), 12)
+	require.Len(t, x.blocks[1], 4)
+	for _, b := range x.blocks[1] {
+		require.Greater(t, b.Length, uint64(blockBytes/2))
+		require.LessOrEqual(t, blockEnd(b)-int64(b.Offset), int64(maxRestoredBytes))
+	}
+}
+
+// A memtable is full before it holds MemTableBytes of batches. Pebble's flush of the full memtable and the flush for
+// MaxUnflushedBytes once overlapped, and the third memtable emptied the cache in every round.
+func TestCacheOutlastsFlushes(t *testing.T) {
+	s, p := openGrown(t, vfs.NewMem(), "db", 4<<20), newPublisher()
+	quiet, busy := shard(t, s, 2), shard(t, s, 3)
+	p.publish(t, quiet, 100)
+	s.Sync()
+	dump(t, quiet)
+	before, asked := s.Metrics(), s.flush.finished()
+	for range 400 {
+		p.publish(t, busy, 40)
+		s.flush.waitIdle()
+	}
+	after := s.Metrics()
+	require.GreaterOrEqual(t, after.Flush.Count-before.Flush.Count, int64(4))
+	require.EqualValues(t, s.flush.finished()-asked, after.Flush.Count-before.Flush.Count, "no flush is Pebble's own")
+	require.LessOrEqual(t, after.MemTable.Size+after.MemTable.ZombieSize, uint64(2*4<<20))
+	dump(t, quiet)
+	it, err := quiet.NewIter(nil, nil)
+	require.NoError(t, err)
+	defer it.Close()
+	for ok := it.First(); ok; ok = it.Next() {
+	}
+	stats := it.it.Stats().InternalStats
+	require.Greater(t, stats.BlockBytes, uint64(100<<10))
+	require.Equal(t, stats.BlockBytes, stats.BlockBytesInCache)
+}

@@ -15,7 +15,7 @@ const (
 )
 
 // maxRestoredBytes bounds a block in which a bit is restored. CRC-32C never takes two flipped bits for one. Wider
-// damage looks like one bit with a chance of 1 in 65,000 in a usual block of 8 KiB, and 1 in 16,000 at this size.
+// damage looks like one bit with a chance of 1 in 16,000 at this size, which is that of a full block.
 const maxRestoredBytes = 32 << 10
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

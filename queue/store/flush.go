@@ -11,8 +11,8 @@ type flusher struct {
 	store *Store
 	// failed: a flush failed, so a final one would not return.
 	failed atomic.Bool
-	// unflushed counts the bytes committed since the last flush began.
-	unflushed atomic.Int64
+	// unflushed counts the bytes committed since the last flush began, and filled what they take of a memtable.
+	unflushed, filled atomic.Int64
 
 	mu sync.Mutex
 	// durable: every commit numbered at or below it survives a power loss.
@@ -42,16 +42,29 @@ func (f *flusher) wait(n uint64) {
 	<-done
 }
 
-// wrote counts committed bytes and asks for a flush, without waiting, when they pass the bound.
-func (f *flusher) wrote(n int) {
-	if f.unflushed.Add(int64(n)) < f.store.opts.MaxUnflushedBytes {
+// entryBytes is a little more than what a memtable needs for an entry beside its key and value, on average.
+const entryBytes = 56
+
+// wrote counts a committed batch and asks for a flush, without waiting, if one is due.
+func (f *flusher) wrote(bytes int, entries uint32) {
+	f.unflushed.Add(int64(bytes))
+	f.filled.Add(int64(bytes) + int64(entries)*entryBytes)
+	if !f.due() {
 		return
 	}
 	f.mu.Lock()
-	if f.unflushed.Load() >= f.store.opts.MaxUnflushedBytes {
+	if f.due() {
 		f.askLocked()
 	}
 	f.mu.Unlock()
+}
+
+// due says whether MaxUnflushedBytes are reached or the memtable is nearly full. Pebble would flush a full memtable by
+// itself, but the flush for MaxUnflushedBytes would then follow at once and begin a third memtable, which takes the
+// room of the block cache.
+func (f *flusher) due() bool {
+	o := &f.store.opts
+	return f.unflushed.Load() >= o.MaxUnflushedBytes || f.filled.Load() >= int64(o.MemTableBytes/8*7)
 }
 
 // askLocked returns a channel that is closed when a flush that begins after this call is done. Needs mu.
@@ -88,6 +101,7 @@ func (f *flusher) run() {
 // then; Pebble goes on trying, so it does not return before the data is durable.
 func (f *flusher) flushOnce() uint64 {
 	f.unflushed.Store(0)
+	f.filled.Store(0)
 	cut := f.store.commits.Load()
 	if err := f.store.db.Flush(); err != nil {
 		f.store.fatal(err)

@@ -70,6 +70,7 @@ func (i *Install) Set(key, value []byte) error {
 	i.space.put(op.Key, key)
 	copy(op.Value, value)
 	must(op.Finish())
+	i.shard.store.busy.wrote(i.space, messageBytes(key, len(value)))
 	if i.b.Len() < installBatchBytes {
 		return nil
 	}

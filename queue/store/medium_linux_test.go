@@ -12,7 +12,7 @@ import (
 func BenchmarkScrub(b *testing.B) {
 	s := openRoomy(b, vfs.Default, b.TempDir())
 	h := shard(b, s, 1)
-	fillShard(b, h, 256<<10)
+	fillShard(b, h, 64<<10)
 	require.NoError(b, compactAll(s))
 	var before, after unix.Rusage
 	read := 0.0

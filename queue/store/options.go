@@ -22,11 +22,12 @@ type Options struct {
 	FS vfs.FS
 	// Logger may be nil: silence.
 	Logger Logger
-	// CacheBytes bounds the block cache of the whole store.
+	// CacheBytes is the size of the whole store's block cache beside two memtables. The cache also gets the room of
+	// memtables that have not grown yet, and gives its room to a third memtable while a flush lags.
 	//
 	// Defaults to 64 MiB. Must be at least 1 MiB.
 	CacheBytes int64
-	// MemTableBytes is the size at which a memtable is flushed; up to four may exist.
+	// MemTableBytes is the size of a memtable, which is flushed when nearly full; up to four may exist.
 	//
 	// Defaults to 64 MiB. Must be in [256 KiB, 1 GiB].
 	MemTableBytes uint64
@@ -93,15 +94,26 @@ func (o *Options) Validate() error {
 // pebbleFormat is pinned: a newer binary must not raise it by being started.
 const pebbleFormat = pebble.FormatValueSeparation
 
-// blockBytes is twice Pebble's default, because most of a scan's cost comes with each block. It cannot grow further: a
-// block ends before a large value only once it has 1 % of this size, and two short pairs must reach that.
-const blockBytes = 8 << 10
+// blockBytes bounds a block of more than one pair. Most of the cost of a flush and of a scan comes with each block.
+const blockBytes = 32 << 10
+
+// setBlockSizes lets blocks grow to blockBytes, and still ends a block of two short pairs before a large value. Else
+// each read of the keys before that value, another shard's too, would load the value.
+//
+// BlockSize alone cannot say both, because a block never ends below 1 % of it. With size classes, a block may end from
+// 60 % of BlockSize on, and grows to the class nearest to BlockSize. That class must lie between two others.
+func setBlockSizes(o *pebble.Options) {
+	o.AllocatorSizeClasses = []int{-blockBytes, blockBytes, blockBytes}
+	for i := range o.Levels {
+		o.Levels[i].BlockSize = 128
+	}
+}
 
 func (s *Store) pebbleOptions() *pebble.Options {
 	// Pebble takes the memtable in use and a recycled one out of the cache. Without room for them no block is cached.
 	memTables := 2 * int64(s.opts.MemTableBytes)
 	o := &pebble.Options{
-		FS:                          patientFS{s.opts.FS, s},
+		FS:                          tableFS{patientFS{s.opts.FS, s}},
 		Logger:                      pebbleLogger{s},
 		CacheSize:                   s.opts.CacheBytes + memTables,
 		DisableWAL:                  true,
@@ -120,14 +132,13 @@ func (s *Store) pebbleOptions() *pebble.Options {
 	}
 	// An excision that fails must fail by itself, and not as part of a flush.
 	o.Experimental.DisableIngestAsFlushable = func() bool { return true }
+	o.Experimental.SpanPolicyFunc = s.busy.nextCut
 	o.TargetFileSizes[0] = 4 << 20
 	for i := range o.Levels {
 		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 		o.Levels[i].FilterType = pebble.TableFilter
-		// A large value begins a block. Else each read of the keys before it, another shard's too, loads the value.
-		o.Levels[i].BlockSizeThreshold = 1
-		o.Levels[i].BlockSize, o.Levels[i].IndexBlockSize = blockBytes, 4<<10
 	}
+	setBlockSizes(o)
 	o.EnsureDefaults()
 	return o
 }
@@ -148,6 +159,7 @@ func (s *Store) events() *pebble.EventListener {
 		},
 		FlushEnd: func(i pebble.FlushInfo) {
 			s.health.flush.end()
+			s.busy.flushed()
 			mu.Lock()
 			defer mu.Unlock()
 			flushErr = i.Err

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"slices"
+	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -45,6 +45,11 @@ func shareTable(t testing.TB, s *Store, values ...int) *sharedTable {
 	for i, n := range values {
 		fillShard(t, shard(t, s, uint64(i+1)), n)
 	}
+	return flushTable(t, s, len(values))
+}
+
+// flushTable flushes shards 1 to n into one table.
+func flushTable(t testing.TB, s *Store, n int) *sharedTable {
 	s.Sync()
 	tables, err := s.tables(shardEnd(0), shardEnd(1<<32))
 	require.NoError(t, err)
@@ -55,7 +60,7 @@ func shareTable(t testing.TB, s *Store, values ...int) *sharedTable {
 	defer r.Close()
 	x.layout, err = r.Layout()
 	require.NoError(t, err)
-	for i := range uint64(len(values)) {
+	for i := range uint64(n) {
 		sp := newSpace(i+1, 1)
 		x.blocks[i+1], err = dataBlocks(r, x.layout, sp.prefix, sp.end)
 		require.NoError(t, err)
@@ -118,16 +123,29 @@ func TestScrubFindsAFlipInEveryByte(t *testing.T) {
 }
 
 func TestScrubOfTinyShardsInOneTable(t *testing.T) {
-	x := shareTable(t, openRoomy(t, vfs.NewMem(), "state"), slices.Repeat([]int{2}, 900)...)
+	s, noise, value := openRoomy(t, vfs.NewMem(), "state"), rand.NewChaCha8([32]byte{}), make([]byte, 4<<10)
+	for id := range uint64(900) {
+		_, _ = noise.Read(value)
+		put(t, shard(t, s, id+1), "a", string(value[:2<<10]), "b", string(value[2<<10:]))
+	}
+	x := flushTable(t, s, 900)
 	read := 0
 	require.NoError(t, shard(t, x.Store, 500).Scrub(func(n int) error { read += n; return nil }))
 	require.Greater(t, read, 3000)
 	require.Less(t, read, int(x.info.Size/25))
+}
 
+func TestScrubOfATableWhoseIndexHasParts(t *testing.T) {
+	s, key := openRoomy(t, vfs.NewMem(), "state"), strings.Repeat("k", 4<<10) // Long keys make a long index.
+	value := strings.Repeat("v", blockBytes/2)
+	for id := range uint64(40) {
+		put(t, shard(t, s, id+1), key+"a", value, key+"b", value)
+	}
+	x := flushTable(t, s, 40)
 	require.Greater(t, len(x.layout.Index), 2)
 	x.flip(t, x.layout.Index[0].Offset)
 	require.True(t, IsDamaged(shard(t, x.Store, 1).Scrub(nil)))
-	require.NoError(t, shard(t, x.Store, 900).Scrub(nil), "another part of the index has its keys")
+	require.NoError(t, shard(t, x.Store, 40).Scrub(nil), "another part of the index has its keys")
 }
 
 func TestScrubOfAShortOrMissingTable(t *testing.T) {

@@ -80,6 +80,7 @@ func (h *Shard) Commit(b *Batch) error {
 	if b.Empty() {
 		return b.Close()
 	}
+	h.store.busy.wrote(b.space, b.messageBytes)
 	if err := h.commitLocked(b.take()); err != nil {
 		return fmt.Errorf("commit to shard %d: %w", h.id, err)
 	}

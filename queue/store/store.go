@@ -56,6 +56,7 @@ type Store struct {
 
 	health health
 	damage damageList
+	busy   busyShards
 	// tableOptions open a table without the block cache.
 	tableOptions sstable.ReaderOptions
 
@@ -272,12 +273,12 @@ func (s *Store) Sync() { s.flush.wait(s.commits.Load()) }
 
 // commit applies a Pebble batch, closes it, and counts it. The number that it returns is at or above the commit's.
 func (s *Store) commit(b *pebble.Batch) error {
-	n := b.Len()
+	n, entries := b.Len(), b.Count()
 	if err := b.Commit(pebble.NoSync); err != nil {
 		return errors.Join(err, b.Close())
 	}
 	s.commits.Add(1)
-	s.flush.wrote(n)
+	s.flush.wrote(n, entries)
 	return b.Close()
 }
 
