@@ -207,8 +207,8 @@ bench: ## the benchmarks; prints ratios within one run
 	$(GO) test -run '^$$' -bench . -benchmem ./queue ./queue/home ./wal ./node
 
 .PHONY: bench-peers
-bench-peers: ## TierQ beside JetStream, and beside RabbitMQ and Redis if installed (Debian: rabbitmq-server, redis-server), in one run
-	cd test/bench && $(GO) run . -rounds 3
+bench-peers: ## TierQ beside its release (needs git history), JetStream, and test/bench/environment.yml if on PATH. BENCH='-rows short' adds flags
+	$(WITH_RELEASE) && $(GO) -C test/bench run . -rounds 3 -old "$$release/tierq" $(BENCH)
 
 .PHONY: fuzz
 fuzz: ## every decoder for 20 s each

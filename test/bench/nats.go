@@ -2,12 +2,12 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -20,17 +20,22 @@ const natsNode = "nats-node"
 
 // nodes is a JetStream cluster of three processes with sync always: the fsync is before the confirmation, as TierQ's.
 type nodes struct {
-	procs  []*exec.Cmd
-	conns  []*nats.Conn
-	js     []jetstream.JetStream
-	crowd  []*nats.Conn
-	by     []jetstream.JetStream // of crowd
 	url    string
+	shared []*natsClient // the queues take them by turns
+	crowd  []*natsClient
 	row    int
-	queues int
+	queues []string
 }
 
-func startNATS(ctx context.Context, dir string) (_ peer, err error) {
+// natsClient is one connection. The library calls it back with each answer, which is cheaper than its futures.
+type natsClient struct {
+	jetstream.JetStream
+
+	mu      sync.Mutex
+	pending map[*nats.Msg]func(error)
+}
+
+func startNATS(ctx context.Context, s *servers) (peer, error) {
 	ports, err := freePorts(6)
 	if err != nil {
 		return nil, err
@@ -41,129 +46,145 @@ func startNATS(ctx context.Context, dir string) (_ peer, err error) {
 	}
 	var routes, urls []string
 	for i := range 3 {
-		routes = append(routes, fmt.Sprintf("nats://127.0.0.1:%d", ports[2*i+1]))
-		urls = append(urls, fmt.Sprintf("nats://127.0.0.1:%d", ports[2*i]))
+		urls, routes = append(urls, "nats://"+loopback(ports[2*i])), append(routes, "nats://"+loopback(ports[2*i+1]))
 	}
-	n := &nodes{url: strings.Join(urls, ",")}
-	defer func() {
-		if err != nil {
-			n.Close()
-		}
-	}()
 	for i := range 3 {
-		store := filepath.Join(dir, fmt.Sprint("node", i))
-		cmd := exec.CommandContext(ctx, self, natsNode, fmt.Sprint("n", i), strconv.Itoa(ports[2*i]), strconv.Itoa(ports[2*i+1]), store, strings.Join(routes, ","))
-		cmd.Stderr = os.Stderr
-		if err := cmd.Start(); err != nil {
+		name, port, route := fmt.Sprint("node", i+1), strconv.Itoa(ports[2*i]), strconv.Itoa(ports[2*i+1])
+		if err := s.run(name, nil, self, natsNode, name, port, route, s.path(name), strings.Join(routes, ",")); err != nil {
 			return nil, err
 		}
-		n.procs = append(n.procs, cmd)
 	}
-	deadline := time.Now().Add(30 * time.Second)
-	for {
-		if err = n.connect(ctx); err == nil {
-			return n, nil
-		}
-		if time.Now().After(deadline) {
-			return nil, fmt.Errorf("the cluster did not form: %w", err)
-		}
-		time.Sleep(200 * time.Millisecond)
+	n := &nodes{url: strings.Join(urls, ",")}
+	if err := untilReady(ctx, func() error { return n.connect(ctx) }); err != nil {
+		n.Close()
+		return nil, err
 	}
+	return n, nil
 }
 
-// connect opens one connection a queue, and waits until the cluster can hold a stream.
-func (n *nodes) connect(ctx context.Context) error {
-	for len(n.conns) < 8 {
-		c, js, err := n.dial()
-		if err != nil {
-			return err
-		}
-		n.conns, n.js = append(n.conns, c), append(n.js, js)
-	}
-	try, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	if _, err := n.js[0].CreateOrUpdateStream(try, jetstream.StreamConfig{Name: "probe", Subjects: []string{"probe"}, Replicas: 3}); err != nil {
+// connect fails until the cluster can hold a stream. It opens most shared connections after that, so that they spread
+// over all nodes.
+func (n *nodes) connect(ctx context.Context) (err error) {
+	if n.shared, err = n.dial(n.shared, 1); err != nil {
 		return err
 	}
-	return n.js[0].DeleteStream(ctx, "probe")
-}
-
-func (n *nodes) dial() (*nats.Conn, jetstream.JetStream, error) {
-	c, err := nats.Connect(n.url, nats.MaxReconnects(-1))
-	if err != nil {
-		return nil, nil, err
+	try, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	if _, err := n.shared[0].CreateOrUpdateStream(try, streamConfig("probe")); err != nil {
+		return err
 	}
-	js, err := jetstream.New(c, jetstream.WithPublishAsyncMaxPending(4096), jetstream.WithPublishAsyncTimeout(20*time.Second))
-	return c, js, err
+	if err := n.shared[0].DeleteStream(ctx, "probe"); err != nil {
+		return err
+	}
+	n.shared, err = n.dial(n.shared, 8)
+	return err
 }
 
-func (n *nodes) Name() string { return "nats" }
+// dial adds clients until there are want. It returns those that it has even after an error.
+func (n *nodes) dial(clients []*natsClient, want int) ([]*natsClient, error) {
+	for len(clients) < want {
+		conn, err := nats.Connect(n.url, nats.MaxReconnects(-1))
+		if err != nil {
+			return clients, err
+		}
+		c := &natsClient{pending: map[*nats.Msg]func(error){}}
+		c.JetStream, err = jetstream.New(conn,
+			jetstream.WithPublishAsyncMaxPending(maxUnconfirmed),
+			jetstream.WithPublishAsyncAckHandler(func(_ jetstream.JetStream, m *nats.Msg, _ *jetstream.PubAck) {
+				c.answer(m, nil)
+			}),
+			jetstream.WithPublishAsyncErrHandler(func(_ jetstream.JetStream, m *nats.Msg, err error) { c.answer(m, err) }))
+		if err != nil {
+			conn.Close()
+			return clients, err
+		}
+		clients = append(clients, c)
+	}
+	return clients, nil
+}
 
-func (n *nodes) subject(queue int) string { return fmt.Sprintf("bench-%d-%d", n.row, queue) }
+func (c *natsClient) publish(m *nats.Msg, done func(error)) {
+	c.mu.Lock()
+	c.pending[m] = done
+	c.mu.Unlock()
+	// A full window makes the publish wait, as it does in the other drivers. The library gives up after 200 ms.
+	_, err := c.PublishMsgAsync(m)
+	if errors.Is(err, jetstream.ErrTooManyStalledMsgs) {
+		_, err = c.PublishMsgAsync(m, jetstream.WithStallWait(closeTime/2))
+	}
+	if err != nil {
+		c.answer(m, err)
+	}
+}
+
+func (c *natsClient) answer(m *nats.Msg, err error) {
+	c.mu.Lock()
+	done := c.pending[m]
+	delete(c.pending, m)
+	c.mu.Unlock()
+	if done != nil {
+		done(err)
+	}
+}
+
+func streamConfig(name string) jetstream.StreamConfig {
+	return jetstream.StreamConfig{
+		Name: name, Subjects: []string{name}, Replicas: 3,
+		Storage: jetstream.FileStorage, Retention: jetstream.WorkQueuePolicy,
+	}
+}
+
+func (n *nodes) Version() string { return n.shared[0].Conn().ConnectedServerVersion() }
 
 func (n *nodes) Queues(ctx context.Context, count int) error {
-	for i := range n.queues {
-		if err := n.js[0].DeleteStream(ctx, n.subject(i)); err != nil {
+	ctx, cancel := context.WithTimeout(ctx, setupTime) // without a deadline the library allows a call 5 s
+	defer cancel()
+	for _, q := range n.queues {
+		if err := n.shared[0].DeleteStream(ctx, q); err != nil {
 			return err
 		}
 	}
 	n.row++
-	n.queues = count
+	n.queues = nil
 	for i := range count {
-		_, err := n.js[0].CreateStream(ctx, jetstream.StreamConfig{
-			Name: n.subject(i), Subjects: []string{n.subject(i)}, Replicas: 3, Storage: jetstream.FileStorage, Retention: jetstream.WorkQueuePolicy,
-		})
-		if err != nil {
+		name := fmt.Sprintf("bench-%d-%d", n.row, i)
+		if _, err := n.shared[0].CreateStream(ctx, streamConfig(name)); err != nil {
 			return err
 		}
+		n.queues = append(n.queues, name)
 	}
 	return nil
 }
 
-func (n *nodes) of(queue int) jetstream.JetStream { return n.js[queue%len(n.js)] }
+func (n *nodes) of(queue int) *natsClient { return n.shared[queue%len(n.shared)] }
 
-func (n *nodes) Sync(ctx context.Context, queue int, body []byte) error {
-	_, err := n.of(queue).Publish(ctx, n.subject(queue), body)
+func (n *nodes) Connect(_ context.Context, clients int) (err error) {
+	for _, c := range n.crowd {
+		c.Conn().Close()
+	}
+	n.crowd, err = n.dial(nil, clients)
 	return err
 }
 
-func (n *nodes) Connect(_ context.Context, clients int) error {
-	for _, c := range n.crowd {
-		c.Close()
-	}
-	n.crowd, n.by = nil, nil
-	for range clients {
-		c, js, err := n.dial()
-		if err != nil {
-			return err
-		}
-		n.crowd, n.by = append(n.crowd, c), append(n.by, js)
-	}
-	return nil
+func (n *nodes) Sync(ctx context.Context, queue int, body []byte) error {
+	_, err := n.of(queue).Publish(ctx, n.queues[queue], body)
+	return err
 }
 
 func (n *nodes) Async(_ context.Context, by, queue int, body []byte, done func(error)) {
-	js := n.of(queue)
+	c := n.of(queue)
 	if by != shared {
-		js = n.by[by]
+		c = n.crowd[by]
 	}
-	f, err := js.PublishAsync(n.subject(queue), body)
-	if err != nil {
-		done(err)
-		return
-	}
-	go func() {
-		select {
-		case <-f.Ok():
-			done(nil)
-		case err := <-f.Err():
-			done(err)
-		}
-	}()
+	c.publish(&nats.Msg{Subject: n.queues[queue], Data: body}, done)
 }
 
 func (n *nodes) Consume(ctx context.Context, queue int, handle func([]byte)) error {
-	c, err := n.of(queue).CreateOrUpdateConsumer(ctx, n.subject(queue), jetstream.ConsumerConfig{Durable: "bench", AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: 20_000})
+	create, cancel := context.WithTimeout(ctx, drainTime)
+	defer cancel()
+	c, err := n.of(queue).CreateOrUpdateConsumer(create, n.queues[queue], jetstream.ConsumerConfig{
+		Durable: "bench", AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: mostWaiting,
+	})
 	if err != nil {
 		return err
 	}
@@ -180,12 +201,8 @@ func (n *nodes) Consume(ctx context.Context, queue int, handle func([]byte)) err
 }
 
 func (n *nodes) Close() {
-	for _, c := range append(n.crowd, n.conns...) {
-		c.Close()
-	}
-	for _, p := range n.procs {
-		_ = p.Process.Kill()
-		_ = p.Wait()
+	for _, c := range append(n.crowd, n.shared...) {
+		c.Conn().Close()
 	}
 }
 
@@ -194,7 +211,8 @@ func runNATSNode(args []string) {
 	port, _ := strconv.Atoi(args[1])
 	route, _ := strconv.Atoi(args[2])
 	s, err := server.NewServer(&server.Options{
-		ServerName: args[0], Host: "127.0.0.1", Port: port, JetStream: true, StoreDir: args[3], SyncAlways: true, NoSigs: true,
+		ServerName: args[0], Host: "127.0.0.1", Port: port, NoSigs: true,
+		JetStream: true, StoreDir: args[3], SyncAlways: true,
 		Cluster: server.ClusterOpts{Name: "bench", Host: "127.0.0.1", Port: route}, Routes: server.RoutesFromStr(args[4]),
 	})
 	if err != nil {

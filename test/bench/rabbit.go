@@ -4,26 +4,27 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"sync"
-	"syscall"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// rabbitBin is where Debian has the server's own scripts. The one on PATH is a wrapper there, which runs as another user with data of
-// its own.
-const rabbitBin = "/usr/lib/rabbitmq/bin"
-
-// rabbitServer is the script that runs one node.
+// rabbitServer is the script that runs one node: the one on PATH, or else Debian's. Debian has only a wrapper on PATH,
+// which runs as another user with data of its own.
 func rabbitServer() (string, error) {
-	if p, err := exec.LookPath(filepath.Join(rabbitBin, "rabbitmq-server")); err == nil {
-		return p, nil
+	path, err := exec.LookPath("rabbitmq-server")
+	if dir := filepath.Dir(path); err == nil && dir != "/usr/sbin" && dir != "/sbin" {
+		return path, nil
 	}
-	return exec.LookPath("rabbitmq-server")
+	if debian, err := exec.LookPath("/usr/lib/rabbitmq/bin/rabbitmq-server"); err == nil {
+		return debian, nil
+	}
+	return path, err
 }
 
 // haveRabbit says that the programs are here: the server's script, and Erlang's, which it finds on PATH.
@@ -39,7 +40,6 @@ const maxUnconfirmed = 4096
 
 // rabbit is a RabbitMQ cluster of three processes. Its queues are quorum queues, whose log is synced before the confirmation.
 type rabbit struct {
-	procs  []*exec.Cmd // the first is epmd, which tells the nodes each other's ports
 	urls   []string
 	conns  []*amqp.Connection
 	admin  *amqp.Channel
@@ -58,6 +58,7 @@ type publisher struct {
 	mu          sync.Mutex // a publish and its place in unconfirmed
 	unconfirmed chan unconfirmed
 	done        chan struct{}
+	closed      sync.Once
 }
 
 type unconfirmed struct {
@@ -65,139 +66,111 @@ type unconfirmed struct {
 	done         func(error)
 }
 
-func startRabbit(ctx context.Context, dir string) (_ peer, err error) {
+func startRabbit(ctx context.Context, s *servers) (peer, error) {
+	r := &rabbit{}
+	if err := r.start(ctx, s); err != nil {
+		r.Close()
+		return nil, err
+	}
+	return r, nil
+}
+
+func (r *rabbit) start(ctx context.Context, s *servers) error {
 	ports, err := freePorts(7)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if err := writeAll(dir, map[string]string{
-		".erlang.cookie": "bench", "env.conf": "", "advanced.config": "[].\n", "plugins": "[].\n",
-	}); err != nil {
-		return nil, err
+	err = errors.Join(s.write(".erlang.cookie", "bench"), s.write("env.conf", ""),
+		s.write("advanced.config", "[].\n"), s.write("plugins", "[].\n"))
+	if err != nil {
+		return err
 	}
-	r := &rabbit{}
-	defer func() {
-		if err != nil {
-			r.Close()
-			showOutput(dir)
-		}
-	}()
-	mapper := []string{fmt.Sprint("ERL_EPMD_PORT=", ports[6]), "ERL_EPMD_ADDRESS=127.0.0.1"}
-	if err := r.run(ctx, filepath.Join(dir, "epmd.log"), mapper, "epmd"); err != nil {
-		return nil, err
+	env, err := startMapper(ctx, s, ports[6])
+	if err != nil {
+		return err
 	}
 	// The first node is up before the others ask it to take them in, so that none of them begins a cluster of its own.
 	for i := range 3 {
-		if err := r.startNode(ctx, dir, i, ports[2*i], ports[2*i+1], mapper); err != nil {
-			return nil, err
+		if err := r.startNode(s, i, ports[2*i], ports[2*i+1], env); err != nil {
+			return err
 		}
-		if i == 0 {
-			if err := r.connect(ctx, 1); err != nil {
-				return nil, fmt.Errorf("the first node did not start: %w", err)
-			}
-		}
-	}
-	if err := r.connect(ctx, 8); err != nil {
-		return nil, fmt.Errorf("the cluster did not form: %w", err)
-	}
-	return r, r.probe()
-}
-
-// showOutput prints what the nodes printed, before the directory goes.
-func showOutput(dir string) {
-	files, _ := filepath.Glob(filepath.Join(dir, "*.out"))
-	for _, f := range files {
-		text, _ := os.ReadFile(f)
-		fmt.Fprintf(os.Stderr, "%s:\n%s\n", filepath.Base(f), text)
-	}
-}
-
-// writeAll makes a directory with files that only their owner reads, as Erlang's cookie must be.
-func writeAll(dir string, files map[string]string) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
-	for name, text := range files {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+		if err := r.connect(ctx, i+1); err != nil {
 			return err
 		}
 	}
-	return nil
+	if err := r.connect(ctx, 8); err != nil {
+		return err
+	}
+	return r.probe()
+}
+
+// startMapper starts epmd, which tells the nodes each other's ports, and returns the environment that leads to it. It
+// waits for the listener: a node that finds none starts a daemon, which would outlive the run.
+func startMapper(ctx context.Context, s *servers, port int) ([]string, error) {
+	env := []string{
+		"PATH=" + os.Getenv("PATH"), "LANG=C.UTF-8", fmt.Sprint("ERL_EPMD_PORT=", port), "ERL_EPMD_ADDRESS=127.0.0.1",
+	}
+	if err := s.run("epmd", env, "epmd"); err != nil {
+		return nil, err
+	}
+	return env, untilReady(ctx, func() error {
+		c, err := net.Dial("tcp", loopback(port))
+		if err != nil {
+			return err
+		}
+		return c.Close()
+	})
 }
 
 func nodeName(i int) string { return fmt.Sprintf("bench%d@localhost", i+1) }
 
 // startNode starts one node. Everything that it would look for in the machine's directories is named, so that it meets no other.
-func (r *rabbit) startNode(ctx context.Context, dir string, i, port, dist int, env []string) error {
+func (r *rabbit) startNode(s *servers, i, port, dist int, env []string) error {
 	server, err := rabbitServer()
 	if err != nil {
 		return err
 	}
-	at := func(name string) string { return filepath.Join(dir, name) }
 	node := fmt.Sprint("node", i+1)
 	conf := fmt.Sprintf("listeners.tcp.1 = 127.0.0.1:%d\nlog.file.level = warning\n", port)
 	if i > 0 {
 		conf += fmt.Sprintf("cluster_formation.peer_discovery_backend = classic_config\n"+
 			"cluster_formation.classic_config.nodes.1 = %s\ncluster_formation.classic_config.nodes.2 = %s\n", nodeName(0), nodeName(i))
 	}
-	if err := writeAll(at(node), map[string]string{"rabbitmq.conf": conf}); err != nil {
+	if err := s.write(node+"/rabbitmq.conf", conf); err != nil {
 		return err
 	}
 	r.urls = append(r.urls, fmt.Sprintf("amqp://guest:guest@127.0.0.1:%d/", port))
-	return r.run(ctx, at(node+".out"), append([]string{
+	return s.run(node, append([]string{
 		"RABBITMQ_NODENAME=" + nodeName(i),
 		fmt.Sprint("RABBITMQ_DIST_PORT=", dist),
-		"RABBITMQ_CONF_ENV_FILE=" + at("env.conf"),
-		"RABBITMQ_CONFIG_FILE=" + at(node+"/rabbitmq.conf"),
-		"RABBITMQ_ADVANCED_CONFIG_FILE=" + at("advanced.config"),
-		"RABBITMQ_GENERATED_CONFIG_DIR=" + at(node+"/config"),
-		"RABBITMQ_ENABLED_PLUGINS_FILE=" + at("plugins"),
-		"RABBITMQ_MNESIA_BASE=" + at(node),
-		"RABBITMQ_LOG_BASE=" + at(node),
-		"RABBITMQ_PID_FILE=" + at(node+"/pid"),
+		"RABBITMQ_CONF_ENV_FILE=" + s.path("env.conf"),
+		"RABBITMQ_CONFIG_FILE=" + s.path(node+"/rabbitmq.conf"),
+		"RABBITMQ_ADVANCED_CONFIG_FILE=" + s.path("advanced.config"),
+		"RABBITMQ_GENERATED_CONFIG_DIR=" + s.path(node+"/config"),
+		"RABBITMQ_ENABLED_PLUGINS_FILE=" + s.path("plugins"),
+		"RABBITMQ_MNESIA_BASE=" + s.path(node),
+		"RABBITMQ_LOG_BASE=" + s.path(node),
+		"RABBITMQ_PID_FILE=" + s.path(node+"/pid"),
 		// No waiting of idle schedulers in a loop, which on a machine that is shared takes the CPU of the others.
 		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=+sbwt none +sbwtdcpu none +sbwtdio none -kernel inet_dist_use_interface {127,0,0,1}",
 		// The script becomes the node, in place of being its parent.
 		"RUNNING_UNDER_SYSTEMD=true",
-		"HOME=" + dir, // of the cookie
+		"HOME=" + s.dir, // of the cookie
 	}, env...), server)
-}
-
-// run starts a program in a process group of its own, which ends with this process at the latest.
-func (r *rabbit) run(ctx context.Context, output string, env []string, program string) error {
-	out, err := os.Create(output)
-	if err != nil {
-		return err
-	}
-	defer out.Close()
-	cmd := exec.CommandContext(ctx, program)
-	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH"), "LANG=C.UTF-8"}, env...)
-	cmd.Dir = filepath.Dir(output)
-	cmd.Stdout, cmd.Stderr = out, out
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	r.procs = append(r.procs, cmd)
-	return nil
 }
 
 // connect opens connections, to the nodes by turns, until there are want.
 func (r *rabbit) connect(ctx context.Context, want int) error {
-	deadline := time.Now().Add(60 * time.Second)
-	for len(r.conns) < want {
-		c, err := r.dial(len(r.conns))
-		if err == nil {
+	return untilReady(ctx, func() error {
+		for len(r.conns) < want {
+			c, err := r.dial(len(r.conns))
+			if err != nil {
+				return err
+			}
 			r.conns = append(r.conns, c)
-			continue
 		}
-		if time.Now().After(deadline) || ctx.Err() != nil {
-			return errors.Join(err, ctx.Err())
-		}
-		time.Sleep(200 * time.Millisecond)
-	}
-	return nil
+		return nil
+	})
 }
 
 // dial connects to one node after the other.
@@ -230,7 +203,7 @@ func (r *rabbit) probe() (err error) {
 // quorum are a queue's arguments: three replicas, and leaders on all nodes.
 var quorum = amqp.Table{"x-queue-type": "quorum", "x-quorum-initial-group-size": 3, "x-queue-leader-locator": "balanced"}
 
-func (r *rabbit) Name() string { return "rabbit" }
+func (r *rabbit) Version() string { return fmt.Sprint(r.conns[0].Properties["version"]) }
 
 func (r *rabbit) Queues(_ context.Context, count int) error {
 	for _, q := range r.queues {
@@ -281,11 +254,13 @@ func (p *publisher) confirm() {
 	}
 }
 
-// close fails what is not confirmed. No publish may come after it.
+// close fails what is not confirmed. It may be called twice. No publish may come after it.
 func (p *publisher) close() {
-	_ = p.channel.Close()
-	close(p.unconfirmed)
-	<-p.done
+	p.closed.Do(func() {
+		_ = p.channel.Close()
+		close(p.unconfirmed)
+		<-p.done
+	})
 }
 
 func (p *publisher) publish(queue string, body []byte) (*amqp.DeferredConfirmation, error) {
@@ -372,12 +347,7 @@ func (r *rabbit) Consume(ctx context.Context, queue int, handle func([]byte)) er
 	}
 }
 
-// Close ends the nodes first, for a connection of a node that is busy takes long to close in order.
 func (r *rabbit) Close() {
-	for i := len(r.procs) - 1; i >= 0; i-- {
-		_ = r.procs[i].Cancel()
-		_ = r.procs[i].Wait()
-	}
 	for _, c := range append(r.dialed, r.conns...) {
 		_ = c.CloseDeadline(time.Now().Add(2 * time.Second))
 	}

@@ -4,12 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
-	"sync"
-	"syscall"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -23,14 +19,12 @@ func haveRedis() bool {
 
 // streams is one Redis server whose file is synced before every answer. Nothing is replicated: there is no failover.
 type streams struct {
-	proc  *exec.Cmd
-	addr  string
-	by    []*pipeline // of shared, by queue
-	crowd []*pipeline
-	row   int
-	names []string
-
-	consumers sync.WaitGroup
+	version string
+	addr    string
+	by      []*pipeline // of shared, by queue
+	crowd   []*pipeline
+	row     int
+	names   []string
 }
 
 // pipeline sends what waits in one write, and the next one when that is answered.
@@ -53,41 +47,42 @@ const (
 	field = "b"
 )
 
-func startRedis(ctx context.Context, dir string) (_ peer, err error) {
+func startRedis(ctx context.Context, on *servers) (peer, error) {
 	ports, err := freePorts(1)
 	if err != nil {
 		return nil, err
 	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	err = on.run("redis", nil, "redis-server", "--bind", "127.0.0.1", "--port", strconv.Itoa(ports[0]), "--dir", on.dir,
+		"--appendonly", "yes", "--appendfsync", "always", "--save", "")
+	if err != nil {
 		return nil, err
 	}
-	s := &streams{addr: fmt.Sprintf("127.0.0.1:%d", ports[0])}
-	defer func() {
-		if err != nil {
-			s.Close()
-		}
-	}()
-	cmd := exec.CommandContext(ctx, "redis-server", "--bind", "127.0.0.1", "--port", strconv.Itoa(ports[0]), "--dir", dir,
-		"--appendonly", "yes", "--appendfsync", "always", "--save", "", "--logfile", filepath.Join(dir, "redis.log"))
-	cmd.Stderr = os.Stderr
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
+	redis.SetLogger(quiet{})
+	s := &streams{addr: loopback(ports[0])}
+	if err := untilReady(ctx, func() error { return s.open(ctx) }); err != nil {
+		s.Close()
 		return nil, err
-	}
-	s.proc = cmd
-	deadline := time.Now().Add(30 * time.Second)
-	for len(s.by) < 8 {
-		p, err := s.connect(ctx, 128<<10)
-		if err == nil {
-			s.by = append(s.by, p)
-			continue
-		}
-		if time.Now().After(deadline) || ctx.Err() != nil {
-			return nil, fmt.Errorf("the server did not start: %w", err)
-		}
-		time.Sleep(100 * time.Millisecond)
 	}
 	return s, nil
+}
+
+// quiet drops the library's log. It repeats errors that the calls return.
+type quiet struct{}
+
+func (quiet) Printf(context.Context, string, ...any) {}
+
+// open connects the shared clients, and asks for the version.
+func (s *streams) open(ctx context.Context) error {
+	for len(s.by) < 8 {
+		p, err := s.connect(ctx, 128<<10)
+		if err != nil {
+			return err
+		}
+		s.by = append(s.by, p)
+	}
+	info := s.by[0].client.InfoMap(ctx, "server")
+	s.version = info.Item("Server", "redis_version")
+	return info.Err()
 }
 
 // connect opens a client, with so many bytes of buffer for what it pipelines. Nothing is sent twice.
@@ -135,7 +130,7 @@ func (p *pipeline) close() {
 	_ = p.client.Close()
 }
 
-func (s *streams) Name() string { return "redis" }
+func (s *streams) Version() string { return s.version }
 
 func (s *streams) of(queue int) *pipeline { return s.by[queue%len(s.by)] }
 
@@ -186,8 +181,6 @@ func (s *streams) Async(_ context.Context, by, queue int, body []byte, done func
 }
 
 func (s *streams) Consume(ctx context.Context, queue int, handle func([]byte)) error {
-	s.consumers.Add(1)
-	defer s.consumers.Done()
 	c, stream := s.of(queue).client, s.names[queue]
 	read := &redis.XReadGroupArgs{Group: group, Consumer: "bench", Streams: []string{stream, ">"}, Count: 1000, Block: time.Second}
 	for ctx.Err() == nil {
@@ -222,11 +215,6 @@ func finish(ctx context.Context, c *redis.Client, stream string, messages []redi
 }
 
 func (s *streams) Close() {
-	if s.proc != nil {
-		_ = s.proc.Process.Kill()
-		_ = s.proc.Wait()
-	}
-	s.consumers.Wait() // the library complains of a client that is closed during a read
 	for _, p := range append(s.crowd, s.by...) {
 		p.close()
 	}

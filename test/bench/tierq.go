@@ -3,94 +3,114 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
-	"github.com/tierq/tierq/host/freeport"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
 
 // tierq is a fleet of three full hosts in processes of their own.
 type tierq struct {
-	hosts  []*exec.Cmd
-	addrs  []string
-	client *client.Client
-	crowd  []*client.Client
-	row    int
-	queues []string
+	version string
+	addrs   []string
+	client  *client.Client
+	crowd   []*client.Client
+	row     int
+	queues  []string
+	// The shared client has a lane for each queue, whose answers come in order. One lane does for the whole crowd.
+	lanes     []*lane
+	crowdLane *lane
 }
 
-func freePorts(n int) ([]int, error) {
-	var ports []int
-	for range n {
-		p, err := freeport.Get()
-		if err != nil {
-			return nil, err
+// lane is one goroutine that waits for futures, in the order of their publishes.
+type lane struct {
+	pending chan future
+	stop    context.CancelFunc
+	waiter  sync.WaitGroup
+}
+
+type future struct {
+	*client.Future
+	done func(error)
+}
+
+// newLane has room for size futures. It should be more than are ever in flight, or a publish waits for the lane.
+func newLane(size int) *lane {
+	ctx, stop := context.WithCancel(context.Background())
+	l := &lane{pending: make(chan future, size), stop: stop}
+	l.waiter.Go(func() {
+		for f := range l.pending {
+			_, err := f.Wait(ctx)
+			f.done(err)
 		}
-		ports = append(ports, p)
-	}
-	return ports, nil
+	})
+	return l
 }
 
-func startTierQ(ctx context.Context, binary, dir string) (_ peer, err error) {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+// close fails what is not answered. No publish may come after it.
+func (l *lane) close() {
+	l.stop()
+	close(l.pending)
+	l.waiter.Wait()
+}
+
+func startTierQ(ctx context.Context, s *servers, binary string) (peer, error) {
+	version, err := exec.CommandContext(ctx, binary, "--version").Output()
+	if err != nil {
+		return nil, fmt.Errorf("%s --version: %w", binary, err)
+	}
+	t := &tierq{version: strings.TrimPrefix(strings.TrimSpace(string(version)), "tierq version ")}
+	if t.addrs, err = startHosts(s, binary); err != nil {
 		return nil, err
 	}
-	ports, err := freePorts(9)
+	if t.client, err = client.New(client.Options{Addrs: t.addrs, Unordered: true, MaxBatchesInFlight: 4}); err != nil {
+		return nil, err
+	}
+	t.crowdLane = newLane(1 << 18)
+	if err := untilReady(ctx, func() error { return t.formed(ctx) }); err != nil {
+		t.Close()
+		return nil, err
+	}
+	return t, nil
+}
+
+// startHosts returns the hosts' API addresses.
+func startHosts(s *servers, binary string) (addrs []string, err error) {
+	ports, err := freePorts(12)
 	if err != nil {
 		return nil, err
 	}
-	var list strings.Builder
-	var addrs []string
+	var hosts strings.Builder
 	for i := range 3 {
-		fmt.Fprintf(&list, "  - {id: %d, role: full, raft: 127.0.0.1:%d, peer: 127.0.0.1:%d, api: 127.0.0.1:%d}\n", i+1, ports[3*i], ports[3*i+1], ports[3*i+2])
-		addrs = append(addrs, fmt.Sprintf("127.0.0.1:%d", ports[3*i+2]))
+		raft, peer, api := loopback(ports[4*i]), loopback(ports[4*i+1]), loopback(ports[4*i+2])
+		fmt.Fprintf(&hosts, "  - {id: %d, role: full, raft: %s, peer: %s, api: %s}\n", i+1, raft, peer, api)
+		addrs, s.admins = append(addrs, api), append(s.admins, loopback(ports[4*i+3]))
 	}
-	t := &tierq{addrs: addrs}
-	defer func() {
-		if err != nil {
-			t.Close()
-		}
-	}()
 	for i := range 3 {
-		config := filepath.Join(dir, fmt.Sprintf("host%d.yaml", i+1))
-		text := fmt.Sprintf("host: %d\ndata: %s\nadmin: \"off\"\nlog: warn\nhosts:\n%s", i+1, filepath.Join(dir, fmt.Sprint("data", i+1)), list.String())
-		if err := os.WriteFile(config, []byte(text), 0o644); err != nil {
+		name := fmt.Sprint("host", i+1)
+		config := fmt.Sprintf("host: %d\ndata: %q\nadmin: %s\nlog: warn\nhosts:\n%s", i+1, s.path(name), s.admins[i], &hosts)
+		if err := s.write(name+".yaml", config); err != nil {
 			return nil, err
 		}
-		log, err := os.Create(filepath.Join(dir, fmt.Sprintf("host%d.log", i+1)))
-		if err != nil {
+		if err := s.run(name, nil, binary, "serve", "--config", s.path(name+".yaml")); err != nil {
 			return nil, err
 		}
-		cmd := exec.CommandContext(ctx, binary, "serve", "--config", config)
-		cmd.Stdout, cmd.Stderr = log, log
-		if err := cmd.Start(); err != nil {
-			return nil, err
-		}
-		t.hosts = append(t.hosts, cmd)
 	}
-	if t.client, err = client.New(client.Options{Addrs: addrs, Unordered: true, MaxBatchesInFlight: 4}); err != nil {
-		return nil, err
-	}
-	ready, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	for {
-		s, err := t.client.FleetStatus(ready)
-		if err == nil && len(s.GetHosts()) == 3 {
-			return t, nil
-		}
-		if ready.Err() != nil {
-			return nil, fmt.Errorf("the fleet did not form: %w", ready.Err())
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
+	return addrs, nil
 }
 
-func (t *tierq) Name() string { return "tierq" }
+func (t *tierq) formed(ctx context.Context) error {
+	status, err := t.client.FleetStatus(ctx)
+	if n := len(status.GetHosts()); err == nil && n != 3 {
+		return fmt.Errorf("the fleet has %d hosts", n)
+	}
+	return err
+}
+
+func (t *tierq) Version() string { return t.version }
 
 func (t *tierq) Queues(ctx context.Context, n int) error {
 	for _, q := range t.queues {
@@ -98,14 +118,30 @@ func (t *tierq) Queues(ctx context.Context, n int) error {
 			return err
 		}
 	}
+	for _, l := range t.lanes {
+		l.close()
+	}
 	t.row++
-	t.queues = nil
+	t.queues, t.lanes = nil, nil
 	for i := range n {
 		name := fmt.Sprintf("bench-%d-%d", t.row, i)
 		if _, err := t.client.CreateQueue(ctx, &tierqv1.CreateQueueRequest{Name: name, Replicas: 3}); err != nil {
 			return err
 		}
-		t.queues = append(t.queues, name)
+		t.queues, t.lanes = append(t.queues, name), append(t.lanes, newLane(max(inFlight, 1<<15/n)))
+	}
+	return nil
+}
+
+func (t *tierq) Connect(_ context.Context, clients int) error {
+	closeClients(t.crowd)
+	t.crowd = nil
+	for range clients {
+		c, err := client.New(client.Options{Addrs: t.addrs})
+		if err != nil {
+			return err
+		}
+		t.crowd = append(t.crowd, c)
 	}
 	return nil
 }
@@ -115,58 +151,33 @@ func (t *tierq) Sync(ctx context.Context, queue int, body []byte) error {
 	return err
 }
 
-func (t *tierq) Connect(ctx context.Context, clients int) error {
-	for _, c := range t.crowd {
-		closeClient(c)
-	}
-	t.crowd = nil
-	for range clients {
-		c, err := client.New(client.Options{Addrs: t.addrs})
-		if err != nil {
-			return err
-		}
-		t.crowd = append(t.crowd, c)
-		if _, err := c.FleetStatus(ctx); err != nil { // by now it has a connection to one host, before the load
-			return err
-		}
-	}
-	return nil
-}
-
 func (t *tierq) Async(ctx context.Context, by, queue int, body []byte, done func(error)) {
-	c := t.client
+	c, l := t.client, t.lanes[queue]
 	if by != shared {
-		c = t.crowd[by]
+		c, l = t.crowd[by], t.crowdLane
 	}
-	f := c.PublishAsync(ctx, t.queues[queue], client.Message{Body: body})
-	go func() {
-		<-f.Done()
-		_, err := f.Wait(ctx)
-		done(err)
-	}()
+	l.pending <- future{c.PublishAsync(ctx, t.queues[queue], client.Message{Body: body}), done}
 }
 
 func (t *tierq) Consume(ctx context.Context, queue int, handle func([]byte)) error {
 	return t.client.Consume(ctx, t.queues[queue], "", func(_ context.Context, d *client.Delivery) error {
 		handle(d.Body)
 		return nil
-	}, client.ConsumeOptions{Concurrency: 4, MaxInFlight: 4096})
+	}, client.ConsumeOptions{Concurrency: 4, MaxInFlight: 4096, DrainTimeout: time.Second})
 }
 
 func (t *tierq) Close() {
-	for _, c := range append(t.crowd, t.client) {
-		if c != nil {
-			closeClient(c)
-		}
-	}
-	for _, h := range t.hosts {
-		_ = h.Process.Kill()
-		_ = h.Wait()
+	closeClients(append(t.crowd, t.client))
+	for _, l := range append(t.lanes, t.crowdLane) {
+		l.close()
 	}
 }
 
-func closeClient(c *client.Client) {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+// closeClients gives all clients together a second for what they still hold.
+func closeClients(clients []*client.Client) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	_ = c.Close(ctx)
+	for _, c := range clients {
+		_ = c.Close(ctx)
+	}
 }
