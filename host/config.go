@@ -94,10 +94,15 @@ type Config struct {
 	// RTT is the engine's tick. An election timeout is ElectionTicks of them, to twice that at random, and a
 	// heartbeat is sent every HeartbeatTicks.
 	//
-	// Default to 50 ms, 10 and 2 (docs/reference/config.md#profiles), with ManyShards to 400 ms, 5 and 1. RTT must be in [5 ms, 1 s].
+	// Default to 100 ms, 5 and 1 (docs/reference/config.md#profiles), with ManyShards to 400 ms, 5 and 1. Without
+	// ManyShards, if only some of them are set, the others default to 50 ms, 10 and 2. RTT must be in [5 ms, 1 s].
 	RTT            time.Duration
 	ElectionTicks  uint64
 	HeartbeatTicks uint64
+
+	// NoSleep keeps every shard awake that has a replica on this host. Otherwise a shard stops its heartbeats after 20
+	// idle election timeouts (host/DESIGN.md#sleep).
+	NoSleep bool
 
 	// ManyShards lets idle replicas cost less memory and CPU, and elections take longer (docs/reference/config.md#profiles). It is the same for all hosts of a
 	// process.
@@ -164,6 +169,9 @@ type Config struct {
 	OnLeader func(shard uint64, leader queue.ReplicaID, term uint64)
 	// OnEnded is called when a host is found to have ended: it is silent from now on.
 	OnEnded func(hostID uint64)
+	// OnWake is called when a sleeping full replica wakes, and also when another host falls silent or comes back while
+	// the replica sleeps on.
+	OnWake func(shard uint64)
 	// OnCatalog is called with each newer view, in order of versions; versions may be skipped.
 	OnCatalog func(*catalog.View)
 	// OnLastEntry is called after a replica's last saved entry is durable on this host.
@@ -193,6 +201,9 @@ func (c *Config) EnsureDefaults() {
 		setDefault(&c.RTT, 400*time.Millisecond)
 		setDefault(&c.ElectionTicks, 5)
 		setDefault(&c.HeartbeatTicks, 1)
+	}
+	if c.RTT == 0 && c.ElectionTicks == 0 && c.HeartbeatTicks == 0 {
+		c.RTT, c.ElectionTicks, c.HeartbeatTicks = 100*time.Millisecond, 5, 1 // A sleeping replica costs only its ticks.
 	}
 	setDefault(&c.RTT, 50*time.Millisecond)
 	setDefault(&c.ElectionTicks, 10)

@@ -26,6 +26,7 @@ type copies struct {
 	mu     sync.Mutex
 	shards map[uint64]*shardCopies
 	barred map[uint64]standings // a quarantined replica is no copy, but the witness still waits for it
+	silent map[uint64]bool      // hosts; no entry waits in an idle shard, so nothing else would put their replicas out of sync
 }
 
 // newborn is how long after the start of a new shard here its other full replicas are expected to tell of themselves for the first time.
@@ -211,6 +212,13 @@ func (c *copies) bar(table map[uint64]standings) {
 	c.barred = table
 }
 
+// silence takes the hosts that were heard once, and are silent now.
+func (c *copies) silence(hosts map[uint64]bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.silent = hosts
+}
+
 // covers says whether a report counts for an index under the leader's term.
 func covers(r peer.CopyReport, term, index uint64) bool {
 	return r.Term == term && r.Durable >= index || r.Applied >= index
@@ -271,7 +279,7 @@ func (c *copies) inSync(shard uint64) (n int) {
 	if s, ok := c.shards[shard]; ok {
 		for id, st := range s.replicas {
 			barred := c.barred[shard].of(queue.ReplicaID(id)).Quarantined
-			if st.inSync && !barred && covers(st.report, s.toldTerm, s.told) {
+			if st.inSync && !barred && !c.silent[st.host] && covers(st.report, s.toldTerm, s.told) {
 				n++
 			}
 		}

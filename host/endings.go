@@ -306,13 +306,20 @@ func (e *endings) hasten(ctx context.Context, hostID uint64, shards []lostShard)
 // that leader would hand over to it. Raft allows an election at any time. The term is that of the loss, so whatever happens in between
 // makes the message one of the past, which is ignored.
 func (e *endings) campaign(s lostShard, term uint64) {
+	e.h.log.Debug("an election begins at once", zap.Uint64("shard", s.shard), zap.Uint64("term", term))
+	e.inject(raftpb.Message{
+		Type: raftpb.TimeoutNow, ShardID: s.shard, To: uint64(s.run.id), From: uint64(s.dead), Term: term,
+	})
+}
+
+// inject hands this host's engine a message as if another host had sent it.
+func (e *endings) inject(m raftpb.Message) {
 	deliver := e.deliver.Load()
 	if deliver == nil || !e.h.gate.enter() {
 		return
 	}
 	defer e.h.gate.leave()
-	e.h.log.Debug("an election begins at once", zap.Uint64("shard", s.shard), zap.Uint64("term", term))
-	(*deliver)(raftpb.Message{Type: raftpb.TimeoutNow, ShardID: s.shard, To: uint64(s.run.id), From: uint64(s.dead), Term: term})
+	(*deliver)(m)
 }
 
 // connect takes the engine's own handler of messages that come from elsewhere.

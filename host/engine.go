@@ -182,14 +182,16 @@ func (h *RaftHost) TransferLeader(ctx context.Context, shard uint64, to queue.Re
 }
 
 func (h *RaftHost) requestTransfer(shard uint64, to queue.ReplicaID) error {
-	if _, err := h.running(shard); err != nil {
+	run, err := h.running(shard)
+	if err != nil {
 		return err
 	}
+	h.sleep.use(run)
 	if !h.gate.enter() {
 		return shuttingDown()
 	}
 	defer h.gate.leave()
-	err := h.nodeHost.RequestLeaderTransfer(shard, uint64(to))
+	err = h.nodeHost.RequestLeaderTransfer(shard, uint64(to))
 	if err != nil && !errors.Is(err, dragonboat.ErrSystemBusy) {
 		return notProposed(shard, err)
 	}
@@ -232,9 +234,11 @@ type Membership struct {
 
 // Membership reads a shard's membership, linearizably, at this host's full replica.
 func (h *RaftHost) Membership(ctx context.Context, shard uint64) (Membership, error) {
-	if _, err := h.running(shard); err != nil {
+	run, err := h.running(shard)
+	if err != nil {
 		return Membership{}, err
 	}
+	h.sleep.use(run)
 	ctx, cancel := h.deadline(ctx)
 	defer cancel()
 	defer context.AfterFunc(h.ctx, cancel)()
@@ -317,6 +321,7 @@ const (
 func (h *RaftHost) handOver(ctx context.Context, run *running, to queue.ReplicaID, attempts int) error {
 	h.holds.hold(run.shard)
 	defer h.holds.free(run.shard)
+	h.sleep.use(run)
 	h.awaitQuiet(ctx, run)
 	var err error
 	for range attempts {

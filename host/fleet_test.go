@@ -39,6 +39,11 @@ func newTestFleet(t *testing.T, full, witnesses int) *testFleet {
 		t.Skip("starts several hosts")
 	}
 	t.Parallel()
+	return layTestFleet(t, full, witnesses)
+}
+
+// layTestFleet is newTestFleet for a test that has its turn already.
+func layTestFleet(t *testing.T, full, witnesses int) *testFleet {
 	f := &testFleet{t: t, dir: t.TempDir(), hosts: make(map[uint64]*RaftHost)}
 	for i := range full + witnesses {
 		spec := HostSpec{

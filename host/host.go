@@ -73,6 +73,7 @@ type RaftHost struct {
 
 	isolation *isolation
 	catchUp   *catchUp
+	sleep     *sleep
 
 	viewMu  sync.Mutex                   // orders changes of view
 	view    atomic.Pointer[catalog.View] // never nil
@@ -127,6 +128,7 @@ type running struct {
 	cut     logCut
 
 	restraint restraint
+	activity  activity
 
 	hasWitness atomic.Bool   // the shard has one: copies are reported (G1)
 	applied    atomic.Uint64 // as the state machine last told
@@ -180,6 +182,7 @@ func newRaftHost(cfg Config) *RaftHost {
 	h.copies, h.endings, h.troubles = newCopies(h), newEndings(h), newTroubles(h)
 	h.isolation = newIsolation(h)
 	h.catchUp = newCatchUp(h)
+	h.sleep = newSleep(h)
 	h.disk = room.NewDisk(h.diskUsage, cfg.LowSpaceBytes)
 	h.inbound, h.outbound = &stateReceiver{h: h}, &stateSender{h: h}
 	h.view.Store(catalog.NewState().Seal())
@@ -382,6 +385,8 @@ func (h *RaftHost) Start() {
 		h.goTask(h.keepReserve)
 		h.goTask(h.isolation.run)
 		h.goTask(h.catchUp.run)
+		h.goTask(h.sleep.watch)
+		h.goTask(h.sleep.pulses.run)
 	})
 }
 

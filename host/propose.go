@@ -44,6 +44,7 @@ func (h *RaftHost) ProposeAsync(shard uint64, cmd []byte, timeout time.Duration)
 		return nil, shuttingDown()
 	}
 	defer h.gate.leave()
+	h.sleep.use(r)
 	var request *dragonboat.RequestState
 	if !h.holds.propose(shard, func() { request, err = h.nodeHost.Propose(r.session, cmd, h.engineTime(timeout)) }) {
 		return nil, noLeader(shard, errHandedOver)
@@ -142,13 +143,15 @@ const (
 // It asks again when an answer is late, and takes the first one that comes: where a quorum answers slowly, as on slow disks, an answer
 // must not be thrown away for a question that takes as long.
 func (h *RaftHost) ReadIndex(ctx context.Context, shard uint64) error {
-	if _, err := h.running(shard); err != nil {
+	run, err := h.running(shard)
+	if err != nil {
 		return err
 	}
 	timeout, err := h.timeout(ctx)
 	if err != nil {
 		return err
 	}
+	h.sleep.use(run)
 	deadline := time.Now().Add(timeout)
 	late, over := make(chan dragonboat.RequestResult), make(chan struct{})
 	defer close(over)

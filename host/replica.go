@@ -58,6 +58,7 @@ func (h *RaftHost) startReplicaLocked(p catalog.Placement, r catalog.Replica) er
 		witness: r.Birth == catalog.BirthWitness,
 		session: h.nodeHost.GetNoOPSession(p.Shard),
 	}
+	run.activity.stirred.Store(int64(h.sleep.now()))
 	run.hasWitness.Store(needsReports(p))
 	run.restraint.withheld.Store(h.isolation.of(p.Shard).of(r.ID).Quarantined)
 	if err := h.recall(run); err != nil {
@@ -141,7 +142,7 @@ func birthRole(b catalog.Birth) witness.Role {
 	return witness.Full
 }
 
-// replicaConfig is the same for every replica of a fleet, but for the log's size.
+// replicaConfig is the same for every replica of a fleet, but for the log's size and for sleep.
 func (h *RaftHost) replicaConfig(shard uint64, replica queue.ReplicaID) config.Config {
 	return config.Config{
 		ShardID:             shard,
@@ -150,6 +151,7 @@ func (h *RaftHost) replicaConfig(shard uint64, replica queue.ReplicaID) config.C
 		HeartbeatRTT:        h.cfg.HeartbeatTicks,
 		CheckQuorum:         true,
 		PreVote:             true,
+		Quiesce:             h.sleep.allowed(shard),
 		OrderedConfigChange: true,
 		WaitReady:           true,
 		SnapshotEntries:     h.cfg.SnapshotEntries,

@@ -60,7 +60,7 @@ type tappedConn struct {
 
 func (c tappedConn) SendMessageBatch(batch raftpb.MessageBatch) error {
 	for i := range batch.Requests {
-		if m := &batch.Requests[i]; m.ShardID != catalog.ShardID {
+		if m := &batch.Requests[i]; m.ShardID > catalog.ShardID {
 			c.see(m)
 		}
 	}

@@ -33,7 +33,7 @@ type transports struct{ h *RaftHost }
 func (t *transports) Create(nhc config.NodeHostConfig, requests raftio.MessageHandler, chunks raftio.ChunkHandler) raftio.ITransport {
 	t.h.endings.connect(requests, nhc.GetDeploymentID())
 	gate := &gatekeeper{fleet: t.h.fleetName, deployment: nhc.GetDeploymentID(), log: t.h.log}
-	requests = gate.messages(t.h.copies.readMarks(t.h.paceMessages(requests)))
+	requests = gate.messages(t.h.copies.readMarks(t.h.paceMessages(t.h.sleep.messages(requests))))
 	chunks = gate.chunks(t.h.inbound.chunks(t.h.copies.noteInstalls(chunks)))
 	var under raftio.ITransport
 	if t.h.cfg.TLS == nil {
@@ -47,6 +47,7 @@ func (t *transports) Create(nhc config.NodeHostConfig, requests raftio.MessageHa
 	under = &signingTransport{under, t.h.fleetName}
 	under = &markingTransport{under, t.h.copies}
 	under = &reconnecting{ITransport: under, ctx: t.h.ctx, process: t.h.processAt}
+	t.h.sleep.pulses.transport, t.h.sleep.pulses.deployment = under, nhc.GetDeploymentID()
 	under = t.h.sender.Transport(under)
 	under = &stateTransport{under, t.h.outbound}
 	return &holdingTransport{ITransport: under, h: t.h}
@@ -119,6 +120,7 @@ func (c *holdingConn) Close() {
 // SendMessageBatch implements raftio.IConnection.
 func (c *holdingConn) SendMessageBatch(batch raftpb.MessageBatch) error {
 	c.h.limitCommits(batch)
+	c.h.sleep.sent(batch)
 	if rest, some := c.hold(batch); some {
 		if len(rest) == 0 {
 			return nil

@@ -110,6 +110,8 @@ type Config struct {
 	CatchUp CatchUp `yaml:"catch_up"`
 	// Profile is what the host is tuned for: default or many-shards; the same on all hosts. Defaults to default.
 	Profile Profile `yaml:"profile"`
+	// NoSleep keeps the heartbeats of idle partitions going, in every partition with a replica on this host.
+	NoSleep bool `yaml:"no_sleep"`
 	// Log is the least level that is logged: debug, info, warn or error. Defaults to info.
 	Log string `yaml:"log"`
 

@@ -94,6 +94,14 @@ func (n *Node) collectEnded(ch chan<- prometheus.Metric) {
 	ch <- prometheus.MustNewConstMetric(descHastened, prometheus.CounterValue, float64(elections))
 }
 
+var descSleeping = prometheus.NewDesc("tierq_replicas_sleeping",
+	"Replicas on this host whose partition is idle and has stopped its heartbeats.", nil, nil)
+
+// collectSleeping counts the sleeping replicas when it is asked.
+func (n *Node) collectSleeping(ch chan<- prometheus.Metric) {
+	ch <- prometheus.MustNewConstMetric(descSleeping, prometheus.GaugeValue, float64(n.raft.Sleeping()))
+}
+
 var descMoves = prometheus.NewDesc("tierq_replica_moves",
 	"Replicas in the fleet that must be replaced, by state: moving (under way), planned (waiting), or "+
 		"blocked (no host can take the replica).", []string{"state"}, nil)

@@ -136,6 +136,7 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 	warnOfSingle(&cfg, n.raft.Catalog(), n.log)
 	n.registry.MustRegister(collector{n}, buildInfo(cfg.Version), storeCollector(n.raft.StoreHealth))
 	n.registry.MustRegister(prometheus.CollectorFunc(n.collectMoves), prometheus.CollectorFunc(n.collectEnded))
+	n.registry.MustRegister(prometheus.CollectorFunc(n.collectSleeping))
 	n.watchCerts()
 	n.openAudit()
 	n.fetch.serve()
@@ -184,10 +185,11 @@ func (n *Node) hostConfig(ls Listeners) host.Config {
 		OnWithheld:       n.onWithheld,
 		OnLeader:         n.member.OnLeader,
 		OnEnded:          n.member.OnEnded,
+		OnWake:           n.onWake,
 		OnCatalog:        n.onCatalog,
 	}
 	c.RaftListen, c.PeerListen = n.cfg.Listen.raft(), n.cfg.Listen.Peer
-	c.Single = n.cfg.Single
+	c.Single, c.NoSleep = n.cfg.Single, n.cfg.NoSleep
 	c.SnapshotEntries = uint64(n.cfg.CatchUp.LogEntries)
 	limit := openfiles.Limit()
 	c.StoreOpenFiles, c.LogIdleFiles = openfiles.ForStore(limit), openfiles.ForLog(limit)

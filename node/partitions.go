@@ -71,6 +71,12 @@ func (n *Node) onApplied(shard uint64, a queue.Applied) {
 	}
 }
 
+func (n *Node) onWake(shard uint64) {
+	if part := n.member.Local(shard); part != nil {
+		part.Wake()
+	}
+}
+
 func (n *Node) onInstalled(shard uint64) {
 	n.audit.Installed(shard)
 	n.fetch.source.Stopped(shard)

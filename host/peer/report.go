@@ -353,10 +353,13 @@ func (p *Peers) report(hostID uint64, shards []ShardReport, about *peerv1.Report
 // changes returns the reports that told lacks or has otherwise, and those that are gone.
 func changes(told map[uint64]ShardReport, shards []ShardReport) []*peerv1.ShardReport {
 	var out []*peerv1.ShardReport
-	present := make(map[uint64]bool, len(shards))
+	kept := 0
 	for _, s := range shards {
-		present[s.Shard] = true
-		if old, ok := told[s.Shard]; ok && old == s {
+		old, ok := told[s.Shard]
+		if ok {
+			kept++
+		}
+		if ok && old == s {
 			continue
 		}
 		out = append(out, &peerv1.ShardReport{
@@ -364,6 +367,13 @@ func changes(told map[uint64]ShardReport, shards []ShardReport) []*peerv1.ShardR
 			LastIndex: s.LastIndex, LastTerm: s.LastTerm, LeaderId: s.Leader, Term: s.Term, StoredBytes: s.StoredBytes,
 			OverheadBytes: s.OverheadBytes, Groups: s.Groups, Hidden: s.Hidden, Gone: s.Hidden,
 		})
+	}
+	if kept == len(told) {
+		return out
+	}
+	present := make(map[uint64]bool, len(shards))
+	for _, s := range shards {
+		present[s.Shard] = true
 	}
 	for shard := range told {
 		if !present[shard] {
@@ -405,6 +415,9 @@ func (p *Peers) send(hostID uint64, r *peerv1.ReportRequest, shards []ShardRepor
 		o.wallMs, o.hasWall = resp.Msg.WallMs-(before+(after-before)/2).Milliseconds(), true
 	}
 	p.noteLocked(hostID, o, nil)
+	if !resp.Msg.NeedFull && !r.Full && len(r.Shards) == 0 {
+		return // An idle host has told nothing new.
+	}
 	if o.told = nil; !resp.Msg.NeedFull {
 		o.told = make(map[uint64]ShardReport, len(shards))
 		for _, s := range shards {

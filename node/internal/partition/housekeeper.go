@@ -15,6 +15,8 @@ const (
 	housekeepTick = 250 * time.Millisecond
 	// housekeepTickMany is the same in the profile many-shards.
 	housekeepTickMany = time.Second
+	// housekeepAsleep is the same while the shard sleeps and nothing is due. The shard's wake ends the pause.
+	housekeepAsleep = 10 * time.Second
 	// followTicks is how many of them pass between two looks at a shard that another host leads; news of a leader wakes it.
 	followTicks = 4
 	// choreEvery is how often a shard that moves is asked for chores, choreRest one that does not.
@@ -51,12 +53,14 @@ func (p *Partition) housekeep(ctx context.Context) {
 		if p.leads() {
 			p.QuorumState()
 			k.round(ctx)
-			timer.Reset(tick)
+			timer.Reset(k.pause(time.Now()))
 		} else {
 			next := followTicks * tick
 			if p.level.isReadOnly(p.boot()) {
 				p.probe()
 				next = tick
+			} else if p.asleep(p.shard) {
+				next = housekeepAsleep
 			}
 			k.follow(time.Now())
 			timer.Reset(next)
@@ -76,6 +80,20 @@ type housekeeper struct {
 	nextForget time.Time
 	gone       map[queue.Producer]bool // outboxes whose source was gone at the last look
 	balance    balance
+}
+
+// pause is the time until a leader's next round. A sleeping shard is looked at when its next chore is due.
+func (k *housekeeper) pause(now time.Time) time.Duration {
+	busy := k.moved.Load() || k.from != 0 || !k.configured.Load() || k.balance.result != nil
+	if busy || k.quorum.Load() != QuorumHealthy || !k.asleep(k.shard) {
+		return k.tick
+	}
+	wait := min(housekeepAsleep, k.nextRest.Sub(now), k.balance.next.Sub(now))
+	if k.again != 0 {
+		ms := k.again - min(k.again, k.expiryTime())
+		wait = min(wait, time.Duration(min(ms, queue.Stamp(housekeepAsleep.Milliseconds())))*time.Millisecond)
+	}
+	return max(wait, k.tick)
 }
 
 func (k *housekeeper) round(ctx context.Context) {

@@ -73,6 +73,23 @@ func TestAbsentHomes(t *testing.T) {
 	require.False(t, k.absent(homeOn(2), now.Add(missingFor)), "the time counts from anew")
 }
 
+func TestSleepingShardIsLookedAtWhenAChoreIsDue(t *testing.T) {
+	now, asleep := time.Now(), true
+	k := keeperOf(newFakeFleet())
+	k.tick, k.asleep = housekeepTick, func(uint64) bool { return asleep }
+	k.configured.Store(true)
+	k.nextRest, k.balance.next = now.Add(choreRest), now.Add(balanceEvery)
+	require.Equal(t, housekeepAsleep, k.pause(now))
+	require.Equal(t, time.Second, k.pause(k.nextRest.Add(-time.Second)), "retention by age")
+	require.Equal(t, housekeepTick, k.pause(k.nextRest))
+
+	k.quorum.Store(QuorumSoft)
+	require.Equal(t, housekeepTick, k.pause(now), "only a look ends the state")
+	k.quorum.Store(QuorumHealthy)
+	asleep = false
+	require.Equal(t, housekeepTick, k.pause(now))
+}
+
 func TestSpreadLeavesOutWhoServesNobody(t *testing.T) {
 	f := newFakeFleet()
 	k := keeperOf(f)

@@ -91,6 +91,7 @@ type Partition struct {
 	metrics *Metrics
 	log     *zap.Logger
 
+	asleep     func(shard uint64) bool
 	leaderFor  func(shard uint64) queue.ReplicaID
 	hold       func() time.Duration
 	held       atomic.Int64 // bytes of publishes that wait for a leader
@@ -136,6 +137,7 @@ func Open(o Options) (*Partition, error) {
 	if o.ManyShards {
 		p.tick = housekeepTickMany
 	}
+	p.asleep = o.Raft.Asleep
 	p.fence.refusal = func() *code.Error { return o.Fleet.Divergent(o.Shard) }
 	p.level = watchLevel(o.Raft, o.Shard, o.State)
 	p.raft = hostRaft{o.Raft, o.Shard, p.level, &p.fence}
@@ -287,6 +289,11 @@ func (p *Partition) Reload() {
 // Nudge wakes the housekeeper, and what waits for other queues: a leader or the catalog has changed.
 func (p *Partition) Nudge() {
 	p.outbox.Nudge()
+	p.Wake()
+}
+
+// Wake makes the housekeeper look now. It does not block.
+func (p *Partition) Wake() {
 	select {
 	case p.wake <- struct{}{}:
 	default:
