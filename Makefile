@@ -169,8 +169,9 @@ full-disk: ## hosts on small file systems that fill up; as root, because it moun
 	$(GO) test -count=1 -run TestSmallDisk -v ./test/fault -args -small-disks
 
 .PHONY: idle
-idle: ## memory and CPU of a thousand idle partitions, in both profiles; on a quiet machine
-	$(GO) test -count=1 -timeout=1h -run TestFaultIdleShards -v ./test/fault -args -idle=1000
+idle: ## CPU, memory and failover of a thousand idle queues, beside the release (needs git history); on a quiet machine
+	$(WITH_RELEASE) && $(GO) test -count=1 -timeout=1h -run TestFaultIdleShards -v ./test/fault -args -idle=1000 \
+		-release="$$release/tierq"
 
 .PHONY: rolling
 rolling: ## a rolling restart of a fleet of 200 partitions under load; on a quiet machine

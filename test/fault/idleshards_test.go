@@ -3,6 +3,7 @@
 package fault
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -10,12 +11,15 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -24,51 +28,303 @@ import (
 
 var idleFlag = flag.Int("idle", 0, "idle queues in TestFaultIdleShards, which does not run without it; 1000 is the full size")
 
-// idleShardsTime is how long the idle fleet is watched.
-const idleShardsTime = 30 * time.Second
+const (
+	// idleRounds is how often each figure is taken. The median is shown.
+	idleRounds = 3
+	// idleWindow is how long the CPU is watched in one round.
+	idleWindow = 5 * time.Second
+	// frozenQueues is how many queues get a publish after a host is frozen, in each of two ways.
+	frozenQueues = 90
+)
 
-// TestFaultIdleShards creates many queues on three full hosts, leaves them alone, and prints what their replicas cost: the time of
-// creation, memory per replica, and CPU; then it publishes to every one of them.
+// idleFigures are what a fleet of idle queues costs.
+type idleFigures struct {
+	alone, waiting float64       // cores of all hosts, without and with a waiting consumer on each queue
+	frozen         time.Duration // from the freeze of a host to the last answer to a publish at another host
+}
+
+// idleFleet is three full hosts with many queues.
+type idleFleet struct {
+	*fleet
+	label  string
+	sleeps bool
+	c      *client.Client
+	names  []string
+}
+
+// TestFaultIdleShards creates many queues on three full hosts, leaves them alone, and prints what their replicas cost,
+// and how soon they take publishes after a host is frozen. With -release it does the same with the release first.
 func TestFaultIdleShards(t *testing.T) {
 	needsProcesses(t)
 	if *idleFlag <= 0 {
 		t.Skip("takes minutes: ask for it with -idle=1000")
 	}
-	for _, profile := range []string{"default", "many-shards"} {
-		t.Run(profile, func(t *testing.T) {
-			newRand(t)
-			f := layFleet(t, 3, 0)
-			for _, h := range f.hosts {
-				h.configure("profile: " + profile + "\n")
-				h.start()
+	tierq(t) // built before anything is measured
+	var release, now idleFigures
+	if *releaseFlag != "" {
+		t.Run("release", func(t *testing.T) { release = startIdle(t, "release", "default", *releaseFlag).figures() })
+	}
+	t.Run("default", func(t *testing.T) {
+		f := startIdle(t, "default", "default", "")
+		now = f.figures()
+		f.drain()
+		f.useAll()
+	})
+	t.Run("many-shards", func(t *testing.T) {
+		f := startIdle(t, "many-shards", "many-shards", "")
+		f.cores("idle")
+		f.useAll()
+	})
+	if release.alone > 0 && now.alone > 0 {
+		measured(t, "%d idle queues x 3 against the release: %.2f x its CPU without consumers, %.2f x with a waiting "+
+			"consumer each; slowest publish after a frozen host %v (release: %v)",
+			*idleFlag, now.alone/release.alone, now.waiting/release.waiting, now.frozen, release.frozen)
+	}
+}
+
+// startIdle starts a fleet of a program, by default the one under test, and creates the queues.
+func startIdle(t *testing.T, label, profile, program string) *idleFleet {
+	newRand(t)
+	f := &idleFleet{fleet: layFleet(t, 3, 0), label: label, sleeps: program == ""}
+	for _, h := range f.hosts {
+		h.program = program
+		h.configure("profile: " + profile + "\n")
+		h.start()
+	}
+	f.awaitReady()
+	f.c = f.client(client.Options{RefreshEvery: -1, PublishTimeout: 2 * readyWithin})
+	empty := f.residentBytes()
+	for i := range *idleFlag {
+		f.names = append(f.names, fmt.Sprintf("idle-%04d", i+1))
+	}
+	took := f.createQueues(f.c, f.names)
+	f.awaitIdle()
+	resident := f.residentBytes()
+	each := float64(resident-empty) / float64(3*len(f.names)) / (1 << 20)
+	measured(t, "%s: %d queues x 3 replicas created in %v; memory %d MiB in all, %.3f MiB a replica", label,
+		len(f.names), took.Round(time.Millisecond), resident>>20, each)
+	return f
+}
+
+func (f *idleFleet) figures() (out idleFigures) {
+	awaitRetention := f.retainBriefly()
+	out.alone = f.cores("idle")
+	stop := f.waitingConsumers()
+	f.awaitIdle()
+	out.waiting = f.cores("waiting")
+	stop()
+	awaitRetention()
+	var elsewhere, clients []time.Duration
+	for round := range idleRounds {
+		e, c := f.publishBesideFrozen(round)
+		elsewhere, clients = append(elsewhere, e), append(clients, c)
+	}
+	out.frozen = middleRound(elsewhere)
+	measured(f.t, "%s: slowest publish after a host is frozen: %v at another host, median of %v; %v by the Go client, "+
+		"which first waits for the frozen host", f.label, out.frozen, elsewhere, middleRound(clients))
+	return out
+}
+
+// retainBriefly publishes to a log whose retention ends after the log has fallen asleep.
+func (f *idleFleet) retainBriefly() (awaitRetention func()) {
+	const name = "brief"
+	f.createQueue(f.c, name, &tierqv1.QueueOptions{Mode: tierqv1.QueueMode_QUEUE_MODE_LOG, RetainMs: 15_000})
+	f.publishEach([]string{name})
+	return func() {
+		eventually(f.t, readyWithin, "retention has dropped the message", func() error {
+			q, err := f.describe(name)
+			if err == nil && q.Messages > 0 {
+				return errNotYet
 			}
-			f.awaitReady()
-			idleShards(t, f, profile)
+			return err
 		})
 	}
 }
 
-func idleShards(t *testing.T, f *fleet, profile string) {
-	c := f.client(client.Options{RefreshEvery: -1, PublishTimeout: 2 * readyWithin})
-	empty := f.residentBytes()
-	names := make([]string, *idleFlag)
-	for i := range names {
-		names[i] = fmt.Sprintf("idle-%04d", i+1)
-	}
-	took := f.createQueues(c, names)
-	measured(t, "%s: %d queues x 3 replicas created in %v", profile, len(names), took.Round(time.Millisecond))
+func middleRound[T cmp.Ordered](rounds []T) T {
+	return slices.Sorted(slices.Values(rounds))[len(rounds)/2]
+}
 
-	f.awaitCalm()
+// awaitIdle waits until the replicas sleep. Leaders are evened out for long, so a tenth may be awake.
+func (f *idleFleet) awaitIdle() {
+	f.t.Helper()
+	if !f.sleeps {
+		f.awaitCalm()
+		return
+	}
+	eventually(f.t, 5*time.Minute, "the replicas sleep", func() error {
+		<-time.After(time.Second) // a page of metrics costs the hosts more than a second of sleep
+		if n := f.sleeping(); n < 3*len(f.names)*9/10 {
+			return fmt.Errorf("%d sleep", n)
+		}
+		return nil
+	})
+}
+
+// sleeping counts the sleeping replicas of all hosts that run.
+func (f *fleet) sleeping() (sum int) {
+	for _, h := range f.hosts {
+		if h.running() {
+			sum += h.sleeping()
+		}
+	}
+	return sum
+}
+
+// sleeping counts a host's sleeping replicas; 0 if the host does not say.
+func (h *host) sleeping() (n int) {
+	raw, _ := h.get("/metrics")
+	_, rest, _ := strings.Cut(string(raw), "\ntierq_replicas_sleeping ")
+	_, _ = fmt.Sscan(rest, &n)
+	return n
+}
+
+// cores prints and returns the CPU that all hosts use now.
+func (f *idleFleet) cores(state string) float64 {
+	var rounds []float64
+	for range idleRounds {
+		cpu, began := f.cpuAll(), time.Now()
+		<-time.After(idleWindow) // what is measured is that nothing happens
+		rounds = append(rounds, float64(f.cpuAll()-cpu)/ticksPerSecond/time.Since(began).Seconds())
+	}
+	cores := middleRound(rounds)
+	measured(f.t, "%s: %s: %.2f cores in all, median of %.2f; %d replicas sleep", f.label, state, cores, rounds,
+		f.sleeping())
 	if *keepFlag {
-		f.keepProfiles()
+		f.keepProfiles(state)
 	}
-	resident, cpu, began := f.residentBytes(), f.cpuAll(), time.Now()
-	<-time.After(idleShardsTime) // what is measured is that nothing happens
-	cores := float64(f.cpuAll()-cpu) / ticksPerSecond / time.Since(began).Seconds()
-	replicas := 3 * len(names)
-	each := float64(resident-empty) / float64(replicas) / (1 << 20)
-	measured(t, "%s: idle, 3 hosts with %d replicas in all: %.2f cores in all (%.2f a host); memory %d MiB in all, %.3f MiB a replica", profile, replicas, cores, cores/3, resident>>20, each)
+	return cores
+}
 
+// waitingConsumers gives each queue a consumer, and returns when each has handled one message and waits for more.
+func (f *idleFleet) waitingConsumers() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var consumers sync.WaitGroup
+	stop = func() { cancel(); consumers.Wait() }
+	f.t.Cleanup(stop)
+	var served atomic.Int64
+	for _, name := range f.names {
+		var once sync.Once
+		consumers.Go(func() {
+			err := f.c.Consume(ctx, name, "", func(context.Context, *client.Delivery) error {
+				once.Do(func() { served.Add(1) })
+				return nil
+			}, client.ConsumeOptions{})
+			if ctx.Err() == nil {
+				f.t.Errorf("the consumer of %s has ended: %v", name, err)
+			}
+		})
+	}
+	for names := range slices.Chunk(f.names, frozenQueues) {
+		f.publishEach(names)
+	}
+	eventually(f.t, 5*readyWithin, "each consumer has had its message", func() error {
+		if n := served.Load(); n < int64(len(f.names)) {
+			return fmt.Errorf("%d have", n)
+		}
+		return nil
+	})
+	return stop
+}
+
+// publishEach publishes one message to each of some queues, all at once.
+func (f *idleFleet) publishEach(names []string) {
+	var publishes sync.WaitGroup
+	for _, name := range names {
+		publishes.Go(func() {
+			ps, err := f.c.Publish(context.Background(), name, client.Message{Body: []byte("wake")})
+			if err != nil || ps[0].Err != nil {
+				f.t.Errorf("publish to %s: %v, %v", name, err, ps)
+			}
+		})
+	}
+	publishes.Wait()
+}
+
+// publishBesideFrozen freezes a host and publishes to queues that no other round uses. It returns how long that took
+// at another host, and by the Go client.
+func (f *idleFleet) publishBesideFrozen(round int) (elsewhere, goClient time.Duration) {
+	f.awaitIdle()
+	n := f.perRound()
+	names := f.names[2*round*n:][:2*n]
+	h, began := f.hosts[round%len(f.hosts)], time.Now()
+	h.pause()
+	var plain, clients sync.WaitGroup
+	clients.Go(func() {
+		f.publishEach(names[n:])
+		goClient = time.Since(began).Round(time.Millisecond)
+	})
+	for _, name := range names[:n] {
+		plain.Go(func() { f.other(h).insist(name) })
+	}
+	plain.Wait()
+	elsewhere = time.Since(began).Round(time.Millisecond)
+	clients.Wait()
+	h.resume()
+	h.awaitReady()
+	return elsewhere, goClient
+}
+
+// insist sends the same publish to h every 100 ms until one copy is answered: h forwards the first copies to a leader
+// that may never answer.
+func (h *host) insist(queue string) {
+	ctx, cancel := context.WithTimeout(context.Background(), readyWithin)
+	defer cancel()
+	var tries sync.WaitGroup
+	defer tries.Wait()
+	for ctx.Err() == nil {
+		tries.Go(func() {
+			res, err := h.raw().queue.Publish(ctx, connect.NewRequest(&tierqv1.PublishRequest{
+				Queue: queue, ProducerId: 1, Low: 1, Messages: []*tierqv1.OutMessage{{Seq: 1, Body: []byte("wake")}},
+			}))
+			if err == nil && res.Msg.Results[0].Code == 0 {
+				cancel()
+			}
+		})
+		select {
+		case <-ctx.Done():
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+	if !errors.Is(ctx.Err(), context.Canceled) {
+		h.f.t.Errorf("host %d takes no publish to %s", h.id, queue)
+	}
+}
+
+// drain takes the messages that were published beside a frozen host. It asks all queues at once, because each new home
+// first waits for the lease of the old home.
+func (f *idleFleet) drain() {
+	var receives sync.WaitGroup
+	defer receives.Wait()
+	for i, name := range f.names {
+		receives.Go(func() {
+			if i >= 2*idleRounds*f.perRound() {
+				_, _ = f.c.Receive(context.Background(), name, "", client.ReceiveOptions{}) // only begins that wait
+			} else if err := f.take(name); err != nil {
+				f.t.Errorf("queue %s does not deliver what was published beside a frozen host: %v", name, err)
+			}
+		})
+	}
+}
+
+// take receives and acks one message.
+func (f *idleFleet) take(name string) error {
+	ds, err := f.c.Receive(context.Background(), name, "", client.ReceiveOptions{Wait: 20 * time.Second})
+	if err != nil || len(ds) == 0 {
+		return cmp.Or(err, errNotYet)
+	}
+	rs, err := f.c.Ack(context.Background(), name, "", ds[0].Receipt)
+	if err == nil && rs[0].Err != nil {
+		return rs[0].Err
+	}
+	return err
+}
+
+func (f *idleFleet) perRound() int { return min(frozenQueues, len(f.names)/idleRounds/2) }
+
+// useAll sends a message through each queue.
+func (f *idleFleet) useAll() {
+	t, c, names := f.t, f.c, f.names
 	a := newAccount()
 	for i, name := range names {
 		id := uint64(i + 1)
@@ -91,7 +347,7 @@ func idleShards(t *testing.T, f *fleet, profile string) {
 		require.NoError(t, err)
 		a.settled(n, acked, rs[0].Err)
 	}
-	measured(t, "%s: after a message in each: memory %d MiB in all", profile, f.residentBytes()>>20)
+	measured(t, "%s: after a message in each: memory %d MiB in all", f.label, f.residentBytes()>>20)
 	a.verify(t)
 }
 
@@ -177,7 +433,7 @@ func (f *fleet) residentBytes() (sum int64) {
 }
 
 // keepProfiles writes what the first host's memory and CPU go to beside its log.
-func (f *fleet) keepProfiles() {
+func (f *fleet) keepProfiles(state string) {
 	f.t.Helper()
 	h := f.hosts[0]
 	for _, page := range []string{"heap", "goroutine", "profile"} {
@@ -189,7 +445,7 @@ func (f *fleet) keepProfiles() {
 		require.NoError(f.t, err)
 		raw, err := io.ReadAll(res.Body)
 		require.NoError(f.t, errors.Join(err, res.Body.Close()))
-		require.NoError(f.t, os.WriteFile(h.log+"."+page, raw, 0o600))
+		require.NoError(f.t, os.WriteFile(h.log+"."+state+"."+page, raw, 0o600))
 	}
 }
 

@@ -24,6 +24,8 @@ var (
 	keepFlag   = flag.Bool("keep", false, "keep data and logs of passed tests too")
 )
 
+var releaseFlag = flag.String("release", "", "the release's binary")
+
 func TestMain(m *testing.M) {
 	_ = flag.Set("test.parallel", "3") // more than cores: fleets wait more than they compute
 	flag.Parse()

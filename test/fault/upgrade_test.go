@@ -4,7 +4,6 @@ package fault
 
 import (
 	"encoding/json"
-	"flag"
 	"fmt"
 	"os/exec"
 	"strings"
@@ -18,8 +17,6 @@ import (
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/client"
 )
-
-var releaseFlag = flag.String("release", "", "the release's binary")
 
 // The format levels of the release and of this commit.
 const releasedLevel, presentLevel = 4, 5

@@ -1,0 +1,40 @@
+//go:build linux && upgrade
+
+package fault
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+)
+
+// TestUpgradeSleep: idle partitions stay awake beside a host of the release, and sleep once that host is upgraded.
+func TestUpgradeSleep(t *testing.T) {
+	u := startRelease(t, 3, 0)
+	c := u.client(client.Options{})
+	_, err := c.CreateQueue(t.Context(), &tierqv1.CreateQueueRequest{Name: "idle", Partitions: 6})
+	require.NoError(t, err)
+	upgrade := func(h *host) {
+		h.stop()
+		h.program = ""
+		h.restart()
+	}
+	upgrade(u.hosts[0])
+	upgrade(u.hosts[1])
+	for end := time.Now().Add(25 * time.Second); time.Now().Before(end); <-time.After(time.Second) {
+		require.Zero(t, u.sleeping(), "what is tested is that nothing happens, for two idle times")
+	}
+
+	upgrade(u.hosts[2])
+	eventually(t, 3*readyWithin, "all replicas sleep", func() error {
+		if n := u.sleeping(); n != 3*6 {
+			return fmt.Errorf("%d do", n)
+		}
+		return nil
+	})
+}
