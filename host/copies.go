@@ -26,7 +26,7 @@ type copies struct {
 	mu     sync.Mutex
 	shards map[uint64]*shardCopies
 	barred map[uint64]standings // a quarantined replica is no copy, but the witness still waits for it
-	silent map[uint64]bool      // hosts; no entry waits in an idle shard, so nothing else would put their replicas out of sync
+	silent map[uint64]bool      // hosts; in an idle shard no waiting entry puts their replicas out of sync
 }
 
 // newborn is how long after the start of a new shard here its other full replicas are expected to tell of themselves for the first time.

@@ -341,6 +341,7 @@ func (h *RaftHost) nodeHostConfig(dir string) (config.NodeHostConfig, error) {
 		Logger:            h.log.Named("wal"),
 		Registerer:        h.cfg.Registerer,
 	})
+	nhc.Expert.LogDBFactory = steppedLogs{nhc.Expert.LogDBFactory, h.sleep.steps}
 	return nhc, err
 }
 

@@ -35,13 +35,16 @@ func (p *pulses) take(source string, m *raftpb.Message) bool {
 		return false
 	}
 	from, err := ParseTarget(source)
-	if err != nil || m.To != p.h.cfg.HostID || m.Hint != uint64(p.after.Milliseconds()) {
+	if err != nil || m.To != p.h.cfg.HostID {
 		return true
 	}
-	if _, _, known := p.h.book.addresses(from); known {
-		p.mu.Lock()
-		defer p.mu.Unlock()
+	_, _, known := p.h.book.addresses(from)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if known && m.Hint == uint64(p.after.Milliseconds()) {
 		p.last[from] = time.Now()
+	} else {
+		delete(p.last, from)
 	}
 	return true
 }
@@ -93,6 +96,15 @@ func (p *pulses) address(hostID uint64) (string, bool) {
 	return address, ok && p.h.peers.Answers(hostID)
 }
 
+// hint is this host's idle time in ms, or 0 while its engine stands still. Its leaders could not send heartbeats then,
+// so their followers must wake and notice.
+func (p *pulses) hint() uint64 {
+	if p.h.stalled(max(p.h.cfg.Silence, p.h.sleep.election)) {
+		return 0
+	}
+	return uint64(p.after.Milliseconds())
+}
+
 // sendAt sends pulses on one connection. A failure needs no report: the other host misses the pulses, and stays awake.
 func (p *pulses) sendAt(ctx context.Context, to uint64, address string) {
 	conn, err := p.transport.GetConnection(ctx, address)
@@ -106,7 +118,7 @@ func (p *pulses) sendAt(ctx context.Context, to uint64, address string) {
 		}
 		err := conn.SendMessageBatch(raftpb.MessageBatch{
 			DeploymentId: p.deployment, BinVer: raftio.TransportBinVersion, SourceAddress: Target(p.h.cfg.HostID),
-			Requests: []raftpb.Message{{Type: raftpb.Ping, To: to, Hint: uint64(p.after.Milliseconds())}},
+			Requests: []raftpb.Message{{Type: raftpb.Ping, To: to, Hint: p.hint()}},
 		})
 		if err != nil {
 			return

@@ -27,6 +27,7 @@ type sleep struct {
 	election time.Duration // the shortest election timeout
 	after    time.Duration // the idle time after which the engine quiesces a replica
 	pulses   *pulses
+	steps    *steps
 }
 
 // activity says when a replica last did what, as times since the host's start.
@@ -41,7 +42,7 @@ type activity struct {
 func newSleep(h *RaftHost) *sleep {
 	election := time.Duration(h.cfg.ElectionTicks) * h.cfg.RTT
 	s := &sleep{h: h, election: election, after: sleepElections * election}
-	s.pulses = newPulses(h, s.after)
+	s.pulses, s.steps = newPulses(h, s.after), newSteps(h.cfg.ExecWorkers)
 	return s
 }
 

@@ -28,6 +28,7 @@ func TestSleep(t *testing.T) {
 		"use":                useWakesASleepingShard,
 		"leader of three":    func(t *testing.T) { sleepingShardReplacesItsLeader(t, 3) },
 		"leader and witness": func(t *testing.T) { sleepingShardReplacesItsLeader(t, 2) },
+		"hung disk":          sleepingLeaderOnAHungDisk,
 		"lost follower":      sleepingLeaderLosesItsFollower,
 		"returning follower": followerReturnsToSleepingShards,
 		"single server":      singleServerSleepsAndGrows,
@@ -196,6 +197,28 @@ func sleepingShardReplacesItsLeader(t *testing.T, full int) {
 	f.stop(id)
 	f.elects(shard, term, id)
 	f.enqueue(f.leader(shard), shard)
+}
+
+// sleepingLeaderOnAHungDisk: the leader's host still reports, and its Raft port works.
+func sleepingLeaderOnAHungDisk(t *testing.T) {
+	wait, open := barrier(t)
+	defer open()
+	var hung atomic.Uint64
+	f := sleepyFleet(t, 3, 0, func(c *Config) {
+		id := c.HostID
+		c.OnLastEntry = func(uint64, queue.ReplicaID, queue.Index, uint64) {
+			if hung.Load() == id {
+				wait()
+			}
+		}
+	})
+	s := f.shards("asleep", "written")
+	f.sleeps(s[0])
+	leader := f.leader(s[0])
+	term := termAt(leader, s[0])
+	hung.Store(leader.HostID())
+	f.enqueue(f.hosts[leader.HostID()%3+1], s[1])
+	f.elects(s[0], term, leader.HostID())
 }
 
 // sleepingLeaderLosesItsFollower: the follower is no copy, and a lost entry is sent again.

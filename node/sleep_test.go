@@ -20,7 +20,7 @@ import (
 // sleepAfter is the idle time of sleepy fleets.
 const sleepAfter = 2 * time.Second
 
-// restartSleepy restarts all hosts with short timeouts. A fleet's first calls would not survive those on a busy machine.
+// restartSleepy restarts all hosts with short timeouts. On a busy machine those would fail a fleet's first calls.
 func (f *faultFleet) restartSleepy() {
 	before := f.adjust
 	f.adjust = func(c *host.Config) {
@@ -48,8 +48,8 @@ func (f *faultFleet) sleeps() {
 func (f *faultFleet) awaitMessage(lease time.Duration) (body string) {
 	f.eventually("a delivery", func() bool {
 		for _, n := range f.full() {
-			ds, _, _ := n.Receive(f.ctx, api.Receive{Queue: "q", Group: "g", Max: 1, Wait: 20 * time.Second, Lease: &lease})
-			if len(ds) > 0 {
+			r := api.Receive{Queue: "q", Group: "g", Max: 1, Wait: 20 * time.Second, Lease: &lease}
+			if ds, _, _ := n.Receive(f.ctx, r); len(ds) > 0 {
 				body = string(ds[0].Message.Body)
 				return true
 			}
