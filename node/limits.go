@@ -22,13 +22,21 @@ func (b withLimits) Fleet() api.Fleet {
 
 func (b withLimits) Publish(ctx context.Context, r api.Publish) (api.PublishReply, error) {
 	reply, err := b.Node.Publish(ctx, r)
+	return explainFull(reply, err, func() (text string) {
+		if _, part, gone := b.member.PartitionOf(ctx, r.Queue, r.Partition); gone == nil {
+			text, _ = part.Fill()
+		}
+		return text
+	})
+}
+
+// explainFull adds to a refusal for a full queue what fill says of the partition.
+func explainFull(reply api.PublishReply, err error, fill func() string) (api.PublishReply, error) {
 	full := func(m queue.MessageResult) bool { return m.Code == code.QueueFull }
 	if !code.Is(err, code.QueueFull) && !slices.ContainsFunc(reply.Result.Messages, full) {
 		return reply, err
 	}
-	if _, part, gone := b.member.PartitionOf(ctx, r.Queue, r.Partition); gone == nil {
-		reply.Full, _ = part.Fill()
-	}
+	reply.Full = fill()
 	if err != nil {
 		err = &code.Error{
 			Code: code.QueueFull, Effect: code.EffectNone, Text: reply.Full,

@@ -2,9 +2,11 @@ package node
 
 import (
 	"context"
+	"time"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/fleet"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -29,6 +31,28 @@ func (n *Node) Publish(ctx context.Context, r api.Publish) (api.PublishReply, er
 		reply.Partitions = uint32(len(q.Shards))
 	}
 	return reply, err
+}
+
+// beginPublish is the api.BeginFunc of the API listener.
+func (n *Node) beginPublish(ctx context.Context, r *api.Publish, deadline time.Time,
+	done func(api.PublishReply, error)) bool {
+	q, known := fleet.QueueIn(ctx, n.member.View(), r.Queue)
+	if !known {
+		return false
+	}
+	shard, err := n.member.ShardOf(q, r.Partition)
+	if err != nil || checkKeys(q, *r) != nil {
+		return false
+	}
+	part, err := n.member.Partition(shard)
+	if err != nil {
+		return false
+	}
+	partitions := uint32(len(q.Shards))
+	return part.Begin(ctx, r, deadline, func(reply api.PublishReply, err error) {
+		reply.Partitions = partitions
+		done(explainFull(reply, err, func() string { text, _ := part.Fill(); return text }))
+	})
 }
 
 // checkKeys refuses a message that its publisher has put into another partition than its key's, where keys have an order:

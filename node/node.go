@@ -31,6 +31,7 @@ import (
 	"github.com/tierq/tierq/node/internal/openfiles"
 	"github.com/tierq/tierq/node/internal/plainhttp"
 	"github.com/tierq/tierq/node/internal/reflection"
+	"github.com/tierq/tierq/node/internal/upgrade"
 	"github.com/tierq/tierq/queue/certs"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/swarm"
@@ -71,6 +72,7 @@ type Node struct {
 	growing             func()       // ends the driving of growths; nil on a witness host
 
 	api, admin *http.Server
+	upgrades   *upgrade.Front // nil without an API listener
 	health     health.State
 	apiAddr    net.Addr
 	adminAddr  net.Addr
@@ -229,7 +231,7 @@ func (n *Node) serve(ls Listeners) {
 		backend := &withDefaultGroups{Backend: withLimits{n}, node: n}
 		public := api.NewServer(api.Options{
 			Examine: n.ExamineShard, Now: n.raft.Clock().Wall, Replicate: n.member.Replicate,
-			Backend: n.quotas.Enforce(backend), Logger: n.log, Admit: n.quotas.Admit,
+			Backend: n.quotas.Enforce(backend), Logger: n.log, Admit: n.quotas.Admit, Begin: n.beginPublish,
 			Forward:   api.ForwardTenant(n.raft.Peers().Client),
 			OnForward: n.metrics.forwarded.Inc, Gate: publicGate, OnRefusal: count, OnFailure: failed,
 			Checks: checks{n}, Homes: n.homes, ForwardConsumers: n.cfg.ForwardConsumers, Unnamed: n.member.Unnamed,
@@ -252,6 +254,8 @@ func (n *Node) serve(ls Listeners) {
 			n.refuseForeignPages(n.api)
 		}
 		n.api.Handler = n.health.Front(func() bool { return canServe(n) }, n.api.Handler)
+		n.upgrades = upgrade.NewFront(n.api.Handler, roomForUpgrade)
+		n.api.Handler = n.upgrades
 		limitConns(n.api, openfiles.Clients, n.log, refused)
 		go n.run("API", n.api, ls.API)
 	}
@@ -336,6 +340,9 @@ func (n *Node) close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), listenerGrace)
 	defer cancel()
 	n.member.BeginClose()
+	if n.upgrades != nil {
+		n.upgrades.Shutdown(ctx)
+	}
 	for _, s := range []*http.Server{n.api, n.admin} {
 		if s == nil {
 			continue

@@ -49,6 +49,7 @@ type Server struct {
 	onRefusal func(code.Code)
 	onFailure func(ctx context.Context, queue string, err error)
 	admit     func(ctx context.Context, messages int) error
+	begin     BeginFunc
 	now       func() (queue.Stamp, error)
 
 	replication replicationService
@@ -82,6 +83,8 @@ type Options struct {
 	Gate *intake.Gate
 	// Admit may refuse the messages of a publish before anything is done with them; nil admits all.
 	Admit func(ctx context.Context, messages int) error
+	// Begin takes the publishes of streams that need no wait; nil sends all through Backend.Publish.
+	Begin BeginFunc
 	// Homes looks up where a forwarded receive goes; nil begins at this host, and follows its redirects.
 	Homes HomesFunc
 	// ForwardConsumers forwards receives, consume streams and settles that do not ask for it.
@@ -97,7 +100,7 @@ func NewServer(o Options) *Server {
 	s := &Server{backend: o.Backend, router: newRouter(o), log: o.Logger, onRefusal: o.OnRefusal, admit: o.Admit}
 	s.replication = replicationService{o.Replicate}
 	s.checks, s.examine, s.onFailure = o.Checks, o.Examine, o.OnFailure
-	s.homes, s.forwardConsumers = o.Homes, o.ForwardConsumers
+	s.homes, s.forwardConsumers, s.begin = o.Homes, o.ForwardConsumers, o.Begin
 	if s.gate = o.Gate; s.gate == nil {
 		s.gate = intake.NewGate(intake.Options{})
 	}

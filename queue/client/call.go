@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"math"
 	"net/http/httptrace"
 	"sync"
 	"sync/atomic"
@@ -17,6 +18,7 @@ import (
 // apis are the stubs of one address, each service's made when it is used first: most clients use few of them, and there may be many clients.
 type apis struct {
 	addr   string
+	pipes  *hostPipes
 	queue  func() tierqv1connect.QueueServiceClient
 	group  func() tierqv1connect.GroupServiceClient
 	status func() tierqv1connect.StatusServiceClient
@@ -54,12 +56,14 @@ func newAPIs(hc connect.HTTPClient, scheme, addr string) *apis {
 }
 
 func stubs[T any](of func(connect.HTTPClient, string, ...connect.ClientOption) T, hc connect.HTTPClient, base string) func() T {
-	return sync.OnceValue(func() T {
-		return of(hc, base,
-			connect.WithReadMaxBytes(maxResponseBytes),
-			connect.WithAcceptCompression("gzip", nil, nil), // the network is near: bytes are cheaper than gzip
-		)
-	})
+	return sync.OnceValue(func() T { return of(hc, base, stubOptions()...) })
+}
+
+func stubOptions() []connect.ClientOption {
+	return []connect.ClientOption{
+		connect.WithReadMaxBytes(maxResponseBytes),
+		connect.WithAcceptCompression("gzip", nil, nil), // the network is near: bytes are cheaper than gzip
+	}
 }
 
 // stub picks a method of one address's stubs.
@@ -82,6 +86,16 @@ type how struct {
 	failed func(*code.Error)
 	// from, if set, receives the address that answered.
 	from *string
+	// first, if set, is a try that was made before the call.
+	first *failedTry
+}
+
+// failedTry is a try at one host that got a refusal, or no answer.
+type failedTry struct {
+	link  *link
+	began time.Time
+	sent  bool // the request may have been on the wire
+	err   error
 }
 
 // maxHops bounds the redirects that are followed without a pause.
@@ -93,6 +107,12 @@ func call[Req, Res any](ctx context.Context, c *Client, h how, f stub[Req, Res],
 	ctx, cancel := c.bound(ctx, h)
 	defer cancel()
 	t := &tries{c: c, h: h}
+	if h.first != nil {
+		t.n++
+		if err := t.after(ctx, h.first.link, c.blame(ctx, h, *h.first)); err != nil {
+			return nil, err
+		}
+	}
 	for {
 		l, err := t.next(ctx)
 		if err != nil {
@@ -260,7 +280,13 @@ func try[Req, Res any](ctx context.Context, c *Client, h how, timeout time.Durat
 		l.answered()
 		return res.Msg, nil
 	}
-	e, answered := asError(err, l.addr, sent.Load(), h.mutates)
+	return nil, c.blame(ctx, h, failedTry{link: l, began: began, sent: sent.Load(), err: err})
+}
+
+// blame tells a link how a try has failed, and returns the try's error.
+func (c *Client) blame(ctx context.Context, h how, t failedTry) *code.Error {
+	l, began := t.link, t.began
+	e, answered := asError(t.err, l.addr, t.sent, h.mutates)
 	switch {
 	case !answered:
 		// A caller that went away says nothing about the host; one whose time ran out does, if it waited long enough.
@@ -273,7 +299,7 @@ func try[Req, Res any](ctx context.Context, c *Client, h how, timeout time.Durat
 	default:
 		l.answered()
 	}
-	return nil, e
+	return e
 }
 
 // patience is how long a host may be silent before a caller's own short deadline counts against it.
@@ -285,15 +311,21 @@ const briskTry = 2 * time.Second
 
 // timeout bounds the next try. It leaves half of the time to a second host if the call may be repeated.
 func (t *tries) timeout(ctx context.Context) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return t.within(time.Until(deadline))
+	}
+	return t.within(math.MaxInt64)
+}
+
+// within is timeout for a call that has so much time left.
+func (t *tries) within(left time.Duration) time.Duration {
 	d := t.c.opts.AttemptTimeout + t.h.wait
 	if t.h.brisk {
 		d = min(d, briskTry<<min(t.n, 10))
 	}
 	t.n++
-	if deadline, ok := ctx.Deadline(); ok && t.h.idempotent && t.h.wait == 0 {
-		if half := time.Until(deadline) / 2; half < d {
-			d = max(half, patience)
-		}
+	if half := left / 2; half < d && t.h.idempotent && t.h.wait == 0 {
+		d = max(half, patience)
 	}
 	return d
 }

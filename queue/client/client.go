@@ -31,6 +31,7 @@ type Client struct {
 	randomProducer bool
 	scheme         string
 	router         *router
+	upgrader       http.RoundTripper // nil with Options.HTTPClient, which must see every connection
 	log            *zap.Logger
 
 	base    context.Context // ends when the client is closed
@@ -54,7 +55,7 @@ type Client struct {
 
 // New checks o and returns a client. It does no call: an unreachable fleet is found by the first one.
 func New(o Options) (*Client, error) {
-	random := o.ProducerID == 0
+	random, ownHTTP := o.ProducerID == 0, o.HTTPClient == nil
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
 		return nil, &code.Error{Code: code.InvalidArgument, Effect: code.EffectNone, Text: err.Error(), Cause: err}
@@ -71,6 +72,9 @@ func New(o Options) (*Client, error) {
 	}
 	c.router = newRouter(o.Addrs, o.Clock, c.reconnectPause, func() time.Duration { return c.jitter(o.RetryCap, o.RetryCap, 0) })
 	c.router.forwarding.always = o.Forward
+	if ownHTTP {
+		c.upgrader = newUpgrader(&o)
+	}
 	c.base, c.end = context.WithCancel(context.Background())
 	if o.RefreshEvery > 0 && !o.Forward {
 		c.wg.Add(1)
@@ -113,6 +117,7 @@ func (c *Client) apisOf(addr string) *apis {
 	a := c.stubs[addr]
 	if a == nil {
 		a = newAPIs(wholeMessages{c.opts.withToken(c.opts.HTTPClient)}, c.scheme, addr)
+		a.pipes = &hostPipes{c: c, addr: addr}
 		c.stubs[addr] = a
 	}
 	return a

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"io"
-	"net/http/httptrace"
+	"maps"
+	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -15,280 +15,258 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// pipe is one PublishStream of one partition's producer to one host: requests leave in the order of their calls, and the
-// answers come in that order. It has one goroutine, and ends by itself when it is idle.
-type pipe struct {
-	s    *stream
-	addr string
-	bidi *connect.BidiStreamForClient[tierqv1.PublishRequest, tierqv1.PublishStreamResponse]
-	end  context.CancelCauseFunc
-
-	connected atomic.Bool // from here what is sent may be on the wire
-
-	sendMu sync.Mutex // one sender at a time: the order of requests is that of waiting
-
-	mu       sync.Mutex
-	closed   bool // nothing more may be sent; set with both locks held
-	waiting  []chan pipeAnswer
-	answered bool // at least one request was
-	err      error
-	idle     *time.Timer
-}
-
-type pipeAnswer struct {
-	res    *tierqv1.PublishResponse
-	err    error
-	served time.Duration // by the host; 0: it did not say
-}
-
 // pipeIdle is how long a pipe without requests stays open.
 const pipeIdle = 30 * time.Second
 
 // errUnsent says that a request did not leave by this pipe.
 var errUnsent = errors.New("the stream had ended")
 
-// publishStub is how a batch is sent: by a pipe, or by a unary call where streams are not to be had. sent is called once the
-// request has its place in the order.
-func (s *stream) publishStub(sent func()) stub[tierqv1.PublishRequest, tierqv1.PublishResponse] {
-	return func(a *apis) method[tierqv1.PublishRequest, tierqv1.PublishResponse] {
-		return func(ctx context.Context, r *connect.Request[tierqv1.PublishRequest]) (*connect.Response[tierqv1.PublishResponse], error) {
-			for s.pipes() {
-				res, err := s.pipeTo(a).publish(ctx, r.Msg, sent)
-				switch {
-				case err == nil:
-					return connect.NewResponse(res), nil
-				case errors.Is(err, errUnsent) && ctx.Err() == nil:
-					continue // by a new one, or by none
-				}
-				return nil, err
-			}
-			defer sent()
-			return a.queue().Publish(ctx, r)
-		}
-	}
+// pipe is one PublishStream to one host. Requests leave in the order of add, and each is answered by a callback. A pipe
+// has a reader, a writer and one timer, and ends by itself when it is idle. Safe for concurrent use.
+//
+// Invariants:
+//  1. A request that add has taken gets its callback once, unless withdraw returns true for it.
+//  2. A request without a number has not left the process.
+//  3. Callbacks run without mu, which is below the locks of the streams.
+type pipe struct {
+	host *hostPipes
+	key  streamKey // zero: all partitions share the pipe
+	end  context.CancelCauseFunc
+
+	mu       sync.Mutex
+	more     sync.Cond // the writer waits for unsent requests or the end
+	unsent   []*errand
+	waiting  map[uint64]*errand // by number
+	written  uint64             // requests that the writer has taken
+	answers  uint64
+	retired  bool // takes no further request, and ends once it has none
+	ended    bool // nothing more is written
+	usedAt   time.Time
+	askedAt  time.Time // of the first request since the last answer; zero: there is none
+	timer    *time.Timer
+	timerSet time.Time // when the timer fires; zero: it is off
 }
 
-// served notes how long an answer took, and how long by its host.
-func (s *stream) served(host string, took, byHost time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.fill.heard(host, took, byHost)
+// errand is one request in a pipe.
+type errand struct {
+	frame  *frame // nil once the writer has it
+	number uint64 // counted from 1; 0: not written
+	began  time.Time
+	due    time.Time // the pipe gives the request up then; zero: the caller does
+	done   func(pipeAnswer)
 }
 
-// pipes reports whether streams are to be tried.
-func (s *stream) pipes() bool {
-	s.pipeMu.Lock()
-	defer s.pipeMu.Unlock()
-	return !s.c.opts.Clock.Now().Before(s.unaryUntil)
+type pipeAnswer struct {
+	res    *tierqv1.PublishResponse
+	err    error
+	served time.Duration // by the host; 0: it did not say
+	sent   bool          // the request may have been on the wire
 }
 
-// pipeTo returns the open pipe to a host. There is one a stream: one to another host ends when what it carries is answered.
-func (s *stream) pipeTo(a *apis) *pipe {
-	s.pipeMu.Lock()
-	defer s.pipeMu.Unlock()
-	if p := s.pipe; p != nil {
-		if p.addr == a.addr && p.usable() {
-			return p
-		}
-		p.retire()
-	}
-	ctx, end := context.WithCancelCause(s.c.base)
-	p := &pipe{s: s, addr: a.addr, end: end}
-	p.bidi = a.stream().PublishStream(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GotConn: func(httptrace.GotConnInfo) { p.connected.Store(true) },
-	}))
-	context.AfterFunc(ctx, p.cut)
-	s.pipe = p
-	s.c.wg.Add(1)
-	go p.read()
-	return p
-}
-
-func (p *pipe) usable() bool {
+// add queues a request, unless the pipe takes none any more.
+func (p *pipe) add(e *errand) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.err == nil && !p.closed
+	if p.retired {
+		return false
+	}
+	p.unsent, p.usedAt = append(p.unsent, e), e.began
+	if p.askedAt.IsZero() {
+		p.askedAt = e.began
+	}
+	if !e.due.IsZero() {
+		p.wakeByLocked(e.due)
+	}
+	p.more.Signal()
+	return true
 }
 
-// retire lets the pipe end once it is idle.
+// state reports whether the pipe takes requests, and whether its host has answered one.
+func (p *pipe) state() (usable, proven bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return !p.retired, p.answers > 0
+}
+
+// withdraw gives a request up. False means that its callback has run, or is about to.
+func (p *pipe) withdraw(e *errand) (withdrawn, sent bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.withdrawLocked(e), e.number != 0
+}
+
+func (p *pipe) withdrawLocked(e *errand) bool {
+	if i := slices.Index(p.unsent, e); i >= 0 {
+		p.unsent = slices.Delete(p.unsent, i, i+1)
+	} else if p.waiting[e.number] == e {
+		delete(p.waiting, e.number)
+	} else {
+		return false
+	}
+	// A repeat must not queue behind what hangs. The requests of other partitions may still get their answers.
+	if time.Since(e.began) >= patience || !p.askedAt.IsZero() && time.Since(p.askedAt) >= patience {
+		p.retired = true
+	}
+	p.endIfDoneLocked()
+	return true
+}
+
+// retire lets the pipe end once its requests are answered.
 func (p *pipe) retire() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.err == nil {
-		p.idleLocked(time.Millisecond)
+	p.retired = true
+	p.endIfDoneLocked()
+}
+
+func (p *pipe) endIfDoneLocked() {
+	if p.retired && len(p.unsent)+len(p.waiting) == 0 {
+		p.end(errUnsent)
 	}
 }
 
-func (p *pipe) idleLocked(d time.Duration) {
-	if p.idle == nil {
-		p.idle = time.AfterFunc(d, p.closeIdle)
-		return
+func (p *pipe) wakeByLocked(t time.Time) {
+	if p.timerSet.IsZero() || t.Before(p.timerSet) {
+		p.timerSet = t
+		p.timer.Reset(time.Until(t))
 	}
-	p.idle.Reset(d)
 }
 
-func (p *pipe) closeIdle() {
-	p.sendMu.Lock() // nobody is about to send
-	defer p.sendMu.Unlock()
+func (p *pipe) errandsLocked() []*errand {
+	return slices.AppendSeq(slices.Clone(p.unsent), maps.Values(p.waiting))
+}
+
+// expire gives up the requests that are overdue, and retires a pipe that is idle.
+func (p *pipe) expire() {
 	p.mu.Lock()
-	busy := len(p.waiting) > 0
-	if busy {
-		p.idleLocked(pipeIdle)
+	now, all := time.Now(), p.errandsLocked()
+	var late []*errand
+	p.timerSet = time.Time{}
+	switch idleAt := p.usedAt.Add(pipeIdle); {
+	case p.ended:
+	case now.Before(idleAt):
+		p.wakeByLocked(idleAt)
+	default:
+		p.retired = true
 	}
+	for _, e := range all {
+		switch {
+		case e.due.IsZero():
+		case now.Before(e.due):
+			p.wakeByLocked(e.due)
+		case p.withdrawLocked(e):
+			late = append(late, e)
+		}
+	}
+	p.endIfDoneLocked()
 	p.mu.Unlock()
-	if !busy {
-		p.closeSending()
+	for _, e := range late {
+		e.done(pipeAnswer{err: context.DeadlineExceeded, sent: e.number != 0})
 	}
 }
 
-// cut frees whoever sends or reads once the pipe's context has ended. The transport looks at that only when it has nothing to
-// read from the sender, and not while the host's flow control holds it up. Both closes may run beside a Send and a Receive.
-func (p *pipe) cut() {
-	_ = p.bidi.CloseRequest()
-	_ = p.bidi.CloseResponse()
-	p.closeRequest()
-}
-
-func (p *pipe) closeRequest() {
-	p.sendMu.Lock()
-	defer p.sendMu.Unlock()
-	p.closeSending()
-}
-
-// closeSending needs sendMu.
-func (p *pipe) closeSending() {
+// next waits for requests, and returns as many of them as one write should carry; nil at the pipe's end.
+func (p *pipe) next() *frame {
 	p.mu.Lock()
-	first := !p.closed
-	p.closed = true
-	p.mu.Unlock()
-	if first {
-		_ = p.bidi.CloseRequest()
+	defer p.mu.Unlock()
+	for len(p.unsent) == 0 && !p.ended {
+		p.more.Wait()
 	}
+	if p.ended {
+		return nil
+	}
+	var all *frame
+	n := 0
+	for _, e := range p.unsent {
+		if all == nil {
+			all = e.frame
+		} else if !all.absorb(e.frame) {
+			break
+		}
+		n++
+		p.written++
+		e.frame, e.number = nil, p.written
+		p.waiting[e.number] = e
+	}
+	p.unsent = slices.Delete(p.unsent, 0, n)
+	return all
 }
 
-// publish sends one request and waits for its answer. errUnsent: the pipe had ended before.
-func (p *pipe) publish(ctx context.Context, req *tierqv1.PublishRequest, sent func()) (*tierqv1.PublishResponse, error) {
-	answer, err := p.send(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	sent()
-	began := time.Now()
-	defer p.mark(ctx)
-	select {
-	case a := <-answer:
-		p.s.served(p.addr, time.Since(began), a.served)
-		return a.res, a.err
-	case <-ctx.Done():
-	}
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) && time.Since(began) >= patience {
-		p.end(errNoStart) // whatever else it carries waits for the same silence
-	}
-	return nil, ctx.Err()
-}
-
-// mark tells the call's trace whether its request may have been on the wire.
-func (p *pipe) mark(ctx context.Context) {
-	if t := httptrace.ContextClientTrace(ctx); t != nil && t.GotConn != nil && p.connected.Load() {
-		t.GotConn(httptrace.GotConnInfo{})
-	}
-}
-
-func (p *pipe) send(ctx context.Context, req *tierqv1.PublishRequest) (<-chan pipeAnswer, error) {
-	p.sendMu.Lock()
-	defer p.sendMu.Unlock()
-	answer := make(chan pipeAnswer, 1)
+// stopWriting ends the writer. The reader goes on until it learns why the stream has ended.
+func (p *pipe) stopWriting() {
 	p.mu.Lock()
-	if p.closed || p.err != nil {
-		p.mu.Unlock()
-		return nil, errUnsent
-	}
-	p.waiting = append(p.waiting, answer)
-	p.mu.Unlock()
-	stop := context.AfterFunc(ctx, func() { p.end(context.Cause(ctx)) }) // a host that reads nothing must not hold it up for ever
-	defer stop()
-	_ = p.bidi.Send(req) // the reader learns why it failed
-	return answer, nil
+	defer p.mu.Unlock()
+	p.ended = true
+	p.more.Broadcast()
 }
 
-// read answers requests in their order until the stream ends.
-func (p *pipe) read() {
-	defer p.s.c.wg.Done()
-	for {
-		m, err := p.bidi.Receive()
+type publishBidi = connect.BidiStreamForClient[tierqv1.PublishRequest, tierqv1.PublishStreamResponse]
+
+// read passes answers on until the stream ends.
+func (p *pipe) read(bidi *publishBidi) error {
+	for first := true; ; first = false {
+		m, err := bidi.Receive()
+		if errors.Is(err, io.EOF) {
+			return errors.New("the host ended the stream")
+		} else if err != nil {
+			return err
+		}
+		if first {
+			p.host.heard(p, m.Request != 0)
+		}
+		e, err := p.match(m.Request)
 		if err != nil {
-			p.finish(err)
-			return
+			return err
 		}
-		p.mu.Lock()
-		if len(p.waiting) == 0 {
-			p.mu.Unlock()
-			p.finish(errors.New("the host answered more than it was asked"))
-			return
+		if e != nil {
+			e.done(answerOf(m))
 		}
-		one := p.waiting[0]
-		p.waiting = p.waiting[1:]
-		p.answered = true
-		if len(p.waiting) == 0 {
-			p.waiting = nil
-			p.idleLocked(pipeIdle)
-		}
-		p.mu.Unlock()
-		one <- answerOf(m)
 	}
+}
+
+// match returns the request that an answer belongs to, or nil if that request was withdrawn.
+func (p *pipe) match(number uint64) (*errand, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.answers++; number == 0 {
+		number = p.answers
+	}
+	if max(number, p.answers) > p.written {
+		return nil, errors.New("the host answered more than it was asked")
+	}
+	e := p.waiting[number]
+	delete(p.waiting, number)
+	p.askedAt = time.Time{}
+	p.endIfDoneLocked()
+	return e, nil
 }
 
 func answerOf(m *tierqv1.PublishStreamResponse) pipeAnswer {
 	served := time.Duration(m.GetServedUs()) * time.Microsecond
 	if r := m.GetPublished(); r != nil {
-		return pipeAnswer{res: r, served: served}
+		return pipeAnswer{res: r, served: served, sent: true}
 	}
-	d := m.GetRefused()
-	return pipeAnswer{err: d.Err(), served: served}
+	return pipeAnswer{err: m.GetRefused().Err(), served: served, sent: true}
 }
 
-// finish answers what is waiting with the reason of the end.
+// errNoStreams says that the host, or what lies between, has refused the stream itself: unary calls may still pass.
+var errNoStreams = errors.New("streams are not offered")
+
+// finish answers every request that is left with the reason of the end.
 func (p *pipe) finish(err error) {
-	if errors.Is(err, io.EOF) {
-		err = errors.New("the host ended the stream")
-	}
-	e, _ := asError(err, p.addr, true, true)
+	why, _ := asError(err, p.host.addr, true, true)
+	overQuota := why.Code == code.QuotaExceeded && why.Effect == code.EffectNone
 	p.mu.Lock()
-	overQuota := e.Code == code.QuotaExceeded && e.Effect == code.EffectNone // of streams: unary calls still pass
-	none := (noStreams(e) || overQuota) && !p.answered
-	if none {
-		err = errUnsent
+	if (noStreams(why) || overQuota) && p.answers == 0 {
+		err = errNoStreams
 	}
-	p.err = err
-	waiting, answered := p.waiting, p.answered
-	p.waiting = nil
-	if p.idle != nil {
-		p.idle.Stop()
-	}
+	left := p.errandsLocked()
+	p.unsent, p.waiting, p.retired, p.ended = nil, nil, true, true
+	p.timer.Stop()
+	p.more.Broadcast()
 	p.mu.Unlock()
-	p.s.pipeEnded(none, answered || len(waiting) == 0)
 	p.end(nil)
-	p.closeRequest()
-	_ = p.bidi.CloseResponse()
-	for _, one := range waiting {
-		one <- pipeAnswer{err: err}
-	}
-}
-
-// silentPipes is how many pipes in a row may end without an answer before requests go by unary calls: a proxy may hold
-// streams back.
-const silentPipes = 3
-
-// pipeEnded notes how a pipe went. none: streams are not offered there.
-func (s *stream) pipeEnded(none, worked bool) {
-	s.pipeMu.Lock()
-	defer s.pipeMu.Unlock()
-	if worked {
-		s.silent = 0
-		return
-	}
-	if s.silent++; none || s.silent >= silentPipes {
-		s.silent = 0
-		s.unaryUntil = s.c.opts.Clock.Now().Add(pollFor)
+	for _, e := range left {
+		e.done(pipeAnswer{err: err, sent: e.number != 0})
 	}
 }

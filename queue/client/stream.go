@@ -19,7 +19,7 @@ type streamKey struct {
 }
 
 // stream is this client's producer in one partition: it numbers messages, packs them into batches, keeps several in
-// flight, and answers the publishes. It has no goroutine of its own: a batch has one while it is in flight, and whoever
+// flight, and answers the publishes. It has no goroutine of its own (send.go says when a batch has one), and whoever
 // changes what limits sending calls pumpLocked.
 //
 // A stream is in line, every seq following the last stored one, or with Options.Unordered loose. Either way several batches
@@ -67,23 +67,24 @@ type stream struct {
 	closed       bool
 
 	pipeMu     sync.Mutex // below mu
-	pipe       *pipe
-	silent     int // pipes in a row that ended without an answer
+	silent     int        // pipes in a row that ended without an answer
+	silentPipe *pipe      // the last of them
 	unaryUntil time.Time
 }
 
 // batch is one request's worth of messages in seq order, in flight until all are answered.
 type batch struct {
-	items  []*item
-	began  time.Time
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-	inLine bool // sent while the stream was in line
-	held   bool
+	items    []*item
+	began    time.Time
+	deadline time.Time
+	direct   *directTry      // nil: the first try was not direct
+	ctx      context.Context // nil until the batch is driven or given up
+	cancel   context.CancelCauseFunc
+	inLine   bool // sent while the stream was in line
+	held     bool
 	// next: when its request was made, everything before it was stored, so that a gap is not one of ours.
 	next   bool
-	turn   <-chan struct{} // in line: closed when the batch before has its place in the order
-	placed func()          // says that this one has
+	placed func() // says that the batch has its place in the order
 	// chunk bounds how many messages go into a request after one was refused for a message in it; 0: all.
 	chunk      int
 	refused    int         // rounds in which a message was refused for now
@@ -190,13 +191,7 @@ func (s *stream) pumpLocked() {
 			return
 		}
 		s.batches[b] = struct{}{}
-		sent := make(chan struct{})
-		b.turn, b.placed = s.lastSent, sync.OnceFunc(func() { close(sent) })
-		if s.inLine {
-			s.lastSent = sent
-		}
-		s.c.wg.Add(1)
-		s.c.hands.Do(func() { s.run(b) })
+		s.sendLocked(b)
 	}
 }
 
@@ -290,7 +285,7 @@ func (s *stream) takeLocked() *batch {
 	if n == 0 {
 		return nil
 	}
-	b := &batch{items: slices.Clone(s.pending[:n]), began: time.Now(), inLine: s.inLine}
+	b := &batch{items: slices.Clone(s.pending[:n]), began: time.Now(), inLine: s.inLine, placed: func() {}}
 	s.pending = s.pending[n:]
 	for _, it := range b.items {
 		s.pendingBytes -= it.size
@@ -298,17 +293,13 @@ func (s *stream) takeLocked() *batch {
 	if len(s.pending) == 0 {
 		s.pending, s.pendingBytes = nil, 0 // let the array go
 	}
-	deadline := time.Time{}
 	for _, it := range b.items {
 		it.seq = s.nextSeq
 		s.nextSeq++
-		if it.p.deadline.After(deadline) {
-			deadline = it.p.deadline
+		if it.p.deadline.After(b.deadline) {
+			b.deadline = it.p.deadline
 		}
 	}
-	timed, stop := context.WithDeadline(s.c.base, deadline)
-	ctx, cancel := context.WithCancelCause(timed)
-	b.ctx, b.cancel = ctx, func(cause error) { cancel(cause); stop() }
 	return b
 }
 
@@ -422,38 +413,45 @@ func (s *stream) registerLocked() {
 	})
 }
 
-// run drives one batch until all its messages are answered or, in line, go back to pending.
-func (s *stream) run(b *batch) {
-	defer s.c.wg.Done()
-	defer b.cancel(nil)
-	defer b.placed()
-	if b.inLine && b.turn != nil {
-		select {
-		case <-b.turn:
-		case <-b.ctx.Done():
-		}
-	}
+// run drives one batch until all its messages are answered or, in line, go back to pending. req carries the items sent.
+// first, if not nil, is a try of req that has failed already.
+func (s *stream) run(b *batch, req *tierqv1.PublishRequest, sent []*item, first *failedTry) {
 	for {
-		req, sent := s.request(b)
 		var from string
-		res, err := call(b.ctx, s.c, how{
-			to: s.route(), mutates: true, idempotent: true, brisk: true, timeout: s.c.opts.PublishTimeout, from: &from,
-			failed: func(e *code.Error) { s.tryFailed(b, sent, e); s.tellRefused(e) },
-		}, s.publishStub(b.placed), req)
-		if err == nil && res.LeaderApi != "" {
-			s.c.router.hint(s.route(), res.LeaderApi, from)
-		}
-		b.items[0].p.placer.hear(res.GetPartitions())
-		s.tellRefusedIn(res)
-		pause, more := s.settle(b, sent, res, err)
-		if !more {
+		h := s.how()
+		h.from, h.first = &from, first
+		h.failed = func(e *code.Error) { s.tryFailed(b, sent, e); s.tellRefused(e) }
+		res, err := call(b.ctx, s.c, h, s.publishStub(b.placed), req)
+		if pause, more := s.take(b, sent, res, err, from); !more || !s.rest(b, pause) {
 			return
 		}
-		if s.c.sleep(b.ctx, pause) != nil || !s.again(b) {
-			s.finish(b)
-			return
-		}
+		req, sent = s.request(b)
+		first = nil
 	}
+}
+
+func (s *stream) how() how {
+	return how{to: s.route(), mutates: true, idempotent: true, brisk: true, timeout: s.c.opts.PublishTimeout}
+}
+
+// take learns from the outcome of a request at the address from, and settles it.
+func (s *stream) take(b *batch, sent []*item, res *tierqv1.PublishResponse, err error,
+	from string) (pause time.Duration, more bool) {
+	if err == nil && res.LeaderApi != "" {
+		s.c.router.hint(s.route(), res.LeaderApi, from)
+	}
+	b.items[0].p.placer.hear(res.GetPartitions())
+	s.tellRefusedIn(res)
+	return s.settle(b, sent, res, err)
+}
+
+// rest pauses before b's next request, or finishes b and returns false.
+func (s *stream) rest(b *batch, pause time.Duration) bool {
+	if s.c.sleep(b.ctx, pause) != nil || !s.again(b) {
+		s.finish(b)
+		return false
+	}
+	return true
 }
 
 func (s *stream) route() route {
@@ -464,6 +462,10 @@ func (s *stream) route() route {
 func (s *stream) request(b *batch) (*tierqv1.PublishRequest, []*item) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	return s.requestLocked(b)
+}
+
+func (s *stream) requestLocked(b *batch) (*tierqv1.PublishRequest, []*item) {
 	first := b.items[0].p
 	req := &tierqv1.PublishRequest{
 		Queue: s.key.queue, Partition: proto.Uint32(s.key.partition), ProducerId: s.c.opts.ProducerID, ProducerEpoch: s.epoch,
@@ -786,7 +788,7 @@ func (s *stream) abandon(p *publish, cause error) bool {
 		case mine && others:
 			all = false
 		case mine:
-			b.cancel(cause)
+			s.cancelLocked(b, cause)
 		}
 	}
 	return all

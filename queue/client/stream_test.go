@@ -48,11 +48,10 @@ func TestLostAtomicPublishGoesAgainAfterGap(t *testing.T) {
 	}()
 	s := c.streamOf(streamKey{queue: "q"})
 	require.Eventually(t, func() bool {
-		s.pipeMu.Lock()
-		defer s.pipeMu.Unlock()
-		s.pipe.mu.Lock()
-		defer s.pipe.mu.Unlock()
-		return len(s.pipe.waiting) == 2
+		p := c.apisOf(f.Addr(1)).pipes.proven(s.key)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return len(p.waiting) == 2
 	}, 30*time.Second, time.Millisecond)
 	close(gate)
 	_, err = first.Wait(ctx)

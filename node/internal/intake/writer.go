@@ -28,6 +28,7 @@ type writer struct {
 	watch   watch
 	charged int // check changes it while the watch is on
 	stalled bool
+	corked  bool // flushes wait for the end of Call.Together
 
 	// The answer to an HTTP/1 request whose body is left. It is a short refusal.
 	earlyStatus int
@@ -69,10 +70,18 @@ func (w *writer) Flush() {
 
 // FlushError serves http.ResponseController.
 func (w *writer) FlushError() error {
-	if w.call.bodyLeft() {
+	if w.corked || w.call.bodyLeft() {
 		return nil
 	}
 	return w.flush()
+}
+
+// Together flushes the answers that send writes once, at the end. Only the goroutine that writes may call it.
+func (c *Call) Together(send func() error) error {
+	c.writer.corked = true
+	err := send()
+	c.writer.corked = false
+	return cmp.Or(err, c.writer.FlushError())
 }
 
 func (w *writer) flush() error {

@@ -52,6 +52,7 @@ type batcher struct {
 	inFlight int
 	closed   bool
 	bufs     [][]byte
+	refused  []refusedBatch
 }
 
 type pendingPublish struct {
@@ -59,7 +60,26 @@ type pendingPublish struct {
 	delays  []time.Duration // per message, nil: none; made absolute with the proposal's stamp
 	ttls    []time.Duration
 	size    int
-	done    chan publishOutcome
+	// done is called once, without the batcher's lock, and must not block.
+	done func(publishOutcome)
+	// A publish that nobody waits for is dropped at its turn if its stream has ended or its deadline has passed.
+	stream   context.Context
+	deadline time.Time
+}
+
+// lapsed returns why a publish must not be proposed any more, or nil.
+func (pp *pendingPublish) lapsed(now time.Time) error {
+	switch {
+	case pp.stream == nil:
+		return nil
+	case now.After(pp.deadline):
+		return context.DeadlineExceeded
+	}
+	return pp.stream.Err()
+}
+
+func withdrawn(cause error) error {
+	return &code.Error{Code: code.DeadlineExceeded, Effect: code.EffectNone, Cause: cause}
 }
 
 type publishOutcome struct {
@@ -78,36 +98,45 @@ func newBatcher(propose proposeFunc, stamp func() queue.Stamp, timeout time.Dura
 //
 // queued, if not nil, is called once the publish has its place in the order.
 func (b *batcher) Publish(ctx context.Context, p queue.Publish, delays, ttls []time.Duration, queued func()) publishOutcome {
-	pp := &pendingPublish{publish: p, delays: delays, ttls: ttls, size: publishSize(&p), done: make(chan publishOutcome, 1)}
+	done := make(chan publishOutcome, 1)
+	pp := &pendingPublish{publish: p, delays: delays, ttls: ttls, done: func(out publishOutcome) { done <- out }}
+	if err := b.add(pp); err != nil {
+		return publishOutcome{err: err}
+	}
+	if queued != nil {
+		queued()
+	}
+	select {
+	case out := <-done:
+		return out
+	case <-ctx.Done():
+		if b.withdraw(pp) {
+			return publishOutcome{err: withdrawn(ctx.Err())}
+		}
+		// Raft still holds the messages. A caller that gives up must not get room for more.
+		release := intake.Retain(ctx)
+		go func() { <-done; release() }()
+		return publishOutcome{err: code.Maybe(code.QuorumLost, ctx.Err(), "the publish was proposed but not confirmed in time: repeat it with the same producer id and seq")}
+	}
+}
+
+// add gives a publish its place in the order, without waiting. After an error pp.done is not called.
+func (b *batcher) add(pp *pendingPublish) error {
+	pp.size = publishSize(&pp.publish)
 	b.mu.Lock()
 	switch {
 	case b.closed:
 		b.mu.Unlock()
-		return publishOutcome{err: code.New(code.NoLeader, "this host no longer leads the partition")}
+		return code.New(code.NoLeader, "this host no longer leads the partition")
 	case b.bytes+pp.size > queuedBytes && b.bytes > 0:
 		b.mu.Unlock()
-		return publishOutcome{err: &code.Error{Code: code.Backpressure, Effect: code.EffectNone, RetryAfterMs: 50}}
+		return &code.Error{Code: code.Backpressure, Effect: code.EffectNone, RetryAfterMs: 50}
 	}
 	b.waiting = append(b.waiting, pp)
 	b.bytes += pp.size
-	b.messages += len(p.Messages)
-	b.mu.Unlock()
-	if queued != nil {
-		queued()
-	}
-	b.pump()
-	select {
-	case out := <-pp.done:
-		return out
-	case <-ctx.Done():
-		if b.withdraw(pp) {
-			return publishOutcome{err: &code.Error{Code: code.DeadlineExceeded, Effect: code.EffectNone, Cause: ctx.Err()}}
-		}
-		// Raft still holds the messages. A caller that gives up must not get room for more.
-		release := intake.Retain(ctx)
-		go func() { <-pp.done; release() }()
-		return publishOutcome{err: code.Maybe(code.QuorumLost, ctx.Err(), "the publish was proposed but not confirmed in time: repeat it with the same producer id and seq")}
-	}
+	b.messages += len(pp.publish.Messages)
+	b.pumpAndUnlock()
+	return nil
 }
 
 // withdraw removes a publish that has not been proposed.
@@ -125,15 +154,41 @@ func (b *batcher) withdraw(pp *pendingPublish) bool {
 	return false
 }
 
-// pump sends batches while the pipeline has room. Proposals are handed over under mu, so they leave in order.
-func (b *batcher) pump() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+// pumpAndUnlock sends batches while the pipeline has room. Proposals are handed over under mu, so they leave in order.
+func (b *batcher) pumpAndUnlock() {
 	for b.mayCutLocked() {
-		batch := b.takeLocked()
-		b.inFlight++
-		b.sendLocked(batch)
+		if batch := b.dropLapsedLocked(b.takeLocked()); len(batch) > 0 {
+			b.inFlight++
+			b.sendLocked(batch)
+		}
 	}
+	refused := b.refused
+	b.refused = nil
+	b.mu.Unlock()
+	for _, r := range refused {
+		fail(r.batch, r.err)
+	}
+}
+
+// refusedBatch is answered once the batcher's lock is free.
+type refusedBatch struct {
+	batch []*pendingPublish
+	err   error
+}
+
+func (b *batcher) refuseLocked(err error, batch ...*pendingPublish) {
+	b.refused = append(b.refused, refusedBatch{batch, err})
+}
+
+func (b *batcher) dropLapsedLocked(batch []*pendingPublish) []*pendingPublish {
+	now := time.Now()
+	return slices.DeleteFunc(batch, func(pp *pendingPublish) bool {
+		cause := pp.lapsed(now)
+		if cause != nil {
+			b.refuseLocked(withdrawn(cause), pp)
+		}
+		return cause != nil
+	})
 }
 
 // mayCutLocked says whether the next batch goes out now: at once when nothing is in flight, else when it is full
@@ -172,7 +227,7 @@ func (b *batcher) sendLocked(batch []*pendingPublish) {
 	if stamp == 0 {
 		// This host's clock is refused: delays and times to live cannot be made absolute.
 		b.inFlight--
-		fail(batch, &code.Error{Code: code.ClockSkew, Effect: code.EffectNone})
+		b.refuseLocked(&code.Error{Code: code.ClockSkew, Effect: code.EffectNone}, batch...)
 		return
 	}
 	cmd := &queue.Enqueue{Stamp: stamp, Publishes: make([]queue.Publish, len(batch))}
@@ -183,7 +238,7 @@ func (b *batcher) sendLocked(batch []*pendingPublish) {
 	raw, err := queue.EncodeCommand(b.bufferLocked(), cmd)
 	if err != nil {
 		b.inFlight--
-		fail(batch, code.New(code.Internal, "%v", err))
+		b.refuseLocked(code.New(code.Internal, "%v", err), batch...)
 		return
 	}
 	b.metrics.batchMessages.Observe(float64(countMessages(batch)))
@@ -195,8 +250,7 @@ func (b *batcher) sendLocked(batch []*pendingPublish) {
 		if err == nil {
 			b.recycleLocked(raw)
 		}
-		b.mu.Unlock()
-		b.pump()
+		b.pumpAndUnlock()
 		answer(batch, res, copies, err)
 	})
 }
@@ -223,7 +277,7 @@ func answer(batch []*pendingPublish, res queue.Result, copies int, err error) {
 	}
 	if res.Code == code.OK && len(res.Publishes) == len(batch) {
 		for i, pp := range batch {
-			pp.done <- publishOutcome{result: res.Publishes[i], index: res.Index, copies: copies}
+			pp.done(publishOutcome{result: res.Publishes[i], index: res.Index, copies: copies})
 		}
 		return
 	}
@@ -237,7 +291,7 @@ func answer(batch []*pendingPublish, res queue.Result, copies int, err error) {
 
 func fail(batch []*pendingPublish, err error) {
 	for _, pp := range batch {
-		pp.done <- publishOutcome{err: err}
+		pp.done(publishOutcome{err: err})
 	}
 }
 

@@ -22,14 +22,38 @@ func (p *Partition) Publish(ctx context.Context, r api.Publish) (api.PublishRepl
 		return api.PublishReply{}, p.fleet.Elsewhere(host, &code.Error{Code: code.StaleLeader, Effect: code.EffectNone,
 			RetryAfterMs: 50, Text: "this host does not lead the partition: go to the leader that the details name"})
 	}
-	out := p.publish(ctx, r.Publish, r.Delays, r.TTLs, r.Queued)
+	return p.reply(&r.Publish, p.publish(ctx, r.Publish, r.Delays, r.TTLs, r.Queued))
+}
+
+// Begin is Publish without a wait: done gets the outcome later, and must not block. Begin returns false, and does
+// nothing, if the publish would have to wait or be refused. The caller then calls Publish.
+//
+// The publish is dropped if ctx has ended or the deadline has passed when its turn comes.
+func (p *Partition) Begin(ctx context.Context, r *api.Publish, deadline time.Time,
+	done func(api.PublishReply, error)) bool {
+	leader, _, _, known := p.raft.Leader()
+	if !known || leader != p.self || !p.configured.Load() || p.reader.Meta().FormatLevel < queue.LevelLife {
+		return false
+	}
+	p.heardOfLeader()
+	strict, err := p.admit(&r.Publish, r.Delays, p.raft.InSync)
+	if err != nil {
+		return false
+	}
+	pp := &pendingPublish{publish: r.Publish, delays: r.Delays, ttls: r.TTLs, stream: ctx, deadline: deadline}
+	pp.done = func(out publishOutcome) { done(p.reply(&pp.publish, p.confirm(out, strict))) }
+	return p.batcher.add(pp) == nil
+}
+
+// reply counts a publish's outcome, and words it for the caller.
+func (p *Partition) reply(pub *queue.Publish, out publishOutcome) (api.PublishReply, error) {
 	if out.err != nil {
 		return api.PublishReply{}, out.err
 	}
 	if c := out.result.Code; c != code.OK {
 		return api.PublishReply{}, &code.Error{Code: c, Effect: code.EffectNone, RetryAfterMs: RetryAfter(c)}
 	}
-	p.metrics.countPublish(&r.Publish, out.result)
+	p.metrics.countPublish(pub, out.result)
 	self, _ := p.fleet.View().Host(p.host)
 	return api.PublishReply{
 		Result: out.result, Shard: p.shard, Index: out.index, DataCopies: uint32(out.copies),
@@ -52,32 +76,44 @@ func (p *Partition) publish(ctx context.Context, pub queue.Publish, delays, ttls
 			return publishOutcome{err: err}
 		}
 	}
-	// Checked alone: in a batch, one bad publish would fail those of others.
-	if err := queue.Validate(&queue.Enqueue{Stamp: 1, Publishes: []queue.Publish{pub}}); err != nil {
-		return publishOutcome{err: err}
+	strict, err := p.admit(&pub, delays, func() int { return p.raft.AwaitInSync(ctx) })
+	if err == nil {
+		ttls, err = p.atOldLevel(ctx, &pub, ttls)
 	}
-	if err := p.hint(&pub, delays); err != nil {
-		return publishOutcome{err: p.fence.or(err)}
-	}
-	if low := p.raft.LowSpace(); low != 0 {
-		return publishOutcome{err: &code.Error{
-			Code: code.StorageHighWatermark, Effect: code.EffectNone, RetryAfterMs: 1000,
-			Text: fmt.Sprintf("the disk of host %d is nearly full: publishes are refused and consumers go on; consume, purge, or add space", low),
-		}}
-	}
-	strict := p.reader.Meta().Options.Durability == queue.DurabilityStrict
-	if strict && p.raft.AwaitInSync(ctx) < 2 {
-		return publishOutcome{err: &code.Error{Code: code.InSyncNotEnough, Effect: code.EffectNone, RetryAfterMs: 500}}
-	}
-	if p.QuorumState() == QuorumReadOnly {
-		return publishOutcome{err: &code.Error{Code: code.ReadOnlyDegraded, Effect: code.EffectNone, RetryAfterMs: readOnlyRetry,
-			Text: "the partition has no quorum for writes in time" + p.silent() + ", nothing was stored: repeat after a pause"}}
-	}
-	ttls, err := p.atOldLevel(ctx, &pub, ttls)
 	if err != nil {
 		return publishOutcome{err: err}
 	}
-	out := p.batcher.Publish(ctx, pub, delays, ttls, queued)
+	return p.confirm(p.batcher.Publish(ctx, pub, delays, ttls, queued), strict)
+}
+
+// admit returns why a publish must not be proposed, or whether it needs two copies. inSync counts the full replicas.
+func (p *Partition) admit(pub *queue.Publish, delays []time.Duration, inSync func() int) (strict bool, err error) {
+	// Checked alone: in a batch, one bad publish would fail those of others.
+	if err := queue.Validate(&queue.Enqueue{Stamp: 1, Publishes: []queue.Publish{*pub}}); err != nil {
+		return false, err
+	}
+	if err := p.hint(pub, delays); err != nil {
+		return false, p.fence.or(err)
+	}
+	if low := p.raft.LowSpace(); low != 0 {
+		return false, &code.Error{
+			Code: code.StorageHighWatermark, Effect: code.EffectNone, RetryAfterMs: 1000,
+			Text: fmt.Sprintf("the disk of host %d is nearly full: publishes are refused and consumers go on; consume, purge, or add space", low),
+		}
+	}
+	strict = p.reader.Meta().Options.Durability == queue.DurabilityStrict
+	if strict && inSync() < 2 {
+		return false, &code.Error{Code: code.InSyncNotEnough, Effect: code.EffectNone, RetryAfterMs: 500}
+	}
+	if p.QuorumState() == QuorumReadOnly {
+		return false, &code.Error{Code: code.ReadOnlyDegraded, Effect: code.EffectNone, RetryAfterMs: readOnlyRetry,
+			Text: "the partition has no quorum for writes in time" + p.silent() + ", nothing was stored: repeat after a pause"}
+	}
+	return strict, nil
+}
+
+// confirm withholds the OK of a committed publish if the replica is in doubt, or a strict queue lacks its second copy.
+func (p *Partition) confirm(out publishOutcome, strict bool) publishOutcome {
 	if out.err == nil && p.fence.isClosed() {
 		return publishOutcome{err: doubted()}
 	}

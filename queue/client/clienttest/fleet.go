@@ -57,6 +57,7 @@ type Fleet struct {
 	answers   map[reflect.Type]any
 	strict    bool
 	noStreams bool
+	inOrder   bool // a PublishStream ignores the wish for numbered answers
 	served    time.Duration
 	noHints   bool // answers do not tell how many partitions there are
 }

@@ -73,35 +73,7 @@ func (v *view) PublishStream(ctx context.Context, stream *connect.BidiStream[tie
 	} else if refused != nil {
 		return Refusal(refused.(*code.Error))
 	}
-	for {
-		req, err := stream.Receive()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		before, after, refused := v.inStream(ctx, Call{Procedure: "Publish", Publish: req})
-		if before {
-			panic(http.ErrAbortHandler)
-		}
-		out := &tierqv1.PublishStreamResponse{ServedUs: v.h.f.servedMicros()}
-		if refused == nil {
-			var res *connect.Response[tierqv1.PublishResponse]
-			if res, refused = v.Publish(ctx, connect.NewRequest(req)); refused == nil {
-				out.Outcome = &tierqv1.PublishStreamResponse_Published{Published: res.Msg}
-			}
-		}
-		if refused != nil {
-			out.Outcome = &tierqv1.PublishStreamResponse_Refused{Refused: detailOf(refused)}
-		}
-		if after {
-			panic(http.ErrAbortHandler)
-		}
-		if err := stream.Send(out); err != nil {
-			return err
-		}
-	}
+	return v.servePublishes(ctx, stream)
 }
 
 func detailOf(err error) *tierqv1.ErrorDetail {

@@ -4267,7 +4267,10 @@ type PublishStreamResponse struct {
 	Outcome isPublishStreamResponse_Outcome `protobuf_oneof:"outcome"`
 	// How long the host took, from reading the request to this answer, in microseconds, at least 1. The rest of the time that a client
 	// measures is the way; 0: the host does not say.
-	ServedUs      uint32 `protobuf:"varint,3,opt,name=served_us,json=servedUs,proto3" json:"served_us,omitempty"`
+	ServedUs uint32 `protobuf:"varint,3,opt,name=served_us,json=servedUs,proto3" json:"served_us,omitempty"`
+	// The request that this answers, counted from 1, if the stream has `Tierq-Answers: numbered`. 0: the oldest
+	// unanswered request. Hosts of the first release ignore the header.
+	Request       uint64 `protobuf:"varint,4,opt,name=request,proto3" json:"request,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4330,6 +4333,13 @@ func (x *PublishStreamResponse) GetRefused() *ErrorDetail {
 func (x *PublishStreamResponse) GetServedUs() uint32 {
 	if x != nil {
 		return x.ServedUs
+	}
+	return 0
+}
+
+func (x *PublishStreamResponse) GetRequest() uint64 {
+	if x != nil {
+		return x.Request
 	}
 	return 0
 }
@@ -9496,11 +9506,12 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\aalready\x18\x05 \x01(\bR\aalready\x12(\n" +
 	"\x06effect\x18\x06 \x01(\x0e2\x10.tierq.v1.EffectR\x06effect\"B\n" +
 	"\x0eSettleResponse\x120\n" +
-	"\aresults\x18\x01 \x03(\v2\x16.tierq.v1.SettleResultR\aresults\"\xad\x01\n" +
+	"\aresults\x18\x01 \x03(\v2\x16.tierq.v1.SettleResultR\aresults\"\xc7\x01\n" +
 	"\x15PublishStreamResponse\x129\n" +
 	"\tpublished\x18\x01 \x01(\v2\x19.tierq.v1.PublishResponseH\x00R\tpublished\x121\n" +
 	"\arefused\x18\x02 \x01(\v2\x15.tierq.v1.ErrorDetailH\x00R\arefused\x12\x1b\n" +
-	"\tserved_us\x18\x03 \x01(\rR\bservedUsB\t\n" +
+	"\tserved_us\x18\x03 \x01(\rR\bservedUs\x12\x18\n" +
+	"\arequest\x18\x04 \x01(\x04R\arequestB\t\n" +
 	"\aoutcome\"\xb6\x02\n" +
 	"\fConsumeStart\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +

@@ -853,7 +853,9 @@ func (UnimplementedGroupServiceHandler) PurgeDeadLetters(context.Context, *conne
 // StreamServiceClient is a client for the tierq.v1.StreamService service.
 type StreamServiceClient interface {
 	// PublishStream answers every request in order; up to 64 are in flight. A refusal answers its request and ends
-	// nothing; after an unknown outcome the client repeats with the same seqs.
+	// nothing; after an unknown outcome the client repeats with the same seqs. With the header
+	// `Tierq-Answers: numbered`, up to 1,024 are in flight and each answer leaves when it is ready, so one stream can
+	// serve many partitions. Requests that name the same queue and partition are still stored in their order.
 	PublishStream(context.Context) *connect.BidiStreamForClient[v1.PublishRequest, v1.PublishStreamResponse]
 	// Consume pushes messages while the consumer's window has room, and takes its settles. The first request must be
 	// start. Without `forward` the stream must go to the group's home, and ends with NOT_OWNER when the home changes.
@@ -907,7 +909,9 @@ func (c *streamServiceClient) Consume(ctx context.Context) *connect.BidiStreamFo
 // StreamServiceHandler is an implementation of the tierq.v1.StreamService service.
 type StreamServiceHandler interface {
 	// PublishStream answers every request in order; up to 64 are in flight. A refusal answers its request and ends
-	// nothing; after an unknown outcome the client repeats with the same seqs.
+	// nothing; after an unknown outcome the client repeats with the same seqs. With the header
+	// `Tierq-Answers: numbered`, up to 1,024 are in flight and each answer leaves when it is ready, so one stream can
+	// serve many partitions. Requests that name the same queue and partition are still stored in their order.
 	PublishStream(context.Context, *connect.BidiStream[v1.PublishRequest, v1.PublishStreamResponse]) error
 	// Consume pushes messages while the consumer's window has room, and takes its settles. The first request must be
 	// start. Without `forward` the stream must go to the group's home, and ends with NOT_OWNER when the home changes.
