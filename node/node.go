@@ -25,6 +25,7 @@ import (
 	"github.com/tierq/tierq/node/admin"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/address"
+	"github.com/tierq/tierq/node/internal/beat"
 	"github.com/tierq/tierq/node/internal/fleet"
 	"github.com/tierq/tierq/node/internal/health"
 	"github.com/tierq/tierq/node/internal/intake"
@@ -66,6 +67,7 @@ type Node struct {
 	quotas  *fleet.Quotas
 	audit   *swarm.Auditor // nil on a witness host
 	fetch   *exchange
+	beat    *beat.Beat
 
 	peerCerts, apiCerts *certs.Store // nil: plain text
 	watching            func()       // ends the watch of the files
@@ -100,6 +102,7 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 	n.log = n.events.Watch(log).With(zap.Uint64("host", cfg.Host))
 	n.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	n.metrics = newMetrics(n.registry)
+	n.beat = newBeat(n.registry)
 	cfg.warn(n.log)
 	if err := n.openFleet(); err != nil {
 		return nil, err

@@ -59,6 +59,8 @@ type Options struct {
 	// Account returns the account that a group is charged to, whenever this process begins to serve the group.
 	// Defaults to no bounds but those of each group.
 	Account func() *Account
+	// UntilBeat returns how long patient acks should wait for the host's other small commands. Nil means no wait.
+	UntilBeat func() time.Duration
 	// Logger gets state changes and faults. Defaults to none.
 	Logger *zap.Logger
 	// Rand gives the jitter of redeliveries. Safe for concurrent use. Defaults to math/rand/v2.

@@ -246,6 +246,7 @@ func (g *group) build(stamp queue.Stamp) error {
 	if err != nil {
 		return err
 	}
+	l.acks.untilBeat = g.k.o.UntilBeat
 	g.led = l
 	g.k.log.Debug("serves a group", zap.String("group", g.info.Name), zap.Stringer("epoch", g.info.Epoch))
 	return nil

@@ -119,6 +119,7 @@ type batch struct {
 
 // batcher gathers the acks, or the Expire entries, of one group into commands: at once when nothing is in flight,
 // else with the next, never later than batchDelay or batchCount. While all that waits is patient, not before ackPause or ackCount.
+// While the host beats, patient acks wait for its beat instead.
 type batcher struct {
 	waiting  []*op
 	hurry    bool          // not all of waiting is patient
@@ -127,14 +128,26 @@ type batcher struct {
 	inFlight int
 	hold     time.Duration // not before this: the last attempt could not be queued
 	pause    time.Duration // how long the last hold was
+
+	untilBeat func() time.Duration // nil: the host has no beat
+	beat      time.Duration        // the first after since; 0: the host does not beat
 }
 
 func (b *batcher) add(o *op, now time.Duration) {
 	if len(b.waiting) == 0 {
-		b.since, b.hurry = now, false
+		b.since, b.hurry, b.beat = now, false, b.nextBeat(now)
 	}
 	b.hurry = b.hurry || !o.patient
 	b.waiting = append(b.waiting, o)
+}
+
+func (b *batcher) nextBeat(now time.Duration) time.Duration {
+	if b.untilBeat != nil {
+		if wait := b.untilBeat(); wait > 0 {
+			return now + wait
+		}
+	}
+	return 0
 }
 
 // due is when the next command should be proposed; never if not before something else happens.
@@ -142,6 +155,8 @@ func (b *batcher) due() time.Duration {
 	switch {
 	case len(b.waiting) == 0 || b.inFlight >= maxPipeline:
 		return never
+	case b.beat != 0 && !b.hurry && len(b.waiting) < ackCount:
+		return max(b.beat, b.hold)
 	case b.inFlight == 0 && !b.hurry && len(b.waiting) < ackCount:
 		return max(b.taken+ackPause, b.hold)
 	case b.inFlight == 0:

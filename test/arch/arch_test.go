@@ -70,7 +70,7 @@ var rules = map[string]rule{
 	"node/backup":             {ours: []string{"host", "host/catalog", "wal", "swarm", "queue", "queue/code", "queue/api/..."}},
 	"node/internal/usermodel": {ours: []string{"queue/code", "queue/api/..."}},
 	"node/notation":           {},
-	"node/internal/partition": {ours: []string{"node/internal/address", "queue", "queue/code", "queue/home", "host", "host/catalog", "host/event", "node/api", "node/outbox", "node/internal/intake"}},
+	"node/internal/partition": {ours: []string{"node/internal/address", "queue", "queue/code", "queue/home", "host", "host/catalog", "host/event", "node/api", "node/outbox", "node/internal/intake", "node/internal/beat"}},
 	"node/internal/fleet":     {ours: []string{"node/internal/address", "queue", "queue/code", "queue/home", "queue/api/...", "host", "host/catalog", "host/event", "host/peer", "host/peer/...", "node/api", "node/internal/partition"}},
 	"node/yamlfile":           {ours: []string{"node/notation"}},
 	"node/outbox":             {ours: []string{"queue", "queue/code", "host/event"}},

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierq/tierq/node/internal/beat"
 	"github.com/tierq/tierq/node/internal/intake"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -53,6 +54,7 @@ type batcher struct {
 	closed   bool
 	bufs     [][]byte
 	refused  []refusedBatch
+	crowd    crowd
 }
 
 type pendingPublish struct {
@@ -91,6 +93,16 @@ type publishOutcome struct {
 
 func newBatcher(propose proposeFunc, stamp func() queue.Stamp, timeout time.Duration, m *Metrics) *batcher {
 	return &batcher{propose: propose, stamp: stamp, timeout: timeout, metrics: m}
+}
+
+// follow makes the batcher keep a host's beat. It must be called before the first publish.
+func (b *batcher) follow(host *beat.Beat) {
+	b.crowd.beat = host
+	b.crowd.onBeat = func() {
+		b.mu.Lock()
+		b.crowd.armed = false
+		b.pumpAndUnlock()
+	}
 }
 
 // Publish waits until the publish is applied, refused, or ctx ends. On ctx's end the outcome is unknown if it was
@@ -132,6 +144,7 @@ func (b *batcher) add(pp *pendingPublish) error {
 		b.mu.Unlock()
 		return &code.Error{Code: code.Backpressure, Effect: code.EffectNone, RetryAfterMs: 50}
 	}
+	b.crowd.join(pp.publish.Producer, len(b.waiting) == 0)
 	b.waiting = append(b.waiting, pp)
 	b.bytes += pp.size
 	b.messages += len(pp.publish.Messages)
@@ -191,13 +204,13 @@ func (b *batcher) dropLapsedLocked(batch []*pendingPublish) []*pendingPublish {
 	})
 }
 
-// mayCutLocked says whether the next batch goes out now: at once when nothing is in flight, else when it is full
-// enough to be worth a commit of its own.
+// mayCutLocked says whether the next batch goes out now: when nothing is in flight and no beat is awaited, or when it is
+// full enough to be worth a commit of its own.
 func (b *batcher) mayCutLocked() bool {
 	if len(b.waiting) == 0 || b.inFlight >= pipelineDepth {
 		return false
 	}
-	return b.inFlight == 0 || b.bytes >= fillBytes || b.messages >= fillMessages
+	return b.inFlight == 0 && !b.crowd.armed || b.bytes >= fillBytes || b.messages >= fillMessages
 }
 
 // takeLocked cuts the next batch from the front of the waiting publishes.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/internal/beat"
 	"github.com/tierq/tierq/node/outbox"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -110,7 +111,7 @@ type Partition struct {
 	done       sync.WaitGroup
 }
 
-// Options are what a partition is opened with. Only ManyShards and Hold may be left out.
+// Options are what a partition is opened with. Only ManyShards, Hold and Beat may be left out.
 type Options struct {
 	Shard, Host uint64
 	Self        queue.ReplicaID
@@ -123,6 +124,7 @@ type Options struct {
 	LeaderFor  func(shard uint64) queue.ReplicaID
 	ManyShards bool                 // the housekeeper looks less often
 	Hold       func() time.Duration // replaces LeaderHold in tests
+	Beat       *beat.Beat
 	Metrics    *Metrics
 	Logger     *zap.Logger
 }
@@ -145,13 +147,14 @@ func Open(o Options) (*Partition, error) {
 	k, err := home.NewKeeper(home.Options{
 		Shard: o.Shard, Self: o.Self, Reader: o.State, Propose: p.proposeForHome, ReadIndex: p.raft.ReadIndex,
 		Stamp: p.raft.Stamp, Boot: p.boot, ReceiptKey: key[:], ProposeTimeout: proposeTimeout, Logger: p.log,
-		Account: func() *home.Account { return o.Quotas.Leases(o.Shard) },
+		Account: func() *home.Account { return o.Quotas.Leases(o.Shard) }, UntilBeat: o.Beat.Until,
 	})
 	if err != nil {
 		return nil, err
 	}
 	p.keeper, p.receipt = k, home.NewReceipts(key[:])
 	p.batcher = newBatcher(p.raft.ProposeAsync, p.raft.Stamp, proposeTimeout, o.Metrics)
+	p.batcher.follow(o.Beat)
 	p.outbox = outbox.New(outbox.Options{
 		Shard: o.Shard, Self: o.Self, State: o.State, Targets: o.Targets, Propose: p.proposeForHome,
 		ReadIndex: p.raft.ReadIndex, Stamp: p.raft.Stamp, Now: p.boot, Logger: p.log,

@@ -1,0 +1,18 @@
+package node
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/tierq/tierq/node/internal/beat"
+)
+
+// newBeat returns a host's beat, and registers its series.
+func newBeat(reg prometheus.Registerer) *beat.Beat {
+	b := beat.New(beat.SystemTimes)
+	reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "tierq_batch_beat_seconds",
+		Help: "The longest time that small publishes wait for each other on this host. Above 0, the host is short " +
+			"of CPU while many producers publish.",
+	}, func() float64 { return b.Period().Seconds() }))
+	return b
+}
