@@ -127,12 +127,6 @@ func (g *connGate) leaveIfHijacked(r *http.Request) {
 	}
 }
 
-// roomForUpgrade keeps half of the clients' connections for calls that need one. A publish stream can share.
-func roomForUpgrade() bool {
-	u := processFiles.Usage()
-	return u.Clients <= u.MaxClients/2
-}
-
 // connMetrics registers the series about connections and returns the counter of refused ones.
 func connMetrics(reg prometheus.Registerer) prometheus.Counter {
 	refused := prometheus.NewCounter(prometheus.CounterOpts{

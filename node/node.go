@@ -257,7 +257,7 @@ func (n *Node) serve(ls Listeners) {
 			n.refuseForeignPages(n.api)
 		}
 		n.api.Handler = n.health.Front(func() bool { return canServe(n) }, n.api.Handler)
-		n.upgrades = upgrade.NewFront(n.api.Handler, roomForUpgrade)
+		n.upgrades = newUpgrades(n.api.Handler, n.registry)
 		n.api.Handler = n.upgrades
 		limitConns(n.api, openfiles.Clients, n.log, refused)
 		go n.run("API", n.api, ls.API)

@@ -53,19 +53,17 @@ func (h *hostPipes) pipeFor(of streamKey) *pipe {
 		}
 	}
 	ctx, end := context.WithCancelCause(h.c.base)
-	p := &pipe{host: h, key: key, end: end, waiting: map[uint64]*errand{}, usedAt: time.Now()}
-	p.more.L = &p.mu
-	p.timerSet, p.timer = p.usedAt.Add(pipeIdle), time.AfterFunc(pipeIdle, p.expire)
+	p := newPipe(h, key, end)
 	if h.open == nil {
 		h.open = map[streamKey]*pipe{}
 	}
 	h.open[key] = p
-	return p.started(ctx)
+	h.start(ctx, p)
+	return p
 }
 
-// started opens the stream. Connect reads the answers and explains the errors; the carrier sends the requests.
-func (p *pipe) started(ctx context.Context) *pipe {
-	h := p.host
+// start opens a pipe's stream. Connect reads the answers and explains the errors; the carrier sends the requests.
+func (h *hostPipes) start(ctx context.Context, p *pipe) {
 	bidi := connect.NewClient[tierqv1.PublishRequest, tierqv1.PublishStreamResponse](carrier{p},
 		h.c.scheme+"://"+h.addr+tierqv1connect.StreamServicePublishStreamProcedure, stubOptions()...,
 	).CallBidiStream(ctx)
@@ -77,7 +75,6 @@ func (p *pipe) started(ctx context.Context) *pipe {
 		p.finish(p.read(bidi))
 		h.forget(p)
 	})
-	return p
 }
 
 // heard takes the first answer of a pipe, which tells the host's version.

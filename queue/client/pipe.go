@@ -63,6 +63,15 @@ type pipeAnswer struct {
 	sent   bool          // the request may have been on the wire
 }
 
+func newPipe(host *hostPipes, key streamKey, end context.CancelCauseFunc) *pipe {
+	p := &pipe{host: host, key: key, end: end, waiting: map[uint64]*errand{}, usedAt: time.Now()}
+	p.more.L = &p.mu
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.timerSet, p.timer = p.usedAt.Add(pipeIdle), time.AfterFunc(pipeIdle, p.expire)
+	return p
+}
+
 // add queues a request, unless the pipe takes none any more.
 func (p *pipe) add(e *errand) bool {
 	p.mu.Lock()

@@ -98,6 +98,13 @@ func asCall(ctx context.Context, r *http.Request, body *stream) *http.Request {
 	return call
 }
 
+// Open returns the number of upgraded connections.
+func (f *Front) Open() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(f.open)
+}
+
 // Shutdown ends the streams, which http.Server does not know of. They answer what they have read until ctx ends.
 func (f *Front) Shutdown(ctx context.Context) {
 	f.each(func(s *stream) { s.dismiss(code.New(code.ShuttingDown, "")) })

@@ -1,0 +1,79 @@
+package beat
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// host is a beat on a machine whose load the test sets, in percent.
+type host struct {
+	*Beat
+	busy atomic.Int64
+}
+
+func newHost() *host {
+	h, total := new(host), Times{}
+	h.Beat = New(func() Times {
+		total.Machine++
+		total.MachineIdle += 1 - float64(h.busy.Load())/100
+		return total
+	})
+	return h
+}
+
+// periods returns the period in milliseconds after each of some windows.
+func (h *host) periods(windows, producers, busy int) (ms []int64) {
+	h.busy.Store(int64(busy))
+	for range windows {
+		for i := range 10 * producers {
+			h.Saw(uint64(i%producers + 1))
+		}
+		<-time.After(window)
+		synctest.Wait()
+		ms = append(ms, h.Period().Milliseconds())
+	}
+	return ms
+}
+
+func TestBeatsOnlyWhenShortOfCPUWithManyProducers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost()
+		require.Equal(t, []int64{0, 0, 0}, h.periods(3, 48, 100), "few producers")
+		require.Equal(t, []int64{0, 0, 0}, h.periods(3, 1000, 50), "CPU to spare")
+		require.Zero(t, h.Until())
+		require.Equal(t, []int64{4, 8, 16, 32, 32}, h.periods(5, 1000, 100))
+		require.Equal(t, []int64{32, 32}, h.periods(2, 1000, 80))
+		require.Equal(t, []int64{16, 8, 4, 0, 0}, h.periods(5, 1000, 50))
+		require.Equal(t, []int64{4, 8}, h.periods(2, 1000, 100))
+		require.Equal(t, []int64{0}, h.periods(1, 1, 100), "the crowd has left")
+		require.False(t, h.watching.Load(), "an idle host has no timer")
+	})
+}
+
+func TestHostsMeetAtMultiplesOfWallTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for period := shortest; period <= longest; period *= 2 {
+			b := New(nil)
+			b.period.Store(int64(period))
+			<-time.After(1234 * time.Microsecond)
+			require.Zero(t, time.Now().Add(b.Until()).UnixNano()%int64(period))
+			require.LessOrEqual(t, b.Until(), period)
+			require.Zero(t, longest%period)
+		}
+	})
+}
+
+func TestBusyShare(t *testing.T) {
+	was := Times{Process: 1, Allowed: 10, MachineIdle: 50, Machine: 100}
+	require.InDelta(t, 0.9, Times{1.9, 11, 59, 110}.busySince(was), 1e-9, "a container at its limit on an idle machine")
+	require.InDelta(t, 0.9, Times{1.1, 11, 51, 110}.busySince(was), 1e-9, "a machine that others fill")
+	require.InDelta(t, 0.5, Times{1.5, 11, 0, 0}.busySince(was), 1e-9, "a system that does not tell")
+	require.Zero(t, was.busySince(was))
+	now := SystemTimes()
+	require.Positive(t, now.Allowed)
+	require.LessOrEqual(t, now.MachineIdle, now.Machine)
+}
