@@ -72,21 +72,32 @@ func (l *backlog) fill(n, batch, size int) {
 	l.store.Sync()
 }
 
-// drain lists, reads and acks all messages of a shard as a home does, and moves the line behind them.
-func (l *backlog) drain(m *queuetest.Machine) {
-	for from, pages := queue.Address(1), 1; from != 0; pages++ {
-		page, next, err := m.Undelayed(l.group, from, 256)
-		require.NoError(l, err)
-		messages := m.Messages()
-		for i := range page {
-			if _, ok, err := messages.Message(page[i].Address); !ok {
-				l.Fatal(page[i].Address, err)
-			}
+// read lists a page of messages and reads them, as a home does. It returns the last address.
+func (l *backlog) read(m *queuetest.Machine, from queue.Address, limit int) queue.Address {
+	page, _, err := m.Undelayed(l.group, from, limit)
+	if len(page) == 0 {
+		l.Fatal(from, err)
+	}
+	messages := m.Messages()
+	defer messages.Close()
+	for i := range page {
+		if _, ok, err := messages.Message(page[i].Address); !ok {
+			l.Fatal(page[i].Address, err)
 		}
-		messages.Close()
-		last := page[len(page)-1].Address
-		l.apply(m, &queue.Ack{Stamp: t0, Group: l.group, Epoch: 1, Ranges: []queue.AddressRange{{First: from, Last: last}}})
-		if from = next; pages%100 == 0 {
+	}
+	return page[len(page)-1].Address
+}
+
+func (l *backlog) ack(m *queuetest.Machine, first, last queue.Address) {
+	l.apply(m, &queue.Ack{Stamp: t0, Group: l.group, Epoch: 1, Ranges: []queue.AddressRange{{First: first, Last: last}}})
+}
+
+// drain reads and acks all messages of a shard, and moves the line behind them.
+func (l *backlog) drain(m *queuetest.Machine) {
+	for from, pages := queue.Address(1), 1; from <= m.Meta().Last; pages++ {
+		last := l.read(m, from, 256)
+		l.ack(m, from, last)
+		if from = last + 1; pages%100 == 0 {
 			l.apply(m, &queue.Retention{Stamp: t0, ReclaimLine: last})
 		}
 	}
@@ -112,33 +123,42 @@ func BenchmarkBacklog(b *testing.B) {
 	}
 }
 
-// BenchmarkSmallCommands applies an Enqueue of single messages from some of 1,000 producers, and the Ack of those.
+// publishSingles applies an Enqueue in which each of some producers, out of 1,000, adds one message.
+func (l *backlog) publishSingles(m *queuetest.Machine, publishes []queue.Publish) {
+	for i := range publishes {
+		p, n := &publishes[i], int(m.Meta().Last)+i
+		p.Producer, p.Low = queue.Producer{Kind: queue.ProducerClient, ID: uint64(n*617%1000 + 1)}, queue.Seq(n/1000+1)
+		p.Messages = append(p.Messages[:0], queue.Message{Seq: p.Low, Body: l.noise[n%4096*256:][:256]})
+	}
+	l.apply(m, &queue.Enqueue{Stamp: t0, Publishes: publishes})
+}
+
+// BenchmarkSmallCommands publishes, reads and acks a few single messages at a time. An op is one command or read.
 func BenchmarkSmallCommands(b *testing.B) {
-	for _, n := range []int{1, 10} {
+	const round = 500 // ops between two looks at the CPU time
+	for _, n := range []int{1, 10, 100} {
 		b.Run(fmt.Sprintf("messages=%d", n), func(b *testing.B) {
 			l := newBacklog(b, 1)
-			m, c := l.shards[0], &queue.Enqueue{Stamp: t0, Publishes: make([]queue.Publish, n)}
-			var enqueue, ack time.Duration
-			b.ReportAllocs()
-			for done := 0; done < b.N; done += 1000 {
-				began := cpuTime(b)
-				for at := done * n; at < (done+1000)*n; at += n {
-					for j := range c.Publishes {
-						p, seq := &c.Publishes[j], queue.Seq((at+j)/1000+1)
-						p.Producer, p.Low = queue.Producer{Kind: queue.ProducerClient, ID: uint64((at+j)*617%1000 + 1)}, seq
-						p.Messages = append(p.Messages[:0], queue.Message{Seq: seq, Body: l.noise[(at+j)%4096*256:][:256]})
-					}
-					l.apply(m, c)
-				}
-				published := cpuTime(b)
-				for at := done * n; at < (done+1000)*n; at += n {
-					l.apply(m, &queue.Ack{Stamp: t0, Group: l.group, Epoch: 1,
-						Ranges: []queue.AddressRange{{First: queue.Address(at + 1), Last: queue.Address(at + n)}}})
-				}
-				enqueue, ack = enqueue+published-began, ack+cpuTime(b)-published
+			m, publishes := l.shards[0], make([]queue.Publish, n)
+			steps := map[string]func(from queue.Address){
+				"enqueue": func(queue.Address) { l.publishSingles(m, publishes) },
+				"read":    func(from queue.Address) { l.read(m, from, n) },
+				"ack":     func(from queue.Address) { l.ack(m, from, from+queue.Address(n)-1) },
 			}
-			b.ReportMetric(float64(enqueue)/float64(b.N), "enqueue-cpu-ns/op")
-			b.ReportMetric(float64(ack)/float64(b.N), "ack-cpu-ns/op")
+			took := map[string]time.Duration{}
+			b.ReportAllocs()
+			for done := 0; done < b.N; done += round {
+				for _, name := range []string{"enqueue", "read", "ack"} {
+					began := cpuTime(b)
+					for op := done; op < min(done+round, b.N); op++ {
+						steps[name](queue.Address(op*n + 1))
+					}
+					took[name] += cpuTime(b) - began
+				}
+			}
+			for name, d := range took {
+				b.ReportMetric(float64(d)/float64(b.N), name+"-cpu-ns/op")
+			}
 		})
 	}
 }

@@ -130,7 +130,7 @@ func (d *decoder) enqueue(s Stamp) *Enqueue {
 		c.Publishes = make([]Publish, n)
 	}
 	for i := range c.Publishes {
-		d.publish(&c.Publishes[i], left)
+		d.publish(&c.Publishes[i], left, len(c.Publishes)-1-i)
 		left -= len(c.Publishes[i].Messages)
 	}
 	return c
@@ -161,7 +161,7 @@ func (p *Publish) append(dst []byte) []byte {
 	return dst
 }
 
-func (d *decoder) publish(p *Publish, maxMessages int) {
+func (d *decoder) publish(p *Publish, maxMessages, laterPublishes int) {
 	p.Producer.Kind = ProducerKind(d.enum("producer kind", uint8(ProducerOutbox)))
 	p.Producer.ID = d.uint64("producer id")
 	p.Producer.Sub = d.uint64("producer sub")
@@ -171,7 +171,7 @@ func (d *decoder) publish(p *Publish, maxMessages int) {
 	p.Contiguous, p.Atomic, p.CheckLast = flags&flagContiguous != 0, flags&flagAtomic != 0, flags&flagCheckLast != 0
 	p.ExpectedLast = d.address("expected last")
 	if n := d.count("messages", maxMessages, minMessage); n > 0 {
-		p.Messages = d.takeMessages(n)
+		p.Messages = d.takeMessages(n, laterPublishes)
 	}
 	for i := range p.Messages {
 		d.message(&p.Messages[i])
@@ -179,11 +179,11 @@ func (d *decoder) publish(p *Publish, maxMessages int) {
 }
 
 // takeMessages cuts n messages from a slab: most publishes carry one, and an allocation for each would be half of
-// the work of decoding. The slab is never larger than what the rest of the input can hold.
-func (d *decoder) takeMessages(n int) []Message {
+// the work of decoding. A slab has room for one message of each later publish, if the rest of the input can hold them.
+func (d *decoder) takeMessages(n, laterPublishes int) []Message {
 	const slab = 64
 	if n > len(d.slab) {
-		d.slab = make([]Message, max(n, min(slab, d.remaining()/minMessage)))
+		d.slab = make([]Message, max(n, min(slab, n+laterPublishes, d.remaining()/minMessage)))
 	}
 	taken := d.slab[:n:n]
 	d.slab = d.slab[n:]
