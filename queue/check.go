@@ -285,7 +285,7 @@ func checkNear(s *rangeSet, stored *[lanes][]laneRange) {
 			rest, top = rest[:n-1], rest[n-1]
 		}
 		invariant(6, s.top[l] == top, "lane %d: the greatest range is %v, stored is %v", l, s.top[l], top)
-		n := &s.near[l]
+		n := s.nearOf(l)
 		for len(rest) > 0 && rest[0].first < n.from && len(rest) > len(n.list) {
 			rest = rest[1:]
 		}

@@ -25,8 +25,9 @@ type rangeSet struct {
 	dirty uint64 // lanes whose top is not yet written, a bit each
 	// low is a bound for searches: no range of the lane begins below it. It decides nothing. Without it a search that finds
 	// nothing walks over all that was deleted below since the last flush, which is whatever the group has finished.
-	low  [lanes]Address
-	near [lanes]nearRanges
+	low [lanes]Address
+	// near is nil while it is empty, and shared with older copies of the set while no lane is owned.
+	near *[lanes]nearRanges
 	// owned tells the lanes whose list of near ranges is this copy's own, a bit each.
 	owned uint64
 	// writes counts changes of what is stored, so that a rangeCursor notices them.
@@ -88,15 +89,24 @@ func (s *rangeSet) covering(c *rangeCursor, a Address) (laneRange, bool) {
 type rangeCursor struct {
 	r    store.Reader
 	it   *store.Iter
-	at   [lanes]laneRange // the last range found
-	free [lanes]laneRange // first..last of known uncovered positions
-	seen uint64           // rangeSet.writes
+	seen uint64 // rangeSet.writes
 	key  [24]byte
 	from [24]byte
+
+	*foundRanges // nil until the first search: most walks need none
+}
+
+// foundRanges is what a rangeCursor remembers.
+type foundRanges struct {
+	at   [lanes]laneRange // the last range found
+	free [lanes]laneRange // first..last of known uncovered positions
 }
 
 // refresh forgets everything when the set was written to.
 func (c *rangeCursor) refresh(s *rangeSet) {
+	if c.foundRanges == nil {
+		c.foundRanges = new(foundRanges)
+	}
 	if c.seen == s.writes {
 		return
 	}

@@ -27,10 +27,18 @@ func (n *nearRanges) search(a Address) int {
 	return i
 }
 
+// nearOf returns a lane's near ranges, not to be changed.
+func (s *rangeSet) nearOf(l int) nearRanges {
+	if s.near == nil {
+		return nearRanges{}
+	}
+	return s.near[l]
+}
+
 // nearBelow finds the range with the greatest first position at or below a, if memory can tell; found is false if
 // there is none. The lane's greatest range is not looked at.
 func (s *rangeSet) nearBelow(l int, a Address) (r laneRange, found, known bool) {
-	n := &s.near[l]
+	n := s.nearOf(l)
 	if i := n.search(a); i > 0 {
 		return n.list[i-1], true, true
 	}
@@ -40,7 +48,7 @@ func (s *rangeSet) nearBelow(l int, a Address) (r laneRange, found, known bool) 
 // nearAbove is the first position above a that is covered, when nearBelow has told about a. The lane's greatest
 // range must begin above a.
 func (s *rangeSet) nearAbove(l int, a Address) Address {
-	n := &s.near[l]
+	n := s.nearOf(l)
 	if i := n.search(a); i < len(n.list) {
 		return n.list[i].first
 	}
@@ -49,6 +57,13 @@ func (s *rangeSet) nearAbove(l int, a Address) Address {
 
 // own makes a lane's list one that may be changed.
 func (s *rangeSet) own(l int) *nearRanges {
+	if s.owned == 0 {
+		all := new([lanes]nearRanges)
+		if s.near != nil {
+			*all = *s.near
+		}
+		s.near = all
+	}
 	n := &s.near[l]
 	if s.owned&(1<<l) == 0 {
 		s.owned |= 1 << l
@@ -59,7 +74,7 @@ func (s *rangeSet) own(l int) *nearRanges {
 
 // keep adds a range that is stored, and is not the lane's greatest one, or replaces the one that begins there.
 func (s *rangeSet) keep(l int, r laneRange) {
-	if n := &s.near[l]; r.first < n.from && n.from > s.low[l] {
+	if n := s.nearOf(l); r.first < n.from && n.from > s.low[l] {
 		return
 	}
 	n := s.own(l)
@@ -77,17 +92,17 @@ func (s *rangeSet) keep(l int, r laneRange) {
 
 // drop forgets the range that begins at first, if memory has it.
 func (s *rangeSet) drop(l int, first Address) {
-	n := &s.near[l]
+	n := s.nearOf(l)
 	if i := n.search(first); i > 0 && n.list[i-1].first == first {
-		n = s.own(l)
+		n := s.own(l)
 		n.list = slices.Delete(n.list, i-1, i)
 	}
 }
 
 // dropBelow forgets the ranges that begin below a.
 func (s *rangeSet) dropBelow(l int, a Address) {
-	if n := &s.near[l]; len(n.list) > 0 && n.list[0].first < a {
-		n = s.own(l)
+	if n := s.nearOf(l); len(n.list) > 0 && n.list[0].first < a {
+		n := s.own(l)
 		n.list = slices.Delete(n.list, 0, n.search(a-1))
 	}
 }

@@ -18,10 +18,15 @@ type view struct {
 }
 
 // view takes a view, with one group or none.
-func (s *QueueStateMachine) view(id GroupID) *view {
+func (s *QueueStateMachine) view(id GroupID) *view { return s.viewBy(id, s.shard.Snapshot) }
+
+// shortView is a cheaper view for a read of bounded length that waits for nothing.
+func (s *QueueStateMachine) shortView(id GroupID) *view { return s.viewBy(id, s.shard.ReadSnapshot) }
+
+func (s *QueueStateMachine) viewBy(id GroupID, snapshot func() *store.Snapshot) *view {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return &view{meta: s.meta, group: s.groups[id], gone: s.gone, snap: s.shard.Snapshot()}
+	return &view{meta: s.meta, group: s.groups[id], gone: s.gone, snap: snapshot()}
 }
 
 func (v *view) close() { _ = v.snap.Close() }
@@ -194,6 +199,9 @@ func (l *lister) close() {
 // maxListSteps bounds what a list call looks at beside what it returns.
 const maxListSteps = 16 << 10
 
+// usualPage bounds the room that a list makes before it knows how much it will find.
+const usualPage = 256
+
 // Deliverables implements Reader. Besides the limit a call looks at no more than maxListSteps addresses, so it may
 // return fewer than limit, even none, and an address to go on from.
 func (s *QueueStateMachine) Deliverables(id GroupID, from Address, limit int, withParked bool) (list []Deliverable, next Address, err error) {
@@ -202,7 +210,7 @@ func (s *QueueStateMachine) Deliverables(id GroupID, from Address, limit int, wi
 
 func (s *QueueStateMachine) list(id GroupID, from Address, limit int, pick func(*lister, Address) (Deliverable, bool)) (list []Deliverable, next Address, err error) {
 	defer recoverFault(&err)
-	v := s.view(id)
+	v := s.shortView(id)
 	defer v.close()
 	if v.group == nil {
 		return nil, 0, nil
@@ -218,6 +226,9 @@ func (s *QueueStateMachine) list(id GroupID, from Address, limit int, pick func(
 			return list, a, nil
 		}
 		if d, ok := pick(l, a); ok {
+			if list == nil {
+				list = make([]Deliverable, 0, min(uint64(limit), uint64(v.meta.Last-a)+1, usualPage))
+			}
 			list = append(list, d)
 		}
 		from = a + 1

@@ -1,6 +1,7 @@
 package home
 
 import (
+	"slices"
 	"time"
 
 	"github.com/tierq/tierq/queue"
@@ -64,6 +65,7 @@ func (l *Ledger) take(t take, now time.Duration, stamp queue.Stamp, out []Delive
 				l.putBack(e)
 				return out, overQuota, nil
 			}
+			out = slices.Grow(out, min(n, 1+l.fresh.size))
 		}
 		size := m.Bytes()
 		if len(out) > before && bytes+size > t.maxBytes {
