@@ -211,6 +211,13 @@ bench: ## the benchmarks; prints ratios within one run
 bench-peers: ## TierQ beside its release (needs git history), JetStream, and test/bench/environment.yml if on PATH. BENCH='-rows short' adds flags
 	$(WITH_RELEASE) && $(GO) -C test/bench run . -rounds 3 -old "$$release/tierq" $(BENCH)
 
+.PHONY: bench-check
+bench-check: ## lint and test the module test/bench, which the other targets do not reach
+	$(GO) -C test/bench mod tidy -diff
+	$(GO) -C test/bench vet .
+	tool=$$($(GO) tool -n staticcheck) && cd test/bench && $$tool .
+	$(GO) -C test/bench test .
+
 .PHONY: fuzz
 fuzz: ## every decoder for 20 s each
 	@for p in $$($(GO) list ./...); do for f in $$($(GO) test -list '^Fuzz' $$p | grep '^Fuzz'); do \

@@ -32,7 +32,10 @@ func (b *bench) run(ctx context.Context, systems []system, rows []row) {
 	for b.round = 0; b.round < b.rounds; b.round++ {
 		for _, part := range parts {
 			rows := slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return r.part != part })
-			takers := slices.DeleteFunc(slices.Clone(systems), func(s system) bool { return part != partShort && !s.long })
+			takers := slices.Clone(systems)
+			if part != partShort {
+				takers = slices.DeleteFunc(takers, func(s system) bool { return !s.long })
+			}
 			if len(rows) == 0 || len(takers) == 0 || ctx.Err() != nil {
 				continue
 			}

@@ -32,7 +32,8 @@ func TestSystemsTakeTurns(t *testing.T) {
 		b.long = false
 		r := runFakes(t, "-rows=synchronous,fill|-fill=1|-rounds=2", a, b)
 		var order string
-		for _, m := range regexp.MustCompile(`(?m)^ ?\d+:\d\d (\w) +(?:publish|1 KiB)`).FindAllStringSubmatch(r.output, -1) {
+		progress := regexp.MustCompile(`(?m)^ ?\d+:\d\d (\w) +(?:publish|1 KiB)`)
+		for _, m := range progress.FindAllStringSubmatch(r.output, -1) {
 			order += m[1]
 		}
 		require.Equal(t, "ab"+"a"+"ba"+"a", order)
@@ -54,9 +55,10 @@ func TestASystemThatDoesNotStartIsAResult(t *testing.T) {
 }
 
 func TestABrokenSystemIsRestartedForTheNextRow(t *testing.T) {
+	ended := errors.New("node1 ended")
 	for reason, breakIt := range map[string]func(*servers, chan struct{}) error{
 		"create queues: refused": func(*servers, chan struct{}) error { return errRefused },
-		"node1 ended":            func(s *servers, _ chan struct{}) error { s.fail(errors.New("node1 ended")); return nil },
+		"node1 ended":            func(s *servers, _ chan struct{}) error { s.fail(ended); return nil },
 		"limit of 1m0s":          func(s *servers, _ chan struct{}) error { <-s.ctx.Done(); return errRefused },
 		"not done within":        func(_ *servers, deaf chan struct{}) error { <-deaf; return errRefused },
 	} {

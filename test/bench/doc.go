@@ -29,8 +29,8 @@
 // # The load
 //
 // Bodies are random and differ from each other, so no store gains by compression. Before the clock starts, every client
-// has connected and published once, and the consumers have handled those messages. A timed row then warms up for a third
-// of its time, at most 2 s.
+// has connected and published once, and the consumers have handled those messages. A timed row then warms up for a
+// third of its time, at most 2 s.
 //
 // The load shares the cores with the servers, so it is kept cheap. It has a heap floor, and it starts no goroutine for
 // a publish: each driver hears of confirmations in the cheapest way that its library offers. The older TierQ is driven

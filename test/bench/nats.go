@@ -50,7 +50,8 @@ func startNATS(ctx context.Context, s *servers) (peer, error) {
 	}
 	for i := range 3 {
 		name, port, route := fmt.Sprint("node", i+1), strconv.Itoa(ports[2*i]), strconv.Itoa(ports[2*i+1])
-		if err := s.run(name, nil, self, natsNode, name, port, route, s.path(name), strings.Join(routes, ",")); err != nil {
+		args := []string{natsNode, name, port, route, s.path(name), strings.Join(routes, ",")}
+		if err := s.run(name, nil, self, args...); err != nil {
 			return nil, err
 		}
 	}
@@ -93,7 +94,9 @@ func (n *nodes) dial(clients []*natsClient, want int) ([]*natsClient, error) {
 			jetstream.WithPublishAsyncAckHandler(func(_ jetstream.JetStream, m *nats.Msg, _ *jetstream.PubAck) {
 				c.answer(m, nil)
 			}),
-			jetstream.WithPublishAsyncErrHandler(func(_ jetstream.JetStream, m *nats.Msg, err error) { c.answer(m, err) }))
+			jetstream.WithPublishAsyncErrHandler(func(_ jetstream.JetStream, m *nats.Msg, err error) {
+				c.answer(m, err)
+			}))
 		if err != nil {
 			conn.Close()
 			return clients, err
@@ -213,7 +216,8 @@ func runNATSNode(args []string) {
 	s, err := server.NewServer(&server.Options{
 		ServerName: args[0], Host: "127.0.0.1", Port: port, NoSigs: true,
 		JetStream: true, StoreDir: args[3], SyncAlways: true,
-		Cluster: server.ClusterOpts{Name: "bench", Host: "127.0.0.1", Port: route}, Routes: server.RoutesFromStr(args[4]),
+		Cluster: server.ClusterOpts{Name: "bench", Host: "127.0.0.1", Port: route},
+		Routes:  server.RoutesFromStr(args[4]),
 	})
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "nats node:", err)

@@ -58,7 +58,8 @@ func allRows(o *options) []row {
 		{name: "publish, 1 queue, 1 KiB", part: partShort, kind: pipelined, bytes: 1024, queues: 1},
 		eightRow,
 		spreadRow,
-		{name: "publish, deliver, ack, 1 queue", part: partShort, kind: pipelined, bytes: 256, queues: 1, consume: true},
+		{name: "publish, deliver, ack, 1 queue", part: partShort, kind: pipelined, bytes: 256, queues: 1,
+			consume: true},
 		{name: "the same at 10,000/s, due to handled", part: partShort, kind: fixedRate, bytes: 256, queues: 1,
 			consume: true, rate: goalRate},
 	}
@@ -102,7 +103,8 @@ func chooseRows(o *options) ([]row, error) {
 	}
 	var rows []row
 	for i, r := range all {
-		if slices.ContainsFunc(choices, r.matches) || r.kind == filling && slices.ContainsFunc(choices, all[i+1].matches) {
+		needed := r.kind == filling && slices.ContainsFunc(choices, all[i+1].matches)
+		if needed || slices.ContainsFunc(choices, r.matches) {
 			rows = append(rows, r)
 		}
 	}

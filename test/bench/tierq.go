@@ -91,7 +91,8 @@ func startHosts(s *servers, binary string) (addrs []string, err error) {
 	}
 	for i := range 3 {
 		name := fmt.Sprint("host", i+1)
-		config := fmt.Sprintf("host: %d\ndata: %q\nadmin: %s\nlog: warn\nhosts:\n%s", i+1, s.path(name), s.admins[i], &hosts)
+		config := fmt.Sprintf("host: %d\ndata: %q\nadmin: %s\nlog: warn\nhosts:\n%s",
+			i+1, s.path(name), s.admins[i], &hosts)
 		if err := s.write(name+".yaml", config); err != nil {
 			return nil, err
 		}
