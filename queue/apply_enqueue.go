@@ -29,6 +29,14 @@ type enqueuer struct {
 	*tx
 	results []MessageResult // backing of all publishes' results
 	head    []byte
+	lookup  dedupLookup // the last one, until its id is written
+}
+
+// dedupLookup is what the store holds for a dedup id.
+type dedupLookup struct {
+	hash         dedupHash
+	value        dedupValue
+	found, valid bool
 }
 
 // producer is a producer that this command uses.
@@ -252,11 +260,20 @@ func (e *enqueuer) dedup(h dedupHash) (Address, bool) {
 	if a, ok := e.dedups[h]; ok {
 		return a, true
 	}
-	v, ok := e.storedDedup(h)
+	v, ok := e.lookUpDedup(h)
 	if e.meta.FormatLevel >= LevelLife {
 		return v.address, ok && v.expiresAt > e.now() && !e.endedUnseen(v.address)
 	}
 	return v.address, ok && (e.clamped || v.expiresAt > e.meta.Clock)
+}
+
+// lookUpDedup reads the store once for a message, although classify and remember both ask.
+func (e *enqueuer) lookUpDedup(h dedupHash) (dedupValue, bool) {
+	if l := &e.lookup; !l.valid || l.hash != h {
+		l.value, l.found = e.storedDedup(h)
+		l.hash, l.valid = h, true
+	}
+	return e.lookup.value, e.lookup.found
 }
 
 func (t *tx) storedDedup(h dedupHash) (dedupValue, bool) {
@@ -267,12 +284,13 @@ func (t *tx) storedDedup(h dedupHash) (dedupValue, bool) {
 }
 
 func (e *enqueuer) remember(h dedupHash, a Address) {
-	if old, ok := e.storedDedup(h); ok { // run out or free, not yet forgotten
+	if old, ok := e.lookUpDedup(h); ok { // run out or free, not yet forgotten
 		e.b.Delete(appendDedupAgeKey(e.key[:0], old.expiresAt, h))
 		e.dropUnseen(old.address)
 	} else {
 		e.newDedups++
 	}
+	e.lookup.valid = false
 	e.markUnseen(a)
 	v := dedupValue{address: a, expiresAt: e.now() + Stamp(e.meta.Options.DedupMs)}
 	e.b.Set(appendDedupKey(e.key[:0], h), v.encode(e.val[:0]))
