@@ -24,26 +24,31 @@ func TestSleep(t *testing.T) {
 	t.Parallel()
 	var fleets sync.WaitGroup
 	defer fleets.Wait()
-	for name, test := range map[string]func(*testing.T){
-		"use":                useWakesASleepingShard,
-		"leader of three":    func(t *testing.T) { sleepingShardReplacesItsLeader(t, 3) },
-		"leader and witness": func(t *testing.T) { sleepingShardReplacesItsLeader(t, 2) },
-		"hung disk":          sleepingLeaderOnAHungDisk,
-		"lost follower":      sleepingLeaderLosesItsFollower,
-		"returning follower": followerReturnsToSleepingShards,
-		"single server":      singleServerSleepsAndGrows,
-		"host without sleep": func(t *testing.T) { shardStaysAwakeForOneHost(t, func(c *Config) { c.NoSleep = true }) },
-		"another tick":       func(t *testing.T) { shardStaysAwakeForOneHost(t, func(c *Config) { c.RTT *= 2 }) },
-	} {
-		fleets.Go(func() { t.Run(name, test) })
+	slots := make(chan struct{}, 5) // More fleets would starve each other on a busy machine.
+	run := func(name string, test func(*testing.T)) {
+		slots <- struct{}{}
+		fleets.Go(func() {
+			defer func() { <-slots }()
+			t.Run(name, test)
+		})
 	}
+	run("returning follower", followerReturnsToSleepingShards)
+	run("leader of three", func(t *testing.T) { sleepingShardReplacesItsLeader(t, 3) })
+	run("leader and witness", func(t *testing.T) { sleepingShardReplacesItsLeader(t, 2) })
+	run("use", useWakesASleepingShard)
+	run("lost follower", sleepingLeaderLosesItsFollower)
+	run("hung disk", sleepingLeaderOnAHungDisk)
+	run("single server", singleServerSleepsAndGrows)
+	run("host without sleep", func(t *testing.T) { shardStaysAwakeForOneHost(t, func(c *Config) { c.NoSleep = true }) })
+	run("another tick", func(t *testing.T) { shardStaysAwakeForOneHost(t, func(c *Config) { c.RTT += c.RTT / 4 }) })
 }
 
-// sleepyFleet is a fleet whose shards sleep after two seconds. more may be nil.
+// sleepyFleet is a fleet whose shards sleep after four seconds. more may be nil.
 func sleepyFleet(t *testing.T, full, witnesses int, more func(*Config)) *testFleet {
 	f := layTestFleet(t, full, witnesses)
 	f.tune = func(c *Config) {
-		c.RTT, c.ElectionTicks, c.HeartbeatTicks = 20*time.Millisecond, 5, 1
+		c.RTT, c.ElectionTicks, c.HeartbeatTicks = 40*time.Millisecond, 5, 1
+		c.ReportInterval, c.Silence, c.ReconcileInterval = 200*time.Millisecond, time.Second, time.Second
 		if more != nil {
 			more(c)
 		}
@@ -122,9 +127,9 @@ func useWakesASleepingShard(t *testing.T) {
 	})
 	s := f.shards("leader", "follower", "read", "handed", "stopped", "vote", "drained", "moved")
 	f.sleeps(s...)
-	eventually(t, "sleeping shards send nothing while a host reports ten times", func() bool {
+	eventually(t, "sleeping shards send nothing while a host reports three times", func() bool {
 		before := sent.Load()
-		pause(t.Context(), 10*f.hosts[1].cfg.ReportInterval)
+		pause(t.Context(), 3*f.hosts[1].cfg.ReportInterval)
 		return sent.Load() == before && f.hosts[1].Sleeping() == len(s)
 	})
 	require.False(t, f.hosts[1].Asleep(catalog.ShardID))

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"testing"
@@ -18,7 +19,7 @@ import (
 )
 
 // sleepAfter is the idle time of sleepy fleets.
-const sleepAfter = 2 * time.Second
+const sleepAfter = 4 * time.Second
 
 // restartSleepy restarts all hosts with short timeouts. On a busy machine those would fail a fleet's first calls.
 func (f *faultFleet) restartSleepy() {
@@ -70,6 +71,10 @@ func TestSleepingPartition(t *testing.T) {
 		fleets.Go(func() {
 			t.Run(name, func(t *testing.T) {
 				f := comparedFleet{openFaultFleet(t, l, 4*time.Minute)}
+				f.atSomeHost("group g", func(ctx context.Context, n *Node) error {
+					_, err := n.CreateGroup(ctx, api.CreateGroup{Queue: "q", Name: "g", OperationID: 1})
+					return err
+				})
 				f.restartSleepy()
 				test(t, f)
 			})
@@ -84,7 +89,6 @@ func TestSleepingPartition(t *testing.T) {
 const dueAsleep = sleepAfter * 3 / 2
 
 func delayAndLeaseEndAsleep(t *testing.T, f comparedFleet) {
-	f.group("g", f.follower())
 	f.publishBatch(1, []queue.Message{{Body: []byte("late"), VisibleAt: stampIn(dueAsleep)}})
 	f.sleeps()
 	require.Equal(t, "late", f.awaitMessage(dueAsleep+time.Second)) // The lease is recorded after a second.
@@ -92,14 +96,12 @@ func delayAndLeaseEndAsleep(t *testing.T, f comparedFleet) {
 }
 
 func messageExpiresAsleep(_ *testing.T, f comparedFleet) {
-	f.group("g", f.follower())
 	f.publishBatch(1, []queue.Message{{Body: []byte("brief"), ExpiresAt: stampIn(dueAsleep)}})
 	f.sleeps()
 	f.eventually("the message has expired", func() bool { return f.stateOn(f.nodes[0]).Meta().Counters.Expired == 1 })
 }
 
 func consumerWaitsAsleep(t *testing.T, f comparedFleet) {
-	f.group("g", f.follower())
 	f.publishBatch(1, []queue.Message{{Body: []byte("first")}})
 	require.Equal(t, "first", f.awaitMessage(time.Hour))
 

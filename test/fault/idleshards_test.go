@@ -24,6 +24,7 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/code"
 )
 
 var idleFlag = flag.Int("idle", 0, "idle queues in TestFaultIdleShards, which does not run without it; 1000 is the full size")
@@ -294,6 +295,7 @@ func (h *host) insist(queue string) {
 // drain takes the messages that were published beside a frozen host. It asks all queues at once, because each new home
 // first waits for the lease of the old home.
 func (f *idleFleet) drain() {
+	f.awaitIdle() // Homes change for a moment after the last host has thawed.
 	var receives sync.WaitGroup
 	defer receives.Wait()
 	for i, name := range f.names {
@@ -307,17 +309,20 @@ func (f *idleFleet) drain() {
 	}
 }
 
-// take receives and acks one message.
+// take receives and acks one message. The message comes again if its home changes in between.
 func (f *idleFleet) take(name string) error {
 	ds, err := f.c.Receive(context.Background(), name, "", client.ReceiveOptions{Wait: 20 * time.Second})
 	if err != nil || len(ds) == 0 {
 		return cmp.Or(err, errNotYet)
 	}
 	rs, err := f.c.Ack(context.Background(), name, "", ds[0].Receipt)
-	if err == nil && rs[0].Err != nil {
-		return rs[0].Err
+	switch {
+	case err != nil || rs[0].Err == nil:
+		return err
+	case rs[0].Err.Code == code.StaleOwner:
+		return f.take(name)
 	}
-	return err
+	return rs[0].Err
 }
 
 func (f *idleFleet) perRound() int { return min(frozenQueues, len(f.names)/idleRounds/2) }
