@@ -191,10 +191,11 @@ func (n *nodes) Consume(ctx context.Context, queue int, handle func([]byte)) err
 	if err != nil {
 		return err
 	}
+	// A new consumer's first pull can get lost. The library pulls again after two missed heartbeats, by default 30 s.
 	cc, err := c.Consume(func(m jetstream.Msg) {
 		handle(m.Data())
 		_ = m.Ack()
-	}, jetstream.PullMaxMessages(1000))
+	}, jetstream.PullMaxMessages(1000), jetstream.PullHeartbeat(time.Second))
 	if err != nil {
 		return err
 	}
