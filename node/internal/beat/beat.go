@@ -14,10 +14,12 @@ import (
 
 const (
 	// The period is zero, or doubles from shortest to longest.
-	shortest = 4 * time.Millisecond
-	longest  = 32 * time.Millisecond
-	// window is how long producers and CPU are watched for one step of the period.
-	window = 250 * time.Millisecond
+	shortest = 5 * time.Millisecond
+	longest  = 40 * time.Millisecond
+	// window is how long producers and CPU are watched for one step of the period. It holds whole periods.
+	window = 4 * longest
+	// beatsPerBar is how much longer the commands wait that no caller is in a hurry for.
+	beatsPerBar = 4
 	// manyProducers is the least number in a window. Fewer producers wait for their answers, so a pause fills nothing.
 	manyProducers = 100
 	// The period grows from the busy share short on, and shrinks below spare.
@@ -61,8 +63,12 @@ func (b *Beat) Period() time.Duration {
 }
 
 // Until returns the time to the next beat, or 0 while commands do not wait.
-func (b *Beat) Until() time.Duration {
-	period := b.Period()
+func (b *Beat) Until() time.Duration { return untilMultiple(b.Period()) }
+
+// UntilBar is Until for every fourth beat.
+func (b *Beat) UntilBar() time.Duration { return untilMultiple(beatsPerBar * b.Period()) }
+
+func untilMultiple(period time.Duration) time.Duration {
 	if period == 0 {
 		return 0
 	}

@@ -45,10 +45,10 @@ func TestBeatsOnlyWhenShortOfCPUWithManyProducers(t *testing.T) {
 		require.Equal(t, []int64{0, 0, 0}, h.periods(3, 48, 100), "few producers")
 		require.Equal(t, []int64{0, 0, 0}, h.periods(3, 1000, 50), "CPU to spare")
 		require.Zero(t, h.Until())
-		require.Equal(t, []int64{4, 8, 16, 32, 32}, h.periods(5, 1000, 100))
-		require.Equal(t, []int64{32, 32}, h.periods(2, 1000, 80))
-		require.Equal(t, []int64{16, 8, 4, 0, 0}, h.periods(5, 1000, 50))
-		require.Equal(t, []int64{4, 8}, h.periods(2, 1000, 100))
+		require.Equal(t, []int64{5, 10, 20, 40, 40}, h.periods(5, 1000, 100))
+		require.Equal(t, []int64{40, 40}, h.periods(2, 1000, 80))
+		require.Equal(t, []int64{20, 10, 5, 0, 0}, h.periods(5, 1000, 50))
+		require.Equal(t, []int64{5, 10}, h.periods(2, 1000, 100))
 		require.Equal(t, []int64{0}, h.periods(1, 1, 100), "the crowd has left")
 		require.False(t, h.watching.Load(), "an idle host has no timer")
 	})
@@ -63,6 +63,7 @@ func TestHostsMeetAtMultiplesOfWallTime(t *testing.T) {
 			require.Zero(t, time.Now().Add(b.Until()).UnixNano()%int64(period))
 			require.LessOrEqual(t, b.Until(), period)
 			require.Zero(t, longest%period)
+			require.Zero(t, time.Now().Add(b.UntilBar()).UnixNano()%int64(4*period))
 		}
 	})
 }

@@ -130,11 +130,11 @@ func TestLapsedPublishIsNotProposed(t *testing.T) {
 	require.Equal(t, code.EffectNone, code.Of(outcomes["late"]).Effect)
 }
 
-// beating returns the beat of a host that is short of CPU, for the next 200 ms.
+// beating returns the beat of a host that is short of CPU, for the next 150 ms.
 func beating() *beat.Beat {
 	var used beat.Times
 	b := beat.New(func() beat.Times { used.Process++; used.Allowed++; return used })
-	for b.Period() < 16*time.Millisecond {
+	for b.Period() < 20*time.Millisecond {
 		for producer := range uint64(1000) {
 			b.Saw(producer)
 		}

@@ -147,7 +147,7 @@ func Open(o Options) (*Partition, error) {
 	k, err := home.NewKeeper(home.Options{
 		Shard: o.Shard, Self: o.Self, Reader: o.State, Propose: p.proposeForHome, ReadIndex: p.raft.ReadIndex,
 		Stamp: p.raft.Stamp, Boot: p.boot, ReceiptKey: key[:], ProposeTimeout: proposeTimeout, Logger: p.log,
-		Account: func() *home.Account { return o.Quotas.Leases(o.Shard) }, UntilBeat: o.Beat.Until,
+		Account: func() *home.Account { return o.Quotas.Leases(o.Shard) }, UntilBeat: o.Beat.UntilBar,
 	})
 	if err != nil {
 		return nil, err
