@@ -50,6 +50,7 @@ type lane struct {
 	// Guarded by Sender.mu.
 	envelope      raftpb.MessageBatch // without messages
 	ready         []*follower
+	lingering     []*follower // a timer runs while there are any
 	proposals     []raftpb.Message
 	proposalBytes int
 	failed        error

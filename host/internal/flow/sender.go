@@ -46,14 +46,16 @@ type Sender struct {
 	mu        sync.Mutex             // also guards the queues of every lane
 	followers map[uint64][]*follower // by shard
 	sweptAt   time.Time
+	traffic   traffic
 }
 
 // follower is another host's full replica of a shard that this host leads, or led.
 type follower struct {
 	shard, id uint64
 	progress
-	lane   *lane // nil before the first offer
-	queued bool  // in lane.ready
+	lane    *lane // nil before the first offer
+	queued  bool  // in lane.ready
+	notices notices
 
 	activeAt   time.Time // of the last offer or answer
 	advancedAt time.Time // when the follower last took something
@@ -94,7 +96,10 @@ func (s *Sender) offerLocked(l *lane, m *raftpb.Message, now time.Time) {
 		f.progress = progress{leader: m.From, term: m.Term}
 		f.lane, f.queued = l, f.queued && f.lane == l
 	}
-	f.offer(m, now, s.opts.Heartbeat/2)
+	several, lingers := s.traffic.several(m, now), f.lingers(m, now)
+	if f.offer(m, now, s.opts.Heartbeat/2); several && lingers {
+		l.holdLocked(f)
+	}
 	if f.phase != searching && !s.farBehind(f) {
 		f.behindAt = time.Time{}
 	}
@@ -117,6 +122,9 @@ func (s *Sender) scheduleLocked(f *follower) {
 // The engine never gets a follower's RateLimit: the engine would refuse every proposal for ten election timeouts or
 // more. That follower is sent no entries instead, until it reports less.
 func (s *Sender) Received(m *raftpb.Message) (forEngine bool) {
+	if m.Type == raftpb.Propose || m.Type == raftpb.ReadIndex {
+		s.asked(m)
+	}
 	if m.Type != raftpb.ReplicateResp && m.Type != raftpb.HeartbeatResp && m.Type != raftpb.RateLimit {
 		return true
 	}
@@ -201,6 +209,7 @@ func (s *Sender) messageLocked(f *follower, now time.Time) (raftpb.Message, bool
 		}
 	}
 	f.sending(d, now)
+	f.notices.held = false
 	return raftpb.Message{
 		Type: raftpb.Replicate, ShardID: f.shard, From: f.leader, To: f.id, Term: f.term,
 		LogIndex: d.after.index, LogTerm: d.after.term, Entries: d.entries, Commit: f.commit,
