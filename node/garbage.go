@@ -3,28 +3,38 @@ package node
 import (
 	"context"
 	"os"
+	"runtime"
 	"runtime/debug"
 	runtimemetrics "runtime/metrics"
 	"sync"
 	"time"
 )
 
-// garbageBytes is the garbage that a host lets pile up, unless that is more than its live heap or less than half.
+// garbageBytes is the garbage that a host lets pile up, unless that is more than its live heap and floor, or less
+// than half of the live heap.
 const garbageBytes = 96 << 20
+
+// floorBytes of a full host's heap are allocated and never touched, so they take no memory. The collector counts them
+// as live, and runs less often while the real heap is small. A high GOGC would multiply a sudden peak too.
+const floorBytes = 48 << 20
 
 // limitGarbage lowers GOGC from 100 to 50 as the live heap grows, until stop is called. A large message is copied
 // about ten times on its way to the disks, and Go's default would double that peak. A GOGC in the environment holds.
-func limitGarbage(p Profile) (stop func()) {
+func limitGarbage(p Profile, role Role) (stop func()) {
 	if _, set := os.LookupEnv("GOGC"); set || p == ProfileManyShards {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var following sync.WaitGroup
-	following.Go(func() { followHeap(ctx) })
+	var floor []byte
+	if role != RoleWitness {
+		floor = make([]byte, floorBytes)
+	}
+	following.Go(func() { followHeap(ctx, uint64(len(floor))); runtime.KeepAlive(floor) })
 	return func() { cancel(); following.Wait() }
 }
 
-func followHeap(ctx context.Context) {
+func followHeap(ctx context.Context, floor uint64) {
 	live := []runtimemetrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	tick := time.Tick(250 * time.Millisecond)
 	for percent := 100; ; {
@@ -34,7 +44,7 @@ func followHeap(ctx context.Context) {
 		case <-tick:
 		}
 		runtimemetrics.Read(live)
-		if want := garbagePercent(live[0].Value.Uint64()); want != percent {
+		if want := percentAbove(floor, live[0].Value.Uint64()); want != percent {
 			percent = want
 			debug.SetGCPercent(percent)
 		}
@@ -44,4 +54,14 @@ func followHeap(ctx context.Context) {
 // garbagePercent moves in steps of ten, because each change stops the world.
 func garbagePercent(liveBytes uint64) int {
 	return 10 * int(min(max(10*garbageBytes/max(liveBytes, 1), 5), 10))
+}
+
+// percentAbove is garbagePercent for a heap that includes a floor. The floor never adds to the garbage of a large heap.
+func percentAbove(floor, heapBytes uint64) int {
+	if heapBytes <= max(floor, garbageBytes) {
+		return 100
+	}
+	live := heapBytes - floor
+	garbage := max(live*uint64(garbagePercent(live))/100, garbageBytes)
+	return 10 * int((10*garbage+heapBytes/2)/heapBytes)
 }

@@ -37,7 +37,7 @@ const manyShardsGC = 50
 func Run(ctx context.Context, cfg Config, log *zap.Logger) error {
 	procs()
 	collect(cfg.Profile)
-	defer limitGarbage(cfg.Profile)()
+	defer limitGarbage(cfg.Profile, cfg.Self().Role)()
 	n, err := Open(cfg, Listeners{}, log)
 	if err != nil {
 		return err
