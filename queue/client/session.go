@@ -94,7 +94,8 @@ func (s *session) closeAll() {
 	_ = s.bidi.CloseResponse()
 }
 
-// cut frees whoever sends or reads once the session's context has ended, see pipe.cut.
+// cut frees whoever sends or reads once the session's context has ended. The transport does not look at the context
+// while it waits for the sender or for flow control. Both closes may run beside a Send and a Receive.
 func (s *session) cut() {
 	_ = s.bidi.CloseRequest()
 	_ = s.bidi.CloseResponse()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"strings"
 	"testing"
 	"time"
@@ -67,12 +68,14 @@ func TestDeafHostHoldsNoSettleUp(t *testing.T) {
 	sctx, end := context.WithCancelCause(c.base)
 	n := newLane(&consumer{c: c, queue: "q", group: "g"}, 0, 1, 1)
 	s := &session{n: n, link: newLink(addr), end: end, pending: map[uint64]chan []*tierqv1.SettleResult{}, ended: make(chan struct{})}
-	s.bidi = c.apisOf(addr).stream().Consume(sctx)
+	// The settle's caller gives up once the settle is on its way.
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	traced := httptrace.WithClientTrace(sctx, &httptrace.ClientTrace{GotFirstResponseByte: cancel})
+	s.bidi = c.apisOf(addr).stream().Consume(traced)
 	context.AfterFunc(sctx, s.cut)
 	go s.read(&tierqv1.ConsumeResponse{})
 
-	ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
-	defer cancel()
 	clienttest.Ends(t, "a settle at a deaf host", func() {
 		results, sent := s.settle(ctx, &settling{kind: "reject", reason: strings.Repeat("x", 16<<20)}, []string{"r"})
 		require.Nil(t, results)
