@@ -203,7 +203,8 @@ func (c *Config) EnsureDefaults() {
 		setDefault(&c.HeartbeatTicks, 1)
 	}
 	if c.RTT == 0 && c.ElectionTicks == 0 && c.HeartbeatTicks == 0 {
-		c.RTT, c.ElectionTicks, c.HeartbeatTicks = 100*time.Millisecond, 5, 1 // A sleeping replica costs only its ticks.
+		// A sleeping replica costs only its ticks.
+		c.RTT, c.ElectionTicks, c.HeartbeatTicks = 100*time.Millisecond, 5, 1
 	}
 	setDefault(&c.RTT, 50*time.Millisecond)
 	setDefault(&c.ElectionTicks, 10)

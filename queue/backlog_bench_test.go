@@ -89,7 +89,8 @@ func (l *backlog) read(m *queuetest.Machine, from queue.Address, limit int) queu
 }
 
 func (l *backlog) ack(m *queuetest.Machine, first, last queue.Address) {
-	l.apply(m, &queue.Ack{Stamp: t0, Group: l.group, Epoch: 1, Ranges: []queue.AddressRange{{First: first, Last: last}}})
+	ranges := []queue.AddressRange{{First: first, Last: last}}
+	l.apply(m, &queue.Ack{Stamp: t0, Group: l.group, Epoch: 1, Ranges: ranges})
 }
 
 // drain reads and acks all messages of a shard, and moves the line behind them.

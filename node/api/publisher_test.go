@@ -91,7 +91,8 @@ func upgradeTo(t *testing.T, l *leaders) *upgraded {
 	mux := http.NewServeMux()
 	NewServer(Options{Backend: l, Begin: l.begin}).Mount(mux)
 	near, far := net.Pipe()
-	u := &upgraded{T: t, conn: near, in: bufio.NewReader(near), front: upgrade.NewFront(mux, func() bool { return true })}
+	u := &upgraded{T: t, conn: near, in: bufio.NewReader(near)}
+	u.front = upgrade.NewFront(mux, func() bool { return true })
 	r := httptest.NewRequest(http.MethodGet, tierqv1connect.StreamServicePublishStreamProcedure, nil)
 	r.Header.Set("Upgrade", tierqv1.PublishUpgrade)
 	var handler sync.WaitGroup
@@ -104,7 +105,8 @@ func upgradeTo(t *testing.T, l *leaders) *upgraded {
 }
 
 func publishFrame(name, body string) []byte {
-	data, _ := proto.Marshal(&tierqv1.PublishRequest{Queue: name, Messages: []*tierqv1.OutMessage{{Body: []byte(body)}}})
+	messages := []*tierqv1.OutMessage{{Body: []byte(body)}}
+	data, _ := proto.Marshal(&tierqv1.PublishRequest{Queue: name, Messages: messages})
 	return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(data))), data...)
 }
 

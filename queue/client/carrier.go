@@ -67,7 +67,7 @@ func (c carrier) Do(r *http.Request) (*http.Response, error) {
 		if err == nil {
 			return c.over(r, conn), nil
 		}
-		// A failed dial says nothing about upgrades. HTTP/2 may still pass, as at a proxy whose TLS offers nothing else.
+		// A failed dial says nothing about upgrades. HTTP/2 may still pass, if a proxy's TLS offers nothing else.
 		if op, ok := errors.AsType[*net.OpError](err); !ok || op.Op != "dial" {
 			h.upgradeFailed()
 		} else if op.Timeout() {

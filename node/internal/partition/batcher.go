@@ -204,8 +204,8 @@ func (b *batcher) dropLapsedLocked(batch []*pendingPublish) []*pendingPublish {
 	})
 }
 
-// mayCutLocked says whether the next batch goes out now: when nothing is in flight and no beat is awaited, or when it is
-// full enough to be worth a commit of its own.
+// mayCutLocked says whether the next batch goes out now: when nothing is in flight and no beat is awaited, or when it
+// is full enough to be worth a commit of its own.
 func (b *batcher) mayCutLocked() bool {
 	if len(b.waiting) == 0 || b.inFlight >= pipelineDepth {
 		return false

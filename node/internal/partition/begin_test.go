@@ -44,9 +44,9 @@ func (viewedFleet) Changed() <-chan struct{} { return nil }
 func strictPartition(log *fakeLog) (*Partition, *leadingRaft) {
 	r := &leadingRaft{fakeRaft{leader: 1}, 2}
 	p := &Partition{
-		shard: 4, host: 1, self: 1, fleet: viewedFleet{newFakeFleet()}, raft: r, reader: strictState{}, log: zap.NewNop(),
+		shard: 4, host: 1, self: 1, fleet: viewedFleet{newFakeFleet()}, raft: r, reader: strictState{},
 		level: newQuorumLevel(), boot: func() time.Duration { return 0 }, batcher: newTestBatcher(log),
-		metrics: NewMetrics(prometheus.NewRegistry(), nil, nil, nil),
+		metrics: NewMetrics(prometheus.NewRegistry(), nil, nil, nil), log: zap.NewNop(),
 	}
 	p.configured.Store(true)
 	return p, r

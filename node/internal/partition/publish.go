@@ -107,7 +107,8 @@ func (p *Partition) admit(pub *queue.Publish, delays []time.Duration, inSync fun
 	}
 	if p.QuorumState() == QuorumReadOnly {
 		return false, &code.Error{Code: code.ReadOnlyDegraded, Effect: code.EffectNone, RetryAfterMs: readOnlyRetry,
-			Text: "the partition has no quorum for writes in time" + p.silent() + ", nothing was stored: repeat after a pause"}
+			Text: "the partition has no quorum for writes in time" + p.silent() +
+				", nothing was stored: repeat after a pause"}
 	}
 	return strict, nil
 }
