@@ -49,15 +49,10 @@ type connGate struct {
 	refused prometheus.Counter
 	warn    rate.Sometimes
 	open    sync.Map // net.Conn to the func() that returns its descriptor
-	// hijacked is open for upgraded connections. The server does not report their close; their handler's end does.
-	hijacked sync.Map
 }
 
 // refusedKey marks the context of a connection that is beyond its pool.
 type refusedKey struct{}
-
-// connKey holds the net.Conn of a request.
-type connKey struct{}
 
 // limitConns puts a connGate in front of s.
 func limitConns(s *http.Server, pool openfiles.Pool, log *zap.Logger, refused prometheus.Counter) {
@@ -70,7 +65,6 @@ func limitConns(s *http.Server, pool openfiles.Pool, log *zap.Logger, refused pr
 			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(intake.BodyTimeout))
 		}
 		if r.Context().Value(refusedKey{}) == nil {
-			defer g.leaveIfHijacked(r)
 			next.ServeHTTP(w, r)
 			return
 		}
@@ -85,7 +79,7 @@ func (g *connGate) enter(ctx context.Context, c net.Conn) context.Context {
 	if processFiles.Take(g.pool) {
 		setUnackedTimeout(c)
 		g.open.Store(c, func() { processFiles.Return(g.pool) })
-		return context.WithValue(ctx, connKey{}, c)
+		return ctx
 	}
 	g.refused.Inc()
 	g.warn.Do(func() {
@@ -111,18 +105,10 @@ func takeRefusal() bool {
 }
 
 func (g *connGate) changed(c net.Conn, state http.ConnState) {
-	if state != http.StateClosed && state != http.StateHijacked {
+	if state != http.StateClosed {
 		return
 	}
-	if leave, ok := g.open.LoadAndDelete(c); ok && state == http.StateHijacked {
-		g.hijacked.Store(c, leave)
-	} else if ok {
-		leave.(func())()
-	}
-}
-
-func (g *connGate) leaveIfHijacked(r *http.Request) {
-	if leave, ok := g.hijacked.LoadAndDelete(r.Context().Value(connKey{})); ok {
+	if leave, ok := g.open.LoadAndDelete(c); ok {
 		leave.(func())()
 	}
 }

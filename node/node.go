@@ -32,7 +32,6 @@ import (
 	"github.com/tierq/tierq/node/internal/openfiles"
 	"github.com/tierq/tierq/node/internal/plainhttp"
 	"github.com/tierq/tierq/node/internal/reflection"
-	"github.com/tierq/tierq/node/internal/upgrade"
 	"github.com/tierq/tierq/queue/certs"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/swarm"
@@ -74,7 +73,6 @@ type Node struct {
 	growing             func()       // ends the driving of growths; nil on a witness host
 
 	api, admin *http.Server
-	upgrades   *upgrade.Front // nil without an API listener
 	health     health.State
 	apiAddr    net.Addr
 	adminAddr  net.Addr
@@ -257,8 +255,6 @@ func (n *Node) serve(ls Listeners) {
 			n.refuseForeignPages(n.api)
 		}
 		n.api.Handler = n.health.Front(func() bool { return canServe(n) }, n.api.Handler)
-		n.upgrades = newUpgrades(n.api.Handler, n.registry)
-		n.api.Handler = n.upgrades
 		limitConns(n.api, openfiles.Clients, n.log, refused)
 		go n.run("API", n.api, ls.API)
 	}
@@ -343,9 +339,6 @@ func (n *Node) close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), listenerGrace)
 	defer cancel()
 	n.member.BeginClose()
-	if n.upgrades != nil {
-		n.upgrades.Shutdown(ctx)
-	}
 	for _, s := range []*http.Server{n.api, n.admin} {
 		if s == nil {
 			continue

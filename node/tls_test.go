@@ -84,12 +84,6 @@ func TestTLSFleet(t *testing.T) {
 
 	t.Run("strangers", func(t *testing.T) { testTLSStrangers(ctx, t, f) })
 	t.Run("rotation under load", func(t *testing.T) { testTLSRotation(ctx, t, f, c) })
-	t.Run("a publisher gets a connection of its own", func(t *testing.T) {
-		require.Eventually(t, func() bool {
-			_, err := f.client(f.apiC, client.Options{}).Publish(t.Context(), "orders", client.Message{})
-			return err == nil && upgradedStreams(f.Dev) > 0
-		}, time.Minute, 100*time.Millisecond)
-	})
 }
 
 func testTLSStrangers(ctx context.Context, t *testing.T, f *tlsFleet) {

@@ -1,12 +1,10 @@
 package api
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"encoding/binary"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"sync"
@@ -17,7 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tierq/tierq/node/internal/upgrade"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
@@ -69,39 +66,34 @@ func (l *leaders) Publish(ctx context.Context, r Publish) (PublishReply, error) 
 	}
 }
 
-// hijackable hands one end of a pipe to the handler that asks for its connection.
-type hijackable struct {
-	http.ResponseWriter
-	conn net.Conn
+// wire is a ResponseWriter whose client reads each write.
+type wire struct {
+	*httptest.ResponseRecorder
+	to io.Writer
 }
 
-func (h hijackable) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	return h.conn, bufio.NewReadWriter(bufio.NewReader(h.conn), bufio.NewWriter(h.conn)), nil
-}
+func (w wire) Write(p []byte) (int, error) { return w.to.Write(p) }
 
-// upgraded is the client's side of a publish stream on a connection of its own.
-type upgraded struct {
+// numbered is the client's side of a publish stream with numbered answers.
+type numbered struct {
 	*testing.T
-	conn  net.Conn
-	in    *bufio.Reader
-	front *upgrade.Front
+	conn *io.PipeWriter
+	in   io.Reader
 }
 
-func upgradeTo(t *testing.T, l *leaders) *upgraded {
+func numberedStream(t *testing.T, l *leaders) *numbered {
 	mux := http.NewServeMux()
 	NewServer(Options{Backend: l, Begin: l.begin}).Mount(mux)
-	near, far := net.Pipe()
-	u := &upgraded{T: t, conn: near, in: bufio.NewReader(near)}
-	u.front = upgrade.NewFront(mux, func() bool { return true })
-	r := httptest.NewRequest(http.MethodGet, tierqv1connect.StreamServicePublishStreamProcedure, nil)
-	r.Header.Set("Upgrade", tierqv1.PublishUpgrade)
+	body, requests := io.Pipe()
+	answers, out := io.Pipe()
+	r := httptest.NewRequest(http.MethodPost, tierqv1connect.StreamServicePublishStreamProcedure, body)
+	r.ProtoMajor, r.ProtoMinor = 2, 0
+	r.Header.Set("Content-Type", "application/connect+proto")
+	r.Header.Set(tierqv1.AnswersHeader, tierqv1.AnswersNumbered)
 	var handler sync.WaitGroup
-	handler.Go(func() { u.front.ServeHTTP(hijackable{httptest.NewRecorder(), far}, r) })
-	t.Cleanup(func() { _ = near.Close(); handler.Wait() })
-	res, err := http.ReadResponse(u.in, r)
-	require.NoError(t, err)
-	require.Equal(t, http.StatusSwitchingProtocols, res.StatusCode)
-	return u
+	handler.Go(func() { mux.ServeHTTP(wire{httptest.NewRecorder(), out}, r) })
+	t.Cleanup(func() { _, _ = requests.Close(), answers.Close(); handler.Wait() })
+	return &numbered{t, requests, answers}
 }
 
 func publishFrame(name, body string) []byte {
@@ -110,13 +102,13 @@ func publishFrame(name, body string) []byte {
 	return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(data))), data...)
 }
 
-func (u *upgraded) send(name, body string) {
+func (u *numbered) send(name, body string) {
 	_, err := u.conn.Write(publishFrame(name, body))
 	require.NoError(u, err)
 }
 
 // next returns an answer, or the JSON that ends the stream.
-func (u *upgraded) next() (answer *tierqv1.PublishStreamResponse, end string) {
+func (u *numbered) next() (answer *tierqv1.PublishStreamResponse, end string) {
 	var head [5]byte
 	_, err := io.ReadFull(u.in, head[:])
 	require.NoError(u, err)
@@ -131,14 +123,14 @@ func (u *upgraded) next() (answer *tierqv1.PublishStreamResponse, end string) {
 	return answer, ""
 }
 
-func (u *upgraded) published(number uint64) {
+func (u *numbered) published(number uint64) {
 	u.Helper()
 	answer, end := u.next()
 	require.NotNil(u, answer.GetPublished(), "%v%s", answer, end)
 	require.Equal(u, number, answer.Request)
 }
 
-func (u *upgraded) ends(why string) {
+func (u *numbered) ends(why string) {
 	u.Helper()
 	_, end := u.next()
 	require.Contains(u, end, why)
@@ -147,7 +139,7 @@ func (u *upgraded) ends(why string) {
 func TestPartitionWithoutLeaderHoldsUpOnlyItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &leaders{elected: make(chan struct{})}
-		u := upgradeTo(t, l)
+		u := numberedStream(t, l)
 		u.send("a", "wait")
 		u.send("a", "behind")
 		u.send("b", "beside")
@@ -165,7 +157,7 @@ func TestPartitionWithoutLeaderHoldsUpOnlyItself(t *testing.T) {
 
 func TestRequestOnADetourKeepsItsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u, began := upgradeTo(t, &leaders{}), time.Now()
+		u, began := numberedStream(t, &leaders{}), time.Now()
 		for range 3 {
 			u.send("a", "wait")
 		}
@@ -180,7 +172,7 @@ func TestRequestOnADetourKeepsItsDeadline(t *testing.T) {
 func TestNumberedPipelineIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &leaders{commit: make(chan struct{})}
-		u := upgradeTo(t, l)
+		u := numberedStream(t, l)
 		go u.conn.Write(bytes.Repeat(publishFrame("q", "m"), numberedPipeline+5))
 		synctest.Wait()
 		require.Len(t, l.all(), numberedPipeline)
@@ -195,37 +187,24 @@ func TestNumberedPipelineIsBounded(t *testing.T) {
 }
 
 // The end of a stream says "no effect", so every request that was begun must have its answer before.
-func TestShutdownAnswersWhatWasBegun(t *testing.T) {
+func TestFailedStreamAnswersWhatWasBegun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &leaders{commit: make(chan struct{})}
-		u := upgradeTo(t, l)
+		u := numberedStream(t, l)
 		u.send("q", "m")
 		synctest.Wait()
-		go u.front.Shutdown(t.Context())
+		_, err := u.conn.Write([]byte{0, 0, 0, 0, 2, 255, 255})
+		require.NoError(t, err)
 		synctest.Wait()
 		close(l.commit)
 		u.published(1)
-		u.ends("SHUTTING_DOWN")
-	})
-}
-
-func TestSilentClientLosesItsConnection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		u := upgradeTo(t, &leaders{})
-		for number := range uint64(5) {
-			<-time.After(50 * time.Second)
-			u.send("q", "m")
-			u.published(number + 1)
-		}
-		began := time.Now()
-		u.ends("idle")
-		require.InDelta(t, 90, time.Since(began).Seconds(), 30)
+		u.ends("MALFORMED")
 	})
 }
 
 func TestRefusedRequestKeepsItsNumber(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := upgradeTo(t, &leaders{})
+		u := numberedStream(t, &leaders{})
 		go func() {
 			const size = 25 << 20
 			_, _ = u.conn.Write(append(binary.BigEndian.AppendUint32([]byte{0}, size), make([]byte, size)...))
@@ -239,7 +218,7 @@ func TestRefusedRequestKeepsItsNumber(t *testing.T) {
 }
 
 // Whatever a client sends, each answer has a number of its own, none is left out, and the stream ends in order.
-func FuzzUpgradedStream(f *testing.F) {
+func FuzzNumberedStream(f *testing.F) {
 	one := publishFrame("q", "m")
 	f.Add(bytes.Join([][]byte{one, publishFrame("q", "wait"), one, publishFrame("other", "")}, nil))
 	f.Add(one[:len(one)-1])
@@ -249,8 +228,8 @@ func FuzzUpgradedStream(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		synctest.Test(t, func(t *testing.T) {
 			l := &leaders{}
-			u := upgradeTo(t, l)
-			go u.conn.Write(data)
+			u := numberedStream(t, l)
+			go func() { _, _ = u.conn.Write(data); _ = u.conn.Close() }()
 			seen, published := map[uint64]bool{}, 0
 			for answer, _ := u.next(); answer != nil; answer, _ = u.next() {
 				require.False(t, seen[answer.Request])

@@ -31,7 +31,6 @@ type Client struct {
 	randomProducer bool
 	scheme         string
 	router         *router
-	upgrader       http.RoundTripper // nil with Options.HTTPClient, which must see every connection
 	log            *zap.Logger
 
 	base    context.Context // ends when the client is closed
@@ -55,7 +54,7 @@ type Client struct {
 
 // New checks o and returns a client. It does no call: an unreachable fleet is found by the first one.
 func New(o Options) (*Client, error) {
-	random, ownHTTP := o.ProducerID == 0, o.HTTPClient == nil
+	random := o.ProducerID == 0
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
 		return nil, &code.Error{Code: code.InvalidArgument, Effect: code.EffectNone, Text: err.Error(), Cause: err}
@@ -72,9 +71,6 @@ func New(o Options) (*Client, error) {
 	}
 	c.router = newRouter(o.Addrs, o.Clock, c.reconnectPause, func() time.Duration { return c.jitter(o.RetryCap, o.RetryCap, 0) })
 	c.router.forwarding.always = o.Forward
-	if ownHTTP {
-		c.upgrader = newUpgrader(&o)
-	}
 	c.base, c.end = context.WithCancel(context.Background())
 	if o.RefreshEvery > 0 && !o.Forward {
 		c.wg.Add(1)

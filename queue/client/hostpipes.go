@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"sync"
-	"time"
 
 	"connectrpc.com/connect"
 
@@ -17,10 +16,9 @@ type hostPipes struct {
 	c    *Client
 	addr string
 
-	mu        sync.Mutex // above the pipes' locks
-	open      map[streamKey]*pipe
-	inOrder   bool      // the host has answered without numbers
-	upgradeAt time.Time // no upgrade is tried before
+	mu      sync.Mutex // above the pipes' locks
+	open    map[streamKey]*pipe
+	inOrder bool // the host has answered without numbers
 }
 
 func (h *hostPipes) keyLocked(of streamKey) streamKey {
@@ -93,17 +91,4 @@ func (h *hostPipes) forget(p *pipe) {
 	if h.open[p.key] == p {
 		delete(h.open, p.key)
 	}
-}
-
-// mayUpgrade reports whether a new pipe asks for a connection of its own.
-func (h *hostPipes) mayUpgrade() bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.c.upgrader != nil && !h.inOrder && !h.c.opts.Clock.Now().Before(h.upgradeAt)
-}
-
-func (h *hostPipes) upgradeFailed() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.upgradeAt = h.c.opts.Clock.Now().Add(pollFor)
 }

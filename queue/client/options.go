@@ -100,7 +100,7 @@ type Options struct {
 	// certificate, if any. New connections use what the store's files say then. Without it, connections are plain text.
 	TLS *certs.Store
 	// HTTPClient replaces the built-in one, which speaks HTTP/2 and keeps connections alive by pings. It does its own TLS:
-	// with TLS set, addresses are https. Publishes then stay on HTTP/2, and get no connection of their own.
+	// with TLS set, addresses are https.
 	HTTPClient *http.Client
 	// Clock and Rand are for tests; they default to the process's. Rand returns a number in [0, 1) and must be safe
 	// for concurrent use.
@@ -223,14 +223,10 @@ func (o *Options) scheme() string {
 	return "http"
 }
 
-func newDialer(o *Options) *net.Dialer {
-	return &net.Dialer{Timeout: o.DialTimeout, KeepAlive: 5 * time.Second}
-}
-
 // newHTTPClient makes a client that speaks HTTP/2 with prior knowledge, one connection a host, pinged when silent.
 func newHTTPClient(o *Options) *http.Client {
 	protocols := new(http.Protocols)
-	dialer := newDialer(o)
+	dialer := &net.Dialer{Timeout: o.DialTimeout, KeepAlive: 5 * time.Second}
 	t := &http.Transport{
 		Protocols:          protocols,
 		DialContext:        dialer.DialContext,

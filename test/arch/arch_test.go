@@ -29,7 +29,6 @@ var rules = map[string]rule{
 	"node/internal/plainhttp":           {ours: []string{"queue/code", "queue/api/...", "node/internal/intake", "node/internal/refusal", "node/notation"}},
 	"node/internal/reflection":          {ours: []string{"queue/api/tierq/v1"}},
 	"node/internal/shape":               {},
-	"node/internal/upgrade":             {ours: []string{"queue/code", "queue/api/..."}},
 	"node/internal/beat":                {},
 	"node/internal/intake":              {ours: []string{"queue/code", "node/internal/budget", "node/internal/shape"}},
 	"node/internal/refusal":             {ours: []string{"queue/code", "queue/api/..."}},
