@@ -26,6 +26,7 @@ var rules = map[string]rule{
 	"node/internal/browser":             {},
 	"node/internal/budget":              {},
 	"node/internal/health":              {},
+	"node/internal/history":             {},
 	"node/internal/plainhttp":           {ours: []string{"queue/code", "queue/api/...", "node/internal/intake", "node/internal/refusal", "node/notation"}},
 	"node/internal/reflection":          {ours: []string{"queue/api/tierq/v1"}},
 	"node/internal/shape":               {},
