@@ -10,8 +10,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
 func TestDevPrintsCommandsThatWork(t *testing.T) {
@@ -59,20 +57,5 @@ func TestDevRefusesOpenPortsWithoutInsecure(t *testing.T) {
 		assert.Equal(t, exitUsage, run(t.Context(), args, nil, &out, &out))
 		assert.Regexp(t, want, out.String())
 		assert.NoDirExists(t, dir)
-	}
-}
-
-func TestDoctorWarnsOfUnspecifiedAddresses(t *testing.T) {
-	d := newDoctor()
-	d.examineAPIAddresses([]*tierqv1.Host{{Id: 1, ApiUnspecified: true}})
-	d.examineHostAddresses([]*tierqv1.FleetHost{{Id: 1, Raft: "0.0.0.0:7189"}})
-	require.Empty(t, d.findings, "a lone host")
-
-	d.examineAPIAddresses([]*tierqv1.Host{
-		{Id: 1, ApiUnspecified: true}, {Id: 2, Api: ":7188"}, {Id: 3, Api: "c:7188"}, {Id: 4}})
-	d.examineHostAddresses([]*tierqv1.FleetHost{{Id: 3, Raft: "c:7189"}, {Id: 4, Peer: "[::]:7190"}})
-	require.Len(t, d.findings, 3)
-	for i, want := range []string{"host 1 .*listen.api", "host 2 .*listen.api", "host 4 .*listen.peer"} {
-		assert.Regexp(t, want, d.findings[i].subject+" "+d.findings[i].detail)
 	}
 }

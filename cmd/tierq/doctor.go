@@ -12,65 +12,50 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierq/tierq/node/backup"
+	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
 
-// doctor is one examination: every check is a row, one for all subjects that passed, one for each that did not.
-type doctor struct {
-	order    []string
-	passed   map[string]int
-	findings []finding
-
-	hosts      []*tierqv1.Host
-	wholeFleet bool          // the queues of all tenants are examined
-	prefix     string        // goes before each subject: the tenant whose queues are being examined
-	waited     time.Duration // for shards that stand still
+// examination is one run of the doctor. It fetches what package doctor judges, and adds the checks of /stats.
+type examination struct {
+	doctor.Examination
+	prefix string        // goes before each subject: the tenant whose queues are being examined
+	waited time.Duration // for shards that stand still
 }
-
-type finding struct{ check, result, subject, detail string }
 
 const (
-	resultOK   = "ok"
-	resultWarn = "warn"
-	resultFail = "fail"
+	resultOK   = doctor.OK
+	resultWarn = doctor.Warn
+	resultFail = doctor.Fail
 )
 
-func newDoctor() *doctor { return &doctor{passed: map[string]int{}} }
-
 // check notes one assertion about one subject.
-func (d *doctor) check(name, subject string, ok bool, bad, format string, args ...any) {
-	if _, known := d.passed[name]; !known {
-		d.passed[name] = 0
-		d.order = append(d.order, name)
-	}
-	if ok {
-		d.passed[name]++
-		return
-	}
-	d.findings = append(d.findings, finding{name, bad, d.prefix + subject, fmt.Sprintf(format, args...)})
+func (d *examination) check(name, subject string, ok bool, bad, format string, args ...any) {
+	d.Check(name, d.prefix+subject, ok, bad, format, args...)
 }
 
-func (d *doctor) table() *table {
+// table has for each check one row for all subjects that passed, and one for each that did not.
+func (d *examination) table() *table {
 	t := newTable("CHECK", "RESULT", "SUBJECT", "DETAIL")
-	for _, name := range d.order {
-		if n := d.passed[name]; n > 0 {
-			t.add(name, resultOK, fmt.Sprint(n), "")
+	for name, passed := range d.Checks() {
+		if passed > 0 {
+			t.add(name, resultOK, fmt.Sprint(passed), "")
 		}
-		for _, f := range d.findings {
-			if f.check == name {
-				t.add(f.check, f.result, f.subject, f.detail)
+		for _, f := range d.Findings() {
+			if f.Check == name {
+				t.add(f.Check, f.Result, f.Subject, f.Detail)
 			}
 		}
 	}
 	return t
 }
 
-func (d *doctor) failed() int {
+func (d *examination) failed() int {
 	n := 0
-	for _, f := range d.findings {
-		if f.result == resultFail {
+	for _, f := range d.Findings() {
+		if f.Result == resultFail {
 			n++
 		}
 	}
@@ -123,7 +108,7 @@ func splitList(s string) []string {
 func (a *app) examine(ctx context.Context, names, admin []string) error {
 	ctx, cancel := a.withinTimeout(ctx)
 	defer cancel()
-	d := newDoctor()
+	d := new(examination)
 	var tenants []string
 	err := a.withClientFor(ctx, time.Minute, func(ctx context.Context, c *client.Client) (err error) {
 		tenants, err = a.examineWhole(ctx, c, d, len(names) == 0)
@@ -136,7 +121,7 @@ func (a *app) examine(ctx context.Context, names, admin []string) error {
 	var unread error
 	for _, tenant := range tenants {
 		in := a.as(tenant)
-		if d.wholeFleet {
+		if d.AllTenants {
 			d.prefix = backup.FullName(tenant, "")
 		}
 		err := in.withClientFor(ctx, time.Minute, func(ctx context.Context, c *client.Client) error {
@@ -172,7 +157,7 @@ type examinedQueue struct {
 
 // examineQueues checks some queues of c's tenant, or all if none is named.
 func (a *app) examineQueues(
-	ctx context.Context, c *client.Client, d *doctor, names []string,
+	ctx context.Context, c *client.Client, d *examination, names []string,
 ) (found []examinedQueue, err error) {
 	all := len(names) == 0
 	if all {
@@ -184,9 +169,9 @@ func (a *app) examineQueues(
 			names = append(names, q.Name)
 		}
 	}
-	ways := deadLetterWays{}
+	groups := knownGroups{}
 	for _, name := range names {
-		switch id, err := a.examineOne(ctx, c, d, name, ways); {
+		switch id, err := a.examineOne(ctx, c, d, name, groups); {
 		case all && code.Is(err, code.UnknownQueue): // deleted since it was listed
 		case err != nil:
 			return found, err
@@ -194,21 +179,20 @@ func (a *app) examineQueues(
 			found = append(found, examinedQueue{backup.FullName(a.auth.tenant, name), id})
 		}
 	}
-	ways.follow(ctx, c)
-	d.examineLoops(ways, names)
+	d.Loops(a.auth.tenant, names, func(queue string) []*tierqv1.Group { return groups.of(ctx, c, queue) })
 	return found, nil
 }
 
-// examineOne checks a queue, adds it to ways, and returns its id.
+// examineOne checks a queue, notes its groups, and returns its id.
 func (a *app) examineOne(
-	ctx context.Context, c *client.Client, d *doctor, name string, ways deadLetterWays,
+	ctx context.Context, c *client.Client, d *examination, name string, groups knownGroups,
 ) (uint64, error) {
 	located, err := c.LocateQueue(ctx, name)
 	if err != nil {
 		return 0, err
 	}
 	q := &tierqv1.Queue{Name: name, Id: located.Id, Partitions: located.Partitions}
-	stalled := slices.ContainsFunc(q.Partitions, d.standsStill)
+	stalled := slices.ContainsFunc(q.Partitions, d.StandsStill)
 	reading, done := d.patience(ctx, stalled)
 	described, gs, unread := a.describeWhole(reading, c, name)
 	done()
@@ -220,18 +204,18 @@ func (a *app) examineOne(
 	default:
 		d.check("groups", name, false, resultFail, "not examined, because a partition stands still")
 	}
-	d.examineQueue(q, gs, d.hosts)
-	ways.add(name, gs)
+	d.Queue(a.auth.tenant, q, gs)
+	groups[name] = gs
 	if unread == nil {
 		if growths, err := c.Growths(ctx, name); err == nil { // hosts of an earlier version do not tell
-			d.examineGrowths(name, growths)
+			d.Growths(a.auth.tenant, name, growths)
 		}
 	}
-	d.examineNext(q, d.hosts)
+	d.NextLoss(a.auth.tenant, q)
 	for _, p := range q.Partitions {
 		t := target{a.auth.tenant, name, p.Number}
 		st := d.examineStanding(ctx, c, t)
-		if unread == nil || !d.standsStill(p) {
+		if unread == nil || !d.StandsStill(p) {
 			d.examineDigests(ctx, c, t, st.GetLast())
 		}
 	}
@@ -251,66 +235,4 @@ func (a *app) describeWhole(
 		return nil, nil, err
 	}
 	return q, gs, a.askLeaders(ctx, q)
-}
-
-func (d *doctor) examineFleet(st *tierqv1.FleetStatusResponse) {
-	for _, h := range st.Hosts {
-		d.check("hosts", fmt.Sprintf("host %d", h.Id), h.Alive, resultWarn, "%s host silent for %d ms: start it, or see its log", h.Role, h.SilentMs)
-	}
-	if len(st.Hosts) == 1 {
-		d.check("copies", "fleet "+st.FleetId, false, resultWarn, "%s", singleServerText)
-	}
-	d.check("catalog", "fleet "+st.FleetId, st.CatalogLeaderHost != 0, resultFail, "the catalog has no leader: bring back a majority of its hosts")
-}
-
-func (d *doctor) examineQueue(q *tierqv1.Queue, gs []*tierqv1.Group, hosts []*tierqv1.Host) {
-	full := map[uint32]map[uint64]bool{} // hosts with a full replica, of each partition
-	for _, p := range q.Partitions {
-		subject := fmt.Sprintf("%s/%d", q.Name, p.Number)
-		d.check("leader", subject, p.LeaderHost != 0, resultFail, "no leader: bring back a majority of its hosts")
-		d.check("quorum", subject, p.QuorumState == 0 || p.LeaderHost == 0, resultWarn, "%s", quorumName(p.QuorumState))
-		if p.Full != "" {
-			d.check("limits", subject, false, resultWarn, "full or nearly full: %s", p.Full)
-		}
-		full[p.Number] = map[uint64]bool{}
-		fulls := uint32(0)
-		for _, r := range p.Replicas {
-			if r.Role == "full" {
-				fulls++
-				full[p.Number][r.Host] = true
-			}
-		}
-		if q.Replicas == 1 {
-			d.examineSingle(subject, hosts)
-			continue
-		}
-		d.check("copies", subject, p.DataCopies == 0 || p.DataCopies >= min(2, fulls), resultWarn, "only %d disk holds new messages", p.DataCopies)
-	}
-	alive := map[uint64]bool{}
-	for _, h := range hosts {
-		alive[h.Id] = h.Alive
-	}
-	for _, g := range gs {
-		if len(g.Partitions) == 0 {
-			d.examineGroup(q.Name+"/"+g.Name, g, full[0], alive)
-			continue
-		}
-		d.check("everywhere", q.Name+"/"+g.Name, len(g.Partitions) == len(q.Partitions), resultFail,
-			"the group is in %d of %d partitions: create it again as it is, or delete it", len(g.Partitions), len(q.Partitions))
-		for _, p := range g.Partitions {
-			d.examineGroup(fmt.Sprintf("%s/%d %s", q.Name, p.Partition, g.Name), p, full[p.Partition], alive)
-		}
-	}
-}
-
-func (d *doctor) examineGroup(subject string, g *tierqv1.Group, full, alive map[uint64]bool) {
-	d.check("home", subject, g.HomeHost != 0 && full[g.HomeHost], resultFail, "host %d is home and holds no full replica", g.HomeHost)
-	d.check("home-alive", subject, alive[g.HomeHost], resultWarn, "its home, host %d, is silent: another one takes over within seconds", g.HomeHost)
-	// The queue and the group were read one after the other: only what later messages cannot break is checked.
-	d.check("in-flight", subject, g.InFlight <= g.Unfinished+g.Acked, resultFail, "%d in flight of %d unfinished", g.InFlight, g.Unfinished)
-	limit := uint64(g.GetConfig().GetMaxInFlight())
-	d.check("limits", subject, limit == 0 || g.InFlight <= limit, resultFail, "%d in flight, at most %d are allowed", g.InFlight, limit)
-	parked := g.GetParked()
-	d.check("dead-letters", subject, parked == nil, resultWarn, "%d dead letters have waited %d ms for queue %s: %s", g.Exports, parked.GetForMs(), parked.GetDeadLetterQueue(), parked.GetText())
-	d.check("retrying", subject, g.Retrying <= g.Unfinished, resultFail, "%d retrying of %d unfinished", g.Retrying, g.Unfinished)
 }

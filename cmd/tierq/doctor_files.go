@@ -10,7 +10,7 @@ import (
 )
 
 // examineFiles asks each full host that is alive for its limit of open files.
-func (a *app) examineFiles(ctx context.Context, d *doctor, fleet *tierqv1.FleetStatusResponse) {
+func (a *app) examineFiles(ctx context.Context, d *examination, fleet *tierqv1.FleetStatusResponse) {
 	ctx, cancel := context.WithTimeout(ctx, statsTimeout)
 	defer cancel()
 	files, errs := make([]*tierqv1.OpenFiles, len(fleet.Hosts)), make([]error, len(fleet.Hosts))
@@ -24,19 +24,12 @@ func (a *app) examineFiles(ctx context.Context, d *doctor, fleet *tierqv1.FleetS
 	}
 	calls.Wait()
 	for i, f := range files {
-		const name = "open-files"
-		subject := fmt.Sprintf("host %d", fleet.Hosts[i].Id)
-		switch {
-		case errs[i] != nil:
-			d.check(name, subject, false, resultWarn, "the host cannot be asked: %v", errs[i])
-		case f.GetLimit() == 0: // a witness, or an earlier version
-		case f.Limit < f.Advised:
-			d.check(name, subject, false, resultWarn, "its limit of %d open files allows %d connections: "+
-				"raise `ulimit -n` to at least %d", f.Limit, f.MaxConnections, f.Advised)
-		default:
-			d.check(name, subject, 10*f.Connections < 9*f.MaxConnections, resultWarn,
-				"%d of %d connections are in use: raise `ulimit -n` above %d", f.Connections, f.MaxConnections, f.Limit)
+		host := fleet.Hosts[i].Id
+		if errs[i] != nil {
+			d.check("open-files", fmt.Sprintf("host %d", host), false, resultWarn, "the host cannot be asked: %v", errs[i])
+			continue
 		}
+		d.OpenFiles(host, f)
 	}
 }
 

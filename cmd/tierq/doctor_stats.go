@@ -62,7 +62,7 @@ type (
 const statsTimeout = 5 * time.Second
 
 // examineStats reads /stats of every admin listener and checks each host's own state, and that hosts agree.
-func (d *doctor) examineStats(ctx context.Context, admin []string, queues []examinedQueue) {
+func (d *examination) examineStats(ctx context.Context, admin []string, queues []examinedQueue) {
 	seen := map[string]seenGroup{}
 	homes := map[string]uint64{}
 	for _, addr := range admin {
@@ -116,7 +116,7 @@ type seenGroup struct {
 	host, home, epoch, floor uint64
 }
 
-func (d *doctor) examinePartition(st *queueStats, p partitionStats, seen map[string]seenGroup, homes map[string]uint64) {
+func (d *examination) examinePartition(st *queueStats, p partitionStats, seen map[string]seenGroup, homes map[string]uint64) {
 	at := fmt.Sprintf("host %d %s/%d", st.Host, st.Queue, p.Partition)
 	d.examineLog(at, p)
 	d.check("line", at, p.Line <= p.Last+1, resultFail, "the reclaim line %d lies above the last address %d", p.Line, p.Last)
@@ -151,7 +151,7 @@ func (d *doctor) examinePartition(st *queueStats, p partitionStats, seen map[str
 
 // examineLog checks the marks of a replica's Raft log, which are read at one moment, after the applied index: none of them may lie
 // above the last entry, or entries are gone that this host has answered for.
-func (d *doctor) examineLog(at string, p partitionStats) {
+func (d *examination) examineLog(at string, p partitionStats) {
 	if p.LogLast == 0 {
 		return // not known
 	}
@@ -162,7 +162,7 @@ func (d *doctor) examineLog(at string, p partitionStats) {
 
 // examineLedger checks what a group's home has handed out. The ledger is read a moment after the counters, and takes up later what
 // apply has finished, hence the unresolved ones, and the warning.
-func (d *doctor) examineLedger(subject string, g groupStats) {
+func (d *examination) examineLedger(subject string, g groupStats) {
 	h := g.AtHome
 	const lowered = "%d leased, at most %d are allowed: unless the limit was lowered a moment ago, report it"
 	d.check("ledger", subject, g.MaxInFlight == 0 || h.Leased <= g.MaxInFlight, resultFail, lowered, h.Leased, g.MaxInFlight)

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -91,7 +92,7 @@ func groupExplain(a *app) *cobra.Command {
 				}
 				text := res.Text
 				if g := growthOf(ctx, c, args[0]); g != nil {
-					text += "; the queue grows: " + growthText(g)
+					text += "; the queue grows: " + doctor.GrowthText(g)
 				}
 				t := newTable("VERDICT", "ADDRESS", "ATTEMPTS", "NOT_BEFORE", "CONSUMER", "LEASE_ENDS", "BLOCKED_BY", "BEHIND", "READY", "IN_FLIGHT", "RETRYING", "BLOCKED",
 					"WAITING", "TEXT")

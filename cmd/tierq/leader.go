@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -30,7 +31,7 @@ func leaderGet(a *app) *cobra.Command {
 			t := newTable("LEADER_ID", "LEADER_EPOCH", "QUORUM_STATE", "DATA_COPIES", "PARTITION", "SHARD", "LEADER_API")
 			led := len(q.Partitions) > 0
 			for _, p := range q.Partitions {
-				t.add(p.LeaderHost, p.LeaderEpoch, quorumName(p.QuorumState), p.DataCopies, p.Number, p.Shard, p.LeaderApi)
+				t.add(p.LeaderHost, p.LeaderEpoch, doctor.QuorumName(p.QuorumState), p.DataCopies, p.Number, p.Shard, p.LeaderApi)
 				led = led && p.LeaderHost != 0
 			}
 			if err := a.print(t); err != nil {

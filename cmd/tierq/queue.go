@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -89,7 +90,7 @@ func queueList(a *app) *cobra.Command {
 			t := newTable("QUEUE", "ID", "PARTITIONS", "ORDERING", "DURABILITY", "SHARD", "LEADER", "QUORUM")
 			for _, q := range qs {
 				p := firstPartition(q)
-				t.add(q.Name, q.Id, len(q.Partitions), orderingName(q.Options), durabilityName(q.Options), p.GetShard(), p.GetLeaderHost(), quorumName(p.GetQuorumState()))
+				t.add(q.Name, q.Id, len(q.Partitions), orderingName(q.Options), durabilityName(q.Options), p.GetShard(), p.GetLeaderHost(), doctor.QuorumName(p.GetQuorumState()))
 			}
 			if !noCounts {
 				t.columns = append(t.columns, "WAITING", "IN_FLIGHT", "DEAD")
@@ -119,15 +120,6 @@ func durabilityName(o *tierqv1.QueueOptions) string {
 	return "available"
 }
 
-var quorumNames = []string{"healthy", "soft", "read-only", "electing", "quarantined"}
-
-func quorumName(n uint32) string {
-	if int(n) < len(quorumNames) {
-		return quorumNames[n]
-	}
-	return fmt.Sprintf("unknown(%d)", n)
-}
-
 func queueDescribe(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "describe NAME",
@@ -139,7 +131,7 @@ func queueDescribe(a *app) *cobra.Command {
 				return err
 			}
 			for _, p := range q.Partitions {
-				if quorumName(p.QuorumState) == "quarantined" {
+				if doctor.QuorumName(p.QuorumState) == "quarantined" {
 					fmt.Fprintf(a.err, "partition %d is quarantined: the counts and groups leave it out\n", p.Number)
 				}
 			}

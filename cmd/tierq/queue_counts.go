@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -89,7 +90,7 @@ func (a *app) countQueues(ctx context.Context, c *client.Client, qs []*tierqv1.Q
 // isCountable reports whether every partition has a leader and a sound replica. Otherwise sums are stale or partial.
 func isCountable(q *tierqv1.Queue) bool {
 	return !slices.ContainsFunc(q.Partitions, func(p *tierqv1.Partition) bool {
-		state := quorumName(p.QuorumState)
+		state := doctor.QuorumName(p.QuorumState)
 		return p.LeaderHost == 0 || state == "electing" || state == "quarantined"
 	})
 }

@@ -127,31 +127,3 @@ func growthTable(g *tierqv1.Growth) *table {
 	t.add(g.GetFrom(), g.GetTo(), g.GetPhase(), stamp(g.GetBeganUnixMs()), host, part, shard, waits)
 	return t
 }
-
-// growthStands is how long a growth may be under way before the doctor doubts it: it takes seconds.
-const growthStands = time.Minute
-
-func (d *doctor) examineGrowths(name string, gs []*tierqv1.Growth) {
-	if len(gs) == 0 {
-		d.check("growth", name, true, resultWarn, "")
-	}
-	for _, g := range gs {
-		stands := time.Duration(g.GetForMs())*time.Millisecond >= growthStands
-		d.check("growth", name, !stands, resultWarn, "%s", growthText(g))
-	}
-}
-
-// growthText is a growth as a sentence.
-func growthText(g *tierqv1.Growth) string {
-	text := fmt.Sprintf("it grows from %d to %d partitions and is at %s", g.GetFrom(), g.GetTo(), g.GetPhase())
-	if ms := g.GetForMs(); ms > 0 {
-		text += fmt.Sprintf(", for %v", (time.Duration(ms) * time.Millisecond).Round(time.Second))
-	}
-	if g.GetWaits() != "" {
-		text += ": " + g.GetWaits()
-	}
-	if g.GetPhase() != "last-look" {
-		text += fmt.Sprintf(" (`tierq queue grow %s --cancel` takes it back)", g.GetQueue())
-	}
-	return text
-}

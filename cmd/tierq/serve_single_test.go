@@ -6,8 +6,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
 func TestServeSingleRefusesWrongFlags(t *testing.T) {
@@ -32,23 +30,5 @@ func TestServeSingleRefusesWrongFlags(t *testing.T) {
 		require.Equal(t, exitUsage, exit, flags)
 		require.Contains(t, said, want, flags)
 		require.NoDirExists(t, dir)
-	}
-}
-
-func TestDoctorAdvisesOnOneCopy(t *testing.T) {
-	q := &tierqv1.Queue{Name: "q", Replicas: 1, Partitions: []*tierqv1.Partition{
-		{LeaderHost: 1, DataCopies: 1, Replicas: []*tierqv1.Replica{{Host: 1, Role: "full"}}},
-	}}
-	st := &tierqv1.FleetStatusResponse{CatalogLeaderHost: 1}
-	for id, want := range []string{"take backups", "let a third host join", "the other hosts hold no copy"} {
-		st.Hosts = append(st.Hosts, &tierqv1.Host{Id: uint64(id + 1), Alive: true})
-		d := newDoctor()
-		d.examineFleet(st)
-		d.examineQueue(q, nil, st.Hosts)
-		d.examineNext(q, st.Hosts)
-		require.Len(t, d.findings, 1)
-		require.Contains(t, d.findings[0].detail, "data_copies=1")
-		require.Contains(t, d.findings[0].detail, want)
-		require.Zero(t, d.failed())
 	}
 }

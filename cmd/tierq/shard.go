@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -56,7 +57,7 @@ func (a *app) digest(ctx context.Context, c *client.Client, t target, wait bool)
 	if err != nil && !code.Is(err, code.Malformed) { // Hosts of an older version have only digests.
 		return err
 	}
-	alarms := t.alarms(st)
+	alarms := t.forDoctor().Alarms(st)
 	var res *tierqv1.ShardDigestResponse
 	for {
 		now, err := c.ShardDigest(ctx, t.queue, t.partition)
@@ -66,7 +67,7 @@ func (a *app) digest(ctx context.Context, c *client.Client, t target, wait bool)
 		case res == nil || ctx.Err() == nil:
 			return err
 		} // else the time has run out: what was seen last is told
-		equal, comparable, detail := compareDigests(res.Replicas)
+		equal, comparable, detail := doctor.CompareDigests(res.Replicas)
 		if !comparable && wait && len(alarms) == 0 {
 			select {
 			case <-time.After(digestPause):
@@ -110,26 +111,4 @@ func digestTable(res *tierqv1.ShardDigestResponse, st *tierqv1.CheckStatusRespon
 			last.GetIndex(), timeCell(last.GetBeganUnixMs()), checked.GetOutcome())
 	}
 	return t
-}
-
-// compareDigests looks for two replicas with different digests at one index. comparable says that all of them answered
-// at one.
-func compareDigests(rs []*tierqv1.ReplicaDigest) (equal, comparable bool, detail string) {
-	at := map[uint64]*tierqv1.ReplicaDigest{}
-	answered := 0
-	for _, r := range rs {
-		if r.Error != "" || r.Digest == "" {
-			detail = fmt.Sprintf("host %d did not answer", r.Host)
-			continue
-		}
-		answered++
-		if other := at[r.AppliedIndex]; other != nil && other.Digest != r.Digest {
-			return false, true, fmt.Sprintf("hosts %d and %d at index %d", other.Host, r.Host, r.AppliedIndex)
-		}
-		at[r.AppliedIndex] = r
-	}
-	if answered == len(rs) && len(at) > 1 {
-		detail = "the replicas answered at different indexes"
-	}
-	return true, answered == len(rs) && len(at) == 1, detail
 }

@@ -61,7 +61,7 @@ func (a *app) checkAll(ctx context.Context, c *client.Client, targets []target) 
 				a.shortRoot(r.Root), r.Reason)
 		}
 		if round.Verdict != verdictEqual {
-			findings = append(findings, fmt.Sprintf("%s: %s", t, t.roundAdvice(round)))
+			findings = append(findings, fmt.Sprintf("%s: %s", t, t.forDoctor().RoundAdvice(round)))
 		}
 	}
 	if len(rows.rows) > 0 || failed == nil {
@@ -84,35 +84,6 @@ func (a *app) shortRoot(root string) string {
 		return root
 	}
 	return root[:min(len(root), 16)]
-}
-
-// roundAdvice explains a verdict other than equal, and says what to type.
-func (t target) roundAdvice(round *tierqv1.CheckRound) string {
-	var advice []string
-	for _, r := range round.Replicas {
-		if r.Outcome == outcomeWrong {
-			advice = append(advice, t.wrongAdvice(r.Host, "", r.Heal))
-		}
-	}
-	switch round.Verdict {
-	case verdictDivergent:
-		if len(advice) == len(round.Replicas) {
-			return t.allWrongAdvice()
-		}
-	case verdictUndecided:
-		advice = append(advice, t.undecidedAdvice(round.ServingHost))
-	case verdictFlawed:
-		advice = append(advice, flawedAdvice)
-	case verdictNotCompared:
-		if len(round.Replicas) == 1 {
-			return "the partition has one replica, so there is nothing to compare: `tierq shard verify` reads its state"
-		}
-		advice = append(advice, "no difference was found, but not all replicas were compared, which is no alarm: "+
-			"see REASON, and repeat "+t.command("check"))
-	default:
-		advice = append(advice, "the verdict is "+round.Verdict+": see RB-2 of the runbook")
-	}
-	return strings.Join(advice, "; ")
 }
 
 // checkProgressEvery is the least time between two lines about one phase.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -116,18 +117,8 @@ func (a *app) awaitRebuild(ctx context.Context, c *client.Client, shard, host ui
 func rebuildProgress(moves []*tierqv1.ReplicaMove, shard, host uint64) string {
 	for _, m := range moves {
 		if m.Shard == shard && m.FromHost == host {
-			return rebuildSteps[m.Step]
+			return doctor.RebuildStep(m.Step)
 		}
 	}
 	return ""
-}
-
-var rebuildSteps = map[string]string{
-	"planned":  "waits until the fleet has fewer moves under way",
-	"blocked":  "cannot be done now",
-	"yield":    "hands its homes over",
-	"clear":    "leaves the shard",
-	"wipe":     "removes its data",
-	"add":      "the new replica is added",
-	"catch-up": "the new replica is filled",
 }

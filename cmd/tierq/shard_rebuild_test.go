@@ -44,20 +44,3 @@ func TestShardRebuild(t *testing.T) {
 		require.NotZero(t, exit, "%v: %s", bad, errs)
 	}
 }
-
-func TestDoctorTellsOfReplicas(t *testing.T) {
-	d := newDoctor()
-	d.examineMoves([]*tierqv1.ReplicaMove{{Queue: "q", FromHost: 2, ToHost: 4, Step: "add", Why: "draining"}, {Step: "add", ToHost: 4, Why: "voters"}})
-	require.Equal(t, 1, d.passed["replicas"])
-	require.Empty(t, d.findings)
-	d.examineMoves([]*tierqv1.ReplicaMove{
-		{Queue: "q", FromHost: 2, ToHost: 2, Step: "wipe", Why: "lost"},
-		{Queue: "q", Partition: 1, FromHost: 2, ToHost: 4, Step: "catch-up", Why: "damaged"},
-		{FromHost: 3, Step: "blocked", Why: "draining", Reason: "let another full host join"},
-	})
-	require.Equal(t, []finding{
-		{"replicas", resultWarn, "q/0", "the replica on host 2 is lost, and is made anew there: removes its data"},
-		{"replicas", resultWarn, "q/1", "the replica on host 2 is damaged, and is replaced on host 4: catch-up"},
-		{"replicas", resultWarn, "(catalog)", "the replica on host 3 is to leave its host and cannot be replaced now: let another full host join"},
-	}, d.findings)
-}

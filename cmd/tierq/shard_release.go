@@ -54,11 +54,11 @@ func (a *app) releaseReplica(ctx context.Context, c *client.Client, t target, ho
 	}
 	r := st.Replicas[i]
 	result, refusal := "unchanged", ""
-	switch {
+	switch dispute := t.forDoctor().DisputeAdvice(st, r); {
 	case r.Error != "":
 		refusal = r.Error + ": only the replica's own host can end a quarantine"
-	case r.Standing == standingDisputed && hasRival(st, r):
-		refusal = "the replica is not quarantined; " + t.undecidedAdvice(0)
+	case dispute != "":
+		refusal = "the replica is not quarantined; " + dispute
 	case r.Standing == standingUnproven && !yes:
 		refusal = "the replica would serve a fetched state that no round has compared. Accept that with --yes"
 	case r.Standing != standingQuarantined && r.Standing != standingUnproven:

@@ -2,11 +2,10 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"strconv"
 	"strings"
 
-	"github.com/tierq/tierq/node/backup"
+	"github.com/tierq/tierq/node/doctor"
 	"github.com/tierq/tierq/queue/client"
 )
 
@@ -16,15 +15,14 @@ type target struct {
 	partition     uint32
 }
 
-func (t target) String() string { return fmt.Sprintf("%s/%d", t.queue, t.partition) }
+func (t target) forDoctor() doctor.Partition {
+	return doctor.Partition{Tenant: t.tenant, Queue: t.queue, Number: t.partition}
+}
 
-// command returns a `tierq shard` command for the partition, in backquotes and ready to be typed.
+func (t target) String() string { return t.forDoctor().String() }
+
 func (t target) command(verb string, flags ...any) string {
-	words := append([]any{"tierq shard", verb, t}, flags...)
-	if t.tenant != "" && t.tenant != backup.DefaultTenant {
-		words = append(words, "--tenant", t.tenant)
-	}
-	return "`" + strings.TrimSpace(fmt.Sprintln(words...)) + "`"
+	return t.forDoctor().Command(verb, flags...)
 }
 
 // targets returns the partitions that QUEUE, QUEUE/PARTITION, or QUEUE with --partition names. The host that gets a

@@ -145,16 +145,3 @@ func (w *catchUpWatch) sources(all []*tierqv1.CatchUpSource) any {
 	}
 	return strings.Join(texts, ", ")
 }
-
-// examineCatchUp warns of a replica that does not serve yet.
-func (d *doctor) examineCatchUp(t target, r *tierqv1.CatchUp) {
-	if r == nil {
-		return
-	}
-	what := "catches up"
-	if r.Heal {
-		what = "is wrong or damaged, and heals"
-	}
-	d.check("catch-up", t.String(), false, resultWarn, "the replica on host %d %s (%s): see %s",
-		r.Host, what, strings.TrimSuffix(r.Phase+": "+r.Reason, ": "), t.command("watch"))
-}

@@ -1,4 +1,4 @@
-package main
+package doctor
 
 import (
 	"testing"
@@ -32,8 +32,8 @@ func TestCostOfNextFailure(t *testing.T) {
 			}
 			p := &tierqv1.Partition{LeaderHost: 1, DataCopies: tc.copies, Replicas: []*tierqv1.Replica{
 				{Host: 1, Role: "full"}, {Host: 2, Role: "full"}, {Host: 3, Role: "witness"}}}
-			alive := map[uint64]bool{1: true, 2: tc.down != 2, 3: true}
-			got := costOf(q, p, alive, tc.stops)
+			e := Examination{alive: map[uint64]bool{1: true, 2: tc.down != 2, 3: true}}
+			got := e.costOf(q, p, tc.stops).text(q)
 			if tc.want == "" {
 				require.Empty(t, got)
 				return

@@ -1,0 +1,133 @@
+// Package doctor holds the checks of `tierq doctor`, so that the command and a host's console judge a fleet by the same
+// code. The checks are functions of tierq.v1 messages: the caller fetches, and the package calls nobody, reads no
+// clock, and neither changes nor keeps a message.
+//
+// A host examines thousands of queues every few seconds, so a check of a queue that passes neither formats nor
+// allocates.
+package doctor
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+)
+
+// The results of a check.
+const (
+	OK   = "ok"
+	Warn = "warn"
+	Fail = "fail"
+)
+
+// maxExamples is the limit of FindingGroup.examples and NextLoss.examples.
+const maxExamples = 10
+
+// Examination collects the results of one look at a fleet. Call Fleet first, because the checks of queues need the
+// hosts. A tenant of "" stands for the tenant of the caller's token.
+//
+// The zero value is ready for use. An Examination is not safe for concurrent use.
+type Examination struct {
+	// AllTenants names a queue TENANT/QUEUE in subjects, unless its tenant is the default one.
+	AllTenants bool
+	// Brief keeps only the first 10 findings of each kind, and counts the others without formatting them.
+	Brief bool
+
+	alive    map[uint64]bool // has an entry for each host of the fleet
+	checks   []*check        // in the order of their first use
+	tallies  [problemCount]tally
+	findings []Finding
+}
+
+// Finding is a check that did not pass for one subject.
+type Finding struct {
+	// The columns of `tierq doctor`. Result is Warn or Fail. Commands in Detail stand in backquotes.
+	Check, Result, Subject, Detail string
+	// The tenant, queue and host that the finding is about; each may be zero.
+	Tenant, Queue string
+	Host          uint64
+
+	problem problem
+}
+
+func (f *Finding) say(format string, args ...any) { f.Detail = fmt.Sprintf(format, args...) }
+
+type check struct {
+	name   string
+	passed int
+}
+
+// tally counts the findings of one problem.
+type tally struct {
+	check    *check
+	findings int
+}
+
+// Check notes an assertion of the caller's own, such as that a call was answered. Unless ok is true, the result is
+// bad, which is Warn or Fail.
+func (e *Examination) Check(name, subject string, ok bool, bad, format string, args ...any) {
+	if c := e.named(name); ok {
+		c.passed++
+		return
+	}
+	e.findings = append(e.findings,
+		Finding{Check: name, Result: bad, Subject: subject, Detail: fmt.Sprintf(format, args...)})
+}
+
+// Checks yields the name of each check that has run, and how often it passed, in the order of first use.
+func (e *Examination) Checks() iter.Seq2[string, int] {
+	return func(yield func(string, int) bool) {
+		for _, c := range e.checks {
+			if !yield(c.name, c.passed) {
+				return
+			}
+		}
+	}
+}
+
+// Findings returns the findings in the order in which they were made. The caller must not change the slice.
+func (e *Examination) Findings() []Finding { return slices.Clip(e.findings) }
+
+func (e *Examination) named(name string) *check {
+	for _, c := range e.checks {
+		if c.name == name {
+			return c
+		}
+	}
+	c := &check{name: name}
+	e.checks = append(e.checks, c)
+	return c
+}
+
+func (e *Examination) tally(p problem) *tally {
+	t := &e.tallies[p]
+	if t.check == nil {
+		t.check = e.named(problems[p].check)
+	}
+	return t
+}
+
+// pass counts a pass of the check that looks for p.
+func (e *Examination) pass(p problem) { e.tally(p).check.passed++ }
+
+// unless counts a pass if ok is true, and else is find.
+func (e *Examination) unless(ok bool, p problem, s subject) *Finding {
+	if ok {
+		e.pass(p)
+		return nil
+	}
+	return e.find(p, s)
+}
+
+// find notes a problem, and returns the finding, to which the caller adds the detail at once. The result is nil if the
+// finding is only counted, so no detail is formatted in vain.
+func (e *Examination) find(p problem, s subject) *Finding {
+	t := e.tally(p)
+	if t.findings++; e.Brief && t.findings > maxExamples {
+		return nil
+	}
+	e.findings = append(e.findings, Finding{
+		Check: problems[p].check, Result: problems[p].result, Subject: s.text(e.AllTenants),
+		Tenant: s.Tenant, Queue: s.Queue, Host: s.host, problem: p,
+	})
+	return &e.findings[len(e.findings)-1]
+}

@@ -1,0 +1,110 @@
+package doctor
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tierq/tierq/node/internal/address"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+// clockAgreement is how far a host's clock may be from the median of all.
+const clockAgreement = 500 * time.Millisecond
+
+// Fleet checks that the hosts are alive and can be named to clients, and that the catalog has a leader. The later
+// checks go by these hosts.
+func (e *Examination) Fleet(st *tierqv1.FleetStatusResponse) {
+	e.alive = make(map[uint64]bool, len(st.Hosts))
+	for _, h := range st.Hosts {
+		e.alive[h.Id] = h.Alive
+		if f := e.unless(h.Alive, hostSilent, ofHost(h.Id)); f != nil {
+			f.say("%s host silent for %d ms: start it, or see its log", h.Role, h.SilentMs)
+		}
+	}
+	fleet := subject{name: "fleet " + st.FleetId}
+	if len(st.Hosts) == 1 {
+		if f := e.find(singleServer, fleet); f != nil {
+			f.say("data_copies=1: a single server keeps every message on one disk: take backups, " +
+				"or let a second full host and a witness join and run `tierq replicate`")
+		}
+	}
+	if f := e.unless(st.CatalogLeaderHost != 0, noCatalogLeader, fleet); f != nil {
+		f.say("the catalog has no leader: bring back a majority of its hosts")
+	}
+	e.apiAddresses(st.Hosts)
+}
+
+// apiAddresses warns of hosts that no client can be sent to. A lone host sends nobody anywhere.
+func (e *Examination) apiAddresses(hosts []*tierqv1.Host) {
+	for _, h := range hosts {
+		unspecified := h.ApiUnspecified || address.Unspecified(h.Api) // An older host passes the address on.
+		if f := e.unless(!unspecified || len(hosts) == 1, apiUnspecified, ofHost(h.Id)); f != nil {
+			f.say("its api address is unspecified, so clients are not told it: in its file, move the address to " +
+				"listen.api, and set its api to the address that clients reach, or to none")
+		}
+	}
+}
+
+// OpenFiles checks a host's limit of open files. A witness and an earlier version tell none, so files may be nil.
+func (e *Examination) OpenFiles(host uint64, files *tierqv1.OpenFiles) {
+	switch {
+	case files.GetLimit() == 0:
+	case files.Limit < files.Advised:
+		if f := e.find(fileLimitLow, ofHost(host)); f != nil {
+			f.say("its limit of %d open files allows %d connections: raise `ulimit -n` to at least %d",
+				files.Limit, files.MaxConnections, files.Advised)
+		}
+	default:
+		if f := e.unless(10*files.Connections < 9*files.MaxConnections, connectionsScarce, ofHost(host)); f != nil {
+			f.say("%d of %d connections are in use: raise `ulimit -n` above %d",
+				files.Connections, files.MaxConnections, files.Limit)
+		}
+	}
+}
+
+// Hosts checks what only an operator is told: the moves of replicas, the clocks, and the addresses between hosts.
+func (e *Examination) Hosts(l *tierqv1.ListHostsResponse) {
+	e.moves(l.Moves)
+	e.clocks(l.Hosts)
+	e.hostAddresses(l.Hosts)
+}
+
+// clocks compares the clocks of the hosts that are heard of.
+func (e *Examination) clocks(hosts []*tierqv1.FleetHost) {
+	var offsets []int64
+	for _, h := range hosts {
+		if h.ClockKnown {
+			offsets = append(offsets, h.ClockOffsetMs)
+		}
+	}
+	slices.Sort(offsets)
+	for _, h := range hosts {
+		if !h.ClockKnown {
+			continue
+		}
+		off := time.Duration(h.ClockOffsetMs-offsets[len(offsets)/2]) * time.Millisecond
+		if f := e.unless(!h.ClockRefused, clockRefused, ofHost(h.Id)); f != nil {
+			f.say("its clock is refused, so it stamps and delivers nothing: set it right, "+
+				"or see `tierq doctor --accept-clock %d`; it is %v ahead of the others", h.Id, off)
+		}
+		if f := e.unless(h.ClockRefused || off.Abs() <= clockAgreement, clockOff, ofHost(h.Id)); f != nil {
+			f.say("its clock is %v ahead of the others: set it right", off)
+		}
+	}
+}
+
+// hostAddresses warns of hosts that a host on another machine cannot reach.
+func (e *Examination) hostAddresses(hosts []*tierqv1.FleetHost) {
+	for _, h := range hosts {
+		for _, told := range [][2]string{{"raft", h.Raft}, {"peer", h.Peer}} {
+			key, addr := told[0], told[1]
+			if len(hosts) == 1 || !address.Unspecified(addr) {
+				continue
+			}
+			if f := e.find(hostUnreachable, ofHost(h.Id)); f != nil {
+				f.say("its %[1]s address %[2]s is unspecified, so other machines cannot reach it: in its file, move "+
+					"the address to listen.%[1]s, and set its %[1]s to the address that the hosts reach", key, addr)
+			}
+		}
+	}
+}

@@ -1,0 +1,97 @@
+package doctor
+
+import (
+	"fmt"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+// NextLoss works out what the loss of each further host would cost a queue. Each partition gets a finding for each host
+// whose loss stops something.
+func (e *Examination) NextLoss(tenant string, q *tierqv1.Queue) {
+	if q.Replicas == 1 {
+		return // The finding about its copies says all.
+	}
+	for _, p := range q.Partitions {
+		s := ofPartition(Partition{tenant, q.Name, p.Number})
+		for _, r := range p.Replicas {
+			if !e.alive[r.Host] {
+				continue
+			}
+			c := e.costOf(q, p, r.Host)
+			if f := e.unless(c.harm == harmless, c.problem(), s.on(r.Host)); f != nil {
+				f.Detail = c.text(q)
+			}
+		}
+	}
+}
+
+// harm is what stops for longer than an election. The values from onlyCopyGone on stop a partition.
+type harm uint8
+
+const (
+	harmless harm = iota
+	readOnly
+	onlyCopyGone
+	noFullReplica
+	noQuorum
+)
+
+// cost is what the loss of a host does to a partition.
+type cost struct {
+	harm         harm
+	host         uint64
+	left, voters int
+}
+
+func (e *Examination) costOf(q *tierqv1.Queue, p *tierqv1.Partition, stops uint64) cost {
+	c, full := cost{host: stops}, 0
+	for _, r := range p.Replicas {
+		if r.Role == "non-voting" {
+			continue
+		}
+		c.voters++
+		if r.Host != stops && e.alive[r.Host] {
+			c.left++
+			if isFull(r) {
+				full++
+			}
+		}
+	}
+	switch {
+	case c.left <= c.voters/2:
+		c.harm = noQuorum
+	case full == 0:
+		c.harm = noFullReplica
+	case p.DataCopies == 1 && stops == p.LeaderHost:
+		c.harm = onlyCopyGone
+	case full < 2 && q.GetOptions().GetDurability() == tierqv1.Durability_DURABILITY_STRICT:
+		c.harm = readOnly
+	}
+	return c
+}
+
+func (c cost) problem() problem {
+	if c.harm == readOnly {
+		return nextLossReadOnly
+	}
+	return nextLossStops
+}
+
+func (c cost) text(q *tierqv1.Queue) string {
+	var what string
+	switch c.harm {
+	case harmless:
+		return ""
+	case readOnly:
+		what = "is read-only because it is strict and one full replica is left: deliveries and acks go on"
+	case onlyCopyGone:
+		what = "stands still because that host has messages that no other has: it must come back"
+	case noFullReplica:
+		what = "stands still because no full replica is left"
+	case noQuorum:
+		what = fmt.Sprintf("stands still because %d of its %d voters are left, and %d are needed: "+
+			"nothing is published or acked until one is back", c.left, c.voters, c.voters/2+1)
+	}
+	return fmt.Sprintf("if host %d stops now, queue %s %s", c.host, q.Name, what)
+}

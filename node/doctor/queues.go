@@ -1,0 +1,125 @@
+package doctor
+
+import (
+	"slices"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+// Queue checks a queue's leaders, quorums and copies, and the homes and counters of its groups. The partitions carry
+// their leaders' quorum states and copies, and the groups are as ListGroups returns them.
+func (e *Examination) Queue(tenant string, q *tierqv1.Queue, groups []*tierqv1.Group) {
+	for _, p := range q.Partitions {
+		s := ofPartition(Partition{tenant, q.Name, p.Number})
+		e.partition(s, p)
+		if q.Replicas == 1 {
+			e.onlyReplica(s)
+		} else {
+			e.copies(s, p)
+		}
+	}
+	for _, g := range groups {
+		s := subject{Partition: Partition{Tenant: tenant, Queue: q.Name}, form: aGroup, name: g.Name}
+		if len(g.Partitions) == 0 {
+			e.group(s, g, numbered(q, 0))
+			continue
+		}
+		if f := e.unless(len(g.Partitions) == len(q.Partitions), groupIncomplete, s); f != nil {
+			f.say("the group is in %d of %d partitions: create it again as it is, or delete it",
+				len(g.Partitions), len(q.Partitions))
+		}
+		for _, part := range g.Partitions {
+			s.form, s.Number = aGroupInPartition, part.Partition
+			e.group(s, part, numbered(q, part.Partition))
+		}
+	}
+}
+
+// numbered returns a queue's partition, or nil.
+func numbered(q *tierqv1.Queue, n uint32) *tierqv1.Partition {
+	if n < uint32(len(q.Partitions)) && q.Partitions[n].Number == n {
+		return q.Partitions[n]
+	}
+	for _, p := range q.Partitions {
+		if p.Number == n {
+			return p
+		}
+	}
+	return nil
+}
+
+func isFull(r *tierqv1.Replica) bool { return r.Role == "full" }
+
+func (e *Examination) partition(s subject, p *tierqv1.Partition) {
+	if f := e.unless(p.LeaderHost != 0, noLeader, s); f != nil {
+		f.say("no leader: bring back a majority of its hosts")
+	}
+	if f := e.unless(p.QuorumState == stateHealthy || p.LeaderHost == 0, quorumProblem(p.QuorumState), s); f != nil {
+		f.Detail = QuorumName(p.QuorumState)
+	}
+	if p.Full == "" {
+		return
+	}
+	if f := e.find(partitionFull, s); f != nil {
+		f.say("full or nearly full: %s", p.Full)
+	}
+}
+
+func (e *Examination) copies(s subject, p *tierqv1.Partition) {
+	fulls := uint32(0)
+	for _, r := range p.Replicas {
+		if isFull(r) {
+			fulls++
+		}
+	}
+	if f := e.unless(p.DataCopies == 0 || p.DataCopies >= min(2, fulls), oneDisk, s); f != nil {
+		f.say("only %d disk holds new messages", p.DataCopies)
+	}
+}
+
+// onlyReplica reports a partition of one replica. The row about the fleet covers the partitions of a lone host.
+func (e *Examination) onlyReplica(s subject) {
+	if len(e.alive) == 1 {
+		return
+	}
+	advice := "the other hosts hold no copy:"
+	if len(e.alive) == 2 {
+		advice = "let a third host join, and"
+	}
+	if f := e.find(oneReplica, s); f != nil {
+		f.say("data_copies=1: %s run `tierq replicate`", advice)
+	}
+}
+
+// group checks a group in one partition, which may be nil.
+func (e *Examination) group(s subject, g *tierqv1.Group, p *tierqv1.Partition) {
+	e.home(s.on(g.HomeHost), p)
+	// The queue and the group were read one after the other: only what later messages cannot break is checked.
+	if f := e.unless(g.InFlight <= g.Unfinished+g.Acked, inFlightMiscounted, s); f != nil {
+		f.say("%d in flight of %d unfinished", g.InFlight, g.Unfinished)
+	}
+	limit := uint64(g.GetConfig().GetMaxInFlight())
+	if f := e.unless(limit == 0 || g.InFlight <= limit, inFlightOverLimit, s); f != nil {
+		f.say("%d in flight, at most %d are allowed", g.InFlight, limit)
+	}
+	if f := e.unless(g.Parked == nil, lettersParked, s); f != nil {
+		f.say("%d dead letters have waited %d ms for queue %s: %s",
+			g.Exports, g.Parked.ForMs, g.Parked.DeadLetterQueue, g.Parked.Text)
+	}
+	if f := e.unless(g.Retrying <= g.Unfinished, retryingMiscounted, s); f != nil {
+		f.say("%d retrying of %d unfinished", g.Retrying, g.Unfinished)
+	}
+}
+
+// home checks the subject's host as a group's home.
+func (e *Examination) home(s subject, p *tierqv1.Partition) {
+	holds := slices.ContainsFunc(p.GetReplicas(), func(r *tierqv1.Replica) bool {
+		return r.Host == s.host && isFull(r)
+	})
+	if f := e.unless(s.host != 0 && holds, homeMisplaced, s); f != nil {
+		f.say("host %d is home and holds no full replica", s.host)
+	}
+	if f := e.unless(e.alive[s.host], homeSilent, s); f != nil {
+		f.say("its home, host %d, is silent: another one takes over within seconds", s.host)
+	}
+}
