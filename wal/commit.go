@@ -56,7 +56,9 @@ func (l *Log) submit(r *request) error {
 	group := l.takeGroupLocked()
 	l.queueMu.Unlock()
 
+	l.syncs.begin(time.Now())
 	errs := l.writeGroup(group)
+	l.syncs.end()
 
 	l.queueMu.Lock()
 	if len(l.queue) > 0 {
@@ -262,7 +264,9 @@ func (l *Log) writeBatch(f file, b *batch, waiters int) error {
 	if err := syncPromptly(f); err != nil {
 		return fmt.Errorf("wal: sync %s: %w", b.seg.path, err)
 	}
-	l.metrics.batchWritten(n, waiters, written.Sub(start), time.Since(written))
+	took := time.Since(written)
+	l.metrics.batchWritten(n, waiters, written.Sub(start), took)
+	l.syncs.add(written.Add(took), took)
 	if cap(l.scratch) > 2*maxGroupBytes {
 		l.scratch = nil // a rare large save does not keep its memory
 	}

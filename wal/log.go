@@ -31,6 +31,7 @@ type Log struct {
 	fs      fileSystem
 	logger  *zap.Logger
 	metrics *metrics
+	syncs   syncTimes
 	unlock  func() error
 
 	queueMu sync.Mutex
@@ -83,7 +84,7 @@ func openFS(o Options, fs fileSystem) (*Log, error) {
 		return nil, err
 	}
 	l := &Log{
-		o: o, fs: fs, logger: o.Logger, metrics: m,
+		o: o, fs: fs, logger: o.Logger, metrics: m, syncs: syncTimes{origin: time.Now()},
 		replicas: make(map[replicaKey]*replica),
 		cache:    batchCache{limit: o.CacheBytes, low: 1},
 		prepare:  make(chan prepareOrder, 1),
