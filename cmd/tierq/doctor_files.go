@@ -26,7 +26,8 @@ func (a *app) examineFiles(ctx context.Context, d *examination, fleet *tierqv1.F
 	for i, f := range files {
 		host := fleet.Hosts[i].Id
 		if errs[i] != nil {
-			d.check("open-files", fmt.Sprintf("host %d", host), false, resultWarn, "the host cannot be asked: %v", errs[i])
+			d.check("open-files", fmt.Sprintf("host %d", host), false, resultWarn,
+				"the host cannot be asked: %v", errs[i])
 			continue
 		}
 		d.OpenFiles(host, f)

@@ -29,13 +29,15 @@ const maxExamples = 10
 type Examination struct {
 	// AllTenants names a queue TENANT/QUEUE in subjects, unless its tenant is the default one.
 	AllTenants bool
-	// Brief keeps only the first 10 findings of each kind, and counts the others without formatting them.
+	// Brief keeps only the first 10 findings of each kind, and counts the others without formatting them. Groups
+	// returns the same either way.
 	Brief bool
 
 	alive    map[uint64]bool // has an entry for each host of the fleet
 	checks   []*check        // in the order of their first use
 	tallies  [problemCount]tally
 	findings []Finding
+	risks    risks
 }
 
 // Finding is a check that did not pass for one subject.
@@ -60,6 +62,9 @@ type check struct {
 type tally struct {
 	check    *check
 	findings int
+	// The title counts subjects. The findings about one subject follow each other, so the last subject suffices.
+	subjects int
+	last     subject
 }
 
 // Check notes an assertion of the caller's own, such as that a call was answered. Unless ok is true, the result is
@@ -122,6 +127,9 @@ func (e *Examination) unless(ok bool, p problem, s subject) *Finding {
 // finding is only counted, so no detail is formatted in vain.
 func (e *Examination) find(p problem, s subject) *Finding {
 	t := e.tally(p)
+	if counted := s.counted(problems[p].perReplica); t.subjects == 0 || counted != t.last {
+		t.subjects, t.last = t.subjects+1, counted
+	}
 	if t.findings++; e.Brief && t.findings > maxExamples {
 		return nil
 	}

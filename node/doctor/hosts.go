@@ -15,6 +15,7 @@ const clockAgreement = 500 * time.Millisecond
 // checks go by these hosts.
 func (e *Examination) Fleet(st *tierqv1.FleetStatusResponse) {
 	e.alive = make(map[uint64]bool, len(st.Hosts))
+	e.risks = newRisks(st.Hosts)
 	for _, h := range st.Hosts {
 		e.alive[h.Id] = h.Alive
 		if f := e.unless(h.Alive, hostSilent, ofHost(h.Id)); f != nil {

@@ -7,11 +7,9 @@ import (
 )
 
 // NextLoss works out what the loss of each further host would cost a queue. Each partition gets a finding for each host
-// whose loss stops something.
+// whose loss stops something, and the queue is counted for Losses.
 func (e *Examination) NextLoss(tenant string, q *tierqv1.Queue) {
-	if q.Replicas == 1 {
-		return // The finding about its copies says all.
-	}
+	now := e.harmNow(q)
 	for _, p := range q.Partitions {
 		s := ofPartition(Partition{tenant, q.Name, p.Number})
 		for _, r := range p.Replicas {
@@ -19,14 +17,35 @@ func (e *Examination) NextLoss(tenant string, q *tierqv1.Queue) {
 				continue
 			}
 			c := e.costOf(q, p, r.Host)
+			if !now.stops() && c.harm > now {
+				e.risks.note(c)
+			}
+			if q.Replicas == 1 {
+				continue // The finding about its copies says all.
+			}
 			if f := e.unless(c.harm == harmless, c.problem(), s.on(r.Host)); f != nil {
 				f.Detail = c.text(q)
 			}
 		}
 	}
+	e.risks.count(tenant, q, e.AllTenants)
 }
 
-// harm is what stops for longer than an election. The values from onlyCopyGone on stop a partition.
+// harmNow returns the harm that a queue's worst partition has suffered already.
+func (e *Examination) harmNow(q *tierqv1.Queue) (worst harm) {
+	for _, p := range q.Partitions {
+		if e.StandsStill(p) {
+			return noQuorum
+		}
+		if p.QuorumState == stateReadOnly {
+			worst = max(worst, readOnly)
+		}
+		worst = max(worst, e.costOf(q, p, 0).harm)
+	}
+	return worst
+}
+
+// harm is what stops for longer than an election. A graver harm has a higher value.
 type harm uint8
 
 const (
@@ -37,6 +56,8 @@ const (
 	noQuorum
 )
 
+func (h harm) stops() bool { return h > readOnly }
+
 // cost is what the loss of a host does to a partition.
 type cost struct {
 	harm         harm
@@ -44,6 +65,7 @@ type cost struct {
 	left, voters int
 }
 
+// costOf judges a partition without the silent hosts, and without host stops, which may be 0.
 func (e *Examination) costOf(q *tierqv1.Queue, p *tierqv1.Partition, stops uint64) cost {
 	c, full := cost{host: stops}, 0
 	for _, r := range p.Replicas {
@@ -92,6 +114,9 @@ func (c cost) text(q *tierqv1.Queue) string {
 	case noQuorum:
 		what = fmt.Sprintf("stands still because %d of its %d voters are left, and %d are needed: "+
 			"nothing is published or acked until one is back", c.left, c.voters, c.voters/2+1)
+		if q.Replicas == 1 && c.voters == 1 {
+			what = "stands still because that host has its only replica"
+		}
 	}
 	return fmt.Sprintf("if host %d stops now, queue %s %s", c.host, q.Name, what)
 }

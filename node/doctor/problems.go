@@ -52,48 +52,311 @@ const (
 	problemCount
 )
 
-var problems = [problemCount]struct{ check, result string }{
-	clockRefused:       {"clock", Fail},
-	noCatalogLeader:    {"catalog", Fail},
-	allQuarantined:     {"standing", Fail},
-	replicasFlawed:     {"standing", Fail},
-	replicasUndecided:  {"standing", Fail},
-	quarantineWaits:    {"standing", Fail},
-	quarantineHeals:    {"standing", Fail},
-	digestsDiffer:      {"digests", Fail},
-	noLeader:           {"leader", Fail},
-	groupIncomplete:    {"everywhere", Fail},
-	homeMisplaced:      {"home", Fail},
-	inFlightMiscounted: {"in-flight", Fail},
-	inFlightOverLimit:  {"limits", Fail},
-	retryingMiscounted: {"retrying", Fail},
-	hostSilent:         {"hosts", Warn},
-	clockOff:           {"clock", Warn},
-	hostUnreachable:    {"addresses", Warn},
-	apiUnspecified:     {"addresses", Warn},
-	connectionsScarce:  {"open-files", Warn},
-	fileLimitLow:       {"open-files", Warn},
-	moveBlocked:        {"replicas", Warn},
-	replicaReplaced:    {"replicas", Warn},
-	replicaHeals:       {"catch-up", Warn},
-	replicaCatchesUp:   {"catch-up", Warn},
-	quorumQuarantined:  {"quorum", Warn},
-	quorumElecting:     {"quorum", Warn},
-	quorumReadOnly:     {"quorum", Warn},
-	quorumSoft:         {"quorum", Warn},
-	quorumUnknown:      {"quorum", Warn},
-	oneDisk:            {"copies", Warn},
-	oneReplica:         {"copies", Warn},
-	singleServer:       {"copies", Warn},
-	homeSilent:         {"home-alive", Warn},
-	nextLossStops:      {"next-loss", Warn},
-	nextLossReadOnly:   {"next-loss", Warn},
-	growthStalled:      {"growth", Warn},
-	tenantFull:         {"tenant-bytes", Warn},
-	quotaScarce:        {"tenant-quotas", Warn},
-	partitionFull:      {"limits", Warn},
-	deadLetterLoop:     {"dead-letter-loop", Warn},
-	lettersParked:      {"dead-letters", Warn},
-	comparisonOverdue:  {"checkpoints", Warn},
-	digestsUnproven:    {"digests", Warn},
+// description is what an operator is told of a problem.
+type description struct {
+	check, result string
+	// The title for one subject, {it}, and for {n} subjects. A problem of the whole fleet needs no plural.
+	one, many string
+	remedy    string
+	// perReplica makes the title count replicas, of which one subject may have several.
+	perReplica bool
+}
+
+var problems = [problemCount]description{
+	clockRefused: {
+		check: "clock", result: Fail,
+		one:  "the clock of {it} is refused",
+		many: "the clocks of {n} hosts are refused",
+		remedy: "Such a host publishes and delivers nothing. Mend its time service, and compare with `tierq " +
+			"doctor --accept-clock HOST`; see RB-17 of the runbook.",
+	},
+	noCatalogLeader: {
+		check: "catalog", result: Fail,
+		one: "the catalog has no leader",
+		remedy: "Queues, tenants and hosts cannot be changed until a majority of the catalog's hosts runs. Start " +
+			"the hosts that `tierq status` shows as not alive; see RB-4 of the runbook.",
+	},
+	allQuarantined: {
+		check: "standing", result: Fail,
+		one:  "partition {it} has no sound replica",
+		many: "{n} partitions have no sound replica",
+		remedy: "Such a partition stands still. Read `tierq shard diff QUEUE/PARTITION`, then restore a backup or " +
+			"release the least wrong replica; see RB-2 of the runbook.",
+	},
+	replicasFlawed: {
+		check: "standing", result: Fail,
+		one:  "partition {it} holds a bad record",
+		many: "{n} partitions hold a bad record",
+		remedy: "No rebuild helps. Restore a backup with `tierq snapshot restore`, or move the sound messages to " +
+			"a new queue; see RB-2 of the runbook.",
+	},
+	replicasUndecided: {
+		check: "standing", result: Fail,
+		one:  "the replicas of {it} disagree",
+		many: "the replicas of {n} partitions disagree",
+		remedy: "The fleet cannot tell which side is wrong. Choose by `tierq shard diff QUEUE/PARTITION`, and " +
+			"rebuild the wrong side; see RB-2 of the runbook.",
+	},
+	quarantineWaits: {
+		check: "standing", result: Fail, perReplica: true,
+		one:  "a quarantined replica of {it} waits for you",
+		many: "{n} quarantined replicas wait for you",
+		remedy: "Read `tierq shard diff QUEUE/PARTITION`, then run `tierq shard rebuild QUEUE/PARTITION --host " +
+			"HOST`. See RB-2 of the runbook.",
+	},
+	quarantineHeals: {
+		check: "standing", result: Fail, perReplica: true,
+		one:  "a replica of {it} is quarantined and will be healed",
+		many: "{n} replicas are quarantined and will be healed",
+		remedy: "The fleet heals them by itself, and `tierq shard watch` shows how far it is. Check the host's " +
+			"disk and memory; see RB-2 of the runbook.",
+	},
+	digestsDiffer: {
+		check: "digests", result: Fail,
+		one:    "the replicas of queue {it} differ",
+		many:   "the replicas of {n} queues differ",
+		remedy: "Run `tierq shard check QUEUE` to find the wrong replica. See RB-2 of the runbook.",
+	},
+	noLeader: {
+		check: "leader", result: Fail,
+		one:  "partition {it} has no leader",
+		many: "{n} partitions have no leader",
+		remedy: "Nothing is published or delivered there until a majority of the replicas runs. Start the hosts " +
+			"that `tierq status` shows as not alive, a full host first; see RB-4 of the runbook.",
+	},
+	groupIncomplete: {
+		check: "everywhere", result: Fail,
+		one:  "group {it} is missing from some partitions",
+		many: "{n} groups are missing from some partitions",
+		remedy: "Such a group gets no messages from those partitions. Repeat its `tierq group create` with the " +
+			"same options, or delete it with `tierq group delete QUEUE GROUP`.",
+	},
+	homeMisplaced: {
+		check: "home", result: Fail,
+		one:  "group {it} has no host to deliver from",
+		many: "{n} groups have no host to deliver from",
+		remedy: "The leader gives such a group a new home within seconds. If it does not, run `tierq group move " +
+			"QUEUE GROUP HOST` with a host that has a full replica.",
+	},
+	inFlightMiscounted: {
+		check: "in-flight", result: Fail,
+		one:    "group {it} counts more messages in flight than it has",
+		many:   "{n} groups count more messages in flight than they have",
+		remedy: "This should never last: run `tierq doctor QUEUE` again, and report a bug if it does.",
+	},
+	inFlightOverLimit: {
+		check: "limits", result: Fail,
+		one:  "group {it} has more messages in flight than allowed",
+		many: "{n} groups have more messages in flight than allowed",
+		remedy: "After a limit was lowered, this ends as consumers settle their messages. Otherwise keep the " +
+			"output of `tierq group consumers QUEUE GROUP`, and report a bug.",
+	},
+	retryingMiscounted: {
+		check: "retrying", result: Fail,
+		one:    "group {it} counts more retries than unfinished messages",
+		many:   "{n} groups count more retries than unfinished messages",
+		remedy: "This should never last: run `tierq doctor QUEUE` again, and report a bug if it does.",
+	},
+	hostSilent: {
+		check: "hosts", result: Warn,
+		one:  "{it} is silent",
+		many: "{n} hosts are silent",
+		remedy: "Start a full host with `tierq serve --config FILE` and a witness with `tierq witness --config " +
+			"FILE`; if the host runs, see its log and its network. See RB-3 of the runbook, or RB-6 for a witness, " +
+			"or RB-9 if its disk is gone.",
+	},
+	clockOff: {
+		check: "clock", result: Warn,
+		one:  "the clock of {it} is off",
+		many: "the clocks of {n} hosts are off",
+		remedy: "Mend the host's time service (`timedatectl`) before the fleet refuses its clock. See RB-17 of " +
+			"the runbook.",
+	},
+	hostUnreachable: {
+		check: "addresses", result: Warn,
+		one:  "other machines cannot reach {it}",
+		many: "other machines cannot reach {n} hosts",
+		remedy: "Set `raft` and `peer` in the host's file to addresses that the other hosts reach, and bind the " +
+			"unspecified ones under `listen`. Check the file with `tierq config check`; see docs/operate/addresses.md.",
+	},
+	apiUnspecified: {
+		check: "addresses", result: Warn,
+		one:  "{it} has no address for clients",
+		many: "{n} hosts have no address for clients",
+		remedy: "In the host's file, move the address to `listen.api`, and set `api` to the address that clients " +
+			"reach, or to `none`. Check the file with `tierq config check`, and restart the host.",
+	},
+	connectionsScarce: {
+		check: "open-files", result: Warn,
+		one:  "{it} is running out of connections",
+		many: "{n} hosts are running out of connections",
+		remedy: "Find the client that leaks connections, or raise `ulimit -n` and restart the host. See RB-15 of " +
+			"the runbook.",
+	},
+	fileLimitLow: {
+		check: "open-files", result: Warn,
+		one:  "{it} may open too few files",
+		many: "{n} hosts may open too few files",
+		remedy: "The limit of open files caps a host's connections. Raise `ulimit -n`, and restart the host; see " +
+			"RB-15 of the runbook.",
+	},
+	moveBlocked: {
+		check: "replicas", result: Warn, perReplica: true,
+		one:  "a replica cannot be replaced or added",
+		many: "{n} replicas cannot be replaced or added",
+		remedy: "Read the reason in `tierq host list --moves`. Usually another host must join; see RB-9 of the " +
+			"runbook.",
+	},
+	replicaReplaced: {
+		check: "replicas", result: Warn, perReplica: true,
+		one:  "a replica is being replaced",
+		many: "{n} replicas are being replaced",
+		remedy: "The fleet does this by itself, and `tierq host list --moves` shows how far it is. Keep the other " +
+			"hosts running meanwhile.",
+	},
+	replicaHeals: {
+		check: "catch-up", result: Warn, perReplica: true,
+		one:  "a damaged replica of {it} is healing",
+		many: "{n} damaged replicas are healing",
+		remedy: "The fleet does this by itself, and `tierq shard watch` shows how far it is. Check the host's " +
+			"disk and memory; see RB-2 of the runbook.",
+	},
+	replicaCatchesUp: {
+		check: "catch-up", result: Warn, perReplica: true,
+		one:  "a replica of {it} is catching up",
+		many: "{n} replicas are catching up",
+		remedy: "Keep the other hosts running meanwhile. `tierq shard watch` shows how far a replica is, or why " +
+			"it waits; see RB-1 of the runbook.",
+	},
+	quorumQuarantined: {
+		check: "quorum", result: Warn,
+		one:  "partition {it} stands still in quarantine",
+		many: "{n} partitions stand still in quarantine",
+		remedy: "No sound full replica runs. Start the host of one, which `tierq shard digest QUEUE` names; see " +
+			"RB-2 of the runbook.",
+	},
+	quorumElecting: {
+		check: "quorum", result: Warn,
+		one:  "partition {it} is electing a leader",
+		many: "{n} partitions are electing a leader",
+		remedy: "An election takes seconds. If it lasts, start the hosts that `tierq status` shows as not alive; " +
+			"see RB-4 of the runbook.",
+	},
+	quorumReadOnly: {
+		check: "quorum", result: Warn,
+		one:  "partition {it} refuses publishes",
+		many: "{n} partitions refuse publishes",
+		remedy: "Too few replicas are in sync. Start the hosts that `tierq status` shows as not alive, or else " +
+			"check the disks and the network; see RB-1 of the runbook.",
+	},
+	quorumSoft: {
+		check: "quorum", result: Warn,
+		one:  "partition {it} has a replica that is down or behind",
+		many: "{n} partitions have a replica that is down or behind",
+		remedy: "Publishes and deliveries go on. Start a silent host, or follow its catch-up with `tierq shard " +
+			"watch`; see RB-1 of the runbook.",
+	},
+	quorumUnknown: {
+		check: "quorum", result: Warn,
+		one:  "partition {it} is in a state that this version does not know",
+		many: "{n} partitions are in a state that this version does not know",
+		remedy: "The leader's host runs a newer version. Run `tierq leader get QUEUE` with that version's " +
+			"program.",
+	},
+	oneDisk: {
+		check: "copies", result: Warn,
+		one:  "partition {it} keeps new messages on one disk",
+		many: "{n} partitions keep new messages on one disk",
+		remedy: "Keep the leader's host running, because it may have the only copy; `tierq leader get QUEUE` " +
+			"names it. Bring the other full replica back; see RB-1 of the runbook.",
+	},
+	oneReplica: {
+		check: "copies", result: Warn,
+		one:  "partition {it} has only one replica",
+		many: "{n} partitions have only one replica",
+		remedy: "The loss of one disk would lose these messages. Run `tierq replicate` once the fleet has two " +
+			"full hosts and a third host.",
+	},
+	singleServer: {
+		check: "copies", result: Warn,
+		one: "this single server keeps every message on one disk",
+		remedy: "Take backups with `tierq snapshot save --all DIR`. For a second copy, let a full host and a " +
+			"witness join, and run `tierq replicate`.",
+	},
+	homeSilent: {
+		check: "home-alive", result: Warn,
+		one:  "group {it} delivers from a silent host",
+		many: "{n} groups deliver from a silent host",
+		remedy: "Another host takes over within seconds if the partition has a leader. If none does, see `tierq " +
+			"leader get QUEUE` and RB-4 of the runbook.",
+	},
+	nextLossStops: {
+		check: "next-loss", result: Warn,
+		one:  "partition {it} would stand still if one more host stopped",
+		many: "{n} partitions would stand still if one more host stopped",
+		remedy: "Stop or restart no host now. Bring back the hosts that `tierq status` shows as not alive, and " +
+			"let their replicas catch up; see RB-1 of the runbook.",
+	},
+	nextLossReadOnly: {
+		check: "next-loss", result: Warn,
+		one:  "partition {it} would refuse publishes if a full host stopped",
+		many: "{n} partitions would refuse publishes if a full host stopped",
+		remedy: "A strict queue takes publishes only while two full replicas run, so it needs three to outlast a " +
+			"loss. `tierq queue describe QUEUE` shows its replicas.",
+	},
+	growthStalled: {
+		check: "growth", result: Warn,
+		one:  "the growth of queue {it} stands still",
+		many: "the growth of {n} queues stands still",
+		remedy: "Mend what `tierq queue describe QUEUE` says the growth waits for, or take it back with `tierq " +
+			"queue grow QUEUE --cancel`. See RB-16 of the runbook.",
+	},
+	tenantFull: {
+		check: "tenant-bytes", result: Warn,
+		one:  "tenant {it} has used up its storage",
+		many: "{n} tenants have used up their storage",
+		remedy: "Publishes are refused. Consume or purge messages, or raise the quota with `tierq tenant " +
+			"configure NAME --max-bytes SIZE`; see RB-15 of the runbook.",
+	},
+	quotaScarce: {
+		check: "tenant-quotas", result: Warn,
+		one:  "tenant {it} is at or near a quota",
+		many: "{n} tenants are at or near a quota",
+		remedy: "Look for missing acks, open streams and unused groups, or raise the quota with `tierq tenant " +
+			"configure NAME`. See RB-15 of the runbook.",
+	},
+	partitionFull: {
+		check: "limits", result: Warn,
+		one:  "partition {it} is full or nearly full",
+		many: "{n} partitions are full or nearly full",
+		remedy: "A full partition refuses publishes. Start consumers, delete an unused group, clear dead letters, " +
+			"or raise the limit with `tierq queue configure QUEUE`; see RB-15 of the runbook.",
+	},
+	deadLetterLoop: {
+		check: "dead-letter-loop", result: Warn,
+		one:  "the dead letters of queue {it} go round in a loop",
+		many: "the dead letters of {n} queues go round in a loop",
+		remedy: "Let one group of the loop name another queue, with `tierq group configure QUEUE GROUP " +
+			"--dead-letter-queue OTHER`.",
+	},
+	lettersParked: {
+		check: "dead-letters", result: Warn,
+		one:  "the dead letters of group {it} cannot move on",
+		many: "the dead letters of {n} groups cannot move on",
+		remedy: "Nothing is lost, and the letters move on once their dead-letter queue takes them. `tierq group " +
+			"explain QUEUE GROUP` says why it does not; see RB-14 of the runbook.",
+	},
+	comparisonOverdue: {
+		check: "checkpoints", result: Warn, perReplica: true,
+		one:  "a replica of {it} is overdue for a comparison",
+		many: "{n} replicas are overdue for a comparison",
+		remedy: "No fault is known; only the proof is missing. Run `tierq shard check QUEUE/PARTITION`, which " +
+			"compares now or says why it cannot; see RB-2 of the runbook.",
+	},
+	digestsUnproven: {
+		check: "digests", result: Warn,
+		one:    "the replicas of queue {it} were not compared",
+		many:   "the replicas of {n} queues were not compared",
+		remedy: "No fault is known. Run `tierq shard check QUEUE`, which also compares a busy queue.",
+	},
 }

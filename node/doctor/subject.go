@@ -67,6 +67,18 @@ func (s subject) on(host uint64) subject {
 	return s
 }
 
+// counted returns the subject as a title counts it: a group once for all partitions, and a partition once for all
+// hosts unless replicas are counted.
+func (s subject) counted(perReplica bool) subject {
+	if s.form == aGroupInPartition {
+		s.form, s.Number = aGroup, 0
+	}
+	if s.form != aHost && !perReplica {
+		s.host = 0
+	}
+	return s
+}
+
 func (s subject) text(allTenants bool) string {
 	prefix := ""
 	if allTenants {
