@@ -112,6 +112,8 @@ type Config struct {
 	Profile Profile `yaml:"profile"`
 	// NoSleep keeps the heartbeats of idle partitions going, in every partition with a replica on this host.
 	NoSleep bool `yaml:"no_sleep"`
+	// NoConsole turns off the web page at /console/, and the history that the host keeps for the page.
+	NoConsole bool `yaml:"no_console"`
 	// Log is the least level that is logged: debug, info, warn or error. Defaults to info.
 	Log string `yaml:"log"`
 

@@ -18,6 +18,7 @@ import (
 
 	"github.com/tierq/tierq/host/freeport"
 	"github.com/tierq/tierq/node/internal/address"
+	"github.com/tierq/tierq/node/internal/console"
 )
 
 // DevConfig configures a fleet in one process for development.
@@ -212,7 +213,9 @@ func (d *Dev) announce(c DevConfig) {
   host 1  full     API %s   admin %s
   host 2  full     %s
   host 3  witness
-%s
+
+  console          http://%[2]s%[8]s
+%[5]s
 Try in another terminal, in this directory:
 
   %[6]s queue create orders%[7]s
@@ -222,7 +225,7 @@ Try in another terminal, in this directory:
   %[6]s doctor%[7]s
 
 Ctrl-C stops it; the data stay.
-`, c.Dir, api, admin, second, note, cmp.Or(c.Program, "tierq"), flag)
+`, c.Dir, api, admin, second, note, cmp.Or(c.Program, "tierq"), flag, console.Path)
 }
 
 // dialAddr is where a program on this machine reaches a listener.

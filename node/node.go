@@ -26,6 +26,7 @@ import (
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/address"
 	"github.com/tierq/tierq/node/internal/beat"
+	"github.com/tierq/tierq/node/internal/console"
 	"github.com/tierq/tierq/node/internal/fleet"
 	"github.com/tierq/tierq/node/internal/health"
 	"github.com/tierq/tierq/node/internal/intake"
@@ -253,6 +254,9 @@ func (n *Node) serve(ls Listeners) {
 		n.api.ErrorLog = newServerLog(n.log, "api")
 		if !n.cfg.needsTokens() {
 			n.refuseForeignPages(n.api)
+		}
+		if !n.cfg.NoConsole {
+			n.api.Handler = console.Front(n.api.Handler)
 		}
 		n.api.Handler = n.health.Front(func() bool { return canServe(n) }, n.api.Handler)
 		limitConns(n.api, openfiles.Clients, n.log, refused)

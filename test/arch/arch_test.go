@@ -25,6 +25,7 @@ var rules = map[string]rule{
 	"node/internal/address":             {},
 	"node/internal/browser":             {},
 	"node/internal/budget":              {},
+	"node/internal/console":             {},
 	"node/internal/health":              {},
 	"node/internal/history":             {},
 	"node/internal/plainhttp":           {ours: []string{"queue/code", "queue/api/...", "node/internal/intake", "node/internal/refusal", "node/notation"}},

@@ -1,0 +1,100 @@
+import {clone, create} from '@bufbuild/protobuf';
+
+import {type Tenant, TenantSchema, type Token} from '../../gen/tierq/v1/access_pb';
+import {api} from '../api';
+import {type Action, Keep} from '../ui/dialog';
+import {Copyable} from '../ui/parts';
+import {apply, fieldsOf, optionsOf} from './options';
+
+const {uint32, uint64} = optionsOf<Tenant>();
+
+const quotas = [
+  uint32('maxQueues', 'max-queues', 'Queues', {hint: 'Empty: any number'}),
+  uint64('maxBytes', 'max-bytes', 'Bytes', {hint: 'Empty: any number'}),
+  uint32('publishRate', 'publish-rate', 'Messages a second', {hint: 'Through each host; empty: any number'}),
+  uint32('maxPartitions', 'max-partitions', 'Partitions', {hint: 'Empty: the default'}),
+  uint32('maxGroups', 'max-groups', 'Groups', {hint: 'On each host; empty: the default'}),
+  uint32('maxLeases', 'max-leases', 'Leases', {hint: 'On each host; empty: the default'}),
+  uint32('maxStreams', 'max-streams', 'Streams', {hint: 'On each host; empty: the default'}),
+];
+
+/** Changes the quotas of `before`, or without `before` makes a tenant that is not among `taken`. */
+export function putTenant(taken: Tenant[], before?: Tenant): Action {
+  const start = before ?? create(TenantSchema);
+  return {
+    title: before ? `Quotas of ${before.name}` : 'Create a tenant',
+    button: before ? 'Save the quotas' : 'Create the tenant',
+    fields: [...before ? [] : [{name: 'name', label: 'Name', required: true}], ...fieldsOf(quotas, start)],
+    plan: value => {
+      const tenant = clone(TenantSchema, start);
+      tenant.name ||= value('name').trim();
+      // The call would replace the quotas of the tenant that has this name.
+      if (!before && taken.some(t => t.name === tenant.name)) throw new Error('Name: a tenant has it: choose another');
+      return {
+        cli: {verb: 'tenant put', args: [tenant.name || 'NAME'], flags: apply(quotas, tenant, value).flags},
+        run: async () => {
+          await api.access.putTenant({tenant});
+          return `The tenant ${tenant.name} was saved.`;
+        },
+      };
+    },
+  };
+}
+
+export function deleteTenant({name}: Tenant): Action {
+  return {
+    title: `Delete the tenant ${name}?`,
+    text: 'The tenant’s tokens end with it.',
+    button: 'Delete the tenant',
+    plan: () => ({
+      cli: {verb: 'tenant delete', args: [name]},
+      confirm: name,
+      run: async () => {
+        await api.access.deleteTenant({name});
+        return `The tenant ${name} was deleted.`;
+      },
+    }),
+  };
+}
+
+export function createToken(tenants: Tenant[]): Action {
+  return {
+    title: 'Create a token',
+    button: 'Create the token',
+    fields: [
+      {name: 'tenant', label: 'Tenant', choices: tenants.map(t => t.name)},
+      {name: 'role', label: 'Roles', choices: ['produce', 'consume', 'produce,consume', 'admin', 'operator'],
+        hint: 'Admin: all of the tenant. Operator: everything'},
+      {name: 'name', label: 'Name', hint: 'What the token is for'},
+    ],
+    plan: value => {
+      const [tenant, role, name] = [value('tenant'), value('role'), value('name')];
+      return {
+        cli: {verb: 'token create', args: [tenant], flags: {role, name: name !== '' && name}},
+        run: async () => {
+          const made = await api.access.createToken({token: {tenant, name, roles: role.split(',')}});
+          return new Keep(<>
+            <p>Copy the token now. The fleet keeps only its hash, and cannot show the token again.</p>
+            <Copyable text={made.token} what="token"/>
+          </>);
+        },
+      };
+    },
+  };
+}
+
+export function revokeToken({id, tenant}: Token): Action {
+  return {
+    title: `Revoke token ${id} of ${tenant}?`,
+    text: 'Every program that uses the token is refused from then on, and its streams end.',
+    button: 'Revoke the token',
+    plan: () => ({
+      cli: {verb: 'token revoke', args: [id]},
+      confirm: tenant,
+      run: async () => {
+        await api.access.revokeToken({id});
+        return `Token ${id} was revoked.`;
+      },
+    }),
+  };
+}

@@ -1,0 +1,98 @@
+import {clone, create} from '@bufbuild/protobuf';
+
+import {type Group, type GroupConfig, GroupConfigSchema} from '../../gen/tierq/v1/tierq_pb';
+import {api, of, type QueueRef} from '../api';
+import type {Cli} from '../cli';
+import type {Action} from '../ui/dialog';
+import {apply, fieldsOf, optionsOf} from './options';
+
+const {duration, text, uint32} = optionsOf<GroupConfig>();
+
+const policy = [
+  duration('leaseMs', 'lease', 'Lease', {hint: 'How long a consumer may hold a message'}),
+  uint32('maxAttempts', 'max-attempts', 'Attempts', {hint: 'Failures before a dead letter'}),
+  duration('backoffBaseMs', 'backoff', 'First pause', {hint: 'After a failure'}),
+  duration('backoffCapMs', 'backoff-cap', 'Longest pause'),
+  uint32('maxInFlight', 'max-in-flight', 'Most in flight', {hint: 'In each partition'}),
+  text('deadLetterQueue', 'dead-letter-queue', 'Dead-letter queue', {hint: 'Empty: dead letters stay in the group'}),
+];
+
+function groupCli(verb: string, queue: QueueRef, group: string, flags?: Cli['flags']): Cli {
+  return {verb: `group ${verb}`, args: [queue.name, group], flags, tenant: queue.tenant};
+}
+
+export function createGroup(queue: QueueRef): Action {
+  return {
+    title: `Create a group of ${queue.name}`,
+    text: 'Each group gets every message. An empty field means the default.',
+    button: 'Create the group',
+    fields: [
+      {name: 'name', label: 'Name', required: true},
+      {name: 'start', label: 'Start', choices: ['earliest', 'latest']},
+      ...fieldsOf(policy, create(GroupConfigSchema)),
+    ],
+    plan: value => {
+      const [name, at, config] = [value('name').trim(), value('start'), create(GroupConfigSchema)];
+      const {flags} = apply(policy, config, value);
+      return {
+        cli: groupCli('create', queue, name || 'NAME', {start: at !== 'earliest' && at, ...flags}),
+        run: async () => {
+          await api.groups.createGroup({queue: queue.name, name, config, start: {at}}, of(queue));
+          return `The queue ${queue.name} has the group ${name}.`;
+        },
+      };
+    },
+  };
+}
+
+export function configureGroup(queue: QueueRef, group: Group): Action {
+  const {name, config: before = create(GroupConfigSchema), configVersion: expectedVersion} = group;
+  return {
+    title: `Configure the group ${name}`,
+    text: 'An empty field means the default.',
+    button: 'Save the policy',
+    fields: fieldsOf(policy, before),
+    plan: value => {
+      const config = clone(GroupConfigSchema, before);
+      return {
+        cli: groupCli('configure', queue, name, apply(policy, config, value).flags),
+        run: async () => {
+          await api.admin.configureGroup({queue: queue.name, name, config, expectedVersion}, of(queue));
+          return `The policy of the group ${name} was saved.`;
+        },
+      };
+    },
+  };
+}
+
+export function pauseGroup(queue: QueueRef, name: string, pause: boolean): Action {
+  return {
+    title: `${pause ? 'Pause' : 'Resume'} the group ${name}?`,
+    text: pause ? 'The group gets no message until somebody resumes it. Acks and leases go on.' : undefined,
+    button: pause ? 'Pause the group' : 'Resume the group',
+    plan: () => ({
+      cli: groupCli(pause ? 'pause' : 'resume', queue, name),
+      run: async () => {
+        await (pause ? api.admin.pauseGroup : api.admin.resumeGroup)({queue: queue.name, name}, of(queue));
+        return `The group ${name} is ${pause ? 'paused' : 'no longer paused'}.`;
+      },
+    }),
+  };
+}
+
+export function deleteGroup(queue: QueueRef, name: string): Action {
+  return {
+    title: `Delete the group ${name} of ${queue.name}?`,
+    text: 'The group is removed with its place, its leases and its dead letters. ' +
+      'A work queue then drops the messages that all other groups have finished.',
+    button: 'Delete the group',
+    plan: () => ({
+      cli: groupCli('delete', queue, name),
+      confirm: queue.name,
+      run: async () => {
+        await api.groups.deleteGroup({queue: queue.name, name}, of(queue));
+        return `The group ${name} was deleted.`;
+      },
+    }),
+  };
+}

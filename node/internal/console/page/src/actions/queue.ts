@@ -1,0 +1,144 @@
+import {clone, create} from '@bufbuild/protobuf';
+
+import type {OverviewResponse} from '../../gen/tierq/v1/monitor_pb';
+import {
+  type CreateQueueRequest, CreateQueueRequestSchema, type Queue, type QueueOptions, QueueOptionsSchema,
+} from '../../gen/tierq/v1/tierq_pb';
+import {api, defaultTenant, of, operationId, type QueueRef} from '../api';
+import type {Cli} from '../cli';
+import {may} from '../fleet';
+import {plural} from '../format';
+import {queueHref} from '../route';
+import type {Action} from '../ui/dialog';
+import {apply, fieldsOf, optionsOf} from './options';
+
+const {choice, duration, uint32, uint64} = optionsOf<QueueOptions>();
+const rare = true;
+const destroys = true;
+
+const changeable = [
+  choice('mode', 'mode', 'Mode', ['work', 'log'], {destroys, hint: 'A log keeps finished messages for replay'}),
+  choice('durability', 'durability', 'Durability', ['available', 'strict'],
+    {hint: 'Strict refuses publishes without a second copy'}),
+  choice('overflow', 'overflow', 'When full', ['reject', 'drop-oldest'], {rare, destroys}),
+  duration('ttlMs', 'ttl', 'Time to live', {rare, destroys, hint: 'Such as 12h; empty: none'}),
+  uint64('maxMessages', 'max-messages', 'Most messages', {rare, destroys, hint: 'In each partition; empty: no limit'}),
+  uint64('maxBytes', 'max-bytes', 'Most bytes', {rare, destroys, hint: 'In each partition; empty: the default'}),
+  uint32('maxBodyBytes', 'max-body-bytes', 'Largest body', {rare, hint: 'In bytes; empty: the default'}),
+  duration('maxDelayMs', 'max-delay', 'Longest delay', {rare, hint: 'Empty: the default'}),
+  duration('dedupMs', 'dedup-window', 'Remember dedup ids for', {rare, hint: 'Empty: the default'}),
+  duration('retainMs', 'retain-age', 'A log keeps for', {rare, destroys, hint: 'Empty: no limit'}),
+  uint64('retainBytes', 'retain-bytes', 'A log keeps bytes', {rare, destroys, hint: 'Empty: no limit'}),
+  uint64('retainMessages', 'retain-messages', 'A log keeps messages', {rare, destroys, hint: 'Empty: no limit'}),
+];
+const atCreation = [
+  choice('ordering', 'ordering', 'Order', ['none', 'key'], {hint: 'Key: one message of a key at a time'}),
+  ...changeable,
+];
+const layout = [
+  optionsOf<CreateQueueRequest>().uint32('partitions', 'partitions', 'Partitions', {hint: '1 to 64; empty: 1'}),
+];
+
+function queueCli(verb: string, queue: QueueRef, flags?: Cli['flags']): Cli {
+  return {verb: `queue ${verb}`, args: [queue.name], flags, tenant: queue.tenant};
+}
+
+export function createQueue(fleet: OverviewResponse): Action {
+  const ownTenant = fleet.caller?.tenant ?? defaultTenant;
+  return {
+    title: 'Create a queue',
+    button: 'Create the queue',
+    fields: [
+      {name: 'name', label: 'Name', required: true},
+      ...may(fleet, 'operator') ? [{name: 'tenant', label: 'Tenant', value: ownTenant}] : [],
+      ...fieldsOf(layout, create(CreateQueueRequestSchema)),
+      ...fieldsOf(atCreation, create(QueueOptionsSchema)),
+    ],
+    plan: value => {
+      const queue = {name: value('name').trim(), tenant: value('tenant').trim() || ownTenant};
+      if (!/^[!-~]+$/.test(queue.tenant)) throw new Error('Tenant: use the name of a tenant');
+      const options = create(QueueOptionsSchema);
+      const request = create(CreateQueueRequestSchema, {name: queue.name, options});
+      const flags = {...apply(layout, request, value).flags, ...apply(atCreation, options, value).flags};
+      return {
+        cli: queueCli('create', {...queue, name: queue.name || 'NAME'}, flags),
+        run: async () => {
+          const {created} = await api.queues.createQueue(request, of(queue));
+          location.hash = queueHref(queue);
+          return `The queue ${queue.name} ${created ? 'was created' : 'exists already'}.`;
+        },
+      };
+    },
+  };
+}
+
+export function configureQueue(queue: QueueRef, {options: before = create(QueueOptionsSchema)}: Queue): Action {
+  return {
+    title: `Configure ${queue.name}`,
+    text: 'A lower limit, a shorter time or another mode can remove messages.',
+    button: 'Save the options',
+    fields: fieldsOf(changeable, before).map(field => ({...field, rare: false})),
+    plan: value => {
+      const options = clone(QueueOptionsSchema, before); // Its version refuses the change if another came first.
+      const change = apply(changeable, options, value);
+      return {
+        cli: queueCli('configure', queue, change.flags),
+        confirm: change.destroys ? queue.name : undefined,
+        run: async () => {
+          await api.admin.configureQueue({queue: queue.name, options}, of(queue));
+          return `The options of ${queue.name} were saved.`;
+        },
+      };
+    },
+  };
+}
+
+export function pauseQueue(queue: QueueRef, pause: boolean): Action {
+  return {
+    title: `${pause ? 'Pause' : 'Resume'} deliveries of ${queue.name}?`,
+    text: pause ? 'No group gets a message until somebody resumes the queue. Publishes and acks go on.'
+      : 'The groups get messages again. A group that is paused by itself stays paused.',
+    button: pause ? 'Pause deliveries' : 'Resume deliveries',
+    plan: () => ({
+      cli: queueCli(pause ? 'pause' : 'resume', queue),
+      run: async () => {
+        await (pause ? api.admin.pauseQueue : api.admin.resumeQueue)({queue: queue.name}, of(queue));
+        return `The queue ${queue.name} ${pause ? 'is paused' : 'delivers again'}.`;
+      },
+    }),
+  };
+}
+
+export function purgeQueue(queue: QueueRef): Action {
+  const request = {queue: queue.name, all: true, operationId: operationId()}; // A second click removes nothing newer.
+  return {
+    title: `Purge ${queue.name}?`,
+    text: 'Every message is removed for every group, also leased, delayed and dead ones. A backup is the only way back.',
+    button: 'Purge all messages',
+    plan: () => ({
+      cli: queueCli('purge', queue, {all: true}),
+      confirm: queue.name,
+      run: async () => {
+        const {purged, repeated} = await api.admin.purgeQueue(request, of(queue));
+        return repeated ? 'The queue was purged.' : `${plural(purged, 'message was', 'messages were')} purged.`;
+      },
+    }),
+  };
+}
+
+export function deleteQueue(queue: QueueRef): Action {
+  return {
+    title: `Delete ${queue.name}?`,
+    text: 'The queue is removed with all its messages and groups. A backup is the only way back.',
+    button: 'Delete the queue',
+    plan: () => ({
+      cli: queueCli('delete', queue),
+      confirm: queue.name,
+      run: async () => {
+        await api.queues.deleteQueue({name: queue.name}, of(queue));
+        location.hash = '#/queues';
+        return `The queue ${queue.name} was deleted.`;
+      },
+    }),
+  };
+}

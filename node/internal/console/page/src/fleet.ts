@@ -1,0 +1,24 @@
+import {createContext} from 'preact';
+import {useContext} from 'preact/hooks';
+
+import type {OverviewResponse} from '../gen/tierq/v1/monitor_pb';
+
+/** The newest overview. Every screen has one. */
+export const FleetContext = createContext<OverviewResponse | undefined>(undefined);
+
+export function useFleet(): OverviewResponse {
+  const fleet = useContext(FleetContext);
+  if (!fleet) throw new Error('BUG: a screen is drawn without an overview');
+  return fleet;
+}
+
+export type Role = 'produce' | 'consume' | 'admin' | 'operator';
+
+/** The page only hides what a token may not do. The host decides. */
+export function may(fleet: OverviewResponse, role: Role): boolean {
+  return fleet.caller?.roles.includes(role) ?? false;
+}
+
+export function isSilent(fleet: OverviewResponse, id: bigint): boolean {
+  return fleet.hosts.some(({host}) => host?.id === id && !host.alive);
+}

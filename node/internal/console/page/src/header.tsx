@@ -1,0 +1,44 @@
+import type {OverviewResponse} from '../gen/tierq/v1/monitor_pb';
+import {may} from './fleet';
+import {clock, zoneName} from './format';
+import {href} from './route';
+import {toggleTheme, toggleZone, token} from './settings';
+import {Unit} from './ui/parts';
+
+export const screenTitles = new Map([
+  ['', 'Overview'], ['queues', 'Queues'], ['dead', 'Dead letters'], ['delayed', 'Delayed'], ['hosts', 'Hosts'],
+  ['events', 'Events'], ['access', 'Access'],
+]);
+
+function findQueue(form: HTMLFormElement): void {
+  location.hash = href('queues', {find: form.querySelector('input')?.value ?? ''});
+  form.reset();
+}
+
+export function Header({screen, fleet, signedIn}: {screen: string; fleet?: OverviewResponse; signedIn: boolean}) {
+  return <header>
+    <a class="logo" href="#/">
+      <img src="icon.svg" alt="" width={18} height={18}/>TierQ
+      {fleet && !may(fleet, 'operator') && <Unit>{fleet.caller?.tenant}</Unit>}
+    </a>
+    <nav aria-label="Main">{[...screenTitles].map(([path, title]) =>
+      <a href={href(path)} aria-current={path === screen ? 'page' : undefined}>{title}</a>)}
+    </nav>
+    <form role="search" onSubmit={e => {
+      e.preventDefault();
+      findQueue(e.currentTarget);
+    }}>
+      <input id="jump" type="search" placeholder="Find a queue" aria-label="Find a queue" maxLength={256}
+        autocomplete="off" spellcheck={false}/>
+    </form>
+    <button type="button" class="plain" title="Times in UTC, or in your own zone" onClick={toggleZone}>
+      {fleet && <time>{clock(fleet.nowUnixMs)}</time>} {zoneName()}
+    </button>
+    <button type="button" class="plain" aria-label="Light or dark" onClick={toggleTheme}>
+      <svg viewBox="0 0 16 16" width={16} height={16} aria-hidden="true">
+        <circle cx={8} cy={8} r={6.2}/><path d="M8 1.8a6.2 6.2 0 0 1 0 12.4z"/>
+      </svg>
+    </button>
+    {signedIn && <button type="button" class="plain" onClick={() => token.set('')}>Sign out</button>}
+  </header>;
+}

@@ -1,0 +1,38 @@
+// What users type into fields. Each error names the field and the fix.
+
+const units: Record<string, bigint> = {d: 86_400_000n, h: 3_600_000n, m: 60_000n, s: 1000n, ms: 1n};
+
+/** The greatest duration that the command line takes, about 292 years. */
+const maxDurationMs = 9_223_372_036_854n;
+
+/** Reads a duration such as 1h30m as milliseconds. The empty text is 0. */
+export function parseDuration(field: string, text: string): bigint {
+  const packed = text.replaceAll(' ', '');
+  if (!/^(0|(\d{1,15}(ms|[dhms]))*)$/.test(packed)) {
+    throw new Error(`${field}: use whole numbers with the units ms, s, m, h or d, such as 30s or 1h30m`);
+  }
+  const parts = [...packed.matchAll(/(\d+)(ms|[dhms])/g)];
+  const ms = parts.reduce((sum, [, n = '', unit = '']) => sum + BigInt(n) * (units[unit] ?? 0n), 0n);
+  if (ms > maxDurationMs) throw new Error(`${field}: use less than 292 years`);
+  return ms;
+}
+
+/** Writes milliseconds as parseDuration and the command line read them. */
+export function durationText(ms: bigint): string {
+  let text = '';
+  for (const [unit, size] of Object.entries(units).slice(1)) {
+    if (ms >= size) text += `${ms / size}${unit}`;
+    ms %= size;
+  }
+  return text || '0';
+}
+
+/** Reads a whole number of so many bits. The empty text is 0. */
+export function parseCount(field: string, text: string, bits: 32 | 64 = 64): bigint {
+  const digits = text.trim().replace(/,(?=\d{3}(,|$))/g, '');
+  const most = 2n ** BigInt(bits) - 1n;
+  if (!/^\d{0,20}$/.test(digits) || BigInt(digits) > most) {
+    throw new Error(`${field}: use a whole number from 0 to ${most.toLocaleString('en-US')}`);
+  }
+  return BigInt(digits);
+}

@@ -1,0 +1,108 @@
+import {useState} from 'preact/hooks';
+
+import type {QuotaUse, Tenant} from '../../gen/tierq/v1/access_pb';
+import {createToken, deleteTenant, putTenant, revokeToken} from '../actions/access';
+import {api, defaultTenant} from '../api';
+import {may, useFleet} from '../fleet';
+import {bytes, list, num} from '../format';
+import {current, usePoll} from '../poll';
+import {Act} from '../ui/dialog';
+import {Hint, Loaded, Meter, Section, Unit, Unknown, UserText} from '../ui/parts';
+import {type Column, Table} from '../ui/table';
+
+function Use(p: {what: string; used: number | bigint; limit: number | bigint; format?: typeof num}) {
+  const format = p.format ?? num;
+  if (!p.limit) return <>{format(p.used)}</>;
+  return <>
+    {format(p.used)}<Unit>of {format(p.limit)}</Unit>
+    <Meter used={Number(p.used)} limit={Number(p.limit)} label={p.what}/>
+  </>;
+}
+
+function quota(title: string, use: (t: Tenant) => QuotaUse | undefined): Column<Tenant> {
+  return {title, class: 'n', cell: t => {
+    const q = use(t);
+    return q ? <Use what={title} used={q.used} limit={q.limit}/> : <Unknown/>;
+  }};
+}
+
+function Tenants({all, shown}: {all: Tenant[]; shown: Tenant[]}) {
+  return <Table label="Tenants" rows={shown} id={t => t.name} empty="No tenant matches." columns={[
+    {title: 'Tenant', class: 'name', cell: t => t.name},
+    {title: 'Queues', class: 'n', cell: t => <Use what="Queues" used={t.queues} limit={t.maxQueues}/>},
+    {title: 'Bytes', class: 'n', cell: t => <Use what="Bytes" format={bytes} limit={t.maxBytes}
+      used={t.chargedBytes > t.storedBytes ? t.chargedBytes : t.storedBytes}/>},
+    quota('Partitions', t => t.partitions),
+    quota('Groups', t => t.groups),
+    quota('Leases', t => t.leases),
+    quota('Streams', t => t.streams),
+    {title: 'Publishes/s', class: 'n', cell: t => t.publishRate ? `at most ${num(t.publishRate)}` : <Unit>no limit</Unit>},
+    {title: 'Actions', class: 'n actions', cell: t => <>
+      {t.name !== defaultTenant && t.queues === 0 && <Act kind="plain danger" action={() => deleteTenant(t)}>Delete</Act>}
+      <Act kind="plain" action={() => putTenant(all, t)}>Quotas</Act>
+    </>},
+  ]}/>;
+}
+
+const shownRows = 100;
+
+const More = ({of}: {of: unknown[]}) =>
+  of.length > shownRows && <Hint>{num(of.length - shownRows)} more match. Narrow the filter to see them.</Hint>;
+
+function Everyone() {
+  const [search, setSearch] = useState('');
+  const matches = (...texts: string[]) => texts.some(text => text.toLowerCase().includes(search.trim().toLowerCase()));
+  const tenants = usePoll('tenants', o => api.access.listTenants({}, o), {everyMs: 5000});
+  const tokens = usePoll('tokens', o => api.access.listTokens({}, o), {everyMs: 5000});
+  const all = current(tenants)?.tenants;
+  return <>
+    <div class="bar-top">
+      <input id="find" type="search" aria-label="Filter tenants and tokens" placeholder="Part of a name"
+        maxLength={256} value={search} onInput={e => setSearch(e.currentTarget.value)}/>
+    </div>
+    <Section title="Tenants" acts={all && <Act kind="plain" action={() => putTenant(all)}>Create a tenant</Act>}>
+      <Loaded poll={tenants}>{answer => {
+        const found = answer.tenants.filter(t => matches(t.name));
+        return <><Tenants all={answer.tenants} shown={found.slice(0, shownRows)}/><More of={found}/></>;
+      }}</Loaded>
+      <Hint>Groups, leases and streams are those of the host on which the tenant has the most.</Hint>
+    </Section>
+    <Section title="Tokens" acts={all && <Act kind="plain" action={() => createToken(all)}>Create a token</Act>}>
+      <Loaded poll={tokens}>{answer => {
+        const found = answer.tokens.filter(t => matches(t.name, t.tenant, String(t.id)));
+        return <>
+          <Table label="Tokens" rows={found.slice(0, shownRows)} id={t => t.id}
+            empty={search ? 'No token matches.' : 'No token has been created.'} columns={[
+              {title: 'Id', class: 'mono', cell: t => t.id},
+              {title: 'Tenant', class: 'text', cell: t => t.tenant},
+              {title: 'Roles', cell: t => t.roles.join(', ')},
+              {title: 'Name', class: 'text', cell: t => <UserText text={t.name}/>},
+              {title: 'Actions', class: 'n actions',
+                cell: t => <Act kind="plain danger" action={() => revokeToken(t)}>Revoke</Act>},
+            ]}/>
+          <More of={found}/>
+        </>;
+      }}</Loaded>
+    </Section>
+  </>;
+}
+
+export function Access() {
+  const fleet = useFleet();
+  const {tenant = '', roles = [], tokenRequired = false} = fleet.caller ?? {};
+  if (!may(fleet, 'operator')) {
+    return <div class="say">
+      <h1>Your token acts for the tenant {tenant}.</h1>
+      <p>The token has the {roles.length > 1 ? 'roles' : 'role'} {list(roles)}. Only an operator sees quotas and tokens.</p>
+    </div>;
+  }
+  return <>
+    <div class="say">
+      <h1>{tokenRequired ? 'Every call needs a token, and yours is an operator’s.' : 'This fleet asks for no token.'}</h1>
+      {!tokenRequired && <p>
+        Everybody who reaches the API is an operator. Tokens count once the hosts have <code>auth.required</code>.
+      </p>}
+    </div>
+    <Everyone/>
+  </>;
+}

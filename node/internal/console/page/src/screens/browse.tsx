@@ -1,0 +1,77 @@
+import {useState} from 'preact/hooks';
+
+import {api, of, type QueueRef} from '../api';
+import {bytes} from '../format';
+import {parseCount} from '../parse';
+import {usePoll} from '../poll';
+import {shownBodyBytes} from '../text';
+import {addressColumn, Bytes, MessageDetail, messageId} from '../ui/message';
+import {Command, Hint, Loaded, Section, Time} from '../ui/parts';
+import {Pager, Table, useCursors} from '../ui/table';
+
+export const messagesOnAPage = 15;
+
+export interface Place {
+  fromAddress: bigint;
+  fromPartition: number;
+}
+
+/** Turns to the page that an answer names; undefined at the end of a list. */
+export function turn(go: (to: Place) => void, answer: {nextAddress: bigint; nextPartition: number}) {
+  if (!answer.nextAddress) return undefined;
+  return () => go({fromAddress: answer.nextAddress, fromPartition: answer.nextPartition});
+}
+
+function Jump({partitions, go}: {partitions: number; go: (to: Place) => void}) {
+  return <form class="ask" onSubmit={e => {
+    e.preventDefault();
+    const value = (name: string) => e.currentTarget.querySelector<HTMLInputElement>(`[name=${name}]`)?.value ?? '';
+    go({fromAddress: parseCount('Address', value('from')), fromPartition: Number(value('in'))});
+  }}>
+    <input name="from" aria-label="From address" placeholder="From address" size={12} inputMode="numeric"
+      pattern="\d{0,19}" title="A whole number of at most 19 digits" autocomplete="off"/>
+    {partitions > 1 && <select name="in" aria-label="From partition">
+      {Array.from({length: partitions}, (_, n) => <option value={n}>in partition {n}</option>)}
+    </select>}
+    <button>Show</button>
+  </form>;
+}
+
+/** `stored` is the number of messages. The list is read again when that number changes. */
+export function Browse({queue, partitions, stored}: {queue: QueueRef; partitions: number; stored?: bigint}) {
+  const cursors = useCursors<Place>();
+  const [openId, setOpen] = useState('');
+  const request = {queue: queue.name, ...cursors.at, limit: messagesOnAPage, maxBodyBytes: shownBodyBytes};
+  // A busy queue would take a message away while it is being read, so an opened message holds the list still.
+  const poll = usePoll(request, o => api.admin.browse(request, of(queue, o)), {version: openId || (stored ?? 'unknown')});
+  const go = (to: Place) => {
+    setOpen('');
+    cursors.go(to);
+  };
+  return <Section title="Messages" acts={<Jump partitions={partitions} go={go}/>}>
+    <Loaded poll={poll}>{page => {
+      const open = page.messages.find(m => messageId(m) === openId) ?? page.messages[0];
+      return <div class="cols messages">
+        <div>
+          <Table label="Messages" class="picks" rows={page.messages} id={messageId} selected={open}
+            empty={cursors.at ? 'No message is stored from here on.' : 'The queue stores no message.'} columns={[
+              addressColumn(open, setOpen, partitions),
+              {title: 'Published', class: 'whole', cell: m => <Time at={m.publishedUnixMs}/>},
+              {title: 'Key', class: 'clip minor', cell: m => <Bytes data={m.key}/>},
+              {title: 'Size', class: 'n minor', cell: m => bytes(m.bodyBytes)},
+              {title: 'Body', class: 'clip body', cell: m => <Bytes data={m.body}/>},
+            ]}/>
+          <Pager back={cursors.back} next={turn(go, page)}/>
+          {open && <Hint>Looking changes nothing: no message is taken, counted or moved.</Hint>}
+        </div>
+        {open && <MessageDetail message={open} facts={[
+          ['Due', open.visibleUnixMs > 0 && <Time at={open.visibleUnixMs}/>],
+          ['Expires', open.expiresUnixMs > 0 && <Time at={open.expiresUnixMs}/>],
+        ]}>
+          <Command cli={{verb: 'browse', args: [queue.name], tenant: queue.tenant,
+            flags: {partition: partitions > 1 && open.partition, from: open.address, limit: 1, json: true}}}/>
+        </MessageDetail>}
+      </div>;
+    }}</Loaded>
+  </Section>;
+}

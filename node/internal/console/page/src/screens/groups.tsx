@@ -1,0 +1,95 @@
+import type {GetQueueStatsResponse} from '../../gen/tierq/v1/monitor_pb';
+import type {Group} from '../../gen/tierq/v1/tierq_pb';
+import {configureGroup, createGroup, deleteGroup, pauseGroup} from '../actions/group';
+import {api, of, type QueueRef} from '../api';
+import {may, useFleet} from '../fleet';
+import {age, num} from '../format';
+import {usePoll} from '../poll';
+import {queueHref} from '../route';
+import {Act} from '../ui/dialog';
+import {Bad, Hint, Loaded, Prose, Section, Unit, Unknown, UserText, Warn} from '../ui/parts';
+import {count, oldest} from '../ui/stats';
+import {Table} from '../ui/table';
+
+/** The group in each of its partitions. */
+export const partsOf = (g: Group): Group[] => g.partitions.length > 0 ? g.partitions : [g];
+
+function GroupState({group, queuePaused, atHome}: {group: Group; queuePaused: boolean; atHome: boolean}) {
+  const parked = partsOf(group).find(part => part.parked)?.parked;
+  if (parked) return <Bad>dead letters wait for {parked.deadLetterQueue}: <Prose text={parked.text}/></Bad>;
+  if (group.config?.paused) return <Warn>paused</Warn>;
+  if (queuePaused) return <Warn>the queue is paused</Warn>;
+  if (!atHome) return <Warn>its home has not reported</Warn>;
+  if (partsOf(group).some(part => part.inFlight > 0 && part.inFlight >= (part.config?.maxInFlight ?? 0))) {
+    return <Warn>at its in-flight limit</Warn>;
+  }
+  if (group.inFlight > 0) return <>consumers are at work</>;
+  if (group.waitingReceives > 0) return <>consumers ask for messages</>;
+  return <>{group.unfinished > 0 ? 'no consumer asks right now' : 'nothing to do'}</>;
+}
+
+function GroupActions({queue, group}: {queue: QueueRef; group: Group}) {
+  const paused = group.config?.paused ?? false;
+  return <>
+    <Act kind="plain" action={() => pauseGroup(queue, group.name, !paused)}>{paused ? 'Resume' : 'Pause'}</Act>
+    <Act kind="plain" action={() => configureGroup(queue, group)}>Configure</Act>
+    <Act kind="plain danger" action={() => deleteGroup(queue, group.name)}>Delete</Act>
+  </>;
+}
+
+export function Groups({queue, report}: {queue: QueueRef; report: GetQueueStatsResponse}) {
+  const admin = may(useFleet(), 'admin');
+  // A sum that lacks a partition or a home is not the group's figure.
+  const whole = report.stats?.load !== undefined;
+  const atHome = (g: Group) => whole && partsOf(g).every(part => !report.unreportedHosts.includes(part.homeHost));
+  const summed = (value: bigint) => whole ? value : undefined;
+  const queuePaused = report.queue?.options?.paused ?? false;
+  return <Section title="Groups" acts={admin && <Act kind="plain" action={() => createGroup(queue)}>Create a group</Act>}>
+    <Table label="Groups" rows={report.groups} id={g => g.name}
+      empty={whole ? 'The queue has no group yet. The first receive creates the group $default.' : <Unknown/>}
+      columns={[
+        {title: 'Group', class: 'name', cell: g => g.name},
+        {title: 'Unfinished', class: 'n', cell: g => whole ? num(g.unfinished) : <Unknown/>},
+        {title: 'Oldest', class: 'n', cell: g => oldest(summed(g.oldestAgeMs))},
+        {title: 'In flight', class: 'n', cell: g => count(atHome(g) ? g.inFlight : undefined)},
+        {title: 'Retrying', class: 'n', cell: g => count(summed(g.retrying))},
+        {title: 'Dead', class: 'n', cell: g => whole && g.dead
+          ? <a href={queueHref(queue, 'dead', {group: g.name})}>{num(g.dead)}</a> : count(summed(g.dead))},
+        {title: 'State', class: 'text', cell: g => <GroupState group={g} queuePaused={queuePaused} atHome={atHome(g)}/>},
+        admin && {title: 'Actions', class: 'n actions', cell: g => <GroupActions queue={queue} group={g}/>},
+      ]}/>
+  </Section>;
+}
+
+/** Each group costs a call, so only the busiest are asked. */
+const askedGroups = 4;
+const shownConsumers = 20;
+
+export function Consumers({queue, groups}: {queue: QueueRef; groups: Group[]}) {
+  const busy = groups.filter(g => g.inFlight > 0).sort((a, b) => Number(b.inFlight - a.inFlight));
+  const poll = usePoll(queue, async o => {
+    const rows = [];
+    for (const {name: group} of busy.slice(0, askedGroups)) {
+      const {consumers} = await api.admin.listConsumers({queue: queue.name, group}, of(queue, o));
+      rows.push(...consumers.map(consumer => ({group, consumer})));
+    }
+    return rows.sort((a, b) => Number(b.consumer.inFlight - a.consumer.inFlight));
+  });
+  const waiting = groups.reduce((sum, g) => sum + g.waitingReceives, 0n);
+  return <Section title="Consumers">
+    <Loaded poll={poll}>{rows => <>
+      <Table label="Consumers" rows={rows.slice(0, shownConsumers)} id={r => `${r.group}/${r.consumer.name}`}
+        empty="No home reports a consumer that holds a message." columns={[
+          {title: 'Consumer', class: 'text', cell: ({consumer: c}) => <>
+            {c.name ? <UserText text={c.name}/> : <Unit>without a name</Unit>}{c.active && <Unit>active</Unit>}
+          </>},
+          {title: 'Group', class: 'text', cell: r => r.group},
+          {title: 'Holds', class: 'n', cell: r => num(r.consumer.inFlight)},
+          {title: 'Lease', class: 'n', cell: r => age(groups.find(g => g.name === r.group)?.config?.leaseMs ?? 0)},
+        ]}/>
+      {(rows.length > shownConsumers || busy.length > askedGroups) &&
+        <Hint>These hold the most. <code>tierq group consumers</code> lists all of a group.</Hint>}
+    </>}</Loaded>
+    {waiting > 0 && <Hint>Receives that wait for a message: {num(waiting)}.</Hint>}
+  </Section>;
+}

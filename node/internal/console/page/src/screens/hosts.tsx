@@ -1,0 +1,92 @@
+import type {ComponentChildren} from 'preact';
+
+import type {HostReading, HostStats} from '../../gen/tierq/v1/monitor_pb';
+import {may, useFleet} from '../fleet';
+import {age, bytes, num, plural, short} from '../format';
+import {Bad, Hint, Prose, QueueLink, Section, Unit, Unknown, Warn} from '../ui/parts';
+import {Table} from '../ui/table';
+import {CatchUps, Moves} from './catchups';
+
+/** A host that was never heard of has the greatest silence that the API can express. */
+const neverMs = 100 * 365 * 86_400_000;
+
+function HostState({stats: {host, member, reported, unreported}}: {stats: HostStats}) {
+  const state = member && member.state !== 'active' && <>, <Warn>{member.state}</Warn></>;
+  if (!host?.alive) return <><Bad>silent{host && host.silentMs < neverMs && ` for ${age(host.silentMs)}`}</Bad>{state}</>;
+  return <>up{state}{!reported && <>, <Warn>no report</Warn><Unit><Prose text={unreported}/></Unit></>}</>;
+}
+
+function disk(r: HostReading): ComponentChildren {
+  if (!r.diskTotalBytes) return <Unknown/>;
+  const free = r.diskLow ? <Bad>{bytes(r.diskFreeBytes)}, nearly full</Bad> : bytes(r.diskFreeBytes);
+  return <>{free}<Unit>of {bytes(r.diskTotalBytes)}</Unit></>;
+}
+
+function sync({syncUs}: HostReading): ComponentChildren {
+  return syncUs === undefined ? <Unit>no recent sync</Unit> : <>{short(Number(syncUs) / 1000)}<Unit>ms</Unit></>;
+}
+
+function clockOffset({host, member}: HostStats): ComponentChildren {
+  if (!host?.alive || !member?.clockKnown) return <Unknown/>;
+  const ms = Number(member.clockOffsetMs);
+  const text = `${ms > 0 ? '+' : ms < 0 ? '−' : ''}${age(Math.abs(ms))}`;
+  return member.clockRefused ? <Bad>{text}, refused</Bad> : text;
+}
+
+export function HostTable({brief}: {brief?: boolean}) {
+  const fleet = useFleet();
+  const operator = may(fleet, 'operator');
+  const full = operator && !brief;
+  const read = (cell: (r: HostReading) => ComponentChildren) => (h: HostStats) => h.reading ? cell(h.reading) : <Unknown/>;
+  return <Table label="Hosts" rows={fleet.hosts} id={h => h.host?.id ?? 0} columns={[
+    {title: 'Host', class: 'whole', cell: ({host}) => <>Host {host?.id}<Unit>{host?.role}</Unit></>},
+    {title: 'State', class: 'text', cell: h => <HostState stats={h}/>},
+    !brief && {title: 'Domain', class: 'text', cell: h => h.host?.domain},
+    !brief && {title: 'API', class: 'whole', cell: h => h.host?.api},
+    full && {title: 'Replicas', class: 'n', cell: h => h.member && num(h.member.replicas)},
+    operator && {title: 'Leads', class: 'n',
+      cell: ({host, member}) => host?.role === 'witness' ? '' : host?.alive && member ? num(member.leaders) : <Unknown/>},
+    operator && {title: 'Disk free', class: 'n', cell: read(disk)},
+    operator && {title: 'Disk sync', class: 'n', cell: read(sync)},
+    operator && {title: 'Clock', class: 'n', cell: clockOffset},
+    full && {title: 'Up for', class: 'n', cell: read(r => age(r.uptimeMs))},
+    full && {title: 'Version', class: 'text', cell: read(r => r.version)},
+  ]}/>;
+}
+
+function Quarantine() {
+  const {hosts} = useFleet();
+  const rows = hosts.flatMap(h => (h.reading?.quarantined ?? []).map(replica => ({host: h.host?.id ?? 0n, replica})));
+  const whose = hosts.every(h => h.reported) ? '' : ' on the hosts that report';
+  return <Section title="Quarantine">
+    <Table label="Quarantined replicas" rows={rows} empty={`No replica is quarantined${whose}.`}
+      id={({host, replica: r}) => `${host}/${r.tenant}/${r.queue}/${r.partition}`} columns={[
+        {title: 'Queue', class: 'name', cell: ({replica: r}) => <>
+          <QueueLink queue={{tenant: r.tenant, name: r.queue}}/><Unit>partition {r.partition}</Unit>
+        </>},
+        {title: 'Host', class: 'whole', cell: r => `host ${r.host}`},
+        {title: 'Reason', class: 'text', cell: r => <Prose text={r.replica.reason}/>},
+      ]}/>
+  </Section>;
+}
+
+export function Hosts() {
+  const fleet = useFleet();
+  const all = fleet.hosts.length;
+  const silent = fleet.hosts.filter(({host}) => !host?.alive).length;
+  const operator = may(fleet, 'operator');
+  return <>
+    <div class="say">
+      <h1>{silent > 0 ? `${silent} of ${all} hosts ${silent > 1 ? 'are' : 'is'} silent.`
+        : all > 1 ? `All ${plural(all, 'host')} answer.` : 'The only host answers.'}</h1>
+      <p>{fleet.catalogLeaderHost ? `Host ${fleet.catalogLeaderHost} leads the catalog of queues, tenants and hosts.`
+        : 'The catalog has no leader, so no queue, tenant or token can be created or changed.'}</p>
+    </div>
+    <section>
+      <HostTable/>
+      <Hint>{operator ? `Clock is how far a host is ahead of host ${fleet.host}. Disk sync is the log’s recent mean.`
+        : 'Only an operator sees disks, clocks and catch-ups.'}</Hint>
+    </section>
+    {operator && <><CatchUps/><Quarantine/><Moves/></>}
+  </>;
+}

@@ -1,0 +1,68 @@
+import type {ComponentChildren} from 'preact';
+import {useLayoutEffect, useState} from 'preact/hooks';
+
+import {type ListQueueStatsResponse, QueueView} from '../../gen/tierq/v1/monitor_pb';
+import {api, type QueueRef} from '../api';
+import {may, useFleet} from '../fleet';
+import {num, plural} from '../format';
+import {current, usePoll} from '../poll';
+import {queueHref, replace} from '../route';
+import {Hint, Loaded, QueueName} from '../ui/parts';
+
+const listed = 20;
+
+const kinds = {
+  dead: {view: QueueView.DEAD, one: 'dead letter', title: 'Dead letters'},
+  delayed: {view: QueueView.DELAYED, one: 'delayed message', title: 'Delayed messages'},
+};
+
+interface Props {
+  kind: keyof typeof kinds;
+  queue?: QueueRef;
+  children: (queue: QueueRef) => ComponentChildren;
+}
+
+function headline(kind: Props['kind'], list: ListQueueStatsResponse, search: string, unknown: boolean): string {
+  const among = search ? ' among the queues that match' : unknown ? ' among the queues that report' : '';
+  if (list.matched === 0) return `No ${kinds[kind].one}s${among}.`;
+  return `${plural(list[kind], kinds[kind].one)} in ${plural(list.matched, 'queue')}${among}.`;
+}
+
+/** A screen with the queues that have dead or delayed messages at its side, and one of these queues open. */
+export function QueuePicker({kind, queue, children}: Props) {
+  const fleet = useFleet();
+  const [search, setSearch] = useState('');
+  const request = {allTenants: true, view: kinds[kind].view, sort: kind, descending: true, limit: listed, search};
+  const poll = usePoll(request, o => api.monitor.listQueueStats(request, o), {keep: true});
+  const list = current(poll);
+  const first = !queue && list?.queues[0] ? queueHref(list.queues[0], kind) : '';
+  // The address holds the queue, so that the queue stays open when the order of the list changes.
+  useLayoutEffect(() => {
+    if (first) replace(first);
+  }, [first]);
+  return <>
+    <div class="say">
+      <h1>{list ? headline(kind, list, search, Boolean(fleet.queues?.unknown)) : kinds[kind].title}</h1>
+      {list?.matched === 0 && !queue && <p>{kind === 'dead'
+        ? 'A message becomes a dead letter when a consumer rejects it, or when its attempts are used up.'
+        : 'A message that is sent with a delay waits here until it is due.'}</p>}
+    </div>
+    <div class="cols side">
+      <nav aria-label={`Queues with ${kinds[kind].one}s`}>
+        {(search || (list?.matched ?? 0) > listed) && <input id="find" type="search" aria-label="Filter queues"
+          placeholder="Part of a name" maxLength={256} value={search} onInput={e => setSearch(e.currentTarget.value)}/>}
+        <Loaded poll={poll}>{({queues, matched}) => <>
+          <ul>{queues.map(q => <li key={`${q.tenant}/${q.name}`}>
+            <a href={queueHref(q, kind)} aria-current={q.name === queue?.name && q.tenant === queue.tenant || undefined}>
+              <span><QueueName queue={q}/></span> <span class="n">{num(q.load?.[kind] ?? 0)}</span>
+            </a>
+          </li>)}</ul>
+          {matched > queues.length && <Hint>{plural(matched - queues.length, 'more queue has', 'more queues have')} fewer.</Hint>}
+        </>}</Loaded>
+      </nav>
+      {queue && <div key={`${kind}/${queue.tenant}/${queue.name}`}>
+        {may(fleet, 'consume') ? children(queue) : <Hint>Reading messages takes a token with the role consume.</Hint>}
+      </div>}
+    </div>
+  </>;
+}

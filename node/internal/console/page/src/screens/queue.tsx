@@ -1,0 +1,97 @@
+import type {GetQueueStatsResponse, QueueLoad} from '../../gen/tierq/v1/monitor_pb';
+import {Durability, Ordering, type Queue as QueueInfo, QueueMode} from '../../gen/tierq/v1/tierq_pb';
+import {configureQueue, deleteQueue, pauseQueue, purgeQueue} from '../actions/queue';
+import {send} from '../actions/send';
+import {api, of, type QueueRef} from '../api';
+import {may, useFleet} from '../fleet';
+import {age, bytes, num, plural, sentence, short} from '../format';
+import {usePoll} from '../poll';
+import {queueHref} from '../route';
+import {Act} from '../ui/dialog';
+import {Findings} from '../ui/findings';
+import {History} from '../ui/history';
+import {Hint, Loaded, QueueName, Section, Unknown} from '../ui/parts';
+import {concernsOf} from '../ui/stats';
+import {Browse} from './browse';
+import {Explain} from './explain';
+import {Consumers, Groups} from './groups';
+import {Partitions} from './partitions';
+
+function kindOf({options, partitions, growingTo}: QueueInfo): string {
+  return sentence([
+    `a ${options?.mode === QueueMode.LOG ? 'log' : 'work queue'} of ${plural(partitions.length, 'partition')}`,
+    growingTo > 0 && `growing to ${growingTo}`,
+    options?.ordering === Ordering.KEY && 'in order by key',
+    options?.durability === Durability.STRICT && 'with strict durability',
+  ].filter(Boolean).join(', '));
+}
+
+function Figures({queue, load}: {queue: QueueRef; load?: QueueLoad}) {
+  const known = <T, >(value: T | undefined, format: (value: T) => string) =>
+    value === undefined ? <Unknown/> : format(value);
+  const linked = (value: bigint | undefined, screen: string) =>
+    value ? <a href={queueHref(queue, screen)}>{num(value)}</a> : known(value, num);
+  const figures = {
+    'Waiting': known(load?.waiting, num),
+    'Oldest': known(load?.oldestAgeMs, ms => ms ? age(ms) : 'none'),
+    'In flight': known(load?.inFlight, num),
+    'In/s': known(load?.inPerSecond, short),
+    'Out/s': known(load?.outPerSecond, short),
+    'Delayed': linked(load?.delayed, 'delayed'),
+    'Dead': linked(load?.dead, 'dead'),
+    'Stored': known(load?.bytes, bytes),
+  };
+  return <dl class="figures">{Object.entries(figures).map(([name, value]) =>
+    <div><dt>{name}</dt><dd data-figure={name}>{value}</dd></div>)}
+  </dl>;
+}
+
+function Actions({queue, info}: {queue: QueueRef; info: QueueInfo}) {
+  const fleet = useFleet();
+  const paused = info.options?.paused ?? false;
+  return <div class="acts">
+    {may(fleet, 'produce') && <Act kind="main" action={() => send(queue)}>Send a message</Act>}
+    {may(fleet, 'admin') ? <>
+      <Act action={() => pauseQueue(queue, !paused)}>{paused ? 'Resume deliveries' : 'Pause deliveries'}</Act>
+      <Act action={() => configureQueue(queue, info)}>Configure</Act>
+      <Act kind="danger" action={() => purgeQueue(queue)}>Purge</Act>
+      <Act kind="danger" action={() => deleteQueue(queue)}>Delete</Act>
+    </> : <Hint>Changes to the queue take a token with the role admin.</Hint>}
+  </div>;
+}
+
+function Body({queue, report}: {queue: QueueRef; report: GetQueueStatsResponse}) {
+  const reads = may(useFleet(), 'consume');
+  const {stats, queue: info, groups, findings} = report;
+  if (!stats || !info) return null;
+  const partitions = info.partitions.length;
+  return <>
+    <div class="say">
+      <p>{kindOf(info)} {concernsOf(stats).map(c => c.text).join(' ')}</p>
+      <Actions queue={queue} info={info}/>
+    </div>
+    <Figures queue={queue} load={stats.load}/>
+    {findings.length > 0 && <Section title="Needs you"><ol class="needs"><Findings groups={findings}/></ol></Section>}
+    <History queue={queue}/>
+    <Groups queue={queue} report={report}/>
+    {reads && groups.length > 0 && <div class="cols even">
+      <Explain queue={queue} groups={groups} partitions={partitions} keyed={info.options?.ordering === Ordering.KEY}/>
+      <Consumers queue={queue} groups={groups}/>
+    </div>}
+    <Partitions queue={queue} report={report}/>
+    {reads && <Browse key={String(info.id)} queue={queue} partitions={partitions} stored={stats.load?.messages}/>}
+  </>;
+}
+
+export function useQueueStats(queue: QueueRef) {
+  return usePoll(queue, o => api.monitor.getQueueStats({queue: queue.name}, of(queue, o)), {everyMs: 1000});
+}
+
+export function Queue({queue}: {queue: QueueRef}) {
+  const poll = useQueueStats(queue);
+  return <>
+    <p class="path"><a href="#/queues">Queues</a></p>
+    <h1 class="mono"><QueueName queue={queue}/></h1>
+    <Loaded poll={poll}>{report => <Body queue={queue} report={report}/>}</Loaded>
+  </>;
+}

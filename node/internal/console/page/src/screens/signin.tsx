@@ -1,0 +1,28 @@
+import {useState} from 'preact/hooks';
+
+import type {Problem} from '../api';
+import {token} from '../settings';
+import {Hint, Prose} from '../ui/parts';
+
+export function SignIn({problem}: {problem: Problem}) {
+  const [text, setText] = useState('');
+  const secret = text.trim();
+  const valid = /^[!-~]{0,256}$/.test(secret); // A header can carry nothing else.
+  return <div class="say">
+    <h1>This fleet wants a token.</h1>
+    <form class="ask" onSubmit={e => {
+      e.preventDefault();
+      if (valid) token.set(secret);
+    }}>
+      <label>Token <input id="token" type="password" size={40} required autocomplete="off" value={text}
+        onInput={e => setText(e.currentTarget.value)}/></label>
+      <button class="main">Sign in</button>
+    </form>
+    {!valid && <p class="problem" role="alert">Token: paste one word of at most 256 ASCII characters.</p>}
+    {token.value && <p class="problem" role="alert">This was refused: <Prose text={problem.text}/></p>}
+    <Hint>
+      The token stays in this tab until you close the tab or sign out. An operator makes tokens
+      with <code>tierq token create</code>.
+    </Hint>
+  </div>;
+}

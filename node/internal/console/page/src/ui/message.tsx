@@ -1,0 +1,55 @@
+import type {ComponentChildren} from 'preact';
+
+import type {Header} from '../../gen/tierq/v1/tierq_pb';
+import {bytes} from '../format';
+import {preview, readable, shownBodyBytes} from '../text';
+import {Facts, Hint, Unit, UserText} from './parts';
+import {type Column, RowButton} from './table';
+
+/** What browsed, dead and delayed messages have in common. */
+export interface Shown {
+  address: bigint;
+  partition: number;
+  key: Uint8Array;
+  headers: Header[];
+  body: Uint8Array;
+  /** The size of the whole body, if `body` may be only its start. */
+  bodyBytes?: bigint;
+}
+
+export const messageId = (m: Pick<Shown, 'address' | 'partition'>): string => `${m.partition}/${m.address}`;
+
+export const Bytes = ({data, most}: {data: Uint8Array; most?: number}) => <bdi>{preview(data, most)}</bdi>;
+
+/** The first column of a table in which one message is open. */
+export function addressColumn<M extends Pick<Shown, 'address' | 'partition'>>(
+  open: M | undefined, setOpen: (id: string) => void, partitions: number,
+): Column<M> {
+  return {title: 'Address', class: 'address', cell: m =>
+    <RowButton pressed={m === open} onClick={() => setOpen(messageId(m))}>
+      {m.address}{partitions > 1 && <Unit>in {m.partition}</Unit>}
+    </RowButton>};
+}
+
+interface Props {
+  message: Shown;
+  facts?: [string, ComponentChildren][];
+  children?: ComponentChildren;
+}
+
+export function MessageDetail({message: m, facts = [], children}: Props) {
+  const size = Number(m.bodyBytes ?? m.body.length);
+  const body = readable(m.body, size);
+  return <div class="detail">
+    <h3>Message {m.address}<Unit>partition {m.partition}, {body.kind}, {bytes(size)}</Unit></h3>
+    <Facts facts={[...facts, ['Key', m.key.length > 0 && <Bytes data={m.key}/>]]}/>
+    {m.headers.length > 0 && <div class="headers" role="group" aria-label="Headers">
+      <Facts facts={m.headers.map(h => [<UserText text={h.name}/>, <Bytes data={h.value} most={1024}/>])}/>
+    </div>}
+    {size > 0
+      ? <pre class={body.kind} tabIndex={0} role="group" aria-label="Body">{body.text}</pre>
+      : <Hint>The body is empty.</Hint>}
+    {size > shownBodyBytes && <Hint>The page shows the first {bytes(shownBodyBytes)} of the body.</Hint>}
+    {children}
+  </div>;
+}

@@ -1,0 +1,53 @@
+// The words for a queue's state and concerns.
+import type {ComponentChildren} from 'preact';
+
+import {type QueueLoad, QueueState, type QueueStats} from '../../gen/tierq/v1/monitor_pb';
+import {age, num, plural, short} from '../format';
+import {Bad, Unknown, Warn} from './parts';
+
+export function State({state, copies}: {state: QueueState; copies: number}) {
+  switch (state) {
+    case QueueState.HEALTHY: return <>{copies > 0 ? plural(copies, 'disk') : 'works'}</>;
+    case QueueState.ONE_DISK: return <Warn>one disk</Warn>;
+    case QueueState.READ_ONLY: return <Bad>read-only</Bad>;
+    case QueueState.STOPPED: return <Bad>stands still</Bad>;
+    default: return <Unknown/>;
+  }
+}
+
+export interface Concern {
+  /** A few words, for a list. */
+  note: string;
+  /** What the concern means, and what to do. */
+  text: string;
+  tone: 'bad' | 'warn' | 'info';
+}
+
+function concernOf(name: string, load?: QueueLoad): Concern {
+  const waiting = load ? `${plural(load.waiting, 'message waits', 'messages wait')}. ` : '';
+  const dead = load ? plural(load.dead, 'dead letter') : 'dead letters';
+  const known: Record<string, [Concern['tone'], string, string]> = {
+    'stopped': ['bad', 'stands still', 'A partition stands still: it takes and acks nothing until its hosts are back.'],
+    'unknown': ['bad', 'no report', 'No host that answers has reported on every partition of this queue.'],
+    'read-only': ['bad', 'read-only', 'Publishes are refused. Deliveries and acks go on.'],
+    'full': ['bad', 'nearly full', 'A partition is at 90 % of a limit or more. Consume, purge, or raise the limit.'],
+    'parked': ['warn', 'dead letters parked', 'Dead letters cannot move on to their dead-letter queue. None is lost.'],
+    'dead': ['warn', dead, `The queue keeps ${dead}. Dead letters can be sent again.`],
+    'no-consumer': ['warn', 'no consumer', `${waiting}No consumer holds or asks for any.`],
+    'in-flight-limit': ['warn', 'at its in-flight limit', 'A group’s consumers hold as many messages as they may.'],
+    'paused': ['info', 'paused', `Deliveries are paused until somebody resumes them. ${waiting}`.trim()],
+  };
+  const [tone, note, text] = known[name] ?? ['warn', name, ''];
+  return {tone, note, text};
+}
+
+export const concernsOf = (q: QueueStats): Concern[] => q.concerns.map(name => concernOf(name, q.load));
+
+/** A zero stays blank, so that the figures that matter stand out. An absent figure says so. */
+function figure<T extends number | bigint>(value: T | undefined, format: (value: T) => string): ComponentChildren {
+  return value === undefined ? <Unknown/> : value ? format(value) : '';
+}
+
+export const count = (value?: number | bigint): ComponentChildren => figure(value, num);
+export const rate = (value?: number): ComponentChildren => figure(value, short);
+export const oldest = (ms?: bigint): ComponentChildren => figure(ms, age);
