@@ -47,7 +47,12 @@ func (c checks) Await(ctx context.Context, shard, host, round uint64) (*tierqv1.
 }
 
 func (c checks) Status(shard uint64) *tierqv1.CheckStatusResponse {
-	out, catchUps := &tierqv1.CheckStatusResponse{Shard: shard}, c.n.catchUps()
+	return c.statusWith(shard, c.n.catchUps())
+}
+
+// statusWith is Status for a caller that has the fleet's catch-ups already.
+func (c checks) statusWith(shard uint64, catchUps []*tierqv1.CatchUp) *tierqv1.CheckStatusResponse {
+	out := &tierqv1.CheckStatusResponse{Shard: shard}
 	for _, r := range c.n.member.FullReplicas(shard) {
 		row := c.standing(shard, r)
 		for _, u := range catchUps {

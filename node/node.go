@@ -30,6 +30,7 @@ import (
 	"github.com/tierq/tierq/node/internal/fleet"
 	"github.com/tierq/tierq/node/internal/health"
 	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/monitor"
 	"github.com/tierq/tierq/node/internal/openfiles"
 	"github.com/tierq/tierq/node/internal/plainhttp"
 	"github.com/tierq/tierq/node/internal/reflection"
@@ -68,6 +69,7 @@ type Node struct {
 	audit   *swarm.Auditor // nil on a witness host
 	fetch   *exchange
 	beat    *beat.Beat
+	monitor *monitor.Monitor
 
 	peerCerts, apiCerts *certs.Store // nil: plain text
 	watching            func()       // ends the watch of the files
@@ -144,6 +146,7 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 	n.watchCerts()
 	n.openAudit()
 	n.fetch.serve()
+	n.openMonitor()
 	n.serve(ls)
 	n.raft.Start()
 	return n, nil
@@ -223,7 +226,7 @@ func (n *Node) serve(ls Listeners) {
 		publicGate, peerGate := n.openGates()
 		local := api.NewServer(api.Options{
 			Backend: withLimits{n}, Logger: n.log, OnRefusal: count, OnFailure: failed, Gate: peerGate,
-			Checks: checks{n},
+			Checks: checks{n}, Monitor: n.monitor,
 		})
 		local.Mount(api.Forwarded(n.raft.Peers()))
 		local.MountPolls(api.Forwarded(n.raft.Peers()))
@@ -237,6 +240,7 @@ func (n *Node) serve(ls Listeners) {
 			Forward:   api.ForwardTenant(n.raft.Peers().Client),
 			OnForward: n.metrics.forwarded.Inc, Gate: publicGate, OnRefusal: count, OnFailure: failed,
 			Checks: checks{n}, Homes: n.homes, ForwardConsumers: n.cfg.ForwardConsumers, Unnamed: n.member.Unnamed,
+			Monitor: n.monitor,
 		})
 		backend.failed = n.metrics.reporter(n.log, workDefaultGroup,
 			"a partition did not take the default group: a later receive tries again")
@@ -333,6 +337,7 @@ func (n *Node) stop() error {
 func (n *Node) close() error {
 	defer processFiles.Cancel(n)
 	n.watching()
+	n.monitor.Close()
 	n.fetch.source.Close()
 	if n.audit != nil {
 		n.audit.Close()

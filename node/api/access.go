@@ -84,17 +84,22 @@ func (s accessService) ListTenants(ctx context.Context, _ *connect.Request[tierq
 	}
 	out := &tierqv1.ListTenantsResponse{}
 	for _, t := range ts {
-		one := &tierqv1.Tenant{
-			Name: t.Name, MaxQueues: t.MaxQueues, PublishRate: t.PublishRate, Queues: t.Queues,
-			MaxBytes: t.MaxBytes, StoredBytes: t.StoredBytes, ChargedBytes: t.ChargedBytes,
-		}
-		one.MaxPartitions, one.Partitions = protoQuota(t.Partitions)
-		one.MaxGroups, one.Groups = protoQuota(t.Groups)
-		one.MaxLeases, one.Leases = protoQuota(t.Leases)
-		one.MaxStreams, one.Streams = protoQuota(t.Streams)
-		out.Tenants = append(out.Tenants, one)
+		out.Tenants = append(out.Tenants, t.Proto())
 	}
 	return connect.NewResponse(out), nil
+}
+
+// Proto returns the tenant as ListTenants does.
+func (t TenantInfo) Proto() *tierqv1.Tenant {
+	one := &tierqv1.Tenant{
+		Name: t.Name, MaxQueues: t.MaxQueues, PublishRate: t.PublishRate, Queues: t.Queues,
+		MaxBytes: t.MaxBytes, StoredBytes: t.StoredBytes, ChargedBytes: t.ChargedBytes,
+	}
+	one.MaxPartitions, one.Partitions = protoQuota(t.Partitions)
+	one.MaxGroups, one.Groups = protoQuota(t.Groups)
+	one.MaxLeases, one.Leases = protoQuota(t.Leases)
+	one.MaxStreams, one.Streams = protoQuota(t.Streams)
+	return one
 }
 
 func (s accessService) PutTenant(ctx context.Context, req *connect.Request[tierqv1.PutTenantRequest]) (*connect.Response[tierqv1.PutTenantResponse], error) {

@@ -39,6 +39,12 @@ var needed = map[string]Role{
 	tierqv1connect.QueueServiceLocateQueueProcedure:   RoleProduce | RoleConsume,
 	tierqv1connect.StatusServiceFleetStatusProcedure:  RoleProduce | RoleConsume,
 
+	tierqv1connect.MonitorServiceOverviewProcedure:        RoleProduce | RoleConsume,
+	tierqv1connect.MonitorServiceListQueueStatsProcedure:  RoleProduce | RoleConsume,
+	tierqv1connect.MonitorServiceGetQueueStatsProcedure:   RoleProduce | RoleConsume,
+	tierqv1connect.MonitorServiceGetHistoryProcedure:      RoleProduce | RoleConsume,
+	tierqv1connect.MonitorServiceListDeadReasonsProcedure: RoleConsume,
+
 	reflection.V1:      RoleProduce | RoleConsume,
 	reflection.V1Alpha: RoleProduce | RoleConsume,
 
@@ -118,7 +124,8 @@ func Authorize(bearers Bearers, onRefusal func(code.Code), next http.Handler) ht
 			http.Error(w, refused.Error(), status)
 			return
 		}
-		next.ServeHTTP(w, r.WithContext(WithTenant(r.Context(), caller.Tenant)))
+		ctx := withRights(r.Context(), Rights{Roles: caller.Roles, ByToken: true})
+		next.ServeHTTP(w, r.WithContext(WithTenant(ctx, caller.Tenant)))
 	})
 }
 

@@ -106,19 +106,11 @@ func (s checkService) CheckStatus(ctx context.Context,
 	}
 	asking.Wait()
 	for _, r := range rounds {
-		if isLater(r, out.Last) {
+		if route.IsLaterRound(r, out.Last) {
 			out.Last = r
 		}
 	}
 	return connect.NewResponse(out), nil
-}
-
-// isLater orders rounds by log index if both have an index, because the hosts' clocks may differ.
-func isLater(a, b *tierqv1.CheckRound) bool {
-	if a.GetIndex() != 0 && b.GetIndex() != 0 && a.Index != b.Index {
-		return a.Index > b.Index
-	}
-	return a.GetBeganUnixMs() > b.GetBeganUnixMs()
 }
 
 // statusAt returns what a replica's own host says, or the reported standing with an error.

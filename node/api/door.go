@@ -73,7 +73,7 @@ func (d Door) Guard(next http.Handler) http.Handler {
 		next.ServeHTTP(w, r.WithContext(ctx))
 	})
 	if d.Bearers == nil {
-		return NamedTenant(named)
+		return asOperator(NamedTenant(named))
 	}
 	return Authorize(d.Bearers, d.OnRefusal, named)
 }

@@ -206,6 +206,9 @@ func protoGroupConfig(c queue.GroupConfig) *tierqv1.GroupConfig {
 	}
 }
 
+// Proto returns the group as ListGroups does for one partition.
+func (g GroupInfo) Proto() *tierqv1.Group { return protoGroup(g) }
+
 func protoGroup(g GroupInfo) *tierqv1.Group {
 	return &tierqv1.Group{
 		Queue: g.Queue, Partition: g.Partition, Name: g.Name, Id: uint64(g.ID), Config: protoGroupConfig(g.Config), HomeHost: g.HomeHost, HomeApi: g.HomeAPI,

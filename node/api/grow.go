@@ -188,15 +188,20 @@ func (s adminService) ListGrowths(ctx context.Context, req *connect.Request[tier
 		list, err := s.backend.Growths(ctx, req.Msg.GetQueue())
 		out := &tierqv1.ListGrowthsResponse{}
 		for _, g := range list {
-			one := &tierqv1.Growth{
-				Queue: g.Queue, From: uint32(g.From), To: uint32(g.To), Phase: g.Phase, ForMs: uint64(g.For.Milliseconds()), Waits: g.Waits,
-				Shard: g.Shard, Partition: g.Partition, Host: g.Host,
-			}
-			if !g.Begun.IsZero() {
-				one.BeganUnixMs = uint64(g.Begun.UnixMilli())
-			}
-			out.Growths = append(out.Growths, one)
+			out.Growths = append(out.Growths, g.Proto())
 		}
 		return out, err
 	})
+}
+
+// Proto returns the growth as ListGrowths does.
+func (g Growth) Proto() *tierqv1.Growth {
+	one := &tierqv1.Growth{
+		Queue: g.Queue, From: uint32(g.From), To: uint32(g.To), Phase: g.Phase, ForMs: uint64(g.For.Milliseconds()), Waits: g.Waits,
+		Shard: g.Shard, Partition: g.Partition, Host: g.Host,
+	}
+	if !g.Begun.IsZero() {
+		one.BeganUnixMs = uint64(g.Begun.UnixMilli())
+	}
+	return one
 }

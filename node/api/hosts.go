@@ -114,6 +114,11 @@ func (s fleetService) ListHosts(ctx context.Context, _ *connect.Request[tierqv1.
 	if err != nil {
 		return nil, err
 	}
+	return connect.NewResponse(l.Proto()), nil
+}
+
+// Proto returns the answer of ListHosts.
+func (l HostList) Proto() *tierqv1.ListHostsResponse {
 	out := &tierqv1.ListHostsResponse{Moves: protoMoves(l.Moves)}
 	for _, h := range l.Hosts {
 		out.Hosts = append(out.Hosts, &tierqv1.FleetHost{
@@ -122,7 +127,7 @@ func (s fleetService) ListHosts(ctx context.Context, _ *connect.Request[tierqv1.
 			ClockOffsetMs: h.Clock.Milliseconds(), ClockKnown: h.ClockKnown, ClockRefused: h.ClockRefused,
 		})
 	}
-	return connect.NewResponse(out), nil
+	return out
 }
 
 func protoMoves(moves []ReplicaMove) []*tierqv1.ReplicaMove {

@@ -17,6 +17,9 @@ type ParkedExport struct {
 	Queue   string
 }
 
+// Proto returns the reason as a Group carries it; nil for nil.
+func (p *ParkedExport) Proto() *tierqv1.ParkedExport { return protoParked(p) }
+
 func protoParked(p *ParkedExport) *tierqv1.ParkedExport {
 	if p == nil {
 		return nil

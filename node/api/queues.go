@@ -309,6 +309,9 @@ func protoOptions(o queue.QueueOptions) *tierqv1.QueueOptions {
 	}
 }
 
+// Proto returns the queue as DescribeQueue does.
+func (i QueueInfo) Proto() *tierqv1.Queue { return protoQueue(i) }
+
 func protoQueue(i QueueInfo) *tierqv1.Queue {
 	q := &tierqv1.Queue{
 		Name: i.Name, Id: i.ID, Options: protoOptions(i.Options), Messages: i.Messages, Bytes: i.Bytes, Delayed: i.Delayed, LastAddress: uint64(i.Last),

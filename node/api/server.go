@@ -39,6 +39,7 @@ const (
 type Server struct {
 	backend          Backend
 	checks           Checks
+	monitor          Monitor
 	examine          func(ctx context.Context, name string, partition uint32, w io.Writer) error
 	router           *route.Router
 	log              *zap.Logger
@@ -68,6 +69,8 @@ type Options struct {
 	Backend Backend
 	// Checks serves CheckService; nil leaves that service out.
 	Checks Checks
+	// Monitor serves MonitorService; nil leaves that service out.
+	Monitor Monitor
 	// Replicate serves ReplicationService; nil leaves that service out.
 	Replicate ReplicateFunc
 	// Examine is Backend.SaveShard that also reads a replica that serves nothing; nil uses Backend.SaveShard.
@@ -99,7 +102,7 @@ type Options struct {
 func NewServer(o Options) *Server {
 	s := &Server{backend: o.Backend, router: newRouter(o), log: o.Logger, onRefusal: o.OnRefusal, admit: o.Admit}
 	s.replication = replicationService{o.Replicate}
-	s.checks, s.examine, s.onFailure = o.Checks, o.Examine, o.OnFailure
+	s.checks, s.monitor, s.examine, s.onFailure = o.Checks, o.Monitor, o.Examine, o.OnFailure
 	s.homes, s.forwardConsumers, s.begin = o.Homes, o.ForwardConsumers, o.Begin
 	if s.gate = o.Gate; s.gate == nil {
 		s.gate = intake.NewGate(intake.Options{})
@@ -160,6 +163,9 @@ func (s *Server) Mount(mux Mux) {
 	mux.Handle(tierqv1connect.NewStreamServiceHandler(streamService{s}, opts...))
 	if s.checks != nil {
 		mux.Handle(tierqv1connect.NewCheckServiceHandler(checkService{s}, opts...))
+	}
+	if s.monitor != nil {
+		mux.Handle(tierqv1connect.NewMonitorServiceHandler(monitorService{s}, opts...))
 	}
 	if s.replication.replicate != nil {
 		mux.Handle(tierqv1connect.NewReplicationServiceHandler(s.replication, opts...))

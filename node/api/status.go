@@ -17,10 +17,16 @@ import (
 type statusService struct{ *Server }
 
 func (s statusService) FleetStatus(ctx context.Context, _ *connect.Request[tierqv1.FleetStatusRequest]) (*connect.Response[tierqv1.FleetStatusResponse], error) {
-	f := s.backend.Fleet()
+	out := s.backend.Fleet().Proto()
+	out.Tenant = cmp.Or(TenantOf(ctx), "default")
+	return connect.NewResponse(out), nil
+}
+
+// Proto returns the answer of FleetStatus, without a tenant.
+func (f Fleet) Proto() *tierqv1.FleetStatusResponse {
 	out := &tierqv1.FleetStatusResponse{
 		FleetId: f.ID, Host: f.Self, Version: f.Version, UptimeMs: uint64(f.Uptime.Milliseconds()), CatalogVersion: f.CatalogVersion,
-		CatalogLeaderHost: f.CatalogLeader, CatalogLeaderEpoch: f.CatalogTerm, Tenant: cmp.Or(TenantOf(ctx), "default"),
+		CatalogLeaderHost: f.CatalogLeader, CatalogLeaderEpoch: f.CatalogTerm,
 		OpenFiles: &tierqv1.OpenFiles{
 			Limit: uint64(f.OpenFiles.Limit), Advised: uint64(f.OpenFiles.Advised),
 			Connections: uint64(f.OpenFiles.Connections), MaxConnections: uint64(f.OpenFiles.MaxConnections),
@@ -34,7 +40,7 @@ func (s statusService) FleetStatus(ctx context.Context, _ *connect.Request[tierq
 			SilentMs: uint64(min(h.Silent, f.Uptime).Milliseconds()),
 		})
 	}
-	return connect.NewResponse(out), nil
+	return out
 }
 
 // ShardDigest asks every full replica, this host's own included; one that does not answer gets an error in its row.

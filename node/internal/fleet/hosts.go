@@ -21,7 +21,11 @@ type Hosts struct {
 
 // ListHosts implements api.Hosts.
 func (hs *Hosts) ListHosts(ctx context.Context) (api.HostList, error) {
-	v := hs.FreshView(ctx)
+	return hs.HostsIn(hs.FreshView(ctx)), nil
+}
+
+// HostsIn lists the hosts and moves of v. It asks nobody.
+func (hs *Hosts) HostsIn(v *catalog.View) api.HostList {
 	leads := map[uint64]int{}
 	for _, hostID := range hs.leaders(v) {
 		leads[hostID]++
@@ -41,7 +45,7 @@ func (hs *Hosts) ListHosts(ctx context.Context) (api.HostList, error) {
 	for _, planned := range hs.raft.Planned() {
 		out.Moves = append(out.Moves, plannedMove(v, planned))
 	}
-	return out, nil
+	return out
 }
 
 // AcceptClock implements api.Hosts.

@@ -130,13 +130,11 @@ func (m *Member) PartitionOfGroups(
 // quorumAt is the state of a shard whose leader is taken to be on a host. Only that one knows it; but a leader that is silent leads
 // no more, also while those that are left cannot elect another one.
 func (m *Member) quorumAt(shard, leaderHost uint64) uint32 {
-	switch part := m.Local(shard); {
+	switch {
 	case m.raft.Halted(shard):
 		return partition.QuorumHalted
 	case leaderHost == 0 || m.HandsOn(leaderHost, shard):
 		return partition.QuorumElecting
-	case leaderHost == m.id && part != nil:
-		return part.QuorumState()
 	case !m.Alive(leaderHost):
 		return partition.QuorumElecting
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/address"
+	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -122,8 +123,10 @@ func (m *Member) AwaitOptions(ctx context.Context, q catalog.Queue) {
 }
 
 // QueueInfo describes a queue without its state.
-func (m *Member) QueueInfo(q catalog.Queue) api.QueueInfo {
-	v := m.View()
+func (m *Member) QueueInfo(q catalog.Queue) api.QueueInfo { return Describe(m.View(), q, m.Leadership) }
+
+// Describe describes a queue as v places it, with what leadership says of each shard.
+func Describe(v *catalog.View, q catalog.Queue, leadership func(shard uint64) api.PartitionInfo) api.QueueInfo {
 	if grown, ok := v.QueueByID(q.ID); ok && len(grown.Shards) > len(q.Shards) {
 		q = grown // The caller's record is older than the growth, and would show neither the growth nor its result.
 	}
@@ -132,7 +135,7 @@ func (m *Member) QueueInfo(q catalog.Queue) api.QueueInfo {
 		info.GrowingTo = uint32(len(v.AllShards(q)))
 	}
 	for i, shard := range q.Shards {
-		part := m.Leadership(shard)
+		part := leadership(shard)
 		part.Number = uint32(i)
 		if placement, ok := v.Placement(shard); ok {
 			for _, r := range placement.Replicas {
@@ -151,13 +154,23 @@ func (m *Member) QueueInfo(q catalog.Queue) api.QueueInfo {
 
 // Leadership describes a partition's leader and quorum as far as this host knows them.
 func (m *Member) Leadership(shard uint64) api.PartitionInfo {
+	info := m.Leader(shard)
+	if info.LeaderHost != m.id {
+		return info
+	}
+	info.DataCopies = uint32(m.raft.InSync(shard))
+	if part := m.Local(shard); part != nil && info.QuorumState == partition.QuorumHealthy {
+		info.QuorumState = part.QuorumState()
+	}
+	return info
+}
+
+// Leader is Leadership without what only the leader knows. It never waits for a replica.
+func (m *Member) Leader(shard uint64) api.PartitionInfo {
 	info := api.PartitionInfo{Shard: shard}
 	if _, host, term, ok := m.raft.Leader(shard); ok {
 		h, _ := m.View().Host(host)
 		info.LeaderHost, info.LeaderAPI, info.Term = host, address.Told(h.ClientAddr), term
-		if host == m.id {
-			info.DataCopies = uint32(m.raft.InSync(shard))
-		}
 	}
 	info.QuorumState = m.quorumAt(shard, info.LeaderHost)
 	return info

@@ -43,6 +43,11 @@ func (qs *Quotas) askUses(ctx context.Context, v *catalog.View) hostUses {
 	return uses
 }
 
+// TenantsHere describes every tenant with this host's use of the quotas that hold on each host. It asks nobody.
+func (qs *Quotas) TenantsHere(v *catalog.View) []api.TenantInfo {
+	return qs.tenantInfos(v, hostUses{qs.id: qs.use()})
+}
+
 // tenantInfos describes every tenant. A quota that holds on each host shows the greatest use among the hosts of uses.
 func (qs *Quotas) tenantInfos(v *catalog.View, uses hostUses) []api.TenantInfo {
 	queues := map[string][]catalog.Queue{}
@@ -103,7 +108,7 @@ func (qs *Quotas) Collect(ch chan<- prometheus.Metric) {
 		}
 	}
 	var groups, streams uint64
-	for _, t := range qs.tenantInfos(qs.View(), hostUses{qs.id: qs.use()}) {
+	for _, t := range qs.TenantsHere(qs.View()) {
 		pair(descTenantUsed, descTenantLimit, t.ChargedBytes, t.MaxBytes, t.Name, "bytes")
 		for name, q := range map[string]api.Quota{
 			"queues":     {Used: t.Queues, Limit: t.MaxQueues},

@@ -32,6 +32,7 @@ type State interface {
 	LookupPublish(p queue.Producer, seq queue.Seq) (queue.PublishLookup, error)
 	Browse(from queue.Address, limit, maxBytes int) ([]queue.StoredMessage, queue.Address, error)
 	Oldest(id queue.GroupID, now queue.Stamp) (queue.Address, queue.Stamp, bool, error)
+	OldestStored(now queue.Stamp) (queue.Address, queue.Stamp, bool, error)
 	Head(a queue.Address) (queue.MessageHead, bool, error)
 	OfKey(id queue.GroupID, key []byte, from queue.Address, limit int) ([]queue.Deliverable, queue.Address, error)
 	Chores(now queue.Stamp, from queue.Address) (queue.Chores, error)

@@ -18,24 +18,37 @@ var quorumNames = [...]string{QuorumHealthy: "healthy", QuorumSoft: "soft", Quor
 // QuorumState is what this host, as the leader's, says of the quorum. It writes a line when that changes, and sees to the barrier
 // that ends a read-only time.
 func (p *Partition) QuorumState() uint32 {
-	now, copies := p.boot(), p.raft.InSync()
+	copies := p.raft.InSync()
 	strict := p.reader.Meta().Options.Durability == queue.DurabilityStrict
-	state := uint32(QuorumHealthy)
-	soft := p.level.soft(p.lacksCopy(copies) || p.lags(), now)
-	switch {
-	case p.level.isReadOnly(now):
-		state = QuorumReadOnly
+	state, late := p.judgeQuorum(copies, strict)
+	if late {
 		p.probe()
-	case strict && copies < 2:
-		state = QuorumReadOnly
-	case soft:
-		state = QuorumSoft
 	}
 	if was := p.quorum.Swap(state); was != state {
 		p.log.Info("the quorum state has changed", event.Is("quorum"), zap.String("from", quorumNames[was]), zap.String("to", quorumNames[state]),
 			zap.Int("dataCopies", copies), zap.Bool("strict", strict))
 	}
 	return state
+}
+
+// PeekQuorum returns QuorumState and the copies, but proposes no barrier and writes no line.
+func (p *Partition) PeekQuorum() (state uint32, copies int) {
+	copies = p.raft.InSync()
+	state, _ = p.judgeQuorum(copies, p.reader.Meta().Options.Durability == queue.DurabilityStrict)
+	return state, copies
+}
+
+// judgeQuorum returns the state, and whether a late proposal has made it read-only.
+func (p *Partition) judgeQuorum(copies int, strict bool) (state uint32, late bool) {
+	now := p.boot()
+	soft := p.level.soft(p.lacksCopy(copies) || p.lags(), now)
+	switch late = p.level.isReadOnly(now); {
+	case late || strict && copies < 2:
+		return QuorumReadOnly, late
+	case soft:
+		return QuorumSoft, false
+	}
+	return QuorumHealthy, false
 }
 
 // lacksCopy says whether the partition has fewer copies than its voters can hold. A single server lacks none.

@@ -186,3 +186,11 @@ func MergeGroup[Resp interface {
 	}
 	return parts[0]
 }
+
+// IsLaterRound orders rounds by log index if both have an index, because the hosts' clocks may differ.
+func IsLaterRound(a, b *tierqv1.CheckRound) bool {
+	if a.GetIndex() != 0 && b.GetIndex() != 0 && a.Index != b.Index {
+		return a.Index > b.Index
+	}
+	return a.GetBeganUnixMs() > b.GetBeganUnixMs()
+}

@@ -30,7 +30,10 @@ import (
 )
 
 // roots are the import roots that hold .proto files, with the module path of each as a prefix of go_package.
-var roots = []string{"queue/api", "host/peer"}
+var roots = []string{publicRoot, "host/peer", "node/internal/monitor"}
+
+// publicRoot holds the files that those of every root may import.
+const publicRoot = "queue/api"
 
 const module = "github.com/tierq/tierq"
 
@@ -79,8 +82,9 @@ func generate(ctx context.Context, root string) (map[string]string, error) {
 	if err != nil || len(names) == 0 {
 		return nil, err
 	}
+	sources := &protocompile.SourceResolver{ImportPaths: []string{root, publicRoot}}
 	compiler := protocompile.Compiler{
-		Resolver:       protocompile.WithStandardImports(&protocompile.SourceResolver{ImportPaths: []string{root}}),
+		Resolver:       protocompile.WithStandardImports(sources),
 		SourceInfoMode: protocompile.SourceInfoStandard,
 	}
 	compiled, err := compiler.Compile(ctx, names...)

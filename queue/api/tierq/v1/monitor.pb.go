@@ -30,7 +30,7 @@ const (
 	QueueState_QUEUE_STATE_HEALTHY QueueState = 1
 	// The queue works, but only one disk holds its new messages.
 	QueueState_QUEUE_STATE_ONE_DISK QueueState = 2
-	// Publishes are refused; deliveries go on.
+	// Publishes are refused, by the quorum state or for a disk that is nearly full; deliveries go on.
 	QueueState_QUEUE_STATE_READ_ONLY QueueState = 3
 	// A partition has no leader, no quorum or no sound replica.
 	QueueState_QUEUE_STATE_STOPPED QueueState = 4
@@ -327,8 +327,9 @@ func (x *OverviewResponse) GetMoves() []*ReplicaMove {
 
 // The bearer of the call's token.
 type Caller struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The token's tenant, or the tenant that an operator has named with the header Tierq-Tenant.
+	Tenant string `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// produce, consume, admin, operator, with the roles that each includes.
 	Roles []string `protobuf:"bytes,2,rep,name=roles,proto3" json:"roles,omitempty"`
 	// False if the fleet wants no tokens. Every caller is then an operator.
@@ -959,7 +960,8 @@ type ListQueueStatsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in OverviewRequest.
 	AllTenants bool `protobuf:"varint,1,opt,name=all_tenants,json=allTenants,proto3" json:"all_tenants,omitempty"`
-	// Words that the name, or TENANT/NAME, must all contain, in any case; at most 256 bytes.
+	// Words that the name must all contain, in any case; at most 255 bytes. A word with a slash is looked for in
+	// TENANT/NAME. If all tenants are listed, so is every word, except for the queues of the default tenant.
 	Search string    `protobuf:"bytes,2,opt,name=search,proto3" json:"search,omitempty"`
 	View   QueueView `protobuf:"varint,3,opt,name=view,proto3,enum=tierq.v1.QueueView" json:"view,omitempty"`
 	// name, state, waiting, oldest, in, out, again, in-flight, dead, delayed or consumers; absent figures come last.
@@ -1257,12 +1259,12 @@ type QueueLoad struct {
 	Groups uint32 `protobuf:"varint,6,opt,name=groups,proto3" json:"groups,omitempty"`
 	// How long the oldest deliverable message has waited; 0: none waits.
 	OldestAgeMs *uint64 `protobuf:"varint,7,opt,name=oldest_age_ms,json=oldestAgeMs,proto3,oneof" json:"oldest_age_ms,omitempty"`
-	// Absent unless every home has reported. Consumers are those that hold or await messages; consumers without a name
-	// count as one.
+	// Absent unless every home has reported. Consumers are those that hold or await messages, counted in each group; a
+	// group's consumers without a name count as one.
 	InFlight  *uint64 `protobuf:"varint,8,opt,name=in_flight,json=inFlight,proto3,oneof" json:"in_flight,omitempty"`
 	Consumers *uint32 `protobuf:"varint,9,opt,name=consumers,proto3,oneof" json:"consumers,omitempty"`
 	// Messages a second over the last seconds: published, acked, and scheduled for a retry. Absent until the host has
-	// two samples.
+	// two recent samples from the leader of every partition.
 	InPerSecond    *float64 `protobuf:"fixed64,10,opt,name=in_per_second,json=inPerSecond,proto3,oneof" json:"in_per_second,omitempty"`
 	OutPerSecond   *float64 `protobuf:"fixed64,11,opt,name=out_per_second,json=outPerSecond,proto3,oneof" json:"out_per_second,omitempty"`
 	AgainPerSecond *float64 `protobuf:"fixed64,12,opt,name=again_per_second,json=againPerSecond,proto3,oneof" json:"again_per_second,omitempty"`
@@ -1751,7 +1753,9 @@ type ListDeadReasonsRequest struct {
 	// Empty means $default.
 	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	// Absent: all.
-	Partition     *uint32 `protobuf:"varint,3,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	Partition *uint32 `protobuf:"varint,3,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	// The most dead letters to count, shared by the partitions. 0 means 100,000, which is also the maximum.
+	Limit         uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1807,6 +1811,13 @@ func (x *ListDeadReasonsRequest) GetPartition() uint32 {
 	return 0
 }
 
+func (x *ListDeadReasonsRequest) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
 type ListDeadReasonsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The most frequent first; at most 100.
@@ -1814,7 +1825,7 @@ type ListDeadReasonsResponse struct {
 	// The dead letters that were counted, and those of them whose reasons are not listed.
 	Counted uint64 `protobuf:"varint,2,opt,name=counted,proto3" json:"counted,omitempty"`
 	Other   uint64 `protobuf:"varint,3,opt,name=other,proto3" json:"other,omitempty"`
-	// The group has more dead letters than the call counts: 100,000 in all, shared by the partitions.
+	// The group has more dead letters than the call has counted.
 	Incomplete    bool `protobuf:"varint,4,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2111,11 +2122,12 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\x10again_per_second\x18\x05 \x03(\x02R\x0eagainPerSecond\x12\x18\n" +
 	"\awaiting\x18\x06 \x03(\x02R\awaiting\x12,\n" +
 	"\x12oldest_age_seconds\x18\a \x03(\x02R\x10oldestAgeSeconds\x12\x19\n" +
-	"\bnot_kept\x18\b \x01(\tR\anotKept\"u\n" +
+	"\bnot_kept\x18\b \x01(\tR\anotKept\"\x8b\x01\n" +
 	"\x16ListDeadReasonsRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12!\n" +
-	"\tpartition\x18\x03 \x01(\rH\x00R\tpartition\x88\x01\x01B\f\n" +
+	"\tpartition\x18\x03 \x01(\rH\x00R\tpartition\x88\x01\x01\x12\x14\n" +
+	"\x05limit\x18\x04 \x01(\rR\x05limitB\f\n" +
 	"\n" +
 	"_partition\"\x99\x01\n" +
 	"\x17ListDeadReasonsResponse\x12.\n" +

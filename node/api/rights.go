@@ -1,0 +1,37 @@
+package api
+
+import (
+	"context"
+	"net/http"
+)
+
+// Rights are what the door has granted a call. The zero value grants nothing.
+type Rights struct {
+	Roles Role
+	// ByToken is false if the fleet wants no tokens.
+	ByToken bool
+}
+
+// Has reports whether the caller has a role, or a role that includes it.
+func (r Rights) Has(role Role) bool {
+	return r.Roles&(role|RoleOperator) != 0 || r.Roles&RoleAdmin != 0 && role != RoleOperator
+}
+
+type rightsKey struct{}
+
+func withRights(ctx context.Context, r Rights) context.Context {
+	return context.WithValue(ctx, rightsKey{}, r)
+}
+
+// RightsOf returns the rights of a call. A call that another host has forwarded has none.
+func RightsOf(ctx context.Context) Rights {
+	r, _ := ctx.Value(rightsKey{}).(Rights)
+	return r
+}
+
+// asOperator grants every call the rights of an operator.
+func asOperator(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		next.ServeHTTP(w, r.WithContext(withRights(r.Context(), Rights{Roles: RoleOperator})))
+	})
+}

@@ -1,0 +1,181 @@
+package monitor
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/internal/history"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// The limits of ListQueueStats.
+const (
+	defaultPage = 50
+	maxPage     = 200
+	sparkSteps  = 40
+)
+
+// views says which queues each view has, indexed by tierqv1.QueueView.
+var views = [...]func(*tierqv1.QueueStats) bool{
+	tierqv1.QueueView_QUEUE_VIEW_ALL:      func(*tierqv1.QueueStats) bool { return true },
+	tierqv1.QueueView_QUEUE_VIEW_CONCERNS: func(s *tierqv1.QueueStats) bool { return len(s.Concerns) > 0 },
+	tierqv1.QueueView_QUEUE_VIEW_DEAD:     func(s *tierqv1.QueueStats) bool { return slices.Contains(s.Concerns, "dead") },
+	tierqv1.QueueView_QUEUE_VIEW_DELAYED:  func(s *tierqv1.QueueStats) bool { return s.Load.GetDelayed() > 0 },
+	tierqv1.QueueView_QUEUE_VIEW_ONE_DISK: func(s *tierqv1.QueueStats) bool {
+		return s.DataCopies == 1 || s.State == oneDisk
+	},
+	tierqv1.QueueView_QUEUE_VIEW_NO_CONSUMER: func(s *tierqv1.QueueStats) bool {
+		return slices.Contains(s.Concerns, concernNoConsumer)
+	},
+}
+
+// figure reads the number by which a queue is sorted; false if it is absent.
+type figure func(*tierqv1.QueueStats) (float64, bool)
+
+func ofLoad[N uint32 | uint64 | float64](field func(*tierqv1.QueueLoad) *N) figure {
+	return func(s *tierqv1.QueueStats) (float64, bool) {
+		if s.Load == nil || field(s.Load) == nil {
+			return 0, false
+		}
+		return float64(*field(s.Load)), true
+	}
+}
+
+// sorts holds the values of ListQueueStatsRequest.sort. The order by name needs no figure.
+var sorts = map[string]figure{
+	"":          func(s *tierqv1.QueueStats) (float64, bool) { return -float64(urgency(s)), true },
+	"name":      nil,
+	"state":     func(s *tierqv1.QueueStats) (float64, bool) { return float64(gravity[s.State]), true },
+	"waiting":   ofLoad(func(l *tierqv1.QueueLoad) *uint64 { return &l.Waiting }),
+	"oldest":    ofLoad(func(l *tierqv1.QueueLoad) *uint64 { return l.OldestAgeMs }),
+	"in":        ofLoad(func(l *tierqv1.QueueLoad) *float64 { return l.InPerSecond }),
+	"out":       ofLoad(func(l *tierqv1.QueueLoad) *float64 { return l.OutPerSecond }),
+	"again":     ofLoad(func(l *tierqv1.QueueLoad) *float64 { return l.AgainPerSecond }),
+	"in-flight": ofLoad(func(l *tierqv1.QueueLoad) *uint64 { return l.InFlight }),
+	"dead":      ofLoad(func(l *tierqv1.QueueLoad) *uint64 { return &l.Dead }),
+	"delayed":   ofLoad(func(l *tierqv1.QueueLoad) *uint64 { return &l.Delayed }),
+	"consumers": ofLoad(func(l *tierqv1.QueueLoad) *uint32 { return l.Consumers }),
+}
+
+// ListQueueStats implements api.Monitor.
+func (m *Monitor) ListQueueStats(ctx context.Context,
+	r *tierqv1.ListQueueStatsRequest) (*tierqv1.ListQueueStatsResponse, error) {
+	if err := checkList(r); err != nil {
+		return nil, err
+	}
+	sc, s, err := m.surveyFor(ctx, r.GetAllTenants())
+	if err != nil {
+		return nil, err
+	}
+	out, page := list(s.queues, sc, r)
+	out.SurveyedUnixMs = unixMs(s.at)
+	for _, q := range page {
+		out.Queues = append(out.Queues, m.withHistory(q))
+	}
+	return out, nil
+}
+
+// checkList leaves the length of strings to the listener, which bounds them for all calls.
+func checkList(r *tierqv1.ListQueueStatsRequest) error {
+	switch _, sortable := sorts[r.GetSort()]; {
+	case r.GetView() < 0 || int(r.GetView()) >= len(views):
+		return code.New(code.InvalidArgument, "view: %d, use a value of QueueView, 0 to %d", r.View, len(views)-1)
+	case !sortable:
+		return code.New(code.InvalidArgument, "sort: %.32q, leave it empty or use one of %s",
+			r.Sort, strings.Join(slices.Sorted(maps.Keys(sorts))[1:], ", "))
+	case r.GetLimit() > maxPage:
+		return code.New(code.InvalidArgument, "limit: %d, use 1 to %d", r.Limit, maxPage)
+	}
+	return nil
+}
+
+// list returns the answer to a checked request without its queues, and the queues of its page.
+func list(queues []*queueFigures, sc scope,
+	r *tierqv1.ListQueueStatsRequest) (*tierqv1.ListQueueStatsResponse, []*queueFigures) {
+	out := &tierqv1.ListQueueStatsResponse{ViewCounts: make([]uint32, len(views))}
+	words := strings.Fields(strings.ToLower(r.GetSearch()))
+	var matched []*queueFigures
+	for _, q := range queues {
+		if !sc.covers(q) || !q.matches(words, sc) {
+			continue
+		}
+		for view, has := range views {
+			if has(q.stats) {
+				out.ViewCounts[view]++
+			}
+		}
+		if views[r.GetView()](q.stats) {
+			matched = append(matched, q)
+			out.Dead += q.stats.Load.GetDead()
+			out.Delayed += q.stats.Load.GetDelayed()
+		}
+	}
+	out.Matched = uint32(len(matched))
+	sortQueues(matched, sorts[r.GetSort()], r.GetDescending())
+	page := matched[min(r.GetOffset(), out.Matched):]
+	return out, page[:min(len(page), int(cmp.Or(r.GetLimit(), defaultPage)))]
+}
+
+// matches looks at the tenant's name only if the list shows it. Otherwise "de" would find all of the default tenant.
+func (q *queueFigures) matches(words []string, sc scope) bool {
+	shown := q.path
+	if !sc.allTenants() || q.tenant == catalog.DefaultTenant {
+		shown = q.path[len(q.tenant)+1:]
+	}
+	return !slices.ContainsFunc(words, func(word string) bool {
+		if strings.Contains(word, "/") {
+			return !strings.Contains(q.path, word)
+		}
+		return !strings.Contains(shown, word)
+	})
+}
+
+// sortQueues sorts queues that are in the order of tenant and name. Equal figures keep that order.
+func sortQueues(queues []*queueFigures, by figure, descending bool) {
+	if by == nil {
+		if descending {
+			slices.Reverse(queues)
+		}
+		return
+	}
+	type row struct {
+		queue  *queueFigures
+		absent int
+		value  float64
+		place  int
+	}
+	rows := make([]row, len(queues))
+	for i, q := range queues {
+		value, known := by(q.stats)
+		if rows[i] = (row{queue: q, value: value, place: i}); descending {
+			rows[i].value = -value
+		}
+		if !known {
+			rows[i].absent = 1
+		}
+	}
+	slices.SortFunc(rows, func(a, b row) int {
+		return cmp.Or(a.absent-b.absent, cmp.Compare(a.value, b.value), a.place-b.place)
+	})
+	for i, r := range rows {
+		queues[i] = r.queue
+	}
+}
+
+// withHistory returns a copy of a queue's figures with the history of now.
+func (m *Monitor) withHistory(q *queueFigures) *tierqv1.QueueStats {
+	s := q.stats
+	out := &tierqv1.QueueStats{
+		Tenant: s.Tenant, Name: s.Name, Partitions: s.Partitions, State: s.State, DataCopies: s.DataCopies,
+		Concerns: s.Concerns, Load: s.Load,
+	}
+	if m.history != nil {
+		out.WaitingHistory = m.history.Spark(history.Key{Kind: history.Queue, ID: q.queue.Id}, sparkSteps)
+	}
+	return out
+}

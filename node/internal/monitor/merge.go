@@ -1,0 +1,219 @@
+package monitor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tierq/tierq/node/internal/monitor/surveyv1"
+	"github.com/tierq/tierq/node/internal/partition"
+	"github.com/tierq/tierq/node/internal/route"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+// The states of a queue.
+const (
+	unknown  = tierqv1.QueueState_QUEUE_STATE_UNKNOWN
+	healthy  = tierqv1.QueueState_QUEUE_STATE_HEALTHY
+	oneDisk  = tierqv1.QueueState_QUEUE_STATE_ONE_DISK
+	readOnly = tierqv1.QueueState_QUEUE_STATE_READ_ONLY
+	stopped  = tierqv1.QueueState_QUEUE_STATE_STOPPED
+)
+
+// queueFigures is a queue as a survey has it.
+type queueFigures struct {
+	tenant   string
+	tenantID uint64
+	queue    *tierqv1.Queue
+	parts    []partitionFigures
+
+	// uneven is set once the partitions have had different groups for longer than a create or a delete takes.
+	uneven bool
+	// young is set while a queue or partition is too new to have rates.
+	young bool
+
+	groups []*tierqv1.Group // as ListGroups returns them
+	stats  *tierqv1.QueueStats
+	// path is TENANT/NAME in lower case.
+	path string
+}
+
+type partitionFigures struct {
+	*tierqv1.Partition
+	state tierqv1.QueueState
+	check *tierqv1.CheckStatusResponse
+
+	// stored is nil unless a full replica has reported. The other fields need it.
+	stored   *surveyv1.Stored
+	byLeader bool
+	at       time.Time
+	groups   []groupFigures
+	oldest   *uint64 // of a partition without groups
+	rates    *rates
+}
+
+type groupFigures struct {
+	*tierqv1.Group
+	oldestKnown, homeKnown bool
+	consumers              []uint64
+	// idle is set if nothing was settled for a minute.
+	idle bool
+}
+
+// testimony is who is alive, and what these hosts have reported.
+type testimony struct {
+	alive   map[uint64]bool
+	reports map[uint64]report
+}
+
+// newTestimony drops the reports of hosts that have fallen silent since.
+func newTestimony(hosts []*tierqv1.Host, reports map[uint64]report) testimony {
+	t := testimony{alive: map[uint64]bool{}, reports: map[uint64]report{}}
+	for _, h := range hosts {
+		if h.Alive {
+			t.alive[h.Id], t.reports[h.Id] = true, reports[h.Id]
+		}
+	}
+	return t
+}
+
+// merge completes q, which is this host's description of a queue. checks returns this host's status of a shard.
+func (t testimony) merge(q *tierqv1.Queue, checks func(shard uint64) *tierqv1.CheckStatusResponse) *queueFigures {
+	out := &queueFigures{queue: q, parts: make([]partitionFigures, len(q.Partitions))}
+	for i, p := range q.Partitions {
+		f := &out.parts[i]
+		f.Partition, f.check = p, t.completeCheck(checks(p.Shard))
+		led := t.takeLeadersWord(p)
+		f.state = t.stateOf(p, led)
+		if host, ok := t.source(p, led && f.state != stopped); ok {
+			f.byLeader = f.state != stopped && led && host == p.LeaderHost
+			t.takeFigures(f, q.Name, host)
+		}
+	}
+	return out
+}
+
+// takeLeadersWord gives p the quorum state and the copies that its newest leader has reported, if there is one.
+func (t testimony) takeLeadersWord(p *tierqv1.Partition) (led bool) {
+	if p.QuorumState == partition.QuorumHalted {
+		return false
+	}
+	if !t.hasQuorum(p) { // A sleeping leader has not noticed.
+		p.LeaderHost, p.LeaderApi, p.QuorumState = 0, "", partition.QuorumElecting
+		return false
+	}
+	for _, r := range p.Replicas {
+		if lead := t.reports[r.Host].byShard[p.Shard].GetLead(); lead != nil && lead.Term >= p.LeaderEpoch {
+			p.LeaderHost, p.LeaderApi, p.LeaderEpoch, led = r.Host, r.Api, lead.Term, true
+			p.QuorumState, p.DataCopies = lead.QuorumState, lead.DataCopies
+		}
+	}
+	if !led && !t.alive[p.LeaderHost] {
+		p.QuorumState = partition.QuorumElecting
+	}
+	return led
+}
+
+func (t testimony) hasQuorum(p *tierqv1.Partition) bool {
+	var voters, alive, full int
+	for _, r := range p.Replicas {
+		if r.Role == "non-voting" {
+			continue
+		}
+		if voters++; t.alive[r.Host] {
+			if alive++; r.Role == "full" {
+				full++
+			}
+		}
+	}
+	return alive > voters/2 && full > 0
+}
+
+func (t testimony) stateOf(p *tierqv1.Partition, led bool) tierqv1.QueueState {
+	diskLow := func(r *tierqv1.Replica) bool {
+		return r.Role == "full" && t.reports[r.Host].GetReading().GetDiskLow()
+	}
+	switch {
+	case p.QuorumState == partition.QuorumElecting || p.QuorumState == partition.QuorumHalted:
+		return stopped
+	case !led:
+		return unknown
+	case p.QuorumState == partition.QuorumReadOnly || slices.ContainsFunc(p.Replicas, diskLow):
+		return readOnly
+	case p.DataCopies == 1:
+		return oneDisk
+	}
+	return healthy
+}
+
+// source returns the host whose counters hold: the leader's, or else that of the most advanced replica.
+func (t testimony) source(p *tierqv1.Partition, led bool) (host uint64, ok bool) {
+	var applied uint64
+	for _, r := range p.Replicas {
+		switch stored := t.reports[r.Host].byShard[p.Shard].GetStored(); {
+		case stored == nil:
+		case led && r.Host == p.LeaderHost:
+			return r.Host, true
+		case stored.Applied > applied: // A new replica that has applied nothing knows nothing.
+			host, applied, ok = r.Host, stored.Applied, true
+		}
+	}
+	return host, ok
+}
+
+func (t testimony) takeFigures(f *partitionFigures, queue string, host uint64) {
+	replica := t.reports[host].byShard[f.Shard]
+	f.stored, f.at, f.Full = replica.Stored, t.reports[host].at, replica.Stored.Full
+	if len(f.stored.Groups) == 0 {
+		f.oldest = replica.Live[0].OldestAgeMs
+	}
+	f.groups = make([]groupFigures, len(f.stored.Groups))
+	for i, stored := range f.stored.Groups {
+		g, live := &f.groups[i], replica.Live[i]
+		g.Group, g.oldestKnown = proto.CloneOf(stored), live.OldestAgeMs != nil
+		g.Queue, g.OldestAgeMs, g.OldestAddress = queue, live.GetOldestAgeMs(), live.OldestAddress
+		g.takeHomesWord(t.reports[g.HomeHost].byShard[f.Shard], f.stored.Applied)
+	}
+}
+
+// takeHomesWord adds what the home has reported, if that replica knows that it is the home. home may be nil.
+func (g *groupFigures) takeHomesWord(home *surveyv1.Replica, applied uint64) {
+	groups := home.GetStored().GetGroups()
+	i, found := slices.BinarySearchFunc(groups, g.Id, func(g *tierqv1.Group, id uint64) int {
+		return cmp.Compare(g.Id, id)
+	})
+	if !found || groups[i].HomeHost != g.HomeHost {
+		return
+	}
+	live := home.Live[i]
+	g.homeKnown, g.consumers = true, live.Consumers
+	g.InFlight, g.WaitingReceives, g.Parked = live.InFlight, live.WaitingReceives, live.Parked
+	if home.Moving || home.Stored.Applied != applied { // Figures of two moments must not look like a miscount.
+		g.InFlight = min(g.InFlight, g.Unfinished)
+		if limit := g.Config.GetMaxInFlight(); limit != 0 {
+			g.InFlight = min(g.InFlight, uint64(limit))
+		}
+	}
+}
+
+// completeCheck adds to this host's status what only each replica's own host knows.
+func (t testimony) completeCheck(status *tierqv1.CheckStatusResponse) *tierqv1.CheckStatusResponse {
+	for i, row := range status.Replicas {
+		switch replica := t.reports[row.Host].byShard[status.Shard]; {
+		case row.Error != "":
+		case t.reports[row.Host].Report == nil:
+			row.Error = fmt.Sprintf("host %d did not answer", row.Host)
+		case replica == nil:
+			row.Error = fmt.Sprintf("host %d does not hold the replica now", row.Host)
+		case replica.Standing.GetReplicaId() == row.ReplicaId:
+			status.Replicas[i] = replica.Standing
+			if route.IsLaterRound(replica.LastRound, status.Last) {
+				status.Last = replica.LastRound
+			}
+		}
+	}
+	return status
+}

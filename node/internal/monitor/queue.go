@@ -1,0 +1,66 @@
+package monitor
+
+import (
+	"context"
+	"slices"
+
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/doctor"
+	"github.com/tierq/tierq/node/internal/fleet"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+// GetQueueStats implements api.Monitor.
+func (m *Monitor) GetQueueStats(ctx context.Context,
+	r *tierqv1.GetQueueStatsRequest) (*tierqv1.GetQueueStatsResponse, error) {
+	named, err := m.queue(ctx, r.GetQueue())
+	if err != nil {
+		return nil, err
+	}
+	s, err := m.surveyor.ofQueue(ctx, named.ID)
+	if err != nil {
+		return nil, err
+	}
+	if len(s.queues) == 0 {
+		return nil, fleet.UnknownQueue(named.Name)
+	}
+	q := s.queues[0]
+	out := &tierqv1.GetQueueStatsResponse{
+		Stats: m.withHistory(q), Queue: q.queue, Groups: q.groups, UnreportedHosts: s.unreported(q),
+		Findings: s.findingsOn(q, m.surveyor.last.Load()),
+	}
+	for i, p := range q.parts {
+		stats := &tierqv1.PartitionStats{Number: p.Number, State: p.state, Load: loadOf(q.parts[i : i+1])}
+		if api.RightsOf(ctx).Has(api.RoleAdmin) {
+			stats.Check = p.check
+		}
+		out.Partitions = append(out.Partitions, stats)
+	}
+	return out, nil
+}
+
+func (s *survey) unreported(q *queueFigures) (hosts []uint64) {
+	for _, p := range q.parts {
+		for _, r := range p.Replicas {
+			if s.reports[r.Host].Report == nil && !slices.Contains(hosts, r.Host) {
+				hosts = append(hosts, r.Host)
+			}
+		}
+	}
+	slices.Sort(hosts)
+	return hosts
+}
+
+// findingsOn examines one queue. A loop of dead letters leads through other queues, which the last survey of all has.
+func (s *survey) findingsOn(q *queueFigures, all *survey) []*tierqv1.FindingGroup {
+	e := &doctor.Examination{Brief: true}
+	e.Fleet(s.status)
+	s.examineQueue(e, q)
+	forwards := inGroup(func(g groupFigures) bool { return g.Config.GetDeadLetterQueue() != "" })
+	if all != nil && forwards(q) {
+		sc := scope{tenant: q.tenant, tenantID: q.tenantID}
+		others := slices.DeleteFunc(slices.Clone(all.queues), func(q *queueFigures) bool { return !sc.covers(q) })
+		examineLoops(e, []*queueFigures{q}, others)
+	}
+	return slices.DeleteFunc(e.Groups(), func(g *tierqv1.FindingGroup) bool { return g.Examples[0].Queue == "" })
+}

@@ -1,0 +1,135 @@
+package monitor
+
+import (
+	"hash/fnv"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/internal/monitor/surveyv1"
+	"github.com/tierq/tierq/node/internal/partition"
+	"github.com/tierq/tierq/queue"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+// depth says how much a report tells of a replica.
+type depth bool
+
+const (
+	brief    depth = false
+	detailed depth = true
+)
+
+// replicaCache is what one report leaves to the next of a replica that serves.
+type replicaCache struct {
+	part   *partition.Partition
+	view   *catalog.View // names the homes' hosts
+	stored *surveyv1.Stored
+	oldest []*oldest // as Replica.live
+}
+
+// replicas reports on those of the shards that have a full replica here. It takes the cache of the last report, which
+// may be nil, and returns that for the next.
+func (h *Host) replicas(shards []uint64, last map[uint64]*replicaCache,
+	d depth) ([]*surveyv1.Replica, map[uint64]*replicaCache) {
+	v, status := h.Raft.Catalog(), h.Checks()
+	out, next := make([]*surveyv1.Replica, 0, len(shards)), make(map[uint64]*replicaCache, len(shards))
+	for _, shard := range shards {
+		r := &surveyv1.Replica{Shard: shard}
+		if shard == catalog.ShardID || !h.addStanding(r, status(shard), d) {
+			continue
+		}
+		out = append(out, r)
+		if part := h.Member.Local(shard); part != nil && !h.Member.Withholds(h.ID, shard) {
+			next[shard] = last[shard].refreshed(part, v, d)
+			h.addFigures(r, next[shard])
+		}
+	}
+	readOldest(next)
+	for _, r := range out {
+		if c := next[r.Shard]; c != nil && c.part.Withheld() {
+			r.Lead, r.Stored, r.Live = nil, nil, nil
+		} else if c != nil {
+			c.addOldest(r.Live, d)
+		}
+	}
+	return out, next
+}
+
+// addStanding adds this host's row of a status. It returns false if the host has no full replica.
+func (h *Host) addStanding(r *surveyv1.Replica, status *tierqv1.CheckStatusResponse, d depth) bool {
+	for _, row := range status.Replicas {
+		if row.Host != h.ID {
+			continue
+		}
+		if d == detailed || row.Standing != "ok" || row.Overdue {
+			r.Standing, r.LastRound = row, status.Last
+		}
+		return true
+	}
+	return false
+}
+
+// refreshed returns c if the replica has applied nothing since, else a new cache. c may be nil.
+func (c *replicaCache) refreshed(part *partition.Partition, v *catalog.View, d depth) *replicaCache {
+	var known []*oldest
+	if c != nil && c.part == part {
+		if c.view == v && c.stored.Applied == uint64(part.State().Meta().Applied) {
+			return c
+		}
+		known = c.oldest
+	}
+	f := part.Figures()
+	sums := f.Meta.Counters
+	stored := &surveyv1.Stored{
+		Applied: uint64(f.Meta.Applied), Messages: sums.Messages, Bytes: sums.Bytes, Delayed: sums.Delayed,
+		Published: sums.Published, Full: f.Full,
+	}
+	for _, g := range f.Groups {
+		stored.Groups = append(stored.Groups, trimmed(g.Proto(), d))
+	}
+	return &replicaCache{part: part, view: v, stored: stored, oldest: followOldest(known, f)}
+}
+
+// trimmed keeps what the loads, the rates and the doctor read of a group.
+func trimmed(g *tierqv1.Group, d depth) *tierqv1.Group {
+	if d == detailed {
+		return g
+	}
+	c := g.Config
+	return &tierqv1.Group{
+		Name: g.Name, Id: g.Id, Partition: g.Partition, HomeHost: g.HomeHost, Unfinished: g.Unfinished, Acked: g.Acked,
+		Dead: g.Dead, Retrying: g.Retrying, RetriesTotal: g.RetriesTotal, DeadTotal: g.DeadTotal, Exports: g.Exports,
+		Config: &tierqv1.GroupConfig{MaxInFlight: c.MaxInFlight, Paused: c.Paused, DeadLetterQueue: c.DeadLetterQueue},
+	}
+}
+
+// addFigures adds the state, and what this host knows as the leader or as a home.
+func (h *Host) addFigures(r *surveyv1.Replica, c *replicaCache) {
+	r.Stored, r.Live = c.stored, make([]*surveyv1.Live, len(c.oldest))
+	for i := range r.Live {
+		r.Live[i] = &surveyv1.Live{}
+	}
+	if _, leader, term, _ := h.Raft.Leader(r.Shard); leader == h.ID {
+		state, copies := c.part.PeekQuorum()
+		r.Lead = &surveyv1.Lead{Term: term, QuorumState: state, DataCopies: uint32(copies)}
+	}
+	presences := c.part.Presences()
+	for i, g := range c.stored.Groups {
+		if g.HomeHost != h.ID {
+			continue
+		}
+		live, p := r.Live[i], presences[queue.GroupID(g.Id)]
+		live.InFlight, live.WaitingReceives = uint64(p.Leased), uint64(p.Waiters)
+		live.Parked = c.part.ParkedExport(queue.GroupID(g.Id)).Proto()
+		for _, name := range p.Consumers {
+			live.Consumers = append(live.Consumers, hashOf(g.Name+"/"+name))
+		}
+	}
+	r.Moving = len(presences) > 0 && uint64(c.part.State().Meta().Applied) != c.stored.Applied
+}
+
+// hashOf is equal on all hosts and versions, so that a consumer of several partitions counts once.
+func hashOf(text string) uint64 {
+	h := fnv.New64a()
+	h.Write([]byte(text))
+	return h.Sum64()
+}

@@ -1,0 +1,79 @@
+package monitor
+
+import (
+	"encoding/binary"
+	"hash/maphash"
+	"sync"
+	"time"
+
+	"github.com/tierq/tierq/host/catalog"
+)
+
+// stamp stands for the state of the fleet that a report or a survey was made in. Another stamp ends its reuse.
+type stamp struct {
+	view *catalog.View
+	// changed is replaced when one of this host's replicas starts, stops or gets another leader.
+	changed <-chan struct{}
+	// silent holds the ids of the silent hosts.
+	silent string
+	// farLeaders is a hash of the leaders that no replica here tells of; only in the stamp of a survey.
+	farLeaders uint64
+}
+
+func (h *Host) stamp() stamp {
+	s := stamp{changed: h.Member.Changed(), view: h.Raft.Catalog()}
+	for _, other := range s.view.Hosts() {
+		if !h.Member.Alive(other.ID) {
+			s.silent += string(binary.AppendUvarint(nil, other.ID))
+		}
+	}
+	return s
+}
+
+const (
+	// A survey is reused for minReuse, and for reusePerShard longer with each shard, so that its cost per second stays
+	// about the same.
+	minReuse      = time.Second
+	reusePerShard = 3 * time.Millisecond
+	maxReuse      = 10 * time.Second
+)
+
+// reuseFor returns how long a survey of all queues is reused if the stamp stays.
+func reuseFor(shards int) time.Duration {
+	return min(minReuse+time.Duration(shards)*reusePerShard, maxReuse)
+}
+
+// leaderWatch notices new leaders of the shards that have no replica here. No callback tells of those.
+type leaderWatch struct {
+	seed maphash.Seed
+
+	mu     sync.Mutex
+	view   *catalog.View
+	shards []uint64
+	readAt time.Time
+	sum    uint64
+}
+
+// leaderWatchPause keeps the cost of the watch from growing with the number of calls.
+const leaderWatchPause = 250 * time.Millisecond
+
+func (w *leaderWatch) hash(h *Host, v *catalog.View) uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.view != v {
+		w.view, w.shards = v, w.shards[:0]
+		for _, shard := range v.Shards() {
+			if _, here := h.Raft.SelfReplica(shard); !here {
+				w.shards = append(w.shards, shard)
+			}
+		}
+	} else if time.Since(w.readAt) < leaderWatchPause {
+		return w.sum
+	}
+	w.readAt, w.sum = time.Now(), 0
+	for _, shard := range w.shards {
+		_, leader, term, _ := h.Raft.Leader(shard)
+		w.sum += maphash.Comparable(w.seed, [3]uint64{shard, leader, term})
+	}
+	return w.sum
+}

@@ -1,0 +1,132 @@
+package monitor
+
+import (
+	"context"
+	"hash/maphash"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/internal/fleet"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+const (
+	// surveyPause is the share of a survey's reuse that passes at least before the next survey, however fast the fleet
+	// changes.
+	surveyPause = 20
+	// queuePause is the least time between two surveys of one queue.
+	queuePause = 100 * time.Millisecond
+)
+
+// survey is the merged reports on all queues, or on one.
+type survey struct {
+	stamp stamp
+	at    time.Time
+	reuse time.Duration
+
+	testimony
+	status *tierqv1.FleetStatusResponse
+	queues []*queueFigures // by tenant and name
+	// members returns what only an operator is told of the hosts.
+	members func() *tierqv1.ListHostsResponse
+	// digests holds a func() *digest for each scope that was asked for.
+	digests sync.Map
+}
+
+// surveyor takes this host's surveys.
+type surveyor struct {
+	host     *Host
+	reporter *reporter
+	flights  flights[*survey]
+	last     atomic.Pointer[survey] // of all queues
+	leaders  leaderWatch
+	meter    meter
+}
+
+func newSurveyor(ctx context.Context, h *Host, r *reporter) *surveyor {
+	return &surveyor{host: h, reporter: r, flights: flights[*survey]{ctx: ctx}, leaders: leaderWatch{seed: maphash.MakeSeed()}}
+}
+
+func (s *surveyor) stamp() stamp {
+	now := s.host.stamp()
+	now.farLeaders = s.leaders.hash(s.host, now.view)
+	return now
+}
+
+// recent returns a survey of all queues that is recent, and fits the catalog, the leaders and the silent hosts of now.
+func (s *surveyor) recent(ctx context.Context) (*survey, error) {
+	now, last := s.stamp(), s.last.Load()
+	fits := func(v *survey) bool { return v.stamp == now && time.Since(v.at) < v.reuse }
+	if last != nil && fits(last) {
+		return last, nil
+	}
+	pause := reuseFor(len(now.view.ShardsOf(s.host.ID))) / surveyPause
+	return s.flights.fresh(ctx, allQueues, pause, fits, s.ofAll)
+}
+
+func (s *surveyor) ofAll() *survey {
+	out := &survey{stamp: s.stamp(), at: time.Now(), reuse: minReuse}
+	v := out.stamp.view
+	var hosts []uint64
+	for _, h := range v.Hosts() {
+		hosts = append(hosts, h.ID)
+	}
+	s.fill(out, v.AllQueues(), s.gather(hosts, allQueues))
+	s.meter.keepOnly(out.queues, out.at)
+	// After a change, copies and homes take a moment to settle, and other hosts may not have seen the change yet.
+	if last := s.last.Load(); last == nil || last.stamp == out.stamp {
+		out.reuse = reuseFor(len(v.Shards()))
+	}
+	out.members = sync.OnceValue(func() *tierqv1.ListHostsResponse {
+		return (&fleet.Hosts{Leaders: s.host.Leaders}).HostsIn(v).Proto()
+	})
+	s.last.Store(out)
+	return out
+}
+
+// ofQueue returns a survey of one queue whose reports were all made after the call. The survey has no queue if the
+// queue was deleted meanwhile.
+func (s *surveyor) ofQueue(ctx context.Context, id uint64) (*survey, error) {
+	return s.flights.fresh(ctx, id, queuePause, nil, func() *survey {
+		v := s.host.Raft.Catalog()
+		out := &survey{stamp: stamp{view: v}, at: time.Now()}
+		if q, ok := v.QueueByID(id); ok {
+			s.fill(out, []catalog.Queue{q}, s.gather(s.hostsOf(v, q), id))
+		}
+		return out
+	})
+}
+
+// hostsOf returns the hosts of a queue's replicas, and the host that drives its growth.
+func (s *surveyor) hostsOf(v *catalog.View, q catalog.Queue) (hosts []uint64) {
+	for _, p := range fleet.Describe(v, q, s.host.Member.Leader).Partitions {
+		for _, r := range p.Replicas {
+			hosts = append(hosts, r.Host)
+		}
+	}
+	if _, grows := v.Growth(q.ID); grows {
+		if _, leader, _, ok := s.host.Raft.Leader(catalog.ShardID); ok {
+			hosts = append(hosts, leader)
+		}
+	}
+	slices.Sort(hosts)
+	return slices.Compact(hosts)
+}
+
+// fill merges the reports with what this host knows now, after the wait for them.
+func (s *surveyor) fill(out *survey, queues []catalog.Queue, reports map[uint64]report) {
+	v, checks := out.stamp.view, s.host.Checks()
+	out.status = s.host.Status().Proto()
+	out.testimony = newTestimony(out.status.Hosts, reports)
+	for _, q := range queues {
+		figures := out.merge(fleet.Describe(v, q, s.host.Member.Leader).Proto(), checks)
+		figures.tenant = q.Tenant
+		figures.tenantID, _ = v.TenantID(q.Tenant)
+		s.meter.observe(figures, out.at)
+		figures.sum()
+		out.queues = append(out.queues, figures)
+	}
+}
