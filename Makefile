@@ -3,7 +3,7 @@
 
 GO ?= go
 # The packages whose races would lose messages; their tests run under the race detector too.
-CORE := ./queue ./queue/store ./queue/replica ./queue/home ./queue/client ./wal ./witness ./swarm ./host/catalog ./host/peer ./host/event ./host/faultnet ./host/raftnet ./node/api ./node/internal/route ./node/outbox ./node/internal/partition ./node/internal/fleet ./node/internal/beat
+CORE := ./queue ./queue/store ./queue/replica ./queue/home ./queue/client ./wal ./witness ./swarm ./host/catalog ./host/peer ./host/event ./host/faultnet ./host/raftnet ./node/api ./node/internal/route ./node/outbox ./node/internal/partition ./node/internal/fleet ./node/internal/beat ./node/internal/history ./node/internal/monitor
 
 # The build tags of files that `go test ./...` leaves out.
 TAGS := deploy,examples,generate,promtool,record,upgrade
@@ -57,6 +57,19 @@ docs: ## write the generated pages in docs/reference anew
 	$(GO) test ./node/internal/plainhttp -run 'TestOpenAPIPage$$' -rewrite
 	$(GO) test ./cmd/tierq -run 'TestReference$$' -update
 	$(GO) test ./test/reference -run 'Page$$' -rewrite
+
+PAGE := node/internal/console/page
+
+$(PAGE)/node_modules/.package-lock.json: $(PAGE)/package-lock.json
+	cd $(PAGE) && npm ci --ignore-scripts --no-audit --no-fund
+
+.PHONY: console
+console: $(PAGE)/node_modules/.package-lock.json ## build the console anew, after a change to its source or to a .proto (needs Node)
+	cd $(PAGE) && npm run build
+
+.PHONY: console-check
+console-check: $(PAGE)/node_modules/.package-lock.json ## type-check, lint and test the console, and fail unless its build is fresh (needs Node)
+	cd $(PAGE) && npm run check
 
 .PHONY: tidy
 tidy: ## fail unless go.mod and go.sum are tidy
@@ -127,6 +140,10 @@ deploy-test: release ## lint, install and run the release and docs/deploy; as ro
 .PHONY: bench-forward
 bench-forward: ## forwarded consumers beside direct ones, in one run; on a quiet machine
 	$(GO) test -count=1 -run TestForwardingCost -v ./test/fault -args -forwarding
+
+.PHONY: bench-console
+bench-console: ## what an open console costs with 1,000 queues (needs Chromium); on a quiet machine
+	$(GO) test -count=1 -timeout=30m -run TestConsoleCost -v ./test/fault -args -console=1000
 
 .PHONY: checkpoints
 checkpoints: ## what a round over 1 GiB costs, and what 1,000 idle shards write; on a quiet machine

@@ -29,8 +29,10 @@ function license(name) {
   if (file) return `${name}\n\n${read(`${dir}/${file}`)}`;
   // These packages carry their notices only at the top of their source files.
   const sources = Object.keys(metafile.inputs).filter(path => path.startsWith(`${dir}/`)).sort();
-  const notices = new Set(sources.map(path => /^\/\/ Copyright.*\n(\/\/.*\n)*/.exec(read(path))?.[0] ?? ''));
-  return `${name}\n\n${[...notices].filter(Boolean).join('\n')}`;
+  const notice = /^\/\/ Copyright[^]*?(limitations under the License|SUCH DAMAGE)\.\n/;
+  const notices = new Set(sources.flatMap(path => notice.exec(read(path))?.[0] ?? []));
+  if (notices.size === 0) throw new Error(`${name} has no license to pass on`);
+  return `${name}\n\n${[...notices].join('\n')}`;
 }
 
 const packages = new Set(Object.keys(metafile.inputs).flatMap(

@@ -18,4 +18,4 @@ export default defineConfig({ignores: ['gen']}, js.configs.recommended, ts.confi
     '@typescript-eslint/no-confusing-void-expression': ['error', {ignoreArrowShorthand: true}],
     '@typescript-eslint/restrict-template-expressions': ['error', {allowNumber: true}],
   },
-});
+}, {files: ['test/**'], extends: [ts.configs.disableTypeChecked]});

@@ -41,13 +41,15 @@ function Screen({at}: {at: Route}) {
 /** Keeps a screen that has failed from standing with its last figures. */
 function Guard({children}: {children: ComponentChildren}) {
   const error: unknown = useErrorBoundary(reportError)[0];
-  return error ? <div class="say"><h1>The console could not draw this page.</h1><p>Load the page again.</p></div> : children;
+  if (!error) return children;
+  return <div class="say"><h1>The console could not draw this page.</h1><p>Load the page again.</p></div>;
 }
 
 function Unreachable({problem, last}: {problem: Problem; last?: OverviewResponse}) {
   const host = last ? `Host ${last.host}` : 'The host';
   const others = (last?.hosts ?? []).flatMap(({host: h}) => h?.api && h.id !== last?.host ? h : []);
-  const what = problem.unsupported ? 'runs a version without the console' : problem.name ? 'refuses' : 'does not answer';
+  const what = problem.unsupported ? 'runs a version without the console'
+    : problem.name ? 'refuses' : 'does not answer';
   return <div class="say" role="alert">
     <h1>{host}, which serves this page, {what}.</h1>
     <p>The figures are hidden until the host answers. The page asks again every second.</p>
@@ -94,7 +96,8 @@ export function App() {
     <button type="button" class="skip" onClick={() => main.current?.focus()}>Skip to the content</button>
     <Header screen={at.screen} fleet={current(poll)} signedIn={secret !== '' && !signedOut}/>
     <main ref={main} tabIndex={-1}>
-      {poll.problem && (signedOut ? <SignIn problem={poll.problem}/> : <Unreachable problem={poll.problem} last={fleet}/>)}
+      {poll.problem &&
+        (signedOut ? <SignIn problem={poll.problem}/> : <Unreachable problem={poll.problem} last={fleet}/>)}
       {!poll.fresh && !poll.problem && <p class="hint loading">Loading…</p>}
       {fleet && <div hidden={!poll.fresh}><Guard key={place}><Screen at={at}/></Guard></div>}
       {fleet && <><Notice/>{open}</>}

@@ -16,7 +16,8 @@ function quote(word: string): string {
   if (/^[\w@%+:,./-][\w@%+=:,./-]*$/.test(word)) return word;
   if (visible(word) === word && !/[\t\n]/.test(word)) return `'${word.replaceAll("'", `'\\''`)}'`;
   const plain = (b: number) => b > 31 && b < 127 && !`'\\!`.includes(String.fromCharCode(b));
-  const escaped = Array.from(encode(word), b => plain(b) ? String.fromCharCode(b) : `\\${b.toString(8).padStart(3, '0')}`);
+  const escaped = Array.from(encode(word),
+    b => plain(b) ? String.fromCharCode(b) : `\\${b.toString(8).padStart(3, '0')}`);
   return `$'${escaped.join('')}'`;
 }
 

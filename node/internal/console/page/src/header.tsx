@@ -2,7 +2,8 @@ import type {OverviewResponse} from '../gen/tierq/v1/monitor_pb';
 import {may} from './fleet';
 import {clock, zoneName} from './format';
 import {href} from './route';
-import {toggleTheme, toggleZone, token} from './settings';
+import {toggleZone, token} from './settings';
+import {toggleTheme} from './theme';
 import {Unit} from './ui/parts';
 
 export const screenTitles = new Map([

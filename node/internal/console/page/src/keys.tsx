@@ -1,7 +1,8 @@
 import {useLayoutEffect} from 'preact/hooks';
 
 import {href} from './route';
-import {toggleTheme, toggleZone} from './settings';
+import {toggleZone} from './settings';
+import {toggleTheme} from './theme';
 import {CloseButton, dialog, Dialog} from './ui/dialog';
 import {Facts} from './ui/parts';
 

@@ -17,7 +17,7 @@ export interface PollOptions {
   timeoutMs?: number;
   /** If set, a call that has succeeded is repeated only after this value has changed. Such calls wake partitions. */
   version?: unknown;
-  /** The old answer stays until the answer for a new key comes, so that a list does not flicker while it is searched. */
+  /** The old answer stays until the answer for a new key comes, so that a searched list does not flicker. */
   keep?: boolean;
 }
 

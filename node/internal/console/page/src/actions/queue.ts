@@ -113,7 +113,7 @@ export function purgeQueue(queue: QueueRef): Action {
   const request = {queue: queue.name, all: true, operationId: operationId()}; // A second click removes nothing newer.
   return {
     title: `Purge ${queue.name}?`,
-    text: 'Every message is removed for every group, also leased, delayed and dead ones. A backup is the only way back.',
+    text: 'All groups lose all messages, also leased, delayed and dead ones. A backup is the only way back.',
     button: 'Purge all messages',
     plan: () => ({
       cli: queueCli('purge', queue, {all: true}),

@@ -19,9 +19,9 @@ function Use(p: {what: string; used: number | bigint; limit: number | bigint; fo
   </>;
 }
 
-function quota(title: string, use: (t: Tenant) => QuotaUse | undefined): Column<Tenant> {
+function quota(title: string, read: (t: Tenant) => QuotaUse | undefined): Column<Tenant> {
   return {title, class: 'n', cell: t => {
-    const q = use(t);
+    const q = read(t);
     return q ? <Use what={title} used={q.used} limit={q.limit}/> : <Unknown/>;
   }};
 }
@@ -36,9 +36,11 @@ function Tenants({all, shown}: {all: Tenant[]; shown: Tenant[]}) {
     quota('Groups', t => t.groups),
     quota('Leases', t => t.leases),
     quota('Streams', t => t.streams),
-    {title: 'Publishes/s', class: 'n', cell: t => t.publishRate ? `at most ${num(t.publishRate)}` : <Unit>no limit</Unit>},
+    {title: 'Publishes/s', class: 'n',
+      cell: t => t.publishRate ? `at most ${num(t.publishRate)}` : <Unit>no limit</Unit>},
     {title: 'Actions', class: 'n actions', cell: t => <>
-      {t.name !== defaultTenant && t.queues === 0 && <Act kind="plain danger" action={() => deleteTenant(t)}>Delete</Act>}
+      {t.name !== defaultTenant && t.queues === 0 &&
+        <Act kind="plain danger" action={() => deleteTenant(t)}>Delete</Act>}
       <Act kind="plain" action={() => putTenant(all, t)}>Quotas</Act>
     </>},
   ]}/>;
@@ -93,12 +95,14 @@ export function Access() {
   if (!may(fleet, 'operator')) {
     return <div class="say">
       <h1>Your token acts for the tenant {tenant}.</h1>
-      <p>The token has the {roles.length > 1 ? 'roles' : 'role'} {list(roles)}. Only an operator sees quotas and tokens.</p>
+      <p>
+        The token has the {roles.length > 1 ? 'roles' : 'role'} {list(roles)}. Only an operator sees quotas and tokens.
+      </p>
     </div>;
   }
   return <>
     <div class="say">
-      <h1>{tokenRequired ? 'Every call needs a token, and yours is an operator’s.' : 'This fleet asks for no token.'}</h1>
+      <h1>{tokenRequired ? 'Calls need a token. Yours is an operator’s.' : 'This fleet asks for no token.'}</h1>
       {!tokenRequired && <p>
         Everybody who reaches the API is an operator. Tokens count once the hosts have <code>auth.required</code>.
       </p>}

@@ -43,7 +43,8 @@ export function Browse({queue, partitions, stored}: {queue: QueueRef; partitions
   const [openId, setOpen] = useState('');
   const request = {queue: queue.name, ...cursors.at, limit: messagesOnAPage, maxBodyBytes: shownBodyBytes};
   // A busy queue would take a message away while it is being read, so an opened message holds the list still.
-  const poll = usePoll(request, o => api.admin.browse(request, of(queue, o)), {version: openId || (stored ?? 'unknown')});
+  const poll = usePoll(request, o => api.admin.browse(request, of(queue, o)),
+    {version: openId || (stored ?? 'unknown')});
   const go = (to: Place) => {
     setOpen('');
     cursors.go(to);

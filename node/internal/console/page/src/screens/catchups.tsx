@@ -38,7 +38,8 @@ export function CatchUps() {
           <HostName id={s.host}/>: {bytes(s.bytes)} {s.leftOut && <Warn>left out: <Prose text={s.leftOut}/></Warn>}
         </div>)},
       ]}/>
-    {catchUps.length > shownCatchUps && <Hint>{num(catchUps.length + omitted - shownCatchUps)} more are not listed.</Hint>}
+    {catchUps.length > shownCatchUps &&
+      <Hint>{num(catchUps.length + omitted - shownCatchUps)} more are not listed.</Hint>}
   </>}</Loaded></Section>;
 }
 

@@ -97,7 +97,9 @@ function QueueDead({queue, name}: {queue: QueueRef; name: string}) {
     const group = groups.find(g => g.name === name);
     return <>
       {groups.length > 1 && <nav class="views" aria-label="Groups">{groups.map(g =>
-        <a href={changed({group: g.name})} aria-current={g === group || undefined}>{g.name}<Unit>{num(g.dead)}</Unit></a>)}
+        <a href={changed({group: g.name})} aria-current={g === group || undefined}>
+          {g.name}<Unit>{num(g.dead)}</Unit>
+        </a>)}
       </nav>}
       {group ? <GroupDead key={name} queue={queue} group={group}/>
         : !most && <p class="empty">No host reports such a group in <QueueLink queue={queue}/>.</p>}

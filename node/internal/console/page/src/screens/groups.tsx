@@ -44,7 +44,8 @@ export function Groups({queue, report}: {queue: QueueRef; report: GetQueueStatsR
   const atHome = (g: Group) => whole && partsOf(g).every(part => !report.unreportedHosts.includes(part.homeHost));
   const summed = (value: bigint) => whole ? value : undefined;
   const queuePaused = report.queue?.options?.paused ?? false;
-  return <Section title="Groups" acts={admin && <Act kind="plain" action={() => createGroup(queue)}>Create a group</Act>}>
+  return <Section title="Groups"
+    acts={admin && <Act kind="plain" action={() => createGroup(queue)}>Create a group</Act>}>
     <Table label="Groups" rows={report.groups} id={g => g.name}
       empty={whole ? 'The queue has no group yet. The first receive creates the group $default.' : <Unknown/>}
       columns={[
@@ -55,7 +56,8 @@ export function Groups({queue, report}: {queue: QueueRef; report: GetQueueStatsR
         {title: 'Retrying', class: 'n', cell: g => count(summed(g.retrying))},
         {title: 'Dead', class: 'n', cell: g => whole && g.dead
           ? <a href={queueHref(queue, 'dead', {group: g.name})}>{num(g.dead)}</a> : count(summed(g.dead))},
-        {title: 'State', class: 'text', cell: g => <GroupState group={g} queuePaused={queuePaused} atHome={atHome(g)}/>},
+        {title: 'State', class: 'text',
+          cell: g => <GroupState group={g} queuePaused={queuePaused} atHome={atHome(g)}/>},
         admin && {title: 'Actions', class: 'n actions', cell: g => <GroupActions queue={queue} group={g}/>},
       ]}/>
   </Section>;

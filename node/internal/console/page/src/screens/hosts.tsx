@@ -12,7 +12,8 @@ const neverMs = 100 * 365 * 86_400_000;
 
 function HostState({stats: {host, member, reported, unreported}}: {stats: HostStats}) {
   const state = member && member.state !== 'active' && <>, <Warn>{member.state}</Warn></>;
-  if (!host?.alive) return <><Bad>silent{host && host.silentMs < neverMs && ` for ${age(host.silentMs)}`}</Bad>{state}</>;
+  const since = host && host.silentMs < neverMs && ` for ${age(host.silentMs)}`;
+  if (!host?.alive) return <><Bad>silent{since}</Bad>{state}</>;
   return <>up{state}{!reported && <>, <Warn>no report</Warn><Unit><Prose text={unreported}/></Unit></>}</>;
 }
 
@@ -37,15 +38,16 @@ export function HostTable({brief}: {brief?: boolean}) {
   const fleet = useFleet();
   const operator = may(fleet, 'operator');
   const full = operator && !brief;
-  const read = (cell: (r: HostReading) => ComponentChildren) => (h: HostStats) => h.reading ? cell(h.reading) : <Unknown/>;
+  const read = (cell: (r: HostReading) => ComponentChildren) => (h: HostStats) =>
+    h.reading ? cell(h.reading) : <Unknown/>;
   return <Table label="Hosts" rows={fleet.hosts} id={h => h.host?.id ?? 0} columns={[
     {title: 'Host', class: 'whole', cell: ({host}) => <>Host {host?.id}<Unit>{host?.role}</Unit></>},
     {title: 'State', class: 'text', cell: h => <HostState stats={h}/>},
     !brief && {title: 'Domain', class: 'text', cell: h => h.host?.domain},
     !brief && {title: 'API', class: 'whole', cell: h => h.host?.api},
     full && {title: 'Replicas', class: 'n', cell: h => h.member && num(h.member.replicas)},
-    operator && {title: 'Leads', class: 'n',
-      cell: ({host, member}) => host?.role === 'witness' ? '' : host?.alive && member ? num(member.leaders) : <Unknown/>},
+    operator && {title: 'Leads', class: 'n', cell: ({host, member}) =>
+      host?.role === 'witness' ? '' : host?.alive && member ? num(member.leaders) : <Unknown/>},
     operator && {title: 'Disk free', class: 'n', cell: read(disk)},
     operator && {title: 'Disk sync', class: 'n', cell: read(sync)},
     operator && {title: 'Clock', class: 'n', cell: clockOffset},

@@ -1,10 +1,11 @@
-import {type NextLoss, type OverviewResponse, QueueView} from '../../gen/tierq/v1/monitor_pb';
+import {type NextLoss, QueueView} from '../../gen/tierq/v1/monitor_pb';
 import {createQueue} from '../actions/queue';
 import {api} from '../api';
 import {may, useFleet} from '../fleet';
 import {list, num, plural} from '../format';
 import {current, usePoll} from '../poll';
 import {href, queueHref} from '../route';
+import {summary} from '../summary';
 import {Act} from '../ui/dialog';
 import {Examples, Findings} from '../ui/findings';
 import {History} from '../ui/history';
@@ -13,33 +14,6 @@ import {concernsOf} from '../ui/stats';
 import {Table} from '../ui/table';
 import {LatestEvents} from './events';
 import {HostTable} from './hosts';
-
-function aboutHosts(fleet: OverviewResponse): string {
-  const silent = fleet.hosts.flatMap(({host}) => host && !host.alive ? String(host.id) : []);
-  if (silent.length > 3) return `${silent.length} hosts are silent. `;
-  if (silent.length > 1) return `Hosts ${list(silent)} are silent. `;
-  return silent.length > 0 ? `Host ${list(silent)} is silent. ` : '';
-}
-
-/** Says whether all is well, and what the next failure would cost. */
-function aboutQueues({queues: q, hosts, findings}: OverviewResponse): string {
-  if (!q?.total) return 'There is no queue yet.';
-  const all = q.total === 1 ? 'The only queue' : q.total === 2 ? 'Both queues' : `All ${num(q.total)} queues`;
-  const some = (n: number, one: string, many: string) =>
-    `${n === q.total ? all : `${num(n)} of ${num(q.total)} queues`} ${n === 1 ? one : many}`;
-  if (q.stopped > 0) return `${some(q.stopped, 'stands', 'stand')} still.`;
-  if (q.unknown > 0) return `${some(q.unknown, 'has', 'have')} no host that reports.`;
-  if (q.readOnly > 0) return `${some(q.readOnly, 'refuses', 'refuse')} publishes.`;
-  const work = some(q.total, 'works', 'work');
-  if (hosts.length === 1) return `${work}, on a single server with one disk.`;
-  if (q.atRisk > 0) {
-    const which = q.atRisk === q.total ? '' : `${num(q.atRisk)} of them `;
-    const more = hosts.every(({host}) => host?.alive) ? 'the wrong' : 'one more';
-    return `${work}, but ${which}would not if ${more} host stopped.`;
-  }
-  if (findings.some(f => f.result === 'fail')) return `${work}, but a check fails.`;
-  return `${work}, and any one host can stop without harm.`;
-}
 
 const shownConcerns = 5;
 
@@ -65,7 +39,9 @@ function Needs() {
       })}
     </ol>
     <Loaded poll={poll}>{({matched}) => matched > queues.length
-      ? <Hint><a href={href('queues', {view: 'concerns'})}>{plural(matched, 'queue needs', 'queues need')} a look</a></Hint>
+      ? <Hint>
+        <a href={href('queues', {view: 'concerns'})}>{plural(matched, 'queue needs', 'queues need')} a look</a>
+      </Hint>
       : findings.length + matched === 0 && <p class="empty">The checks find nothing, and no queue needs a look.</p>}
     </Loaded>
   </Section>;
@@ -104,7 +80,7 @@ export function Overview() {
   const fleet = useFleet();
   return <>
     <div class="say">
-      <h1>{aboutHosts(fleet)}{aboutQueues(fleet)}</h1>
+      <h1>{summary(fleet)}</h1>
       {!fleet.queues?.total && may(fleet, 'admin') &&
         <div class="acts"><Act kind="main" action={() => createQueue(fleet)}>Create a queue</Act></div>}
     </div>

@@ -57,7 +57,8 @@ export function Partitions({queue, report}: {queue: QueueRef; report: GetQueueSt
       {title: 'Replicas', class: 'whole',
         cell: p => joined(p.replicas.map(r => <Copy replica={r} check={statsOf(p)?.check}/>))},
       {title: 'Homes of groups', class: 'text', cell: p => <Homes groups={report.groups} partition={p.number}/>},
-      may(fleet, 'admin') && {title: 'Last comparison', class: 'whole', cell: p => <Comparison check={statsOf(p)?.check}/>},
+      may(fleet, 'admin') &&
+        {title: 'Last comparison', class: 'whole', cell: p => <Comparison check={statsOf(p)?.check}/>},
       {title: 'Waiting', class: 'n', cell: p => waiting(p) === undefined ? <Unknown/> : num(waiting(p) ?? 0)},
     ]}/>
     {may(fleet, 'operator') && <details>

@@ -53,11 +53,13 @@ export function QueuePicker({kind, queue, children}: Props) {
           placeholder="Part of a name" maxLength={256} value={search} onInput={e => setSearch(e.currentTarget.value)}/>}
         <Loaded poll={poll}>{({queues, matched}) => <>
           <ul>{queues.map(q => <li key={`${q.tenant}/${q.name}`}>
-            <a href={queueHref(q, kind)} aria-current={q.name === queue?.name && q.tenant === queue.tenant || undefined}>
+            <a href={queueHref(q, kind)}
+              aria-current={q.name === queue?.name && q.tenant === queue.tenant || undefined}>
               <span><QueueName queue={q}/></span> <span class="n">{num(q.load?.[kind] ?? 0)}</span>
             </a>
           </li>)}</ul>
-          {matched > queues.length && <Hint>{plural(matched - queues.length, 'more queue has', 'more queues have')} fewer.</Hint>}
+          {matched > queues.length &&
+            <Hint>{plural(matched - queues.length, 'more queue has', 'more queues have')} fewer.</Hint>}
         </>}</Loaded>
       </nav>
       {queue && <div key={`${kind}/${queue.tenant}/${queue.name}`}>

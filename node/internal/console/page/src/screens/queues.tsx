@@ -57,7 +57,8 @@ function Pages({page, list}: {page: number; list: ListQueueStatsResponse}) {
     location.hash = changed({page: n > 1 ? String(n) : ''});
     scrollTo(0, 0);
   };
-  return <Pager back={page > 1 ? to(Math.min(page - 1, pages)) : undefined} next={page < pages ? to(page + 1) : undefined}>
+  return <Pager back={page > 1 ? to(Math.min(page - 1, pages)) : undefined}
+    next={page < pages ? to(page + 1) : undefined}>
     <Unit>Page {num(page)} of {num(pages)}</Unit>
   </Pager>;
 }

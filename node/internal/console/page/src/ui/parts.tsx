@@ -81,7 +81,9 @@ export function Copyable({text, what, prompt}: {text: string; what: string; prom
     {prompt && <span class="prompt" aria-hidden="true">$</span>}
     <code>{text}</code>
     <button type="button" class="copy" title={`Copy the ${what}`}
-      onClick={e => void copy(e.currentTarget.previousElementSibling)}>{done.text === text ? done.word : 'Copy'}</button>
+      onClick={e => void copy(e.currentTarget.previousElementSibling)}>
+      {done.text === text ? done.word : 'Copy'}
+    </button>
   </div>;
 }
 

@@ -2,8 +2,9 @@ import {useLayoutEffect, useRef, useState} from 'preact/hooks';
 import uPlot from 'uplot';
 
 import {clock, short, zoneName} from '../format';
-import {theme, zone} from '../settings';
+import {zone} from '../settings';
 import {useStore} from '../store';
+import {theme} from '../theme';
 import {Unit} from './parts';
 
 export interface Line {

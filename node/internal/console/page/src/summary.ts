@@ -1,0 +1,31 @@
+import type {OverviewResponse} from '../gen/tierq/v1/monitor_pb';
+import {list, num} from './format';
+
+function aboutHosts(fleet: OverviewResponse): string {
+  const silent = fleet.hosts.flatMap(({host}) => host && !host.alive ? String(host.id) : []);
+  if (silent.length > 3) return `${silent.length} hosts are silent. `;
+  if (silent.length > 1) return `Hosts ${list(silent)} are silent. `;
+  return silent.length > 0 ? `Host ${list(silent)} is silent. ` : '';
+}
+
+function aboutQueues({queues: q, hosts, findings}: OverviewResponse): string {
+  if (!q?.total) return 'There is no queue yet.';
+  const all = q.total === 1 ? 'The only queue' : q.total === 2 ? 'Both queues' : `All ${num(q.total)} queues`;
+  const some = (n: number, one: string, many: string) =>
+    `${n === q.total ? all : `${num(n)} of ${num(q.total)} queues`} ${n === 1 ? one : many}`;
+  if (q.stopped > 0) return `${some(q.stopped, 'stands', 'stand')} still.`;
+  if (q.unknown > 0) return `${some(q.unknown, 'has', 'have')} no host that reports.`;
+  if (q.readOnly > 0) return `${some(q.readOnly, 'refuses', 'refuse')} publishes.`;
+  const work = some(q.total, 'works', 'work');
+  if (hosts.length === 1) return `${work}, on a single server with one disk.`;
+  if (q.atRisk > 0) {
+    const which = q.atRisk === q.total ? '' : `${num(q.atRisk)} of them `;
+    const more = hosts.every(({host}) => host?.alive) ? 'the wrong' : 'one more';
+    return `${work}, but ${which}would not if ${more} host stopped.`;
+  }
+  if (findings.some(f => f.result === 'fail')) return `${work}, but a check fails.`;
+  return `${work}, and any one host can stop without harm.`;
+}
+
+/** Says whether all is well, and what the next failure would cost. */
+export const summary = (fleet: OverviewResponse): string => aboutHosts(fleet) + aboutQueues(fleet);

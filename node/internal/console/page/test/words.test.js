@@ -1,0 +1,68 @@
+// The parts of the page that need no browser. test/fault drives the whole page.
+import assert from 'node:assert/strict';
+import {execFileSync} from 'node:child_process';
+import test from 'node:test';
+
+import {commandLine} from '../src/cli';
+import {age, bytes, short, when} from '../src/format';
+import {durationText, parseCount, parseDuration} from '../src/parse';
+import {summary} from '../src/summary';
+import {encode, preview, readable, shownBodyBytes} from '../src/text';
+
+test('the summary names the gravest state, and the cost of the next failure', () => {
+  const of = (queues, alive = [true, true, true], findings = []) =>
+    summary({queues, findings, hosts: alive.map((up, i) => ({host: {id: BigInt(i + 1), alive: up}}))});
+  assert.equal(of({total: 0}), 'There is no queue yet.');
+  assert.equal(of({total: 1200}), 'All 1,200 queues work, and any one host can stop without harm.');
+  assert.equal(of({total: 1, atRisk: 1}, [true]), 'The only queue works, on a single server with one disk.');
+  assert.equal(of({total: 5, atRisk: 1}), 'All 5 queues work, but 1 of them would not if the wrong host stopped.');
+  assert.equal(of({total: 2, atRisk: 2}, [true, false, true]),
+    'Host 2 is silent. Both queues work, but would not if one more host stopped.');
+  assert.equal(of({total: 5, stopped: 1, readOnly: 2}, [true, false, false]),
+    'Hosts 2 and 3 are silent. 1 of 5 queues stands still.');
+  assert.equal(of({total: 5, readOnly: 2, atRisk: 5}), '2 of 5 queues refuse publishes.');
+  assert.equal(of({total: 3, unknown: 3}), 'All 3 queues have no host that reports.');
+  assert.equal(of({total: 3}, undefined, [{result: 'fail'}]), 'All 3 queues work, but a check fails.');
+});
+
+test('bash reads a command as the words that the page meant', () => {
+  globalThis.location = new URL('http://127.0.0.1:7188/console/');
+  const words = ['', 'a b', "it's", '$(exit 1)', '`x`', '$default', '~', '*', 'a\nb', '\x1b[2J!\\', 'é\u202e1', '=x'];
+  for (const word of words) {
+    const line = commandLine({verb: 'send', args: [word], flags: {key: word}});
+    assert.doesNotMatch(line, /[\p{Cc}\u202e]/u);
+    const read = execFileSync('bash', ['-c', `tierq() { printf '%s\\0' "$@"; }; ${line}`], {encoding: 'utf8'});
+    assert.deepEqual(read.split('\0'), ['send', word, '--key', word, '']);
+  }
+  assert.equal(commandLine({verb: 'send', args: ['q', '-1'], tenant: 'acme'}, 'default'),
+    'tierq send --tenant acme -- q -1');
+  globalThis.location = new URL('https://queues.example/console/');
+  assert.equal(commandLine({verb: 'events', tenant: 'acme'}, 'acme'), 'tierq events --addr queues.example:443 --tls');
+});
+
+test('a body is shown exactly', () => {
+  const shown = text => readable(encode(text), encode(text).length);
+  assert.deepEqual(shown('{"n":12345678901234567890,"n":[],"s":"a, {\\"b\\"} "}'),
+    {kind: 'JSON', text: '{\n  "n": 12345678901234567890,\n  "n": [],\n  "s": "a, {\\"b\\"} "\n}'});
+  assert.deepEqual(shown('a\u202eb\r\n'), {kind: 'text', text: 'a\\u202eb\\u000d\n'});
+  assert.equal(readable(Uint8Array.of(0xff, 0x41), 2).text, `${'ff 41'.padEnd(49)}·A`);
+  assert.deepEqual(shown('€'.repeat(shownBodyBytes)), {kind: 'text', text: '€'.repeat(5461)});
+  assert.equal(preview(encode('a€'), 2), 'a…');
+  assert.equal(preview(Uint8Array.of(0xe2, 0x82)), 'e2 82');
+});
+
+test('fields take durations and whole numbers, and name what is wrong', () => {
+  for (const ms of [0n, 1n, 61_001n, 2_592_000_000n]) assert.equal(parseDuration('Delay', durationText(ms)), ms);
+  assert.equal(parseDuration('Delay', ' 1d 30m'), 88_200_000n);
+  for (const bad of ['5', '-1s', '1.5h', 's', '999999d']) assert.throws(() => parseDuration('Due', bad), /Due: use/);
+  assert.equal(parseCount('Bytes', '18,446,744,073,709,551,615'), 2n ** 64n - 1n);
+  for (const bad of ['-1', '1,5', '1e3', '0x10', '4294967296']) assert.throws(() => parseCount('N', bad, 32), /N: use/);
+});
+
+test('figures are short, and a small one is not 0', () => {
+  assert.deepEqual([0.04, 9.96, 1234, 45_678].map(short), ['0.04', '10', '1,234', '45.7K']);
+  assert.deepEqual([0, 1023, 1536, 2n ** 64n - 1n].map(bytes), ['0 B', '1,023 B', '1.5 KiB', '16 EiB']);
+  assert.deepEqual([999, 59_600, 3_660_000, 90_000_000].map(age), ['999 ms', '1 min', '1 h 1 min', '1 d 1 h']);
+  const noon = Date.UTC(2030, 0, 2, 12);
+  assert.deepEqual([when(noon, noon + 1), when(noon, noon + 86_400_000)], ['12:00:00', '2030-01-02 12:00:00']);
+});
