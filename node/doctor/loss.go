@@ -94,8 +94,11 @@ func (e *Examination) costOf(q *tierqv1.Queue, p *tierqv1.Partition, stops uint6
 }
 
 func (c cost) problem() problem {
-	if c.harm == readOnly {
+	switch {
+	case c.harm == readOnly:
 		return nextLossReadOnly
+	case c.left < c.voters/2: // The quorum is gone with this host's vote too.
+		return nextLossBelowQuorum
 	}
 	return nextLossStops
 }

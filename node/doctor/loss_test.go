@@ -42,3 +42,16 @@ func TestCostOfNextFailure(t *testing.T) {
 		})
 	}
 }
+
+// TestNextLossWithoutQuorum: a partition that stands still keeps its rows, which scripts look for before they stop a
+// host, but their title does not speak of a later standstill.
+func TestNextLossWithoutQuorum(t *testing.T) {
+	q := &tierqv1.Queue{Name: "orders", Partitions: []*tierqv1.Partition{{Replicas: []*tierqv1.Replica{
+		{Host: 1, Role: "full"}, {Host: 2, Role: "full"}, {Host: 3, Role: "witness"}}}}}
+	for witnessAlive, want := range map[bool]string{true: "would stand still", false: "has too few voters left"} {
+		e := Examination{alive: map[uint64]bool{1: true, 3: witnessAlive}}
+		e.NextLoss("", q)
+		require.Len(t, e.Groups(), 1)
+		require.Contains(t, e.Groups()[0].Title, want)
+	}
+}

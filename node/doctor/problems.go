@@ -39,6 +39,7 @@ const (
 	oneReplica
 	singleServer
 	homeSilent
+	nextLossBelowQuorum
 	nextLossStops
 	nextLossReadOnly
 	growthStalled
@@ -289,6 +290,13 @@ var problems = [problemCount]description{
 		many: "{n} groups deliver from a silent host",
 		remedy: "Another host takes over within seconds if the partition has a leader. If none does, see `tierq " +
 			"leader get QUEUE` and RB-4 of the runbook.",
+	},
+	nextLossBelowQuorum: {
+		check: "next-loss", result: Warn,
+		one:  "partition {it} has too few voters left",
+		many: "{n} partitions have too few voters left",
+		remedy: "Leave the remaining hosts running, because they may hold the only copies. Start the hosts that " +
+			"`tierq status` shows as not alive; see RB-4 of the runbook.",
 	},
 	nextLossStops: {
 		check: "next-loss", result: Warn,
