@@ -47,13 +47,13 @@ function Guard({children}: {children: ComponentChildren}) {
 
 function Unreachable({problem, last}: {problem: Problem; last?: OverviewResponse}) {
   const host = last ? `Host ${last.host}` : 'The host';
-  const others = (last?.hosts ?? []).flatMap(({host: h}) => h?.api && h.id !== last?.host ? h : []);
+  const others = (last?.hosts ?? []).flatMap(({host: h}) => h?.api && h.alive && h.id !== last?.host ? h : []);
   const what = problem.unsupported ? 'runs a version without the console'
     : problem.name ? 'refuses' : 'does not answer';
   return <div class="say" role="alert">
     <h1>{host}, which serves this page, {what}.</h1>
     <p>The figures are hidden until the host answers. The page asks again every second.</p>
-    <Hint><Prose text={problem.text}/></Hint>
+    <Hint>The last call ended with: <Prose text={problem.text}/></Hint>
     {others.map(h => <p><a href={`${location.protocol}//${h.api}/console/${location.hash}`}>
       Open the console of host {h.id}</a></p>)}
   </div>;

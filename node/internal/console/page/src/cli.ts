@@ -11,14 +11,15 @@ export interface Cli {
   tenant?: string;
 }
 
+const escapes: Record<string, string> = {'\n': '\\n', '\t': '\\t', '\\': '\\\\'};
+
 /** Quotes a word for a shell. Control characters are escaped, so that a paste cannot steer the terminal. */
 function quote(word: string): string {
   if (/^[\w@%+:,./-][\w@%+=:,./-]*$/.test(word)) return word;
   if (visible(word) === word && !/[\t\n]/.test(word)) return `'${word.replaceAll("'", `'\\''`)}'`;
-  const plain = (b: number) => b > 31 && b < 127 && !`'\\!`.includes(String.fromCharCode(b));
-  const escaped = Array.from(encode(word),
-    b => plain(b) ? String.fromCharCode(b) : `\\${b.toString(8).padStart(3, '0')}`);
-  return `$'${escaped.join('')}'`;
+  const octal = (c: string) => Array.from(encode(c), b => `\\${b.toString(8).padStart(3, '0')}`).join('');
+  const escape = (c: string) => escapes[c] ?? (visible(c) === c && !"'!".includes(c) ? c : octal(c));
+  return `$'${Array.from(word, escape).join('')}'`;
 }
 
 /** The flags that lead the command to the host of this page. */

@@ -61,4 +61,6 @@ export function sentence(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1) + (/[.?!]$/.test(text) ? '' : '.');
 }
 
-export const list = (items: string[]): string => new Intl.ListFormat('en-GB').format(items);
+export function list(items: string[], type: Intl.ListFormatType = 'conjunction'): string {
+  return new Intl.ListFormat('en-GB', {type}).format(items);
+}

@@ -1,5 +1,7 @@
-import type {OverviewResponse} from '../gen/tierq/v1/monitor_pb';
+import type {NextLoss, OverviewResponse} from '../gen/tierq/v1/monitor_pb';
 import {list, num} from './format';
+
+export const harms = (loss: NextLoss): boolean => loss.stopped + loss.readOnly > 0;
 
 function aboutHosts(fleet: OverviewResponse): string {
   const silent = fleet.hosts.flatMap(({host}) => host && !host.alive ? String(host.id) : []);
@@ -8,7 +10,7 @@ function aboutHosts(fleet: OverviewResponse): string {
   return silent.length > 0 ? `Host ${list(silent)} is silent. ` : '';
 }
 
-function aboutQueues({queues: q, hosts, findings}: OverviewResponse): string {
+function aboutQueues({queues: q, hosts, findings, nextLoss}: OverviewResponse): string {
   if (!q?.total) return 'There is no queue yet.';
   const all = q.total === 1 ? 'The only queue' : q.total === 2 ? 'Both queues' : `All ${num(q.total)} queues`;
   const some = (n: number, one: string, many: string) =>
@@ -20,8 +22,9 @@ function aboutQueues({queues: q, hosts, findings}: OverviewResponse): string {
   if (hosts.length === 1) return `${work}, on a single server with one disk.`;
   if (q.atRisk > 0) {
     const which = q.atRisk === q.total ? '' : `${num(q.atRisk)} of them `;
-    const more = hosts.every(({host}) => host?.alive) ? 'the wrong' : 'one more';
-    return `${work}, but ${which}would not if ${more} host stopped.`;
+    const ids = nextLoss.filter(harms).map(loss => String(loss.host));
+    const host = ids.length > 3 ? `one of ${ids.length} hosts` : `host ${list(ids, 'disjunction')}`;
+    return `${work}, but ${which}would not if ${host} stopped.`;
   }
   if (findings.some(f => f.result === 'fail')) return `${work}, but a check fails.`;
   return `${work}, and any one host can stop without harm.`;

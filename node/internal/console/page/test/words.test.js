@@ -10,14 +10,15 @@ import {summary} from '../src/summary';
 import {encode, preview, readable, shownBodyBytes} from '../src/text';
 
 test('the summary names the gravest state, and the cost of the next failure', () => {
+  const nextLoss = [[1, 0], [0, 0], [0, 1]].map(([stopped, readOnly], i) => ({host: i + 1, stopped, readOnly}));
   const of = (queues, alive = [true, true, true], findings = []) =>
-    summary({queues, findings, hosts: alive.map((up, i) => ({host: {id: BigInt(i + 1), alive: up}}))});
+    summary({queues, findings, nextLoss, hosts: alive.map((up, i) => ({host: {id: i + 1, alive: up}}))});
   assert.equal(of({total: 0}), 'There is no queue yet.');
   assert.equal(of({total: 1200}), 'All 1,200 queues work, and any one host can stop without harm.');
   assert.equal(of({total: 1, atRisk: 1}, [true]), 'The only queue works, on a single server with one disk.');
-  assert.equal(of({total: 5, atRisk: 1}), 'All 5 queues work, but 1 of them would not if the wrong host stopped.');
+  assert.equal(of({total: 5, atRisk: 1}), 'All 5 queues work, but 1 of them would not if host 1 or 3 stopped.');
   assert.equal(of({total: 2, atRisk: 2}, [true, false, true]),
-    'Host 2 is silent. Both queues work, but would not if one more host stopped.');
+    'Host 2 is silent. Both queues work, but would not if host 1 or 3 stopped.');
   assert.equal(of({total: 5, stopped: 1, readOnly: 2}, [true, false, false]),
     'Hosts 2 and 3 are silent. 1 of 5 queues stands still.');
   assert.equal(of({total: 5, readOnly: 2, atRisk: 5}), '2 of 5 queues refuse publishes.');

@@ -1,6 +1,7 @@
 import {api, of, type QueueRef} from '../api';
 import type {Cli} from '../cli';
 import {plural} from '../format';
+import {current, usePoll} from '../poll';
 import type {Action} from '../ui/dialog';
 import {UserText} from '../ui/parts';
 
@@ -77,12 +78,17 @@ export async function redrive(s: Selection, rate: number, stop: AbortSignal, tel
   });
 }
 
+function Matched({selection}: {selection: Selection}) {
+  const matched = current(usePoll(selection, () => countDead(selection), {version: 'one dry run is enough'}));
+  return matched === undefined ? null : <b>A dry run finds {plural(matched, 'dead letter')}.</b>;
+}
+
 export function purgeDead(s: Selection): Action {
   return {
     title: `Remove dead letters of ${s.queue.name} for good?`,
     text: <>
       This removes {s.reason ? <>the dead letters whose reason begins with “<UserText text={s.reason}/>”</>
-        : 'all dead letters'} from the group {s.group}. A backup is the only way back.
+        : 'all dead letters'} from the group {s.group}. A backup is the only way back. <Matched selection={s}/>
     </>,
     button: 'Remove for good',
     plan: () => ({

@@ -75,7 +75,7 @@ function Everyone() {
         return <>
           <Table label="Tokens" rows={found.slice(0, shownRows)} id={t => t.id}
             empty={search ? 'No token matches.' : 'No token has been created.'} columns={[
-              {title: 'Id', class: 'mono', cell: t => t.id},
+              {title: 'Id', cell: t => <code>{t.id}</code>},
               {title: 'Tenant', class: 'text', cell: t => t.tenant},
               {title: 'Roles', cell: t => t.roles.join(', ')},
               {title: 'Name', class: 'text', cell: t => <UserText text={t.name}/>},

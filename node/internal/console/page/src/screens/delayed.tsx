@@ -51,7 +51,7 @@ function QueueDelayed({queue}: {queue: QueueRef}) {
               {title: 'Due', class: 'whole', cell: m => <Time at={m.visibleUnixMs}/>},
               {title: 'In', class: 'n', cell: m => m.visibleUnixMs > now ? age(m.visibleUnixMs - now) : 'is due'},
               {title: 'Key', class: 'clip minor', cell: m => <Bytes data={m.key}/>},
-              {title: 'Size', class: 'n minor', cell: m => bytes(m.bytes)},
+              {title: 'Stored', class: 'n minor', cell: m => bytes(m.bytes)},
             ]}/>
           <Pager back={cursors.back} next={next && (() => cursors.go(next))}/>
           <Command cli={{verb: 'delayed list', args: [queue.name], tenant: queue.tenant}}/>

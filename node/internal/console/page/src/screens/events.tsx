@@ -11,7 +11,7 @@ function Entry({host, event: e, full}: {host: bigint; event: FleetEvent; full?: 
     <Time at={e.timeUnixMs}/>
     <span>
       Host {host}: {e.queue && <><QueueLink queue={{tenant: e.tenant, name: e.queue}}/>/{e.partition}, </>}
-      <Prose text={e.text}/>
+      <Prose text={e.text}/>{!full && e.event === 'quorum' && <> to {e.details.to}</>}
       {full && <small>
         <span><a href={changed({event: e.event})}>{e.event}</a></span>
         {Object.entries(e.details).sort().map(([name, value]) => <span>{name}: <UserText text={value}/></span>)}

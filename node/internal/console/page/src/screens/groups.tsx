@@ -1,4 +1,4 @@
-import type {GetQueueStatsResponse} from '../../gen/tierq/v1/monitor_pb';
+import {type GetQueueStatsResponse, QueueState} from '../../gen/tierq/v1/monitor_pb';
 import type {Group} from '../../gen/tierq/v1/tierq_pb';
 import {configureGroup, createGroup, deleteGroup, pauseGroup} from '../actions/group';
 import {api, of, type QueueRef} from '../api';
@@ -14,11 +14,12 @@ import {Table} from '../ui/table';
 /** The group in each of its partitions. */
 export const partsOf = (g: Group): Group[] => g.partitions.length > 0 ? g.partitions : [g];
 
-function GroupState({group, queuePaused, atHome}: {group: Group; queuePaused: boolean; atHome: boolean}) {
+function GroupState({group, report, atHome}: {group: Group; report: GetQueueStatsResponse; atHome: boolean}) {
+  if (report.stats?.state === QueueState.STOPPED) return <Bad>a partition stands still</Bad>;
   const parked = partsOf(group).find(part => part.parked)?.parked;
   if (parked) return <Bad>dead letters wait for {parked.deadLetterQueue}: <Prose text={parked.text}/></Bad>;
   if (group.config?.paused) return <Warn>paused</Warn>;
-  if (queuePaused) return <Warn>the queue is paused</Warn>;
+  if (report.queue?.options?.paused) return <Warn>the queue is paused</Warn>;
   if (!atHome) return <Warn>its home has not reported</Warn>;
   if (partsOf(group).some(part => part.inFlight > 0 && part.inFlight >= (part.config?.maxInFlight ?? 0))) {
     return <Warn>at its in-flight limit</Warn>;
@@ -43,7 +44,6 @@ export function Groups({queue, report}: {queue: QueueRef; report: GetQueueStatsR
   const whole = report.stats?.load !== undefined;
   const atHome = (g: Group) => whole && partsOf(g).every(part => !report.unreportedHosts.includes(part.homeHost));
   const summed = (value: bigint) => whole ? value : undefined;
-  const queuePaused = report.queue?.options?.paused ?? false;
   return <Section title="Groups"
     acts={admin && <Act kind="plain" action={() => createGroup(queue)}>Create a group</Act>}>
     <Table label="Groups" rows={report.groups} id={g => g.name}
@@ -56,8 +56,8 @@ export function Groups({queue, report}: {queue: QueueRef; report: GetQueueStatsR
         {title: 'Retrying', class: 'n', cell: g => count(summed(g.retrying))},
         {title: 'Dead', class: 'n', cell: g => whole && g.dead
           ? <a href={queueHref(queue, 'dead', {group: g.name})}>{num(g.dead)}</a> : count(summed(g.dead))},
-        {title: 'State', class: 'text',
-          cell: g => <GroupState group={g} queuePaused={queuePaused} atHome={atHome(g)}/>},
+        {title: 'State', class: 'text long',
+          cell: g => <GroupState group={g} report={report} atHome={atHome(g)}/>},
         admin && {title: 'Actions', class: 'n actions', cell: g => <GroupActions queue={queue} group={g}/>},
       ]}/>
   </Section>;

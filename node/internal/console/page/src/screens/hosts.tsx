@@ -43,10 +43,10 @@ export function HostTable({brief}: {brief?: boolean}) {
   return <Table label="Hosts" rows={fleet.hosts} id={h => h.host?.id ?? 0} columns={[
     {title: 'Host', class: 'whole', cell: ({host}) => <>Host {host?.id}<Unit>{host?.role}</Unit></>},
     {title: 'State', class: 'text', cell: h => <HostState stats={h}/>},
-    !brief && {title: 'Domain', class: 'text', cell: h => h.host?.domain},
-    !brief && {title: 'API', class: 'whole', cell: h => h.host?.api},
-    full && {title: 'Replicas', class: 'n', cell: h => h.member && num(h.member.replicas)},
-    operator && {title: 'Leads', class: 'n', cell: ({host, member}) =>
+    !brief && {title: 'Domain', class: 'text minor', cell: h => h.host?.domain},
+    !brief && {title: 'API', class: 'whole minor', cell: h => h.host?.api},
+    full && {title: 'Replicas', class: 'n minor', cell: h => h.member && num(h.member.replicas)},
+    operator && {title: 'Leads', class: 'n minor', cell: ({host, member}) =>
       host?.role === 'witness' ? '' : host?.alive && member ? num(member.leaders) : <Unknown/>},
     operator && {title: 'Disk free', class: 'n', cell: read(disk)},
     operator && {title: 'Disk sync', class: 'n', cell: read(sync)},

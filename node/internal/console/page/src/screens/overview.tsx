@@ -5,7 +5,7 @@ import {may, useFleet} from '../fleet';
 import {list, num, plural} from '../format';
 import {current, usePoll} from '../poll';
 import {href, queueHref} from '../route';
-import {summary} from '../summary';
+import {harms, summary} from '../summary';
 import {Act} from '../ui/dialog';
 import {Examples, Findings} from '../ui/findings';
 import {History} from '../ui/history';
@@ -47,8 +47,10 @@ function Needs() {
   </Section>;
 }
 
-function Loss({loss, total}: {loss: NextLoss; total: number}) {
+function Loss({loss}: {loss: NextLoss}) {
+  const {total = 1, stopped = 0} = useFleet().queues ?? {};
   const harmed = loss.stopped + loss.readOnly;
+  if (harmed === 0 && stopped > 0) return <>none beside the {plural(stopped, 'that stands', 'that stand')} still</>;
   if (harmed === 0) return <>none</>;
   return <details>
     <summary>
@@ -61,8 +63,8 @@ function Loss({loss, total}: {loss: NextLoss; total: number}) {
 }
 
 function NextLosses() {
-  const {nextLoss, hosts, queues} = useFleet();
-  const needed = nextLoss.filter(l => l.stopped + l.readOnly > 0).map(l => String(l.host));
+  const {nextLoss, hosts} = useFleet();
+  const needed = nextLoss.filter(harms).map(l => String(l.host));
   const whole = hosts.every(({host}) => host?.alive);
   return <Section title={whole ? 'If a host stops now' : 'If one more host stops now'}>
     <Table label="The loss of each host" class="loss" rows={nextLoss} id={l => l.host} columns={[
@@ -70,7 +72,7 @@ function NextLosses() {
         <a href="#/hosts">Host {l.host}</a>
         {hosts.some(({host}) => host?.id === l.host && host.role === 'witness') && <Unit>witness</Unit>}
       </>},
-      {title: 'Further queues that stop', cell: l => <Loss loss={l} total={queues?.total ?? 1}/>},
+      {title: 'Queues that stop', cell: l => <Loss loss={l}/>},
     ]}/>
     {needed.length > 0 && <Hint>Leave {needed.length > 1 ? 'hosts' : 'host'} {list(needed)} running.</Hint>}
   </Section>;

@@ -22,8 +22,11 @@ const views: [string, string, QueueView][] = [
 ];
 
 function Name({queue}: {queue: QueueStats}) {
-  const [concern] = concernsOf(queue);
-  return <><QueueLink queue={queue}/>{concern && <span class={`note tone ${concern.tone}`}> {concern.note}</span>}</>;
+  const concerns = concernsOf(queue);
+  return <>
+    <QueueLink queue={queue}/>
+    {concerns[0] && <span class={`note tone ${concerns[0].tone}`}> {concerns.map(c => c.note).join(', ')}</span>}
+  </>;
 }
 
 const columns: (Column<QueueStats> & {by?: string})[] = [

@@ -53,7 +53,7 @@ export function QueueLink({queue}: {queue: QueueRef}) {
 }
 
 export function ProblemText({problem}: {problem: Problem}) {
-  return <><Prose text={problem.text}/>{problem.name && <Unit>{problem.name}</Unit>}</>;
+  return <><Prose text={problem.text}/>{problem.name && <Unit>({problem.name})</Unit>}</>;
 }
 
 /** Shows an answer only while it is fresh. An old answer stays mounted, so that the user's input outlasts a failure. */
@@ -65,7 +65,7 @@ export function Loaded<T>({poll, children}: {poll: Polled<T>; children: (data: T
   </>;
 }
 
-/** A line of text with a button that copies it. */
+/** A line of text with a button that copies it. A flag is kept whole, because a line would break after its dashes. */
 export function Copyable({text, what, prompt}: {text: string; what: string; prompt?: boolean}) {
   const [done, setDone] = useState({text: '', word: ''});
   const copy = async (code: Element | null) => {
@@ -79,7 +79,7 @@ export function Copyable({text, what, prompt}: {text: string; what: string; prom
   };
   return <div class={prompt ? 'copyable command' : 'copyable'}>
     {prompt && <span class="prompt" aria-hidden="true">$</span>}
-    <code>{text}</code>
+    <code>{text.split(/( )/).map(word => word.startsWith('-') && word.length < 32 ? <b>{word}</b> : word)}</code>
     <button type="button" class="copy" title={`Copy the ${what}`}
       onClick={e => void copy(e.currentTarget.previousElementSibling)}>
       {done.text === text ? done.word : 'Copy'}

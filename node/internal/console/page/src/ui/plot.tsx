@@ -5,7 +5,7 @@ import {clock, short, zoneName} from '../format';
 import {zone} from '../settings';
 import {useStore} from '../store';
 import {theme} from '../theme';
-import {Unit} from './parts';
+import {Unit, Unknown} from './parts';
 
 export interface Line {
   name: string;
@@ -94,10 +94,7 @@ export function Plot({title, unit, times, lines}: Props) {
     const to = Math.max(0, Math.min(times.length - 1, (at ?? times.length - 1) + by));
     plot.setCursor({left: plot.valToPos(times[to] ?? 0, 'x'), top: 0});
   };
-  const valueOf = (line: Line) => {
-    const value = line.values[at ?? times.length - 1] ?? -1;
-    return value < 0 ? 'not known' : short(value);
-  };
+  const valueOf = (line: Line) => line.values[at ?? times.length - 1] ?? -1;
   const peak = Math.max(...lines.flatMap(line => line.values));
 
   return <figure class="plot">
@@ -105,7 +102,10 @@ export function Plot({title, unit, times, lines}: Props) {
       <h3>{title}<Unit>{unit}</Unit></h3>
       <p aria-live={at === undefined ? 'off' : 'polite'}>
         {at !== undefined && <time>{clock(times[at] ?? 0)}</time>}
-        {lines.map(line => <span class={line.name && `key ${line.color}`}> {line.name} <b>{valueOf(line)}</b></span>)}
+        {lines.map(line => <span class={line.name && `key ${line.color}`}>
+          {' '}{line.name} {valueOf(line) >= 0 && <b>{short(valueOf(line))}</b>}
+        </span>)}
+        {lines.some(line => valueOf(line) < 0) && <Unknown/>}
       </p>
     </figcaption>
     <div ref={box} class="canvas" tabIndex={0} role="img" onKeyDown={step}

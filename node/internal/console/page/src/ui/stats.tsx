@@ -32,7 +32,7 @@ function concernOf(name: string, load?: QueueLoad): Concern {
     'read-only': ['bad', 'read-only', 'Publishes are refused. Deliveries and acks go on.'],
     'full': ['bad', 'nearly full', 'A partition is at 90 % of a limit or more. Consume, purge, or raise the limit.'],
     'parked': ['warn', 'dead letters parked', 'Dead letters cannot move on to their dead-letter queue. None is lost.'],
-    'dead': ['warn', dead, `The queue keeps ${dead}. Dead letters can be sent again.`],
+    'dead': ['warn', dead, 'Messages were rejected or ran out of attempts. They are kept, and can be sent again.'],
     'no-consumer': ['warn', 'no consumer', `${waiting}No consumer holds or asks for any.`],
     'in-flight-limit': ['warn', 'at its in-flight limit', 'A group’s consumers hold as many messages as they may.'],
     'paused': ['info', 'paused', `Deliveries are paused until somebody resumes them. ${waiting}`.trim()],
