@@ -61,6 +61,11 @@ function Unreachable({problem, last}: {problem: Problem; last?: OverviewResponse
 
 function Notice() {
   const content = useStore(notice);
+  useLayoutEffect(() => {
+    if (typeof content !== 'string') return; // A failure stays until it is dismissed.
+    const timer = setTimeout(() => notice.set(undefined), 20_000);
+    return () => clearTimeout(timer);
+  }, [content]);
   return <div role="status" class="notices">{content && <div class="notice">
     <p>{content}</p>
     <button type="button" class="plain" onClick={() => notice.set(undefined)}>Dismiss</button>
@@ -75,7 +80,8 @@ export function App() {
   const at = useStore(route);
   const secret = useStore(token);
   const open = useStore(dialog);
-  const poll = usePoll(secret, o => api.monitor.overview({allTenants: true}, o), {everyMs: 1000, timeoutMs: 3000});
+  const poll = usePoll(secret, o => api.monitor.overview({allTenants: true}, o),
+    {everyMs: 1000, timeoutMs: 3000, lasting: wantsToken});
   const signedOut = wantsToken(poll.problem);
   const fleet = signedOut ? undefined : poll.data;
   const main = useRef<HTMLElement>(null);

@@ -19,6 +19,8 @@ export interface PollOptions {
   version?: unknown;
   /** The old answer stays until the answer for a new key comes, so that a searched list does not flicker. */
   keep?: boolean;
+  /** Tells the problems that only the user can mend. The call is then not repeated by the clock. */
+  lasting?: (problem: Problem) => boolean;
 }
 
 const changes = new Store(0);
@@ -63,8 +65,9 @@ export function usePoll<T>(key: unknown, load: (o: CallOptions) => Promise<T>, o
         later(version);
       } catch (error) {
         if (signal.aborted) return;
-        setState(old => ({id, data: old.id === id ? old.data : undefined, fresh: false, problem: problemOf(error)}));
-        later(undefined);
+        const problem = problemOf(error);
+        setState(old => ({id, data: old.id === id ? old.data : undefined, fresh: false, problem}));
+        if (!latest.current.options.lasting?.(problem)) later(undefined);
       }
     };
     const now = () => void ask();

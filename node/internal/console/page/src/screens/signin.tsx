@@ -1,6 +1,7 @@
 import {useState} from 'preact/hooks';
 
 import type {Problem} from '../api';
+import {refreshAll} from '../poll';
 import {token} from '../settings';
 import {Hint, Prose} from '../ui/parts';
 
@@ -12,7 +13,9 @@ export function SignIn({problem}: {problem: Problem}) {
     <h1>This fleet wants a token.</h1>
     <form class="ask" onSubmit={e => {
       e.preventDefault();
-      if (valid) token.set(secret);
+      if (!valid) return;
+      if (secret === token.value) refreshAll();
+      else token.set(secret);
     }}>
       <label>Token <input id="token" type="password" size={40} required autocomplete="off" value={text}
         onInput={e => setText(e.currentTarget.value)}/></label>

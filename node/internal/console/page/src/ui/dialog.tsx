@@ -16,7 +16,10 @@ export const notice = new Store<ComponentChildren>(undefined);
 export function Dialog({title, children}: {title: ComponentChildren; children: ComponentChildren}) {
   const element = useRef<HTMLDialogElement>(null);
   useLayoutEffect(() => element.current?.showModal(), []);
-  return <dialog ref={element} aria-labelledby="asked" onClose={() => dialog.set(undefined)}>
+  const closed = () => {
+    if (element.current) dialog.set(undefined); // The event comes late, when another dialog may have opened.
+  };
+  return <dialog ref={element} aria-labelledby="asked" onClose={closed}>
     <h2 id="asked">{title}</h2>
     {children}
   </dialog>;
