@@ -47,11 +47,11 @@ func (c checks) Await(ctx context.Context, shard, host, round uint64) (*tierqv1.
 }
 
 func (c checks) Status(shard uint64) *tierqv1.CheckStatusResponse {
-	return c.statusWith(shard, c.n.catchUps())
+	return c.status(shard, c.n.catchUps(), true)
 }
 
-// statusWith is Status for a caller that has the fleet's catch-ups already.
-func (c checks) statusWith(shard uint64, catchUps []*tierqv1.CatchUp) *tierqv1.CheckStatusResponse {
+// status takes the fleet's catch-ups. Without the history it never waits for a replica.
+func (c checks) status(shard uint64, catchUps []*tierqv1.CatchUp, withHistory bool) *tierqv1.CheckStatusResponse {
 	out := &tierqv1.CheckStatusResponse{Shard: shard}
 	for _, r := range c.n.member.FullReplicas(shard) {
 		row := c.standing(shard, r)
@@ -60,7 +60,7 @@ func (c checks) statusWith(shard uint64, catchUps []*tierqv1.CatchUp) *tierqv1.C
 				row.CatchUp = u
 			}
 		}
-		if r.Host == c.n.id {
+		if r.Host == c.n.id && withHistory {
 			history, _ := c.n.audit.History(shard)
 			out.Last, row.Overdue = protoRound(history.Last), history.Overdue
 			row.ComparedUnixMs, row.ScrubbedUnixMs = unixMsOrZero(history.Compared), unixMsOrZero(history.Scrubbed)

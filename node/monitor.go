@@ -13,9 +13,12 @@ func (n *Node) openMonitor() {
 	}
 	full := n.cfg.Self().Role == RoleFull
 	if full {
-		h.Checks = func() func(uint64) *tierqv1.CheckStatusResponse {
+		h.Troubled = n.audit.Troubled
+		h.Checks = func() monitor.StatusFunc {
 			catchUps := n.catchUps()
-			return func(shard uint64) *tierqv1.CheckStatusResponse { return checks{n}.statusWith(shard, catchUps) }
+			return func(shard uint64, withHistory bool) *tierqv1.CheckStatusResponse {
+				return checks{n}.status(shard, catchUps, withHistory)
+			}
 		}
 	}
 	n.monitor = monitor.New(h)

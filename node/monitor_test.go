@@ -252,10 +252,11 @@ func monitorShowsGroupless(v viewer, _ *Node) {
 		require.Equal(t, new(uint64(0)), q.Stats.Load.OldestAgeMs, "a delayed message does not age")
 	})
 	v.send("log", 0, 2)
-	shows(v, v.ListQueueStats, &tierqv1.ListQueueStatsRequest{}, func(t *assert.CollectT, l *tierqv1.ListQueueStatsResponse) {
-		require.EqualValues(t, 3, l.Queues[0].Load.GetWaiting())
-		require.Positive(t, l.Queues[0].Load.GetOldestAgeMs())
-	})
+	shows(v, v.ListQueueStats, &tierqv1.ListQueueStatsRequest{},
+		func(t *assert.CollectT, l *tierqv1.ListQueueStatsResponse) {
+			require.EqualValues(t, 3, l.Queues[0].Load.GetWaiting())
+			require.Positive(t, l.Queues[0].Load.GetOldestAgeMs())
+		})
 	v.create(&tierqv1.CreateQueueRequest{Name: "small", Options: &tierqv1.QueueOptions{MaxMessages: 10}})
 	v.send("small", 0, 9)
 	v.showsQueue("small", func(t *assert.CollectT, q *queueAnswer) {
@@ -316,17 +317,19 @@ func monitorRefuses(v viewer, _ *Node) {
 		refuses(v, v.ListQueueStats, r, code.InvalidArgument, text)
 	}
 	require.Empty(v, v.names(&tierqv1.ListQueueStatsRequest{Offset: 1<<32 - 1, Limit: 200}))
-	for name, text := range map[string]string{"": "queue: say which", "a b": "no queue can have", "none": "does not exist"} {
+	for name, text := range map[string]string{"": "queue: say which", "a b": "no queue can", "none": "not exist"} {
 		refuses(v, v.GetQueueStats, &tierqv1.GetQueueStatsRequest{Queue: name}, code.UnknownQueue, text)
 		refuses(v, v.ListDeadReasons, &tierqv1.ListDeadReasonsRequest{Queue: name}, code.UnknownQueue, text)
 	}
 	refuses(v, v.GetHistory, &tierqv1.GetHistoryRequest{Queue: "none"}, code.UnknownQueue, "does not exist")
-	refuses(v, v.GetHistory, &tierqv1.GetHistoryRequest{Queue: "q", AllTenants: true}, code.InvalidArgument, "all_tenants:")
+	refuses(v, v.GetHistory, &tierqv1.GetHistoryRequest{Queue: "q", AllTenants: true},
+		code.InvalidArgument, "all_tenants:")
 	type reasons = tierqv1.ListDeadReasonsRequest
 	refuses(v, v.ListDeadReasons, &reasons{Queue: "q"}, code.UnknownGroup, "$default")
 	refuses(v, v.ListDeadReasons, &reasons{Queue: "q", Group: "a b"}, code.InvalidName, "group:")
 	refuses(v, v.ListDeadReasons, &reasons{Queue: "q", Group: "g", Limit: 100_001}, code.InvalidArgument, "limit:")
-	refuses(v, v.ListDeadReasons, &reasons{Queue: "q", Partition: new(uint32(1))}, code.UnknownPartition, "partition: 1")
+	refuses(v, v.ListDeadReasons, &reasons{Queue: "q", Partition: new(uint32(1))},
+		code.UnknownPartition, "partition: 1")
 }
 
 func TestMonitorKeepsTenantsApart(t *testing.T) {
@@ -338,7 +341,8 @@ func TestMonitorKeepsTenantsApart(t *testing.T) {
 		made, err := operator.c.CreateToken(ctx, &tierqv1.Token{Tenant: tenant, Roles: roles})
 		require.NoError(t, err)
 		for _, n := range d.Nodes[:2] {
-			require.Eventually(t, func() bool { _, ok := n.access.Bearer(made.Token); return ok }, time.Minute, time.Millisecond)
+			known := func() bool { _, ok := n.access.Bearer(made.Token); return ok }
+			require.Eventually(t, known, time.Minute, time.Millisecond)
 		}
 		return newViewer(t, ctx, n, made.Token, "")
 	}
@@ -384,13 +388,14 @@ func TestMonitorKeepsTenantsApart(t *testing.T) {
 		}
 		sampled(v, wholeHistory, 2)
 		require.NotContains(t, answer(v, v.GetHistory, wholeHistory).Waiting, float32(9))
-		refuses(v, v.GetQueueStats, &tierqv1.GetQueueStatsRequest{Queue: "secret-q"}, code.UnknownQueue, "does not exist")
-		refuses(v, v.GetHistory, &tierqv1.GetHistoryRequest{Queue: "secret-q"}, code.UnknownQueue, "does not exist")
+		refuses(v, v.GetQueueStats, &tierqv1.GetQueueStatsRequest{Queue: "secret-q"}, code.UnknownQueue, "not exist")
+		refuses(v, v.GetHistory, &tierqv1.GetHistoryRequest{Queue: "secret-q"}, code.UnknownQueue, "not exist")
 	}
 	require.Equal(t, []string{"produce", "consume", "admin"}, answer(owner, owner.Overview, whole).Caller.Roles)
 	require.NotNil(t, owner.showsState("own", stateHealthy).Partitions[0].Check)
 	require.Nil(t, producer.showsState("own", stateHealthy).Partitions[0].Check)
-	refuses(producer, producer.ListDeadReasons, &tierqv1.ListDeadReasonsRequest{Queue: "own"}, code.NotPermitted, "consume")
+	refuses(producer, producer.ListDeadReasons, &tierqv1.ListDeadReasonsRequest{Queue: "own"},
+		code.NotPermitted, "consume")
 	stranger := newViewer(t, ctx, n, "none", "")
 	refuses(stranger, stranger.Overview, whole, code.AuthFailed, "token")
 

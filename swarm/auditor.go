@@ -116,9 +116,19 @@ func (a *Auditor) Checkpointed(shard, index uint64, s Snapshot) { a.prover.admit
 func (a *Auditor) History(shard uint64) (History, bool) {
 	own, ok := a.host.Replica(shard)
 	r := a.records.get(shard)
-	overdue := !r.Needed.IsZero() && time.Since(r.Needed) > overdueIntervals*a.opts.Interval
-	return History{Last: r.Last, Compared: r.Compared, Scrubbed: r.Scrubbed, Overdue: overdue,
+	return History{Last: r.Last, Compared: r.Compared, Scrubbed: r.Scrubbed, Overdue: a.overdue(r),
 		Flawed: r.Flawed && !own.Quarantined}, ok
+}
+
+// Troubled reports whether History can call the host's replica of a shard overdue or flawed. It does not look at the
+// replica, so it is much cheaper.
+func (a *Auditor) Troubled(shard uint64) bool {
+	r := a.records.get(shard)
+	return r.Flawed || a.overdue(r)
+}
+
+func (a *Auditor) overdue(r record) bool {
+	return !r.Needed.IsZero() && time.Since(r.Needed) > overdueIntervals*a.opts.Interval
 }
 
 // AuditStats are a host's numbers for metrics.

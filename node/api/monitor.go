@@ -76,7 +76,8 @@ func (s monitorService) ListDeadReasons(ctx context.Context,
 func (s monitorService) deadReasonsOfAll(ctx context.Context, m *reasonsRequest, n int) (*reasonsResponse, error) {
 	parts := make([]*reasonsResponse, n)
 	left, open, share := uint64(cmp.Or(m.GetLimit(), maxCountedDead)), uint64(n), uint64(0)
-	count := func(ctx context.Context, req *connect.Request[reasonsRequest]) (*connect.Response[reasonsResponse], error) {
+	count := func(ctx context.Context,
+		req *connect.Request[reasonsRequest]) (*connect.Response[reasonsResponse], error) {
 		if done := parts[req.Msg.GetPartition()]; done != nil && !done.Incomplete {
 			return connect.NewResponse(done), nil
 		}
@@ -95,7 +96,7 @@ func (s monitorService) deadReasonsOfAll(ctx context.Context, m *reasonsRequest,
 	}
 	if open > 0 && left/open > share {
 		share = left / open
-		_, _ = route.Each(count, keep)(ctx, m, n) // After a failure the first count stands, and says that it is incomplete.
+		_, _ = route.Each(count, keep)(ctx, m, n) // After a failure the first, incomplete count stands.
 	}
 	return s.monitor.MergeDeadReasons(parts), nil
 }

@@ -43,30 +43,54 @@ func (qs *Quotas) askUses(ctx context.Context, v *catalog.View) hostUses {
 	return uses
 }
 
-// TenantsHere describes every tenant with this host's use of the quotas that hold on each host. It asks nobody.
-func (qs *Quotas) TenantsHere(v *catalog.View) []api.TenantInfo {
-	return qs.tenantInfos(v, hostUses{qs.id: qs.use()})
+// TenantsHere describes every tenant with this host's use of the quotas that hold on each host. It is cheap: the caller
+// has counted the groups on this host by tenant, and bytes are summed only for a tenant that has a limit of them.
+func (qs *Quotas) TenantsHere(v *catalog.View, groups map[string]uint32) []api.TenantInfo {
+	tenants, use := allTenants(v), qs.use()
+	out := make([]api.TenantInfo, len(tenants))
+	queues := queuesByTenant(v)
+	for i, t := range tenants {
+		info := qs.quotasOf(t, len(tenants) == 1)
+		if info.Queues = uint32(len(queues[t.Name])); t.MaxBytes > 0 {
+			info.StoredBytes, info.ChargedBytes = qs.queueBytes(v, queues[t.Name]...)
+		}
+		for _, q := range queues[t.Name] {
+			info.Partitions.Used += uint32(len(v.AllShards(q)))
+		}
+		info.Groups.Used, info.Leases.Used, info.Streams.Used = groups[t.Name], use.Leases[t.Name], use.Streams[t.Name]
+		out[i] = info
+	}
+	return out
 }
 
-// tenantInfos describes every tenant. A quota that holds on each host shows the greatest use among the hosts of uses.
-func (qs *Quotas) tenantInfos(v *catalog.View, uses hostUses) []api.TenantInfo {
+func queuesByTenant(v *catalog.View) map[string][]catalog.Queue {
 	queues := map[string][]catalog.Queue{}
 	for _, q := range v.AllQueues() {
 		queues[q.Tenant] = append(queues[q.Tenant], q)
 	}
-	tenants := allTenants(v)
+	return queues
+}
+
+// quotasOf describes a tenant without its use. alone says that the fleet has no other tenant.
+func (qs *Quotas) quotasOf(t catalog.Tenant, alone bool) api.TenantInfo {
+	limits := qs.bounds.of(t, alone)
+	quota := func(set, limit uint32) api.Quota { return api.Quota{Max: set, HasMax: set != 0, Limit: limit} }
+	return api.TenantInfo{
+		Name: t.Name, MaxQueues: t.MaxQueues, PublishRate: t.PublishRate, MaxBytes: t.MaxBytes,
+		Partitions: quota(t.Limits.MaxPartitions, t.PartitionLimit()),
+		Groups:     quota(t.Limits.MaxGroups, limits.MaxGroups),
+		Leases:     quota(t.Limits.MaxLeases, limits.MaxLeases),
+		Streams:    quota(t.Limits.MaxStreams, limits.MaxStreams),
+	}
+}
+
+// tenantInfos describes every tenant. A quota that holds on each host shows the greatest use among the hosts of uses.
+func (qs *Quotas) tenantInfos(v *catalog.View, uses hostUses) []api.TenantInfo {
+	queues, tenants := queuesByTenant(v), allTenants(v)
 	out := make([]api.TenantInfo, len(tenants))
 	for i, t := range tenants {
-		limits := qs.bounds.of(t, len(tenants) == 1)
-		quota := func(set, limit uint32) api.Quota { return api.Quota{Max: set, HasMax: set != 0, Limit: limit} }
-		info := api.TenantInfo{
-			Name: t.Name, MaxQueues: t.MaxQueues, PublishRate: t.PublishRate, MaxBytes: t.MaxBytes,
-			Queues:     uint32(len(queues[t.Name])),
-			Partitions: quota(t.Limits.MaxPartitions, t.PartitionLimit()),
-			Groups:     quota(t.Limits.MaxGroups, limits.MaxGroups),
-			Leases:     quota(t.Limits.MaxLeases, limits.MaxLeases),
-			Streams:    quota(t.Limits.MaxStreams, limits.MaxStreams),
-		}
+		info := qs.quotasOf(t, len(tenants) == 1)
+		info.Queues = uint32(len(queues[t.Name]))
 		info.StoredBytes, info.ChargedBytes = qs.queueBytes(v, queues[t.Name]...)
 		info.Partitions.Used = v.PartitionsOf(t.Name)
 		groups := qs.countGroups(v, queues[t.Name]...)
@@ -108,7 +132,7 @@ func (qs *Quotas) Collect(ch chan<- prometheus.Metric) {
 		}
 	}
 	var groups, streams uint64
-	for _, t := range qs.TenantsHere(qs.View()) {
+	for _, t := range qs.tenantInfos(qs.View(), hostUses{qs.id: qs.use()}) {
 		pair(descTenantUsed, descTenantLimit, t.ChargedBytes, t.MaxBytes, t.Name, "bytes")
 		for name, q := range map[string]api.Quota{
 			"queues":     {Used: t.Queues, Limit: t.MaxQueues},

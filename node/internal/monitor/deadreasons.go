@@ -9,7 +9,7 @@ import (
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
-// DeadReasons implements api.Monitor. It reads after a barrier, so a letter that has just died or gone is counted right.
+// DeadReasons implements api.Monitor. It reads after a barrier, so the count includes the latest changes.
 func (m *Monitor) DeadReasons(ctx context.Context, r api.Dead) (*tierqv1.ListDeadReasonsResponse, error) {
 	_, part, err := m.host.Member.PartitionOf(ctx, r.Queue, r.Partition)
 	if err != nil {

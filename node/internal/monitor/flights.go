@@ -35,9 +35,10 @@ type flown[T any] struct {
 // nil. Two works for one queue begin at least pause apart.
 func (f *flights[T]) fresh(ctx context.Context, queue uint64, pause time.Duration, accept func(T) bool,
 	work func() T) (none T, _ error) {
+	key, fly := strconv.FormatUint(queue, 10), func() (any, error) { return f.fly(queue, pause, work) }
 	for asked := time.Now(); ; { // The second flight began after the call.
 		select {
-		case r := <-f.group.DoChan(strconv.FormatUint(queue, 10), func() (any, error) { return f.fly(queue, pause, work) }):
+		case r := <-f.group.DoChan(key, fly):
 			if r.Err != nil {
 				return none, r.Err
 			}

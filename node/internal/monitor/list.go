@@ -24,8 +24,10 @@ const (
 var views = [...]func(*tierqv1.QueueStats) bool{
 	tierqv1.QueueView_QUEUE_VIEW_ALL:      func(*tierqv1.QueueStats) bool { return true },
 	tierqv1.QueueView_QUEUE_VIEW_CONCERNS: func(s *tierqv1.QueueStats) bool { return len(s.Concerns) > 0 },
-	tierqv1.QueueView_QUEUE_VIEW_DEAD:     func(s *tierqv1.QueueStats) bool { return slices.Contains(s.Concerns, "dead") },
-	tierqv1.QueueView_QUEUE_VIEW_DELAYED:  func(s *tierqv1.QueueStats) bool { return s.Load.GetDelayed() > 0 },
+	tierqv1.QueueView_QUEUE_VIEW_DEAD: func(s *tierqv1.QueueStats) bool {
+		return slices.Contains(s.Concerns, "dead")
+	},
+	tierqv1.QueueView_QUEUE_VIEW_DELAYED: func(s *tierqv1.QueueStats) bool { return s.Load.GetDelayed() > 0 },
 	tierqv1.QueueView_QUEUE_VIEW_ONE_DISK: func(s *tierqv1.QueueStats) bool {
 		return s.DataCopies == 1 || s.State == oneDisk
 	},

@@ -80,12 +80,12 @@ func newTestimony(hosts []*tierqv1.Host, reports map[uint64]report) testimony {
 	return t
 }
 
-// merge completes q, which is this host's description of a queue. checks returns this host's status of a shard.
-func (t testimony) merge(q *tierqv1.Queue, checks func(shard uint64) *tierqv1.CheckStatusResponse) *queueFigures {
+// merge completes q, which is this host's description of a queue.
+func (t testimony) merge(q *tierqv1.Queue, checks StatusFunc) *queueFigures {
 	out := &queueFigures{queue: q, parts: make([]partitionFigures, len(q.Partitions))}
 	for i, p := range q.Partitions {
 		f := &out.parts[i]
-		f.Partition, f.check = p, t.completeCheck(checks(p.Shard))
+		f.Partition, f.check = p, t.completeCheck(checks(p.Shard, false))
 		led := t.takeLeadersWord(p)
 		f.state = t.stateOf(p, led)
 		if host, ok := t.source(p, led && f.state != stopped); ok {

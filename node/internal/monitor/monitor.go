@@ -30,9 +30,14 @@ type Host struct {
 	Growths *fleet.Growths
 	// Status returns what FleetStatus tells.
 	Status func() api.Fleet
-	// Checks returns a function that answers as api.Checks.Status does. Checks is nil on a witness host.
-	Checks func() func(shard uint64) *tierqv1.CheckStatusResponse
+	// Checks returns a StatusFunc for one report or survey, and Troubled is swarm.Auditor.Troubled. Both are nil on a
+	// witness host.
+	Checks   func() StatusFunc
+	Troubled func(shard uint64) bool
 }
+
+// StatusFunc answers as api.Checks.Status does. Without the history of this host's replica it never waits.
+type StatusFunc func(shard uint64, withHistory bool) *tierqv1.CheckStatusResponse
 
 // Monitor is one host's part in the surveys. It implements api.Monitor, and is safe for concurrent use.
 type Monitor struct {

@@ -65,13 +65,12 @@ func followOldest(known []*oldest, f partition.Figures) []*oldest {
 func (o *oldest) current() bool { return o.empty || o.address != 0 && o.read == o.now }
 
 // readOldest brings entries up to date until the time is used up, the stalest first.
-func readOldest(replicas map[uint64]*replicaCache) {
+func readOldest(replicas map[uint64]*replicaCache, began time.Time) {
 	type read struct {
 		*oldest
 		part *partition.Partition
 	}
 	var due []read
-	began := time.Now()
 	for _, c := range replicas {
 		for _, o := range c.oldest {
 			switch {
@@ -98,11 +97,14 @@ func readOldest(replicas map[uint64]*replicaCache) {
 func (o *oldest) known(now time.Time) bool { return now.Sub(o.goodAt) < oldestLife }
 
 // addOldest adds the ages that are known. A host whose clock is refused knows only those of empty groups.
-func (c *replicaCache) addOldest(live []*surveyv1.Live, d depth) {
-	now, stamp := time.Now(), c.part.Now()
+func (c *replicaCache) addOldest(live []*surveyv1.Live, now time.Time, d depth) {
 	for i, o := range c.oldest {
-		switch {
-		case !o.known(now) || stamp == 0 && !o.empty:
+		if o.empty {
+			live[i].OldestAgeMs = new(uint64(0))
+			continue
+		}
+		switch stamp := c.part.Now(); {
+		case !o.known(now) || stamp == 0:
 		case o.address == 0:
 			live[i].OldestAgeMs = new(uint64(0))
 		default:

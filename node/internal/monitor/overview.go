@@ -41,7 +41,8 @@ func unixMs(t time.Time) uint64 { return uint64(max(0, t.UnixMilli())) }
 
 // catalogLeader does not name a leader whose host is silent.
 func catalogLeader(status *tierqv1.FleetStatusResponse) uint64 {
-	if slices.ContainsFunc(status.Hosts, func(h *tierqv1.Host) bool { return h.Id == status.CatalogLeaderHost && h.Alive }) {
+	leads := func(h *tierqv1.Host) bool { return h.Id == status.CatalogLeaderHost && h.Alive }
+	if slices.ContainsFunc(status.Hosts, leads) {
 		return status.CatalogLeaderHost
 	}
 	return 0

@@ -2,6 +2,8 @@ package monitor
 
 import (
 	"hash/fnv"
+	"slices"
+	"time"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/internal/monitor/surveyv1"
@@ -33,8 +35,11 @@ func (h *Host) replicas(shards []uint64, last map[uint64]*replicaCache,
 	v, status := h.Raft.Catalog(), h.Checks()
 	out, next := make([]*surveyv1.Replica, 0, len(shards)), make(map[uint64]*replicaCache, len(shards))
 	for _, shard := range shards {
+		if _, exists := v.QueueOfShard(shard); !exists {
+			continue
+		}
 		r := &surveyv1.Replica{Shard: shard}
-		if shard == catalog.ShardID || !h.addStanding(r, status(shard), d) {
+		if !h.addStanding(r, status, d) {
 			continue
 		}
 		out = append(out, r)
@@ -43,29 +48,33 @@ func (h *Host) replicas(shards []uint64, last map[uint64]*replicaCache,
 			h.addFigures(r, next[shard])
 		}
 	}
-	readOldest(next)
+	now := time.Now()
+	readOldest(next, now)
 	for _, r := range out {
 		if c := next[r.Shard]; c != nil && c.part.Withheld() {
 			r.Lead, r.Stored, r.Live = nil, nil, nil
 		} else if c != nil {
-			c.addOldest(r.Live, d)
+			c.addOldest(r.Live, now, d)
 		}
 	}
 	return out, next
 }
 
-// addStanding adds this host's row of a status. It returns false if the host has no full replica.
-func (h *Host) addStanding(r *surveyv1.Replica, status *tierqv1.CheckStatusResponse, d depth) bool {
-	for _, row := range status.Replicas {
-		if row.Host != h.ID {
-			continue
+// addStanding adds this host's row of the shard's status. It returns false if the host has no full replica.
+func (h *Host) addStanding(r *surveyv1.Replica, statusOf StatusFunc, d depth) bool {
+	own := func(row *tierqv1.ReplicaStanding) bool { return row.Host == h.ID }
+	if d == brief && !h.Troubled(r.Shard) {
+		rows := statusOf(r.Shard, false).Replicas
+		if i := slices.IndexFunc(rows, own); i < 0 || rows[i].Standing == "ok" {
+			return i >= 0
 		}
-		if d == detailed || row.Standing != "ok" || row.Overdue {
-			r.Standing, r.LastRound = row, status.Last
-		}
-		return true
 	}
-	return false
+	status := statusOf(r.Shard, true)
+	i := slices.IndexFunc(status.Replicas, own)
+	if i >= 0 {
+		r.Standing, r.LastRound = status.Replicas[i], status.Last
+	}
+	return i >= 0
 }
 
 // refreshed returns c if the replica has applied nothing since, else a new cache. c may be nil.

@@ -15,12 +15,18 @@ import (
 func (m *Monitor) KeepHistory() {
 	m.history = history.New(history.MaxBytes)
 	m.sampler.Go(func() {
+		// Hosts that sample at the same multiples of wall time share each other's reports.
+		first := time.NewTimer(time.Until(time.Now().Truncate(history.Step).Add(history.Step)))
+		defer first.Stop()
 		ticker := time.NewTicker(history.Step)
 		defer ticker.Stop()
 		for {
 			select {
 			case <-m.ctx.Done():
 				return
+			case <-first.C:
+				ticker.Reset(history.Step)
+				m.Sample(time.Now())
 			case <-ticker.C:
 				m.Sample(time.Now())
 			}
@@ -118,7 +124,7 @@ func (m *Monitor) GetHistory(ctx context.Context, r *tierqv1.GetHistoryRequest) 
 
 func (m *Monitor) historyKey(ctx context.Context, r *tierqv1.GetHistoryRequest) (history.Key, error) {
 	if r.GetQueue() != "" && r.GetAllTenants() {
-		return history.Key{}, code.New(code.InvalidArgument, "all_tenants: a queue has one tenant: leave one of both out")
+		return history.Key{}, code.New(code.InvalidArgument, "all_tenants: it excludes queue: set only one")
 	}
 	if r.GetQueue() != "" {
 		q, err := m.queue(ctx, r.GetQueue())

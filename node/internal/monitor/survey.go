@@ -26,6 +26,8 @@ type survey struct {
 	stamp stamp
 	at    time.Time
 	reuse time.Duration
+	// shards counts those of the whole fleet.
+	shards int
 
 	testimony
 	status *tierqv1.FleetStatusResponse
@@ -47,7 +49,9 @@ type surveyor struct {
 }
 
 func newSurveyor(ctx context.Context, h *Host, r *reporter) *surveyor {
-	return &surveyor{host: h, reporter: r, flights: flights[*survey]{ctx: ctx}, leaders: leaderWatch{seed: maphash.MakeSeed()}}
+	return &surveyor{
+		host: h, reporter: r, flights: flights[*survey]{ctx: ctx}, leaders: leaderWatch{seed: maphash.MakeSeed()},
+	}
 }
 
 func (s *surveyor) stamp() stamp {
@@ -63,13 +67,17 @@ func (s *surveyor) recent(ctx context.Context) (*survey, error) {
 	if last != nil && fits(last) {
 		return last, nil
 	}
-	pause := reuseFor(len(now.view.ShardsOf(s.host.ID))) / surveyPause
+	var pause time.Duration
+	if last != nil {
+		pause = reuseFor(last.shards) / surveyPause
+	}
 	return s.flights.fresh(ctx, allQueues, pause, fits, s.ofAll)
 }
 
 func (s *surveyor) ofAll() *survey {
 	out := &survey{stamp: s.stamp(), at: time.Now(), reuse: minReuse}
 	v := out.stamp.view
+	out.shards = len(v.Shards())
 	var hosts []uint64
 	for _, h := range v.Hosts() {
 		hosts = append(hosts, h.ID)
@@ -78,7 +86,7 @@ func (s *surveyor) ofAll() *survey {
 	s.meter.keepOnly(out.queues, out.at)
 	// After a change, copies and homes take a moment to settle, and other hosts may not have seen the change yet.
 	if last := s.last.Load(); last == nil || last.stamp == out.stamp {
-		out.reuse = reuseFor(len(v.Shards()))
+		out.reuse = reuseFor(out.shards)
 	}
 	out.members = sync.OnceValue(func() *tierqv1.ListHostsResponse {
 		return (&fleet.Hosts{Leaders: s.host.Leaders}).HostsIn(v).Proto()
@@ -116,7 +124,8 @@ func (s *surveyor) hostsOf(v *catalog.View, q catalog.Queue) (hosts []uint64) {
 	return slices.Compact(hosts)
 }
 
-// fill merges the reports with what this host knows now, after the wait for them.
+// fill merges the reports with what this host knows now, after the wait for them. It takes no lock of a replica, so a
+// replica that hangs costs only its host's report.
 func (s *surveyor) fill(out *survey, queues []catalog.Queue, reports map[uint64]report) {
 	v, checks := out.stamp.view, s.host.Checks()
 	out.status = s.host.Status().Proto()

@@ -126,7 +126,8 @@ type Report struct {
 	OpenFiles *v1.OpenFiles          `protobuf:"bytes,2,opt,name=open_files,json=openFiles,proto3" json:"open_files,omitempty"`
 	// The host's full replicas.
 	Replicas []*Replica `protobuf:"bytes,3,rep,name=replicas,proto3" json:"replicas,omitempty"`
-	// With this host's use of the quotas that hold on each host. Only in a report on all queues.
+	// With this host's use of the quotas that hold on each host, and with bytes only beside a limit of them. Only in a
+	// report on all queues.
 	Tenants []*v1.Tenant `protobuf:"bytes,4,rep,name=tenants,proto3" json:"tenants,omitempty"`
 	// By queue id.
 	Growths       map[uint64]*v1.Growth `protobuf:"bytes,5,rep,name=growths,proto3" json:"growths,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`

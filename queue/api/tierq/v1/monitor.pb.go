@@ -965,6 +965,7 @@ type ListQueueStatsRequest struct {
 	Search string    `protobuf:"bytes,2,opt,name=search,proto3" json:"search,omitempty"`
 	View   QueueView `protobuf:"varint,3,opt,name=view,proto3,enum=tierq.v1.QueueView" json:"view,omitempty"`
 	// name, state, waiting, oldest, in, out, again, in-flight, dead, delayed or consumers; absent figures come last.
+	// Names go by tenant first, and states from HEALTHY over ONE_DISK, READ_ONLY and UNKNOWN to STOPPED.
 	// Empty: the gravest concern first, then by name.
 	Sort       string `protobuf:"bytes,4,opt,name=sort,proto3" json:"sort,omitempty"`
 	Descending bool   `protobuf:"varint,5,opt,name=descending,proto3" json:"descending,omitempty"`
@@ -1433,14 +1434,15 @@ func (x *GetQueueStatsRequest) GetQueue() string {
 type GetQueueStatsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Stats *QueueStats            `protobuf:"bytes,1,opt,name=stats,proto3" json:"stats,omitempty"`
-	// The options and partitions, with each leader's quorum state and copies; without groups and counters.
+	// The options and partitions, with each leader's quorum state and copies; without groups and counters. A partition
+	// without a live majority has no leader. The quorum state means nothing if the partition's state is UNKNOWN.
 	Queue *Queue `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	// As ListGroups returns them, of the partitions that have reported. In_flight, waiting_receives and parked are
 	// those of the homes that have reported.
 	Groups []*Group `protobuf:"bytes,3,rep,name=groups,proto3" json:"groups,omitempty"`
 	// By number.
 	Partitions []*PartitionStats `protobuf:"bytes,4,rep,name=partitions,proto3" json:"partitions,omitempty"`
-	// The hosts of the queue's replicas that gave no report.
+	// The hosts of the queue's replicas that gave no report, silent hosts and witnesses included.
 	UnreportedHosts []uint64 `protobuf:"varint,5,rep,packed,name=unreported_hosts,json=unreportedHosts,proto3" json:"unreported_hosts,omitempty"`
 	// The doctor's findings about the queue.
 	Findings      []*FindingGroup `protobuf:"bytes,6,rep,name=findings,proto3" json:"findings,omitempty"`
@@ -1592,7 +1594,7 @@ func (x *PartitionStats) GetCheck() *CheckStatusResponse {
 
 type GetHistoryRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: the sums over the tenant's queues.
+	// Empty: the sums over the tenant's queues, and the greatest of their ages. A sum with an unknown part is unknown.
 	Queue string `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	// As in OverviewRequest; not with queue.
 	AllTenants    bool `protobuf:"varint,2,opt,name=all_tenants,json=allTenants,proto3" json:"all_tenants,omitempty"`
