@@ -24,9 +24,9 @@ func processCPU() time.Duration {
 }
 
 // BenchmarkSurvey prints what 1,000 queues with a group and a backlog cost a fleet of three hosts in one process. The
-// CPU figures are the sums over the hosts and the caller. Run it with -benchtime 1x.
+// CPU figures are the sums over the hosts and the caller, with their idle work. Run it with -benchtime 10x.
 func BenchmarkSurvey(b *testing.B) {
-	const queues, window = 1000, 10 * time.Second
+	const queues, pages = 1000, 50
 	d := &Dev{}
 	hosts, err := devHosts(DevConfig{Dir: b.TempDir(), API: freeport.For(b)})
 	require.NoError(b, err)
@@ -56,37 +56,26 @@ func BenchmarkSurvey(b *testing.B) {
 		require.GreaterOrEqual(t, n.raft.Sleeping(), queues*9/10) // Comparisons keep a few replicas awake.
 	}, 2*time.Minute, time.Second)
 
-	// share returns the percent of a core that the process uses while each page polls as the console does.
-	share := func(pages int) float64 {
-		began, used, seconds := time.Now(), processCPU(), time.NewTicker(time.Second)
-		defer seconds.Stop()
-		for second := 0; time.Since(began) < window; second++ {
-			for range pages {
-				answer(v, v.Overview, &tierqv1.OverviewRequest{})
-				if second%2 == 0 {
-					answer(v, v.ListQueueStats, &tierqv1.ListQueueStatsRequest{})
-					answer(v, v.GetHistory, &tierqv1.GetHistoryRequest{})
-				}
-			}
-			<-seconds.C
+	var surveyWall, surveyCPU, pollCPU time.Duration
+	for i := uint32(1); b.Loop(); i++ {
+		// A change of the catalog ends the reuse of all reports. The pause lets it reach all hosts.
+		require.NoError(b, v.c.PutTenant(b.Context(), &tierqv1.Tenant{Name: "t", MaxQueues: i}))
+		<-time.After(500 * time.Millisecond)
+		began, used := time.Now(), processCPU()
+		require.EqualValues(b, queues, answer(v, v.Overview, &tierqv1.OverviewRequest{}).Queues.Total)
+		surveyWall, surveyCPU = surveyWall+time.Since(began), surveyCPU+processCPU()-used
+
+		used = processCPU()
+		for range pages {
+			answer(v, v.Overview, &tierqv1.OverviewRequest{})
+			answer(v, v.ListQueueStats, &tierqv1.ListQueueStatsRequest{})
+			answer(v, v.GetHistory, &tierqv1.GetHistoryRequest{})
 		}
-		return 100 * float64(processCPU()-used) / float64(time.Since(began))
+		pollCPU += (processCPU() - used) / pages
 	}
-	for b.Loop() {
-		idle := share(0)
-		b.ReportMetric(idle, "idle-%core")
-		b.ReportMetric(share(1)-idle, "1-page-%core")
-		b.ReportMetric(share(10)-idle, "10-pages-%core")
-		const surveys = 10
-		var wall, cpu time.Duration
-		for i := range surveys { // A change of the catalog ends the reuse of all reports.
-			require.NoError(b, v.c.PutTenant(b.Context(), &tierqv1.Tenant{Name: "t", MaxQueues: uint32(i + 1)}))
-			<-time.After(500 * time.Millisecond)
-			began, used := time.Now(), processCPU()
-			require.EqualValues(b, queues, answer(v, v.Overview, &tierqv1.OverviewRequest{}).Queues.Total)
-			wall, cpu = wall+time.Since(began), cpu+processCPU()-used
-		}
-		b.ReportMetric(wall.Seconds()*1000/surveys, "ms/survey")
-		b.ReportMetric(cpu.Seconds()*1000/surveys, "cpu-ms/survey")
-	}
+	ms := func(d time.Duration) float64 { return d.Seconds() * 1000 / float64(b.N) }
+	b.ReportMetric(ms(surveyWall), "ms/survey")
+	b.ReportMetric(ms(surveyCPU), "cpu-ms/survey")
+	b.ReportMetric(ms(pollCPU), "cpu-ms/further-page")
+	b.ReportMetric(float64(surveyCPU)/float64(pollCPU), "survey/further-page")
 }
