@@ -1,0 +1,211 @@
+//go:build linux
+
+package fault
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/chromedp/cdproto/network"
+	"github.com/chromedp/cdproto/page"
+	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/require"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+)
+
+var consoleFlag = flag.Int("console", 0, "queues in TestConsoleCost, which does not run without")
+
+const (
+	fewQueues     = 10
+	busyQueues    = 5 // each with ten messages a second
+	consoleRounds = 5
+	consoleWindow = 10 * time.Second
+	// consoleRest outlasts what a host keeps of a survey, and the first calls of a screen.
+	consoleRest = 5 * time.Second
+)
+
+// TestConsoleCost measures how soon the overview of many queues is drawn, and what an open page costs the hosts.
+func TestConsoleCost(t *testing.T) {
+	if *consoleFlag == 0 {
+		t.Skip("a measurement: run with -console=1000")
+	}
+	require.Greater(t, *consoleFlag, fewQueues, "-console")
+	needsBrowser(t)
+	f := newFleet(t, 3, 0)
+	c := f.client(client.Options{})
+	var names []string
+	for i := range *consoleFlag {
+		names = append(names, fmt.Sprintf("queue-%04d", i))
+	}
+	f.furnish(c, names[:fewQueues])
+	defer trickle(t, c, names[1:1+busyQueues])()
+	few, _ := f.loadOnce(fewQueues)
+	f.furnish(c, names[fewQueues:])
+	f.awaitCalm()
+	many, size := f.loadOnce(len(names))
+	measured(t, "console: one load calls the API %d times with %d queues and %d times with %d: %s",
+		len(few), fewQueues, len(many), len(names), strings.Join(many, ", "))
+	require.Equal(t, few, many)
+	measured(t, "console: the page's files take %d bytes on the wire, compressed and with headers", size)
+
+	b := newBrowser(t, f.host(1))
+	times := timeOverview(b)
+	measured(t, "console: the overview of %d queues is drawn after %v (median of %v)",
+		len(names), middleRound(times), times)
+	f.measurePages(b, names[1])
+}
+
+// furnish creates queues, each with a group, and every tenth with a backlog.
+func (f *fleet) furnish(c *client.Client, names []string) {
+	f.createQueues(c, names)
+	for i, name := range names {
+		f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: name, Name: "workers"})
+		if i%10 == 0 {
+			backstage{f.t, c, name}.publish(slices.Repeat([]client.Message{{Body: make([]byte, 100)}}, 500)...)
+		}
+	}
+}
+
+// trickle publishes and consumes at a steady rate until stop is called.
+func trickle(t *testing.T, c *client.Client, names []string) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var workers sync.WaitGroup
+	report := func(err error) {
+		if err != nil && ctx.Err() == nil {
+			t.Errorf("the traffic: %v", err)
+		}
+	}
+	for _, name := range names {
+		workers.Go(func() {
+			ack := func(context.Context, *client.Delivery) error { return nil }
+			report(c.Consume(ctx, name, "workers", ack, client.ConsumeOptions{}))
+		})
+		workers.Go(func() {
+			for tick := time.Tick(100 * time.Millisecond); ctx.Err() == nil; <-tick {
+				_, err := c.Publish(ctx, name, client.Message{Body: make([]byte, 100)})
+				report(err)
+			}
+		})
+	}
+	return func() {
+		cancel()
+		workers.Wait()
+	}
+}
+
+// beforeLoad runs a script in each document that the browser loads from now on.
+func (b *browser) beforeLoad(script string) (remove func()) {
+	added, err := chromedp.Call(b.ctx, page.AddScriptToEvaluateOnNewDocument,
+		page.AddScriptToEvaluateOnNewDocumentParams{Source: script})
+	require.NoError(b.t, err)
+	return func() {
+		_, err := chromedp.Call(b.ctx, page.RemoveScriptToEvaluateOnNewDocument,
+			page.RemoveScriptToEvaluateOnNewDocumentParams{Identifier: added.Identifier})
+		require.NoError(b.t, err)
+	}
+}
+
+// loadOnce returns the sorted calls of one load of the overview, and the bytes of the page's files. The page's long
+// timers are off, so that no call is repeated and the count does not depend on time.
+func (f *fleet) loadOnce(queues int) (calls []string, size int) {
+	f.t.Run(fmt.Sprint(queues, " queues"), func(t *testing.T) {
+		b := newBrowser(t, f.host(1))
+		b.open("")
+		b.see("main:has(canvas) h1", "queues work")
+		b.do(chromedp.Navigate("about:blank"))
+		before, _ := b.record.traffic()
+		b.beforeLoad(`{const set = setTimeout; window.setTimeout = (f, ms, ...a) => ms >= 1000 ? 0 : set(f, ms, ...a)}`)
+		b.open("")
+		b.see("main canvas")
+		b.awaitLoaded()
+		<-time.After(consoleRest) // A late call would count too.
+		calls, size = b.record.traffic()
+		calls = slices.Sorted(slices.Values(calls[len(before):]))
+	})
+	return calls, size
+}
+
+// markDrawn notes the end of the first frame with the sentence, the findings and the plots.
+const markDrawn = `requestAnimationFrame(function look() {
+	const count = css => document.querySelectorAll(css).length;
+	const drawn = count('.say h1') && count('.needs') && count('.plot canvas') >= 3 && !count('.loading');
+	if (drawn) setTimeout(() => window.drawnAt = performance.now());
+	else requestAnimationFrame(look);
+})`
+
+// timeOverview loads the overview with an empty cache, from hosts that have had no page for a while.
+func timeOverview(b *browser) (times []time.Duration) {
+	defer b.beforeLoad(markDrawn)()
+	_, err := chromedp.Call(b.ctx, network.SetCacheDisabled, network.SetCacheDisabledParams{CacheDisabled: true})
+	require.NoError(b.t, err)
+	for range consoleRounds {
+		b.do(chromedp.Navigate("about:blank"))
+		<-time.After(consoleRest)
+		b.open("")
+		ms := awaitPage(b, "the overview", `() => window.drawnAt ?? 0`, nil, func(ms float64) bool { return ms > 0 })
+		times = append(times, time.Duration(ms)*time.Millisecond)
+	}
+	return times
+}
+
+// measurePages compares each window with a page to the mean of the windows without one before and after it, so that a
+// drift of the hosts' own work cancels.
+func (f *fleet) measurePages(b *browser, queue string) {
+	places := []string{"", "queues", "queues/" + queue}
+	window := func(address string) []float64 {
+		b.do(chromedp.Navigate(address))
+		<-time.After(consoleRest)
+		return f.percentOfCore()
+	}
+	before := window("about:blank")
+	bare, extra := [][]float64{before}, map[string][][]float64{}
+	for range consoleRounds {
+		for _, place := range places {
+			with := window(b.origin + "/console/#/" + place)
+			b.seeNone(".loading, [role=alert]")
+			after := window("about:blank")
+			for i := range with {
+				with[i] -= (before[i] + after[i]) / 2
+			}
+			before, bare, extra[place] = after, append(bare, after), append(extra[place], with)
+		}
+	}
+	measured(f.t, "console: %% of a core without a page, median (least to most): %s", byHost(bare))
+	for _, place := range places {
+		measured(f.t, "console: %% of a core more with #/%s open at host 1: %s", place, byHost(extra[place]))
+	}
+}
+
+// percentOfCore watches each host for one window.
+func (f *fleet) percentOfCore() []float64 {
+	used, began := make([]float64, len(f.hosts)), time.Now()
+	for i, h := range f.hosts {
+		used[i] = float64(h.cpuTicks())
+	}
+	<-time.After(consoleWindow)
+	for i, h := range f.hosts {
+		used[i] = 100 * (float64(h.cpuTicks()) - used[i]) / ticksPerSecond / time.Since(began).Seconds()
+	}
+	return used
+}
+
+func byHost(windows [][]float64) string {
+	var hosts []string
+	for i := range windows[0] {
+		var all []float64
+		for _, w := range windows {
+			all = append(all, w[i])
+		}
+		hosts = append(hosts,
+			fmt.Sprintf("host %d %.1f (%.1f to %.1f)", i+1, middleRound(all), slices.Min(all), slices.Max(all)))
+	}
+	return strings.Join(hosts, ", ")
+}
