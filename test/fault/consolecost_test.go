@@ -108,7 +108,7 @@ func (b *browser) beforeLoad(script string) (remove func()) {
 	require.NoError(b.t, err)
 	return func() {
 		_, err := chromedp.Call(b.ctx, page.RemoveScriptToEvaluateOnNewDocument,
-			page.RemoveScriptToEvaluateOnNewDocumentParams{Identifier: added.Identifier})
+			page.RemoveScriptToEvaluateOnNewDocumentParams(added))
 		require.NoError(b.t, err)
 	}
 }
