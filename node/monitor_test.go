@@ -243,20 +243,27 @@ func monitorShowsFigures(v viewer, _ *Node) {
 }
 
 func monitorShowsGroupless(v viewer, _ *Node) {
-	logMode := &tierqv1.QueueOptions{Mode: tierqv1.QueueMode_QUEUE_MODE_LOG, RetainMessages: 1000}
-	v.create(&tierqv1.CreateQueueRequest{Name: "log", Options: logMode})
-	_, err := v.c.Publish(v.ctx, "log", client.Message{Body: []byte("x"), Delay: time.Hour})
+	v.create(&tierqv1.CreateQueueRequest{Name: "work"})
+	_, err := v.c.Publish(v.ctx, "work", client.Message{Body: []byte("x"), Delay: time.Hour})
 	require.NoError(v, err)
-	v.showsQueue("log", func(t *assert.CollectT, q *queueAnswer) {
+	v.showsQueue("work", func(t *assert.CollectT, q *queueAnswer) {
 		require.EqualValues(t, 1, q.Stats.Load.GetWaiting())
 		require.Equal(t, new(uint64(0)), q.Stats.Load.OldestAgeMs, "a delayed message does not age")
 	})
-	v.send("log", 0, 2)
+	v.send("work", 0, 2)
 	shows(v, v.ListQueueStats, &tierqv1.ListQueueStatsRequest{},
 		func(t *assert.CollectT, l *tierqv1.ListQueueStatsResponse) {
 			require.EqualValues(t, 3, l.Queues[0].Load.GetWaiting())
 			require.Positive(t, l.Queues[0].Load.GetOldestAgeMs())
 		})
+	logMode := &tierqv1.QueueOptions{Mode: tierqv1.QueueMode_QUEUE_MODE_LOG, RetainMessages: 1000}
+	v.create(&tierqv1.CreateQueueRequest{Name: "log", Options: logMode})
+	v.send("log", 0, 2)
+	v.showsQueue("log", func(t *assert.CollectT, q *queueAnswer) {
+		require.EqualValues(t, 2, q.Stats.Load.GetMessages())
+		require.Zero(t, q.Stats.Load.Waiting, "a log waits for no group")
+		require.Equal(t, new(uint64(0)), q.Stats.Load.OldestAgeMs)
+	})
 	v.create(&tierqv1.CreateQueueRequest{Name: "small", Options: &tierqv1.QueueOptions{MaxMessages: 10}})
 	v.send("small", 0, 9)
 	v.showsQueue("small", func(t *assert.CollectT, q *queueAnswer) {

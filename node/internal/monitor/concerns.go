@@ -61,7 +61,7 @@ func lacksConsumer(q *queueFigures) bool {
 		return false
 	}
 	if load.Groups == 0 {
-		return q.queue.Options.GetMode() != tierqv1.QueueMode_QUEUE_MODE_LOG && load.GetOldestAgeMs() >= minute
+		return load.GetOldestAgeMs() >= minute
 	}
 	return slices.ContainsFunc(q.groups, func(sum *tierqv1.Group) bool {
 		served := func(g groupFigures) bool {

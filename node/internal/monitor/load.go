@@ -16,7 +16,7 @@ func (q *queueFigures) sum() {
 	q.path = strings.ToLower(q.tenant + "/" + q.queue.Name)
 	q.groups = groupsOf(q.parts)
 	q.stats = &tierqv1.QueueStats{
-		Tenant: q.tenant, Name: q.queue.Name, Partitions: uint32(len(q.parts)), State: healthy, Load: loadOf(q.parts),
+		Tenant: q.tenant, Name: q.queue.Name, Partitions: uint32(len(q.parts)), State: healthy, Load: q.load(q.parts),
 	}
 	for i, p := range q.parts {
 		if gravity[p.state] > gravity[q.stats.State] {
@@ -47,8 +47,8 @@ func groupsOf(parts []partitionFigures) []*tierqv1.Group {
 	return route.MergeGroups(lists)
 }
 
-// loadOf sums some partitions of a queue. The result is nil if one of them is not known.
-func loadOf(parts []partitionFigures) *tierqv1.QueueLoad {
+// load sums some partitions of the queue. The result is nil if one of them is not known.
+func (q *queueFigures) load(parts []partitionFigures) *tierqv1.QueueLoad {
 	load, unfinished := &tierqv1.QueueLoad{}, map[string]uint64{}
 	for _, p := range parts {
 		if p.stored == nil {
@@ -63,10 +63,14 @@ func loadOf(parts []partitionFigures) *tierqv1.QueueLoad {
 			load.Waiting = max(load.Waiting, unfinished[g.Name])
 		}
 	}
-	if load.Groups = uint32(len(unfinished)); load.Groups == 0 {
+	load.Groups, load.OldestAgeMs = uint32(len(unfinished)), oldestOf(parts)
+	switch {
+	case load.Groups > 0:
+	case q.queue.Options.GetMode() == tierqv1.QueueMode_QUEUE_MODE_LOG:
+		load.OldestAgeMs = new(uint64) // The messages wait for nobody, and would drown the fleet's real backlog.
+	default:
 		load.Waiting = load.Messages
 	}
-	load.OldestAgeMs = oldestOf(parts)
 	addConsumers(load, parts)
 	addRates(load, parts)
 	return load

@@ -30,7 +30,7 @@ func (m *Monitor) GetQueueStats(ctx context.Context,
 		Findings: s.findingsOn(q, m.surveyor.last.Load()),
 	}
 	for i, p := range q.parts {
-		stats := &tierqv1.PartitionStats{Number: p.Number, State: p.state, Load: loadOf(q.parts[i : i+1])}
+		stats := &tierqv1.PartitionStats{Number: p.Number, State: p.state, Load: q.load(q.parts[i : i+1])}
 		if api.RightsOf(ctx).Has(api.RoleAdmin) {
 			stats.Check = p.check
 		}

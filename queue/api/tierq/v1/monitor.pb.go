@@ -1250,7 +1250,7 @@ func (x *QueueStats) GetWaitingHistory() []float32 {
 
 type QueueLoad struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The unfinished messages of the group that has the most; the stored messages if the queue has no group.
+	// The unfinished messages of the group that has the most. Without a group: all of a work queue, none of a log.
 	Waiting  uint64 `protobuf:"varint,1,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	Messages uint64 `protobuf:"varint,2,opt,name=messages,proto3" json:"messages,omitempty"`
 	Bytes    uint64 `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`

@@ -29,7 +29,7 @@ export function Header({screen, fleet, signedIn}: {screen: string; fleet?: Overv
       e.preventDefault();
       findQueue(e.currentTarget);
     }}>
-      <input id="jump" type="search" placeholder="Find a queue" aria-label="Find a queue" maxLength={256}
+      <input id="jump" type="search" placeholder="Find a queue" aria-label="Find a queue" maxLength={255}
         autocomplete="off" spellcheck={false}/>
     </form>
     <button type="button" class="plain" title="Times in UTC, or in your own zone" onClick={toggleZone}>

@@ -16,7 +16,7 @@ function aboutQueues({queues: q, hosts, findings, nextLoss}: OverviewResponse): 
   const some = (n: number, one: string, many: string) =>
     `${n === q.total ? all : `${num(n)} of ${num(q.total)} queues`} ${n === 1 ? one : many}`;
   if (q.stopped > 0) return `${some(q.stopped, 'stands', 'stand')} still.`;
-  if (q.unknown > 0) return `${some(q.unknown, 'has', 'have')} no host that reports.`;
+  if (q.unknown > 0) return `${some(q.unknown, 'is', 'are')} in a state that no host reports.`;
   if (q.readOnly > 0) return `${some(q.readOnly, 'refuses', 'refuse')} publishes.`;
   const work = some(q.total, 'works', 'work');
   if (hosts.length === 1) return `${work}, on a single server with one disk.`;

@@ -22,7 +22,7 @@ test('the summary names the gravest state, and the cost of the next failure', ()
   assert.equal(of({total: 5, stopped: 1, readOnly: 2}, [true, false, false]),
     'Hosts 2 and 3 are silent. 1 of 5 queues stands still.');
   assert.equal(of({total: 5, readOnly: 2, atRisk: 5}), '2 of 5 queues refuse publishes.');
-  assert.equal(of({total: 3, unknown: 3}), 'All 3 queues have no host that reports.');
+  assert.equal(of({total: 3, unknown: 3}), 'All 3 queues are in a state that no host reports.');
   assert.equal(of({total: 3}, undefined, [{result: 'fail'}]), 'All 3 queues work, but a check fails.');
 });
 

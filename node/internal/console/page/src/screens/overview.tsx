@@ -2,14 +2,14 @@ import {type NextLoss, QueueView} from '../../gen/tierq/v1/monitor_pb';
 import {createQueue} from '../actions/queue';
 import {api} from '../api';
 import {may, useFleet} from '../fleet';
-import {list, num, plural} from '../format';
+import {list, num, plural, sentence} from '../format';
 import {current, usePoll} from '../poll';
 import {href, queueHref} from '../route';
 import {harms, summary} from '../summary';
 import {Act} from '../ui/dialog';
 import {Examples, Findings} from '../ui/findings';
 import {History} from '../ui/history';
-import {Hint, Loaded, QueueName, Section, Unit} from '../ui/parts';
+import {Hint, Loaded, Prose, QueueName, Section, Unit} from '../ui/parts';
 import {concernsOf} from '../ui/stats';
 import {Table} from '../ui/table';
 import {LatestEvents} from './events';
@@ -18,16 +18,22 @@ import {HostTable} from './hosts';
 const shownConcerns = 5;
 
 function Needs() {
-  const {findings} = useFleet();
+  const {findings, hosts} = useFleet();
   const poll = usePoll('concerns', o =>
     api.monitor.listQueueStats({allTenants: true, view: QueueView.CONCERNS, limit: shownConcerns}, o));
   const page = current(poll);
-  // The findings cover the queues whose trouble lies with the hosts.
+  // The hosts' entries cover the queues whose trouble lies with the hosts.
   const queues = (page?.queues ?? []).filter(q => !['stopped', 'unknown'].includes(q.concerns[0] ?? ''));
-  const urgent = findings.length > 0 || queues.some(q => concernsOf(q)[0]?.tone !== 'info');
+  const mute = hosts.filter(h => h.host?.alive && !h.reported);
+  const entries = findings.length + mute.length;
+  const urgent = entries > 0 || queues.some(q => concernsOf(q)[0]?.tone !== 'info');
   return <Section title={urgent ? 'Needs you' : 'Nothing urgent'}>
     <ol class="needs">
       <Findings groups={findings}/>
+      {mute.map(h => <li key={String(h.host?.id)} class="warn">
+        <h3>Host {h.host?.id} runs, but gives no report</h3>
+        <p><Prose text={sentence(h.unreported)}/> Figures that only this host has are not known.</p>
+      </li>)}
       {queues.map(q => {
         const concerns = concernsOf(q);
         const dead = q.concerns[0] === 'dead';
@@ -42,7 +48,7 @@ function Needs() {
       ? <Hint>
         <a href={href('queues', {view: 'concerns'})}>{plural(matched, 'queue needs', 'queues need')} a look</a>
       </Hint>
-      : findings.length + matched === 0 && <p class="empty">The checks find nothing, and no queue needs a look.</p>}
+      : entries + matched === 0 && <p class="empty">The checks find nothing, and no queue needs a look.</p>}
     </Loaded>
   </Section>;
 }

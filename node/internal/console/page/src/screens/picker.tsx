@@ -50,7 +50,7 @@ export function QueuePicker({kind, queue, children}: Props) {
     <div class="cols side">
       <nav aria-label={`Queues with ${kinds[kind].one}s`}>
         {(search || (list?.matched ?? 0) > listed) && <input id="find" type="search" aria-label="Filter queues"
-          placeholder="Part of a name" maxLength={256} value={search} onInput={e => setSearch(e.currentTarget.value)}/>}
+          placeholder="Part of a name" maxLength={255} value={search} onInput={e => setSearch(e.currentTarget.value)}/>}
         <Loaded poll={poll}>{({queues, matched}) => <>
           <ul>{queues.map(q => <li key={`${q.tenant}/${q.name}`}>
             <a href={queueHref(q, kind)}

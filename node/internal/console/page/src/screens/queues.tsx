@@ -79,7 +79,7 @@ export function Queues({params}: {params: URLSearchParams}) {
     <div class="bar-top">
       <h1>Queues</h1>
       <input id="find" type="search" value={search} placeholder="Part of a name" aria-label="Filter queues"
-        maxLength={256} autocomplete="off" spellcheck={false}
+        maxLength={255} autocomplete="off" spellcheck={false}
         onInput={e => replace(changed({find: e.currentTarget.value, page: ''}))}/>
       <nav class="views" aria-label="Views">{views.map(([name, title, id]) =>
         <a href={changed({view: name, page: ''})} aria-current={id === view ? 'true' : undefined}>

@@ -28,7 +28,7 @@ function concernOf(name: string, load?: QueueLoad): Concern {
   const dead = load ? plural(load.dead, 'dead letter') : 'dead letters';
   const known: Record<string, [Concern['tone'], string, string]> = {
     'stopped': ['bad', 'stands still', 'A partition stands still: it takes and acks nothing until its hosts are back.'],
-    'unknown': ['bad', 'no report', 'No host that answers has reported on every partition of this queue.'],
+    'unknown': ['bad', 'no report', 'The leader of a partition gives no report. The screen Hosts says why.'],
     'read-only': ['bad', 'read-only', 'Publishes are refused. Deliveries and acks go on.'],
     'full': ['bad', 'nearly full', 'A partition is at 90 % of a limit or more. Consume, purge, or raise the limit.'],
     'parked': ['warn', 'dead letters parked', 'Dead letters cannot move on to their dead-letter queue. None is lost.'],
