@@ -10,11 +10,11 @@ import {CatchUps, Moves} from './catchups';
 /** A host that was never heard of has the greatest silence that the API can express. */
 const neverMs = 100 * 365 * 86_400_000;
 
-function HostState({stats: {host, member, reported, unreported}}: {stats: HostStats}) {
+function HostState({stats: {host, member, reported, unreported}, why}: {stats: HostStats; why: boolean}) {
   const state = member && member.state !== 'active' && <>, <Warn>{member.state}</Warn></>;
   const since = host && host.silentMs < neverMs && ` for ${age(host.silentMs)}`;
   if (!host?.alive) return <><Bad>silent{since}</Bad>{state}</>;
-  return <>up{state}{!reported && <>, <Warn>no report</Warn><Unit><Prose text={unreported}/></Unit></>}</>;
+  return <>up{state}{!reported && <>, <Warn>no report</Warn>{why && <Unit>({unreported})</Unit>}</>}</>;
 }
 
 function disk(r: HostReading): ComponentChildren {
@@ -42,7 +42,7 @@ export function HostTable({brief}: {brief?: boolean}) {
     h.reading ? cell(h.reading) : <Unknown/>;
   return <Table label="Hosts" rows={fleet.hosts} id={h => h.host?.id ?? 0} columns={[
     {title: 'Host', class: 'whole', cell: ({host}) => <>Host {host?.id}<Unit>{host?.role}</Unit></>},
-    {title: 'State', class: 'text', cell: h => <HostState stats={h}/>},
+    {title: 'State', class: 'text', cell: h => <HostState stats={h} why={!brief}/>},
     !brief && {title: 'Domain', class: 'text minor', cell: h => h.host?.domain},
     !brief && {title: 'API', class: 'whole minor', cell: h => h.host?.api},
     full && {title: 'Replicas', class: 'n minor', cell: h => h.member && num(h.member.replicas)},

@@ -9,7 +9,7 @@ import {harms, summary} from '../summary';
 import {Act} from '../ui/dialog';
 import {Examples, Findings} from '../ui/findings';
 import {History} from '../ui/history';
-import {Hint, Loaded, Prose, QueueName, Section, Unit} from '../ui/parts';
+import {Hint, Loaded, Prose, QueueName, Section, Unit, Warn} from '../ui/parts';
 import {concernsOf} from '../ui/stats';
 import {Table} from '../ui/table';
 import {LatestEvents} from './events';
@@ -54,8 +54,9 @@ function Needs() {
 }
 
 function Loss({loss}: {loss: NextLoss}) {
-  const {total = 1, stopped = 0} = useFleet().queues ?? {};
+  const {total = 1, stopped = 0, unknown = 0} = useFleet().queues ?? {};
   const harmed = loss.stopped + loss.readOnly;
+  if (harmed === 0 && unknown > 0) return <Warn>not known for {plural(unknown, 'queue')}</Warn>;
   if (harmed === 0 && stopped > 0) return <>none beside the {plural(stopped, 'that stands', 'that stand')} still</>;
   if (harmed === 0) return <>none</>;
   return <details>

@@ -1,4 +1,4 @@
-import {useState} from 'preact/hooks';
+import {useEffect, useState} from 'preact/hooks';
 
 import type {Problem} from '../api';
 import {refreshAll} from '../poll';
@@ -7,6 +7,7 @@ import {Hint, Prose} from '../ui/parts';
 
 export function SignIn({problem}: {problem: Problem}) {
   const [text, setText] = useState('');
+  useEffect(() => document.getElementById('token')?.focus(), []);
   const secret = text.trim();
   const valid = /^[!-~]{0,256}$/.test(secret); // A header can carry nothing else.
   return <div class="say">
