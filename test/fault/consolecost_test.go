@@ -6,7 +6,11 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -27,7 +31,7 @@ const (
 	fewQueues     = 10
 	busyQueues    = 5 // each with ten messages a second
 	consoleRounds = 5
-	consoleWindow = 10 * time.Second
+	consoleWindow = time.Minute
 	// consoleRest outlasts what a host keeps of a survey, and the first calls of a screen.
 	consoleRest = 5 * time.Second
 )
@@ -156,56 +160,53 @@ func timeOverview(b *browser) (times []time.Duration) {
 	return times
 }
 
-// measurePages compares each window with a page to the mean of the windows without one before and after it, so that a
-// drift of the hosts' own work cancels.
+// pageWork selects the stacks of a CPU profile that a page can cause: surveys, calls over HTTP/1.1, forwarded calls
+// for events, and the collection of garbage.
+const pageWork = `internal/monitor|tierq/node/doctor|net/http\.\(\*conn\)|ListEvents|gcBgMarkWorker`
+
+// measurePages profiles the hosts without a page, and then with each of three screens. The whole process varies by
+// more than a page costs, so the figure to read is that of pageWork.
 func (f *fleet) measurePages(b *browser, queue string) {
-	places := []string{"", "queues", "queues/" + queue}
-	window := func(address string) []float64 {
+	window := func(address string) (work, whole []float64) {
 		b.do(chromedp.Navigate(address))
 		<-time.After(consoleRest)
-		return f.percentOfCore()
-	}
-	before := window("about:blank")
-	bare, extra := [][]float64{before}, map[string][][]float64{}
-	for range consoleRounds {
-		for _, place := range places {
-			with := window(b.origin + "/console/#/" + place)
-			b.seeNone(".loading, [role=alert]")
-			after := window("about:blank")
-			for i := range with {
-				with[i] -= (before[i] + after[i]) / 2
-			}
-			before, bare, extra[place] = after, append(bare, after), append(extra[place], with)
+		work, whole = make([]float64, len(f.hosts)), make([]float64, len(f.hosts))
+		var profiles sync.WaitGroup
+		for i, h := range f.hosts {
+			profiles.Go(func() { work[i], whole[i] = h.percentOfCore(pageWork) })
 		}
+		profiles.Wait()
+		return work, whole
 	}
-	measured(f.t, "console: %% of a core without a page, median (least to most): %s", byHost(bare))
-	for _, place := range places {
-		measured(f.t, "console: %% of a core more with #/%s open at host 1: %s", place, byHost(extra[place]))
+	bare, whole := window("about:blank")
+	measured(f.t, "console: %% of a core by host without a page: %.1f, of %.1f in all", bare, whole)
+	for _, place := range []string{"", "queues", "queues/" + queue} {
+		work, whole := window(b.origin + "/console/#/" + place)
+		b.seeNone(".loading, [role=alert]")
+		for i := range work {
+			work[i] -= bare[i]
+		}
+		measured(f.t, "console: %% of a core more with #/%s open at host 1: %.1f, of %.1f in all", place, work, whole)
 	}
 }
 
-// percentOfCore watches each host for one window.
-func (f *fleet) percentOfCore() []float64 {
-	used, began := make([]float64, len(f.hosts)), time.Now()
-	for i, h := range f.hosts {
-		used[i] = float64(h.cpuTicks())
-	}
-	<-time.After(consoleWindow)
-	for i, h := range f.hosts {
-		used[i] = 100 * (float64(h.cpuTicks()) - used[i]) / ticksPerSecond / time.Since(began).Seconds()
-	}
-	return used
-}
+var profileSums = regexp.MustCompile(`accounting for (\d+)(?:ms)?, \S+ of (\d+)ms total`)
 
-func byHost(windows [][]float64) string {
-	var hosts []string
-	for i := range windows[0] {
-		var all []float64
-		for _, w := range windows {
-			all = append(all, w[i])
-		}
-		hosts = append(hosts,
-			fmt.Sprintf("host %d %.1f (%.1f to %.1f)", i+1, middleRound(all), slices.Min(all), slices.Max(all)))
+// percentOfCore profiles a host for one window. It returns the CPU of the stacks that match focus, and that of all.
+func (h *host) percentOfCore(focus string) (matching, all float64) {
+	t := h.f.t
+	profile := fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%.0f", h.admin, consoleWindow.Seconds())
+	pprof := exec.Command("go", "tool", "pprof", "-top", "-nodefraction=0", "-unit=ms", "-focus="+focus, profile)
+	pprof.Env = append(os.Environ(), "PPROF_TMPDIR="+t.TempDir())
+	out, err := pprof.CombinedOutput()
+	sums := profileSums.FindSubmatch(out)
+	if err != nil || sums == nil {
+		t.Errorf("the profile of host %d: %v\n%.1000s", h.id, err, out)
+		return 0, 0
 	}
-	return strings.Join(hosts, ", ")
+	percent := func(digits []byte) float64 {
+		ms, _ := strconv.Atoi(string(digits))
+		return 100 * float64(ms) / float64(consoleWindow.Milliseconds())
+	}
+	return percent(sums[1]), percent(sums[2])
 }
