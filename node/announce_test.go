@@ -36,3 +36,10 @@ func TestDevAnnouncesAnAddressThatCanBeCalled(t *testing.T) {
 		assert.Contains(t, out.String(), tc.want)
 	}
 }
+
+func TestDevAnnouncesItsConsole(t *testing.T) {
+	var out strings.Builder
+	addr := &net.TCPAddr{IP: net.IPv4zero, Port: 7200}
+	(&Dev{Nodes: []*Node{{apiAddr: addr}, {apiAddr: addr}}}).announce(DevConfig{Out: &out})
+	assert.Contains(t, out.String(), " http://127.0.0.1:7200/console/\n")
+}

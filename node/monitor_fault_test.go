@@ -1,6 +1,7 @@
 package node
 
 import (
+	"net/http"
 	"slices"
 	"sync"
 	"testing"
@@ -24,6 +25,10 @@ func TestMonitorShowsLostHosts(t *testing.T) {
 	f := openFaultFleet(t, layoutOf{full: 2, witnesses: 1, config: noConsole}, 5*time.Minute)
 	v := f.viewer(f.nodes[0])
 	require.Contains(t, answer(v, v.GetHistory, &tierqv1.GetHistoryRequest{Queue: "q"}).NotKept, "no_console")
+	page, err := http.Get("http://" + f.nodes[0].APIAddr().String() + "/console/")
+	require.NoError(t, err)
+	require.NoError(t, page.Body.Close())
+	require.Equal(t, http.StatusNotFound, page.StatusCode, "no_console")
 	v.create(&tierqv1.CreateQueueRequest{
 		Name: "strict", Options: &tierqv1.QueueOptions{Durability: tierqv1.Durability_DURABILITY_STRICT},
 	})
