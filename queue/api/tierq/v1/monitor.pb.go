@@ -886,7 +886,7 @@ func (x *Finding) GetHost() uint64 {
 	return 0
 }
 
-// What the loss of a host would do to the queues that work now.
+// The harm that the loss of a host would do to the queues that work now.
 type NextLoss struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Host     uint64                 `protobuf:"varint,1,opt,name=host,proto3" json:"host,omitempty"`
