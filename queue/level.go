@@ -6,6 +6,9 @@ import "fmt"
 // queue/FORMAT.md#format-levels lists what changes.
 const LevelLife = 5
 
+// LevelDispatch is the format level from which on groups have options of dispatch, and headers may be large.
+const LevelDispatch = 6
+
 // MaxFormatLevel returns the highest format level that this version can apply.
 func MaxFormatLevel() uint32 { return maxFormatLevel }
 

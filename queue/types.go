@@ -88,6 +88,8 @@ const (
 	// MaxHeaders and MaxHeaderBytes bound the headers of one message (names and values together).
 	MaxHeaders     = 64
 	MaxHeaderBytes = 64 << 10
+	// MaxLargeHeaderBytes replaces MaxHeaderBytes from LevelDispatch on: 1 MiB, and room for the headers that hosts add.
+	MaxLargeHeaderBytes = 1<<20 + 16<<10
 	// ProducerWindow is how far above low a producer's seq may run ahead.
 	ProducerWindow = 8192
 	// MaxProducers bounds the producers that a shard remembers.
@@ -168,6 +170,13 @@ type GroupConfig struct {
 	SingleActiveConsumer   bool
 	Paused                 bool
 	DeadLetterQueue        string // "": dead letters stay in the shard
+
+	// The options below need LevelDispatch.
+
+	KeyBatches        bool // with key order, one receive gets several messages of a key
+	UnlimitedAttempts bool // no number of failures makes a dead letter
+	DeadAtReceive     bool // the last failure makes a dead letter only when a receive would get the message
+	Fair              bool // without key order, keys with few messages in flight go first
 }
 
 // StartKind says where a new or reset group starts. Part of the format; do not renumber.

@@ -233,6 +233,9 @@ type Queue struct {
 	Witnesses   uint32
 	Shards      []uint64 // by partition
 	OperationID uint64   // of its creation
+	// Labels is text that fronts keep with the queue. Views share the map, so nobody may change it.
+	Labels        map[string]string
+	LabelsVersion uint64 // +1 per change
 }
 
 // QueueKey is a queue's name with its tenant.

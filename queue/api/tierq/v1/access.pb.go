@@ -485,7 +485,9 @@ type Token struct {
 	// produce, consume, admin, operator.
 	Roles []string `protobuf:"bytes,3,rep,name=roles,proto3" json:"roles,omitempty"`
 	// What it is for.
-	Name          string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
+	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
+	// The token also signs SQS requests. An operator's token cannot.
+	Sqs           bool `protobuf:"varint,5,opt,name=sqs,proto3" json:"sqs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -546,6 +548,13 @@ func (x *Token) GetName() string {
 		return x.Name
 	}
 	return ""
+}
+
+func (x *Token) GetSqs() bool {
+	if x != nil {
+		return x.Sqs
+	}
+	return false
 }
 
 type ListTokensRequest struct {
@@ -677,9 +686,12 @@ type CreateTokenResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Shown once.
-	Token         string `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Token string `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	// The credentials for an AWS SDK, if the token was made with sqs. The secret is shown once.
+	AccessKeyId     string `protobuf:"bytes,3,opt,name=access_key_id,json=accessKeyId,proto3" json:"access_key_id,omitempty"`
+	SecretAccessKey string `protobuf:"bytes,4,opt,name=secret_access_key,json=secretAccessKey,proto3" json:"secret_access_key,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *CreateTokenResponse) Reset() {
@@ -722,6 +734,20 @@ func (x *CreateTokenResponse) GetId() uint64 {
 func (x *CreateTokenResponse) GetToken() string {
 	if x != nil {
 		return x.Token
+	}
+	return ""
+}
+
+func (x *CreateTokenResponse) GetAccessKeyId() string {
+	if x != nil {
+		return x.AccessKeyId
+	}
+	return ""
+}
+
+func (x *CreateTokenResponse) GetSecretAccessKey() string {
+	if x != nil {
+		return x.SecretAccessKey
 	}
 	return ""
 }
@@ -849,20 +875,23 @@ const file_tierq_v1_access_proto_rawDesc = "" +
 	"\x11PutTenantResponse\")\n" +
 	"\x13DeleteTenantRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x16\n" +
-	"\x14DeleteTenantResponse\"Y\n" +
+	"\x14DeleteTenantResponse\"k\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05roles\x18\x03 \x03(\tR\x05roles\x12\x12\n" +
-	"\x04name\x18\x04 \x01(\tR\x04name\"\x13\n" +
+	"\x04name\x18\x04 \x01(\tR\x04name\x12\x10\n" +
+	"\x03sqs\x18\x05 \x01(\bR\x03sqs\"\x13\n" +
 	"\x11ListTokensRequest\"=\n" +
 	"\x12ListTokensResponse\x12'\n" +
 	"\x06tokens\x18\x01 \x03(\v2\x0f.tierq.v1.TokenR\x06tokens\";\n" +
 	"\x12CreateTokenRequest\x12%\n" +
-	"\x05token\x18\x01 \x01(\v2\x0f.tierq.v1.TokenR\x05token\";\n" +
+	"\x05token\x18\x01 \x01(\v2\x0f.tierq.v1.TokenR\x05token\"\x8b\x01\n" +
 	"\x13CreateTokenResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
-	"\x05token\x18\x02 \x01(\tR\x05token\"$\n" +
+	"\x05token\x18\x02 \x01(\tR\x05token\x12\"\n" +
+	"\raccess_key_id\x18\x03 \x01(\tR\vaccessKeyId\x12*\n" +
+	"\x11secret_access_key\x18\x04 \x01(\tR\x0fsecretAccessKey\"$\n" +
 	"\x12RevokeTokenRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\"\x15\n" +
 	"\x13RevokeTokenResponse2\xd1\x03\n" +

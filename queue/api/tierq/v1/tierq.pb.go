@@ -575,7 +575,9 @@ type CreateQueueRequest struct {
 	// Repeating a create with the same operation id gives the same answer; 0 lets the host choose one.
 	OperationId uint64 `protobuf:"varint,5,opt,name=operation_id,json=operationId,proto3" json:"operation_id,omitempty"`
 	// Each is a shard of its own; 0 means 1, at most 64.
-	Partitions    uint32 `protobuf:"varint,6,opt,name=partitions,proto3" json:"partitions,omitempty"`
+	Partitions uint32 `protobuf:"varint,6,opt,name=partitions,proto3" json:"partitions,omitempty"`
+	// The labels of a new queue. A queue that exists keeps its own.
+	Labels        map[string]string `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -650,6 +652,13 @@ func (x *CreateQueueRequest) GetPartitions() uint32 {
 		return x.Partitions
 	}
 	return 0
+}
+
+func (x *CreateQueueRequest) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
 }
 
 type CreateQueueResponse struct {
@@ -900,8 +909,11 @@ type Queue struct {
 	// The partitions that there will be; 0: the queue does not grow. Partitions lists those that are open.
 	GrowingTo uint32 `protobuf:"varint,10,opt,name=growing_to,json=growingTo,proto3" json:"growing_to,omitempty"`
 	// The full replicas and witnesses that each partition is meant to have; 0 from a host of the first release.
-	Replicas      uint32 `protobuf:"varint,11,opt,name=replicas,proto3" json:"replicas,omitempty"`
-	Witnesses     uint32 `protobuf:"varint,12,opt,name=witnesses,proto3" json:"witnesses,omitempty"`
+	Replicas  uint32 `protobuf:"varint,11,opt,name=replicas,proto3" json:"replicas,omitempty"`
+	Witnesses uint32 `protobuf:"varint,12,opt,name=witnesses,proto3" json:"witnesses,omitempty"`
+	// Text that the fleet keeps with the queue, such as SQS attributes and tags. The version rises with every change.
+	Labels        map[string]string `protobuf:"bytes,13,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	LabelsVersion uint64            `protobuf:"varint,14,opt,name=labels_version,json=labelsVersion,proto3" json:"labels_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1016,6 +1028,20 @@ func (x *Queue) GetReplicas() uint32 {
 func (x *Queue) GetWitnesses() uint32 {
 	if x != nil {
 		return x.Witnesses
+	}
+	return 0
+}
+
+func (x *Queue) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *Queue) GetLabelsVersion() uint64 {
+	if x != nil {
+		return x.LabelsVersion
 	}
 	return 0
 }
@@ -1968,6 +1994,16 @@ type GroupConfig struct {
 	DeadLetterQueue string `protobuf:"bytes,12,opt,name=dead_letter_queue,json=deadLetterQueue,proto3" json:"dead_letter_queue,omitempty"`
 	// A lease still open so long after its hand-out is recorded, so that it outlives its home; 0 means the default: 1,000.
 	RecordAfterMs uint64 `protobuf:"varint,13,opt,name=record_after_ms,json=recordAfterMs,proto3" json:"record_after_ms,omitempty"`
+	// With key order: one receive gets several messages of a key, from the first on. A message waits only while an
+	// earlier one of its key is out.
+	KeyBatches bool `protobuf:"varint,14,opt,name=key_batches,json=keyBatches,proto3" json:"key_batches,omitempty"`
+	// No number of failures makes a dead letter; max_attempts does not count.
+	UnlimitedAttempts bool `protobuf:"varint,15,opt,name=unlimited_attempts,json=unlimitedAttempts,proto3" json:"unlimited_attempts,omitempty"`
+	// A message whose last attempt has failed becomes a dead letter when a receive would get it. A late ack counts until
+	// then.
+	DeadAtReceive bool `protobuf:"varint,16,opt,name=dead_at_receive,json=deadAtReceive,proto3" json:"dead_at_receive,omitempty"`
+	// Without key order: keys with few messages in flight go before keys with many.
+	Fair          bool `protobuf:"varint,17,opt,name=fair,proto3" json:"fair,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2091,6 +2127,34 @@ func (x *GroupConfig) GetRecordAfterMs() uint64 {
 		return x.RecordAfterMs
 	}
 	return 0
+}
+
+func (x *GroupConfig) GetKeyBatches() bool {
+	if x != nil {
+		return x.KeyBatches
+	}
+	return false
+}
+
+func (x *GroupConfig) GetUnlimitedAttempts() bool {
+	if x != nil {
+		return x.UnlimitedAttempts
+	}
+	return false
+}
+
+func (x *GroupConfig) GetDeadAtReceive() bool {
+	if x != nil {
+		return x.DeadAtReceive
+	}
+	return false
+}
+
+func (x *GroupConfig) GetFair() bool {
+	if x != nil {
+		return x.Fair
+	}
+	return false
 }
 
 type Group struct {
@@ -3697,7 +3761,11 @@ type AckRequest struct {
 	// Any full host carries the call to the home.
 	Forward bool `protobuf:"varint,5,opt,name=forward,proto3" json:"forward,omitempty"`
 	// As in ConsumeSettle.
-	Patient       bool `protobuf:"varint,6,opt,name=patient,proto3" json:"patient,omitempty"`
+	Patient bool `protobuf:"varint,6,opt,name=patient,proto3" json:"patient,omitempty"`
+	// A receipt of an earlier home counts too, if nobody has had the message since.
+	AcrossHomes bool `protobuf:"varint,7,opt,name=across_homes,json=acrossHomes,proto3" json:"across_homes,omitempty"`
+	// A lease that has run out is refused, even if nobody has had the message since.
+	LiveLease     bool `protobuf:"varint,8,opt,name=live_lease,json=liveLease,proto3" json:"live_lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3770,6 +3838,20 @@ func (x *AckRequest) GetForward() bool {
 func (x *AckRequest) GetPatient() bool {
 	if x != nil {
 		return x.Patient
+	}
+	return false
+}
+
+func (x *AckRequest) GetAcrossHomes() bool {
+	if x != nil {
+		return x.AcrossHomes
+	}
+	return false
+}
+
+func (x *AckRequest) GetLiveLease() bool {
+	if x != nil {
+		return x.LiveLease
 	}
 	return false
 }
@@ -4488,7 +4570,10 @@ type ConsumeSettle struct {
 	LeaseMs  uint64   `protobuf:"varint,6,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
 	// Of an ack: nobody waits for the answer, so the home may let it wait for others, for up to 10 ms after those before, or 20 ms
 	// while a command of acks is in flight. The window has room for the next messages all the same.
-	Patient       bool `protobuf:"varint,7,opt,name=patient,proto3" json:"patient,omitempty"`
+	Patient bool `protobuf:"varint,7,opt,name=patient,proto3" json:"patient,omitempty"`
+	// Of an ack, as in AckRequest.
+	AcrossHomes   bool `protobuf:"varint,8,opt,name=across_homes,json=acrossHomes,proto3" json:"across_homes,omitempty"`
+	LiveLease     bool `protobuf:"varint,9,opt,name=live_lease,json=liveLease,proto3" json:"live_lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4568,6 +4653,20 @@ func (x *ConsumeSettle) GetLeaseMs() uint64 {
 func (x *ConsumeSettle) GetPatient() bool {
 	if x != nil {
 		return x.Patient
+	}
+	return false
+}
+
+func (x *ConsumeSettle) GetAcrossHomes() bool {
+	if x != nil {
+		return x.AcrossHomes
+	}
+	return false
+}
+
+func (x *ConsumeSettle) GetLiveLease() bool {
+	if x != nil {
+		return x.LiveLease
 	}
 	return false
 }
@@ -9148,7 +9247,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\fretain_bytes\x18\r \x01(\x04R\vretainBytes\x12'\n" +
 	"\x0fretain_messages\x18\x0e \x01(\x04R\x0eretainMessages\x12\x19\n" +
 	"\bdedup_ms\x18\x0f \x01(\x04R\adedupMs\x12\x18\n" +
-	"\aversion\x18\x10 \x01(\x04R\aversion\"\xd7\x01\n" +
+	"\aversion\x18\x10 \x01(\x04R\aversion\"\xd4\x02\n" +
 	"\x12CreateQueueRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x120\n" +
 	"\aoptions\x18\x02 \x01(\v2\x16.tierq.v1.QueueOptionsR\aoptions\x12\x1a\n" +
@@ -9157,7 +9256,11 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\foperation_id\x18\x05 \x01(\x04R\voperationId\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x06 \x01(\rR\n" +
-	"partitions\"V\n" +
+	"partitions\x12@\n" +
+	"\x06labels\x18\a \x03(\v2(.tierq.v1.CreateQueueRequest.LabelsEntryR\x06labels\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"V\n" +
 	"\x13CreateQueueResponse\x12%\n" +
 	"\x05queue\x18\x01 \x01(\v2\x0f.tierq.v1.QueueR\x05queue\x12\x18\n" +
 	"\acreated\x18\x02 \x01(\bR\acreated\"b\n" +
@@ -9179,7 +9282,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\fquorum_state\x18\a \x01(\rR\vquorumState\x12\x1f\n" +
 	"\vdata_copies\x18\b \x01(\rR\n" +
 	"dataCopies\x12\x12\n" +
-	"\x04full\x18\t \x01(\tR\x04full\"\x83\x03\n" +
+	"\x04full\x18\t \x01(\tR\x04full\"\x9a\x04\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x120\n" +
@@ -9196,7 +9299,12 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"growing_to\x18\n" +
 	" \x01(\rR\tgrowingTo\x12\x1a\n" +
 	"\breplicas\x18\v \x01(\rR\breplicas\x12\x1c\n" +
-	"\twitnesses\x18\f \x01(\rR\twitnesses\"+\n" +
+	"\twitnesses\x18\f \x01(\rR\twitnesses\x123\n" +
+	"\x06labels\x18\r \x03(\v2\x1b.tierq.v1.Queue.LabelsEntryR\x06labels\x12%\n" +
+	"\x0elabels_version\x18\x0e \x01(\x04R\rlabelsVersion\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"+\n" +
 	"\x11ListQueuesRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\"=\n" +
 	"\x12ListQueuesResponse\x12'\n" +
@@ -9277,7 +9385,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x05parts\x18\b \x03(\v2\x17.tierq.v1.PublishedPartR\x05parts\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\t \x01(\rR\n" +
-	"partitions\"\x99\x04\n" +
+	"partitions\"\xa5\x05\n" +
 	"\vGroupConfig\x12\x19\n" +
 	"\blease_ms\x18\x01 \x01(\x04R\aleaseMs\x12!\n" +
 	"\fmax_attempts\x18\x02 \x01(\rR\vmaxAttempts\x12&\n" +
@@ -9292,7 +9400,12 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	" \x01(\bR\x14singleActiveConsumer\x12\x16\n" +
 	"\x06paused\x18\v \x01(\bR\x06paused\x12*\n" +
 	"\x11dead_letter_queue\x18\f \x01(\tR\x0fdeadLetterQueue\x12&\n" +
-	"\x0frecord_after_ms\x18\r \x01(\x04R\rrecordAfterMs\"\x89\a\n" +
+	"\x0frecord_after_ms\x18\r \x01(\x04R\rrecordAfterMs\x12\x1f\n" +
+	"\vkey_batches\x18\x0e \x01(\bR\n" +
+	"keyBatches\x12-\n" +
+	"\x12unlimited_attempts\x18\x0f \x01(\bR\x11unlimitedAttempts\x12&\n" +
+	"\x0fdead_at_receive\x18\x10 \x01(\bR\rdeadAtReceive\x12\x12\n" +
+	"\x04fair\x18\x11 \x01(\bR\x04fair\"\x89\a\n" +
 	"\x05Group\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -9448,7 +9561,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\bmessages\x18\x01 \x03(\v2\x11.tierq.v1.MessageR\bmessages\x12#\n" +
 	"\rdead_lettered\x18\x02 \x01(\rR\fdeadLettered\x12\x18\n" +
 	"\askipped\x18\x03 \x01(\rR\askipped\x12\x14\n" +
-	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"\xb9\x01\n" +
+	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"\xfb\x01\n" +
 	"\n" +
 	"AckRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
@@ -9456,7 +9569,10 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\breceipts\x18\x03 \x03(\tR\breceipts\x12!\n" +
 	"\tpartition\x18\x04 \x01(\rH\x00R\tpartition\x88\x01\x01\x12\x18\n" +
 	"\aforward\x18\x05 \x01(\bR\aforward\x12\x18\n" +
-	"\apatient\x18\x06 \x01(\bR\apatientB\f\n" +
+	"\apatient\x18\x06 \x01(\bR\apatient\x12!\n" +
+	"\facross_homes\x18\a \x01(\bR\vacrossHomes\x12\x1d\n" +
+	"\n" +
+	"live_lease\x18\b \x01(\bR\tliveLeaseB\f\n" +
 	"\n" +
 	"_partition\"\xe5\x01\n" +
 	"\vNackRequest\x12\x14\n" +
@@ -9525,7 +9641,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\aforward\x18\t \x01(\bR\aforwardB\v\n" +
 	"\t_lease_msB\f\n" +
 	"\n" +
-	"_partition\"\xc9\x01\n" +
+	"_partition\"\x8b\x02\n" +
 	"\rConsumeSettle\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x1a\n" +
@@ -9533,7 +9649,10 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\bdelay_ms\x18\x04 \x01(\x04H\x00R\adelayMs\x88\x01\x01\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x19\n" +
 	"\blease_ms\x18\x06 \x01(\x04R\aleaseMs\x12\x18\n" +
-	"\apatient\x18\a \x01(\bR\apatientB\v\n" +
+	"\apatient\x18\a \x01(\bR\apatient\x12!\n" +
+	"\facross_homes\x18\b \x01(\bR\vacrossHomes\x12\x1d\n" +
+	"\n" +
+	"live_lease\x18\t \x01(\bR\tliveLeaseB\v\n" +
 	"\t_delay_ms\"Q\n" +
 	"\rConsumeWindow\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\rR\bmessages\x12\x14\n" +
@@ -10014,7 +10133,7 @@ func file_tierq_v1_tierq_proto_rawDescGZIP() []byte {
 }
 
 var file_tierq_v1_tierq_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_tierq_v1_tierq_proto_msgTypes = make([]protoimpl.MessageInfo, 111)
+var file_tierq_v1_tierq_proto_msgTypes = make([]protoimpl.MessageInfo, 113)
 var file_tierq_v1_tierq_proto_goTypes = []any{
 	(Effect)(0),                        // 0: tierq.v1.Effect
 	(Ordering)(0),                      // 1: tierq.v1.Ordering
@@ -10132,6 +10251,8 @@ var file_tierq_v1_tierq_proto_goTypes = []any{
 	(*BrowseResponse)(nil),             // 113: tierq.v1.BrowseResponse
 	(*LookupPublishRequest)(nil),       // 114: tierq.v1.LookupPublishRequest
 	(*LookupPublishResponse)(nil),      // 115: tierq.v1.LookupPublishResponse
+	nil,                                // 116: tierq.v1.CreateQueueRequest.LabelsEntry
+	nil,                                // 117: tierq.v1.Queue.LabelsEntry
 }
 var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	0,   // 0: tierq.v1.ErrorDetail.effect:type_name -> tierq.v1.Effect
@@ -10140,159 +10261,161 @@ var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	3,   // 3: tierq.v1.QueueOptions.durability:type_name -> tierq.v1.Durability
 	4,   // 4: tierq.v1.QueueOptions.mode:type_name -> tierq.v1.QueueMode
 	6,   // 5: tierq.v1.CreateQueueRequest.options:type_name -> tierq.v1.QueueOptions
-	11,  // 6: tierq.v1.CreateQueueResponse.queue:type_name -> tierq.v1.Queue
-	9,   // 7: tierq.v1.Partition.replicas:type_name -> tierq.v1.Replica
-	6,   // 8: tierq.v1.Queue.options:type_name -> tierq.v1.QueueOptions
-	10,  // 9: tierq.v1.Queue.partitions:type_name -> tierq.v1.Partition
-	27,  // 10: tierq.v1.Queue.groups:type_name -> tierq.v1.Group
-	11,  // 11: tierq.v1.ListQueuesResponse.queues:type_name -> tierq.v1.Queue
-	11,  // 12: tierq.v1.DescribeQueueResponse.queue:type_name -> tierq.v1.Queue
-	1,   // 13: tierq.v1.LocateQueueResponse.ordering:type_name -> tierq.v1.Ordering
-	10,  // 14: tierq.v1.LocateQueueResponse.partitions:type_name -> tierq.v1.Partition
-	20,  // 15: tierq.v1.OutMessage.headers:type_name -> tierq.v1.Header
-	21,  // 16: tierq.v1.PublishRequest.messages:type_name -> tierq.v1.OutMessage
-	23,  // 17: tierq.v1.PublishResponse.results:type_name -> tierq.v1.PublishResult
-	24,  // 18: tierq.v1.PublishResponse.parts:type_name -> tierq.v1.PublishedPart
-	26,  // 19: tierq.v1.Group.config:type_name -> tierq.v1.GroupConfig
-	27,  // 20: tierq.v1.Group.partitions:type_name -> tierq.v1.Group
-	28,  // 21: tierq.v1.Group.parked:type_name -> tierq.v1.ParkedExport
-	26,  // 22: tierq.v1.CreateGroupRequest.config:type_name -> tierq.v1.GroupConfig
-	29,  // 23: tierq.v1.CreateGroupRequest.start:type_name -> tierq.v1.Start
-	27,  // 24: tierq.v1.CreateGroupResponse.group:type_name -> tierq.v1.Group
-	27,  // 25: tierq.v1.ListGroupsResponse.groups:type_name -> tierq.v1.Group
-	29,  // 26: tierq.v1.ResetGroupRequest.start:type_name -> tierq.v1.Start
-	27,  // 27: tierq.v1.ResetGroupResponse.group:type_name -> tierq.v1.Group
-	27,  // 28: tierq.v1.MoveGroupResponse.group:type_name -> tierq.v1.Group
-	20,  // 29: tierq.v1.Message.headers:type_name -> tierq.v1.Header
-	41,  // 30: tierq.v1.ReceiveResponse.messages:type_name -> tierq.v1.Message
-	42,  // 31: tierq.v1.ReceiveResponse.elsewhere:type_name -> tierq.v1.PartitionHome
-	41,  // 32: tierq.v1.ClaimIdleResponse.messages:type_name -> tierq.v1.Message
-	0,   // 33: tierq.v1.SettleResult.effect:type_name -> tierq.v1.Effect
-	51,  // 34: tierq.v1.SettleResponse.results:type_name -> tierq.v1.SettleResult
-	25,  // 35: tierq.v1.PublishStreamResponse.published:type_name -> tierq.v1.PublishResponse
-	5,   // 36: tierq.v1.PublishStreamResponse.refused:type_name -> tierq.v1.ErrorDetail
-	54,  // 37: tierq.v1.ConsumeRequest.start:type_name -> tierq.v1.ConsumeStart
-	55,  // 38: tierq.v1.ConsumeRequest.settle:type_name -> tierq.v1.ConsumeSettle
-	56,  // 39: tierq.v1.ConsumeRequest.window:type_name -> tierq.v1.ConsumeWindow
-	41,  // 40: tierq.v1.ConsumeMessages.messages:type_name -> tierq.v1.Message
-	51,  // 41: tierq.v1.ConsumeSettled.results:type_name -> tierq.v1.SettleResult
-	58,  // 42: tierq.v1.ConsumeResponse.started:type_name -> tierq.v1.ConsumeStarted
-	59,  // 43: tierq.v1.ConsumeResponse.messages:type_name -> tierq.v1.ConsumeMessages
-	60,  // 44: tierq.v1.ConsumeResponse.settled:type_name -> tierq.v1.ConsumeSettled
-	61,  // 45: tierq.v1.ConsumeResponse.windowed:type_name -> tierq.v1.ConsumeWindowed
-	20,  // 46: tierq.v1.DeadLetter.headers:type_name -> tierq.v1.Header
-	63,  // 47: tierq.v1.ListDeadLettersResponse.dead_letters:type_name -> tierq.v1.DeadLetter
-	70,  // 48: tierq.v1.FleetStatusResponse.hosts:type_name -> tierq.v1.Host
-	73,  // 49: tierq.v1.FleetStatusResponse.open_files:type_name -> tierq.v1.OpenFiles
-	75,  // 50: tierq.v1.ShardDigestResponse.replicas:type_name -> tierq.v1.ReplicaDigest
-	6,   // 51: tierq.v1.ConfigureQueueRequest.options:type_name -> tierq.v1.QueueOptions
-	11,  // 52: tierq.v1.ConfigureQueueResponse.queue:type_name -> tierq.v1.Queue
-	11,  // 53: tierq.v1.GrowQueueResponse.queue:type_name -> tierq.v1.Queue
-	87,  // 54: tierq.v1.ListGrowthsResponse.growths:type_name -> tierq.v1.Growth
-	11,  // 55: tierq.v1.PauseQueueResponse.queue:type_name -> tierq.v1.Queue
-	11,  // 56: tierq.v1.ResumeQueueResponse.queue:type_name -> tierq.v1.Queue
-	26,  // 57: tierq.v1.ConfigureGroupRequest.config:type_name -> tierq.v1.GroupConfig
-	27,  // 58: tierq.v1.ConfigureGroupResponse.group:type_name -> tierq.v1.Group
-	27,  // 59: tierq.v1.PauseGroupResponse.group:type_name -> tierq.v1.Group
-	27,  // 60: tierq.v1.ResumeGroupResponse.group:type_name -> tierq.v1.Group
-	99,  // 61: tierq.v1.Consumer.messages:type_name -> tierq.v1.HeldMessage
-	100, // 62: tierq.v1.ListConsumersResponse.consumers:type_name -> tierq.v1.Consumer
-	103, // 63: tierq.v1.ExplainGroupResponse.partitions:type_name -> tierq.v1.ExplainGroupResponse
-	20,  // 64: tierq.v1.DelayedMessage.headers:type_name -> tierq.v1.Header
-	104, // 65: tierq.v1.ListDelayedRequest.after:type_name -> tierq.v1.DelayedPosition
-	105, // 66: tierq.v1.ListDelayedResponse.messages:type_name -> tierq.v1.DelayedMessage
-	104, // 67: tierq.v1.ListDelayedResponse.next:type_name -> tierq.v1.DelayedPosition
-	20,  // 68: tierq.v1.BrowsedMessage.headers:type_name -> tierq.v1.Header
-	112, // 69: tierq.v1.BrowseResponse.messages:type_name -> tierq.v1.BrowsedMessage
-	7,   // 70: tierq.v1.QueueService.CreateQueue:input_type -> tierq.v1.CreateQueueRequest
-	12,  // 71: tierq.v1.QueueService.ListQueues:input_type -> tierq.v1.ListQueuesRequest
-	14,  // 72: tierq.v1.QueueService.DescribeQueue:input_type -> tierq.v1.DescribeQueueRequest
-	18,  // 73: tierq.v1.QueueService.DeleteQueue:input_type -> tierq.v1.DeleteQueueRequest
-	16,  // 74: tierq.v1.QueueService.LocateQueue:input_type -> tierq.v1.LocateQueueRequest
-	22,  // 75: tierq.v1.QueueService.Publish:input_type -> tierq.v1.PublishRequest
-	30,  // 76: tierq.v1.GroupService.CreateGroup:input_type -> tierq.v1.CreateGroupRequest
-	32,  // 77: tierq.v1.GroupService.ListGroups:input_type -> tierq.v1.ListGroupsRequest
-	34,  // 78: tierq.v1.GroupService.DeleteGroup:input_type -> tierq.v1.DeleteGroupRequest
-	36,  // 79: tierq.v1.GroupService.ResetGroup:input_type -> tierq.v1.ResetGroupRequest
-	38,  // 80: tierq.v1.GroupService.MoveGroup:input_type -> tierq.v1.MoveGroupRequest
-	40,  // 81: tierq.v1.GroupService.Receive:input_type -> tierq.v1.ReceiveRequest
-	46,  // 82: tierq.v1.GroupService.Ack:input_type -> tierq.v1.AckRequest
-	47,  // 83: tierq.v1.GroupService.Nack:input_type -> tierq.v1.NackRequest
-	48,  // 84: tierq.v1.GroupService.Release:input_type -> tierq.v1.ReleaseRequest
-	49,  // 85: tierq.v1.GroupService.Reject:input_type -> tierq.v1.RejectRequest
-	50,  // 86: tierq.v1.GroupService.Extend:input_type -> tierq.v1.ExtendRequest
-	44,  // 87: tierq.v1.GroupService.ClaimIdle:input_type -> tierq.v1.ClaimIdleRequest
-	64,  // 88: tierq.v1.GroupService.ListDeadLetters:input_type -> tierq.v1.ListDeadLettersRequest
-	66,  // 89: tierq.v1.GroupService.RedriveDeadLetters:input_type -> tierq.v1.RedriveDeadLettersRequest
-	68,  // 90: tierq.v1.GroupService.PurgeDeadLetters:input_type -> tierq.v1.PurgeDeadLettersRequest
-	22,  // 91: tierq.v1.StreamService.PublishStream:input_type -> tierq.v1.PublishRequest
-	57,  // 92: tierq.v1.StreamService.Consume:input_type -> tierq.v1.ConsumeRequest
-	71,  // 93: tierq.v1.StatusService.FleetStatus:input_type -> tierq.v1.FleetStatusRequest
-	74,  // 94: tierq.v1.StatusService.ShardDigest:input_type -> tierq.v1.ShardDigestRequest
-	77,  // 95: tierq.v1.StatusService.BenchPropose:input_type -> tierq.v1.BenchProposeRequest
-	79,  // 96: tierq.v1.AdminService.PurgeQueue:input_type -> tierq.v1.PurgeQueueRequest
-	81,  // 97: tierq.v1.AdminService.ConfigureQueue:input_type -> tierq.v1.ConfigureQueueRequest
-	83,  // 98: tierq.v1.AdminService.GrowQueue:input_type -> tierq.v1.GrowQueueRequest
-	85,  // 99: tierq.v1.AdminService.ListGrowths:input_type -> tierq.v1.ListGrowthsRequest
-	88,  // 100: tierq.v1.AdminService.PauseQueue:input_type -> tierq.v1.PauseQueueRequest
-	90,  // 101: tierq.v1.AdminService.ResumeQueue:input_type -> tierq.v1.ResumeQueueRequest
-	92,  // 102: tierq.v1.AdminService.ConfigureGroup:input_type -> tierq.v1.ConfigureGroupRequest
-	94,  // 103: tierq.v1.AdminService.PauseGroup:input_type -> tierq.v1.PauseGroupRequest
-	96,  // 104: tierq.v1.AdminService.ResumeGroup:input_type -> tierq.v1.ResumeGroupRequest
-	98,  // 105: tierq.v1.AdminService.ListConsumers:input_type -> tierq.v1.ListConsumersRequest
-	102, // 106: tierq.v1.AdminService.ExplainGroup:input_type -> tierq.v1.ExplainGroupRequest
-	106, // 107: tierq.v1.AdminService.ListDelayed:input_type -> tierq.v1.ListDelayedRequest
-	108, // 108: tierq.v1.AdminService.CancelDelayed:input_type -> tierq.v1.CancelDelayedRequest
-	109, // 109: tierq.v1.AdminService.RescheduleDelayed:input_type -> tierq.v1.RescheduleDelayedRequest
-	111, // 110: tierq.v1.AdminService.Browse:input_type -> tierq.v1.BrowseRequest
-	114, // 111: tierq.v1.AdminService.LookupPublish:input_type -> tierq.v1.LookupPublishRequest
-	8,   // 112: tierq.v1.QueueService.CreateQueue:output_type -> tierq.v1.CreateQueueResponse
-	13,  // 113: tierq.v1.QueueService.ListQueues:output_type -> tierq.v1.ListQueuesResponse
-	15,  // 114: tierq.v1.QueueService.DescribeQueue:output_type -> tierq.v1.DescribeQueueResponse
-	19,  // 115: tierq.v1.QueueService.DeleteQueue:output_type -> tierq.v1.DeleteQueueResponse
-	17,  // 116: tierq.v1.QueueService.LocateQueue:output_type -> tierq.v1.LocateQueueResponse
-	25,  // 117: tierq.v1.QueueService.Publish:output_type -> tierq.v1.PublishResponse
-	31,  // 118: tierq.v1.GroupService.CreateGroup:output_type -> tierq.v1.CreateGroupResponse
-	33,  // 119: tierq.v1.GroupService.ListGroups:output_type -> tierq.v1.ListGroupsResponse
-	35,  // 120: tierq.v1.GroupService.DeleteGroup:output_type -> tierq.v1.DeleteGroupResponse
-	37,  // 121: tierq.v1.GroupService.ResetGroup:output_type -> tierq.v1.ResetGroupResponse
-	39,  // 122: tierq.v1.GroupService.MoveGroup:output_type -> tierq.v1.MoveGroupResponse
-	43,  // 123: tierq.v1.GroupService.Receive:output_type -> tierq.v1.ReceiveResponse
-	52,  // 124: tierq.v1.GroupService.Ack:output_type -> tierq.v1.SettleResponse
-	52,  // 125: tierq.v1.GroupService.Nack:output_type -> tierq.v1.SettleResponse
-	52,  // 126: tierq.v1.GroupService.Release:output_type -> tierq.v1.SettleResponse
-	52,  // 127: tierq.v1.GroupService.Reject:output_type -> tierq.v1.SettleResponse
-	52,  // 128: tierq.v1.GroupService.Extend:output_type -> tierq.v1.SettleResponse
-	45,  // 129: tierq.v1.GroupService.ClaimIdle:output_type -> tierq.v1.ClaimIdleResponse
-	65,  // 130: tierq.v1.GroupService.ListDeadLetters:output_type -> tierq.v1.ListDeadLettersResponse
-	67,  // 131: tierq.v1.GroupService.RedriveDeadLetters:output_type -> tierq.v1.RedriveDeadLettersResponse
-	69,  // 132: tierq.v1.GroupService.PurgeDeadLetters:output_type -> tierq.v1.PurgeDeadLettersResponse
-	53,  // 133: tierq.v1.StreamService.PublishStream:output_type -> tierq.v1.PublishStreamResponse
-	62,  // 134: tierq.v1.StreamService.Consume:output_type -> tierq.v1.ConsumeResponse
-	72,  // 135: tierq.v1.StatusService.FleetStatus:output_type -> tierq.v1.FleetStatusResponse
-	76,  // 136: tierq.v1.StatusService.ShardDigest:output_type -> tierq.v1.ShardDigestResponse
-	78,  // 137: tierq.v1.StatusService.BenchPropose:output_type -> tierq.v1.BenchProposeResponse
-	80,  // 138: tierq.v1.AdminService.PurgeQueue:output_type -> tierq.v1.PurgeQueueResponse
-	82,  // 139: tierq.v1.AdminService.ConfigureQueue:output_type -> tierq.v1.ConfigureQueueResponse
-	84,  // 140: tierq.v1.AdminService.GrowQueue:output_type -> tierq.v1.GrowQueueResponse
-	86,  // 141: tierq.v1.AdminService.ListGrowths:output_type -> tierq.v1.ListGrowthsResponse
-	89,  // 142: tierq.v1.AdminService.PauseQueue:output_type -> tierq.v1.PauseQueueResponse
-	91,  // 143: tierq.v1.AdminService.ResumeQueue:output_type -> tierq.v1.ResumeQueueResponse
-	93,  // 144: tierq.v1.AdminService.ConfigureGroup:output_type -> tierq.v1.ConfigureGroupResponse
-	95,  // 145: tierq.v1.AdminService.PauseGroup:output_type -> tierq.v1.PauseGroupResponse
-	97,  // 146: tierq.v1.AdminService.ResumeGroup:output_type -> tierq.v1.ResumeGroupResponse
-	101, // 147: tierq.v1.AdminService.ListConsumers:output_type -> tierq.v1.ListConsumersResponse
-	103, // 148: tierq.v1.AdminService.ExplainGroup:output_type -> tierq.v1.ExplainGroupResponse
-	107, // 149: tierq.v1.AdminService.ListDelayed:output_type -> tierq.v1.ListDelayedResponse
-	110, // 150: tierq.v1.AdminService.CancelDelayed:output_type -> tierq.v1.ChangeDelayedResponse
-	110, // 151: tierq.v1.AdminService.RescheduleDelayed:output_type -> tierq.v1.ChangeDelayedResponse
-	113, // 152: tierq.v1.AdminService.Browse:output_type -> tierq.v1.BrowseResponse
-	115, // 153: tierq.v1.AdminService.LookupPublish:output_type -> tierq.v1.LookupPublishResponse
-	112, // [112:154] is the sub-list for method output_type
-	70,  // [70:112] is the sub-list for method input_type
-	70,  // [70:70] is the sub-list for extension type_name
-	70,  // [70:70] is the sub-list for extension extendee
-	0,   // [0:70] is the sub-list for field type_name
+	116, // 6: tierq.v1.CreateQueueRequest.labels:type_name -> tierq.v1.CreateQueueRequest.LabelsEntry
+	11,  // 7: tierq.v1.CreateQueueResponse.queue:type_name -> tierq.v1.Queue
+	9,   // 8: tierq.v1.Partition.replicas:type_name -> tierq.v1.Replica
+	6,   // 9: tierq.v1.Queue.options:type_name -> tierq.v1.QueueOptions
+	10,  // 10: tierq.v1.Queue.partitions:type_name -> tierq.v1.Partition
+	27,  // 11: tierq.v1.Queue.groups:type_name -> tierq.v1.Group
+	117, // 12: tierq.v1.Queue.labels:type_name -> tierq.v1.Queue.LabelsEntry
+	11,  // 13: tierq.v1.ListQueuesResponse.queues:type_name -> tierq.v1.Queue
+	11,  // 14: tierq.v1.DescribeQueueResponse.queue:type_name -> tierq.v1.Queue
+	1,   // 15: tierq.v1.LocateQueueResponse.ordering:type_name -> tierq.v1.Ordering
+	10,  // 16: tierq.v1.LocateQueueResponse.partitions:type_name -> tierq.v1.Partition
+	20,  // 17: tierq.v1.OutMessage.headers:type_name -> tierq.v1.Header
+	21,  // 18: tierq.v1.PublishRequest.messages:type_name -> tierq.v1.OutMessage
+	23,  // 19: tierq.v1.PublishResponse.results:type_name -> tierq.v1.PublishResult
+	24,  // 20: tierq.v1.PublishResponse.parts:type_name -> tierq.v1.PublishedPart
+	26,  // 21: tierq.v1.Group.config:type_name -> tierq.v1.GroupConfig
+	27,  // 22: tierq.v1.Group.partitions:type_name -> tierq.v1.Group
+	28,  // 23: tierq.v1.Group.parked:type_name -> tierq.v1.ParkedExport
+	26,  // 24: tierq.v1.CreateGroupRequest.config:type_name -> tierq.v1.GroupConfig
+	29,  // 25: tierq.v1.CreateGroupRequest.start:type_name -> tierq.v1.Start
+	27,  // 26: tierq.v1.CreateGroupResponse.group:type_name -> tierq.v1.Group
+	27,  // 27: tierq.v1.ListGroupsResponse.groups:type_name -> tierq.v1.Group
+	29,  // 28: tierq.v1.ResetGroupRequest.start:type_name -> tierq.v1.Start
+	27,  // 29: tierq.v1.ResetGroupResponse.group:type_name -> tierq.v1.Group
+	27,  // 30: tierq.v1.MoveGroupResponse.group:type_name -> tierq.v1.Group
+	20,  // 31: tierq.v1.Message.headers:type_name -> tierq.v1.Header
+	41,  // 32: tierq.v1.ReceiveResponse.messages:type_name -> tierq.v1.Message
+	42,  // 33: tierq.v1.ReceiveResponse.elsewhere:type_name -> tierq.v1.PartitionHome
+	41,  // 34: tierq.v1.ClaimIdleResponse.messages:type_name -> tierq.v1.Message
+	0,   // 35: tierq.v1.SettleResult.effect:type_name -> tierq.v1.Effect
+	51,  // 36: tierq.v1.SettleResponse.results:type_name -> tierq.v1.SettleResult
+	25,  // 37: tierq.v1.PublishStreamResponse.published:type_name -> tierq.v1.PublishResponse
+	5,   // 38: tierq.v1.PublishStreamResponse.refused:type_name -> tierq.v1.ErrorDetail
+	54,  // 39: tierq.v1.ConsumeRequest.start:type_name -> tierq.v1.ConsumeStart
+	55,  // 40: tierq.v1.ConsumeRequest.settle:type_name -> tierq.v1.ConsumeSettle
+	56,  // 41: tierq.v1.ConsumeRequest.window:type_name -> tierq.v1.ConsumeWindow
+	41,  // 42: tierq.v1.ConsumeMessages.messages:type_name -> tierq.v1.Message
+	51,  // 43: tierq.v1.ConsumeSettled.results:type_name -> tierq.v1.SettleResult
+	58,  // 44: tierq.v1.ConsumeResponse.started:type_name -> tierq.v1.ConsumeStarted
+	59,  // 45: tierq.v1.ConsumeResponse.messages:type_name -> tierq.v1.ConsumeMessages
+	60,  // 46: tierq.v1.ConsumeResponse.settled:type_name -> tierq.v1.ConsumeSettled
+	61,  // 47: tierq.v1.ConsumeResponse.windowed:type_name -> tierq.v1.ConsumeWindowed
+	20,  // 48: tierq.v1.DeadLetter.headers:type_name -> tierq.v1.Header
+	63,  // 49: tierq.v1.ListDeadLettersResponse.dead_letters:type_name -> tierq.v1.DeadLetter
+	70,  // 50: tierq.v1.FleetStatusResponse.hosts:type_name -> tierq.v1.Host
+	73,  // 51: tierq.v1.FleetStatusResponse.open_files:type_name -> tierq.v1.OpenFiles
+	75,  // 52: tierq.v1.ShardDigestResponse.replicas:type_name -> tierq.v1.ReplicaDigest
+	6,   // 53: tierq.v1.ConfigureQueueRequest.options:type_name -> tierq.v1.QueueOptions
+	11,  // 54: tierq.v1.ConfigureQueueResponse.queue:type_name -> tierq.v1.Queue
+	11,  // 55: tierq.v1.GrowQueueResponse.queue:type_name -> tierq.v1.Queue
+	87,  // 56: tierq.v1.ListGrowthsResponse.growths:type_name -> tierq.v1.Growth
+	11,  // 57: tierq.v1.PauseQueueResponse.queue:type_name -> tierq.v1.Queue
+	11,  // 58: tierq.v1.ResumeQueueResponse.queue:type_name -> tierq.v1.Queue
+	26,  // 59: tierq.v1.ConfigureGroupRequest.config:type_name -> tierq.v1.GroupConfig
+	27,  // 60: tierq.v1.ConfigureGroupResponse.group:type_name -> tierq.v1.Group
+	27,  // 61: tierq.v1.PauseGroupResponse.group:type_name -> tierq.v1.Group
+	27,  // 62: tierq.v1.ResumeGroupResponse.group:type_name -> tierq.v1.Group
+	99,  // 63: tierq.v1.Consumer.messages:type_name -> tierq.v1.HeldMessage
+	100, // 64: tierq.v1.ListConsumersResponse.consumers:type_name -> tierq.v1.Consumer
+	103, // 65: tierq.v1.ExplainGroupResponse.partitions:type_name -> tierq.v1.ExplainGroupResponse
+	20,  // 66: tierq.v1.DelayedMessage.headers:type_name -> tierq.v1.Header
+	104, // 67: tierq.v1.ListDelayedRequest.after:type_name -> tierq.v1.DelayedPosition
+	105, // 68: tierq.v1.ListDelayedResponse.messages:type_name -> tierq.v1.DelayedMessage
+	104, // 69: tierq.v1.ListDelayedResponse.next:type_name -> tierq.v1.DelayedPosition
+	20,  // 70: tierq.v1.BrowsedMessage.headers:type_name -> tierq.v1.Header
+	112, // 71: tierq.v1.BrowseResponse.messages:type_name -> tierq.v1.BrowsedMessage
+	7,   // 72: tierq.v1.QueueService.CreateQueue:input_type -> tierq.v1.CreateQueueRequest
+	12,  // 73: tierq.v1.QueueService.ListQueues:input_type -> tierq.v1.ListQueuesRequest
+	14,  // 74: tierq.v1.QueueService.DescribeQueue:input_type -> tierq.v1.DescribeQueueRequest
+	18,  // 75: tierq.v1.QueueService.DeleteQueue:input_type -> tierq.v1.DeleteQueueRequest
+	16,  // 76: tierq.v1.QueueService.LocateQueue:input_type -> tierq.v1.LocateQueueRequest
+	22,  // 77: tierq.v1.QueueService.Publish:input_type -> tierq.v1.PublishRequest
+	30,  // 78: tierq.v1.GroupService.CreateGroup:input_type -> tierq.v1.CreateGroupRequest
+	32,  // 79: tierq.v1.GroupService.ListGroups:input_type -> tierq.v1.ListGroupsRequest
+	34,  // 80: tierq.v1.GroupService.DeleteGroup:input_type -> tierq.v1.DeleteGroupRequest
+	36,  // 81: tierq.v1.GroupService.ResetGroup:input_type -> tierq.v1.ResetGroupRequest
+	38,  // 82: tierq.v1.GroupService.MoveGroup:input_type -> tierq.v1.MoveGroupRequest
+	40,  // 83: tierq.v1.GroupService.Receive:input_type -> tierq.v1.ReceiveRequest
+	46,  // 84: tierq.v1.GroupService.Ack:input_type -> tierq.v1.AckRequest
+	47,  // 85: tierq.v1.GroupService.Nack:input_type -> tierq.v1.NackRequest
+	48,  // 86: tierq.v1.GroupService.Release:input_type -> tierq.v1.ReleaseRequest
+	49,  // 87: tierq.v1.GroupService.Reject:input_type -> tierq.v1.RejectRequest
+	50,  // 88: tierq.v1.GroupService.Extend:input_type -> tierq.v1.ExtendRequest
+	44,  // 89: tierq.v1.GroupService.ClaimIdle:input_type -> tierq.v1.ClaimIdleRequest
+	64,  // 90: tierq.v1.GroupService.ListDeadLetters:input_type -> tierq.v1.ListDeadLettersRequest
+	66,  // 91: tierq.v1.GroupService.RedriveDeadLetters:input_type -> tierq.v1.RedriveDeadLettersRequest
+	68,  // 92: tierq.v1.GroupService.PurgeDeadLetters:input_type -> tierq.v1.PurgeDeadLettersRequest
+	22,  // 93: tierq.v1.StreamService.PublishStream:input_type -> tierq.v1.PublishRequest
+	57,  // 94: tierq.v1.StreamService.Consume:input_type -> tierq.v1.ConsumeRequest
+	71,  // 95: tierq.v1.StatusService.FleetStatus:input_type -> tierq.v1.FleetStatusRequest
+	74,  // 96: tierq.v1.StatusService.ShardDigest:input_type -> tierq.v1.ShardDigestRequest
+	77,  // 97: tierq.v1.StatusService.BenchPropose:input_type -> tierq.v1.BenchProposeRequest
+	79,  // 98: tierq.v1.AdminService.PurgeQueue:input_type -> tierq.v1.PurgeQueueRequest
+	81,  // 99: tierq.v1.AdminService.ConfigureQueue:input_type -> tierq.v1.ConfigureQueueRequest
+	83,  // 100: tierq.v1.AdminService.GrowQueue:input_type -> tierq.v1.GrowQueueRequest
+	85,  // 101: tierq.v1.AdminService.ListGrowths:input_type -> tierq.v1.ListGrowthsRequest
+	88,  // 102: tierq.v1.AdminService.PauseQueue:input_type -> tierq.v1.PauseQueueRequest
+	90,  // 103: tierq.v1.AdminService.ResumeQueue:input_type -> tierq.v1.ResumeQueueRequest
+	92,  // 104: tierq.v1.AdminService.ConfigureGroup:input_type -> tierq.v1.ConfigureGroupRequest
+	94,  // 105: tierq.v1.AdminService.PauseGroup:input_type -> tierq.v1.PauseGroupRequest
+	96,  // 106: tierq.v1.AdminService.ResumeGroup:input_type -> tierq.v1.ResumeGroupRequest
+	98,  // 107: tierq.v1.AdminService.ListConsumers:input_type -> tierq.v1.ListConsumersRequest
+	102, // 108: tierq.v1.AdminService.ExplainGroup:input_type -> tierq.v1.ExplainGroupRequest
+	106, // 109: tierq.v1.AdminService.ListDelayed:input_type -> tierq.v1.ListDelayedRequest
+	108, // 110: tierq.v1.AdminService.CancelDelayed:input_type -> tierq.v1.CancelDelayedRequest
+	109, // 111: tierq.v1.AdminService.RescheduleDelayed:input_type -> tierq.v1.RescheduleDelayedRequest
+	111, // 112: tierq.v1.AdminService.Browse:input_type -> tierq.v1.BrowseRequest
+	114, // 113: tierq.v1.AdminService.LookupPublish:input_type -> tierq.v1.LookupPublishRequest
+	8,   // 114: tierq.v1.QueueService.CreateQueue:output_type -> tierq.v1.CreateQueueResponse
+	13,  // 115: tierq.v1.QueueService.ListQueues:output_type -> tierq.v1.ListQueuesResponse
+	15,  // 116: tierq.v1.QueueService.DescribeQueue:output_type -> tierq.v1.DescribeQueueResponse
+	19,  // 117: tierq.v1.QueueService.DeleteQueue:output_type -> tierq.v1.DeleteQueueResponse
+	17,  // 118: tierq.v1.QueueService.LocateQueue:output_type -> tierq.v1.LocateQueueResponse
+	25,  // 119: tierq.v1.QueueService.Publish:output_type -> tierq.v1.PublishResponse
+	31,  // 120: tierq.v1.GroupService.CreateGroup:output_type -> tierq.v1.CreateGroupResponse
+	33,  // 121: tierq.v1.GroupService.ListGroups:output_type -> tierq.v1.ListGroupsResponse
+	35,  // 122: tierq.v1.GroupService.DeleteGroup:output_type -> tierq.v1.DeleteGroupResponse
+	37,  // 123: tierq.v1.GroupService.ResetGroup:output_type -> tierq.v1.ResetGroupResponse
+	39,  // 124: tierq.v1.GroupService.MoveGroup:output_type -> tierq.v1.MoveGroupResponse
+	43,  // 125: tierq.v1.GroupService.Receive:output_type -> tierq.v1.ReceiveResponse
+	52,  // 126: tierq.v1.GroupService.Ack:output_type -> tierq.v1.SettleResponse
+	52,  // 127: tierq.v1.GroupService.Nack:output_type -> tierq.v1.SettleResponse
+	52,  // 128: tierq.v1.GroupService.Release:output_type -> tierq.v1.SettleResponse
+	52,  // 129: tierq.v1.GroupService.Reject:output_type -> tierq.v1.SettleResponse
+	52,  // 130: tierq.v1.GroupService.Extend:output_type -> tierq.v1.SettleResponse
+	45,  // 131: tierq.v1.GroupService.ClaimIdle:output_type -> tierq.v1.ClaimIdleResponse
+	65,  // 132: tierq.v1.GroupService.ListDeadLetters:output_type -> tierq.v1.ListDeadLettersResponse
+	67,  // 133: tierq.v1.GroupService.RedriveDeadLetters:output_type -> tierq.v1.RedriveDeadLettersResponse
+	69,  // 134: tierq.v1.GroupService.PurgeDeadLetters:output_type -> tierq.v1.PurgeDeadLettersResponse
+	53,  // 135: tierq.v1.StreamService.PublishStream:output_type -> tierq.v1.PublishStreamResponse
+	62,  // 136: tierq.v1.StreamService.Consume:output_type -> tierq.v1.ConsumeResponse
+	72,  // 137: tierq.v1.StatusService.FleetStatus:output_type -> tierq.v1.FleetStatusResponse
+	76,  // 138: tierq.v1.StatusService.ShardDigest:output_type -> tierq.v1.ShardDigestResponse
+	78,  // 139: tierq.v1.StatusService.BenchPropose:output_type -> tierq.v1.BenchProposeResponse
+	80,  // 140: tierq.v1.AdminService.PurgeQueue:output_type -> tierq.v1.PurgeQueueResponse
+	82,  // 141: tierq.v1.AdminService.ConfigureQueue:output_type -> tierq.v1.ConfigureQueueResponse
+	84,  // 142: tierq.v1.AdminService.GrowQueue:output_type -> tierq.v1.GrowQueueResponse
+	86,  // 143: tierq.v1.AdminService.ListGrowths:output_type -> tierq.v1.ListGrowthsResponse
+	89,  // 144: tierq.v1.AdminService.PauseQueue:output_type -> tierq.v1.PauseQueueResponse
+	91,  // 145: tierq.v1.AdminService.ResumeQueue:output_type -> tierq.v1.ResumeQueueResponse
+	93,  // 146: tierq.v1.AdminService.ConfigureGroup:output_type -> tierq.v1.ConfigureGroupResponse
+	95,  // 147: tierq.v1.AdminService.PauseGroup:output_type -> tierq.v1.PauseGroupResponse
+	97,  // 148: tierq.v1.AdminService.ResumeGroup:output_type -> tierq.v1.ResumeGroupResponse
+	101, // 149: tierq.v1.AdminService.ListConsumers:output_type -> tierq.v1.ListConsumersResponse
+	103, // 150: tierq.v1.AdminService.ExplainGroup:output_type -> tierq.v1.ExplainGroupResponse
+	107, // 151: tierq.v1.AdminService.ListDelayed:output_type -> tierq.v1.ListDelayedResponse
+	110, // 152: tierq.v1.AdminService.CancelDelayed:output_type -> tierq.v1.ChangeDelayedResponse
+	110, // 153: tierq.v1.AdminService.RescheduleDelayed:output_type -> tierq.v1.ChangeDelayedResponse
+	113, // 154: tierq.v1.AdminService.Browse:output_type -> tierq.v1.BrowseResponse
+	115, // 155: tierq.v1.AdminService.LookupPublish:output_type -> tierq.v1.LookupPublishResponse
+	114, // [114:156] is the sub-list for method output_type
+	72,  // [72:114] is the sub-list for method input_type
+	72,  // [72:72] is the sub-list for extension type_name
+	72,  // [72:72] is the sub-list for extension extendee
+	0,   // [0:72] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_tierq_proto_init() }
@@ -10353,7 +10476,7 @@ func file_tierq_v1_tierq_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tierq_v1_tierq_proto_rawDesc), len(file_tierq_v1_tierq_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   111,
+			NumMessages:   113,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -1,0 +1,16 @@
+package api
+
+import "github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
+
+// Services are a server's handlers for callers in the same process. They forward calls as the mounted handlers do, but
+// no door, budget or default deadline stands before them. The context names the tenant, and refusals are *code.Error.
+type Services struct {
+	Queues tierqv1connect.QueueServiceHandler
+	Groups tierqv1connect.GroupServiceHandler
+	Admin  tierqv1connect.AdminServiceHandler
+}
+
+// Services returns the handlers of s.
+func (s *Server) Services() Services {
+	return Services{Queues: queueService{s}, Groups: groupService{s}, Admin: adminService{s}}
+}
