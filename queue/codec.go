@@ -228,8 +228,8 @@ func (d *decoder) headers() []Header {
 	}
 	headers := make([]Header, n)
 	for i := range headers {
-		headers[i].Name = d.string("header name", MaxHeaderBytes)
-		headers[i].Value = d.bytes("header value", MaxHeaderBytes)
+		headers[i].Name = d.string("header name", MaxLargeHeaderBytes)
+		headers[i].Value = d.bytes("header value", MaxLargeHeaderBytes)
 	}
 	return headers
 }
@@ -531,7 +531,11 @@ func nested[T any](d *decoder, field string, decode func([]byte) (T, error)) T {
 
 // AppendGroupConfig appends a configuration: format byte, fields. It is the same inside commands and values.
 func AppendGroupConfig(dst []byte, c GroupConfig) []byte {
-	dst = append(dst, configVersion)
+	version, flags := byte(configVersion), c.dispatch()
+	if flags != 0 {
+		version = configVersion2
+	}
+	dst = append(dst, version)
 	dst = appendUint(dst, c.LeaseMs)
 	dst = appendUint(dst, c.MaxAttempts)
 	dst = appendUint(dst, c.BackoffBaseMs)
@@ -547,14 +551,20 @@ func AppendGroupConfig(dst []byte, c GroupConfig) []byte {
 	dst = appendUint(dst, c.RecordAfterMs)
 	dst = appendBool(dst, c.SingleActiveConsumer)
 	dst = appendBool(dst, c.Paused)
-	return appendBytes(dst, c.DeadLetterQueue)
+	dst = appendBytes(dst, c.DeadLetterQueue)
+	if flags != 0 {
+		dst = append(dst, flags)
+	}
+	return dst
 }
 
 // DecodeGroupConfig reads a configuration and nothing after it. It does not Validate it.
 func DecodeGroupConfig(b []byte) (GroupConfig, error) {
 	d := decoder{b: b}
-	if v := d.byte(); d.err == nil && v != configVersion {
-		return GroupConfig{}, formatErrorf("group config version %d: this binary reads version %d", v, configVersion)
+	v := d.byte()
+	if d.err == nil && v != configVersion && v != configVersion2 {
+		return GroupConfig{}, formatErrorf("group config version %d: this binary reads versions %d and %d",
+			v, configVersion, configVersion2)
 	}
 	c := GroupConfig{
 		LeaseMs:               d.uint64("lease"),
@@ -576,6 +586,9 @@ func DecodeGroupConfig(b []byte) (GroupConfig, error) {
 	c.SingleActiveConsumer = d.bool("single active consumer")
 	c.Paused = d.bool("paused")
 	c.DeadLetterQueue = d.string("dead-letter queue", MaxNameBytes)
+	if v == configVersion2 {
+		c.setDispatch(d.enumFrom("dispatch flags", 1, dispatchFlags))
+	}
 	if err := d.finish(); err != nil {
 		return GroupConfig{}, err
 	}

@@ -441,7 +441,7 @@ func TestValidate(t *testing.T) {
 		{"priority", publish(Publish{Messages: []Message{{Priority: 1}}}), code.InvalidArgument, "Priority"},
 		{"headers", publish(Publish{Messages: []Message{{Headers: make([]Header, 65)}}}), code.InvalidArgument, "65 Headers"},
 		{"header name", publish(Publish{Messages: []Message{{Headers: make([]Header, 1)}}}), code.InvalidArgument, "Headers[0].Name is empty"},
-		{"header bytes", publish(Publish{Messages: []Message{{Headers: []Header{{"a", big(64 << 10)}}}}}), code.InvalidArgument, "65537 bytes"},
+		{"header bytes", publish(Publish{Messages: []Message{{Headers: []Header{{"a", big(MaxLargeHeaderBytes)}}}}}), code.InvalidArgument, "1064961 bytes"},
 		{"visible at", publish(Publish{Messages: []Message{{VisibleAt: MaxStamp + 1}}}), code.InvalidArgument, "VisibleAt"},
 		{"seq without producer", publish(Publish{Messages: []Message{{Seq: 1}}}), code.ProducerSeqInvalid, "without a producer"},
 		{"seq 0", publish(Publish{Producer: client, Messages: one}), code.ProducerSeqInvalid, "Seq 0"},

@@ -69,11 +69,14 @@ func (t *tx) lowerStart(g *group, at Address) {
 func (c *Import) Level() (level uint32) {
 	var m metaValue
 	if c.Meta != nil && m.decode(c.Meta) == nil && m.FormatLevel >= LevelLife {
-		return m.FormatLevel
+		level = m.FormatLevel
 	}
 	_ = eachPair(c.Pairs, func(key, value []byte) error { // Validate refuses pairs that do not parse
 		if key[0] == kindUnseen || key[0] == kindRetry && len(value) > 0 && value[0] == retryFormat2 {
-			level = LevelLife
+			level = max(level, LevelLife)
+		}
+		if pairNeedsDispatch(key, value) {
+			level = max(level, LevelDispatch)
 		}
 		return nil
 	})

@@ -17,7 +17,7 @@ import (
 const NewShardFormatLevel = 4
 
 // maxFormatLevel is the highest level that this version can apply.
-const maxFormatLevel = LevelLife
+const maxFormatLevel = LevelDispatch
 
 // levelPurgedDead is the format level from which on the removal of a dead letter counts as purged.
 const levelPurgedDead = 3
@@ -262,6 +262,8 @@ func (s *QueueStateMachine) apply(index Index, c Command) Result {
 	result := Result{Code: code.OK}
 	if err := validate(c); err != nil {
 		result.Code = err.Code
+	} else if t.meta.FormatLevel < LevelDispatch && needsDispatch(c) {
+		result.Code = code.InvalidArgument
 	} else {
 		t.dispatch(c, &result)
 	}

@@ -254,8 +254,8 @@ func validateHeaders(headers []Header) *code.Error {
 		}
 		bytes += len(headers[i].Name) + len(headers[i].Value)
 	}
-	if bytes > MaxHeaderBytes {
-		return invalid("Headers have %d bytes, at most %d are allowed", bytes, MaxHeaderBytes)
+	if bytes > MaxLargeHeaderBytes {
+		return invalid("Headers have %d bytes, at most %d are allowed", bytes, MaxLargeHeaderBytes)
 	}
 	return nil
 }

@@ -193,6 +193,9 @@ func groupConfig(c *tierqv1.GroupConfig) queue.GroupConfig {
 		MaxInFlightPerConsumer: c.GetMaxInFlightPerConsumer(), SingleActiveConsumer: c.GetSingleActiveConsumer(), Paused: c.GetPaused(),
 		RecordAfterMs:   c.GetRecordAfterMs(),
 		DeadLetterQueue: c.GetDeadLetterQueue(),
+
+		KeyBatches: c.GetKeyBatches(), UnlimitedAttempts: c.GetUnlimitedAttempts(),
+		DeadAtReceive: c.GetDeadAtReceive(), Fair: c.GetFair(),
 	}
 }
 
@@ -203,6 +206,8 @@ func protoGroupConfig(c queue.GroupConfig) *tierqv1.GroupConfig {
 		MaxInFlightPerConsumer: c.MaxInFlightPerConsumer, SingleActiveConsumer: c.SingleActiveConsumer, Paused: c.Paused,
 		RecordAfterMs:   c.RecordAfterMs,
 		DeadLetterQueue: c.DeadLetterQueue,
+
+		KeyBatches: c.KeyBatches, UnlimitedAttempts: c.UnlimitedAttempts, DeadAtReceive: c.DeadAtReceive, Fair: c.Fair,
 	}
 }
 

@@ -251,8 +251,8 @@ func headers(i int, in []*tierqv1.Header) ([]queue.Header, error) {
 		out[j] = queue.Header{Name: h.GetName(), Value: h.GetValue()}
 		bytes += len(h.GetName()) + len(h.GetValue())
 	}
-	if bytes > queue.MaxHeaderBytes {
-		return nil, code.New(code.InvalidArgument, "messages[%d].headers: %d bytes, at most %d are allowed", i, bytes, queue.MaxHeaderBytes)
+	if bytes > queue.MaxLargeHeaderBytes {
+		return nil, code.New(code.InvalidArgument, "messages[%d].headers: %d bytes, at most %d are allowed", i, bytes, queue.MaxLargeHeaderBytes)
 	}
 	return out, nil
 }

@@ -26,12 +26,12 @@ func oldLevelPartition(t *testing.T, f *fakeFleet) (*Partition, *queuetest.Machi
 }
 
 func TestLevelWaitsForEveryHost(t *testing.T) {
-	for f, want := range map[*fakeFleet]uint32{{older: 2}: 4, {unheard: 2}: 4, {}: 5} {
+	for f, want := range map[*fakeFleet]uint32{{older: 2}: 4, {unheard: 2}: 4, {}: 6} {
 		p, m := oldLevelPartition(t, f)
 		require.NoError(t, p.raiseLevel(t.Context()))
 		require.NoError(t, p.raiseLevel(t.Context()))
 		require.Equal(t, want, m.Meta().FormatLevel)
-		require.Len(t, m.Log, int(want-4), "an idle shard writes nothing")
+		require.Len(t, m.Log, int(min(want-4, 1)), "an idle shard writes nothing")
 	}
 }
 
@@ -46,7 +46,7 @@ func TestNewBackupNeedsNewHosts(t *testing.T) {
 	require.Empty(t, m.Log)
 	f.dead = map[uint64]bool{2: true}
 	require.NoError(t, p.mayImport(t.Context(), chunk))
-	require.EqualValues(t, 5, m.Meta().FormatLevel)
+	require.EqualValues(t, 6, m.Meta().FormatLevel)
 }
 
 func TestProposerKeepsLivesAtTheOldLevel(t *testing.T) {

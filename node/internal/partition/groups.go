@@ -61,6 +61,9 @@ func (p *Partition) CreateGroup(ctx context.Context, r api.CreateGroup, first qu
 	if err := p.raiseLevel(ctx); err != nil {
 		return api.GroupInfo{}, err
 	}
+	if err := p.mayStore(ctx, &r.Config); err != nil {
+		return api.GroupInfo{}, err
+	}
 	res, err := p.proposed(ctx, &queue.Group{
 		Stamp: p.raft.Stamp(), Op: queue.GroupCreate, OperationID: Operation(r.OperationID),
 		Name: r.Name, Start: r.Start, Config: r.Config, FirstHome: first,
@@ -95,6 +98,9 @@ func (g Group) Configure(ctx context.Context, cfg queue.GroupConfig, version uin
 	cfg.EnsureDefaults()
 	if err := cfg.Validate(); err != nil {
 		return api.GroupInfo{}, code.New(code.InvalidArgument, "config: %v", err)
+	}
+	if err := g.p.mayStore(ctx, &cfg); err != nil {
+		return api.GroupInfo{}, err
 	}
 	info, err := g.after(g.propose(ctx, queue.Group{Op: queue.GroupConfigure, ExpectedVersion: version, Config: cfg}))
 	if err == nil && info.ID == 0 {

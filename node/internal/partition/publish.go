@@ -32,7 +32,8 @@ func (p *Partition) Publish(ctx context.Context, r api.Publish) (api.PublishRepl
 func (p *Partition) Begin(ctx context.Context, r *api.Publish, deadline time.Time,
 	done func(api.PublishReply, error)) bool {
 	leader, _, _, known := p.raft.Leader()
-	if !known || leader != p.self || !p.configured.Load() || p.reader.Meta().FormatLevel < queue.LevelLife {
+	if !known || leader != p.self || !p.configured.Load() ||
+		p.reader.Meta().FormatLevel < max(queue.LevelLife, r.Publish.Level()) {
 		return false
 	}
 	p.heardOfLeader()
@@ -77,6 +78,9 @@ func (p *Partition) publish(ctx context.Context, pub queue.Publish, delays, ttls
 		}
 	}
 	strict, err := p.admit(&pub, delays, func() int { return p.raft.AwaitInSync(ctx) })
+	if err == nil {
+		err = p.needLevel(ctx, pub.Level(), "messages.headers: more than 64 KiB")
+	}
 	if err == nil {
 		ttls, err = p.atOldLevel(ctx, &pub, ttls)
 	}

@@ -1,0 +1,90 @@
+package queue
+
+import (
+	"errors"
+	"slices"
+)
+
+// LevelDispatch adds two things: the options of dispatch of a group, and large headers. This file says what needs that
+// level. Homes give the options their effect; apply only stores them.
+
+// configVersion2 is the version of a group configuration that ends with a byte of dispatch flags, which is never 0.
+const configVersion2 = 2
+
+// Dispatch flags of a group configuration. Part of the format; do not renumber.
+const (
+	flagKeyBatches = 1 << iota
+	flagUnlimitedAttempts
+	flagDeadAtReceive
+	flagFair
+	dispatchFlags = flagKeyBatches | flagUnlimitedAttempts | flagDeadAtReceive | flagFair
+)
+
+func (c *GroupConfig) dispatch() byte {
+	return flagIf(c.KeyBatches, flagKeyBatches) | flagIf(c.UnlimitedAttempts, flagUnlimitedAttempts) |
+		flagIf(c.DeadAtReceive, flagDeadAtReceive) | flagIf(c.Fair, flagFair)
+}
+
+func (c *GroupConfig) setDispatch(flags byte) {
+	c.KeyBatches, c.UnlimitedAttempts = flags&flagKeyBatches != 0, flags&flagUnlimitedAttempts != 0
+	c.DeadAtReceive, c.Fair = flags&flagDeadAtReceive != 0, flags&flagFair != 0
+}
+
+func flagIf(set bool, flag byte) byte {
+	if set {
+		return flag
+	}
+	return 0
+}
+
+// Level returns the least format level of a shard that takes the configuration, or 0 if any will do.
+func (c *GroupConfig) Level() uint32 {
+	if c.dispatch() != 0 {
+		return LevelDispatch
+	}
+	return 0
+}
+
+// ValidateOrdering refuses an option that means nothing in a queue with that ordering. Proposers call it; apply does not.
+func (c *GroupConfig) ValidateOrdering(o Ordering) error {
+	var p problems
+	p.check(!c.KeyBatches || o == OrderKey, "KeyBatches needs a queue with key order: leave the option out")
+	p.check(!c.Fair || o == OrderNone, "Fair needs a queue without key order: leave the option out")
+	return errors.Join(p...)
+}
+
+// Level returns the least format level of a shard that takes the publish, or 0 if any will do.
+func (p *Publish) Level() uint32 {
+	for i := range p.Messages {
+		if m := &p.Messages[i]; m.Bytes()-len(m.Body)-len(m.Key) > MaxHeaderBytes {
+			return LevelDispatch
+		}
+	}
+	return 0
+}
+
+// needsDispatch reports whether apply refuses a command below LevelDispatch.
+func needsDispatch(c Command) bool {
+	switch c := c.(type) {
+	case *Enqueue:
+		return slices.ContainsFunc(c.Publishes, func(p Publish) bool { return p.Level() != 0 })
+	case *Group:
+		return c.Config.Level() != 0
+	}
+	return false
+}
+
+// pairNeedsDispatch reports whether only a shard from LevelDispatch on can have stored a pair. A value that does not
+// decode needs nothing, because Validate refuses its chunk.
+func pairNeedsDispatch(key, value []byte) bool {
+	switch key[0] {
+	case kindGroup:
+		var g group
+		return g.decode(value) == nil && g.config.Level() != 0
+	case kindMessage, kindParked:
+		size := 0
+		_, _, err := scanMessage(value, func(name, value []byte) { size += len(name) + len(value) })
+		return err == nil && size > MaxHeaderBytes
+	}
+	return false
+}
