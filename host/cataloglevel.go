@@ -14,6 +14,9 @@ const firstReportPoll = 10 * time.Millisecond
 // levelFor raises the catalog to catalog.LevelLimits ahead of a command whose rules depend on the level, if every host
 // understands that level. Until then the command goes by the old rules, or is refused if it has no old form.
 func (h *RaftHost) levelFor(ctx context.Context, c catalog.Command) error {
+	if what := needsLabelsLevel(c); what != "" {
+		return h.requireLevel(ctx, catalog.LevelLabels, what)
+	}
 	tenant, needed := "", false
 	switch c := c.(type) {
 	case *catalog.PutTenant:
@@ -26,7 +29,7 @@ func (h *RaftHost) levelFor(ctx context.Context, c catalog.Command) error {
 		behind, starting := h.behindLevel(catalog.LevelLimits)
 		switch {
 		case behind == 0:
-			return h.raiseCatalog(ctx)
+			return h.raiseCatalog(ctx, catalog.LevelLimits)
 		case starting && tenant != "" && ctx.Err() == nil:
 			pause(ctx, firstReportPoll)
 		case needed:
@@ -39,8 +42,37 @@ func (h *RaftHost) levelFor(ctx context.Context, c catalog.Command) error {
 	return nil
 }
 
-func (h *RaftHost) raiseCatalog(ctx context.Context) error {
-	r, err := h.ProposeCatalog(ctx, &catalog.RaiseLevel{Level: catalog.LevelLimits})
+// needsLabelsLevel names what a command brings that needs catalog.LevelLabels; "" if nothing does.
+func needsLabelsLevel(c catalog.Command) string {
+	switch c := c.(type) {
+	case *catalog.SetLabels:
+		return "labels of queues"
+	case *catalog.CreateQueue:
+		if c.Labels != (catalog.LabelSet{}) {
+			return "labels of queues"
+		}
+	}
+	return ""
+}
+
+// requireLevel raises the catalog to a level, and refuses if a host does not understand that level.
+func (h *RaftHost) requireLevel(ctx context.Context, level uint32, what string) error {
+	for !h.Catalog().Reached(level) {
+		switch behind, starting := h.behindLevel(level); {
+		case behind == 0:
+			return h.raiseCatalog(ctx, level)
+		case starting && ctx.Err() == nil:
+			pause(ctx, firstReportPoll)
+		default:
+			return code.New(code.LimitReached, "host %d has not reported a version that knows %s: "+
+				"start that host or finish the upgrade, and repeat the call", behind, what)
+		}
+	}
+	return nil
+}
+
+func (h *RaftHost) raiseCatalog(ctx context.Context, level uint32) error {
+	r, err := h.ProposeCatalog(ctx, &catalog.RaiseLevel{Level: level})
 	if err != nil { // Whatever became of the raise, the caller's own command was not tried.
 		return &code.Error{Code: code.NoLeader, Effect: code.EffectNone, RetryAfterMs: 200, Cause: err}
 	}

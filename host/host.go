@@ -255,7 +255,7 @@ func (h *RaftHost) openPeers() (err error) {
 		Backend:      &peerBackend{h},
 		Interval:     h.cfg.ReportInterval,
 		Silence:      h.cfg.Silence,
-		CommandLevel: catalog.LevelSingle,
+		CommandLevel: catalog.LevelLabels,
 		FormatLevel:  queue.MaxFormatLevel(),
 		Logger:       h.log,
 		TLS:          h.cfg.TLS,

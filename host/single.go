@@ -22,7 +22,7 @@ func (h *RaftHost) raiseSingle(ctx context.Context) bool {
 	if len(members) != 1 || members[0].HostID != h.cfg.HostID {
 		return true
 	}
-	for h.Catalog().Level() < catalog.LevelSingle && ctx.Err() == nil {
+	for !h.Catalog().Reached(catalog.LevelSingle) && ctx.Err() == nil {
 		r, err := h.ProposeCatalog(ctx, &catalog.RaiseLevel{Level: catalog.LevelSingle})
 		if err = errors.Join(err, r.Err()); err != nil {
 			h.log.Debug("the catalog's level is not raised yet", zap.Error(err))

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -24,14 +25,18 @@ func (n *Node) CreateQueue(ctx context.Context, r api.CreateQueue) (api.QueueInf
 	if err := opts.Validate(); err != nil {
 		return api.QueueInfo{}, false, code.New(code.InvalidArgument, "%v", err)
 	}
-	if err := fleet.Outlived(ctx, n.raft.Catalog()); err != nil {
+	var labels catalog.LabelSet
+	if r.Labels != nil {
+		labels = catalog.NewLabelSet(*r.Labels)
+	}
+	if err := cmp.Or(labels.Check(), fleet.Outlived(ctx, n.raft.Catalog())); err != nil {
 		return api.QueueInfo{}, false, err
 	}
 	tenant := api.TenantOf(ctx)
 	_, existed := n.member.View().Queue(tenant, r.Name)
 	q, err := n.inLayout(ctx, catalog.CreateQueue{
 		OperationID: partition.Operation(r.OperationID), Tenant: tenant, Name: r.Name, Options: opts,
-		Replicas: uint32(r.Replicas), Witnesses: uint32(r.Witnesses),
+		Replicas: uint32(r.Replicas), Witnesses: uint32(r.Witnesses), Labels: labels,
 	})
 	if code.Is(err, code.QueueExistsMismatch) {
 		return n.existingQueue(ctx, q), false, err

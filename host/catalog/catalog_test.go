@@ -304,7 +304,11 @@ func drawCommand(t *rapid.T) Command {
 	small := func(label string) uint64 { return rapid.Uint64Range(0, 5).Draw(t, label) }
 	name := rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "name")
 	tenant := rapid.SampledFrom([]string{"", "", "a"}).Draw(t, "tenant")
-	switch rapid.IntRange(0, 19).Draw(t, "command") {
+	switch rapid.IntRange(0, 21).Draw(t, "command") {
+	case 20:
+		return &RaiseLevel{LevelLabels}
+	case 21:
+		return &SetLabels{small("id"), small("version"), labelSet(name, tenant)}
 	case 17:
 		return &RaiseLevel{LevelLimits}
 	case 18:
@@ -399,6 +403,10 @@ func golden() map[string][]byte {
 		"view-growth":       EncodeView(goldenGrowth(v)),
 		"grow-queue-begun":  Encode(&GrowQueue{Tenant: "default", Name: "orders", ExpectedID: 4, Partitions: 3, NowMs: 5}),
 		"view-growth-begun": EncodeView(goldenGrowthBegun(v)),
+		"raise-labels":      Encode(&RaiseLevel{LevelLabels}),
+		"set-labels":        Encode(&SetLabels{QueueID: 4, Version: 2, Labels: labelSet("b", "", "a", "é")}),
+		"create-labelled":   Encode(&CreateQueue{OperationID: 77, Name: "q", Options: options, Labels: labelSet("a", "b")}),
+		"view-labels":       EncodeView(goldenLabels(v)),
 	}
 }
 
@@ -506,6 +514,7 @@ func FuzzDecode(f *testing.F) {
 func FuzzDecodeView(f *testing.F) {
 	f.Add(golden()["view"])
 	f.Add(golden()["view-sections"])
+	f.Add(golden()["view-labels"])
 	f.Fuzz(func(t *testing.T, b []byte) {
 		v, err := DecodeView(b)
 		if err != nil {

@@ -8,7 +8,7 @@ import (
 
 // Command is one change of the catalog: *InitFleet, *RegisterHost, *CreateQueue, *ConfigureQueue, *DeleteQueue, *ReplicaReport,
 // *MoveQueue, *JoinHost, *CreateJoinToken, *DrainHost, *RemoveHost, *StartMove, *MoveReport, *Reseat, *PutTenant, *DeleteTenant,
-// *CreateAccessToken, *RevokeAccessToken, *GrowQueue, *GrowthReport, *RaiseLevel, *Replicate.
+// *CreateAccessToken, *RevokeAccessToken, *GrowQueue, *GrowthReport, *RaiseLevel, *Replicate, *SetLabels.
 //
 // Encoded form: version byte, tag byte, fields. Decode never panics, allocates in proportion to its input, and refuses
 // trailing bytes and unknown versions and tags.
@@ -46,6 +46,8 @@ const (
 
 	tagGrowQueue    = 32
 	tagGrowthReport = 33
+
+	tagSetLabels = 40
 )
 
 // InitFleet gives the fleet its id, the key of its receipts, and the placement of the catalog itself. The first one wins; a
@@ -74,6 +76,8 @@ type CreateQueue struct {
 	Options   queue.QueueOptions
 	Replicas  uint32
 	Witnesses uint32
+	// Labels need LevelLabels. A queue that exists keeps its own, and they are not compared.
+	Labels LabelSet
 }
 
 // ConfigureQueue replaces a queue's options. Options.Version names the version that the change was decided on; the
@@ -136,6 +140,9 @@ func (c *CreateQueue) encode(e *encoder) {
 	e.options(c.Options)
 	e.u32(c.Replicas)
 	e.u32(c.Witnesses)
+	if c.Labels.count > 0 {
+		e.labels(c.Labels)
+	}
 }
 
 func (c *ConfigureQueue) encode(e *encoder) {
@@ -193,10 +200,9 @@ func (d *decoder) command(tag uint8) Command {
 	case tagRegisterHost:
 		return &RegisterHost{Host: d.host()}
 	case tagCreateQueue:
-		return &CreateQueue{
-			OperationID: d.u64(), Tenant: d.str(), Name: d.str(), Options: d.options(),
-			Replicas: d.u32(), Witnesses: d.u32(),
-		}
+		return d.createQueue()
+	case tagSetLabels:
+		return &SetLabels{QueueID: d.u64(), Version: d.u64(), Labels: d.labels()}
 	case tagConfigureQueue:
 		return &ConfigureQueue{Tenant: d.str(), Name: d.str(), ExpectedID: d.u64(), Options: d.options()}
 	case tagDeleteQueue:

@@ -14,6 +14,10 @@ import (
 // nor read a catalog of this level.
 const LevelLimits = 2
 
+// LevelLabels is the catalog's highest level. At this level queues have labels and move tasks, and tokens may sign SQS
+// requests. The level includes LevelLimits, but the rules of LevelSingle hold only if that level was raised too.
+const LevelLabels = 4
+
 // keptCreations is for how many of the fleet's newest queues the creation's operation id is remembered at LevelLimits.
 const keptCreations = 1 << 14
 
@@ -26,7 +30,7 @@ func (c *RaiseLevel) encode(e *encoder) { e.u32(c.Level) }
 // level reads a level that this version can apply.
 func (d *decoder) level() uint32 {
 	level := d.u32()
-	if level != LevelLimits && level != LevelSingle {
+	if level < LevelLimits || level > LevelLabels {
 		d.err = errMalformed
 	}
 	return level
@@ -39,22 +43,40 @@ func (d *data) encodedLevel() []byte {
 	}
 	e := &encoder{}
 	e.u32(d.level)
+	if d.level > LevelSingle {
+		e.bool(d.wasSingle)
+	}
 	return e.b
 }
 
 // Level returns the level by whose rules the catalog applies commands.
 func (v *View) Level() uint32 { return max(v.d.level, CommandLevel) }
 
+// Reached says whether the catalog has the rules of a level.
+func (v *View) Reached(level uint32) bool { return v.d.reached(level) }
+
+func (d *data) reached(level uint32) bool {
+	if level == LevelSingle {
+		return d.level == LevelSingle || d.wasSingle
+	}
+	return max(d.level, CommandLevel) >= level
+}
+
+func needsLevel(what string) *refusal {
+	return refuse(code.InvalidArgument, "%s need a catalog of level %d", what, LevelLabels)
+}
+
 func (s *State) raiseLevel(c *RaiseLevel) (bool, *refusal) {
 	switch own := s.d.placements[ShardID]; {
-	case c.Level != LevelLimits && c.Level != LevelSingle:
-		return false, refuse(code.InvalidArgument, "level: %d, this version has %d", c.Level, LevelSingle)
-	case s.d.level >= c.Level:
+	case c.Level < LevelLimits || c.Level > LevelLabels:
+		return false, refuse(code.InvalidArgument, "level: %d, this version has %d", c.Level, LevelLabels)
+	case s.d.reached(c.Level):
 		return false, nil
 	case c.Level == LevelSingle && !own.BornSingle():
 		return false, refuse(code.InvalidArgument, "level: %d is for a fleet that began as a single server", c.Level)
 	case s.d.level >= LevelLimits:
-		s.d.level = c.Level
+		s.d.wasSingle = min(s.d.level, c.Level) == LevelSingle
+		s.d.level = max(s.d.level, c.Level)
 		return true, nil
 	}
 	s.d.recordOwners()

@@ -66,6 +66,9 @@ func (s *State) moveQueue(c *MoveQueue, r *Result) (bool, *refusal) {
 		if refused := s.d.withinLimits(to.Tenant, queues, partitions); refused != nil {
 			return false, refused
 		}
+		if refused := s.d.tenantLabelRoom(to.Tenant, q.labels.counted()-there.labels.counted()); refused != nil {
+			return false, refused
+		}
 	}
 	if taken {
 		s.drop(there)

@@ -15,7 +15,7 @@ func (d *data) checkLayout(q Queue) *refusal {
 	replicas, witnesses := q.Replicas, q.Witnesses
 	_, exists := d.queues[q.Key()]
 	switch {
-	case replicas == 1 && witnesses == 0 && (d.single() || exists && d.level >= LevelSingle):
+	case replicas == 1 && witnesses == 0 && (d.single() || exists && d.reached(LevelSingle)):
 		return nil
 	case replicas == 3 && witnesses == 0, replicas == 5 && witnesses == 0, replicas == 2 && witnesses == 1:
 		return nil

@@ -134,7 +134,7 @@ func (d *data) reseated(p Placement, c *Reseat) (Move, *refusal) {
 func (d *data) mayWiden(p Placement, hostID uint64) *refusal {
 	h, ok := d.hosts[hostID]
 	switch {
-	case p.Shard != ShardID && d.level >= LevelSingle:
+	case p.Shard != ShardID && d.reached(LevelSingle):
 		return d.mayReplicateShard(p, hostID)
 	case p.Shard != ShardID:
 		return refuse(code.InvalidArgument, "only the catalog has more or fewer voters than it was made with")

@@ -20,6 +20,7 @@ const (
 	sectionTenantLimits = 19
 	sectionGrowths      = 24
 	sectionGrowthsBegun = 25
+	sectionLabels       = 32
 )
 
 // section is one of them, encoded.
@@ -43,6 +44,7 @@ func (d *data) sections() []section {
 		{sectionTenantLimits, list(d.tenantLimits(), func(e *encoder, id uint64, l Limits) { e.u64(id); e.limits(l) })},
 		{sectionGrowths, list(d.growths, func(e *encoder, _ uint64, g Growth) { e.growth(g) })},
 		{sectionGrowthsBegun, list(d.growthsBegun(), func(e *encoder, id, v uint64) { e.u64(id); e.u64(v) })},
+		{sectionLabels, d.encodedLabels()},
 	}
 	return slices.DeleteFunc(all, func(s section) bool { return s.body == nil })
 }
@@ -117,6 +119,9 @@ func (d *decoder) section(tag uint16, out *data) {
 		}
 	case sectionLevel:
 		out.level = d.level()
+		out.wasSingle = out.level > LevelSingle && d.bool()
+	case sectionLabels:
+		d.queueLabels(out)
 	case sectionTenantLimits:
 		d.tenantLimits(out)
 	case sectionGrowths:

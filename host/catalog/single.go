@@ -41,7 +41,7 @@ func (s *State) replicate(c *Replicate) (changed bool, _ *refusal) {
 
 func (s *State) mayReplicate(c *Replicate) *refusal {
 	switch {
-	case s.d.level < LevelSingle:
+	case !s.d.reached(LevelSingle):
 		return refuse(code.InvalidArgument, "this fleet did not begin as a single server")
 	case *c != Replicate{2, 1} && *c != Replicate{3, 0}:
 		return refuse(code.InvalidArgument, "replicas: %d with %d witnesses: use 3, or 2 with 1 witness",
@@ -68,7 +68,7 @@ func (v *View) Single() bool { return v.d.single() }
 
 func (d *data) single() bool {
 	p := d.placements[ShardID]
-	return d.level >= LevelSingle && len(p.Seats()) == 1
+	return d.reached(LevelSingle) && len(p.Seats()) == 1
 }
 
 // singleHost is the host for a partition of one replica. The host that formed the fleet comes first, so that the queues
@@ -172,7 +172,7 @@ func (v *View) MayPromote(m Move, alive func(hostID uint64) bool) bool {
 // Replication plans the next replica of each shard that has fewer than its queue's layout, as far as no move is under
 // way there. Shards of two voters come first. alive says which hosts can take a replica now.
 func (v *View) Replication(alive func(hostID uint64) bool) []Planned {
-	if v.d.level < LevelSingle {
+	if !v.d.reached(LevelSingle) {
 		return nil
 	}
 	load := v.settledLoad()

@@ -31,6 +31,7 @@ type State struct {
 type data struct {
 	version   uint64
 	level     uint32 // 0 before the first RaiseLevel
+	wasSingle bool   // the catalog is above LevelSingle, and has that level's rules
 	fleet     FleetID
 	macKey    [32]byte
 	nextShard uint64
@@ -94,6 +95,7 @@ func (s *State) Apply(index uint64, c Command) Result {
 		s.view.Store(nil)
 	}
 	r.Version = s.d.version
+	r.Queue.label(LabelSet{}, 0) // as its encoding has it
 	return r
 }
 
@@ -144,6 +146,8 @@ func (s *State) apply(c Command, r *Result) (changed bool, _ *refusal) {
 		return s.raiseLevel(c)
 	case *Reseat:
 		return s.reseat(c)
+	case *SetLabels:
+		return s.setLabels(c)
 	case *Replicate:
 		return s.replicate(c)
 	}
@@ -238,7 +242,7 @@ func (s *State) createQueue(c *CreateQueue, r *Result) (bool, *refusal) {
 		return false, compare(q, want)
 	}
 	refused = cmp.Or(s.d.usedOperation(want), s.d.mayOwn(want.Tenant, 1, 0),
-		s.d.withinLimits(want.Tenant, 0, int(want.Options.Partitions)))
+		s.d.withinLimits(want.Tenant, 0, int(want.Options.Partitions)), s.d.labelNew(&want, c.Labels))
 	if refused != nil {
 		return false, refused
 	}

@@ -233,9 +233,12 @@ type Queue struct {
 	Witnesses   uint32
 	Shards      []uint64 // by partition
 	OperationID uint64   // of its creation
-	// Labels is text that fronts keep with the queue. Views share the map, so nobody may change it.
+	// Labels is text that fronts keep with the queue. Views share the map, so nobody may change it. A Result
+	// has no labels.
 	Labels        map[string]string
-	LabelsVersion uint64 // +1 per change
+	LabelsVersion uint64 // +1 per change; 0 if the queue has never had labels
+
+	labels LabelSet // the same as Labels
 }
 
 // QueueKey is a queue's name with its tenant.

@@ -29,6 +29,7 @@ func (s *State) Seal() *View {
 	v := newView(data{
 		version:    s.d.version,
 		level:      s.d.level,
+		wasSingle:  s.d.wasSingle,
 		fleet:      s.d.fleet,
 		macKey:     s.d.macKey,
 		nextShard:  s.d.nextShard,

@@ -84,7 +84,11 @@ type CreateQueue struct {
 	Replicas    int
 	Witnesses   int
 	OperationID uint64
+	Labels      *Labels // nil: none. A pointer keeps the struct comparable.
 }
+
+// Labels is text that the fleet keeps with a queue.
+type Labels = map[string]string
 
 // QueueInfo is a queue as the catalog and, where known, its shards' states have it.
 type QueueInfo struct {
@@ -95,6 +99,8 @@ type QueueInfo struct {
 	GrowingTo  uint32 // partitions that there will be; 0: it does not grow
 	// Replicas and Witnesses are what each partition is meant to have.
 	Replicas, Witnesses uint32
+	Labels              Labels // shared: nobody may change the map
+	LabelsVersion       uint64
 
 	HasState bool
 	Messages uint64

@@ -23,6 +23,7 @@ func (s queueService) createQueue(ctx context.Context,
 	info, created, err := s.backend.CreateQueue(ctx, CreateQueue{
 		Name: m.GetName(), Options: queueOptions(m.GetOptions()), Partitions: m.GetPartitions(),
 		Replicas: int(m.GetReplicas()), Witnesses: int(m.GetWitnesses()), OperationID: m.GetOperationId(),
+		Labels: &m.Labels,
 	})
 	q := protoQueue(info)
 	if code.Is(err, code.QueueExistsMismatch) && info.ID != 0 {

@@ -30,6 +30,7 @@ var listRules = map[protoreflect.Name]listRule{
 	"receipts":  {maxSettle, 256, code.BatchTooLarge},
 	"addresses": {maxDeadAddresses, 32, code.BatchTooLarge},
 	"delays_ms": {queue.MaxDelays, 16, code.InvalidArgument},
+	"labels":    {maxLabels, 128, code.InvalidArgument},
 	"roles":     {maxRoles, 32, code.InvalidArgument},
 }
 
@@ -47,6 +48,8 @@ func limitOf(f protoreflect.FieldDescriptor) shape.Limit {
 	case f.FullName() == "tierq.v1.OutMessage.body_text": // It has the limits of a body.
 	case f.FullName() == "tierq.v1.Header.name":
 		l.Bytes = queue.MaxHeaderBytes
+	case f.ContainingMessage().Name() == "LabelsEntry":
+		l.Bytes = maxLabelBytes
 	default:
 		l.Bytes = maxStringBytes
 	}

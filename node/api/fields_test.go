@@ -3,6 +3,7 @@ package api
 import (
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -51,15 +52,28 @@ func requestFields() (all []requestField) {
 func (f requestField) request(n int) *dynamicpb.Message {
 	root := dynamicpb.NewMessage(f.method.Input())
 	m := root.ProtoReflect()
+	text := protoreflect.ValueOfString(strings.Repeat("\x1b", n))
 	for _, p := range f.parents {
+		if p.IsMap() { // of strings
+			entry := map[protoreflect.Name]protoreflect.Value{"key": short(0), "value": short(0)}
+			entry[f.Name()] = text
+			m.Mutable(p).Map().Set(entry["key"].MapKey(), entry["value"])
+			return root
+		}
 		if p.IsList() {
 			m = m.Mutable(p).List().AppendMutable().Message()
 		} else {
 			m = m.Mutable(p).Message()
 		}
 	}
+	if f.IsMap() {
+		for i := range n {
+			m.Mutable(f.FieldDescriptor).Map().Set(short(i).MapKey(), short(i))
+		}
+		return root
+	}
 	if !f.IsList() {
-		m.Set(f.FieldDescriptor, protoreflect.ValueOfString(strings.Repeat("\x1b", n)))
+		m.Set(f.FieldDescriptor, text)
 		return root
 	}
 	for list := m.Mutable(f.FieldDescriptor).List(); list.Len() < n; {
@@ -67,6 +81,8 @@ func (f requestField) request(n int) *dynamicpb.Message {
 	}
 	return root
 }
+
+func short(i int) protoreflect.Value { return protoreflect.ValueOfString(strconv.Itoa(i)) }
 
 // send makes the call over gRPC, where every kind of call looks like a stream, and returns its refusal.
 func (f requestField) send(t *testing.T, c *http.Client, url string, d dialect, m *dynamicpb.Message) error {

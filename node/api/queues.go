@@ -34,6 +34,7 @@ func (s queueService) ListQueues(ctx context.Context, req *connect.Request[tierq
 	for _, i := range infos {
 		out.Queues = append(out.Queues, protoQueue(i))
 	}
+	trimLabels(out.Queues)
 	return connect.NewResponse(out), nil
 }
 
@@ -316,6 +317,7 @@ func protoQueue(i QueueInfo) *tierqv1.Queue {
 	q := &tierqv1.Queue{
 		Name: i.Name, Id: i.ID, Options: protoOptions(i.Options), Messages: i.Messages, Bytes: i.Bytes, Delayed: i.Delayed, LastAddress: uint64(i.Last),
 		GrowingTo: i.GrowingTo, Replicas: i.Replicas, Witnesses: i.Witnesses,
+		Labels: i.Labels, LabelsVersion: i.LabelsVersion,
 	}
 	for _, p := range i.Partitions {
 		pp := &tierqv1.Partition{

@@ -123,7 +123,15 @@ func (m *Member) AwaitOptions(ctx context.Context, q catalog.Queue) {
 }
 
 // QueueInfo describes a queue without its state.
-func (m *Member) QueueInfo(q catalog.Queue) api.QueueInfo { return Describe(m.View(), q, m.Leadership) }
+func (m *Member) QueueInfo(q catalog.Queue) api.QueueInfo {
+	v := m.View()
+	info := Describe(v, q, m.Leadership)
+	if seen, _ := v.QueueByID(q.ID); seen.LabelsVersion > q.LabelsVersion {
+		q = seen // The result of a command has no labels.
+	}
+	info.Labels, info.LabelsVersion = q.Labels, q.LabelsVersion
+	return info
+}
 
 // Describe describes a queue as v places it, with what leadership says of each shard.
 func Describe(v *catalog.View, q catalog.Queue, leadership func(shard uint64) api.PartitionInfo) api.QueueInfo {
