@@ -238,6 +238,7 @@ func (n *Node) serve(ls Listeners) {
 			Examine: n.ExamineShard, Now: n.raft.Clock().Wall, Replicate: n.member.Replicate,
 			Backend: n.quotas.Enforce(backend), Logger: n.log, Admit: n.quotas.Admit, Begin: n.beginPublish,
 			Forward:   api.ForwardTenant(n.raft.Peers().Client),
+			Level:     n.raft.Peers().FormatLevel,
 			OnForward: n.metrics.forwarded.Inc, Gate: publicGate, OnRefusal: count, OnFailure: failed,
 			Checks: checks{n}, Homes: n.homes, ForwardConsumers: n.cfg.ForwardConsumers, Unnamed: n.member.Unnamed,
 			Monitor: n.monitor,

@@ -70,6 +70,8 @@ func TestPartitions(t *testing.T) {
 		{"groups", testPartitionsGroups},
 		{"plain calls", testPartitionsPlain},
 		{"single active consumers", testPartitionsActive},
+		{"options of dispatch", testPartitionsDispatchOptions},
+		{"large headers", testPartitionsLargeHeaders},
 		{"publish over moves", testPartitionsPublishOverMoves},
 		{"key order over moves", testPartitionsKeyOrder},
 	} {

@@ -228,7 +228,7 @@ func (d *decoder) headers() []Header {
 	}
 	headers := make([]Header, n)
 	for i := range headers {
-		headers[i].Name = d.string("header name", MaxLargeHeaderBytes)
+		headers[i].Name = d.string("header name", MaxHeaderBytes)
 		headers[i].Value = d.bytes("header value", MaxLargeHeaderBytes)
 	}
 	return headers

@@ -111,6 +111,7 @@ func variants() map[string]Command {
 		"retention_import": &Retention{Stamp: at, Import: &Import{ID: 0xfeed, Chunk: 3, Pairs: importedPairs()}},
 		"retention_imported": &Retention{Stamp: at, Import: &Import{ID: 0xfeed, Chunk: 4,
 			Meta: (&metaValue{Meta: Meta{Applied: 9, Last: 7, FormatLevel: 3, Options: initialOptions}, nextGroup: 2}).encode(nil), Keys: 2, Bytes: 33}},
+		"group_dispatch":    &Group{Stamp: at, Op: GroupConfigure, ID: 3, ExpectedVersion: 2, Config: fairConfig()},
 		"retention_binding": &Retention{Stamp: at, FormatLevel: 5, Binding: true},
 		"retention_recover": &Retention{Stamp: at, Recover: &Recovery{Expected: 1 << 40}},
 		"stamp_max":         &Home{Stamp: MaxStamp, Group: math.MaxUint64, ExpectedHome: math.MaxUint64, ExpectedEpoch: math.MaxUint64, NewHome: math.MaxUint64},
@@ -373,6 +374,9 @@ func FuzzDecodeResult(f *testing.F) {
 
 func FuzzDecodeGroupConfig(f *testing.F) {
 	f.Add(AppendGroupConfig(nil, fullConfig()))
+	for _, c := range dispatchConfigs() {
+		f.Add(AppendGroupConfig(nil, c))
+	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c, err := DecodeGroupConfig(b)
 		if err == nil {
@@ -441,6 +445,8 @@ func TestValidate(t *testing.T) {
 		{"priority", publish(Publish{Messages: []Message{{Priority: 1}}}), code.InvalidArgument, "Priority"},
 		{"headers", publish(Publish{Messages: []Message{{Headers: make([]Header, 65)}}}), code.InvalidArgument, "65 Headers"},
 		{"header name", publish(Publish{Messages: []Message{{Headers: make([]Header, 1)}}}), code.InvalidArgument, "Headers[0].Name is empty"},
+		{"long header name", publish(Publish{Messages: []Message{{Headers: []Header{{Name: string(big(MaxHeaderBytes + 1))}}}}}),
+			code.InvalidArgument, "Name has 65537 bytes"},
 		{"header bytes", publish(Publish{Messages: []Message{{Headers: []Header{{"a", big(MaxLargeHeaderBytes)}}}}}), code.InvalidArgument, "1064961 bytes"},
 		{"visible at", publish(Publish{Messages: []Message{{VisibleAt: MaxStamp + 1}}}), code.InvalidArgument, "VisibleAt"},
 		{"seq without producer", publish(Publish{Messages: []Message{{Seq: 1}}}), code.ProducerSeqInvalid, "without a producer"},

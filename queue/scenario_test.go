@@ -191,6 +191,9 @@ func (s *scenario) publish(a args) queue.Command {
 	for _, l := range a.lines() {
 		p.Messages = append(p.Messages, queue.Message{Body: []byte(l.text("")), Seq: queue.Seq(l.num("seq")), Key: []byte(l.text("key")),
 			DedupID: []byte(l.text("dedup")), VisibleAt: l.at("visible"), ExpiresAt: l.at("expires")})
+		if l.has("header") {
+			p.Messages[len(p.Messages)-1].Headers = withHeader(int(l.num("header"))).Headers
+		}
 	}
 	for range a.num("count") {
 		p.Messages = append(p.Messages, queue.Message{Body: make([]byte, a.num("size"))})
@@ -212,6 +215,8 @@ func (s *scenario) groupCommand(name string, a args) queue.Command {
 		c.Start.At += uint64(t0)
 	}
 	c.Config = config(a.text("dead-letter-queue"))
+	c.Config.Fair, c.Config.UnlimitedAttempts = a.has("fair"), a.has("unlimited-attempts")
+	c.Config.DeadAtReceive = a.has("dead-at-receive")
 	if a.has("max-attempts") {
 		c.Config.MaxAttempts = uint32(a.num("max-attempts"))
 	}

@@ -252,6 +252,9 @@ func validateHeaders(headers []Header) *code.Error {
 		if headers[i].Name == "" {
 			return invalid("Headers[%d].Name is empty", i)
 		}
+		if n := len(headers[i].Name); n > MaxHeaderBytes {
+			return invalid("Headers[%d].Name has %d bytes, at most %d are allowed", i, n, MaxHeaderBytes)
+		}
 		bytes += len(headers[i].Name) + len(headers[i].Value)
 	}
 	if bytes > MaxLargeHeaderBytes {

@@ -39,6 +39,12 @@ func (p *policyFlags) add(c *cobra.Command) {
 	f.DurationVar(&p.record, "record-after", 0, zeroIs(c, "a lease open so long outlives its home", "1s"))
 	f.StringVar(&p.given.DeadLetterQueue, "dead-letter-queue", "",
 		"queue that dead letters go on to; they stay: --dead-letter-queue=")
+	f.BoolVar(&p.given.KeyBatches, "key-batches", false, "with key order, one receive gets several messages of a key")
+	f.BoolVar(&p.given.UnlimitedAttempts, "unlimited-attempts", false,
+		"no number of failures makes a dead letter; overrides --max-attempts and --dead-at-receive")
+	f.BoolVar(&p.given.DeadAtReceive, "dead-at-receive", false,
+		"after the last attempt, a message becomes a dead letter only when a receive would get it")
+	f.BoolVar(&p.given.Fair, "fair", false, "without key order, keys with few messages in flight go first")
 }
 
 // zeroIs adds to a flag's help what 0 stands for. Only a create takes that value for a flag that is left out.
@@ -97,4 +103,8 @@ func (p *policyFlags) apply(c *tierqv1.GroupConfig) {
 	whenGiven(p.cmd, "single-active-consumer", &c.SingleActiveConsumer, p.given.SingleActiveConsumer)
 	whenGiven(p.cmd, "record-after", &c.RecordAfterMs, uint64(p.record.Milliseconds()))
 	whenGiven(p.cmd, "dead-letter-queue", &c.DeadLetterQueue, p.given.DeadLetterQueue)
+	whenGiven(p.cmd, "key-batches", &c.KeyBatches, p.given.KeyBatches)
+	whenGiven(p.cmd, "unlimited-attempts", &c.UnlimitedAttempts, p.given.UnlimitedAttempts)
+	whenGiven(p.cmd, "dead-at-receive", &c.DeadAtReceive, p.given.DeadAtReceive)
+	whenGiven(p.cmd, "fair", &c.Fair, p.given.Fair)
 }

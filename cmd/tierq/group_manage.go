@@ -242,9 +242,11 @@ func policyTable(g *tierqv1.Group) *table {
 		delays = append(delays, strconv.FormatUint(d, 10))
 	}
 	t := newTable("GROUP", "CONFIG_VERSION", "PAUSED", "LEASE_MS", "MAX_ATTEMPTS", "BACKOFF_MS", "BACKOFF_FACTOR", "BACKOFF_CAP_MS", "JITTER_PERMILLE", "DELAYS_MS",
-		"MAX_IN_FLIGHT", "MAX_IN_FLIGHT_PER_CONSUMER", "SINGLE_ACTIVE_CONSUMER", "RECORD_AFTER_MS", "DEAD_LETTER_QUEUE")
+		"MAX_IN_FLIGHT", "MAX_IN_FLIGHT_PER_CONSUMER", "SINGLE_ACTIVE_CONSUMER", "RECORD_AFTER_MS", "DEAD_LETTER_QUEUE",
+		"KEY_BATCHES", "UNLIMITED_ATTEMPTS", "DEAD_AT_RECEIVE", "FAIR")
 	t.add(g.Name, g.ConfigVersion, c.GetPaused(), c.GetLeaseMs(), c.GetMaxAttempts(), c.GetBackoffBaseMs(), float64(c.GetBackoffFactorPermille())/1000,
 		c.GetBackoffCapMs(), c.GetJitterPermille(), strings.Join(delays, ","), c.GetMaxInFlight(), c.GetMaxInFlightPerConsumer(), c.GetSingleActiveConsumer(),
-		c.GetRecordAfterMs(), c.GetDeadLetterQueue())
+		c.GetRecordAfterMs(), c.GetDeadLetterQueue(),
+		c.GetKeyBatches(), c.GetUnlimitedAttempts(), c.GetDeadAtReceive(), c.GetFair())
 	return t
 }

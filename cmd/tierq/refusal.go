@@ -82,6 +82,10 @@ var optionFlags = map[string]optionFlag{
 	"singleactiveconsumer":   {"single-active-consumer", formatCount},
 	"recordafterms":          {"record-after", formatMillis},
 	"deadletterqueue":        {"dead-letter-queue", formatCount},
+	"keybatches":             {"key-batches", formatCount},
+	"unlimitedattempts":      {"unlimited-attempts", formatCount},
+	"deadatreceive":          {"dead-at-receive", formatCount},
+	"fair":                   {"fair", formatCount},
 }
 
 func formatCount(n uint64) string { return strconv.FormatUint(n, 10) }

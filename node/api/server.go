@@ -94,6 +94,8 @@ type Options struct {
 	ForwardConsumers bool
 	// Unnamed reports whether a full host has no address for clients, which acts as ForwardConsumers; it may be nil.
 	Unnamed func() bool
+	// Level keeps calls from being forwarded to a host that is too old for them; nil takes every host for new enough.
+	Level LevelFunc
 	// Now reads the fleet's time, and fails while this host's clock is refused; nil reads the system's clock.
 	Now func() (queue.Stamp, error)
 }
@@ -134,6 +136,9 @@ func newRouter(o Options) *route.Router {
 			p, err := o.Backend.GroupPartitions(ctx, queue)
 			return p.Shards, p.Open, err
 		},
+	}
+	if o.Level != nil {
+		r.MayAsk = o.Level.mayAsk
 	}
 	if r.OnForward == nil {
 		r.OnForward = func() {}

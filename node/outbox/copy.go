@@ -73,7 +73,7 @@ func Copy(d *queue.DeadLetter, from Origin) (m queue.Message, why string) {
 	number(HeaderFirstFailure, uint64(d.FirstFailure))
 	number(HeaderLastFailure, uint64(d.DeadAt))
 	number(HeaderHops, uint64(hops))
-	if len(m.Headers) > queue.MaxHeaders || headerBytes(m.Headers) > queue.MaxHeaderBytes {
+	if len(m.Headers) > queue.MaxHeaders || headerBytes(m.Headers) > queue.MaxLargeHeaderBytes {
 		return m, "its own headers leave no room for those of a dead letter"
 	}
 	return m, ""

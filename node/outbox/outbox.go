@@ -40,6 +40,8 @@ type State interface {
 type Target struct {
 	Shard        uint64
 	MaxBodyBytes int
+	// OlderHost is a host that keeps the shard from taking headers above queue.MaxHeaderBytes; 0 for none.
+	OlderHost uint64
 }
 
 // Targets are the queues of the fleet. Errors are *code.Error; every method returns by the deadline of ctx.

@@ -377,6 +377,7 @@ func TestHopsAreCountedAndBounded(t *testing.T) {
 func TestLettersWithoutRoomForHeadersStay(t *testing.T) {
 	w := newWorld(t, deadLetterQueue("dead"))
 	w.shard("dead", 20)
+	w.raise(sourceShard)
 	w.open(1)
 	many := make([]queue.Header, queue.MaxHeaders)
 	for i := range many {
@@ -384,9 +385,11 @@ func TestLettersWithoutRoomForHeadersStay(t *testing.T) {
 	}
 	w.dieOf(&queue.Enqueue{Stamp: w.now, Publishes: []queue.Publish{{Messages: []queue.Message{
 		{Body: []byte("many"), Headers: many},
-		{Body: []byte("large"), Headers: []queue.Header{{Name: "h", Value: make([]byte, queue.MaxHeaderBytes-1)}}},
-		{Body: []byte("fits")},
 	}}}})
+	w.dieOf(&queue.Enqueue{Stamp: w.now, Publishes: []queue.Publish{{Messages: []queue.Message{
+		{Body: []byte("large"), Headers: []queue.Header{{Name: "h", Value: make([]byte, queue.MaxLargeHeaderBytes-1)}}},
+	}}}})
+	w.die("fits")
 	w.done()
 	require.Equal(t, []string{"fits"}, w.bodies(20))
 	require.EqualValues(t, 2, w.group().Counters.Dead)

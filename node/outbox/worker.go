@@ -298,6 +298,10 @@ func (s *step) choose(list []queue.DeadLetter, from Origin) {
 			err = code.New(code.TooLarge, "dead letter %d has %d bytes, dead-letter queue %s takes %d: raise its max body bytes, or redrive or purge the letter",
 				uint64(d.Address), len(m.Body), s.group.Config.DeadLetterQueue, target.MaxBodyBytes)
 		}
+		if err == nil && target.OlderHost != 0 && headerBytes(m.Headers) > queue.MaxHeaderBytes {
+			err = code.New(code.LimitReached, "dead letter %d has more headers than host %d takes: "+
+				"finish the upgrade of the fleet, or redrive or purge the letter", uint64(d.Address), target.OlderHost)
+		}
 		if err != nil {
 			s.waits(d, 0, err)
 			return

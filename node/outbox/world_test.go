@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -48,6 +49,7 @@ type world struct {
 	timers chan chan time.Time
 	boxes  []*Outbox
 	pubs   int
+	older  atomic.Uint64 // Target.OlderHost
 }
 
 func newWorld(t *testing.T, config queue.GroupConfig) *world {
@@ -166,7 +168,7 @@ func (w *world) Route(_ context.Context, name string, d *queue.DeadLetter) (Targ
 	if !ok {
 		return Target{}, code.New(code.UnknownQueue, "queue %q does not exist", name)
 	}
-	return Target{Shard: shard, MaxBodyBytes: int(w.st[shard].Meta().Options.MaxBodyBytes)}, nil
+	return Target{Shard: shard, MaxBodyBytes: int(w.st[shard].Meta().Options.MaxBodyBytes), OlderHost: w.older.Load()}, nil
 }
 
 func (w *world) Gone(_ context.Context, shard uint64) (bool, error) {

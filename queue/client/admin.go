@@ -68,7 +68,7 @@ func (c *Client) CreateGroup(ctx context.Context, req *tierqv1.CreateGroupReques
 	if err != nil {
 		return nil, err
 	}
-	return res.Group, nil
+	return keptDispatch(res.Group, req.Config)
 }
 
 // ListGroups lists a queue's groups.

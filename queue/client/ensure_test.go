@@ -35,7 +35,7 @@ func TestEnsureSendsEveryField(t *testing.T) {
 	require.NoError(t, c.EnsureGroup(ctx, "q", "", client.GroupSpec{
 		Lease: ms, MaxAttempts: 2, Backoff: 3 * ms, BackoffFactor: 1.001, BackoffCap: 4 * ms, Jitter: 0.2,
 		Delays: []time.Duration{0, 5 * ms}, MaxInFlight: 7, MaxInFlightPerConsumer: 6, SingleActiveConsumer: true,
-		RecordAfter: 8 * ms, DeadLetterQueue: "dead",
+		RecordAfter: 8 * ms, DeadLetterQueue: "dead", KeyBatches: true, UnlimitedAttempts: true, DeadAtReceive: true,
 	}))
 	q, err := c.DescribeQueue(ctx, "q")
 	require.NoError(t, err)
@@ -48,7 +48,7 @@ func TestEnsureSendsEveryField(t *testing.T) {
 	require.True(t, proto.Equal(&tierqv1.GroupConfig{
 		LeaseMs: 1, MaxAttempts: 2, BackoffBaseMs: 3, BackoffFactorPermille: 1001, BackoffCapMs: 4, JitterPermille: 200,
 		DelaysMs: []uint64{0, 5}, MaxInFlight: 7, MaxInFlightPerConsumer: 6, SingleActiveConsumer: true,
-		RecordAfterMs: 8, DeadLetterQueue: "dead",
+		RecordAfterMs: 8, DeadLetterQueue: "dead", KeyBatches: true, UnlimitedAttempts: true, DeadAtReceive: true,
 	}, q.Groups[0].Config), "%v", q.Groups[0].Config)
 }
 

@@ -113,7 +113,7 @@ func (c *Client) ConfigureGroup(ctx context.Context, queue, name string, config 
 	if err != nil {
 		return nil, err
 	}
-	return res.Group, nil
+	return keptDispatch(res.Group, config)
 }
 
 // PauseGroup stops deliveries of a group; acks and leases go on.

@@ -65,6 +65,16 @@ type GroupSpec struct {
 	DeadLetterQueue string
 	// StartLatest makes a new group skip the messages that the queue holds. A group that exists keeps its position.
 	StartLatest bool
+	// KeyBatches lets one receive get several messages of a key, in order. The queue must have key order.
+	KeyBatches bool
+	// UnlimitedAttempts retries a message until it is acked, rejected or expired. MaxAttempts and DeadAtReceive then
+	// have no effect.
+	UnlimitedAttempts bool
+	// DeadAtReceive makes a message a dead letter only when a receive would get it after its last attempt. A late ack
+	// counts until then.
+	DeadAtReceive bool
+	// Fair hands out keys with few messages in flight before keys with many. The queue must not have key order.
+	Fair bool
 }
 
 func (s *QueueSpec) request(name string) (*tierqv1.CreateQueueRequest, *code.Error) {
@@ -107,6 +117,10 @@ func (s *GroupSpec) request(queue, name string) (*tierqv1.CreateGroupRequest, *c
 		SingleActiveConsumer:   s.SingleActiveConsumer,
 		RecordAfterMs:          u.millis("RecordAfter", s.RecordAfter),
 		DeadLetterQueue:        s.DeadLetterQueue,
+		KeyBatches:             s.KeyBatches,
+		UnlimitedAttempts:      s.UnlimitedAttempts,
+		DeadAtReceive:          s.DeadAtReceive,
+		Fair:                   s.Fair,
 	}
 	for _, d := range s.Delays {
 		c.DelaysMs = append(c.DelaysMs, u.millis("Delays", d))

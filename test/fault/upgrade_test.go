@@ -19,7 +19,7 @@ import (
 )
 
 // The format levels of the release and of this commit.
-const releasedLevel, presentLevel = 4, 5
+const releasedLevel, presentLevel = 4, 6
 
 // TestUpgrade upgrades a fleet of the release host by host, under load, and creates a queue at every stage. The
 // partitions take the new format level by themselves, and not before the last full host is upgraded.

@@ -40,6 +40,9 @@ tenants:
             max_in_flight_per_consumer: 10
             single_active_consumer: true
             record_after: 5s
+            key_batches: true
+            unlimited_attempts: true
+            dead_at_receive: true
             paused: true
       - name: "null"
   - name: default

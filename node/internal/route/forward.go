@@ -31,6 +31,11 @@ func Forward[Resp, Req any](ctx context.Context, r *Router, host uint64, m *Req)
 
 // Ask makes the unary call that takes m at one host's peer API. An error is that host's refusal, or a *code.Error.
 func Ask[Resp, Req any](ctx context.Context, r *Router, host uint64, m *Req) (*Resp, error) {
+	if r.MayAsk != nil {
+		if err := r.MayAsk(host, any(m).(proto.Message)); err != nil {
+			return nil, err
+		}
+	}
 	client, base := r.Peer(host)
 	url := base + procedures()[any(m).(proto.Message).ProtoReflect().Descriptor()]
 	// The Connect protocol needs no trailers, and so fewer writes than gRPC.

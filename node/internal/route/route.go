@@ -37,6 +37,8 @@ type Router struct {
 	OnForward func()
 	// Unnamed reports whether a full host has no address for clients; it may be nil.
 	Unnamed func() bool
+	// MayAsk refuses a request that a host is too old for; it may be nil.
+	MayAsk func(host uint64, m proto.Message) error
 
 	turns sync.Map // a key of Turn to *atomic.Uint32
 }

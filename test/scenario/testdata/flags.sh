@@ -42,6 +42,14 @@ tierq group configure flags g --dead-letter-queue flags-dead
 if out=$(tierq group create flags-dead g --dead-letter-queue flags 2>&1); then exit 1; fi
 [[ $out == *'would come back'* ]]
 
+# The options of dispatch must fit the queue's order.
+prints '"unlimited_attempts":true' group configure flags g --unlimited-attempts --dead-at-receive --fair --json
+[[ $out == *'"dead_at_receive":true'* && $out == *'"fair":true'* ]]
+if out=$(tierq group configure flags g --key-batches 2>&1); then exit 1; fi
+[[ $out == *'--key-batches needs a queue with key order'* ]]
+if out=$(tierq group create flags-dead g --fair 2>&1); then exit 1; fi
+[[ $out == *'--fair needs a queue without key order'* ]]
+
 # Commands that name no partition cover all partitions.
 tierq group create flags-dead g
 tierq send flags-dead keyed --key customer-2 --delay 1h

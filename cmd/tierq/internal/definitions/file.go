@@ -81,6 +81,10 @@ type groupSpec struct {
 	MaxInFlightPerConsumer *uint32         `yaml:"max_in_flight_per_consumer" api:"max_in_flight_per_consumer"`
 	SingleActiveConsumer   *bool           `yaml:"single_active_consumer" api:"single_active_consumer"`
 	RecordAfter            *time.Duration  `yaml:"record_after" api:"record_after_ms"`
+	KeyBatches             *bool           `yaml:"key_batches" api:"key_batches"`
+	UnlimitedAttempts      *bool           `yaml:"unlimited_attempts" api:"unlimited_attempts"`
+	DeadAtReceive          *bool           `yaml:"dead_at_receive" api:"dead_at_receive"`
+	Fair                   *bool           `yaml:"fair" api:"fair"`
 	Paused                 *bool           `yaml:"paused" api:"paused"`
 
 	key string

@@ -22,7 +22,7 @@ func TestTheFileHasEveryOptionOfTheProtocol(t *testing.T) {
 		&tierqv1.QueueOptions{}:       "version",
 		&tierqv1.GroupConfig{}:        "",
 		&tierqv1.Tenant{}:             "name queues stored_bytes charged_bytes partitions groups leases streams",
-		&tierqv1.CreateQueueRequest{}: "name options replicas witnesses partitions operation_id",
+		&tierqv1.CreateQueueRequest{}: "name options replicas witnesses partitions operation_id labels",
 		&tierqv1.CreateGroupRequest{}: "queue name config start home_host operation_id partition",
 	} {
 		known, all := strings.Fields(others), []string{}

@@ -15,6 +15,7 @@ import (
 func (t *tenantPlanner) planGroup(q *queueSpec, g *groupSpec) {
 	have := t.groups[q.Name][g.Name]
 	want := t.groupConfig(g, have.GetConfig())
+	t.checkOrdering(q, g, want)
 	change := Change{Kind: "group", Tenant: t.spec.Name, Queue: q.Name, Group: g.Name}
 	if have == nil {
 		t.add(t.createGroup(change, q, g, want))
@@ -34,6 +35,20 @@ func (t *tenantPlanner) groupConfig(g *groupSpec, have *tierqv1.GroupConfig) *ti
 	want, err := api.CompleteGroupConfig(want)
 	t.refuseOptions(g.key, want, err)
 	return want
+}
+
+// checkOrdering refuses an option that the queue's order rules out.
+func (t *tenantPlanner) checkOrdering(q *queueSpec, g *groupSpec, want *tierqv1.GroupConfig) {
+	keyed := t.queues[q.Name].GetOptions().GetOrdering() == tierqv1.Ordering_ORDERING_KEY
+	if q.Ordering != nil {
+		keyed = *q.Ordering == "key"
+	}
+	if want.KeyBatches && !keyed {
+		t.refuse(g.key+".key_batches", "queue %s has no key order: leave the key out", q.Name)
+	}
+	if want.Fair && keyed {
+		t.refuse(g.key+".fair", "queue %s has key order: leave the key out", q.Name)
+	}
 }
 
 func (t *tenantPlanner) createGroup(c Change, q *queueSpec, g *groupSpec, want *tierqv1.GroupConfig) Change {

@@ -47,15 +47,16 @@ export function createGroup(queue: QueueRef): Action {
 
 export function configureGroup(queue: QueueRef, group: Group): Action {
   const {name, config: before = create(GroupConfigSchema), configVersion: expectedVersion} = group;
+  const options = policy.filter(o => o.name !== 'max-attempts' || !before.unlimitedAttempts);
   return {
     title: `Configure the group ${name}`,
-    text: 'An empty field means the default.',
+    text: `${before.unlimitedAttempts ? 'The group has no limit of attempts. ' : ''}An empty field means the default.`,
     button: 'Save the policy',
-    fields: fieldsOf(policy, before),
+    fields: fieldsOf(options, before),
     plan: value => {
       const config = clone(GroupConfigSchema, before);
       return {
-        cli: groupCli('configure', queue, name, apply(policy, config, value).flags),
+        cli: groupCli('configure', queue, name, apply(options, config, value).flags),
         run: async () => {
           await api.admin.configureGroup({queue: queue.name, name, config, expectedVersion}, of(queue));
           return `The policy of the group ${name} was saved.`;

@@ -1,0 +1,36 @@
+package api
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tierq/tierq/queue"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
+)
+
+func TestOlderHostGetsNothingThatItWouldDrop(t *testing.T) {
+	const older, upgraded, unheard = 1, 2, 3
+	levels := LevelFunc(func(host uint64) (uint32, bool) {
+		return map[uint64]uint32{upgraded: queue.LevelDispatch}[host], host != unheard
+	})
+	publish := func(size int) proto.Message {
+		headers := []*tierqv1.Header{{Name: "h", Value: make([]byte, size-1)}}
+		return &tierqv1.PublishRequest{Messages: []*tierqv1.OutMessage{{}, {Headers: headers}}}
+	}
+	for _, m := range []proto.Message{
+		&tierqv1.CreateGroupRequest{Config: &tierqv1.GroupConfig{Fair: true}},
+		&tierqv1.ConfigureGroupRequest{Config: &tierqv1.GroupConfig{UnlimitedAttempts: true}},
+		publish(queue.MaxHeaderBytes + 1),
+	} {
+		require.ErrorContains(t, levels.mayAsk(older, m), "finish the upgrade")
+		require.True(t, code.Is(levels.mayAsk(unheard, m), code.Unavailable))
+		require.NoError(t, levels.mayAsk(upgraded, m))
+	}
+	for _, m := range []proto.Message{&tierqv1.CreateGroupRequest{}, publish(queue.MaxHeaderBytes), &tierqv1.AckRequest{}} {
+		require.NoError(t, levels.mayAsk(older, m))
+		require.NoError(t, levels.mayAsk(unheard, m))
+	}
+}

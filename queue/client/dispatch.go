@@ -1,0 +1,18 @@
+package client
+
+import (
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// keptDispatch returns the group that a create or a change has answered, or an error if the group lacks an option of
+// dispatch that was asked for. A host of the first release ignores those options, and carries out the rest of the call.
+func keptDispatch(g *tierqv1.Group, asked *tierqv1.GroupConfig) (*tierqv1.Group, error) {
+	has := g.GetConfig()
+	if asked.GetKeyBatches() && !has.GetKeyBatches() || asked.GetFair() && !has.GetFair() ||
+		asked.GetUnlimitedAttempts() && !has.GetUnlimitedAttempts() || asked.GetDeadAtReceive() && !has.GetDeadAtReceive() {
+		return nil, code.Maybe(code.LimitReached, nil, "group %q lacks key_batches, unlimited_attempts, dead_at_receive "+
+			"or fair, which an older host ignores: finish the upgrade of the fleet, then configure the group", g.GetName())
+	}
+	return g, nil
+}

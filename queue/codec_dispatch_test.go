@@ -1,0 +1,37 @@
+package queue
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// dispatchConfigs has a configuration for each option of dispatch, by the name of its golden file.
+func dispatchConfigs() map[string]GroupConfig {
+	return map[string]GroupConfig{
+		"key_batches": {KeyBatches: true}, "unlimited_attempts": {UnlimitedAttempts: true},
+		"dead_at_receive": {DeadAtReceive: true}, "fair": {Fair: true},
+	}
+}
+
+func TestDispatchConfigGolden(t *testing.T) {
+	for name, c := range dispatchConfigs() {
+		b := AppendGroupConfig(nil, c)
+		golden(t, "groupconfig_"+name, "GroupConfig", b)
+		got, err := DecodeGroupConfig(b)
+		require.NoError(t, err)
+		require.Equal(t, c, got)
+		refusesEveryCut(t, b, func(b []byte) error { _, err := DecodeGroupConfig(b); return err })
+		for _, flags := range []byte{0, dispatchFlags + 1} {
+			b[len(b)-1] = flags
+			_, err = DecodeGroupConfig(b)
+			require.ErrorIs(t, err, ErrFormat, "flags %d", flags)
+		}
+	}
+}
+
+func fairConfig() GroupConfig {
+	c := fullConfig()
+	c.Fair, c.DeadAtReceive = true, true
+	return c
+}
