@@ -47,6 +47,10 @@ func needsLabelsLevel(c catalog.Command) string {
 	switch c := c.(type) {
 	case *catalog.SetLabels:
 		return "labels of queues"
+	case *catalog.CreateAccessToken:
+		if c.Token.Signs() {
+			return "tokens for SQS"
+		}
 	case *catalog.CreateQueue:
 		if c.Labels != (catalog.LabelSet{}) {
 			return "labels of queues"

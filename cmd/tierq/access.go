@@ -93,6 +93,9 @@ func tokenCreate(a *app) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t.Tenant = args[0]
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				if t.Sqs {
+					return a.createSigningToken(ctx, c, t, file)
+				}
 				var id uint64
 				shown, err := a.keepToken(file, func() (string, error) {
 					res, err := c.CreateToken(ctx, t)
@@ -110,6 +113,7 @@ func tokenCreate(a *app) *cobra.Command {
 	}
 	c.Flags().StringSliceVar(&t.Roles, "role", nil, "what it may do: produce, consume, admin (all of its tenant), operator (everything)")
 	c.Flags().StringVar(&t.Name, "name", "", "what it is for")
+	c.Flags().BoolVar(&t.Sqs, "sqs", false, tokenSQSHelp)
 	c.Flags().StringVar(&file, "file", "", tokenFileHelp)
 	return c
 }
@@ -127,9 +131,9 @@ func tokenList(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			out := newTable("TOKEN_ID", "TENANT", "ROLES", "NAME")
+			out := newTable("TOKEN_ID", "TENANT", "ROLES", "NAME", "SQS", "ACCESS_KEY_ID")
 			for _, t := range ts {
-				out.add(t.Id, t.Tenant, strings.Join(t.Roles, ","), t.Name)
+				out.add(t.Id, t.Tenant, strings.Join(t.Roles, ","), t.Name, t.Sqs, t.AccessKeyId)
 			}
 			return a.print(out)
 		}),

@@ -231,8 +231,10 @@ func (s *State) createAccessToken(c *CreateAccessToken) (bool, *refusal) {
 		return false, nil
 	case ok:
 		return false, refuse(code.MutationFenced, "the token's id was given out")
-	case t.ID == 0 || t.Roles == 0 || t.Roles&^allRoles != 0 || len(t.Name) > MaxDomainBytes:
+	case t.ID == 0 || t.Roles.Rights() == 0 || t.Roles&^s.d.knownRoles() != 0 || len(t.Name) > MaxDomainBytes:
 		return false, refuse(code.InvalidArgument, "a token needs an id, roles, and a name of at most %d bytes", MaxDomainBytes)
+	case t.Roles.checkMark() != nil:
+		return false, t.Roles.checkMark()
 	case !known || t.Tenant == StagingTenant:
 		return false, refuse(code.InvalidArgument, "there is no tenant %q: make it with `tierq tenant put`", clip(t.Tenant))
 	case len(s.d.accessTokens) >= MaxAccessTokens:

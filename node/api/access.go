@@ -72,6 +72,9 @@ type TokenInfo struct {
 	Tenant string
 	Roles  []string
 	Name   string
+	// SQS says that the token also signs SQS requests, under AccessKeyID. CreateToken ignores AccessKeyID.
+	SQS         bool
+	AccessKeyID string
 }
 
 // accessService implements tierq.v1.AccessService.
@@ -129,15 +132,23 @@ func (s accessService) ListTokens(ctx context.Context, _ *connect.Request[tierqv
 	}
 	out := &tierqv1.ListTokensResponse{}
 	for _, t := range ts {
-		out.Tokens = append(out.Tokens, &tierqv1.Token{Id: t.ID, Tenant: t.Tenant, Roles: t.Roles, Name: t.Name})
+		out.Tokens = append(out.Tokens, &tierqv1.Token{
+			Id: t.ID, Tenant: t.Tenant, Roles: t.Roles, Name: t.Name, Sqs: t.SQS, AccessKeyId: t.AccessKeyID,
+		})
 	}
 	return connect.NewResponse(out), nil
 }
 
 func (s accessService) CreateToken(ctx context.Context, req *connect.Request[tierqv1.CreateTokenRequest]) (*connect.Response[tierqv1.CreateTokenResponse], error) {
 	t := req.Msg.GetToken()
-	id, text, err := s.backend.CreateToken(ctx, TokenInfo{Tenant: t.GetTenant(), Roles: t.GetRoles(), Name: t.GetName()})
-	return route.Answer(&tierqv1.CreateTokenResponse{Id: id, Token: text}, err)
+	id, text, err := s.backend.CreateToken(ctx, TokenInfo{
+		Tenant: t.GetTenant(), Roles: t.GetRoles(), Name: t.GetName(), SQS: t.GetSqs(),
+	})
+	out := &tierqv1.CreateTokenResponse{Id: id, Token: text}
+	if err == nil && s.credentials != nil {
+		out.AccessKeyId, out.SecretAccessKey = s.credentials(text)
+	}
+	return route.Answer(out, err)
 }
 
 func (s accessService) RevokeToken(ctx context.Context, req *connect.Request[tierqv1.RevokeTokenRequest]) (*connect.Response[tierqv1.RevokeTokenResponse], error) {

@@ -41,6 +41,7 @@ type Server struct {
 	checks           Checks
 	monitor          Monitor
 	examine          func(ctx context.Context, name string, partition uint32, w io.Writer) error
+	credentials      func(token string) (accessKeyID, secret string)
 	router           *route.Router
 	log              *zap.Logger
 	gate             *intake.Gate
@@ -71,6 +72,8 @@ type Options struct {
 	Checks Checks
 	// Monitor serves MonitorService; nil leaves that service out.
 	Monitor Monitor
+	// Credentials returns the AWS credentials of a new token that was made for SQS; nil answers with none.
+	Credentials func(token string) (accessKeyID, secret string)
 	// Replicate serves ReplicationService; nil leaves that service out.
 	Replicate ReplicateFunc
 	// Examine is Backend.SaveShard that also reads a replica that serves nothing; nil uses Backend.SaveShard.
@@ -103,7 +106,7 @@ type Options struct {
 // NewServer makes a server; register its handlers with Mount.
 func NewServer(o Options) *Server {
 	s := &Server{backend: o.Backend, router: newRouter(o), log: o.Logger, onRefusal: o.OnRefusal, admit: o.Admit}
-	s.replication = replicationService{o.Replicate}
+	s.replication, s.credentials = replicationService{o.Replicate}, o.Credentials
 	s.checks, s.monitor, s.examine, s.onFailure = o.Checks, o.Monitor, o.Examine, o.OnFailure
 	s.homes, s.forwardConsumers, s.begin = o.Homes, o.ForwardConsumers, o.Begin
 	if s.gate = o.Gate; s.gate == nil {

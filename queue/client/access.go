@@ -2,9 +2,11 @@ package client
 
 import (
 	"context"
+	"errors"
 	"net/http"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
 )
 
 // tokenTransport sends a token, and for an operator the tenant, with every request.
@@ -73,12 +75,18 @@ func (c *Client) ListTokens(ctx context.Context) ([]*tierqv1.Token, error) {
 }
 
 // CreateToken makes a token. It is not tried again when its outcome is unknown: a token that nobody knows may be left, which ListTokens
-// shows.
+// shows. With t.Sqs the answer also has the credentials for an AWS SDK.
 func (c *Client) CreateToken(ctx context.Context, t *tierqv1.Token) (*tierqv1.CreateTokenResponse, error) {
-	return call(ctx, c, write(false), func(a *apis) method[tierqv1.CreateTokenRequest, tierqv1.CreateTokenResponse] {
+	res, err := call(ctx, c, write(false), func(a *apis) method[tierqv1.CreateTokenRequest, tierqv1.CreateTokenResponse] {
 		return a.access().CreateToken
 	},
 		&tierqv1.CreateTokenRequest{Token: t})
+	if err != nil || !t.GetSqs() || res.GetAccessKeyId() != "" {
+		return res, err
+	}
+	// An older host has ignored the field, and made a plain token.
+	refusal := code.New(code.LimitReached, "sqs: the host knows no tokens for SQS: finish the upgrade, and repeat the call")
+	return nil, errors.Join(refusal, c.RevokeToken(ctx, res.GetId()))
 }
 
 // RevokeToken ends a token.

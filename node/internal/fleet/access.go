@@ -66,7 +66,10 @@ func (a *Access) ListTokens(ctx context.Context) ([]api.TokenInfo, error) {
 	}
 	var out []api.TokenInfo
 	for _, t := range v.AccessTokens() {
-		out = append(out, api.TokenInfo{ID: t.ID, Tenant: t.Tenant, Roles: t.Roles.Names(), Name: t.Name})
+		out = append(out, api.TokenInfo{
+			ID: t.ID, Tenant: t.Tenant, Roles: t.Roles.Names(), Name: t.Name,
+			SQS: t.Signs(), AccessKeyID: t.AccessKeyID(),
+		})
 	}
 	return out, nil
 }
@@ -76,6 +79,12 @@ func (a *Access) CreateToken(ctx context.Context, t api.TokenInfo) (uint64, stri
 	roles, err := catalog.ParseRoles(t.Roles)
 	if err != nil {
 		return 0, "", code.New(code.InvalidArgument, "roles: %v", err)
+	}
+	if t.SQS {
+		roles |= catalog.MarkSQS
+	}
+	if err := roles.CheckMark(); err != nil {
+		return 0, "", err
 	}
 	token, text := catalog.NewAccessToken(cmp.Or(t.Tenant, catalog.DefaultTenant), roles, t.Name)
 	_, err = a.Change(ctx, &catalog.CreateAccessToken{Token: token})

@@ -21,7 +21,7 @@ func (a *Access) Bearer(text string) (api.Caller, bool) {
 		return api.Caller{Tenant: catalog.DefaultTenant, Roles: api.RoleOperator}, true
 	}
 	t, ok := a.View().TokenOf(hash)
-	return api.Caller{Tenant: t.Tenant, Roles: api.Role(t.Roles)}, ok
+	return callerOf(t), ok
 }
 
 // Guard wraps the API's handler. Where no tokens are wanted every caller is an operator, and may name a tenant.

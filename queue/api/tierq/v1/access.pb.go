@@ -487,7 +487,9 @@ type Token struct {
 	// What it is for.
 	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
 	// The token also signs SQS requests. An operator's token cannot.
-	Sqs           bool `protobuf:"varint,5,opt,name=sqs,proto3" json:"sqs,omitempty"`
+	Sqs bool `protobuf:"varint,5,opt,name=sqs,proto3" json:"sqs,omitempty"`
+	// The name of such a token in an AWS signature. Ignored by CreateToken.
+	AccessKeyId   string `protobuf:"bytes,6,opt,name=access_key_id,json=accessKeyId,proto3" json:"access_key_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -555,6 +557,13 @@ func (x *Token) GetSqs() bool {
 		return x.Sqs
 	}
 	return false
+}
+
+func (x *Token) GetAccessKeyId() string {
+	if x != nil {
+		return x.AccessKeyId
+	}
+	return ""
 }
 
 type ListTokensRequest struct {
@@ -875,13 +884,14 @@ const file_tierq_v1_access_proto_rawDesc = "" +
 	"\x11PutTenantResponse\")\n" +
 	"\x13DeleteTenantRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x16\n" +
-	"\x14DeleteTenantResponse\"k\n" +
+	"\x14DeleteTenantResponse\"\x8f\x01\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05roles\x18\x03 \x03(\tR\x05roles\x12\x12\n" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12\x10\n" +
-	"\x03sqs\x18\x05 \x01(\bR\x03sqs\"\x13\n" +
+	"\x03sqs\x18\x05 \x01(\bR\x03sqs\x12\"\n" +
+	"\raccess_key_id\x18\x06 \x01(\tR\vaccessKeyId\"\x13\n" +
 	"\x11ListTokensRequest\"=\n" +
 	"\x12ListTokensResponse\x12'\n" +
 	"\x06tokens\x18\x01 \x03(\v2\x0f.tierq.v1.TokenR\x06tokens\";\n" +

@@ -1,0 +1,38 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+)
+
+const tokenSQSHelp = "also make an access key for AWS SDKs; with --file, the key goes to the credentials file FILE.aws"
+
+// createSigningToken makes a token that signs SQS requests. With a file, no secret is shown.
+func (a *app) createSigningToken(ctx context.Context, c *client.Client, t *tierqv1.Token, file string) error {
+	var made *tierqv1.CreateTokenResponse
+	var secret string
+	create := func() (_ string, err error) {
+		made, err = c.CreateToken(ctx, t)
+		secret = made.GetSecretAccessKey()
+		return fmt.Sprintf("[default]\naws_access_key_id = %s\naws_secret_access_key = %s",
+			made.GetAccessKeyId(), secret), err
+	}
+	token, err := a.keepToken(file, func() (_ string, err error) {
+		if file == "" {
+			_, err = create()
+		} else {
+			secret, err = a.keepToken(file+".aws", create)
+		}
+		return made.GetToken(), err
+	})
+	if err != nil {
+		return err
+	}
+	out := newTable("TOKEN_ID", "TENANT", "ROLES", "TOKEN", "ACCESS_KEY_ID", "SECRET_ACCESS_KEY")
+	out.add(made.GetId(), t.Tenant, strings.Join(t.Roles, ","), token, made.GetAccessKeyId(), secret)
+	return a.print(out)
+}
