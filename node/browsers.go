@@ -21,11 +21,16 @@ func (c *Config) browserPolicy() (*browser.Policy, error) {
 // refuseForeignPages puts the configuration's policy for browsers in front of a server's handler.
 func (n *Node) refuseForeignPages(s *http.Server) { s.Handler = withoutForeignPages(n, s.Handler) }
 
-func withoutForeignPages(n *Node, next http.Handler) http.Handler {
-	policy, err := n.cfg.browserPolicy()
+func (c *Config) validBrowserPolicy() *browser.Policy {
+	policy, err := c.browserPolicy()
 	if err != nil {
 		panic("BUG: the configuration was not validated: " + err.Error())
 	}
+	return policy
+}
+
+func withoutForeignPages(n *Node, next http.Handler) http.Handler {
+	policy := n.cfg.validBrowserPolicy()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		err := policy.Check(r)
 		if err == nil {

@@ -114,6 +114,8 @@ type Config struct {
 	NoSleep bool `yaml:"no_sleep"`
 	// NoConsole turns off the web page at /console/, and the history that the host keeps for the page.
 	NoConsole bool `yaml:"no_console"`
+	// SQS tunes the API of Amazon SQS, which every full host serves on its API port.
+	SQS SQSConfig `yaml:"sqs"`
 	// Log is the least level that is logged: debug, info, warn or error. Defaults to info.
 	Log string `yaml:"log"`
 
@@ -208,6 +210,7 @@ func (c *Config) Validate() error {
 	problems = append(problems, c.tlsProblems()...)
 	problems = append(problems, c.AntiEntropy.problems()...)
 	problems = append(problems, c.CatchUp.problems()...)
+	problems = append(problems, c.SQS.problems()...)
 	if _, err := c.browserPolicy(); err != nil {
 		problems = append(problems, err)
 	}

@@ -124,7 +124,7 @@ func (n *Node) createDefaultGroup(
 	if len(q.Shards) > 1 {
 		home = 0 // Spread the homes, or one host would serve all partitions.
 	}
-	g, err := part.CreateGroup(ctx, api.CreateGroup{Queue: q.Name, Name: api.DefaultGroup}, home)
+	g, err := part.CreateGroup(ctx, withSQSPolicy(q, api.CreateGroup{Queue: q.Name, Name: api.DefaultGroup}), home)
 	if code.Is(err, code.GroupExistsMismatch, code.MutationFenced) {
 		return part.FindGroup(ctx, api.DefaultGroup)
 	}

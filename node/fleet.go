@@ -77,6 +77,7 @@ func (n *Node) openFleet() error {
 
 func (n *Node) onCatalog(v *catalog.View) {
 	n.quotas.Follow(v)
+	n.deletions.Follow(v)
 	processFiles.Reserve(n, max(len(v.Hosts()), len(n.cfg.Hosts)))
 	n.member.OnCatalog(v)
 }

@@ -29,11 +29,14 @@ func (n *Node) atHome(ctx context.Context, name string, p api.Partition, group s
 
 // CreateGroup implements api.Backend.
 func (n *Node) CreateGroup(ctx context.Context, r api.CreateGroup) (api.GroupInfo, error) {
-	_, part, err := n.member.PartitionOfGroups(ctx, r.Queue, r.Partition)
+	q, part, err := n.member.PartitionOfGroups(ctx, r.Queue, r.Partition)
 	if err != nil {
 		return api.GroupInfo{}, err
 	}
 	have, exists := part.State().GroupByName(r.Name)
+	if !exists {
+		r = withSQSPolicy(q, r)
+	}
 	first := queue.ReplicaID(0)
 	if r.HomeHost != 0 && !exists { // The host may have left since the group was created.
 		if first, err = n.member.ReplicaOn(part.Shard(), r.HomeHost); err != nil {

@@ -34,6 +34,7 @@ import (
 	"github.com/tierq/tierq/node/internal/openfiles"
 	"github.com/tierq/tierq/node/internal/plainhttp"
 	"github.com/tierq/tierq/node/internal/reflection"
+	"github.com/tierq/tierq/node/internal/sqs"
 	"github.com/tierq/tierq/queue/certs"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/swarm"
@@ -71,6 +72,8 @@ type Node struct {
 	beat    *beat.Beat
 	monitor *monitor.Monitor
 
+	deletions *sqs.Deletions // nil unless sqs.wait_after_delete is set
+
 	peerCerts, apiCerts *certs.Store // nil: plain text
 	watching            func()       // ends the watch of the files
 	growing             func()       // ends the driving of growths; nil on a witness host
@@ -103,7 +106,7 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 	n.log = n.events.Watch(log).With(zap.Uint64("host", cfg.Host))
 	n.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	n.metrics = newMetrics(n.registry)
-	n.beat = newBeat(n.registry)
+	n.beat, n.deletions = newBeat(n.registry), cfg.SQS.deletions()
 	cfg.warn(n.log)
 	if err := n.openFleet(); err != nil {
 		return nil, err
@@ -263,6 +266,7 @@ func (n *Node) serve(ls Listeners) {
 		if !n.cfg.NoConsole {
 			n.api.Handler = console.Front(n.api.Handler)
 		}
+		n.api.Handler = sqsFront(n, public, publicGate, count, n.api.Handler)
 		n.api.Handler = n.health.Front(func() bool { return canServe(n) }, n.api.Handler)
 		limitConns(n.api, openfiles.Clients, n.log, refused)
 		go n.run("API", n.api, ls.API)

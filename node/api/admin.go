@@ -123,6 +123,7 @@ type ListDelayed struct {
 	After     queue.DelayedKey
 	Limit     int
 	Bodies    bool
+	Count     bool // fill DelayedPage.NotDue
 }
 
 // DelayedPage is a page in due order; More says that Next goes on.
@@ -131,6 +132,7 @@ type DelayedPage struct {
 	Next     queue.DelayedKey
 	More     bool
 	Total    uint64
+	NotDue   uint64
 }
 
 // DelayedMessage is one delayed message; Message only when bodies were asked for.
@@ -338,10 +340,10 @@ func (s adminService) ListDelayed(ctx context.Context, req *connect.Request[tier
 	}
 	return route.All(ctx, s.router, m, s.listDelayedOfAll, func() (*tierqv1.ListDelayedResponse, error) {
 		p, err := s.backend.ListDelayed(ctx, ListDelayed{
-			Queue: m.GetQueue(), Partition: m.Partition, Limit: limit, Bodies: m.GetWithBodies(),
+			Queue: m.GetQueue(), Partition: m.Partition, Limit: limit, Bodies: m.GetWithBodies(), Count: m.GetCount(),
 			After: queue.DelayedKey{VisibleAt: min(queue.Stamp(m.GetAfter().GetVisibleUnixMs()), queue.MaxStamp), Address: after},
 		})
-		out := &tierqv1.ListDelayedResponse{Total: p.Total}
+		out := &tierqv1.ListDelayedResponse{Total: p.Total, NotDue: p.NotDue}
 		for i := range p.Messages {
 			one := protoDelayed(&p.Messages[i])
 			one.Partition = m.GetPartition()

@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 
@@ -21,6 +22,12 @@ const (
 	HeaderFirstFailure = headerPrefix + "first-failure-unix-ms"
 	HeaderLastFailure  = headerPrefix + "last-failure-unix-ms"
 	HeaderHops         = headerPrefix + "hops"
+)
+
+// Headers that the first copy of a message gets if there is room, and that later copies keep. The id is SHARD-ADDRESS.
+const (
+	HeaderFirstID        = "tierq-first-id"
+	HeaderFirstPublished = "tierq-first-published-unix-ms"
 )
 
 // MaxHops is how many dead-letter queues a message may go through.
@@ -45,6 +52,7 @@ type Origin struct {
 	Queue     string
 	Partition uint32
 	Group     string
+	Shard     uint64 // 0: not known
 }
 
 // Copy makes the message for the dead-letter queue: body, key and headers, and where it comes from. Its times to live and
@@ -76,7 +84,22 @@ func Copy(d *queue.DeadLetter, from Origin) (m queue.Message, why string) {
 	if len(m.Headers) > queue.MaxHeaders || headerBytes(m.Headers) > queue.MaxLargeHeaderBytes {
 		return m, "its own headers leave no room for those of a dead letter"
 	}
+	if hops == 1 && from.Shard != 0 {
+		m.Headers = withFirst(m.Headers, d, from.Shard)
+	}
 	return m, ""
+}
+
+// withFirst adds where and when a message was published, unless that would push the headers over a limit.
+func withFirst(headers []queue.Header, d *queue.DeadLetter, shard uint64) []queue.Header {
+	more := append(headers,
+		queue.Header{Name: HeaderFirstID, Value: fmt.Appendf(nil, "%d-%d", shard, uint64(d.Address))},
+		queue.Header{Name: HeaderFirstPublished, Value: strconv.AppendUint(nil, uint64(d.Message.Stamp), 10)})
+	crosses := func(limit int) bool { return headerBytes(headers) <= limit && headerBytes(more) > limit }
+	if len(more) > queue.MaxHeaders || crosses(queue.MaxHeaderBytes) || crosses(queue.MaxLargeHeaderBytes) {
+		return headers
+	}
+	return more
 }
 
 func headerBytes(headers []queue.Header) (n int) {

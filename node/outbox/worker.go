@@ -163,7 +163,7 @@ func (s *step) run() error {
 		return code.New(code.UnknownQueue, "the queue of shard %d is not known here now", o.Shard)
 	}
 	s.low = queue.Seq(list[0].ExportNumber)
-	from := Origin{Queue: name, Partition: partition, Group: s.group.Name}
+	from := Origin{Queue: name, Partition: partition, Group: s.group.Name, Shard: o.Shard}
 	s.publish(list, from)
 	s.choose(list, from)
 	return s.propose()

@@ -86,6 +86,12 @@ func (qs *Quotas) SeatCalls(next http.Handler, onRefusal func(code.Code)) http.H
 	})
 }
 
+// SeatReceive is SeatCalls for a receive that comes through another front. The caller must call leave.
+func (qs *Quotas) SeatReceive(ctx context.Context) (_ context.Context, leave func()) {
+	s := &seat{account: qs.account(qs.raft.Catalog(), callingTenant(ctx))}
+	return context.WithValue(ctx, seatKey{}, s), func() { qs.resize(s, 0, code.OK) }
+}
+
 // AdmitReceive sizes the seat of a call that is about to receive.
 func (qs *Quotas) AdmitReceive(ctx context.Context, r *api.Receive) error {
 	s := seatOf(ctx)

@@ -18,6 +18,9 @@ func (p *Partition) ListDelayed(r api.ListDelayed) (api.DelayedPage, error) {
 	}
 	page := api.DelayedPage{Total: p.reader.Meta().Counters.Delayed}
 	keys, err := p.reader.Due(after, queue.MaxStamp, r.Limit+1)
+	if err == nil && r.Count {
+		page.NotDue, err = p.countDelayed(after)
+	}
 	if err != nil {
 		return page, p.readFault(err)
 	}
@@ -114,4 +117,17 @@ func mayReschedule(meta queue.Meta, m *queue.StoredMessage, due queue.Stamp) err
 			"delay, or upgrade and start every full host, so that the time to live moves too", at(due), at(m.ExpiresAt))
 	}
 	return nil
+}
+
+// countDelayed counts the delayed messages above a key. It reads only the index, and at most maxCounted keys.
+func (p *Partition) countDelayed(after queue.DelayedKey) (n uint64, _ error) {
+	const step, maxCounted = 1 << 12, 1 << 20
+	for n < maxCounted {
+		keys, err := p.reader.Due(after, queue.MaxStamp, step)
+		if n += uint64(len(keys)); err != nil || len(keys) < step {
+			return n, err
+		}
+		after = keys[step-1]
+	}
+	return n, nil
 }

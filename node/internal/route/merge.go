@@ -141,6 +141,7 @@ func MergeDelayed(parts []*tierqv1.ListDelayedResponse, limit int) *tierqv1.List
 	end := &tierqv1.DelayedPosition{VisibleUnixMs: math.MaxUint64} // where the pages that are cut go on, the first one
 	for _, p := range parts {
 		out.Total += p.GetTotal()
+		out.NotDue += p.GetNotDue()
 		out.Messages = append(out.Messages, p.GetMessages()...)
 		if next := p.GetNext(); next != nil {
 			more = true

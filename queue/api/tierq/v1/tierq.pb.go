@@ -8440,8 +8440,10 @@ type ListDelayedRequest struct {
 	// Go on behind this place.
 	After *DelayedPosition `protobuf:"bytes,3,opt,name=after,proto3" json:"after,omitempty"`
 	// 0 means 100; at most 1,000.
-	Limit         uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
-	WithBodies    bool   `protobuf:"varint,5,opt,name=with_bodies,json=withBodies,proto3" json:"with_bodies,omitempty"`
+	Limit      uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	WithBodies bool   `protobuf:"varint,5,opt,name=with_bodies,json=withBodies,proto3" json:"with_bodies,omitempty"`
+	// Also count the messages that are not due yet.
+	Count         bool `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8511,13 +8513,22 @@ func (x *ListDelayedRequest) GetWithBodies() bool {
 	return false
 }
 
+func (x *ListDelayedRequest) GetCount() bool {
+	if x != nil {
+		return x.Count
+	}
+	return false
+}
+
 type ListDelayedResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Messages []*DelayedMessage      `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
 	// Go on from here; absent: the end.
 	Next *DelayedPosition `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"`
 	// All that are in the delayed index, due ones that some group has not finished included.
-	Total         uint64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
+	Total uint64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
+	// With count: the messages that are not due yet, from `after` on. A partition stops counting at 1,048,576.
+	NotDue        uint64 `protobuf:"varint,4,opt,name=not_due,json=notDue,proto3" json:"not_due,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8569,6 +8580,13 @@ func (x *ListDelayedResponse) GetNext() *DelayedPosition {
 func (x *ListDelayedResponse) GetTotal() uint64 {
 	if x != nil {
 		return x.Total
+	}
+	return 0
+}
+
+func (x *ListDelayedResponse) GetNotDue() uint64 {
+	if x != nil {
+		return x.NotDue
 	}
 	return 0
 }
@@ -9973,20 +9991,22 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x03key\x18\x05 \x01(\fR\x03key\x12\x12\n" +
 	"\x04body\x18\x06 \x01(\fR\x04body\x12*\n" +
 	"\aheaders\x18\a \x03(\v2\x10.tierq.v1.HeaderR\aheaders\x12\x1c\n" +
-	"\tpartition\x18\b \x01(\rR\tpartition\"\xc3\x01\n" +
+	"\tpartition\x18\b \x01(\rR\tpartition\"\xd9\x01\n" +
 	"\x12ListDelayedRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12!\n" +
 	"\tpartition\x18\x02 \x01(\rH\x00R\tpartition\x88\x01\x01\x12/\n" +
 	"\x05after\x18\x03 \x01(\v2\x19.tierq.v1.DelayedPositionR\x05after\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x1f\n" +
 	"\vwith_bodies\x18\x05 \x01(\bR\n" +
-	"withBodiesB\f\n" +
+	"withBodies\x12\x14\n" +
+	"\x05count\x18\x06 \x01(\bR\x05countB\f\n" +
 	"\n" +
-	"_partition\"\x90\x01\n" +
+	"_partition\"\xa9\x01\n" +
 	"\x13ListDelayedResponse\x124\n" +
 	"\bmessages\x18\x01 \x03(\v2\x18.tierq.v1.DelayedMessageR\bmessages\x12-\n" +
 	"\x04next\x18\x02 \x01(\v2\x19.tierq.v1.DelayedPositionR\x04next\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x04R\x05total\"\xb0\x01\n" +
+	"\x05total\x18\x03 \x01(\x04R\x05total\x12\x17\n" +
+	"\anot_due\x18\x04 \x01(\x04R\x06notDue\"\xb0\x01\n" +
 	"\x14CancelDelayedRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12!\n" +
 	"\tpartition\x18\x02 \x01(\rH\x00R\tpartition\x88\x01\x01\x12\x18\n" +

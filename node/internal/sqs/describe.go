@@ -1,0 +1,88 @@
+package sqs
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/tierq/tierq/node/internal/sqs/wire"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+// readOnly are the attributes that no client sets.
+var readOnly = []string{queueARN, created, lastModified, countVisible, countHidden, countDelayed}
+
+func (c *call) getAttributes(ctx context.Context) (any, error) {
+	q, err := c.currentQueue(ctx)
+	if err != nil {
+		return nil, err
+	}
+	names := c.AttributeNames
+	for _, name := range names {
+		if _, known := attributes[name]; !known && name != "All" && !slices.Contains(readOnly, name) {
+			return nil, unknownAttribute(name)
+		}
+	}
+	if slices.Contains(names, "All") {
+		names = slices.AppendSeq(slices.Clone(readOnly), maps.Keys(attributes))
+	}
+	values, err := c.valuesOf(ctx, q, names)
+	if q.attribute(kmsKey) == "" {
+		delete(values, kmsReuse)
+	}
+	return &wire.QueueAttributes{Attributes: values}, err
+}
+
+// valuesOf returns those of the named attributes that a queue has.
+func (c *call) valuesOf(ctx context.Context, q target, names []string) (wire.Pairs, error) {
+	known := wire.Pairs{
+		queueARN:     c.arnOf(q.Name),
+		created:      cmp.Or(q.Labels[attributePrefix+created], "0"),
+		lastModified: cmp.Or(q.Labels[attributePrefix+lastModified], "0"),
+	}
+	inShards := []string{visibilityTimeout, countVisible, countHidden, countDelayed}
+	if slices.ContainsFunc(names, func(name string) bool { return slices.Contains(inShards, name) }) {
+		if err := c.addState(ctx, q, known); err != nil {
+			return nil, err
+		}
+	}
+	values := wire.Pairs{}
+	for _, name := range names {
+		value, ok := known[name]
+		if !ok {
+			value = q.attribute(name)
+		}
+		if value != "" {
+			values[name] = value
+		}
+	}
+	return values, nil
+}
+
+// addState adds the attributes that the queue's shards hold.
+func (c *call) addState(ctx context.Context, q target, values wire.Pairs) error {
+	resp, err := ask(ctx, c.Services.Queues.DescribeQueue, &tierqv1.DescribeQueueRequest{Name: q.Name})
+	if err != nil {
+		return err
+	}
+	var delayed uint64
+	if resp.GetQueue().GetDelayed() > 0 { // That figure includes the messages that are due.
+		list, err := ask(ctx, c.Services.Admin.ListDelayed,
+			&tierqv1.ListDelayedRequest{Queue: q.Name, Limit: 1, Count: true})
+		if err != nil {
+			return err
+		}
+		delayed = list.GetNotDue()
+	}
+	unfinished, g := resp.GetQueue().GetMessages(), defaultGroupIn(resp.GetQueue().GetGroups())
+	if g != nil {
+		unfinished = g.GetUnfinished()
+		values[visibilityTimeout] = strconv.FormatUint(g.GetConfig().GetLeaseMs()/1000, 10)
+	}
+	values[countVisible] = strconv.FormatUint(unfinished-min(unfinished, g.GetInFlight()+delayed), 10)
+	values[countHidden] = strconv.FormatUint(g.GetInFlight(), 10)
+	values[countDelayed] = strconv.FormatUint(delayed, 10)
+	return nil
+}

@@ -1,0 +1,146 @@
+package sqs
+
+import (
+	"context"
+	"time"
+
+	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/node/internal/sqs/wire"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// shortPoll is the wait of a receive that asks for none. The home may apply a send a moment after its answer, and the
+// end of a visibility timeout takes a command. Programs loop over short polls, as those take about as long at AWS.
+const shortPoll = 50 * time.Millisecond
+
+func (c *call) receiveMessage(ctx context.Context) (any, error) {
+	q, err := c.queue(ctx)
+	if err != nil {
+		return nil, err
+	}
+	m, wait, err := c.receiveOf(q)
+	if err != nil {
+		return nil, err
+	}
+	messages := c.receivedBefore(ctx, q)
+	if messages == nil {
+		if messages, err = c.await(ctx, q, m, time.Now().Add(wait)); err != nil {
+			return nil, err
+		}
+	}
+	if len(messages) > 0 {
+		c.unsent = func() { c.giveBack(ctx, q, messages) }
+	}
+	if err := c.stillKnown(); err != nil {
+		c.giveBack(ctx, q, messages)
+		return nil, err
+	}
+	c.rememberReceive(q, messages)
+	answer := new(wire.Received)
+	for _, one := range messages {
+		answer.Messages = append(answer.Messages, c.render(q, one))
+	}
+	return answer, nil
+}
+
+func (c *call) receiveOf(q target) (*tierqv1.ReceiveRequest, time.Duration, error) {
+	count, err := within("MaxNumberOfMessages", c.MaxNumberOfMessages, 1, maxEntries, 1)
+	if err != nil {
+		return nil, 0, err
+	}
+	wait, err := within("WaitTimeSeconds", c.WaitTimeSeconds, 0, maxWaitSeconds, q.number(waitSeconds))
+	if err != nil {
+		return nil, 0, err
+	}
+	hide, err := within(visibilityTimeout, c.VisibilityTimeout, 0, maxVisibilitySeconds, 0)
+	if err != nil {
+		return nil, 0, err
+	}
+	m := &tierqv1.ReceiveRequest{Queue: q.Name, MaxMessages: uint32(count), Forward: true}
+	if c.VisibilityTimeout != nil {
+		m.LeaseMs = new(uint64(hide) * 1000)
+	}
+	return m, max(time.Duration(wait)*time.Second, shortPoll),
+		checkID("ReceiveRequestAttemptId", c.ReceiveRequestAttemptID)
+}
+
+// await receives until there are messages or the wait is over.
+func (c *call) await(ctx context.Context, q target, m *tierqv1.ReceiveRequest, end time.Time) ([]incoming, error) {
+	ctx, leave := c.Seat(ctx)
+	defer leave()
+	for {
+		var resp *tierqv1.ReceiveResponse
+		err := persist(ctx, func() (err error) {
+			m.WaitMs = new(uint32(max(time.Until(end), 0).Milliseconds()))
+			resp, err = once(ctx, c.Services.Groups.Receive, m)
+			return err
+		})
+		if err != nil || len(resp.GetMessages()) == 0 {
+			return nil, receiveFault(q, err)
+		}
+		messages, err := c.accept(ctx, q, resp.GetMessages())
+		if err != nil || len(messages) > 0 || time.Now().After(end) {
+			return messages, err
+		}
+	}
+}
+
+// receiveFault returns nil for a refusal that SQS shows as an empty queue.
+func receiveFault(q target, err error) error {
+	full := refused(err, code.ConsumerLimit) && refusal.Of(err).RetryAfterMs == 0 // Otherwise it is a tenant's quota.
+	switch {
+	case refused(err, code.GroupPaused), full && q.fifo():
+		return nil
+	case full:
+		return wire.OverLimit.With("The queue has as many messages in flight as it allows: delete some.")
+	}
+	return err
+}
+
+// accept gives messages their handles, and removes those whose retention is over.
+func (c *call) accept(ctx context.Context, q target, list []*tierqv1.Message) (fresh []incoming, _ error) {
+	var old []string
+	now, clockErr := c.Now()
+	for _, one := range list {
+		if int(one.GetPartition()) >= len(q.Shards) { // The queue has grown.
+			grown, err := c.find(ctx, q.Name)
+			if err != nil || int(one.GetPartition()) >= len(grown.Shards) {
+				c.Services.GiveBack(ctx, q.Name, list)
+				return nil, err
+			}
+			q = grown
+		}
+		m := incoming{
+			Message: one, at: place{q.Shards[one.GetPartition()], one.GetAddress()},
+			handle: handle{one.GetReceipt(), time.Now().UnixMilli() + int64(one.GetLeaseMs())},
+		}
+		if clockErr == nil && m.outlived(q, uint64(now)) {
+			old = append(old, one.GetReceipt())
+		} else {
+			fresh = append(fresh, m)
+		}
+	}
+	if old != nil { // A message that this ack misses comes again, and is removed then.
+		_, _ = once(ctx, c.Services.Groups.Ack, &tierqv1.AckRequest{Queue: q.Name, Receipts: old, Forward: true})
+	}
+	return fresh, nil
+}
+
+// outlived reports whether SQS has sent a message longer ago than its queue's retention. The engine fixes an expiry
+// when it stores a message, so it misses a dead letter's time in the source queue, and a retention that was shortened.
+func (m incoming) outlived(q target, nowUnixMs uint64) bool {
+	_, bySQS := m.headers().lookUp(markHeader)
+	_, sqsQueue := q.Labels[attributePrefix+created]
+	redriven := m.GetRound() > 0
+	return bySQS && sqsQueue && !redriven && q.Options.TTLMs > 0 && m.sentUnixMs(q)+q.Options.TTLMs < nowUnixMs
+}
+
+// giveBack frees messages that no client has seen, without counting a receive.
+func (c *call) giveBack(ctx context.Context, q target, messages []incoming) {
+	var list []*tierqv1.Message
+	for _, m := range messages {
+		list = append(list, m.Message)
+	}
+	c.Services.GiveBack(ctx, q.Name, list)
+}

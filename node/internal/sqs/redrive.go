@@ -1,0 +1,142 @@
+package sqs
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+
+	"github.com/tierq/tierq/node/internal/sqs/wire"
+	"github.com/tierq/tierq/queue"
+)
+
+const maxAllowedSources = 10
+
+// redrive is the attribute RedrivePolicy. Clients give the count as a number or as a string.
+type redrive struct {
+	ARN   string      `json:"deadLetterTargetArn"`
+	Count json.Number `json:"maxReceiveCount"`
+}
+
+func parseRedrive(value string) (r redrive, deadLetterQueue string, count uint32, err error) {
+	if len(value) > maxPolicyBytes || json.Unmarshal([]byte(value), &r) != nil {
+		return r, "", 0, wire.InvalidValue(redrivePolicy, value,
+			"Redrive policy is not a JSON map of a deadLetterTargetArn and a number as maxReceiveCount.")
+	}
+	deadLetterQueue, isARN := nameOfARN(r.ARN)
+	n, _ := r.Count.Int64()
+	switch {
+	case !isARN || !isText(r.ARN):
+		err = wire.InvalidValue(redrivePolicy, value, "deadLetterTargetArn must be the ARN of a queue.")
+	case n < 1 || n > queue.MaxAttempts:
+		err = wire.InvalidValue(redrivePolicy, value, "Invalid value for maxReceiveCount: "+wire.Clip(r.Count)+
+			", valid values are from 1 to 1000 both inclusive.")
+	default:
+		return r, deadLetterQueue, uint32(n), nil
+	}
+	return r, "", 0, err
+}
+
+func normalRedrive(value string) (string, error) {
+	if value == "{}" {
+		return "", nil
+	}
+	r, _, _, err := parseRedrive(value)
+	if err != nil {
+		return "", err
+	}
+	return compact(r), nil
+}
+
+// deadLetterQueue returns the name in the queue's RedrivePolicy, or "".
+func (q target) deadLetterQueue() string {
+	policy := q.attribute(redrivePolicy)
+	if policy == "" {
+		return ""
+	}
+	_, name, _, _ := parseRedrive(policy)
+	return name
+}
+
+// allowance is the attribute RedriveAllowPolicy.
+type allowance struct {
+	Permission string   `json:"redrivePermission"`
+	Sources    []string `json:"sourceQueueArns,omitempty"`
+}
+
+func normalAllow(value string) (string, error) {
+	var a allowance
+	valid := len(value) <= maxPolicyBytes && json.Unmarshal([]byte(value), &a) == nil
+	switch a.Permission {
+	case "allowAll", "denyAll":
+		valid = valid && len(a.Sources) == 0
+	case "byQueue":
+		valid = valid && len(a.Sources) >= 1 && len(a.Sources) <= maxAllowedSources
+	default:
+		valid = false
+	}
+	if normal := compact(a); valid && isText(normal) {
+		return normal, nil
+	}
+	return "", wire.InvalidValue(redriveAllow, value,
+		"redrivePermission must be allowAll, denyAll, or byQueue with 1 to 10 sourceQueueArns.")
+}
+
+// allows reports whether a queue may name q as its dead-letter queue.
+func (q target) allows(source string) bool {
+	var a allowance
+	if json.Unmarshal([]byte(q.attribute(redriveAllow)), &a) != nil {
+		return true // q has no such policy.
+	}
+	return a.Permission == "allowAll" ||
+		slices.ContainsFunc(a.Sources, func(arn string) bool { return nameIn(arn) == source })
+}
+
+// checkRedrive checks the dead-letter queue that changes name. The engine refuses a longer ring of such queues.
+func (c *call) checkRedrive(ctx context.Context, source string, fifo bool, ch changes) error {
+	policy := ch[redrivePolicy]
+	if policy == "" {
+		return nil
+	}
+	_, name, _, _ := parseRedrive(policy)
+	dead, err := c.find(ctx, name)
+	var reason string
+	switch {
+	case name == source:
+		reason = "A queue cannot be its own dead-letter queue."
+	case isFault(err, wire.QueueDoesNotExist):
+		reason = "Dead letter target does not exist."
+	case err != nil:
+		return err
+	case dead.fifo() != fifo:
+		reason = "Dead-letter queue must be same type of queue as the source."
+	case !dead.allows(source):
+		reason = "The RedriveAllowPolicy of the dead-letter queue does not allow this queue."
+	default:
+		return nil
+	}
+	return wire.InvalidValue(redrivePolicy, policy, reason)
+}
+
+func isFault(err error, kind wire.Kind) bool {
+	fault, ok := errors.AsType[*wire.Fault](err)
+	return ok && fault.Kind == kind
+}
+
+// sourcesOf returns the names of the queues whose RedrivePolicy names a queue.
+func (c *call) sourcesOf(ctx context.Context, name string) ([]string, error) {
+	return c.namesOf(ctx, func(q target) bool { return q.deadLetterQueue() == name })
+}
+
+func (c *call) listSources(ctx context.Context) (any, error) {
+	q, err := c.currentQueue(ctx)
+	if err != nil {
+		return nil, err
+	}
+	names, err := c.sourcesOf(ctx, q.Name)
+	if err != nil {
+		return nil, err
+	}
+	page, err := c.pageOf(names)
+	return &wire.SourceList{URLs: append([]string{}, page.URLs...), NextToken: page.NextToken}, err
+}
