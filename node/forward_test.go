@@ -30,6 +30,7 @@ func TestForwardedConsumers(t *testing.T) {
 		"a stream outlasts moves and growth":  testForwardedStream,
 		"a stream ends with its queue":        testForwardedStreamEnds,
 		"a client that reaches only one host": testForwardingFallback,
+		"acks keep their options":             testForwardedAckOptions,
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := &partitionFleet{T: t, d: d, ctx: ctx}

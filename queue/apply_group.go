@@ -104,6 +104,7 @@ func (t *tx) resetGroup(g *group, at Start) {
 	g.exports = 0
 	g.c = GroupCounters{Retries: g.c.Retries, Redriven: g.c.Redriven, DeadTotal: g.c.DeadTotal}
 	g.epoch++
+	t.markEpoch(g)
 	t.begins(g, t.startOf(at))
 	t.event.Redrive = true
 }

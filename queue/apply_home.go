@@ -21,6 +21,9 @@ func (t *tx) homeCommand(c *Home, r *Result) {
 	}
 	g = t.edit(c.Group)
 	g.home, g.homeIndex, g.released = c.NewHome, t.index, c.Released
+	if g.since == 0 {
+		t.markEpoch(g)
+	}
 	g.epoch++
 	t.event.Groups = append(t.event.Groups, g.id)
 	r.describe(g)

@@ -80,7 +80,7 @@ func pairNeedsDispatch(key, value []byte) bool {
 	switch key[0] {
 	case kindGroup:
 		var g group
-		return g.decode(value) == nil && g.config.Level() != 0
+		return g.decode(value) == nil && (g.config.Level() != 0 || g.since != 0)
 	case kindMessage, kindParked:
 		size := 0
 		_, _, err := scanMessage(value, func(name, value []byte) { size += len(name) + len(value) })

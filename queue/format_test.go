@@ -43,7 +43,10 @@ func storedValues(t testing.TB) map[string][]byte {
 	raised, redriven := meta, retry
 	raised.FormatLevel, raised.mapped, raised.unseenTo = LevelLife, 95, 480
 	redriven.RedrivenAt = 1_764_457_198_000
+	reset := idle
+	reset.epoch, reset.since = 9, 7
 	return map[string][]byte{
+		"group2":        reset.encode(nil),
 		"meta2":         raised.encode(nil),
 		"retry2":        redriven.encode(nil),
 		"meta":          meta.encode(nil),
@@ -101,7 +104,7 @@ func decodeStored(kind string, b []byte) ([]byte, error) {
 		var v dedupValue
 		err := v.decode(b)
 		return v.encode(nil), err
-	case "group", "group_idle":
+	case "group", "group2", "group_idle":
 		var v group
 		if err := v.decode(b); err != nil {
 			return nil, err

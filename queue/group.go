@@ -26,6 +26,7 @@ type group struct {
 	homeIndex     Index
 	released      bool
 	epoch         Epoch
+	since         Epoch // see GroupInfo.SinceEpoch
 	claims        uint64
 	start         Address
 	hold          Address
@@ -49,7 +50,11 @@ func (g *group) counterList() [11]*uint64 {
 }
 
 func (g *group) encode(dst []byte) []byte {
-	dst = append(dst, groupFormat)
+	if g.since == 0 {
+		dst = append(dst, groupFormat)
+	} else {
+		dst = putUint(append(dst, groupFormat2), uint64(g.since))
+	}
 	dst = putString(dst, g.name)
 	dst = putUint(dst, g.configVersion)
 	dst = putBytes(dst, AppendGroupConfig(nil, g.config))
@@ -73,9 +78,15 @@ func (g *group) encode(dst []byte) []byte {
 }
 
 func (g *group) decode(b []byte) error {
-	r, err := readValue("group", groupFormat, b)
+	format := formatOf(b, groupFormat, groupFormat2)
+	r, err := readValue("group", format, b)
 	if err != nil {
 		return err
+	}
+	if format == groupFormat2 {
+		if g.since = Epoch(r.uint()); g.since == 0 {
+			r.fail()
+		}
 	}
 	g.name = r.string()
 	g.configVersion = r.uint()
@@ -162,6 +173,7 @@ func (g *group) info(m *metaValue) GroupInfo {
 	i := GroupInfo{ID: g.id, Name: g.name, Config: g.config, ConfigVersion: g.configVersion, Home: g.home,
 		HomeIndex: g.homeIndex, Released: g.released, Epoch: g.epoch, ClaimGeneration: g.claims, Start: g.start,
 		Floor: g.wm.Floor(), WatermarkBytes: g.wm.EncodedBytes(), Exports: g.exports, Counters: g.c}
+	i.SinceEpoch = g.since
 	i.Config.DelaysMs = append([]uint64(nil), g.config.DelaysMs...)
 	i.Counters.Assigned, i.Counters.Unfinished = g.assigned(m), g.unfinished(m)
 	return i
@@ -277,6 +289,13 @@ func (t *tx) raise(g *group, a Address) {
 	t.trimRanges(g.done, a)
 	for l := range lanes {
 		g.setNext(l, t.freeFrom(g, max(g.next[l], firstInLane(l, a))))
+	}
+}
+
+// markEpoch notes that receipts of epochs before the present one may be older than a reset.
+func (t *tx) markEpoch(g *group) {
+	if t.meta.FormatLevel >= LevelDispatch {
+		g.since = g.epoch
 	}
 }
 

@@ -625,7 +625,9 @@ func (n *naive) group(c *queue.Group, r *queue.Result) {
 	case queue.GroupDelete:
 		delete(n.groups, c.ID)
 	case queue.GroupReset:
-		g.info.Epoch++
+		if g.info.Epoch++; n.level >= queue.LevelDispatch {
+			g.info.SinceEpoch = g.info.Epoch
+		}
 		n.begin(g, c.Start)
 	case queue.GroupConfigure:
 		g.info.Config = withDefaults(c.Config)
@@ -714,6 +716,9 @@ func (n *naive) home(c *queue.Home, r *queue.Result) {
 	if g.info.Home != c.ExpectedHome || g.info.Epoch != c.ExpectedEpoch {
 		r.Code = code.MutationFenced
 	} else {
+		if n.level >= queue.LevelDispatch && g.info.SinceEpoch == 0 {
+			g.info.SinceEpoch = g.info.Epoch
+		}
 		g.info.Epoch++
 		g.info.Home, g.info.HomeIndex, g.info.Released = c.NewHome, n.applied, c.Released
 	}
@@ -856,7 +861,7 @@ func (n *naive) retention(c *queue.Retention, r *queue.Result) {
 	case c.Options != nil && c.Options.Version != n.options.Version:
 		r.Code = code.MutationFenced
 		return
-	case c.FormatLevel > 5:
+	case c.FormatLevel > queue.LevelDispatch:
 		r.Code = code.LimitReached
 		return
 	}
@@ -887,6 +892,9 @@ func (n *naive) retention(c *queue.Retention, r *queue.Result) {
 	if n.level < 5 && c.FormatLevel == 5 {
 		n.level = 5
 		n.adopt()
+	}
+	if n.level == 5 && c.FormatLevel == queue.LevelDispatch {
+		n.level = queue.LevelDispatch
 	}
 	r.Version = n.options.Version
 }

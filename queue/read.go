@@ -45,6 +45,7 @@ type GroupInfo struct {
 	HomeIndex       Index // the index of the last Home, or of the creation; a reset moves the epoch and not this
 	Released        bool  // that Home was released, or it is the creation: no wait is due
 	Epoch           Epoch
+	SinceEpoch      Epoch // the group was not reset after this epoch began; 0: not known, as below LevelDispatch
 	ClaimGeneration uint64
 	Start           Address // the group owns the addresses above it
 	Floor           Address // least W of the lanes

@@ -19,6 +19,7 @@ const (
 	dedupFormat     = 1
 	groupFormat     = 1
 	retryFormat     = 1
+	groupFormat2    = 2 // with the epoch since which there was no reset
 	retryFormat2    = 2 // with the time of the redrive
 	leaseFormat     = 1
 	leaseFormat2    = 2 // with the time of the hand-out

@@ -242,6 +242,8 @@ type Settle struct {
 	Reason    string
 	Lease     time.Duration
 	Patient   bool // of an ack: it may wait for others
+	// AcrossHomes and LiveLease are those of AckRequest.
+	AcrossHomes, LiveLease bool
 	// Forward makes the Server carry the settle to the home. A Backend ignores the field.
 	Forward bool
 }

@@ -441,7 +441,7 @@ func (c *consumer) settleResults(ctx context.Context, m *tierqv1.ConsumeSettle, 
 		return nil, err
 	}
 	r := Settle{Kind: kind, Queue: c.receive.Queue, Partition: c.receive.Partition, Group: c.receive.Group, Receipts: m.GetReceipts(), Reason: m.GetReason(), Lease: time.Duration(m.GetLeaseMs()) * time.Millisecond, Patient: m.GetPatient() && !hurry}
-	r.Forward = c.forward
+	r.Forward, r.AcrossHomes, r.LiveLease = c.forward, m.GetAcrossHomes(), m.GetLiveLease()
 	if m.DelayMs != nil {
 		d := time.Duration(m.GetDelayMs()) * time.Millisecond
 		r.Delay = &d
@@ -457,7 +457,8 @@ func (c *consumer) settleResults(ctx context.Context, m *tierqv1.ConsumeSettle, 
 		return resp.Msg.GetResults(), nil
 	}
 	valid := r.Reason == "" && len(r.Receipts) > 0 && len(r.Receipts) <= maxSettle // so that the batch is not refused
-	if kind == SettleAck && r.Patient && valid && c.batches() {
+	plain := !r.AcrossHomes && !r.LiveLease                                        // a batch is sent with the options of its first ack
+	if kind == SettleAck && r.Patient && plain && valid && c.batches() {
 		return c.acks.ack(r.Receipts, send)
 	}
 	return send(r.Receipts)

@@ -14,7 +14,7 @@ import (
 
 func (s groupService) Ack(ctx context.Context, req *connect.Request[tierqv1.AckRequest]) (*connect.Response[tierqv1.SettleResponse], error) {
 	r := settleOf(SettleAck, req.Msg, req.Msg.Partition)
-	r.Patient = req.Msg.GetPatient()
+	r.Patient, r.AcrossHomes, r.LiveLease = req.Msg.GetPatient(), req.Msg.GetAcrossHomes(), req.Msg.GetLiveLease()
 	return s.settle(ctx, r)
 }
 
@@ -154,7 +154,8 @@ func (s groupService) settleAt(ctx context.Context, host uint64, r Settle) (*tie
 	switch r.Kind {
 	case SettleAck:
 		return route.Forward[tierqv1.SettleResponse](ctx, s.router, host, &tierqv1.AckRequest{
-			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts, Patient: r.Patient})
+			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts, Patient: r.Patient,
+			AcrossHomes: r.AcrossHomes, LiveLease: r.LiveLease})
 	case SettleNack:
 		m := &tierqv1.NackRequest{
 			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts, Reason: r.Reason}

@@ -110,6 +110,21 @@ func (c *Client) Ack(ctx context.Context, queue, group string, receipts ...strin
 	return c.settle(ctx, homeOf(queue, group), nil, &settling{kind: "ack"}, receipts)
 }
 
+// AckOptions change which receipts an ack honours. Hosts of the first release ignore them.
+type AckOptions struct {
+	// AcrossHomes honours the receipt of a lease that failed, or that an earlier home has not recorded, unless the
+	// present home knows that somebody has had the message since.
+	AcrossHomes bool
+	// LiveLease refuses a lease that has run out or was given back.
+	LiveLease bool
+}
+
+// AckWith is Ack with options. With either option, the ack of a finished message succeeds and is Already.
+func (c *Client) AckWith(ctx context.Context, queue, group string, o AckOptions,
+	receipts ...string) ([]Settled, error) {
+	return c.settle(ctx, homeOf(queue, group), nil, &settling{kind: "ack", ack: o}, receipts)
+}
+
 // Nack gives messages back and counts a failure. delay overrides the group's backoff; below 0 it does not. A nack of
 // unknown outcome is not repeated: the message comes again anyway, at the latest when its lease runs out.
 func (c *Client) Nack(ctx context.Context, queue, group string, delay time.Duration, reason string, receipts ...string) ([]Settled, error) {
@@ -139,6 +154,7 @@ type settling struct {
 	lease  time.Duration
 	// patient: of an ack by a stream whose answer nobody waits for
 	patient bool
+	ack     AckOptions
 }
 
 // repeats says that the call may be made again when its outcome is unknown.
@@ -184,7 +200,8 @@ func (c *Client) settleOnce(ctx context.Context, to route, partition *uint32, s 
 	q, g := to.queue, to.group
 	switch s.kind {
 	case "ack":
-		return settle(ctx, c, to, receipts, s, ackStub, &tierqv1.AckRequest{Queue: q, Partition: partition, Group: g, Receipts: receipts})
+		return settle(ctx, c, to, receipts, s, ackStub, &tierqv1.AckRequest{Queue: q, Partition: partition, Group: g,
+			Receipts: receipts, AcrossHomes: s.ack.AcrossHomes, LiveLease: s.ack.LiveLease})
 	case "nack":
 		return settle(ctx, c, to, receipts, s, nackStub, &tierqv1.NackRequest{Queue: q, Partition: partition, Group: g, Receipts: receipts, Reason: s.reason, DelayMs: s.delayMs()})
 	case "release":

@@ -144,6 +144,9 @@ type ItemResult struct {
 	// NotBefore is when a nacked message may be handed out again. Dead says that it became a dead letter.
 	NotBefore queue.Stamp
 	Dead      bool
+	// Already says that the message was gone before: finished, a dead letter, or expired. Only refusals of Nack and
+	// Extend set it, and results of AckWith with AcrossHomes or LiveLease.
+	Already bool
 }
 
 // DeadResult is the outcome of Redrive or PurgeDead for one dead letter.

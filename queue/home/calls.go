@@ -21,23 +21,18 @@ const callTimeout = 30 * time.Second
 // by then are QuorumLost, Effect Maybe, and the home goes on until it is answered: until then the message gets no
 // new lease. The same ack may be sent again; it learns the outcome.
 func (k *Keeper) Ack(ctx context.Context, group string, receipts []string) ([]ItemResult, error) {
-	return k.ack(ctx, group, receipts, false)
+	return k.AckWith(ctx, group, receipts, AckOptions{})
 }
 
 // AckPatiently is Ack for callers of whom nobody waits for the answer: it may come up to ackPause later, with those of other acks.
 func (k *Keeper) AckPatiently(ctx context.Context, group string, receipts []string) ([]ItemResult, error) {
-	return k.ack(ctx, group, receipts, true)
-}
-
-func (k *Keeper) ack(ctx context.Context, group string, receipts []string, patient bool) ([]ItemResult, error) {
-	return k.settle(ctx, group, len(receipts), func(i int) string { return receipts[i] },
-		func(l *Ledger, r Receipt, by ref, at moment) (code.Code, error) { return l.ack(r, patient, by, at.now) })
+	return k.AckWith(ctx, group, receipts, AckOptions{Patient: true})
 }
 
 // Nack gives messages back as failed: each comes again after the group's backoff or the item's delay, or is a dead
 // letter if this was its last attempt. OK is given after apply. See Ack for errors and unknown outcomes.
 func (k *Keeper) Nack(ctx context.Context, group string, items []NackItem) ([]ItemResult, error) {
-	return k.settle(ctx, group, len(items), func(i int) string { return items[i].Receipt },
+	return k.settleAs(ctx, &settlement{}, group, len(items), func(i int) string { return items[i].Receipt },
 		func(l *Ledger, r Receipt, by ref, at moment) (code.Code, error) {
 			n := items[by.i]
 			if n.HasDelay && (n.Delay < 0 || n.Delay > MaxLease) {
@@ -66,7 +61,7 @@ func (k *Keeper) Reject(ctx context.Context, group string, items []RejectItem) (
 // so it holds at every later home too. InvalidArgument says that the lease would last longer than MaxLease from its
 // hand-out, as far as this home knows that. See Ack for errors and unknown outcomes.
 func (k *Keeper) Extend(ctx context.Context, group string, items []ExtendItem) ([]ItemResult, error) {
-	return k.settle(ctx, group, len(items), func(i int) string { return items[i].Receipt },
+	return k.settleAs(ctx, &settlement{}, group, len(items), func(i int) string { return items[i].Receipt },
 		func(l *Ledger, r Receipt, by ref, at moment) (code.Code, error) {
 			d := items[by.i].Lease
 			if d < 0 || d > MaxLease {
@@ -85,6 +80,12 @@ type moment struct {
 // settle runs one call about leases: each item's receipt is checked, then do decides it in the ledger.
 func (k *Keeper) settle(ctx context.Context, name string, n int, receipt func(int) string,
 	do func(*Ledger, Receipt, ref, moment) (code.Code, error)) ([]ItemResult, error) {
+	return k.settleAs(ctx, nil, name, n, receipt, do)
+}
+
+// settleAs is settle with results that s completes, unless s is nil.
+func (k *Keeper) settleAs(ctx context.Context, s *settlement, name string, n int, receipt func(int) string,
+	do func(*Ledger, Receipt, ref, moment) (code.Code, error)) ([]ItemResult, error) {
 	if err := checkItems(ctx, n); err != nil {
 		return nil, err
 	}
@@ -98,7 +99,10 @@ func (k *Keeper) settle(ctx context.Context, name string, n int, receipt func(in
 	}
 	c := newCall(n)
 	g.mu.Lock()
-	if err := g.arrive(ctx, read); err != nil {
+	if err = g.arrive(ctx, read); err == nil && s != nil {
+		err = s.arrive(ctx, g, read)
+	}
+	if err != nil {
 		g.mu.Unlock()
 		return nil, err
 	}
@@ -116,11 +120,17 @@ func (k *Keeper) settle(ctx context.Context, name string, n int, receipt func(in
 		}
 		if res != 0 {
 			by.resolve(plain(res))
+		} else if s != nil {
+			s.waited[i] = true
 		}
 	}
 	g.pump()
 	g.mu.Unlock()
-	return g.orElsewhere(g.finish(ctx, c))
+	items := g.finish(ctx, c)
+	if s != nil {
+		s.complete(ctx, g, read, items)
+	}
+	return g.orElsewhere(items)
 }
 
 // arrive brings a group up to what a call needs that names leases. A call that comes while the group is being moved

@@ -59,24 +59,42 @@ func (l *Ledger) checkEntry(a queue.Address, e *entry) error {
 		return fail("not in the heap by not-before")
 	case e.place == placeLeased && (int(e.slot) >= len(l.leases.items) || l.leases.items[e.slot] != e):
 		return fail("not in the heap of deadlines")
-	case e.chain != nil && e.place != placeBlocked && e.chain.head != e:
-		return fail("active, and not the head of its key")
-	case e.place == placeBlocked && (e.chain == nil || e.chain.head == e):
+	case (e.place == placeFresh || e.place == placeTimed) && !l.mayGo(e):
+		return fail("ready, and its key does not let it go")
+	case e.live && (e.nacked || !e.had):
+		return fail("leased, and nacked or never had")
+	case e.place == placeBlocked && l.mayGo(e):
 		return fail("blocked by nothing")
 	}
 	return nil
 }
 
 func (l *Ledger) checkChains() error {
+	unmet := 0
 	for key, c := range l.chains {
 		if c.head == nil {
 			return fmt.Errorf("key %q has an empty chain", key)
 		}
+		out := 0
 		for e := c.head; e != nil; e = e.next {
+			if e.live {
+				out++
+			} else if e.unmet {
+				unmet++
+			}
+			if (e == c.unmet) != (e.unmet && (e.prev == nil || !e.prev.unmet)) {
+				return fmt.Errorf("key %q: the unmet messages do not stand together at %s", key, e.address)
+			}
 			if e.chain != c || l.tracked[e.address] != e || e.next == nil && c.tail != e {
 				return fmt.Errorf("key %q: %s is in the wrong chain or not tracked", key, e.address)
 			}
 		}
+		if out != c.out {
+			return fmt.Errorf("key %q: %d live leases are counted as %d", key, out, c.out)
+		}
+	}
+	if unmet != l.unmet {
+		return fmt.Errorf("%d unmet messages are counted as %d", unmet, l.unmet)
 	}
 	return nil
 }

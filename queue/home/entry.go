@@ -35,8 +35,11 @@ type entry struct {
 	unseen    bool // its consumer broke off before a handler had it: to run out counts nothing
 	unchecked bool // a recheck met it with an unresolved command
 	dead      bool // a dead letter that is only here for its unresolved command
+	had       bool // somebody has had a lease of it that this ledger knew
+	nacked    bool // its last lease ended by a nack
+	unmet     bool // tracked before the scan has met it: see order.go
 
-	lease    queue.LeaseName // the present lease, or the last one if it ran out and nobody has had the message since
+	lease    queue.LeaseName // the present lease, or the last one if it failed and nobody has had the message since
 	deadline time.Duration
 	handed   time.Duration
 	touched  time.Duration // the hand-out, or the last extend
@@ -58,21 +61,33 @@ type entry struct {
 
 func (e *entry) resolved() bool { return e.ack == nil && e.exp == nil && e.rec == nil }
 
+// overdue says whether the time of a live lease is over, also by an extend that is being recorded.
+func (e *entry) overdue(now time.Duration) bool {
+	return e.deadline <= now && (e.rec == nil || e.rec.deadline <= now)
+}
+
 // chain is the tracked messages of one ordering key, in address order; redriven ones are behind. Only the head may
 // be handed out.
 type chain struct {
 	key        string
 	head, tail *entry
+	unmet      *entry // the first unmet entry; the others follow it without a gap
+	out        int    // live leases
 }
 
-func (c *chain) add(e *entry) {
-	e.chain, e.prev = c, c.tail
-	if c.tail == nil {
+// insert puts an entry before another; nil is the end.
+func (c *chain) insert(e, before *entry) {
+	e.chain, e.next = c, before
+	if before == nil {
+		e.prev, c.tail = c.tail, e
+	} else {
+		e.prev, before.prev = before.prev, e
+	}
+	if e.prev == nil {
 		c.head = e
 	} else {
-		c.tail.next = e
+		e.prev.next = e
 	}
-	c.tail = e
 }
 
 func (c *chain) remove(e *entry) {

@@ -198,6 +198,7 @@ func (s *fakeState) group(c *queue.Group, index queue.Index, res *queue.Result, 
 	case queue.GroupReset:
 		g := s.groups[c.ID]
 		g.info.Epoch++
+		g.info.SinceEpoch = g.info.Epoch
 		clear(g.done)
 		clear(g.retry)
 		clear(g.lease)
@@ -217,6 +218,7 @@ func (s *fakeState) home(c *queue.Home, index queue.Index, res *queue.Result, a 
 		res.Code, res.Epoch, res.Home = code.MutationFenced, i.Epoch, i.Home
 		return
 	}
+	i.SinceEpoch = cmp.Or(i.SinceEpoch, i.Epoch)
 	i.Home, i.Epoch, i.HomeIndex, i.Released = c.NewHome, i.Epoch+1, index, c.Released
 	res.Home, res.Epoch = i.Home, i.Epoch
 	a.Groups = append(a.Groups, i.ID)

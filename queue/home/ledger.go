@@ -69,6 +69,7 @@ type Ledger struct {
 
 	id    queue.GroupID
 	epoch queue.Epoch
+	since queue.Epoch // GroupInfo.SinceEpoch
 	start queue.Address
 	cfg   queue.GroupConfig
 	keyed bool
@@ -98,6 +99,8 @@ type Ledger struct {
 
 	scan   queue.Address // everything below was read
 	unread bool          // pick stopped before it found anything, or the end
+	unmet  int           // unmet entries without a live lease
+	shedTo queue.Address // the greatest address that was shed after somebody had the message
 
 	dueAfter  queue.DelayedKey // the delayed index was read up to here
 	dueAt     queue.Stamp      // nothing more is due before it
@@ -123,7 +126,8 @@ func newLedger(r queue.Reader, m *marks, g queue.GroupInfo, o queue.QueueOptions
 	now time.Duration, stamp queue.Stamp, setup ...func(*Ledger)) (*Ledger, error) {
 	l := &Ledger{
 		reader: r, marks: m, random: random,
-		id: g.ID, epoch: g.Epoch, start: g.Start, cfg: policy(g.Config), keyed: o.Ordering == queue.OrderKey,
+		id: g.ID, epoch: g.Epoch, since: g.SinceEpoch, start: g.Start, cfg: policy(g.Config),
+		keyed:   o.Ordering == queue.OrderKey,
 		tracked: map[queue.Address]*entry{}, chains: map[string]*chain{}, holders: map[string]*consumer{},
 		timed:  entryHeap{less: byNotBefore, place: placeTimed},
 		leases: entryHeap{less: byDeadline, place: placeLeased},
@@ -152,7 +156,7 @@ func (l *Ledger) readRetrying(g queue.GroupInfo, now time.Duration, stamp queue.
 		for i := range page {
 			// With key order a message that is out blocks its key, so it is known before the scan meets the others.
 			if page[i].HasLease || !l.keyed && l.pressure() == relaxed {
-				l.discover(&page[i], now, stamp)
+				l.admit(&page[i], true, now, stamp)
 			}
 		}
 		if next == 0 {
@@ -175,9 +179,18 @@ func (l *Ledger) configure(g queue.GroupInfo) { l.cfg = policy(g.Config) }
 
 // discover tracks a message that a read has met, unless it is tracked already.
 func (l *Ledger) discover(d *queue.Deliverable, now time.Duration, stamp queue.Stamp) *entry {
-	if l.tracked[d.Address] != nil {
-		return nil
+	e := l.tracked[d.Address]
+	if e == nil {
+		return l.admit(d, false, now, stamp)
 	}
+	if e.unmet {
+		l.meet(e.chain, e.address)
+	}
+	return nil
+}
+
+// admit tracks a message that is not tracked; unmet says that the scan has not come to the message.
+func (l *Ledger) admit(d *queue.Deliverable, unmet bool, now time.Duration, stamp queue.Stamp) *entry {
 	e := &entry{
 		address: d.Address, change: d.Retry.Change, round: d.Retry.Round, attempts: d.Retry.Attempts,
 		notBefore: max(d.Retry.NotBefore, d.VisibleAt), reason: d.Retry.Reason, place: placeBusy,
@@ -188,33 +201,21 @@ func (l *Ledger) discover(d *queue.Deliverable, now time.Duration, stamp queue.S
 	}
 	l.tracked[e.address] = e
 	if l.keyed && len(d.Key) > 0 {
-		l.enchain(e, d.Key)
+		l.enchain(e, d.Key, unmet)
 	}
 	if d.HasLease {
 		l.honour(e, d.Lease, now, stamp)
 	}
 	switch {
-	case e.place != placeBusy: // leased, or behind the head of its key
+	case e.live:
+	case !l.mayGo(e):
+		l.block(e)
 	case e.notBefore == 0:
 		l.fresh.push(e)
 	default:
 		l.timed.push(e)
 	}
 	return e
-}
-
-// enchain puts an entry behind the others of its key.
-func (l *Ledger) enchain(e *entry, key []byte) {
-	c := l.chains[string(key)]
-	if c == nil {
-		c = &chain{key: string(key)}
-		l.chains[c.key] = c
-	}
-	c.add(e)
-	if c.head != e {
-		e.place = placeBlocked
-		l.blocked++
-	}
 }
 
 // skewMargin is twice the greatest difference between two hosts' clocks, in ms: so much longer than its recorded
@@ -228,9 +229,6 @@ const lateGrace = 100 * time.Millisecond
 // honour takes over a lease that apply has recorded, with its hand-out: it lasts to its deadline and the margin, whatever the clocks say
 // no longer than MaxLease. One that is over by then runs out after lateGrace, and counts.
 func (l *Ledger) honour(e *entry, r queue.RecordedLease, now time.Duration, stamp queue.Stamp) {
-	if e.place == placeBlocked {
-		return
-	}
 	e.lease, e.recorded, e.kept = r.Name, true, true
 	left := lateGrace
 	if end := r.Deadline + skewMargin; end > stamp {
@@ -258,9 +256,8 @@ func (l *Ledger) lease(e *entry) {
 // requeue makes an entry deliverable from its not-before on; 0 is at once and before everything fresh.
 func (l *Ledger) requeue(e *entry, notBefore queue.Stamp) {
 	e.notBefore = notBefore
-	if e.chain != nil && e.chain.head != e {
-		e.place = placeBlocked
-		l.blocked++
+	if !l.mayGo(e) {
+		l.block(e)
 		return
 	}
 	l.timed.push(e)
@@ -304,18 +301,8 @@ func (l *Ledger) drop(e *entry) {
 	l.abandonRecord(e, code.UnknownDelivery)
 	e.place = placeGone
 	delete(l.tracked, e.address)
-	c := e.chain
-	if c == nil {
-		return
-	}
-	wasHead := c.head == e
-	c.remove(e)
-	switch {
-	case c.head == nil:
-		delete(l.chains, c.key)
-	case wasHead && c.head.place == placeBlocked:
-		l.blocked--
-		l.timed.push(c.head)
+	if e.chain != nil {
+		l.unchain(e)
 	}
 }
 
@@ -323,8 +310,9 @@ func (l *Ledger) drop(e *entry) {
 func (l *Ledger) hold(e *entry, name string, now time.Duration) {
 	c := l.consumer(name, now)
 	c.held++
-	e.consumer, e.live = c, true
+	e.consumer, e.live, e.had, e.nacked = c, true, true, false
 	l.leased++
+	l.countOut(e, 1)
 }
 
 // unhold ends a live lease; the entry's lease name stays for a late ack.
@@ -337,6 +325,18 @@ func (l *Ledger) unhold(e *entry) {
 	e.consumer.held--
 	l.forgetIdle(e.consumer)
 	e.consumer = nil
+	l.countOut(e, -1)
+}
+
+// countOut tells an entry's key that a lease has begun (1) or ended (-1).
+func (l *Ledger) countOut(e *entry, n int) {
+	if e.unmet {
+		l.unmet -= n
+	}
+	if c := e.chain; c != nil {
+		c.out += n
+		l.review(c)
+	}
 }
 
 // consumer finds or makes a consumer.
@@ -358,7 +358,9 @@ func (l *Ledger) forgetIdle(c *consumer) {
 }
 
 // forget clears the lease of an entry: a receipt of it is worth nothing from here on.
-func (e *entry) forget() { e.lease, e.recorded, e.kept = queue.LeaseName{}, false, false }
+func (e *entry) forget() {
+	e.lease, e.recorded, e.kept, e.nacked = queue.LeaseName{}, false, false, false
+}
 
 // ms turns milliseconds into a duration, saturating.
 func ms(n uint64) time.Duration {

@@ -58,7 +58,8 @@ func (l *Ledger) full() bool {
 	if l.keyed {
 		bound = lookAheadKeyed
 	}
-	return len(l.tracked)-l.leased >= bound || len(l.tracked) >= shortPage && l.pressure() == exhausted
+	met := len(l.tracked) - l.unmet // unmet entries wait for the scan, so they must not stop it
+	return met-l.leased >= bound || met >= shortPage && l.pressure() == exhausted
 }
 
 // readAhead reads one more page of the scan; false when there is nothing to read now.

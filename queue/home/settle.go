@@ -15,8 +15,7 @@ import (
 // leasedBy finds the message whose present or last lease a receipt names. One of a later epoch is good at a home that
 // this replica does not know of yet.
 func (l *Ledger) leasedBy(r Receipt) (*entry, code.Code) {
-	e := l.tracked[r.Address]
-	if e != nil && e.lease == r.Lease && r.Lease.Number != 0 {
+	if e := l.named(r); e != nil && !e.nacked {
 		return e, 0
 	}
 	switch {
@@ -28,32 +27,46 @@ func (l *Ledger) leasedBy(r Receipt) (*entry, code.Code) {
 	return nil, code.UnknownDelivery
 }
 
+// named is leasedBy for nacked leases too; nil if the ledger does not know the lease.
+func (l *Ledger) named(r Receipt) *entry {
+	if e := l.tracked[r.Address]; e != nil && e.lease == r.Lease && r.Lease.Number != 0 {
+		return e
+	}
+	return nil
+}
+
 // ack finishes a message. A lease that ran out is honoured while nobody has had the message since and it is not
 // dead; while its failure is being recorded the ack waits for that. An ack of what this group has finished already
 // is OK: a repeated call after an unknown outcome must learn that it took effect.
 //
 // A patient ack may wait for others, unless what it finishes has others wait: the next message of its key, or a place below a limit.
 func (l *Ledger) ack(r Receipt, patient bool, by ref, now time.Duration) (code.Code, error) {
-	patient = patient && !l.keyed && l.cfg.MaxInFlightPerConsumer == 0 && 2*l.leased < int(l.cfg.MaxInFlight)
 	e, c := l.leasedBy(r)
 	switch {
 	case c == code.UnknownDelivery:
 		return l.ackForgotten(r)
 	case c != 0:
 		return c, nil
+	}
+	return l.ackEntry(e, patient, by, now), nil
+}
+
+// ackEntry acks a message whose receipt was found good.
+func (l *Ledger) ackEntry(e *entry, patient bool, by ref, now time.Duration) code.Code {
+	patient = patient && !l.keyed && l.cfg.MaxInFlightPerConsumer == 0 && 2*l.leased < int(l.cfg.MaxInFlight)
+	switch {
 	case e.ack != nil:
 		e.ack.join(by)
 		l.acks.hurry = l.acks.hurry || !patient
-		return 0, nil
 	case e.exp != nil && e.exp.runOut:
 		e.exp.late = append(e.exp.late, by)
 		by.c.ops[by.i] = e.exp
-		return 0, nil
 	case e.exp != nil || e.then != nil && !e.then.extends:
-		return code.Skipped, nil
+		return code.Skipped
+	default:
+		l.beginAck(e, patient, now).join(by)
 	}
-	l.beginAck(e, patient, now).join(by)
-	return 0, nil
+	return 0
 }
 
 func (l *Ledger) ackForgotten(r Receipt) (code.Code, error) {
@@ -92,7 +105,7 @@ func (l *Ledger) heldBy(r Receipt, now time.Duration) (*entry, code.Code) {
 		return nil, code.UnknownDelivery
 	case e.ack != nil || e.exp != nil || e.then != nil:
 		return e, code.Skipped
-	case e.deadline <= now && (e.rec == nil || e.rec.deadline <= now):
+	case e.overdue(now):
 		return nil, code.UnknownDelivery
 	}
 	e.consumer.seen = max(e.consumer.seen, now)
@@ -312,9 +325,7 @@ func (l *Ledger) failed(o *op, now time.Duration) {
 	l.unhold(e)
 	e.recorded, e.kept = false, false
 	resolveAll(o.refs, ItemResult{Code: code.OK, Effect: code.EffectDone, NotBefore: e.notBefore})
-	if !o.runOut {
-		e.forget()
-	}
+	e.nacked = !o.runOut
 	if len(o.late) > 0 {
 		a := l.beginAck(e, false, now)
 		for _, r := range o.late {
@@ -335,11 +346,7 @@ func (l *Ledger) redriven(e *entry, r queue.ExpireResult) error {
 			return err
 		}
 		if len(m.Key) > 0 {
-			e.place = placeBusy
-			l.enchain(e, m.Key)
-			if e.place == placeBlocked {
-				return nil
-			}
+			l.enchain(e, m.Key, false)
 		}
 	}
 	l.requeue(e, 0)

@@ -61,11 +61,23 @@ func (l *Ledger) shed() {
 	}
 	for _, e := range l.tracked {
 		if !e.live && e.resolved() {
-			l.scan = min(l.scan, e.address)
-			l.drop(e)
+			l.shedBack(e)
 		}
 	}
 	l.dueAfter, l.dueAt = queue.DelayedKey{}, 0
+}
+
+// shedBack forgets a waiting message at the end of its key, and the waiting ones before it. A message before one that
+// is out keeps its place, because the scan would put it behind.
+func (l *Ledger) shedBack(e *entry) {
+	for e != nil && e.next == nil && !e.live && e.resolved() {
+		prev := e.prev
+		if l.scan = min(l.scan, e.address); e.had {
+			l.shedTo = max(l.shedTo, e.address)
+		}
+		l.drop(e)
+		e = prev
+	}
 }
 
 // compact reallocates the ledger's maps and slices, which never shrink by themselves.

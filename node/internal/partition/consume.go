@@ -90,7 +90,7 @@ func (p *Partition) Settle(ctx context.Context, r api.Settle) ([]api.SettleResul
 		if rc, err := p.receipt.Decode(r.Receipts[i]); err == nil {
 			out[i].Address = rc.Address
 		}
-		if it.Code == code.OK {
+		if out[i].Already = it.Already; it.Code == code.OK {
 			ok++
 			continue
 		}
@@ -104,10 +104,8 @@ func (p *Partition) Settle(ctx context.Context, r api.Settle) ([]api.SettleResul
 func settle(ctx context.Context, k *home.Keeper, r api.Settle) ([]home.ItemResult, error) {
 	switch r.Kind {
 	case api.SettleAck:
-		if r.Patient {
-			return k.AckPatiently(ctx, r.Group, r.Receipts)
-		}
-		return k.Ack(ctx, r.Group, r.Receipts)
+		o := home.AckOptions{Patient: r.Patient, AcrossHomes: r.AcrossHomes, LiveLease: r.LiveLease}
+		return k.AckWith(ctx, r.Group, r.Receipts, o)
 	case api.SettleRelease:
 		return k.Release(ctx, r.Group, r.Receipts)
 	case api.SettleNack:
