@@ -1,0 +1,52 @@
+//go:build linux && upgrade
+
+package fault
+
+import (
+	"testing"
+
+	"connectrpc.com/connect"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/queue"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
+	"github.com/tierq/tierq/queue/client"
+)
+
+// TestUpgradeDispatch: a fleet with a host of the release refuses what needs format level 6. The same calls pass as
+// soon as the last full host is upgraded.
+func TestUpgradeDispatch(t *testing.T) {
+	u := startRelease(t, 2, 1)
+	upgraded, older := u.full()[0], u.full()[1]
+	u.oldCommand("queue", "create", "q", "--partitions", "2")
+	u.queues = append(u.queues, "q")
+	u.swap(upgraded, tierq(t))
+
+	groups := tierqv1connect.NewGroupServiceClient(u.plainHTTP(), "http://"+upgraded.api)
+	queues := tierqv1connect.NewQueueServiceClient(u.plainHTTP(), "http://"+upgraded.api)
+	create := func() error {
+		m := &tierqv1.CreateGroupRequest{Queue: "q", Name: "g", Config: &tierqv1.GroupConfig{Fair: true}}
+		_, err := groups.CreateGroup(t.Context(), connect.NewRequest(m))
+		return err
+	}
+	publish := func(partition uint32) error {
+		large := &tierqv1.OutMessage{Headers: []*tierqv1.Header{{Name: "h", Value: make([]byte, queue.MaxHeaderBytes)}}}
+		m := &tierqv1.PublishRequest{Queue: "q", Partition: &partition, Messages: []*tierqv1.OutMessage{large}}
+		_, err := queues.Publish(t.Context(), connect.NewRequest(m))
+		return err
+	}
+	require.ErrorContains(t, create(), "finish the upgrade")
+	for partition := range uint32(2) {
+		require.ErrorContains(t, publish(partition), "finish the upgrade")
+	}
+	_, err := u.client(client.Options{Addrs: []string{older.api}}).CreateGroup(t.Context(),
+		&tierqv1.CreateGroupRequest{Queue: "q", Name: "ignored", Config: &tierqv1.GroupConfig{Fair: true}})
+	require.ErrorContains(t, err, "finish the upgrade")
+	u.reaches(releasedLevel)
+
+	u.swap(older, tierq(t))
+	eventually(t, readyWithin, "the group is created", create)
+	require.NoError(t, publish(0))
+	u.finish()
+}
