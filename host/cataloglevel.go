@@ -47,6 +47,8 @@ func needsLabelsLevel(c catalog.Command) string {
 	switch c := c.(type) {
 	case *catalog.SetLabels:
 		return "labels of queues"
+	case *catalog.StartTask, *catalog.CancelTask, *catalog.ReportTasks:
+		return "move tasks"
 	case *catalog.CreateAccessToken:
 		if c.Token.Signs() {
 			return "tokens for SQS"

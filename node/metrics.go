@@ -20,6 +20,7 @@ const (
 	workGiveBack     = "give_back"
 	workDefaultGroup = "default_group"
 	workGrowth       = "growth"
+	workMoveTask     = "move_task"
 	workDeadLetters  = "dead_letters"
 	workHousekeeping = "housekeeping"
 )
@@ -43,12 +44,15 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	})
 	m.failures = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "tierq_background_errors_total",
-		Help: "Errors that no caller hears of, by work: give_back, default_group, growth, dead_letters or " +
-			"housekeeping. A failed give_back costs messages an attempt; other work is tried again. The log has " +
+		Help: "Errors that no caller hears of, by work: give_back, default_group, growth, move_task, " +
+			"dead_letters or housekeeping. " +
+			"A failed give_back costs messages an attempt; other work is tried again. The log has " +
 			"the cause. A failed proposal of housekeeping, which a leader change can cause, is logged only at " +
 			"debug level.",
 	}, []string{"work"})
-	for _, work := range []string{workGiveBack, workDefaultGroup, workGrowth, workDeadLetters, workHousekeeping} {
+	for _, work := range []string{
+		workGiveBack, workDefaultGroup, workGrowth, workMoveTask, workDeadLetters, workHousekeeping,
+	} {
 		m.failures.WithLabelValues(work)
 	}
 	reg.MustRegister(m.refused, m.forwarded, m.failures)

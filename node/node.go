@@ -31,6 +31,7 @@ import (
 	"github.com/tierq/tierq/node/internal/health"
 	"github.com/tierq/tierq/node/internal/intake"
 	"github.com/tierq/tierq/node/internal/monitor"
+	"github.com/tierq/tierq/node/internal/movetask"
 	"github.com/tierq/tierq/node/internal/openfiles"
 	"github.com/tierq/tierq/node/internal/plainhttp"
 	"github.com/tierq/tierq/node/internal/reflection"
@@ -65,12 +66,14 @@ type Node struct {
 	member  *fleet.Member
 	leaders *fleet.Leaders
 	growths *fleet.Growths
-	access  *fleet.Access
-	quotas  *fleet.Quotas
-	audit   *swarm.Auditor // nil on a witness host
-	fetch   *exchange
-	beat    *beat.Beat
-	monitor *monitor.Monitor
+
+	moveTasks *movetask.Tasks // nil on a witness host
+	access    *fleet.Access
+	quotas    *fleet.Quotas
+	audit     *swarm.Auditor // nil on a witness host
+	fetch     *exchange
+	beat      *beat.Beat
+	monitor   *monitor.Monitor
 
 	deletions *sqs.Deletions // nil unless sqs.wait_after_delete is set
 
@@ -253,6 +256,7 @@ func (n *Node) serve(ls Listeners) {
 		public.Mount(mux)
 		reflection.Mount(mux)
 		n.growing = n.growths.Drive(public)
+		n.moveTasks = n.openMoveTasks(public)
 		n.apiAddr = ls.API.Addr()
 		guard := func(h http.Handler) http.Handler { return n.access.Guard(n.quotas.SeatCalls(h, count), count) }
 		n.api = newServer(plainhttp.Split(withoutForeignPages(n, public.PlainHTTP(guard)), api.Relays(guard(mux))))
@@ -349,6 +353,7 @@ func (n *Node) close() error {
 	}
 	if n.growing != nil {
 		n.growing()
+		n.moveTasks.Close()
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), listenerGrace)
 	defer cancel()

@@ -304,7 +304,13 @@ func drawCommand(t *rapid.T) Command {
 	small := func(label string) uint64 { return rapid.Uint64Range(0, 5).Draw(t, label) }
 	name := rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "name")
 	tenant := rapid.SampledFrom([]string{"", "", "a"}).Draw(t, "tenant")
-	switch rapid.IntRange(0, 21).Draw(t, "command") {
+	switch rapid.IntRange(0, 24).Draw(t, "command") {
+	case 22:
+		return startOf(small("id"), small("task"))
+	case 23:
+		return &CancelTask{small("id"), small("task")}
+	case 24:
+		return reportOf(small("id"), small("task"), TaskState(max(small("state"), 1)), small("moved"))
 	case 20:
 		return &RaiseLevel{LevelLabels}
 	case 21:
@@ -407,6 +413,11 @@ func golden() map[string][]byte {
 		"set-labels":        Encode(&SetLabels{QueueID: 4, Version: 2, Labels: labelSet("b", "", "a", "é")}),
 		"create-labelled":   Encode(&CreateQueue{OperationID: 77, Name: "q", Options: options, Labels: labelSet("a", "b")}),
 		"view-labels":       EncodeView(goldenLabels(v)),
+		"create-signer":     Encode(&CreateAccessToken{AccessToken{ID: 6, Tenant: "acme", Roles: RoleProduce | MarkSQS}}),
+		"start-task":        Encode(&StartTask{goldenTask}),
+		"cancel-task":       Encode(&CancelTask{SourceID: 4, ID: 9}),
+		"report-tasks":      Encode(&ReportTasks{[]TaskProgress{goldenTask.TaskProgress, failedTask.TaskProgress}}),
+		"view-tasks":        EncodeView(goldenTasks(v)),
 	}
 }
 
@@ -515,6 +526,7 @@ func FuzzDecodeView(f *testing.F) {
 	f.Add(golden()["view"])
 	f.Add(golden()["view-sections"])
 	f.Add(golden()["view-labels"])
+	f.Add(golden()["view-tasks"])
 	f.Fuzz(func(t *testing.T, b []byte) {
 		v, err := DecodeView(b)
 		if err != nil {

@@ -8,7 +8,8 @@ import (
 
 // Command is one change of the catalog: *InitFleet, *RegisterHost, *CreateQueue, *ConfigureQueue, *DeleteQueue, *ReplicaReport,
 // *MoveQueue, *JoinHost, *CreateJoinToken, *DrainHost, *RemoveHost, *StartMove, *MoveReport, *Reseat, *PutTenant, *DeleteTenant,
-// *CreateAccessToken, *RevokeAccessToken, *GrowQueue, *GrowthReport, *RaiseLevel, *Replicate, *SetLabels.
+// *CreateAccessToken, *RevokeAccessToken, *GrowQueue, *GrowthReport, *RaiseLevel, *Replicate, *SetLabels,
+// *StartTask, *CancelTask, *ReportTasks.
 //
 // Encoded form: version byte, tag byte, fields. Decode never panics, allocates in proportion to its input, and refuses
 // trailing bytes and unknown versions and tags.
@@ -47,7 +48,10 @@ const (
 	tagGrowQueue    = 32
 	tagGrowthReport = 33
 
-	tagSetLabels = 40
+	tagSetLabels   = 40
+	tagStartTask   = 41
+	tagCancelTask  = 42
+	tagReportTasks = 43
 )
 
 // InitFleet gives the fleet its id, the key of its receipts, and the placement of the catalog itself. The first one wins; a
@@ -201,6 +205,12 @@ func (d *decoder) command(tag uint8) Command {
 		return &RegisterHost{Host: d.host()}
 	case tagCreateQueue:
 		return d.createQueue()
+	case tagStartTask:
+		return &StartTask{Task: d.task()}
+	case tagCancelTask:
+		return &CancelTask{SourceID: d.u64(), ID: d.u64()}
+	case tagReportTasks:
+		return &ReportTasks{Reports: decodeEach(d, taskProgressBytes, d.taskProgress)}
 	case tagSetLabels:
 		return &SetLabels{QueueID: d.u64(), Version: d.u64(), Labels: d.labels()}
 	case tagConfigureQueue:

@@ -85,6 +85,7 @@ func (s *State) drop(q Queue) {
 	s.deleteShards(q.Shards)
 	s.deleteShards(s.d.growths[q.ID].Shards)
 	delete(s.d.growths, q.ID)
+	delete(s.d.tasks, q.ID)
 	delete(s.d.queues, q.Key())
 }
 

@@ -21,6 +21,7 @@ const (
 	sectionGrowths      = 24
 	sectionGrowthsBegun = 25
 	sectionLabels       = 32
+	sectionTasks        = 33
 )
 
 // section is one of them, encoded.
@@ -45,6 +46,7 @@ func (d *data) sections() []section {
 		{sectionGrowths, list(d.growths, func(e *encoder, _ uint64, g Growth) { e.growth(g) })},
 		{sectionGrowthsBegun, list(d.growthsBegun(), func(e *encoder, id, v uint64) { e.u64(id); e.u64(v) })},
 		{sectionLabels, d.encodedLabels()},
+		{sectionTasks, list(d.tasks, func(e *encoder, _ uint64, tasks []Task) { encodeEach(e, tasks, e.task) })},
 	}
 	return slices.DeleteFunc(all, func(s section) bool { return s.body == nil })
 }
@@ -120,6 +122,8 @@ func (d *decoder) section(tag uint16, out *data) {
 	case sectionLevel:
 		out.level = d.level()
 		out.wasSingle = out.level > LevelSingle && d.bool()
+	case sectionTasks:
+		unlist(d, 4+taskBytes, out.tasks, d.tasksOfSource)
 	case sectionLabels:
 		d.queueLabels(out)
 	case sectionTenantLimits:

@@ -50,6 +50,7 @@ type data struct {
 	tenants      map[uint64]Tenant
 	accessTokens map[uint64]AccessToken
 	growths      map[uint64]Growth // by queue id
+	tasks        map[uint64][]Task // by source queue id, newest first
 }
 
 // NewState returns the catalog of a fleet that does not exist yet.
@@ -70,6 +71,7 @@ func NewState() *State {
 		tenants:      make(map[uint64]Tenant),
 		accessTokens: make(map[uint64]AccessToken),
 		growths:      make(map[uint64]Growth),
+		tasks:        make(map[uint64][]Task),
 	}}
 }
 
@@ -146,6 +148,12 @@ func (s *State) apply(c Command, r *Result) (changed bool, _ *refusal) {
 		return s.raiseLevel(c)
 	case *Reseat:
 		return s.reseat(c)
+	case *StartTask:
+		return s.startTask(c)
+	case *CancelTask:
+		return s.cancelTask(c)
+	case *ReportTasks:
+		return s.reportTasks(c)
 	case *SetLabels:
 		return s.setLabels(c)
 	case *Replicate:

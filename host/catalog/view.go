@@ -47,6 +47,7 @@ func (s *State) Seal() *View {
 		tenants:      maps.Clone(s.d.tenants),
 		accessTokens: maps.Clone(s.d.accessTokens),
 		growths:      maps.Clone(s.d.growths),
+		tasks:        maps.Clone(s.d.tasks),
 	})
 	s.view.Store(v)
 	return v

@@ -77,6 +77,8 @@ var rules = map[string]rule{
 	"node/notation":           {},
 	"node/internal/partition": {ours: []string{"node/internal/address", "queue", "queue/code", "queue/home", "host", "host/catalog", "host/event", "node/api", "node/outbox", "node/internal/intake", "node/internal/beat"}},
 	"node/internal/fleet":     {ours: []string{"node/internal/address", "queue", "queue/code", "queue/home", "queue/api/...", "host", "host/catalog", "host/event", "host/peer", "host/peer/...", "node/api", "node/internal/partition"}},
+	"node/internal/movetask": {ours: []string{"queue", "queue/code", "queue/api/...", "host/catalog", "node/api",
+		"node/outbox", "node/internal/fleet", "node/internal/refusal", "node/internal/route"}},
 	"node/internal/monitor": {ours: []string{"queue", "queue/code", "queue/api/...", "host", "host/catalog", "host/peer",
 		"node/api", "node/doctor", "node/internal/fleet", "node/internal/history", "node/internal/monitor/...",
 		"node/internal/partition", "node/internal/route"}},

@@ -1,0 +1,91 @@
+package movetask
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/internal/fleet"
+)
+
+// reportEvery is how often the progress of all tasks goes to the catalog, in one command.
+const reportEvery = time.Second
+
+// driver keeps one run for each active task while this host leads the catalog. Without tasks it has no timer.
+type driver struct {
+	Options
+	runs    map[uint64]*run // by source queue
+	led     bool            // this host led the catalog at the last look
+	running sync.WaitGroup
+}
+
+func (d *driver) drive(ctx context.Context) {
+	defer d.running.Wait()
+	var report <-chan time.Time
+	for ctx.Err() == nil {
+		changed := d.Member.Changed()
+		if d.follow(ctx); report == nil && len(d.runs) > 0 {
+			report = time.After(reportEvery)
+		}
+		select {
+		case <-ctx.Done():
+		case <-changed:
+		case <-report:
+			d.report(ctx)
+			report = nil
+		}
+	}
+}
+
+// follow begins and ends runs until they match the catalog.
+func (d *driver) follow(ctx context.Context) {
+	v, leads := d.Member.View(), d.Member.LeadsCatalog()
+	var active []catalog.Task
+	if leads {
+		active = v.ActiveTasks()
+	}
+	wanted := make(map[uint64]*run, len(active))
+	for _, task := range active {
+		r := d.runs[task.SourceID]
+		if r == nil || r.task.ID != task.ID {
+			r = d.begin(ctx, v, task)
+		}
+		if task.State == catalog.TaskCancelling {
+			r.cancel()
+		}
+		wanted[task.SourceID] = r
+	}
+	for source, r := range d.runs {
+		if wanted[source] != r {
+			r.stop()
+		}
+	}
+	d.runs, d.led = wanted, leads
+}
+
+// begin starts a run. A task that was there before this host led may have had another driver.
+func (d *driver) begin(ctx context.Context, v *catalog.View, task catalog.Task) *run {
+	source, _ := v.QueueByID(task.SourceID)
+	r := newRun(d.Options, source, task, !d.led)
+	ctx, r.stop = context.WithCancel(fleet.AsOwner(ctx, v, source))
+	d.running.Go(func() { r.run(ctx) })
+	return r
+}
+
+// report writes the progress that the catalog does not have yet. The next report makes up for one that fails.
+func (d *driver) report(ctx context.Context) {
+	v := d.Member.View()
+	var reports []catalog.TaskProgress
+	for source, r := range d.runs {
+		if have, p := v.Tasks(source), *r.progress.Load(); len(have) > 0 && p.Moved > have[0].Moved {
+			reports = append(reports, p)
+		}
+	}
+	if len(reports) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, reportEvery)
+	defer cancel()
+	_, _ = d.Member.Change(ctx, &catalog.ReportTasks{Reports: reports})
+}
