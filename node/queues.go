@@ -25,10 +25,7 @@ func (n *Node) CreateQueue(ctx context.Context, r api.CreateQueue) (api.QueueInf
 	if err := opts.Validate(); err != nil {
 		return api.QueueInfo{}, false, code.New(code.InvalidArgument, "%v", err)
 	}
-	var labels catalog.LabelSet
-	if r.Labels != nil {
-		labels = catalog.NewLabelSet(*r.Labels)
-	}
+	labels := labelSet(r.Labels)
 	if err := cmp.Or(labels.Check(), fleet.Outlived(ctx, n.raft.Catalog())); err != nil {
 		return api.QueueInfo{}, false, err
 	}
@@ -46,6 +43,13 @@ func (n *Node) CreateQueue(ctx context.Context, r api.CreateQueue) (api.QueueInf
 	}
 	n.member.AwaitServed(ctx, q)
 	return n.member.QueueInfo(q), !existed, nil
+}
+
+func labelSet(labels *api.Labels) catalog.LabelSet {
+	if labels == nil {
+		return catalog.LabelSet{}
+	}
+	return catalog.NewLabelSet(*labels)
 }
 
 // existingQueue describes the queue that a create has met, with a growth that began before the call.

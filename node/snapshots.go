@@ -22,12 +22,14 @@ import (
 
 // SnapshotQueue implements api.Snapshots.
 func (n *Node) SnapshotQueue(ctx context.Context, name string) (api.SavedQueue, error) {
+	n.member.FreshView(ctx) // The labels are saved from the catalog alone.
 	q, err := n.member.Queue(ctx, name)
 	if err != nil {
 		return api.SavedQueue{}, err
 	}
 	v := n.member.View()
 	out := api.SavedQueue{Fleet: v.Fleet().String(), ID: q.ID, Options: q.Options, Replicas: q.Replicas, Witnesses: q.Witnesses}
+	out.Labels = q.Labels
 	for _, shard := range q.Shards {
 		_, leader, _, _ := n.raft.Leader(shard)
 		p := api.SavedPartition{Shard: shard}
@@ -159,7 +161,7 @@ func (n *Node) stage(ctx context.Context, r api.BeginRestore) (q catalog.Queue, 
 	for attempt := range uint64(restoreAttempts) {
 		q, err = n.inLayout(ctx, catalog.CreateQueue{
 			OperationID: restoreOperation(r.Restore) + attempt, Tenant: catalog.StagingTenant, Name: stagingName(r.Restore),
-			Options: r.Options, Replicas: r.Replicas, Witnesses: r.Witnesses,
+			Options: r.Options, Replicas: r.Replicas, Witnesses: r.Witnesses, Labels: labelSet(r.Labels),
 		})
 		if !code.Is(err, code.MutationFenced) {
 			break

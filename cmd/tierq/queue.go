@@ -174,6 +174,9 @@ func (a *app) printQueue(q *tierqv1.Queue, g *tierqv1.Growth) error {
 			head.columns = append(head.columns, "GROWTH")
 			row = append(row, grows)
 		}
+		if len(q.Labels) > 0 {
+			head.columns, row = append(head.columns, "LABELS"), append(row, q.Labels)
+		}
 		head.add(row...)
 		return a.printOne(head)
 	}
@@ -181,6 +184,9 @@ func (a *app) printQueue(q *tierqv1.Queue, g *tierqv1.Growth) error {
 	tables := []*table{head, parts, groups}
 	if g != nil {
 		tables = append(tables, growthTable(g))
+	}
+	if len(q.Labels) > 0 {
+		tables = append(tables, labelTable(q.Labels))
 	}
 	for i, t := range tables {
 		if i > 0 {

@@ -36,6 +36,7 @@ type SavedQueue struct {
 	Replicas   uint32
 	Witnesses  uint32
 	Partitions []SavedPartition
+	Labels     Labels
 }
 
 // SavedPartition is one partition and where it can be streamed from.
@@ -60,6 +61,7 @@ type BeginRestore struct {
 	Replicas  uint32
 	Witnesses uint32
 	Replace   uint64
+	Labels    *Labels // nil: none
 }
 
 // RestoreStatus is how far one partition of a restore is.
@@ -83,6 +85,7 @@ func (s snapshotService) SnapshotQueue(ctx context.Context, req *connect.Request
 	}
 	out := &tierqv1.SnapshotQueueResponse{
 		FleetId: q.Fleet, QueueId: q.ID, Options: queue.AppendQueueOptions(nil, q.Options), Replicas: q.Replicas, Witnesses: q.Witnesses,
+		Labels: q.Labels,
 	}
 	for i, p := range q.Partitions {
 		out.Partitions = append(out.Partitions, &tierqv1.SnapshotPartition{
@@ -159,8 +162,12 @@ func (s snapshotService) BeginRestore(ctx context.Context, req *connect.Request[
 	if err != nil {
 		return nil, code.New(code.InvalidArgument, "options: %v", err)
 	}
-	n, finished, err := s.backend.BeginRestore(ctx, BeginRestore{Restore: r, Options: opts, Replicas: m.GetReplicas(), Witnesses: m.GetWitnesses(), Replace: m.GetReplaceQueueId()})
-	return route.Answer(&tierqv1.BeginRestoreResponse{Partitions: uint32(n), Finished: finished}, err)
+	n, finished, err := s.backend.BeginRestore(ctx, BeginRestore{
+		Restore: r, Options: opts, Replicas: m.GetReplicas(), Witnesses: m.GetWitnesses(),
+		Replace: m.GetReplaceQueueId(), Labels: &m.Labels,
+	})
+	out := &tierqv1.BeginRestoreResponse{Partitions: uint32(n), Finished: finished, Labelled: len(m.Labels) > 0}
+	return route.Answer(out, err)
 }
 
 func (s snapshotService) RestoreStatus(ctx context.Context, req *connect.Request[tierqv1.RestoreStatusRequest]) (*connect.Response[tierqv1.RestoreStatusResponse], error) {

@@ -328,9 +328,11 @@ func FuzzDecodeManifest(f *testing.F) {
 	}
 	f.Add(b)
 	f.Add([]byte("{}"))
-	b, err = tenantsManifest().Encode()
-	require.NoError(f, err)
-	f.Add(b)
+	for _, m := range []*Manifest{tenantsManifest(), labelledManifest()} {
+		b, err = m.Encode()
+		require.NoError(f, err)
+		f.Add(b)
+	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := DecodeManifest(b)
 		if err != nil {

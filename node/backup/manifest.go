@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math/bits"
+	"slices"
 	"strings"
 
+	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/swarm"
 )
@@ -19,10 +21,12 @@ const (
 	ManifestFile = "manifest.json"
 
 	manifestFormat = "tierq-backup"
-	// The versions of a manifest: without tenants, with tenants, and with packs. Part of the format; do not renumber.
+	// The versions of a manifest: without tenants, with tenants, with packs, and with labels.
+	// Part of the format; do not renumber.
 	manifestVersion = 1
 	versionTenants  = 2
 	versionPacks    = 3
+	versionLabels   = 4
 	// maxManifestBytes bounds a manifest that is read, maxQueues and maxPartitions what it lists.
 	maxManifestBytes = 64 << 20
 	maxQueues        = 100_000
@@ -65,6 +69,8 @@ type Queue struct {
 	Replicas   uint32      `json:"replicas"`
 	Witnesses  uint32      `json:"witnesses"`
 	Partitions []Partition `json:"partitions"` // by number, from 0
+	// Labels are the queue's; none below version 4.
+	Labels map[string]string `json:"labels,omitempty"`
 }
 
 // Partition is one partition: the state of a shard after one entry of its log.
@@ -105,6 +111,9 @@ func (p *Partition) validFiles() bool {
 
 // leastVersion returns the oldest version that can describe the backup. A manifest has no other version.
 func (m *Manifest) leastVersion() int {
+	if slices.ContainsFunc(m.Queues, func(q Queue) bool { return len(q.Labels) > 0 }) {
+		return versionLabels
+	}
 	for _, q := range m.Queues {
 		for _, p := range q.Partitions {
 			if p.packed() {
@@ -169,8 +178,8 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 	switch {
 	case m.Format != manifestFormat:
 		return bad("at offset 0: its format is %q, not %q", m.Format, manifestFormat)
-	case m.Version < manifestVersion || m.Version > versionPacks:
-		return bad("at offset 0: version %d: this binary reads versions 1 to %d", m.Version, versionPacks)
+	case m.Version < manifestVersion || m.Version > versionLabels:
+		return bad("at offset 0: version %d: this binary reads versions 1 to %d", m.Version, versionLabels)
 	}
 	again, err := m.Encode()
 	if err != nil {
@@ -253,6 +262,9 @@ func (q *Queue) check(files map[string]bool) error {
 	}
 	o, err := q.QueueOptions()
 	if err != nil {
+		return err
+	}
+	if err := catalog.NewLabelSet(q.Labels).Check(); err != nil {
 		return err
 	}
 	if n := len(q.Partitions); n == 0 || n > maxPartitions || n != int(max(o.Partitions, 1)) {

@@ -212,12 +212,17 @@ func (j *job) begin(ctx context.Context) error {
 		return err
 	}
 	req := &tierqv1.BeginRestoreRequest{Restore: j.id, Options: options, Replicas: j.q.Replicas, Witnesses: j.q.Witnesses, ReplaceQueueId: j.o.Replace}
+	req.Labels = j.q.Labels
 	if j.o.Replicas != 0 {
 		req.Replicas, req.Witnesses = j.o.Replicas, j.o.Witnesses
 	}
 	r, err := j.to.BeginRestore(ctx, req)
 	if err != nil {
 		return err
+	}
+	if len(req.Labels) > 0 && !r.Labelled {
+		return code.New(code.LimitReached, "the host knows no labels of queues: finish the upgrade, "+
+			"abort this restore, and begin it anew")
 	}
 	j.finished = r.Finished
 	if int(r.Partitions) != len(j.q.Partitions) {

@@ -222,6 +222,7 @@ func (p *Plan) Save(dir string, progress Progress) (*Manifest, error) {
 			q := m.newQueue(s.Queue.Tenant, s.Queue.Name)
 			q.ID, q.Replicas, q.Witnesses = s.Queue.ID, s.Queue.Replicas, s.Queue.Witnesses
 			q.Options = hex.EncodeToString(queue.AppendQueueOptions(nil, s.Queue.Options))
+			q.Labels = s.Queue.Labels
 			m.Queues = append(m.Queues, q)
 		}
 		q := &m.Queues[len(m.Queues)-1]

@@ -144,6 +144,10 @@ func (m *Manifest) write(dir string) error {
 	if err != nil {
 		return err
 	}
+	if len(b) > maxManifestBytes {
+		return fmt.Errorf("the manifest would have %d bytes, and a restore reads %d: save fewer queues in one backup",
+			len(b), maxManifestBytes)
+	}
 	if err := m.check(); err != nil {
 		return fmt.Errorf("BUG: a manifest that cannot be read: %w", err)
 	}
@@ -220,6 +224,7 @@ func (s *saving) queue(ctx context.Context, from Source, tenant, name string) (Q
 		return q, err
 	}
 	q.ID, q.Options, q.Replicas, q.Witnesses = r.QueueId, hex.EncodeToString(r.Options), r.Replicas, r.Witnesses
+	q.Labels = r.Labels
 	for i, p := range r.Partitions {
 		saved, err := s.partition(ctx, from, &q, i, p)
 		if err != nil {

@@ -74,6 +74,7 @@ type SnapshotQueueResponse struct {
 	Replicas      uint32               `protobuf:"varint,4,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	Witnesses     uint32               `protobuf:"varint,5,opt,name=witnesses,proto3" json:"witnesses,omitempty"`
 	Partitions    []*SnapshotPartition `protobuf:"bytes,6,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	Labels        map[string]string    `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -146,6 +147,13 @@ func (x *SnapshotQueueResponse) GetWitnesses() uint32 {
 func (x *SnapshotQueueResponse) GetPartitions() []*SnapshotPartition {
 	if x != nil {
 		return x.Partitions
+	}
+	return nil
+}
+
+func (x *SnapshotQueueResponse) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
 	}
 	return nil
 }
@@ -388,8 +396,10 @@ type BeginRestoreRequest struct {
 	Witnesses uint32                 `protobuf:"varint,4,opt,name=witnesses,proto3" json:"witnesses,omitempty"`
 	// The queue that FinishRestore will replace, by its id; 0: the name must be free.
 	ReplaceQueueId uint64 `protobuf:"varint,5,opt,name=replace_queue_id,json=replaceQueueId,proto3" json:"replace_queue_id,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The labels of the restored queue.
+	Labels        map[string]string `protobuf:"bytes,6,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BeginRestoreRequest) Reset() {
@@ -457,11 +467,20 @@ func (x *BeginRestoreRequest) GetReplaceQueueId() uint64 {
 	return 0
 }
 
+func (x *BeginRestoreRequest) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
 type BeginRestoreResponse struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Partitions uint32                 `protobuf:"varint,1,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	// The restore was finished before.
-	Finished      bool `protobuf:"varint,2,opt,name=finished,proto3" json:"finished,omitempty"`
+	Finished bool `protobuf:"varint,2,opt,name=finished,proto3" json:"finished,omitempty"`
+	// The host has taken the labels of the request. A host of the first release ignores them.
+	Labelled      bool `protobuf:"varint,3,opt,name=labelled,proto3" json:"labelled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -506,6 +525,13 @@ func (x *BeginRestoreResponse) GetPartitions() uint32 {
 func (x *BeginRestoreResponse) GetFinished() bool {
 	if x != nil {
 		return x.Finished
+	}
+	return false
+}
+
+func (x *BeginRestoreResponse) GetLabelled() bool {
+	if x != nil {
+		return x.Labelled
 	}
 	return false
 }
@@ -1045,7 +1071,7 @@ const file_tierq_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
 	"\x17tierq/v1/snapshot.proto\x12\btierq.v1\"*\n" +
 	"\x14SnapshotQueueRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\xde\x01\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\xde\x02\n" +
 	"\x15SnapshotQueueResponse\x12\x19\n" +
 	"\bfleet_id\x18\x01 \x01(\tR\afleetId\x12\x19\n" +
 	"\bqueue_id\x18\x02 \x01(\x04R\aqueueId\x12\x18\n" +
@@ -1054,7 +1080,11 @@ const file_tierq_v1_snapshot_proto_rawDesc = "" +
 	"\twitnesses\x18\x05 \x01(\rR\twitnesses\x12;\n" +
 	"\n" +
 	"partitions\x18\x06 \x03(\v2\x1b.tierq.v1.SnapshotPartitionR\n" +
-	"partitions\"z\n" +
+	"partitions\x12C\n" +
+	"\x06labels\x18\a \x03(\v2+.tierq.v1.SnapshotQueueResponse.LabelsEntryR\x06labels\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"z\n" +
 	"\x11SnapshotPartition\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x12\n" +
@@ -1068,18 +1098,23 @@ const file_tierq_v1_snapshot_proto_rawDesc = "" +
 	"\x04data\x18\x01 \x01(\fR\x04data\":\n" +
 	"\aRestore\x12\x1b\n" +
 	"\tbackup_id\x18\x01 \x01(\x04R\bbackupId\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"\xc0\x01\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\xbe\x02\n" +
 	"\x13BeginRestoreRequest\x12+\n" +
 	"\arestore\x18\x01 \x01(\v2\x11.tierq.v1.RestoreR\arestore\x12\x18\n" +
 	"\aoptions\x18\x02 \x01(\fR\aoptions\x12\x1a\n" +
 	"\breplicas\x18\x03 \x01(\rR\breplicas\x12\x1c\n" +
 	"\twitnesses\x18\x04 \x01(\rR\twitnesses\x12(\n" +
-	"\x10replace_queue_id\x18\x05 \x01(\x04R\x0ereplaceQueueId\"R\n" +
+	"\x10replace_queue_id\x18\x05 \x01(\x04R\x0ereplaceQueueId\x12A\n" +
+	"\x06labels\x18\x06 \x03(\v2).tierq.v1.BeginRestoreRequest.LabelsEntryR\x06labels\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"n\n" +
 	"\x14BeginRestoreResponse\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x01 \x01(\rR\n" +
 	"partitions\x12\x1a\n" +
-	"\bfinished\x18\x02 \x01(\bR\bfinished\"a\n" +
+	"\bfinished\x18\x02 \x01(\bR\bfinished\x12\x1a\n" +
+	"\blabelled\x18\x03 \x01(\bR\blabelled\"a\n" +
 	"\x14RestoreStatusRequest\x12+\n" +
 	"\arestore\x18\x01 \x01(\v2\x11.tierq.v1.RestoreR\arestore\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\"\x82\x01\n" +
@@ -1135,7 +1170,7 @@ func file_tierq_v1_snapshot_proto_rawDescGZIP() []byte {
 	return file_tierq_v1_snapshot_proto_rawDescData
 }
 
-var file_tierq_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_tierq_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_tierq_v1_snapshot_proto_goTypes = []any{
 	(*SnapshotQueueRequest)(nil),     // 0: tierq.v1.SnapshotQueueRequest
 	(*SnapshotQueueResponse)(nil),    // 1: tierq.v1.SnapshotQueueResponse
@@ -1155,36 +1190,40 @@ var file_tierq_v1_snapshot_proto_goTypes = []any{
 	(*FinishRestoreResponse)(nil),    // 15: tierq.v1.FinishRestoreResponse
 	(*AbortRestoreRequest)(nil),      // 16: tierq.v1.AbortRestoreRequest
 	(*AbortRestoreResponse)(nil),     // 17: tierq.v1.AbortRestoreResponse
+	nil,                              // 18: tierq.v1.SnapshotQueueResponse.LabelsEntry
+	nil,                              // 19: tierq.v1.BeginRestoreRequest.LabelsEntry
 }
 var file_tierq_v1_snapshot_proto_depIdxs = []int32{
 	2,  // 0: tierq.v1.SnapshotQueueResponse.partitions:type_name -> tierq.v1.SnapshotPartition
-	5,  // 1: tierq.v1.BeginRestoreRequest.restore:type_name -> tierq.v1.Restore
-	5,  // 2: tierq.v1.RestoreStatusRequest.restore:type_name -> tierq.v1.Restore
-	5,  // 3: tierq.v1.ImportChunkRequest.restore:type_name -> tierq.v1.Restore
-	5,  // 4: tierq.v1.RecoverPartitionRequest.restore:type_name -> tierq.v1.Restore
-	5,  // 5: tierq.v1.FinishRestoreRequest.restore:type_name -> tierq.v1.Restore
-	5,  // 6: tierq.v1.AbortRestoreRequest.restore:type_name -> tierq.v1.Restore
-	0,  // 7: tierq.v1.SnapshotService.SnapshotQueue:input_type -> tierq.v1.SnapshotQueueRequest
-	3,  // 8: tierq.v1.SnapshotService.SaveShard:input_type -> tierq.v1.SaveShardRequest
-	6,  // 9: tierq.v1.SnapshotService.BeginRestore:input_type -> tierq.v1.BeginRestoreRequest
-	8,  // 10: tierq.v1.SnapshotService.RestoreStatus:input_type -> tierq.v1.RestoreStatusRequest
-	10, // 11: tierq.v1.SnapshotService.ImportChunk:input_type -> tierq.v1.ImportChunkRequest
-	12, // 12: tierq.v1.SnapshotService.RecoverPartition:input_type -> tierq.v1.RecoverPartitionRequest
-	14, // 13: tierq.v1.SnapshotService.FinishRestore:input_type -> tierq.v1.FinishRestoreRequest
-	16, // 14: tierq.v1.SnapshotService.AbortRestore:input_type -> tierq.v1.AbortRestoreRequest
-	1,  // 15: tierq.v1.SnapshotService.SnapshotQueue:output_type -> tierq.v1.SnapshotQueueResponse
-	4,  // 16: tierq.v1.SnapshotService.SaveShard:output_type -> tierq.v1.SaveShardResponse
-	7,  // 17: tierq.v1.SnapshotService.BeginRestore:output_type -> tierq.v1.BeginRestoreResponse
-	9,  // 18: tierq.v1.SnapshotService.RestoreStatus:output_type -> tierq.v1.RestoreStatusResponse
-	11, // 19: tierq.v1.SnapshotService.ImportChunk:output_type -> tierq.v1.ImportChunkResponse
-	13, // 20: tierq.v1.SnapshotService.RecoverPartition:output_type -> tierq.v1.RecoverPartitionResponse
-	15, // 21: tierq.v1.SnapshotService.FinishRestore:output_type -> tierq.v1.FinishRestoreResponse
-	17, // 22: tierq.v1.SnapshotService.AbortRestore:output_type -> tierq.v1.AbortRestoreResponse
-	15, // [15:23] is the sub-list for method output_type
-	7,  // [7:15] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	18, // 1: tierq.v1.SnapshotQueueResponse.labels:type_name -> tierq.v1.SnapshotQueueResponse.LabelsEntry
+	5,  // 2: tierq.v1.BeginRestoreRequest.restore:type_name -> tierq.v1.Restore
+	19, // 3: tierq.v1.BeginRestoreRequest.labels:type_name -> tierq.v1.BeginRestoreRequest.LabelsEntry
+	5,  // 4: tierq.v1.RestoreStatusRequest.restore:type_name -> tierq.v1.Restore
+	5,  // 5: tierq.v1.ImportChunkRequest.restore:type_name -> tierq.v1.Restore
+	5,  // 6: tierq.v1.RecoverPartitionRequest.restore:type_name -> tierq.v1.Restore
+	5,  // 7: tierq.v1.FinishRestoreRequest.restore:type_name -> tierq.v1.Restore
+	5,  // 8: tierq.v1.AbortRestoreRequest.restore:type_name -> tierq.v1.Restore
+	0,  // 9: tierq.v1.SnapshotService.SnapshotQueue:input_type -> tierq.v1.SnapshotQueueRequest
+	3,  // 10: tierq.v1.SnapshotService.SaveShard:input_type -> tierq.v1.SaveShardRequest
+	6,  // 11: tierq.v1.SnapshotService.BeginRestore:input_type -> tierq.v1.BeginRestoreRequest
+	8,  // 12: tierq.v1.SnapshotService.RestoreStatus:input_type -> tierq.v1.RestoreStatusRequest
+	10, // 13: tierq.v1.SnapshotService.ImportChunk:input_type -> tierq.v1.ImportChunkRequest
+	12, // 14: tierq.v1.SnapshotService.RecoverPartition:input_type -> tierq.v1.RecoverPartitionRequest
+	14, // 15: tierq.v1.SnapshotService.FinishRestore:input_type -> tierq.v1.FinishRestoreRequest
+	16, // 16: tierq.v1.SnapshotService.AbortRestore:input_type -> tierq.v1.AbortRestoreRequest
+	1,  // 17: tierq.v1.SnapshotService.SnapshotQueue:output_type -> tierq.v1.SnapshotQueueResponse
+	4,  // 18: tierq.v1.SnapshotService.SaveShard:output_type -> tierq.v1.SaveShardResponse
+	7,  // 19: tierq.v1.SnapshotService.BeginRestore:output_type -> tierq.v1.BeginRestoreResponse
+	9,  // 20: tierq.v1.SnapshotService.RestoreStatus:output_type -> tierq.v1.RestoreStatusResponse
+	11, // 21: tierq.v1.SnapshotService.ImportChunk:output_type -> tierq.v1.ImportChunkResponse
+	13, // 22: tierq.v1.SnapshotService.RecoverPartition:output_type -> tierq.v1.RecoverPartitionResponse
+	15, // 23: tierq.v1.SnapshotService.FinishRestore:output_type -> tierq.v1.FinishRestoreResponse
+	17, // 24: tierq.v1.SnapshotService.AbortRestore:output_type -> tierq.v1.AbortRestoreResponse
+	17, // [17:25] is the sub-list for method output_type
+	9,  // [9:17] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_snapshot_proto_init() }
@@ -1198,7 +1237,7 @@ func file_tierq_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tierq_v1_snapshot_proto_rawDesc), len(file_tierq_v1_snapshot_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
