@@ -45,7 +45,7 @@ func (l *Ledger) ackWith(r Receipt, o AckOptions, by ref, at moment) (code.Code,
 		if over, err := l.leaseOver(e, at); over || err != nil {
 			return code.UnknownDelivery, err
 		}
-	case e.nacked && !o.AcrossHomes && !o.LiveLease:
+	case e.nacked && !o.AcrossHomes && !o.LiveLease && !l.spent(e):
 		return l.ack(r, o.Patient, by, at.now)
 	}
 	return l.ackEntry(e, o.Patient, by, at.now), nil

@@ -63,7 +63,7 @@ func (l *Ledger) checkEntry(a queue.Address, e *entry) error {
 		return fail("ready, and its key does not let it go")
 	case e.live && (e.nacked || !e.had):
 		return fail("leased, and nacked or never had")
-	case e.place == placeBlocked && l.mayGo(e):
+	case e.place == placeBlocked && l.mayGo(e) && (e.chain == nil || e.chain.out == 0):
 		return fail("blocked by nothing")
 	}
 	return nil

@@ -118,7 +118,7 @@ func (g *group) beginClaim(ctx context.Context, req *ClaimRequest) (*call, []*op
 	if stamp == 0 {
 		return nil, nil, nil, code.New(code.ClockSkew, "")
 	}
-	idle, err := l.idleLeases(t, req.MinIdle, now)
+	idle, err := l.idleLeases(t, req.MinIdle, now, stamp)
 	if err != nil {
 		g.fault(err)
 		return nil, nil, nil, code.New(code.Internal, "reading the messages of group %q", g.info.Name)
@@ -206,7 +206,7 @@ func (g *group) renewLease(ctx context.Context, led *Ledger) {
 }
 
 // idleLeases finds the leases that a consumer may claim, those first that were idle longest.
-func (l *Ledger) idleLeases(t take, minIdle, now time.Duration) ([]*entry, error) {
+func (l *Ledger) idleLeases(t take, minIdle, now time.Duration, stamp queue.Stamp) ([]*entry, error) {
 	var idle []*entry
 	for _, e := range l.leases.items {
 		if now-e.touched >= minIdle && e.deadline > now {
@@ -216,12 +216,18 @@ func (l *Ledger) idleLeases(t take, minIdle, now time.Duration) ([]*entry, error
 	slices.SortFunc(idle, func(a, b *entry) int {
 		return cmp.Or(cmp.Compare(a.touched, b.touched), cmp.Compare(a.address, b.address))
 	})
-	if !l.mayReplace(t, idle) {
+	if err := l.meetLeases(idle, now, stamp); err != nil {
+		return nil, err
+	}
+	if idle = l.inKeyOrder(idle); !l.mayReplace(t, idle) {
 		return nil, nil
 	}
 	room := l.claimRoom(t.consumer)
 	bytes, n := 0, 0
 	for _, e := range idle {
+		if l.shared(e) && e.prev != nil && (n == 0 || idle[n-1] != e.prev) {
+			continue
+		}
 		if e.consumer.name != t.consumer {
 			if room == 0 {
 				continue
@@ -287,7 +293,7 @@ func (l *Ledger) mayReplace(t take, idle []*entry) bool {
 func (l *Ledger) claim(e *entry, t take, now time.Duration) *op {
 	from := e.consumer.name
 	var o *op
-	if attempts := e.attempts + 1; attempts >= l.cfg.MaxAttempts {
+	if attempts := e.failures(); l.exhausts(attempts) {
 		o = l.decide(e, queue.ExpireEntry{Kind: queue.ExpireDead, Attempts: attempts, Reason: claimReason}, now)
 	} else {
 		o = l.decide(e, queue.ExpireEntry{Kind: queue.ExpireClaim}, now)
@@ -320,6 +326,11 @@ func (l *Ledger) claimed(o *op, r queue.ExpireResult, now time.Duration, stamp q
 	if l.claimRoom(o.claim.consumer) == 0 { // it has received meanwhile
 		l.requeue(e, 0)
 		resolveAll(o.refs, plain(code.ConsumerLimit))
+		return nil
+	}
+	if l.behindOthers(e, o.claim.consumer) {
+		l.requeue(e, 0)
+		resolveAll(o.refs, plain(code.Skipped))
 		return nil
 	}
 	m, ok, err := l.load(l.reader, e, stamp)

@@ -59,6 +59,9 @@ func (g *group) pump() {
 	}
 	if g.led != nil {
 		g.led.unread = false // unless this round's picks say so again
+		if g.led.prompt() {
+			g.led.runOut(g.k.o.Boot(), g.k.o.Stamp())
+		}
 	}
 	again := g.serve()
 	g.dismissShort()
@@ -305,6 +308,9 @@ func (g *group) handTo(w *waiter) (served bool, again time.Duration) {
 			return false, now + firstHold
 		}
 		if w.why = nothing; !ready {
+			if g.led.awaited.any() {
+				w.why = recording
+			}
 			return false, never
 		}
 		w.why = gated
@@ -316,6 +322,7 @@ func (g *group) handTo(w *waiter) (served bool, again time.Duration) {
 	}
 	ds, why, err := g.led.take(t, now, stamp, nil)
 	w.why = why
+	w.buried.add(g.led.buried...)
 	if err != nil {
 		g.fault(err)
 	}

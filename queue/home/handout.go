@@ -28,12 +28,14 @@ const (
 	overtracked                  // the look-ahead is used up by retrying and blocked messages
 	reading                      // the end of what may be ready is not reached
 	overQuota                    // something is ready, but the tenant or the host holds all the leases that it may
+	recording                    // a failure or dead letter is being recorded, after which something may be ready
 )
 
 // take leases ready messages to one consumer and appends them to out. Each is in the ledger, leased, when take
 // returns; undo takes back what will not be sent. An error is one of the state's reads; what was taken before it is
 // returned with it.
 func (l *Ledger) take(t take, now time.Duration, stamp queue.Stamp, out []Delivery) ([]Delivery, hindrance, error) {
+	l.pages, l.buried = 0, nil
 	if !l.elect(t.consumer, now) {
 		return out, standby, nil
 	}
@@ -44,8 +46,9 @@ func (l *Ledger) take(t take, now time.Duration, stamp queue.Stamp, out []Delive
 	messages := l.reader.Messages()
 	defer messages.Close()
 	bytes, before := 0, len(out)
-	for n := min(t.max, room); n > 0; {
-		e, err := l.pick(now, stamp)
+	var last *entry
+	for n := min(t.max, room); n > 0 && len(l.buried) < MaxReceive; {
+		e, err := l.pickAfter(last, now, stamp)
 		if err != nil {
 			return out, nothing, err
 		}
@@ -58,6 +61,10 @@ func (l *Ledger) take(t take, now time.Duration, stamp queue.Stamp, out []Delive
 			return out, nothing, err
 		}
 		if !ok {
+			continue
+		}
+		if last = e; l.spent(e) {
+			l.bury(e, now)
 			continue
 		}
 		if len(out) == before { // Only a group that has a message asks for leases.
@@ -77,6 +84,8 @@ func (l *Ledger) take(t take, now time.Duration, stamp queue.Stamp, out []Delive
 		n--
 	}
 	switch {
+	case l.awaited.any():
+		return out, recording, nil
 	case l.full():
 		return out, overtracked, nil
 	case l.unread:
@@ -221,20 +230,26 @@ func (l *Ledger) runOut(now time.Duration, stamp queue.Stamp) {
 			l.lapse(e, now)
 			continue
 		}
-		l.fail(e, ranOut, nil, now, stamp).runOut = true
+		o := l.fail(e, ranOut, nil, now, stamp)
+		if o.runOut = true; l.prompt() && o.expire.NotBefore <= stamp {
+			l.awaited.add(o)
+		}
 	}
 }
 
 // fail decides a failure of a leased message: it comes again after the group's backoff, or delay if that is not
-// nil; the last attempt makes it a dead letter.
+// nil; the last attempt makes it a dead letter, or leaves it spent, without a backoff.
 func (l *Ledger) fail(e *entry, reason string, delay *time.Duration, now time.Duration, stamp queue.Stamp) *op {
-	attempts := e.attempts + 1
-	if attempts >= l.cfg.MaxAttempts {
+	attempts := e.failures()
+	if l.exhausts(attempts) && !l.cfg.DeadAtReceive {
 		return l.decide(e, queue.ExpireEntry{Kind: queue.ExpireDead, Attempts: attempts, Reason: reason}, now)
 	}
-	notBefore := stamp + queue.Stamp(backoffMs(&l.cfg, attempts, l.random()))
-	if delay != nil {
+	notBefore := stamp
+	switch {
+	case delay != nil:
 		notBefore = stampAfter(stamp, *delay)
+	case !l.exhausts(attempts):
+		notBefore += queue.Stamp(backoffMs(&l.cfg, attempts, l.random()))
 	}
 	return l.decide(e, queue.ExpireEntry{Kind: queue.ExpireUpdate, Attempts: attempts, NotBefore: notBefore, Reason: reason}, now)
 }

@@ -54,7 +54,7 @@ func (m *marks) noteLast(a queue.Address) {
 //  1. A message has at most one live lease.
 //  2. A message has at most one unresolved Expire entry, and never an ack beside one that does more than record the
 //     lease; with either it gets no lease and its lease does not run out.
-//  3. Of one key at most one message is leased or ready, and it is the first tracked one.
+//  3. Only the first tracked message of a key is ready, and without key batches only while no other one is leased.
 //  4. leased and every consumer's held are the numbers of live leases.
 //  5. A lease without a record is among the ages, in order of hand-out, unless a command for its message is unresolved.
 //  6. Every unfinished message below scan is tracked, has expired, or is in the delayed index above the due cursor.
@@ -93,12 +93,15 @@ type Ledger struct {
 	holders  map[string]*consumer
 	active   *consumer // single active consumer
 	claims   []*op     // those that take its place; answered ones are removed when it matters
+	awaited  openOps   // failures and dead letters that a receive without a wait waits for
+	buried   []*op     // the dead letters that the last take began
 	acks     batcher
 	expires  batcher
 	counters counters
 
 	scan   queue.Address // everything below was read
 	unread bool          // pick stopped before it found anything, or the end
+	pages  int           // read since the last take began
 	unmet  int           // unmet entries without a live lease
 	shedTo queue.Address // the greatest address that was shed after somebody had the message
 
@@ -175,7 +178,14 @@ func policy(c queue.GroupConfig) queue.GroupConfig {
 }
 
 // configure takes a changed configuration; the epoch is the same.
-func (l *Ledger) configure(g queue.GroupInfo) { l.cfg = policy(g.Config) }
+func (l *Ledger) configure(g queue.GroupInfo) {
+	was := l.cfg
+	if l.cfg = policy(g.Config); l.cfg.KeyBatches != was.KeyBatches {
+		for _, c := range l.chains {
+			l.review(c)
+		}
+	}
+}
 
 // discover tracks a message that a read has met, unless it is tracked already.
 func (l *Ledger) discover(d *queue.Deliverable, now time.Duration, stamp queue.Stamp) *entry {
@@ -250,6 +260,9 @@ func (l *Ledger) lease(e *entry) {
 	l.leases.push(e)
 	if !e.kept {
 		l.ages.putBack(e)
+	}
+	if e.chain != nil {
+		l.review(e.chain)
 	}
 }
 

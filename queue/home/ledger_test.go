@@ -219,7 +219,7 @@ func (w *ledgerWorld) settleOne(kind string, do func(Receipt, ref) code.Code) {
 
 // claim takes over a lease that is idle.
 func (w *ledgerWorld) claim(consumer string, minIdle time.Duration) {
-	idle, err := w.led.idleLeases(take{max: 1, maxBytes: 1 << 20, consumer: consumer}, minIdle, w.now)
+	idle, err := w.led.idleLeases(take{max: 1, maxBytes: 1 << 20, consumer: consumer}, minIdle, w.now, w.stamp())
 	require.NoError(w.t, err)
 	for _, e := range idle {
 		require.GreaterOrEqual(w.t, w.now-e.touched, minIdle)

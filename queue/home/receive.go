@@ -21,6 +21,7 @@ type waiter struct {
 	ch         chan struct{} // closed when finished; nil: nobody is parked on it
 	prev, next *waiter
 
+	buried   openOps // the dead letters that it has begun
 	out      []Delivery
 	err      error
 	led      *Ledger // of out
@@ -128,6 +129,7 @@ func (k *Keeper) Receive(ctx context.Context, group string, req ReceiveRequest) 
 	if w.ch != nil {
 		g.park(w, req.Wait)
 	}
+	g.awaitBuried(w)
 	return g.hand(w)
 }
 
@@ -203,9 +205,9 @@ func (g *group) dismiss(w *waiter) {
 	g.note()
 }
 
-// dismissShort answers receives that do not wait, unless the home lease is on its way.
+// dismissShort answers receives that do not wait, unless the home lease, a read or a record is on its way.
 func (g *group) dismissShort() {
-	if g.waiters.shorts == 0 || g.why == gated || g.why == reading {
+	if g.waiters.shorts == 0 || g.why == gated || g.why == reading || g.why == recording {
 		return
 	}
 	for w := g.waiters.first; w != nil; {

@@ -76,6 +76,7 @@ func (l *Ledger) readAhead(now time.Duration, stamp queue.Stamp) (bool, error) {
 
 // readScan reads the next page in address order. last was assigned, and is visible, before the read.
 func (l *Ledger) readScan(last queue.Address, now time.Duration, stamp queue.Stamp) error {
+	l.pages++
 	page, next, err := l.scanPage()
 	if err != nil {
 		return err

@@ -297,7 +297,9 @@ func (l *Ledger) expired(o *op, r queue.ExpireResult, again bool, now time.Durat
 	e.change = r.Change
 	switch o.expire.Kind {
 	case queue.ExpireDead:
-		l.counters.failed++
+		if e.live { // the failure of a spent message was counted before
+			l.counters.failed++
+		}
 		l.counters.dead++
 		l.drop(e)
 		resolveAll(o.refs, ItemResult{Code: code.OK, Effect: code.EffectDone, Dead: true})

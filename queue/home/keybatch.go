@@ -1,0 +1,103 @@
+package home
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tierq/tierq/queue"
+)
+
+// Key batches. A receive that gets the head of a key goes on along the chain. The followers are never ready by
+// themselves, so nobody else gets one while an earlier message of the key is out.
+
+// pickAfter is pick for a receive that has just leased or buried last; nil: nothing yet.
+func (l *Ledger) pickAfter(last *entry, now time.Duration, stamp queue.Stamp) (*entry, error) {
+	if last != nil && last.chain != nil && l.cfg.KeyBatches {
+		if e, err := l.follower(last, now, stamp); e != nil || err != nil {
+			return e, err
+		}
+	}
+	for {
+		e, err := l.pick(now, stamp)
+		if e == nil || !l.gathering(e, now) {
+			return e, err
+		}
+		l.block(e)
+	}
+}
+
+// follower takes the next message of last's key, if that may go along. A buried message takes only spent ones along.
+func (l *Ledger) follower(last *entry, now time.Duration, stamp queue.Stamp) (*entry, error) {
+	for last.next == nil || last.next.unmet {
+		if l.pages >= maxPages {
+			return nil, nil
+		}
+		if more, err := l.readAhead(now, stamp); err != nil || !more {
+			return nil, err
+		}
+	}
+	e := last.next
+	if e.place != placeBlocked || e.wake() > stamp || !last.live && !l.spent(e) {
+		return nil, nil
+	}
+	l.lift(e)
+	return e, nil
+}
+
+// gathering says whether a head waits because the next lease of its key is ending: one receive should get both
+// messages. The key is reviewed when that lease has ended, or goes on.
+func (l *Ledger) gathering(head *entry, now time.Duration) bool {
+	if head.chain == nil || head.chain.out == 0 {
+		return false
+	}
+	e := head.next
+	for !e.live {
+		e = e.next
+	}
+	return e.exp != nil || e.then != nil && !e.then.extends || e.overdue(now)
+}
+
+// shared says whether several messages of an entry's key may be out. A claim then takes them from the head on only.
+func (l *Ledger) shared(e *entry) bool {
+	return e.chain != nil && (l.cfg.KeyBatches || e.chain.out > 1)
+}
+
+// meetLeases reads ahead, within bounds, until the scan has met the leases that a claim wants.
+func (l *Ledger) meetLeases(idle []*entry, now time.Duration, stamp queue.Stamp) error {
+	unmet := func(e *entry) bool { return e.unmet && l.shared(e) }
+	for pages := 0; pages < maxPages && slices.ContainsFunc(idle, unmet); pages++ {
+		if more, err := l.readAhead(now, stamp); err != nil || !more {
+			return err
+		}
+	}
+	return nil
+}
+
+// inKeyOrder puts the idle followers of an idle head behind the head, and leaves out other followers.
+func (l *Ledger) inKeyOrder(idle []*entry) []*entry {
+	if !slices.ContainsFunc(idle, l.shared) {
+		return idle
+	}
+	isIdle := make(map[*entry]bool, len(idle))
+	for _, e := range idle {
+		isIdle[e] = !e.unmet
+	}
+	var out []*entry
+	for _, e := range idle {
+		switch {
+		case !l.shared(e):
+			out = append(out, e)
+		case e.prev == nil && !e.unmet:
+			out = append(out, e)
+			for e = e.next; l.cfg.KeyBatches && isIdle[e]; e = e.next {
+				out = append(out, e)
+			}
+		}
+	}
+	return out
+}
+
+// behindOthers says whether a claimed message would pass an earlier one of its key that the claimer does not hold.
+func (l *Ledger) behindOthers(e *entry, claimer string) bool {
+	return l.cfg.KeyBatches && e.prev != nil && (!e.prev.live || e.prev.consumer.name != claimer)
+}
