@@ -632,9 +632,14 @@ func (h *RaftHost) ReadCatalog(ctx context.Context) (*catalog.View, error) {
 	if err != nil {
 		return nil, err
 	}
-	resp, err := h.peers.Service(hostID).ReadCatalog(ctx, connect.NewRequest(&peerv1.ReadCatalogRequest{}))
+	known := h.Catalog()
+	request := &peerv1.ReadCatalogRequest{KnownVersion: known.Version()}
+	resp, err := h.peers.Service(hostID).ReadCatalog(ctx, connect.NewRequest(request))
 	if err != nil {
 		return nil, peer.FromConnect(err)
+	}
+	if len(resp.Msg.View) == 0 && resp.Msg.Version == known.Version() {
+		return known, nil
 	}
 	v, err := catalog.DecodeView(resp.Msg.View)
 	if err != nil {
@@ -695,7 +700,10 @@ func (h *RaftHost) DeleteQueue(ctx context.Context, c catalog.DeleteQueue) error
 }
 
 // peerBackend is what the peer API asks its host.
-type peerBackend struct{ h *RaftHost }
+type peerBackend struct {
+	h       *RaftHost
+	encoded encodedView
+}
 
 var _ peer.Backend = (*peerBackend)(nil)
 
@@ -720,7 +728,7 @@ func (b *peerBackend) CatalogAfter(ctx context.Context, version uint64) (uint64,
 		return version, nil
 	}
 	v := b.h.Catalog()
-	return v.Version(), catalog.EncodeView(v)
+	return v.Version(), b.encoded.of(v)
 }
 
 func (b *peerBackend) ReadCatalog(ctx context.Context) (uint64, []byte, error) {
@@ -731,7 +739,7 @@ func (b *peerBackend) ReadCatalog(ctx context.Context) (uint64, []byte, error) {
 	if err != nil {
 		return 0, nil, err
 	}
-	return v.Version(), catalog.EncodeView(v), nil
+	return v.Version(), b.encoded.of(v), nil
 }
 
 func (b *peerBackend) ProposeCatalog(ctx context.Context, command []byte) ([]byte, error) {

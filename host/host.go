@@ -252,7 +252,7 @@ func (h *RaftHost) openPeers() (err error) {
 		Address:      h.book.peer,
 		Wall:         h.cfg.WallClock,
 		Boot:         h.cfg.BootClock,
-		Backend:      &peerBackend{h},
+		Backend:      &peerBackend{h: h},
 		Interval:     h.cfg.ReportInterval,
 		Silence:      h.cfg.Silence,
 		CommandLevel: catalog.LevelLabels,

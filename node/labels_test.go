@@ -4,11 +4,13 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
@@ -51,4 +53,21 @@ func TestLabels(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, listed.Msg.GetQueues(), 1)
 	require.Equal(t, next, listed.Msg.GetQueues()[0].GetLabels())
+}
+
+func TestAHostWithoutTheCatalogFetchesOnlyANewerView(t *testing.T) {
+	d, ctx := steadyFleet(t)
+	witness := d.Nodes[2].raft
+	for _, name := range []string{"a", "b"} {
+		require.NoError(t, d.Nodes[0].PutTenant(ctx, api.TenantInfo{Name: name}))
+		v, err := witness.ReadCatalog(ctx)
+		require.NoError(t, err)
+		_, known := v.Tenant(name)
+		require.True(t, known)
+	}
+	require.Eventually(t, func() bool {
+		have := witness.Catalog()
+		read, err := witness.ReadCatalog(ctx)
+		return err == nil && read == have
+	}, time.Minute, time.Millisecond)
 }

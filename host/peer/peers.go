@@ -480,10 +480,13 @@ func (s *service) WatchCatalog(ctx context.Context, r *connect.Request[peerv1.Wa
 	return connect.NewResponse(&peerv1.WatchCatalogResponse{Version: version, View: view}), nil
 }
 
-func (s *service) ReadCatalog(ctx context.Context, _ *connect.Request[peerv1.ReadCatalogRequest]) (*connect.Response[peerv1.WatchCatalogResponse], error) {
+func (s *service) ReadCatalog(ctx context.Context, r *connect.Request[peerv1.ReadCatalogRequest]) (*connect.Response[peerv1.WatchCatalogResponse], error) {
 	version, view, err := s.p.cfg.Backend.ReadCatalog(ctx)
 	if err != nil {
 		return nil, ToConnect(err)
+	}
+	if known := r.Msg.KnownVersion; known != 0 && known == version {
+		view = nil
 	}
 	return connect.NewResponse(&peerv1.WatchCatalogResponse{Version: version, View: view}), nil
 }

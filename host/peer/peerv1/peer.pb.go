@@ -420,7 +420,9 @@ func (x *WatchCatalogResponse) GetView() []byte {
 }
 
 type ReadCatalogRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The version that the caller has. If the catalog is no newer, the answer may leave the view out. 0: none.
+	KnownVersion  uint64 `protobuf:"varint,1,opt,name=known_version,json=knownVersion,proto3" json:"known_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -453,6 +455,13 @@ func (x *ReadCatalogRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use ReadCatalogRequest.ProtoReflect.Descriptor instead.
 func (*ReadCatalogRequest) Descriptor() ([]byte, []int) {
 	return file_peerv1_peer_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ReadCatalogRequest) GetKnownVersion() uint64 {
+	if x != nil {
+		return x.KnownVersion
+	}
+	return 0
 }
 
 type ProposeCatalogRequest struct {
@@ -2038,8 +2047,9 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\await_ms\x18\x02 \x01(\rR\x06waitMs\"D\n" +
 	"\x14WatchCatalogResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x12\n" +
-	"\x04view\x18\x02 \x01(\fR\x04view\"\x14\n" +
-	"\x12ReadCatalogRequest\"1\n" +
+	"\x04view\x18\x02 \x01(\fR\x04view\"9\n" +
+	"\x12ReadCatalogRequest\x12#\n" +
+	"\rknown_version\x18\x01 \x01(\x04R\fknownVersion\"1\n" +
 	"\x15ProposeCatalogRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\fR\acommand\"0\n" +
 	"\x16ProposeCatalogResponse\x12\x16\n" +
