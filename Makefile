@@ -141,6 +141,10 @@ deploy-test: release ## lint, install and run the release and docs/deploy; as ro
 bench-forward: ## forwarded consumers beside direct ones, in one run; on a quiet machine
 	$(GO) test -count=1 -run TestForwardingCost -v ./test/fault -args -forwarding
 
+.PHONY: bench-fair
+bench-fair: ## the wait of quiet keys behind 1,000,000 messages of a noisy one, and the home's memory; on a quiet machine
+	$(GO) test -count=1 -run TestFairCost -v ./queue/home -args -fair=1000000
+
 .PHONY: bench-console
 bench-console: ## what an open console costs with 1,000 queues (needs Chromium); on a quiet machine
 	$(GO) test -count=1 -timeout=30m -run TestConsoleCost -v ./test/fault -args -console=1000

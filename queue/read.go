@@ -112,7 +112,7 @@ type Deliverable struct {
 	VisibleAt Stamp
 	ExpiresAt Stamp // for this group: see StoredMessage.LifeEnd
 	Parked    bool
-	Key       []byte // nil in queues without key order
+	Key       []byte // nil unless the queue has key order or the group is fair
 	Size      int    // bytes of body, headers and key
 	Retry     RetryState
 	HasRetry  bool // a retry entry is stored (Change > 0)

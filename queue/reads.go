@@ -255,7 +255,7 @@ func (l *lister) describe(a Address, parked bool) Deliverable {
 	h, err := readHead(c.value())
 	check(err)
 	d := Deliverable{Address: a, VisibleAt: h.visibleAt, Parked: parked, Size: int(h.size)}
-	if l.meta.Options.Ordering == OrderKey && len(h.key) > 0 {
+	if (l.meta.Options.Ordering == OrderKey || l.group.config.Fair) && len(h.key) > 0 {
 		d.Key = append([]byte(nil), h.key...)
 	}
 	if d.HasRetry = l.retry.has(a); d.HasRetry {

@@ -66,18 +66,18 @@ func (l *Ledger) leaseOver(e *entry, at moment) (bool, error) {
 // ackEarlier decides on a receipt of an earlier epoch whose lease this ledger does not know. Receipts name no round, so
 // the receipt of a redriven message may be older than the redrive, and is refused.
 func (l *Ledger) ackEarlier(r Receipt, patient bool, by ref, at moment) (code.Code, error) {
-	if l.since == 0 || r.Lease.Epoch < l.since {
+	if l.since == 0 || r.Lease.Epoch < l.since || r.Address <= l.shedTo {
 		return code.StaleOwner, nil
 	}
 	e := l.tracked[r.Address]
-	if e == nil && r.Address > l.shedTo {
+	if e == nil {
 		d, ok, err := deliverable(l.reader, l.id, r.Address)
 		if !ok || d.Retry.Round > 0 {
 			return code.StaleOwner, err
 		}
 		e = l.admit(&d, d.Address >= l.scan, at.now, at.stamp)
 	}
-	if e == nil || e.had || e.dead || e.round > 0 {
+	if e.had || e.dead || e.round > 0 {
 		return code.StaleOwner, nil
 	}
 	return l.ackEntry(e, patient, by, at.now), nil

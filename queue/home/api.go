@@ -172,6 +172,7 @@ type GroupStats struct {
 	Retrying    int // waiting for their not-before, also delayed heads of a key
 	BlockedKeys int // keys whose head is leased, retrying or delayed and that have messages behind it
 	Blocked     int // messages behind such a head, within the look-ahead
+	NoisyKeys   int // keys of a fair group whose messages were set aside
 	Unresolved  int // messages with an ack or Expire entry that apply has not answered
 	Handed      uint64
 	Acked       uint64

@@ -1,6 +1,7 @@
 package home
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/tierq/tierq/queue"
@@ -31,7 +32,7 @@ func (l *Ledger) Check() error {
 			return fmt.Errorf("consumer %q holds %d, counted as %d", name, held[c], c.held)
 		}
 	}
-	return l.checkChains()
+	return errors.Join(l.checkChains(), l.checkFlows())
 }
 
 func (l *Ledger) checkEntry(a queue.Address, e *entry) error {
@@ -95,6 +96,42 @@ func (l *Ledger) checkChains() error {
 	}
 	if unmet != l.unmet {
 		return fmt.Errorf("%d unmet messages are counted as %d", unmet, l.unmet)
+	}
+	return nil
+}
+
+func (l *Ledger) checkFlows() error {
+	s := l.flows
+	if s == nil {
+		s = &flows{}
+	}
+	out := map[flowKey]int{}
+	for a, e := range l.tracked {
+		f := s.byKey[e.flow]
+		if e.live && e.flow != 0 && l.flows != nil {
+			out[e.flow]++
+		}
+		if e.place == placeAside && (f == nil || f.aside == nil || int(e.slot) >= len(f.aside.entries.items) ||
+			f.aside.entries.items[e.slot] != e) {
+			return fmt.Errorf("%s: set aside, and not with its key", a)
+		}
+	}
+	noisy, bytes := 0, 0
+	for key, f := range s.byKey {
+		if f.out != out[key] || f.aside == nil && f.out+f.recent == 0 {
+			return fmt.Errorf("a key has %d leases, counted as %d, or is kept without need", out[key], f.out)
+		}
+		delete(out, key)
+		if a := f.aside; a != nil {
+			noisy, bytes = noisy+1, bytes+len(a.rest.runs)
+			if s.noisy[a.slot] != f || s.noisy.Less(a.slot, (a.slot-1)/2) || a.entries.peek() == nil && a.rest.empty() {
+				return errors.New("a noisy key is out of its place, or has set nothing aside")
+			}
+		}
+	}
+	if len(out) > 0 || noisy != len(s.noisy) || bytes != s.bytes {
+		return fmt.Errorf("%d keys with leases are unknown; %d noisy keys and %d bytes are counted as %d and %d",
+			len(out), noisy, bytes, len(s.noisy), s.bytes)
 	}
 	return nil
 }

@@ -16,6 +16,7 @@ const (
 	placeLeased               // in the heap by deadline
 	placeBlocked              // behind the head of its key
 	placeBusy                 // an ack or Expire entry is unresolved: in no heap
+	placeAside                // ready, and of a noisy key
 )
 
 // entry is one unfinished message that the ledger has to remember: read ahead, retrying, leased, behind the head of
@@ -48,7 +49,8 @@ type entry struct {
 	reason   string
 	consumer *consumer
 
-	chain      *chain // nil: no key
+	flow       flowKey // in a fair group
+	chain      *chain  // nil: no key
 	prev, next *entry
 
 	older, newer *entry // among the leases without a record

@@ -74,12 +74,17 @@ func (g *group) pump() {
 		if looked && g.waiters.n > 0 {
 			again = now // the waiters were served before it
 		}
+		if read, err := l.scout(now, stamp); err != nil {
+			g.fault(err)
+		} else if read {
+			again = now
+		}
 		l.runOut(now, stamp)
 		l.recordDue(now, stamp)
 		g.flush(l, now, stamp)
 		again = min(again, g.refuseStarved(now), l.nextEvent(now, stamp, g.waiters.n > 0))
 		l.peak = max(l.peak, len(l.tracked))
-		l.share.report(l.leased, len(l.tracked), g.starved())
+		l.share.report(l.leased, l.weight(), g.starved())
 	}
 	g.arm(again, now)
 	g.announce()
@@ -577,11 +582,12 @@ func (g *group) stats() GroupStats {
 // describe adds what a ledger knows.
 func (l *Ledger) describe(s *GroupStats, stamp queue.Stamp) {
 	s.More = l.scan <= queue.Address(l.marks.last.Load()) || !l.keyed && stamp >= l.dueAt
+	l.describeNoisy(s)
 	s.Leased, s.Blocked = l.leased, l.blocked
 	s.Handed, s.Acked, s.Failed, s.Dead = l.counters.handed, l.counters.acked, l.counters.failed, l.counters.dead
 	for _, e := range l.tracked {
 		switch {
-		case e.place == placeFresh, e.place == placeTimed && e.notBefore <= stamp:
+		case e.place == placeFresh, e.place == placeAside, e.place == placeTimed && e.notBefore <= stamp:
 			s.Ready++
 		case e.place == placeTimed:
 			s.Retrying++

@@ -181,6 +181,9 @@ func (l *Ledger) lend(e *entry, m queue.StoredMessage, t take, now time.Duration
 	if e.first == 0 {
 		e.first = stamp
 	}
+	if l.flows != nil {
+		e.flow = flowKeyOf(m.Key) // the entry may be older than the option, or of a redrive
+	}
 	l.hold(e, t.consumer, now)
 	l.leases.push(e)
 	l.ages.add(e)

@@ -57,7 +57,9 @@ func (m *marks) noteLast(a queue.Address) {
 //  3. Only the first tracked message of a key is ready, and without key batches only while no other one is leased.
 //  4. leased and every consumer's held are the numbers of live leases.
 //  5. A lease without a record is among the ages, in order of hand-out, unless a command for its message is unresolved.
-//  6. Every unfinished message below scan is tracked, has expired, or is in the delayed index above the due cursor.
+//  6. Every unfinished message below scan is tracked, has expired, is in the delayed index above the due cursor, or is
+//     in the backlog of a noisy key.
+//  7. In a fair group each key's count of leases is right, and the noisy keys are those that have set messages aside.
 type Ledger struct {
 	reader queue.Reader
 	marks  *marks
@@ -87,6 +89,7 @@ type Ledger struct {
 	leaving  bool      // the group is being moved: every open lease is recorded now
 	fresh    buffer    // read ahead, in address order
 	due      buffer    // delayed messages that are due, in (visible-at, address) order
+	flows    *flows    // nil: the group is not fair
 	blocked  int
 	number   uint64 // the last lease's
 	leased   int
@@ -139,6 +142,7 @@ func newLedger(r queue.Reader, m *marks, g queue.GroupInfo, o queue.QueueOptions
 	l.dueSeen, l.disorderSeen, l.delayedSeen = m.delayed.Load(), m.disorder.Load(), l.delayedMark()
 	l.expiredSeen = m.expired.Load()
 	m.noteLast(r.Meta().Last)
+	l.setFair(l.cfg.Fair && !l.keyed)
 	for _, f := range setup {
 		f(l)
 	}
@@ -185,6 +189,7 @@ func (l *Ledger) configure(g queue.GroupInfo) {
 			l.review(c)
 		}
 	}
+	l.setFair(l.cfg.Fair && !l.keyed)
 }
 
 // discover tracks a message that a read has met, unless it is tracked already.
@@ -201,15 +206,7 @@ func (l *Ledger) discover(d *queue.Deliverable, now time.Duration, stamp queue.S
 
 // admit tracks a message that is not tracked; unmet says that the scan has not come to the message.
 func (l *Ledger) admit(d *queue.Deliverable, unmet bool, now time.Duration, stamp queue.Stamp) *entry {
-	e := &entry{
-		address: d.Address, change: d.Retry.Change, round: d.Retry.Round, attempts: d.Retry.Attempts,
-		notBefore: max(d.Retry.NotBefore, d.VisibleAt), reason: d.Retry.Reason, place: placeBusy,
-		expiresAt: d.ExpiresAt,
-	}
-	if e.notBefore <= stamp && !d.HasRetry {
-		e.notBefore = 0
-	}
-	l.tracked[e.address] = e
+	e := l.track(d, stamp)
 	if l.keyed && len(d.Key) > 0 {
 		l.enchain(e, d.Key, unmet)
 	}
@@ -224,6 +221,23 @@ func (l *Ledger) admit(d *queue.Deliverable, unmet bool, now time.Duration, stam
 		l.fresh.push(e)
 	default:
 		l.timed.push(e)
+	}
+	return e
+}
+
+// track makes the entry of a message, which is in no structure yet.
+func (l *Ledger) track(d *queue.Deliverable, stamp queue.Stamp) *entry {
+	e := &entry{
+		address: d.Address, change: d.Retry.Change, round: d.Retry.Round, attempts: d.Retry.Attempts,
+		notBefore: max(d.Retry.NotBefore, d.VisibleAt), reason: d.Retry.Reason, place: placeBusy,
+		expiresAt: d.ExpiresAt,
+	}
+	if e.notBefore <= stamp && !d.HasRetry {
+		e.notBefore = 0
+	}
+	l.tracked[e.address] = e
+	if l.flows != nil {
+		e.flow = flowKeyOf(d.Key)
 	}
 	return e
 }
@@ -290,6 +304,8 @@ func (l *Ledger) lift(e *entry) {
 		l.blocked--
 	case placeFresh:
 		l.unbuffer(e)
+	case placeAside:
+		l.liftAside(e)
 	}
 	e.place = placeBusy
 }
@@ -326,6 +342,9 @@ func (l *Ledger) hold(e *entry, name string, now time.Duration) {
 	e.consumer, e.live, e.had, e.nacked = c, true, true, false
 	l.leased++
 	l.countOut(e, 1)
+	if l.flows != nil {
+		l.flows.begin(e)
+	}
 }
 
 // unhold ends a live lease; the entry's lease name stays for a late ack.
@@ -339,6 +358,9 @@ func (l *Ledger) unhold(e *entry) {
 	l.forgetIdle(e.consumer)
 	e.consumer = nil
 	l.countOut(e, -1)
+	if l.flows != nil {
+		l.flows.end(e)
+	}
 }
 
 // countOut tells an entry's key that a lease has begun (1) or ended (-1).

@@ -34,6 +34,9 @@ type ledgerWorld struct {
 	redrove map[string]bool                   // keys that have had a redriven message: their order is free
 	unseen  map[queue.LeaseName]time.Duration // leases that no handler has seen: their deadlines
 	moving  map[queue.LeaseName]bool          // leases that an extend, when it is applied, may end earlier
+
+	batched   bool // the group has had key batches
+	unbounded bool // messages may have outlived their fifth failure
 }
 
 // worldState is a shard's state that applies commands.
@@ -68,6 +71,10 @@ func newLedgerWorld(t *rapid.T, open func(queue.QueueOptions) worldState) *ledge
 	}
 	w.cfg.EnsureDefaults()
 	w.cfg.JitterPermille = 0
+	w.commit(&queue.Retention{Stamp: w.stamp(), FormatLevel: queue.LevelDispatch, Binding: true})
+	if rapid.IntRange(0, 2).Draw(t, "options") > 0 {
+		w.drawOptions()
+	}
 	w.commit(&queue.Group{Stamp: w.stamp(), Op: queue.GroupCreate, OperationID: 1, Name: "g", FirstHome: 1, Config: w.cfg})
 	w.build()
 	return w
@@ -100,6 +107,8 @@ func (w *ledgerWorld) commit(cmd queue.Command) queue.Result {
 func (w *ledgerWorld) pump() {
 	_, err := w.led.tidy(w.now, w.stamp())
 	require.NoError(w.t, err)
+	_, err = w.led.scout(w.now, w.stamp())
+	require.NoError(w.t, err)
 	w.led.runOut(w.now, w.stamp())
 	w.led.recordDue(w.now, w.stamp())
 	for b := w.led.next(w.now, w.stamp()); b != nil; b = w.led.next(w.now, w.stamp()) {
@@ -123,6 +132,9 @@ func (w *ledgerWorld) look(p *pending) {
 	switch {
 	case p.kind == "claim" && res.Code == code.OK && !res.Dead:
 		w.checkDelivery(&p.op.claim.got)
+		if !w.batched {
+			w.checkOrder(&p.op.claim.got)
+		}
 	case p.kind == "claim":
 		if res.Dead {
 			delete(w.holder, a)
@@ -154,6 +166,7 @@ func (w *ledgerWorld) receive(consumer string, n int, lease time.Duration) []Del
 	}
 	for i := range ds {
 		w.checkDelivery(&ds[i])
+		w.checkOptions(ds[:i+1])
 	}
 	return ds
 }
@@ -174,7 +187,6 @@ func (w *ledgerWorld) checkDelivery(d *Delivery) {
 	for _, old := range w.given {
 		require.NotEqual(w.t, old.lease, d.lease, "a lease's name is used again")
 	}
-	w.checkOrder(d)
 	w.given = append(w.given, *d)
 	w.holder[a] = d
 }
@@ -185,14 +197,15 @@ func (w *ledgerWorld) lapsed(n queue.LeaseName) bool {
 	return unseen && w.now >= end
 }
 
-// checkOrder: of a key, the first unfinished, not dead message.
-func (w *ledgerWorld) checkOrder(d *Delivery) {
+// checkOrder: of a key, the first unfinished, not dead message that does not go along in the same answer.
+func (w *ledgerWorld) checkOrder(d *Delivery, along ...Delivery) {
 	if !w.led.keyed || len(d.Message.Key) == 0 || w.redrove[string(d.Message.Key)] {
 		return
 	}
 	all, _, _ := w.state.Deliverables(worldGroup, 0, 1000, true)
 	for _, x := range all {
-		if string(x.Key) == string(d.Message.Key) {
+		goes := slices.ContainsFunc(along, func(d Delivery) bool { return d.Message.Address == x.Address })
+		if string(x.Key) == string(d.Message.Key) && !goes {
 			require.Equal(w.t, x.Address, d.Message.Address, "key %q: out of order", d.Message.Key)
 			return
 		}
@@ -354,6 +367,8 @@ func (w *ledgerWorld) actions() map[string]func(*rapid.T) {
 		"redrive":   step(w.redrive),
 		"restart":   step(func() { w.restart() }),
 		"move":      step(func() { w.move() }),
+		"configure": step(w.configure),
+		"ack with":  step(w.ackWith),
 	}
 	for range 3 { // often
 		for i := range 3 {
@@ -481,7 +496,7 @@ func (w *ledgerWorld) drain() {
 	require.Empty(w.t, w.calls, "calls were left unanswered")
 	dead, _, _ := w.state.DeadLetters(worldGroup, 0, 1000, false)
 	for _, d := range dead {
-		require.True(w.t, d.Attempts == 5 || d.Reason == "no", "%s: dead after %d attempts", d.Address, d.Attempts)
+		require.True(w.t, d.Attempts == 5 || d.Attempts > 5 && w.unbounded || d.Reason == "no", "%s: dead after %d attempts", d.Address, d.Attempts)
 	}
 }
 

@@ -17,6 +17,14 @@ import (
 // It reads a bounded number of pages; unread says that it stopped there, and the caller should come again.
 func (l *Ledger) pick(now time.Duration, stamp queue.Stamp) (*entry, error) {
 	l.unread, l.picked = false, now
+	if l.flows != nil {
+		return l.pickFair(now, stamp)
+	}
+	return l.pickInOrder(now, stamp)
+}
+
+// pickInOrder is pick without regard to noisy keys.
+func (l *Ledger) pickInOrder(now time.Duration, stamp queue.Stamp) (*entry, error) {
 	for pages := 0; ; pages++ {
 		if e := l.timed.peek(); e != nil && e.wake() <= stamp {
 			l.timed.remove(e)
@@ -42,6 +50,7 @@ func (l *Ledger) pick(now time.Duration, stamp queue.Stamp) (*entry, error) {
 
 // ready says whether pick would find something. It may read ahead.
 func (l *Ledger) ready(now time.Duration, stamp queue.Stamp) (bool, error) {
+	l.pages = 0
 	e, err := l.pick(now, stamp)
 	if e != nil {
 		l.putBack(e)
@@ -64,7 +73,7 @@ func (l *Ledger) full() bool {
 
 // readAhead reads one more page of the scan; false when there is nothing to read now.
 func (l *Ledger) readAhead(now time.Duration, stamp queue.Stamp) (bool, error) {
-	if l.full() {
+	if l.full() || !l.mayPassNoisy() {
 		return false, nil
 	}
 	last := queue.Address(l.marks.last.Load())
@@ -82,7 +91,7 @@ func (l *Ledger) readScan(last queue.Address, now time.Duration, stamp queue.Sta
 		return err
 	}
 	for i := range page {
-		if l.keyed || !page[i].Delayed() {
+		if l.keyed || !page[i].Delayed() && !l.passOver(&page[i], now, stamp) {
 			l.discover(&page[i], now, stamp)
 		}
 		last = max(last, page[i].Address)
@@ -117,6 +126,10 @@ func (l *Ledger) readDue(now time.Duration, stamp queue.Stamp) error {
 		l.beginSweep(now)
 	}
 	for stamp >= l.dueAt && l.due.size == 0 && !l.full() {
+		if l.hasNoisy() && (l.pages >= maxPages/2 || l.crowded()) { // the scan keeps the other pages and entries
+			return nil
+		}
+		l.pages++
 		if err := l.readDuePage(now, stamp); err != nil {
 			return err
 		}
@@ -196,7 +209,7 @@ func (l *Ledger) nextReady() queue.Stamp {
 	if e := l.timed.peek(); e != nil {
 		next = e.wake()
 	}
-	if !l.keyed && !l.full() {
+	if !l.keyed && !l.full() && !(l.hasNoisy() && l.crowded()) {
 		next = min(next, l.dueAt)
 	}
 	return next

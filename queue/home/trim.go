@@ -30,7 +30,7 @@ func (g *group) trim() {
 		return
 	}
 	idle := g.k.o.Boot()-l.picked >= idleAfter && (g.waiters.n == 0 || g.why == paused)
-	shed := idle && len(l.tracked) > l.leased && l.pressure() >= tight
+	shed := idle && l.weight() > l.leased && l.pressure() >= tight
 	if shed {
 		l.shed()
 	}
@@ -42,7 +42,10 @@ func (g *group) trim() {
 	}
 }
 
-func (l *Ledger) pressure() pressure { return l.share.pressure(len(l.tracked)) }
+// weight is the ledger's memory, counted in tracked messages.
+func (l *Ledger) weight() int { return len(l.tracked) + l.backlogWeight() }
+
+func (l *Ledger) pressure() pressure { return l.share.pressure(l.weight()) }
 
 // pageSize is how many messages the next read may bring.
 func (l *Ledger) pageSize() int {
@@ -64,6 +67,7 @@ func (l *Ledger) shed() {
 			l.shedBack(e)
 		}
 	}
+	l.forgetBacklogs()
 	l.dueAfter, l.dueAt = queue.DelayedKey{}, 0
 }
 
@@ -90,6 +94,9 @@ func (l *Ledger) compact() {
 	l.recheck = refit(l.recheck)
 	for _, b := range [...]*buffer{&l.fresh, &l.due} {
 		b.items, b.head = refit(b.items[b.head:]), 0
+	}
+	if l.flows != nil {
+		l.flows.byKey = maps.Collect(maps.All(l.flows.byKey))
 	}
 	l.peak = len(l.tracked)
 }
