@@ -60,17 +60,12 @@ func checkAttribute(name string, a wire.Attribute) error {
 	case a.StringValue != "" && len(a.BinaryValue) > 0:
 		return refuse("have either a StringValue or a BinaryValue")
 	case !isText(string(a.StringValue)):
-		return invalidCharacters("the attribute '" + wire.Clip(name) + "'")
+		return refuse("contain only these characters: " + textCharacters)
 	case base == "Number" && !numberPattern.MatchString(string(a.StringValue)):
 		return wire.InvalidParameterValue.With(
 			"Can't cast the value of message (user) attribute '%s' to a number.", wire.Clip(name))
 	}
 	return nil
-}
-
-func invalidCharacters(where string) error {
-	return wire.InvalidMessageContents.With("Invalid characters found in %s. Valid unicode characters are "+
-		"#x9 | #xA | #xD | #x20 to #xD7FF | #xE000 to #xFFFD | #x10000 to #x10FFFF", where)
 }
 
 // headersOf checks attributes, and returns their headers.

@@ -34,7 +34,8 @@ func (c *call) prepare(q target, o *outgoing) (err error) {
 	case e.MessageBody == "":
 		return wire.Missing("MessageBody")
 	case !isText(string(e.MessageBody)):
-		return invalidCharacters("the message body")
+		return wire.InvalidMessageContents.With(
+			"Invalid characters found. Valid unicode characters are %s", textCharacters)
 	}
 	o.message = &tierqv1.OutMessage{Body: []byte(e.MessageBody)}
 	if o.message.Headers, err = headersOf(e.MessageAttributes); err != nil {

@@ -8,6 +8,8 @@ import (
 const (
 	maxShortName = 80
 	maxIDBytes   = 128
+
+	textCharacters = "#x9 | #xA | #xD | #x20 to #xD7FF | #xE000 to #xFFFD | #x10000 to #x10FFFF"
 )
 
 // isText reports whether a text is UTF-8 with only the characters of XML 1.0, as SQS demands of bodies and strings.
