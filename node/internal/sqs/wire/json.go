@@ -6,6 +6,7 @@ import (
 	"errors"
 	"reflect"
 	"strconv"
+	"strings"
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -22,7 +23,8 @@ func DecodeJSON(action string, body []byte) (*Request, error) {
 	}
 	err := json.Unmarshal(body, r)
 	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && mismatch.Field != "" {
-		return nil, Serialization.With("The member %s has the wrong type or is out of range.", Clip(mismatch.Field))
+		return nil, Serialization.With("The member %s has the wrong type or is out of range.",
+			Clip(strings.TrimPrefix(mismatch.Field, "Entry.")))
 	}
 	if err != nil {
 		return nil, Serialization.With("The body is not a JSON object of this action, with binary values in base64.")
