@@ -105,8 +105,12 @@ func (c *call) purgeQueue(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	now, err := c.Now()
+	if err != nil {
+		return nil, err
+	}
 	last, _ := strconv.ParseInt(q.Labels[purgedLabel], 10, 64)
-	if time.Since(time.UnixMilli(last)).Abs() < purgeRest {
+	if time.UnixMilli(int64(now)).Sub(time.UnixMilli(last)).Abs() < purgeRest {
 		return nil, wire.PurgeQueueInProgress.With(
 			"Only one PurgeQueue operation on %s is allowed every 60 seconds.", q.Name)
 	}
@@ -115,7 +119,7 @@ func (c *call) purgeQueue(ctx context.Context) (any, error) {
 		return nil, err
 	}
 	return nil, c.relabel(ctx, func(_ target, l labels) error {
-		l[purgedLabel] = strconv.FormatInt(time.Now().UnixMilli(), 10)
+		l[purgedLabel] = strconv.FormatUint(uint64(now), 10)
 		return nil
 	})
 }
