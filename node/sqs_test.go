@@ -31,6 +31,7 @@ func TestSQS(t *testing.T) {
 	s.run("partitions", testSQSPartitions)
 	s.run("native clients", testSQSBesideNativeClients)
 	s.run("queues", testSQSQueues)
+	s.run("move tasks", testSQSMoveTasks)
 }
 
 func testSQSStaleHandles(s sqsClient) {
@@ -444,4 +445,47 @@ func testSQSRetention(s sqsClient, pass func(seconds int)) {
 		require.Empty(s, s.poll(q))
 		s.counts(q, 0, 0, 0)
 	}
+}
+
+func testSQSMoveTasks(s sqsClient) {
+	const arn = "arn:aws:sqs:eu-west-1:123456789012:"
+	s.create("tasks-dead", nil)
+	s.create("tasks", redriveTo("tasks-dead", 1))
+	source := members{"SourceArn": arn + "tasks-dead"}
+	awaitStatus := func(status string) {
+		require.Eventually(s, func() bool {
+			a, _ := s.do(s.request(s.ctx, "ListMessageMoveTasks", s.encode("ListMessageMoveTasks", source)))
+			return len(a.Results) == 1 && a.Results[0].Status == status
+		}, time.Minute, 10*time.Millisecond)
+	}
+	sent := s.send("tasks", "m", "MessageAttributes", members{"n": members{"DataType": "Number", "StringValue": "1"}})
+	m := s.receive("tasks", 1)[0]
+	for range 2 {
+		s = s.other()
+		s.hide("tasks", m, 0)
+		require.Empty(s, s.poll("tasks"))
+		s.counts("tasks-dead", 1, 0, 0)
+		s.call("StartMessageMoveTask", "", source)
+		moved := s.receive("tasks", 1)[0]
+		require.NotEqual(s, m.MessageID, moved.MessageID)
+		require.Equal(s, sent.MD5OfMessageAttributes, moved.MD5OfMessageAttributes)
+		require.Equal(s, "1", moved.Attributes[receiveCount]+moved.Attributes["DeadLetterQueueSourceArn"])
+		awaitStatus("COMPLETED")
+		m = moved
+	}
+
+	for range 30 { // enough for five minutes
+		s.call("SendMessageBatch", "tasks-dead", members{"Entries": entriesOf(10, func(int) members { return nil })})
+	}
+	slow := with(source, "DestinationArn", arn+"tasks", "MaxNumberOfMessagesPerSecond", 1)
+	handle := members{"TaskHandle": s.call("StartMessageMoveTask", "", slow).TaskHandle}
+	require.Equal(s, handle["TaskHandle"], s.other().call("ListMessageMoveTasks", "", source).Results[0].TaskHandle)
+	for _, s := range []sqsClient{s, s.other()} {
+		a := s.try("StartMessageMoveTask", slow)
+		s.requireFault(a, http.StatusBadRequest, "InvalidParameterValue")
+		require.Contains(s, a.Message, "There is already a task running.")
+	}
+	s.call("CancelMessageMoveTask", "", handle)
+	awaitStatus("CANCELLED")
+	s.requireFault(s.try("CancelMessageMoveTask", handle), http.StatusNotFound, "ResourceNotFoundException")
 }

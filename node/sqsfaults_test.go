@@ -52,6 +52,9 @@ func sqsQueueFaults() []sqsFault {
 	}
 	set := func(name, value string) members { return members{"Attributes": members{name: value}} }
 	grant := members{"Label": "l", "AWSAccountIds": []string{"123456789012"}, "Actions": []string{"SendMessage"}}
+	task := func(from, to string) members {
+		return members{"SourceArn": "arn:aws:sqs:r:1:" + from, "DestinationArn": "arn:aws:sqs:r:1:" + to}
+	}
 	tags := members{}
 	for i := range 51 {
 		tags[fmt.Sprint(i)] = ""
@@ -88,6 +91,13 @@ func sqsQueueFaults() []sqsFault {
 		{"AddPermission", "dead", grant, sqsInvalid, "Value l for parameter Label is invalid. Reason: Already exists."},
 		{"AddPermission", "q", with(grant, "Actions", strings.Split("********", "")), "OverLimit", "8 Actions"},
 		{"RemovePermission", "q", grant, sqsInvalid, "can't find label."},
+		{"StartMessageMoveTask", "", task("none", "q"), "ResourceNotFoundException", "the SourceArn parameter doesn't"},
+		{"StartMessageMoveTask", "", task("dead", "none"), "ResourceNotFoundException", "the DestinationArn parameter"},
+		{"StartMessageMoveTask", "", task("q", "dead"), sqsInvalid, "must be configured as a Dead Letter Queue."},
+		{"StartMessageMoveTask", "", task("dead", "q.fifo"), sqsInvalid, "of the source's type"},
+		{"StartMessageMoveTask", "", with(task("dead", "q"), "MaxNumberOfMessagesPerSecond", 501), sqsInvalid, "and 500"},
+		{"ListMessageMoveTasks", "", task("none", ""), "ResourceNotFoundException", "SourceArn"},
+		{"CancelMessageMoveTask", "", members{"TaskHandle": "x"}, sqsInvalid, "parameter TaskHandle is invalid."},
 	}
 }
 

@@ -38,15 +38,18 @@ var actions = map[string]action{
 	"ListQueues":                 {serve: (*call).listQueues, roles: produce | consume, queueless: true},
 	"ListQueueTags":              {serve: (*call).listTags, roles: produce | consume},
 	"ListDeadLetterSourceQueues": {serve: (*call).listSources, roles: produce | consume},
+	"ListMessageMoveTasks":       {serve: (*call).listTasks, roles: produce | consume},
 
-	"CreateQueue":        {serve: (*call).createQueue, roles: admin, queueless: true},
-	"DeleteQueue":        {serve: (*call).deleteQueue, roles: admin},
-	"PurgeQueue":         {serve: (*call).purgeQueue, roles: admin},
-	"SetQueueAttributes": {serve: (*call).setAttributes, roles: admin},
-	"TagQueue":           {serve: (*call).tagQueue, roles: admin},
-	"UntagQueue":         {serve: (*call).untagQueue, roles: admin},
-	"AddPermission":      {serve: (*call).addPermission, roles: admin},
-	"RemovePermission":   {serve: (*call).removePermission, roles: admin},
+	"CreateQueue":           {serve: (*call).createQueue, roles: admin, queueless: true},
+	"DeleteQueue":           {serve: (*call).deleteQueue, roles: admin},
+	"PurgeQueue":            {serve: (*call).purgeQueue, roles: admin},
+	"SetQueueAttributes":    {serve: (*call).setAttributes, roles: admin},
+	"TagQueue":              {serve: (*call).tagQueue, roles: admin},
+	"UntagQueue":            {serve: (*call).untagQueue, roles: admin},
+	"AddPermission":         {serve: (*call).addPermission, roles: admin},
+	"RemovePermission":      {serve: (*call).removePermission, roles: admin},
+	"StartMessageMoveTask":  {serve: (*call).startTask, roles: admin},
+	"CancelMessageMoveTask": {serve: (*call).cancelTask, roles: admin},
 }
 
 func (c *call) action() (action, error) {

@@ -20,6 +20,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/movetask"
 	"github.com/tierq/tierq/node/internal/sqs/sigv4"
 	"github.com/tierq/tierq/node/internal/sqs/wire"
 	"github.com/tierq/tierq/queue"
@@ -61,6 +62,7 @@ type Options struct {
 	Services api.Services
 	Catalog  Catalog
 	Keys     Keys
+	Tasks    *movetask.Tasks
 	Gate     *intake.Gate
 	// Seat lets a receive count against its tenant's quota of waiting calls, until leave is called.
 	Seat func(context.Context) (_ context.Context, leave func())
