@@ -370,7 +370,8 @@ func testSQSQueues(s sqsClient) {
 func TestSQSOverTime(t *testing.T) {
 	var ahead atomic.Int64
 	s := sqsFleet(t, func(c *Config) { c.wall = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) } })
-	pass := func(seconds int) { ahead.Add(int64(seconds) * int64(time.Second)) }
+	clocks := lifeFleet{adminFleet: &adminFleet{t: t, d: s.d, ctx: s.ctx}, ahead: &ahead}
+	pass := func(seconds int) { clocks.pass(time.Duration(seconds) * time.Second) }
 	testSQSDedupAndPurge(s, pass)
 	testSQSRetention(s, pass)
 }
