@@ -49,12 +49,14 @@ func moverAt(t *testing.T, ctx context.Context, n *Node) mover {
 		tierqv1connect.NewAdminServiceClient(http.DefaultClient, url, tenant)}
 }
 
-// patiently repeats a call that may be repeated until the fleet answers it.
+// patiently repeats a call that may be repeated until the fleet answers it. Each attempt has a deadline of its own,
+// because a proposal that meets a change of leaders is never answered.
 func patiently[Req, Resp any](m mover, call route.Handler[Req, Resp], request *Req) *Resp {
 	m.Helper()
 	for {
-		out, err := route.Call(m.ctx, call, request)
-		if err == nil {
+		attempt, cancel := context.WithTimeout(m.ctx, 20*time.Second)
+		out, err := route.Call(attempt, call, request)
+		if cancel(); err == nil {
 			return out
 		}
 		require.NoError(m, m.ctx.Err(), "%T: %v", request, err)
@@ -200,7 +202,7 @@ func testMoveLeavesNewerMessages(m mover) {
 	source := m.plain("loop")
 	m.send("loop", numbered(100, "")...)
 	held := patiently(m, m.groups.Receive, &tierqv1.ReceiveRequest{Queue: "loop", Forward: true,
-		WaitMs: proto.Uint32(20_000), LeaseMs: proto.Uint64(3_600_000)}).GetMessages()[0]
+		WaitMs: proto.Uint32(15_000), LeaseMs: proto.Uint64(3_600_000)}).GetMessages()[0]
 	m.start(source, "loop", 0)
 	waiting := m.await(source, func(t movetask.Task) bool { return t.Moved >= 99 })
 	require.Equal(m, movetask.Running, waiting.Status, "a consumer still has one of the messages")

@@ -21,7 +21,8 @@ func TestBackupsKeepLabels(t *testing.T) {
 		require.Equal(t, labels, described.Labels)
 	}
 	f.ok("tenant put acme")
-	_, _, err := f.hosts.Nodes[0].CreateQueue(api.WithTenant(t.Context(), "acme"), api.CreateQueue{Name: "q", Labels: &labels})
+	acme := api.WithTenant(t.Context(), "acme")
+	_, _, err := f.hosts.Nodes[0].CreateQueue(acme, api.CreateQueue{Name: "q", Labels: &labels})
 	require.NoError(t, err)
 	out, _ := f.ok("queue describe q --tenant acme")
 	require.Contains(t, out, `"line\nend\x1b"`)

@@ -41,6 +41,8 @@ func TestSecretAccessKey(t *testing.T) {
 		return v.SecretAccessKey(AccessToken{ID: uint64(id), Hash: [32]byte{hash}})
 	}
 	golden := secret(1, 2, 3, 4)
-	require.Equal(t, "NNWZ3UNEYLIWXAW6FLVVDLINRJQI7IBNIOJS7RYB", golden, "a change ends every credential that was given out")
-	require.NotContains(t, []string{secret(9, 2, 3, 4), secret(1, 9, 3, 4), secret(1, 2, 9, 4), secret(1, 2, 3, 9)}, golden)
+	require.Equal(t, "NNWZ3UNEYLIWXAW6FLVVDLINRJQI7IBNIOJS7RYB", golden,
+		"a change ends every credential that was given out")
+	others := []string{secret(9, 2, 3, 4), secret(1, 9, 3, 4), secret(1, 2, 9, 4), secret(1, 2, 3, 9)}
+	require.NotContains(t, others, golden)
 }
