@@ -6,7 +6,7 @@ GO ?= go
 CORE := ./queue ./queue/store ./queue/replica ./queue/home ./queue/client ./wal ./witness ./swarm ./host/catalog ./host/peer ./host/event ./host/faultnet ./host/raftnet ./node/api ./node/internal/route ./node/outbox ./node/internal/partition ./node/internal/fleet ./node/internal/beat ./node/internal/history ./node/internal/monitor
 
 # The build tags of files that `go test ./...` leaves out.
-TAGS := deploy,examples,generate,promtool,record,upgrade
+TAGS := clients,deploy,examples,generate,promtool,record,upgrade
 
 .PHONY: help
 help: ## list the targets
@@ -120,6 +120,27 @@ examples: ## run, lint and type-check the programs of docs/examples (needs hapro
 	$(GO) test -count=1 -tags examples -run TestExamples ./test/fault
 	cd docs/examples/python && ruff check . && ruff format --check . && mypy producer.py worker.py
 	cd docs/examples/typescript && npx biome ci . && npx tsc
+
+# The directory for the AWS SDKs and their environments.
+CLIENTS_DIR ?= .clients
+IN_CLIENTS = -C test/clients GO=$(GO) DIR=$(abspath $(CLIENTS_DIR))
+TEST_CLIENTS = TIERQ_CLIENTS_DIR=$(abspath $(CLIENTS_DIR)) $(GO) test -count=1 -tags clients -parallel=16 -v ./test/clients
+
+.PHONY: clients-install
+clients-install: ## install and compile the AWS SDKs in CLIENTS_DIR (needs Node and micromamba)
+	$(MAKE) $(IN_CLIENTS) install
+
+.PHONY: clients
+clients: clients-install ## AWS SDKs, Celery, gocloud.dev and the manual's SQS programs against real hosts (needs haproxy)
+	$(TEST_CLIENTS)
+
+.PHONY: clients-gap
+clients-gap: clients-install ## fail if a killed host stops an sqs-consumer program for over 3 s; on a quiet machine
+	$(TEST_CLIENTS) -run TestConsumerOverKills -args -gap=3s
+
+.PHONY: clients-check
+clients-check: ## lint and type-check the SDKs' side of test/clients (needs Node, and ruff of docs/examples/environment.yml)
+	$(MAKE) $(IN_CLIENTS) check
 
 .PHONY: cross
 cross: windows ## vet all packages and tests for macOS; make release builds the program for it

@@ -96,6 +96,7 @@ var rules = map[string]rule{
 	"test/deploy":    {},
 	"test/docs":      {},
 	"test/compat":    {},
+	"test/clients":   {},
 	"test/scenario":  {ours: []string{"*"}, dragonboat: true},
 	"test/fault":     {ours: []string{"*"}, dragonboat: true},
 	"test/bench":     {ours: []string{"*"}, dragonboat: true},
