@@ -154,6 +154,7 @@ func TestAdmin(t *testing.T) {
 	onOneFleet(t, time.Minute, map[string]func(*adminFleet){
 		"purge": testPurge, "options": testOptions, "group": testGroupPolicy, "delayed": testDelayed, "browse": testBrowse,
 		"lookup": testLookup, "consumers": testConsumers, "explain": testExplain, "dead": testDead, "claim": testClaim, "alerts": testAlerts,
+		"explain options": testExplainOptions,
 	})
 }
 

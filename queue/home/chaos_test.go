@@ -23,16 +23,26 @@ type chaos struct {
 	done map[queue.Address]bool // acks answered OK
 	out  map[queue.Address]int  // deliveries
 	stop chan struct{}
+
+	options bool // the group has options of dispatch, and acks go across homes
 }
 
 // G4, G5: whatever happens to homes, an acked message is never delivered again, and every message is acked in the end.
-func TestChaos(t *testing.T) {
+func TestChaos(t *testing.T) { chaosWith(t, queue.QueueOptions{}, false) }
+
+func TestChaosWithOptions(t *testing.T) {
+	chaosWith(t, queue.QueueOptions{}, true)
+	chaosWith(t, inKeys, true)
+}
+
+func chaosWith(t *testing.T, o queue.QueueOptions, options bool) {
 	for _, seed := range testseed.Several(t, 0, 8) {
-		bubble(t, 3, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, _ *Keeper) {
+		bubble(t, 3, o, func(t *testing.T, r *fakeRaft, _ *Keeper) {
 			t.Logf("seed %d", seed)
 			c := &chaos{
 				t: t, r: r, rng: rand.New(rand.NewPCG(seed, 1)),
 				done: map[queue.Address]bool{}, out: map[queue.Address]int{}, stop: make(chan struct{}),
+				options: options,
 			}
 			c.run()
 		})
@@ -46,14 +56,20 @@ func (c *chaos) run() {
 		p.open()
 	}
 	synctest.Wait()
-	c.id = c.r.create("g", c.r.replicas[0], queue.GroupConfig{LeaseMs: 3000, MaxAttempts: 1000, BackoffCapMs: 1000})
+	config := queue.GroupConfig{LeaseMs: 3000, MaxAttempts: 1000, BackoffCapMs: 1000}
+	config.KeyBatches, config.Fair, config.UnlimitedAttempts = c.options, c.options, c.options
+	c.id = c.r.create("g", c.r.replicas[0], config)
 	var consumers sync.WaitGroup
 	for n := range 4 {
 		rng := rand.New(rand.NewPCG(c.rng.Uint64(), uint64(n)))
 		consumers.Go(func() { c.consume(rng) })
 	}
 	for range chaosMessages {
-		c.r.commit(&queue.Enqueue{Stamp: c.r.stamp(), Publishes: []queue.Publish{{Messages: []queue.Message{{Body: []byte("x")}}}}}, nil)
+		m := queue.Message{Body: []byte("x")}
+		if c.options {
+			m.Key = []byte{byte(c.rng.IntN(1 + c.rng.IntN(40)))}
+		}
+		c.r.commit(&queue.Enqueue{Stamp: c.r.stamp(), Publishes: []queue.Publish{{Messages: []queue.Message{m}}}}, nil)
 		pass(time.Duration(c.rng.IntN(60)) * time.Millisecond)
 		if c.rng.IntN(10) == 0 {
 			c.disturb()
@@ -198,6 +214,12 @@ func (c *chaos) finish(k *Keeper, d Delivery, rng *rand.Rand) {
 		ack = k.AckPatiently
 	}
 	items, err := ack(within(2*time.Second), "g", []string{d.Receipt})
+	if c.options && (err != nil || items[0].Code != code.OK) {
+		c.r.mu.Lock()
+		k = c.r.replicas[rng.IntN(3)].keeper
+		c.r.mu.Unlock()
+		items, err = k.AckWith(within(2*time.Second), "g", []string{d.Receipt}, across)
+	}
 	if err == nil && items[0].Code == code.OK {
 		c.mu.Lock()
 		c.done[d.Message.Address] = true

@@ -8,7 +8,8 @@
 //     started and since any install; it commits Home(self -> self) for that, and only when a consumer waits.
 //   - Ledger: one group under one epoch, in memory, built from state that includes its own Home: ready, delayed,
 //     leased, retrying, and which of its commands apply has not answered. It is a bounded look-ahead, whatever the
-//     backlog (G9). With key order one message of a key is out at a time (G6).
+//     backlog (G9). With key order one message of a key is out at a time (G6), or with key batches one run of
+//     them. A fair group sets the messages of noisy keys aside.
 //   - Receipts: the signed name of one lease.
 //   - Keeper: all groups of one shard on this host. It drives the ledgers: calls of consumers, what the apply
 //     goroutine tells, timers, reads and proposals.
@@ -29,7 +30,10 @@
 //	                        │ reject, last attempt ─► apply: dead letter
 //	                        └──────────────────────────────────► gone; redrive brings it back
 //
-// A message behind the head of its key is blocked until the head is finished or dead. A claimed message is leased again,
+// With DeadAtReceive the last failure leaves a message retrying, and the next take makes the dead letter.
+//
+// A message behind the head of its key is blocked until the head is finished or dead, or takes it along in a batch.
+// A claimed message is leased again,
 // by the claimer. While a command for a message is unresolved the message is in none of these: it gets no lease, and its
 // lease does not run out. The command that records its lease is one of them, but an ack may go beside it. A command whose
 // outcome is unknown is proposed again, the same bytes, until apply answers or the epoch ends, because a copy may
@@ -39,5 +43,6 @@
 //
 // A lease that is open for the group's record_after, and every extend, is recorded in the state; a new home honours
 // recorded leases, and their receipts, to their deadlines. Others end with their epoch: their messages come again with
-// the same attempt number, and their receipts are refused. A planned move records every lease first.
+// the same attempt number, and their receipts are refused, except by an ack across homes. A planned move records every
+// lease first.
 package home

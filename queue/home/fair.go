@@ -1,6 +1,7 @@
 package home
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/tierq/tierq/queue"
@@ -15,6 +16,8 @@ const (
 	// maxBacklogBytes bounds the backlogs of one group. A noisy key counts as flowBytes beside its addresses.
 	maxBacklogBytes = 8 << 20
 	flowBytes       = 256
+	// newestSpan is how many of the newest messages are read first while the scan crosses a noisy backlog.
+	newestSpan = 4 * readAhead
 	// entryBytes is about what a tracked message costs.
 	entryBytes = 256
 )
@@ -110,6 +113,29 @@ func (l *Ledger) passOver(d *queue.Deliverable, now time.Duration, stamp queue.S
 	rest.push(d.Address)
 	l.flows.bytes += len(rest.runs) - before
 	return true
+}
+
+// newestDue says whether the newest messages should be read before the next page of the scan.
+func (l *Ledger) newestDue(last queue.Address) bool {
+	return l.hasNoisy() && l.flows.barren && l.fresh.size == 0 && l.pages < maxPages &&
+		l.scan+newestSpan < last && l.flows.newest <= last
+}
+
+// readNewest tracks the messages of quiet keys in a page of the newest ones. The scan comes to that page later, so
+// what is skipped here is not lost.
+func (l *Ledger) readNewest(last queue.Address, now time.Duration, stamp queue.Stamp) error {
+	l.pages++
+	page, next, err := l.scanPage(max(l.flows.newest, last-newestSpan+1))
+	if err != nil {
+		return err
+	}
+	for i := range page {
+		if d := &page[i]; !d.Delayed() && l.noisyFlow(flowKeyOf(d.Key)) == nil {
+			l.discover(d, now, stamp)
+		}
+	}
+	l.flows.newest = cmp.Or(next, last+1)
+	return nil
 }
 
 // admitAside tracks a message of a noisy key.
@@ -209,10 +235,10 @@ func (l *Ledger) refill(f *flow, now time.Duration, stamp queue.Stamp) error {
 	return nil
 }
 
-// scout reads on behind the noisy keys between receives, until it finds a message of a quiet key. It says whether it
-// has read anything.
+// scout reads on behind the noisy keys between receives, until the scan finds a message of a quiet key. It says
+// whether it has read anything.
 func (l *Ledger) scout(now time.Duration, stamp queue.Stamp) (read bool, err error) {
-	for l.pages = 0; l.hasNoisy() && l.fresh.size == 0 && stamp != 0; read = true {
+	for l.pages = 0; l.hasNoisy() && (l.fresh.size == 0 || l.flows.barren) && stamp != 0; read = true {
 		if more, err := l.readAhead(now, stamp); err != nil || !more {
 			return read && err == nil, err
 		}

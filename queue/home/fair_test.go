@@ -47,11 +47,11 @@ func drainKeys(t *testing.T, k *Keeper, n int) (keys string) {
 func TestFairBehindALongBacklog(t *testing.T) {
 	bubble(t, 1, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, k *Keeper) {
 		r.create("g", r.replicas[0], fair)
-		r.sendKeys(strings.Repeat("n", lookAhead+1000) + "abcdefghi-")
-		require.Equal(t, "nnnnnnnnnn", keysOf(get(t, k, ReceiveRequest{Max: 10})))
+		r.sendKeys(strings.Repeat("n", lookAhead+1000) + "abcdefghi-" + strings.Repeat("n", 2*newestSpan) + "xy")
+		require.Equal(t, "nnnxynnnnn", keysOf(get(t, k, ReceiveRequest{Max: 10})), "the newest are read first")
 		synctest.Wait()
 		require.Equal(t, "abcdefghi-", keysOf(get(t, k, ReceiveRequest{Max: 10})))
-		require.Equal(t, []int{11, 12}, bodies(get(t, k, ReceiveRequest{Max: 2})), "the noisy key gets the rest")
+		require.Equal(t, []int{9, 10}, bodies(get(t, k, ReceiveRequest{Max: 2})), "the noisy key gets the rest")
 		r.sendKeys(strings.Repeat("n", 1000) + "a" + strings.Repeat("n", 500) + "b")
 		require.Equal(t, "abn", keysOf(get(t, k, ReceiveRequest{Max: 3})))
 		require.Less(t, onlyLedger(t, k), 2*readAhead)
@@ -145,7 +145,8 @@ func TestStateTellsKeysToAFairGroupOnly(t *testing.T) {
 	for i, name := range []string{"plain", "fair"} {
 		c := queue.GroupConfig{Fair: i == 1}
 		c.EnsureDefaults()
-		m.Do(&queue.Group{Stamp: 1, Op: queue.GroupCreate, OperationID: uint64(i + 1), Name: name, FirstHome: 1, Config: c})
+		m.Do(&queue.Group{
+			Stamp: 1, Op: queue.GroupCreate, OperationID: uint64(i + 1), Name: name, FirstHome: 1, Config: c})
 	}
 	m.Do(&queue.Enqueue{Stamp: 1, Publishes: []queue.Publish{{Messages: []queue.Message{{Key: []byte("k")}}}}})
 	for id, want := range map[queue.GroupID]string{1: "", 2: "k"} {

@@ -3,6 +3,8 @@ package home
 import (
 	"container/heap"
 	"hash/maphash"
+
+	"github.com/tierq/tierq/queue"
 )
 
 const (
@@ -52,6 +54,9 @@ type flows struct {
 	bytes  int                 // of their backlogs
 	passed int                 // hand-outs of quiet keys while noisy ones waited, since the last of a noisy one
 	picked *entry              // the last pick among the noisy keys
+
+	barren bool          // the last page of the scan had no message of a quiet key
+	newest queue.Address // the read of the newest messages goes on here
 }
 
 // isNoisy says whether a flow's messages go behind the others. A key stays noisy until its backlog is gone.

@@ -496,7 +496,8 @@ func (w *ledgerWorld) drain() {
 	require.Empty(w.t, w.calls, "calls were left unanswered")
 	dead, _, _ := w.state.DeadLetters(worldGroup, 0, 1000, false)
 	for _, d := range dead {
-		require.True(w.t, d.Attempts == 5 || d.Attempts > 5 && w.unbounded || d.Reason == "no", "%s: dead after %d attempts", d.Address, d.Attempts)
+		exhausted := d.Attempts == 5 || d.Attempts > 5 && w.unbounded
+		require.True(w.t, exhausted || d.Reason == "no", "%s: dead after %d attempts", d.Address, d.Attempts)
 	}
 }
 

@@ -56,6 +56,7 @@ type Seen struct {
 	NotBefore  queue.Stamp   // it waits until then; 0: it does not
 	Head       queue.Address // the message of its key that goes first; 0: none, or itself
 	Ahead      bool          // not tracked, and the scan has not come to it
+	Noisy      bool          // a fair group has set it aside
 	Full       bool          // the look-ahead is used up by retrying, delayed and blocked messages
 }
 
@@ -83,6 +84,7 @@ func (l *Ledger) look(a queue.Address, now time.Duration, stamp queue.Stamp) See
 	e := l.tracked[a]
 	if e == nil {
 		s.Ahead = a >= l.scan
+		s.Noisy = !s.Ahead && l.hasNoisy()
 		return s
 	}
 	s.Tracked, s.Unresolved, s.Leased = true, !e.resolved(), e.live
@@ -92,8 +94,22 @@ func (l *Ledger) look(a queue.Address, now time.Duration, stamp queue.Stamp) See
 	if e.notBefore > stamp {
 		s.NotBefore = e.notBefore
 	}
-	if e.chain != nil && e.chain.head != e {
-		s.Head = e.chain.head.address
-	}
+	s.Head, s.Noisy = l.before(e), e.place == placeAside
 	return s
+}
+
+// before is the message of its key that an entry waits for; 0: none.
+func (l *Ledger) before(e *entry) queue.Address {
+	switch c := e.chain; {
+	case c == nil:
+		return 0
+	case c.head != e:
+		return c.head.address
+	case c.out == 0 || e.live || l.cfg.KeyBatches:
+		return 0
+	}
+	for !e.live {
+		e = e.next
+	}
+	return e.address
 }

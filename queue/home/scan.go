@@ -73,11 +73,14 @@ func (l *Ledger) full() bool {
 
 // readAhead reads one more page of the scan; false when there is nothing to read now.
 func (l *Ledger) readAhead(now time.Duration, stamp queue.Stamp) (bool, error) {
-	if l.full() || !l.mayPassNoisy() {
+	if l.full() {
 		return false, nil
 	}
 	last := queue.Address(l.marks.last.Load())
-	if l.scan <= last {
+	if l.newestDue(last) {
+		return true, l.readNewest(last, now, stamp)
+	}
+	if l.scan <= last && l.mayPassNoisy() {
 		return true, l.readScan(last, now, stamp)
 	}
 	return false, nil
@@ -86,10 +89,11 @@ func (l *Ledger) readAhead(now time.Duration, stamp queue.Stamp) (bool, error) {
 // readScan reads the next page in address order. last was assigned, and is visible, before the read.
 func (l *Ledger) readScan(last queue.Address, now time.Duration, stamp queue.Stamp) error {
 	l.pages++
-	page, next, err := l.scanPage()
+	page, next, err := l.scanPage(l.scan)
 	if err != nil {
 		return err
 	}
+	had := l.fresh.size
 	for i := range page {
 		if l.keyed || !page[i].Delayed() && !l.passOver(&page[i], now, stamp) {
 			l.discover(&page[i], now, stamp)
@@ -99,7 +103,9 @@ func (l *Ledger) readScan(last queue.Address, now time.Duration, stamp queue.Sta
 	if next == 0 {
 		next = last + 1
 	}
-	l.scan = max(next, l.scan)
+	if l.scan = max(next, l.scan); l.flows != nil {
+		l.flows.barren = l.fresh.size == had
+	}
 	return nil
 }
 
@@ -108,12 +114,12 @@ type undelayed interface {
 	Undelayed(id queue.GroupID, from queue.Address, limit int) ([]queue.Deliverable, queue.Address, error)
 }
 
-// scanPage reads from the scan on. Without key order the page may leave out delayed messages.
-func (l *Ledger) scanPage() ([]queue.Deliverable, queue.Address, error) {
+// scanPage reads from an address on. Without key order the page may leave out delayed messages.
+func (l *Ledger) scanPage(from queue.Address) ([]queue.Deliverable, queue.Address, error) {
 	if r, ok := l.reader.(undelayed); ok && !l.keyed {
-		return r.Undelayed(l.id, l.scan, l.pageSize())
+		return r.Undelayed(l.id, from, l.pageSize())
 	}
-	return l.reader.Deliverables(l.id, l.scan, l.pageSize(), true)
+	return l.reader.Deliverables(l.id, from, l.pageSize(), true)
 }
 
 // readDue reads delayed messages that have become due into their buffer, when it is empty.

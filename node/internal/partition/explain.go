@@ -159,13 +159,21 @@ func (x *explainer) ready(m *queue.StoredMessage, seen home.Seen) error {
 	if err != nil {
 		return err
 	}
-	switch {
+	switch c := &x.group.Config; {
+	case head != 0 && c.KeyBatches:
+		x.out.BlockedBy = head
+		x.say("blocked", "message %d of the same key goes first, in the same receive or an earlier one: explain that one",
+			uint64(head))
 	case head != 0:
 		x.out.BlockedBy = head
 		x.say("blocked", "message %d of the same key must be finished first: explain that one", uint64(head))
 	case x.obstacle():
 	case seen.Unresolved:
 		x.say("unresolved", "what became of its last delivery is being recorded: it goes on when a quorum has answered")
+	case c.DeadAtReceive && !c.UnlimitedAttempts && x.out.Attempts >= c.MaxAttempts:
+		x.idle("ready", "its last attempt has failed, so the receive that would get it makes it a dead letter")
+	case seen.Noisy:
+		x.idle("ready", "its key is noisy, so messages of quiet keys go first")
 	case seen.Serving && !seen.Tracked && seen.Full:
 		x.say("beyond-look-ahead", "too many messages before it are retrying, delayed, or behind a slow key: finish, purge, or dead-letter some of them")
 	default:
@@ -255,6 +263,8 @@ func (x *explainer) whole() {
 		x.say("dead-letters-parked", "everything is finished but %d dead letters, which dead-letter queue %s does not take: %s", x.group.Exports, parked.Queue, parked.Text)
 	case c.Unfinished == 0:
 		x.say("idle", "everything is finished: %d acked, %d dead, %d sent on to a dead-letter queue", c.Acked, c.Dead, c.Exported)
+	case s.NoisyKeys > 0:
+		x.idle("ready", fmt.Sprintf("messages are ready, and quiet keys go before %d noisy ones", s.NoisyKeys))
 	case s.Ready > 0 || s.More:
 		x.idle("ready", "messages are ready to be handed out")
 	case s.Leased > 0:
