@@ -179,6 +179,9 @@ func testSQSSizes(s sqsClient) {
 			})})
 			require.Equal(s, "e0 e1 ReceiptHandleIsInvalid", a.Successful[0].ID+" "+a.Failed[0].ID+" "+a.Failed[0].Code)
 		}
+		a = s.call("ChangeMessageVisibilityBatch", "sizes-dead",
+			members{"Entries": []members{{"Id": "deleted", "ReceiptHandle": handles[0], "VisibilityTimeout": 0}}})
+		require.Equal(s, "ReceiptHandleIsInvalid", a.Failed[0].Code)
 	}
 	s.counts("sizes-dead", 0, 1, 0)
 }

@@ -23,7 +23,8 @@ func (c *call) setAttributes(ctx context.Context) (any, error) {
 		return nil, err
 	}
 	if seconds, ok := ch[retentionPeriod]; ok {
-		if err := persist(ctx, func() error { return c.setRetention(ctx, q.Name, millis(seconds)) }); err != nil {
+		set := func(ctx context.Context) error { return c.setRetention(ctx, q.Name, millis(seconds)) }
+		if err := persist(ctx, set); err != nil {
 			return nil, err
 		}
 	}

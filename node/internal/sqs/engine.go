@@ -16,6 +16,8 @@ import (
 const (
 	// patience is how long the front waits out a failover. SDKs give up after three attempts within a second.
 	patience = 10 * time.Second
+	// attemptTimeout ends the wait for a proposal that a change of leader has dropped.
+	attemptTimeout = 4 * time.Second
 	// The pause before a repeat begins at firstPause, and doubles up to longestPause.
 	firstPause   = 2 * time.Millisecond
 	longestPause = 100 * time.Millisecond
@@ -35,18 +37,21 @@ func once[Req, Res any](ctx context.Context, h handler[Req, Res], m *Req) (*Res,
 
 // ask makes a call of tierq.v1 that may be repeated, until no passing fault is in its way.
 func ask[Req, Res any](ctx context.Context, h handler[Req, Res], m *Req) (res *Res, err error) {
-	err = persist(ctx, func() (err error) {
+	err = persist(ctx, func(ctx context.Context) (err error) {
 		res, err = once(ctx, h, m)
 		return err
 	})
 	return res, err
 }
 
-// persist repeats a step while it fails for a passing fault, within the front's patience.
-func persist(ctx context.Context, step func() error) error {
+// persist repeats a step while it fails for a passing fault, within the front's patience. The step's context ends after
+// attemptTimeout.
+func persist(ctx context.Context, step func(context.Context) error) error {
 	var end time.Time
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
-		err := step()
+		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
+		err := step(attempt)
+		cancel()
 		if err == nil || !passes(err) {
 			return err
 		}

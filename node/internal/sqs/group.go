@@ -54,7 +54,7 @@ func (c *call) configureGroup(ctx context.Context, q target, ch changes) error {
 	if !ch.applyTo(new(tierqv1.GroupConfig)) {
 		return nil
 	}
-	return persist(ctx, func() error {
+	return persist(ctx, func(ctx context.Context) error {
 		g, err := c.ensureGroup(ctx, q.Name)
 		if err != nil {
 			return err

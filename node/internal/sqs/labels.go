@@ -31,7 +31,7 @@ func (l labels) touch() { l.set(lastModified, strconv.FormatInt(time.Now().Unix(
 // relabel changes the labels of the call's queue. change runs again if another call has changed the labels meanwhile.
 func (c *call) relabel(ctx context.Context, change func(q target, l labels) error) error {
 	var proposed labels // by an attempt whose outcome is unknown
-	return persist(ctx, func() error {
+	return persist(ctx, func(ctx context.Context) error {
 		q, err := c.currentQueue(ctx)
 		if err != nil || proposed != nil && maps.Equal(proposed, q.Labels) {
 			return err

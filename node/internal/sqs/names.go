@@ -99,7 +99,7 @@ func (c *call) find(ctx context.Context, name string) (target, error) {
 }
 
 func (c *call) currentView(ctx context.Context) (v *catalog.View, err error) {
-	err = persist(ctx, func() (err error) {
+	err = persist(ctx, func(ctx context.Context) (err error) {
 		if v, err = c.Catalog.Read(ctx); err != nil {
 			return err
 		}

@@ -71,7 +71,7 @@ func (c *call) await(ctx context.Context, q target, m *tierqv1.ReceiveRequest, e
 	defer leave()
 	for {
 		var resp *tierqv1.ReceiveResponse
-		err := persist(ctx, func() (err error) {
+		err := persist(ctx, func(context.Context) (err error) { // A long poll outlasts an attempt.
 			m.WaitMs = new(uint32(max(time.Until(end), 0).Milliseconds()))
 			resp, err = once(ctx, c.Services.Groups.Receive, m)
 			return err

@@ -108,7 +108,8 @@ func partsOf(messages []*outgoing, partitions uint32) (parts []*part) {
 func (c *call) send(ctx context.Context, q target, messages []*outgoing) error {
 	parts := partsOf(messages, uint32(len(q.Shards)))
 	for i, p := range parts {
-		err := persist(ctx, func() error { return c.publish(ctx, &q, p) })
+		// A publish gets all of the call's time, because a repeat of one that is only slow would double its messages.
+		err := persist(ctx, func(context.Context) error { return c.publish(ctx, &q, p) })
 		if err == nil {
 			continue
 		}

@@ -12,8 +12,11 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// nackReason is the reason of a failure that a client has asked for.
-const nackReason = "visibility timeout set to 0"
+const (
+	// nackReason is the reason of a failure that a client has asked for.
+	nackReason  = "visibility timeout set to 0"
+	messageGone = "Message does not exist or is not available for visibility timeout change"
+)
 
 // order is what the engine is to do with a receipt. Entries with equal orders share a call.
 type order struct {
@@ -27,6 +30,7 @@ type order struct {
 type settling struct {
 	handle handle
 	err    error
+	gone   bool // err says that the message to hide was deleted
 }
 
 func (c *call) deleteMessage(ctx context.Context) (any, error) {
@@ -78,7 +82,12 @@ func (c *call) settleBatch(ctx context.Context, orderOf orderFunc) (any, error) 
 	if err != nil {
 		return nil, err
 	}
-	return c.batchOf(func(i int) outcome { return outcome{err: all[i].err} }), nil
+	return c.batchOf(func(i int) outcome {
+		if all[i].gone { // AWS has another code for this in a batch.
+			return outcome{err: wire.ReceiptHandleIsInvalid.With(messageGone)}
+		}
+		return outcome{err: all[i].err}
+	}), nil
 }
 
 // settle carries out entries. A fault that is not the sender's fails the whole request, which SDKs then repeat.
@@ -98,7 +107,7 @@ func (c *call) settle(ctx context.Context, q target, entries []wire.Entry, order
 	var calls errgroup.Group
 	for o, open := range byOrder {
 		carry := func() error {
-			return persist(ctx, func() (err error) {
+			return persist(ctx, func(ctx context.Context) (err error) {
 				open, err = c.carryOut(ctx, q, o, open)
 				return err
 			})
@@ -158,7 +167,7 @@ func (s *settling) conclude(q target, o order, r *tierqv1.SettleResult) bool {
 	switch result := code.Code(r.GetCode()); {
 	case r.GetAlready() || result == code.UnknownMessage:
 		if !o.deletes {
-			s.err = invalid("Message does not exist or is not available for visibility timeout change.")
+			s.err, s.gone = invalid(messageGone+"."), true
 		}
 	case result == 0:
 	case result == code.UnknownDelivery || result == code.StaleOwner:
