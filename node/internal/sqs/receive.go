@@ -10,9 +10,9 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// shortPoll is the wait of a receive that asks for none. The home may apply a send a moment after its answer, and the
-// end of a visibility timeout takes a command. Programs loop over short polls, as those take about as long at AWS.
-const shortPoll = 50 * time.Millisecond
+// shortPollMs is the wait of a receive that asks for none, because the home may apply a send a moment after its
+// answer. The wait also slows a program that loops over short polls, which take about as long at AWS.
+const shortPollMs = 50
 
 func (c *call) receiveMessage(ctx context.Context) (any, error) {
 	q, err := c.queue(ctx)
@@ -61,7 +61,7 @@ func (c *call) receiveOf(q target) (*tierqv1.ReceiveRequest, time.Duration, erro
 	if c.VisibilityTimeout != nil {
 		m.LeaseMs = new(uint64(hide) * 1000)
 	}
-	return m, max(time.Duration(wait)*time.Second, shortPoll),
+	return m, max(time.Duration(wait)*time.Second, shortPollMs*time.Millisecond),
 		checkID("ReceiveRequestAttemptId", c.ReceiveRequestAttemptID)
 }
 
@@ -76,6 +76,11 @@ func (c *call) await(ctx context.Context, q target, m *tierqv1.ReceiveRequest, e
 			resp, err = once(ctx, c.Services.Groups.Receive, m)
 			return err
 		})
+		// A receive without a wait outlasts the home's lease and records if a message is ready. A short wait does not.
+		if wait := m.GetWaitMs(); err == nil && len(resp.GetMessages()) == 0 && wait > 0 && wait <= shortPollMs {
+			end = time.Time{}
+			continue
+		}
 		if err != nil || len(resp.GetMessages()) == 0 {
 			return nil, receiveFault(q, err)
 		}
