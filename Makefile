@@ -126,6 +126,10 @@ CLIENTS_DIR ?= .clients
 IN_CLIENTS = -C test/clients GO=$(GO) DIR=$(abspath $(CLIENTS_DIR))
 TEST_CLIENTS = TIERQ_CLIENTS_DIR=$(abspath $(CLIENTS_DIR)) $(GO) test -count=1 -tags clients -parallel=16 -v ./test/clients
 
+.PHONY: clients-fetch
+clients-fetch: ## only the downloads of clients-install
+	$(MAKE) $(IN_CLIENTS) fetch
+
 .PHONY: clients-install
 clients-install: ## install and compile the AWS SDKs in CLIENTS_DIR (needs Node and micromamba)
 	$(MAKE) $(IN_CLIENTS) install

@@ -1,5 +1,5 @@
-# Installs and lints the SDKs' side of the suites. The targets clients-install and clients-check of the main Makefile
-# call this file. Everything is written to DIR, an absolute path.
+# Installs and lints the SDKs' side of the suites. The main Makefile calls this file.
+# Everything is written to DIR, an absolute path.
 GO ?= go
 QUICK := $(CURDIR)/quickgo
 # CI installs at idle priority, beside its tests.
@@ -7,11 +7,20 @@ LIMIT := timeout --foreground 1500
 
 # The module golang needs the same versions of the AWS modules as gocloud.dev, so that those are compiled once.
 GOCLOUD := gocloud.dev@v0.50.0
+GOCLOUD_DIR = $(shell $(GO) env GOMODCACHE)/$(GOCLOUD)
 
 .DELETE_ON_ERROR:
-.PHONY: install check
+.PHONY: fetch install check
 
-install: $(addprefix $(DIR)/,js/node_modules/.package-lock.json python/done python-query/done golang gocloud.test)
+ENVIRONMENTS := $(addprefix $(DIR)/,js/node_modules/.package-lock.json python/done python-query/done)
+
+install: $(ENVIRONMENTS) $(DIR)/golang $(DIR)/gocloud.test
+
+# Listing a package downloads only the modules that the package needs.
+fetch: $(ENVIRONMENTS)
+	$(LIMIT) $(GO) -C golang mod download
+	cd / && $(LIMIT) $(GO) mod download $(GOCLOUD)
+	cd "$(GOCLOUD_DIR)" && $(LIMIT) $(QUICK) $(GO) list -deps -test ./pubsub/awssnssqs >/dev/null
 
 $(DIR)/js/node_modules/.package-lock.json: js/package.json js/package-lock.json
 	mkdir -p $(DIR)/js && cp $^ $(DIR)/js
@@ -27,11 +36,11 @@ $(DIR)/python/done $(DIR)/python-query/done:
 $(DIR)/golang: $(wildcard golang/*)
 	$(LIMIT) $(QUICK) $(GO) -C golang build -o $@ .
 
-# The module's own go.mod and go.sum pin what its tests need, and count only in a copy outside the module cache.
+# The go.mod and go.sum of the copy pin what its tests need.
 $(DIR)/gocloud.test: Makefile quickgo
 	copy=$$(mktemp -d) && trap 'rm -rf "$$copy"' EXIT && cd "$$copy" && \
 		$(LIMIT) $(GO) mod download $(GOCLOUD) && \
-		cp -R "$$($(GO) env GOMODCACHE)/$(GOCLOUD)/." . && chmod -R u+w . && \
+		cp -R "$(GOCLOUD_DIR)/." . && chmod -R u+w . && \
 		$(LIMIT) $(QUICK) $(GO) test -vet=off -c -o $@ ./pubsub/awssnssqs
 
 check: $(DIR)/js/node_modules/.package-lock.json

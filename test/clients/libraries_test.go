@@ -41,7 +41,7 @@ func TestWithoutTokens(t *testing.T) {
 		// but never calls it, and that client has our endpoint too.
 		out := madeUpPlace(t, f.hosts[1].api).run(t,
 			installed(t, "gocloud.test"), "-test.run=^TestConformanceSQSTopic$", "-test.v", "-record")
-		require.Equal(t, 14, strings.Count(out, "--- PASS: TestConformanceSQSTopic/"), out)
+		require.Equal(t, 15, strings.Count(out, "--- PASS: TestConformanceSQSTopic/"), out)
 	})
 	t.Run("manual", func(t *testing.T) {
 		t.Parallel()
