@@ -65,7 +65,7 @@ func testSQSStaleHandles(s sqsClient) {
 
 		// The newest handle hides nothing after its timeout. Only a standard queue lets it delete.
 		s.send(name, "n", ids...)
-		a = s.receive(name, 1, "VisibilityTimeout", 0)[0]
+		a = s.receive(name, 1, "VisibilityTimeout", 1)[0]
 		s.counts(name, 1, 0, 0)
 		late(s.hide(name, a, 300))
 		a = s.receive(name, 1)[0]
@@ -240,7 +240,7 @@ func testSQSDeadLetters(s sqsClient) {
 	// A delete after the last timeout still counts.
 	s.configure("letters", redriveTo("letters-dead", 1))
 	s.send("letters", "late")
-	m = s.receive("letters", 1, "VisibilityTimeout", 0)[0]
+	m = s.receive("letters", 1, "VisibilityTimeout", 1)[0]
 	s.counts("letters", 1, 0, 0)
 	s.remove("letters", m)
 	require.Empty(s, s.poll("letters"))

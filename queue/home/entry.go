@@ -75,6 +75,8 @@ type chain struct {
 	head, tail *entry
 	unmet      *entry // the first unmet entry; the others follow it without a gap
 	out        int    // live leases
+	// served is the scan's place at the key's last hand-out. With key batches, fresh messages below it go first.
+	served queue.Address
 }
 
 // insert puts an entry before another; nil is the end.
@@ -247,6 +249,17 @@ func (b *buffer) push(e *entry) {
 	e.place = placeFresh
 	b.items = append(b.items, e)
 	b.size++
+}
+
+// peek returns the entry that pop would; nil if there is none.
+func (b *buffer) peek() *entry {
+	for ; b.head < len(b.items); b.head++ {
+		if e := b.items[b.head]; e.place == placeFresh {
+			return e
+		}
+		b.items[b.head] = nil
+	}
+	return nil
 }
 
 // pop returns the next entry, which is then in no structure; nil if there is none.

@@ -184,6 +184,9 @@ func (l *Ledger) lend(e *entry, m queue.StoredMessage, t take, now time.Duration
 	if l.flows != nil {
 		e.flow = flowKeyOf(m.Key) // the entry may be older than the option, or of a redrive
 	}
+	if e.chain != nil {
+		e.chain.served = l.scan
+	}
 	l.hold(e, t.consumer, now)
 	l.leases.push(e)
 	l.ages.add(e)

@@ -26,6 +26,16 @@ func (l *Ledger) pickAfter(last *entry, now time.Duration, stamp queue.Stamp) (*
 	}
 }
 
+// hadItsTurn says whether a ready head lets a fresh message go first, because that message was already read ahead at
+// the last hand-out of the head's key. A few busy or failing keys would otherwise take every receive.
+func (l *Ledger) hadItsTurn(head *entry) bool {
+	if !l.cfg.KeyBatches || head.chain == nil {
+		return false
+	}
+	waiting := l.fresh.peek()
+	return waiting != nil && waiting.address < head.chain.served
+}
+
 // follower takes the next message of last's key, if that may go along. A buried message takes only spent ones along.
 func (l *Ledger) follower(last *entry, now time.Duration, stamp queue.Stamp) (*entry, error) {
 	for last.next == nil || last.next.unmet {

@@ -35,6 +35,19 @@ func TestKeyBatchesTakeOneKeyAfterTheOther(t *testing.T) {
 	})
 }
 
+func TestKeysTakeTurns(t *testing.T) {
+	bubble(t, 1, inKeys, func(t *testing.T, r *fakeRaft, k *Keeper) {
+		r.create("g", r.replicas[0], inBatches)
+		r.sendKeys("aabc")
+		ack(t, k, get(t, k, ReceiveRequest{})[0].Receipt)
+		b := get(t, k, ReceiveRequest{})
+		require.Equal(t, []int{3}, bodies(b))
+		nackNow(t, k, b[0])
+		r.sendKeys("d")
+		require.Equal(t, []int{4, 2, 3, 5}, ten(t, k), "c has waited; d is newer than the turns of a and b")
+	})
+}
+
 // One receive took a1 a2 a3, and a4 is stored. Each row also holds at a new home that knows the recorded leases.
 func TestKeyBatchesAfterPartOfABatch(t *testing.T) {
 	type step func(*testing.T, *Keeper, []Delivery)

@@ -26,7 +26,7 @@ func (l *Ledger) pick(now time.Duration, stamp queue.Stamp) (*entry, error) {
 // pickInOrder is pick without regard to noisy keys.
 func (l *Ledger) pickInOrder(now time.Duration, stamp queue.Stamp) (*entry, error) {
 	for pages := 0; ; pages++ {
-		if e := l.timed.peek(); e != nil && e.wake() <= stamp {
+		if e := l.timed.peek(); e != nil && e.wake() <= stamp && !l.hadItsTurn(e) {
 			l.timed.remove(e)
 			return e, nil
 		}

@@ -29,14 +29,18 @@ func (c *call) receiveMessage(ctx context.Context) (any, error) {
 			return nil, err
 		}
 	}
-	if len(messages) > 0 {
-		c.unsent = func() { c.giveBack(ctx, q, messages) }
-	}
 	if err := c.stillKnown(); err != nil {
 		c.giveBack(ctx, q, messages)
 		return nil, err
 	}
-	c.rememberReceive(q, messages)
+	switch {
+	case len(messages) == 0:
+	case c.peeks():
+		c.uncover(ctx, q, messages)
+	default:
+		c.unsent = func() { c.giveBack(ctx, q, messages) }
+		c.rememberReceive(q, messages)
+	}
 	answer := new(wire.Received)
 	for _, one := range messages {
 		answer.Messages = append(answer.Messages, c.render(q, one))
@@ -58,11 +62,28 @@ func (c *call) receiveOf(q target) (*tierqv1.ReceiveRequest, time.Duration, erro
 		return nil, 0, err
 	}
 	m := &tierqv1.ReceiveRequest{Queue: q.Name, MaxMessages: uint32(count), Forward: true}
-	if c.VisibilityTimeout != nil {
+	if c.peeks() {
+		m.LeaseMs = new(uint64(attemptTimeout.Milliseconds()))
+	} else if c.VisibilityTimeout != nil {
 		m.LeaseMs = new(uint64(hide) * 1000)
 	}
 	return m, max(time.Duration(wait)*time.Second, shortPollMs*time.Millisecond),
 		checkID("ReceiveRequestAttemptId", c.ReceiveRequestAttemptID)
+}
+
+// peeks reports whether a receive asks to hide nothing.
+func (c *call) peeks() bool { return c.VisibilityTimeout != nil && *c.VisibilityTimeout == 0 }
+
+// uncover ends the leases of a peek before its answer. A lease of 0 would end only by a command after the answer, and
+// the client's next receive could miss its messages. If the nack fails, the short leases run out.
+func (c *call) uncover(ctx context.Context, q target, messages []incoming) {
+	receipts := make([]string, len(messages))
+	for i := range messages {
+		messages[i].handle.endUnixMs, receipts[i] = 0, messages[i].GetReceipt()
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), attemptTimeout)
+	defer cancel()
+	_, _ = c.callFor(ctx, q, order{seconds: 0}, receipts)
 }
 
 // await receives until there are messages or the wait is over.

@@ -91,7 +91,7 @@ func (c *call) attemptKey(q target) (attemptKey, bool) {
 }
 
 func (c *call) rememberReceive(q target, messages []incoming) {
-	if key, ok := c.attemptKey(q); ok && len(messages) > 0 {
+	if key, ok := c.attemptKey(q); ok {
 		c.retries.put(key, messages)
 	}
 }

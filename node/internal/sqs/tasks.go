@@ -3,9 +3,11 @@ package sqs
 import (
 	"context"
 	"encoding/base64"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
-	"strconv"
+
+	"github.com/google/uuid"
 
 	"github.com/tierq/tierq/node/internal/movetask"
 	"github.com/tierq/tierq/node/internal/sqs/wire"
@@ -18,12 +20,13 @@ const (
 
 // taskHandle names a move task. Its text is base64 of this JSON object, as at AWS.
 type taskHandle struct {
-	ID     string `json:"taskId"`
-	Source string `json:"sourceArn"`
+	ID     uuid.UUID `json:"taskId"` // begins with the task's id
+	Source string    `json:"sourceArn"`
 }
 
 func (c *call) handleOf(t movetask.Task) string {
-	handle := taskHandle{ID: strconv.FormatUint(t.ID, 10), Source: c.arnOf(t.Source)}
+	handle := taskHandle{Source: c.arnOf(t.Source)}
+	binary.BigEndian.PutUint64(handle.ID[:], t.ID)
 	return base64.StdEncoding.EncodeToString([]byte(compact(handle)))
 }
 
@@ -88,8 +91,7 @@ func (c *call) cancelTask(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	id, _ := strconv.ParseUint(handle.ID, 10, 64) // No task has the id 0.
-	t, err := c.Tasks.Cancel(ctx, source.Queue, id)
+	t, err := c.Tasks.Cancel(ctx, source.Queue, binary.BigEndian.Uint64(handle.ID[:]))
 	if errors.Is(err, movetask.ErrUnknownTask) {
 		return nil, wire.ResourceNotFound.With("Task does not exist.")
 	}
