@@ -166,6 +166,10 @@ deploy-test: release ## lint, install and run the release and docs/deploy; as ro
 bench-forward: ## forwarded consumers beside direct ones, in one run; on a quiet machine
 	$(GO) test -count=1 -run TestForwardingCost -v ./test/fault -args -forwarding
 
+.PHONY: bench-sqs
+bench-sqs: ## SQS beside tierq.v1, and moto if on PATH; on a quiet machine. PROFILE=dir keeps CPU profiles of the host
+	$(GO) test -count=1 -timeout=30m -run TestSQSCost -v ./test/fault -args -sqs=9 -sqs-profile=$(abspath $(PROFILE))
+
 .PHONY: bench-fair
 bench-fair: ## the wait of quiet keys behind 1,000,000 messages of a noisy one, and the home's memory; on a quiet machine
 	$(GO) test -count=1 -run TestFairCost -v ./queue/home -args -fair=1000000

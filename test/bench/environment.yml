@@ -1,6 +1,9 @@
-# The peers of `make bench-peers`, from conda-forge: micromamba create -f environment.yml
+# The peers of `make bench-peers` and `make bench-sqs`, from conda-forge: micromamba create -f environment.yml
 name: tierq-bench
 channels: [conda-forge]
 dependencies:
+  - flask=3.1
+  - flask-cors=6.0
+  - moto=5.1.22
   - rabbitmq-server=4.2
   - redis-server=8
