@@ -51,7 +51,8 @@ func (e exports) Route(ctx context.Context, name string, d *queue.DeadLetter) (o
 	if source, _, _ := e.Source(); source == name {
 		return outbox.Target{}, loopRefused(source, []string{name})
 	}
-	target := outbox.Target{Shard: q.Shards[exportPartition(d, len(q.Shards))], MaxBodyBytes: int(q.Options.MaxBodyBytes)}
+	target := outbox.Target{Shard: q.Shards[exportPartition(d, len(q.Shards))],
+		MaxBodyBytes: int(q.Options.MaxBodyBytes)}
 	target.OlderHost, _ = e.n.member.Behind(target.Shard)
 	return target, nil
 }

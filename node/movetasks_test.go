@@ -194,7 +194,8 @@ func testMoveToOwnSource(m mover) {
 	require.Len(m, b, 1)
 	require.Len(m, b[0].GetHeaders(), 1)
 	require.True(m, proto.Equal(own, b[0].GetHeaders()[0]))
-	require.EqualValues(m, 1, patiently(m, m.queues.DescribeQueue, &tierqv1.DescribeQueueRequest{Name: "b"}).Queue.Delayed)
+	require.EqualValues(m, 1,
+		patiently(m, m.queues.DescribeQueue, &tierqv1.DescribeQueueRequest{Name: "b"}).Queue.Delayed)
 }
 
 // The source is its own destination, as if each message failed again at once.
@@ -206,7 +207,8 @@ func testMoveLeavesNewerMessages(m mover) {
 	m.start(source, "loop", 0)
 	waiting := m.await(source, func(t movetask.Task) bool { return t.Moved >= 99 })
 	require.Equal(m, movetask.Running, waiting.Status, "a consumer still has one of the messages")
-	patiently(m, m.groups.Release, &tierqv1.ReleaseRequest{Queue: "loop", Receipts: []string{held.Receipt}, Forward: true})
+	patiently(m, m.groups.Release,
+		&tierqv1.ReleaseRequest{Queue: "loop", Receipts: []string{held.Receipt}, Forward: true})
 	require.EqualValues(m, 100, m.ends(source, movetask.Completed, "").Moved)
 	m.requireLeft(source, 100)
 }

@@ -232,7 +232,8 @@ func testSQSDeadLetters(s sqsClient) {
 	dead := s.receive("letters-dead", 1)[0]
 	s.counts("letters", 0, 0, 0)
 	require.Equal(s, []string{sent.MessageID, sent.MD5OfMessageAttributes, m.Attributes["SentTimestamp"], "10"},
-		[]string{dead.MessageID, dead.MD5OfMessageAttributes, dead.Attributes["SentTimestamp"], dead.Attributes[receiveCount]})
+		[]string{dead.MessageID, dead.MD5OfMessageAttributes, dead.Attributes["SentTimestamp"],
+			dead.Attributes[receiveCount]})
 	require.Equal(s, "arn:aws:sqs:us-east-1:000000000000:letters", dead.Attributes["DeadLetterQueueSourceArn"])
 	require.Equal(s, []string{s.base() + "/000000000000/letters"},
 		s.call("ListDeadLetterSourceQueues", "letters-dead", nil).QueueURLs)
@@ -256,7 +257,8 @@ func testSQSPartitions(s sqsClient) {
 	require.Len(s, described.Partitions, 3)
 	batch := members{"Entries": entriesOf(10, func(i int) members {
 		return members{
-			"MessageBody": fmt.Sprint(i), "MessageGroupId": fmt.Sprint(i % 5), "MessageDeduplicationId": fmt.Sprint(i / 5)}
+			"MessageBody": fmt.Sprint(i), "MessageGroupId": fmt.Sprint(i % 5),
+			"MessageDeduplicationId": fmt.Sprint(i / 5)}
 	})}
 	sent := s.call("SendMessageBatch", q, batch).Successful
 	require.Equal(s, sent, s.other().call("SendMessageBatch", q, batch).Successful)
@@ -271,9 +273,10 @@ func testSQSPartitions(s sqsClient) {
 			seen[group]++
 		}
 		got = append(got, more...)
-		require.Len(s, s.other().call("DeleteMessageBatch", q, members{"Entries": entriesOf(len(more), func(i int) members {
-			return members{"ReceiptHandle": more[i].ReceiptHandle}
-		})}).Successful, len(more))
+		require.Len(s,
+			s.other().call("DeleteMessageBatch", q, members{"Entries": entriesOf(len(more), func(i int) members {
+				return members{"ReceiptHandle": more[i].ReceiptHandle}
+			})}).Successful, len(more))
 	}
 	s.counts(q, 0, 0, 0)
 	s.configure(q, members{"VisibilityTimeout": "7"})
@@ -290,7 +293,8 @@ func testSQSBesideNativeClients(s sqsClient) {
 	s.create("native", nil)
 	_, err := s.c.Publish(s.ctx, "native", client.Message{Body: []byte{0xff, 0}, Headers: []client.Header{
 		{Name: "text", Value: []byte("a")}, {Name: "text", Value: []byte("b")}, {Name: "bytes", Value: []byte{0}},
-		{Name: "no name for SQS", Value: []byte("c")}, {Name: "sqs:type:text", Value: []byte("Number")}, {Name: "empty"},
+		{Name: "no name for SQS", Value: []byte("c")}, {Name: "sqs:type:text", Value: []byte("Number")},
+		{Name: "empty"},
 	}})
 	require.NoError(s, err)
 	m := s.other().receive("native", 1)[0]
@@ -348,14 +352,16 @@ func testSQSQueues(s sqsClient) {
 	done := make(chan sqsAnswer)
 	for i := range 4 {
 		s = s.other()
-		r := s.request(s.ctx, "TagQueue", s.encode("TagQueue", members{"QueueUrl": url, "Tags": members{fmt.Sprint(i): "x"}}))
+		r := s.request(s.ctx, "TagQueue",
+			s.encode("TagQueue", members{"QueueUrl": url, "Tags": members{fmt.Sprint(i): "x"}}))
 		go func(s sqsClient) { a, _ := s.do(r); done <- a }(s)
 	}
 	for range 4 {
 		require.Equal(s, http.StatusOK, (<-done).status)
 	}
 	s.call("UntagQueue", url, members{"TagKeys": []string{"a", "0"}})
-	require.Equal(s, map[string]string{"b": "", "1": "x", "2": "x", "3": "x"}, s.other().call("ListQueueTags", url, nil).Tags)
+	require.Equal(s, map[string]string{"b": "", "1": "x", "2": "x", "3": "x"},
+		s.other().call("ListQueueTags", url, nil).Tags)
 
 	grant := members{"Label": "l", "AWSAccountIds": []string{"123456789012"}, "Actions": []string{"SendMessage"}}
 	all := members{"AttributeNames": []string{"All"}}
@@ -372,7 +378,8 @@ func testSQSQueues(s sqsClient) {
 // The fleet's clock is moved, so the cases run one after the other.
 func TestSQSOverTime(t *testing.T) {
 	var ahead atomic.Int64
-	s := sqsFleet(t, func(c *Config) { c.wall = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) } })
+	s := sqsFleet(t,
+		func(c *Config) { c.wall = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) } })
 	clocks := lifeFleet{adminFleet: &adminFleet{t: t, d: s.d, ctx: s.ctx}, ahead: &ahead}
 	pass := func(seconds int) { clocks.pass(time.Duration(seconds) * time.Second) }
 	testSQSDedupAndPurge(s, pass)
@@ -421,7 +428,8 @@ func testSQSRetention(s sqsClient, pass func(seconds int)) {
 			attributes["ContentBasedDeduplication"] = "true"
 		}
 		dead := s.create("kept-dead"+suffix, attributes)
-		q := s.create("kept"+suffix, with(attributes, "RedrivePolicy", redriveTo("kept-dead"+suffix, 1)["RedrivePolicy"]))
+		q := s.create("kept"+suffix,
+			with(attributes, "RedrivePolicy", redriveTo("kept-dead"+suffix, 1)["RedrivePolicy"]))
 		s.send(q, "moved", ids...)
 		pass(600)
 		s.hide(q, s.receive(q, 1)[0], 0)

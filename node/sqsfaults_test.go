@@ -71,7 +71,8 @@ func sqsQueueFaults() []sqsFault {
 		{"CreateQueue", "", create("a b", nil), sqsInvalid, "1 to 80 in length"},
 		{"CreateQueue", "", create("new.fifo", nil), sqsInvalid, ""},
 		{"CreateQueue", "", create("new", members{"FifoQueue": "true"}), sqsInvalid, ".fifo suffix"},
-		{"CreateQueue", "", create("new", members{"FifoQueue": "false"}), "InvalidAttributeName", "Attribute FifoQueue."},
+		{"CreateQueue", "", create("new", members{"FifoQueue": "false"}), "InvalidAttributeName",
+			"Attribute FifoQueue."},
 		{"CreateQueue", "", create("new", redriveTo("none", 1)), sqsInvalid, "does not exist"},
 		{"CreateQueue", "", create("new", redriveTo("q.fifo", 1)), sqsInvalid, "same type"},
 		{"CreateQueue", "", create("new", redriveTo("full", 1)), sqsInvalid, "RedriveAllowPolicy"},
@@ -95,7 +96,8 @@ func sqsQueueFaults() []sqsFault {
 		{"StartMessageMoveTask", "", task("dead", "none"), "ResourceNotFoundException", "the DestinationArn parameter"},
 		{"StartMessageMoveTask", "", task("q", "dead"), sqsInvalid, "must be configured as a Dead Letter Queue."},
 		{"StartMessageMoveTask", "", task("dead", "q.fifo"), sqsInvalid, "of the source's type"},
-		{"StartMessageMoveTask", "", with(task("dead", "q"), "MaxNumberOfMessagesPerSecond", 501), sqsInvalid, "and 500"},
+		{"StartMessageMoveTask", "", with(task("dead", "q"), "MaxNumberOfMessagesPerSecond", 501), sqsInvalid,
+			"and 500"},
 		{"ListMessageMoveTasks", "", task("none", ""), "ResourceNotFoundException", "SourceArn"},
 		{"CancelMessageMoveTask", "", members{"TaskHandle": "x"}, sqsInvalid, "parameter TaskHandle is invalid."},
 	}
@@ -138,7 +140,8 @@ func sqsMessageFaults() []sqsFault {
 		{"DeleteMessage", "q", members{"ReceiptHandle": "X"}, "ReceiptHandleIsInvalid", `handle "X" is not a valid`},
 	}
 	for _, text := range []string{"\x00", "\x01", "\x0b", "\x1f", "\ufffe", "\uffff"} { // B07
-		faults = append(faults, sqsFault{"SendMessage", "q", members{"MessageBody": text}, "InvalidMessageContents", ""})
+		faults = append(faults,
+			sqsFault{"SendMessage", "q", members{"MessageBody": text}, "InvalidMessageContents", ""})
 	}
 	for _, action := range []string{"SendMessageBatch", "DeleteMessageBatch", "ChangeMessageVisibilityBatch"} { // B08
 		faults = append(faults,
@@ -146,7 +149,8 @@ func sqsMessageFaults() []sqsFault {
 			sqsFault{action, "q", batch(11, nil), "TooManyEntriesInBatchRequest", "are 10. You have sent 11."},
 			sqsFault{action, "q", batch(2, members{"Id": "a"}), "BatchEntryIdsNotDistinct", ""})
 		for _, id := range []string{"", "a.b", "a b", strings.Repeat("a", 81)} {
-			faults = append(faults, sqsFault{action, "q", batch(1, members{"Id": id}), "InvalidBatchEntryId", "80 letters"})
+			faults = append(faults,
+				sqsFault{action, "q", batch(1, members{"Id": id}), "InvalidBatchEntryId", "80 letters"})
 		}
 	}
 	return faults
@@ -216,7 +220,8 @@ func TestSQSFaults(t *testing.T) {
 		s.requireFault(foreign.try("SendMessage", members{"QueueUrl": "q", "MessageBody": "x"}), 403, "AccessDenied")
 	}
 	for _, broken := range []string{`\ud800`, "\x80", "\xc3\x28"} { // B07
-		s.requireFault(s.raw("SendMessage", `{"QueueUrl":"q","MessageBody":"`+broken+`"}`), 400, "InvalidMessageContents")
+		s.requireFault(s.raw("SendMessage", `{"QueueUrl":"q","MessageBody":"`+broken+`"}`), 400,
+			"InvalidMessageContents")
 	}
 	query := s.other()
 	s.requireFault(query.raw("", "Action=SendMessage&QueueUrl=q&MessageBody=%80"), 400, "InvalidMessageContents")

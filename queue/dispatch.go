@@ -45,7 +45,8 @@ func (c *GroupConfig) Level() uint32 {
 	return 0
 }
 
-// ValidateOrdering refuses an option that means nothing in a queue with that ordering. Proposers call it; apply does not.
+// ValidateOrdering refuses an option that means nothing in a queue with that ordering. Proposers call it; apply does
+// not.
 func (c *GroupConfig) ValidateOrdering(o Ordering) error {
 	var p problems
 	p.check(!c.KeyBatches || o == OrderKey, "KeyBatches needs a queue with key order: leave the option out")

@@ -20,7 +20,8 @@ func TestImportNamesTheLevelOfDispatch(t *testing.T) {
 	create(t, m, "plain", queue.Start{})
 	fair := config("")
 	fair.Fair = true
-	made := m.Do(&queue.Group{Stamp: t0, Op: queue.GroupCreate, OperationID: 77, Name: "fair", Config: fair, FirstHome: 1})
+	made := m.Do(&queue.Group{Stamp: t0, Op: queue.GroupCreate, OperationID: 77, Name: "fair", Config: fair,
+		FirstHome: 1})
 	require.Equal(t, code.OK, made.Code)
 	put(m, t0, withHeader(queue.MaxHeaderBytes))
 	large := put(m, t0, withHeader(queue.MaxLargeHeaderBytes))

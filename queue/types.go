@@ -88,8 +88,8 @@ const (
 	// MaxHeaders and MaxHeaderBytes bound the headers of one message (names and values together).
 	MaxHeaders     = 64
 	MaxHeaderBytes = 64 << 10
-	// MaxLargeHeaderBytes replaces MaxHeaderBytes from LevelDispatch on: 1 MiB, and room for the headers that hosts add.
-	// A single name still has at most MaxHeaderBytes.
+	// MaxLargeHeaderBytes replaces MaxHeaderBytes from LevelDispatch on: 1 MiB, and room for the headers that hosts
+	// add. A single name still has at most MaxHeaderBytes.
 	MaxLargeHeaderBytes = 1<<20 + 16<<10
 	// ProducerWindow is how far above low a producer's seq may run ahead.
 	ProducerWindow = 8192

@@ -411,13 +411,15 @@ func golden() map[string][]byte {
 		"view-growth-begun": EncodeView(goldenGrowthBegun(v)),
 		"raise-labels":      Encode(&RaiseLevel{LevelLabels}),
 		"set-labels":        Encode(&SetLabels{QueueID: 4, Version: 2, Labels: labelSet("b", "", "a", "é")}),
-		"create-labelled":   Encode(&CreateQueue{OperationID: 77, Name: "q", Options: options, Labels: labelSet("a", "b")}),
-		"view-labels":       EncodeView(goldenLabels(v)),
-		"create-signer":     Encode(&CreateAccessToken{AccessToken{ID: 6, Tenant: "acme", Roles: RoleProduce | MarkSQS}}),
-		"start-task":        Encode(&StartTask{goldenTask}),
-		"cancel-task":       Encode(&CancelTask{SourceID: 4, ID: 9}),
-		"report-tasks":      Encode(&ReportTasks{[]TaskProgress{goldenTask.TaskProgress, failedTask.TaskProgress}}),
-		"view-tasks":        EncodeView(goldenTasks(v)),
+		"create-labelled": Encode(&CreateQueue{OperationID: 77, Name: "q", Options: options,
+			Labels: labelSet("a", "b")}),
+		"view-labels": EncodeView(goldenLabels(v)),
+		"create-signer": Encode(&CreateAccessToken{AccessToken{ID: 6, Tenant: "acme",
+			Roles: RoleProduce | MarkSQS}}),
+		"start-task":   Encode(&StartTask{goldenTask}),
+		"cancel-task":  Encode(&CancelTask{SourceID: 4, ID: 9}),
+		"report-tasks": Encode(&ReportTasks{[]TaskProgress{goldenTask.TaskProgress, failedTask.TaskProgress}}),
+		"view-tasks":   EncodeView(goldenTasks(v)),
 	}
 }
 

@@ -178,7 +178,8 @@ func (d *data) tenantLabelRoom(tenant string, more int) *refusal {
 	}
 	if more > MaxTenantLabelBytes {
 		return refuse(code.LimitReached, "labels: the queues of tenant %s may have %d bytes of large labels: "+
-			"keep this queue's within %d bytes, or shorten those of others", tenant, MaxTenantLabelBytes, FreeLabelBytes)
+			"keep this queue's within %d bytes, or shorten those of others", tenant, MaxTenantLabelBytes,
+			FreeLabelBytes)
 	}
 	return nil
 }

@@ -457,7 +457,8 @@ func (c *consumer) settleResults(ctx context.Context, m *tierqv1.ConsumeSettle, 
 		return resp.Msg.GetResults(), nil
 	}
 	valid := r.Reason == "" && len(r.Receipts) > 0 && len(r.Receipts) <= maxSettle // so that the batch is not refused
-	plain := !r.AcrossHomes && !r.LiveLease                                        // a batch is sent with the options of its first ack
+	// A batch is sent with the options of its first ack.
+	plain := !r.AcrossHomes && !r.LiveLease
 	if kind == SettleAck && r.Patient && plain && valid && c.batches() {
 		return c.acks.ack(r.Receipts, send)
 	}

@@ -29,7 +29,8 @@ func TestOlderHostGetsNothingThatItWouldDrop(t *testing.T) {
 		require.True(t, code.Is(levels.mayAsk(unheard, m), code.Unavailable))
 		require.NoError(t, levels.mayAsk(upgraded, m))
 	}
-	for _, m := range []proto.Message{&tierqv1.CreateGroupRequest{}, publish(queue.MaxHeaderBytes), &tierqv1.AckRequest{}} {
+	for _, m := range []proto.Message{&tierqv1.CreateGroupRequest{}, publish(queue.MaxHeaderBytes),
+		&tierqv1.AckRequest{}} {
 		require.NoError(t, levels.mayAsk(older, m))
 		require.NoError(t, levels.mayAsk(unheard, m))
 	}

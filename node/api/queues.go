@@ -253,7 +253,8 @@ func headers(i int, in []*tierqv1.Header) ([]queue.Header, error) {
 		bytes += len(h.GetName()) + len(h.GetValue())
 	}
 	if bytes > queue.MaxLargeHeaderBytes {
-		return nil, code.New(code.InvalidArgument, "messages[%d].headers: %d bytes, at most %d are allowed", i, bytes, queue.MaxLargeHeaderBytes)
+		return nil, code.New(code.InvalidArgument, "messages[%d].headers: %d bytes, at most %d are allowed", i, bytes,
+			queue.MaxLargeHeaderBytes)
 	}
 	return out, nil
 }

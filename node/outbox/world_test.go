@@ -168,7 +168,8 @@ func (w *world) Route(_ context.Context, name string, d *queue.DeadLetter) (Targ
 	if !ok {
 		return Target{}, code.New(code.UnknownQueue, "queue %q does not exist", name)
 	}
-	return Target{Shard: shard, MaxBodyBytes: int(w.st[shard].Meta().Options.MaxBodyBytes), OlderHost: w.older.Load()}, nil
+	return Target{Shard: shard, MaxBodyBytes: int(w.st[shard].Meta().Options.MaxBodyBytes), OlderHost: w.older.Load()},
+		nil
 }
 
 func (w *world) Gone(_ context.Context, shard uint64) (bool, error) {

@@ -85,7 +85,8 @@ func (c *Client) CreateToken(ctx context.Context, t *tierqv1.Token) (*tierqv1.Cr
 		return res, err
 	}
 	// An older host has ignored the field, and made a plain token.
-	refusal := code.New(code.LimitReached, "sqs: the host knows no tokens for SQS: finish the upgrade, and repeat the call")
+	refusal := code.New(code.LimitReached,
+		"sqs: the host knows no tokens for SQS: finish the upgrade, and repeat the call")
 	return nil, errors.Join(refusal, c.RevokeToken(ctx, res.GetId()))
 }
 

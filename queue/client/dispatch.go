@@ -10,9 +10,12 @@ import (
 func keptDispatch(g *tierqv1.Group, asked *tierqv1.GroupConfig) (*tierqv1.Group, error) {
 	has := g.GetConfig()
 	if asked.GetKeyBatches() && !has.GetKeyBatches() || asked.GetFair() && !has.GetFair() ||
-		asked.GetUnlimitedAttempts() && !has.GetUnlimitedAttempts() || asked.GetDeadAtReceive() && !has.GetDeadAtReceive() {
-		return nil, code.Maybe(code.LimitReached, nil, "group %q lacks key_batches, unlimited_attempts, dead_at_receive "+
-			"or fair, which an older host ignores: finish the upgrade of the fleet, then configure the group", g.GetName())
+		asked.GetUnlimitedAttempts() && !has.GetUnlimitedAttempts() ||
+		asked.GetDeadAtReceive() && !has.GetDeadAtReceive() {
+		return nil,
+			code.Maybe(code.LimitReached, nil, "group %q lacks key_batches, unlimited_attempts, dead_at_receive "+
+				"or fair, which an older host ignores: finish the upgrade of the fleet, then configure the group",
+				g.GetName())
 	}
 	return g, nil
 }

@@ -10,7 +10,8 @@ import (
 const (
 	// recentLeases is how many of the last hand-outs tell which keys are noisy.
 	recentLeases = 256
-	// A key is noisy with more than one in noisyShare of the leases or of the recent hand-outs, and at least noisyLeast.
+	// A key is noisy with more than one in noisyShare of the leases or of the recent hand-outs, and at least
+	// noisyLeast.
 	noisyShare = 10
 	noisyLeast = 3
 )

@@ -57,7 +57,8 @@ func (w *ledgerWorld) checkOptions(answer []Delivery) {
 
 // ackWith acks any lease ever handed out, with options.
 func (w *ledgerWorld) ackWith() {
-	o := AckOptions{AcrossHomes: rapid.IntRange(0, 3).Draw(w.t, "across") > 0, LiveLease: rapid.Bool().Draw(w.t, "live")}
+	o := AckOptions{AcrossHomes: rapid.IntRange(0, 3).Draw(w.t, "across") > 0,
+		LiveLease: rapid.Bool().Draw(w.t, "live")}
 	w.settleOne("ack", func(r Receipt, by ref) code.Code {
 		e := w.led.named(r)
 		over := e != nil && e.ack == nil && (!e.live || e.overdue(w.now))

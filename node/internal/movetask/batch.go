@@ -45,7 +45,8 @@ func (r *run) split(ctx context.Context, letters []*tierqv1.Message) (batches []
 		})
 		if i < 0 {
 			i = len(batches)
-			batches = append(batches, &batch{request: &tierqv1.PublishRequest{Queue: to.Name, Partition: &p, Atomic: true}})
+			batches = append(batches,
+				&batch{request: &tierqv1.PublishRequest{Queue: to.Name, Partition: &p, Atomic: true}})
 		}
 		b := batches[i]
 		b.letters, b.request.Messages = append(b.letters, letter), append(b.request.Messages, out)

@@ -197,7 +197,8 @@ func (r *run) move(ctx context.Context, letters []*tierqv1.Message) error {
 	if unsure || len(open) > 0 {
 		r.doubt = doubt{max(r.doubt.messages, len(letters)), time.Now().Add(lease)}
 	}
-	rest := slices.DeleteFunc(slices.Clone(letters), func(m *tierqv1.Message) bool { return slices.Contains(stored, m) })
+	rest := slices.DeleteFunc(slices.Clone(letters),
+		func(m *tierqv1.Message) bool { return slices.Contains(stored, m) })
 	r.source.release(ctx, append(rest, open...), false)
 	// A passing fault goes before a failure, so that the messages in front of the failing one are moved first.
 	return cmp.Or(err, cmp.Or(errs...), failed)

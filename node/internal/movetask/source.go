@@ -57,7 +57,8 @@ func (s sourceQueue) measure(ctx context.Context, t *catalog.Task) error {
 		return err
 	}
 	for p := range uint32(len(s.queue.Shards)) {
-		out, err := route.Call(ctx, s.Queues.DescribeQueue, &tierqv1.DescribeQueueRequest{Name: s.queue.Name, Partition: &p})
+		out, err := route.Call(ctx, s.Queues.DescribeQueue,
+			&tierqv1.DescribeQueueRequest{Name: s.queue.Name, Partition: &p})
 		if err != nil {
 			return err
 		}

@@ -162,7 +162,8 @@ func (x *explainer) ready(m *queue.StoredMessage, seen home.Seen) error {
 	switch c := &x.group.Config; {
 	case head != 0 && c.KeyBatches:
 		x.out.BlockedBy = head
-		x.say("blocked", "message %d of the same key goes first, in the same receive or an earlier one: explain that one",
+		x.say("blocked",
+			"message %d of the same key goes first, in the same receive or an earlier one: explain that one",
 			uint64(head))
 	case head != 0:
 		x.out.BlockedBy = head

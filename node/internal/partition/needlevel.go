@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// reportWait bounds how long a call waits for the first report of a host, which comes soon after either has started.
+	// reportWait bounds how long a call waits for the first report of a host, which comes soon after either has
+	// started.
 	reportWait = 3 * time.Second
 	reportPoll = 20 * time.Millisecond
 )

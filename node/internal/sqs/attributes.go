@@ -109,7 +109,8 @@ func changesOf(given map[string]wire.Text, fifo bool) (changes, error) {
 	for _, name := range slices.Sorted(maps.Keys(given)) {
 		a, known := attributes[name]
 		if a.fifo && !fifo && (name == dedupScope || name == throughputLimit) {
-			return nil, wire.InvalidAttributeName.With("You can specify the %s only when FifoQueue is set to true.", name)
+			return nil, wire.InvalidAttributeName.With(
+				"You can specify the %s only when FifoQueue is set to true.", name)
 		}
 		if !known || a.fifo && !fifo {
 			return nil, unknownAttribute(name)
@@ -124,8 +125,9 @@ func changesOf(given map[string]wire.Text, fifo bool) (changes, error) {
 	case out[fifoQueue] == "false":
 		return nil, badAttribute(fifoQueue, "Modifying queue type is not supported.")
 	case out[kmsKey] != "" && out[managedSSE] == "true":
-		return nil, wire.InvalidAttributeName.With("You can use one type of server-side encryption (SSE) at one time. " +
-			"You can either enable KMS SSE or SQS SSE.")
+		return nil, wire.InvalidAttributeName.With(
+			"You can use one type of server-side encryption (SSE) at one time. " +
+				"You can either enable KMS SSE or SQS SSE.")
 	}
 	return out, nil
 }

@@ -12,7 +12,8 @@ func (c *call) checkEntries() error {
 	case n == 0:
 		return wire.EmptyBatchRequest.With("There should be at least one %sRequestEntry in the request.", c.Action)
 	case n > maxEntries:
-		return wire.TooManyEntries.With("Maximum number of entries per request are %d. You have sent %d.", maxEntries, n)
+		return wire.TooManyEntries.With(
+			"Maximum number of entries per request are %d. You have sent %d.", maxEntries, n)
 	}
 	for i := range c.Entries {
 		id := c.Entries[i].ID

@@ -45,7 +45,8 @@ func (ch changes) applyTo(g *tierqv1.GroupConfig) bool {
 
 // ensureGroup creates the default group in the partitions that lack it, and returns the group.
 func (c *call) ensureGroup(ctx context.Context, name string) (*tierqv1.Group, error) {
-	resp, err := ask(ctx, c.Services.Groups.CreateGroup, &tierqv1.CreateGroupRequest{Queue: name, Name: api.DefaultGroup})
+	resp, err := ask(ctx, c.Services.Groups.CreateGroup,
+		&tierqv1.CreateGroupRequest{Queue: name, Name: api.DefaultGroup})
 	return resp.GetGroup(), err
 }
 

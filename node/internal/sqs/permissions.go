@@ -147,7 +147,8 @@ func (c *call) checkPermission() error {
 	}
 	for _, action := range c.Actions {
 		if !slices.Contains(grantable, action) {
-			return wire.InvalidValue("ActionName", "SQS:"+action, "Only the queue owner is allowed to invoke this action.")
+			return wire.InvalidValue("ActionName", "SQS:"+action,
+				"Only the queue owner is allowed to invoke this action.")
 		}
 	}
 	return nil

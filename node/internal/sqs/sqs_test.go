@@ -43,7 +43,8 @@ func TestRefusalsThatPassAreRetried(t *testing.T) {
 		Request: new(wire.Request), http: httptest.NewRequest("POST", "/", nil),
 	}
 	for kind, codes := range map[wire.Kind][]code.Code{
-		wire.ServiceUnavailable:   {code.NoLeader, code.NotOwner, code.QuorumLost, code.ReadOnlyDegraded, code.ClockSkew},
+		wire.ServiceUnavailable: {code.NoLeader, code.NotOwner, code.QuorumLost, code.ReadOnlyDegraded,
+			code.ClockSkew},
 		wire.RequestThrottled:     {code.QuotaExceeded, code.RateLimited, code.QueueFull, code.StorageHighWatermark},
 		wire.UnsupportedOperation: {code.Malformed},
 		wire.InternalError:        {code.Internal},

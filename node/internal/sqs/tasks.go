@@ -37,7 +37,8 @@ func (c *call) resource(ctx context.Context, parameter, arn string) (target, err
 	}
 	q, err := c.find(ctx, nameIn(arn))
 	if isFault(err, wire.QueueDoesNotExist) {
-		err = wire.ResourceNotFound.With("The resource that you specified for the %s parameter doesn't exist.", parameter)
+		err = wire.ResourceNotFound.With(
+			"The resource that you specified for the %s parameter doesn't exist.", parameter)
 	}
 	return q, err
 }
