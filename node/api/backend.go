@@ -200,6 +200,8 @@ type Receive struct {
 	QueueID *atomic.Uint64
 	// Held counts the receipts that the calling stream remembers.
 	Held int
+	// KeepTurn is as in tierqv1.ReceiveRequest.
+	KeepTurn bool
 }
 
 // Delivery is one message handed out.

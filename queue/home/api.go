@@ -86,6 +86,8 @@ type ReceiveRequest struct {
 	Consumer string
 	// Patient spends all of Wait at the lease quota. Other receives are refused there after a moment.
 	Patient bool
+	// KeepTurn leaves the keys of this receive in their place. With key batches they otherwise go behind waiting keys.
+	KeepTurn bool
 }
 
 // Delivery is one message under one lease.

@@ -13,6 +13,7 @@ type take struct {
 	lease         time.Duration
 	consumer      string
 	strict        bool // of a claim: maxBytes holds for the first message too
+	keepTurn      bool
 }
 
 // hindrance says why a receive that got nothing got nothing.
@@ -184,7 +185,7 @@ func (l *Ledger) lend(e *entry, m queue.StoredMessage, t take, now time.Duration
 	if l.flows != nil {
 		e.flow = flowKeyOf(m.Key) // the entry may be older than the option, or of a redrive
 	}
-	if e.chain != nil {
+	if e.chain != nil && !t.keepTurn {
 		e.chain.served = l.scan
 	}
 	l.hold(e, t.consumer, now)

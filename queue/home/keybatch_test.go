@@ -45,6 +45,10 @@ func TestKeysTakeTurns(t *testing.T) {
 		nackNow(t, k, b[0])
 		r.sendKeys("d")
 		require.Equal(t, []int{4, 2, 3, 5}, ten(t, k), "c has waited; d is newer than the turns of a and b")
+
+		r.sendKeys("eef")
+		ack(t, k, get(t, k, ReceiveRequest{KeepTurn: true})[0].Receipt)
+		require.Equal(t, []int{7, 8}, ten(t, k), "e has kept its place")
 	})
 }
 

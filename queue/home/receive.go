@@ -118,7 +118,10 @@ func (k *Keeper) Receive(ctx context.Context, group string, req ReceiveRequest) 
 	}
 	w := &waiter{
 		ctx: ctx, leaseSet: req.HasLease, short: req.Wait == 0, patient: req.Patient,
-		take: take{max: max(req.Max, 1), maxBytes: req.MaxBytes, lease: req.Lease, consumer: req.Consumer},
+		take: take{
+			max: max(req.Max, 1), maxBytes: req.MaxBytes, lease: req.Lease, consumer: req.Consumer,
+			keepTurn: req.KeepTurn,
+		},
 	}
 	if w.take.maxBytes == 0 {
 		w.take.maxBytes = DefaultReceiveBytes

@@ -86,12 +86,13 @@ func (s sourceQueue) look(ctx context.Context, ends []uint64) (acked uint64, fin
 	return acked, err == nil && !slices.ContainsFunc(open, func(end uint64) bool { return end > 0 }), err
 }
 
-// receive leases messages so that a lease which runs out counts no attempt.
+// receive leases messages so that a lease which runs out counts no attempt. Keys keep their turn, so that the next
+// driver gets the messages in doubt first.
 func (s sourceQueue) receive(ctx context.Context, most int) ([]*tierqv1.Message, error) {
 	out, err := route.Call(ctx, s.Groups.Receive, &tierqv1.ReceiveRequest{
 		Queue: s.queue.Name, MaxMessages: uint32(most), MaxBytes: queue.MaxCommandMessageBytes / 2,
 		WaitMs: proto.Uint32(0), LeaseMs: proto.Uint64(uint64(lease.Milliseconds())),
-		Consumer: consumerName, Forward: true,
+		Consumer: consumerName, Forward: true, KeepTurn: true,
 	})
 	s.release(ctx, out.GetMessages(), true)
 	return out.GetMessages(), err

@@ -14,6 +14,7 @@ import (
 // patient sets home.ReceiveRequest.Patient.
 func (p *Partition) Receive(ctx context.Context, r api.Receive, patient bool) ([]api.Delivery, error) {
 	req := home.ReceiveRequest{Max: r.Max, MaxBytes: r.MaxBytes, Wait: r.Wait, Consumer: r.Consumer, Patient: patient}
+	req.KeepTurn = r.KeepTurn
 	if r.Lease != nil {
 		req.Lease, req.HasLease = *r.Lease, true
 	}

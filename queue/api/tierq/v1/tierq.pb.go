@@ -3170,7 +3170,9 @@ type ReceiveRequest struct {
 	// Absent: every partition whose home is the host that is asked, or with `forward` every partition.
 	Partition *uint32 `protobuf:"varint,9,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
 	// Any full host serves the call from the homes, of all partitions if none is named, and never answers NOT_OWNER.
-	Forward       bool `protobuf:"varint,10,opt,name=forward,proto3" json:"forward,omitempty"`
+	Forward bool `protobuf:"varint,10,opt,name=forward,proto3" json:"forward,omitempty"`
+	// With key_batches: the keys of this receive do not go behind waiting keys, so a lone consumer gets the oldest first.
+	KeepTurn      bool `protobuf:"varint,11,opt,name=keep_turn,json=keepTurn,proto3" json:"keep_turn,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3271,6 +3273,13 @@ func (x *ReceiveRequest) GetPartition() uint32 {
 func (x *ReceiveRequest) GetForward() bool {
 	if x != nil {
 		return x.Forward
+	}
+	return false
+}
+
+func (x *ReceiveRequest) GetKeepTurn() bool {
+	if x != nil {
+		return x.KeepTurn
 	}
 	return false
 }
@@ -9516,7 +9525,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\n" +
 	"_partition\":\n" +
 	"\x11MoveGroupResponse\x12%\n" +
-	"\x05group\x18\x01 \x01(\v2\x0f.tierq.v1.GroupR\x05group\"\xd7\x02\n" +
+	"\x05group\x18\x01 \x01(\v2\x0f.tierq.v1.GroupR\x05group\"\xf4\x02\n" +
 	"\x0eReceiveRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12!\n" +
@@ -9528,7 +9537,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\tmin_index\x18\b \x01(\x04R\bminIndex\x12!\n" +
 	"\tpartition\x18\t \x01(\rH\x02R\tpartition\x88\x01\x01\x12\x18\n" +
 	"\aforward\x18\n" +
-	" \x01(\bR\aforwardB\n" +
+	" \x01(\bR\aforward\x12\x1b\n" +
+	"\tkeep_turn\x18\v \x01(\bR\bkeepTurnB\n" +
 	"\n" +
 	"\b_wait_msB\v\n" +
 	"\t_lease_msB\f\n" +
