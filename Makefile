@@ -192,7 +192,7 @@ fault-quick: ## kill -9 scenarios with fixed seeds and the drills of the runbook
 
 .PHONY: fault
 fault: ## every fault scenario, the drills and the measurements, with a table of their accounts; an hour. SEED=… repeats one
-	$(GO) test -count=1 -timeout=3h -run Fault -v ./test/fault -args -rounds=20 -drills -failover=20 -rolling=200 -idle=1000 -seed=$(SEED)
+	$(GO) test -count=1 -timeout=3h -run 'Fault|SQSKill' -v ./test/fault -args -rounds=20 -drills -failover=20 -rolling=200 -idle=1000 -seed=$(SEED)
 	$(MAKE) histories SEED=$(SEED)
 
 # A fresh seed for each run of make. SEED=… repeats a run.
@@ -230,7 +230,7 @@ rolling: ## a rolling restart of a fleet of 200 partitions under load; on a quie
 .PHONY: soak
 soak: ## all random tests and long fault runs with a fresh seed; hours, never in CI. SEED=… repeats one
 	TIERQ_TEST_SEED=$(SEED) RAPID_CHECKS=1000 $(GO) test -count=1 -timeout=2h ./...
-	$(GO) test -count=1 -timeout=4h -run Fault ./test/fault -args -rounds=100 -seed=$(SEED)
+	$(GO) test -count=1 -timeout=4h -run 'Fault|SQSKill' ./test/fault -args -rounds=100 -seed=$(SEED)
 	$(MAKE) soak-model SEED=$(SEED)
 
 DURATION ?= 2h

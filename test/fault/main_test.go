@@ -16,7 +16,7 @@ import (
 
 var (
 	seedFlag   = flag.Uint64("seed", 20260730, "seed of everything that is random")
-	roundsFlag = flag.Int("rounds", 2, "rounds of kills in TestFaultKillLoop")
+	roundsFlag = flag.Int("rounds", 2, "rounds of kills in TestFaultKillLoop; the SQS tests make half as many")
 	linesFlag  = flag.Int("lines", 120_000, "lines of real text in TestFaultRealInput")
 	binaryFlag = flag.String("tierq", "", "the binary to test; by default one is built")
 	otherFlag  = flag.String("other", "", "the binary of another version with the same format level, for the drill of upgrades; by default the same program is built under another version")

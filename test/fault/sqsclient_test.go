@@ -23,7 +23,9 @@ type jsonCaller struct {
 }
 
 func newJSONCaller(t *testing.T, addr string, connections int) jsonCaller {
-	transport := &http.Transport{MaxConnsPerHost: connections, MaxIdleConnsPerHost: connections, DisableCompression: true}
+	transport := &http.Transport{
+		MaxConnsPerHost: connections, MaxIdleConnsPerHost: connections, DisableCompression: true,
+	}
 	t.Cleanup(transport.CloseIdleConnections)
 	return jsonCaller{&http.Client{Transport: transport, Timeout: time.Minute}, "http://" + addr}
 }

@@ -62,7 +62,8 @@ func (s sqsBatches) send(ctx context.Context) error {
 func (s sqsBatches) receive(ctx context.Context) (receipts []string, err error) {
 	var answer struct{ Messages []sqsMessage }
 	err = s.sqs(ctx, "ReceiveMessage", object{
-		"QueueUrl": s.url, "MaxNumberOfMessages": costBatch, "WaitTimeSeconds": 1, "VisibilityTimeout": costLeaseSeconds,
+		"QueueUrl": s.url, "MaxNumberOfMessages": costBatch, "WaitTimeSeconds": 1,
+		"VisibilityTimeout": costLeaseSeconds,
 	}, &answer)
 	for _, m := range answer.Messages {
 		if m.Body != costBody {
