@@ -77,9 +77,10 @@ func (c *Client) ListTokens(ctx context.Context) ([]*tierqv1.Token, error) {
 // CreateToken makes a token. It is not tried again when its outcome is unknown: a token that nobody knows may be left, which ListTokens
 // shows. With t.Sqs the answer also has the credentials for an AWS SDK.
 func (c *Client) CreateToken(ctx context.Context, t *tierqv1.Token) (*tierqv1.CreateTokenResponse, error) {
-	res, err := call(ctx, c, write(false), func(a *apis) method[tierqv1.CreateTokenRequest, tierqv1.CreateTokenResponse] {
-		return a.access().CreateToken
-	},
+	res, err := call(ctx, c, write(false),
+		func(a *apis) method[tierqv1.CreateTokenRequest, tierqv1.CreateTokenResponse] {
+			return a.access().CreateToken
+		},
 		&tierqv1.CreateTokenRequest{Token: t})
 	if err != nil || !t.GetSqs() || res.GetAccessKeyId() != "" {
 		return res, err
