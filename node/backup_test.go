@@ -57,6 +57,7 @@ func contentsOf(ctx context.Context, t *testing.T, n *Node, name string) (c cont
 		require.NoError(t, err)
 		c.Delivers, c.Dead = append(c.Delivers, list), append(c.Dead, dead)
 		g.Home, g.HomeIndex, g.Released, g.Epoch, g.Floor, g.WatermarkBytes, g.Counters.Leased = 0, 0, false, 0, 0, 0, 0
+		g.SinceEpoch = 0 // The first change of home sets it.
 		c.Groups = append(c.Groups, g)
 	}
 	return c
