@@ -12,6 +12,7 @@ import (
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/code"
 )
 
 // TestUpgradeDispatch: a fleet with a host of the release refuses what needs format level 6. The same calls pass as
@@ -36,9 +37,9 @@ func TestUpgradeDispatch(t *testing.T) {
 		_, err := queues.Publish(t.Context(), connect.NewRequest(m))
 		return err
 	}
-	require.ErrorContains(t, create(), "finish the upgrade")
+	refusedUntilUpgraded(t, create)
 	for partition := range uint32(2) {
-		require.ErrorContains(t, publish(partition), "finish the upgrade")
+		refusedUntilUpgraded(t, func() error { return publish(partition) })
 	}
 	_, err := u.client(client.Options{Addrs: []string{older.api}}).CreateGroup(t.Context(),
 		&tierqv1.CreateGroupRequest{Queue: "q", Name: "ignored", Config: &tierqv1.GroupConfig{Fair: true}})
@@ -47,6 +48,20 @@ func TestUpgradeDispatch(t *testing.T) {
 
 	u.swap(older, tierq(t))
 	eventually(t, readyWithin, "the group is created", create)
-	require.NoError(t, publish(0))
+	eventually(t, readyWithin, "large headers are stored", func() error { return publish(0) })
 	u.finish()
+}
+
+// refusedUntilUpgraded repeats a call while an election after a restart is in its way, and then demands the refusal.
+func refusedUntilUpgraded(t *testing.T, call func() error) {
+	t.Helper()
+	var err error
+	eventually(t, readyWithin, "the call is decided", func() error {
+		err = call()
+		if d := tierqv1.DetailOf(err); d != nil && d.Err().Code.Info().Class == code.ClassTransient {
+			return err
+		}
+		return nil
+	})
+	require.ErrorContains(t, err, "finish the upgrade")
 }

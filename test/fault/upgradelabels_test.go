@@ -32,11 +32,11 @@ func TestUpgradeLabels(t *testing.T) {
 		_, err := c.CreateToken(t.Context(), &tierqv1.Token{Roles: []string{"produce"}, Sqs: true})
 		return err
 	}
-	require.ErrorContains(t, create(), "finish the upgrade")
-	require.ErrorContains(t, token(upgraded), "finish the upgrade")
+	refusedUntilUpgraded(t, create)
+	refusedUntilUpgraded(t, func() error { return token(upgraded) })
 	require.ErrorContains(t, token(older), "finish the upgrade")
 	u.swap(older, tierq(t))
-	require.ErrorContains(t, create(), "finish the upgrade")
+	refusedUntilUpgraded(t, create)
 	tokens, err := u.client(client.Options{}).ListTokens(t.Context())
 	require.NoError(t, err)
 	require.Empty(t, tokens, "the plain token that the older host made is revoked")
