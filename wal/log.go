@@ -221,7 +221,7 @@ func (l *Log) fail(err error) error {
 func (l *Log) replicaLocked(k replicaKey) *replica {
 	r := l.replicas[k]
 	if r == nil {
-		r = &replica{key: k, m: meta{floor: l.active.position(uint32(l.active.off))}}
+		r = &replica{key: k, oldest: l.active.h.seq, m: meta{floor: l.active.position(uint32(l.active.off))}}
 		l.replicas[k] = r
 	}
 	return r

@@ -3,6 +3,7 @@ package wal
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/lni/dragonboat/v4/raftpb"
@@ -142,10 +143,9 @@ func (p *pace) spend(bytes int) error {
 func (l *Log) markSmall(victim *segment) []replicaKey {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	oldest := l.oldestWithoutLocked(victim)
 	var keys []replicaKey
 	for k, r := range l.replicas {
-		if r.m.removed && r.m.floor.seq < oldest && r.metaAt.seg == victim {
+		if r.m.removed && r.metaAt.seg == victim && !l.mayHoldLocked(r, victim) {
 			r.metaAt.move(nil, 0)
 			r.setLastAt(nil)
 			delete(l.replicas, k)
@@ -161,14 +161,12 @@ func (l *Log) markSmall(victim *segment) []replicaKey {
 	return keys
 }
 
-// oldestWithoutLocked is the sequence of the oldest segment beside victim.
-func (l *Log) oldestWithoutLocked(victim *segment) uint64 {
-	for _, s := range l.segments {
-		if s != victim && !s.freed {
-			return s.h.seq
-		}
-	}
-	return victim.h.seq
+// mayHoldLocked says whether a segment beside victim may hold records that a replica's tombstone voids. A segment
+// from before the replica's time holds none, and may stay for months with the entries of an idle shard.
+func (l *Log) mayHoldLocked(r *replica, victim *segment) bool {
+	return slices.ContainsFunc(l.segments, func(s *segment) bool {
+		return s != victim && !s.freed && s.h.seq >= r.oldest && s.h.seq <= r.m.floor.seq
+	})
 }
 
 // spansIn returns consecutive spans of k in victim, worth about one record.

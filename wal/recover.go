@@ -624,7 +624,7 @@ func (b *indexBuilder) place(s *segment, it *footerItem) {
 	k := replicaKey{it.shardID, it.replicaID}
 	x := b.replicas[k]
 	if x == nil {
-		x = &rebuilt{r: &replica{key: k}}
+		x = &rebuilt{r: &replica{key: k, oldest: s.h.seq}}
 		b.replicas[k] = x
 	}
 	switch it.typ {

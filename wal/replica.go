@@ -46,6 +46,7 @@ type replica struct {
 	snap []byte // marshalled raftpb.Snapshot, nil if none
 	boot []byte // marshalled raftpb.Bootstrap, nil if none
 
+	oldest    uint64 // sequence of the oldest segment that may hold a record of it
 	snapIndex uint64
 	spans     []span
 	spanBytes int64 // of the records of the spans that are pinned
