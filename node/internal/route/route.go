@@ -40,7 +40,8 @@ type Router struct {
 	// MayAsk refuses a request that a host is too old for; it may be nil.
 	MayAsk func(host uint64, m proto.Message) error
 
-	turns sync.Map // a key of Turn to *atomic.Uint32
+	turns    sync.Map     // a key of Turn to *atomic.Uint32
+	turnKeys atomic.Int64 // how many keys were ever put into turns
 }
 
 // Place says where a call belongs that this host has not served. The zero Host and Partitions mean nowhere else.
@@ -95,10 +96,17 @@ func (r *Router) lookUp(ctx context.Context, m proto.Message) int {
 	return r.Partitions(ctx, named.GetQueue())
 }
 
+// maxTurns bounds the keys whose turn is remembered, because a Router does not hear of a queue's deletion. A forgotten
+// key only begins at random again.
+const maxTurns = 1024
+
 // Turn returns the next of n turns of key, beginning at random so that hosts do not go in step.
 func (r *Router) Turn(key any, n int) uint32 {
 	turn, ok := r.turns.Load(key)
 	if !ok {
+		if r.turnKeys.Add(1)%maxTurns == 0 {
+			r.turns.Clear()
+		}
 		first := new(atomic.Uint32)
 		first.Store(rand.Uint32())
 		turn, _ = r.turns.LoadOrStore(key, first)
