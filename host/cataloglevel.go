@@ -22,6 +22,8 @@ func (h *RaftHost) levelFor(ctx context.Context, c catalog.Command) error {
 	case *catalog.PutTenant:
 		tenant, needed = c.Tenant.Name, c.Tenant.Limits != catalog.Limits{}
 	case *catalog.CreateQueue, *catalog.GrowQueue, *catalog.MoveQueue:
+	case *catalog.ReplicaReport:
+		return h.levelToForget(ctx, c)
 	default:
 		return nil
 	}
@@ -40,6 +42,19 @@ func (h *RaftHost) levelFor(ctx context.Context, c catalog.Command) error {
 		}
 	}
 	return nil
+}
+
+// levelToForget raises the catalog to catalog.LevelForget ahead of the report that a deleted shard's replica is
+// removed, if every host understands that level. The raise also forgets the shards that were deleted before.
+func (h *RaftHost) levelToForget(ctx context.Context, c *catalog.ReplicaReport) error {
+	v := h.Catalog()
+	if p, _ := v.Placement(c.Shard); c.Kind != catalog.ReportRemoved || !p.Deleted || v.Reached(catalog.LevelForget) {
+		return nil
+	}
+	if behind, _ := h.behindLevel(catalog.LevelForget); behind != 0 {
+		return nil
+	}
+	return h.raiseCatalog(ctx, catalog.LevelForget)
 }
 
 // needsLabelsLevel names what a command brings that needs catalog.LevelLabels; "" if nothing does.

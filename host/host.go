@@ -255,7 +255,7 @@ func (h *RaftHost) openPeers() (err error) {
 		Backend:      &peerBackend{h: h},
 		Interval:     h.cfg.ReportInterval,
 		Silence:      h.cfg.Silence,
-		CommandLevel: catalog.LevelLabels,
+		CommandLevel: catalog.LevelForget,
 		FormatLevel:  queue.MaxFormatLevel(),
 		Logger:       h.log,
 		TLS:          h.cfg.TLS,
@@ -380,6 +380,7 @@ func (h *RaftHost) Start() {
 		h.goTask(h.followCatalog)
 		h.goTask(h.troubles.run)
 		h.goTask(h.reconcileLoop)
+		h.goTask(h.forgetShards)
 		h.goTask(h.findHosts)
 		h.goTask(h.endings.run)
 		h.goTask(h.inbound.run)

@@ -297,7 +297,7 @@ func (i *isolation) handOn(shard uint64) {
 func (i *isolation) sweep() {
 	keys, err := i.dir.replicas()
 	for _, key := range keys {
-		if !i.h.journal.get(key).removed {
+		if !i.h.journal.get(key).removed && !i.h.Catalog().Forgotten(key.shard) {
 			continue
 		}
 		err = errors.Join(err, i.forget(key))

@@ -61,6 +61,8 @@ var journalMagic = []byte("TQREPL\x00\x01")
 // journal records, on this host's disk, what the catalog cannot know in time: which replicas have been started here, and
 // which start is under way. Its methods may be called from any goroutine.
 type journal struct {
+	path string
+
 	mu       sync.Mutex
 	f        appendFile
 	size     int64 // of its whole records
@@ -83,7 +85,7 @@ func openJournal(dir string, panicked bool) (*journal, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("read the journal of replicas: %w", err)
 	}
-	j := &journal{replicas: make(map[replicaKey]replicaRecord)}
+	j := &journal{path: path, replicas: make(map[replicaKey]replicaRecord)}
 	if err := j.load(path, b); err != nil {
 		return nil, err
 	}
@@ -172,6 +174,9 @@ func (j *journal) encode() []byte {
 		for range r.starts {
 			add(stepPanicked)
 		}
+		if r.starting {
+			add(stepStarting)
+		}
 		if r.removing {
 			add(stepRemoving)
 		}
@@ -240,6 +245,63 @@ func (j *journal) begun() []replicaKey {
 		}
 	}
 	return keys
+}
+
+// without returns the replicas of the gone shards that have no data here.
+func (j *journal) without(gone func(shard uint64) bool) []replicaKey {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	var keys []replicaKey
+	for key, r := range j.replicas {
+		if (r.removed || !r.begun) && gone(key.shard) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// forget drops a replica of a shard that the catalog has forgotten. An outdated view cannot start the replica again,
+// because the catalog refuses the claim. The file keeps the replica's records until shorten.
+func (j *journal) forget(key replicaKey) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	delete(j.replicas, key)
+}
+
+// journalSlack is the garbage that the file may hold beyond the size of its shortest form.
+const journalSlack = 4 << 10
+
+// shorten rewrites the file if most of it is garbage. After an error the old file goes on.
+func (j *journal) shorten() error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	whole := j.encode()
+	if j.size <= 2*int64(len(whole))+journalSlack {
+		return nil
+	}
+	// Both files are opened before the rename, so that a lack of descriptors cannot leave the journal without a file.
+	next := j.path + ".next"
+	if err := writeSynced(next, whole); err != nil {
+		return fmt.Errorf("write %s: %w", next, err)
+	}
+	dir, err := os.Open(filepath.Dir(j.path))
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	f, err := os.OpenFile(next, os.O_WRONLY|os.O_APPEND|syscall.O_NOFOLLOW, 0)
+	if err != nil {
+		return err
+	}
+	if err := os.Rename(next, j.path); err != nil {
+		return errors.Join(err, f.Close())
+	}
+	if err := dir.Sync(); err != nil {
+		panic(fmt.Sprintf("FATAL: sync the directory of the journal of replicas: %v", err))
+	}
+	old := j.f
+	j.f, j.size, j.torn = f, int64(len(whole)), nil
+	return old.Close()
 }
 
 // get returns what the journal says of a replica; the zero value: nothing.

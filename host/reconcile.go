@@ -67,6 +67,7 @@ func (h *RaftHost) reconcileLoop(ctx context.Context) {
 				c.visit(ctx, p.Shard)
 			}
 		}
+		c.forget(h.Catalog())
 		wait := h.cfg.ReconcileInterval
 		wait += time.Duration((rand.Float64() - 0.5) * 0.2 * float64(wait))
 		timer := time.NewTimer(wait)

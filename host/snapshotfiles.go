@@ -46,6 +46,24 @@ func (d snapshotFiles) removeParts(shard uint64) error {
 
 func (d snapshotFiles) removeAllParts() error { return d.remove("snapshot-*/*.receiving") }
 
+// snapshotParts is the number of folders over which the engine spreads the shards. It is a multiple of the number of
+// shard locks, so the shards of one folder share a lock.
+const snapshotParts = 512
+
+// removeReplica removes the folder that the engine keeps for ever to mark a replica as removed, and the folder above
+// if that is then empty. The caller holds the shard's lock, because a start would panic if a folder went under it.
+func (d snapshotFiles) removeReplica(key replicaKey) error {
+	parts, _ := fs.Glob(os.DirFS(string(d)), fmt.Sprintf("*/*/snapshot-part-%d", key.shard%snapshotParts))
+	for _, part := range parts {
+		part = filepath.Join(string(d), part)
+		if err := os.RemoveAll(filepath.Join(part, fmt.Sprintf("snapshot-%d-%d", key.shard, key.replica))); err != nil {
+			return err
+		}
+		_ = os.Remove(part) // fails if other replicas are in it
+	}
+	return nil
+}
+
 func (d snapshotFiles) remove(pattern string) (err error) {
 	for _, path := range d.find(pattern) {
 		err = errors.Join(err, os.RemoveAll(path))

@@ -42,6 +42,9 @@ func (r *stateReceiver) chunks(next raftio.ChunkHandler) raftio.ChunkHandler {
 	return func(chunk raftpb.Chunk) bool {
 		s := r.lock(chunk.ShardID)
 		defer s.mu.Unlock()
+		if r.h.Catalog().Forgotten(chunk.ShardID) { // the engine would panic without the replica's folder
+			return false
+		}
 		id := streamID{chunk.From, chunk.ReplicaID, chunk.Index}
 		if chunk.ChunkId == 0 {
 			r.endLocked(chunk.ShardID, s)
@@ -118,6 +121,13 @@ func (r *stateReceiver) endLocked(shard uint64, s *inboundState) {
 	}
 }
 
+// dropLocked ends a stream and forgets it.
+func (r *stateReceiver) dropLocked(shard uint64, s *inboundState) {
+	r.endLocked(shard, s)
+	s.forgotten = true
+	r.streams.CompareAndDelete(shard, s)
+}
+
 // run ends the streams whose senders are gone.
 func (r *stateReceiver) run(ctx context.Context) {
 	for ; ctx.Err() == nil; pause(ctx, streamSilence/4) {
@@ -125,9 +135,8 @@ func (r *stateReceiver) run(ctx context.Context) {
 			s := v.(*inboundState)
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			if s.forgotten = time.Since(s.chunkAt) >= streamSilence; s.forgotten {
-				r.endLocked(shard.(uint64), s)
-				r.streams.Delete(shard)
+			if time.Since(s.chunkAt) >= streamSilence {
+				r.dropLocked(shard.(uint64), s)
 			}
 			return true
 		})

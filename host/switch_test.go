@@ -394,7 +394,9 @@ func TestSwitchBesideTheHostsOtherWork(t *testing.T) {
 		eventually(t, "the deletion is known", func() bool { p, _ := h.placement(shard); return p.Deleted })
 	})
 	require.Equal(t, code.NotReplica, f.refusedCode(f.try(s)))
-	eventually(t, "the replica is removed", func() bool { return h.journal.get(s.key).removed })
+	eventually(t, "the replica is removed", func() bool {
+		return h.journal.get(s.key).removed || h.Catalog().Forgotten(shard)
+	})
 	left, err := h.states.store.Shards()
 	require.NoError(t, err)
 	require.Equal(t, shards[1:], left)

@@ -312,7 +312,7 @@ func drawCommand(t *rapid.T) Command {
 	case 24:
 		return reportOf(small("id"), small("task"), TaskState(max(small("state"), 1)), small("moved"))
 	case 20:
-		return &RaiseLevel{LevelLabels}
+		return &RaiseLevel{rapid.Uint32Range(LevelLabels, LevelForget).Draw(t, "level")}
 	case 21:
 		return &SetLabels{small("id"), small("version"), labelSet(name, tenant)}
 	case 17:
@@ -410,6 +410,7 @@ func golden() map[string][]byte {
 		"grow-queue-begun":  Encode(&GrowQueue{Tenant: "default", Name: "orders", ExpectedID: 4, Partitions: 3, NowMs: 5}),
 		"view-growth-begun": EncodeView(goldenGrowthBegun(v)),
 		"raise-labels":      Encode(&RaiseLevel{LevelLabels}),
+		"raise-forget":      Encode(&RaiseLevel{LevelForget}),
 		"set-labels":        Encode(&SetLabels{QueueID: 4, Version: 2, Labels: labelSet("b", "", "a", "é")}),
 		"create-labelled": Encode(&CreateQueue{OperationID: 77, Name: "q", Options: options,
 			Labels: labelSet("a", "b")}),

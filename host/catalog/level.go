@@ -14,8 +14,8 @@ import (
 // nor read a catalog of this level.
 const LevelLimits = 2
 
-// LevelLabels is the catalog's highest level. At this level queues have labels and move tasks, and tokens may sign SQS
-// requests. The level includes LevelLimits, but the rules of LevelSingle hold only if that level was raised too.
+// LevelLabels is the level at which queues have labels and move tasks, and tokens may sign SQS requests. The level
+// includes LevelLimits, but the rules of LevelSingle hold only if that level was raised too.
 const LevelLabels = 4
 
 // keptCreations is for how many of the fleet's newest queues the creation's operation id is remembered at LevelLimits.
@@ -30,7 +30,7 @@ func (c *RaiseLevel) encode(e *encoder) { e.u32(c.Level) }
 // level reads a level that this version can apply.
 func (d *decoder) level() uint32 {
 	level := d.u32()
-	if level < LevelLimits || level > LevelLabels {
+	if level < LevelLimits || level > LevelForget {
 		d.err = errMalformed
 	}
 	return level
@@ -68,19 +68,21 @@ func needsLevel(what string) *refusal {
 
 func (s *State) raiseLevel(c *RaiseLevel) (bool, *refusal) {
 	switch own := s.d.placements[ShardID]; {
-	case c.Level < LevelLimits || c.Level > LevelLabels:
-		return false, refuse(code.InvalidArgument, "level: %d, this version has %d", c.Level, LevelLabels)
+	case c.Level < LevelLimits || c.Level > LevelForget:
+		return false, refuse(code.InvalidArgument, "level: %d, this version has %d", c.Level, LevelForget)
 	case s.d.reached(c.Level):
 		return false, nil
 	case c.Level == LevelSingle && !own.BornSingle():
 		return false, refuse(code.InvalidArgument, "level: %d is for a fleet that began as a single server", c.Level)
 	case s.d.level >= LevelLimits:
-		s.d.wasSingle = min(s.d.level, c.Level) == LevelSingle
+		s.d.wasSingle = s.d.wasSingle || min(s.d.level, c.Level) == LevelSingle
 		s.d.level = max(s.d.level, c.Level)
+		s.d.forgetAll()
 		return true, nil
 	}
 	s.d.recordOwners()
 	s.d.level = c.Level
+	s.d.forgetAll()
 	// The tenant of a deleted queue is not known, so the id of that creation stays the default tenant's.
 	for _, q := range s.d.queues {
 		delete(s.d.created, q.OperationID)

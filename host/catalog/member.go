@@ -240,6 +240,7 @@ func (s *State) removeHost(c *RemoveHost, r *Result) (bool, *refusal) {
 		delete(s.d.hostStates, c.HostID)
 		delete(s.d.incarnations, c.HostID)
 		s.d.removed[c.HostID] = true
+		s.d.forgetAll()
 		return true, nil
 	case !c.Lost:
 		return false, refuse(code.MutationFenced, "host %d still has %d replicas: `tierq host drain %d` moves them away, and with `--lost` the host is taken for gone for good and they are replaced without it", c.HostID, left, c.HostID)

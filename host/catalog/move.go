@@ -93,7 +93,7 @@ func (s *State) deleteShards(shards []uint64) {
 	for _, shard := range shards {
 		p := s.d.placements[shard]
 		p.Deleted = true
-		s.d.placements[shard] = p
+		s.d.put(p)
 		delete(s.d.moves, shard)
 	}
 }

@@ -368,6 +368,9 @@ func (s *State) wasDeleted(queueID uint64) bool {
 }
 
 func (s *State) reportReplica(c *ReplicaReport) (bool, *refusal) {
+	if s.d.forgotten(c.Shard) {
+		return false, reportOfForgotten(c)
+	}
 	p, ok := s.d.placements[c.Shard]
 	if !ok {
 		return false, refuse(code.UnknownPartition, "shard %d is not in the catalog", c.Shard)
@@ -382,7 +385,7 @@ func (s *State) reportReplica(c *ReplicaReport) (bool, *refusal) {
 	}
 	p.Replicas = slices.Clone(p.Replicas)
 	p.Replicas[i] = next
-	s.d.placements[p.Shard] = p
+	s.d.put(p)
 	if m := s.d.moves[p.Shard]; next.State == ReplicaRemoved && m.Step == MoveWipe && m.From == next.ID {
 		s.wiped(m)
 	}

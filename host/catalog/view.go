@@ -142,9 +142,13 @@ func (v *View) QueueOfShard(shard uint64) (Queue, bool) {
 	return v.QueueByID(p.QueueID)
 }
 
-// Placement returns where a shard's replicas live; also of a deleted shard, which it says.
+// Placement returns where a shard's replicas live; also of a deleted shard, which it says. A forgotten shard has
+// neither a queue nor replicas.
 func (v *View) Placement(shard uint64) (Placement, bool) {
 	p, ok := v.d.placements[shard]
+	if !ok && v.Forgotten(shard) {
+		return Placement{Shard: shard, Deleted: true}, true
+	}
 	return p, ok
 }
 
@@ -160,7 +164,8 @@ func (v *View) Shards() []uint64 {
 	return shards
 }
 
-// ShardsOf returns the shards that have, or had, a replica on a host, ascending, deleted ones included.
+// ShardsOf returns the shards that have, or had, a replica on a host, ascending; deleted ones until they are
+// forgotten.
 func (v *View) ShardsOf(hostID uint64) []uint64 { return v.byHost[hostID] }
 
 // HostOf returns the host of a shard's replica.

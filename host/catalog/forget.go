@@ -1,0 +1,50 @@
+package catalog
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/tierq/tierq/queue/code"
+)
+
+// LevelForget is the catalog's highest level, and includes LevelLabels. At this level the placement of a deleted shard
+// goes when no host of the fleet has anything of the shard left. Shard ids are never used again, so an id that was
+// given out and has no placement names a deleted shard.
+const LevelForget = 5
+
+// Forgotten says whether a shard was deleted, and all hosts have removed their replicas of it.
+func (v *View) Forgotten(shard uint64) bool { return v.d.forgotten(shard) }
+
+func (d *data) forgotten(shard uint64) bool {
+	_, placed := d.placements[shard]
+	return !placed && shard >= FirstQueueShard && shard < d.nextShard
+}
+
+// mayForget says whether no host needs to read a placement any more.
+func (d *data) mayForget(p Placement) bool {
+	return d.level >= LevelForget && p.Deleted && !slices.ContainsFunc(p.Replicas, func(r Replica) bool {
+		return r.State != ReplicaRemoved && !d.removed[r.HostID]
+	})
+}
+
+// put stores a changed placement, or forgets it.
+func (d *data) put(p Placement) {
+	if d.mayForget(p) {
+		delete(d.placements, p.Shard)
+	} else {
+		d.placements[p.Shard] = p
+	}
+}
+
+// forgetAll forgets the placements that waited for the level, or for a host that is now removed.
+func (d *data) forgetAll() {
+	maps.DeleteFunc(d.placements, func(_ uint64, p Placement) bool { return d.mayForget(p) })
+}
+
+// reportOfForgotten answers a late report as the deleted shard's placement would.
+func reportOfForgotten(c *ReplicaReport) *refusal {
+	if c.Kind == ReportStarted {
+		return refuse(code.QueueRetired, "shard %d is deleted", c.Shard)
+	}
+	return nil
+}

@@ -1,0 +1,111 @@
+package host
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/lni/dragonboat/v4/raftpb"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/host/catalog"
+)
+
+// traces lists what a host has of shards other than the catalog.
+func traces(h *RaftHost) (found []string) {
+	note := func(where string, shard uint64) {
+		if shard != catalog.ShardID {
+			found = append(found, fmt.Sprintf("%s: shard %d", where, shard))
+		}
+	}
+	for _, shard := range h.Catalog().ShardsOf(h.HostID()) {
+		note("catalog", shard)
+	}
+	h.journal.mu.Lock()
+	for key := range h.journal.replicas {
+		note("journal", key.shard)
+	}
+	h.journal.mu.Unlock()
+	h.registry.mu.RLock()
+	for replica := range h.registry.replicas {
+		note("registry", replica.ShardID)
+	}
+	h.registry.mu.RUnlock()
+	parts, _ := fs.Glob(os.DirFS(string(h.snapshotFiles())), "*/*/snapshot-part-*")
+	ofCatalog := func(part string) bool { return filepath.Base(part) == "snapshot-part-1" }
+	return append(found, slices.DeleteFunc(parts, ofCatalog)...)
+}
+
+// TestDeletedQueuesLeaveNothing deletes queues while a host is down, and later gives that host an outdated catalog.
+func TestDeletedQueuesLeaveNothing(t *testing.T) {
+	f := newTestFleet(t, 2, 1)
+	f.startAll()
+	f.settled(catalog.ShardID)
+	queues := []catalog.Queue{f.create(1, "a", 2, 1), f.create(2, "b", 2, 1)}
+	for _, q := range queues {
+		f.settled(q.Shards[0])
+	}
+	outdated := catalog.EncodeView(f.hosts[3].Catalog())
+	awaitNothing := func() {
+		for _, h := range f.hosts {
+			eventually(t, "the queues are forgotten", func() bool { return len(traces(h)) == 0 })
+		}
+	}
+	require.NotEmpty(t, traces(f.hosts[3]))
+	f.stop(3)
+	for _, q := range queues {
+		f.change(&catalog.DeleteQueue{OperationID: 5, Name: q.Name, ExpectedID: q.ID})
+	}
+	f.start(3)
+	awaitNothing()
+
+	shard := queues[0].Shards[0]
+	receive := f.hosts[2].inbound.chunks(func(raftpb.Chunk) bool { return true })
+	require.False(t, receive(raftpb.Chunk{ShardID: shard, ReplicaID: 2, From: 1, Index: 9, ChunkCount: 2, FileSize: 1}))
+
+	f.stop(3)
+	dir := f.config(3).DataDir
+	require.NoError(t, os.WriteFile(filepath.Join(dir, catalogFile), outdated, 0o600))
+	j, err := openJournal(dir, false)
+	require.NoError(t, err)
+	for _, key := range j.without(f.hosts[1].Catalog().Forgotten) {
+		j.forget(key)
+	}
+	require.NoError(t, j.close())
+	require.NoError(t, replaceFile(j.path, j.encode())) // as after many more deletions
+	f.start(3)
+	awaitNothing()
+	_, runs := f.hosts[3].SelfReplica(shard)
+	require.False(t, runs)
+}
+
+func TestJournalShortensWhileOpen(t *testing.T) {
+	dir := t.TempDir()
+	j, err := openJournal(dir, false)
+	require.NoError(t, err)
+	stays, later := replicaKey{1, 1}, replicaKey{2, 1}
+	for _, s := range []step{stepBorn, stepStarted, stepStarting} {
+		require.NoError(t, j.record(stays, s, 7))
+	}
+	for shard := uint64(10); shard < 200; shard++ {
+		require.NoError(t, j.record(replicaKey{shard, 1}, stepUp, 0))
+	}
+	for _, key := range j.without(func(uint64) bool { return true }) {
+		j.forget(key)
+	}
+	require.NoError(t, j.shorten())
+	require.NoError(t, j.record(later, stepBorn, 8))
+	require.NoError(t, j.close())
+	info, err := os.Stat(filepath.Join(dir, journalFile))
+	require.NoError(t, err)
+	require.EqualValues(t, len(journalMagic)+4*journalRecordBytes, info.Size())
+
+	j, err = openJournal(dir, true)
+	require.NoError(t, err)
+	want := map[replicaKey]replicaRecord{stays: {nonce: 7, begun: true, starts: 1}, later: {nonce: 8}}
+	require.Equal(t, want, j.replicas)
+	require.NoError(t, j.close())
+}
