@@ -1,11 +1,14 @@
 package compat
 
 import (
+	"crypto/sha256"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -13,20 +16,59 @@ import (
 // varying are the fields whose values differ from run to run. Only their presence is compared.
 var varying = []string{
 	"receipt", "first_delivered", "home", "home_api", "epoch", "leader", "index", "data_copies", "in_flight",
+	"ReceiptHandle", "ApproximateFirstReceiveTimestamp",
 }
 
-// ask runs a line of a script, and returns the rows of the answer.
-func (p program) ask(t *testing.T, command string) []any {
+// ask runs a line of a script, and returns the rows of the answer. A line has the arguments of a command, or is
+//
+//	sqs ACTION JSON    a call of SQS
+//	quietly LINE       has no answer
+//	until TEXT LINE    is repeated until its answer holds TEXT, and has no answer
+//
+// LARGE stands for 70,000 bytes.
+func (p program) ask(t *testing.T, line string) (rows []any) {
 	t.Helper()
-	rows := decode(t, p.run(t, strings.Fields(command)...))
-	for _, row := range rows {
-		for name := range row.(map[string]any) {
-			if slices.Contains(varying, name) || name == "due" && strings.HasPrefix(command, "delayed reschedule") {
-				row.(map[string]any)[name] = "*"
+	switch words := strings.Fields(strings.ReplaceAll(line, "LARGE", strings.Repeat("x", 70_000))); words[0] {
+	case "quietly":
+		p.ask(t, strings.Join(words[1:], " "))
+	case "until":
+		for end := time.Now().Add(time.Minute); ; <-time.After(50 * time.Millisecond) {
+			answer := fmt.Sprint(p.ask(t, strings.Join(words[2:], " ")))
+			if strings.Contains(answer, words[1]) {
+				break
 			}
+			require.True(t, time.Now().Before(end), "%s: %s", line, answer)
 		}
+	case "sqs":
+		rows = decode(t, strings.ReplaceAll(p.sqs(t, words[1], words[2]), p.addr, "HOST"))
+	default:
+		rows = decode(t, p.run(t, words...))
 	}
+	if strings.HasPrefix(line, "delayed reschedule") {
+		mask(rows, []string{"due"})
+	}
+	if p.restored {
+		mask(rows, []string{"MessageId", "SequenceNumber"})
+	}
+	mask(rows, varying)
 	return rows
+}
+
+// mask hides the values of the named fields at any depth, and puts a hash in the place of a long text.
+func mask(value any, names []string) {
+	list, _ := value.([]any)
+	for _, element := range list {
+		mask(element, names)
+	}
+	object, _ := value.(map[string]any)
+	for name, field := range object {
+		if text, _ := field.(string); slices.Contains(names, name) {
+			object[name] = "*"
+		} else if len(text) > 1000 {
+			object[name] = fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(text)))
+		}
+		mask(field, names)
+	}
 }
 
 // decode returns the objects of a text that holds JSON objects, or lists of them.
@@ -46,20 +88,22 @@ func decode(t *testing.T, text string) (rows []any) {
 	return rows
 }
 
-// withoutNewFields removes from each row of got the fields that the same row of want lacks, and does the same in
-// the lists that a row holds, such as its headers.
-func withoutNewFields(got, want []any) []any {
-	for i := range min(len(got), len(want)) {
-		maps.DeleteFunc(got[i].(map[string]any), func(name string, _ any) bool {
-			_, old := want[i].(map[string]any)[name]
-			return !old
+// dropNewFields removes from got, at any depth, the fields that want lacks in the same place.
+func dropNewFields(got, want any) {
+	switch got := got.(type) {
+	case []any:
+		old, _ := want.([]any)
+		for i := range min(len(got), len(old)) {
+			dropNewFields(got[i], old[i])
+		}
+	case map[string]any:
+		old, _ := want.(map[string]any)
+		maps.DeleteFunc(got, func(name string, _ any) bool {
+			_, known := old[name]
+			return !known
 		})
-		for name, value := range got[i].(map[string]any) {
-			if inner, isList := value.([]any); isList {
-				old, _ := want[i].(map[string]any)[name].([]any)
-				withoutNewFields(inner, old)
-			}
+		for name, value := range got {
+			dropNewFields(value, old[name])
 		}
 	}
-	return got
 }

@@ -7,14 +7,16 @@ import (
 	"testing"
 )
 
-// TestCommandsAndFlagsAreKept finds every command of the release, and every flag with its type and default.
+// TestCommandsAndFlagsAreKept finds every command of each release, and every flag with its type and default.
 func TestCommandsAndFlagsAreKept(t *testing.T) {
-	now := present(t).commands(t)
-	for _, line := range lines(t, "commands.txt") {
-		if !slices.Contains(now, line) {
-			t.Errorf("the release has `%s`, this commit has not", line)
+	eachRelease(t, "", func(t *testing.T, p program) {
+		now := p.commands(t)
+		for _, line := range lines(t, p.release.path("commands.txt")) {
+			if !slices.Contains(now, line) {
+				t.Errorf("the release has `%s`, this commit has not", line)
+			}
 		}
-	}
+	})
 }
 
 var (

@@ -18,31 +18,63 @@ import (
 	"github.com/tierq/tierq/node"
 )
 
+// second is the first release with single servers, backups on a base, and definitions files.
+const second release = "6165a98"
+
 // TestDataOfTheReleaseOpenWhole opens the directories of a fleet of the release that was killed. The older half of the
 // data is in the stores, the newer half in the Raft logs alone.
 func TestDataOfTheReleaseOpenWhole(t *testing.T) {
-	p := present(t)
-	dir, written := unpack(t, "data.zip")
-	p.addr = openFleet(t, dir, written)
-	p.answersAsRecorded(t, "data.answers.txt")
+	eachRelease(t, "", func(t *testing.T, p program) {
+		dir, written := unpack(t, p.release.path("data.zip"))
+		auth := p.demandTokens(t)
+		p.addr = open(t, fleetOf(dir, freeAddr(t), auth), written)
+		p.answersAsRecorded(t, "data.answers.txt")
+	})
+}
+
+// TestSingleServerOfTheReleaseOpensWhole does the same with a single server, whose catalog has rules of its own.
+func TestSingleServerOfTheReleaseOpensWhole(t *testing.T) {
+	eachRelease(t, second, func(t *testing.T, p program) {
+		dir, written := unpack(t, p.release.path("single.zip"))
+		p.addr = open(t, singleOf(dir, freeAddr(t)), written)
+		p.answersAsRecorded(t, "single.answers.txt")
+	})
 }
 
 // TestBackupOfTheReleaseRestoresWhole restores a backup of the same queues into a new fleet.
 func TestBackupOfTheReleaseRestoresWhole(t *testing.T) {
-	p := present(t)
-	dir, written := unpack(t, "backup.zip")
-	p.addr = openFleet(t, t.TempDir(), written)
+	eachRelease(t, "", func(t *testing.T, p program) { p.restoresWhole(t, "backup.zip") })
+}
+
+// TestBackupOnABaseRestoresWhole does the same with a backup of the same moment that was saved with --base.
+func TestBackupOnABaseRestoresWhole(t *testing.T) {
+	eachRelease(t, second, func(t *testing.T, p program) { p.restoresWhole(t, "based.zip") })
+}
+
+// TestDefinitionsOfTheReleaseApply gives a new fleet a file that was written for the release, and the release's export.
+func TestDefinitionsOfTheReleaseApply(t *testing.T) {
+	eachRelease(t, second, func(t *testing.T, p program) {
+		p.addr = open(t, fleetOf(t.TempDir(), freeAddr(t), nil), time.Now())
+		p.answersAsRecorded(t, "definitions.answers.txt")
+	})
+}
+
+func (p program) restoresWhole(t *testing.T, archive string) {
+	dir, written := unpack(t, p.release.path(archive))
+	p.addr = open(t, fleetOf(t.TempDir(), freeAddr(t), nil), written)
 	p.run(t, "snapshot", "verify", dir)
 	p.run(t, "snapshot", "restore", dir)
+	p.restored = true
 	p.answersAsRecorded(t, "backup.answers.txt")
 }
 
 // answersAsRecorded repeats the commands of a record, and expects every field that the release has printed.
 func (p program) answersAsRecorded(t *testing.T, name string) {
-	for _, exchange := range strings.Split("\n"+strings.Join(lines(t, name), "\n"), "\n$ ")[1:] {
+	for _, exchange := range strings.Split("\n"+strings.Join(lines(t, p.release.path(name)), "\n"), "\n$ ")[1:] {
 		command, answer, _ := strings.Cut(exchange, "\n")
-		want := decode(t, answer)
-		require.Equal(t, want, withoutNewFields(p.ask(t, command), want), "tierq %s", command)
+		want, got := decode(t, answer), p.ask(t, command)
+		dropNewFields(got, want)
+		require.Equal(t, want, got, "tierq %s", command)
 	}
 	for _, row := range p.ask(t, "queue list") {
 		p.run(t, "shard", "digest", "--wait", row.(map[string]any)["queue"].(string))
@@ -51,7 +83,7 @@ func (p program) answersAsRecorded(t *testing.T, name string) {
 
 // unpack returns a copy of an archive's files, and when they were written.
 func unpack(t *testing.T, name string) (dir string, written time.Time) {
-	archive, err := zip.OpenReader(filepath.Join("testdata", name))
+	archive, err := zip.OpenReader(name)
 	require.NoError(t, err)
 	defer archive.Close()
 	dir = t.TempDir()
@@ -61,15 +93,13 @@ func unpack(t *testing.T, name string) (dir string, written time.Time) {
 	return dir, written
 }
 
-// openFleet opens the hosts in dir and returns an API address. Their clock starts ten minutes after written, so
-// the delays and dedup ids of a record never grow old.
-func openFleet(t *testing.T, dir string, written time.Time) string {
+// open starts hosts and returns an API address. Their clock starts ten minutes after written, so the delays and dedup
+// ids of a record never grow old.
+func open(t *testing.T, configs []node.Config, written time.Time) string {
 	began := time.Now()
-	hosts := fleetOf(func() string { return freeport.For(t) })
 	fleet := &node.Dev{}
 	t.Cleanup(func() { require.NoError(t, fleet.Close()) })
-	for _, h := range hosts {
-		c := node.Config{Host: h.ID, Hosts: hosts, Data: filepath.Join(dir, fmt.Sprint("host-", h.ID)), Admin: "off"}
+	for _, c := range configs {
 		c.SetWallClock(func() time.Time { return written.Add(10*time.Minute + time.Since(began)) })
 		n, err := node.Open(c, node.Listeners{}, zaptest.NewLogger(t, zaptest.Level(zap.WarnLevel)))
 		require.NoError(t, err)
@@ -80,14 +110,28 @@ func openFleet(t *testing.T, dir string, written time.Time) string {
 	for _, n := range fleet.Nodes {
 		require.NoError(t, n.AwaitReady(ctx))
 	}
-	return hosts[0].API
+	return configs[0].Hosts[0].API
 }
 
-// fleetOf lists the recorded fleet's hosts at new addresses.
-func fleetOf(free func() string) []node.HostConfig {
-	return []node.HostConfig{
+func freeAddr(t *testing.T) func() string { return func() string { return freeport.For(t) } }
+
+// fleetOf configures the recorded fleet in dir, at new addresses.
+func fleetOf(dir string, free func() string, auth *node.AuthConfig) (configs []node.Config) {
+	hosts := []node.HostConfig{
 		{ID: 1, Role: node.RoleFull, Domain: "a", Raft: free(), Peer: free(), API: free()},
 		{ID: 2, Role: node.RoleFull, Domain: "b", Raft: free(), Peer: free(), API: free()},
 		{ID: 3, Role: node.RoleWitness, Domain: "c", Raft: free(), Peer: free()},
 	}
+	for _, h := range hosts {
+		data := filepath.Join(dir, fmt.Sprint("host-", h.ID))
+		configs = append(configs, node.Config{Host: h.ID, Hosts: hosts, Data: data, Admin: "off", Auth: auth})
+	}
+	return configs
+}
+
+// singleOf configures the fleet's first host as a single server.
+func singleOf(dir string, free func() string) []node.Config {
+	c := fleetOf(dir, free, nil)[0]
+	c.Single, c.Hosts = true, c.Hosts[:1]
+	return []node.Config{c}
 }

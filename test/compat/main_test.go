@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/node"
 )
 
 var buildDir string
@@ -34,36 +36,52 @@ var build = sync.OnceValue(func() (err error) {
 })
 
 // program is a tierq binary, and the fleet that its commands go to.
-type program struct{ path, addr string }
+type program struct {
+	path, addr string
+	token      string  // the operator's, if the fleet demands tokens
+	release    release // in whose directory the commands run
+	restored   bool    // the queues come from a backup, which gives the messages of SQS other ids
+}
 
 // present returns the program of this commit.
-func present(t *testing.T) program {
+func present(t *testing.T, r release) program {
 	if testing.Short() {
 		t.Skip("starts processes: not under -short")
 	}
 	t.Parallel()
 	require.NoError(t, build())
-	return program{path: filepath.Join(buildDir, "tierq")}
+	return program{path: filepath.Join(buildDir, "tierq"), release: r}
 }
 
 // run returns what a command prints. The command must succeed.
 func (p program) run(t *testing.T, args ...string) string {
 	t.Helper()
 	if p.addr != "" {
-		args = append(args, "--addr", p.addr, "--timeout", "60s", "--json")
+		args = append([]string{"--addr", p.addr, "--timeout", "60s", "--json"}, args...)
 	}
 	var stderr bytes.Buffer
 	cmd := exec.Command(p.path, args...)
 	cmd.Env, cmd.Stderr = []string{}, &stderr // TIERQ_ADDR and the like would change defaults
+	if cmd.Dir = p.release.path(""); p.token != "" {
+		cmd.Env = []string{"TIERQ_TOKEN=" + p.token}
+	}
 	out, err := cmd.Output()
 	require.NoError(t, err, "tierq %s\n%s%s", strings.Join(args, " "), out, &stderr)
 	return string(out)
 }
 
-// lines returns the lines of a file in testdata, without comments and empty lines.
+// demandTokens makes an operator's token for the following commands, and returns the hosts' setting for that token.
+func (p *program) demandTokens(t *testing.T) *node.AuthConfig {
+	file := filepath.Join(t.TempDir(), "operator.token")
+	p.run(t, "token", "generate", "--file", file)
+	p.token = lines(t, file)[0]
+	return &node.AuthConfig{Required: true, OperatorTokenFile: file}
+}
+
+// lines returns the lines of a file, without comments and empty lines.
 func lines(t *testing.T, name string) (all []string) {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("testdata", name))
+	text, err := os.ReadFile(name)
 	require.NoError(t, err)
 	for line := range strings.Lines(string(text)) {
 		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {

@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -20,44 +21,83 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/node"
 )
 
-var releaseFlag = flag.String("release", "", "the release's binary")
+var (
+	releaseFlag = flag.String("release", "", "the release's binary")
+	commitFlag  = flag.String("commit", "", "the release's name in testdata")
+)
 
-// TestRecord writes the records in testdata anew. The expected answers are those of the release on its own data.
+// TestRecord writes the records of a release anew. The expected answers are those of the release on its own data.
 func TestRecord(t *testing.T) {
-	require.NotEmpty(t, *releaseFlag, "run `make compat-record`")
-	p := program{path: *releaseFlag}
-	writeLines(t, "commands.txt", p.commands(t))
+	require.Contains(t, releases(t), release(*commitFlag), "run `make compat-record`")
+	p := program{path: *releaseFlag, release: release(*commitFlag)}
+	p.writeLines(t, "commands.txt", p.commands(t))
+	require.NoError(t, os.RemoveAll(p.release.path("files")))
+	if p.release == releases(t)[0] {
+		p.recordFleet(t, false)
+		return
+	}
+	require.NoError(t, os.Mkdir(p.release.path("files"), 0o755))
+	p.recordFleet(t, true)
 
-	data, backup := t.TempDir(), t.TempDir()
-	stop := p.serve(t, data)
+	single := t.TempDir()
+	stop := p.serve(t, singleOf(single, recordedAddr(t)))
+	p.play(t, "single.txt")
+	stop(syscall.SIGKILL)
+	p.pack(t, single, "single.zip")
+	stop = p.serve(t, singleOf(single, recordedAddr(t)))
+	p.recordAnswers(t, "single.answers.txt", "single.questions.txt")
+	stop(syscall.SIGKILL)
+
+	p.serve(t, fleetOf(t.TempDir(), recordedAddr(t), nil))
+	p.recordAnswers(t, "definitions.answers.txt", "definitions.questions.txt")
+}
+
+// recordFleet records a fleet's directories and backups. sinceSecond adds an export, and a backup on a base.
+func (p program) recordFleet(t *testing.T, sinceSecond bool) {
+	data, backup, base, based := t.TempDir(), t.TempDir(), t.TempDir(), t.TempDir()
+	auth := p.demandTokens(t)
+	stop := p.serve(t, fleetOf(data, recordedAddr(t), auth))
 	p.play(t, "flushed.txt")
+	p.run(t, "snapshot", "save", "--all", base)
 	stop(syscall.SIGTERM)
-	stop = p.serve(t, data)
+	stop = p.serve(t, fleetOf(data, recordedAddr(t), auth))
 	tables := storeTables(t, data)
 	p.play(t, "unflushed.txt")
 	p.run(t, "snapshot", "save", "--all", backup)
+	if sinceSecond {
+		p.run(t, "snapshot", "save", "--all", "--base", base, based)
+		p.pack(t, based, "based.zip")
+		export := p.run(t, "export", "--json=false")
+		require.NoError(t, os.WriteFile(p.release.path("files/export.yaml"), []byte(export), 0o644))
+	}
 	stop(syscall.SIGKILL)
 	require.Equal(t, tables, storeTables(t, data), "a store has flushed what should be in the log alone: record again")
-	pack(t, data, "data.zip")
-	pack(t, backup, "backup.zip")
+	p.pack(t, data, "data.zip")
+	p.pack(t, backup, "backup.zip")
 
-	stop = p.serve(t, data)
-	p.recordAnswers(t, "data.answers.txt")
+	stop = p.serve(t, fleetOf(data, recordedAddr(t), auth))
+	p.recordAnswers(t, "data.answers.txt", "data.questions.txt", "questions.txt")
 	stop(syscall.SIGKILL)
-	p.serve(t, t.TempDir())
+	p.token = ""
+	stop = p.serve(t, fleetOf(t.TempDir(), recordedAddr(t), nil))
 	p.run(t, "snapshot", "restore", backup)
-	p.recordAnswers(t, "backup.answers.txt")
+	p.restored = true
+	p.recordAnswers(t, "backup.answers.txt", "questions.txt")
+	stop(syscall.SIGKILL)
 }
 
-// serve starts two full hosts and a witness, and sends the following commands there.
-//
-// Hosts that open the record call the addresses in the recorded catalog until they learn the new ones. The recorded
-// addresses are therefore on a loopback IP that no other test uses.
-func (p *program) serve(t *testing.T, dir string) (stop func(os.Signal)) {
-	free := func() string { return strings.Replace(freeport.For(t), "127.0.0.1", "127.71.88.1", 1) }
-	hosts := fleetOf(free)
+// recordedAddr makes addresses on a loopback IP that no other test uses, because hosts that open the record call the
+// addresses in the recorded catalog until they learn the new ones.
+func recordedAddr(t *testing.T) func() string {
+	return func() string { return strings.Replace(freeport.For(t), "127.0.0.1", "127.71.88.1", 1) }
+}
+
+// serve starts hosts of the release, and sends the following commands there.
+func (p *program) serve(t *testing.T, configs []node.Config) (stop func(os.Signal)) {
+	hosts := configs[0].Hosts
 	p.addr = hosts[0].API
 	var running []*exec.Cmd
 	stop = func(s os.Signal) {
@@ -70,8 +110,16 @@ func (p *program) serve(t *testing.T, dir string) (stop func(os.Signal)) {
 		running = nil
 	}
 	t.Cleanup(func() { stop(syscall.SIGKILL) })
-	for i, verb := range []string{"serve", "serve", "witness"} {
-		config := fmt.Appendf(nil, "host: %d\ndata: %s/host-%[1]d\nadmin: \"off\"\nlog: warn\nhosts:\n", i+1, dir)
+	for i, c := range configs {
+		verb := []string{"serve", "serve", "witness"}[i]
+		config := fmt.Appendf(nil, "host: %d\ndata: %s\nadmin: \"off\"\nlog: warn\n", c.Host, c.Data)
+		if c.Single {
+			config = append(config, "single: true\n"...)
+		}
+		if c.Auth != nil {
+			config = fmt.Appendf(config, "auth: {required: true, operator_token_file: %s}\n", c.Auth.OperatorTokenFile)
+		}
+		config = append(config, "hosts:\n"...)
 		for _, h := range hosts {
 			config = fmt.Appendf(config, "- {id: %d, role: %s, domain: %s, raft: %q, peer: %q, api: %q}\n",
 				h.ID, h.Role, h.Domain, h.Raft, h.Peer, h.API)
@@ -84,26 +132,46 @@ func (p *program) serve(t *testing.T, dir string) (stop func(os.Signal)) {
 		running = append(running, cmd)
 	}
 	require.Eventually(t, func() bool {
-		out, _ := exec.Command(p.path, "status", "--json", "--addr", p.addr).Output()
-		return bytes.Count(out, []byte(`"alive":true`)) == len(hosts) && bytes.Contains(out, []byte(hosts[1].API))
+		status := exec.Command(p.path, "status", "--json", "--addr", p.addr)
+		status.Env = []string{"TIERQ_TOKEN=" + p.token}
+		out, _ := status.Output()
+		return bytes.Count(out, []byte(`"alive":true`)) == len(hosts) &&
+			!slices.ContainsFunc(hosts, func(h node.HostConfig) bool { return !bytes.Contains(out, []byte(h.API)) })
 	}, time.Minute, 100*time.Millisecond, "the fleet forms")
 	return stop
 }
 
-// play runs a script. RECEIPT stands for the receipt of the last message received.
-func (p program) play(t *testing.T, name string) {
-	var last struct{ Receipt string }
-	for _, line := range lines(t, name) {
-		out := p.run(t, strings.Fields(strings.ReplaceAll(line, "RECEIPT", last.Receipt))...)
-		if strings.HasPrefix(line, "receive") {
-			require.NoError(t, json.Unmarshal([]byte(out), &last), line)
+// script returns the lines of the named scripts, each from the first release up to the recorded one.
+func (p program) script(t *testing.T, names ...string) (all []string) {
+	until := releases(t)[:slices.Index(releases(t), p.release)+1]
+	for _, name := range names {
+		for _, r := range until {
+			if r.has(name) {
+				all = append(all, lines(t, r.path(name))...)
+			}
 		}
+	}
+	require.NotEmpty(t, all, "%v", names)
+	return all
+}
+
+// play runs a script. RECEIPT stands for the receipt of the first message of the last receive.
+func (p program) play(t *testing.T, name string) {
+	var receipt string
+	for _, line := range p.script(t, name) {
+		if line = strings.ReplaceAll(line, "RECEIPT", receipt); !strings.HasPrefix(line, "receive") {
+			p.ask(t, line)
+			continue
+		}
+		rows := decode(t, p.run(t, strings.Fields(line)...))
+		require.NotEmpty(t, rows, line)
+		receipt = rows[0].(map[string]any)["receipt"].(string)
 	}
 }
 
-func (p program) recordAnswers(t *testing.T, name string) {
+func (p program) recordAnswers(t *testing.T, name string, scripts ...string) {
 	var all []string
-	for _, command := range lines(t, "questions.txt") {
+	for _, command := range p.script(t, scripts...) {
 		all = append(all, "$ "+command)
 		for _, row := range p.ask(t, command) {
 			text, err := json.Marshal(row)
@@ -111,7 +179,7 @@ func (p program) recordAnswers(t *testing.T, name string) {
 			all = append(all, string(text))
 		}
 	}
-	writeLines(t, name, all)
+	p.writeLines(t, name, all)
 }
 
 func storeTables(t *testing.T, data string) []string {
@@ -121,16 +189,22 @@ func storeTables(t *testing.T, data string) []string {
 	return tables
 }
 
-func pack(t *testing.T, dir, name string) {
+// pack leaves out the hosts' reserves, which are large, and which a start makes again.
+func (p program) pack(t *testing.T, dir, name string) {
+	reserves, err := filepath.Glob(filepath.Join(dir, "host-*", "reserve"))
+	require.NoError(t, err)
+	for _, reserve := range reserves {
+		require.NoError(t, os.Remove(reserve))
+	}
 	var out bytes.Buffer
 	archive := zip.NewWriter(&out)
 	require.NoError(t, archive.SetComment(time.Now().UTC().Format(time.RFC3339)))
 	require.NoError(t, archive.AddFS(os.DirFS(dir)))
 	require.NoError(t, archive.Close())
-	require.NoError(t, os.WriteFile(filepath.Join("testdata", name), out.Bytes(), 0o644))
+	require.NoError(t, os.WriteFile(p.release.path(name), out.Bytes(), 0o644))
 }
 
-func writeLines(t *testing.T, name string, all []string) {
+func (p program) writeLines(t *testing.T, name string, all []string) {
 	text := "# Generated by `make compat-record`; DO NOT EDIT.\n" + strings.Join(all, "\n") + "\n"
-	require.NoError(t, os.WriteFile(filepath.Join("testdata", name), []byte(text), 0o644))
+	require.NoError(t, os.WriteFile(p.release.path(name), []byte(text), 0o644))
 }
