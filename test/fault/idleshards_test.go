@@ -86,13 +86,16 @@ func TestFaultIdleShards(t *testing.T) {
 // startIdle starts a fleet of a program, by default the one under test, and creates the queues.
 func startIdle(t *testing.T, label, profile, program string) *idleFleet {
 	newRand(t)
-	f := &idleFleet{fleet: layFleet(t, 3, 0), label: label, sleeps: program == ""}
+	f := &idleFleet{fleet: layFleet(t, 3, 0), label: label}
 	for _, h := range f.hosts {
 		h.program = program
 		h.configure("profile: " + profile + "\n")
 		h.start()
 	}
 	f.awaitReady()
+	metrics, err := f.hosts[0].get("/metrics")
+	require.NoError(t, err)
+	f.sleeps = program == "" || strings.Contains(string(metrics), "\ntierq_replicas_sleeping ")
 	f.c = f.client(client.Options{RefreshEvery: -1, PublishTimeout: 2 * readyWithin})
 	empty := f.residentBytes()
 	for i := range *idleFlag {

@@ -18,9 +18,6 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-// The format levels of the release and of this commit.
-const releasedLevel, presentLevel = 4, 6
-
 // TestUpgrade upgrades a fleet of the release host by host, under load, and creates a queue at every stage. The
 // partitions take the new format level by themselves, and not before the last full host is upgraded.
 func TestUpgrade(t *testing.T) {
@@ -41,20 +38,22 @@ func TestUpgrade(t *testing.T) {
 			for _, h := range full[:len(full)-1] {
 				u.swap(h, tierq(t))
 				u.loadQueue(fmt.Sprint("mixed-", h.id))
-				u.staysAt(releasedLevel)
+				u.staysAt(u.release.level)
 				u.serveTenant(h, fmt.Sprint("mixed-", h.id))
-				require.ErrorContains(t, u.limitTenant(h), "upgrade that host")
+				u.limitTenantWhileMixed(h)
 			}
 			last := full[len(full)-1]
 			u.takeOut(last)
-			u.staysAt(releasedLevel) // although only upgraded full hosts run
+			u.staysAt(u.release.level) // although only upgraded full hosts run
 			u.bringBack(last, tierq(t))
 			u.reaches(presentLevel)
 			for _, witness := range u.hosts[len(full):] {
-				require.ErrorContains(t, u.limitTenant(last), "upgrade that host")
+				u.limitTenantWhileMixed(last)
 				u.swap(witness, tierq(t))
 			}
-			u.returnTooLate(full[0])
+			if presentLevel > u.release.level {
+				u.returnTooLate(full[0])
+			}
 			eventually(t, readyWithin, "the new quotas can be set", func() error { return u.limitTenant(last) })
 			u.serveTenant(last, "after")
 			u.loadQueue("after")
@@ -62,7 +61,9 @@ func TestUpgrade(t *testing.T) {
 
 			require.Equal(t, "call back\n", u.oldCommand("receive", "reminders", "--wait", "20s", "--ack"))
 			u.finish()
-			u.returnAfterTheCatalog(full[0])
+			if u.release.first {
+				u.returnAfterTheCatalog(full[0])
+			}
 		})
 	}
 }
@@ -70,15 +71,19 @@ func TestUpgrade(t *testing.T) {
 // upgrade is a fleet under load whose hosts change their program.
 type upgrade struct {
 	*fleet
-	queues []string
-	books  map[string]*account // of the queues under load
-	ends   []func()            // of the loads
+	release release
+	queues  []string
+	books   map[string]*account // of the queues under load
+	ends    []func()            // of the loads
+}
+
+func layUpgrade(t *testing.T, full, witnesses int) *upgrade {
+	tierq(t) // built before the load begins
+	return &upgrade{release: theRelease(t), fleet: layFleet(t, full, witnesses), books: map[string]*account{}}
 }
 
 func startRelease(t *testing.T, full, witnesses int) *upgrade {
-	require.NotEmpty(t, *releaseFlag, "run `make compat-upgrade`")
-	tierq(t) // built before the load begins
-	u := &upgrade{fleet: layFleet(t, full, witnesses), books: map[string]*account{}}
+	u := layUpgrade(t, full, witnesses)
 	for _, h := range u.hosts {
 		h.program = *releaseFlag
 		h.start()
@@ -129,12 +134,20 @@ func (u *upgrade) serveTenant(h *host, queue string) {
 	require.Equal(u.t, "hello\n", got)
 }
 
-// limitTenant asks h for a quota that the release does not know.
+// limitTenant asks h for a quota that the first release does not know.
 func (u *upgrade) limitTenant(h *host) error {
 	access := tierqv1connect.NewAccessServiceClient(u.plainHTTP(), "http://"+h.api)
 	tenant := &tierqv1.Tenant{Name: "acme", MaxPartitions: new(uint32(100))}
 	_, err := access.PutTenant(u.t.Context(), connect.NewRequest(&tierqv1.PutTenantRequest{Tenant: tenant}))
 	return err
+}
+
+func (u *upgrade) limitTenantWhileMixed(h *host) {
+	if u.release.first {
+		require.ErrorContains(u.t, u.limitTenant(h), "upgrade that host")
+		return
+	}
+	eventually(u.t, readyWithin, "the quotas of the release can be set", func() error { return u.limitTenant(h) })
 }
 
 // finish checks every account, and that the replicas of every partition are equal.

@@ -15,8 +15,9 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-// TestUpgradeRaisesNoFalseAlarm compares replicas while one host runs the release, as follower and as leader. That host
-// is not compared. After its upgrade a round comes unasked, and finds that the release has computed the same state.
+// TestUpgradeRaisesNoFalseAlarm compares replicas while one host runs the release, as follower and as leader. A host of
+// the first release is not compared, and a later one is equal. After its upgrade a round comes unasked, and finds that
+// the release has computed the same state.
 func TestUpgradeRaisesNoFalseAlarm(t *testing.T) {
 	for witnesses := range 2 {
 		t.Run(fmt.Sprintf("%d full and %d witnesses", 3-witnesses, witnesses), func(t *testing.T) {
@@ -28,11 +29,11 @@ func TestUpgradeRaisesNoFalseAlarm(t *testing.T) {
 			for _, leader := range []*host{m.old, m.other(m.old)} {
 				for _, name := range m.queues {
 					m.vary()
-					m.requireLeftOut(m.checkUnder(leader, name))
+					m.requireNoAlarm(m.checkUnder(leader, name))
 				}
 			}
 			if witnesses == 0 { // a scheduled round needs two hosts that can compare
-				m.requireLeftOut(m.awaitRound("busy", "not_compared", time.Now()))
+				m.requireNoAlarm(m.awaitRound("busy", m.verdict(), time.Now()))
 			}
 
 			// With a long interval, only the new version can be the reason for the next round.
@@ -65,8 +66,7 @@ type mixed struct {
 }
 
 func startMixed(t *testing.T, full, witnesses int) mixed {
-	require.NotEmpty(t, *releaseFlag, "run `make compat-upgrade`")
-	m := mixed{upgrade: &upgrade{fleet: layFleet(t, full, witnesses), books: map[string]*account{}}}
+	m := mixed{upgrade: layUpgrade(t, full, witnesses)}
 	m.old = m.hosts[0]
 	m.old.program = *releaseFlag
 	for _, h := range m.full()[1:] {
@@ -134,21 +134,30 @@ func (m mixed) checkUnder(leader *host, queue string) (r *tierqv1.CheckRound) {
 	return r
 }
 
-func (m mixed) requireLeftOut(r *tierqv1.CheckRound) {
-	require.Equal(m.t, "not_compared", r.Verdict, "%v", r)
+// verdict is that of a round in which the release's host has a replica.
+func (m mixed) verdict() string {
+	if m.release.first {
+		return "not_compared"
+	}
+	return "equal"
+}
+
+func (m mixed) requireNoAlarm(r *tierqv1.CheckRound) {
+	require.Equal(m.t, m.verdict(), r.Verdict, "%v", r)
 	require.Len(m.t, r.Replicas, len(m.full()))
 	for _, row := range r.Replicas {
-		require.Equal(m.t, row.Host == m.old.id, row.Root == "", "%v", r)
-		if row.Host == m.old.id {
+		leftOut := m.release.first && row.Host == m.old.id
+		require.Equal(m.t, leftOut, row.Root == "", "%v", r)
+		if leftOut {
 			require.Equal(m.t, "not_compared", row.Outcome)
 			require.Contains(m.t, row.Reason, "older version")
-		} else if len(r.Replicas) == 3 {
+		} else if len(r.Replicas) == 3 || !m.release.first {
 			require.Equal(m.t, "equal", row.Outcome, "%v", r)
 		}
 	}
 }
 
-// awaitRound waits for a round that nobody asked for. The lead is kept from the release, which schedules no rounds.
+// awaitRound waits for a round that nobody asked for. The lead is kept from the release, whose rounds are rare or none.
 func (m mixed) awaitRound(queue, verdict string, after time.Time) (r *tierqv1.CheckRound) {
 	eventually(m.t, 3*readyWithin, "a scheduled round of "+queue+" is "+verdict, func() error {
 		status, err := m.c.CheckStatus(m.t.Context(), queue, 0)

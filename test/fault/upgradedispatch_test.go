@@ -18,6 +18,7 @@ import (
 // TestUpgradeDispatch: a fleet with a host of the release refuses what needs format level 6. The same calls pass as
 // soon as the last full host is upgraded.
 func TestUpgradeDispatch(t *testing.T) {
+	onlyFromTheFirstRelease(t)
 	u := startRelease(t, 2, 1)
 	upgraded, older := u.full()[0], u.full()[1]
 	u.oldCommand("queue", "create", "q", "--partitions", "2")
@@ -44,7 +45,7 @@ func TestUpgradeDispatch(t *testing.T) {
 	_, err := u.client(client.Options{Addrs: []string{older.api}}).CreateGroup(t.Context(),
 		&tierqv1.CreateGroupRequest{Queue: "q", Name: "ignored", Config: &tierqv1.GroupConfig{Fair: true}})
 	require.ErrorContains(t, err, "finish the upgrade")
-	u.reaches(releasedLevel)
+	u.reaches(u.release.level)
 
 	u.swap(older, tierq(t))
 	eventually(t, readyWithin, "the group is created", create)

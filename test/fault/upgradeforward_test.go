@@ -4,7 +4,7 @@ package fault
 
 import "testing"
 
-// The release has no stream for polls, and must still serve the consumers of a new host.
+// The release must serve the consumers of a new host, also the first release, which has no stream for polls.
 func TestUpgradeForwardsToAnOldHome(t *testing.T) {
 	m := startMixed(t, 2, 1)
 	m.awaitForwarded("q", m.hosts[1], m.old, func() {})

@@ -15,6 +15,7 @@ import (
 
 // TestUpgradeLabels: a fleet refuses labels and tokens for SQS until its last host is upgraded, which is a witness.
 func TestUpgradeLabels(t *testing.T) {
+	onlyFromTheFirstRelease(t)
 	u := startRelease(t, 2, 1)
 	upgraded, older, witness := u.full()[0], u.full()[1], u.hosts[2]
 	u.oldCommand("queue", "create", "q")

@@ -13,7 +13,8 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-// TestUpgradeSleep: idle partitions stay awake beside a host of the release, and sleep once that host is upgraded.
+// TestUpgradeSleep: idle partitions stay awake beside a host of the first release, and sleep once that host is
+// upgraded. Beside a later release they sleep at once.
 func TestUpgradeSleep(t *testing.T) {
 	u := startRelease(t, 3, 0)
 	c := u.client(client.Options{})
@@ -26,15 +27,20 @@ func TestUpgradeSleep(t *testing.T) {
 	}
 	upgrade(u.hosts[0])
 	upgrade(u.hosts[1])
-	for end := time.Now().Add(25 * time.Second); time.Now().Before(end); <-time.After(time.Second) {
-		require.Zero(t, u.sleeping(), "what is tested is that nothing happens, for two idle times")
-	}
-
-	upgrade(u.hosts[2])
-	eventually(t, 3*readyWithin, "all replicas sleep", func() error {
+	allSleep := func() error {
 		if n := u.sleeping(); n != 3*6 {
 			return fmt.Errorf("%d do", n)
 		}
 		return nil
-	})
+	}
+	if u.release.first {
+		for end := time.Now().Add(25 * time.Second); time.Now().Before(end); <-time.After(time.Second) {
+			require.Zero(t, u.sleeping(), "what is tested is that nothing happens, for two idle times")
+		}
+	} else {
+		eventually(t, 3*readyWithin, "all replicas sleep beside the release", allSleep)
+	}
+
+	upgrade(u.hosts[2])
+	eventually(t, 3*readyWithin, "all replicas sleep", allSleep)
 }
