@@ -90,26 +90,32 @@ race-all: ## all tests, the fault scenarios and drills among them, under the rac
 	GOFLAGS=-race GORACE=halt_on_error=1 $(GO) test -count=1 -timeout=1h ./...
 	GOFLAGS=-race GORACE=halt_on_error=1 $(GO) test -count=1 -timeout=1h -run Fault ./test/fault -args -rounds=2 -drills
 
+# The releases, oldest first. Upgrades and measurements begin at RELEASE.
+RELEASES := $(shell cut -c 1-7 test/compat/testdata/releases.txt)
+RELEASE := $(lastword $(RELEASES))
+
 .PHONY: compat
-compat: compat-api compat-upgrade ## what worked with the release still works: API, commands, data, a rolling upgrade
+compat: compat-api ## what worked with each release still works: API, commands, data, a rolling upgrade
 	$(GO) test ./test/compat
+	for r in $(RELEASES); do $(MAKE) compat-upgrade RELEASE=$$r || exit 1; done
 
 .PHONY: compat-api
-compat-api: ## apidiff against the record of the release
+compat-api: ## apidiff against the record of each release
 	$(GO) -C test/compat/apicheck test .
-	$(GO) -C test/compat/apicheck run . check ../../.. ../testdata/api.txt
+	for r in $(RELEASES); do $(GO) -C test/compat/apicheck run . check ../../.. ../testdata/$$r/api.txt || exit 1; done
 
-# Builds the release in $$release, for the rest of a recipe's line.
-WITH_RELEASE = release=$$(mktemp -d) && trap 'rm -rf "$$release"' EXIT && GO=$(GO) test/compat/build-release "$$release"
+# Builds RELEASE in $$release, for the rest of a recipe's line.
+WITH_RELEASE = release=$$(mktemp -d) && trap 'rm -rf "$$release"' EXIT && \
+	GO=$(GO) test/compat/build-release $(RELEASE) "$$release"
 
 .PHONY: compat-upgrade
-compat-upgrade: ## upgrade a fleet of the release host by host while it is used (needs git history)
+compat-upgrade: ## upgrade a fleet of RELEASE, by default the last, host by host while it is used (needs git history)
 	$(WITH_RELEASE) && $(GO) test -count=1 -timeout=30m -tags upgrade -run TestUpgrade -v ./test/fault -args -release="$$release/tierq"
 
 .PHONY: compat-record
-compat-record: ## write the records in test/compat/testdata anew from the release (needs git history)
-	$(WITH_RELEASE) && $(GO) -C test/compat/apicheck run . record "$$release" ../testdata/api.txt && \
-		$(GO) test -count=1 -tags record -run TestRecord ./test/compat -args -release="$$release/tierq"
+compat-record: ## write the records of RELEASE, by default the last, in test/compat/testdata anew (needs git history)
+	$(WITH_RELEASE) && $(GO) -C test/compat/apicheck run . record "$$release" ../testdata/$(RELEASE)/api.txt && \
+		$(GO) test -count=1 -tags record -run TestRecord ./test/compat -args -release="$$release/tierq" -commit=$(RELEASE)
 
 .PHONY: alerts
 alerts: ## evaluate the alert rules and the dashboard on a real fleet's metrics (needs promtool)
@@ -219,7 +225,7 @@ full-disk: ## hosts on small file systems that fill up; as root, because it moun
 	$(GO) test -count=1 -run TestSmallDisk -v ./test/fault -args -small-disks
 
 .PHONY: idle
-idle: ## CPU, memory and failover of a thousand idle queues, beside the release (needs git history); on a quiet machine
+idle: ## CPU, memory and failover of a thousand idle queues, beside the last release (needs git history); on a quiet machine
 	$(WITH_RELEASE) && $(GO) test -count=1 -timeout=1h -run TestFaultIdleShards -v ./test/fault -args -idle=1000 \
 		-release="$$release/tierq"
 
@@ -258,7 +264,7 @@ bench: ## the benchmarks; prints ratios within one run
 	$(GO) test -run '^$$' -bench . -benchmem ./queue ./queue/home ./wal ./node
 
 .PHONY: bench-peers
-bench-peers: ## TierQ beside its release (needs git history), JetStream, and test/bench/environment.yml if on PATH. BENCH='-rows short' adds flags
+bench-peers: ## TierQ beside its last release (needs git history), JetStream, and test/bench/environment.yml if on PATH. BENCH='-rows short' adds flags
 	$(WITH_RELEASE) && $(GO) -C test/bench run . -rounds 3 -old "$$release/tierq" $(BENCH)
 
 .PHONY: bench-check
