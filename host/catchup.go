@@ -145,6 +145,7 @@ func (c *catchUp) level(shard uint64) bool {
 func (c *catchUp) updateHolds(all []peer.FetchReport) {
 	h := c.h
 	var fetches []hold.Fetch
+	heldLogs := map[uint64]int64{}
 	for _, r := range all {
 		f := hold.Fetch{
 			Key: hold.Key{Shard: r.Shard, Replica: r.Replica}, Steps: r.Steps,
@@ -158,8 +159,17 @@ func (c *catchUp) updateHolds(all []peer.FetchReport) {
 		log, _ := h.raftLog.Load().Replica(r.Shard, h.present(r.Shard).replica)
 		f.LogBytes = uint64(log.EntryBytes)
 		fetches = append(fetches, f)
+		if c.holds.Holds(r.Shard) {
+			heldLogs[r.Shard] = log.EntryBytes
+		}
 	}
-	for key, s := range c.holds.Update(fetches, h.disk.Spare(), time.Now()) {
+	spare, left := h.disk.Spare(), h.logBound().heldBytes()
+	for _, bytes := range heldLogs {
+		if left -= bytes; left < 0 {
+			spare = 0 // ends the holds whose logs have grown
+		}
+	}
+	for key, s := range c.holds.Update(fetches, spare, time.Now()) {
 		h.peers.ReportSoon()
 		if s.First != 0 && s.Refused != nil && !errors.Is(s.Refused, hold.ErrGivenUp) {
 			h.log.Warn("the leader no longer waits for a replica's fetch, and streams the whole state",

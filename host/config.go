@@ -114,6 +114,12 @@ type Config struct {
 	// Defaults to 20,000.
 	SnapshotEntries uint64
 
+	// MaxLogBytes bounds the entries in the Raft log of the whole host, whatever SnapshotEntries allows. Replicas that
+	// keep up need a quarter of it, and a replica that is away is waited for up to half of it.
+	//
+	// Defaults to an eighth of the data directory's disk, at most 2 GiB. Must be at least LeastLogBytes.
+	MaxLogBytes uint64
+
 	// ProposeTimeout is the deadline of a proposal, read or catalog command whose context has none.
 	//
 	// Defaults to 5 s.
@@ -250,6 +256,9 @@ func (c *Config) Validate() error {
 	}
 	if c.HeartbeatTicks < 1 || c.ElectionTicks < 5*c.HeartbeatTicks {
 		fail("an election timeout of %d ticks is not at least 5 heartbeats of %d", c.ElectionTicks, c.HeartbeatTicks)
+	}
+	if c.MaxLogBytes != 0 && c.MaxLogBytes < LeastLogBytes {
+		fail("the log's bound of %d bytes is below %d", c.MaxLogBytes, LeastLogBytes)
 	}
 	if self, ok := c.self(); !ok {
 		fail("host %d is not in the list of hosts", c.HostID)

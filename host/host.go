@@ -330,6 +330,7 @@ func (h *RaftHost) nodeHostConfig(dir string) (config.NodeHostConfig, error) {
 		HostID:        h.cfg.HostID,
 		ExecWorkers:   h.cfg.ExecWorkers,
 		LowSpaceBytes: h.cfg.LowSpaceBytes,
+		SegmentBytes:  h.logBound().segmentBytes(),
 		MaxIdleFiles:  h.cfg.LogIdleFiles,
 		OnLastEntry:   h.lastEntry,
 		OnOpen:        func(l *wal.Log) { h.raftLog.Store(l) },
@@ -385,6 +386,7 @@ func (h *RaftHost) Start() {
 		h.goTask(h.endings.run)
 		h.goTask(h.inbound.run)
 		h.goTask(h.keepReserve)
+		h.goTask(h.trimLog)
 		h.goTask(h.isolation.run)
 		h.goTask(h.catchUp.run)
 		h.goTask(h.sleep.watch)

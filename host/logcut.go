@@ -16,6 +16,8 @@ const latestCut = 8
 type logCut struct {
 	after  atomic.Uint64 // the applied index beyond which a cut is due; 0 until the replica's snapshot is known
 	heldAt atomic.Uint64 // the applied index at which a fetch last put a cut off
+
+	trimming atomic.Bool // a cut by bytes is under way (logtrim.go)
 }
 
 // snapshotAt notes the snapshot that a replica has started from or installed.

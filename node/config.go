@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/node/internal/address"
 	"github.com/tierq/tierq/node/internal/fleet"
 )
@@ -99,6 +100,9 @@ type Config struct {
 	// LowSpaceBytes is the free space of the data directory's disk below which publishes are refused with 0x4004 while
 	// consumers go on. Defaults to 1 GiB.
 	LowSpaceBytes uint64 `yaml:"low_space_bytes"`
+	// MaxLogBytes bounds the entries in the host's Raft log. Defaults to an eighth of the data directory's disk, at
+	// most 2 GiB. Must be at least 4 MiB.
+	MaxLogBytes uint64 `yaml:"max_log_bytes"`
 	// RequestBudgetBytes bounds the requests that the API holds at once; one tenant gets a quarter. Forwarded calls and
 	// answers each have as much again. Defaults to 256 MiB. Must be in [64 MiB, 1 TiB].
 	RequestBudgetBytes int `yaml:"request_budget_bytes"`
@@ -172,6 +176,9 @@ func (c *Config) Validate() error {
 	}
 	if err := validateRequestBudget(c.RequestBudgetBytes); err != nil {
 		bad("%w", err)
+	}
+	if c.MaxLogBytes != 0 && c.MaxLogBytes < host.LeastLogBytes {
+		bad("max_log_bytes: %d is too small: use at least 4MiB, or leave the key out", c.MaxLogBytes)
 	}
 	if len(c.Hosts) == 0 {
 		bad("hosts: list every host of the fleet with id, role, raft, peer and api")

@@ -203,7 +203,7 @@ func (n *Node) hostConfig(ls Listeners) host.Config {
 	}
 	c.RaftListen, c.PeerListen = n.cfg.Listen.raft(), n.cfg.Listen.Peer
 	c.Single, c.NoSleep = n.cfg.Single, n.cfg.NoSleep
-	c.SnapshotEntries = uint64(n.cfg.CatchUp.LogEntries)
+	c.SnapshotEntries, c.MaxLogBytes = uint64(n.cfg.CatchUp.LogEntries), n.cfg.MaxLogBytes
 	limit := openfiles.Limit()
 	c.StoreOpenFiles, c.LogIdleFiles = openfiles.ForStore(limit), openfiles.ForLog(limit)
 	for _, h := range n.cfg.Hosts {

@@ -26,8 +26,9 @@ const (
 
 // spare is a file whose content does not count, to be written over.
 type spare struct {
-	path string
-	size int64 // 0 if not known
+	path  string
+	size  int64     // 0 if not known
+	since time.Time // zero for a file that the open has found
 }
 
 // prepareOrder asks for the segment seq, of size bytes if the disk has plenty of room.

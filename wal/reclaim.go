@@ -334,7 +334,7 @@ func (l *Log) discard(s *segment) error {
 		return fmt.Errorf("wal: recycle segment: %w", err)
 	}
 	l.mu.Lock()
-	l.spares = append(l.spares, spare{path: path, size: int64(s.h.size)})
+	l.spares = append(l.spares, spare{path: path, size: int64(s.h.size), since: time.Now()})
 	l.mu.Unlock()
 	return nil
 }

@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -22,6 +23,7 @@ func (l *Log) spaceLoop() {
 		case <-t.C:
 			low = l.checkSpace(low)
 			l.trimFiles()
+			l.dropSpares(low)
 		}
 	}
 }
@@ -34,6 +36,28 @@ func (l *Log) affordable(o prepareOrder) int64 {
 		return o.size // checkSpace reports the error.
 	}
 	return min(o.size, max(int64(free/8)/pageBytes*pageBytes, firstSegmentBytes, o.need))
+}
+
+// spareLife is how long a recycled file waits for its use.
+const spareLife = 20 * time.Second
+
+// dropSpares removes the recycled files that an idle log has not used, and all of them if the disk is low.
+func (l *Log) dropSpares(low bool) {
+	var unused []spare
+	l.mu.Lock()
+	l.spares = slices.DeleteFunc(l.spares, func(sp spare) bool {
+		drop := low || time.Since(sp.since) >= spareLife
+		if drop {
+			unused = append(unused, sp)
+		}
+		return drop
+	})
+	l.mu.Unlock()
+	for _, sp := range unused {
+		if err := l.fs.Remove(sp.path); err != nil {
+			l.logger.Warn("cannot remove a recycled segment", zap.String("path", sp.path), zap.Error(err))
+		}
+	}
 }
 
 // trimFiles closes the files of sealed segments that nobody reads, if there are many.

@@ -27,7 +27,7 @@ var (
 	ErrStalled = fmt.Errorf("the fetch made no progress for %v", MaxStall)
 	ErrTooMany = fmt.Errorf("the host already holds %d logs", MaxHeld)
 	ErrLogSize = errors.New("the held log grew by more than 1 GiB: raise catch_up.bytes_per_second")
-	ErrSpace   = errors.New("the disk has no room for a longer log")
+	ErrSpace   = errors.New("the disk, or max_log_bytes, has no room for a longer log")
 	ErrGivenUp = errors.New("the replica has given up")
 )
 
