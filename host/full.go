@@ -29,6 +29,8 @@ func openStates(dir string, h *RaftHost) (*states, error) {
 		return store.Open(dir, store.Options{
 			MaxOpenFiles:      h.cfg.StoreOpenFiles,
 			MaxUnflushedBytes: h.maxUnflushedBytes(),
+			KeepFreeBytes:     2 * uint64(h.maxUnflushedBytes()),
+			DiskIsLow:         h.lowSpace.Load,
 			Logger:            h.log.Named("store").Sugar(),
 			OnBackgroundError: func(err error) { h.log.Error("the store has a fault", zap.Error(err)) },
 		})

@@ -42,6 +42,14 @@ func (f *flusher) wait(n uint64) {
 	<-done
 }
 
+// force flushes even if every commit is durable.
+func (f *flusher) force() {
+	f.mu.Lock()
+	done := f.askLocked()
+	f.mu.Unlock()
+	<-done
+}
+
 // entryBytes is a little more than what a memtable needs for an entry beside its key and value, on average.
 const entryBytes = 56
 

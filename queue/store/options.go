@@ -40,6 +40,11 @@ type Options struct {
 	//
 	// Defaults to 1,000. Must be at least 16.
 	MaxOpenFiles int
+	// KeepFreeBytes is the free space that compactions leave for flushes and the Raft log; 0 is none. On a disk with
+	// less than twice as much, a compaction leaves half of what it finds.
+	KeepFreeBytes uint64
+	// DiskIsLow says whether the space of removed keys is needed at once. It must not block. May be nil: never.
+	DiskIsLow func() bool
 	// OnBackgroundError hears of failures of compactions and of damaged blocks. It must not block and must not call
 	// the store. May be nil.
 	OnBackgroundError func(error)
@@ -113,7 +118,7 @@ func (s *Store) pebbleOptions() *pebble.Options {
 	// Pebble takes the memtable in use and a recycled one out of the cache. Without room for them no block is cached.
 	memTables := 2 * int64(s.opts.MemTableBytes)
 	o := &pebble.Options{
-		FS:                          tableFS{patientFS{s.opts.FS, s}},
+		FS:                          tableFS{roomFS{patientFS{s.opts.FS, s}, s}},
 		Logger:                      pebbleLogger{s},
 		CacheSize:                   s.opts.CacheBytes + memTables,
 		DisableWAL:                  true,
@@ -153,7 +158,8 @@ func (s *Store) events() *pebble.EventListener {
 		WriteStallBegin: func(i pebble.WriteStallBeginInfo) {
 			s.health.stall.begin(s.opts.Logger, stallLogAfter, "writes wait ("+i.Reason+")")
 		},
-		WriteStallEnd: s.health.stall.end,
+		WriteStallEnd:   s.health.stall.end,
+		CompactionBegin: func(pebble.CompactionInfo) { s.room.begun.Store(true) },
 		FlushBegin: func(pebble.FlushInfo) {
 			s.health.flush.begin(s.opts.Logger, flushLogAfter, "a flush is slow")
 		},
@@ -170,6 +176,12 @@ func (s *Store) events() *pebble.EventListener {
 			mu.Unlock()
 			if failed {
 				s.fatal(fmt.Errorf("flush: %w", err))
+				return
+			}
+			if errors.Is(err, errNoRoom) {
+				if s.room.mayTell() {
+					s.logErrorf("store: %v", errNoRoom)
+				}
 				return
 			}
 			if !IsDamaged(err) || s.damage.mayLog() {

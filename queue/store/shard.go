@@ -168,7 +168,7 @@ func (h *Shard) Snapshot() *Snapshot {
 // ReadSnapshot is a Snapshot for one short read. It is much cheaper to take, but as long as it is open no deleted
 // version of any shard's keys that it can see is removed: close it before anything that waits.
 func (h *Shard) ReadSnapshot() *Snapshot {
-	return h.snapshot(func(*space) pebbleSnapshot { return h.store.db.NewSnapshot() })
+	return h.snapshot(func(*space) pebbleSnapshot { return h.store.reads.begin(h.store.db) })
 }
 
 // snapshot takes one that shows the incarnation which was live at its moment, also beside an install that switches.

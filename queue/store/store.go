@@ -26,6 +26,7 @@
 package store
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -57,6 +58,15 @@ type Store struct {
 	health health
 	damage damageList
 	busy   busyShards
+
+	removals removals
+	reads    shortReads
+	room     compactionRoom
+	// closing ends with Close, which then waits for sweeping.
+	closing  context.Context
+	stop     context.CancelFunc
+	sweeping sync.WaitGroup
+
 	// tableOptions open a table without the block cache.
 	tableOptions sstable.ReaderOptions
 
@@ -80,6 +90,7 @@ func Open(dir string, opts Options) (*Store, error) {
 		return nil, fmt.Errorf("open store %s: %w", dir, err)
 	}
 	s := &Store{dir: dir, opts: opts, shards: make(map[uint64]*Shard)}
+	s.closing, s.stop = context.WithCancel(context.Background())
 	popts := s.pebbleOptions()
 	// Pebble's own cache holds at least 64 files, however low the limit is.
 	files := opts.MaxOpenFiles
@@ -94,6 +105,7 @@ func Open(dir string, opts Options) (*Store, error) {
 	if err := s.prepare(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open store %s: %w", dir, err), db.Close())
 	}
+	s.sweeping.Go(func() { newSweeper(s).run(s.closing) })
 	return s, nil
 }
 
@@ -274,7 +286,11 @@ func (s *Store) Sync() { s.flush.wait(s.commits.Load()) }
 // commit applies a Pebble batch, closes it, and counts it. The number that it returns is at or above the commit's.
 func (s *Store) commit(b *pebble.Batch) error {
 	n, entries := b.Len(), b.Count()
-	if err := b.Commit(pebble.NoSync); err != nil {
+	s.removals.commits.RLock()
+	s.removals.note(b)
+	err := b.Commit(pebble.NoSync)
+	s.removals.commits.RUnlock()
+	if err != nil {
 		return errors.Join(err, b.Close())
 	}
 	s.commits.Add(1)
@@ -298,6 +314,10 @@ func (s *Store) Close() error {
 		h.mu.Lock()
 		h.dead = true
 		h.mu.Unlock()
+	}
+	s.stop()
+	if !s.flush.failed.Load() { // or the sweeper may wait for a flush that never ends
+		s.sweeping.Wait()
 	}
 	s.flush.close()
 	s.health.levels.close()
