@@ -1,0 +1,239 @@
+//go:build linux
+
+package fault
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"path/filepath"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// inBothLayouts runs a test on a single server, and on two full hosts and a witness. The hosts do not run yet.
+func inBothLayouts(t *testing.T, test func(*testing.T, *fleet)) {
+	if !*smallDisksFlag {
+		t.Skip("mounts file systems, and writes gigabytes: give -small-disks")
+	}
+	t.Run("single", func(t *testing.T) {
+		f := layFleet(t, 1, 0)
+		f.prepend(f.host(1), "single: true\n")
+		test(t, f)
+	})
+	t.Run("2+1", func(t *testing.T) { test(t, layFleet(t, 2, 1)) })
+}
+
+// usedMiB is what du says of a directory.
+func usedMiB(dir string) (mib int64) {
+	var blocks int64
+	_ = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error { // files come and go meanwhile
+		var s syscall.Stat_t
+		if syscall.Lstat(path, &s) == nil {
+			blocks += s.Blocks
+		}
+		return nil
+	})
+	return blocks * 512 >> 20
+}
+
+func (h *host) usage() string {
+	return fmt.Sprintf("host %d has %d MiB: log %d, store %d", h.id, usedMiB(h.dir),
+		usedMiB(filepath.Join(h.dir, "wal")), usedMiB(filepath.Join(h.dir, "state")))
+}
+
+// publishMiB publishes 1 MiB that does not compress, in bodies of the given size.
+func publishMiB(ctx context.Context, c *client.Client, noise *rand.ChaCha8, queue string, bodyBytes int) (int, error) {
+	messages := make([]client.Message, max(1<<20/bodyBytes, 1))
+	for i := range messages {
+		messages[i].Body = make([]byte, bodyBytes)
+		_, _ = noise.Read(messages[i].Body)
+	}
+	results, err := c.Publish(ctx, queue, messages...)
+	stored := 0
+	for _, r := range results {
+		if r.Err == nil {
+			stored++
+		} else if err == nil {
+			err = r.Err
+		}
+	}
+	return stored, err
+}
+
+// fillWithMessages publishes to the queues in turn until a low disk refuses for good, and returns what each has got.
+func fillWithMessages(t *testing.T, f *fleet, bodyBytes int, queues ...string) map[string]int {
+	c, noise := f.client(client.Options{PublishTimeout: 5 * time.Second}), rand.NewChaCha8([32]byte{1})
+	stored := map[string]int{}
+	// A host reads its free space once a second, so a publisher without a pace could pass the line by that much.
+	pace := time.NewTicker(25 * time.Millisecond)
+	defer pace.Stop()
+	const forGood = 6 * time.Second // the cut of the log makes room once more
+	for i, last := 0, time.Now(); ; i++ {
+		<-pace.C
+		queue := queues[i%len(queues)]
+		n, err := publishMiB(t.Context(), c, noise, queue, bodyBytes)
+		if stored[queue] += n; n > 0 {
+			last = time.Now()
+		} else if time.Since(last) >= forGood && codeOf(err) == code.StorageHighWatermark {
+			return stored
+		}
+		require.Less(t, time.Since(last), readyWithin, "nothing is stored, and the disk is not low: %v", err)
+	}
+}
+
+// drainGroup acks messages until count says that there are enough.
+func drainGroup(ctx context.Context, c *client.Client, queue string, count func(acked int) (enough bool)) error {
+	for acked := 0; !count(acked); {
+		deliveries, err := c.Receive(ctx, queue, "g", client.ReceiveOptions{Max: 1000, Wait: time.Second})
+		if err != nil {
+			return err
+		}
+		var receipts []string
+		for _, d := range deliveries {
+			receipts = append(receipts, d.Receipt)
+		}
+		if acked = len(receipts); acked > 0 {
+			if _, err := c.Ack(ctx, queue, "g", receipts...); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// TestSmallDiskFollowsADrainedQueue passes 4 GiB through a queue that never holds more than 32 MiB. The hosts have
+// their defaults, on the machine's own disk.
+func TestSmallDiskFollowsADrainedQueue(t *testing.T) {
+	const bodyBytes, perMiB, totalMiB = 64 << 10, 16, 4 << 10
+	inBothLayouts(t, func(t *testing.T, f *fleet) {
+		f.startAll()
+		c := f.client(client.Options{})
+		f.createQueue(c, "through", nil)
+		f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: "through", Name: "g"})
+		waiting, began := make(chan struct{}, 32*perMiB), time.Now()
+		var peak atomic.Int64
+		work, ctx := errgroup.WithContext(t.Context())
+		work.Go(func() error {
+			noise := rand.NewChaCha8([32]byte{})
+			for mib := range totalMiB {
+				for range perMiB {
+					select {
+					case waiting <- struct{}{}:
+					case <-ctx.Done():
+						return ctx.Err()
+					}
+				}
+				if _, err := publishMiB(ctx, c, noise, "through", bodyBytes); err != nil {
+					return err
+				}
+				if mib%32 == 0 {
+					peak.Store(max(peak.Load(), usedMiB(f.host(1).dir)))
+				}
+			}
+			return nil
+		})
+		left := totalMiB * perMiB
+		work.Go(func() error {
+			return drainGroup(ctx, c, "through", func(acked int) bool {
+				for range min(acked, len(waiting)) {
+					<-waiting
+				}
+				left -= acked
+				return left <= 0
+			})
+		})
+		require.NoError(t, work.Wait())
+		t.Logf("4 GiB passed in %v; host 1 had at most %d MiB", time.Since(began).Round(time.Second), peak.Load())
+		ended := time.Now()
+		for _, below := range []int64{768, 384} {
+			for _, h := range f.hosts {
+				eventually(t, time.Until(ended.Add(time.Minute)), fmt.Sprintf("below %d MiB", below), func() error {
+					if usedMiB(h.dir) >= below {
+						return fmt.Errorf("%s", h.usage())
+					}
+					return nil
+				})
+				t.Logf("after %v %s", time.Since(ended).Round(time.Second), h.usage())
+			}
+		}
+	})
+}
+
+// TestSmallDiskResumes fills the disks with two queues. One is emptied, and the other has no room to be written again.
+func TestSmallDiskResumes(t *testing.T) {
+	inBothLayouts(t, func(t *testing.T, f *fleet) {
+		for _, h := range f.full() {
+			mountSmall(t, h.dir, 1<<30)
+			f.prepend(h, "low_space_bytes: 192MiB\n")
+		}
+		t.Cleanup(func() { // before the disks go
+			for _, h := range f.hosts {
+				h.kill()
+			}
+		})
+		f.startAll()
+		c := f.client(client.Options{})
+		create := func(queue string) {
+			f.createQueue(c, queue, nil)
+			f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: queue, Name: "g"})
+		}
+		create("kept")
+		purge := func(queue string, _ int) { f.command(f.host(1), "queue", "purge", queue, "--all") }
+		kept := 0
+		for i, way := range []struct {
+			name      string
+			bodyBytes int
+			empty     func(queue string, messages int)
+		}{
+			{"purge", 1 << 10, purge},
+			{"delete", 64 << 10, func(queue string, _ int) { require.NoError(t, c.DeleteQueue(t.Context(), queue)) }},
+			{"drain", 512 << 10, func(queue string, messages int) {
+				require.NoError(t, drainGroup(t.Context(), c, queue, func(acked int) bool {
+					messages -= acked
+					return messages <= 0
+				}))
+			}},
+			{"purge-and-kill", 64 << 10, func(queue string, _ int) {
+				purge(queue, 0)
+				for _, h := range f.hosts {
+					h.kill()
+				}
+				f.startAll()
+			}},
+		} {
+			create(way.name)
+			queues := []string{way.name}
+			if i == 0 {
+				queues = append(queues, "kept")
+			}
+			stored := fillWithMessages(t, f, way.bodyBytes, queues...)
+			kept += stored["kept"]
+			t.Logf("before the %s %s", way.name, f.host(1).usage())
+			way.empty(way.name, stored[way.name])
+			emptied := time.Now()
+			eventually(t, time.Minute, "publishes resume after the "+way.name, func() error {
+				n, err := publishMiB(t.Context(), c, rand.NewChaCha8([32]byte{}), "kept", 64<<10)
+				kept += n
+				return err
+			})
+			t.Logf("%v after the %s publishes resume; %s", time.Since(emptied).Round(100*time.Millisecond), way.name,
+				f.host(1).usage())
+		}
+		for _, h := range f.hosts {
+			require.True(t, h.running(), "host %d has ended", h.id)
+		}
+		f.awaitConverged("kept")
+		require.EqualValues(t, kept, f.stored("kept"))
+	})
+}
