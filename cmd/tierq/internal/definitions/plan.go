@@ -201,8 +201,8 @@ func (t *tenantPlanner) plan(ctx context.Context) error {
 	}
 	order, err := t.deadLetterOrder(ctx)
 	for _, q := range order {
-		for i := range q.Groups {
-			t.planGroup(q, &q.Groups[i])
+		for _, g := range earliestFirst(q.Groups) {
+			t.planGroup(q, g)
 		}
 	}
 	return err

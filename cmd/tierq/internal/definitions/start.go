@@ -1,7 +1,9 @@
 package definitions
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -27,4 +29,24 @@ func ParseStart(s string) (*tierqv1.Start, error) {
 		}
 	}
 	return nil, fmt.Errorf("%.80q: it is earliest, latest, address:N, or time:2006-01-02T15:04:05Z", s)
+}
+
+// earliestFirst orders groups by their start. A work queue removes the messages that none of its groups wants, so a
+// group that starts late must not be the only one for a while.
+func earliestFirst(groups []groupSpec) []*groupSpec {
+	ordered := make([]*groupSpec, len(groups))
+	for i := range groups {
+		ordered[i] = &groups[i]
+	}
+	rank := func(g *groupSpec) (kind int, at uint64) {
+		start, _ := g.start() // Parse has checked it.
+		return slices.Index([]string{"earliest", "address", "time", "latest"}, cmp.Or(start.GetAt(), "earliest")),
+			start.GetAddress() + start.GetUnixMs()
+	}
+	slices.SortStableFunc(ordered, func(a, b *groupSpec) int {
+		kindA, atA := rank(a)
+		kindB, atB := rank(b)
+		return cmp.Or(cmp.Compare(kindA, kindB), cmp.Compare(atA, atB))
+	})
+	return ordered
 }
