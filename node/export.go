@@ -53,7 +53,7 @@ func (e exports) Route(ctx context.Context, name string, d *queue.DeadLetter) (o
 	}
 	target := outbox.Target{Shard: q.Shards[exportPartition(d, len(q.Shards))],
 		MaxBodyBytes: int(q.Options.MaxBodyBytes)}
-	target.OlderHost, _ = e.n.member.Behind(target.Shard)
+	target.OlderHost, _ = e.n.member.Behind(target.Shard, queue.LevelDispatch)
 	return target, nil
 }
 

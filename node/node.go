@@ -33,6 +33,7 @@ import (
 	"github.com/tierq/tierq/node/internal/monitor"
 	"github.com/tierq/tierq/node/internal/movetask"
 	"github.com/tierq/tierq/node/internal/openfiles"
+	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/node/internal/plainhttp"
 	"github.com/tierq/tierq/node/internal/reflection"
 	"github.com/tierq/tierq/node/internal/sqs"
@@ -73,6 +74,7 @@ type Node struct {
 	audit     *swarm.Auditor // nil on a witness host
 	fetch     *exchange
 	beat      *beat.Beat
+	pace      *partition.Pace
 	monitor   *monitor.Monitor
 
 	deletions *sqs.Deletions // nil unless sqs.wait_after_delete is set
@@ -109,7 +111,7 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 	n.log = n.events.Watch(log).With(zap.Uint64("host", cfg.Host))
 	n.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	n.metrics = newMetrics(n.registry)
-	n.beat, n.deletions = newBeat(n.registry), cfg.SQS.deletions()
+	n.beat, n.pace, n.deletions = newBeat(n.registry), partition.NewPace(), cfg.SQS.deletions()
 	cfg.warn(n.log)
 	if err := n.openFleet(); err != nil {
 		return nil, err

@@ -1,6 +1,8 @@
 package queue
 
 import (
+	"cmp"
+
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/store"
 )
@@ -23,6 +25,7 @@ func (t *tx) ack(c *Ack, r *Result) {
 	n := 0
 	for _, x := range c.Ranges {
 		n += int(x.Last-x.First) + 1
+		t.lives.touched.add(x.First, x.Last)
 	}
 	r.Acks = make([]AckState, 0, n)
 	for _, x := range c.Ranges {
@@ -120,6 +123,8 @@ func (f *finisher) finish(a Address) {
 	f.t.finish(f.g, a)
 	if f.parked.has(a) {
 		f.t.releaseParked(a, f.parked.value())
+	} else {
+		f.t.mayBeFinished(a, a)
 	}
 }
 
@@ -185,6 +190,7 @@ type keyCursor struct {
 	some   bool // false: there are no such keys
 	it     *store.Iter
 	reach  Address // if not 0: how far a search looks
+	end    Address // if not 0: keys above do not count
 	from   Address // no key lies in from..at-1
 	at     Address // the key that it stands on; MaxAddress+1: none; with reach also where the search ended
 	found  bool    // there is a key at at
@@ -209,7 +215,8 @@ func (c *keyCursor) has(a Address) bool {
 
 func (c *keyCursor) seek(a Address) {
 	if c.it == nil {
-		c.it = openIter(c.r, c.prefix, be.AppendUint64(append([]byte(nil), c.prefix...), uint64(MaxAddress)+1))
+		end := cmp.Or(c.end, MaxAddress)
+		c.it = openIter(c.r, c.prefix, be.AppendUint64(append([]byte(nil), c.prefix...), uint64(end)+1))
 	}
 	next := c.found && c.reach == 0 && a == c.at+1 // a step, not a search
 	c.from, c.at = a, MaxAddress+1

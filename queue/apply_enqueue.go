@@ -8,7 +8,8 @@ import (
 
 // Enqueue appends publishes in list order.
 //
-// Refused as a whole: what Validate refuses; QueueRetired.
+// Refused as a whole: what Validate refuses; QueueRetired; Backpressure, if the command lacks room and more finished
+// messages may be stored than one command can collect (collect.go).
 // Refused per publish, nothing of it stored: ProducerEpochStale; ExpectedLastAddress (unless all its messages are
 // duplicates); when atomic, the code of the first message that is refused.
 // Refused per message: ProducerSeqInvalid, SeqExpired (below low), Backpressure (beyond the window), SeqGap
@@ -54,8 +55,10 @@ func (t *tx) enqueue(c *Enqueue, r *Result) {
 		r.Code = code.QueueRetired
 		return
 	}
-	if t.r == t.b {
-		t.dropForRoom(c)
+	if t.r == t.b && !t.makeRoom(c) {
+		t.meta.Counters.Refused += uint64(len(c.Publishes))
+		r.Code = code.Backpressure
+		return
 	}
 	e := &enqueuer{tx: t}
 	n := 0
@@ -212,9 +215,6 @@ func (e *enqueuer) append(p *Publish, m *Message) Address {
 		}
 		h.expiresAt = begin + Stamp(e.meta.Options.TTLMs)
 	}
-	if h.expiresAt != 0 {
-		e.expiring++
-	}
 	kind := byte(kindMessage)
 	count := e.count(a)
 	c := &e.meta.Counters
@@ -231,6 +231,12 @@ func (e *enqueuer) append(p *Publish, m *Message) Address {
 	} else {
 		count.messages++
 		count.bytes += h.size
+	}
+	if h.expiresAt != 0 {
+		e.lives.append(a, h.life().end)
+		if e.meta.FormatLevel >= LevelCollect {
+			e.meta.expiringTo = a
+		}
 	}
 	e.head = h.put(e.head[:0], m.Priority)
 	e.b.SetFunc(appendKey1(e.key[:0], kind, uint64(a)), len(e.head)+tailLen(m), func(dst []byte) { fillMessage(dst, e.head, m) })

@@ -103,6 +103,7 @@ func (x *expirer) entry(c *ExpireEntry) ExpireResult {
 		return r
 	}
 	x.finisher.seen(c.Address)
+	x.lives.touched.add(c.Address, c.Address)
 	return e.result(true)
 }
 

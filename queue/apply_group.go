@@ -14,7 +14,8 @@ const MaxGroups = 1024
 // answer for 24 h of the shard's clock.
 //
 // Create: epoch 1. The same create again answers the group as it is; another configuration or start under the name
-// is refused with GroupExistsMismatch; LimitReached beyond MaxGroups.
+// is refused with GroupExistsMismatch; LimitReached beyond MaxGroups. From LevelCollect on, the messages that a work
+// queue's first group skips are kept for SetUpMs.
 // Delete: range deletes, nothing is walked; UnknownGroup; MutationFenced unless the epoch is the expected one.
 // Messages that only this group held back are reclaimed by Retention commands.
 // Reset: the group starts anew, as a new group would: finished ranges, retry state, recorded leases and dead
@@ -42,9 +43,11 @@ func (t *tx) groupCommand(c *Group, r *Result) {
 	switch c.Op {
 	case GroupDelete:
 		t.deleteGroup(g)
+		t.reviewAll()
 	case GroupReset:
 		g = t.edit(c.ID)
 		t.resetGroup(g, c.Start)
+		t.reviewAll()
 	case GroupConfigure:
 		g = t.edit(c.ID)
 		g.config = ownConfig(c.Config)
@@ -78,6 +81,9 @@ func (t *tx) createGroup(c *Group, r *Result) {
 	g.done = &rangeSet{id: g.id}
 	t.meta.nextGroup++
 	t.begins(g, t.startOf(c.Start))
+	if len(t.s.ids) == 0 && g.assigned(&t.meta) < t.meta.Counters.Messages {
+		t.keepSkipped(g)
+	}
 	t.edited = append(t.edited, g)
 	t.b.Set(appendGroupNameKey(nil, g.name), be.AppendUint64(nil, uint64(g.id)))
 	t.event.Groups = append(t.event.Groups, g.id)

@@ -1,7 +1,10 @@
 package queue
 
 import (
+	"slices"
+
 	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/queue/store"
 )
 
 // Retention is housekeeping of the shard. Its parts apply in the order of the command's fields, each as far as it is
@@ -11,6 +14,7 @@ import (
 //	ReclaimLine  the line moves up to it, but never past a message in place that a group has not finished; in log
 //	             mode and without groups only over addresses that hold nothing in place. One command deletes whole
 //	             buckets, and counts at most maxHousekeeping messages of the last one: propose it again for the rest.
+//	             From LevelCollect on, the finished messages up to it go too, in steps (collect.go).
 //	Reclaim      deletes messages that every group has finished (not in log mode, not without groups), and messages
 //	             whose expires-at has come: those are finished as expired for every group where they are neither
 //	             dead, nor held by a recorded lease that runs, nor in a life that a redrive began (life.go).
@@ -28,8 +32,8 @@ import (
 //	Recover      begins a new life of the shard (recovery.go); alone in its command.
 //	CheckpointID is stored, so that replicas can compare their state right after this entry.
 //
-// An empty command goes on removing entries of the delayed index that a purge left behind, and mapping what is gone
-// (gone.go), like every other.
+// An empty command goes on removing entries of the delayed index that a purge left behind, mapping what is gone
+// (gone.go) and collecting, like every other.
 //
 // Version 1: as above.
 func (t *tx) retention(c *Retention, r *Result) {
@@ -50,8 +54,9 @@ func (t *tx) retention(c *Retention, r *Result) {
 		r.Version = t.meta.Options.Version
 		return
 	}
-	t.reclaimTo(c.ReclaimLine)
+	collectTo := t.reclaimTo(c.ReclaimLine)
 	t.reclaim(c.Reclaim)
+	t.collect(collectTo)
 	t.dropTo(t.spareRedriven(c.DropTo), false)
 	t.dropTo(c.PurgeTo, true)
 	t.parkAll(c.Park)
@@ -76,9 +81,12 @@ func (t *tx) mayRetain(c *Retention) code.Code {
 func (t *tx) setOptions(c *Retention) {
 	m := &t.meta
 	if c.Options != nil {
-		version := m.Options.Version
+		was := m.Options
 		m.Options = *c.Options
-		m.Options.Version = version + 1
+		m.Options.Version = was.Version + 1
+		if m.Options.Mode != was.Mode {
+			t.reviewAll()
+		}
 	}
 	m.Retired = m.Retired || c.Retire
 	t.raiseLevel(c.FormatLevel)
@@ -87,20 +95,32 @@ func (t *tx) setOptions(c *Retention) {
 	}
 }
 
-// reclaimTo moves the line.
-func (t *tx) reclaimTo(to Address) {
-	to = min(to, t.meta.Last)
+// reclaimTo moves the line. It returns the address up to which finished messages are to be collected: those that a
+// repeat would take with the line are left to that repeat.
+func (t *tx) reclaimTo(asked Address) Address {
+	to := min(asked, t.meta.Last)
 	if to <= t.meta.Line {
-		return
+		return asked
 	}
-	to = min(to, t.finishedLine(to))
-	to = t.countableLine(to)
-	if to <= t.meta.Line {
-		return
+	finished := min(to, t.finishedLine(to))
+	if line := t.countableLine(finished); line > t.meta.Line {
+		t.meta.Counters.Reclaimed += t.takeInPlace(line)
+		t.moveLine(line)
 	}
-	n := t.takeInPlace(to)
-	t.meta.Counters.Reclaimed += n
-	t.moveLine(to)
+	if finished == to {
+		return t.meta.Line
+	}
+	return to
+}
+
+// belowKept is the greatest address that the line may reach while the messages up to another are kept.
+func belowKept(r store.Reader, m *metaValue, kept Address) Address {
+	if kept > m.Line {
+		if first := firstOf(r, m, kindMessage, m.Line+1); first <= kept {
+			return first - 1
+		}
+	}
+	return m.Last
 }
 
 // finishedLine is the greatest address up to which nothing in place is wanted; not much above to.
@@ -108,7 +128,7 @@ func (t *tx) finishedLine(to Address) Address {
 	if t.meta.Options.Mode == ModeLog || len(t.liveGroups()) == 0 {
 		return firstOf(t.r, &t.meta, kindMessage, t.meta.Line+1) - 1
 	}
-	line := to
+	line := min(to, belowKept(t.r, &t.meta, t.kept()))
 	for _, id := range t.liveGroups() {
 		line = min(line, t.holdOf(id, to))
 	}
@@ -237,6 +257,9 @@ func (t *tx) upTo(kind byte, to Address, messages, bytes uint64) (n, size uint64
 	if to >= end || messages == 0 {
 		return messages, bytes
 	}
+	if kind == kindMessage {
+		first = max(first, min(to, t.meta.Line))
+	}
 	if to-first < end-to {
 		n, size = t.sum(kind, first, to)
 		return n, size
@@ -315,23 +338,39 @@ func (t *tx) liveGroups() []GroupID { return t.s.ids }
 
 // reclaim deletes single messages that are finished or expired.
 func (t *tx) reclaim(list []Address) {
+	if len(list) == 0 {
+		return
+	}
+	// The cursors do not see this command's deletions, so they serve only addresses that they have not passed.
+	last := slices.Max(list)
+	in := keyCursor{r: t.r, prefix: []byte{kindMessage}, some: true, end: last}
+	parked := keyCursor{r: t.r, prefix: []byte{kindParked}, some: t.meta.Counters.Parked > 0, end: last}
+	defer in.close()
+	defer parked.close()
+	passed, kept := Address(0), t.kept()
 	for _, a := range list {
-		t.reclaimOne(a)
+		switch {
+		case a <= passed:
+			if value, isParked, ok := t.stored(a); ok {
+				t.reclaimOne(a, value, isParked, kept)
+			}
+		case a > t.meta.Line && in.has(a):
+			t.reclaimOne(a, in.value(), false, kept)
+		case parked.has(a):
+			t.reclaimOne(a, parked.value(), true, kept)
+		}
+		passed = max(passed, a)
 	}
 }
 
-func (t *tx) reclaimOne(a Address) {
-	value, parked, ok := t.stored(a)
-	if !ok {
-		return
-	}
+func (t *tx) reclaimOne(a Address, value []byte, parked bool, kept Address) {
 	h, err := readHead(value)
 	check(err)
 	expired := t.expired(&h)
 	if expired {
 		t.expireFor(a, &h)
 	}
-	keeps := t.meta.Options.Mode == ModeLog || len(t.liveGroups()) == 0
+	keeps := !t.meta.reclaims(len(t.liveGroups())) || a <= kept
 	if !expired && keeps || !t.finishedByAll(a) {
 		return
 	}
@@ -458,6 +497,9 @@ func (t *tx) changeOne(c DelayedChange, rewritten *uint64) code.Code {
 	t.b.Delete(appendDelayedKey(t.key[:0], DelayedKey{h.visibleAt, c.Address}))
 	t.b.Set(appendDelayedKey(t.key[:0], DelayedKey{c.NewVisibleAt, c.Address}), nil)
 	t.b.Set(appendKey1(t.key[:0], kindParked, uint64(c.Address)), moved)
+	t.lives.moved = append(t.lives.moved, piece{
+		AddressRange: AddressRange{c.Address, c.Address}, due: lifeOf(h.stamp, c.NewVisibleAt, expiresAt).end,
+	})
 	t.event.Delayed = true
 	return code.OK
 }

@@ -1,6 +1,9 @@
 package queue
 
-import "github.com/tierq/tierq/queue/code"
+import (
+	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/queue/store"
+)
 
 // dropTo finishes everything at or below an address for every group and deletes it. Nothing is walked but the count
 // records, half a bucket, and the finished ranges, retry states, leases and dead letters at or below the address.
@@ -187,14 +190,14 @@ func (t *tx) sweep() {
 	m.sweeping, m.sweepAt = false, DelayedKey{}
 }
 
-// mayDrop says whether an Enqueue could overflow a queue that then drops its oldest messages.
-func (s *QueueStateMachine) mayDrop(c *Enqueue) bool {
-	o := &s.meta.Options
-	if o.Overflow != OverflowDropOldest || s.meta.Retired {
+// needsRoom says whether an Enqueue could overflow a queue that then collects finished messages or drops the oldest.
+func (s *QueueStateMachine) needsRoom(c *Enqueue) bool {
+	m := &s.meta
+	if m.Retired || m.Options.Overflow != OverflowDropOldest && !m.uncollected() && m.KeptTo == 0 {
 		return false
 	}
 	n, size := c.load()
-	return overflows(o, &s.meta.Counters, n, size)
+	return overflows(&m.Options, &m.Counters, n, size)
 }
 
 func (c *Enqueue) load() (messages, bytes uint64) {
@@ -254,15 +257,27 @@ func (e *enqueuer) mayStore(p *Publish, m *Message) bool {
 	return c == code.OK || c == code.QueueFull
 }
 
-// dropForRoom drops the oldest messages, in address order, until what the command may store fits, or maxDrop are
-// gone. Messages that turn out to be refused, or duplicates of others in the command, are counted: a little more may
-// go than must.
-func (t *tx) dropForRoom(c *Enqueue) {
+// makeRoom removes finished messages, and then the oldest if the queue says so, until what the command may store fits.
+// Messages that turn out to be refused, or duplicates of others in the command, are counted: a little more may go than
+// must. It returns false if finished messages may still be in the way.
+func (t *tx) makeRoom(c *Enqueue) bool {
 	o := &t.meta.Options
 	n, size := t.freshLoad(c)
 	if n == 0 {
-		return
+		return true
 	}
+	if !t.collectForRoom(n, size) {
+		return false
+	}
+	if o.Overflow == OverflowDropOldest {
+		t.dropForRoom(n, size)
+	}
+	return true
+}
+
+// dropForRoom drops the oldest messages, in address order, until n more of a size fit, or maxDrop are gone.
+func (t *tx) dropForRoom(n, size uint64) {
+	o := &t.meta.Options
 	if size > o.MaxBytes || o.MaxMessages > 0 && n > o.MaxMessages {
 		n, size = min(n, max(o.MaxMessages, 1)), min(size, o.MaxBytes)
 	}
@@ -278,20 +293,20 @@ func (t *tx) dropForRoom(c *Enqueue) {
 		to = a
 		return true
 	}
-	t.eachStored(step)
+	eachStored(t.r, &t.meta, step)
 	t.dropTo(to, false)
 }
 
 // eachStored walks messages in place and parked ones together in address order, until f returns false.
-func (t *tx) eachStored(f func(a Address, h *messageHead) bool) {
+func eachStored(r store.Reader, m *metaValue, f func(a Address, h *messageHead) bool) {
 	its := [2]keyCursor{
-		{r: t.r, prefix: []byte{kindMessage}, some: true},
-		{r: t.r, prefix: []byte{kindParked}, some: t.meta.Counters.Parked > 0},
+		{r: r, prefix: []byte{kindMessage}, some: true},
+		{r: r, prefix: []byte{kindParked}, some: m.Counters.Parked > 0},
 	}
 	for i := range its {
 		defer its[i].close()
 	}
-	for a := Address(1); ; a++ {
+	for a := emptyTo(r, m) + 1; ; a++ {
 		next := MaxAddress + 1
 		for i := range its {
 			if its[i].some && !its[i].has(a) {

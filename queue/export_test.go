@@ -15,3 +15,10 @@ func LowerMaxMapped(t *testing.T, n int) {
 	t.Cleanup(func() { maxMapped = before })
 	maxMapped = n
 }
+
+// LowerMaxFinished makes the steps of a collection small, for a test that does not run beside others.
+func LowerMaxFinished(t *testing.T, n int) {
+	before := maxFinished
+	t.Cleanup(func() { maxFinished = before })
+	maxFinished = n
+}

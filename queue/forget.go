@@ -15,7 +15,36 @@ const (
 	maxForget = 1024
 )
 
-// forget removes what has run out: dedup ids, operations, idle producers, at most maxForget of each; and producers
+// agedBounds are lower bounds of the times in the three indexes by age. A search begins there, because a search from
+// the beginning would walk over all that was forgotten since the last compaction.
+type agedBounds struct{ dedups, operations, uses Stamp }
+
+// overdue says whether a command would forget something at a time.
+func (k *housekeeper) overdue(now Stamp) bool {
+	holds := func(kind byte, from, upTo Stamp) bool {
+		if from > upTo {
+			return false
+		}
+		it := openIter(k.snap, appendKey1(nil, kind, uint64(from)), appendKey1(nil, kind, uint64(upTo)+1))
+		defer it.Close()
+		found := it.First()
+		check(it.Err())
+		return found
+	}
+	return holds(kindDedupAge, k.aged.dedups, now) || holds(kindOpAge, k.aged.operations, now) ||
+		now > producerIdle && holds(kindProducerUse, k.aged.uses, now-producerIdle)
+}
+
+// mayForget bounds what a command forgets of a kind of which it has written some. From LevelCollect on, a command
+// forgets more than it adds.
+func (t *tx) mayForget(written int) int {
+	if t.meta.FormatLevel < LevelCollect {
+		return maxForget
+	}
+	return maxForget + written
+}
+
+// forget removes what has run out: dedup ids, operations, idle producers, at most mayForget of each; and producers
 // beyond MaxProducers. A clamped command forgets nothing by age. What this command wrote is not looked at: it is new.
 func (t *tx) forget() {
 	if !t.clamped {
@@ -39,7 +68,7 @@ func (t *tx) noteExpiries() {
 func (t *tx) forgetDedups() {
 	s, clock := t.s, t.meta.Clock
 	if s.dedupFrom <= clock {
-		s.dedupFrom = forgetAged(s.shard, kindDedupAge, clock, func(key []byte) {
+		s.dedupFrom = forgetAged(s.shard, kindDedupAge, s.dedupFrom, clock, t.mayForget(len(t.dedups)), func(key []byte) {
 			h := dedupHash(key[9:])
 			if _, renewed := t.dedups[h]; renewed {
 				return // remember has replaced it
@@ -57,22 +86,22 @@ func (t *tx) forgetDedups() {
 func (t *tx) forgetOps() {
 	s, clock := t.s, t.meta.Clock
 	if s.opFrom <= clock {
-		s.opFrom = forgetAged(s.shard, kindOpAge, clock, func(key []byte) {
+		s.opFrom = forgetAged(s.shard, kindOpAge, s.opFrom, clock, maxForget, func(key []byte) {
 			t.b.Delete(key)
 			t.b.Delete(appendKey1(t.key[:0], kindOp, lastU64(key)))
 		})
 	}
 }
 
-// forgetAged calls forget for the keys of an index by age whose time has come, at most maxForget, and returns a
-// lower bound of the times left.
-func forgetAged(shard *store.Shard, kind byte, clock Stamp, forget func(key []byte)) Stamp {
-	it := openIter(shard, []byte{kind}, []byte{kind + 1})
+// forgetAged calls forget for the keys of an index by age whose time has come, up to most of them. from and the
+// result are lower bounds of the times in the index, before and after.
+func forgetAged(shard *store.Shard, kind byte, from, clock Stamp, most int, forget func(key []byte)) Stamp {
+	it := openIter(shard, appendKey1(nil, kind, uint64(from)), []byte{kind + 1})
 	defer it.Close()
 	n := 0
 	for ok := it.First(); ok; ok = it.Next() {
 		at := Stamp(be.Uint64(it.Key()[1:]))
-		if at > clock || n == maxForget {
+		if at > clock || n == most {
 			return at
 		}
 		forget(it.Key())
@@ -89,12 +118,12 @@ func (t *tx) forgetProducers() {
 	if c.Producers <= MaxProducers && !idle(s.useFrom) {
 		return
 	}
-	it := openIter(s.shard, []byte{kindProducerUse}, []byte{kindProducerUse + 1})
+	it := openIter(s.shard, appendKey1(nil, kindProducerUse, uint64(s.useFrom)), []byte{kindProducerUse + 1})
 	defer it.Close()
 	s.useFrom = t.meta.Clock - t.meta.Clock%useGrain // of what this command writes, at the earliest
 	for n, ok := 0, it.First(); ok; ok = it.Next() {
 		use, name := producerOfUseKey(it.Key())
-		if c.Producers <= MaxProducers && !idle(use) || n == maxForget {
+		if c.Producers <= MaxProducers && !idle(use) || n == t.mayForget(len(t.producers)) {
 			s.useFrom = min(s.useFrom, use)
 			return
 		}

@@ -43,11 +43,18 @@ func storedValues(t testing.TB) map[string][]byte {
 	raised, redriven := meta, retry
 	raised.FormatLevel, raised.mapped, raised.unseenTo = LevelLife, 95, 480
 	redriven.RedrivenAt = 1_764_457_198_000
+	collecting := raised
+	collecting.FormatLevel, collecting.expiringTo = LevelCollect, 470
+	collecting.KeptTo, collecting.KeptUntil = 99, 1_764_457_500_000
+	collecting.unchecked.add(100, 110)
+	collecting.unchecked.add(400, 400)
+	collecting.checking.add(1, 300)
 	reset := idle
 	reset.epoch, reset.since = 9, 7
 	return map[string][]byte{
 		"group2":        reset.encode(nil),
 		"meta2":         raised.encode(nil),
+		"meta3":         collecting.encode(nil),
 		"retry2":        redriven.encode(nil),
 		"meta":          meta.encode(nil),
 		"message":       messageValue(t, fullMessage(), messageHead{stamp: 1_764_457_200_123, visibleAt: 9, expiresAt: 10, producer: Producer{Kind: ProducerClient, ID: 0xfeedface}, seq: 20}),
@@ -85,7 +92,7 @@ func messageValue(t testing.TB, m *Message, h messageHead) []byte {
 // decodeStored decodes a value of a kind and encodes it again.
 func decodeStored(kind string, b []byte) ([]byte, error) {
 	switch kind {
-	case "meta", "meta2":
+	case "meta", "meta2", "meta3":
 		var v metaValue
 		err := v.decode(b)
 		return v.encode(nil), err

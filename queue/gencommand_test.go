@@ -78,6 +78,9 @@ func (g *generator) command() queue.Command {
 	if g.n.level == 5 && g.chance("raise again", 5) {
 		return &queue.Retention{Stamp: s, FormatLevel: queue.LevelDispatch, Binding: true}
 	}
+	if g.n.level < queue.LevelCollect && g.chance("raise to the newest", 3) {
+		return &queue.Retention{Stamp: s, FormatLevel: queue.LevelCollect, Binding: true}
+	}
 	if len(g.n.groups) == 0 && (g.strict || g.chance("first group", 60)) {
 		return g.create(s)
 	}

@@ -1,112 +1,79 @@
 package queue
 
-import (
-	"slices"
-	"sync"
-	"sync/atomic"
-)
+import "slices"
 
 // Chores are what a shard's housekeeper may propose now. They are hints: apply decides again. The zero value: nothing.
 type Chores struct {
 	Line    Address   // the line can move up to here (ReclaimLine)
 	Reclaim []Address // expired messages, and parked ones that no group wants any more
-	Park    []Address // stragglers of a stalled line
+	Park    []Address // stragglers of a stalled line, below LevelCollect
 	DropTo  Address   // log mode: retention has passed these
-	Sweep   bool      // an empty Retention goes on sweeping the delayed index, or mapping what is gone
+	// ReclaimBytes is the size of the messages in Reclaim.
+	ReclaimBytes uint64
+	// Finished is an address up to which finished messages may lie that the line does not take; 0: none do. The line
+	// is cheaper, so a housekeeper may wait for the line first.
+	Finished Address
+	// Sweep says that an empty Retention goes on with work that apply does in steps: sweeping the delayed index,
+	// mapping what is gone, collecting, or forgetting.
+	Sweep bool
+	// More says that a bound has cut the chores short: ask again as soon as they are applied.
+	More bool
 	// Next is where the next look for expired and unwanted messages goes on; 0: it came to the end.
 	Next Address
-	// Again is when the next of the messages that this call looked at expires; 0: none does.
+	// Again is when the next message expires, or is kept no more; 0: never.
 	Again Stamp
 }
 
 // Empty says whether there is nothing to propose. An idle shard writes nothing.
 func (c *Chores) Empty() bool {
-	return c.Line == 0 && len(c.Reclaim) == 0 && len(c.Park) == 0 && c.DropTo == 0 && !c.Sweep
+	return c.Line == 0 && c.Finished == 0 && len(c.Reclaim) == 0 && len(c.Park) == 0 && c.DropTo == 0 && !c.Sweep
 }
 
 // Retention makes the command, to be stamped.
 func (c *Chores) Retention(stamp Stamp) *Retention {
-	return &Retention{Stamp: stamp, ReclaimLine: c.Line, Reclaim: c.Reclaim, Park: c.Park, DropTo: c.DropTo}
+	return &Retention{
+		Stamp: stamp, ReclaimLine: max(c.Line, c.Finished), Reclaim: c.Reclaim, Park: c.Park, DropTo: c.DropTo,
+	}
 }
 
 const (
 	// stalledAddresses is how many finished addresses above the lowest unfinished one make the line stalled.
 	stalledAddresses = 65_536
-	// scanMessages and scanBytes bound the messages that one call of Chores looks at for expiry.
-	scanMessages = 2048
-	scanBytes    = 1 << 20
+	// forgetLag is how long the commands of a busy shard get to forget what has run out, before a chore does, in ms.
+	forgetLag Stamp = 1000
 )
 
 // Chores finds what there is to do at a time. Expired and unwanted messages are looked for from an address on, a
 // bounded number a call: go on with Next. The call reads at most a few thousand keys.
 func (s *QueueStateMachine) Chores(now Stamp, from Address) (c Chores, err error) {
 	defer recoverFault(&err)
-	if from == 0 {
-		s.expiry.begin() // before the view: what is committed later counts as appended since
+	if _, importing := s.Importing(); importing {
+		return c, nil
 	}
+	version := s.expiry.version()
 	k := s.everything()
 	defer k.close()
 	k.now = now
-	c.Sweep = k.meta.sweeping || k.meta.unmapped()
+	m := &k.meta
+	c.Sweep = m.sweeping || m.unmapped() || !m.checking.empty() || m.KeptTo != 0 && m.KeptUntil <= now ||
+		now > forgetLag && k.overdue(now-forgetLag)
 	k.line(&c)
-	k.scan(&c, from, s.expiry.needed())
-	c.Again = k.again
-	s.expiry.looked(k.sawExpiry, c.Next == 0)
-	if k.meta.Options.Mode == ModeLog {
-		c.DropTo = k.retained()
+	k.scan(&c, &s.expiry, from, version)
+	c.Again = earlier(s.expiry.again(now), m.KeptUntil)
+	if m.Options.Mode == ModeLog {
+		k.retained(&c)
 	}
+	c.More = c.More || c.Sweep || len(c.Park) > 0
 	return c, nil
-}
-
-// expiryHint remembers that no stored message has a time to live, so that a backlog is not read over and over to look
-// for expired ones. It is found out by looking at all of them once per process, and holds until one is appended.
-type expiryHint struct {
-	appended atomic.Uint64 // messages with a time to live, since Open
-
-	mu      sync.Mutex
-	begun   uint64 // appended when the look under way began
-	looking bool
-	found   bool // that look has found one
-	none    bool // there was none when appended was begun
-}
-
-func (h *expiryHint) needed() bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return !h.none || h.begun != h.appended.Load()
-}
-
-func (h *expiryHint) begin() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	now := h.appended.Load()
-	h.none = h.none && h.begun == now
-	h.begun, h.looking, h.found = now, true, false
-}
-
-// looked notes what a part of the look found, and whether it was the last one.
-func (h *expiryHint) looked(found, last bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.found = h.found || found
-	if last && h.looking {
-		h.none, h.looking = !h.found, false
-	}
-}
-
-// reset forgets, as the messages are others now.
-func (h *expiryHint) reset() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.none, h.looking = false, false
 }
 
 type housekeeper struct {
 	*view
-	now       Stamp
-	groups    []*group
-	sawExpiry bool
-	again     Stamp
+	now    Stamp
+	groups []*group
+	aged   agedBounds
+	kept   Address // see metaValue.kept
+	found  piece   // in the range that scanPiece looks at
 }
 
 // line finds how far the line can move, and the stragglers if it is stalled.
@@ -125,36 +92,47 @@ func (k *housekeeper) line(c *Chores) {
 	lowest := m.Last + 1
 	wanted, most := uint64(0), uint64(0)
 	for _, g := range k.groups {
-		lowest = min(lowest, k.hold(g)+1)
+		hold, cut := k.hold(g)
+		if hold < lowest-1 {
+			lowest, c.More = hold+1, cut
+		}
 		wanted += g.unfinished(m) + g.c.Dead
 		most = max(most, g.unfinished(m)+g.c.Dead)
 	}
+	lowest = min(lowest, belowKept(k.snap, m, k.kept)+1)
 	if lowest-1 > m.Line {
 		c.Line = lowest - 1
+	} else {
+		c.More = false
 	}
-	if k.stalled(lowest, wanted, most) {
+	if m.FormatLevel < LevelCollect && k.stalled(lowest, wanted, most) {
 		c.Park = k.stragglers(lowest)
+	}
+	noted := m.unchecked
+	if noted = noted.take(finishedBelow(k.groups)); !noted.empty() && noted.list[noted.n-1].Last > c.Line {
+		c.Finished = noted.list[noted.n-1].Last
 	}
 }
 
 // hold looks for the lowest unfinished address of a group that is in place, a bounded number of parked ones on.
-func (k *housekeeper) hold(g *group) Address {
+// cut says that the bound has ended the look.
+func (k *housekeeper) hold(g *group) (hold Address, cut bool) {
 	u := newUnfinished(k.snap, g, k.gone, k.meta.Last)
 	defer u.close()
 	inPlace := keyCursor{r: k.snap, prefix: []byte{kindMessage}, some: true}
 	defer inPlace.close()
-	hold := max(g.hold, g.start)
+	hold = max(g.hold, g.start)
 	for range MaxHousekeeping {
 		a, ok := u.next(hold + 1)
 		if !ok {
-			return k.meta.Last
+			return k.meta.Last, false
 		}
 		if inPlace.has(a) {
-			return a - 1
+			return a - 1, false
 		}
 		hold = a
 	}
-	return hold
+	return hold, true
 }
 
 // stalled says whether finished messages pile up above the lowest unfinished one: more than stalledAddresses, or half
@@ -165,7 +143,7 @@ func (k *housekeeper) stalled(lowest Address, wanted, most uint64) bool {
 	if lowest > m.Last {
 		return false
 	}
-	span := uint64(m.Last - lowest + 1)
+	span := max(uint64(m.Last-lowest+1), m.Counters.Messages) // Stragglers that are parked lie below lowest.
 	if span <= wanted {
 		return false
 	}
@@ -208,44 +186,6 @@ func (k *housekeeper) stragglers(lowest Address) []Address {
 	return list
 }
 
-// scan looks for expired messages, parked ones and, when asked to, those in place, and for parked ones that no group
-// wants.
-func (k *housekeeper) scan(c *Chores, from Address, inPlace bool) {
-	most := MaxHousekeeping - len(c.Park)
-	in := keyCursor{r: k.snap, prefix: []byte{kindMessage}, some: inPlace}
-	parked := keyCursor{r: k.snap, prefix: []byte{kindParked}, some: k.meta.Counters.Parked > 0}
-	defer in.close()
-	defer parked.close()
-	w := k.wants()
-	defer w.close()
-	a := max(from, 1)
-	for n, read := 0, 0; ; n++ {
-		cur := &in
-		if !in.has(a) {
-			cur = &parked
-			if !parked.has(a) {
-				if a = nextKey(&in, &parked); a > MaxAddress {
-					return
-				}
-				continue
-			}
-		}
-		if n >= scanMessages || read > scanBytes || len(c.Reclaim) >= most {
-			c.Next = a
-			return
-		}
-		value := cur.value()
-		read += len(value)
-		h, err := readHead(value)
-		check(err)
-		k.sawExpiry = k.sawExpiry || h.expiresAt != 0
-		if k.reclaimable(w, a, cur == &parked, &h) {
-			c.Reclaim = append(c.Reclaim, a)
-		}
-		a++
-	}
-}
-
 // nextKey is the lower of the keys that cursors, which have not found an address, stand on.
 func nextKey(cursors ...*keyCursor) Address {
 	next := MaxAddress + 1
@@ -262,13 +202,14 @@ func (k *housekeeper) reclaimable(w *wants, a Address, parked bool, h *messageHe
 	l := h.life()
 	if l.over(k.now) {
 		ends, held := k.expiry(w, a, l)
+		k.found.held = k.found.held || held
 		return !held || ends && !old // at an old level apply would also end the life that a redrive began
 	}
 	k.lookAgain(l.end)
 	if old && !slices.ContainsFunc(k.groups, func(g *group) bool { return g.owns(a, k.meta.Last) }) {
 		return false // see adoptOrphans
 	}
-	return parked && k.meta.Options.Mode == ModeWork && len(k.groups) > 0 && !w.any(a)
+	return parked && k.meta.FormatLevel < LevelCollect && k.meta.reclaims(len(k.groups)) && !w.any(a)
 }
 
 // wants tells what groups still want, or hold on to.
@@ -344,8 +285,4 @@ func (w *wants) lifeIn(i int, a Address, l life) life {
 }
 
 // lookAgain notes a time at which a message expires; 0 is none.
-func (k *housekeeper) lookAgain(at Stamp) {
-	if at != 0 && (k.again == 0 || at < k.again) {
-		k.again = at
-	}
-}
+func (k *housekeeper) lookAgain(at Stamp) { k.found.due = earlier(k.found.due, at) }

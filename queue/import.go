@@ -186,13 +186,17 @@ func (t *tx) load(c *Import, v *importValue) code.Code {
 	case m.FormatLevel > maxFormatLevel:
 		return code.LimitReached
 	}
-	own := t.meta
+	own, saved := t.meta, m.FormatLevel
 	m.Applied, m.Clock, m.FormatLevel = own.Applied, max(m.Clock, own.Clock), max(m.FormatLevel, own.FormatLevel)
 	m.Retired = false
 	if own.Options.Version > 0 {
 		m.Options = own.Options
 	}
 	t.meta, v.loaded, t.reload = m, true, true
+	if saved < LevelCollect && m.FormatLevel >= LevelCollect {
+		t.beginCollecting()
+	}
+	t.mayBeFinished(1, m.Last) // The saved queue may have had another mode.
 	return code.OK
 }
 
@@ -210,7 +214,8 @@ func (s *QueueStateMachine) deriveLocked(allDedups bool) {
 	s.producers = make(map[Producer]*producerValue)
 	s.dedupFrom, s.opFrom, s.useFrom = 0, 0, 0
 	s.tail = bucketCount{}
-	s.expiry.reset()
+	s.aged = agedBounds{}
+	s.expiry.reset(s.meta.unreadTo())
 }
 
 // eachPair walks the pairs of a chunk.

@@ -9,6 +9,10 @@ const LevelLife = 5
 // LevelDispatch is the format level from which on groups have options of dispatch, and headers may be large.
 const LevelDispatch = 6
 
+// LevelCollect is the format level from which on finished messages take no room that a publish needs, and a backlog
+// outlasts the set-up of its groups.
+const LevelCollect = 7
+
 // MaxFormatLevel returns the highest format level that this version can apply.
 func MaxFormatLevel() uint32 { return maxFormatLevel }
 
@@ -27,6 +31,10 @@ func (t *tx) raiseLevel(to uint32) {
 	t.meta.FormatLevel = max(was, to)
 	if was < LevelLife && to >= LevelLife && t.imp == nil {
 		t.adoptOrphans()
+		t.reviewAll()
+	}
+	if was < LevelCollect && to >= LevelCollect {
+		t.beginCollecting()
 	}
 }
 

@@ -35,10 +35,15 @@ func (s *QueueStateMachine) LookupPublish(p Producer, seq Seq) (l PublishLookup,
 func (s *QueueStateMachine) everything() *housekeeper {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	k := &housekeeper{view: &view{meta: s.meta, gone: s.gone, snap: s.shard.Snapshot()}}
+	return s.everythingLocked()
+}
+
+func (s *QueueStateMachine) everythingLocked() *housekeeper {
+	k := &housekeeper{view: &view{meta: s.meta, gone: s.gone, snap: s.shard.Snapshot()}, aged: s.aged}
 	for _, id := range s.ids {
 		k.groups = append(k.groups, s.groups[id])
 	}
+	k.kept = k.meta.kept(k.groups)
 	return k
 }
 
@@ -71,7 +76,7 @@ func (s *QueueStateMachine) Browse(from Address, limit, maxBytes int) (list []St
 		if len(list) >= limit || size >= maxBytes || steps >= maxListSteps {
 			return list, a, nil
 		}
-		if all || w.any(a) {
+		if all || a <= k.kept || w.any(a) {
 			m, err := readMessage(a, cur == &parked, cur.value())
 			check(err)
 			list = append(list, m)

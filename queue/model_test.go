@@ -108,6 +108,7 @@ func (p *pair) compare(t *rapid.T) {
 	if want := p.naive.observe(); !reflect.DeepEqual(got, want) {
 		requireSame(t, want, got)
 	}
+	p.compareUsage(t)
 	if err := checkSums(got); err != nil {
 		t.Fatal(err)
 	}
@@ -122,6 +123,18 @@ func (p *pair) compare(t *rapid.T) {
 	}
 	if _, err := checkInventory(p.real.Shard()); err != nil {
 		t.Fatalf("inventory: %v", err)
+	}
+}
+
+func (p *pair) compareUsage(t *rapid.T) {
+	var wanted uint64
+	for a, m := range p.naive.messages {
+		if p.naive.level < 7 || !p.naive.unwanted(a) {
+			wanted += m.size
+		}
+	}
+	if u, err := p.real.WantedUsage(); err != nil || u.Bytes != wanted {
+		t.Fatalf("%d bytes are wanted, and the usage is %+v: %v", wanted, u, err)
 	}
 }
 
@@ -162,14 +175,14 @@ func (n *naive) kept(now queue.Stamp) error {
 	line := n.last
 	for _, a := range n.addresses() {
 		m := n.messages[a]
-		if !m.Parked && (keeps || !n.finishedByAll(a)) {
+		if !m.Parked && !n.unwanted(a) {
 			line = min(line, a-1)
 		}
 		if n.level < 5 && keeps && a > n.line {
 			line = min(line, a-1)
 		}
-		if m.Parked && !keeps && n.finishedByAll(a) && (n.level >= 5 || a > n.leastStart()) {
-			return fmt.Errorf("%s is parked and nobody wants it", a)
+		if (m.Parked || n.level >= 7) && n.unwanted(a) && (n.level >= 5 || a > n.leastStart()) {
+			return fmt.Errorf("%s is stored and nobody wants it", a)
 		}
 		if over(m.end(nil), now) && !n.held(a) {
 			return fmt.Errorf("%s has run out", a)
@@ -237,6 +250,9 @@ func TestModel(t *testing.T) {
 		g.huge = true
 		if g.chance("across buckets", 15) {
 			p.approachBucket(rt, g)
+		}
+		if g.chance("newest level", 40) {
+			p.apply(rt, &queue.Retention{Stamp: g.now, FormatLevel: queue.LevelCollect, Binding: true})
 		}
 		var held [][]byte // decided, on their way
 		rt.Repeat(map[string]func(*rapid.T){

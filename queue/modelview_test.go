@@ -95,7 +95,7 @@ func (n *naive) observe() observed {
 
 func (n *naive) meta() queue.Meta {
 	m := queue.Meta{Applied: n.applied, Clock: n.clock, Last: n.last, Line: n.line, FormatLevel: n.level,
-		Retired: n.retired, Options: n.options, Counters: n.counters}
+		Retired: n.retired, Options: n.options, Counters: n.counters, KeptTo: n.keptTo, KeptUntil: n.keptUntil}
 	c := &m.Counters
 	c.Messages, c.Bytes = n.stored()
 	for _, x := range n.messages {

@@ -30,6 +30,9 @@ type naive struct {
 	nextGroup queue.GroupID
 	unseen    map[queue.Address]bool // published from level 5 on, and no consumer has had it
 
+	keptTo    queue.Address
+	keptUntil queue.Stamp
+
 	// Of the command being applied.
 	stamp      queue.Stamp
 	clamped    bool
@@ -108,6 +111,7 @@ func (n *naive) apply(index queue.Index, c queue.Command) queue.Result {
 	}
 	n.applied, n.lastBefore = index, n.last
 	n.tick(c.CommandStamp())
+	n.endSetUp()
 	n.used = map[queue.Producer]*naiveProducer{}
 	r := queue.Result{Code: code.OK}
 	switch c := c.(type) {
@@ -229,9 +233,7 @@ func (n *naive) enqueue(c *queue.Enqueue, r *queue.Result) {
 		r.Code = code.QueueRetired
 		return
 	}
-	if n.options.Overflow == queue.OverflowDropOldest {
-		n.makeRoom(c)
-	}
+	n.makeRoom(c)
 	for i := range c.Publishes {
 		pr := n.publish(&c.Publishes[i])
 		if pr.Code != code.OK {
@@ -267,7 +269,7 @@ func (n *naive) mayStore(p *queue.Publish, m *queue.Message) bool {
 	return m.Seq >= p.Low && (c == code.OK || c == code.QueueFull)
 }
 
-// makeRoom drops the oldest messages until what the command brings fits, or nothing is left.
+// makeRoom removes finished messages, and drops the oldest ones until what the command brings fits, or nothing is left.
 func (n *naive) makeRoom(c *queue.Enqueue) {
 	var messages, size uint64
 	for i := range c.Publishes {
@@ -279,7 +281,10 @@ func (n *naive) makeRoom(c *queue.Enqueue) {
 			}
 		}
 	}
-	if messages == 0 {
+	if there, thereSize := n.stored(); messages > 0 && n.overflows(there+messages, thereSize+size) {
+		n.collect(n.last)
+	}
+	if messages == 0 || n.options.Overflow != queue.OverflowDropOldest {
 		return
 	}
 	if n.overflows(messages, size) { // more than ever fits: empty the queue as far as it must be
@@ -661,6 +666,9 @@ func (n *naive) create(c *queue.Group, r *queue.Result) {
 		Home: c.FirstHome, HomeIndex: n.applied, Released: true, Epoch: 1}
 	n.nextGroup++
 	n.begin(g, c.Start)
+	if len(n.groups) == 0 {
+		n.keepSkipped(g)
+	}
 	n.groups[g.info.ID] = g
 	g.touched = true
 	describe(r, g)
@@ -861,14 +869,20 @@ func (n *naive) retention(c *queue.Retention, r *queue.Result) {
 	case c.Options != nil && c.Options.Version != n.options.Version:
 		r.Code = code.MutationFenced
 		return
-	case c.FormatLevel > queue.LevelDispatch:
+	case c.FormatLevel > queue.LevelCollect:
 		r.Code = code.LimitReached
 		return
 	}
-	n.reclaimTo(c.ReclaimLine)
+	collectTo := c.ReclaimLine
+	to := min(collectTo, n.last)
+	byLine := to > n.line && n.finishedLine(to) == to
+	if n.reclaimTo(to); byLine {
+		collectTo = n.line
+	}
 	for _, a := range c.Reclaim {
 		n.reclaim(a)
 	}
+	n.collect(collectTo)
 	n.drop(n.spare(c.DropTo), false)
 	n.drop(c.PurgeTo, true)
 	for _, a := range c.Park {
@@ -896,6 +910,13 @@ func (n *naive) retention(c *queue.Retention, r *queue.Result) {
 	if n.level == 5 && c.FormatLevel == queue.LevelDispatch {
 		n.level = queue.LevelDispatch
 	}
+	if n.level < 5 && c.FormatLevel == queue.LevelCollect {
+		n.level = 5
+		n.adopt()
+	}
+	if c.FormatLevel == queue.LevelCollect {
+		n.level = queue.LevelCollect
+	}
 	r.Version = n.options.Version
 }
 
@@ -912,9 +933,8 @@ func (n *naive) reclaimTo(to queue.Address) {
 }
 
 func (n *naive) finishedLine(to queue.Address) queue.Address {
-	keeps := n.options.Mode == queue.ModeLog || len(n.groups) == 0
 	for a := n.line + 1; a <= to; a++ {
-		if m := n.messages[a]; m != nil && !m.Parked && (keeps || !n.finishedByAll(a)) {
+		if m := n.messages[a]; m != nil && !m.Parked && !n.unwanted(a) {
 			return a - 1
 		}
 	}
@@ -955,7 +975,7 @@ func (n *naive) reclaim(a queue.Address) {
 			}
 		}
 	}
-	keeps := n.options.Mode == queue.ModeLog || len(n.groups) == 0
+	keeps := n.options.Mode == queue.ModeLog || len(n.groups) == 0 || n.isKept(a)
 	if keeps && !ranOut || !n.finishedByAll(a) {
 		return
 	}

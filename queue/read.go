@@ -14,6 +14,10 @@ type Meta struct {
 	Retired        bool
 	Options        QueueOptions
 	Counters       Counters
+	// The queue's first group has skipped the messages up to KeptTo; 0 for none. Those that no group owns are kept
+	// until KeptUntil, for a group that starts earlier.
+	KeptTo    Address
+	KeptUntil Stamp
 }
 
 // Counters are exact, replicated sums of a shard.

@@ -5,30 +5,58 @@ import "github.com/tierq/tierq/queue/store"
 // maxAgedBytes bounds the parked messages that one look for old messages reads, beside maxListSteps.
 const maxAgedBytes = 64 << 20
 
-// retained finds up to where log mode's retention drops: by age, messages and bytes, the last two by whole buckets.
-func (k *housekeeper) retained() Address {
+// retained finds up to where log mode's retention drops: by age, messages and bytes.
+func (k *housekeeper) retained(c *Chores) {
 	empty := emptyTo(k.snap, &k.meta)
-	if to := max(k.aged(empty), beyondSize(k.snap, &k.meta)); to > empty {
-		return to
+	to := max(k.beyondAge(c, empty), beyondSize(k.snap, &k.meta))
+	if to <= empty {
+		to = k.beyondBytes(c)
+	} else if k.meta.Options.RetainBytes > 0 && k.meta.Counters.Bytes > k.meta.Options.RetainBytes+maxReadBytes {
+		c.More = true
 	}
-	return 0
+	if to > empty {
+		c.DropTo = to
+	}
 }
 
-// aged finds an address up to which every message has been due for the retention age. Nothing is stored up to empty.
-func (k *housekeeper) aged(empty Address) Address {
+// beyondBytes finds an address within the oldest bucket, if much more than the retained bytes is stored: a bucket of
+// large messages has gigabytes.
+func (k *housekeeper) beyondBytes(c *Chores) (to Address) {
+	keep, stored := k.meta.Options.RetainBytes, k.meta.Counters.Bytes
+	if keep == 0 || stored <= keep+maxReadBytes {
+		return 0
+	}
+	var read uint64
+	eachStored(k.snap, &k.meta, func(a Address, h *messageHead) bool {
+		if stored-read-h.size < keep {
+			return false
+		}
+		to, read = a, read+h.size
+		c.More = read >= maxReadBytes
+		return !c.More
+	})
+	return to
+}
+
+// beyondAge finds an address up to which every message has been due for the retention age. Nothing is stored up to
+// empty.
+func (k *housekeeper) beyondAge(c *Chores, empty Address) Address {
 	age := Stamp(k.meta.Options.RetainMs)
 	if age == 0 || k.now <= age {
 		return 0
 	}
-	to := firstSince(k.snap, &k.meta, kindMessage, k.meta.Line, k.now-age) - 1
-	to = walkParked(k.snap, empty, to, maxListSteps, maxAgedBytes, func(_ Address, value []byte) bool {
+	inPlace, old := firstSince(k.snap, &k.meta, kindMessage, k.meta.Line, k.now-age)-1, true
+	walked := walkParked(k.snap, empty, inPlace, maxListSteps, maxAgedBytes, func(_ Address, value []byte) bool {
 		h, err := readHead(value)
 		check(err)
-		return h.life().begin+age < k.now
+		old = h.life().begin+age < k.now
+		return old
 	})
+	to := walked
 	for _, g := range k.groups {
 		to = belowRedriven(k.snap, g, to, age, k.now)
 	}
+	c.More = old && to == walked && walked < inPlace
 	return to
 }
 

@@ -17,7 +17,7 @@ import (
 const NewShardFormatLevel = 4
 
 // maxFormatLevel is the highest level that this version can apply.
-const maxFormatLevel = LevelDispatch
+const maxFormatLevel = LevelCollect
 
 // levelPurgedDead is the format level from which on the removal of a dead letter counts as purged.
 const levelPurgedDead = 3
@@ -70,9 +70,10 @@ type QueueStateMachine struct {
 	gone   *rangeSet    // what it points to never changes
 	imp    *importValue // the import that is under way, nil for none; what it points to never changes
 	dedups *dedupCount  // replaced at every reload
+	aged   agedBounds   // a copy of the bounds below
 
 	// expiry is a hint for Chores; it decides nothing in apply.
-	expiry expiryHint
+	expiry expiryIndex
 
 	// The rest belongs to the goroutine that applies.
 
@@ -260,6 +261,9 @@ func (s *QueueStateMachine) apply(index Index, c Command) Result {
 	t := s.newTx(index, c)
 	defer t.close()
 	result := Result{Code: code.OK}
+	if t.imp == nil {
+		t.endSetUp()
+	}
 	if err := validate(c); err != nil {
 		result.Code = err.Code
 	} else if t.meta.FormatLevel < LevelDispatch && needsDispatch(c) {
@@ -320,7 +324,7 @@ type tx struct {
 	goneCursor *rangeCursor
 	cursors    []groupCursor
 	event      Applied
-	expiring   uint64 // messages appended with a time to live
+	lives      lifeChanges
 
 	imp    *importValue // nil for none
 	reload bool         // what is derived from the keys is to be read again
@@ -333,7 +337,7 @@ type tx struct {
 func (s *QueueStateMachine) newTx(index Index, c Command) *tx {
 	t := &tx{s: s, index: index, stamp: c.CommandStamp(), meta: s.meta, tail: s.tail, imp: s.imp}
 	t.val = s.scratch[:0]
-	if e, ok := c.(*Enqueue); ok && !s.mayDrop(e) {
+	if e, ok := c.(*Enqueue); ok && !s.needsRoom(e) {
 		t.b = s.shard.NewBatch()
 		t.r = s.shard
 	} else {
@@ -384,7 +388,12 @@ func (t *tx) commit() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	check(s.shard.Commit(t.b))
-	s.expiry.appended.Add(t.expiring) // after the commit: see Chores
+	if t.lives.reread {
+		s.expiry.reset(t.meta.Last)
+	} else {
+		s.expiry.apply(&t.lives)
+	}
+	s.aged = agedBounds{dedups: s.dedupFrom, operations: s.opFrom, uses: s.useFrom}
 	s.meta, s.tail, s.imp = t.meta, t.tail, t.imp
 	s.dedups.n += t.newDedups
 	if t.gone != nil {
@@ -448,6 +457,7 @@ func (t *tx) writeCounts() {
 		key := appendKey1(t.key[:0], kindCount, c.bucket)
 		if c.v.empty() {
 			t.b.Delete(key)
+			t.lives.emptied = append(t.lives.emptied, c.bucket)
 		} else {
 			t.b.Set(key, c.v.encode(t.val[:0]))
 		}

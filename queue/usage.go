@@ -33,6 +33,10 @@ func UsageOf(r Reader) Usage {
 func (s *QueueStateMachine) Usage() Usage {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
+	return s.usageLocked()
+}
+
+func (s *QueueStateMachine) usageLocked() Usage {
 	c := &s.meta.Counters
 	records := uint64(max(s.dedups.n, 0))
 	for _, id := range s.ids {
@@ -91,20 +95,13 @@ func (s *QueueStateMachine) CountDedups(canceled func() error) (err error) {
 	return canceled()
 }
 
-// Overdue reports whether a dedup id or a producer has run out by now and is still stored. Every command forgets some
-// of those, so only a partition without commands keeps them.
+// Overdue reports whether a dedup id, an operation or a producer has run out by now and is still stored. Every command
+// forgets some of those, and Chores asks for a command if none comes.
 func (s *QueueStateMachine) Overdue(now Stamp) (overdue bool, err error) {
 	defer recoverFault(&err)
-	v := s.view(0)
-	defer v.close()
-	holds := func(kind byte, upTo Stamp) bool {
-		it := openIter(v.snap, []byte{kind}, appendKey1(nil, kind, uint64(upTo)+1))
-		defer it.Close()
-		found := it.First()
-		check(it.Err())
-		return found
-	}
-	return holds(kindDedupAge, now) || now > producerIdle && holds(kindProducerUse, now-producerIdle), nil
+	k := s.everything()
+	defer k.close()
+	return k.overdue(now), nil
 }
 
 // AddPair adds one key and value of a partition's saved state. All pairs together give the partition's Usage. An error

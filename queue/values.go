@@ -12,6 +12,7 @@ import (
 const (
 	metaFormat     = 1
 	metaFormat2    = 2 // from LevelLife on, so that an older version does not open the shard
+	metaFormat3    = 3 // from LevelCollect on
 	messageFormat  = 1
 	producerFormat = 1
 	// producerFormat2 is that of a producer that has registered since the shard's first recovery.
@@ -138,13 +139,31 @@ type metaValue struct {
 	sweepAt  DelayedKey
 	mapped   Address // the gone set is complete up to here (gone.go)
 	unseenTo Address // no unseen key lies above (unseen.go)
+	// Stored messages that every group has finished lie in one of these two (collect.go).
+	unchecked, checking spanSet
+	expiringTo          Address // from LevelCollect on, no message above has a time to live
+}
+
+// metaFormatOf returns the format of the meta record at a format level.
+func metaFormatOf(level uint32) byte {
+	switch {
+	case level < LevelLife:
+		return metaFormat
+	case level < LevelCollect:
+		return metaFormat2
+	}
+	return metaFormat3
 }
 
 func (m *metaValue) encode(dst []byte) []byte {
-	if m.FormatLevel < LevelLife {
-		dst = append(dst, metaFormat)
-	} else {
-		dst = putUint(putUint(append(dst, metaFormat2), uint64(m.mapped)), uint64(m.unseenTo))
+	format := metaFormatOf(m.FormatLevel)
+	dst = append(dst, format)
+	if format >= metaFormat2 {
+		dst = putUint(putUint(dst, uint64(m.mapped)), uint64(m.unseenTo))
+	}
+	if format >= metaFormat3 {
+		dst = putUint(putUint(putUint(dst, uint64(m.expiringTo)), uint64(m.KeptTo)), uint64(m.KeptUntil))
+		dst = m.checking.encode(m.unchecked.encode(dst))
 	}
 	dst = putUint(dst, uint64(m.Applied))
 	dst = putUint(dst, uint64(m.Clock))
@@ -166,13 +185,18 @@ func (m *metaValue) encode(dst []byte) []byte {
 }
 
 func (m *metaValue) decode(b []byte) error {
-	format := formatOf(b, metaFormat, metaFormat2)
+	format := formatOf(b, formatOf(b, metaFormat, metaFormat2), metaFormat3)
 	r, err := readValue("meta", format, b)
 	if err != nil {
 		return err
 	}
-	if format == metaFormat2 {
+	if format >= metaFormat2 {
 		m.mapped, m.unseenTo = Address(r.uint()), Address(r.uint())
+	}
+	if format >= metaFormat3 {
+		m.expiringTo, m.KeptTo, m.KeptUntil = Address(r.uint()), Address(r.uint()), Stamp(r.uint())
+		m.unchecked.decode(&r)
+		m.checking.decode(&r)
 	}
 	m.Applied = Index(r.uint())
 	m.Clock = Stamp(r.uint())
@@ -180,7 +204,7 @@ func (m *metaValue) decode(b []byte) error {
 	m.Line = Address(r.uint())
 	m.nextGroup = GroupID(r.uint())
 	m.FormatLevel = uint32(r.uint())
-	if (format == metaFormat2) != (m.FormatLevel >= LevelLife) {
+	if format != metaFormatOf(m.FormatLevel) {
 		r.fail()
 	}
 	m.RecoveryNumber = r.uint()

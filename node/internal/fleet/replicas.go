@@ -104,10 +104,10 @@ func (m *Member) ReplicaOn(shard, host uint64) (queue.ReplicaID, error) {
 	return 0, code.New(code.InvalidArgument, "host %d holds no full replica of the queue: `tierq queue describe` lists those that do", host)
 }
 
-// Behind names hosts that keep a shard from the newest format level; 0 for none.
+// Behind names hosts that keep a shard from a format level; 0 for none.
 // older is a full host that has reported an older version. Any full host counts, because a
 // replica may move there. unheard is a host with a full replica of the shard that has not reported to this process.
-func (m *Member) Behind(shard uint64) (older, unheard uint64) {
+func (m *Member) Behind(shard uint64, need uint32) (older, unheard uint64) {
 	v := m.raft.Catalog()
 	p, _ := v.Placement(shard)
 	for _, h := range v.Hosts() {
@@ -118,7 +118,7 @@ func (m *Member) Behind(shard uint64) (older, unheard uint64) {
 			return r.HostID == h.ID && r.Birth != catalog.BirthWitness && r.State < catalog.ReplicaLost
 		})
 		switch level, reported := m.raft.Peers().FormatLevel(h.ID); {
-		case level >= queue.MaxFormatLevel():
+		case level >= need:
 		case reported && (holds || v.HostState(h.ID) == catalog.HostActive):
 			older = h.ID
 		case !reported && (holds || time.Since(m.started) < startGrace):

@@ -299,7 +299,7 @@ func answer(batch []*pendingPublish, res queue.Result, copies int, err error) {
 		fail(batch, code.Maybe(code.QuorumLost, nil, "the outcome of the publish is unknown: repeat it with the same producer id and seq"))
 		return
 	}
-	fail(batch, &code.Error{Code: res.Code, Effect: code.EffectNone})
+	fail(batch, &code.Error{Code: res.Code, Effect: code.EffectNone, RetryAfterMs: RetryAfter(res.Code)})
 }
 
 func fail(batch []*pendingPublish, err error) {

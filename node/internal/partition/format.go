@@ -15,20 +15,22 @@ import (
 // A shard starts at the format level of the first release and is raised by a command once its hosts can apply the new
 // level. This file decides when, and keeps messages safe until then. docs/operate/upgrade.md has the operator's view.
 
-// raiseLevel brings the shard to the newest format level if its hosts can apply that level.
+// raiseLevel brings the shard to the newest format level that its hosts can apply: this version's, or a release's.
 func (p *Partition) raiseLevel(ctx context.Context) error {
-	if p.reader.Meta().FormatLevel >= queue.MaxFormatLevel() {
-		return nil
+	for _, level := range [...]uint32{queue.MaxFormatLevel(), queue.LevelDispatch} {
+		if p.reader.Meta().FormatLevel >= level {
+			break
+		}
+		if older, unheard := p.fleet.Behind(p.shard, level); older == 0 && unheard == 0 {
+			return p.proposeLevel(ctx, level)
+		}
 	}
-	if older, unheard := p.fleet.Behind(p.shard); older != 0 || unheard != 0 {
-		return nil
-	}
-	return p.proposeLevel(ctx)
+	return nil
 }
 
-// proposeLevel proposes the newest format level. An error has no effect that the caller's own call would notice.
-func (p *Partition) proposeLevel(ctx context.Context) error {
-	used, level := p.reader.Meta().Last > 0, queue.MaxFormatLevel()
+// proposeLevel proposes a format level. An error has no effect that the caller's own call would notice.
+func (p *Partition) proposeLevel(ctx context.Context, level uint32) error {
+	used := p.reader.Meta().Last > 0
 	_, err := p.proposed(ctx, &queue.Retention{Stamp: p.raft.Stamp(), FormatLevel: level, Binding: true})
 	if err != nil {
 		return notBegun(err)
@@ -55,14 +57,14 @@ func (p *Partition) mayImport(ctx context.Context, c *queue.Import) error {
 	if need <= p.reader.Meta().FormatLevel {
 		return nil
 	}
-	switch older, unheard := p.fleet.Behind(p.shard); {
+	switch older, unheard := p.fleet.Behind(p.shard, need); {
 	case older != 0:
 		return code.New(code.LimitReached, "the backup has format level %d, which host %d cannot apply: "+
 			"upgrade that host, and repeat the restore", need, older)
 	case unheard != 0 && p.fleet.Alive(unheard):
 		return code.New(code.Unavailable, "host %d has not reported its version yet: repeat after a pause", unheard)
 	}
-	return p.proposeLevel(ctx)
+	return p.proposeLevel(ctx, max(need, queue.LevelDispatch))
 }
 
 // atOldLevel does for a publish what apply does not do below queue.LevelLife, and returns the times to live to use.

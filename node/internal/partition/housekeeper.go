@@ -19,18 +19,11 @@ const (
 	housekeepAsleep = 10 * time.Second
 	// followTicks is how many of them pass between two looks at a shard that another host leads; news of a leader wakes it.
 	followTicks = 4
-	// choreEvery is how often a shard that moves is asked for chores, choreRest one that does not.
-	choreEvery = 500 * time.Millisecond
-	choreRest  = 30 * time.Second
 	// replaceEvery bounds how often one group's home is proposed to be replaced.
 	replaceEvery = time.Second
 	// missingFor is how long an alive host may be without the home's replica: reports come every 300 ms, and a
 	// replica that starts again takes a moment.
 	missingFor = 3 * time.Second
-	// maxRecordWaitMs bounds how long expiry waits for a group to record its leases; recordCommitMs is added for the
-	// commit of the record.
-	maxRecordWaitMs = 10_000
-	recordCommitMs  = 500
 )
 
 // housekeep runs while the replica runs and acts only while this host leads the shard: it brings the shard's options to
@@ -74,7 +67,9 @@ type housekeeper struct {
 	replaced   map[queue.GroupID]time.Time
 	missing    map[queue.GroupID]time.Time // since when the home's replica is not there
 	from       queue.Address               // where the look for expired messages goes on; 0: from the beginning
-	again      queue.Stamp                 // when the next message expires, as far as that look has come; 0: none does
+	again      queue.Stamp                 // see queue.Chores.Again
+	hurried    bool                        // work is left, and goes on at nextChores
+	patience   patience
 	nextChores time.Time
 	nextRest   time.Time
 	nextForget time.Time
@@ -84,7 +79,10 @@ type housekeeper struct {
 
 // pause is the time until a leader's next round. A sleeping shard is looked at when its next chore is due.
 func (k *housekeeper) pause(now time.Time) time.Duration {
-	busy := k.moved.Load() || k.from != 0 || !k.configured.Load() || k.balance.result != nil
+	if k.hurried {
+		return min(k.nextChores.Sub(now), k.tick)
+	}
+	busy := k.hasChores() || !k.configured.Load() || k.balance.result != nil
 	if busy || k.quorum.Load() != QuorumHealthy || !k.asleep(k.shard) {
 		return k.tick
 	}
@@ -161,57 +159,4 @@ func (k *housekeeper) absent(g queue.GroupInfo, now time.Time) bool {
 		return false
 	}
 	return now.Sub(since) >= missingFor
-}
-
-// chores proposes what the state says is to be done: moving the line, parking stragglers, finishing what has expired,
-// and dropping what a log-mode queue need not keep. The state is asked once a choreEvery while something moves, and
-// once a choreRest when nothing does, for what runs out by time.
-func (k *housekeeper) chores(ctx context.Context) {
-	now := time.Now()
-	if !k.due(now) {
-		return
-	}
-	k.moved.Store(false)
-	c, err := k.reader.Chores(k.expiryTime(), k.from)
-	if err != nil {
-		k.metrics.choreErrors.Inc()
-		k.log.Error("the state cannot be read for housekeeping", zap.Error(err))
-		k.nextChores = now.Add(choreRest)
-		return
-	}
-	if k.from == 0 || k.again == 0 || c.Again != 0 && c.Again < k.again {
-		k.again = c.Again
-	}
-	k.from = c.Next
-	k.nextChores = now.Add(choreEvery)
-	if c.Next == 0 {
-		k.nextRest = now.Add(choreRest)
-	}
-	if c.Empty() {
-		return
-	}
-	k.metrics.chores.Inc()
-	if _, err := k.propose(ctx, c.Retention(k.raft.Stamp())); err != nil {
-		k.moved.Store(true)
-		k.metrics.choreErrors.Inc()
-		k.log.Debug("housekeeping not proposed", zap.Error(err))
-	}
-}
-
-// due says whether the state is to be asked now.
-func (k *housekeeper) due(now time.Time) bool {
-	if now.Before(k.nextChores) {
-		return false
-	}
-	return k.moved.Load() || k.from != 0 || !now.Before(k.nextRest) || k.again != 0 && k.again <= k.expiryTime()
-}
-
-// expiryTime is the time by which chores find expired messages. It lies in the past, so that a lease that began just
-// before the end of a life is recorded first and keeps its message. Homes hand out nothing expired meanwhile.
-func (k *housekeeper) expiryTime() queue.Stamp {
-	var wait queue.Stamp
-	for i := range k.known {
-		wait = max(wait, queue.Stamp(min(k.known[i].Config.RecordAfterMs, maxRecordWaitMs)+recordCommitMs))
-	}
-	return max(k.raft.Stamp(), wait) - wait
 }

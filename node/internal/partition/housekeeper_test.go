@@ -19,6 +19,7 @@ import (
 type fakeFleet struct {
 	Fleet
 	older, unheard uint64
+	olderKnows     uint32 // format level
 	dead, down     map[uint64]bool
 	gone           map[queue.Producer]bool
 }
@@ -28,9 +29,14 @@ func (f *fakeFleet) Refresh(context.Context) error             { return nil }
 func (f *fakeFleet) FullReplicas(uint64) []Replica {
 	return []Replica{{1, 1}, {2, 2}, {3, 3}}
 }
-func (f *fakeFleet) Behind(uint64) (older, unheard uint64) { return f.older, f.unheard }
-func (f *fakeFleet) Settled(uint64, queue.ReplicaID) bool  { return true }
-func (f *fakeFleet) Withholds(_, _ uint64) bool            { return false }
+func (f *fakeFleet) Behind(_ uint64, level uint32) (older, unheard uint64) {
+	if level <= f.olderKnows {
+		return 0, f.unheard
+	}
+	return f.older, f.unheard
+}
+func (f *fakeFleet) Settled(uint64, queue.ReplicaID) bool { return true }
+func (f *fakeFleet) Withholds(_, _ uint64) bool           { return false }
 func (f *fakeFleet) Placement(shard uint64) catalog.Placement {
 	replicas := []catalog.Replica{{ID: 1, HostID: 1}, {ID: 2, HostID: 2}, {ID: 3, HostID: 3}}
 	return catalog.Placement{Shard: shard, Partition: 1, Replicas: replicas}

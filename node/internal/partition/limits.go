@@ -2,6 +2,8 @@ package partition
 
 import (
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/tierq/tierq/queue"
 )
@@ -66,6 +68,9 @@ func fillCause(m queue.Meta, groups []queue.GroupInfo) string {
 		return "log mode keeps finished messages: lower the retention, purge"
 	case len(groups) == 0:
 		return "the queue has no group: consume, purge"
+	case m.KeptTo > m.Line && !slices.ContainsFunc(groups, func(g queue.GroupInfo) bool { return g.Start <= m.Line }):
+		return fmt.Sprintf("the messages that the first group has skipped wait for another group until %s: "+
+			"wait, `tierq queue purge --to %d`", time.UnixMilli(int64(m.KeptUntil)).UTC().Format(time.RFC3339), m.KeptTo)
 	case dead+behind == 0:
 		return "every group is done and the room is being freed: wait"
 	case dead >= behind:

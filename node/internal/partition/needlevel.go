@@ -38,13 +38,13 @@ func (p *Partition) needLevel(ctx context.Context, need uint32, what string) err
 		return nil
 	}
 	for deadline := time.Now().Add(reportWait); p.reader.Meta().FormatLevel < need; {
-		older, unheard := p.fleet.Behind(p.shard)
+		older, unheard := p.fleet.Behind(p.shard, need)
 		switch {
 		case older != 0:
 			return code.New(code.LimitReached, "%s need format level %d, which host %d cannot apply: "+
 				"finish the upgrade of the fleet", what, need, older)
 		case unheard == 0 || p.upgraded(unheard):
-			return p.proposeLevel(ctx)
+			return p.proposeLevel(ctx, need)
 		case time.Now().After(deadline) || ctx.Err() != nil:
 			return &code.Error{Code: code.Unavailable, Effect: code.EffectNone, RetryAfterMs: 1000,
 				Text: fmt.Sprintf("%s need format level %d, and host %d has not reported its version: "+

@@ -17,7 +17,8 @@ const (
 	// forgetEvery is how often a housekeeper looks for outboxes to forget. One is forgotten at the second look that finds its
 	// source gone: what that had on its way has come by then.
 	forgetEvery = 10 * time.Minute
-	// forgetBatch bounds how many outboxes one look treats.
+	// forgetBatch bounds how many outboxes one command forgets, and forgetMost how many one look treats.
+	forgetMost  = 64 * forgetBatch
 	forgetBatch = queue.MaxHousekeeping
 	// goneTimeout bounds the look at one source: one without a quorum must not use up the round of a shard that has one.
 	goneTimeout = 400 * time.Millisecond
@@ -54,7 +55,7 @@ func (k *housekeeper) forget(ctx context.Context) {
 	var forget []queue.Producer
 	gone := map[queue.Producer]bool{}
 	var after queue.Producer
-	for ctx.Err() == nil && len(gone) < forgetBatch {
+	for ctx.Err() == nil && len(gone) < forgetMost {
 		list, err := k.reader.Outboxes(after, forgetBatch)
 		if err != nil {
 			k.metrics.choreErrors.Inc()
@@ -66,18 +67,18 @@ func (k *housekeeper) forget(ctx context.Context) {
 		}
 		after = list[len(list)-1]
 		for _, p := range k.goneOf(ctx, list) {
-			if gone[p] = true; k.gone[p] && len(forget) < forgetBatch {
+			if gone[p] = true; k.gone[p] {
 				forget = append(forget, p)
 			}
 		}
 	}
 	k.gone = gone
-	if len(forget) == 0 {
-		return
-	}
-	if _, err := k.propose(ctx, &queue.Retention{Stamp: k.raft.Stamp(), Forget: forget}); err != nil {
-		k.metrics.choreErrors.Inc()
-		k.log.Debug("outboxes not forgotten", zap.Error(err))
+	for part := range slices.Chunk(forget, forgetBatch) {
+		if _, err := k.propose(ctx, &queue.Retention{Stamp: k.raft.Stamp(), Forget: part}); err != nil {
+			k.metrics.choreErrors.Inc()
+			k.log.Debug("outboxes not forgotten", zap.Error(err))
+			return
+		}
 	}
 }
 

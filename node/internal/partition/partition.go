@@ -58,7 +58,7 @@ type Fleet interface {
 	Settled(shard uint64, id queue.ReplicaID) bool
 	Withholds(host, shard uint64) bool
 	HandsOn(host, shard uint64) bool
-	Behind(shard uint64) (older, unheard uint64)
+	Behind(shard uint64, level uint32) (older, unheard uint64)
 	Gone(ctx context.Context, shard uint64, groups []queue.GroupID) []queue.GroupID
 	Elsewhere(host uint64, cause *code.Error) error
 	Divergent(shard uint64) *code.Error
@@ -89,6 +89,7 @@ type Partition struct {
 	batcher *batcher
 	outbox  *outbox.Outbox
 	quotas  Quotas
+	pace    *Pace
 	boot    func() time.Duration
 	metrics *Metrics
 	log     *zap.Logger
@@ -126,6 +127,7 @@ type Options struct {
 	ManyShards bool                 // the housekeeper looks less often
 	Hold       func() time.Duration // replaces LeaderHold in tests
 	Beat       *beat.Beat
+	Pace       *Pace
 	Metrics    *Metrics
 	Logger     *zap.Logger
 }
@@ -134,6 +136,7 @@ type Options struct {
 func Open(o Options) (*Partition, error) {
 	p := &Partition{
 		shard: o.Shard, self: o.Self, host: o.Host, reader: o.State, fleet: o.Fleet, quotas: o.Quotas,
+		pace:      o.Pace,
 		leaderFor: o.LeaderFor, hold: o.Hold, boot: o.Raft.Clock().Boot, tick: housekeepTick, metrics: o.Metrics,
 		log: o.Logger.With(zap.Uint64("shard", o.Shard)), wake: make(chan struct{}, 1), purging: make(chan struct{}, 1),
 	}

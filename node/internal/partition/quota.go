@@ -19,12 +19,8 @@ type Quotas interface {
 	GroupsChanged(ctx context.Context, shard uint64, u queue.Usage)
 }
 
-const (
-	// upkeepEvery is how often a partition gives back what counts against a quota without need.
-	upkeepEvery = time.Second
-	// forgetCommands bounds the commands of one upkeep. Each forgets up to 1,024 dedup ids.
-	forgetCommands = 16
-)
+// upkeepEvery is how often a partition gives back what counts against a quota without need.
+const upkeepEvery = time.Second
 
 // upkeep keeps the counts of one partition true while no call comes. The partition's housekeeper drives it.
 type upkeep struct {
@@ -34,7 +30,7 @@ type upkeep struct {
 	busy    atomic.Bool
 }
 
-// look starts what is due. Reads and proposals run beside the housekeeper, which must stay free to replace homes.
+// look starts what is due. The count runs beside the housekeeper, which must stay free to replace homes.
 func (u *upkeep) look(ctx context.Context, now time.Time) {
 	if now.Before(u.next) {
 		return
@@ -43,34 +39,18 @@ func (u *upkeep) look(ctx context.Context, now time.Time) {
 	u.keeper.Trim()
 	before := u.applied
 	u.applied = u.reader.Meta().Applied
-	forgets := u.applied == before && u.leads() && u.quotas.HasByteQuota(u.shard)
-	if (forgets || !u.reader.DedupsCounted()) && u.busy.CompareAndSwap(false, true) {
+	if u.applied == before && u.leads() && u.quotas.HasByteQuota(u.shard) {
+		// A tenant that is over its quota publishes nothing, so only a chore forgets what has run out.
+		if overdue, _ := u.reader.Overdue(u.raft.Stamp()); overdue {
+			u.moved.Store(true)
+		}
+	}
+	if !u.reader.DedupsCounted() && u.busy.CompareAndSwap(false, true) {
 		u.done.Go(func() {
 			defer u.busy.Store(false)
-			if err := u.correctBytes(ctx); err != nil && ctx.Err() == nil {
+			if err := u.reader.CountDedups(ctx.Err); err != nil && ctx.Err() == nil {
 				u.log.Warn("the bytes charged to the tenant are not up to date", zap.Error(err))
 			}
 		})
 	}
-}
-
-// correctBytes completes the count of dedup ids, or has apply forget what has run out. A tenant that is over its quota
-// publishes nothing, so no other command would free these bytes.
-func (u *upkeep) correctBytes(ctx context.Context) error {
-	if !u.reader.DedupsCounted() {
-		return u.reader.CountDedups(ctx.Err)
-	}
-	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
-	defer cancel()
-	for range forgetCommands {
-		now := u.raft.Stamp()
-		if overdue, err := u.reader.Overdue(now); !overdue {
-			return err
-		}
-		u.metrics.chores.Inc()
-		if _, err := u.propose(ctx, &queue.Retention{Stamp: now}); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -1,0 +1,169 @@
+package queue
+
+// From LevelCollect on, a work queue removes finished messages wherever they lie, also above unfinished ones.
+//
+// An Ack reads no message. It only notes the address in meta.unchecked. A Retention moves the notes up to its
+// ReclaimLine into meta.checking, and every Retention takes one bounded step through those. New notes wait for the next
+// pass, so busy addresses cannot starve others. An Enqueue that lacks room takes such steps itself, before it drops or
+// refuses anything.
+
+// SetUpMs is how long a work queue keeps the stored messages that its first group has skipped, for a group that starts
+// earlier. Part of the format.
+const SetUpMs = 5 * 60 * 1000
+
+// maxRoomSteps bounds the steps of one Enqueue. Part of the format.
+const maxRoomSteps = 16
+
+// reclaims says whether the shard removes what all of its groups have finished.
+func (m *metaValue) reclaims(groups int) bool { return m.Options.Mode == ModeWork && groups > 0 }
+
+// uncollected says whether a finished message may be stored that only a collection finds.
+func (m *metaValue) uncollected() bool { return !m.unchecked.empty() || !m.checking.empty() }
+
+// kept is the address up to which messages wait for a group that starts earlier than these; 0 for none.
+func (m *metaValue) kept(groups []*group) Address {
+	to := m.KeptTo
+	for _, g := range groups {
+		to = min(to, g.start)
+	}
+	return to
+}
+
+func (t *tx) kept() Address {
+	if t.meta.KeptTo == 0 {
+		return 0
+	}
+	return t.meta.kept(t.allGroups())
+}
+
+func (t *tx) allGroups() []*group {
+	groups := make([]*group, len(t.liveGroups()))
+	for i, id := range t.liveGroups() {
+		groups[i] = t.group(id)
+	}
+	return groups
+}
+
+// keepSkipped keeps the messages below the start of a queue's first group.
+func (t *tx) keepSkipped(first *group) {
+	m := &t.meta
+	if m.FormatLevel >= LevelCollect && m.Options.Mode == ModeWork {
+		m.KeptTo, m.KeptUntil = first.start, t.now()+SetUpMs
+	} else {
+		t.reviewAll()
+	}
+}
+
+// endSetUp gives the kept messages up once their time is over.
+func (t *tx) endSetUp() {
+	if m := &t.meta; m.KeptTo != 0 && !t.clamped && m.KeptUntil <= m.Clock {
+		t.mayBeFinished(1, m.KeptTo)
+		m.KeptTo, m.KeptUntil = 0, 0
+	}
+}
+
+// mayBeFinished notes addresses whose messages may have lost their last group.
+func (t *tx) mayBeFinished(first, last Address) {
+	if m := &t.meta; m.FormatLevel >= LevelCollect && m.Options.Mode == ModeWork {
+		m.unchecked.add(first, last)
+	}
+}
+
+// reviewAll follows a change of the rules or of the groups: any message may be unwanted now.
+func (t *tx) reviewAll() {
+	t.mayBeFinished(1, t.meta.Last)
+	t.lives.touched.add(1, t.meta.Last)
+	t.lives.reread = t.meta.FormatLevel < LevelCollect && t.meta.Counters.Parked > 0
+}
+
+// beginCollecting takes over a state of a lower level, which has noted nothing.
+func (t *tx) beginCollecting() {
+	t.meta.expiringTo = t.meta.Last
+	t.mayBeFinished(1, t.meta.Last)
+}
+
+// collect takes one step of the pass under way, or else begins a pass over the notes up to an address.
+func (t *tx) collect(to Address) {
+	m := &t.meta
+	if m.checking.empty() {
+		if m.checking = m.unchecked.take(to); m.checking.empty() {
+			return
+		}
+	}
+	t.writeCounts()
+	search := finishedSearch{r: t.r, meta: m, groups: t.allGroups(), gone: t.goneSet()}
+	t.removeFinished(search.step(&m.checking))
+}
+
+// collectForRoom collects until more messages fit. It returns false if they do not fit and finished ones may be left.
+func (t *tx) collectForRoom(messages, bytes uint64) bool {
+	m := &t.meta
+	for steps := 0; m.uncollected() && overflows(&m.Options, &m.Counters, messages, bytes); steps++ {
+		if steps == maxRoomSteps {
+			return false
+		}
+		t.collect(m.Last)
+	}
+	return true
+}
+
+// removeFinished deletes what a search has found. Neighbours share a range delete, and ranges of the gone set.
+func (t *tx) removeFinished(list []finished) {
+	c, run := &t.meta.Counters, AddressRange{First: 1}
+	flush := func() {
+		if run.First > run.Last {
+			return
+		}
+		t.deleteInPlace(run.First, run.Last)
+		for a := run.First; a <= run.Last && a < run.First+lanes; a++ {
+			t.fillGone(a, firstInLane(laneOf(a), run.Last))
+		}
+	}
+	for i := range list {
+		x := &list[i]
+		c.Reclaimed += x.messages
+		if x.parked {
+			t.deleteMessage(x.First, true, &x.head)
+			continue
+		}
+		count := t.count(x.First)
+		count.messages, count.bytes = count.messages-x.messages, count.bytes-x.bytes
+		c.Messages, c.Bytes = c.Messages-x.messages, c.Bytes-x.bytes
+		if x.First != run.Last+1 {
+			flush()
+			run.First = x.First
+		}
+		run.Last = x.Last
+	}
+	flush()
+}
+
+// WantedUsage is Usage without the messages that every group has finished and that are still stored. The call reads
+// those messages, at most as many as an Enqueue would.
+func (s *QueueStateMachine) WantedUsage() (u Usage, err error) {
+	defer recoverFault(&err)
+	s.mu.RLock()
+	u = s.usageLocked()
+	if !s.meta.uncollected() || s.imp != nil {
+		s.mu.RUnlock()
+		return u, nil
+	}
+	k := s.everythingLocked()
+	s.mu.RUnlock()
+	defer k.close()
+	spans := k.meta.checking
+	for _, r := range k.meta.unchecked.spans() {
+		spans.add(r.First, r.Last)
+	}
+	search := finishedSearch{r: k.snap, meta: &k.meta, groups: k.groups, gone: k.gone}
+	for steps := 0; !spans.empty() && steps < maxRoomSteps; steps++ {
+		for _, x := range search.step(&spans) {
+			u.Bytes -= x.bytes
+			u.OverheadBytes -= x.messages * messageCharge
+			if x.head.flags&messageDelayed != 0 {
+				u.OverheadBytes -= recordCharge
+			}
+		}
+	}
+	return u, nil
+}
