@@ -1869,7 +1869,9 @@ func (*SettleGroupsResponse) Descriptor() ([]byte, []int) {
 }
 
 type TenantUseRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A tenant whose bytes are to be counted; empty for none.
+	ChargesOf     string `protobuf:"bytes,1,opt,name=charges_of,json=chargesOf,proto3" json:"charges_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1904,11 +1906,20 @@ func (*TenantUseRequest) Descriptor() ([]byte, []int) {
 	return file_peerv1_peer_proto_rawDescGZIP(), []int{27}
 }
 
+func (x *TenantUseRequest) GetChargesOf() string {
+	if x != nil {
+		return x.ChargesOf
+	}
+	return ""
+}
+
 type TenantUseResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// By tenant name.
-	Leases        map[string]uint32 `protobuf:"bytes,1,rep,name=leases,proto3" json:"leases,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	Streams       map[string]uint32 `protobuf:"bytes,2,rep,name=streams,proto3" json:"streams,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Leases  map[string]uint32 `protobuf:"bytes,1,rep,name=leases,proto3" json:"leases,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Streams map[string]uint32 `protobuf:"bytes,2,rep,name=streams,proto3" json:"streams,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// By shard, for the replicas of that tenant on the host.
+	Charges       map[uint64]*ShardCharge `protobuf:"bytes,3,rep,name=charges,proto3" json:"charges,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1957,6 +1968,66 @@ func (x *TenantUseResponse) GetStreams() map[string]uint32 {
 	return nil
 }
 
+func (x *TenantUseResponse) GetCharges() map[uint64]*ShardCharge {
+	if x != nil {
+		return x.Charges
+	}
+	return nil
+}
+
+// ShardCharge is what a replica counts against the byte quota, without the messages that every group has finished.
+type ShardCharge struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Applied       uint64                 `protobuf:"varint,1,opt,name=applied,proto3" json:"applied,omitempty"`
+	Bytes         uint64                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShardCharge) Reset() {
+	*x = ShardCharge{}
+	mi := &file_peerv1_peer_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShardCharge) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShardCharge) ProtoMessage() {}
+
+func (x *ShardCharge) ProtoReflect() protoreflect.Message {
+	mi := &file_peerv1_peer_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShardCharge.ProtoReflect.Descriptor instead.
+func (*ShardCharge) Descriptor() ([]byte, []int) {
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *ShardCharge) GetApplied() uint64 {
+	if x != nil {
+		return x.Applied
+	}
+	return 0
+}
+
+func (x *ShardCharge) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
 type ReplicaFetch_Source struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	HostId        uint64                 `protobuf:"varint,1,opt,name=host_id,json=hostId,proto3" json:"host_id,omitempty"`
@@ -1968,7 +2039,7 @@ type ReplicaFetch_Source struct {
 
 func (x *ReplicaFetch_Source) Reset() {
 	*x = ReplicaFetch_Source{}
-	mi := &file_peerv1_peer_proto_msgTypes[29]
+	mi := &file_peerv1_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1980,7 +2051,7 @@ func (x *ReplicaFetch_Source) String() string {
 func (*ReplicaFetch_Source) ProtoMessage() {}
 
 func (x *ReplicaFetch_Source) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[29]
+	mi := &file_peerv1_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2180,17 +2251,26 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x124\n" +
 	"\achanged\x18\x02 \x01(\v2\x1a.tierq.peer.v1.ShardReportR\achanged\x12'\n" +
 	"\x0fcatalog_version\x18\x03 \x01(\x04R\x0ecatalogVersion\"\x16\n" +
-	"\x14SettleGroupsResponse\"\x12\n" +
-	"\x10TenantUseRequest\"\x99\x02\n" +
+	"\x14SettleGroupsResponse\"1\n" +
+	"\x10TenantUseRequest\x12\x1d\n" +
+	"\n" +
+	"charges_of\x18\x01 \x01(\tR\tchargesOf\"\xba\x03\n" +
 	"\x11TenantUseResponse\x12D\n" +
 	"\x06leases\x18\x01 \x03(\v2,.tierq.peer.v1.TenantUseResponse.LeasesEntryR\x06leases\x12G\n" +
-	"\astreams\x18\x02 \x03(\v2-.tierq.peer.v1.TenantUseResponse.StreamsEntryR\astreams\x1a9\n" +
+	"\astreams\x18\x02 \x03(\v2-.tierq.peer.v1.TenantUseResponse.StreamsEntryR\astreams\x12G\n" +
+	"\acharges\x18\x03 \x03(\v2-.tierq.peer.v1.TenantUseResponse.ChargesEntryR\acharges\x1a9\n" +
 	"\vLeasesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\x1a:\n" +
 	"\fStreamsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x012\xb1\x04\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\x1aV\n" +
+	"\fChargesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x04R\x03key\x120\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.tierq.peer.v1.ShardChargeR\x05value:\x028\x01\"=\n" +
+	"\vShardCharge\x12\x18\n" +
+	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes2\xb1\x04\n" +
 	"\vPeerService\x12B\n" +
 	"\x05Hello\x12\x1b.tierq.peer.v1.HelloRequest\x1a\x1c.tierq.peer.v1.HelloResponse\x12W\n" +
 	"\fWatchCatalog\x12\".tierq.peer.v1.WatchCatalogRequest\x1a#.tierq.peer.v1.WatchCatalogResponse\x12U\n" +
@@ -2218,7 +2298,7 @@ func file_peerv1_peer_proto_rawDescGZIP() []byte {
 	return file_peerv1_peer_proto_rawDescData
 }
 
-var file_peerv1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_peerv1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_peerv1_peer_proto_goTypes = []any{
 	(*OutboxPublishRequest)(nil),   // 0: tierq.peer.v1.OutboxPublishRequest
 	(*OutboxPublishResponse)(nil),  // 1: tierq.peer.v1.OutboxPublishResponse
@@ -2249,10 +2329,12 @@ var file_peerv1_peer_proto_goTypes = []any{
 	(*SettleGroupsResponse)(nil),   // 26: tierq.peer.v1.SettleGroupsResponse
 	(*TenantUseRequest)(nil),       // 27: tierq.peer.v1.TenantUseRequest
 	(*TenantUseResponse)(nil),      // 28: tierq.peer.v1.TenantUseResponse
-	(*ReplicaFetch_Source)(nil),    // 29: tierq.peer.v1.ReplicaFetch.Source
-	nil,                            // 30: tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
-	nil,                            // 31: tierq.peer.v1.TenantUseResponse.LeasesEntry
-	nil,                            // 32: tierq.peer.v1.TenantUseResponse.StreamsEntry
+	(*ShardCharge)(nil),            // 29: tierq.peer.v1.ShardCharge
+	(*ReplicaFetch_Source)(nil),    // 30: tierq.peer.v1.ReplicaFetch.Source
+	nil,                            // 31: tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
+	nil,                            // 32: tierq.peer.v1.TenantUseResponse.LeasesEntry
+	nil,                            // 33: tierq.peer.v1.TenantUseResponse.StreamsEntry
+	nil,                            // 34: tierq.peer.v1.TenantUseResponse.ChargesEntry
 }
 var file_peerv1_peer_proto_depIdxs = []int32{
 	4,  // 0: tierq.peer.v1.HelloResponse.members:type_name -> tierq.peer.v1.CatalogMember
@@ -2261,39 +2343,41 @@ var file_peerv1_peer_proto_depIdxs = []int32{
 	13, // 3: tierq.peer.v1.ReportRequest.standings:type_name -> tierq.peer.v1.ReplicaStanding
 	11, // 4: tierq.peer.v1.ReportRequest.fetches:type_name -> tierq.peer.v1.ReplicaFetch
 	12, // 5: tierq.peer.v1.ReportRequest.invitations:type_name -> tierq.peer.v1.Invitation
-	29, // 6: tierq.peer.v1.ReplicaFetch.sources:type_name -> tierq.peer.v1.ReplicaFetch.Source
+	30, // 6: tierq.peer.v1.ReplicaFetch.sources:type_name -> tierq.peer.v1.ReplicaFetch.Source
 	20, // 7: tierq.peer.v1.CopiesRequest.reports:type_name -> tierq.peer.v1.CopyReport
-	30, // 8: tierq.peer.v1.ReserveGroupsRequest.groups:type_name -> tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
+	31, // 8: tierq.peer.v1.ReserveGroupsRequest.groups:type_name -> tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
 	16, // 9: tierq.peer.v1.SettleGroupsRequest.changed:type_name -> tierq.peer.v1.ShardReport
-	31, // 10: tierq.peer.v1.TenantUseResponse.leases:type_name -> tierq.peer.v1.TenantUseResponse.LeasesEntry
-	32, // 11: tierq.peer.v1.TenantUseResponse.streams:type_name -> tierq.peer.v1.TenantUseResponse.StreamsEntry
-	2,  // 12: tierq.peer.v1.PeerService.Hello:input_type -> tierq.peer.v1.HelloRequest
-	5,  // 13: tierq.peer.v1.PeerService.WatchCatalog:input_type -> tierq.peer.v1.WatchCatalogRequest
-	7,  // 14: tierq.peer.v1.PeerService.ReadCatalog:input_type -> tierq.peer.v1.ReadCatalogRequest
-	8,  // 15: tierq.peer.v1.PeerService.ProposeCatalog:input_type -> tierq.peer.v1.ProposeCatalogRequest
-	10, // 16: tierq.peer.v1.PeerService.Report:input_type -> tierq.peer.v1.ReportRequest
-	19, // 17: tierq.peer.v1.PeerService.Copies:input_type -> tierq.peer.v1.CopiesRequest
-	17, // 18: tierq.peer.v1.PeerService.Lost:input_type -> tierq.peer.v1.LostRequest
-	0,  // 19: tierq.peer.v1.OutboxService.Publish:input_type -> tierq.peer.v1.OutboxPublishRequest
-	23, // 20: tierq.peer.v1.QuotaService.ReserveGroups:input_type -> tierq.peer.v1.ReserveGroupsRequest
-	25, // 21: tierq.peer.v1.QuotaService.SettleGroups:input_type -> tierq.peer.v1.SettleGroupsRequest
-	27, // 22: tierq.peer.v1.QuotaService.TenantUse:input_type -> tierq.peer.v1.TenantUseRequest
-	3,  // 23: tierq.peer.v1.PeerService.Hello:output_type -> tierq.peer.v1.HelloResponse
-	6,  // 24: tierq.peer.v1.PeerService.WatchCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
-	6,  // 25: tierq.peer.v1.PeerService.ReadCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
-	9,  // 26: tierq.peer.v1.PeerService.ProposeCatalog:output_type -> tierq.peer.v1.ProposeCatalogResponse
-	15, // 27: tierq.peer.v1.PeerService.Report:output_type -> tierq.peer.v1.ReportResponse
-	21, // 28: tierq.peer.v1.PeerService.Copies:output_type -> tierq.peer.v1.CopiesResponse
-	18, // 29: tierq.peer.v1.PeerService.Lost:output_type -> tierq.peer.v1.LostResponse
-	1,  // 30: tierq.peer.v1.OutboxService.Publish:output_type -> tierq.peer.v1.OutboxPublishResponse
-	24, // 31: tierq.peer.v1.QuotaService.ReserveGroups:output_type -> tierq.peer.v1.ReserveGroupsResponse
-	26, // 32: tierq.peer.v1.QuotaService.SettleGroups:output_type -> tierq.peer.v1.SettleGroupsResponse
-	28, // 33: tierq.peer.v1.QuotaService.TenantUse:output_type -> tierq.peer.v1.TenantUseResponse
-	23, // [23:34] is the sub-list for method output_type
-	12, // [12:23] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	32, // 10: tierq.peer.v1.TenantUseResponse.leases:type_name -> tierq.peer.v1.TenantUseResponse.LeasesEntry
+	33, // 11: tierq.peer.v1.TenantUseResponse.streams:type_name -> tierq.peer.v1.TenantUseResponse.StreamsEntry
+	34, // 12: tierq.peer.v1.TenantUseResponse.charges:type_name -> tierq.peer.v1.TenantUseResponse.ChargesEntry
+	29, // 13: tierq.peer.v1.TenantUseResponse.ChargesEntry.value:type_name -> tierq.peer.v1.ShardCharge
+	2,  // 14: tierq.peer.v1.PeerService.Hello:input_type -> tierq.peer.v1.HelloRequest
+	5,  // 15: tierq.peer.v1.PeerService.WatchCatalog:input_type -> tierq.peer.v1.WatchCatalogRequest
+	7,  // 16: tierq.peer.v1.PeerService.ReadCatalog:input_type -> tierq.peer.v1.ReadCatalogRequest
+	8,  // 17: tierq.peer.v1.PeerService.ProposeCatalog:input_type -> tierq.peer.v1.ProposeCatalogRequest
+	10, // 18: tierq.peer.v1.PeerService.Report:input_type -> tierq.peer.v1.ReportRequest
+	19, // 19: tierq.peer.v1.PeerService.Copies:input_type -> tierq.peer.v1.CopiesRequest
+	17, // 20: tierq.peer.v1.PeerService.Lost:input_type -> tierq.peer.v1.LostRequest
+	0,  // 21: tierq.peer.v1.OutboxService.Publish:input_type -> tierq.peer.v1.OutboxPublishRequest
+	23, // 22: tierq.peer.v1.QuotaService.ReserveGroups:input_type -> tierq.peer.v1.ReserveGroupsRequest
+	25, // 23: tierq.peer.v1.QuotaService.SettleGroups:input_type -> tierq.peer.v1.SettleGroupsRequest
+	27, // 24: tierq.peer.v1.QuotaService.TenantUse:input_type -> tierq.peer.v1.TenantUseRequest
+	3,  // 25: tierq.peer.v1.PeerService.Hello:output_type -> tierq.peer.v1.HelloResponse
+	6,  // 26: tierq.peer.v1.PeerService.WatchCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
+	6,  // 27: tierq.peer.v1.PeerService.ReadCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
+	9,  // 28: tierq.peer.v1.PeerService.ProposeCatalog:output_type -> tierq.peer.v1.ProposeCatalogResponse
+	15, // 29: tierq.peer.v1.PeerService.Report:output_type -> tierq.peer.v1.ReportResponse
+	21, // 30: tierq.peer.v1.PeerService.Copies:output_type -> tierq.peer.v1.CopiesResponse
+	18, // 31: tierq.peer.v1.PeerService.Lost:output_type -> tierq.peer.v1.LostResponse
+	1,  // 32: tierq.peer.v1.OutboxService.Publish:output_type -> tierq.peer.v1.OutboxPublishResponse
+	24, // 33: tierq.peer.v1.QuotaService.ReserveGroups:output_type -> tierq.peer.v1.ReserveGroupsResponse
+	26, // 34: tierq.peer.v1.QuotaService.SettleGroups:output_type -> tierq.peer.v1.SettleGroupsResponse
+	28, // 35: tierq.peer.v1.QuotaService.TenantUse:output_type -> tierq.peer.v1.TenantUseResponse
+	25, // [25:36] is the sub-list for method output_type
+	14, // [14:25] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_peerv1_peer_proto_init() }
@@ -2308,7 +2392,7 @@ func file_peerv1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peerv1_peer_proto_rawDesc), len(file_peerv1_peer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   33,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

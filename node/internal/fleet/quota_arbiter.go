@@ -196,7 +196,10 @@ func (s quotaService) SettleGroups(
 }
 
 func (s quotaService) TenantUse(
-	context.Context, *connect.Request[peerv1.TenantUseRequest],
+	_ context.Context, r *connect.Request[peerv1.TenantUseRequest],
 ) (*connect.Response[peerv1.TenantUseResponse], error) {
+	if tenant := r.Msg.GetChargesOf(); tenant != "" {
+		return connect.NewResponse(&peerv1.TenantUseResponse{Charges: s.qs.wantedHere(s.qs.View(), tenant)}), nil
+	}
 	return connect.NewResponse(s.qs.use()), nil
 }

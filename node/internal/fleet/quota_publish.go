@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -19,6 +21,8 @@ const (
 	quotaLook = 100 * time.Millisecond
 	// quotaOpenPercent of its quota is what a tenant that was over it must come down to.
 	quotaOpenPercent = 95
+	// quotaRecounts is how many refusals a second get a count of their own. The others go by the last count.
+	quotaRecounts = 20
 )
 
 // publishQuotas counts how fast each tenant publishes, and how much it stores.
@@ -56,7 +60,7 @@ func (p *publishQuotas) keepTenants(v *catalog.View) {
 func (qs *Quotas) Admit(ctx context.Context, messages int) error {
 	tenant := callingTenant(ctx)
 	t, _ := qs.View().Tenant(tenant)
-	if err := qs.admitBytes(t); err != nil || t.PublishRate == 0 {
+	if err := qs.admitBytes(ctx, t); err != nil || t.PublishRate == 0 {
 		return err
 	}
 	wait := qs.publishes.limiter(tenant, t.PublishRate).take(messages, time.Now())
@@ -69,38 +73,50 @@ func (qs *Quotas) Admit(ctx context.Context, messages int) error {
 
 // byteQuota is what one tenant stores, as this host last added it up.
 type byteQuota struct {
-	mu     sync.Mutex
-	looked time.Time
-	max    uint64
-	stored uint64
-	over   bool
+	mu       sync.Mutex
+	looked   time.Time
+	max      uint64
+	stored   uint64
+	over     bool
+	recounts *rate.Limiter
 }
 
-// look adds up again when the last sum is old, or the quota is another one, and says whether publishes are refused. Once they are, they are
-// until the sum is well below the quota.
-func (q *byteQuota) look(limit uint64, now time.Time, sum func() uint64) (over bool, stored uint64) {
+func newByteQuota() *byteQuota {
+	return &byteQuota{recounts: rate.NewLimiter(quotaRecounts, quotaRecounts)}
+}
+
+// look says whether publishes are refused. Once they are, they are until the sum is well below the quota.
+//
+// reported is a cheap sum that may include finished messages, and wanted is the exact one. Only wanted leads to a
+// refusal. The sums are taken again when they are old or the quota is another one, and before most refusals: a consumer
+// may have just made room.
+func (q *byteQuota) look(limit uint64, now time.Time, reported, wanted func() uint64) (over bool, stored uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.max != limit || now.Sub(q.looked) >= quotaLook {
-		if q.max != limit {
-			q.over = false
+	if q.max != limit || now.Sub(q.looked) >= quotaLook || q.over && q.recounts.AllowN(now, 1) {
+		closes := limit
+		if q.max == limit && q.over {
+			closes = limit/100*quotaOpenPercent + limit%100*quotaOpenPercent/100
 		}
-		q.max, q.looked, q.stored = limit, now, sum()
-		opens := limit/100*quotaOpenPercent + limit%100*quotaOpenPercent/100
-		q.over = q.stored >= limit || q.over && q.stored >= opens
+		if q.max, q.looked, q.stored = limit, now, reported(); q.stored >= closes {
+			begun := time.Now()
+			q.stored = wanted()
+			q.looked = now.Add(time.Since(begun)) // A slow count must not be old at its end.
+		}
+		q.over = q.stored >= closes
 	}
 	return q.over, q.stored
 }
 
 // admitBytes refuses publishes of a tenant whose queues store what they may.
-func (qs *Quotas) admitBytes(t catalog.Tenant) error {
+func (qs *Quotas) admitBytes(ctx context.Context, t catalog.Tenant) error {
 	if t.MaxBytes == 0 {
 		return nil
 	}
 	qs.publishes.mu.Lock()
 	q := qs.publishes.bytes[t.Name]
 	if q == nil {
-		q = new(byteQuota)
+		q = newByteQuota()
 		qs.publishes.bytes[t.Name] = q
 	}
 	qs.publishes.mu.Unlock()
@@ -108,7 +124,7 @@ func (qs *Quotas) admitBytes(t catalog.Tenant) error {
 		v := qs.View()
 		_, charged := qs.queueBytes(v, v.Queues(t.Name)...)
 		return charged
-	})
+	}, func() uint64 { return qs.wantedBytes(ctx, qs.View(), t.Name) })
 	if !over {
 		return nil
 	}
@@ -197,7 +213,10 @@ func (qs *Quotas) AdmitRestore(
 	qs.awaitUsage(ctx, staged)
 	v := qs.raft.Catalog()
 	t, _ := v.Tenant(cmp.Or(tenant, catalog.DefaultTenant))
-	_, have := qs.queueBytes(v, v.Queues(t.Name)...)
+	var have uint64
+	if t.MaxBytes != 0 {
+		have = qs.wantedBytes(ctx, v, t.Name)
+	}
 	if _, more := qs.queueBytes(v, staged); t.MaxBytes != 0 && more > 0 && have+more > t.MaxBytes {
 		return nil, code.New(code.LimitReached, "tenant %s may store %d bytes, and the restore adds %d to %d: raise the "+
 			"quota with `tierq tenant put --max-bytes`, and repeat the restore", t.Name, t.MaxBytes, more, have)

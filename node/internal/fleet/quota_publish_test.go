@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -22,10 +23,12 @@ func TestKeepTenants(t *testing.T) {
 	require.Contains(t, a.bytes, catalog.DefaultTenant)
 }
 
-func TestByteQuota(t *testing.T) {
-	q, now, stored, sums := new(byteQuota), time.Now(), uint64(0), 0
+func TestByteQuota(t *testing.T) { synctest.Test(t, testByteQuota) }
+
+func testByteQuota(t *testing.T) {
+	q, now, stored, sums := newByteQuota(), time.Now(), uint64(0), 0
 	look := func(limit uint64) bool {
-		over, _ := q.look(limit, now, func() uint64 { sums++; return stored })
+		over, _ := q.look(limit, now, func() uint64 { sums++; return stored }, func() uint64 { return stored })
 		return over
 	}
 	require.False(t, look(1000))
@@ -43,4 +46,25 @@ func TestByteQuota(t *testing.T) {
 	stored = 1 << 63
 	now = now.Add(quotaLook)
 	require.True(t, look(1<<63))
+}
+
+func TestByteQuotaRefusesOnlyForWantedBytes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q, now, wanted, counts := newByteQuota(), time.Now(), uint64(1), 0
+		look := func() bool {
+			over, _ := q.look(1000, now, func() uint64 { return 5000 }, func() uint64 { counts++; return wanted })
+			return over
+		}
+		require.False(t, look())
+		now, wanted = now.Add(quotaLook), 1000
+		require.True(t, look())
+		wanted = 1
+		require.False(t, look(), "an ack counts at once")
+
+		now, wanted, counts = now.Add(time.Second), 1000, 0
+		for range 1000 {
+			require.True(t, look())
+		}
+		require.Equal(t, 1+quotaRecounts, counts, "a flood of refusals is cheap")
+	})
 }

@@ -2,14 +2,11 @@ package fleet
 
 import (
 	"context"
-	"sync"
 
-	"connectrpc.com/connect"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/peer/peerv1"
-	"github.com/tierq/tierq/host/peer/peerv1/peerv1connect"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/partition"
 )
@@ -21,24 +18,7 @@ type hostUses map[uint64]*peerv1.TenantUseResponse
 func (qs *Quotas) askUses(ctx context.Context, v *catalog.View) hostUses {
 	ctx, cancel := partition.Briefly(ctx)
 	defer cancel()
-	hosts := v.Hosts()
-	answers := make([]*peerv1.TenantUseResponse, len(hosts))
-	var asked sync.WaitGroup
-	for i, h := range hosts {
-		if h.ID != qs.id && h.Role == catalog.HostFull && qs.Alive(h.ID) {
-			asked.Go(func() {
-				c := peerv1connect.NewQuotaServiceClient(qs.raft.Peers().Client(h.ID))
-				if resp, err := c.TenantUse(ctx, connect.NewRequest(&peerv1.TenantUseRequest{})); err == nil {
-					answers[i] = resp.Msg
-				}
-			})
-		}
-	}
-	asked.Wait()
-	uses := hostUses{}
-	for i, h := range hosts {
-		uses[h.ID] = answers[i]
-	}
+	uses := qs.askOthers(ctx, v, &peerv1.TenantUseRequest{})
 	uses[qs.id] = qs.use()
 	return uses
 }
