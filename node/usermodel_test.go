@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host"
+	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/usermodel"
 	"github.com/tierq/tierq/test/testseed"
 )
@@ -58,6 +59,18 @@ func openModelFleet(t *testing.T, seed uint64) modelFleet {
 }
 
 func (f modelFleet) Client(next http.RoundTripper) *http.Client { return tenantHTTP(next) }
+
+func (f modelFleet) Metered(tenant string, maxBytes int) func(http.RoundTripper) *http.Client {
+	ctx := api.WithTenant(f.ctx, "")
+	require.NoError(f, f.running()[0].PutTenant(ctx, api.TenantInfo{Name: tenant, MaxBytes: uint64(maxBytes)}))
+	for _, n := range f.running() {
+		require.Eventually(f, func() bool { _, ok := n.member.View().Tenant(tenant); return ok },
+			time.Minute, time.Millisecond)
+	}
+	return func(next http.RoundTripper) *http.Client {
+		return &http.Client{Transport: withHeader{next, "Tierq-Tenant", tenant}}
+	}
+}
 
 func (f modelFleet) Namesake(queue string) { namesake(f.T, f.ctx, f.running, queue) }
 

@@ -61,13 +61,18 @@ func (s *story) addGroup(start *pb.Start) error {
 		SingleActiveConsumer: s.oneIn(5),
 		DeadLetterQueue:      pick(s.random, "", "", "", deadLetterQueue),
 	}}
+	if s.quota > 0 { // The dead-letter queue is another tenant's.
+		g.config.DeadLetterQueue = ""
+	}
 	s.note("create %q {%v} start {%v}", g.name, g.config, start)
 	request := &pb.CreateGroupRequest{Queue: s.queue, Name: g.name, Config: g.config, Start: start}
 	if _, err := change(s, api.CreateGroup, request); err != nil {
 		return err
 	}
 	s.groups = append(s.groups, g)
-	s.start(g, start)
+	if s.start(g, start); len(s.groups) == 1 {
+		s.keepSkipped(g, s.during)
+	}
 	return s.audit()
 }
 

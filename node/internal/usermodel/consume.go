@@ -174,7 +174,7 @@ func (s *story) settle(g *group, m *message, v verb) error {
 		return fmt.Errorf("%w: %v", errUndecided, result)
 	case c == 0 && !result.Already:
 		s.settled(g, m, v, length)
-	case d.recorded && (result.Already || c == code.StaleOwner || !passes(c)):
+	case d.recorded && (result.Already || c == code.StaleOwner || !s.passes(c)):
 		return s.unlessGone(m, fmt.Errorf("%v has lost its recorded lease in %q: %v", m, g.name, result))
 	}
 	return nil // a refusal changes nothing: the group still should have the message

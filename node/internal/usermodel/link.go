@@ -38,11 +38,13 @@ type link struct {
 	hosts  []api
 	turn   int  // selects the host
 	during span // the last call
+	// overQuota makes QUOTA_EXCEEDED final. Otherwise that refusal must end by itself: a host may count by a late report.
+	overQuota bool
 }
 
-func dial(ctx context.Context, fleet Fleet) *link {
+func dial(ctx context.Context, fleet Fleet, clientOf func(http.RoundTripper) *http.Client) *link {
 	transport := &http.Transport{MaxIdleConnsPerHost: stories}
-	client := fleet.Client(transport)
+	client := clientOf(transport)
 	client.Timeout = patience
 	l := &link{ctx: ctx, clock: fleet.Now, hangUp: transport.CloseIdleConnections}
 	for _, addr := range fleet.Addrs() {
@@ -73,7 +75,7 @@ func call[Q, A any](l *link, m method[Q, A], request *Q, harmless bool) (*A, err
 		}
 		detail := pb.DetailOf(err)
 		switch {
-		case detail != nil && !passes(code.Code(detail.Code)), l.clock().Sub(began) > patience:
+		case detail != nil && !l.passes(code.Code(detail.Code)), l.clock().Sub(began) > patience:
 			return nil, fmt.Errorf("%T{%v}: %w", request, request, err)
 		case !harmless && detail.GetEffect() != pb.Effect_EFFECT_NONE:
 			return nil, fmt.Errorf("%w: %T: %v", errUndecided, request, err)
@@ -85,8 +87,10 @@ func call[Q, A any](l *link, m method[Q, A], request *Q, harmless bool) (*A, err
 }
 
 // passes says whether a refusal ends by itself, or at another host.
-func passes(c code.Code) bool {
+func (l *link) passes(c code.Code) bool {
 	switch c {
+	case code.QuotaExceeded:
+		return !l.overQuota
 	case code.QueueFull, code.ConsumerLimit:
 		return false
 	case code.ClockSkew, code.UnknownQueue, code.UnknownGroup: // a host may not have heard of the change yet

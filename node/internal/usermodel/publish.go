@@ -1,6 +1,7 @@
 package usermodel
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
@@ -17,6 +18,9 @@ func (s *story) randomDelay() time.Duration {
 func (s *story) randomMessage() *pb.OutMessage {
 	s.serial++
 	out := &pb.OutMessage{Body: fmt.Append(nil, "body ", s.serial), Key: []byte(pick(s.random, "", "a", "a", "b", "c"))}
+	if s.quota > 0 { // Bodies decide, and not the records around them.
+		out.Body = append(out.Body, bytes.Repeat([]byte{'.'}, s.quota/8)...)
+	}
 	if s.oneIn(3) {
 		out.DelayMs = ms(s.randomDelay())
 	}
@@ -36,6 +40,7 @@ func (s *story) publish() error {
 			batch = append(batch, s.randomMessage())
 		}
 	}
+	s.overQuota = s.mayBeOverQuota(len(s.dedupIDs), s.now())
 	answer, err := change(s, api.Publish, &pb.PublishRequest{Queue: s.queue, Messages: batch})
 	if err != nil {
 		if s.mayRefuse(codeOf(err), batch...) {
@@ -56,7 +61,10 @@ func (s *story) publish() error {
 
 func (s *story) mayRefuse(c code.Code, batch ...*pb.OutMessage) bool {
 	if c == code.QueueFull {
-		return s.options.Overflow == pb.Overflow_OVERFLOW_REJECT && s.overfull(0, len(batch))
+		return s.options.Overflow == pb.Overflow_OVERFLOW_REJECT && s.overfull(0, len(batch), s.during)
+	}
+	if c == code.QuotaExceeded {
+		return s.overQuota
 	}
 	return c == code.DelayTooLong && slices.ContainsFunc(batch, func(out *pb.OutMessage) bool {
 		return s.mayBeTooLate(s.during, s.during.add(duration(out.DelayMs)))

@@ -30,6 +30,7 @@ type books struct {
 	messages []*message // by address
 	groups   []*group
 	last     uint64 // address
+	quota    int    // of the tenant, in bytes; 0: none
 }
 
 // message is an acknowledged message.
@@ -40,6 +41,9 @@ type message struct {
 	stamp          uint64 // the time of the publish as browse shows it
 	delayed        bool
 	life           time.Duration // 0: no end
+
+	keptUntil span // for a group that starts before the first one
+	owned     bool // by a group, since keptUntil was set
 
 	handedOut bool
 	got       bool // certainly, in the sense of the rule for dedup ids
@@ -134,7 +138,7 @@ func (b *books) start(g *group, at *pb.Start) {
 	g.debts, g.copied = map[*message]*debt{}, map[*message]bool{}
 	for _, m := range b.stored() {
 		if at.At != "latest" && m.address >= at.Address && m.stamp >= at.UnixMs {
-			g.debts[m] = &debt{}
+			g.debts[m], m.owned = &debt{}, true
 		}
 	}
 }
@@ -147,7 +151,7 @@ func (b *books) noteEnds(now span) {
 			m.endedBy = bySize
 		case b.beyondAge(m, now):
 			m.endedBy = byAge
-		case b.options.Overflow == pb.Overflow_OVERFLOW_DROP_OLDEST && b.overfull(m.address, 0):
+		case b.options.Overflow == pb.Overflow_OVERFLOW_DROP_OLDEST && b.overfull(m.address, 0, now):
 			m.endedBy = byOverflow
 		case m.endedBy == "":
 			m.endedBy = b.unwanted(m, now)
@@ -166,7 +170,7 @@ func (b *books) unwanted(m *message, now span) rule {
 	switch {
 	case !wanted && !now.before(m.lifeEnd(nil)):
 		return byLife
-	case !wanted && b.options.Mode == pb.QueueMode_QUEUE_MODE_WORK && len(b.groups) > 0:
+	case !wanted && b.options.Mode == pb.QueueMode_QUEUE_MODE_WORK && len(b.groups) > 0 && !m.kept(now):
 		return byWorkMode
 	}
 	return ""
@@ -200,15 +204,6 @@ func (b *books) beyondSize(m *message) bool {
 	}
 	count, bytes := b.sizeFrom(m.address + 1)
 	return o.RetainMessages > 0 && count >= o.RetainMessages || o.RetainBytes > 0 && bytes >= o.RetainBytes
-}
-
-// overfull says whether the messages from an address on, and more new ones, may exceed the queue's limit.
-func (b *books) overfull(from uint64, more int) bool {
-	if b.options.MaxMessages == 0 {
-		return false
-	}
-	count, _ := b.sizeFrom(from)
-	return count+uint64(more) > b.options.MaxMessages
 }
 
 func (b *books) sizeFrom(address uint64) (count, bytes uint64) {

@@ -1,6 +1,7 @@
 package usermodel
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -83,4 +84,24 @@ func TestDedupIDOfAPurgedMessage(t *testing.T) {
 		require.Equal(t, got, known)
 		require.Equal(t, !got, free)
 	}
+}
+
+func TestFinishedMessageExcusesNoDrop(t *testing.T) {
+	b, g, first, second := example()
+	b.options.MaxMessages, b.options.Overflow = 1, pb.Overflow_OVERFLOW_DROP_OLDEST
+	second.body, b.quota = strings.Repeat("x", 1000), 1000
+	require.True(t, b.overfull(first.address, 0, minute(1)))
+	require.True(t, b.mayBeOverQuota(0, minute(1)))
+	delete(g.debts, second)
+	b.noteEnds(minute(1))
+	require.Empty(t, first.endedBy)
+	require.False(t, b.mayBeOverQuota(0, minute(1)))
+}
+
+func TestSkippedMessageIsKeptForTheSetUp(t *testing.T) {
+	b, g, _, second := example()
+	b.start(g, &pb.Start{At: "latest"})
+	b.keepSkipped(g, minute(1))
+	require.Empty(t, b.unwanted(second, minute(5)))
+	require.Equal(t, byWorkMode, b.unwanted(second, minute(6)))
 }

@@ -33,6 +33,8 @@ type Fleet interface {
 	Addrs() []string
 	// Client returns a client whose calls are those of the users' tenant.
 	Client(http.RoundTripper) *http.Client
+	// Metered creates a tenant with a quota of bytes, and returns a function like Client for that tenant.
+	Metered(tenant string, maxBytes int) func(http.RoundTripper) *http.Client
 	// Namesake creates a queue in another tenant, and fails the test if the episode touches that queue.
 	Namesake(queue string)
 	// Now returns the time of all hosts.
@@ -46,7 +48,10 @@ type Fleet interface {
 }
 
 const (
-	stories       = 24 // of an episode
+	stories = 24 // of an episode
+	// tightStories are as many more of two kinds: a work queue with a small limit, and one of a tenant with a quota.
+	tightStories  = 3
+	quotaBytes    = 64 << 10
 	rounds        = 12
 	stepsPerRound = 8
 	// roundTime is the least real time of a round. The fleet's housekeeping gets the chance to do harm in that time;
@@ -58,7 +63,7 @@ const (
 
 // Episode runs one episode on an empty fleet. The error joins the first fault of each story.
 func Episode(ctx context.Context, fleet Fleet, seed uint64) (Counts, error) {
-	link := dial(ctx, fleet)
+	link := dial(ctx, fleet, fleet.Client)
 	defer link.hangUp()
 	if _, err := repeatable(link, api.CreateQueue, &pb.CreateQueueRequest{Name: deadLetterQueue}); err != nil {
 		return Counts{}, err
@@ -68,6 +73,16 @@ func Episode(ctx context.Context, fleet Fleet, seed uint64) (Counts, error) {
 	for i := range all {
 		all[i] = newStory(*link, fmt.Sprint("story-", i), rand.New(rand.NewPCG(seed, uint64(i)+1)))
 		fleet.Namesake(all[i].queue)
+	}
+	for i := range uint64(tightStories) {
+		name := fmt.Sprint("tight-", i)
+		limited := newStory(*link, name, rand.New(rand.NewPCG(seed, 100+i)))
+		limited.options = tightOptions(limited.random, 6+limited.random.Uint64N(6))
+		metered := newStory(*dial(ctx, fleet, fleet.Metered(name, quotaBytes)), name+"-quota",
+			rand.New(rand.NewPCG(seed, 200+i)))
+		metered.options, metered.quota = tightOptions(metered.random, 0), quotaBytes
+		defer metered.hangUp()
+		all = append(all, limited, metered)
 	}
 	random := rand.New(rand.NewPCG(seed, 0))
 	restartAt, idleAt := random.IntN(rounds), rounds/2+random.IntN(rounds/2)
@@ -82,7 +97,9 @@ func Episode(ctx context.Context, fleet Fleet, seed uint64) (Counts, error) {
 		}
 		fleet.Advance(jump)
 		if round == restartAt {
-			link.hangUp()
+			for _, s := range all {
+				s.hangUp()
+			}
 			fleet.Restart(random)
 			together(all, func(s *story) error { s.note("hosts have restarted"); return s.audit() })
 		}

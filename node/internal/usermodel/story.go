@@ -81,6 +81,14 @@ func randomOptions(r *rand.Rand) *pb.QueueOptions {
 	return o
 }
 
+// tightOptions are those of a work queue, with a limit unless maxMessages is 0.
+func tightOptions(r *rand.Rand, maxMessages uint64) *pb.QueueOptions {
+	return &pb.QueueOptions{
+		Mode: pb.QueueMode_QUEUE_MODE_WORK, Ordering: pb.Ordering_ORDERING_NONE, DedupMs: ms(5 * time.Minute),
+		MaxMessages: maxMessages, Overflow: pick(r, pb.Overflow_OVERFLOW_REJECT, pb.Overflow_OVERFLOW_DROP_OLDEST),
+	}
+}
+
 func randomQueueLife(r *rand.Rand) uint64 { return ms(pick(r, minutes(0, 0, 12, 40)...)) }
 
 func (s *story) oneIn(n int) bool { return s.random.IntN(n) == 0 }
