@@ -2,6 +2,7 @@ package swarm
 
 import (
 	"context"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -61,10 +62,17 @@ func (rs *rounds) with(shard uint64, f func(*shardRounds)) {
 	f(rs.byShard[shard])
 }
 
-func (rs *rounds) forget(shard uint64) {
+// forgetDeleted does not go by the records, because a late call may note a shard after its record is gone.
+func (rs *rounds) forgetDeleted() {
+	rs.mu.Lock()
+	shards := slices.Collect(maps.Keys(rs.byShard))
+	rs.mu.Unlock()
+	shards = slices.DeleteFunc(shards, func(shard uint64) bool { return !rs.a.host.Deleted(shard) })
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	delete(rs.byShard, shard)
+	for _, shard := range shards {
+		delete(rs.byShard, shard)
+	}
 }
 
 func (rs *rounds) find(shard, id uint64) *round {

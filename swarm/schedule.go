@@ -28,13 +28,13 @@ type asker struct {
 
 func (k asker) keepUp(ctx context.Context) {
 	k.prover.dropIf(func(p *proof) bool { return time.Since(p.asked) > abandonAfter })
+	k.rounds.forgetDeleted()
 	byLeader := map[uint64][]uint64{}
 	for _, shard := range k.records.shards() {
 		own, runs := k.host.Replica(shard)
 		switch {
 		case !runs && k.host.Deleted(shard):
 			k.records.remove(shard)
-			k.rounds.forget(shard)
 			delete(k.since, shard)
 		case len(k.host.Members(shard)) == 1: // A single server has nothing to compare, so no round becomes overdue.
 			delete(k.since, shard)

@@ -156,3 +156,15 @@ func TestSuspectIsScrubbedAtOnce(t *testing.T) {
 		require.True(f.t, f.replica(2).damaged)
 	})
 }
+
+func TestRoundsOfDeletedShardsAreForgotten(t *testing.T) {
+	inFleet(t, 2, AuditOptions{}, func(f *fleet) {
+		const deleted = 77
+		a := f.host(1).audit
+		a.roundIsDue(deleted) // by a look that began before the record was removed
+		f.pass(time.Minute)
+		a.rounds.mu.Lock()
+		defer a.rounds.mu.Unlock()
+		require.NotContains(f.t, a.rounds.byShard, uint64(deleted))
+	})
+}
