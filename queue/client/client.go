@@ -47,6 +47,7 @@ type Client struct {
 	placers map[string]*placer
 	stubs   map[string]*apis
 	streams map[streamKey]*stream
+	unused  unusedQueues
 	closing bool // no new publish
 	ended   bool // no new stream
 	fleetID string

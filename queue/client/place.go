@@ -169,6 +169,8 @@ type placer struct {
 	c     *Client
 	queue string
 
+	unused bool // since the client's last look; guarded by Client.mu
+
 	partitions atomic.Uint32 // 0: not known
 	hearing    atomic.Bool   // what was heard in passing is being asked for
 
@@ -197,9 +199,11 @@ func (c *Client) placerOf(queue string) *placer {
 	}
 	l := c.placers[queue]
 	if l == nil {
+		c.forgetUnusedLocked()
 		l = &placer{c: c, queue: queue, grown: make(chan struct{}), turn: uint32(c.opts.Rand() * float64(1<<16))}
 		c.placers[queue] = l
 	}
+	l.unused = false
 	return l
 }
 

@@ -100,8 +100,8 @@ func (c *Client) streamOf(k streamKey) *stream {
 	s := c.streams[k]
 	if s == nil {
 		s = &stream{
-			c: c, key: k, nextSeq: 1, epoch: c.opts.ProducerEpoch, inLine: !c.opts.Unordered,
-			batches: map[*batch]struct{}{},
+			c: c, key: k, nextSeq: 1, epoch: max(c.opts.ProducerEpoch, c.unused.nextEpoch),
+			inLine: !c.opts.Unordered, batches: map[*batch]struct{}{},
 		}
 		c.streams[k] = s
 	}
