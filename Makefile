@@ -224,6 +224,12 @@ neighbours: ## a quiet tenant beside one that goes over every limit; on a quiet 
 full-disk: ## hosts on small file systems that fill up; as root, because it mounts them
 	$(GO) test -count=1 -run TestSmallDisk -v ./test/fault -args -small-disks
 
+STEADY ?= 30m
+
+.PHONY: steady
+steady: ## a fleet on disks of 3 GiB under an even load for STEADY (30m); fails if a figure keeps growing; as root, on a quiet machine
+	$(GO) test -count=1 -timeout=0 -run 'TestSteady$$' -v ./test/fault -args -steady=$(STEADY) -seed=$(SEED)
+
 .PHONY: idle
 idle: ## CPU, memory and failover of a thousand idle queues, beside the last release (needs git history); on a quiet machine
 	$(WITH_RELEASE) && $(GO) test -count=1 -timeout=1h -run TestFaultIdleShards -v ./test/fault -args -idle=1000 \
