@@ -145,7 +145,7 @@ func mayPass(err error) bool {
 	case code.ClassTransient, code.ClassRenegotiate, code.ClassNoop:
 		return true
 	}
-	return e.Code == code.Divergent // The home moves to a sound replica.
+	return e.Code == code.Divergent || e.IsUnreadable() // The home moves to a sound replica, or is healed.
 }
 
 // round does one receive: take, write, flush, and only then ack.

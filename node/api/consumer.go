@@ -177,6 +177,11 @@ func (c *consumer) push(ctx context.Context) error {
 			}
 			return nil
 		}
+		if err != nil && refusal.Of(err).IsUnreadable() { // older clients give up at INTERNAL
+			passing := *refusal.Of(err)
+			passing.Code = code.Unavailable
+			return &passing
+		}
 		if err != nil && !pauses(err) {
 			return err
 		}

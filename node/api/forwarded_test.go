@@ -295,3 +295,25 @@ func TestForwardedStream(t *testing.T) {
 	require.Equal(t, []string{got[2].Receipt}, unseen.Receipts, "the one handler may have had the second message")
 	_, _ = stream.CloseRequest(), stream.CloseResponse()
 }
+
+// One partition of four cannot read, at the front or behind it. The others are empty, and then have a message.
+func TestUnreadablePartitionIsNotAnEmptyOne(t *testing.T) {
+	for _, waitMs := range []uint32{0, 300} {
+		for _, partition := range []uint32{0, 2} {
+			f := newForwardingPair()
+			home := []*scripted{f.one, f.two}[partition/2]
+			home.refuse[partition] = code.Unreadable(nil)
+			_, err := f.start(t).receive(t, 1, waitMs, nil)
+			require.ErrorContains(t, err, "cannot read its stored messages", "partition %d", partition)
+
+			for _, ready := range []uint32{1, 3} {
+				f = newForwardingPair()
+				[]*scripted{f.one, f.two}[partition/2].refuse[partition] = code.Unreadable(nil)
+				[]*scripted{f.one, f.two}[ready/2].ready = map[uint32]int{ready: 1000}
+				ms, err := f.start(t).receive(t, 1, 20_000, nil)
+				require.NoError(t, err)
+				require.Len(t, ms, 1)
+			}
+		}
+	}
+}

@@ -136,6 +136,8 @@ func (s groupService) receiveAny(ctx context.Context, r Receive, n uint32,
 	switch {
 	case len(a.out.Messages) == 0 && a.overQuota != nil:
 		return nil, a.overQuota
+	case len(a.out.Messages) == 0 && a.unreadable != nil && r.Wait == 0:
+		return nil, a.unreadable
 	case len(a.out.Messages) > 0 || r.Wait == 0 && len(a.here) > 0:
 	case len(a.here) == 0:
 		return nil, a.failed
@@ -161,7 +163,8 @@ type anyReceive struct {
 	full   bool // a message did not fit, so no further partition is asked
 	failed error
 
-	overQuota error // a partition's refusal for the quota of leases
+	overQuota  error // a partition's refusal for the quota of leases
+	unreadable error // the refusal of a partition that may hold messages, and cannot read them
 }
 
 // notesQuota reports whether err is a refusal for the quota of leases, and remembers it if so.
@@ -173,6 +176,15 @@ func (a *anyReceive) notesQuota(err error) bool {
 	defer a.mu.Unlock()
 	a.overQuota = err
 	return true
+}
+
+// notesUnreadable remembers err if the partition cannot read its messages.
+func (a *anyReceive) notesUnreadable(err error) {
+	if code.Of(err).IsUnreadable() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.unreadable = err
+	}
 }
 
 func (a *anyReceive) of(p uint32) Receive {
@@ -220,7 +232,7 @@ func (a *anyReceive) look(ctx context.Context, p uint32) {
 		return
 	}
 	ds, epoch, err := a.s.backend.Receive(ctx, r)
-	if a.notesQuota(err) || a.told(p, err) {
+	if a.notesUnreadable(err); a.notesQuota(err) || a.told(p, err) {
 		return
 	}
 	a.s.giveBack(ctx, a.r.Queue, a.r.Group, a.take(p, ds, uint64(epoch)))
@@ -289,10 +301,11 @@ func (a *anyReceive) wait(ctx context.Context) error {
 	var first sync.Once
 	var failed error
 	var leaderless atomic.Int64
+	a.unreadable = nil // a heal may come within the wait
 	for _, p := range a.here {
 		wg.Go(func() {
 			ds, epoch, err := a.s.backend.Receive(ctx, a.of(p))
-			switch {
+			switch a.notesUnreadable(err); {
 			case err == nil || ctx.Err() != nil:
 			case a.notesQuota(err):
 				stop()
@@ -329,6 +342,8 @@ func (a *anyReceive) wait(ctx context.Context) error {
 		return nil
 	case a.overQuota != nil:
 		return a.overQuota
+	case a.unreadable != nil:
+		return a.unreadable
 	case int(leaderless.Load()) == len(a.here):
 		return failed // nothing is served here any more
 	case len(a.out.Elsewhere) > 0:

@@ -297,7 +297,7 @@ func worthWaiting(e *code.Error) bool {
 	case code.ClassTransient, code.ClassRenegotiate:
 		return e.Code != code.ShuttingDown || e.Cause != nil // else: this client was closed
 	}
-	return e.Code == code.Divergent // a sound replica may come back
+	return e.Code == code.Divergent || e.IsUnreadable() // a sound replica may come back
 }
 
 func (l *consumer) worker(ctx context.Context, i int) {

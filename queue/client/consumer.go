@@ -270,12 +270,12 @@ func passes(e *code.Error) bool {
 }
 
 // receiveAround goes from home to home of n partitions until something comes or the wait is over. It fails only when no home
-// has answered.
+// has answered, or if a home cannot read its messages.
 func (c *Client) receiveAround(ctx context.Context, queue, group string, o ReceiveOptions, n uint32) ([]*Delivery, error) {
 	began, wait := time.Now(), max(o.Wait, 0)
 	for round := 0; ; round++ {
 		served := make([]bool, n)
-		answered, failed := false, error(nil)
+		answered, failed, unreadable := false, error(nil), error(nil)
 		for i := range n {
 			if c.forwards() { // One host waits at all homes.
 				o.Wait = max(wait-time.Since(began), 0)
@@ -299,7 +299,9 @@ func (c *Client) receiveAround(ctx context.Context, queue, group string, o Recei
 			case err != nil && !passes(callError(err)):
 				return nil, err
 			case err != nil:
-				failed = err
+				if failed = err; callError(err).IsUnreadable() {
+					unreadable = err
+				}
 				continue
 			case len(res.Messages) > 0:
 				return deliveriesOf(res), nil
@@ -318,7 +320,7 @@ func (c *Client) receiveAround(ctx context.Context, queue, group string, o Recei
 				return nil, failed
 			}
 		case answered:
-			return nil, nil
+			return nil, unreadable
 		default:
 			return nil, failed
 		}

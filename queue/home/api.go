@@ -61,6 +61,8 @@ type Options struct {
 	Account func() *Account
 	// UntilBeat returns how long patient acks should wait for the host's other small commands. Nil means no wait.
 	UntilBeat func() time.Duration
+	// OnReadFailed hears of each failed read of the state. It must not block, or call the keeper. May be nil.
+	OnReadFailed func(error)
 	// Logger gets state changes and faults. Defaults to none.
 	Logger *zap.Logger
 	// Rand gives the jitter of redeliveries. Safe for concurrent use. Defaults to math/rand/v2.

@@ -39,6 +39,7 @@ type group struct {
 	hold       time.Duration // no new attempt before it
 	pause      time.Duration
 	failure    error // why the last command was not queued; nil: it was
+	faults     readFaults
 	timer      *time.Timer
 	timerAt    time.Duration
 	refuseAt   time.Duration // when receives that wait for the lease quota are refused; 0: none waits
@@ -63,6 +64,7 @@ func (g *group) pump() {
 			g.led.runOut(g.k.o.Boot(), g.k.o.Stamp())
 		}
 	}
+	faults := g.faults.count
 	again := g.serve()
 	g.dismissShort()
 	now, stamp := g.k.o.Boot(), g.k.o.Stamp()
@@ -85,6 +87,9 @@ func (g *group) pump() {
 		again = min(again, g.refuseStarved(now), l.nextEvent(now, stamp, g.waiters.n > 0))
 		l.peak = max(l.peak, len(l.tracked))
 		l.share.report(l.leased, l.weight(), g.starved())
+	}
+	if g.faults.count != faults { // a read that has just failed is not repeated at once
+		again = max(again, now+firstHold)
 	}
 	g.arm(again, now)
 	g.announce()
@@ -237,7 +242,8 @@ func (g *group) prepare() (again time.Duration, ok bool) {
 		}
 		if err := g.build(stamp); err != nil {
 			g.fault(err)
-			return g.k.o.Boot() + firstHold, false
+			g.why = unreadable
+			return g.k.o.Boot() + unreadableHold, false
 		}
 	}
 	if gate == GateWaiting { // leases that the old home has recorded are served meanwhile
@@ -267,6 +273,10 @@ func (g *group) handOut() (again time.Duration) {
 		return g.k.o.Boot() + time.Second // a queue's pause ends without a word to groups
 	}
 	g.touchActive()
+	if g.k.o.Boot() < g.faults.retryAt {
+		g.why = unreadable
+		return g.faults.retryAt
+	}
 	g.why, again = nothing, never
 	for w := g.waiters.first; w != nil; {
 		next := w.next
@@ -310,7 +320,7 @@ func (g *group) handTo(w *waiter) (served bool, again time.Duration) {
 		ready, err := g.led.ready(now, stamp)
 		if err != nil {
 			g.fault(err)
-			return false, now + firstHold
+			return false, g.holdUnreadable(w, now)
 		}
 		if w.why = nothing; !ready {
 			if g.led.awaited.any() {
@@ -333,7 +343,7 @@ func (g *group) handTo(w *waiter) (served bool, again time.Duration) {
 	}
 	if len(ds) == 0 {
 		if err != nil {
-			return false, now + firstHold
+			return false, g.holdUnreadable(w, now)
 		}
 		return false, never
 	}
@@ -470,12 +480,6 @@ func (g *group) refusedBatch(l *Ledger, b *batch, c code.Code, now time.Duration
 	}
 	l.refused(b, res, now)
 	g.k.log.Warn("a command was refused", zap.String("group", g.info.Name), zap.Stringer("code", c))
-}
-
-// fault logs a failed read of the state. What needed it is tried again.
-func (g *group) fault(err error) {
-	g.failure = err
-	g.k.log.Error("read of a group's state", zap.String("group", g.info.Name), zap.Error(err))
 }
 
 // arm sets the group's timer.

@@ -30,6 +30,7 @@ const (
 	reading                      // the end of what may be ready is not reached
 	overQuota                    // something is ready, but the tenant or the host holds all the leases that it may
 	recording                    // a failure or dead letter is being recorded, after which something may be ready
+	unreadable                   // a read of the state has failed
 )
 
 // take leases ready messages to one consumer and appends them to out. Each is in the ledger, leased, when take

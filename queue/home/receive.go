@@ -104,6 +104,7 @@ func (l *waiters) failAll(err error) {
 //	ConsumerLimit     the wait ended with the group's or the consumer's in-flight limit reached, or the lease quota is
 //	GroupPaused       the wait ended with the group or queue paused
 //	ReadOnlyDegraded, NoLeader …  the wait ended without the home lease: the shard has no quorum
+//	Internal          the wait ended while the state could not be read: code.Unreadable
 //	DeadlineExceeded  ctx ended
 func (k *Keeper) Receive(ctx context.Context, group string, req ReceiveRequest) ([]Delivery, error) {
 	if err := req.check(); err != nil {
@@ -239,6 +240,8 @@ func (g *group) reason(w *waiter) error {
 		return code.New(code.GroupPaused, "group %q or its queue is paused: resume it", g.info.Name)
 	case gated:
 		return g.gateReason()
+	case unreadable:
+		return code.Unreadable(g.faults.last)
 	}
 	return nil
 }

@@ -152,6 +152,7 @@ func Open(o Options) (*Partition, error) {
 		Shard: o.Shard, Self: o.Self, Reader: o.State, Propose: p.proposeForHome, ReadIndex: p.raft.ReadIndex,
 		Stamp: p.raft.Stamp, Boot: p.boot, ReceiptKey: key[:], ProposeTimeout: proposeTimeout, Logger: p.log,
 		Account: func() *home.Account { return o.Quotas.Leases(o.Shard) }, UntilBeat: o.Beat.UntilBar,
+		OnReadFailed: func(err error) { o.Raft.ReadFailed(o.Shard, err) },
 	})
 	if err != nil {
 		return nil, err

@@ -304,7 +304,7 @@ func (g *gathering) refusedNow() (err error) {
 		switch e := refusal.Of(s.err); {
 		case e.Code == code.ConsumerLimit && e.RetryAfterMs > 0:
 			return s.err
-		case !s.serves && !moving(e):
+		case !s.serves && !moving(e) && !e.IsUnreadable():
 			err = s.err
 		}
 	}
@@ -315,11 +315,11 @@ func (g *gathering) refusedNow() (err error) {
 }
 
 // refusedAtEnd returns the error of a receive that has got nothing. A receive that a home has served at some time is
-// only empty, unless the group is paused or at a limit.
+// only empty, unless the group is paused or at a limit, or a home cannot read its messages.
 func (g *gathering) refusedAtEnd() error {
 	var failed error
 	for _, s := range g.sources {
-		if s.serves && s.err != nil {
+		if s.err != nil && (s.serves || refusal.Of(s.err).IsUnreadable()) {
 			return s.err
 		}
 		failed = cmp.Or(failed, s.err)
