@@ -5,7 +5,9 @@ package fault
 import (
 	"encoding/json"
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +15,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/host/catalog"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/client"
@@ -34,6 +37,8 @@ func TestUpgrade(t *testing.T) {
 			full := u.full()
 			u.swap(full[0], tierq(t))
 			u.loadQueue("tried")
+			u.oldCommand("queue", "create", "brief")
+			u.oldCommand("queue", "delete", "brief")
 			u.swap(full[0], *releaseFlag) // the way back is open
 			for _, h := range full[:len(full)-1] {
 				u.swap(h, tierq(t))
@@ -61,9 +66,7 @@ func TestUpgrade(t *testing.T) {
 
 			require.Equal(t, "call back\n", u.oldCommand("receive", "reminders", "--wait", "20s", "--ack"))
 			u.finish()
-			if u.release.first {
-				u.returnAfterTheCatalog(full[0])
-			}
+			u.returnAfterTheCatalog(full[0])
 		})
 	}
 }
@@ -203,6 +206,17 @@ func (u *upgrade) returnTooLate(h *host) {
 
 // returnAfterTheCatalog runs the release on a catalog of the new level. The host does not get ready, and is unharmed.
 func (u *upgrade) returnAfterTheCatalog(h *host) {
+	u.oldCommand("queue", "create", "last")
+	u.oldCommand("queue", "delete", "last") // which raises the catalog to its highest level
+	eventually(u.t, readyWithin, "the catalog is raised", func() error {
+		raw, err := os.ReadFile(filepath.Join(h.dir, "catalog.copy"))
+		require.NoError(u.t, err)
+		view, err := catalog.DecodeView(raw)
+		if err == nil && !view.Reached(catalog.LevelForget) {
+			return errNotYet
+		}
+		return err
+	})
 	h.stop()
 	h.program = *releaseFlag
 	h.start()

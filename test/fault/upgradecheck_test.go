@@ -5,6 +5,7 @@ package fault
 import (
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -105,6 +106,9 @@ func (m mixed) vary() {
 	require.NoError(m.t, err)
 	require.NotEmpty(m.t, got)
 	for i, d := range got {
+		if n, _ := strconv.Atoi(string(d.Body)); messages[n].TTL > 0 {
+			continue // the message may have expired, which refuses its settle
+		}
 		switch i % 4 {
 		case 0:
 			done(m.c.Reject(ctx, "varied", "g", "bad", d.Receipt))
