@@ -1,6 +1,7 @@
 package host
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -46,6 +47,18 @@ func (t *troubles) noteDamage(shard uint64, id queue.ReplicaID, err error) {
 func (h *RaftHost) ReadFailed(shard uint64, err error) {
 	if id, ok := h.SelfReplica(shard); ok && isDamage(err) {
 		h.troubles.noteDamage(shard, id, err)
+	}
+}
+
+// blameDamage finds the replicas behind the damage that a compaction or any read meets, until ctx ends.
+func (h *RaftHost) blameDamage(ctx context.Context) {
+	for h.states != nil {
+		select {
+		case <-ctx.Done():
+			return
+		case <-h.states.faults:
+			h.states.store.ScrubDamaged(ctx, h.ReadFailed)
+		}
 	}
 }
 

@@ -21,10 +21,13 @@ import (
 type states struct {
 	h     *RaftHost
 	store *store.Store
+	// faults wakes blameDamage.
+	faults chan struct{}
 }
 
 // openStates opens the store of a full host.
 func openStates(dir string, h *RaftHost) (*states, error) {
+	faults := make(chan struct{}, 1)
 	s, err := h.troubles.openStore(dir, func() (*store.Store, error) {
 		return store.Open(dir, store.Options{
 			MaxOpenFiles:      h.cfg.StoreOpenFiles,
@@ -32,13 +35,17 @@ func openStates(dir string, h *RaftHost) (*states, error) {
 			KeepFreeBytes:     2 * uint64(h.maxUnflushedBytes()),
 			DiskIsLow:         h.lowSpace.Load,
 			Logger:            h.log.Named("store").Sugar(),
-			OnBackgroundError: func(err error) { h.log.Error("the store has a fault", zap.Error(err)) },
+			OnBackgroundError: func(err error) {
+				h.log.Error("the store has a fault", zap.Error(err))
+				nudge(faults)
+			},
+			GuardRepair: h.guardRepair,
 		})
 	})
 	if err != nil {
 		return nil, fmt.Errorf("open the store %s: %w", dir, err)
 	}
-	return &states{h: h, store: s}, nil
+	return &states{h: h, store: s, faults: faults}, nil
 }
 
 // options says what a replica's state machine tells the host.

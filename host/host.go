@@ -380,6 +380,7 @@ func (h *RaftHost) Start() {
 		h.goTask(h.joinFleet)
 		h.goTask(h.followCatalog)
 		h.goTask(h.troubles.run)
+		h.goTask(h.blameDamage)
 		h.goTask(h.reconcileLoop)
 		h.goTask(h.forgetShards)
 		h.goTask(h.findHosts)

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -21,6 +22,16 @@ func (i *isolation) markUnproven(key replicaKey, index uint64, healed bool) erro
 		}
 		return Standing{Unproven: true, Index: index}
 	})
+	return i.saved(key)
+}
+
+// distrust makes a replica unproven, unless it has a standing already: every other standing also lasts until a round.
+func (i *isolation) distrust(key replicaKey) error {
+	i.impose(key, func(s Standing) Standing { return cmp.Or(s, Standing{Unproven: true}) })
+	return i.saved(key)
+}
+
+func (i *isolation) saved(key replicaKey) error {
 	i.changeMu.Lock()
 	defer i.changeMu.Unlock()
 	if i.unsaved[key] {
@@ -35,7 +46,7 @@ func (h *RaftHost) Proven(shard uint64, replica queue.ReplicaID, index uint64) e
 	key := replicaKey{shard, uint64(replica)}
 	lifted, err := h.isolation.lift(key, func(s Standing) bool { return s.Unproven && s.Index <= index })
 	if lifted {
-		h.log.Info("a fetched state agrees with the other replicas, and serves", event.Is("catch-up-proven"),
+		h.log.Info("an unproven state agrees with the other replicas, and serves", event.Is("catch-up-proven"),
 			zap.Uint64("shard", shard), zap.Uint64("replica", key.replica), zap.Uint64("index", index))
 	}
 	return err

@@ -42,7 +42,12 @@ func (n *Node) withProofs(all []peer.FetchReport) []peer.FetchReport {
 	for _, s := range n.raft.Unproven() {
 		f := peer.FetchReport{Shard: s.Shard, Replica: s.Replica}
 		f.Phase = phaseProving
-		for _, m := range (auditHost{n}).Members(s.Shard) {
+		members := (auditHost{n}).Members(s.Shard)
+		if len(members) == 1 {
+			f.Reason = "a repaired block has no other replica to compare with: restore a backup, " +
+				"or run `tierq shard verify` and accept the state with `tierq shard release`"
+		}
+		for _, m := range members {
 			if m.Replica == s.Replica {
 				f.Host = m.Host
 			}

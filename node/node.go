@@ -197,6 +197,7 @@ func (n *Node) hostConfig(ls Listeners) host.Config {
 		OnReplicaStarted: n.onStarted,
 		OnReplicaStopped: n.onStopped,
 		OnLeave:          n.onLeave,
+		OnRepair:         func(shard uint64) { n.audit.Stopped(shard) },
 		OnWithheld:       n.onWithheld,
 		OnLeader:         n.member.OnLeader,
 		OnEnded:          n.member.OnEnded,

@@ -1,11 +1,7 @@
 package node
 
 import (
-	"bytes"
-	"errors"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -51,20 +47,8 @@ func (f rotFleet) requireMessages() {
 // flip changes one bit of a message in a host's table file, and returns the replica that it hits.
 func (f rotFleet) flip(n *Node, message int) queue.ReplicaID {
 	hit := f.replicaID(n)
-	tables, err := filepath.Glob(filepath.Join(n.cfg.Data, "state", "*.sst"))
-	require.NoError(f, err)
-	for _, path := range tables {
-		content, _ := os.ReadFile(path)
-		if at := bytes.Index(content, f.messages[message].Body[500:532]); at >= 0 {
-			file, err := os.OpenFile(path, os.O_WRONLY, 0)
-			require.NoError(f, err)
-			_, err = file.WriteAt([]byte{content[at] ^ 1}, int64(at))
-			require.NoError(f, errors.Join(err, file.Close()))
-			return hit
-		}
-	}
-	f.Fatalf("no table of host %d holds message %d", n.id, message)
-	return 0
+	spoil(f.T, n, f.messages[message].Body, oneBit)
+	return hit
 }
 
 func TestRoundFindsAFlippedBit(t *testing.T) {

@@ -99,7 +99,7 @@ func (a *Auditor) Started(shard, replica, applied uint64) {
 	})
 }
 
-// Stopped tells of a replica that no longer runs.
+// Stopped tells of a replica that no longer runs, or whose reads so far must prove nothing.
 func (a *Auditor) Stopped(shard uint64) { a.prover.drop(shard) }
 
 // Installed tells of a replica that has taken another replica's whole state.

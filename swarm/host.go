@@ -48,7 +48,7 @@ type Replica struct {
 	SizeBytes   uint64
 	Unused      bool
 	Quarantined bool
-	// Unproven says that the state was fetched, and that no round has agreed since.
+	// Unproven says that the state was fetched or repaired, and that no round has agreed since.
 	Unproven bool
 }
 

@@ -168,15 +168,19 @@ func (all seats) markDispute(leaderHost uint64) (serving uint64) {
 			if s.inspection.Skipped != "" {
 				why = "no majority decides, and the invariants were not checked: " + s.inspection.Skipped
 			} else if s.past.Copy {
-				why = "sound, but a recent copy of another replica, which has no vote"
+				why = "sound, but a recent copy of another replica or repaired, and so without a vote"
 			}
 			s.decide(OutcomeDifferent, "%s", cmp.Or(s.fault(), why))
 		}
 	}
-	for _, s := range all.where(func(s *seat) bool { return s.Outcome == OutcomeDifferent }) {
-		if s.Replica == last.Serving {
-			return s.Replica
-		}
+	sides := all.where(func(s *seat) bool { return s.Outcome == OutcomeDifferent })
+	if sides.any(func(s *seat) bool { return s.Replica == last.Serving }) {
+		return last.Serving
+	}
+	if originals := sides.where(func(s *seat) bool { return !s.past.Copy }); len(originals) > 0 {
+		sides = originals // a copy or a repaired replica is the likelier to be wrong
+	}
+	for _, s := range sides {
 		if serving == 0 || s.Host == leaderHost {
 			serving = s.Replica
 		}

@@ -92,6 +92,13 @@ func TestVerdicts(t *testing.T) {
 	}
 }
 
+func TestAnUnprovenLeaderDoesNotServeADispute(t *testing.T) {
+	inFleet(t, 2, AuditOptions{}, func(f *fleet) {
+		both(changed(1), with(func(r *fakeReplica) { r.Unproven = true }))(f, 1)
+		require.EqualValues(f.t, 2, f.check().Serving)
+	})
+}
+
 func TestOneHealAWeek(t *testing.T) {
 	inFleet(t, 3, AuditOptions{}, func(f *fleet) {
 		changed(1)(f, 1)

@@ -42,7 +42,7 @@ func (s *Store) excise(span pebble.KeyRange) error {
 	m := &medium{buffered: true}
 	for _, t := range tables {
 		err := s.checkEdges(m, t, span)
-		if IsDamaged(err) && s.restoreBit(s.tablePath(t), m.askedFrom, m.askedTo) {
+		if IsDamaged(err) && s.restoreBit(t, m.askedFrom, m.askedTo) {
 			// No cut follows: Excise could join a read that began before the repair, and inherit its failure.
 			return s.damageLeft(m, span)
 		}

@@ -47,6 +47,9 @@ func (m *medium) open(fs vfs.FS, path string) (err error) {
 func (m *medium) ReadAt(p []byte, offset int64) (int, error) {
 	m.askedFrom, m.askedTo = offset, offset+int64(len(p))
 	b, err := m.bytes(offset, m.askedTo, offset+4*sectorBytes)
+	if err == nil {
+		err = checkRead(b, offset)
+	}
 	return copy(p, b), err
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
@@ -48,6 +49,10 @@ type Options struct {
 	// OnBackgroundError hears of failures of compactions and of damaged blocks. It must not block and must not call
 	// the store. May be nil.
 	OnBackgroundError func(error)
+	// GuardRepair decides whether a damaged block is repaired by its checksum, which may give other bytes than were
+	// written. inBlock says whether a shard may have keys there. GuardRepair calls repair once it has durably noted
+	// those shards, and returns any error. It must not delete or change the store's shards. May be nil: always repair.
+	GuardRepair func(inBlock func(shard uint64) bool, repair func() error) error
 	// OnFatal hears that the store cannot make data durable (a failed flush or manifest write): a fault of the host.
 	// It must end the process, or at least all use of the store; it must not call the store. The default panics.
 	OnFatal func(error)
@@ -118,7 +123,7 @@ func (s *Store) pebbleOptions() *pebble.Options {
 	// Pebble takes the memtable in use and a recycled one out of the cache. Without room for them no block is cached.
 	memTables := 2 * int64(s.opts.MemTableBytes)
 	o := &pebble.Options{
-		FS:                          tableFS{roomFS{patientFS{s.opts.FS, s}, s}},
+		FS:                          tableFS{roomFS{checkedFS{patientFS{s.opts.FS, s}, s}, s}},
 		Logger:                      pebbleLogger{s},
 		CacheSize:                   s.opts.CacheBytes + memTables,
 		DisableWAL:                  true,
@@ -183,6 +188,9 @@ func (s *Store) events() *pebble.EventListener {
 					s.logErrorf("store: %v", errNoRoom)
 				}
 				return
+			}
+			if IsDamaged(err) { // the next compaction would write the same tables in vain
+				s.room.failedAt.Store(time.Now().UnixNano())
 			}
 			if !IsDamaged(err) || s.damage.mayLog() {
 				s.backgroundError(err)

@@ -12,7 +12,7 @@ import (
 const (
 	// compactionWrites is Pebble's category for the tables that a compaction writes.
 	compactionWrites vfs.DiskWriteCategory = "pebble-compaction"
-	// noRoomPause follows a compaction that has found no room: Pebble would try again at once.
+	// noRoomPause follows a compaction that has found no room, or met damage: Pebble would try again at once.
 	noRoomPause = 5 * time.Second
 )
 

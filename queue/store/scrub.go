@@ -1,9 +1,11 @@
 package store
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -18,18 +20,37 @@ import (
 // the shard was deleted or the store closed.
 func (h *Shard) Scrub(pace func(bytes int) error) error {
 	known := h.store.damage.count()
-	err := h.scrub(pace)
+	err := h.scrub(pace, false)
 	if err == nil || IsDamaged(err) {
 		h.scrubbed.Store(known)
 	}
 	return err
 }
 
-func (h *Shard) scrub(pace func(bytes int) error) error {
+// ScrubDamaged scrubs only the tables in which damage was met, and tells of each open shard that has keys in a damaged
+// block. So a read that names only a file leads to its shards within seconds, however large those are.
+func (s *Store) ScrubDamaged(ctx context.Context, damaged func(shard uint64, err error)) {
+	if s.damage.count() == 0 {
+		return
+	}
+	s.mu.Lock()
+	handles := slices.Collect(maps.Values(s.shards))
+	s.mu.Unlock()
+	for _, h := range handles {
+		if err := h.scrub(func(int) error { return ctx.Err() }, true); IsDamaged(err) {
+			damaged(h.id, err)
+		}
+	}
+}
+
+func (h *Shard) scrub(pace func(bytes int) error, onlyDamaged bool) error {
 	sp := h.space.Load()
 	tables, err := h.tables(sp)
 	if err != nil {
 		return err
+	}
+	if onlyDamaged {
+		tables = h.store.onlyDamaged(tables)
 	}
 	m := &medium{pace: pace}
 	for _, t := range tables {

@@ -50,6 +50,7 @@ var ErrSuperseded = errors.New("store: the batch belongs to an incarnation that 
 // Store is a host's Pebble store.
 type Store struct {
 	db    *pebble.DB
+	cache *pebble.Cache
 	dir   string
 	opts  Options
 	fresh bool // Open made it
@@ -96,6 +97,9 @@ func Open(dir string, opts Options) (*Store, error) {
 	files := opts.MaxOpenFiles
 	popts.FileCache = pebble.NewFileCache(min(popts.Experimental.FileCacheShards, files/minOpenFiles), files)
 	defer popts.FileCache.Unref()
+	s.cache = pebble.NewCache(popts.CacheSize)
+	popts.Cache = s.cache
+	defer s.cache.Unref()
 	db, err := pebble.Open(dir, popts)
 	if err != nil {
 		return nil, fmt.Errorf("open store %s: %w", dir, err)

@@ -135,8 +135,7 @@ func walkTable(r *sstable.Reader, lower, upper []byte) error {
 
 func blockEnd(b block.Handle) int64 { return int64(b.Offset + b.Length + block.TrailerLen) }
 
-// checkBlock compares a block with its masked CRC-32C, and may read on to the offset ahead. After a mismatch Pebble's
-// ValidateChecksum searches for the flipped bit, which takes minutes in the block of a large message.
+// checkBlock compares a block with its checksum, and may read on to the offset ahead.
 func checkBlock(m *medium, b block.Handle, ahead int64) error {
 	if b.Length == 0 {
 		return nil
@@ -145,8 +144,5 @@ func checkBlock(m *medium, b block.Handle, ahead int64) error {
 	if err != nil {
 		return err
 	}
-	if found, stated := checksums(raw); found != stated {
-		return damagedf("the block of %d bytes at offset %d has a wrong checksum", b.Length, b.Offset)
-	}
-	return nil
+	return checkSum(raw, int64(b.Offset))
 }

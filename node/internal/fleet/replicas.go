@@ -172,7 +172,7 @@ func (m *Member) Divergent(shard uint64) *code.Error {
 	if s := m.raft.Standing(shard, own.ID); s.Quarantined {
 		why = "is quarantined"
 	} else if s.Unproven {
-		why = "has caught up, and waits for its proof"
+		why = "has caught up or was repaired, and waits for its proof"
 	}
 	e := code.New(code.Divergent, "the replica of %s on host %d %s: go to host %d%s",
 		name, m.id, why, to.ID, address.At(to.ClientAddr))
