@@ -218,17 +218,21 @@ func (c *keyCursor) seek(a Address) {
 		end := cmp.Or(c.end, MaxAddress)
 		c.it = openIter(c.r, c.prefix, be.AppendUint64(append([]byte(nil), c.prefix...), uint64(end)+1))
 	}
-	next := c.found && c.reach == 0 && a == c.at+1 // a step, not a search
+	next := c.found && a == c.at+1 // a step, not a search
 	c.from, c.at = a, MaxAddress+1
 	key := be.AppendUint64(append(c.key[:0], c.prefix...), uint64(a))
 	switch {
-	case next:
+	case c.reach == 0 && next:
 		c.found = c.it.Next()
 	case c.reach == 0:
 		c.found = c.it.SeekGE(key)
 	default:
 		c.at = min(c.at, a+c.reach)
-		c.found = c.it.SeekGEBelow(key, be.AppendUint64(append(c.limit[:0], c.prefix...), uint64(c.at)))
+		if limit := be.AppendUint64(append(c.limit[:0], c.prefix...), uint64(c.at)); next {
+			c.found = c.it.NextBelow(limit)
+		} else {
+			c.found = c.it.SeekGEBelow(key, limit)
+		}
 	}
 	if c.found {
 		c.at = Address(lastU64(c.it.Key()))

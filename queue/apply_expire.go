@@ -242,5 +242,6 @@ func (t *tx) park(a Address, flag byte, rewritten *uint64) bool {
 	count.parked++
 	count.parkedBytes += h.size
 	t.meta.Counters.Parked++
+	t.meta.parkedFrom = min(t.meta.parkedFrom, a)
 	return true
 }

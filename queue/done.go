@@ -319,6 +319,7 @@ func (t *tx) trimRanges(s *rangeSet, a Address) {
 func (t *tx) trimLane(s *rangeSet, l int, a Address, top laneRange) {
 	s.writes++
 	next := firstInLane(l, a)
+	from := appendDoneKey(nil, s.id, l, min(s.low[l], next))
 	defer func() { s.low[l] = max(s.low[l], next) }()
 	straddling, ok := t.straddling(s, l, a, top)
 	s.dropBelow(l, next)
@@ -328,7 +329,7 @@ func (t *tx) trimLane(s *rangeSet, l int, a Address, top laneRange) {
 			s.top[l] = straddling
 			s.dirty |= 1 << l
 		} else {
-			t.deleteKeys(appendDoneKey(nil, s.id, l, 0), appendDoneKey(nil, s.id, l, next))
+			t.deleteKeys(from, appendDoneKey(nil, s.id, l, next))
 			t.storeRange(s, l, straddling)
 			return
 		}
@@ -336,7 +337,7 @@ func (t *tx) trimLane(s *rangeSet, l int, a Address, top laneRange) {
 		s.top[l] = laneRange{}
 		s.dirty &^= 1 << l
 	}
-	t.deleteKeys(appendDoneKey(nil, s.id, l, 0), appendDoneKey(nil, s.id, l, next))
+	t.deleteKeys(from, appendDoneKey(nil, s.id, l, next))
 }
 
 // straddling finds the range with first <= a < last.

@@ -7,7 +7,9 @@ package queue
 func (x *expirer) number(d *DeadLetter) {
 	x.g.exported++
 	d.ExportNumber, d.ExportState = x.g.exported, ExportPending
-	x.g.exports++
+	if x.g.exports++; x.g.exports == 1 {
+		x.g.exportsFrom = d.ExportNumber
+	}
 	x.b.Set(appendKey2(x.key[:0], kindExport, uint64(x.g.id), d.ExportNumber), encodeExport(x.val[:0], d.Address))
 	x.noteExport()
 }
@@ -106,7 +108,9 @@ func (x *expirer) exported(a Address, e *entryState) {
 	x.g.c.Dead--
 	x.g.c.Exported++
 	x.finish(x.g, a)
-	if v, ok, err := x.r.Get(appendKey1(x.key[:0], kindParked, uint64(a))); ok {
+	if parked := &x.finisher.parked; parked.has(a) {
+		x.releaseParked(a, parked.value())
+	} else if v, ok, err := x.r.Get(appendKey1(x.key[:0], kindParked, uint64(a))); ok { // died in this command
 		x.releaseParked(a, v)
 	} else {
 		check(err)
@@ -123,47 +127,35 @@ func (s *QueueStateMachine) Exports(id GroupID, from uint64, limit, maxBytes int
 	if v.group == nil || v.group.exports == 0 {
 		return nil, nil
 	}
+	from = max(from, v.group.exportsFrom)
 	it := openIter(v.snap, appendKey2(nil, kindExport, uint64(id), from), appendKey1(nil, kindExport, uint64(id)+1))
 	defer it.Close()
+	dead := groupCursorOf(v.snap, kindDead, id, true)
+	parked := keyCursor{r: v.snap, prefix: []byte{kindParked}, some: true}
+	defer dead.close()
+	defer parked.close()
 	bytes := 0
 	for ok := it.First(); ok && len(list) < limit && bytes <= maxBytes; ok = it.Next() {
 		raw, err := it.Value()
 		check(err)
 		a, err := decodeExport(raw)
 		check(err)
-		d := v.deadLetter(a)
+		if !dead.has(a) {
+			check(corruptf("numbered dead letter %s of group %d does not exist", a, id))
+		}
+		d := deadAt(dead.it, a)
 		if withBody {
-			d.Message = v.parkedMessage(a)
+			if !parked.has(a) {
+				check(corruptf("dead letter %s has no message", a))
+			}
+			d.Message, err = readMessage(a, true, parked.value())
+			check(err)
 			bytes += messageBytes(&d.Message)
 		}
 		list = append(list, d)
 	}
 	check(it.Err())
 	return list, nil
-}
-
-func (v *view) deadLetter(a Address) (d DeadLetter) {
-	ok, err := v.snap.View(appendGroupAddressKey(nil, kindDead, v.group.id, a), func(b []byte) (err error) {
-		d, err = readDead(a, b)
-		return err
-	})
-	check(err)
-	if !ok {
-		check(corruptf("numbered dead letter %s of group %d does not exist", a, v.group.id))
-	}
-	return d
-}
-
-func (v *view) parkedMessage(a Address) (m StoredMessage) {
-	ok, err := v.snap.View(appendKey1(nil, kindParked, uint64(a)), func(b []byte) (err error) {
-		m, err = readMessage(a, true, b)
-		return err
-	})
-	check(err)
-	if !ok {
-		check(corruptf("dead letter %s has no message", a))
-	}
-	return m
 }
 
 // messageBytes is what a stored message counts for.

@@ -15,6 +15,9 @@ func firstOf(r store.Reader, m *metaValue, kind byte, a Address) Address {
 	if kind == kindParked && m.Counters.Parked == 0 {
 		return m.Last + 1
 	}
+	if kind == kindParked {
+		a = max(a, m.parkedFrom)
+	}
 	it := openIter(r, appendKey1(nil, kind, uint64(a)), []byte{kind + 1})
 	defer it.Close()
 	if it.First() {
@@ -34,7 +37,8 @@ func (t *tx) earliest() Address {
 	if t.meta.FormatLevel < LevelLife {
 		return t.meta.Line
 	}
-	return emptyTo(t.r, &t.meta)
+	t.meta.parkedFrom = firstOf(t.r, &t.meta, kindParked, 1)
+	return min(t.meta.Line, t.meta.parkedFrom-1)
 }
 
 // unmapped says whether mapGone has work left.

@@ -32,6 +32,7 @@ type group struct {
 	hold          Address
 	exported      uint64 // the greatest export number given
 	exports       uint64 // entries of the index by export number; not stored
+	exportsFrom   uint64 // no entry of that index lies below; not stored, and decides nothing
 	// base is the shard's Published less the group's Assigned.
 	base uint64
 	c    GroupCounters // without Assigned and Unfinished, which follow from base

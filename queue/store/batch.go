@@ -135,6 +135,12 @@ func (i *Iter) SeekGEBelow(key, below []byte) bool {
 	return i.it.SeekGEWithLimit(i.buf[:n:n], i.buf[n:]) == pebble.IterValid
 }
 
+// NextBelow is Next, but keys at or above below do not count, as for SeekGEBelow.
+func (i *Iter) NextBelow(below []byte) bool {
+	i.buf = i.space.absolute(i.buf[:0], below)
+	return i.it.NextWithLimit(i.buf) == pebble.IterValid
+}
+
 // SeekLTFrom is SeekLT, but keys below from do not count: it need not find that out by walking over those that were deleted.
 func (i *Iter) SeekLTFrom(key, from []byte) bool {
 	i.buf = i.space.absolute(i.buf[:0], key)
