@@ -26,7 +26,8 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// MaxUnresolved bounds the dead letters of a group that are exporting: published, or about to be, and not marked yet.
+// MaxUnresolved is the unit of a group's window: the dead letters that are exporting, which means published, or about to
+// be, and not marked yet. While more letters wait and the target takes them, the window grows to four units.
 const MaxUnresolved = 256
 
 // State is what an outbox reads of its shard; *queue.QueueStateMachine is one.
@@ -44,7 +45,8 @@ type Target struct {
 	OlderHost uint64
 }
 
-// Targets are the queues of the fleet. Errors are *code.Error; every method returns by the deadline of ctx.
+// Targets are the queues of the fleet. Errors are *code.Error; every method returns by the deadline of ctx, and may be
+// called by several goroutines.
 type Targets interface {
 	// Source names the queue and partition of the outbox's shard; false while it is not known here.
 	Source() (name string, partition uint32, ok bool)

@@ -485,6 +485,21 @@ func TestManyLetters(t *testing.T) {
 	w.same()
 }
 
+// TestBacklogOfLettersKeepsPace: one publish and one round of commits take as many letters as one command can make.
+func TestBacklogOfLettersKeepsPace(t *testing.T) {
+	w := newWorld(t, deadLetterQueue("dead"))
+	w.shard("dead", 20)
+	want := names(5 * queue.MaxHousekeeping)
+	for part := range slices.Chunk(want, queue.MaxHousekeeping) {
+		w.die(part...)
+	}
+	w.open(1)
+	w.done()
+	require.Equal(t, want, w.bodies(20))
+	require.LessOrEqual(t, w.pubs, 7+5, "the window takes seven steps to open")
+	require.NoError(t, w.st[sourceShard].Check())
+}
+
 // TestPartitionsOfATarget: the order of each partition is that of the letters. One that is down holds back what has no target
 // yet, and nothing that was on its way to another.
 func TestPartitionsOfATarget(t *testing.T) {

@@ -1,8 +1,11 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -18,13 +21,14 @@ const (
 	// firstPause and longestPause bound the pauses between attempts of what is parked; they double.
 	firstPause   = 100 * time.Millisecond
 	longestPause = 5 * time.Second
-	// pageBytes bounds the messages that a step holds in memory, but for the last one, and the bytes of one publish.
+	// pageBytes bounds the letters of one window, unless the window has only one. A step reads two windows.
 	pageBytes = queue.MaxCommandMessageBytes / 2
 	// seqReach bounds how far above the least unresolved number the next ones may lie: the target's window is wider.
 	seqReach = queue.ProducerWindow / 2
 	// firstWindow is how many letters may be unresolved at first: those that are cannot be redriven or purged, and whether the
-	// target takes them is not known yet. It doubles with every success up to MaxUnresolved.
+	// target takes them is not known yet. It doubles with every success up to maxWindow.
 	firstWindow = 16
+	maxWindow   = 4 * MaxUnresolved
 )
 
 // worker carries the dead letters of one group. Its own goroutine alone uses it, but for again and parked.
@@ -38,7 +42,8 @@ type worker struct {
 
 	pause  time.Duration
 	window int
-	// fits is, by target, how many letters are published at once: 0 is MaxUnresolved. It shrinks when a publish is refused, so
+	from   uint64 // no letter has a lower export number
+	// fits is, by target, how many letters are published at once: 0 is maxWindow. It shrinks when a publish is refused, so
 	// that what fits goes, and the one that does not is found.
 	fits map[uint64]int
 }
@@ -86,7 +91,7 @@ func (w *worker) learn(s *step) {
 	case s.stuck != nil:
 		w.window = firstWindow
 	case s.exported > 0:
-		w.window = min(2*w.window, MaxUnresolved)
+		w.window = min(2*w.window, maxWindow)
 	}
 }
 
@@ -154,10 +159,11 @@ func (s *step) run() error {
 	if !ok || s.group.Home != o.Self || s.group.Exports == 0 {
 		return nil
 	}
-	list, err := o.State.Exports(s.w.id, 0, MaxUnresolved, pageBytes, true)
+	list, err := o.State.Exports(s.w.id, s.w.from, maxWindow+s.w.window, 2*pageBytes, true)
 	if err != nil || len(list) == 0 {
 		return err
 	}
+	s.w.from = list[0].ExportNumber
 	name, partition, ok := o.Targets.Source()
 	if !ok {
 		return code.New(code.UnknownQueue, "the queue of shard %d is not known here now", o.Shard)
@@ -169,7 +175,7 @@ func (s *step) run() error {
 	return s.propose()
 }
 
-// publish publishes the exporting letters, target by target, in the order of their numbers, and notes those that are there.
+// publish publishes the exporting letters to all targets at once, in the order of their numbers, and notes those that are there.
 func (s *step) publish(list []queue.DeadLetter, from Origin) {
 	var targets []uint64
 	byTarget := map[uint64][]*queue.DeadLetter{}
@@ -181,45 +187,47 @@ func (s *step) publish(list []queue.DeadLetter, from Origin) {
 			byTarget[d.Target] = append(byTarget[d.Target], d)
 		}
 	}
-	for _, t := range targets {
-		s.publishTo(t, byTarget[t], from)
+	parts, fits := make([]step, len(targets)), make([]int, len(targets))
+	var published sync.WaitGroup
+	for i, t := range targets {
+		parts[i], fits[i] = step{w: s.w, group: s.group, low: s.low}, cmp.Or(s.w.fits[t], maxWindow)
+		published.Go(func() { fits[i] = parts[i].publishTo(t, byTarget[t], from, fits[i]) })
+	}
+	published.Wait()
+	for i, part := range parts {
+		s.w.fits[targets[i]] = fits[i]
+		s.entries, s.exported = append(s.entries, part.entries...), s.exported+part.exported
+		s.stuck = cmp.Or(s.stuck, part.stuck)
 	}
 }
 
-// publishTo publishes letters to one target, as many at once as fit, until one does not.
-func (s *step) publishTo(target uint64, letters []*queue.DeadLetter, from Origin) {
+// publishTo publishes letters to one target, fit at once, until one does not fit. It returns how many fit next time.
+func (s *step) publishTo(target uint64, letters []*queue.DeadLetter, from Origin, fit int) int {
 	for len(letters) > 0 && s.w.b.ctx.Err() == nil {
-		n := min(len(letters), s.w.fit(target))
+		n := min(len(letters), fit)
 		err := s.attempt(target, letters[:n], from)
 		if err == nil {
 			for _, d := range letters[:n] {
 				s.entry(d, queue.ExportDone, target)
 			}
 			s.exported += n
-			letters = letters[n:]
-			s.w.fits[target] = min(2*n, MaxUnresolved)
+			letters, fit = letters[n:], min(max(fit, 2*n), maxWindow)
 			continue
 		}
 		if n > 1 && aboutMessages(err) {
-			s.w.fits[target] = n / 2
+			fit = n / 2
 			continue
 		}
 		if s.gone(target, err) {
 			for _, d := range letters {
 				s.entry(d, queue.ExportPending, target)
 			}
-			return
+		} else {
+			s.waits(letters[0], target, err)
 		}
-		s.waits(letters[0], target, err)
-		return
+		break
 	}
-}
-
-func (w *worker) fit(target uint64) int {
-	if n := w.fits[target]; n > 0 {
-		return n
-	}
-	return MaxUnresolved
+	return fit
 }
 
 // aboutMessages says whether fewer messages might be taken where many were refused.
@@ -277,13 +285,15 @@ func (s *step) choose(list []queue.DeadLetter, from Origin) {
 	if s.group.Config.DeadLetterQueue == "" || s.stuck != nil {
 		return // they stay here until the group names one again, or those before them go on
 	}
-	unresolved := s.unresolved(list)
+	unresolved, bytes := s.unresolved(list), 0
 	for i := range list {
 		d := &list[i]
 		if d.ExportState != queue.ExportPending {
 			continue
 		}
-		if queue.Seq(d.ExportNumber) >= s.low+seqReach || unresolved >= s.w.window {
+		bytes += d.Message.Bytes()
+		full := unresolved >= s.w.window || unresolved > 0 && bytes > pageBytes
+		if full || queue.Seq(d.ExportNumber) >= s.low+seqReach {
 			return
 		}
 		m, why := Copy(d, from)
@@ -346,16 +356,15 @@ func (s *step) propose() error {
 	if len(s.entries) == 0 {
 		return nil
 	}
-	o := &s.w.b.o
 	ctx, cancel := context.WithTimeout(s.w.b.ctx, stepTimeout)
 	defer cancel()
-	res, err := o.Propose(ctx, &queue.Expire{Stamp: o.Stamp(), Group: s.w.id, Epoch: s.group.Epoch, Entries: s.entries})
+	res, err := s.commit(ctx)
 	if err == nil && res.Code == code.OK && len(res.Expires) == len(s.entries) {
 		for i := range res.Expires {
 			s.progress = s.progress || res.Expires[i].Applied
 		}
 		s.more = true // whatever was applied or not, the state has changed
-		o.Exported(s.exported, s.givenUp)
+		s.w.b.o.Exported(s.exported, s.givenUp)
 		if s.progress {
 			return nil
 		}
@@ -370,6 +379,26 @@ func (s *step) propose() error {
 	}
 	_ = s.barrier(ctx)
 	return err
+}
+
+// commit proposes the entries, in several commands at once if they are many, and joins the results. No letter has two
+// entries, so the order of the commands decides nothing.
+func (s *step) commit(ctx context.Context) (joined queue.Result, err error) {
+	o, parts := &s.w.b.o, slices.Collect(slices.Chunk(s.entries, queue.MaxHousekeeping))
+	results, errs := make([]queue.Result, len(parts)), make([]error, len(parts))
+	var committed sync.WaitGroup
+	for i, entries := range parts {
+		c := &queue.Expire{Stamp: o.Stamp(), Group: s.w.id, Epoch: s.group.Epoch, Entries: entries}
+		committed.Go(func() { results[i], errs[i] = o.Propose(ctx, c) })
+	}
+	committed.Wait()
+	for i, res := range results {
+		if errs[i] != nil || res.Code != code.OK {
+			return res, errs[i]
+		}
+		joined.Code, joined.Expires = code.OK, append(joined.Expires, res.Expires...)
+	}
+	return joined, nil
 }
 
 // barrier brings the state here to what is committed.
