@@ -180,6 +180,10 @@ bench-sqs: ## SQS beside tierq.v1, and moto if on PATH; on a quiet machine. PROF
 bench-fair: ## the wait of quiet keys behind 1,000,000 messages of a noisy one, and the home's memory; on a quiet machine
 	$(GO) test -count=1 -run TestFairCost -v ./queue/home -args -fair=1000000
 
+.PHONY: pace
+pace: ## each kind of housekeeping under 20,000 publishes a second; six minutes, on a quiet machine
+	$(GO) test -count=1 -timeout=30m -run TestRemoversKeepPace -v ./test/fault -args -pace=45s
+
 .PHONY: bench-console
 bench-console: ## what an open console costs with 1,000 queues (needs Chromium); on a quiet machine
 	$(GO) test -count=1 -timeout=30m -run TestConsoleCost -v ./test/fault -args -console=1000
