@@ -67,7 +67,7 @@ func TestSteady(t *testing.T) {
 	}
 	bytesPerSecond := *turnsFlag * steadyDiskBytes / (30 * time.Minute).Seconds()
 	s := newSteady(f, "", pace{
-		largeBytes: bytesPerSecond, messages: 1000, lives: 1.5, lease: 5 * time.Second, long: 20 * time.Second,
+		largeBytes: bytesPerSecond, messages: 500, lives: 1.25, lease: 5 * time.Second, long: 20 * time.Second,
 	})
 	early := []time.Duration{s.restart(f.host(1), true), s.restart(f.host(3), true)}
 

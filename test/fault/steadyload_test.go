@@ -73,7 +73,7 @@ func (l lane) publish(c *client.Client, n int, dress func(uint64, *client.Messag
 
 // feed publishes so many messages a second, in batches.
 func (l lane) feed(perSecond float64, batch int, dress func(uint64, *client.Message)) {
-	l.s.repeat("publish to "+l.name, 2, perSecond/float64(batch), func(uint64) error {
+	l.s.repeat("publish to "+l.name, 4, perSecond/float64(batch), func(uint64) error {
 		_, err := l.publish(l.c, batch, dress)
 		return err
 	})
