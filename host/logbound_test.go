@@ -131,3 +131,21 @@ func TestLowDiskCutsASleepingLog(t *testing.T) {
 	l.start(l.follower)
 	awaitLogBelow(t, l.hosts[l.follower], bound/128)
 }
+
+// TestDisputedSideBehindACutByBytes lacks only a few entries. It must not serve, or no leader would send it a state.
+func TestDisputedSideBehindACutByBytes(t *testing.T) {
+	f := newTestFleet(t, 2, 1)
+	f.tune = func(c *Config) { c.MaxLogBytes = LeastLogBytes }
+	l := startLagging(f, 2)
+	for _, hostID := range []uint64{1, 2} {
+		require.NoError(t, f.hosts[hostID].Dispute(l.shard, l.id(hostID), 7, l.id(l.writer.HostID())))
+	}
+	away := l.id(l.follower)
+	l.stop(l.follower)
+	require.NoError(t, l.writer.Dispute(l.shard, l.id(l.writer.HostID()), 8, away))
+	l.publish(4, 1<<20)
+	awaitLogBelow(t, l.writer, LeastLogBytes/2)
+	l.start(l.follower)
+	l.awaitCaughtUp()
+	l.awaitLeaderAt(l.follower)
+}

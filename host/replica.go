@@ -251,6 +251,9 @@ func (h *RaftHost) reports() []peer.ShardReport {
 		leader, term := h.ownLeader(run.shard)
 		report := peer.ShardReport{Shard: run.shard, Replica: uint64(run.id), Leader: uint64(leader), Term: term}
 		report.Hidden = h.hidden(run)
+		if leader == run.id {
+			report.FirstIndex = h.firstInDispute(run)
+		}
 		if reader, ok := run.state.get(); ok {
 			u := queue.UsageOf(reader)
 			report.Applied, report.StoredBytes = uint64(u.Applied), u.Bytes

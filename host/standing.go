@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lni/dragonboat/v4"
+
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
@@ -124,12 +126,27 @@ func (h *RaftHost) appliedAt(shard, hostID uint64) (index uint64, known bool) {
 	return report.Applied, ok
 }
 
-// farBehind says whether a replica lacks half of what the leader's log always reaches.
+// firstInDispute returns the first entry that a replica's engine can send, or 0 if its shard has no dispute.
+func (h *RaftHost) firstInDispute(run *running) (first uint64) {
+	if slices.ContainsFunc(h.isolation.of(run.shard), func(s peer.StandingReport) bool { return s.Disputed }) {
+		_ = engineLogs{h}.read(run.shard, uint64(run.id), func(log dragonboat.ReadonlyLogReader) error {
+			first, _ = log.GetRange()
+			return nil
+		})
+	}
+	return first
+}
+
+// farBehind says whether a replica lacks half of what a cut by entries keeps, or an entry that the leader has cut.
 func (h *RaftHost) farBehind(shard uint64, r catalog.Replica) bool {
 	_, leader, _, _ := h.Leader(shard)
 	want, _ := h.appliedAt(shard, leader)
 	has, known := h.appliedAt(shard, r.HostID)
-	return known && has+h.cfg.SnapshotEntries/8 < want
+	led, _ := h.peers.Reported(leader, shard)
+	if run, err := h.running(shard); err == nil && leader == h.cfg.HostID {
+		led.FirstIndex = h.firstInDispute(run)
+	}
+	return known && (has+h.cfg.SnapshotEntries/8 < want || has < want && has+1 < led.FirstIndex)
 }
 
 // seemsToRun is runs, but gives the other hosts time for their first report.

@@ -52,6 +52,7 @@ type ShardReport struct {
 	StoredBytes    uint64 // of a full replica's partition, at Applied
 	OverheadBytes  uint64 // see queue.Usage
 	Groups         uint32
+	FirstIndex     uint64 // of the log, if the replica leads a disputed shard; else 0
 
 	// Hidden makes older versions take the replica for stopped.
 	Hidden bool

@@ -289,7 +289,7 @@ func (p *Peers) takeReport(r *peerv1.ReportRequest, from string, at time.Time) (
 		o.shards[s.ShardId] = ShardReport{
 			Shard: s.ShardId, Replica: s.ReplicaId, Applied: s.AppliedIndex,
 			LastIndex: s.LastIndex, LastTerm: s.LastTerm, Leader: s.LeaderId, Term: s.Term, StoredBytes: s.StoredBytes,
-			OverheadBytes: s.OverheadBytes, Groups: s.Groups, Hidden: s.Hidden,
+			OverheadBytes: s.OverheadBytes, Groups: s.Groups, Hidden: s.Hidden, FirstIndex: s.FirstIndex,
 		}
 	}
 	return false, nil
@@ -365,7 +365,7 @@ func changes(told map[uint64]ShardReport, shards []ShardReport) []*peerv1.ShardR
 		out = append(out, &peerv1.ShardReport{
 			ShardId: s.Shard, ReplicaId: s.Replica, AppliedIndex: s.Applied,
 			LastIndex: s.LastIndex, LastTerm: s.LastTerm, LeaderId: s.Leader, Term: s.Term, StoredBytes: s.StoredBytes,
-			OverheadBytes: s.OverheadBytes, Groups: s.Groups, Hidden: s.Hidden, Gone: s.Hidden,
+			OverheadBytes: s.OverheadBytes, Groups: s.Groups, Hidden: s.Hidden, Gone: s.Hidden, FirstIndex: s.FirstIndex,
 		})
 	}
 	if kept == len(told) {

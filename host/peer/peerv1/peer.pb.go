@@ -1182,7 +1182,9 @@ type ShardReport struct {
 	OverheadBytes uint64 `protobuf:"varint,10,opt,name=overhead_bytes,json=overheadBytes,proto3" json:"overhead_bytes,omitempty"`
 	Groups        uint32 `protobuf:"varint,11,opt,name=groups,proto3" json:"groups,omitempty"`
 	// The replica runs but serves nothing. `gone` is set too, so that older versions give the replica no work.
-	Hidden        bool `protobuf:"varint,12,opt,name=hidden,proto3" json:"hidden,omitempty"`
+	Hidden bool `protobuf:"varint,12,opt,name=hidden,proto3" json:"hidden,omitempty"`
+	// The first entry that the leader of a disputed shard can still send; else 0, as from older versions.
+	FirstIndex    uint64 `protobuf:"varint,13,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1299,6 +1301,13 @@ func (x *ShardReport) GetHidden() bool {
 		return x.Hidden
 	}
 	return false
+}
+
+func (x *ShardReport) GetFirstIndex() uint64 {
+	if x != nil {
+		return x.FirstIndex
+	}
+	return 0
 }
 
 type LostRequest struct {
@@ -2193,7 +2202,7 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"replica_id\x18\x02 \x01(\x04R\treplicaId\"F\n" +
 	"\x0eReportResponse\x12\x17\n" +
 	"\awall_ms\x18\x01 \x01(\x03R\x06wallMs\x12\x1b\n" +
-	"\tneed_full\x18\x02 \x01(\bR\bneedFull\"\xe7\x02\n" +
+	"\tneed_full\x18\x02 \x01(\bR\bneedFull\"\x88\x03\n" +
 	"\vShardReport\x12\x19\n" +
 	"\bshard_id\x18\x01 \x01(\x04R\ashardId\x12\x1d\n" +
 	"\n" +
@@ -2209,7 +2218,9 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\x0eoverhead_bytes\x18\n" +
 	" \x01(\x04R\roverheadBytes\x12\x16\n" +
 	"\x06groups\x18\v \x01(\rR\x06groups\x12\x16\n" +
-	"\x06hidden\x18\f \x01(\bR\x06hidden\"&\n" +
+	"\x06hidden\x18\f \x01(\bR\x06hidden\x12\x1f\n" +
+	"\vfirst_index\x18\r \x01(\x04R\n" +
+	"firstIndex\"&\n" +
 	"\vLostRequest\x12\x17\n" +
 	"\ahost_id\x18\x01 \x01(\x04R\x06hostId\"\"\n" +
 	"\fLostResponse\x12\x12\n" +
