@@ -31,6 +31,7 @@ type apis struct {
 	check    func() tierqv1connect.CheckServiceClient
 
 	replication func() tierqv1connect.ReplicationServiceClient
+	monitor     func() tierqv1connect.MonitorServiceClient
 }
 
 // maxResponseBytes bounds one answer: one message may have 16 MiB, and hosts of older versions send up to 32 MiB.
@@ -52,6 +53,7 @@ func newAPIs(hc connect.HTTPClient, scheme, addr string) *apis {
 		check:    stubs(tierqv1connect.NewCheckServiceClient, hc, base),
 
 		replication: stubs(tierqv1connect.NewReplicationServiceClient, hc, base),
+		monitor:     stubs(tierqv1connect.NewMonitorServiceClient, hc, base),
 	}
 }
 

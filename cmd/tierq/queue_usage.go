@@ -1,0 +1,61 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+)
+
+const queueUsageHelp = `Show which queues hold the bytes, the largest first. An operator sees the queues of all
+tenants, unless --tenant names one. BYTES counts the bodies, keys and headers of one copy, dead letters included.
+WAITING counts the unfinished messages of the group that has the most.
+
+The figures are a few seconds old, and need no leader. A queue shows "-" if a partition has no replica that reports.`
+
+// usagePage is the greatest page of ListQueueStats.
+const usagePage = 200
+
+func queueUsage(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "usage",
+		Short: "show which queues of all tenants hold the bytes, the largest first",
+		Long:  queueUsageHelp,
+		Args:  cobra.NoArgs,
+		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
+			var queues []*tierqv1.QueueStats
+			req := &tierqv1.ListQueueStatsRequest{AllTenants: a.auth.tenant == "", Sort: "name", Limit: usagePage}
+			for more := true; more; req.Offset += usagePage {
+				page, err := c.ListQueueStats(ctx, req)
+				if err != nil {
+					return err
+				}
+				queues, more = append(queues, page.Queues...), len(page.Queues) == usagePage
+			}
+			return a.print(usageTable(queues))
+		}),
+	}
+}
+
+// usageTable takes queues in order of name. A queue that was created between two pages makes another one come twice.
+func usageTable(queues []*tierqv1.QueueStats) *table {
+	queues = slices.CompactFunc(queues, func(a, b *tierqv1.QueueStats) bool {
+		return a.Tenant == b.Tenant && a.Name == b.Name
+	})
+	slices.SortStableFunc(queues, func(a, b *tierqv1.QueueStats) int {
+		return cmp.Compare(b.Load.GetBytes(), a.Load.GetBytes())
+	})
+	t := newTable("TENANT", "QUEUE", "BYTES", "MESSAGES", "WAITING", "DELAYED", "DEAD", "GROUPS")
+	for _, q := range queues {
+		if l := q.Load; l != nil {
+			t.add(q.Tenant, q.Name, l.Bytes, l.Messages, l.Waiting, l.Delayed, l.Dead, l.Groups)
+		} else {
+			t.add(q.Tenant, q.Name, nil, nil, nil, nil, nil, nil)
+		}
+	}
+	return t
+}
