@@ -143,10 +143,14 @@ var (
 		nil, nil)
 	descDebt = prometheus.NewDesc("tierq_store_compaction_debt_bytes",
 		"Bytes that the store estimates it has yet to compact.", nil, nil)
+	descStoreDisk = prometheus.NewDesc("tierq_store_disk_bytes",
+		"Size of the store's files, with the removed messages that they still hold.", nil, nil)
+	descStoreLive = prometheus.NewDesc("tierq_store_live_bytes",
+		"Bytes of the messages and records that this host's running replicas store, before compression.", nil, nil)
 )
 
 // storeCollector exposes the health of a full host's store.
-func storeCollector(read func() (store.Health, bool)) prometheus.CollectorFunc {
+func storeCollector(read func() (store.Health, bool), liveBytes func() uint64) prometheus.CollectorFunc {
 	return func(ch chan<- prometheus.Metric) {
 		h, ok := read()
 		if !ok {
@@ -157,5 +161,7 @@ func storeCollector(read func() (store.Health, bool)) prometheus.CollectorFunc {
 		ch <- prometheus.MustNewConstMetric(descFlushing, prometheus.GaugeValue, h.Flushing.Seconds())
 		ch <- prometheus.MustNewConstMetric(descSublevels, prometheus.GaugeValue, float64(h.L0Sublevels))
 		ch <- prometheus.MustNewConstMetric(descDebt, prometheus.GaugeValue, float64(h.CompactionDebtBytes))
+		ch <- prometheus.MustNewConstMetric(descStoreDisk, prometheus.GaugeValue, float64(h.DiskBytes))
+		ch <- prometheus.MustNewConstMetric(descStoreLive, prometheus.GaugeValue, float64(liveBytes()))
 	}
 }

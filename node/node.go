@@ -148,7 +148,7 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 	}
 	n.member.Attach(n.raft)
 	warnOfSingle(&cfg, n.raft.Catalog(), n.log)
-	n.registry.MustRegister(collector{n}, buildInfo(cfg.Version), storeCollector(n.raft.StoreHealth))
+	n.registry.MustRegister(collector{n}, buildInfo(cfg.Version), storeCollector(n.raft.StoreHealth, n.raft.LiveBytes))
 	n.registry.MustRegister(prometheus.CollectorFunc(n.collectMoves), prometheus.CollectorFunc(n.collectEnded))
 	n.registry.MustRegister(prometheus.CollectorFunc(n.collectSleeping))
 	n.watchCerts()

@@ -94,6 +94,8 @@ var (
 			"lists every segment.", []string{"segment"}, nil)
 	segmentBytesDesc = prometheus.NewDesc("tierq_wal_segment_bytes",
 		"Size of all segments of the Raft log.", nil, nil)
+	liveBytesDesc = prometheus.NewDesc("tierq_wal_live_bytes",
+		"Bytes of the Raft log's records that are not cut yet. `max_log_bytes` bounds them.", nil, nil)
 	replicasDesc = prometheus.NewDesc("tierq_wal_replicas", "Replicas in the Raft log.", nil, nil)
 	spansDesc    = prometheus.NewDesc("tierq_wal_index_spans",
 		"Stretches of entries in the Raft log's index, which takes 40 bytes of memory for each.", nil, nil)
@@ -102,6 +104,7 @@ var (
 func (c segmentCollector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- liveRatioDesc
 	ch <- segmentBytesDesc
+	ch <- liveBytesDesc
 	ch <- replicasDesc
 	ch <- spansDesc
 }
@@ -124,6 +127,7 @@ func (c segmentCollector) Collect(ch chan<- prometheus.Metric) {
 		spans += len(r.spans)
 	}
 	ch <- prometheus.MustNewConstMetric(segmentBytesDesc, prometheus.GaugeValue, float64(total))
+	ch <- prometheus.MustNewConstMetric(liveBytesDesc, prometheus.GaugeValue, float64(live))
 	ch <- prometheus.MustNewConstMetric(replicasDesc, prometheus.GaugeValue, float64(len(c.l.replicas)))
 	ch <- prometheus.MustNewConstMetric(spansDesc, prometheus.GaugeValue, float64(spans))
 }

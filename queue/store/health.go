@@ -23,13 +23,15 @@ type Health struct {
 	// L0Sublevels stall writes at 64. CompactionDebtBytes is Pebble's estimate of the work that is left.
 	L0Sublevels         int
 	CompactionDebtBytes uint64
+	// DiskBytes is the size of the store's files.
+	DiskBytes uint64
 }
 
 // Health returns within a second even if the disk hangs; the numbers of the levels are then the last known ones. It may
 // be called after Close.
 func (s *Store) Health() Health {
 	var h Health
-	h.L0Sublevels, h.CompactionDebtBytes = s.health.levels.read(s)
+	h.L0Sublevels, h.CompactionDebtBytes, h.DiskBytes = s.health.levels.read(s)
 	h.Stalled, _, h.StalledTotal = s.health.stall.read()
 	_, h.Flushing, _ = s.health.flush.read()
 	return h
@@ -96,9 +98,10 @@ type levelsReader struct {
 	closed    bool
 	sublevels int
 	debt      uint64
+	disk      uint64
 }
 
-func (r *levelsReader) read(s *Store) (sublevels int, debt uint64) {
+func (r *levelsReader) read(s *Store) (sublevels int, debt, disk uint64) {
 	if done := r.refresh(s); done != nil {
 		select {
 		case <-done:
@@ -107,7 +110,7 @@ func (r *levelsReader) read(s *Store) (sublevels int, debt uint64) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.sublevels, r.debt
+	return r.sublevels, r.debt, r.disk
 }
 
 // refresh begins a read. It returns nil if a read is under way or the store is closed.
@@ -125,6 +128,7 @@ func (r *levelsReader) refresh(s *Store) <-chan struct{} {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.busy, r.sublevels, r.debt = false, int(m.Levels[0].Sublevels), m.Compact.EstimatedDebt
+		r.disk = m.DiskSpaceUsage()
 	})
 	return done
 }
