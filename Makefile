@@ -225,8 +225,8 @@ neighbours: ## a quiet tenant beside one that goes over every limit; on a quiet 
 	$(GO) test -count=1 -timeout=20m -run 'TestNeighbours$$' -v ./test/fault -args -neighbours='$(ACTS)'
 
 .PHONY: full-disk
-full-disk: ## hosts on small file systems that fill up; as root, because it mounts them
-	$(GO) test -count=1 -run TestSmallDisk -v ./test/fault -args -small-disks
+full-disk: ## hosts whose disks fill up and get their space back; as root, because it mounts small file systems
+	$(GO) test -count=1 -timeout=40m -run TestSmallDisk -v ./test/fault -args -small-disks
 
 STEADY ?= 30m
 

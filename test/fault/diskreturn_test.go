@@ -72,11 +72,11 @@ func publishMiB(ctx context.Context, c *client.Client, noise *rand.ChaCha8, queu
 }
 
 // fillWithMessages publishes to the queues in turn until a low disk refuses for good, and returns what each has got.
-func fillWithMessages(t *testing.T, f *fleet, bodyBytes int, queues ...string) map[string]int {
-	c, noise := f.client(client.Options{PublishTimeout: 5 * time.Second}), rand.NewChaCha8([32]byte{1})
-	stored := map[string]int{}
+func fillWithMessages(t *testing.T, c *client.Client, bodyBytes int, perMiB time.Duration,
+	queues ...string) map[string]int {
+	noise, stored := rand.NewChaCha8([32]byte{1}), map[string]int{}
 	// A host reads its free space once a second, so a publisher without a pace could pass the line by that much.
-	pace := time.NewTicker(25 * time.Millisecond)
+	pace := time.NewTicker(perMiB)
 	defer pace.Stop()
 	const forGood = 6 * time.Second // the cut of the log makes room once more
 	for i, last := 0, time.Now(); ; i++ {
@@ -183,7 +183,7 @@ func TestSmallDiskResumes(t *testing.T) {
 			}
 		})
 		f.startAll()
-		c := f.client(client.Options{})
+		c, filler := f.client(client.Options{}), f.client(client.Options{PublishTimeout: 5 * time.Second})
 		create := func(queue string) {
 			f.createQueue(c, queue, nil)
 			f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: queue, Name: "g"})
@@ -217,7 +217,7 @@ func TestSmallDiskResumes(t *testing.T) {
 			if i == 0 {
 				queues = append(queues, "kept")
 			}
-			stored := fillWithMessages(t, f, way.bodyBytes, queues...)
+			stored := fillWithMessages(t, filler, way.bodyBytes, 25*time.Millisecond, queues...)
 			kept += stored["kept"]
 			t.Logf("before the %s %s", way.name, f.host(1).usage())
 			way.empty(way.name, stored[way.name])

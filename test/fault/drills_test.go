@@ -179,7 +179,7 @@ func drillNoLeader(d *drilling) {
 	l.finish()
 }
 
-// drillDiskLow is RB-5: the disk of the leader's host is nearly full.
+// drillDiskLow is RB-5: another tenant's messages fill the disks, and no space is added.
 func drillDiskLow(d *drilling) {
 	f := layFleet(d.t, 2, 1)
 	for _, h := range f.full() {
@@ -188,21 +188,25 @@ func drillDiskLow(d *drilling) {
 	}
 	f.startAll()
 	d.use(f)
-	scratch := d.keep("rb-5-scratch", 50)
 	l := d.load("rb-5", nil)
 	leader := f.leaderHost("rb-5")
 	d.at(leader)
-	ballast := filepath.Join(leader.dir, "ballast")
-	fill(d.t, ballast, leader.dir, 48<<20)
+	f.command(leader, "tenant", "put", "acme")
+	f.command(leader, "queue", "create", "hoard", "--tenant", "acme")
+	hoarder := f.client(client.Options{Tenant: "acme", PublishTimeout: 2 * time.Second})
+	stored := fillWithMessages(d.t, hoarder, 64<<10, 100*time.Millisecond, "hoard")
+	d.say("tenant acme has published %d messages of 64 KiB that nobody takes", stored["hoard"])
+	// Both disks hold the same messages, but one of them may be the first at its line.
+	if page, err := leader.get("/metrics"); err == nil && !strings.Contains(string(page), "tierq_disk_low 1\n") {
+		leader = f.other(leader)
+		d.at(leader)
+	}
 	d.awaitMetric(leader, "tierq_disk_low 1")
-	d.do("look")
-	d.set("QUEUE", "rb-5-scratch")
+	d.set("TENANT", "acme")
+	d.set("QUEUE", "hoard")
+	require.Regexp(d.t, `TENANT +QUEUE +BYTES.*\nacme +hoard `, d.do("look"))
 	d.do("purge")
-	require.Zero(d.t, f.stored("rb-5-scratch"))
-	scratch.stopPublisher()
 	d.set("QUEUE", "rb-5")
-	d.say("space is added")
-	require.NoError(d.t, os.Remove(ballast))
 	d.do("over")
 	l.finish()
 }

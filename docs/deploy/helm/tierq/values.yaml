@@ -13,6 +13,7 @@ full:
   updateStrategy: RollingUpdate
   # How long a restarted host may catch up before the next host stops.
   minReadySeconds: 60
+  # By the formula in docs/operate/resources.md#disk, this size holds a backlog of 6.5 GiB on each host.
   storage: {size: 20Gi, className: ""}
   resources:
     requests: {cpu: "1", memory: 3Gi}
