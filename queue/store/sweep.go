@@ -102,10 +102,11 @@ func (w *sweeper) round(ctx context.Context, low bool) error {
 	return errors.Join(dropErr, w.thin(ctx, worth, low))
 }
 
-// forgetEmpty bounds the hulls of a host that is never quiet: those of deleted shards go when their tables are gone.
+// forgetEmpty bounds the hulls of a host that is never quiet: those of deleted shards go when their keys are gone.
+// The estimate of an empty range still counts a neighbour's block in each level.
 func (w *sweeper) forgetEmpty() {
 	for kind, r := range w.toThin {
-		if n, err := w.store.db.EstimateDiskUsage(r.Start, r.End); err == nil && n == 0 {
+		if n, err := w.store.db.EstimateDiskUsage(r.Start, r.End); err == nil && n < lowWorthBytes {
 			delete(w.toThin, kind)
 		}
 	}

@@ -290,3 +290,18 @@ func TestStoreSweepsByItself(t *testing.T) {
 	require.NoError(t, s.DeleteShard(1))
 	require.Eventually(t, func() bool { return fs.tableBytes() < 1<<20 }, time.Minute, 10*time.Millisecond)
 }
+
+func TestBusyStoreForgetsDeletedShards(t *testing.T) {
+	s := openSwept(t, newSmallFS())
+	for id := range uint64(20) {
+		put(t, shard(t, s.Store, id+1), "k", "v")
+	}
+	s.Sync()
+	for id := range uint64(18) {
+		require.NoError(t, s.DeleteShard(id+2))
+	}
+	newPublisher().publish(t, shard(t, s.Store, 1), 4<<10)
+	s.sweeper.takenAt = time.Now().Add(time.Hour)
+	require.NoError(t, s.sweeper.round(t.Context(), false))
+	require.Empty(t, s.sweeper.toThin)
+}
