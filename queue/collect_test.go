@@ -2,6 +2,7 @@ package queue_test
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -9,6 +10,7 @@ import (
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/queuetest"
+	"github.com/tierq/tierq/test/testseed"
 )
 
 // workQueue is a shard of the newest level.
@@ -152,7 +154,7 @@ func TestCollectionReachesTheTop(t *testing.T) {
 	q.RequireSame()
 }
 
-func TestRaiseCollectsWhatLevelSixLeft(t *testing.T) {
+func TestRaiseAndRestoreCollectWhatLevelSixLeft(t *testing.T) {
 	q := &workQueue{Machine: queuetest.New(t), t: t, now: t0}
 	q.Do(&queue.Retention{Stamp: t0, FormatLevel: queue.LevelDispatch, Binding: true})
 	g := create(t, q.Machine, "g", queue.Start{})
@@ -161,11 +163,18 @@ func TestRaiseCollectsWhatLevelSixLeft(t *testing.T) {
 	q.ack(g, 2, 50, 1)
 	settle(t, q.Machine, t0)
 	require.Equal(t, 51, q.stored())
+
+	restored := newWorkQueue(t, queue.QueueOptions{})
+	for _, c := range append(imports(t, q.Machine, 1, 1<<10), &queue.Retention{Stamp: t0, Recover: &queue.Recovery{}}) {
+		require.Equal(t, code.OK, restored.Do(c).Code)
+	}
 	q.Do(&queue.Retention{Stamp: t0, FormatLevel: queue.LevelCollect, Binding: true})
-	require.NoError(t, q.Reload())
-	settle(t, q.Machine, t0+100)
-	require.Equal(t, 1, q.stored())
-	q.RequireSame()
+	for _, q := range []*workQueue{q, restored} {
+		require.NoError(t, q.Reload())
+		settle(t, q.Machine, t0+100)
+		require.Equal(t, 1, q.stored())
+		q.RequireSame()
+	}
 }
 
 func TestBacklogOutlastsTheSetUpOfGroups(t *testing.T) {
@@ -291,4 +300,46 @@ func TestRetentionByBytesWithLargeMessages(t *testing.T) {
 	require.GreaterOrEqual(t, q.stored(), 2)
 	require.LessOrEqual(t, q.stored(), 2+8)
 	require.NoError(t, q.Check())
+}
+
+// TestCollectionOverManyBuckets acks at random, with so small bounds that passes are cut short and ranges are read from
+// the store. A replica that reads everything anew before each command must come to the same bytes.
+func TestCollectionOverManyBuckets(t *testing.T) {
+	queue.LowerMaxFinished(t, 300)
+	queue.LowerMaxNear(t, 2)
+	random := rand.New(rand.NewPCG(testseed.Or(t, 1), 0))
+	q := newWorkQueue(t, queue.QueueOptions{})
+	groups := []queue.GroupID{create(t, q.Machine, "a", queue.Start{}), create(t, q.Machine, "b", queue.Start{})}
+	acks := map[queue.Address]int{} // a bit for each group
+	for range 12 {
+		q.send(1000, oneByte)
+		q.send(random.IntN(2)*20, queue.Message{Body: []byte("x"), VisibleAt: t0 + 1})
+		for range 6 {
+			g, last := random.IntN(2), q.Meta().Last
+			first, step := 2+queue.Address(random.Uint64N(uint64(last))), queue.Address(1+random.IntN(3))
+			last = min(last, first+queue.Address(random.IntN(4000)))
+			q.ack(groups[g], first, last, step)
+			for a := first; a <= last; a += step {
+				acks[a] |= 1 << g
+			}
+			q.Do(&queue.Retention{Stamp: t0, ReclaimLine: queue.Address(random.Uint64N(uint64(last) + 500))})
+		}
+	}
+	settle(t, q.Machine, t0)
+	for a := queue.Address(1); a <= q.Meta().Last; a++ {
+		_, stored, err := q.Head(a)
+		require.NoError(t, err)
+		require.Equal(t, acks[a] != 3, stored, "address %d", a)
+	}
+	require.NoError(t, q.Check())
+
+	other := queuetest.New(t)
+	for _, cmd := range q.Log {
+		require.NoError(t, other.Reload())
+		other.Raw(cmd)
+	}
+	_, want, _ := q.Digest()
+	_, got, err := other.Digest()
+	require.NoError(t, err)
+	require.Equal(t, want, got)
 }
