@@ -146,7 +146,7 @@ func (p program) script(t *testing.T, names ...string) (all []string) {
 	until := releases(t)[:slices.Index(releases(t), p.release)+1]
 	for _, name := range names {
 		for _, r := range until {
-			if r.has(name) {
+			if _, err := os.Stat(r.path(name)); err == nil {
 				all = append(all, lines(t, r.path(name))...)
 			}
 		}

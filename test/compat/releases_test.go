@@ -1,7 +1,6 @@
 package compat
 
 import (
-	"os"
 	"path/filepath"
 	"testing"
 )
@@ -19,11 +18,6 @@ func releases(t *testing.T) (all []release) {
 
 // path names a file of the release's records.
 func (r release) path(name string) string { return filepath.Join("testdata", string(r), name) }
-
-func (r release) has(name string) bool {
-	_, err := os.Stat(r.path(name))
-	return err == nil
-}
 
 // eachRelease runs a test of the present program for each release from since on; "" stands for the first.
 func eachRelease(t *testing.T, since release, test func(*testing.T, program)) {
