@@ -35,7 +35,8 @@ func TestDiskFormula(t *testing.T) {
 		bound := newLogBound(0, uint64(diskGiB*gib))
 		files := 2*int64(bound) + 4*bound.segmentBytes() // as much garbage as entries, and four empty segments
 		require.GreaterOrEqual(t, factors[1]*float64(bound), float64(files+fullReserveBytes))
-		return fmt.Sprintf("%.1f", (diskGiB*gib-factors[1]*float64(bound)-float64(defaults.LowSpaceBytes))/factors[0]/gib)
+		rest := diskGiB*gib - factors[1]*float64(bound) - float64(defaults.LowSpaceBytes)
+		return fmt.Sprintf("%.1f", rest/factors[0]/gib)
 	}
 	for _, row := range find(page, `(?m)^\| (\d+) GiB[^|]* \| (\d+) MiB \| ([\d.]+) GiB \|`) {
 		require.EqualValues(t, newLogBound(0, uint64(row[0]*gib))>>20, row[1], "a disk of %v GiB", row[0])

@@ -51,10 +51,11 @@ func TestPlanOfCuts(t *testing.T) {
 		"a small log is spared": {busy, []shardLog{log(2, 16, 16, 16), log(3, 496, 496, 496)},
 			[]plannedCut{{3, 496, 434 * mib}}},
 		"a waiting log costs the others no cuts": {busy, []shardLog{log(2, 0, 0, 700), log(3, 99, 99, 99)}, nil},
-		"quiet":                                  {quiet, []shardLog{log(2, 64, 64, 64)}, []plannedCut{{2, 64, 60 * mib}}},
-		"quiet, a replica away":                  {quiet, []shardLog{log(2, 0, 500, 500)}, nil},
-		"low disk":                               {low, []shardLog{log(2, 16, 16, 16)}, []plannedCut{{2, 16, 14 * mib}}},
-		"low disk, a replica away":               {low, []shardLog{log(2, 0, 128, 128)}, []plannedCut{{2, 128, 112 * mib}}},
+
+		"quiet":                    {quiet, []shardLog{log(2, 64, 64, 64)}, []plannedCut{{2, 64, 60 * mib}}},
+		"quiet, a replica away":    {quiet, []shardLog{log(2, 0, 500, 500)}, nil},
+		"low disk":                 {low, []shardLog{log(2, 16, 16, 16)}, []plannedCut{{2, 16, 14 * mib}}},
+		"low disk, a replica away": {low, []shardLog{log(2, 0, 128, 128)}, []plannedCut{{2, 128, 112 * mib}}},
 	} {
 		require.Equal(t, c.want, c.limits.plan(c.logs), name)
 	}

@@ -26,8 +26,8 @@ type Standing struct {
 	Quarantined, Heal bool
 	// Disputed says that the replica differs from another replica, and that nobody knows which is right.
 	Disputed bool
-	// Unproven says that the replica has fetched its state or has keys in a repaired block, and that no round has agreed
-	// since.
+	// Unproven says that the replica has fetched its state or has keys in a repaired block, and that no round has
+	// agreed since.
 	Unproven bool
 	// Serving is the side of the dispute that is to serve.
 	Serving queue.ReplicaID

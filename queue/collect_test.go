@@ -30,7 +30,8 @@ func newWorkQueue(t *testing.T, o queue.QueueOptions) *workQueue {
 // send publishes n copies of a message, and returns how many were stored.
 func (q *workQueue) send(n int, m queue.Message) (stored int) {
 	for n > 0 {
-		batch := make([]queue.Message, min(n, queue.MaxBatchMessages, max(queue.MaxCommandMessageBytes/(m.Bytes()+1), 1)))
+		fit := max(queue.MaxCommandMessageBytes/(m.Bytes()+1), 1)
+		batch := make([]queue.Message, min(n, queue.MaxBatchMessages, fit))
 		for i := range batch {
 			batch[i] = m
 		}
@@ -259,7 +260,8 @@ func TestReleasedMessageExpiresBeforeItsOldDeadline(t *testing.T) {
 	g := create(t, q.Machine, "g", queue.Start{})
 	q.send(1, oneByte)
 	decide := func(e queue.ExpireEntry) {
-		require.True(t, q.Do(&queue.Expire{Stamp: t0, Group: g, Epoch: 1, Entries: []queue.ExpireEntry{e}}).Expires[0].Applied)
+		r := q.Do(&queue.Expire{Stamp: t0, Group: g, Epoch: 1, Entries: []queue.ExpireEntry{e}})
+		require.True(t, r.Expires[0].Applied)
 		settle(t, q.Machine, t0+2000)
 	}
 	decide(queue.ExpireEntry{

@@ -68,7 +68,8 @@ func (t *tx) noteExpiries() {
 func (t *tx) forgetDedups() {
 	s, clock := t.s, t.meta.Clock
 	if s.dedupFrom <= clock {
-		s.dedupFrom = forgetAged(s.shard, kindDedupAge, s.dedupFrom, clock, t.mayForget(len(t.dedups)), func(key []byte) {
+		most := t.mayForget(len(t.dedups))
+		s.dedupFrom = forgetAged(s.shard, kindDedupAge, s.dedupFrom, clock, most, func(key []byte) {
 			h := dedupHash(key[9:])
 			if _, renewed := t.dedups[h]; renewed {
 				return // remember has replaced it

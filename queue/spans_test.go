@@ -24,7 +24,8 @@ func TestSpanSetCoversWhatWasAdded(t *testing.T) {
 				added = append(added, a, a+Address(n%100))
 			}
 			for _, a := range added {
-				require.True(t, slices.ContainsFunc(s.spans(), func(r AddressRange) bool { return r.First <= a && a <= r.Last }))
+				covers := func(r AddressRange) bool { return r.First <= a && a <= r.Last }
+				require.True(t, slices.ContainsFunc(s.spans(), covers))
 			}
 			var back spanSet
 			r := valueReader{b: s.encode(nil)}

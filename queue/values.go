@@ -142,8 +142,8 @@ type metaValue struct {
 	// Stored messages that every group has finished lie in one of these two (collect.go).
 	unchecked, checking spanSet
 	expiringTo          Address // from LevelCollect on, no message above has a time to live
-	// parkedFrom is not stored, and decides nothing: no parked message lies below. A search from the first address would
-	// walk over every parked message that was deleted since the last compaction.
+	// parkedFrom is not stored, and decides nothing: no parked message lies below. A search from the first address
+	// would walk over every parked message that was deleted since the last compaction.
 	parkedFrom Address
 }
 

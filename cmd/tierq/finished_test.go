@@ -38,7 +38,8 @@ func (f *tokenFleet) putOff(tenant, queue string) {
 
 func (f *tokenFleet) ackSome(tenant, queue string, n int) {
 	for n > 0 {
-		out, _ := f.ok(fmt.Sprint("receive --group w --wait 20s --ack --output json --max ", n), queue, "--tenant", tenant)
+		out, _ := f.ok("receive --group w --wait 20s --ack --output json --tenant", tenant, queue,
+			"--max", fmt.Sprint(n))
 		require.NotEmpty(f.t, out, "%d messages of %s are missing", n, queue)
 		n -= strings.Count(out, "\n")
 	}

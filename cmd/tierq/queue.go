@@ -14,7 +14,8 @@ import (
 
 func queueCommand(a *app) *cobra.Command {
 	return parent("queue", "create, list, describe, configure, grow, pause, purge and delete queues",
-		queueCreate(a), queueList(a), queueDescribe(a), queueDelete(a), queueConfigure(a), queueGrow(a), queuePause(a), queueResume(a), queuePurge(a),
+		queueCreate(a), queueList(a), queueDescribe(a), queueDelete(a), queueConfigure(a),
+		queueGrow(a), queuePause(a), queueResume(a), queuePurge(a),
 		queueUsage(a))
 }
 

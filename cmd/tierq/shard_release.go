@@ -60,7 +60,8 @@ func (a *app) releaseReplica(ctx context.Context, c *client.Client, t target, ho
 	case dispute != "":
 		refusal = "the replica is not quarantined; " + dispute
 	case r.Standing == standingUnproven && !yes:
-		refusal = "the replica would serve a fetched or repaired state that no round has compared. Accept that with --yes"
+		refusal = "the replica would serve a fetched or repaired state that no round has compared. " +
+			"Accept that with --yes"
 	case r.Standing != standingQuarantined && r.Standing != standingUnproven:
 		result = "not quarantined"
 	case !yes:

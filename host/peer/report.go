@@ -365,7 +365,8 @@ func changes(told map[uint64]ShardReport, shards []ShardReport) []*peerv1.ShardR
 		out = append(out, &peerv1.ShardReport{
 			ShardId: s.Shard, ReplicaId: s.Replica, AppliedIndex: s.Applied,
 			LastIndex: s.LastIndex, LastTerm: s.LastTerm, LeaderId: s.Leader, Term: s.Term, StoredBytes: s.StoredBytes,
-			OverheadBytes: s.OverheadBytes, Groups: s.Groups, Hidden: s.Hidden, Gone: s.Hidden, FirstIndex: s.FirstIndex,
+			OverheadBytes: s.OverheadBytes, Groups: s.Groups, Hidden: s.Hidden, Gone: s.Hidden,
+			FirstIndex: s.FirstIndex,
 		})
 	}
 	if kept == len(told) {

@@ -26,8 +26,8 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// MaxUnresolved is the unit of a group's window: the dead letters that are exporting, which means published, or about to
-// be, and not marked yet. While more letters wait and the target takes them, the window grows to four units.
+// MaxUnresolved is the unit of a group's window: the dead letters that are exporting, which means published, or about
+// to be, and not marked yet. While more letters wait and the target takes them, the window grows to four units.
 const MaxUnresolved = 256
 
 // State is what an outbox reads of its shard; *queue.QueueStateMachine is one.

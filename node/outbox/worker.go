@@ -43,8 +43,8 @@ type worker struct {
 	pause  time.Duration
 	window int
 	from   uint64 // no letter has a lower export number
-	// fits is, by target, how many letters are published at once: 0 is maxWindow. It shrinks when a publish is refused, so
-	// that what fits goes, and the one that does not is found.
+	// fits is, by target, how many letters are published at once: 0 is maxWindow. It shrinks when a publish is refused,
+	// so that what fits goes, and the one that does not is found.
 	fits map[uint64]int
 }
 
@@ -175,7 +175,8 @@ func (s *step) run() error {
 	return s.propose()
 }
 
-// publish publishes the exporting letters to all targets at once, in the order of their numbers, and notes those that are there.
+// publish publishes the exporting letters to all targets at once, in the order of their numbers, and notes those that
+// are there.
 func (s *step) publish(list []queue.DeadLetter, from Origin) {
 	var targets []uint64
 	byTarget := map[uint64][]*queue.DeadLetter{}

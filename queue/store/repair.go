@@ -46,7 +46,8 @@ func (s *Store) restoreBit(t pebble.SSTableInfo, from, to int64) bool {
 		s.backgroundError(fmt.Errorf("restore a flipped bit at offset %d of %s: %w", offset, path, err))
 		return false
 	}
-	s.logErrorf("store: restored a flipped bit at offset %d of %s by the block's checksum: check the disk", offset, path)
+	s.logErrorf("store: restored a flipped bit at offset %d of %s by the block's checksum: check the disk",
+		offset, path)
 	return true
 }
 

@@ -67,18 +67,27 @@ func TestForwardingCost(t *testing.T) {
 
 // drainByCalls receives and acks n messages of a group without streams.
 func (f *fleet) drainByCalls(c *client.Client, queue, group string, n int) {
+	f.settleByCalls(c, queue, group, n, 16, func(receipts []string) ([]client.Settled, error) {
+		return c.Ack(f.t.Context(), queue, group, receipts...)
+	})
+}
+
+// settleByCalls has eight workers receive n messages of a group in batches, and settle each batch.
+func (f *fleet) settleByCalls(c *client.Client, queue, group string, n, batch int,
+	settle func(receipts []string) ([]client.Settled, error)) {
 	var acked atomic.Int64
 	var workers sync.WaitGroup
 	for range 8 {
 		workers.Go(func() {
 			for acked.Load() < int64(n) {
-				got, err := c.Receive(f.t.Context(), queue, group, client.ReceiveOptions{Max: 16, Wait: client.NoWait})
+				got, err := c.Receive(f.t.Context(), queue, group,
+					client.ReceiveOptions{Max: batch, Wait: client.NoWait})
 				receipts := make([]string, len(got))
 				for i, d := range got {
 					receipts[i] = d.Receipt
 				}
 				if len(got) > 0 {
-					_, err = c.Ack(f.t.Context(), queue, group, receipts...)
+					_, err = settle(receipts)
 				}
 				if !assert.NoError(f.t, err) {
 					return

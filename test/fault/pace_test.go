@@ -27,16 +27,14 @@ type paceRow struct {
 	options *tierqv1.QueueOptions
 	message func(n int, m *client.Message)
 	handler client.Handler // nil: no consumer
-	letters bool           // the group has a dead-letter queue
 }
 
 // TestRemoversKeepPace prints, for each remover, the tenant's charged bytes in the last third of a run against those in
-// the middle third. The charge covers messages, dedup ids, delays and dead letters.
+// the middle third. The charge covers messages, dedup ids and delays.
 func TestRemoversKeepPace(t *testing.T) {
 	if *paceFlag == 0 {
 		t.Skip("a measurement: run `make pace`")
 	}
-	ack := func(context.Context, *client.Delivery) error { return nil }
 	for name, row := range map[string]paceRow{
 		"ttl":       {options: &tierqv1.QueueOptions{TtlMs: 2000}},
 		"retention": {options: &tierqv1.QueueOptions{Mode: tierqv1.QueueMode_QUEUE_MODE_LOG, RetainMs: 2000}},
@@ -44,7 +42,7 @@ func TestRemoversKeepPace(t *testing.T) {
 			message: func(_ int, m *client.Message) { m.Delay, m.TTL = time.Second, time.Second },
 		},
 		"dedup": {
-			options: &tierqv1.QueueOptions{DedupMs: 2000}, handler: ack,
+			options: &tierqv1.QueueOptions{Mode: tierqv1.QueueMode_QUEUE_MODE_LOG, RetainMs: 2000, DedupMs: 2000},
 			message: func(n int, m *client.Message) { m.DedupID = fmt.Append(nil, n) },
 		},
 		"stragglers": {
@@ -55,32 +53,57 @@ func TestRemoversKeepPace(t *testing.T) {
 				return nil
 			},
 		},
-		"letters": {
-			letters: true,
-			handler: func(context.Context, *client.Delivery) error { return &client.Reject{Reason: "no"} },
-		},
 	} {
 		t.Run(name, row.measure)
 	}
+	t.Run("letters", measureLetters)
+}
+
+// measureLetters makes dead letters as fast as consumers can while their target is full, and then lets them go.
+func measureLetters(t *testing.T) {
+	const n = 200_000
+	f := newFleet(t, 2, 1)
+	c, ctx := f.client(client.Options{}), t.Context()
+	f.createQueue(c, "q", nil)
+	f.createQueue(c, "letters", &tierqv1.QueueOptions{MaxMessages: 1})
+	f.createGroup(c, &tierqv1.CreateGroupRequest{
+		Queue: "q", Name: "g", Config: &tierqv1.GroupConfig{DeadLetterQueue: "letters"},
+	})
+	f.fill(c, "q", n)
+	began := time.Now()
+	f.settleByCalls(c, "q", "g", n, 500, func(receipts []string) ([]client.Settled, error) {
+		return c.Reject(ctx, "q", "g", "no", receipts...)
+	})
+	died := time.Since(began)
+	target, err := f.describe("letters")
+	require.NoError(t, err)
+	target.Options.MaxMessages = 0
+	began = time.Now()
+	_, err = c.ConfigureQueue(ctx, "letters", target.Options)
+	require.NoError(t, err)
+	eventually(t, 2**paceFlag, "all letters are copied", func() error {
+		if left := f.groupStatsOf(f.host(1), "q", "g").Counters.Dead; left > 0 {
+			return fmt.Errorf("%d are left", left)
+		}
+		return nil
+	})
+	copied := time.Since(began)
+	t.Logf("%.0f/s are copied, %.2f × as fast as they died", n/copied.Seconds(), died.Seconds()/copied.Seconds())
 }
 
 func (row paceRow) measure(t *testing.T) {
 	f := newFleet(t, 2, 1)
 	c := f.client(client.Options{})
 	f.createQueue(c, "q", row.options)
-	config := &tierqv1.GroupConfig{}
-	if row.letters {
-		config.DeadLetterQueue = "letters"
-		f.createQueue(c, "letters", &tierqv1.QueueOptions{Mode: tierqv1.QueueMode_QUEUE_MODE_LOG, RetainMs: 2000})
-	}
-	f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: "q", Name: "g", Config: config})
+	f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: "q", Name: "g"})
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer stop()
 	if row.handler != nil {
 		running.Go(func() {
-			_ = c.Consume(ctx, "q", "g", row.handler, client.ConsumeOptions{Concurrency: 4, MaxInFlight: 4096})
+			// A worker waits for the answer to a nack.
+			_ = c.Consume(ctx, "q", "g", row.handler, client.ConsumeOptions{Concurrency: 16, MaxInFlight: 4096})
 		})
 	}
 	rate := make(chan float64, 1)
@@ -101,14 +124,16 @@ func (row paceRow) measure(t *testing.T) {
 	}
 	reached := <-rate
 	ended := time.Now()
-	eventually(t, 10*time.Minute, "everything is given back", func() error {
+	defer func() {
+		t.Logf("%.0f/s; %.1f MiB in the middle third, and %.2f × that in the last; empty %v after the last publish",
+			reached, sums[1]/(1<<20), sums[2]/sums[1], time.Since(ended).Round(100*time.Millisecond))
+	}()
+	eventually(t, 2**paceFlag, "everything is given back", func() error {
 		if left := tenant().ChargedBytes; left > 1<<10 {
 			return fmt.Errorf("%d bytes are charged", left)
 		}
 		return nil
 	})
-	t.Logf("%.0f/s; %.1f MiB in the middle third, and %.2f × that in the last; empty %v after the last publish",
-		reached, sums[1]/(1<<20), sums[2]/sums[1], time.Since(ended).Round(100*time.Millisecond))
 }
 
 // publish sends bodies of 256 bytes at paceRate, and returns the rate that it has reached.

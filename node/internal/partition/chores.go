@@ -56,9 +56,9 @@ type step struct {
 }
 
 // chores proposes what the state says is to be done: moving the line, collecting what is finished, finishing what has
-// expired, forgetting, and dropping what a log-mode queue need not keep. While work is left, the steps follow each other
-// at the host's Pace. Otherwise the state is asked once a choreEvery while something moves, and once a choreRest when
-// nothing does, for what runs out by time.
+// expired, forgetting, and dropping what a log-mode queue need not keep. While work is left, the steps follow each
+// other at the host's Pace. Otherwise the state is asked once a choreEvery while something moves, and once a choreRest
+// when nothing does, for what runs out by time.
 func (k *housekeeper) chores(ctx context.Context) {
 	now := time.Now()
 	if !k.due(now) {

@@ -70,7 +70,8 @@ func fillCause(m queue.Meta, groups []queue.GroupInfo) string {
 		return "the queue has no group: consume, purge"
 	case m.KeptTo > m.Line && !slices.ContainsFunc(groups, func(g queue.GroupInfo) bool { return g.Start <= m.Line }):
 		return fmt.Sprintf("the messages that the first group has skipped wait for another group until %s: "+
-			"wait, `tierq queue purge --to %d`", time.UnixMilli(int64(m.KeptUntil)).UTC().Format(time.RFC3339), m.KeptTo)
+			"wait, `tierq queue purge --to %d`",
+			time.UnixMilli(int64(m.KeptUntil)).UTC().Format(time.RFC3339), m.KeptTo)
 	case dead+behind == 0:
 		return "every group is done and the room is being freed: wait"
 	case dead >= behind:

@@ -38,7 +38,8 @@ type link struct {
 	hosts  []api
 	turn   int  // selects the host
 	during span // the last call
-	// overQuota makes QUOTA_EXCEEDED final. Otherwise that refusal must end by itself: a host may count by a late report.
+	// overQuota makes QUOTA_EXCEEDED final. Otherwise that refusal must end by itself: a host may count by a late
+	// report.
 	overQuota bool
 }
 
