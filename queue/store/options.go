@@ -176,6 +176,9 @@ func (s *Store) events() *pebble.EventListener {
 			flushErr = i.Err
 		},
 		BackgroundError: func(err error) {
+			if errors.Is(err, pebble.ErrCancelledCompaction) {
+				return // An excision has cancelled a flush, which Pebble repeats.
+			}
 			mu.Lock()
 			failed := err == flushErr
 			mu.Unlock()
