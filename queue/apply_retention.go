@@ -145,7 +145,7 @@ func (t *tx) holdOf(id GroupID, bound Address) Address {
 	}
 	u := newUnfinished(t.r, g, t.goneSet(), t.meta.Last)
 	defer u.close()
-	inPlace := keyCursor{r: t.r, prefix: []byte{kindMessage}, some: true}
+	inPlace := keyCursor{r: t.r, prefix: []byte{kindMessage}, some: true, reach: finishReach}
 	defer inPlace.close()
 	for n := 0; ; n++ {
 		a, ok := u.next(hold + 1)

@@ -119,7 +119,7 @@ func (k *housekeeper) line(c *Chores) {
 func (k *housekeeper) hold(g *group) (hold Address, cut bool) {
 	u := newUnfinished(k.snap, g, k.gone, k.meta.Last)
 	defer u.close()
-	inPlace := keyCursor{r: k.snap, prefix: []byte{kindMessage}, some: true}
+	inPlace := keyCursor{r: k.snap, prefix: []byte{kindMessage}, some: true, reach: finishReach}
 	defer inPlace.close()
 	hold = max(g.hold, g.start)
 	for range MaxHousekeeping {
@@ -165,7 +165,7 @@ func (k *housekeeper) stragglers(lowest Address) []Address {
 		walks[i] = newUnfinished(k.snap, g, k.gone, k.meta.Last)
 		defer walks[i].close()
 	}
-	inPlace := keyCursor{r: k.snap, prefix: []byte{kindMessage}, some: true}
+	inPlace := keyCursor{r: k.snap, prefix: []byte{kindMessage}, some: true, reach: finishReach}
 	defer inPlace.close()
 	var list []Address
 	for n := 0; n < 2*MaxHousekeeping && len(list) < MaxHousekeeping/2; n++ {
