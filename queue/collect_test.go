@@ -61,6 +61,13 @@ func (q *workQueue) wantedBytes() int {
 	return int(u.Bytes)
 }
 
+// needsManyMessages keeps a test of one goroutine from the race detector's run, where the test would take long.
+func needsManyMessages(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short stores no backlog")
+	}
+}
+
 var oneByte = queue.Message{Body: []byte("x")}
 
 // TestFinishedMessagesTakeNoRoom: no chore runs here, and nothing is dropped or refused until the unfinished messages
@@ -79,8 +86,8 @@ func TestFinishedMessagesTakeNoRoom(t *testing.T) {
 		{250_000, 300_000, 30_000, queue.OverflowDropOldest, false},
 	} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
-			if testing.Short() && c.waiting > 1 {
-				t.Skip("large")
+			if c.waiting > 1 {
+				needsManyMessages(t)
 			}
 			o := queue.QueueOptions{Overflow: c.overflow, MaxMessages: uint64(c.limit)}
 			if c.bytes {
@@ -107,6 +114,7 @@ func TestFinishedMessagesTakeNoRoom(t *testing.T) {
 
 // TestRoomComesOnlyFromWhatAllGroupsHaveFinished also has finished messages between unfinished ones.
 func TestRoomComesOnlyFromWhatAllGroupsHaveFinished(t *testing.T) {
+	needsManyMessages(t)
 	q := newWorkQueue(t, queue.QueueOptions{MaxMessages: 12_000})
 	a, b := create(t, q.Machine, "a", queue.Start{}), create(t, q.Machine, "b", queue.Start{})
 	q.send(12_000, oneByte)
@@ -223,6 +231,7 @@ func TestBacklogOutlastsTheSetUpOfGroups(t *testing.T) {
 
 // TestExpiryReadsNoBacklog: messages that expire much later, or never, are not looked at, whatever their place.
 func TestExpiryReadsNoBacklog(t *testing.T) {
+	needsManyMessages(t)
 	q := newWorkQueue(t, queue.QueueOptions{})
 	create(t, q.Machine, "g", queue.Start{})
 	q.send(20_000, oneByte)
@@ -240,6 +249,7 @@ func TestExpiryReadsNoBacklog(t *testing.T) {
 
 // TestUnreadBacklogHoldsUpNoExpiry: after a restart all messages are read once, and new ones expire meanwhile.
 func TestUnreadBacklogHoldsUpNoExpiry(t *testing.T) {
+	needsManyMessages(t)
 	q := newWorkQueue(t, queue.QueueOptions{})
 	q.send(20_000, queue.Message{ExpiresAt: t0 + queue.Day})
 	require.NoError(t, q.Reload())
@@ -274,6 +284,7 @@ func TestReleasedMessageExpiresBeforeItsOldDeadline(t *testing.T) {
 
 // TestDedupIdsAreForgottenAsFastAsTheyCome, also in commands of more ids than a chore forgets, and in an idle shard.
 func TestDedupIdsAreForgottenAsFastAsTheyCome(t *testing.T) {
+	needsManyMessages(t)
 	q := newWorkQueue(t, queue.QueueOptions{DedupMs: 1000})
 	const batch = 4000
 	ids := func() int {
@@ -296,6 +307,7 @@ func TestDedupIdsAreForgottenAsFastAsTheyCome(t *testing.T) {
 
 // TestRetentionByBytesWithLargeMessages: 4,096 large messages can be larger than the disk.
 func TestRetentionByBytesWithLargeMessages(t *testing.T) {
+	needsManyMessages(t)
 	q := newWorkQueue(t, queue.QueueOptions{Mode: queue.ModeLog, RetainBytes: 2 << 20})
 	q.send(30, queue.Message{Body: make([]byte, 1<<20)})
 	settle(t, q.Machine, t0)
@@ -307,6 +319,7 @@ func TestRetentionByBytesWithLargeMessages(t *testing.T) {
 // TestCollectionOverManyBuckets acks at random, with so small bounds that passes are cut short and ranges are read from
 // the store. A replica that reads everything anew before each command must come to the same bytes.
 func TestCollectionOverManyBuckets(t *testing.T) {
+	needsManyMessages(t)
 	queue.LowerMaxFinished(t, 300)
 	queue.LowerMaxNear(t, 2)
 	random := rand.New(rand.NewPCG(testseed.Or(t, 1), 0))

@@ -21,6 +21,7 @@ func TestLevelFourAppliesAsReleased(t *testing.T) {
 
 // TestLevelSixAppliesAsReleased is the same for commit 6165a98.
 func TestLevelSixAppliesAsReleased(t *testing.T) {
+	needsManyMessages(t)
 	require.Equal(t, "612762cc39676b17a019942cc1a2c96c72ae9cc9756fcbe0542385c52c41e930",
 		sumOfRandomRuns(t, queue.LevelDispatch))
 }

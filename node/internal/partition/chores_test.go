@@ -78,6 +78,9 @@ func (h house) keepFor(t *testing.T, d time.Duration) int {
 }
 
 func TestExpiryKeepsPace(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short stores no backlog")
+	}
 	for _, level := range []uint32{queue.LevelDispatch, queue.LevelCollect} {
 		inHouse(t, level, queue.QueueOptions{TTLMs: 1000}, func(t *testing.T, h house) {
 			h.send(60_000, queue.Message{})
