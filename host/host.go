@@ -343,6 +343,7 @@ func (h *RaftHost) nodeHostConfig(dir string) (config.NodeHostConfig, error) {
 		Registerer:        h.cfg.Registerer,
 	})
 	nhc.Expert.LogDBFactory = steppedLogs{nhc.Expert.LogDBFactory, h.sleep.steps}
+	nhc.Expert.FS = newEngineFS()
 	return nhc, err
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/lni/dragonboat/v4/plugin/tan"
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
+	"github.com/lni/vfs"
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 )
@@ -253,6 +254,7 @@ func (f factory) Create(nhc config.NodeHostConfig, cb config.LogDBCallback,
 	dirs, lowLatencyDirs []string) (raftio.ILogDB, error) {
 	switch f.o.Kind {
 	case KindPebble:
+		nhc.Expert.FS = vfs.Default // The stock log panics on a file system that it does not know.
 		return f.stock(newStockPebble(nhc, cb, dirs, lowLatencyDirs))
 	case KindTan:
 		return f.stock(tan.Factory.Create(nhc, cb, dirs, lowLatencyDirs))

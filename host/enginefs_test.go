@@ -1,0 +1,51 @@
+package host
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// TestWitnessCatchesUpWithoutATempDir runs alone, because it changes the environment.
+func TestWitnessCatchesUpWithoutATempDir(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts several hosts")
+	}
+	const witnessHost = 3
+	f := layTestFleet(t, 2, 1)
+	f.tune = func(c *Config) { c.MaxLogBytes = LeastLogBytes }
+	t.Setenv("TMPDIR", filepath.Join(os.DevNull, "tmp"))
+	l := startLagging(f, 2)
+
+	had, _ := f.hosts[witnessHost].LogMarks(l.shard)
+	f.stop(witnessHost)
+	l.publish(8, 1<<20)
+	eventually(t, "no log reaches the witness", func() bool {
+		return l.writer.raftLog.Load().FirstEntry(l.shard, uint64(l.id(l.writer.HostID()))) > had.Last+4 &&
+			f.hosts[l.follower].raftLog.Load().FirstEntry(l.shard, uint64(l.id(l.follower))) > had.Last+4
+	})
+	f.start(witnessHost)
+	want, _ := l.writer.LogMarks(l.shard)
+	eventually(t, "the witness has caught up", func() bool {
+		got, _ := f.hosts[witnessHost].LogMarks(l.shard)
+		return got.Commit >= want.Commit
+	})
+	f.stop(l.follower)
+	l.publish(1, 1)
+}
+
+func TestWitnessSnapshotIsGoneAfterItsReading(t *testing.T) {
+	fs := newEngineFS()
+	path := fs.PathJoin(os.TempDir(), witnessSnapshotName+"1")
+	written, err := fs.Create(path)
+	require.NoError(t, err)
+	require.NoError(t, written.Close())
+	read, err := fs.Open(path)
+	require.NoError(t, err)
+	require.NoError(t, read.Close())
+	left, err := fs.memory.List(memoryDir)
+	require.NoError(t, err)
+	require.Empty(t, left)
+}
