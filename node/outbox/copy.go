@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -29,6 +30,9 @@ const (
 	HeaderFirstID        = "tierq-first-id"
 	HeaderFirstPublished = "tierq-first-published-unix-ms"
 )
+
+// addedHeaders is how many of the headers above a copy gets at most.
+const addedHeaders = 11
 
 // MaxHops is how many dead-letter queues a message may go through.
 const MaxHops = 8
@@ -62,16 +66,20 @@ func Copy(d *queue.DeadLetter, from Origin) (m queue.Message, why string) {
 	if hops > MaxHops {
 		return m, "it has come through " + strconv.Itoa(hops-1) + " dead-letter queues: they lead to each other"
 	}
-	m = queue.Message{Seq: queue.Seq(d.ExportNumber), Key: d.Message.Key, Body: d.Message.Body}
+	m = queue.Message{Seq: queue.Seq(d.ExportNumber), Key: d.Message.Key, Body: d.Message.Body,
+		Headers: make([]queue.Header, 0, len(d.Message.Headers)+addedHeaders)}
 	for _, h := range d.Message.Headers {
 		if !strings.HasPrefix(h.Name, headerPrefix) {
 			m.Headers = append(m.Headers, h)
 		}
 	}
-	add := func(name, value string) {
-		m.Headers = append(m.Headers, queue.Header{Name: name, Value: []byte(value)})
+	values := make([]byte, 0, len(from.Queue)+len(from.Group)+len(d.Reason)+64) // the added values share one array
+	header := func(name string, value []byte) {
+		m.Headers = append(m.Headers, queue.Header{Name: name, Value: slices.Clip(value)})
+		values = value[len(value):]
 	}
-	number := func(name string, value uint64) { add(name, strconv.FormatUint(value, 10)) }
+	add := func(name, value string) { header(name, append(values, value...)) }
+	number := func(name string, value uint64) { header(name, strconv.AppendUint(values, value, 10)) }
 	add(HeaderQueue, from.Queue)
 	number(HeaderPartition, uint64(from.Partition))
 	add(HeaderGroup, from.Group)

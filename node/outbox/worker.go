@@ -286,6 +286,8 @@ func (s *step) choose(list []queue.DeadLetter, from Origin) {
 	if s.group.Config.DeadLetterQueue == "" || s.stuck != nil {
 		return // they stay here until the group names one again, or those before them go on
 	}
+	ctx, cancel := context.WithTimeout(s.w.b.ctx, stepTimeout)
+	defer cancel()
 	unresolved, bytes := s.unresolved(list), 0
 	for i := range list {
 		d := &list[i]
@@ -304,7 +306,7 @@ func (s *step) choose(list []queue.DeadLetter, from Origin) {
 			s.givenUp++
 			continue
 		}
-		target, err := s.route(d)
+		target, err := s.w.b.o.Targets.Route(ctx, s.group.Config.DeadLetterQueue, d)
 		if err == nil && len(m.Body) > target.MaxBodyBytes {
 			err = code.New(code.TooLarge, "dead letter %d has %d bytes, dead-letter queue %s takes %d: raise its max body bytes, or redrive or purge the letter",
 				uint64(d.Address), len(m.Body), s.group.Config.DeadLetterQueue, target.MaxBodyBytes)
@@ -332,12 +334,6 @@ func (s *step) unresolved(list []queue.DeadLetter) int {
 		}
 	}
 	return n
-}
-
-func (s *step) route(d *queue.DeadLetter) (Target, error) {
-	ctx, cancel := context.WithTimeout(s.w.b.ctx, stepTimeout)
-	defer cancel()
-	return s.w.b.o.Targets.Route(ctx, s.group.Config.DeadLetterQueue, d)
 }
 
 func (s *step) entry(d *queue.DeadLetter, to queue.ExportState, target uint64) {
