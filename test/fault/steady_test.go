@@ -72,19 +72,23 @@ func TestSteady(t *testing.T) {
 	early := []time.Duration{s.restart(f.host(1), true), s.restart(f.host(3), true)}
 
 	var all figures
+	restarts := restartTimes{}
 	began := time.Now()
 	rounds := max(int(*steadyFlag/3/restartEvery), 2) // of a third
 	for i := 0; i < 3*rounds && s.running.Err() == nil; i++ {
 		third, from := i/rounds, began.Add(time.Duration(i)*restartEvery)
 		s.sampleUntil(from.Add(restartEvery/2), &all, third)
-		all.add("restart, s", 2, third, s.restart(f.host(2), i%rounds%2 == 0).Seconds())
+		kind := restartKind{third: third, kill: i%rounds%2 == 0}
+		restarts[kind] = append(restarts[kind], s.restart(f.host(2), kind.kill))
 		s.sampleUntil(from.Add(restartEvery), &all, third)
 		if i%rounds == rounds-1 {
 			s.keepHeaps(fmt.Sprint("third-", third+1))
 		}
 	}
 	took := time.Since(began)
+	restarts.addTo(&all, 2)
 	t.Logf("means over %v:\n%v", took.Round(time.Second), all)
+	t.Logf("all restarts of host 2:\n%v", restarts)
 	if err := all.judge(); err != nil && s.running.Err() == nil {
 		t.Error(err)
 	}
