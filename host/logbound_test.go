@@ -2,14 +2,18 @@ package host
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
+	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/hold"
 	"github.com/tierq/tierq/host/internal/room"
+	"github.com/tierq/tierq/host/peer"
 )
 
 func TestLogBoundFollowsTheDisk(t *testing.T) {
@@ -149,4 +153,48 @@ func TestDisputedSideBehindACutByBytes(t *testing.T) {
 	l.start(l.follower)
 	l.awaitCaughtUp()
 	l.awaitLeaderAt(l.follower)
+}
+
+// TestFetchHoldsOnlyAShareOfTheLog reports a fetch that always gets on, and never ends.
+func TestFetchHoldsOnlyAShareOfTheLog(t *testing.T) {
+	const bound = 16 << 20
+	f := newTestFleet(t, 2, 1)
+	f.tune = func(c *Config) { c.MaxLogBytes = bound }
+	f.beforeStart = func(h *RaftHost) { h.catchUp.holds.Lapse = time.Hour }
+	l := startLagging(f, 2)
+	fetch := peer.FetchReport{Host: l.follower, Shard: l.shard, Replica: 99}
+	state := func() hold.State {
+		fetch.Steps++
+		l.writer.catchUp.updateHolds([]peer.FetchReport{fetch})
+		return l.writer.catchUp.holds.Of(hold.Key{Shard: fetch.Shard, Replica: fetch.Replica})
+	}
+	for range 11 {
+		require.True(t, state().Held)
+		l.publish(1, 1<<20)
+	}
+	require.Greater(t, l.writer.raftLog.Load().Sizes().LiveBytes, int64(11<<20), "a held log is not cut")
+	l.publish(1, 1<<20)
+	require.ErrorIs(t, state().Refused, hold.ErrSpace)
+	awaitLogBelow(t, l.writer, bound/4)
+}
+
+func TestCatalogLogIsCutByBytes(t *testing.T) {
+	f := newTestFleet(t, 2, 1)
+	f.tune = func(c *Config) { c.MaxLogBytes = LeastLogBytes }
+	l := startLagging(f, 2)
+	q, _ := l.writer.Catalog().QueueOfShard(l.shard)
+	f.stop(l.follower)
+	labels := map[string]string{}
+	for version := range uint64(40) { // 3.4 MiB
+		for key := range 11 {
+			labels[fmt.Sprint(key)] = strings.Repeat(fmt.Sprint(version%10), catalog.MaxLabelValueBytes)
+		}
+		f.change(&catalog.SetLabels{QueueID: q.ID, Version: version, Labels: catalog.NewLabelSet(labels)})
+	}
+	awaitLogBelow(t, l.writer, LeastLogBytes/4+128<<10)
+	f.start(l.follower)
+	eventually(t, "the host that was away has the catalog", func() bool {
+		got, _ := f.hosts[l.follower].Catalog().QueueOfShard(l.shard)
+		return got.LabelsVersion == 40
+	})
 }

@@ -317,3 +317,20 @@ func TestUnreadablePartitionIsNotAnEmptyOne(t *testing.T) {
 		}
 	}
 }
+
+// A released client gives up at INTERNAL, and goes on after UNAVAILABLE.
+func TestStreamOfAnUnreadablePartitionEndsAsUnavailable(t *testing.T) {
+	f := newForwardingPair()
+	f.one.refuse[0] = code.Unreadable(nil)
+	streams, _ := breakableClient(t, f.start(t).options)
+	stream := streams.Consume(t.Context())
+	require.NoError(t, stream.Send(&tierqv1.ConsumeRequest{Request: &tierqv1.ConsumeRequest_Start{
+		Start: &tierqv1.ConsumeStart{Queue: "q", Partition: new(uint32(0))}}}))
+	var err error
+	for err == nil {
+		_, err = stream.Receive()
+	}
+	require.Equal(t, connect.CodeUnavailable, connect.CodeOf(err))
+	require.ErrorContains(t, err, "cannot read its stored messages")
+	_, _ = stream.CloseRequest(), stream.CloseResponse()
+}

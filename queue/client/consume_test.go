@@ -327,3 +327,26 @@ func TestExtendsDoNotWaitForEachOther(t *testing.T) {
 	stop()
 	require.NoError(t, <-done)
 }
+
+func TestConsumeOutlastsAHomeThatCannotRead(t *testing.T) {
+	f := fleetWithQueue(t, 1)
+	c := open(t, quick(f.Addrs()...))
+	ctx, stop := context.WithCancel(within(t, clienttest.Patience))
+	defer stop()
+	_, err := c.Publish(ctx, "q", bodies(1)...)
+	require.NoError(t, err)
+	f.SetHook(func(c clienttest.Call) clienttest.Fate {
+		if (c.Procedure == "Receive" || c.Procedure == "Consume") && c.N == 1 {
+			return clienttest.Fate{Err: code.Unreadable(nil)}
+		}
+		return clienttest.Fate{}
+	})
+	handled := errors.New("handled")
+	ctx, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	require.NoError(t, c.Consume(ctx, "q", "g", func(context.Context, *client.Delivery) error {
+		end(handled)
+		return nil
+	}, client.ConsumeOptions{}))
+	require.ErrorIs(t, context.Cause(ctx), handled)
+}

@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/stretchr/testify/require"
 )
 
@@ -75,6 +78,23 @@ func TestAShortReadLeadsToItsShard(t *testing.T) {
 	_, _, err = h.Get([]byte("00000019"))
 	require.Error(t, err)
 	require.Equal(t, []uint64{1}, x.damagedShards(t))
+}
+
+func TestAnIOErrorLeadsToItsShard(t *testing.T) {
+	failing := &errorfs.Toggle{Injector: errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpFileReadAt && strings.HasSuffix(op.Path, ".sst") {
+			return &os.PathError{Op: "read", Path: op.Path, Err: syscall.EIO}
+		}
+		return nil
+	})}
+	x := shareTable(t, openRoomy(t, errorfs.Wrap(vfs.NewMem(), failing), "state"), 20)
+	h := shard(t, x.Store, 1)
+	failing.On()
+	_, _, err := h.Get([]byte("00000019"))
+	require.ErrorIs(t, err, syscall.EIO)
+	require.Equal(t, []uint64{1}, x.damagedShards(t))
+	failing.Off()
+	require.NoError(t, h.Scrub(nil), "the fault has passed")
 }
 
 // BenchmarkCheckedRead prints what the second checksum adds to the read of a full block from the system's cache.
