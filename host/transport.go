@@ -50,7 +50,8 @@ func (t *transports) Create(nhc config.NodeHostConfig, requests raftio.MessageHa
 	t.h.sleep.pulses.transport, t.h.sleep.pulses.deployment = under, nhc.GetDeploymentID()
 	under = t.h.sender.Transport(under)
 	under = &stateTransport{under, t.h.outbound}
-	return &holdingTransport{ITransport: under, h: t.h}
+	under = &holdingTransport{ITransport: under, h: t.h}
+	return &redialing{ITransport: under, ctx: t.h.ctx, process: t.h.processAt, now: time.Now, log: t.h.log}
 }
 
 // Validate implements config.TransportFactory.
