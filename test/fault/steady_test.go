@@ -29,7 +29,7 @@ var (
 const (
 	steadyDiskBytes = 3 << 30
 	sampleEvery     = 2 * time.Second
-	restartEvery    = 20 * time.Second
+	restartEvery    = 10 * time.Second
 	// steadyPatience bounds a call that may meet several restarts, and each wait at the end of a run.
 	steadyPatience = 2 * readyWithin
 	// spareGoroutines may stay after a run, for the connections that the hosts open to each other at first
@@ -72,23 +72,23 @@ func TestSteady(t *testing.T) {
 	early := []time.Duration{s.restart(f.host(1), true), s.restart(f.host(3), true)}
 
 	var all figures
-	restarts := restartTimes{}
+	var restarts [3][]time.Duration // by third
 	began := time.Now()
 	rounds := max(int(*steadyFlag/3/restartEvery), 2) // of a third
 	for i := 0; i < 3*rounds && s.running.Err() == nil; i++ {
 		third, from := i/rounds, began.Add(time.Duration(i)*restartEvery)
 		s.sampleUntil(from.Add(restartEvery/2), &all, third)
-		kind := restartKind{third: third, kill: i%rounds%2 == 0}
-		restarts[kind] = append(restarts[kind], s.restart(f.host(2), kind.kill))
+		restart := s.restart(f.host(2), i%rounds%2 == 0)
+		restarts[third] = append(restarts[third], restart)
+		all.add("restart, s", 2, third, restart.Seconds())
 		s.sampleUntil(from.Add(restartEvery), &all, third)
 		if i%rounds == rounds-1 {
 			s.keepHeaps(fmt.Sprint("third-", third+1))
 		}
 	}
 	took := time.Since(began)
-	restarts.addTo(&all, 2)
 	t.Logf("means over %v:\n%v", took.Round(time.Second), all)
-	t.Logf("all restarts of host 2:\n%v", restarts)
+	t.Logf("host 2's restarts, after kill -9 and SIGTERM in turn:\n%v\n%v\n%v", restarts[0], restarts[1], restarts[2])
 	if err := all.judge(); err != nil && s.running.Err() == nil {
 		t.Error(err)
 	}

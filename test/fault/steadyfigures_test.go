@@ -16,7 +16,6 @@ import (
 	"syscall"
 	"testing"
 	"text/tabwriter"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -95,44 +94,6 @@ func TestFiguresAreJudgedByTheirLastTwoThirds(t *testing.T) {
 	require.EqualError(t, judge(nil, []float64{100}, []float64{121}), "host 2, memory: grows from 100.00 to 121.00")
 	require.Error(t, judge(nil, []float64{0}, []float64{1}))
 	require.ErrorContains(t, judge(nil, []float64{1}, nil), "no sample")
-}
-
-// restartTimes are the times from a host's start until it is ready.
-type restartTimes map[restartKind][]time.Duration
-
-type restartKind struct {
-	third int
-	kill  bool // else SIGTERM
-}
-
-// addTo adds the faster half of each kind. A restart that meets an election, or the engine's pause before it
-// reconnects, waits for a timer of 1 to 2 s, which is several times the host's own work. What a host has to read at its
-// start slows the fast restarts too.
-func (r restartTimes) addTo(all *figures, host uint64) {
-	for kind, times := range r {
-		for _, took := range slices.Sorted(slices.Values(times))[:(len(times)+1)/2] {
-			all.add("restart, s", host, kind.third, took.Seconds())
-		}
-	}
-}
-
-func (r restartTimes) String() (s string) {
-	for third := range 3 {
-		s += fmt.Sprintf("third %d: after kill -9 %v; after SIGTERM %v\n",
-			third+1, r[restartKind{third, true}], r[restartKind{third, false}])
-	}
-	return s
-}
-
-func TestRestartsAreJudgedWithoutTheirTimers(t *testing.T) {
-	judge := func(kills ...time.Duration) error {
-		var all figures
-		level := []time.Duration{300, 300, 300, 300}
-		restartTimes{{1, true}: level, {1, false}: level, {2, true}: kills, {2, false}: level}.addTo(&all, 2)
-		return all.judge()
-	}
-	require.NoError(t, judge(300, 2300, 1300, 300))
-	require.Error(t, judge(450, 450, 450, 450), "only the restarts after a kill grow")
 }
 
 // reading is one look at a running host.
