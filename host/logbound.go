@@ -35,6 +35,10 @@ func (b logBound) segmentBytes() int64 {
 // heldBytes is how much of the bound the logs may take that are held for fetches.
 func (b logBound) heldBytes() int64 { return int64(b) / 4 * 3 }
 
+// quietBytes is the growth of the log in 10 s below which a host is quiet. Each cut flushes the store, and under more
+// traffic the further cuts of a quiet host would show in the latency.
+func (b logBound) quietBytes() int64 { return min(int64(b)/64, 2<<20) }
+
 // A cutDepth says whom a cut may leave behind. Such a replica then needs a state in place of entries.
 type cutDepth int
 

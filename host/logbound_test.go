@@ -31,6 +31,14 @@ func TestLogBoundFollowsTheDisk(t *testing.T) {
 	}
 }
 
+func TestHostUnderTrafficIsNotQuiet(t *testing.T) {
+	const growth = 1000 * 256 * 10 // 1,000 small messages a second
+	for _, bound := range []logBound{LeastLogBytes, defaultLogBytes, 1 << 60} {
+		require.Less(t, bound.quietBytes(), int64(growth), bound)
+		require.GreaterOrEqual(t, bound.quietBytes(), int64(64<<10), "the chores of an idle host add entries too")
+	}
+}
+
 func TestPlanOfCuts(t *testing.T) {
 	const bound, mib = logBound(1024 << 20), 1 << 20
 	// An entry has 1 MiB, so a log's bytes at a depth are also its index there.

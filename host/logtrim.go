@@ -40,7 +40,7 @@ func (h *RaftHost) trimLog(ctx context.Context) {
 		before, grown = live, grown+max(live-before, 0)
 		if tick%quietTicks == 0 {
 			bound = h.logBound()
-			quiet, grown = grown < int64(bound)/64, 0
+			quiet, grown = grown < bound.quietBytes(), 0
 		}
 		if low := h.lowSpace.Load(); live > bound.limits(0, quiet, low).atDepth[pastNobody] {
 			logs, heldBytes := h.shardLogs(log)
