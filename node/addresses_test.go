@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/freeport"
-	"github.com/tierq/tierq/node/backup"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -129,10 +128,8 @@ func (f *partitionFleet) consumesAtHostOne(queue string, partitions uint32) {
 
 func (f *partitionFleet) readsEveryReplicaAtHostOne(queue string, partitions uint32) {
 	one := f.d.Nodes[0].APIAddr().String()
-	found, err := backup.Examine(f.ctx, f.c, queue, nil)
-	require.NoError(f, err)
 	read := map[string]uint32{}
-	for _, e := range found {
+	for _, e := range examineWhenHeard(f.ctx, f, f.c, queue, 2*int(partitions)) {
 		require.NoError(f, e.Err)
 		read[e.API]++
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -35,7 +36,10 @@ func contentsOf(ctx context.Context, t *testing.T, n *Node, name string) (c cont
 	t.Helper()
 	_, d, err := n.member.PartitionOf(ctx, name, nil)
 	require.NoError(t, err)
-	require.NoError(t, d.Barrier(ctx))
+	// A slow disk can cost the partition its leader for a moment.
+	require.EventuallyWithT(t, func(t *assert.CollectT) {
+		require.NoError(t, d.Barrier(ctx))
+	}, 30*time.Second, 20*time.Millisecond)
 	m := d.State().(*queue.QueueStateMachine)
 	require.NoError(t, m.Check())
 	for a := queue.Address(1); a <= min(m.Meta().Last, 10_000); a++ {
@@ -61,6 +65,19 @@ func contentsOf(ctx context.Context, t *testing.T, n *Node, name string) (c cont
 		c.Groups = append(c.Groups, g)
 	}
 	return c
+}
+
+// examineWhenHeard examines a queue once so many replicas are listed. A host whose disk has stalled for a second is
+// left out until its next report.
+func examineWhenHeard(ctx context.Context, t require.TestingT, c *client.Client, name string, n int) []backup.Examined {
+	var found []backup.Examined
+	require.EventuallyWithT(t, func(t *assert.CollectT) {
+		var err error
+		found, err = backup.Examine(ctx, c, name, nil)
+		require.NoError(t, err)
+		require.Len(t, found, n)
+	}, 30*time.Second, 50*time.Millisecond)
+	return found
 }
 
 // faulty is a fleet whose connection breaks after so many chunks.
@@ -143,10 +160,7 @@ func TestBackup(t *testing.T) {
 	again, err := backup.Verify(dir, nil)
 	require.NoError(t, err)
 	require.Equal(t, m.ID, again.ID)
-	examined, err := backup.Examine(ctx, c, "orders", nil)
-	require.NoError(t, err)
-	require.Len(t, examined, 2)
-	for _, e := range examined {
+	for _, e := range examineWhenHeard(ctx, t, c, "orders", 2) {
 		require.NoError(t, e.Err)
 		require.Equal(t, m.Queues[0].Partitions[0].Root, e.Found.Root, e.API)
 	}
