@@ -515,17 +515,16 @@ func drillDeadLetters(d *drilling) {
 	d.say("all %d were received again and acked", messages)
 }
 
-// drillGrowth is RB-16: a queue grows while the witness is away. The growth is given up once, and begun again.
+// drillGrowth is RB-16: a queue grows while a full host is away, so the new partition cannot elect its first leader.
+// The growth is given up once, and begun again.
 func drillGrowth(d *drilling) {
 	l := d.keep("rb-16", 100)
-	witness := d.f.witness()
-	d.at(witness)
-	d.set("WITNESS_CONFIG", witness.config)
-	d.say("kill -9 of host %d, the witness", witness.id)
-	witness.kill()
-	for _, h := range d.f.full() { // until then they take it for one that votes
-		d.awaitMetric(h, fmt.Sprintf("tierq_host_heard{host=\"%d\",role=\"witness\"} 0", witness.id))
-	}
+	leader := d.f.leaderHost("rb-16")
+	away := d.f.other(leader)
+	d.at(away)
+	d.say("kill -9 of host %d; host %d leads", away.id, leader.id)
+	away.kill()
+	d.awaitMetric(leader, fmt.Sprintf("tierq_host_heard{host=\"%d\",role=\"full\"} 0", away.id))
 	c := d.f.client(client.Options{})
 	ctx, cancel := context.WithTimeout(context.Background(), 2*readyWithin)
 	defer cancel()
@@ -534,18 +533,22 @@ func drillGrowth(d *drilling) {
 		_, err := c.GrowQueue(ctx, "rb-16", 2)
 		require.NoError(d.t, err)
 	}
+	awaitPartitions := func(want int) {
+		eventually(d.t, readyWithin, "the end of the growth", func() error {
+			q, err := c.DescribeQueue(ctx, "rb-16")
+			if err == nil && (len(q.Partitions) != want || q.GrowingTo != 0) {
+				err = fmt.Errorf("%d partitions grow to %d, and %d are wanted", len(q.Partitions), q.GrowingTo, want)
+			}
+			return err
+		})
+	}
 	grow()
 	d.do("look")
 	d.do("cancel")
+	awaitPartitions(1)
 	grow()
 	d.do("start")
-	eventually(d.t, readyWithin, "two partitions", func() error {
-		q, err := c.DescribeQueue(ctx, "rb-16")
-		if err == nil && len(q.Partitions) != 2 {
-			err = fmt.Errorf("there are %d", len(q.Partitions))
-		}
-		return err
-	})
+	awaitPartitions(2)
 	d.do("over")
 	l.consumeAll(d.f)
 }
