@@ -18,13 +18,14 @@ const (
 type readFaults struct {
 	last     error
 	count    uint64
+	blocking bool          // the last try to build the ledger or to hand out has failed
 	retryAt  time.Duration // of the hand-out
 	logAfter time.Duration
 }
 
 // fault reports a failed read of the state. What needed it is tried again.
 func (g *group) fault(err error) {
-	g.failure, g.faults.last = err, err
+	g.faults.last = err
 	g.faults.count++
 	if now := g.k.o.Boot(); now >= g.faults.logAfter {
 		g.faults.logAfter = now + faultLogEvery
@@ -37,6 +38,6 @@ func (g *group) fault(err error) {
 
 // holdUnreadable pauses the hand-out after a failed read, and returns when to try again.
 func (g *group) holdUnreadable(w *waiter, now time.Duration) time.Duration {
-	w.why, g.faults.retryAt = unreadable, now+unreadableHold
+	w.why, g.faults.retryAt, g.faults.blocking = unreadable, now+unreadableHold, true
 	return g.faults.retryAt
 }

@@ -240,7 +240,8 @@ func (g *group) prepare() (again time.Duration, ok bool) {
 		if stamp == 0 {
 			return g.k.o.Boot() + time.Second, false // recorded deadlines cannot be told from those that are over
 		}
-		if err := g.build(stamp); err != nil {
+		err := g.build(stamp)
+		if g.faults.blocking = err != nil; err != nil {
 			g.fault(err)
 			g.why = unreadable
 			return g.k.o.Boot() + unreadableHold, false
@@ -336,7 +337,7 @@ func (g *group) handTo(w *waiter) (served bool, again time.Duration) {
 		t.lease = ms(g.led.cfg.LeaseMs)
 	}
 	ds, why, err := g.led.take(t, now, stamp, nil)
-	w.why = why
+	w.why, g.faults.blocking = why, false
 	w.buried.add(g.led.buried...)
 	if err != nil {
 		g.fault(err)

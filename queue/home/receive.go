@@ -252,6 +252,9 @@ func (g *group) gateReason() error {
 	if err == nil {
 		err = g.failure
 	}
+	if err == nil && g.faults.blocking {
+		return code.Unreadable(g.faults.last)
+	}
 	if err == nil {
 		return nil
 	}
