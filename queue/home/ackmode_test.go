@@ -139,6 +139,7 @@ func TestAckAcrossHomesFollowsAHomeThatMovesMeanwhile(t *testing.T) {
 		time.AfterFunc(100*time.Millisecond, func() { r.giveHome(id, r.replicas[1]) })
 		_, err := k.AckWith(within(time.Minute), "g", receipts(d), across)
 		require.Equal(t, code.NotOwner, refusal(t, err))
+		synctest.Wait() // until the new home has applied the move, too
 		require.Equal(t, outcome{code.OK, false}, ackAs(t, r.replicas[1].open(), across, d))
 	})
 }

@@ -368,7 +368,7 @@ func TestB01LateAckIsHonoured(t *testing.T) {
 		pass(1500 * time.Millisecond)
 		require.Equal(t, []code.Code{code.OK}, ack(t, k, first))
 		second := get(t, k, lease)[0].Receipt
-		r.setDelay(time.Second) // the recording takes that long
+		r.setDelay(900 * time.Millisecond) // the recording takes that long, which is below ProposeTimeout
 		pass(1200 * time.Millisecond)
 		require.Equal(t, []code.Code{code.OK}, ack(t, k, second))
 		require.Empty(t, get(t, k, ReceiveRequest{Wait: 5 * time.Second}))

@@ -119,7 +119,7 @@ func TestAckBatching(t *testing.T) {
 		r.create("g", a, queue.GroupConfig{})
 		r.send(100)
 		ds := get(t, k, ReceiveRequest{Max: 100})
-		r.setDelay(time.Second)
+		r.setDelay(900 * time.Millisecond)
 		begun := r.boot()
 		at := func() []time.Duration { return a.times() }
 		var late []<-chan []ItemResult
