@@ -97,7 +97,7 @@ func TestCheckSnapshotOfWrongValues(t *testing.T) {
 	huge := append(bytes.Repeat([]byte{0xff}, 9), 1)
 	found := 0
 	for _, p := range slices.CompactFunc(pairs, func(a, b statePair) bool { return a.key[0] == b.key[0] }) {
-		for i := range min(len(p.value), 60) {
+		for i := range min(len(p.value), fewerIfShort(60)) {
 			for _, with := range [][]byte{{p.value[i] ^ 1}, huge, huge[3:]} {
 				value := slices.Concat(p.value[:i], with, p.value[i+1:])
 				if checkReplaced(t, m.Shard(), p, statePair{p.key, value}) != nil {

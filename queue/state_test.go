@@ -61,14 +61,18 @@ func TestPublishAckReclaim(t *testing.T) {
 	m.RequireSame()
 }
 
+// fewerIfShort is a third of the runs under -short: the race detector finds little in a test of one goroutine.
+func fewerIfShort(runs int) int {
+	if testing.Short() {
+		return (runs + 2) / 3
+	}
+	return runs
+}
+
 // TestRandomCommands applies random commands, and after each few checks every invariant; at the end a replay and a
 // reopened copy must be equal (G7).
 func TestRandomCommands(t *testing.T) {
-	runs := 16
-	if testing.Short() {
-		runs = 6
-	}
-	for _, seed := range testseed.Several(t, 0, runs) {
+	for _, seed := range testseed.Several(t, 0, fewerIfShort(16)) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) { randomRun(t, seed) })
 	}
 }

@@ -137,6 +137,9 @@ func TestRemovedKeysLeaveWithoutWrites(t *testing.T) {
 		}, 0},
 	} {
 		for _, when := range []string{"at once", "after a restart", "below L0"} {
+			if testing.Short() && name != "a range" && when != "at once" {
+				continue // -short has each way and each moment, but not each pair
+			}
 			t.Run(name+" "+when, func(t *testing.T) {
 				s := openSwept(t, newSmallFS())
 				s.fill(24, 1)

@@ -185,6 +185,9 @@ func heapBytes() int {
 }
 
 func TestMemoryBound(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short fills no store")
+	}
 	const noise = 64 << 10 // what the runtime and the test allocate meanwhile
 	samples := fill(map[Key]Sample{}, Queue, 50_000, all(0))
 	before := heapBytes()
