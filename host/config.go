@@ -163,9 +163,9 @@ type Config struct {
 	OnApplied func(shard uint64, a queue.Applied)
 	// OnInstalled is called after a snapshot replaced a full replica's state.
 	OnInstalled func(shard uint64)
-	// OnRepair is called before a block with keys of the shard is repaired. What was read of the shard until now
-	// must not lead to Proven. It must not block.
-	OnRepair func(shard uint64)
+	// OnRepair is called before a block with keys of the shards is repaired, and done afterwards. What was read of the
+	// shards until done must not lead to Proven. OnRepair may wait only for another repair.
+	OnRepair func(shards []uint64) (done func())
 	// OnReplicaStarted is called before a full replica's first OnApplied, when its state can be read.
 	OnReplicaStarted func(shard uint64, replica queue.ReplicaID, r queue.Reader)
 	// OnReplicaStopped is called after the last OnApplied of a full replica that was started.

@@ -197,7 +197,7 @@ func (n *Node) hostConfig(ls Listeners) host.Config {
 		OnReplicaStarted: n.onStarted,
 		OnReplicaStopped: n.onStopped,
 		OnLeave:          n.onLeave,
-		OnRepair:         func(shard uint64) { n.audit.Stopped(shard) },
+		OnRepair:         func(shards []uint64) func() { return n.audit.Repairing(shards) },
 		OnWithheld:       n.onWithheld,
 		OnLeader:         n.member.OnLeader,
 		OnEnded:          n.member.OnEnded,

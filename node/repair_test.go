@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host"
+	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -54,6 +55,11 @@ func repairLastBlock(t *testing.T, shard *store.Shard) {
 	require.NoError(t, shard.Scrub(nil))
 }
 
+func (f rotFleet) sawEvent(n *Node, name string) bool {
+	found, _ := n.events.Since(0, 1, func(e *event.Event) bool { return e.Name == name && e.Shard == f.shard })
+	return len(found) > 0
+}
+
 func TestRepairedBlockIsCompared(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string][]byte{"right": oneBit, "false": passesForOne} {
@@ -64,7 +70,16 @@ func TestRepairedBlockIsCompared(t *testing.T) {
 			repairLastBlock(t, f.stateOn(n).Shard())
 			f.awaitEvent(n, "replica-repaired")
 			if name == "false" {
-				f.eventually("a dispute", func() bool { return n.raft.Standing(f.shard, f.replicaID(n)).Disputed })
+				healed := false // A compaction may meet the damage before the repair, and so start a heal.
+				f.eventually("a dispute or a heal", func() bool {
+					healed = f.sawEvent(n, "catch-up-switched")
+					return healed || n.raft.Standing(f.shard, f.replicaID(n)).Disputed
+				})
+				if healed {
+					f.requireEqual()
+					f.requireMessages()
+					return
+				}
 				require.NotEqual(t, f.replicaID(n), n.raft.ServingSide(f.shard), "the other copy serves")
 				require.True(t, n.raft.Withheld(f.shard, n.id))
 				return

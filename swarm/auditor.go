@@ -51,12 +51,15 @@ type Auditor struct {
 	records *records
 	rounds  *rounds
 	tasks   *tasks
+	// repairing is full while a block is being repaired.
+	repairing chan struct{}
 }
 
 // NewAuditor reads the records in Dir. The Auditor takes news of replicas at once, and schedules work after Start.
 func NewAuditor(opts AuditOptions) *Auditor {
 	opts.EnsureDefaults()
 	a := &Auditor{opts: opts, host: opts.Host, pacer: newPacer(opts.ReadBytesPerSecond), tasks: newTasks()}
+	a.repairing = make(chan struct{}, 1)
 	a.prover = &prover{a: a, proofs: map[uint64]*proof{}}
 	a.records = loadRecords(opts.Dir, opts.OnError)
 	a.rounds = newRounds(a)
@@ -99,8 +102,18 @@ func (a *Auditor) Started(shard, replica, applied uint64) {
 	})
 }
 
-// Stopped tells of a replica that no longer runs, or whose reads so far must prove nothing.
+// Stopped tells of a replica that no longer runs.
 func (a *Auditor) Stopped(shard uint64) { a.prover.drop(shard) }
+
+// Repairing tells that a block with keys of the shards is about to be repaired. What rounds have read of the shards
+// proves nothing then. Later reads wait until done is called, because they would still meet the damage.
+func (a *Auditor) Repairing(shards []uint64) (done func()) {
+	a.repairing <- struct{}{}
+	for _, shard := range shards {
+		a.prover.drop(shard)
+	}
+	return func() { <-a.repairing }
+}
 
 // Installed tells of a replica that has taken another replica's whole state.
 func (a *Auditor) Installed(shard uint64) {

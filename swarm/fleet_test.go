@@ -52,6 +52,7 @@ type fakeReplica struct {
 	serving       uint64
 	damaged       bool
 	suspect       bool
+	repairedAt    time.Time // scans fail before it
 }
 
 type fakeHost struct {
@@ -350,6 +351,9 @@ type fakeSnapshot struct {
 func (s *fakeSnapshot) Scan(from []byte, yield func(key, value []byte) error) error {
 	if s.pairs == nil {
 		panic("the snapshot is closed")
+	}
+	if time.Now().Before(s.repairedAt) {
+		return errRot
 	}
 	start, _ := slices.BinarySearch(s.keys, string(from))
 	for _, key := range s.keys[start:] {

@@ -98,6 +98,12 @@ func (p *proof) run() {
 
 // paced runs a read of the snapshot, unless the proof was released. A small state goes before a large state.
 func (p *proof) paced(ctx context.Context, sizeBytes uint64, read func(Pace) error) error {
+	select {
+	case p.a.repairing <- struct{}{}:
+		<-p.a.repairing
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 	p.snapshotMu.RLock()
 	defer p.snapshotMu.RUnlock()
 	if p.ctx.Err() != nil {

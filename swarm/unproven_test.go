@@ -104,3 +104,29 @@ func TestVerdictOnTheFormerStateSparesAHealedReplica(t *testing.T) {
 		})
 	}
 }
+
+func TestRoundWaitsForTheEndOfARepair(t *testing.T) {
+	inFleet(t, 3, AuditOptions{}, func(f *fleet) {
+		done := f.host(2).audit.Repairing([]uint64{theShard})
+		f.change(2, func(r *fakeReplica) { r.repairedAt, r.Unproven = time.Now().Add(2*time.Second), true })
+		f.pass(2 * time.Second)
+		done()
+		f.pass(2 * time.Second)
+		require.False(f.t, f.replica(2).Quarantined, "for damage that was being repaired")
+		require.False(f.t, f.replica(2).Unproven)
+	})
+}
+
+func TestRoundFromBeforeARepairProvesNothing(t *testing.T) {
+	inFleet(t, 3, AuditOptions{ReadBytesPerSecond: 1 << 20}, func(f *fleet) {
+		f.publish(theShard, 100, 8, strings.Repeat("x", 1<<20))
+		f.host(1).audit.Check(theShard)
+		f.pass(2 * time.Second)
+		done := f.host(2).audit.Repairing([]uint64{theShard})
+		f.change(2, func(r *fakeReplica) { r.Unproven = true })
+		f.set(2, message(1), "falsely repaired")
+		done()
+		f.pass(2 * time.Minute)
+		require.True(f.t, f.replica(2).Quarantined)
+	})
+}
