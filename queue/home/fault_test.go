@@ -12,7 +12,7 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-var rot = errors.New("wrong checksum")
+var errRot = errors.New("wrong checksum")
 
 func (s *fakeState) failReads(err error) {
 	s.mu.Lock()
@@ -32,11 +32,11 @@ func TestFailedReadIsNotAnEmptyQueue(t *testing.T) {
 				if served {
 					require.Len(t, get(t, k, ReceiveRequest{Max: 1}), 1)
 				}
-				failReads(rot)
+				failReads(errRot)
 				for _, wait := range []time.Duration{5 * time.Second, 0} {
 					_, err := k.Receive(within(time.Minute), "g", ReceiveRequest{Wait: wait})
 					require.True(t, code.Of(err).IsUnreadable(), "%v", err)
-					require.ErrorIs(t, err, rot)
+					require.ErrorIs(t, err, errRot)
 				}
 				require.InDelta(t, 5*time.Second/unreadableHold, reads.Load(), 8, "the host hears of each rare try")
 
@@ -63,9 +63,9 @@ func TestFailedReadIsNotALostQuorum(t *testing.T) {
 			r.create("g", r.replicas[0], queue.GroupConfig{})
 			r.send(3)
 			require.Len(t, get(t, k, ReceiveRequest{Max: 1}), 1)
-			r.replicas[0].state.failReads(rot)
+			r.replicas[0].state.failReads(errRot)
 			_, err := k.Receive(within(time.Minute), "g", ReceiveRequest{})
-			require.ErrorIs(t, err, rot)
+			require.ErrorIs(t, err, errRot)
 
 			err = duringRenewal(r, k)
 			require.True(t, code.Of(err).IsUnreadable(), "%v", err)
@@ -79,7 +79,7 @@ func TestFailedReadIsNotALostQuorum(t *testing.T) {
 		bubble(t, 1, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, k *Keeper) {
 			r.create("g", r.replicas[0], queue.GroupConfig{})
 			r.send(1)
-			r.replicas[0].state.failReads(rot)
+			r.replicas[0].state.failReads(errRot)
 			_, err := k.Redrive(within(5*time.Second), "g", nil, 1)
 			require.True(t, code.Of(err).IsUnreadable(), "%v", err)
 		})
