@@ -139,7 +139,8 @@ func testSQSBodies(s sqsClient) {
 			sum := fmt.Sprintf("%x", md5.Sum([]byte(body)))
 			require.Equal(s, sum, s.send("bodies", body).MD5OfMessageBody)
 			m := s.other().receive("bodies", 1)[0]
-			require.True(s, m.Body == body && m.MD5OfBody == sum, "%.40q came as %.40q", body, m.Body)
+			require.True(s, m.Body == body && m.MD5OfBody == sum, "%.40q came as %.40q, with %v", body, m.Body,
+				m.Attributes)
 		}
 	}
 }
