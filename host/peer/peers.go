@@ -115,6 +115,9 @@ type Config struct {
 	// SpareBytes, if not nil, returns the room that this host has for whole states.
 	SpareBytes func() uint64
 
+	// Pulsing, if not nil, says whether a host's pulses arrive at this host's Raft port.
+	Pulsing func(hostID uint64) bool
+
 	// Standings, if not nil, returns this host's quarantined and disputed replicas.
 	Standings func() []StandingReport
 	// OnStandings, if not nil, is called when another host's standings change. It must not block or call Peers.

@@ -41,6 +41,7 @@ type other struct {
 	standings        []StandingReport
 	ignoresStandings bool
 	catchUp          CatchUp
+	hearing          *peerv1.Hearing
 
 	// Its wall clock at boot time 0 of this host, as its last answer showed: a step of this host's own wall clock does not move it.
 	wallMs  int64
@@ -268,7 +269,7 @@ func (p *Peers) takeReport(r *peerv1.ReportRequest, from string, at time.Time) (
 	o.reported, o.from, o.sure = o.heard, from, later(o.sure, at)
 	o.ended = o.ended && o.lost()
 	o.level, o.format, o.damaged = r.CommandLevel, r.FormatLevel, nil
-	o.spare = r.SpareBytes
+	o.spare, o.hearing = r.SpareBytes, r.Hearing
 	p.takeStandingsLocked(o, r)
 	p.takeCatchUpLocked(o, r)
 	for _, d := range r.Damaged {
@@ -305,7 +306,7 @@ func (p *Peers) reportLoop() {
 			about := &peerv1.ReportRequest{
 				HostId: p.cfg.HostID, ProcessId: p.processID, CatalogVersion: version, LowSpace: p.cfg.Backend.LowSpace(),
 				ClockRefused: p.cfg.Backend.ClockRefused(), CommandLevel: p.cfg.CommandLevel,
-				FormatLevel: p.cfg.FormatLevel,
+				FormatLevel: p.cfg.FormatLevel, Hearing: p.ownHearing(),
 			}
 			p.addStandings(about)
 			p.addCatchUp(about)

@@ -584,6 +584,8 @@ type ReportRequest struct {
 	FetchesStates bool            `protobuf:"varint,15,opt,name=fetches_states,json=fetchesStates,proto3" json:"fetches_states,omitempty"`
 	Fetches       []*ReplicaFetch `protobuf:"bytes,16,rep,name=fetches,proto3" json:"fetches,omitempty"`
 	Invitations   []*Invitation   `protobuf:"bytes,17,rep,name=invitations,proto3" json:"invitations,omitempty"`
+	// Older versions do not say, and may send no pulses.
+	Hearing       *Hearing `protobuf:"bytes,20,opt,name=hearing,proto3" json:"hearing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -737,6 +739,68 @@ func (x *ReportRequest) GetInvitations() []*Invitation {
 	return nil
 }
 
+func (x *ReportRequest) GetHearing() *Hearing {
+	if x != nil {
+		return x.Hearing
+	}
+	return nil
+}
+
+// Hearing names the hosts of which nothing has arrived lately at a port of the reporting host.
+type Hearing struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At the Raft port.
+	NoPulse []uint64 `protobuf:"varint,1,rep,packed,name=no_pulse,json=noPulse,proto3" json:"no_pulse,omitempty"`
+	// At the peer port.
+	NoReport      []uint64 `protobuf:"varint,2,rep,packed,name=no_report,json=noReport,proto3" json:"no_report,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Hearing) Reset() {
+	*x = Hearing{}
+	mi := &file_peerv1_peer_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Hearing) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Hearing) ProtoMessage() {}
+
+func (x *Hearing) ProtoReflect() protoreflect.Message {
+	mi := &file_peerv1_peer_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Hearing.ProtoReflect.Descriptor instead.
+func (*Hearing) Descriptor() ([]byte, []int) {
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Hearing) GetNoPulse() []uint64 {
+	if x != nil {
+		return x.NoPulse
+	}
+	return nil
+}
+
+func (x *Hearing) GetNoReport() []uint64 {
+	if x != nil {
+		return x.NoReport
+	}
+	return nil
+}
+
 // ReplicaFetch is a replica of the host that catches up beside Raft.
 type ReplicaFetch struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -759,7 +823,7 @@ type ReplicaFetch struct {
 
 func (x *ReplicaFetch) Reset() {
 	*x = ReplicaFetch{}
-	mi := &file_peerv1_peer_proto_msgTypes[11]
+	mi := &file_peerv1_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -771,7 +835,7 @@ func (x *ReplicaFetch) String() string {
 func (*ReplicaFetch) ProtoMessage() {}
 
 func (x *ReplicaFetch) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[11]
+	mi := &file_peerv1_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -784,7 +848,7 @@ func (x *ReplicaFetch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaFetch.ProtoReflect.Descriptor instead.
 func (*ReplicaFetch) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{11}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ReplicaFetch) GetShardId() uint64 {
@@ -879,7 +943,7 @@ type Invitation struct {
 
 func (x *Invitation) Reset() {
 	*x = Invitation{}
-	mi := &file_peerv1_peer_proto_msgTypes[12]
+	mi := &file_peerv1_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -891,7 +955,7 @@ func (x *Invitation) String() string {
 func (*Invitation) ProtoMessage() {}
 
 func (x *Invitation) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[12]
+	mi := &file_peerv1_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -904,7 +968,7 @@ func (x *Invitation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Invitation.ProtoReflect.Descriptor instead.
 func (*Invitation) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{12}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Invitation) GetShardId() uint64 {
@@ -958,7 +1022,7 @@ type ReplicaStanding struct {
 
 func (x *ReplicaStanding) Reset() {
 	*x = ReplicaStanding{}
-	mi := &file_peerv1_peer_proto_msgTypes[13]
+	mi := &file_peerv1_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -970,7 +1034,7 @@ func (x *ReplicaStanding) String() string {
 func (*ReplicaStanding) ProtoMessage() {}
 
 func (x *ReplicaStanding) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[13]
+	mi := &file_peerv1_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -983,7 +1047,7 @@ func (x *ReplicaStanding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStanding.ProtoReflect.Descriptor instead.
 func (*ReplicaStanding) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{13}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ReplicaStanding) GetShardId() uint64 {
@@ -1066,7 +1130,7 @@ type DamagedReplica struct {
 
 func (x *DamagedReplica) Reset() {
 	*x = DamagedReplica{}
-	mi := &file_peerv1_peer_proto_msgTypes[14]
+	mi := &file_peerv1_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1078,7 +1142,7 @@ func (x *DamagedReplica) String() string {
 func (*DamagedReplica) ProtoMessage() {}
 
 func (x *DamagedReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[14]
+	mi := &file_peerv1_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1091,7 +1155,7 @@ func (x *DamagedReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DamagedReplica.ProtoReflect.Descriptor instead.
 func (*DamagedReplica) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{14}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DamagedReplica) GetShardId() uint64 {
@@ -1120,7 +1184,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[15]
+	mi := &file_peerv1_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1132,7 +1196,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[15]
+	mi := &file_peerv1_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1145,7 +1209,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{15}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReportResponse) GetWallMs() int64 {
@@ -1191,7 +1255,7 @@ type ShardReport struct {
 
 func (x *ShardReport) Reset() {
 	*x = ShardReport{}
-	mi := &file_peerv1_peer_proto_msgTypes[16]
+	mi := &file_peerv1_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1203,7 +1267,7 @@ func (x *ShardReport) String() string {
 func (*ShardReport) ProtoMessage() {}
 
 func (x *ShardReport) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[16]
+	mi := &file_peerv1_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1216,7 +1280,7 @@ func (x *ShardReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardReport.ProtoReflect.Descriptor instead.
 func (*ShardReport) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{16}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ShardReport) GetShardId() uint64 {
@@ -1319,7 +1383,7 @@ type LostRequest struct {
 
 func (x *LostRequest) Reset() {
 	*x = LostRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[17]
+	mi := &file_peerv1_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1331,7 +1395,7 @@ func (x *LostRequest) String() string {
 func (*LostRequest) ProtoMessage() {}
 
 func (x *LostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[17]
+	mi := &file_peerv1_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1344,7 +1408,7 @@ func (x *LostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostRequest.ProtoReflect.Descriptor instead.
 func (*LostRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{17}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LostRequest) GetHostId() uint64 {
@@ -1363,7 +1427,7 @@ type LostResponse struct {
 
 func (x *LostResponse) Reset() {
 	*x = LostResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[18]
+	mi := &file_peerv1_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1375,7 +1439,7 @@ func (x *LostResponse) String() string {
 func (*LostResponse) ProtoMessage() {}
 
 func (x *LostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[18]
+	mi := &file_peerv1_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1388,7 +1452,7 @@ func (x *LostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostResponse.ProtoReflect.Descriptor instead.
 func (*LostResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{18}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *LostResponse) GetLost() bool {
@@ -1407,7 +1471,7 @@ type CopiesRequest struct {
 
 func (x *CopiesRequest) Reset() {
 	*x = CopiesRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[19]
+	mi := &file_peerv1_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1419,7 +1483,7 @@ func (x *CopiesRequest) String() string {
 func (*CopiesRequest) ProtoMessage() {}
 
 func (x *CopiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[19]
+	mi := &file_peerv1_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1432,7 +1496,7 @@ func (x *CopiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRequest.ProtoReflect.Descriptor instead.
 func (*CopiesRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{19}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CopiesRequest) GetReports() []*CopyReport {
@@ -1456,7 +1520,7 @@ type CopyReport struct {
 
 func (x *CopyReport) Reset() {
 	*x = CopyReport{}
-	mi := &file_peerv1_peer_proto_msgTypes[20]
+	mi := &file_peerv1_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1468,7 +1532,7 @@ func (x *CopyReport) String() string {
 func (*CopyReport) ProtoMessage() {}
 
 func (x *CopyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[20]
+	mi := &file_peerv1_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1481,7 +1545,7 @@ func (x *CopyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyReport.ProtoReflect.Descriptor instead.
 func (*CopyReport) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{20}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CopyReport) GetShardId() uint64 {
@@ -1527,7 +1591,7 @@ type CopiesResponse struct {
 
 func (x *CopiesResponse) Reset() {
 	*x = CopiesResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[21]
+	mi := &file_peerv1_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1539,7 +1603,7 @@ func (x *CopiesResponse) String() string {
 func (*CopiesResponse) ProtoMessage() {}
 
 func (x *CopiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[21]
+	mi := &file_peerv1_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1552,7 +1616,7 @@ func (x *CopiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesResponse.ProtoReflect.Descriptor instead.
 func (*CopiesResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{21}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{22}
 }
 
 // ErrorDetail is a failure or a refusal with its registry code (queue/code), as a detail of a connect error.
@@ -1573,7 +1637,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_peerv1_peer_proto_msgTypes[22]
+	mi := &file_peerv1_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1585,7 +1649,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[22]
+	mi := &file_peerv1_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1598,7 +1662,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{22}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ErrorDetail) GetCode() uint32 {
@@ -1680,7 +1744,7 @@ type ReserveGroupsRequest struct {
 
 func (x *ReserveGroupsRequest) Reset() {
 	*x = ReserveGroupsRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[23]
+	mi := &file_peerv1_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1692,7 +1756,7 @@ func (x *ReserveGroupsRequest) String() string {
 func (*ReserveGroupsRequest) ProtoMessage() {}
 
 func (x *ReserveGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[23]
+	mi := &file_peerv1_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1705,7 +1769,7 @@ func (x *ReserveGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ReserveGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{23}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReserveGroupsRequest) GetId() uint64 {
@@ -1751,7 +1815,7 @@ type ReserveGroupsResponse struct {
 
 func (x *ReserveGroupsResponse) Reset() {
 	*x = ReserveGroupsResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[24]
+	mi := &file_peerv1_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1763,7 +1827,7 @@ func (x *ReserveGroupsResponse) String() string {
 func (*ReserveGroupsResponse) ProtoMessage() {}
 
 func (x *ReserveGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[24]
+	mi := &file_peerv1_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1776,7 +1840,7 @@ func (x *ReserveGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ReserveGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{24}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{25}
 }
 
 type SettleGroupsRequest struct {
@@ -1792,7 +1856,7 @@ type SettleGroupsRequest struct {
 
 func (x *SettleGroupsRequest) Reset() {
 	*x = SettleGroupsRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[25]
+	mi := &file_peerv1_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1804,7 +1868,7 @@ func (x *SettleGroupsRequest) String() string {
 func (*SettleGroupsRequest) ProtoMessage() {}
 
 func (x *SettleGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[25]
+	mi := &file_peerv1_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1817,7 +1881,7 @@ func (x *SettleGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleGroupsRequest.ProtoReflect.Descriptor instead.
 func (*SettleGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{25}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SettleGroupsRequest) GetId() uint64 {
@@ -1849,7 +1913,7 @@ type SettleGroupsResponse struct {
 
 func (x *SettleGroupsResponse) Reset() {
 	*x = SettleGroupsResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[26]
+	mi := &file_peerv1_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1861,7 +1925,7 @@ func (x *SettleGroupsResponse) String() string {
 func (*SettleGroupsResponse) ProtoMessage() {}
 
 func (x *SettleGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[26]
+	mi := &file_peerv1_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1874,7 +1938,7 @@ func (x *SettleGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleGroupsResponse.ProtoReflect.Descriptor instead.
 func (*SettleGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{26}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{27}
 }
 
 type TenantUseRequest struct {
@@ -1887,7 +1951,7 @@ type TenantUseRequest struct {
 
 func (x *TenantUseRequest) Reset() {
 	*x = TenantUseRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[27]
+	mi := &file_peerv1_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1899,7 +1963,7 @@ func (x *TenantUseRequest) String() string {
 func (*TenantUseRequest) ProtoMessage() {}
 
 func (x *TenantUseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[27]
+	mi := &file_peerv1_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1912,7 +1976,7 @@ func (x *TenantUseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantUseRequest.ProtoReflect.Descriptor instead.
 func (*TenantUseRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{27}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TenantUseRequest) GetChargesOf() string {
@@ -1935,7 +1999,7 @@ type TenantUseResponse struct {
 
 func (x *TenantUseResponse) Reset() {
 	*x = TenantUseResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[28]
+	mi := &file_peerv1_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1947,7 +2011,7 @@ func (x *TenantUseResponse) String() string {
 func (*TenantUseResponse) ProtoMessage() {}
 
 func (x *TenantUseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[28]
+	mi := &file_peerv1_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1960,7 +2024,7 @@ func (x *TenantUseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantUseResponse.ProtoReflect.Descriptor instead.
 func (*TenantUseResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{28}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *TenantUseResponse) GetLeases() map[string]uint32 {
@@ -1995,7 +2059,7 @@ type ShardCharge struct {
 
 func (x *ShardCharge) Reset() {
 	*x = ShardCharge{}
-	mi := &file_peerv1_peer_proto_msgTypes[29]
+	mi := &file_peerv1_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2007,7 +2071,7 @@ func (x *ShardCharge) String() string {
 func (*ShardCharge) ProtoMessage() {}
 
 func (x *ShardCharge) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[29]
+	mi := &file_peerv1_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2020,7 +2084,7 @@ func (x *ShardCharge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardCharge.ProtoReflect.Descriptor instead.
 func (*ShardCharge) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{29}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ShardCharge) GetApplied() uint64 {
@@ -2048,7 +2112,7 @@ type ReplicaFetch_Source struct {
 
 func (x *ReplicaFetch_Source) Reset() {
 	*x = ReplicaFetch_Source{}
-	mi := &file_peerv1_peer_proto_msgTypes[30]
+	mi := &file_peerv1_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2060,7 +2124,7 @@ func (x *ReplicaFetch_Source) String() string {
 func (*ReplicaFetch_Source) ProtoMessage() {}
 
 func (x *ReplicaFetch_Source) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[30]
+	mi := &file_peerv1_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2073,7 +2137,7 @@ func (x *ReplicaFetch_Source) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaFetch_Source.ProtoReflect.Descriptor instead.
 func (*ReplicaFetch_Source) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{11, 0}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{12, 0}
 }
 
 func (x *ReplicaFetch_Source) GetHostId() uint64 {
@@ -2133,7 +2197,7 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\x15ProposeCatalogRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\fR\acommand\"0\n" +
 	"\x16ProposeCatalogResponse\x12\x16\n" +
-	"\x06result\x18\x01 \x01(\fR\x06result\"\xcf\x05\n" +
+	"\x06result\x18\x01 \x01(\fR\x06result\"\x81\x06\n" +
 	"\rReportRequest\x12\x17\n" +
 	"\ahost_id\x18\x01 \x01(\x04R\x06hostId\x12\x1d\n" +
 	"\n" +
@@ -2154,8 +2218,12 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\x0freads_standings\x18\x0e \x01(\bR\x0ereadsStandings\x12%\n" +
 	"\x0efetches_states\x18\x0f \x01(\bR\rfetchesStates\x125\n" +
 	"\afetches\x18\x10 \x03(\v2\x1b.tierq.peer.v1.ReplicaFetchR\afetches\x12;\n" +
-	"\vinvitations\x18\x11 \x03(\v2\x19.tierq.peer.v1.InvitationR\vinvitationsB\x0e\n" +
-	"\f_spare_bytes\"\xc9\x03\n" +
+	"\vinvitations\x18\x11 \x03(\v2\x19.tierq.peer.v1.InvitationR\vinvitations\x120\n" +
+	"\ahearing\x18\x14 \x01(\v2\x16.tierq.peer.v1.HearingR\ahearingB\x0e\n" +
+	"\f_spare_bytes\"A\n" +
+	"\aHearing\x12\x19\n" +
+	"\bno_pulse\x18\x01 \x03(\x04R\anoPulse\x12\x1b\n" +
+	"\tno_report\x18\x02 \x03(\x04R\bnoReport\"\xc9\x03\n" +
 	"\fReplicaFetch\x12\x19\n" +
 	"\bshard_id\x18\x01 \x01(\x04R\ashardId\x12\x1d\n" +
 	"\n" +
@@ -2309,7 +2377,7 @@ func file_peerv1_peer_proto_rawDescGZIP() []byte {
 	return file_peerv1_peer_proto_rawDescData
 }
 
-var file_peerv1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_peerv1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_peerv1_peer_proto_goTypes = []any{
 	(*OutboxPublishRequest)(nil),   // 0: tierq.peer.v1.OutboxPublishRequest
 	(*OutboxPublishResponse)(nil),  // 1: tierq.peer.v1.OutboxPublishResponse
@@ -2322,73 +2390,75 @@ var file_peerv1_peer_proto_goTypes = []any{
 	(*ProposeCatalogRequest)(nil),  // 8: tierq.peer.v1.ProposeCatalogRequest
 	(*ProposeCatalogResponse)(nil), // 9: tierq.peer.v1.ProposeCatalogResponse
 	(*ReportRequest)(nil),          // 10: tierq.peer.v1.ReportRequest
-	(*ReplicaFetch)(nil),           // 11: tierq.peer.v1.ReplicaFetch
-	(*Invitation)(nil),             // 12: tierq.peer.v1.Invitation
-	(*ReplicaStanding)(nil),        // 13: tierq.peer.v1.ReplicaStanding
-	(*DamagedReplica)(nil),         // 14: tierq.peer.v1.DamagedReplica
-	(*ReportResponse)(nil),         // 15: tierq.peer.v1.ReportResponse
-	(*ShardReport)(nil),            // 16: tierq.peer.v1.ShardReport
-	(*LostRequest)(nil),            // 17: tierq.peer.v1.LostRequest
-	(*LostResponse)(nil),           // 18: tierq.peer.v1.LostResponse
-	(*CopiesRequest)(nil),          // 19: tierq.peer.v1.CopiesRequest
-	(*CopyReport)(nil),             // 20: tierq.peer.v1.CopyReport
-	(*CopiesResponse)(nil),         // 21: tierq.peer.v1.CopiesResponse
-	(*ErrorDetail)(nil),            // 22: tierq.peer.v1.ErrorDetail
-	(*ReserveGroupsRequest)(nil),   // 23: tierq.peer.v1.ReserveGroupsRequest
-	(*ReserveGroupsResponse)(nil),  // 24: tierq.peer.v1.ReserveGroupsResponse
-	(*SettleGroupsRequest)(nil),    // 25: tierq.peer.v1.SettleGroupsRequest
-	(*SettleGroupsResponse)(nil),   // 26: tierq.peer.v1.SettleGroupsResponse
-	(*TenantUseRequest)(nil),       // 27: tierq.peer.v1.TenantUseRequest
-	(*TenantUseResponse)(nil),      // 28: tierq.peer.v1.TenantUseResponse
-	(*ShardCharge)(nil),            // 29: tierq.peer.v1.ShardCharge
-	(*ReplicaFetch_Source)(nil),    // 30: tierq.peer.v1.ReplicaFetch.Source
-	nil,                            // 31: tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
-	nil,                            // 32: tierq.peer.v1.TenantUseResponse.LeasesEntry
-	nil,                            // 33: tierq.peer.v1.TenantUseResponse.StreamsEntry
-	nil,                            // 34: tierq.peer.v1.TenantUseResponse.ChargesEntry
+	(*Hearing)(nil),                // 11: tierq.peer.v1.Hearing
+	(*ReplicaFetch)(nil),           // 12: tierq.peer.v1.ReplicaFetch
+	(*Invitation)(nil),             // 13: tierq.peer.v1.Invitation
+	(*ReplicaStanding)(nil),        // 14: tierq.peer.v1.ReplicaStanding
+	(*DamagedReplica)(nil),         // 15: tierq.peer.v1.DamagedReplica
+	(*ReportResponse)(nil),         // 16: tierq.peer.v1.ReportResponse
+	(*ShardReport)(nil),            // 17: tierq.peer.v1.ShardReport
+	(*LostRequest)(nil),            // 18: tierq.peer.v1.LostRequest
+	(*LostResponse)(nil),           // 19: tierq.peer.v1.LostResponse
+	(*CopiesRequest)(nil),          // 20: tierq.peer.v1.CopiesRequest
+	(*CopyReport)(nil),             // 21: tierq.peer.v1.CopyReport
+	(*CopiesResponse)(nil),         // 22: tierq.peer.v1.CopiesResponse
+	(*ErrorDetail)(nil),            // 23: tierq.peer.v1.ErrorDetail
+	(*ReserveGroupsRequest)(nil),   // 24: tierq.peer.v1.ReserveGroupsRequest
+	(*ReserveGroupsResponse)(nil),  // 25: tierq.peer.v1.ReserveGroupsResponse
+	(*SettleGroupsRequest)(nil),    // 26: tierq.peer.v1.SettleGroupsRequest
+	(*SettleGroupsResponse)(nil),   // 27: tierq.peer.v1.SettleGroupsResponse
+	(*TenantUseRequest)(nil),       // 28: tierq.peer.v1.TenantUseRequest
+	(*TenantUseResponse)(nil),      // 29: tierq.peer.v1.TenantUseResponse
+	(*ShardCharge)(nil),            // 30: tierq.peer.v1.ShardCharge
+	(*ReplicaFetch_Source)(nil),    // 31: tierq.peer.v1.ReplicaFetch.Source
+	nil,                            // 32: tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
+	nil,                            // 33: tierq.peer.v1.TenantUseResponse.LeasesEntry
+	nil,                            // 34: tierq.peer.v1.TenantUseResponse.StreamsEntry
+	nil,                            // 35: tierq.peer.v1.TenantUseResponse.ChargesEntry
 }
 var file_peerv1_peer_proto_depIdxs = []int32{
 	4,  // 0: tierq.peer.v1.HelloResponse.members:type_name -> tierq.peer.v1.CatalogMember
-	16, // 1: tierq.peer.v1.ReportRequest.shards:type_name -> tierq.peer.v1.ShardReport
-	14, // 2: tierq.peer.v1.ReportRequest.damaged:type_name -> tierq.peer.v1.DamagedReplica
-	13, // 3: tierq.peer.v1.ReportRequest.standings:type_name -> tierq.peer.v1.ReplicaStanding
-	11, // 4: tierq.peer.v1.ReportRequest.fetches:type_name -> tierq.peer.v1.ReplicaFetch
-	12, // 5: tierq.peer.v1.ReportRequest.invitations:type_name -> tierq.peer.v1.Invitation
-	30, // 6: tierq.peer.v1.ReplicaFetch.sources:type_name -> tierq.peer.v1.ReplicaFetch.Source
-	20, // 7: tierq.peer.v1.CopiesRequest.reports:type_name -> tierq.peer.v1.CopyReport
-	31, // 8: tierq.peer.v1.ReserveGroupsRequest.groups:type_name -> tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
-	16, // 9: tierq.peer.v1.SettleGroupsRequest.changed:type_name -> tierq.peer.v1.ShardReport
-	32, // 10: tierq.peer.v1.TenantUseResponse.leases:type_name -> tierq.peer.v1.TenantUseResponse.LeasesEntry
-	33, // 11: tierq.peer.v1.TenantUseResponse.streams:type_name -> tierq.peer.v1.TenantUseResponse.StreamsEntry
-	34, // 12: tierq.peer.v1.TenantUseResponse.charges:type_name -> tierq.peer.v1.TenantUseResponse.ChargesEntry
-	29, // 13: tierq.peer.v1.TenantUseResponse.ChargesEntry.value:type_name -> tierq.peer.v1.ShardCharge
-	2,  // 14: tierq.peer.v1.PeerService.Hello:input_type -> tierq.peer.v1.HelloRequest
-	5,  // 15: tierq.peer.v1.PeerService.WatchCatalog:input_type -> tierq.peer.v1.WatchCatalogRequest
-	7,  // 16: tierq.peer.v1.PeerService.ReadCatalog:input_type -> tierq.peer.v1.ReadCatalogRequest
-	8,  // 17: tierq.peer.v1.PeerService.ProposeCatalog:input_type -> tierq.peer.v1.ProposeCatalogRequest
-	10, // 18: tierq.peer.v1.PeerService.Report:input_type -> tierq.peer.v1.ReportRequest
-	19, // 19: tierq.peer.v1.PeerService.Copies:input_type -> tierq.peer.v1.CopiesRequest
-	17, // 20: tierq.peer.v1.PeerService.Lost:input_type -> tierq.peer.v1.LostRequest
-	0,  // 21: tierq.peer.v1.OutboxService.Publish:input_type -> tierq.peer.v1.OutboxPublishRequest
-	23, // 22: tierq.peer.v1.QuotaService.ReserveGroups:input_type -> tierq.peer.v1.ReserveGroupsRequest
-	25, // 23: tierq.peer.v1.QuotaService.SettleGroups:input_type -> tierq.peer.v1.SettleGroupsRequest
-	27, // 24: tierq.peer.v1.QuotaService.TenantUse:input_type -> tierq.peer.v1.TenantUseRequest
-	3,  // 25: tierq.peer.v1.PeerService.Hello:output_type -> tierq.peer.v1.HelloResponse
-	6,  // 26: tierq.peer.v1.PeerService.WatchCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
-	6,  // 27: tierq.peer.v1.PeerService.ReadCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
-	9,  // 28: tierq.peer.v1.PeerService.ProposeCatalog:output_type -> tierq.peer.v1.ProposeCatalogResponse
-	15, // 29: tierq.peer.v1.PeerService.Report:output_type -> tierq.peer.v1.ReportResponse
-	21, // 30: tierq.peer.v1.PeerService.Copies:output_type -> tierq.peer.v1.CopiesResponse
-	18, // 31: tierq.peer.v1.PeerService.Lost:output_type -> tierq.peer.v1.LostResponse
-	1,  // 32: tierq.peer.v1.OutboxService.Publish:output_type -> tierq.peer.v1.OutboxPublishResponse
-	24, // 33: tierq.peer.v1.QuotaService.ReserveGroups:output_type -> tierq.peer.v1.ReserveGroupsResponse
-	26, // 34: tierq.peer.v1.QuotaService.SettleGroups:output_type -> tierq.peer.v1.SettleGroupsResponse
-	28, // 35: tierq.peer.v1.QuotaService.TenantUse:output_type -> tierq.peer.v1.TenantUseResponse
-	25, // [25:36] is the sub-list for method output_type
-	14, // [14:25] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	17, // 1: tierq.peer.v1.ReportRequest.shards:type_name -> tierq.peer.v1.ShardReport
+	15, // 2: tierq.peer.v1.ReportRequest.damaged:type_name -> tierq.peer.v1.DamagedReplica
+	14, // 3: tierq.peer.v1.ReportRequest.standings:type_name -> tierq.peer.v1.ReplicaStanding
+	12, // 4: tierq.peer.v1.ReportRequest.fetches:type_name -> tierq.peer.v1.ReplicaFetch
+	13, // 5: tierq.peer.v1.ReportRequest.invitations:type_name -> tierq.peer.v1.Invitation
+	11, // 6: tierq.peer.v1.ReportRequest.hearing:type_name -> tierq.peer.v1.Hearing
+	31, // 7: tierq.peer.v1.ReplicaFetch.sources:type_name -> tierq.peer.v1.ReplicaFetch.Source
+	21, // 8: tierq.peer.v1.CopiesRequest.reports:type_name -> tierq.peer.v1.CopyReport
+	32, // 9: tierq.peer.v1.ReserveGroupsRequest.groups:type_name -> tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
+	17, // 10: tierq.peer.v1.SettleGroupsRequest.changed:type_name -> tierq.peer.v1.ShardReport
+	33, // 11: tierq.peer.v1.TenantUseResponse.leases:type_name -> tierq.peer.v1.TenantUseResponse.LeasesEntry
+	34, // 12: tierq.peer.v1.TenantUseResponse.streams:type_name -> tierq.peer.v1.TenantUseResponse.StreamsEntry
+	35, // 13: tierq.peer.v1.TenantUseResponse.charges:type_name -> tierq.peer.v1.TenantUseResponse.ChargesEntry
+	30, // 14: tierq.peer.v1.TenantUseResponse.ChargesEntry.value:type_name -> tierq.peer.v1.ShardCharge
+	2,  // 15: tierq.peer.v1.PeerService.Hello:input_type -> tierq.peer.v1.HelloRequest
+	5,  // 16: tierq.peer.v1.PeerService.WatchCatalog:input_type -> tierq.peer.v1.WatchCatalogRequest
+	7,  // 17: tierq.peer.v1.PeerService.ReadCatalog:input_type -> tierq.peer.v1.ReadCatalogRequest
+	8,  // 18: tierq.peer.v1.PeerService.ProposeCatalog:input_type -> tierq.peer.v1.ProposeCatalogRequest
+	10, // 19: tierq.peer.v1.PeerService.Report:input_type -> tierq.peer.v1.ReportRequest
+	20, // 20: tierq.peer.v1.PeerService.Copies:input_type -> tierq.peer.v1.CopiesRequest
+	18, // 21: tierq.peer.v1.PeerService.Lost:input_type -> tierq.peer.v1.LostRequest
+	0,  // 22: tierq.peer.v1.OutboxService.Publish:input_type -> tierq.peer.v1.OutboxPublishRequest
+	24, // 23: tierq.peer.v1.QuotaService.ReserveGroups:input_type -> tierq.peer.v1.ReserveGroupsRequest
+	26, // 24: tierq.peer.v1.QuotaService.SettleGroups:input_type -> tierq.peer.v1.SettleGroupsRequest
+	28, // 25: tierq.peer.v1.QuotaService.TenantUse:input_type -> tierq.peer.v1.TenantUseRequest
+	3,  // 26: tierq.peer.v1.PeerService.Hello:output_type -> tierq.peer.v1.HelloResponse
+	6,  // 27: tierq.peer.v1.PeerService.WatchCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
+	6,  // 28: tierq.peer.v1.PeerService.ReadCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
+	9,  // 29: tierq.peer.v1.PeerService.ProposeCatalog:output_type -> tierq.peer.v1.ProposeCatalogResponse
+	16, // 30: tierq.peer.v1.PeerService.Report:output_type -> tierq.peer.v1.ReportResponse
+	22, // 31: tierq.peer.v1.PeerService.Copies:output_type -> tierq.peer.v1.CopiesResponse
+	19, // 32: tierq.peer.v1.PeerService.Lost:output_type -> tierq.peer.v1.LostResponse
+	1,  // 33: tierq.peer.v1.OutboxService.Publish:output_type -> tierq.peer.v1.OutboxPublishResponse
+	25, // 34: tierq.peer.v1.QuotaService.ReserveGroups:output_type -> tierq.peer.v1.ReserveGroupsResponse
+	27, // 35: tierq.peer.v1.QuotaService.SettleGroups:output_type -> tierq.peer.v1.SettleGroupsResponse
+	29, // 36: tierq.peer.v1.QuotaService.TenantUse:output_type -> tierq.peer.v1.TenantUseResponse
+	26, // [26:37] is the sub-list for method output_type
+	15, // [15:26] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_peerv1_peer_proto_init() }
@@ -2403,7 +2473,7 @@ func file_peerv1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peerv1_peer_proto_rawDesc), len(file_peerv1_peer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   35,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   3,
 		},
