@@ -212,7 +212,7 @@ func (c *copies) bar(table map[uint64]standings) {
 	c.barred = table
 }
 
-// silence takes the hosts that were heard once, and are silent now.
+// silence takes the hosts that were heard once, and that are silent now or cut off from Raft.
 func (c *copies) silence(hosts map[uint64]bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

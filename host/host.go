@@ -74,6 +74,7 @@ type RaftHost struct {
 	isolation *isolation
 	catchUp   *catchUp
 	sleep     *sleep
+	links     links
 
 	viewMu  sync.Mutex                   // orders changes of view
 	view    atomic.Pointer[catalog.View] // never nil
@@ -265,6 +266,7 @@ func (h *RaftHost) openPeers() (err error) {
 		OnStandings:  h.isolation.poke,
 		CatchUp:      h.catchUp.report,
 		OnCatchUp:    h.catchUp.poke,
+		Pulsing:      h.hearsPulses,
 		Through:      through,
 	})
 	h.endings.losses = h.peers

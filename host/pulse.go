@@ -12,7 +12,7 @@ import (
 
 // pulses stand in for the heartbeats of all sleeping shards: one message to each other host's Raft port in each report
 // interval (host/FORMAT.md#pulse). A pulse shows that the Raft link works, and says after which idle time the sender's
-// replicas sleep. A host that does not sleep sends none, and an older version drops them.
+// replicas sleep. A host of an older version may send none, and may drop them.
 type pulses struct {
 	h     *RaftHost
 	after time.Duration
@@ -22,16 +22,23 @@ type pulses struct {
 	deployment uint64
 
 	mu   sync.Mutex
-	last map[uint64]time.Time // by host: its last pulse with this host's idle time
+	last map[uint64]pulse // by host
 }
 
+type pulse struct {
+	at    time.Time
+	alike bool // it named this host's idle time
+}
+
+func isPulse(m *raftpb.Message) bool { return m.Type == raftpb.Ping && m.ShardID == 0 }
+
 func newPulses(h *RaftHost, after time.Duration) *pulses {
-	return &pulses{h: h, after: after, last: map[uint64]time.Time{}}
+	return &pulses{h: h, after: after, last: map[uint64]pulse{}}
 }
 
 // take reports whether a message from a source is a pulse, and notes it if so.
 func (p *pulses) take(source string, m *raftpb.Message) bool {
-	if m.Type != raftpb.Ping || m.ShardID != 0 {
+	if !isPulse(m) {
 		return false
 	}
 	from, err := ParseTarget(source)
@@ -41,20 +48,32 @@ func (p *pulses) take(source string, m *raftpb.Message) bool {
 	_, _, known := p.h.book.addresses(from)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if known && m.Hint == uint64(p.after.Milliseconds()) {
-		p.last[from] = time.Now()
+	if known {
+		p.last[from] = pulse{at: time.Now(), alike: m.Hint == uint64(p.after.Milliseconds())}
 	} else {
 		delete(p.last, from)
 	}
 	return true
 }
 
-// heard says whether a host's Raft messages arrive, and its replicas sleep when this host's do.
-func (p *pulses) heard(hostID uint64) bool {
+// current returns a host's last pulse, and whether that is younger than the silence.
+func (p *pulses) current(hostID uint64) (pulse, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	last, ok := p.last[hostID]
-	return ok && time.Since(last) < p.h.cfg.Silence
+	return last, ok && time.Since(last.at) < p.h.cfg.Silence
+}
+
+// arrive says whether a host's Raft messages arrive.
+func (p *pulses) arrive(hostID uint64) bool {
+	_, ok := p.current(hostID)
+	return ok
+}
+
+// heard says whether a host's Raft messages arrive, and its replicas sleep when this host's do.
+func (p *pulses) heard(hostID uint64) bool {
+	last, ok := p.current(hostID)
+	return ok && last.alike
 }
 
 // run keeps one sender for each other host until ctx ends. A link that hangs then holds up no other link.
@@ -62,7 +81,7 @@ func (p *pulses) run(ctx context.Context) {
 	var senders sync.WaitGroup
 	defer senders.Wait()
 	stops := map[uint64]context.CancelFunc{}
-	for !p.h.cfg.NoSleep && ctx.Err() == nil {
+	for ctx.Err() == nil {
 		others := p.h.book.others(p.h.cfg.HostID)
 		for id, stop := range stops {
 			if !slices.Contains(others, id) {
@@ -77,14 +96,18 @@ func (p *pulses) run(ctx context.Context) {
 				senders.Go(func() { p.send(ctx, id) })
 			}
 		}
-		pause(ctx, p.h.cfg.Silence)
+		pause(ctx, p.h.cfg.ReportInterval)
 	}
 }
 
-// send sends pulses to a host while that host answers reports, until ctx ends.
+// send sends pulses to a host until ctx ends. A silent host is dialled less often, but it is dialled: only the peer
+// link between the two hosts may be cut.
 func (p *pulses) send(ctx context.Context, to uint64) {
+	var tried time.Time
 	for ctx.Err() == nil {
-		if address, ok := p.address(to); ok {
+		alive, _ := p.h.Alive(to)
+		if address, ok := p.address(to); ok && (alive || time.Since(tried) >= p.h.cfg.Silence) {
+			tried = time.Now()
 			p.sendAt(ctx, to, address)
 		}
 		pause(ctx, p.h.cfg.ReportInterval)
@@ -93,19 +116,26 @@ func (p *pulses) send(ctx context.Context, to uint64) {
 
 func (p *pulses) address(hostID uint64) (string, bool) {
 	address, _, ok := p.h.book.addresses(hostID)
-	return address, ok && p.h.peers.Answers(hostID)
+	return address, ok && p.h.fleetName() != ""
 }
 
-// hint is this host's idle time in ms, or 0 while its engine stands still. Its leaders could not send heartbeats then,
-// so their followers must wake and notice.
-func (p *pulses) hint() uint64 {
-	if p.h.stalled(max(p.h.cfg.Silence, p.h.sleep.election)) {
+// hint is this host's idle time in ms, or 0 if the receiver's replicas must stay awake: this host does not sleep, its
+// reports do not arrive, or its engine stands still, so that its leaders could not send heartbeats.
+func (p *pulses) hint(to uint64) uint64 {
+	if p.h.cfg.NoSleep || !p.h.peers.Answers(to) || p.h.stalled(max(p.h.cfg.Silence, p.h.sleep.election)) {
 		return 0
 	}
 	return uint64(p.after.Milliseconds())
 }
 
-// sendAt sends pulses on one connection. A failure needs no report: the other host misses the pulses, and stays awake.
+func (p *pulses) batch(to uint64) raftpb.MessageBatch {
+	return raftpb.MessageBatch{
+		DeploymentId: p.deployment, BinVer: raftio.TransportBinVersion, SourceAddress: Target(p.h.cfg.HostID),
+		Requests: []raftpb.Message{{Type: raftpb.Ping, To: to, Hint: p.hint(to)}},
+	}
+}
+
+// sendAt sends pulses on one connection. A failure needs no report: the other host misses the pulses, and says so.
 func (p *pulses) sendAt(ctx context.Context, to uint64, address string) {
 	conn, err := p.transport.GetConnection(ctx, address)
 	if err != nil {
@@ -116,11 +146,7 @@ func (p *pulses) sendAt(ctx context.Context, to uint64, address string) {
 		if now, ok := p.address(to); !ok || now != address {
 			return
 		}
-		err := conn.SendMessageBatch(raftpb.MessageBatch{
-			DeploymentId: p.deployment, BinVer: raftio.TransportBinVersion, SourceAddress: Target(p.h.cfg.HostID),
-			Requests: []raftpb.Message{{Type: raftpb.Ping, To: to, Hint: p.hint()}},
-		})
-		if err != nil {
+		if conn.SendMessageBatch(p.batch(to)) != nil {
 			return
 		}
 		pause(ctx, p.h.cfg.ReportInterval)

@@ -26,6 +26,7 @@ type sleepWatch struct {
 type contact struct {
 	alive, silent bool // neither: never heard
 	pulsing       bool
+	cut           bool // alive, but Raft does not reach it both ways
 	process       uint64
 }
 
@@ -48,11 +49,13 @@ func (s *sleep) watch(ctx context.Context) {
 
 // lookAtHosts reports whether the contact to any host has changed.
 func (w *sleepWatch) lookAtHosts() bool {
+	w.h.links.update(w.h.suspectLinks(), time.Now(), cutSilences*w.h.cfg.Silence)
 	hosts, silent := map[uint64]contact{}, map[uint64]bool{}
 	for _, id := range w.h.book.others(w.h.cfg.HostID) {
 		c := contact{pulsing: w.pulses.heard(id), process: w.h.peers.Process(id)}
 		c.alive, _ = w.h.Alive(id)
-		if c.silent = !c.alive && c.process != 0; c.silent {
+		c.cut = w.h.links.raftCut(w.h.cfg.HostID, id)
+		if c.silent = !c.alive && c.process != 0; c.silent || c.cut {
 			silent[id] = true
 		}
 		hosts[id] = c
@@ -153,7 +156,7 @@ func (s *sleep) calm(run *running) bool {
 func (s *sleep) level(own peer.ShardReport, r catalog.Replica) bool {
 	got, ok := s.h.peers.Reported(r.HostID, own.Shard)
 	switch {
-	case !ok || !s.pulses.heard(r.HostID):
+	case !ok || !s.pulses.heard(r.HostID) || s.h.links.raftCut(s.h.cfg.HostID, r.HostID):
 		return false
 	case got.Replica != uint64(r.ID) || got.Leader != own.Leader || got.Term != own.Term:
 		return false
