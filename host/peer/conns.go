@@ -118,6 +118,16 @@ func (d *dialled) add(address string, c net.Conn) {
 	d.last[address] = cs[max(0, len(cs)-dialledEach):]
 }
 
+// drop ends those of an address.
+func (d *dialled) drop(address string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, c := range d.last[address] {
+		_ = c.Close()
+	}
+	delete(d.last, address)
+}
+
 // close ends them, so that the other hosts notice the end of this one.
 func (d *dialled) close() {
 	d.mu.Lock()

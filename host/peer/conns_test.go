@@ -35,9 +35,9 @@ func TestLostConnections(t *testing.T) {
 
 			// The connections break, and the host reports by new ones.
 			require.Zero(t, a.lost.Load())
-			b.transport.CloseIdleConnections()
+			b.pool(1).transport.CloseIdleConnections()
 			eventually(t, "a connection has ended, or all have been busy", func() bool {
-				b.transport.CloseIdleConnections()
+				b.pool(1).transport.CloseIdleConnections()
 				return a.lost.Load() == 2
 			})
 			eventually(t, "it is heard of again", func() bool {

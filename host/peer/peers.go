@@ -28,6 +28,9 @@ const (
 	hostHeader  = "Tierq-Host"
 )
 
+// calleeHeader names the host that a request is meant for. Older versions neither send nor read it.
+const calleeHeader = "Tierq-Callee"
+
 // Identity is who a host says it is.
 type Identity struct {
 	HostID  uint64
@@ -139,7 +142,6 @@ type Peers struct {
 	begun     time.Time
 	mux       *http.ServeMux
 	server    *http.Server
-	transport *http.Transport
 	soon      chan struct{} // a report is due now
 
 	ctx    context.Context
@@ -155,7 +157,7 @@ type Peers struct {
 	closed  bool
 
 	inbound sync.Map // net.Conn → *inbound
-	dialled dialled
+	pools   sync.Map // poolKey → *pool
 }
 
 // New returns the peer side of a host. It serves nothing before Start.
@@ -174,38 +176,10 @@ func New(cfg Config) *Peers {
 	}
 	p.soon = make(chan struct{}, 1)
 	p.ctx, p.cancel = context.WithCancel(context.Background())
-	var both, h2 http.Protocols
+	var both http.Protocols
 	both.SetHTTP1(true)
-	if cfg.TLS != nil {
-		both.SetHTTP2(true)
-		h2.SetHTTP2(true)
-	} else {
-		both.SetUnencryptedHTTP2(true)
-		h2.SetUnencryptedHTTP2(true)
-	}
-	p.transport = &http.Transport{
-		Protocols: &h2,
-		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
-			c, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, network, address)
-			if err != nil {
-				return nil, err
-			}
-			p.dialled.add(address, c)
-			return c, nil
-		},
-		// A connection to a host that vanished is given up in the time of a few reports.
-		HTTP2: &http.HTTP2Config{SendPingTimeout: 2 * time.Second, PingTimeout: time.Second},
-	}
-	if cfg.TLS != nil {
-		p.transport.DialTLSContext = func(ctx context.Context, _, address string) (net.Conn, error) {
-			c, err := cfg.TLS.Dial(ctx, &net.Dialer{Timeout: time.Second}, address, "h2")
-			if err != nil {
-				return nil, err
-			}
-			p.dialled.add(address, c.NetConn())
-			return c, nil
-		}
-	}
+	both.SetHTTP2(cfg.TLS != nil)
+	both.SetUnencryptedHTTP2(cfg.TLS == nil)
 	p.server = &http.Server{
 		Handler:           p.handshake(p.mux),
 		Protocols:         &both,
@@ -267,8 +241,9 @@ func (p *Peers) Close() error {
 		err = errors.Join(err, lerr)
 	}
 	p.tasks.Wait()
-	p.transport.CloseIdleConnections()
-	p.dialled.close() // one whose last request has just ended does not count as idle yet
+	for _, found := range p.pools.Range {
+		found.(*pool).close()
+	}
 	return err
 }
 
@@ -279,7 +254,7 @@ func (p *Peers) Client(hostID uint64) (httpClient *http.Client, baseURL string) 
 	defer p.mu.Unlock()
 	c, ok := p.clients[hostID]
 	if !ok {
-		c = &http.Client{Transport: p.dialer(hostID, "")}
+		c = &http.Client{Transport: p.dialer(p.pool(hostID), hostID, "")}
 		p.clients[hostID] = c
 	}
 	return c, "http://host-" + strconv.FormatUint(hostID, 10)
@@ -293,7 +268,7 @@ func (p *Peers) Service(hostID uint64) peerv1connect.PeerServiceClient {
 
 // HelloAt asks who answers at an address; it must be the host. Its errors are *code.Error.
 func (p *Peers) HelloAt(ctx context.Context, hostID uint64, address string) (*peerv1.HelloResponse, error) {
-	c := &http.Client{Transport: p.dialer(hostID, address)}
+	c := &http.Client{Transport: p.dialer(p.pool(hostID), hostID, address)}
 	resp, err := peerv1connect.NewPeerServiceClient(c, "http://"+address).Hello(ctx, connect.NewRequest(&peerv1.HelloRequest{HostId: p.cfg.HostID, ProcessId: p.processID}))
 	if err != nil {
 		return nil, FromConnect(err)
@@ -306,13 +281,14 @@ type dialer struct {
 	p       *Peers
 	hostID  uint64
 	address string // "": where Config.Address says
+	pool    *pool
 	under   http.RoundTripper
 }
 
-func (p *Peers) dialer(hostID uint64, address string) *dialer {
-	d := &dialer{p: p, hostID: hostID, address: address, under: p.transport}
+func (p *Peers) dialer(conns *pool, hostID uint64, address string) *dialer {
+	d := &dialer{p: p, hostID: hostID, address: address, pool: conns, under: conns.transport}
 	if p.cfg.Through != nil {
-		d.under = p.cfg.Through(hostID, p.transport)
+		d.under = p.cfg.Through(hostID, d.under)
 	}
 	return d
 }
@@ -335,13 +311,18 @@ func (d *dialer) RoundTrip(r *http.Request) (*http.Response, error) {
 		out.URL.Scheme = "https"
 	}
 	d.p.sign(out.Header)
+	out.Header.Set(calleeHeader, strconv.FormatUint(d.hostID, 10))
 	resp, err := d.under.RoundTrip(out)
 	if err != nil {
 		return nil, err
 	}
 	if err := errors.Join(d.p.checkCert(resp.TLS, d.hostID), d.check(address, r.URL.Path, resp.Header)); err != nil {
 		resp.Body.Close()
+		d.pool.misled(address)
 		return nil, err
+	}
+	if r.URL.Path != peerv1connect.PeerServiceHelloProcedure { // Another fleet may answer that.
+		d.pool.arrived()
 	}
 	return resp, nil
 }
@@ -448,6 +429,10 @@ func (p *Peers) admit(header http.Header) error {
 	}
 	if who == p.cfg.HostID {
 		return code.New(code.WrongFleet, "the caller says that it is host %d, as this host does: give it another id", who)
+	}
+	if callee := header.Get(calleeHeader); callee != "" && callee != strconv.FormatUint(p.cfg.HostID, 10) {
+		return code.New(code.WrongFleet, "host %d looks for host %.20q at the address of host %d: check the addresses",
+			who, callee, p.cfg.HostID)
 	}
 	own, theirs := p.cfg.Fleet(), header.Get(fleetHeader)
 	switch {
