@@ -15,7 +15,8 @@ type acceptor struct {
 	listen string // host:port to bind
 	log    *zap.Logger
 	// serve takes what comes by a connection until that ends, and returns why; nil at its orderly end. It may close it.
-	serve func(c net.Conn) error
+	serve  func(c net.Conn) error
+	screen Screen // may be nil
 
 	ctx    context.Context // ends with close
 	cancel context.CancelFunc

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/lni/dragonboat/v4/raftio"
@@ -84,6 +85,9 @@ func (t *Plain) serve(c net.Conn) error {
 			var b raftpb.MessageBatch
 			if err := decode(&b, payload); err != nil {
 				return err
+			}
+			if t.in.stray(b) {
+				return nil
 			}
 			t.messages(b)
 		case plainChunk:
@@ -199,7 +203,16 @@ func encodePlain(buf []byte, what uint16, m raftpb.Marshaler, sizeLimit int) ([]
 
 // GetConnection implements raftio.ITransport.
 func (t *Plain) GetConnection(ctx context.Context, target string) (raftio.IConnection, error) {
-	return t.dial(ctx, target)
+	c, err := t.dial(ctx, target)
+	if err != nil {
+		return nil, err
+	}
+	// Nothing comes back but the end. Without this read, the first batch after the end would seem sent, and be lost.
+	c.reader.Go(func() {
+		_, _ = c.c.Read(make([]byte, 1))
+		_ = c.c.Close()
+	})
+	return c, nil
 }
 
 // GetSnapshotConnection implements raftio.ITransport.
@@ -224,8 +237,9 @@ func (t *Plain) dial(ctx context.Context, target string) (*plainConn, error) {
 
 // plainConn sends messages to one host. The engine uses it from one goroutine at a time.
 type plainConn struct {
-	c   net.Conn
-	buf []byte
+	c      net.Conn
+	buf    []byte
+	reader sync.WaitGroup
 }
 
 // send encodes and sends, and keeps the buffer unless it is large.
@@ -246,7 +260,10 @@ func (c *plainConn) SendMessageBatch(b raftpb.MessageBatch) error {
 }
 
 // Close implements raftio.IConnection.
-func (c *plainConn) Close() { _ = c.c.Close() }
+func (c *plainConn) Close() {
+	_ = c.c.Close()
+	c.reader.Wait()
+}
 
 // plainChunks sends the chunks of one snapshot.
 type plainChunks struct{ c *plainConn }

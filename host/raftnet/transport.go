@@ -170,6 +170,9 @@ func (t *Transport) take(in *inbound, k kind, payload []byte) (more bool, err er
 		if err := t.checkSource(in, b.SourceAddress); err != nil {
 			return false, err
 		}
+		if t.in.stray(b) {
+			return false, nil
+		}
 		t.messages(b)
 	case kindChunk:
 		var chunk raftpb.Chunk
