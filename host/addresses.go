@@ -94,6 +94,21 @@ func (b *addressBook) hostAt(address string) (hostID uint64, ok bool) {
 	return 0, false
 }
 
+// onlyHostAt returns the host that is looked for at a Raft address. ok is false if there is none, or more than one, as
+// while a new host has the address of the host that it replaces.
+func (b *addressBook) onlyHostAt(address string) (hostID uint64, ok bool) {
+	for _, id := range b.others(0) {
+		if raft, _, _ := b.addresses(id); raft != address {
+			continue
+		}
+		if hostID != 0 {
+			return 0, false
+		}
+		hostID = id
+	}
+	return hostID, hostID != 0
+}
+
 // addresses returns where a host is looked for.
 func (b *addressBook) addresses(hostID uint64) (raft, peer string, ok bool) {
 	b.mu.Lock()

@@ -100,31 +100,50 @@ func (c *signingChunks) SendChunk(chunk raftpb.Chunk) error {
 // strangerEvery is how often a stranger at the Raft port is told of.
 const strangerEvery = 10 * time.Second
 
-// gatekeeper drops what comes from another fleet before the engine sees it.
+// gatekeeper keeps from the engine what comes from another fleet, or is meant for another host.
 type gatekeeper struct {
+	self       uint64
 	fleet      func() string
 	deployment uint64 // the engine's own number
 	log        *zap.Logger
 	told       atomic.Int64 // unix ns
 }
 
+// mayTell says whether a line is due in the log.
+func (g *gatekeeper) mayTell() bool {
+	now, last := time.Now().UnixNano(), g.told.Load()
+	return now-last >= int64(strangerEvery) && g.told.CompareAndSwap(last, now)
+}
+
 func (g *gatekeeper) stranger(from, fleet string) {
-	now := time.Now().UnixNano()
-	if last := g.told.Load(); now-last < int64(strangerEvery) || !g.told.CompareAndSwap(last, now) {
+	if !g.mayTell() {
 		return
 	}
 	g.log.Error("Raft messages of another fleet are refused: a host of that fleet has been given this host's address, or this one another fleet's data directory", event.Is("foreign-messages"),
 		zap.String("from", from), zap.String("fleet", fleet), zap.String("own", g.fleet()))
 }
 
+// screen is a raftnet.Screen.
+func (g *gatekeeper) screen(batch raftpb.MessageBatch) bool {
+	source, fleet := splitSource(batch.SourceAddress)
+	if own := g.fleet(); fleet != "" && own != "" && fleet != own {
+		g.stranger(source, fleet)
+		return false
+	}
+	if len(batch.Requests) != 1 || !isPulse(&batch.Requests[0]) || batch.Requests[0].To == g.self {
+		return true
+	}
+	if g.mayTell() {
+		g.log.Error("Raft messages for another host are refused: that host's address leads to this host",
+			event.Is("foreign-messages"), zap.String("from", source), zap.Uint64("for", batch.Requests[0].To))
+	}
+	return false
+}
+
+// messages takes the fleet off the batches that have passed the screen.
 func (g *gatekeeper) messages(next raftio.MessageHandler) raftio.MessageHandler {
 	return func(batch raftpb.MessageBatch) {
-		source, fleet := splitSource(batch.SourceAddress)
-		if own := g.fleet(); fleet != "" && own != "" && fleet != own {
-			g.stranger(source, fleet)
-			return
-		}
-		batch.SourceAddress = source
+		batch.SourceAddress, _ = splitSource(batch.SourceAddress)
 		next(batch)
 	}
 }

@@ -56,8 +56,12 @@ func TestFleetInRaftHandshake(t *testing.T) {
 			var batches []raftpb.MessageBatch
 			var chunks []raftpb.Chunk
 			loop := &loopTransport{
-				messages: g.messages(func(b raftpb.MessageBatch) { batches = append(batches, b) }),
-				chunks:   g.chunks(func(c raftpb.Chunk) bool { chunks = append(chunks, c); return true }),
+				messages: func(b raftpb.MessageBatch) {
+					if g.screen(b) {
+						g.messages(func(b raftpb.MessageBatch) { batches = append(batches, b) })(b)
+					}
+				},
+				chunks: g.chunks(func(c raftpb.Chunk) bool { chunks = append(chunks, c); return true }),
 			}
 			tr := &signingTransport{loop, func() string { return tc.from }}
 			c, err := tr.GetConnection(t.Context(), "h:1")

@@ -32,19 +32,22 @@ type transports struct{ h *RaftHost }
 // Create implements config.TransportFactory.
 func (t *transports) Create(nhc config.NodeHostConfig, requests raftio.MessageHandler, chunks raftio.ChunkHandler) raftio.ITransport {
 	t.h.endings.connect(requests, nhc.GetDeploymentID())
-	gate := &gatekeeper{fleet: t.h.fleetName, deployment: nhc.GetDeploymentID(), log: t.h.log}
+	gate := &gatekeeper{self: t.h.cfg.HostID, fleet: t.h.fleetName, deployment: nhc.GetDeploymentID(), log: t.h.log}
 	requests = gate.messages(t.h.copies.readMarks(t.h.paceMessages(t.h.sleep.messages(requests))))
 	chunks = gate.chunks(t.h.inbound.chunks(t.h.copies.noteInstalls(chunks)))
-	var under raftio.ITransport
+	var wire raftnet.Wire
 	if t.h.cfg.TLS == nil {
-		under = raftnet.NewPlain(nhc.GetListenAddress(), t.h.log, requests, chunks)
+		wire = raftnet.NewPlain(nhc.GetListenAddress(), t.h.log, requests, chunks)
 	} else {
-		under = raftnet.New(raftnet.Options{Listen: nhc.GetListenAddress(), TLS: t.h.cfg.TLS, Logger: t.h.log, CheckSource: t.h.checkSource, CheckTarget: t.h.checkTarget}, requests, chunks)
+		wire = raftnet.New(raftnet.Options{Listen: nhc.GetListenAddress(), TLS: t.h.cfg.TLS, Logger: t.h.log, CheckSource: t.h.checkSource, CheckTarget: t.h.checkTarget}, requests, chunks)
 	}
+	wire.SetScreen(gate.screen)
+	var under raftio.ITransport = wire
 	if t.h.cfg.Faults != nil {
 		under = t.h.cfg.Faults.Raft(t.h.cfg.HostID, under, t.h.book.hostAt)
 	}
 	under = &signingTransport{under, t.h.fleetName}
+	under = &greeting{under, t.h.book.onlyHostAt, t.h.sleep.pulses.batch}
 	under = &markingTransport{under, t.h.copies}
 	under = &reconnecting{ITransport: under, ctx: t.h.ctx, process: t.h.processAt}
 	t.h.sleep.pulses.transport, t.h.sleep.pulses.deployment = under, nhc.GetDeploymentID()
@@ -57,13 +60,14 @@ func (t *transports) Create(nhc config.NodeHostConfig, requests raftio.MessageHa
 // Validate implements config.TransportFactory.
 func (t *transports) Validate(address string) bool { return checkAddress(0, "Raft", address) == nil }
 
-// processAt names the process that has last reported from a Raft address; 0: none has.
+// processAt names the process that has last reported from a Raft address; 0: none has. The name also changes when the
+// host is found again after its address has led elsewhere, so that all connections are dialled anew.
 func (h *RaftHost) processAt(address string) uint64 {
 	id, ok := h.book.hostAt(address)
 	if !ok || h.peers == nil {
 		return 0
 	}
-	return h.peers.Process(id)
+	return h.peers.Process(id) + h.peers.Detours(id)
 }
 
 type holdingTransport struct {
