@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/host/peer/peerv1"
@@ -83,6 +84,10 @@ func (h auditHost) Members(shard uint64) (out []swarm.Member) {
 		m.Quarantined, m.Unproven = standing.Quarantined, standing.Unproven
 		if level, reported := n.raft.Peers().FormatLevel(r.Host); !n.Alive(r.Host) {
 			m.Absent = "the host is silent"
+		} else if !n.member.Linked(n.id, r.Host, host.PeerPort) {
+			m.Absent = "a peer port between the hosts is cut"
+		} else if !n.member.Linked(n.id, r.Host, host.RaftPort) {
+			m.Absent = "a Raft port between the hosts is cut"
 		} else if reported && level < queue.LevelLife {
 			m.Absent = errOlderVersion.Error()
 		} else if h.catchesUp(shard, m.Replica) {

@@ -92,5 +92,8 @@ func (n *Node) Fleet() api.Fleet {
 	for _, h := range v.Hosts() {
 		f.Hosts = append(f.Hosts, n.member.HostInfo(h))
 	}
+	for _, l := range n.raft.CutLinks() {
+		f.CutLinks = append(f.CutLinks, api.CutLink{From: l.From, To: l.To, Raft: l.Port == host.RaftPort})
+	}
 	return f
 }

@@ -289,6 +289,8 @@ func testFaultsRaiseAlerts(t *testing.T, quiet map[string]string) {
 		{alert: "TierQLeaderChanged", series: `tierq_leader_epoch`, good: 2, bad: 3},
 		{alert: "TierQHostSilent", series: `tierq_host_heard.host="2"`, good: 1},
 		{alert: "TierQWitnessSilent", series: `tierq_host_heard.host="3"`, good: 1},
+		{alert: "TierQHostWithoutVote", series: `tierq_host_reachable.host="3".*"raft"`, good: 1},
+		{alert: "TierQLinkCut", series: `tierq_host_reachable.host="2".*"peer"`, good: 1},
 		{alert: "TierQReplicaNotReplaced", series: `tierq_replica_moves.*blocked`, bad: 1},
 		{alert: "TierQDiskLow", series: `tierq_disk_low`, bad: 1},
 		{alert: "TierQSlowDisk", series: `tierq_wal_fsync_seconds_bucket.*Inf`, perMinute: 100},

@@ -90,8 +90,19 @@ func (n *Node) DescribeQueue(ctx context.Context, name string, p api.Partition) 
 		return api.QueueInfo{}, err
 	}
 	// A partition without a leader is still described, as this host last saw it.
-	part.Freshen(ctx)
-	return part.Describe(n.member.QueueInfo(q))
+	fresh := n.freshen(ctx, part.Shard())
+	info := n.member.QueueInfo(q)
+	for i := range info.Partitions {
+		info.Partitions[i].Stale = !fresh && info.Partitions[i].Shard == part.Shard()
+	}
+	return part.Describe(info)
+}
+
+// freshen is a brief read barrier that an answer does not depend on. It reports whether a quorum has answered.
+func (n *Node) freshen(ctx context.Context, shard uint64) bool {
+	ctx, cancel := partition.Briefly(ctx)
+	defer cancel()
+	return !n.member.CutOff(shard) && n.raft.ReadIndex(ctx, shard) == nil
 }
 
 // LocateQueue implements api.Backend.

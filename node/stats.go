@@ -240,6 +240,10 @@ var (
 	descPeer = prometheus.NewDesc("tierq_host_heard",
 		"1 while this host hears from the host in the label, 0 while that host is silent.",
 		[]string{"host", "role"}, nil)
+	descReachable = prometheus.NewDesc("tierq_host_reachable",
+		"1 while this host and the host in the label reach each other at the port, raft or peer. 0 while that "+
+			"host is silent, or nothing arrives in one direction. A host that no other host reaches by raft "+
+			"has no vote.", []string{"host", "role", "port"}, nil)
 	descGrowing = prometheus.NewDesc("tierq_queue_growing_seconds",
 		"Time since the queue began to grow to more partitions, by present phase: shards, groups or "+
 			"last-look. Only the catalog's leader has this series, and only during a growth.",
@@ -269,6 +273,7 @@ func (c collector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{descUptime, descReplicas, descCert, descClock, descRefused, descLow, descPeer, descQuorum, descCopies, descVoters, descTerm, descLast, descStored, descBytes, descLag, descFlight, descWaiting, descRetries, descDead, descExports, descParked, descGrowing} {
 		ch <- d
 	}
+	ch <- descReachable
 	ch <- descDeadTotal
 	ch <- descFill
 	ch <- descQuarantined
@@ -293,6 +298,9 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	for _, h := range n.member.View().Hosts() {
 		if h.ID != n.id {
 			gauge(descPeer, bit(n.Alive(h.ID)), itoa(h.ID), h.Role.String())
+			for _, port := range []host.Port{host.RaftPort, host.PeerPort} {
+				gauge(descReachable, bit(n.member.Linked(n.id, h.ID, port)), itoa(h.ID), h.Role.String(), string(port))
+			}
 		}
 	}
 	if n.member.LeadsCatalog() {

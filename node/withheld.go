@@ -53,9 +53,7 @@ func (n *Node) examine(ctx context.Context, name string, number uint32) (shard u
 	} else if !runs || code.Is(err, code.ShuttingDown) {
 		return 0, nil, toClient(err)
 	}
-	ctx, cancel := partition.Briefly(ctx)
-	defer cancel()
-	_ = n.raft.ReadIndex(ctx, shard)
+	n.freshen(ctx, shard)
 	return shard, r, nil
 }
 

@@ -104,6 +104,20 @@ groups:
         annotations:
           summary: "No host hears of witness host {{ $labels.host }}: the next loss stops its queues."
           runbook_url: docs/operate/runbook.md#rb-6
+      - alert: TierQHostWithoutVote
+        expr: max by (host) (tierq_host_reachable{port="raft"}) == 0 and max by (host) (tierq_host_heard) == 1
+        for: 30s
+        labels: {severity: page}
+        annotations:
+          summary: "Host {{ $labels.host }} runs, but has no vote: check its raft port. The next loss stops its queues."
+          runbook_url: docs/operate/runbook.md#rb-6
+      - alert: TierQLinkCut
+        expr: min by (host, port) (tierq_host_reachable and ignoring (port) tierq_host_heard == 1) == 0
+        for: 2m
+        labels: {severity: warn}
+        annotations:
+          summary: "A {{ $labels.port }} link of host {{ $labels.host }} is cut: tierq doctor names the port."
+          runbook_url: docs/operate/runbook.md#rb-6
       - alert: TierQReplicaNotReplaced
         expr: max(tierq_replica_moves{state="blocked"}) > 0
         for: 5m

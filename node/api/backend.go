@@ -122,6 +122,8 @@ type PartitionInfo struct {
 	DataCopies  uint32
 	// Full says what fills a partition that is at or near its limit. Only DescribeQueue sets it.
 	Full string
+	// Stale says that no quorum has confirmed the description in time. Only DescribeQueue sets it.
+	Stale bool
 }
 
 // ReplicaInfo is one member of a shard.
@@ -289,6 +291,7 @@ type Fleet struct {
 	CatalogLeader  uint64
 	CatalogTerm    uint64
 	Hosts          []HostInfo
+	CutLinks       []CutLink
 	OpenFiles      OpenFiles
 }
 
@@ -309,6 +312,12 @@ type HostInfo struct {
 	Silent time.Duration
 	// APIUnspecified says that API is empty because the host has registered an address like 0.0.0.0:7188.
 	APIUnspecified bool
+}
+
+// CutLink says that nothing of one host arrives at a port of another one, although both are alive.
+type CutLink struct {
+	From, To uint64
+	Raft     bool // else the peer port
 }
 
 // ReplicaDigest is a full replica's digest at an applied index.

@@ -76,7 +76,7 @@ func (s groupService) askHomes(ctx context.Context, queueName string, partition 
 		if byHome[g.HomeHost] == nil {
 			byHome[g.HomeHost] = map[uint64]*tierqv1.Group{}
 		}
-		byHome[g.HomeHost][g.Id] = g
+		byHome[g.HomeHost][g.Id], g.HomeUnheard = g, true
 	}
 	ctx, cancel := context.WithTimeout(ctx, homeAnswer)
 	defer cancel()
@@ -96,6 +96,7 @@ func copyFromHome(wanted map[uint64]*tierqv1.Group, host uint64, groups []*tierq
 	for _, told := range groups {
 		if g := wanted[told.GetId()]; g != nil && told.GetHomeHost() == host {
 			g.InFlight, g.WaitingReceives, g.Parked = told.GetInFlight(), told.GetWaitingReceives(), told.GetParked()
+			g.HomeUnheard = false
 		}
 	}
 }

@@ -323,7 +323,7 @@ func protoQueue(i QueueInfo) *tierqv1.Queue {
 	for _, p := range i.Partitions {
 		pp := &tierqv1.Partition{
 			Number: p.Number, Shard: p.Shard, LeaderHost: p.LeaderHost, LeaderEpoch: p.Term, LeaderApi: p.LeaderAPI,
-			QuorumState: p.QuorumState, DataCopies: p.DataCopies, Full: p.Full,
+			QuorumState: p.QuorumState, DataCopies: p.DataCopies, Full: p.Full, Stale: p.Stale,
 		}
 		for _, r := range p.Replicas {
 			pp.Replicas = append(pp.Replicas, &tierqv1.Replica{ReplicaId: uint64(r.Replica), Host: r.Host, Role: r.Role, Api: r.API})

@@ -140,9 +140,7 @@ func newRouter(o Options) *route.Router {
 			return p.Shards, p.Open, err
 		},
 	}
-	if o.Level != nil {
-		r.MayAsk = o.Level.mayAsk
-	}
+	r.MayAsk = o.mayAsk
 	if r.OnForward == nil {
 		r.OnForward = func() {}
 	}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
+	"slices"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -35,7 +37,7 @@ func (f Fleet) Proto() *tierqv1.FleetStatusResponse {
 	for _, h := range f.Hosts {
 		out.Hosts = append(out.Hosts, &tierqv1.Host{
 			Id: h.ID, Role: h.Role, Api: h.API, Domain: h.Domain, Alive: h.Alive, Self: h.ID == f.Self,
-			ApiUnspecified: h.APIUnspecified,
+			ApiUnspecified: h.APIUnspecified, RaftCutFrom: f.cutFrom(h.ID, true), PeerCutFrom: f.cutFrom(h.ID, false),
 			// A host that was never heard has been silent for as long as this host has listened.
 			SilentMs: uint64(min(h.Silent, f.Uptime).Milliseconds()),
 		})
@@ -43,7 +45,16 @@ func (f Fleet) Proto() *tierqv1.FleetStatusResponse {
 	return out
 }
 
-// ShardDigest asks every full replica, this host's own included; one that does not answer gets an error in its row.
+func (f Fleet) cutFrom(host uint64, raft bool) (from []uint64) {
+	for _, l := range f.CutLinks {
+		if l.To == host && l.Raft == raft {
+			from = append(from, l.From)
+		}
+	}
+	return from
+}
+
+// ShardDigest asks every full replica side by side; one that does not answer gets an error in its row.
 func (s statusService) ShardDigest(ctx context.Context, req *connect.Request[tierqv1.ShardDigestRequest]) (*connect.Response[tierqv1.ShardDigestResponse], error) {
 	m := req.Msg
 	if s.router.Peer == nil { // asked by another host: only our own replica
@@ -62,11 +73,13 @@ func (s statusService) ShardDigest(ctx context.Context, req *connect.Request[tie
 	}
 	part := info.Partitions[m.GetPartition()]
 	out := &tierqv1.ShardDigestResponse{Shard: part.Shard}
-	for _, r := range part.Replicas {
-		if r.Role != "witness" {
-			out.Replicas = append(out.Replicas, s.digestOf(ctx, m, r))
-		}
+	full := slices.DeleteFunc(slices.Clone(part.Replicas), func(r ReplicaInfo) bool { return r.Role == "witness" })
+	out.Replicas = make([]*tierqv1.ReplicaDigest, len(full))
+	var asking sync.WaitGroup
+	for i, r := range full {
+		asking.Go(func() { out.Replicas[i] = s.digestOf(ctx, m, r) })
 	}
+	asking.Wait()
 	return connect.NewResponse(out), nil
 }
 

@@ -62,6 +62,9 @@ func (m *Member) View() *catalog.View {
 
 // FreshView is the catalog as it is now, or if it has no quorum, as this host last saw it.
 func (m *Member) FreshView(ctx context.Context) *catalog.View {
+	if m.CutOff(catalog.ShardID) {
+		return m.raft.Catalog()
+	}
 	brief, cancel := partition.Briefly(ctx)
 	defer cancel()
 	if v, err := m.raft.ReadCatalog(brief); err == nil {

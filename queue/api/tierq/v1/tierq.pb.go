@@ -796,7 +796,9 @@ type Partition struct {
 	QuorumState uint32 `protobuf:"varint,7,opt,name=quorum_state,json=quorumState,proto3" json:"quorum_state,omitempty"`
 	DataCopies  uint32 `protobuf:"varint,8,opt,name=data_copies,json=dataCopies,proto3" json:"data_copies,omitempty"`
 	// From DescribeQueue, if the partition has reached 90 % of a limit at which it refuses publishes: what fills it.
-	Full          string `protobuf:"bytes,9,opt,name=full,proto3" json:"full,omitempty"`
+	Full string `protobuf:"bytes,9,opt,name=full,proto3" json:"full,omitempty"`
+	// From DescribeQueue: no quorum has confirmed the leader and the counts in time, so they may be old.
+	Stale         bool `protobuf:"varint,10,opt,name=stale,proto3" json:"stale,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -892,6 +894,13 @@ func (x *Partition) GetFull() string {
 		return x.Full
 	}
 	return ""
+}
+
+func (x *Partition) GetStale() bool {
+	if x != nil {
+		return x.Stale
+	}
+	return false
 }
 
 type Queue struct {
@@ -2197,7 +2206,9 @@ type Group struct {
 	// Dead letters that are on their way to the dead-letter queue, or wait for it; they are among the dead.
 	Exports uint64 `protobuf:"varint,30,opt,name=exports,proto3" json:"exports,omitempty"`
 	// Why they do not go on; absent while they do. Known at the home only.
-	Parked        *ParkedExport `protobuf:"bytes,31,opt,name=parked,proto3" json:"parked,omitempty"`
+	Parked *ParkedExport `protobuf:"bytes,31,opt,name=parked,proto3" json:"parked,omitempty"`
+	// A home has not answered, so the fields that are known at the home only leave its partition out.
+	HomeUnheard   bool `protobuf:"varint,32,opt,name=home_unheard,json=homeUnheard,proto3" json:"home_unheard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2433,6 +2444,13 @@ func (x *Group) GetParked() *ParkedExport {
 		return x.Parked
 	}
 	return nil
+}
+
+func (x *Group) GetHomeUnheard() bool {
+	if x != nil {
+		return x.HomeUnheard
+	}
+	return false
 }
 
 // ParkedExport is why a group's dead letters do not get to their dead-letter queue. Nothing is lost: they are tried again.
@@ -5918,8 +5936,12 @@ type Host struct {
 	SilentMs uint64 `protobuf:"varint,7,opt,name=silent_ms,json=silentMs,proto3" json:"silent_ms,omitempty"`
 	// api is empty because the host's file has an unspecified address, such as 0.0.0.0:7188.
 	ApiUnspecified bool `protobuf:"varint,8,opt,name=api_unspecified,json=apiUnspecified,proto3" json:"api_unspecified,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The hosts that are alive, and of which nothing arrives at this host's Raft port or peer port. Two hosts have no
+	// vote in each other's elections while either lists the other in raft_cut_from.
+	RaftCutFrom   []uint64 `protobuf:"varint,9,rep,packed,name=raft_cut_from,json=raftCutFrom,proto3" json:"raft_cut_from,omitempty"`
+	PeerCutFrom   []uint64 `protobuf:"varint,10,rep,packed,name=peer_cut_from,json=peerCutFrom,proto3" json:"peer_cut_from,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Host) Reset() {
@@ -6006,6 +6028,20 @@ func (x *Host) GetApiUnspecified() bool {
 		return x.ApiUnspecified
 	}
 	return false
+}
+
+func (x *Host) GetRaftCutFrom() []uint64 {
+	if x != nil {
+		return x.RaftCutFrom
+	}
+	return nil
+}
+
+func (x *Host) GetPeerCutFrom() []uint64 {
+	if x != nil {
+		return x.PeerCutFrom
+	}
+	return nil
 }
 
 type FleetStatusRequest struct {
@@ -9297,7 +9333,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"replica_id\x18\x01 \x01(\x04R\treplicaId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\x04R\x04host\x12\x12\n" +
 	"\x04role\x18\x03 \x01(\tR\x04role\x12\x10\n" +
-	"\x03api\x18\x04 \x01(\tR\x03api\"\xa3\x02\n" +
+	"\x03api\x18\x04 \x01(\tR\x03api\"\xb9\x02\n" +
 	"\tPartition\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12-\n" +
@@ -9310,7 +9346,9 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\fquorum_state\x18\a \x01(\rR\vquorumState\x12\x1f\n" +
 	"\vdata_copies\x18\b \x01(\rR\n" +
 	"dataCopies\x12\x12\n" +
-	"\x04full\x18\t \x01(\tR\x04full\"\x9a\x04\n" +
+	"\x04full\x18\t \x01(\tR\x04full\x12\x14\n" +
+	"\x05stale\x18\n" +
+	" \x01(\bR\x05stale\"\x9a\x04\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x120\n" +
@@ -9433,7 +9471,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"keyBatches\x12-\n" +
 	"\x12unlimited_attempts\x18\x0f \x01(\bR\x11unlimitedAttempts\x12&\n" +
 	"\x0fdead_at_receive\x18\x10 \x01(\bR\rdeadAtReceive\x12\x12\n" +
-	"\x04fair\x18\x11 \x01(\bR\x04fair\"\x89\a\n" +
+	"\x04fair\x18\x11 \x01(\bR\x04fair\"\xac\a\n" +
 	"\x05Group\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -9469,7 +9507,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"partitions\x12\x1c\n" +
 	"\tpartition\x18\x1b \x01(\rR\tpartition\x12\x18\n" +
 	"\aexports\x18\x1e \x01(\x04R\aexports\x12.\n" +
-	"\x06parked\x18\x1f \x01(\v2\x16.tierq.v1.ParkedExportR\x06parked\"\xa7\x01\n" +
+	"\x06parked\x18\x1f \x01(\v2\x16.tierq.v1.ParkedExportR\x06parked\x12!\n" +
+	"\fhome_unheard\x18  \x01(\bR\vhomeUnheard\"\xa7\x01\n" +
 	"\fParkedExport\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\rR\x04code\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -9787,7 +9826,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x06purged\x18\x01 \x01(\x04R\x06purged\x12!\n" +
 	"\fnext_address\x18\x02 \x01(\x04R\vnextAddress\x12\x18\n" +
 	"\amatched\x18\x03 \x01(\x04R\amatched\x12%\n" +
-	"\x0enext_partition\x18\x04 \x01(\rR\rnextPartition\"\xc4\x01\n" +
+	"\x0enext_partition\x18\x04 \x01(\rR\rnextPartition\"\x8c\x02\n" +
 	"\x04Host\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x10\n" +
@@ -9796,7 +9835,10 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x05alive\x18\x05 \x01(\bR\x05alive\x12\x12\n" +
 	"\x04self\x18\x06 \x01(\bR\x04self\x12\x1b\n" +
 	"\tsilent_ms\x18\a \x01(\x04R\bsilentMs\x12'\n" +
-	"\x0fapi_unspecified\x18\b \x01(\bR\x0eapiUnspecified\"\x14\n" +
+	"\x0fapi_unspecified\x18\b \x01(\bR\x0eapiUnspecified\x12\"\n" +
+	"\rraft_cut_from\x18\t \x03(\x04R\vraftCutFrom\x12\"\n" +
+	"\rpeer_cut_from\x18\n" +
+	" \x03(\x04R\vpeerCutFrom\"\x14\n" +
 	"\x12FleetStatusRequest\"\xf8\x02\n" +
 	"\x13FleetStatusResponse\x12\x19\n" +
 	"\bfleet_id\x18\x01 \x01(\tR\afleetId\x12\x12\n" +
