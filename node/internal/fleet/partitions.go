@@ -135,7 +135,7 @@ func (m *Member) quorumAt(shard, leaderHost uint64) uint32 {
 		return partition.QuorumHalted
 	case leaderHost == 0 || m.HandsOn(leaderHost, shard):
 		return partition.QuorumElecting
-	case !m.Alive(leaderHost):
+	case !m.Alive(leaderHost) || !m.hasQuorum(shard, leaderHost):
 		return partition.QuorumElecting
 	}
 	return partition.QuorumHealthy
