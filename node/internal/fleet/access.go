@@ -25,7 +25,7 @@ func NewAccess(quotas *Quotas, required bool, operator *[sha256.Size]byte) *Acce
 
 // ListTenants implements api.Access.
 func (a *Access) ListTenants(ctx context.Context) ([]api.TenantInfo, error) {
-	v, err := a.raft.ReadCatalog(ctx)
+	v, err := a.viewToList(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func (a *Access) DeleteTenant(ctx context.Context, name string) error {
 
 // ListTokens implements api.Access.
 func (a *Access) ListTokens(ctx context.Context) ([]api.TokenInfo, error) {
-	v, err := a.raft.ReadCatalog(ctx)
+	v, err := a.viewToList(ctx)
 	if err != nil {
 		return nil, err
 	}
