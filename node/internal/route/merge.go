@@ -31,6 +31,7 @@ func sumGroup(parts []*tierqv1.Group) *tierqv1.Group {
 		sum.DeadTotal += g.GetDeadTotal()
 		sum.RedrivenTotal += g.GetRedrivenTotal()
 		sum.Exports += g.GetExports()
+		sum.HomeUnheard = sum.HomeUnheard || g.GetHomeUnheard()
 		if sum.Parked == nil {
 			sum.Parked = g.GetParked()
 		}
