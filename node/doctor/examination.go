@@ -34,7 +34,8 @@ type Examination struct {
 	Brief bool
 
 	alive    map[uint64]bool // has an entry for each host of the fleet
-	checks   []*check        // in the order of their first use
+	cuts     Cuts
+	checks   []*check // in the order of their first use
 	tallies  [problemCount]tally
 	findings []Finding
 	risks    risks

@@ -11,17 +11,16 @@ import (
 // clockAgreement is how far a host's clock may be from the median of all.
 const clockAgreement = 500 * time.Millisecond
 
-// Fleet checks that the hosts are alive and can be named to clients, and that the catalog has a leader. The later
-// checks go by these hosts.
+// Fleet checks that the hosts are alive, reach each other and can be named to clients, and that the catalog has
+// a leader. The later checks go by these hosts.
 func (e *Examination) Fleet(st *tierqv1.FleetStatusResponse) {
-	e.alive = make(map[uint64]bool, len(st.Hosts))
-	e.risks = newRisks(st.Hosts)
+	e.takeHosts(st.Hosts)
 	for _, h := range st.Hosts {
-		e.alive[h.Id] = h.Alive
 		if f := e.unless(h.Alive, hostSilent, ofHost(h.Id)); f != nil {
 			f.say("%s host silent for %d ms: start it, or see its log", h.Role, h.SilentMs)
 		}
 	}
+	e.ports(st.Hosts)
 	fleet := subject{name: "fleet " + st.FleetId}
 	if len(st.Hosts) == 1 {
 		if f := e.find(singleServer, fleet); f != nil {
@@ -29,10 +28,15 @@ func (e *Examination) Fleet(st *tierqv1.FleetStatusResponse) {
 				"or let a second full host and a witness join and run `tierq replicate`")
 		}
 	}
-	if f := e.unless(st.CatalogLeaderHost != 0, noCatalogLeader, fleet); f != nil {
-		f.say("the catalog has no leader: bring back a majority of its hosts")
-	}
+	e.catalogLeader(fleet, st)
 	e.apiAddresses(st.Hosts)
+}
+
+func (e *Examination) takeHosts(hosts []*tierqv1.Host) {
+	e.alive, e.cuts, e.risks = make(map[uint64]bool, len(hosts)), CutsOf(hosts), newRisks(hosts)
+	for _, h := range hosts {
+		e.alive[h.Id] = h.Alive
+	}
 }
 
 // apiAddresses warns of hosts that no client can be sent to. A lone host sends nobody anywhere.

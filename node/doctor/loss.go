@@ -65,21 +65,10 @@ type cost struct {
 	left, voters int
 }
 
-// costOf judges a partition without the silent hosts, and without host stops, which may be 0.
+// costOf judges a partition without the silent hosts and the cut links, and without host stops, which may be 0.
 func (e *Examination) costOf(q *tierqv1.Queue, p *tierqv1.Partition, stops uint64) cost {
-	c, full := cost{host: stops}, 0
-	for _, r := range p.Replicas {
-		if r.Role == "non-voting" {
-			continue
-		}
-		c.voters++
-		if r.Host != stops && e.alive[r.Host] {
-			c.left++
-			if isFull(r) {
-				full++
-			}
-		}
-	}
+	v := e.cuts.best(p, e.alive, stops)
+	c, full := cost{host: stops, left: v.left, voters: v.voters}, v.full
 	switch {
 	case c.left <= c.voters/2:
 		c.harm = noQuorum

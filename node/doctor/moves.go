@@ -48,12 +48,19 @@ func moveText(m *tierqv1.ReplicaMove) string {
 	if m.Why == "replicate" {
 		return "its next replica cannot be added now: " + m.Reason
 	}
+	if m.Why == "voters" {
+		return "its voters cannot be changed now: " + m.Reason
+	}
 	what := fmt.Sprintf("the replica on host %d", m.FromHost)
 	switch m.Why {
 	case "lost", "damaged", "quarantined", "silent":
 		what += " is " + m.Why
 	case "draining":
 		what += " is to leave its host"
+	case "rebuild":
+		what += " is to be rebuilt"
+	default:
+		what += " is to move"
 	}
 	switch {
 	case m.Step == "blocked":

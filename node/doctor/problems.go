@@ -21,6 +21,9 @@ const (
 	inFlightOverLimit
 	retryingMiscounted
 	hostSilent
+	hostWithoutVote
+	raftLinkCut
+	peerPortCut
 	clockOff
 	hostUnreachable
 	apiUnspecified
@@ -30,6 +33,7 @@ const (
 	replicaReplaced
 	replicaHeals
 	replicaCatchesUp
+	leaderUnconfirmed
 	quorumQuarantined
 	quorumElecting
 	quorumReadOnly
@@ -74,8 +78,9 @@ var problems = [problemCount]description{
 	noCatalogLeader: {
 		check: "catalog", result: Fail,
 		one: "the catalog has no leader",
-		remedy: "Queues, tenants and hosts cannot be changed until a majority of the catalog's hosts runs. Start " +
-			"the hosts that `tierq status` shows as not alive; see RB-4 of the runbook.",
+		remedy: "Queues, tenants and hosts cannot be changed until a majority of the catalog's hosts elects a " +
+			"leader. Start the hosts that `tierq status` shows as not alive, and mend the ports that it names; see " +
+			"RB-4 of the runbook.",
 	},
 	allQuarantined: {
 		check: "standing", result: Fail,
@@ -122,8 +127,9 @@ var problems = [problemCount]description{
 		check: "leader", result: Fail,
 		one:  "partition {it} has no leader",
 		many: "{n} partitions have no leader",
-		remedy: "Nothing is published or delivered there until a majority of the replicas runs. Start the hosts " +
-			"that `tierq status` shows as not alive, a full host first; see RB-4 of the runbook.",
+		remedy: "Nothing is published or delivered there until a majority of the replicas elects a leader. Start " +
+			"the hosts that `tierq status` shows as not alive, a full host first, and mend the ports that it names; " +
+			"see RB-4 of the runbook.",
 	},
 	groupIncomplete: {
 		check: "everywhere", result: Fail,
@@ -165,6 +171,33 @@ var problems = [problemCount]description{
 		remedy: "Start a full host with `tierq serve --config FILE` and a witness with `tierq witness --config " +
 			"FILE`; if the host runs, see its log and its network. See RB-3 of the runbook, or RB-6 for a witness, " +
 			"or RB-9 if its disk is gone.",
+	},
+	hostWithoutVote: {
+		check: "ports", result: Warn,
+		one:  "{it} has no vote",
+		many: "{n} hosts have no vote",
+		remedy: "Such a host runs, but Raft does not reach it, so it counts as lost. Make its `listen.raft` fit the " +
+			"address that `tierq host list` shows, and open that port both ways; see RB-6 of the runbook.",
+	},
+	raftLinkCut: {
+		check: "ports", result: Warn,
+		one:  "some hosts do not reach the Raft port of {it}",
+		many: "some hosts do not reach the Raft ports of {n} hosts",
+		remedy: "Two such hosts cannot vote for each other. Open the Raft ports that `tierq host list` shows between " +
+			"all hosts; see RB-6 of the runbook.",
+	},
+	peerPortCut: {
+		check: "ports", result: Warn,
+		one:  "some hosts do not reach the peer port of {it}",
+		many: "some hosts do not reach the peer ports of {n} hosts",
+		remedy: "No call is forwarded to such a host, and the partitions that it leads count one copy. Make its " +
+			"`listen.peer` fit the address that `tierq host list` shows, and open that port; see RB-6 of the runbook.",
+	},
+	leaderUnconfirmed: {
+		check: "leader", result: Warn,
+		one:    "the leader of partition {it} is not confirmed",
+		many:   "the leaders of {n} partitions are not confirmed",
+		remedy: "Run `tierq doctor` again, at another host. If the finding stays, see RB-4 of the runbook.",
 	},
 	clockOff: {
 		check: "clock", result: Warn,

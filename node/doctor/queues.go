@@ -51,9 +51,7 @@ func numbered(q *tierqv1.Queue, n uint32) *tierqv1.Partition {
 func isFull(r *tierqv1.Replica) bool { return r.Role == "full" }
 
 func (e *Examination) partition(s subject, p *tierqv1.Partition) {
-	if f := e.unless(p.LeaderHost != 0, noLeader, s); f != nil {
-		f.say("no leader: bring back a majority of its hosts")
-	}
+	e.leader(s, p)
 	if f := e.unless(p.QuorumState == stateHealthy || p.LeaderHost == 0, quorumProblem(p.QuorumState), s); f != nil {
 		f.Detail = QuorumName(p.QuorumState)
 	}

@@ -39,8 +39,7 @@ func quorumProblem(state uint32) problem {
 	return quorumUnknown
 }
 
-// StandsStill reports whether a partition lacks a live leader or a sound replica, so that reads of it would wait.
+// StandsStill reports whether a partition lacks a working leader or a sound replica, so that reads would wait.
 func (e *Examination) StandsStill(p *tierqv1.Partition) bool {
-	alive, known := e.alive[p.LeaderHost]
-	return p.LeaderHost == 0 || known && !alive || p.QuorumState == stateElecting || p.QuorumState == stateQuarantined
+	return !e.leads(p) || p.QuorumState == stateQuarantined
 }

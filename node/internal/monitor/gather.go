@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/node/internal/monitor/surveyv1"
 	"github.com/tierq/tierq/node/internal/monitor/surveyv1/surveyv1connect"
 )
@@ -46,7 +48,9 @@ func (s *surveyor) gather(hosts []uint64, queue uint64) map[uint64]report {
 	answers := make([]report, len(hosts))
 	var asking sync.WaitGroup
 	for i, id := range hosts {
-		if s.host.Member.Alive(id) {
+		if slices.Contains(s.host.Raft.CutLinks(), host.Link{From: s.host.ID, To: id, Port: host.PeerPort}) {
+			answers[i].missing = "the host cannot be reached at its peer port"
+		} else if s.host.Member.Alive(id) {
 			asking.Go(func() { answers[i] = s.ask(ctx, id, queue) })
 		}
 	}

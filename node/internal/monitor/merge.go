@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/node/doctor"
 	"github.com/tierq/tierq/node/internal/monitor/surveyv1"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/node/internal/route"
@@ -66,12 +67,13 @@ type groupFigures struct {
 // testimony is who is alive, and what these hosts have reported.
 type testimony struct {
 	alive   map[uint64]bool
+	cuts    doctor.Cuts
 	reports map[uint64]report
 }
 
 // newTestimony drops the reports of hosts that have fallen silent since.
 func newTestimony(hosts []*tierqv1.Host, reports map[uint64]report) testimony {
-	t := testimony{alive: map[uint64]bool{}, reports: map[uint64]report{}}
+	t := testimony{alive: map[uint64]bool{}, cuts: doctor.CutsOf(hosts), reports: map[uint64]report{}}
 	for _, h := range hosts {
 		if h.Alive {
 			t.alive[h.Id], t.reports[h.Id] = true, reports[h.Id]
@@ -101,7 +103,7 @@ func (t testimony) takeLeadersWord(p *tierqv1.Partition) (led bool) {
 	if p.QuorumState == partition.QuorumHalted {
 		return false
 	}
-	if !t.hasQuorum(p) { // A sleeping leader has not noticed.
+	if !t.cuts.HasQuorum(p, t.alive) { // A sleeping leader has not noticed.
 		p.LeaderHost, p.LeaderApi, p.QuorumState = 0, "", partition.QuorumElecting
 		return false
 	}
@@ -115,21 +117,6 @@ func (t testimony) takeLeadersWord(p *tierqv1.Partition) (led bool) {
 		p.QuorumState = partition.QuorumElecting
 	}
 	return led
-}
-
-func (t testimony) hasQuorum(p *tierqv1.Partition) bool {
-	var voters, alive, full int
-	for _, r := range p.Replicas {
-		if r.Role == "non-voting" {
-			continue
-		}
-		if voters++; t.alive[r.Host] {
-			if alive++; r.Role == "full" {
-				full++
-			}
-		}
-	}
-	return alive > voters/2 && full > 0
 }
 
 func (t testimony) stateOf(p *tierqv1.Partition, led bool) tierqv1.QueueState {

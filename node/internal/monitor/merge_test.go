@@ -129,7 +129,7 @@ func TestMerge(t *testing.T) {
 		}, "UNKNOWN 0 10/?/?/1000 [unknown] []"},
 		{"the leader's host fell silent after its report", 1, func(s *scene) {
 			s.silent[1], s.group(2).Unfinished = true, 9
-		}, "STOPPED 0 9/4/1/1000 [stopped] [quorum]"},
+		}, "STOPPED 0 9/4/1/1000 [stopped] [leader quorum]"},
 		{"a sleeping leader has lost its voters", 1, func(s *scene) {
 			s.silent[2], s.silent[3] = true, true
 		}, "STOPPED 0 10/?/?/1000 [stopped] [home-alive leader]"},

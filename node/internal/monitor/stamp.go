@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"encoding/binary"
+	"fmt"
 	"hash/maphash"
 	"sync"
 	"time"
@@ -16,6 +17,8 @@ type stamp struct {
 	changed <-chan struct{}
 	// silent holds the ids of the silent hosts.
 	silent string
+	// cut names the cut links.
+	cut string
 	// farLeaders is a hash of the leaders that no replica here tells of; only in the stamp of a survey.
 	farLeaders uint64
 }
@@ -26,6 +29,9 @@ func (h *Host) stamp() stamp {
 		if !h.Member.Alive(other.ID) {
 			s.silent += string(binary.AppendUvarint(nil, other.ID))
 		}
+	}
+	if cut := h.Raft.CutLinks(); len(cut) > 0 {
+		s.cut = fmt.Sprint(cut)
 	}
 	return s
 }

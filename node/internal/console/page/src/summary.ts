@@ -1,7 +1,20 @@
 import type {NextLoss, OverviewResponse} from '../gen/tierq/v1/monitor_pb';
+import type {Host} from '../gen/tierq/v1/tierq_pb';
 import {list, num} from './format';
 
 export const harms = (loss: NextLoss): boolean => loss.stopped + loss.readOnly > 0;
+
+/** The ports of a host at which nothing arrives from some hosts that are alive. */
+export const cutPorts = (host: Host): {port: string; from: bigint[]}[] =>
+  [{port: 'raft', from: host.raftCutFrom}, {port: 'peer', from: host.peerCutFrom}].filter(p => p.from.length > 0);
+
+/** Names the hosts that are alive and have such a port; empty if there are none. */
+export function aboutPorts(fleet: OverviewResponse): string {
+  const cut = fleet.hosts.flatMap(({host}) => host?.alive && cutPorts(host).length > 0 ? String(host.id) : []);
+  if (cut.length > 3) return `Ports of ${cut.length} hosts are cut. `;
+  if (cut.length > 1) return `Ports of hosts ${list(cut)} are cut. `;
+  return cut.length > 0 ? `A port of host ${list(cut)} is cut. ` : '';
+}
 
 function aboutHosts(fleet: OverviewResponse): string {
   const silent = fleet.hosts.flatMap(({host}) => host && !host.alive ? String(host.id) : []);
@@ -31,4 +44,5 @@ function aboutQueues({queues: q, hosts, findings, nextLoss}: OverviewResponse): 
 }
 
 /** Says whether all is well, and what the next failure would cost. */
-export const summary = (fleet: OverviewResponse): string => aboutHosts(fleet) + aboutQueues(fleet);
+export const summary = (fleet: OverviewResponse): string =>
+  aboutHosts(fleet) + aboutPorts(fleet) + aboutQueues(fleet);

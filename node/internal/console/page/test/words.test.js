@@ -11,8 +11,10 @@ import {encode, preview, readable, shownBodyBytes} from '../src/text';
 
 test('the summary names the gravest state, and the cost of the next failure', () => {
   const nextLoss = [[1, 0], [0, 0], [0, 1]].map(([stopped, readOnly], i) => ({host: i + 1, stopped, readOnly}));
-  const of = (queues, alive = [true, true, true], findings = []) =>
-    summary({queues, findings, nextLoss, hosts: alive.map((up, i) => ({host: {id: i + 1, alive: up}}))});
+  const host = (id, alive, cut) => ({host: {id, alive, raftCutFrom: id === cut ? [1, 2] : [], peerCutFrom: []}});
+  const of = (queues, alive = [true, true, true], findings = [], cut = 0) =>
+    summary({queues, findings, nextLoss, hosts: alive.map((up, i) => host(i + 1, up, cut))});
+  assert.equal(of({total: 0}, undefined, [], 3), 'A port of host 3 is cut. There is no queue yet.');
   assert.equal(of({total: 0}), 'There is no queue yet.');
   assert.equal(of({total: 1200}), 'All 1,200 queues work, and any one host can stop without harm.');
   assert.equal(of({total: 1, atRisk: 1}, [true]), 'The only queue works, on a single server with one disk.');

@@ -2,7 +2,8 @@ import type {ComponentChildren} from 'preact';
 
 import type {HostReading, HostStats} from '../../gen/tierq/v1/monitor_pb';
 import {may, useFleet} from '../fleet';
-import {age, bytes, num, plural, short} from '../format';
+import {age, bytes, list, num, plural, short} from '../format';
+import {aboutPorts, cutPorts} from '../summary';
 import {Bad, Hint, Prose, QueueLink, Section, Unit, Unknown, Warn} from '../ui/parts';
 import {Table} from '../ui/table';
 import {CatchUps, Moves} from './catchups';
@@ -14,7 +15,9 @@ function HostState({stats: {host, member, reported, unreported}, why}: {stats: H
   const state = member && member.state !== 'active' && <>, <Warn>{member.state}</Warn></>;
   const since = host && host.silentMs < neverMs && ` for ${age(host.silentMs)}`;
   if (!host?.alive) return <><Bad>silent{since}</Bad>{state}</>;
-  return <>up{state}{!reported && <>, <Warn>no report</Warn>{why && <Unit>({unreported})</Unit>}</>}</>;
+  return <>up{state}{cutPorts(host).map(({port, from}) => <span key={port}>
+    , <Bad>{port} port cut</Bad>{why && <Unit>(from host {list(from.map(String))})</Unit>}
+  </span>)}{!reported && <>, <Warn>no report</Warn>{why && <Unit>({unreported})</Unit>}</>}</>;
 }
 
 function disk(r: HostReading): ComponentChildren {
@@ -80,7 +83,7 @@ export function Hosts() {
   return <>
     <div class="say">
       <h1>{silent > 0 ? `${silent} of ${all} hosts ${silent > 1 ? 'are' : 'is'} silent.`
-        : all > 1 ? `All ${plural(all, 'host')} answer.` : 'The only host answers.'}</h1>
+        : aboutPorts(fleet).trim() || (all > 1 ? `All ${plural(all, 'host')} answer.` : 'The only host answers.')}</h1>
       <p>{fleet.catalogLeaderHost ? `Host ${fleet.catalogLeaderHost} leads the catalog of queues, tenants and hosts.`
         : 'The catalog has no leader, so no queue, tenant or token can be created or changed.'}</p>
     </div>
