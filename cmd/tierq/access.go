@@ -131,6 +131,7 @@ func tokenList(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			a.noteOldList(ctx, c)
 			out := newTable("TOKEN_ID", "TENANT", "ROLES", "NAME", "SQS", "ACCESS_KEY_ID")
 			for _, t := range ts {
 				out.add(t.Id, t.Tenant, strings.Join(t.Roles, ","), t.Name, t.Sqs, t.AccessKeyId)

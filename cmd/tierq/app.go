@@ -39,6 +39,7 @@ type app struct {
 	outIsTerminal bool
 
 	addr    string
+	ordered []string // the addresses of addr, beginning with one that answers
 	json    bool
 	timeout time.Duration
 	tls     tlsFlags
@@ -142,6 +143,9 @@ func (a *app) exit(c *cobra.Command, err error) int {
 		if in, ok := errors.AsType[*tenantError](err); ok {
 			line += " (in tenant " + in.tenant + ")"
 		}
+		if troubled, ok := errors.AsType[*troubledError](err); ok {
+			line += " (" + troubled.hosts + ")"
+		}
 		a.complain(line)
 		return exitOf(refused)
 	case errors.As(err, &check):
@@ -211,6 +215,7 @@ func (a *app) options() (client.Options, error) {
 	if err = o.Validate(); err != nil {
 		return o, usagef("--addr: %v", err)
 	}
+	o.Addrs = a.orderAddresses(o)
 	return o, nil
 }
 
@@ -247,7 +252,7 @@ func (a *app) failingFast(ctx context.Context, f func(context.Context, *client.C
 		return err
 	}
 	o.FailFast = true
-	return withOptions(ctx, o, f)
+	return withTrouble(ctx, o, withOptions(ctx, o, f))
 }
 
 func withOptions(ctx context.Context, o client.Options, f func(context.Context, *client.Client) error) error {

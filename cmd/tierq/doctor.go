@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -13,16 +12,15 @@ import (
 
 	"github.com/tierq/tierq/node/backup"
 	"github.com/tierq/tierq/node/doctor"
-	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
-	"github.com/tierq/tierq/queue/code"
 )
 
 // examination is one run of the doctor. It fetches what package doctor judges, and adds the checks of /stats.
 type examination struct {
 	doctor.Examination
-	prefix string        // goes before each subject: the tenant whose queues are being examined
-	waited time.Duration // for shards that stand still
+	prefix string // goes before each subject: the tenant whose queues are being examined
+	grace  grace
+	mute   map[string]bool // the API addresses that have not answered
 }
 
 const (
@@ -108,7 +106,9 @@ func splitList(s string) []string {
 func (a *app) examine(ctx context.Context, names, admin []string) error {
 	ctx, cancel := a.withinTimeout(ctx)
 	defer cancel()
-	d := new(examination)
+	d := &examination{grace: grace{length: min(electionGrace, a.tryFor(time.Minute)/2)}}
+	listeners, done := greetAdmins(ctx, admin)
+	defer done()
 	var tenants []string
 	err := a.withClientFor(ctx, time.Minute, func(ctx context.Context, c *client.Client) (err error) {
 		tenants, err = a.examineWhole(ctx, c, d, len(names) == 0)
@@ -132,14 +132,13 @@ func (a *app) examine(ctx context.Context, names, admin []string) error {
 		if d.prefix = ""; err == nil {
 			continue
 		}
-		if len(tenants) == 1 {
-			return a.inTenant(tenant, err)
+		// One tenant's trouble must not hide the findings about the fleet and the other tenants.
+		if len(tenants) > 1 {
+			d.check("queues", tenant, false, resultFail, "some of the tenant's queues are left out: %v", err)
 		}
-		// One tenant's trouble must not hide the findings about the others.
-		d.check("queues", tenant, false, resultFail, "some of the tenant's queues are left out: %v", err)
 		unread = cmp.Or(unread, a.inTenant(tenant, err))
 	}
-	d.examineStats(ctx, admin, queues)
+	d.examineStats(ctx, listeners, queues)
 	if err := cmp.Or(a.print(d.table()), unread); err != nil {
 		return err
 	}
@@ -147,92 +146,4 @@ func (a *app) examine(ctx context.Context, names, admin []string) error {
 		return &checkError{fmt.Sprintf("%d checks failed: see the rows that say fail", n)}
 	}
 	return nil
-}
-
-// examinedQueue is a queue as /stats knows it.
-type examinedQueue struct {
-	fullName string
-	id       uint64
-}
-
-// examineQueues checks some queues of c's tenant, or all if none is named.
-func (a *app) examineQueues(
-	ctx context.Context, c *client.Client, d *examination, names []string,
-) (found []examinedQueue, err error) {
-	all := len(names) == 0
-	if all {
-		qs, err := c.ListQueues(ctx, "")
-		if err != nil {
-			return nil, err
-		}
-		for _, q := range qs {
-			names = append(names, q.Name)
-		}
-	}
-	groups := knownGroups{}
-	for _, name := range names {
-		switch id, err := a.examineOne(ctx, c, d, name, groups); {
-		case all && code.Is(err, code.UnknownQueue): // deleted since it was listed
-		case err != nil:
-			return found, err
-		default:
-			found = append(found, examinedQueue{backup.FullName(a.auth.tenant, name), id})
-		}
-	}
-	d.Loops(a.auth.tenant, names, func(queue string) []*tierqv1.Group { return groups.of(ctx, c, queue) })
-	return found, nil
-}
-
-// examineOne checks a queue, notes its groups, and returns its id.
-func (a *app) examineOne(
-	ctx context.Context, c *client.Client, d *examination, name string, groups knownGroups,
-) (uint64, error) {
-	located, err := c.LocateQueue(ctx, name)
-	if err != nil {
-		return 0, err
-	}
-	q := &tierqv1.Queue{Name: name, Id: located.Id, Partitions: located.Partitions}
-	stalled := slices.ContainsFunc(q.Partitions, d.StandsStill)
-	reading, done := d.patience(ctx, stalled)
-	described, gs, unread := a.describeWhole(reading, c, name)
-	done()
-	switch {
-	case unread == nil:
-		q = described
-	case code.Is(unread, code.UnknownQueue) || !stalled:
-		return 0, unread
-	default:
-		d.check("groups", name, false, resultFail, "not examined, because a partition stands still")
-	}
-	d.Queue(a.auth.tenant, q, gs)
-	groups[name] = gs
-	if unread == nil {
-		if growths, err := c.Growths(ctx, name); err == nil { // hosts of an earlier version do not tell
-			d.Growths(a.auth.tenant, name, growths)
-		}
-	}
-	d.NextLoss(a.auth.tenant, q)
-	for _, p := range q.Partitions {
-		t := target{a.auth.tenant, name, p.Number}
-		st := d.examineStanding(ctx, c, t)
-		if unread == nil || !d.StandsStill(p) {
-			d.examineDigests(ctx, c, t, st.GetLast())
-		}
-	}
-	return q.Id, nil
-}
-
-// describeWhole reads a queue, its groups, and the copies, which only the leaders know.
-func (a *app) describeWhole(
-	ctx context.Context, c *client.Client, name string,
-) (*tierqv1.Queue, []*tierqv1.Group, error) {
-	q, err := c.DescribeQueue(ctx, name)
-	if err != nil {
-		return nil, nil, err
-	}
-	gs, err := c.ListGroups(ctx, name)
-	if err != nil {
-		return nil, nil, err
-	}
-	return q, gs, a.askLeaders(ctx, q)
 }

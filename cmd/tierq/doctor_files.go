@@ -9,41 +9,68 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-// examineFiles asks each full host that is alive for its limit of open files.
-func (a *app) examineFiles(ctx context.Context, d *examination, fleet *tierqv1.FleetStatusResponse) {
-	ctx, cancel := context.WithTimeout(ctx, statsTimeout)
-	defer cancel()
-	files, errs := make([]*tierqv1.OpenFiles, len(fleet.Hosts)), make([]error, len(fleet.Hosts))
-	var calls sync.WaitGroup
-	for i, h := range fleet.Hosts {
-		if h.Self {
-			files[i] = fleet.OpenFiles
-		} else if h.Alive && h.Api != "" {
-			calls.Go(func() { files[i], errs[i] = a.openFilesAt(ctx, h.Api) })
-		}
-	}
-	calls.Wait()
-	for i, f := range files {
-		host := fleet.Hosts[i].Id
-		if errs[i] != nil {
-			d.check("open-files", fmt.Sprintf("host %d", host), false, resultWarn,
-				"the host cannot be asked: %v", errs[i])
-			continue
-		}
-		d.OpenFiles(host, f)
-	}
+// openFiles is a host's answer about its limit of open files.
+type openFiles struct {
+	files *tierqv1.OpenFiles
+	err   error
 }
 
-func (a *app) openFilesAt(ctx context.Context, addr string) (files *tierqv1.OpenFiles, err error) {
-	o, err := a.options()
+// examineHosts checks the fleet's status, and what each full host that is alive tells itself. It returns the status
+// that the later checks go by.
+func (a *app) examineHosts(ctx context.Context, c *client.Client, d *examination) (*tierqv1.FleetStatusResponse, error) {
+	status := func() (*tierqv1.FleetStatusResponse, error) {
+		ctx, cancel := context.WithTimeout(ctx, a.tryFor(queuePatience))
+		defer cancel()
+		return c.FleetStatus(ctx)
+	}
+	st, err := status()
 	if err != nil {
 		return nil, err
 	}
-	o.Addrs, o.FailFast = []string{addr}, true
-	err = withOptions(ctx, o, func(ctx context.Context, c *client.Client) error {
-		status, err := c.FleetStatus(ctx)
-		files = status.GetOpenFiles()
-		return err
-	})
-	return files, err
+	answers := a.askOpenFiles(ctx, st)
+	d.mute = map[string]bool{}
+	for _, h := range st.Hosts {
+		if h.Api != "" && (!h.Alive || answers[h.Id].err != nil) {
+			d.mute[h.Api] = true
+		}
+	}
+	if len(d.mute) > 0 { // A host that has just begun to hang is silent by now.
+		if now, err := status(); err == nil {
+			st = now
+		}
+	}
+	d.Fleet(st)
+	for _, h := range st.Hosts {
+		switch answer := answers[h.Id]; {
+		case answer == nil: // The host has just joined.
+		case answer.err == nil:
+			d.OpenFiles(h.Id, answer.files)
+		case h.Alive:
+			d.check("open-files", fmt.Sprintf("host %d", h.Id), false, resultWarn,
+				"the host cannot be asked: %v", answer.err)
+		}
+	}
+	return st, nil
+}
+
+// askOpenFiles asks the full hosts that are alive, side by side.
+func (a *app) askOpenFiles(ctx context.Context, st *tierqv1.FleetStatusResponse) map[uint64]*openFiles {
+	answers := map[uint64]*openFiles{}
+	var calls sync.WaitGroup
+	for _, h := range st.Hosts {
+		answer := &openFiles{}
+		if answers[h.Id] = answer; h.Self {
+			answer.files = st.OpenFiles
+		} else if h.Alive && h.Api != "" {
+			calls.Go(func() {
+				answer.err = a.atHost(ctx, h.Api, func(ctx context.Context, c *client.Client) error {
+					own, err := c.FleetStatus(ctx)
+					answer.files = own.GetOpenFiles()
+					return err
+				})
+			})
+		}
+	}
+	calls.Wait()
+	return answers
 }

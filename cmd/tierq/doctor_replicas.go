@@ -8,25 +8,39 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// examineStanding reports what anti-entropy has found in a partition. The result is nil if the hosts do not tell.
-func (d *examination) examineStanding(ctx context.Context, c *client.Client, t target) *tierqv1.CheckStatusResponse {
-	st, err := c.CheckStatus(ctx, t.queue, t.partition)
-	if err != nil {
-		if !code.Is(err, code.Malformed) { // Hosts of an older version run no rounds.
-			d.check("standing", t.String(), false, resultWarn, "%v", err)
-		}
-		return nil
-	}
-	d.Standing(t.forDoctor(), st)
-	return st
+// partitionReading is what the hosts have told of a partition's replicas. A part that was not read has neither an
+// answer nor an error.
+type partitionReading struct {
+	target
+	standing   *tierqv1.CheckStatusResponse
+	noStanding error
+	digests    *tierqv1.ShardDigestResponse
+	noDigests  error
 }
 
-// examineDigests compares the replicas as they are now. The last round may be nil.
-func (d *examination) examineDigests(ctx context.Context, c *client.Client, t target, last *tierqv1.CheckRound) {
-	res, err := c.ShardDigest(ctx, t.queue, t.partition)
-	if err != nil {
-		d.check("digests", t.queue, false, resultWarn, "%v", err)
-		return
+// readStanding asks what anti-entropy has found in a partition.
+func readStanding(ctx context.Context, c *client.Client, t target) partitionReading {
+	st, err := c.CheckStatus(ctx, t.queue, t.partition)
+	if code.Is(err, code.Malformed) { // Hosts of an older version run no rounds.
+		err = nil
 	}
-	d.Digests(t.forDoctor(), res.Replicas, last)
+	return partitionReading{target: t, standing: st, noStanding: err}
+}
+
+func (p *partitionReading) readDigests(ctx context.Context, c *client.Client) {
+	p.digests, p.noDigests = c.ShardDigest(ctx, p.queue, p.partition)
+}
+
+// judgeReplicas reports the standings, and compares the replicas as they were read.
+func (d *examination) judgeReplicas(p partitionReading) {
+	if p.noStanding != nil {
+		d.check("standing", p.String(), false, resultWarn, "%v", p.noStanding)
+	} else if p.standing != nil {
+		d.Standing(p.forDoctor(), p.standing)
+	}
+	if p.noDigests != nil {
+		d.check("digests", p.queue, false, resultWarn, "%v", p.noDigests)
+	} else if p.digests != nil {
+		d.Digests(p.forDoctor(), p.digests.Replicas, p.standing.GetLast())
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -61,48 +62,103 @@ type (
 
 const statsTimeout = 5 * time.Second
 
+// adminListener is an address of --admin.
+type adminListener struct {
+	addr   string
+	client *http.Client
+	silent func() error // waits for the first call; nil if that was answered
+}
+
+// greetAdmins calls the admin listeners at once, so that the wait for a silent one passes beside the other checks.
+// done ends the calls and the connections.
+func greetAdmins(ctx context.Context, addrs []string) (all []adminListener, done func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	hc := &http.Client{Transport: &http.Transport{}}
+	var calls sync.WaitGroup
+	for _, addr := range addrs {
+		l := adminListener{addr: addr, client: hc}
+		l.silent = sync.OnceValue(func() error {
+			_, _, err := l.get(ctx, "/stats?queue=.") // No queue has that name, and any answer will do.
+			return err
+		})
+		calls.Go(func() { _ = l.silent() })
+		all = append(all, l)
+	}
+	return all, func() {
+		cancel()
+		calls.Wait()
+		hc.CloseIdleConnections()
+	}
+}
+
 // examineStats reads /stats of every admin listener and checks each host's own state, and that hosts agree.
-func (d *examination) examineStats(ctx context.Context, admin []string, queues []examinedQueue) {
+func (d *examination) examineStats(ctx context.Context, admin []adminListener, queues []examinedQueue) {
 	seen := map[string]seenGroup{}
 	homes := map[string]uint64{}
-	for _, addr := range admin {
-		for _, queue := range queues {
-			st, err := readStats(ctx, addr, queue.fullName)
-			if err == nil && st.ID != 0 && st.ID != queue.id {
-				err = fmt.Errorf("its queue %s is another one: name a host of this fleet, and say --tenant", st.Queue)
-			}
-			d.check("stats", addr, err == nil, resultWarn, "%v", err)
-			if err != nil {
-				break
-			}
+	answers, errs := make([][]*queueStats, len(admin)), make([]error, len(admin))
+	var asking sync.WaitGroup
+	for i, l := range admin {
+		asking.Go(func() { answers[i], errs[i] = l.readAllStats(ctx, queues) })
+	}
+	asking.Wait()
+	for i, l := range admin {
+		for _, st := range answers[i] {
+			d.check("stats", l.addr, true, "", "")
 			for _, p := range st.Partitions {
 				if p.Here {
 					d.examinePartition(st, p, seen, homes)
 				}
 			}
 		}
+		if errs[i] != nil {
+			d.check("stats", l.addr, false, resultWarn, "%v", errs[i])
+		}
 	}
 }
 
-func readStats(ctx context.Context, addr, queue string) (*queueStats, error) {
+// readAllStats reads the queues at one host, up to the first failure.
+func (l adminListener) readAllStats(ctx context.Context, queues []examinedQueue) (all []*queueStats, err error) {
+	if err := l.silent(); err != nil {
+		return nil, err
+	}
+	for _, queue := range queues {
+		st, err := l.readStats(ctx, queue.fullName)
+		if err != nil {
+			return all, err
+		}
+		if st.ID != 0 && st.ID != queue.id {
+			return all, fmt.Errorf("its queue %s is another one: name a host of this fleet, and say --tenant", st.Queue)
+		}
+		all = append(all, st)
+	}
+	return all, nil
+}
+
+func (l adminListener) get(ctx context.Context, path string) (status int, body []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, statsTimeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/stats?queue="+url.QueryEscape(queue), nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+l.addr+path, nil)
 	if err != nil {
-		return nil, fmt.Errorf("admin address %q is not host:port", addr)
+		return 0, nil, fmt.Errorf("admin address %q is not host:port", l.addr)
 	}
-	hc := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	res, err := hc.Do(req)
+	res, err := l.client.Do(req)
 	if err != nil {
-		return nil, fmt.Errorf("cannot read /stats: %w", err)
+		return 0, nil, fmt.Errorf("cannot read /stats: %w", err)
 	}
 	defer res.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(res.Body, 64<<20))
-	if err != nil {
-		return nil, fmt.Errorf("cannot read /stats: %w", err)
+	if body, err = io.ReadAll(io.LimitReader(res.Body, 64<<20)); err != nil {
+		return 0, nil, fmt.Errorf("cannot read /stats: %w", err)
 	}
-	if res.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("/stats answered %d: %s", res.StatusCode, strings.TrimSpace(string(body[:min(len(body), 200)])))
+	return res.StatusCode, body, nil
+}
+
+func (l adminListener) readStats(ctx context.Context, queue string) (*queueStats, error) {
+	status, body, err := l.get(ctx, "/stats?queue="+url.QueryEscape(queue))
+	if err != nil {
+		return nil, err
+	}
+	if status != http.StatusOK {
+		return nil, fmt.Errorf("/stats answered %d: %s", status, strings.TrimSpace(string(body[:min(len(body), 200)])))
 	}
 	st := new(queueStats)
 	if err := json.Unmarshal(body, st); err != nil {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 
-	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -13,17 +12,19 @@ import (
 // examineWhole checks what belongs to no queue, and returns the tenants whose queues are to be examined. The tenant ""
 // is the token's, at a host that is too old to name it.
 func (a *app) examineWhole(ctx context.Context, c *client.Client, d *examination, allQueues bool) ([]string, error) {
-	st, err := c.FleetStatus(ctx)
+	st, err := a.examineHosts(ctx, c, d)
 	if err != nil {
 		return nil, err
 	}
-	d.Fleet(st)
-	a.examineFiles(ctx, d, st)
-	if l, err := c.ListHosts(ctx); err == nil { // it takes an operator
+	ctx, cancel := context.WithTimeout(ctx, a.tryFor(2*queuePatience))
+	defer cancel()
+	if l, err := c.ListHosts(ctx); err == nil {
 		d.Hosts(l)
+	} else if !code.Is(err, code.NotPermitted) && !code.Is(err, code.Malformed) {
+		d.check("replicas", "", false, resultWarn, "moves and clocks are left out: %v", err)
 	}
 	own := cmp.Or(a.auth.tenant, st.Tenant)
-	listing, done := d.patience(ctx, d.StandsStill(&tierqv1.Partition{LeaderHost: st.CatalogLeaderHost}))
+	listing, done := d.patience(ctx, !d.CatalogLed(st))
 	tenants, err := c.ListTenants(listing)
 	done()
 	d.Tenants(tenants)

@@ -7,12 +7,14 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/code"
 )
 
 // maxEvents is what a host keeps.
@@ -54,29 +56,61 @@ type hostEvent struct {
 	*tierqv1.FleetEvent
 }
 
+// hostEvents is one host's answer.
+type hostEvents struct {
+	host uint64
+	res  *tierqv1.ListEventsResponse
+	err  error
+}
+
+// askEvents asks the hosts side by side, and none that is silent. Each host has hostPatience, or --timeout.
+func (a *app) askEvents(ctx context.Context, c *client.Client, r *tierqv1.ListEventsRequest) ([]*hostEvents, error) {
+	st, err := c.FleetStatus(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var answers []*hostEvents
+	for _, h := range st.Hosts {
+		if h.Id != r.Host && (r.Host != 0 || h.Role != "full") {
+			continue
+		}
+		answers = append(answers, &hostEvents{host: h.Id})
+		if !h.Alive && h.Role == "full" {
+			answers[len(answers)-1].err = code.New(code.Unavailable, "host %d is silent: start it, or see its log", h.Id)
+		}
+	}
+	if len(answers) == 0 { // The host's refusal says why.
+		answers = append(answers, &hostEvents{host: r.Host})
+	}
+	ctx, cancel := context.WithTimeout(ctx, a.tryFor(hostPatience))
+	defer cancel()
+	var asking sync.WaitGroup
+	for _, answer := range answers {
+		if answer.err == nil {
+			asking.Go(func() {
+				answer.res, answer.err = c.ListEvents(ctx, &tierqv1.ListEventsRequest{
+					Host: answer.host, Queue: r.Queue, Event: r.Event, Limit: min(r.Limit+1, maxEvents),
+					OwnTenant: r.OwnTenant,
+				})
+			})
+		}
+	}
+	asking.Wait()
+	return answers, nil
+}
+
 func (a *app) printEvents(ctx context.Context, c *client.Client, r *tierqv1.ListEventsRequest) error {
-	hosts := []uint64{r.Host}
-	if r.Host == 0 {
-		st, err := c.FleetStatus(ctx)
-		if err != nil {
-			return err
-		}
-		hosts = nil
-		for _, h := range st.Hosts {
-			if h.Role == "full" {
-				hosts = append(hosts, h.Id)
-			}
-		}
+	hosts, err := a.askEvents(ctx, c, r)
+	if err != nil {
+		return err
 	}
 	var events []hostEvent
 	cut := false
 	failed := map[uint64]error{}
-	for _, id := range hosts {
-		res, err := c.ListEvents(ctx, &tierqv1.ListEventsRequest{
-			Host: id, Queue: r.Queue, Event: r.Event, Limit: min(r.Limit+1, maxEvents), OwnTenant: r.OwnTenant,
-		})
-		if err != nil {
-			failed[id] = err
+	for _, answer := range hosts {
+		id, res := answer.host, answer.res
+		if answer.err != nil {
+			failed[id] = answer.err
 			continue
 		}
 		if older := len(res.Events) - int(r.Limit); older > 0 {

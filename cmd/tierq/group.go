@@ -122,6 +122,7 @@ func groupList(a *app) *cobra.Command {
 				return err
 			}
 			a.notePartialGroups(ctx, c, args[0], gs)
+			a.noteUnheardHomes(gs)
 			return a.print(groupTableOf(gs, split))
 		}),
 	}

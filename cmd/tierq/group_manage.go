@@ -154,6 +154,7 @@ func groupLag(a *app) *cobra.Command {
 				return err
 			}
 			a.notePartialGroups(ctx, c, args[0], gs)
+			a.noteUnheardHomes(gs)
 			t := newTable("GROUP", "UNFINISHED", "IN_FLIGHT", "RETRYING", "DEAD", "WAITING", "OLDEST_ADDRESS", "OLDEST_AGE_MS", "PAUSED", "EXPORTS", "PARKED")
 			for _, g := range byPartition(t, gs, split) {
 				t.rows = append(t.rows, withPartition(g, split, g.Name, g.Unfinished, g.InFlight, g.Retrying, g.Dead, g.WaitingReceives, g.OldestAddress, g.OldestAgeMs, g.Config.GetPaused(), g.Exports, g.GetParked().GetName()))

@@ -40,6 +40,7 @@ func hostList(a *app) *cobra.Command {
 			if moves {
 				return a.print(movesTable(l.Moves))
 			}
+			a.notePorts(a.noteOldList(ctx, c))
 			t := newTable("HOST", "ROLE", "STATE", "ALIVE", "REPLICAS", "LEADERS", "MOVING", "DOMAIN", "API", "PEER", "RAFT")
 			for _, h := range l.Hosts {
 				t.add(h.Id, h.Role, h.State, h.Alive, h.Replicas, h.Leaders, movingFrom(l.Moves, h.Id), h.Domain, h.Api, h.Peer, h.Raft)

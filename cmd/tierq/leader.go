@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -25,14 +26,12 @@ func leaderGet(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := a.askLeaders(ctx, q); err != nil {
-				return err
-			}
+			a.askLeaders(ctx, q, nil)
 			t := newTable("LEADER_ID", "LEADER_EPOCH", "QUORUM_STATE", "DATA_COPIES", "PARTITION", "SHARD", "LEADER_API")
 			led := len(q.Partitions) > 0
 			for _, p := range q.Partitions {
 				t.add(p.LeaderHost, p.LeaderEpoch, doctor.QuorumName(p.QuorumState), p.DataCopies, p.Number, p.Shard, p.LeaderApi)
-				led = led && p.LeaderHost != 0
+				led = led && isLed(p)
 			}
 			if err := a.print(t); err != nil {
 				return err
@@ -45,28 +44,28 @@ func leaderGet(a *app) *cobra.Command {
 	}
 }
 
-// askLeaders completes what only a partition's leader knows: how many full replicas are in sync. A leader that does not answer
-// leaves it at 0.
-func (a *app) askLeaders(ctx context.Context, q *tierqv1.Queue) error {
-	asked := map[string]*tierqv1.Queue{}
+// askLeaders completes what only a partition's leader knows: how many full replicas are in sync. It asks side by side,
+// and no address that is mute. A leader that does not answer leaves the figure at 0.
+func (a *app) askLeaders(ctx context.Context, q *tierqv1.Queue, mute map[string]bool) {
+	led := map[string][]int{}
 	for i, p := range q.Partitions {
-		if p.DataCopies != 0 || p.LeaderApi == "" {
-			continue
-		}
-		if _, ok := asked[p.LeaderApi]; !ok {
-			o, err := a.options()
-			if err != nil {
-				return err
-			}
-			o.Addrs, o.FailFast, o.RefreshEvery = []string{p.LeaderApi}, true, -1
-			_ = withOptions(ctx, o, func(ctx context.Context, c *client.Client) (err error) {
-				asked[p.LeaderApi], err = c.DescribeQueue(ctx, q.Name)
-				return err
-			})
-		}
-		if at := asked[p.LeaderApi]; at != nil && i < len(at.Partitions) && at.Partitions[i].DataCopies != 0 {
-			q.Partitions[i] = at.Partitions[i]
+		if p.DataCopies == 0 && p.LeaderApi != "" && isLed(p) && !mute[p.LeaderApi] {
+			led[p.LeaderApi] = append(led[p.LeaderApi], i)
 		}
 	}
-	return nil
+	var asking sync.WaitGroup
+	for addr, partitions := range led {
+		asking.Go(func() {
+			_ = a.atHost(ctx, addr, func(ctx context.Context, c *client.Client) error {
+				at, err := c.DescribeQueue(ctx, q.Name)
+				for _, i := range partitions {
+					if i < len(at.GetPartitions()) && at.Partitions[i].DataCopies != 0 {
+						q.Partitions[i] = at.Partitions[i]
+					}
+				}
+				return err
+			})
+		})
+	}
+	asking.Wait()
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -89,6 +90,7 @@ func queueList(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			a.noteOldList(ctx, c)
 			t := newTable("QUEUE", "ID", "PARTITIONS", "ORDERING", "DURABILITY", "SHARD", "LEADER", "QUORUM")
 			for _, q := range qs {
 				p := firstPartition(q)
@@ -132,11 +134,7 @@ func queueDescribe(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			for _, p := range q.Partitions {
-				if doctor.QuorumName(p.QuorumState) == "quarantined" {
-					fmt.Fprintf(a.err, "partition %d is quarantined: the counts and groups leave it out\n", p.Number)
-				}
-			}
+			a.noteOldFigures(q)
 			return a.printQueue(q, growthOf(ctx, c, args[0]))
 		}),
 	}
@@ -153,7 +151,7 @@ func (a *app) printQueue(q *tierqv1.Queue, g *tierqv1.Growth) error {
 	parts := newTable("PARTITION", "SHARD", "REPLICA", "HOST", "ROLE", "LEADER", "API")
 	for _, p := range q.Partitions {
 		for _, r := range p.Replicas {
-			parts.add(p.Number, p.Shard, r.ReplicaId, r.Host, r.Role, r.Host == p.LeaderHost, r.Api)
+			parts.add(p.Number, p.Shard, r.ReplicaId, r.Host, r.Role, r.Host == p.LeaderHost && isLed(p), r.Api)
 		}
 	}
 	groups := groupTable(q.Groups)
@@ -178,6 +176,9 @@ func (a *app) printQueue(q *tierqv1.Queue, g *tierqv1.Growth) error {
 		}
 		if len(q.Labels) > 0 {
 			head.columns, row = append(head.columns, "LABELS"), append(row, q.Labels)
+		}
+		if slices.ContainsFunc(q.Partitions, func(p *tierqv1.Partition) bool { return p.Stale || !isLed(p) }) {
+			head.columns, row = append(head.columns, "STALE"), append(row, true)
 		}
 		head.add(row...)
 		return a.printOne(head)

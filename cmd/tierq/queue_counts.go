@@ -90,7 +90,6 @@ func (a *app) countQueues(ctx context.Context, c *client.Client, qs []*tierqv1.Q
 // isCountable reports whether every partition has a leader and a sound replica. Otherwise sums are stale or partial.
 func isCountable(q *tierqv1.Queue) bool {
 	return !slices.ContainsFunc(q.Partitions, func(p *tierqv1.Partition) bool {
-		state := doctor.QuorumName(p.QuorumState)
-		return p.LeaderHost == 0 || state == "electing" || state == "quarantined"
+		return !isLed(p) || p.Stale || doctor.QuorumName(p.QuorumState) == "quarantined"
 	})
 }

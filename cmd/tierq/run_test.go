@@ -362,6 +362,9 @@ func TestDoctor(t *testing.T) {
 		{"name":"g","id":1,"home_replica":%d,"epoch":1,"start":1,"floor":0,"max_in_flight":1,"max_in_flight_per_consumer":1,"counters":{"Assigned":1,"Unfinished":1},"at_home":%s}]}]}`
 	admin := func(body string) string {
 		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.RawQuery == "queue=." { // The doctor tries whether the listener answers.
+				return
+			}
 			require.Equal(t, "/stats?queue=q", r.URL.String())
 			_, _ = io.WriteString(w, body)
 		}))

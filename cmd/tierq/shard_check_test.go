@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 
 	"connectrpc.com/connect"
@@ -269,12 +268,8 @@ func TestDoctorGoesOnBehindLeaderlessQueues(t *testing.T) {
 	}
 	s.fleet.SetLeader(0)
 	s.fleet.SetPartitionLeader("c", 0, 1)
-	var located atomic.Int32 // The doctor locates each queue first.
 	s.fleet.SetHook(func(c clienttest.Call) clienttest.Fate {
-		if c.Procedure == "LocateQueue" {
-			located.Add(1)
-		}
-		if c.Procedure == "ListGroups" && located.Load() < 3 {
+		if c.Procedure == "ListGroups" && c.Queue != "c" {
 			return clienttest.Fate{Err: code.New(code.NoLeader, "")}
 		}
 		return clienttest.Fate{}

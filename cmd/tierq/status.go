@@ -16,7 +16,8 @@ func statusCommand(a *app) *cobra.Command {
 		Use:   "status",
 		Short: "show the fleet and its hosts",
 		Long: "Show the fleet as one host sees it. ALIVE is the health of each host. ANSWERS only marks the host\n" +
-			"that this command asked, so `no` is not a fault. A terminal shows that column as ASKED.",
+			"that this command asked, so `no` is not a fault. A terminal shows that column as ASKED.\n" +
+			"A host that is alive and cannot be reached at its raft or peer port is named on stderr.",
 		Args: cobra.NoArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
 			if err := a.checkTenant(ctx, c); err != nil {
@@ -26,6 +27,7 @@ func statusCommand(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			defer a.notePorts(st)
 			return a.printStatus(st)
 		}),
 	}

@@ -96,6 +96,7 @@ func tenantList(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			a.noteOldList(ctx, c)
 			return a.print(tenantTable(ts, true))
 		}),
 	}

@@ -68,6 +68,7 @@ type Call struct {
 	Procedure string // for example "Publish"
 	N         int    // the how manieth call of that procedure, from 1
 	Publish   *tierqv1.PublishRequest
+	Queue     string // of a unary call with a field of that name
 }
 
 // Host is one server of the fleet.
@@ -388,6 +389,9 @@ func (f *Fleet) fateOf(h *Host, req connect.AnyRequest) Fate {
 	proc := req.Spec().Procedure
 	c := Call{Procedure: proc[strings.LastIndexByte(proc, '/')+1:]}
 	c.Publish, _ = req.Any().(*tierqv1.PublishRequest)
+	if named, ok := req.Any().(interface{ GetQueue() string }); ok {
+		c.Queue = named.GetQueue()
+	}
 	return f.ask(h, c)
 }
 

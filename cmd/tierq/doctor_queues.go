@@ -1,0 +1,164 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tierq/tierq/node/backup"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/code"
+)
+
+const (
+	// queuesAtOnce is how many queues the doctor reads side by side.
+	queuesAtOnce = 16
+	// digestsAtOnce is lower, because a digest reads a whole partition.
+	digestsAtOnce = 4
+	// queuePatience bounds the reads of one queue before its digests, unless --timeout is given.
+	queuePatience = 5 * time.Second
+)
+
+// examinedQueue is a queue as /stats knows it.
+type examinedQueue struct {
+	fullName string
+	id       uint64
+}
+
+// queueReading is what the hosts have told of a queue.
+type queueReading struct {
+	queue *tierqv1.Queue // nil if it was not even located
+	// unread says why the queue was not described. stalled says that a partition stood still before.
+	unread  error
+	stalled bool
+
+	groups       []*tierqv1.Group
+	growths      []*tierqv1.Growth
+	growthsKnown bool
+	partitions   []partitionReading
+}
+
+// examineQueues checks some queues of c's tenant, or all if none is named. A queue that cannot be read gets a row, and
+// the error is that of the first such queue.
+func (a *app) examineQueues(
+	ctx context.Context, c *client.Client, d *examination, names []string,
+) (found []examinedQueue, unread error) {
+	all := len(names) == 0
+	if all {
+		qs, err := c.ListQueues(ctx, "")
+		if err != nil {
+			d.check("queues", "", false, resultFail, "the queues cannot be listed: %v", err)
+			return nil, err
+		}
+		for _, q := range qs {
+			names = append(names, q.Name)
+		}
+	}
+	groups := knownGroups{}
+	for i, r := range a.readQueues(ctx, c, d, names) {
+		name := names[i]
+		groups[name] = r.groups
+		gone := code.Is(r.unread, code.UnknownQueue)
+		switch {
+		case r.unread == nil || all && gone: // It was deleted after it was listed.
+		case r.stalled && !gone:
+			d.check("groups", name, false, resultFail, "not examined, because a partition stands still")
+		default:
+			d.check("queues", name, false, resultFail, "not examined: %v", r.unread)
+			unread = cmp.Or(unread, r.unread)
+		}
+		if r.queue != nil && !gone {
+			d.judge(a.auth.tenant, r)
+			found = append(found, examinedQueue{backup.FullName(a.auth.tenant, name), r.queue.Id})
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, a.tryFor(queuePatience))
+	defer cancel()
+	d.Loops(a.auth.tenant, names, func(queue string) []*tierqv1.Group { return groups.of(ctx, c, queue) })
+	return found, unread
+}
+
+// readQueues reads side by side, and notes no finding.
+func (a *app) readQueues(ctx context.Context, c *client.Client, d *examination, names []string) []queueReading {
+	readings := make([]queueReading, len(names))
+	var calls, digests errgroup.Group
+	calls.SetLimit(queuesAtOnce)
+	for i, name := range names {
+		calls.Go(func() error {
+			readings[i] = a.readQueue(ctx, c, d, name)
+			return nil
+		})
+	}
+	_ = calls.Wait() // No call returns an error.
+	digests.SetLimit(digestsAtOnce)
+	for _, r := range readings {
+		for i := range r.partitions {
+			// A host waits for a quorum before it reads a digest.
+			if (r.unread == nil || r.stalled) && !d.unconfirmed(r.queue.Partitions[i]) {
+				digests.Go(func() error {
+					r.partitions[i].readDigests(ctx, c)
+					return nil
+				})
+			}
+		}
+	}
+	_ = digests.Wait()
+	return readings
+}
+
+func (a *app) readQueue(ctx context.Context, c *client.Client, d *examination, name string) (r queueReading) {
+	bounded, cancel := context.WithTimeout(ctx, a.tryFor(queuePatience))
+	defer cancel()
+	located, err := c.LocateQueue(bounded, name)
+	if err != nil {
+		return queueReading{unread: err}
+	}
+	r.queue = &tierqv1.Queue{Name: name, Id: located.Id, Partitions: located.Partitions}
+	r.stalled = slices.ContainsFunc(located.Partitions, d.StandsStill)
+	reading, done := d.patience(bounded, r.stalled)
+	defer done()
+	if r.unread = a.describeWhole(reading, c, d, &r); r.unread == nil {
+		r.growths, err = c.Growths(bounded, name)
+		r.growthsKnown = err == nil // Hosts of an earlier version do not tell.
+	}
+	for _, p := range r.queue.Partitions {
+		r.partitions = append(r.partitions, readStanding(ctx, c, target{a.auth.tenant, name, p.Number}))
+	}
+	return r
+}
+
+// describeWhole reads a queue, its groups, and the copies, which only the leaders know.
+func (a *app) describeWhole(ctx context.Context, c *client.Client, d *examination, r *queueReading) error {
+	q, err := c.DescribeQueue(ctx, r.queue.Name)
+	if err != nil {
+		return err
+	}
+	r.queue = q
+	r.stalled = r.stalled || slices.ContainsFunc(q.Partitions, d.unconfirmed)
+	ctx, done := d.patience(ctx, r.stalled)
+	defer done()
+	if r.groups, err = c.ListGroups(ctx, q.Name); err != nil {
+		return err
+	}
+	a.askLeaders(ctx, q, d.mute)
+	return nil
+}
+
+// unconfirmed says whether reads of a described partition would wait.
+func (d *examination) unconfirmed(p *tierqv1.Partition) bool { return p.Stale || d.StandsStill(p) }
+
+// judge notes the findings about a queue that was at least located.
+func (d *examination) judge(tenant string, r queueReading) {
+	d.Queue(tenant, r.queue, r.groups)
+	if r.growthsKnown {
+		d.Growths(tenant, r.queue.Name, r.growths)
+	}
+	d.NextLoss(tenant, r.queue)
+	for _, p := range r.partitions {
+		d.judgeReplicas(p)
+	}
+}
