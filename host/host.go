@@ -132,6 +132,7 @@ type running struct {
 	activity  activity
 
 	hasWitness atomic.Bool   // the shard has one: copies are reported (G1)
+	savedTerm  atomic.Uint64 // the last term on disk
 	applied    atomic.Uint64 // as the state machine last told
 	received   atomic.Uint64 // index of the newest snapshot of which something was received
 	marked     atomic.Uint64 // the replica whose messages say that it reads marks (marks.go), as leader
@@ -344,7 +345,7 @@ func (h *RaftHost) nodeHostConfig(dir string) (config.NodeHostConfig, error) {
 		Logger:            h.log.Named("wal"),
 		Registerer:        h.cfg.Registerer,
 	})
-	nhc.Expert.LogDBFactory = steppedLogs{nhc.Expert.LogDBFactory, h.sleep.steps}
+	nhc.Expert.LogDBFactory = steppedLogs{nhc.Expert.LogDBFactory, h.sleep.steps, h.termsSaved}
 	nhc.Expert.FS = newEngineFS()
 	return nhc, err
 }

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/lni/dragonboat/v4/raftpb"
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -30,32 +29,6 @@ func (h *RaftHost) raiseSingle(ctx context.Context) bool {
 		}
 	}
 	return ctx.Err() == nil
-}
-
-// limitCommits keeps a shard's only voter from calling an entry committed that is not on its disk yet. The engine
-// commits there as soon as it appends, and sends before it saves. A new replica would apply such an entry, and a power
-// loss here would then give the entry's index to another entry.
-func (h *RaftHost) limitCommits(batch raftpb.MessageBatch) {
-	for i := range batch.Requests {
-		m := &batch.Requests[i]
-		if m.Type != raftpb.Replicate {
-			continue
-		}
-		if p, ok := h.placement(m.ShardID); ok && p.Alone() {
-			m.Commit = min(m.Commit, h.durable(m.ShardID))
-		}
-	}
-}
-
-// durable is the last index of a shard that this host has on disk; 0 if its replica does not run.
-func (h *RaftHost) durable(shard uint64) uint64 {
-	run, err := h.running(shard)
-	if err != nil {
-		return 0
-	}
-	run.lastMu.Lock()
-	defer run.lastMu.Unlock()
-	return run.lastIndex
 }
 
 // needsThird keeps the vote from a shard's second replica while no third voter can follow.

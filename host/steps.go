@@ -14,6 +14,8 @@ import (
 type steps struct {
 	begun time.Time
 	last  []atomic.Int64 // by worker: the time since begun
+
+	beforeSave atomic.Pointer[func([]raftpb.Update)] // a test's slow disk
 }
 
 func newSteps(workers uint64) *steps {
@@ -33,10 +35,11 @@ func (h *RaftHost) stalled(limit time.Duration) (stalled bool) {
 	return stalled
 }
 
-// steppedLogs makes a log that tells steps of each save.
+// steppedLogs makes a log that tells steps and saved of each save.
 type steppedLogs struct {
 	config.LogDBFactory
 	steps *steps
+	saved func([]raftpb.Update)
 }
 
 // Create implements config.LogDBFactory.
@@ -45,17 +48,24 @@ func (f steppedLogs) Create(c config.NodeHostConfig, busy config.LogDBCallback, 
 	if err != nil {
 		return nil, err
 	}
-	return steppedLog{log, f.steps}, nil
+	return steppedLog{log, f.steps, f.saved}, nil
 }
 
 type steppedLog struct {
 	raftio.ILogDB
 	steps *steps
+	saved func([]raftpb.Update)
 }
 
 // SaveRaftState implements raftio.ILogDB. The engine numbers its workers from 1.
 func (l steppedLog) SaveRaftState(updates []raftpb.Update, worker uint64) error {
+	if before := l.steps.beforeSave.Load(); before != nil {
+		(*before)(updates)
+	}
 	err := l.ILogDB.SaveRaftState(updates, worker)
+	if err == nil {
+		l.saved(updates)
+	}
 	l.steps.last[worker-1].Store(int64(time.Since(l.steps.begun)))
 	return err
 }

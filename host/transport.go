@@ -124,7 +124,9 @@ func (c *holdingConn) Close() {
 
 // SendMessageBatch implements raftio.IConnection.
 func (c *holdingConn) SendMessageBatch(batch raftpb.MessageBatch) error {
-	c.h.limitCommits(batch)
+	if batch.Requests = c.h.withoutUnsaved(batch.Requests); len(batch.Requests) == 0 {
+		return nil
+	}
 	c.h.sleep.sent(batch)
 	if rest, some := c.hold(batch); some {
 		if len(rest) == 0 {

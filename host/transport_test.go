@@ -63,6 +63,9 @@ func witnessed(t *testing.T) *RaftHost {
 	c.Options.EnsureDefaults()
 	apply(c)
 	h.view.Store(s.Seal())
+	leader := &running{shard: catalog.FirstQueueShard, id: 1}
+	leader.savedTerm.Store(1)
+	h.replicas.Store(leader.shard, leader)
 	return h
 }
 
