@@ -22,8 +22,9 @@ func (h *RaftHost) levelFor(ctx context.Context, c catalog.Command) error {
 	case *catalog.PutTenant:
 		tenant, needed = c.Tenant.Name, c.Tenant.Limits != catalog.Limits{}
 	case *catalog.CreateQueue, *catalog.GrowQueue, *catalog.MoveQueue:
-	case *catalog.ReplicaReport:
-		return h.levelToForget(ctx, c)
+		if err := h.raiseToNewest(ctx); err != nil {
+			return err
+		}
 	default:
 		return nil
 	}
@@ -44,11 +45,10 @@ func (h *RaftHost) levelFor(ctx context.Context, c catalog.Command) error {
 	return nil
 }
 
-// levelToForget raises the catalog to catalog.LevelForget ahead of the report that a deleted shard's replica is
-// removed, if every host understands that level. The raise also forgets the shards that were deleted before.
-func (h *RaftHost) levelToForget(ctx context.Context, c *catalog.ReplicaReport) error {
-	v := h.Catalog()
-	if p, _ := v.Placement(c.Shard); c.Kind != catalog.ReportRemoved || !p.Deleted || v.Reached(catalog.LevelForget) {
+// raiseToNewest raises the catalog to this version's level once every host has reported that level. The catalog's
+// leader does so unasked, because a host that restarts during an outage cannot learn the absent host's version.
+func (h *RaftHost) raiseToNewest(ctx context.Context) error {
+	if h.Catalog().Reached(catalog.LevelForget) {
 		return nil
 	}
 	if behind, _ := h.behindLevel(catalog.LevelForget); behind != 0 {

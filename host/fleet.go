@@ -537,6 +537,15 @@ func (h *RaftHost) ProposeCatalog(ctx context.Context, c catalog.Command) (catal
 	if err := h.levelFor(ctx, c); err != nil {
 		return catalog.Result{}, err
 	}
+	switch c.(type) {
+	case *catalog.CreateQueue, *catalog.GrowQueue:
+		return h.proposePlacing(ctx, c)
+	}
+	return h.proposeUntilAnswered(ctx, c)
+}
+
+// proposeUntilAnswered repeats a command of the catalog until it is answered or ctx ends.
+func (h *RaftHost) proposeUntilAnswered(ctx context.Context, c catalog.Command) (catalog.Result, error) {
 	b := catalog.Encode(c)
 	effect := code.EffectNone
 	for here := h.holdsCatalog(); ; here = !here && h.holdsCatalog() {

@@ -2,6 +2,7 @@ package host
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -16,13 +17,12 @@ var newbornTries = []time.Duration{50 * time.Millisecond, 150 * time.Millisecond
 // bootstrapTerm is the term of a shard that had no election yet.
 const bootstrapTerm = 1
 
-// firstLeader is the replica that begins a new shard's first election: the one whose turn it is to lead.
-func firstLeader(p catalog.Placement, partitions int) (first queue.ReplicaID, other queue.ReplicaID) {
-	turns := p.Turns(partitions, func(r catalog.Replica) bool { return r.Birth == catalog.BirthInitial })
+// firstLeader is the replica that begins a new shard's first election: the first of turns.
+func firstLeader(turns []catalog.Replica) (first queue.ReplicaID, other queue.ReplicaID) {
 	if len(turns) == 0 {
 		return 0, 0
 	}
-	return turns[0].ID, turns[1%len(turns)].ID // The only replica of a single server hands over to itself.
+	return turns[0].ID, turns[1%len(turns)].ID // A replica that is alone hands over to itself.
 }
 
 // leadNewborn begins the first election of a shard that this host has just made its replica of, if it is the one to lead: a new queue
@@ -32,12 +32,13 @@ func (e *endings) leadNewborn(p catalog.Placement, run *running) {
 	if p.QueueID == 0 || run.witness {
 		return
 	}
-	partitions := 1
-	if q, ok := e.h.Catalog().QueueOfShard(p.Shard); ok {
-		partitions = len(q.Shards)
+	down := e.h.DownHosts()
+	turns := e.h.Catalog().Turns(p.Shard, func(r catalog.Replica) bool { return r.Birth == catalog.BirthInitial })
+	turns = slices.DeleteFunc(turns, func(r catalog.Replica) bool { return slices.Contains(down, r.HostID) })
+	if len(turns) > 1 {
+		e.h.copies.expect(p.Shard, len(turns)-1)
 	}
-	e.h.copies.expect(p.Shard, len(p.Initial())-1)
-	first, other := firstLeader(p, partitions)
+	first, other := firstLeader(turns)
 	if first != run.id {
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
@@ -12,24 +13,27 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
+func isInitial(r catalog.Replica) bool { return r.Birth == catalog.BirthInitial }
+
 // TestFirstLeader: the partitions of a queue begin with the leaders that balancing would give them, and single ones take turns.
 func TestFirstLeader(t *testing.T) {
 	p := threeFull()
 	p.Replicas[0].HostID, p.Replicas[2].HostID = 3, 1
 	p.Replicas = append(p.Replicas, catalog.Replica{ID: 4, HostID: 4, Birth: catalog.BirthWitness})
 	p.Shard, p.Partition = 8, 1
-	first, other := firstLeader(p, 2)
+	first, other := firstLeader(p.Turns(2, isInitial))
 	require.Equal(t, []queue.ReplicaID{2, 1}, []queue.ReplicaID{first, other}, "partition 1: the second host")
-	first, other = firstLeader(p, 1)
+	first, other = firstLeader(p.Turns(1, isInitial))
 	require.Equal(t, []queue.ReplicaID{1, 3}, []queue.ReplicaID{first, other}, "shard 8: the third")
 	p.Replicas = p.Replicas[:1]
-	first, other = firstLeader(p, 1)
+	first, other = firstLeader(p.Turns(1, isInitial))
 	require.Equal(t, []queue.ReplicaID{1, 1}, []queue.ReplicaID{first, other}, "a single server's only replica")
 }
 
 // TestNewbornIsLedAtOnce: the replica whose turn it is begins a new shard's first election, and no other one does.
 func TestNewbornIsLedAtOnce(t *testing.T) {
 	f := newTestFleet(t, 3, 0)
+	f.tune = func(c *Config) { c.Silence = 5 * time.Second } // A silent host would lose its turn.
 	f.startAll()
 	f.ready()
 	var mu sync.Mutex
@@ -50,7 +54,7 @@ func TestNewbornIsLedAtOnce(t *testing.T) {
 		f.serves(q.Shards[0])
 		p, ok := f.any().placement(q.Shards[0])
 		require.True(t, ok)
-		first, _ := firstLeader(p, 1)
+		first, _ := firstLeader(p.Turns(1, isInitial))
 		mu.Lock()
 		got := begun
 		mu.Unlock()

@@ -279,7 +279,7 @@ func (h *RaftHost) reconcileShard(ctx context.Context, p catalog.Placement) erro
 	}
 	err := errors.Join(h.addMembers(ctx, p), h.advanceMove(ctx, p), h.applyOptions(ctx, p))
 	if p.Shard == catalog.ShardID && h.Catalog().Version() > 0 {
-		err = errors.Join(err, h.planMoves(ctx))
+		err = errors.Join(err, h.raiseToNewest(ctx), h.planMoves(ctx))
 	}
 	return err
 }
@@ -444,7 +444,8 @@ func (h *RaftHost) removeHere(ctx context.Context, key replicaKey, birth catalog
 	return h.journal.record(key, stepRemoved, 0)
 }
 
-// addMembers adds the witnesses that a new shard which this host leads was placed with.
+// addMembers tells the catalog of the witnesses that a new shard which this host leads was placed with. It first adds
+// a witness that was not in the first log.
 func (h *RaftHost) addMembers(ctx context.Context, p catalog.Placement) error {
 	var errs []error
 	m, _ := h.Catalog().Move(p.Shard)
@@ -472,6 +473,7 @@ func (h *RaftHost) addWitness(ctx context.Context, shard uint64, r catalog.Repli
 	if h.Catalog().Version() == 0 {
 		return nil // the catalog is being formed: the next round reports it
 	}
+	h.AwaitInSync(ctx, shard) // A creation waits for this report, and the leader's host may be lost right after it.
 	result, err := h.ProposeCatalog(ctx, &catalog.ReplicaReport{Shard: shard, Replica: r.ID, Kind: catalog.ReportMember})
 	if err != nil {
 		return err

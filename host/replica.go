@@ -52,6 +52,11 @@ func (h *RaftHost) startReplicaLocked(p catalog.Placement, r catalog.Replica) er
 	if err := h.journal.record(key, stepStarting, 0); err != nil {
 		return err
 	}
+	if !rec.begun {
+		if err := saveFirstLog(h.raftLog.Load(), p, r); err != nil {
+			return errors.Join(err, h.journal.record(key, stepUp, 0))
+		}
+	}
 	run := &running{
 		shard:   p.Shard,
 		id:      r.ID,

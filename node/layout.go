@@ -23,7 +23,7 @@ func (n *Node) inLayout(ctx context.Context, c catalog.CreateQueue) (catalog.Que
 			if v, err = n.raft.ReadCatalog(ctx); err != nil { // This host may not have seen the last hosts register.
 				return catalog.Queue{}, err
 			}
-			c.Replicas, c.Witnesses = fleet.Layout(v)
+			c.Replicas, c.Witnesses = fleet.Layout(v, n.raft.DownHosts())
 		}
 		if c.Tenant != catalog.StagingTenant {
 			if err := checkDurability(c.Options, c.Replicas); err != nil {

@@ -421,6 +421,7 @@ func golden() map[string][]byte {
 		"cancel-task":  Encode(&CancelTask{SourceID: 4, ID: 9}),
 		"report-tasks": Encode(&ReportTasks{[]TaskProgress{goldenTask.TaskProgress, failedTask.TaskProgress}}),
 		"view-tasks":   EncodeView(goldenTasks(v)),
+		"avoiding":     Encode(&Avoiding{[]uint64{2, 5}, &GrowQueue{Name: "q", ExpectedID: 4, Partitions: 3}}),
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 // Command is one change of the catalog: *InitFleet, *RegisterHost, *CreateQueue, *ConfigureQueue, *DeleteQueue, *ReplicaReport,
 // *MoveQueue, *JoinHost, *CreateJoinToken, *DrainHost, *RemoveHost, *StartMove, *MoveReport, *Reseat, *PutTenant, *DeleteTenant,
 // *CreateAccessToken, *RevokeAccessToken, *GrowQueue, *GrowthReport, *RaiseLevel, *Replicate, *SetLabels,
-// *StartTask, *CancelTask, *ReportTasks.
+// *StartTask, *CancelTask, *ReportTasks, *Avoiding.
 //
 // Encoded form: version byte, tag byte, fields. Decode never panics, allocates in proportion to its input, and refuses
 // trailing bytes and unknown versions and tags.
@@ -52,6 +52,7 @@ const (
 	tagStartTask   = 41
 	tagCancelTask  = 42
 	tagReportTasks = 43
+	tagAvoiding    = 44
 )
 
 // InitFleet gives the fleet its id, the key of its receipts, and the placement of the catalog itself. The first one wins; a
@@ -205,6 +206,8 @@ func (d *decoder) command(tag uint8) Command {
 		return &RegisterHost{Host: d.host()}
 	case tagCreateQueue:
 		return d.createQueue()
+	case tagAvoiding:
+		return d.avoiding()
 	case tagStartTask:
 		return &StartTask{Task: d.task()}
 	case tagCancelTask:

@@ -25,15 +25,18 @@ func (d *data) checkLayout(q Queue) *refusal {
 	return refuse(code.InvalidArgument, "the layout of %d replicas and %d witnesses is not one of: replicas 3 or 5 without witness, replicas 2 with 1 witness", replicas, witnesses)
 }
 
-// place chooses hosts for each partition of a queue: distinct failure domains, least loaded first, ties by id. Each partition sees
-// the load of the ones before it. Nothing is changed.
-func (s *State) place(q Queue) ([][]Replica, *refusal) {
+// place chooses hosts for each partition of a queue: distinct failure domains, hosts that are up first, then the least
+// loaded, ties by id. Each partition sees the load of the ones before it. Nothing is changed.
+func (s *State) place(q Queue, down downHosts) ([][]Replica, *refusal) {
 	load := s.d.load()
 	placed := make([][]Replica, q.Options.Partitions)
 	for i := range placed {
-		hosts := s.choose(load, int(q.Replicas), int(q.Witnesses))
+		hosts := s.choose(load, down, int(q.Replicas), int(q.Witnesses))
 		if hosts == nil {
 			return nil, s.noPlacement(q)
+		}
+		if refused := down.mayElect(hosts); refused != nil {
+			return nil, refused
 		}
 		placed[i] = make([]Replica, len(hosts))
 		for n, h := range hosts {
@@ -66,31 +69,34 @@ func (d *data) load() map[uint64]int {
 
 // choose returns full hosts and then witness hosts, all in distinct failure domains, or nil. A witness is chosen first, as there are
 // few hosts for it: taking full hosts first could use up its domain. The full hosts come in the order of their ids, turned so
-// that the least loaded is first.
-func (s *State) choose(load map[uint64]int, full, witnesses int) []Host {
+// that the least loaded is first. A second copy counts for more than a witness that is up.
+func (s *State) choose(load map[uint64]int, down downHosts, full, witnesses int) (best []Host) {
 	if full == 1 {
 		return s.singleHost(load)
 	}
 	if witnesses == 0 {
-		return s.distinct(load, HostFull, full, nil)
+		return s.distinct(load, down, HostFull, full, nil)
 	}
-	for _, w := range s.candidates(load, HostWitness) {
-		used := map[string]bool{w.failureDomain(): true}
-		if hosts := s.distinct(load, HostFull, full, used); hosts != nil {
+	for _, w := range s.candidates(load, down, HostWitness) {
+		hosts := s.distinct(load, down, HostFull, full, map[string]bool{w.failureDomain(): true})
+		if hosts != nil && down.among(hosts...) == 0 {
 			return append(hosts, w)
 		}
+		if hosts != nil && (best == nil || down.among(hosts...) < down.among(best[:full]...)) {
+			best = append(hosts, w)
+		}
 	}
-	return nil
+	return best
 }
 
 // distinct returns the n best hosts of a role in distinct domains outside used, or nil if there are fewer.
-func (s *State) distinct(load map[uint64]int, role HostRole, n int, used map[string]bool) []Host {
+func (s *State) distinct(load map[uint64]int, down downHosts, role HostRole, n int, used map[string]bool) []Host {
 	used = maps.Clone(used)
 	if used == nil {
 		used = make(map[string]bool)
 	}
 	var hosts []Host
-	for _, h := range s.candidates(load, role) {
+	for _, h := range s.candidates(load, down, role) {
 		if domain := h.failureDomain(); !used[domain] && len(hosts) < n {
 			used[domain] = true
 			hosts = append(hosts, h)
@@ -103,7 +109,7 @@ func (s *State) distinct(load map[uint64]int, role HostRole, n int, used map[str
 }
 
 // candidates returns the hosts of a role that can take another replica, best first.
-func (s *State) candidates(load map[uint64]int, role HostRole) []Host {
+func (s *State) candidates(load map[uint64]int, down downHosts, role HostRole) []Host {
 	var hosts []Host
 	for _, h := range s.d.hosts {
 		if h.Role == role && s.d.hostStates[h.ID] == HostActive && load[h.ID] < MaxReplicasPerHost {
@@ -111,7 +117,7 @@ func (s *State) candidates(load map[uint64]int, role HostRole) []Host {
 		}
 	}
 	slices.SortFunc(hosts, func(a, b Host) int {
-		return cmp.Or(cmp.Compare(load[a.ID], load[b.ID]), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(down.among(a)-down.among(b), cmp.Compare(load[a.ID], load[b.ID]), cmp.Compare(a.ID, b.ID))
 	})
 	return hosts
 }

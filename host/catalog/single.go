@@ -46,7 +46,7 @@ func (s *State) mayReplicate(c *Replicate) *refusal {
 	case *c != Replicate{2, 1} && *c != Replicate{3, 0}:
 		return refuse(code.InvalidArgument, "replicas: %d with %d witnesses: use 3, or 2 with 1 witness",
 			c.Replicas, c.Witnesses)
-	case s.choose(s.d.load(), int(c.Replicas), int(c.Witnesses)) == nil:
+	case s.choose(s.d.load(), nil, int(c.Replicas), int(c.Witnesses)) == nil:
 		refused := s.tooFewHosts(c.Replicas, c.Witnesses)
 		refused.detail += ": let the missing hosts join (`tierq host token`, `tierq host join`)"
 		return refused
@@ -74,12 +74,12 @@ func (d *data) single() bool {
 // singleHost is the host for a partition of one replica. The host that formed the fleet comes first, so that the queues
 // of one replica do not depend on several hosts.
 func (s *State) singleHost(load map[uint64]int) []Host {
-	hosts := s.candidates(load, HostFull)
+	hosts := s.candidates(load, nil, HostFull)
 	first := s.d.placements[ShardID].Replicas[0].HostID
 	if i := slices.IndexFunc(hosts, func(h Host) bool { return h.ID == first }); i >= 0 {
 		return hosts[i : i+1]
 	}
-	return s.distinct(load, HostFull, 1, nil)
+	return s.distinct(load, nil, HostFull, 1, nil)
 }
 
 // BornSingle says whether a shard began with one replica.
@@ -136,7 +136,7 @@ func (d *data) mayReplicateShard(p Placement, hostID uint64) *refusal {
 func (v *View) nextHost(load map[uint64]int, p Placement, roles []HostRole, alive func(uint64) bool) uint64 {
 	s := State{d: v.d}
 	seat := Replica{ID: queue.ReplicaID(len(p.Replicas) + 1), Birth: birthOn(roles[0])}
-	for _, h := range s.candidates(load, roles[0]) {
+	for _, h := range s.candidates(load, nil, roles[0]) {
 		if !alive(h.ID) || v.d.mayTake(load, p, Replica{Birth: seat.Birth}, h.ID) != nil {
 			continue
 		}

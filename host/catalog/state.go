@@ -111,7 +111,7 @@ func (s *State) apply(c Command, r *Result) (changed bool, _ *refusal) {
 	case *RegisterHost:
 		return s.registerHost(c, r)
 	case *CreateQueue:
-		return s.createQueue(c, r)
+		return s.createQueue(c, nil, r)
 	case *ConfigureQueue:
 		return s.configureQueue(c, r)
 	case *DeleteQueue:
@@ -137,7 +137,9 @@ func (s *State) apply(c Command, r *Result) (changed bool, _ *refusal) {
 	case *RevokeAccessToken:
 		return s.revokeAccessToken(c)
 	case *GrowQueue:
-		return s.growQueue(c, r)
+		return s.growQueue(c, nil, r)
+	case *Avoiding:
+		return s.avoiding(c, r)
 	case *GrowthReport:
 		return s.reportGrowth(c, r)
 	case *StartMove:
@@ -239,7 +241,7 @@ func checkHost(h Host) *refusal {
 	return nil
 }
 
-func (s *State) createQueue(c *CreateQueue, r *Result) (bool, *refusal) {
+func (s *State) createQueue(c *CreateQueue, down downHosts, r *Result) (bool, *refusal) {
 	want, refused := wanted(c)
 	refused = cmp.Or(refused, s.d.checkLayout(want))
 	if refused != nil {
@@ -254,7 +256,7 @@ func (s *State) createQueue(c *CreateQueue, r *Result) (bool, *refusal) {
 	if refused != nil {
 		return false, refused
 	}
-	placed, refused := s.place(want)
+	placed, refused := s.place(want, down)
 	if refused != nil {
 		return false, refused
 	}

@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"cmp"
+	"math/bits"
 	"slices"
 )
 
@@ -16,4 +17,47 @@ func (p Placement) Turns(partitions int, mayLead func(Replica) bool) []Replica {
 	}
 	at := turn % uint64(max(len(all), 1))
 	return slices.Concat(all[at:], all[:at])
+}
+
+// Turns is Placement.Turns for a shard of this catalog. If the fleet has more full hosts than the shard has replicas,
+// the shards take turns among different hosts, in a rhythm that a partition number or a shard id would follow. The turn
+// then goes to the host with the fewest of the queue's earlier partitions, and ties are scattered. That rule waits for
+// LevelForget, because hosts that disagreed would hand the lead back and forth.
+func (v *View) Turns(shard uint64, mayLead func(Replica) bool) []Replica {
+	p := v.d.placements[shard]
+	q, _ := v.QueueOfShard(shard)
+	shards := v.AllShards(q)
+	turns := p.Turns(len(shards), mayLead)
+	if len(turns) == 0 || !v.Reached(LevelForget) || v.fullHosts() <= int(q.Replicas) {
+		return turns
+	}
+	dealt := map[uint64]int{}
+	for _, earlier := range shards[:max(slices.Index(shards, shard), 0)] {
+		if first := v.d.placements[earlier].deal(dealt, holdsMessages); len(first) > 0 {
+			dealt[first[0].HostID]++
+		}
+	}
+	return p.deal(dealt, mayLead)
+}
+
+func holdsMessages(r Replica) bool { return r.Birth != BirthWitness && r.Votes() }
+
+// deal orders the replicas that may lead by how many partitions their hosts were dealt. Multiples of the golden ratio
+// break ties, because they spread evenly over every arithmetic series of shard ids.
+func (p Placement) deal(dealt map[uint64]int, mayLead func(Replica) bool) []Replica {
+	const golden = 0x9e3779b97f4a7c15
+	all := Placement{Replicas: p.Replicas}.Turns(1, mayLead)
+	at, _ := bits.Mul64(p.Shard*golden, uint64(len(all)))
+	all = slices.Concat(all[at:], all[:at])
+	slices.SortStableFunc(all, func(a, b Replica) int { return cmp.Compare(dealt[a.HostID], dealt[b.HostID]) })
+	return all
+}
+
+func (v *View) fullHosts() (n int) {
+	for _, h := range v.d.hosts {
+		if h.Role == HostFull {
+			n++
+		}
+	}
+	return n
 }

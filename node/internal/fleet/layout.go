@@ -14,12 +14,28 @@ const maxUnreplicated = 10_000
 
 // Layout is what a new queue gets unless its creation says otherwise: one replica on a single server, else three full
 // replicas, or two and a witness.
-func Layout(v *catalog.View) (replicas, witnesses uint32) {
-	if v.Single() {
+func Layout(v *catalog.View, down []uint64) (replicas, witnesses uint32) {
+	switch {
+	case v.Single():
 		return 1, 0
+	case replacesAHost(v, down):
+		return 2, 1
 	}
 	l := replicated(v)
 	return l.Replicas, l.Witnesses
+}
+
+// replacesAHost says whether a fleet of 2 + 1 has a third full host only beside a full host that is down. A queue of
+// three replicas would keep the dead host in the fleet for ever.
+func replacesAHost(v *catalog.View, down []uint64) bool {
+	up := map[catalog.HostRole]int{}
+	for _, h := range v.Hosts() {
+		if v.HostState(h.ID) == catalog.HostActive && !slices.Contains(down, h.ID) {
+			up[h.Role]++
+		}
+	}
+	return up[catalog.HostFull] < 3 && up[catalog.HostWitness] > 0 &&
+		!slices.ContainsFunc(v.AllQueues(), func(q catalog.Queue) bool { return q.Replicas >= 3 })
 }
 
 func replicated(v *catalog.View) catalog.Replicate {

@@ -20,6 +20,11 @@ func (m *Member) Placement(shard uint64) catalog.Placement {
 	return p
 }
 
+// Turns returns a shard's replicas that may lead, beginning with the replica whose turn it is.
+func (m *Member) Turns(shard uint64, mayLead func(catalog.Replica) bool) []catalog.Replica {
+	return m.View().Turns(shard, mayLead)
+}
+
 // Options are a shard's options as the catalog has them; false when its queue is gone.
 func (m *Member) Options(shard uint64) (queue.QueueOptions, bool) {
 	return m.raft.Catalog().OptionsOf(shard)

@@ -41,6 +41,9 @@ func (f *fakeFleet) Placement(shard uint64) catalog.Placement {
 	replicas := []catalog.Replica{{ID: 1, HostID: 1}, {ID: 2, HostID: 2}, {ID: 3, HostID: 3}}
 	return catalog.Placement{Shard: shard, Partition: 1, Replicas: replicas}
 }
+func (f *fakeFleet) Turns(shard uint64, mayLead func(catalog.Replica) bool) []catalog.Replica {
+	return f.Placement(shard).Turns(2, mayLead)
+}
 func (f *fakeFleet) Gone(_ context.Context, shard uint64, groups []queue.GroupID) (gone []queue.GroupID) {
 	for _, id := range groups {
 		if f.gone[queue.Producer{Kind: queue.ProducerOutbox, ID: shard, Sub: uint64(id)}] {

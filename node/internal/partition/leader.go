@@ -190,7 +190,7 @@ func (k *housekeeper) turn() queue.ReplicaID {
 	if partitions < 2 {
 		return k.leaderFor(k.shard)
 	}
-	turns := k.fleet.Placement(k.shard).Turns(int(partitions), func(r catalog.Replica) bool {
+	turns := k.fleet.Turns(k.shard, func(r catalog.Replica) bool {
 		_, full := k.hostOf(r.ID)
 		return full && k.fleet.Settled(k.shard, r.ID)
 	})

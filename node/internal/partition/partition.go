@@ -51,6 +51,7 @@ type Fleet interface {
 	Refresh(ctx context.Context) error
 	Options(shard uint64) (queue.QueueOptions, bool)
 	Placement(shard uint64) catalog.Placement
+	Turns(shard uint64, mayLead func(catalog.Replica) bool) []catalog.Replica
 	FullReplicas(shard uint64) []Replica
 	Alive(host uint64) bool
 	SilentHosts(shard uint64, witnesses bool) string
