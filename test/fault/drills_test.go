@@ -366,7 +366,6 @@ func drillHostReplaced(d *drilling) {
 	drained := d.f.leaderHost("rb-9")
 	d.at(drained)
 	d.say("host %d, which leads, is to be replaced too", drained.id)
-	d.do("join")
 	require.Equal(d.t, exitRefused, drained.endedBy(func() { d.do("drain") }), "its exit status")
 	drained.gone = true
 	d.use(d.f) // neither of the first two addresses is left
@@ -515,19 +514,21 @@ func drillDeadLetters(d *drilling) {
 	d.say("all %d were received again and acked", messages)
 }
 
-// drillGrowth is RB-16: a queue grows while a full host is away, so the new partition cannot elect its first leader.
+// drillGrowth is RB-16: a group's dead-letter queue is deleted, so the group cannot be made in a new partition.
 // The growth is given up once, and begun again.
 func drillGrowth(d *drilling) {
 	l := d.keep("rb-16", 100)
-	leader := d.f.leaderHost("rb-16")
-	away := d.f.other(leader)
-	d.at(away)
-	d.say("kill -9 of host %d; host %d leads", away.id, leader.id)
-	away.kill()
-	d.awaitMetric(leader, fmt.Sprintf("tierq_host_heard{host=\"%d\",role=\"full\"} 0", away.id))
 	c := d.f.client(client.Options{})
 	ctx, cancel := context.WithTimeout(context.Background(), 2*readyWithin)
 	defer cancel()
+	d.set("DEAD_QUEUE", "rb-16-dead")
+	for _, line := range []string{
+		"tierq queue create $DEAD_QUEUE",
+		"tierq group configure $QUEUE $GROUP --dead-letter-queue $DEAD_QUEUE",
+		"tierq queue delete $DEAD_QUEUE",
+	} {
+		d.command(block{}, command{text: line})
+	}
 	grow := func() {
 		d.say("tierq queue grow rb-16 --partitions 2")
 		_, err := c.GrowQueue(ctx, "rb-16", 2)
@@ -547,7 +548,7 @@ func drillGrowth(d *drilling) {
 	d.do("cancel")
 	awaitPartitions(1)
 	grow()
-	d.do("start")
+	d.do("create")
 	awaitPartitions(2)
 	d.do("over")
 	l.consumeAll(d.f)

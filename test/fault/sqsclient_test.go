@@ -71,11 +71,15 @@ const madeUpSignature = "AWS4-HMAC-SHA256 Credential=any/20260101/us-east-1/sqs/
 
 // sqs calls an action in the JSON protocol of SQS.
 func (c jsonCaller) sqs(ctx context.Context, action string, in, out any) error {
-	return c.post(ctx, "/", http.Header{
+	return c.post(ctx, "/", sqsHeader(action), in, out)
+}
+
+func sqsHeader(action string) http.Header {
+	return http.Header{
 		"Content-Type":  {"application/x-amz-json-1.0"},
 		"X-Amz-Target":  {"AmazonSQS." + action},
 		"Authorization": {madeUpSignature},
-	}, in, out)
+	}
 }
 
 // native calls a method of tierq.v1, such as GroupService/Ack.
