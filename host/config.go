@@ -173,6 +173,9 @@ type Config struct {
 	// OnLeave is called before this host's full replica of a queue leaves its shard: it hands the homes that are here over, and returns
 	// an error while some are left, to be called again. It may block until ctx ends.
 	OnLeave func(ctx context.Context, shard uint64) error
+	// OnHandOver is called before this host hands the leadership of a shard over, and may block until ctx ends. Its
+	// result is called after the attempt. Proposals are refused between the two.
+	OnHandOver func(ctx context.Context, shard uint64) (done func())
 	// OnLeader is called when a replica of this host learns of a leader, 0 for none. It may be late: a dead leader stays until
 	// an election.
 	OnLeader func(shard uint64, leader queue.ReplicaID, term uint64)
