@@ -319,6 +319,9 @@ const (
 // that gets it ignores it while it has committed entries that it has not applied: under load, nearly always. The old leader
 // would then refuse every proposal for a whole election timeout, and lead on.
 func (h *RaftHost) handOver(ctx context.Context, run *running, to queue.ReplicaID, attempts int) error {
+	if h.cfg.OnHandOver != nil {
+		defer h.cfg.OnHandOver(ctx, run.shard)()
+	}
 	h.holds.hold(run.shard)
 	defer h.holds.free(run.shard)
 	h.sleep.use(run)
