@@ -147,7 +147,7 @@ func (s queueService) routePublish(ctx context.Context, m *tierqv1.PublishReques
 	if err := s.addFallbacks(m); err != nil {
 		return nil, err
 	}
-	return route.All(ctx, s.router, m, s.publishInParts, func() (*tierqv1.PublishResponse, error) {
+	return route.Carry(ctx, s.router, m, s.publishInParts, func() (*tierqv1.PublishResponse, error) {
 		reply, err := s.backend.Publish(ctx, p)
 		return protoPublish(reply, p.Partition), err
 	})
