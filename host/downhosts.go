@@ -14,7 +14,7 @@ import (
 func (h *RaftHost) DownHosts() (ids []uint64) {
 	for _, other := range h.Catalog().Hosts() {
 		_, silent := h.Alive(other.ID)
-		if age := time.Since(h.begun); !h.isAlive(other.ID) && (silent < age || age > 2*h.cfg.Silence) {
+		if age := time.Since(h.begun); !h.Reachable(other.ID) && (silent < age || age > 2*h.cfg.Silence) {
 			ids = append(ids, other.ID)
 		}
 	}

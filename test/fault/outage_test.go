@@ -200,11 +200,12 @@ func (o *outage) point(name string, down bool) {
 	healthy := o.f.other(o.bad)
 	eventually(o.t, readyWithin, "the fleet has noticed "+name, func() error { return o.noticed(healthy, down) })
 	var told sync.WaitGroup
+	defer told.Wait()
 	for i, story := range o.stories {
-		s := &telling{program: tierq(o.t), api: healthy.api, trouble: down, vars: o.varsOf(story)}
 		if i == len(o.stories)-1 {
 			told.Wait()
 		}
+		s := &telling{program: tierq(o.t), api: healthy.api, down: down, vars: o.varsOf(story)}
 		told.Go(func() {
 			for _, row := range story.rows {
 				began := time.Now()
@@ -217,7 +218,6 @@ func (o *outage) point(name string, down bool) {
 			}
 		})
 	}
-	told.Wait()
 }
 
 // noticed returns nil once each old partition has a leader, and a host that is down has no lead and no home.
@@ -246,6 +246,7 @@ func (o *outage) varsOf(story *outageStory) map[string]string {
 	good := slices.IndexFunc(q.Partitions[0].Replicas, func(r *tierqv1.Replica) bool {
 		return r.Role == "full" && r.Host != o.bad.id
 	})
+	require.GreaterOrEqual(o.t, good, 0, "%v", q)
 	vars["GOOD"], vars["SHARD"] = fmt.Sprint(q.Partitions[0].Replicas[good].Host), fmt.Sprint(q.Partitions[0].Shard)
 
 	dir := o.t.TempDir()

@@ -23,7 +23,7 @@ const cellWithin = 30 * time.Second
 type telling struct {
 	program string
 	api     string // of a host that is not in trouble
-	trouble bool
+	down    bool
 	vars    map[string]string
 }
 
@@ -47,11 +47,11 @@ func (s *telling) judge(row *outageRow, answer string, refused bool) error {
 		return errors.New("was not refused")
 	case must != "":
 		return s.match(must, answer)
-	case refused && (!s.trouble || row.notes["or"] == ""):
+	case refused && row.notes["or"] == "":
 		return errors.New("was refused")
 	case refused:
 		return s.match(row.notes["or"], answer)
-	case s.trouble:
+	case s.down:
 		return errors.Join(s.match(row.notes["shows"], answer), s.match(row.notes["names"], answer))
 	}
 	return s.match(row.notes["shows"], answer)
