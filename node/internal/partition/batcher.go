@@ -52,6 +52,7 @@ type batcher struct {
 	messages int
 	inFlight int
 	closed   bool
+	paused   pause
 	bufs     [][]byte
 	refused  []refusedBatch
 	crowd    crowd
@@ -140,6 +141,9 @@ func (b *batcher) add(pp *pendingPublish) error {
 	case b.closed:
 		b.mu.Unlock()
 		return code.New(code.NoLeader, "this host no longer leads the partition")
+	case b.paused.over != nil:
+		b.mu.Unlock()
+		return errPaused
 	case b.bytes+pp.size > queuedBytes && b.bytes > 0:
 		b.mu.Unlock()
 		return &code.Error{Code: code.Backpressure, Effect: code.EffectNone, RetryAfterMs: 50}

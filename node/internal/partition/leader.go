@@ -90,7 +90,7 @@ func (l *leadership) elected(term uint64) bool {
 const (
 	// balanceAfter is how long a host leads before it hands over: a fleet that has just lost a host, or got it back, is left alone.
 	balanceAfter = 3 * time.Second
-	// balanceEvery bounds how often one shard tries. Every failure doubles it, up to balanceRest: publishes are refused while a
+	// balanceEvery bounds how often one shard tries. Every failure doubles it, up to balanceRest: publishes are held while a
 	// leader hands over, so that a target that cannot take over must not be asked for ever.
 	balanceEvery = 30 * time.Second
 	balanceRest  = 10 * time.Minute
@@ -146,8 +146,11 @@ func (k *housekeeper) follow(now time.Time) {
 	k.balance = balance{to: k.balance.to, result: k.balance.result, pause: k.balance.pause}
 }
 
-// level says whether a replica would lead at once: it votes, and has nearly all that this one has.
+// level says whether a replica would lead at once: it votes, stays, and has nearly all that this one has.
 func (k *housekeeper) level(to queue.ReplicaID) bool {
+	if host, _ := k.hostOf(to); k.hostStops(host) {
+		return false
+	}
 	last, applied, ok := k.raft.Voter(to)
 	return ok && min(last, applied)+balanceLag >= k.reader.Meta().Applied
 }

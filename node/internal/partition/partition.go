@@ -98,6 +98,8 @@ type Partition struct {
 	asleep     func(shard uint64) bool
 	leaderFor  func(shard uint64) queue.ReplicaID
 	hold       func() time.Duration
+	stops      func(host uint64) bool
+	uncounted  firstInTerm  // when a strict publish first found too few copies
 	held       atomic.Int64 // bytes of publishes that wait for a leader
 	leaderless atomic.Int64 // by boot, ns: when a publish first found no leader since one was heard of; 0: there is one
 	leadership leadership
@@ -114,7 +116,7 @@ type Partition struct {
 	done       sync.WaitGroup
 }
 
-// Options are what a partition is opened with. Only ManyShards, Hold and Beat may be left out.
+// Options are what a partition is opened with. Only ManyShards, Hold, Stops and Beat may be left out.
 type Options struct {
 	Shard, Host uint64
 	Self        queue.ReplicaID
@@ -125,8 +127,9 @@ type Options struct {
 	Targets     outbox.Targets
 	// LeaderFor returns the replica that should lead a queue of one partition; 0: whoever does.
 	LeaderFor  func(shard uint64) queue.ReplicaID
-	ManyShards bool                 // the housekeeper looks less often
-	Hold       func() time.Duration // replaces LeaderHold in tests
+	ManyShards bool                   // the housekeeper looks less often
+	Hold       func() time.Duration   // replaces LeaderHold in tests
+	Stops      func(host uint64) bool // says whether another host has announced its stop
 	Beat       *beat.Beat
 	Pace       *Pace
 	Metrics    *Metrics
@@ -144,7 +147,7 @@ func Open(o Options) (*Partition, error) {
 	if o.ManyShards {
 		p.tick = housekeepTickMany
 	}
-	p.asleep = o.Raft.Asleep
+	p.asleep, p.stops = o.Raft.Asleep, o.Stops
 	p.fence.refusal = func() *code.Error { return o.Fleet.Divergent(o.Shard) }
 	p.level = watchLevel(o.Raft, o.Shard, o.State)
 	p.raft = hostRaft{o.Raft, o.Shard, p.level, &p.fence}

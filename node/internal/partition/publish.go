@@ -2,6 +2,7 @@ package partition
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -11,18 +12,44 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// Publish goes through the batcher at the leader's host; any other host names that one. A publish that finds no leader
-// is held for a while. The caller adds the number of partitions to the reply.
+// Publish goes through the batcher at the leader's host; any other host names that one. A publish that finds no leader,
+// or meets a hand-over, is held for a while. The caller adds the number of partitions to the reply.
 func (p *Partition) Publish(ctx context.Context, r api.Publish) (api.PublishReply, error) {
-	leader, host, err := p.awaitLeader(ctx, publishSize(&r.Publish))
-	if err != nil {
-		return api.PublishReply{}, err
+	size := publishSize(&r.Publish)
+	placed, queued := false, r.Queued
+	if queued != nil {
+		queued = func() { placed = true; r.Queued() }
 	}
-	if leader != p.self {
-		return api.PublishReply{}, p.fleet.Elsewhere(host, &code.Error{Code: code.StaleLeader, Effect: code.EffectNone,
+	for tries := 1; ; tries++ {
+		if err := p.awaitLead(ctx, size); err != nil {
+			return api.PublishReply{}, err
+		}
+		out := p.publish(ctx, r.Publish, r.Delays, r.TTLs, queued)
+		if errors.Is(out.err, errPaused) {
+			continue
+		}
+		// The leader has changed under the proposal. If a stream's later publishes have gone on, this one cannot follow.
+		e := code.Of(out.err)
+		if e == nil || e.Code != code.NoLeader || e.Effect != code.EffectNone || placed || tries >= publishTries {
+			return p.reply(&r.Publish, out)
+		}
+	}
+}
+
+// publishTries bounds how often a publish looks for the leader.
+const publishTries = 3
+
+// awaitLead returns nil if this host leads and does not hand over. Otherwise its error names the leader, if there is one.
+func (p *Partition) awaitLead(ctx context.Context, size int) error {
+	if err := p.awaitResume(ctx, size); err != nil {
+		return err
+	}
+	leader, host, err := p.awaitLeader(ctx, size)
+	if err == nil && leader != p.self {
+		return p.fleet.Elsewhere(host, &code.Error{Code: code.StaleLeader, Effect: code.EffectNone,
 			RetryAfterMs: 50, Text: "this host does not lead the partition: go to the leader that the details name"})
 	}
-	return p.reply(&r.Publish, p.publish(ctx, r.Publish, r.Delays, r.TTLs, r.Queued))
+	return err
 }
 
 // Begin is Publish without a wait: done gets the outcome later, and must not block. Begin returns false, and does
@@ -77,7 +104,7 @@ func (p *Partition) publish(ctx context.Context, pub queue.Publish, delays, ttls
 			return publishOutcome{err: err}
 		}
 	}
-	strict, err := p.admit(&pub, delays, func() int { return p.raft.AwaitInSync(ctx) })
+	strict, err := p.admit(&pub, delays, func() int { return p.awaitInSync(ctx) })
 	if err == nil {
 		err = p.needLevel(ctx, pub.Level(), "messages.headers: more than 64 KiB")
 	}
@@ -106,7 +133,7 @@ func (p *Partition) admit(pub *queue.Publish, delays []time.Duration, inSync fun
 		}
 	}
 	strict = p.reader.Meta().Options.Durability == queue.DurabilityStrict
-	if strict && inSync() < 2 {
+	if strict && (inSync() < 2 || p.lastCopyStops()) {
 		return false, &code.Error{Code: code.InSyncNotEnough, Effect: code.EffectNone, RetryAfterMs: 500}
 	}
 	if p.QuorumState() == QuorumReadOnly {
