@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"sync/atomic"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
@@ -15,12 +16,20 @@ type Access struct {
 	*Member
 	quotas   *Quotas
 	required bool
-	operator *[sha256.Size]byte
+	operator atomic.Pointer[[sha256.Size]byte]
 }
 
 // NewAccess takes whether calls need a token, and the hash of the operator's token of the configuration, or nil.
 func NewAccess(quotas *Quotas, required bool, operator *[sha256.Size]byte) *Access {
-	return &Access{quotas.Member, quotas, required, operator}
+	a := &Access{Member: quotas.Member, quotas: quotas, required: required}
+	a.operator.Store(operator)
+	return a
+}
+
+// ReplaceOperator takes the hash of the configuration's operator token, and says whether the token is another one.
+func (a *Access) ReplaceOperator(hash *[sha256.Size]byte) bool {
+	was := a.operator.Swap(hash)
+	return was == nil || *was != *hash
 }
 
 // ListTenants implements api.Access.

@@ -17,7 +17,7 @@ func (a *Access) Bearer(text string) (api.Caller, bool) {
 	if !ok {
 		return api.Caller{}, false
 	}
-	if o := a.operator; o != nil && subtle.ConstantTimeCompare(hash[:], o[:]) == 1 {
+	if o := a.operator.Load(); o != nil && subtle.ConstantTimeCompare(hash[:], o[:]) == 1 {
 		return api.Caller{Tenant: catalog.DefaultTenant, Roles: api.RoleOperator}, true
 	}
 	t, ok := a.View().TokenOf(hash)
