@@ -77,9 +77,10 @@ type Options struct {
 
 type front struct {
 	Options
-	rest     http.Handler
-	retries  *retriedReceives
-	requests *prometheus.CounterVec
+	rest      http.Handler
+	retries   *retriedReceives
+	producers producers
+	requests  *prometheus.CounterVec
 }
 
 // Front serves the requests of SQS, and passes all others to rest.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/tierq/tierq/node/internal/refusal"
 	"github.com/tierq/tierq/node/internal/sqs/wire"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -108,8 +109,7 @@ func partsOf(messages []*outgoing, partitions uint32) (parts []*part) {
 func (c *call) send(ctx context.Context, q target, messages []*outgoing) error {
 	parts := partsOf(messages, uint32(len(q.Shards)))
 	for i, p := range parts {
-		// A publish gets all of the call's time, because a repeat of one that is only slow would double its messages.
-		err := persist(ctx, func(context.Context) error { return c.publish(ctx, &q, p) })
+		err := c.store(ctx, &q, p)
 		if err == nil {
 			continue
 		}
@@ -126,13 +126,45 @@ func (c *call) send(ctx context.Context, q target, messages []*outgoing) error {
 	return nil
 }
 
-func (c *call) publish(ctx context.Context, q *target, p *part) error {
+// store publishes a part until no passing fault is in its way. A repeat stores nothing twice: a FIFO queue has dedup
+// ids, and a standard queue gets a producer's seqs.
+func (c *call) store(ctx context.Context, q *target, p *part) error {
 	m := &tierqv1.PublishRequest{Queue: q.Name, Partition: p.partition, Atomic: true}
 	for _, o := range p.messages {
-		if q.fifo() {
+		m.Messages = append(m.Messages, o.message)
+	}
+	// A publish gets all of the call's time, because a repeat of one that is only slow would add to the load.
+	if q.fifo() {
+		return persist(ctx, func(context.Context) error { return c.publish(ctx, q, p, m) })
+	}
+	from := c.producers.take()
+	defer c.producers.put(from)
+	unknown := false // an attempt may have stored the messages, so partition and seqs must stay
+	attempt := func() error {
+		if !unknown {
+			if from.number(m); p.partition == nil {
+				m.Partition = new(c.Services.Turn(ctx, q.Name, len(q.Shards)))
+			}
+		}
+		err := c.publish(ctx, q, p, m)
+		unknown = unknown || err != nil && refusal.Of(err).Effect != code.EffectNone
+		return err
+	}
+	return persist(ctx, func(context.Context) error {
+		err := attempt()
+		if refused(err, code.ProducerEpochStale) { // The partition was restored, and wants a new epoch.
+			unknown = false
+			return attempt()
+		}
+		return err
+	})
+}
+
+func (c *call) publish(ctx context.Context, q *target, p *part, m *tierqv1.PublishRequest) error {
+	if q.fifo() {
+		for _, o := range p.messages {
 			o.message.DedupId = q.dedupID(string(o.message.Key), o.dedup)
 		}
-		m.Messages = append(m.Messages, o.message)
 	}
 	resp, err := once(ctx, c.Services.Queues.Publish, m)
 	if err != nil {
@@ -140,11 +172,11 @@ func (c *call) publish(ctx context.Context, q *target, p *part) error {
 	}
 	results := resp.GetResults()
 	for _, r := range results {
-		if refusal := code.Code(r.GetCode()); refusal != 0 && refusal != code.AtomicRefused {
-			return code.New(refusal, "%s", r.GetText())
+		if why := code.Code(r.GetCode()); why != 0 && why != code.AtomicRefused {
+			return code.New(why, "%s", r.GetText())
 		}
 	}
-	if slices.ContainsFunc(results, (*tierqv1.PublishResult).GetDuplicate) {
+	if q.fifo() && slices.ContainsFunc(results, (*tierqv1.PublishResult).GetDuplicate) {
 		if err := c.checkNotPurged(ctx, q); err != nil {
 			return err
 		}
