@@ -4,6 +4,7 @@
 package sigv4
 
 import (
+	"cmp"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
@@ -11,6 +12,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -123,30 +125,38 @@ func (s *Signature) Verify(secret string, body []byte) error {
 	for _, part := range s.scope {
 		key = sign(key, part)
 	}
-	text := algorithm + "\n" + s.date + "\n" + strings.Join(s.scope, "/") + "\n" + hash([]byte(s.canonical(body)))
-	if !hmac.Equal([]byte(hex.EncodeToString(sign(key, text))), []byte(s.value)) {
-		return ErrMismatch
+	// AWS signs the normal form of a path. Some signers take the path as they send it.
+	sent, bodyHash := s.request.URL.EscapedPath(), hash(body)
+	for _, p := range slices.Compact([]string{normalPath(sent), cmp.Or(sent, "/")}) {
+		text := algorithm + "\n" + s.date + "\n" + strings.Join(s.scope, "/") + "\n" + hash([]byte(s.canonical(p, bodyHash)))
+		if hmac.Equal([]byte(hex.EncodeToString(sign(key, text))), []byte(s.value)) {
+			return nil
+		}
 	}
-	return nil
+	return ErrMismatch
+}
+
+// normalPath removes empty and dot segments, and keeps a slash at the end.
+func normalPath(sent string) string {
+	normal := path.Clean("/" + sent)
+	if normal != "/" && strings.HasSuffix(sent, "/") {
+		normal += "/"
+	}
+	return normal
 }
 
 // canonical always has the hash of the body as it has arrived, whatever X-Amz-Content-Sha256 says.
-func (s *Signature) canonical(body []byte) string {
+func (s *Signature) canonical(escapedPath, bodyHash string) string {
 	r := s.request
-	lines := []string{r.Method, canonicalPath(r.URL), canonicalQuery(r.URL)}
+	lines := []string{r.Method, canonicalPath(escapedPath), canonicalQuery(r.URL)}
 	for name := range strings.SplitSeq(s.headers, ";") {
 		lines = append(lines, name+":"+headerValue(r, name))
 	}
-	return strings.Join(append(lines, "", s.headers, hash(body)), "\n")
+	return strings.Join(append(lines, "", s.headers, bodyHash), "\n")
 }
 
 // canonicalPath escapes the escaped path once more, as all services but S3 do.
-func canonicalPath(u *url.URL) string {
-	if u.Path == "" {
-		return "/"
-	}
-	return strings.ReplaceAll(escape(u.EscapedPath()), "%2F", "/")
-}
+func canonicalPath(escaped string) string { return strings.ReplaceAll(escape(escaped), "%2F", "/") }
 
 // canonicalQuery keeps a parameter that cannot be decoded, so that no parameter goes unsigned.
 func canonicalQuery(u *url.URL) string {

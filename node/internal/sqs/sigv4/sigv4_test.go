@@ -84,3 +84,16 @@ func FuzzSignature(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) { require.Error(t, check(text, "another secret", signedAt)) })
 }
+
+func TestSignatureCoversTheNormalPath(t *testing.T) {
+	form := signed(t)["form"]
+	at := func(path string) error {
+		return check(strings.Replace(form, "/000000000000/orders", path, 1), secret, signedAt)
+	}
+	for _, same := range []string{"//000000000000//orders", "/000000000000/./orders", "/a/../000000000000/orders"} {
+		require.NoError(t, at(same), same)
+	}
+	for _, other := range []string{"/000000000000/orders/", "/000000000000/orders/../other", "/000000000000%2Forders"} {
+		require.ErrorIs(t, at(other), ErrMismatch, other)
+	}
+}
