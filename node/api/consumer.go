@@ -87,6 +87,7 @@ func (c *consumer) run(ctx context.Context) error {
 		return err
 	}
 	telling.Go(func() { c.tellGrowth(ctx, partitions) })
+	telling.Go(func() { keepAlive(ctx, c.send) })
 	var pushing context.Context
 	pushing, c.stopPush = context.WithCancel(ctx)
 	defer c.stopPush()
