@@ -1,12 +1,16 @@
 package node
 
 import (
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 
+	"go.uber.org/zap"
+
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/notation"
+	"github.com/tierq/tierq/queue/certs"
 )
 
 func (c *Config) needsTokens() bool { return c.Auth != nil && c.Auth.Required }
@@ -25,6 +29,27 @@ func (c *Config) operatorToken() (*[sha256.Size]byte, error) {
 		return nil, fmt.Errorf("auth.operator_token_file: %s holds no token: write one there with `tierq token generate`", c.Auth.OperatorTokenFile)
 	}
 	return &hash, nil
+}
+
+// watchOperatorToken follows the token's file until ctx ends. A file that holds no token leaves the last one in force.
+func (n *Node) watchOperatorToken(ctx context.Context) {
+	if n.cfg.Auth == nil || n.cfg.Auth.OperatorTokenFile == "" {
+		return
+	}
+	told := ""
+	for sleep(ctx, certs.Interval); ctx.Err() == nil; sleep(ctx, certs.Interval) {
+		hash, err := n.cfg.operatorToken()
+		if err != nil {
+			if err.Error() != told {
+				n.log.Warn("the operator's token is not reloaded: the former token stays valid", zap.Error(err))
+			}
+			told = err.Error()
+			continue
+		}
+		if told = ""; n.access.ReplaceOperator(hash) {
+			n.log.Info("the operator's token was reloaded: the former token is refused")
+		}
+	}
 }
 
 // NewOperatorToken returns the text of a token for AuthConfig.OperatorTokenFile.

@@ -30,11 +30,12 @@ func (n *Node) openCerts() (err error) {
 	return err
 }
 
-// watchCerts follows the files until close.
+// watchCerts follows the files of the certificates and of the operator's token until close.
 func (n *Node) watchCerts() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var tasks sync.WaitGroup
 	n.watching = func() { cancel(); tasks.Wait() }
+	tasks.Go(func() { n.watchOperatorToken(ctx) })
 	for _, s := range []*certs.Store{n.peerCerts, n.apiCerts} {
 		if s != nil {
 			tasks.Go(func() { s.Watch(ctx) })

@@ -64,7 +64,7 @@ type TLSFiles struct {
 type AuthConfig struct {
 	// Required refuses calls without a token. Off, every caller is an operator, of the default tenant unless the call names another.
 	Required bool `yaml:"required"`
-	// OperatorTokenFile holds the token of an operator, with which the first others are made; it is read at start.
+	// OperatorTokenFile holds the token of an operator, with which the first others are made; the file is followed.
 	OperatorTokenFile string `yaml:"operator_token_file"`
 }
 
@@ -112,6 +112,8 @@ type Config struct {
 	AntiEntropy AntiEntropy `yaml:"anti_entropy"`
 	// CatchUp bounds the fetches of replicas that the log no longer reaches.
 	CatchUp CatchUp `yaml:"catch_up"`
+	// Stop says what the host waits for before it stops.
+	Stop StopConfig `yaml:"stop,omitempty"`
 	// Profile is what the host is tuned for: default or many-shards; the same on all hosts. Defaults to default.
 	Profile Profile `yaml:"profile"`
 	// NoSleep keeps the heartbeats of idle partitions going, in every partition with a replica on this host.
@@ -217,6 +219,7 @@ func (c *Config) Validate() error {
 	problems = append(problems, c.tlsProblems()...)
 	problems = append(problems, c.AntiEntropy.problems()...)
 	problems = append(problems, c.CatchUp.problems()...)
+	problems = append(problems, c.Stop.problems()...)
 	problems = append(problems, c.SQS.problems()...)
 	if _, err := c.browserPolicy(); err != nil {
 		problems = append(problems, err)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/node/yamlfile"
@@ -71,7 +72,7 @@ func (f *configFile) refused() bool {
 
 var (
 	// laterNumber matches the numbers that the first release did not have. No old file needs them read in doubt.
-	laterNumber = regexp.MustCompile(`^(request_budget_bytes$|bounds\.|anti_entropy\.|catch_up\.)`)
+	laterNumber = regexp.MustCompile(`^(request_budget_bytes$|bounds\.|anti_entropy\.|catch_up\.|stop\.)`)
 	hostText    = regexp.MustCompile(`^hosts\[(\d+)\]\.(domain|raft|peer|api)$`)
 )
 
@@ -144,6 +145,13 @@ func (f *configFile) refuseZeroDurations() {
 	for key, d := range f.cfg.AntiEntropy.durations() {
 		if _, set := f.Written("anti_entropy." + key); set && d == 0 {
 			f.Notef(yamlfile.Wrong, "anti_entropy."+key, "0s: %s", useDuration)
+		}
+	}
+	for key, d := range map[string]time.Duration{
+		"stop.wait_for_copy": f.cfg.Stop.WaitForCopy, "catch_up.ready_within": f.cfg.CatchUp.ReadyWithin,
+	} {
+		if _, set := f.Written(key); set && d == 0 {
+			f.Notef(yamlfile.Wrong, key, "0s: %s", useWait)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"fmt"
+	"time"
 )
 
 // CatchUp says how a replica that the log no longer reaches gets its state. 0 is the default.
@@ -16,6 +17,9 @@ type CatchUp struct {
 	// LogEntries is the number of entries between two cuts of a shard's log. A cut keeps a quarter of that number.
 	// Defaults to 20,000. Must be in [16, 10,000,000].
 	LogEntries int64 `yaml:"log_entries"`
+	// ReadyWithin is the time after its start from which a host is ready although it has not caught up. Defaults to
+	// 10m. Must be in [1s, 24h].
+	ReadyWithin time.Duration `yaml:"ready_within,omitempty"`
 }
 
 var catchUpAdvice = map[string]string{
@@ -25,6 +29,8 @@ var catchUpAdvice = map[string]string{
 }
 
 func (c CatchUp) rate() int64 { return cmp.Or(c.BytesPerSecond, 64<<20) }
+
+func (c CatchUp) readyWithin() time.Duration { return cmp.Or(c.ReadyWithin, 10*time.Minute) }
 
 func (c CatchUp) problems() (out []error) {
 	refuse := func(key string, n int64) {
@@ -38,6 +44,9 @@ func (c CatchUp) problems() (out []error) {
 	}
 	if n := c.LogEntries; n != 0 && (n < 16 || n > 10_000_000) {
 		refuse("log_entries", n)
+	}
+	if !validWait(c.ReadyWithin) {
+		out = append(out, fmt.Errorf("catch_up.ready_within: %v: %s", c.ReadyWithin, useWait))
 	}
 	return out
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -12,7 +13,7 @@ import (
 func canServe(n *Node) bool {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel() // only ask, do not wait
-	if n.healthy() != nil || n.raft.AwaitReady(ctx) != nil || n.raft.Clock().Skewed() {
+	if n.healthy() != nil || n.raft.AwaitReady(ctx) != nil || n.raft.Clock().Skewed() || len(n.arrival.Behind()) > 0 {
 		return false
 	}
 	select {
@@ -26,4 +27,16 @@ func canServe(n *Node) bool {
 	// Any other host that hears nobody is in no quorum.
 	heard := func(h catalog.Host) bool { return h.ID != n.id && n.member.Alive(h.ID) }
 	return slices.ContainsFunc(n.member.View().Hosts(), heard)
+}
+
+// arrived is ready for a host that has caught up once since its start.
+func (n *Node) arrived() error {
+	if err := n.ready(); err != nil {
+		return err
+	}
+	if shards := n.arrival.Behind(); len(shards) > 0 {
+		return fmt.Errorf("the host has not caught up since its start in %d shards, such as %v", len(shards),
+			shards[:min(len(shards), namedShards)])
+	}
+	return nil
 }

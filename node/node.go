@@ -49,6 +49,10 @@ const drainTimeout = 5 * time.Second
 // may take the host for one that stays.
 const listenerGrace = time.Second
 
+// apiIdleTimeout ends a client's connection that has no requests. A balancer must end the connection first, or a request
+// may meet the close. Some balancers keep their connections for 10 minutes.
+const apiIdleTimeout = 11 * time.Minute
+
 // Node is one running host. It implements api.Backend, with the methods of api.Hosts and api.Access among its own.
 // Safe for concurrent use.
 type Node struct {
@@ -67,6 +71,8 @@ type Node struct {
 	member  *fleet.Member
 	leaders *fleet.Leaders
 	growths *fleet.Growths
+	stops   *fleet.Stops
+	arrival *fleet.Arrival
 
 	moveTasks *movetask.Tasks // nil on a witness host
 	access    *fleet.Access
@@ -85,6 +91,7 @@ type Node struct {
 
 	api, admin *http.Server
 	health     health.State
+	forwarded  forwardedPublishes
 	apiAddr    net.Addr
 	adminAddr  net.Addr
 	closeOnce  sync.Once
@@ -116,6 +123,7 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 	if err := n.openFleet(); err != nil {
 		return nil, err
 	}
+	n.stops, n.arrival = fleet.NewStops(n.member), fleet.NewArrival(n.member, cfg.CatchUp.readyWithin())
 	if cfg.needsTokens() && cfg.TLS == nil {
 		n.log.Warn("auth.required without tls: whoever reaches the peer port calls as any tenant: give the hosts certificates, or keep their ports on a network of their own")
 	}
@@ -197,6 +205,7 @@ func (n *Node) hostConfig(ls Listeners) host.Config {
 		OnReplicaStarted: n.onStarted,
 		OnReplicaStopped: n.onStopped,
 		OnLeave:          n.onLeave,
+		OnHandOver:       n.onHandOver,
 		OnRepair:         func(shards []uint64) func() { return n.audit.Repairing(shards) },
 		OnWithheld:       n.onWithheld,
 		OnLeader:         n.member.OnLeader,
@@ -227,6 +236,7 @@ func (n *Node) serve(ls Listeners) {
 		if n.peerCerts == nil {
 			n.refuseForeignPages(s)
 		}
+		n.forwarded.watch(s)
 	})
 	if ls.API != nil {
 		count := func(c code.Code) { n.metrics.refused.WithLabelValues(c.String()).Inc() }
@@ -241,6 +251,7 @@ func (n *Node) serve(ls Listeners) {
 		local.MountPolls(api.Forwarded(n.raft.Peers()))
 		n.raft.Peers().Handle(peerv1connect.NewOutboxServiceHandler(exportService{n}))
 		n.raft.Peers().Handle(peerv1connect.NewQuotaServiceHandler(n.quotas.Service()))
+		n.raft.Peers().Handle(n.stops.Handler())
 		n.registry.MustRegister(n.quotas)
 		backend := &withDefaultGroups{Backend: withLimits{n}, node: n}
 		public := api.NewServer(api.Options{
@@ -266,7 +277,7 @@ func (n *Node) serve(ls Listeners) {
 		if n.apiCerts != nil {
 			n.api.TLSConfig = n.apiCerts.Server("h2", "http/1.1")
 		}
-		n.api.ErrorLog = newServerLog(n.log, "api")
+		n.api.ErrorLog, n.api.IdleTimeout = newServerLog(n.log, "api"), apiIdleTimeout
 		if !n.cfg.needsTokens() {
 			n.refuseForeignPages(n.api)
 		}
@@ -281,7 +292,7 @@ func (n *Node) serve(ls Listeners) {
 	if ls.Admin != nil {
 		n.adminAddr = ls.Admin.Addr()
 		n.admin = newServer(admin.Handler(admin.Options{
-			Gatherer: n.gatherer(), Healthy: n.healthy, Ready: n.ready, Stats: n.stats, AllStats: n.allStats,
+			Gatherer: n.gatherer(), Healthy: n.healthy, Ready: n.arrived, Stats: n.stats, AllStats: n.allStats,
 		}))
 		n.admin.ErrorLog = newServerLog(n.log, "admin")
 		n.refuseForeignPages(n.admin)
@@ -326,6 +337,8 @@ func (n *Node) Close() error {
 	n.closeOnce.Do(func() {
 		n.health.Stop()
 		ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
+		// Only a full host is sent publishes, and only by another full host.
+		forwarded := n.api != nil && n.stops.Announce(ctx) > 0
 		var homes sync.WaitGroup
 		for _, part := range n.member.InService() {
 			homes.Go(func() { part.ReleaseHomes(ctx) })
@@ -335,18 +348,19 @@ func (n *Node) Close() error {
 			n.log.Info("not all leaders were handed over: elections will replace them", zap.Int("shards", led))
 		}
 		cancel()
-		n.closeErr = n.close()
+		n.closeErr = n.close(forwarded)
 	})
 	return n.closeErr
 }
 
 // stop is Close without handing over, for a fleet that stops as a whole.
 func (n *Node) stop() error {
-	n.closeOnce.Do(func() { n.closeErr = n.close() })
+	n.closeOnce.Do(func() { n.closeErr = n.close(false) })
 	return n.closeErr
 }
 
-func (n *Node) close() error {
+// close stops the host. With forwarded, it first answers the publishes that other hosts have sent.
+func (n *Node) close(forwarded bool) error {
 	defer processFiles.Cancel(n)
 	n.watching()
 	n.monitor.Close()
@@ -368,6 +382,11 @@ func (n *Node) close() error {
 		if err := s.Shutdown(ctx); err != nil {
 			_ = s.Close()
 		}
+	}
+	if forwarded {
+		ctx, cancel := context.WithTimeout(context.Background(), listenerGrace)
+		defer cancel()
+		n.forwarded.finish(ctx)
 	}
 	// The listeners may have used their time up waiting for streams, which clients keep open while they have nothing to say.
 	ctx, cancelParts := context.WithTimeout(context.Background(), drainTimeout)

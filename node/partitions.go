@@ -9,7 +9,8 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// The callbacks by which the Raft host takes partitions into service and out of it. Only onLeave blocks.
+// The callbacks by which the Raft host takes partitions into service and out of it. Only onLeave and
+// onHandOver block.
 
 func (n *Node) onStarted(shard uint64, replica queue.ReplicaID, r queue.Reader) {
 	n.audit.Started(shard, uint64(replica), uint64(r.Meta().Applied))
@@ -23,7 +24,7 @@ func (n *Node) openPartition(shard uint64, replica queue.ReplicaID, r queue.Read
 		Shard: shard, Host: n.id, Self: replica, State: r.(partition.State), Raft: n.raft, Fleet: n.member,
 		Quotas: n.quotas, Targets: exports{n, shard}, LeaderFor: n.leaders.LeaderFor, Hold: n.cfg.leaderHold,
 		ManyShards: n.cfg.Profile == ProfileManyShards, Metrics: n.metrics.partitions, Logger: n.log,
-		Beat: n.beat, Pace: n.pace,
+		Beat: n.beat, Pace: n.pace, Stops: n.stops.Stops,
 	})
 	if err != nil {
 		n.log.Error("replica is not served", zap.Uint64("shard", shard), zap.Error(err))
@@ -91,4 +92,11 @@ func (n *Node) onLeave(ctx context.Context, shard uint64) error {
 		return part.Leave(ctx)
 	}
 	return nil
+}
+
+func (n *Node) onHandOver(ctx context.Context, shard uint64) (done func()) {
+	if part := n.member.Local(shard); part != nil {
+		return part.HoldPublishes(ctx)
+	}
+	return func() {}
 }

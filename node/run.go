@@ -35,6 +35,11 @@ const manyShardsGC = 50
 
 // Run opens one host and serves until ctx ends, then stops it gracefully.
 func Run(ctx context.Context, cfg Config, log *zap.Logger) error {
+	return RunUntil(ctx, context.Background(), cfg, log)
+}
+
+// RunUntil is Run, but the waits of Config.Stop are cut short when patience ends.
+func RunUntil(ctx, patience context.Context, cfg Config, log *zap.Logger) error {
 	procs()
 	collect(cfg.Profile)
 	defer limitGarbage(cfg.Profile, cfg.Self().Role)()
@@ -56,6 +61,7 @@ func Run(ctx context.Context, cfg Config, log *zap.Logger) error {
 	case <-ctx.Done():
 	}
 	n.log.Info("host stops: homes are handed over first", event.Is("host-stops"))
+	n.prepareStop(patience)
 	return n.Close()
 }
 

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
+	"os/signal"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -55,7 +58,26 @@ func runHost(ctx context.Context, cfg node.Config) error {
 		return usagef("log: %q is not a level: use debug, info, warn or error", cfg.Log)
 	}
 	defer func() { _ = log.Sync() }()
-	return hostError(node.Run(ctx, cfg, log))
+	patience, release := untilSecondSignal()
+	defer release()
+	return hostError(node.RunUntil(ctx, patience, cfg, log))
+}
+
+// untilSecondSignal returns a context that ends with the second SIGINT or SIGTERM.
+func untilSecondSignal() (ctx context.Context, release func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	signals := make(chan os.Signal, 2)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	go func() {
+		defer cancel()
+		for range cap(signals) {
+			select {
+			case <-signals:
+			case <-ctx.Done():
+			}
+		}
+	}()
+	return ctx, func() { signal.Stop(signals); cancel() }
 }
 
 func commandOf(r node.Role) string {

@@ -154,7 +154,19 @@ func (f *fleet) killAndStart(hosts []*host) {
 	for _, h := range hosts {
 		h.start()
 	}
-	f.awaitReady()
+	f.awaitServing()
+}
+
+// awaitServing waits until all hosts answer. A host is ready only later, when it has caught up.
+func (f *fleet) awaitServing() {
+	for _, h := range f.hosts {
+		eventually(f.t, readyWithin, fmt.Sprintf("host %d answers", h.id), func() error {
+			if err := h.ready(); err != nil && !strings.Contains(err.Error(), "has not caught up") {
+				return err
+			}
+			return nil
+		})
+	}
 }
 
 // isLevel says whether a host has applied what the leader had a moment before.
@@ -175,7 +187,8 @@ func TestFaultFetchSurvivesAKill(t *testing.T) {
 	member := f.other(f.leaderHost("q"))
 	member.kill()
 	publishNoise(t, c, "q", stateBytes>>16, 1<<16)
-	member.restart()
+	member.start()
+	f.awaitServing()
 	eventually(t, 2*readyWithin, "most of the state has arrived", func() error {
 		if member.series("tierq_catchup_received_bytes_total") < stateBytes*0.8 {
 			return errNotYet

@@ -1,0 +1,137 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/node/internal/fleet"
+	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
+)
+
+// StopConfig says what a host waits for before it hands over and stops. A second signal ends both waits.
+type StopConfig struct {
+	// WaitForCopy bounds the wait of a host that holds the only current copy of a partition, while another full replica
+	// catches up. Defaults to 20s. Must be in [1s, 24h].
+	WaitForCopy time.Duration `yaml:"wait_for_copy,omitempty"`
+	// Pause is how long a full host still serves after its health check has begun to fail, so that balancers notice.
+	// Defaults to 0. Must be in [0, 10m].
+	Pause time.Duration `yaml:"pause,omitempty"`
+}
+
+const (
+	defaultWaitForCopy = 20 * time.Second
+	maxStopPause       = 10 * time.Minute
+	useWait            = "use 1s to 24h"
+)
+
+func validWait(d time.Duration) bool { return d == 0 || d >= time.Second && d <= 24*time.Hour }
+
+func (c StopConfig) problems() (out []error) {
+	if !validWait(c.WaitForCopy) {
+		out = append(out, fmt.Errorf("stop.wait_for_copy: %v: %s", c.WaitForCopy, useWait))
+	}
+	if c.Pause < 0 || c.Pause > maxStopPause {
+		out = append(out, fmt.Errorf("stop.pause: %v: use 0s to 10m", c.Pause))
+	}
+	return out
+}
+
+// prepareStop makes the waits of StopConfig, or fewer if ctx ends. The host serves meanwhile. Its health check passes
+// during the first wait, because the host that catches up is not ready, and a balancer needs one host.
+func (n *Node) prepareStop(ctx context.Context) {
+	if n.cfg.Self().Role != RoleFull {
+		return
+	}
+	n.awaitCopies(ctx)
+	n.health.Stop()
+	if pause := n.cfg.Stop.Pause; pause > 0 {
+		n.log.Info("the health check fails: the host serves on, until balancers have noticed", zap.Duration("pause", pause))
+		sleep(ctx, pause)
+	}
+}
+
+const (
+	// copyLook is how often a stopping host looks for another copy.
+	copyLook = 25 * time.Millisecond
+	// copyNotice is after how long it says so: the report of a replica that is in sync may be on its way.
+	copyNotice = time.Second
+	// namedShards bounds the shards that a line names.
+	namedShards = 10
+)
+
+// awaitCopies waits while this host holds the only current copy of a shard, and another copy can come.
+func (n *Node) awaitCopies(ctx context.Context) {
+	limit, began := cmp.Or(n.cfg.Stop.WaitForCopy, defaultWaitForCopy), time.Now()
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	only, told := fleet.NewOnlyCopies(n.member), false
+	for shards := only.Shards(); len(shards) > 0; shards = only.Shards() {
+		log := n.log.With(zap.Int("count", len(shards)), zap.Uint64s("shards", shards[:min(len(shards), namedShards)]))
+		if ctx.Err() != nil {
+			log.Warn("the host stops with the only current copy: these partitions stand still until it is back",
+				event.Is("stop-without-copy"))
+			return
+		}
+		if !told && time.Since(began) >= copyNotice {
+			told = true
+			log.Warn("the host holds the only current copy, and waits for another host to catch up: "+
+				"a second signal ends the wait", event.Is("stop-waits"), zap.Duration("at_most", limit))
+		}
+		sleep(ctx, copyLook)
+	}
+	if told {
+		n.log.Info("the stop goes on: no other host is catching up any more", zap.Duration("waited", time.Since(began)))
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}
+
+// forwardedPublishes lets the peer port answer every publish that it has taken. The port's own close cuts connections,
+// which leaves the outcome unknown to the host that has forwarded.
+type forwardedPublishes struct {
+	server *http.Server
+	open   atomic.Int64
+}
+
+// lastAnswers is the time in which the last answers and the refusal of further requests reach the other hosts.
+const lastAnswers = 50 * time.Millisecond
+
+// watch must be called before the server starts.
+func (f *forwardedPublishes) watch(s *http.Server) {
+	next := s.Handler
+	f.server = s
+	s.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == tierqv1connect.QueueServicePublishProcedure {
+			f.open.Add(1)
+			defer f.open.Add(-1)
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// finish closes the port for new requests, in a way that tells their senders that nothing was done. It returns when the
+// open publishes are answered, or ctx ends.
+func (f *forwardedPublishes) finish(ctx context.Context) {
+	brief, cancel := context.WithTimeout(ctx, lastAnswers)
+	defer cancel()
+	_ = f.server.Shutdown(brief) // It runs out of time, because other hosts keep streams open.
+	if f.open.Load() == 0 {
+		return
+	}
+	for f.open.Load() > 0 && ctx.Err() == nil {
+		sleep(ctx, time.Millisecond)
+	}
+	sleep(ctx, lastAnswers)
+}

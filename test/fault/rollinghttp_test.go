@@ -1,0 +1,187 @@
+//go:build linux
+
+package fault
+
+import (
+	"flag"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/host/freeport"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+)
+
+var restartsFlag = flag.Int("restarts", 0,
+	"restarts of each host in TestFaultRollingHTTP, which does not run without it; needs haproxy")
+
+const (
+	plainRate       = 200 // publishes a second
+	plainPartitions = 8
+)
+
+// TestFaultRollingHTTP restarts every host under plain HTTP publishes that nobody repeats. No publish is refused, and
+// each message is stored once.
+func TestFaultRollingHTTP(t *testing.T) {
+	needsProcesses(t)
+	if *restartsFlag == 0 {
+		t.Skip("runs with -restarts=N")
+	}
+	t.Run("at a host that stays", func(t *testing.T) {
+		f := startConfigured(t, 2, "")
+		rollUnderPlainLoad(f, http.DefaultTransport.(*http.Transport).Clone(), func(stops *host) string {
+			return f.other(stops).api
+		})
+	})
+	t.Run("behind HAProxy", func(t *testing.T) {
+		f := startConfigured(t, 2, "stop: {pause: 5s}\n")
+		transport := &http.Transport{Protocols: new(http.Protocols)}
+		transport.Protocols.SetUnencryptedHTTP2(true)
+		addr := startBalancer(f, transport)
+		rollUnderPlainLoad(f, transport, func(*host) string { return addr })
+	})
+}
+
+// startBalancer runs the manual's HAProxy in front of a fleet, and returns its address.
+func startBalancer(f *fleet, transport http.RoundTripper) string {
+	t, addr := f.t, freeport.For(f.t)
+	cmd := exec.CommandContext(t.Context(), "haproxy", "-db", "-f", "../../docs/examples/haproxy.cfg")
+	cmd.Env = append(os.Environ(), "TIERQ_BALANCER="+addr, "TIERQ_HOST_1="+f.hosts[0].api, "TIERQ_HOST_2="+f.hosts[1].api)
+	cmd.Stderr, cmd.SysProcAttr = t.Output(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	require.NoError(t, cmd.Start())
+	t.Cleanup(func() { _ = cmd.Wait() }) // The test's context has killed it.
+	eventually(t, readyWithin, "the balancer serves", func() error { return post(transport, "http://"+addr+"/health", "") })
+	return addr
+}
+
+// post makes one request, and returns an error unless the answer is 200.
+func post(transport http.RoundTripper, url, body string) error {
+	c := http.Client{Transport: transport, Timeout: stopWithin}
+	// A body that cannot be read again keeps the transport from repeating the request.
+	res, err := c.Post(url, "text/plain", io.NopCloser(strings.NewReader(body)))
+	if err != nil {
+		return err
+	}
+	defer res.Body.Close()
+	answer, err := io.ReadAll(res.Body)
+	if err == nil && res.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s: %s", res.Status, answer)
+	}
+	return err
+}
+
+// rollUnderPlainLoad restarts each host as soon as the one before is ready. target names where publishes go meanwhile.
+func rollUnderPlainLoad(f *fleet, transport *http.Transport, target func(stops *host) string) {
+	t, c := f.t, f.client(client.Options{})
+	defer transport.CloseIdleConnections()
+	_, err := c.CreateQueue(t.Context(), &tierqv1.CreateQueueRequest{Name: "q", Partitions: plainPartitions})
+	require.NoError(t, err)
+	f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: "q", Name: "unread"})
+	load := &plainLoad{transport: transport, failures: map[string]int{}}
+	load.aim(target(f.hosts[0]))
+	end := load.start()
+	defer end()
+	for range *restartsFlag {
+		for _, h := range f.hosts {
+			load.aim(target(h))
+			load.await(t, plainRate/4)
+			began := time.Now()
+			h.stop()
+			t.Logf("host %d (%s) stopped within %v", h.id, h.role, time.Since(began).Round(time.Millisecond))
+			load.await(t, plainRate)
+			h.restart()
+		}
+		load.await(t, 8*plainRate) // long enough for the leaders to spread again
+	}
+	end()
+	t.Logf("%d publishes, %d failed, the slowest took %v", load.ended.Load(), load.failed,
+		load.slowest.Round(time.Millisecond))
+	require.Empty(t, load.failures)
+	stored := storedBodies(t, c, "q")
+	for i := range load.ended.Load() {
+		require.Equal(t, 1, stored[strconv.FormatInt(i, 10)], "copies of message %d", i)
+	}
+	require.Len(t, stored, int(load.ended.Load()))
+}
+
+func storedBodies(t *testing.T, c *client.Client, queue string) map[string]int {
+	stored := map[string]int{}
+	for partition := range uint32(plainPartitions) {
+		req := &tierqv1.BrowseRequest{Queue: queue, Partition: &partition, Limit: 100}
+		for more := true; more; {
+			page, err := c.Browse(t.Context(), req)
+			require.NoError(t, err)
+			for _, m := range page.Messages {
+				stored[string(m.Body)]++
+			}
+			req.FromAddress, more = page.NextAddress, page.NextAddress != 0 && len(page.Messages) > 0
+		}
+	}
+	return stored
+}
+
+// plainLoad publishes the numbers from 0 at plainRate, without waiting for answers.
+type plainLoad struct {
+	transport http.RoundTripper
+	addr      atomic.Pointer[string]
+	ended     atomic.Int64
+
+	mu       sync.Mutex
+	failures map[string]int
+	failed   int
+	slowest  time.Duration
+}
+
+func (l *plainLoad) aim(addr string) { l.addr.Store(&addr) }
+
+func (l *plainLoad) start() (end func()) {
+	var calls sync.WaitGroup
+	stop, began := make(chan struct{}), time.Now()
+	calls.Go(func() {
+		for i := 0; ; i++ {
+			select {
+			case <-stop:
+				return
+			case <-time.After(time.Until(began.Add(time.Duration(i) * time.Second / plainRate))):
+				calls.Go(func() { l.publish(strconv.Itoa(i)) })
+			}
+		}
+	})
+	return sync.OnceFunc(func() { close(stop); calls.Wait() })
+}
+
+func (l *plainLoad) publish(body string) {
+	defer l.ended.Add(1)
+	began := time.Now()
+	err := post(l.transport, "http://"+*l.addr.Load()+"/v1/queues/q/messages", body)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.slowest = max(l.slowest, time.Since(began))
+	if err != nil {
+		l.failed++
+		l.failures[began.Format("15:04:05 ")+err.Error()]++
+	}
+}
+
+// await waits for the end of n more publishes.
+func (l *plainLoad) await(t *testing.T, n int64) {
+	want := l.ended.Load() + n
+	eventually(t, readyWithin, "publishes go on", func() error {
+		if l.ended.Load() < want {
+			return errNotYet
+		}
+		return nil
+	})
+}
