@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"gopkg.in/yaml.v3"
 
 	"github.com/tierq/tierq/queue/certs/certstest"
 )
@@ -51,6 +52,7 @@ func TestChartWithSecrets(t *testing.T) {
 	t.Parallel()
 	const service, pods = "tierq.shop.svc.cluster.local", "*.tierq-hosts.shop.svc.cluster.local"
 	c := newCluster(t, "full.replicas=3,witness.replicas=0,directClients=true,config.log=warn",
+		"spread.domains.1=a,spread.domains.2=b",
 		"secrets.tls=peers,secrets.apiTLS=api,secrets.operatorToken=operator")
 	address := c.expose(c.network)
 	c.network.name(service, c.network.gateway())
@@ -92,7 +94,8 @@ func tlsSecret(t *testing.T, names ...string) map[string]string {
 // TestChartReplacesLostHosts follows the manual: a witness and then a full host lose their volumes.
 func TestChartReplacesLostHosts(t *testing.T) {
 	t.Parallel()
-	c, outside := newCluster(t), newNetwork(t)
+	const quick = "full.stop.pauseSeconds=0"
+	c, outside := newCluster(t, quick), newNetwork(t)
 	c.start("tierq-1", "tierq-2", "tierq-witness-101")
 	c.awaitReady("tierq-1", "tierq-2", "tierq-witness-101")
 	u := newUser(c.image, outside, c.expose(outside))
@@ -101,7 +104,7 @@ func TestChartReplacesLostHosts(t *testing.T) {
 	u.publish()
 
 	c.remove("tierq-witness-101", syscall.SIGKILL)
-	c.release = render(t, "witness.firstID=102")
+	c.release = render(t, quick, "witness.firstID=102")
 	require.Equal(t, 4, c.start("tierq-witness-102").wait(), "the others do not know the id yet")
 	c.restart("tierq-2")
 	c.restart("tierq-1")
@@ -109,7 +112,7 @@ func TestChartReplacesLostHosts(t *testing.T) {
 	u.declareLost(101)
 
 	c.remove("tierq-1", syscall.SIGKILL)
-	c.release = render(t, "witness.firstID=102,full.firstID=2")
+	c.release = render(t, quick, "witness.firstID=102,full.firstID=2")
 	c.start("tierq-3")
 	c.restart("tierq-witness-102")
 	c.restart("tierq-2")
@@ -139,7 +142,7 @@ func TestChartStopsOneVoterAtATime(t *testing.T) {
 		"image.pullSecrets={pull},priorityClassName=high,service.annotations.a=b,full.storage.className=fast",
 		"full.nodeSelector.disk=ssd,full.tolerations[0].operator=Exists")
 	budget := r["PodDisruptionBudget/tierq"]
-	require.Equal(t, 1, budget.Spec.MaxUnavailable)
+	require.Equal(t, 2, budget.Spec.MinAvailable)
 	full, witness := r["StatefulSet/tierq"], r["StatefulSet/tierq-witness"]
 	for _, set := range []manifest{full, witness} {
 		require.True(t, budget.selects(t, set.Spec.Template))
@@ -151,16 +154,42 @@ func TestChartStopsOneVoterAtATime(t *testing.T) {
 	require.Equal(t, "OnDelete", witness.Spec.UpdateStrategy.Type)
 }
 
+func TestChartGivesAStopItsTime(t *testing.T) {
+	for _, c := range []struct {
+		values, stop string
+		grace        int
+	}{
+		{"directClients=false", "stop: {wait_for_copy: 40s, pause: 5s}", 60},
+		{"full.stop=null", "stop: {wait_for_copy: 40s, pause: 5s}", 60},
+		{"full.stop.waitForCopySeconds=600,full.stop.pauseSeconds=0", "stop: {wait_for_copy: 600s, pause: 0s}", 615},
+	} {
+		r := render(t, c.values)
+		require.Contains(t, r["ConfigMap/tierq"].Data["full.yaml"], c.stop)
+		require.Equal(t, c.grace, r["StatefulSet/tierq"].Spec.Template.Spec.Grace)
+	}
+}
+
+func TestChartNamesDomains(t *testing.T) {
+	r := render(t, "full.replicas=5,witness.replicas=0,spread.domains.2=zone-b")
+	require.Equal(t, 4, r["PodDisruptionBudget/tierq"].Spec.MinAvailable)
+	var file struct{ Hosts []struct{ Domain string } }
+	require.NoError(t, yaml.Unmarshal([]byte(r["ConfigMap/tierq"].Data["full.yaml"]), &file))
+	require.Equal(t, []struct{ Domain string }{{}, {"zone-b"}, {}, {}, {}}, file.Hosts)
+}
+
 func TestChartRefusesWrongValues(t *testing.T) {
 	for values, want := range map[string]string{
-		"witness.replicas=0":  "two full hosts need a witness",
-		"full.replicas=1":     "/full/replicas",
-		"full.replica=3":      "'replica' not allowed",
-		"full.firstID=0":      "/full/firstID",
-		"witness.firstID=2":   "/witness/firstID",
-		"image.repository=":   "image.repository: name where",
-		"config.data=/other":  "config.data: the chart sets this key",
-		"full.storage.size=x": "/full/storage/size",
+		"witness.replicas=0":         "two full hosts need a witness",
+		"full.replicas=1":            "/full/replicas",
+		"full.replica=3":             "'replica' not allowed",
+		"full.firstID=0":             "/full/firstID",
+		"witness.firstID=2":          "/witness/firstID",
+		"image.repository=":          "image.repository: name where",
+		"config.data=/other":         "config.data: the chart sets this key",
+		"full.storage.size=x":        "/full/storage/size",
+		"spread.domains.1=a b":       "/spread/domains/1",
+		"full.stop.pauseSeconds=601": "/full/stop/pauseSeconds",
+		"config.stop.pause=1s":       "config.stop: the chart sets this key",
 	} {
 		out, err := helm("template tierq", values).CombinedOutput()
 		require.Error(t, err, values)

@@ -29,7 +29,7 @@ type manifest struct {
 			TargetPort string `yaml:"targetPort"`
 		}
 		// PodDisruptionBudget
-		MaxUnavailable int `yaml:"maxUnavailable"`
+		MinAvailable int `yaml:"minAvailable"`
 		// StatefulSet
 		ServiceName         string `yaml:"serviceName"`
 		Replicas            int
@@ -49,6 +49,7 @@ type podTemplate struct {
 			Group   uint32 `yaml:"runAsGroup"`
 			FSGroup int    `yaml:"fsGroup"`
 		} `yaml:"securityContext"`
+		Grace      int `yaml:"terminationGracePeriodSeconds"`
 		Containers []containerSpec
 		Volumes    []struct {
 			Name      string

@@ -2,6 +2,8 @@
 host: ${TIERQ_HOST}
 data: /data
 insecure: [api, raft, peer]
+# This wait and the hand-over fit into the stop_grace_period of 60 s.
+stop: {wait_for_copy: 40s}
 listen:
   api: ${TIERQ_LISTEN_API:-}
   raft: 0.0.0.0:7189

@@ -9,11 +9,15 @@ image:
 full:
   replicas: 2
   firstID: 1
-  # OnDelete leaves each restart to you.
+  # OnDelete leaves each restart to you. RollingUpdate refuses an upgrade while a host is not ready.
   updateStrategy: RollingUpdate
-  # How long a restarted host may catch up before the next host stops.
+  # A further pause after a restarted host has caught up. Older versions of Kubernetes ignore it in a rollout.
   minReadySeconds: 60
+  # A stopping host waits for another current copy, and then serves on while it leaves the Service. The pod's grace
+  # period is their sum, and 15 s for the hand-over.
+  stop: {waitForCopySeconds: 40, pauseSeconds: 5}
   # By the formula in docs/operate/resources.md#disk, this size holds a backlog of 6.5 GiB on each host.
+  # An upgrade cannot change storage: see "Grow the volumes" in docs/deploy/README.md.
   storage: {size: 20Gi, className: ""}
   resources:
     requests: {cpu: "1", memory: 3Gi}
@@ -37,6 +41,8 @@ spread:
   nodes: true
   # DoNotSchedule insists on an even spread, and needs nodes with a zone label.
   zones: ScheduleAnyway
+  # The failure domain of each host by its id, such as {"1": zone-a}. A host that is left out is a domain of its own.
+  domains: {}
 
 service:
   type: ClusterIP

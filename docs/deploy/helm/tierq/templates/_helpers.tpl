@@ -27,3 +27,28 @@ labels:
 {{- define "tierq.set" -}}
 {{ include "tierq.name" .top }}{{ if eq .role "witness" }}-witness{{ end }}
 {{- end }}
+
+{{/* The waits of a stopping full host, as JSON. An upgrade with --reuse-values lacks newer values. */}}
+{{- define "tierq.stop" -}}
+{{- $full := .Values.full -}}
+{{ dict "copy" (dig "stop" "waitForCopySeconds" 40 $full) "pause" (dig "stop" "pauseSeconds" 5 $full) | toJson }}
+{{- end }}
+
+{{/*
+A rollout stops the pod with the highest ordinal without a look at the others, so it must begin with a whole fleet.
+Without a cluster, as in `helm template`, lookup finds nothing.
+*/}}
+{{- define "tierq.refuseRolloutWhileDown" -}}
+{{- if and .Release.IsUpgrade (eq .Values.full.updateStrategy "RollingUpdate") }}
+{{- range $role := list "full" "witness" }}
+{{- $name := include "tierq.set" (dict "top" $ "role" $role) }}
+{{- with lookup "apps/v1" "StatefulSet" $.Release.Namespace $name }}
+{{- $ready := int (dig "status" "readyReplicas" 0 .) }}
+{{- if lt $ready (int .spec.replicas) }}
+{{- $state := printf "%s has %d of %d pods ready, and a rollout would stop one more host" $name $ready (int .spec.replicas) }}
+{{- fail (printf "%s: wait, or set full.updateStrategy=OnDelete and restart the pods yourself" $state) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}

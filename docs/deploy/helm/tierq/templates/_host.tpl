@@ -16,6 +16,8 @@ listen:
 {{- if $full }}
   api: 0.0.0.0:7188
 forward_consumers: true
+{{- $stop := include "tierq.stop" $top | fromJson }}
+stop: {wait_for_copy: {{ int $stop.copy }}s, pause: {{ int $stop.pause }}s}
 {{- end }}
 {{- if $secrets.tls }}
 tls: {cert: /etc/tierq/tls/tls.crt, key: /etc/tierq/tls/tls.key, ca: /etc/tierq/tls/ca.crt}
@@ -37,12 +39,15 @@ hosts:
     role: {{ $role }}
     raft: {{ $name }}:7189
     peer: {{ $name }}:7190
+    {{- with get ($top.Values.spread.domains | default dict) (toString $id) }}
+    domain: {{ . | quote }}
+    {{- end }}
     {{- if eq $role "full" }}
     api: {{ ternary (printf "%s:7188" $name) "none" $top.Values.directClients }}
     {{- end }}
 {{- end }}
 {{- end }}
-{{- range $key := list "host" "hosts" "single" "data" "admin" "insecure" "listen" "forward_consumers" "tls" "api_tls" "auth" }}
+{{- range $key := list "host" "hosts" "single" "data" "admin" "insecure" "listen" "forward_consumers" "tls" "api_tls" "auth" "stop" }}
 {{- if hasKey $top.Values.config $key }}{{ fail (printf "config.%s: the chart sets this key: remove it" $key) }}{{ end }}
 {{- end }}
 {{- with $top.Values.config }}

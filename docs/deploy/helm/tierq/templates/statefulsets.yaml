@@ -1,6 +1,8 @@
 {{- $name := include "tierq.name" . }}
 {{- $repository := required "image.repository: name where you have pushed the image" .Values.image.repository }}
 {{- $tag := required "image.tag: name the tag of the image" .Values.image.tag }}
+{{- $stop := include "tierq.stop" . | fromJson }}
+{{- include "tierq.refuseRolloutWhileDown" . }}
 {{- range $role := list "full" "witness" }}
 {{- $set := get $.Values $role }}
 {{- $of := dict "top" $ "role" $role }}
@@ -45,7 +47,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: {{ ternary (add $stop.copy $stop.pause 15) 60 $full }}
       {{- with $.Values.priorityClassName }}
       priorityClassName: {{ . | quote }}
       {{- end }}
@@ -119,6 +121,7 @@ spec:
             failureThreshold: 6
           readinessProbe:
             {{- if $full }}
+            # A host passes once it has caught up since its start, so a rollout waits for that.
             # Not /readyz: one partition without a leader would take every host out of the Service.
             httpGet: {path: /health, port: api, scheme: {{ if get $secrets "api-tls" }}HTTPS{{ else }}HTTP{{ end }}}
             {{- else }}
