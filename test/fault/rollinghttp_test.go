@@ -39,18 +39,22 @@ func TestFaultRollingHTTP(t *testing.T) {
 	if *restartsFlag == 0 {
 		t.Skip("runs with -restarts=N")
 	}
-	t.Run("at a host that stays", func(t *testing.T) {
-		f := startConfigured(t, 2, "")
-		rollUnderPlainLoad(f, http.DefaultTransport.(*http.Transport).Clone(), func(stops *host) string {
+	direct := func(f *fleet, o *tierqv1.QueueOptions) {
+		rollUnderPlainLoad(f, o, &http.Transport{MaxIdleConnsPerHost: plainRate}, func(stops *host) string {
 			return f.other(stops).api
 		})
+	}
+	t.Run("at a host that stays", func(t *testing.T) { direct(newFleet(t, 2, 1), nil) })
+	t.Run("at a host that lacks some replicas", func(t *testing.T) { direct(newFleet(t, 4, 0), nil) })
+	t.Run("a strict queue only refuses", func(t *testing.T) {
+		direct(newFleet(t, 2, 1), &tierqv1.QueueOptions{Durability: tierqv1.Durability_DURABILITY_STRICT})
 	})
 	t.Run("behind HAProxy", func(t *testing.T) {
 		f := startConfigured(t, 2, "stop: {pause: 5s}\n")
 		transport := &http.Transport{Protocols: new(http.Protocols)}
 		transport.Protocols.SetUnencryptedHTTP2(true)
 		addr := startBalancer(f, transport)
-		rollUnderPlainLoad(f, transport, func(*host) string { return addr })
+		rollUnderPlainLoad(f, nil, transport, func(*host) string { return addr })
 	})
 }
 
@@ -83,13 +87,13 @@ func post(transport http.RoundTripper, url, body string) error {
 }
 
 // rollUnderPlainLoad restarts each host as soon as the one before is ready. target names where publishes go meanwhile.
-func rollUnderPlainLoad(f *fleet, transport *http.Transport, target func(stops *host) string) {
+func rollUnderPlainLoad(f *fleet, o *tierqv1.QueueOptions, transport *http.Transport, target func(stops *host) string) {
 	t, c := f.t, f.client(client.Options{})
 	defer transport.CloseIdleConnections()
-	_, err := c.CreateQueue(t.Context(), &tierqv1.CreateQueueRequest{Name: "q", Partitions: plainPartitions})
+	_, err := c.CreateQueue(t.Context(), &tierqv1.CreateQueueRequest{Name: "q", Partitions: plainPartitions, Options: o})
 	require.NoError(t, err)
 	f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: "q", Name: "unread"})
-	load := &plainLoad{transport: transport, failures: map[string]int{}}
+	load := &plainLoad{transport: transport, failures: map[int64]error{}}
 	load.aim(target(f.hosts[0]))
 	end := load.start()
 	defer end()
@@ -106,14 +110,19 @@ func rollUnderPlainLoad(f *fleet, transport *http.Transport, target func(stops *
 		load.await(t, 8*plainRate) // long enough for the leaders to spread again
 	}
 	end()
-	t.Logf("%d publishes, %d failed, the slowest took %v", load.ended.Load(), load.failed,
+	t.Logf("%d publishes, %d refused, the slowest took %v", load.ended.Load(), len(load.failures),
 		load.slowest.Round(time.Millisecond))
-	require.Empty(t, load.failures)
 	stored := storedBodies(t, c, "q")
 	for i := range load.ended.Load() {
-		require.Equal(t, 1, stored[strconv.FormatInt(i, 10)], "copies of message %d", i)
+		copies := 1
+		if err := load.failures[i]; o.GetDurability() == tierqv1.Durability_DURABILITY_STRICT && err != nil {
+			require.ErrorContains(t, err, "IN_SYNC_REPLICAS_NOT_ENOUGH")
+			copies = 0
+		} else {
+			require.NoError(t, err, "message %d", i)
+		}
+		require.Equal(t, copies, stored[strconv.FormatInt(i, 10)], "copies of message %d", i)
 	}
-	require.Len(t, stored, int(load.ended.Load()))
 }
 
 func storedBodies(t *testing.T, c *client.Client, queue string) map[string]int {
@@ -139,8 +148,7 @@ type plainLoad struct {
 	ended     atomic.Int64
 
 	mu       sync.Mutex
-	failures map[string]int
-	failed   int
+	failures map[int64]error // by number
 	slowest  time.Duration
 }
 
@@ -150,28 +158,27 @@ func (l *plainLoad) start() (end func()) {
 	var calls sync.WaitGroup
 	stop, began := make(chan struct{}), time.Now()
 	calls.Go(func() {
-		for i := 0; ; i++ {
+		for i := int64(0); ; i++ {
 			select {
 			case <-stop:
 				return
 			case <-time.After(time.Until(began.Add(time.Duration(i) * time.Second / plainRate))):
-				calls.Go(func() { l.publish(strconv.Itoa(i)) })
+				calls.Go(func() { l.publish(i) })
 			}
 		}
 	})
 	return sync.OnceFunc(func() { close(stop); calls.Wait() })
 }
 
-func (l *plainLoad) publish(body string) {
+func (l *plainLoad) publish(number int64) {
 	defer l.ended.Add(1)
 	began := time.Now()
-	err := post(l.transport, "http://"+*l.addr.Load()+"/v1/queues/q/messages", body)
+	err := post(l.transport, "http://"+*l.addr.Load()+"/v1/queues/q/messages", strconv.FormatInt(number, 10))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.slowest = max(l.slowest, time.Since(began))
 	if err != nil {
-		l.failed++
-		l.failures[began.Format("15:04:05 ")+err.Error()]++
+		l.failures[number] = fmt.Errorf("sent at %s: %w", began.Format(time.StampMilli), err)
 	}
 }
 
