@@ -9,16 +9,31 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// DownHosts returns the fleet's hosts that this host does not reach, by id. A host that has just started has had no
-// time to hear the others, and takes them to be up.
+// DownHosts returns the fleet's hosts that are silent, or cut off from most other hosts, by id. This host may be among
+// them. A host that has just started has had no time to hear the others, and takes them to be up.
 func (h *RaftHost) DownHosts() (ids []uint64) {
-	for _, other := range h.Catalog().Hosts() {
-		_, silent := h.Alive(other.ID)
-		if age := time.Since(h.begun); !h.Reachable(other.ID) && (silent < age || age > 2*h.cfg.Silence) {
-			ids = append(ids, other.ID)
+	hosts, age := h.Catalog().Hosts(), time.Since(h.begun)
+	for _, each := range hosts {
+		alive, silent := h.Alive(each.ID)
+		if !alive && (silent < age || age > 2*h.cfg.Silence) || 2*cutFrom(h.links.all(), each.ID) >= len(hosts) {
+			ids = append(ids, each.ID)
 		}
 	}
 	return ids
+}
+
+// cutFrom counts the hosts with which a host has a cut link.
+func cutFrom(cut []Link, hostID uint64) int {
+	others := map[uint64]bool{}
+	for _, l := range cut {
+		switch hostID {
+		case l.From:
+			others[l.To] = true
+		case l.To:
+			others[l.From] = true
+		}
+	}
+	return len(others)
 }
 
 // proposePlacing proposes a command that places new shards, and keeps them from the hosts that are down. A refusal for

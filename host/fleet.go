@@ -2,10 +2,11 @@ package host
 
 import (
 	"context"
-	"crypto/rand"
+	crand "crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -246,10 +247,10 @@ func membersOf(a *peerv1.HelloResponse) []catalog.Replica {
 // proposes one, and the first wins.
 func (h *RaftHost) initFleet(ctx context.Context) bool {
 	c := &catalog.InitFleet{Members: h.catalogMembers()}
-	if _, err := rand.Read(c.FleetID[:]); err != nil {
+	if _, err := crand.Read(c.FleetID[:]); err != nil {
 		panic("FATAL: random numbers: " + err.Error())
 	}
-	if _, err := rand.Read(c.MACKey[:]); err != nil {
+	if _, err := crand.Read(c.MACKey[:]); err != nil {
 		panic("FATAL: random numbers: " + err.Error())
 	}
 	for ctx.Err() == nil {
@@ -391,7 +392,7 @@ const ownCatalogWait = time.Second
 func (h *RaftHost) newerCatalog() (hostID uint64, ok bool) {
 	most := h.Catalog().Version()
 	for _, id := range h.book.others(h.cfg.HostID) {
-		if alive, _ := h.Alive(id); alive && h.peers.CatalogVersion(id) > most {
+		if alive, _ := h.Alive(id); alive && h.peers.Answers(id) && h.peers.CatalogVersion(id) > most {
 			hostID, most = id, h.peers.CatalogVersion(id)
 		}
 	}
@@ -404,16 +405,17 @@ func (h *RaftHost) viewHost() (uint64, error) {
 		return hostID, nil
 	}
 	others := h.book.others(h.cfg.HostID)
-	if turn := h.turn.Add(1); len(others) > 0 && (h.Catalog().Version() == 0 || turn%4 == 0) {
-		return others[turn%uint64(len(others))], nil
+	holder, err := h.catalogHost()
+	if len(others) > 0 && (h.Catalog().Version() == 0 || err != nil || !h.peers.Answers(holder)) {
+		return others[rand.IntN(len(others))], nil
 	}
-	return h.catalogHost()
+	return holder, err
 }
 
-// holdsCatalog says whether a full replica of the catalog runs here that votes.
+// holdsCatalog says whether a full replica of the catalog runs here that votes, and that Raft links with its leader.
 func (h *RaftHost) holdsCatalog() bool {
 	v, ok := h.replicas.Load(catalog.ShardID)
-	if !ok || v.(*running).witness {
+	if !ok || v.(*running).witness || !h.Follows(h.cfg.HostID, catalog.ShardID) {
 		return false
 	}
 	p, known := h.Catalog().Placement(catalog.ShardID)
@@ -443,7 +445,17 @@ func (h *RaftHost) watchCatalog(ctx context.Context) error {
 
 func (h *RaftHost) watchCatalogAt(ctx context.Context, hostID uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, watchWait+helloTimeout)
+	var outrun sync.WaitGroup
+	defer outrun.Wait()
 	defer cancel()
+	outrun.Go(func() { // The watched host may hang, or lag.
+		for pause(ctx, h.cfg.ReportInterval); ctx.Err() == nil; pause(ctx, h.cfg.ReportInterval) {
+			if _, newer := h.newerCatalog(); newer && (!h.peers.Answers(hostID) ||
+				h.peers.CatalogVersion(hostID) <= h.Catalog().Version()) {
+				cancel()
+			}
+		}
+	})
 	resp, err := h.peers.Service(hostID).WatchCatalog(ctx, connect.NewRequest(&peerv1.WatchCatalogRequest{
 		AfterVersion: h.Catalog().Version(), WaitMs: uint32(watchWait.Milliseconds()),
 	}))
@@ -476,7 +488,7 @@ func (h *RaftHost) catalogHost() (uint64, error) {
 		if r.HostID == h.cfg.HostID || r.Birth == catalog.BirthWitness || !r.Votes() {
 			continue
 		}
-		if ok, _ := h.Alive(r.HostID); ok {
+		if h.peers.Answers(r.HostID) && h.Follows(r.HostID, catalog.ShardID) {
 			alive = append(alive, r.HostID)
 		} else {
 			silent = append(silent, r.HostID)

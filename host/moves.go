@@ -120,8 +120,7 @@ func (h *RaftHost) runs(shard uint64, id queue.ReplicaID, hostID uint64) bool {
 		return ok && own == id
 	}
 	report, ok := h.peers.Reported(hostID, shard)
-	alive, _ := h.Alive(hostID)
-	return ok && alive && report.Replica == uint64(id)
+	return ok && h.isAlive(hostID) && h.peers.Answers(hostID) && report.Replica == uint64(id)
 }
 
 // change asks the engine for one change of a membership. One whose outcome is unknown is looked for in the membership, soon.
@@ -220,7 +219,7 @@ func (h *RaftHost) awaitLeave(ctx context.Context, m catalog.Move, from catalog.
 	}
 	since, _ := h.leaving.LoadOrStore(replicaKey{m.Shard, uint64(m.From)}, time.Now())
 	_, runs := h.peers.Reported(from.HostID, m.Shard)
-	alive, _ := h.Alive(from.HostID)
+	alive := h.isAlive(from.HostID)
 	self := from.HostID == h.cfg.HostID
 	if time.Since(since.(time.Time)) < leaveTimeout && from.State != catalog.ReplicaLost && (self || alive && runs) {
 		return moveWaits(m, "host %d hands homes over", from.HostID)
@@ -354,8 +353,7 @@ func (h *RaftHost) planMoves(ctx context.Context) error {
 func (h *RaftHost) Planned() []catalog.Planned {
 	v := h.Catalog()
 	var out []catalog.Planned
-	alive := func(hostID uint64) bool { alive, _ := h.Alive(hostID); return alive }
-	if step, ok := v.CatalogStep(alive, h.longSilent); ok {
+	if step, ok := v.CatalogStep(h.isAlive, h.longSilent); ok {
 		out = append(out, step)
 	}
 	plan := h.heals(v)
@@ -447,8 +445,7 @@ func (h *RaftHost) dispensable(p catalog.Placement, r catalog.Replica) error {
 
 // mayReceive says whether a host can be given a replica now.
 func (h *RaftHost) mayReceive(hostID uint64) bool {
-	alive, _ := h.Alive(hostID)
-	return alive && !h.peers.LowSpace(hostID)
+	return h.isAlive(hostID) && !h.peers.LowSpace(hostID)
 }
 
 // hopeless says why a move's new replica will not come, "" if it may.

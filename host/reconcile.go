@@ -194,6 +194,7 @@ func (h *RaftHost) findHosts(ctx context.Context) {
 				h.book.flip(hostID)
 			}
 		}
+		h.relieveLeaders()
 		select {
 		case <-ctx.Done():
 			return

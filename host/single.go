@@ -52,8 +52,7 @@ func (h *RaftHost) mayHold(hostID uint64) bool {
 }
 
 func (h *RaftHost) isAlive(hostID uint64) bool {
-	alive, _ := h.Alive(hostID)
-	return alive
+	return h.Reachable(hostID)
 }
 
 // AwaitListed waits a few seconds for the hosts of this host's list that have not registered yet.

@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -25,7 +26,7 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-var outagesFlag = flag.Int("outages", 1, "troubles that TestFaultOutage picks by the seed; 0: all")
+var outagesFlag = flag.Int("outages", 1, "states that TestFaultOutage picks by the seed; 0: all")
 
 // trouble is a failure or a procedure of the runbook. It calls point in each of its states, and ends by itself.
 type trouble struct {
@@ -59,14 +60,17 @@ func TestFaultOutage(t *testing.T) {
 	for _, each := range troubles() {
 		columns = append(columns, column{each, 2, 1}, column{each, 4, 2})
 	}
+	var random *rand.Rand
 	if *outagesFlag > 0 {
-		newRand(t).Shuffle(len(columns), func(i, j int) { columns[i], columns[j] = columns[j], columns[i] })
+		random = newRand(t)
+		random.Shuffle(len(columns), func(i, j int) { columns[i], columns[j] = columns[j], columns[i] })
 		columns = columns[:min(*outagesFlag, len(columns))]
 	}
 	var total outageCount
 	for _, c := range columns {
 		t.Run(fmt.Sprintf("%d+%d/%s-%s", c.full, c.witnesses, c.role, c.name), func(t *testing.T) {
 			o := newOutage(t, c.full, c.witnesses, c.role, &total)
+			o.random = random
 			c.stage(o)
 			o.becomesWhole()
 		})
@@ -101,7 +105,8 @@ type outage struct {
 	client     *client.Client
 	stories    []*outageStory
 	bad        *host
-	raft, peer *portGate // of bad
+	raft, peer *portGate  // of bad
+	random     *rand.Rand // picks one state of a procedure; nil: all
 	points     int
 	count      *outageCount
 }
@@ -144,8 +149,7 @@ func (o *outage) during(begin, end func()) {
 func (o *outage) behind(g *portGate) { o.during(func() { g.cut.Store(true) }, g.mend) }
 
 func (o *outage) replace() {
-	o.wipe(o.bad)
-	o.point("the loss", true)
+	o.wipe(o.bad) // The state until the first step is that of a killed host.
 	o.newHost(o.bad.role)
 	if o.bad.role == "witness" {
 		o.follow("RB-6", "replace")
@@ -172,24 +176,35 @@ func (o *outage) follow(id string, blocks ...string) {
 	sections := readRunbook(o.t)
 	s := sections[slices.IndexFunc(sections, func(s *section) bool { return s.id == id })]
 	o.section = s
+	var lines []command
+	var states []int
 	for _, name := range blocks {
-		b := s.block(o.t, name)
-		for _, c := range b.commands {
+		for _, c := range s.block(o.t, name).commands {
 			if o.bad.role == "witness" {
 				c.text = strings.Replace(c.text, "tierq serve ", "tierq witness ", 1)
 			}
-			removes := strings.HasPrefix(c.text, "tierq host remove")
-			if removes && o.bad.running() {
-				require.Equal(o.t, exitRefused, o.bad.endedBy(func() { o.command(b, c) }))
-			} else {
-				o.command(b, c)
-			}
-			o.bad.gone = o.bad.gone || removes
 			if changesTheFleet.MatchString(c.text) {
-				o.point(c.text, !o.bad.running() && !o.bad.gone)
+				states = append(states, len(lines))
 			}
+			lines = append(lines, c)
 		}
 	}
+	if o.random != nil {
+		states = states[o.random.IntN(len(states)):][:1]
+	}
+	for i, c := range lines {
+		removes := strings.HasPrefix(c.text, "tierq host remove")
+		if removes && o.bad.running() {
+			require.Equal(o.t, exitRefused, o.bad.endedBy(func() { o.command(block{}, c) }))
+		} else {
+			o.command(block{}, c)
+		}
+		o.bad.gone = o.bad.gone || removes
+		if slices.Contains(states, i) {
+			o.point(c.text, !o.bad.running() && !o.bad.gone)
+		}
+	}
+	o.use(o.f)
 }
 
 // point runs the table, once the other hosts have noticed the trouble.

@@ -56,7 +56,7 @@ func readRunbook(t *testing.T) (all []*section) {
 	for _, page := range []string{runbookPage, upgradePage} {
 		raw, err := os.ReadFile(page)
 		require.NoError(t, err)
-		procedures, _, _ := strings.Cut(string(raw), "\n## Format levels\n")
+		procedures, _, _ := strings.Cut(string(raw), "\n## Stops and starts\n")
 		sections, err := parseRunbook(procedures)
 		require.NoError(t, err, page)
 		require.NotEmpty(t, sections, page)

@@ -35,6 +35,10 @@ func (m *Member) Partition(shard uint64) (*partition.Partition, error) {
 	if m.raft.Halted(shard) || part == nil && m.Withholds(m.id, shard) {
 		return nil, m.divert(shard)
 	}
+	if host, cut := m.raft.Detour(shard); cut {
+		return nil, m.Elsewhere(host, &code.Error{Code: code.NotReplica, Effect: code.EffectNone,
+			Text: "a link between this host and the partition's leader is cut: go to the leader's host"})
+	}
 	if part != nil {
 		return part, nil
 	}
@@ -58,8 +62,13 @@ func (m *Member) divert(shard uint64) error {
 func (m *Member) servingHost(shard uint64) uint64 {
 	_, leader, _, _ := m.raft.Leader(shard)
 	return hostToAsk(m.FullReplicas(shard), leader, m.id, func(host uint64) bool {
-		return m.Alive(host) && !m.Withholds(host, shard)
+		return m.takesCalls(host) && m.raft.Follows(host, shard) && !m.Withholds(host, shard)
 	})
+}
+
+// takesCalls says whether a host answers at its peer port. A host that has just started has had no answer yet.
+func (m *Member) takesCalls(host uint64) bool {
+	return m.raft.Peers().Answers(host) || m.Uptime() < startGrace
 }
 
 // hostToAsk chooses the host to ask about a shard: its leader's, else the first other one of its full replicas that is

@@ -116,7 +116,7 @@ func (m *Member) AwaitOptions(ctx context.Context, q catalog.Queue) {
 	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
 	defer cancel()
 	for _, shard := range q.Shards {
-		if part := m.Local(shard); part != nil {
+		if part := m.Local(shard); part != nil && m.raft.Follows(m.id, shard) {
 			part.AwaitOptions(ctx, q.Options)
 		}
 	}

@@ -68,7 +68,7 @@ func (m *Member) SilentHosts(shard uint64, witnesses bool) string {
 // came up, or whose clock is refused, serves nobody. Nor does one that is heard of and does not answer: it does not
 // hear this host, so it would know nothing of what it is given to do.
 func (m *Member) Serves(id, shard uint64) bool {
-	if m.Withholds(id, shard) {
+	if m.Withholds(id, shard) || !m.raft.Follows(id, shard) {
 		return false
 	}
 	_, refused, _ := m.ClockOf(id)

@@ -83,7 +83,7 @@ func (g Group) Move(ctx context.Context, to queue.ReplicaID, toHost uint64) (_ a
 		if err = p.quotas.AdmitMove(ctx, leases, toHost); err == nil {
 			err = p.keeper.Move(ctx, g.info.Name, to)
 		}
-	case ok && p.fleet.Alive(host) && !p.fleet.Withholds(host, p.shard):
+	case ok && p.fleet.Serves(host, p.shard):
 		err = p.fleet.Elsewhere(host, &code.Error{Code: code.NotOwner, Effect: code.EffectNone})
 	default:
 		_, err = p.proposed(ctx, &queue.Home{
