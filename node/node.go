@@ -91,7 +91,6 @@ type Node struct {
 
 	api, admin *http.Server
 	health     health.State
-	forwarded  forwardedPublishes
 	apiAddr    net.Addr
 	adminAddr  net.Addr
 	closeOnce  sync.Once
@@ -236,7 +235,6 @@ func (n *Node) serve(ls Listeners) {
 		if n.peerCerts == nil {
 			n.refuseForeignPages(s)
 		}
-		n.forwarded.watch(s)
 	})
 	if ls.API != nil {
 		count := func(c code.Code) { n.metrics.refused.WithLabelValues(c.String()).Inc() }
@@ -251,13 +249,13 @@ func (n *Node) serve(ls Listeners) {
 		local.MountPolls(api.Forwarded(n.raft.Peers()))
 		n.raft.Peers().Handle(peerv1connect.NewOutboxServiceHandler(exportService{n}))
 		n.raft.Peers().Handle(peerv1connect.NewQuotaServiceHandler(n.quotas.Service()))
-		n.raft.Peers().Handle(n.stops.Handler())
+		n.stops.Mount()
 		n.registry.MustRegister(n.quotas)
 		backend := &withDefaultGroups{Backend: withLimits{n}, node: n}
 		public := api.NewServer(api.Options{
 			Examine: n.ExamineShard, Now: n.raft.Clock().Wall, Replicate: n.member.Replicate,
 			Backend: n.quotas.Enforce(backend), Logger: n.log, Admit: n.quotas.Admit, Begin: n.beginPublish,
-			Forward:   api.ForwardTenant(n.raft.Peers().Client),
+			Forward:   api.ForwardTenant(n.stops.Client),
 			Level:     n.raft.Peers().FormatLevel,
 			OnForward: n.metrics.forwarded.Inc, Gate: publicGate, OnRefusal: count, OnFailure: failed,
 			Checks: checks{n}, Homes: n.homes, ForwardConsumers: n.cfg.ForwardConsumers, Unnamed: n.member.Unnamed,
@@ -337,8 +335,10 @@ func (n *Node) Close() error {
 	n.closeOnce.Do(func() {
 		n.health.Stop()
 		ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
-		// Only a full host is sent publishes, and only by another full host.
-		forwarded := n.api != nil && n.stops.Announce(ctx) > 0
+		full := n.cfg.Self().Role == RoleFull
+		if full {
+			n.stops.AnnounceStop(ctx)
+		}
 		var homes sync.WaitGroup
 		for _, part := range n.member.InService() {
 			homes.Go(func() { part.ReleaseHomes(ctx) })
@@ -348,19 +348,21 @@ func (n *Node) Close() error {
 			n.log.Info("not all leaders were handed over: elections will replace them", zap.Int("shards", led))
 		}
 		cancel()
-		n.closeErr = n.close(forwarded)
+		if full {
+			n.stops.AnnounceClose(context.Background())
+		}
+		n.closeErr = n.close()
 	})
 	return n.closeErr
 }
 
 // stop is Close without handing over, for a fleet that stops as a whole.
 func (n *Node) stop() error {
-	n.closeOnce.Do(func() { n.closeErr = n.close(false) })
+	n.closeOnce.Do(func() { n.closeErr = n.close() })
 	return n.closeErr
 }
 
-// close stops the host. With forwarded, it first answers the publishes that other hosts have sent.
-func (n *Node) close(forwarded bool) error {
+func (n *Node) close() error {
 	defer processFiles.Cancel(n)
 	n.watching()
 	n.monitor.Close()
@@ -382,11 +384,6 @@ func (n *Node) close(forwarded bool) error {
 		if err := s.Shutdown(ctx); err != nil {
 			_ = s.Close()
 		}
-	}
-	if forwarded {
-		ctx, cancel := context.WithTimeout(context.Background(), listenerGrace)
-		defer cancel()
-		n.forwarded.finish(ctx)
 	}
 	// The listeners may have used their time up waiting for streams, which clients keep open while they have nothing to say.
 	ctx, cancelParts := context.WithTimeout(context.Background(), drainTimeout)

@@ -4,15 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
-	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/node/internal/fleet"
-	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 )
 
 // StopConfig says what a host waits for before it hands over and stops. A second signal ends both waits.
@@ -96,42 +93,4 @@ func sleep(ctx context.Context, d time.Duration) {
 	case <-time.After(d):
 	case <-ctx.Done():
 	}
-}
-
-// forwardedPublishes lets the peer port answer every publish that it has taken. The port's own close cuts connections,
-// which leaves the outcome unknown to the host that has forwarded.
-type forwardedPublishes struct {
-	server *http.Server
-	open   atomic.Int64
-}
-
-// lastAnswers is the time in which the last answers and the refusal of further requests reach the other hosts.
-const lastAnswers = 50 * time.Millisecond
-
-// watch must be called before the server starts.
-func (f *forwardedPublishes) watch(s *http.Server) {
-	next := s.Handler
-	f.server = s
-	s.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == tierqv1connect.QueueServicePublishProcedure {
-			f.open.Add(1)
-			defer f.open.Add(-1)
-		}
-		next.ServeHTTP(w, r)
-	})
-}
-
-// finish closes the port for new requests, in a way that tells their senders that nothing was done. It returns when the
-// open publishes are answered, or ctx ends.
-func (f *forwardedPublishes) finish(ctx context.Context) {
-	brief, cancel := context.WithTimeout(ctx, lastAnswers)
-	defer cancel()
-	_ = f.server.Shutdown(brief) // It runs out of time, because other hosts keep streams open.
-	if f.open.Load() == 0 {
-		return
-	}
-	for f.open.Load() > 0 && ctx.Err() == nil {
-		sleep(ctx, time.Millisecond)
-	}
-	sleep(ctx, lastAnswers)
 }

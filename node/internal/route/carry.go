@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// carryFor bounds the repeats of Carry. A stopping host refuses calls for a second before its ports close, and an
-	// election may follow.
+	// carryFor bounds the repeats of Carry. A host that has not handed over takes a second to close its ports, and an
+	// election follows.
 	carryFor = 3 * time.Second
 	// The pause before a repeat begins at firstCarryPause, and doubles up to longestCarryPause.
 	firstCarryPause   = time.Millisecond

@@ -37,7 +37,7 @@ func (h *refusingHost) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // carry publishes at a host that names another one with the code here, until it leads itself after some time.
-func carry(ctx context.Context, here code.Code, other *refusingHost, leadsAfter time.Duration) error {
+func carry(ctx context.Context, here code.Code, other http.RoundTripper, leadsAfter time.Duration) error {
 	r := &Router{
 		Self: func() uint64 { return 1 }, OnForward: func() {},
 		Peer:    func(uint64) (*http.Client, string) { return &http.Client{Transport: other}, "http://other" },
@@ -77,6 +77,19 @@ func TestCarryRepeatsOnlyAfterTheLeaderHasMoved(t *testing.T) {
 				require.Equal(t, 1, other.calls, "%+v", c)
 			}
 		}
+	})
+}
+
+// closedHost stands for the client of a host that has announced its close.
+type closedHost struct{}
+
+func (closedHost) RoundTrip(*http.Request) (*http.Response, error) {
+	return nil, code.New(code.ShuttingDown, "")
+}
+
+func TestCallThatWasNotSentIsCarried(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		require.NoError(t, carry(t.Context(), code.NotReplica, closedHost{}, time.Second))
 	})
 }
 

@@ -90,6 +90,9 @@ func failure(host uint64, err error) error {
 	if connect.CodeOf(err) == connect.CodeUnimplemented {
 		return code.New(code.Malformed, "host %d runs an older version without this call: finish the upgrade", host)
 	}
+	if e := code.Of(err); e != nil && e.Code == code.ShuttingDown { // Router.Peer's client has not sent the call.
+		return e
+	}
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
 		return &code.Error{Code: code.Unavailable, Effect: code.EffectNone, RetryAfterMs: unreachedRetry, Cause: err}
 	}
