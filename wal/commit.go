@@ -264,6 +264,7 @@ func (l *Log) writeBatch(f file, b *batch, waiters int) error {
 	if err := syncPromptly(f); err != nil {
 		return fmt.Errorf("wal: sync %s: %w", b.seg.path, err)
 	}
+	l.durable.Store(l.batchNumber)
 	took := time.Since(written)
 	l.metrics.batchWritten(n, waiters, written.Sub(start), took)
 	l.syncs.add(written.Add(took), took)

@@ -57,6 +57,8 @@ type CorruptionError struct {
 	ShardID   uint64 // 0 if the place belongs to no replica, or to one that cannot be told
 	ReplicaID uint64
 	Reason    string
+	// Foreign says that the segment is whole, but of another host or a newer format.
+	Foreign bool
 }
 
 func (e *CorruptionError) Error() string {
@@ -101,6 +103,11 @@ func (h segmentHeader) encode() []byte {
 // pageCRC is the checksum of a header or trailer page, without the four bytes that hold it.
 func pageCRC(b []byte) uint32 {
 	return crc32.Update(crc32.Checksum(b[:12], castagnoli), castagnoli, b[16:])
+}
+
+// isNewerHeader tells a header page of a later format from one whose version is damaged.
+func isNewerHeader(b []byte) bool {
+	return binary.LittleEndian.Uint32(b[8:]) > formatVersion && binary.LittleEndian.Uint32(b[12:]) == pageCRC(b)
 }
 
 func decodeSegmentHeader(b []byte) (segmentHeader, error) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/lni/dragonboat/v4/raftio"
@@ -33,6 +34,7 @@ type Log struct {
 	metrics *metrics
 	syncs   syncTimes
 	unlock  func() error
+	durable atomic.Uint64 // the number of the last batch that is synced
 
 	queueMu sync.Mutex
 	queue   []*request
@@ -210,6 +212,7 @@ func (l *Log) fail(err error) error {
 	l.failed = err
 	l.mu.Unlock()
 	l.logger.Error("the Raft log failed; the host must stop", zap.Error(err))
+	l.tellDamage(err)
 	if l.o.OnFailure != nil {
 		l.o.OnFailure(err)
 	}
@@ -394,6 +397,7 @@ func (l *Log) IterateEntries(ents []raftpb.Entry, size uint64, shardID, replicaI
 		n := len(it.ents)
 		err = it.take(spans, bufs)
 		if err != nil && !errors.Is(err, errMoved) {
+			l.tellDamage(err)
 			return nil, 0, err
 		}
 		if it.done || err == nil && len(it.ents) == n {
@@ -570,6 +574,9 @@ func (l *Log) EntryBytes(shardID, replicaID uint64) int64 {
 	}
 	return r.spanBytes
 }
+
+// LastBatch returns the number of the last durable batch. No crash lowers the number, and every durable save raises it.
+func (l *Log) LastBatch() uint64 { return l.durable.Load() }
 
 // Marks are how far a replica's log is.
 type Marks struct{ Commit, Last, SnapshotIndex uint64 }

@@ -63,6 +63,10 @@ type Options struct {
 	// a failure too. It runs on the goroutine that failed. May be nil.
 	OnFailure func(error)
 
+	// OnDamage is called when the open log reads a damaged record, before dragonboat gets the error and panics the
+	// process. Open does not read every record, so the host must note that Verify is due. May be nil.
+	OnDamage func(error)
+
 	// OnSpace is called when the free space of Dir's file system crosses LowSpaceBytes, in either
 	// direction, and once at open if it is already below. It must not block. May be nil.
 	OnSpace func(SpaceReport)

@@ -391,7 +391,13 @@ func loadSegment(fs fileSystem, dir string, seq, hostID uint64) (*recovered, err
 	if _, err := f.ReadAt(page, 0); err != nil {
 		return nil, bad(0, "segment header: "+err.Error())
 	}
+	foreign := func(why string) error {
+		return errors.Join(&CorruptionError{Path: path, Reason: why, Foreign: true}, f.Close())
+	}
 	h, err := decodeSegmentHeader(page)
+	if err != nil && isNewerHeader(page) {
+		return nil, foreign(err.Error())
+	}
 	if err != nil {
 		return nil, bad(0, err.Error())
 	}
@@ -399,7 +405,7 @@ func loadSegment(fs fileSystem, dir string, seq, hostID uint64) (*recovered, err
 		return nil, bad(0, fmt.Sprintf("the header says segment %d", h.seq))
 	}
 	if h.hostID != hostID && hostID != anyHost {
-		return nil, bad(0, fmt.Sprintf("the segment is of host %d, this is host %d", h.hostID, hostID))
+		return nil, foreign(fmt.Sprintf("the segment is of host %d, this is host %d", h.hostID, hostID))
 	}
 	if size, err := f.Size(); err != nil || size < int64(h.size) {
 		return nil, bad(0, fmt.Sprintf("the file has %d bytes, its header says %d", size, h.size))
@@ -799,6 +805,7 @@ func (l *Log) adopt(live, garbage, all []*recovered, e *ending) error {
 	}
 	l.active = l.segments[len(l.segments)-1]
 	l.batchNumber = e.sc.lastNum
+	l.durable.Store(e.sc.lastNum)
 	if e.sc.tornAt != 0 {
 		l.logger.Warn("cut a torn tail off the Raft log", zap.String("path", l.active.path),
 			zap.Int64("offset", e.sc.tornAt), zap.String("reason", e.sc.tornWhy))
