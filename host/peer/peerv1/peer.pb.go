@@ -125,8 +125,12 @@ func (x *OutboxPublishResponse) GetResult() []byte {
 type HelloRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Who asks: a host, and its process.
-	HostId        uint64 `protobuf:"varint,1,opt,name=host_id,json=hostId,proto3" json:"host_id,omitempty"`
-	ProcessId     uint64 `protobuf:"varint,2,opt,name=process_id,json=processId,proto3" json:"process_id,omitempty"`
+	HostId    uint64 `protobuf:"varint,1,opt,name=host_id,json=hostId,proto3" json:"host_id,omitempty"`
+	ProcessId uint64 `protobuf:"varint,2,opt,name=process_id,json=processId,proto3" json:"process_id,omitempty"`
+	// How far the caller has seen the callee's data directory get.
+	Seen *Point `protobuf:"bytes,3,opt,name=seen,proto3" json:"seen,omitempty"`
+	// Why the caller's process ends, if only an operator can mend that.
+	Refusal       string `protobuf:"bytes,4,opt,name=refusal,proto3" json:"refusal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -175,6 +179,20 @@ func (x *HelloRequest) GetProcessId() uint64 {
 	return 0
 }
 
+func (x *HelloRequest) GetSeen() *Point {
+	if x != nil {
+		return x.Seen
+	}
+	return nil
+}
+
+func (x *HelloRequest) GetRefusal() string {
+	if x != nil {
+		return x.Refusal
+	}
+	return ""
+}
+
 type HelloResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	HostId uint64                 `protobuf:"varint,1,opt,name=host_id,json=hostId,proto3" json:"host_id,omitempty"`
@@ -185,8 +203,10 @@ type HelloResponse struct {
 	// Another process is heard of now as the host that asks, and from where.
 	OtherProcessId   uint64 `protobuf:"varint,4,opt,name=other_process_id,json=otherProcessId,proto3" json:"other_process_id,omitempty"`
 	OtherProcessFrom string `protobuf:"bytes,5,opt,name=other_process_from,json=otherProcessFrom,proto3" json:"other_process_from,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// How far this host has seen the caller's data directory get.
+	Seen          *Point `protobuf:"bytes,6,opt,name=seen,proto3" json:"seen,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HelloResponse) Reset() {
@@ -252,6 +272,13 @@ func (x *HelloResponse) GetOtherProcessFrom() string {
 		return x.OtherProcessFrom
 	}
 	return ""
+}
+
+func (x *HelloResponse) GetSeen() *Point {
+	if x != nil {
+		return x.Seen
+	}
+	return nil
 }
 
 type CatalogMember struct {
@@ -560,8 +587,10 @@ type ReportRequest struct {
 	// Random per process: another one means that everything before is void.
 	ProcessId uint64 `protobuf:"varint,2,opt,name=process_id,json=processId,proto3" json:"process_id,omitempty"`
 	// Counts the reports of the process to this host.
-	Sequence       uint64         `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	Full           bool           `protobuf:"varint,4,opt,name=full,proto3" json:"full,omitempty"`
+	Sequence uint64 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	Full     bool   `protobuf:"varint,4,opt,name=full,proto3" json:"full,omitempty"`
+	// Older versions do not say.
+	Lineage        *Lineage       `protobuf:"bytes,30,opt,name=lineage,proto3" json:"lineage,omitempty"`
 	Shards         []*ShardReport `protobuf:"bytes,5,rep,name=shards,proto3" json:"shards,omitempty"`
 	CatalogVersion uint64         `protobuf:"varint,6,opt,name=catalog_version,json=catalogVersion,proto3" json:"catalog_version,omitempty"`
 	// The host's disk is nearly full.
@@ -646,6 +675,13 @@ func (x *ReportRequest) GetFull() bool {
 		return x.Full
 	}
 	return false
+}
+
+func (x *ReportRequest) GetLineage() *Lineage {
+	if x != nil {
+		return x.Lineage
+	}
+	return nil
 }
 
 func (x *ReportRequest) GetShards() []*ShardReport {
@@ -1177,7 +1213,9 @@ type ReportResponse struct {
 	// The callee's wall clock, unix ms.
 	WallMs int64 `protobuf:"varint,1,opt,name=wall_ms,json=wallMs,proto3" json:"wall_ms,omitempty"`
 	// The callee has not taken up the report before this one: the next one must be full.
-	NeedFull      bool `protobuf:"varint,2,opt,name=need_full,json=needFull,proto3" json:"need_full,omitempty"`
+	NeedFull bool `protobuf:"varint,2,opt,name=need_full,json=needFull,proto3" json:"need_full,omitempty"`
+	// How far the callee has seen the caller's data directory get.
+	Seen          *Point `protobuf:"bytes,3,opt,name=seen,proto3" json:"seen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1224,6 +1262,13 @@ func (x *ReportResponse) GetNeedFull() bool {
 		return x.NeedFull
 	}
 	return false
+}
+
+func (x *ReportResponse) GetSeen() *Point {
+	if x != nil {
+		return x.Seen
+	}
+	return nil
 }
 
 // ShardReport is one replica of the host.
@@ -2165,22 +2210,25 @@ var File_peerv1_peer_proto protoreflect.FileDescriptor
 
 const file_peerv1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x11peerv1/peer.proto\x12\rtierq.peer.v1\"F\n" +
+	"\x11peerv1/peer.proto\x12\rtierq.peer.v1\x1a\x14peerv1/lineage.proto\"F\n" +
 	"\x14OutboxPublishRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x18\n" +
 	"\acommand\x18\x02 \x01(\fR\acommand\"/\n" +
 	"\x15OutboxPublishResponse\x12\x16\n" +
-	"\x06result\x18\x01 \x01(\fR\x06result\"F\n" +
+	"\x06result\x18\x01 \x01(\fR\x06result\"\x8a\x01\n" +
 	"\fHelloRequest\x12\x17\n" +
 	"\ahost_id\x18\x01 \x01(\x04R\x06hostId\x12\x1d\n" +
 	"\n" +
-	"process_id\x18\x02 \x01(\x04R\tprocessId\"\xd3\x01\n" +
+	"process_id\x18\x02 \x01(\x04R\tprocessId\x12(\n" +
+	"\x04seen\x18\x03 \x01(\v2\x14.tierq.peer.v1.PointR\x04seen\x12\x18\n" +
+	"\arefusal\x18\x04 \x01(\tR\arefusal\"\xfd\x01\n" +
 	"\rHelloResponse\x12\x17\n" +
 	"\ahost_id\x18\x01 \x01(\x04R\x06hostId\x12\x19\n" +
 	"\bfleet_id\x18\x02 \x01(\tR\afleetId\x126\n" +
 	"\amembers\x18\x03 \x03(\v2\x1c.tierq.peer.v1.CatalogMemberR\amembers\x12(\n" +
 	"\x10other_process_id\x18\x04 \x01(\x04R\x0eotherProcessId\x12,\n" +
-	"\x12other_process_from\x18\x05 \x01(\tR\x10otherProcessFrom\"]\n" +
+	"\x12other_process_from\x18\x05 \x01(\tR\x10otherProcessFrom\x12(\n" +
+	"\x04seen\x18\x06 \x01(\v2\x14.tierq.peer.v1.PointR\x04seen\"]\n" +
 	"\rCatalogMember\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\x04R\treplicaId\x12\x17\n" +
@@ -2197,13 +2245,14 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\x15ProposeCatalogRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\fR\acommand\"0\n" +
 	"\x16ProposeCatalogResponse\x12\x16\n" +
-	"\x06result\x18\x01 \x01(\fR\x06result\"\x81\x06\n" +
+	"\x06result\x18\x01 \x01(\fR\x06result\"\xb3\x06\n" +
 	"\rReportRequest\x12\x17\n" +
 	"\ahost_id\x18\x01 \x01(\x04R\x06hostId\x12\x1d\n" +
 	"\n" +
 	"process_id\x18\x02 \x01(\x04R\tprocessId\x12\x1a\n" +
 	"\bsequence\x18\x03 \x01(\x04R\bsequence\x12\x12\n" +
-	"\x04full\x18\x04 \x01(\bR\x04full\x122\n" +
+	"\x04full\x18\x04 \x01(\bR\x04full\x120\n" +
+	"\alineage\x18\x1e \x01(\v2\x16.tierq.peer.v1.LineageR\alineage\x122\n" +
 	"\x06shards\x18\x05 \x03(\v2\x1a.tierq.peer.v1.ShardReportR\x06shards\x12'\n" +
 	"\x0fcatalog_version\x18\x06 \x01(\x04R\x0ecatalogVersion\x12\x1b\n" +
 	"\tlow_space\x18\a \x01(\bR\blowSpace\x12#\n" +
@@ -2267,10 +2316,11 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\x0eDamagedReplica\x12\x19\n" +
 	"\bshard_id\x18\x01 \x01(\x04R\ashardId\x12\x1d\n" +
 	"\n" +
-	"replica_id\x18\x02 \x01(\x04R\treplicaId\"F\n" +
+	"replica_id\x18\x02 \x01(\x04R\treplicaId\"p\n" +
 	"\x0eReportResponse\x12\x17\n" +
 	"\awall_ms\x18\x01 \x01(\x03R\x06wallMs\x12\x1b\n" +
-	"\tneed_full\x18\x02 \x01(\bR\bneedFull\"\x88\x03\n" +
+	"\tneed_full\x18\x02 \x01(\bR\bneedFull\x12(\n" +
+	"\x04seen\x18\x03 \x01(\v2\x14.tierq.peer.v1.PointR\x04seen\"\x88\x03\n" +
 	"\vShardReport\x12\x19\n" +
 	"\bshard_id\x18\x01 \x01(\x04R\ashardId\x12\x1d\n" +
 	"\n" +
@@ -2415,50 +2465,56 @@ var file_peerv1_peer_proto_goTypes = []any{
 	nil,                            // 33: tierq.peer.v1.TenantUseResponse.LeasesEntry
 	nil,                            // 34: tierq.peer.v1.TenantUseResponse.StreamsEntry
 	nil,                            // 35: tierq.peer.v1.TenantUseResponse.ChargesEntry
+	(*Point)(nil),                  // 36: tierq.peer.v1.Point
+	(*Lineage)(nil),                // 37: tierq.peer.v1.Lineage
 }
 var file_peerv1_peer_proto_depIdxs = []int32{
-	4,  // 0: tierq.peer.v1.HelloResponse.members:type_name -> tierq.peer.v1.CatalogMember
-	17, // 1: tierq.peer.v1.ReportRequest.shards:type_name -> tierq.peer.v1.ShardReport
-	15, // 2: tierq.peer.v1.ReportRequest.damaged:type_name -> tierq.peer.v1.DamagedReplica
-	14, // 3: tierq.peer.v1.ReportRequest.standings:type_name -> tierq.peer.v1.ReplicaStanding
-	12, // 4: tierq.peer.v1.ReportRequest.fetches:type_name -> tierq.peer.v1.ReplicaFetch
-	13, // 5: tierq.peer.v1.ReportRequest.invitations:type_name -> tierq.peer.v1.Invitation
-	11, // 6: tierq.peer.v1.ReportRequest.hearing:type_name -> tierq.peer.v1.Hearing
-	31, // 7: tierq.peer.v1.ReplicaFetch.sources:type_name -> tierq.peer.v1.ReplicaFetch.Source
-	21, // 8: tierq.peer.v1.CopiesRequest.reports:type_name -> tierq.peer.v1.CopyReport
-	32, // 9: tierq.peer.v1.ReserveGroupsRequest.groups:type_name -> tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
-	17, // 10: tierq.peer.v1.SettleGroupsRequest.changed:type_name -> tierq.peer.v1.ShardReport
-	33, // 11: tierq.peer.v1.TenantUseResponse.leases:type_name -> tierq.peer.v1.TenantUseResponse.LeasesEntry
-	34, // 12: tierq.peer.v1.TenantUseResponse.streams:type_name -> tierq.peer.v1.TenantUseResponse.StreamsEntry
-	35, // 13: tierq.peer.v1.TenantUseResponse.charges:type_name -> tierq.peer.v1.TenantUseResponse.ChargesEntry
-	30, // 14: tierq.peer.v1.TenantUseResponse.ChargesEntry.value:type_name -> tierq.peer.v1.ShardCharge
-	2,  // 15: tierq.peer.v1.PeerService.Hello:input_type -> tierq.peer.v1.HelloRequest
-	5,  // 16: tierq.peer.v1.PeerService.WatchCatalog:input_type -> tierq.peer.v1.WatchCatalogRequest
-	7,  // 17: tierq.peer.v1.PeerService.ReadCatalog:input_type -> tierq.peer.v1.ReadCatalogRequest
-	8,  // 18: tierq.peer.v1.PeerService.ProposeCatalog:input_type -> tierq.peer.v1.ProposeCatalogRequest
-	10, // 19: tierq.peer.v1.PeerService.Report:input_type -> tierq.peer.v1.ReportRequest
-	20, // 20: tierq.peer.v1.PeerService.Copies:input_type -> tierq.peer.v1.CopiesRequest
-	18, // 21: tierq.peer.v1.PeerService.Lost:input_type -> tierq.peer.v1.LostRequest
-	0,  // 22: tierq.peer.v1.OutboxService.Publish:input_type -> tierq.peer.v1.OutboxPublishRequest
-	24, // 23: tierq.peer.v1.QuotaService.ReserveGroups:input_type -> tierq.peer.v1.ReserveGroupsRequest
-	26, // 24: tierq.peer.v1.QuotaService.SettleGroups:input_type -> tierq.peer.v1.SettleGroupsRequest
-	28, // 25: tierq.peer.v1.QuotaService.TenantUse:input_type -> tierq.peer.v1.TenantUseRequest
-	3,  // 26: tierq.peer.v1.PeerService.Hello:output_type -> tierq.peer.v1.HelloResponse
-	6,  // 27: tierq.peer.v1.PeerService.WatchCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
-	6,  // 28: tierq.peer.v1.PeerService.ReadCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
-	9,  // 29: tierq.peer.v1.PeerService.ProposeCatalog:output_type -> tierq.peer.v1.ProposeCatalogResponse
-	16, // 30: tierq.peer.v1.PeerService.Report:output_type -> tierq.peer.v1.ReportResponse
-	22, // 31: tierq.peer.v1.PeerService.Copies:output_type -> tierq.peer.v1.CopiesResponse
-	19, // 32: tierq.peer.v1.PeerService.Lost:output_type -> tierq.peer.v1.LostResponse
-	1,  // 33: tierq.peer.v1.OutboxService.Publish:output_type -> tierq.peer.v1.OutboxPublishResponse
-	25, // 34: tierq.peer.v1.QuotaService.ReserveGroups:output_type -> tierq.peer.v1.ReserveGroupsResponse
-	27, // 35: tierq.peer.v1.QuotaService.SettleGroups:output_type -> tierq.peer.v1.SettleGroupsResponse
-	29, // 36: tierq.peer.v1.QuotaService.TenantUse:output_type -> tierq.peer.v1.TenantUseResponse
-	26, // [26:37] is the sub-list for method output_type
-	15, // [15:26] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	36, // 0: tierq.peer.v1.HelloRequest.seen:type_name -> tierq.peer.v1.Point
+	4,  // 1: tierq.peer.v1.HelloResponse.members:type_name -> tierq.peer.v1.CatalogMember
+	36, // 2: tierq.peer.v1.HelloResponse.seen:type_name -> tierq.peer.v1.Point
+	37, // 3: tierq.peer.v1.ReportRequest.lineage:type_name -> tierq.peer.v1.Lineage
+	17, // 4: tierq.peer.v1.ReportRequest.shards:type_name -> tierq.peer.v1.ShardReport
+	15, // 5: tierq.peer.v1.ReportRequest.damaged:type_name -> tierq.peer.v1.DamagedReplica
+	14, // 6: tierq.peer.v1.ReportRequest.standings:type_name -> tierq.peer.v1.ReplicaStanding
+	12, // 7: tierq.peer.v1.ReportRequest.fetches:type_name -> tierq.peer.v1.ReplicaFetch
+	13, // 8: tierq.peer.v1.ReportRequest.invitations:type_name -> tierq.peer.v1.Invitation
+	11, // 9: tierq.peer.v1.ReportRequest.hearing:type_name -> tierq.peer.v1.Hearing
+	31, // 10: tierq.peer.v1.ReplicaFetch.sources:type_name -> tierq.peer.v1.ReplicaFetch.Source
+	36, // 11: tierq.peer.v1.ReportResponse.seen:type_name -> tierq.peer.v1.Point
+	21, // 12: tierq.peer.v1.CopiesRequest.reports:type_name -> tierq.peer.v1.CopyReport
+	32, // 13: tierq.peer.v1.ReserveGroupsRequest.groups:type_name -> tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
+	17, // 14: tierq.peer.v1.SettleGroupsRequest.changed:type_name -> tierq.peer.v1.ShardReport
+	33, // 15: tierq.peer.v1.TenantUseResponse.leases:type_name -> tierq.peer.v1.TenantUseResponse.LeasesEntry
+	34, // 16: tierq.peer.v1.TenantUseResponse.streams:type_name -> tierq.peer.v1.TenantUseResponse.StreamsEntry
+	35, // 17: tierq.peer.v1.TenantUseResponse.charges:type_name -> tierq.peer.v1.TenantUseResponse.ChargesEntry
+	30, // 18: tierq.peer.v1.TenantUseResponse.ChargesEntry.value:type_name -> tierq.peer.v1.ShardCharge
+	2,  // 19: tierq.peer.v1.PeerService.Hello:input_type -> tierq.peer.v1.HelloRequest
+	5,  // 20: tierq.peer.v1.PeerService.WatchCatalog:input_type -> tierq.peer.v1.WatchCatalogRequest
+	7,  // 21: tierq.peer.v1.PeerService.ReadCatalog:input_type -> tierq.peer.v1.ReadCatalogRequest
+	8,  // 22: tierq.peer.v1.PeerService.ProposeCatalog:input_type -> tierq.peer.v1.ProposeCatalogRequest
+	10, // 23: tierq.peer.v1.PeerService.Report:input_type -> tierq.peer.v1.ReportRequest
+	20, // 24: tierq.peer.v1.PeerService.Copies:input_type -> tierq.peer.v1.CopiesRequest
+	18, // 25: tierq.peer.v1.PeerService.Lost:input_type -> tierq.peer.v1.LostRequest
+	0,  // 26: tierq.peer.v1.OutboxService.Publish:input_type -> tierq.peer.v1.OutboxPublishRequest
+	24, // 27: tierq.peer.v1.QuotaService.ReserveGroups:input_type -> tierq.peer.v1.ReserveGroupsRequest
+	26, // 28: tierq.peer.v1.QuotaService.SettleGroups:input_type -> tierq.peer.v1.SettleGroupsRequest
+	28, // 29: tierq.peer.v1.QuotaService.TenantUse:input_type -> tierq.peer.v1.TenantUseRequest
+	3,  // 30: tierq.peer.v1.PeerService.Hello:output_type -> tierq.peer.v1.HelloResponse
+	6,  // 31: tierq.peer.v1.PeerService.WatchCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
+	6,  // 32: tierq.peer.v1.PeerService.ReadCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
+	9,  // 33: tierq.peer.v1.PeerService.ProposeCatalog:output_type -> tierq.peer.v1.ProposeCatalogResponse
+	16, // 34: tierq.peer.v1.PeerService.Report:output_type -> tierq.peer.v1.ReportResponse
+	22, // 35: tierq.peer.v1.PeerService.Copies:output_type -> tierq.peer.v1.CopiesResponse
+	19, // 36: tierq.peer.v1.PeerService.Lost:output_type -> tierq.peer.v1.LostResponse
+	1,  // 37: tierq.peer.v1.OutboxService.Publish:output_type -> tierq.peer.v1.OutboxPublishResponse
+	25, // 38: tierq.peer.v1.QuotaService.ReserveGroups:output_type -> tierq.peer.v1.ReserveGroupsResponse
+	27, // 39: tierq.peer.v1.QuotaService.SettleGroups:output_type -> tierq.peer.v1.SettleGroupsResponse
+	29, // 40: tierq.peer.v1.QuotaService.TenantUse:output_type -> tierq.peer.v1.TenantUseResponse
+	30, // [30:41] is the sub-list for method output_type
+	19, // [19:30] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_peerv1_peer_proto_init() }
@@ -2466,6 +2522,7 @@ func file_peerv1_peer_proto_init() {
 	if File_peerv1_peer_proto != nil {
 		return
 	}
+	file_peerv1_lineage_proto_init()
 	file_peerv1_peer_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

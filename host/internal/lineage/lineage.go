@@ -1,0 +1,30 @@
+// Package lineage finds out that a data directory is an older copy (host/DESIGN.md#identity).
+//
+// A directory records each run, which is one start of its host, and its Raft log numbers every durable batch. Run and
+// batch make a point. Each host remembers the newest point of every other host. A directory that has not passed the
+// point which another host remembers may have forgotten votes and entries.
+//
+// The package knows nothing of replicas, and does not decide what follows from a verdict.
+package lineage
+
+import "github.com/tierq/tierq/host/peer/peerv1"
+
+// passed says whether a directory has been at a point of the same incarnation.
+func passed(l *peerv1.Lineage, p *peerv1.Point) bool {
+	if p.GetRun() < l.Floor {
+		return true
+	}
+	end := l.Batch
+	for i := len(l.Runs) - 1; i >= 0; i-- {
+		if l.Runs[i].Number == p.GetRun() {
+			return p.GetBatch() <= end
+		}
+		end = l.Runs[i].From
+	}
+	return false
+}
+
+// newest returns the point at which a directory is. The lineage must have a run.
+func newest(l *peerv1.Lineage) *peerv1.Point {
+	return &peerv1.Point{Incarnation: l.Incarnation, Run: l.Runs[len(l.Runs)-1].Number, Batch: l.Batch}
+}
