@@ -130,6 +130,9 @@ type Config struct {
 	// OnCatchUp, if not nil, is called for each report with a fetch or an invitation. It must not block or call Peers.
 	OnCatchUp func()
 
+	// Lineage, if not nil, finds older copies of data directories.
+	Lineage Lineage
+
 	// Through, if not nil, is what calls to a host go through before they are sent: a test's broken network.
 	Through func(hostID uint64, under http.RoundTripper) http.RoundTripper
 }
@@ -269,10 +272,12 @@ func (p *Peers) Service(hostID uint64) peerv1connect.PeerServiceClient {
 // HelloAt asks who answers at an address; it must be the host. Its errors are *code.Error.
 func (p *Peers) HelloAt(ctx context.Context, hostID uint64, address string) (*peerv1.HelloResponse, error) {
 	c := &http.Client{Transport: p.dialer(p.pool(hostID), hostID, address)}
-	resp, err := peerv1connect.NewPeerServiceClient(c, "http://"+address).Hello(ctx, connect.NewRequest(&peerv1.HelloRequest{HostId: p.cfg.HostID, ProcessId: p.processID}))
+	asked := time.Now()
+	resp, err := peerv1connect.NewPeerServiceClient(c, "http://"+address).Hello(ctx, connect.NewRequest(p.helloTo(hostID)))
 	if err != nil {
 		return nil, FromConnect(err)
 	}
+	p.lineage().Answered(hostID, resp.Msg.Seen, asked)
 	return resp.Msg, nil
 }
 
@@ -451,7 +456,7 @@ var _ peerv1connect.PeerServiceHandler = (*service)(nil)
 
 func (s *service) Hello(_ context.Context, r *connect.Request[peerv1.HelloRequest]) (*connect.Response[peerv1.HelloResponse], error) {
 	id := s.p.cfg.Backend.Identity()
-	resp := &peerv1.HelloResponse{HostId: id.HostID, FleetId: id.Fleet}
+	resp := &peerv1.HelloResponse{HostId: id.HostID, FleetId: id.Fleet, Seen: s.p.takeHello(r)}
 	resp.OtherProcessId, resp.OtherProcessFrom = s.p.otherProcess(r.Msg.HostId, r.Msg.ProcessId)
 	for _, m := range id.Members {
 		resp.Members = append(resp.Members, &peerv1.CatalogMember{ReplicaId: m.Replica, HostId: m.HostID, Birth: uint32(m.Birth)})
@@ -501,5 +506,7 @@ func (s *service) Report(ctx context.Context, r *connect.Request[peerv1.ReportRe
 	if err != nil {
 		return nil, ToConnect(err)
 	}
-	return connect.NewResponse(&peerv1.ReportResponse{WallMs: s.p.cfg.Wall().UnixMilli(), NeedFull: needFull}), nil
+	return connect.NewResponse(&peerv1.ReportResponse{
+		WallMs: s.p.cfg.Wall().UnixMilli(), NeedFull: needFull, Seen: s.p.lineage().Seen(r.Msg.HostId),
+	}), nil
 }
