@@ -28,6 +28,7 @@ type other struct {
 	processID uint64
 	from      string // where the process calls from
 	twins     twins
+	refusal   string // why a process that has not reported since refused to run
 	sequence  uint64
 	shards    map[uint64]ShardReport
 	catalog   uint64 // version
@@ -202,7 +203,8 @@ func (p *Peers) clockOffsets() map[uint64]time.Duration {
 }
 
 // twins notices that two processes report as one host. A process that starts takes the place of the former one, which reports no more; when
-// that one does, again and again, both run, and the one that came later is refused.
+// that one does, again and again, both run, and the one that came later is refused. That is the rule for versions
+// without a lineage. With a lineage, the reports of an outdated process do not get here.
 type twins struct {
 	present uint64
 	former  uint64 // the process before
@@ -255,6 +257,9 @@ func (p *Peers) takeReport(r *peerv1.ReportRequest, from string, at time.Time) (
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	o := p.otherLocked(r.HostId)
+	if r.Lineage != nil && !p.lineage().Follow(r.HostId, r.Lineage) {
+		return true, nil // The answer has the point by which the sender finds itself outdated.
+	}
 	take, refused := o.twins.seen(r.ProcessId)
 	if refused {
 		err := code.New(code.HostRefused, "host %d runs twice: another process, which reports from %s, was there before this one: a data directory was copied; "+
@@ -264,6 +269,9 @@ func (p *Peers) takeReport(r *peerv1.ReportRequest, from string, at time.Time) (
 	}
 	if !take {
 		return true, nil
+	}
+	if o.refusal = ""; r.Lineage == nil {
+		p.lineage().Follow(r.HostId, nil)
 	}
 	o.heard, o.catalog, o.low, o.skewed = time.Now(), r.CatalogVersion, r.LowSpace, r.ClockRefused
 	o.reported, o.from, o.sure = o.heard, from, later(o.sure, at)
@@ -301,7 +309,8 @@ func (p *Peers) reportLoop() {
 	ticker := time.NewTicker(p.cfg.Interval)
 	defer ticker.Stop()
 	for {
-		if p.cfg.Fleet() != "" {
+		// An older version would take the reports of an outdated process for a reason to refuse its successor.
+		if p.cfg.Fleet() != "" && p.lineage().Outdated() == "" {
 			shards, version := p.cfg.Backend.Reports()
 			about := &peerv1.ReportRequest{
 				HostId: p.cfg.HostID, ProcessId: p.processID, CatalogVersion: version, LowSpace: p.cfg.Backend.LowSpace(),
@@ -344,6 +353,7 @@ func (p *Peers) report(hostID uint64, shards []ShardReport, about *peerv1.Report
 	o.sent++
 	r := proto.CloneOf(about)
 	r.Sequence, r.Full, r.Shards = o.sent, o.told == nil, changes(o.told, shards)
+	r.Lineage = p.lineage().Own(r.Full)
 	p.tasks.Add(1)
 	go func() {
 		defer p.tasks.Done()
@@ -391,8 +401,13 @@ func (p *Peers) send(hostID uint64, r *peerv1.ReportRequest, shards []ShardRepor
 	began, before := time.Now(), p.cfg.Boot()
 	resp, err := p.Service(hostID).Report(ctx, connect.NewRequest(r))
 	took, after := time.Since(began), p.cfg.Boot()
-	if e, _ := remote(err); e != nil && e.Code == code.HostRefused {
+	switch e, answered := remote(err); {
+	case err == nil:
+		p.lineage().Answered(hostID, resp.Msg.Seen, began)
+	case answered && e.Code == code.HostRefused:
 		p.cfg.Backend.Refused(e)
+	case answered: // by a host that is not of the fleet yet, and so remembers nothing
+		p.lineage().Answered(hostID, nil, began)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
