@@ -51,6 +51,7 @@ type RaftHost struct {
 	lock     *dirLock
 	crash    *os.File // what the process says when it panics
 	journal  *journal
+	lineage  ancestry
 	nodeHost *dragonboat.NodeHost
 	registry *Registry
 	peers    *peer.Peers
@@ -107,6 +108,8 @@ type RaftHost struct {
 	refusal   error
 	refuseOne sync.Once
 
+	suspectOnce sync.Once // the log has met damage
+
 	// Background work, all of which ends with ctx.
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -150,6 +153,7 @@ func Open(cfg Config) (_ *RaftHost, err error) {
 	h := newRaftHost(cfg)
 	defer func() {
 		if err != nil {
+			h.tellRefusal(err)
 			err = errors.Join(explainFullDisk(err), h.release())
 		}
 	}()
@@ -163,7 +167,7 @@ func Open(cfg Config) (_ *RaftHost, err error) {
 		return nil, err
 	}
 	h.isolation.enforce()
-	return h, h.openEngine()
+	return h, h.openLog()
 }
 
 func newRaftHost(cfg Config) *RaftHost {
@@ -216,6 +220,9 @@ func (h *RaftHost) openData() (err error) {
 	if h.journal, err = openJournal(h.cfg.DataDir, panicked); err != nil {
 		return err
 	}
+	if err := h.openLineage(); err != nil {
+		return err
+	}
 	if err := h.loadCatalogCopy(); err != nil {
 		return err
 	}
@@ -260,6 +267,7 @@ func (h *RaftHost) openPeers() (err error) {
 		CommandLevel: catalog.LevelForget,
 		FormatLevel:  queue.MaxFormatLevel(),
 		Logger:       h.log,
+		Lineage:      h.lineage,
 		TLS:          h.cfg.TLS,
 		Cert:         h.checkCert,
 		SpareBytes:   h.disk.Spare,
@@ -328,7 +336,7 @@ func (h *RaftHost) nodeHostConfig(dir string) (config.NodeHostConfig, error) {
 		Expert:              config.ExpertConfig{NodeRegistryFactory: h.registry.Factory(), TransportFactory: &transports{h}},
 	}
 	err := wal.Configure(&nhc, wal.Options{
-		Dir:           filepath.Join(h.cfg.DataDir, walDir),
+		Dir:           h.logDir(),
 		Kind:          h.cfg.LogKind,
 		HostID:        h.cfg.HostID,
 		ExecWorkers:   h.cfg.ExecWorkers,
@@ -338,6 +346,7 @@ func (h *RaftHost) nodeHostConfig(dir string) (config.NodeHostConfig, error) {
 		OnLastEntry:   h.lastEntry,
 		OnOpen:        func(l *wal.Log) { h.raftLog.Store(l) },
 		OnSpace:       h.onSpace,
+		OnDamage:      h.suspectLog,
 		OnFailure: func(err error) {
 			h.log.Error("the Raft log failed, this host stops", event.Is("log-failed"), zap.Error(err))
 		},
@@ -392,6 +401,8 @@ func (h *RaftHost) Start() {
 		h.goTask(h.inbound.run)
 		h.goTask(h.keepReserve)
 		h.goTask(h.trimLog)
+		h.goTask(h.keepLineage)
+		h.goTask(h.freeDamagedLogs)
 		h.goTask(h.isolation.run)
 		h.goTask(h.catchUp.run)
 		h.goTask(h.sleep.watch)
@@ -434,6 +445,7 @@ func (h *RaftHost) release() error {
 	if h.journal != nil {
 		errs = append(errs, h.journal.close())
 	}
+	h.closeLineage()
 	h.closeCrashFile()
 	if h.lock != nil {
 		errs = append(errs, h.lock.release())
@@ -503,7 +515,7 @@ func (h *RaftHost) AwaitReady(ctx context.Context) error {
 }
 
 // Refused is closed when the fleet does not take this host, for good: it was removed, or its data directory is not the one that the
-// fleet knows. Refusal then says why and what to do; the host should be closed.
+// fleet knows. A damaged record in the log closes it too. Refusal then says why and what to do; the host should be closed.
 func (h *RaftHost) Refused() <-chan struct{} { return h.refused }
 
 // Refusal is valid once Refused is closed.

@@ -8,6 +8,8 @@ import (
 	"hash/crc32"
 	"io"
 	"io/fs"
+	"maps"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"sync"
@@ -247,13 +249,35 @@ func (j *journal) begun() []replicaKey {
 	return keys
 }
 
+// loseAll records, durably, that no replica has a log here any more. A claim that led to no known start gets another
+// nonce: an older copy of the journal may have missed the start, and the catalog then refuses the new claim.
+func (j *journal) loseAll() error {
+	j.mu.Lock()
+	replicas := maps.Clone(j.replicas)
+	j.mu.Unlock()
+	for key, r := range replicas {
+		var err error
+		switch {
+		case r.lost || r.removing:
+		case r.begun:
+			err = j.record(key, stepLost, 0)
+		case r.nonce != 0:
+			err = j.record(key, stepBorn, rand.Uint64()|1)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // without returns the replicas of the gone shards that have no data here.
 func (j *journal) without(gone func(shard uint64) bool) []replicaKey {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	var keys []replicaKey
 	for key, r := range j.replicas {
-		if (r.removed || !r.begun) && gone(key.shard) {
+		if (r.removed || r.lost || !r.begun) && gone(key.shard) {
 			keys = append(keys, key)
 		}
 	}

@@ -73,9 +73,12 @@ func (l engineLogs) read(shard, replica uint64, f func(dragonboat.ReadonlyLogRea
 // paceMessages drops the arriving messages that the engine must not get.
 func (h *RaftHost) paceMessages(next raftio.MessageHandler) raftio.MessageHandler {
 	return func(batch raftpb.MessageBatch) {
+		if !h.admitBatch(batch) {
+			return
+		}
 		kept := batch.Requests[:0]
 		for i := range batch.Requests {
-			if m := &batch.Requests[i]; h.outbound.hears(m) && h.sender.Received(m) && h.takesEntries(m) {
+			if m := &batch.Requests[i]; h.fitsLog(m) && h.outbound.hears(m) && h.sender.Received(m) && h.takesEntries(m) {
 				kept = append(kept, *m)
 			}
 		}

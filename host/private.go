@@ -40,7 +40,7 @@ func makePrivate(dir string) error {
 func ownEntry(name string) bool {
 	switch strings.TrimSuffix(name, ".next") {
 	case lockFile, identityFile, placeFile, journalFile, catalogFile, crashFile, lastCrashFile, reserveFile,
-		raftDir, walDir, stateDir, evidenceDir:
+		raftDir, walDir, stateDir, evidenceDir, lineageFile, suspectFile:
 		return true
 	}
 	return strings.HasPrefix(name, stateDir+".damaged-")

@@ -390,7 +390,10 @@ func TestInstall(t *testing.T) {
 }
 
 func digest(h *RaftHost, shard uint64) ([32]byte, error) {
-	r, _ := h.Reader(shard)
+	r, ok := h.Reader(shard)
+	if !ok {
+		return [32]byte{}, notReplica(shard)
+	}
 	_, d, err := r.Digest()
 	return d, err
 }
@@ -506,12 +509,17 @@ func TestCopiedDirectory(t *testing.T) {
 	copied := filepath.Join(t.TempDir(), "copy")
 	require.NoError(t, os.CopyFS(copied, os.DirFS(cfg.DataDir)))
 	f.start(2)
-	require.Eventually(t, func() bool { ok, _ := f.hosts[1].Alive(2); return ok }, 90*time.Second, 10*time.Millisecond)
+	f.ready()
+	f.awaitSeen(2)
 	cfg.DataDir, cfg.Hosts = copied, slices.Clone(cfg.Hosts)
 	cfg.Hosts[1].RaftAddr, cfg.Hosts[1].PeerAddr = freeport.For(t), freeport.For(t)
 	_, err := Open(cfg)
 	require.ErrorContains(t, err, "host 2 runs already: host 1 hears it from")
 	f.stop(2)
+	_, err = Open(cfg)
+	require.ErrorContains(t, err, "is outdated", "the original has run since the copy")
+	cfg.DataDir = filepath.Join(t.TempDir(), "moved")
+	require.NoError(t, os.CopyFS(cfg.DataDir, os.DirFS(f.config(2).DataDir)))
 	h, err := Open(cfg)
 	require.NoError(t, err, "it was moved")
 	require.NoError(t, h.Close())

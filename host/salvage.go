@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -42,6 +43,7 @@ type SalvageShard struct {
 	Last      uint64 // the last entry of its log
 	LastTerm  uint64
 	Standing  Standing
+	NoLog     bool // The log is gone, so the entries that the store had not flushed are lost.
 }
 
 // OpenSalvage opens the data directory of a stopped host. A host that runs, or a directory that does not know its fleet's queues,
@@ -72,12 +74,29 @@ func OpenSalvage(dir string) (_ *Salvage, err error) {
 	if s.view, err = catalog.DecodeView(b); err != nil {
 		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, catalogFile), err)
 	}
-	s.log, err = wal.Open(wal.Options{Dir: filepath.Join(dir, walDir), HostID: s.id.HostID, WitnessMembership: witness.Membership})
-	if err != nil {
+	if err := s.openLog(); err != nil {
 		return nil, err
 	}
 	s.store, err = store.Open(filepath.Join(dir, stateDir), store.Options{})
 	return s, err
+}
+
+// openLog leaves s.log nil if the directory has no log: the store alone is then recovered.
+func (s *Salvage) openLog() error {
+	dir := filepath.Join(s.dir, walDir)
+	found, err := wal.Exists(dir)
+	if found {
+		s.log, err = wal.Open(wal.Options{Dir: dir, HostID: s.id.HostID, WitnessMembership: witness.Membership})
+	}
+	return explainDamagedLog(err)
+}
+
+func explainDamagedLog(err error) error {
+	if !errors.Is(err, wal.ErrCorrupt) {
+		return err
+	}
+	return fmt.Errorf("%w: move the folder %s away to recover the store alone, which may lack the newest messages",
+		err, walDir)
 }
 
 // Close releases everything.
@@ -109,7 +128,7 @@ func (s *Salvage) Shards(tenant string) ([]SalvageShard, error) {
 		for number, shard := range q.Shards {
 			sh, err := s.shard(q, uint32(number), shard)
 			if err != nil {
-				return nil, fmt.Errorf("queue %s, partition %d: %w", q.Name, number, err)
+				return nil, fmt.Errorf("queue %s, partition %d: %w", q.Name, number, explainDamagedLog(err))
 			}
 			list = append(list, sh)
 		}
@@ -127,9 +146,11 @@ func (s *Salvage) shard(q catalog.Queue, number uint32, shard uint64) (SalvageSh
 	if !ok || r.Birth == catalog.BirthWitness {
 		return out, nil
 	}
-	rs, err := s.log.ReadRaftState(shard, uint64(r.ID), 0)
-	if err != nil {
-		return out, nil //nolint:nilerr // it was placed here and never started
+	rs, logged := s.raftState(shard, r.ID)
+	if !logged && s.log != nil {
+		if stored, err := s.store.Shards(); !slices.Contains(stored, shard) {
+			return out, err // it was placed here and never started
+		}
 	}
 	h, err := s.store.Shard(shard)
 	if err != nil {
@@ -141,12 +162,25 @@ func (s *Salvage) shard(q catalog.Queue, number uint32, shard uint64) (SalvageSh
 	}
 	out.Replica, out.Applied, out.Term, out.Commit = r.ID, m.Meta().Applied, rs.State.Term, rs.State.Commit
 	out.Standing = newQuarantineDir(s.dir).mark(replicaKey{shard, uint64(r.ID)})
+	if !logged {
+		out.NoLog, out.Last = true, uint64(out.Applied)
+		return out, nil
+	}
 	out.Last, out.LastTerm, err = s.lastEntry(shard, uint64(r.ID))
 	if a, ok := s.dueAnchor(out); ok {
 		out.Commit, out.Last, out.LastTerm = a.index, a.index, a.term
 	}
 	out.Last = max(out.Last, uint64(out.Applied))
 	return out, err
+}
+
+// raftState returns a replica's term, vote and commit index; false if the log has none.
+func (s *Salvage) raftState(shard uint64, id queue.ReplicaID) (raftio.RaftState, bool) {
+	if s.log == nil {
+		return raftio.RaftState{}, false
+	}
+	rs, err := s.log.ReadRaftState(shard, uint64(id), 0)
+	return rs, err == nil
 }
 
 // dueAnchor returns the anchor of an interrupted switch, if the next start would replace the replica's log by it.
@@ -204,7 +238,7 @@ func (s *Salvage) Stream(sh SalvageShard, work string, save func(*queue.Frozen) 
 		return err
 	}
 	if err := s.applyTail(sh, m); err != nil {
-		return err
+		return explainDamagedLog(err)
 	}
 	if err := begin(sh, m); err != nil {
 		return err
@@ -260,6 +294,9 @@ func (s *Salvage) copyState(shard uint64, to *store.Store) error {
 
 // applyTail applies the log's entries above what the store held.
 func (s *Salvage) applyTail(sh SalvageShard, m *queue.QueueStateMachine) error {
+	if sh.NoLog {
+		return nil
+	}
 	if _, ok := s.dueAnchor(sh); ok {
 		return nil
 	}

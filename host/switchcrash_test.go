@@ -192,7 +192,7 @@ func TestSwitchSurvivesCrashes(t *testing.T) {
 
 // staysLost checks that neither a mark nor a stage brings back a replica that has lost its log or its store.
 func (c *switchCrashes) staysLost() {
-	c.start(2)
+	c.start(1, 2) // A host gives its log up only while another copy answers. Without the witness nothing is rebuilt.
 	h := c.hosts[2]
 	for _, s := range c.orders {
 		eventually(c.t, "the replica is lost", func() bool { return h.journal.get(s.key).lost })

@@ -1,0 +1,180 @@
+package host
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/lni/dragonboat/v4/raftpb"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/wal"
+)
+
+// withDamagedLog changes a byte of the first record of the log.
+func (image diskImage) withDamagedLog(t *testing.T) diskImage {
+	out := image.without(lockFile)
+	first := filepath.Join(walDir, "0000000000000001.seg")
+	require.Contains(t, out, first)
+	out[first] = bytes.Clone(out[first])
+	out[first][4096+32+4] ^= 1
+	return out
+}
+
+// A full host and then the witness find their logs damaged. Both hold the catalog too.
+func TestDamagedLogIsSetAside(t *testing.T) {
+	f, shard := newMistakeFleet(t)
+	f.equal(shard, 1, 2)
+	for _, id := range []uint64{2, 3} {
+		had := queue.ReplicaID(f.replicaOn(shard, id))
+		f.awaitSeen(id)
+		f.stop(id)
+		dir := f.config(id).DataDir
+		takeImage(t, dir).withDamagedLog(t).restore(t, dir)
+		f.start(id)
+		h := f.hosts[id]
+		f.rebuilt(catalog.ShardID, id, queue.ReplicaID(id))
+		f.rebuilt(shard, id, had)
+		f.awaitSeen(id)
+
+		asides, err := wal.Asides(h.logDir())
+		require.NoError(t, err)
+		require.Len(t, asides, 1)
+		for aside := range asides {
+			report, err := wal.Verify(aside)
+			require.NoError(t, err)
+			require.NotEmpty(t, report.Problems, "the evidence")
+			h.lowSpace.Store(true)
+			eventually(t, "a full disk frees the evidence", func() bool { found, _ := exists(aside); return !found })
+			h.lowSpace.Store(false)
+		}
+	}
+	f.enqueue(f.leader(shard), shard)
+	f.equal(shard, 1, 2)
+}
+
+// The only full host that runs may have the only copy of the newest messages, so it keeps its replicas.
+func TestLogIsNotGivenUpWhileTheOtherCopyIsDown(t *testing.T) {
+	f, shard := newMistakeFleet(t)
+	f.equal(shard, 1, 2)
+	f.stop(2)
+	f.enqueue(f.leader(shard), shard)
+	f.stop(1)
+	dir, away := filepath.Join(f.config(1).DataDir, walDir), filepath.Join(f.dir, "unmounted")
+	require.NoError(t, os.Rename(dir, away))
+	_, err := Open(f.config(1))
+	require.ErrorContains(t, err, "no other full host of shard 2 answers")
+	require.Nil(t, code.Of(err), "a supervisor must try again")
+	require.NoError(t, os.Rename(away, dir))
+	f.start(1)
+	f.enqueue(f.leader(shard), shard)
+}
+
+// Opening a log does not read the entries of older segments. Damage there ends the host, and the next start finds it.
+func TestDamageOfRunningLogIsFoundAtNextStart(t *testing.T) {
+	h := &RaftHost{cfg: Config{DataDir: t.TempDir()}, log: zap.NewNop(), refused: make(chan struct{})}
+	o := wal.Options{Dir: h.logDir(), SegmentBytes: 1 << 20, OnDamage: h.suspectLog}
+	l, err := wal.Open(o)
+	require.NoError(t, err)
+	body := bytes.Repeat([]byte("body"), 25_000)
+	for i := uint64(1); i <= 15; i++ {
+		entries := []raftpb.Entry{{Index: i, Term: 1, Cmd: body}}
+		require.NoError(t, l.SaveRaftState([]raftpb.Update{{ShardID: 2, ReplicaID: 1, EntriesToSave: entries}}, 1))
+	}
+	require.NoError(t, l.Close())
+	first := filepath.Join(h.logDir(), "0000000000000001.seg")
+	content, err := os.ReadFile(first)
+	require.NoError(t, err)
+	content[bytes.Index(content, body)]++
+	require.NoError(t, os.WriteFile(first, content, 0o600))
+	require.NoError(t, h.checkLog())
+
+	l, err = wal.Open(o)
+	require.NoError(t, err)
+	_, _, err = l.IterateEntries(nil, 0, 2, 1, 1, 2, 1)
+	require.ErrorIs(t, err, wal.ErrCorrupt)
+	require.NoError(t, l.Close())
+	require.True(t, isClosed(h.refused))
+	require.Nil(t, code.Of(h.Refusal()), "a supervisor must try again")
+	require.ErrorIs(t, h.checkLog(), wal.ErrCorrupt)
+}
+
+// A single server gives nothing up, whatever is wrong with its log.
+func TestOnlyLogIsNotGivenUp(t *testing.T) {
+	f, shard := singleFleet(t, nil)
+	f.enqueue(f.leader(shard), shard)
+	f.stop(1)
+	dir := f.config(1).DataDir
+	sound := takeImage(t, dir)
+	for _, image := range []diskImage{sound.withDamagedLog(t), sound.without(walDir)} {
+		image.restore(t, dir)
+		f.refusedStart(1, "no other hosts can rebuild shard 2")
+		after := takeImage(t, dir)
+		for path, content := range image {
+			require.True(t, !strings.HasSuffix(path, ".seg") || bytes.Equal(content, after[path]), path)
+		}
+	}
+
+	s, err := OpenSalvage(dir)
+	require.NoError(t, err)
+	shards, err := s.Shards("")
+	require.NoError(t, err)
+	require.True(t, shards[0].NoLog)
+	require.NoError(t, s.Stream(shards[0], filepath.Join(t.TempDir(), "work"), func(z *queue.Frozen) error {
+		require.EqualValues(t, 1, z.Meta.Last, "the store has the message")
+		return nil
+	}))
+	require.NoError(t, s.Close())
+
+	back := takeImage(t, dir)
+	for path, content := range sound {
+		if strings.HasPrefix(path, walDir) {
+			back[path] = content
+		}
+	}
+	back.restore(t, dir)
+	f.startAll()
+	f.enqueue(f.leader(shard), shard)
+}
+
+func TestShardNeedsReplica(t *testing.T) {
+	full := func(id queue.ReplicaID, s catalog.ReplicaState) catalog.Replica {
+		return catalog.Replica{ID: id, Birth: catalog.BirthInitial, State: s}
+	}
+	own, other, lost := full(1, catalog.ReplicaStarted), full(2, catalog.ReplicaStarted), full(2, catalog.ReplicaLost)
+	witness := catalog.Replica{ID: 3, Birth: catalog.BirthWitness, State: catalog.ReplicaStarted, Member: true}
+	filling := catalog.Replica{ID: 2, Birth: catalog.BirthNonVoting, State: catalog.ReplicaStarted}
+	for name, c := range map[string]struct {
+		replicas []catalog.Replica
+		want     bool
+	}{
+		"alone":                 {[]catalog.Replica{own}, true},
+		"two voters":            {[]catalog.Replica{own, other}, true},
+		"the other is lost":     {[]catalog.Replica{own, lost, witness}, true},
+		"the other has no vote": {[]catalog.Replica{own, filling, witness}, true},
+		"two and a witness":     {[]catalog.Replica{own, other, witness}, false},
+		"already lost":          {[]catalog.Replica{full(1, catalog.ReplicaLost), other}, false},
+	} {
+		require.Equal(t, c.want, needs(catalog.Placement{Replicas: c.replicas}, 1), name)
+	}
+}
+
+// A claim that the journal knows only as begun must not succeed again after the log is lost.
+func TestLoseAllChangesOpenClaims(t *testing.T) {
+	j, err := openJournal(t.TempDir(), false)
+	require.NoError(t, err)
+	defer j.close()
+	started, claimed := replicaKey{2, 1}, replicaKey{3, 1}
+	require.NoError(t, j.record(started, stepStarted, 0))
+	require.NoError(t, j.record(claimed, stepBorn, 98))
+	require.NoError(t, j.loseAll())
+	require.True(t, j.get(started).lost)
+	require.False(t, j.get(claimed).lost, "the catalog may not know of the claim")
+	require.NotContains(t, []uint64{0, 98}, j.get(claimed).nonce)
+}
