@@ -159,6 +159,8 @@ func TestEmptyDiskOutdatesNothing(t *testing.T) {
 		_, knows := empty.placement(shard)
 		return knows && empty.peers.Answers(1)
 	})
+	p, _ := empty.placement(shard)
+	require.ErrorContains(t, empty.reconcileShard(within(t, patience), p), "not registered")
 	f.awaitRefusal(2, "another data directory")
 	require.NoError(t, os.RemoveAll(dir))
 	require.NoError(t, os.Rename(filepath.Join(f.dir, "right"), dir))
@@ -167,4 +169,5 @@ func TestEmptyDiskOutdatesNothing(t *testing.T) {
 	f.awaitSeen(2)
 	f.enqueue(f.leader(shard), shard)
 	f.equal(shard, 1, 2)
+	require.EqualValues(t, 2, f.replicaOn(shard, 2), "the empty host has given nothing up")
 }

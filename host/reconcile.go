@@ -256,6 +256,9 @@ func (h *RaftHost) reconcileShard(ctx context.Context, p catalog.Placement) erro
 	if !ok {
 		return nil
 	}
+	if err := h.speaksFor(replicaKey{p.Shard, uint64(r.ID)}); err != nil {
+		return err
+	}
 	if p.Deleted || r.State == catalog.ReplicaRetired || r.State == catalog.ReplicaRemoved {
 		return h.removeReplica(ctx, p, r)
 	}
