@@ -45,6 +45,8 @@ func (s *PlanShard) Warning() string {
 	case s.Standing.Disputed:
 		return fmt.Sprintf("the replica differed from another replica at index %d, and the recovery keeps this side",
 			s.Standing.Index)
+	case s.NoLog:
+		return "the Raft log is gone, so the newest messages and acks may be missing unless the host stopped cleanly"
 	}
 	return ""
 }
