@@ -28,6 +28,7 @@ import (
 
 var (
 	drillsFlag     = flag.Bool("drills", false, "run every drill of the runbook, not only the three cheapest")
+	rareDrillsFlag = flag.Bool("rare-drills", false, "with -drills, also run the drills that CI has no time for")
 	transcriptFlag = flag.String("drill.transcript", "", "directory in which the drills write what they typed and saw")
 )
 
@@ -47,6 +48,7 @@ const (
 	shared                  // breaks and mends one fleet of two full hosts and a witness, with others of its kind, under -drills
 	quick                   // the same, in every run
 	forged                  // has hosts of its own, in every run: TestFaultWrongReplica
+	rare                    // as long, under -rare-drills too
 )
 
 // drills are all of them.
@@ -73,6 +75,10 @@ var drills = []drill{
 	{"RB-9", []string{"look", "join", "lost", "drain", "over"}, drillHostReplaced, long, ""},
 	{"RB-10", []string{"look", "rotate", "over"}, drillCertificates, long, ""},
 	{"RB-12", []string{"look", "over"}, drillSlowDisk, long, ""},
+	{"RB-18", []string{"look", "over"}, drillTwin, long, "twin"},
+	{"RB-18", []string{"look", "start", "check", "rebuild", "rebuild-witness", "over"}, drillOlderCopy, rare, ""},
+	{"RB-19", []string{"look", "over"}, drillDamagedLog, rare, ""},
+	{"RB-19", []string{"plan", "take", "single", "over"}, drillOnlyLogDamaged, long, "single"},
 }
 
 // TestFaultDrill runs the runbook's own commands, as they are on the page, against the failures that its sections are about, under
@@ -82,7 +88,7 @@ func TestFaultDrill(t *testing.T) {
 	newRand(t)
 	var f *fleet
 	for _, d := range drills {
-		if d.kind == long || d.kind == forged {
+		if d.kind == long || d.kind == forged || d.kind == rare {
 			continue
 		}
 		if d.kind == quick || *drillsFlag {
@@ -101,7 +107,7 @@ func TestFaultDrills(t *testing.T) {
 		t.Skip("takes minutes: run with -drills, as make fault-quick and CI do")
 	}
 	for _, d := range drills {
-		if d.kind == long {
+		if d.kind == long || d.kind == rare && *rareDrillsFlag {
 			(*fleet)(nil).drill(t, d)
 		}
 	}
