@@ -3,6 +3,7 @@
 package fault
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -33,7 +34,7 @@ const (
 )
 
 // TestFaultRollingHTTP restarts every host under plain HTTP publishes that nobody repeats. No publish is refused, and
-// each message is stored once.
+// each message is stored once. It needs a quiet machine: a commit that takes half a second makes a partition read-only.
 func TestFaultRollingHTTP(t *testing.T) {
 	needsProcesses(t)
 	if *restartsFlag == 0 {
@@ -112,6 +113,13 @@ func rollUnderPlainLoad(f *fleet, o *tierqv1.QueueOptions, transport *http.Trans
 	end()
 	t.Logf("%d publishes, %d refused, the slowest took %v", load.ended.Load(), len(load.failures),
 		load.slowest.Round(time.Millisecond))
+	kinds := map[string]int{}
+	for _, err := range load.failures {
+		kinds[errors.Unwrap(err).Error()]++
+	}
+	for kind, n := range kinds {
+		t.Logf("%d times %s", n, kind)
+	}
 	stored := storedBodies(t, c, "q")
 	for i := range load.ended.Load() {
 		copies := 1
