@@ -427,7 +427,7 @@ func (h *RaftHost) dispensable(p catalog.Placement, r catalog.Replica) error {
 			continue
 		}
 		voters++
-		if h.runs(p.Shard, o.ID, o.HostID) {
+		if h.runs(p.Shard, o.ID, o.HostID) && !slices.Contains(h.DownHosts(), o.HostID) {
 			run++
 			if o.Birth != catalog.BirthWitness {
 				full++

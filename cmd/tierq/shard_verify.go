@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"path"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -57,6 +58,16 @@ func (a *app) printExamined(q *tierqv1.Queue, found []backup.Examined) error {
 		}
 		// A host without an address is read at ADDRESS/hosts/ID.
 		t.add(e.Partition, hosts[path.Base(e.API)], result, e.Found.Index, e.Found.Keys, e.Found.Bytes, text)
+	}
+	for _, p := range q.Partitions {
+		for _, r := range p.Replicas {
+			read := func(e backup.Examined) bool {
+				return e.Partition == int(p.Number) && hosts[path.Base(e.API)] == r.Host
+			}
+			if r.Role == "full" && !slices.ContainsFunc(found, read) {
+				t.add(p.Number, r.Host, resultFail, 0, 0, 0, "the host serves no read: run `tierq doctor`")
+			}
+		}
 	}
 	if err := a.print(t); err != nil {
 		return err

@@ -235,8 +235,17 @@ func (o *outage) point(name string, down bool) {
 	}
 }
 
-// noticed returns nil once each old partition has a leader, and a host that is down has no lead and no home.
+// noticed returns nil once each old partition has a leader, and a host that is down is named by the other hosts and has
+// no lead and no home.
 func (o *outage) noticed(healthy *host, down bool) error {
+	named := regexp.MustCompile(fmt.Sprintf(`(?m)^%[1]d\s+\w+\s+no\b|host %[1]d\b`, o.bad.id))
+	for _, h := range o.f.full() {
+		if down && h.running() {
+			if r := o.shell("tierq status --addr " + h.api); !named.MatchString(r.stdout + r.stderr) {
+				return fmt.Errorf("host %d has not noticed: %s%s", h.id, r.stdout, r.stderr)
+			}
+		}
+	}
 	for _, story := range o.stories {
 		q, err := healthy.describe("old-" + story.name)
 		if err != nil {
@@ -245,6 +254,12 @@ func (o *outage) noticed(healthy *host, down bool) error {
 		for _, p := range q.Partitions {
 			if p.LeaderHost == 0 || down && p.LeaderHost == o.bad.id {
 				return fmt.Errorf("partition %d of %s has leader %d", p.Number, q.Name, p.LeaderHost)
+			}
+		}
+		for _, g := range q.Groups {
+			atBad := func(g *tierqv1.Group) bool { return g.HomeHost == o.bad.id }
+			if down && (atBad(g) || slices.ContainsFunc(g.Partitions, atBad)) {
+				return fmt.Errorf("group %s of %s has a home at host %d", g.Name, q.Name, o.bad.id)
 			}
 		}
 	}
