@@ -78,7 +78,7 @@ var drills = []drill{
 	{"RB-18", []string{"look", "over"}, drillTwin, long, "twin"},
 	{"RB-18", []string{"look", "start", "check", "rebuild", "rebuild-witness", "over"}, drillOlderCopy, rare, ""},
 	{"RB-19", []string{"look", "over"}, drillDamagedLog, rare, ""},
-	{"RB-19", []string{"plan", "take", "single", "over"}, drillOnlyLogDamaged, long, "single"},
+	{"RB-19", []string{"plan", "take", "single", "over"}, drillOnlyLogDamaged, rare, "single"},
 }
 
 // TestFaultDrill runs the runbook's own commands, as they are on the page, against the failures that its sections are about, under
