@@ -1,0 +1,228 @@
+//go:build linux
+
+package fault
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"net/http"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tierq/tierq/host/freeport"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
+	"github.com/tierq/tierq/queue/client"
+)
+
+var silentFlag = flag.Int("silent", 0, "queues in TestFaultLooks, which does not run without")
+
+const (
+	// namedWithin is how long the doctor may take to name a frozen host.
+	namedWithin = 10 * time.Second
+	// lookWithin is how long any look may take while a host is in trouble. Some make calls for each queue.
+	lookWithin = 20 * time.Second
+)
+
+// newLookedAtFleet has two full hosts, a witness, and queues q0, q1, … with a group g. The group of q0 has its home on
+// host 2, and q1 has four partitions.
+func newLookedAtFleet(t *testing.T, queues int) *fleet {
+	needsProcesses(t)
+	f := newFleet(t, 2, 1)
+	c := f.client(client.Options{})
+	ctx, cancel := context.WithTimeout(t.Context(), 5*readyWithin)
+	defer cancel()
+	var creating errgroup.Group
+	creating.SetLimit(8)
+	for i := range queues {
+		creating.Go(func() error {
+			q := &tierqv1.CreateQueueRequest{Name: fmt.Sprint("q", i)}
+			g := &tierqv1.CreateGroupRequest{Queue: q.Name, Name: "g"}
+			switch i {
+			case 0:
+				g.HomeHost = 2
+			case 1:
+				q.Partitions = 4
+			}
+			if _, err := c.CreateQueue(ctx, q); err != nil {
+				return err
+			}
+			if _, err := c.CreateGroup(ctx, g); err != nil {
+				return err
+			}
+			_, err := c.Publish(ctx, q.Name, client.Message{Body: []byte("x")})
+			return err
+		})
+	}
+	require.NoError(t, creating.Wait())
+	first := f.client(client.Options{Addrs: []string{f.host(1).api}})
+	eventually(t, readyWithin, "host 1 no longer takes all hosts for alive, as it does at its start", func() error {
+		st, err := first.FleetStatus(ctx)
+		if err == nil && st.UptimeMs < 3000 {
+			return errNotYet
+		}
+		return err
+	})
+	return f
+}
+
+// look runs a command with the address of host 2 first.
+func (f *fleet) look(line string) run {
+	f.t.Helper()
+	return f.lookAt(f.host(2).api+","+f.host(1).api, line)
+}
+
+func (f *fleet) lookAt(addrs, line string) run {
+	f.t.Helper()
+	began := time.Now()
+	r := cli(f.t, 2*time.Minute, nil, append(strings.Fields(line), "--addr", addrs)...)
+	took := time.Since(began)
+	f.t.Logf("%6.2f s, exit %d: tierq %s: %.300s", took.Seconds(), r.exit, line, r.stderr)
+	assert.Less(f.t, took, lookWithin, line)
+	return r
+}
+
+// awaitLook repeats a command until it prints a pattern, or no longer does.
+func (f *fleet) awaitLook(line, pattern string, printed bool) {
+	f.t.Helper()
+	eventually(f.t, readyWithin, fmt.Sprintf("tierq %s prints %q: %v", line, pattern, printed), func() error {
+		r := cli(f.t, 2*time.Minute, nil, append(strings.Fields(line), "--addr", f.host(1).api)...)
+		if out := r.stdout + r.stderr; regexp.MustCompile(pattern).MatchString(out) != printed {
+			return fmt.Errorf("it prints %.2000s", out)
+		}
+		return nil
+	})
+}
+
+// listenElsewhere restarts a host with one port at an address that the others do not know, or with none.
+func (f *fleet) listenElsewhere(h *host, port string) {
+	config := f.yaml(h)
+	if port != "" {
+		config += fmt.Sprintf("listen: {%s: %s}\n", port, freeport.For(f.t))
+	}
+	h.kill()
+	require.NoError(f.t, os.WriteFile(h.config, []byte(config), 0o600))
+	h.start()
+}
+
+func TestFaultDoctorNamesAFrozenHost(t *testing.T) {
+	t.Parallel()
+	f := newLookedAtFleet(t, 8)
+	f.host(2).pause()
+	r := cli(t, 2*time.Minute, nil, "doctor", "--addr", f.host(2).api+","+f.host(1).api)
+	require.Regexp(t, `hosts +warn +host 2 +full host silent`, r.stdout, r.stderr)
+	require.Regexp(t, `next-loss +warn +q7/0`, r.stdout, "the queues are examined too")
+}
+
+var looks = []string{
+	"status", "events", "host list", "host list --moves", "queue list", "queue usage", "tenant list", "token list",
+	"export", "queue describe q0", "queue describe q1", "leader get q0", "leader get q1", "group list q0",
+	"group lag q1", "group consumers q0 g", "group consumers q1 g", "group explain q0 g", "group explain q1 g",
+	"dead list q1 --group g", "delayed list q1", "browse q0", "shard digest q0", "shard digest q1", "shard diff q0",
+	"rebalance --dry-run", "replicate --dry-run",
+}
+
+// TestFaultLooks runs the commands that show something while a host is frozen, or cannot be reached at one port.
+func TestFaultLooks(t *testing.T) {
+	if *silentFlag == 0 {
+		t.Skip("needs -silent")
+	}
+	f := newLookedAtFleet(t, max(2, *silentFlag))
+	two, witness := f.host(2), f.host(3)
+	doctor := func(patterns ...string) {
+		t.Helper()
+		r := f.look("doctor --admin " + two.admin + "," + f.host(1).admin)
+		for _, pattern := range patterns {
+			assert.Regexp(t, pattern, r.stdout)
+		}
+	}
+	all := func() {
+		t.Helper()
+		for _, line := range looks {
+			r := f.look(line)
+			assert.Zero(t, r.exit, "tierq %s: %s", line, r.stderr)
+		}
+		f.look("shard check q0") // These two fail if a replica is missing.
+		f.look("shard verify q0")
+		c := tierqv1connect.NewMonitorServiceClient(http.DefaultClient, "http://"+f.host(1).api)
+		ctx, cancel := context.WithTimeout(t.Context(), lookWithin)
+		defer cancel()
+		overview, err := c.Overview(ctx, connect.NewRequest(&tierqv1.OverviewRequest{}))
+		require.NoError(t, err)
+		assert.NotEmpty(t, overview.Msg.Findings, "the console sees the trouble")
+	}
+	whole := func() {
+		t.Helper()
+		f.awaitLook("doctor", `(?m)^\S+ +(warn|fail) |tierq: `, false)
+	}
+
+	t.Log("host 2 is frozen")
+	two.pause()
+	frozen := time.Now()
+	doctor(`hosts +warn +host 2 +full host silent`)
+	assert.Less(t, time.Since(frozen), namedWithin)
+	f.awaitLook("doctor", `leader +fail|home-alive +warn`, false)
+	doctor(`hosts +warn +host 2 `)
+	all()
+	assert.Contains(t, f.look("events --host 2").stderr, "host 2 is silent")
+
+	t.Log("the witness is frozen too")
+	witness.pause()
+	f.awaitLook("status", `3 +witness +no`, true)
+	doctor(`leader +fail +q0/0 +no leader: bring back a majority of its hosts \(silent: hosts 2, 3\)`)
+	described := f.look("queue describe q0")
+	assert.Contains(t, described.stderr, "partition 0 has no leader, so its counts may be old")
+	assert.NotRegexp(t, `full +yes`, described.stdout)
+	for _, line := range []string{"status", "events", "queue usage", "shard digest q1"} {
+		assert.Zero(t, f.look(line).exit, line)
+	}
+	for _, line := range []string{"host list", "queue list", "tenant list", "token list"} {
+		r := f.look(line)
+		assert.Zero(t, r.exit, line)
+		assert.Contains(t, r.stderr, "its list may be old", line)
+	}
+	for _, line := range []string{"replicate", "group list q0"} {
+		assert.Contains(t, f.look(line+" --timeout 3s").stderr, "(silent: hosts 2, 3)", line)
+	}
+	two.resume()
+	witness.resume()
+	whole()
+
+	t.Log("the peer port of host 2 is cut")
+	f.listenElsewhere(two, "peer")
+	f.awaitLook("status", `host 2: calls of hosts 1, 3 do not arrive at its peer port`, true)
+	doctor(`ports +warn +host 2 .*listen.peer`)
+	all()
+	for _, line := range append(looks, "doctor") {
+		f.lookAt(f.host(1).api, line)
+	}
+
+	t.Log("the Raft port of host 2 is cut")
+	f.listenElsewhere(two, "raft")
+	f.awaitLook("status", `host 2: full host has no vote`, true)
+	f.awaitLook("doctor", `leader +fail`, false)
+	doctor(`ports +warn +host 2 +full host has no vote.*listen.raft`, `copies +warn +q0/0 +only 1 disk`)
+	all()
+	f.listenElsewhere(two, "")
+	whole()
+
+	t.Log("the Raft port of the witness is cut")
+	f.listenElsewhere(witness, "raft")
+	f.awaitLook("status", `host 3: witness host has no vote`, true)
+	doctor(`ports +warn +host 3 +witness host has no vote.*listen.raft`, `next-loss +warn +q0/0 +if host 1 stops`)
+	all()
+	page, err := f.host(1).get("/metrics")
+	require.NoError(t, err)
+	assert.Contains(t, string(page), `tierq_host_reachable{host="3",port="raft",role="witness"} 0`)
+	f.listenElsewhere(witness, "")
+	whole()
+}
