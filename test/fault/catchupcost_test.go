@@ -175,7 +175,8 @@ func (b *catchUpBench) absence(meanwhile func()) string {
 	meanwhile()
 	<-time.After(baselineTime / 3) // for the compactions of what was written
 	return b.measure(member, before, func() {
-		member.restart()
+		member.start()
+		b.awaitServing()
 		for member.series(`tierq_catchup_replicas{phase="proving"}`) == 0 && !member.isLevel("big") {
 			<-time.After(200 * time.Millisecond)
 		}

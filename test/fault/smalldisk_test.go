@@ -132,7 +132,7 @@ func TestSmallDiskOutlivesWhatDoesNotFit(t *testing.T) {
 				small.kill()
 				small.start()
 				f.awaitEvent("no-room")
-				small.awaitReady()
+				f.awaitServing()
 				publishNoise(t, c, "other", 10, 100)
 				f.awaitConverged("other")
 			}
