@@ -202,7 +202,8 @@ fault-quick: ## kill -9 scenarios with fixed seeds and the drills of the runbook
 
 .PHONY: fault
 fault: ## every fault scenario, the drills and the measurements, with a table of their accounts; an hour. SEED=… repeats one
-	$(GO) test -count=1 -timeout=3h -run 'Fault|SQSKill' -v ./test/fault -args -rounds=20 -drills -outages=0 -failover=20 -rolling=200 -idle=1000 -seed=$(SEED)
+	$(GO) test -count=1 -timeout=3h -run 'Fault|SQSKill' -v ./test/fault -args -rounds=20 -drills -rare-drills \
+		-outages=0 -silent=200 -failover=20 -rolling=200 -idle=1000 -seed=$(SEED)
 	$(MAKE) histories SEED=$(SEED)
 
 # A fresh seed for each run of make. SEED=… repeats a run.
@@ -240,8 +241,12 @@ idle: ## CPU, memory and failover of a thousand idle queues, beside the last rel
 		-release="$$release/tierq"
 
 .PHONY: rolling
-rolling: ## a rolling restart of a fleet of 200 partitions under load; on a quiet machine
-	$(GO) test -count=1 -timeout=1h -run TestFaultRollingMany -v ./test/fault -args -rolling=200
+rolling: ## rolling restarts of 200 partitions, and under plain HTTP publishes; on a quiet machine (needs haproxy)
+	$(GO) test -count=1 -timeout=1h -run 'TestFaultRolling(Many|HTTP)' -v ./test/fault -args -rolling=200 -restarts=3
+
+.PHONY: outages
+outages: ## every command and call in every state of trouble; a quarter of an hour
+	$(GO) test -count=1 -timeout=1h -run TestFaultOutage -v ./test/fault -args -outages=0
 
 .PHONY: soak
 soak: ## all random tests and long fault runs with a fresh seed; hours, never in CI. SEED=… repeats one
