@@ -312,6 +312,8 @@ type HostInfo struct {
 	Silent time.Duration
 	// APIUnspecified says that API is empty because the host has registered an address like 0.0.0.0:7188.
 	APIUnspecified bool
+	// Refused says that the host's last process has refused to run.
+	Refused bool
 }
 
 // CutLink says that nothing of one host arrives at a port of another one, although both are alive.

@@ -16,7 +16,9 @@ const clockAgreement = 500 * time.Millisecond
 func (e *Examination) Fleet(st *tierqv1.FleetStatusResponse) {
 	e.takeHosts(st.Hosts)
 	for _, h := range st.Hosts {
-		if f := e.unless(h.Alive, hostSilent, ofHost(h.Id)); f != nil {
+		if f := e.unless(h.Alive, hostSilent, ofHost(h.Id)); f != nil && h.Refused {
+			f.say("%s host refuses to run: `tierq events --event host-refused` has the reason and the fix", h.Role)
+		} else if f != nil {
 			f.say("%s host silent for %d ms: start it, or see its log", h.Role, h.SilentMs)
 		}
 	}

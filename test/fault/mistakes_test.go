@@ -68,6 +68,7 @@ func drillOlderCopy(d *drilling) {
 		d.refusedStart(h)
 		d.refusedStart(h)
 		require.Contains(d.t, tail(d.f.other(h).log, 1000), `"event":"host-refused"`)
+		require.Contains(d.t, d.shell("tierq doctor").stdout, "host refuses to run")
 		d.do("look")
 		rebuild := "rebuild-witness"
 		if h.role == "full" {

@@ -152,6 +152,7 @@ func (m *Member) HostInfo(h catalog.Host) api.HostInfo {
 	return api.HostInfo{
 		ID: h.ID, Role: h.Role.String(), Peer: h.PeerAddr, Domain: h.Domain, Alive: alive, Silent: silent,
 		API: address.Told(h.ClientAddr), APIUnspecified: address.Unspecified(h.ClientAddr),
+		Refused: !alive && m.raft.Peers().Refusal(h.ID) != "",
 	}
 }
 

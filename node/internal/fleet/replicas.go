@@ -64,6 +64,9 @@ func (m *Member) SilentHosts(shard uint64, witnesses bool) string {
 	return strings.Join(silent, ", ")
 }
 
+// Follows says whether a host is alive, and Raft links it with a shard's leader.
+func (m *Member) Follows(id, shard uint64) bool { return m.Alive(id) && m.raft.Follows(id, shard) }
+
 // Serves says whether a host is alive and runs a replica of a shard. An alive host whose replica was stopped, or never
 // came up, or whose clock is refused, serves nobody. Nor does one that is heard of and does not answer: it does not
 // hear this host, so it would know nothing of what it is given to do.

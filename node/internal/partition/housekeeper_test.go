@@ -44,6 +44,7 @@ func (f *fakeFleet) Placement(shard uint64) catalog.Placement {
 func (f *fakeFleet) Turns(shard uint64, mayLead func(catalog.Replica) bool) []catalog.Replica {
 	return f.Placement(shard).Turns(2, mayLead)
 }
+func (f *fakeFleet) Follows(host, _ uint64) bool { return f.Alive(host) }
 func (f *fakeFleet) Gone(_ context.Context, shard uint64, groups []queue.GroupID) (gone []queue.GroupID) {
 	for _, id := range groups {
 		if f.gone[queue.Producer{Kind: queue.ProducerOutbox, ID: shard, Sub: uint64(id)}] {

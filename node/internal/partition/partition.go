@@ -54,6 +54,7 @@ type Fleet interface {
 	Turns(shard uint64, mayLead func(catalog.Replica) bool) []catalog.Replica
 	FullReplicas(shard uint64) []Replica
 	Alive(host uint64) bool
+	Follows(host, shard uint64) bool
 	SilentHosts(shard uint64, witnesses bool) string
 	Serves(host, shard uint64) bool
 	Settled(shard uint64, id queue.ReplicaID) bool

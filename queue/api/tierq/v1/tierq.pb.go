@@ -5938,8 +5938,10 @@ type Host struct {
 	ApiUnspecified bool `protobuf:"varint,8,opt,name=api_unspecified,json=apiUnspecified,proto3" json:"api_unspecified,omitempty"`
 	// The hosts that are alive, and of which nothing arrives at this host's Raft port or peer port. Two hosts have no
 	// vote in each other's elections while either lists the other in raft_cut_from.
-	RaftCutFrom   []uint64 `protobuf:"varint,9,rep,packed,name=raft_cut_from,json=raftCutFrom,proto3" json:"raft_cut_from,omitempty"`
-	PeerCutFrom   []uint64 `protobuf:"varint,10,rep,packed,name=peer_cut_from,json=peerCutFrom,proto3" json:"peer_cut_from,omitempty"`
+	RaftCutFrom []uint64 `protobuf:"varint,9,rep,packed,name=raft_cut_from,json=raftCutFrom,proto3" json:"raft_cut_from,omitempty"`
+	PeerCutFrom []uint64 `protobuf:"varint,10,rep,packed,name=peer_cut_from,json=peerCutFrom,proto3" json:"peer_cut_from,omitempty"`
+	// The host's last process has refused to run. The event host-refused has its reason.
+	Refused       bool `protobuf:"varint,11,opt,name=refused,proto3" json:"refused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6042,6 +6044,13 @@ func (x *Host) GetPeerCutFrom() []uint64 {
 		return x.PeerCutFrom
 	}
 	return nil
+}
+
+func (x *Host) GetRefused() bool {
+	if x != nil {
+		return x.Refused
+	}
+	return false
 }
 
 type FleetStatusRequest struct {
@@ -9826,7 +9835,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x06purged\x18\x01 \x01(\x04R\x06purged\x12!\n" +
 	"\fnext_address\x18\x02 \x01(\x04R\vnextAddress\x12\x18\n" +
 	"\amatched\x18\x03 \x01(\x04R\amatched\x12%\n" +
-	"\x0enext_partition\x18\x04 \x01(\rR\rnextPartition\"\x8c\x02\n" +
+	"\x0enext_partition\x18\x04 \x01(\rR\rnextPartition\"\xa6\x02\n" +
 	"\x04Host\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x10\n" +
@@ -9838,7 +9847,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x0fapi_unspecified\x18\b \x01(\bR\x0eapiUnspecified\x12\"\n" +
 	"\rraft_cut_from\x18\t \x03(\x04R\vraftCutFrom\x12\"\n" +
 	"\rpeer_cut_from\x18\n" +
-	" \x03(\x04R\vpeerCutFrom\"\x14\n" +
+	" \x03(\x04R\vpeerCutFrom\x12\x18\n" +
+	"\arefused\x18\v \x01(\bR\arefused\"\x14\n" +
 	"\x12FleetStatusRequest\"\xf8\x02\n" +
 	"\x13FleetStatusResponse\x12\x19\n" +
 	"\bfleet_id\x18\x01 \x01(\tR\afleetId\x12\x12\n" +
