@@ -87,7 +87,7 @@ func (c *consumer) run(ctx context.Context) error {
 		return err
 	}
 	telling.Go(func() { c.tellGrowth(ctx, partitions) })
-	telling.Go(func() { keepAlive(ctx, c.send) })
+	telling.Go(func() { keepAlive(ctx, c.sendIfIdle) })
 	var pushing context.Context
 	pushing, c.stopPush = context.WithCancel(ctx)
 	defer c.stopPush()
@@ -343,6 +343,19 @@ func (c *consumer) resize(w *tierqv1.ConsumeWindow) error {
 func (c *consumer) send(m *tierqv1.ConsumeResponse) error {
 	c.sendMu.Lock()
 	defer c.sendMu.Unlock()
+	return c.sendLocked(m)
+}
+
+// sendIfIdle drops a message while another one is being sent.
+func (c *consumer) sendIfIdle(m *tierqv1.ConsumeResponse) error {
+	if !c.sendMu.TryLock() {
+		return nil
+	}
+	defer c.sendMu.Unlock()
+	return c.sendLocked(m)
+}
+
+func (c *consumer) sendLocked(m *tierqv1.ConsumeResponse) error {
 	if c.finished {
 		return io.ErrClosedPipe
 	}

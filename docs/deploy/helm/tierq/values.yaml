@@ -16,8 +16,8 @@ full:
   # A stopping host waits for another current copy, and then serves on while it leaves the Service. The pod's grace
   # period is their sum, and 15 s for the hand-over.
   stop: {waitForCopySeconds: 40, pauseSeconds: 5}
-  # By the formula in docs/operate/resources.md#disk, this size holds a backlog of 6.5 GiB on each host.
   # An upgrade cannot change storage: see "Grow the volumes" in docs/deploy/README.md.
+  # By the formula in docs/operate/resources.md#disk, this size holds a backlog of 6.5 GiB on each host.
   storage: {size: 20Gi, className: ""}
   resources:
     requests: {cpu: "1", memory: 3Gi}
