@@ -375,6 +375,9 @@ func (h *RaftHost) longSilent(hostID uint64) bool {
 // notYet says which host does not understand catalog.Reseat, nil if all do that are heard of. A host of an older version would stop its
 // replica of the catalog at such a command.
 func (h *RaftHost) notYet(v *catalog.View) error {
+	if v.Level() > catalog.CommandLevel {
+		return nil // No such host can read this catalog.
+	}
 	for _, host := range v.Hosts() {
 		alive, since := h.Alive(host.ID)
 		if host.ID == h.cfg.HostID || h.peers.CommandLevel(host.ID) >= catalog.CommandLevel {
