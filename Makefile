@@ -245,7 +245,7 @@ rolling: ## rolling restarts of 200 partitions, and under plain HTTP publishes; 
 	$(GO) test -count=1 -timeout=1h -run 'TestFaultRolling(Many|HTTP)' -v ./test/fault -args -rolling=200 -restarts=3
 
 .PHONY: outages
-outages: ## every command and call in every state of trouble; a quarter of an hour
+outages: ## every command and call in every state of trouble; ten minutes
 	$(GO) test -count=1 -timeout=1h -run TestFaultOutage -v ./test/fault -args -outages=0
 
 .PHONY: soak

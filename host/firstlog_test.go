@@ -98,7 +98,9 @@ func bornInAnOutage(t *testing.T) *outageBirths {
 	b.tune = func(c *Config) { c.Faults, c.SnapshotEntries = tap{message: w.message}, 40 }
 	b.startAll()
 	b.settled(catalog.ShardID)
-	eventually(t, "the catalog has two copies", func() bool { return b.leader(catalog.ShardID).InSync(catalog.ShardID) == 2 })
+	eventually(t, "the catalog has two copies", func() bool {
+		return b.leader(catalog.ShardID).InSync(catalog.ShardID) == 2
+	})
 	b.stop(2)
 
 	b.elected = b.create(1, "elected", 2, 1).Shards[0]

@@ -515,7 +515,8 @@ func (h *RaftHost) AwaitReady(ctx context.Context) error {
 }
 
 // Refused is closed when the fleet does not take this host, for good: it was removed, or its data directory is not the one that the
-// fleet knows. A damaged record in the log closes it too. Refusal then says why and what to do; the host should be closed.
+// fleet knows. A damaged record in the log closes it too. Refusal then says why and what to do; the host should be
+// closed.
 func (h *RaftHost) Refused() <-chan struct{} { return h.refused }
 
 // Refusal is valid once Refused is closed.

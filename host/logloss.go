@@ -75,7 +75,9 @@ func (h *RaftHost) checkLog() error {
 		return err
 	}
 	p := report.Problems[0]
-	return &wal.CorruptionError{Path: p.Path, Offset: p.Offset, ShardID: p.ShardID, ReplicaID: p.ReplicaID, Reason: p.Reason}
+	return &wal.CorruptionError{
+		Path: p.Path, Offset: p.Offset, ShardID: p.ShardID, ReplicaID: p.ReplicaID, Reason: p.Reason,
+	}
 }
 
 // suspectLog ends a host whose running log has met damage, unless the engine's panic is faster. The error is no

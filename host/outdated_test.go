@@ -124,7 +124,8 @@ func TestOlderCopyThatStartsAlone(t *testing.T) {
 	f.refusedStart(3, "host 1 has seen a later state")
 }
 
-// Hosts of an older version remember nothing. The leader's heartbeat is then the evidence, and never reaches the engine.
+// Hosts of an older version remember nothing. The leader's heartbeat is then the evidence, and never reaches the
+// engine.
 func TestHeartbeatBeyondTheLog(t *testing.T) {
 	f, shard := newMistakeFleet(t)
 	leader := f.leader(shard).HostID()

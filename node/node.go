@@ -49,8 +49,8 @@ const drainTimeout = 5 * time.Second
 // may take the host for one that stays.
 const listenerGrace = time.Second
 
-// apiIdleTimeout ends a client's connection that has no requests. A balancer must end the connection first, or a request
-// may meet the close. Some balancers keep their connections for 10 minutes.
+// apiIdleTimeout ends a client's connection that has no requests. A balancer must end the connection first, or a
+// request may meet the close. Some balancers keep their connections for 10 minutes.
 const apiIdleTimeout = 11 * time.Minute
 
 // Node is one running host. It implements api.Backend, with the methods of api.Hosts and api.Access among its own.

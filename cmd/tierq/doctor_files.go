@@ -17,7 +17,9 @@ type openFiles struct {
 
 // examineHosts checks the fleet's status, and what each full host that is alive tells itself. It returns the status
 // that the later checks go by.
-func (a *app) examineHosts(ctx context.Context, c *client.Client, d *examination) (*tierqv1.FleetStatusResponse, error) {
+func (a *app) examineHosts(
+	ctx context.Context, c *client.Client, d *examination,
+) (*tierqv1.FleetStatusResponse, error) {
 	status := func() (*tierqv1.FleetStatusResponse, error) {
 		ctx, cancel := context.WithTimeout(ctx, a.tryFor(queuePatience))
 		defer cancel()

@@ -67,7 +67,9 @@ func startBalancer(f *fleet, transport http.RoundTripper) string {
 	cmd.Stderr, cmd.SysProcAttr = t.Output(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() }) // The test's context has killed it.
-	eventually(t, readyWithin, "the balancer serves", func() error { return post(transport, "http://"+addr+"/health", "") })
+	eventually(t, readyWithin, "the balancer serves", func() error {
+		return post(transport, "http://"+addr+"/health", "")
+	})
 	return addr
 }
 

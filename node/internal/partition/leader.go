@@ -90,8 +90,8 @@ func (l *leadership) elected(term uint64) bool {
 const (
 	// balanceAfter is how long a host leads before it hands over: a fleet that has just lost a host, or got it back, is left alone.
 	balanceAfter = 3 * time.Second
-	// balanceEvery bounds how often one shard tries. Every failure doubles it, up to balanceRest: publishes are held while a
-	// leader hands over, so that a target that cannot take over must not be asked for ever.
+	// balanceEvery bounds how often one shard tries. Every failure doubles it, up to balanceRest: publishes are held while
+	// a leader hands over, so that a target that cannot take over must not be asked for ever.
 	balanceEvery = 30 * time.Second
 	balanceRest  = 10 * time.Minute
 	// levelFor is how long the target must have been seen to be level, looked at every levelLook: it has at most balanceLag

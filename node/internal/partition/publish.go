@@ -39,7 +39,8 @@ func (p *Partition) Publish(ctx context.Context, r api.Publish) (api.PublishRepl
 // publishTries bounds how often a publish looks for the leader.
 const publishTries = 3
 
-// awaitLead returns nil if this host leads and does not hand over. Otherwise its error names the leader, if there is one.
+// awaitLead returns nil if this host leads and does not hand over. Otherwise its error names the leader, if there is
+// one.
 func (p *Partition) awaitLead(ctx context.Context, size int) error {
 	if err := p.awaitResume(ctx, size); err != nil {
 		return err

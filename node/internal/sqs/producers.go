@@ -10,8 +10,9 @@ import (
 // maxIdleProducers bounds the producers that a host keeps between sends.
 const maxIdleProducers = 1024
 
-// producer numbers one publish at a time, so that the front can repeat the publish after an unknown outcome. Each publish
-// has an epoch of its own: it needs no earlier seq in its partition, and a late proposal of an earlier one is refused.
+// producer numbers one publish at a time, so that the front can repeat the publish after an unknown outcome. Each
+// publish has an epoch of its own: it needs no earlier seq in its partition, and a late proposal of an earlier one is
+// refused.
 type producer struct {
 	id, epoch, seq uint64
 }
