@@ -53,11 +53,11 @@ func TestUpgrade(t *testing.T) {
 			u.bringBack(last, tierq(t))
 			u.reaches(presentLevel)
 			for _, witness := range u.hosts[len(full):] {
+				if presentLevel > u.release.level {
+					u.returnTooLate(full[0]) // Only an older witness keeps the catalog at the release's level.
+				}
 				u.limitTenantWhileMixed(last)
 				u.swap(witness, tierq(t))
-			}
-			if presentLevel > u.release.level {
-				u.returnTooLate(full[0])
 			}
 			eventually(t, readyWithin, "the new quotas can be set", func() error { return u.limitTenant(last) })
 			u.serveTenant(last, "after")
@@ -207,7 +207,7 @@ func (u *upgrade) returnTooLate(h *host) {
 // returnAfterTheCatalog runs the release on a catalog of the new level. The host does not get ready, and is unharmed.
 func (u *upgrade) returnAfterTheCatalog(h *host) {
 	u.oldCommand("queue", "create", "last")
-	u.oldCommand("queue", "delete", "last") // which raises the catalog to its highest level
+	u.oldCommand("queue", "delete", "last")
 	eventually(u.t, readyWithin, "the catalog is raised", func() error {
 		raw, err := os.ReadFile(filepath.Join(h.dir, "catalog.copy"))
 		require.NoError(u.t, err)
