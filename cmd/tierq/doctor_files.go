@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -41,6 +42,7 @@ func (a *app) examineHosts(
 			st = now
 		}
 	}
+	st = afterElection(ctx, d, st, doctor.CatalogElects, c.FleetStatus)
 	d.Fleet(st)
 	for _, h := range st.Hosts {
 		switch answer := answers[h.Id]; {

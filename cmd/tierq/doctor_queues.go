@@ -137,6 +137,9 @@ func (a *app) describeWhole(ctx context.Context, c *client.Client, d *examinatio
 	if err != nil {
 		return err
 	}
+	q = afterElection(ctx, d, q, d.Elects, func(ctx context.Context) (*tierqv1.Queue, error) {
+		return c.DescribeQueue(ctx, r.queue.Name)
+	})
 	r.queue = q
 	r.stalled = r.stalled || slices.ContainsFunc(q.Partitions, d.unconfirmed)
 	ctx, done := d.patience(ctx, r.stalled)

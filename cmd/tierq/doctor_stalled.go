@@ -6,14 +6,34 @@ import (
 	"time"
 )
 
-// electionGrace is how long the doctor waits in all for shards that stand still. An election ends sooner.
-const electionGrace = 4 * time.Second
+const (
+	// electionGrace is how long the doctor waits in all for shards that stand still. An election ends sooner.
+	electionGrace = 4 * time.Second
+	// electionLook is how often the doctor looks whether an election has ended.
+	electionLook = 100 * time.Millisecond
+)
 
-// grace is that time. It begins with the first such shard.
+// grace is that time. It runs while at least one read waits, so a short hand-over leaves time for the next one.
 type grace struct {
-	length time.Duration
-	once   sync.Once
-	end    time.Time
+	mu      sync.Mutex
+	length  time.Duration // what was left when the last wait ended
+	end     time.Time     // while reads wait
+	waiting int
+}
+
+// begin returns when the grace ends. The caller calls done, once, when its wait is over.
+func (g *grace) begin() (end time.Time, done func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.waiting++; g.waiting == 1 {
+		g.end = time.Now().Add(g.length)
+	}
+	return g.end, func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.waiting--
+		g.length = time.Until(g.end)
+	}
 }
 
 // patience bounds the reads of a shard that stands still, so that the other shards are examined too. Any goroutine may
@@ -22,6 +42,28 @@ func (d *examination) patience(ctx context.Context, stalled bool) (context.Conte
 	if !stalled {
 		return context.WithCancel(ctx)
 	}
-	d.grace.once.Do(func() { d.grace.end = time.Now().Add(d.grace.length) })
-	return context.WithDeadline(ctx, d.grace.end)
+	end, done := d.grace.begin()
+	ctx, cancel := context.WithDeadline(ctx, end)
+	context.AfterFunc(ctx, done)
+	return ctx, cancel
+}
+
+// afterElection reads again while the last answer shows an election, as long as the grace lasts, and returns the last
+// answer. A host knows no leader during a hand-over and just after its start, and neither is a fault.
+func afterElection[T any](
+	ctx context.Context, d *examination, last T, elects func(T) bool, read func(context.Context) (T, error),
+) T {
+	ctx, done := d.patience(ctx, elects(last))
+	defer done()
+	for elects(last) {
+		select {
+		case <-time.After(electionLook):
+		case <-ctx.Done():
+			return last
+		}
+		if now, err := read(ctx); err == nil {
+			last = now
+		}
+	}
+	return last
 }

@@ -17,6 +17,29 @@ func (e *Examination) leads(p *tierqv1.Partition) bool {
 	return !known || len(p.Replicas) == 0 || e.cuts.around(p, e.alive, p.LeaderHost, 0).quorum()
 }
 
+// Elects says whether a partition of a queue has no leader, although enough of its hosts run to elect one.
+func (e *Examination) Elects(q *tierqv1.Queue) bool {
+	return slices.ContainsFunc(q.Partitions, func(p *tierqv1.Partition) bool {
+		return !e.leads(p) && e.cuts.HasQuorum(p, e.alive)
+	})
+}
+
+// CatalogElects says whether the catalog has no leader, although most hosts run.
+func CatalogElects(st *tierqv1.FleetStatusResponse) bool {
+	var e Examination
+	e.takeHosts(st.Hosts)
+	return !e.CatalogLed(st) && 2*len(silentHosts(st)) < len(st.Hosts)
+}
+
+func silentHosts(st *tierqv1.FleetStatusResponse) (silent []uint64) {
+	for _, h := range st.Hosts {
+		if !h.Alive {
+			silent = append(silent, h.Id)
+		}
+	}
+	return silent
+}
+
 // leader checks that a partition has a leader that serves.
 func (e *Examination) leader(s subject, p *tierqv1.Partition) {
 	switch {
@@ -74,12 +97,7 @@ func (e *Examination) catalogLeader(s subject, st *tierqv1.FleetStatusResponse) 
 	if f == nil {
 		return
 	}
-	var silent []uint64
-	for _, h := range st.Hosts {
-		if !h.Alive {
-			silent = append(silent, h.Id)
-		}
-	}
+	silent := silentHosts(st)
 	switch f.Detail = "the catalog has no leader"; {
 	case 2*len(silent) >= len(st.Hosts):
 		f.Detail += ": bring back a majority of its hosts" + silentNote(silent)
