@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -184,11 +185,18 @@ func groupConfigure(a *app) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				want := proto.CloneOf(g.Config)
-				policy.apply(want)
-				whenGiven(cmd, "paused", &want.Paused, paused)
-				if !proto.Equal(want, g.Config) {
-					if g, err = c.ConfigureGroup(ctx, args[0], args[1], want, g.ConfigVersion); err != nil {
+				wanted := func(have *tierqv1.Group) *tierqv1.GroupConfig {
+					want := proto.CloneOf(have.Config)
+					policy.apply(want)
+					whenGiven(cmd, "paused", &want.Paused, paused)
+					return want
+				}
+				changes := func(have *tierqv1.Group) bool {
+					return have.Config != nil && !proto.Equal(wanted(have), have.Config)
+				}
+				// A command that failed half way has changed only some partitions.
+				if changes(g) || slices.ContainsFunc(g.Partitions, changes) {
+					if g, err = c.ConfigureGroup(ctx, args[0], args[1], wanted(g), g.ConfigVersion); err != nil {
 						return err
 					}
 				}

@@ -71,11 +71,31 @@ func (s adminService) configureEverywhere(ctx context.Context, m *tierqv1.Config
 	return route.Everywhere(ctx, s.router, m.GetQueue(), m, func(one *tierqv1.ConfigureGroupRequest,
 		p, _ int) (*tierqv1.ConfigureGroupResponse, error) {
 		if p == 0 {
-			return route.Call(ctx, s.ConfigureGroup, one)
+			return s.configureFirst(ctx, one)
 		}
 		g, err := groupService(s).follow(ctx, m.GetQueue(), uint32(p), name, false)
 		return &tierqv1.ConfigureGroupResponse{Group: g}, err
 	}, route.MergeGroup)
+}
+
+// configureFirst changes the policy in partition 0. A call that finds its own change there succeeds, because it may be
+// the repeat of a call that has failed in another partition.
+func (s adminService) configureFirst(ctx context.Context,
+	one *tierqv1.ConfigureGroupRequest) (*tierqv1.ConfigureGroupResponse, error) {
+	out, refused := route.Call(ctx, s.ConfigureGroup, one)
+	if refused == nil || refusal.Of(refused).Code != code.MutationFenced {
+		return out, refused
+	}
+	have, err := groupService(s).existing(ctx, one.GetQueue(), 0, groupName(one.GetName()))
+	if err != nil {
+		return nil, err
+	}
+	asked := groupConfig(one.GetConfig())
+	asked.EnsureDefaults()
+	if have.GetConfigVersion() != one.GetExpectedVersion()+1 || !proto.Equal(protoGroupConfig(asked), have.GetConfig()) {
+		return nil, refused
+	}
+	return &tierqv1.ConfigureGroupResponse{Group: have}, nil
 }
 
 // MatchGroups makes the groups of a queue's partitions from..to-1 those of partition 0, with its policies, and says whether they were so
