@@ -43,7 +43,7 @@ func (p *Partition) ImportChunk(ctx context.Context, partition uint32, c queue.I
 	if err := p.mayImport(ctx, &c); err != nil {
 		return 0, err
 	}
-	res, err := p.proposed(ctx, &queue.Retention{Stamp: p.raft.Stamp(), Import: &c})
+	res, err := p.carried(ctx, &queue.Retention{Stamp: p.raft.Stamp(), Import: &c})
 	if code.Is(err, code.MutationFenced) {
 		return 0, code.New(code.MutationFenced, "partition %d is at chunk %d of its restore: repeat the restore, which goes on there", partition, res.Version)
 	}
@@ -63,7 +63,7 @@ func (p *Partition) Recover(ctx context.Context, partition uint32) (uint64, erro
 	case !importing || !at.Loaded:
 		return 0, code.New(code.MutationFenced, "partition %d has not got all chunks: repeat the restore, which goes on", partition)
 	}
-	res, err := p.proposed(ctx, &queue.Retention{Stamp: p.raft.Stamp(), Recover: &queue.Recovery{Expected: number}})
+	res, err := p.carried(ctx, &queue.Retention{Stamp: p.raft.Stamp(), Recover: &queue.Recovery{Expected: number}})
 	if err != nil {
 		return res.Version, err
 	}

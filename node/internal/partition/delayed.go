@@ -82,7 +82,7 @@ func (p *Partition) ChangeDelayed(ctx context.Context, r api.ChangeDelayed) (que
 			return 0, err
 		}
 	}
-	res, err := p.proposed(ctx, &queue.Retention{Stamp: now, Delayed: []queue.DelayedChange{change}})
+	res, err := p.carried(ctx, &queue.Retention{Stamp: now, Delayed: []queue.DelayedChange{change}})
 	switch {
 	case err != nil:
 		return 0, err

@@ -64,7 +64,7 @@ func (p *Partition) CreateGroup(ctx context.Context, r api.CreateGroup, first qu
 	if err := p.mayStore(ctx, &r.Config); err != nil {
 		return api.GroupInfo{}, err
 	}
-	res, err := p.proposed(ctx, &queue.Group{
+	res, err := p.carried(ctx, &queue.Group{
 		Stamp: p.raft.Stamp(), Op: queue.GroupCreate, OperationID: Operation(r.OperationID),
 		Name: r.Name, Start: r.Start, Config: r.Config, FirstHome: first,
 	})
@@ -121,7 +121,7 @@ func (g Group) Pause(ctx context.Context, paused bool) (api.GroupInfo, error) {
 
 func (g Group) propose(ctx context.Context, cmd queue.Group) error {
 	cmd.Stamp, cmd.OperationID, cmd.ID = g.p.raft.Stamp(), Operation(0), g.info.ID
-	_, err := g.p.proposed(ctx, &cmd)
+	_, err := g.p.carried(ctx, &cmd)
 	return err
 }
 

@@ -17,6 +17,8 @@ const (
 	// copiesWithin is how long a new leader waits for the other full replicas to report, before it refuses publishes to
 	// a strict queue.
 	copiesWithin = 500 * time.Millisecond
+	// carryFor bounds the repeats of a command that has found no leader. A hand-over takes about half a second.
+	carryFor = 2 * time.Second
 	// lookEvery is how often these waits look.
 	lookEvery = 5 * time.Millisecond
 )
@@ -67,6 +69,21 @@ func (p *Partition) HoldPublishes(ctx context.Context) (resume func()) {
 	resume = p.batcher.pause()
 	await(ctx, time.Now().Add(finishWithin), p.batcher.empty)
 	return resume
+}
+
+// carried is proposed for a caller's command. A command that has found no leader, as in a hand-over or just after this
+// host's start, is proposed again for carryFor or half of the caller's time.
+func (p *Partition) carried(ctx context.Context, cmd queue.Command) (res queue.Result, err error) {
+	wait := carryFor
+	if end, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(end)/2)
+	}
+	await(ctx, time.Now().Add(wait), func() bool {
+		res, err = p.proposed(ctx, cmd)
+		e := code.Of(err)
+		return e == nil || e.Code != code.NoLeader || e.Effect != code.EffectNone
+	})
+	return res, err
 }
 
 // await returns when done reports true, at end, or when ctx ends.

@@ -11,6 +11,7 @@ import (
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/queue/queuetest"
 )
 
 var storedOne = queue.Result{Code: code.OK, Index: 7, Publishes: []queue.PublishResult{
@@ -120,4 +121,46 @@ func TestStrictQueueWaitsForReportsOnceInATerm(t *testing.T) {
 			require.Equal(t, copiesWithin, time.Since(began))
 		}
 	})
+}
+
+// electingRaft refuses proposals until a time.
+type electingRaft struct {
+	fakeRaft
+	until   time.Time
+	refusal error
+}
+
+func (r electingRaft) Propose(ctx context.Context, cmd []byte) (queue.Result, error) {
+	if time.Now().Before(r.until) {
+		return queue.Result{}, r.refusal
+	}
+	return r.fakeRaft.Propose(ctx, cmd)
+}
+
+func TestCommandIsCarriedOverAHandOver(t *testing.T) {
+	const handOver, never = 500 * time.Millisecond, time.Hour
+	unknown := code.Maybe(code.QuorumLost, nil, "")
+	for name, c := range map[string]struct {
+		refusal              error
+		lasts, timeout, took time.Duration
+	}{
+		"a hand-over":        {noLeaderYet(), handOver, time.Minute, handOver},
+		"no quorum":          {noLeaderYet(), never, time.Minute, carryFor},
+		"a caller in haste":  {noLeaderYet(), never, time.Second, time.Second / 2},
+		"an unknown outcome": {unknown, handOver, time.Minute, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), c.timeout)
+			defer cancel()
+			began := time.Now()
+			p := &Partition{raft: electingRaft{fakeRaft{m: queuetest.New(t)}, began.Add(c.lasts), c.refusal}}
+			_, err := p.carried(ctx, &queue.Retention{Stamp: 1})
+			require.Equal(t, c.took, time.Since(began), name)
+			if c.took == c.lasts {
+				require.NoError(t, err, name)
+			} else {
+				require.ErrorIs(t, err, c.refusal, name)
+			}
+		})
+	}
 }

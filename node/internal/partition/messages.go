@@ -52,7 +52,7 @@ func (p *Partition) Purge(ctx context.Context, r api.PurgeQueue) (api.PurgeReply
 	if to == 0 {
 		return api.PurgeReply{}, nil
 	}
-	_, err := p.proposed(ctx, &queue.Retention{Stamp: p.raft.Stamp(), OperationID: Operation(r.OperationID), PurgeTo: to})
+	_, err := p.carried(ctx, &queue.Retention{Stamp: p.raft.Stamp(), OperationID: Operation(r.OperationID), PurgeTo: to})
 	if code.Is(err, code.MutationFenced) && r.All && r.OperationID != 0 {
 		return api.PurgeReply{Repeated: true}, nil // done under this id, when another message was the last one
 	}
