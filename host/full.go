@@ -27,6 +27,9 @@ type states struct {
 
 // openStates opens the store of a full host.
 func openStates(dir string, h *RaftHost) (*states, error) {
+	if err := h.mayGiveUpStore(dir); err != nil {
+		return nil, err
+	}
 	faults := make(chan struct{}, 1)
 	s, err := h.troubles.openStore(dir, func() (*store.Store, error) {
 		return store.Open(dir, store.Options{

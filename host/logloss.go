@@ -149,6 +149,26 @@ func (h *RaftHost) mayGiveUpLog(cause error, used bool) error {
 	return nil
 }
 
+// mayGiveUpStore refuses a start without a store while a partition needs this host's replica, because the folder may
+// only be moved or not mounted. The operator of a fleet gives the replicas up by moving the log away too.
+func (h *RaftHost) mayGiveUpStore(dir string) error {
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("look for the store: %w", err)
+	}
+	hasFiles := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !e.IsDir() })
+	shard, needed := h.irreplaceable()
+	if hasFiles || !needed || shard == catalog.ShardID {
+		return nil
+	}
+	hasLog, err := wal.Exists(h.logDir())
+	if err != nil || !hasLog && len(h.book.others(h.cfg.HostID)) > 0 {
+		return err
+	}
+	return code.New(code.HostRefused, "the store in %s is missing, and no other hosts can rebuild shard %d: put the "+
+		"store back if it was moved or is not mounted; otherwise see RB-19 of the runbook", dir, shard)
+}
+
 // unbacked returns a shard of this host whose other full voters are all on hosts that do not answer.
 func (h *RaftHost) unbacked() (shard uint64, found bool) {
 	answers := make(map[uint64]bool)

@@ -143,6 +143,42 @@ func TestOnlyLogIsNotGivenUp(t *testing.T) {
 	f.enqueue(f.leader(shard), shard)
 }
 
+// A single server whose store is moved, or is an empty mount point, has its queues again once the store is back.
+func TestOnlyStoreIsNotGivenUp(t *testing.T) {
+	f, shard := singleFleet(t, nil)
+	f.enqueue(f.leader(shard), shard)
+	f.stop(1)
+	dir, away := filepath.Join(f.config(1).DataDir, stateDir), filepath.Join(f.dir, "unmounted")
+	require.NoError(t, os.Rename(dir, away))
+	f.refusedStart(1, "is missing, and no other hosts can rebuild shard 2")
+	require.NoError(t, os.MkdirAll(filepath.Join(dir, "lost+found"), 0o700))
+	f.refusedStart(1, "is missing, and no other hosts can rebuild shard 2")
+	require.NoError(t, os.RemoveAll(dir))
+	require.NoError(t, os.Rename(away, dir))
+	f.startAll()
+	f.enqueue(f.leader(shard), shard)
+}
+
+// The last full replica of a fleet is given up only together with the log.
+func TestLastStoreIsGivenUpWithTheLog(t *testing.T) {
+	f, shard := newMistakeFleet(t)
+	f.stop(3) // so that nothing is rebuilt
+	f.lose(2, stateDir)
+	f.start(2)
+	eventually(t, "the other replica is known to be lost", func() bool {
+		p, _ := f.hosts[1].Catalog().Placement(shard)
+		r, _ := p.OnHost(2)
+		return r.State == catalog.ReplicaLost
+	})
+	had := replicaKey{shard, uint64(f.replicaOn(shard, 1))}
+	f.lose(1, stateDir)
+	f.refusedStart(1, "is missing, and no other hosts can rebuild shard 2")
+	require.NoError(t, os.RemoveAll(filepath.Join(f.config(1).DataDir, walDir)))
+	f.start(3)
+	f.start(1)
+	require.True(t, f.hosts[1].journal.get(had).lost)
+}
+
 func TestShardNeedsReplica(t *testing.T) {
 	full := func(id queue.ReplicaID, s catalog.ReplicaState) catalog.Replica {
 		return catalog.Replica{ID: id, Birth: catalog.BirthInitial, State: s}
