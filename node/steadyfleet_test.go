@@ -18,6 +18,12 @@ var patientClient = client.Options{AttemptTimeout: 5 * time.Minute, PingTimeout:
 // steadyFleet is a devFleet whose hosts do not take each other for dead on a busy machine, so homes keep their leases.
 func steadyFleet(t *testing.T, more ...func(*Config)) (*Dev, context.Context) {
 	t.Helper()
+	return steadyFleetOn(t, nil, more...)
+}
+
+// steadyFleetOn is steadyFleet on a network with faults.
+func steadyFleetOn(t *testing.T, faults host.Faults, more ...func(*Config)) (*Dev, context.Context) {
+	t.Helper()
 	if testing.Short() {
 		t.Skip("-short opens no fleet")
 	}
@@ -34,7 +40,7 @@ func steadyFleet(t *testing.T, more ...func(*Config)) (*Dev, context.Context) {
 			adjust(&cfg)
 		}
 		n, err := open(cfg, Listeners{}, testLog(t, zapLevel),
-			func(c *host.Config) { c.Silence = time.Minute })
+			func(c *host.Config) { c.Silence, c.Faults = time.Minute, faults })
 		require.NoError(t, err)
 		d.Nodes = append(d.Nodes, n)
 	}

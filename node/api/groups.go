@@ -141,7 +141,32 @@ func (s groupService) MoveGroup(ctx context.Context, req *connect.Request[tierqv
 	if req.Msg.GetToHost() == 0 {
 		return nil, code.New(code.InvalidArgument, "to_host: name the host that the group shall move to")
 	}
-	each := route.Each(s.MoveGroup, route.MergeGroup)
+	out, err := s.move(ctx, req)
+	if err == nil {
+		s.awaitNewHome(ctx, req.Msg)
+	}
+	return out, err
+}
+
+// awaitNewHome has the new home read through a quorum. Until that host has applied the move, it sends consumers back to
+// the old home. The move stands whether or not the host answers.
+func (s groupService) awaitNewHome(ctx context.Context, moved *tierqv1.MoveGroupRequest) {
+	if s.router.Peer == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, homeAnswer)
+	defer cancel()
+	m := &tierqv1.ListGroupsRequest{Queue: moved.GetQueue(), Partition: moved.Partition}
+	if moved.GetToHost() == s.router.Self() {
+		_, _ = route.Call(ctx, s.ListGroups, m)
+	} else {
+		_, _ = route.Ask[tierqv1.ListGroupsResponse](ctx, s.router, moved.GetToHost(), m)
+	}
+}
+
+func (s groupService) move(ctx context.Context,
+	req *connect.Request[tierqv1.MoveGroupRequest]) (*connect.Response[tierqv1.MoveGroupResponse], error) {
+	each := route.Each(s.move, route.MergeGroup)
 	return route.All(ctx, s.router, req.Msg, each, func() (*tierqv1.MoveGroupResponse, error) {
 		g, err := s.backend.MoveGroup(ctx, req.Msg.GetQueue(), req.Msg.Partition, groupName(req.Msg.GetName()), req.Msg.GetToHost())
 		return &tierqv1.MoveGroupResponse{Group: protoGroup(g)}, err
