@@ -51,7 +51,7 @@ func (c *Client) ClaimIdle(ctx context.Context, queue, group string, o ClaimOpti
 	}
 	out := Claimed{Dead: int(res.DeadLettered), Skipped: int(res.Skipped)}
 	for _, m := range res.Messages {
-		out.Deliveries = append(out.Deliveries, deliveryOf(m))
+		out.Deliveries = append(out.Deliveries, deliveryOf(queue, group, m))
 	}
 	return out, nil
 }

@@ -48,7 +48,7 @@ func (c *Client) Receive(ctx context.Context, queue, group string, o ReceiveOpti
 	}
 	if o.Partition != nil {
 		res, err := c.receive(ctx, homeIn(queue, *o.Partition, group), o.Partition, o)
-		return deliveriesOf(res), err
+		return deliveriesOf(queue, group, res), err
 	}
 	n, err := c.partitionsOf(ctx, queue)
 	switch {
@@ -58,7 +58,7 @@ func (c *Client) Receive(ctx context.Context, queue, group string, o ReceiveOpti
 		return c.receiveAround(ctx, queue, group, o, n)
 	}
 	res, err := c.receive(ctx, homeOf(queue, group), nil, o)
-	return deliveriesOf(res), err
+	return deliveriesOf(queue, group, res), err
 }
 
 func (c *Client) receive(ctx context.Context, to route, partition *uint32, o ReceiveOptions) (*tierqv1.ReceiveResponse, error) {
@@ -80,10 +80,10 @@ func (c *Client) receive(ctx context.Context, to route, partition *uint32, o Rec
 	return res, err
 }
 
-func deliveriesOf(res *tierqv1.ReceiveResponse) []*Delivery {
+func deliveriesOf(queue, group string, res *tierqv1.ReceiveResponse) []*Delivery {
 	out := make([]*Delivery, len(res.GetMessages()))
 	for i, m := range res.GetMessages() {
-		out[i] = deliveryOf(m)
+		out[i] = deliveryOf(queue, group, m)
 	}
 	return out
 }
@@ -281,7 +281,7 @@ func (c *Client) receiveAround(ctx context.Context, queue, group string, o Recei
 				o.Wait = max(wait-time.Since(began), 0)
 				res, err := c.receive(ctx, homeOf(queue, group), nil, o)
 				if err != nil || len(res.Messages) > 0 || len(res.Elsewhere) == 0 {
-					return deliveriesOf(res), err
+					return deliveriesOf(queue, group, res), err
 				}
 			}
 			p := (i + uint32(round)) % n
@@ -304,7 +304,7 @@ func (c *Client) receiveAround(ctx context.Context, queue, group string, o Recei
 				}
 				continue
 			case len(res.Messages) > 0:
-				return deliveriesOf(res), nil
+				return deliveriesOf(queue, group, res), nil
 			}
 			answered = true
 			for i := range served {

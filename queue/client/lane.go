@@ -306,7 +306,8 @@ func (n *lane) take(s *session, ms []*tierqv1.Message) {
 	}
 	now := n.l.c.opts.Clock.Now()
 	for _, m := range ms {
-		j := &job{Delivery: deliveryOf(m), lane: n, session: s, size: len(m.Body) + len(m.Key), came: now}
+		j := &job{Delivery: deliveryOf(n.l.queue, n.l.group, m), lane: n, session: s,
+			size: len(m.Body) + len(m.Key), came: now}
 		n.held++
 		n.heldB += j.size
 		if s == nil || s != n.session {

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"time"
 	"unicode/utf8"
 
@@ -25,7 +26,7 @@ type Message struct {
 	// below zero is due now.
 	Delay time.Duration
 	TTL   time.Duration
-	// DedupID makes the queue drop a second message of the same id within five minutes; at most 255 bytes.
+	// DedupID makes the queue drop a second message of the same id within the queue's dedup window; at most 255 bytes.
 	DedupID []byte
 	// Due hides the message until that time on the fleet's clock, in place of a Delay. A time that is past is due now.
 	Due time.Time
@@ -78,6 +79,8 @@ type Delivery struct {
 	FirstDelivered time.Time
 	LastFailure    string
 	Round          uint32
+	// Queue and Group are the names under which the message was received. The default group is "$default".
+	Queue, Group string
 }
 
 func (m *Message) check() *code.Error {
@@ -162,11 +165,15 @@ func headersOf(hs []*tierqv1.Header) []Header {
 	return out
 }
 
-func deliveryOf(m *tierqv1.Message) *Delivery {
+// defaultGroup is the group of a call that names none.
+const defaultGroup = "$default"
+
+func deliveryOf(queue, group string, m *tierqv1.Message) *Delivery {
 	d := &Delivery{
 		Address: m.Address, Partition: m.Partition, Receipt: m.Receipt, Body: m.Body, Headers: headersOf(m.Headers), Key: m.Key,
 		Attempt: m.Attempt, Published: time.UnixMilli(int64(m.PublishedUnixMs)),
 		Lease: time.Duration(m.LeaseMs) * time.Millisecond, Producer: m.ProducerId, Seq: m.Seq, LastFailure: m.LastFailure, Round: m.Round,
+		Queue: queue, Group: cmp.Or(group, defaultGroup),
 	}
 	if m.FirstDeliveredUnixMs != 0 {
 		d.FirstDelivered = time.UnixMilli(int64(m.FirstDeliveredUnixMs))
