@@ -69,11 +69,11 @@ func (c *Config) listenProblems() (problems []error) {
 			continue
 		}
 		_, port, _ := net.SplitHostPort(l.addr)
-		if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
+		if _, err := strconv.ParseUint(port, 10, 16); err != nil {
 			bad("listen.%s: %q is not HOST:PORT: write an address like 0.0.0.0:7188", l.key, l.addr)
 		}
 		for _, other := range bound {
-			if other.key != l.key && other.addr == l.addr {
+			if other.key != l.key && other.addr == l.addr && !anyPort(l.addr) {
 				bad("listen.%s: the %s listener binds %s too: give each its own port", l.key, other.key, l.addr)
 			}
 		}
@@ -89,7 +89,7 @@ func (c *Config) listenProblems() (problems []error) {
 
 // bindProblems refuses listeners beyond loopback until TLS protects them or Insecure names them.
 func (c *Config) bindProblems() []error {
-	problems := c.listenProblems()
+	problems := append(c.listenProblems(), c.anyPortProblems()...)
 	for _, n := range c.Insecure {
 		if !slices.Contains([]string{"api", "raft", "peer", "admin"}, n) {
 			problems = append(problems, fmt.Errorf(
@@ -140,20 +140,4 @@ func (c *Config) addressWarnings() (warnings []string) {
 		}
 	}
 	return warnings
-}
-
-// checkListenFlags checks the flags --api and --admin of a host that has no file. who is that host in a sentence.
-func checkListenFlags(api, admin string, insecure bool, who string) error {
-	for _, l := range []keyedAddress{{"api", api}, {"admin", admin}} {
-		_, port, _ := net.SplitHostPort(l.addr)
-		switch number, err := strconv.ParseUint(port, 10, 16); {
-		case l.key == "admin" && l.addr == "off":
-		case err != nil || number == 0 && l.key == "api":
-			return fmt.Errorf("--%s: %q is not HOST:PORT: write an address like %s", l.key, l.addr, devAPI)
-		case !insecure && !address.Loopback(l.addr):
-			return fmt.Errorf("--%s: %s is not a loopback address, and %s has neither TLS nor "+
-				"tokens: add --insecure to let in everybody who reaches that port", l.key, l.addr, who)
-		}
-	}
-	return nil
 }

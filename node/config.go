@@ -32,10 +32,11 @@ type HostConfig struct {
 	ID uint64 `yaml:"id"`
 	// Role is full or witness.
 	Role Role `yaml:"role"`
-	// Raft and Peer are the addresses at which the other hosts reach its Raft transport and peer API.
+	// Raft and Peer are the addresses at which the other hosts reach its Raft transport and peer API. Port 0 lets
+	// a single server choose.
 	Raft string `yaml:"raft"`
 	Peer string `yaml:"peer"`
-	// API is the address that clients are sent to, or NoAddress; full hosts only.
+	// API is the address that clients are sent to, or NoAddress; full hosts only. Port 0 is any free port.
 	API string `yaml:"api"`
 	// Domain is the failure domain: two voters of one shard are never in the same one. Defaults to the host id.
 	Domain string `yaml:"domain"`
@@ -145,9 +146,6 @@ func (c *Config) EnsureDefaults() {
 	if c.Data == "" {
 		c.Data = defaultData
 	}
-	if c.Admin == "" {
-		c.Admin = "127.0.0.1:7191"
-	}
 	if c.Log == "" {
 		c.Log = "info"
 	}
@@ -155,6 +153,9 @@ func (c *Config) EnsureDefaults() {
 		c.Profile = ProfileDefault
 	}
 	c.defaultSingle()
+	if c.Admin == "" {
+		c.Admin = defaultBeside(c.Bound().API, singleAdmin)
+	}
 	for i := range c.Hosts {
 		h := &c.Hosts[i]
 		if h.Role == "" {
@@ -202,7 +203,7 @@ func (c *Config) Validate() error {
 			bad("hosts[%d].%s", i, p)
 		}
 		for _, a := range []string{h.Raft, h.Peer, address.Told(h.clientAddr())} {
-			if other, ok := used[a]; ok && a != "" {
+			if other, ok := used[a]; ok && a != "" && !anyPort(a) {
 				bad("hosts[%d]: address %s is already used by host %d", i, a, other)
 			}
 			used[a] = h.ID
@@ -230,7 +231,7 @@ func (c *Config) Validate() error {
 func (h *HostConfig) problems() []string {
 	var out []string
 	addr := func(key, a string) {
-		if _, port, err := net.SplitHostPort(a); err != nil || port == "" || port == "0" {
+		if _, port, err := net.SplitHostPort(a); err != nil || port == "" {
 			out = append(out, fmt.Sprintf("%s: %q is not HOST:PORT", key, a))
 		}
 	}

@@ -26,6 +26,7 @@ type DevConfig struct {
 	// Dir holds the three hosts' data. Defaults to ./tierq-data.
 	Dir string
 	// API and Admin are the addresses of host 1. Default to 127.0.0.1:7188 and 127.0.0.1:7191. The others get free ports.
+	// Port 0 is any free port, which Dev.Nodes[0] then tells. With port 0 in API, Admin defaults to a free port too.
 	API, Admin string
 	// BrowserAllow is Config.BrowserAllow of all hosts, separated by commas.
 	BrowserAllow string
@@ -33,7 +34,7 @@ type DevConfig struct {
 	Log string
 	// Version is the program's, as it is shown to operators.
 	Version string
-	// Out gets what to try next, once the fleet serves.
+	// Out gets what to try next, once the fleet serves. Defaults to nowhere.
 	Out io.Writer
 	// Insecure lets API and Admin be other than loopback addresses. The fleet has neither TLS nor tokens. With such an
 	// API address, clients are told no other address, so one mapped port is enough.
@@ -46,14 +47,14 @@ type DevConfig struct {
 const devAPI = "127.0.0.1:7188"
 
 func (c *DevConfig) ensureDefaults() {
-	c.Dir, c.API, c.Admin = cmp.Or(c.Dir, "tierq-data"), cmp.Or(c.API, devAPI), cmp.Or(c.Admin, "127.0.0.1:7191")
-	c.Dir = flagDirectory(c.Dir)
+	c.Dir, c.API = flagDirectory(cmp.Or(c.Dir, "tierq-data")), cmp.Or(c.API, devAPI)
+	c.Admin = cmp.Or(c.Admin, defaultBeside(c.API, singleAdmin))
 }
 
-// Validate checks the addresses. Its errors name the flags of `tierq dev`.
+// Validate checks the addresses. Its errors name the field.
 func (c DevConfig) Validate() error {
 	c.ensureDefaults()
-	return checkListenFlags(c.API, c.Admin, c.Insecure, "a development fleet")
+	return checkListenOptions("DevConfig", c.API, c.Admin, c.Insecure, "a development fleet")
 }
 
 // onePort reports whether clients may come from where the loopback port of host 2 is out of reach.
@@ -97,9 +98,13 @@ func RunDev(ctx context.Context, c DevConfig) error {
 	if c.Log == "" {
 		c.Log = "warn"
 	}
+	if c.Out == nil {
+		c.Out = io.Discard
+	}
 	log, err := NewLogger(c.Log)
 	if err != nil {
-		return fmt.Errorf("log: %q is not a level: use debug, info, warn or error", c.Log)
+		problem := fmt.Sprintf("%q is not a level: use debug, info, warn or error", c.Log)
+		return &optionError{"DevConfig.Log: " + problem, "log: " + problem}
 	}
 	d, err := OpenDev(c, log)
 	if err != nil {
@@ -121,7 +126,7 @@ func RunDev(ctx context.Context, c DevConfig) error {
 	return d.Close()
 }
 
-// OpenDev opens the three hosts of a development fleet on real loopback TCP.
+// OpenDev opens the three hosts of a development fleet on real loopback TCP. A nil log logs nothing.
 func OpenDev(c DevConfig, log *zap.Logger) (_ *Dev, err error) {
 	c.ensureDefaults()
 	if err := c.Validate(); err != nil {
@@ -198,8 +203,10 @@ func (d *Dev) announce(c DevConfig) {
 	api, second, note := dialAddr(one.APIAddr()), "API "+d.Nodes[1].APIAddr().String(), ""
 	if c.onePort() {
 		second = "reached through host 1"
+		listens := c.API
+		fillPort(&listens, api)
 		note = fmt.Sprintf("\nHost 1 listens on %s, without TLS or tokens. Clients need only that port.\n"+
-			"From another machine, or outside a container, give --addr the address that leads there.\n", c.API)
+			"From another machine, or outside a container, give --addr the address that leads there.\n", listens)
 	}
 	flag := ""
 	if api != cmp.Or(c.ProgramAddr, devAPI) {

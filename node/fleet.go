@@ -1,7 +1,9 @@
 package node
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"go.uber.org/zap"
 
@@ -15,11 +17,17 @@ import (
 
 // Join takes the host of a configuration into a running fleet with a token of `tierq host token`. It does not run it: Open does, after that.
 func Join(ctx context.Context, cfg Config, token string, log *zap.Logger) error {
+	cfg.Hosts, log = slices.Clone(cfg.Hosts), cmp.Or(log, zap.NewNop())
 	cfg.EnsureDefaults()
 	if err := cfg.Validate(); err != nil {
 		return err
 	}
 	cfg.warn(log)
+	for i, h := range cfg.Hosts {
+		if anyPort(h.API) { // Open tells the fleet the address, once the port is bound.
+			cfg.Hosts[i].API = NoAddress
+		}
+	}
 	n := &Node{cfg: cfg, log: log}
 	if err := n.openCerts(); err != nil {
 		return err

@@ -5,11 +5,13 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -104,11 +106,12 @@ type Listeners struct {
 }
 
 // Open takes the data directory and the ports and starts the host. Its errors are one line each, say what to do, and
-// leave nothing open. The returned Node serves until Close.
+// leave nothing open. The returned Node serves until Close. A nil log logs nothing.
 func Open(cfg Config, ls Listeners, log *zap.Logger) (*Node, error) { return open(cfg, ls, log, nil) }
 
 // open is Open for a host whose Raft side adjust, if not nil, sets up otherwise than a configuration can.
 func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) (_ *Node, err error) {
+	cfg.Hosts, log = slices.Clone(cfg.Hosts), cmp.Or(log, zap.NewNop())
 	cfg.EnsureDefaults()
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -141,6 +144,9 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 			closeListeners(ls)
 		}
 	}()
+	if err := n.cfg.choosePorts(ls); err != nil {
+		return nil, err
+	}
 	n.fetch = newExchange(n)
 	raft := n.hostConfig(ls)
 	if cfg.Self().Role == RoleFull {

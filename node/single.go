@@ -36,7 +36,9 @@ func (c *Config) defaultSingle() {
 	if h.API == "" && c.Listen.API != "" {
 		h.API = NoAddress
 	}
-	h.API, h.Raft, h.Peer = cmp.Or(h.API, singleAPI), cmp.Or(h.Raft, singleRaft), cmp.Or(h.Peer, singlePeer)
+	h.API = cmp.Or(h.API, singleAPI)
+	api := cmp.Or(c.Listen.API, h.API)
+	h.Raft, h.Peer = cmp.Or(h.Raft, defaultBeside(api, singleRaft)), cmp.Or(h.Peer, defaultBeside(api, singlePeer))
 }
 
 // sizeProblems refuses a list that is too short for a quorum, or that is not a single server's.
@@ -64,7 +66,8 @@ func (c *Config) sizeProblems(full int) (problems []error) {
 type SingleOptions struct {
 	// Data is the host's directory.
 	Data string
-	// API and Admin default to 127.0.0.1:7188 and 127.0.0.1:7191.
+	// API and Admin default to 127.0.0.1:7188 and 127.0.0.1:7191. Port 0 is any free port, which Node.APIAddr and
+	// Node.AdminAddr then tell. With port 0 in API, Admin defaults to a free port too. Admin may be "off".
 	API, Admin string
 	// Insecure lets API and Admin bind other than loopback.
 	Insecure bool
@@ -74,8 +77,8 @@ type SingleOptions struct {
 // start, else 7189 and 7190 beside the default API port, else free ports.
 func (o SingleOptions) Config() (Config, error) {
 	o.Data = flagDirectory(o.Data)
-	o.API, o.Admin = cmp.Or(o.API, singleAPI), cmp.Or(o.Admin, singleAdmin)
-	if err := checkListenFlags(o.API, o.Admin, o.Insecure, "a server without a file"); err != nil {
+	o.API, o.Admin = cmp.Or(o.API, singleAPI), cmp.Or(o.Admin, defaultBeside(o.API, singleAdmin))
+	if err := checkListenOptions("SingleOptions", o.API, o.Admin, o.Insecure, "a server without a file"); err != nil {
 		return Config{}, err
 	}
 	self, err := o.self()
@@ -105,8 +108,12 @@ func (o SingleOptions) self() (HostConfig, error) {
 		self.Domain = last.Domain
 		local := address.Loopback(last.RaftAddr) && address.Loopback(last.PeerAddr)
 		if !local && len(known) > 1 {
-			return self, fmt.Errorf("--single: the fleet of %s has %d hosts, which reach this host at %s: "+
-				"start it with --config", o.Data, len(known), last.PeerAddr)
+			problem := fmt.Sprintf("the fleet of %s has %d hosts, which reach this host at %s: ",
+				o.Data, len(known), last.PeerAddr)
+			return self, &optionError{
+				"SingleOptions.Data: " + problem + "open it with a Config that lists them in Hosts",
+				"--single: " + problem + "start it with --config",
+			}
 		}
 		if local && isFree(last.RaftAddr, o) && isFree(last.PeerAddr, o) {
 			self.Raft, self.Peer = last.RaftAddr, last.PeerAddr
@@ -132,8 +139,7 @@ func isFree(addr string, o SingleOptions) bool {
 			return false
 		}
 	}
-	l, err := net.Listen("tcp", addr)
-	return err == nil && l.Close() == nil
+	return canBind(addr)
 }
 
 // warnOfSingle says at the start what a single server lacks, or that its configuration is behind its fleet.

@@ -46,7 +46,7 @@ func TestSingleInAFile(t *testing.T) {
 func TestSingleWithoutAFile(t *testing.T) {
 	o := SingleOptions{Data: filepath.Join(t.TempDir(), "data"), API: "0.0.0.0:1234"}
 	_, err := o.Config()
-	require.ErrorContains(t, err, "--insecure")
+	require.ErrorContains(t, err, "set Insecure")
 	o.Insecure = true
 	c, err := o.Config()
 	require.NoError(t, err)

@@ -24,9 +24,9 @@ func devCommand(a *app) *cobra.Command {
 			cfg.Out, cfg.Version = filtered{a.out, plainLines}, versionText()
 			cfg.Program, cfg.ProgramAddr = programName(os.Args[0]), cmd.Flag("addr").DefValue
 			if err := cfg.Validate(); err != nil {
-				return usagef("%v", err)
+				return usagef("%v", node.WithFlags(err))
 			}
-			return hostError(node.RunDev(cmd.Context(), cfg))
+			return hostError(node.WithFlags(node.RunDev(cmd.Context(), cfg)))
 		},
 	}
 	fs := c.Flags()

@@ -34,7 +34,7 @@ func withSingle(c *cobra.Command) *cobra.Command {
 		}
 		cfg, err := o.Config()
 		if err != nil {
-			return usagef("%v", err)
+			return usagef("%v", node.WithFlags(err))
 		}
 		return runHost(cmd.Context(), cfg)
 	}

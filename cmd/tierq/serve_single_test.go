@@ -17,7 +17,7 @@ func TestServeSingleRefusesWrongFlags(t *testing.T) {
 		"--config host.yaml --api localhost:1":    "set it in the file",
 		"--single --data DIR --config host.yaml":  "`single: true`",
 		"--single --data DIR --api 7188":          `--api: "7188" is not HOST:PORT`,
-		"--single --data DIR --api localhost:0":   `--api: "localhost:0" is not HOST:PORT`,
+		"--single --data DIR --api [::1]:65536":   `--api: "[::1]:65536" is not HOST:PORT`,
 		"--single --data DIR --api 0.0.0.0:7188":  "add --insecure",
 		"--single --data DIR --admin [::]:7191":   "--admin: [::]:7191 is not a loopback address",
 		"--single --data DIR --admin localhost:x": `--admin: "localhost:x" is not HOST:PORT`,

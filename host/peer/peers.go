@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -167,7 +168,7 @@ type Peers struct {
 func New(cfg Config) *Peers {
 	p := &Peers{
 		cfg:       cfg,
-		log:       cfg.Logger.Named("peer"),
+		log:       cmp.Or(cfg.Logger, zap.NewNop()).Named("peer"),
 		processID: rand.Uint64() | 1,
 		begun:     time.Now(),
 		mux:       http.NewServeMux(),

@@ -2,6 +2,7 @@ package raftnet
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -51,7 +52,7 @@ var _ raftio.ITransport = (*Plain)(nil)
 
 // NewPlain returns a transport that listens on a host:port and hands what arrives to messages and chunks. It binds nothing before Start.
 func NewPlain(listen string, log *zap.Logger, messages raftio.MessageHandler, chunks raftio.ChunkHandler) *Plain {
-	t := &Plain{in: newAcceptor(listen, log.Named("raftnet")), messages: messages, chunks: chunks}
+	t := &Plain{in: newAcceptor(listen, cmp.Or(log, zap.NewNop()).Named("raftnet")), messages: messages, chunks: chunks}
 	t.in.serve = t.serve
 	return t
 }

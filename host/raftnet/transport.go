@@ -13,6 +13,7 @@
 package raftnet
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -71,8 +72,9 @@ var _ raftio.ITransport = (*Transport)(nil)
 
 // New returns a transport that hands what arrives to messages and chunks. It binds nothing before Start.
 func New(o Options, messages raftio.MessageHandler, chunks raftio.ChunkHandler) *Transport {
+	log := cmp.Or(o.Logger, zap.NewNop()).Named("raftnet")
 	t := &Transport{
-		opts: o, in: newAcceptor(o.Listen, o.Logger.Named("raftnet")), messages: messages, chunks: chunks,
+		opts: o, in: newAcceptor(o.Listen, log), messages: messages, chunks: chunks,
 		greeted: make(map[*tls.Conn]struct{}), outbound: make(map[*conn]struct{}),
 	}
 	t.in.serve = t.serve
