@@ -53,6 +53,8 @@ var rules = map[string]rule{
 	"queue/hands":                       {},
 	"queue/client":                      {ours: []string{"queue/certs", "queue/code", "queue/hands", "queue/api/..."}},
 	"queue/client/clienttest":           {ours: []string{"queue/code", "queue/api/..."}},
+	"queue/client/jobs":                 {ours: []string{"queue/client", "queue/code", "queue/api/..."}},
+	"queue/client/tracing":              {ours: []string{"queue/client", "queue/client/jobs"}},
 	"wal":                               {dragonboat: true},
 	"witness":                           {dragonboat: true},
 	"swarm":                             {},
