@@ -63,8 +63,8 @@ func settleNack(a *app) *cobra.Command {
 	var delay time.Duration
 	var reason string
 	c := settleOne(a, "nack", "give messages back as failed", func() error {
-		if delay < -1 || delay > 12*time.Hour {
-			return usagef("--delay is 0 to 12h")
+		if delay < -1 || delay > 365*24*time.Hour {
+			return usagef("--delay is 0 up to the queue's --max-delay, which is at most 365d")
 		}
 		return checkReason(reason)
 	}, func(ctx context.Context, c *client.Client, queue, group string, receipts []string) ([]client.Settled, error) {

@@ -202,8 +202,8 @@ type Receive struct {
 	QueueID *atomic.Uint64
 	// Held counts the receipts that the calling stream remembers.
 	Held int
-	// KeepTurn is as in tierqv1.ReceiveRequest.
-	KeepTurn bool
+	// KeepTurn and OnePerKey are as in tierqv1.ReceiveRequest.
+	KeepTurn, OnePerKey bool
 }
 
 // Delivery is one message handed out.
@@ -229,10 +229,12 @@ const (
 	SettleExtend
 	// SettleUnseen lets leases that no handler has seen run out without counting.
 	SettleUnseen
+	// SettleLeave has no receipts: it says that a consumer has stopped.
+	SettleLeave
 )
 
 func (k SettleKind) String() string {
-	return [...]string{"ack", "nack", "release", "reject", "extend", "unseen"}[k]
+	return [...]string{"ack", "nack", "release", "reject", "extend", "unseen", "leave"}[k]
 }
 
 // Settle settles leases by receipt, all of one partition. Delay is nil for the group's backoff.
@@ -250,6 +252,8 @@ type Settle struct {
 	AcrossHomes, LiveLease bool
 	// Forward makes the Server carry the settle to the home. A Backend ignores the field.
 	Forward bool
+	// Consumer is who leaves, with SettleLeave.
+	Consumer string
 }
 
 // SettleResult answers one receipt: Err nil means OK.

@@ -57,7 +57,7 @@ func newConsumer(s streamService, stream *connect.BidiStream[tierqv1.ConsumeRequ
 	if err != nil {
 		return nil, err
 	}
-	r.QueueID = new(atomic.Uint64)
+	r.QueueID, r.OnePerKey = new(atomic.Uint64), m.GetOnePerKey()
 	c := &consumer{s: s, stream: stream, receive: r, window: int(m.GetWindowMessages()), windowB: int(m.GetWindowBytes()), held: map[string]*heldMessage{},
 		handlers: int(m.GetHandlers()), forward: s.forwards(m.GetForward())}
 	c.room = sync.NewCond(&c.mu)
@@ -122,6 +122,9 @@ func (c *consumer) run(ctx context.Context) error {
 		c.release(ctx, slices.Collect(maps.Keys(c.held)))
 	}
 	c.release(ctx, c.unsent)
+	if closed {
+		c.leave(ctx)
+	}
 	c.breaks(call.Err())
 	c.settleAll(ctx, SettleUnseen, c.unseen())
 	return err
@@ -456,7 +459,7 @@ func (c *consumer) settleResults(ctx context.Context, m *tierqv1.ConsumeSettle, 
 	if !ok {
 		return nil, code.New(code.InvalidArgument, "settle.kind: use ack, nack, release, reject or extend")
 	}
-	if err := errors.Join(withinLease("settle.lease_ms", m.GetLeaseMs()), withinLease("settle.delay_ms", m.GetDelayMs())); err != nil {
+	if err := errors.Join(withinLease("settle.lease_ms", m.GetLeaseMs()), withinDelay("settle.delay_ms", m.GetDelayMs())); err != nil {
 		return nil, err
 	}
 	r := Settle{Kind: kind, Queue: c.receive.Queue, Partition: c.receive.Partition, Group: c.receive.Group, Receipts: m.GetReceipts(), Reason: m.GetReason(), Lease: time.Duration(m.GetLeaseMs()) * time.Millisecond, Patient: m.GetPatient() && !hurry}

@@ -57,7 +57,7 @@ func receive(m *tierqv1.ReceiveRequest) (Receive, error) {
 	r := Receive{
 		Queue: m.GetQueue(), Partition: m.Partition, Group: groupName(m.GetGroup()), Max: int(m.GetMaxMessages()), MaxBytes: int(m.GetMaxBytes()),
 		Wait: defaultWait, Consumer: m.GetConsumer(), MinIndex: queue.Index(m.GetMinIndex()),
-		KeepTurn: m.GetKeepTurn(),
+		KeepTurn: m.GetKeepTurn(), OnePerKey: m.GetOnePerKey(),
 	}
 	if r.Max == 0 {
 		r.Max = 1
@@ -88,7 +88,7 @@ func receive(m *tierqv1.ReceiveRequest) (Receive, error) {
 	return r, nil
 }
 
-// withinLease refuses a lease, or a delay of a nack, that is too long.
+// withinLease refuses a lease that is too long.
 func withinLease(field string, ms uint64) error {
 	if limit := uint64(maxLease.Milliseconds()); ms > limit {
 		return code.New(code.InvalidArgument, "%s: %d, at most %d (12 h) are allowed", field, ms, limit)

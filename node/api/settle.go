@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierq/tierq/node/internal/refusal"
 	"github.com/tierq/tierq/node/internal/route"
+	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -23,7 +24,7 @@ func (s groupService) Nack(ctx context.Context, req *connect.Request[tierqv1.Nac
 	r := settleOf(SettleNack, m, m.Partition)
 	r.Reason = m.GetReason()
 	if m.DelayMs != nil {
-		if err := withinLease("delay_ms", m.GetDelayMs()); err != nil {
+		if err := withinDelay("delay_ms", m.GetDelayMs()); err != nil {
 			return nil, err
 		}
 		d := time.Duration(m.GetDelayMs()) * time.Millisecond
@@ -34,6 +35,9 @@ func (s groupService) Nack(ctx context.Context, req *connect.Request[tierqv1.Nac
 
 func (s groupService) Release(ctx context.Context, req *connect.Request[tierqv1.ReleaseRequest]) (*connect.Response[tierqv1.SettleResponse], error) {
 	r := settleOf(SettleRelease, req.Msg, req.Msg.Partition)
+	if r.Consumer = req.Msg.GetLeaving(); r.Consumer != "" {
+		return route.Answer(&tierqv1.SettleResponse{}, s.leave(ctx, r))
+	}
 	if req.Msg.GetAtLeaseEnd() {
 		r.Kind = SettleUnseen
 	}
@@ -54,6 +58,15 @@ func (s groupService) Extend(ctx context.Context, req *connect.Request[tierqv1.E
 	r := settleOf(SettleExtend, m, m.Partition)
 	r.Lease = time.Duration(m.GetLeaseMs()) * time.Millisecond
 	return s.settle(ctx, r)
+}
+
+// withinDelay refuses a delay of a nack that no queue allows. The partition checks the queue's own limit.
+func withinDelay(field string, ms uint64) error {
+	if ms > queue.MaxDelayMsHard {
+		return code.New(code.InvalidArgument, "%s: %d, and no queue allows more than %d (365 days)",
+			field, ms, uint64(queue.MaxDelayMsHard))
+	}
+	return nil
 }
 
 // settleRequest is what the five settles have in common.
@@ -163,10 +176,10 @@ func (s groupService) settleAt(ctx context.Context, host uint64, r Settle) (*tie
 			m.DelayMs = new(uint64(r.Delay.Milliseconds()))
 		}
 		return route.Forward[tierqv1.SettleResponse](ctx, s.router, host, m)
-	case SettleRelease, SettleUnseen:
+	case SettleRelease, SettleUnseen, SettleLeave:
 		return route.Forward[tierqv1.SettleResponse](ctx, s.router, host, &tierqv1.ReleaseRequest{
 			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts,
-			AtLeaseEnd: r.Kind == SettleUnseen})
+			AtLeaseEnd: r.Kind == SettleUnseen, Leaving: r.Consumer})
 	case SettleReject:
 		return route.Forward[tierqv1.SettleResponse](ctx, s.router, host, &tierqv1.RejectRequest{
 			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts, Reason: r.Reason})

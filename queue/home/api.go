@@ -90,6 +90,8 @@ type ReceiveRequest struct {
 	Patient bool
 	// KeepTurn leaves the keys of this receive in their place. With key batches they otherwise go behind waiting keys.
 	KeepTurn bool
+	// OnePerKey takes one message of each key, even in a group with key batches.
+	OnePerKey bool
 }
 
 // Delivery is one message under one lease.
@@ -114,7 +116,7 @@ type Delivery struct {
 // NackItem gives one message back as failed.
 type NackItem struct {
 	Receipt string
-	// Delay replaces the group's backoff when HasDelay is set: 0 to MaxLease.
+	// Delay replaces the group's backoff when HasDelay is set: 0 to LongestNackDelay.
 	Delay    time.Duration
 	HasDelay bool
 	Reason   string

@@ -32,15 +32,19 @@ func (k *Keeper) AckPatiently(ctx context.Context, group string, receipts []stri
 // Nack gives messages back as failed: each comes again after the group's backoff or the item's delay, or is a dead
 // letter if this was its last attempt. OK is given after apply. See Ack for errors and unknown outcomes.
 func (k *Keeper) Nack(ctx context.Context, group string, items []NackItem) ([]ItemResult, error) {
+	longest := LongestNackDelay(k.o.Reader.Meta().Options)
 	return k.settleAs(ctx, &settlement{}, group, len(items), func(i int) string { return items[i].Receipt },
 		func(l *Ledger, r Receipt, by ref, at moment) (code.Code, error) {
 			n := items[by.i]
-			if n.HasDelay && (n.Delay < 0 || n.Delay > MaxLease) {
+			if n.HasDelay && (n.Delay < 0 || n.Delay > longest) {
 				return code.InvalidArgument, nil
 			}
 			return l.nack(r, n, by, at.now, at.stamp), nil
 		})
 }
+
+// LongestNackDelay bounds the delay of a nack: the queue's longest delay, but at least MaxLease.
+func LongestNackDelay(o queue.QueueOptions) time.Duration { return max(ms(o.MaxDelayMs), MaxLease) }
 
 // Release gives messages back at once and without counting a failure. See Ack for errors and unknown outcomes.
 func (k *Keeper) Release(ctx context.Context, group string, receipts []string) ([]ItemResult, error) {

@@ -346,6 +346,9 @@ func (g *group) handTo(w *waiter) (served bool, again time.Duration) {
 		if err != nil {
 			return false, g.holdUnreadable(w, now)
 		}
+		if why == standby {
+			return false, g.led.vacantAt(now)
+		}
 		return false, never
 	}
 	return g.start(w, ds)

@@ -14,6 +14,7 @@ type take struct {
 	consumer      string
 	strict        bool // of a claim: maxBytes holds for the first message too
 	keepTurn      bool
+	onePerKey     bool
 }
 
 // hindrance says why a receive that got nothing got nothing.
@@ -84,6 +85,9 @@ func (l *Ledger) take(t take, now time.Duration, stamp queue.Stamp, out []Delive
 		bytes += size
 		out = append(out, l.lend(e, m, t, now, stamp))
 		n--
+		if t.onePerKey {
+			last = nil
+		}
 	}
 	switch {
 	case l.awaited.any():

@@ -121,7 +121,7 @@ func (k *Keeper) Receive(ctx context.Context, group string, req ReceiveRequest) 
 		ctx: ctx, leaseSet: req.HasLease, short: req.Wait == 0, patient: req.Patient,
 		take: take{
 			max: max(req.Max, 1), maxBytes: req.MaxBytes, lease: req.Lease, consumer: req.Consumer,
-			keepTurn: req.KeepTurn,
+			keepTurn: req.KeepTurn, onePerKey: req.OnePerKey,
 		},
 	}
 	if w.take.maxBytes == 0 {

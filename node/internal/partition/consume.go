@@ -14,7 +14,7 @@ import (
 // patient sets home.ReceiveRequest.Patient.
 func (p *Partition) Receive(ctx context.Context, r api.Receive, patient bool) ([]api.Delivery, error) {
 	req := home.ReceiveRequest{Max: r.Max, MaxBytes: r.MaxBytes, Wait: r.Wait, Consumer: r.Consumer, Patient: patient}
-	req.KeepTurn = r.KeepTurn
+	req.KeepTurn, req.OnePerKey = r.KeepTurn, r.OnePerKey
 	if r.Lease != nil {
 		req.Lease, req.HasLease = *r.Lease, true
 	}
@@ -71,6 +71,12 @@ func (p *Partition) deliver(got []home.Delivery) []api.Delivery {
 // Settle ends or extends leases, at the group's home.
 func (p *Partition) Settle(ctx context.Context, r api.Settle) ([]api.SettleResult, error) {
 	if _, err := p.FindGroup(ctx, r.Group); err != nil {
+		return nil, err
+	}
+	if r.Kind == api.SettleLeave {
+		return nil, p.withHome(r.Group, p.keeper.Leave(r.Group, r.Consumer))
+	}
+	if err := p.checkNackDelay(r.Delay); err != nil {
 		return nil, err
 	}
 	if r.Kind != api.SettleRelease && r.Kind != api.SettleUnseen { // those need no command, but for recorded leases

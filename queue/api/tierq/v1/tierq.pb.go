@@ -3190,7 +3190,9 @@ type ReceiveRequest struct {
 	// Any full host serves the call from the homes, of all partitions if none is named, and never answers NOT_OWNER.
 	Forward bool `protobuf:"varint,10,opt,name=forward,proto3" json:"forward,omitempty"`
 	// With key_batches: the keys of this receive do not go behind waiting keys, so a lone consumer gets the oldest first.
-	KeepTurn      bool `protobuf:"varint,11,opt,name=keep_turn,json=keepTurn,proto3" json:"keep_turn,omitempty"`
+	KeepTurn bool `protobuf:"varint,11,opt,name=keep_turn,json=keepTurn,proto3" json:"keep_turn,omitempty"`
+	// With key_batches: one message of each key, as without that option.
+	OnePerKey     bool `protobuf:"varint,12,opt,name=one_per_key,json=onePerKey,proto3" json:"one_per_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3298,6 +3300,13 @@ func (x *ReceiveRequest) GetForward() bool {
 func (x *ReceiveRequest) GetKeepTurn() bool {
 	if x != nil {
 		return x.KeepTurn
+	}
+	return false
+}
+
+func (x *ReceiveRequest) GetOnePerKey() bool {
+	if x != nil {
+		return x.OnePerKey
 	}
 	return false
 }
@@ -3988,7 +3997,10 @@ type ReleaseRequest struct {
 	// Any full host carries the call to the home.
 	Forward bool `protobuf:"varint,5,opt,name=forward,proto3" json:"forward,omitempty"`
 	// The leases last until they run out, and then count no attempt.
-	AtLeaseEnd    bool `protobuf:"varint,6,opt,name=at_lease_end,json=atLeaseEnd,proto3" json:"at_lease_end,omitempty"`
+	AtLeaseEnd bool `protobuf:"varint,6,opt,name=at_lease_end,json=atLeaseEnd,proto3" json:"at_lease_end,omitempty"`
+	// In place of receipts: the name of a consumer that stops. A single active consumer gives up its place, in every
+	// partition if none is named. A stream that is closed in good order does this by itself.
+	Leaving       string `protobuf:"bytes,7,opt,name=leaving,proto3" json:"leaving,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4063,6 +4075,13 @@ func (x *ReleaseRequest) GetAtLeaseEnd() bool {
 		return x.AtLeaseEnd
 	}
 	return false
+}
+
+func (x *ReleaseRequest) GetLeaving() string {
+	if x != nil {
+		return x.Leaving
+	}
+	return ""
 }
 
 type RejectRequest struct {
@@ -4488,7 +4507,9 @@ type ConsumeStart struct {
 	Handlers uint32 `protobuf:"varint,8,opt,name=handlers,proto3" json:"handlers,omitempty"`
 	// Any full host serves the stream from the homes, of all partitions if none is named. The stream goes on when a
 	// home changes.
-	Forward       bool `protobuf:"varint,9,opt,name=forward,proto3" json:"forward,omitempty"`
+	Forward bool `protobuf:"varint,9,opt,name=forward,proto3" json:"forward,omitempty"`
+	// As in ReceiveRequest.
+	OnePerKey     bool `protobuf:"varint,10,opt,name=one_per_key,json=onePerKey,proto3" json:"one_per_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4582,6 +4603,13 @@ func (x *ConsumeStart) GetHandlers() uint32 {
 func (x *ConsumeStart) GetForward() bool {
 	if x != nil {
 		return x.Forward
+	}
+	return false
+}
+
+func (x *ConsumeStart) GetOnePerKey() bool {
+	if x != nil {
+		return x.OnePerKey
 	}
 	return false
 }
@@ -9573,7 +9601,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\n" +
 	"_partition\":\n" +
 	"\x11MoveGroupResponse\x12%\n" +
-	"\x05group\x18\x01 \x01(\v2\x0f.tierq.v1.GroupR\x05group\"\xf4\x02\n" +
+	"\x05group\x18\x01 \x01(\v2\x0f.tierq.v1.GroupR\x05group\"\x94\x03\n" +
 	"\x0eReceiveRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12!\n" +
@@ -9586,7 +9614,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\tpartition\x18\t \x01(\rH\x02R\tpartition\x88\x01\x01\x12\x18\n" +
 	"\aforward\x18\n" +
 	" \x01(\bR\aforward\x12\x1b\n" +
-	"\tkeep_turn\x18\v \x01(\bR\bkeepTurnB\n" +
+	"\tkeep_turn\x18\v \x01(\bR\bkeepTurn\x12\x1e\n" +
+	"\vone_per_key\x18\f \x01(\bR\tonePerKeyB\n" +
 	"\n" +
 	"\b_wait_msB\v\n" +
 	"\t_lease_msB\f\n" +
@@ -9662,7 +9691,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\aforward\x18\a \x01(\bR\aforwardB\v\n" +
 	"\t_delay_msB\f\n" +
 	"\n" +
-	"_partition\"\xc5\x01\n" +
+	"_partition\"\xdf\x01\n" +
 	"\x0eReleaseRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1a\n" +
@@ -9670,7 +9699,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\tpartition\x18\x04 \x01(\rH\x00R\tpartition\x88\x01\x01\x12\x18\n" +
 	"\aforward\x18\x05 \x01(\bR\aforward\x12 \n" +
 	"\fat_lease_end\x18\x06 \x01(\bR\n" +
-	"atLeaseEndB\f\n" +
+	"atLeaseEnd\x12\x18\n" +
+	"\aleaving\x18\a \x01(\tR\aleavingB\f\n" +
 	"\n" +
 	"_partition\"\xba\x01\n" +
 	"\rRejectRequest\x12\x14\n" +
@@ -9705,7 +9735,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\arefused\x18\x02 \x01(\v2\x15.tierq.v1.ErrorDetailH\x00R\arefused\x12\x1b\n" +
 	"\tserved_us\x18\x03 \x01(\rR\bservedUs\x12\x18\n" +
 	"\arequest\x18\x04 \x01(\x04R\arequestB\t\n" +
-	"\aoutcome\"\xb6\x02\n" +
+	"\aoutcome\"\xd6\x02\n" +
 	"\fConsumeStart\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1a\n" +
@@ -9715,7 +9745,9 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\fwindow_bytes\x18\x06 \x01(\rR\vwindowBytes\x12!\n" +
 	"\tpartition\x18\a \x01(\rH\x01R\tpartition\x88\x01\x01\x12\x1a\n" +
 	"\bhandlers\x18\b \x01(\rR\bhandlers\x12\x18\n" +
-	"\aforward\x18\t \x01(\bR\aforwardB\v\n" +
+	"\aforward\x18\t \x01(\bR\aforward\x12\x1e\n" +
+	"\vone_per_key\x18\n" +
+	" \x01(\bR\tonePerKeyB\v\n" +
 	"\t_lease_msB\f\n" +
 	"\n" +
 	"_partition\"\x8b\x02\n" +

@@ -394,7 +394,8 @@ type GroupServiceClient interface {
 	Receive(context.Context, *connect.Request[v1.ReceiveRequest]) (*connect.Response[v1.ReceiveResponse], error)
 	// Ack finishes messages. OK means applied: an acked message is never delivered again (G5).
 	Ack(context.Context, *connect.Request[v1.AckRequest]) (*connect.Response[v1.SettleResponse], error)
-	// Nack gives back and counts a failure; delay_ms overrides the group's backoff.
+	// Nack gives back and counts a failure; delay_ms overrides the group's backoff, up to the queue's max_delay_ms or
+	// 12 h, whichever is longer.
 	Nack(context.Context, *connect.Request[v1.NackRequest]) (*connect.Response[v1.SettleResponse], error)
 	// Release gives back without counting.
 	Release(context.Context, *connect.Request[v1.ReleaseRequest]) (*connect.Response[v1.SettleResponse], error)
@@ -631,7 +632,8 @@ type GroupServiceHandler interface {
 	Receive(context.Context, *connect.Request[v1.ReceiveRequest]) (*connect.Response[v1.ReceiveResponse], error)
 	// Ack finishes messages. OK means applied: an acked message is never delivered again (G5).
 	Ack(context.Context, *connect.Request[v1.AckRequest]) (*connect.Response[v1.SettleResponse], error)
-	// Nack gives back and counts a failure; delay_ms overrides the group's backoff.
+	// Nack gives back and counts a failure; delay_ms overrides the group's backoff, up to the queue's max_delay_ms or
+	// 12 h, whichever is longer.
 	Nack(context.Context, *connect.Request[v1.NackRequest]) (*connect.Response[v1.SettleResponse], error)
 	// Release gives back without counting.
 	Release(context.Context, *connect.Request[v1.ReleaseRequest]) (*connect.Response[v1.SettleResponse], error)
