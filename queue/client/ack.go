@@ -83,7 +83,7 @@ func (a *acker) send(js []*job) {
 	ctx, cancel := context.WithTimeout(context.Background(), a.n.l.o.AckTimeout)
 	defer cancel()
 	rs, _ := a.n.settle(ctx, &settling{kind: "ack", patient: true}, receiptsOf(js))
-	a.n.l.settled(js, rs)
+	a.n.l.acked(js, rs)
 	for range js {
 		<-a.room
 	}

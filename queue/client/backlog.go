@@ -5,12 +5,14 @@ import (
 	"time"
 )
 
-// backlog is the messages of a consumer that wait for a handler, in the order in which they came.
+// backlog is the messages of a consumer that wait for a handler, in the order in which they came. With
+// key order, a message enters that order only when it has its key's turn.
 type backlog struct {
 	mu      sync.Mutex
 	some    sync.Cond
 	jobs    []*job
 	head    int
+	turns   turns
 	stopped bool // no handler starts any more
 }
 
@@ -20,13 +22,45 @@ func newBacklog() *backlog {
 	return b
 }
 
-// push adds a message and reports whether it is the only one.
+// push adds a message, and reports whether that message may be the one that has waited longest.
 func (b *backlog) push(j *job) (first bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if !b.turns.take(j) {
+		return true
+	}
+	b.pushLocked(j)
+	return len(b.jobs)-b.head == 1
+}
+
+func (b *backlog) pushLocked(j *job) {
 	b.jobs = append(b.jobs, j)
 	b.some.Signal()
-	return len(b.jobs)-b.head == 1
+}
+
+// pass ends the turn of a message whose settle is answered. It returns the later messages of the key that must not
+// run, because j was not acked.
+func (b *backlog) pass(j *job, acked bool, now time.Time) (later []*job) {
+	if !j.ordered {
+		return nil
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !acked {
+		later = b.turns.followers(j)
+	}
+	if next := b.turns.pass(j); next != nil {
+		next.came = now
+		b.pushLocked(next)
+	}
+	return later
+}
+
+// takeFollowers takes out the later messages of j's key. The turn stays with j.
+func (b *backlog) takeFollowers(j *job) []*job {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.turns.followers(j)
 }
 
 // pop waits for the next message; nil: no handler starts any more.
@@ -62,23 +96,26 @@ func (b *backlog) stop() {
 	b.some.Broadcast()
 }
 
-// takeUntil takes out what came at t or before.
+// takeUntil takes out what came at t or before, and the later messages of the same keys.
 func (b *backlog) takeUntil(t time.Time) []*job {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var out []*job
-	for b.head < len(b.jobs) && !b.jobs[b.head].came.After(t) {
-		out = append(out, b.popLocked())
-	}
-	return out
+	return b.takeLocked(func(j *job) bool { return !j.came.After(t) })
 }
 
 // rest takes out everything.
 func (b *backlog) rest() []*job {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	out := b.jobs[b.head:]
-	b.jobs, b.head = nil, 0
+	return b.takeLocked(func(*job) bool { return true })
+}
+
+func (b *backlog) takeLocked(due func(*job) bool) []*job {
+	out := b.turns.takeLines(due)
+	for b.head < len(b.jobs) && due(b.jobs[b.head]) {
+		j := b.popLocked()
+		out = append(append(out, j), b.turns.abandon(j)...)
+	}
 	return out
 }
 
@@ -86,8 +123,12 @@ func (b *backlog) rest() []*job {
 func (b *backlog) oldest() (time.Time, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.head == len(b.jobs) {
+	first := b.turns.oldest()
+	if b.head < len(b.jobs) && (first == nil || b.jobs[b.head].came.Before(first.came)) {
+		first = b.jobs[b.head]
+	}
+	if first == nil {
 		return time.Time{}, false
 	}
-	return b.jobs[b.head].came, true
+	return first.came, true
 }

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -90,6 +91,8 @@ type how struct {
 	from *string
 	// first, if set, is a try that was made before the call.
 	first *failedTry
+	// tryIn, if set, replaces the call's context for each try: a try that has begun gets its answer.
+	tryIn context.Context
 }
 
 // failedTry is a try at one host that got a refusal, or no answer.
@@ -121,7 +124,7 @@ func call[Req, Res any](ctx context.Context, c *Client, h how, f stub[Req, Res],
 			return nil, err
 		}
 		t.direct = !c.setForward(req)
-		res, e := try(ctx, c, h, t.timeout(ctx), l, f, req)
+		res, e := try(cmp.Or(h.tryIn, ctx), c, h, t.timeout(ctx), l, f, req)
 		if e == nil {
 			if h.from != nil {
 				*h.from = l.addr
@@ -186,6 +189,12 @@ func (t *tries) next(ctx context.Context) (*link, error) {
 // after decides about a failed try: nil means try again, now.
 func (t *tries) after(ctx context.Context, l *link, e *code.Error) error {
 	t.maybe = t.maybe || e.Effect == code.EffectMaybe
+	if isCancelled(ctx) && !answeredError(e) { // The host is not to blame.
+		if t.h.failed != nil {
+			t.h.failed(cancelled(ctx, t.last, e.Effect == code.EffectMaybe))
+		}
+		return t.outOfTime(ctx)
+	}
 	if t.last == nil || e.Code != code.DeadlineExceeded || ctx.Err() == nil {
 		t.last = e // a try that the caller's deadline cut short says less than the one before it
 	}
@@ -248,6 +257,9 @@ func (t *tries) outOfTime(ctx context.Context) error {
 	cause := context.Cause(ctx)
 	if closed := code.Of(cause); closed != nil {
 		return sticky(closed, t.maybe)
+	}
+	if isCancelled(ctx) {
+		return cancelled(ctx, t.last, t.maybe)
 	}
 	if t.maybe {
 		return code.Maybe(code.QuorumLost, errors.Join(cause, t.last), "the time ran out and the outcome is unknown; the last try said: %s", t.last.Error())

@@ -10,7 +10,8 @@
 //   - keeps a link per address whose states are listed at State; no state of it is a trap.
 //
 // Every error is a *code.Error. Its Effect tells what a caller may do: EffectNone, nothing happened; EffectMaybe, it may
-// have happened and only the idempotent repeat, which the client did until the deadline, would have told.
+// have happened and only the idempotent repeat, which the client did until the deadline, would have told. The error of
+// a cancelled call wraps context.Canceled; its code is CANCELLED if nothing happened.
 package client
 
 import (
@@ -39,6 +40,8 @@ type Client struct {
 	hands   *hands.Hands // that batches are sent from
 	refresh chan struct{}
 	buffer  *buffer
+
+	consumers *consumers
 
 	openMu sync.Mutex // below every other lock
 	open   map[*publish]struct{}
@@ -70,6 +73,7 @@ func New(o Options) (*Client, error) {
 		open:    map[*publish]struct{}{},
 		buffer:  newBuffer(o.MaxBufferedMessages, o.MaxBufferedBytes),
 	}
+	c.consumers = newConsumers()
 	c.router = newRouter(o.Addrs, o.Clock, c.reconnectPause, func() time.Duration { return c.jitter(o.RetryCap, o.RetryCap, 0) })
 	c.router.forwarding.always = o.Forward
 	c.base, c.end = context.WithCancel(context.Background())
@@ -90,9 +94,13 @@ func (c *Client) Links() map[string]State { return c.router.states() }
 func (c *Client) Reconnect() { c.router.reset() }
 
 // Close refuses new publishes, waits until the buffered ones are answered or ctx ends, and ends everything. What was not
-// answered by then fails: with EffectNone if it was never sent, else with EffectMaybe. It returns ctx's error if something
-// was cut off. May be called twice, and concurrently with any other call, which then fails.
+// answered by then fails: with EffectNone if it was never sent, else with EffectMaybe. If something was cut off, its error
+// counts those publishes and wraps ctx's error. May be called twice, and concurrently with any other call, which then fails.
+//
+// Close first interrupts the handlers of a Consume that still runs, and gives them 3 s to return. Their messages are
+// released. A context that a signal has ended gives Close no time at all: pass context.WithoutCancel(ctx).
 func (c *Client) Close(ctx context.Context) error {
+	c.consumers.stop(ctx)
 	c.mu.Lock()
 	c.closing = true
 	c.mu.Unlock()

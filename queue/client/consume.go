@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -15,7 +14,11 @@ import (
 )
 
 // Handler works on one message. nil acks it; an error nacks it, see NackAfter, Reject and ErrRelease for other ends. Its
-// context ends when the lease is lost, or when the consumer stops and DrainTimeout has passed.
+// context ends when the lease is lost, when the consumer stops and DrainTimeout has passed, or when the client is closed.
+// After one of the last two, an error releases the message and costs no attempt, unless it is a NackAfter or a Reject.
+//
+// In a queue with key order, a key's next message reaches a Handler only when the ack of the message before it is
+// answered.
 //
 // If a Handler panics or calls runtime.Goexit, its message is nacked with that as the reason and the consumer goes on.
 // The stack goes to Options.Logger, or without one to the standard log.
@@ -24,7 +27,8 @@ type Handler func(ctx context.Context, d *Delivery) error
 // ErrRelease, returned by a Handler, gives the message back without counting a failure.
 var ErrRelease = errors.New("release")
 
-// NackAfter is the error of a Handler that overrides the group's backoff.
+// NackAfter is the error of a Handler that overrides the group's backoff. The longest Delay is the queue's MaxDelay, or
+// 12 h if that is more. A longer Delay is cut to that limit, with a warning in the log.
 type NackAfter struct {
 	Delay time.Duration
 	Err   error
@@ -69,6 +73,7 @@ type ConsumeOptions struct {
 	// AckTimeout bounds one settling call. Defaults to 30 s.
 	AckTimeout time.Duration
 	// OnSettled, if set, hears of every message that was settled; it must not block. A panic in it is only logged.
+	// A settle that fails is also a warning to Options.Logger. A program with neither gets the warning in the standard log.
 	OnSettled func(d *Delivery, s Settled)
 }
 
@@ -95,14 +100,25 @@ func (o *ConsumeOptions) ensureDefaults() {
 // queue or group does not exist, this client has no right). It is served from every partition at once, by a stream to the
 // group's home in each, which it follows when it moves; a host or proxy that does not stream is polled. On the way out it
 // starts no new message, lets handlers finish, settles what they finished, and releases what no handler has seen. It returns
-// nil if ctx ended it.
+// nil if ctx ended it. A single active consumer gives up its place before Consume returns.
 func (c *Client) Consume(ctx context.Context, queue, group string, h Handler, o ConsumeOptions) error {
 	if e := checkText("the names of queue, group and consumer", queue, group, o.Consumer); e != nil {
 		return e
 	}
 	o.ensureDefaults()
+	if !c.consumers.add() {
+		return errClosed()
+	}
+	defer c.consumers.done()
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	defer context.AfterFunc(c.consumers.closing, stop)()
 	l := &consumer{c: c, queue: queue, group: group, h: h, o: o}
-	return l.run(ctx)
+	err := l.run(running)
+	if err == nil && ctx.Err() == nil {
+		return errClosed()
+	}
+	return err
 }
 
 // consumer is one running Consume.
@@ -111,6 +127,7 @@ type consumer struct {
 	queue, group string
 	h            Handler
 	o            ConsumeOptions
+	ordered      bool // the queue has key order
 	lanesMu      sync.Mutex
 	lanes        []*lane         // one for each partition; more may come
 	stopped      <-chan struct{} // closed: no handler starts any more
@@ -128,6 +145,8 @@ type job struct {
 	session *session // nil: it was polled
 	size    int
 	came    time.Time
+	ordered bool // it has a key, in a queue with key order
+	key     orderKey
 
 	// Guarded by the leases' mu.
 	due  time.Time // when its lease is to be lengthened
@@ -150,16 +169,17 @@ func (l *consumer) run(ctx context.Context) error {
 	pacing := l.pace.start()
 	handlers, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
+	defer context.AfterFunc(l.c.consumers.closing, cancel)()
 	for i := range l.o.Concurrency {
 		l.workers.Go(func() { l.worker(handlers, i) })
 	}
 	err = l.serve(serving, stop)
 	stop()
 	l.backlog.stop()
-	var releasing sync.WaitGroup
-	l.releaseQueued(&releasing)
+	var releases sync.WaitGroup
+	l.releaseQueued(&releases)
 	l.drain(cancel)
-	releasing.Wait()
+	releases.Wait()
 	pacing()
 	for _, n := range l.allLanes() {
 		n.acks.wait()
@@ -172,10 +192,14 @@ func (l *consumer) run(ctx context.Context) error {
 // partitions asks until it is told, or told that there is nothing to ask for. 0 without an error: ctx ended.
 func (l *consumer) partitions(ctx context.Context) (uint32, error) {
 	for refused := 0; ; refused++ {
-		n, err := l.c.partitionsOf(ctx, l.queue)
+		at, err := l.c.locate(ctx, l.queue) // What the client remembers may be of an earlier queue of that name.
 		switch {
 		case err == nil:
-			return n, nil
+			l.ordered = at.ordered
+			if p := l.c.placerOf(l.queue); p != nil {
+				return p.know(at), nil
+			}
+			return 0, errClosed()
 		case ctx.Err() != nil:
 			return 0, nil
 		case !worthWaiting(callError(err)):
@@ -339,6 +363,15 @@ func (l *consumer) releaseQueued(calls *sync.WaitGroup) {
 	l.release(js, calls)
 }
 
+// giveBack releases messages that no handler will see, and frees their room in the window.
+func (l *consumer) giveBack(js []*job, calls *sync.WaitGroup) {
+	for _, j := range js {
+		l.leases.drop(j)
+		j.lane.free(j)
+	}
+	l.release(js, calls)
+}
+
 // release gives messages back without counting, all of a lane together and at most for DrainTimeout; what cannot be told by then
 // comes again when its lease runs out.
 func (l *consumer) release(js []*job, calls *sync.WaitGroup) {
@@ -351,8 +384,8 @@ func (l *consumer) release(js []*job, calls *sync.WaitGroup) {
 			ctx, cancel := context.WithTimeout(context.Background(), l.o.DrainTimeout)
 			defer cancel()
 			for some := range slices.Chunk(js, maxReceipts) {
-				rs, _ := n.settle(ctx, &settling{kind: "release"}, receiptsOf(some))
-				l.settled(some, rs)
+				rs, _ := n.settle(ctx, releasing(), receiptsOf(some))
+				l.settled("release", some, rs)
 			}
 		})
 	}
@@ -364,81 +397,4 @@ func receiptsOf(js []*job) []string {
 		out[i] = j.Receipt
 	}
 	return out
-}
-
-// handle runs the handler and settles the message by what it returned.
-func (l *consumer) handle(ctx context.Context, j *job) {
-	hctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	if !l.leases.begin(j, cancel) {
-		// It was lost while it waited, and comes again. The home is told all the same: it counts in the stream's window.
-		call, cancel := context.WithTimeout(context.Background(), l.o.AckTimeout)
-		defer cancel()
-		_, _ = j.lane.settle(call, &settling{kind: "release"}, []string{j.Receipt})
-		return
-	}
-	var end *settling
-	returned := false
-	defer func() {
-		if !returned {
-			end = &settling{kind: "nack", delay: -1, reason: reasonOf(l.crashed("handler", j, recover()))}
-		}
-		cancel()
-		l.leases.drop(j)
-		if end == nil {
-			j.lane.acks.add(j)
-		} else {
-			l.settle(j, end)
-		}
-	}()
-	end = outcomeOf(l.h(hctx, j.Delivery))
-	returned = true
-}
-
-// outcomeOf returns how a handler's result settles its message; nil is an ack. The methods of err may panic too.
-func outcomeOf(err error) *settling {
-	var reject *Reject
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, ErrRelease):
-		return &settling{kind: "release"}
-	case errors.As(err, &reject):
-		return &settling{kind: "reject", reason: reasonOf(reject.Reason)}
-	}
-	s := &settling{kind: "nack", delay: -1, reason: reasonOf(err.Error())}
-	var after *NackAfter
-	if errors.As(err, &after) {
-		s.delay = after.Delay
-	}
-	return s
-}
-
-// reasonOf makes of what a handler says what a dead letter keeps: text, and not too long. Anything else would be refused, and the
-// message would come again only when its lease runs out.
-func reasonOf(s string) string {
-	const maxReason = 200
-	return strings.ToValidUTF8(s[:min(len(s), maxReason)], "")
-}
-
-// settle does one settling call for one message. It ignores the consumer's end: what was finished is reported.
-func (l *consumer) settle(j *job, s *settling) {
-	ctx, cancel := context.WithTimeout(context.Background(), l.o.AckTimeout)
-	defer cancel()
-	rs, _ := j.lane.settle(ctx, s, []string{j.Receipt})
-	l.settled([]*job{j}, rs)
-}
-
-func (l *consumer) settled(js []*job, rs []Settled) {
-	for i, j := range js {
-		if i >= len(rs) {
-			continue
-		}
-		if rs[i].Err != nil {
-			l.c.log.Debug("not settled", zap.String("queue", l.queue), zap.Uint64("address", j.Address), zap.Error(rs[i].Err))
-		}
-	}
-	if l.o.OnSettled != nil {
-		l.notifySettled(js, rs)
-	}
 }

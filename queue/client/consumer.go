@@ -32,6 +32,8 @@ type ReceiveOptions struct {
 	MinIndex uint64
 	// Partition asks one partition; nil all of them.
 	Partition *uint32
+	// OnePerKey takes one message of each key, even in a group with key batches. Older hosts ignore it.
+	OnePerKey bool
 }
 
 const defaultWait = 5 * time.Second
@@ -62,15 +64,24 @@ func (c *Client) Receive(ctx context.Context, queue, group string, o ReceiveOpti
 }
 
 func (c *Client) receive(ctx context.Context, to route, partition *uint32, o ReceiveOptions) (*tierqv1.ReceiveResponse, error) {
+	return c.receiveAs(ctx, how{to: to}, partition, o)
+}
+
+// receiveAs is receive with the route and other wishes in h.
+func (c *Client) receiveAs(ctx context.Context, h how, partition *uint32,
+	o ReceiveOptions) (*tierqv1.ReceiveResponse, error) {
+	to := h.to
 	req := &tierqv1.ReceiveRequest{
 		Queue: to.queue, Partition: partition, Group: to.group, MaxMessages: uint32(max(o.Max, 0)), MaxBytes: uint32(max(o.MaxBytes, 0)),
 		WaitMs: proto.Uint32(uint32(wireMillis(o.Wait))), Consumer: o.Consumer, MinIndex: o.MinIndex,
+		OnePerKey: o.OnePerKey,
 	}
 	if o.Lease > 0 {
 		req.LeaseMs = proto.Uint64(wireMillis(o.Lease))
 	}
 	var from string
-	res, err := call(ctx, c, how{to: to, idempotent: true, wait: max(o.Wait, 0), from: &from}, receiveStub, req)
+	h.idempotent, h.wait, h.from = true, max(o.Wait, 0), &from
+	res, err := call(ctx, c, h, receiveStub, req)
 	c.heardPartitions(to.queue, res.GetPartitions())
 	for _, e := range res.GetElsewhere() {
 		if e.Api != "" {
@@ -155,10 +166,12 @@ type settling struct {
 	// patient: of an ack by a stream whose answer nobody waits for
 	patient bool
 	ack     AckOptions
+	// insists: of a release that is repeated like an ack
+	insists bool
 }
 
 // repeats says that the call may be made again when its outcome is unknown.
-func (s *settling) repeats() bool { return s.kind == "ack" || s.kind == "extend" }
+func (s *settling) repeats() bool { return s.kind == "ack" || s.kind == "extend" || s.insists }
 
 func (s *settling) delayMs() *uint64 {
 	if s.kind != "nack" || s.delay < 0 {
@@ -312,11 +325,16 @@ func (c *Client) receiveAround(ctx context.Context, queue, group string, o Recei
 			}
 		}
 		switch {
+		case isCancelled(ctx):
+			return nil, cancelled(ctx, nil, false)
 		case time.Since(began) < wait && ctx.Err() == nil && answered:
 		case round == 0 && c.forwards() && ctx.Err() == nil: // A home has turned out to be unreachable.
 		case time.Since(began) < wait && ctx.Err() == nil:
 			// Some refusals come at once, such as that too many wait already.
 			if c.sleep(ctx, min(c.retryPause(round, callError(failed)), wait-time.Since(began))) != nil {
+				if isCancelled(ctx) {
+					return nil, cancelled(ctx, callError(failed), false)
+				}
 				return nil, failed
 			}
 		case answered:

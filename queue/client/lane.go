@@ -65,6 +65,8 @@ const (
 	longSession = time.Second
 	// closeTimeout bounds the wait for the host's end of a stream.
 	closeTimeout = 3 * time.Second
+	// startGrace is how long a consumer that stops waits for the start of a stream, or for the answer to its leave.
+	startGrace = time.Second
 )
 
 // serve brings messages until ctx ends or there is nothing to go on with.
@@ -236,7 +238,17 @@ func (n *lane) open(ctx context.Context, l *link) (*session, *code.Error) {
 	defer n.used()
 	c := n.l.c
 	sctx, end := context.WithCancelCause(c.base)
-	stop := context.AfterFunc(ctx, func() { end(context.Cause(ctx)) })
+	// A stream that is cut would cost the messages on their way an attempt, so a stop waits a moment for the start.
+	waiting, started := context.WithCancel(context.Background())
+	defer started()
+	stop := context.AfterFunc(ctx, func() {
+		select {
+		case <-waiting.Done():
+		case <-time.After(startGrace):
+			end(context.Cause(ctx))
+		}
+	})
+	defer stop()
 	late := time.AfterFunc(c.opts.AttemptTimeout, func() { end(errNoStart) })
 	s := &session{n: n, link: l, end: end, pending: map[uint64]chan []*tierqv1.SettleResult{}, ended: make(chan struct{})}
 	s.bidi = c.apisOf(l.addr).stream().Consume(sctx)
@@ -244,13 +256,15 @@ func (n *lane) open(ctx context.Context, l *link) (*session, *code.Error) {
 	start := &tierqv1.ConsumeStart{
 		Queue: n.l.queue, Partition: proto.Uint32(n.number), Group: n.l.group, Consumer: n.l.o.Consumer,
 		WindowMessages: messages, WindowBytes: bytes, Handlers: uint32(n.l.o.Concurrency), Forward: c.forwards(),
+		OnePerKey: true,
 	}
 	if n.l.o.Lease > 0 {
 		start.LeaseMs = proto.Uint64(wireMillis(n.l.o.Lease))
 	}
 	_ = s.bidi.Send(&tierqv1.ConsumeRequest{Request: &tierqv1.ConsumeRequest_Start{Start: start}}) // Receive tells why it failed
 	res, err := s.bidi.Receive()
-	if !late.Stop() || !stop() || err != nil {
+	started()
+	if !late.Stop() || sctx.Err() != nil || err != nil {
 		if err == nil {
 			err = context.DeadlineExceeded
 		}
@@ -302,12 +316,16 @@ func (n *lane) take(s *session, ms []*tierqv1.Message) {
 		n.inForceLocked(s)
 	}
 	if n.stopping {
-		return // the stream's end releases them; a poll's messages come again
+		n.readers.Go(func() { n.releaseLate(ms) })
+		return
 	}
 	now := n.l.c.opts.Clock.Now()
 	for _, m := range ms {
 		j := &job{Delivery: deliveryOf(n.l.queue, n.l.group, m), lane: n, session: s,
 			size: len(m.Body) + len(m.Key), came: now}
+		if n.l.ordered && len(m.Key) > 0 {
+			j.ordered, j.key = true, orderKey{n.number, string(m.Key)}
+		}
 		n.held++
 		n.heldB += j.size
 		if s == nil || s != n.session {
@@ -321,6 +339,19 @@ func (n *lane) take(s *session, ms []*tierqv1.Message) {
 		if n.l.backlog.push(j) {
 			n.l.pace.came()
 		}
+	}
+}
+
+// releaseLate gives back messages that came after the stop. Their leases could run out before the stream's end.
+func (n *lane) releaseLate(ms []*tierqv1.Message) {
+	ctx, cancel := context.WithTimeout(context.Background(), n.l.o.DrainTimeout)
+	defer cancel()
+	for some := range slices.Chunk(ms, maxReceipts) {
+		receipts := make([]string, len(some))
+		for i, m := range some {
+			receipts[i] = m.Receipt
+		}
+		_, _ = n.settle(ctx, releasing(), receipts) // The end of the stream may have released them already.
 	}
 }
 
@@ -442,6 +473,19 @@ func (n *lane) close() {
 		}
 	}
 	n.readers.Wait()
+	if s == nil && n.l.o.Consumer != "" {
+		n.leave()
+	}
+}
+
+// leave frees the place of a single active consumer, as the clean end of a stream does. A host that is not told, or an
+// older host, frees the place after its own wait.
+func (n *lane) leave() {
+	ctx, cancel := context.WithTimeout(context.Background(), startGrace)
+	defer cancel()
+	_, _ = call(ctx, n.l.c, how{to: n.route(), idempotent: true}, releaseStub, &tierqv1.ReleaseRequest{
+		Queue: n.l.queue, Partition: &n.number, Group: n.l.group, Leaving: n.l.o.Consumer,
+	})
 }
 
 // poll leases by unary calls until a time.
@@ -451,17 +495,33 @@ func (n *lane) poll(ctx context.Context, until time.Time) (worked bool, err erro
 		if !ok {
 			continue
 		}
-		res, err := n.l.c.receive(ctx, n.route(), &n.number, ReceiveOptions{
-			Max: min(int(free), maxReceipts), MaxBytes: int(bytes), Wait: n.l.o.Wait, Lease: n.l.o.Lease, Consumer: n.l.o.Consumer,
-		})
-		n.take(nil, res.GetMessages())
-		n.used()
+		polled := make(chan error, 1)
+		n.readers.Go(func() { polled <- n.pollOnce(ctx, free, bytes) })
+		select {
+		case err = <-polled:
+		case <-ctx.Done():
+			n.stop(nil)
+			err = ctx.Err()
+		}
 		if err != nil {
 			return worked, err
 		}
 		worked = true
 	}
 	return worked, nil
+}
+
+// pollOnce makes one receive. A stop does not cut it short: messages in an answer that nobody reads would lose an
+// attempt.
+func (n *lane) pollOnce(ctx context.Context, free, bytes uint32) error {
+	defer n.used()
+	o, c := &n.l.o, n.l.c
+	res, err := c.receiveAs(ctx, how{to: n.route(), tryIn: c.consumers.closing}, &n.number, ReceiveOptions{
+		Max: min(int(free), maxReceipts), MaxBytes: int(bytes), Wait: o.Wait, Lease: o.Lease, Consumer: o.Consumer,
+		OnePerKey: true,
+	})
+	n.take(nil, res.GetMessages())
+	return err
 }
 
 // settle settles receipts of this partition, by the stream or else by a call.

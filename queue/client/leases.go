@@ -148,8 +148,21 @@ func (k *leases) look() {
 	}
 }
 
-// extended notes the answers: a lease that is lost ends its handler's context.
+// extended notes the answers, and warns of the first refusal that no repeat will mend.
 func (k *leases) extended(js []*job, rs []Settled) {
+	refused := k.note(js, rs)
+	if len(refused) == 0 {
+		return
+	}
+	what, e := "lease lost under a handler", rs[refused[0]].Err
+	if e.Code == code.InvalidArgument {
+		what = "a lease cannot be extended beyond 12 h, and will run out"
+	}
+	k.l.warn(what, js[refused[0]], zap.Int("messages", len(refused)), zap.String("error", e.Error()))
+}
+
+// note takes the answers, and returns which of them are lasting refusals. A lost lease ends its handler's context.
+func (k *leases) note(js []*job, rs []Settled) (refused []int) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := k.l.c.opts.Clock.Now()
@@ -162,14 +175,18 @@ func (k *leases) extended(js []*job, rs []Settled) {
 		case e == nil:
 			j.due = now.Add(j.Lease / 2)
 		case e.Code == code.UnknownDelivery || e.Code == code.StaleOwner:
-			k.l.c.log.Warn("lease lost under a handler", zap.String("queue", k.l.queue), zap.Uint64("address", j.Address), zap.Error(e))
+			refused = append(refused, i)
 			delete(k.held, j)
 			j.gone = true
 			if j.lost != nil {
 				j.lost()
 			}
 		default:
+			if e.Code == code.InvalidArgument {
+				refused = append(refused, i)
+			}
 			j.due = now.Add(j.Lease / 8)
 		}
 	}
+	return refused
 }

@@ -14,6 +14,7 @@ import (
 type located struct {
 	queueID    uint64 // 0: it was not told
 	partitions uint32
+	ordered    bool // by key
 }
 
 func locateQueue(a *apis) method[tierqv1.LocateQueueRequest, tierqv1.LocateQueueResponse] {
@@ -37,7 +38,7 @@ func (c *Client) locate(ctx context.Context, queue string) (located, error) {
 			c.router.hint(route{kind: toLeader, queue: queue, partition: p.Number}, p.LeaderApi, from)
 		}
 	}
-	return located{res.Id, uint32(max(len(res.Partitions), 1))}, nil
+	return located{res.Id, uint32(max(len(res.Partitions), 1)), res.Ordering == tierqv1.Ordering_ORDERING_KEY}, nil
 }
 
 // partitionsOf is how many partitions a queue has, as far as this client knows; it asks once.

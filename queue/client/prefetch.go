@@ -171,7 +171,7 @@ func (p *pace) round() time.Duration {
 	}
 	again := p.l.divide()
 	if late {
-		p.giveBack(p.l.backlog.takeUntil(now.Add(-p.patience())))
+		p.l.giveBack(p.l.backlog.takeUntil(now.Add(-p.patience())), &p.calls)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -182,13 +182,4 @@ func (p *pace) round() time.Duration {
 		}
 	}
 	return again
-}
-
-// giveBack releases messages that no handler has seen; they are somebody else's, or come again when there is room.
-func (p *pace) giveBack(js []*job) {
-	for _, j := range js {
-		p.l.leases.drop(j)
-		j.lane.free(j)
-	}
-	p.l.release(js, &p.calls)
 }

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -37,13 +38,20 @@ func (c *Client) PublishWith(ctx context.Context, queue string, o PublishOptions
 		return nil, code.New(code.BatchEmpty, "")
 	}
 	p := c.newPublish(ctx, o, len(msgs))
+	if isCancelled(ctx) {
+		e := cancelled(ctx, nil, false)
+		return p.refuseAll(e), e
+	}
 	if e := c.enqueue(ctx, queue, p, msgs); e != nil {
 		return p.refuseAll(e), e
 	}
 	select {
 	case <-p.done:
 	case <-ctx.Done():
-		p.abandon(ctx.Err())
+		if p.abandon(ctx.Err()); isCancelled(ctx) {
+			rs, _ := p.outcome()
+			return cancelledPublish(ctx, rs)
+		}
 	}
 	return p.outcome()
 }
@@ -62,7 +70,7 @@ func (f *Future) Wait(ctx context.Context) (Published, error) {
 		rs, err := f.p.outcome()
 		return rs[0], err
 	case <-ctx.Done():
-		return Published{}, code.Maybe(code.QuorumLost, ctx.Err(), "the publish is still being tried")
+		return Published{}, waitEnded(ctx, "the publish is still being tried")
 	}
 }
 
@@ -86,7 +94,10 @@ func (c *Client) flush(ctx context.Context) error {
 		select {
 		case <-p.done:
 		case <-ctx.Done():
-			return ctx.Err()
+			if left := len(c.openPublishes()); left > 0 {
+				return waitEnded(ctx, fmt.Sprintf("%d publishes are not answered", left))
+			}
+			return nil
 		}
 	}
 	return nil
@@ -190,6 +201,9 @@ func (c *Client) awaitRoom(ctx context.Context, p *publish) *code.Error {
 	e := c.buffer.acquire(wait, p.messages, p.bytes, c.opts.FailWhenFull)
 	if e != nil && c.base.Err() != nil {
 		return errClosed()
+	}
+	if e != nil && !c.opts.FailWhenFull && isCancelled(ctx) {
+		return cancelled(ctx, code.New(code.Backpressure, "the client's publish buffer is full"), false)
 	}
 	return e
 }

@@ -95,7 +95,7 @@ func (c *Client) ExamineShard(ctx context.Context, addr, queue string, partition
 func (c *Client) streamShard(ctx context.Context, addr string, req *tierqv1.SaveShardRequest, w io.Writer) error {
 	stream, err := c.apisOf(normalAddr(addr)).snapshot().SaveShard(ctx, connect.NewRequest(req))
 	if err != nil {
-		return saveFailed(err, addr)
+		return saveFailed(ctx, err, addr)
 	}
 	var failed error
 	for failed == nil && stream.Receive() {
@@ -106,12 +106,15 @@ func (c *Client) streamShard(ctx context.Context, addr string, req *tierqv1.Save
 	}
 	if err := stream.Err(); err != nil {
 		_ = stream.Close()
-		return saveFailed(err, addr)
+		return saveFailed(ctx, err, addr)
 	}
 	return stream.Close()
 }
 
-func saveFailed(err error, addr string) *code.Error {
+func saveFailed(ctx context.Context, err error, addr string) *code.Error {
+	if isCancelled(ctx) {
+		return cancelled(ctx, nil, false)
+	}
 	e, _ := asError(err, addr, true, false)
 	return e
 }

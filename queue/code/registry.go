@@ -29,6 +29,8 @@ type Info struct {
 const (
 	OK      Code = 0x7000 // took effect
 	Unknown Code = 0x7001 // a skipped command: its outcome cannot be told
+	// Cancelled is made by the Go client, when its caller has cancelled a call that had no effect. No host sends it.
+	Cancelled Code = 0x7002
 
 	Malformed           Code = 0x0003
 	NotAuthenticated    Code = 0x0005

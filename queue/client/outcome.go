@@ -1,0 +1,173 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/queue/code"
+)
+
+// handle runs the handler and settles the message by what it returned. ctx ends when the client interrupts handlers.
+func (l *consumer) handle(ctx context.Context, j *job) {
+	hctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if !l.leases.begin(j, cancel) {
+		// It was lost while it waited, and comes again. The home is told all the same: it counts in the stream's window.
+		call, cancel := context.WithTimeout(context.Background(), l.o.AckTimeout)
+		defer cancel()
+		_, _ = j.lane.settle(call, &settling{kind: "release"}, []string{j.Receipt})
+		l.giveBackNow(l.backlog.pass(j, false, l.c.opts.Clock.Now()))
+		return
+	}
+	var end *settling
+	returned := false
+	defer func() {
+		if !returned {
+			end = &settling{kind: "nack", delay: -1, reason: reasonOf(l.crashed("handler", j, recover()))}
+		}
+		cancel()
+		l.leases.drop(j)
+		if end == nil {
+			j.lane.acks.add(j)
+		} else {
+			l.settle(j, end)
+		}
+	}()
+	err := l.h(hctx, j.Delivery)
+	end = outcomeOf(err, l.interrupted(ctx, err))
+	returned = true
+}
+
+// interrupted reports whether the consumer's own stop may have caused a handler's error. Any error counts once the
+// handlers' context has ended, because many libraries do not wrap the context's error. Before that, a handler may have
+// used the context that has stopped the consumer.
+func (l *consumer) interrupted(handlers context.Context, err error) bool {
+	if err == nil {
+		return false
+	}
+	select {
+	case <-l.stopped:
+		return handlers.Err() != nil || errors.Is(err, context.Canceled)
+	default:
+		return l.c.consumers.closing.Err() != nil
+	}
+}
+
+// outcomeOf returns how a handler's result settles its message; nil is an ack. The methods of err may panic too.
+func outcomeOf(err error, interrupted bool) *settling {
+	var reject *Reject
+	var after *NackAfter
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, ErrRelease):
+		return releasing()
+	case errors.As(err, &reject):
+		return &settling{kind: "reject", reason: reasonOf(reject.Reason)}
+	case errors.As(err, &after):
+		return &settling{kind: "nack", delay: after.Delay, reason: reasonOf(err.Error())}
+	case interrupted:
+		return releasing()
+	}
+	return &settling{kind: "nack", delay: -1, reason: reasonOf(err.Error())}
+}
+
+// releasing is a release that is repeated while its outcome is unknown: a lease that ran out would cost an attempt.
+func releasing() *settling { return &settling{kind: "release", insists: true} }
+
+// reasonOf makes of what a handler says what a dead letter keeps: text, and not too long. Anything else would be refused, and the
+// message would come again only when its lease runs out.
+func reasonOf(s string) string {
+	const maxReason = 200
+	return strings.ToValidUTF8(s[:min(len(s), maxReason)], "")
+}
+
+// settle ends a message that is not acked. It ignores the consumer's end: what was finished is reported. The later
+// messages of the key go back first, so that no other consumer gets the key while this consumer holds a part of it.
+func (l *consumer) settle(j *job, s *settling) {
+	if j.ordered {
+		l.giveBackNow(l.backlog.takeFollowers(j))
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), l.o.AckTimeout)
+	defer cancel()
+	rs := l.settleWithinLimit(ctx, j, s)
+	l.giveBackNow(l.backlog.pass(j, false, l.c.opts.Clock.Now()))
+	l.settled(s.kind, []*job{j}, rs)
+}
+
+// surelyAllowed is the delay of a nack that every queue and every version of a host allows.
+const surelyAllowed = 12 * time.Hour
+
+// settleWithinLimit settles one message. It shortens a nack's delay that the host refuses: first to the queue's longest
+// delay, and then to what an older host takes.
+func (l *consumer) settleWithinLimit(ctx context.Context, j *job, s *settling) []Settled {
+	try := func(delay time.Duration) (rs []Settled, tooLong bool) {
+		one := *s
+		one.delay = delay
+		rs, _ = j.lane.settle(ctx, &one, []string{j.Receipt})
+		return rs, delay > surelyAllowed && len(rs) == 1 && rs[0].Err != nil && rs[0].Err.Code == code.InvalidArgument
+	}
+	delay := s.delay
+	rs, tooLong := try(delay)
+	if !tooLong {
+		return rs
+	}
+	q, _ := l.c.DescribeQueue(ctx, l.queue)
+	longest := time.Duration(q.GetOptions().GetMaxDelayMs()) * time.Millisecond
+	for _, limit := range []time.Duration{max(longest, surelyAllowed), surelyAllowed} {
+		if tooLong && limit < delay {
+			delay = limit
+			rs, tooLong = try(delay)
+		}
+	}
+	l.warn("the delay of a NackAfter was cut to the longest that the queue allows", j,
+		zap.Stringer("asked", s.delay), zap.Stringer("delay", delay))
+	return rs
+}
+
+// acked takes the answers to acks: each key goes on with its next message, or gives its later messages back.
+func (l *consumer) acked(js []*job, rs []Settled) {
+	if l.ordered {
+		var later []*job
+		now := l.c.opts.Clock.Now()
+		for i, j := range js {
+			later = append(later, l.backlog.pass(j, i < len(rs) && rs[i].Err == nil, now)...)
+		}
+		l.giveBackNow(later)
+	}
+	l.settled("ack", js, rs)
+}
+
+// giveBackNow is giveBack that waits for the answers.
+func (l *consumer) giveBackNow(js []*job) {
+	if len(js) == 0 {
+		return
+	}
+	var calls sync.WaitGroup
+	l.giveBack(js, &calls)
+	calls.Wait()
+}
+
+// settled tells the program of the answers to one call. All failures of the call make one warning.
+func (l *consumer) settled(kind string, js []*job, rs []Settled) {
+	first, failed := 0, 0
+	for i := range min(len(js), len(rs)) {
+		if rs[i].Err != nil {
+			if failed++; failed == 1 {
+				first = i
+			}
+		}
+	}
+	if failed > 0 && (l.o.OnSettled == nil || l.hasLogger()) {
+		l.warn("a settle failed, so its messages may come again", js[first],
+			zap.String("settle", kind), zap.Int("messages", failed), zap.String("error", rs[first].Err.Error()))
+	}
+	if l.o.OnSettled != nil {
+		l.notifySettled(js, rs)
+	}
+}
