@@ -41,6 +41,8 @@ type Clock struct {
 	wall func() time.Time
 	boot func() time.Duration
 
+	ahead func() time.Duration // Config.Ahead
+
 	mu        sync.Mutex
 	accepted  int64         // unix ms that was last taken up
 	at        time.Duration // boot time of that
@@ -67,6 +69,14 @@ func newClock(wall func() time.Time, boot func() time.Duration, peers func() []t
 // Boot returns the time since boot, for leases, deadlines and waits.
 func (c *Clock) Boot() time.Duration { return c.boot() }
 
+// LeaseClock returns the clock of leases: boot time, which Config.Ahead moves on as a suspend of the machine would.
+func (c *Clock) LeaseClock() func() time.Duration {
+	if c.ahead == nil {
+		return c.boot
+	}
+	return func() time.Duration { return c.boot() + c.ahead() }
+}
+
 // Wall returns the accepted wall time. It fails with CLOCK_SKEW while this host's clock differs from the fleet's.
 func (c *Clock) Wall() (queue.Stamp, error) {
 	c.mu.Lock()
@@ -82,6 +92,9 @@ func (c *Clock) Wall() (queue.Stamp, error) {
 }
 
 func (c *Clock) goesByLocked(now time.Duration) queue.Stamp {
+	if c.ahead != nil {
+		now += c.ahead()
+	}
 	return queue.Stamp(c.accepted + (now - c.at).Milliseconds())
 }
 

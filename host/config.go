@@ -156,6 +156,12 @@ type Config struct {
 	WallClock func() time.Time
 	BootClock func() time.Duration
 
+	// Ahead, if not nil, says how far a test has moved time on. Stamps and leases go by the moved time; Raft and the
+	// comparison of clocks do not. All hosts of a fleet need the same function, and its result must never fall.
+	Ahead func() time.Duration
+	// NoReserve leaves out the file that holds room for a start on a full disk. It suits data that is thrown away.
+	NoReserve bool
+
 	// The callbacks tell what happens. They come from the engine's goroutines: none may block, nor call a method of
 	// RaftHost that takes a context. Each may be nil. They are called from Start until Close returns.
 

@@ -280,7 +280,7 @@ func (h *RaftHost) openPeers() (err error) {
 	})
 	h.endings.losses = h.peers
 	h.clock = newClock(h.cfg.WallClock, h.cfg.BootClock, h.peers.ClockOffsets)
-	h.clock.onSkew = h.tellSkew
+	h.clock.onSkew, h.clock.ahead = h.tellSkew, h.cfg.Ahead
 	return nil
 }
 

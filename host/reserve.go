@@ -68,7 +68,7 @@ func (h *RaftHost) makeRoomToStart() error {
 // keepReserve makes the reserve as soon as the disk has room for it.
 func (h *RaftHost) keepReserve(ctx context.Context) {
 	var warning occasionally
-	for ; ctx.Err() == nil; pause(ctx, time.Second) {
+	for ; ctx.Err() == nil && !h.cfg.NoReserve; pause(ctx, time.Second) {
 		u, err := h.diskUsage()
 		if err != nil || u.Free >= roomyBytes && time.Since(h.begun) < reserveDelay {
 			continue
