@@ -242,7 +242,8 @@ func (l *Ledger) runOut(now time.Duration, stamp queue.Stamp) {
 			l.lapse(e, now)
 			continue
 		}
-		o := l.fail(e, ranOut, nil, now, stamp)
+		// The backoff counts from the end of the lease, also if the home was suspended then.
+		o := l.fail(e, ranOut, nil, now, stampBefore(stamp, now-e.deadline))
 		if o.runOut = true; l.prompt() && o.expire.NotBefore <= stamp {
 			l.awaited.add(o)
 		}
