@@ -155,7 +155,8 @@ func Open(o Options) (*Partition, error) {
 	key := o.Raft.Catalog().MACKey()
 	k, err := home.NewKeeper(home.Options{
 		Shard: o.Shard, Self: o.Self, Reader: o.State, Propose: p.proposeForHome, ReadIndex: p.raft.ReadIndex,
-		Stamp: p.raft.Stamp, Boot: p.boot, ReceiptKey: key[:], ProposeTimeout: proposeTimeout, Logger: p.log,
+		Stamp: p.raft.Stamp, Boot: o.Raft.Clock().LeaseClock(),
+		ReceiptKey: key[:], ProposeTimeout: proposeTimeout, Logger: p.log,
 		Account: func() *home.Account { return o.Quotas.Leases(o.Shard) }, UntilBeat: o.Beat.UntilBar,
 		OnReadFailed: func(err error) { o.Raft.ReadFailed(o.Shard, err) },
 	})
