@@ -325,17 +325,25 @@ func worthWaiting(e *code.Error) bool {
 }
 
 func (l *consumer) worker(ctx context.Context, i int) {
-	for {
-		select {
-		case <-l.stopped:
-			return
-		default:
-		}
+	for !l.hasStopped() {
 		j := l.backlog.pop()
 		if j == nil {
 			return
 		}
+		if l.hasStopped() { // The message has overtaken the stop of the backlog.
+			l.giveBackNow(append(l.backlog.takeFollowers(j), j))
+			return
+		}
 		l.work(ctx, i, j)
+	}
+}
+
+func (l *consumer) hasStopped() bool {
+	select {
+	case <-l.stopped:
+		return true
+	default:
+		return false
 	}
 }
 

@@ -47,15 +47,7 @@ func (l *consumer) handle(ctx context.Context, j *job) {
 // handlers' context has ended, because many libraries do not wrap the context's error. Before that, a handler may have
 // used the context that has stopped the consumer.
 func (l *consumer) interrupted(handlers context.Context, err error) bool {
-	if err == nil {
-		return false
-	}
-	select {
-	case <-l.stopped:
-		return handlers.Err() != nil || errors.Is(err, context.Canceled)
-	default:
-		return l.c.consumers.closing.Err() != nil
-	}
+	return handlers.Err() != nil || l.hasStopped() && errors.Is(err, context.Canceled)
 }
 
 // outcomeOf returns how a handler's result settles its message; nil is an ack. The methods of err may panic too.

@@ -3,8 +3,7 @@ package home
 import "time"
 
 // Leave notes that a consumer has stopped. If it is the group's single active consumer, another consumer may take the
-// place as soon as this consumer holds nothing. A receive that waits under the same name keeps the place. The errors
-// are UnknownGroup, NotOwner and ShuttingDown.
+// place as soon as this consumer holds nothing. The errors are UnknownGroup, NotOwner and ShuttingDown.
 func (k *Keeper) Leave(group, consumer string) error {
 	g, err := k.group(group)
 	if err != nil {
@@ -15,10 +14,20 @@ func (k *Keeper) Leave(group, consumer string) error {
 	if err := g.enter(); err != nil {
 		return err
 	}
-	if l := g.led; l != nil && l.active != nil && l.active.name == consumer {
-		l.active.seen = k.o.Boot() - activeGrace
-		g.pump()
+	l := g.led
+	if l == nil || l.active == nil || l.active.name != consumer {
+		return nil
 	}
+	// A forwarded poll may end later than its stream, and would keep the place.
+	for w := g.waiters.first; w != nil; {
+		next := w.next
+		if w.take.consumer == consumer {
+			g.dismiss(w)
+		}
+		w = next
+	}
+	l.active.seen = k.o.Boot() - activeGrace
+	g.pump()
 	return nil
 }
 

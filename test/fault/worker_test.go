@@ -1,0 +1,204 @@
+//go:build linux
+
+package fault
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/client/jobs"
+)
+
+// keyWatch follows the handlers of a queue whose keys count 1, 2, 3 and so on.
+type keyWatch struct {
+	mu       sync.Mutex
+	running  map[string]bool
+	finished map[string]int // the last number of each key
+	total    int
+	repeats  int
+	faults   []string
+}
+
+// begin notes a handler's start. Only the key's next message may start, or its last message again.
+func (w *keyWatch) begin(key string, n int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if last := w.finished[key]; w.running[key] || n != last && n != last+1 {
+		w.faults = append(w.faults, fmt.Sprintf("%s: %d starts after %d; another runs: %t", key, n, last, w.running[key]))
+	}
+	w.running[key] = true
+}
+
+func (w *keyWatch) end(key string, n int, ok bool) (total int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.running[key] = false
+	switch {
+	case ok && n == w.finished[key]:
+		w.repeats++
+	case ok:
+		w.finished[key] = n
+		w.total++
+	}
+	return w.total
+}
+
+func TestFaultKeyOrderOverAKillOfTheHome(t *testing.T) {
+	needsProcesses(t)
+	t.Parallel()
+	const keys, each = 50, 200
+	random, f := newRand(t), newFleet(t, 2, 1)
+	c := f.client(client.Options{})
+	require.NoError(t, c.EnsureQueue(t.Context(), "steps", client.QueueSpec{KeyOrder: true}))
+	require.NoError(t, c.EnsureGroup(t.Context(), "steps", "g", client.GroupSpec{
+		KeyBatches: true, UnlimitedAttempts: true, Delays: []time.Duration{time.Millisecond},
+	}))
+	var messages []client.Message
+	fails := map[string]bool{}
+	for i := range keys * each {
+		m := client.Message{Key: fmt.Append(nil, "key-", i/each), Body: fmt.Append(nil, i%each+1)}
+		messages, fails[string(m.Key)+"/"+string(m.Body)] = append(messages, m), random.IntN(20) == 0
+	}
+	_, err := c.Publish(t.Context(), "steps", messages...)
+	require.NoError(t, err)
+	groups, err := c.ListGroups(t.Context(), "steps")
+	require.NoError(t, err)
+	home := f.host(groups[0].HomeHost)
+
+	w := &keyWatch{running: map[string]bool{}, finished: map[string]int{}}
+	ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer stop()
+	third, passThird := context.WithCancel(ctx)
+	defer passThird()
+	handle := func(_ context.Context, d *client.Delivery) error {
+		n, _ := strconv.Atoi(string(d.Body))
+		w.begin(string(d.Key), n)
+		<-time.After(time.Millisecond) // the work
+		failed := d.Attempt == 1 && fails[string(d.Key)+"/"+string(d.Body)]
+		if w.end(string(d.Key), n, !failed) >= keys*each/3 {
+			passThird()
+		}
+		if failed {
+			return errors.New("not now")
+		}
+		return nil
+	}
+	done, began := make(chan error, 1), time.Now()
+	go func() { done <- c.Consume(ctx, "steps", "g", handle, client.ConsumeOptions{Concurrency: 16}) }()
+	<-third.Done()
+	home.kill()
+	eventually(t, 4*time.Minute, "all messages are handled", func() error {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if w.total < keys*each && len(w.faults) == 0 {
+			return fmt.Errorf("%d are", w.total)
+		}
+		return nil
+	})
+	took := time.Since(began)
+	home.start()
+	f.awaitFinished("steps", "g", callTime)
+	stop()
+	require.NoError(t, <-done)
+	require.Empty(t, w.faults)
+	require.Len(t, w.finished, keys)
+	t.Logf("%d messages in order in %s; %d ran again after the kill", w.total, took, w.repeats)
+}
+
+const (
+	// workerEnv makes the test binary a worker of the fleet at these addresses.
+	workerEnv = "TIERQ_TEST_WORKER"
+
+	export jobs.Kind[int] = "export"
+)
+
+// The jobs of the worker last until their contexts end. With an argument, they succeed at once.
+func init() {
+	addrs := os.Getenv(workerEnv)
+	if addrs == "" {
+		return
+	}
+	err := jobs.Worker{
+		Queue: "exports", Group: "g", Consume: client.ConsumeOptions{Concurrency: 4, DrainTimeout: 20 * time.Millisecond},
+		Routes: []jobs.Route{export.Handle(func(ctx context.Context, j jobs.Job[int]) error {
+			fmt.Println("attempt", j.Attempt)
+			if len(os.Args) > 1 {
+				return nil
+			}
+			<-ctx.Done()
+			return ctx.Err()
+		})},
+	}.RunUntilSignal(client.Options{Addrs: strings.Split(addrs, ",")})
+	if err != nil {
+		log.Fatal(err)
+	}
+	os.Exit(0)
+}
+
+// startWorker starts a worker's process, and waits until so many jobs have begun. stop sends SIGTERM and waits.
+func startWorker(t *testing.T, f *fleet, begun int, args ...string) (stop func()) {
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	cmd := exec.CommandContext(ctx, os.Args[0], args...)
+	cmd.Env = append(os.Environ(), workerEnv+"="+strings.Join(f.addrs(), ","))
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	out, err := cmd.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
+	lines := bufio.NewScanner(out)
+	for range begun {
+		require.True(t, lines.Scan(), "the worker got no job")
+		require.Equal(t, "attempt 1", lines.Text())
+	}
+	return func() {
+		defer cancel()
+		require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
+		assert.NoError(t, cmd.Wait())
+		assert.Empty(t, stderr.String())
+	}
+}
+
+func TestFaultDeploysMakeNoDeadLetter(t *testing.T) {
+	needsProcesses(t)
+	t.Parallel()
+	const deploys, exports = 20, 12
+	f := newFleet(t, 2, 1)
+	c := f.client(client.Options{})
+	require.NoError(t, c.EnsureQueue(t.Context(), "exports", client.QueueSpec{}))
+	// Leases are recorded at once, as those of long jobs are.
+	require.NoError(t, c.EnsureGroup(t.Context(), "exports", "g", client.GroupSpec{
+		MaxAttempts: 1, RecordAfter: time.Millisecond,
+	}))
+	for i := range exports {
+		_, err := export.Enqueue(t.Context(), jobs.Queue{Client: c, Name: "exports"}, i)
+		require.NoError(t, err)
+	}
+	stopOld := startWorker(t, f, 4)
+	for range deploys {
+		stopNew := startWorker(t, f, 4)
+		stopOld()
+		stopOld = stopNew
+	}
+	stopOld()
+	stop := startWorker(t, f, exports, "finish")
+	f.awaitFinished("exports", "g", callTime)
+	stop()
+	dead, _, err := c.ListDeadLetters(t.Context(), "exports", "g", 0, 0)
+	require.NoError(t, err)
+	require.Empty(t, dead)
+}
