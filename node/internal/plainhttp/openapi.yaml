@@ -39,6 +39,25 @@ paths:
           in: query
           description: The time at which the message is due, in place of delay. A time that is past is due now.
           schema: {type: string, format: date-time, example: "2030-01-02T15:04:05Z"}
+        - name: header.NAME
+          in: query
+          description: >-
+            Each parameter header.NAME=VALUE gives the message a header. A NAME is UTF-8 of 1 to 255 bytes, and its case
+            is kept. The URL and the request's headers have at most 32 KiB together.
+          style: form
+          explode: true
+          schema: {type: object, maxProperties: 64, additionalProperties: {type: string}}
+          example: {header.kind: welcome}
+        - name: traceparent
+          in: header
+          description: >-
+            W3C Trace Context, which is copied into the message's header traceparent. It is left out if it is invalid,
+            if header.traceparent is given, or if the message has 64 headers.
+          schema: {type: string, maxLength: 255}
+        - name: tracestate
+          in: header
+          description: Copied in the same way, and only together with traceparent.
+          schema: {type: string, maxLength: 1024}
       requestBody:
         description: The message. Any Content-Type will do, and none is stored. Content-Encoding is refused.
         content:

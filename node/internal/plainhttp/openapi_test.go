@@ -63,7 +63,11 @@ func TestOpenAPIEqualsTheRoutes(t *testing.T) {
 			in := spec{root, p}.at("in").value
 			parameters[in] = append(parameters[in], spec{root, p}.at("name").value.(string))
 		}
-		require.Equal(t, map[any][]string{"path": {"queue"}, "query": route.parameters}, parameters, name)
+		want := map[any][]string{"path": {"queue"}, "query": route.parameters}
+		if name == "messages" {
+			want["header"] = []string{"traceparent", "tracestate"}
+		}
+		require.Equal(t, want, parameters, name)
 		require.Equal(t, route.body != noBody, operation.at("requestBody").value != nil, name)
 		if route.body == receiptsBody {
 			receipts := operation.at("requestBody", "content", jsonType, "schema", "properties", "receipts")

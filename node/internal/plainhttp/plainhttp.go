@@ -97,9 +97,10 @@ func Owns(r *http.Request) bool {
 // call is one request to a route.
 type call struct {
 	*front
-	route *route
-	queue string
-	query query
+	route  *route
+	queue  string
+	query  query
+	header http.Header
 	// connection ends when the client leaves. The context of a handler can also end for a revoked token.
 	connection context.Context
 }
@@ -118,7 +119,7 @@ func (f *front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Allow", http.MethodPost)
 		f.refuseRoute(w, http.StatusMethodNotAllowed, "method: use POST, as `curl -X POST` does")
 	default:
-		c := &call{front: f, route: route, queue: queue, connection: r.Context()}
+		c := &call{front: f, route: route, queue: queue, header: r.Header, connection: r.Context()}
 		r = r.WithContext(context.WithValue(r.Context(), callKey{}, c))
 		r.URL = &url.URL{Path: route.procedure, RawQuery: r.URL.RawQuery}
 		f.guarded.ServeHTTP(w, r)

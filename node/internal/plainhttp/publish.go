@@ -32,7 +32,7 @@ type published struct {
 func publish(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 	q := &c.query
 	message := &tierqv1.OutMessage{
-		Key: q.bytes("key"), DedupId: q.bytes("dedup_id"),
+		Key: q.bytes("key"), DedupId: q.bytes("dedup_id"), Headers: withTrace(q.headers(), c.header),
 		DelayMs: orZero(q.millis("delay")), TtlMs: orZero(q.millis("ttl")), DueUnixMs: q.unixMillis("due"),
 	}
 	if message.DelayMs != 0 && message.DueUnixMs != 0 {

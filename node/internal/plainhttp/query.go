@@ -28,13 +28,17 @@ func parseQuery(raw string, known []string) (q query) {
 		q.refuse("the query cannot be read: percent-encode its values, with %%25 for %% and %%3B for a semicolon")
 	}
 	for _, name := range slices.Sorted(maps.Keys(q.values)) {
+		listedAs := name
+		if strings.HasPrefix(name, headerPrefix) {
+			listedAs = headerParameter
+		}
 		switch {
-		case !slices.Contains(known, name):
+		case !slices.Contains(known, listedAs):
 			q.refuse("unknown parameter %.64q: this call takes %s", name, strings.Join(known, ", "))
 		case len(q.values[name]) > 1 && name == "receipt":
 			q.refuse("receipt: given %d times: send several as the body %s", len(q.values[name]), receiptsForm)
 		case len(q.values[name]) > 1:
-			q.refuse("%s: given %d times: give it once", name, len(q.values[name]))
+			q.refuse("%.64s: given %d times: give it once", strings.ToValidUTF8(name, "?"), len(q.values[name]))
 		}
 	}
 	return q

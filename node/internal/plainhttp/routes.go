@@ -22,8 +22,8 @@ type route struct {
 
 var routes = map[string]*route{
 	"messages": {
-		tierqv1connect.QueueServicePublishProcedure, []string{"key", "delay", "ttl", "dedup_id", "due"},
-		messageBody, publish,
+		tierqv1connect.QueueServicePublishProcedure,
+		[]string{"key", "delay", "ttl", "dedup_id", "due", headerParameter}, messageBody, publish,
 	},
 	"receive": {
 		tierqv1connect.GroupServiceReceiveProcedure, []string{"group", "max", "wait", "lease", "consumer"},
