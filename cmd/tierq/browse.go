@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -26,7 +28,7 @@ func browseCommand(a *app) *cobra.Command {
 		Use:   "browse QUEUE",
 		Short: "look at messages without taking them",
 		Long: "Show stored messages in address order: delayed, leased and dead ones too, and nothing changes. For people a body is cut to\n" +
-			"64 bytes; --json prints it whole.",
+			"64 bytes; --json prints it whole, with the headers. TRACE_ID is shown if a message has the header traceparent.",
 		Args: queueArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 1 {
@@ -73,10 +75,34 @@ func (a *app) browse(ctx context.Context, c *client.Client, req *tierqv1.BrowseR
 		alsoBinaryKey(t, m.Key)
 		alsoHeaders(t, m.Headers)
 	}
+	addTraceIDs(t, rows)
 	if next != nil {
 		return a.printCut(t, cursor{partition: next.Partition, address: next.Address})
 	}
 	return a.print(t)
+}
+
+var traceparent = regexp.MustCompile(`^[0-9a-f]{2}-([0-9a-f]{32})-[0-9a-f]{16}-[0-9a-f]{2}(?:-|$)`)
+
+// addTraceIDs adds the column TRACE_ID, unless no message has a trace.
+func addTraceIDs(t *table, messages []*tierqv1.BrowsedMessage) {
+	if !slices.ContainsFunc(messages, func(m *tierqv1.BrowsedMessage) bool { return traceID(m.Headers) != "" }) {
+		return
+	}
+	t.columns = append(t.columns, "TRACE_ID")
+	for i, m := range messages {
+		t.rows[i] = append(t.rows[i], traceID(m.Headers))
+	}
+}
+
+// traceID returns the trace's id in the first header traceparent, or "".
+func traceID(headers []*tierqv1.Header) string {
+	if at := slices.IndexFunc(headers, func(h *tierqv1.Header) bool { return h.Name == "traceparent" }); at >= 0 {
+		if m := traceparent.FindSubmatch(headers[at].Value); m != nil {
+			return string(m[1])
+		}
+	}
+	return ""
 }
 
 // alsoBinaryKey adds a key that the text of the column KEY cannot hold.
