@@ -73,3 +73,9 @@ function dump(data: Uint8Array): string {
   }
   return lines.join('\n');
 }
+
+/** The trace's id in a message's first header traceparent, if it has one. */
+export function traceId(headers: {name: string; value: Uint8Array}[]): string | undefined {
+  const parent = headers.find(h => h.name === 'traceparent');
+  return parent && /^[0-9a-f]{2}-([0-9a-f]{32})-[0-9a-f]{16}-[0-9a-f]{2}(?:-|$)/.exec(preview(parent.value))?.[1];
+}

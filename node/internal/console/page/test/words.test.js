@@ -7,7 +7,7 @@ import {commandLine} from '../src/cli';
 import {age, bytes, short, when} from '../src/format';
 import {durationText, parseCount, parseDuration} from '../src/parse';
 import {summary} from '../src/summary';
-import {encode, preview, readable, shownBodyBytes} from '../src/text';
+import {encode, preview, readable, shownBodyBytes, traceId} from '../src/text';
 
 test('the summary names the gravest state, and the cost of the next failure', () => {
   const nextLoss = [[1, 0], [0, 0], [0, 1]].map(([stopped, readOnly], i) => ({host: i + 1, stopped, readOnly}));
@@ -68,4 +68,12 @@ test('figures are short, and a small one is not 0', () => {
   assert.deepEqual([999, 59_600, 3_660_000, 90_000_000].map(age), ['999 ms', '1 min', '1 h 1 min', '1 d 1 h']);
   const noon = Date.UTC(2030, 0, 2, 12);
   assert.deepEqual([when(noon, noon + 1), when(noon, noon + 86_400_000)], ['12:00:00', '2030-01-02 12:00:00']);
+});
+
+test('a trace id comes only from a well-formed traceparent', () => {
+  const id = '1a'.repeat(16);
+  const of = (name, value) => traceId([{name, value: encode(value)}]);
+  assert.equal(of('traceparent', `00-${id}-2222222222222222-01`), id);
+  assert.equal(of('traceparent', id), undefined);
+  assert.equal(of('other', `00-${id}-2222222222222222-01`), undefined);
 });

@@ -2,7 +2,7 @@ import type {ComponentChildren} from 'preact';
 
 import type {Header} from '../../gen/tierq/v1/tierq_pb';
 import {bytes} from '../format';
-import {preview, readable, shownBodyBytes} from '../text';
+import {preview, readable, shownBodyBytes, traceId} from '../text';
 import {Facts, Hint, Unit, UserText} from './parts';
 import {type Column, RowButton} from './table';
 
@@ -42,7 +42,7 @@ export function MessageDetail({message: m, facts = [], children}: Props) {
   const body = readable(m.body, size);
   return <div class="detail">
     <h3>Message {m.address}<Unit>partition {m.partition}, {body.kind}, {bytes(size)}</Unit></h3>
-    <Facts facts={[...facts, ['Key', m.key.length > 0 && <Bytes data={m.key}/>]]}/>
+    <Facts facts={[...facts, ['Key', m.key.length > 0 && <Bytes data={m.key}/>], ['Trace id', traceId(m.headers)]]}/>
     {m.headers.length > 0 && <div class="headers" role="group" aria-label="Headers">
       <Facts facts={m.headers.map(h => [<UserText text={h.name}/>, <Bytes data={h.value} most={1024}/>])}/>
     </div>}
