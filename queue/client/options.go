@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -106,7 +107,9 @@ type Options struct {
 	// for concurrent use.
 	Clock Clock
 	Rand  func() float64
-	// Logger defaults to none.
+	// Slog or Logger gets the log; if both are set, Logger does. Without either, only panics and warnings such as a
+	// refused settle go to the standard log.
+	Slog   *slog.Logger
 	Logger *zap.Logger
 }
 
@@ -124,6 +127,8 @@ func (systemClock) After(d time.Duration) <-chan time.Time { return time.After(d
 
 // producerWindow is how far above its lowest unanswered seq a producer may run (the state machine's limit).
 const producerWindow = 8192
+
+var noLogger = zap.NewNop()
 
 // EnsureDefaults replaces zero values by the defaults.
 func (o *Options) EnsureDefaults() {
@@ -154,8 +159,12 @@ func (o *Options) EnsureDefaults() {
 	if o.Rand == nil {
 		o.Rand = rand.Float64
 	}
-	if o.Logger == nil {
-		o.Logger = zap.NewNop()
+	// The placeholder is known by its address, so that Slog can still be set after a first call.
+	if o.Logger == nil || o.Logger == noLogger {
+		o.Logger = noLogger
+		if o.Slog != nil {
+			o.Logger = zap.New(slogCore{o.Slog})
+		}
 	}
 	if o.HTTPClient == nil {
 		o.HTTPClient = newHTTPClient(o)

@@ -143,8 +143,10 @@ func (w Worker) Run(ctx context.Context, c *client.Client) error {
 }
 
 // RunUntilSignal is the whole life of a worker's process. It makes a client, calls Run until SIGINT or SIGTERM, and
-// closes the client. A second signal ends the process at once.
+// closes the client. A second signal ends the process at once. If only one of Worker.Logger and o.Slog is set, it
+// serves as both.
 func (w Worker) RunUntilSignal(o client.Options) error {
+	w.Logger, o.Slog = cmp.Or(w.Logger, o.Slog), cmp.Or(o.Slog, w.Logger)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop)
