@@ -54,6 +54,7 @@ var rules = map[string]rule{
 	"queue/client":                      {ours: []string{"queue/certs", "queue/code", "queue/hands", "queue/api/..."}},
 	"queue/client/clienttest":           {ours: []string{"queue/code", "queue/api/..."}},
 	"queue/client/jobs":                 {ours: []string{"queue/client", "queue/code", "queue/api/..."}},
+	"queue/client/metrics":              {ours: []string{"queue/client", "queue/client/jobs"}},
 	"queue/client/tracing":              {ours: []string{"queue/client", "queue/client/jobs"}},
 	"wal":                               {dragonboat: true},
 	"witness":                           {dragonboat: true},
