@@ -1,0 +1,80 @@
+package jobs_test
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/client/jobs"
+)
+
+// hanging returns a worker whose job "hang" ignores its context until free is called. began gets each job that starts.
+func hanging(t *testing.T) (_ jobs.Worker, began <-chan jobs.Job[string], free func()) {
+	starts, freed := make(chan jobs.Job[string], 100), make(chan struct{})
+	free = sync.OnceFunc(func() { close(freed) })
+	t.Cleanup(free)
+	route := task.Handle(func(_ context.Context, job jobs.Job[string]) error {
+		starts <- job
+		if job.Payload == "hang" {
+			<-freed
+		}
+		return nil
+	})
+	return jobs.Worker{Routes: []jobs.Route{route}, Timeout: time.Millisecond}, starts, free
+}
+
+func TestAStuckHandlerHoldsUpNoOtherJob(t *testing.T) {
+	r := newRig(t, client.QueueSpec{}, client.GroupSpec{MaxAttempts: 3, Backoff: time.Millisecond})
+	r.enqueue(task, "k", "hang", "other") // Without key order, a key keeps no jobs apart.
+	w, began, free := hanging(t)
+	r.start(w)
+	assert.Equal(t, "hang", next(t, began).Payload)
+	assert.Equal(t, "other", next(t, began).Payload)
+	assert.Equal(t, "an earlier attempt still runs: its handler ignores its context", r.awaitDead(1)["hang"])
+	assert.Empty(t, began, "the job ran twice at once")
+	r.awaitLog("a handler ignores its context")
+	free()
+	r.awaitLog("a stuck handler has returned")
+}
+
+func TestAStuckHandlerKeepsItsKey(t *testing.T) {
+	r := newRig(t, client.QueueSpec{KeyOrder: true}, client.GroupSpec{MaxAttempts: 1, KeyBatches: true})
+	r.enqueue(task, "k", "hang", "second")
+	w, began, free := hanging(t)
+	w.Consume = client.ConsumeOptions{Concurrency: 2, DrainTimeout: 200 * time.Millisecond}
+	_, result := r.start(w)
+	assert.Equal(t, "hang", next(t, began).Payload)
+	require.ErrorIs(t, next(t, result), jobs.ErrStuck)
+	assert.Equal(t, "the time limit of 1ms has passed: the handler ignores its context", r.awaitDead(1)["hang"])
+
+	// The key is held against a later Run too.
+	r.mu.Lock()
+	r.log.Reset()
+	r.mu.Unlock()
+	w.Consume.DrainTimeout = time.Hour
+	r.start(w)
+	r.awaitLog("waits for a stuck handler of its key")
+	r.enqueue(task, "another key", "other")
+	assert.Equal(t, "other", next(t, began).Payload)
+	free()
+	second := next(t, began)
+	assert.Equal(t, "second", second.Payload)
+	assert.EqualValues(t, 1, second.Attempt)
+}
+
+func TestTooManyStuckHandlersEndTheRun(t *testing.T) {
+	r := newRig(t, client.QueueSpec{}, client.GroupSpec{MaxAttempts: 1})
+	r.enqueue(task, "", "hang", "hang")
+	w, _, _ := hanging(t)
+	w.MaxStuck, w.Consume.Concurrency = 2, 2
+	_, result := r.start(w)
+	err := next(t, result)
+	require.ErrorIs(t, err, jobs.ErrStuck)
+	assert.ErrorContains(t, err, `2 of queue "q" are stuck`)
+	r.awaitDead(2) // The jobs are at fault, so they do not end one worker after the other for ever.
+}
