@@ -267,7 +267,7 @@ func (h *RaftHost) initFleet(ctx context.Context) bool {
 			}
 		}
 		h.log.Debug("the fleet has no id yet", zap.Error(err))
-		pause(ctx, joinPause)
+		pause(ctx, min(joinPause, h.cfg.RTT))
 	}
 	return false
 }
