@@ -1,0 +1,23 @@
+package host
+
+import (
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/host/internal/room"
+)
+
+func TestNoReserve(t *testing.T) {
+	for _, none := range []bool{false, true} {
+		cfg := Config{HostID: 1, DataDir: t.TempDir(), NoReserve: none}
+		cfg.diskUsage = func() (room.Usage, error) { return room.Usage{Total: 8 << 20, Free: 7 << 20}, nil }
+		cfg.EnsureDefaults()
+		h := newRaftHost(cfg)
+		defer h.cancel()
+		h.keepReserve(t.Context())
+		_, err := os.Stat(h.reserve().Path)
+		require.Equal(t, none, os.IsNotExist(err))
+	}
+}
