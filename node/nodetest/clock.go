@@ -79,7 +79,7 @@ func (f *Fleet) followClock(ctx context.Context) error {
 	return f.eachShard(ctx, func(s shard) error {
 		for _, p := range s {
 			if p.MustLead() == nil {
-				return p.FollowClock(ctx)
+				return p.FollowClock()
 			}
 		}
 		return errors.New("no host leads")

@@ -50,10 +50,10 @@ type Fleet struct {
 	patience time.Duration
 
 	changing sync.Mutex // held while a host starts or stops, and while the clock moves
+	closed   bool
 
-	mu     sync.Mutex
-	hosts  map[uint64]*testseam.Host // those that run
-	closed bool
+	mu    sync.Mutex
+	hosts map[uint64]*testseam.Host // those that run
 }
 
 // Options say what Open starts.
@@ -136,10 +136,8 @@ func (f *Fleet) open(replicated bool) (err error) {
 // too. New and NewFleet call Close at the end of the test. A second call does nothing.
 func (f *Fleet) Close() error {
 	f.changing.Lock()
-	f.mu.Lock()
 	was := f.closed
 	f.closed = true
-	f.mu.Unlock()
 	f.changing.Unlock()
 	if was {
 		return nil

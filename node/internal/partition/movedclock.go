@@ -25,9 +25,15 @@ func (p *Partition) Work(ctx context.Context, group string) (home.Work, error) {
 // clockSteps is how many commands that move the shard's clock commit together.
 const clockSteps = 240
 
-// FollowClock brings the shard's clock to the host's, an hour a command, and then does the chores that are due.
-func (p *Partition) FollowClock(ctx context.Context) error {
+// FollowClock brings the shard's clock to the host's, an hour a command, and then does the chores that are due. It
+// goes on for as long as each commit comes within proposeTimeout.
+func (p *Partition) FollowClock() error {
 	k := &housekeeper{Partition: p, known: p.reader.Groups()}
+	commit := func(commands []*queue.Retention) error {
+		ctx, cancel := context.WithTimeout(context.Background(), proposeTimeout)
+		defer cancel()
+		return k.proposeAll(ctx, commands)
+	}
 	for {
 		stamp := p.raft.Stamp()
 		hours := (stamp - min(stamp, p.reader.Meta().Clock)) / queue.Hour
@@ -35,7 +41,7 @@ func (p *Partition) FollowClock(ctx context.Context) error {
 		for i := range steps {
 			steps[i] = &queue.Retention{Stamp: stamp}
 		}
-		if err := k.proposeAll(ctx, steps); err != nil {
+		if err := commit(steps); err != nil {
 			return err
 		}
 		if p.reader.Meta().Clock >= stamp {
@@ -45,7 +51,7 @@ func (p *Partition) FollowClock(ctx context.Context) error {
 	for {
 		s, err := k.plan(time.Now(), p.reader.Meta().Line)
 		if err == nil {
-			err = k.proposeAll(ctx, s.commands)
+			err = commit(s.commands)
 		}
 		if err != nil || !s.more && k.from == 0 {
 			return err
