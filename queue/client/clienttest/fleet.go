@@ -1,6 +1,18 @@
-// Package clienttest is a fleet in memory that speaks tierq.v1 over real HTTP/2 on loopback, for tests of the client and
-// of what is built on it. It has hosts that can be stopped, restarted on another port, and frozen, one state shared by
-// all, and hooks that refuse calls or lose answers. It knows no disk, no Raft, and no time: leases end when a test says so.
+// Package clienttest is a fake fleet in memory for the tests of TierQ's own client and commands. To test a worker or a
+// producer, use [github.com/tierq/tierq/node/nodetest], which runs a real host.
+//
+// The fake speaks tierq.v1 over real HTTP/2 on loopback. It has hosts that can be stopped, restarted on another port,
+// and frozen, one state shared by all, and hooks that refuse calls or lose answers. It accepts these options, and
+// ignores them without an error:
+//
+//   - Delays, due times and times to live. Every message is ready at once, and stays.
+//   - Dedup ids. A second message of the same id is stored.
+//   - The length of a lease, and backoffs. A lease ends when a test says so, and a nacked message is ready at once.
+//   - The limit of attempts. Only a reject makes a dead letter, and no dead letter moves to a dead-letter queue.
+//   - Key order, fair dispatch, a single active consumer, limits in flight, and a group's start.
+//   - A queue's bounds on messages and bytes, and retention.
+//
+// The fake has no disk, Raft, tenants, quotas, plain HTTP or SQS API either.
 package clienttest
 
 import (
