@@ -35,6 +35,8 @@ func TestGuides(t *testing.T) {
 	require.NotEmpty(t, pages)
 	// The programs of this page need AWS's SDKs, so test/clients runs them.
 	pages = slices.DeleteFunc(pages, func(page string) bool { return page == "../../docs/use/sqs.md" })
+	// The files of this page are a module of their own, so test/library runs them.
+	pages = slices.DeleteFunc(pages, func(page string) bool { return page == "../../docs/use/test-a-worker.md" })
 	// The README is for who has nothing yet: it builds the program, and speaks to the port of `tierq dev`.
 	here := strings.NewReplacer("go build -o tierq ./cmd/tierq", "cp "+program+" tierq",
 		"localhost:7188", addrs[0], "curl -s ", "curl -sSf ")
