@@ -104,6 +104,7 @@ var rules = map[string]rule{
 	"test/docs":      {},
 	"test/compat":    {},
 	"test/clients":   {},
+	"test/library":   {},
 	"test/scenario":  {ours: []string{"*"}, dragonboat: true},
 	"test/fault":     {ours: []string{"*"}, dragonboat: true},
 	"test/bench":     {ours: []string{"*"}, dragonboat: true},
