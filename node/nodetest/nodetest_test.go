@@ -103,7 +103,8 @@ func BenchmarkStartAndClose(b *testing.B) {
 				lap(&month, func() { f.Advance(30 * day) })
 				lap(&end, func() { require.NoError(b, f.Close()) })
 			}
-			for unit, sum := range map[string]time.Duration{"start": start, "queue": queue, "month": month, "close": end} {
+			sums := map[string]time.Duration{"start": start, "queue": queue, "month": month, "close": end}
+			for unit, sum := range sums {
 				b.ReportMetric(float64(sum.Milliseconds())/float64(b.N), unit+"-ms")
 			}
 		})
