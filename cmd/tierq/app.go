@@ -185,7 +185,7 @@ func errorLine(e *code.Error) string {
 
 func exitOf(e *code.Error) int {
 	switch e.Code {
-	case code.Unavailable, code.DeadlineExceeded, code.QuorumLost:
+	case code.Unavailable, code.DeadlineExceeded, code.QuorumLost, code.Cancelled:
 		return exitUnreachable
 	case code.InvalidName, code.InvalidArgument:
 		return exitUsage

@@ -20,7 +20,7 @@ func cancelled(ctx context.Context, last *code.Error, maybe bool) *code.Error {
 	if last != nil && last.Code == code.Cancelled && !maybe {
 		return last
 	}
-	e := &code.Error{Code: code.Cancelled, Effect: code.EffectNone, Text: "the call was cancelled, and had no effect"}
+	e := &code.Error{Code: code.Cancelled, Effect: code.EffectNone, Text: "the call was cancelled: it had no effect"}
 	if maybe {
 		e = code.Maybe(code.QuorumLost, nil, "the call was cancelled before its answer: the outcome is unknown")
 	}
