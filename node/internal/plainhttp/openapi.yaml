@@ -122,7 +122,9 @@ paths:
         - $ref: "#/components/parameters/receipt"
         - name: delay
           in: query
-          description: The pause before the next delivery; at most 12h. The default is the group's backoff.
+          description: >-
+            The pause before the next delivery; at most the queue's longest delay, or 12h if that is more. The default
+            is the group's backoff.
           schema: {$ref: "#/components/schemas/Duration"}
         - $ref: "#/components/parameters/reason"
       requestBody: {$ref: "#/components/requestBodies/Receipts"}
