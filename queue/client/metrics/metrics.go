@@ -35,10 +35,6 @@ type Worker struct {
 
 // New returns figures that tell the given kinds apart, such as those of jobs.Worker.Kinds.
 func New(kinds ...string) *Worker {
-	seconds := func(name, help string, buckets ...float64) *prometheus.HistogramVec {
-		return prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets},
-			[]string{"queue", "group", "kind"})
-	}
 	w := &Worker{
 		kinds: map[string]string{},
 		handled: prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -50,11 +46,15 @@ func New(kinds ...string) *Worker {
 			Name: "tierq_worker_refused_settles_total",
 			Help: "Settles that a host refused or did not answer, by code. Such a message can come again.",
 		}, []string{"queue", "group", "code"}),
-		duration: seconds("tierq_worker_duration_seconds", "How long handlers ran.",
-			.001, .005, .025, .1, .25, 1, 2.5, 10, 30, 60, 300, 1800),
-		waited: seconds("tierq_worker_waited_seconds",
-			"Time from a publish to its first attempt, including the message's own delay.",
-			.005, .025, .1, .25, 1, 5, 15, 60, 300, 900, 3600, 21600, 86400),
+		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name: "tierq_worker_duration_seconds", Help: "How long handlers ran.",
+			Buckets: []float64{.001, .005, .025, .1, .25, 1, 2.5, 10, 30, 60, 300, 1800},
+		}, []string{"queue", "group", "kind"}),
+		waited: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name:    "tierq_worker_waited_seconds",
+			Help:    "Time from a publish to its first attempt, including the message's own delay.",
+			Buckets: []float64{.005, .025, .1, .25, 1, 5, 15, 60, 300, 900, 3600, 21600, 86400},
+		}, []string{"queue", "group", "kind"}),
 		running: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "tierq_worker_running", Help: "Handlers that the worker waits for now.",
 		}, []string{"queue", "group", "kind"}),
