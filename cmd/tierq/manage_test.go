@@ -155,7 +155,7 @@ func TestAdminUsage(t *testing.T) {
 		"send q x --atomic":                       "--lines",
 		"send q --lines --expect-last 3":          "--atomic",
 		"settle extend q r":                       "--lease",
-		"settle nack q r --delay 13h":             "--delay",
+		"settle nack q r --delay 366d":            "--delay",
 		"dead redrive q":                          "--reason",
 		"dead redrive q 4 --reason x":             "exclude",
 		"dead purge q --all --older -1s":          "--older",

@@ -94,8 +94,9 @@ func (c *Client) Links() map[string]State { return c.router.states() }
 func (c *Client) Reconnect() { c.router.reset() }
 
 // Close refuses new publishes, waits until the buffered ones are answered or ctx ends, and ends everything. What was not
-// answered by then fails: with EffectNone if it was never sent, else with EffectMaybe. If something was cut off, its error
-// counts those publishes and wraps ctx's error. May be called twice, and concurrently with any other call, which then fails.
+// answered by then fails: with EffectNone if it was never sent, else with EffectMaybe. If something was cut off,
+// the error counts those publishes and wraps ctx's error. May be called twice, and concurrently with any other call,
+// which then fails.
 //
 // Close first interrupts the handlers of a Consume that still runs, and gives them 3 s to return. Their messages are
 // released. A context that a signal has ended gives Close no time at all: pass context.WithoutCancel(ctx).

@@ -14,8 +14,8 @@ import (
 )
 
 // Handler works on one message. nil acks it; an error nacks it, see NackAfter, Reject and ErrRelease for other ends. Its
-// context ends when the lease is lost, when the consumer stops and DrainTimeout has passed, or when the client is closed.
-// After one of the last two, an error releases the message and costs no attempt, unless it is a NackAfter or a Reject.
+// context ends when the lease is lost, when the consumer stops and DrainTimeout has passed, or when the client is
+// closed. After one of the last two, an error other than NackAfter or Reject releases the message without counting.
 //
 // In a queue with key order, a key's next message reaches a Handler only when the ack of the message before it is
 // answered.
@@ -73,7 +73,7 @@ type ConsumeOptions struct {
 	// AckTimeout bounds one settling call. Defaults to 30 s.
 	AckTimeout time.Duration
 	// OnSettled, if set, hears of every message that was settled; it must not block. A panic in it is only logged.
-	// A settle that fails is also a warning to Options.Logger. A program with neither gets the warning in the standard log.
+	// A settle that fails is also a warning to Options.Logger. Without either, the warning goes to the standard log.
 	OnSettled func(d *Delivery, s Settled)
 }
 

@@ -137,7 +137,8 @@ func TestKeyBatchesReachHandlersInOrder(t *testing.T) {
 				var running sync.Mutex
 				runs, failed := make(chan string, 100), false
 				o := client.ConsumeOptions{Concurrency: 4, MaxInFlight: 8, Wait: 50 * time.Millisecond}
-				stop := work(h, open(t, proxied(t, h, edit)), queue, o, func(_ context.Context, d *client.Delivery) error {
+				c := open(t, proxied(t, h, edit))
+				stop := work(h, c, queue, o, func(_ context.Context, d *client.Delivery) error {
 					if !assert.True(t, running.TryLock(), "two messages of the key run at once") {
 						return nil
 					}

@@ -34,19 +34,21 @@ var oneAttempt = client.GroupSpec{MaxAttempts: 1, Lease: time.Hour}
 func TestAnInterruptedHandlerCostsNoAttempt(t *testing.T) {
 	t.Parallel()
 	h := nodetest.New(t)
+	untilInterrupted := func(ctx, _ context.Context) error { <-ctx.Done(); return ctx.Err() }
+	untilStopped := func(_, ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
 	for name, c := range map[string]struct {
 		drain  time.Duration
 		closes bool
 		result func(handler, consumer context.Context) error
 		left   int
 	}{
-		"drain-timeout": {time.Millisecond, false, func(ctx, _ context.Context) error { <-ctx.Done(); return ctx.Err() }, 3},
+		"drain-timeout": {time.Millisecond, false, untilInterrupted, 3},
 		"unwrapped-error": {time.Millisecond, false, func(ctx, _ context.Context) error {
 			<-ctx.Done()
 			return errors.New("signal: killed")
 		}, 3},
-		"consumers-context": {time.Hour, false, func(_, ctx context.Context) error { <-ctx.Done(); return ctx.Err() }, 3},
-		"close":             {time.Hour, true, func(ctx, _ context.Context) error { <-ctx.Done(); return ctx.Err() }, 3},
+		"consumers-context": {time.Hour, false, untilStopped, 3},
+		"close":             {time.Hour, true, untilInterrupted, 3},
 		"own-failure-counts": {time.Hour, false, func(_, ctx context.Context) error {
 			<-ctx.Done()
 			return errors.New("no such account")
@@ -98,7 +100,9 @@ func (a heldAnswer) Read(p []byte) (int, error) {
 func TestMessagesOnTheirWayAtAStopCostNoAttempt(t *testing.T) {
 	t.Parallel()
 	h := nodetest.New(t)
-	for call, edit := range map[string]func(*http.Request) *http.Response{"Consume": unchanged, "Receive": withoutStreams} {
+	for call, edit := range map[string]func(*http.Request) *http.Response{
+		"Consume": unchanged, "Receive": withoutStreams,
+	} {
 		t.Run(call, func(t *testing.T) {
 			declare(t, h, call, client.QueueSpec{}, oneAttempt)
 			sendKeyed(t, h, call, 3, "")
@@ -140,13 +144,15 @@ func TestAStopFreesThePlaceOfTheActiveConsumer(t *testing.T) {
 				require.NoError(t, err)
 				send(p)
 			}
-			stop := work(h, open(t, o), name, client.ConsumeOptions{Consumer: "old", Concurrency: 2, Wait: 50 * time.Millisecond},
+			stop := work(h, open(t, o), name,
+				client.ConsumeOptions{Consumer: "old", Concurrency: 2, Wait: 50 * time.Millisecond},
 				func(context.Context, *client.Delivery) error { return nil })
 			h.WaitIdle(name, "g")
 			stop()
 			for p := range uint32(2) {
 				send(p)
-				ds, err := h.Client.Receive(t.Context(), name, "g", client.ReceiveOptions{Consumer: "new", Partition: &p})
+				ds, err := h.Client.Receive(t.Context(), name, "g",
+					client.ReceiveOptions{Consumer: "new", Partition: &p})
 				require.NoError(t, err)
 				require.Len(t, ds, 1, fmt.Sprint("partition ", p, ": a wait of 5 s is half of what silence needs"))
 			}

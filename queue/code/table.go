@@ -77,7 +77,8 @@ var table = []Info{
 	{WrongFleet, "WRONG_FLEET", ClassFatal, "the other side belongs to another fleet: check the addresses"},
 	{OK, "OK", ClassOK, "done"},
 	{Unknown, "OUTCOME_UNKNOWN", ClassTransient, "the command was covered by an installed state, its outcome cannot be told: repeat with the same producer id and seq"},
-	{Cancelled, "CANCELLED", ClassTransient, "the caller cancelled the call before it had an effect: repeat it if needed"},
+	{Cancelled, "CANCELLED", ClassTransient,
+		"the caller cancelled the call before it had an effect: repeat it if needed"},
 }
 
 var byCode = func() map[Code]Info {

@@ -15,7 +15,8 @@ import (
 func standBy(t *testing.T, r *fakeRaft, k *Keeper) (served func() time.Duration) {
 	at := make(chan time.Duration, 1)
 	go func() {
-		if ds, err := k.Receive(t.Context(), "g", ReceiveRequest{Consumer: "next", Wait: MaxWait}); err != nil || len(ds) != 1 {
+		ds, err := k.Receive(t.Context(), "g", ReceiveRequest{Consumer: "next", Wait: MaxWait})
+		if err != nil || len(ds) != 1 {
 			t.Errorf("the standby got %d messages: %v", len(ds), err)
 		}
 		at <- r.boot()
@@ -28,7 +29,10 @@ func TestStandbyIsServedWhenThePlaceIsFree(t *testing.T) {
 	for name, c := range map[string]struct {
 		leaves string
 		wait   time.Duration
-	}{"after a leave": {"first", 0}, "after silence": {"nobody", activeGrace}, "a standby frees nothing": {"next", activeGrace}} {
+	}{
+		"after a leave": {"first", 0}, "after silence": {"nobody", activeGrace},
+		"a standby frees nothing": {"next", activeGrace},
+	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, k *Keeper) {
 				serving(t, r, queue.GroupConfig{SingleActiveConsumer: true}, 2)

@@ -39,7 +39,8 @@ func (w *keyWatch) begin(key string, n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if last := w.finished[key]; w.running[key] || n != last && n != last+1 {
-		w.faults = append(w.faults, fmt.Sprintf("%s: %d starts after %d; another runs: %t", key, n, last, w.running[key]))
+		w.faults = append(w.faults,
+			fmt.Sprintf("%s: %d starts after %d; another runs: %t", key, n, last, w.running[key]))
 	}
 	w.running[key] = true
 }
@@ -134,7 +135,8 @@ func init() {
 		return
 	}
 	err := jobs.Worker{
-		Queue: "exports", Group: "g", Consume: client.ConsumeOptions{Concurrency: 4, DrainTimeout: 20 * time.Millisecond},
+		Queue: "exports", Group: "g",
+		Consume: client.ConsumeOptions{Concurrency: 4, DrainTimeout: 20 * time.Millisecond},
 		Routes: []jobs.Route{export.Handle(func(ctx context.Context, j jobs.Job[int]) error {
 			fmt.Println("attempt", j.Attempt)
 			if len(os.Args) > 1 {
