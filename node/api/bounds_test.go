@@ -21,12 +21,13 @@ func TestConsumeSettleRefusesBadDurations(t *testing.T) {
 		{Kind: "extend", LeaseMs: wraps, Receipts: []string{"r"}},
 	} {
 		settle.Id = uint64(i + 1)
+		limit := map[string]string{"nack": "31536000000", "extend": "43200000"}[settle.Kind]
 		require.NoError(t, stream.Send(&tierqv1.ConsumeRequest{Request: &tierqv1.ConsumeRequest_Settle{Settle: settle}}))
 		resp, err := stream.Receive()
 		require.NoError(t, err)
 		require.Equal(t, settle.Id, resp.GetSettled().GetId())
 		require.Equal(t, "INVALID_ARGUMENT", resp.GetSettled().GetResults()[0].GetName())
-		require.Contains(t, resp.GetSettled().GetResults()[0].GetText(), "_ms: 18446744073710, at most 43200000")
+		require.Contains(t, resp.GetSettled().GetResults()[0].GetText(), "_ms: 18446744073710, at most "+limit)
 	}
 	require.NoError(t, errors.Join(stream.CloseRequest(), stream.CloseResponse()))
 }

@@ -145,7 +145,7 @@ func TestPlainRefusesBadInputByName(t *testing.T) {
 		{"q/ack", `{"receipts":["a"],"receipts":["b"]}`, "and nothing else"},
 		{"q/ack", `{"receipt":["a"]}`, `unknown field \"receipt\"`},
 		{"q/ack", `{"receipts":[` + strings.Repeat(`"a",`, maxSettle) + `"a"]}`, "BATCH_TOO_LARGE"},
-		{"q/nack?receipt=a&delay=366d", "", `"delay, in ms: 31622400000, and no queue allows more`},
+		{"q/nack?receipt=a&delay=366d", "", `"delay, in ms: 31622400000, at most`},
 		{"q/reject?receipt=a&reason=%ff", "", "reason: not UTF-8"},
 		{"q/extend?receipt=a", "", "lease: say how long"},
 	}

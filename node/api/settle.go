@@ -63,7 +63,7 @@ func (s groupService) Extend(ctx context.Context, req *connect.Request[tierqv1.E
 // withinDelay refuses a delay of a nack that no queue allows. The partition checks the queue's own limit.
 func withinDelay(field string, ms uint64) error {
 	if ms > queue.MaxDelayMsHard {
-		return code.New(code.InvalidArgument, "%s: %d, and no queue allows more than %d (365 days)",
+		return code.New(code.InvalidArgument, "%s: %d, at most %d (365 days) are allowed",
 			field, ms, uint64(queue.MaxDelayMsHard))
 	}
 	return nil
