@@ -21,6 +21,7 @@ import (
 	"github.com/tierq/tierq/queue/certs"
 	"github.com/tierq/tierq/queue/replica"
 	"github.com/tierq/tierq/queue/store"
+	"github.com/tierq/tierq/swarm"
 	"github.com/tierq/tierq/wal"
 )
 
@@ -67,8 +68,8 @@ type Config struct {
 	// Faults, if not nil, stands in the way of what this host sends to the others. Tests only: no configuration leads here.
 	Faults Faults
 
-	// Installer streams the state of a full replica to one that is behind its leader's log. Without one, a host can
-	// neither send nor take a whole state.
+	// Installer streams the state of a full replica to one that is behind its leader's log. All hosts of a fleet need
+	// the same kind. Defaults to a swarm.Installer, which `tierq serve` uses too.
 	Installer replica.Installer
 
 	// Fetcher brings a replica only what it lacks, and heals in place. Without a Fetcher, or with a stock log, this
@@ -239,7 +240,7 @@ func (c *Config) EnsureDefaults() {
 		c.Logger = zap.NewNop()
 	}
 	if c.Installer == nil {
-		c.Installer = noInstaller{}
+		c.Installer = &swarm.Installer{}
 	}
 	if c.WallClock == nil {
 		c.WallClock = time.Now
@@ -261,33 +262,34 @@ func (c *Config) Validate() error {
 	var errs []error
 	fail := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	if c.DataDir == "" {
-		fail("the data directory is not set")
+		fail("Config.DataDir: the data directory is not set")
 	}
 	if c.RTT < 5*time.Millisecond || c.RTT > time.Second {
-		fail("the engine's tick %v is not in [5ms, 1s]", c.RTT)
+		fail("Config.RTT: the engine's tick %v is not in [5ms, 1s]", c.RTT)
 	}
 	if c.HeartbeatTicks < 1 || c.ElectionTicks < 5*c.HeartbeatTicks {
-		fail("an election timeout of %d ticks is not at least 5 heartbeats of %d", c.ElectionTicks, c.HeartbeatTicks)
+		fail("Config.ElectionTicks: an election timeout of %d ticks is not at least 5 heartbeats of %d",
+			c.ElectionTicks, c.HeartbeatTicks)
 	}
 	if c.MaxLogBytes != 0 && c.MaxLogBytes < LeastLogBytes {
-		fail("the log's bound of %d bytes is below %d", c.MaxLogBytes, LeastLogBytes)
+		fail("Config.MaxLogBytes: the log's bound of %d bytes is below %d", c.MaxLogBytes, LeastLogBytes)
 	}
 	if self, ok := c.self(); !ok {
-		fail("host %d is not in the list of hosts", c.HostID)
+		fail("Config.HostID: host %d is not in the list of hosts", c.HostID)
 	} else if c.Single && (self.Role != catalog.HostFull || len(c.Hosts) > 1) {
-		fail("a single host is a full host, and its list names no other host")
+		fail("Config.Single: a single host is a full host, and its list names no other host")
 	} else if self.Role == catalog.HostFull && c.fullHosts() < 2 && !c.Single {
-		fail("a fleet needs at least 2 full hosts, the list of hosts has %d", c.fullHosts())
+		fail("Config.Hosts: a fleet needs at least 2 full hosts, the list of hosts has %d", c.fullHosts())
 	}
 	seen := make(map[string]uint64)
 	for i, h := range c.Hosts {
 		errs = append(errs, h.validate())
 		if slices.ContainsFunc(c.Hosts[:i], func(o HostSpec) bool { return o.ID == h.ID }) {
-			fail("host %d is in the list of hosts twice", h.ID)
+			fail("Config.Hosts: host %d is in the list of hosts twice", h.ID)
 		}
 		for _, address := range []string{h.RaftAddr, h.PeerAddr} {
 			if other, ok := seen[address]; ok && address != "" {
-				fail("address %s is given to host %d and to host %d", address, other, h.ID)
+				fail("Config.Hosts: address %s is given to host %d and to host %d", address, other, h.ID)
 			}
 			seen[address] = h.ID
 		}
@@ -297,15 +299,24 @@ func (c *Config) Validate() error {
 
 func (h *HostSpec) validate() error {
 	if h.ID == 0 {
-		return errors.New("host ids begin at 1")
+		return errors.New("HostSpec.ID: host ids begin at 1")
 	}
 	if h.Role != catalog.HostFull && h.Role != catalog.HostWitness {
-		return fmt.Errorf("host %d: the role is neither full nor witness", h.ID)
+		return fmt.Errorf("HostSpec.Role: host %d: the role is neither full nor witness", h.ID)
 	}
 	if len(h.Domain) > catalog.MaxDomainBytes {
-		return fmt.Errorf("host %d: the domain is longer than %d bytes", h.ID, catalog.MaxDomainBytes)
+		return fmt.Errorf("HostSpec.Domain: host %d: the domain is longer than %d bytes", h.ID, catalog.MaxDomainBytes)
 	}
-	return errors.Join(checkAddress(h.ID, "Raft", h.RaftAddr), checkAddress(h.ID, "peer", h.PeerAddr))
+	return errors.Join(inField("HostSpec.RaftAddr", checkAddress(h.ID, "Raft", h.RaftAddr)),
+		inField("HostSpec.PeerAddr", checkAddress(h.ID, "peer", h.PeerAddr)))
+}
+
+// inField puts a field's name before an error, if there is one.
+func inField(name string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", name, err)
 }
 
 // checkAddress accepts host:port with a port from 1.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"syscall"
 
@@ -22,10 +23,10 @@ const (
 	lastCrashFile = "crash.last.log"
 )
 
-// The runtime has one file for the process. The host that was opened last has it.
+// The runtime has one file for the process. Of the open hosts, the newest has it.
 var (
 	crashMu    sync.Mutex
-	crashOwner *RaftHost
+	crashFiles []*os.File // of the open hosts, oldest first
 )
 
 // openCrashFile returns whether the last process that ran this host ended by a panic, and takes the file for this one.
@@ -50,7 +51,7 @@ func (h *RaftHost) openCrashFile() (panicked bool, err error) {
 	if err := debug.SetCrashOutput(h.crash, debug.CrashOptions{}); err != nil {
 		return panicked, fmt.Errorf("open the crash file: %w", err)
 	}
-	crashOwner = h
+	crashFiles = append(crashFiles, h.crash)
 	return panicked, nil
 }
 
@@ -61,9 +62,13 @@ func (h *RaftHost) closeCrashFile() {
 	}
 	crashMu.Lock()
 	defer crashMu.Unlock()
-	if crashOwner == h {
-		crashOwner = nil
-		if err := debug.SetCrashOutput(nil, debug.CrashOptions{}); err != nil {
+	if i := slices.Index(crashFiles, h.crash); i >= 0 {
+		crashFiles = slices.Delete(crashFiles, i, i+1)
+		var newest *os.File
+		if len(crashFiles) > 0 {
+			newest = crashFiles[len(crashFiles)-1]
+		}
+		if err := debug.SetCrashOutput(newest, debug.CrashOptions{}); err != nil {
 			h.log.Warn("the crash file is not released", zap.Error(err))
 		}
 	}

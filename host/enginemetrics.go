@@ -18,6 +18,17 @@ import (
 // untyped. A replica's series end when the replica stops.
 func EngineGatherer() prometheus.Gatherer { return prometheus.GathererFunc(gatherEngine) }
 
+// EngineGatherer returns the engine's series for this host's metrics page. It has none while a host of another fleet is
+// open in the process: the series name shards and replicas but no fleet, so they would show the other fleet's state.
+func (h *RaftHost) EngineGatherer() prometheus.Gatherer {
+	return prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+		if !residents.oneFleet(h.resident) {
+			return nil, nil
+		}
+		return gatherEngine()
+	})
+}
+
 func gatherEngine() ([]*dto.MetricFamily, error) {
 	var text bytes.Buffer
 	dragonboat.WriteHealthMetrics(&text)

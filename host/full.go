@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"path/filepath"
 	"sync"
 
@@ -93,19 +92,6 @@ func (s *states) remove(shard uint64) error {
 }
 
 func (s *states) close() error { return s.store.Close() }
-
-// noInstaller stands in where a host was given none: it can neither send nor take a whole state.
-type noInstaller struct{}
-
-var errNoInstaller = errors.New("this host was opened without an installer")
-
-func (noInstaller) Save(io.Writer, uint64, uint64, uint32, func(func(key, value []byte) error) error, <-chan struct{}) error {
-	return errNoInstaller
-}
-
-func (noInstaller) Load(io.Reader, uint64, func(key, value []byte) error, <-chan struct{}) (uint64, error) {
-	return 0, errNoInstaller
-}
 
 // liveState is the state of a full replica while it runs.
 type liveState struct {

@@ -48,6 +48,7 @@ const maxInMemLogBytes = 64 << 20
 type RaftHost struct {
 	cfg      Config
 	log      *zap.Logger
+	resident *resident
 	lock     *dirLock
 	crash    *os.File // what the process says when it panics
 	journal  *journal
@@ -151,6 +152,7 @@ func Open(cfg Config) (_ *RaftHost, err error) {
 		return nil, err
 	}
 	h := newRaftHost(cfg)
+	residents.add(h.resident)
 	defer func() {
 		if err != nil {
 			h.tellRefusal(err)
@@ -185,6 +187,7 @@ func newRaftHost(cfg Config) *RaftHost {
 		refused: make(chan struct{}),
 	}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
+	h.resident = &resident{log: h.log, fleet: h.fleetName}
 	h.copies, h.endings, h.troubles = newCopies(h), newEndings(h), newTroubles(h)
 	h.isolation = newIsolation(h)
 	h.catchUp = newCatchUp(h)
@@ -293,9 +296,7 @@ func (h *RaftHost) openEngine() error {
 	if err := CheckStraySettings("."); err != nil {
 		return err
 	}
-	if err := routeEngineLog(h.cfg.Logger); err != nil {
-		return err
-	}
+	routeEngineLog()
 	settings, err := ApplySoftSettings(h.cfg.ManyShards)
 	if err != nil {
 		return err
@@ -427,6 +428,7 @@ func (h *RaftHost) Close() error {
 
 // release closes what is open, in the order in which it is used. Background work ends before the engine: it calls it.
 func (h *RaftHost) release() error {
+	defer residents.remove(h.resident)
 	h.cancel()
 	h.catalog.Release()
 	var errs []error

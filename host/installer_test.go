@@ -5,6 +5,12 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/host/catalog"
 )
 
 // wholeStates is an installer without checksums: index, then lengths, keys and values.
@@ -57,4 +63,31 @@ func readPart(b *bufio.Reader) ([]byte, error) {
 	p := make([]byte, n)
 	_, err = io.ReadFull(b, p)
 	return p, err
+}
+
+func TestHostsWithoutAnInstallerSendWholeStates(t *testing.T) {
+	f := newTestFleet(t, 2, 1)
+	var installed atomic.Bool
+	f.tune = func(c *Config) {
+		c.Installer, c.SnapshotEntries = nil, 40
+		c.OnInstalled = func(uint64) { installed.Store(true) }
+	}
+	l := startLagging(f, 2)
+	l.stop(l.follower)
+	l.outrunLog()
+	l.start(l.follower)
+	l.awaitCaughtUp()
+	eventually(t, "a state was installed", installed.Load)
+}
+
+func TestConfigIsRefusedByField(t *testing.T) {
+	_, err := Open(Config{RTT: 1, MaxLogBytes: 1, Hosts: []HostSpec{{}, {ID: 1}, {ID: 2, Role: catalog.HostFull}}})
+	for _, field := range []string{
+		"Config.DataDir", "Config.RTT", "Config.MaxLogBytes", "HostSpec.ID", "HostSpec.Role", "HostSpec.RaftAddr",
+		"HostSpec.PeerAddr",
+	} {
+		require.ErrorContains(t, err, field+": ")
+	}
+	_, err = Open(Config{})
+	require.ErrorContains(t, err, "Config.HostID: ")
 }

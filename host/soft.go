@@ -104,7 +104,8 @@ func ApplySoftSettings(manyShards bool) ([]SoftSetting, error) {
 			v.Value, other = v.many, v.Value
 		}
 		if *v.variable == other {
-			return nil, fmt.Errorf("another host of this process runs with %s %d: hosts of one process have the same profile", v.Name, other)
+			return nil, fmt.Errorf("another host of this process runs with %s %d: hosts of one process have the same "+
+				"profile (Config.Profile of node, Config.ManyShards of host)", v.Name, other)
 		}
 	}
 	return applySoftSettings(variables)

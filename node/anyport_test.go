@@ -105,4 +105,15 @@ func TestOptionsAreRefusedByField(t *testing.T) {
 	err = DevConfig{Admin: ":7191"}.Validate()
 	require.Regexp(t, `^DevConfig.Admin: :7191 is not a loopback .* set Insecure`, err)
 	require.NotContains(t, err.Error(), "--")
+	require.ErrorContains(t, DevConfig{API: singleAdmin}.Validate(), "DevConfig.Admin: API binds")
+
+	_, err = Open(Config{
+		Single: true, MaxLogBytes: 1, Hosts: []HostConfig{{API: ":1", Peer: "x"}}, TLS: &TLSFiles{},
+		SQS: SQSConfig{URL: "x"},
+	}, Listeners{}, nil)
+	for _, field := range []string{"MaxLogBytes", "Hosts[0].Peer", "Insecure", "TLS.CA", "SQS.URL"} {
+		require.ErrorContains(t, err, "(Config."+field+")")
+	}
+	_, err = ParseConfig([]byte(plus("max_log_bytes: 1")))
+	require.Regexp(t, `max_log_bytes: .* leave the key out$`, err, "a file's reader gets keys only")
 }

@@ -167,8 +167,17 @@ func (c *Config) EnsureDefaults() {
 	}
 }
 
-// Validate joins every problem of the configuration; each names the key and the fix.
+// Validate joins every problem of the configuration; each names the key, the fix and the field.
 func (c *Config) Validate() error {
+	problems := c.problems()
+	for i, p := range problems {
+		problems[i] = withField(p)
+	}
+	return errors.Join(problems...)
+}
+
+// problems lists what is wrong. Each problem begins with its key in the file.
+func (c *Config) problems() []error {
 	var problems []error
 	bad := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
 	if _, err := zapcore.ParseLevel(c.Log); err != nil {
@@ -225,7 +234,7 @@ func (c *Config) Validate() error {
 	if _, err := c.browserPolicy(); err != nil {
 		problems = append(problems, err)
 	}
-	return errors.Join(problems...)
+	return problems
 }
 
 func (h *HostConfig) problems() []string {

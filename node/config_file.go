@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net"
 	"regexp"
@@ -55,7 +56,7 @@ func readConfig(raw []byte) *configFile {
 		f.readAdmin()
 		f.refuseZeroDurations()
 		f.cfg.EnsureDefaults()
-		f.noteInvalid(f.cfg.Validate())
+		f.noteInvalid(errors.Join(f.cfg.problems()...))
 		f.noteDomains()
 		f.notePorts()
 	}

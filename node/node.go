@@ -1,7 +1,3 @@
-// Package node assembles a host: the Raft host, a partition in service for every full replica, the host's part in its
-// fleet, and the listeners. It is the only package that knows them all.
-//
-// A full host is Open, Serve, Close; a witness host the same without partitions and without an API listener.
 package node
 
 import (
@@ -202,7 +198,7 @@ func closeListeners(ls Listeners) {
 
 func (n *Node) hostConfig(ls Listeners) host.Config {
 	c := host.Config{
-		HostID: n.cfg.Host, DataDir: n.cfg.Data, Installer: &swarm.Installer{}, PeerListener: ls.Peer, Logger: n.log, Registerer: n.registry, LowSpaceBytes: n.cfg.LowSpaceBytes, TLS: n.peerCerts, RequireHostIDs: n.cfg.TLSRequireHostIDs, WallClock: n.cfg.wall,
+		HostID: n.cfg.Host, DataDir: n.cfg.Data, PeerListener: ls.Peer, Logger: n.log, Registerer: n.registry, LowSpaceBytes: n.cfg.LowSpaceBytes, TLS: n.peerCerts, RequireHostIDs: n.cfg.TLSRequireHostIDs, WallClock: n.cfg.wall,
 		ManyShards:       n.cfg.Profile == ProfileManyShards,
 		OnApplied:        n.onApplied,
 		OnInstalled:      n.onInstalled,
@@ -335,7 +331,7 @@ func (n *Node) AdminAddr() net.Addr { return n.adminAddr }
 // AwaitReady returns once the host is part of its fleet.
 func (n *Node) AwaitReady(ctx context.Context) error { return n.raft.AwaitReady(ctx) }
 
-// Close hands homes and leaders over where it can, ends the calls, and stops the host. It takes at most three times drainTimeout and
+// Close hands homes and leaders over where it can, ends the calls, and stops the host. It takes at most 15 s and
 // may be called more than once.
 func (n *Node) Close() error {
 	n.closeOnce.Do(func() {

@@ -3,13 +3,14 @@ package node
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"strconv"
 	"strings"
 
 	"github.com/tierq/tierq/node/internal/address"
 )
 
-// optionError refuses a field of SingleOptions or DevConfig. Its text names fields.
+// optionError refuses a field of Config, SingleOptions or DevConfig. Its text names fields.
 type optionError struct {
 	text      string
 	withFlags string // the same for a user of the command
@@ -42,5 +43,41 @@ func checkListenOptions(typ, api, admin string, insecure bool, who string) error
 			return &optionError{field + problem + "set Insecure" + effect, flag + problem + "add --insecure" + effect}
 		}
 	}
+	if bothLoopbacks(api) == bothLoopbacks(admin) && !anyPort(api) {
+		const fix = " too: give each its own port"
+		return &optionError{typ + ".Admin: API binds " + admin + fix, "--admin: --api binds " + admin + fix}
+	}
 	return nil
+}
+
+// withField adds the field of Config to a problem that begins with a key of the file.
+func withField(problem error) error {
+	key := leadingKey.FindString(problem.Error())
+	if tlsFix[key] != "" { // The name of a listener that binds beyond loopback.
+		key = "insecure"
+	}
+	path, typ := "Config", reflect.TypeFor[Config]()
+	for part := range strings.SplitSeq(key, ".") {
+		name, _, _ := strings.Cut(part, "[")
+		field, ok := fieldWithKey(typ, name)
+		if !ok {
+			break
+		}
+		path, typ = path+"."+field.Name+part[len(name):], field.Type
+	}
+	return &optionError{fmt.Sprintf("%v (%s)", problem, path), problem.Error()}
+}
+
+func fieldWithKey(typ reflect.Type, key string) (reflect.StructField, bool) {
+	if typ.Kind() == reflect.Pointer || typ.Kind() == reflect.Slice {
+		typ = typ.Elem()
+	}
+	if typ.Kind() == reflect.Struct {
+		for field := range typ.Fields() {
+			if name, _, _ := strings.Cut(field.Tag.Get("yaml"), ","); name == key && key != "" {
+				return field, true
+			}
+		}
+	}
+	return reflect.StructField{}, false
 }

@@ -61,8 +61,7 @@ func RunUntil(ctx, patience context.Context, cfg Config, log *zap.Logger) error 
 	case <-ctx.Done():
 	}
 	n.log.Info("host stops: homes are handed over first", event.Is("host-stops"))
-	n.prepareStop(patience)
-	return n.Close()
+	return n.Shutdown(patience)
 }
 
 // NewLogger logs as JSON lines to stderr from a level on.

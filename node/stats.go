@@ -181,7 +181,7 @@ func (n *Node) ready() error {
 
 // gatherer joins our series with the engine's own.
 func (n *Node) gatherer() prometheus.Gatherer {
-	return prometheus.Gatherers{n.registry, host.EngineGatherer()}
+	return prometheus.Gatherers{n.registry, n.raft.EngineGatherer()}
 }
 
 // collector reads gauges when they are asked for.

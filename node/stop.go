@@ -40,6 +40,13 @@ func (c StopConfig) problems() (out []error) {
 	return out
 }
 
+// Shutdown stops a host of a fleet as `tierq serve` does at a signal: it makes the waits of Config.Stop, and then calls
+// Close. The end of ctx cuts only the waits short.
+func (n *Node) Shutdown(ctx context.Context) error {
+	n.prepareStop(ctx)
+	return n.Close()
+}
+
 // prepareStop makes the waits of StopConfig, or fewer if ctx ends. The host serves meanwhile. Its health check passes
 // during the first wait, because the host that catches up is not ready, and a balancer needs one host.
 func (n *Node) prepareStop(ctx context.Context) {

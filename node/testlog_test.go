@@ -9,8 +9,7 @@ import (
 	"go.uber.org/zap/zaptest"
 )
 
-// testLog returns a logger that falls silent when the test has ended. The engine keeps the first host's logger for the
-// whole process, and a line to an ended test can panic.
+// testLog returns a logger that falls silent when the test has ended. A line to an ended test can panic.
 func testLog(t testing.TB, level zapcore.Level) *zap.Logger {
 	l := &endingLog{TB: t}
 	t.Cleanup(func() {

@@ -73,7 +73,7 @@ type RegisterHost struct{ Host Host }
 // the name are refused with QueueExistsMismatch. An operation id names one creation of its tenant: a late copy cannot
 // bring back a queue that was deleted since.
 type CreateQueue struct {
-	OperationID uint64
+	OperationID uint64 // required: a random number, and the same number when the call is repeated
 	Tenant      string // "": DefaultTenant
 	Name        string
 	// Options are complete: the proposer has filled in the defaults, which are its binary's, and checked them. Version and

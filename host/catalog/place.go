@@ -126,7 +126,7 @@ func (s *State) candidates(load map[uint64]int, down downHosts, role HostRole) [
 func (s *State) noPlacement(q Queue) *refusal {
 	refused := s.tooFewHosts(q.Replicas, q.Witnesses)
 	if s.d.single() && q.Replicas > 1 {
-		refused.detail += ": a single server takes `--replicas 1`"
+		refused.detail += ": a single server keeps 1 replica: set Replicas to 1, or give `--replicas 1`"
 	}
 	return refused
 }

@@ -284,7 +284,7 @@ func wanted(c *CreateQueue) (Queue, *refusal) {
 	q.Options.Partitions = max(q.Options.Partitions, 1)
 	switch {
 	case c.OperationID == 0:
-		return q, refuse(code.InvalidArgument, "a creation needs an operation id")
+		return q, refuse(code.InvalidArgument, "a creation needs an operation id: set OperationID to a random number")
 	case !queue.ValidName(q.Name):
 		return q, refuse(code.InvalidName, "%q is not a queue's name: %s", clip(q.Name), code.InvalidName.Info().Text)
 	case !queue.ValidName(q.Tenant):

@@ -22,6 +22,8 @@ type rule struct {
 
 // rules is the whole table: a package that is not in it fails, and so does an arrow that is not in it.
 var rules = map[string]rule{
+	"queue/stdlog":                      {ours: []string{"queue/stdlog/internal/saved"}},
+	"queue/stdlog/internal/saved":       {},
 	"node/internal/address":             {},
 	"node/internal/browser":             {},
 	"node/internal/budget":              {},
@@ -59,7 +61,7 @@ var rules = map[string]rule{
 	"wal":                               {dragonboat: true},
 	"witness":                           {dragonboat: true},
 	"swarm":                             {},
-	"host":                              {ours: []string{"queue/certs", "wal", "witness", "queue", "queue/code", "queue/store", "queue/replica", "host/catalog", "host/event", "host/peer", "host/peer/...", "host/raftnet", "host/internal/..."}, dragonboat: true},
+	"host":                              {ours: []string{"queue/certs", "wal", "witness", "swarm", "queue", "queue/code", "queue/store", "queue/replica", "host/catalog", "host/event", "host/peer", "host/peer/...", "host/raftnet", "host/internal/..."}, dragonboat: true},
 	"host/internal/hold":                {},
 	"host/internal/flow":                {dragonboat: true},
 	"host/internal/room":                {},
@@ -112,7 +114,9 @@ var rules = map[string]rule{
 
 type pkg struct {
 	ImportPath string
+	Name       string
 	Imports    []string
+	Deps       []string
 }
 
 func TestArrows(t *testing.T) {
@@ -139,6 +143,7 @@ func check(t *testing.T, name string, r rule, imp string) {
 	case strings.HasPrefix(imp, "github.com/cockroachdb/pebble/") && !strings.HasPrefix(imp, "github.com/cockroachdb/pebble/v2"),
 		imp == "github.com/cockroachdb/pebble":
 		t.Errorf("%s imports pebble v1 (%s): it breaks the Raft engine's build, use pebble/v2", name, imp)
+	case imp == module+"/queue/stdlog" && r.dragonboat: // It goes with the engine.
 	case strings.HasPrefix(imp, module+"/"):
 		if target := strings.TrimPrefix(imp, module+"/"); !allowed(r.ours, target) {
 			t.Errorf("%s -> %s is not an arrow of the table", name, target)
@@ -161,7 +166,7 @@ func allowed(ours []string, target string) bool {
 // list returns the module's packages with what their non-test files import.
 func list(t *testing.T) []pkg {
 	t.Helper()
-	cmd := exec.Command("go", "list", "-json=ImportPath,Imports", module+"/...")
+	cmd := exec.Command("go", "list", "-json=ImportPath,Name,Imports,Deps", module+"/...")
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
