@@ -58,7 +58,9 @@ func (c *Client) changeQueue(ctx context.Context, have *tierqv1.Queue, want *tie
 // "" is the default group. Call it at every start, from any number of instances at once. If nothing differs it only
 // reads, and the role consume is enough; a change needs admin.
 //
-// A group that exists keeps its position, its home and a pause. After any error the call may be repeated.
+// A named option takes effect: MaxAttempts or DeadAtReceive ends a group's UnlimitedAttempts, and Backoff,
+// BackoffFactor or BackoffCap ends its Delays, unless spec names those too. A group that exists keeps its position, its
+// home and a pause. After any error the call may be repeated.
 func (c *Client) EnsureGroup(ctx context.Context, queue, name string, spec GroupSpec) error {
 	want, e := spec.request(queue, name)
 	if e != nil {
@@ -77,9 +79,10 @@ func (c *Client) EnsureGroup(ctx context.Context, queue, name string, spec Group
 		if first != nil {
 			create.Config = first.Config // A create makes the others follow partition 0. The next round compares.
 		}
-		_, err = c.CreateGroup(ctx, create)
+		made, err := c.CreateGroup(ctx, create)
 		raced := code.Is(err, code.GroupExistsMismatch, code.MutationFenced, code.UnknownGroup)
-		return raced || err == nil && first != nil, err
+		// An older host accepts somebody else's new group although that group overrides a named option.
+		return raced || err == nil && (first != nil || len(declare.Group(made.GetConfig(), want.Config)) > 0), err
 	})
 }
 

@@ -1,16 +1,22 @@
 package client_test
 
 import (
+	"context"
 	"math"
+	"net/http"
+	"net/http/httptest"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"connectrpc.com/connect"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/clienttest"
 	"github.com/tierq/tierq/queue/code"
@@ -123,4 +129,50 @@ func TestEnsureRefusals(t *testing.T) {
 	})
 	refused(c.EnsureGroup(ctx, "q", "g", client.GroupSpec{MaxAttempts: 9}), code.NotPermitted,
 		`change group "g" (max_attempts is 0, not 9): this needs the role admin`)
+}
+
+// Somebody else creates the group between the first look and the create, and a host of an older version accepts the
+// create.
+func TestEnsureComparesTheGroupThatACreateAnswers(t *testing.T) {
+	theirs := &tierqv1.Group{Name: "g", Config: &tierqv1.GroupConfig{MaxAttempts: 2, UnlimitedAttempts: true}}
+	var created atomic.Bool
+	var changed atomic.Pointer[tierqv1.GroupConfig]
+	mux := http.NewServeMux()
+	stub(mux, tierqv1connect.QueueServiceLocateQueueProcedure,
+		func(*tierqv1.LocateQueueRequest) *tierqv1.LocateQueueResponse {
+			return &tierqv1.LocateQueueResponse{Partitions: []*tierqv1.Partition{{}}}
+		})
+	stub(mux, tierqv1connect.GroupServiceListGroupsProcedure,
+		func(*tierqv1.ListGroupsRequest) *tierqv1.ListGroupsResponse {
+			if !created.Load() {
+				return &tierqv1.ListGroupsResponse{}
+			}
+			return &tierqv1.ListGroupsResponse{Groups: []*tierqv1.Group{theirs}}
+		})
+	stub(mux, tierqv1connect.GroupServiceCreateGroupProcedure,
+		func(*tierqv1.CreateGroupRequest) *tierqv1.CreateGroupResponse {
+			created.Store(true)
+			return &tierqv1.CreateGroupResponse{Group: theirs}
+		})
+	stub(mux, tierqv1connect.AdminServiceConfigureGroupProcedure,
+		func(r *tierqv1.ConfigureGroupRequest) *tierqv1.ConfigureGroupResponse {
+			changed.Store(r.Config)
+			return &tierqv1.ConfigureGroupResponse{Group: &tierqv1.Group{Name: "g", Config: r.Config}}
+		})
+	host := httptest.NewUnstartedServer(mux)
+	host.Config.Protocols = new(http.Protocols)
+	host.Config.Protocols.SetUnencryptedHTTP2(true)
+	host.Start()
+	t.Cleanup(host.Close)
+
+	c := open(t, quick(host.Listener.Addr().String()))
+	require.NoError(t, c.EnsureGroup(within(t, clienttest.Patience), "q", "g", client.GroupSpec{MaxAttempts: 2}))
+	require.True(t, proto.Equal(&tierqv1.GroupConfig{MaxAttempts: 2}, changed.Load()), "%v", changed.Load())
+}
+
+func stub[Req, Res any](mux *http.ServeMux, procedure string, answer func(*Req) *Res) {
+	mux.Handle(procedure, connect.NewUnaryHandler(procedure,
+		func(_ context.Context, r *connect.Request[Req]) (*connect.Response[Res], error) {
+			return connect.NewResponse(answer(r.Msg)), nil
+		}))
 }

@@ -2,6 +2,8 @@
 // fake fleet share the rules, and a deploy tool can use them to show what a create would refuse:
 //
 //   - An option at its zero value is not named, and any value satisfies it.
+//   - A named option must take effect. A group differs if it has an option that is not named and overrides a named
+//     option: see [ClearOverrides].
 //   - A pause, a start position and a home say how something new begins. Operators change them later, so they are
 //     never compared.
 //   - A queue without key order may have more partitions than a create names, because it can grow. Partitions that
@@ -34,9 +36,11 @@ const (
 type Difference struct {
 	Option, Have, Want string
 	Remedy             Remedy
+	// Overrides is set if Option itself is not named. It is the named option that Option leaves without effect.
+	Overrides string
 }
 
-// Differences are listed in the order of the API's fields.
+// Differences are listed in the order of the API's fields, with the overriding options last.
 type Differences []Difference
 
 // Need reports whether some difference needs the remedy.
@@ -49,6 +53,9 @@ func (ds Differences) String() string {
 	parts := make([]string, len(ds))
 	for i, d := range ds {
 		parts[i] = fmt.Sprintf("%s is %s, not %s", d.Option, d.Have, d.Want)
+		if d.Overrides != "" {
+			parts[i] = fmt.Sprintf("%s is set and overrides %s", d.Option, d.Overrides)
+		}
 	}
 	return strings.Join(parts, "; ")
 }
@@ -60,15 +67,15 @@ func Queue(have *tierqv1.Queue, want *tierqv1.CreateQueueRequest) Differences {
 	if h, w := have.GetReplicas(), want.GetReplicas(); h != 0 && w != 0 {
 		if h != w || have.GetWitnesses() != want.GetWitnesses() {
 			is, asked := layout(h, have.GetWitnesses()), layout(w, want.GetWitnesses())
-			ds = append(ds, Difference{"replicas", is, asked, Recreate})
+			ds = append(ds, Difference{"replicas", is, asked, Recreate, ""})
 		}
 	}
 	h, w := max(uint32(len(have.GetPartitions())), have.GetGrowingTo()), want.GetPartitions()
 	switch keyed := have.GetOptions().GetOrdering() == tierqv1.Ordering_ORDERING_KEY; {
 	case keyed && w != 0 && w != h:
-		ds = append(ds, Difference{"partitions", fmt.Sprint(h), fmt.Sprint(w), Recreate})
+		ds = append(ds, Difference{"partitions", fmt.Sprint(h), fmt.Sprint(w), Recreate, ""})
 	case w > h:
-		ds = append(ds, Difference{"partitions", fmt.Sprint(h), fmt.Sprint(w), Grow})
+		ds = append(ds, Difference{"partitions", fmt.Sprint(h), fmt.Sprint(w), Grow, ""})
 	}
 	return ds
 }
@@ -81,14 +88,29 @@ func layout(replicas, witnesses uint32) string {
 }
 
 // Group compares a group's policy with that of a create.
-func Group(have, want *tierqv1.GroupConfig) Differences { return compare(have, want) }
+func Group(have, want *tierqv1.GroupConfig) Differences {
+	merged := &tierqv1.GroupConfig{}
+	proto.Merge(merged, have)
+	return append(compare(have, want), merge(merged, want)...)
+}
 
-// Merge sets the options that want names in have.
+// Merge sets the options that want names in have, and clears the other options that would override them.
 func Merge[M *tierqv1.QueueOptions | *tierqv1.GroupConfig](have, want M) {
-	to, from := any(have).(proto.Message).ProtoReflect(), any(want).(proto.Message).ProtoReflect()
+	merge(any(have).(proto.Message), any(want).(proto.Message))
+}
+
+func merge(have, want proto.Message) (cleared Differences) {
+	to, from := have.ProtoReflect(), want.ProtoReflect()
 	for _, f := range named(from) {
 		to.Set(f, from.Get(f))
 	}
+	policy, ok := have.(*tierqv1.GroupConfig)
+	if !ok {
+		return nil
+	}
+	return ClearOverrides(policy, func(option string) bool {
+		return from.Has(from.Descriptor().Fields().ByName(protoreflect.Name(option)))
+	})
 }
 
 func compare(have, want proto.Message) (ds Differences) {
