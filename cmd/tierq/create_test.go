@@ -4,6 +4,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -41,4 +42,51 @@ func TestCreateAtEveryStart(t *testing.T) {
 	err = worker.EnsureGroup(t.Context(), "q", "g", client.GroupSpec{MaxAttempts: 6})
 	require.True(t, code.Is(err, code.NotPermitted), "%v", err)
 	require.ErrorContains(t, err, "max_attempts is 5, not 6")
+}
+
+func TestANamedOptionEndsWhatOverridesIt(t *testing.T) {
+	t.Parallel()
+	f := openTokenFleet(t)
+	f.ok("queue create q --partitions 2")
+	f.ok("group create q g")
+	token, err := os.ReadFile(f.path("operator"))
+	require.NoError(t, err)
+	c, err := client.New(client.Options{Addrs: []string{f.api}, Token: strings.TrimSpace(string(token))})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, c.Close(t.Context())) }()
+
+	// The named values are the defaults, so only the overriding options differ.
+	const named = "q g --max-attempts 5 --backoff 1s"
+	for front, change := range map[string]func(){
+		"EnsureGroup": func() {
+			require.NoError(t, c.EnsureGroup(t.Context(), "q", "g", client.GroupSpec{MaxAttempts: 5, Backoff: time.Second}))
+		},
+		"configure": func() {
+			_, notes := f.ok("group configure " + named)
+			require.Equal(t, "tierq: --delays is cleared, because it would override --backoff\n"+
+				"tierq: --unlimited-attempts is cleared, because it would override --max-attempts\n", notes)
+		},
+		"apply": func() {
+			require.Contains(t, f.apply("queues: [{name: q, groups: [{name: g, max_attempts: 5, backoff: 1s}]}]"),
+				"  delays: [1m] → []\n  unlimited_attempts: true → false\n")
+		},
+	} {
+		f.ok("group configure q g --unlimited-attempts --delays 1m")
+		require.Contains(t, f.apply(f.export()), "0 changed", "an export names both options")
+		f.ok("group create " + named + " --unlimited-attempts --delays 1m")
+		require.Contains(t, f.refused("group create "+named),
+			"(--delays is set and overrides --backoff; --unlimited-attempts is set and overrides --max-attempts)")
+		change()
+		groups, err := c.ListGroups(t.Context(), "q")
+		require.NoError(t, err)
+		require.Len(t, groups[0].Partitions, 2)
+		for _, g := range groups[0].Partitions {
+			require.False(t, g.Config.UnlimitedAttempts, front)
+			require.Empty(t, g.Config.DelaysMs, front)
+		}
+		f.ok("group create " + named)
+	}
+
+	err = c.EnsureQueue(t.Context(), "q", client.QueueSpec{RetainAge: time.Hour})
+	require.ErrorContains(t, err, "need Mode log", "a queue refuses an option that would have no effect")
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/tierq/tierq/queue/api/declare"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
@@ -82,8 +83,8 @@ func (p *policyFlags) check() error {
 	return nil
 }
 
-// apply sets the options whose flags were given.
-func (p *policyFlags) apply(c *tierqv1.GroupConfig) {
+// apply sets the options whose flags were given, and clears the other options that would override them.
+func (p *policyFlags) apply(c *tierqv1.GroupConfig) (cleared declare.Differences) {
 	var delays []uint64
 	for _, d := range p.delays {
 		delays = append(delays, uint64(d.Milliseconds()))
@@ -107,4 +108,5 @@ func (p *policyFlags) apply(c *tierqv1.GroupConfig) {
 	whenGiven(p.cmd, "unlimited-attempts", &c.UnlimitedAttempts, p.given.UnlimitedAttempts)
 	whenGiven(p.cmd, "dead-at-receive", &c.DeadAtReceive, p.given.DeadAtReceive)
 	whenGiven(p.cmd, "fair", &c.Fair, p.given.Fair)
+	return declare.ClearOverrides(c, func(option string) bool { return p.cmd.Flags().Changed(flagOf(option).name) })
 }

@@ -21,6 +21,11 @@ func TestPolicyFlagsSetOnlyWhatIsTyped(t *testing.T) {
 		{"--backoff 2s", &config{}, &config{BackoffBaseMs: 2000}},
 		{"--backoff 2s", &config{BackoffCapMs: 1000}, &config{BackoffBaseMs: 2000, BackoffCapMs: 2000}},
 		{"--delays=", &config{DelaysMs: []uint64{5}, LeaseMs: 7}, &config{LeaseMs: 7}},
+		{"--backoff-cap 0", &config{DelaysMs: []uint64{5}, BackoffCapMs: 7}, &config{}},
+		{"--backoff-factor 3", &config{DelaysMs: []uint64{5}}, &config{BackoffFactorPermille: 3000}},
+		{"--dead-at-receive", &config{UnlimitedAttempts: true}, &config{DeadAtReceive: true}},
+		{"--dead-at-receive=false", &config{UnlimitedAttempts: true}, &config{UnlimitedAttempts: true}},
+		{"--max-attempts 2 --unlimited-attempts", &config{}, &config{MaxAttempts: 2, UnlimitedAttempts: true}},
 		{"--delays 1s,2s --delays 3s --jitter 20 --backoff-factor 1.001 --backoff-cap 1m", &config{}, &config{
 			DelaysMs: []uint64{1000, 2000, 3000}, JitterPermille: 200, BackoffFactorPermille: 1001, BackoffCapMs: 60_000,
 		}},

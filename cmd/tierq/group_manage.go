@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -174,7 +175,9 @@ func groupConfigure(a *app) *cobra.Command {
 		Use:   "configure QUEUE GROUP",
 		Short: "change a group's policy; without flags, show it",
 		Long: "Change what the given flags name, and show all. It holds for leases and failures from then on; receipts stay good. The\n" +
-			"change is refused when somebody else has made one meanwhile.",
+			"change is refused when somebody else has made one meanwhile.\n\n" +
+			"--max-attempts or --dead-at-receive ends --unlimited-attempts, and --backoff, --backoff-factor or\n" +
+			"--backoff-cap ends --delays, unless you give that flag too.",
 		Args: groupArgs(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := cmp.Or(refusePlacement(cmd, args[0], args[1]), policy.check()); err != nil {
@@ -196,8 +199,13 @@ func groupConfigure(a *app) *cobra.Command {
 				}
 				// A command that failed half way has changed only some partitions.
 				if changes(g) || slices.ContainsFunc(g.Partitions, changes) {
+					cleared := policy.apply(proto.CloneOf(g.Config))
 					if g, err = c.ConfigureGroup(ctx, args[0], args[1], wanted(g), g.ConfigVersion); err != nil {
 						return err
+					}
+					for _, d := range cleared {
+						a.complain(fmt.Sprintf("--%s is cleared, because it would override --%s",
+							flagOf(d.Option).name, flagOf(d.Overrides).name))
 					}
 				}
 				return a.printOptions(policyTable(g))

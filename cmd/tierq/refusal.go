@@ -88,6 +88,11 @@ var optionFlags = map[string]optionFlag{
 	"fair":                   {"fair", formatCount},
 }
 
+// flagOf finds the flag of a field as Go or the API spells it. The name is empty if there is no such flag.
+func flagOf(field string) optionFlag {
+	return optionFlags[strings.ToLower(strings.ReplaceAll(field, "_", ""))]
+}
+
 func formatCount(n uint64) string { return strconv.FormatUint(n, 10) }
 
 func formatMillis(ms uint64) string {
@@ -114,8 +119,8 @@ var (
 func withFlagNames(c *cobra.Command, line string) string {
 	return fieldAndValues.ReplaceAllStringFunc(line, func(match string) string {
 		part := fieldAndValues.FindStringSubmatch(match)
-		flag, known := optionFlags[strings.ToLower(strings.ReplaceAll(part[1], "_", ""))]
-		if !known || c.Flags().Lookup(flag.name) == nil {
+		flag := flagOf(part[1])
+		if c.Flags().Lookup(flag.name) == nil {
 			return match
 		}
 		if strings.HasPrefix(match, "length of ") {

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/queue/api/declare"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -29,6 +30,12 @@ func (t *tenantPlanner) groupConfig(g *groupSpec, have *tierqv1.GroupConfig) *ti
 	want := &tierqv1.GroupConfig{}
 	proto.Merge(want, have)
 	t.overlay(g.key, g, want)
+	declare.ClearOverrides(want, func(field string) bool {
+		return slices.ContainsFunc(optionsOf(want), func(o option) bool {
+			_, given := o.given(g)
+			return given && string(o.field.Name()) == field
+		})
+	})
 	if g.BackoffCap == nil && want.BackoffCapMs != 0 { // a cap rises with the first pause, as the default cap does
 		want.BackoffCapMs = max(want.BackoffCapMs, want.BackoffBaseMs)
 	}
