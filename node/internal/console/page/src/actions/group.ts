@@ -47,10 +47,14 @@ export function createGroup(queue: QueueRef): Action {
 
 export function configureGroup(queue: QueueRef, group: Group): Action {
   const {name, config: before = create(GroupConfigSchema), configVersion: expectedVersion} = group;
-  const options = policy.filter(o => o.name !== 'max-attempts' || !before.unlimitedAttempts);
+  const overrides = [
+    {set: before.unlimitedAttempts, hides: ['max-attempts'], text: 'The group has no limit of attempts. '},
+    {set: before.delaysMs.length > 0, hides: ['backoff', 'backoff-cap'], text: 'The group has a list of pauses. '},
+  ].filter(o => o.set);
+  const options = policy.filter(o => !overrides.some(({hides}) => hides.includes(o.name)));
   return {
     title: `Configure the group ${name}`,
-    text: `${before.unlimitedAttempts ? 'The group has no limit of attempts. ' : ''}An empty field means the default.`,
+    text: `${overrides.map(o => o.text).join('')}An empty field means the default.`,
     button: 'Save the policy',
     fields: fieldsOf(options, before),
     plan: value => {
