@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"cmp"
 	"encoding/hex"
 	"errors"
@@ -202,6 +203,11 @@ func (p *Plan) Close() error { return p.salvage.Close() }
 // Save writes what the plan keeps as a backup: of each queue of which this host has every partition, the state with all that the
 // log has. Restoring it is the other half of the recovery.
 func (p *Plan) Save(dir string, progress Progress) (*Manifest, error) {
+	return p.SaveContext(context.Background(), dir, progress)
+}
+
+// SaveContext is Save, but ends with ctx. The directory is no backup then, and the call can be repeated.
+func (p *Plan) SaveContext(ctx context.Context, dir string, progress Progress) (*Manifest, error) {
 	m, err := newManifest()
 	if err != nil {
 		return nil, err
@@ -228,7 +234,7 @@ func (p *Plan) Save(dir string, progress Progress) (*Manifest, error) {
 			m.Queues = append(m.Queues, q)
 		}
 		q := &m.Queues[len(m.Queues)-1]
-		out, err := p.saveShard(s, dir, m.fileOf(q, int(s.Partition)), progress)
+		out, err := p.saveShard(ctx, s, dir, m.fileOf(q, int(s.Partition)), progress)
 		if err != nil {
 			return nil, fmt.Errorf("queue %s, partition %d: %w", p.nameOf(s), s.Partition, err)
 		}
@@ -240,7 +246,8 @@ func (p *Plan) Save(dir string, progress Progress) (*Manifest, error) {
 	return m, m.write(dir)
 }
 
-func (p *Plan) saveShard(s *PlanShard, dir, file string, progress Progress) (out Partition, err error) {
+func (p *Plan) saveShard(ctx context.Context, s *PlanShard, dir, file string,
+	progress Progress) (out Partition, err error) {
 	work := filepath.Join(dir, "work"+tempSuffix)
 	if err := os.RemoveAll(work); err != nil {
 		return out, err
@@ -252,6 +259,7 @@ func (p *Plan) saveShard(s *PlanShard, dir, file string, progress Progress) (out
 	err = p.salvage.Stream(s.SalvageShard, filepath.Join(work, "state"), func(z *queue.Frozen) error {
 		var err error
 		out, err = writeStream(dir, file, meterOf(progress, p.nameOf(s), int(s.Partition), 0), func(w io.Writer) error {
+			w = untilDone{ctx, w}
 			return new(swarm.Installer).Save(w, s.Shard, uint64(z.Meta.Applied), z.Meta.FormatLevel, z.Each, nil)
 		})
 		return err
@@ -259,4 +267,17 @@ func (p *Plan) saveShard(s *PlanShard, dir, file string, progress Progress) (out
 	out.Salvaged = &Salvaged{Host: p.salvage.HostID(), Replica: uint64(s.Replica), Term: s.Term, AppliedIndex: uint64(s.Applied),
 		CommitIndex: s.Commit, LastIndex: s.Last, LastEntryTerm: s.LastTerm}
 	return out, err
+}
+
+// untilDone is a writer that fails once its context has ended.
+type untilDone struct {
+	ctx context.Context
+	w   io.Writer
+}
+
+func (u untilDone) Write(p []byte) (int, error) {
+	if err := u.ctx.Err(); err != nil {
+		return 0, err
+	}
+	return u.w.Write(p)
 }
