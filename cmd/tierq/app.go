@@ -134,29 +134,32 @@ func (a *app) exit(c *cobra.Command, err error) int {
 	if err == nil {
 		return exitOK
 	}
+	line, exit := a.explain(c, err)
+	a.complain(line)
+	return exit
+}
+
+// explain returns the line and the exit code for the error of a command.
+func (a *app) explain(c *cobra.Command, err error) (line string, exit int) {
 	var refused *code.Error
 	var usage *usageError
 	var check *checkError
 	switch {
 	case errors.As(err, &refused):
-		line := a.reword(c, refused.Code, errorLine(refused))
+		line = a.reword(c, refused.Code, errorLine(refused))
 		if in, ok := errors.AsType[*tenantError](err); ok {
 			line += " (in tenant " + in.tenant + ")"
 		}
 		if troubled, ok := errors.AsType[*troubledError](err); ok {
 			line += " (" + troubled.hosts + ")"
 		}
-		a.complain(line)
-		return exitOf(refused)
+		return line, exitOf(refused)
 	case errors.As(err, &check):
-		a.complain(check.text)
-		return exitRefused
+		return check.text, exitRefused
 	case errors.As(err, &usage) || !a.began:
-		a.complain(err.Error() + ": see `" + c.CommandPath() + " --help`")
-		return exitUsage
+		return err.Error() + ": see `" + c.CommandPath() + " --help`", exitUsage
 	}
-	a.complain(err.Error())
-	return exitLocal
+	return err.Error(), exitLocal
 }
 
 func (a *app) complain(text string) {

@@ -27,7 +27,7 @@ func applyCommand(a *app) *cobra.Command {
 			"change, and nothing is ever deleted. `tierq export` writes such a file.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			file, err := a.readDefinitions(path)
+			file, err := a.readDefinitions(cmd.Context(), path)
 			if err != nil {
 				return err
 			}
@@ -45,16 +45,19 @@ func applyCommand(a *app) *cobra.Command {
 	return c
 }
 
-func (a *app) readDefinitions(path string) (*definitions.File, error) {
+func (a *app) readDefinitions(ctx context.Context, path string) (*definitions.File, error) {
 	var raw []byte
 	var err error
 	switch path {
 	case "":
 		return nil, usagef("say -f FILE, or -f - for standard input")
 	case "-":
-		raw, err = definitions.Format.Read(a.in)
+		raw, err = definitions.Format.Read(&stoppable{ctx: ctx, r: a.in})
 	default:
 		raw, err = definitions.Format.ReadFile(path)
+	}
+	if isCancelled(ctx) {
+		return nil, cutShort("nothing was changed")
 	}
 	if err != nil {
 		return nil, usagef("--file: %v", err)
@@ -123,7 +126,7 @@ type applied struct {
 func (a *app) apply(ctx context.Context, fleet definitions.Fleet, file *definitions.File, dryRun bool) error {
 	plan, err := definitions.NewPlan(ctx, fleet, file)
 	if err != nil {
-		return err
+		return ifCancelled(err, "nothing was changed")
 	}
 	for _, note := range plan.Notes {
 		a.complain(note)

@@ -103,19 +103,23 @@ func (a *app) bench(ctx context.Context, f benchFlags) error {
 		defer b.cleanUp(ctx, c)
 		for range f.queues {
 			name := fmt.Sprintf("bench-%08x", rand.Uint32())
-			if _, err := c.CreateQueue(ctx, &tierqv1.CreateQueueRequest{Name: name, Replicas: f.replicas, Witnesses: f.witnesses}); err != nil {
+			_, err := c.CreateQueue(ctx,
+				&tierqv1.CreateQueueRequest{Name: name, Replicas: f.replicas, Witnesses: f.witnesses})
+			if e := code.Of(err); err == nil || e != nil && e.Effect == code.EffectMaybe {
+				b.queues = append(b.queues, name)
+			}
+			if err != nil {
 				return err
 			}
-			b.queues = append(b.queues, name)
 		}
 		stop := startProgress(a.screen, f.progress, b.line)
 		defer stop()
 		return b.runAll(ctx, c, t)
 	})
-	if err != nil {
-		return err
+	if err != nil && (len(t.rows) == 0 || !isCancelled(ctx)) {
+		return ifCancelled(err, "no run had ended")
 	}
-	return a.print(t)
+	return errors.Join(a.print(t), ifCancelled(err, "%d of %d runs had ended", len(t.rows), len(f.sizes)*len(f.inFlight)))
 }
 
 func (b *bench) cleanUp(ctx context.Context, c *client.Client) {
@@ -124,7 +128,7 @@ func (b *bench) cleanUp(ctx context.Context, c *client.Client) {
 		within, cancel := context.WithTimeout(ctx, b.a.tryFor(10*time.Second))
 		err := c.DeleteQueue(within, q)
 		cancel()
-		if err != nil {
+		if err != nil && !code.Is(err, code.UnknownQueue) {
 			b.a.complain(fmt.Sprintf("the scratch queue stays: delete it with `tierq queue delete %s`: %v", q, err))
 		}
 	}
@@ -234,7 +238,7 @@ func drive(ctx context.Context, c *client.Client, queues []string, body []byte, 
 	go func() {
 		defer close(counted)
 		for f := range futures {
-			p, err := f.Wait(context.Background())
+			p, err := f.Wait(ctx)
 			if err != nil && failed == nil {
 				failed = err
 				close(stop)

@@ -117,6 +117,22 @@ func (a *app) examine(ctx context.Context, names, admin []string) error {
 	if err != nil {
 		return err
 	}
+	// A cancelled call is no finding, so a cancelled doctor prints only the steps that had ended before.
+	var sound *table
+	cancelled := func() bool {
+		if !isCancelled(ctx) {
+			sound = d.table()
+			return false
+		}
+		if sound != nil {
+			_ = a.print(sound) // The cancel is the error to tell.
+		}
+		return true
+	}
+	unfinished := cutShort("the examination is not complete: any rows above are of the checks that had ended")
+	if cancelled() {
+		return unfinished
+	}
 	var queues []examinedQueue
 	var unread error
 	for _, tenant := range tenants {
@@ -129,7 +145,10 @@ func (a *app) examine(ctx context.Context, names, admin []string) error {
 			queues = append(queues, found...)
 			return err
 		})
-		if d.prefix = ""; err == nil {
+		if d.prefix = ""; cancelled() {
+			return unfinished
+		}
+		if err == nil {
 			continue
 		}
 		// One tenant's trouble must not hide the findings about the fleet and the other tenants.
@@ -138,7 +157,9 @@ func (a *app) examine(ctx context.Context, names, admin []string) error {
 		}
 		unread = cmp.Or(unread, a.inTenant(tenant, err))
 	}
-	d.examineStats(ctx, listeners, queues)
+	if d.examineStats(ctx, listeners, queues); cancelled() {
+		return unfinished
+	}
 	if err := cmp.Or(a.print(d.table()), unread); err != nil {
 		return err
 	}

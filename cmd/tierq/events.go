@@ -126,6 +126,9 @@ func (a *app) printEvents(ctx context.Context, c *client.Client, r *tierqv1.List
 		if len(failed) == len(hosts) {
 			return failed[id]
 		}
+		if isCancelled(ctx) {
+			return cutShort("not every host had answered")
+		}
 		a.complain(fmt.Sprintf("host %d: %v", id, failed[id]))
 	}
 	slices.SortStableFunc(events, func(x, y hostEvent) int { return cmp.Compare(x.TimeUnixMs, y.TimeUnixMs) })

@@ -134,7 +134,7 @@ func hostJoin(a *app) *cobra.Command {
 			ctx, cancel := context.WithTimeout(cmd.Context(), a.tryFor(30*time.Second))
 			defer cancel()
 			if err := hostError(node.Join(ctx, cfg, token, log)); err != nil {
-				return err
+				return ifCancelled(err, "host %d may have joined: repeat the command", cfg.Host)
 			}
 			t := newTable("HOST", "RESULT", "NEXT")
 			t.add(cfg.Host, "joined", "tierq "+commandOf(cfg.Self().Role)+" --config "+path)
@@ -179,7 +179,7 @@ func hostDrain(a *app) *cobra.Command {
 					return err
 				}
 				if cancel || noWait {
-					return a.printDrain(ctx, c, id)
+					return ifCancelled(a.printDrain(ctx, c, id), "the fleet has made the change: see `tierq host list`")
 				}
 				return a.awaitDrain(ctx, c, id)
 			})
@@ -194,7 +194,7 @@ const drainPause = 500 * time.Millisecond
 
 // awaitDrain says what is left whenever that changes, until nothing is.
 func (a *app) awaitDrain(ctx context.Context, c *client.Client, id uint64) error {
-	said := ""
+	said := fmt.Sprintf("the drain of host %d has begun", id)
 	for {
 		l, err := c.ListHosts(ctx)
 		if err == nil {
@@ -204,7 +204,7 @@ func (a *app) awaitDrain(ctx context.Context, c *client.Client, id uint64) error
 				fmt.Fprintln(a.err, text)
 			}
 			if !left {
-				return a.printDrain(ctx, c, id)
+				return ifCancelled(a.printDrain(ctx, c, id), "host %d is drained", id)
 			}
 		}
 		select {
@@ -294,12 +294,13 @@ func rebalanceCommand(a *app) *cobra.Command {
 			return a.withClientFor(cmd.Context(), time.Hour, func(ctx context.Context, c *client.Client) error {
 				plan, err := c.Rebalance(ctx, true)
 				if err != nil {
-					return err
+					return ifCancelled(err, "no move was begun")
 				}
 				if err := a.print(rebalanceTable(plan)); err != nil || dryRun {
 					return err
 				}
-				return a.rebalance(ctx, c, noWait)
+				return ifCancelled(a.rebalance(ctx, c, noWait),
+					"the moves that have begun go on in the fleet: run `tierq rebalance` again for the rest")
 			})
 		},
 	}

@@ -1,7 +1,8 @@
 // Command tierq is the one binary: a host of a fleet, and the tools of the people who run and use one.
 //
 // Exit codes: 0 done, 1 a fault of this machine (a file, a pipe), 2 wrong use, 3 nobody answered, 4 refused, or a check
-// that did not hold. An error is one line on stderr: what, and what to do about it.
+// that did not hold. An error is one line on stderr: what, and what to do about it. After Ctrl-C that line
+// begins with "cancelled:", and says how far the command has come.
 package main
 
 import (
@@ -10,10 +11,13 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 )
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	// A later signal kills a command that is slow to stop. Wrappers such as timeout(1) send the first signal twice.
+	context.AfterFunc(ctx, func() { time.AfterFunc(time.Second, stop) })
 	code := run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr)
 	stop()
 	os.Exit(code)
@@ -34,5 +38,9 @@ func (a *app) execute(ctx context.Context, args []string) int {
 	root.SetArgs(args)
 	root.SetIn(a.in)
 	root.SetErr(a.err)
-	return a.exit(root.ExecuteContextC(ctx))
+	c, err := root.ExecuteContextC(ctx)
+	if isCancelled(ctx) {
+		return a.exitCancelled(c, err)
+	}
+	return a.exit(c, err)
 }

@@ -58,7 +58,7 @@ func (n *queueCounts) cells() []any {
 
 // countQueues returns the counts of each queue, or nil for a queue that cannot tell now. It names those on stderr.
 func (a *app) countQueues(ctx context.Context, c *client.Client, qs []*tierqv1.Queue) []*queueCounts {
-	ctx, cancel := context.WithCancel(ctx)
+	counting, cancel := context.WithCancel(ctx)
 	defer cancel()
 	patience := a.tryFor(countsPatience)
 	giveUp := time.AfterFunc(patience, cancel)
@@ -71,7 +71,8 @@ func (a *app) countQueues(ctx context.Context, c *client.Client, qs []*tierqv1.Q
 			continue
 		}
 		calls.Go(func() error {
-			if q, err := c.DescribeQueue(ctx, listed.Name); err == nil && q.Id == listed.Id && isCountable(q) {
+			q, err := c.DescribeQueue(counting, listed.Name)
+			if err == nil && q.Id == listed.Id && isCountable(q) {
 				counts[i] = countsOf(q)
 				giveUp.Reset(patience)
 			}
@@ -79,7 +80,7 @@ func (a *app) countQueues(ctx context.Context, c *client.Client, qs []*tierqv1.Q
 		})
 	}
 	_ = calls.Wait() // No call returns an error.
-	if first := slices.Index(counts, nil); first >= 0 {
+	if first := slices.Index(counts, nil); first >= 0 && !isCancelled(ctx) {
 		missing := len(slices.DeleteFunc(slices.Clone(counts), func(n *queueCounts) bool { return n != nil }))
 		a.complain(fmt.Sprintf("%d of %d queues were not counted: see `tierq queue describe %s`, or raise --timeout",
 			missing, len(qs), qs[first].Name))

@@ -108,14 +108,14 @@ func (a *app) receive(ctx context.Context, queue string, f receiveFlags) error {
 	if f.follow || f.ack {
 		fmt.Fprintf(a.err, "received %d, acked %d, refused acks %d, acks of unknown outcome %d\n", r.received, r.acked, r.refused, r.unknown)
 	}
-	return err
+	return ifCancelled(err, "%d messages were received, and %d acked", r.received, r.acked)
 }
 
 func (r *receiver) run(ctx context.Context) error {
 	for {
 		n, err := r.round(ctx)
 		switch {
-		case ctx.Err() != nil && err == nil, ctx.Err() != nil && r.f.follow && code.Of(err) != nil:
+		case ctx.Err() != nil && r.f.follow && (err == nil || code.Of(err) != nil):
 			return nil // stopped by the user
 		case err != nil && r.f.follow && mayPass(err):
 			r.a.complain(errorLine(code.Of(err)) + " (going on)")

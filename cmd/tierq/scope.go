@@ -57,7 +57,12 @@ func (a *app) withFleet(ctx context.Context, f func(context.Context, backup.Flee
 		o.Tenant = tenant
 		return a.inTenant(tenant, withOptions(ctx, o, func(_ context.Context, c *client.Client) error { return f(c) }))
 	}
-	return f(ctx, backup.Fleet{As: as, Tenant: a.auth.tenant, Note: a.complain})
+	note := func(text string) {
+		if !isCancelled(ctx) { // The note would be about a cancelled call.
+			a.complain(text)
+		}
+	}
+	return f(ctx, backup.Fleet{As: as, Tenant: a.auth.tenant, Note: note})
 }
 
 // withinTimeout bounds a whole command by --timeout, if that is given.

@@ -144,7 +144,7 @@ const sendTimeout = 60 * time.Second
 // sendInput publishes a file or stdin, whole or line by line.
 func (a *app) sendInput(ctx context.Context, queue string, m client.Message, f sendFlags,
 	on client.PublishOptions) error {
-	in, err := a.openInput(f.file)
+	in, err := a.openInput(ctx, f.file)
 	if err != nil {
 		return err
 	}
@@ -155,8 +155,8 @@ func (a *app) sendInput(ctx context.Context, queue string, m client.Message, f s
 	case f.lines:
 		return a.sendLines(ctx, queue, m, f, in.lines(f.raw, a.complain))
 	}
-	if m.Body, err = in.body(ctx); err != nil {
-		return err
+	if m.Body, err = in.body(); err != nil {
+		return ifCancelled(err, "nothing was sent")
 	}
 	return a.sendOne(ctx, queue, m, on)
 }
@@ -201,6 +201,9 @@ type lineSender struct {
 // maxLinesInFlight bounds the lines that are read and not answered yet; the client's own buffer bounds their bytes.
 const maxLinesInFlight = 16384
 
+// lastAnswers is how long a cancelled send waits for the answers to the lines that it has read.
+const lastAnswers = 5 * time.Second
+
 // sentLine is one line on its way.
 type sentLine struct {
 	future *client.Future
@@ -226,7 +229,8 @@ func (a *app) sendLines(ctx context.Context, queue string, m client.Message, f s
 	took := time.Since(began)
 	t := newTable("QUEUE", "ACKED", "DUPLICATES", "REFUSED", "UNKNOWN", "BYTES", "SECONDS", "PER_SECOND")
 	t.add(queue, s.acked.Load(), s.duplicates.Load(), s.refused.Load(), s.unknown.Load(), s.bytes.Load(), round(took.Seconds()), round(float64(s.acked.Load())/took.Seconds()))
-	return errors.Join(a.printOne(t), err)
+	return errors.Join(a.printOne(t), ifCancelled(err, "%d lines are stored, %d more may be, and the rest is not",
+		s.acked.Load(), s.unknown.Load()))
 }
 
 func round(v float64) float64 { return float64(int64(v*100)) / 100 }
@@ -241,12 +245,14 @@ func (s *lineSender) line() (int64, int64, string) {
 // run publishes line by line until the input ends, a line fails for good, or ctx ends, and waits for all answers.
 func (s *lineSender) run(ctx context.Context) error {
 	futures := make(chan sentLine, maxLinesInFlight)
+	patience, release := outlasting(ctx, lastAnswers)
+	defer release()
 	var counter sync.WaitGroup
 	counter.Add(1)
 	go func() {
 		defer counter.Done()
 		for f := range futures {
-			s.count(f)
+			s.count(patience, f)
 		}
 	}()
 	err := s.publish(ctx, futures)
@@ -279,9 +285,9 @@ func (s *lineSender) publish(ctx context.Context, futures chan<- sentLine) error
 	return nil
 }
 
-// count waits for one answer; the client bounds how long that takes.
-func (s *lineSender) count(f sentLine) {
-	p, err := f.future.Wait(context.Background())
+// count waits for one answer, until ctx or the client's time for a publish ends.
+func (s *lineSender) count(ctx context.Context, f sentLine) {
+	p, err := f.future.Wait(ctx)
 	defer s.window.leave(p.Elapsed)
 	var e *code.Error
 	switch {

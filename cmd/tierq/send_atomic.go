@@ -34,7 +34,7 @@ func (a *app) sendAtomic(ctx context.Context, queue string, m client.Message, on
 			break
 		}
 		if err != nil {
-			return err
+			return ifCancelled(err, "nothing was sent")
 		}
 		if len(msgs) == maxAtomicLines {
 			return usagef("--atomic: %s has more than %d lines", lines.in.name, maxAtomicLines)

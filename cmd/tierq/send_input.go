@@ -23,10 +23,11 @@ type sendInput struct {
 	taken atomic.Int64 // bytes that were read
 }
 
-// openInput opens the file of --file. Without a path, or with "-", the input is stdin.
-func (a *app) openInput(path string) (*sendInput, error) {
+// openInput opens the file of --file. Without a path, or with "-", the input is stdin. Reads end with ctx.
+func (a *app) openInput(ctx context.Context, path string) (*sendInput, error) {
 	if path == "" || path == "-" {
-		return &sendInput{name: "stdin", r: a.in, close: func() error { return nil }, size: inputSize(a.in)}, nil
+		stdin := &stoppable{ctx: ctx, r: a.in}
+		return &sendInput{name: "stdin", r: stdin, close: func() error { return nil }, size: inputSize(a.in)}, nil
 	}
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		return nil, usagef("--file: %s is a directory", path)
@@ -35,7 +36,7 @@ func (a *app) openInput(path string) (*sendInput, error) {
 	if err != nil {
 		return nil, usagef("--file: %v", err)
 	}
-	return &sendInput{name: path, r: f, close: f.Close, size: inputSize(f)}, nil
+	return &sendInput{name: path, r: &stoppable{ctx: ctx, r: f}, close: f.Close, size: inputSize(f)}, nil
 }
 
 func (in *sendInput) Read(p []byte) (int, error) {
@@ -45,10 +46,8 @@ func (in *sendInput) Read(p []byte) (int, error) {
 }
 
 // body returns the whole input, byte for byte.
-func (in *sendInput) body(ctx context.Context) ([]byte, error) {
-	body, err := untilStopped(ctx, func() ([]byte, error) {
-		return io.ReadAll(io.LimitReader(in, client.MaxBodyBytes+1))
-	})
+func (in *sendInput) body() ([]byte, error) {
+	body, err := io.ReadAll(io.LimitReader(in, client.MaxBodyBytes+1))
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", in.name, err)
 	}
@@ -112,24 +111,5 @@ func (l *lineReader) withEnd() ([]byte, error) {
 			return nil, code.New(code.TooLarge, "line %d has more than %d bytes: send less, or a reference to it",
 				l.count, client.MaxBodyBytes)
 		}
-	}
-}
-
-// untilStopped lets Ctrl-C end a read of stdin. The read itself cannot be cancelled, and ends with the process.
-func untilStopped[T any](ctx context.Context, read func() (T, error)) (value T, err error) {
-	type result struct {
-		value T
-		err   error
-	}
-	done := make(chan result, 1)
-	go func() {
-		value, err := read()
-		done <- result{value, err}
-	}()
-	select {
-	case r := <-done:
-		return r.value, r.err
-	case <-ctx.Done():
-		return value, context.Cause(ctx)
 	}
 }

@@ -86,7 +86,7 @@ func findShard(ctx context.Context, c *client.Client, text string) (uint64, erro
 
 // awaitRebuild says what a rebuild waits for whenever that changes, until it has ended.
 func (a *app) awaitRebuild(ctx context.Context, c *client.Client, shard, host uint64, noWait bool) error {
-	said := ""
+	said := "the rebuild has begun"
 	for {
 		l, err := c.ListHosts(ctx)
 		if err == nil {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
@@ -32,12 +33,12 @@ func shardRecover(a *app) *cobra.Command {
 			if err := a.printPlan(p); err != nil {
 				return err
 			}
-			if err := a.confirm(p, accept, cmd.Flags().Changed("accept")); err != nil {
-				return err
+			if err := a.confirm(cmd.Context(), p, accept, cmd.Flags().Changed("accept")); err != nil {
+				return ifCancelled(err, "nothing was done")
 			}
-			m, err := p.Save(args[1], a.reporter("recovered"))
+			m, err := p.SaveContext(cmd.Context(), args[1], a.reporter("recovered"))
 			if err != nil {
-				return err
+				return ifCancelled(err, "%s has no backup yet: repeat the command", args[1])
 			}
 			fmt.Fprintf(a.err, "%d queues are in %s: restore them by `tierq snapshot restore %s`, into this fleet with --replace, or into a new one\n", len(m.Queues), args[1], args[1])
 			return nil
@@ -77,7 +78,7 @@ func (a *app) printPlan(p *backup.Plan) error {
 }
 
 // confirm takes the number that the plan names: by the flag, or from the terminal.
-func (a *app) confirm(p *backup.Plan, accept uint64, given bool) error {
+func (a *app) confirm(ctx context.Context, p *backup.Plan, accept uint64, given bool) error {
 	n := p.Number()
 	fmt.Fprintf(a.err, "All up to LAST_INDEX is kept. What was written behind it, up to MAY_BE_LOST log entries with their messages and acks, is lost, and\n"+
 		"acked messages may come again. Receipts and producers of before are refused. The other copies must never be started again.\n")
@@ -91,7 +92,7 @@ func (a *app) confirm(p *backup.Plan, accept uint64, given bool) error {
 	}
 	if !given && isTerminal(a.out) {
 		fmt.Fprintf(a.err, "Type %d to go on: ", n)
-		line, _ := bufio.NewReader(a.in).ReadString('\n')
+		line, _ := bufio.NewReader(&stoppable{ctx: ctx, r: a.in}).ReadString('\n')
 		if v, err := strconv.ParseUint(strings.TrimSpace(line), 10, 64); err == nil {
 			accept, given = v, true
 		}

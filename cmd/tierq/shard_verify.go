@@ -31,6 +31,9 @@ func shardVerify(a *app) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				if isCancelled(ctx) { // A read that was cut off says nothing about its replica.
+					return cutShort("not every replica was read, so there is no verdict")
+				}
 				return a.printExamined(q, found)
 			})
 		},

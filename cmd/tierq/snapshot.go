@@ -5,10 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"os/signal"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,8 +24,6 @@ func (a *app) withPatience(ctx context.Context, f func(context.Context, *client.
 	if err != nil {
 		return err
 	}
-	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
-	defer stop()
 	ctx, cancel := a.withinTimeout(ctx)
 	defer cancel()
 	return withOptions(ctx, o, f)
@@ -103,7 +98,7 @@ func (a *app) save(ctx context.Context, fleet backup.Fleet, queues []string, dir
 	case errors.Is(err, backup.ErrNoQueues):
 		return &checkError{"the fleet has no queues: " + err.Error()}
 	case err != nil:
-		return err
+		return ifCancelled(err, "%s has no backup yet: repeat the command", dir)
 	}
 	if len(m.Tenants) > 1 {
 		a.complain(fmt.Sprintf("%d tenants are saved with their quotas; tokens are not saved", len(m.Tenants)))
@@ -194,13 +189,13 @@ func snapshotVerify(a *app) *cobra.Command {
 		Use:   "verify DIR",
 		Short: "check every checksum and record of a backup, without a fleet; exit 4 when something is wrong",
 		Args:  cobra.ExactArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: readingFiles(func(args []string) error {
 			m, err := backup.Verify(args[0], a.reporter("verified"))
 			if err != nil {
 				return backupError(err)
 			}
 			return a.printBackup(m)
-		},
+		}),
 	}
 }
 
@@ -241,7 +236,8 @@ func snapshotRestore(a *app) *cobra.Command {
 			o.Progress = a.reporter("restored")
 			return a.withFleet(cmd.Context(), func(ctx context.Context, fleet backup.Fleet) (err error) {
 				if abort {
-					return backupError(fleet.Abort(ctx, args[0], o))
+					return ifCancelled(backupError(fleet.Abort(ctx, args[0], o)),
+						"a part of the unfinished restore may be left: repeat the command")
 				}
 				if replace {
 					if o.Replace, err = fleet.Replaced(ctx, args[0], o); err != nil {
@@ -275,8 +271,9 @@ func (a *app) restore(ctx context.Context, fleet backup.Fleet, dir string, o bac
 			return perr
 		}
 	}
-	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
-		return errors.New("interrupted: the same command goes on where this one stopped, with --abort it removes what there is")
+	if err != nil && isCancelled(ctx) {
+		return fmt.Errorf("%d queues are restored: the same command goes on where this one stopped, "+
+			"with --abort it removes what is unfinished", len(done))
 	}
 	return backupError(err)
 }

@@ -66,7 +66,7 @@ func putTenant(ctx context.Context, c *client.Client, t *tierqv1.Tenant, hasLimi
 	}
 	stored, err := listedTenant(ctx, c, t.Name)
 	if err != nil {
-		return nil, err
+		return nil, ifCancelled(err, "tenant %s is stored: `tierq tenant list` shows its quotas", t.Name)
 	}
 	if hasLimits && stored.GetLeases() == nil {
 		return nil, code.New(code.MutationFenced, "the host runs an older version, which has ignored the quotas of "+

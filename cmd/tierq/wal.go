@@ -21,11 +21,11 @@ func walDump(a *app) *cobra.Command {
 		Use:   "dump PATH",
 		Short: "print every record of a log's directory or of one segment file, a line each",
 		Args:  cobra.ExactArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: readingFiles(func(args []string) error {
 			out := bufio.NewWriterSize(a.out, 256<<10)
 			err := wal.Dump(filtered{out, plainLines}, args[0])
 			return walError(errors.Join(err, out.Flush()))
-		},
+		}),
 	}
 }
 
@@ -34,7 +34,7 @@ func walVerify(a *app) *cobra.Command {
 		Use:   "verify PATH",
 		Short: "check every byte of a log's directory; exit 4 when something is wrong",
 		Args:  cobra.ExactArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: readingFiles(func(args []string) error {
 			r, err := wal.Verify(args[0])
 			if err != nil {
 				return walError(err)
@@ -46,7 +46,7 @@ func walVerify(a *app) *cobra.Command {
 				return &checkError{fmt.Sprintf("%d problems in %s: keep a copy of it, and replace this host's replicas from the others", n, args[0])}
 			}
 			return nil
-		},
+		}),
 	}
 }
 
@@ -55,13 +55,13 @@ func walStats(a *app) *cobra.Command {
 		Use:   "stats PATH",
 		Short: "show how much of each segment is live, and every replica's state",
 		Args:  cobra.ExactArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: readingFiles(func(args []string) error {
 			r, err := wal.Stats(args[0])
 			if err != nil {
 				return walError(err)
 			}
 			return a.printLog(r)
-		},
+		}),
 	}
 }
 
