@@ -1,8 +1,8 @@
 package backup
 
 import (
-	"context"
 	"cmp"
+	"context"
 	"encoding/hex"
 	"errors"
 	"fmt"
