@@ -105,7 +105,7 @@ func (a *app) bench(ctx context.Context, f benchFlags) error {
 			name := fmt.Sprintf("bench-%08x", rand.Uint32())
 			_, err := c.CreateQueue(ctx,
 				&tierqv1.CreateQueueRequest{Name: name, Replicas: f.replicas, Witnesses: f.witnesses})
-			if e := code.Of(err); err == nil || e != nil && e.Effect == code.EffectMaybe {
+			if err == nil || isCancelled(ctx) { // A cancelled create may have taken effect.
 				b.queues = append(b.queues, name)
 			}
 			if err != nil {
@@ -119,7 +119,8 @@ func (a *app) bench(ctx context.Context, f benchFlags) error {
 	if err != nil && (len(t.rows) == 0 || !isCancelled(ctx)) {
 		return ifCancelled(err, "no run had ended")
 	}
-	return errors.Join(a.print(t), ifCancelled(err, "%d of %d runs had ended", len(t.rows), len(f.sizes)*len(f.inFlight)))
+	runs := len(f.sizes) * len(f.inFlight)
+	return errors.Join(a.print(t), ifCancelled(err, "%d of %d runs had ended", len(t.rows), runs))
 }
 
 func (b *bench) cleanUp(ctx context.Context, c *client.Client) {

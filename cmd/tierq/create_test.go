@@ -59,7 +59,8 @@ func TestANamedOptionEndsWhatOverridesIt(t *testing.T) {
 	const named = "q g --max-attempts 5 --backoff 1s"
 	for front, change := range map[string]func(){
 		"EnsureGroup": func() {
-			require.NoError(t, c.EnsureGroup(t.Context(), "q", "g", client.GroupSpec{MaxAttempts: 5, Backoff: time.Second}))
+			spec := client.GroupSpec{MaxAttempts: 5, Backoff: time.Second}
+			require.NoError(t, c.EnsureGroup(t.Context(), "q", "g", spec))
 		},
 		"configure": func() {
 			_, notes := f.ok("group configure " + named)

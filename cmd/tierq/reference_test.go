@@ -26,8 +26,8 @@ func TestReference(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("# Command line\n\nGenerated from the commands' help by `make docs`; do not edit.\n\n" +
 		"Exit codes: 0 done, 1 a fault of this machine (a file, a pipe), 2 wrong use, 3 nobody answered, 4 refused,\n" +
-		"or a check that did not hold. A [cancelled command](../use/command-line.md#ctrl-c) says so, and exits with 3, 4\n" +
-		"or 1. The flags of [tierq](#tierq) hold for every command.\n")
+		"or a check that did not hold. A [cancelled command](../use/command-line.md#ctrl-c) says so, and exits\n" +
+		"with 3, 4 or 1. The flags of [tierq](#tierq) hold for every command.\n")
 	root := (&app{}).rootCommand()
 	writeIndex(&b, root)
 	describe(&b, root)
