@@ -45,7 +45,7 @@ const (
 var cancelRows = []cancelRow{
 	{"queue create q --partitions 2", maybe, 3},
 	{"group create q g", maybe, 3},
-	{"send q m --partition 0", maybe, 3},
+	{"send q m --partition 0", "cancelled: the last call", 3}, // The stream may open before the message is written.
 	{"send q --lines --atomic --key k", "cancelled: the last call", 3},
 	{"queue grow q --partitions 3", `cancelled: queue "q" has 2 partitions and goes on growing to 3`, 3},
 	{"queue configure q --max-messages 1e6", maybe, 3},
