@@ -3,10 +3,8 @@ package main
 import (
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -81,10 +79,7 @@ func testBacklogOutlastsSetUp(f *tokenFleet) {
 	// Housekeeping has been there once a message that the first group has acked is removed.
 	f.ok("send typed later --partition 0")
 	f.ok("receive typed --group audit --wait 20s --ack")
-	require.Eventually(f.t, func() bool {
-		out, _, _ := f.run("--json queue describe typed")
-		return regexp.MustCompile(`"messages": ?30\b`).MatchString(out)
-	}, time.Minute, 20*time.Millisecond)
+	f.await(`"messages": ?30\b`, "--json queue describe typed")
 	f.ok("group create typed w")
 	f.ackSome("default", "typed", 30)
 	f.ackSome("default", "applied", 30)
