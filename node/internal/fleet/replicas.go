@@ -114,10 +114,13 @@ func (m *Member) ReplicaOn(shard, host uint64) (queue.ReplicaID, error) {
 
 // Behind names hosts that keep a shard from a format level; 0 for none.
 // older is a full host that has reported an older version. Any full host counts, because a
-// replica may move there. unheard is a host with a full replica of the shard that has not reported to this process.
+// replica may move there. unheard is a host with a full replica of the shard that has not reported to this process,
+// and whose version the catalog does not prove.
 func (m *Member) Behind(shard uint64, need uint32) (older, unheard uint64) {
 	v := m.raft.Catalog()
 	p, _ := v.Placement(shard)
+	// One version brought both levels, and no earlier version can read such a catalog.
+	proven := need <= queue.LevelCollect && v.Reached(catalog.LevelForget)
 	for _, h := range v.Hosts() {
 		if h.ID == m.id || h.Role != catalog.HostFull {
 			continue
@@ -129,7 +132,7 @@ func (m *Member) Behind(shard uint64, need uint32) (older, unheard uint64) {
 		case level >= need:
 		case reported && (holds || v.HostState(h.ID) == catalog.HostActive):
 			older = h.ID
-		case !reported && (holds || time.Since(m.started) < startGrace):
+		case !reported && !proven && (holds || time.Since(m.started) < startGrace):
 			unheard = h.ID
 		}
 	}

@@ -58,6 +58,7 @@ func (p *Partition) CreateGroup(ctx context.Context, r api.CreateGroup, first qu
 	if err := r.Config.Validate(); err != nil {
 		return api.GroupInfo{}, code.New(code.InvalidArgument, "%v", err)
 	}
+	p.awaitReports(ctx) // Below queue.LevelCollect, the messages that a first group skips would be removed at once.
 	if err := p.raiseLevel(ctx); err != nil {
 		return api.GroupInfo{}, err
 	}

@@ -58,6 +58,21 @@ func (p *Partition) needLevel(ctx context.Context, need uint32, what string) err
 	return nil
 }
 
+// awaitReports waits while only the first report of a live host keeps the shard from the newest level.
+func (p *Partition) awaitReports(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, reportWait)
+	defer cancel()
+	for newest := queue.MaxFormatLevel(); p.reader.Meta().FormatLevel < newest && ctx.Err() == nil; {
+		if older, unheard := p.fleet.Behind(p.shard, newest); older != 0 || unheard == 0 || !p.fleet.Alive(unheard) {
+			return
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(reportPoll):
+		}
+	}
+}
+
 // upgraded reports whether a host that is down cannot return with the first release. The catalog leaves that release's
 // level only after every host has reported a newer version.
 func (p *Partition) upgraded(host uint64) bool {

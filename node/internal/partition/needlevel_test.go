@@ -33,3 +33,37 @@ func TestOptionsOfDispatchNeedNewHosts(t *testing.T) {
 	require.NoError(t, p.mayStore(t.Context(), fair))
 	require.EqualValues(t, queue.LevelDispatch, m.Meta().FormatLevel)
 }
+
+// reportsAt is a fleet whose host 2 first reports at a time.
+type reportsAt struct {
+	*fakeFleet
+	at time.Time
+}
+
+func (f reportsAt) Behind(uint64, uint32) (older, unheard uint64) {
+	if time.Now().Before(f.at) {
+		return 0, 2
+	}
+	return 0, 0
+}
+
+func TestFirstReportOfALiveHostIsAwaited(t *testing.T) {
+	for _, c := range []struct {
+		reports, waits time.Duration
+		dead           bool
+	}{
+		{reports: time.Second, waits: time.Second},
+		{reports: time.Hour, waits: reportWait},
+		{reports: time.Second, dead: true},
+	} {
+		f := newFakeFleet()
+		f.dead[2] = c.dead
+		p, _ := oldLevelPartition(t, f)
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			p.fleet = reportsAt{f, began.Add(c.reports)}
+			p.awaitReports(t.Context())
+			require.Equal(t, c.waits, time.Since(began))
+		})
+	}
+}
