@@ -136,6 +136,7 @@ type consumer struct {
 	shares       *shares
 	workers      sync.WaitGroup
 	leases       *leases
+	outage       outageWarnings
 }
 
 // job is one leased message on its way through a consumer.
@@ -192,7 +193,8 @@ func (l *consumer) run(ctx context.Context) error {
 // partitions asks until it is told, or told that there is nothing to ask for. 0 without an error: ctx ended.
 func (l *consumer) partitions(ctx context.Context) (uint32, error) {
 	for refused := 0; ; refused++ {
-		at, err := l.c.locate(ctx, l.queue) // What the client remembers may be of an earlier queue of that name.
+		// What the client remembers may be of an earlier queue of that name.
+		at, err := l.c.locateBy(ctx, l.watched(read(route{})), l.queue)
 		switch {
 		case err == nil:
 			l.ordered = at.ordered

@@ -161,7 +161,7 @@ func (n *lane) once(ctx context.Context) (worked bool, err error) {
 // connect opens a stream where the group's home is, as a call would find it. nil without an error: poll.
 func (n *lane) connect(ctx context.Context) (*session, error) {
 	c := n.l.c
-	h := how{to: n.route(), idempotent: true}
+	h := n.l.watched(how{to: n.route(), idempotent: true})
 	ctx, cancel := c.bound(ctx, h)
 	defer cancel()
 	t := &tries{c: c, h: h}

@@ -23,8 +23,11 @@ func locateQueue(a *apis) method[tierqv1.LocateQueueRequest, tierqv1.LocateQueue
 
 // locate asks how many partitions a queue has, and learns who leads them.
 func (c *Client) locate(ctx context.Context, queue string) (located, error) {
+	return c.locateBy(ctx, read(route{}), queue)
+}
+
+func (c *Client) locateBy(ctx context.Context, h how, queue string) (located, error) {
 	var from string
-	h := read(route{})
 	h.from = &from
 	res, err := call(ctx, c, h, locateQueue, &tierqv1.LocateQueueRequest{Name: queue})
 	if err != nil {
