@@ -26,7 +26,7 @@ const first = 10_000
 
 // Get returns a loopback port that nobody listened on a moment ago. No other call in this process returns it again, nor
 // does one in another process of this machine before this process ends: a host that is stopped and started finds its
-// port free. It may be called by many goroutines at once.
+// port free. Put ends that promise. Get may be called by many goroutines at once.
 func Get() (int, error) {
 	ports.mu.Lock()
 	defer ports.mu.Unlock()
@@ -51,6 +51,18 @@ func Get() (int, error) {
 		}
 	}
 	return 0, errors.New("no free loopback port found")
+}
+
+// Put gives back a port of Get that its owner will never listen on again. A process that opens thousands of fleets
+// would else run out of ports.
+func Put(port int) {
+	ports.mu.Lock()
+	defer ports.mu.Unlock()
+	delete(ports.taken, port)
+	if ports.locks != nil {
+		lock := unix.Flock_t{Type: unix.F_UNLCK, Whence: unix.SEEK_SET, Start: int64(port), Len: 1}
+		_ = unix.FcntlFlock(ports.locks.Fd(), unix.F_SETLK, &lock) // If that fails, only this process can use the port.
+	}
 }
 
 // openLocks opens the file on which the processes of a machine reserve ports: byte N stands for port N. It stays empty, and is never

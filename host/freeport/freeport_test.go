@@ -92,3 +92,13 @@ func TestDistinct(t *testing.T) {
 	}
 	_ = l.Close()
 }
+
+func TestAPortThatIsPutBackCanComeAgain(t *testing.T) {
+	p, err := Get()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if Put(p); ports.taken[p] {
+		t.Fatalf("port %d is still taken", p)
+	}
+}

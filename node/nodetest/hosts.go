@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host"
+	"github.com/tierq/tierq/host/freeport"
 	"github.com/tierq/tierq/node"
 	"github.com/tierq/tierq/node/internal/testseam"
 )
@@ -19,25 +20,31 @@ import (
 const lowSpaceBytes = 4 << 20
 
 // planHosts lists the fleet, on free ports that stay the fleet's while a host is stopped.
-func planHosts(replicated bool) ([]node.HostConfig, error) {
+func (f *Fleet) planHosts(replicated bool) error {
 	roles := []node.Role{node.RoleFull}
 	if replicated {
 		roles = append(roles, node.RoleFull, node.RoleWitness)
 	}
-	var specs []node.HostConfig
 	for i, role := range roles {
 		ports, err := node.FreePorts(3)
 		if err != nil {
-			return nil, err
+			return err
 		}
+		f.ports = append(f.ports, ports...)
 		at := func(n int) string { return fmt.Sprintf("127.0.0.1:%d", ports[n]) }
 		h := node.HostConfig{ID: uint64(i + 1), Role: role, Raft: at(0), Peer: at(1)}
 		if role == node.RoleFull {
 			h.API = at(2)
 		}
-		specs = append(specs, h)
+		f.specs = append(f.specs, h)
 	}
-	return specs, nil
+	return nil
+}
+
+func (f *Fleet) freePorts() {
+	for _, port := range f.ports {
+		freeport.Put(port)
+	}
 }
 
 func (f *Fleet) single() bool { return len(f.specs) == 1 }

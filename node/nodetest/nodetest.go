@@ -45,6 +45,7 @@ type Fleet struct {
 	log      *zap.Logger
 	dir      string
 	specs    []node.HostConfig
+	ports    []int
 	ahead    atomic.Int64 // how far Advance has moved the clock, in ns
 	workers  workers
 	patience time.Duration
@@ -110,7 +111,7 @@ func (f *Fleet) open(replicated bool) (err error) {
 	if f.dir, err = os.MkdirTemp("", "tierq-test-"); err != nil {
 		return err
 	}
-	if f.specs, err = planHosts(replicated); err != nil {
+	if err := f.planHosts(replicated); err != nil {
 		return err
 	}
 	var ids []uint64
@@ -142,6 +143,7 @@ func (f *Fleet) Close() error {
 	if was {
 		return nil
 	}
+	defer f.freePorts()
 	err := f.workers.close()
 	if f.Client != nil {
 		ended, cancel := context.WithCancel(context.Background())

@@ -51,20 +51,29 @@ func (f *Fleet) WaitIdle(queue, group string) {
 	if f.t != nil {
 		f.t.Helper()
 	}
-	f.must(fmt.Sprintf("WaitIdle(%q, %q)", queue, group), f.waitIdle(queue, cmp.Or(group, api.DefaultGroup)))
+	f.must(fmt.Sprintf("WaitIdle(%q, %q)", queue, group), f.waitIdle("", queue, group))
 }
 
-func (f *Fleet) waitIdle(name, group string) error {
+// WaitIdleIn is WaitIdle for a queue of a tenant, as a client names it in Options.Tenant.
+func (f *Fleet) WaitIdleIn(tenant, queue, group string) {
+	if f.t != nil {
+		f.t.Helper()
+	}
+	f.must(fmt.Sprintf("WaitIdleIn(%q, %q, %q)", tenant, queue, group), f.waitIdle(tenant, queue, group))
+}
+
+func (f *Fleet) waitIdle(tenant, name, group string) error {
+	tenant, group = cmp.Or(tenant, catalog.DefaultTenant), cmp.Or(group, api.DefaultGroup)
 	if len(f.running()) == 0 {
 		return errors.New("no host runs")
 	}
 	return f.await(func(ctx context.Context) error {
 		// A handler may publish into a partition that a look has passed, so two looks must find the same messages.
-		first, err := f.idle(ctx, name, group)
+		first, err := f.idle(ctx, tenant, name, group)
 		if err != nil {
 			return err
 		}
-		second, err := f.idle(ctx, name, group)
+		second, err := f.idle(ctx, tenant, name, group)
 		if err == nil && !slices.Equal(first, second) {
 			return errors.New("messages are still being published")
 		}
@@ -73,12 +82,12 @@ func (f *Fleet) waitIdle(name, group string) error {
 }
 
 // idle fails unless a group is idle in each partition, and returns the last addresses of the partitions.
-func (f *Fleet) idle(ctx context.Context, name, group string) (last []queue.Address, err error) {
+func (f *Fleet) idle(ctx context.Context, tenant, name, group string) (last []queue.Address, err error) {
 	v, err := f.catalog(ctx)
 	if err != nil {
 		return nil, err
 	}
-	q, ok := v.Queue(catalog.DefaultTenant, name)
+	q, ok := v.Queue(tenant, name)
 	if !ok {
 		return nil, errors.New("the queue does not exist")
 	}
