@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/client/internal/outcome"
 )
 
 const (
@@ -46,7 +47,7 @@ func (k Kind[T]) Handle(handler func(context.Context, Job[T]) error) Route {
 	return Route{kind: string(k), handler: func(ctx context.Context, d *client.Delivery) error {
 		job := Job[T]{Delivery: d}
 		if err := json.Unmarshal(d.Body, &job.Payload); err != nil {
-			return &client.Reject{Reason: "the payload does not decode: " + err.Error()}
+			return &client.Reject{Reason: "the payload does not decode: " + outcome.Text(err)}
 		}
 		return handler(ctx, job)
 	}}

@@ -11,6 +11,7 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/client/internal/outcome"
 )
 
 // stuckAfter is how long a handler may take to return after its context has ended.
@@ -36,6 +37,17 @@ func newRun(w Worker, c *client.Client, stopping <-chan struct{}, stop context.C
 	return r
 }
 
+// logFailures is the outermost Middleware, so it logs the result that settles the job.
+func (r *run) logFailures(next client.Handler) client.Handler {
+	return func(ctx context.Context, d *client.Delivery) error {
+		err := next(ctx, d)
+		if outcome.Of(ctx, err).Failed() {
+			r.Logger.WarnContext(ctx, "tierq: a job has failed", append(about(d), "error", outcome.Text(err))...)
+		}
+		return err
+	}
+}
+
 // handle is the innermost client.Handler.
 func (r *run) handle(ctx context.Context, d *client.Delivery) error {
 	kind := d.Header(KindHeader)
@@ -44,7 +56,6 @@ func (r *run) handle(ctx context.Context, d *client.Delivery) error {
 	}
 	route, known := r.routes[kind]
 	if !known {
-		r.Logger.WarnContext(ctx, "tierq: a job has an unknown kind", about(d)...)
 		return &client.NackAfter{Delay: r.UnknownKindDelay, Err: fmt.Errorf("unknown kind %.128q", kind)}
 	}
 	t, err := r.awaitTurn(ctx, d)
@@ -85,8 +96,9 @@ func (r *run) awaitHolder(ctx context.Context, d *client.Delivery, holder *turn)
 			r.Logger.WarnContext(ctx, "tierq: a job waits for a stuck handler of its key", about(d)...)
 			stuck, patience = nil, time.After(r.Consume.DrainTimeout)
 		case <-patience:
-			r.stop(fmt.Errorf("%w: job %d of queue %q blocks the key %q: restart the process",
-				ErrStuck, holder.job.address, d.Queue, d.Key))
+			// The key stays out of the error, because a key often names a person.
+			r.stop(fmt.Errorf("%w: job %d in partition %d of queue %q blocks its key: restart the process",
+				ErrStuck, holder.job.address, holder.job.partition, d.Queue))
 		}
 	}
 }
@@ -148,7 +160,7 @@ func (r *run) call(ctx context.Context, handler client.Handler, d *client.Delive
 				err = fmt.Errorf("panic: %v", recovered)
 			}
 			r.Logger.ErrorContext(ctx, "tierq: a handler did not return",
-				append(about(d), "reason", err.Error(), "stack", string(debug.Stack()))...)
+				append(about(d), "reason", outcome.Text(err), "stack", string(debug.Stack()))...)
 		}
 		done(err)
 	}()
@@ -169,7 +181,7 @@ func (r *run) abandon(ctx context.Context, d *client.Delivery, t *turn, result <
 		err := <-result
 		left := r.stuck.Add(-1)
 		r.Logger.WarnContext(ctx, "tierq: a stuck handler has returned, and its result is dropped",
-			append(about(d), "result", err, "stuck", left)...)
+			append(about(d), "failed", err != nil, "stuck", left)...)
 	}()
 }
 

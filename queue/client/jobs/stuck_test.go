@@ -49,7 +49,9 @@ func TestAStuckHandlerKeepsItsKey(t *testing.T) {
 	w.Consume = client.ConsumeOptions{Concurrency: 2, DrainTimeout: 200 * time.Millisecond}
 	_, result := r.start(w)
 	assert.Equal(t, "hang", next(t, began).Payload)
-	require.ErrorIs(t, next(t, result), jobs.ErrStuck)
+	err := next(t, result)
+	require.ErrorIs(t, err, jobs.ErrStuck)
+	assert.ErrorContains(t, err, `job 1 in partition 0 of queue "q" blocks its key: restart`)
 	assert.Equal(t, "the time limit of 1ms has passed: the handler ignores its context", r.awaitDead(1)["hang"])
 
 	// The key is held against a later Run too.

@@ -49,9 +49,10 @@ type Worker struct {
 	// attempt. Defaults to 1 minute, so that a group's five attempts outlast a deploy.
 	UnknownKindDelay time.Duration
 
-	// Consume has Concurrency, which defaults to 1, DrainTimeout, and the other options of the consumer.
+	// Consume has Concurrency, which defaults to 1, and the other options of the consumer. DrainTimeout defaults to
+	// 25 s here, so that unfinished jobs are given back within the 30 s that Kubernetes waits for a process.
 	Consume client.ConsumeOptions
-	// Logger hears of unknown kinds, panics and stuck handlers. Defaults to slog.Default().
+	// Logger hears of failed jobs, panics and stuck handlers. Defaults to slog.Default().
 	Logger *slog.Logger
 }
 
@@ -59,7 +60,7 @@ func (w *Worker) ensureDefaults() {
 	w.Timeout = cmp.Or(w.Timeout, time.Minute)
 	w.MaxStuck = cmp.Or(w.MaxStuck, max(10, 2*w.Consume.Concurrency))
 	w.UnknownKindDelay = cmp.Or(w.UnknownKindDelay, time.Minute)
-	w.Consume.DrainTimeout = cmp.Or(w.Consume.DrainTimeout, 30*time.Second)
+	w.Consume.DrainTimeout = cmp.Or(w.Consume.DrainTimeout, 25*time.Second)
 	w.Logger = cmp.Or(w.Logger, slog.Default())
 }
 
@@ -118,7 +119,8 @@ func (w Worker) Kinds() []string {
 // DrainTimeout to finish. After that their contexts end, and their jobs go back without costing an attempt.
 //
 // Run returns nil if ctx ended it. Other results are the errors of Validate and [client.Client.Consume], and an error
-// that wraps ErrStuck. Run waits for a fleet that cannot be reached, and does not close c.
+// that wraps ErrStuck. Run waits for a fleet that cannot be reached, with warnings in the log of c, and does not
+// close c.
 func (w Worker) Run(ctx context.Context, c *client.Client) error {
 	if err := w.Validate(); err != nil {
 		return err
@@ -129,13 +131,14 @@ func (w Worker) Run(ctx context.Context, c *client.Client) error {
 	w.ensureDefaults()
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	handler := newRun(w, c, ctx.Done(), stop).handle
+	r := newRun(w, c, ctx.Done(), stop)
+	handler := r.handle
 	for i, wrap := range slices.Backward(w.Middleware) {
 		if handler = wrap(handler); handler == nil {
 			return code.New(code.InvalidArgument, "Worker.Middleware[%d] returned nil: return a handler", i)
 		}
 	}
-	err := c.Consume(ctx, w.Queue, w.Group, handler, w.Consume)
+	err := c.Consume(ctx, w.Queue, w.Group, r.logFailures(handler), w.Consume)
 	if cause := context.Cause(ctx); err == nil && errors.Is(cause, ErrStuck) {
 		return cause
 	}
@@ -144,9 +147,9 @@ func (w Worker) Run(ctx context.Context, c *client.Client) error {
 
 // RunUntilSignal is the whole life of a worker's process. It makes a client, calls Run until SIGINT or SIGTERM, and
 // closes the client. A second signal ends the process at once. If only one of Worker.Logger and o.Slog is set, it
-// serves as both.
+// serves as both. If neither is set, both are slog.Default().
 func (w Worker) RunUntilSignal(o client.Options) error {
-	w.Logger, o.Slog = cmp.Or(w.Logger, o.Slog), cmp.Or(o.Slog, w.Logger)
+	w.Logger, o.Slog = cmp.Or(w.Logger, o.Slog), cmp.Or(o.Slog, w.Logger, slog.Default())
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop)

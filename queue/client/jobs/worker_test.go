@@ -47,11 +47,14 @@ func (r *rig) Write(line []byte) (int, error) {
 
 func (r *rig) awaitLog(text string) {
 	r.t.Helper()
-	require.Eventually(r.t, func() bool {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		return strings.Contains(r.log.String(), text)
-	}, time.Minute, time.Millisecond, text)
+	require.Eventually(r.t, func() bool { return strings.Contains(r.logged(), text) },
+		time.Minute, time.Millisecond, text)
+}
+
+func (r *rig) logged() string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.log.String()
 }
 
 // start runs w on q. result gets what Run returns.
@@ -67,7 +70,8 @@ func (r *rig) start(w jobs.Worker) (stop func(), result <-chan error) {
 func (r *rig) enqueue(kind jobs.Kind[string], key string, payloads ...string) {
 	r.t.Helper()
 	for _, payload := range payloads {
-		_, err := kind.EnqueueWith(r.t.Context(), jobs.Queue{Client: r.Client, Name: "q"}, payload, jobs.Options{Key: key})
+		q := jobs.Queue{Client: r.Client, Name: "q"}
+		_, err := kind.EnqueueWith(r.t.Context(), q, payload, jobs.Options{Key: key})
 		require.NoError(r.t, err)
 	}
 }

@@ -32,8 +32,6 @@ func Example() {
 	check(h.Client.EnsureQueue(ctx, "mail", client.QueueSpec{}))
 	_, err = welcome.Enqueue(ctx, jobs.Queue{Client: h.Client, Name: "mail"}, "ada")
 	check(err)
-	_, err = h.Client.Publish(ctx, "mail", client.Message{Body: []byte("no job")})
-	check(err)
 	h.Go(func(ctx context.Context) error { return worker.Run(ctx, h.Client) })
 	h.WaitIdle("mail", "")
 
@@ -48,8 +46,11 @@ func Example() {
 	}
 	// Output:
 	// # TYPE tierq_worker_handled_total counter
-	// tierq_worker_handled_total{group="$default",kind="other",outcome="reject",queue="mail"} 1
 	// tierq_worker_handled_total{group="$default",kind="welcome",outcome="ack",queue="mail"} 1
+	// tierq_worker_handled_total{group="$default",kind="welcome",outcome="interrupted",queue="mail"} 0
+	// tierq_worker_handled_total{group="$default",kind="welcome",outcome="nack",queue="mail"} 0
+	// tierq_worker_handled_total{group="$default",kind="welcome",outcome="reject",queue="mail"} 0
+	// tierq_worker_handled_total{group="$default",kind="welcome",outcome="release",queue="mail"} 0
 }
 
 func check(err error) {

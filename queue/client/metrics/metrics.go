@@ -12,13 +12,14 @@ package metrics
 
 import (
 	"context"
-	"errors"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/client/internal/outcome"
 	"github.com/tierq/tierq/queue/client/jobs"
 )
 
@@ -31,6 +32,7 @@ type Worker struct {
 	handled, refused *prometheus.CounterVec
 	duration, waited *prometheus.HistogramVec
 	running          *prometheus.GaugeVec
+	series           sync.Map // *series by labels
 }
 
 // New returns figures that tell the given kinds apart, such as those of jobs.Worker.Kinds.
@@ -72,38 +74,49 @@ func (w *Worker) Wrap(next client.Handler) client.Handler {
 		if !known {
 			kind = OtherKind
 		}
-		began := time.Now()
+		s, began := w.seriesOf(labels{d.Queue, d.Group, kind}), time.Now()
 		if d.Attempt <= 1 && d.Round == 0 { // The time before a retry or a redrive says nothing of the backlog.
-			w.waited.WithLabelValues(d.Queue, d.Group, kind).Observe(max(began.Sub(d.Published), 0).Seconds())
+			s.waited.Observe(max(began.Sub(d.Published), 0).Seconds())
 		}
-		running := w.running.WithLabelValues(d.Queue, d.Group, kind)
-		running.Inc()
-		outcome := "nack" // of a panic
+		s.running.Inc()
+		end := outcome.Nack // of a panic
 		defer func() {
-			running.Dec()
-			w.duration.WithLabelValues(d.Queue, d.Group, kind).Observe(time.Since(began).Seconds())
-			w.handled.WithLabelValues(d.Queue, d.Group, kind, outcome).Inc()
+			s.running.Dec()
+			s.duration.Observe(time.Since(began).Seconds())
+			s.handled[end].Inc()
 		}()
 		err := next(ctx, d)
-		outcome = outcomeOf(ctx, err)
+		end = outcome.Of(ctx, err)
 		return err
 	}
 }
 
-func outcomeOf(ctx context.Context, err error) string {
-	_, rejected := errors.AsType[*client.Reject](err)
-	_, putOff := errors.AsType[*client.NackAfter](err)
-	switch {
-	case err == nil:
-		return "ack"
-	case errors.Is(err, client.ErrRelease):
-		return "release"
-	case rejected:
-		return "reject"
-	case !putOff && errors.Is(ctx.Err(), context.Canceled): // A deploy must not look like failures.
-		return "interrupted"
+type labels struct{ queue, group, kind string }
+
+// series are the figures of one kind in one group.
+type series struct {
+	handled          map[outcome.Outcome]prometheus.Counter
+	duration, waited prometheus.Observer
+	running          prometheus.Gauge
+}
+
+// seriesOf begins the counters of all outcomes at 0 together. Prometheus sees no increase in a counter that begins at
+// 1, so an alert would miss the first failure.
+func (w *Worker) seriesOf(l labels) *series {
+	if s, ok := w.series.Load(l); ok {
+		return s.(*series)
 	}
-	return "nack"
+	s := &series{
+		handled:  map[outcome.Outcome]prometheus.Counter{},
+		duration: w.duration.WithLabelValues(l.queue, l.group, l.kind),
+		waited:   w.waited.WithLabelValues(l.queue, l.group, l.kind),
+		running:  w.running.WithLabelValues(l.queue, l.group, l.kind),
+	}
+	for _, o := range outcome.All {
+		s.handled[o] = w.handled.WithLabelValues(l.queue, l.group, l.kind, string(o))
+	}
+	w.series.Store(l, s)
+	return s
 }
 
 // OnSettled counts refused settles. It fits client.ConsumeOptions.OnSettled.

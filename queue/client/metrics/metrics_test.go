@@ -94,8 +94,18 @@ func TestPublishersAddNoSeries(t *testing.T) {
 		require.NoError(t, w.Wrap(returning(nil))(t.Context(), delivery(fmt.Sprint("\xff", i))))
 	}
 	got := series(t, w)
-	assert.Len(t, got, 4)
+	assert.Len(t, got, 3+5, "three figures and five outcomes")
 	assert.Equal(t, 1000.0, got["handled_total g other ack q"])
+}
+
+func TestTheFirstFailureIsAnIncrease(t *testing.T) {
+	w := metrics.New("mail")
+	require.NoError(t, w.Wrap(returning(nil))(t.Context(), delivery("mail")))
+	got := series(t, w)
+	for _, name := range []string{"handled_total g mail nack q", "handled_total g mail reject q"} {
+		assert.Contains(t, got, name)
+		assert.Zero(t, got[name])
+	}
 }
 
 func TestRefusedSettles(t *testing.T) {

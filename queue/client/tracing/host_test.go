@@ -61,7 +61,8 @@ func TestEveryAttemptLinksToThePublish(t *testing.T) {
 					Queue: queue, Group: group, Routes: []jobs.Route{route}, Middleware: []jobs.Middleware{tracer.Wrap},
 				}
 				defer h.Go(func(ctx context.Context) error { return w.Run(ctx, c) })()
-				require.Eventually(t, func() bool { return len(spans.GetSpans()) == total }, time.Minute, time.Millisecond)
+				ended := func() bool { return len(spans.GetSpans()) == total }
+				require.Eventually(t, ended, time.Minute, time.Millisecond)
 			}
 			work(name, "copied", 2)
 			work(dead, "", 3)
@@ -79,7 +80,8 @@ func TestEveryAttemptLinksToThePublish(t *testing.T) {
 				assert.Equal(t, parent, "00-"+link.TraceID().String()+"-"+link.SpanID().String()+"-01")
 				assert.Equal(t, "a=b", link.TraceState().String())
 			}
-			assert.Equal(t, []codes.Code{codes.Error, codes.Error, codes.Unset, codes.Error, codes.Error, codes.Unset}, statuses)
+			const failed, fine = codes.Error, codes.Unset
+			assert.Equal(t, []codes.Code{failed, failed, fine, failed, failed, fine}, statuses)
 			assert.Equal(t, "process "+dead, spans.GetSpans()[2].Name)
 		})
 	}

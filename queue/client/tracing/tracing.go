@@ -24,6 +24,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/client/internal/outcome"
 	"github.com/tierq/tierq/queue/client/jobs"
 )
 
@@ -68,8 +69,8 @@ func (t Tracer) Inject(ctx context.Context, m *client.Message) {
 	}
 }
 
-// Wrap returns a handler that runs next in a span. An error or a panic marks the span as failed; client.ErrRelease
-// does not.
+// Wrap returns a handler that runs next in a span. An error or a panic marks the span as failed. A
+// client.ErrRelease does not, nor does an error after a stop or a lost lease has interrupted the handler.
 func (t Tracer) Wrap(next client.Handler) client.Handler {
 	return func(ctx context.Context, d *client.Delivery) error {
 		// A span around Consume is not the publish.
@@ -84,8 +85,8 @@ func (t Tracer) Wrap(next client.Handler) client.Handler {
 		err := errNoReturn
 		defer func() {
 			defer span.End()
-			if err != nil && !errors.Is(err, client.ErrRelease) {
-				span.SetStatus(codes.Error, strings.ToValidUTF8(err.Error(), ""))
+			if err == errNoReturn || outcome.Of(ctx, err).Failed() {
+				span.SetStatus(codes.Error, outcome.Text(err))
 			}
 		}()
 		err = next(ctx, d)

@@ -113,9 +113,28 @@ func TestNoLinkWithoutAValidParent(t *testing.T) {
 	}
 }
 
+func TestAnInterruptedHandlerHasNotFailed(t *testing.T) {
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	tracer, spans := recording()
+	handler := tracer.Wrap(func(ctx context.Context, _ *client.Delivery) error { return ctx.Err() })
+	require.Error(t, handler(stopped, &client.Delivery{}))
+	assert.Equal(t, codes.Unset, spans.GetSpans()[0].Status.Code)
+}
+
+// A collector refuses a whole batch that is too large.
+func TestALongErrorIsCut(t *testing.T) {
+	tracer, spans := recording()
+	long := errors.New("x" + strings.Repeat("é", 1<<20))
+	handler := tracer.Wrap(func(context.Context, *client.Delivery) error { return long })
+	require.Error(t, handler(t.Context(), &client.Delivery{}))
+	assert.Equal(t, long.Error()[:1023], spans.GetSpans()[0].Status.Description)
+}
+
 func TestStatus(t *testing.T) {
 	for err, want := range map[error]codes.Code{
-		nil: codes.Unset, client.ErrRelease: codes.Unset, errors.New("busy"): codes.Error, &client.Reject{}: codes.Error,
+		nil: codes.Unset, client.ErrRelease: codes.Unset,
+		errors.New("busy"): codes.Error, &client.Reject{}: codes.Error,
 	} {
 		tracer, spans := recording()
 		got := tracer.Wrap(func(context.Context, *client.Delivery) error { return err })(t.Context(), &client.Delivery{})
