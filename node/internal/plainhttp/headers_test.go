@@ -41,9 +41,10 @@ func TestHeaderParameters(t *testing.T) {
 	got, _ := headersOf("header.kind=mail&key=k&header.Big.Name=a%20%ff&header.empty=&header.NAME=x", nil)
 	assert.Equal(t, []string{"Big.Name=a \xff", "NAME=x", "kind=mail"}, got)
 
+	const unknown = `unknown parameter "header": this call takes key, delay, ttl, dedup_id, due, header.NAME`
 	for rawQuery, want := range map[string]string{
 		"header.=x":             "the name is missing",
-		"header=x":              `unknown parameter "header": this call takes key, delay, ttl, dedup_id, due, header.NAME`,
+		"header=x":              unknown,
 		"header.a=1&header.a=2": "header.a: given 2 times",
 		"header.%ff=1":          "not UTF-8",
 		"header." + strings.Repeat("n", 256) + "=1": "more than 255 bytes",

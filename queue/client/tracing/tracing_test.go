@@ -137,14 +137,14 @@ func TestStatus(t *testing.T) {
 		errors.New("busy"): codes.Error, &client.Reject{}: codes.Error,
 	} {
 		tracer, spans := recording()
-		got := tracer.Wrap(func(context.Context, *client.Delivery) error { return err })(t.Context(), &client.Delivery{})
+		handler := tracer.Wrap(func(context.Context, *client.Delivery) error { return err })
+		got := handler(t.Context(), &client.Delivery{})
 		assert.Equal(t, err, got)
 		assert.Equal(t, want, spans.GetSpans()[0].Status.Code, err)
 	}
 
 	tracer, spans := recording()
-	assert.PanicsWithValue(t, "boom", func() {
-		_ = tracer.Wrap(func(context.Context, *client.Delivery) error { panic("boom") })(t.Context(), &client.Delivery{})
-	})
+	handler := tracer.Wrap(func(context.Context, *client.Delivery) error { panic("boom") })
+	assert.PanicsWithValue(t, "boom", func() { _ = handler(t.Context(), &client.Delivery{}) })
 	assert.Equal(t, codes.Error, spans.GetSpans()[0].Status.Code)
 }
