@@ -35,7 +35,7 @@ func (l *residentList) remove(r *resident) {
 	l.all = slices.DeleteFunc(l.all, func(other *resident) bool { return other == r })
 }
 
-// logf gives a line of the engine to the oldest open host that logs its level. The engine does not say whose line it is.
+// logf gives a line of the engine to the oldest open host that logs its level. The line names no host.
 func (l *residentList) logf(name string, level zapcore.Level, format string, args []any) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

@@ -29,7 +29,8 @@ func requireTold(t *testing.T, n *Node) {
 	cfg := n.Config()
 	self := cfg.Self()
 	told, _ := n.raft.Catalog().Host(n.id)
-	require.Equal(t, Listen{self.clientAddr(), self.Raft, self.Peer}, Listen{told.ClientAddr, told.RaftAddr, told.PeerAddr})
+	require.Equal(t, Listen{self.clientAddr(), self.Raft, self.Peer},
+		Listen{told.ClientAddr, told.RaftAddr, told.PeerAddr})
 	if self.Role == RoleFull {
 		require.Equal(t, portOf(n.APIAddr().String()), portOf(cfg.Bound().API))
 	}

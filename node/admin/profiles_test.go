@@ -25,7 +25,8 @@ var ownProfile = pprof.NewProfile("example.com/own")
 
 // The test's import of net/http/pprof has put the standard routes on the default mux.
 func TestProfilesAnswerAsTheStandardOnes(t *testing.T) {
-	symbols := fmt.Sprintf("symbol?%#x+x+0+%d", reflect.ValueOf(get).Pointer(), reflect.ValueOf(standard.Index).Pointer())
+	symbols := fmt.Sprintf("symbol?%#x+x+0+%d",
+		reflect.ValueOf(get).Pointer(), reflect.ValueOf(standard.Index).Pointer())
 	ours := Handler(Options{})
 	for _, path := range []string{
 		"", "cmdline", "symbol", symbols, "heap", "heap?gc=1", "heap?debug=1", "allocs", "goroutine?debug=2", "block",

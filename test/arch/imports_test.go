@@ -64,7 +64,8 @@ func buildImporter(t *testing.T) (program string) {
 	}
 	for name, imported := range setters {
 		write(name+"/go.mod", "module "+name+"\n")
-		write(name+"/settings.go", strings.NewReplacer("NAME", name, "IMPORT", imported).Replace(read("settings.go.txt")))
+		filled := strings.NewReplacer("NAME", name, "IMPORT", imported)
+		write(name+"/settings.go", filled.Replace(read("settings.go.txt")))
 		imports += fmt.Sprintf("import _ %q\n", name)
 		modules = append(modules, filepath.Join(dir, name))
 	}
@@ -127,7 +128,9 @@ func TestPackagesMeantForUseHaveACommentAndAnExample(t *testing.T) {
 			f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments)
 			require.NoError(t, err)
 			comment = comment || strings.HasPrefix(f.Doc.Text(), "Package "+filepath.Base(row[1])+" ")
-			example = example || slices.ContainsFunc(doc.Examples(f), func(e *doc.Example) bool { return e.Output != "" })
+			for _, e := range doc.Examples(f) {
+				example = example || e.Output != ""
+			}
 		}
 		require.True(t, comment, "%s has no package comment", row[1])
 		require.True(t, example, "%s has no Example with an output", row[1])
