@@ -109,6 +109,7 @@ func (p *pair) compare(t *rapid.T) {
 		requireSame(t, want, got)
 	}
 	p.compareUsage(t)
+	p.compareAccounts(t, got)
 	if err := checkSums(got); err != nil {
 		t.Fatal(err)
 	}

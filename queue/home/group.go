@@ -29,6 +29,7 @@ type group struct {
 	generation uint64 // the lease's, of led
 	term       Term
 	led        *Ledger // nil until somebody waits under an epoch that is ours
+	inherited  inherited
 	waiters    waiters
 	why        hindrance     // why the first waiter got nothing, unless it has a reason of its own
 	wanted     int           // calls that need the epoch, beside waiters
@@ -206,6 +207,9 @@ func (g *group) serve() (again time.Duration) {
 		if g.asking > 0 && !g.k.baseKnown() {
 			return g.k.wantRead()
 		}
+		if g.led == nil {
+			return g.attendInherited()
+		}
 		return never
 	}
 	again, ok := g.prepare()
@@ -262,7 +266,7 @@ func (g *group) build(stamp queue.Stamp) error {
 		return err
 	}
 	l.acks.untilBeat = g.k.o.UntilBeat
-	g.led = l
+	g.led, g.inherited = l, inherited{}
 	g.k.log.Debug("serves a group", zap.String("group", g.info.Name), zap.Stringer("epoch", g.info.Epoch))
 	return nil
 }
@@ -583,7 +587,10 @@ func (g *group) stats() GroupStats {
 	}
 	if g.led != nil {
 		g.led.describe(&s, g.k.o.Stamp())
+	} else {
+		g.describeInherited(&s)
 	}
+	slices.SortFunc(s.Consumers, func(a, b ConsumerStats) int { return strings.Compare(a.Name, b.Name) })
 	return s
 }
 
@@ -614,5 +621,4 @@ func (l *Ledger) describe(s *GroupStats, stamp queue.Stamp) {
 			s.Consumers = append(s.Consumers, ConsumerStats{Name: c.name, Leased: c.held, Active: c == l.active})
 		}
 	}
-	slices.SortFunc(s.Consumers, func(a, b ConsumerStats) int { return strings.Compare(a.Name, b.Name) })
 }

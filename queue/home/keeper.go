@@ -30,6 +30,8 @@ type Keeper struct {
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
 
+	adoptedAt atomic.Uint64 // the version that adoptHeld has seen
+
 	mu        sync.Mutex
 	closed    bool
 	why       code.Error // the answer of a closed keeper; it does not change after closed is set
@@ -114,6 +116,7 @@ func (k *Keeper) nudge() {
 // follow passes on what was applied to the groups that it concerns.
 func (k *Keeper) follow() {
 	var list []*group
+	var followed uint64
 	for {
 		select {
 		case <-k.ctx.Done():
@@ -125,9 +128,12 @@ func (k *Keeper) follow() {
 			k.wantRead()
 		}
 		version := k.version.Load()
+		changed := version != followed // A look at the figures may have taken the change up, but arms no timer.
+		followed = version
+		k.adoptHeld()
 		list = k.list(list[:0])
 		for _, g := range list {
-			if g.waits.Load() || g.seen.Load() != version {
+			if g.waits.Load() || g.seen.Load() != version || changed {
 				g.mu.Lock()
 				g.pump()
 				g.mu.Unlock()
@@ -234,9 +240,13 @@ func (k *Keeper) read(ctx context.Context, r Read) {
 	if anew {
 		k.wantRead()
 	}
+	if err == nil {
+		k.adoptHeld()
+	}
 	for _, g := range k.list(nil) {
 		g.mu.Lock()
-		if g.led != nil || g.waiters.n > 0 || g.wanted > 0 || g.asking > 0 {
+		inherits := g.led == nil && len(g.inheritedLeases()) > 0
+		if g.led != nil || g.waiters.n > 0 || g.wanted > 0 || g.asking > 0 || inherits {
 			if granted {
 				g.grant(r)
 			}
@@ -362,10 +372,11 @@ func (k *Keeper) HomeOf(group string) (queue.ReplicaID, queue.Epoch, bool) {
 	return g.Home, g.Epoch, ok
 }
 
-// Stats lists what this process knows about the groups that it serves or has served. Groups that nobody has used
-// here since the process started are not listed.
+// Stats lists what this process knows about the groups that it serves or has served. A group that nobody has used here
+// since the process started is listed only if it has recorded leases.
 func (k *Keeper) Stats() []GroupStats {
 	var out []GroupStats
+	k.adoptHeld()
 	for _, g := range k.list(nil) {
 		g.mu.Lock()
 		g.refresh()

@@ -30,7 +30,8 @@ func (k *Keeper) Held(group string, limit int) ([]Held, error) {
 	}
 	var out []Held
 	if g.led == nil {
-		return nil, nil
+		out = g.inheritedHeld()
+		return out[:min(len(out), limit)], nil
 	}
 	now := k.o.Boot()
 	for _, e := range g.led.tracked {

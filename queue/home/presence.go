@@ -12,14 +12,17 @@ type Presence struct {
 	Leased, Waiters int
 	// Consumers names those that hold or await messages, each once and in no order. "" stands for all without a name.
 	Consumers []string
+	// Stalled is that of queue.HomeView.
+	Stalled bool
 }
 
-// Presences returns the groups that have a lease or a waiting receive here. Unlike Stats, it does not walk the messages
-// that a group tracks.
+// Presences returns the groups that have a lease or a waiting receive here, or are stalled. Unlike Stats, it does not
+// walk the messages that a group tracks.
 func (k *Keeper) Presences() map[queue.GroupID]Presence {
 	var out map[queue.GroupID]Presence
+	k.adoptHeld()
 	for _, g := range k.list(nil) {
-		if p := g.presence(); len(p.Consumers) > 0 {
+		if p := g.presence(); len(p.Consumers) > 0 || p.Stalled {
 			if out == nil {
 				out = map[queue.GroupID]Presence{}
 			}
@@ -41,9 +44,13 @@ func (g *group) presence() Presence {
 		names[w.take.consumer] = true
 	}
 	if g.led != nil {
-		p.Leased = g.led.leased
+		p.Leased, p.Stalled = g.led.leased, g.led.stalled(g.k.o.Stamp())
 		for name, c := range g.led.holders {
 			names[name] = names[name] || c.held > 0
+		}
+	} else {
+		for _, d := range g.inheritedLeases() {
+			p.Leased, names[d.Lease.Consumer] = p.Leased+1, true
 		}
 	}
 	maps.DeleteFunc(names, func(_ string, present bool) bool { return !present })

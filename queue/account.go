@@ -1,0 +1,253 @@
+package queue
+
+import "slices"
+
+// Account sorts the messages that a group has not finished by their state. docs/message-life.md defines the states.
+// Ready, InFlight, Retrying, Delayed and Blocked add up to GroupCounters.Unfinished, and Dead is GroupCounters.Dead.
+type Account struct {
+	Ready    uint64 `json:"ready"`
+	InFlight uint64 `json:"in_flight"`
+	Retrying uint64 `json:"retrying"`
+	Delayed  uint64 `json:"delayed"`
+	Blocked  uint64 `json:"blocked"`
+	Dead     uint64 `json:"dead"`
+	// LookAheadFull says that nothing is ready, and that some blocked messages lie beyond the home's look-ahead.
+	LookAheadFull bool `json:"look_ahead_full"`
+	// Estimated says that the messages were too large to read all keys, so Ready and Blocked come from a sample.
+	Estimated bool `json:"estimated"`
+}
+
+// Unfinished is the number of messages that are neither finished nor dead.
+func (a Account) Unfinished() uint64 {
+	return a.Ready + a.InFlight + a.Retrying + a.Delayed + a.Blocked
+}
+
+// Fit makes an account add up to counters that were read at another moment. Messages that have come or gone between
+// the two moments count as blocked if any message is, and else as ready.
+func (a Account) Fit(unfinished, dead uint64) Account {
+	take := func(n uint64) uint64 {
+		n = min(n, unfinished)
+		unfinished -= n
+		return n
+	}
+	a.InFlight, a.Delayed, a.Retrying = take(a.InFlight), take(a.Delayed), take(a.Retrying)
+	if a.Blocked == 0 {
+		a.Ready = unfinished
+	}
+	a.Ready = take(a.Ready)
+	a.Blocked, a.Dead = unfinished, dead
+	a.LookAheadFull = a.LookAheadFull && a.Blocked > 0
+	return a
+}
+
+// HomeView is what a group's home knows beyond the replicated state.
+type HomeView struct {
+	// LookAhead is how many waiting messages a home reads before it stops.
+	LookAhead uint64
+	// Serving says that the home has a ledger. Without one the recorded leases are in flight, and the fields below
+	// are empty.
+	Serving bool
+	// Held lists, in address order, the messages that are leased.
+	Held []Address
+	// Requeued lists, in address order, the redriven messages that wait behind another message of their key.
+	Requeued []Address
+	// Stalled says that the look-ahead is used up by messages that cannot be handed out.
+	Stalled bool
+}
+
+// Count is an account with what a caller needs to reuse it.
+type Count struct {
+	Account
+	// The account holds for this index and the same HomeView, at any time before Until.
+	Applied Index
+	Until   Stamp
+	// Steps is the cost of the count: the keys that were read, and a step for each KiB of messages.
+	Steps uint64
+}
+
+// maxCountedBytes bounds the messages that one count reads for their keys.
+const maxCountedBytes = 64 << 20
+
+// Count makes the account of a group at one applied index. It reads the group's failed messages, the delayed index
+// and, with key order, the messages of the look-ahead. A group that has none of these costs no read. The account of an
+// unknown group is empty. Errors are I/O or corruption only.
+func (s *QueueStateMachine) Count(id GroupID, now Stamp, home *HomeView) (_ Count, err error) {
+	defer recoverFault(&err)
+	v := s.view(id)
+	defer v.close()
+	c := counter{view: v, now: now, home: home, out: Count{Applied: v.meta.Applied, Until: MaxStamp}}
+	if v.group == nil {
+		return c.out, nil
+	}
+	sums := v.group.info(&v.meta).Counters
+	if sums.Unfinished > 0 {
+		c.countHeld()
+		c.countFailed()
+		c.countDelayed()
+	}
+	c.out.Account = c.out.Fit(sums.Unfinished, sums.Dead)
+	c.countBlocked()
+	return c.out, nil
+}
+
+// counter is one Count at work.
+type counter struct {
+	*view
+	now  Stamp
+	home *HomeView
+	out  Count
+	// dueAgain counts the messages that have failed before, and whose backoff is over.
+	dueAgain uint64
+}
+
+func listed(sorted []Address, a Address) bool {
+	_, ok := slices.BinarySearch(sorted, a)
+	return ok
+}
+
+func (l *lister) isUnfinished(a Address) bool {
+	next, ok := l.walk.next(a)
+	return ok && next == a
+}
+
+// countHeld counts what the home holds. Some of that may have been finished since the home told of it.
+func (c *counter) countHeld() {
+	l := c.lister()
+	defer l.close()
+	for _, a := range c.home.Held {
+		if l.isUnfinished(a) && !l.dead.has(a) {
+			c.out.InFlight++
+		}
+	}
+}
+
+// countFailed walks the retry entries. A recorded lease always has one beside it.
+func (c *counter) countFailed() {
+	l := c.lister()
+	defer l.close()
+	for a := c.group.start + 1; l.retry.some; a++ {
+		if !l.retry.has(a) {
+			if a = l.retry.at; a > MaxAddress {
+				return
+			}
+		}
+		if c.out.Steps++; !l.isUnfinished(a) || listed(c.home.Held, a) {
+			continue
+		}
+		retry, err := readRetryState(l.retry.value())
+		check(err)
+		switch {
+		case !c.home.Serving && l.lease.has(a):
+			c.out.InFlight++
+		case retry.NotBefore > c.now:
+			c.out.Retrying++
+			c.out.Until = min(c.out.Until, retry.NotBefore)
+		default:
+			c.dueAgain++
+		}
+	}
+}
+
+// countDelayed counts the group's messages that are not due. If the group owns the whole delayed index, the due and
+// the later part are walked side by side, and the shorter part gives the answer.
+func (c *counter) countDelayed() {
+	total := c.meta.Counters.Delayed
+	if total == 0 {
+		return
+	}
+	l := c.lister()
+	defer l.close()
+	ownsAll := !l.parked.has(0) && l.parked.at > c.group.start
+	exists := func(k DelayedKey) bool { return !c.meta.sweeping || k.Address > c.meta.purgedTo }
+	edge := appendDelayedKey(nil, DelayedKey{VisibleAt: c.now + 1})
+	earlier, later := openIter(c.snap, []byte{kindDelayed}, edge), openIter(c.snap, edge, []byte{kindDelayed + 1})
+	defer earlier.Close()
+	defer later.Close()
+	var due uint64
+	moreDue := ownsAll && earlier.First()
+	for ok := later.First(); ok; ok = later.Next() {
+		k := delayedKeyOf(later.Key())
+		c.out.Until = min(c.out.Until, k.VisibleAt)
+		if ownsAll && !moreDue {
+			c.out.Delayed = total - min(total, due)
+			break
+		}
+		if c.out.Steps++; exists(k) && k.Address > c.group.start {
+			c.out.Delayed++
+		}
+		if moreDue {
+			if exists(delayedKeyOf(earlier.Key())) {
+				due++
+			}
+			moreDue = earlier.Next()
+		}
+	}
+	check(earlier.Err())
+	check(later.Err())
+}
+
+// countBlocked takes from Ready the messages that wait for earlier ones.
+func (c *counter) countBlocked() {
+	due, ready, beyond := c.out.Ready, c.out.Ready, false
+	switch {
+	case due == 0:
+	case c.home.Stalled:
+		ready, beyond = 0, true
+	case c.meta.Options.Ordering == OrderKey:
+		ready, beyond = c.countHeads(due)
+	case c.out.Retrying >= c.home.LookAhead:
+		ready, beyond = min(due, c.dueAgain), true
+	}
+	c.out.Ready, c.out.Blocked, c.out.LookAheadFull = ready, due-ready, beyond && ready == 0
+}
+
+// countHeads counts those of the due messages that no message of their key holds up. It also says whether due messages
+// lie beyond the look-ahead.
+func (c *counter) countHeads(due uint64) (ready uint64, beyond bool) {
+	l := c.lister()
+	defer l.close()
+	headIsReady := map[string]bool{}
+	var waiting, dueSeen, bytes uint64
+	for a, ok := l.walk.next(0); ok; a, ok = l.walk.next(a + 1) {
+		if waiting >= c.home.LookAhead {
+			return min(ready, due), dueSeen < due
+		}
+		if bytes >= maxCountedBytes && dueSeen > 0 {
+			c.out.Estimated = true
+			within := min(due, dueSeen+c.home.LookAhead-waiting)
+			return min(due, (ready*within+dueSeen-1)/dueSeen), false
+		}
+		d, alive := l.deliverable(a, true)
+		bytes, c.out.Steps = bytes+uint64(d.Size), c.out.Steps+1+uint64(d.Size>>10)
+		if !alive {
+			continue
+		}
+		isReady, hasHead := headIsReady[string(d.Key)]
+		if listed(c.home.Held, a) || !c.home.Serving && d.HasLease {
+			if isReady && c.group.config.KeyBatches {
+				continue // An earlier message of a batch has come back, and goes again at once.
+			}
+			if isReady {
+				ready--
+			}
+			if len(d.Key) > 0 {
+				headIsReady[string(d.Key)] = false
+			}
+			continue
+		}
+		isDue := max(d.VisibleAt, d.Retry.NotBefore) <= c.now
+		if waiting++; isDue {
+			dueSeen++
+		}
+		if hasHead || listed(c.home.Requeued, a) {
+			continue
+		}
+		if isDue {
+			ready++
+		}
+		if len(d.Key) > 0 {
+			headIsReady[string(d.Key)] = isDue
+		}
+	}
+	return min(ready, due), false
+}
