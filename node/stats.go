@@ -72,6 +72,8 @@ type GroupStats struct {
 	DeadLetterQueue string       `json:"dead_letter_queue,omitempty"`
 	Exports         uint64       `json:"exports"`
 	Parked          *ParkedStats `json:"parked,omitempty"`
+	// Account is the group's messages by state; at the home only.
+	Account *queue.Account `json:"account,omitempty"`
 }
 
 // ParkedStats is why dead letters do not go on to their dead-letter queue; at the home only.
@@ -140,6 +142,11 @@ func (n *Node) fillPartition(p *PartitionStats, part *partition.Partition) {
 		}
 		if s, ok := atHome[g.ID]; ok && g.Home == part.Self() {
 			gs.AtHome = &s
+		}
+		if g.Home == part.Self() {
+			if a, err := part.Account(&g, partition.ForScrapes); err == nil {
+				gs.Account = &a
+			}
 		}
 		gs.DeadLetterQueue, gs.Exports = g.Config.DeadLetterQueue, g.Exports
 		if x := part.ParkedExport(g.ID); x != nil {
@@ -276,6 +283,7 @@ func (c collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- descReachable
 	ch <- descDeadTotal
 	ch <- descFill
+	ch <- descAccount
 	ch <- descQuarantined
 	ch <- descUndecided
 }
@@ -344,10 +352,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 					gauge(descParked, float64(g.Parked.ForMs)/1000, name, part, g.Name, g.Parked.Code)
 				}
 				ch <- prometheus.MustNewConstMetric(descRetries, prometheus.CounterValue, float64(g.Counters.Retries), name, part, g.Name)
-				if g.AtHome != nil {
-					gauge(descFlight, float64(g.AtHome.Leased), name, part, g.Name)
-					gauge(descWaiting, float64(g.AtHome.Waiters), name, part, g.Name)
-				}
+				collectAccount(ch, &g, name, part)
 			}
 		}
 	}

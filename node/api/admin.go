@@ -114,6 +114,7 @@ type Explanation struct {
 	Unresolved    int
 	Waiting       int
 	Group         queue.GroupInfo
+	Account       *queue.Account
 }
 
 // ListDelayed asks for a page of the delayed messages behind After.
@@ -311,7 +312,7 @@ func (s adminService) ExplainGroup(ctx context.Context, req *connect.Request[tie
 			HomeHost: e.HomeHost, Epoch: uint64(e.Group.Epoch), HomeState: e.HomeState, Ready: uint64(e.Ready), InFlight: uint64(e.InFlight),
 			MaxInFlight: uint64(e.Group.Config.MaxInFlight), Retrying: uint64(e.Retrying), BlockedKeys: uint64(e.BlockedKeys), BlockedMessages: uint64(e.Blocked),
 			Unresolved: uint64(e.Unresolved), WaitingReceives: uint64(e.Waiting), Unfinished: e.Group.Counters.Unfinished, Dead: e.Group.Counters.Dead,
-			Partition: m.GetPartition(),
+			Partition: m.GetPartition(), Account: route.ProtoAccount(e.Account),
 		}, err
 	})
 }

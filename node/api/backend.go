@@ -184,6 +184,8 @@ type GroupInfo struct {
 	// Oldest is the message that has waited longest, for OldestAge; 0: none. Told by lists and descriptions.
 	Oldest    queue.Address
 	OldestAge time.Duration
+	// Account is nil if the state could not be read.
+	Account *queue.Account
 }
 
 // Receive asks a group's home for messages. Lease is nil for the group's own.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -96,7 +97,10 @@ func copyFromHome(wanted map[uint64]*tierqv1.Group, host uint64, groups []*tierq
 	for _, told := range groups {
 		if g := wanted[told.GetId()]; g != nil && told.GetHomeHost() == host {
 			g.InFlight, g.WaitingReceives, g.Parked = told.GetInFlight(), told.GetWaitingReceives(), told.GetParked()
-			g.HomeUnheard = false
+			g.Account = route.FitAccount(cmp.Or(told.GetAccount(), g.Account), g)
+			if g.HomeUnheard = false; g.Account != nil {
+				g.InFlight = g.Account.InFlight
+			}
 		}
 	}
 }
@@ -248,6 +252,6 @@ func protoGroup(g GroupInfo) *tierqv1.Group {
 		ConfigVersion: g.ConfigVersion, StartAddress: uint64(g.Start), Exported: g.Counters.Exported, Expired: g.Counters.Expired,
 		Purged: g.Counters.Purged, Cancelled: g.Counters.Cancelled, RetriesTotal: g.Counters.Retries, DeadTotal: g.Counters.DeadTotal,
 		RedrivenTotal: g.Counters.Redriven, OldestAddress: uint64(g.Oldest), OldestAgeMs: uint64(g.OldestAge.Milliseconds()),
-		Exports: g.Exports, Parked: protoParked(g.Parked),
+		Exports: g.Exports, Parked: protoParked(g.Parked), Account: route.ProtoAccount(g.Account),
 	}
 }

@@ -52,6 +52,7 @@ const (
 	partitionFull
 	deadLetterLoop
 	lettersParked
+	lookAheadFull
 	comparisonOverdue
 	digestsUnproven
 	problemCount
@@ -386,6 +387,13 @@ var problems = [problemCount]description{
 		many: "the dead letters of {n} groups cannot move on",
 		remedy: "Nothing is lost, and the letters move on once their dead-letter queue takes them. `tierq group " +
 			"explain QUEUE GROUP` says why it does not; see RB-14 of the runbook.",
+	},
+	lookAheadFull: {
+		check: "look-ahead", result: Warn,
+		one:  "stuck messages hold up all of group {it}",
+		many: "stuck messages hold up {n} whole groups",
+		remedy: "Messages that wait for a time or for their key fill the group's look-ahead, so no later message is " +
+			"handed out. `tierq group explain QUEUE GROUP` names the first of them.",
 	},
 	comparisonOverdue: {
 		check: "checkpoints", result: Warn, perReplica: true,

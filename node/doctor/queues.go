@@ -104,6 +104,11 @@ func (e *Examination) group(s subject, g *tierqv1.Group, p *tierqv1.Partition) {
 		f.say("%d dead letters have waited %d ms for queue %s: %s",
 			g.Exports, g.Parked.ForMs, g.Parked.DeadLetterQueue, g.Parked.Text)
 	}
+	if a := g.GetAccount(); a.GetLookAheadFull() {
+		if f := e.find(lookAheadFull, s); f != nil {
+			f.say("nothing is ready, and %d messages are blocked", a.Blocked)
+		}
+	}
 	if f := e.unless(g.Retrying <= g.Unfinished, retryingMiscounted, s); f != nil {
 		f.say("%d retrying of %d unfinished", g.Retrying, g.Unfinished)
 	}

@@ -54,19 +54,25 @@ func atInFlightLimit(g groupFigures) bool {
 	return limit != 0 && g.InFlight >= limit && g.Unfinished > g.InFlight
 }
 
-// lacksConsumer judges a group by all of its partitions, because a consumer takes them in turns.
 func lacksConsumer(q *queueFigures) bool {
-	load, minute := q.stats.Load, uint64(idleAfter.Milliseconds())
-	if load == nil {
-		return false
+	if load := q.stats.Load; load != nil && load.Groups == 0 {
+		return load.GetOldestAgeMs() >= uint64(idleAfter.Milliseconds())
 	}
-	if load.Groups == 0 {
-		return load.GetOldestAgeMs() >= minute
+	return len(q.stats.GroupsWithoutConsumer) > 0
+}
+
+// groupsWithoutConsumer judges a group by all of its partitions, because a consumer takes them in turns.
+func groupsWithoutConsumer(q *queueFigures) (names []string) {
+	if q.stats.Load == nil {
+		return nil
 	}
-	return slices.ContainsFunc(q.groups, func(sum *tierqv1.Group) bool {
+	for _, sum := range q.groups {
 		served := func(g groupFigures) bool {
 			return g.Name == sum.Name && (!g.homeKnown || !g.idle || len(g.consumers) > 0)
 		}
-		return sum.OldestAgeMs >= minute && !inGroup(served)(q)
-	})
+		if sum.OldestAgeMs >= uint64(idleAfter.Milliseconds()) && !inGroup(served)(q) {
+			names = append(names, sum.Name)
+		}
+	}
+	return names
 }

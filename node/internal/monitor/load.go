@@ -26,6 +26,7 @@ func (q *queueFigures) sum() {
 			q.stats.DataCopies = p.DataCopies
 		}
 	}
+	q.stats.GroupsWithoutConsumer = groupsWithoutConsumer(q)
 	for _, c := range concerns {
 		if c.applies(q) {
 			q.stats.Concerns = append(q.stats.Concerns, c.name)

@@ -162,7 +162,9 @@ func (t testimony) takeFigures(f *partitionFigures, queue string, host uint64) {
 		g, live := &f.groups[i], replica.Live[i]
 		g.Group, g.oldestKnown = proto.CloneOf(stored), live.OldestAgeMs != nil
 		g.Queue, g.OldestAgeMs, g.OldestAddress = queue, live.GetOldestAgeMs(), live.OldestAddress
+		g.Account, g.InFlight = live.Account, live.Account.GetInFlight()
 		g.takeHomesWord(t.reports[g.HomeHost].byShard[f.Shard], f.stored.Applied)
+		g.Account = route.FitAccount(g.Account, g.Group)
 	}
 }
 
@@ -176,7 +178,7 @@ func (g *groupFigures) takeHomesWord(home *surveyv1.Replica, applied uint64) {
 		return
 	}
 	live := home.Live[i]
-	g.homeKnown, g.consumers = true, live.Consumers
+	g.homeKnown, g.consumers, g.Account = true, live.Consumers, cmp.Or(live.Account, g.Account)
 	g.InFlight, g.WaitingReceives, g.Parked = live.InFlight, live.WaitingReceives, live.Parked
 	if home.Moving || home.Stored.Applied != applied { // Figures of two moments must not look like a miscount.
 		g.InFlight = min(g.InFlight, g.Unfinished)

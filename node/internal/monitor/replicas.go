@@ -8,6 +8,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/internal/monitor/surveyv1"
 	"github.com/tierq/tierq/node/internal/partition"
+	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
@@ -45,7 +46,7 @@ func (h *Host) replicas(shards []uint64, last map[uint64]*replicaCache,
 		out = append(out, r)
 		if part := h.Member.Local(shard); part != nil && !h.Member.Withholds(h.ID, shard) {
 			next[shard] = last[shard].refreshed(part, v, d)
-			h.addFigures(r, next[shard])
+			h.addFigures(r, next[shard], d)
 		}
 	}
 	now := time.Now()
@@ -112,7 +113,7 @@ func trimmed(g *tierqv1.Group, d depth) *tierqv1.Group {
 }
 
 // addFigures adds the state, and what this host knows as the leader or as a home.
-func (h *Host) addFigures(r *surveyv1.Replica, c *replicaCache) {
+func (h *Host) addFigures(r *surveyv1.Replica, c *replicaCache, d depth) {
 	r.Stored, r.Live = c.stored, make([]*surveyv1.Live, len(c.oldest))
 	for i := range r.Live {
 		r.Live[i] = &surveyv1.Live{}
@@ -123,10 +124,13 @@ func (h *Host) addFigures(r *surveyv1.Replica, c *replicaCache) {
 	}
 	presences := c.part.Presences()
 	for i, g := range c.stored.Groups {
+		live, p := r.Live[i], presences[queue.GroupID(g.Id)]
+		if d == detailed || p.Stalled {
+			live.Account = accountOf(c.part, queue.GroupID(g.Id))
+		}
 		if g.HomeHost != h.ID {
 			continue
 		}
-		live, p := r.Live[i], presences[queue.GroupID(g.Id)]
 		live.InFlight, live.WaitingReceives = uint64(p.Leased), uint64(p.Waiters)
 		live.Parked = c.part.ParkedExport(queue.GroupID(g.Id)).Proto()
 		for _, name := range p.Consumers {
@@ -134,6 +138,16 @@ func (h *Host) addFigures(r *surveyv1.Replica, c *replicaCache) {
 		}
 	}
 	r.Moving = len(presences) > 0 && uint64(c.part.State().Meta().Applied) != c.stored.Applied
+}
+
+// accountOf returns nil if the group has gone, or cannot be read.
+func accountOf(part *partition.Partition, id queue.GroupID) *tierqv1.GroupAccount {
+	g, exists := part.State().Group(id)
+	a, err := part.Account(&g, partition.ForLists)
+	if !exists || err != nil {
+		return nil
+	}
+	return route.ProtoAccount(&a)
 }
 
 // hashOf is equal on all hosts and versions, so that a consumer of several partitions counts once.

@@ -143,8 +143,7 @@ func settle(ctx context.Context, k *home.Keeper, r api.Settle) ([]home.ItemResul
 
 // Consumers lists who holds the group's messages, at the group's home.
 func (g Group) Consumers(withMessages bool) (api.Consumers, error) {
-	stats := g.p.HomeStats()
-	info, s := g.p.groupInfo(g.queue, g.info, stats), stats[g.info.ID]
+	info, s := g.p.storedInfo(g.queue, g.info), g.p.HomeStats()[g.info.ID]
 	out := api.Consumers{InFlight: s.Leased, Waiting: s.Waiters, Max: info.Config.MaxInFlight, HomeHost: info.HomeHost, HomeAPI: info.HomeAPI, Epoch: info.Epoch}
 	unnamed := s.Leased
 	for _, c := range s.Consumers {

@@ -17,9 +17,14 @@ func (g Group) Explain(ctx context.Context, r api.Explain) (_ api.Explanation, e
 	p := g.p
 	at, _ := p.fleet.View().HostOf(p.shard, g.info.Home)
 	x := &explainer{p: p, meta: p.reader.Meta(), group: g.info, stats: p.HomeStats()[g.info.ID], now: p.raft.Stamp()}
+	if x.account, err = p.Account(&g.info, Exact); err != nil {
+		return api.Explanation{}, err
+	}
+	a := &x.account
 	x.out = api.Explanation{
-		Group: g.info, HomeHost: at.ID, HomeState: x.stats.State.String(), Ready: x.stats.Ready, InFlight: x.stats.Leased,
-		Retrying: x.stats.Retrying, BlockedKeys: x.stats.BlockedKeys, Blocked: x.stats.Blocked, Unresolved: x.stats.Unresolved, Waiting: x.stats.Waiters,
+		Group: g.info, HomeHost: at.ID, HomeState: x.stats.State.String(), Account: a,
+		Ready: int(a.Ready), InFlight: int(a.InFlight), Retrying: int(a.Retrying), Blocked: int(a.Blocked),
+		BlockedKeys: x.stats.BlockedKeys, Unresolved: x.stats.Unresolved, Waiting: x.stats.Waiters,
 	}
 	if x.stats.Group == 0 {
 		x.out.HomeState = "unused" // nobody has asked this home for the group since it started
@@ -30,7 +35,7 @@ func (g Group) Explain(ctx context.Context, r api.Explain) (_ api.Explanation, e
 	case len(r.Key) > 0:
 		err = x.key(ctx, r.Key)
 	default:
-		x.whole()
+		err = x.whole()
 	}
 	return x.out, p.fence.or(err)
 }
@@ -43,6 +48,8 @@ type explainer struct {
 	stats home.GroupStats
 	now   queue.Stamp
 	out   api.Explanation
+
+	account queue.Account
 }
 
 func (x *explainer) say(verdict, format string, args ...any) {
@@ -109,7 +116,7 @@ func (x *explainer) stored(m *queue.StoredMessage) error {
 	case seen.Leased:
 		x.out.Consumer, x.out.Deadline = seen.Held.Consumer, x.now+queue.Stamp(seen.Held.Left.Milliseconds())
 		x.say("leased", "%s has held it for %s, and may until %s: it is waiting for the ack", consumerName(seen.Held.Consumer), seen.Held.HeldFor.Round(time.Millisecond), at(x.out.Deadline))
-	case !seen.Serving && lease.Deadline > x.now:
+	case !seen.Serving && lease.Deadline != 0:
 		x.out.Consumer, x.out.Deadline = lease.Consumer, lease.Deadline
 		x.say("leased", "%s may hold it until %s", consumerName(lease.Consumer), at(lease.Deadline))
 	case m.ExpiresAt != 0 && m.ExpiresAt <= x.now:
@@ -175,7 +182,7 @@ func (x *explainer) ready(m *queue.StoredMessage, seen home.Seen) error {
 		x.idle("ready", "its last attempt has failed, so the receive that would get it makes it a dead letter")
 	case seen.Noisy:
 		x.idle("ready", "its key is noisy, so messages of quiet keys go first")
-	case seen.Serving && !seen.Tracked && seen.Full:
+	case seen.Serving && !seen.Tracked && seen.Full, !seen.Tracked && x.account.LookAheadFull:
 		x.say("beyond-look-ahead", "too many messages before it are retrying, delayed, or behind a slow key: finish, purge, or dead-letter some of them")
 	default:
 		x.idle("ready", "it is the next to be handed out, or behind others that are ready")
@@ -254,25 +261,47 @@ const (
 )
 
 // whole explains a group.
-func (x *explainer) whole() {
-	c, s := &x.group.Counters, &x.stats
+func (x *explainer) whole() error {
+	c, s, a := &x.group.Counters, &x.stats, &x.account
 	if x.obstacle() {
-		return
+		return nil
 	}
 	switch parked := x.p.ParkedExport(x.group.ID); {
 	case c.Unfinished == 0 && parked != nil:
 		x.say("dead-letters-parked", "everything is finished but %d dead letters, which dead-letter queue %s does not take: %s", x.group.Exports, parked.Queue, parked.Text)
 	case c.Unfinished == 0:
 		x.say("idle", "everything is finished: %d acked, %d dead, %d sent on to a dead-letter queue", c.Acked, c.Dead, c.Exported)
-	case s.NoisyKeys > 0:
+	case a.Ready > 0 && s.NoisyKeys > 0:
 		x.idle("ready", fmt.Sprintf("messages are ready, and quiet keys go before %d noisy ones", s.NoisyKeys))
-	case s.Ready > 0 || s.More:
+	case a.Ready > 0:
 		x.idle("ready", "messages are ready to be handed out")
-	case s.Leased > 0:
-		x.say("leased", "%d messages are with consumers, none is ready", s.Leased)
-	case s.Retrying > 0:
-		x.say("retrying", "%d messages wait for their next attempt or their time, none is ready", s.Retrying)
+	case a.LookAheadFull:
+		return x.stalled()
+	case a.InFlight > 0:
+		x.say("leased", "%d messages are with consumers, none is ready", a.InFlight)
+	case a.Retrying > 0:
+		x.say("retrying", "%d messages wait for their next attempt, none is ready", a.Retrying)
+	case a.Delayed > 0:
+		x.say("delayed", "%d messages wait for the end of their delay, none is ready", a.Delayed)
 	default:
-		x.idle("ready", fmt.Sprintf("%d messages are unfinished, delayed ones included", c.Unfinished))
+		x.say("blocked", "%d messages wait for earlier ones, none is ready", a.Blocked)
 	}
+	return nil
+}
+
+// stalled explains a group whose look-ahead is full of messages that cannot go.
+func (x *explainer) stalled() error {
+	var first []queue.Deliverable
+	for from := queue.Address(1); from != 0 && len(first) == 0; {
+		var err error
+		if first, from, err = x.p.reader.Deliverables(x.group.ID, from, 1, true); err != nil {
+			return x.p.readFault(err)
+		}
+	}
+	if len(first) > 0 {
+		x.out.BlockedBy, x.out.Key = first[0].Address, first[0].Key
+	}
+	x.say("beyond-look-ahead", "messages that wait for a time or for their key fill the look-ahead, so all later "+
+		"ones wait too: explain message %d, which is the first", uint64(x.out.BlockedBy))
+	return nil
 }

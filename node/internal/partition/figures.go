@@ -22,8 +22,7 @@ func (p *Partition) Figures() Figures {
 	meta, groups := p.reader.ReadStats()
 	f := Figures{Meta: meta, Groups: make([]api.GroupInfo, len(groups))}
 	for i, g := range groups {
-		f.Groups[i] = p.groupInfo("", g, nil)
-		f.Groups[i].Parked = nil
+		f.Groups[i] = p.storedInfo("", g)
 	}
 	if FillRatio(meta.Options, meta.Counters) >= nearlyFull {
 		f.Full = explainFill(meta, groups)

@@ -165,11 +165,21 @@ func (p *Partition) groupInfos(queueName string, groups []queue.GroupInfo) []api
 	return out
 }
 
+// groupInfo describes a group with its account. A failed read leaves the account out: the fault is seen elsewhere.
 func (p *Partition) groupInfo(queueName string, g queue.GroupInfo, stats HomeStats) api.GroupInfo {
+	info := p.storedInfo(queueName, g)
+	info.InFlight, info.Waiting, info.Parked = stats[g.ID].Leased, stats[g.ID].Waiters, p.ParkedExport(g.ID)
+	if a, err := p.Account(&g, ForLists); err == nil {
+		info.Account, info.InFlight = &a, int(a.InFlight)
+	}
+	return info
+}
+
+// storedInfo describes a group by what changes only with the log or the catalog.
+func (p *Partition) storedInfo(queueName string, g queue.GroupInfo) api.GroupInfo {
 	h, _ := p.fleet.View().HostOf(p.shard, g.Home)
 	return api.GroupInfo{
-		GroupInfo: g, Queue: queueName, Partition: p.fleet.Placement(p.shard).Partition, Parked: p.ParkedExport(g.ID),
-		InFlight: stats[g.ID].Leased, Waiting: stats[g.ID].Waiters, HomeHost: h.ID,
+		GroupInfo: g, Queue: queueName, Partition: p.fleet.Placement(p.shard).Partition, HomeHost: h.ID,
 		HomeAPI: address.Told(h.ClientAddr),
 	}
 }

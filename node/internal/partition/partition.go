@@ -32,6 +32,7 @@ type State interface {
 	LookupPublish(p queue.Producer, seq queue.Seq) (queue.PublishLookup, error)
 	Browse(from queue.Address, limit, maxBytes int) ([]queue.StoredMessage, queue.Address, error)
 	Oldest(id queue.GroupID, now queue.Stamp) (queue.Address, queue.Stamp, bool, error)
+	Count(id queue.GroupID, now queue.Stamp, home *queue.HomeView) (queue.Count, error)
 	OldestStored(now queue.Stamp) (queue.Address, queue.Stamp, bool, error)
 	Head(a queue.Address) (queue.MessageHead, bool, error)
 	OfKey(id queue.GroupID, key []byte, from queue.Address, limit int) ([]queue.Deliverable, queue.Address, error)
@@ -104,6 +105,7 @@ type Partition struct {
 	held       atomic.Int64 // bytes of publishes that wait for a leader
 	leaderless atomic.Int64 // by boot, ns: when a publish first found no leader since one was heard of; 0: there is one
 	leadership leadership
+	counts     counts
 	level      *quorumLevel
 	probing    atomic.Bool   // a barrier is on its way
 	quorum     atomic.Uint32 // as it was last told in the log

@@ -15,7 +15,7 @@ import (
 // sumGroup sums a group over its partitions.
 func sumGroup(parts []*tierqv1.Group) *tierqv1.Group {
 	sum := proto.Clone(parts[0]).(*tierqv1.Group)
-	sum.Partitions = parts
+	sum.Partitions, sum.Account = parts, SumAccounts(parts)
 	for _, g := range parts[1:] {
 		sum.Unfinished += g.GetUnfinished()
 		sum.Acked += g.GetAcked()
@@ -127,7 +127,7 @@ func MergeExplanations(parts []*tierqv1.ExplainGroupResponse) *tierqv1.ExplainGr
 		out.Unfinished += p.GetUnfinished()
 		out.Dead += p.GetDead()
 	}
-	out.Partitions = parts
+	out.Partitions, out.Account = parts, SumAccounts(parts)
 	return out
 }
 

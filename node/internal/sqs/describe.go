@@ -67,22 +67,9 @@ func (c *call) addState(ctx context.Context, q target, values wire.Pairs) error 
 	if err != nil {
 		return err
 	}
-	var delayed uint64
-	if resp.GetQueue().GetDelayed() > 0 { // That figure includes the messages that are due.
-		list, err := ask(ctx, c.Services.Admin.ListDelayed,
-			&tierqv1.ListDelayedRequest{Queue: q.Name, Limit: 1, Count: true})
-		if err != nil {
-			return err
-		}
-		delayed = list.GetNotDue()
-	}
-	unfinished, g := resp.GetQueue().GetMessages(), defaultGroupIn(resp.GetQueue().GetGroups())
+	g := defaultGroupIn(resp.GetQueue().GetGroups())
 	if g != nil {
-		unfinished = g.GetUnfinished()
 		values[visibilityTimeout] = strconv.FormatUint(g.GetConfig().GetLeaseMs()/1000, 10)
 	}
-	values[countVisible] = strconv.FormatUint(unfinished-min(unfinished, g.GetInFlight()+delayed), 10)
-	values[countHidden] = strconv.FormatUint(g.GetInFlight(), 10)
-	values[countDelayed] = strconv.FormatUint(delayed, 10)
-	return nil
+	return c.addCounts(ctx, resp.GetQueue(), g, values)
 }

@@ -254,6 +254,9 @@ func (f *Fleet) groupLocked(queue, name string, q *queueState, g *groupState) *t
 		Partition: q.number, ConfigVersion: g.version,
 	}
 	w.Unfinished = uint64(len(q.messages)) - w.Acked - w.Dead
+	w.Account = &tierqv1.GroupAccount{
+		Ready: w.Unfinished - min(w.Unfinished, w.InFlight), InFlight: w.InFlight, Dead: w.Dead,
+	}
 	for w.Floor < uint64(len(q.messages)) && (g.acked[w.Floor+1] || g.dead[w.Floor+1] != nil) {
 		w.Floor++
 	}

@@ -459,12 +459,15 @@ type Live struct {
 	// Absent if the host has not read it yet.
 	OldestAgeMs   *uint64 `protobuf:"varint,1,opt,name=oldest_age_ms,json=oldestAgeMs,proto3,oneof" json:"oldest_age_ms,omitempty"`
 	OldestAddress uint64  `protobuf:"varint,2,opt,name=oldest_address,json=oldestAddress,proto3" json:"oldest_address,omitempty"`
-	// The other fields are set only at the group's home.
+	// The next four fields are set only at the group's home.
 	InFlight        uint64 `protobuf:"varint,3,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
 	WaitingReceives uint64 `protobuf:"varint,4,opt,name=waiting_receives,json=waitingReceives,proto3" json:"waiting_receives,omitempty"`
 	// A hash of the group's and the consumer's name for each consumer that holds or awaits messages.
-	Consumers     []uint64         `protobuf:"fixed64,5,rep,packed,name=consumers,proto3" json:"consumers,omitempty"`
-	Parked        *v1.ParkedExport `protobuf:"bytes,6,opt,name=parked,proto3" json:"parked,omitempty"`
+	Consumers []uint64         `protobuf:"fixed64,5,rep,packed,name=consumers,proto3" json:"consumers,omitempty"`
+	Parked    *v1.ParkedExport `protobuf:"bytes,6,opt,name=parked,proto3" json:"parked,omitempty"`
+	// A detailed report has the account of every group, which the home's is the best of. A brief report has it only for
+	// a group that is stalled at its home.
+	Account       *v1.GroupAccount `protobuf:"bytes,7,opt,name=account,proto3" json:"account,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -541,6 +544,13 @@ func (x *Live) GetParked() *v1.ParkedExport {
 	return nil
 }
 
+func (x *Live) GetAccount() *v1.GroupAccount {
+	if x != nil {
+		return x.Account
+	}
+	return nil
+}
+
 var File_surveyv1_survey_proto protoreflect.FileDescriptor
 
 const file_surveyv1_survey_proto_rawDesc = "" +
@@ -582,14 +592,15 @@ const file_surveyv1_survey_proto_rawDesc = "" +
 	"\adelayed\x18\x04 \x01(\x04R\adelayed\x12\x1c\n" +
 	"\tpublished\x18\x05 \x01(\x04R\tpublished\x12\x12\n" +
 	"\x04full\x18\x06 \x01(\tR\x04full\x12'\n" +
-	"\x06groups\x18\a \x03(\v2\x0f.tierq.v1.GroupR\x06groups\"\xfe\x01\n" +
+	"\x06groups\x18\a \x03(\v2\x0f.tierq.v1.GroupR\x06groups\"\xb0\x02\n" +
 	"\x04Live\x12'\n" +
 	"\roldest_age_ms\x18\x01 \x01(\x04H\x00R\voldestAgeMs\x88\x01\x01\x12%\n" +
 	"\x0eoldest_address\x18\x02 \x01(\x04R\roldestAddress\x12\x1b\n" +
 	"\tin_flight\x18\x03 \x01(\x04R\binFlight\x12)\n" +
 	"\x10waiting_receives\x18\x04 \x01(\x04R\x0fwaitingReceives\x12\x1c\n" +
 	"\tconsumers\x18\x05 \x03(\x06R\tconsumers\x12.\n" +
-	"\x06parked\x18\x06 \x01(\v2\x16.tierq.v1.ParkedExportR\x06parkedB\x10\n" +
+	"\x06parked\x18\x06 \x01(\v2\x16.tierq.v1.ParkedExportR\x06parked\x120\n" +
+	"\aaccount\x18\a \x01(\v2\x16.tierq.v1.GroupAccountR\aaccountB\x10\n" +
 	"\x0e_oldest_age_ms2Z\n" +
 	"\rSurveyService\x12I\n" +
 	"\x06Report\x12\x1e.tierq.survey.v1.ReportRequest\x1a\x1f.tierq.survey.v1.ReportResponseB@Z>github.com/tierq/tierq/node/internal/monitor/surveyv1;surveyv1b\x06proto3"
@@ -623,7 +634,8 @@ var file_surveyv1_survey_proto_goTypes = []any{
 	(*v1.CheckRound)(nil),      // 12: tierq.v1.CheckRound
 	(*v1.Group)(nil),           // 13: tierq.v1.Group
 	(*v1.ParkedExport)(nil),    // 14: tierq.v1.ParkedExport
-	(*v1.Growth)(nil),          // 15: tierq.v1.Growth
+	(*v1.GroupAccount)(nil),    // 15: tierq.v1.GroupAccount
+	(*v1.Growth)(nil),          // 16: tierq.v1.Growth
 }
 var file_surveyv1_survey_proto_depIdxs = []int32{
 	2,  // 0: tierq.survey.v1.ReportResponse.report:type_name -> tierq.survey.v1.Report
@@ -639,14 +651,15 @@ var file_surveyv1_survey_proto_depIdxs = []int32{
 	12, // 10: tierq.survey.v1.Replica.last_round:type_name -> tierq.v1.CheckRound
 	13, // 11: tierq.survey.v1.Stored.groups:type_name -> tierq.v1.Group
 	14, // 12: tierq.survey.v1.Live.parked:type_name -> tierq.v1.ParkedExport
-	15, // 13: tierq.survey.v1.Report.GrowthsEntry.value:type_name -> tierq.v1.Growth
-	0,  // 14: tierq.survey.v1.SurveyService.Report:input_type -> tierq.survey.v1.ReportRequest
-	1,  // 15: tierq.survey.v1.SurveyService.Report:output_type -> tierq.survey.v1.ReportResponse
-	15, // [15:16] is the sub-list for method output_type
-	14, // [14:15] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	15, // 13: tierq.survey.v1.Live.account:type_name -> tierq.v1.GroupAccount
+	16, // 14: tierq.survey.v1.Report.GrowthsEntry.value:type_name -> tierq.v1.Growth
+	0,  // 15: tierq.survey.v1.SurveyService.Report:input_type -> tierq.survey.v1.ReportRequest
+	1,  // 16: tierq.survey.v1.SurveyService.Report:output_type -> tierq.survey.v1.ReportResponse
+	16, // [16:17] is the sub-list for method output_type
+	15, // [15:16] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_surveyv1_survey_proto_init() }

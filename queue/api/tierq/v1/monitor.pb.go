@@ -1158,8 +1158,10 @@ type QueueStats struct {
 	Load *QueueLoad `protobuf:"bytes,7,opt,name=load,proto3" json:"load,omitempty"`
 	// The waiting messages of the last hour in up to 40 steps, oldest first; -1 is a step without a sample.
 	WaitingHistory []float32 `protobuf:"fixed32,8,rep,packed,name=waiting_history,json=waitingHistory,proto3" json:"waiting_history,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The groups that the concern no-consumer is about.
+	GroupsWithoutConsumer []string `protobuf:"bytes,9,rep,name=groups_without_consumer,json=groupsWithoutConsumer,proto3" json:"groups_without_consumer,omitempty"`
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *QueueStats) Reset() {
@@ -1248,13 +1250,22 @@ func (x *QueueStats) GetWaitingHistory() []float32 {
 	return nil
 }
 
+func (x *QueueStats) GetGroupsWithoutConsumer() []string {
+	if x != nil {
+		return x.GroupsWithoutConsumer
+	}
+	return nil
+}
+
 type QueueLoad struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The unfinished messages of the group that has the most. Without a group: all of a work queue, none of a log.
+	// The backlog: the unfinished messages of the group that has the most.
+	// Without a group: all of a work queue, none of a log.
 	Waiting  uint64 `protobuf:"varint,1,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	Messages uint64 `protobuf:"varint,2,opt,name=messages,proto3" json:"messages,omitempty"`
 	Bytes    uint64 `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	Delayed  uint64 `protobuf:"varint,4,opt,name=delayed,proto3" json:"delayed,omitempty"`
+	// As in Queue.
+	Delayed uint64 `protobuf:"varint,4,opt,name=delayed,proto3" json:"delayed,omitempty"`
 	// Summed over the groups.
 	Dead   uint64 `protobuf:"varint,5,opt,name=dead,proto3" json:"dead,omitempty"`
 	Groups uint32 `protobuf:"varint,6,opt,name=groups,proto3" json:"groups,omitempty"`
@@ -2060,7 +2071,7 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"viewCounts\x12\x12\n" +
 	"\x04dead\x18\x04 \x01(\x04R\x04dead\x12\x18\n" +
 	"\adelayed\x18\x05 \x01(\x04R\adelayed\x12(\n" +
-	"\x10surveyed_unix_ms\x18\x06 \x01(\x04R\x0esurveyedUnixMs\"\x93\x02\n" +
+	"\x10surveyed_unix_ms\x18\x06 \x01(\x04R\x0esurveyedUnixMs\"\xcb\x02\n" +
 	"\n" +
 	"QueueStats\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
@@ -2073,7 +2084,8 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"dataCopies\x12\x1a\n" +
 	"\bconcerns\x18\x06 \x03(\tR\bconcerns\x12'\n" +
 	"\x04load\x18\a \x01(\v2\x13.tierq.v1.QueueLoadR\x04load\x12'\n" +
-	"\x0fwaiting_history\x18\b \x03(\x02R\x0ewaitingHistory\"\xf6\x03\n" +
+	"\x0fwaiting_history\x18\b \x03(\x02R\x0ewaitingHistory\x126\n" +
+	"\x17groups_without_consumer\x18\t \x03(\tR\x15groupsWithoutConsumer\"\xf6\x03\n" +
 	"\tQueueLoad\x12\x18\n" +
 	"\awaiting\x18\x01 \x01(\x04R\awaiting\x12\x1a\n" +
 	"\bmessages\x18\x02 \x01(\x04R\bmessages\x12\x14\n" +

@@ -910,8 +910,9 @@ type Queue struct {
 	Options    *QueueOptions          `protobuf:"bytes,3,opt,name=options,proto3" json:"options,omitempty"`
 	Partitions []*Partition           `protobuf:"bytes,4,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	// Filled by DescribeQueue where a replica is at hand.
-	Messages    uint64   `protobuf:"varint,5,opt,name=messages,proto3" json:"messages,omitempty"`
-	Bytes       uint64   `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Messages uint64 `protobuf:"varint,5,opt,name=messages,proto3" json:"messages,omitempty"`
+	Bytes    uint64 `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// Stored messages that were published with a delay, due or not. A group's account counts those that are not due.
 	Delayed     uint64   `protobuf:"varint,7,opt,name=delayed,proto3" json:"delayed,omitempty"`
 	LastAddress uint64   `protobuf:"varint,8,opt,name=last_address,json=lastAddress,proto3" json:"last_address,omitempty"`
 	Groups      []*Group `protobuf:"bytes,9,rep,name=groups,proto3" json:"groups,omitempty"`
@@ -2168,21 +2169,26 @@ func (x *GroupConfig) GetFair() bool {
 }
 
 type Group struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	Queue      string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
-	Name       string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Id         uint64                 `protobuf:"varint,3,opt,name=id,proto3" json:"id,omitempty"`
-	Config     *GroupConfig           `protobuf:"bytes,4,opt,name=config,proto3" json:"config,omitempty"`
-	HomeHost   uint64                 `protobuf:"varint,5,opt,name=home_host,json=homeHost,proto3" json:"home_host,omitempty"`
-	HomeApi    string                 `protobuf:"bytes,6,opt,name=home_api,json=homeApi,proto3" json:"home_api,omitempty"`
-	Epoch      uint64                 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Floor      uint64                 `protobuf:"varint,8,opt,name=floor,proto3" json:"floor,omitempty"`
-	Unfinished uint64                 `protobuf:"varint,9,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
-	Acked      uint64                 `protobuf:"varint,10,opt,name=acked,proto3" json:"acked,omitempty"`
-	Dead       uint64                 `protobuf:"varint,11,opt,name=dead,proto3" json:"dead,omitempty"`
-	Retrying   uint64                 `protobuf:"varint,12,opt,name=retrying,proto3" json:"retrying,omitempty"`
-	// Known at the home only.
-	InFlight        uint64 `protobuf:"varint,13,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Queue    string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	Name     string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Id       uint64                 `protobuf:"varint,3,opt,name=id,proto3" json:"id,omitempty"`
+	Config   *GroupConfig           `protobuf:"bytes,4,opt,name=config,proto3" json:"config,omitempty"`
+	HomeHost uint64                 `protobuf:"varint,5,opt,name=home_host,json=homeHost,proto3" json:"home_host,omitempty"`
+	HomeApi  string                 `protobuf:"bytes,6,opt,name=home_api,json=homeApi,proto3" json:"home_api,omitempty"`
+	Epoch    uint64                 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// The group has finished every message up to this address.
+	Floor uint64 `protobuf:"varint,8,opt,name=floor,proto3" json:"floor,omitempty"`
+	// Neither finished nor dead.
+	Unfinished uint64 `protobuf:"varint,9,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
+	Acked      uint64 `protobuf:"varint,10,opt,name=acked,proto3" json:"acked,omitempty"`
+	Dead       uint64 `protobuf:"varint,11,opt,name=dead,proto3" json:"dead,omitempty"`
+	// Unfinished messages that have been handed out before, also those that are ready again. account.retrying counts
+	// those in their backoff.
+	Retrying uint64 `protobuf:"varint,12,opt,name=retrying,proto3" json:"retrying,omitempty"`
+	// As in account.
+	InFlight uint64 `protobuf:"varint,13,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
+	// Receives that wait for a message. Known at the home only.
 	WaitingReceives uint64 `protobuf:"varint,14,opt,name=waiting_receives,json=waitingReceives,proto3" json:"waiting_receives,omitempty"`
 	ConfigVersion   uint64 `protobuf:"varint,15,opt,name=config_version,json=configVersion,proto3" json:"config_version,omitempty"`
 	// The group owns the addresses above it.
@@ -2207,8 +2213,11 @@ type Group struct {
 	Exports uint64 `protobuf:"varint,30,opt,name=exports,proto3" json:"exports,omitempty"`
 	// Why they do not go on; absent while they do. Known at the home only.
 	Parked *ParkedExport `protobuf:"bytes,31,opt,name=parked,proto3" json:"parked,omitempty"`
-	// A home has not answered, so the fields that are known at the home only leave its partition out.
-	HomeUnheard   bool `protobuf:"varint,32,opt,name=home_unheard,json=homeUnheard,proto3" json:"home_unheard,omitempty"`
+	// A home has not answered. In its partition only the leases that the home has recorded count as in flight, and
+	// waiting_receives and parked are left out.
+	HomeUnheard bool `protobuf:"varint,32,opt,name=home_unheard,json=homeUnheard,proto3" json:"home_unheard,omitempty"`
+	// The group's messages by state. Absent if the host cannot tell.
+	Account       *GroupAccount `protobuf:"bytes,33,opt,name=account,proto3" json:"account,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2453,6 +2462,122 @@ func (x *Group) GetHomeUnheard() bool {
 	return false
 }
 
+func (x *Group) GetAccount() *GroupAccount {
+	if x != nil {
+		return x.Account
+	}
+	return nil
+}
+
+// The messages that a group has not finished, each in one state; docs/message-life.md defines the states. The first
+// five add up to Group.unfinished.
+type GroupAccount struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A receive may get them now, unless a pause or a limit holds the group up.
+	Ready uint64 `protobuf:"varint,1,opt,name=ready,proto3" json:"ready,omitempty"`
+	// Consumers hold them.
+	InFlight uint64 `protobuf:"varint,2,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
+	// They have failed, and wait for the end of their backoff.
+	Retrying uint64 `protobuf:"varint,3,opt,name=retrying,proto3" json:"retrying,omitempty"`
+	// They wait for the end of their delay.
+	Delayed uint64 `protobuf:"varint,4,opt,name=delayed,proto3" json:"delayed,omitempty"`
+	// They wait for earlier messages: of their key, or those that fill the home's look-ahead.
+	Blocked uint64 `protobuf:"varint,5,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	Dead    uint64 `protobuf:"varint,6,opt,name=dead,proto3" json:"dead,omitempty"`
+	// In some partition nothing is ready, and blocked messages lie beyond the look-ahead: stuck keys hold up all keys.
+	LookAheadFull bool `protobuf:"varint,7,opt,name=look_ahead_full,json=lookAheadFull,proto3" json:"look_ahead_full,omitempty"`
+	// The messages are too large to read all their keys, so ready and blocked are divided by a sample.
+	Estimated     bool `protobuf:"varint,8,opt,name=estimated,proto3" json:"estimated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupAccount) Reset() {
+	*x = GroupAccount{}
+	mi := &file_tierq_v1_tierq_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupAccount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupAccount) ProtoMessage() {}
+
+func (x *GroupAccount) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_tierq_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupAccount.ProtoReflect.Descriptor instead.
+func (*GroupAccount) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *GroupAccount) GetReady() uint64 {
+	if x != nil {
+		return x.Ready
+	}
+	return 0
+}
+
+func (x *GroupAccount) GetInFlight() uint64 {
+	if x != nil {
+		return x.InFlight
+	}
+	return 0
+}
+
+func (x *GroupAccount) GetRetrying() uint64 {
+	if x != nil {
+		return x.Retrying
+	}
+	return 0
+}
+
+func (x *GroupAccount) GetDelayed() uint64 {
+	if x != nil {
+		return x.Delayed
+	}
+	return 0
+}
+
+func (x *GroupAccount) GetBlocked() uint64 {
+	if x != nil {
+		return x.Blocked
+	}
+	return 0
+}
+
+func (x *GroupAccount) GetDead() uint64 {
+	if x != nil {
+		return x.Dead
+	}
+	return 0
+}
+
+func (x *GroupAccount) GetLookAheadFull() bool {
+	if x != nil {
+		return x.LookAheadFull
+	}
+	return false
+}
+
+func (x *GroupAccount) GetEstimated() bool {
+	if x != nil {
+		return x.Estimated
+	}
+	return false
+}
+
 // ParkedExport is why a group's dead letters do not get to their dead-letter queue. Nothing is lost: they are tried again.
 type ParkedExport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2469,7 +2594,7 @@ type ParkedExport struct {
 
 func (x *ParkedExport) Reset() {
 	*x = ParkedExport{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[23]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2481,7 +2606,7 @@ func (x *ParkedExport) String() string {
 func (*ParkedExport) ProtoMessage() {}
 
 func (x *ParkedExport) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[23]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2494,7 +2619,7 @@ func (x *ParkedExport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ParkedExport.ProtoReflect.Descriptor instead.
 func (*ParkedExport) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{23}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ParkedExport) GetCode() uint32 {
@@ -2551,7 +2676,7 @@ type Start struct {
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[24]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2563,7 +2688,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[24]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2576,7 +2701,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{24}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Start) GetAt() string {
@@ -2617,7 +2742,7 @@ type CreateGroupRequest struct {
 
 func (x *CreateGroupRequest) Reset() {
 	*x = CreateGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[25]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2629,7 +2754,7 @@ func (x *CreateGroupRequest) String() string {
 func (*CreateGroupRequest) ProtoMessage() {}
 
 func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[25]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2642,7 +2767,7 @@ func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupRequest.ProtoReflect.Descriptor instead.
 func (*CreateGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{25}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CreateGroupRequest) GetQueue() string {
@@ -2703,7 +2828,7 @@ type CreateGroupResponse struct {
 
 func (x *CreateGroupResponse) Reset() {
 	*x = CreateGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[26]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2715,7 +2840,7 @@ func (x *CreateGroupResponse) String() string {
 func (*CreateGroupResponse) ProtoMessage() {}
 
 func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[26]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2728,7 +2853,7 @@ func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupResponse.ProtoReflect.Descriptor instead.
 func (*CreateGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{26}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CreateGroupResponse) GetGroup() *Group {
@@ -2749,7 +2874,7 @@ type ListGroupsRequest struct {
 
 func (x *ListGroupsRequest) Reset() {
 	*x = ListGroupsRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[27]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2761,7 +2886,7 @@ func (x *ListGroupsRequest) String() string {
 func (*ListGroupsRequest) ProtoMessage() {}
 
 func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[27]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2774,7 +2899,7 @@ func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{27}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListGroupsRequest) GetQueue() string {
@@ -2800,7 +2925,7 @@ type ListGroupsResponse struct {
 
 func (x *ListGroupsResponse) Reset() {
 	*x = ListGroupsResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[28]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2812,7 +2937,7 @@ func (x *ListGroupsResponse) String() string {
 func (*ListGroupsResponse) ProtoMessage() {}
 
 func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[28]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2825,7 +2950,7 @@ func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{28}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListGroupsResponse) GetGroups() []*Group {
@@ -2849,7 +2974,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[29]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2861,7 +2986,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[29]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2874,7 +2999,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{29}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DeleteGroupRequest) GetQueue() string {
@@ -2913,7 +3038,7 @@ type DeleteGroupResponse struct {
 
 func (x *DeleteGroupResponse) Reset() {
 	*x = DeleteGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[30]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2925,7 +3050,7 @@ func (x *DeleteGroupResponse) String() string {
 func (*DeleteGroupResponse) ProtoMessage() {}
 
 func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[30]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2938,7 +3063,7 @@ func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{30}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{31}
 }
 
 type ResetGroupRequest struct {
@@ -2954,7 +3079,7 @@ type ResetGroupRequest struct {
 
 func (x *ResetGroupRequest) Reset() {
 	*x = ResetGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[31]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2966,7 +3091,7 @@ func (x *ResetGroupRequest) String() string {
 func (*ResetGroupRequest) ProtoMessage() {}
 
 func (x *ResetGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[31]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2979,7 +3104,7 @@ func (x *ResetGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetGroupRequest.ProtoReflect.Descriptor instead.
 func (*ResetGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{31}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ResetGroupRequest) GetQueue() string {
@@ -3019,7 +3144,7 @@ type ResetGroupResponse struct {
 
 func (x *ResetGroupResponse) Reset() {
 	*x = ResetGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[32]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3031,7 +3156,7 @@ func (x *ResetGroupResponse) String() string {
 func (*ResetGroupResponse) ProtoMessage() {}
 
 func (x *ResetGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[32]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3044,7 +3169,7 @@ func (x *ResetGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetGroupResponse.ProtoReflect.Descriptor instead.
 func (*ResetGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{32}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ResetGroupResponse) GetGroup() *Group {
@@ -3067,7 +3192,7 @@ type MoveGroupRequest struct {
 
 func (x *MoveGroupRequest) Reset() {
 	*x = MoveGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[33]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3079,7 +3204,7 @@ func (x *MoveGroupRequest) String() string {
 func (*MoveGroupRequest) ProtoMessage() {}
 
 func (x *MoveGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[33]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3092,7 +3217,7 @@ func (x *MoveGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveGroupRequest.ProtoReflect.Descriptor instead.
 func (*MoveGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{33}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *MoveGroupRequest) GetQueue() string {
@@ -3132,7 +3257,7 @@ type MoveGroupResponse struct {
 
 func (x *MoveGroupResponse) Reset() {
 	*x = MoveGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[34]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3144,7 +3269,7 @@ func (x *MoveGroupResponse) String() string {
 func (*MoveGroupResponse) ProtoMessage() {}
 
 func (x *MoveGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[34]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3157,7 +3282,7 @@ func (x *MoveGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveGroupResponse.ProtoReflect.Descriptor instead.
 func (*MoveGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{34}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *MoveGroupResponse) GetGroup() *Group {
@@ -3199,7 +3324,7 @@ type ReceiveRequest struct {
 
 func (x *ReceiveRequest) Reset() {
 	*x = ReceiveRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[35]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3211,7 +3336,7 @@ func (x *ReceiveRequest) String() string {
 func (*ReceiveRequest) ProtoMessage() {}
 
 func (x *ReceiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[35]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3224,7 +3349,7 @@ func (x *ReceiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiveRequest.ProtoReflect.Descriptor instead.
 func (*ReceiveRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{35}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ReceiveRequest) GetQueue() string {
@@ -3337,7 +3462,7 @@ type Message struct {
 
 func (x *Message) Reset() {
 	*x = Message{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[36]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3349,7 +3474,7 @@ func (x *Message) String() string {
 func (*Message) ProtoMessage() {}
 
 func (x *Message) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[36]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3362,7 +3487,7 @@ func (x *Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Message.ProtoReflect.Descriptor instead.
 func (*Message) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{36}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Message) GetAddress() uint64 {
@@ -3476,7 +3601,7 @@ type PartitionHome struct {
 
 func (x *PartitionHome) Reset() {
 	*x = PartitionHome{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[37]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3488,7 +3613,7 @@ func (x *PartitionHome) String() string {
 func (*PartitionHome) ProtoMessage() {}
 
 func (x *PartitionHome) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[37]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3501,7 +3626,7 @@ func (x *PartitionHome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionHome.ProtoReflect.Descriptor instead.
 func (*PartitionHome) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{37}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PartitionHome) GetPartition() uint32 {
@@ -3546,7 +3671,7 @@ type ReceiveResponse struct {
 
 func (x *ReceiveResponse) Reset() {
 	*x = ReceiveResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[38]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3558,7 +3683,7 @@ func (x *ReceiveResponse) String() string {
 func (*ReceiveResponse) ProtoMessage() {}
 
 func (x *ReceiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[38]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3571,7 +3696,7 @@ func (x *ReceiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiveResponse.ProtoReflect.Descriptor instead.
 func (*ReceiveResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{38}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ReceiveResponse) GetMessages() []*Message {
@@ -3627,7 +3752,7 @@ type ClaimIdleRequest struct {
 
 func (x *ClaimIdleRequest) Reset() {
 	*x = ClaimIdleRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[39]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3639,7 +3764,7 @@ func (x *ClaimIdleRequest) String() string {
 func (*ClaimIdleRequest) ProtoMessage() {}
 
 func (x *ClaimIdleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[39]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3652,7 +3777,7 @@ func (x *ClaimIdleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimIdleRequest.ProtoReflect.Descriptor instead.
 func (*ClaimIdleRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{39}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ClaimIdleRequest) GetQueue() string {
@@ -3732,7 +3857,7 @@ type ClaimIdleResponse struct {
 
 func (x *ClaimIdleResponse) Reset() {
 	*x = ClaimIdleResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[40]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3744,7 +3869,7 @@ func (x *ClaimIdleResponse) String() string {
 func (*ClaimIdleResponse) ProtoMessage() {}
 
 func (x *ClaimIdleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[40]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3757,7 +3882,7 @@ func (x *ClaimIdleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimIdleResponse.ProtoReflect.Descriptor instead.
 func (*ClaimIdleResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{40}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ClaimIdleResponse) GetMessages() []*Message {
@@ -3809,7 +3934,7 @@ type AckRequest struct {
 
 func (x *AckRequest) Reset() {
 	*x = AckRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[41]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3821,7 +3946,7 @@ func (x *AckRequest) String() string {
 func (*AckRequest) ProtoMessage() {}
 
 func (x *AckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[41]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3834,7 +3959,7 @@ func (x *AckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckRequest.ProtoReflect.Descriptor instead.
 func (*AckRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{41}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *AckRequest) GetQueue() string {
@@ -3910,7 +4035,7 @@ type NackRequest struct {
 
 func (x *NackRequest) Reset() {
 	*x = NackRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[42]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3922,7 +4047,7 @@ func (x *NackRequest) String() string {
 func (*NackRequest) ProtoMessage() {}
 
 func (x *NackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[42]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3935,7 +4060,7 @@ func (x *NackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NackRequest.ProtoReflect.Descriptor instead.
 func (*NackRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{42}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *NackRequest) GetQueue() string {
@@ -4007,7 +4132,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[43]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4019,7 +4144,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[43]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4032,7 +4157,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{43}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ReleaseRequest) GetQueue() string {
@@ -4100,7 +4225,7 @@ type RejectRequest struct {
 
 func (x *RejectRequest) Reset() {
 	*x = RejectRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[44]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4112,7 +4237,7 @@ func (x *RejectRequest) String() string {
 func (*RejectRequest) ProtoMessage() {}
 
 func (x *RejectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[44]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4125,7 +4250,7 @@ func (x *RejectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectRequest.ProtoReflect.Descriptor instead.
 func (*RejectRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{44}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RejectRequest) GetQueue() string {
@@ -4186,7 +4311,7 @@ type ExtendRequest struct {
 
 func (x *ExtendRequest) Reset() {
 	*x = ExtendRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[45]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4198,7 +4323,7 @@ func (x *ExtendRequest) String() string {
 func (*ExtendRequest) ProtoMessage() {}
 
 func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[45]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4211,7 +4336,7 @@ func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendRequest.ProtoReflect.Descriptor instead.
 func (*ExtendRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{45}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ExtendRequest) GetQueue() string {
@@ -4273,7 +4398,7 @@ type SettleResult struct {
 
 func (x *SettleResult) Reset() {
 	*x = SettleResult{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[46]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4285,7 +4410,7 @@ func (x *SettleResult) String() string {
 func (*SettleResult) ProtoMessage() {}
 
 func (x *SettleResult) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[46]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4298,7 +4423,7 @@ func (x *SettleResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleResult.ProtoReflect.Descriptor instead.
 func (*SettleResult) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{46}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SettleResult) GetCode() uint32 {
@@ -4352,7 +4477,7 @@ type SettleResponse struct {
 
 func (x *SettleResponse) Reset() {
 	*x = SettleResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[47]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4364,7 +4489,7 @@ func (x *SettleResponse) String() string {
 func (*SettleResponse) ProtoMessage() {}
 
 func (x *SettleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[47]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4377,7 +4502,7 @@ func (x *SettleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleResponse.ProtoReflect.Descriptor instead.
 func (*SettleResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{47}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SettleResponse) GetResults() []*SettleResult {
@@ -4406,7 +4531,7 @@ type PublishStreamResponse struct {
 
 func (x *PublishStreamResponse) Reset() {
 	*x = PublishStreamResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[48]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4418,7 +4543,7 @@ func (x *PublishStreamResponse) String() string {
 func (*PublishStreamResponse) ProtoMessage() {}
 
 func (x *PublishStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[48]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4431,7 +4556,7 @@ func (x *PublishStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishStreamResponse.ProtoReflect.Descriptor instead.
 func (*PublishStreamResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{48}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *PublishStreamResponse) GetOutcome() isPublishStreamResponse_Outcome {
@@ -4516,7 +4641,7 @@ type ConsumeStart struct {
 
 func (x *ConsumeStart) Reset() {
 	*x = ConsumeStart{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[49]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4528,7 +4653,7 @@ func (x *ConsumeStart) String() string {
 func (*ConsumeStart) ProtoMessage() {}
 
 func (x *ConsumeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[49]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4541,7 +4666,7 @@ func (x *ConsumeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeStart.ProtoReflect.Descriptor instead.
 func (*ConsumeStart) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{49}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ConsumeStart) GetQueue() string {
@@ -4636,7 +4761,7 @@ type ConsumeSettle struct {
 
 func (x *ConsumeSettle) Reset() {
 	*x = ConsumeSettle{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[50]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4648,7 +4773,7 @@ func (x *ConsumeSettle) String() string {
 func (*ConsumeSettle) ProtoMessage() {}
 
 func (x *ConsumeSettle) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[50]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4661,7 +4786,7 @@ func (x *ConsumeSettle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeSettle.ProtoReflect.Descriptor instead.
 func (*ConsumeSettle) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{50}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ConsumeSettle) GetId() uint64 {
@@ -4741,7 +4866,7 @@ type ConsumeWindow struct {
 
 func (x *ConsumeWindow) Reset() {
 	*x = ConsumeWindow{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[51]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4753,7 +4878,7 @@ func (x *ConsumeWindow) String() string {
 func (*ConsumeWindow) ProtoMessage() {}
 
 func (x *ConsumeWindow) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[51]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4766,7 +4891,7 @@ func (x *ConsumeWindow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeWindow.ProtoReflect.Descriptor instead.
 func (*ConsumeWindow) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{51}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ConsumeWindow) GetMessages() uint32 {
@@ -4805,7 +4930,7 @@ type ConsumeRequest struct {
 
 func (x *ConsumeRequest) Reset() {
 	*x = ConsumeRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[52]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4817,7 +4942,7 @@ func (x *ConsumeRequest) String() string {
 func (*ConsumeRequest) ProtoMessage() {}
 
 func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[52]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4830,7 +4955,7 @@ func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeRequest.ProtoReflect.Descriptor instead.
 func (*ConsumeRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{52}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ConsumeRequest) GetRequest() isConsumeRequest_Request {
@@ -4919,7 +5044,7 @@ type ConsumeStarted struct {
 
 func (x *ConsumeStarted) Reset() {
 	*x = ConsumeStarted{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[53]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4931,7 +5056,7 @@ func (x *ConsumeStarted) String() string {
 func (*ConsumeStarted) ProtoMessage() {}
 
 func (x *ConsumeStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[53]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4944,7 +5069,7 @@ func (x *ConsumeStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeStarted.ProtoReflect.Descriptor instead.
 func (*ConsumeStarted) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{53}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ConsumeStarted) GetWindowMessages() uint32 {
@@ -4984,7 +5109,7 @@ type ConsumeMessages struct {
 
 func (x *ConsumeMessages) Reset() {
 	*x = ConsumeMessages{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[54]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4996,7 +5121,7 @@ func (x *ConsumeMessages) String() string {
 func (*ConsumeMessages) ProtoMessage() {}
 
 func (x *ConsumeMessages) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[54]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5009,7 +5134,7 @@ func (x *ConsumeMessages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeMessages.ProtoReflect.Descriptor instead.
 func (*ConsumeMessages) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{54}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ConsumeMessages) GetMessages() []*Message {
@@ -5029,7 +5154,7 @@ type ConsumeSettled struct {
 
 func (x *ConsumeSettled) Reset() {
 	*x = ConsumeSettled{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[55]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5041,7 +5166,7 @@ func (x *ConsumeSettled) String() string {
 func (*ConsumeSettled) ProtoMessage() {}
 
 func (x *ConsumeSettled) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[55]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5054,7 +5179,7 @@ func (x *ConsumeSettled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeSettled.ProtoReflect.Descriptor instead.
 func (*ConsumeSettled) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{55}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ConsumeSettled) GetId() uint64 {
@@ -5083,7 +5208,7 @@ type ConsumeWindowed struct {
 
 func (x *ConsumeWindowed) Reset() {
 	*x = ConsumeWindowed{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[56]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5095,7 +5220,7 @@ func (x *ConsumeWindowed) String() string {
 func (*ConsumeWindowed) ProtoMessage() {}
 
 func (x *ConsumeWindowed) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[56]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5108,7 +5233,7 @@ func (x *ConsumeWindowed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeWindowed.ProtoReflect.Descriptor instead.
 func (*ConsumeWindowed) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{56}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ConsumeWindowed) GetId() uint64 {
@@ -5141,7 +5266,7 @@ type ConsumeResponse struct {
 
 func (x *ConsumeResponse) Reset() {
 	*x = ConsumeResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[57]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5153,7 +5278,7 @@ func (x *ConsumeResponse) String() string {
 func (*ConsumeResponse) ProtoMessage() {}
 
 func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[57]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5166,7 +5291,7 @@ func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeResponse.ProtoReflect.Descriptor instead.
 func (*ConsumeResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{57}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ConsumeResponse) GetResponse() isConsumeResponse_Response {
@@ -5279,7 +5404,7 @@ type DeadLetter struct {
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[58]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5291,7 +5416,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[58]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5304,7 +5429,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{58}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *DeadLetter) GetAddress() uint64 {
@@ -5410,7 +5535,7 @@ type ListDeadLettersRequest struct {
 
 func (x *ListDeadLettersRequest) Reset() {
 	*x = ListDeadLettersRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[59]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5422,7 +5547,7 @@ func (x *ListDeadLettersRequest) String() string {
 func (*ListDeadLettersRequest) ProtoMessage() {}
 
 func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[59]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5435,7 +5560,7 @@ func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{59}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ListDeadLettersRequest) GetQueue() string {
@@ -5507,7 +5632,7 @@ type ListDeadLettersResponse struct {
 
 func (x *ListDeadLettersResponse) Reset() {
 	*x = ListDeadLettersResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[60]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5519,7 +5644,7 @@ func (x *ListDeadLettersResponse) String() string {
 func (*ListDeadLettersResponse) ProtoMessage() {}
 
 func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[60]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5532,7 +5657,7 @@ func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{60}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ListDeadLettersResponse) GetDeadLetters() []*DeadLetter {
@@ -5580,7 +5705,7 @@ type RedriveDeadLettersRequest struct {
 
 func (x *RedriveDeadLettersRequest) Reset() {
 	*x = RedriveDeadLettersRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[61]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5592,7 +5717,7 @@ func (x *RedriveDeadLettersRequest) String() string {
 func (*RedriveDeadLettersRequest) ProtoMessage() {}
 
 func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[61]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5605,7 +5730,7 @@ func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{61}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RedriveDeadLettersRequest) GetQueue() string {
@@ -5701,7 +5826,7 @@ type RedriveDeadLettersResponse struct {
 
 func (x *RedriveDeadLettersResponse) Reset() {
 	*x = RedriveDeadLettersResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[62]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5713,7 +5838,7 @@ func (x *RedriveDeadLettersResponse) String() string {
 func (*RedriveDeadLettersResponse) ProtoMessage() {}
 
 func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[62]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5726,7 +5851,7 @@ func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{62}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RedriveDeadLettersResponse) GetRedriven() uint64 {
@@ -5784,7 +5909,7 @@ type PurgeDeadLettersRequest struct {
 
 func (x *PurgeDeadLettersRequest) Reset() {
 	*x = PurgeDeadLettersRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[63]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5796,7 +5921,7 @@ func (x *PurgeDeadLettersRequest) String() string {
 func (*PurgeDeadLettersRequest) ProtoMessage() {}
 
 func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[63]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5809,7 +5934,7 @@ func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{63}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *PurgeDeadLettersRequest) GetQueue() string {
@@ -5895,7 +6020,7 @@ type PurgeDeadLettersResponse struct {
 
 func (x *PurgeDeadLettersResponse) Reset() {
 	*x = PurgeDeadLettersResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[64]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5907,7 +6032,7 @@ func (x *PurgeDeadLettersResponse) String() string {
 func (*PurgeDeadLettersResponse) ProtoMessage() {}
 
 func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[64]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5920,7 +6045,7 @@ func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{64}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *PurgeDeadLettersResponse) GetPurged() uint64 {
@@ -5976,7 +6101,7 @@ type Host struct {
 
 func (x *Host) Reset() {
 	*x = Host{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[65]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5988,7 +6113,7 @@ func (x *Host) String() string {
 func (*Host) ProtoMessage() {}
 
 func (x *Host) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[65]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6001,7 +6126,7 @@ func (x *Host) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Host.ProtoReflect.Descriptor instead.
 func (*Host) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{65}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Host) GetId() uint64 {
@@ -6089,7 +6214,7 @@ type FleetStatusRequest struct {
 
 func (x *FleetStatusRequest) Reset() {
 	*x = FleetStatusRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[66]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6101,7 +6226,7 @@ func (x *FleetStatusRequest) String() string {
 func (*FleetStatusRequest) ProtoMessage() {}
 
 func (x *FleetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[66]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6114,7 +6239,7 @@ func (x *FleetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetStatusRequest.ProtoReflect.Descriptor instead.
 func (*FleetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{66}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{67}
 }
 
 type FleetStatusResponse struct {
@@ -6137,7 +6262,7 @@ type FleetStatusResponse struct {
 
 func (x *FleetStatusResponse) Reset() {
 	*x = FleetStatusResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[67]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6149,7 +6274,7 @@ func (x *FleetStatusResponse) String() string {
 func (*FleetStatusResponse) ProtoMessage() {}
 
 func (x *FleetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[67]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6162,7 +6287,7 @@ func (x *FleetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetStatusResponse.ProtoReflect.Descriptor instead.
 func (*FleetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{67}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *FleetStatusResponse) GetFleetId() string {
@@ -6249,7 +6374,7 @@ type OpenFiles struct {
 
 func (x *OpenFiles) Reset() {
 	*x = OpenFiles{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[68]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6261,7 +6386,7 @@ func (x *OpenFiles) String() string {
 func (*OpenFiles) ProtoMessage() {}
 
 func (x *OpenFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[68]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6274,7 +6399,7 @@ func (x *OpenFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenFiles.ProtoReflect.Descriptor instead.
 func (*OpenFiles) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{68}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *OpenFiles) GetLimit() uint64 {
@@ -6315,7 +6440,7 @@ type ShardDigestRequest struct {
 
 func (x *ShardDigestRequest) Reset() {
 	*x = ShardDigestRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[69]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6327,7 +6452,7 @@ func (x *ShardDigestRequest) String() string {
 func (*ShardDigestRequest) ProtoMessage() {}
 
 func (x *ShardDigestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[69]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6340,7 +6465,7 @@ func (x *ShardDigestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardDigestRequest.ProtoReflect.Descriptor instead.
 func (*ShardDigestRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{69}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ShardDigestRequest) GetQueue() string {
@@ -6371,7 +6496,7 @@ type ReplicaDigest struct {
 
 func (x *ReplicaDigest) Reset() {
 	*x = ReplicaDigest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[70]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6383,7 +6508,7 @@ func (x *ReplicaDigest) String() string {
 func (*ReplicaDigest) ProtoMessage() {}
 
 func (x *ReplicaDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[70]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6396,7 +6521,7 @@ func (x *ReplicaDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaDigest.ProtoReflect.Descriptor instead.
 func (*ReplicaDigest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{70}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ReplicaDigest) GetReplicaId() uint64 {
@@ -6444,7 +6569,7 @@ type ShardDigestResponse struct {
 
 func (x *ShardDigestResponse) Reset() {
 	*x = ShardDigestResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[71]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6456,7 +6581,7 @@ func (x *ShardDigestResponse) String() string {
 func (*ShardDigestResponse) ProtoMessage() {}
 
 func (x *ShardDigestResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[71]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6469,7 +6594,7 @@ func (x *ShardDigestResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardDigestResponse.ProtoReflect.Descriptor instead.
 func (*ShardDigestResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{71}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ShardDigestResponse) GetShard() uint64 {
@@ -6500,7 +6625,7 @@ type BenchProposeRequest struct {
 
 func (x *BenchProposeRequest) Reset() {
 	*x = BenchProposeRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6512,7 +6637,7 @@ func (x *BenchProposeRequest) String() string {
 func (*BenchProposeRequest) ProtoMessage() {}
 
 func (x *BenchProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6525,7 +6650,7 @@ func (x *BenchProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BenchProposeRequest.ProtoReflect.Descriptor instead.
 func (*BenchProposeRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{72}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *BenchProposeRequest) GetQueue() string {
@@ -6576,7 +6701,7 @@ type BenchProposeResponse struct {
 
 func (x *BenchProposeResponse) Reset() {
 	*x = BenchProposeResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6588,7 +6713,7 @@ func (x *BenchProposeResponse) String() string {
 func (*BenchProposeResponse) ProtoMessage() {}
 
 func (x *BenchProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6601,7 +6726,7 @@ func (x *BenchProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BenchProposeResponse.ProtoReflect.Descriptor instead.
 func (*BenchProposeResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{73}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *BenchProposeResponse) GetCommands() uint64 {
@@ -6656,7 +6781,7 @@ type PurgeQueueRequest struct {
 
 func (x *PurgeQueueRequest) Reset() {
 	*x = PurgeQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6668,7 +6793,7 @@ func (x *PurgeQueueRequest) String() string {
 func (*PurgeQueueRequest) ProtoMessage() {}
 
 func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6681,7 +6806,7 @@ func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueRequest.ProtoReflect.Descriptor instead.
 func (*PurgeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{74}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *PurgeQueueRequest) GetQueue() string {
@@ -6733,7 +6858,7 @@ type PurgeQueueResponse struct {
 
 func (x *PurgeQueueResponse) Reset() {
 	*x = PurgeQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6745,7 +6870,7 @@ func (x *PurgeQueueResponse) String() string {
 func (*PurgeQueueResponse) ProtoMessage() {}
 
 func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6758,7 +6883,7 @@ func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueResponse.ProtoReflect.Descriptor instead.
 func (*PurgeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{75}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *PurgeQueueResponse) GetPurged() uint64 {
@@ -6794,7 +6919,7 @@ type ConfigureQueueRequest struct {
 
 func (x *ConfigureQueueRequest) Reset() {
 	*x = ConfigureQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6806,7 +6931,7 @@ func (x *ConfigureQueueRequest) String() string {
 func (*ConfigureQueueRequest) ProtoMessage() {}
 
 func (x *ConfigureQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6819,7 +6944,7 @@ func (x *ConfigureQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureQueueRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{76}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ConfigureQueueRequest) GetQueue() string {
@@ -6845,7 +6970,7 @@ type ConfigureQueueResponse struct {
 
 func (x *ConfigureQueueResponse) Reset() {
 	*x = ConfigureQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6857,7 +6982,7 @@ func (x *ConfigureQueueResponse) String() string {
 func (*ConfigureQueueResponse) ProtoMessage() {}
 
 func (x *ConfigureQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6870,7 +6995,7 @@ func (x *ConfigureQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureQueueResponse.ProtoReflect.Descriptor instead.
 func (*ConfigureQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{77}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ConfigureQueueResponse) GetQueue() *Queue {
@@ -6893,7 +7018,7 @@ type GrowQueueRequest struct {
 
 func (x *GrowQueueRequest) Reset() {
 	*x = GrowQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6905,7 +7030,7 @@ func (x *GrowQueueRequest) String() string {
 func (*GrowQueueRequest) ProtoMessage() {}
 
 func (x *GrowQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6918,7 +7043,7 @@ func (x *GrowQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrowQueueRequest.ProtoReflect.Descriptor instead.
 func (*GrowQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{78}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *GrowQueueRequest) GetQueue() string {
@@ -6951,7 +7076,7 @@ type GrowQueueResponse struct {
 
 func (x *GrowQueueResponse) Reset() {
 	*x = GrowQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6963,7 +7088,7 @@ func (x *GrowQueueResponse) String() string {
 func (*GrowQueueResponse) ProtoMessage() {}
 
 func (x *GrowQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6976,7 +7101,7 @@ func (x *GrowQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrowQueueResponse.ProtoReflect.Descriptor instead.
 func (*GrowQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{79}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *GrowQueueResponse) GetQueue() *Queue {
@@ -6996,7 +7121,7 @@ type ListGrowthsRequest struct {
 
 func (x *ListGrowthsRequest) Reset() {
 	*x = ListGrowthsRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7008,7 +7133,7 @@ func (x *ListGrowthsRequest) String() string {
 func (*ListGrowthsRequest) ProtoMessage() {}
 
 func (x *ListGrowthsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7021,7 +7146,7 @@ func (x *ListGrowthsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGrowthsRequest.ProtoReflect.Descriptor instead.
 func (*ListGrowthsRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{80}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ListGrowthsRequest) GetQueue() string {
@@ -7040,7 +7165,7 @@ type ListGrowthsResponse struct {
 
 func (x *ListGrowthsResponse) Reset() {
 	*x = ListGrowthsResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7052,7 +7177,7 @@ func (x *ListGrowthsResponse) String() string {
 func (*ListGrowthsResponse) ProtoMessage() {}
 
 func (x *ListGrowthsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7065,7 +7190,7 @@ func (x *ListGrowthsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGrowthsResponse.ProtoReflect.Descriptor instead.
 func (*ListGrowthsResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{81}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ListGrowthsResponse) GetGrowths() []*Growth {
@@ -7100,7 +7225,7 @@ type Growth struct {
 
 func (x *Growth) Reset() {
 	*x = Growth{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7112,7 +7237,7 @@ func (x *Growth) String() string {
 func (*Growth) ProtoMessage() {}
 
 func (x *Growth) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7125,7 +7250,7 @@ func (x *Growth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Growth.ProtoReflect.Descriptor instead.
 func (*Growth) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{82}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Growth) GetQueue() string {
@@ -7207,7 +7332,7 @@ type PauseQueueRequest struct {
 
 func (x *PauseQueueRequest) Reset() {
 	*x = PauseQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7219,7 +7344,7 @@ func (x *PauseQueueRequest) String() string {
 func (*PauseQueueRequest) ProtoMessage() {}
 
 func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7232,7 +7357,7 @@ func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueRequest.ProtoReflect.Descriptor instead.
 func (*PauseQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{83}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *PauseQueueRequest) GetQueue() string {
@@ -7251,7 +7376,7 @@ type PauseQueueResponse struct {
 
 func (x *PauseQueueResponse) Reset() {
 	*x = PauseQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7263,7 +7388,7 @@ func (x *PauseQueueResponse) String() string {
 func (*PauseQueueResponse) ProtoMessage() {}
 
 func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7276,7 +7401,7 @@ func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueResponse.ProtoReflect.Descriptor instead.
 func (*PauseQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{84}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *PauseQueueResponse) GetQueue() *Queue {
@@ -7295,7 +7420,7 @@ type ResumeQueueRequest struct {
 
 func (x *ResumeQueueRequest) Reset() {
 	*x = ResumeQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7307,7 +7432,7 @@ func (x *ResumeQueueRequest) String() string {
 func (*ResumeQueueRequest) ProtoMessage() {}
 
 func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7320,7 +7445,7 @@ func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueRequest.ProtoReflect.Descriptor instead.
 func (*ResumeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{85}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ResumeQueueRequest) GetQueue() string {
@@ -7339,7 +7464,7 @@ type ResumeQueueResponse struct {
 
 func (x *ResumeQueueResponse) Reset() {
 	*x = ResumeQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7351,7 +7476,7 @@ func (x *ResumeQueueResponse) String() string {
 func (*ResumeQueueResponse) ProtoMessage() {}
 
 func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7364,7 +7489,7 @@ func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueResponse.ProtoReflect.Descriptor instead.
 func (*ResumeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{86}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ResumeQueueResponse) GetQueue() *Queue {
@@ -7391,7 +7516,7 @@ type ConfigureGroupRequest struct {
 
 func (x *ConfigureGroupRequest) Reset() {
 	*x = ConfigureGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7403,7 +7528,7 @@ func (x *ConfigureGroupRequest) String() string {
 func (*ConfigureGroupRequest) ProtoMessage() {}
 
 func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7416,7 +7541,7 @@ func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{87}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ConfigureGroupRequest) GetQueue() string {
@@ -7463,7 +7588,7 @@ type ConfigureGroupResponse struct {
 
 func (x *ConfigureGroupResponse) Reset() {
 	*x = ConfigureGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7475,7 +7600,7 @@ func (x *ConfigureGroupResponse) String() string {
 func (*ConfigureGroupResponse) ProtoMessage() {}
 
 func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7488,7 +7613,7 @@ func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupResponse.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{88}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ConfigureGroupResponse) GetGroup() *Group {
@@ -7510,7 +7635,7 @@ type PauseGroupRequest struct {
 
 func (x *PauseGroupRequest) Reset() {
 	*x = PauseGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7522,7 +7647,7 @@ func (x *PauseGroupRequest) String() string {
 func (*PauseGroupRequest) ProtoMessage() {}
 
 func (x *PauseGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7535,7 +7660,7 @@ func (x *PauseGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseGroupRequest.ProtoReflect.Descriptor instead.
 func (*PauseGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{89}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *PauseGroupRequest) GetQueue() string {
@@ -7568,7 +7693,7 @@ type PauseGroupResponse struct {
 
 func (x *PauseGroupResponse) Reset() {
 	*x = PauseGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7580,7 +7705,7 @@ func (x *PauseGroupResponse) String() string {
 func (*PauseGroupResponse) ProtoMessage() {}
 
 func (x *PauseGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7593,7 +7718,7 @@ func (x *PauseGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseGroupResponse.ProtoReflect.Descriptor instead.
 func (*PauseGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{90}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *PauseGroupResponse) GetGroup() *Group {
@@ -7615,7 +7740,7 @@ type ResumeGroupRequest struct {
 
 func (x *ResumeGroupRequest) Reset() {
 	*x = ResumeGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7627,7 +7752,7 @@ func (x *ResumeGroupRequest) String() string {
 func (*ResumeGroupRequest) ProtoMessage() {}
 
 func (x *ResumeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7640,7 +7765,7 @@ func (x *ResumeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeGroupRequest.ProtoReflect.Descriptor instead.
 func (*ResumeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{91}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ResumeGroupRequest) GetQueue() string {
@@ -7673,7 +7798,7 @@ type ResumeGroupResponse struct {
 
 func (x *ResumeGroupResponse) Reset() {
 	*x = ResumeGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7685,7 +7810,7 @@ func (x *ResumeGroupResponse) String() string {
 func (*ResumeGroupResponse) ProtoMessage() {}
 
 func (x *ResumeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7698,7 +7823,7 @@ func (x *ResumeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeGroupResponse.ProtoReflect.Descriptor instead.
 func (*ResumeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{92}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ResumeGroupResponse) GetGroup() *Group {
@@ -7722,7 +7847,7 @@ type ListConsumersRequest struct {
 
 func (x *ListConsumersRequest) Reset() {
 	*x = ListConsumersRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7734,7 +7859,7 @@ func (x *ListConsumersRequest) String() string {
 func (*ListConsumersRequest) ProtoMessage() {}
 
 func (x *ListConsumersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7747,7 +7872,7 @@ func (x *ListConsumersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConsumersRequest.ProtoReflect.Descriptor instead.
 func (*ListConsumersRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{93}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ListConsumersRequest) GetQueue() string {
@@ -7792,7 +7917,7 @@ type HeldMessage struct {
 
 func (x *HeldMessage) Reset() {
 	*x = HeldMessage{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7804,7 +7929,7 @@ func (x *HeldMessage) String() string {
 func (*HeldMessage) ProtoMessage() {}
 
 func (x *HeldMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7817,7 +7942,7 @@ func (x *HeldMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldMessage.ProtoReflect.Descriptor instead.
 func (*HeldMessage) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{94}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *HeldMessage) GetAddress() uint64 {
@@ -7869,7 +7994,7 @@ type Consumer struct {
 
 func (x *Consumer) Reset() {
 	*x = Consumer{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7881,7 +8006,7 @@ func (x *Consumer) String() string {
 func (*Consumer) ProtoMessage() {}
 
 func (x *Consumer) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7894,7 +8019,7 @@ func (x *Consumer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consumer.ProtoReflect.Descriptor instead.
 func (*Consumer) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{95}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Consumer) GetName() string {
@@ -7940,7 +8065,7 @@ type ListConsumersResponse struct {
 
 func (x *ListConsumersResponse) Reset() {
 	*x = ListConsumersResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7952,7 +8077,7 @@ func (x *ListConsumersResponse) String() string {
 func (*ListConsumersResponse) ProtoMessage() {}
 
 func (x *ListConsumersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7965,7 +8090,7 @@ func (x *ListConsumersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConsumersResponse.ProtoReflect.Descriptor instead.
 func (*ListConsumersResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{96}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ListConsumersResponse) GetConsumers() []*Consumer {
@@ -8032,7 +8157,7 @@ type ExplainGroupRequest struct {
 
 func (x *ExplainGroupRequest) Reset() {
 	*x = ExplainGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8044,7 +8169,7 @@ func (x *ExplainGroupRequest) String() string {
 func (*ExplainGroupRequest) ProtoMessage() {}
 
 func (x *ExplainGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8057,7 +8182,7 @@ func (x *ExplainGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainGroupRequest.ProtoReflect.Descriptor instead.
 func (*ExplainGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{97}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ExplainGroupRequest) GetQueue() string {
@@ -8111,7 +8236,7 @@ type ExplainGroupResponse struct {
 	// Of a recorded lease.
 	LeaseDeadlineUnixMs uint64 `protobuf:"varint,7,opt,name=lease_deadline_unix_ms,json=leaseDeadlineUnixMs,proto3" json:"lease_deadline_unix_ms,omitempty"`
 	LeaseConsumer       string `protobuf:"bytes,8,opt,name=lease_consumer,json=leaseConsumer,proto3" json:"lease_consumer,omitempty"`
-	// The message of the same key that must be finished first.
+	// The message of the same key that must be finished first; for a whole group, the first that fills the look-ahead.
 	BlockedBy uint64 `protobuf:"varint,9,opt,name=blocked_by,json=blockedBy,proto3" json:"blocked_by,omitempty"`
 	Key       []byte `protobuf:"bytes,10,opt,name=key,proto3" json:"key,omitempty"`
 	// Messages of the key behind its head, as far as was looked.
@@ -8120,7 +8245,8 @@ type ExplainGroupResponse struct {
 	HomeHost uint64 `protobuf:"varint,12,opt,name=home_host,json=homeHost,proto3" json:"home_host,omitempty"`
 	Epoch    uint64 `protobuf:"varint,13,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// open, waiting, or why the home may not hand out.
-	HomeState       string `protobuf:"bytes,14,opt,name=home_state,json=homeState,proto3" json:"home_state,omitempty"`
+	HomeState string `protobuf:"bytes,14,opt,name=home_state,json=homeState,proto3" json:"home_state,omitempty"`
+	// Ready, in_flight, retrying, blocked_messages and dead are those of account.
 	Ready           uint64 `protobuf:"varint,15,opt,name=ready,proto3" json:"ready,omitempty"`
 	InFlight        uint64 `protobuf:"varint,16,opt,name=in_flight,json=inFlight,proto3" json:"in_flight,omitempty"`
 	MaxInFlight     uint64 `protobuf:"varint,17,opt,name=max_in_flight,json=maxInFlight,proto3" json:"max_in_flight,omitempty"`
@@ -8134,14 +8260,16 @@ type ExplainGroupResponse struct {
 	Partition       uint32 `protobuf:"varint,25,opt,name=partition,proto3" json:"partition,omitempty"`
 	// Of a group as a whole, in a queue of several partitions: each. Counters above are sums; the verdict is that of the
 	// first partition that has something left and is not ready.
-	Partitions    []*ExplainGroupResponse `protobuf:"bytes,26,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	Partitions []*ExplainGroupResponse `protobuf:"bytes,26,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	// The whole group's messages by state.
+	Account       *GroupAccount `protobuf:"bytes,27,opt,name=account,proto3" json:"account,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExplainGroupResponse) Reset() {
 	*x = ExplainGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8153,7 +8281,7 @@ func (x *ExplainGroupResponse) String() string {
 func (*ExplainGroupResponse) ProtoMessage() {}
 
 func (x *ExplainGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8166,7 +8294,7 @@ func (x *ExplainGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainGroupResponse.ProtoReflect.Descriptor instead.
 func (*ExplainGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{98}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ExplainGroupResponse) GetVerdict() string {
@@ -8351,6 +8479,13 @@ func (x *ExplainGroupResponse) GetPartitions() []*ExplainGroupResponse {
 	return nil
 }
 
+func (x *ExplainGroupResponse) GetAccount() *GroupAccount {
+	if x != nil {
+		return x.Account
+	}
+	return nil
+}
+
 // DelayedPosition is a place in the order of the delayed messages.
 type DelayedPosition struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -8363,7 +8498,7 @@ type DelayedPosition struct {
 
 func (x *DelayedPosition) Reset() {
 	*x = DelayedPosition{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8375,7 +8510,7 @@ func (x *DelayedPosition) String() string {
 func (*DelayedPosition) ProtoMessage() {}
 
 func (x *DelayedPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8388,7 +8523,7 @@ func (x *DelayedPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DelayedPosition.ProtoReflect.Descriptor instead.
 func (*DelayedPosition) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{99}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *DelayedPosition) GetVisibleUnixMs() uint64 {
@@ -8430,7 +8565,7 @@ type DelayedMessage struct {
 
 func (x *DelayedMessage) Reset() {
 	*x = DelayedMessage{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8442,7 +8577,7 @@ func (x *DelayedMessage) String() string {
 func (*DelayedMessage) ProtoMessage() {}
 
 func (x *DelayedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8455,7 +8590,7 @@ func (x *DelayedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DelayedMessage.ProtoReflect.Descriptor instead.
 func (*DelayedMessage) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{100}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *DelayedMessage) GetAddress() uint64 {
@@ -8532,7 +8667,7 @@ type ListDelayedRequest struct {
 
 func (x *ListDelayedRequest) Reset() {
 	*x = ListDelayedRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8544,7 +8679,7 @@ func (x *ListDelayedRequest) String() string {
 func (*ListDelayedRequest) ProtoMessage() {}
 
 func (x *ListDelayedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8557,7 +8692,7 @@ func (x *ListDelayedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDelayedRequest.ProtoReflect.Descriptor instead.
 func (*ListDelayedRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{101}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ListDelayedRequest) GetQueue() string {
@@ -8617,7 +8752,7 @@ type ListDelayedResponse struct {
 
 func (x *ListDelayedResponse) Reset() {
 	*x = ListDelayedResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8629,7 +8764,7 @@ func (x *ListDelayedResponse) String() string {
 func (*ListDelayedResponse) ProtoMessage() {}
 
 func (x *ListDelayedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8642,7 +8777,7 @@ func (x *ListDelayedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDelayedResponse.ProtoReflect.Descriptor instead.
 func (*ListDelayedResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{102}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ListDelayedResponse) GetMessages() []*DelayedMessage {
@@ -8687,7 +8822,7 @@ type CancelDelayedRequest struct {
 
 func (x *CancelDelayedRequest) Reset() {
 	*x = CancelDelayedRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8699,7 +8834,7 @@ func (x *CancelDelayedRequest) String() string {
 func (*CancelDelayedRequest) ProtoMessage() {}
 
 func (x *CancelDelayedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8712,7 +8847,7 @@ func (x *CancelDelayedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelDelayedRequest.ProtoReflect.Descriptor instead.
 func (*CancelDelayedRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{103}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *CancelDelayedRequest) GetQueue() string {
@@ -8758,7 +8893,7 @@ type RescheduleDelayedRequest struct {
 
 func (x *RescheduleDelayedRequest) Reset() {
 	*x = RescheduleDelayedRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8770,7 +8905,7 @@ func (x *RescheduleDelayedRequest) String() string {
 func (*RescheduleDelayedRequest) ProtoMessage() {}
 
 func (x *RescheduleDelayedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8783,7 +8918,7 @@ func (x *RescheduleDelayedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleDelayedRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleDelayedRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{104}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *RescheduleDelayedRequest) GetQueue() string {
@@ -8832,7 +8967,7 @@ type ChangeDelayedResponse struct {
 
 func (x *ChangeDelayedResponse) Reset() {
 	*x = ChangeDelayedResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8844,7 +8979,7 @@ func (x *ChangeDelayedResponse) String() string {
 func (*ChangeDelayedResponse) ProtoMessage() {}
 
 func (x *ChangeDelayedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8857,7 +8992,7 @@ func (x *ChangeDelayedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDelayedResponse.ProtoReflect.Descriptor instead.
 func (*ChangeDelayedResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{105}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ChangeDelayedResponse) GetAddress() uint64 {
@@ -8893,7 +9028,7 @@ type BrowseRequest struct {
 
 func (x *BrowseRequest) Reset() {
 	*x = BrowseRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8905,7 +9040,7 @@ func (x *BrowseRequest) String() string {
 func (*BrowseRequest) ProtoMessage() {}
 
 func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8918,7 +9053,7 @@ func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseRequest.ProtoReflect.Descriptor instead.
 func (*BrowseRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{106}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *BrowseRequest) GetQueue() string {
@@ -8985,7 +9120,7 @@ type BrowsedMessage struct {
 
 func (x *BrowsedMessage) Reset() {
 	*x = BrowsedMessage{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8997,7 +9132,7 @@ func (x *BrowsedMessage) String() string {
 func (*BrowsedMessage) ProtoMessage() {}
 
 func (x *BrowsedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9010,7 +9145,7 @@ func (x *BrowsedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowsedMessage.ProtoReflect.Descriptor instead.
 func (*BrowsedMessage) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{107}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *BrowsedMessage) GetAddress() uint64 {
@@ -9103,7 +9238,7 @@ type BrowseResponse struct {
 
 func (x *BrowseResponse) Reset() {
 	*x = BrowseResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9115,7 +9250,7 @@ func (x *BrowseResponse) String() string {
 func (*BrowseResponse) ProtoMessage() {}
 
 func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9128,7 +9263,7 @@ func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseResponse.ProtoReflect.Descriptor instead.
 func (*BrowseResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{108}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *BrowseResponse) GetMessages() []*BrowsedMessage {
@@ -9165,7 +9300,7 @@ type LookupPublishRequest struct {
 
 func (x *LookupPublishRequest) Reset() {
 	*x = LookupPublishRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9177,7 +9312,7 @@ func (x *LookupPublishRequest) String() string {
 func (*LookupPublishRequest) ProtoMessage() {}
 
 func (x *LookupPublishRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9190,7 +9325,7 @@ func (x *LookupPublishRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookupPublishRequest.ProtoReflect.Descriptor instead.
 func (*LookupPublishRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{109}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *LookupPublishRequest) GetQueue() string {
@@ -9239,7 +9374,7 @@ type LookupPublishResponse struct {
 
 func (x *LookupPublishResponse) Reset() {
 	*x = LookupPublishResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9251,7 +9386,7 @@ func (x *LookupPublishResponse) String() string {
 func (*LookupPublishResponse) ProtoMessage() {}
 
 func (x *LookupPublishResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9264,7 +9399,7 @@ func (x *LookupPublishResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookupPublishResponse.ProtoReflect.Descriptor instead.
 func (*LookupPublishResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{110}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *LookupPublishResponse) GetOutcome() string {
@@ -9508,7 +9643,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"keyBatches\x12-\n" +
 	"\x12unlimited_attempts\x18\x0f \x01(\bR\x11unlimitedAttempts\x12&\n" +
 	"\x0fdead_at_receive\x18\x10 \x01(\bR\rdeadAtReceive\x12\x12\n" +
-	"\x04fair\x18\x11 \x01(\bR\x04fair\"\xac\a\n" +
+	"\x04fair\x18\x11 \x01(\bR\x04fair\"\xde\a\n" +
 	"\x05Group\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -9545,7 +9680,17 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\tpartition\x18\x1b \x01(\rR\tpartition\x12\x18\n" +
 	"\aexports\x18\x1e \x01(\x04R\aexports\x12.\n" +
 	"\x06parked\x18\x1f \x01(\v2\x16.tierq.v1.ParkedExportR\x06parked\x12!\n" +
-	"\fhome_unheard\x18  \x01(\bR\vhomeUnheard\"\xa7\x01\n" +
+	"\fhome_unheard\x18  \x01(\bR\vhomeUnheard\x120\n" +
+	"\aaccount\x18! \x01(\v2\x16.tierq.v1.GroupAccountR\aaccount\"\xeb\x01\n" +
+	"\fGroupAccount\x12\x14\n" +
+	"\x05ready\x18\x01 \x01(\x04R\x05ready\x12\x1b\n" +
+	"\tin_flight\x18\x02 \x01(\x04R\binFlight\x12\x1a\n" +
+	"\bretrying\x18\x03 \x01(\x04R\bretrying\x12\x18\n" +
+	"\adelayed\x18\x04 \x01(\x04R\adelayed\x12\x18\n" +
+	"\ablocked\x18\x05 \x01(\x04R\ablocked\x12\x12\n" +
+	"\x04dead\x18\x06 \x01(\x04R\x04dead\x12&\n" +
+	"\x0flook_ahead_full\x18\a \x01(\bR\rlookAheadFull\x12\x1c\n" +
+	"\testimated\x18\b \x01(\bR\testimated\"\xa7\x01\n" +
 	"\fParkedExport\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\rR\x04code\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -10036,7 +10181,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x03key\x18\x04 \x01(\fR\x03key\x12!\n" +
 	"\tpartition\x18\x05 \x01(\rH\x00R\tpartition\x88\x01\x01B\f\n" +
 	"\n" +
-	"_partition\"\xd4\x06\n" +
+	"_partition\"\x86\a\n" +
 	"\x14ExplainGroupResponse\x12\x18\n" +
 	"\averdict\x18\x01 \x01(\tR\averdict\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x18\n" +
@@ -10072,7 +10217,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\tpartition\x18\x19 \x01(\rR\tpartition\x12>\n" +
 	"\n" +
 	"partitions\x18\x1a \x03(\v2\x1e.tierq.v1.ExplainGroupResponseR\n" +
-	"partitions\"q\n" +
+	"partitions\x120\n" +
+	"\aaccount\x18\x1b \x01(\v2\x16.tierq.v1.GroupAccountR\aaccount\"q\n" +
 	"\x0fDelayedPosition\x12&\n" +
 	"\x0fvisible_unix_ms\x18\x01 \x01(\x04R\rvisibleUnixMs\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\x04R\aaddress\x12\x1c\n" +
@@ -10248,7 +10394,7 @@ func file_tierq_v1_tierq_proto_rawDescGZIP() []byte {
 }
 
 var file_tierq_v1_tierq_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_tierq_v1_tierq_proto_msgTypes = make([]protoimpl.MessageInfo, 113)
+var file_tierq_v1_tierq_proto_msgTypes = make([]protoimpl.MessageInfo, 114)
 var file_tierq_v1_tierq_proto_goTypes = []any{
 	(Effect)(0),                        // 0: tierq.v1.Effect
 	(Ordering)(0),                      // 1: tierq.v1.Ordering
@@ -10278,96 +10424,97 @@ var file_tierq_v1_tierq_proto_goTypes = []any{
 	(*PublishResponse)(nil),            // 25: tierq.v1.PublishResponse
 	(*GroupConfig)(nil),                // 26: tierq.v1.GroupConfig
 	(*Group)(nil),                      // 27: tierq.v1.Group
-	(*ParkedExport)(nil),               // 28: tierq.v1.ParkedExport
-	(*Start)(nil),                      // 29: tierq.v1.Start
-	(*CreateGroupRequest)(nil),         // 30: tierq.v1.CreateGroupRequest
-	(*CreateGroupResponse)(nil),        // 31: tierq.v1.CreateGroupResponse
-	(*ListGroupsRequest)(nil),          // 32: tierq.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),         // 33: tierq.v1.ListGroupsResponse
-	(*DeleteGroupRequest)(nil),         // 34: tierq.v1.DeleteGroupRequest
-	(*DeleteGroupResponse)(nil),        // 35: tierq.v1.DeleteGroupResponse
-	(*ResetGroupRequest)(nil),          // 36: tierq.v1.ResetGroupRequest
-	(*ResetGroupResponse)(nil),         // 37: tierq.v1.ResetGroupResponse
-	(*MoveGroupRequest)(nil),           // 38: tierq.v1.MoveGroupRequest
-	(*MoveGroupResponse)(nil),          // 39: tierq.v1.MoveGroupResponse
-	(*ReceiveRequest)(nil),             // 40: tierq.v1.ReceiveRequest
-	(*Message)(nil),                    // 41: tierq.v1.Message
-	(*PartitionHome)(nil),              // 42: tierq.v1.PartitionHome
-	(*ReceiveResponse)(nil),            // 43: tierq.v1.ReceiveResponse
-	(*ClaimIdleRequest)(nil),           // 44: tierq.v1.ClaimIdleRequest
-	(*ClaimIdleResponse)(nil),          // 45: tierq.v1.ClaimIdleResponse
-	(*AckRequest)(nil),                 // 46: tierq.v1.AckRequest
-	(*NackRequest)(nil),                // 47: tierq.v1.NackRequest
-	(*ReleaseRequest)(nil),             // 48: tierq.v1.ReleaseRequest
-	(*RejectRequest)(nil),              // 49: tierq.v1.RejectRequest
-	(*ExtendRequest)(nil),              // 50: tierq.v1.ExtendRequest
-	(*SettleResult)(nil),               // 51: tierq.v1.SettleResult
-	(*SettleResponse)(nil),             // 52: tierq.v1.SettleResponse
-	(*PublishStreamResponse)(nil),      // 53: tierq.v1.PublishStreamResponse
-	(*ConsumeStart)(nil),               // 54: tierq.v1.ConsumeStart
-	(*ConsumeSettle)(nil),              // 55: tierq.v1.ConsumeSettle
-	(*ConsumeWindow)(nil),              // 56: tierq.v1.ConsumeWindow
-	(*ConsumeRequest)(nil),             // 57: tierq.v1.ConsumeRequest
-	(*ConsumeStarted)(nil),             // 58: tierq.v1.ConsumeStarted
-	(*ConsumeMessages)(nil),            // 59: tierq.v1.ConsumeMessages
-	(*ConsumeSettled)(nil),             // 60: tierq.v1.ConsumeSettled
-	(*ConsumeWindowed)(nil),            // 61: tierq.v1.ConsumeWindowed
-	(*ConsumeResponse)(nil),            // 62: tierq.v1.ConsumeResponse
-	(*DeadLetter)(nil),                 // 63: tierq.v1.DeadLetter
-	(*ListDeadLettersRequest)(nil),     // 64: tierq.v1.ListDeadLettersRequest
-	(*ListDeadLettersResponse)(nil),    // 65: tierq.v1.ListDeadLettersResponse
-	(*RedriveDeadLettersRequest)(nil),  // 66: tierq.v1.RedriveDeadLettersRequest
-	(*RedriveDeadLettersResponse)(nil), // 67: tierq.v1.RedriveDeadLettersResponse
-	(*PurgeDeadLettersRequest)(nil),    // 68: tierq.v1.PurgeDeadLettersRequest
-	(*PurgeDeadLettersResponse)(nil),   // 69: tierq.v1.PurgeDeadLettersResponse
-	(*Host)(nil),                       // 70: tierq.v1.Host
-	(*FleetStatusRequest)(nil),         // 71: tierq.v1.FleetStatusRequest
-	(*FleetStatusResponse)(nil),        // 72: tierq.v1.FleetStatusResponse
-	(*OpenFiles)(nil),                  // 73: tierq.v1.OpenFiles
-	(*ShardDigestRequest)(nil),         // 74: tierq.v1.ShardDigestRequest
-	(*ReplicaDigest)(nil),              // 75: tierq.v1.ReplicaDigest
-	(*ShardDigestResponse)(nil),        // 76: tierq.v1.ShardDigestResponse
-	(*BenchProposeRequest)(nil),        // 77: tierq.v1.BenchProposeRequest
-	(*BenchProposeResponse)(nil),       // 78: tierq.v1.BenchProposeResponse
-	(*PurgeQueueRequest)(nil),          // 79: tierq.v1.PurgeQueueRequest
-	(*PurgeQueueResponse)(nil),         // 80: tierq.v1.PurgeQueueResponse
-	(*ConfigureQueueRequest)(nil),      // 81: tierq.v1.ConfigureQueueRequest
-	(*ConfigureQueueResponse)(nil),     // 82: tierq.v1.ConfigureQueueResponse
-	(*GrowQueueRequest)(nil),           // 83: tierq.v1.GrowQueueRequest
-	(*GrowQueueResponse)(nil),          // 84: tierq.v1.GrowQueueResponse
-	(*ListGrowthsRequest)(nil),         // 85: tierq.v1.ListGrowthsRequest
-	(*ListGrowthsResponse)(nil),        // 86: tierq.v1.ListGrowthsResponse
-	(*Growth)(nil),                     // 87: tierq.v1.Growth
-	(*PauseQueueRequest)(nil),          // 88: tierq.v1.PauseQueueRequest
-	(*PauseQueueResponse)(nil),         // 89: tierq.v1.PauseQueueResponse
-	(*ResumeQueueRequest)(nil),         // 90: tierq.v1.ResumeQueueRequest
-	(*ResumeQueueResponse)(nil),        // 91: tierq.v1.ResumeQueueResponse
-	(*ConfigureGroupRequest)(nil),      // 92: tierq.v1.ConfigureGroupRequest
-	(*ConfigureGroupResponse)(nil),     // 93: tierq.v1.ConfigureGroupResponse
-	(*PauseGroupRequest)(nil),          // 94: tierq.v1.PauseGroupRequest
-	(*PauseGroupResponse)(nil),         // 95: tierq.v1.PauseGroupResponse
-	(*ResumeGroupRequest)(nil),         // 96: tierq.v1.ResumeGroupRequest
-	(*ResumeGroupResponse)(nil),        // 97: tierq.v1.ResumeGroupResponse
-	(*ListConsumersRequest)(nil),       // 98: tierq.v1.ListConsumersRequest
-	(*HeldMessage)(nil),                // 99: tierq.v1.HeldMessage
-	(*Consumer)(nil),                   // 100: tierq.v1.Consumer
-	(*ListConsumersResponse)(nil),      // 101: tierq.v1.ListConsumersResponse
-	(*ExplainGroupRequest)(nil),        // 102: tierq.v1.ExplainGroupRequest
-	(*ExplainGroupResponse)(nil),       // 103: tierq.v1.ExplainGroupResponse
-	(*DelayedPosition)(nil),            // 104: tierq.v1.DelayedPosition
-	(*DelayedMessage)(nil),             // 105: tierq.v1.DelayedMessage
-	(*ListDelayedRequest)(nil),         // 106: tierq.v1.ListDelayedRequest
-	(*ListDelayedResponse)(nil),        // 107: tierq.v1.ListDelayedResponse
-	(*CancelDelayedRequest)(nil),       // 108: tierq.v1.CancelDelayedRequest
-	(*RescheduleDelayedRequest)(nil),   // 109: tierq.v1.RescheduleDelayedRequest
-	(*ChangeDelayedResponse)(nil),      // 110: tierq.v1.ChangeDelayedResponse
-	(*BrowseRequest)(nil),              // 111: tierq.v1.BrowseRequest
-	(*BrowsedMessage)(nil),             // 112: tierq.v1.BrowsedMessage
-	(*BrowseResponse)(nil),             // 113: tierq.v1.BrowseResponse
-	(*LookupPublishRequest)(nil),       // 114: tierq.v1.LookupPublishRequest
-	(*LookupPublishResponse)(nil),      // 115: tierq.v1.LookupPublishResponse
-	nil,                                // 116: tierq.v1.CreateQueueRequest.LabelsEntry
-	nil,                                // 117: tierq.v1.Queue.LabelsEntry
+	(*GroupAccount)(nil),               // 28: tierq.v1.GroupAccount
+	(*ParkedExport)(nil),               // 29: tierq.v1.ParkedExport
+	(*Start)(nil),                      // 30: tierq.v1.Start
+	(*CreateGroupRequest)(nil),         // 31: tierq.v1.CreateGroupRequest
+	(*CreateGroupResponse)(nil),        // 32: tierq.v1.CreateGroupResponse
+	(*ListGroupsRequest)(nil),          // 33: tierq.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),         // 34: tierq.v1.ListGroupsResponse
+	(*DeleteGroupRequest)(nil),         // 35: tierq.v1.DeleteGroupRequest
+	(*DeleteGroupResponse)(nil),        // 36: tierq.v1.DeleteGroupResponse
+	(*ResetGroupRequest)(nil),          // 37: tierq.v1.ResetGroupRequest
+	(*ResetGroupResponse)(nil),         // 38: tierq.v1.ResetGroupResponse
+	(*MoveGroupRequest)(nil),           // 39: tierq.v1.MoveGroupRequest
+	(*MoveGroupResponse)(nil),          // 40: tierq.v1.MoveGroupResponse
+	(*ReceiveRequest)(nil),             // 41: tierq.v1.ReceiveRequest
+	(*Message)(nil),                    // 42: tierq.v1.Message
+	(*PartitionHome)(nil),              // 43: tierq.v1.PartitionHome
+	(*ReceiveResponse)(nil),            // 44: tierq.v1.ReceiveResponse
+	(*ClaimIdleRequest)(nil),           // 45: tierq.v1.ClaimIdleRequest
+	(*ClaimIdleResponse)(nil),          // 46: tierq.v1.ClaimIdleResponse
+	(*AckRequest)(nil),                 // 47: tierq.v1.AckRequest
+	(*NackRequest)(nil),                // 48: tierq.v1.NackRequest
+	(*ReleaseRequest)(nil),             // 49: tierq.v1.ReleaseRequest
+	(*RejectRequest)(nil),              // 50: tierq.v1.RejectRequest
+	(*ExtendRequest)(nil),              // 51: tierq.v1.ExtendRequest
+	(*SettleResult)(nil),               // 52: tierq.v1.SettleResult
+	(*SettleResponse)(nil),             // 53: tierq.v1.SettleResponse
+	(*PublishStreamResponse)(nil),      // 54: tierq.v1.PublishStreamResponse
+	(*ConsumeStart)(nil),               // 55: tierq.v1.ConsumeStart
+	(*ConsumeSettle)(nil),              // 56: tierq.v1.ConsumeSettle
+	(*ConsumeWindow)(nil),              // 57: tierq.v1.ConsumeWindow
+	(*ConsumeRequest)(nil),             // 58: tierq.v1.ConsumeRequest
+	(*ConsumeStarted)(nil),             // 59: tierq.v1.ConsumeStarted
+	(*ConsumeMessages)(nil),            // 60: tierq.v1.ConsumeMessages
+	(*ConsumeSettled)(nil),             // 61: tierq.v1.ConsumeSettled
+	(*ConsumeWindowed)(nil),            // 62: tierq.v1.ConsumeWindowed
+	(*ConsumeResponse)(nil),            // 63: tierq.v1.ConsumeResponse
+	(*DeadLetter)(nil),                 // 64: tierq.v1.DeadLetter
+	(*ListDeadLettersRequest)(nil),     // 65: tierq.v1.ListDeadLettersRequest
+	(*ListDeadLettersResponse)(nil),    // 66: tierq.v1.ListDeadLettersResponse
+	(*RedriveDeadLettersRequest)(nil),  // 67: tierq.v1.RedriveDeadLettersRequest
+	(*RedriveDeadLettersResponse)(nil), // 68: tierq.v1.RedriveDeadLettersResponse
+	(*PurgeDeadLettersRequest)(nil),    // 69: tierq.v1.PurgeDeadLettersRequest
+	(*PurgeDeadLettersResponse)(nil),   // 70: tierq.v1.PurgeDeadLettersResponse
+	(*Host)(nil),                       // 71: tierq.v1.Host
+	(*FleetStatusRequest)(nil),         // 72: tierq.v1.FleetStatusRequest
+	(*FleetStatusResponse)(nil),        // 73: tierq.v1.FleetStatusResponse
+	(*OpenFiles)(nil),                  // 74: tierq.v1.OpenFiles
+	(*ShardDigestRequest)(nil),         // 75: tierq.v1.ShardDigestRequest
+	(*ReplicaDigest)(nil),              // 76: tierq.v1.ReplicaDigest
+	(*ShardDigestResponse)(nil),        // 77: tierq.v1.ShardDigestResponse
+	(*BenchProposeRequest)(nil),        // 78: tierq.v1.BenchProposeRequest
+	(*BenchProposeResponse)(nil),       // 79: tierq.v1.BenchProposeResponse
+	(*PurgeQueueRequest)(nil),          // 80: tierq.v1.PurgeQueueRequest
+	(*PurgeQueueResponse)(nil),         // 81: tierq.v1.PurgeQueueResponse
+	(*ConfigureQueueRequest)(nil),      // 82: tierq.v1.ConfigureQueueRequest
+	(*ConfigureQueueResponse)(nil),     // 83: tierq.v1.ConfigureQueueResponse
+	(*GrowQueueRequest)(nil),           // 84: tierq.v1.GrowQueueRequest
+	(*GrowQueueResponse)(nil),          // 85: tierq.v1.GrowQueueResponse
+	(*ListGrowthsRequest)(nil),         // 86: tierq.v1.ListGrowthsRequest
+	(*ListGrowthsResponse)(nil),        // 87: tierq.v1.ListGrowthsResponse
+	(*Growth)(nil),                     // 88: tierq.v1.Growth
+	(*PauseQueueRequest)(nil),          // 89: tierq.v1.PauseQueueRequest
+	(*PauseQueueResponse)(nil),         // 90: tierq.v1.PauseQueueResponse
+	(*ResumeQueueRequest)(nil),         // 91: tierq.v1.ResumeQueueRequest
+	(*ResumeQueueResponse)(nil),        // 92: tierq.v1.ResumeQueueResponse
+	(*ConfigureGroupRequest)(nil),      // 93: tierq.v1.ConfigureGroupRequest
+	(*ConfigureGroupResponse)(nil),     // 94: tierq.v1.ConfigureGroupResponse
+	(*PauseGroupRequest)(nil),          // 95: tierq.v1.PauseGroupRequest
+	(*PauseGroupResponse)(nil),         // 96: tierq.v1.PauseGroupResponse
+	(*ResumeGroupRequest)(nil),         // 97: tierq.v1.ResumeGroupRequest
+	(*ResumeGroupResponse)(nil),        // 98: tierq.v1.ResumeGroupResponse
+	(*ListConsumersRequest)(nil),       // 99: tierq.v1.ListConsumersRequest
+	(*HeldMessage)(nil),                // 100: tierq.v1.HeldMessage
+	(*Consumer)(nil),                   // 101: tierq.v1.Consumer
+	(*ListConsumersResponse)(nil),      // 102: tierq.v1.ListConsumersResponse
+	(*ExplainGroupRequest)(nil),        // 103: tierq.v1.ExplainGroupRequest
+	(*ExplainGroupResponse)(nil),       // 104: tierq.v1.ExplainGroupResponse
+	(*DelayedPosition)(nil),            // 105: tierq.v1.DelayedPosition
+	(*DelayedMessage)(nil),             // 106: tierq.v1.DelayedMessage
+	(*ListDelayedRequest)(nil),         // 107: tierq.v1.ListDelayedRequest
+	(*ListDelayedResponse)(nil),        // 108: tierq.v1.ListDelayedResponse
+	(*CancelDelayedRequest)(nil),       // 109: tierq.v1.CancelDelayedRequest
+	(*RescheduleDelayedRequest)(nil),   // 110: tierq.v1.RescheduleDelayedRequest
+	(*ChangeDelayedResponse)(nil),      // 111: tierq.v1.ChangeDelayedResponse
+	(*BrowseRequest)(nil),              // 112: tierq.v1.BrowseRequest
+	(*BrowsedMessage)(nil),             // 113: tierq.v1.BrowsedMessage
+	(*BrowseResponse)(nil),             // 114: tierq.v1.BrowseResponse
+	(*LookupPublishRequest)(nil),       // 115: tierq.v1.LookupPublishRequest
+	(*LookupPublishResponse)(nil),      // 116: tierq.v1.LookupPublishResponse
+	nil,                                // 117: tierq.v1.CreateQueueRequest.LabelsEntry
+	nil,                                // 118: tierq.v1.Queue.LabelsEntry
 }
 var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	0,   // 0: tierq.v1.ErrorDetail.effect:type_name -> tierq.v1.Effect
@@ -10376,13 +10523,13 @@ var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	3,   // 3: tierq.v1.QueueOptions.durability:type_name -> tierq.v1.Durability
 	4,   // 4: tierq.v1.QueueOptions.mode:type_name -> tierq.v1.QueueMode
 	6,   // 5: tierq.v1.CreateQueueRequest.options:type_name -> tierq.v1.QueueOptions
-	116, // 6: tierq.v1.CreateQueueRequest.labels:type_name -> tierq.v1.CreateQueueRequest.LabelsEntry
+	117, // 6: tierq.v1.CreateQueueRequest.labels:type_name -> tierq.v1.CreateQueueRequest.LabelsEntry
 	11,  // 7: tierq.v1.CreateQueueResponse.queue:type_name -> tierq.v1.Queue
 	9,   // 8: tierq.v1.Partition.replicas:type_name -> tierq.v1.Replica
 	6,   // 9: tierq.v1.Queue.options:type_name -> tierq.v1.QueueOptions
 	10,  // 10: tierq.v1.Queue.partitions:type_name -> tierq.v1.Partition
 	27,  // 11: tierq.v1.Queue.groups:type_name -> tierq.v1.Group
-	117, // 12: tierq.v1.Queue.labels:type_name -> tierq.v1.Queue.LabelsEntry
+	118, // 12: tierq.v1.Queue.labels:type_name -> tierq.v1.Queue.LabelsEntry
 	11,  // 13: tierq.v1.ListQueuesResponse.queues:type_name -> tierq.v1.Queue
 	11,  // 14: tierq.v1.DescribeQueueResponse.queue:type_name -> tierq.v1.Queue
 	1,   // 15: tierq.v1.LocateQueueResponse.ordering:type_name -> tierq.v1.Ordering
@@ -10393,144 +10540,146 @@ var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	24,  // 20: tierq.v1.PublishResponse.parts:type_name -> tierq.v1.PublishedPart
 	26,  // 21: tierq.v1.Group.config:type_name -> tierq.v1.GroupConfig
 	27,  // 22: tierq.v1.Group.partitions:type_name -> tierq.v1.Group
-	28,  // 23: tierq.v1.Group.parked:type_name -> tierq.v1.ParkedExport
-	26,  // 24: tierq.v1.CreateGroupRequest.config:type_name -> tierq.v1.GroupConfig
-	29,  // 25: tierq.v1.CreateGroupRequest.start:type_name -> tierq.v1.Start
-	27,  // 26: tierq.v1.CreateGroupResponse.group:type_name -> tierq.v1.Group
-	27,  // 27: tierq.v1.ListGroupsResponse.groups:type_name -> tierq.v1.Group
-	29,  // 28: tierq.v1.ResetGroupRequest.start:type_name -> tierq.v1.Start
-	27,  // 29: tierq.v1.ResetGroupResponse.group:type_name -> tierq.v1.Group
-	27,  // 30: tierq.v1.MoveGroupResponse.group:type_name -> tierq.v1.Group
-	20,  // 31: tierq.v1.Message.headers:type_name -> tierq.v1.Header
-	41,  // 32: tierq.v1.ReceiveResponse.messages:type_name -> tierq.v1.Message
-	42,  // 33: tierq.v1.ReceiveResponse.elsewhere:type_name -> tierq.v1.PartitionHome
-	41,  // 34: tierq.v1.ClaimIdleResponse.messages:type_name -> tierq.v1.Message
-	0,   // 35: tierq.v1.SettleResult.effect:type_name -> tierq.v1.Effect
-	51,  // 36: tierq.v1.SettleResponse.results:type_name -> tierq.v1.SettleResult
-	25,  // 37: tierq.v1.PublishStreamResponse.published:type_name -> tierq.v1.PublishResponse
-	5,   // 38: tierq.v1.PublishStreamResponse.refused:type_name -> tierq.v1.ErrorDetail
-	54,  // 39: tierq.v1.ConsumeRequest.start:type_name -> tierq.v1.ConsumeStart
-	55,  // 40: tierq.v1.ConsumeRequest.settle:type_name -> tierq.v1.ConsumeSettle
-	56,  // 41: tierq.v1.ConsumeRequest.window:type_name -> tierq.v1.ConsumeWindow
-	41,  // 42: tierq.v1.ConsumeMessages.messages:type_name -> tierq.v1.Message
-	51,  // 43: tierq.v1.ConsumeSettled.results:type_name -> tierq.v1.SettleResult
-	58,  // 44: tierq.v1.ConsumeResponse.started:type_name -> tierq.v1.ConsumeStarted
-	59,  // 45: tierq.v1.ConsumeResponse.messages:type_name -> tierq.v1.ConsumeMessages
-	60,  // 46: tierq.v1.ConsumeResponse.settled:type_name -> tierq.v1.ConsumeSettled
-	61,  // 47: tierq.v1.ConsumeResponse.windowed:type_name -> tierq.v1.ConsumeWindowed
-	20,  // 48: tierq.v1.DeadLetter.headers:type_name -> tierq.v1.Header
-	63,  // 49: tierq.v1.ListDeadLettersResponse.dead_letters:type_name -> tierq.v1.DeadLetter
-	70,  // 50: tierq.v1.FleetStatusResponse.hosts:type_name -> tierq.v1.Host
-	73,  // 51: tierq.v1.FleetStatusResponse.open_files:type_name -> tierq.v1.OpenFiles
-	75,  // 52: tierq.v1.ShardDigestResponse.replicas:type_name -> tierq.v1.ReplicaDigest
-	6,   // 53: tierq.v1.ConfigureQueueRequest.options:type_name -> tierq.v1.QueueOptions
-	11,  // 54: tierq.v1.ConfigureQueueResponse.queue:type_name -> tierq.v1.Queue
-	11,  // 55: tierq.v1.GrowQueueResponse.queue:type_name -> tierq.v1.Queue
-	87,  // 56: tierq.v1.ListGrowthsResponse.growths:type_name -> tierq.v1.Growth
-	11,  // 57: tierq.v1.PauseQueueResponse.queue:type_name -> tierq.v1.Queue
-	11,  // 58: tierq.v1.ResumeQueueResponse.queue:type_name -> tierq.v1.Queue
-	26,  // 59: tierq.v1.ConfigureGroupRequest.config:type_name -> tierq.v1.GroupConfig
-	27,  // 60: tierq.v1.ConfigureGroupResponse.group:type_name -> tierq.v1.Group
-	27,  // 61: tierq.v1.PauseGroupResponse.group:type_name -> tierq.v1.Group
-	27,  // 62: tierq.v1.ResumeGroupResponse.group:type_name -> tierq.v1.Group
-	99,  // 63: tierq.v1.Consumer.messages:type_name -> tierq.v1.HeldMessage
-	100, // 64: tierq.v1.ListConsumersResponse.consumers:type_name -> tierq.v1.Consumer
-	103, // 65: tierq.v1.ExplainGroupResponse.partitions:type_name -> tierq.v1.ExplainGroupResponse
-	20,  // 66: tierq.v1.DelayedMessage.headers:type_name -> tierq.v1.Header
-	104, // 67: tierq.v1.ListDelayedRequest.after:type_name -> tierq.v1.DelayedPosition
-	105, // 68: tierq.v1.ListDelayedResponse.messages:type_name -> tierq.v1.DelayedMessage
-	104, // 69: tierq.v1.ListDelayedResponse.next:type_name -> tierq.v1.DelayedPosition
-	20,  // 70: tierq.v1.BrowsedMessage.headers:type_name -> tierq.v1.Header
-	112, // 71: tierq.v1.BrowseResponse.messages:type_name -> tierq.v1.BrowsedMessage
-	7,   // 72: tierq.v1.QueueService.CreateQueue:input_type -> tierq.v1.CreateQueueRequest
-	12,  // 73: tierq.v1.QueueService.ListQueues:input_type -> tierq.v1.ListQueuesRequest
-	14,  // 74: tierq.v1.QueueService.DescribeQueue:input_type -> tierq.v1.DescribeQueueRequest
-	18,  // 75: tierq.v1.QueueService.DeleteQueue:input_type -> tierq.v1.DeleteQueueRequest
-	16,  // 76: tierq.v1.QueueService.LocateQueue:input_type -> tierq.v1.LocateQueueRequest
-	22,  // 77: tierq.v1.QueueService.Publish:input_type -> tierq.v1.PublishRequest
-	30,  // 78: tierq.v1.GroupService.CreateGroup:input_type -> tierq.v1.CreateGroupRequest
-	32,  // 79: tierq.v1.GroupService.ListGroups:input_type -> tierq.v1.ListGroupsRequest
-	34,  // 80: tierq.v1.GroupService.DeleteGroup:input_type -> tierq.v1.DeleteGroupRequest
-	36,  // 81: tierq.v1.GroupService.ResetGroup:input_type -> tierq.v1.ResetGroupRequest
-	38,  // 82: tierq.v1.GroupService.MoveGroup:input_type -> tierq.v1.MoveGroupRequest
-	40,  // 83: tierq.v1.GroupService.Receive:input_type -> tierq.v1.ReceiveRequest
-	46,  // 84: tierq.v1.GroupService.Ack:input_type -> tierq.v1.AckRequest
-	47,  // 85: tierq.v1.GroupService.Nack:input_type -> tierq.v1.NackRequest
-	48,  // 86: tierq.v1.GroupService.Release:input_type -> tierq.v1.ReleaseRequest
-	49,  // 87: tierq.v1.GroupService.Reject:input_type -> tierq.v1.RejectRequest
-	50,  // 88: tierq.v1.GroupService.Extend:input_type -> tierq.v1.ExtendRequest
-	44,  // 89: tierq.v1.GroupService.ClaimIdle:input_type -> tierq.v1.ClaimIdleRequest
-	64,  // 90: tierq.v1.GroupService.ListDeadLetters:input_type -> tierq.v1.ListDeadLettersRequest
-	66,  // 91: tierq.v1.GroupService.RedriveDeadLetters:input_type -> tierq.v1.RedriveDeadLettersRequest
-	68,  // 92: tierq.v1.GroupService.PurgeDeadLetters:input_type -> tierq.v1.PurgeDeadLettersRequest
-	22,  // 93: tierq.v1.StreamService.PublishStream:input_type -> tierq.v1.PublishRequest
-	57,  // 94: tierq.v1.StreamService.Consume:input_type -> tierq.v1.ConsumeRequest
-	71,  // 95: tierq.v1.StatusService.FleetStatus:input_type -> tierq.v1.FleetStatusRequest
-	74,  // 96: tierq.v1.StatusService.ShardDigest:input_type -> tierq.v1.ShardDigestRequest
-	77,  // 97: tierq.v1.StatusService.BenchPropose:input_type -> tierq.v1.BenchProposeRequest
-	79,  // 98: tierq.v1.AdminService.PurgeQueue:input_type -> tierq.v1.PurgeQueueRequest
-	81,  // 99: tierq.v1.AdminService.ConfigureQueue:input_type -> tierq.v1.ConfigureQueueRequest
-	83,  // 100: tierq.v1.AdminService.GrowQueue:input_type -> tierq.v1.GrowQueueRequest
-	85,  // 101: tierq.v1.AdminService.ListGrowths:input_type -> tierq.v1.ListGrowthsRequest
-	88,  // 102: tierq.v1.AdminService.PauseQueue:input_type -> tierq.v1.PauseQueueRequest
-	90,  // 103: tierq.v1.AdminService.ResumeQueue:input_type -> tierq.v1.ResumeQueueRequest
-	92,  // 104: tierq.v1.AdminService.ConfigureGroup:input_type -> tierq.v1.ConfigureGroupRequest
-	94,  // 105: tierq.v1.AdminService.PauseGroup:input_type -> tierq.v1.PauseGroupRequest
-	96,  // 106: tierq.v1.AdminService.ResumeGroup:input_type -> tierq.v1.ResumeGroupRequest
-	98,  // 107: tierq.v1.AdminService.ListConsumers:input_type -> tierq.v1.ListConsumersRequest
-	102, // 108: tierq.v1.AdminService.ExplainGroup:input_type -> tierq.v1.ExplainGroupRequest
-	106, // 109: tierq.v1.AdminService.ListDelayed:input_type -> tierq.v1.ListDelayedRequest
-	108, // 110: tierq.v1.AdminService.CancelDelayed:input_type -> tierq.v1.CancelDelayedRequest
-	109, // 111: tierq.v1.AdminService.RescheduleDelayed:input_type -> tierq.v1.RescheduleDelayedRequest
-	111, // 112: tierq.v1.AdminService.Browse:input_type -> tierq.v1.BrowseRequest
-	114, // 113: tierq.v1.AdminService.LookupPublish:input_type -> tierq.v1.LookupPublishRequest
-	8,   // 114: tierq.v1.QueueService.CreateQueue:output_type -> tierq.v1.CreateQueueResponse
-	13,  // 115: tierq.v1.QueueService.ListQueues:output_type -> tierq.v1.ListQueuesResponse
-	15,  // 116: tierq.v1.QueueService.DescribeQueue:output_type -> tierq.v1.DescribeQueueResponse
-	19,  // 117: tierq.v1.QueueService.DeleteQueue:output_type -> tierq.v1.DeleteQueueResponse
-	17,  // 118: tierq.v1.QueueService.LocateQueue:output_type -> tierq.v1.LocateQueueResponse
-	25,  // 119: tierq.v1.QueueService.Publish:output_type -> tierq.v1.PublishResponse
-	31,  // 120: tierq.v1.GroupService.CreateGroup:output_type -> tierq.v1.CreateGroupResponse
-	33,  // 121: tierq.v1.GroupService.ListGroups:output_type -> tierq.v1.ListGroupsResponse
-	35,  // 122: tierq.v1.GroupService.DeleteGroup:output_type -> tierq.v1.DeleteGroupResponse
-	37,  // 123: tierq.v1.GroupService.ResetGroup:output_type -> tierq.v1.ResetGroupResponse
-	39,  // 124: tierq.v1.GroupService.MoveGroup:output_type -> tierq.v1.MoveGroupResponse
-	43,  // 125: tierq.v1.GroupService.Receive:output_type -> tierq.v1.ReceiveResponse
-	52,  // 126: tierq.v1.GroupService.Ack:output_type -> tierq.v1.SettleResponse
-	52,  // 127: tierq.v1.GroupService.Nack:output_type -> tierq.v1.SettleResponse
-	52,  // 128: tierq.v1.GroupService.Release:output_type -> tierq.v1.SettleResponse
-	52,  // 129: tierq.v1.GroupService.Reject:output_type -> tierq.v1.SettleResponse
-	52,  // 130: tierq.v1.GroupService.Extend:output_type -> tierq.v1.SettleResponse
-	45,  // 131: tierq.v1.GroupService.ClaimIdle:output_type -> tierq.v1.ClaimIdleResponse
-	65,  // 132: tierq.v1.GroupService.ListDeadLetters:output_type -> tierq.v1.ListDeadLettersResponse
-	67,  // 133: tierq.v1.GroupService.RedriveDeadLetters:output_type -> tierq.v1.RedriveDeadLettersResponse
-	69,  // 134: tierq.v1.GroupService.PurgeDeadLetters:output_type -> tierq.v1.PurgeDeadLettersResponse
-	53,  // 135: tierq.v1.StreamService.PublishStream:output_type -> tierq.v1.PublishStreamResponse
-	62,  // 136: tierq.v1.StreamService.Consume:output_type -> tierq.v1.ConsumeResponse
-	72,  // 137: tierq.v1.StatusService.FleetStatus:output_type -> tierq.v1.FleetStatusResponse
-	76,  // 138: tierq.v1.StatusService.ShardDigest:output_type -> tierq.v1.ShardDigestResponse
-	78,  // 139: tierq.v1.StatusService.BenchPropose:output_type -> tierq.v1.BenchProposeResponse
-	80,  // 140: tierq.v1.AdminService.PurgeQueue:output_type -> tierq.v1.PurgeQueueResponse
-	82,  // 141: tierq.v1.AdminService.ConfigureQueue:output_type -> tierq.v1.ConfigureQueueResponse
-	84,  // 142: tierq.v1.AdminService.GrowQueue:output_type -> tierq.v1.GrowQueueResponse
-	86,  // 143: tierq.v1.AdminService.ListGrowths:output_type -> tierq.v1.ListGrowthsResponse
-	89,  // 144: tierq.v1.AdminService.PauseQueue:output_type -> tierq.v1.PauseQueueResponse
-	91,  // 145: tierq.v1.AdminService.ResumeQueue:output_type -> tierq.v1.ResumeQueueResponse
-	93,  // 146: tierq.v1.AdminService.ConfigureGroup:output_type -> tierq.v1.ConfigureGroupResponse
-	95,  // 147: tierq.v1.AdminService.PauseGroup:output_type -> tierq.v1.PauseGroupResponse
-	97,  // 148: tierq.v1.AdminService.ResumeGroup:output_type -> tierq.v1.ResumeGroupResponse
-	101, // 149: tierq.v1.AdminService.ListConsumers:output_type -> tierq.v1.ListConsumersResponse
-	103, // 150: tierq.v1.AdminService.ExplainGroup:output_type -> tierq.v1.ExplainGroupResponse
-	107, // 151: tierq.v1.AdminService.ListDelayed:output_type -> tierq.v1.ListDelayedResponse
-	110, // 152: tierq.v1.AdminService.CancelDelayed:output_type -> tierq.v1.ChangeDelayedResponse
-	110, // 153: tierq.v1.AdminService.RescheduleDelayed:output_type -> tierq.v1.ChangeDelayedResponse
-	113, // 154: tierq.v1.AdminService.Browse:output_type -> tierq.v1.BrowseResponse
-	115, // 155: tierq.v1.AdminService.LookupPublish:output_type -> tierq.v1.LookupPublishResponse
-	114, // [114:156] is the sub-list for method output_type
-	72,  // [72:114] is the sub-list for method input_type
-	72,  // [72:72] is the sub-list for extension type_name
-	72,  // [72:72] is the sub-list for extension extendee
-	0,   // [0:72] is the sub-list for field type_name
+	29,  // 23: tierq.v1.Group.parked:type_name -> tierq.v1.ParkedExport
+	28,  // 24: tierq.v1.Group.account:type_name -> tierq.v1.GroupAccount
+	26,  // 25: tierq.v1.CreateGroupRequest.config:type_name -> tierq.v1.GroupConfig
+	30,  // 26: tierq.v1.CreateGroupRequest.start:type_name -> tierq.v1.Start
+	27,  // 27: tierq.v1.CreateGroupResponse.group:type_name -> tierq.v1.Group
+	27,  // 28: tierq.v1.ListGroupsResponse.groups:type_name -> tierq.v1.Group
+	30,  // 29: tierq.v1.ResetGroupRequest.start:type_name -> tierq.v1.Start
+	27,  // 30: tierq.v1.ResetGroupResponse.group:type_name -> tierq.v1.Group
+	27,  // 31: tierq.v1.MoveGroupResponse.group:type_name -> tierq.v1.Group
+	20,  // 32: tierq.v1.Message.headers:type_name -> tierq.v1.Header
+	42,  // 33: tierq.v1.ReceiveResponse.messages:type_name -> tierq.v1.Message
+	43,  // 34: tierq.v1.ReceiveResponse.elsewhere:type_name -> tierq.v1.PartitionHome
+	42,  // 35: tierq.v1.ClaimIdleResponse.messages:type_name -> tierq.v1.Message
+	0,   // 36: tierq.v1.SettleResult.effect:type_name -> tierq.v1.Effect
+	52,  // 37: tierq.v1.SettleResponse.results:type_name -> tierq.v1.SettleResult
+	25,  // 38: tierq.v1.PublishStreamResponse.published:type_name -> tierq.v1.PublishResponse
+	5,   // 39: tierq.v1.PublishStreamResponse.refused:type_name -> tierq.v1.ErrorDetail
+	55,  // 40: tierq.v1.ConsumeRequest.start:type_name -> tierq.v1.ConsumeStart
+	56,  // 41: tierq.v1.ConsumeRequest.settle:type_name -> tierq.v1.ConsumeSettle
+	57,  // 42: tierq.v1.ConsumeRequest.window:type_name -> tierq.v1.ConsumeWindow
+	42,  // 43: tierq.v1.ConsumeMessages.messages:type_name -> tierq.v1.Message
+	52,  // 44: tierq.v1.ConsumeSettled.results:type_name -> tierq.v1.SettleResult
+	59,  // 45: tierq.v1.ConsumeResponse.started:type_name -> tierq.v1.ConsumeStarted
+	60,  // 46: tierq.v1.ConsumeResponse.messages:type_name -> tierq.v1.ConsumeMessages
+	61,  // 47: tierq.v1.ConsumeResponse.settled:type_name -> tierq.v1.ConsumeSettled
+	62,  // 48: tierq.v1.ConsumeResponse.windowed:type_name -> tierq.v1.ConsumeWindowed
+	20,  // 49: tierq.v1.DeadLetter.headers:type_name -> tierq.v1.Header
+	64,  // 50: tierq.v1.ListDeadLettersResponse.dead_letters:type_name -> tierq.v1.DeadLetter
+	71,  // 51: tierq.v1.FleetStatusResponse.hosts:type_name -> tierq.v1.Host
+	74,  // 52: tierq.v1.FleetStatusResponse.open_files:type_name -> tierq.v1.OpenFiles
+	76,  // 53: tierq.v1.ShardDigestResponse.replicas:type_name -> tierq.v1.ReplicaDigest
+	6,   // 54: tierq.v1.ConfigureQueueRequest.options:type_name -> tierq.v1.QueueOptions
+	11,  // 55: tierq.v1.ConfigureQueueResponse.queue:type_name -> tierq.v1.Queue
+	11,  // 56: tierq.v1.GrowQueueResponse.queue:type_name -> tierq.v1.Queue
+	88,  // 57: tierq.v1.ListGrowthsResponse.growths:type_name -> tierq.v1.Growth
+	11,  // 58: tierq.v1.PauseQueueResponse.queue:type_name -> tierq.v1.Queue
+	11,  // 59: tierq.v1.ResumeQueueResponse.queue:type_name -> tierq.v1.Queue
+	26,  // 60: tierq.v1.ConfigureGroupRequest.config:type_name -> tierq.v1.GroupConfig
+	27,  // 61: tierq.v1.ConfigureGroupResponse.group:type_name -> tierq.v1.Group
+	27,  // 62: tierq.v1.PauseGroupResponse.group:type_name -> tierq.v1.Group
+	27,  // 63: tierq.v1.ResumeGroupResponse.group:type_name -> tierq.v1.Group
+	100, // 64: tierq.v1.Consumer.messages:type_name -> tierq.v1.HeldMessage
+	101, // 65: tierq.v1.ListConsumersResponse.consumers:type_name -> tierq.v1.Consumer
+	104, // 66: tierq.v1.ExplainGroupResponse.partitions:type_name -> tierq.v1.ExplainGroupResponse
+	28,  // 67: tierq.v1.ExplainGroupResponse.account:type_name -> tierq.v1.GroupAccount
+	20,  // 68: tierq.v1.DelayedMessage.headers:type_name -> tierq.v1.Header
+	105, // 69: tierq.v1.ListDelayedRequest.after:type_name -> tierq.v1.DelayedPosition
+	106, // 70: tierq.v1.ListDelayedResponse.messages:type_name -> tierq.v1.DelayedMessage
+	105, // 71: tierq.v1.ListDelayedResponse.next:type_name -> tierq.v1.DelayedPosition
+	20,  // 72: tierq.v1.BrowsedMessage.headers:type_name -> tierq.v1.Header
+	113, // 73: tierq.v1.BrowseResponse.messages:type_name -> tierq.v1.BrowsedMessage
+	7,   // 74: tierq.v1.QueueService.CreateQueue:input_type -> tierq.v1.CreateQueueRequest
+	12,  // 75: tierq.v1.QueueService.ListQueues:input_type -> tierq.v1.ListQueuesRequest
+	14,  // 76: tierq.v1.QueueService.DescribeQueue:input_type -> tierq.v1.DescribeQueueRequest
+	18,  // 77: tierq.v1.QueueService.DeleteQueue:input_type -> tierq.v1.DeleteQueueRequest
+	16,  // 78: tierq.v1.QueueService.LocateQueue:input_type -> tierq.v1.LocateQueueRequest
+	22,  // 79: tierq.v1.QueueService.Publish:input_type -> tierq.v1.PublishRequest
+	31,  // 80: tierq.v1.GroupService.CreateGroup:input_type -> tierq.v1.CreateGroupRequest
+	33,  // 81: tierq.v1.GroupService.ListGroups:input_type -> tierq.v1.ListGroupsRequest
+	35,  // 82: tierq.v1.GroupService.DeleteGroup:input_type -> tierq.v1.DeleteGroupRequest
+	37,  // 83: tierq.v1.GroupService.ResetGroup:input_type -> tierq.v1.ResetGroupRequest
+	39,  // 84: tierq.v1.GroupService.MoveGroup:input_type -> tierq.v1.MoveGroupRequest
+	41,  // 85: tierq.v1.GroupService.Receive:input_type -> tierq.v1.ReceiveRequest
+	47,  // 86: tierq.v1.GroupService.Ack:input_type -> tierq.v1.AckRequest
+	48,  // 87: tierq.v1.GroupService.Nack:input_type -> tierq.v1.NackRequest
+	49,  // 88: tierq.v1.GroupService.Release:input_type -> tierq.v1.ReleaseRequest
+	50,  // 89: tierq.v1.GroupService.Reject:input_type -> tierq.v1.RejectRequest
+	51,  // 90: tierq.v1.GroupService.Extend:input_type -> tierq.v1.ExtendRequest
+	45,  // 91: tierq.v1.GroupService.ClaimIdle:input_type -> tierq.v1.ClaimIdleRequest
+	65,  // 92: tierq.v1.GroupService.ListDeadLetters:input_type -> tierq.v1.ListDeadLettersRequest
+	67,  // 93: tierq.v1.GroupService.RedriveDeadLetters:input_type -> tierq.v1.RedriveDeadLettersRequest
+	69,  // 94: tierq.v1.GroupService.PurgeDeadLetters:input_type -> tierq.v1.PurgeDeadLettersRequest
+	22,  // 95: tierq.v1.StreamService.PublishStream:input_type -> tierq.v1.PublishRequest
+	58,  // 96: tierq.v1.StreamService.Consume:input_type -> tierq.v1.ConsumeRequest
+	72,  // 97: tierq.v1.StatusService.FleetStatus:input_type -> tierq.v1.FleetStatusRequest
+	75,  // 98: tierq.v1.StatusService.ShardDigest:input_type -> tierq.v1.ShardDigestRequest
+	78,  // 99: tierq.v1.StatusService.BenchPropose:input_type -> tierq.v1.BenchProposeRequest
+	80,  // 100: tierq.v1.AdminService.PurgeQueue:input_type -> tierq.v1.PurgeQueueRequest
+	82,  // 101: tierq.v1.AdminService.ConfigureQueue:input_type -> tierq.v1.ConfigureQueueRequest
+	84,  // 102: tierq.v1.AdminService.GrowQueue:input_type -> tierq.v1.GrowQueueRequest
+	86,  // 103: tierq.v1.AdminService.ListGrowths:input_type -> tierq.v1.ListGrowthsRequest
+	89,  // 104: tierq.v1.AdminService.PauseQueue:input_type -> tierq.v1.PauseQueueRequest
+	91,  // 105: tierq.v1.AdminService.ResumeQueue:input_type -> tierq.v1.ResumeQueueRequest
+	93,  // 106: tierq.v1.AdminService.ConfigureGroup:input_type -> tierq.v1.ConfigureGroupRequest
+	95,  // 107: tierq.v1.AdminService.PauseGroup:input_type -> tierq.v1.PauseGroupRequest
+	97,  // 108: tierq.v1.AdminService.ResumeGroup:input_type -> tierq.v1.ResumeGroupRequest
+	99,  // 109: tierq.v1.AdminService.ListConsumers:input_type -> tierq.v1.ListConsumersRequest
+	103, // 110: tierq.v1.AdminService.ExplainGroup:input_type -> tierq.v1.ExplainGroupRequest
+	107, // 111: tierq.v1.AdminService.ListDelayed:input_type -> tierq.v1.ListDelayedRequest
+	109, // 112: tierq.v1.AdminService.CancelDelayed:input_type -> tierq.v1.CancelDelayedRequest
+	110, // 113: tierq.v1.AdminService.RescheduleDelayed:input_type -> tierq.v1.RescheduleDelayedRequest
+	112, // 114: tierq.v1.AdminService.Browse:input_type -> tierq.v1.BrowseRequest
+	115, // 115: tierq.v1.AdminService.LookupPublish:input_type -> tierq.v1.LookupPublishRequest
+	8,   // 116: tierq.v1.QueueService.CreateQueue:output_type -> tierq.v1.CreateQueueResponse
+	13,  // 117: tierq.v1.QueueService.ListQueues:output_type -> tierq.v1.ListQueuesResponse
+	15,  // 118: tierq.v1.QueueService.DescribeQueue:output_type -> tierq.v1.DescribeQueueResponse
+	19,  // 119: tierq.v1.QueueService.DeleteQueue:output_type -> tierq.v1.DeleteQueueResponse
+	17,  // 120: tierq.v1.QueueService.LocateQueue:output_type -> tierq.v1.LocateQueueResponse
+	25,  // 121: tierq.v1.QueueService.Publish:output_type -> tierq.v1.PublishResponse
+	32,  // 122: tierq.v1.GroupService.CreateGroup:output_type -> tierq.v1.CreateGroupResponse
+	34,  // 123: tierq.v1.GroupService.ListGroups:output_type -> tierq.v1.ListGroupsResponse
+	36,  // 124: tierq.v1.GroupService.DeleteGroup:output_type -> tierq.v1.DeleteGroupResponse
+	38,  // 125: tierq.v1.GroupService.ResetGroup:output_type -> tierq.v1.ResetGroupResponse
+	40,  // 126: tierq.v1.GroupService.MoveGroup:output_type -> tierq.v1.MoveGroupResponse
+	44,  // 127: tierq.v1.GroupService.Receive:output_type -> tierq.v1.ReceiveResponse
+	53,  // 128: tierq.v1.GroupService.Ack:output_type -> tierq.v1.SettleResponse
+	53,  // 129: tierq.v1.GroupService.Nack:output_type -> tierq.v1.SettleResponse
+	53,  // 130: tierq.v1.GroupService.Release:output_type -> tierq.v1.SettleResponse
+	53,  // 131: tierq.v1.GroupService.Reject:output_type -> tierq.v1.SettleResponse
+	53,  // 132: tierq.v1.GroupService.Extend:output_type -> tierq.v1.SettleResponse
+	46,  // 133: tierq.v1.GroupService.ClaimIdle:output_type -> tierq.v1.ClaimIdleResponse
+	66,  // 134: tierq.v1.GroupService.ListDeadLetters:output_type -> tierq.v1.ListDeadLettersResponse
+	68,  // 135: tierq.v1.GroupService.RedriveDeadLetters:output_type -> tierq.v1.RedriveDeadLettersResponse
+	70,  // 136: tierq.v1.GroupService.PurgeDeadLetters:output_type -> tierq.v1.PurgeDeadLettersResponse
+	54,  // 137: tierq.v1.StreamService.PublishStream:output_type -> tierq.v1.PublishStreamResponse
+	63,  // 138: tierq.v1.StreamService.Consume:output_type -> tierq.v1.ConsumeResponse
+	73,  // 139: tierq.v1.StatusService.FleetStatus:output_type -> tierq.v1.FleetStatusResponse
+	77,  // 140: tierq.v1.StatusService.ShardDigest:output_type -> tierq.v1.ShardDigestResponse
+	79,  // 141: tierq.v1.StatusService.BenchPropose:output_type -> tierq.v1.BenchProposeResponse
+	81,  // 142: tierq.v1.AdminService.PurgeQueue:output_type -> tierq.v1.PurgeQueueResponse
+	83,  // 143: tierq.v1.AdminService.ConfigureQueue:output_type -> tierq.v1.ConfigureQueueResponse
+	85,  // 144: tierq.v1.AdminService.GrowQueue:output_type -> tierq.v1.GrowQueueResponse
+	87,  // 145: tierq.v1.AdminService.ListGrowths:output_type -> tierq.v1.ListGrowthsResponse
+	90,  // 146: tierq.v1.AdminService.PauseQueue:output_type -> tierq.v1.PauseQueueResponse
+	92,  // 147: tierq.v1.AdminService.ResumeQueue:output_type -> tierq.v1.ResumeQueueResponse
+	94,  // 148: tierq.v1.AdminService.ConfigureGroup:output_type -> tierq.v1.ConfigureGroupResponse
+	96,  // 149: tierq.v1.AdminService.PauseGroup:output_type -> tierq.v1.PauseGroupResponse
+	98,  // 150: tierq.v1.AdminService.ResumeGroup:output_type -> tierq.v1.ResumeGroupResponse
+	102, // 151: tierq.v1.AdminService.ListConsumers:output_type -> tierq.v1.ListConsumersResponse
+	104, // 152: tierq.v1.AdminService.ExplainGroup:output_type -> tierq.v1.ExplainGroupResponse
+	108, // 153: tierq.v1.AdminService.ListDelayed:output_type -> tierq.v1.ListDelayedResponse
+	111, // 154: tierq.v1.AdminService.CancelDelayed:output_type -> tierq.v1.ChangeDelayedResponse
+	111, // 155: tierq.v1.AdminService.RescheduleDelayed:output_type -> tierq.v1.ChangeDelayedResponse
+	114, // 156: tierq.v1.AdminService.Browse:output_type -> tierq.v1.BrowseResponse
+	116, // 157: tierq.v1.AdminService.LookupPublish:output_type -> tierq.v1.LookupPublishResponse
+	116, // [116:158] is the sub-list for method output_type
+	74,  // [74:116] is the sub-list for method input_type
+	74,  // [74:74] is the sub-list for extension type_name
+	74,  // [74:74] is the sub-list for extension extendee
+	0,   // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_tierq_proto_init() }
@@ -10540,58 +10689,58 @@ func file_tierq_v1_tierq_proto_init() {
 	}
 	file_tierq_v1_tierq_proto_msgTypes[9].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[17].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[25].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[27].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[29].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[31].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[33].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[35].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[39].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[41].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[26].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[28].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[30].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[32].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[34].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[36].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[40].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[42].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[43].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[44].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[45].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[48].OneofWrappers = []any{
+	file_tierq_v1_tierq_proto_msgTypes[46].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[49].OneofWrappers = []any{
 		(*PublishStreamResponse_Published)(nil),
 		(*PublishStreamResponse_Refused)(nil),
 	}
-	file_tierq_v1_tierq_proto_msgTypes[49].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[50].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[52].OneofWrappers = []any{
+	file_tierq_v1_tierq_proto_msgTypes[51].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[53].OneofWrappers = []any{
 		(*ConsumeRequest_Start)(nil),
 		(*ConsumeRequest_Settle)(nil),
 		(*ConsumeRequest_Drain)(nil),
 		(*ConsumeRequest_Window)(nil),
 	}
-	file_tierq_v1_tierq_proto_msgTypes[57].OneofWrappers = []any{
+	file_tierq_v1_tierq_proto_msgTypes[58].OneofWrappers = []any{
 		(*ConsumeResponse_Started)(nil),
 		(*ConsumeResponse_Messages)(nil),
 		(*ConsumeResponse_Settled)(nil),
 		(*ConsumeResponse_Windowed)(nil),
 		(*ConsumeResponse_Partitions)(nil),
 	}
-	file_tierq_v1_tierq_proto_msgTypes[59].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[61].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[63].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[74].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[87].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[89].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[91].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[93].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[97].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[101].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[103].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[60].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[62].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[64].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[75].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[88].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[90].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[92].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[94].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[98].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[102].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[104].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[106].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[109].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[105].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[107].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[110].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tierq_v1_tierq_proto_rawDesc), len(file_tierq_v1_tierq_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   113,
+			NumMessages:   114,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

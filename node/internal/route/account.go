@@ -1,0 +1,49 @@
+package route
+
+import (
+	"github.com/tierq/tierq/queue"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+// ProtoAccount returns an account as the API has it, or nil for nil.
+func ProtoAccount(a *queue.Account) *tierqv1.GroupAccount {
+	if a == nil {
+		return nil
+	}
+	return &tierqv1.GroupAccount{
+		Ready: a.Ready, InFlight: a.InFlight, Retrying: a.Retrying, Delayed: a.Delayed, Blocked: a.Blocked,
+		Dead: a.Dead, LookAheadFull: a.LookAheadFull, Estimated: a.Estimated,
+	}
+}
+
+// FitAccount makes an account add up to the counters of a group that was read at another moment, and takes the group's
+// number in flight. It returns nil for nil.
+func FitAccount(a *tierqv1.GroupAccount, g *tierqv1.Group) *tierqv1.GroupAccount {
+	if a == nil {
+		return nil
+	}
+	return ProtoAccount(new(queue.Account{
+		Ready: a.Ready, InFlight: g.InFlight, Retrying: a.Retrying, Delayed: a.Delayed, Blocked: a.Blocked,
+		LookAheadFull: a.LookAheadFull, Estimated: a.Estimated,
+	}.Fit(g.Unfinished, g.Dead)))
+}
+
+// SumAccounts adds the accounts of several partitions. The sum is nil if a part has none.
+func SumAccounts[Part interface{ GetAccount() *tierqv1.GroupAccount }](parts []Part) *tierqv1.GroupAccount {
+	sum := &tierqv1.GroupAccount{}
+	for _, part := range parts {
+		a := part.GetAccount()
+		if a == nil {
+			return nil
+		}
+		sum.Ready += a.Ready
+		sum.InFlight += a.InFlight
+		sum.Retrying += a.Retrying
+		sum.Delayed += a.Delayed
+		sum.Blocked += a.Blocked
+		sum.Dead += a.Dead
+		sum.LookAheadFull = sum.LookAheadFull || a.LookAheadFull
+		sum.Estimated = sum.Estimated || a.Estimated
+	}
+	return sum
+}
