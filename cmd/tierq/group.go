@@ -48,9 +48,11 @@ func groupTable(gs []*tierqv1.Group) *table { return groupTableOf(gs, false) }
 
 func groupTableOf(gs []*tierqv1.Group, split bool) *table {
 	t := newTable("GROUP", "ID", "HOME", "EPOCH", "FLOOR", "UNFINISHED", "IN_FLIGHT", "RETRYING", "DEAD", "ACKED", "WAITING", "HOME_API")
-	for _, g := range byPartition(t, gs, split) {
+	gs = byPartition(t, gs, split)
+	for _, g := range gs {
 		t.rows = append(t.rows, withPartition(g, split, g.Name, g.Id, g.HomeHost, g.Epoch, g.Floor, g.Unfinished, g.InFlight, g.Retrying, g.Dead, g.Acked, g.WaitingReceives, g.HomeApi))
 	}
+	addAccounts(t, gs, "GROUP", "PARTITION", "ID", "HOME", "EPOCH", "FLOOR", "UNFINISHED")
 	return t
 }
 
@@ -123,6 +125,7 @@ func groupList(a *app) *cobra.Command {
 			}
 			a.notePartialGroups(ctx, c, args[0], gs)
 			a.noteUnheardHomes(gs)
+			a.noteEstimates(gs)
 			return a.print(groupTableOf(gs, split))
 		}),
 	}

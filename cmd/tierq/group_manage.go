@@ -97,9 +97,16 @@ func groupExplain(a *app) *cobra.Command {
 					text += "; the queue grows: " + doctor.GrowthText(g)
 				}
 				t := newTable("VERDICT", "ADDRESS", "ATTEMPTS", "NOT_BEFORE", "CONSUMER", "LEASE_ENDS", "BLOCKED_BY", "BEHIND", "READY", "IN_FLIGHT", "RETRYING", "BLOCKED",
-					"WAITING", "TEXT")
+					"WAITING", "TEXT", "DELAYED", "DEAD", "UNFINISHED")
 				t.add(res.Verdict, res.Address, res.Attempts, stamp(res.NotBeforeUnixMs), res.LeaseConsumer, stamp(res.LeaseDeadlineUnixMs), res.BlockedBy, res.Behind,
-					res.Ready, res.InFlight, res.Retrying, res.BlockedMessages, res.WaitingReceives, text)
+					res.Ready, res.InFlight, res.Retrying, res.BlockedMessages, res.WaitingReceives, text,
+					res.Account.GetDelayed(), res.Dead, res.Unfinished)
+				t.terminal = &terminalView{
+					first: []string{"VERDICT", "ADDRESS", "ATTEMPTS", "NOT_BEFORE", "CONSUMER", "LEASE_ENDS",
+						"BLOCKED_BY", "BEHIND", "UNFINISHED", "READY", "IN_FLIGHT", "RETRYING", "DELAYED", "BLOCKED",
+						"DEAD"},
+					headers: map[string]string{"WAITING": "RECEIVES"},
+				}
 				return a.printOne(t)
 			})
 		},
@@ -147,8 +154,8 @@ func groupLag(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "lag QUEUE",
 		Short: "show how far behind each group is",
-		Long: "Show what each group has not finished, and how long the oldest message that could have been finished has waited.\n" +
-			"IN_FLIGHT and WAITING are 0 for a group whose home does not answer within a second.",
+		Long: "Show what each group has not finished, and how long the oldest message that could have been finished has waited.\n\n" +
+			accountHelp,
 		Args: queueArgs(cobra.ExactArgs(1)),
 		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
 			gs, err := c.ListGroups(ctx, args[0])
@@ -158,9 +165,12 @@ func groupLag(a *app) *cobra.Command {
 			a.notePartialGroups(ctx, c, args[0], gs)
 			a.noteUnheardHomes(gs)
 			t := newTable("GROUP", "UNFINISHED", "IN_FLIGHT", "RETRYING", "DEAD", "WAITING", "OLDEST_ADDRESS", "OLDEST_AGE_MS", "PAUSED", "EXPORTS", "PARKED")
-			for _, g := range byPartition(t, gs, split) {
+			a.noteEstimates(gs)
+			gs = byPartition(t, gs, split)
+			for _, g := range gs {
 				t.rows = append(t.rows, withPartition(g, split, g.Name, g.Unfinished, g.InFlight, g.Retrying, g.Dead, g.WaitingReceives, g.OldestAddress, g.OldestAgeMs, g.Config.GetPaused(), g.Exports, g.GetParked().GetName()))
 			}
+			addAccounts(t, gs, "GROUP", "PARTITION", "UNFINISHED")
 			return a.print(t)
 		}),
 	}

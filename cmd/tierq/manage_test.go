@@ -100,12 +100,13 @@ func TestGoldenAdminTables(t *testing.T) {
 		{"group configure q g --max-attempts 3 --delays 1s,2s --backoff-factor 1.5 --record-after 2s", "GROUP  CONFIG_VERSION  PAUSED  LEASE_MS  MAX_ATTEMPTS  BACKOFF_MS  BACKOFF_FACTOR  BACKOFF_CAP_MS  JITTER_PERMILLE  DELAYS_MS  MAX_IN_FLIGHT  MAX_IN_FLIGHT_PER_CONSUMER  SINGLE_ACTIVE_CONSUMER  RECORD_AFTER_MS  DEAD_LETTER_QUEUE  KEY_BATCHES  UNLIMITED_ATTEMPTS  DEAD_AT_RECEIVE  FAIR\n"},
 		{"group pause q g", "GROUP  PAUSED  CONFIG_VERSION\ng      yes     2\n"},
 		{"group resume q g --json", `{"group":"g","paused":false,"config_version":3}` + "\n"},
-		{"group lag q", "GROUP  UNFINISHED  IN_FLIGHT  RETRYING  DEAD  WAITING  OLDEST_ADDRESS  OLDEST_AGE_MS  PAUSED  EXPORTS  PARKED\ng      0           0          0         0     0        0               0              no      0        -\n"},
+		{"group lag q", "GROUP  UNFINISHED  IN_FLIGHT  RETRYING  DEAD  WAITING  OLDEST_ADDRESS  OLDEST_AGE_MS  PAUSED  EXPORTS  PARKED  READY  IN_BACKOFF  DELAYED  BLOCKED\n" +
+			"g      0           0          0         0     0        0               0              no      0        -       0      0           0        0\n"},
 		{"group consumers q g", "CONSUMER  IN_FLIGHT  ACTIVE\none       2          yes\n-         1          no\n"},
 		{"group consumers q g --messages", "CONSUMER  ADDRESS  ATTEMPT  HELD_MS  LEFT_MS  PARTITION\none       4        1        20       29980    0\n"},
-		{"group explain q g 5 --json", `{"verdict":"retrying","address":5,"attempts":1,"not_before":"2023-11-14T22:13:20Z","consumer":"","lease_ends":"0001-01-01T00:00:00Z","blocked_by":0,"behind":0,"ready":0,"in_flight":0,"retrying":0,"blocked":0,"waiting":0,"text":"attempt 1 failed"}` + "\n"},
-		{"group explain q g --key k", "VERDICT   ADDRESS  ATTEMPTS  NOT_BEFORE            CONSUMER  LEASE_ENDS  BLOCKED_BY  BEHIND  READY  IN_FLIGHT  RETRYING  BLOCKED  WAITING  TEXT\n" +
-			"retrying  3        1         2023-11-14T22:13:20Z  -         -           0           0       0      0          0         0        0        attempt 1 failed\n"},
+		{"group explain q g 5 --json", `{"verdict":"retrying","address":5,"attempts":1,"not_before":"2023-11-14T22:13:20Z","consumer":"","lease_ends":"0001-01-01T00:00:00Z","blocked_by":0,"behind":0,"ready":0,"in_flight":0,"retrying":0,"blocked":0,"waiting":0,"text":"attempt 1 failed","delayed":0,"dead":0,"unfinished":0}` + "\n"},
+		{"group explain q g --key k", "VERDICT   ADDRESS  ATTEMPTS  NOT_BEFORE            CONSUMER  LEASE_ENDS  BLOCKED_BY  BEHIND  READY  IN_FLIGHT  RETRYING  BLOCKED  WAITING  TEXT              DELAYED  DEAD  UNFINISHED\n" +
+			"retrying  3        1         2023-11-14T22:13:20Z  -         -           0           0       0      0          0         0        0        attempt 1 failed  0        0     0\n"},
 		{"delayed list q", "ADDRESS  DUE                   PUBLISHED             BYTES  KEY  PARTITION\n9        2023-11-14T22:13:20Z  2023-11-14T22:13:20Z  0      -    0\n2        2023-11-14T22:13:21Z  2023-11-14T22:13:20Z  5      k    0\n"},
 		{"delayed list q --limit 1 --json", `[{"address":9,"due":"2023-11-14T22:13:20Z","published":"2023-11-14T22:13:20Z","bytes":0,"key":"","partition":0,` +
 			`"next_cursor":"0:9:1700000000000","cut":true}]` + "\n"},

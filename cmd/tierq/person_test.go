@@ -45,12 +45,20 @@ func TestTablesForAPerson(t *testing.T) {
 	s := newShell(t, 2)
 	s.ok("queue", "create", "q", "--ttl", "7d", "--max-bytes", "1GiB")
 	s.ok("group", "create", "q", "g", "--lease", "90s")
+	s.ok("send", "q", "one")
+	s.ok("send", "q", "two")
 	for line, want := range map[string]string{
 		"queue configure q":        `(?s)^QUEUE +q\n.*\nMAX_BYTES +1073741824 \(1GiB\)\n.*\nTTL_MS +604800000 \(7d\)\n`,
 		"group configure q g":      `\nLEASE_MS +90000 \(1m30s\)\n`,
 		"queue configure q --json": `^{"queue":"q",`,
 		"status":                   `ALIVE +ASKED .*\n1 +full +yes +yes .*\n2 +full +yes +- `,
 		"status --json":            `"answers":false`,
+		"group lag q": `^GROUP +UNFINISHED +READY +IN_FLIGHT +RETRYING +DELAYED +BLOCKED +DEAD +RECEIVES +OLDEST_ADDRESS ` +
+			`.*PARKED\ng +2 +2 +0 `,
+		"group lag q --json": `"unfinished":2,"in_flight":0,"retrying":0,"dead":0,"waiting":0,.*"ready":2,"in_backoff":0,`,
+		"group list q":       `UNFINISHED +READY +IN_FLIGHT +RETRYING +DELAYED +BLOCKED +DEAD +ACKED +RECEIVES +HOME_API\n`,
+		"queue describe q":   `(?s)WITH_DELAY.*UNFINISHED +READY .* RECEIVES`,
+		"queue list":         `QUORUM +BACKLOG +READY +IN_FLIGHT +RETRYING +DELAYED +BLOCKED +DEAD\n.* 2 +2( +0){5}\n$`,
 	} {
 		out, _, _ := s.atTerminal(t.Context(), nil, line)
 		require.Regexp(t, want, out)
@@ -80,9 +88,9 @@ func TestQueueListWithoutLeader(t *testing.T) {
 	s.fleet.SetLeader(0)
 	out, errs, exit := s.run("queue", "list")
 	require.Equal(t, exitOK, exit)
-	require.Regexp(t, `electing +- +- +-\n$`, out)
+	require.Regexp(t, `electing( +-){8}\n$`, out)
 	require.Contains(t, errs, "1 of 1 queues were not counted: see `tierq queue describe q`")
-	require.Contains(t, s.ok("queue", "list", "--json"), `"waiting":null,"in_flight":null,"dead":null}`)
+	require.Contains(t, s.ok("queue", "list", "--json"), `"waiting":null,"in_flight":null,"dead":null,"backlog":null,`)
 }
 
 func TestQueueListGoesOnWithoutTheCountsOfAQueue(t *testing.T) {
@@ -96,6 +104,6 @@ func TestQueueListGoesOnWithoutTheCountsOfAQueue(t *testing.T) {
 			}
 			return clienttest.Fate{}
 		})
-		require.Regexp(t, `healthy +- +- +-\n$`, s.ok("queue", "list"))
+		require.Regexp(t, `healthy( +-){8}\n$`, s.ok("queue", "list"))
 	}
 }

@@ -82,7 +82,7 @@ func queueList(a *app) *cobra.Command {
 	var noCounts bool
 	c := &cobra.Command{
 		Use:   "list",
-		Short: "list queues with their waiting, in-flight and dead messages",
+		Short: "list queues with their messages by state",
 		Long:  queueListHelp,
 		Args:  cobra.NoArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
@@ -97,10 +97,7 @@ func queueList(a *app) *cobra.Command {
 				t.add(q.Name, q.Id, len(q.Partitions), orderingName(q.Options), durabilityName(q.Options), p.GetShard(), p.GetLeaderHost(), doctor.QuorumName(p.GetQuorumState()))
 			}
 			if !noCounts {
-				t.columns = append(t.columns, "WAITING", "IN_FLIGHT", "DEAD")
-				for i, counts := range a.countQueues(ctx, c, qs) {
-					t.rows[i] = append(t.rows[i], counts.cells()...)
-				}
+				addQueueCounts(t, a.countQueues(ctx, c, qs))
 			}
 			return a.print(t)
 		}),
@@ -144,6 +141,7 @@ func queueDescribe(a *app) *cobra.Command {
 func (a *app) printQueue(q *tierqv1.Queue, g *tierqv1.Growth) error {
 	head := newTable("QUEUE", "ID", "MESSAGES", "BYTES", "DELAYED", "LAST_ADDRESS", "ORDERING", "DURABILITY")
 	row := []any{q.Name, q.Id, q.Messages, q.Bytes, q.Delayed, q.LastAddress, orderingName(q.Options), durabilityName(q.Options)}
+	head.terminal = &terminalView{headers: map[string]string{"DELAYED": "WITH_DELAY"}}
 	if q.GetGrowingTo() != 0 {
 		head.columns = append(head.columns, "GROWING_TO")
 		row = append(row, q.GetGrowingTo())
@@ -195,7 +193,7 @@ func (a *app) printQueue(q *tierqv1.Queue, g *tierqv1.Growth) error {
 		if i > 0 {
 			fmt.Fprintln(a.out)
 		}
-		if err := t.writeText(a.out); err != nil {
+		if err := a.print(t); err != nil {
 			return err
 		}
 	}

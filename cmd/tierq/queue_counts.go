@@ -13,13 +13,13 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-const queueListHelp = `List the queues. The last three columns are sums over all groups and partitions of a queue,
-so a message counts once for each group that has not finished it:
+const queueListHelp = `List the queues. BACKLOG counts the unfinished messages of the group that has the most, or all
+messages of a work queue without a group. READY, IN_FLIGHT, RETRYING, DELAYED, BLOCKED and DEAD are the states that
+` + "`tierq group lag --help`" + ` defines. They are sums over all groups, so a message counts once for each group that
+has not finished it.
 
-    WAITING    unfinished and not handed out: ready, delayed, retrying, or behind another message of its key.
-               In a queue without a group, all stored messages.
-    IN_FLIGHT  handed out and not settled. A message counts as waiting if its group's home does not answer.
-    DEAD       dead letters.
+In a pipe and in --json the state retrying is IN_BACKOFF. WAITING there is the sum of ready, retrying, delayed and
+blocked, or all stored messages of a queue without a group.
 
 A queue without a leader shows "-", and null in --json. So do the queues that are left when none has answered for 3s,
 or when --timeout ends.`
@@ -32,28 +32,51 @@ const (
 )
 
 // queueCounts are the last columns of `queue list`.
-type queueCounts struct{ waiting, inFlight, dead uint64 }
+type queueCounts struct {
+	waiting, inFlight, dead, backlog uint64
+	// sum is nil if the host has told no account of a group.
+	sum *tierqv1.GroupAccount
+}
 
 func countsOf(q *tierqv1.Queue) *queueCounts {
+	n := &queueCounts{sum: &tierqv1.GroupAccount{}}
 	if len(q.Groups) == 0 {
-		return &queueCounts{waiting: q.Messages}
+		if n.waiting = q.Messages; q.Options.GetMode() != tierqv1.QueueMode_QUEUE_MODE_LOG {
+			n.backlog = q.Messages
+		}
 	}
-	var n queueCounts
 	for _, g := range q.Groups {
 		// The two figures come from different hosts, a moment apart.
 		n.waiting += g.Unfinished - min(g.Unfinished, g.InFlight)
 		n.inFlight += g.InFlight
 		n.dead += g.Dead
+		n.backlog = max(n.backlog, g.Unfinished)
+		if a := g.Account; a == nil || n.sum == nil {
+			n.sum = nil
+		} else {
+			n.sum.Ready += a.Ready
+			n.sum.Retrying += a.Retrying
+			n.sum.Delayed += a.Delayed
+			n.sum.Blocked += a.Blocked
+		}
 	}
-	return &n
+	return n
 }
 
-// cells are empty for a queue that was not counted.
-func (n *queueCounts) cells() []any {
-	if n == nil {
-		return []any{nil, nil, nil}
+// addQueueCounts completes a table that has a row for each queue. A queue that was not counted gets empty cells.
+func addQueueCounts(t *table, counts []*queueCounts) {
+	t.terminal = &terminalView{
+		first:   slices.Concat(t.columns, []string{"BACKLOG"}, statesInOrder),
+		headers: map[string]string{"WAITING": "", "IN_BACKOFF": "RETRYING"},
 	}
-	return []any{n.waiting, n.inFlight, n.dead}
+	t.columns = slices.Concat(t.columns, []string{"WAITING", "IN_FLIGHT", "DEAD", "BACKLOG"}, accountColumns)
+	for i, n := range counts {
+		if n == nil {
+			t.rows[i] = append(t.rows[i], make([]any, len(t.columns)-len(t.rows[i]))...)
+		} else {
+			t.rows[i] = slices.Concat(t.rows[i], []any{n.waiting, n.inFlight, n.dead, n.backlog}, accountCells(n.sum))
+		}
+	}
 }
 
 // countQueues returns the counts of each queue, or nil for a queue that cannot tell now. It names those on stderr.

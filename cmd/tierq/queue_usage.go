@@ -13,7 +13,8 @@ import (
 
 const queueUsageHelp = `Show which queues hold the bytes, the largest first. An operator sees the queues of all
 tenants, unless --tenant names one. BYTES counts the bodies, keys and headers of one copy, dead letters included.
-WAITING counts the unfinished messages of the group that has the most.
+WAITING counts the unfinished messages of the group that has the most; a terminal calls that column BACKLOG.
+DELAYED counts the messages that were published with a delay, due or not; a terminal calls it WITH_DELAY.
 
 The figures are a few seconds old, and need no leader. A queue shows "-" if a partition has no replica that reports.`
 
@@ -50,6 +51,7 @@ func usageTable(queues []*tierqv1.QueueStats) *table {
 		return cmp.Compare(b.Load.GetBytes(), a.Load.GetBytes())
 	})
 	t := newTable("TENANT", "QUEUE", "BYTES", "MESSAGES", "WAITING", "DELAYED", "DEAD", "GROUPS")
+	t.terminal = &terminalView{headers: map[string]string{"WAITING": "BACKLOG", "DELAYED": "WITH_DELAY"}}
 	for _, q := range queues {
 		if l := q.Load; l != nil {
 			t.add(q.Tenant, q.Name, l.Bytes, l.Messages, l.Waiting, l.Delayed, l.Dead, l.Groups)

@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -59,6 +60,7 @@ func (s *shell) mask(text string) string {
 		text = strings.ReplaceAll(text, a, name)
 		pad = strings.Repeat(" ", len(a)-len(name))
 	}
+	text = regexp.MustCompile(`HOME_API +`).ReplaceAllString(text, "HOME_API  ")
 	return strings.ReplaceAll(text, "API  "+pad, "API  ")
 }
 
@@ -77,21 +79,33 @@ func TestGoldenTables(t *testing.T) {
 		{"queue create orders", "QUEUE   RESULT   ID  SHARD  LEADER  PARTITIONS\norders  created  2   2      1       1\n"},
 		{"queue create orders", "QUEUE   RESULT   ID  SHARD  LEADER  PARTITIONS\norders  existed  2   2      1       1\n"},
 		{"queue create keyed --ordering key --durability strict --json", `{"queue":"keyed","result":"created","id":3,"shard":3,"leader":1,"partitions":1}` + "\n"},
-		{"queue list", "QUEUE   ID  PARTITIONS  ORDERING  DURABILITY  SHARD  LEADER  QUORUM   WAITING  IN_FLIGHT  DEAD\n" +
-			"keyed   3   1           key       strict      3      1       healthy  0        0          0\n" +
-			"orders  2   1           none      available   2      1       healthy  0        0          0\n"},
+		{"queue list", "QUEUE   ID  PARTITIONS  ORDERING  DURABILITY  SHARD  LEADER  QUORUM   WAITING  IN_FLIGHT  DEAD  BACKLOG  READY  IN_BACKOFF  DELAYED  BLOCKED\n" +
+			"keyed   3   1           key       strict      3      1       healthy  0        0          0     0        0      0           0        0\n" +
+			"orders  2   1           none      available   2      1       healthy  0        0          0     0        0      0           0        0\n"},
 		{"queue list --no-counts", "QUEUE   ID  PARTITIONS  ORDERING  DURABILITY  SHARD  LEADER  QUORUM\nkeyed   3   1           key       strict      3      1       healthy\norders  2   1           none      available   2      1       healthy\n"},
 		{"queue list --prefix x --json", "[]\n"},
-		{"group create orders billing --start latest --lease 10s", "GROUP    ID  HOME  EPOCH  FLOOR  UNFINISHED  IN_FLIGHT  RETRYING  DEAD  ACKED  WAITING  HOME_API\nbilling  1   1     1      0      0           0          0         0     0      0        api1\n"},
+		{"group create orders billing --start latest --lease 10s", "GROUP    ID  HOME  EPOCH  FLOOR  UNFINISHED  IN_FLIGHT  RETRYING  DEAD  ACKED  WAITING  HOME_API  READY  IN_BACKOFF  DELAYED  BLOCKED\n" +
+			"billing  1   1     1      0      0           0          0         0     0      0        api1  0      0           0        0\n"},
 		{"send orders hello --key k --header a=b", "QUEUE   ADDRESS  DUPLICATE  DATA_COPIES  SHARD  INDEX  PARTITION\norders  1        no         2            2      2      0\n"},
 		{"receive orders --group billing --ack", "hello\n"},
-		{"group list orders", "GROUP    ID  HOME  EPOCH  FLOOR  UNFINISHED  IN_FLIGHT  RETRYING  DEAD  ACKED  WAITING  HOME_API\nbilling  1   1     1      1      0           0          0         0     1      0        api1\n"},
+		{"group list orders", "GROUP    ID  HOME  EPOCH  FLOOR  UNFINISHED  IN_FLIGHT  RETRYING  DEAD  ACKED  WAITING  HOME_API  READY  IN_BACKOFF  DELAYED  BLOCKED\n" +
+			"billing  1   1     1      1      0           0          0         0     1      0        api1  0      0           0        0\n"},
 		{"leader get orders", "LEADER_ID  LEADER_EPOCH  QUORUM_STATE  DATA_COPIES  PARTITION  SHARD  LEADER_API\n1          3             healthy       2            0          2      api1\n"},
 		{"shard digest orders", "SHARD  REPLICA  HOST  APPLIED_INDEX  DIGEST  ERROR\n2      1        1     12             00ff    -\n2      2        2     12             00ff    -\n"},
-		{"group move orders billing 2", "GROUP    ID  HOME  EPOCH  FLOOR  UNFINISHED  IN_FLIGHT  RETRYING  DEAD  ACKED  WAITING  HOME_API\nbilling  1   2     2      1      0           0          0         0     1      0        api2\n"},
+		{"group move orders billing 2", "GROUP    ID  HOME  EPOCH  FLOOR  UNFINISHED  IN_FLIGHT  RETRYING  DEAD  ACKED  WAITING  HOME_API  READY  IN_BACKOFF  DELAYED  BLOCKED\n" +
+			"billing  1   2     2      1      0           0          0         0     1      0        api2  0      0           0        0\n"},
 		{"group reset orders billing --start earliest --json", `[{"group":"billing","id":1}]`},
 		{"status", "FLEET  HOST  VERSION  UPTIME_S  CATALOG_LEADER  CATALOG_EPOCH  CATALOG_VERSION\nf1     1     test     61        1               3              7\n\nHOST  ROLE  ALIVE  ANSWERS  API   DOMAIN  SILENT\n1     full  yes    yes      api1  d1      0s\n2     full  yes    no       api2  d2      0s\n3     full  yes    no       api3  d3      0s\n"},
-		{"queue describe orders", "QUEUE   ID  MESSAGES  BYTES  DELAYED  LAST_ADDRESS  ORDERING  DURABILITY\norders  2   1         5      0        1             none      available\n\nPARTITION  SHARD  REPLICA  HOST  ROLE     LEADER  API\n0          2      1        1     full     yes     api1\n0          2      2        2     full     no      api2\n0          2      3        3     witness  no      api3\n\nGROUP    ID  HOME  EPOCH  FLOOR  UNFINISHED  IN_FLIGHT  RETRYING  DEAD  ACKED  WAITING  HOME_API\nbilling  1   2     3      0      1           0          0         0     0      0        api2\n"},
+		{"queue describe orders", "QUEUE   ID  MESSAGES  BYTES  DELAYED  LAST_ADDRESS  ORDERING  DURABILITY\n" +
+			"orders  2   1         5      0        1             none      available\n" +
+			"\n" +
+			"PARTITION  SHARD  REPLICA  HOST  ROLE     LEADER  API\n" +
+			"0          2      1        1     full     yes     api1\n" +
+			"0          2      2        2     full     no      api2\n" +
+			"0          2      3        3     witness  no      api3\n" +
+			"\n" +
+			"GROUP    ID  HOME  EPOCH  FLOOR  UNFINISHED  IN_FLIGHT  RETRYING  DEAD  ACKED  WAITING  HOME_API  READY  IN_BACKOFF  DELAYED  BLOCKED\n" +
+			"billing  1   2     3      0      1           0          0         0     0      0        api2  1      0           0        0\n"},
 		{"group delete orders billing", "GROUP    RESULT\nbilling  deleted\n"},
 		{"queue delete orders", "QUEUE   RESULT\norders  deleted\n"},
 	} {

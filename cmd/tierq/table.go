@@ -20,6 +20,8 @@ type table struct {
 	rows    [][]any
 	// extras are the fields that only JSON has, by the number of their row.
 	extras map[int][]field
+	// terminal is nil if a person gets the same columns as a script.
+	terminal *terminalView
 }
 
 type field struct {
@@ -49,7 +51,7 @@ func (a *app) print(t *table) error {
 	if a.json {
 		return t.writeJSON(a.out)
 	}
-	return t.writeText(a.out)
+	return a.forPerson(t).writeText(a.out)
 }
 
 // printOne writes a table of one row; its JSON is one object.
@@ -62,7 +64,7 @@ func (a *app) printOne(t *table) error {
 		_, err = fmt.Fprintf(a.out, "%s\n", b)
 		return err
 	}
-	return t.writeText(a.out)
+	return a.forPerson(t).writeText(a.out)
 }
 
 // printOptions is printOne for a row that is too wide for a terminal: a person gets one column a line.

@@ -99,7 +99,8 @@ func (a *app) noteOldFigures(q *tierqv1.Queue) {
 func (a *app) noteUnheardHomes(groups []*tierqv1.Group) {
 	for _, g := range groups {
 		if g.HomeUnheard {
-			a.complain(fmt.Sprintf("a home of group %s has not answered: IN_FLIGHT leaves its messages out", g.Name))
+			a.complain(fmt.Sprintf("a home of group %s has not answered: IN_FLIGHT leaves its newest leases out",
+				g.Name))
 		}
 	}
 }

@@ -314,13 +314,13 @@ func typeCounts(f *tokenFleet) {
 		typed{line: "send depth --lines --atomic --partition 1", stdin: "4\n"},
 		typed{line: "send depth later --delay 1d"},
 	)
-	f.await(`QUORUM +WAITING +IN_FLIGHT +DEAD\ndepth .* 5 +0 +0\n$`, "queue list --prefix depth")
+	f.await(`QUORUM +WAITING +IN_FLIGHT +DEAD +BACKLOG .*\ndepth .* 5 +0 +0 +5( +0){4}\n$`, "queue list --prefix depth")
 	f.ok("group create depth g --lease 1h")
 	f.ok("group create depth audit")
 	f.reject("default", "depth")
 	f.ok("receive depth --group g --follow --max 2")
-	f.await(`"waiting":7,"in_flight":2,"dead":1}`, "queue list --prefix depth --json --token-file",
-		f.token("default", "produce"))
+	f.await(`"waiting":7,"in_flight":2,"dead":1,"backlog":5,"ready":5,"in_backoff":0,"delayed":2,"blocked":0}`,
+		"queue list --prefix depth --json --token-file", f.token("default", "produce"))
 }
 
 func typeFullQueue(f *tokenFleet) {
