@@ -1,5 +1,5 @@
 import {type GetQueueStatsResponse, QueueState} from '../../gen/tierq/v1/monitor_pb';
-import type {Group} from '../../gen/tierq/v1/tierq_pb';
+import type {Consumer, Group} from '../../gen/tierq/v1/tierq_pb';
 import {configureGroup, createGroup, deleteGroup, pauseGroup} from '../actions/group';
 import {api, of, type QueueRef} from '../api';
 import {may, useFleet} from '../fleet';
@@ -21,12 +21,14 @@ function GroupState({group, report, atHome}: {group: Group; report: GetQueueStat
   if (group.config?.paused) return <Warn>paused</Warn>;
   if (report.queue?.options?.paused) return <Warn>the queue is paused</Warn>;
   if (!atHome) return <Warn>its home has not reported</Warn>;
+  if (group.account?.lookAheadFull) return <Warn>stuck messages hold up all others</Warn>;
   if (partsOf(group).some(part => part.inFlight > 0 && part.inFlight >= (part.config?.maxInFlight ?? 0))) {
     return <Warn>at its in-flight limit</Warn>;
   }
   if (group.inFlight > 0) return <>consumers are at work</>;
   if (group.waitingReceives > 0) return <>consumers ask for messages</>;
-  return <>{group.unfinished > 0 ? 'no consumer asks right now' : 'nothing to do'}</>;
+  if (group.unfinished === 0n) return <>nothing to do</>;
+  return <>{group.account?.ready === 0n ? 'nothing is ready yet' : 'no consumer asks right now'}</>;
 }
 
 function GroupActions({queue, group}: {queue: QueueRef; group: Group}) {
@@ -43,7 +45,11 @@ export function Groups({queue, report}: {queue: QueueRef; report: GetQueueStatsR
   // A sum that lacks a partition or a home is not the group's figure.
   const whole = report.stats?.load !== undefined;
   const atHome = (g: Group) => whole && partsOf(g).every(part => !report.unreportedHosts.includes(part.homeHost));
-  const summed = (value: bigint) => whole ? value : undefined;
+  const summed = (value?: bigint) => whole ? value : undefined;
+  const divided = (g: Group, state: 'ready' | 'blocked') => {
+    const n = atHome(g) ? g.account?.[state] : undefined;
+    return <>{n && g.account?.estimated ? 'about ' : ''}{count(n)}</>;
+  };
   return <Section title="Groups"
     acts={admin && <Act kind="plain" action={() => createGroup(queue)}>Create a group</Act>}>
     <Table label="Groups" rows={report.groups} id={g => g.name}
@@ -51,11 +57,14 @@ export function Groups({queue, report}: {queue: QueueRef; report: GetQueueStatsR
       columns={[
         {title: 'Group', class: 'name', cell: g => g.name},
         {title: 'Unfinished', class: 'n', cell: g => whole ? num(g.unfinished) : <Unknown/>},
-        {title: 'Oldest', class: 'n', cell: g => oldest(summed(g.oldestAgeMs))},
+        {title: 'Ready', class: 'n', cell: g => divided(g, 'ready')},
         {title: 'In flight', class: 'n', cell: g => count(atHome(g) ? g.inFlight : undefined)},
-        {title: 'Retrying', class: 'n', cell: g => count(summed(g.retrying))},
+        {title: 'Retrying', class: 'n', cell: g => count(summed(g.account?.retrying))},
+        {title: 'Delayed', class: 'n', cell: g => count(summed(g.account?.delayed))},
+        {title: 'Blocked', class: 'n', cell: g => divided(g, 'blocked')},
         {title: 'Dead', class: 'n', cell: g => whole && g.dead
           ? <a href={queueHref(queue, 'dead', {group: g.name})}>{num(g.dead)}</a> : count(summed(g.dead))},
+        {title: 'Oldest', class: 'n', cell: g => oldest(summed(g.oldestAgeMs))},
         {title: 'State', class: 'text long',
           cell: g => <GroupState group={g} report={report} atHome={atHome(g)}/>},
         admin && {title: 'Actions', class: 'n actions', cell: g => <GroupActions queue={queue} group={g}/>},
@@ -67,12 +76,18 @@ export function Groups({queue, report}: {queue: QueueRef; report: GetQueueStatsR
 const askedGroups = 4;
 const shownConsumers = 20;
 
+/** The consumer's oldest lease. A home lists only so many messages, so a consumer may have none. */
+function OldestLease({consumer, of: time}: {consumer: Consumer; of: 'heldMs' | 'leftMs'}) {
+  const lease = consumer.messages.toSorted((a, b) => Number(b.heldMs - a.heldMs)).at(0);
+  return lease ? <>{age(lease[time])}</> : consumer.inFlight > 0 ? <Unknown/> : null;
+}
+
 export function Consumers({queue, groups}: {queue: QueueRef; groups: Group[]}) {
   const busy = groups.filter(g => g.inFlight > 0).sort((a, b) => Number(b.inFlight - a.inFlight));
   const poll = usePoll(queue, async o => {
     const rows = [];
     for (const {name: group} of busy.slice(0, askedGroups)) {
-      const {consumers} = await api.admin.listConsumers({queue: queue.name, group}, of(queue, o));
+      const {consumers} = await api.admin.listConsumers({queue: queue.name, group, withMessages: true}, of(queue, o));
       rows.push(...consumers.map(consumer => ({group, consumer})));
     }
     return rows.sort((a, b) => Number(b.consumer.inFlight - a.consumer.inFlight));
@@ -87,7 +102,8 @@ export function Consumers({queue, groups}: {queue: QueueRef; groups: Group[]}) {
           </>},
           {title: 'Group', class: 'text', cell: r => r.group},
           {title: 'Holds', class: 'n', cell: r => num(r.consumer.inFlight)},
-          {title: 'Lease', class: 'n', cell: r => age(groups.find(g => g.name === r.group)?.config?.leaseMs ?? 0)},
+          {title: 'Oldest held for', class: 'n', cell: r => <OldestLease consumer={r.consumer} of="heldMs"/>},
+          {title: 'Its lease ends in', class: 'n', cell: r => <OldestLease consumer={r.consumer} of="leftMs"/>},
         ]}/>
       {(rows.length > shownConsumers || busy.length > askedGroups) &&
         <Hint>These hold the most. <code>tierq group consumers</code> lists all of a group.</Hint>}

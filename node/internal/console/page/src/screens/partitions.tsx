@@ -59,7 +59,7 @@ export function Partitions({queue, report}: {queue: QueueRef; report: GetQueueSt
       {title: 'Homes of groups', class: 'text', cell: p => <Homes groups={report.groups} partition={p.number}/>},
       may(fleet, 'admin') &&
         {title: 'Last comparison', class: 'whole', cell: p => <Comparison check={statsOf(p)?.check}/>},
-      {title: 'Waiting', class: 'n', cell: p => waiting(p) === undefined ? <Unknown/> : num(waiting(p) ?? 0)},
+      {title: 'Backlog', class: 'n', cell: p => waiting(p) === undefined ? <Unknown/> : num(waiting(p) ?? 0)},
     ]}/>
     {may(fleet, 'operator') && <details>
       <summary>Compare the replicas now</summary>

@@ -1,5 +1,5 @@
 import type {GetQueueStatsResponse, QueueLoad} from '../../gen/tierq/v1/monitor_pb';
-import {Durability, Ordering, type Queue as QueueInfo, QueueMode} from '../../gen/tierq/v1/tierq_pb';
+import {Durability, type Group, Ordering, type Queue as QueueInfo, QueueMode} from '../../gen/tierq/v1/tierq_pb';
 import {configureQueue, deleteQueue, pauseQueue, purgeQueue} from '../actions/queue';
 import {send} from '../actions/send';
 import {api, of, type QueueRef} from '../api';
@@ -26,18 +26,26 @@ function kindOf({options, partitions, growingTo}: QueueInfo): string {
   ].filter(Boolean).join(', '));
 }
 
-function Figures({queue, load}: {queue: QueueRef; load?: QueueLoad}) {
+/** A message counts once for each group. Without a group nobody counts which of the delayed messages are due. */
+function delayedOf(groups: Group[], load?: QueueLoad): [title: string, count?: bigint] {
+  if (groups.length === 0) return [load?.delayed ? 'With a delay' : 'Delayed', load?.delayed];
+  const known = load && groups.every(g => g.account);
+  return ['Delayed', known ? groups.reduce((sum, g) => sum + (g.account?.delayed ?? 0n), 0n) : undefined];
+}
+
+function Figures({queue, load, groups}: {queue: QueueRef; load?: QueueLoad; groups: Group[]}) {
+  const [delayedTitle, delayed] = delayedOf(groups, load);
   const known = <T, >(value: T | undefined, format: (value: T) => string) =>
     value === undefined ? <Unknown/> : format(value);
   const linked = (value: bigint | undefined, screen: string) =>
     value ? <a href={queueHref(queue, screen)}>{num(value)}</a> : known(value, num);
   const figures = {
-    'Waiting': known(load?.waiting, num),
+    'Backlog': known(load?.waiting, num),
     'Oldest': known(load?.oldestAgeMs, ms => ms ? age(ms) : 'none'),
     'In flight': known(load?.inFlight, num),
     'In/s': known(load?.inPerSecond, short),
     'Out/s': known(load?.outPerSecond, short),
-    'Delayed': linked(load?.delayed, 'delayed'),
+    [delayedTitle]: linked(delayed, 'delayed'),
     'Dead': linked(load?.dead, 'dead'),
     'Stored': known(load?.bytes, bytes),
   };
@@ -70,7 +78,7 @@ function Body({queue, report}: {queue: QueueRef; report: GetQueueStatsResponse})
       <p>{kindOf(info)} {concernsOf(stats).map(c => c.text).join(' ')}</p>
       <Actions queue={queue} info={info}/>
     </div>
-    <Figures queue={queue} load={stats.load}/>
+    <Figures queue={queue} load={stats.load} groups={groups}/>
     {findings.length > 0 && <Section title="Needs you"><ol class="needs"><Findings groups={findings}/></ol></Section>}
     <History queue={queue}/>
     <Groups queue={queue} report={report}/>

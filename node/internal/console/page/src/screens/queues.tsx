@@ -31,7 +31,7 @@ function Name({queue}: {queue: QueueStats}) {
 
 const columns: (Column<QueueStats> & {by?: string})[] = [
   {by: 'name', title: 'Queue', class: 'name', cell: q => <Name queue={q}/>},
-  {by: 'waiting', title: 'Waiting', class: 'n', cell: q => q.load ? num(q.load.waiting) : count()},
+  {by: 'waiting', title: 'Backlog', class: 'n', cell: q => q.load ? num(q.load.waiting) : count()},
   {title: 'Last hour', class: 'minor', cell: q => <Spark values={q.waitingHistory}/>},
   {by: 'oldest', title: 'Oldest', class: 'n', cell: q => oldest(q.load?.oldestAgeMs)},
   {by: 'in', title: 'In/s', class: 'n minor', cell: q => rate(q.load?.inPerSecond)},

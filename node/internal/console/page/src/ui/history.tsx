@@ -17,7 +17,7 @@ function plotsOf(h: GetHistoryResponse): {title: string; unit: string; times: nu
       {name: 'out', values: h.outPerSecond, color: 'accent'},
       {name: 'again', values: h.againPerSecond, color: 'bad'},
     ]},
-    {title: 'Waiting', unit: 'messages', times, lines: [{name: '', values: h.waiting, color: 'accent'}]},
+    {title: 'Backlog', unit: 'messages', times, lines: [{name: '', values: h.waiting, color: 'accent'}]},
     {title: 'Oldest waiting', unit, times,
       lines: [{name: '', values: h.oldestAgeSeconds.map(s => s / seconds), color: 'accent'}]},
   ];

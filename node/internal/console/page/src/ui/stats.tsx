@@ -1,7 +1,7 @@
 // The words for a queue's state and concerns.
 import type {ComponentChildren} from 'preact';
 
-import {type QueueLoad, QueueState, type QueueStats} from '../../gen/tierq/v1/monitor_pb';
+import {QueueState, type QueueStats} from '../../gen/tierq/v1/monitor_pb';
 import {age, num, plural, short} from '../format';
 import {Bad, Unknown, Warn} from './parts';
 
@@ -23,7 +23,14 @@ export interface Concern {
   tone: 'bad' | 'warn' | 'info';
 }
 
-function concernOf(name: string, load?: QueueLoad): Concern {
+/** The first few groups whose messages nobody holds or asks for. */
+function idleGroups(names: string[]): string {
+  const shown = 3;
+  const more = names.length > shown ? ` and ${num(names.length - shown)} more` : '';
+  return `${names.length === 1 ? 'group' : 'groups'} ${names.slice(0, shown).join(', ')}${more}`;
+}
+
+function concernOf(name: string, {load, groupsWithoutConsumer: idle}: QueueStats): Concern {
   const waiting = load ? `${plural(load.waiting, 'message waits', 'messages wait')}. ` : '';
   const dead = load ? plural(load.dead, 'dead letter') : 'dead letters';
   const known: Record<string, [Concern['tone'], string, string]> = {
@@ -33,7 +40,9 @@ function concernOf(name: string, load?: QueueLoad): Concern {
     'full': ['bad', 'nearly full', 'A partition is at 90 % of a limit or more. Consume, purge, or raise the limit.'],
     'parked': ['warn', 'dead letters parked', 'Dead letters cannot move on to their dead-letter queue. None is lost.'],
     'dead': ['warn', dead, 'Messages were rejected or ran out of attempts. They are kept, and can be sent again.'],
-    'no-consumer': ['warn', 'no consumer', `${waiting}No consumer holds or asks for any.`],
+    'no-consumer': idle.length > 0 && load?.groups !== 1
+      ? ['warn', `no consumer in ${idleGroups(idle)}`, `No consumer holds or asks for a message of ${idleGroups(idle)}.`]
+      : ['warn', 'no consumer', `${waiting}No consumer holds or asks for any.`],
     'in-flight-limit': ['warn', 'at its in-flight limit', 'A group’s consumers hold as many messages as they may.'],
     'paused': ['info', 'paused', `Deliveries are paused until somebody resumes them. ${waiting}`.trim()],
   };
@@ -41,7 +50,7 @@ function concernOf(name: string, load?: QueueLoad): Concern {
   return {tone, note, text};
 }
 
-export const concernsOf = (q: QueueStats): Concern[] => q.concerns.map(name => concernOf(name, q.load));
+export const concernsOf = (q: QueueStats): Concern[] => q.concerns.map(name => concernOf(name, q));
 
 /** A zero stays blank, so that the figures that matter stand out. An absent figure says so. */
 function figure<T extends number | bigint>(value: T | undefined, format: (value: T) => string): ComponentChildren {
