@@ -203,7 +203,7 @@ fault-quick: ## kill -9 scenarios with fixed seeds and the drills of the runbook
 .PHONY: fault
 fault: ## every fault scenario, the drills and the measurements, with a table of their accounts; an hour. SEED=… repeats one
 	$(GO) test -count=1 -timeout=3h -run 'Fault|SQSKill' -v ./test/fault -args -rounds=20 -drills -rare-drills \
-		-outages=0 -silent=200 -failover=20 -rolling=200 -idle=1000 -seed=$(SEED)
+		-outages=0 -silent=200 -failover=20 -rolling=200 -idle=1000 -account-steps=400 -seed=$(SEED)
 	$(MAKE) histories SEED=$(SEED)
 
 # A fresh seed for each run of make. SEED=… repeats a run.

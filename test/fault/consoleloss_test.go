@@ -42,12 +42,12 @@ func TestConsoleHostLoss(t *testing.T) {
 	b.see("h1", "Hosts 2 and 3 are silent", "stands still")
 	b.visit("queues/orders")
 	b.seeCell("Partitions", "0", "State", "stands still")
-	b.seeFigure("Waiting", "1")
+	b.seeFigure("Backlog", "1")
 
 	own.pause()
 	seeNoFigure(b)
 	own.resume()
-	b.seeFigure("Waiting", "1")
+	b.seeFigure("Backlog", "1")
 
 	b.visit("")
 	b.record.setHostKilled(true)

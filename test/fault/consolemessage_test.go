@@ -66,12 +66,12 @@ func createAndSend(b *browser) {
 	b.fill("dialog", "Name", "orders")
 	b.submit("Create the queue")
 	b.seeExactly("h1", "orders")
-	b.seeFigure("Waiting", "0")
+	b.seeFigure("Backlog", "0")
 	b.click("main", "Send a message")
 	b.fill("dialog", "Body", "order 17")
 	b.submit("Send")
 	b.see(".notice", "address 1")
-	b.seeFigure("Waiting", "1")
+	b.seeFigure("Backlog", "1")
 	b.seeCell("Messages", "1", "Body", "order 17")
 }
 
@@ -103,9 +103,9 @@ func TestConsoleQueueList(t *testing.T) {
 	b.seeExactly(links, "q-07", "q-17", "q-27", "q-37", "q-47")
 	b.click(titles, "Queue")
 	b.seeExactly(links, "q-47", "q-37", "q-27", "q-17", "q-07")
-	b.click(titles, "Waiting")
+	b.click(titles, "Backlog")
 	b.seeExactly(links, "q-47", "q-07", "q-17", "q-27", "q-37")
-	b.seeCell("Queues", "q-47", "Waiting", "2")
+	b.seeCell("Queues", "q-47", "Backlog", "2")
 
 	b.do(chromedp.Reload())
 	b.seeExactly(links, "q-47", "q-07", "q-17", "q-27", "q-37")
