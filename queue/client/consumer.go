@@ -32,7 +32,7 @@ type ReceiveOptions struct {
 	MinIndex uint64
 	// Partition asks one partition; nil all of them.
 	Partition *uint32
-	// OnePerKey takes one message of each key, even in a group with key batches. Older hosts ignore it.
+	// OnePerKey takes one message of each key, even in a group with key batches.
 	OnePerKey bool
 }
 
@@ -121,7 +121,7 @@ func (c *Client) Ack(ctx context.Context, queue, group string, receipts ...strin
 	return c.settle(ctx, homeOf(queue, group), nil, &settling{kind: "ack"}, receipts)
 }
 
-// AckOptions change which receipts an ack honours. Hosts of the first release ignore them.
+// AckOptions change which receipts an ack honours.
 type AckOptions struct {
 	// AcrossHomes honours the receipt of a lease that failed, or that an earlier home has not recorded, unless the
 	// present home knows that somebody has had the message since.

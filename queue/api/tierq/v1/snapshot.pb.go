@@ -479,7 +479,7 @@ type BeginRestoreResponse struct {
 	Partitions uint32                 `protobuf:"varint,1,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	// The restore was finished before.
 	Finished bool `protobuf:"varint,2,opt,name=finished,proto3" json:"finished,omitempty"`
-	// The host has taken the labels of the request. A host of the first release ignores them.
+	// The host has taken the labels of the request.
 	Labelled      bool `protobuf:"varint,3,opt,name=labelled,proto3" json:"labelled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -918,7 +918,7 @@ type Queue struct {
 	Groups      []*Group `protobuf:"bytes,9,rep,name=groups,proto3" json:"groups,omitempty"`
 	// The partitions that there will be; 0: the queue does not grow. Partitions lists those that are open.
 	GrowingTo uint32 `protobuf:"varint,10,opt,name=growing_to,json=growingTo,proto3" json:"growing_to,omitempty"`
-	// The full replicas and witnesses that each partition is meant to have; 0 from a host of the first release.
+	// The full replicas and witnesses that each partition is meant to have.
 	Replicas  uint32 `protobuf:"varint,11,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	Witnesses uint32 `protobuf:"varint,12,opt,name=witnesses,proto3" json:"witnesses,omitempty"`
 	// Text that the fleet keeps with the queue, such as SQS attributes and tags. The version rises with every change.
@@ -1492,11 +1492,11 @@ type OutMessage struct {
 	DedupId []byte `protobuf:"bytes,6,opt,name=dedup_id,json=dedupId,proto3" json:"dedup_id,omitempty"`
 	// The producer's seq, when the request has a producer id. 0: the previous message's seq + 1.
 	Seq uint64 `protobuf:"varint,7,opt,name=seq,proto3" json:"seq,omitempty"`
-	// The body as text, in place of body, which JSON has in base64. Hosts of the first release ignore this field.
+	// The body as text, in place of body, which JSON has in base64.
 	BodyText string `protobuf:"bytes,15,opt,name=body_text,json=bodyText,proto3" json:"body_text,omitempty"`
 	// Hides the message until this time, in place of delay_ms. A time that is past is due now.
 	DueUnixMs uint64 `protobuf:"varint,8,opt,name=due_unix_ms,json=dueUnixMs,proto3" json:"due_unix_ms,omitempty"`
-	// Allows delay_ms beside due_unix_ms. Only a host of the first release, which ignores due_unix_ms, uses that delay.
+	// Allows delay_ms beside due_unix_ms. The delay is then used only during an upgrade.
 	DelayIsFallback bool `protobuf:"varint,9,opt,name=delay_is_fallback,json=delayIsFallback,proto3" json:"delay_is_fallback,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -4523,7 +4523,7 @@ type PublishStreamResponse struct {
 	// measures is the way; 0: the host does not say.
 	ServedUs uint32 `protobuf:"varint,3,opt,name=served_us,json=servedUs,proto3" json:"served_us,omitempty"`
 	// The request that this answers, counted from 1, if the stream has `Tierq-Answers: numbered`. 0: the oldest
-	// unanswered request. Hosts of the first release ignore the header.
+	// unanswered request.
 	Request       uint64 `protobuf:"varint,4,opt,name=request,proto3" json:"request,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6254,7 +6254,7 @@ type FleetStatusResponse struct {
 	CatalogLeaderEpoch uint64                 `protobuf:"varint,8,opt,name=catalog_leader_epoch,json=catalogLeaderEpoch,proto3" json:"catalog_leader_epoch,omitempty"`
 	// Of the host that answers.
 	OpenFiles *OpenFiles `protobuf:"bytes,9,opt,name=open_files,json=openFiles,proto3" json:"open_files,omitempty"`
-	// The tenant that the call was made for; "default" if the call named an unknown one. Older hosts leave it empty.
+	// The tenant that the call was made for; "default" if the call named an unknown one.
 	Tenant        string `protobuf:"bytes,10,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
