@@ -92,7 +92,7 @@ func sendCommand(a *app) *cobra.Command {
 	fs.StringVar(&f.due, "due", "",
 		"hide the message until this time, such as 2030-01-02T15:04:05Z; a past time is due now")
 	fs.DurationVar(&f.ttl, "ttl", 0, "drop the message unread after so long")
-	fs.StringVar(&f.dedupID, "dedup-id", "", "drop a second message of this id within five minutes")
+	fs.StringVar(&f.dedupID, "dedup-id", "", "drop a second message of this id within the queue's dedup window")
 	fs.IntVar(&f.batch, "batch", 1024, "with --lines: most messages in one request, 1 to 8192")
 	fs.BoolVar(&f.unordered, "unordered", false, "with --lines: several requests at once; lines may be stored out of order")
 	fs.BoolVar(&f.atomic, "atomic", false, "with --lines: store all lines, 8,192 at most, or none")

@@ -48,27 +48,28 @@ func (e *Reject) Error() string { return "reject: " + e.Reason }
 type ConsumeOptions struct {
 	// Concurrency is how many handlers run at once. Defaults to 1.
 	Concurrency int
-	// MaxInFlight bounds the messages leased at once: those that handlers work on, and those that wait for one, which hides
-	// the way to the host behind short work. At least Concurrency. Defaults to 256, and no more than Ahead says; one that is
-	// set is used whole, unless Ahead is set too. In a queue of several partitions it holds for all of them together, and goes
-	// where the messages are.
+	// MaxInFlight bounds the messages that are leased at once, in all partitions together: those that handlers work
+	// on, and those that are fetched ahead. Defaults to 256, and is raised to Concurrency. Ahead can lower the bound
+	// further. If you set MaxInFlight and leave Ahead at 0, only MaxInFlight applies.
 	MaxInFlight int
-	// Ahead bounds what waits for a handler by time: no more messages than the handlers finish in it, as fast as they were
-	// lately, and at first none. One that has waited twice as long is given back without counting, for any consumer. Defaults
-	// to 250 ms; below 0 there is no such bound.
+	// Ahead bounds the messages that are fetched ahead: as many as the handlers finish in this time at their recent
+	// speed, and none at the start. A message that waits for twice this time goes back to the group, and uses no
+	// attempt. Defaults to 250 ms, unless MaxInFlight is set. A value below 0 means no such bound.
 	Ahead time.Duration
-	// MaxInFlightBytes bounds the bodies and keys of those that wait, but for one message whatever its size. Defaults to 2 MiB.
+	// MaxInFlightBytes bounds the bodies and keys of the messages that are fetched ahead. A single message may be
+	// larger. Defaults to 2 MiB.
 	MaxInFlightBytes int
-	// Wait is one long poll, at most 20 s, with hosts that do not stream. Defaults to 5 s.
+	// Wait is the length of a long poll, which is used if a proxy cannot stream. Defaults to 5 s; at most 20 s.
 	Wait time.Duration
-	// Lease overrides the group's.
+	// Lease overrides the group's lease.
 	Lease time.Duration
 	// Consumer names this consumer.
 	Consumer string
-	// NoExtend lets leases run out under a handler, and before one has time. By default a lease is lengthened at its half.
+	// NoExtend lets a lease run out, even while its message is handled or waits for a handler. By default the client
+	// extends a lease when half of it has passed.
 	NoExtend bool
-	// DrainTimeout is how long handlers may go on when the consumer stops, after which their contexts end, and how long it
-	// tries to give back what no handler has seen. Defaults to 30 s.
+	// DrainTimeout is how long handlers may go on after the consumer is stopped. Their contexts then end. The consumer
+	// tries for as long to release the messages that no handler has seen. Defaults to 30 s.
 	DrainTimeout time.Duration
 	// AckTimeout bounds one settling call. Defaults to 30 s.
 	AckTimeout time.Duration
