@@ -81,10 +81,11 @@ func (a *app) rootCommand() *cobra.Command {
 	}
 	addCompletionCommand(root)
 	a.easeTyping(root)
+	addHelp(root)
 	return root
 }
 
-// commands are the subcommands, in the order of the help.
+// commands are the subcommands. Each needs a place in headings.
 var commands = []func(*app) *cobra.Command{
 	devCommand, serveCommand, witnessCommand, configCommand,
 	queueCommand, groupCommand, sendCommand, receiveCommand, settleCommand, deadCommand, delayedCommand, browseCommand, lookupCommand,

@@ -83,7 +83,7 @@ func delayedArgs(args []string, due string) (address, expected uint64, err error
 	return address, uint64(at.UnixMilli()), nil
 }
 
-const dueUsage = "refuse unless it is still due at this time, as `delayed list --json` prints it"
+const dueUsage = "refuse unless it is still due at this `TIME`, as delayed list --json prints it"
 
 func delayedCancel(a *app) *cobra.Command {
 	var due string

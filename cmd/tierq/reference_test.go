@@ -72,6 +72,9 @@ func describe(b *strings.Builder, c *cobra.Command) {
 			text = c.Short
 		}
 		fmt.Fprintf(b, "%s\n\n    %s\n", strings.TrimSpace(text), c.UseLine())
+		if c.Example != "" {
+			fmt.Fprintf(b, "\nExamples:\n\n  %s\n", strings.ReplaceAll(c.Example, "\n", "\n  "))
+		}
 		flags := c.NonInheritedFlags()
 		if flags.HasAvailableFlags() {
 			b.WriteString("\n| flag | default | meaning |\n|---|---|---|\n")

@@ -21,8 +21,13 @@ func TestCommandsAndFlagsAreKept(t *testing.T) {
 
 var (
 	commandLine = regexp.MustCompile(`(?m)^  (\S+)`)
+	// commandList matches a heading and its lines. otherLists are the headings that list no commands.
+	commandList = regexp.MustCompile(`(?m)^(\w.*):\n((?:  .*\n)+)`)
+	otherLists  = []string{"Aliases", "Examples", "First steps", "Flags", "Global Flags"}
+	// wrapped matches the break inside a flag's text.
+	wrapped = regexp.MustCompile(`\n {8,}`)
 	// flagLine matches the names and type of a flag, and a default that is a single value.
-	flagLine = regexp.MustCompile(`(?m)^ +((?:-\w, )?--\S+(?: \S+)?)  .*?( \(default \S+\))?$`)
+	flagLine = regexp.MustCompile(`(?m)^ +((?:-\w, )?--\S+(?: \S+)?)  .*?( \(default +\S+\))?$`)
 )
 
 // commands walks --help from a command down, and returns one line for each command and flag.
@@ -30,13 +35,19 @@ func (p program) commands(t *testing.T, path ...string) []string {
 	name := strings.Join(append([]string{"tierq"}, path...), " ")
 	help := p.run(t, slices.Concat(path, []string{"--help"})...)
 	all := []string{name}
-	for _, flag := range flagLine.FindAllStringSubmatch(section(help, "Flags"), -1) {
+	for _, flag := range flagLine.FindAllStringSubmatch(wrapped.ReplaceAllString(section(help, "Flags"), "  "), -1) {
 		if flag[1] != "-h, --help" {
-			all = append(all, name+" "+flag[1]+flag[2])
+			all = append(all, name+" "+strings.Join(strings.Fields(flag[1]+flag[2]), " "))
 		}
 	}
-	for _, sub := range commandLine.FindAllStringSubmatch(section(help, "Available Commands"), -1) {
-		all = append(all, p.commands(t, slices.Concat(path, sub[1:])...)...)
+	_, usage, _ := strings.Cut(help, "\nUsage:\n")
+	for _, list := range commandList.FindAllStringSubmatch(usage, -1) {
+		if slices.Contains(otherLists, list[1]) {
+			continue
+		}
+		for _, sub := range commandLine.FindAllStringSubmatch(list[2], -1) {
+			all = append(all, p.commands(t, slices.Concat(path, sub[1:])...)...)
+		}
 	}
 	return all
 }

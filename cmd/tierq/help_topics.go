@@ -1,0 +1,112 @@
+package main
+
+// A heading of `tierq --help` lists commands of the first level, the most used first.
+type heading struct{ title, commands string }
+
+var headings = []heading{
+	{"Messages", "send receive settle browse dead delayed lookup"},
+	{"Queues and tenants", "queue group apply export tenant token"},
+	{"Run hosts", "dev serve witness config host rebalance replicate"},
+	{"Watch and repair", "status doctor events snapshot leader shard wal bench"},
+	{"About tierq", "help errors completion version"},
+}
+
+// examples has the examples of the daily commands, by the command's path. Their lines are not wrapped.
+var examples = map[string]string{
+	"": `
+tierq dev                     # a fleet to try things; go on in another shell
+tierq queue create orders
+tierq send orders hello
+tierq receive orders --ack`,
+
+	"send": `
+tierq send orders hello
+tierq send orders '{"id":7}' --key customer-1 --header kind=invoice
+tierq send orders reminder --delay 1h --dedup-id reminder-7
+seq 100 | tierq send orders --lines`,
+	"receive": `
+tierq receive orders --group billing --ack
+tierq receive orders --group billing --follow --ack   # until Ctrl-C
+tierq receive orders --group billing --json           # prints the receipt`,
+	"settle ack": `
+tierq settle ack orders "$RECEIPT" --group billing`,
+	"settle nack": `
+tierq settle nack orders "$RECEIPT" --group billing --delay 1m --reason busy`,
+	"settle extend": `
+tierq settle extend orders "$RECEIPT" --group billing --lease 5m`,
+	"browse": `
+tierq browse orders
+tierq browse orders --from 500 --limit 10 --json`,
+	"dead list": `
+tierq dead list orders --group billing
+tierq dead list orders --group billing --reason timeout --older 1h`,
+	"dead redrive": `
+tierq dead redrive orders --group billing --all --dry-run
+tierq dead redrive orders --group billing --all --rate 50
+tierq dead redrive orders 17 18 --group billing   # by address`,
+	"dead purge": `
+tierq dead purge orders --group billing --older 7d`,
+	"delayed list": `
+tierq delayed list orders`,
+	"delayed reschedule": `
+tierq delayed reschedule orders 17 --delay 10m`,
+
+	"queue create": `
+tierq queue create orders
+tierq queue create accounts --ordering key --partitions 4
+tierq queue create history --mode log --retain-age 7d`,
+	"queue list": `
+tierq queue list
+tierq queue list --prefix order --json`,
+	"queue describe": `
+tierq queue describe orders`,
+	"queue configure": `
+tierq queue configure orders   # shows the options
+tierq queue configure orders --ttl 7d --max-bytes 10GiB`,
+	"queue purge": `
+tierq queue purge orders --to 500   # up to this address
+tierq queue purge orders --all`,
+	"group create": `
+tierq group create orders billing
+tierq group create orders audit --start latest --lease 5m --max-attempts 10`,
+	"group configure": `
+tierq group configure orders billing   # shows the options
+tierq group configure orders billing --delays 30s,5m,1h`,
+	"group lag": `
+tierq group lag orders
+tierq group lag orders --by-partition`,
+	"group explain": `
+tierq group explain orders billing      # the whole group
+tierq group explain orders billing 17   # the message at this address`,
+	"group consumers": `
+tierq group consumers orders billing --messages`,
+	"group claim": `
+tierq group claim orders billing --min-idle 10m --max 100 --release`,
+	"group reset": `
+tierq group reset orders billing --start earliest
+tierq group reset orders billing --start time:2026-01-02T09:00:00Z`,
+	"apply": `
+tierq apply -f queues.yaml --dry-run
+tierq apply -f queues.yaml`,
+	"export": `
+tierq export --short > queues.yaml`,
+	"token create": `
+tierq token create default --role produce,consume --file app.token`,
+
+	"dev": `
+tierq dev
+tierq dev --dir /tmp/tierq --api 127.0.0.1:8188 --admin 127.0.0.1:8191`,
+	"serve": `
+tierq serve --single --data /var/lib/tierq
+tierq serve --config host1.yaml`,
+	"doctor": `
+tierq doctor
+tierq doctor orders`,
+	"events": `
+tierq events --queue orders --event quorum`,
+	"snapshot save": `
+tierq snapshot save --all backup/monday
+tierq snapshot save --all --base backup/monday backup/tuesday`,
+	"snapshot restore": `
+tierq snapshot restore backup/monday --queue orders --as orders-old`,
+}
