@@ -257,3 +257,19 @@ func TestWrongContentTypeGetsASentence(t *testing.T) {
 	require.Equal(t, http.StatusMethodNotAllowed, got.status)
 	require.Contains(t, got.Message, "use POST")
 }
+
+func TestBrokenJSONGetsAPosition(t *testing.T) {
+	s, _ := keepingBodies(t)
+	for body, want := range map[string]string{
+		`{"queue":"MARK",}`:                 "line 1, column 17: a comma stands before the closing bracket",
+		`{'queue':'MARK'}`:                  "line 1, column 2: a name in double quotes is expected",
+		"{\"messages\":[\n{\"MARK\":1}]":    "line 2, column 12: the text ends too early",
+		`{"queue":MARK}`:                    "line 1, column 10: a value is expected",
+		`{"queue":"q","messages":[{}]}MARK`: "line 1, column 30: more text follows the value",
+	} {
+		got := curlJSON(t, s, "QueueService/Publish", body)
+		require.Equal(t, code.Malformed.String(), got.Details[0].Debug.Name)
+		require.Contains(t, got.Message, "it is not JSON at "+want)
+		require.NotContains(t, got.Message, "MARK")
+	}
+}

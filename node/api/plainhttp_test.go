@@ -141,6 +141,7 @@ func TestPlainRefusesBadInputByName(t *testing.T) {
 		{"q/ack?receipt=a&receipt=b", "", "send several as the body"},
 		{"q/ack?receipt=a", `{"receipts":["b"]}`, "use the parameter or the body"},
 		{"q/ack", "receipt=a", "parameters go in the URL"},
+		{"q/ack", `{"receipts":["a",]}`, "not JSON at line 1, column 18: a comma stands before the closing bracket"},
 		{"q/ack", `{"receipts":["a"],"group":"g"}`, "parameters go in the URL"},
 		{"q/ack", `{"receipts":["a"],"receipts":["b"]}`, "and nothing else"},
 		{"q/ack", `{"receipt":["a"]}`, `unknown field \"receipt\"`},

@@ -374,3 +374,9 @@ func TestMayBeLost(t *testing.T) {
 		require.Equal(t, c.told, told)
 	}
 }
+
+func TestBrokenManifestGetsAPosition(t *testing.T) {
+	_, err := DecodeManifest([]byte("{\n \"format\": 1,\n}"))
+	require.ErrorIs(t, err, ErrCorrupt)
+	require.ErrorContains(t, err, "at offset 16: it is not JSON at line 3, column 1: a comma")
+}

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/jsonfault"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/swarm"
 )
@@ -173,6 +174,13 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&m); err != nil {
+		if fault := jsonfault.Find(b); fault != "" {
+			at := int64(len(b))
+			if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+				at = syntax.Offset - 1
+			}
+			return bad("at offset %d: it is not JSON at %s", at, fault)
+		}
 		return bad("at offset %d: %v", d.InputOffset(), err)
 	}
 	switch {

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/internal/jsonfault"
 	"github.com/tierq/tierq/node/internal/shape"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -55,7 +56,7 @@ func (c *Call) decode(ctx context.Context, h *Hold, data []byte, msg proto.Messa
 		}
 		return p.Refuse(excess)
 	case err != nil:
-		return c.fail(c.undecodable(err))
+		return c.fail(c.undecodable(data, err))
 	}
 	refusal := c.refusalOf(size)
 	if refusal != nil && p.Identify == nil {
@@ -101,15 +102,18 @@ func (c *Call) whyRefused(data []byte, err error) error {
 			return c.procedure.RefuseBase64(bad)
 		}
 	}
-	return c.undecodable(err)
+	return c.undecodable(data, err)
 }
 
 // jsonFault finds the position and the field in an error of protojson. The rest of the error quotes the input.
 var jsonFault = regexp.MustCompile(`^[^(]{0,32}(\(line \d+:\d+\)(: invalid value for \w+ field \w+)?)`)
 
-func (c *Call) undecodable(err error) error {
+func (c *Call) undecodable(data []byte, err error) error {
 	if !c.format.json {
 		return malformed("it is not this call's message in protobuf, or a string is not UTF-8")
+	}
+	if fault := jsonfault.Find(data); fault != "" {
+		return malformed("it is not JSON at " + fault)
 	}
 	why := "it is not this call's message in JSON"
 	if m := jsonFault.FindStringSubmatch(err.Error()); m != nil {

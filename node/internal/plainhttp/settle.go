@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/tierq/tierq/internal/jsonfault"
 	"github.com/tierq/tierq/node/internal/intake"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -43,7 +44,11 @@ func decodeReceipts(data []byte, msg proto.Message) error {
 	var body map[string][]string
 	oneField := bytes.Count(data, []byte{':'}) == 1 // The decoder would drop the first of two lists.
 	if !isEmpty(data) && (!oneField || json.Unmarshal(data, &body) != nil) {
-		return code.New(code.Malformed, "body: send %s and nothing else; parameters go in the URL", receiptsForm)
+		const fix = "send " + receiptsForm + " and nothing else; parameters go in the URL"
+		if fault := jsonfault.Find(data); fault != "" {
+			return code.New(code.Malformed, "body: it is not JSON at %s: %s", fault, fix)
+		}
+		return code.New(code.Malformed, "body: %s", fix)
 	}
 	for name := range body {
 		if name != "receipts" {

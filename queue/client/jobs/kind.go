@@ -1,12 +1,14 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"time"
 	"unicode/utf8"
 
+	"github.com/tierq/tierq/internal/jsonfault"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/internal/outcome"
 )
@@ -47,7 +49,8 @@ func (k Kind[T]) Handle(handler func(context.Context, Job[T]) error) Route {
 	return Route{kind: string(k), handler: func(ctx context.Context, d *client.Delivery) error {
 		job := Job[T]{Delivery: d}
 		if err := json.Unmarshal(d.Body, &job.Payload); err != nil {
-			return &client.Reject{Reason: "the payload does not decode: " + outcome.Text(err)}
+			why := cmp.Or(jsonfault.Find(d.Body), outcome.Text(err))
+			return &client.Reject{Reason: "the payload does not decode: " + why}
 		}
 		return handler(ctx, job)
 	}}

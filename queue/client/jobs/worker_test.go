@@ -163,7 +163,8 @@ func TestAnUnknownKindOutlastsADeploy(t *testing.T) {
 	require.NoError(t, err)
 	stop, _ := r.start(jobs.Worker{Routes: []jobs.Route{task.Handle(nothing)}})
 	r.WaitIdle("q", "")
-	r.awaitDead(1) // A bad payload gets no second attempt.
+	// A bad payload gets no second attempt.
+	assert.Contains(t, r.awaitDead(1)["{"], "the payload does not decode: line 1, column 2: the text ends too early")
 	r.awaitLog("unknown kind")
 	for range 3 {
 		r.Advance(61 * time.Second)
