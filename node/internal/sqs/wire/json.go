@@ -10,6 +10,8 @@ import (
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/tierq/tierq/internal/jsonfault"
 )
 
 // DecodeJSON reads the body of a JSON request. The error is a *Fault.
@@ -25,6 +27,9 @@ func DecodeJSON(action string, body []byte) (*Request, error) {
 	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && mismatch.Field != "" {
 		return nil, Serialization.With("The member %s has the wrong type or is out of range.",
 			Clip(strings.TrimPrefix(mismatch.Field, "Entry.")))
+	}
+	if _, broken := errors.AsType[*json.SyntaxError](err); broken {
+		return nil, Serialization.With("The body is not JSON at %s.", jsonfault.Find(body))
 	}
 	if err != nil {
 		return nil, Serialization.With("The body is not a JSON object of this action, with binary values in base64.")
