@@ -214,6 +214,9 @@ func (s adminService) purgeAll(ctx context.Context, m *tierqv1.PurgeQueueRequest
 
 func (s adminService) ConfigureQueue(ctx context.Context, req *connect.Request[tierqv1.ConfigureQueueRequest]) (*connect.Response[tierqv1.ConfigureQueueResponse], error) {
 	m := req.Msg
+	if m.GetNewLabels() != nil {
+		return s.setLabels(ctx, m)
+	}
 	if m.GetOptions().GetVersion() == 0 {
 		return nil, code.New(code.InvalidArgument, "options.version: name the version that the change was decided on, as DescribeQueue tells it")
 	}

@@ -40,6 +40,7 @@ type Server struct {
 	backend          Backend
 	checks           Checks
 	monitor          Monitor
+	relabel          SetLabelsFunc
 	examine          func(ctx context.Context, name string, partition uint32, w io.Writer) error
 	credentials      func(token string) (accessKeyID, secret string)
 	router           *route.Router
@@ -99,6 +100,8 @@ type Options struct {
 	Unnamed func() bool
 	// Level keeps calls from being forwarded to a host that is too old for them; nil takes every host for new enough.
 	Level LevelFunc
+	// SetLabels serves a ConfigureQueue with new labels; nil refuses such a call.
+	SetLabels SetLabelsFunc
 	// Now reads the fleet's time, and fails while this host's clock is refused; nil reads the system's clock.
 	Now func() (queue.Stamp, error)
 }
@@ -106,7 +109,7 @@ type Options struct {
 // NewServer makes a server; register its handlers with Mount.
 func NewServer(o Options) *Server {
 	s := &Server{backend: o.Backend, router: newRouter(o), log: o.Logger, onRefusal: o.OnRefusal, admit: o.Admit}
-	s.replication, s.credentials = replicationService{o.Replicate}, o.Credentials
+	s.replication, s.credentials, s.relabel = replicationService{o.Replicate}, o.Credentials, o.SetLabels
 	s.checks, s.monitor, s.examine, s.onFailure = o.Checks, o.Monitor, o.Examine, o.OnFailure
 	s.homes, s.forwardConsumers, s.begin = o.Homes, o.ForwardConsumers, o.Begin
 	if s.gate = o.Gate; s.gate == nil {

@@ -6912,7 +6912,9 @@ type ConfigureQueueRequest struct {
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	// All options; a zero means the default. options.version names the version that the change was decided on, as
 	// DescribeQueue tells it.
-	Options       *QueueOptions `protobuf:"bytes,2,opt,name=options,proto3" json:"options,omitempty"`
+	Options *QueueOptions `protobuf:"bytes,2,opt,name=options,proto3" json:"options,omitempty"`
+	// In place of options: replaces all labels. A host of an older version refuses the call for its lack of options.
+	NewLabels     *QueueLabels `protobuf:"bytes,3,opt,name=new_labels,json=newLabels,proto3" json:"new_labels,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6961,6 +6963,66 @@ func (x *ConfigureQueueRequest) GetOptions() *QueueOptions {
 	return nil
 }
 
+func (x *ConfigureQueueRequest) GetNewLabels() *QueueLabels {
+	if x != nil {
+		return x.NewLabels
+	}
+	return nil
+}
+
+type QueueLabels struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Labels map[string]string      `protobuf:"bytes,1,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The labels_version that the change was decided on, as DescribeQueue tells it.
+	Version       uint64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueLabels) Reset() {
+	*x = QueueLabels{}
+	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueLabels) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueLabels) ProtoMessage() {}
+
+func (x *QueueLabels) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueLabels.ProtoReflect.Descriptor instead.
+func (*QueueLabels) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{78}
+}
+
+func (x *QueueLabels) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *QueueLabels) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
 type ConfigureQueueResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Queue         *Queue                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -6970,7 +7032,7 @@ type ConfigureQueueResponse struct {
 
 func (x *ConfigureQueueResponse) Reset() {
 	*x = ConfigureQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6982,7 +7044,7 @@ func (x *ConfigureQueueResponse) String() string {
 func (*ConfigureQueueResponse) ProtoMessage() {}
 
 func (x *ConfigureQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6995,7 +7057,7 @@ func (x *ConfigureQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureQueueResponse.ProtoReflect.Descriptor instead.
 func (*ConfigureQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{78}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ConfigureQueueResponse) GetQueue() *Queue {
@@ -7018,7 +7080,7 @@ type GrowQueueRequest struct {
 
 func (x *GrowQueueRequest) Reset() {
 	*x = GrowQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7030,7 +7092,7 @@ func (x *GrowQueueRequest) String() string {
 func (*GrowQueueRequest) ProtoMessage() {}
 
 func (x *GrowQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7043,7 +7105,7 @@ func (x *GrowQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrowQueueRequest.ProtoReflect.Descriptor instead.
 func (*GrowQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{79}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *GrowQueueRequest) GetQueue() string {
@@ -7076,7 +7138,7 @@ type GrowQueueResponse struct {
 
 func (x *GrowQueueResponse) Reset() {
 	*x = GrowQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7088,7 +7150,7 @@ func (x *GrowQueueResponse) String() string {
 func (*GrowQueueResponse) ProtoMessage() {}
 
 func (x *GrowQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7101,7 +7163,7 @@ func (x *GrowQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrowQueueResponse.ProtoReflect.Descriptor instead.
 func (*GrowQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{80}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *GrowQueueResponse) GetQueue() *Queue {
@@ -7121,7 +7183,7 @@ type ListGrowthsRequest struct {
 
 func (x *ListGrowthsRequest) Reset() {
 	*x = ListGrowthsRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7133,7 +7195,7 @@ func (x *ListGrowthsRequest) String() string {
 func (*ListGrowthsRequest) ProtoMessage() {}
 
 func (x *ListGrowthsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7146,7 +7208,7 @@ func (x *ListGrowthsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGrowthsRequest.ProtoReflect.Descriptor instead.
 func (*ListGrowthsRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{81}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ListGrowthsRequest) GetQueue() string {
@@ -7165,7 +7227,7 @@ type ListGrowthsResponse struct {
 
 func (x *ListGrowthsResponse) Reset() {
 	*x = ListGrowthsResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7177,7 +7239,7 @@ func (x *ListGrowthsResponse) String() string {
 func (*ListGrowthsResponse) ProtoMessage() {}
 
 func (x *ListGrowthsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7190,7 +7252,7 @@ func (x *ListGrowthsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGrowthsResponse.ProtoReflect.Descriptor instead.
 func (*ListGrowthsResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{82}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ListGrowthsResponse) GetGrowths() []*Growth {
@@ -7225,7 +7287,7 @@ type Growth struct {
 
 func (x *Growth) Reset() {
 	*x = Growth{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7237,7 +7299,7 @@ func (x *Growth) String() string {
 func (*Growth) ProtoMessage() {}
 
 func (x *Growth) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7250,7 +7312,7 @@ func (x *Growth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Growth.ProtoReflect.Descriptor instead.
 func (*Growth) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{83}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Growth) GetQueue() string {
@@ -7332,7 +7394,7 @@ type PauseQueueRequest struct {
 
 func (x *PauseQueueRequest) Reset() {
 	*x = PauseQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7344,7 +7406,7 @@ func (x *PauseQueueRequest) String() string {
 func (*PauseQueueRequest) ProtoMessage() {}
 
 func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7357,7 +7419,7 @@ func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueRequest.ProtoReflect.Descriptor instead.
 func (*PauseQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{84}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *PauseQueueRequest) GetQueue() string {
@@ -7376,7 +7438,7 @@ type PauseQueueResponse struct {
 
 func (x *PauseQueueResponse) Reset() {
 	*x = PauseQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7388,7 +7450,7 @@ func (x *PauseQueueResponse) String() string {
 func (*PauseQueueResponse) ProtoMessage() {}
 
 func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7401,7 +7463,7 @@ func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueResponse.ProtoReflect.Descriptor instead.
 func (*PauseQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{85}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *PauseQueueResponse) GetQueue() *Queue {
@@ -7420,7 +7482,7 @@ type ResumeQueueRequest struct {
 
 func (x *ResumeQueueRequest) Reset() {
 	*x = ResumeQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7432,7 +7494,7 @@ func (x *ResumeQueueRequest) String() string {
 func (*ResumeQueueRequest) ProtoMessage() {}
 
 func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7445,7 +7507,7 @@ func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueRequest.ProtoReflect.Descriptor instead.
 func (*ResumeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{86}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ResumeQueueRequest) GetQueue() string {
@@ -7464,7 +7526,7 @@ type ResumeQueueResponse struct {
 
 func (x *ResumeQueueResponse) Reset() {
 	*x = ResumeQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7476,7 +7538,7 @@ func (x *ResumeQueueResponse) String() string {
 func (*ResumeQueueResponse) ProtoMessage() {}
 
 func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7489,7 +7551,7 @@ func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueResponse.ProtoReflect.Descriptor instead.
 func (*ResumeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{87}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ResumeQueueResponse) GetQueue() *Queue {
@@ -7516,7 +7578,7 @@ type ConfigureGroupRequest struct {
 
 func (x *ConfigureGroupRequest) Reset() {
 	*x = ConfigureGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7528,7 +7590,7 @@ func (x *ConfigureGroupRequest) String() string {
 func (*ConfigureGroupRequest) ProtoMessage() {}
 
 func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7541,7 +7603,7 @@ func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{88}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ConfigureGroupRequest) GetQueue() string {
@@ -7588,7 +7650,7 @@ type ConfigureGroupResponse struct {
 
 func (x *ConfigureGroupResponse) Reset() {
 	*x = ConfigureGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7600,7 +7662,7 @@ func (x *ConfigureGroupResponse) String() string {
 func (*ConfigureGroupResponse) ProtoMessage() {}
 
 func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7613,7 +7675,7 @@ func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupResponse.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{89}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ConfigureGroupResponse) GetGroup() *Group {
@@ -7635,7 +7697,7 @@ type PauseGroupRequest struct {
 
 func (x *PauseGroupRequest) Reset() {
 	*x = PauseGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7647,7 +7709,7 @@ func (x *PauseGroupRequest) String() string {
 func (*PauseGroupRequest) ProtoMessage() {}
 
 func (x *PauseGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7660,7 +7722,7 @@ func (x *PauseGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseGroupRequest.ProtoReflect.Descriptor instead.
 func (*PauseGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{90}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *PauseGroupRequest) GetQueue() string {
@@ -7693,7 +7755,7 @@ type PauseGroupResponse struct {
 
 func (x *PauseGroupResponse) Reset() {
 	*x = PauseGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7705,7 +7767,7 @@ func (x *PauseGroupResponse) String() string {
 func (*PauseGroupResponse) ProtoMessage() {}
 
 func (x *PauseGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7718,7 +7780,7 @@ func (x *PauseGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseGroupResponse.ProtoReflect.Descriptor instead.
 func (*PauseGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{91}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *PauseGroupResponse) GetGroup() *Group {
@@ -7740,7 +7802,7 @@ type ResumeGroupRequest struct {
 
 func (x *ResumeGroupRequest) Reset() {
 	*x = ResumeGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7752,7 +7814,7 @@ func (x *ResumeGroupRequest) String() string {
 func (*ResumeGroupRequest) ProtoMessage() {}
 
 func (x *ResumeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7765,7 +7827,7 @@ func (x *ResumeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeGroupRequest.ProtoReflect.Descriptor instead.
 func (*ResumeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{92}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ResumeGroupRequest) GetQueue() string {
@@ -7798,7 +7860,7 @@ type ResumeGroupResponse struct {
 
 func (x *ResumeGroupResponse) Reset() {
 	*x = ResumeGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7810,7 +7872,7 @@ func (x *ResumeGroupResponse) String() string {
 func (*ResumeGroupResponse) ProtoMessage() {}
 
 func (x *ResumeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7823,7 +7885,7 @@ func (x *ResumeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeGroupResponse.ProtoReflect.Descriptor instead.
 func (*ResumeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{93}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ResumeGroupResponse) GetGroup() *Group {
@@ -7847,7 +7909,7 @@ type ListConsumersRequest struct {
 
 func (x *ListConsumersRequest) Reset() {
 	*x = ListConsumersRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7859,7 +7921,7 @@ func (x *ListConsumersRequest) String() string {
 func (*ListConsumersRequest) ProtoMessage() {}
 
 func (x *ListConsumersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7872,7 +7934,7 @@ func (x *ListConsumersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConsumersRequest.ProtoReflect.Descriptor instead.
 func (*ListConsumersRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{94}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ListConsumersRequest) GetQueue() string {
@@ -7917,7 +7979,7 @@ type HeldMessage struct {
 
 func (x *HeldMessage) Reset() {
 	*x = HeldMessage{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7929,7 +7991,7 @@ func (x *HeldMessage) String() string {
 func (*HeldMessage) ProtoMessage() {}
 
 func (x *HeldMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7942,7 +8004,7 @@ func (x *HeldMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldMessage.ProtoReflect.Descriptor instead.
 func (*HeldMessage) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{95}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *HeldMessage) GetAddress() uint64 {
@@ -7994,7 +8056,7 @@ type Consumer struct {
 
 func (x *Consumer) Reset() {
 	*x = Consumer{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8006,7 +8068,7 @@ func (x *Consumer) String() string {
 func (*Consumer) ProtoMessage() {}
 
 func (x *Consumer) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8019,7 +8081,7 @@ func (x *Consumer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consumer.ProtoReflect.Descriptor instead.
 func (*Consumer) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{96}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Consumer) GetName() string {
@@ -8065,7 +8127,7 @@ type ListConsumersResponse struct {
 
 func (x *ListConsumersResponse) Reset() {
 	*x = ListConsumersResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8077,7 +8139,7 @@ func (x *ListConsumersResponse) String() string {
 func (*ListConsumersResponse) ProtoMessage() {}
 
 func (x *ListConsumersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8090,7 +8152,7 @@ func (x *ListConsumersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConsumersResponse.ProtoReflect.Descriptor instead.
 func (*ListConsumersResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{97}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ListConsumersResponse) GetConsumers() []*Consumer {
@@ -8157,7 +8219,7 @@ type ExplainGroupRequest struct {
 
 func (x *ExplainGroupRequest) Reset() {
 	*x = ExplainGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8169,7 +8231,7 @@ func (x *ExplainGroupRequest) String() string {
 func (*ExplainGroupRequest) ProtoMessage() {}
 
 func (x *ExplainGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8182,7 +8244,7 @@ func (x *ExplainGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainGroupRequest.ProtoReflect.Descriptor instead.
 func (*ExplainGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{98}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ExplainGroupRequest) GetQueue() string {
@@ -8269,7 +8331,7 @@ type ExplainGroupResponse struct {
 
 func (x *ExplainGroupResponse) Reset() {
 	*x = ExplainGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8281,7 +8343,7 @@ func (x *ExplainGroupResponse) String() string {
 func (*ExplainGroupResponse) ProtoMessage() {}
 
 func (x *ExplainGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8294,7 +8356,7 @@ func (x *ExplainGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainGroupResponse.ProtoReflect.Descriptor instead.
 func (*ExplainGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{99}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ExplainGroupResponse) GetVerdict() string {
@@ -8498,7 +8560,7 @@ type DelayedPosition struct {
 
 func (x *DelayedPosition) Reset() {
 	*x = DelayedPosition{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8510,7 +8572,7 @@ func (x *DelayedPosition) String() string {
 func (*DelayedPosition) ProtoMessage() {}
 
 func (x *DelayedPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8523,7 +8585,7 @@ func (x *DelayedPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DelayedPosition.ProtoReflect.Descriptor instead.
 func (*DelayedPosition) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{100}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *DelayedPosition) GetVisibleUnixMs() uint64 {
@@ -8565,7 +8627,7 @@ type DelayedMessage struct {
 
 func (x *DelayedMessage) Reset() {
 	*x = DelayedMessage{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8577,7 +8639,7 @@ func (x *DelayedMessage) String() string {
 func (*DelayedMessage) ProtoMessage() {}
 
 func (x *DelayedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8590,7 +8652,7 @@ func (x *DelayedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DelayedMessage.ProtoReflect.Descriptor instead.
 func (*DelayedMessage) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{101}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *DelayedMessage) GetAddress() uint64 {
@@ -8667,7 +8729,7 @@ type ListDelayedRequest struct {
 
 func (x *ListDelayedRequest) Reset() {
 	*x = ListDelayedRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8679,7 +8741,7 @@ func (x *ListDelayedRequest) String() string {
 func (*ListDelayedRequest) ProtoMessage() {}
 
 func (x *ListDelayedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8692,7 +8754,7 @@ func (x *ListDelayedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDelayedRequest.ProtoReflect.Descriptor instead.
 func (*ListDelayedRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{102}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ListDelayedRequest) GetQueue() string {
@@ -8752,7 +8814,7 @@ type ListDelayedResponse struct {
 
 func (x *ListDelayedResponse) Reset() {
 	*x = ListDelayedResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8764,7 +8826,7 @@ func (x *ListDelayedResponse) String() string {
 func (*ListDelayedResponse) ProtoMessage() {}
 
 func (x *ListDelayedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8777,7 +8839,7 @@ func (x *ListDelayedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDelayedResponse.ProtoReflect.Descriptor instead.
 func (*ListDelayedResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{103}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ListDelayedResponse) GetMessages() []*DelayedMessage {
@@ -8822,7 +8884,7 @@ type CancelDelayedRequest struct {
 
 func (x *CancelDelayedRequest) Reset() {
 	*x = CancelDelayedRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8834,7 +8896,7 @@ func (x *CancelDelayedRequest) String() string {
 func (*CancelDelayedRequest) ProtoMessage() {}
 
 func (x *CancelDelayedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8847,7 +8909,7 @@ func (x *CancelDelayedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelDelayedRequest.ProtoReflect.Descriptor instead.
 func (*CancelDelayedRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{104}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *CancelDelayedRequest) GetQueue() string {
@@ -8893,7 +8955,7 @@ type RescheduleDelayedRequest struct {
 
 func (x *RescheduleDelayedRequest) Reset() {
 	*x = RescheduleDelayedRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8905,7 +8967,7 @@ func (x *RescheduleDelayedRequest) String() string {
 func (*RescheduleDelayedRequest) ProtoMessage() {}
 
 func (x *RescheduleDelayedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8918,7 +8980,7 @@ func (x *RescheduleDelayedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleDelayedRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleDelayedRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{105}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *RescheduleDelayedRequest) GetQueue() string {
@@ -8967,7 +9029,7 @@ type ChangeDelayedResponse struct {
 
 func (x *ChangeDelayedResponse) Reset() {
 	*x = ChangeDelayedResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8979,7 +9041,7 @@ func (x *ChangeDelayedResponse) String() string {
 func (*ChangeDelayedResponse) ProtoMessage() {}
 
 func (x *ChangeDelayedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8992,7 +9054,7 @@ func (x *ChangeDelayedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDelayedResponse.ProtoReflect.Descriptor instead.
 func (*ChangeDelayedResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{106}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ChangeDelayedResponse) GetAddress() uint64 {
@@ -9028,7 +9090,7 @@ type BrowseRequest struct {
 
 func (x *BrowseRequest) Reset() {
 	*x = BrowseRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9040,7 +9102,7 @@ func (x *BrowseRequest) String() string {
 func (*BrowseRequest) ProtoMessage() {}
 
 func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9053,7 +9115,7 @@ func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseRequest.ProtoReflect.Descriptor instead.
 func (*BrowseRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{107}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *BrowseRequest) GetQueue() string {
@@ -9120,7 +9182,7 @@ type BrowsedMessage struct {
 
 func (x *BrowsedMessage) Reset() {
 	*x = BrowsedMessage{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9132,7 +9194,7 @@ func (x *BrowsedMessage) String() string {
 func (*BrowsedMessage) ProtoMessage() {}
 
 func (x *BrowsedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9145,7 +9207,7 @@ func (x *BrowsedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowsedMessage.ProtoReflect.Descriptor instead.
 func (*BrowsedMessage) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{108}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *BrowsedMessage) GetAddress() uint64 {
@@ -9238,7 +9300,7 @@ type BrowseResponse struct {
 
 func (x *BrowseResponse) Reset() {
 	*x = BrowseResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9250,7 +9312,7 @@ func (x *BrowseResponse) String() string {
 func (*BrowseResponse) ProtoMessage() {}
 
 func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9263,7 +9325,7 @@ func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseResponse.ProtoReflect.Descriptor instead.
 func (*BrowseResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{109}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *BrowseResponse) GetMessages() []*BrowsedMessage {
@@ -9300,7 +9362,7 @@ type LookupPublishRequest struct {
 
 func (x *LookupPublishRequest) Reset() {
 	*x = LookupPublishRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9312,7 +9374,7 @@ func (x *LookupPublishRequest) String() string {
 func (*LookupPublishRequest) ProtoMessage() {}
 
 func (x *LookupPublishRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9325,7 +9387,7 @@ func (x *LookupPublishRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookupPublishRequest.ProtoReflect.Descriptor instead.
 func (*LookupPublishRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{110}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *LookupPublishRequest) GetQueue() string {
@@ -9374,7 +9436,7 @@ type LookupPublishResponse struct {
 
 func (x *LookupPublishResponse) Reset() {
 	*x = LookupPublishResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9386,7 +9448,7 @@ func (x *LookupPublishResponse) String() string {
 func (*LookupPublishResponse) ProtoMessage() {}
 
 func (x *LookupPublishResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9399,7 +9461,7 @@ func (x *LookupPublishResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookupPublishResponse.ProtoReflect.Descriptor instead.
 func (*LookupPublishResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{111}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *LookupPublishResponse) GetOutcome() string {
@@ -10084,10 +10146,18 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x12PurgeQueueResponse\x12\x16\n" +
 	"\x06purged\x18\x01 \x01(\x04R\x06purged\x12\x1b\n" +
 	"\tpurged_to\x18\x02 \x01(\x04R\bpurgedTo\x12\x1a\n" +
-	"\brepeated\x18\x03 \x01(\bR\brepeated\"_\n" +
+	"\brepeated\x18\x03 \x01(\bR\brepeated\"\x95\x01\n" +
 	"\x15ConfigureQueueRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x120\n" +
-	"\aoptions\x18\x02 \x01(\v2\x16.tierq.v1.QueueOptionsR\aoptions\"?\n" +
+	"\aoptions\x18\x02 \x01(\v2\x16.tierq.v1.QueueOptionsR\aoptions\x124\n" +
+	"\n" +
+	"new_labels\x18\x03 \x01(\v2\x15.tierq.v1.QueueLabelsR\tnewLabels\"\x9d\x01\n" +
+	"\vQueueLabels\x129\n" +
+	"\x06labels\x18\x01 \x03(\v2!.tierq.v1.QueueLabels.LabelsEntryR\x06labels\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"?\n" +
 	"\x16ConfigureQueueResponse\x12%\n" +
 	"\x05queue\x18\x01 \x01(\v2\x0f.tierq.v1.QueueR\x05queue\"`\n" +
 	"\x10GrowQueueRequest\x12\x14\n" +
@@ -10394,7 +10464,7 @@ func file_tierq_v1_tierq_proto_rawDescGZIP() []byte {
 }
 
 var file_tierq_v1_tierq_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_tierq_v1_tierq_proto_msgTypes = make([]protoimpl.MessageInfo, 114)
+var file_tierq_v1_tierq_proto_msgTypes = make([]protoimpl.MessageInfo, 116)
 var file_tierq_v1_tierq_proto_goTypes = []any{
 	(Effect)(0),                        // 0: tierq.v1.Effect
 	(Ordering)(0),                      // 1: tierq.v1.Ordering
@@ -10479,42 +10549,44 @@ var file_tierq_v1_tierq_proto_goTypes = []any{
 	(*PurgeQueueRequest)(nil),          // 80: tierq.v1.PurgeQueueRequest
 	(*PurgeQueueResponse)(nil),         // 81: tierq.v1.PurgeQueueResponse
 	(*ConfigureQueueRequest)(nil),      // 82: tierq.v1.ConfigureQueueRequest
-	(*ConfigureQueueResponse)(nil),     // 83: tierq.v1.ConfigureQueueResponse
-	(*GrowQueueRequest)(nil),           // 84: tierq.v1.GrowQueueRequest
-	(*GrowQueueResponse)(nil),          // 85: tierq.v1.GrowQueueResponse
-	(*ListGrowthsRequest)(nil),         // 86: tierq.v1.ListGrowthsRequest
-	(*ListGrowthsResponse)(nil),        // 87: tierq.v1.ListGrowthsResponse
-	(*Growth)(nil),                     // 88: tierq.v1.Growth
-	(*PauseQueueRequest)(nil),          // 89: tierq.v1.PauseQueueRequest
-	(*PauseQueueResponse)(nil),         // 90: tierq.v1.PauseQueueResponse
-	(*ResumeQueueRequest)(nil),         // 91: tierq.v1.ResumeQueueRequest
-	(*ResumeQueueResponse)(nil),        // 92: tierq.v1.ResumeQueueResponse
-	(*ConfigureGroupRequest)(nil),      // 93: tierq.v1.ConfigureGroupRequest
-	(*ConfigureGroupResponse)(nil),     // 94: tierq.v1.ConfigureGroupResponse
-	(*PauseGroupRequest)(nil),          // 95: tierq.v1.PauseGroupRequest
-	(*PauseGroupResponse)(nil),         // 96: tierq.v1.PauseGroupResponse
-	(*ResumeGroupRequest)(nil),         // 97: tierq.v1.ResumeGroupRequest
-	(*ResumeGroupResponse)(nil),        // 98: tierq.v1.ResumeGroupResponse
-	(*ListConsumersRequest)(nil),       // 99: tierq.v1.ListConsumersRequest
-	(*HeldMessage)(nil),                // 100: tierq.v1.HeldMessage
-	(*Consumer)(nil),                   // 101: tierq.v1.Consumer
-	(*ListConsumersResponse)(nil),      // 102: tierq.v1.ListConsumersResponse
-	(*ExplainGroupRequest)(nil),        // 103: tierq.v1.ExplainGroupRequest
-	(*ExplainGroupResponse)(nil),       // 104: tierq.v1.ExplainGroupResponse
-	(*DelayedPosition)(nil),            // 105: tierq.v1.DelayedPosition
-	(*DelayedMessage)(nil),             // 106: tierq.v1.DelayedMessage
-	(*ListDelayedRequest)(nil),         // 107: tierq.v1.ListDelayedRequest
-	(*ListDelayedResponse)(nil),        // 108: tierq.v1.ListDelayedResponse
-	(*CancelDelayedRequest)(nil),       // 109: tierq.v1.CancelDelayedRequest
-	(*RescheduleDelayedRequest)(nil),   // 110: tierq.v1.RescheduleDelayedRequest
-	(*ChangeDelayedResponse)(nil),      // 111: tierq.v1.ChangeDelayedResponse
-	(*BrowseRequest)(nil),              // 112: tierq.v1.BrowseRequest
-	(*BrowsedMessage)(nil),             // 113: tierq.v1.BrowsedMessage
-	(*BrowseResponse)(nil),             // 114: tierq.v1.BrowseResponse
-	(*LookupPublishRequest)(nil),       // 115: tierq.v1.LookupPublishRequest
-	(*LookupPublishResponse)(nil),      // 116: tierq.v1.LookupPublishResponse
-	nil,                                // 117: tierq.v1.CreateQueueRequest.LabelsEntry
-	nil,                                // 118: tierq.v1.Queue.LabelsEntry
+	(*QueueLabels)(nil),                // 83: tierq.v1.QueueLabels
+	(*ConfigureQueueResponse)(nil),     // 84: tierq.v1.ConfigureQueueResponse
+	(*GrowQueueRequest)(nil),           // 85: tierq.v1.GrowQueueRequest
+	(*GrowQueueResponse)(nil),          // 86: tierq.v1.GrowQueueResponse
+	(*ListGrowthsRequest)(nil),         // 87: tierq.v1.ListGrowthsRequest
+	(*ListGrowthsResponse)(nil),        // 88: tierq.v1.ListGrowthsResponse
+	(*Growth)(nil),                     // 89: tierq.v1.Growth
+	(*PauseQueueRequest)(nil),          // 90: tierq.v1.PauseQueueRequest
+	(*PauseQueueResponse)(nil),         // 91: tierq.v1.PauseQueueResponse
+	(*ResumeQueueRequest)(nil),         // 92: tierq.v1.ResumeQueueRequest
+	(*ResumeQueueResponse)(nil),        // 93: tierq.v1.ResumeQueueResponse
+	(*ConfigureGroupRequest)(nil),      // 94: tierq.v1.ConfigureGroupRequest
+	(*ConfigureGroupResponse)(nil),     // 95: tierq.v1.ConfigureGroupResponse
+	(*PauseGroupRequest)(nil),          // 96: tierq.v1.PauseGroupRequest
+	(*PauseGroupResponse)(nil),         // 97: tierq.v1.PauseGroupResponse
+	(*ResumeGroupRequest)(nil),         // 98: tierq.v1.ResumeGroupRequest
+	(*ResumeGroupResponse)(nil),        // 99: tierq.v1.ResumeGroupResponse
+	(*ListConsumersRequest)(nil),       // 100: tierq.v1.ListConsumersRequest
+	(*HeldMessage)(nil),                // 101: tierq.v1.HeldMessage
+	(*Consumer)(nil),                   // 102: tierq.v1.Consumer
+	(*ListConsumersResponse)(nil),      // 103: tierq.v1.ListConsumersResponse
+	(*ExplainGroupRequest)(nil),        // 104: tierq.v1.ExplainGroupRequest
+	(*ExplainGroupResponse)(nil),       // 105: tierq.v1.ExplainGroupResponse
+	(*DelayedPosition)(nil),            // 106: tierq.v1.DelayedPosition
+	(*DelayedMessage)(nil),             // 107: tierq.v1.DelayedMessage
+	(*ListDelayedRequest)(nil),         // 108: tierq.v1.ListDelayedRequest
+	(*ListDelayedResponse)(nil),        // 109: tierq.v1.ListDelayedResponse
+	(*CancelDelayedRequest)(nil),       // 110: tierq.v1.CancelDelayedRequest
+	(*RescheduleDelayedRequest)(nil),   // 111: tierq.v1.RescheduleDelayedRequest
+	(*ChangeDelayedResponse)(nil),      // 112: tierq.v1.ChangeDelayedResponse
+	(*BrowseRequest)(nil),              // 113: tierq.v1.BrowseRequest
+	(*BrowsedMessage)(nil),             // 114: tierq.v1.BrowsedMessage
+	(*BrowseResponse)(nil),             // 115: tierq.v1.BrowseResponse
+	(*LookupPublishRequest)(nil),       // 116: tierq.v1.LookupPublishRequest
+	(*LookupPublishResponse)(nil),      // 117: tierq.v1.LookupPublishResponse
+	nil,                                // 118: tierq.v1.CreateQueueRequest.LabelsEntry
+	nil,                                // 119: tierq.v1.Queue.LabelsEntry
+	nil,                                // 120: tierq.v1.QueueLabels.LabelsEntry
 }
 var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	0,   // 0: tierq.v1.ErrorDetail.effect:type_name -> tierq.v1.Effect
@@ -10523,13 +10595,13 @@ var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	3,   // 3: tierq.v1.QueueOptions.durability:type_name -> tierq.v1.Durability
 	4,   // 4: tierq.v1.QueueOptions.mode:type_name -> tierq.v1.QueueMode
 	6,   // 5: tierq.v1.CreateQueueRequest.options:type_name -> tierq.v1.QueueOptions
-	117, // 6: tierq.v1.CreateQueueRequest.labels:type_name -> tierq.v1.CreateQueueRequest.LabelsEntry
+	118, // 6: tierq.v1.CreateQueueRequest.labels:type_name -> tierq.v1.CreateQueueRequest.LabelsEntry
 	11,  // 7: tierq.v1.CreateQueueResponse.queue:type_name -> tierq.v1.Queue
 	9,   // 8: tierq.v1.Partition.replicas:type_name -> tierq.v1.Replica
 	6,   // 9: tierq.v1.Queue.options:type_name -> tierq.v1.QueueOptions
 	10,  // 10: tierq.v1.Queue.partitions:type_name -> tierq.v1.Partition
 	27,  // 11: tierq.v1.Queue.groups:type_name -> tierq.v1.Group
-	118, // 12: tierq.v1.Queue.labels:type_name -> tierq.v1.Queue.LabelsEntry
+	119, // 12: tierq.v1.Queue.labels:type_name -> tierq.v1.Queue.LabelsEntry
 	11,  // 13: tierq.v1.ListQueuesResponse.queues:type_name -> tierq.v1.Queue
 	11,  // 14: tierq.v1.DescribeQueueResponse.queue:type_name -> tierq.v1.Queue
 	1,   // 15: tierq.v1.LocateQueueResponse.ordering:type_name -> tierq.v1.Ordering
@@ -10572,114 +10644,116 @@ var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	74,  // 52: tierq.v1.FleetStatusResponse.open_files:type_name -> tierq.v1.OpenFiles
 	76,  // 53: tierq.v1.ShardDigestResponse.replicas:type_name -> tierq.v1.ReplicaDigest
 	6,   // 54: tierq.v1.ConfigureQueueRequest.options:type_name -> tierq.v1.QueueOptions
-	11,  // 55: tierq.v1.ConfigureQueueResponse.queue:type_name -> tierq.v1.Queue
-	11,  // 56: tierq.v1.GrowQueueResponse.queue:type_name -> tierq.v1.Queue
-	88,  // 57: tierq.v1.ListGrowthsResponse.growths:type_name -> tierq.v1.Growth
-	11,  // 58: tierq.v1.PauseQueueResponse.queue:type_name -> tierq.v1.Queue
-	11,  // 59: tierq.v1.ResumeQueueResponse.queue:type_name -> tierq.v1.Queue
-	26,  // 60: tierq.v1.ConfigureGroupRequest.config:type_name -> tierq.v1.GroupConfig
-	27,  // 61: tierq.v1.ConfigureGroupResponse.group:type_name -> tierq.v1.Group
-	27,  // 62: tierq.v1.PauseGroupResponse.group:type_name -> tierq.v1.Group
-	27,  // 63: tierq.v1.ResumeGroupResponse.group:type_name -> tierq.v1.Group
-	100, // 64: tierq.v1.Consumer.messages:type_name -> tierq.v1.HeldMessage
-	101, // 65: tierq.v1.ListConsumersResponse.consumers:type_name -> tierq.v1.Consumer
-	104, // 66: tierq.v1.ExplainGroupResponse.partitions:type_name -> tierq.v1.ExplainGroupResponse
-	28,  // 67: tierq.v1.ExplainGroupResponse.account:type_name -> tierq.v1.GroupAccount
-	20,  // 68: tierq.v1.DelayedMessage.headers:type_name -> tierq.v1.Header
-	105, // 69: tierq.v1.ListDelayedRequest.after:type_name -> tierq.v1.DelayedPosition
-	106, // 70: tierq.v1.ListDelayedResponse.messages:type_name -> tierq.v1.DelayedMessage
-	105, // 71: tierq.v1.ListDelayedResponse.next:type_name -> tierq.v1.DelayedPosition
-	20,  // 72: tierq.v1.BrowsedMessage.headers:type_name -> tierq.v1.Header
-	113, // 73: tierq.v1.BrowseResponse.messages:type_name -> tierq.v1.BrowsedMessage
-	7,   // 74: tierq.v1.QueueService.CreateQueue:input_type -> tierq.v1.CreateQueueRequest
-	12,  // 75: tierq.v1.QueueService.ListQueues:input_type -> tierq.v1.ListQueuesRequest
-	14,  // 76: tierq.v1.QueueService.DescribeQueue:input_type -> tierq.v1.DescribeQueueRequest
-	18,  // 77: tierq.v1.QueueService.DeleteQueue:input_type -> tierq.v1.DeleteQueueRequest
-	16,  // 78: tierq.v1.QueueService.LocateQueue:input_type -> tierq.v1.LocateQueueRequest
-	22,  // 79: tierq.v1.QueueService.Publish:input_type -> tierq.v1.PublishRequest
-	31,  // 80: tierq.v1.GroupService.CreateGroup:input_type -> tierq.v1.CreateGroupRequest
-	33,  // 81: tierq.v1.GroupService.ListGroups:input_type -> tierq.v1.ListGroupsRequest
-	35,  // 82: tierq.v1.GroupService.DeleteGroup:input_type -> tierq.v1.DeleteGroupRequest
-	37,  // 83: tierq.v1.GroupService.ResetGroup:input_type -> tierq.v1.ResetGroupRequest
-	39,  // 84: tierq.v1.GroupService.MoveGroup:input_type -> tierq.v1.MoveGroupRequest
-	41,  // 85: tierq.v1.GroupService.Receive:input_type -> tierq.v1.ReceiveRequest
-	47,  // 86: tierq.v1.GroupService.Ack:input_type -> tierq.v1.AckRequest
-	48,  // 87: tierq.v1.GroupService.Nack:input_type -> tierq.v1.NackRequest
-	49,  // 88: tierq.v1.GroupService.Release:input_type -> tierq.v1.ReleaseRequest
-	50,  // 89: tierq.v1.GroupService.Reject:input_type -> tierq.v1.RejectRequest
-	51,  // 90: tierq.v1.GroupService.Extend:input_type -> tierq.v1.ExtendRequest
-	45,  // 91: tierq.v1.GroupService.ClaimIdle:input_type -> tierq.v1.ClaimIdleRequest
-	65,  // 92: tierq.v1.GroupService.ListDeadLetters:input_type -> tierq.v1.ListDeadLettersRequest
-	67,  // 93: tierq.v1.GroupService.RedriveDeadLetters:input_type -> tierq.v1.RedriveDeadLettersRequest
-	69,  // 94: tierq.v1.GroupService.PurgeDeadLetters:input_type -> tierq.v1.PurgeDeadLettersRequest
-	22,  // 95: tierq.v1.StreamService.PublishStream:input_type -> tierq.v1.PublishRequest
-	58,  // 96: tierq.v1.StreamService.Consume:input_type -> tierq.v1.ConsumeRequest
-	72,  // 97: tierq.v1.StatusService.FleetStatus:input_type -> tierq.v1.FleetStatusRequest
-	75,  // 98: tierq.v1.StatusService.ShardDigest:input_type -> tierq.v1.ShardDigestRequest
-	78,  // 99: tierq.v1.StatusService.BenchPropose:input_type -> tierq.v1.BenchProposeRequest
-	80,  // 100: tierq.v1.AdminService.PurgeQueue:input_type -> tierq.v1.PurgeQueueRequest
-	82,  // 101: tierq.v1.AdminService.ConfigureQueue:input_type -> tierq.v1.ConfigureQueueRequest
-	84,  // 102: tierq.v1.AdminService.GrowQueue:input_type -> tierq.v1.GrowQueueRequest
-	86,  // 103: tierq.v1.AdminService.ListGrowths:input_type -> tierq.v1.ListGrowthsRequest
-	89,  // 104: tierq.v1.AdminService.PauseQueue:input_type -> tierq.v1.PauseQueueRequest
-	91,  // 105: tierq.v1.AdminService.ResumeQueue:input_type -> tierq.v1.ResumeQueueRequest
-	93,  // 106: tierq.v1.AdminService.ConfigureGroup:input_type -> tierq.v1.ConfigureGroupRequest
-	95,  // 107: tierq.v1.AdminService.PauseGroup:input_type -> tierq.v1.PauseGroupRequest
-	97,  // 108: tierq.v1.AdminService.ResumeGroup:input_type -> tierq.v1.ResumeGroupRequest
-	99,  // 109: tierq.v1.AdminService.ListConsumers:input_type -> tierq.v1.ListConsumersRequest
-	103, // 110: tierq.v1.AdminService.ExplainGroup:input_type -> tierq.v1.ExplainGroupRequest
-	107, // 111: tierq.v1.AdminService.ListDelayed:input_type -> tierq.v1.ListDelayedRequest
-	109, // 112: tierq.v1.AdminService.CancelDelayed:input_type -> tierq.v1.CancelDelayedRequest
-	110, // 113: tierq.v1.AdminService.RescheduleDelayed:input_type -> tierq.v1.RescheduleDelayedRequest
-	112, // 114: tierq.v1.AdminService.Browse:input_type -> tierq.v1.BrowseRequest
-	115, // 115: tierq.v1.AdminService.LookupPublish:input_type -> tierq.v1.LookupPublishRequest
-	8,   // 116: tierq.v1.QueueService.CreateQueue:output_type -> tierq.v1.CreateQueueResponse
-	13,  // 117: tierq.v1.QueueService.ListQueues:output_type -> tierq.v1.ListQueuesResponse
-	15,  // 118: tierq.v1.QueueService.DescribeQueue:output_type -> tierq.v1.DescribeQueueResponse
-	19,  // 119: tierq.v1.QueueService.DeleteQueue:output_type -> tierq.v1.DeleteQueueResponse
-	17,  // 120: tierq.v1.QueueService.LocateQueue:output_type -> tierq.v1.LocateQueueResponse
-	25,  // 121: tierq.v1.QueueService.Publish:output_type -> tierq.v1.PublishResponse
-	32,  // 122: tierq.v1.GroupService.CreateGroup:output_type -> tierq.v1.CreateGroupResponse
-	34,  // 123: tierq.v1.GroupService.ListGroups:output_type -> tierq.v1.ListGroupsResponse
-	36,  // 124: tierq.v1.GroupService.DeleteGroup:output_type -> tierq.v1.DeleteGroupResponse
-	38,  // 125: tierq.v1.GroupService.ResetGroup:output_type -> tierq.v1.ResetGroupResponse
-	40,  // 126: tierq.v1.GroupService.MoveGroup:output_type -> tierq.v1.MoveGroupResponse
-	44,  // 127: tierq.v1.GroupService.Receive:output_type -> tierq.v1.ReceiveResponse
-	53,  // 128: tierq.v1.GroupService.Ack:output_type -> tierq.v1.SettleResponse
-	53,  // 129: tierq.v1.GroupService.Nack:output_type -> tierq.v1.SettleResponse
-	53,  // 130: tierq.v1.GroupService.Release:output_type -> tierq.v1.SettleResponse
-	53,  // 131: tierq.v1.GroupService.Reject:output_type -> tierq.v1.SettleResponse
-	53,  // 132: tierq.v1.GroupService.Extend:output_type -> tierq.v1.SettleResponse
-	46,  // 133: tierq.v1.GroupService.ClaimIdle:output_type -> tierq.v1.ClaimIdleResponse
-	66,  // 134: tierq.v1.GroupService.ListDeadLetters:output_type -> tierq.v1.ListDeadLettersResponse
-	68,  // 135: tierq.v1.GroupService.RedriveDeadLetters:output_type -> tierq.v1.RedriveDeadLettersResponse
-	70,  // 136: tierq.v1.GroupService.PurgeDeadLetters:output_type -> tierq.v1.PurgeDeadLettersResponse
-	54,  // 137: tierq.v1.StreamService.PublishStream:output_type -> tierq.v1.PublishStreamResponse
-	63,  // 138: tierq.v1.StreamService.Consume:output_type -> tierq.v1.ConsumeResponse
-	73,  // 139: tierq.v1.StatusService.FleetStatus:output_type -> tierq.v1.FleetStatusResponse
-	77,  // 140: tierq.v1.StatusService.ShardDigest:output_type -> tierq.v1.ShardDigestResponse
-	79,  // 141: tierq.v1.StatusService.BenchPropose:output_type -> tierq.v1.BenchProposeResponse
-	81,  // 142: tierq.v1.AdminService.PurgeQueue:output_type -> tierq.v1.PurgeQueueResponse
-	83,  // 143: tierq.v1.AdminService.ConfigureQueue:output_type -> tierq.v1.ConfigureQueueResponse
-	85,  // 144: tierq.v1.AdminService.GrowQueue:output_type -> tierq.v1.GrowQueueResponse
-	87,  // 145: tierq.v1.AdminService.ListGrowths:output_type -> tierq.v1.ListGrowthsResponse
-	90,  // 146: tierq.v1.AdminService.PauseQueue:output_type -> tierq.v1.PauseQueueResponse
-	92,  // 147: tierq.v1.AdminService.ResumeQueue:output_type -> tierq.v1.ResumeQueueResponse
-	94,  // 148: tierq.v1.AdminService.ConfigureGroup:output_type -> tierq.v1.ConfigureGroupResponse
-	96,  // 149: tierq.v1.AdminService.PauseGroup:output_type -> tierq.v1.PauseGroupResponse
-	98,  // 150: tierq.v1.AdminService.ResumeGroup:output_type -> tierq.v1.ResumeGroupResponse
-	102, // 151: tierq.v1.AdminService.ListConsumers:output_type -> tierq.v1.ListConsumersResponse
-	104, // 152: tierq.v1.AdminService.ExplainGroup:output_type -> tierq.v1.ExplainGroupResponse
-	108, // 153: tierq.v1.AdminService.ListDelayed:output_type -> tierq.v1.ListDelayedResponse
-	111, // 154: tierq.v1.AdminService.CancelDelayed:output_type -> tierq.v1.ChangeDelayedResponse
-	111, // 155: tierq.v1.AdminService.RescheduleDelayed:output_type -> tierq.v1.ChangeDelayedResponse
-	114, // 156: tierq.v1.AdminService.Browse:output_type -> tierq.v1.BrowseResponse
-	116, // 157: tierq.v1.AdminService.LookupPublish:output_type -> tierq.v1.LookupPublishResponse
-	116, // [116:158] is the sub-list for method output_type
-	74,  // [74:116] is the sub-list for method input_type
-	74,  // [74:74] is the sub-list for extension type_name
-	74,  // [74:74] is the sub-list for extension extendee
-	0,   // [0:74] is the sub-list for field type_name
+	83,  // 55: tierq.v1.ConfigureQueueRequest.new_labels:type_name -> tierq.v1.QueueLabels
+	120, // 56: tierq.v1.QueueLabels.labels:type_name -> tierq.v1.QueueLabels.LabelsEntry
+	11,  // 57: tierq.v1.ConfigureQueueResponse.queue:type_name -> tierq.v1.Queue
+	11,  // 58: tierq.v1.GrowQueueResponse.queue:type_name -> tierq.v1.Queue
+	89,  // 59: tierq.v1.ListGrowthsResponse.growths:type_name -> tierq.v1.Growth
+	11,  // 60: tierq.v1.PauseQueueResponse.queue:type_name -> tierq.v1.Queue
+	11,  // 61: tierq.v1.ResumeQueueResponse.queue:type_name -> tierq.v1.Queue
+	26,  // 62: tierq.v1.ConfigureGroupRequest.config:type_name -> tierq.v1.GroupConfig
+	27,  // 63: tierq.v1.ConfigureGroupResponse.group:type_name -> tierq.v1.Group
+	27,  // 64: tierq.v1.PauseGroupResponse.group:type_name -> tierq.v1.Group
+	27,  // 65: tierq.v1.ResumeGroupResponse.group:type_name -> tierq.v1.Group
+	101, // 66: tierq.v1.Consumer.messages:type_name -> tierq.v1.HeldMessage
+	102, // 67: tierq.v1.ListConsumersResponse.consumers:type_name -> tierq.v1.Consumer
+	105, // 68: tierq.v1.ExplainGroupResponse.partitions:type_name -> tierq.v1.ExplainGroupResponse
+	28,  // 69: tierq.v1.ExplainGroupResponse.account:type_name -> tierq.v1.GroupAccount
+	20,  // 70: tierq.v1.DelayedMessage.headers:type_name -> tierq.v1.Header
+	106, // 71: tierq.v1.ListDelayedRequest.after:type_name -> tierq.v1.DelayedPosition
+	107, // 72: tierq.v1.ListDelayedResponse.messages:type_name -> tierq.v1.DelayedMessage
+	106, // 73: tierq.v1.ListDelayedResponse.next:type_name -> tierq.v1.DelayedPosition
+	20,  // 74: tierq.v1.BrowsedMessage.headers:type_name -> tierq.v1.Header
+	114, // 75: tierq.v1.BrowseResponse.messages:type_name -> tierq.v1.BrowsedMessage
+	7,   // 76: tierq.v1.QueueService.CreateQueue:input_type -> tierq.v1.CreateQueueRequest
+	12,  // 77: tierq.v1.QueueService.ListQueues:input_type -> tierq.v1.ListQueuesRequest
+	14,  // 78: tierq.v1.QueueService.DescribeQueue:input_type -> tierq.v1.DescribeQueueRequest
+	18,  // 79: tierq.v1.QueueService.DeleteQueue:input_type -> tierq.v1.DeleteQueueRequest
+	16,  // 80: tierq.v1.QueueService.LocateQueue:input_type -> tierq.v1.LocateQueueRequest
+	22,  // 81: tierq.v1.QueueService.Publish:input_type -> tierq.v1.PublishRequest
+	31,  // 82: tierq.v1.GroupService.CreateGroup:input_type -> tierq.v1.CreateGroupRequest
+	33,  // 83: tierq.v1.GroupService.ListGroups:input_type -> tierq.v1.ListGroupsRequest
+	35,  // 84: tierq.v1.GroupService.DeleteGroup:input_type -> tierq.v1.DeleteGroupRequest
+	37,  // 85: tierq.v1.GroupService.ResetGroup:input_type -> tierq.v1.ResetGroupRequest
+	39,  // 86: tierq.v1.GroupService.MoveGroup:input_type -> tierq.v1.MoveGroupRequest
+	41,  // 87: tierq.v1.GroupService.Receive:input_type -> tierq.v1.ReceiveRequest
+	47,  // 88: tierq.v1.GroupService.Ack:input_type -> tierq.v1.AckRequest
+	48,  // 89: tierq.v1.GroupService.Nack:input_type -> tierq.v1.NackRequest
+	49,  // 90: tierq.v1.GroupService.Release:input_type -> tierq.v1.ReleaseRequest
+	50,  // 91: tierq.v1.GroupService.Reject:input_type -> tierq.v1.RejectRequest
+	51,  // 92: tierq.v1.GroupService.Extend:input_type -> tierq.v1.ExtendRequest
+	45,  // 93: tierq.v1.GroupService.ClaimIdle:input_type -> tierq.v1.ClaimIdleRequest
+	65,  // 94: tierq.v1.GroupService.ListDeadLetters:input_type -> tierq.v1.ListDeadLettersRequest
+	67,  // 95: tierq.v1.GroupService.RedriveDeadLetters:input_type -> tierq.v1.RedriveDeadLettersRequest
+	69,  // 96: tierq.v1.GroupService.PurgeDeadLetters:input_type -> tierq.v1.PurgeDeadLettersRequest
+	22,  // 97: tierq.v1.StreamService.PublishStream:input_type -> tierq.v1.PublishRequest
+	58,  // 98: tierq.v1.StreamService.Consume:input_type -> tierq.v1.ConsumeRequest
+	72,  // 99: tierq.v1.StatusService.FleetStatus:input_type -> tierq.v1.FleetStatusRequest
+	75,  // 100: tierq.v1.StatusService.ShardDigest:input_type -> tierq.v1.ShardDigestRequest
+	78,  // 101: tierq.v1.StatusService.BenchPropose:input_type -> tierq.v1.BenchProposeRequest
+	80,  // 102: tierq.v1.AdminService.PurgeQueue:input_type -> tierq.v1.PurgeQueueRequest
+	82,  // 103: tierq.v1.AdminService.ConfigureQueue:input_type -> tierq.v1.ConfigureQueueRequest
+	85,  // 104: tierq.v1.AdminService.GrowQueue:input_type -> tierq.v1.GrowQueueRequest
+	87,  // 105: tierq.v1.AdminService.ListGrowths:input_type -> tierq.v1.ListGrowthsRequest
+	90,  // 106: tierq.v1.AdminService.PauseQueue:input_type -> tierq.v1.PauseQueueRequest
+	92,  // 107: tierq.v1.AdminService.ResumeQueue:input_type -> tierq.v1.ResumeQueueRequest
+	94,  // 108: tierq.v1.AdminService.ConfigureGroup:input_type -> tierq.v1.ConfigureGroupRequest
+	96,  // 109: tierq.v1.AdminService.PauseGroup:input_type -> tierq.v1.PauseGroupRequest
+	98,  // 110: tierq.v1.AdminService.ResumeGroup:input_type -> tierq.v1.ResumeGroupRequest
+	100, // 111: tierq.v1.AdminService.ListConsumers:input_type -> tierq.v1.ListConsumersRequest
+	104, // 112: tierq.v1.AdminService.ExplainGroup:input_type -> tierq.v1.ExplainGroupRequest
+	108, // 113: tierq.v1.AdminService.ListDelayed:input_type -> tierq.v1.ListDelayedRequest
+	110, // 114: tierq.v1.AdminService.CancelDelayed:input_type -> tierq.v1.CancelDelayedRequest
+	111, // 115: tierq.v1.AdminService.RescheduleDelayed:input_type -> tierq.v1.RescheduleDelayedRequest
+	113, // 116: tierq.v1.AdminService.Browse:input_type -> tierq.v1.BrowseRequest
+	116, // 117: tierq.v1.AdminService.LookupPublish:input_type -> tierq.v1.LookupPublishRequest
+	8,   // 118: tierq.v1.QueueService.CreateQueue:output_type -> tierq.v1.CreateQueueResponse
+	13,  // 119: tierq.v1.QueueService.ListQueues:output_type -> tierq.v1.ListQueuesResponse
+	15,  // 120: tierq.v1.QueueService.DescribeQueue:output_type -> tierq.v1.DescribeQueueResponse
+	19,  // 121: tierq.v1.QueueService.DeleteQueue:output_type -> tierq.v1.DeleteQueueResponse
+	17,  // 122: tierq.v1.QueueService.LocateQueue:output_type -> tierq.v1.LocateQueueResponse
+	25,  // 123: tierq.v1.QueueService.Publish:output_type -> tierq.v1.PublishResponse
+	32,  // 124: tierq.v1.GroupService.CreateGroup:output_type -> tierq.v1.CreateGroupResponse
+	34,  // 125: tierq.v1.GroupService.ListGroups:output_type -> tierq.v1.ListGroupsResponse
+	36,  // 126: tierq.v1.GroupService.DeleteGroup:output_type -> tierq.v1.DeleteGroupResponse
+	38,  // 127: tierq.v1.GroupService.ResetGroup:output_type -> tierq.v1.ResetGroupResponse
+	40,  // 128: tierq.v1.GroupService.MoveGroup:output_type -> tierq.v1.MoveGroupResponse
+	44,  // 129: tierq.v1.GroupService.Receive:output_type -> tierq.v1.ReceiveResponse
+	53,  // 130: tierq.v1.GroupService.Ack:output_type -> tierq.v1.SettleResponse
+	53,  // 131: tierq.v1.GroupService.Nack:output_type -> tierq.v1.SettleResponse
+	53,  // 132: tierq.v1.GroupService.Release:output_type -> tierq.v1.SettleResponse
+	53,  // 133: tierq.v1.GroupService.Reject:output_type -> tierq.v1.SettleResponse
+	53,  // 134: tierq.v1.GroupService.Extend:output_type -> tierq.v1.SettleResponse
+	46,  // 135: tierq.v1.GroupService.ClaimIdle:output_type -> tierq.v1.ClaimIdleResponse
+	66,  // 136: tierq.v1.GroupService.ListDeadLetters:output_type -> tierq.v1.ListDeadLettersResponse
+	68,  // 137: tierq.v1.GroupService.RedriveDeadLetters:output_type -> tierq.v1.RedriveDeadLettersResponse
+	70,  // 138: tierq.v1.GroupService.PurgeDeadLetters:output_type -> tierq.v1.PurgeDeadLettersResponse
+	54,  // 139: tierq.v1.StreamService.PublishStream:output_type -> tierq.v1.PublishStreamResponse
+	63,  // 140: tierq.v1.StreamService.Consume:output_type -> tierq.v1.ConsumeResponse
+	73,  // 141: tierq.v1.StatusService.FleetStatus:output_type -> tierq.v1.FleetStatusResponse
+	77,  // 142: tierq.v1.StatusService.ShardDigest:output_type -> tierq.v1.ShardDigestResponse
+	79,  // 143: tierq.v1.StatusService.BenchPropose:output_type -> tierq.v1.BenchProposeResponse
+	81,  // 144: tierq.v1.AdminService.PurgeQueue:output_type -> tierq.v1.PurgeQueueResponse
+	84,  // 145: tierq.v1.AdminService.ConfigureQueue:output_type -> tierq.v1.ConfigureQueueResponse
+	86,  // 146: tierq.v1.AdminService.GrowQueue:output_type -> tierq.v1.GrowQueueResponse
+	88,  // 147: tierq.v1.AdminService.ListGrowths:output_type -> tierq.v1.ListGrowthsResponse
+	91,  // 148: tierq.v1.AdminService.PauseQueue:output_type -> tierq.v1.PauseQueueResponse
+	93,  // 149: tierq.v1.AdminService.ResumeQueue:output_type -> tierq.v1.ResumeQueueResponse
+	95,  // 150: tierq.v1.AdminService.ConfigureGroup:output_type -> tierq.v1.ConfigureGroupResponse
+	97,  // 151: tierq.v1.AdminService.PauseGroup:output_type -> tierq.v1.PauseGroupResponse
+	99,  // 152: tierq.v1.AdminService.ResumeGroup:output_type -> tierq.v1.ResumeGroupResponse
+	103, // 153: tierq.v1.AdminService.ListConsumers:output_type -> tierq.v1.ListConsumersResponse
+	105, // 154: tierq.v1.AdminService.ExplainGroup:output_type -> tierq.v1.ExplainGroupResponse
+	109, // 155: tierq.v1.AdminService.ListDelayed:output_type -> tierq.v1.ListDelayedResponse
+	112, // 156: tierq.v1.AdminService.CancelDelayed:output_type -> tierq.v1.ChangeDelayedResponse
+	112, // 157: tierq.v1.AdminService.RescheduleDelayed:output_type -> tierq.v1.ChangeDelayedResponse
+	115, // 158: tierq.v1.AdminService.Browse:output_type -> tierq.v1.BrowseResponse
+	117, // 159: tierq.v1.AdminService.LookupPublish:output_type -> tierq.v1.LookupPublishResponse
+	118, // [118:160] is the sub-list for method output_type
+	76,  // [76:118] is the sub-list for method input_type
+	76,  // [76:76] is the sub-list for extension type_name
+	76,  // [76:76] is the sub-list for extension extendee
+	0,   // [0:76] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_tierq_proto_init() }
@@ -10724,23 +10798,23 @@ func file_tierq_v1_tierq_proto_init() {
 	file_tierq_v1_tierq_proto_msgTypes[62].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[64].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[75].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[88].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[90].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[92].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[94].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[98].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[102].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[104].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[89].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[91].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[93].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[95].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[99].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[103].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[105].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[107].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[110].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[106].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[108].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[111].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tierq_v1_tierq_proto_rawDesc), len(file_tierq_v1_tierq_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   114,
+			NumMessages:   116,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -1096,7 +1096,7 @@ func (UnimplementedStatusServiceHandler) BenchPropose(context.Context, *connect.
 type AdminServiceClient interface {
 	// PurgeQueue finishes every message up to an address for every group, leased, delayed and dead ones too.
 	PurgeQueue(context.Context, *connect.Request[v1.PurgeQueueRequest]) (*connect.Response[v1.PurgeQueueResponse], error)
-	// ConfigureQueue replaces a queue's options. The ordering cannot change.
+	// ConfigureQueue replaces a queue's options, or its labels. The ordering cannot change.
 	ConfigureQueue(context.Context, *connect.Request[v1.ConfigureQueueRequest]) (*connect.Response[v1.ConfigureQueueResponse], error)
 	// GrowQueue begins to give a queue without key order more partitions, or cancels that. The fleet goes on by itself; DescribeQueue
 	// tells when they are there. The same again is OK.
@@ -1344,7 +1344,7 @@ func (c *adminServiceClient) LookupPublish(ctx context.Context, req *connect.Req
 type AdminServiceHandler interface {
 	// PurgeQueue finishes every message up to an address for every group, leased, delayed and dead ones too.
 	PurgeQueue(context.Context, *connect.Request[v1.PurgeQueueRequest]) (*connect.Response[v1.PurgeQueueResponse], error)
-	// ConfigureQueue replaces a queue's options. The ordering cannot change.
+	// ConfigureQueue replaces a queue's options, or its labels. The ordering cannot change.
 	ConfigureQueue(context.Context, *connect.Request[v1.ConfigureQueueRequest]) (*connect.Response[v1.ConfigureQueueResponse], error)
 	// GrowQueue begins to give a queue without key order more partitions, or cancels that. The fleet goes on by itself; DescribeQueue
 	// tells when they are there. The same again is OK.
