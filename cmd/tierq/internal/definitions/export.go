@@ -69,7 +69,8 @@ func (e exporter) addQueues(ctx context.Context, to *yaml.Node, tenant string) e
 	list := sequence()
 	put(to, "queues", list)
 	for _, q := range queues {
-		switch groups, err := groupsOf(ctx, c, q.Name); {
+		groups, err := groupsOf(ctx, c, q.Name)
+		switch err = cmp.Or(err, completeLabels(ctx, c, q)); {
 		case code.Is(err, code.UnknownQueue): // deleted since it was listed
 		case err != nil:
 			return about("queue "+q.Name, err)
@@ -93,6 +94,7 @@ func (e exporter) addQueue(node *yaml.Node, q *tierqv1.Queue, groups map[string]
 	}
 	defaults, _ := api.CompleteQueueOptions(nil)
 	e.addOptions(node, q.Options, defaults)
+	addLabels(node, q.Labels)
 	if len(groups) == 0 {
 		return
 	}

@@ -1,8 +1,8 @@
 // Package definitions keeps tenants, queues and groups as a YAML file (docs/use/create.md).
 //
 // Parse checks a file by itself. NewPlan compares it with a fleet, and refuses what that fleet cannot become. Apply
-// makes the changes, and Export writes a fleet's file. Nothing is ever deleted, and an option that the file leaves out
-// stays as it is.
+// makes the changes, and Export writes a fleet's file. No tenant, queue or group is ever deleted, and an option that
+// the file leaves out stays as it is.
 package definitions
 
 import (
@@ -60,6 +60,7 @@ type queueSpec struct {
 	RetainBytes    *uint64        `yaml:"retain_bytes" api:"retain_bytes"`
 	RetainMessages *uint64        `yaml:"retain_messages" api:"retain_messages"`
 	Paused         *bool          `yaml:"paused" api:"paused"`
+	Labels         []labelSpec    `yaml:"labels"`
 	Groups         []groupSpec    `yaml:"groups"`
 
 	key string
@@ -170,6 +171,7 @@ func (f *File) checkQueues(prefix string, queues []queueSpec) {
 			f.refuse(q.key+".replicas", "write 3, 5, or 2 with `witnesses: 1`; "+
 				"without these keys each fleet chooses its layout, and a single server one replica")
 		}
+		f.checkLabels(q)
 		f.checkGroups(q)
 	}
 }

@@ -64,6 +64,12 @@ func TestParseNamesKeyLineAndFix(t *testing.T) {
 		"tenants:\n- name: a\n- name: a": `line 3: tenants[1].name: "a" is already defined at line 2`,
 		"tenants: {name: _restore}":      "choose another name",
 
+		queue("labels: {value: v}"):                   "queues[0].labels[0]: the name is missing",
+		queue("labels: [{name: a}, {name: a}]"):       `queues[0].labels[1].name: "a" is already defined`,
+		queue("labels: {name: sqs.purged, value: 1}"): "the hosts write sqs.purged: remove the label",
+
+		queue("labels: {name: a, value: " + strings.Repeat("v", 8193) + "}"): `labels[0]: the value of "a": use at most`,
+
 		queue("max-bytes: 1GiB"):                `unknown key "max-bytes" at line 2: write max_bytes`,
 		queue("max_bytes: 1.5"):                 "line 2: queues[0].max_bytes: 1.5 is not a whole number",
 		queue("ttl: 60"):                        `line 2: queues[0].ttl: "60" lacks a unit`,

@@ -190,6 +190,9 @@ func (t *tenantPlanner) listQueues(ctx context.Context) error {
 	list, err := t.client.ListQueues(ctx, "")
 	for _, q := range list {
 		t.queues[q.Name] = q
+		if valueOf(t.specs[q.Name]).Labels != nil && err == nil {
+			err = about("queue "+q.Name, completeLabels(ctx, t.client, q))
+		}
 	}
 	return err
 }
@@ -201,6 +204,7 @@ func (t *tenantPlanner) plan(ctx context.Context) error {
 	}
 	order, err := t.deadLetterOrder(ctx)
 	for _, q := range order {
+		t.noteIdleLabels(q)
 		for _, g := range earliestFirst(q.Groups) {
 			t.planGroup(q, g)
 		}

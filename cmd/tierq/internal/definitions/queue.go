@@ -3,6 +3,8 @@ package definitions
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -16,6 +18,7 @@ func (t *tenantPlanner) planQueue(q *queueSpec) {
 	have := t.queues[q.Name]
 	want := &tierqv1.CreateQueueRequest{
 		Name: q.Name, Partitions: valueOf(q.Partitions), Options: t.queueOptions(q, have.GetOptions()),
+		Labels: q.labels(have),
 	}
 	if oneReplica := have.GetReplicas() == 1 || have == nil && t.fleet.single(); !oneReplica {
 		want.Replicas, want.Witnesses = q.layout().replicas, q.layout().witnesses
@@ -69,13 +72,22 @@ func (t *tenantPlanner) createQueue(c Change, q *queueSpec, want *tierqv1.Create
 		}
 	}
 	defaults, _ := api.CompleteQueueOptions(nil)
-	c.Action, c.Options = Create, append(c.Options, differences(defaults, want.Options)...)
+	c.Action = Create
+	c.Options = slices.Concat(c.Options, differences(defaults, want.Options), labelDifferences(nil, want.Labels))
 	c.do = func(ctx context.Context) error {
 		made, err := t.client.CreateQueue(ctx, want)
-		if err == nil && len(differences(made.Queue.GetOptions(), want.Options)) > 0 {
+		if err != nil {
+			return err
+		}
+		lacksLabels := !maps.Equal(made.Queue.GetLabels(), q.labels(made.Queue))
+		if lacksLabels && made.Created && made.Queue.GetLabelsVersion() == 0 { // The first release ignores labels.
+			_, err = t.client.SetLabels(ctx, q.Name, want.Labels, 0)
+			return err
+		}
+		if lacksLabels || len(differences(made.Queue.GetOptions(), want.Options)) > 0 {
 			return code.New(code.QueueExistsMismatch, "somebody else has just created the queue: apply the file again")
 		}
-		return err
+		return nil
 	}
 	return c
 }
@@ -87,8 +99,14 @@ func (t *tenantPlanner) updateQueue(c Change, q *queueSpec, have *tierqv1.Queue,
 	if grows {
 		c.Options = []Difference{number("partitions", partitionsOf(have), want.Partitions)}
 	}
-	c.Action, c.Options = Update, append(c.Options, configures...)
+	relabels := labelDifferences(have.Labels, want.Labels)
+	c.Action, c.Options = Update, slices.Concat(c.Options, configures, relabels)
 	c.do = func(ctx context.Context) error {
+		if len(relabels) > 0 {
+			if _, err := t.client.SetLabels(ctx, q.Name, want.Labels, have.LabelsVersion); err != nil {
+				return err
+			}
+		}
 		if len(configures) > 0 {
 			if _, err := t.client.ConfigureQueue(ctx, q.Name, want.Options); err != nil {
 				return err
