@@ -23,6 +23,8 @@ const (
 	HeaderFirstFailure = headerPrefix + "first-failure-unix-ms"
 	HeaderLastFailure  = headerPrefix + "last-failure-unix-ms"
 	HeaderHops         = headerPrefix + "hops"
+	// HeaderEarlierAttempts sums the attempts in the queues before the last one. A later copy gets it if there is room.
+	HeaderEarlierAttempts = headerPrefix + "earlier-attempts"
 )
 
 // Headers that the first copy of a message gets if there is room, and that later copies keep. The id is SHARD-ADDRESS.
@@ -95,14 +97,33 @@ func Copy(d *queue.DeadLetter, from Origin) (m queue.Message, why string) {
 	if hops == 1 && from.Shard != 0 {
 		m.Headers = withFirst(m.Headers, d, from.Shard)
 	}
+	if n := attemptsBefore(d.Message.Headers); hops > 1 && n > 0 {
+		m.Headers = ifRoom(m.Headers, queue.Header{Name: HeaderEarlierAttempts, Value: strconv.AppendUint(nil, n, 10)})
+	}
 	return m, ""
 }
 
-// withFirst adds where and when a message was published, unless that would push the headers over a limit.
+// attemptsBefore is how many attempts a message has had in the queues that it has come through.
+func attemptsBefore(headers []queue.Header) (sum uint64) {
+	for _, h := range headers {
+		if h.Name == HeaderAttempts || h.Name == HeaderEarlierAttempts {
+			n, _ := strconv.ParseUint(string(h.Value), 10, 40)
+			sum += n
+		}
+	}
+	return sum
+}
+
+// withFirst adds where and when a message was published, if there is room.
 func withFirst(headers []queue.Header, d *queue.DeadLetter, shard uint64) []queue.Header {
-	more := append(headers,
+	return ifRoom(headers,
 		queue.Header{Name: HeaderFirstID, Value: fmt.Appendf(nil, "%d-%d", shard, uint64(d.Address))},
 		queue.Header{Name: HeaderFirstPublished, Value: strconv.AppendUint(nil, uint64(d.Message.Stamp), 10)})
+}
+
+// ifRoom adds headers, unless that would push them over a limit.
+func ifRoom(headers []queue.Header, added ...queue.Header) []queue.Header {
+	more := append(headers, added...)
 	crosses := func(limit int) bool { return headerBytes(headers) <= limit && headerBytes(more) > limit }
 	if len(more) > queue.MaxHeaders || crosses(queue.MaxHeaderBytes) || crosses(queue.MaxLargeHeaderBytes) {
 		return headers

@@ -31,6 +31,11 @@ func (m incoming) numberIn(header string) uint64 {
 	return n
 }
 
+// receives counts across all queues that the message has been in.
+func (m incoming) receives() uint64 {
+	return m.numberIn(outbox.HeaderEarlierAttempts) + m.numberIn(outbox.HeaderAttempts) + uint64(m.GetAttempt())
+}
+
 // origin is where the message was stored before it became a dead letter, or else where it is.
 func (m incoming) origin() (first place) {
 	if text := m.headers().get(outbox.HeaderFirstID); text != "" {
@@ -92,7 +97,7 @@ func (c *call) systemAttributes(q target, m incoming, id string) wire.Pairs {
 	all := wire.Pairs{
 		"SenderId":                         c.caller.account(),
 		"SentTimestamp":                    decimal(m.sentUnixMs(q)),
-		"ApproximateReceiveCount":          decimal(m.numberIn(outbox.HeaderAttempts) + uint64(m.GetAttempt())),
+		"ApproximateReceiveCount":          decimal(m.receives()),
 		"ApproximateFirstReceiveTimestamp": decimal(m.GetFirstDeliveredUnixMs()),
 		"MessageGroupId":                   string(m.GetKey()),
 		traceAttribute:                     m.headers().get(traceHeader),
