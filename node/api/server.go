@@ -15,6 +15,7 @@ import (
 	"github.com/tierq/tierq/node/internal/refusal"
 	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -191,7 +192,9 @@ func (s *Server) intercept(next connect.UnaryFunc) connect.UnaryFunc {
 		}
 		if _, ok := err.(*connect.Error); !ok {
 			e := refusal.Of(err)
-			s.onRefusal(e.Code)
+			if !leftPoll(ctx, req, e) {
+				s.onRefusal(e.Code)
+			}
 			if e.Code == code.Internal {
 				s.log.Error("call failed", zap.String("procedure", req.Spec().Procedure), zap.Error(err))
 			}
@@ -222,4 +225,10 @@ func deadlineOf(req any) time.Duration {
 		return defaultDeadline
 	}
 	return time.Duration(r.GetWaitMs())*time.Millisecond + longPollSlack
+}
+
+// leftPoll reports whether a receive has ended only because its client has left, which is no fault of the fleet.
+func leftPoll(ctx context.Context, req connect.AnyRequest, e *code.Error) bool {
+	_, polls := req.Any().(*tierqv1.ReceiveRequest)
+	return polls && e.Code == code.DeadlineExceeded && context.Cause(ctx) == context.Canceled
 }
