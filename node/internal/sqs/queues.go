@@ -75,12 +75,12 @@ func (c *call) pageOf(names []string) (page wire.QueueList, _ error) {
 }
 
 // within returns a number of the request, or preset if the request has none.
-func within(parameter string, n *int64, low, high, preset int64) (int64, error) {
+func within(parameter string, n *wire.Integer, low, high, preset int64) (int64, error) {
 	switch {
 	case n == nil:
 		return preset, nil
-	case *n >= low && *n <= high:
-		return *n, nil
+	case int64(*n) >= low && int64(*n) <= high:
+		return int64(*n), nil
 	case low == 0:
 		return 0, wire.InvalidValue(parameter, *n, "Must be >= 0 and <= "+strconv.FormatInt(high, 10)+", if provided.")
 	}

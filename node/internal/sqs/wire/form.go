@@ -166,7 +166,7 @@ func (f *form) attributes(p *parameter, name string) Attributes {
 	return attributes
 }
 
-func (f *form) number(p *parameter, name string) *int64 {
+func (f *form) number(p *parameter, name string) *Integer {
 	text := p.optional(name)
 	if text == nil {
 		return nil
@@ -175,5 +175,5 @@ func (f *form) number(p *parameter, name string) *int64 {
 	if err != nil && f.fault == nil {
 		f.fault = InvalidValue(name, *text, "Must be an integer.")
 	}
-	return &n
+	return new(Integer(n))
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"math"
 	"reflect"
 	"strconv"
 	"strings"
@@ -75,6 +76,20 @@ func (t *Text) UnmarshalJSON(quoted []byte) error {
 		*t += "\xff"
 	}
 	return err
+}
+
+// UnmarshalJSON drops a fraction. JavaScript's SDK sends a computed number of seconds as it is.
+func (n *Integer) UnmarshalJSON(text []byte) error {
+	whole, err := strconv.ParseInt(string(text), 10, 64)
+	if err != nil {
+		f, err := strconv.ParseFloat(string(text), 64)
+		if err != nil || math.Abs(f) > 1<<53 {
+			return &json.UnmarshalTypeError{Value: "value", Type: reflect.TypeFor[int64]()}
+		}
+		whole = int64(math.Floor(f))
+	}
+	*n = Integer(whole)
+	return nil
 }
 
 // hasLoneSurrogate reads a valid JSON string.

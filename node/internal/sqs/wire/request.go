@@ -23,7 +23,7 @@ type Request struct {
 	QueueName       string
 	QueueNamePrefix string
 	NextToken       string
-	MaxResults      *int64
+	MaxResults      *Integer
 
 	Attributes map[string]Text
 	Tags       map[string]Text // CreateQueue spells it "tags"
@@ -32,8 +32,8 @@ type Request struct {
 	AttributeNames              []string
 	MessageSystemAttributeNames []string
 	MessageAttributeNames       []string
-	MaxNumberOfMessages         *int64
-	WaitTimeSeconds             *int64
+	MaxNumberOfMessages         *Integer
+	WaitTimeSeconds             *Integer
 	ReceiveRequestAttemptID     *Text `json:"ReceiveRequestAttemptId"`
 
 	Label         string
@@ -42,7 +42,7 @@ type Request struct {
 
 	SourceArn                    string
 	DestinationArn               string
-	MaxNumberOfMessagesPerSecond *int64
+	MaxNumberOfMessagesPerSecond *Integer
 	TaskHandle                   string
 }
 
@@ -51,15 +51,18 @@ type Entry struct {
 	ID string `json:"Id"`
 
 	MessageBody             Text
-	DelaySeconds            *int64
+	DelaySeconds            *Integer
 	MessageAttributes       Attributes
 	MessageSystemAttributes Attributes
 	MessageDeduplicationID  *Text `json:"MessageDeduplicationId"`
 	MessageGroupID          *Text `json:"MessageGroupId"`
 
 	ReceiptHandle     string
-	VisibilityTimeout *int64
+	VisibilityTimeout *Integer
 }
+
+// Integer is a number of a request.
+type Integer int64
 
 // Text is a string that stays invalid UTF-8 if it was sent so, or with half of a surrogate pair.
 type Text string
