@@ -7,6 +7,7 @@ import (
 	"github.com/tierq/tierq/node/internal/fleet"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
 )
 
 // group reads the group of a call, after a barrier.
@@ -34,6 +35,7 @@ func (n *Node) CreateGroup(ctx context.Context, r api.CreateGroup) (api.GroupInf
 		return api.GroupInfo{}, err
 	}
 	have, exists := part.State().GroupByName(r.Name)
+	named := r.Config.DeadLetterQueue
 	if !exists {
 		r = withSQSPolicy(q, r)
 	}
@@ -45,7 +47,9 @@ func (n *Node) CreateGroup(ctx context.Context, r api.CreateGroup) (api.GroupInf
 	}
 	// Skip the check if the group exists with this dead-letter queue: the call is a repeat.
 	if !exists || have.Config.DeadLetterQueue != r.Config.DeadLetterQueue {
-		if err := n.mayNameDeadLetterQueue(ctx, part.Shard(), r.Config.DeadLetterQueue); err != nil {
+		// The policy of an SQS queue outlasts its dead-letter queue, and must not keep receives from their group.
+		err := n.mayNameDeadLetterQueue(ctx, part.Shard(), r.Config.DeadLetterQueue)
+		if err != nil && (named != "" || !code.Is(err, code.UnknownQueue)) {
 			return api.GroupInfo{}, err
 		}
 	}
@@ -106,7 +110,7 @@ func (n *Node) ConfigureGroup(ctx context.Context, name string, p api.Partition,
 			return api.GroupInfo{}, err
 		}
 	}
-	return g.Configure(ctx, cfg, version)
+	return g.Configure(ctx, n.asSQSGroup(g, cfg), version)
 }
 
 // PauseGroup implements api.Backend.

@@ -12,7 +12,9 @@ import (
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/fleet"
 	"github.com/tierq/tierq/node/internal/intake"
+	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/node/internal/sqs"
+	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -58,7 +60,7 @@ func sqsFront(n *Node, public *api.Server, gate *intake.Gate, count func(code.Co
 	return sqs.Front(sqs.Options{
 		URL: n.cfg.SQS.URL, Signed: n.cfg.needsTokens(), FIFOPartitions: n.cfg.SQS.FIFOPartitions,
 		Deletions: n.deletions, Services: public.Services(), Catalog: sqsCatalog{n.member, n.raft}, Keys: n.access,
-		Tasks: n.moveTasks, Gate: gate,
+		Tasks: n.moveTasks, Gate: gate, Policies: n.monitor.Policies,
 		Seat: n.quotas.SeatReceive, CheckBrowser: n.cfg.validBrowserPolicy().Check,
 		Now: n.raft.Clock().Wall, OnRefusal: count, Logger: n.log, Registerer: n.registry,
 	}, rest)
@@ -77,4 +79,13 @@ func withSQSPolicy(q catalog.Queue, r api.CreateGroup) api.CreateGroup {
 		r.Config, _ = sqs.DefaultGroup(q)
 	}
 	return r
+}
+
+// asSQSGroup completes the next policy of an SQS queue's default group.
+func (n *Node) asSQSGroup(g partition.Group, next queue.GroupConfig) queue.GroupConfig {
+	if g.Info().Name != api.DefaultGroup {
+		return next
+	}
+	q, _ := n.member.View().QueueOfShard(g.Shard())
+	return sqs.WithoutPolicy(q, g.Info().Config, next)
 }

@@ -32,6 +32,10 @@ func TestSQS(t *testing.T) {
 	s.run("native clients", testSQSBesideNativeClients)
 	s.run("queues", testSQSQueues)
 	s.run("move tasks", testSQSMoveTasks)
+	s.run("a policy goes away", testSQSPolicyGoesAway)
+	s.run("attributes follow the engine", testSQSAttributesFollowTheEngine)
+	s.run("receives add up", testSQSReceivesAddUp)
+	s.run("only a native group consumes", testSQSWithoutDefaultGroup)
 }
 
 func testSQSStaleHandles(s sqsClient) {

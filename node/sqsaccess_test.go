@@ -65,6 +65,13 @@ func TestSQSSignaturesRolesAndTenants(t *testing.T) {
 			s.requireFault(p.try(action, message), http.StatusForbidden, "AccessDenied")
 		}
 	}
+	sts := admin.other()
+	sts.service = "sts"
+	refusal := sts.try("GetCallerIdentity", nil)
+	s.requireFault(refusal, http.StatusBadRequest, "InvalidAction")
+	require.Contains(t, refusal.Message, "serves only SQS")
+	s.requireFault(sts.try("SendMessage", message), http.StatusBadRequest, "InvalidAction")
+
 	stranger.header = http.Header{"Tierq-Tenant": {testTenant}}
 	s.requireFault(stranger.try("SendMessage", message), 400, "AWS.SimpleQueueService.NonExistentQueue")
 	require.Empty(t, stranger.call("ListQueues", "", nil).QueueURLs)

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -32,6 +33,7 @@ type sqsClient struct {
 	query       bool
 	key, secret string // a request is signed if key is set
 	signedAt    time.Time
+	service     string // of the signature; "" is sqs
 	header      http.Header
 }
 
@@ -186,7 +188,7 @@ func (s sqsClient) sign(r *http.Request, body string) {
 		at = time.Now()
 	}
 	date := at.UTC().Format("20060102T150405Z")
-	scope, names := date[:8]+"/eu-west-1/sqs/aws4_request", "host;x-amz-target"
+	scope, names := date[:8]+"/eu-west-1/"+cmp.Or(s.service, "sqs")+"/aws4_request", "host;x-amz-target"
 	canonical := fmt.Sprintf("POST\n/\n\nhost:%s\nx-amz-target:%s\n\n%s\n%x",
 		r.Host, r.Header.Get("X-Amz-Target"), names, sha256.Sum256([]byte(body)))
 	text := fmt.Sprintf("AWS4-HMAC-SHA256\n%s\n%s\n%x", date, scope, sha256.Sum256([]byte(canonical)))

@@ -58,7 +58,7 @@ type Targets interface {
 	Publish(ctx context.Context, shard uint64, p queue.Publish) (queue.PublishResult, error)
 }
 
-// Options of an outbox; all are required but After, Exported and Logger.
+// Options of an outbox; all are required but After, Redrive, Exported and Logger.
 type Options struct {
 	Shard     uint64
 	Self      queue.ReplicaID
@@ -71,6 +71,8 @@ type Options struct {
 	Now func() time.Duration
 	// After is time.After; tests replace it.
 	After func(d time.Duration) <-chan time.Time
+	// Redrive, if set, gives dead letters back to their group, and returns how many it gave.
+	Redrive func(ctx context.Context, group string, letters []queue.Address) (int, error)
 	// Exported counts letters that were marked as exported, and those that were given up.
 	Exported func(exported, givenUp int)
 	// OnParked, if set, is called when an error stops a group's letters. It must not block.

@@ -172,7 +172,10 @@ func (s *step) run() error {
 	from := Origin{Queue: name, Partition: partition, Group: s.group.Name, Shard: o.Shard}
 	s.publish(list, from)
 	s.choose(list, from)
-	return s.propose()
+	if err := s.propose(); err != nil {
+		return err
+	}
+	return s.giveBack(list)
 }
 
 // publish publishes the exporting letters to all targets at once, in the order of their numbers, and notes those that

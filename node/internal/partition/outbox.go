@@ -33,6 +33,17 @@ func (p *Partition) PublishExport(ctx context.Context, pub queue.Publish) (queue
 	return out.result, out.err
 }
 
+// redriveWaiting is outbox.Options.Redrive.
+func (p *Partition) redriveWaiting(ctx context.Context, group string, letters []queue.Address) (n int, _ error) {
+	results, err := p.keeper.Redrive(ctx, group, letters, 0)
+	for _, r := range results {
+		if r.Code == code.OK {
+			n++
+		}
+	}
+	return n, err
+}
+
 // ParkedExport is why the dead letters of a group do not go on, as its home knows.
 func (p *Partition) ParkedExport(id queue.GroupID) *api.ParkedExport {
 	at, ok := p.outbox.Parked(id)

@@ -171,7 +171,7 @@ func Open(o Options) (*Partition, error) {
 	p.outbox = outbox.New(outbox.Options{
 		Shard: o.Shard, Self: o.Self, State: o.State, Targets: o.Targets, Propose: p.proposeForHome,
 		ReadIndex: p.raft.ReadIndex, Stamp: p.raft.Stamp, Now: p.boot, Logger: p.log,
-		Exported: o.Metrics.countExports, OnParked: o.Metrics.parked.Inc,
+		Exported: o.Metrics.countExports, OnParked: o.Metrics.parked.Inc, Redrive: p.redriveWaiting,
 	})
 	p.groups.Store(true)
 	p.moved.Store(true)

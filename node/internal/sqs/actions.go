@@ -55,6 +55,8 @@ var actions = map[string]action{
 func (c *call) action() (action, error) {
 	a, known := actions[c.Action]
 	switch method := c.http.Method; {
+	case !known && c.caller.callsOtherService():
+		return a, onlySQS()
 	case c.Action == "":
 		return a, wire.UnknownOperation.With("The request names no action.")
 	case !known, a.queueless && c.claim != asJSON && queuePath.MatchString(c.http.URL.Path):

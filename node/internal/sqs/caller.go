@@ -55,8 +55,20 @@ func (c *call) identify() error {
 			"The request must be signed: `tierq token create --sqs` prints the credentials.")
 	case !known:
 		return c.unknownKey()
+	case who.callsOtherService():
+		return onlySQS()
 	}
 	return c.badSignature(who.signature.CheckClaims(time.Now()))
+}
+
+// callsOtherService reports whether the request is signed for another service of AWS, such as STS or SNS.
+func (c *caller) callsOtherService() bool {
+	return c.signature != nil && c.signature.Service != "" && c.signature.Service != "sqs"
+}
+
+func onlySQS() error {
+	return wire.InvalidAction.With("The request is signed for another service, and this endpoint serves only SQS: " +
+		"see docs/use/sqs.md.")
 }
 
 func (c *call) verify(body []byte) error {

@@ -1,8 +1,12 @@
 package sqs
 
 import (
+	"cmp"
 	"context"
 	"maps"
+	"strconv"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/tierq/tierq/node/internal/sqs/wire"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -22,11 +26,8 @@ func (c *call) setAttributes(ctx context.Context) (any, error) {
 	if err := c.configureGroup(ctx, q, ch); err != nil {
 		return nil, err
 	}
-	if seconds, ok := ch[retentionPeriod]; ok {
-		set := func(ctx context.Context) error { return c.setRetention(ctx, q.Name, millis(seconds)) }
-		if err := persist(ctx, set); err != nil {
-			return nil, err
-		}
+	if err := persist(ctx, func(ctx context.Context) error { return c.configureQueue(ctx, q, ch) }); err != nil {
+		return nil, err
 	}
 	return nil, c.relabel(ctx, func(_ target, l labels) error { return ch.store(l) })
 }
@@ -50,13 +51,23 @@ func (c *call) checkChanges(ctx context.Context, q target) (changes, error) {
 	return ch, c.checkRedrive(ctx, q.Name, q.fifo(), ch)
 }
 
-func (c *call) setRetention(ctx context.Context, name string, ms uint64) error {
-	resp, err := once(ctx, c.Services.Queues.DescribeQueue, &tierqv1.DescribeQueueRequest{Name: name})
-	options := resp.GetQueue().GetOptions()
-	if err != nil || options.GetTtlMs() == ms {
+// configureQueue carries changes to the queue's options. The limit of bodies only rises, because a dead-letter queue
+// takes messages above its MaximumMessageSize.
+func (c *call) configureQueue(ctx context.Context, q target, ch changes) error {
+	size, _ := strconv.ParseUint(ch[maximumSize], 10, 32)
+	ttl := millis(ch[retentionPeriod])
+	if ttl == 0 && size <= uint64(q.Options.MaxBodyBytes) {
+		return nil
+	}
+	resp, err := once(ctx, c.Services.Queues.DescribeQueue, &tierqv1.DescribeQueueRequest{Name: q.Name})
+	if err != nil {
 		return err
 	}
-	options.TtlMs = ms
-	_, err = once(ctx, c.Services.Admin.ConfigureQueue, &tierqv1.ConfigureQueueRequest{Queue: name, Options: options})
+	have := resp.GetQueue().GetOptions()
+	want := proto.CloneOf(have)
+	want.TtlMs, want.MaxBodyBytes = cmp.Or(ttl, have.TtlMs), max(have.MaxBodyBytes, uint32(size))
+	if !proto.Equal(have, want) {
+		_, err = once(ctx, c.Services.Admin.ConfigureQueue, &tierqv1.ConfigureQueueRequest{Queue: q.Name, Options: want})
+	}
 	return err
 }

@@ -43,7 +43,11 @@ func (c *call) createQueue(ctx context.Context) (any, error) {
 			return nil, err
 		}
 	}
-	if _, madeBySQS := DefaultGroup(q.Queue); madeBySQS {
+	_, needsGroup := DefaultGroup(q.Queue)
+	if needsGroup && !isNew {
+		needsGroup, err = c.wantsGroup(ctx, q.Name)
+	}
+	if needsGroup && err == nil {
 		_, err = c.ensureGroup(ctx, q.Name)
 	}
 	if isNew && refused(err, code.InvalidArgument, code.QuotaExceeded, code.LimitReached, code.Malformed) {

@@ -40,9 +40,15 @@ func (c *call) valuesOf(ctx context.Context, q target, names []string) (wire.Pai
 	known := wire.Pairs{
 		queueARN:     c.arnOf(q.Name),
 		created:      cmp.Or(q.Labels[attributePrefix+created], "0"),
-		lastModified: cmp.Or(q.Labels[attributePrefix+lastModified], "0"),
+		lastModified: cmp.Or(q.Labels[attributePrefix+lastModified], q.Labels[attributePrefix+created], "0"),
+		maximumSize:  strconv.Itoa(q.sizeLimit()),
 	}
-	inShards := []string{visibilityTimeout, countVisible, countHidden, countDelayed}
+	if slices.Contains(names, visibilityTimeout) || slices.Contains(names, redrivePolicy) {
+		if err := c.addPolicy(ctx, q, known); err != nil {
+			return nil, err
+		}
+	}
+	inShards := []string{countVisible, countHidden, countDelayed}
 	if slices.ContainsFunc(names, func(name string) bool { return slices.Contains(inShards, name) }) {
 		if err := c.addState(ctx, q, known); err != nil {
 			return nil, err

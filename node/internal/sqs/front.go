@@ -8,6 +8,7 @@ package sqs
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"strings"
 	"time"
@@ -24,6 +25,7 @@ import (
 	"github.com/tierq/tierq/node/internal/sqs/sigv4"
 	"github.com/tierq/tierq/node/internal/sqs/wire"
 	"github.com/tierq/tierq/queue"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -33,6 +35,8 @@ const (
 	callTimeout = 15 * time.Second
 	// smallForm is above the size of every form that settles messages.
 	smallForm = 4 << 10
+	// clientGone is the code under which a request is counted whose client has not waited for the answer.
+	clientGone = "ClientGone"
 )
 
 // Catalog is this host's access to the fleet's catalog.
@@ -64,6 +68,8 @@ type Options struct {
 	Keys     Keys
 	Tasks    *movetask.Tasks
 	Gate     *intake.Gate
+	// Policies returns, by queue of the caller's tenant, the policy of one group as the hosts have lately reported it.
+	Policies func(ctx context.Context, group string) (map[string]*tierqv1.GroupConfig, error)
 	// Seat lets a receive count against its tenant's quota of waiting calls, until leave is called.
 	Seat func(context.Context) (_ context.Context, leave func())
 	// CheckBrowser refuses a request of a foreign web page.
@@ -226,9 +232,8 @@ func (c *call) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	result, err := c.run(r.Context(), hold)
 	if err == nil && c.unsent != nil && r.Context().Err() != nil {
-		// A client that has only closed its sending side still reads the fault.
 		c.unsent()
-		err = wire.ServiceUnavailable.With("The connection was closed before the answer: receive again.")
+		err = context.Canceled
 	}
 	if err != nil {
 		c.refuse(w, err)
@@ -264,9 +269,23 @@ func (c *call) run(ctx context.Context, hold *intake.Hold) (any, error) {
 }
 
 func (c *call) refuse(w http.ResponseWriter, err error) {
+	if c.abandoned(err) {
+		c.count(clientGone)
+		// A client that has only closed its sending side still reads the fault.
+		c.reply.Refuse(w, wire.ServiceUnavailable.With("The connection was closed before the answer: call again."))
+		return
+	}
 	fault := c.faultOf(err)
 	c.count(fault.Code)
 	c.reply.Refuse(w, fault)
+}
+
+// abandoned reports whether a call has failed only because its client has left. A call that has met a fault of
+// the fleet before ends with that fault.
+func (c *call) abandoned(err error) bool {
+	_, own := errors.AsType[*wire.Fault](err)
+	cutShort := errors.Is(err, context.Canceled) || refused(err, code.DeadlineExceeded)
+	return !own && cutShort && c.http.Context().Err() != nil
 }
 
 func (c *call) count(code string) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/sqs/wire"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
@@ -43,6 +44,38 @@ func (ch changes) applyTo(g *tierqv1.GroupConfig) bool {
 	return hides || redrives
 }
 
+// WithoutPolicy completes a change that takes the dead-letter queue from the default group of a queue of SQS. SQS shows
+// no dead letter of a group, so such a group must make none.
+func WithoutPolicy(of catalog.Queue, had, next queue.GroupConfig) queue.GroupConfig {
+	ofSQS := of.Labels[attributePrefix+created] != "" || of.Labels[attributePrefix+redrivePolicy] != ""
+	if ofSQS && had.DeadLetterQueue != "" && next.DeadLetterQueue == "" {
+		next.UnlimitedAttempts = true
+	}
+	return next
+}
+
+// groupsOf returns a queue's groups in partition 0, which decides about their policies.
+func (c *call) groupsOf(ctx context.Context, name string) ([]*tierqv1.Group, error) {
+	resp, err := ask(ctx, c.Services.Groups.ListGroups, &tierqv1.ListGroupsRequest{Queue: name, Partition: new(uint32)})
+	return resp.GetGroups(), err
+}
+
+// addPolicy adds the attributes that the default group holds. Without that group the labels hold them.
+func (c *call) addPolicy(ctx context.Context, q target, values wire.Pairs) error {
+	groups, err := c.groupsOf(ctx, q.Name)
+	if g := defaultGroupIn(groups).GetConfig(); g != nil {
+		values[visibilityTimeout] = strconv.FormatUint(g.GetLeaseMs()/1000, 10)
+		values[redrivePolicy] = c.redriveOf(q, g)
+	}
+	return err
+}
+
+// wantsGroup reports false for a queue that only other groups consume. A default group would keep every message there.
+func (c *call) wantsGroup(ctx context.Context, name string) (bool, error) {
+	groups, err := c.groupsOf(ctx, name)
+	return len(groups) == 0 || defaultGroupIn(groups) != nil, err
+}
+
 // ensureGroup creates the default group in the partitions that lack it, and returns the group.
 func (c *call) ensureGroup(ctx context.Context, name string) (*tierqv1.Group, error) {
 	resp, err := ask(ctx, c.Services.Groups.CreateGroup,
@@ -54,6 +87,10 @@ func (c *call) ensureGroup(ctx context.Context, name string) (*tierqv1.Group, er
 func (c *call) configureGroup(ctx context.Context, q target, ch changes) error {
 	if !ch.applyTo(new(tierqv1.GroupConfig)) {
 		return nil
+	}
+	_, madeBySQS := DefaultGroup(q.Queue) // The labels of such a queue reach a later group.
+	if wanted, err := c.wantsGroup(ctx, q.Name); err != nil || !wanted && madeBySQS {
+		return err
 	}
 	return persist(ctx, func(ctx context.Context) error {
 		g, err := c.ensureGroup(ctx, q.Name)

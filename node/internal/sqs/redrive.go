@@ -1,13 +1,18 @@
 package sqs
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"slices"
+	"strconv"
 
+	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/sqs/wire"
 	"github.com/tierq/tierq/queue"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
 )
 
 const maxAllowedSources = 10
@@ -48,7 +53,30 @@ func normalRedrive(value string) (string, error) {
 	return compact(r), nil
 }
 
-// deadLetterQueue returns the name in the queue's RedrivePolicy, or "".
+// redriveOf words a group's policy as a RedrivePolicy, or "" if no number of receives moves a message. The label only
+// supplies the client's spelling of the ARN.
+func (c *call) redriveOf(q target, g *tierqv1.GroupConfig) string {
+	name := redriveTarget(g)
+	if name == "" {
+		return ""
+	}
+	r, labelled, _, _ := parseRedrive(q.attribute(redrivePolicy))
+	if labelled != name {
+		r.ARN = c.arnOf(name)
+	}
+	r.Count = json.Number(strconv.FormatUint(uint64(g.GetMaxAttempts()), 10))
+	return compact(r)
+}
+
+// redriveTarget returns the queue that gets a group's messages after too many receives, or "".
+func redriveTarget(g *tierqv1.GroupConfig) string {
+	if g.GetUnlimitedAttempts() {
+		return ""
+	}
+	return g.GetDeadLetterQueue()
+}
+
+// deadLetterQueue returns the name in the label of the queue's RedrivePolicy, or "".
 func (q target) deadLetterQueue() string {
 	policy := q.attribute(redrivePolicy)
 	if policy == "" {
@@ -125,7 +153,29 @@ func isFault(err error, kind wire.Kind) bool {
 
 // sourcesOf returns the names of the queues whose RedrivePolicy names a queue.
 func (c *call) sourcesOf(ctx context.Context, name string) ([]string, error) {
-	return c.namesOf(ctx, func(q target) bool { return q.deadLetterQueue() == name })
+	// A read of every queue's group would wake all partitions. A label misses changes by other clients, and the hosts'
+	// reports are some seconds old, so the group is read if the two disagree.
+	reported, err := c.Policies(ctx, api.DefaultGroup)
+	if err != nil {
+		return nil, err
+	}
+	var failure error
+	names, err := c.namesOf(ctx, func(q target) bool {
+		labelled := q.deadLetterQueue() == name
+		if labelled == (redriveTarget(reported[q.Name]) == name) || failure != nil {
+			return labelled
+		}
+		groups, err := c.groupsOf(ctx, q.Name)
+		if refused(err, code.UnknownQueue) {
+			return false
+		}
+		failure = err
+		if g := defaultGroupIn(groups); g != nil {
+			return redriveTarget(g.GetConfig()) == name
+		}
+		return labelled
+	})
+	return names, cmp.Or(err, failure)
 }
 
 func (c *call) listSources(ctx context.Context) (any, error) {

@@ -2,9 +2,11 @@ package sqs
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/internal/sqs/wire"
 )
 
@@ -28,6 +30,9 @@ func addTags(l labels, tags map[string]wire.Text) error {
 	for key, value := range tags {
 		if key == "" || !isShortText(key, maxTagKeyRunes) || !isShortText(string(value), maxTagValueRunes) {
 			return wire.InvalidValue("Tags", key, "A tag has a key of 1 to 128 characters, and a value of up to 256.")
+		}
+		if room := catalog.MaxLabelKeyBytes - len(tagPrefix); len(key) > room {
+			return wire.InvalidValue("Tags", key, fmt.Sprintf("A tag's key has at most %d bytes: shorten it.", room))
 		}
 		l[tagPrefix+key] = string(value)
 	}

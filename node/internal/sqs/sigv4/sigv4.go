@@ -36,6 +36,7 @@ var ErrMismatch = errors.New("the signature does not match: check the secret acc
 type Signature struct {
 	AccessKeyID string
 	Region      string
+	Service     string
 
 	request *http.Request
 	scope   []string // day, region, service, terminator
@@ -71,7 +72,7 @@ func Of(r *http.Request) *Signature {
 		s.date, s.expires = q.Get("X-Amz-Date"), q.Get("X-Amz-Expires")
 	}
 	if parts := strings.Split(credential, "/"); len(parts) == 5 {
-		s.AccessKeyID, s.Region, s.scope = parts[0], parts[2], parts[1:]
+		s.AccessKeyID, s.Region, s.Service, s.scope = parts[0], parts[2], parts[3], parts[1:]
 	}
 	return s
 }
