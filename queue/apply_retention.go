@@ -87,6 +87,7 @@ func (t *tx) setOptions(c *Retention) {
 		if m.Options.Mode != was.Mode {
 			t.reviewAll()
 		}
+		t.changeRetention(was.TTLMs)
 	}
 	m.Retired = m.Retired || c.Retire
 	t.raiseLevel(c.FormatLevel)

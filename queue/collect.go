@@ -73,7 +73,7 @@ func (t *tx) mayBeFinished(first, last Address) {
 func (t *tx) reviewAll() {
 	t.mayBeFinished(1, t.meta.Last)
 	t.lives.touched.add(1, t.meta.Last)
-	t.lives.reread = t.meta.FormatLevel < LevelCollect && t.meta.Counters.Parked > 0
+	t.lives.reread = t.lives.reread || t.meta.FormatLevel < LevelCollect && t.meta.Counters.Parked > 0
 }
 
 // beginCollecting takes over a state of a lower level, which has noted nothing.

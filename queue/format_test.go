@@ -46,6 +46,7 @@ func storedValues(t testing.TB) map[string][]byte {
 	collecting := raised
 	collecting.FormatLevel, collecting.expiringTo = LevelCollect, 470
 	collecting.KeptTo, collecting.KeptUntil = 99, 1_764_457_500_000
+	collecting.LapsedTo = 1_764_457_100_000
 	collecting.unchecked.add(100, 110)
 	collecting.unchecked.add(400, 400)
 	collecting.checking.add(1, 300)

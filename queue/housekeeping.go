@@ -199,8 +199,9 @@ func nextKey(cursors ...*keyCursor) Address {
 
 func (k *housekeeper) reclaimable(w *wants, a Address, parked bool, h *messageHead) bool {
 	old := k.meta.FormatLevel < LevelLife
-	l := h.life()
+	l := k.meta.lifeOf(h)
 	if l.over(k.now) {
+		old = old || h.ofSQS && k.meta.FormatLevel < LevelCollect
 		ends, held := k.expiry(w, a, l)
 		k.found.held = k.found.held || held
 		return !held || ends && !old // at an old level apply would also end the life that a redrive began

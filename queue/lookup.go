@@ -79,6 +79,7 @@ func (s *QueueStateMachine) Browse(from Address, limit, maxBytes int) (list []St
 		if all || a <= k.kept || w.any(a) {
 			m, err := readMessage(a, cur == &parked, cur.value())
 			check(err)
+			k.meta.lengthen(&m)
 			list = append(list, m)
 			size += m.Bytes()
 		}
@@ -191,15 +192,20 @@ type MessageHead struct {
 	VisibleAt Stamp
 	ExpiresAt Stamp
 	Key       []byte
-	Bytes     int // of body, headers and key
+	Bytes     int  // of body, headers and key
+	OfSQS     bool // the message has the SQSHeader
 }
 
 // Head reads what is known of a message without copying its body; false when it does not exist (any more).
 func (s *QueueStateMachine) Head(a Address) (m MessageHead, ok bool, err error) {
+	meta := s.Meta()
 	for _, kind := range [...]byte{kindMessage, kindParked, kindMessage} { // it may be parked in between
 		ok, err = s.shard.View(appendKey1(nil, kind, uint64(a)), func(v []byte) error {
 			h, err := readHead(v)
 			m = MessageHead{Address: a, Stamp: h.stamp, VisibleAt: h.visibleAt, ExpiresAt: h.expiresAt, Key: bytes.Clone(h.key), Bytes: int(h.size)}
+			if m.OfSQS = h.ofSQS; m.OfSQS {
+				m.ExpiresAt = meta.lifeOf(&h).end
+			}
 			return err
 		})
 		if ok || err != nil {

@@ -18,6 +18,9 @@ type Meta struct {
 	// until KeptUntil, for a group that starts earlier.
 	KeptTo    Address
 	KeptUntil Stamp
+	// Messages of SQS that were published up to LapsedTo had expired when the time to live was raised, and keep their
+	// stored life.
+	LapsedTo Stamp
 }
 
 // Counters are exact, replicated sums of a shard.
@@ -88,6 +91,8 @@ type StoredMessage struct {
 	Key       []byte
 	Headers   []Header
 	Body      []byte
+
+	leastLife Stamp // see life.least
 }
 
 // RetryState is what failures left behind for one message of a group. The zero value: never failed.

@@ -103,6 +103,7 @@ func (s *QueueStateMachine) Message(a Address) (m StoredMessage, ok bool, err er
 			return err
 		})
 		if ok || err != nil {
+			s.lengthen(&m)
 			return m, ok, err
 		}
 	}
@@ -139,6 +140,7 @@ func (w *messageWalk) Message(a Address) (m StoredMessage, ok bool, err error) {
 		return w.s.Message(a) // parked, gone, or younger than the iterator
 	}
 	m, err = readMessage(a, false, w.inline.value())
+	w.s.lengthen(&m)
 	return m, err == nil, err
 }
 
@@ -262,7 +264,7 @@ func (l *lister) describe(a Address, parked bool) Deliverable {
 		d.Retry, err = readRetryState(l.retry.value())
 		check(err)
 	}
-	d.ExpiresAt = h.life().in(&d.Retry).end
+	d.ExpiresAt = l.meta.lifeOf(&h).in(&d.Retry).end
 	if d.HasLease = l.lease.has(a); d.HasLease {
 		d.Lease, err = readLease(l.lease.value())
 		check(err)
@@ -400,6 +402,7 @@ func (s *QueueStateMachine) DeadLetters(id GroupID, from Address, limit int, wit
 			}
 			d.Message, err = readMessage(a, true, parked.value())
 			check(err)
+			v.meta.lengthen(&d.Message)
 			bytes += d.Message.Bytes()
 		}
 		list = append(list, d)

@@ -39,5 +39,5 @@ func (t *tx) endedUnseen(a Address) bool {
 	}
 	h, err := readHead(value)
 	check(err)
-	return h.life().over(t.now())
+	return t.appliedLife(&h).over(t.now())
 }

@@ -166,7 +166,7 @@ func (m *metaValue) encode(dst []byte) []byte {
 	}
 	if format >= metaFormat3 {
 		dst = putUint(putUint(putUint(dst, uint64(m.expiringTo)), uint64(m.KeptTo)), uint64(m.KeptUntil))
-		dst = m.checking.encode(m.unchecked.encode(dst))
+		dst = putUint(m.checking.encode(m.unchecked.encode(dst)), uint64(m.LapsedTo))
 	}
 	dst = putUint(dst, uint64(m.Applied))
 	dst = putUint(dst, uint64(m.Clock))
@@ -200,6 +200,7 @@ func (m *metaValue) decode(b []byte) error {
 		m.expiringTo, m.KeptTo, m.KeptUntil = Address(r.uint()), Address(r.uint()), Stamp(r.uint())
 		m.unchecked.decode(&r)
 		m.checking.decode(&r)
+		m.LapsedTo = Stamp(r.uint())
 	}
 	m.Applied = Index(r.uint())
 	m.Clock = Stamp(r.uint())
@@ -253,6 +254,7 @@ type messageHead struct {
 	producer  Producer
 	seq       Seq
 	key       []byte
+	ofSQS     bool // set by read, from the first header
 }
 
 func (h *messageHead) put(dst []byte, priority byte) []byte {
@@ -293,6 +295,7 @@ func (h *messageHead) read(b []byte) (valueReader, error) {
 	if r.bad {
 		return r, r.done("message")
 	}
+	h.ofSQS = marksSQS(r)
 	return r, nil
 }
 

@@ -60,6 +60,7 @@ func (g *group) pump() {
 		return
 	}
 	if g.led != nil {
+		g.renewIfRevived()
 		g.led.unread = false // unless this round's picks say so again
 		if g.led.prompt() {
 			g.led.runOut(g.k.o.Boot(), g.k.o.Stamp())

@@ -163,16 +163,21 @@ type messageSource interface {
 // finished elsewhere (purged, cancelled), rescheduled, or is past its time to live.
 func (l *Ledger) load(from messageSource, e *entry, stamp queue.Stamp) (queue.StoredMessage, bool, error) {
 	m, ok, err := from.Message(e.address)
+	knownEnd := e.expiresAt
 	if ok && err == nil {
 		err = l.readLife(e, &m)
 	}
 	switch {
 	case err != nil:
 		return m, false, err
-	case !ok, m.ExpiresAt != 0 && m.ExpiresAt <= stamp:
+	case !ok:
 		l.drop(e)
 		return m, false, nil
-	case m.VisibleAt > stamp:
+	case m.ExpiresAt != 0 && m.ExpiresAt <= stamp:
+		l.lapses.note(e, &m)
+		l.drop(e)
+		return m, false, nil
+	case m.VisibleAt > stamp, e.expiresAt != knownEnd && e.notBefore > stamp: // The old end of its life has woken it.
 		l.requeue(e, max(e.notBefore, m.VisibleAt))
 		return m, false, nil
 	}

@@ -80,6 +80,7 @@ type Ledger struct {
 	// doubtful: an ack that was refused for a dead letter may be applied yet, and would finish the message if it were redriven before.
 	// So no redrive begins under this epoch.
 	doubtful bool
+	lapses   lapses
 
 	tracked  map[queue.Address]*entry
 	chains   map[string]*chain
