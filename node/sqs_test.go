@@ -384,11 +384,14 @@ func testSQSQueues(s sqsClient) {
 func TestSQSOverTime(t *testing.T) {
 	var ahead atomic.Int64
 	s := sqsFleet(t,
+		func(c *Config) { c.SQS.FIFOPartitions = 3 },
 		func(c *Config) { c.wall = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) } })
 	clocks := lifeFleet{adminFleet: &adminFleet{t: t, d: s.d, ctx: s.ctx}, ahead: &ahead}
 	pass := func(seconds int) { clocks.pass(time.Duration(seconds) * time.Second) }
 	testSQSDedupAndPurge(s, pass)
 	testSQSRetention(s, pass)
+	testSQSLongerRetention(s, pass)
+	testSQSDelayOfStoredMessages(s, pass)
 }
 
 // B13 and B18.
@@ -451,13 +454,14 @@ func testSQSRetention(s sqsClient, pass func(seconds int)) {
 		s.counts(dead, 0, 0, 0)
 
 		s.send(q, "younger", ids...)
-		s.configure(q, members{"DelaySeconds": "900"})
-		s.send(q, "delayed", ids...)
 		pass(600)
 		s.hide(q, leased, 0)
 		younger := s.receive(q, 1, "MaxNumberOfMessages", 10)
 		require.Equal(s, []string{"younger"}, bodiesOf(younger))
 		s.remove(q, younger...)
+		s.configure(q, members{"DelaySeconds": "900"})
+		s.send(q, "delayed", ids...)
+		pass(600)
 		pass(600)
 		require.Empty(s, s.poll(q))
 		s.counts(q, 0, 0, 0)

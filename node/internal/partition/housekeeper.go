@@ -56,6 +56,7 @@ func (p *Partition) housekeep(ctx context.Context) {
 				next = housekeepAsleep
 			}
 			k.follow(time.Now())
+			k.sqsDelay = sqsDelay{} // Another leader may see other delays meanwhile.
 			timer.Reset(next)
 		}
 	}
@@ -75,6 +76,7 @@ type housekeeper struct {
 	nextForget time.Time
 	gone       map[queue.Producer]bool // outboxes whose source was gone at the last look
 	balance    balance
+	sqsDelay   sqsDelay
 }
 
 // pause is the time until a leader's next round. A sleeping shard is looked at when its next chore is due.
@@ -82,7 +84,7 @@ func (k *housekeeper) pause(now time.Time) time.Duration {
 	if k.hurried {
 		return min(k.nextChores.Sub(now), k.tick)
 	}
-	busy := k.hasChores() || !k.configured.Load() || k.balance.result != nil
+	busy := k.hasChores() || !k.configured.Load() || k.balance.result != nil || k.sqsDelay.open()
 	if busy || k.quorum.Load() != QuorumHealthy || !k.asleep(k.shard) {
 		return k.tick
 	}
@@ -109,6 +111,9 @@ func (k *housekeeper) round(ctx context.Context) {
 	k.replaceHomes(ctx)
 	if err := k.raiseLevel(ctx); err != nil {
 		k.log.Debug("format level not raised yet", zap.Error(err))
+	}
+	if q, ok := k.fleet.View().QueueOfShard(k.shard); ok {
+		k.moveDelayed(ctx, q)
 	}
 	k.chores(ctx)
 	k.forget(ctx)

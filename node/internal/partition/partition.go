@@ -325,7 +325,7 @@ func (p *Partition) CatalogChanged(was, now *catalog.View) {
 	}
 }
 
-// concerns says whether a shard has other options or replicas in now than in was, which may be nil.
+// concerns says whether a shard has other options, labels or replicas in now than in was, which may be nil.
 func concerns(was, now *catalog.View, shard uint64) bool {
 	if was == nil {
 		return true
@@ -334,6 +334,10 @@ func concerns(was, now *catalog.View, shard uint64) bool {
 	has, hasAny := now.OptionsOf(shard)
 	before, _ := was.Placement(shard)
 	after, _ := now.Placement(shard)
+	old, _ := was.QueueOfShard(shard)
+	if q, _ := now.QueueOfShard(shard); q.LabelsVersion != old.LabelsVersion {
+		return true
+	}
 	return had != has || hadAny != hasAny || before.Deleted != after.Deleted || !slices.Equal(before.Replicas, after.Replicas)
 }
 

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tierq/tierq/node/internal/sqs/wire"
+	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
@@ -29,7 +30,30 @@ func (c *call) setAttributes(ctx context.Context) (any, error) {
 	if err := persist(ctx, func(ctx context.Context) error { return c.configureQueue(ctx, q, ch) }); err != nil {
 		return nil, err
 	}
-	return nil, c.relabel(ctx, func(_ target, l labels) error { return ch.store(l) })
+	if err := c.relabel(ctx, func(_ target, l labels) error { return ch.store(l) }); err != nil {
+		return nil, err
+	}
+	return nil, c.checkRetained(ctx, q, ch)
+}
+
+// checkRetained tells the caller if a host of an older version may remove the messages that a longer retention is to
+// keep. q is the queue before the change.
+func (c *call) checkRetained(ctx context.Context, q target, ch changes) error {
+	var older uint64
+	for _, shard := range q.Shards {
+		host, _ := c.Catalog.Behind(shard, queue.LevelCollect)
+		older = cmp.Or(older, host)
+	}
+	if older == 0 || q.Options.TTLMs == 0 || millis(ch[retentionPeriod]) <= q.Options.TTLMs {
+		return nil
+	}
+	resp, err := ask(ctx, c.Services.Queues.DescribeQueue, &tierqv1.DescribeQueueRequest{Name: q.Name})
+	if err != nil || resp.GetQueue().GetMessages() == 0 {
+		return err
+	}
+	return wire.OverLimit.With("The attributes are set, but host %d runs an older version, and may still remove "+
+		"stored messages after the old MessageRetentionPeriod of %d s: upgrade that host to keep them.",
+		older, q.Options.TTLMs/1000)
 }
 
 func (c *call) checkChanges(ctx context.Context, q target) (changes, error) {

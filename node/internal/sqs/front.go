@@ -45,6 +45,8 @@ type Catalog interface {
 	View() *catalog.View
 	Read(context.Context) (*catalog.View, error)
 	SetLabels(ctx context.Context, queueID, version uint64, labels map[string]string) error
+	// Behind names a host that keeps a shard from a format level: one that is too old, and one that has not reported.
+	Behind(shard uint64, level uint32) (older, unheard uint64)
 }
 
 // Keys finds whose an access key is.

@@ -8,14 +8,15 @@ import (
 	"unicode"
 
 	"github.com/tierq/tierq/node/internal/sqs/wire"
+	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
 // An attribute is a header with the attribute's name and value. The headers below hold the rest of an SQS message. No
 // attribute can have their names. They are stored with messages; do not rename.
 const (
-	// markHeader is empty, and marks a message that SQS has sent.
-	markHeader  = "sqs:message"
+	// markHeader is empty, and marks a message that SQS has sent. It must be the first header.
+	markHeader  = queue.SQSHeader
 	dedupHeader = "sqs:dedup-id"
 	traceHeader = "sqs:trace"
 	// typePrefix and an attribute's name hold its DataType, unless that is "String".

@@ -124,10 +124,12 @@ func receiveFault(q target, err error) error {
 	return err
 }
 
-// accept gives messages their handles, and removes those whose retention is over.
+// accept gives messages their handles. It removes those whose retention is over, and hides those whose delay is not.
 func (c *call) accept(ctx context.Context, q target, list []*tierqv1.Message) (fresh []incoming, _ error) {
 	var old []string
+	var early []incoming
 	now, clockErr := c.Now()
+	current := false // q is as new as the fleet's catalog
 	for _, one := range list {
 		if int(one.GetPartition()) >= len(q.Shards) { // The queue has grown.
 			grown, err := c.find(ctx, q.Name)
@@ -141,20 +143,32 @@ func (c *call) accept(ctx context.Context, q target, list []*tierqv1.Message) (f
 			Message: one, at: place{q.Shards[one.GetPartition()], one.GetAddress()},
 			handle: handle{one.GetReceipt(), time.Now().UnixMilli() + int64(one.GetLeaseMs())},
 		}
-		if clockErr == nil && m.outlived(q, uint64(now)) {
+		if clockErr == nil && m.outlived(q, uint64(now)) && !current { // The retention may have just been raised.
+			latest, err := c.find(ctx, q.Name)
+			if err != nil || latest.ID != q.ID {
+				c.Services.GiveBack(ctx, q.Name, list)
+				return nil, err
+			}
+			q, current = latest, true
+		}
+		switch {
+		case clockErr == nil && m.outlived(q, uint64(now)):
 			old = append(old, one.GetReceipt())
-		} else {
+		case clockErr == nil && m.delayLeft(q, now) > 0:
+			early = append(early, m)
+		default:
 			fresh = append(fresh, m)
 		}
 	}
+	c.hideEarly(ctx, q, early, now)
 	if old != nil { // A message that this ack misses comes again, and is removed then.
 		_, _ = once(ctx, c.Services.Groups.Ack, &tierqv1.AckRequest{Queue: q.Name, Receipts: old, Forward: true})
 	}
 	return fresh, nil
 }
 
-// outlived reports whether SQS has sent a message longer ago than its queue's retention. The engine fixes an expiry
-// when it stores a message, so it misses a dead letter's time in the source queue, and a retention that was shortened.
+// outlived reports whether SQS has sent a message longer ago than its queue's retention. The engine only lengthens a
+// stored life, so it misses a dead letter's time in the source queue, and a retention that was shortened.
 func (m incoming) outlived(q target, nowUnixMs uint64) bool {
 	_, bySQS := m.headers().lookUp(markHeader)
 	_, sqsQueue := q.Labels[attributePrefix+created]
