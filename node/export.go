@@ -12,6 +12,7 @@ import (
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/host/peer/peerv1"
 	"github.com/tierq/tierq/host/peer/peerv1/peerv1connect"
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/fleet"
 	"github.com/tierq/tierq/node/outbox"
@@ -200,6 +201,9 @@ func (n *Node) mayNameDeadLetterQueue(ctx context.Context, shard uint64, name st
 		q, err := n.member.Queue(ctx, last)
 		if code.Is(err, code.UnknownQueue) && len(way) > 1 {
 			continue // it is missing: nothing comes through it
+		}
+		if code.Is(err, code.UnknownQueue) { // Another tenant's queue of that name is of no use.
+			return code.New(code.UnknownQueue, "%s", advice.NoQueue(api.TenantOf(ctx), last))
 		}
 		if err != nil {
 			return err

@@ -164,7 +164,7 @@ func (n *Node) PauseQueue(ctx context.Context, name string, paused bool) (api.Qu
 		}
 		q, ok := fleet.QueueIn(ctx, v, name)
 		if !ok {
-			return api.QueueInfo{}, fleet.UnknownQueue(name)
+			return api.QueueInfo{}, fleet.UnknownQueue(ctx, v, name)
 		}
 		o := q.Options
 		o.Paused = paused

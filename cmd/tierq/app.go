@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -163,7 +164,9 @@ func (a *app) explain(c *cobra.Command, err error) (line string, exit int) {
 	return err.Error(), exitLocal
 }
 
+// complain prints one line on stderr. The commands that the line advises get the tenant that this command has named.
 func (a *app) complain(text string) {
+	text = advice.Within(a.auth.tenant, text)
 	fmt.Fprintln(a.err, "tierq: "+strings.Join(strings.Fields(text), " "))
 }
 

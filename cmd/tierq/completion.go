@@ -1,9 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -88,8 +88,8 @@ func (a *app) addCompletions(c *cobra.Command) {
 		// Registering fails only if the flag has a completion already, which then stays.
 		if words := flagWords[f.Name]; words != nil {
 			_ = c.RegisterFlagCompletionFunc(f.Name, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp))
-		} else if list := nameListers[f.Name]; list != nil {
-			_ = c.RegisterFlagCompletionFunc(f.Name, a.completeNames(list))
+		} else if nameListers[f.Name] != nil {
+			_ = c.RegisterFlagCompletionFunc(f.Name, a.completeNames(f.Name))
 		}
 	}
 	c.Flags().VisitAll(add)
@@ -102,11 +102,10 @@ func (a *app) addCompletions(c *cobra.Command) {
 		if strings.HasSuffix(what, "dir") || what == "path" || what == "file" {
 			return nil, cobra.ShellCompDirectiveDefault
 		}
-		list := nameListers[what]
-		if list == nil || c.Name() == "create" && what == c.Parent().Name() { // a new name
+		if nameListers[what] == nil || c.Name() == "create" && what == c.Parent().Name() { // a new name
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		names, directive := a.completeNames(list)(c, args, typed)
+		names, directive := a.completeNames(what)(c, args, typed)
 		if strings.HasSuffix(c.Use, "... DIR") { // The word may also be the directory.
 			directive = cobra.ShellCompDirectiveDefault
 		}
@@ -131,19 +130,43 @@ func placeholder(c *cobra.Command, i int) string {
 }
 
 // completeNames offers the names that begin with what is typed. It prints nothing, whatever goes wrong.
-func (a *app) completeNames(list nameLister) cobra.CompletionFunc {
+func (a *app) completeNames(what string) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 		quiet := *a
 		quiet.err = io.Discard
+		if len(args) > 0 && placeholder(cmd, 0) == "queue" {
+			tenant, name := splitTenant(cmd, args[0])
+			quiet.auth.tenant, args = cmp.Or(tenant, a.auth.tenant), []string{name}
+		}
+		ofQueue, prefix := strings.HasSuffix(what, "queue"), ""
+		if tenant, name := splitTenant(cmd, typed); ofQueue && tenant != "" {
+			quiet.auth.tenant, prefix, typed = tenant, tenant+"/", name
+		}
 		var names []string
-		ask := func(ctx context.Context, c *client.Client) (err error) {
-			names, err = list(ctx, c, args)
+		directive := cobra.ShellCompDirectiveNoFileComp
+		ask := func(ctx context.Context, c *client.Client) error {
+			found, err := nameListers[what](ctx, c, args)
+			names = offer(found, prefix, typed, "")
+			if err == nil && len(names) == 0 && ofQueue && quiet.auth.tenant == "" {
+				found, err = listTenantNames(ctx, c, nil) // Only an operator gets them.
+				if names = offer(found, "", typed, "/"); len(names) > 0 {
+					directive |= cobra.ShellCompDirectiveNoSpace
+				}
+			}
 			return err
 		}
 		_ = quiet.withClientFor(cmd.Context(), completionTimeout, ask)
-		// Some shells evaluate what they are offered, so only valid names get there.
-		return slices.DeleteFunc(names, func(name string) bool {
-			return !strings.HasPrefix(name, typed) || checkName("", name) != nil
-		}), cobra.ShellCompDirectiveNoFileComp
+		return names, directive
 	}
+}
+
+// offer returns the names that begin with typed, between before and after. Some shells evaluate what they are offered,
+// so only valid names get there.
+func offer(names []string, before, typed, after string) (offered []string) {
+	for _, name := range names {
+		if strings.HasPrefix(name, typed) && checkName("", name) == nil {
+			offered = append(offered, before+name+after)
+		}
+	}
+	return offered
 }

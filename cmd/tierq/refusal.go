@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"math"
 	"regexp"
 	"slices"
@@ -24,10 +25,21 @@ func (a *app) reword(c *cobra.Command, refused code.Code, line string) string {
 		return spelledMillis.ReplaceAllString(delayField.ReplaceAllString(line, "--$1 "), "$1")
 	case code.UnknownQueue, code.UnknownGroup:
 		return withFittingAdvice(c, line)
+	case code.NotPermitted:
+		return line + asPartitionNote(c, a.auth.tenant)
 	case code.AuthFailed:
 		return line + a.auth.source()
 	}
 	return line
+}
+
+// asPartitionNote explains the refusal of a tenant to a user who may have meant QUEUE/PARTITION.
+func asPartitionNote(c *cobra.Command, tenant string) string {
+	name := c.Flags().Arg(0)
+	if tenant == "" || c.Flags().Changed("tenant") || placeholder(c, 0) != "queue" || !isNumber(name) {
+		return ""
+	}
+	return fmt.Sprintf(" (%s/%s is read as TENANT/QUEUE: if it is a partition, say only %[1]s)", tenant, name)
 }
 
 var (

@@ -179,7 +179,7 @@ func TestAnAdminAtAnOlderHost(t *testing.T) {
 func TestShardCommandsRefuseBadUse(t *testing.T) {
 	s := (&checkShell{status: statusOf(nil, "ok", "ok")}).start(t, "2")
 	for line, want := range map[string]string{
-		"shard check acme/q":             "name a tenant with --tenant",
+		"shard check acme/q/x":           "use a number from 0",
 		"shard check q/4294967296":       "use a number from 0",
 		"shard diff /0":                  "queue name",
 		"shard digest q/0 --partition 1": "leave out --partition",

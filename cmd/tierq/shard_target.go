@@ -35,7 +35,7 @@ func (a *app) targets(ctx context.Context, text string, in partitionFlag) ([]tar
 	if named {
 		n, err := strconv.ParseUint(number, 10, 32)
 		if err != nil {
-			return nil, usagef("partition %q: use a number from 0, and name a tenant with --tenant", number)
+			return nil, usagef("partition %q: use a number from 0", number)
 		}
 		if in.given != nil {
 			return nil, usagef("%s names a partition: leave out --partition", text)

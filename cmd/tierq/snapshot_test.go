@@ -38,7 +38,7 @@ func TestSnapshotOffline(t *testing.T) {
 	}
 	for _, args := range [][]string{
 		{"snapshot", "save", dir}, {"snapshot", "save", "--all", "orders", dir}, {"snapshot", "save", "$x", dir},
-		{"snapshot", "verify", filepath.Join(dir, "none")}, {"snapshot", "restore", one, "--as", "a/b"},
+		{"snapshot", "verify", filepath.Join(dir, "none")}, {"snapshot", "restore", one, "--as", "a b"},
 		{"shard", "recover", dir}, {"shard", "recover", filepath.Join(dir, "none"), dir},
 	} {
 		_, errs, exit = s.run(args...)

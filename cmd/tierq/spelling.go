@@ -17,7 +17,8 @@ var aliases = map[string][]string{
 	"list": {"ls"}, "delete": {"rm"}, "remove": {"rm"}, "describe": {"show", "info"},
 }
 
-// easeTyping gives c and every command below it its aliases, units and completions, so no command can lack them.
+// easeTyping gives c and every command below it its aliases, units, completions and full names of queues, so no
+// command can lack them.
 func (a *app) easeTyping(c *cobra.Command) {
 	c.Aliases = append(c.Aliases, aliases[c.Name()]...)
 	if c.HasSubCommands() && c.HasParent() && (c.Name() == "host" || c.Name() == "token") {
@@ -26,6 +27,7 @@ func (a *app) easeTyping(c *cobra.Command) {
 	c.Flags().VisitAll(acceptUnits)
 	c.PersistentFlags().VisitAll(acceptUnits)
 	a.addCompletions(c)
+	acceptFullNames(c)
 	for _, sub := range c.Commands() {
 		a.easeTyping(sub)
 	}

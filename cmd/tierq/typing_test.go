@@ -58,7 +58,8 @@ func TestDailyTyping(t *testing.T) {
 	}{
 		{"commands", typeCommands}, {"units", typeUnits}, {"refusals", typeRefusals}, {"options", typeOptions},
 		{"files", typeFiles}, {"token files", typeTokenFiles}, {"json", typeJSON}, {"cut lists", typeCutLists},
-		{"counts", typeCounts}, {"full queue", typeFullQueue}, {"completion", typeCompletion},
+		{"counts", typeCounts}, {"full queue", typeFullQueue}, {"full names", typeFullNames},
+		{"completion", typeCompletion},
 	} {
 		t.Run(part.name, func(t *testing.T) { part.run(f.in(t)) })
 	}

@@ -124,7 +124,7 @@ func Authorize(bearers Bearers, onRefusal func(code.Code), next http.Handler) ht
 			http.Error(w, refused.Error(), status)
 			return
 		}
-		ctx := withRights(r.Context(), Rights{Roles: caller.Roles, ByToken: true})
+		ctx := withRights(r.Context(), Rights{Roles: caller.Roles, ByToken: true, NamesTenant: namesTenant(r)})
 		next.ServeHTTP(w, r.WithContext(WithTenant(ctx, caller.Tenant)))
 	})
 }

@@ -10,6 +10,8 @@ type Rights struct {
 	Roles Role
 	// ByToken is false if the fleet wants no tokens.
 	ByToken bool
+	// NamesTenant is true if the call has said for which tenant it is.
+	NamesTenant bool
 }
 
 // Has reports whether the caller has a role, or a role that includes it.
@@ -32,6 +34,9 @@ func RightsOf(ctx context.Context) Rights {
 // asOperator grants every call the rights of an operator.
 func asOperator(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		next.ServeHTTP(w, r.WithContext(withRights(r.Context(), Rights{Roles: RoleOperator})))
+		rights := Rights{Roles: RoleOperator, NamesTenant: namesTenant(r)}
+		next.ServeHTTP(w, r.WithContext(withRights(r.Context(), rights)))
 	})
 }
+
+func namesTenant(r *http.Request) bool { return r.Header.Get(tenantHeader) != "" }

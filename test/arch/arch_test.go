@@ -22,6 +22,7 @@ type rule struct {
 
 // rules is the whole table: a package that is not in it fails, and so does an arrow that is not in it.
 var rules = map[string]rule{
+	"internal/advice":                   {},
 	"queue/stdlog":                      {ours: []string{"queue/stdlog/internal/saved"}},
 	"queue/stdlog/internal/saved":       {},
 	"node/internal/address":             {},
@@ -146,6 +147,7 @@ func check(t *testing.T, name string, r rule, imp string) {
 		imp == "github.com/cockroachdb/pebble":
 		t.Errorf("%s imports pebble v1 (%s): it breaks the Raft engine's build, use pebble/v2", name, imp)
 	case imp == module+"/queue/stdlog" && r.dragonboat: // It goes with the engine.
+	case imp == module+"/internal/advice": // Any package may advise a command.
 	case strings.HasPrefix(imp, module+"/"):
 		if target := strings.TrimPrefix(imp, module+"/"); !allowed(r.ours, target) {
 			t.Errorf("%s -> %s is not an arrow of the table", name, target)

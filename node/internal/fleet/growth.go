@@ -305,7 +305,7 @@ func (gs *Growths) CancelGrowth(ctx context.Context, name string) (api.QueueInfo
 	}
 	q, ok := QueueIn(ctx, v, name)
 	if !ok {
-		return api.QueueInfo{}, UnknownQueue(name)
+		return api.QueueInfo{}, UnknownQueue(ctx, v, name)
 	}
 	g, growing := v.Growth(q.ID)
 	if !growing {
@@ -342,7 +342,7 @@ func (gs *Growths) GroupPartitions(ctx context.Context, name string) (api.Partit
 	case err != nil:
 		return api.Partitions{}, err
 	}
-	return api.Partitions{}, UnknownQueue(name)
+	return api.Partitions{}, UnknownQueue(ctx, v, name)
 }
 
 // ClosedGroup refuses another group than that of an id, and any in a partition that is open by now.

@@ -29,18 +29,7 @@ func (m *Member) Queue(ctx context.Context, name string) (catalog.Queue, error) 
 	if err := Outlived(ctx, v); err != nil {
 		return catalog.Queue{}, err
 	}
-	return catalog.Queue{}, UnknownQueue(name)
-}
-
-// UnknownQueue is the refusal for a name that no queue has.
-func UnknownQueue(name string) error {
-	switch {
-	case name == "":
-		return code.New(code.UnknownQueue, "queue: say which")
-	case !catalog.ValidName(name):
-		return code.New(code.UnknownQueue, "queue: no queue can have this name: %s", code.InvalidName.Info().Text)
-	}
-	return code.New(code.UnknownQueue, "queue %q does not exist: create it with `tierq queue create %s`", name, name)
+	return catalog.Queue{}, UnknownQueue(ctx, v, name)
 }
 
 // Locate finds a queue and the shard of one of its partitions. It also asks the catalog linearizably before it says

@@ -22,7 +22,7 @@ func (m *Monitor) GetQueueStats(ctx context.Context,
 		return nil, err
 	}
 	if len(s.queues) == 0 {
-		return nil, fleet.UnknownQueue(named.Name)
+		return nil, fleet.UnknownQueue(ctx, m.host.Raft.Catalog(), named.Name)
 	}
 	q := s.queues[0]
 	out := &tierqv1.GetQueueStatsResponse{

@@ -54,5 +54,5 @@ func (m *Monitor) queue(ctx context.Context, name string) (catalog.Queue, error)
 	if q, ok := fleet.QueueIn(ctx, v, name); ok {
 		return q, nil
 	}
-	return catalog.Queue{}, cmp.Or(fleet.Outlived(ctx, v), fleet.UnknownQueue(name))
+	return catalog.Queue{}, cmp.Or(fleet.Outlived(ctx, v), fleet.UnknownQueue(ctx, v, name))
 }

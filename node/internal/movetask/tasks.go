@@ -170,7 +170,7 @@ func (t *Tasks) read(ctx context.Context, source catalog.Queue) (*catalog.View, 
 		return nil, err
 	}
 	if _, ok := v.QueueByID(source.ID); !ok {
-		return nil, fleet.UnknownQueue(source.Name)
+		return nil, fleet.UnknownQueue(ctx, v, source.Name)
 	}
 	return v, nil
 }

@@ -1,0 +1,124 @@
+package main
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// acceptFullNames lets c take a queue as TENANT/QUEUE, which is how the doctor, the console and the metrics print it.
+// The tenant moves to --tenant before the command sees its arguments.
+func acceptFullNames(c *cobra.Command) {
+	if c.HasSubCommands() {
+		return
+	}
+	check := c.Args
+	c.Args = func(c *cobra.Command, args []string) error {
+		if err := moveTenants(c, args); err != nil || check == nil {
+			return err
+		}
+		return check(c, args)
+	}
+}
+
+// flagsOfQueues take the name of a queue, or the beginning of a name.
+var flagsOfQueues = []string{"queue", "as", "dead-letter-queue", "prefix"}
+
+// moveTenants takes the tenants out of args, in place, and out of the flags.
+func moveTenants(c *cobra.Command, args []string) error {
+	own := fullNames{cmd: c, flag: c.Flags().Lookup("tenant")}
+	saved := fullNames{cmd: c, flag: c.Flags().Lookup("from-tenant")}
+	for i, word := range args {
+		isDir := i == len(args)-1 && strings.HasSuffix(c.Use, "... DIR")
+		if placeholder(c, i) == "queue" && !isDir {
+			args[i] = own.take(word)
+		}
+	}
+	for _, name := range flagsOfQueues {
+		f, names := c.Flags().Lookup(name), &own
+		if f == nil || !f.Changed {
+			continue
+		}
+		if name == "queue" && saved.flag != nil { // The queue of a backup.
+			names = &saved
+		}
+		if err := names.takeFlag(f); err != nil {
+			return err
+		}
+	}
+	return cmp.Or(own.settle(), saved.settle())
+}
+
+// fullNames are the queues of a command line whose tenant one flag holds.
+type fullNames struct {
+	cmd  *cobra.Command
+	flag *pflag.Flag
+	// The first name with a tenant, and a name without.
+	tenant, full, bare string
+	err                error
+}
+
+// splitTenant splits TENANT/QUEUE. If c takes partitions, then NAME/NUMBER is a queue and its partition.
+func splitTenant(c *cobra.Command, word string) (tenant, rest string) {
+	tenant, rest, found := strings.Cut(word, "/")
+	if !found || checkName("", tenant) != nil || takesPartition(c) && isNumber(rest) {
+		return "", word
+	}
+	return tenant, rest
+}
+
+func takesPartition(c *cobra.Command) bool { return strings.Contains(c.Use, "[/PARTITION]") }
+
+func isNumber(text string) bool {
+	_, err := strconv.ParseUint(text, 10, 32)
+	return err == nil
+}
+
+// take returns a name without its tenant.
+func (n *fullNames) take(word string) string {
+	tenant, rest := splitTenant(n.cmd, word)
+	name, partition, _ := strings.Cut(rest, "/")
+	switch {
+	case tenant == "":
+		n.bare = cmp.Or(n.bare, word)
+	case isNumber(partition) && !takesPartition(n.cmd):
+		n.err = usagef("%s names a partition, and this command takes a queue: say %s/%s", word, tenant, name)
+	case n.tenant == "":
+		n.tenant, n.full = tenant, word
+	case n.tenant != tenant:
+		n.err = usagef("%s and %s are of different tenants: name the queues of one tenant", n.full, word)
+	}
+	return rest
+}
+
+func (n *fullNames) takeFlag(f *pflag.Flag) error {
+	if list, ok := f.Value.(pflag.SliceValue); ok {
+		names := list.GetSlice()
+		for i := range names {
+			names[i] = n.take(names[i])
+		}
+		return list.Replace(names)
+	}
+	if f.Name == "dead-letter-queue" && !strings.Contains(f.Value.String(), "/") {
+		return nil // A dead-letter queue is always in its source's tenant.
+	}
+	return f.Value.Set(n.take(f.Value.String()))
+}
+
+// settle sets the flag. A tenant in a name overrides TIERQ_TENANT, but never changes the meaning of another name.
+func (n *fullNames) settle() error {
+	if n.err != nil || n.tenant == "" || n.tenant == n.flag.Value.String() {
+		return n.err
+	}
+	if n.flag.Changed {
+		return usagef("%s is not in --%s %s: leave the flag out", n.full, n.flag.Name, n.flag.Value)
+	}
+	if n.bare != "" {
+		return usagef("%s names a tenant, and %s does not: say %s/%[2]s if both are of that tenant",
+			n.full, n.bare, n.tenant)
+	}
+	return n.flag.Value.Set(n.tenant)
+}
