@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -72,10 +71,7 @@ func splitTenant(c *cobra.Command, word string) (tenant, rest string) {
 
 func takesPartition(c *cobra.Command) bool { return strings.Contains(c.Use, "[/PARTITION]") }
 
-func isNumber(text string) bool {
-	_, err := strconv.ParseUint(text, 10, 32)
-	return err == nil
-}
+func isNumber(text string) bool { return text != "" && strings.Trim(text, "0123456789") == "" }
 
 // take returns a name without its tenant.
 func (n *fullNames) take(word string) string {
