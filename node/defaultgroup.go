@@ -2,12 +2,14 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/fleet"
 	"github.com/tierq/tierq/node/internal/partition"
@@ -129,6 +131,35 @@ func (n *Node) createDefaultGroup(
 		return part.FindGroup(ctx, api.DefaultGroup)
 	}
 	return g.GroupInfo, err
+}
+
+// warnOfDefaultGroup implements api.WarnFunc. The receive that creates the group may be redirected, or lose its answer,
+// so the warning goes by the state of this host's replicas: named groups exist, and the default one has finished nothing.
+func (n *Node) warnOfDefaultGroup(ctx context.Context, name string) string {
+	q, _ := fleet.QueueIn(ctx, n.member.View(), name)
+	var unused *partition.Partition
+	for _, shard := range q.Shards {
+		part := n.member.Local(shard)
+		if part == nil {
+			continue
+		}
+		if g, ok := part.State().GroupByName(api.DefaultGroup); g.Counters.Acked+g.Counters.DeadTotal > 0 {
+			return ""
+		} else if ok {
+			unused = part
+		}
+	}
+	if unused == nil {
+		return ""
+	}
+	for _, g := range unused.State().Groups() {
+		if g.Name != api.DefaultGroup {
+			return fmt.Sprintf("a receive without a group has created group %s beside group %s, and queue %s now keeps "+
+				"every message until %[1]s has acked it too: if you forgot to name the group, run %[4]s",
+				api.DefaultGroup, g.Name, q.Name, advice.In(q.Tenant, "tierq group delete %s %s", q.Name, api.DefaultGroup))
+		}
+	}
+	return ""
 }
 
 // unchanged reports whether the group was complete, and has not been deleted from these shards since.

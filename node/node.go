@@ -261,7 +261,7 @@ func (n *Node) serve(ls Listeners) {
 			Level:     n.raft.Peers().FormatLevel,
 			OnForward: n.metrics.forwarded.Inc, Gate: publicGate, OnRefusal: count, OnFailure: failed,
 			Checks: checks{n}, Homes: n.homes, ForwardConsumers: n.cfg.ForwardConsumers, Unnamed: n.member.Unnamed,
-			Monitor: n.monitor, Credentials: n.access.Credentials, SetLabels: n.setLabels,
+			Monitor: n.monitor, Credentials: n.access.Credentials, SetLabels: n.setLabels, Warn: n.warnOfDefaultGroup,
 		})
 		backend.failed = n.metrics.reporter(n.log, workDefaultGroup,
 			"a partition did not take the default group: a later receive tries again")

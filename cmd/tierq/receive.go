@@ -100,6 +100,7 @@ func (a *app) receive(ctx context.Context, queue string, f receiveFlags) error {
 		return err
 	}
 	o.FailFast = !f.follow && a.timeout == 0
+	o.OnWarning = func(_, text string) { a.complain("warning: " + text) }
 	r := &receiver{a: a, queue: queue, f: f, out: bufio.NewWriterSize(a.out, 256<<10)}
 	err = withOptions(ctx, o, func(ctx context.Context, c *client.Client) error {
 		r.c = c

@@ -11,7 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/notation"
+	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -45,21 +47,27 @@ func asPartitionNote(c *cobra.Command, tenant string) string {
 var (
 	delayField    = regexp.MustCompile(`(?:messages\[\d+\]\.)?(delay|due)(?:_unix)?_ms: `)
 	spelledMillis = regexp.MustCompile(`\d+(?: ms)? \(([^)]+)\)`) // 2592000000 ms (30 days)
-	createAdvice  = regexp.MustCompile("create it with `tierq (?:queue create|group create (\\S+)) [^`]*`")
+	// createAdvice matches the advice of advice.NoQueue and advice.NoGroup, and that of older hosts.
+	createAdvice = regexp.MustCompile("create it with `tierq (queue|group) create [^`]*`")
 )
 
 // withFittingAdvice keeps the advice to create a missing queue or group only for the commands that come next in a
-// first setup. Whoever deletes, purges or pauses something has mistyped its name.
+// first setup. Whoever deletes, purges or pauses something has mistyped its name. Older hosts also advise creating the
+// default group, which would keep every message.
 func withFittingAdvice(c *cobra.Command, line string) string {
-	if slices.Contains([]string{"send", "receive", "create", "configure", "describe", "apply"}, c.Name()) {
+	found := createAdvice.FindStringSubmatch(line)
+	setsUp := slices.Contains([]string{"send", "receive", "create", "configure", "describe", "apply"}, c.Name())
+	if found == nil || setsUp && !strings.Contains(found[0], queue.DefaultGroup) {
 		return line
 	}
-	return createAdvice.ReplaceAllStringFunc(line, func(advice string) string {
-		if queue := createAdvice.FindStringSubmatch(advice)[1]; queue != "" {
-			return "`tierq group list " + queue + "` shows the groups"
+	look := "`tierq queue list` shows the queues"
+	if found[1] == "group" {
+		if placeholder(c, 0) != "queue" {
+			return line
 		}
-		return "`tierq queue list` shows the queues"
-	})
+		look = advice.Command("tierq group list %s", c.Flags().Arg(0)) + " shows the groups"
+	}
+	return strings.Replace(line, found[0], look, 1)
 }
 
 // optionFlag is the flag that sets an option, and the way in which the flag writes the option's numbers.

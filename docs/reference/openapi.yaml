@@ -236,6 +236,7 @@ components:
       required: [messages]
       properties:
         messages: {type: array, items: {$ref: "#/components/schemas/Message"}}
+        warning: {type: string, description: "A sentence, if a receive has created $default beside named groups."}
     Message:
       type: object
       description: Bytes come as text if they are UTF-8, and otherwise in the field that ends with _base64.

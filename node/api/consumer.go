@@ -41,6 +41,7 @@ type consumer struct {
 	ended    bool
 	broken   bool     // the consumer went away without a word
 	unsent   []string // written by push, read when it has ended
+	warned   bool     // belongs to push
 	stopPush context.CancelFunc
 }
 
@@ -232,10 +233,24 @@ func (c *consumer) awaitHalfWindow() {
 func (c *consumer) next(ctx context.Context, r Receive) ([]*tierqv1.Message, error) {
 	if c.forward {
 		out, err := groupService(c.s).receiveForwarded(ctx, r)
+		c.warn(out.GetWarning())
 		return out.GetMessages(), err
 	}
 	ds, _, err := c.s.backend.Receive(ctx, r)
+	if err == nil && !c.warned {
+		c.warn(c.s.warning(ctx, r))
+	}
 	return protoMessages(ds, r.Partition), err
+}
+
+// warn sends the first warning of a stream. Older clients take it for a sign of life.
+func (c *consumer) warn(text string) {
+	if text == "" || c.warned {
+		return
+	}
+	c.warned = true
+	warning := &tierqv1.ConsumeResponse_Messages{Messages: &tierqv1.ConsumeMessages{Warning: text}}
+	_ = c.send(&tierqv1.ConsumeResponse{Response: warning}) // A failed send ends the stream at its reader.
 }
 
 // breaks notes that the consumer is gone, if there is an error.

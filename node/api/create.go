@@ -6,6 +6,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/internal/refusal"
 	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue/api/declare"
@@ -154,8 +155,7 @@ func (s groupService) follow(ctx context.Context, queueName string, p uint32, na
 func (s groupService) existing(ctx context.Context, queueName string, p uint32, name string) (*tierqv1.Group, error) {
 	g, err := s.groupIn(ctx, queueName, p, name)
 	if err == nil && g == nil {
-		err = code.New(code.UnknownGroup, "group %q does not exist: create it with `tierq group create %s %s`",
-			name, queueName, name)
+		err = code.New(code.UnknownGroup, "%s", advice.NoGroup(TenantOf(ctx), queueName, name))
 	}
 	return g, err
 }

@@ -16,3 +16,14 @@ func (s *Server) EnsureDefaultGroup(ctx context.Context, queueName string, parti
 	}))
 	return err
 }
+
+// WarnFunc returns the warning for a consumer of a queue's default group, or "". It must be cheap.
+type WarnFunc func(ctx context.Context, queue string) string
+
+// warning returns the warning for a receive that this host has served.
+func (s *Server) warning(ctx context.Context, r Receive) string {
+	if s.warn == nil || r.Group != DefaultGroup {
+		return ""
+	}
+	return s.warn(ctx, r.Queue)
+}

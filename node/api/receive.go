@@ -42,7 +42,11 @@ func (s groupService) Receive(ctx context.Context, req *connect.Request[tierqv1.
 func (s groupService) receiveHere(ctx context.Context, r Receive, size answerSize) (*tierqv1.ReceiveResponse, error) {
 	ds, epoch, err := s.backend.Receive(ctx, r)
 	if n := placeOf(err).Partitions; n > 0 {
-		return s.receiveAny(ctx, r, uint32(n), size)
+		out, err := s.receiveAny(ctx, r, uint32(n), size)
+		if err == nil {
+			out.Warning = s.warning(ctx, r)
+		}
+		return out, err
 	}
 	if err != nil {
 		return nil, err
@@ -50,7 +54,9 @@ func (s groupService) receiveHere(ctx context.Context, r Receive, size answerSiz
 	n, _ := s.backend.PartitionCount(ctx, r.Queue)
 	messages, rest := fit(&size, protoMessages(ds, r.Partition))
 	s.giveBack(ctx, r.Queue, r.Group, rest)
-	return &tierqv1.ReceiveResponse{Epoch: uint64(epoch), Messages: messages, Partitions: n}, nil
+	return &tierqv1.ReceiveResponse{
+		Epoch: uint64(epoch), Messages: messages, Partitions: n, Warning: s.warning(ctx, r),
+	}, nil
 }
 
 func receive(m *tierqv1.ReceiveRequest) (Receive, error) {

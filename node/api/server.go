@@ -48,6 +48,7 @@ type Server struct {
 	log              *zap.Logger
 	gate             *intake.Gate
 	homes            HomesFunc
+	warn             WarnFunc
 	forwardConsumers bool
 	// onRefusal counts.
 	onRefusal func(code.Code)
@@ -95,6 +96,8 @@ type Options struct {
 	Begin BeginFunc
 	// Homes looks up where a forwarded receive goes; nil begins at this host, and follows its redirects.
 	Homes HomesFunc
+	// Warn may be nil.
+	Warn WarnFunc
 	// ForwardConsumers forwards receives, consume streams and settles that do not ask for it.
 	ForwardConsumers bool
 	// Unnamed reports whether a full host has no address for clients, which acts as ForwardConsumers; it may be nil.
@@ -112,7 +115,7 @@ func NewServer(o Options) *Server {
 	s := &Server{backend: o.Backend, router: newRouter(o), log: o.Logger, onRefusal: o.OnRefusal, admit: o.Admit}
 	s.replication, s.credentials, s.relabel = replicationService{o.Replicate}, o.Credentials, o.SetLabels
 	s.checks, s.monitor, s.examine, s.onFailure = o.Checks, o.Monitor, o.Examine, o.OnFailure
-	s.homes, s.forwardConsumers, s.begin = o.Homes, o.ForwardConsumers, o.Begin
+	s.homes, s.warn, s.forwardConsumers, s.begin = o.Homes, o.Warn, o.ForwardConsumers, o.Begin
 	if s.gate = o.Gate; s.gate == nil {
 		s.gate = intake.NewGate(intake.Options{})
 	}

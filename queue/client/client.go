@@ -42,6 +42,7 @@ type Client struct {
 	buffer  *buffer
 
 	consumers *consumers
+	warned    warnedQueues
 
 	openMu sync.Mutex // below every other lock
 	open   map[*publish]struct{}

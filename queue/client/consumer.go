@@ -83,6 +83,7 @@ func (c *Client) receiveAs(ctx context.Context, h how, partition *uint32,
 	h.idempotent, h.wait, h.from = true, max(o.Wait, 0), &from
 	res, err := call(ctx, c, h, receiveStub, req)
 	c.heardPartitions(to.queue, res.GetPartitions())
+	c.heardWarning(to.queue, res.GetWarning())
 	for _, e := range res.GetElsewhere() {
 		if e.Api != "" {
 			c.router.hint(homeIn(to.queue, e.Partition, to.group), e.Api, from)

@@ -65,6 +65,9 @@ type Options struct {
 	// OnPublishRefused, if set, hears of each publish request that is refused for now, as with QUEUE_FULL, and will be
 	// tried again. It is called from several goroutines, and must neither block nor change err.
 	OnPublishRefused func(queue string, err *code.Error)
+	// OnWarning, if set, gets a host's warning to the consumers of a queue in place of the log: a receive has created
+	// the default group beside named groups. It is called once for a queue, and must not block.
+	OnWarning func(queue, text string)
 	// CallTimeout bounds every other call whose context has no deadline. Defaults to 30s.
 	CallTimeout time.Duration
 	// AttemptTimeout bounds one try of a call at one host; a long poll adds its wait. Defaults to 5s.

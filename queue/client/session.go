@@ -50,6 +50,7 @@ func (s *session) read(first *tierqv1.ConsumeResponse) {
 		switch {
 		case m.GetMessages() != nil:
 			s.delivered.Store(true)
+			s.n.l.c.heardWarning(s.n.l.queue, m.GetMessages().GetWarning())
 			s.n.take(s, m.GetMessages().GetMessages())
 		case m.GetSettled() != nil:
 			s.settled(m.GetSettled())

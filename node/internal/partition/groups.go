@@ -1,10 +1,10 @@
 package partition
 
 import (
-	"cmp"
 	"context"
 	"time"
 
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/address"
 	"github.com/tierq/tierq/queue"
@@ -38,9 +38,11 @@ func (p *Partition) FindGroup(ctx context.Context, name string) (queue.GroupInfo
 	if g, ok := p.reader.GroupByName(name); ok {
 		return g, nil
 	}
-	q, _ := p.fleet.View().QueueOfShard(p.shard)
-	return queue.GroupInfo{}, code.New(code.UnknownGroup,
-		"group %q does not exist: create it with `tierq group create %s %s`", name, cmp.Or(q.Name, "QUEUE"), name)
+	q, ok := p.fleet.View().QueueOfShard(p.shard)
+	if !ok { // The queue is being deleted.
+		return queue.GroupInfo{}, code.New(code.UnknownGroup, "group %q does not exist", name)
+	}
+	return queue.GroupInfo{}, code.New(code.UnknownGroup, "%s", advice.NoGroup(q.Tenant, q.Name, name))
 }
 
 // Info is the group as it was read.

@@ -31,6 +31,7 @@ func isEmpty(body []byte) bool {
 
 type received struct {
 	Messages []message `json:"messages"`
+	Warning  string    `json:"warning,omitempty"`
 }
 
 // message has each field of bytes as text if the bytes are UTF-8, and otherwise as base64.
@@ -65,7 +66,7 @@ func receive(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 	if failed != nil {
 		return failed
 	}
-	answer := received{Messages: []message{}}
+	answer := received{Messages: []message{}, Warning: resp.GetWarning()}
 	for _, m := range resp.GetMessages() {
 		answer.Messages = append(answer.Messages, messageOf(m))
 	}

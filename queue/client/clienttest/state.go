@@ -12,6 +12,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/queue/api/declare"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -122,7 +123,7 @@ func inGroup[Res any](v *view, queue, name string, answer func(*Fleet, *queueSta
 func (f *Fleet) queueLocked(name string) (*queueState, error) {
 	q := f.queues[name]
 	if q == nil {
-		return nil, refuse(code.UnknownQueue, "queue %q does not exist: create it with `tierq queue create %s`", name, name)
+		return nil, refuse(code.UnknownQueue, "%s", advice.NoQueue("", name))
 	}
 	return q, nil
 }
@@ -412,7 +413,7 @@ func (v *view) groupIn(queue string, p *uint32, group string) (*queueState, *gro
 	}
 	g := q.groups[group]
 	if g == nil {
-		return nil, nil, refuse(code.UnknownGroup, "queue %q has no group %q: create it with `tierq group create %s %s`", queue, group, queue, group)
+		return nil, nil, refuse(code.UnknownGroup, "%s", advice.NoGroup("", queue, group))
 	}
 	return q, g, nil
 }

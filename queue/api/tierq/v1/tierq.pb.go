@@ -3664,7 +3664,10 @@ type ReceiveResponse struct {
 	// When no partition was named: the partitions that other hosts are home to.
 	Elsewhere []*PartitionHome `protobuf:"bytes,3,rep,name=elsewhere,proto3" json:"elsewhere,omitempty"`
 	// As in PublishResponse.
-	Partitions    uint32 `protobuf:"varint,4,opt,name=partitions,proto3" json:"partitions,omitempty"`
+	Partitions uint32 `protobuf:"varint,4,opt,name=partitions,proto3" json:"partitions,omitempty"`
+	// A sentence for people. It comes if the receive has created the default group beside named groups, and again until
+	// the default group has acked a message: a default group that nobody consumes keeps every message.
+	Warning       string `protobuf:"bytes,5,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3725,6 +3728,13 @@ func (x *ReceiveResponse) GetPartitions() uint32 {
 		return x.Partitions
 	}
 	return 0
+}
+
+func (x *ReceiveResponse) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
 }
 
 type ClaimIdleRequest struct {
@@ -5101,8 +5111,10 @@ func (x *ConsumeStarted) GetPartitions() uint32 {
 }
 
 type ConsumeMessages struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Messages      []*Message             `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Messages []*Message             `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
+	// As in ReceiveResponse, and at most once in a stream.
+	Warning       string `protobuf:"bytes,2,opt,name=warning,proto3" json:"warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5142,6 +5154,13 @@ func (x *ConsumeMessages) GetMessages() []*Message {
 		return x.Messages
 	}
 	return nil
+}
+
+func (x *ConsumeMessages) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
 }
 
 type ConsumeSettled struct {
@@ -9849,14 +9868,15 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\x04R\x04host\x12\x10\n" +
 	"\x03api\x18\x03 \x01(\tR\x03api\x12\x14\n" +
-	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"\xad\x01\n" +
+	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"\xc7\x01\n" +
 	"\x0fReceiveResponse\x12-\n" +
 	"\bmessages\x18\x01 \x03(\v2\x11.tierq.v1.MessageR\bmessages\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x125\n" +
 	"\telsewhere\x18\x03 \x03(\v2\x17.tierq.v1.PartitionHomeR\telsewhere\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x04 \x01(\rR\n" +
-	"partitions\"\xc2\x02\n" +
+	"partitions\x12\x18\n" +
+	"\awarning\x18\x05 \x01(\tR\awarning\"\xc2\x02\n" +
 	"\x10ClaimIdleRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1a\n" +
@@ -9986,9 +10006,10 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\bwindowed\x18\x03 \x01(\bR\bwindowed\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x04 \x01(\rR\n" +
-	"partitions\"@\n" +
+	"partitions\"Z\n" +
 	"\x0fConsumeMessages\x12-\n" +
-	"\bmessages\x18\x01 \x03(\v2\x11.tierq.v1.MessageR\bmessages\"R\n" +
+	"\bmessages\x18\x01 \x03(\v2\x11.tierq.v1.MessageR\bmessages\x12\x18\n" +
+	"\awarning\x18\x02 \x01(\tR\awarning\"R\n" +
 	"\x0eConsumeSettled\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x120\n" +
 	"\aresults\x18\x02 \x03(\v2\x16.tierq.v1.SettleResultR\aresults\"9\n" +
