@@ -11,36 +11,65 @@ import (
 	"strings"
 )
 
-const (
-	defaultTenant = "default"
-	defaultGroup  = "$default"
-)
+const defaultTenant = "default"
+
+// Flags is an operand of Command that stands for several words: flags and their values.
+type Flags []string
+
+func (f Flags) String() string {
+	words := make([]string, len(f))
+	for i, word := range f {
+		words[i] = quote(word)
+	}
+	return strings.Join(words, " ")
+}
 
 // Command formats a command line, such as "tierq group reset %s %s --start %s". The format has the arguments before the
 // flags, and no indexed verbs. Each operand of type string is quoted for a shell.
 func Command(format string, operands ...any) string {
-	head, _, _ := strings.Cut(format, " --")
-	arguments, likeFlag := strings.Count(head, "%"), false
-	quoted := slices.Clone(operands)
-	for i, operand := range operands {
-		if word, ok := operand.(string); ok {
-			quoted[i], likeFlag = quote(word), likeFlag || i < arguments && strings.HasPrefix(word, "-")
+	var verb, arguments, flags []string
+	part, likeFlag := &verb, false
+	for word := range strings.FieldsSeq(format) {
+		n := min(strings.Count(word, "%"), len(operands))
+		own := slices.Clone(operands[:n])
+		operands = operands[n:]
+		if n > 0 && part == &verb {
+			part = &arguments
 		}
+		if strings.HasPrefix(word, "--") || slices.ContainsFunc(own, isFlags) {
+			part = &flags
+		}
+		for i, operand := range own {
+			if text, ok := operand.(string); ok {
+				own[i] = quote(text)
+			}
+		}
+		word = fmt.Sprintf(word, own...)
+		*part, likeFlag = append(*part, word), likeFlag || part == &arguments && strings.HasPrefix(word, "-")
 	}
+	words := slices.Concat(verb, arguments, flags)
 	if likeFlag { // Names may begin with a dash.
-		verb := head[:strings.Index(head, " %")]
-		format = verb + format[len(head):] + " --" + head[len(verb):]
-		quoted = slices.Concat(quoted[arguments:], quoted[:arguments])
+		words = slices.Concat(verb, flags, []string{"--"}, arguments)
 	}
-	return "`" + fmt.Sprintf(format, quoted...) + "`"
+	return "`" + strings.Join(words, " ") + "`"
 }
 
-// In is Command for a command that acts in a tenant. The default tenant, which "" stands for too, is not named.
+func isFlags(operand any) bool {
+	_, ok := operand.(Flags)
+	return ok
+}
+
+// In is Command for a command that acts in a tenant.
 func In(tenant, format string, operands ...any) string {
+	return Within(Named(tenant), Command(format, operands...))
+}
+
+// Named returns the tenant as a command names it: "" for the default tenant.
+func Named(tenant string) string {
 	if tenant == defaultTenant {
-		tenant = ""
+		return ""
 	}
-	return Within(tenant, Command(format, operands...))
+	return tenant
 }
 
 var (
@@ -74,36 +103,4 @@ func quote(word string) string {
 		return word
 	}
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-}
-
-// NoGroup is the text of UNKNOWN_GROUP. A caller who lacks the default group has forgotten to name a group, and is not
-// told to create it: a group that nobody consumes keeps every message.
-func NoGroup(tenant, queue, group string) string {
-	list := In(tenant, "tierq group list %s", queue)
-	if group == "" || group == defaultGroup {
-		return fmt.Sprintf("queue %q has no group %s, which a call without a group means: name the group; %s shows "+
-			"the groups", queue, defaultGroup, list)
-	}
-	return fmt.Sprintf("group %q does not exist: create it with %s", group,
-		In(tenant, "tierq group create %s %s", queue, group))
-}
-
-// NoQueue is the text of UNKNOWN_QUEUE.
-func NoQueue(tenant, queue string) string {
-	return fmt.Sprintf("queue %q does not exist: create it with %s", queue, In(tenant, "tierq queue create %s", queue))
-}
-
-// NoTenant is the text for a tenant that does not exist.
-func NoTenant(tenant string) string {
-	return fmt.Sprintf("there is no tenant %q: `tierq tenant list` shows the tenants, and %s makes this one",
-		tenant, Command("tierq tenant create %s", tenant))
-}
-
-// RaiseQuota returns the command that makes room for need, and at least doubles a tenant's quota. The flag has no
-// dashes. `tenant put` would drop the quotas that it is not given.
-func RaiseQuota(tenant, flag string, limit, need uint64) string {
-	if tenant == "" {
-		tenant = defaultTenant
-	}
-	return Command("tierq tenant configure %s --%s %d", tenant, flag, max(2*limit, limit, need))
 }

@@ -15,8 +15,10 @@ func TestCommand(t *testing.T) {
 		"`tierq group move --tenant -t -- q -g 2`":          In("-t", "tierq group move %s %s %d", "q", "-g", 2),
 		"`tierq dead list --group g -- -q`":                 In("", "tierq dead list %s --group %s", "-q", "g"),
 		"`tierq dead list q --group -g`":                    Command("tierq dead list %s --group %s", "q", "-g"),
-		"`tierq tenant configure default --max-bytes 30`":   RaiseQuota("", "max-bytes", 10, 30),
-		"`tierq tenant configure shop --max-queues 4`":      RaiseQuota("shop", "max-queues", 2, 3),
+		"`tierq queue configure --ttl 1s '--to=$x' -- -q`": Command("tierq queue configure %s %s", "-q",
+			Flags{"--ttl", "1s", "--to=$x"}),
+		"`tierq tenant configure default --max-bytes 30`": RaiseQuota("", "max-bytes", 10, 30),
+		"`tierq tenant configure shop --max-queues 4`":    RaiseQuota("shop", "max-queues", 2, 3),
 	} {
 		require.Equal(t, want, got)
 	}
@@ -32,7 +34,7 @@ func TestWithinNamesTheTenantOnlyWhereItCounts(t *testing.T) {
 
 func TestAShellGetsTheWordsBack(t *testing.T) {
 	for _, word := range []string{"", "$default", "a b", "it's", `"\n`, "*", "~", "#", "a;b", "$(true)", "é"} {
-		line := strings.Trim(Command("printf '<%%s>' --%s", word), "`")
+		line := strings.Trim(Command("printf %s --%s", "<%s>", word), "`")
 		out, err := exec.Command("sh", "-c", line).Output()
 		require.NoError(t, err, line)
 		require.Equal(t, "<--"+word+">", string(out))

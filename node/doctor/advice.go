@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+
+	"github.com/tierq/tierq/internal/advice"
 )
 
 // The words of check.proto.
@@ -96,31 +98,32 @@ func outcomeOf(round *tierqv1.CheckRound, replica uint64) string {
 
 // RoundAdvice explains a verdict other than equal, and says what to type.
 func (p Partition) RoundAdvice(round *tierqv1.CheckRound) string {
-	var advice []string
+	var texts []string
 	for _, r := range round.Replicas {
 		if r.Outcome == outcomeWrong {
-			advice = append(advice, p.wrongAdvice(r.Host, "", r.Heal))
+			texts = append(texts, p.wrongAdvice(r.Host, "", r.Heal))
 		}
 	}
 	switch round.Verdict {
 	case verdictDivergent:
-		if len(advice) == len(round.Replicas) {
+		if len(texts) == len(round.Replicas) {
 			return p.allWrongAdvice()
 		}
 	case verdictUndecided:
-		advice = append(advice, p.undecidedAdvice(round.ServingHost))
+		texts = append(texts, p.undecidedAdvice(round.ServingHost))
 	case verdictFlawed:
-		advice = append(advice, flawedAdvice)
+		texts = append(texts, flawedAdvice)
 	case verdictNotCompared:
 		if len(round.Replicas) == 1 {
-			return "the partition has one replica, so there is nothing to compare: `tierq shard verify` reads its state"
+			return "the partition has one replica, so there is nothing to compare: " +
+				advice.In(p.Tenant, "tierq shard verify %s", p.Queue) + " reads its state"
 		}
-		advice = append(advice, "no difference was found, but not all replicas were compared, which is no alarm: "+
+		texts = append(texts, "no difference was found, but not all replicas were compared, which is no alarm: "+
 			"see REASON, and repeat "+p.Command("check"))
 	default:
-		advice = append(advice, "the verdict is "+round.Verdict+": see RB-2 of the runbook")
+		texts = append(texts, "the verdict is "+round.Verdict+": see RB-2 of the runbook")
 	}
-	return strings.Join(advice, "; ")
+	return strings.Join(texts, "; ")
 }
 
 const flawedAdvice = "the replicas that serve have a bad record, and no rebuild helps: see RB-2 of the runbook"

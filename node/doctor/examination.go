@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+
+	"github.com/tierq/tierq/internal/advice"
 )
 
 // The results of a check.
@@ -39,6 +41,8 @@ type Examination struct {
 	tallies  [problemCount]tally
 	findings []Finding
 	risks    risks
+	// manyTenants makes commands name the default tenant too: the reader's own tenant may be another one.
+	manyTenants bool
 }
 
 // Finding is a check that did not pass for one subject.
@@ -50,9 +54,13 @@ type Finding struct {
 	Host          uint64
 
 	problem problem
+	names   names
 }
 
-func (f *Finding) say(format string, args ...any) { f.Detail = fmt.Sprintf(format, args...) }
+// say sets the detail. Its commands get the finding's tenant.
+func (f *Finding) say(format string, args ...any) {
+	f.Detail = advice.Within(f.names.named, fmt.Sprintf(format, args...))
+}
 
 type check struct {
 	name   string
@@ -136,7 +144,7 @@ func (e *Examination) find(p problem, s subject) *Finding {
 	}
 	e.findings = append(e.findings, Finding{
 		Check: problems[p].check, Result: problems[p].result, Subject: s.text(e.AllTenants),
-		Tenant: s.Tenant, Queue: s.Queue, Host: s.host, problem: p,
+		Tenant: s.Tenant, Queue: s.Queue, Host: s.host, problem: p, names: e.namesOf(s),
 	})
 	return &e.findings[len(e.findings)-1]
 }

@@ -23,7 +23,7 @@ func (e *Examination) Groups() []*tierqv1.FindingGroup {
 		}
 		g, title := groups.of(d.check, d.result), t.title(d, e.AllTenants)
 		if g.Count == 0 {
-			g.Title, g.Remedy = strings.ToUpper(title[:1])+title[1:], d.remedy
+			g.Title, g.Remedy = strings.ToUpper(title[:1])+title[1:], e.remedy(p)
 		} else {
 			g.Title += "; " + title
 		}

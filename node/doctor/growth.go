@@ -5,6 +5,8 @@ import (
 	"time"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+
+	"github.com/tierq/tierq/internal/advice"
 )
 
 // growthStands is how long a growth may be under way before the doctor doubts it: it takes seconds.
@@ -18,7 +20,7 @@ func (e *Examination) Growths(tenant, queue string, gs []*tierqv1.Growth) {
 	for _, g := range gs {
 		stands := time.Duration(g.GetForMs())*time.Millisecond >= growthStands
 		if f := e.unless(!stands, growthStalled, ofQueue(tenant, queue)); f != nil {
-			f.Detail = GrowthText(g)
+			f.say("%s", GrowthText(g))
 		}
 	}
 }
@@ -33,7 +35,7 @@ func GrowthText(g *tierqv1.Growth) string {
 		text += ": " + g.GetWaits()
 	}
 	if g.GetPhase() != "last-look" {
-		text += fmt.Sprintf(" (`tierq queue grow %s --cancel` takes it back)", g.GetQueue())
+		text += " (" + advice.Command("tierq queue grow %s --cancel", g.GetQueue()) + " takes it back)"
 	}
 	return text
 }

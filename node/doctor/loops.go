@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+
+	"github.com/tierq/tierq/internal/advice"
 )
 
 // Loops tells of dead letters that would come back to the queue in which they died. The fleet refuses to configure
@@ -23,8 +25,10 @@ func (e *Examination) Loops(tenant string, queues []string, groupsOf func(queue 
 			way = w.back(name)
 		}
 		if f := e.unless(way == nil, deadLetterLoop, ofQueue(tenant, name)); f != nil {
+			f.names.name = w.sender(name, way[1])
 			f.say("dead letters come back to it, until they have gone round too often and stay: %s: "+
-				"let one of these queues' groups name another dead-letter queue", strings.Join(way, " -> "))
+				"let a group name another dead-letter queue, or none, as %s does", strings.Join(way, " -> "),
+				advice.Command("tierq group configure %s %s --dead-letter-queue=", name, f.names.name))
 		}
 	}
 }
@@ -66,6 +70,17 @@ func (w *ways) targets(queue string) (names []string) {
 	})
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// sender returns a group of a queue whose dead letters go to another queue.
+func (w *ways) sender(queue, to string) string {
+	sends := func(g *tierqv1.Group) bool { return g.GetConfig().GetDeadLetterQueue() == to }
+	for _, g := range w.groupsOf(queue) {
+		if sends(g) || slices.ContainsFunc(g.GetPartitions(), sends) {
+			return g.Name
+		}
+	}
+	return ""
 }
 
 // back is the shortest way from a queue that comes back to it; nil if none does.

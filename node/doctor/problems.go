@@ -1,5 +1,9 @@
 package doctor
 
+import (
+	"github.com/tierq/tierq/internal/advice"
+)
+
 // problem is one kind of finding. A check can find several kinds.
 type problem uint8
 
@@ -49,6 +53,8 @@ const (
 	growthStalled
 	tenantFull
 	quotaScarce
+	groupUnused
+	groupUnread
 	partitionFull
 	deadLetterLoop
 	lettersParked
@@ -63,7 +69,8 @@ type description struct {
 	check, result string
 	// The title for one subject, {it}, and for {n} subjects. A problem of the whole fleet needs no plural.
 	one, many string
-	remedy    string
+	// In a command of the remedy, TENANT, QUEUE, PARTITION, GROUP, HOST and FLAGS stand for the names of a finding.
+	remedy string
 	// perReplica makes the title count replicas, of which one subject may have several.
 	perReplica bool
 }
@@ -94,8 +101,8 @@ var problems = [problemCount]description{
 		check: "standing", result: Fail,
 		one:  "partition {it} holds a bad record",
 		many: "{n} partitions hold a bad record",
-		remedy: "No rebuild helps. Restore a backup with `tierq snapshot restore`, or move the sound messages to " +
-			"a new queue; see RB-2 of the runbook.",
+		remedy: "No rebuild helps. Restore a backup with `tierq snapshot restore DIR --queue TENANT/QUEUE " +
+			"--replace`, or move the sound messages to a new queue; see RB-2 of the runbook.",
 	},
 	replicasUndecided: {
 		check: "standing", result: Fail,
@@ -115,14 +122,14 @@ var problems = [problemCount]description{
 		check: "standing", result: Fail, perReplica: true,
 		one:  "a replica of {it} is quarantined and will be healed",
 		many: "{n} replicas are quarantined and will be healed",
-		remedy: "The fleet heals them by itself, and `tierq shard watch` shows how far it is. Check the host's " +
-			"disk and memory; see RB-2 of the runbook.",
+		remedy: "The fleet heals them by itself, and `tierq shard watch QUEUE/PARTITION` shows how far it is. " +
+			"Check the host's disk and memory; see RB-2 of the runbook.",
 	},
 	digestsDiffer: {
 		check: "digests", result: Fail,
 		one:    "the replicas of queue {it} differ",
 		many:   "the replicas of {n} queues differ",
-		remedy: "Run `tierq shard check QUEUE` to find the wrong replica. See RB-2 of the runbook.",
+		remedy: "Run `tierq shard check QUEUE/PARTITION` to find the wrong replica. See RB-2 of the runbook.",
 	},
 	noLeader: {
 		check: "leader", result: Fail,
@@ -136,15 +143,15 @@ var problems = [problemCount]description{
 		check: "everywhere", result: Fail,
 		one:  "group {it} is missing from some partitions",
 		many: "{n} groups are missing from some partitions",
-		remedy: "Such a group gets no messages from those partitions. Repeat its `tierq group create` with the " +
-			"same options, or delete it with `tierq group delete QUEUE GROUP`.",
+		remedy: "Such a group gets no messages from those partitions. Complete it with `tierq group create QUEUE " +
+			"GROUP`, or delete it with `tierq group delete QUEUE GROUP`.",
 	},
 	homeMisplaced: {
 		check: "home", result: Fail,
 		one:  "group {it} has no host to deliver from",
 		many: "{n} groups have no host to deliver from",
 		remedy: "The leader gives such a group a new home within seconds. If it does not, run `tierq group move " +
-			"QUEUE GROUP HOST` with a host that has a full replica.",
+			"QUEUE GROUP HOST --partition PARTITION`.",
 	},
 	inFlightMiscounted: {
 		check: "in-flight", result: Fail,
@@ -169,9 +176,9 @@ var problems = [problemCount]description{
 		check: "hosts", result: Warn,
 		one:  "{it} is silent",
 		many: "{n} hosts are silent",
-		remedy: "Start a full host with `tierq serve --config FILE` and a witness with `tierq witness --config " +
-			"FILE`; if the host runs, see its log and its network. See RB-3 of the runbook, or RB-6 for a witness, " +
-			"or RB-9 if its disk is gone.",
+		remedy: "On its machine, start a full host with `tierq serve --config " + advice.HostFile + "` and a witness " +
+			"with `tierq witness --config " + advice.HostFile + "`; if the host runs, see its log and its network. " +
+			"See RB-3 of the runbook, or RB-6 for a witness, or RB-9 if its disk is gone.",
 	},
 	hostWithoutVote: {
 		check: "ports", result: Warn,
@@ -212,14 +219,16 @@ var problems = [problemCount]description{
 		one:  "other machines cannot reach {it}",
 		many: "other machines cannot reach {n} hosts",
 		remedy: "Set `raft` and `peer` in the host's file to addresses that the other hosts reach, and bind the " +
-			"unspecified ones under `listen`. Check the file with `tierq config check`; see docs/operate/addresses.md.",
+			"unspecified ones under `listen`. Check the file with `tierq config check " + advice.HostFile + "`; see " +
+			"docs/operate/addresses.md.",
 	},
 	apiUnspecified: {
 		check: "addresses", result: Warn,
 		one:  "{it} has no address for clients",
 		many: "{n} hosts have no address for clients",
 		remedy: "In the host's file, move the address to `listen.api`, and set `api` to the address that clients " +
-			"reach, or to `none`. Check the file with `tierq config check`, and restart the host.",
+			"reach, or to `none`. Check the file with `tierq config check " + advice.HostFile + "`, and restart " +
+			"the host.",
 	},
 	connectionsScarce: {
 		check: "open-files", result: Warn,
@@ -253,15 +262,15 @@ var problems = [problemCount]description{
 		check: "catch-up", result: Warn, perReplica: true,
 		one:  "a damaged replica of {it} is healing",
 		many: "{n} damaged replicas are healing",
-		remedy: "The fleet does this by itself, and `tierq shard watch` shows how far it is. Check the host's " +
-			"disk and memory; see RB-2 of the runbook.",
+		remedy: "The fleet does this by itself, and `tierq shard watch QUEUE/PARTITION` shows how far it is. " +
+			"Check the host's disk and memory; see RB-2 of the runbook.",
 	},
 	replicaCatchesUp: {
 		check: "catch-up", result: Warn, perReplica: true,
 		one:  "a replica of {it} is catching up",
 		many: "{n} replicas are catching up",
-		remedy: "Keep the other hosts running meanwhile. `tierq shard watch` shows how far a replica is, or why " +
-			"it waits; see RB-1 of the runbook.",
+		remedy: "Keep the other hosts running meanwhile. `tierq shard watch QUEUE/PARTITION` shows how far a " +
+			"replica is, or why it waits; see RB-1 of the runbook.",
 	},
 	quorumQuarantined: {
 		check: "quorum", result: Warn,
@@ -289,7 +298,7 @@ var problems = [problemCount]description{
 		one:  "partition {it} has a replica that is down or behind",
 		many: "{n} partitions have a replica that is down or behind",
 		remedy: "Publishes and deliveries go on. Start a silent host, or follow its catch-up with `tierq shard " +
-			"watch`; see RB-1 of the runbook.",
+			"watch QUEUE/PARTITION`; see RB-1 of the runbook.",
 	},
 	quorumUnknown: {
 		check: "quorum", result: Warn,
@@ -315,8 +324,8 @@ var problems = [problemCount]description{
 	singleServer: {
 		check: "copies", result: Warn,
 		one: "this single server keeps every message on one disk",
-		remedy: "Take backups with `tierq snapshot save --all DIR`. For a second copy, let a full host and a " +
-			"witness join, and run `tierq replicate`.",
+		remedy: "Take backups with `tierq snapshot save --all backup-$(date +%F)`. For a second copy, let a " +
+			"full host and a witness join, and run `tierq replicate`.",
 	},
 	homeSilent: {
 		check: "home-alive", result: Warn,
@@ -358,28 +367,42 @@ var problems = [problemCount]description{
 		one:  "tenant {it} has used up its storage",
 		many: "{n} tenants have used up their storage",
 		remedy: "Publishes are refused. Consume or purge messages, or raise the quota with `tierq tenant " +
-			"configure NAME --max-bytes SIZE`; see RB-15 of the runbook.",
+			"configure TENANT FLAGS`; see RB-15 of the runbook.",
 	},
 	quotaScarce: {
 		check: "tenant-quotas", result: Warn,
 		one:  "tenant {it} is at or near a quota",
 		many: "{n} tenants are at or near a quota",
 		remedy: "Look for missing acks, open streams and unused groups, or raise the quota with `tierq tenant " +
-			"configure NAME`. See RB-15 of the runbook.",
+			"configure TENANT FLAGS`. See RB-15 of the runbook.",
+	},
+	groupUnused: {
+		check: "unused-group", result: Warn,
+		one:  "group {it} keeps every message, and nobody consumes it",
+		many: "{n} groups keep every message, and nobody consumes them",
+		remedy: "Such a group fills its queue, although the other groups are served. Start its consumers, or, if nobody " +
+			"needs its messages, run `tierq group delete QUEUE GROUP`; see RB-13 of the runbook.",
+	},
+	groupUnread: {
+		check: "unused-group", result: Warn,
+		one:  "the backlog of group {it} has never had a consumer",
+		many: "the backlogs of {n} groups have never had a consumer",
+		remedy: "Start the consumers before the queue is full. `tierq group explain QUEUE GROUP` says whether they " +
+			"would get messages; see RB-13 of the runbook.",
 	},
 	partitionFull: {
 		check: "limits", result: Warn,
 		one:  "partition {it} is full or nearly full",
 		many: "{n} partitions are full or nearly full",
 		remedy: "A full partition refuses publishes. Start consumers, delete an unused group, clear dead letters, " +
-			"or raise the limit with `tierq queue configure QUEUE`; see RB-15 of the runbook.",
+			"or raise the limit with `tierq queue configure QUEUE FLAGS`; see RB-15 of the runbook.",
 	},
 	deadLetterLoop: {
 		check: "dead-letter-loop", result: Warn,
 		one:  "the dead letters of queue {it} go round in a loop",
 		many: "the dead letters of {n} queues go round in a loop",
-		remedy: "Let one group of the loop name another queue, with `tierq group configure QUEUE GROUP " +
-			"--dead-letter-queue OTHER`.",
+		remedy: "Let one group of the loop name another dead-letter queue, or none. After `tierq group configure QUEUE " +
+			"GROUP --dead-letter-queue=` the dead letters of that group stay with it.",
 	},
 	lettersParked: {
 		check: "dead-letters", result: Warn,
@@ -406,6 +429,6 @@ var problems = [problemCount]description{
 		check: "digests", result: Warn,
 		one:    "the replicas of queue {it} were not compared",
 		many:   "the replicas of {n} queues were not compared",
-		remedy: "No fault is known. Run `tierq shard check QUEUE`, which also compares a busy queue.",
+		remedy: "No fault is known. Run `tierq shard check QUEUE/PARTITION`, which also compares a busy queue.",
 	},
 }

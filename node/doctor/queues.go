@@ -1,9 +1,13 @@
 package doctor
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+
+	"github.com/tierq/tierq/internal/advice"
 )
 
 // Queue checks a queue's leaders, quorums and copies, and the homes and counters of its groups. The partitions carry
@@ -12,21 +16,24 @@ func (e *Examination) Queue(tenant string, q *tierqv1.Queue, groups []*tierqv1.G
 	for _, p := range q.Partitions {
 		s := ofPartition(Partition{tenant, q.Name, p.Number})
 		e.partition(s, p)
+		e.fill(s, q, p)
 		if q.Replicas == 1 {
 			e.onlyReplica(s)
 		} else {
 			e.copies(s, p)
 		}
 	}
+	worked := slices.ContainsFunc(groups, hasSettled)
 	for _, g := range groups {
 		s := subject{Partition: Partition{Tenant: tenant, Queue: q.Name}, form: aGroup, name: g.Name}
+		e.use(s, q, g, worked)
 		if len(g.Partitions) == 0 {
 			e.group(s, g, numbered(q, 0))
 			continue
 		}
 		if f := e.unless(len(g.Partitions) == len(q.Partitions), groupIncomplete, s); f != nil {
-			f.say("the group is in %d of %d partitions: create it again as it is, or delete it",
-				len(g.Partitions), len(q.Partitions))
+			f.say("the group is in %d of %d partitions: complete it with %s, or delete it",
+				len(g.Partitions), len(q.Partitions), advice.Command("tierq group create %s %s", q.Name, g.Name))
 		}
 		for _, part := range g.Partitions {
 			s.form, s.Number = aGroupInPartition, part.Partition
@@ -55,10 +62,20 @@ func (e *Examination) partition(s subject, p *tierqv1.Partition) {
 	if f := e.unless(p.QuorumState == stateHealthy || p.LeaderHost == 0, quorumProblem(p.QuorumState), s); f != nil {
 		f.Detail = QuorumName(p.QuorumState)
 	}
+}
+
+// fill reports a partition that is near a limit. The remedy doubles each limit that the host has named.
+func (e *Examination) fill(s subject, q *tierqv1.Queue, p *tierqv1.Partition) {
 	if p.Full == "" {
 		return
 	}
 	if f := e.find(partitionFull, s); f != nil {
+		if strings.Contains(p.Full, "--max-messages") {
+			f.names.flags = advice.Flags{"--max-messages", fmt.Sprint(2 * q.GetOptions().GetMaxMessages())}
+		}
+		if strings.Contains(p.Full, "--max-bytes") || f.names.flags == nil {
+			f.names.flags = append(f.names.flags, "--max-bytes", fmt.Sprint(2*q.GetOptions().GetMaxBytes()))
+		}
 		f.say("full or nearly full: %s", p.Full)
 	}
 }
@@ -80,12 +97,12 @@ func (e *Examination) onlyReplica(s subject) {
 	if len(e.alive) == 1 {
 		return
 	}
-	advice := "the other hosts hold no copy:"
+	before := "the other hosts hold no copy:"
 	if len(e.alive) == 2 {
-		advice = "let a third host join, and"
+		before = "let a third host join, and"
 	}
 	if f := e.find(oneReplica, s); f != nil {
-		f.say("data_copies=1: %s run `tierq replicate`", advice)
+		f.say("data_copies=1: %s run `tierq replicate`", before)
 	}
 }
 
@@ -121,6 +138,11 @@ func (e *Examination) home(s subject, p *tierqv1.Partition) {
 	})
 	if f := e.unless(s.host != 0 && holds, homeMisplaced, s); f != nil {
 		f.say("host %d is home and holds no full replica", s.host)
+		for _, r := range p.GetReplicas() { // The remedy names the host to move to.
+			if isFull(r) && (e.alive[r.Host] || f.names.host == s.host) {
+				f.names.host = r.Host
+			}
+		}
 	}
 	if f := e.unless(e.alive[s.host], homeSilent, s); f != nil {
 		f.say("its home, host %d, is silent: another one takes over within seconds", s.host)

@@ -14,7 +14,7 @@ func (e *Examination) Standing(p Partition, st *tierqv1.CheckStatusResponse) {
 	alarms := p.alarms(st)
 	for _, a := range alarms {
 		if f := e.find(a.problem, ofPartition(p).on(a.host)); f != nil {
-			f.Detail = a.text
+			f.say("%s", a.text)
 		}
 	}
 	if len(alarms) == 0 {
@@ -56,7 +56,7 @@ func (e *Examination) catchUp(p Partition, r *tierqv1.CatchUp) {
 // Digests compares a partition's replicas as they are now. The replicas of a busy queue answer at different indexes, so
 // the last round, which may be nil, must have found each of them equal.
 func (e *Examination) Digests(p Partition, replicas []*tierqv1.ReplicaDigest, last *tierqv1.CheckRound) {
-	s := ofQueue(p.Tenant, p.Queue)
+	s := subject{Partition: p, form: aQueue}
 	equal, comparable, detail := CompareDigests(replicas)
 	if comparable {
 		if f := e.unless(equal, digestsDiffer, s); f != nil {

@@ -3,6 +3,8 @@ package doctor
 import (
 	"fmt"
 	"strings"
+
+	"github.com/tierq/tierq/internal/advice"
 )
 
 // defaultTenant needs no mention in a name or a command.
@@ -19,11 +21,11 @@ func (p Partition) String() string { return fmt.Sprintf("%s/%d", p.Queue, p.Numb
 
 // Command returns a `tierq shard` command for the partition, in backquotes and ready to be typed.
 func (p Partition) Command(verb string, flags ...any) string {
-	words := append([]any{"tierq shard", verb, p}, flags...)
-	if p.prefix() != "" {
-		words = append(words, "--tenant", p.Tenant)
+	words := advice.Flags(strings.Fields(fmt.Sprintln(flags...)))
+	if len(words) == 0 {
+		return advice.In(p.Tenant, "tierq shard "+verb+" %s", p.String())
 	}
-	return "`" + strings.TrimSpace(fmt.Sprintln(words...)) + "`"
+	return advice.In(p.Tenant, "tierq shard "+verb+" %s %s", p.String(), words)
 }
 
 // prefix goes before the queue's name among the queues of all tenants.
@@ -71,7 +73,10 @@ func (s subject) on(host uint64) subject {
 // hosts unless replicas are counted.
 func (s subject) counted(perReplica bool) subject {
 	if s.form == aGroupInPartition {
-		s.form, s.Number = aGroup, 0
+		s.form = aGroup
+	}
+	if s.form != aPartition && s.form != plain {
+		s.Number = 0
 	}
 	if s.form != aHost && !perReplica {
 		s.host = 0

@@ -1,14 +1,22 @@
 package doctor
 
+import (
+	"fmt"
+
+	"github.com/tierq/tierq/internal/advice"
+)
+
 import tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 
 // Tenants checks the tenants' use of their quotas.
 func (e *Examination) Tenants(ts []*tierqv1.Tenant) {
+	e.manyTenants = len(ts) > 1
 	for _, t := range ts {
 		if used := max(t.ChargedBytes, t.StoredBytes); t.MaxBytes > 0 {
 			if f := e.unless(used < t.MaxBytes, tenantFull, ofTenant(t.Name)); f != nil {
-				f.say("its queues store %d bytes of %d, so publishes are refused: consume, purge, or raise the quota",
-					used, t.MaxBytes)
+				f.names.flags = advice.Flags{"--max-bytes", fmt.Sprint(2 * used)}
+				f.say("its queues store %d bytes of %d, so publishes are refused: consume, purge, or raise the quota "+
+					"with %s", used, t.MaxBytes, advice.RaiseQuota(t.Name, "max-bytes", used, 0))
 			}
 		}
 		e.quota(t.Name, "partitions", t.Partitions)
@@ -24,7 +32,9 @@ func (e *Examination) quota(tenant, what string, q *tierqv1.QuotaUse) {
 		return
 	}
 	if f := e.unless(10*uint64(q.Used) < 9*uint64(q.Limit), quotaScarce, ofTenant(tenant)); f != nil {
-		f.say("%d of %d %s are in use: raise the quota with `tierq tenant put %s --max-%s`",
-			q.Used, q.Limit, what, tenant, what)
+		most := uint64(max(q.Used, q.Limit))
+		f.names.flags = advice.Flags{"--max-" + what, fmt.Sprint(2 * most)}
+		f.say("%d of %d %s are in use: raise the quota with %s",
+			q.Used, q.Limit, what, advice.RaiseQuota(tenant, "max-"+what, most, 0))
 	}
 }
