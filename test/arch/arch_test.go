@@ -41,7 +41,7 @@ var rules = map[string]rule{
 	"node/internal/beat":                {},
 	"node/internal/intake":              {ours: []string{"internal/jsonfault", "queue/code", "node/internal/budget", "node/internal/shape"}},
 	"node/internal/refusal":             {ours: []string{"queue/code", "queue/api/..."}},
-	"node/internal/route":               {ours: []string{"node/internal/address", "queue/code", "queue/api/...", "node/internal/refusal"}},
+	"node/internal/route":               {ours: []string{"node/internal/address", "queue", "queue/code", "queue/api/...", "node/internal/refusal"}},
 	"node/internal/openfiles":           {},
 	"queue/api/declare":                 {ours: []string{"queue/code", "queue/api/..."}},
 	"queue/code":                        {},
