@@ -62,6 +62,9 @@ func receive(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 		Queue: c.queue, Group: q.text("group"), MaxMessages: q.count("max"), WaitMs: q.shortMillis("wait"),
 		LeaseMs: q.millis("lease"), Consumer: q.text("consumer"), Forward: true,
 	}
+	if req.GetLeaseMs() == 0 {
+		req.LeaseMs = nil // As for `tierq receive`, 0 means the group's lease.
+	}
 	resp, failed := invoke(ctx, c, c.Groups.Receive, req)
 	if failed != nil {
 		return failed
