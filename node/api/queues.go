@@ -155,7 +155,22 @@ func (s queueService) routePublish(ctx context.Context, m *tierqv1.PublishReques
 
 func (s queueService) publishInParts(ctx context.Context, m *tierqv1.PublishRequest,
 	n int) (*tierqv1.PublishResponse, error) {
-	return route.Publish(ctx, s.publishOne, m, n, func() uint32 { return s.turn(ctx, m.GetQueue(), n) })
+	exceeds := func(*tierqv1.OutMessage) bool { return false }
+	if len(m.GetMessages()) > 1 {
+		if q, err := s.backend.LocateQueue(ctx, m.GetQueue()); err == nil {
+			exceeds = exceedsLimits(q.Options, uint64(time.Now().UnixMilli()))
+		}
+	}
+	return route.Publish(ctx, s.publishOne, m, n, func() uint32 { return s.turn(ctx, m.GetQueue(), n) }, exceeds)
+}
+
+// exceedsLimits guesses which messages a partition will refuse for their size or their delay. The partition decides.
+func exceedsLimits(o queue.QueueOptions, nowMs uint64) func(*tierqv1.OutMessage) bool {
+	o.EnsureDefaults()
+	return func(m *tierqv1.OutMessage) bool {
+		wait := max(m.GetDelayMs(), m.GetDueUnixMs()-min(m.GetDueUnixMs(), nowMs))
+		return len(m.GetBody()) > int(o.MaxBodyBytes) || wait > o.MaxDelayMs || o.RetainMs > 0 && wait >= o.RetainMs
+	}
 }
 
 // publish checks a request and turns it into what a partition takes.

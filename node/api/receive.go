@@ -152,6 +152,11 @@ func (s groupService) receiveAny(ctx context.Context, r Receive, n uint32,
 			return nil, err
 		}
 	}
+	if err := a.heldUpEverywhere(); err != nil && len(a.out.Elsewhere) == 0 {
+		return nil, err
+	} else if err != nil {
+		a.out.HeldUp = refusal.DetailOf(err)
+	}
 	slices.SortFunc(a.out.Elsewhere, func(x, y *tierqv1.PartitionHome) int { return cmp.Compare(x.Partition, y.Partition) })
 	return a.out, nil
 }
@@ -171,6 +176,25 @@ type anyReceive struct {
 
 	overQuota  error // a partition's refusal for the quota of leases
 	unreadable error // the refusal of a partition that may hold messages, and cannot read them
+
+	heldUp []error // of the partitions that are paused or at a limit, one each
+}
+
+// notesHeldUp remembers err if the partition is paused or at a limit of the group.
+func (a *anyReceive) notesHeldUp(err error) {
+	if code.Is(err, code.GroupPaused, code.ConsumerLimit) && code.Of(err).RetryAfterMs == 0 {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.heldUp = append(a.heldUp, err)
+	}
+}
+
+// heldUpEverywhere returns the refusal that a queue of one partition would give, if no partition here could hand out.
+func (a *anyReceive) heldUpEverywhere() error {
+	if len(a.out.Messages) > 0 || len(a.heldUp) == 0 || len(a.heldUp) < len(a.here) {
+		return nil
+	}
+	return a.heldUp[0]
 }
 
 // notesQuota reports whether err is a refusal for the quota of leases, and remembers it if so.
@@ -238,6 +262,7 @@ func (a *anyReceive) look(ctx context.Context, p uint32) {
 		return
 	}
 	ds, epoch, err := a.s.backend.Receive(ctx, r)
+	a.notesHeldUp(err)
 	if a.notesUnreadable(err); a.notesQuota(err) || a.told(p, err) {
 		return
 	}
@@ -308,9 +333,11 @@ func (a *anyReceive) wait(ctx context.Context) error {
 	var failed error
 	var leaderless atomic.Int64
 	a.unreadable = nil // a heal may come within the wait
+	a.heldUp = nil
 	for _, p := range a.here {
 		wg.Go(func() {
 			ds, epoch, err := a.s.backend.Receive(ctx, a.of(p))
+			a.notesHeldUp(err)
 			switch a.notesUnreadable(err); {
 			case err == nil || ctx.Err() != nil:
 			case a.notesQuota(err):

@@ -284,12 +284,13 @@ func passes(e *code.Error) bool {
 }
 
 // receiveAround goes from home to home of n partitions until something comes or the wait is over. It fails only when no home
-// has answered, or if a home cannot read its messages.
+// has answered, if a home cannot read its messages, or if every partition is paused or at a limit.
 func (c *Client) receiveAround(ctx context.Context, queue, group string, o ReceiveOptions, n uint32) ([]*Delivery, error) {
 	began, wait := time.Now(), max(o.Wait, 0)
 	for round := 0; ; round++ {
 		served := make([]bool, n)
 		answered, failed, unreadable := false, error(nil), error(nil)
+		free, heldUp := false, error(nil)
 		for i := range n {
 			if c.forwards() { // One host waits at all homes.
 				o.Wait = max(wait-time.Since(began), 0)
@@ -320,7 +321,9 @@ func (c *Client) receiveAround(ctx context.Context, queue, group string, o Recei
 			case len(res.Messages) > 0:
 				return deliveriesOf(queue, group, res), nil
 			}
-			answered = true
+			if answered, free = true, free || res.HeldUp == nil; res.HeldUp != nil {
+				heldUp = res.HeldUp.Err()
+			}
 			for i := range served {
 				served[i] = served[i] || !slices.ContainsFunc(res.Elsewhere, func(e *tierqv1.PartitionHome) bool { return e.Partition == uint32(i) })
 			}
@@ -338,6 +341,8 @@ func (c *Client) receiveAround(ctx context.Context, queue, group string, o Recei
 				}
 				return nil, failed
 			}
+		case answered && !free && failed == nil:
+			return nil, heldUp
 		case answered:
 			return nil, unreadable
 		default:

@@ -86,6 +86,7 @@ type source struct {
 	elsewhere []*tierqv1.PartitionHome // by the last answer
 	serves    bool                     // the last answer came from a home
 	err       error                    // of the last answer
+	heldUp    *tierqv1.ErrorDetail     // by the last answer
 }
 
 type answer struct {
@@ -236,7 +237,7 @@ func (g *gathering) take(a answer) {
 		return
 	}
 	s.err, s.serves = a.err, a.err == nil || code.Is(refusal.Of(a.err), code.GroupPaused, code.ConsumerLimit)
-	g.served = g.served || s.serves
+	g.served, s.heldUp = g.served || s.serves, a.resp.GetHeldUp()
 	switch {
 	case !s.serves:
 		s.next = time.Now().Add(shortPoll)
@@ -326,9 +327,22 @@ func (g *gathering) refusedAtEnd() error {
 		failed = cmp.Or(failed, s.err)
 	}
 	if g.served {
-		return nil
+		return g.heldUpEverywhere()
 	}
 	return Unreached(failed)
+}
+
+// heldUpEverywhere returns a refusal if every partition is paused or at a limit.
+func (g *gathering) heldUpEverywhere() (err error) {
+	for _, s := range g.sources {
+		if s.serves && s.heldUp == nil || !g.covered() {
+			return nil
+		}
+		if s.serves {
+			err = s.heldUp.Err()
+		}
+	}
+	return err
 }
 
 // finish ends the requests in flight, and takes the answers that come at once.

@@ -109,7 +109,7 @@ func MergeConsumers(parts []*tierqv1.ListConsumersResponse) *tierqv1.ListConsume
 func MergeExplanations(parts []*tierqv1.ExplainGroupResponse) *tierqv1.ExplainGroupResponse {
 	worst := parts[0]
 	for _, p := range parts {
-		if stuck(p) && !stuck(worst) || p.GetVerdict() == "ready" && worst.GetVerdict() == "idle" {
+		if slices.Index(verdicts, p.GetVerdict()) < slices.Index(verdicts, worst.GetVerdict()) {
 			worst = p
 		}
 	}
@@ -131,10 +131,9 @@ func MergeExplanations(parts []*tierqv1.ExplainGroupResponse) *tierqv1.ExplainGr
 	return out
 }
 
-// stuck says that something is left and that it does not come out by itself.
-func stuck(e *tierqv1.ExplainGroupResponse) bool {
-	return e.GetUnfinished() > 0 && e.GetVerdict() != "ready" && e.GetVerdict() != "idle"
-}
+// verdicts are those that one partition gives last, in the order in which it tries them. Any other verdict says that
+// the partition is held up as a whole, and goes before these.
+var verdicts = []string{"ready", "leased", "retrying", "delayed", "blocked", "dead-letters-parked", "idle"}
 
 // MergeDelayed merges a page of each partition by due time, then partition, then address.
 func MergeDelayed(parts []*tierqv1.ListDelayedResponse, limit int) *tierqv1.ListDelayedResponse {

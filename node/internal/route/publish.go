@@ -2,6 +2,10 @@ package route
 
 import (
 	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
 	"sync"
 
 	"google.golang.org/protobuf/proto"
@@ -12,9 +16,10 @@ import (
 )
 
 // Publish publishes a batch that names none of n partitions: in parts by key, or whole in the partition that turn
-// chooses.
+// chooses. A part with a message that exceeds, by this host's knowledge, a limit of the queue goes first and alone. If
+// its leader refuses the part for that, nothing is stored, as in a queue of one partition.
 func Publish(ctx context.Context, h Handler[tierqv1.PublishRequest, tierqv1.PublishResponse], m *tierqv1.PublishRequest,
-	n int, turn func() uint32) (*tierqv1.PublishResponse, error) {
+	n int, turn func() uint32, exceeds func(*tierqv1.OutMessage) bool) (*tierqv1.PublishResponse, error) {
 	switch {
 	case m.GetProducerId() != 0:
 		return nil, code.New(code.InvalidArgument, "partition: queue %q has %d, and a producer's seqs count "+
@@ -27,9 +32,19 @@ func Publish(ctx context.Context, h Handler[tierqv1.PublishRequest, tierqv1.Publ
 	if m.GetAtomic() && len(parts) > 1 {
 		return nil, code.New(code.AtomicPartitions, "atomic: the keys of the messages belong to %d partitions: %s", len(parts), code.AtomicPartitions.Info().Text)
 	}
+	var suspect *publishPart
+	if i := slices.IndexFunc(m.GetMessages(), exceeds); i >= 0 {
+		suspect = parts[slices.IndexFunc(parts, func(p *publishPart) bool { return slices.Contains(p.places, i) })]
+		suspect.send(ctx, h)
+		if suspect.err != nil && code.Is(refusal.Of(suspect.err), code.TooLarge, code.DelayTooLong) {
+			return nil, suspect.err
+		}
+	}
 	var wg sync.WaitGroup
 	for _, p := range parts {
-		wg.Go(func() { p.response, p.err = Call(ctx, h, p.request) })
+		if p != suspect {
+			wg.Go(func() { p.send(ctx, h) })
+		}
 	}
 	wg.Wait()
 	return joinPublish(parts, len(m.GetMessages()))
@@ -41,6 +56,23 @@ type publishPart struct {
 	places   []int // in the batch
 	response *tierqv1.PublishResponse
 	err      error
+}
+
+// namedMessage begins a refusal that is about one message of a request.
+var namedMessage = regexp.MustCompile(`^messages\[(\d+)\]`)
+
+// send publishes the part. A refusal that names a message gets that message's place in the whole batch.
+func (p *publishPart) send(ctx context.Context, h Handler[tierqv1.PublishRequest, tierqv1.PublishResponse]) {
+	if p.response, p.err = Call(ctx, h, p.request); p.err == nil {
+		return
+	}
+	e := *refusal.Of(p.err)
+	if m := namedMessage.FindStringSubmatch(e.Text); m != nil {
+		if i, _ := strconv.Atoi(m[1]); i < len(p.places) && p.places[i] != i {
+			e.Text = fmt.Sprintf("messages[%d]%s", p.places[i], e.Text[len(m[0]):])
+			p.err = &e
+		}
+	}
 }
 
 // split gives every message its partition; messages of one partition keep their order.

@@ -14,7 +14,8 @@ import (
 )
 
 // Settle settles receipts of several partitions side by side. Only a host can tell the partition of a receipt; shards
-// are the queue's, by partition. The call fails as a whole only if all receipts are of one partition.
+// are the queue's, by partition. The call fails as a whole if all receipts are of one partition, or if every partition
+// that was asked refuses the request itself.
 func Settle(receipts []string, shards []uint64,
 	settle func(p uint32, receipts []string) (*tierqv1.SettleResponse, error)) (*tierqv1.SettleResponse, error) {
 	out := &tierqv1.SettleResponse{Results: make([]*tierqv1.SettleResult, len(receipts))}
@@ -27,13 +28,23 @@ func Settle(receipts []string, shards []uint64,
 			out.Results[i] = refusal.SettleResult(code.New(code.InvalidReceipt, ""))
 		}
 	}
+	if len(parts) == 0 { // The receipts may be wrong only because the group is.
+		if _, err := settle(0, receipts); refusesRequest(err) {
+			return nil, err
+		}
+		return out, nil
+	}
 	var wg sync.WaitGroup
+	refusals := make(chan error, len(parts))
 	for p, part := range parts {
 		if len(part) == len(receipts) {
 			return settle(uint32(p), part)
 		}
 		wg.Go(func() {
 			resp, err := settle(uint32(p), part)
+			if refusesRequest(err) {
+				refusals <- err
+			}
 			for j, i := range places[p] {
 				if err != nil {
 					out.Results[i] = refusal.SettleResult(refusal.Of(err))
@@ -43,8 +54,16 @@ func Settle(receipts []string, shards []uint64,
 			}
 		})
 	}
-	wg.Wait()
+	if wg.Wait(); len(refusals) == len(parts) {
+		return nil, <-refusals
+	}
 	return out, nil
+}
+
+// refusesRequest reports whether a settle was refused for something else than its receipts or the state of a home.
+func refusesRequest(err error) bool {
+	return err != nil && code.Is(refusal.Of(err), code.UnknownGroup, code.UnknownQueue, code.InvalidName,
+		code.InvalidArgument)
 }
 
 // shardOfReceipt reads the shard of a receipt (queue/FORMAT.md#receipt). The home checks the receipt.

@@ -1767,7 +1767,8 @@ type ListDeadReasonsRequest struct {
 	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	// Absent: all.
 	Partition *uint32 `protobuf:"varint,3,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
-	// The most dead letters to count, shared by the partitions. 0 means 100,000, which is also the maximum.
+	// The most dead letters to count, shared by the partitions, of which each may count one. 0 means 100,000, which is
+	// also the maximum.
 	Limit         uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -3667,7 +3667,9 @@ type ReceiveResponse struct {
 	Partitions uint32 `protobuf:"varint,4,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	// A sentence for people. It comes if the receive has created the default group beside named groups, and again until
 	// the default group has acked a message: a default group that nobody consumes keeps every message.
-	Warning       string `protobuf:"bytes,5,opt,name=warning,proto3" json:"warning,omitempty"`
+	Warning string `protobuf:"bytes,5,opt,name=warning,proto3" json:"warning,omitempty"`
+	// Set beside elsewhere if every partition that this host serves has refused with GROUP_PAUSED or CONSUMER_LIMIT.
+	HeldUp        *ErrorDetail `protobuf:"bytes,6,opt,name=held_up,json=heldUp,proto3" json:"held_up,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3735,6 +3737,13 @@ func (x *ReceiveResponse) GetWarning() string {
 		return x.Warning
 	}
 	return ""
+}
+
+func (x *ReceiveResponse) GetHeldUp() *ErrorDetail {
+	if x != nil {
+		return x.HeldUp
+	}
+	return nil
 }
 
 type ClaimIdleRequest struct {
@@ -8339,8 +8348,9 @@ type ExplainGroupResponse struct {
 	Unfinished      uint64 `protobuf:"varint,23,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
 	Dead            uint64 `protobuf:"varint,24,opt,name=dead,proto3" json:"dead,omitempty"`
 	Partition       uint32 `protobuf:"varint,25,opt,name=partition,proto3" json:"partition,omitempty"`
-	// Of a group as a whole, in a queue of several partitions: each. Counters above are sums; the verdict is that of the
-	// first partition that has something left and is not ready.
+	// Of a group as a whole, in a queue of several partitions: each. Counters above are sums; the verdict is that of a
+	// partition that is held up as a whole, else of one that has messages ready, in flight, retrying or delayed, in that
+	// order. The counters beside a key or an address are of its partition alone.
 	Partitions []*ExplainGroupResponse `protobuf:"bytes,26,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	// The whole group's messages by state.
 	Account       *GroupAccount `protobuf:"bytes,27,opt,name=account,proto3" json:"account,omitempty"`
@@ -9868,7 +9878,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\x04R\x04host\x12\x10\n" +
 	"\x03api\x18\x03 \x01(\tR\x03api\x12\x14\n" +
-	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"\xc7\x01\n" +
+	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"\xf7\x01\n" +
 	"\x0fReceiveResponse\x12-\n" +
 	"\bmessages\x18\x01 \x03(\v2\x11.tierq.v1.MessageR\bmessages\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x125\n" +
@@ -9876,7 +9886,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x04 \x01(\rR\n" +
 	"partitions\x12\x18\n" +
-	"\awarning\x18\x05 \x01(\tR\awarning\"\xc2\x02\n" +
+	"\awarning\x18\x05 \x01(\tR\awarning\x12.\n" +
+	"\aheld_up\x18\x06 \x01(\v2\x15.tierq.v1.ErrorDetailR\x06heldUp\"\xc2\x02\n" +
 	"\x10ClaimIdleRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1a\n" +
@@ -10645,136 +10656,137 @@ var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	20,  // 32: tierq.v1.Message.headers:type_name -> tierq.v1.Header
 	42,  // 33: tierq.v1.ReceiveResponse.messages:type_name -> tierq.v1.Message
 	43,  // 34: tierq.v1.ReceiveResponse.elsewhere:type_name -> tierq.v1.PartitionHome
-	42,  // 35: tierq.v1.ClaimIdleResponse.messages:type_name -> tierq.v1.Message
-	0,   // 36: tierq.v1.SettleResult.effect:type_name -> tierq.v1.Effect
-	52,  // 37: tierq.v1.SettleResponse.results:type_name -> tierq.v1.SettleResult
-	25,  // 38: tierq.v1.PublishStreamResponse.published:type_name -> tierq.v1.PublishResponse
-	5,   // 39: tierq.v1.PublishStreamResponse.refused:type_name -> tierq.v1.ErrorDetail
-	55,  // 40: tierq.v1.ConsumeRequest.start:type_name -> tierq.v1.ConsumeStart
-	56,  // 41: tierq.v1.ConsumeRequest.settle:type_name -> tierq.v1.ConsumeSettle
-	57,  // 42: tierq.v1.ConsumeRequest.window:type_name -> tierq.v1.ConsumeWindow
-	42,  // 43: tierq.v1.ConsumeMessages.messages:type_name -> tierq.v1.Message
-	52,  // 44: tierq.v1.ConsumeSettled.results:type_name -> tierq.v1.SettleResult
-	59,  // 45: tierq.v1.ConsumeResponse.started:type_name -> tierq.v1.ConsumeStarted
-	60,  // 46: tierq.v1.ConsumeResponse.messages:type_name -> tierq.v1.ConsumeMessages
-	61,  // 47: tierq.v1.ConsumeResponse.settled:type_name -> tierq.v1.ConsumeSettled
-	62,  // 48: tierq.v1.ConsumeResponse.windowed:type_name -> tierq.v1.ConsumeWindowed
-	20,  // 49: tierq.v1.DeadLetter.headers:type_name -> tierq.v1.Header
-	64,  // 50: tierq.v1.ListDeadLettersResponse.dead_letters:type_name -> tierq.v1.DeadLetter
-	71,  // 51: tierq.v1.FleetStatusResponse.hosts:type_name -> tierq.v1.Host
-	74,  // 52: tierq.v1.FleetStatusResponse.open_files:type_name -> tierq.v1.OpenFiles
-	76,  // 53: tierq.v1.ShardDigestResponse.replicas:type_name -> tierq.v1.ReplicaDigest
-	6,   // 54: tierq.v1.ConfigureQueueRequest.options:type_name -> tierq.v1.QueueOptions
-	83,  // 55: tierq.v1.ConfigureQueueRequest.new_labels:type_name -> tierq.v1.QueueLabels
-	120, // 56: tierq.v1.QueueLabels.labels:type_name -> tierq.v1.QueueLabels.LabelsEntry
-	11,  // 57: tierq.v1.ConfigureQueueResponse.queue:type_name -> tierq.v1.Queue
-	11,  // 58: tierq.v1.GrowQueueResponse.queue:type_name -> tierq.v1.Queue
-	89,  // 59: tierq.v1.ListGrowthsResponse.growths:type_name -> tierq.v1.Growth
-	11,  // 60: tierq.v1.PauseQueueResponse.queue:type_name -> tierq.v1.Queue
-	11,  // 61: tierq.v1.ResumeQueueResponse.queue:type_name -> tierq.v1.Queue
-	26,  // 62: tierq.v1.ConfigureGroupRequest.config:type_name -> tierq.v1.GroupConfig
-	27,  // 63: tierq.v1.ConfigureGroupResponse.group:type_name -> tierq.v1.Group
-	27,  // 64: tierq.v1.PauseGroupResponse.group:type_name -> tierq.v1.Group
-	27,  // 65: tierq.v1.ResumeGroupResponse.group:type_name -> tierq.v1.Group
-	101, // 66: tierq.v1.Consumer.messages:type_name -> tierq.v1.HeldMessage
-	102, // 67: tierq.v1.ListConsumersResponse.consumers:type_name -> tierq.v1.Consumer
-	105, // 68: tierq.v1.ExplainGroupResponse.partitions:type_name -> tierq.v1.ExplainGroupResponse
-	28,  // 69: tierq.v1.ExplainGroupResponse.account:type_name -> tierq.v1.GroupAccount
-	20,  // 70: tierq.v1.DelayedMessage.headers:type_name -> tierq.v1.Header
-	106, // 71: tierq.v1.ListDelayedRequest.after:type_name -> tierq.v1.DelayedPosition
-	107, // 72: tierq.v1.ListDelayedResponse.messages:type_name -> tierq.v1.DelayedMessage
-	106, // 73: tierq.v1.ListDelayedResponse.next:type_name -> tierq.v1.DelayedPosition
-	20,  // 74: tierq.v1.BrowsedMessage.headers:type_name -> tierq.v1.Header
-	114, // 75: tierq.v1.BrowseResponse.messages:type_name -> tierq.v1.BrowsedMessage
-	7,   // 76: tierq.v1.QueueService.CreateQueue:input_type -> tierq.v1.CreateQueueRequest
-	12,  // 77: tierq.v1.QueueService.ListQueues:input_type -> tierq.v1.ListQueuesRequest
-	14,  // 78: tierq.v1.QueueService.DescribeQueue:input_type -> tierq.v1.DescribeQueueRequest
-	18,  // 79: tierq.v1.QueueService.DeleteQueue:input_type -> tierq.v1.DeleteQueueRequest
-	16,  // 80: tierq.v1.QueueService.LocateQueue:input_type -> tierq.v1.LocateQueueRequest
-	22,  // 81: tierq.v1.QueueService.Publish:input_type -> tierq.v1.PublishRequest
-	31,  // 82: tierq.v1.GroupService.CreateGroup:input_type -> tierq.v1.CreateGroupRequest
-	33,  // 83: tierq.v1.GroupService.ListGroups:input_type -> tierq.v1.ListGroupsRequest
-	35,  // 84: tierq.v1.GroupService.DeleteGroup:input_type -> tierq.v1.DeleteGroupRequest
-	37,  // 85: tierq.v1.GroupService.ResetGroup:input_type -> tierq.v1.ResetGroupRequest
-	39,  // 86: tierq.v1.GroupService.MoveGroup:input_type -> tierq.v1.MoveGroupRequest
-	41,  // 87: tierq.v1.GroupService.Receive:input_type -> tierq.v1.ReceiveRequest
-	47,  // 88: tierq.v1.GroupService.Ack:input_type -> tierq.v1.AckRequest
-	48,  // 89: tierq.v1.GroupService.Nack:input_type -> tierq.v1.NackRequest
-	49,  // 90: tierq.v1.GroupService.Release:input_type -> tierq.v1.ReleaseRequest
-	50,  // 91: tierq.v1.GroupService.Reject:input_type -> tierq.v1.RejectRequest
-	51,  // 92: tierq.v1.GroupService.Extend:input_type -> tierq.v1.ExtendRequest
-	45,  // 93: tierq.v1.GroupService.ClaimIdle:input_type -> tierq.v1.ClaimIdleRequest
-	65,  // 94: tierq.v1.GroupService.ListDeadLetters:input_type -> tierq.v1.ListDeadLettersRequest
-	67,  // 95: tierq.v1.GroupService.RedriveDeadLetters:input_type -> tierq.v1.RedriveDeadLettersRequest
-	69,  // 96: tierq.v1.GroupService.PurgeDeadLetters:input_type -> tierq.v1.PurgeDeadLettersRequest
-	22,  // 97: tierq.v1.StreamService.PublishStream:input_type -> tierq.v1.PublishRequest
-	58,  // 98: tierq.v1.StreamService.Consume:input_type -> tierq.v1.ConsumeRequest
-	72,  // 99: tierq.v1.StatusService.FleetStatus:input_type -> tierq.v1.FleetStatusRequest
-	75,  // 100: tierq.v1.StatusService.ShardDigest:input_type -> tierq.v1.ShardDigestRequest
-	78,  // 101: tierq.v1.StatusService.BenchPropose:input_type -> tierq.v1.BenchProposeRequest
-	80,  // 102: tierq.v1.AdminService.PurgeQueue:input_type -> tierq.v1.PurgeQueueRequest
-	82,  // 103: tierq.v1.AdminService.ConfigureQueue:input_type -> tierq.v1.ConfigureQueueRequest
-	85,  // 104: tierq.v1.AdminService.GrowQueue:input_type -> tierq.v1.GrowQueueRequest
-	87,  // 105: tierq.v1.AdminService.ListGrowths:input_type -> tierq.v1.ListGrowthsRequest
-	90,  // 106: tierq.v1.AdminService.PauseQueue:input_type -> tierq.v1.PauseQueueRequest
-	92,  // 107: tierq.v1.AdminService.ResumeQueue:input_type -> tierq.v1.ResumeQueueRequest
-	94,  // 108: tierq.v1.AdminService.ConfigureGroup:input_type -> tierq.v1.ConfigureGroupRequest
-	96,  // 109: tierq.v1.AdminService.PauseGroup:input_type -> tierq.v1.PauseGroupRequest
-	98,  // 110: tierq.v1.AdminService.ResumeGroup:input_type -> tierq.v1.ResumeGroupRequest
-	100, // 111: tierq.v1.AdminService.ListConsumers:input_type -> tierq.v1.ListConsumersRequest
-	104, // 112: tierq.v1.AdminService.ExplainGroup:input_type -> tierq.v1.ExplainGroupRequest
-	108, // 113: tierq.v1.AdminService.ListDelayed:input_type -> tierq.v1.ListDelayedRequest
-	110, // 114: tierq.v1.AdminService.CancelDelayed:input_type -> tierq.v1.CancelDelayedRequest
-	111, // 115: tierq.v1.AdminService.RescheduleDelayed:input_type -> tierq.v1.RescheduleDelayedRequest
-	113, // 116: tierq.v1.AdminService.Browse:input_type -> tierq.v1.BrowseRequest
-	116, // 117: tierq.v1.AdminService.LookupPublish:input_type -> tierq.v1.LookupPublishRequest
-	8,   // 118: tierq.v1.QueueService.CreateQueue:output_type -> tierq.v1.CreateQueueResponse
-	13,  // 119: tierq.v1.QueueService.ListQueues:output_type -> tierq.v1.ListQueuesResponse
-	15,  // 120: tierq.v1.QueueService.DescribeQueue:output_type -> tierq.v1.DescribeQueueResponse
-	19,  // 121: tierq.v1.QueueService.DeleteQueue:output_type -> tierq.v1.DeleteQueueResponse
-	17,  // 122: tierq.v1.QueueService.LocateQueue:output_type -> tierq.v1.LocateQueueResponse
-	25,  // 123: tierq.v1.QueueService.Publish:output_type -> tierq.v1.PublishResponse
-	32,  // 124: tierq.v1.GroupService.CreateGroup:output_type -> tierq.v1.CreateGroupResponse
-	34,  // 125: tierq.v1.GroupService.ListGroups:output_type -> tierq.v1.ListGroupsResponse
-	36,  // 126: tierq.v1.GroupService.DeleteGroup:output_type -> tierq.v1.DeleteGroupResponse
-	38,  // 127: tierq.v1.GroupService.ResetGroup:output_type -> tierq.v1.ResetGroupResponse
-	40,  // 128: tierq.v1.GroupService.MoveGroup:output_type -> tierq.v1.MoveGroupResponse
-	44,  // 129: tierq.v1.GroupService.Receive:output_type -> tierq.v1.ReceiveResponse
-	53,  // 130: tierq.v1.GroupService.Ack:output_type -> tierq.v1.SettleResponse
-	53,  // 131: tierq.v1.GroupService.Nack:output_type -> tierq.v1.SettleResponse
-	53,  // 132: tierq.v1.GroupService.Release:output_type -> tierq.v1.SettleResponse
-	53,  // 133: tierq.v1.GroupService.Reject:output_type -> tierq.v1.SettleResponse
-	53,  // 134: tierq.v1.GroupService.Extend:output_type -> tierq.v1.SettleResponse
-	46,  // 135: tierq.v1.GroupService.ClaimIdle:output_type -> tierq.v1.ClaimIdleResponse
-	66,  // 136: tierq.v1.GroupService.ListDeadLetters:output_type -> tierq.v1.ListDeadLettersResponse
-	68,  // 137: tierq.v1.GroupService.RedriveDeadLetters:output_type -> tierq.v1.RedriveDeadLettersResponse
-	70,  // 138: tierq.v1.GroupService.PurgeDeadLetters:output_type -> tierq.v1.PurgeDeadLettersResponse
-	54,  // 139: tierq.v1.StreamService.PublishStream:output_type -> tierq.v1.PublishStreamResponse
-	63,  // 140: tierq.v1.StreamService.Consume:output_type -> tierq.v1.ConsumeResponse
-	73,  // 141: tierq.v1.StatusService.FleetStatus:output_type -> tierq.v1.FleetStatusResponse
-	77,  // 142: tierq.v1.StatusService.ShardDigest:output_type -> tierq.v1.ShardDigestResponse
-	79,  // 143: tierq.v1.StatusService.BenchPropose:output_type -> tierq.v1.BenchProposeResponse
-	81,  // 144: tierq.v1.AdminService.PurgeQueue:output_type -> tierq.v1.PurgeQueueResponse
-	84,  // 145: tierq.v1.AdminService.ConfigureQueue:output_type -> tierq.v1.ConfigureQueueResponse
-	86,  // 146: tierq.v1.AdminService.GrowQueue:output_type -> tierq.v1.GrowQueueResponse
-	88,  // 147: tierq.v1.AdminService.ListGrowths:output_type -> tierq.v1.ListGrowthsResponse
-	91,  // 148: tierq.v1.AdminService.PauseQueue:output_type -> tierq.v1.PauseQueueResponse
-	93,  // 149: tierq.v1.AdminService.ResumeQueue:output_type -> tierq.v1.ResumeQueueResponse
-	95,  // 150: tierq.v1.AdminService.ConfigureGroup:output_type -> tierq.v1.ConfigureGroupResponse
-	97,  // 151: tierq.v1.AdminService.PauseGroup:output_type -> tierq.v1.PauseGroupResponse
-	99,  // 152: tierq.v1.AdminService.ResumeGroup:output_type -> tierq.v1.ResumeGroupResponse
-	103, // 153: tierq.v1.AdminService.ListConsumers:output_type -> tierq.v1.ListConsumersResponse
-	105, // 154: tierq.v1.AdminService.ExplainGroup:output_type -> tierq.v1.ExplainGroupResponse
-	109, // 155: tierq.v1.AdminService.ListDelayed:output_type -> tierq.v1.ListDelayedResponse
-	112, // 156: tierq.v1.AdminService.CancelDelayed:output_type -> tierq.v1.ChangeDelayedResponse
-	112, // 157: tierq.v1.AdminService.RescheduleDelayed:output_type -> tierq.v1.ChangeDelayedResponse
-	115, // 158: tierq.v1.AdminService.Browse:output_type -> tierq.v1.BrowseResponse
-	117, // 159: tierq.v1.AdminService.LookupPublish:output_type -> tierq.v1.LookupPublishResponse
-	118, // [118:160] is the sub-list for method output_type
-	76,  // [76:118] is the sub-list for method input_type
-	76,  // [76:76] is the sub-list for extension type_name
-	76,  // [76:76] is the sub-list for extension extendee
-	0,   // [0:76] is the sub-list for field type_name
+	5,   // 35: tierq.v1.ReceiveResponse.held_up:type_name -> tierq.v1.ErrorDetail
+	42,  // 36: tierq.v1.ClaimIdleResponse.messages:type_name -> tierq.v1.Message
+	0,   // 37: tierq.v1.SettleResult.effect:type_name -> tierq.v1.Effect
+	52,  // 38: tierq.v1.SettleResponse.results:type_name -> tierq.v1.SettleResult
+	25,  // 39: tierq.v1.PublishStreamResponse.published:type_name -> tierq.v1.PublishResponse
+	5,   // 40: tierq.v1.PublishStreamResponse.refused:type_name -> tierq.v1.ErrorDetail
+	55,  // 41: tierq.v1.ConsumeRequest.start:type_name -> tierq.v1.ConsumeStart
+	56,  // 42: tierq.v1.ConsumeRequest.settle:type_name -> tierq.v1.ConsumeSettle
+	57,  // 43: tierq.v1.ConsumeRequest.window:type_name -> tierq.v1.ConsumeWindow
+	42,  // 44: tierq.v1.ConsumeMessages.messages:type_name -> tierq.v1.Message
+	52,  // 45: tierq.v1.ConsumeSettled.results:type_name -> tierq.v1.SettleResult
+	59,  // 46: tierq.v1.ConsumeResponse.started:type_name -> tierq.v1.ConsumeStarted
+	60,  // 47: tierq.v1.ConsumeResponse.messages:type_name -> tierq.v1.ConsumeMessages
+	61,  // 48: tierq.v1.ConsumeResponse.settled:type_name -> tierq.v1.ConsumeSettled
+	62,  // 49: tierq.v1.ConsumeResponse.windowed:type_name -> tierq.v1.ConsumeWindowed
+	20,  // 50: tierq.v1.DeadLetter.headers:type_name -> tierq.v1.Header
+	64,  // 51: tierq.v1.ListDeadLettersResponse.dead_letters:type_name -> tierq.v1.DeadLetter
+	71,  // 52: tierq.v1.FleetStatusResponse.hosts:type_name -> tierq.v1.Host
+	74,  // 53: tierq.v1.FleetStatusResponse.open_files:type_name -> tierq.v1.OpenFiles
+	76,  // 54: tierq.v1.ShardDigestResponse.replicas:type_name -> tierq.v1.ReplicaDigest
+	6,   // 55: tierq.v1.ConfigureQueueRequest.options:type_name -> tierq.v1.QueueOptions
+	83,  // 56: tierq.v1.ConfigureQueueRequest.new_labels:type_name -> tierq.v1.QueueLabels
+	120, // 57: tierq.v1.QueueLabels.labels:type_name -> tierq.v1.QueueLabels.LabelsEntry
+	11,  // 58: tierq.v1.ConfigureQueueResponse.queue:type_name -> tierq.v1.Queue
+	11,  // 59: tierq.v1.GrowQueueResponse.queue:type_name -> tierq.v1.Queue
+	89,  // 60: tierq.v1.ListGrowthsResponse.growths:type_name -> tierq.v1.Growth
+	11,  // 61: tierq.v1.PauseQueueResponse.queue:type_name -> tierq.v1.Queue
+	11,  // 62: tierq.v1.ResumeQueueResponse.queue:type_name -> tierq.v1.Queue
+	26,  // 63: tierq.v1.ConfigureGroupRequest.config:type_name -> tierq.v1.GroupConfig
+	27,  // 64: tierq.v1.ConfigureGroupResponse.group:type_name -> tierq.v1.Group
+	27,  // 65: tierq.v1.PauseGroupResponse.group:type_name -> tierq.v1.Group
+	27,  // 66: tierq.v1.ResumeGroupResponse.group:type_name -> tierq.v1.Group
+	101, // 67: tierq.v1.Consumer.messages:type_name -> tierq.v1.HeldMessage
+	102, // 68: tierq.v1.ListConsumersResponse.consumers:type_name -> tierq.v1.Consumer
+	105, // 69: tierq.v1.ExplainGroupResponse.partitions:type_name -> tierq.v1.ExplainGroupResponse
+	28,  // 70: tierq.v1.ExplainGroupResponse.account:type_name -> tierq.v1.GroupAccount
+	20,  // 71: tierq.v1.DelayedMessage.headers:type_name -> tierq.v1.Header
+	106, // 72: tierq.v1.ListDelayedRequest.after:type_name -> tierq.v1.DelayedPosition
+	107, // 73: tierq.v1.ListDelayedResponse.messages:type_name -> tierq.v1.DelayedMessage
+	106, // 74: tierq.v1.ListDelayedResponse.next:type_name -> tierq.v1.DelayedPosition
+	20,  // 75: tierq.v1.BrowsedMessage.headers:type_name -> tierq.v1.Header
+	114, // 76: tierq.v1.BrowseResponse.messages:type_name -> tierq.v1.BrowsedMessage
+	7,   // 77: tierq.v1.QueueService.CreateQueue:input_type -> tierq.v1.CreateQueueRequest
+	12,  // 78: tierq.v1.QueueService.ListQueues:input_type -> tierq.v1.ListQueuesRequest
+	14,  // 79: tierq.v1.QueueService.DescribeQueue:input_type -> tierq.v1.DescribeQueueRequest
+	18,  // 80: tierq.v1.QueueService.DeleteQueue:input_type -> tierq.v1.DeleteQueueRequest
+	16,  // 81: tierq.v1.QueueService.LocateQueue:input_type -> tierq.v1.LocateQueueRequest
+	22,  // 82: tierq.v1.QueueService.Publish:input_type -> tierq.v1.PublishRequest
+	31,  // 83: tierq.v1.GroupService.CreateGroup:input_type -> tierq.v1.CreateGroupRequest
+	33,  // 84: tierq.v1.GroupService.ListGroups:input_type -> tierq.v1.ListGroupsRequest
+	35,  // 85: tierq.v1.GroupService.DeleteGroup:input_type -> tierq.v1.DeleteGroupRequest
+	37,  // 86: tierq.v1.GroupService.ResetGroup:input_type -> tierq.v1.ResetGroupRequest
+	39,  // 87: tierq.v1.GroupService.MoveGroup:input_type -> tierq.v1.MoveGroupRequest
+	41,  // 88: tierq.v1.GroupService.Receive:input_type -> tierq.v1.ReceiveRequest
+	47,  // 89: tierq.v1.GroupService.Ack:input_type -> tierq.v1.AckRequest
+	48,  // 90: tierq.v1.GroupService.Nack:input_type -> tierq.v1.NackRequest
+	49,  // 91: tierq.v1.GroupService.Release:input_type -> tierq.v1.ReleaseRequest
+	50,  // 92: tierq.v1.GroupService.Reject:input_type -> tierq.v1.RejectRequest
+	51,  // 93: tierq.v1.GroupService.Extend:input_type -> tierq.v1.ExtendRequest
+	45,  // 94: tierq.v1.GroupService.ClaimIdle:input_type -> tierq.v1.ClaimIdleRequest
+	65,  // 95: tierq.v1.GroupService.ListDeadLetters:input_type -> tierq.v1.ListDeadLettersRequest
+	67,  // 96: tierq.v1.GroupService.RedriveDeadLetters:input_type -> tierq.v1.RedriveDeadLettersRequest
+	69,  // 97: tierq.v1.GroupService.PurgeDeadLetters:input_type -> tierq.v1.PurgeDeadLettersRequest
+	22,  // 98: tierq.v1.StreamService.PublishStream:input_type -> tierq.v1.PublishRequest
+	58,  // 99: tierq.v1.StreamService.Consume:input_type -> tierq.v1.ConsumeRequest
+	72,  // 100: tierq.v1.StatusService.FleetStatus:input_type -> tierq.v1.FleetStatusRequest
+	75,  // 101: tierq.v1.StatusService.ShardDigest:input_type -> tierq.v1.ShardDigestRequest
+	78,  // 102: tierq.v1.StatusService.BenchPropose:input_type -> tierq.v1.BenchProposeRequest
+	80,  // 103: tierq.v1.AdminService.PurgeQueue:input_type -> tierq.v1.PurgeQueueRequest
+	82,  // 104: tierq.v1.AdminService.ConfigureQueue:input_type -> tierq.v1.ConfigureQueueRequest
+	85,  // 105: tierq.v1.AdminService.GrowQueue:input_type -> tierq.v1.GrowQueueRequest
+	87,  // 106: tierq.v1.AdminService.ListGrowths:input_type -> tierq.v1.ListGrowthsRequest
+	90,  // 107: tierq.v1.AdminService.PauseQueue:input_type -> tierq.v1.PauseQueueRequest
+	92,  // 108: tierq.v1.AdminService.ResumeQueue:input_type -> tierq.v1.ResumeQueueRequest
+	94,  // 109: tierq.v1.AdminService.ConfigureGroup:input_type -> tierq.v1.ConfigureGroupRequest
+	96,  // 110: tierq.v1.AdminService.PauseGroup:input_type -> tierq.v1.PauseGroupRequest
+	98,  // 111: tierq.v1.AdminService.ResumeGroup:input_type -> tierq.v1.ResumeGroupRequest
+	100, // 112: tierq.v1.AdminService.ListConsumers:input_type -> tierq.v1.ListConsumersRequest
+	104, // 113: tierq.v1.AdminService.ExplainGroup:input_type -> tierq.v1.ExplainGroupRequest
+	108, // 114: tierq.v1.AdminService.ListDelayed:input_type -> tierq.v1.ListDelayedRequest
+	110, // 115: tierq.v1.AdminService.CancelDelayed:input_type -> tierq.v1.CancelDelayedRequest
+	111, // 116: tierq.v1.AdminService.RescheduleDelayed:input_type -> tierq.v1.RescheduleDelayedRequest
+	113, // 117: tierq.v1.AdminService.Browse:input_type -> tierq.v1.BrowseRequest
+	116, // 118: tierq.v1.AdminService.LookupPublish:input_type -> tierq.v1.LookupPublishRequest
+	8,   // 119: tierq.v1.QueueService.CreateQueue:output_type -> tierq.v1.CreateQueueResponse
+	13,  // 120: tierq.v1.QueueService.ListQueues:output_type -> tierq.v1.ListQueuesResponse
+	15,  // 121: tierq.v1.QueueService.DescribeQueue:output_type -> tierq.v1.DescribeQueueResponse
+	19,  // 122: tierq.v1.QueueService.DeleteQueue:output_type -> tierq.v1.DeleteQueueResponse
+	17,  // 123: tierq.v1.QueueService.LocateQueue:output_type -> tierq.v1.LocateQueueResponse
+	25,  // 124: tierq.v1.QueueService.Publish:output_type -> tierq.v1.PublishResponse
+	32,  // 125: tierq.v1.GroupService.CreateGroup:output_type -> tierq.v1.CreateGroupResponse
+	34,  // 126: tierq.v1.GroupService.ListGroups:output_type -> tierq.v1.ListGroupsResponse
+	36,  // 127: tierq.v1.GroupService.DeleteGroup:output_type -> tierq.v1.DeleteGroupResponse
+	38,  // 128: tierq.v1.GroupService.ResetGroup:output_type -> tierq.v1.ResetGroupResponse
+	40,  // 129: tierq.v1.GroupService.MoveGroup:output_type -> tierq.v1.MoveGroupResponse
+	44,  // 130: tierq.v1.GroupService.Receive:output_type -> tierq.v1.ReceiveResponse
+	53,  // 131: tierq.v1.GroupService.Ack:output_type -> tierq.v1.SettleResponse
+	53,  // 132: tierq.v1.GroupService.Nack:output_type -> tierq.v1.SettleResponse
+	53,  // 133: tierq.v1.GroupService.Release:output_type -> tierq.v1.SettleResponse
+	53,  // 134: tierq.v1.GroupService.Reject:output_type -> tierq.v1.SettleResponse
+	53,  // 135: tierq.v1.GroupService.Extend:output_type -> tierq.v1.SettleResponse
+	46,  // 136: tierq.v1.GroupService.ClaimIdle:output_type -> tierq.v1.ClaimIdleResponse
+	66,  // 137: tierq.v1.GroupService.ListDeadLetters:output_type -> tierq.v1.ListDeadLettersResponse
+	68,  // 138: tierq.v1.GroupService.RedriveDeadLetters:output_type -> tierq.v1.RedriveDeadLettersResponse
+	70,  // 139: tierq.v1.GroupService.PurgeDeadLetters:output_type -> tierq.v1.PurgeDeadLettersResponse
+	54,  // 140: tierq.v1.StreamService.PublishStream:output_type -> tierq.v1.PublishStreamResponse
+	63,  // 141: tierq.v1.StreamService.Consume:output_type -> tierq.v1.ConsumeResponse
+	73,  // 142: tierq.v1.StatusService.FleetStatus:output_type -> tierq.v1.FleetStatusResponse
+	77,  // 143: tierq.v1.StatusService.ShardDigest:output_type -> tierq.v1.ShardDigestResponse
+	79,  // 144: tierq.v1.StatusService.BenchPropose:output_type -> tierq.v1.BenchProposeResponse
+	81,  // 145: tierq.v1.AdminService.PurgeQueue:output_type -> tierq.v1.PurgeQueueResponse
+	84,  // 146: tierq.v1.AdminService.ConfigureQueue:output_type -> tierq.v1.ConfigureQueueResponse
+	86,  // 147: tierq.v1.AdminService.GrowQueue:output_type -> tierq.v1.GrowQueueResponse
+	88,  // 148: tierq.v1.AdminService.ListGrowths:output_type -> tierq.v1.ListGrowthsResponse
+	91,  // 149: tierq.v1.AdminService.PauseQueue:output_type -> tierq.v1.PauseQueueResponse
+	93,  // 150: tierq.v1.AdminService.ResumeQueue:output_type -> tierq.v1.ResumeQueueResponse
+	95,  // 151: tierq.v1.AdminService.ConfigureGroup:output_type -> tierq.v1.ConfigureGroupResponse
+	97,  // 152: tierq.v1.AdminService.PauseGroup:output_type -> tierq.v1.PauseGroupResponse
+	99,  // 153: tierq.v1.AdminService.ResumeGroup:output_type -> tierq.v1.ResumeGroupResponse
+	103, // 154: tierq.v1.AdminService.ListConsumers:output_type -> tierq.v1.ListConsumersResponse
+	105, // 155: tierq.v1.AdminService.ExplainGroup:output_type -> tierq.v1.ExplainGroupResponse
+	109, // 156: tierq.v1.AdminService.ListDelayed:output_type -> tierq.v1.ListDelayedResponse
+	112, // 157: tierq.v1.AdminService.CancelDelayed:output_type -> tierq.v1.ChangeDelayedResponse
+	112, // 158: tierq.v1.AdminService.RescheduleDelayed:output_type -> tierq.v1.ChangeDelayedResponse
+	115, // 159: tierq.v1.AdminService.Browse:output_type -> tierq.v1.BrowseResponse
+	117, // 160: tierq.v1.AdminService.LookupPublish:output_type -> tierq.v1.LookupPublishResponse
+	119, // [119:161] is the sub-list for method output_type
+	77,  // [77:119] is the sub-list for method input_type
+	77,  // [77:77] is the sub-list for extension type_name
+	77,  // [77:77] is the sub-list for extension extendee
+	0,   // [0:77] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_tierq_proto_init() }
