@@ -16,7 +16,7 @@ const (
 	// delaySlackMs allows for the clocks of two hosts.
 	delaySlackMs = 1000
 	// maxHideMs bounds how long a message stays hidden after the delay was lowered again.
-	maxHideMs = 10_000
+	maxHideMs = 5000
 )
 
 // delayLeft returns for how many more milliseconds the present delay hides a message that nobody has received yet.

@@ -2,6 +2,7 @@ package sqs
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/tierq/tierq/node/internal/refusal"
@@ -13,6 +14,9 @@ import (
 // shortPollMs is the wait of a receive that asks for none, because the home may apply a send a moment after its
 // answer. The wait also slows a program that loops over short polls, which take about as long at AWS.
 const shortPollMs = 50
+
+// rereadTimeout bounds how long a receive that has messages waits for the catalog.
+const rereadTimeout = time.Second
 
 func (c *call) receiveMessage(ctx context.Context) (any, error) {
 	q, err := c.queue(ctx)
@@ -129,7 +133,7 @@ func (c *call) accept(ctx context.Context, q target, list []*tierqv1.Message) (f
 	var old []string
 	var early []incoming
 	now, clockErr := c.Now()
-	current := false // q is as new as the fleet's catalog
+	latest := sync.OnceValue(func() target { return c.reread(ctx, q) }) // The retention may have just been raised.
 	for _, one := range list {
 		if int(one.GetPartition()) >= len(q.Shards) { // The queue has grown.
 			grown, err := c.find(ctx, q.Name)
@@ -143,16 +147,8 @@ func (c *call) accept(ctx context.Context, q target, list []*tierqv1.Message) (f
 			Message: one, at: place{q.Shards[one.GetPartition()], one.GetAddress()},
 			handle: handle{one.GetReceipt(), time.Now().UnixMilli() + int64(one.GetLeaseMs())},
 		}
-		if clockErr == nil && m.outlived(q, uint64(now)) && !current { // The retention may have just been raised.
-			latest, err := c.find(ctx, q.Name)
-			if err != nil || latest.ID != q.ID {
-				c.Services.GiveBack(ctx, q.Name, list)
-				return nil, err
-			}
-			q, current = latest, true
-		}
 		switch {
-		case clockErr == nil && m.outlived(q, uint64(now)):
+		case clockErr == nil && m.outlived(q, uint64(now)) && m.outlived(latest(), uint64(now)):
 			old = append(old, one.GetReceipt())
 		case clockErr == nil && m.delayLeft(q, now) > 0:
 			early = append(early, m)
@@ -165,6 +161,14 @@ func (c *call) accept(ctx context.Context, q target, list []*tierqv1.Message) (f
 		_, _ = once(ctx, c.Services.Groups.Ack, &tierqv1.AckRequest{Queue: q.Name, Receipts: old, Forward: true})
 	}
 	return fresh, nil
+}
+
+// reread returns a queue as the fleet has it now. If that cannot be told soon, the result is a queue without retention.
+func (c *call) reread(ctx context.Context, q target) target {
+	ctx, cancel := context.WithTimeout(ctx, rereadTimeout)
+	defer cancel()
+	latest, _ := c.find(ctx, q.Name)
+	return latest
 }
 
 // outlived reports whether SQS has sent a message longer ago than its queue's retention. The engine only lengthens a
