@@ -6941,7 +6941,7 @@ type ConfigureQueueRequest struct {
 	// All options; a zero means the default. options.version names the version that the change was decided on, as
 	// DescribeQueue tells it.
 	Options *QueueOptions `protobuf:"bytes,2,opt,name=options,proto3" json:"options,omitempty"`
-	// In place of options: replaces all labels. A host of an older version refuses the call for its lack of options.
+	// In place of options: replaces all labels.
 	NewLabels     *QueueLabels `protobuf:"bytes,3,opt,name=new_labels,json=newLabels,proto3" json:"new_labels,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
