@@ -1,11 +1,15 @@
 package main
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"os"
+	"runtime/debug"
 	"strings"
 	"time"
 
@@ -27,6 +31,7 @@ func applyCommand(a *app) *cobra.Command {
 			"change, and nothing is ever deleted. `tierq export` writes such a file.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			collectEarly()
 			file, err := a.readDefinitions(cmd.Context(), path)
 			if err != nil {
 				return err
@@ -43,6 +48,16 @@ func applyCommand(a *app) *cobra.Command {
 	c.Flags().StringVarP(&path, "file", "f", "", "YAML `FILE` of definitions; - is standard input")
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "check the file and show the difference, but change nothing")
 	return c
+}
+
+// applyHeapBytes leaves room for the program's code within 256 MiB. The bounds of package yamlfile keep the live heap
+// near this size, but Go would let as much garbage pile up.
+const applyHeapBytes = 180 << 20
+
+func collectEarly() {
+	if ownsProcess && os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(applyHeapBytes)
+	}
 }
 
 func (a *app) readDefinitions(ctx context.Context, path string) (*definitions.File, error) {
@@ -118,9 +133,27 @@ func (a *app) withDefinitions(ctx context.Context, f func(context.Context, defin
 
 // applied is what `apply` prints. After a failure it has the changes that were made.
 type applied struct {
-	DryRun    bool                 `json:"dry_run"`
-	Changes   []definitions.Change `json:"changes"`
-	Unchanged int                  `json:"unchanged"`
+	DryRun    bool
+	Changes   []definitions.Change
+	Unchanged int
+}
+
+// writeJSON encodes one change at a time, because the text of a large plan would not fit beside the plan.
+func (r applied) writeJSON(to io.Writer) error {
+	w := bufio.NewWriter(to)
+	fmt.Fprintf(w, `{"dry_run":%t,"changes":[`, r.DryRun)
+	for i, c := range r.Changes {
+		text, err := json.Marshal(c)
+		if err != nil {
+			return err
+		}
+		if i > 0 {
+			w.WriteByte(',')
+		}
+		w.Write(text)
+	}
+	fmt.Fprintf(w, `],"unchanged":%d}`+"\n", r.Unchanged)
+	return w.Flush() // reports the first error of any write
 }
 
 func (a *app) apply(ctx context.Context, fleet definitions.Fleet, file *definitions.File, dryRun bool) error {
@@ -131,13 +164,14 @@ func (a *app) apply(ctx context.Context, fleet definitions.Fleet, file *definiti
 	for _, note := range plan.Notes {
 		a.complain(note)
 	}
-	result := applied{DryRun: dryRun, Changes: []definitions.Change{}, Unchanged: plan.Unchanged}
+	result := applied{DryRun: dryRun, Unchanged: plan.Unchanged}
 	done := func(c definitions.Change) {
 		if result.Changes = append(result.Changes, c); !a.json {
 			fmt.Fprint(filtered{a.out, plainLines}, changeText(c))
 		}
 	}
 	if dryRun {
+		result.Changes = plan.Changes[:0] // Each change lands on itself, so a large plan is not held twice.
 		for _, c := range plan.Changes {
 			done(c)
 		}
@@ -146,7 +180,7 @@ func (a *app) apply(ctx context.Context, fleet definitions.Fleet, file *definiti
 			len(result.Changes), len(plan.Changes)))
 	}
 	if a.json {
-		return cmp.Or(err, json.NewEncoder(a.out).Encode(result))
+		return cmp.Or(err, result.writeJSON(a.out))
 	}
 	if err == nil {
 		_, err = fmt.Fprintln(a.out, result.summary())

@@ -14,7 +14,11 @@ import (
 	"time"
 )
 
+// ownsProcess is false in tests, which run commands beside hosts in one process.
+var ownsProcess bool
+
 func main() {
+	ownsProcess = true
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	// A later signal kills a command that is slow to stop. Wrappers such as timeout(1) send the first signal twice.
 	context.AfterFunc(ctx, func() { time.AfterFunc(time.Second, stop) })

@@ -9,13 +9,9 @@ import (
 )
 
 const (
-	// maxSteps bounds the work that aliases can multiply, and maxMerges how deep merge keys nest.
-	maxSteps  = 2_000_000
-	maxMerges = 32
-	// maxFindings ends the reading of a file that is not of this format at all.
-	maxFindings = 1000
-
 	unknownKey = "unknown key "
+	// ownKey begins a key that the file's author keeps for anchors or for other tools.
+	ownKey = "x-"
 )
 
 // decoder walks a document and a struct side by side.
@@ -23,15 +19,10 @@ type decoder struct {
 	*File
 	format Format
 	masked bool // the text was parsed after maskVariables
-	steps  int  // that are left
-}
 
-// step reports whether the walk may go on.
-func (d *decoder) step(n *yaml.Node) bool {
-	if d.steps--; d.steps == 0 {
-		d.note(Wrong, n.Line, "", fmt.Sprintf("the file has more than %d values with its aliases: split it", maxSteps))
-	}
-	return d.steps > 0 && len(d.Findings) < maxFindings
+	values, items int  // that are counted against the bounds
+	ended         bool // a bound is passed
+	shared        bool // the walk is at or below an anchor
 }
 
 func resolve(n *yaml.Node) *yaml.Node {
@@ -45,15 +36,21 @@ func isNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.ShortTag(
 
 // value reads n, which is written at line, into out.
 func (d *decoder) value(n *yaml.Node, key string, line int, out reflect.Value) {
-	if n = resolve(n); !d.step(n) {
+	n, leave := d.enter(n)
+	defer leave()
+	if !d.step(n) {
 		return
 	}
-	d.places[key] = place{line: line, text: d.unmask(n.Value), null: isNull(n)}
+	d.places[key] = place{line: int32(line), text: d.unmask(n.Value), null: isNull(n)}
+	d.read(n, key, line, out)
+}
+
+func (d *decoder) read(n *yaml.Node, key string, line int, out reflect.Value) {
 	switch kind := out.Kind(); {
 	case isNull(n):
 	case kind == reflect.Pointer:
 		out.Set(reflect.New(out.Type().Elem()))
-		d.value(n, key, line, out.Elem())
+		d.read(n, key, line, out.Elem())
 		if d.places[key].null {
 			out.SetZero()
 		}
@@ -80,7 +77,13 @@ func (d *decoder) list(n *yaml.Node, key string, out reflect.Value) {
 		items = []*yaml.Node{n}
 	}
 	out.Set(reflect.MakeSlice(out.Type(), 0, 0))
-	for _, item := range items {
+	for i, item := range items {
+		if !d.goesOn() || resolve(item).Kind == yaml.MappingNode && !d.countItem(item) {
+			return
+		}
+		if !d.shared {
+			items[i] = nil // The tree shrinks while the result grows.
+		}
 		v, itemKey := reflect.New(out.Type().Elem()).Elem(), fmt.Sprintf("%s[%d]", key, out.Len())
 		d.value(item, itemKey, item.Line, v)
 		if _, set := d.Written(itemKey); set {
@@ -93,9 +96,17 @@ func (d *decoder) list(n *yaml.Node, key string, out reflect.Value) {
 func (d *decoder) mapping(n *yaml.Node, path string, out reflect.Value, done map[string]bool, depth int) {
 	lines := map[string]int{}
 	var merged *yaml.Node
-	for i := 0; i < len(n.Content) && d.step(n); i += 2 {
-		k, line, v := resolve(n.Content[i]), n.Content[i].Line, n.Content[i+1]
+	for i := 0; i < len(n.Content); i += 2 {
+		k, line, v := n.Content[i], n.Content[i].Line, n.Content[i+1]
+		k, leave := d.enter(k)
+		goesOn := d.step(k)
+		if leave(); !goesOn {
+			return
+		}
 		name := d.unmask(k.Value)
+		if strings.HasPrefix(name, ownKey) {
+			continue
+		}
 		key := strings.TrimPrefix(path+"."+name, ".")
 		switch field := fieldOf(out, name); {
 		case isNull(k):
@@ -104,7 +115,7 @@ func (d *decoder) mapping(n *yaml.Node, path string, out reflect.Value, done map
 		case lines[name] != 0:
 			d.note(Wrong, line, key, fmt.Sprintf("the key is already defined at line %d: keep one", lines[name]))
 		case !field.IsValid():
-			merged = resolve(v)
+			merged = v
 		case !done[name]:
 			done[name] = true
 			d.value(v, key, line, field)
@@ -117,20 +128,31 @@ func (d *decoder) mapping(n *yaml.Node, path string, out reflect.Value, done map
 }
 
 func (d *decoder) merge(n *yaml.Node, path string, out reflect.Value, done map[string]bool, depth int) {
+	n, leave := d.enter(n)
+	defer leave()
 	sources := n.Content
 	if n.Kind != yaml.SequenceNode {
 		sources = []*yaml.Node{n}
 	}
 	for _, source := range sources {
-		if source = resolve(source); !d.step(source) {
+		if !d.mergeOne(source, path, out, done, depth) {
 			return
 		}
-		if source.Kind != yaml.MappingNode || depth > maxMerges {
-			d.note(Wrong, source.Line, path, fmt.Sprintf("`<<` takes mappings, nested at most %d deep", maxMerges))
-			return
-		}
-		d.mapping(source, path, out, done, depth)
 	}
+}
+
+func (d *decoder) mergeOne(n *yaml.Node, path string, out reflect.Value, done map[string]bool, depth int) bool {
+	n, leave := d.enter(n)
+	defer leave()
+	if !d.step(n) {
+		return false
+	}
+	if n.Kind != yaml.MappingNode || depth > maxMerges {
+		d.note(Wrong, n.Line, path, fmt.Sprintf("`<<` takes mappings, nested at most %d deep", maxMerges))
+		return false
+	}
+	d.mapping(n, path, out, done, depth)
+	return true
 }
 
 // keyOf returns the key of a field; "" if the file cannot set it.

@@ -11,8 +11,9 @@
 //	struct         a mapping of known keys
 //	pointer        nil if the key is left out or null
 //
-// Quotes change nothing. Anchors and merge keys work. Any scalar may hold ${NAME}, ${NAME:-default}, and $${ for a
-// literal ${. Variables are filled in after the parse, so a value never becomes structure.
+// Quotes change nothing. Anchors and merge keys work, and a key that begins with x- is skipped, so it can hold anchors.
+// Any scalar may hold ${NAME}, ${NAME:-default}, and $${ for a literal ${. Variables are filled in after the parse, so
+// a value never becomes structure. A file has at most 1,000,000 keys and values, with those that aliases stand for.
 //
 // Every finding names the key, the line and the fix. The package knows no key of any file.
 package yamlfile
@@ -20,10 +21,12 @@ package yamlfile
 import (
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"io"
 	"os"
 	"reflect"
 	"regexp"
+	"runtime"
 	"strconv"
 	"strings"
 
@@ -91,12 +94,13 @@ type Format struct {
 type File struct {
 	Findings []Finding
 	places   map[string]place
+	lines    map[uint64]int32 // by the hash of the key; after KeepOnlyLines
 }
 
 // place is where and how a key's value is written.
 type place struct {
-	line int
 	text string // of a scalar, before variables are filled in
+	line int32
 	null bool
 }
 
@@ -104,11 +108,27 @@ type place struct {
 func (f *File) Line(key string) int {
 	for key != "" {
 		if p, ok := f.places[key]; ok {
-			return p.line
+			return int(p.line)
+		}
+		if line, ok := f.lines[maphash.String(seed, key)]; ok {
+			return int(line)
 		}
 		key = key[:max(strings.LastIndexAny(key, ".["), 0)]
 	}
 	return 0
+}
+
+var seed = maphash.MakeSeed()
+
+// KeepOnlyLines frees most of a large File's memory. Line and Notef go on working, and Written finds no key.
+func (f *File) KeepOnlyLines() {
+	if f.lines == nil {
+		f.lines = make(map[uint64]int32, len(f.places))
+	}
+	for key, p := range f.places {
+		f.lines[maphash.String(seed, key)] = p.line // A collision would only give a finding a wrong line.
+	}
+	f.places = nil
 }
 
 // Written returns a scalar as it is written, without its quotes, and whether the key has a value. The text of a null
@@ -150,7 +170,7 @@ func (format Format) Decode(raw []byte, into any) *File {
 	if format.LookupEnv == nil {
 		format.LookupEnv = os.LookupEnv
 	}
-	d := &decoder{File: &File{places: map[string]place{}}, format: format, steps: maxSteps}
+	d := &decoder{File: &File{places: map[string]place{}}, format: format}
 	if root := d.parse(raw); root != nil {
 		d.value(root, "", root.Line, reflect.ValueOf(into).Elem())
 	}
@@ -169,10 +189,19 @@ func (d *decoder) parse(raw []byte) *yaml.Node {
 		d.note(Wrong, 0, "", err.Error())
 		return nil
 	}
+	if !d.admit(text) {
+		return nil
+	}
 	first, rest, err := firstDocument(text)
-	if masked := maskVariables(text); err != nil && masked != text {
-		first, rest, err = firstDocument(masked)
-		d.masked = true
+	if err != nil {
+		if masked := maskVariables(text); masked != text {
+			if !d.charge(0, len(masked)/bytesPerValue) {
+				return nil
+			}
+			runtime.GC() // The first tree may have filled the memory that the second needs.
+			first, rest, err = firstDocument(masked)
+			d.masked = true
+		}
 	}
 	if err != nil && err != io.EOF {
 		d.noteSyntax(err, text)

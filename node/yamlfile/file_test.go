@@ -58,7 +58,7 @@ func TestInputIsBounded(t *testing.T) {
 		merges += fmt.Sprintf("  - &m%d {<<: [*m%d, *m%[2]d, *m%[2]d]}\n", i+1, i)
 	}
 	for text, want := range map[string]string{
-		merges:                         "more than 2000000 values",
+		merges:                         "more than 1000000 keys and values",
 		"&self {<<: *self}":            "nested at most 32 deep",
 		"name: ${BIG}${BIG}":           "longer than 65536 bytes",
 		"name: ${NONE:-${A}}":          "write ${NAME} or ${NAME:-default}",
@@ -79,4 +79,15 @@ func FuzzDecode(f *testing.F) {
 			require.LessOrEqual(t, found.Line, len(raw)+1)
 		}
 	})
+}
+
+func TestKeysOfTheAuthorAreSkipped(t *testing.T) {
+	var got sample
+	f := format.Decode([]byte(`x-defaults: &defaults {id: 7, x-why: "${NONE}"}
+x-tool: [any, {thing: 1}]
+parts: [{<<: *defaults, x-owner: ada}]
+`), &got)
+	require.Empty(t, f.Findings)
+	require.Equal(t, sample{Parts: []part{{ID: 7}}}, got)
+	require.ErrorContains(t, Join(format.Decode([]byte("x_defaults: 1"), &got).Findings), `unknown key "x_defaults"`)
 }

@@ -24,13 +24,14 @@ func (d *decoder) scalar(n *yaml.Node, key string, out reflect.Value) {
 	written = d.unmask(written)
 	text, err := expand(written, d.format.LookupEnv)
 	switch {
+	case !d.charge(n.Line, max(len(text)-len(written), 0)/bytesPerValue):
 	case err != nil && out.Kind() == reflect.String:
 		out.SetString(written)
 		d.Notef(Unset, key, "%v", err)
 	case err != nil:
 		d.Notef(Wrong, key, "%v", err)
 	case text == "" && written != "":
-		d.places[key] = place{line: d.Line(key), text: written, null: true}
+		d.places[key] = place{line: d.places[key].line, text: written, null: true}
 	case d.yamlNumber(n, key, out):
 	default:
 		if err := set(out, key, text); err != nil {

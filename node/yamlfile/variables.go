@@ -20,6 +20,9 @@ var (
 // expand fills in variables. Their values are not searched for further variables. An empty variable counts as unset,
 // because a failed command in a start script leaves one, and "${DIR}/data" would then be "/data".
 func expand(text string, lookup func(string) (string, bool)) (_ string, err error) {
+	if !strings.Contains(text, "${") {
+		return text, nil
+	}
 	filled := 0
 	return dollarBrace.ReplaceAllStringFunc(text, func(found string) string {
 		if found == "$${" || err != nil {

@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -98,6 +99,8 @@ var Format = yamlfile.Format{MaxBytes: 16 << 20, Page: "docs/use/create.md"}
 type File struct {
 	doc  document
 	text *yamlfile.File
+	// size is the number of tenants, queues and groups.
+	size int
 }
 
 // Problems are all reasons for which a file is refused, by line. Nothing was changed for them.
@@ -115,8 +118,13 @@ func (f *File) problems() error {
 	return Problems(found)
 }
 
+// maxProblems bounds the memory of a file in which everything is wrong.
+const maxProblems = 1000
+
 func (f *File) refuse(key, format string, args ...any) {
-	f.text.Notef(yamlfile.Wrong, key, format, args...)
+	if len(f.text.Findings) < maxProblems {
+		f.text.Notef(yamlfile.Wrong, key, format, args...)
+	}
 }
 
 // Parse reads a file. Its error is Problems, which include whatever is ambiguous.
@@ -125,6 +133,8 @@ func Parse(raw []byte) (*File, error) {
 	if f.text = Format.Decode(raw, &f.doc); len(f.text.Findings) > 0 {
 		return nil, f.problems()
 	}
+	f.text.KeepOnlyLines()
+	f.checkSize()
 	names := map[string]string{}
 	for i := range f.doc.Tenants {
 		t := &f.doc.Tenants[i]
@@ -140,6 +150,30 @@ func Parse(raw []byte) (*File, error) {
 		return nil, err
 	}
 	return f, nil
+}
+
+// maxQueues bounds the memory of a plan.
+const maxQueues = 100_000
+
+func (f *File) checkSize() {
+	if n := len(f.doc.Tenants); n > catalog.MaxTenants {
+		f.refuse("tenants", "%d tenants: a fleet has at most %d", n, catalog.MaxTenants)
+	}
+	queues, groups := 0, 0
+	count := func(list []queueSpec) {
+		queues += len(list)
+		for i := range list {
+			groups += len(list[i].Groups)
+		}
+	}
+	count(f.doc.Queues)
+	for _, t := range f.doc.Tenants {
+		count(t.Queues)
+	}
+	f.size = len(f.doc.Tenants) + queues + groups
+	if queues > maxQueues {
+		f.refuse("", "the file has %d queues, and may have %d: split the file", queues, maxQueues)
+	}
 }
 
 // checkName notes the name in keys, which has the names of the list so far.
@@ -163,6 +197,11 @@ func (f *File) checkQueues(prefix string, queues []queueSpec) {
 		q := &queues[i]
 		q.key = fmt.Sprintf("%squeues[%d]", prefix, i)
 		f.checkName(q.key, q.Name, queue.ValidName(q.Name), names)
+		for _, choice := range []*string{q.Ordering, q.Mode, q.Durability, q.Overflow} {
+			if choice != nil {
+				*choice = strings.ToLower(*choice)
+			}
+		}
 		f.overlay(q.key, q, &tierqv1.QueueOptions{})
 		if n := q.Partitions; n != nil && (*n < 1 || *n > tierqv1.MaxPartitions) {
 			f.refuse(q.key+".partitions", "%d: write 1 to %d", *n, tierqv1.MaxPartitions)

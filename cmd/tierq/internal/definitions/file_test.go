@@ -2,6 +2,7 @@ package definitions
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"reflect"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"gopkg.in/yaml.v3"
 
+	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
@@ -124,4 +126,36 @@ func FuzzParse(f *testing.F) {
 		require.NoError(t, err)
 		require.True(t, proto.Equal(q, againQ) && proto.Equal(g, againG), "%s", exported)
 	})
+}
+
+func TestChoicesInAnyCaseAndDefaultsUnderAnOwnKey(t *testing.T) {
+	f, err := Parse([]byte(`x-defaults: &d {ordering: KEY, mode: Work, durability: STRICT, overflow: Drop-Oldest}
+queues: {<<: *d, name: Orders, groups: [{name: g, start: LATEST}, {name: h, start: "Time:2026-01-02T03:04:05Z"}]}`))
+	require.NoError(t, err)
+	q := f.doc.Queues[0]
+	assert.Equal(t, []string{"Orders", "key", "work", "strict", "drop-oldest"},
+		[]string{q.Name, *q.Ordering, *q.Mode, *q.Durability, *q.Overflow})
+	for i, want := range []string{"latest", "time"} {
+		start, err := q.Groups[i].start()
+		require.NoError(t, err)
+		assert.Equal(t, want, start.At)
+	}
+}
+
+func TestALargeFleetFitsOneFile(t *testing.T) {
+	var text strings.Builder
+	text.WriteString("queues:\n")
+	for i := range maxQueues {
+		fmt.Fprintf(&text, "  - name: orders-%d\n    groups:\n      - name: workers\n", i)
+	}
+	f, err := Parse([]byte(text.String()))
+	require.NoError(t, err)
+	assert.Equal(t, 2*maxQueues, f.size)
+	assert.Equal(t, 3*maxQueues+1, f.text.Line(f.doc.Queues[maxQueues-1].Groups[0].key))
+
+	f.doc.Tenants = make([]tenantSpec, catalog.MaxTenants+1)
+	f.doc.Tenants[0].Queues = f.doc.Queues[:1]
+	f.checkSize()
+	assert.EqualError(t, f.problems(),
+		"tenants: 1025 tenants: a fleet has at most 1024\nthe file has 100001 queues, and may have 100000: split the file")
 }

@@ -89,6 +89,7 @@ func NewPlan(ctx context.Context, fleet Fleet, f *File) (Plan, error) {
 		return Plan{}, err
 	}
 	p := &planner{File: f, fleet: s}
+	p.Changes = make([]Change, 0, f.size) // A list that grows is held twice for a moment.
 	for _, t := range p.tenants() {
 		if err := p.planTenant(ctx, t); err != nil {
 			_ = f.problems() // They may follow from the failure.

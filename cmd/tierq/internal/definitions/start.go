@@ -14,7 +14,7 @@ import (
 // ParseStart reads a group's start position, for the file and for --start.
 func ParseStart(s string) (*tierqv1.Start, error) {
 	at, value, _ := strings.Cut(s, ":")
-	switch at {
+	switch at = strings.ToLower(at); at {
 	case "earliest", "latest":
 		if value == "" {
 			return &tierqv1.Start{At: at}, nil
