@@ -53,6 +53,7 @@ func readConfig(raw []byte) *configFile {
 	f.readPaths()
 	f.keepReleasedReadings()
 	if !f.refused() {
+		f.readChoices()
 		f.readAdmin()
 		f.refuseZeroDurations()
 		f.cfg.EnsureDefaults()
@@ -107,6 +108,21 @@ func (f *configFile) ranWithLiteral(key string) bool {
 		return false
 	}
 	return f.cfg.Hosts[i].ID != f.cfg.Host || m[2] == "domain" && written == owner.Domain
+}
+
+// readChoices takes the values that name a choice in any case.
+func (f *configFile) readChoices() {
+	c := &f.cfg
+	c.Profile, c.Log = Profile(strings.ToLower(string(c.Profile))), strings.ToLower(c.Log)
+	for i, listener := range c.Insecure {
+		c.Insecure[i] = strings.ToLower(listener)
+	}
+	for i := range c.Hosts {
+		h := &c.Hosts[i]
+		if h.Role = Role(strings.ToLower(string(h.Role))); strings.EqualFold(h.API, NoAddress) {
+			h.API = NoAddress
+		}
+	}
 }
 
 // readAdmin takes the spellings of the admin address that can mean only one thing.

@@ -52,6 +52,12 @@ func TestConfigAsPeopleWriteIt(t *testing.T) {
 		{text: configWith("\n", "\r\n")},
 		{text: "---" + plus("---\n# nothing\n...")},
 
+		{text: "x-note: &note {any: thing}\n" + goodConfig},
+		{text: configWith("full", "FULL", "witness", "Witness")},
+		{text: plus("profile: Many-Shards\nlog: WARN\ninsecure: [Admin]"), want: func(c *Config) {
+			c.Profile, c.Log, c.Insecure = ProfileManyShards, "warn", []string{"admin"}
+		}},
+
 		{text: configWith("./d", "~/tierq"), want: data("/home/ada/tierq")},
 		{text: configWith("./d", `"~"`), want: data("/home/ada")},
 		{text: configWith("./d", "./~/d"), want: data("./~/d")},
@@ -125,8 +131,8 @@ func TestConfigAsPeopleWriteIt(t *testing.T) {
 		{text: plus("lowSpaceBytes: 1"), refusal: "at line 8: write low_space_bytes"},
 		{text: plus("auth.required: true"), refusal: "at line 8: indent the rest of the key below `auth:`"},
 		{text: plus("host: 2"), refusal: "line 8: host: the key is already defined at line 2"},
-		{text: configWith("role: witness", "role: Full"),
-			refusal: `line 7: hosts\[2\].role: "Full": use full or witness`},
+		{text: configWith("role: witness", "role: fill"),
+			refusal: `line 7: hosts\[2\].role: "fill": use full or witness`},
 		{text: configWith("127.0.0.1:5", "b"), refusal: `line 6: hosts\[1\].peer: "b" is not HOST:PORT`},
 		{text: configWith("127.0.0.1:3", "10.0.0.1:3"), refusal: `line 5: api: 10.0.0.1:3 is not a loopback`},
 		{text: configWith("127.0.0.1:6", "http://b"), want: func(c *Config) { c.Hosts[1].API = "http://b" },

@@ -38,7 +38,7 @@ func eventsCommand(a *app) *cobra.Command {
 					return err
 				}
 			}
-			r.OwnTenant = a.auth.tenant != ""
+			r.OwnTenant, r.Event = a.auth.tenant != "", strings.ToLower(r.Event)
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error { return a.printEvents(ctx, c, r) })
 		},
 	}

@@ -24,6 +24,7 @@ func (a *app) easeTyping(c *cobra.Command) {
 	if c.HasSubCommands() && c.HasParent() && (c.Name() == "host" || c.Name() == "token") {
 		c.Aliases = append(c.Aliases, c.Name()+"s") // but not `host token`, which makes one token
 	}
+	c.Flags().VisitAll(acceptAnyCase)
 	c.Flags().VisitAll(acceptUnits)
 	c.PersistentFlags().VisitAll(acceptUnits)
 	a.addCompletions(c)

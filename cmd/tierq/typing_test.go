@@ -60,6 +60,7 @@ func TestDailyTyping(t *testing.T) {
 		{"files", typeFiles}, {"token files", typeTokenFiles}, {"json", typeJSON}, {"cut lists", typeCutLists},
 		{"counts", typeCounts}, {"full queue", typeFullQueue}, {"full names", typeFullNames},
 		{"completion", typeCompletion},
+		{"choices", typeChoices},
 	} {
 		t.Run(part.name, func(t *testing.T) { part.run(f.in(t)) })
 	}
@@ -107,6 +108,20 @@ func typeUnits(f *tokenFleet) {
 		typed{line: "queue create x --max-bytes 1,5GB", exit: exitUsage, errs: `--max-bytes "1,5GB" .* write 1.5GB`},
 		typed{line: "queue create x --max-body-bytes 4GiB", exit: exitUsage,
 			errs: `--max-body-bytes "4GiB" is too large`},
+	)
+}
+
+func typeChoices(f *tokenFleet) {
+	f.typeIn(
+		typed{line: "queue create Cased --mode LOG --ordering Key --overflow Drop-Oldest --durability AVAILABLE"},
+		typed{line: "queue configure Cased --json", out: `"mode":"log","ordering":"key","overflow":"drop-oldest"`},
+		typed{line: "group create Cased g --start EARLIEST"},
+		typed{line: "send Cased one"},
+		typed{line: "group reset Cased g --start Address:1"},
+		typed{line: "receive Cased --group g --wait 20s --output JSON", out: `"receipt"`},
+		typed{line: "token create default --role Produce,CONSUME --name cased"},
+		typed{line: "token list", out: `produce,consume`},
+		typed{line: "queue create x --mode LOGS", exit: exitUsage, errs: `--mode "LOGS": it is work or log`},
 	)
 }
 
