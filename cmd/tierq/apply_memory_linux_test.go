@@ -55,7 +55,8 @@ var largeFiles = []struct {
 	{"a flat list of 16 MB", true, func() string { return "queues: [" + strings.Repeat("a,", 8_000_000) + "a]" },
 		"more than 1000000 keys and values.*split the file"},
 	{"aliases of aliases", true, func() string {
-		return "x-g: &g\n" + numbered("- name: gN\n", 1000) + "x-q: &q\n" + numbered("- {name: qN, groups: *g}\n", 1000) +
+		return "x-g: &g\n" + numbered("- name: gN\n", 1000) +
+			"x-q: &q\n" + numbered("- {name: qN, groups: *g}\n", 1000) +
 			"tenants:\n" + numbered("- {name: tN, queues: *q}\n", 1000)
 	}, "more than 1000000 keys and values"},
 	{"many values and a long one", true, func() string {

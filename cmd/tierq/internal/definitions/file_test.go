@@ -156,6 +156,6 @@ func TestALargeFleetFitsOneFile(t *testing.T) {
 	f.doc.Tenants = make([]tenantSpec, catalog.MaxTenants+1)
 	f.doc.Tenants[0].Queues = f.doc.Queues[:1]
 	f.checkSize()
-	assert.EqualError(t, f.problems(),
-		"tenants: 1025 tenants: a fleet has at most 1024\nthe file has 100001 queues, and may have 100000: split the file")
+	assert.EqualError(t, f.problems(), "tenants: 1025 tenants: a fleet has at most 1024\n"+
+		"the file has 100001 queues, and may have 100000: split the file")
 }
