@@ -21,6 +21,7 @@ import (
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/host/peer/peerv1"
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -336,7 +337,9 @@ func (h *RaftHost) setView(v *catalog.View) {
 		return
 	}
 	if v.RemovedHost(h.cfg.HostID) {
-		h.refuse(code.New(code.HostRefused, "host %d was removed from the fleet, and a removed id is never used again: stop it; this machine joins again under another id, with an empty data directory (`tierq host token`, `tierq host join`)", h.cfg.HostID))
+		h.refuse(code.New(code.HostRefused, "host %d was removed from the fleet, and a removed id is never used "+
+			"again: stop it; this machine joins again under another id, with an empty data directory (%s)",
+			h.cfg.HostID, advice.Join()))
 	}
 	h.view.Store(v)
 	h.book.update(v)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -51,8 +52,11 @@ func (h *RaftHost) needsChoice(shard uint64, id queue.ReplicaID) *code.Error {
 	if !slices.ContainsFunc(p.Replicas, rival) {
 		return nil
 	}
+	q, _ := h.Catalog().QueueOfShard(shard)
 	return code.New(code.ReplicaNeeded, "the replicas of shard %d differ, and a move would discard one side: "+
-		"compare them with `tierq shard diff`, and choose with `tierq shard rebuild`", shard)
+		"compare them with %s, and give up one side with %s", shard,
+		advice.In(q.Tenant, "tierq shard diff %s/%d", q.Name, p.Partition),
+		advice.In(q.Tenant, "tierq shard rebuild %s/%d --host HOST", q.Name, p.Partition))
 }
 
 // needsSoundLeader refuses to rebuild a quarantined replica until a sound replica leads, and so has every entry.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -80,7 +81,8 @@ func (h *RaftHost) admitNewcomer(ctx context.Context, c catalog.Command, command
 		if _, known := v.Host(newcomer); known || v.RemovedHost(newcomer) {
 			return command, nil
 		}
-		return nil, code.New(code.NotAuthenticated, "host %d is neither in the fleet nor in the list of the host that was asked: let it join with a token (`tierq host token`, `tierq host join`)", newcomer)
+		return nil, code.New(code.NotAuthenticated, "host %d is neither in the fleet nor in the list of the "+
+			"host that was asked: let it join with a token (%s)", newcomer, advice.Join())
 	}
 	return command, nil
 }

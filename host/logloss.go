@@ -140,7 +140,7 @@ func (h *RaftHost) mayGiveUpLog(cause error, used bool) error {
 	}
 	if shard, ok := h.irreplaceable(); ok && used && (hasStore || len(h.book.others(h.cfg.HostID)) == 0) {
 		return refuse("no other hosts can rebuild shard %d: put the log back if it was moved; otherwise save the "+
-			"messages with `tierq shard recover`, by RB-19 of the runbook", shard)
+			"messages by RB-19 of the runbook", shard)
 	}
 	if shard, ok := h.unbacked(); ok && hasStore { // no refusal: a later start may succeed
 		return fmt.Errorf("the Raft log in %s is not usable (%v), and may have the only copy of new messages, because no "+

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/notation"
 	"github.com/tierq/tierq/queue/certs"
 )
@@ -26,7 +27,8 @@ func (c *Config) operatorToken() (*[sha256.Size]byte, error) {
 	}
 	hash, ok := catalog.HashAccessToken(token)
 	if !ok {
-		return nil, fmt.Errorf("auth.operator_token_file: %s holds no token: write one there with `tierq token generate`", c.Auth.OperatorTokenFile)
+		return nil, fmt.Errorf("auth.operator_token_file: %s holds no token: write one there with %s",
+			c.Auth.OperatorTokenFile, advice.Command("tierq token generate > %s", c.Auth.OperatorTokenFile))
 	}
 	return &hash, nil
 }

@@ -46,7 +46,7 @@ func (a auditNews) round(r swarm.Report, afterAlarm bool) {
 	}
 	switch log := a.n.log.With(fields...); {
 	case r.Verdict == swarm.VerdictDivergent || r.Verdict == swarm.VerdictUndecided:
-		log.Error("replicas differ: `tierq shard diff` shows the keys", event.Is("replicas-differ"))
+		log.Error("replicas differ: `tierq doctor` says what to do", event.Is("replicas-differ"))
 	case r.Verdict == swarm.VerdictFlawed:
 		log.Error("every compared replica has a bad record, so none is rebuilt", event.Is("replicas-flawed"))
 	case r.Verdict == swarm.VerdictNotCompared:

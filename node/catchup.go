@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/fleet"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -44,8 +45,10 @@ func (n *Node) withProofs(all []peer.FetchReport) []peer.FetchReport {
 		f.Phase = phaseProving
 		members := (auditHost{n}).Members(s.Shard)
 		if len(members) == 1 {
-			f.Reason = "a repaired block has no other replica to compare with: restore a backup, " +
-				"or run `tierq shard verify` and accept the state with `tierq shard release`"
+			q, name := fleet.PartitionName(n.member.View(), s.Shard)
+			f.Reason = fmt.Sprintf("a repaired block has no other replica to compare with: restore a backup, or run %s "+
+				"and accept the state with %s", advice.In(q.Tenant, "tierq shard verify %s", q.Name),
+				advice.In(q.Tenant, "tierq shard release %s --host %d", name, members[0].Host))
 		}
 		for _, m := range members {
 			if m.Replica == s.Replica {

@@ -9,7 +9,9 @@ import (
 
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/fleet"
 	"github.com/tierq/tierq/node/internal/partition"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -114,8 +116,9 @@ func (c checks) Diff(ctx context.Context, shard uint64) (*tierqv1.ShardDiffRespo
 func (c checks) Release(shard, host uint64) error {
 	switch {
 	case !slices.ContainsFunc(c.n.member.FullReplicas(shard), func(r partition.Replica) bool { return r.Host == host }):
-		return code.New(code.InvalidArgument, "host: %d has no full replica of the partition, "+
-			"see `tierq shard digest`", host)
+		q, name := fleet.PartitionName(c.n.member.View(), shard)
+		return code.New(code.InvalidArgument, "host: %d has no full replica of the partition, see %s",
+			host, advice.In(q.Tenant, "tierq shard digest %s", name))
 	case host != c.n.id:
 		return c.n.member.Elsewhere(host, code.New(code.NotReplica, "host %d holds the replica: ask that host", host))
 	}

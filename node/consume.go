@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/fleet"
 	"github.com/tierq/tierq/queue"
@@ -116,5 +117,6 @@ func (n *Node) deleted(q catalog.Queue) error {
 			return code.New(code.Unavailable, "queue %q was recovered: repeat the call", q.Name)
 		}
 	}
-	return code.New(code.UnknownQueue, "queue %q was deleted: create it with `tierq queue create %s`", q.Name, q.Name)
+	return code.New(code.UnknownQueue, "queue %q was deleted: create it with %s",
+		q.Name, advice.In(q.Tenant, "tierq queue create %s", q.Name))
 }

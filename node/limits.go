@@ -22,24 +22,24 @@ func (b withLimits) Fleet() api.Fleet {
 
 func (b withLimits) Publish(ctx context.Context, r api.Publish) (api.PublishReply, error) {
 	reply, err := b.Node.Publish(ctx, r)
-	return explainFull(reply, err, func() (text string) {
+	return explainFull(reply, err, func() (text, commands string) {
 		if _, part, gone := b.member.PartitionOf(ctx, r.Queue, r.Partition); gone == nil {
-			text, _ = part.Fill()
+			text, commands, _ = part.Fill()
 		}
-		return text
+		return text, commands
 	})
 }
 
 // explainFull adds to a refusal for a full queue what fill says of the partition.
-func explainFull(reply api.PublishReply, err error, fill func() string) (api.PublishReply, error) {
+func explainFull(reply api.PublishReply, err error, fill func() (text, commands string)) (api.PublishReply, error) {
 	full := func(m queue.MessageResult) bool { return m.Code == code.QueueFull }
 	if !code.Is(err, code.QueueFull) && !slices.ContainsFunc(reply.Result.Messages, full) {
 		return reply, err
 	}
-	reply.Full = fill()
+	reply.Full, reply.FullCommands = fill()
 	if err != nil {
 		err = &code.Error{
-			Code: code.QueueFull, Effect: code.EffectNone, Text: reply.Full,
+			Code: code.QueueFull, Effect: code.EffectNone, Text: reply.Full + reply.FullCommands,
 			RetryAfterMs: partition.RetryAfter(code.QueueFull),
 		}
 	}
@@ -53,7 +53,7 @@ func (b withLimits) DescribeQueue(ctx context.Context, name string, p api.Partit
 			continue
 		}
 		if local, gone := b.member.Partition(part.Shard); gone == nil {
-			if text, nearly := local.Fill(); nearly {
+			if text, _, nearly := local.Fill(); nearly {
 				info.Partitions[i].Full = text
 			}
 		}

@@ -51,7 +51,10 @@ func (n *Node) beginPublish(ctx context.Context, r *api.Publish, deadline time.T
 	partitions := uint32(len(q.Shards))
 	return part.Begin(ctx, r, deadline, func(reply api.PublishReply, err error) {
 		reply.Partitions = partitions
-		done(explainFull(reply, err, func() string { text, _ := part.Fill(); return text }))
+		done(explainFull(reply, err, func() (text, commands string) {
+			text, commands, _ = part.Fill()
+			return text, commands
+		}))
 	})
 }
 

@@ -346,7 +346,7 @@ func testRateChargesWholeBatches(f *quotaTenant) {
 	require.Equal(f, code.UnknownQueue, quotaCode(f.publish("typo", 10_000)))
 	require.NoError(f, f.publish("q", 10_000), "a refused batch leaves no debt")
 	err := f.publish("q", 1)
-	requireOverQuota(f, err, code.RateLimited, "tenant put")
+	requireOverQuota(f, err, code.RateLimited, "tenant configure")
 	detail, _ := err.(*connect.Error).Details()[0].Value()
 	require.EqualValues(f, 60_000, detail.(*tierqv1.ErrorDetail).RetryAfterMs, "the debt lasts 1,000 s")
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/internal/advice"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -153,7 +154,8 @@ func lookupCommand(a *app) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			producer, err := strconv.ParseUint(args[1], 10, 64)
 			if err != nil || producer == 0 {
-				return usagef("producer %q: it is the producer's number, as `tierq browse` shows it", args[1])
+				return usagef("producer %q: it is the producer's number, as %s shows it",
+					args[1], advice.Command("tierq browse %s", args[0]))
 			}
 			seq, err := strconv.ParseUint(args[2], 10, 63)
 			if err != nil || seq == 0 {

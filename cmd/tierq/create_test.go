@@ -28,9 +28,9 @@ func TestCreateAtEveryStart(t *testing.T) {
 	f.ok("--tenant shop group resume q g")
 	deploy()
 	require.Contains(t, f.refused("queue create q --ttl 2h --token-file", admin),
-		"(--ttl is 1h, not 2h): change the queue with `tierq queue configure q`")
+		"(--ttl is 1h, not 2h): change the queue with `tierq queue configure q --ttl 2h0m0s --tenant shop`")
 	require.Contains(t, f.refused("group create q g --lease 5s --token-file", admin),
-		"(--lease is 1m, not 5s): change the group with `tierq group configure q g`")
+		"(--lease is 1m, not 5s): change the group with `tierq group configure q g --lease 5s --tenant shop`")
 
 	token, err := os.ReadFile(f.token("shop", "consume"))
 	require.NoError(t, err)

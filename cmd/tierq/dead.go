@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/internal/advice"
+	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -161,7 +163,8 @@ func (f *deadSelection) args(args []string) ([]uint64, error) {
 	for _, s := range args[1:] {
 		n, err := strconv.ParseUint(s, 10, 64)
 		if err != nil || n == 0 {
-			return nil, usagef("address %q: it is a number from 1, see `tierq dead list`", s)
+			return nil, usagef("address %q: it is a number from 1, see %s",
+				s, advice.Command("tierq dead list %s --group %s", args[0], cmp.Or(f.group, queue.DefaultGroup)))
 		}
 		addresses = append(addresses, n)
 	}

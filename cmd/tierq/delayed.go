@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/internal/advice"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -78,7 +79,8 @@ func delayedArgs(args []string, due string) (address, expected uint64, err error
 	}
 	at, err := time.Parse(time.RFC3339, due)
 	if err != nil || at.UnixMilli() <= 0 {
-		return 0, 0, usagef("--due %q: it is a time as `tierq delayed list --json` prints it", due)
+		return 0, 0, usagef("--due %q: it is a time as %s prints it",
+			due, advice.Command("tierq delayed list %s --json", args[0]))
 	}
 	return address, uint64(at.UnixMilli()), nil
 }

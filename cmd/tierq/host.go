@@ -150,7 +150,7 @@ func hostJoin(a *app) *cobra.Command {
 func joinToken(token, path string) (string, error) {
 	switch {
 	case (token == "") == (path == ""):
-		return "", usagef("say --token or --token-file: `tierq host token` makes one")
+		return "", usagef("say --token or --token-file: `tierq host token --file join.token` makes such a file")
 	case token != "":
 		return token, nil
 	}

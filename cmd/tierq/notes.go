@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierq/tierq/internal/advice"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -35,7 +36,7 @@ func (a *app) notePartialGroups(ctx context.Context, c *client.Client, queue str
 	for _, g := range groups {
 		if have, want := len(g.Partitions), len(q.GetPartitions()); have < want {
 			a.complain(fmt.Sprintf("group %s is in %d of %d partitions, and its sums leave out the others: "+
-				"repeat `tierq group create %s '%s'`", g.Name, have, want, queue, g.Name))
+				"complete it with %s", g.Name, have, want, advice.Command("tierq group create %s %s", queue, g.Name)))
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/internal/advice"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -70,7 +71,9 @@ func (a *app) awaitGrowth(ctx context.Context, c *client.Client, q *tierqv1.Queu
 		}
 		select {
 		case <-ctx.Done():
-			return nil, code.Maybe(code.DeadlineExceeded, ctx.Err(), "queue %q has %d partitions and goes on growing to %d: the same command waits for it, --cancel ends it; `tierq queue describe %s` tells what it waits for", q.GetName(), len(q.GetPartitions()), partitions, q.GetName())
+			return nil, code.Maybe(code.DeadlineExceeded, ctx.Err(), "queue %q has %d partitions and goes on growing to "+
+				"%d: the same command waits for it, --cancel ends it; %s tells what it waits for",
+				q.GetName(), len(q.GetPartitions()), partitions, advice.Command("tierq queue describe %s", q.GetName()))
 		case <-time.After(growthLook):
 		}
 		list, err := c.ListQueues(ctx, q.GetName())

@@ -3,6 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/internal/advice"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -30,10 +31,13 @@ func (l *layoutFlags) check(q *tierqv1.Queue) error {
 	given := l.cmd.Flags().Changed
 	replicas, witnesses := replicasOf(q)
 	switch {
+	case given("partitions") && int(l.partitions) > len(q.Partitions) && orderingName(q.Options) != "key":
+		return code.New(code.InvalidArgument, "queue %q has %d partitions: %s gives it more", q.Name, len(q.Partitions),
+			advice.Command("tierq queue grow %s --partitions %d", q.Name, l.partitions))
 	case given("partitions") && int(l.partitions) != len(q.Partitions):
-		return code.New(code.InvalidArgument, "queue %q has %d partitions: `tierq queue grow %[1]s --partitions %[3]d` "+
-			"gives a queue without key order more; with key order, create another queue with %[3]d, and move "+
-			"producers, then consumers over", q.Name, len(q.Partitions), l.partitions)
+		return code.New(code.InvalidArgument, "queue %q has %d partitions, and only a queue without key order can get "+
+			"more: create another queue with %d, and move producers, then consumers over",
+			q.Name, len(q.Partitions), l.partitions)
 	case given("ordering") && l.ordering != orderingName(q.Options):
 		return code.New(code.InvalidArgument, "queue %q has --ordering %s, which is set at creation: create another "+
 			"queue, and move producers, then consumers over", q.Name, orderingName(q.Options))
@@ -42,7 +46,7 @@ func (l *layoutFlags) check(q *tierqv1.Queue) error {
 			"then run `tierq replicate`", q.Name)
 	case given("replicas") && l.replicas != replicas, given("witnesses") && l.witnesses != witnesses:
 		return code.New(code.InvalidArgument, "queue %q has --replicas %d --witnesses %d, which are set at creation: "+
-			"create another queue, or restore a backup with `tierq snapshot restore --replicas`",
+			"create another queue, or restore a backup of this one with other values of these flags",
 			q.Name, replicas, witnesses)
 	}
 	return nil

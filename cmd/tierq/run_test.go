@@ -469,7 +469,7 @@ func TestPartitionsCannotChange(t *testing.T) {
 	s.ok("queue", "configure", "q", "--partitions", "3")
 	_, errs, exit := s.run("queue", "configure", "q", "--partitions", "4")
 	require.Equal(t, exitUsage, exit)
-	require.Contains(t, errs, "create another queue with 4")
+	require.Contains(t, errs, "`tierq queue grow q --partitions 4`")
 	_, errs, exit = s.run("browse", "q", "--partition", "x")
 	require.Equal(t, exitUsage, exit, errs)
 }

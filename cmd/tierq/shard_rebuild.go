@@ -30,8 +30,7 @@ func shardRebuild(a *app) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case host == 0:
-				return usagef("say --host: the host whose replica is wrong, " +
-					"as `tierq shard check` or `tierq host list` shows")
+				return usagef("say --host: the host whose replica is wrong, as `tierq doctor` shows")
 			case ofCatalog == (len(args) == 1):
 				return usagef("name a queue, or say --catalog")
 			}

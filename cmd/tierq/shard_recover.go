@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/backup"
 )
 
@@ -40,7 +41,8 @@ func shardRecover(a *app) *cobra.Command {
 			if err != nil {
 				return ifCancelled(err, "%s has no backup yet: repeat the command", args[1])
 			}
-			fmt.Fprintf(a.err, "%d queues are in %s: restore them by `tierq snapshot restore %s`, into this fleet with --replace, or into a new one\n", len(m.Queues), args[1], args[1])
+			fmt.Fprintf(a.err, "%d queues are in %s: restore them into a new fleet by %s, or each into this fleet "+
+				"with --queue and --replace\n", len(m.Queues), args[1], advice.Command("tierq snapshot restore %s", args[1]))
 			return nil
 		},
 	}

@@ -97,7 +97,7 @@ func (w *catchUpWatch) run(ctx context.Context, c *client.Client) error {
 		}
 	}
 	if len(last.GetCatchUps()) > 0 {
-		return &checkError{"the watch has ended, and the catch-up goes on: run `tierq shard watch` again"}
+		return &checkError{"the watch has ended, and the catch-up goes on: repeat the command to watch"}
 	}
 	return nil
 }

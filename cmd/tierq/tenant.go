@@ -3,10 +3,10 @@ package main
 import (
 	"cmp"
 	"context"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/internal/advice"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -50,7 +50,7 @@ func tenantConfigure(a *app) *cobra.Command {
 	plan := func(q *quotaFlags, name string, have *tierqv1.Tenant) (*tierqv1.Tenant, error) {
 		switch {
 		case have == nil:
-			return nil, &checkError{fmt.Sprintf("tenant %q does not exist: create it with `tierq tenant create`", name)}
+			return nil, &checkError{advice.NoTenant(name)}
 		case !q.hasTotals() && !q.hasLimits():
 			return nil, nil
 		}

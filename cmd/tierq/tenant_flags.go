@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/internal/advice"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -73,8 +74,9 @@ func (q *quotaFlags) compare(have *tierqv1.Tenant) error {
 		{"max-streams", uint64(have.Streams.GetLimit()), uint64(q.streams)},
 	} {
 		if quota.want != 0 && quota.want != quota.have {
-			return &checkError{fmt.Sprintf("tenant %q exists with --%s %d, not %d: change it with "+
-				"`tierq tenant configure %[1]s`", have.Name, quota.flag, quota.have, quota.want)}
+			return &checkError{fmt.Sprintf("tenant %q exists with --%s %d, not %d: change it with %s",
+				have.Name, quota.flag, quota.have, quota.want,
+				advice.Command("tierq tenant configure %s --%s %d", have.Name, quota.flag, quota.want))}
 		}
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -236,7 +237,7 @@ func (s *State) createAccessToken(c *CreateAccessToken) (bool, *refusal) {
 	case t.Roles.checkMark() != nil:
 		return false, t.Roles.checkMark()
 	case !known || t.Tenant == StagingTenant:
-		return false, refuse(code.InvalidArgument, "there is no tenant %q: make it with `tierq tenant put`", clip(t.Tenant))
+		return false, refuse(code.InvalidArgument, "%s", advice.NoTenant(clip(t.Tenant)))
 	case len(s.d.accessTokens) >= MaxAccessTokens:
 		return false, refuse(code.LimitReached, "there are %d tokens, which is the limit: revoke some", MaxAccessTokens)
 	}

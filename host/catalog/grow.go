@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -150,7 +151,8 @@ func (s *State) growQueue(c *GrowQueue, down downHosts, r *Result) (bool, *refus
 	case c.Partitions == target:
 		return false, nil
 	case growing:
-		return false, refuse(code.MutationFenced, "queue %s is growing to %d partitions: wait until it has them, or cancel that (`tierq queue grow %s --cancel`)", q.Name, target, q.Name)
+		return false, refuse(code.MutationFenced, "queue %s is growing to %d partitions: wait until it has them, or "+
+			"cancel that (%s)", q.Name, target, advice.In(q.Tenant, "tierq queue grow %s --cancel", q.Name))
 	case q.Options.Ordering == queue.OrderKey:
 		return false, refuse(code.InvalidArgument,
 			"queue %s orders by key: with more partitions most keys would go to another one and lose their order: create another queue with %d, and delete this one when its consumers have finished it",

@@ -114,7 +114,7 @@ func TestGrowQueue(t *testing.T) {
 	require.Equal(t, s.Seal().Version(), apply(t, s, report(GrowthOpened), code.OK).Version)
 	require.Equal(t, s.Seal().Version(), apply(t, s, &grow, code.OK).Version, "it has them")
 	again := CreateQueue{OperationID: 2, Name: "orders", Options: defaults(), Replicas: 3}
-	require.Contains(t, apply(t, s, &again, code.QueueExistsMismatch).Detail, "tierq queue grow")
+	require.Contains(t, apply(t, s, &again, code.QueueExistsMismatch).Detail, "has 3 partitions, not 1")
 	apply(t, s, &more, code.OK) // it may grow again
 	next, _ := s.Seal().Growth(q.ID)
 	require.Len(t, next.Shards, 1)

@@ -3,6 +3,7 @@ package catalog
 import (
 	"cmp"
 
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -104,14 +105,15 @@ func (d *data) mayOwn(tenant string, queues, partitions int) *refusal {
 		return noTenant(tenant)
 	}
 	if queues > 0 && t.MaxQueues != 0 && int(d.queuesOf(tenant))+queues > int(t.MaxQueues) {
-		return refuse(code.LimitReached,
-			"tenant %s may have %d queues: delete one, or raise the quota with `tierq tenant put`", tenant, t.MaxQueues)
+		need := uint64(d.queuesOf(tenant)) + uint64(queues)
+		return refuse(code.LimitReached, "tenant %s may have %d queues: delete one, or raise the quota with %s",
+			tenant, t.MaxQueues, advice.RaiseQuota(tenant, "max-queues", uint64(t.MaxQueues), need))
 	}
 	if limit := int(t.PartitionLimit()); partitions > 0 && limit != 0 {
 		if have := int(d.partitionsOf(tenant)); have+partitions > limit {
 			return refuse(code.LimitReached, "partitions: tenant %s has %d and may have %d, so %d more do not fit: "+
-				"delete a queue, or raise the quota with `tierq tenant put --max-partitions`",
-				tenant, have, limit, partitions)
+				"delete a queue, or raise the quota with %s", tenant, have, limit, partitions,
+				advice.RaiseQuota(tenant, "max-partitions", uint64(limit), uint64(have+partitions)))
 		}
 	}
 	return nil
@@ -126,5 +128,5 @@ func (d *data) withinLimits(tenant string, queues, partitions int) *refusal {
 }
 
 func noTenant(name string) *refusal {
-	return refuse(code.NotPermitted, "there is no tenant %q: make it with `tierq tenant put`", clip(name))
+	return refuse(code.NotPermitted, "%s", advice.NoTenant(clip(name)))
 }

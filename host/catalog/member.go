@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -132,9 +133,13 @@ func (s *State) joinHost(c *JoinHost, r *Result) (bool, *refusal) {
 	case c.Incarnation == 0:
 		return false, refuse(code.InvalidArgument, "host %d does not name the incarnation of its data directory", id)
 	case s.d.removed[id] || s.d.hostStates[id] == HostLost:
-		return false, refuse(code.HostRefused, "host %d was removed from the fleet, and a removed id is never used again: give this host another id and an empty data directory, and let it join with a token (`tierq host token`, `tierq host join`)", id)
+		return false, refuse(code.HostRefused, "host %d was removed from the fleet, and a removed id is never used "+
+			"again: give this host another id and an empty data directory, and let it join with a token (%s)",
+			id, advice.Join())
 	case known && have != 0 && have != c.Incarnation:
-		return false, refuse(code.HostRefused, "host %d is in the fleet with another data directory, in which its votes are: bring that directory back; if it is gone for good, run `tierq host remove %d --lost`, give this host another id, and let it join with a token (`tierq host token`, `tierq host join`)", id, id)
+		return false, refuse(code.HostRefused, "host %d is in the fleet with another data directory, in which its "+
+			"votes are: bring that directory back; if it is gone for good, run `tierq host remove %d --lost`, give this "+
+			"host another id, and let it join with a token (%s)", id, id, advice.Join())
 	case !known && c.TokenID != 0:
 		if refused := s.checkToken(c); refused != nil {
 			return false, refused
@@ -243,7 +248,9 @@ func (s *State) removeHost(c *RemoveHost, r *Result) (bool, *refusal) {
 		s.d.forgetAll()
 		return true, nil
 	case !c.Lost:
-		return false, refuse(code.MutationFenced, "host %d still has %d replicas: `tierq host drain %d` moves them away, and with `--lost` the host is taken for gone for good and they are replaced without it", c.HostID, left, c.HostID)
+		return false, refuse(code.MutationFenced, "host %d still has %d replicas: `tierq host drain %[1]d` moves "+
+			"them away; if the host is gone for good, `tierq host remove %[1]d --lost` replaces them without it",
+			c.HostID, left)
 	case lost:
 		return false, nil
 	}

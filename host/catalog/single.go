@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -48,7 +49,7 @@ func (s *State) mayReplicate(c *Replicate) *refusal {
 			c.Replicas, c.Witnesses)
 	case s.choose(s.d.load(), nil, int(c.Replicas), int(c.Witnesses)) == nil:
 		refused := s.tooFewHosts(c.Replicas, c.Witnesses)
-		refused.detail += ": let the missing hosts join (`tierq host token`, `tierq host join`)"
+		refused.detail += ": let the missing hosts join (" + advice.Join() + ")"
 		return refused
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/internal/plainhttp"
 	"github.com/tierq/tierq/node/internal/reflection"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
@@ -102,6 +103,12 @@ func neededBy(procedure string) (Role, string) {
 	return RoleOperator, "operator"
 }
 
+// roleFor names a role that suffices for a call.
+func roleFor(r *http.Request) string {
+	_, name := neededBy(r.URL.Path)
+	return strings.TrimPrefix(name, "produce or ")
+}
+
 // Bearers finds who bears a token. The text is whatever a caller sent; it must not be logged.
 type Bearers func(token string) (Caller, bool)
 
@@ -141,7 +148,8 @@ func authorize(bearers Bearers, r *http.Request) (Caller, *code.Error) {
 	}
 	caller, ok := bearers(token)
 	if !ok {
-		return Caller{}, code.New(code.AuthFailed, "the token is unknown or was revoked: `tierq token create` makes another one")
+		return Caller{}, code.New(code.AuthFailed, "the token is unknown or was revoked: an operator makes another "+
+			"one with %s", advice.NewToken("", roleFor(r)))
 	}
 	role, name := neededBy(r.URL.Path)
 	if caller.Roles&RoleAdmin != 0 {

@@ -157,6 +157,8 @@ type PublishReply struct {
 	Warning    uint32 // a code that rides beside success, FOLLOWER_LAG; 0: none
 	Partitions uint32 // that the queue has
 	Full       string // the text for messages refused with QUEUE_FULL; empty: the registry's
+	// FullCommands goes behind Full for the first such message only, so that a refused batch fits one answer.
+	FullCommands string
 }
 
 // CreateGroup asks for a consumer group. HomeHost 0 lets the fleet choose.

@@ -28,7 +28,7 @@ func (s queueService) createQueue(ctx context.Context,
 	})
 	q := protoQueue(info)
 	if code.Is(err, code.QueueExistsMismatch) && info.ID != 0 {
-		err = declare.QueueRefusal(m.GetName(), declare.Queue(q, m))
+		err = inTenant(ctx, declare.QueueRefusal(m.GetName(), declare.Queue(q, m)))
 	}
 	return &tierqv1.CreateQueueResponse{Queue: q, Created: created}, err
 }
@@ -60,7 +60,8 @@ func (s groupService) createOne(ctx context.Context,
 	m *tierqv1.CreateGroupRequest) (*tierqv1.CreateGroupResponse, error) {
 	g, err := s.createIn(ctx, m)
 	if err == nil {
-		err = declare.GroupRefusal(m.GetQueue(), m.GetName(), declare.Group(g.GetConfig(), m.GetConfig()))
+		differences := declare.Group(g.GetConfig(), m.GetConfig())
+		err = inTenant(ctx, declare.GroupRefusal(m.GetQueue(), m.GetName(), differences))
 	}
 	return &tierqv1.CreateGroupResponse{Group: g}, err
 }
@@ -158,4 +159,12 @@ func (s groupService) existing(ctx context.Context, queueName string, p uint32, 
 		err = code.New(code.UnknownGroup, "%s", advice.NoGroup(TenantOf(ctx), queueName, name))
 	}
 	return g, err
+}
+
+// inTenant adds the caller's tenant to the commands that a new refusal advises. err may be nil.
+func inTenant(ctx context.Context, err error) error {
+	if e := code.Of(err); e != nil {
+		e.Text = advice.Within(advice.Named(TenantOf(ctx)), e.Text)
+	}
+	return err
 }

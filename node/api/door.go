@@ -10,6 +10,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/internal/refusal"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
@@ -67,7 +68,9 @@ func (d Door) Guard(next http.Handler) http.Handler {
 		if lasting[r.URL.Path] {
 			var stop func()
 			token, _ := bearerToken(r)
-			ctx, stop = watchCall(ctx, w, r.ProtoMajor, func() *code.Error { return d.recheck(token, name, id) })
+			ctx, stop = watchCall(ctx, w, r.ProtoMajor, func() *code.Error {
+				return d.recheck(token, roleFor(r), name, id)
+			})
 			defer stop()
 		}
 		next.ServeHTTP(w, r.WithContext(ctx))
@@ -93,10 +96,11 @@ func (d Door) knownOrDefault(ctx context.Context) context.Context {
 }
 
 // recheck returns why a call may not go on, or nil.
-func (d Door) recheck(token, tenant string, id uint64) (refusal *code.Error) {
+func (d Door) recheck(token, role, tenant string, id uint64) (refusal *code.Error) {
 	if d.Bearers != nil {
 		if _, ok := d.Bearers(token); !ok {
-			refusal = code.New(code.AuthFailed, "the token was revoked: `tierq token create` makes another one")
+			refusal = code.New(code.AuthFailed, "the token was revoked: an operator makes another one with %s",
+				advice.NewToken(tenant, role))
 		}
 	}
 	if !d.Tenants.Exists(tenant, id) {

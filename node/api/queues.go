@@ -290,7 +290,7 @@ func protoPublish(r PublishReply, partition Partition) *tierqv1.PublishResponse 
 			p.Code, p.Name, p.Text = uint32(m.Code), m.Code.String(), m.Code.Info().Text
 		}
 		if m.Code == code.QueueFull && r.Full != "" {
-			p.Text = r.Full
+			p.Text, r.FullCommands = r.Full+r.FullCommands, ""
 		}
 		out.Results[i] = p
 	}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"github.com/tierq/tierq/internal/advice"
 )
 
 // ErrBase is wrapped by the error of a save whose Fleet.Base has no readable manifest. Such a save writes nothing.
@@ -65,7 +67,8 @@ func (b *base) noteUnused(q *Queue, number int, why error) {
 	switch _, noLink := errors.AsType[*os.LinkError](why); {
 	case IsCorrupt(why):
 		b.notef("warning: the base %s is damaged, so %s is written whole. "+
-			"Older backups may share the damage: run `tierq snapshot verify` on them. Found: %v", b.dir, name, why)
+			"Older backups may share the damage: check each as %s checks this one. Found: %v",
+			b.dir, name, advice.Command("tierq snapshot verify %s", b.dir), why)
 	case !noLink:
 		b.notef("warning: %s is written whole, without the base: %v", name, why)
 	case !b.toldOfLinks:

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/tierq/tierq/internal/advice"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -122,7 +123,8 @@ func (f Fleet) ensureTenant(ctx context.Context, saved Tenant, have *tierqv1.Ten
 	var note string
 	switch {
 	case have == nil:
-		note = "tenant %s was made with its saved quotas. A backup holds no tokens: run `tierq token create %[1]s`"
+		note = "tenant %s was made with its saved quotas. A backup holds no tokens: make them again, as with " +
+			advice.NewToken(saved.Name, "admin")
 	case quotasOf(have) == saved.Quotas:
 		return nil
 	case saved.Name == DefaultTenant && have.Queues == 0 && quotasOf(have) == Quotas{}:

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierq/tierq/internal/advice"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -79,8 +80,8 @@ func (r *tenantRestore) admit(t *tierqv1.Tenant, fullHosts int) error {
 	for _, d := range r.excess(t, fullHosts) {
 		if !r.tolerates(t, d) {
 			return code.New(code.LimitReached, "tenant %s has %d %s and may have %d, so the %d of this restore do not "+
-				"fit: restore less, or raise the quota with `tierq tenant put %[1]s --max-%[3]s`",
-				r.tenant, d.used, d.name, d.limit, d.more)
+				"fit: restore less, or raise the quota with %s", r.tenant, d.used, d.name, d.limit, d.more,
+				advice.RaiseQuota(r.tenant, "max-"+d.name, d.limit, d.used+d.more))
 		}
 	}
 	return nil
@@ -105,7 +106,9 @@ func (f Fleet) withRoom(ctx context.Context, r *tenantRestore, t *tierqv1.Tenant
 		err = f.As(ctx, r.into, restore)
 	}
 	if resetErr := f.reset(ctx, r.tenant, raised, before); resetErr != nil {
-		f.notef("the quotas of tenant %s may still be raised: set them back with `tierq tenant put`", r.tenant)
+		f.notef("the quotas of tenant %s may still be raised: set them back with %s", r.tenant, advice.Command(
+			"tierq tenant configure %s --max-queues %d --max-bytes %d --max-partitions %d --max-groups %d",
+			r.tenant, before.MaxQueues, before.MaxBytes, before.MaxPartitions, before.MaxGroups))
 		return errors.Join(err, fmt.Errorf("set quotas back: %w", resetErr))
 	}
 	return err

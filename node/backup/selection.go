@@ -33,7 +33,8 @@ func (m *Manifest) sharesOf(o RestoreOptions) ([]share, error) {
 	}
 	switch {
 	case len(shares) == 0:
-		return nil, fmt.Errorf("the backup holds no tenant %s: `tierq snapshot list` shows its tenants", o.FromTenant)
+		return nil, fmt.Errorf("the backup holds no tenant %s: name one of its %d tenants, such as %s",
+			o.FromTenant, len(tenants), cmp.Or(tenants[0].Name, DefaultTenant))
 	case o.oneQueue() && len(withQueues(shares)) == 0:
 		return nil, fmt.Errorf("the backup holds no queue %s", FullName(o.FromTenant, o.Queue))
 	}

@@ -110,7 +110,7 @@ func callCheck[Req, Res any](ctx context.Context, c *Client, h how,
 		}
 		if older[addr] {
 			return nil, code.New(code.Malformed, "%s runs an older version, which does not compare replicas: "+
-				"ask an upgraded host, or use `tierq shard digest`", addr)
+				"ask an upgraded host, or compare the shard's digests", addr)
 		}
 		c.router.moveOn(addr)
 	}

@@ -272,7 +272,8 @@ func (gs *Growths) tell(g catalog.Growth, err error) {
 	if time.Since(w.told) >= growReminder {
 		w.told = time.Now()
 		gs.stalls.Inc()
-		gs.log.Warn("a queue is growing and does not get on: `tierq queue grow QUEUE --cancel` takes back what is not open", zap.Uint64("queue", g.QueueID), zap.Error(err))
+		gs.log.Warn("a queue is growing and does not get on: see RB-16 of the runbook",
+			zap.Uint64("queue", g.QueueID), zap.Error(err))
 	}
 	gs.waits[g.ID()] = w
 }

@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -201,4 +202,11 @@ func TenantName(v *catalog.View, shard uint64) string {
 func QueueName(v *catalog.View, shard uint64) string {
 	q, _ := v.QueueOfShard(shard)
 	return q.Name
+}
+
+// PartitionName returns the queue of a shard, and QUEUE/PARTITION as the shard commands take it.
+func PartitionName(v *catalog.View, shard uint64) (catalog.Queue, string) {
+	q, _ := v.QueueOfShard(shard)
+	p, _ := v.Placement(shard)
+	return q, fmt.Sprintf("%s/%d", q.Name, p.Partition)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/peer/peerv1"
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -31,6 +32,7 @@ type Quotas struct {
 
 // account is what one tenant holds on this host. The counts of streams are guarded by Quotas.mu.
 type account struct {
+	tenant              string
 	leases              *home.Account
 	streams, maxStreams int
 }
@@ -58,7 +60,7 @@ func (qs *Quotas) follow(v *catalog.View) {
 	for _, t := range tenants {
 		a, limits := qs.accounts[t.Name], qs.bounds.of(t, len(tenants) == 1)
 		if a == nil {
-			a = &account{leases: qs.leases.NewAccount(0)}
+			a = qs.newAccount(t.Name, limits.MaxLeases)
 		}
 		a.leases.SetLimit(int(limits.MaxLeases))
 		a.maxStreams, accounts[t.Name] = int(limits.MaxStreams), a
@@ -75,7 +77,13 @@ func (qs *Quotas) account(v *catalog.View, tenant string) *account {
 		return a
 	}
 	limits := qs.bounds.of(catalog.Tenant{}, false)
-	return &account{leases: qs.leases.NewAccount(int(limits.MaxLeases)), maxStreams: int(limits.MaxStreams)}
+	a := qs.newAccount(tenant, limits.MaxLeases)
+	a.maxStreams = int(limits.MaxStreams)
+	return a
+}
+
+func (qs *Quotas) newAccount(tenant string, maxLeases uint32) *account {
+	return &account{tenant: tenant, leases: qs.leases.NewAccount(int(maxLeases))}
 }
 
 // use returns what each tenant holds.
@@ -121,7 +129,8 @@ func (qs *Quotas) AdmitMove(ctx context.Context, leases, toHost uint64) error {
 	}
 	if limit := qs.bounds.in(v, tenant).MaxLeases; there > 0 && there+leases > uint64(limit) {
 		return code.New(code.LimitReached, "the group holds %d leases, and the tenant holds %d of %d on host %d: "+
-			"ack messages first, or raise the quota with `tierq tenant put --max-leases`", leases, there, limit, toHost)
+			"ack messages first, or raise the quota with %s", leases, there, limit, toHost,
+			advice.RaiseQuota(tenant, "max-leases", uint64(limit), there+leases))
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/host/peer/peerv1"
 	"github.com/tierq/tierq/host/peer/peerv1/peerv1connect"
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -42,6 +43,7 @@ type reservation struct {
 
 // groupRoom is the groups of one tenant and of all tenants, and their limits on each host.
 type groupRoom struct {
+	name              string // of the tenant
 	tenant, all       hostGroups
 	maxTenant, maxAll uint32
 }
@@ -55,8 +57,9 @@ func (r groupRoom) refusal(need hostGroups) *code.Error {
 				"for %d more: delete groups, or raise bounds.max_groups in the hosts' configuration", host, r.maxAll, more)
 		case r.tenant[host]+more > r.maxTenant:
 			return code.New(code.LimitReached, "the tenant may have %d groups on each host, counted in each partition, "+
-				"and this call adds %d to the %d on host %d: delete groups, or raise the quota with "+
-				"`tierq tenant put --max-groups`", r.maxTenant, more, r.tenant[host], host)
+				"and this call adds %d to the %d on host %d: delete groups, or raise the quota with %s",
+				r.maxTenant, more, r.tenant[host], host,
+				advice.RaiseQuota(r.name, "max-groups", uint64(r.maxTenant), uint64(r.tenant[host]+more)))
 		}
 	}
 	return nil
@@ -176,7 +179,7 @@ func (s quotaService) ReserveGroups(
 		v := s.qs.raft.Catalog()
 		return groupRoom{
 			tenant: s.qs.countGroups(v, v.Queues(r.Tenant)...), maxTenant: s.qs.bounds.in(v, r.Tenant).MaxGroups,
-			all: s.qs.countGroups(v, v.AllQueues()...), maxAll: s.qs.bounds.MaxGroups,
+			all: s.qs.countGroups(v, v.AllQueues()...), maxAll: s.qs.bounds.MaxGroups, name: r.Tenant,
 		}
 	})
 	return connect.NewResponse(&peerv1.ReserveGroupsResponse{}), peer.ToConnect(err)

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -68,7 +69,8 @@ func (qs *Quotas) Admit(ctx context.Context, messages int) error {
 		return nil
 	}
 	return &code.Error{Code: code.RateLimited, Effect: code.EffectNone, RetryAfterMs: uint32(min(wait.Milliseconds()+1, 60_000)),
-		Text: fmt.Sprintf("the tenant may publish %d messages a second through each host: slow down, or raise the quota with `tierq tenant put --publish-rate`", t.PublishRate)}
+		Text: fmt.Sprintf("the tenant may publish %d messages a second through each host: slow down, or raise the "+
+			"quota with %s", t.PublishRate, advice.RaiseQuota(t.Name, "publish-rate", uint64(t.PublishRate), 0))}
 }
 
 // byteQuota is what one tenant stores, as this host last added it up.
@@ -130,7 +132,8 @@ func (qs *Quotas) admitBytes(ctx context.Context, t catalog.Tenant) error {
 	}
 	return &code.Error{Code: code.QuotaExceeded, Effect: code.EffectNone, RetryAfterMs: 1000,
 		Text: fmt.Sprintf("the tenant's queues store %d bytes, with the overhead of messages and dedup ids, and may "+
-			"store %d: consume, purge, or raise the quota with `tierq tenant put --max-bytes`", stored, t.MaxBytes)}
+			"store %d: consume, purge, or raise the quota with %s",
+			stored, t.MaxBytes, advice.RaiseQuota(t.Name, "max-bytes", max(stored, t.MaxBytes), 0))}
 }
 
 // queueBytes adds up the bodies, headers and keys that some queues store, and what the byte quota charges for them.
@@ -219,7 +222,8 @@ func (qs *Quotas) AdmitRestore(
 	}
 	if _, more := qs.queueBytes(v, staged); t.MaxBytes != 0 && more > 0 && have+more > t.MaxBytes {
 		return nil, code.New(code.LimitReached, "tenant %s may store %d bytes, and the restore adds %d to %d: raise the "+
-			"quota with `tierq tenant put --max-bytes`, and repeat the restore", t.Name, t.MaxBytes, more, have)
+			"quota with %s, and repeat the restore",
+			t.Name, t.MaxBytes, more, have, advice.RaiseQuota(t.Name, "max-bytes", t.MaxBytes, have+more))
 	}
 	return qs.reserveGroups(ctx, t.Name, fmt.Sprintf("restore %d", staged.ID), qs.countGroups(v, staged))
 }

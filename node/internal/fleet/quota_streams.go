@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
@@ -54,8 +55,8 @@ func (qs *Quotas) resize(s *seat, size int, c code.Code) (refusal *code.Error) {
 			"or raise bounds.max_streams in the host's configuration", qs.bounds.MaxStreams)
 	case more > 0 && s.account.streams+more > s.account.maxStreams:
 		refusal = code.New(c, "the tenant may hold %d streams and waiting receives on each host, and this call "+
-			"counts as %d: close some, or raise the quota with `tierq tenant put --max-streams`",
-			s.account.maxStreams, size)
+			"counts as %d: close some, or raise the quota with %s", s.account.maxStreams, size, advice.RaiseQuota(
+			s.account.tenant, "max-streams", uint64(s.account.maxStreams), uint64(s.account.streams+more)))
 	default:
 		qs.streams, s.account.streams, s.size = qs.streams+more, s.account.streams+more, size
 		return nil

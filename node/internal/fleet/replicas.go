@@ -1,13 +1,13 @@
 package fleet
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/internal/address"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
@@ -100,7 +100,8 @@ func (m *Member) ReplicaOn(shard, host uint64) (queue.ReplicaID, error) {
 	}
 	for _, r := range m.FullReplicas(shard) {
 		if r.Host == host && !m.Settled(shard, r.Replica) {
-			return 0, code.New(code.InvalidArgument, "the replica of host %d comes or leaves: `tierq host list` shows its move", host)
+			return 0, code.New(code.InvalidArgument, "the replica of host %d comes or leaves: "+
+				"`tierq host list --moves` shows its move", host)
 		}
 		if r.Host == host {
 			return r.Replica, nil
@@ -109,7 +110,9 @@ func (m *Member) ReplicaOn(shard, host uint64) (queue.ReplicaID, error) {
 	if _, ok := m.View().Host(host); !ok {
 		return 0, code.New(code.UnknownHost, "host %d is not in the fleet", host)
 	}
-	return 0, code.New(code.InvalidArgument, "host %d holds no full replica of the queue: `tierq queue describe` lists those that do", host)
+	q, _ := m.View().QueueOfShard(shard)
+	return 0, code.New(code.InvalidArgument, "host %d holds no full replica of the queue: %s lists those that do",
+		host, advice.In(q.Tenant, "tierq queue describe %s", q.Name))
 }
 
 // Behind names hosts that keep a shard from a format level; 0 for none.
@@ -170,11 +173,12 @@ const haltedRetry = 500
 func (m *Member) Divergent(shard uint64) *code.Error {
 	v := m.View()
 	p, _ := v.Placement(shard)
-	name := fmt.Sprintf("%s/%d", QueueName(v, shard), p.Partition)
+	q, name := PartitionName(v, shard)
 	to, ok := v.Host(m.servingHost(shard))
 	if !ok || m.raft.Halted(shard) {
 		e := code.New(code.Divergent, "partition %s is stopped: a replica is quarantined, and no sound one can serve: "+
-			"start a sound replica's host, or accept the quarantined state with `tierq shard release`", name)
+			"start a sound replica's host, or accept the least wrong replica with %s",
+			name, advice.In(q.Tenant, "tierq shard release %s --host HOST", name))
 		e.RetryAfterMs = haltedRetry
 		return e
 	}

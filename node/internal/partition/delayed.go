@@ -75,10 +75,10 @@ func (p *Partition) ChangeDelayed(ctx context.Context, r api.ChangeDelayed) (que
 	}
 	if !r.Cancel {
 		if o, wait := p.reader.Meta().Options, uint64(r.Delay.Milliseconds()); wait > o.MaxDelayMs {
-			return 0, dueTooLate(&o, wait, fmt.Sprintf("delay_ms: %d (%s)", wait, span(wait)))
+			return 0, p.dueTooLate(&o, wait, fmt.Sprintf("delay_ms: %d (%s)", wait, span(wait)))
 		}
 		change.NewVisibleAt = now + queue.Stamp(r.Delay.Milliseconds())
-		if err := mayReschedule(p.reader.Meta(), &m, change.NewVisibleAt); err != nil {
+		if err := mayReschedule(p.reader.Meta(), &m, change.NewVisibleAt, p.orAllow); err != nil {
 			return 0, err
 		}
 	}
@@ -102,15 +102,16 @@ func outlastsRetention(o *queue.QueueOptions, delayMs uint64) bool {
 }
 
 // mayReschedule refuses a due time that a delayed message might not live to see.
-func mayReschedule(meta queue.Meta, m *queue.StoredMessage, due queue.Stamp) error {
+func mayReschedule(meta queue.Meta, m *queue.StoredMessage, due queue.Stamp,
+	orAllow func(*queue.QueueOptions, uint64) string) error {
 	if due <= m.VisibleAt {
 		return nil
 	}
 	wait := uint64(due - m.Stamp)
 	if outlastsRetention(&meta.Options, wait) {
 		return code.New(code.DelayTooLong, "delay_ms: the message would be due %s after its publish, and the queue "+
-			"retains messages for %s: shorten the delay, or raise the age with `tierq queue configure --retain-age`",
-			span(wait), span(meta.Options.RetainMs))
+			"retains messages for %s: shorten the delay%s",
+			span(wait), span(meta.Options.RetainMs), orAllow(&meta.Options, wait))
 	}
 	if meta.FormatLevel < queue.LevelLife && m.ExpiresAt != 0 && m.ExpiresAt <= due {
 		return code.New(code.DelayTooLong, "delay_ms: the message would be due at %s and expires at %s: shorten the "+

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/home"
@@ -14,7 +15,7 @@ import (
 func (p *Partition) checkDue(o *queue.QueueOptions, pub *queue.Publish, delays []time.Duration) error {
 	for i, delay := range delays {
 		if wait := uint64(delay.Milliseconds()); tooLate(o, wait) {
-			return dueTooLate(o, wait, fmt.Sprintf("messages[%d].delay_ms: %d (%s)", i, wait, span(wait)))
+			return p.dueTooLate(o, wait, fmt.Sprintf("messages[%d].delay_ms: %d (%s)", i, wait, span(wait)))
 		}
 	}
 	var now queue.Stamp
@@ -29,7 +30,7 @@ func (p *Partition) checkDue(o *queue.QueueOptions, pub *queue.Publish, delays [
 			}
 		}
 		if wait := uint64(due - min(due, now)); tooLate(o, wait) {
-			return dueTooLate(o, wait, fmt.Sprintf("messages[%d].due_unix_ms: %s is %s ahead", i, at(due), span(wait)))
+			return p.dueTooLate(o, wait, fmt.Sprintf("messages[%d].due_unix_ms: %s is %s ahead", i, at(due), span(wait)))
 		}
 	}
 	return nil
@@ -44,22 +45,40 @@ func (p *Partition) checkNackDelay(delay *time.Duration) error {
 	if asked <= limit {
 		return nil
 	}
-	return code.New(code.InvalidArgument, "delay_ms: %d (%s), and this queue allows %d ms (%s): shorten the delay, or "+
-		"raise the limit with `tierq queue configure --max-delay`", asked, span(asked), limit, span(limit))
+	return code.New(code.InvalidArgument, "delay_ms: %d (%s), and this queue allows %d ms (%s): shorten the delay%s",
+		asked, span(asked), limit, span(limit), p.orAllow(&queue.QueueOptions{}, asked))
 }
 
 func tooLate(o *queue.QueueOptions, waitMs uint64) bool {
 	return waitMs > o.MaxDelayMs || outlastsRetention(o, waitMs)
 }
 
-// dueTooLate names the limit that a wait exceeds, and its option. asked says what the request has.
-func dueTooLate(o *queue.QueueOptions, waitMs uint64, asked string) error {
-	rule, limit, flag := "the queue retains messages for", o.RetainMs, "--retain-age"
+// dueTooLate names the limit that a wait exceeds. asked says what the request has.
+func (p *Partition) dueTooLate(o *queue.QueueOptions, waitMs uint64, asked string) error {
+	rule, limit := "the queue retains messages for", o.RetainMs
 	if waitMs > o.MaxDelayMs {
-		rule, limit, flag = "this queue allows", o.MaxDelayMs, "--max-delay"
+		rule, limit = "this queue allows", o.MaxDelayMs
 	}
-	return code.New(code.DelayTooLong, "%s, and %s %d ms (%s): make the message due earlier, or raise the limit "+
-		"with `tierq queue configure %s`", asked, rule, limit, span(limit), flag)
+	return code.New(code.DelayTooLong, "%s, and %s %d ms (%s): make the message due earlier%s",
+		asked, rule, limit, span(limit), p.orAllow(o, waitMs))
+}
+
+// orAllow ends a refusal with the command that raises each limit of o that a wait exceeds. The result is "" if no queue
+// allows so long a wait.
+func (p *Partition) orAllow(o *queue.QueueOptions, waitMs uint64) string {
+	if waitMs > queue.MaxDelayMsHard {
+		return ""
+	}
+	days := waitMs/queue.Day + 1
+	var flags advice.Flags
+	if waitMs > o.MaxDelayMs {
+		flags = append(flags, "--max-delay", fmt.Sprintf("%dd", min(days, queue.MaxDelayMsHard/queue.Day)))
+	}
+	if outlastsRetention(o, waitMs) {
+		flags = append(flags, "--retain-age", fmt.Sprintf("%dd", days))
+	}
+	q, _ := p.fleet.View().QueueOfShard(p.shard)
+	return ", or raise the limit with " + advice.In(q.Tenant, "tierq queue configure %s %s", q.Name, flags)
 }
 
 // span writes milliseconds for people: "30 days", "1 day 2h0m0.5s", "1m30s".

@@ -61,8 +61,8 @@ func TestProposerKeepsLivesAtTheOldLevel(t *testing.T) {
 	require.EqualValues(t, queue.Day, m.Meta().Clock)
 
 	delayed := &queue.StoredMessage{Stamp: 1000, VisibleAt: 2000, ExpiresAt: 4000}
-	require.NoError(t, mayReschedule(m.Meta(), delayed, 3000))
-	require.True(t, code.Is(mayReschedule(m.Meta(), delayed, 4000), code.DelayTooLong))
+	require.NoError(t, mayReschedule(m.Meta(), delayed, 3000, nil))
+	require.True(t, code.Is(mayReschedule(m.Meta(), delayed, 4000, nil), code.DelayTooLong))
 }
 
 // TestExpiryWaitsForLeaseRecords: an idle housekeeper wakes when a life has ended and a lease would be on record.

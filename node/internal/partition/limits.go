@@ -5,13 +5,20 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/queue"
 )
 
 // Fill says how much the partition holds, who keeps it there and what frees it, and whether that is worth a report.
-func (p *Partition) Fill() (text string, nearly bool) {
+// commands goes behind the text.
+func (p *Partition) Fill() (text, commands string, nearly bool) {
 	meta, groups := p.reader.ReadStats()
-	return explainFill(meta, groups), FillRatio(meta.Options, meta.Counters) >= nearlyFull
+	if meta.Counters.Messages > 0 {
+		q, _ := p.fleet.View().QueueOfShard(p.shard)
+		partition := p.fleet.Placement(p.shard).Partition
+		commands = advice.Within(advice.Named(q.Tenant), fillCommands(q.Name, partition, meta, groups))
+	}
+	return explainFill(meta, groups), commands, FillRatio(meta.Options, meta.Counters) >= nearlyFull
 }
 
 // nearlyFull is the fill ratio from which a partition is reported. The alert TierQQueueFull has the same number.
@@ -53,13 +60,50 @@ func explainFill(m queue.Meta, groups []queue.GroupInfo) string {
 	return fmt.Sprintf("the partition holds %s; %s, or raise %s", amount, fillCause(m, groups), flags)
 }
 
-func fillCause(m queue.Meta, groups []queue.GroupInfo) string {
-	var worst queue.GroupInfo
+// fillCommands writes out the remedies of explainFill. Only a group that has never settled a message is offered for
+// deletion.
+func fillCommands(name string, partition uint32, m queue.Meta, groups []queue.GroupInfo) string {
+	o, worst := m.Options, furthestBehind(groups)
+	var text string
+	switch c := worst.Counters; {
+	case o.Mode == queue.ModeLog || len(groups) == 0:
+	case keepsSkipped(m, groups):
+		text = "; to purge: " + advice.Command("tierq queue purge %s --to %d --partition %d", name, m.KeptTo, partition)
+	case c.Dead > 0 && c.Dead >= c.Unfinished:
+		text = fmt.Sprintf("; to redrive: %s; to purge: %s",
+			advice.Command("tierq dead redrive %s --group %s --all", name, worst.Name),
+			advice.Command("tierq dead purge %s --group %s --all", name, worst.Name))
+	case c.Unfinished > 0 && c.Acked+c.DeadTotal == 0 && slices.ContainsFunc(groups, hasAcked):
+		text = "; to delete the group: " + advice.Command("tierq group delete %s %s", name, worst.Name)
+	}
+	var flags advice.Flags
+	if o.MaxMessages != 0 {
+		flags = append(flags, "--max-messages", fmt.Sprint(2*max(o.MaxMessages, m.Counters.Messages)))
+	}
+	if o.MaxMessages == 0 || m.Counters.Messages < o.MaxMessages {
+		flags = append(flags, "--max-bytes", fmt.Sprint(2*max(o.MaxBytes, m.Counters.Bytes)))
+	}
+	return text + "; to raise the limit: " + advice.Command("tierq queue configure %s %s", name, flags)
+}
+
+func hasAcked(g queue.GroupInfo) bool { return g.Counters.Acked > 0 }
+
+// keepsSkipped reports whether messages that the first group has skipped wait for another group.
+func keepsSkipped(m queue.Meta, groups []queue.GroupInfo) bool {
+	return m.KeptTo > m.Line && !slices.ContainsFunc(groups, func(g queue.GroupInfo) bool { return g.Start <= m.Line })
+}
+
+func furthestBehind(groups []queue.GroupInfo) (worst queue.GroupInfo) {
 	for _, g := range groups {
 		if g.Counters.Dead+g.Counters.Unfinished > worst.Counters.Dead+worst.Counters.Unfinished {
 			worst = g
 		}
 	}
+	return worst
+}
+
+func fillCause(m queue.Meta, groups []queue.GroupInfo) string {
+	worst := furthestBehind(groups)
 	dead, behind := worst.Counters.Dead, worst.Counters.Unfinished
 	switch {
 	case m.Counters.Messages == 0:
@@ -68,14 +112,14 @@ func fillCause(m queue.Meta, groups []queue.GroupInfo) string {
 		return "log mode keeps finished messages: lower the retention, purge"
 	case len(groups) == 0:
 		return "the queue has no group: consume, purge"
-	case m.KeptTo > m.Line && !slices.ContainsFunc(groups, func(g queue.GroupInfo) bool { return g.Start <= m.Line }):
+	case keepsSkipped(m, groups):
 		return fmt.Sprintf("the messages that the first group has skipped wait for another group until %s: "+
-			"wait, `tierq queue purge --to %d`",
+			"wait, purge up to address %d",
 			time.UnixMilli(int64(m.KeptUntil)).UTC().Format(time.RFC3339), m.KeptTo)
 	case dead+behind == 0:
 		return "every group is done and the room is being freed: wait"
 	case dead >= behind:
-		return fmt.Sprintf("group %s has %d dead letters: use `tierq dead redrive` or `tierq dead purge`", worst.Name, dead)
+		return fmt.Sprintf("group %s has %d dead letters: redrive or purge them", worst.Name, dead)
 	case 2*m.Counters.Delayed > behind:
 		return fmt.Sprintf("%d were sent with a delay and group %s is %d behind: consume when due, cancel",
 			m.Counters.Delayed, worst.Name, behind)

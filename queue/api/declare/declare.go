@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/tierq/tierq/internal/advice"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -164,12 +165,12 @@ func QueueRefusal(name string, ds Differences) error {
 	}
 	var fixes, fixed []string
 	if ds.Need(Configure) {
-		fixes = append(fixes, fmt.Sprintf("`tierq queue configure %s`", name))
+		fixes = append(fixes, advice.Command("tierq queue configure %s %s", name, ds.flags()))
 	}
 	for _, d := range ds {
 		switch d.Remedy {
 		case Grow:
-			fixes = append(fixes, fmt.Sprintf("`tierq queue grow %s --partitions %s`", name, d.Want))
+			fixes = append(fixes, advice.Command("tierq queue grow %s --partitions %s", name, d.Want))
 		case Recreate:
 			fixed = append(fixed, d.Option)
 		}
@@ -186,10 +187,7 @@ func GroupRefusal(queue, name string, ds Differences) error {
 	if len(ds) == 0 {
 		return nil
 	}
-	word := name
-	if strings.HasPrefix(name, "$") {
-		word = "'" + name + "'" // for the shell
-	}
-	return code.New(code.GroupExistsMismatch, "group %q exists with other options (%v): change the group with "+
-		"`tierq group configure %s %s`, or with EnsureGroup of the Go client", name, ds, queue, word)
+	return code.New(code.GroupExistsMismatch, "group %q exists with other options (%v): change the group with %s, or "+
+		"with EnsureGroup of the Go client",
+		name, ds, advice.Command("tierq group configure %s %s %s", queue, name, ds.flags()))
 }

@@ -34,7 +34,7 @@ func TestQueue(t *testing.T) {
 		"changeable": {plain, &create{Options: &options{TtlMs: 5, StrictSequence: true}, Partitions: 8},
 			"(strict_sequence is false, not true; ttl_ms is 60, not 5; partitions is 6, not 8): " +
 				"change the queue with " +
-				"`tierq queue configure q` and `tierq queue grow q --partitions 8`, " +
+				"`tierq queue configure q --strict-sequence --ttl 5ms` and `tierq queue grow q --partitions 8`, " +
 				"or with EnsureQueue of the Go client"},
 		"fixed": {plain, &create{Options: &options{Ordering: key}, Replicas: 3},
 			"(ordering is ORDERING_NONE, not ORDERING_KEY; replicas is 2 with 1 witness, not 3): " +
@@ -60,7 +60,8 @@ func TestGroup(t *testing.T) {
 	require.EqualError(t, GroupRefusal("q", "$default", Group(have, want)),
 		`GROUP_EXISTS_MISMATCH (0x2002): group "$default" exists with other options (max_attempts is 3, not 5; `+
 			`delays_ms is [1,2], not [12]; dead_letter_queue is "", not "dead"): change the group with `+
-			"`tierq group configure q '$default'`, or with EnsureGroup of the Go client")
+			"`tierq group configure q '$default' --max-attempts 5 --delays 12ms --dead-letter-queue dead`, "+
+			"or with EnsureGroup of the Go client")
 	Merge(have, want)
 	want.LeaseMs = 10
 	require.True(t, proto.Equal(want, have), "%v", have)
