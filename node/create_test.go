@@ -102,7 +102,7 @@ func testCreateAfterAnOperator(f *partitionFleet) {
 	_, err = createGroup(&pb.GroupConfig{MaxAttempts: 5, LeaseMs: 5000}, 0)
 	f.refused(err, code.GroupExistsMismatch)
 	require.ErrorContains(f, err,
-		"(max_attempts is 3, not 5): change the group with `tierq group configure operated g --max-attempts 5`")
+		"(max_attempts is 3, not 5): change the group with `tierq group configure operated g --max-attempts 5")
 	_, err = f.c.CreateGroup(f.ctx, &pb.CreateGroupRequest{
 		Queue: name, Name: "new", Start: &pb.Start{At: "address", Address: 1},
 	})
@@ -234,7 +234,7 @@ func testDueTimes(f *partitionFleet) {
 	const day = 24 * time.Hour
 	for text, m := range map[string]client.Message{
 		"delay_ms: 5356800000 (62 days), and this queue allows 2592000000 ms (30 days): make the message due " +
-			"earlier, or raise the limit with `tierq queue configure " + name + " --max-delay 63d`": {Delay: 62 * day},
+			"earlier, or raise the limit with `tierq queue configure " + name + " --max-delay 63d": {Delay: 62 * day},
 		"due_unix_ms: 2999-01-01T00:00:00.000Z is ":     {Due: time.Date(2999, 1, 1, 0, 0, 0, 0, time.UTC)},
 		"retains messages for 864000000 ms (10 days): ": {Due: time.Now().Add(11 * day)},
 	} {
