@@ -66,6 +66,7 @@ func testSQSPolicyGoesAway(s sqsClient) {
 			groups, err := s.c.ListGroups(s.ctx, q)
 			return err == nil && groups[0].GetDead() == 1
 		}, time.Minute, time.Millisecond)
+		s.counts(q, 0, 1, 0)
 		removePolicy(q)
 		require.Empty(s, s.attribute(q, "RedrivePolicy"))
 		for range 3 {

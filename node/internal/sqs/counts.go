@@ -9,7 +9,8 @@ import (
 )
 
 // addCounts adds the three approximate numbers from the account of g, which may be nil. As on AWS, a message behind
-// another one of its message group counts as visible.
+// another one of its message group counts as visible. Letters that their dead-letter queue does not take count as not
+// visible, because no other figure of SQS has them.
 func (c *call) addCounts(ctx context.Context, q *tierqv1.Queue, g *tierqv1.Group, values wire.Pairs) error {
 	a := g.GetAccount()
 	if a == nil {
@@ -18,8 +19,12 @@ func (c *call) addCounts(ctx context.Context, q *tierqv1.Queue, g *tierqv1.Group
 			return err
 		}
 	}
+	hidden := a.InFlight + a.Retrying
+	if g.GetParked() != nil {
+		hidden += g.GetExports()
+	}
 	values[countVisible] = strconv.FormatUint(a.Ready+a.Blocked, 10)
-	values[countHidden] = strconv.FormatUint(a.InFlight+a.Retrying, 10)
+	values[countHidden] = strconv.FormatUint(hidden, 10)
 	values[countDelayed] = strconv.FormatUint(a.Delayed, 10)
 	return nil
 }

@@ -73,9 +73,5 @@ func (c *call) addState(ctx context.Context, q target, values wire.Pairs) error 
 	if err != nil {
 		return err
 	}
-	g := defaultGroupIn(resp.GetQueue().GetGroups())
-	if g != nil {
-		values[visibilityTimeout] = strconv.FormatUint(g.GetConfig().GetLeaseMs()/1000, 10)
-	}
-	return c.addCounts(ctx, resp.GetQueue(), g, values)
+	return c.addCounts(ctx, resp.GetQueue(), defaultGroupIn(resp.GetQueue().GetGroups()), values)
 }
