@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/internal/history"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -171,11 +173,7 @@ func sortQueues(queues []*queueFigures, by figure, descending bool) {
 
 // withHistory returns a copy of a queue's figures with the history of now.
 func (m *Monitor) withHistory(q *queueFigures) *tierqv1.QueueStats {
-	s := q.stats
-	out := &tierqv1.QueueStats{
-		Tenant: s.Tenant, Name: s.Name, Partitions: s.Partitions, State: s.State, DataCopies: s.DataCopies,
-		Concerns: s.Concerns, Load: s.Load,
-	}
+	out := proto.CloneOf(q.stats)
 	if m.history != nil {
 		out.WaitingHistory = m.history.Spark(history.Key{Kind: history.Queue, ID: q.queue.Id}, sparkSteps)
 	}

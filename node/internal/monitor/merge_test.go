@@ -197,6 +197,22 @@ func TestUnevenGroupsAreFoundOnlyIfTheyLast(t *testing.T) {
 	require.Contains(t, summary(s.survey(m, unevenAfter)), "everywhere")
 }
 
+func TestTheAccountIsTheHomesAndAddsUpToTheLeadersCounters(t *testing.T) {
+	s := newScene(1)
+	account := func() string {
+		_, q := s.survey(&meter{}, 0)
+		a := q.groups[0].Account
+		return fmt.Sprint(a.Ready, a.InFlight, a.Retrying, q.groups[0].InFlight)
+	}
+	s.at(1, 0).Live[0].Account = &tierqv1.GroupAccount{Ready: 7, InFlight: 1, Retrying: 2}
+	s.at(2, 0).Live[0].Account = &tierqv1.GroupAccount{Ready: 2, InFlight: 4, Retrying: 3}
+	require.Equal(t, "3 4 3 4", account())
+	s.at(2, 0).Live[0].Account = nil
+	require.Equal(t, "4 4 2 4", account(), "a home of the second release tells only its leases")
+	s.reports[2] = nil
+	require.Equal(t, "7 1 2 1", account(), "without the home, the recorded leases are in flight")
+}
+
 func TestNoConsumer(t *testing.T) {
 	s, m := newScene(2), &meter{}
 	lacks := func(after time.Duration) bool {
@@ -207,6 +223,8 @@ func TestNoConsumer(t *testing.T) {
 	require.False(t, lacks(0), "a consumer is at the other partition")
 	s.at(2, 1).Live[0].Consumers = nil
 	require.True(t, lacks(time.Second))
+	_, q := s.survey(m, time.Second)
+	require.Equal(t, []string{"g"}, (&Monitor{}).withHistory(q).GroupsWithoutConsumer)
 	s.at(1, 0).Stored.Applied, s.group(1).Acked = 101, 1
 	require.False(t, lacks(2*time.Second), "a consumer that polls has settled a message")
 	require.True(t, lacks(2*time.Second+idleAfter))

@@ -7,7 +7,16 @@ import {commandLine} from '../src/cli';
 import {age, bytes, short, when} from '../src/format';
 import {durationText, parseCount, parseDuration} from '../src/parse';
 import {summary} from '../src/summary';
+import {concernsOf} from '../src/ui/stats';
 import {encode, preview, readable, shownBodyBytes, traceId} from '../src/text';
+
+test('a group without a consumer is named, unless it is the only one', () => {
+  const of = (groups, groupsWithoutConsumer) =>
+    concernsOf({concerns: ['no-consumer'], load: {groups, waiting: 60n, dead: 0n}, groupsWithoutConsumer})[0];
+  assert.equal(of(1, ['w']).text, '60 messages wait. No consumer holds or asks for any.');
+  assert.equal(of(2, ['audit']).text, 'No consumer holds or asks for a message of group audit.');
+  assert.equal(of(6, ['a', 'b', 'c', 'd', 'e']).note, 'no consumer in groups a, b, c and 2 more');
+});
 
 test('the summary names the gravest state, and the cost of the next failure', () => {
   const nextLoss = [[1, 0], [0, 0], [0, 1]].map(([stopped, readOnly], i) => ({host: i + 1, stopped, readOnly}));

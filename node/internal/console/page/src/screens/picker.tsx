@@ -25,7 +25,8 @@ interface Props {
 function headline(kind: Props['kind'], list: ListQueueStatsResponse, search: string, unknown: boolean): string {
   const among = search ? ' among the queues that match' : unknown ? ' among the queues that report' : '';
   if (list.matched === 0) return `No ${kinds[kind].one}s${among}.`;
-  return `${plural(list[kind], kinds[kind].one)} in ${plural(list.matched, 'queue')}${among}.`;
+  const total = kind === 'dead' ? plural(list.dead, kinds.dead.one) : `${plural(list.delayed, 'message')} with a delay`;
+  return `${total} in ${plural(list.matched, 'queue')}${among}.`;
 }
 
 /** A screen with the queues that have dead or delayed messages at its side, and one of these queues open. */
@@ -46,6 +47,8 @@ export function QueuePicker({kind, queue, children}: Props) {
       {list?.matched === 0 && !queue && <p>{kind === 'dead'
         ? 'A message becomes a dead letter when a consumer rejects it, or when its attempts are used up.'
         : 'A message that is sent with a delay waits here until it is due.'}</p>}
+      {kind === 'delayed' && Boolean(list?.matched) &&
+        <p>The numbers include stored messages that have become due. The list shows those that still wait.</p>}
     </div>
     <div class="cols side">
       <nav aria-label={`Queues with ${kinds[kind].one}s`}>

@@ -41,7 +41,8 @@ function concernOf(name: string, {load, groupsWithoutConsumer: idle}: QueueStats
     'parked': ['warn', 'dead letters parked', 'Dead letters cannot move on to their dead-letter queue. None is lost.'],
     'dead': ['warn', dead, 'Messages were rejected or ran out of attempts. They are kept, and can be sent again.'],
     'no-consumer': idle.length > 0 && load?.groups !== 1
-      ? ['warn', `no consumer in ${idleGroups(idle)}`, `No consumer holds or asks for a message of ${idleGroups(idle)}.`]
+      ? ['warn', `no consumer in ${idleGroups(idle)}`,
+        `No consumer holds or asks for a message of ${idleGroups(idle)}.`]
       : ['warn', 'no consumer', `${waiting}No consumer holds or asks for any.`],
     'in-flight-limit': ['warn', 'at its in-flight limit', 'A group’s consumers hold as many messages as they may.'],
     'paused': ['info', 'paused', `Deliveries are paused until somebody resumes them. ${waiting}`.trim()],
