@@ -78,7 +78,7 @@ func TestAnAccountFitsCountersOfAnotherMoment(t *testing.T) {
 }
 
 // keyedGroup makes a queue with key order, a group, and a message for each key.
-func keyedGroup(t *testing.T, body []byte, keys ...string) (*queuetest.Machine, queue.GroupID) {
+func keyedGroup(t testing.TB, body []byte, keys ...string) (*queuetest.Machine, queue.GroupID) {
 	m := queuetest.New(t)
 	o := m.Meta().Options
 	o.Ordering = queue.OrderKey
@@ -153,4 +153,18 @@ func TestACountIsCheapForCommonBacklogs(t *testing.T) {
 		require.Equal(t, queue.Account{Ready: 5000 + due, Delayed: 5000 - due}, got.Account)
 		require.LessOrEqual(t, got.Steps, uint64(10))
 	}
+}
+
+// BenchmarkCount counts a full look-ahead of a queue with key order.
+func BenchmarkCount(b *testing.B) {
+	keys := make([]string, 17_000)
+	for i := range keys {
+		keys[i] = fmt.Sprint("customer-", i/2)
+	}
+	m, id := keyedGroup(b, make([]byte, 256), keys...)
+	var count queue.Count
+	for b.Loop() {
+		count, _ = m.Count(id, 2, &queue.HomeView{LookAhead: 16_640})
+	}
+	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(count.Steps), "ns/step")
 }

@@ -200,6 +200,8 @@ func TestPlainReceiveShowsTextAsText(t *testing.T) {
 	deliveries = nil
 	f.requireAnswer("q/receive?wait=0", "{}", http.StatusOK, `{"messages":[]}`)
 	require.Equal(t, []any{DefaultGroup, 1}, []any{got.Group, got.Max})
+	f.requireAnswer("q/receive?wait=0&lease=0", "", http.StatusOK, `{"messages":[]}`)
+	require.Nil(t, got.Lease, "0 is the group's lease")
 }
 
 // brokenPipe is a connection that fails at a write, or only at the flush.

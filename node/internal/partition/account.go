@@ -8,7 +8,7 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// Rest is how long a costly count of a group stays in use for each of its steps. A step takes about a microsecond, so
+// Rest is how long a costly count of a group stays in use for each of its steps. A step takes under a microsecond, so
 // the rest bounds the share of a core that the counts of a busy group take.
 type Rest time.Duration
 
