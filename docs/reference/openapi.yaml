@@ -88,7 +88,7 @@ paths:
           schema: {$ref: "#/components/schemas/Duration"}
         - name: lease
           in: query
-          description: How long the caller may hold each message; at most 12h. The default is the group's.
+          description: How long the caller may hold each message; at most 12h. The default, and 0, is the group's.
           schema: {$ref: "#/components/schemas/Duration"}
         - name: consumer
           in: query
