@@ -4,10 +4,10 @@ import {execFileSync} from 'node:child_process';
 import test from 'node:test';
 
 import {commandLine} from '../src/cli';
+import {concernsOf} from '../src/concerns';
 import {age, bytes, short, when} from '../src/format';
 import {durationText, parseCount, parseDuration} from '../src/parse';
 import {summary} from '../src/summary';
-import {concernsOf} from '../src/ui/stats';
 import {encode, preview, readable, shownBodyBytes, traceId} from '../src/text';
 
 test('a group without a consumer is named, unless it is the only one', () => {

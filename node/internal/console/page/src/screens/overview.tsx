@@ -1,6 +1,7 @@
 import {type NextLoss, QueueView} from '../../gen/tierq/v1/monitor_pb';
 import {createQueue} from '../actions/queue';
 import {api} from '../api';
+import {concernsOf} from '../concerns';
 import {may, useFleet} from '../fleet';
 import {list, num, plural, sentence} from '../format';
 import {current, usePoll} from '../poll';
@@ -10,7 +11,6 @@ import {Act} from '../ui/dialog';
 import {Examples, Findings} from '../ui/findings';
 import {History} from '../ui/history';
 import {Hint, Loaded, Prose, QueueName, Section, Unit, Warn} from '../ui/parts';
-import {concernsOf} from '../ui/stats';
 import {Table} from '../ui/table';
 import {LatestEvents} from './events';
 import {HostTable} from './hosts';

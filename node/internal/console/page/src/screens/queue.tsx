@@ -3,6 +3,7 @@ import {Durability, type Group, Ordering, type Queue as QueueInfo, QueueMode} fr
 import {configureQueue, deleteQueue, pauseQueue, purgeQueue} from '../actions/queue';
 import {send} from '../actions/send';
 import {api, of, type QueueRef} from '../api';
+import {concernsOf} from '../concerns';
 import {may, useFleet} from '../fleet';
 import {age, bytes, num, plural, sentence, short} from '../format';
 import {usePoll} from '../poll';
@@ -11,7 +12,6 @@ import {Act} from '../ui/dialog';
 import {Findings} from '../ui/findings';
 import {History} from '../ui/history';
 import {Hint, Loaded, QueueName, Section, Unknown} from '../ui/parts';
-import {concernsOf} from '../ui/stats';
 import {Browse} from './browse';
 import {Explain} from './explain';
 import {Consumers, Groups} from './groups';

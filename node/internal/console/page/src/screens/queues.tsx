@@ -1,6 +1,7 @@
 import {type ListQueueStatsResponse, type QueueStats, QueueView} from '../../gen/tierq/v1/monitor_pb';
 import {createQueue} from '../actions/queue';
 import {api} from '../api';
+import {concernsOf} from '../concerns';
 import {may, useFleet} from '../fleet';
 import {num, plural, short} from '../format';
 import {current, usePoll} from '../poll';
@@ -8,7 +9,7 @@ import {changed, queueHref, replace} from '../route';
 import {Act} from '../ui/dialog';
 import {Loaded, QueueLink, Unit} from '../ui/parts';
 import {Spark} from '../ui/plot';
-import {concernsOf, count, oldest, rate, State} from '../ui/stats';
+import {count, oldest, rate, State} from '../ui/stats';
 import {type Column, Pager, Table} from '../ui/table';
 
 const pageSize = 50;
