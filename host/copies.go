@@ -488,7 +488,8 @@ func (r *running) copyReport() peer.CopyReport {
 	r.lastMu.Lock()
 	out.Durable, out.Term = r.lastIndex, r.lastTerm
 	r.lastMu.Unlock()
-	if out.Applied < r.received.Load() {
+	// A snapshot may end in changes of members, which the state machine does not count as applied.
+	if max(out.Applied, r.recovered.Load()) < r.received.Load() {
 		out.Durable, out.Term = 0, 0
 	}
 	return out

@@ -113,6 +113,10 @@ func (e *systemEvents) SendSnapshotAborted(info raftio.SnapshotInfo) {
 
 func (e *systemEvents) SnapshotRecovered(info raftio.SnapshotInfo) {
 	e.h.snapshotAt(info.ShardID, info.Index)
+	if run, err := e.h.running(info.ShardID); err == nil && uint64(run.id) == info.ReplicaID {
+		run.recovered.Store(info.Index)
+		e.h.copies.reportOwn(run)
+	}
 }
 
 func (e *systemEvents) NodeHostShuttingDown()                     {}

@@ -139,6 +139,7 @@ type running struct {
 	savedTerm  atomic.Uint64 // the last term on disk
 	applied    atomic.Uint64 // as the state machine last told
 	received   atomic.Uint64 // index of the newest snapshot of which something was received
+	recovered  atomic.Uint64 // index of the newest snapshot that the engine has installed
 	marked     atomic.Uint64 // the replica whose messages say that it reads marks (marks.go), as leader
 
 	lastMu              sync.Mutex
