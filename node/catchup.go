@@ -46,8 +46,8 @@ func (n *Node) withProofs(all []peer.FetchReport) []peer.FetchReport {
 		members := (auditHost{n}).Members(s.Shard)
 		if len(members) == 1 {
 			q, name := fleet.PartitionName(n.member.View(), s.Shard)
-			f.Reason = fmt.Sprintf("a repaired block has no other replica to compare with: restore a backup, or run %s "+
-				"and accept the state with %s", advice.In(q.Tenant, "tierq shard verify %s", q.Name),
+			f.Reason = fmt.Sprintf("a repaired block has no other replica to compare with: restore a backup, or run "+
+				"%s and accept the state with %s", advice.In(q.Tenant, "tierq shard verify %s", q.Name),
 				advice.In(q.Tenant, "tierq shard release %s --host %d", name, members[0].Host))
 		}
 		for _, m := range members {

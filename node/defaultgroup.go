@@ -134,7 +134,8 @@ func (n *Node) createDefaultGroup(
 }
 
 // warnOfDefaultGroup implements api.WarnFunc. The receive that creates the group may be redirected, or lose its answer,
-// so the warning goes by the state of this host's replicas: named groups exist, and the default one has finished nothing.
+// so the warning goes by the state of this host's replicas: named groups exist, and the default one has finished
+// nothing.
 func (n *Node) warnOfDefaultGroup(ctx context.Context, name string) string {
 	q, _ := fleet.QueueIn(ctx, n.member.View(), name)
 	var unused *partition.Partition
@@ -154,9 +155,10 @@ func (n *Node) warnOfDefaultGroup(ctx context.Context, name string) string {
 	}
 	for _, g := range unused.State().Groups() {
 		if g.Name != api.DefaultGroup {
-			return fmt.Sprintf("a receive without a group has created group %s beside group %s, and queue %s now keeps "+
-				"every message until %[1]s has acked it too: if you forgot to name the group, run %[4]s",
-				api.DefaultGroup, g.Name, q.Name, advice.In(q.Tenant, "tierq group delete %s %s", q.Name, api.DefaultGroup))
+			undo := advice.In(q.Tenant, "tierq group delete %s %s", q.Name, api.DefaultGroup)
+			return fmt.Sprintf("a receive without a group creates group %s, here beside group %s, and queue %s then "+
+				"keeps every message until %[1]s has acked it too: if you forgot to name the group, run %[4]s",
+				api.DefaultGroup, g.Name, q.Name, undo)
 		}
 	}
 	return ""

@@ -71,8 +71,9 @@ func (a *app) awaitGrowth(ctx context.Context, c *client.Client, q *tierqv1.Queu
 		}
 		select {
 		case <-ctx.Done():
-			return nil, code.Maybe(code.DeadlineExceeded, ctx.Err(), "queue %q has %d partitions and goes on growing to "+
-				"%d: the same command waits for it, --cancel ends it; %s tells what it waits for",
+			return nil, code.Maybe(code.DeadlineExceeded, ctx.Err(),
+				"queue %q has %d partitions and goes on growing to "+
+					"%d: the same command waits for it, --cancel ends it; %s tells what it waits for",
 				q.GetName(), len(q.GetPartitions()), partitions, advice.Command("tierq queue describe %s", q.GetName()))
 		case <-time.After(growthLook):
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -41,7 +42,8 @@ func hostCommand(use, short string, role node.Role) *cobra.Command {
 				return configError(err)
 			}
 			if have := cfg.Self().Role; have != role {
-				return usagef("%s: host %d is a %s host: start it with `tierq %s`", path, cfg.Host, have, commandOf(have))
+				return usagef("%s: host %d is a %s host: start it with %s", path, cfg.Host, have,
+					advice.Command("tierq %s --config %s", commandOf(have), path))
 			}
 			return runHost(cmd.Context(), cfg)
 		},

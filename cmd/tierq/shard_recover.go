@@ -42,7 +42,8 @@ func shardRecover(a *app) *cobra.Command {
 				return ifCancelled(err, "%s has no backup yet: repeat the command", args[1])
 			}
 			fmt.Fprintf(a.err, "%d queues are in %s: restore them into a new fleet by %s, or each into this fleet "+
-				"with --queue and --replace\n", len(m.Queues), args[1], advice.Command("tierq snapshot restore %s", args[1]))
+				"with --queue and --replace\n", len(m.Queues), args[1],
+				advice.Command("tierq snapshot restore %s", args[1]))
 			return nil
 		},
 	}

@@ -138,8 +138,8 @@ func (s *State) joinHost(c *JoinHost, r *Result) (bool, *refusal) {
 			id, advice.Join())
 	case known && have != 0 && have != c.Incarnation:
 		return false, refuse(code.HostRefused, "host %d is in the fleet with another data directory, in which its "+
-			"votes are: bring that directory back; if it is gone for good, run `tierq host remove %d --lost`, give this "+
-			"host another id, and let it join with a token (%s)", id, id, advice.Join())
+			"votes are: bring that directory back; if it is gone for good, run `tierq host remove %d --lost`, give "+
+			"this host another id, and let it join with a token (%s)", id, id, advice.Join())
 	case !known && c.TokenID != 0:
 		if refused := s.checkToken(c); refused != nil {
 			return false, refused

@@ -303,7 +303,8 @@ func compare(have, want Queue) *refusal {
 		return nil
 	}
 	if options.Partitions != have.Options.Partitions {
-		return refuse(code.QueueExistsMismatch, "queue %s exists with other options: it has %d partitions, not %d", have.Name, have.Options.Partitions, options.Partitions)
+		return refuse(code.QueueExistsMismatch, "queue %s exists with other options: it has %d partitions, not %d",
+			have.Name, have.Options.Partitions, options.Partitions)
 	}
 	return refuse(code.QueueExistsMismatch, "queue %s exists with other options", have.Name)
 }
@@ -321,7 +322,8 @@ func (s *State) configureQueue(c *ConfigureQueue, r *Result) (bool, *refusal) {
 		return false, nil
 	}
 	if next.Partitions != q.Options.Partitions {
-		return false, refuse(code.InvalidArgument, "queue %s has %d partitions: only a growth changes that", q.Name, q.Options.Partitions)
+		return false, refuse(code.InvalidArgument, "queue %s has %d partitions: only a growth changes that", q.Name,
+			q.Options.Partitions)
 	}
 	if c.Options.Version != q.Options.Version {
 		return false, refuse(code.MutationFenced, "the options of queue %s are at version %d, this was decided on %d", q.Name, q.Options.Version, c.Options.Version)

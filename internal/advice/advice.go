@@ -87,7 +87,7 @@ func Within(tenant, text string) string {
 	}
 	flag := " --tenant " + quote(tenant)
 	return scoped.ReplaceAllStringFunc(text, func(command string) string {
-		if strings.Contains(command, " --tenant ") {
+		if strings.Contains(command, " --tenant ") || strings.HasSuffix(command, " --help`") {
 			return command
 		}
 		at := strings.Index(command, " -- ")

@@ -26,7 +26,7 @@ func TestCommand(t *testing.T) {
 
 func TestWithinNamesTheTenantOnlyWhereItCounts(t *testing.T) {
 	const unscoped = "`tierq status`, `tierq doctor`, `tierq doctor --accept-clock 1`, `tierq shard watch`, " +
-		"`tierq shard recover a b`, `tierq queue list --tenant other`"
+		"`tierq shard recover a b`, `tierq queue list --tenant other`, `tierq send x --help`"
 	require.Equal(t, unscoped, Within("shop", unscoped))
 	require.Equal(t, "see `tierq doctor q --tenant default` and `tierq shard watch q/0 --tenant default`",
 		Within("default", "see `tierq doctor q` and `tierq shard watch q/0`"))

@@ -45,7 +45,7 @@ func Join() string {
 		Command("tierq host join --config %s --token-file join.token", HostFile)
 }
 
-// NewToken returns the command that makes a token. The tenant "" is left to the reader.
+// NewToken returns the command that makes a token.
 func NewToken(tenant, role string) string {
-	return Command("tierq token create %s --role %s", cmp.Or(tenant, "TENANT"), role)
+	return Command("tierq token create %s --role %s", cmp.Or(tenant, defaultTenant), role)
 }

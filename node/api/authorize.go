@@ -149,7 +149,7 @@ func authorize(bearers Bearers, r *http.Request) (Caller, *code.Error) {
 	caller, ok := bearers(token)
 	if !ok {
 		return Caller{}, code.New(code.AuthFailed, "the token is unknown or was revoked: an operator makes another "+
-			"one with %s", advice.NewToken("", roleFor(r)))
+			"one with %s", advice.NewToken("TENANT", roleFor(r)))
 	}
 	role, name := neededBy(r.URL.Path)
 	if caller.Roles&RoleAdmin != 0 {

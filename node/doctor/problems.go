@@ -380,8 +380,8 @@ var problems = [problemCount]description{
 		check: "unused-group", result: Warn,
 		one:  "group {it} keeps every message, and nobody consumes it",
 		many: "{n} groups keep every message, and nobody consumes them",
-		remedy: "Such a group fills its queue, although the other groups are served. Start its consumers, or, if nobody " +
-			"needs its messages, run `tierq group delete QUEUE GROUP`; see RB-13 of the runbook.",
+		remedy: "Such a group fills its queue, although the other groups are served. Start its consumers, or, if " +
+			"nobody needs its messages, run `tierq group delete QUEUE GROUP`; see RB-13 of the runbook.",
 	},
 	groupUnread: {
 		check: "unused-group", result: Warn,
@@ -401,15 +401,15 @@ var problems = [problemCount]description{
 		check: "dead-letter-loop", result: Warn,
 		one:  "the dead letters of queue {it} go round in a loop",
 		many: "the dead letters of {n} queues go round in a loop",
-		remedy: "Let one group of the loop name another dead-letter queue, or none. After `tierq group configure QUEUE " +
-			"GROUP --dead-letter-queue=` the dead letters of that group stay with it.",
+		remedy: "Let one group of the loop name another dead-letter queue, or none. After `tierq group configure " +
+			"QUEUE GROUP --dead-letter-queue=` the dead letters of that group stay with it.",
 	},
 	lettersParked: {
 		check: "dead-letters", result: Warn,
 		one:  "the dead letters of group {it} cannot move on",
 		many: "the dead letters of {n} groups cannot move on",
-		remedy: "Nothing is lost, and the letters move on once their dead-letter queue takes them. `tierq group " +
-			"explain QUEUE GROUP` says why it does not; see RB-14 of the runbook.",
+		remedy: "Nothing is lost, and the letters move on once their dead-letter queue takes them; the finding says " +
+			"why it does not. `tierq dead list QUEUE --group GROUP` shows them; see RB-14 of the runbook.",
 	},
 	lookAheadFull: {
 		check: "look-ahead", result: Warn,

@@ -25,7 +25,8 @@ func TestRemediesHaveTheNamesFilledIn(t *testing.T) {
 	}
 	e := new(Examination)
 	e.Tenants([]*tierqv1.Tenant{{Name: "default"}, {Name: "shop"}})
-	e.find(homeMisplaced, subject{Partition: Partition{"default", "-a", 1}, form: aGroupInPartition, name: "g", host: 2})
+	e.find(homeMisplaced, subject{Partition: Partition{"default", "-a", 1}, form: aGroupInPartition, name: "g",
+		host: 2})
 	e.find(homeMisplaced, s)
 	require.Contains(t, e.Groups()[0].Remedy, "`tierq group move --partition 1 --tenant default -- -a g 2`. "+
 		"These commands are for -a/1 g, the first of them.")

@@ -36,8 +36,8 @@ func (e *Examination) use(s subject, q *tierqv1.Queue, g *tierqv1.Group, worked 
 		}
 	case g.Unfinished >= unreadBacklog && age >= unusedAfter:
 		if f := e.find(groupUnread, s); f != nil {
-			f.say("nobody has ever settled a message of its queue, and %d have waited for up to %v: start its consumers",
-				g.Unfinished, age.Round(time.Minute))
+			f.say("nobody has ever settled a message of its queue, and %d have waited for up to %v: "+
+				"start its consumers", g.Unfinished, age.Round(time.Minute))
 		}
 	default:
 		e.pass(groupUnused)
