@@ -22,6 +22,9 @@ type Budget struct {
 
 // Account is one tenant's part of a Budget.
 type Account struct {
+	// Tenant is named in refusals. Set it before the account is used.
+	Tenant string
+
 	budget *Budget
 	tally
 	waiting list.List // of *share

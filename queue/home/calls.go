@@ -342,7 +342,7 @@ func (g *group) beginDead(ctx context.Context, addresses []queue.Address, n int,
 	if redrive && g.led.pressure() == exhausted {
 		return nil, nil, &code.Error{Code: code.Backpressure, Effect: code.EffectNone, RetryAfterMs: 1000,
 			Text: "too many messages wait for consumers on this host: redrive more when they have taken some, " +
-				"or raise the quota with `tierq tenant put --max-leases`"}
+				"or raise the quota with " + g.k.o.Account().raise()}
 	}
 	found, err := g.findDead(addresses, n)
 	if err != nil {

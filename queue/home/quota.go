@@ -3,6 +3,7 @@ package home
 import (
 	"time"
 
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -43,10 +44,14 @@ func (g *group) refuseStarved(now time.Duration) (again time.Duration) {
 	return never
 }
 
+func (a *Account) raise() string {
+	return advice.RaiseQuota(a.Tenant, "max-leases", uint64(a.limit.Load()), uint64(a.Leases()+1))
+}
+
 // refusal names the limit that leaves the least room.
 func (a *Account) refusal() error {
 	e := code.New(code.ConsumerLimit, "the tenant may hold %d leases on each host: ack or release messages, "+
-		"or raise the quota with `tierq tenant put --max-leases`", a.limit.Load())
+		"or raise the quota with %s", a.limit.Load(), a.raise())
 	if host := &a.budget.host; host.room() < a.room() || host.limit.Load() <= a.limit.Load() {
 		e = code.New(code.ConsumerLimit, "this host may hold %d leases: ack or release messages, "+
 			"or raise bounds.max_leases in the host's configuration", host.limit.Load())

@@ -32,7 +32,6 @@ type Quotas struct {
 
 // account is what one tenant holds on this host. The counts of streams are guarded by Quotas.mu.
 type account struct {
-	tenant              string
 	leases              *home.Account
 	streams, maxStreams int
 }
@@ -83,7 +82,9 @@ func (qs *Quotas) account(v *catalog.View, tenant string) *account {
 }
 
 func (qs *Quotas) newAccount(tenant string, maxLeases uint32) *account {
-	return &account{tenant: tenant, leases: qs.leases.NewAccount(int(maxLeases))}
+	leases := qs.leases.NewAccount(int(maxLeases))
+	leases.Tenant = tenant
+	return &account{leases: leases}
 }
 
 // use returns what each tenant holds.

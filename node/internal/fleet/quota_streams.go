@@ -56,7 +56,7 @@ func (qs *Quotas) resize(s *seat, size int, c code.Code) (refusal *code.Error) {
 	case more > 0 && s.account.streams+more > s.account.maxStreams:
 		refusal = code.New(c, "the tenant may hold %d streams and waiting receives on each host, and this call "+
 			"counts as %d: close some, or raise the quota with %s", s.account.maxStreams, size, advice.RaiseQuota(
-			s.account.tenant, "max-streams", uint64(s.account.maxStreams), uint64(s.account.streams+more)))
+			s.account.leases.Tenant, "max-streams", uint64(s.account.maxStreams), uint64(s.account.streams+more)))
 	default:
 		qs.streams, s.account.streams, s.size = qs.streams+more, s.account.streams+more, size
 		return nil
