@@ -53,8 +53,8 @@ func (b withLimits) DescribeQueue(ctx context.Context, name string, p api.Partit
 			continue
 		}
 		if local, gone := b.member.Partition(part.Shard); gone == nil {
-			if text, _, nearly := local.Fill(); nearly {
-				info.Partitions[i].Full = text
+			if text, commands, nearly := local.Fill(); nearly {
+				info.Partitions[i].Full = text + commands
 			}
 		}
 	}

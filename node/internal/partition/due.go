@@ -30,7 +30,8 @@ func (p *Partition) checkDue(o *queue.QueueOptions, pub *queue.Publish, delays [
 			}
 		}
 		if wait := uint64(due - min(due, now)); tooLate(o, wait) {
-			return p.dueTooLate(o, wait, fmt.Sprintf("messages[%d].due_unix_ms: %s is %s ahead", i, at(due), span(wait)))
+			return p.dueTooLate(o, wait, fmt.Sprintf("messages[%d].due_unix_ms: %s is %s ahead", i, at(due),
+				span(wait)))
 		}
 	}
 	return nil
@@ -77,7 +78,7 @@ func (p *Partition) orAllow(o *queue.QueueOptions, waitMs uint64) string {
 	if outlastsRetention(o, waitMs) {
 		flags = append(flags, "--retain-age", fmt.Sprintf("%dd", days))
 	}
-	q, _ := p.fleet.View().QueueOfShard(p.shard)
+	q, _ := p.named()
 	return ", or raise the limit with " + advice.In(q.Tenant, "tierq queue configure %s %s", q.Name, flags)
 }
 

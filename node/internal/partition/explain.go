@@ -123,7 +123,7 @@ func (x *explainer) stored(m *queue.StoredMessage) error {
 		x.say("expired", "its time to live ended at %s: it is not delivered any more", at(m.ExpiresAt))
 	case m.VisibleAt > x.now:
 		x.out.NotBefore = m.VisibleAt
-		x.say("delayed", "it becomes due at %s: `tierq delayed reschedule` or `cancel` change that", at(m.VisibleAt))
+		x.say("delayed", "it becomes due at %s: %s", at(m.VisibleAt), x.p.delayedAdvice(m.Address))
 	case max(retry.NotBefore, seen.NotBefore) > x.now:
 		x.out.NotBefore = max(retry.NotBefore, seen.NotBefore)
 		x.say("retrying", "attempt %d failed, the next one is due at %s", retry.Attempts, at(x.out.NotBefore))
@@ -136,20 +136,22 @@ func (x *explainer) stored(m *queue.StoredMessage) error {
 // dead explains a dead letter.
 func (x *explainer) dead(d *queue.DeadLetter) {
 	since := fmt.Sprintf("it has been a dead letter since %s after %d attempts: ", at(d.DeadAt), d.Attempts)
-	parked := x.p.ParkedExport(x.group.ID)
+	parked, redrive := x.p.ParkedExport(x.group.ID), x.p.redriveAdvice(x.group.Name, d.Address)
 	switch to := x.group.Config.DeadLetterQueue; {
 	case d.ExportState == queue.ExportExporting && parked != nil:
 		x.say("dead", "%sit is being published to dead-letter queue %s, which does not take it (%s): it is tried again", since, parked.Queue, parked.Text)
 	case d.ExportState == queue.ExportExporting:
 		x.say("dead", "%sit is being published to the dead-letter queue: redrive it from there", since)
 	case d.ExportState == queue.ExportPending && parked != nil:
-		x.say("dead", "%sit waits for dead-letter queue %s behind dead letter %d (%s): `tierq dead redrive` and `purge` still work", since, parked.Queue, uint64(parked.Address), parked.Text)
+		x.say("dead", "%sit waits for dead-letter queue %s behind dead letter %d (%s): a purge and %s still work",
+			since, parked.Queue, uint64(parked.Address), parked.Text, redrive)
 	case d.ExportState == queue.ExportPending && to != "":
 		x.say("dead", "%sit goes on to dead-letter queue %s next", since, to)
 	case to != "":
-		x.say("dead", "%sit stays here, as it died before the group named a dead-letter queue, or no queue can take it: redrive it with `tierq dead redrive`, or purge it", since)
+		x.say("dead", "%sit stays here, as it died before the group named a dead-letter queue, or no queue can take "+
+			"it: redrive it with %s, or purge it", since, redrive)
 	default:
-		x.say("dead", "%sredrive it with `tierq dead redrive`, or purge it", since)
+		x.say("dead", "%sredrive it with %s, or purge it", since, redrive)
 	}
 }
 
@@ -207,13 +209,14 @@ func (x *explainer) obstacle() bool {
 	s := &x.stats
 	switch {
 	case x.meta.Options.Paused:
-		x.say("paused-queue", "the queue is paused: `tierq queue resume` ends it")
+		x.say("paused-queue", "the queue is paused: %s ends it", x.p.resumeQueueAdvice())
 	case x.group.Config.Paused:
-		x.say("paused-group", "the group is paused: `tierq group resume` ends it")
+		x.say("paused-group", "the group is paused: %s ends it", x.p.resumeGroupAdvice(x.group.Name))
 	case s.Waiters > 0 && s.State != home.GateOpen && (s.Ready > 0 || s.State != home.GateLease): // with nothing to hand out no lease is taken
 		x.say("no-home-lease", "the home may not hand out now (%s): it needs a quorum of the shard, and a new home waits for the old one's lease", s.State)
 	case s.Leased >= int(x.group.Config.MaxInFlight) && s.Leased > 0:
-		x.say("in-flight-limit", "%d messages are in flight, which is the group's limit: ack some, or raise it with `tierq group configure`", s.Leased)
+		x.say("in-flight-limit", "%d messages are in flight, which is the group's limit: ack some, or raise it with %s",
+			s.Leased, x.p.inFlightAdvice(x.group.Name, s.Leased))
 	default:
 		return false
 	}

@@ -25,7 +25,7 @@ func (p *Partition) Figures() Figures {
 		f.Groups[i] = p.storedInfo("", g)
 	}
 	if FillRatio(meta.Options, meta.Counters) >= nearlyFull {
-		f.Full = explainFill(meta, groups)
+		f.Full = explainFill(meta, groups) + p.fillAdvice(meta, groups)
 	}
 	return f
 }

@@ -13,12 +13,15 @@ import (
 // commands goes behind the text.
 func (p *Partition) Fill() (text, commands string, nearly bool) {
 	meta, groups := p.reader.ReadStats()
-	if meta.Counters.Messages > 0 {
-		q, _ := p.fleet.View().QueueOfShard(p.shard)
-		partition := p.fleet.Placement(p.shard).Partition
-		commands = advice.Within(advice.Named(q.Tenant), fillCommands(q.Name, partition, meta, groups))
+	return explainFill(meta, groups), p.fillAdvice(meta, groups), FillRatio(meta.Options, meta.Counters) >= nearlyFull
+}
+
+func (p *Partition) fillAdvice(m queue.Meta, groups []queue.GroupInfo) string {
+	if m.Counters.Messages == 0 {
+		return ""
 	}
-	return explainFill(meta, groups), commands, FillRatio(meta.Options, meta.Counters) >= nearlyFull
+	q, partition := p.named()
+	return advice.Within(advice.Named(q.Tenant), fillCommands(q.Name, partition, m, groups))
 }
 
 // nearlyFull is the fill ratio from which a partition is reported. The alert TierQQueueFull has the same number.

@@ -1,0 +1,46 @@
+package partition
+
+import (
+	"fmt"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/advice"
+	"github.com/tierq/tierq/queue"
+)
+
+// maxInFlight is the greatest limit that queue.GroupConfig takes.
+const maxInFlight = 10_000_000
+
+// named returns the partition's queue and number, as the commands name them.
+func (p *Partition) named() (catalog.Queue, uint32) {
+	q, _ := p.fleet.View().QueueOfShard(p.shard)
+	return q, p.fleet.Placement(p.shard).Partition
+}
+
+func (p *Partition) delayedAdvice(a queue.Address) string {
+	q, n := p.named()
+	return fmt.Sprintf("%s makes it due now, and %s removes it",
+		advice.In(q.Tenant, "tierq delayed reschedule %s %d --delay 1ms --partition %d", q.Name, uint64(a), n),
+		advice.In(q.Tenant, "tierq delayed cancel %s %d --partition %d", q.Name, uint64(a), n))
+}
+
+func (p *Partition) redriveAdvice(group string, a queue.Address) string {
+	q, n := p.named()
+	return advice.In(q.Tenant, "tierq dead redrive %s %d --group %s --partition %d", q.Name, uint64(a), group, n)
+}
+
+func (p *Partition) resumeQueueAdvice() string {
+	q, _ := p.named()
+	return advice.In(q.Tenant, "tierq queue resume %s", q.Name)
+}
+
+func (p *Partition) resumeGroupAdvice(group string) string {
+	q, _ := p.named()
+	return advice.In(q.Tenant, "tierq group resume %s %s", q.Name, group)
+}
+
+func (p *Partition) inFlightAdvice(group string, leased int) string {
+	q, _ := p.named()
+	return advice.In(q.Tenant, "tierq group configure %s %s --max-in-flight %d", q.Name, group, min(2*leased,
+		maxInFlight))
+}
