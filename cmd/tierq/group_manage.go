@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -30,7 +31,7 @@ func groupConsumers(a *app) *cobra.Command {
 				return err
 			}
 			if messages {
-				return a.printHeld(res)
+				return a.printHeld(res, args[0], args[1])
 			}
 			t := newTable("CONSUMER", "IN_FLIGHT", "ACTIVE")
 			for _, x := range res.Consumers {
@@ -47,11 +48,12 @@ func groupConsumers(a *app) *cobra.Command {
 // maxHeld is the most messages that the home of one partition lists.
 const maxHeld = 1000
 
-func (a *app) printHeld(res *tierqv1.ListConsumersResponse) error {
+func (a *app) printHeld(res *tierqv1.ListConsumersResponse, queue, group string) error {
 	t := heldTable(res)
 	if n := len(t.rows); n >= maxHeld && uint64(n) < res.InFlight {
 		return a.printPart(t, "the list is cut to %d of %d messages, as a partition lists at most %d: "+
-			"`tierq group explain` tells who holds any other message", n, res.InFlight, maxHeld)
+			"%s tells who holds any other message", n, res.InFlight, maxHeld,
+			advice.Command("tierq group explain %s %s %s", queue, group, "ADDRESS"))
 	}
 	return a.print(t)
 }
@@ -231,16 +233,13 @@ func groupConfigure(a *app) *cobra.Command {
 
 // refusePlacement explains the two flags of `group create` that are no options: each has a command of its own.
 func refusePlacement(c *cobra.Command, queue, group string) error {
-	if strings.HasPrefix(group, "$") || group == "" {
-		group = "'" + group + "'"
-	}
 	if f := c.Flags().Lookup("start"); f.Changed {
-		return usagef("--start is set at creation; `tierq group reset %s %s --start %s` moves the group there",
-			queue, group, f.Value)
+		return usagef("--start is set at creation; %s moves the group there",
+			advice.Command("tierq group reset %s %s --start %s", queue, group, f.Value.String()))
 	}
 	if f := c.Flags().Lookup("home"); f.Changed {
-		return usagef("--home is set at creation; `tierq group move %s %s %s` moves the group there",
-			queue, group, f.Value)
+		return usagef("--home is set at creation; %s moves the group there",
+			advice.Command("tierq group move %s %s %s", queue, group, f.Value.String()))
 	}
 	return nil
 }
@@ -259,7 +258,7 @@ func findGroup(ctx context.Context, c *client.Client, queue, name string) (*tier
 			return g, nil
 		}
 	}
-	return nil, code.New(code.UnknownGroup, "group %q does not exist: create it with `tierq group create %s %s`", name, queue, name)
+	return nil, code.New(code.UnknownGroup, "%s", advice.NoGroup("", queue, name))
 }
 
 func policyTable(g *tierqv1.Group) *table {

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -105,8 +106,8 @@ func (a *app) countQueues(ctx context.Context, c *client.Client, qs []*tierqv1.Q
 	_ = calls.Wait() // No call returns an error.
 	if first := slices.Index(counts, nil); first >= 0 && !isCancelled(ctx) {
 		missing := len(slices.DeleteFunc(slices.Clone(counts), func(n *queueCounts) bool { return n != nil }))
-		a.complain(fmt.Sprintf("%d of %d queues were not counted: see `tierq queue describe %s`, or raise --timeout",
-			missing, len(qs), qs[first].Name))
+		a.complain(fmt.Sprintf("%d of %d queues were not counted: see %s, or raise --timeout",
+			missing, len(qs), advice.Command("tierq queue describe %s", qs[first].Name)))
 	}
 	return counts
 }
