@@ -52,7 +52,7 @@ func (c *call) identify() error {
 		return nil
 	case who.signature == nil:
 		return c.deny(code.NotAuthenticated, wire.MissingToken,
-			"The request must be signed: `tierq token create --sqs` prints the credentials.")
+			"The request must be signed: `tierq token create TENANT --sqs --role admin` prints the credentials.")
 	case !known:
 		return c.unknownKey()
 	case who.callsOtherService():
@@ -109,7 +109,8 @@ func (c *call) stillKnown() error {
 
 func (c *call) unknownKey() error {
 	return c.deny(code.AuthFailed, wire.InvalidClientTokenID,
-		"The access key id is unknown or was revoked: `tierq token create --sqs` makes another one.")
+		"The access key id is unknown or was revoked: `tierq token create TENANT --sqs --role admin` makes "+
+			"another one.")
 }
 
 func (c *call) badSignature(err error) error {
