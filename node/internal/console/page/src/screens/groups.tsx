@@ -7,7 +7,7 @@ import {age, num} from '../format';
 import {usePoll} from '../poll';
 import {queueHref} from '../route';
 import {Act} from '../ui/dialog';
-import {Bad, Hint, Loaded, Prose, Section, Unit, Unknown, UserText, Warn} from '../ui/parts';
+import {Bad, Command, Hint, Loaded, Prose, Section, Unit, Unknown, UserText, Warn} from '../ui/parts';
 import {count, oldest} from '../ui/stats';
 import {Table} from '../ui/table';
 
@@ -105,8 +105,10 @@ export function Consumers({queue, groups}: {queue: QueueRef; groups: Group[]}) {
           {title: 'Oldest held for', class: 'n', cell: r => <OldestLease consumer={r.consumer} of="heldMs"/>},
           {title: 'Its lease ends in', class: 'n', cell: r => <OldestLease consumer={r.consumer} of="leftMs"/>},
         ]}/>
-      {(rows.length > shownConsumers || busy.length > askedGroups) &&
-        <Hint>These hold the most. <code>tierq group consumers</code> lists all of a group.</Hint>}
+      {busy[0] && (rows.length > shownConsumers || busy.length > askedGroups) && <>
+        <Hint>These hold the most. This command lists all consumers of a group:</Hint>
+        <Command cli={{verb: 'group consumers', args: [queue.name, busy[0].name], tenant: queue.tenant}}/>
+      </>}
     </>}</Loaded>
     {waiting > 0 && <Hint>Receives that wait for a message: {num(waiting)}.</Hint>}
   </Section>;

@@ -26,7 +26,7 @@ export function SignIn({problem}: {problem: Problem}) {
     {token.value && <p class="problem" role="alert">This was refused: <Prose text={problem.text}/></p>}
     <Hint>
       The token stays in this tab until you close the tab or sign out. An operator makes tokens
-      with <code>tierq token create</code>.
+      with <code>tierq token create TENANT --role admin</code>.
     </Hint>
   </div>;
 }
