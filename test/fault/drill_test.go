@@ -214,7 +214,7 @@ func (d *drilling) command(b block, c command) {
 	}
 	fmt.Fprintf(&d.text, "$ %s%s\n", expand(c.text, d.vars), comment)
 	if m := startsHost.FindStringSubmatch(c.text); m != nil {
-		d.startHost(m[1], expand(m[2], d.vars))
+		d.startHost(m[1], expand(m[2], d.vars), c.text)
 		return
 	}
 	if stopsHost.MatchString(c.text) {
@@ -273,14 +273,22 @@ func (d *drilling) shell(line string) run {
 	return r
 }
 
-// startHost does what a line that starts a host says; the process goes on when the line is done.
-func (d *drilling) startHost(verb, config string) {
+// startHost runs a line that starts a host, through a shell; the process goes on when the line is done.
+func (d *drilling) startHost(verb, config, line string) {
 	d.t.Helper()
 	i := slices.IndexFunc(d.f.hosts, func(h *host) bool { return h.config == config })
 	require.GreaterOrEqual(d.t, i, 0, "no host has the file %s", config)
 	h := d.f.hosts[i]
 	require.Equal(d.t, verb == "witness", h.role == "witness", "%s for a %s host", verb, h.role)
 	require.False(d.t, h.running(), "host %d runs already", h.id)
+	bin := d.t.TempDir()
+	require.NoError(d.t, os.Symlink(h.binary(), filepath.Join(bin, "tierq")))
+	shell := []string{"env", "PATH=" + bin + string(os.PathListSeparator) + os.Getenv("PATH")}
+	for name, value := range d.vars {
+		shell = append(shell, name+"="+value)
+	}
+	defer func(before []string) { h.within = before }(h.within)
+	h.within = slices.Concat(h.within, shell, []string{"sh", "-euc", "exec " + line}) // The line ignores further words.
 	h.start()
 }
 
