@@ -103,7 +103,8 @@ func TestAnAccountTakesTheHomesView(t *testing.T) {
 		"no ledger":   {queue.HomeView{LookAhead: 9}, queue.Account{Ready: 4, Blocked: 3}},
 		"a head held": {queue.HomeView{LookAhead: 9, Held: first}, queue.Account{Ready: 3, InFlight: 1, Blocked: 3}},
 		"a redriven message behind a held one": {
-			queue.HomeView{LookAhead: 9, Held: second, Requeued: first}, queue.Account{Ready: 3, InFlight: 1, Blocked: 3},
+			queue.HomeView{LookAhead: 9, Held: second, Requeued: first},
+			queue.Account{Ready: 3, InFlight: 1, Blocked: 3},
 		},
 		"more than the look-ahead": {queue.HomeView{LookAhead: 4}, queue.Account{Ready: 2, Blocked: 5}},
 		"one key fills the look-ahead": {

@@ -73,7 +73,8 @@ func TestExportAndApplyCarryLabels(t *testing.T) {
 		"ReceiveMessageWaitTimeSeconds=7", "VisibilityTimeout=9", "MessageRetentionPeriod=600",
 		`RedrivePolicy={"deadLetterTargetArn":"arn:aws:sqs:eu-west-1:123456789012:dead.fifo","maxReceiveCount":3}`,
 		`Policy={"Statement":[{"Resource":"${aws:username} $${x}"}]}`),
-		"Tag.1.Key=team", "Tag.1.Value=null", "Tag.2.Key=a: ${b}", "Tag.2.Value=", "Tag.3.Key=c", "Tag.3.Value= x\ny ")...)
+		"Tag.1.Key=team", "Tag.1.Value=null", "Tag.2.Key=a: ${b}", "Tag.2.Value=",
+		"Tag.3.Key=c", "Tag.3.Value= x\ny ")...)
 	one.sqs("PurgeQueue", q)
 
 	exported := one.export()

@@ -6,7 +6,8 @@ import (
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
-const accountHelp = `A message that a group has not finished is in one of six states. The first five add up to UNFINISHED:
+const accountHelp = `A message that a group has not finished is in one of six states.
+The first five add up to UNFINISHED:
 
     READY      a receive may get it now
     IN_FLIGHT  a consumer holds it

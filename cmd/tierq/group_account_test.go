@@ -37,7 +37,8 @@ func TestOneKeyThatHoldsUpAllKeysIsNamed(t *testing.T) {
 	head, err := f.Client.Receive(t.Context(), "q", "w", client.ReceiveOptions{})
 	require.NoError(t, err)
 	typed("settle nack q --group w "+head[0].Receipt, "")
-	require.Regexp(t, `DEAD +RECEIVES +TEXT\nbeyond-look-ahead .* 1 +0 +17001 +0 +0 +1 +0 +17000 +0 +0 .*explain message 1,`,
+	require.Regexp(t, `DEAD +RECEIVES +TEXT\nbeyond-look-ahead .* 1 +0 +17001 +0 +0 +1 +0 +17000 +0 +0 `+
+		`.*explain message 1,`,
 		typed("group explain q w", ""))
 	require.Regexp(t, `\nbeyond-look-ahead +17001 `, typed("group explain q w --key other", ""))
 	await(`\nw +17001 +0 +0 +1 +0 +17000 +0 `, "group lag q")

@@ -156,8 +156,8 @@ func groupLag(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "lag QUEUE",
 		Short: "show how far behind each group is",
-		Long: "Show what each group has not finished, and how long the oldest message that could have been finished has waited.\n\n" +
-			accountHelp,
+		Long: "Show what each group has not finished, and how long the oldest message that could have been " +
+			"finished has waited.\n\n" + accountHelp,
 		Args: queueArgs(cobra.ExactArgs(1)),
 		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
 			gs, err := c.ListGroups(ctx, args[0])

@@ -81,7 +81,8 @@ func TestSeveralPartitionsAnswerAsOneDoes(t *testing.T) {
 }
 
 // looks are the calls that change nothing. Their answers may lag, and so are asked for until they agree.
-var looks = regexp.MustCompile(`(^|/)(List|Describe|Get|Explain|Browse|Locate|Lookup)|\b(list|lag|describe|explain|browse)\b`)
+var looks = regexp.MustCompile(`(^|/)(List|Describe|Get|Explain|Browse|Locate|Lookup)|` +
+	`\b(list|lag|describe|explain|browse)\b`)
 
 func compareTwins(t *testing.T, twins [2]*twin, c twinCall) (outcome string) {
 	deadline, tick := time.Now().Add(30*time.Second), time.Tick(50*time.Millisecond)
@@ -203,7 +204,8 @@ func itemsOf(body any) (items []any, next string) {
 		return items, fmt.Sprintf(`"after":%s,`, after)
 	}
 	if m["nextAddress"] != nil {
-		return items, fmt.Sprintf(`"fromAddress":%q,"fromPartition":%v,`, m["nextAddress"], cmp.Or(m["nextPartition"], 0))
+		partition := cmp.Or(m["nextPartition"], 0)
+		return items, fmt.Sprintf(`"fromAddress":%q,"fromPartition":%v,`, m["nextAddress"], partition)
 	}
 	return items, ""
 }
@@ -235,11 +237,13 @@ func (w *twin) learn(v any) {
 func (w *twin) send(front, addr, call, params string) twinAnswer {
 	switch front {
 	case "api":
-		return w.post(addr, "/tierq.v1."+strings.Replace(call, "/", "Service/", 1), params, "Content-Type", "application/json")
+		return w.post(addr, "/tierq.v1."+strings.Replace(call, "/", "Service/", 1), params,
+			"Content-Type", "application/json")
 	case "http":
 		return w.post(addr, "/v1/queues/"+w.name+call, params)
 	case "sqs":
-		return w.post(addr, "/", params, "Content-Type", "application/x-amz-json-1.0", "X-Amz-Target", "AmazonSQS."+call)
+		return w.post(addr, "/", params,
+			"Content-Type", "application/x-amz-json-1.0", "X-Amz-Target", "AmazonSQS."+call)
 	case "cli":
 		return w.command(addr, call+" "+params)
 	}
@@ -350,9 +354,9 @@ func (w *twin) inGo(call string, args []string) (any, error) {
 
 // placeFields differ between any two queues, or say where a message lies. Names are in lower case, without "_".
 var placeFields = regexp.MustCompile(`^(.*(address|partition|shard|epoch|unixms|agems|timestamp|api|host|index)|` +
-	`(queue|message|producer|fleet)?id|.*(held|left)ms|partitions|parts|receipt(handle)?|floor|blockedby|purgedto|next|` +
-	`nextcursor|home|leader|published|due|died|deadat|notbefore|leaseends|producer(string)?|seq(string)?|sequencenumber|` +
-	`taskhandle|waitinghistory|.*persecond|datacopies|elsewhere|replicas|value|homestate|seconds)$`)
+	`(queue|message|producer|fleet)?id|.*(held|left)ms|partitions|parts|receipt(handle)?|floor|blockedby|purgedto|` +
+	`next|nextcursor|home|leader|published|due|died|deadat|notbefore|leaseends|producer(string)?|seq(string)?|` +
+	`sequencenumber|taskhandle|waitinghistory|.*persecond|datacopies|elsewhere|replicas|value|homestate|seconds)$`)
 
 // partitionFields are, by call, the figures that the manual gives to each partition alone: the limit of messages in
 // flight, the options as they are stored, and the figures beside the explanation of one key or message.
@@ -368,7 +372,8 @@ var partitionFields = map[*regexp.Regexp][]string{
 var unordered = []string{"messages", "Messages", "deadLetters", "consumers"}
 
 // placeText is what a text says of places and times. The number of a message in its request stays.
-var placeText = regexp.MustCompile(`(messages\[\d+\])|[\w-]{60,}|partition \d+: |\d[\d.:TZ-]*(m?s\b|µs)?| ?\d+ partitions?|partitions?\b`)
+var placeText = regexp.MustCompile(`(messages\[\d+\])|[\w-]{60,}|partition \d+: |` +
+	`\d[\d.:TZ-]*(m?s\b|µs)?| ?\d+ partitions?|partitions?\b`)
 
 // plain returns an answer without what may differ between the twins.
 func (w *twin) plain(c twinCall, a twinAnswer) string {
@@ -412,8 +417,8 @@ func (w *twin) plain(c twinCall, a twinAnswer) string {
 
 // perPartition are the calls that name a queue, and are about its replicas or its number of partitions.
 var perPartition = []string{
-	"ShardDigest", "BenchPropose", "BeginCheck", "AwaitCheck", "CheckStatus", "ShardDiff", "ReleaseReplica", "SaveShard",
-	"ListEvents", "ListCatchUps",
+	"ShardDigest", "BenchPropose", "BeginCheck", "AwaitCheck", "CheckStatus", "ShardDiff", "ReleaseReplica",
+	"SaveShard", "ListEvents", "ListCatchUps",
 }
 
 func TestTheTwinsGetEveryCall(t *testing.T) {
@@ -429,8 +434,9 @@ func TestTheTwinsGetEveryCall(t *testing.T) {
 				for j := range methods.Len() {
 					m := methods.Get(j)
 					name := string(m.Name())
-					if m.Input().Fields().ByName("queue") != nil || strings.Contains(name, "Queue") || name == "Consume" {
-						assert.True(t, made["api "+name] || made["go "+name] || slices.Contains(perPartition, name), name)
+					namesQueue := m.Input().Fields().ByName("queue") != nil || strings.Contains(name, "Queue")
+					if (namesQueue || name == "Consume") && !slices.Contains(perPartition, name) {
+						assert.True(t, made["api "+name] || made["go "+name], name)
 					}
 				}
 			}

@@ -53,12 +53,14 @@ func TestTablesForAPerson(t *testing.T) {
 		"queue configure q --json": `^{"queue":"q",`,
 		"status":                   `ALIVE +ASKED .*\n1 +full +yes +yes .*\n2 +full +yes +- `,
 		"status --json":            `"answers":false`,
-		"group lag q": `^GROUP +UNFINISHED +READY +IN_FLIGHT +RETRYING +DELAYED +BLOCKED +DEAD +RECEIVES +OLDEST_ADDRESS ` +
-			`.*PARKED\ng +2 +2 +0 `,
-		"group lag q --json": `"unfinished":2,"in_flight":0,"retrying":0,"dead":0,"waiting":0,.*"ready":2,"in_backoff":0,`,
-		"group list q":       `UNFINISHED +READY +IN_FLIGHT +RETRYING +DELAYED +BLOCKED +DEAD +ACKED +RECEIVES +HOME_API\n`,
-		"queue describe q":   `(?s)WITH_DELAY.*UNFINISHED +READY .* RECEIVES`,
-		"queue list":         `QUORUM +BACKLOG +READY +IN_FLIGHT +RETRYING +DELAYED +BLOCKED +DEAD\n.* 2 +2( +0){5}\n$`,
+		"group lag q": `^GROUP +UNFINISHED +READY +IN_FLIGHT +RETRYING +DELAYED +BLOCKED +DEAD +RECEIVES ` +
+			`+OLDEST_ADDRESS .*PARKED\ng +2 +2 +0 `,
+		"group lag q --json": `"unfinished":2,"in_flight":0,"retrying":0,"dead":0,"waiting":0,` +
+			`.*"ready":2,"in_backoff":0,`,
+		"group list q": `UNFINISHED +READY +IN_FLIGHT +RETRYING +DELAYED +BLOCKED +DEAD +ACKED ` +
+			`+RECEIVES +HOME_API\n`,
+		"queue describe q": `(?s)WITH_DELAY.*UNFINISHED +READY .* RECEIVES`,
+		"queue list":       `QUORUM +BACKLOG +READY +IN_FLIGHT +RETRYING +DELAYED +BLOCKED +DEAD\n.* 2 +2( +0){5}\n$`,
 	} {
 		out, _, _ := s.atTerminal(t.Context(), nil, line)
 		require.Regexp(t, want, out)

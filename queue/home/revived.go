@@ -38,7 +38,8 @@ func (s *lapses) revived(r queue.Reader, id queue.GroupID) (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		if len(page) > 0 && page[0].Address == last.address && (page[0].ExpiresAt == 0 || page[0].ExpiresAt > last.end) {
+		if len(page) > 0 && page[0].Address == last.address &&
+			(page[0].ExpiresAt == 0 || page[0].ExpiresAt > last.end) {
 			return true, nil
 		}
 	}

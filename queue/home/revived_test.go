@@ -44,7 +44,8 @@ func TestARetryWaitsPastTheOldEndOfALife(t *testing.T) {
 		r.create("g", r.replicas[0], queue.GroupConfig{DelaysMs: []uint64{15_000}})
 		r.send(1, ofSQS(r.stamp()+5000))
 		receipt := get(t, k, ReceiveRequest{Wait: time.Second})[0].Receipt
-		require.Equal(t, []code.Code{code.OK}, codes(t)(k.Nack(within(time.Second), "g", []NackItem{{Receipt: receipt}})))
+		require.Equal(t, []code.Code{code.OK},
+			codes(t)(k.Nack(within(time.Second), "g", []NackItem{{Receipt: receipt}})))
 		r.lengthenLives()
 		require.Empty(t, get(t, k, ReceiveRequest{Wait: 10 * time.Second}))
 		require.Len(t, get(t, k, ReceiveRequest{Wait: 10 * time.Second}), 1)

@@ -263,7 +263,8 @@ func (b *bookkeeper) settle(e *bookEntry, how string) bool {
 // redrive takes only the last message of a key, because the place of another one is not promised.
 func (b *bookkeeper) redrive() bool {
 	e := b.any("dead")
-	if e == nil || b.keyed && slices.ContainsFunc(b.entries, func(o *bookEntry) bool { return o != e && o.key == e.key }) {
+	sameKey := func(o *bookEntry) bool { return o != e && o.key == e.key }
+	if e == nil || b.keyed && slices.ContainsFunc(b.entries, sameKey) {
 		return false
 	}
 	_, err := b.c.RedriveSelected(b.ctx(), &tierqv1.RedriveDeadLettersRequest{
@@ -385,7 +386,10 @@ func (b *bookkeeper) compare() error {
 	for _, place := range []struct {
 		name string
 		ask  func(*host, states) error
-	}{{"API", b.inAPI}, {"metrics", b.inMetrics}, {"SQS", b.inSQS}, {"console", b.inSurvey}, {"commands", b.inCommands}} {
+	}{
+		{"API", b.inAPI}, {"metrics", b.inMetrics}, {"SQS", b.inSQS}, {"console", b.inSurvey},
+		{"commands", b.inCommands},
+	} {
 		if err := place.ask(at, want); err != nil {
 			return fmt.Errorf("%s at host %d: %w", place.name, at.id, err)
 		}
@@ -438,7 +442,8 @@ func (b *bookkeeper) inSurvey(at *host, want states) error {
 		[3]uint64{want.unfinished(), want.inFlight, want.dead})
 }
 
-var groupSeries = regexp.MustCompile(`(?m)^tierq_group_(messages|in_flight)\{.*queue="(\w+)"(?:,state="(\w+)")?\} (\d+)$`)
+var groupSeries = regexp.MustCompile(
+	`(?m)^tierq_group_(messages|in_flight)\{.*queue="(\w+)"(?:,state="(\w+)")?\} (\d+)$`)
 
 func (b *bookkeeper) inMetrics(_ *host, want states) error {
 	sums := map[string]uint64{}

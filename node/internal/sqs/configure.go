@@ -91,7 +91,8 @@ func (c *call) configureQueue(ctx context.Context, q target, ch changes) error {
 	want := proto.CloneOf(have)
 	want.TtlMs, want.MaxBodyBytes = cmp.Or(ttl, have.TtlMs), max(have.MaxBodyBytes, uint32(size))
 	if !proto.Equal(have, want) {
-		_, err = once(ctx, c.Services.Admin.ConfigureQueue, &tierqv1.ConfigureQueueRequest{Queue: q.Name, Options: want})
+		_, err = once(ctx, c.Services.Admin.ConfigureQueue,
+			&tierqv1.ConfigureQueueRequest{Queue: q.Name, Options: want})
 	}
 	return err
 }
