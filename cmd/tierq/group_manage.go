@@ -94,7 +94,7 @@ func groupExplain(a *app) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				text := res.Text
+				text := advice.Within(a.auth.tenant, res.Text)
 				if g := growthOf(ctx, c, args[0]); g != nil {
 					text += "; the queue grows: " + doctor.GrowthText(g)
 				}
