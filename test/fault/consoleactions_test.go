@@ -37,7 +37,7 @@ func TestConsoleActions(t *testing.T) {
 		t.Run(way, func(t *testing.T) {
 			t.Parallel()
 			q := backstage{t, f.client(client.Options{}), "-by-" + way} // The name looks like a flag.
-			a := actor{newBrowser(t, f.host(1)), q, way == "command"}
+			a := actor{newBrowser(t, f.host(1)), q, way == "command", new([]string)}
 			a.open("queues")
 			a.createQueue()
 			a.send()
@@ -48,8 +48,12 @@ func TestConsoleActions(t *testing.T) {
 			a.purgeAndDelete()
 			a.q.name += "-wide"
 			a.redriveAndPurge()
+			a.listConsumers()
 			a.filterEvents()
 			a.manageAccess("tenant-" + way)
+			if a.byCommand {
+				requirePasted(t, *a.pasted)
+			}
 		})
 	}
 }
@@ -59,6 +63,7 @@ type actor struct {
 	*browser
 	q         backstage
 	byCommand bool
+	pasted    *[]string
 }
 
 // paste runs the command that the page shows within scope, and returns its output.
@@ -74,6 +79,7 @@ func (a actor) paste(scope string) string {
 	cmd.Dir, cmd.Env = bin, []string{"PATH=" + bin, "HOME=" + bin}
 	out, err := cmd.CombinedOutput()
 	require.NoError(a.t, err, "%s\n%s", line, out)
+	*a.pasted = append(*a.pasted, line)
 	return string(out)
 }
 
@@ -309,6 +315,16 @@ func (a actor) redrive(n int) {
 func (a actor) awaitDead(want map[string]int) {
 	a.t.Helper()
 	holds(a.t, fmt.Sprint("the dead letters are ", want), func() bool { return maps.Equal(a.q.deadByReason(), want) })
+}
+
+// listConsumers has more consumers than the page shows.
+func (a actor) listConsumers() {
+	for i := range 21 {
+		a.q.publish(client.Message{Body: []byte("x")})
+		a.q.take(1, fmt.Sprint("consumer-", i))
+	}
+	a.visit("queues/" + a.q.name)
+	require.Contains(a.t, a.paste("section:has([aria-label='Consumers'])"), "consumer-20")
 }
 
 func (a actor) filterEvents() {
