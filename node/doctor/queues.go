@@ -71,10 +71,10 @@ func (e *Examination) fill(s subject, q *tierqv1.Queue, p *tierqv1.Partition) {
 	}
 	if f := e.find(partitionFull, s); f != nil {
 		if strings.Contains(p.Full, "--max-messages") {
-			f.names.flags = advice.Flags{"--max-messages", fmt.Sprint(2 * q.GetOptions().GetMaxMessages())}
+			f.names.flags = fmt.Sprint("--max-messages ", 2*q.GetOptions().GetMaxMessages())
 		}
-		if strings.Contains(p.Full, "--max-bytes") || f.names.flags == nil {
-			f.names.flags = append(f.names.flags, "--max-bytes", fmt.Sprint(2*q.GetOptions().GetMaxBytes()))
+		if strings.Contains(p.Full, "--max-bytes") || f.names.flags == "" {
+			f.names.flags += fmt.Sprint(" --max-bytes ", 2*q.GetOptions().GetMaxBytes())
 		}
 		f.say("full or nearly full: %s", p.Full)
 	}

@@ -11,8 +11,8 @@ import (
 // names are what a finding fills into the commands of its problem's remedy.
 type names struct {
 	subject
-	named string       // the value of --tenant; "" leaves the flag out
-	flags advice.Flags // the change that ends the problem
+	named string // the value of --tenant; "" leaves the flag out
+	flags string // the change that ends the problem; no slice, because users may compare findings
 }
 
 func (e *Examination) namesOf(s subject) names {
@@ -31,7 +31,7 @@ var (
 func (n names) fill(text string) string {
 	values := map[string]any{
 		"TENANT": cmp.Or(n.Tenant, defaultTenant), "QUEUE": n.Queue, "PARTITION": n.Number, "GROUP": n.name,
-		"HOST": n.host, "FLAGS": n.flags,
+		"HOST": n.host, "FLAGS": advice.Flags(strings.Fields(n.flags)),
 	}
 	return remedyCommand.ReplaceAllStringFunc(text, func(command string) string {
 		var operands []any

@@ -15,7 +15,7 @@ func TestRemediesHaveTheNamesFilledIn(t *testing.T) {
 	s := subject{Partition: Partition{"shop", "orders", 3}, form: aGroupInPartition, name: "$default", host: 2}
 	for p := callersOwn + 1; p < problemCount; p++ {
 		e := new(Examination)
-		e.find(p, s).names.flags = []string{"--max-bytes", "2"}
+		e.find(p, s).names.flags = "--max-bytes 2"
 		for _, command := range remedyCommand.FindAllString(e.Groups()[0].Remedy, -1) {
 			assert.NotRegexp(t, `\b(QUEUE|PARTITION|GROUP|HOST|TENANT|FLAGS|FILE|NAME)\b|%!| \$default`, command)
 			if strings.Contains(command, "orders") {

@@ -14,7 +14,7 @@ func (e *Examination) Tenants(ts []*tierqv1.Tenant) {
 	for _, t := range ts {
 		if used := max(t.ChargedBytes, t.StoredBytes); t.MaxBytes > 0 {
 			if f := e.unless(used < t.MaxBytes, tenantFull, ofTenant(t.Name)); f != nil {
-				f.names.flags = advice.Flags{"--max-bytes", fmt.Sprint(2 * used)}
+				f.names.flags = fmt.Sprint("--max-bytes ", 2*used)
 				f.say("its queues store %d bytes of %d, so publishes are refused: consume, purge, or raise the quota "+
 					"with %s", used, t.MaxBytes, advice.RaiseQuota(t.Name, "max-bytes", used, 0))
 			}
@@ -33,7 +33,7 @@ func (e *Examination) quota(tenant, what string, q *tierqv1.QuotaUse) {
 	}
 	if f := e.unless(10*uint64(q.Used) < 9*uint64(q.Limit), quotaScarce, ofTenant(tenant)); f != nil {
 		most := uint64(max(q.Used, q.Limit))
-		f.names.flags = advice.Flags{"--max-" + what, fmt.Sprint(2 * most)}
+		f.names.flags = fmt.Sprintf("--max-%s %d", what, 2*most)
 		f.say("%d of %d %s are in use: raise the quota with %s",
 			q.Used, q.Limit, what, advice.RaiseQuota(tenant, "max-"+what, most, 0))
 	}
