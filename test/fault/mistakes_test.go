@@ -3,10 +3,12 @@
 package fault
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -68,7 +70,12 @@ func drillOlderCopy(d *drilling) {
 		d.refusedStart(h)
 		d.refusedStart(h)
 		require.Contains(d.t, tail(d.f.other(h).log, 1000), `"event":"host-refused"`)
-		require.Contains(d.t, d.shell("tierq doctor").stdout, "host refuses to run")
+		eventually(d.t, readyWithin, "the doctor says that the host refuses to run", func() error {
+			if rows := d.shell("tierq doctor").stdout; !strings.Contains(rows, "host refuses to run") {
+				return errors.New(rows)
+			}
+			return nil
+		})
 		d.do("look")
 		rebuild := "rebuild-witness"
 		if h.role == "full" {
