@@ -323,9 +323,13 @@ func rebalanceTable(p *tierqv1.RebalanceResponse) *table {
 // rebalance begins moves until none is left, then moves the leaders.
 func (a *app) rebalance(ctx context.Context, c *client.Client, noWait bool) error {
 	said := ""
+	const goOn = ": run `tierq rebalance` again to go on"
 	for {
 		plan, err := c.Rebalance(ctx, false)
 		if err != nil {
+			if said != "" && !isCancelled(ctx) { // A cancel has its own words.
+				a.complain(said + goOn)
+			}
 			return err
 		}
 		if text := fmt.Sprintf("%d replicas are moving, %d are left to move", plan.UnderWay, len(plan.Moves)-int(plan.Started)); text != said {
@@ -340,7 +344,7 @@ func (a *app) rebalance(ctx context.Context, c *client.Client, noWait bool) erro
 		}
 		select {
 		case <-ctx.Done():
-			return &checkError{said + ": run `tierq rebalance` again to go on"}
+			return &checkError{said + goOn}
 		case <-time.After(drainPause):
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -131,6 +132,22 @@ func TestRebalance(t *testing.T) {
 	require.Equal(t, want, s.ok("rebalance"))
 	require.Equal(t, []bool{true, true, false, false}, calls)
 	require.Equal(t, 1, moved)
+}
+
+func TestRebalanceOutOfTimeDuringACall(t *testing.T) {
+	s := newShell(t, 1)
+	var calls atomic.Int32
+	ended := make(chan struct{})
+	defer close(ended)
+	clienttest.Answer(s.fleet, func(*tierqv1.RebalanceRequest) (*tierqv1.RebalanceResponse, error) {
+		if calls.Add(1) > 2 {
+			<-ended
+		}
+		return &tierqv1.RebalanceResponse{UnderWay: 1}, nil
+	})
+	_, stderr, exit := s.run("rebalance", "--timeout", "2s")
+	require.NotZero(t, exit, stderr)
+	require.Contains(t, stderr, "run `tierq rebalance` again to go on")
 }
 
 func TestHostUsage(t *testing.T) {
