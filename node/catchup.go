@@ -48,7 +48,7 @@ func (n *Node) withProofs(all []peer.FetchReport) []peer.FetchReport {
 			q, name := fleet.PartitionName(n.member.View(), s.Shard)
 			f.Reason = fmt.Sprintf("a repaired block has no other replica to compare with: restore a backup, or run "+
 				"%s and accept the state with %s", advice.In(q.Tenant, "tierq shard verify %s", q.Name),
-				advice.In(q.Tenant, "tierq shard release %s --host %d", name, members[0].Host))
+				advice.In(q.Tenant, "tierq shard release %s --host %d --yes", name, members[0].Host))
 		}
 		for _, m := range members {
 			if m.Replica == s.Replica {

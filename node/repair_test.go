@@ -143,7 +143,7 @@ func TestRepairOnASingleServerWaitsForTheOperator(t *testing.T) {
 	status, err := g.c.CheckStatus(g.ctx, "kept", 0)
 	require.NoError(t, err)
 	require.Equal(t, "unproven", status.Replicas[0].Standing)
-	require.Contains(t, g.first.withProofs(nil)[0].Reason, "tierq shard release")
+	require.Contains(t, g.first.withProofs(nil)[0].Reason, "`tierq shard release kept/0 --host 1 --yes`")
 	require.NoError(t, g.c.ReleaseReplica(g.ctx, "kept", 0, g.first.id))
 	require.Empty(t, g.first.raft.Unproven())
 }
