@@ -23,6 +23,12 @@ var brokenFleets = []situation{
 	{name: "replicas differ", run: adviseOnADispute},
 	{name: "damaged replicas", run: adviseOnDamage},
 	{name: "no sound replica", run: adviseWithoutSoundReplica},
+	{name: "repaired block", run: adviseOnARepairedBlock},
+	{name: "unfinished moves", run: adviseOnUnfinishedMoves},
+	{name: "coming replica", run: adviseOnAComingReplica},
+	{name: "cut ports", run: adviseOnCutPorts},
+	{name: "no place", run: adviseWithoutPlace},
+	{name: "lost reads", run: adviseOnLostReads},
 }
 
 // start enters a new fleet that has the bystanders, and a queue orders with messages.

@@ -21,6 +21,8 @@ var slowSituations = []situation{
 	{name: "quotas of calls", run: adviseOnQuotasOfCalls},
 	{name: "backups", run: adviseOnBackups},
 	{name: "many leases", run: adviseOnManyLeases},
+	{name: "commands cut short", run: adviseCommandsCutShort},
+	{name: "disturbed restores", run: adviseOnDisturbedRestores},
 	{name: "rare findings of hosts", run: adviseOnRareFindingsOfHosts, staged: true},
 }
 
