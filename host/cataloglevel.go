@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -34,7 +35,7 @@ func (h *RaftHost) levelFor(ctx context.Context, c catalog.Command) error {
 		case behind == 0:
 			return h.raiseCatalog(ctx, catalog.LevelLimits)
 		case starting && tenant != "" && ctx.Err() == nil:
-			pause(ctx, firstReportPoll)
+			task.Pause(ctx, firstReportPoll)
 		case needed:
 			return code.New(code.LimitReached, "host %d has not reported a version that knows quotas of partitions, "+
 				"groups, leases and streams: start or upgrade that host, and repeat the call", behind)
@@ -83,7 +84,7 @@ func (h *RaftHost) requireLevel(ctx context.Context, level uint32, what string) 
 		case behind == 0:
 			return h.raiseCatalog(ctx, level)
 		case starting && ctx.Err() == nil:
-			pause(ctx, firstReportPoll)
+			task.Pause(ctx, firstReportPoll)
 		default:
 			return code.New(code.LimitReached, "host %d has not reported a version that knows %s: "+
 				"start that host or finish the upgrade, and repeat the call", behind, what)
@@ -117,7 +118,7 @@ func (h *RaftHost) behindLevel(level uint32) (hostID uint64, starting bool) {
 			continue
 		}
 		_, reported := h.peers.FormatLevel(id)
-		return id, !reported && time.Since(h.begun) < registrationWait
+		return id, !reported && h.tasks.Uptime() < registrationWait
 	}
 	return 0, false
 }

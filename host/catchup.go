@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/internal/hold"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
 )
@@ -30,7 +31,7 @@ const (
 type catchUp struct {
 	h     *RaftHost
 	holds hold.Table
-	wake  chan struct{}
+	wake  task.Bell
 	turns chan struct{} // a token for each fetch that runs
 	jobs  sync.Map      // shard → *fetchJob; only run adds to it
 	// mended holds the replicas whose damage was healed in place. Further damage gets a rebuild.
@@ -42,13 +43,11 @@ type catchUp struct {
 func newCatchUp(h *RaftHost) *catchUp {
 	return &catchUp{
 		h: h, holds: hold.Table{Lapse: 3*time.Second + probeTicks*h.cfg.RTT},
-		wake: make(chan struct{}, 1), turns: make(chan struct{}, statesAtOnce),
+		wake: task.NewBell(), turns: make(chan struct{}, statesAtOnce),
 	}
 }
 
-func (k replicaKey) held() hold.Key { return hold.Key{Shard: k.shard, Replica: k.replica} }
-
-func (c *catchUp) poke() { nudge(c.wake) }
+func (c *catchUp) poke() { c.wake.Ring() }
 
 // able says whether this host fetches and serves states. A switch cannot write its record to a stock log.
 func (c *catchUp) able() bool {
@@ -80,32 +79,32 @@ func (c *catchUp) run(ctx context.Context) {
 // beginJobs gives a job to each replica of this host that is invited, or is to be healed.
 func (c *catchUp) beginJobs() {
 	for _, s := range c.h.isolation.reports() {
-		c.begin(replicaKey{s.Shard, s.Replica})
+		c.begin(replicaKey{Shard: s.Shard, Replica: s.Replica})
 	}
 	for _, d := range c.h.Damaged() {
-		c.begin(replicaKey{d.Shard, d.Replica})
+		c.begin(replicaKey{Shard: d.Shard, Replica: d.Replica})
 	}
 	for _, host := range c.h.Catalog().Hosts() {
 		told, _ := c.h.peers.CatchUp(host.ID)
 		for _, i := range told.Invitations {
-			c.begin(replicaKey{i.Shard, i.Replica})
+			c.begin(replicaKey{Shard: i.Shard, Replica: i.Replica})
 		}
 	}
 }
 
 func (c *catchUp) begin(key replicaKey) {
-	if _, runs := c.jobs.Load(key.shard); runs || !c.stays(key) {
+	if _, runs := c.jobs.Load(key.Shard); runs || !c.stays(key) {
 		return
 	}
 	heal := c.needsHeal(key)
-	if _, invited := c.invitation(key); !heal && (!invited || c.level(key.shard)) {
+	if _, invited := c.invitation(key); !heal && (!invited || c.level(key.Shard)) {
 		return
 	}
 	j := newFetchJob(c, key, heal)
-	c.jobs.Store(key.shard, j)
-	c.h.goTask(func(ctx context.Context) {
+	c.jobs.Store(key.Shard, j)
+	c.h.tasks.Go(func(ctx context.Context) {
 		j.run(ctx)
-		c.jobs.Delete(key.shard)
+		c.jobs.Delete(key.Shard)
 		c.h.peers.ReportSoon()
 		c.poke()
 	})
@@ -113,21 +112,21 @@ func (c *catchUp) begin(key replicaKey) {
 
 // stays says whether a replica is this host's, and its data are neither lost nor being removed.
 func (c *catchUp) stays(key replicaKey) bool {
-	rec := c.h.journal.get(key)
-	return key.replica != 0 && c.h.present(key.shard) == key && !rec.lost && !rec.removing
+	rec := c.h.journal.Get(key)
+	return key.Replica != 0 && c.h.present(key.Shard) == key && !rec.Lost && !rec.Removing
 }
 
 func (c *catchUp) needsHeal(key replicaKey) bool {
-	return c.h.isolation.get(key).Heal || hasShard(c.h.Damaged(), key.shard)
+	return c.h.isolation.get(key).Heal || hasShard(c.h.Damaged(), key.Shard)
 }
 
 // invitation returns the leader's invitation of a replica of this host, unless the leader's log reaches the replica.
 func (c *catchUp) invitation(key replicaKey) (peer.Invitation, bool) {
-	_, leader, _, _ := c.h.Leader(key.shard)
+	_, leader, _, _ := c.h.Leader(key.Shard)
 	told, age := c.h.peers.CatchUp(leader)
-	marks, runs := c.h.LogMarks(key.shard)
+	marks, runs := c.h.LogMarks(key.Shard)
 	for _, i := range told.Invitations {
-		if (replicaKey{i.Shard, i.Replica}) == key {
+		if (replicaKey{Shard: i.Shard, Replica: i.Replica}) == key {
 			return i, runs && age < fetchSilence && max(marks.Commit, marks.Snapshot)+1 < i.First
 		}
 	}
@@ -156,7 +155,7 @@ func (c *catchUp) updateHolds(all []peer.FetchReport) {
 		} else if r.Host != h.cfg.HostID {
 			continue
 		}
-		log, _ := h.raftLog.Load().Replica(r.Shard, h.present(r.Shard).replica)
+		log, _ := h.raftLog.Load().Replica(r.Shard, h.present(r.Shard).Replica)
 		f.LogBytes = uint64(log.EntryBytes)
 		fetches = append(fetches, f)
 		if c.holds.Holds(r.Shard) {
@@ -235,10 +234,10 @@ func (c *catchUp) toldBy(hostID uint64) (told peer.CatchUp, age time.Duration) {
 
 // healsInPlace says whether a wrong or damaged replica is left to its own host, and is not rebuilt.
 func (c *catchUp) healsInPlace(key replicaKey) bool {
-	hostID, _ := c.h.hostOf(key.shard, queue.ReplicaID(key.replica))
+	hostID, _ := c.h.hostOf(key.Shard, queue.ReplicaID(key.Replica))
 	told, _ := c.toldBy(hostID)
 	return told.Able && !slices.ContainsFunc(told.Fetches, func(f peer.FetchReport) bool {
-		return f.Shard == key.shard && f.Heal && f.Phase == peer.PhaseGivenUp
+		return f.Shard == key.Shard && f.Heal && f.Phase == peer.PhaseGivenUp
 	})
 }
 

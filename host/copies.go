@@ -398,7 +398,7 @@ func (c *copies) awaitInSync(ctx context.Context, shard uint64) int {
 		case <-timer.C:
 		case <-ctx.Done():
 			return n
-		case <-c.h.ctx.Done():
+		case <-c.h.tasks.Context().Done():
 			return n
 		}
 		timer.Stop()
@@ -429,7 +429,7 @@ func (c *copies) await(ctx context.Context, shard, term, index uint64, all bool)
 			timer.Reset(copyTimeout / 3)
 		case <-ctx.Done():
 			return 1
-		case <-c.h.ctx.Done():
+		case <-c.h.tasks.Context().Done():
 			return 1
 		}
 	}

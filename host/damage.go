@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/store"
@@ -85,7 +86,7 @@ func (t *troubles) damagedInFleet(v *catalog.View) []replicaKey {
 			told = t.damagedHere()
 		}
 		for _, d := range told {
-			out = append(out, replicaKey{d.Shard, d.Replica})
+			out = append(out, replicaKey{Shard: d.Shard, Replica: d.Replica})
 		}
 	}
 	return out
@@ -94,7 +95,7 @@ func (t *troubles) damagedInFleet(v *catalog.View) []replicaKey {
 // openStore opens the store of a full host. One that is not there, or is damaged as a whole, is made anew, and every replica that had its
 // state in it is lost; the damaged one is kept beside it. What is lost is on disk before the new store is.
 func (t *troubles) openStore(dir string, open func() (*store.Store, error)) (*store.Store, error) {
-	found, err := exists(dir)
+	found, err := datadir.Exists(dir)
 	if err != nil {
 		return nil, fmt.Errorf("look for the store: %w", err)
 	}
@@ -127,11 +128,11 @@ func (t *troubles) openStore(dir string, open func() (*store.Store, error)) (*st
 
 // loseStates records that every replica which had its state in the store is lost. The catalog's is not in it.
 func (t *troubles) loseStates() error {
-	for _, key := range t.h.journal.begun() {
-		if key.shard == catalog.ShardID {
+	for _, key := range t.h.journal.Begun() {
+		if key.Shard == catalog.ShardID {
 			continue
 		}
-		if err := t.h.journal.record(key, stepLost, 0); err != nil {
+		if err := t.h.journal.Record(key, datadir.StepLost, 0); err != nil {
 			return err
 		}
 	}

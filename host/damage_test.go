@@ -12,13 +12,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/queue"
 )
 
 // tables returns the store's table files that contain a text.
 func (f *testFleet) tables(id uint64, text string) []string {
 	f.t.Helper()
-	found, err := filepath.Glob(filepath.Join(f.config(id).DataDir, stateDir, "*.sst"))
+	found, err := filepath.Glob(filepath.Join(f.config(id).DataDir, datadir.StoreDir, "*.sst"))
 	require.NoError(f.t, err)
 	var out []string
 	for _, path := range found {
@@ -104,7 +105,7 @@ func TestDamagedStore(t *testing.T) {
 
 	// Now the whole store cannot be opened.
 	f.stop(2)
-	found, err := filepath.Glob(filepath.Join(f.config(2).DataDir, stateDir, "MANIFEST-*"))
+	found, err := filepath.Glob(filepath.Join(f.config(2).DataDir, datadir.StoreDir, "MANIFEST-*"))
 	require.NoError(t, err)
 	for _, path := range found {
 		require.NoError(t, os.Truncate(path, 20))
@@ -115,7 +116,7 @@ func TestDamagedStore(t *testing.T) {
 	f.rebuilt(b, 2, hadB)
 	f.equal(a, 1, 2)
 	f.equal(b, 1, 2)
-	kept, err := filepath.Glob(filepath.Join(f.config(2).DataDir, stateDir+".damaged-*"))
+	kept, err := filepath.Glob(filepath.Join(f.config(2).DataDir, datadir.StoreDir+".damaged-*"))
 	require.NoError(t, err)
 	require.Len(t, kept, 1, "nothing is thrown away")
 	require.EqualValues(t, 2, f.replicaOn(catalog.ShardID, 2))

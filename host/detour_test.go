@@ -108,7 +108,7 @@ func TestHostsOutsideTheCatalogWatchItsHolders(t *testing.T) {
 
 	port.host.Store(1)
 	ended := make(chan error)
-	go func() { ended <- outside.watchCatalogAt(outside.ctx, 1) }()
+	go func() { ended <- outside.watchCatalogAt(outside.tasks.Context(), 1) }()
 	for turn := uint64(1); ; turn++ {
 		select {
 		case <-ended:

@@ -3,16 +3,16 @@ package host
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/queue/code"
 )
 
 // DownHosts returns the fleet's hosts that are silent, or cut off from most other hosts, by id. This host may be among
 // them. A host that has just started has had no time to hear the others, and takes them to be up.
 func (h *RaftHost) DownHosts() (ids []uint64) {
-	hosts, age := h.Catalog().Hosts(), time.Since(h.begun)
+	hosts, age := h.Catalog().Hosts(), h.tasks.Uptime()
 	for _, each := range hosts {
 		alive, silent := h.Alive(each.ID)
 		if !alive && (silent < age || age > 2*h.cfg.Silence) || 2*cutFrom(h.links.all(), each.ID) >= len(hosts) {
@@ -48,7 +48,7 @@ func (h *RaftHost) proposePlacing(ctx context.Context, c catalog.Command) (catal
 		if err != nil || r.Code != code.Unavailable {
 			return r, err
 		}
-		if pause(ctx, h.cfg.ReportInterval); ctx.Err() != nil || slices.Equal(down, h.DownHosts()) {
+		if task.Pause(ctx, h.cfg.ReportInterval); ctx.Err() != nil || slices.Equal(down, h.DownHosts()) {
 			return r, nil
 		}
 	}

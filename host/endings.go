@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -142,7 +143,7 @@ func (e *endings) look(ctx context.Context, hostID uint64) {
 				return
 			}
 		}
-		pause(ctx, endedPause)
+		task.Pause(ctx, endedPause)
 	}
 }
 
@@ -289,7 +290,7 @@ func hastenPlan(shards []lostShard, random func() float64) []hastenTry {
 func (e *endings) hasten(ctx context.Context, hostID uint64, shards []lostShard) {
 	began := time.Now()
 	for _, try := range hastenPlan(shards, rand.Float64) {
-		pause(ctx, try.at-time.Since(began))
+		task.Pause(ctx, try.at-time.Since(began))
 		if ctx.Err() != nil {
 			return
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/lni/dragonboat/v4"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -18,13 +19,13 @@ import (
 // gate keeps calls out of the engine once it closes: it frees what they use. Nobody ever waits to enter: a call may wait, inside, for
 // the engine, whose own goroutines enter too.
 type gate struct {
-	inside atomic.Int64  // how many are inside, and gateClosed
-	empty  chan struct{} // one token when the last one has left a closed gate
+	inside atomic.Int64 // how many are inside, and gateClosed
+	empty  task.Bell    // one token when the last one has left a closed gate
 }
 
 const gateClosed = 1 << 62
 
-func newGate() *gate { return &gate{empty: make(chan struct{}, 1)} }
+func newGate() *gate { return &gate{empty: task.NewBell()} }
 
 // enter must be followed by leave if it returned true.
 func (g *gate) enter() bool {
@@ -37,7 +38,7 @@ func (g *gate) enter() bool {
 
 func (g *gate) leave() {
 	if g.inside.Add(-1) == gateClosed {
-		nudge(g.empty)
+		g.empty.Ring()
 	}
 }
 
@@ -149,7 +150,7 @@ func (h *RaftHost) placement(shard uint64) (catalog.Placement, bool) {
 	if p, ok := h.Catalog().Placement(shard); ok {
 		return p, true
 	}
-	if members := h.catalogMembers(); shard == catalog.ShardID && len(members) > 0 {
+	if members := h.identity.Members(); shard == catalog.ShardID && len(members) > 0 {
 		return catalog.Placement{Shard: catalog.ShardID, Replicas: members}, true
 	}
 	return catalog.Placement{}, false
@@ -168,14 +169,14 @@ func (h *RaftHost) TransferLeader(ctx context.Context, shard uint64, to queue.Re
 			"and must not lead", to, shard)
 	}
 	for {
-		changed := h.leaders.changed.wait()
+		changed := h.leaders.changed.Next()
 		if leader, _ := h.ownLeader(shard); leader == to {
 			return nil
 		}
 		if err := h.requestTransfer(shard, to); err != nil {
 			return err
 		}
-		if err := h.await(ctx, changed); err != nil {
+		if err := h.tasks.Await(ctx, changed); err != nil {
 			return err
 		}
 	}
@@ -188,7 +189,7 @@ func (h *RaftHost) requestTransfer(shard uint64, to queue.ReplicaID) error {
 	}
 	h.sleep.use(run)
 	if !h.gate.enter() {
-		return shuttingDown()
+		return task.ShuttingDown()
 	}
 	defer h.gate.leave()
 	err = h.nodeHost.RequestLeaderTransfer(shard, uint64(to))
@@ -198,26 +199,14 @@ func (h *RaftHost) requestTransfer(shard uint64, to queue.ReplicaID) error {
 	return nil
 }
 
-// await waits for c.
-func (h *RaftHost) await(ctx context.Context, c <-chan struct{}) error {
-	select {
-	case <-c:
-		return nil
-	case <-ctx.Done():
-		return &code.Error{Code: code.DeadlineExceeded, Effect: code.EffectNone, Cause: ctx.Err()}
-	case <-h.ctx.Done():
-		return shuttingDown()
-	}
-}
-
 // AwaitLeader returns nil once this host's replica of a shard knows a leader.
 func (h *RaftHost) AwaitLeader(ctx context.Context, shard uint64) error {
 	for {
-		changed := h.leaders.changed.wait()
+		changed := h.leaders.changed.Next()
 		if leader, _ := h.ownLeader(shard); leader != 0 {
 			return nil
 		}
-		if err := h.await(ctx, changed); err != nil {
+		if err := h.tasks.Await(ctx, changed); err != nil {
 			return err
 		}
 	}
@@ -241,9 +230,9 @@ func (h *RaftHost) Membership(ctx context.Context, shard uint64) (Membership, er
 	h.sleep.use(run)
 	ctx, cancel := h.deadline(ctx)
 	defer cancel()
-	defer context.AfterFunc(h.ctx, cancel)()
+	defer context.AfterFunc(h.tasks.Context(), cancel)()
 	if !h.gate.enter() {
-		return Membership{}, shuttingDown()
+		return Membership{}, task.ShuttingDown()
 	}
 	defer h.gate.leave()
 	m, err := h.nodeHost.SyncGetShardMembership(ctx, shard)
@@ -344,9 +333,9 @@ func (h *RaftHost) awaitQuiet(ctx context.Context, run *running) {
 	ctx, cancel := context.WithTimeout(ctx, quietTimeout)
 	defer cancel()
 	for run.shard != catalog.ShardID && ctx.Err() == nil && !run.quiet() {
-		pause(ctx, 5*time.Millisecond)
+		task.Pause(ctx, 5*time.Millisecond)
 	}
-	pause(ctx, 2*time.Duration(h.cfg.HeartbeatTicks)*h.cfg.RTT)
+	task.Pause(ctx, 2*time.Duration(h.cfg.HeartbeatTicks)*h.cfg.RTT)
 }
 
 // quiet says whether what is in the log has been applied.
@@ -390,8 +379,5 @@ func hosts(targets map[uint64]string) map[queue.ReplicaID]uint64 {
 
 // deadline gives ctx the default deadline if it has none: the engine demands one.
 func (h *RaftHost) deadline(ctx context.Context) (context.Context, context.CancelFunc) {
-	if _, ok := ctx.Deadline(); ok {
-		return context.WithCancel(ctx)
-	}
-	return context.WithTimeout(ctx, h.cfg.ProposeTimeout)
+	return task.WithDefaultTimeout(ctx, h.cfg.ProposeTimeout)
 }

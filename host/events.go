@@ -2,32 +2,14 @@ package host
 
 import (
 	"sync"
-	"sync/atomic"
 
 	"github.com/lni/dragonboat/v4/raftio"
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/queue"
 )
-
-// broadcast tells any number of waiters that something has changed.
-type broadcast struct{ c atomic.Pointer[chan struct{}] }
-
-func newBroadcast() *broadcast {
-	b := &broadcast{}
-	c := make(chan struct{})
-	b.c.Store(&c)
-	return b
-}
-
-// wait returns a channel that is closed at the next signal. Take it before looking at what is waited for.
-func (b *broadcast) wait() <-chan struct{} { return *b.c.Load() }
-
-func (b *broadcast) signal() {
-	c := make(chan struct{})
-	close(*b.c.Swap(&c))
-}
 
 // leadership is who leads a shard, as a replica of this host last heard.
 type leadership struct {
@@ -39,18 +21,18 @@ type leadership struct {
 type leaderBoard struct {
 	mu      sync.Mutex
 	shards  map[uint64]leadership
-	changed *broadcast
+	changed *task.Broadcast
 }
 
 func newLeaderBoard() *leaderBoard {
-	return &leaderBoard{shards: make(map[uint64]leadership), changed: newBroadcast()}
+	return &leaderBoard{shards: make(map[uint64]leadership), changed: task.NewBroadcast()}
 }
 
 func (b *leaderBoard) set(shard uint64, l leadership) {
 	b.mu.Lock()
 	b.shards[shard] = l
 	b.mu.Unlock()
-	b.changed.signal()
+	b.changed.Signal()
 }
 
 // get returns who leads a shard; replica 0: that is not known.
@@ -64,7 +46,7 @@ func (b *leaderBoard) forget(shard uint64) {
 	b.mu.Lock()
 	delete(b.shards, shard)
 	b.mu.Unlock()
-	b.changed.signal()
+	b.changed.Signal()
 }
 
 // raftEvents is called by one goroutine of the engine.
@@ -128,11 +110,3 @@ func (e *systemEvents) SnapshotCreated(raftio.SnapshotInfo)       {}
 func (e *systemEvents) SnapshotCompacted(raftio.SnapshotInfo)     {}
 func (e *systemEvents) LogCompacted(raftio.EntryInfo)             {}
 func (e *systemEvents) LogDBCompacted(raftio.EntryInfo)           {}
-
-// nudge puts a token into a channel that holds one, unless a token waits there already.
-func nudge(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

@@ -11,7 +11,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/hold"
 	"github.com/tierq/tierq/host/internal/room"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue/store"
 )
@@ -54,12 +56,12 @@ type fetchJob struct {
 
 func newFetchJob(c *catchUp, key replicaKey, heal bool) *fetchJob {
 	h := c.h
-	marks, _ := h.LogMarks(key.shard)
+	marks, _ := h.LogMarks(key.Shard)
 	j := &fetchJob{c: c, h: h, key: key, heal: heal, lastEntry: max(marks.Last, marks.Snapshot), began: time.Now()}
-	j.log = h.log.With(zap.Uint64("shard", key.shard), zap.Uint64("replica", key.replica), zap.Bool("heal", heal))
-	j.status.report = peer.FetchReport{Host: h.cfg.HostID, Shard: key.shard, Replica: key.replica, Heal: heal}
+	j.log = h.log.With(zap.Uint64("shard", key.Shard), zap.Uint64("replica", key.Replica), zap.Bool("heal", heal))
+	j.status.report = peer.FetchReport{Host: h.cfg.HostID, Shard: key.Shard, Replica: key.Replica, Heal: heal}
 	j.status.enter(peer.PhaseWaiting, "")
-	j.ctx, j.cancel = context.WithCancelCause(h.ctx)
+	j.ctx, j.cancel = context.WithCancelCause(h.tasks.Context())
 	return j
 }
 
@@ -72,16 +74,16 @@ func (j *fetchJob) enter(phase, reason string) {
 
 // needed is false once the replica has left, has changed its need of a heal, or has got on by Raft.
 func (j *fetchJob) needed() bool {
-	marks, _ := j.h.LogMarks(j.key.shard)
+	marks, _ := j.h.LogMarks(j.key.Shard)
 	return j.c.stays(j.key) && j.heal == j.c.needsHeal(j.key) &&
-		(j.heal || max(marks.Commit, marks.Snapshot) <= j.lastEntry && !j.c.level(j.key.shard))
+		(j.heal || max(marks.Commit, marks.Snapshot) <= j.lastEntry && !j.c.level(j.key.Shard))
 }
 
 // review ends a fetch that is no longer needed, or has passed a bound of this host's own hold.
 func (j *fetchJob) review() {
 	if !j.needed() {
 		j.cancel(errNotNeeded)
-	} else if refused := j.c.holds.Of(j.key.held()).Refused; refused != nil {
+	} else if refused := j.c.holds.Of(hold.Key(j.key)).Refused; refused != nil {
 		j.cancel(refused)
 	}
 }
@@ -89,7 +91,7 @@ func (j *fetchJob) review() {
 // until polls a condition, and returns the cause if ctx ends first.
 func until(ctx context.Context, done func() bool) error {
 	for ctx.Err() == nil && !done() {
-		pause(ctx, catchUpTick)
+		task.Pause(ctx, catchUpTick)
 	}
 	return context.Cause(ctx)
 }
@@ -107,7 +109,7 @@ func (j *fetchJob) run(ctx context.Context) {
 		j.enter(peer.PhaseWaiting, err.Error())
 		soon, cancel := context.WithTimeout(ctx, roomRetry)
 		defer cancel()
-		_ = until(soon, func() bool { return !j.needed() || j.c.level(j.key.shard) })
+		_ = until(soon, func() bool { return !j.needed() || j.c.level(j.key.Shard) })
 	default:
 		j.giveUp(ctx, err)
 	}
@@ -129,13 +131,13 @@ func (j *fetchJob) persist() error {
 			j.awaitRoom(lack)
 		default:
 			if store.IsDamaged(err) {
-				j.c.dropStage(j.key.shard)
+				j.c.dropStage(j.key.Shard)
 			}
 			if failures++; failures == fetchTries {
 				return err
 			}
 			j.enter(peer.PhaseWaiting, err.Error())
-			pause(j.ctx, fetchRetry)
+			task.Pause(j.ctx, fetchRetry)
 		}
 	}
 }
@@ -145,7 +147,7 @@ func (j *fetchJob) awaitRoom(lack *room.LackError) {
 	j.enter(peer.PhaseWaiting, lack.Error())
 	spare, since := j.h.disk.Spare(), time.Now()
 	if spare == 0 { // a stage must not keep the disk below its line
-		j.c.dropStage(j.key.shard)
+		j.c.dropStage(j.key.Shard)
 	}
 	_ = until(j.ctx, func() bool {
 		return time.Since(since) >= roomRetry || j.h.disk.Spare() >= spare+lack.Need-lack.Free
@@ -154,13 +156,13 @@ func (j *fetchJob) awaitRoom(lack *room.LackError) {
 
 // hasSource says whether a host can serve now. It cancels a job that no host will serve.
 func (j *fetchJob) hasSource() bool {
-	hosts, unable := j.h.sources(j.key.shard)
+	hosts, unable := j.h.sources(j.key.Shard)
 	standing := j.h.isolation.get(j.key)
 	_, mended := j.c.mended.Load(j.key)
 	switch {
 	case !j.heal && (standing.Quarantined || standing.Disputed):
 		j.cancel(errSuspect)
-	case mended && hasShard(j.h.Damaged(), j.key.shard):
+	case mended && hasShard(j.h.Damaged(), j.key.Shard):
 		j.cancel(errDamagedAgain)
 	case len(hosts) == 0 && unable > 0:
 		j.cancel(errOldSources)
@@ -189,7 +191,7 @@ func (j *fetchJob) try() error {
 	if err != nil {
 		return err
 	}
-	defer j.h.disk.EndFetch(j.key.shard)
+	defer j.h.disk.EndFetch(j.key.Shard)
 	s, err := j.fetch(minIndex)
 	if err != nil {
 		return err
@@ -199,8 +201,8 @@ func (j *fetchJob) try() error {
 
 // handOn gives away the lead of a damaged replica, so that its stop costs no election.
 func (j *fetchJob) handOn() {
-	run, err := j.h.running(j.key.shard)
-	if leader, _ := j.h.ownLeader(j.key.shard); err != nil || leader != run.id || run.restraint.withheld.Load() {
+	run, err := j.h.running(j.key.Shard)
+	if leader, _ := j.h.ownLeader(j.key.Shard); err != nil || leader != run.id || run.restraint.withheld.Load() {
 		return
 	}
 	if to := j.h.successor(run); to != 0 {
@@ -217,7 +219,7 @@ func (j *fetchJob) awaitHolds() (minIndex uint64, err error) {
 		still := applied == before // a replica that has just started first replays its own log
 		minIndex, before = max(applied, i.HeldFrom), applied
 		if j.heal {
-			return j.c.holds.Of(j.key.held()).Held && (!invited || i.HeldFrom != 0)
+			return j.c.holds.Of(hold.Key(j.key)).Held && (!invited || i.HeldFrom != 0)
 		}
 		j.status.setSteps(applied)
 		return still && i.HeldFrom != 0
@@ -226,14 +228,14 @@ func (j *fetchJob) awaitHolds() (minIndex uint64, err error) {
 }
 
 func (j *fetchJob) applied() uint64 {
-	if run, err := j.h.running(j.key.shard); err == nil {
+	if run, err := j.h.running(j.key.Shard); err == nil {
 		return run.applied.Load()
 	}
 	return 0
 }
 
 func (j *fetchJob) fetch(minIndex uint64) (s stateSwitch, err error) {
-	h, id := j.h, j.key.shard
+	h, id := j.h, j.key.Shard
 	var shard *store.Shard
 	if shard, err = h.states.store.Shard(id); err != nil {
 		return s, err
@@ -268,7 +270,7 @@ func (j *fetchJob) switchTo(s stateSwitch) error {
 		return err
 	}
 	s.placed = func() { j.placed(s.index) }
-	stopped, err := h.switchState(h.ctx, s)
+	stopped, err := h.switchState(h.tasks.Context(), s)
 	if err != nil {
 		return err
 	}
@@ -292,14 +294,14 @@ func (j *fetchJob) switchTo(s stateSwitch) error {
 // placed runs when the fetched state is durable, before the replica starts on it.
 func (j *fetchJob) placed(index uint64) {
 	if j.heal {
-		if hasShard(j.h.Damaged(), j.key.shard) {
+		if hasShard(j.h.Damaged(), j.key.Shard) {
 			j.c.mended.Store(j.key, true)
 		}
-		j.h.troubles.forget(j.key.shard)
+		j.h.troubles.forget(j.key.Shard)
 		_ = j.h.isolation.markUnproven(j.key, index, true) // until the mark is written, a restart heals again
 	}
 	if j.h.cfg.OnInstalled != nil {
-		j.h.cfg.OnInstalled(j.key.shard)
+		j.h.cfg.OnInstalled(j.key.Shard)
 	}
 }
 
@@ -309,7 +311,7 @@ func (j *fetchJob) replay(ctx context.Context) {
 	_ = until(ctx, func() bool {
 		j.status.setSteps(j.applied())
 		_, behindAgain := j.c.invitation(j.key)
-		return behindAgain || j.c.level(j.key.shard) || !j.c.stays(j.key) || j.c.holds.Of(j.key.held()).Refused != nil
+		return behindAgain || j.c.level(j.key.Shard) || !j.c.stays(j.key) || j.c.holds.Of(hold.Key(j.key)).Refused != nil
 	})
 }
 
@@ -318,7 +320,7 @@ func (j *fetchJob) giveUp(ctx context.Context, why error) {
 	j.c.givenUp.Add(1)
 	j.log.Warn("a replica gives its fetch up: Raft's stream follows, or a rebuild in place of a heal",
 		event.Is("catch-up-given-up"), zap.Error(why))
-	j.c.dropStage(j.key.shard)
+	j.c.dropStage(j.key.Shard)
 	j.enter(peer.PhaseGivenUp, why.Error())
 	j.h.poke()
 	since := time.Now()

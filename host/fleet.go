@@ -19,9 +19,12 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/host/peer/peerv1"
 	"github.com/tierq/tierq/internal/advice"
+	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -38,37 +41,11 @@ const (
 
 // Fleet returns the fleet's id, zero while this host knows none.
 func (h *RaftHost) Fleet() catalog.FleetID {
-	id, err := catalog.ParseFleetID(h.fleetName())
+	id, err := catalog.ParseFleetID(h.identity.Fleet())
 	if err != nil {
 		panic("BUG: the host's identity has fleet " + err.Error())
 	}
 	return id
-}
-
-func (h *RaftHost) fleetName() string {
-	h.identityMu.Lock()
-	defer h.identityMu.Unlock()
-	return h.identity.Fleet
-}
-
-// catalogMembers returns the members of shard 1 as this host's identity has them.
-func (h *RaftHost) catalogMembers() []catalog.Replica {
-	h.identityMu.Lock()
-	defer h.identityMu.Unlock()
-	return h.identity.members()
-}
-
-// updateIdentity changes the identity, durably.
-func (h *RaftHost) updateIdentity(change func(*identity)) error {
-	h.identityMu.Lock()
-	defer h.identityMu.Unlock()
-	next := h.identity
-	change(&next)
-	if err := writeIdentity(h.cfg.DataDir, next); err != nil {
-		return err
-	}
-	h.identity = next
-	return nil
 }
 
 // joinFleet brings a new host into a fleet, or forms one, and registers the host.
@@ -77,13 +54,13 @@ func (h *RaftHost) updateIdentity(change func(*identity)) error {
 // that exists is known to at least one of them, even if another has lost its data. A member whose data are gone is thereby told
 // of the fleet, and does not vote again.
 func (h *RaftHost) joinFleet(ctx context.Context) {
-	if h.fleetName() == "" && len(h.catalogMembers()) == 0 {
+	if h.identity.Fleet() == "" && len(h.identity.Members()) == 0 {
 		if !h.findFleet(ctx) {
 			return
 		}
 	}
 	h.poke()
-	if h.fleetName() == "" && !h.initFleet(ctx) {
+	if h.identity.Fleet() == "" && !h.initFleet(ctx) {
 		return
 	}
 	close(h.formed)
@@ -96,11 +73,11 @@ func (h *RaftHost) joinFleet(ctx context.Context) {
 // checkFleet refuses to start with the data of one fleet among the hosts of another: their replicas would mix. Hosts that do
 // not answer cannot tell, and are asked again with every request.
 func (h *RaftHost) checkFleet() error {
-	own := h.fleetName()
+	own := h.identity.Fleet()
 	if own == "" {
 		return nil
 	}
-	for id, a := range h.helloAll(h.ctx) {
+	for id, a := range h.helloAll(h.tasks.Context()) {
 		if a.FleetId != "" && a.FleetId != own {
 			spec, _ := h.cfg.host(id)
 			return fmt.Errorf("data directory %s belongs to fleet %s, but host %d at %s belongs to fleet %s: check the list of hosts and the data directory",
@@ -114,20 +91,15 @@ func (h *RaftHost) checkFleet() error {
 // that is where it was at the last start is no copy, and this process holds its lock; one that was moved waits until no other process is
 // heard of as this host.
 func (h *RaftHost) checkAlone() error {
-	here, err := placeOf(h.cfg.DataDir)
-	if err != nil {
+	if moved, err := datadir.Moved(h.cfg.DataDir); err != nil || !moved {
 		return err
 	}
-	path := filepath.Join(h.cfg.DataDir, placeFile)
-	if last, err := os.ReadFile(path); err == nil && string(last) == here {
-		return nil
-	}
-	if h.fleetName() != "" {
+	if h.identity.Fleet() != "" {
 		if err := h.awaitAlone(); err != nil {
 			return err
 		}
 	}
-	return replaceFile(path, []byte(here))
+	return datadir.Settle(h.cfg.DataDir)
 }
 
 // awaitAlone asks the other hosts until the former process must have become silent.
@@ -135,7 +107,7 @@ func (h *RaftHost) awaitAlone() error {
 	deadline := time.Now().Add(2*h.cfg.Silence + helloTimeout)
 	for {
 		heardBy, from := uint64(0), ""
-		for id, a := range h.helloAll(h.ctx) {
+		for id, a := range h.helloAll(h.tasks.Context()) {
 			if a.OtherProcessId != 0 {
 				heardBy, from = id, a.OtherProcessFrom
 			}
@@ -147,7 +119,7 @@ func (h *RaftHost) awaitAlone() error {
 			return code.New(code.HostRefused, "host %d runs already: host %d hears it from %s, and data directory %s was copied or moved since its last start: "+
 				"stop the other process, or give this machine an id and an empty data directory of its own", h.cfg.HostID, heardBy, from, h.cfg.DataDir)
 		}
-		pause(h.ctx, joinPause)
+		task.Pause(h.tasks.Context(), joinPause)
 	}
 }
 
@@ -157,9 +129,9 @@ func (h *RaftHost) findFleet(ctx context.Context) bool {
 	members := h.cfg.catalogMembers()
 	said, reminded := "", time.Time{}
 	for ctx.Err() == nil {
-		found, err := h.askFleet(ctx, members)
+		fleet, found, err := h.askFleet(ctx, members)
 		if err == nil {
-			if err = h.updateIdentity(found); err == nil {
+			if err = h.identity.SetFleet(fleet, found); err == nil {
 				return true
 			}
 		}
@@ -167,13 +139,13 @@ func (h *RaftHost) findFleet(ctx context.Context) bool {
 			said, reminded = text, time.Now()
 			h.log.Info("waiting to join a fleet", zap.String("because", text))
 		}
-		pause(ctx, joinPause)
+		task.Pause(ctx, joinPause)
 	}
 	return false
 }
 
 // askFleet asks all hosts once. It returns what the identity becomes, or why it cannot be told yet.
-func (h *RaftHost) askFleet(ctx context.Context, members []catalog.Replica) (func(*identity), error) {
+func (h *RaftHost) askFleet(ctx context.Context, members []catalog.Replica) (string, []catalog.Replica, error) {
 	answers := h.helloAll(ctx)
 	var known *peerv1.HelloResponse
 	for _, a := range answers {
@@ -181,15 +153,15 @@ func (h *RaftHost) askFleet(ctx context.Context, members []catalog.Replica) (fun
 			continue
 		}
 		if known != nil && known.FleetId != a.FleetId {
-			return nil, fmt.Errorf("host %d belongs to fleet %s and host %d to fleet %s: check the list of hosts", known.HostId, known.FleetId, a.HostId, a.FleetId)
+			return "", nil, fmt.Errorf("host %d belongs to fleet %s and host %d to fleet %s: check the list of hosts", known.HostId, known.FleetId, a.HostId, a.FleetId)
 		}
 		known = a
 	}
 	if known != nil {
-		return func(id *identity) { id.Fleet = known.FleetId; id.setMembers(membersOf(known)) }, nil
+		return known.FleetId, membersOf(known), nil
 	}
 	if !slices.ContainsFunc(members, func(r catalog.Replica) bool { return r.HostID == h.cfg.HostID && r.Birth == catalog.BirthInitial }) {
-		return nil, errors.New("no host that was reached knows a fleet")
+		return "", nil, errors.New("no host that was reached knows a fleet")
 	}
 	var missing []string
 	for _, r := range members {
@@ -201,13 +173,13 @@ func (h *RaftHost) askFleet(ctx context.Context, members []catalog.Replica) (fun
 			spec, _ := h.cfg.host(r.HostID)
 			missing = append(missing, fmt.Sprintf("host %d at %s", r.HostID, spec.PeerAddr))
 		} else if !slices.Equal(membersOf(a), members) {
-			return nil, fmt.Errorf("host %d has another list of hosts, from which other members of the catalog follow: make the lists equal", r.HostID)
+			return "", nil, fmt.Errorf("host %d has another list of hosts, from which other members of the catalog follow: make the lists equal", r.HostID)
 		}
 	}
 	if len(missing) > 0 {
-		return nil, fmt.Errorf("a new fleet is formed when its first full hosts have reached one another, and there is no answer from %s", strings.Join(missing, ", "))
+		return "", nil, fmt.Errorf("a new fleet is formed when its first full hosts have reached one another, and there is no answer from %s", strings.Join(missing, ", "))
 	}
-	return func(id *identity) { id.setMembers(members) }, nil
+	return "", members, nil
 }
 
 // helloAll asks every other host of the list who it is, at the address that the list has.
@@ -237,17 +209,18 @@ func (h *RaftHost) helloAll(ctx context.Context) map[uint64]*peerv1.HelloRespons
 }
 
 func membersOf(a *peerv1.HelloResponse) []catalog.Replica {
-	var id identity
+	var members []catalog.Replica
 	for _, m := range a.Members {
-		id.Catalog = append(id.Catalog, identityMember{Replica: m.ReplicaId, HostID: m.HostId, Birth: uint8(m.Birth)})
+		members = append(members,
+			catalog.Replica{ID: queue.ReplicaID(m.ReplicaId), HostID: m.HostId, Birth: catalog.Birth(m.Birth)})
 	}
-	return id.members()
+	return members
 }
 
 // initFleet gives the fleet its id, through the catalog's replica on this host, which the reconcile loop starts. Every initial member
 // proposes one, and the first wins.
 func (h *RaftHost) initFleet(ctx context.Context) bool {
-	c := &catalog.InitFleet{Members: h.catalogMembers()}
+	c := &catalog.InitFleet{Members: h.identity.Members()}
 	if _, err := crand.Read(c.FleetID[:]); err != nil {
 		panic("FATAL: random numbers: " + err.Error())
 	}
@@ -262,13 +235,13 @@ func (h *RaftHost) initFleet(ctx context.Context) bool {
 			err = r.Err()
 		}
 		if err == nil {
-			if err = h.updateIdentity(func(id *identity) { id.Fleet = r.Fleet.String() }); err == nil {
+			if err = h.identity.SetFleet(r.Fleet.String(), c.Members); err == nil {
 				h.log.Info("the fleet is formed", event.Is("fleet-formed"), zap.Stringer("fleet", r.Fleet))
 				return true
 			}
 		}
 		h.log.Debug("the fleet has no id yet", zap.Error(err))
-		pause(ctx, min(joinPause, h.cfg.RTT))
+		task.Pause(ctx, min(joinPause, h.cfg.RTT))
 	}
 	return false
 }
@@ -278,7 +251,7 @@ func (h *RaftHost) register(ctx context.Context) bool {
 	want := h.ownHost()
 	said := ""
 	for ctx.Err() == nil {
-		r, err := h.ProposeCatalog(ctx, &catalog.JoinHost{Host: want, Incarnation: h.incarnation()})
+		r, err := h.ProposeCatalog(ctx, &catalog.JoinHost{Host: want, Incarnation: h.identity.Incarnation()})
 		if err == nil {
 			err = r.Err()
 		}
@@ -294,19 +267,9 @@ func (h *RaftHost) register(ctx context.Context) bool {
 			said = text
 			h.log.Warn("this host cannot register in the catalog yet", zap.Error(err))
 		}
-		pause(ctx, joinPause)
+		task.Pause(ctx, joinPause)
 	}
 	return false
-}
-
-// pause waits, or until ctx ends.
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }
 
 // Catalog returns the newest catalog that this host has seen; never nil. Before the fleet is formed it is empty.
@@ -315,11 +278,11 @@ func (h *RaftHost) Catalog() *catalog.View { return h.view.Load() }
 // AwaitCatalog returns nil once Catalog has at least a version.
 func (h *RaftHost) AwaitCatalog(ctx context.Context, version uint64) error {
 	for {
-		changed := h.changed.wait()
+		changed := h.changed.Next()
 		if h.Catalog().Version() >= version {
 			return nil
 		}
-		if err := h.await(ctx, changed); err != nil {
+		if err := h.tasks.Await(ctx, changed); err != nil {
 			return err
 		}
 	}
@@ -346,7 +309,7 @@ func (h *RaftHost) setView(v *catalog.View) {
 	if h.cfg.OnCatalog != nil {
 		h.cfg.OnCatalog(v)
 	}
-	h.changed.signal()
+	h.changed.Signal()
 	h.poke()
 }
 
@@ -359,7 +322,7 @@ func (h *RaftHost) followCatalog(ctx context.Context) {
 			h.followOwn(ctx)
 		} else if err := h.watchCatalog(ctx); err != nil {
 			h.log.Debug("the catalog cannot be watched now", zap.Error(err))
-			pause(ctx, joinPause)
+			task.Pause(ctx, joinPause)
 		}
 		if v := h.Catalog(); v.Version() > h.copied && time.Since(written) > copyInterval {
 			h.copyCatalog(v)
@@ -431,7 +394,7 @@ const watchWait = 5 * time.Second
 
 // watchCatalog asks one host for a newer catalog. It returns nil without one when the wait ended.
 func (h *RaftHost) watchCatalog(ctx context.Context) error {
-	if h.fleetName() == "" {
+	if h.identity.Fleet() == "" {
 		select {
 		case <-h.formed:
 		case <-h.applied: // this host's own replica has begun
@@ -452,7 +415,7 @@ func (h *RaftHost) watchCatalogAt(ctx context.Context, hostID uint64) error {
 	defer outrun.Wait()
 	defer cancel()
 	outrun.Go(func() { // The watched host may hang, or lag.
-		for pause(ctx, h.cfg.ReportInterval); ctx.Err() == nil; pause(ctx, h.cfg.ReportInterval) {
+		for task.Pause(ctx, h.cfg.ReportInterval); ctx.Err() == nil; task.Pause(ctx, h.cfg.ReportInterval) {
 			if _, newer := h.newerCatalog(); newer && (!h.peers.Answers(hostID) ||
 				h.peers.CatalogVersion(hostID) <= h.Catalog().Version()) {
 				cancel()
@@ -509,7 +472,7 @@ func (h *RaftHost) catalogHost() (uint64, error) {
 
 // copyCatalog writes this host's copy of the catalog, for its next start. A copy that cannot be written is tried again.
 func (h *RaftHost) copyCatalog(v *catalog.View) {
-	if err := replaceFile(filepath.Join(h.cfg.DataDir, catalogFile), catalog.EncodeView(v)); err != nil {
+	if err := datadir.ReplaceFile(filepath.Join(h.cfg.DataDir, datadir.CatalogFile), catalog.EncodeView(v)); err != nil {
 		h.log.Warn("the copy of the catalog cannot be written", zap.Error(err))
 		return
 	}
@@ -518,7 +481,7 @@ func (h *RaftHost) copyCatalog(v *catalog.View) {
 
 // loadCatalogCopy reads the copy; a damaged one is as good as none, since the fleet has the original.
 func (h *RaftHost) loadCatalogCopy() error {
-	path := filepath.Join(h.cfg.DataDir, catalogFile)
+	path := filepath.Join(h.cfg.DataDir, datadir.CatalogFile)
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -531,8 +494,8 @@ func (h *RaftHost) loadCatalogCopy() error {
 		h.log.Warn("the copy of the catalog is not used", zap.String("path", path), zap.Error(err))
 		return nil
 	}
-	if fleet := v.Fleet().String(); fleet != h.identity.Fleet {
-		return fmt.Errorf("data directory %s belongs to fleet %s, but its %s is of fleet %s: remove that file", h.cfg.DataDir, h.identity.Fleet, catalogFile, fleet)
+	if fleet := v.Fleet().String(); fleet != h.identity.Fleet() {
+		return fmt.Errorf("data directory %s belongs to fleet %s, but its %s is of fleet %s: remove that file", h.cfg.DataDir, h.identity.Fleet(), datadir.CatalogFile, fleet)
 	}
 	h.copied = v.Version()
 	h.view.Store(v)
@@ -546,7 +509,7 @@ func (h *RaftHost) loadCatalogCopy() error {
 func (h *RaftHost) ProposeCatalog(ctx context.Context, c catalog.Command) (catalog.Result, error) {
 	ctx, cancel := h.deadline(ctx)
 	defer cancel()
-	if err := h.await(ctx, h.formed); err != nil {
+	if err := h.tasks.Await(ctx, h.formed); err != nil {
 		return catalog.Result{}, err
 	}
 	if err := h.levelFor(ctx, c); err != nil {
@@ -574,8 +537,8 @@ func (h *RaftHost) proposeUntilAnswered(ctx context.Context, c catalog.Command) 
 			e = &code.Error{Code: code.Internal, Effect: code.EffectMaybe, Cause: err}
 		}
 		effect = max(effect, e.Effect)
-		if ctx.Err() == nil && h.ctx.Err() == nil && worthRepeating(e) {
-			pause(ctx, 20*time.Millisecond)
+		if ctx.Err() == nil && !h.tasks.Stopped() && worthRepeating(e) {
+			task.Pause(ctx, 20*time.Millisecond)
 			continue
 		}
 		e.Effect = effect
@@ -686,7 +649,7 @@ func (h *RaftHost) CreateQueue(ctx context.Context, c catalog.CreateQueue) (cata
 	}
 	begin := time.Now()
 	for {
-		changed := h.changed.wait()
+		changed := h.changed.Next()
 		waitable := h.unregistered() && time.Since(begin) < registrationWait
 		r, err := h.ProposeCatalog(ctx, &c)
 		if err == nil {
@@ -705,7 +668,7 @@ func (h *RaftHost) CreateQueue(ctx context.Context, c catalog.CreateQueue) (cata
 func (h *RaftHost) changedWithin(ctx context.Context, c <-chan struct{}, d time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
-	return h.await(ctx, c) == nil
+	return h.tasks.Await(ctx, c) == nil
 }
 
 // unregistered says whether the catalog lacks a host of the list.
@@ -733,8 +696,8 @@ var _ peer.Backend = (*peerBackend)(nil)
 
 func (b *peerBackend) Identity() peer.Identity {
 	h := b.h
-	id := peer.Identity{HostID: h.cfg.HostID, Fleet: h.fleetName()}
-	members := h.catalogMembers()
+	id := peer.Identity{HostID: h.cfg.HostID, Fleet: h.identity.Fleet()}
+	members := h.identity.Members()
 	if len(members) == 0 {
 		members = h.cfg.catalogMembers()
 	}

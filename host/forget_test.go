@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/datadir"
 )
 
 // traces lists what a host has of shards other than the catalog.
@@ -24,11 +25,9 @@ func traces(h *RaftHost) (found []string) {
 	for _, shard := range h.Catalog().ShardsOf(h.HostID()) {
 		note("catalog", shard)
 	}
-	h.journal.mu.Lock()
-	for key := range h.journal.replicas {
-		note("journal", key.shard)
+	for _, key := range h.journal.Where(func(replicaKey, datadir.ReplicaRecord) bool { return true }) {
+		note("journal", key.Shard)
 	}
-	h.journal.mu.Unlock()
 	h.registry.mu.RLock()
 	for replica := range h.registry.replicas {
 		note("registry", replica.ShardID)
@@ -68,44 +67,23 @@ func TestDeletedQueuesLeaveNothing(t *testing.T) {
 
 	f.stop(3)
 	dir := f.config(3).DataDir
-	require.NoError(t, os.WriteFile(filepath.Join(dir, catalogFile), outdated, 0o600))
-	j, err := openJournal(dir, false)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, datadir.CatalogFile), outdated, 0o600))
+	j, err := datadir.OpenJournal(dir, false)
 	require.NoError(t, err)
-	for _, key := range j.without(f.hosts[1].Catalog().Forgotten) {
-		j.forget(key)
+	for i := range uint64(300) { // as after many more deletions
+		require.NoError(t, j.Record(replicaKey{Shard: shard, Replica: 100 + i}, datadir.StepUp, 0))
 	}
-	require.NoError(t, j.close())
-	require.NoError(t, replaceFile(j.path, j.encode())) // as after many more deletions
+	for _, key := range j.Without(f.hosts[1].Catalog().Forgotten) {
+		j.Forget(key)
+	}
+	require.NoError(t, j.Shorten())
+	require.NoError(t, j.Close())
+	j, err = datadir.OpenJournal(dir, false)
+	require.NoError(t, err)
+	require.Empty(t, j.Without(f.hosts[1].Catalog().Forgotten))
+	require.NoError(t, j.Close())
 	f.start(3)
 	awaitNothing()
 	_, runs := f.hosts[3].SelfReplica(shard)
 	require.False(t, runs)
-}
-
-func TestJournalShortensWhileOpen(t *testing.T) {
-	dir := t.TempDir()
-	j, err := openJournal(dir, false)
-	require.NoError(t, err)
-	stays, later := replicaKey{1, 1}, replicaKey{2, 1}
-	for _, s := range []step{stepBorn, stepStarted, stepStarting} {
-		require.NoError(t, j.record(stays, s, 7))
-	}
-	for shard := uint64(10); shard < 200; shard++ {
-		require.NoError(t, j.record(replicaKey{shard, 1}, stepUp, 0))
-	}
-	for _, key := range j.without(func(uint64) bool { return true }) {
-		j.forget(key)
-	}
-	require.NoError(t, j.shorten())
-	require.NoError(t, j.record(later, stepBorn, 8))
-	require.NoError(t, j.close())
-	info, err := os.Stat(filepath.Join(dir, journalFile))
-	require.NoError(t, err)
-	require.EqualValues(t, len(journalMagic)+4*journalRecordBytes, info.Size())
-
-	j, err = openJournal(dir, true)
-	require.NoError(t, err)
-	want := map[replicaKey]replicaRecord{stays: {nonce: 7, begun: true, starts: 1}, later: {nonce: 8}}
-	require.Equal(t, want, j.replicas)
-	require.NoError(t, j.close())
 }

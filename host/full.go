@@ -11,6 +11,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/replica"
 	"github.com/tierq/tierq/queue/store"
@@ -21,7 +23,7 @@ type states struct {
 	h     *RaftHost
 	store *store.Store
 	// faults wakes blameDamage.
-	faults chan struct{}
+	faults task.Bell
 }
 
 // openStates opens the store of a full host.
@@ -29,7 +31,7 @@ func openStates(dir string, h *RaftHost) (*states, error) {
 	if err := h.mayGiveUpStore(dir); err != nil {
 		return nil, err
 	}
-	faults := make(chan struct{}, 1)
+	faults := task.NewBell()
 	s, err := h.troubles.openStore(dir, func() (*store.Store, error) {
 		return store.Open(dir, store.Options{
 			MaxOpenFiles:      h.cfg.StoreOpenFiles,
@@ -39,7 +41,7 @@ func openStates(dir string, h *RaftHost) (*states, error) {
 			Logger:            h.log.Named("store").Sugar(),
 			OnBackgroundError: func(err error) {
 				h.log.Error("the store has a fault", zap.Error(err))
-				nudge(faults)
+				faults.Ring()
 			},
 			GuardRepair: h.guardRepair,
 		})
@@ -52,11 +54,11 @@ func openStates(dir string, h *RaftHost) (*states, error) {
 
 // options says what a replica's state machine tells the host.
 func (s *states) options(run *running) replica.Options {
-	h, key := s.h, replicaKey{run.shard, uint64(run.id)}
+	h, key := s.h, replicaKey{Shard: run.shard, Replica: uint64(run.id)}
 	return replica.Options{
 		Store:       s.store,
 		Installer:   fittingInstaller{h.cfg.Installer, h, key},
-		EvidenceDir: filepath.Join(h.cfg.DataDir, evidenceDir),
+		EvidenceDir: filepath.Join(h.cfg.DataDir, datadir.EvidenceDir),
 		OnOpen:      func(_, _ uint64, m *queue.QueueStateMachine) { h.opened(run, m) },
 		OnApplied:   func(_, _ uint64, a queue.Applied) { h.appliedUpdate(run, a) },
 		OnInstalled: func(_, _ uint64, _ queue.Index) { h.installed(run) },

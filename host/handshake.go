@@ -163,7 +163,7 @@ func (g *gatekeeper) chunks(next raftio.ChunkHandler) raftio.ChunkHandler {
 
 // checkCert says whether a certificate is that of a host, 0 for any of the fleet.
 func (h *RaftHost) checkCert(cert *x509.Certificate, hostID uint64) error {
-	return certs.CheckHost(cert, h.fleetName(), hostID, h.cfg.RequireHostIDs)
+	return certs.CheckHost(cert, h.identity.Fleet(), hostID, h.cfg.RequireHostIDs)
 }
 
 // checkSource checks the certificate of who sends Raft messages; an empty source is a stream of chunks, which name no host.

@@ -25,7 +25,7 @@ func (h *RaftHost) needsSound(shard uint64, id queue.ReplicaID) *code.Error {
 	}
 	damaged := h.troubles.damagedInFleet(h.Catalog())
 	remains := func(r catalog.Replica) bool {
-		return r.ID != id && h.runs(shard, r.ID, r.HostID) && !slices.Contains(damaged, replicaKey{shard, uint64(r.ID)})
+		return r.ID != id && h.runs(shard, r.ID, r.HostID) && !slices.Contains(damaged, replicaKey{Shard: shard, Replica: uint64(r.ID)})
 	}
 	if slices.ContainsFunc(h.soundReplicas(shard), remains) && !h.Halted(shard) {
 		return nil
@@ -103,7 +103,7 @@ func (h *RaftHost) heals(v *catalog.View) (plan []catalog.Planned) {
 	for _, shard := range slices.Sorted(maps.Keys(table)) {
 		for _, s := range table[shard] {
 			m, ok := v.PlanRebuild(shard, queue.ReplicaID(s.Replica), "quarantined", h.mayReceive)
-			if ok && s.Heal && !h.catchUp.healsInPlace(replicaKey{shard, s.Replica}) {
+			if ok && s.Heal && !h.catchUp.healsInPlace(replicaKey{Shard: shard, Replica: s.Replica}) {
 				plan = append(plan, m)
 			}
 		}
@@ -141,7 +141,7 @@ func (h *RaftHost) onePerShard(plan []catalog.Planned) (out []catalog.Planned) {
 // whole log. A large state then comes from all replicas. In a dispute, a replay could bring back the discarded side.
 func (h *RaftHost) fillFromState(m catalog.Move) error {
 	serving := h.ServingSide(m.Shard)
-	if serving == 0 && !h.outbound.mayInvite(replicaKey{m.Shard, uint64(m.To)}) || !h.isFull(m.Shard, uint64(m.To)) {
+	if serving == 0 && !h.outbound.mayInvite(replicaKey{Shard: m.Shard, Replica: uint64(m.To)}) || !h.isFull(m.Shard, uint64(m.To)) {
 		return nil
 	}
 	own, _ := h.SelfReplica(m.Shard)

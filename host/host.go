@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -19,22 +18,15 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/host/internal/flow"
 	"github.com/tierq/tierq/host/internal/room"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/wal"
 	"github.com/tierq/tierq/witness"
-)
-
-// The directories and files of a data directory, beside LOCK, identity.json and replicas.journal.
-const (
-	raftDir     = "raft"         // the engine's own: snapshots, and a stock log
-	walDir      = "wal"          // the Raft log
-	stateDir    = "state"        // the store of the full replicas
-	evidenceDir = "evidence"     // entries that could not be applied
-	catalogFile = "catalog.copy" // the catalog as this host last saw it
 )
 
 // maxInMemLogBytes is how much of a replica's log may wait in memory; more proposals are refused with BACKPRESSURE.
@@ -49,9 +41,9 @@ type RaftHost struct {
 	cfg      Config
 	log      *zap.Logger
 	resident *resident
-	lock     *dirLock
-	crash    *os.File // what the process says when it panics
-	journal  *journal
+	lock     *datadir.Lock
+	crash    *datadir.CrashFile
+	journal  *datadir.Journal
 	lineage  ancestry
 	nodeHost *dragonboat.NodeHost
 	registry *Registry
@@ -80,16 +72,15 @@ type RaftHost struct {
 
 	viewMu  sync.Mutex                   // orders changes of view
 	view    atomic.Pointer[catalog.View] // never nil
-	changed *broadcast                   // a newer view
+	changed *task.Broadcast              // a newer view
 	copied  uint64                       // version of the copy on disk; of followCatalog
 	turn    atomic.Uint64                // which host of the catalog is asked next
-	wake    chan struct{}                // the reconcile loop has something to do
-	applied chan struct{}                // this host's replica of the catalog has changed, or begun
+	wake    task.Bell                    // the reconcile loop has something to do
+	applied task.Bell                    // this host's replica of the catalog has changed, or begun
 	formed  chan struct{}                // closed when the fleet id is known
 	ready   chan struct{}                // closed when this host is registered in the catalog
 
-	identityMu sync.Mutex
-	identity   identity
+	identity datadir.Identity
 
 	// Lock order: startMu, then one of shardMu.
 	startMu  sync.RWMutex   // held for writing by a start that must be alone
@@ -98,7 +89,6 @@ type RaftHost struct {
 
 	conflictAt atomic.Int64 // unix seconds of the last report
 
-	begun   time.Time
 	leaving sync.Map // replicaKey → since when its homes are being handed over, where this host leads
 	// beforeMoveReport, if not nil, may keep a move's report from the catalog: a test's crash.
 	beforeMoveReport func(catalog.Move, catalog.MoveEvent) error
@@ -111,10 +101,7 @@ type RaftHost struct {
 
 	suspectOnce sync.Once // the log has met damage
 
-	// Background work, all of which ends with ctx.
-	ctx    context.Context
-	cancel context.CancelFunc
-	tasks  sync.WaitGroup
+	tasks *task.Group
 
 	startOnce sync.Once
 	closeOnce sync.Once
@@ -178,17 +165,16 @@ func newRaftHost(cfg Config) *RaftHost {
 		cfg:     cfg,
 		log:     cfg.Logger,
 		leaders: newLeaderBoard(),
-		changed: newBroadcast(),
-		wake:    make(chan struct{}, 1),
-		applied: make(chan struct{}, 1),
+		changed: task.NewBroadcast(),
+		wake:    task.NewBell(),
+		applied: task.NewBell(),
 		gate:    newGate(),
 		formed:  make(chan struct{}),
 		ready:   make(chan struct{}),
-		begun:   time.Now(),
+		tasks:   task.NewGroup(),
 		refused: make(chan struct{}),
 	}
-	h.ctx, h.cancel = context.WithCancel(context.Background())
-	h.resident = &resident{log: h.log, fleet: h.fleetName}
+	h.resident = &resident{log: h.log, fleet: h.identity.Fleet}
 	h.copies, h.endings, h.troubles = newCopies(h), newEndings(h), newTroubles(h)
 	h.isolation = newIsolation(h)
 	h.catchUp = newCatchUp(h)
@@ -207,21 +193,21 @@ func newRaftHost(cfg Config) *RaftHost {
 
 // openData takes the directory and what is in it but the engine.
 func (h *RaftHost) openData() (err error) {
-	if h.lock, err = lockDir(h.cfg.DataDir); err != nil {
+	if h.lock, err = datadir.LockDir(h.cfg.DataDir); err != nil {
 		return err
 	}
 	if err := h.makeRoomToStart(); err != nil {
 		return err
 	}
 	self, _ := h.cfg.self()
-	if h.identity, err = openIdentity(h.cfg.DataDir, self); err != nil {
+	if err := h.identity.Open(h.cfg.DataDir, self.ID, self.Role); err != nil {
 		return err
 	}
-	panicked, err := h.openCrashFile()
-	if err != nil {
+	var panicked bool
+	if h.crash, panicked, err = datadir.OpenCrashFile(h.cfg.DataDir, h.log); err != nil {
 		return err
 	}
-	if h.journal, err = openJournal(h.cfg.DataDir, panicked); err != nil {
+	if h.journal, err = datadir.OpenJournal(h.cfg.DataDir, panicked); err != nil {
 		return err
 	}
 	if err := h.openLineage(); err != nil {
@@ -234,7 +220,7 @@ func (h *RaftHost) openData() (err error) {
 		return err
 	}
 	if self.Role == catalog.HostFull {
-		h.states, err = openStates(filepath.Join(h.cfg.DataDir, stateDir), h)
+		h.states, err = openStates(filepath.Join(h.cfg.DataDir, datadir.StoreDir), h)
 	}
 	return err
 }
@@ -261,7 +247,7 @@ func (h *RaftHost) openPeers() (err error) {
 	h.peers = peer.New(peer.Config{
 		HostID:       h.cfg.HostID,
 		Listener:     listener,
-		Fleet:        h.fleetName,
+		Fleet:        h.identity.Fleet,
 		Address:      h.book.peer,
 		Wall:         h.cfg.WallClock,
 		Boot:         h.cfg.BootClock,
@@ -303,7 +289,7 @@ func (h *RaftHost) openEngine() error {
 		return err
 	}
 	h.log.Debug("engine settings", zap.Any("settings", settings))
-	dir := filepath.Join(h.cfg.DataDir, raftDir)
+	dir := filepath.Join(h.cfg.DataDir, datadir.RaftDir)
 	if former, err := AdoptHostname(dir); err != nil {
 		return err
 	} else if former != "" {
@@ -392,33 +378,24 @@ func checkListen(address string) error {
 func (h *RaftHost) Start() {
 	h.startOnce.Do(func() {
 		h.peers.Start()
-		h.goTask(h.joinFleet)
-		h.goTask(h.followCatalog)
-		h.goTask(h.troubles.run)
-		h.goTask(h.blameDamage)
-		h.goTask(h.reconcileLoop)
-		h.goTask(h.forgetShards)
-		h.goTask(h.findHosts)
-		h.goTask(h.endings.run)
-		h.goTask(h.inbound.run)
-		h.goTask(h.keepReserve)
-		h.goTask(h.trimLog)
-		h.goTask(h.keepLineage)
-		h.goTask(h.freeDamagedLogs)
-		h.goTask(h.isolation.run)
-		h.goTask(h.catchUp.run)
-		h.goTask(h.sleep.watch)
-		h.goTask(h.sleep.pulses.run)
+		h.tasks.Go(h.joinFleet)
+		h.tasks.Go(h.followCatalog)
+		h.tasks.Go(h.troubles.run)
+		h.tasks.Go(h.blameDamage)
+		h.tasks.Go(h.reconcileLoop)
+		h.tasks.Go(h.forgetShards)
+		h.tasks.Go(h.findHosts)
+		h.tasks.Go(h.endings.run)
+		h.tasks.Go(h.inbound.run)
+		h.tasks.Go(h.keepReserve)
+		h.tasks.Go(h.trimLog)
+		h.tasks.Go(h.keepLineage)
+		h.tasks.Go(h.freeDamagedLogs)
+		h.tasks.Go(h.isolation.run)
+		h.tasks.Go(h.catchUp.run)
+		h.tasks.Go(h.sleep.watch)
+		h.tasks.Go(h.sleep.pulses.run)
 	})
-}
-
-// goTask runs f until it returns; it must when h.ctx ends.
-func (h *RaftHost) goTask(f func(context.Context)) {
-	h.tasks.Add(1)
-	go func() {
-		defer h.tasks.Done()
-		f(h.ctx)
-	}()
 }
 
 // Close stops the host's replicas and releases everything. It may be called more than once, and before Start.
@@ -430,7 +407,7 @@ func (h *RaftHost) Close() error {
 // release closes what is open, in the order in which it is used. Background work ends before the engine: it calls it.
 func (h *RaftHost) release() error {
 	defer residents.remove(h.resident)
-	h.cancel()
+	h.tasks.Stop()
 	h.catalog.Release()
 	var errs []error
 	if h.peers != nil {
@@ -446,12 +423,14 @@ func (h *RaftHost) release() error {
 		errs = append(errs, h.states.close())
 	}
 	if h.journal != nil {
-		errs = append(errs, h.journal.close())
+		errs = append(errs, h.journal.Close())
 	}
 	h.closeLineage()
-	h.closeCrashFile()
+	if h.crash != nil {
+		h.crash.Close()
+	}
 	if h.lock != nil {
-		errs = append(errs, h.lock.release())
+		errs = append(errs, h.lock.Release())
 	}
 	return errors.Join(errs...)
 }
@@ -512,8 +491,8 @@ func (h *RaftHost) AwaitReady(ctx context.Context) error {
 		return h.refusal
 	case <-ctx.Done():
 		return &code.Error{Code: code.DeadlineExceeded, Effect: code.EffectNone, Text: h.notReady(), Cause: ctx.Err()}
-	case <-h.ctx.Done():
-		return shuttingDown()
+	case <-h.tasks.Context().Done():
+		return task.ShuttingDown()
 	}
 }
 
@@ -543,14 +522,10 @@ func (h *RaftHost) notReady() string {
 	}
 }
 
-func shuttingDown() *code.Error {
-	return code.New(code.ShuttingDown, "%s", code.ShuttingDown.Info().Text)
-}
-
 // running returns this host's replica of a shard.
 func (h *RaftHost) running(shard uint64) (*running, error) {
-	if h.ctx.Err() != nil {
-		return nil, shuttingDown()
+	if h.tasks.Stopped() {
+		return nil, task.ShuttingDown()
 	}
 	r, ok := h.replicas.Load(shard)
 	if !ok || r.(*running).witness {
@@ -615,3 +590,5 @@ func (h *RaftHost) conflict(shard, replica, hostID, claimed uint64) {
 	h.log.Error("two hosts say that they hold the same replica: a data directory was copied, or an id was given to two hosts", event.Is("replica-held-twice"),
 		zap.Uint64("shard", shard), zap.Uint64("replica", replica), zap.Uint64("at", hostID), zap.Uint64("claimedBy", claimed))
 }
+
+type replicaKey = datadir.ReplicaKey

@@ -8,9 +8,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
 
 	"github.com/lni/dragonboat/v4/raftpb"
+
+	"github.com/tierq/tierq/host/internal/datadir"
 )
 
 // The engine keeps its data in <dir>/<hostname>/…, records that hostname in <dir>/dragonboat.ds, and refuses
@@ -83,11 +84,11 @@ func moveHostDir(dir, from, to string) error {
 		return err
 	}
 	oldPath, newPath := filepath.Join(dir, from), filepath.Join(dir, to)
-	hasOld, err := exists(oldPath)
+	hasOld, err := datadir.Exists(oldPath)
 	if err != nil {
 		return err
 	}
-	hasNew, err := exists(newPath)
+	hasNew, err := datadir.Exists(newPath)
 	if err != nil {
 		return err
 	}
@@ -102,7 +103,7 @@ func moveHostDir(dir, from, to string) error {
 		}
 	}
 	// Also when an earlier call renamed: it may have died before its sync.
-	return syncDirectory(dir)
+	return datadir.SyncDirectory(dir)
 }
 
 // sameEntry reports whether two paths are one name to the file system, as Mac.local and mac.local are on macOS.
@@ -134,50 +135,17 @@ func writeStatus(path string, status raftpb.RaftDataStatus) error {
 		return fmt.Errorf("adopt hostname: encode %s: %w", path, err)
 	}
 	next := path + ".next"
-	if err := writeSynced(next, append(statusHash(body), body...)); err != nil {
+	if err := datadir.WriteSynced(next, append(statusHash(body), body...)); err != nil {
 		return fmt.Errorf("adopt hostname: %w", err)
 	}
 	if err := os.Rename(next, path); err != nil {
 		return fmt.Errorf("adopt hostname: %w", err)
 	}
-	return syncDirectory(filepath.Dir(path))
+	return datadir.SyncDirectory(filepath.Dir(path))
 }
 
 // statusHash is the engine's checksum of a flag file: the second half of the body's MD5.
 func statusHash(body []byte) []byte {
 	sum := md5.Sum(body)
 	return append([]byte(nil), sum[len(sum)-statusHashBytes:]...)
-}
-
-// writeSynced creates or truncates path, writes data, and returns once they are on disk.
-func writeSynced(path string, data []byte) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC|syscall.O_NOFOLLOW, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err == nil {
-		err = f.Sync()
-	}
-	return errors.Join(err, f.Close())
-}
-
-// syncDirectory makes renames and creations in dir durable.
-func syncDirectory(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return fmt.Errorf("sync directory: %w", err)
-	}
-	if err := errors.Join(d.Sync(), d.Close()); err != nil {
-		return fmt.Errorf("sync directory %s: %w", dir, err)
-	}
-	return nil
-}
-
-func exists(path string) (bool, error) {
-	_, err := os.Lstat(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	return err == nil, err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/raftpb"
 
+	"github.com/tierq/tierq/host/internal/hold"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -51,34 +52,34 @@ func (s *stateSender) isLarge(shard uint64) bool {
 // mayInvite says whether a follower is to fetch a state. A host that has just started gets time for its first report.
 func (s *stateSender) mayInvite(to replicaKey) bool {
 	h := s.h
-	hostID, _ := h.hostOf(to.shard, queue.ReplicaID(to.replica))
+	hostID, _ := h.hostOf(to.Shard, queue.ReplicaID(to.Replica))
 	told, age := h.peers.CatchUp(hostID)
-	return s.isLarge(to.shard) && (told.Able || age >= h.cfg.Silence) && !h.Withheld(to.shard, h.cfg.HostID) &&
-		h.catchUp.holds.Of(to.held()).Refused == nil
+	return s.isLarge(to.Shard) && (told.Able || age >= h.cfg.Silence) && !h.Withheld(to.Shard, h.cfg.HostID) &&
+		h.catchUp.holds.Of(hold.Key(to)).Refused == nil
 }
 
 // discards says whether a stream stays on this host. It invites the follower, or has the next state be real.
 func (s *stateSender) discards(first *raftpb.Chunk) bool {
-	to := replicaKey{first.ShardID, first.ReplicaID}
+	to := replicaKey{Shard: first.ShardID, Replica: first.ReplicaID}
 	switch {
 	case s.mayInvite(to):
 		s.invite(to, first.From)
 	case !isPlaceholder(first):
-		s.granted.Delete(to.shard)
+		s.granted.Delete(to.Shard)
 		return false
 	case !s.mustWait(to):
-		s.granted.Store(to.shard, time.Now())
+		s.granted.Store(to.Shard, time.Now())
 	}
 	return true
 }
 
 func (s *stateSender) invite(to replicaKey, leader uint64) {
 	c := s.h.catchUp
-	news := c.holds.Of(to.held()).First == 0
+	news := c.holds.Of(hold.Key(to)).First == 0
 	// An error means that the leader has stopped.
-	_ = engineLogs{s.h}.read(to.shard, leader, func(log dragonboat.ReadonlyLogReader) error {
+	_ = engineLogs{s.h}.read(to.Shard, leader, func(log dragonboat.ReadonlyLogReader) error {
 		first, _ := log.GetRange()
-		c.holds.Invite(to.held(), first, time.Now())
+		c.holds.Invite(hold.Key(to), first, time.Now())
 		return nil
 	})
 	if news {

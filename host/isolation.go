@@ -15,6 +15,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
 )
@@ -28,12 +29,12 @@ const isolationTick = 100 * time.Millisecond
 type isolation struct {
 	h     *RaftHost
 	dir   *quarantineDir
-	wake  chan struct{}
+	wake  task.Bell
 	table atomic.Pointer[map[uint64]standings] // by shard, of all hosts; never nil, and replaced as a whole
 
 	changeMu sync.Mutex // serializes the changes of own with their files
 	unsaved  map[replicaKey]bool
-	warning  occasionally
+	warning  task.Occasionally
 
 	enforceMu sync.Mutex
 	due       []catalog.Planned // the heals for which the reconcile loop was woken
@@ -55,14 +56,14 @@ type restraint struct {
 
 func newIsolation(h *RaftHost) *isolation {
 	i := &isolation{
-		h: h, dir: newQuarantineDir(h.cfg.DataDir), wake: make(chan struct{}, 1),
+		h: h, dir: newQuarantineDir(h.cfg.DataDir), wake: task.NewBell(),
 		unsaved: map[replicaKey]bool{}, own: map[replicaKey]Standing{},
 	}
 	i.table.Store(new(map[uint64]standings))
 	return i
 }
 
-func (i *isolation) poke() { nudge(i.wake) }
+func (i *isolation) poke() { i.wake.Ring() }
 
 // of returns a shard's standings; nil for nearly every shard. It takes no lock.
 func (i *isolation) of(shard uint64) standings { return (*i.table.Load())[shard] }
@@ -103,7 +104,7 @@ func (i *isolation) lift(key replicaKey, test func(Standing) bool) (lifted bool,
 		return false, nil
 	}
 	if err := i.dir.remove(key, markFile); err != nil {
-		return false, fmt.Errorf("remove the mark of shard %d: %w", key.shard, err)
+		return false, fmt.Errorf("remove the mark of shard %d: %w", key.Shard, err)
 	}
 	delete(i.unsaved, key)
 	i.announce(key, Standing{})
@@ -135,9 +136,9 @@ func (i *isolation) saveLocked() {
 	for key := range i.unsaved {
 		if err := i.dir.saveMark(key, i.get(key)); err == nil {
 			delete(i.unsaved, key)
-		} else if i.warning.due() {
+		} else if i.warning.Due() {
 			i.h.log.Error("a replica's mark is not written yet, and a restart may forget the verdict: check the disk",
-				zap.Uint64("shard", key.shard), zap.Error(err))
+				zap.Uint64("shard", key.Shard), zap.Error(err))
 		}
 	}
 }
@@ -149,9 +150,9 @@ func (i *isolation) reports() (out []peer.StandingReport) {
 	i.mu.Unlock()
 	for key, s := range own {
 		out = append(out, peer.StandingReport{
-			Shard: key.shard, Replica: key.replica, Quarantined: s.Quarantined, Heal: s.Heal, Disputed: s.Disputed,
+			Shard: key.Shard, Replica: key.Replica, Quarantined: s.Quarantined, Heal: s.Heal, Disputed: s.Disputed,
 			Serving: uint64(s.Serving), Index: s.Index, Reason: s.Reason, Unproven: s.Unproven,
-			Stranded: s.Quarantined && i.h.stranded(key.shard),
+			Stranded: s.Quarantined && i.h.stranded(key.Shard),
 		})
 	}
 	slices.SortFunc(out, compareStandings)
@@ -165,7 +166,7 @@ func compareStandings(a, b peer.StandingReport) int {
 // run enforces the standings until ctx ends.
 func (i *isolation) run(ctx context.Context) {
 	for ticked := false; ; {
-		catalogChanged := i.h.changed.wait()
+		catalogChanged := i.h.changed.Next()
 		i.enforce()
 		var tick <-chan time.Time
 		if table := *i.table.Load(); len(table) > 0 {
@@ -284,7 +285,7 @@ func (i *isolation) handOn(shard uint64) {
 	if to == 0 || h.stranded(shard) || run.restraint.handingOn.Swap(true) {
 		return
 	}
-	h.goTask(func(ctx context.Context) {
+	h.tasks.Go(func(ctx context.Context) {
 		defer run.restraint.handingOn.Store(false)
 		if h.handOver(ctx, run, to, 1) == nil { // else the next tick tries again
 			h.log.Info("leadership handed on by a replica that serves nothing", event.Is("leader-moved"),
@@ -297,15 +298,15 @@ func (i *isolation) handOn(shard uint64) {
 func (i *isolation) sweep() {
 	keys, err := i.dir.replicas()
 	for _, key := range keys {
-		if !i.h.journal.get(key).removed && !i.h.Catalog().Forgotten(key.shard) {
+		if !i.h.journal.Get(key).Removed && !i.h.Catalog().Forgotten(key.Shard) {
 			continue
 		}
 		err = errors.Join(err, i.forget(key))
-		if p, _ := i.h.Catalog().Placement(key.shard); p.Deleted {
+		if p, _ := i.h.Catalog().Placement(key.Shard); p.Deleted {
 			err = errors.Join(err, i.dir.remove(key, evidenceFile))
 		}
 	}
-	if err != nil && i.warning.due() {
+	if err != nil && i.warning.Due() {
 		i.h.log.Warn("the quarantine directory is not cleaned", zap.Error(err))
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -16,12 +17,6 @@ const (
 	DefaultJoinTokenTTL = time.Hour
 	MaxJoinTokenTTL     = 7 * 24 * time.Hour
 )
-
-func (h *RaftHost) incarnation() uint64 {
-	h.identityMu.Lock()
-	defer h.identityMu.Unlock()
-	return h.identity.Incarnation
-}
 
 // refusedForGood says whether the catalog's answer to a host stays the same.
 func refusedForGood(err error) bool {
@@ -114,19 +109,19 @@ func Join(ctx context.Context, cfg Config, token string) (_ catalog.Host, err er
 
 // meetFleet learns which fleet the hosts of the list belong to; it never forms one.
 func (h *RaftHost) meetFleet(ctx context.Context) error {
-	if h.fleetName() != "" {
+	if h.identity.Fleet() != "" {
 		return h.checkFleet()
 	}
-	found, err := h.askFleet(ctx, nil)
+	fleet, members, err := h.askFleet(ctx, nil)
 	if err != nil {
 		return code.New(code.Unavailable, "%v: check the list of hosts, and that they run", err)
 	}
-	return h.updateIdentity(found)
+	return h.identity.SetFleet(fleet, members)
 }
 
 // join asks each host of the list in turn; one that holds no catalog refuses.
 func (h *RaftHost) join(ctx context.Context, tokenID uint64, hash [sha256.Size]byte) (catalog.Host, error) {
-	c := &catalog.JoinHost{Host: h.ownHost(), Incarnation: h.incarnation(), TokenID: tokenID, TokenHash: hash}
+	c := &catalog.JoinHost{Host: h.ownHost(), Incarnation: h.identity.Incarnation(), TokenID: tokenID, TokenHash: hash}
 	var last error = code.New(code.Unavailable, "no host of the list was reached: check the list, and that they run")
 	for ctx.Err() == nil {
 		for _, hostID := range h.book.others(h.cfg.HostID) {
@@ -142,7 +137,7 @@ func (h *RaftHost) join(ctx context.Context, tokenID uint64, hash [sha256.Size]b
 				last = err
 			}
 		}
-		pause(ctx, joinPause)
+		task.Pause(ctx, joinPause)
 	}
 	return catalog.Host{}, last
 }

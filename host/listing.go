@@ -9,6 +9,7 @@ import (
 	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/raftpb"
 
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/store"
@@ -35,21 +36,21 @@ func (h *RaftHost) Listing(
 	ctx context.Context, shard, minIndex uint64,
 ) (s *store.Snapshot, index uint64, anchor []byte, err error) {
 	if !h.gate.enter() {
-		return nil, 0, nil, shuttingDown()
+		return nil, 0, nil, task.ShuttingDown()
 	}
 	defer h.gate.leave()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(h.ctx, cancel)()
-	for ; ctx.Err() == nil; pause(ctx, listingPause) {
+	defer context.AfterFunc(h.tasks.Context(), cancel)()
+	for ; ctx.Err() == nil; task.Pause(ctx, listingPause) {
 		if s, a, err := h.listOnce(ctx, shard, minIndex); err == nil {
 			return s, a.applied, a.encode(), nil
 		} else if !errors.Is(err, errNotListable) {
 			return nil, 0, nil, err
 		}
 	}
-	if h.ctx.Err() != nil {
-		return nil, 0, nil, shuttingDown()
+	if h.tasks.Stopped() {
+		return nil, 0, nil, task.ShuttingDown()
 	}
 	return nil, 0, nil, &code.Error{
 		Code: code.DeadlineExceeded, Effect: code.EffectNone, Text: errNotListable.Error(), Cause: ctx.Err(),
@@ -61,7 +62,7 @@ func (h *RaftHost) listOnce(ctx context.Context, shard, minIndex uint64) (*store
 	if err != nil {
 		return nil, anchor{}, err
 	}
-	l := anchoredLog{h.raftLog.Load(), replicaKey{shard, uint64(run.id)}}
+	l := anchoredLog{h.raftLog.Load(), replicaKey{Shard: shard, Replica: uint64(run.id)}}
 	if _, open := run.state.get(); !open {
 		return nil, anchor{}, notReplica(shard)
 	} else if l.log == nil {
@@ -73,7 +74,7 @@ func (h *RaftHost) listOnce(ctx context.Context, shard, minIndex uint64) (*store
 	} else if reach < minIndex {
 		return nil, anchor{}, errNotListable
 	}
-	if l.log.EntryBytes(shard, l.key.replica) > listingScanBytes {
+	if l.log.EntryBytes(shard, l.key.Replica) > listingScanBytes {
 		h.recordWithoutCut(ctx, shard)
 	}
 	state, err := h.states.store.Shard(shard)
@@ -102,23 +103,23 @@ func (h *RaftHost) recordWithoutCut(ctx context.Context, shard uint64) {
 // doubts says whether the entries up to an anchor may differ from those that made the state. That takes a switch whose
 // mark was ignored.
 func (l anchoredLog) doubts(state *store.Shard, a anchor) bool {
-	marks, _ := l.log.Marks(l.key.shard, l.key.replica)
+	marks, _ := l.log.Marks(l.key.Shard, l.key.Replica)
 	_, marked, err := state.Mark()
 	return (marked || err != nil) && marks.Commit < a.index
 }
 
 // reach returns the last committed index at which the state is still the state at applied.
 func (l anchoredLog) reach(applied uint64) (uint64, error) {
-	record, err := l.log.GetSnapshot(l.key.shard, l.key.replica)
+	record, err := l.log.GetSnapshot(l.key.Shard, l.key.Replica)
 	if err != nil {
 		return 0, err
 	} else if applied == 0 || record.OnDiskIndex > applied {
 		return 0, errNotListable
 	}
-	marks, _ := l.log.Marks(l.key.shard, l.key.replica)
+	marks, _ := l.log.Marks(l.key.Shard, l.key.Replica)
 	index := max(applied, record.Index)
 	for ; index < marks.Commit; index++ {
-		next, _, err := l.log.IterateEntries(nil, 0, l.key.shard, l.key.replica, index+1, index+2, 1)
+		next, _, err := l.log.IterateEntries(nil, 0, l.key.Shard, l.key.Replica, index+1, index+2, 1)
 		if err != nil || len(next) == 0 || !next[0].IsConfigChange() && !next[0].IsEmpty() {
 			return index, err
 		}
@@ -132,17 +133,17 @@ func (l anchoredLog) anchorOf(ctx context.Context, s *store.Snapshot) (anchor, e
 	if err != nil {
 		return anchor{}, err
 	}
-	record, err := l.log.GetSnapshot(l.key.shard, l.key.replica)
+	record, err := l.log.GetSnapshot(l.key.Shard, l.key.Replica)
 	if err != nil {
 		return anchor{}, err
 	}
-	a := anchor{shard: l.key.shard, applied: uint64(meta.Applied), term: record.Term}
+	a := anchor{shard: l.key.Shard, applied: uint64(meta.Applied), term: record.Term}
 	if a.index, err = l.reach(a.applied); err != nil {
 		return anchor{}, err
 	}
 	var changes []raftpb.Entry
 	for next := record.Index + 1; next <= a.index; {
-		list, _, err := l.log.IterateEntries(nil, 0, l.key.shard, l.key.replica, next, a.index+1, tailBytes)
+		list, _, err := l.log.IterateEntries(nil, 0, l.key.Shard, l.key.Replica, next, a.index+1, tailBytes)
 		if err != nil {
 			return anchor{}, err
 		} else if len(list) == 0 || ctx.Err() != nil {

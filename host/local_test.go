@@ -1,175 +1,17 @@
 package host
 
 import (
-	"encoding/binary"
 	"fmt"
-	"os"
-	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/zap"
-	"golang.org/x/sys/unix"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
-
-func TestLockDir(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "data")
-	l, err := lockDir(dir)
-	require.NoError(t, err)
-	_, err = lockDir(dir)
-	require.EqualError(t, err, "data directory "+dir+" is in use by another host of this process: stop that host, or use another data directory")
-	require.NoError(t, os.WriteFile(filepath.Join(dir, lockFile), []byte("4242\n"), 0o640))
-	_, err = lockDir(dir)
-	require.ErrorContains(t, err, "process 4242")
-	require.NoError(t, l.release())
-	l, err = lockDir(dir)
-	require.NoError(t, err)
-	require.NoError(t, l.release())
-}
-
-func TestIdentity(t *testing.T) {
-	dir := t.TempDir()
-	spec := HostSpec{ID: 3, Role: catalog.HostFull}
-	id, err := openIdentity(dir, spec)
-	require.NoError(t, err)
-	id.Fleet = catalog.FleetID{5}.String()
-	id.setMembers([]catalog.Replica{{ID: 1, HostID: 3, Birth: catalog.BirthInitial}})
-	require.NoError(t, writeIdentity(dir, id))
-	again, err := openIdentity(dir, spec)
-	require.NoError(t, err)
-	require.Equal(t, id.members(), again.members())
-	require.Equal(t, id.Fleet, again.Fleet)
-
-	_, err = openIdentity(dir, HostSpec{ID: 4, Role: catalog.HostFull})
-	require.ErrorContains(t, err, "belongs to host 3, but this is host 4")
-	_, err = openIdentity(dir, HostSpec{ID: 3, Role: catalog.HostWitness})
-	require.ErrorContains(t, err, "belongs to a full host, but host 3 is configured as witness")
-
-	path := filepath.Join(dir, identityFile)
-	b, err := os.ReadFile(path)
-	require.NoError(t, err)
-	for _, bad := range []string{"", "{}", string(b[:len(b)/2]), string(b[:20]) + "9" + string(b[21:])} {
-		require.NoError(t, os.WriteFile(path, []byte(bad), 0o640))
-		_, err = openIdentity(dir, spec)
-		require.ErrorContains(t, err, path)
-	}
-	require.NoError(t, os.Remove(path))
-	require.NoError(t, os.Mkdir(filepath.Join(dir, walDir), 0o750))
-	_, err = openIdentity(dir, spec)
-	require.ErrorContains(t, err, "has data but no identity.json")
-}
-
-func TestJournal(t *testing.T) {
-	dir := t.TempDir()
-	a, b := replicaKey{7, 1}, replicaKey{8, 2}
-	reopen := func(j *journal, panicked bool) *journal {
-		t.Helper()
-		if j != nil {
-			require.NoError(t, j.close())
-		}
-		j, err := openJournal(dir, panicked)
-		require.NoError(t, err)
-		return j
-	}
-	record := func(j *journal, key replicaKey, steps ...step) {
-		t.Helper()
-		for _, s := range steps {
-			require.NoError(t, j.record(key, s, 99))
-		}
-	}
-	j := reopen(nil, false)
-	record(j, a, stepBorn, stepStarting, stepStarted)
-	record(j, b, stepBorn)
-	j = reopen(j, true)
-	require.Equal(t, replicaRecord{nonce: 99, begun: true}, j.get(a))
-	require.Equal(t, replicaRecord{nonce: 99}, j.get(b))
-	require.Zero(t, j.get(replicaKey{9, 9}))
-
-	// Only a start that panics counts, and a good one takes it back.
-	record(j, a, stepStarting)
-	j = reopen(j, false)
-	require.Zero(t, j.get(a).starts, "killed, not panicked")
-	record(j, a, stepStarting)
-	j = reopen(j, true)
-	record(j, a, stepStarting)
-	j = reopen(j, true)
-	require.Equal(t, maxStarts, j.get(a).starts)
-	j = reopen(j, false)
-	require.Equal(t, maxStarts, j.get(a).starts, "it was not being started this time")
-	record(j, a, stepStarting, stepUp)
-	j = reopen(j, true)
-	require.Zero(t, j.get(a).starts)
-
-	record(j, a, stepRemoving, stepRemoved)
-	record(j, b, stepLost)
-	j = reopen(j, false)
-	require.True(t, j.get(a).removing && j.get(a).removed)
-	require.True(t, j.get(b).lost)
-
-	// A torn tail is cut; a damaged record with a whole one behind it is corruption.
-	require.NoError(t, j.close())
-	path := filepath.Join(dir, journalFile)
-	whole, err := os.ReadFile(path)
-	require.NoError(t, err)
-	for cut := 1; cut < journalRecordBytes; cut++ {
-		require.NoError(t, os.WriteFile(path, whole[:len(whole)-cut], 0o640))
-		j, err = openJournal(dir, false)
-		require.NoError(t, err)
-		require.NoError(t, j.close())
-	}
-	bad := append([]byte(nil), whole...)
-	bad[len(journalMagic)+3] ^= 1
-	require.NoError(t, os.WriteFile(path, bad, 0o640))
-	_, err = openJournal(dir, false)
-	require.ErrorContains(t, err, fmt.Sprintf("offset %d", len(journalMagic)))
-	require.NoError(t, os.WriteFile(path, []byte("something else"), 0o640))
-	_, err = openJournal(dir, false)
-	require.ErrorContains(t, err, "is not a journal")
-	require.EqualValues(t, 29, journalRecordBytes, "part of the format")
-	require.EqualValues(t, 1, binary.BigEndian.Uint16(journalMagic[6:]), "version 1")
-}
-
-// fullDisk takes so many bytes more.
-type fullDisk struct {
-	appendFile
-	room int
-}
-
-func (d *fullDisk) Write(b []byte) (int, error) {
-	n, err := d.appendFile.Write(b[:min(len(b), d.room)])
-	if d.room -= n; err == nil && n < len(b) {
-		err = unix.ENOSPC
-	}
-	return n, err
-}
-
-// A record of which a full disk took a part does not make those behind it unreadable.
-func TestJournalOnAFullDisk(t *testing.T) {
-	dir := t.TempDir()
-	j, err := openJournal(dir, false)
-	require.NoError(t, err)
-	a, b := replicaKey{1, 1}, replicaKey{2, 1}
-	disk := &fullDisk{j.f, journalRecordBytes + 7}
-	j.f = disk
-	require.NoError(t, j.record(a, stepBorn, 5))
-	require.ErrorIs(t, j.record(b, stepBorn, 6), unix.ENOSPC)
-	require.Zero(t, j.get(b))
-	disk.room = 1 << 20
-	require.NoError(t, j.record(a, stepStarted, 0))
-	require.NoError(t, j.record(b, stepBorn, 7))
-	require.NoError(t, j.close())
-	j, err = openJournal(dir, false)
-	require.NoError(t, err)
-	require.Equal(t, replicaRecord{nonce: 5, begun: true}, j.get(a))
-	require.Equal(t, replicaRecord{nonce: 7}, j.get(b))
-	require.NoError(t, j.close())
-}
 
 // testClock is a host's clocks, in the test's hands.
 type testClock struct {
@@ -351,26 +193,6 @@ func TestCatalogMembers(t *testing.T) {
 		}
 		require.Equal(t, c.want, got, c.roles)
 	}
-}
-
-// TestCrashFile: the next start knows whether the process panicked.
-func TestCrashFile(t *testing.T) {
-	dir := t.TempDir()
-	h := &RaftHost{cfg: Config{DataDir: dir}, log: zap.NewNop()}
-	panicked, err := h.openCrashFile()
-	require.NoError(t, err)
-	require.False(t, panicked)
-	h.closeCrashFile()
-	require.NoError(t, os.WriteFile(filepath.Join(dir, crashFile), []byte("panic: "), 0o640))
-	panicked, err = h.openCrashFile()
-	require.NoError(t, err)
-	require.True(t, panicked)
-	h.closeCrashFile()
-	require.FileExists(t, filepath.Join(dir, lastCrashFile))
-	panicked, err = h.openCrashFile()
-	require.NoError(t, err)
-	require.False(t, panicked)
-	h.closeCrashFile()
 }
 
 func TestAddressBook(t *testing.T) {

@@ -15,6 +15,8 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/wal"
@@ -25,15 +27,13 @@ import (
 // nothing, if the other replicas of a shard could not rebuild it.
 
 const (
-	// suspectFile says that the running log has met a damaged record, so the next start verifies the whole log.
-	suspectFile = "wal.suspect"
 	// keepDamagedLog is how long a damaged log is kept for a bug report, unless the disk is nearly full.
 	keepDamagedLog = 7 * 24 * time.Hour
 )
 
 var errLogMissing = errors.New("it has no segment")
 
-func (h *RaftHost) logDir() string { return filepath.Join(h.cfg.DataDir, walDir) }
+func (h *RaftHost) logDir() string { return filepath.Join(h.cfg.DataDir, datadir.LogDir) }
 
 // openLog opens the engine on a log that is sound, or on an empty log.
 func (h *RaftHost) openLog() error {
@@ -52,7 +52,7 @@ func (h *RaftHost) openLog() error {
 	if err != nil {
 		return err
 	}
-	if err := os.Remove(filepath.Join(h.cfg.DataDir, suspectFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(filepath.Join(h.cfg.DataDir, datadir.SuspectFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return h.beginRun()
@@ -67,7 +67,7 @@ func (h *RaftHost) checkLog() error {
 	if !found {
 		return errLogMissing
 	}
-	if suspect, err := exists(filepath.Join(h.cfg.DataDir, suspectFile)); err != nil || !suspect {
+	if suspect, err := datadir.Exists(filepath.Join(h.cfg.DataDir, datadir.SuspectFile)); err != nil || !suspect {
 		return err
 	}
 	report, err := wal.Verify(h.logDir())
@@ -84,7 +84,7 @@ func (h *RaftHost) checkLog() error {
 // refusal, so a supervisor starts the host again.
 func (h *RaftHost) suspectLog(damage error) {
 	h.suspectOnce.Do(func() {
-		err := replaceFile(filepath.Join(h.cfg.DataDir, suspectFile), nil)
+		err := datadir.ReplaceFile(filepath.Join(h.cfg.DataDir, datadir.SuspectFile), nil)
 		h.refuseOne.Do(func() {
 			h.refusal = fmt.Errorf("%w: start the host again, which then checks its Raft log", errors.Join(damage, err))
 			h.log.Error("the Raft log is damaged, this host stops", event.Is("log-failed"), zap.Error(h.refusal))
@@ -95,16 +95,16 @@ func (h *RaftHost) suspectLog(damage error) {
 
 // giveUpLog makes way for an empty log. The losses are durable first, so a crash at any step starts no replica empty.
 func (h *RaftHost) giveUpLog(cause error) error {
-	used := len(h.journal.begun()) > 0
+	used := len(h.journal.Begun()) > 0
 	if err := h.mayGiveUpLog(cause, used); err != nil {
 		return err
 	}
-	if used && h.fleetName() != "" { // An empty log outdates every other process of this host.
+	if used && h.identity.Fleet() != "" { // An empty log outdates every other process of this host.
 		if err := h.awaitAlone(); err != nil {
 			return err
 		}
 	}
-	if err := h.journal.loseAll(); err != nil {
+	if err := h.journal.LoseAll(); err != nil {
 		return err
 	}
 	if err := h.lineage.Renew(time.Now()); err != nil {
@@ -136,7 +136,7 @@ func (h *RaftHost) mayGiveUpLog(cause error, used bool) error {
 	}
 	// An outdated store may hold shards that have left this host, whose next replica here would find that state.
 	if why := h.lineage.OutdatedWithoutLog(); why != "" && hasStore {
-		return h.outdatedError(why + "; its folder " + stateDir + " is still there")
+		return h.outdatedError(why + "; its folder " + datadir.StoreDir + " is still there")
 	}
 	if shard, ok := h.irreplaceable(); ok && used && (hasStore || len(h.book.others(h.cfg.HostID)) == 0) {
 		return refuse("no other hosts can rebuild shard %d: put the log back if it was moved; otherwise save the "+
@@ -177,7 +177,7 @@ func (h *RaftHost) unbacked() (shard uint64, found bool) {
 			return false
 		}
 		if _, asked := answers[r.HostID]; !asked {
-			ctx, cancel := context.WithTimeout(h.ctx, helloTimeout)
+			ctx, cancel := context.WithTimeout(h.tasks.Context(), helloTimeout)
 			defer cancel()
 			address, _ := h.book.peer(r.HostID)
 			_, err := h.peers.HelloAt(ctx, r.HostID, address)
@@ -185,9 +185,9 @@ func (h *RaftHost) unbacked() (shard uint64, found bool) {
 		}
 		return answers[r.HostID]
 	}
-	for _, key := range h.journal.begun() {
-		if p, ok := h.placement(key.shard); ok && !p.Deleted && !slices.ContainsFunc(p.Replicas, backs) {
-			shard, found = max(shard, key.shard), true
+	for _, key := range h.journal.Begun() {
+		if p, ok := h.placement(key.Shard); ok && !p.Deleted && !slices.ContainsFunc(p.Replicas, backs) {
+			shard, found = max(shard, key.Shard), true
 		}
 	}
 	return shard, found
@@ -207,9 +207,9 @@ func (h *RaftHost) hasStates() (bool, error) {
 
 // irreplaceable returns a shard that could not go on without this host's replica, as the catalog was last seen.
 func (h *RaftHost) irreplaceable() (shard uint64, found bool) {
-	for _, key := range h.journal.begun() {
-		if p, ok := h.placement(key.shard); ok && !p.Deleted && needs(p, queue.ReplicaID(key.replica)) {
-			shard, found = max(shard, key.shard), true // a queue's shard rather than the catalog
+	for _, key := range h.journal.Begun() {
+		if p, ok := h.placement(key.Shard); ok && !p.Deleted && needs(p, queue.ReplicaID(key.Replica)) {
+			shard, found = max(shard, key.Shard), true // a queue's shard rather than the catalog
 		}
 	}
 	return shard, found
@@ -227,9 +227,9 @@ func needs(p catalog.Placement, id queue.ReplicaID) bool {
 
 // freeDamagedLogs removes the logs that were set aside, in their time.
 func (h *RaftHost) freeDamagedLogs(ctx context.Context) {
-	var warning occasionally
+	var warning task.Occasionally
 	asides, err := wal.Asides(h.logDir()) // Only a start makes more.
-	for ; err == nil && len(asides) > 0 && ctx.Err() == nil; pause(ctx, h.cfg.ReconcileInterval) {
+	for ; err == nil && len(asides) > 0 && ctx.Err() == nil; task.Pause(ctx, h.cfg.ReconcileInterval) {
 		for dir, since := range asides {
 			if time.Since(since) < keepDamagedLog && !h.lowSpace.Load() || h.awaitsRebuild() {
 				continue
@@ -237,7 +237,7 @@ func (h *RaftHost) freeDamagedLogs(ctx context.Context) {
 			if err := os.RemoveAll(dir); err == nil {
 				h.log.Info("a damaged Raft log is removed", zap.String("dir", dir))
 				delete(asides, dir)
-			} else if warning.due() {
+			} else if warning.Due() {
 				h.log.Warn("a damaged Raft log is not removed", zap.Error(err))
 			}
 		}
@@ -249,6 +249,6 @@ func (h *RaftHost) freeDamagedLogs(ctx context.Context) {
 func (h *RaftHost) awaitsRebuild() bool {
 	return !isClosed(h.ready) || slices.ContainsFunc(h.ownPlacements(), func(p catalog.Placement) bool {
 		r, _ := p.OnHost(h.cfg.HostID)
-		return r.State != catalog.ReplicaRemoved && h.journal.get(replicaKey{p.Shard, uint64(r.ID)}).lost
+		return r.State != catalog.ReplicaRemoved && h.journal.Get(replicaKey{Shard: p.Shard, Replica: uint64(r.ID)}).Lost
 	})
 }

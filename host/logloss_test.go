@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/wal"
@@ -19,8 +20,8 @@ import (
 
 // withDamagedLog changes a byte of the first record of the log.
 func (image diskImage) withDamagedLog(t *testing.T) diskImage {
-	out := image.without(lockFile)
-	first := filepath.Join(walDir, "0000000000000001.seg")
+	out := image.without(datadir.LockFile)
+	first := filepath.Join(datadir.LogDir, "0000000000000001.seg")
 	require.Contains(t, out, first)
 	out[first] = bytes.Clone(out[first])
 	out[first][4096+32+4] ^= 1
@@ -51,7 +52,7 @@ func TestDamagedLogIsSetAside(t *testing.T) {
 			require.NoError(t, err)
 			require.NotEmpty(t, report.Problems, "the evidence")
 			h.lowSpace.Store(true)
-			eventually(t, "a full disk frees the evidence", func() bool { found, _ := exists(aside); return !found })
+			eventually(t, "a full disk frees the evidence", func() bool { found, _ := datadir.Exists(aside); return !found })
 			h.lowSpace.Store(false)
 		}
 	}
@@ -66,7 +67,7 @@ func TestLogIsNotGivenUpWhileTheOtherCopyIsDown(t *testing.T) {
 	f.stop(2)
 	f.enqueue(f.leader(shard), shard)
 	f.stop(1)
-	dir, away := filepath.Join(f.config(1).DataDir, walDir), filepath.Join(f.dir, "unmounted")
+	dir, away := filepath.Join(f.config(1).DataDir, datadir.LogDir), filepath.Join(f.dir, "unmounted")
 	require.NoError(t, os.Rename(dir, away))
 	_, err := Open(f.config(1))
 	require.ErrorContains(t, err, "no other full host of shard 2 answers")
@@ -112,7 +113,7 @@ func TestOnlyLogIsNotGivenUp(t *testing.T) {
 	f.stop(1)
 	dir := f.config(1).DataDir
 	sound := takeImage(t, dir)
-	for _, image := range []diskImage{sound.withDamagedLog(t), sound.without(walDir)} {
+	for _, image := range []diskImage{sound.withDamagedLog(t), sound.without(datadir.LogDir)} {
 		image.restore(t, dir)
 		f.refusedStart(1, "no other hosts can rebuild shard 2")
 		after := takeImage(t, dir)
@@ -134,7 +135,7 @@ func TestOnlyLogIsNotGivenUp(t *testing.T) {
 
 	back := takeImage(t, dir)
 	for path, content := range sound {
-		if strings.HasPrefix(path, walDir) {
+		if strings.HasPrefix(path, datadir.LogDir) {
 			back[path] = content
 		}
 	}
@@ -148,7 +149,7 @@ func TestOnlyStoreIsNotGivenUp(t *testing.T) {
 	f, shard := singleFleet(t, nil)
 	f.enqueue(f.leader(shard), shard)
 	f.stop(1)
-	dir, away := filepath.Join(f.config(1).DataDir, stateDir), filepath.Join(f.dir, "unmounted")
+	dir, away := filepath.Join(f.config(1).DataDir, datadir.StoreDir), filepath.Join(f.dir, "unmounted")
 	require.NoError(t, os.Rename(dir, away))
 	f.refusedStart(1, "is missing, and no other hosts can rebuild shard 2")
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "lost+found"), 0o700))
@@ -163,20 +164,20 @@ func TestOnlyStoreIsNotGivenUp(t *testing.T) {
 func TestLastStoreIsGivenUpWithTheLog(t *testing.T) {
 	f, shard := newMistakeFleet(t)
 	f.stop(3) // so that nothing is rebuilt
-	f.lose(2, stateDir)
+	f.lose(2, datadir.StoreDir)
 	f.start(2)
 	eventually(t, "the other replica is known to be lost", func() bool {
 		p, _ := f.hosts[1].Catalog().Placement(shard)
 		r, _ := p.OnHost(2)
 		return r.State == catalog.ReplicaLost
 	})
-	had := replicaKey{shard, uint64(f.replicaOn(shard, 1))}
-	f.lose(1, stateDir)
+	had := replicaKey{Shard: shard, Replica: uint64(f.replicaOn(shard, 1))}
+	f.lose(1, datadir.StoreDir)
 	f.refusedStart(1, "is missing, and no other hosts can rebuild shard 2")
-	require.NoError(t, os.RemoveAll(filepath.Join(f.config(1).DataDir, walDir)))
+	require.NoError(t, os.RemoveAll(filepath.Join(f.config(1).DataDir, datadir.LogDir)))
 	f.start(3)
 	f.start(1)
-	require.True(t, f.hosts[1].journal.get(had).lost)
+	require.True(t, f.hosts[1].journal.Get(had).Lost)
 }
 
 func TestShardNeedsReplica(t *testing.T) {
@@ -199,18 +200,4 @@ func TestShardNeedsReplica(t *testing.T) {
 	} {
 		require.Equal(t, c.want, needs(catalog.Placement{Replicas: c.replicas}, 1), name)
 	}
-}
-
-// A claim that the journal knows only as begun must not succeed again after the log is lost.
-func TestLoseAllChangesOpenClaims(t *testing.T) {
-	j, err := openJournal(t.TempDir(), false)
-	require.NoError(t, err)
-	defer j.close()
-	started, claimed := replicaKey{2, 1}, replicaKey{3, 1}
-	require.NoError(t, j.record(started, stepStarted, 0))
-	require.NoError(t, j.record(claimed, stepBorn, 98))
-	require.NoError(t, j.loseAll())
-	require.True(t, j.get(started).lost)
-	require.False(t, j.get(claimed).lost, "the catalog may not know of the claim")
-	require.NotContains(t, []uint64{0, 98}, j.get(claimed).nonce)
 }

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/wal"
 )
@@ -35,7 +36,7 @@ func (h *RaftHost) trimLog(ctx context.Context) {
 	}
 	var before, grown int64
 	for tick := 1; ctx.Err() == nil; tick++ {
-		pause(ctx, trimTick)
+		task.Pause(ctx, trimTick)
 		live, quiet := log.Sizes().LiveBytes, false
 		before, grown = live, grown+max(live-before, 0)
 		if tick%quietTicks == 0 {
@@ -118,7 +119,7 @@ func (h *RaftHost) beginCut(log *wal.Log, c plannedCut) {
 		return
 	}
 	run.cut.trimming.Store(true)
-	h.goTask(func(ctx context.Context) {
+	h.tasks.Go(func(ctx context.Context) {
 		defer run.cut.trimming.Store(false)
 		ctx, cancel := context.WithTimeout(ctx, h.engineTime(h.cfg.ProposeTimeout))
 		defer cancel()
@@ -127,12 +128,12 @@ func (h *RaftHost) beginCut(log *wal.Log, c plannedCut) {
 			return
 		} else if err != nil {
 			h.log.Debug("the log is not cut yet", zap.Uint64("shard", run.shard), zap.Error(err))
-			pause(ctx, time.Second)
+			task.Pause(ctx, time.Second)
 			return
 		}
 		// The engine removes the entries in the replica's next step.
 		for ctx.Err() == nil && log.FirstEntry(run.shard, uint64(run.id)) <= to {
-			pause(ctx, trimTick/4)
+			task.Pause(ctx, trimTick/4)
 		}
 	})
 }
@@ -164,7 +165,7 @@ func (h *RaftHost) cutTo(ctx context.Context, run *running, to uint64) error {
 
 func (h *RaftHost) snapshotAndCut(ctx context.Context, shard, to uint64) error {
 	if !h.gate.enter() {
-		return shuttingDown()
+		return task.ShuttingDown()
 	}
 	defer h.gate.leave()
 	cut := dragonboat.SnapshotOption{OverrideCompactionOverhead: true, CompactionIndex: to}

@@ -217,14 +217,14 @@ func (h *RaftHost) awaitLeave(ctx context.Context, m catalog.Move, from catalog.
 	if err := h.needsProof(m); err != nil {
 		return err
 	}
-	since, _ := h.leaving.LoadOrStore(replicaKey{m.Shard, uint64(m.From)}, time.Now())
+	since, _ := h.leaving.LoadOrStore(replicaKey{Shard: m.Shard, Replica: uint64(m.From)}, time.Now())
 	_, runs := h.peers.Reported(from.HostID, m.Shard)
 	alive := h.isAlive(from.HostID)
 	self := from.HostID == h.cfg.HostID
 	if time.Since(since.(time.Time)) < leaveTimeout && from.State != catalog.ReplicaLost && (self || alive && runs) {
 		return moveWaits(m, "host %d hands homes over", from.HostID)
 	}
-	h.leaving.Delete(replicaKey{m.Shard, uint64(m.From)})
+	h.leaving.Delete(replicaKey{Shard: m.Shard, Replica: uint64(m.From)})
 	return h.reportMove(ctx, m, catalog.MoveLeft)
 }
 
@@ -358,7 +358,7 @@ func (h *RaftHost) Planned() []catalog.Planned {
 	}
 	plan := h.heals(v)
 	for _, d := range h.troubles.damagedInFleet(v) {
-		p, ok := v.PlanRebuild(d.shard, queue.ReplicaID(d.replica), "damaged", h.mayReceive)
+		p, ok := v.PlanRebuild(d.Shard, queue.ReplicaID(d.Replica), "damaged", h.mayReceive)
 		if ok && !h.catchUp.healsInPlace(d) {
 			plan = append(plan, p)
 		}
@@ -369,7 +369,7 @@ func (h *RaftHost) Planned() []catalog.Planned {
 // longSilent says whether a host that votes in the catalog has been silent for so long that another one takes its place.
 func (h *RaftHost) longSilent(hostID uint64) bool {
 	alive, since := h.Alive(hostID)
-	return !alive && since > h.cfg.CatalogPatience && time.Since(h.begun) > h.cfg.CatalogPatience
+	return !alive && since > h.cfg.CatalogPatience && h.tasks.Uptime() > h.cfg.CatalogPatience
 }
 
 // notYet says which host does not understand catalog.Reseat, nil if all do that are heard of. A host of an older version would stop its
@@ -383,7 +383,7 @@ func (h *RaftHost) notYet(v *catalog.View) error {
 		if host.ID == h.cfg.HostID || h.peers.CommandLevel(host.ID) >= catalog.CommandLevel {
 			continue
 		}
-		if alive || since < upgradeWait*h.cfg.Silence || time.Since(h.begun) < upgradeWait*h.cfg.Silence {
+		if alive || since < upgradeWait*h.cfg.Silence || h.tasks.Uptime() < upgradeWait*h.cfg.Silence {
 			return code.New(code.MutationFenced, "host %d has not said that its version knows this command: start it, or upgrade it, first", host.ID)
 		}
 	}
@@ -467,7 +467,7 @@ func (h *RaftHost) hopeless(v *catalog.View, m catalog.Move) string {
 		return "" // the old one is gone already
 	case v.HostState(to.HostID) != catalog.HostActive:
 		return fmt.Sprintf("host %d is %v", to.HostID, v.HostState(to.HostID))
-	case !alive && m.Step < catalog.MoveLeave && since > abandonAfter*h.cfg.Silence && time.Since(h.begun) > abandonAfter*h.cfg.Silence:
+	case !alive && m.Step < catalog.MoveLeave && since > abandonAfter*h.cfg.Silence && h.tasks.Uptime() > abandonAfter*h.cfg.Silence:
 		return fmt.Sprintf("host %d is silent", to.HostID)
 	}
 	return ""

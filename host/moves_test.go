@@ -14,6 +14,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -308,7 +309,7 @@ func TestWipedHostIsReplaced(t *testing.T) {
 
 	// Host 3 loses its store only: that replica is lost, and replaced without anybody's doing on the host that has room for it.
 	f.join(5, catalog.HostFull)
-	f.lose(3, stateDir)
+	f.lose(3, datadir.StoreDir)
 	f.start(3)
 	f.becomes(shard, 1, 4, 5)
 	f.enqueue(f.leader(shard), shard)
@@ -331,7 +332,7 @@ func TestMoveSurvivesCrashes(t *testing.T) {
 			}
 			crashed[e] = true
 			crash <- h.HostID()
-			<-h.ctx.Done()
+			<-h.tasks.Context().Done()
 			return errors.New("the host crashes here")
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -42,10 +43,10 @@ func (e *endings) leadNewborn(p catalog.Placement, run *running) {
 	if first != run.id {
 		return
 	}
-	e.h.goTask(func(ctx context.Context) {
+	e.h.tasks.Go(func(ctx context.Context) {
 		began := time.Now()
 		for _, at := range newbornTries {
-			pause(ctx, at-time.Since(began))
+			task.Pause(ctx, at-time.Since(began))
 			if leader, _ := e.h.ownLeader(p.Shard); leader != 0 || ctx.Err() != nil {
 				return
 			}

@@ -12,7 +12,9 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 	"go.uber.org/zap"
 
+	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/host/internal/lineage"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer/peerv1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -21,7 +23,6 @@ import (
 // replica by itself, because the newer directory may still exist, and may hold the only copy of some messages.
 
 const (
-	lineageFile = "lineage.json"
 	// lineageInterval is how often the points of the other hosts are saved while they move.
 	lineageInterval = 5 * time.Second
 	// knockPause is how often a message that waits at the door asks again.
@@ -41,14 +42,14 @@ func (a ancestry) Answered(hostID uint64, seen *peerv1.Point, asked time.Time) {
 }
 
 func (h *RaftHost) openLineage() error {
-	path := filepath.Join(h.cfg.DataDir, lineageFile)
+	path := filepath.Join(h.cfg.DataDir, datadir.LineageFile)
 	content, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("read the lineage: %w", err)
 	}
 	book, err := lineage.Open(content, lineage.Options{
-		Incarnation: h.identity.Incarnation,
-		Write:       func(b []byte) error { return replaceFile(path, b) },
+		Incarnation: h.identity.Incarnation(),
+		Write:       func(b []byte) error { return datadir.ReplaceFile(path, b) },
 		Registered:  func() bool { return isClosed(h.ready) },
 		OnOutdated:  func(why string) { h.refuse(h.outdatedError(why)) },
 	})
@@ -89,7 +90,7 @@ func (h *RaftHost) beginRun() error {
 
 // keepLineage saves the lineage until ctx ends. Close saves it once more.
 func (h *RaftHost) keepLineage(ctx context.Context) {
-	var warning occasionally
+	var warning task.Occasionally
 	ticker := time.NewTicker(lineageInterval)
 	defer ticker.Stop()
 	for {
@@ -100,7 +101,7 @@ func (h *RaftHost) keepLineage(ctx context.Context) {
 		case <-h.lineage.News():
 		}
 		h.lineage.Forget(h.Catalog().RemovedHost)
-		if err := h.lineage.Save(); err != nil && warning.due() {
+		if err := h.lineage.Save(); err != nil && warning.Due() {
 			h.log.Warn("the lineage is not saved", zap.Error(err))
 		}
 		if h.lineage.Outdated() != "" {
@@ -133,7 +134,7 @@ func (h *RaftHost) tellRefusal(err error) {
 // catalog has accepted the directory. An empty disk under a known id would otherwise lose the right directory's
 // replicas before it is refused.
 func (h *RaftHost) speaksFor(key replicaKey) error {
-	if isClosed(h.ready) || h.fleetName() == "" || h.journal.get(key) != (replicaRecord{}) {
+	if isClosed(h.ready) || h.identity.Fleet() == "" || h.journal.Get(key) != (datadir.ReplicaRecord{}) {
 		return nil
 	}
 	return code.New(code.Unavailable, "%s", h.notReady())
@@ -144,8 +145,8 @@ func (h *RaftHost) speaksFor(key replicaKey) error {
 func (h *RaftHost) admitBatch(batch raftpb.MessageBatch) bool {
 	from, err := ParseTarget(batch.SourceAddress)
 	isPulse := len(batch.Requests) == 1 && batch.Requests[0].Type == raftpb.Ping
-	for err == nil && !h.lineage.door.Knock(from, time.Now()) && !isPulse && h.fleetName() != "" && h.ctx.Err() == nil {
-		pause(h.ctx, knockPause)
+	for err == nil && !h.lineage.door.Knock(from, time.Now()) && !isPulse && h.identity.Fleet() != "" && !h.tasks.Stopped() {
+		task.Pause(h.tasks.Context(), knockPause)
 	}
 	return h.lineage.Outdated() == ""
 }
@@ -168,7 +169,7 @@ func (h *RaftHost) fitsLog(m *raftpb.Message) bool {
 	if m.Commit <= last {
 		return true
 	}
-	if rec := h.journal.get(replicaKey{m.ShardID, m.To}); known && !rec.lost && !rec.removing {
+	if rec := h.journal.Get(replicaKey{Shard: m.ShardID, Replica: m.To}); known && !rec.Lost && !rec.Removing {
 		h.lineage.Condemn(fmt.Sprintf("its replica of shard %d has acknowledged entry %d, and its log ends at %d",
 			m.ShardID, m.Commit, last))
 	}

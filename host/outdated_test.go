@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -100,7 +101,7 @@ func TestOlderCopyIsRefusedAndRebuilt(t *testing.T) {
 	hadLater := queue.ReplicaID(f.replicaOn(later, id))
 
 	f.stop(id)
-	older.without(walDir).without(stateDir).restore(t, dir)
+	older.without(datadir.LogDir).without(datadir.StoreDir).restore(t, dir)
 	f.start(id)
 	f.rebuilt(catalog.ShardID, id, queue.ReplicaID(id))
 	f.rebuilt(shard, id, had)
@@ -143,7 +144,7 @@ func TestHeartbeatBeyondTheLog(t *testing.T) {
 	f.awaitRefusal(id, "and its log ends at")
 	f.refusedStart(id, "and its log ends at")
 
-	f.lose(id, walDir)
+	f.lose(id, datadir.LogDir)
 	f.refusedStart(id, "its folder state is still there")
 }
 

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/datadir"
 )
 
 // Owner is the host whose data a directory holds.
@@ -17,18 +18,16 @@ type Owner struct {
 
 // OwnerOf reports whether dir holds a host's data, and whose. It takes no lock and changes nothing.
 func OwnerOf(dir string) (o Owner, used bool) {
-	for _, name := range []string{identityFile, raftDir, walDir, stateDir, journalFile} {
-		found, _ := exists(filepath.Join(dir, name))
-		used = used || found
-	}
-	id, err := readIdentity(dir)
+	hasIdentity, _ := datadir.Exists(filepath.Join(dir, datadir.IdentityFile))
+	hasData, _ := datadir.HasData(dir)
+	id, err := datadir.ReadIdentity(dir)
 	if err != nil {
-		return o, used
+		return o, hasIdentity || hasData
 	}
-	o.HostID = id.HostID
-	if raw, err := os.ReadFile(filepath.Join(dir, catalogFile)); err == nil {
+	o.HostID = id.HostID()
+	if raw, err := os.ReadFile(filepath.Join(dir, datadir.CatalogFile)); err == nil {
 		if v, err := catalog.DecodeView(raw); err == nil {
-			self, _ := v.Host(id.HostID)
+			self, _ := v.Host(id.HostID())
 			o.Domain = self.Domain
 		}
 	}

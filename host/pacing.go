@@ -12,6 +12,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/internal/flow"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -57,7 +58,7 @@ func (l engineLogs) Entries(shard, replica, first, last, maxBytes uint64) (entri
 
 func (l engineLogs) read(shard, replica uint64, f func(dragonboat.ReadonlyLogReader) error) error {
 	if !l.h.gate.enter() {
-		return shuttingDown()
+		return task.ShuttingDown()
 	}
 	defer l.h.gate.leave()
 	r, err := l.h.nodeHost.GetLogReader(shard)
@@ -92,7 +93,7 @@ type intake struct {
 	backlog flow.Backlog
 	refused atomic.Uint64 // the bytes of missed entries that the disk had no room for; 0: none
 
-	applyWarning, roomWarning occasionally
+	applyWarning, roomWarning task.Occasionally
 }
 
 // takesEntries is false for a Replicate message to a follower that cannot take more now. Empty messages are refused
@@ -128,7 +129,7 @@ func (h *RaftHost) hasRoomFor(run *running, m *raftpb.Message) bool {
 		return true
 	}
 	run.intake.refused.Store(bytes)
-	if run.intake.roomWarning.due() {
+	if run.intake.roomWarning.Due() {
 		h.log.Warn("a replica has no room for the entries that it has missed, and waits",
 			event.Is("no-room"), zap.Uint64("shard", run.shard), zap.Error(err))
 	}
@@ -142,17 +143,9 @@ func (h *RaftHost) hasMemoryFor(run *running, m *raftpb.Message) bool {
 		return marks.Commit
 	}
 	admitted := run.intake.backlog.Admit(m, run.applied.Load(), committed)
-	if !admitted && run.intake.applyWarning.due() {
+	if !admitted && run.intake.applyWarning.Due() {
 		h.log.Warn("a follower takes no more entries until it has applied those it has: check this host's disk and CPU",
 			event.Is("apply-behind"), zap.Uint64("shard", run.shard), zap.Uint64("applied", run.applied.Load()))
 	}
 	return admitted
-}
-
-// occasionally limits a repeated log line to one a minute. The zero value is ready.
-type occasionally struct{ last atomic.Pointer[time.Time] }
-
-func (o *occasionally) due() bool {
-	last := o.last.Load()
-	return (last == nil || time.Since(*last) >= time.Minute) && o.last.CompareAndSwap(last, new(time.Now()))
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/statemachine"
 
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -41,7 +42,7 @@ func (h *RaftHost) ProposeAsync(shard uint64, cmd []byte, timeout time.Duration)
 		return nil, code.New(code.DeadlineExceeded, "%v is too short for a proposal", timeout)
 	}
 	if !h.gate.enter() {
-		return nil, shuttingDown()
+		return nil, task.ShuttingDown()
 	}
 	defer h.gate.leave()
 	h.sleep.use(r)
@@ -193,7 +194,7 @@ func (h *RaftHost) ReadIndex(ctx context.Context, shard uint64) error {
 // askRead has the engine ask for a read index.
 func (h *RaftHost) askRead(shard uint64, timeout time.Duration) (*dragonboat.RequestState, error) {
 	if !h.gate.enter() {
-		return nil, shuttingDown()
+		return nil, task.ShuttingDown()
 	}
 	defer h.gate.leave()
 	request, err := h.nodeHost.ReadIndex(shard, h.engineTime(timeout))

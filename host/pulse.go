@@ -8,6 +8,8 @@ import (
 
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
+
+	"github.com/tierq/tierq/host/internal/task"
 )
 
 // pulses stand in for the heartbeats of all sleeping shards: one message to each other host's Raft port in each report
@@ -96,7 +98,7 @@ func (p *pulses) run(ctx context.Context) {
 				senders.Go(func() { p.send(ctx, id) })
 			}
 		}
-		pause(ctx, p.h.cfg.ReportInterval)
+		task.Pause(ctx, p.h.cfg.ReportInterval)
 	}
 }
 
@@ -110,13 +112,13 @@ func (p *pulses) send(ctx context.Context, to uint64) {
 			tried = time.Now()
 			p.sendAt(ctx, to, address)
 		}
-		pause(ctx, p.h.cfg.ReportInterval)
+		task.Pause(ctx, p.h.cfg.ReportInterval)
 	}
 }
 
 func (p *pulses) address(hostID uint64) (string, bool) {
 	address, _, ok := p.h.book.addresses(hostID)
-	return address, ok && p.h.fleetName() != ""
+	return address, ok && p.h.identity.Fleet() != ""
 }
 
 // hint is this host's idle time in ms, or 0 if the receiver's replicas must stay awake: this host does not sleep, its
@@ -149,6 +151,6 @@ func (p *pulses) sendAt(ctx context.Context, to uint64, address string) {
 		if conn.SendMessageBatch(p.batch(to)) != nil {
 			return
 		}
-		pause(ctx, p.h.cfg.ReportInterval)
+		task.Pause(ctx, p.h.cfg.ReportInterval)
 	}
 }

@@ -45,7 +45,7 @@ func (h *RaftHost) Quarantine(shard uint64, replica queue.ReplicaID, index uint6
 	if err := h.checkPresent(shard, replica); err != nil {
 		return err
 	}
-	key := replicaKey{shard, uint64(replica)}
+	key := replicaKey{Shard: shard, Replica: uint64(replica)}
 	h.isolation.impose(key, func(s Standing) Standing {
 		if !s.Quarantined {
 			s = Standing{Quarantined: true, Index: index, Reason: cleanReason(reason)}
@@ -59,7 +59,7 @@ func (h *RaftHost) Quarantine(shard uint64, replica queue.ReplicaID, index uint6
 
 func (h *RaftHost) logQuarantine(key replicaKey, s Standing) {
 	h.log.Error("a replica is quarantined, and serves nothing until it is healed", event.Is("replica-quarantined"),
-		zap.Uint64("shard", key.shard), zap.Uint64("replica", key.replica), zap.Uint64("index", s.Index),
+		zap.Uint64("shard", key.Shard), zap.Uint64("replica", key.Replica), zap.Uint64("index", s.Index),
 		zap.String("reason", s.Reason))
 }
 
@@ -73,7 +73,7 @@ func (h *RaftHost) Dispute(shard uint64, replica queue.ReplicaID, index uint64, 
 	if serving == 0 {
 		return code.New(code.InvalidArgument, "serving: name the replica of shard %d that is to serve", shard)
 	}
-	h.isolation.impose(replicaKey{shard, uint64(replica)}, func(s Standing) Standing {
+	h.isolation.impose(replicaKey{Shard: shard, Replica: uint64(replica)}, func(s Standing) Standing {
 		if s.Quarantined || s.Index > index {
 			return s
 		}
@@ -95,7 +95,7 @@ func (h *RaftHost) Release(shard uint64) error {
 	lifted, err := h.isolation.lift(key, func(s Standing) bool { return s.Quarantined || s.Unproven })
 	if lifted {
 		h.log.Warn("an operator has accepted a replica's state as it is", event.Is("replica-released"),
-			zap.Uint64("shard", shard), zap.Uint64("replica", key.replica))
+			zap.Uint64("shard", shard), zap.Uint64("replica", key.Replica))
 	}
 	return err
 }
@@ -113,7 +113,7 @@ func (h *RaftHost) SaveEvidence(shard uint64, replica queue.ReplicaID, data []by
 		return code.New(code.StorageHighWatermark, "the disk has no room for %d bytes of evidence", len(data))
 	}
 	defer h.isolation.poke() // the queue may have been deleted meanwhile
-	return h.isolation.dir.saveEvidence(replicaKey{shard, uint64(replica)}, data)
+	return h.isolation.dir.saveEvidence(replicaKey{Shard: shard, Replica: uint64(replica)}, data)
 }
 
 // Evidence returns the newest evidence that this host has of a shard, or nil.
@@ -124,13 +124,13 @@ func (h *RaftHost) present(shard uint64) replicaKey {
 	p, _ := h.Catalog().Placement(shard)
 	r, _ := p.OnHost(h.cfg.HostID)
 	if shard == catalog.ShardID || p.Deleted || r.Birth == catalog.BirthWitness || r.State == catalog.ReplicaRemoved {
-		return replicaKey{shard: shard}
+		return replicaKey{Shard: shard}
 	}
-	return replicaKey{shard, uint64(r.ID)}
+	return replicaKey{Shard: shard, Replica: uint64(r.ID)}
 }
 
 func (h *RaftHost) checkPresent(shard uint64, replica queue.ReplicaID) error {
-	if replica == 0 || h.present(shard).replica != uint64(replica) {
+	if replica == 0 || h.present(shard).Replica != uint64(replica) {
 		return code.New(code.NotReplica, "host %d holds no full replica %d of shard %d", h.cfg.HostID, replica, shard)
 	}
 	return nil

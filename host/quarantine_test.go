@@ -10,13 +10,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
 
 func (l *lagging) id(hostID uint64) queue.ReplicaID {
-	return queue.ReplicaID(l.hosts[hostID].present(l.shard).replica)
+	return queue.ReplicaID(l.hosts[hostID].present(l.shard).Replica)
 }
 
 // everywhere waits until a condition holds at every running host.
@@ -69,7 +70,7 @@ func TestQuarantineLastsUntilTheHeal(t *testing.T) {
 	require.NoError(t, os.WriteFile(dir.path, nil, 0o600))
 	disks.small.Store(wrong)
 	id := l.quarantine(wrong, false)
-	key := replicaKey{l.shard, uint64(id)}
+	key := replicaKey{Shard: l.shard, Replica: uint64(id)}
 	l.awaitLeaderAt(sound)
 	require.NoError(t, os.Remove(dir.path))
 	want := Standing{Quarantined: true, Index: 7, Reason: "outvoted"}
@@ -120,7 +121,7 @@ func TestQuarantineLastsUntilTheHeal(t *testing.T) {
 	require.Equal(t, "keys", string(evidence))
 
 	f.change(&catalog.DeleteQueue{OperationID: 2, Name: "lagging"})
-	eventually(t, "the evidence goes with the queue", func() bool { found, _ := exists(dir.of(key)); return !found })
+	eventually(t, "the evidence goes with the queue", func() bool { found, _ := datadir.Exists(dir.of(key)); return !found })
 }
 
 func TestTwoQuarantinedOfThreeHeal(t *testing.T) {
@@ -167,7 +168,7 @@ func TestQuarantinedLeaderSendsNoState(t *testing.T) {
 	require.NoError(t, l.writer.Release(l.shard))
 	l.awaitCaughtUp()
 	l.everywhere("the shard goes on", func(h *RaftHost) bool { return !h.Halted(l.shard) })
-	require.Zero(t, l.writer.isolation.dir.mark(replicaKey{l.shard, uint64(id)}))
+	require.Zero(t, l.writer.isolation.dir.mark(replicaKey{Shard: l.shard, Replica: uint64(id)}))
 }
 
 func TestDisputeWaitsForTheOperator(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -92,7 +93,7 @@ func newQuarantineDir(dataDir string) *quarantineDir {
 }
 
 func (d *quarantineDir) of(key replicaKey) string {
-	return filepath.Join(d.path, fmt.Sprintf("%d-%d", key.shard, key.replica))
+	return filepath.Join(d.path, fmt.Sprintf("%d-%d", key.Shard, key.Replica))
 }
 
 // replicas lists the replicas that have a directory. Other names are ignored.
@@ -103,7 +104,7 @@ func (d *quarantineDir) replicas() (keys []replicaKey, err error) {
 	}
 	for _, e := range entries {
 		var key replicaKey
-		_, err := fmt.Sscanf(e.Name(), "%d-%d", &key.shard, &key.replica)
+		_, err := fmt.Sscanf(e.Name(), "%d-%d", &key.Shard, &key.Replica)
 		if err == nil && filepath.Base(d.of(key)) == e.Name() {
 			keys = append(keys, key)
 		}
@@ -135,18 +136,18 @@ func (d *quarantineDir) saveMark(key replicaKey, s Standing) error {
 		return err
 	}
 	if !d.mark(key).Quarantined { // An empty file fits on most full disks, and quarantines too.
-		_ = writeSynced(filepath.Join(d.of(key), markFile), nil)
-		_ = syncDirectory(d.of(key))
+		_ = datadir.WriteSynced(filepath.Join(d.of(key), markFile), nil)
+		_ = datadir.SyncDirectory(d.of(key))
 	}
 	return err
 }
 
 func (d *quarantineDir) writeLocked(key replicaKey, name string, b []byte) error {
-	if err := makeDirectory(d.of(key), syncDirectory); err != nil {
+	if err := datadir.MakeDirectory(d.of(key)); err != nil {
 		return err
 	}
 	path := filepath.Join(d.of(key), name)
-	err := replaceFile(path, b)
+	err := datadir.ReplaceFile(path, b)
 	if err != nil {
 		_ = os.Remove(path + ".next") // else the next start removes the part
 	}
@@ -168,7 +169,7 @@ func (d *quarantineDir) removeLocked(key replicaKey, name string) error {
 	if err != nil {
 		return err
 	}
-	err = syncDirectory(d.of(key))
+	err = datadir.SyncDirectory(d.of(key))
 	_ = os.Remove(d.of(key)) // fails while the directory has a file
 	return err
 }
@@ -223,7 +224,7 @@ func (d *quarantineDir) evidence(shard uint64) ([]byte, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	keys, err := d.replicas()
-	list := d.evidenceOf(slices.DeleteFunc(keys, func(key replicaKey) bool { return key.shard != shard }))
+	list := d.evidenceOf(slices.DeleteFunc(keys, func(key replicaKey) bool { return key.Shard != shard }))
 	if err != nil || len(list) == 0 {
 		return nil, err
 	}

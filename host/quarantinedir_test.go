@@ -54,7 +54,7 @@ func FuzzStoredMark(f *testing.F) {
 }
 
 func TestUnreadableMarkQuarantines(t *testing.T) {
-	d, key := newQuarantineDir(t.TempDir()), replicaKey{2, 1}
+	d, key := newQuarantineDir(t.TempDir()), replicaKey{Shard: 2, Replica: 1}
 	require.Zero(t, d.mark(key))
 	require.NoError(t, d.saveMark(key, Standing{Disputed: true, Serving: 1}))
 	for _, text := range []string{"", "{", "null", `{"version":2}`, strings.Repeat(" ", 2*maxMarkBytes)} {
@@ -65,7 +65,7 @@ func TestUnreadableMarkQuarantines(t *testing.T) {
 }
 
 func TestFailedMarkStillQuarantines(t *testing.T) {
-	d, key := newQuarantineDir(t.TempDir()), replicaKey{2, 1}
+	d, key := newQuarantineDir(t.TempDir()), replicaKey{Shard: 2, Replica: 1}
 	require.NoError(t, os.MkdirAll(filepath.Join(d.of(key), markFile+".next", "in-the-way"), 0o700))
 	require.Error(t, d.saveMark(key, Standing{Disputed: true, Serving: 1}))
 	require.Zero(t, d.mark(key))
@@ -76,15 +76,15 @@ func TestFailedMarkStillQuarantines(t *testing.T) {
 func TestOldestEvidenceGoesFirst(t *testing.T) {
 	d := newQuarantineDir(t.TempDir())
 	d.maxBytes = 350 << 10
-	data := func(key replicaKey) []byte { return bytes.Repeat([]byte{byte(key.shard), byte(key.replica)}, 50<<10) }
-	require.NoError(t, d.saveMark(replicaKey{9, 1}, Standing{Quarantined: true}))
-	for _, key := range []replicaKey{{9, 1}, {3, 9}, {4, 1}, {3, 10}} {
+	data := func(key replicaKey) []byte { return bytes.Repeat([]byte{byte(key.Shard), byte(key.Replica)}, 50<<10) }
+	require.NoError(t, d.saveMark(replicaKey{Shard: 9, Replica: 1}, Standing{Quarantined: true}))
+	for _, key := range []replicaKey{{Shard: 9, Replica: 1}, {Shard: 3, Replica: 9}, {Shard: 4, Replica: 1}, {Shard: 3, Replica: 10}} {
 		require.NoError(t, d.saveEvidence(key, data(key)))
 	}
-	for shard, want := range map[uint64][]byte{9: nil, 4: data(replicaKey{4, 1}), 3: data(replicaKey{3, 10})} {
+	for shard, want := range map[uint64][]byte{9: nil, 4: data(replicaKey{Shard: 4, Replica: 1}), 3: data(replicaKey{Shard: 3, Replica: 10})} {
 		got, err := d.evidence(shard)
 		require.NoError(t, err)
 		require.True(t, bytes.Equal(want, got), "shard %d", shard)
 	}
-	require.True(t, d.mark(replicaKey{9, 1}).Quarantined, "a mark never makes room")
+	require.True(t, d.mark(replicaKey{Shard: 9, Replica: 1}).Quarantined, "a mark never makes room")
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/store"
@@ -410,7 +411,7 @@ func TestDamagedState(t *testing.T) {
 		f.enqueue(f.leader(bad), bad)
 	}
 	f.stop(2)
-	s, err := store.Open(filepath.Join(f.config(2).DataDir, stateDir), store.Options{})
+	s, err := store.Open(filepath.Join(f.config(2).DataDir, datadir.StoreDir), store.Options{})
 	require.NoError(t, err)
 	h, err := s.Shard(bad)
 	require.NoError(t, err)
@@ -495,7 +496,7 @@ func TestOpenRefusals(t *testing.T) {
 	require.NoError(t, err, "nothing was left behind")
 	require.NoError(t, h.Close())
 	require.NoError(t, h.Close(), "twice")
-	require.NoError(t, os.Remove(filepath.Join(f.config(1).DataDir, identityFile)))
+	require.NoError(t, os.Remove(filepath.Join(f.config(1).DataDir, datadir.IdentityFile)))
 	_, err = Open(f.config(1))
 	require.ErrorContains(t, err, "has data but no identity.json")
 }

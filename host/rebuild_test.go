@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -66,7 +67,7 @@ func TestLostReplicaIsRebuilt(t *testing.T) {
 		}
 		crashed[at] = true
 		crash <- h.HostID()
-		<-h.ctx.Done()
+		<-h.tasks.Context().Done()
 		return errors.New("the host crashes here")
 	}
 	f.beforeStart = func(h *RaftHost) {
@@ -83,7 +84,7 @@ func TestLostReplicaIsRebuilt(t *testing.T) {
 	f.equal(shard, 1, 2)
 
 	was := f.replicaOn(shard, 2)
-	f.lose(2, stateDir)
+	f.lose(2, datadir.StoreDir)
 	f.start(2)
 	for range 4 { // cleared, removed, added, promoted
 		select {
@@ -106,13 +107,13 @@ func TestLostReplicaIsRebuilt(t *testing.T) {
 
 	// The log holds every replica, the catalog's too. The first host is in the lead of nothing then.
 	was = f.replicaOn(shard, 1)
-	f.lose(1, walDir)
+	f.lose(1, datadir.LogDir)
 	f.start(1)
 	f.rebuilt(catalog.ShardID, 1, 1)
 	f.rebuilt(shard, 1, queue.ReplicaID(was))
 	f.equal(shard, 1, 2)
 	was = f.replicaOn(shard, 3)
-	f.lose(3, walDir)
+	f.lose(3, datadir.LogDir)
 	f.start(3)
 	f.rebuilt(shard, 3, queue.ReplicaID(was))
 	f.rebuilt(catalog.ShardID, 3, 3)
@@ -153,7 +154,7 @@ func TestRebuildOnDemand(t *testing.T) {
 
 	// What the catalog lets begin, the leader does only when the others run: the old replica stays meanwhile.
 	had = queue.ReplicaID(f.replicaOn(shard, 2))
-	f.lose(2, stateDir)
+	f.lose(2, datadir.StoreDir)
 	f.stop(3)
 	require.Equal(t, 1, len(f.hosts))
 	f.start(2)

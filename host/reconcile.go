@@ -12,6 +12,8 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -26,10 +28,10 @@ var (
 )
 
 // poke wakes the reconcile loop. It never blocks.
-func (h *RaftHost) poke() { nudge(h.wake) }
+func (h *RaftHost) poke() { h.wake.Ring() }
 
 // signalApplied wakes whoever follows the catalog of this host's own replica. It never blocks.
-func (h *RaftHost) signalApplied() { nudge(h.applied) }
+func (h *RaftHost) signalApplied() { h.applied.Ring() }
 
 // itemsAtOnce bounds the shards that are worked on at the same time: a shard may wait for its leader, or for the catalog, and
 // the others must not wait with it.
@@ -105,7 +107,7 @@ func (c *reconciler) visit(ctx context.Context, shard uint64) {
 		return
 	}
 	it.busy = true
-	c.h.goTask(func(context.Context) { c.work(ctx, shard) })
+	c.h.tasks.Go(func(context.Context) { c.work(ctx, shard) })
 }
 
 // work reconciles a shard until nobody asks for it again.
@@ -119,7 +121,7 @@ func (c *reconciler) work(ctx context.Context, shard uint64) {
 	for again := true; again && ctx.Err() == nil; {
 		err := c.once(ctx, shard)
 		if errors.Is(err, errBusyReplica) {
-			pause(ctx, 10*time.Millisecond)
+			task.Pause(ctx, 10*time.Millisecond)
 		}
 		again = c.finish(ctx, shard, err)
 	}
@@ -141,8 +143,8 @@ func (c *reconciler) retrySoonLocked(ctx context.Context, shard uint64, it *item
 		return
 	}
 	it.waiting = true
-	c.h.goTask(func(context.Context) {
-		pause(ctx, wait)
+	c.h.tasks.Go(func(context.Context) {
+		task.Pause(ctx, wait)
 		c.mu.Lock()
 		it.waiting = false
 		c.mu.Unlock()
@@ -256,7 +258,7 @@ func (h *RaftHost) reconcileShard(ctx context.Context, p catalog.Placement) erro
 	if !ok {
 		return nil
 	}
-	if err := h.speaksFor(replicaKey{p.Shard, uint64(r.ID)}); err != nil {
+	if err := h.speaksFor(replicaKey{Shard: p.Shard, Replica: uint64(r.ID)}); err != nil {
 		return err
 	}
 	if p.Deleted || r.State == catalog.ReplicaRetired || r.State == catalog.ReplicaRemoved {
@@ -318,23 +320,23 @@ func (h *RaftHost) rests(p catalog.Placement) bool {
 // admitReplica decides whether a replica that does not run here may be started, and records that it will be. The first start takes a
 // claim, which the catalog grants once for ever; after that, its data must be here.
 func (h *RaftHost) admitReplica(ctx context.Context, p catalog.Placement, r catalog.Replica) error {
-	key := replicaKey{p.Shard, uint64(r.ID)}
-	rec := h.journal.get(key)
+	key := replicaKey{Shard: p.Shard, Replica: uint64(r.ID)}
+	rec := h.journal.Get(key)
 	if err := h.troubles.resting(p.Shard); err != nil {
 		return err
 	}
 	switch {
 	case r.State.Gone():
 		return errLost
-	case rec.lost:
+	case rec.Lost:
 		return h.reportLost(ctx, key)
-	case rec.removing:
+	case rec.Removing:
 		return errors.New("the data of this replica were removed, and the catalog does not say why")
-	case rec.starts >= maxStarts:
+	case rec.Starts >= maxStarts:
 		return errLeftOut
-	case rec.begun && !h.nodeHost.HasNodeInfo(key.shard, key.replica):
+	case rec.Begun && !h.nodeHost.HasNodeInfo(key.Shard, key.Replica):
 		return h.reportLost(ctx, key)
-	case rec.begun:
+	case rec.Begun:
 		return nil
 	}
 	return h.claim(ctx, key, rec)
@@ -342,15 +344,15 @@ func (h *RaftHost) admitReplica(ctx context.Context, p catalog.Placement, r cata
 
 // claim asks the catalog for the first start of a replica. The members of a catalog that is being formed have nobody to ask; they
 // claim later.
-func (h *RaftHost) claim(ctx context.Context, key replicaKey, rec replicaRecord) error {
-	nonce := rec.nonce
+func (h *RaftHost) claim(ctx context.Context, key replicaKey, rec datadir.ReplicaRecord) error {
+	nonce := rec.Nonce
 	if nonce == 0 {
 		nonce = rand.Uint64() | 1
-		if err := h.journal.record(key, stepBorn, nonce); err != nil {
+		if err := h.journal.Record(key, datadir.StepBorn, nonce); err != nil {
 			return err
 		}
 	}
-	if key.shard == catalog.ShardID && h.fleetName() == "" {
+	if key.Shard == catalog.ShardID && h.identity.Fleet() == "" {
 		return nil
 	}
 	return h.sendClaim(ctx, key, nonce)
@@ -358,7 +360,7 @@ func (h *RaftHost) claim(ctx context.Context, key replicaKey, rec replicaRecord)
 
 func (h *RaftHost) sendClaim(ctx context.Context, key replicaKey, nonce uint64) error {
 	r, err := h.ProposeCatalog(ctx, &catalog.ReplicaReport{
-		Shard: key.shard, Replica: queue.ReplicaID(key.replica), Kind: catalog.ReportStarted, Nonce: nonce,
+		Shard: key.Shard, Replica: queue.ReplicaID(key.Replica), Kind: catalog.ReportStarted, Nonce: nonce,
 	})
 	if err != nil {
 		return err
@@ -371,22 +373,22 @@ func (h *RaftHost) sendClaim(ctx context.Context, key replicaKey, nonce uint64) 
 
 // claimLate claims the start of a catalog's member that started before there was a catalog.
 func (h *RaftHost) claimLate(ctx context.Context, p catalog.Placement, r catalog.Replica) error {
-	key := replicaKey{p.Shard, uint64(r.ID)}
-	if r.State != catalog.ReplicaPlanned || h.fleetName() == "" || h.Catalog().Version() == 0 {
+	key := replicaKey{Shard: p.Shard, Replica: uint64(r.ID)}
+	if r.State != catalog.ReplicaPlanned || h.identity.Fleet() == "" || h.Catalog().Version() == 0 {
 		return nil
 	}
-	rec := h.journal.get(key)
-	return h.sendClaim(ctx, key, rec.nonce)
+	rec := h.journal.Get(key)
+	return h.sendClaim(ctx, key, rec.Nonce)
 }
 
 // reportLost records and reports that a replica cannot be started any more. It returns errLost once that is done.
 func (h *RaftHost) reportLost(ctx context.Context, key replicaKey) error {
-	if !h.journal.get(key).lost {
-		if err := h.journal.record(key, stepLost, 0); err != nil {
+	if !h.journal.Get(key).Lost {
+		if err := h.journal.Record(key, datadir.StepLost, 0); err != nil {
 			return err
 		}
 	}
-	r, err := h.ProposeCatalog(ctx, &catalog.ReplicaReport{Shard: key.shard, Replica: queue.ReplicaID(key.replica), Kind: catalog.ReportLost})
+	r, err := h.ProposeCatalog(ctx, &catalog.ReplicaReport{Shard: key.Shard, Replica: queue.ReplicaID(key.Replica), Kind: catalog.ReportLost})
 	if err == nil {
 		err = r.Err()
 	}
@@ -399,11 +401,11 @@ func (h *RaftHost) reportLost(ctx context.Context, key replicaKey) error {
 // removeReplica removes what this host has of a replica of a deleted shard, or of one that is out of its shard. It takes a linearizable read, so that a copy of a
 // catalog that is not the fleet's removes nothing, and a record on disk.
 func (h *RaftHost) removeReplica(ctx context.Context, p catalog.Placement, r catalog.Replica) error {
-	key := replicaKey{p.Shard, uint64(r.ID)}
+	key := replicaKey{Shard: p.Shard, Replica: uint64(r.ID)}
 	if r.State == catalog.ReplicaRemoved {
 		return nil
 	}
-	if rec := h.journal.get(key); !rec.removed {
+	if rec := h.journal.Get(key); !rec.Removed {
 		if err := h.removeHere(ctx, key, r.Birth, rec); err != nil {
 			return err
 		}
@@ -420,22 +422,22 @@ func (h *RaftHost) removeReplica(ctx context.Context, p catalog.Placement, r cat
 	return result.Err()
 }
 
-func (h *RaftHost) removeHere(ctx context.Context, key replicaKey, birth catalog.Birth, rec replicaRecord) error {
+func (h *RaftHost) removeHere(ctx context.Context, key replicaKey, birth catalog.Birth, rec datadir.ReplicaRecord) error {
 	v, err := h.ReadCatalog(ctx)
 	if err != nil {
 		return err
 	}
-	p, _ := v.Placement(key.shard)
-	if r, _ := p.Replica(queue.ReplicaID(key.replica)); !p.Deleted && r.State != catalog.ReplicaRetired {
-		return fmt.Errorf("the catalog says that shard %d is not deleted, and replica %d not out of it", key.shard, key.replica)
+	p, _ := v.Placement(key.Shard)
+	if r, _ := p.Replica(queue.ReplicaID(key.Replica)); !p.Deleted && r.State != catalog.ReplicaRetired {
+		return fmt.Errorf("the catalog says that shard %d is not deleted, and replica %d not out of it", key.Shard, key.Replica)
 	}
-	if !rec.removing {
-		if err := h.journal.record(key, stepRemoving, 0); err != nil {
+	if !rec.Removing {
+		if err := h.journal.Record(key, datadir.StepRemoving, 0); err != nil {
 			return err
 		}
 	}
-	h.stopReplica(key.shard)
-	if rec.nonce != 0 || rec.begun {
+	h.stopReplica(key.Shard)
+	if rec.Nonce != 0 || rec.Begun {
 		if err := h.removeData(ctx, key, birth); err != nil {
 			return err
 		}
@@ -443,9 +445,9 @@ func (h *RaftHost) removeHere(ctx context.Context, key replicaKey, birth catalog
 	if err := h.isolation.forget(key); err != nil {
 		return err
 	}
-	h.troubles.forget(key.shard)
-	h.log.Info("data of a replica removed", event.Is("replica-data-removed"), zap.Uint64("shard", key.shard), zap.Uint64("replica", key.replica))
-	return h.journal.record(key, stepRemoved, 0)
+	h.troubles.forget(key.Shard)
+	h.log.Info("data of a replica removed", event.Is("replica-data-removed"), zap.Uint64("shard", key.Shard), zap.Uint64("replica", key.Replica))
+	return h.journal.Record(key, datadir.StepRemoved, 0)
 }
 
 // addMembers tells the catalog of the witnesses that a new shard which this host leads was placed with. It first adds

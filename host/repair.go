@@ -13,9 +13,9 @@ import (
 func (h *RaftHost) guardRepair(inBlock func(shard uint64) bool, repair func() error) (err error) {
 	var keys []replicaKey
 	var shards []uint64
-	for _, key := range h.journal.begun() {
-		if h.present(key.shard) == key && inBlock(key.shard) {
-			keys, shards = append(keys, key), append(shards, key.shard)
+	for _, key := range h.journal.Begun() {
+		if h.present(key.Shard) == key && inBlock(key.Shard) {
+			keys, shards = append(keys, key), append(shards, key.Shard)
 		}
 	}
 	if h.cfg.OnRepair != nil {
@@ -24,7 +24,7 @@ func (h *RaftHost) guardRepair(inBlock func(shard uint64) bool, repair func() er
 	for _, key := range keys {
 		err = errors.Join(err, h.isolation.distrust(key))
 		h.log.Warn("a replica has keys in a block that is repaired, and is unproven until a round agrees",
-			event.Is("replica-repaired"), zap.Uint64("shard", key.shard), zap.Uint64("replica", key.replica))
+			event.Is("replica-repaired"), zap.Uint64("shard", key.Shard), zap.Uint64("replica", key.Replica))
 	}
 	if err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/witness"
@@ -26,7 +27,7 @@ var errBusyReplica = errors.New("the engine has not let go of the replica yet")
 
 // startReplica starts this host's replica r of p in the role of its birth. The caller has recorded that it may.
 func (h *RaftHost) startReplica(p catalog.Placement, r catalog.Replica) error {
-	defer h.beginStart(h.journal.get(replicaKey{p.Shard, uint64(r.ID)}).starts > 0)()
+	defer h.beginStart(h.journal.Get(replicaKey{Shard: p.Shard, Replica: uint64(r.ID)}).Starts > 0)()
 	mu := h.shardLock(p.Shard)
 	mu.Lock()
 	defer mu.Unlock()
@@ -38,9 +39,9 @@ func (h *RaftHost) startReplica(p catalog.Placement, r catalog.Replica) error {
 
 // startReplicaLocked needs beginStart and the shard's lock.
 func (h *RaftHost) startReplicaLocked(p catalog.Placement, r catalog.Replica) error {
-	key := replicaKey{p.Shard, uint64(r.ID)}
-	rec := h.journal.get(key)
-	if rec.begun && r.Birth != catalog.BirthWitness && p.Shard != catalog.ShardID {
+	key := replicaKey{Shard: p.Shard, Replica: uint64(r.ID)}
+	rec := h.journal.Get(key)
+	if rec.Begun && r.Birth != catalog.BirthWitness && p.Shard != catalog.ShardID {
 		if err := h.finishSwitch(key); err != nil {
 			return err
 		}
@@ -49,12 +50,12 @@ func (h *RaftHost) startReplicaLocked(p catalog.Placement, r catalog.Replica) er
 	stream := h.inbound.lock(p.Shard)
 	defer stream.mu.Unlock()
 	h.inbound.endLocked(p.Shard, stream)
-	if err := h.journal.record(key, stepStarting, 0); err != nil {
+	if err := h.journal.Record(key, datadir.StepStarting, 0); err != nil {
 		return err
 	}
-	if !rec.begun {
+	if !rec.Begun {
 		if err := saveFirstLog(h.raftLog.Load(), p, r); err != nil {
-			return errors.Join(err, h.journal.record(key, stepUp, 0))
+			return errors.Join(err, h.journal.Record(key, datadir.StepUp, 0))
 		}
 	}
 	run := &running{
@@ -67,25 +68,25 @@ func (h *RaftHost) startReplicaLocked(p catalog.Placement, r catalog.Replica) er
 	run.hasWitness.Store(needsReports(p))
 	run.restraint.withheld.Store(h.isolation.of(p.Shard).of(r.ID).Quarantined)
 	if err := h.recall(run); err != nil {
-		return errors.Join(err, h.journal.record(key, stepUp, 0))
+		return errors.Join(err, h.journal.Record(key, datadir.StepUp, 0))
 	}
 	h.replicas.Store(p.Shard, run)
 	err := h.callEngine(p, r, run)
 	if err != nil {
 		h.replicas.Delete(p.Shard)
 		dropReplicaSeries(run)
-		return errors.Join(err, h.journal.record(key, stepUp, 0))
+		return errors.Join(err, h.journal.Record(key, datadir.StepUp, 0))
 	}
-	returned := stepStarted
-	if rec.begun {
-		returned = stepUp
+	returned := datadir.StepStarted
+	if rec.Begun {
+		returned = datadir.StepUp
 	}
-	if err := h.journal.record(key, returned, 0); err != nil {
+	if err := h.journal.Record(key, returned, 0); err != nil {
 		return err
 	}
 	h.log.Info("replica started", event.Is("replica-started"), zap.Uint64("shard", p.Shard), zap.Uint64("replica", uint64(r.ID)), zap.Stringer("birth", r.Birth))
 	h.signalApplied()
-	if r.Birth == catalog.BirthInitial && !rec.begun {
+	if r.Birth == catalog.BirthInitial && !rec.Begun {
 		h.endings.leadNewborn(p, run)
 	}
 	return nil
@@ -207,13 +208,13 @@ const removeTimeout = 10 * time.Second
 func (h *RaftHost) removeData(ctx context.Context, key replicaKey, birth catalog.Birth) error {
 	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()
-	if err := h.nodeHost.SyncRemoveData(ctx, key.shard, key.replica); err != nil {
+	if err := h.nodeHost.SyncRemoveData(ctx, key.Shard, key.Replica); err != nil {
 		return fmt.Errorf("%w: %w", errBusyReplica, err)
 	}
-	if birth == catalog.BirthWitness || key.shard == catalog.ShardID {
+	if birth == catalog.BirthWitness || key.Shard == catalog.ShardID {
 		return nil
 	}
-	return h.states.remove(key.shard)
+	return h.states.remove(key.Shard)
 }
 
 // lastEntry is called by the log after each durable save.

@@ -5,19 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strings"
-	"syscall"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/host/internal/room"
+	"github.com/tierq/tierq/host/internal/task"
 )
 
 const (
-	reserveFile = "reserve"
 	// The largest reserves of a full host and of a witness host.
 	fullReserveBytes    = 128 << 20
 	witnessReserveBytes = 16 << 20
@@ -35,7 +34,7 @@ func (h *RaftHost) diskUsage() (room.Usage, error) {
 }
 
 func (h *RaftHost) reserve() room.Reserve {
-	r := room.Reserve{Path: filepath.Join(h.cfg.DataDir, reserveFile), MaxBytes: fullReserveBytes}
+	r := room.Reserve{Path: filepath.Join(h.cfg.DataDir, datadir.ReserveFile), MaxBytes: fullReserveBytes}
 	if self, _ := h.cfg.self(); self.Role == catalog.HostWitness {
 		r.MaxBytes = witnessReserveBytes
 	}
@@ -62,38 +61,36 @@ func (h *RaftHost) makeRoomToStart() error {
 		h.log.Warn("the disk is full, so this host has freed its reserve to start: consume, purge, or add space",
 			event.Is("reserve-used"), zap.Uint64("free_bytes", u.Free))
 	}
-	return errors.Join(err, h.snapshotFiles().removeAllParts())
+	return errors.Join(err, h.snapshotFiles().RemoveAllParts())
 }
 
 // keepReserve makes the reserve as soon as the disk has room for it.
 func (h *RaftHost) keepReserve(ctx context.Context) {
-	var warning occasionally
-	for ; ctx.Err() == nil && !h.cfg.NoReserve; pause(ctx, time.Second) {
+	var warning task.Occasionally
+	for ; ctx.Err() == nil && !h.cfg.NoReserve; task.Pause(ctx, time.Second) {
 		u, err := h.diskUsage()
-		if err != nil || u.Free >= roomyBytes && time.Since(h.begun) < reserveDelay {
+		if err != nil || u.Free >= roomyBytes && h.tasks.Uptime() < reserveDelay {
 			continue
 		}
 		made, err := h.reserve().Make(u, h.cfg.LowSpaceBytes)
 		if made {
 			return
 		}
-		if err != nil && warning.due() {
+		if err != nil && warning.Due() {
 			h.log.Warn("this host has no reserve, and may not start if its disk fills up", zap.Error(err))
 		}
 	}
 }
 
-// saysDiskFull says whether an error or a panic is about a full disk. The engine passes on only the text.
-func saysDiskFull(failure any) bool {
-	text := fmt.Sprint(failure)
-	return strings.Contains(text, syscall.ENOSPC.Error()) || strings.Contains(text, syscall.EDQUOT.Error())
-}
-
 // explainFullDisk adds the remedy to the error of a start that found no room.
 func explainFullDisk(err error) error {
-	if !saysDiskFull(err) {
+	if !datadir.SaysDiskFull(err) {
 		return err
 	}
 	return fmt.Errorf("%w: the disk is full and no reserve is left: free or add %d MiB, and delete nothing in the "+
 		"data directory", err, fullReserveBytes>>20)
+}
+
+func (h *RaftHost) snapshotFiles() datadir.SnapshotFiles {
+	return datadir.SnapshotFiles(filepath.Join(h.cfg.DataDir, datadir.RaftDir))
 }

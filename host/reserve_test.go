@@ -15,7 +15,7 @@ func TestNoReserve(t *testing.T) {
 		cfg.diskUsage = func() (room.Usage, error) { return room.Usage{Total: 8 << 20, Free: 7 << 20}, nil }
 		cfg.EnsureDefaults()
 		h := newRaftHost(cfg)
-		defer h.cancel()
+		defer h.tasks.Stop()
 		h.keepReserve(t.Context())
 		_, err := os.Stat(h.reserve().Path)
 		require.Equal(t, none, os.IsNotExist(err))

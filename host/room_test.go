@@ -2,12 +2,14 @@ package host
 
 import (
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
@@ -15,6 +17,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/host/internal/room"
 )
 
@@ -58,7 +61,11 @@ func TestDiskFillsWhileStateArrives(t *testing.T) {
 	l.publish(6, 1<<20)
 	l.outrunLog()
 	l.start(l.follower)
-	parts := func() int { return len(l.hosts[l.follower].snapshotFiles().find("*/*.receiving/*")) }
+	parts := func() int {
+		files := os.DirFS(string(l.hosts[l.follower].snapshotFiles()))
+		found, _ := fs.Glob(files, "*/*/snapshot-part-*/*/*.receiving/*")
+		return len(found)
+	}
 	eventually(t, "a part has arrived", func() bool { return parts() > 0 })
 	disks.small.Store(l.follower)
 	release()
@@ -97,7 +104,7 @@ func TestReceivedStateWaitsForRoom(t *testing.T) {
 	h := l.hosts[l.follower]
 	eventually(t, "the replica rests", func() bool { return h.troubles.resting(l.shard) != nil })
 	h.troubles.mu.Lock()
-	h.troubles.stopped[l.shard].until = h.begun // the pause is over
+	h.troubles.stopped[l.shard].until = time.Time{} // the pause is over
 	h.troubles.mu.Unlock()
 	require.ErrorContains(t, h.troubles.resting(l.shard), "add space")
 	disks.small.Store(0)
@@ -151,7 +158,7 @@ func TestStartOnFullDiskFreesTheReserve(t *testing.T) {
 	var disks fakeDisks
 	f.tune = disks.tune
 	disks.small.Store(1)
-	path := filepath.Join(f.config(1).DataDir, reserveFile)
+	path := filepath.Join(f.config(1).DataDir, datadir.ReserveFile)
 	made := func() bool {
 		info, err := os.Stat(path)
 		return err == nil && info.Size() == 8<<20
@@ -174,7 +181,7 @@ func TestFailedWriteOfChunkIsARefusal(t *testing.T) {
 	var disks fakeDisks
 	disks.tune(&cfg)
 	h := newRaftHost(cfg)
-	defer h.cancel()
+	defer h.tasks.Stop()
 	spare := h.disk.Spare()
 	var cause error
 	take := h.inbound.chunks(func(raftpb.Chunk) bool { panic(fmt.Sprintf("failed to save chunk: %v", cause)) })

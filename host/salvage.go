@@ -13,6 +13,7 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/store"
 	"github.com/tierq/tierq/wal"
@@ -24,8 +25,8 @@ import (
 // changes neither a replica's log nor its state, so that the host may be started again afterwards.
 type Salvage struct {
 	dir   string
-	lock  *dirLock
-	id    identity
+	lock  *datadir.Lock
+	id    *datadir.Identity
 	view  *catalog.View
 	log   *wal.Log
 	store *store.Store
@@ -49,7 +50,7 @@ type SalvageShard struct {
 // OpenSalvage opens the data directory of a stopped host. A host that runs, or a directory that does not know its fleet's queues,
 // is refused.
 func OpenSalvage(dir string) (_ *Salvage, err error) {
-	if _, err := os.Stat(filepath.Join(dir, identityFile)); err != nil {
+	if _, err := os.Stat(filepath.Join(dir, datadir.IdentityFile)); err != nil {
 		return nil, fmt.Errorf("%s is not the data directory of a host: %w", dir, err)
 	}
 	s := &Salvage{dir: dir}
@@ -58,35 +59,35 @@ func OpenSalvage(dir string) (_ *Salvage, err error) {
 			err = errors.Join(err, s.Close())
 		}
 	}()
-	if s.lock, err = lockDir(dir); err != nil {
+	if s.lock, err = datadir.LockDir(dir); err != nil {
 		return nil, err
 	}
-	if s.id, err = readIdentity(dir); err != nil {
+	if s.id, err = datadir.ReadIdentity(dir); err != nil {
 		return nil, err
 	}
-	if s.id.Role != catalog.HostFull.String() {
-		return nil, fmt.Errorf("%s is of a %s host, which holds no messages: use that of a full host", dir, s.id.Role)
+	if s.id.Role() != catalog.HostFull.String() {
+		return nil, fmt.Errorf("%s is of a %s host, which holds no messages: use that of a full host", dir, s.id.Role())
 	}
-	b, err := os.ReadFile(filepath.Join(dir, catalogFile))
+	b, err := os.ReadFile(filepath.Join(dir, datadir.CatalogFile))
 	if err != nil {
 		return nil, fmt.Errorf("the copy of the catalog, which names the queues: %w", err)
 	}
 	if s.view, err = catalog.DecodeView(b); err != nil {
-		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, catalogFile), err)
+		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, datadir.CatalogFile), err)
 	}
 	if err := s.openLog(); err != nil {
 		return nil, err
 	}
-	s.store, err = store.Open(filepath.Join(dir, stateDir), store.Options{})
+	s.store, err = store.Open(filepath.Join(dir, datadir.StoreDir), store.Options{})
 	return s, err
 }
 
 // openLog leaves s.log nil if the directory has no log: the store alone is then recovered.
 func (s *Salvage) openLog() error {
-	dir := filepath.Join(s.dir, walDir)
+	dir := filepath.Join(s.dir, datadir.LogDir)
 	found, err := wal.Exists(dir)
 	if found {
-		s.log, err = wal.Open(wal.Options{Dir: dir, HostID: s.id.HostID, WitnessMembership: witness.Membership})
+		s.log, err = wal.Open(wal.Options{Dir: dir, HostID: s.id.HostID(), WitnessMembership: witness.Membership})
 	}
 	return explainDamagedLog(err)
 }
@@ -96,7 +97,7 @@ func explainDamagedLog(err error) error {
 		return err
 	}
 	return fmt.Errorf("%w: move the folder %s away to recover the store alone, which may lack the newest messages",
-		err, walDir)
+		err, datadir.LogDir)
 }
 
 // Close releases everything.
@@ -109,16 +110,16 @@ func (s *Salvage) Close() error {
 		errs = append(errs, s.log.Close())
 	}
 	if s.lock != nil {
-		errs = append(errs, s.lock.release())
+		errs = append(errs, s.lock.Release())
 	}
 	return errors.Join(errs...)
 }
 
 // HostID returns the id of the host, and Fleet that of its fleet.
-func (s *Salvage) HostID() uint64 { return s.id.HostID }
+func (s *Salvage) HostID() uint64 { return s.id.HostID() }
 
 // Fleet returns the fleet's id.
-func (s *Salvage) Fleet() string { return s.id.Fleet }
+func (s *Salvage) Fleet() string { return s.id.Fleet() }
 
 // Shards lists the partitions of a tenant's queues, by name and number, as this host last knew them; tenant "" is the default one. A
 // partition of which it has no full replica has Replica 0.
@@ -142,7 +143,7 @@ func (s *Salvage) Shards(tenant string) ([]SalvageShard, error) {
 func (s *Salvage) shard(q catalog.Queue, number uint32, shard uint64) (SalvageShard, error) {
 	out := SalvageShard{Queue: q, Partition: number, Shard: shard}
 	p, _ := s.view.Placement(shard)
-	r, ok := p.OnHost(s.id.HostID)
+	r, ok := p.OnHost(s.id.HostID())
 	if !ok || r.Birth == catalog.BirthWitness {
 		return out, nil
 	}
@@ -161,7 +162,7 @@ func (s *Salvage) shard(q catalog.Queue, number uint32, shard uint64) (SalvageSh
 		return out, err
 	}
 	out.Replica, out.Applied, out.Term, out.Commit = r.ID, m.Meta().Applied, rs.State.Term, rs.State.Commit
-	out.Standing = newQuarantineDir(s.dir).mark(replicaKey{shard, uint64(r.ID)})
+	out.Standing = newQuarantineDir(s.dir).mark(replicaKey{Shard: shard, Replica: uint64(r.ID)})
 	if !logged {
 		out.NoLog, out.Last = true, uint64(out.Applied)
 		return out, nil
@@ -193,7 +194,7 @@ func (s *Salvage) dueAnchor(sh SalvageShard) (anchor, bool) {
 	if !marked {
 		return anchor{}, false
 	}
-	fit, err := anchoredLog{s.log, replicaKey{sh.Shard, uint64(sh.Replica)}}.fit(a)
+	fit, err := anchoredLog{s.log, replicaKey{Shard: sh.Shard, Replica: uint64(sh.Replica)}}.fit(a)
 	return a, err == nil && fit == logLacks
 }
 

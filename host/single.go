@@ -12,12 +12,14 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/task"
 )
 
 // raiseSingle brings the catalog of a fleet that this host has formed alone to catalog.LevelSingle, before the host is
 // ready. It returns false when ctx ends.
 func (h *RaftHost) raiseSingle(ctx context.Context) bool {
-	members := h.catalogMembers()
+	members := h.identity.Members()
 	if len(members) != 1 || members[0].HostID != h.cfg.HostID {
 		return true
 	}
@@ -25,7 +27,7 @@ func (h *RaftHost) raiseSingle(ctx context.Context) bool {
 		r, err := h.ProposeCatalog(ctx, &catalog.RaiseLevel{Level: catalog.LevelSingle})
 		if err = errors.Join(err, r.Err()); err != nil {
 			h.log.Debug("the catalog's level is not raised yet", zap.Error(err))
-			pause(ctx, joinPause)
+			task.Pause(ctx, joinPause)
 		}
 	}
 	return ctx.Err() == nil
@@ -58,7 +60,7 @@ func (h *RaftHost) isAlive(hostID uint64) bool {
 // AwaitListed waits a few seconds for the hosts of this host's list that have not registered yet.
 func (h *RaftHost) AwaitListed(ctx context.Context) {
 	for begin := time.Now(); ; {
-		changed := h.changed.wait()
+		changed := h.changed.Next()
 		if !h.unregistered() || !h.changedWithin(ctx, changed, registrationWait-time.Since(begin)) {
 			return
 		}
@@ -68,7 +70,7 @@ func (h *RaftHost) AwaitListed(ctx context.Context) {
 // KnownHosts returns the fleet's hosts as a data directory last recorded them; none for a new directory. It takes no
 // lock and changes nothing.
 func KnownHosts(dataDir string) ([]catalog.Host, error) {
-	b, err := os.ReadFile(filepath.Join(dataDir, catalogFile))
+	b, err := os.ReadFile(filepath.Join(dataDir, datadir.CatalogFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

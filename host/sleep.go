@@ -46,7 +46,7 @@ func newSleep(h *RaftHost) *sleep {
 	return s
 }
 
-func (s *sleep) now() time.Duration { return time.Since(s.h.begun) }
+func (s *sleep) now() time.Duration { return s.h.tasks.Uptime() }
 
 func (s *sleep) since(at *atomic.Int64) time.Duration { return s.now() - time.Duration(at.Load()) }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/faultnet"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -129,7 +130,7 @@ func useWakesASleepingShard(t *testing.T) {
 	f.sleeps(s...)
 	eventually(t, "sleeping shards send nothing while a host reports three times", func() bool {
 		before := sent.Load()
-		pause(t.Context(), 3*f.hosts[1].cfg.ReportInterval)
+		task.Pause(t.Context(), 3*f.hosts[1].cfg.ReportInterval)
 		return sent.Load() == before && f.hosts[1].Sleeping() == len(s)
 	})
 	require.False(t, f.hosts[1].Asleep(catalog.ShardID))

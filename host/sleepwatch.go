@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
 )
@@ -43,7 +44,7 @@ func (s *sleep) watch(ctx context.Context) {
 				return true
 			})
 		}
-		pause(ctx, min(watchEvery, every))
+		task.Pause(ctx, min(watchEvery, every))
 	}
 }
 

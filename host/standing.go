@@ -152,7 +152,7 @@ func (h *RaftHost) farBehind(shard uint64, r catalog.Replica) bool {
 // seemsToRun is runs, but gives the other hosts time for their first report.
 func (h *RaftHost) seemsToRun(shard uint64, id queue.ReplicaID) bool {
 	hostID, _ := h.hostOf(shard, id)
-	return h.runs(shard, id, hostID) || hostID != h.cfg.HostID && time.Since(h.begun) < unheardGrace
+	return h.runs(shard, id, hostID) || hostID != h.cfg.HostID && h.tasks.Uptime() < unheardGrace
 }
 
 // soundReplicas returns a shard's full voters that run and are not quarantined.
@@ -171,7 +171,7 @@ func (h *RaftHost) soundReplicas(shard uint64) (sound []catalog.Replica) {
 func (h *RaftHost) stranded(shard uint64) bool {
 	sound := h.soundReplicas(shard)
 	return len(sound) > 0 && !slices.ContainsFunc(sound, func(r catalog.Replica) bool {
-		_, waits := h.outbound.waiting.Load(replicaKey{shard, uint64(r.ID)})
+		_, waits := h.outbound.waiting.Load(replicaKey{Shard: shard, Replica: uint64(r.ID)})
 		return !waits
 	})
 }

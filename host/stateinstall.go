@@ -28,7 +28,7 @@ func (i fittingInstaller) Load(
 ) (uint64, error) {
 	disk, store := i.h.disk, i.h.states.store
 	defer disk.EndInstall(shard)
-	size := i.h.snapshotFiles().receivedBytes(i.key)
+	size := i.h.snapshotFiles().ReceivedBytes(i.key)
 	if err := disk.Install(shard, size); err != nil {
 		return 0, i.refused(err)
 	}
@@ -56,7 +56,7 @@ func (i fittingInstaller) Load(
 
 func (i fittingInstaller) refused(err error) error {
 	i.h.log.Warn("a received state is not installed for lack of room, and its replica waits",
-		event.Is("no-room"), zap.Uint64("shard", i.key.shard), zap.Error(err))
+		event.Is("no-room"), zap.Uint64("shard", i.key.Shard), zap.Error(err))
 	return err
 }
 
@@ -66,9 +66,9 @@ func (h *RaftHost) stillLacksRoom(key replicaKey, err error) func() bool {
 	if _, lack := errors.AsType[*room.LackError](err); !lack {
 		return nil
 	}
-	size := h.snapshotFiles().receivedBytes(key)
+	size := h.snapshotFiles().ReceivedBytes(key)
 	return func() bool {
-		defer h.disk.EndInstall(key.shard)
-		return h.disk.Install(key.shard, size) != nil
+		defer h.disk.EndInstall(key.Shard)
+		return h.disk.Install(key.Shard, size) != nil
 	}
 }

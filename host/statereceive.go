@@ -12,6 +12,8 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -32,7 +34,7 @@ type inboundState struct {
 	size, written uint64
 	chunkAt       time.Time
 	forgotten     bool // it is no longer in stateReceiver.streams
-	warning       occasionally
+	warning       task.Occasionally
 }
 
 type streamID struct{ from, to, index uint64 }
@@ -56,7 +58,7 @@ func (r *stateReceiver) chunks(next raftio.ChunkHandler) raftio.ChunkHandler {
 		s.chunkAt = time.Now()
 		r.h.catchUp.streamArrives(chunk.ShardID)
 		taken, err := r.writeLocked(s, chunk, next)
-		if err != nil && s.warning.due() {
+		if err != nil && s.warning.Due() {
 			r.h.log.Warn("a whole state is refused for lack of room, and its replica waits",
 				event.Is("no-room"), zap.Uint64("shard", chunk.ShardID), zap.Error(err))
 		}
@@ -100,7 +102,7 @@ func (r *stateReceiver) writeLocked(s *inboundState, c raftpb.Chunk, next raftio
 	defer func() {
 		// Another program may have taken the room. The engine's handler releases its locks as it panics.
 		if failure := recover(); failure != nil {
-			if !saysDiskFull(failure) {
+			if !datadir.SaysDiskFull(failure) {
 				panic(failure)
 			}
 			err = fmt.Errorf("the disk filled up after %d MiB: add space, or move the replica", after>>20)
@@ -116,7 +118,7 @@ func (r *stateReceiver) endLocked(shard uint64, s *inboundState) {
 	}
 	s.id = streamID{}
 	r.h.disk.EndReceive(shard)
-	if err := r.h.snapshotFiles().removeParts(shard); err != nil {
+	if err := r.h.snapshotFiles().RemoveParts(shard); err != nil {
 		r.h.log.Warn("a part of a whole state is not removed", zap.Uint64("shard", shard), zap.Error(err))
 	}
 }
@@ -130,7 +132,7 @@ func (r *stateReceiver) dropLocked(shard uint64, s *inboundState) {
 
 // run ends the streams whose senders are gone.
 func (r *stateReceiver) run(ctx context.Context) {
-	for ; ctx.Err() == nil; pause(ctx, streamSilence/4) {
+	for ; ctx.Err() == nil; task.Pause(ctx, streamSilence/4) {
 		r.streams.Range(func(shard, v any) bool {
 			s := v.(*inboundState)
 			s.mu.Lock()

@@ -13,6 +13,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/internal/room"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -34,7 +35,7 @@ const (
 type stateSender struct {
 	h       *RaftHost
 	turns   sync.Map // Raft address → chan struct{}, with a token for each state on its way
-	waiting sync.Map // replicaKey → *occasionally, the warning of a follower that waits for room
+	waiting sync.Map // replicaKey → *task.Occasionally, the warning of a follower that waits for room
 	surplus sync.Map // shard → surplus
 	granted sync.Map // shard → time.Time, since when a follower waits for a real stream (invite.go)
 
@@ -83,20 +84,20 @@ func (h *RaftHost) lacksRoom(hostID, stateBytes uint64) uint64 {
 // mustWait says whether a follower lacks the room for a whole state, or this host's replica is withheld. It notes the
 // answer for hears.
 func (s *stateSender) mustWait(to replicaKey) bool {
-	if s.h.Withheld(to.shard, s.h.cfg.HostID) {
-		s.waiting.LoadOrStore(to, &occasionally{})
+	if s.h.Withheld(to.Shard, s.h.cfg.HostID) {
+		s.waiting.LoadOrStore(to, &task.Occasionally{})
 		return true
 	}
-	hostID, _ := s.h.hostOf(to.shard, queue.ReplicaID(to.replica))
-	size := s.size(to.shard)
+	hostID, _ := s.h.hostOf(to.Shard, queue.ReplicaID(to.Replica))
+	size := s.size(to.Shard)
 	lack := s.h.lacksRoom(hostID, size)
 	if lack == 0 {
 		s.waiting.Delete(to)
 		return false
 	}
-	if warning, _ := s.waiting.LoadOrStore(to, &occasionally{}); warning.(*occasionally).due() {
+	if warning, _ := s.waiting.LoadOrStore(to, &task.Occasionally{}); warning.(*task.Occasionally).Due() {
 		s.h.log.Warn("a replica's host has no room for the whole state: add space there, or move the replica",
-			event.Is("no-room"), zap.Uint64("shard", to.shard), zap.Uint64("peer", hostID),
+			event.Is("no-room"), zap.Uint64("shard", to.Shard), zap.Uint64("peer", hostID),
 			zap.Uint64("state_bytes", size), zap.Uint64("lacking_bytes", lack))
 	}
 	return true
@@ -107,7 +108,7 @@ func (s *stateSender) hears(m *raftpb.Message) bool {
 	if m.Type != raftpb.HeartbeatResp && m.Type != raftpb.ReplicateResp {
 		return true
 	}
-	from := replicaKey{m.ShardID, m.From}
+	from := replicaKey{Shard: m.ShardID, Replica: m.From}
 	_, waits := s.waiting.Load(from)
 	arrived := m.Type == raftpb.ReplicateResp && !m.Reject // an earlier state has arrived after all
 	if waits && (arrived || s.mayInvite(from)) {
@@ -122,7 +123,7 @@ func (s *stateSender) forget(shard uint64) {
 	s.surplus.Delete(shard)
 	s.granted.Delete(shard)
 	s.waiting.Range(func(key, _ any) bool {
-		if key.(replicaKey).shard == shard {
+		if key.(replicaKey).Shard == shard {
 			s.waiting.Delete(key)
 		}
 		return true
@@ -195,7 +196,7 @@ func (o *outboundState) begin(first *raftpb.Chunk, ofQueue bool) error {
 		case <-o.ctx.Done():
 			return o.ctx.Err()
 		}
-		if s.mustWait(replicaKey{first.ShardID, first.ReplicaID}) {
+		if s.mustWait(replicaKey{Shard: first.ShardID, Replica: first.ReplicaID}) {
 			o.Close()
 			return nil
 		}

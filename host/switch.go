@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/store"
 )
@@ -58,7 +59,7 @@ type switcher struct {
 // may, at the latest by the reconcile loop.
 func (h *RaftHost) switchState(ctx context.Context, s stateSwitch) (stopped time.Duration, err error) {
 	if !h.gate.enter() {
-		return 0, shuttingDown()
+		return 0, task.ShuttingDown()
 	}
 	defer h.gate.leave()
 	w := &switcher{stateSwitch: s, h: h, log: anchoredLog{h.raftLog.Load(), s.key}}
@@ -69,7 +70,7 @@ func (h *RaftHost) switchState(ctx context.Context, s stateSwitch) (stopped time
 		err = fmt.Errorf("%w: %w", errStaleFetch, err)
 	}
 	if err != nil {
-		err = fmt.Errorf("switch shard %d to index %d: %w", s.key.shard, s.index, err)
+		err = fmt.Errorf("switch shard %d to index %d: %w", s.key.Shard, s.index, err)
 	}
 	return stopped, err
 }
@@ -85,15 +86,15 @@ func (w *switcher) run(ctx context.Context) (stopped time.Duration, err error) {
 		}
 		defer w.merge.Close()
 		// The staged keys are written a second time, and a flush without room would end the host.
-		if err := h.disk.Install(w.key.shard, uint64(w.merge.Bytes())); err != nil {
+		if err := h.disk.Install(w.key.Shard, uint64(w.merge.Bytes())); err != nil {
 			return 0, err
 		}
-		defer h.disk.EndInstall(w.key.shard)
+		defer h.disk.EndInstall(w.key.Shard)
 	}
 	h.states.store.Sync() // leaves little for the flush during the stop
 	// The locks keep the reconcile loop from starting or removing the replica halfway.
-	defer h.beginStart(h.journal.get(w.key).starts > 0)()
-	mu := h.shardLock(w.key.shard)
+	defer h.beginStart(h.journal.Get(w.key).Starts > 0)()
+	mu := h.shardLock(w.key.Shard)
 	mu.Lock()
 	defer mu.Unlock()
 	if err := errors.Join(ctx.Err(), w.check()); err != nil {
@@ -101,7 +102,7 @@ func (w *switcher) run(ctx context.Context) (stopped time.Duration, err error) {
 	}
 	defer h.poke()
 	began := time.Now()
-	h.stopReplicaLocked(w.key.shard)
+	h.stopReplicaLocked(w.key.Shard)
 	err = errors.Join(w.replace(ctx), w.start())
 	return time.Since(began), err
 }
@@ -114,7 +115,7 @@ func (w *switcher) open() (err error) {
 	if w.at, err = decodeAnchor(w.anchor); err != nil {
 		return err
 	}
-	if w.at.shard != w.key.shard || w.at.applied != w.index {
+	if w.at.shard != w.key.Shard || w.at.applied != w.index {
 		return fmt.Errorf("the anchor is of shard %d at index %d", w.at.shard, w.at.applied)
 	}
 	staged, err := w.stage.ReadSnapshot()
@@ -131,7 +132,7 @@ func (w *switcher) open() (err error) {
 	if applied != w.index {
 		return fmt.Errorf("the staged state is at index %d", applied)
 	}
-	w.shard, err = w.h.states.store.Shard(w.key.shard)
+	w.shard, err = w.h.states.store.Shard(w.key.Shard)
 	return err
 }
 
@@ -144,16 +145,16 @@ func takeApplied(s *store.Snapshot) (uint64, error) {
 // replica returns the replica, unless it must not run. A replica that has lost its log has forgotten its votes, and a
 // new state must not bring it back.
 func (w *switcher) replica() (catalog.Placement, catalog.Replica, error) {
-	p, _ := w.h.placement(w.key.shard)
+	p, _ := w.h.placement(w.key.Shard)
 	r, here := p.OnHost(w.h.cfg.HostID)
-	switch rec := w.h.journal.get(w.key); {
-	case w.h.ctx.Err() != nil:
-		return p, r, shuttingDown()
-	case rec.lost || rec.begun && !rec.removing && !w.h.nodeHost.HasNodeInfo(w.key.shard, w.key.replica):
+	switch rec := w.h.journal.Get(w.key); {
+	case w.h.tasks.Stopped():
+		return p, r, task.ShuttingDown()
+	case rec.Lost || rec.Begun && !rec.Removing && !w.h.nodeHost.HasNodeInfo(w.key.Shard, w.key.Replica):
 		return p, r, errLost
-	case !here || uint64(r.ID) != w.key.replica || p.Deleted || r.State.Gone() || rec.removing || !rec.begun:
-		return p, r, notReplica(w.key.shard)
-	case rec.starts >= maxStarts:
+	case !here || uint64(r.ID) != w.key.Replica || p.Deleted || r.State.Gone() || rec.Removing || !rec.Begun:
+		return p, r, notReplica(w.key.Shard)
+	case rec.Starts >= maxStarts:
 		return p, r, errLeftOut
 	}
 	return p, r, nil
@@ -172,7 +173,7 @@ func (w *switcher) check() error {
 		return err
 	}
 	// A record above the state's index does no harm if no command lies between.
-	if record, err := w.log.log.GetSnapshot(w.key.shard, w.key.replica); err != nil {
+	if record, err := w.log.log.GetSnapshot(w.key.Shard, w.key.Replica); err != nil {
 		return err
 	} else if record.OnDiskIndex > w.index {
 		return fmt.Errorf("%w: its snapshot record needs a state at index %d", errStaleFetch, record.OnDiskIndex)
@@ -192,9 +193,9 @@ func (w *switcher) check() error {
 func (w *switcher) replace(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()
-	defer context.AfterFunc(w.h.ctx, cancel)()
+	defer context.AfterFunc(w.h.tasks.Context(), cancel)()
 	// The engine closes the state machine when its last worker has let go, so the log rests too.
-	if err := w.h.states.store.AwaitUnused(ctx, w.key.shard); err != nil {
+	if err := w.h.states.store.AwaitUnused(ctx, w.key.Shard); err != nil {
 		return fmt.Errorf("%w: %w", errBusyReplica, err)
 	}
 	w.after(switchStopped)
@@ -235,9 +236,9 @@ func (w *switcher) commit() error {
 
 // start starts the replica, unless a trouble keeps it stopped.
 func (w *switcher) start() error {
-	for began := time.Now(); ; pause(w.h.ctx, 5*time.Millisecond) {
+	for began := time.Now(); ; task.Pause(w.h.tasks.Context(), 5*time.Millisecond) {
 		p, r, err := w.replica()
-		if err != nil || w.h.troubles.resting(w.key.shard) != nil {
+		if err != nil || w.h.troubles.resting(w.key.Shard) != nil {
 			return err
 		}
 		if err := w.h.startReplicaLocked(p, r); !errors.Is(err, errBusyReplica) || time.Since(began) > time.Second {
@@ -252,20 +253,20 @@ func (w *switcher) start() error {
 // engine skips the entries that the state has, and the replica catches up again.
 func (h *RaftHost) finishSwitch(key replicaKey) error {
 	log := anchoredLog{h.raftLog.Load(), key}
-	shard, err := h.states.store.Shard(key.shard)
+	shard, err := h.states.store.Shard(key.Shard)
 	if err != nil || log.log == nil {
 		return nil // the state machine reports a shard that does not open
 	}
 	a, marked, err := markedAnchor(shard)
 	if err != nil {
 		h.log.Warn("the mark of a fetched state is ignored, and the replica may have to catch up again",
-			zap.Uint64("shard", key.shard), zap.Error(err))
+			zap.Uint64("shard", key.Shard), zap.Error(err))
 	}
 	if !marked {
 		return nil
 	}
 	if err := log.saveRecord(a); err != nil {
-		return fmt.Errorf("save the snapshot record of shard %d at index %d: %w", key.shard, a.index, err)
+		return fmt.Errorf("save the snapshot record of shard %d at index %d: %w", key.Shard, a.index, err)
 	}
 	return shard.ClearMark()
 }

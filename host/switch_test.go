@@ -144,7 +144,7 @@ func (f switchFleet) list(shard uint64) (*store.Snapshot, stateSwitch) {
 	marks, _ := f.hosts[1].LogMarks(shard)
 	listed, index, anchor, err := f.hosts[1].Listing(within(f.t, patience), shard, marks.Commit)
 	require.NoError(f.t, err)
-	return listed, stateSwitch{key: replicaKey{shard: shard}, index: index, anchor: anchor}
+	return listed, stateSwitch{key: replicaKey{Shard: shard}, index: index, anchor: anchor}
 }
 
 // fetch stages the state of host 1 at host 2: all of it, or the difference.
@@ -156,13 +156,13 @@ func (f switchFleet) fetch(shard uint64, whole bool) stateSwitch {
 
 func (f switchFleet) stage(listed *store.Snapshot, s stateSwitch) stateSwitch {
 	defer listed.Close()
-	f.awaitRuns(s.key.shard, 2)
-	id, _ := f.hosts[2].SelfReplica(s.key.shard)
-	shard := f.stored(s.key.shard)
+	f.awaitRuns(s.key.Shard, 2)
+	id, _ := f.hosts[2].SelfReplica(s.key.Shard)
+	shard := f.stored(s.key.Shard)
 	require.NoError(f.t, shard.DropStage())
 	stage, err := shard.Stage()
 	require.NoError(f.t, err)
-	s.key.replica, s.stage = uint64(id), stage
+	s.key.Replica, s.stage = uint64(id), stage
 	own, b := shard.Snapshot(), stage.NewBatch()
 	require.NoError(f.t, listed.Each(func(key, value []byte) error {
 		had, found, err := own.Get(key)
@@ -238,7 +238,7 @@ func TestSwitchedReplicaServesOthers(t *testing.T) {
 			s = f.stage(listed, s)
 			f.stop(1)
 			require.NoError(t, f.try(s))
-			record, err := f.hosts[2].raftLog.Load().GetSnapshot(shard, s.key.replica)
+			record, err := f.hosts[2].raftLog.Load().GetSnapshot(shard, s.key.Replica)
 			require.NoError(t, err)
 			require.Empty(t, record.Filepath)
 
@@ -268,7 +268,7 @@ func TestSwitchOfAMemberBornNonVoting(t *testing.T) {
 	require.NoError(t, err)
 	require.Greater(t, a.members.ConfigChangeId, late.index, "only config changes follow the state")
 	require.Equal(t, map[uint64]bool{uint64(had): true}, a.members.Removed)
-	require.Equal(t, Target(2), a.members.Addresses[late.key.replica])
+	require.Equal(t, Target(2), a.members.Addresses[late.key.Replica])
 	require.NoError(t, f.try(late))
 	require.NoError(t, f.try(f.fetch(shard, false)), "the own record is above the state, with no command between")
 	f.lead(shard)
@@ -322,7 +322,7 @@ func TestRefusedSwitchChangesNothing(t *testing.T) {
 		{"anchor is of shard", false, false, forge(func(_ *stateSwitch, a *anchor) { a.shard++ })},
 		{"staged state", false, false, forge(func(s *stateSwitch, a *anchor) { s.index++; a.applied++; a.index++ })},
 		{"no place", false, false, forge(func(s *stateSwitch, a *anchor) {
-			delete(a.members.Addresses, s.key.replica)
+			delete(a.members.Addresses, s.key.Replica)
 		})},
 		{"anchor's term", false, true, forge(func(_ *stateSwitch, a *anchor) { a.index, a.term = a.applied, 1<<20 })},
 	} {
@@ -379,7 +379,7 @@ func TestSwitchBesideTheHostsOtherWork(t *testing.T) {
 
 	// A stream has begun, whose directory the engine's start removes.
 	receive := h.inbound.chunks(func(raftpb.Chunk) bool { return true })
-	chunk := raftpb.Chunk{ShardID: shard, ReplicaID: s.key.replica, From: 1, Index: 99, ChunkCount: 9, FileSize: 1}
+	chunk := raftpb.Chunk{ShardID: shard, ReplicaID: s.key.Replica, From: 1, Index: 99, ChunkCount: 9, FileSize: 1}
 	s = f.fetch(shard, true)
 	require.True(t, receive(chunk))
 	require.NoError(t, f.try(s))
@@ -395,12 +395,12 @@ func TestSwitchBesideTheHostsOtherWork(t *testing.T) {
 	})
 	require.Equal(t, code.NotReplica, f.refusedCode(f.try(s)))
 	eventually(t, "the replica is removed", func() bool {
-		return h.journal.get(s.key).removed || h.Catalog().Forgotten(shard)
+		return h.journal.Get(s.key).Removed || h.Catalog().Forgotten(shard)
 	})
 	left, err := h.states.store.Shards()
 	require.NoError(t, err)
 	require.Equal(t, shards[1:], left)
-	_, logged := h.raftLog.Load().Marks(shard, s.key.replica)
+	_, logged := h.raftLog.Load().Marks(shard, s.key.Replica)
 	require.False(t, logged)
 
 	// The host closes.
@@ -408,7 +408,7 @@ func TestSwitchBesideTheHostsOtherWork(t *testing.T) {
 	s = f.fetch(shards[1], true)
 	s.after = at(switchHasTerm, func() {
 		go h.Close()
-		<-h.ctx.Done()
+		<-h.tasks.Context().Done()
 	})
 	_, err = h.switchState(context.Background(), s)
 	require.Equal(t, code.ShuttingDown, f.refusedCode(err))

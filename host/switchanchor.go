@@ -35,6 +35,8 @@ const (
 	anchorRemoved   = 4
 )
 
+var crcTable = crc32.MakeTable(crc32.Castagnoli)
+
 func (a anchor) roles() map[byte]map[uint64]string {
 	return map[byte]map[uint64]string{
 		anchorVoter: a.members.Addresses, anchorNonVoting: a.members.NonVotings, anchorWitness: a.members.Witnesses,

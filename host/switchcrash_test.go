@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/store"
 )
@@ -76,7 +77,7 @@ func (c *switchCrashes) switchInStep() {
 	for _, step := range steps {
 		awaitAll()
 		c.at[step] = takeImage(c.t, c.config(2).DataDir)
-		c.at[step][catalogFile] = catalog.EncodeView(c.hosts[2].Catalog()) // the host writes its copy late
+		c.at[step][datadir.CatalogFile] = catalog.EncodeView(c.hosts[2].Catalog()) // the host writes its copy late
 		open[step]()
 	}
 	awaitAll()
@@ -101,17 +102,17 @@ func (c *switchCrashes) from(name string, image diskImage, test func(*testing.T)
 func (c *switchCrashes) resume(placed bool) {
 	c.start(2)
 	for _, s := range c.orders {
-		c.awaitRuns(s.key.shard, 2)
-		require.Equal(c.t, !placed, slices.Contains(c.hosts[2].states.store.Staged(), s.key.shard))
+		c.awaitRuns(s.key.Shard, 2)
+		require.Equal(c.t, !placed, slices.Contains(c.hosts[2].states.store.Staged(), s.key.Shard))
 		if !placed {
 			var err error
-			s.stage, err = c.stored(s.key.shard).Stage()
+			s.stage, err = c.stored(s.key.Shard).Stage()
 			require.NoError(c.t, err)
 			require.NoError(c.t, c.try(s))
 		}
-		marks, _ := c.hosts[2].LogMarks(s.key.shard)
+		marks, _ := c.hosts[2].LogMarks(s.key.Shard)
 		require.GreaterOrEqual(c.t, marks.Snapshot, s.index)
-		_, marked, err := c.stored(s.key.shard).Mark()
+		_, marked, err := c.stored(s.key.Shard).Mark()
 		require.NoError(c.t, err)
 		require.False(c.t, marked)
 	}
@@ -120,10 +121,10 @@ func (c *switchCrashes) resume(placed bool) {
 func (c *switchCrashes) endEqualAndLead() {
 	c.start(1, 3)
 	for _, s := range c.orders {
-		c.awaitEqual(s.key.shard, 2)
-		c.lead(s.key.shard)
-		c.awaitEqual(s.key.shard, 2)
-		require.Equal(c.t, s.key.replica, c.replicaOn(s.key.shard, 2), "the replica was not rebuilt")
+		c.awaitEqual(s.key.Shard, 2)
+		c.lead(s.key.Shard)
+		c.awaitEqual(s.key.Shard, 2)
+		require.Equal(c.t, s.key.Replica, c.replicaOn(s.key.Shard, 2), "the replica was not rebuilt")
 	}
 }
 
@@ -169,10 +170,10 @@ func TestSwitchSurvivesCrashes(t *testing.T) {
 
 	// A binary that knows no marks starts in the same way.
 	c.from("unreadable marks", synced, func(t *testing.T) {
-		st, err := store.Open(filepath.Join(c.config(2).DataDir, stateDir), store.Options{})
+		st, err := store.Open(filepath.Join(c.config(2).DataDir, datadir.StoreDir), store.Options{})
 		require.NoError(t, err)
 		for _, s := range c.orders {
-			shard, err := st.Shard(s.key.shard)
+			shard, err := st.Shard(s.key.Shard)
 			require.NoError(t, err)
 			setSwitchMark(t, shard, s.anchor[1:])
 		}
@@ -184,7 +185,7 @@ func TestSwitchSurvivesCrashes(t *testing.T) {
 
 	// Three images cover every step: stages alone, marks without records, and marks with records.
 	for _, step := range []switchStep{switchCommitted, switchSynced, switchRecorded} {
-		for _, part := range []string{walDir, stateDir} {
+		for _, part := range []string{datadir.LogDir, datadir.StoreDir} {
 			c.from(part+" gone after the "+string(step), c.at[step].without(part), func(*testing.T) { c.staysLost() })
 		}
 	}
@@ -195,16 +196,16 @@ func (c *switchCrashes) staysLost() {
 	c.start(1, 2) // A host gives its log up only while another copy answers. Without the witness nothing is rebuilt.
 	h := c.hosts[2]
 	for _, s := range c.orders {
-		eventually(c.t, "the replica is lost", func() bool { return h.journal.get(s.key).lost })
-		before, _ := h.raftLog.Load().Marks(s.key.shard, s.key.replica)
+		eventually(c.t, "the replica is lost", func() bool { return h.journal.Get(s.key).Lost })
+		before, _ := h.raftLog.Load().Marks(s.key.Shard, s.key.Replica)
 		var err error
-		s.stage, err = c.stored(s.key.shard).Stage()
+		s.stage, err = c.stored(s.key.Shard).Stage()
 		require.NoError(c.t, err)
 		s.whole, s.base = false, s.index // lets an empty stage pass too
 		require.ErrorIs(c.t, c.try(s), errLost)
-		after, _ := h.raftLog.Load().Marks(s.key.shard, s.key.replica)
+		after, _ := h.raftLog.Load().Marks(s.key.Shard, s.key.Replica)
 		require.Equal(c.t, before, after)
-		_, runs := h.SelfReplica(s.key.shard)
+		_, runs := h.SelfReplica(s.key.Shard)
 		require.False(c.t, runs)
 	}
 }

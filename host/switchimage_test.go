@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/host/internal/datadir"
 )
 
 // diskImage holds the files of a directory by relative path. Taken of a running host, it is what a kill would leave.
@@ -23,7 +25,7 @@ func takeImage(t *testing.T, dir string) (image diskImage) {
 		previous := image
 		image = diskImage{}
 		err := fs.WalkDir(os.DirFS(dir), ".", func(path string, d fs.DirEntry, err error) error {
-			if err == nil && !d.IsDir() && !strings.HasPrefix(path, reserveFile) {
+			if err == nil && !d.IsDir() && !strings.HasPrefix(path, datadir.ReserveFile) {
 				image[path], err = os.ReadFile(filepath.Join(dir, path))
 			}
 			return err
@@ -70,7 +72,7 @@ func (image diskImage) tornFlush(next diskImage) diskImage {
 func (image diskImage) tornLog(next diskImage, percent int) diskImage {
 	out := maps.Clone(image)
 	for path, old := range image {
-		if !strings.HasPrefix(path, walDir) || len(next[path]) != len(old) {
+		if !strings.HasPrefix(path, datadir.LogDir) || len(next[path]) != len(old) {
 			continue
 		}
 		var changed []int

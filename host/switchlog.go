@@ -31,11 +31,11 @@ const (
 
 // fit compares the log with an anchor, by the rule of Raft's InstallSnapshot.
 func (l anchoredLog) fit(a anchor) (logFit, error) {
-	marks, _ := l.log.Marks(l.key.shard, l.key.replica)
+	marks, _ := l.log.Marks(l.key.Shard, l.key.Replica)
 	if marks.SnapshotIndex >= a.index {
 		return logCovers, nil
 	}
-	list, _, err := l.log.IterateEntries(nil, 0, l.key.shard, l.key.replica, a.index, a.index+1, 1)
+	list, _, err := l.log.IterateEntries(nil, 0, l.key.Shard, l.key.Replica, a.index, a.index+1, 1)
 	switch {
 	case err != nil:
 		return 0, err
@@ -50,11 +50,11 @@ func (l anchoredLog) fit(a anchor) (logFit, error) {
 // update returns the replica's term, vote and commit index. A term below the anchor's is raised, as by any message of
 // that term: the replica cannot have voted in the new term.
 func (l anchoredLog) update(a anchor) (raftpb.Update, error) {
-	saved, err := l.log.ReadRaftState(l.key.shard, l.key.replica, 0)
+	saved, err := l.log.ReadRaftState(l.key.Shard, l.key.Replica, 0)
 	if err != nil && !errors.Is(err, raftio.ErrNoSavedLog) {
 		return raftpb.Update{}, err
 	}
-	u := raftpb.Update{ShardID: l.key.shard, ReplicaID: l.key.replica, State: saved.State}
+	u := raftpb.Update{ShardID: l.key.Shard, ReplicaID: l.key.Replica, State: saved.State}
 	if u.Term < a.term {
 		u.Term, u.Vote = a.term, 0
 	}

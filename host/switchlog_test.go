@@ -77,7 +77,7 @@ func logWith(t *testing.T, dir string, state raftpb.State, terms ...uint64) anch
 		u.EntriesToSave = append(u.EntriesToSave, raftpb.Entry{Index: uint64(i + 1), Term: term, Cmd: []byte("junk")})
 	}
 	require.NoError(t, log.SaveRaftState([]raftpb.Update{u}, 0))
-	return anchoredLog{log, replicaKey{7, 1}}
+	return anchoredLog{log, replicaKey{Shard: 7, Replica: 1}}
 }
 
 func TestRecordFollowsRaftsRestore(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -133,7 +134,7 @@ func (l *lagging) publish(messages, bodyBytes int) {
 		}
 		c, _ := codeOf(l.t, err)
 		require.NotEqual(l.t, code.Backpressure, c, "a healthy majority refuses a publish")
-		pause(ctx, 5*time.Millisecond)
+		task.Pause(ctx, 5*time.Millisecond)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/raftnet"
 	"github.com/tierq/tierq/queue"
 )
@@ -32,7 +33,7 @@ type transports struct{ h *RaftHost }
 // Create implements config.TransportFactory.
 func (t *transports) Create(nhc config.NodeHostConfig, requests raftio.MessageHandler, chunks raftio.ChunkHandler) raftio.ITransport {
 	t.h.endings.connect(requests, nhc.GetDeploymentID())
-	gate := &gatekeeper{self: t.h.cfg.HostID, fleet: t.h.fleetName, deployment: nhc.GetDeploymentID(), log: t.h.log}
+	gate := &gatekeeper{self: t.h.cfg.HostID, fleet: t.h.identity.Fleet, deployment: nhc.GetDeploymentID(), log: t.h.log}
 	requests = gate.messages(t.h.copies.readMarks(t.h.paceMessages(t.h.sleep.messages(requests))))
 	chunks = gate.chunks(t.h.inbound.chunks(t.h.copies.noteInstalls(chunks)))
 	var wire raftnet.Wire
@@ -46,15 +47,15 @@ func (t *transports) Create(nhc config.NodeHostConfig, requests raftio.MessageHa
 	if t.h.cfg.Faults != nil {
 		under = t.h.cfg.Faults.Raft(t.h.cfg.HostID, under, t.h.book.hostAt)
 	}
-	under = &signingTransport{under, t.h.fleetName}
+	under = &signingTransport{under, t.h.identity.Fleet}
 	under = &greeting{under, t.h.book.onlyHostAt, t.h.sleep.pulses.batch}
 	under = &markingTransport{under, t.h.copies}
-	under = &reconnecting{ITransport: under, ctx: t.h.ctx, process: t.h.processAt}
+	under = &reconnecting{ITransport: under, ctx: t.h.tasks.Context(), process: t.h.processAt}
 	t.h.sleep.pulses.transport, t.h.sleep.pulses.deployment = under, nhc.GetDeploymentID()
 	under = t.h.sender.Transport(under)
 	under = &stateTransport{under, t.h.outbound}
 	under = &holdingTransport{ITransport: under, h: t.h}
-	return &redialing{ITransport: under, ctx: t.h.ctx, process: t.h.processAt, now: time.Now, log: t.h.log}
+	return &redialing{ITransport: under, ctx: t.h.tasks.Context(), process: t.h.processAt, now: time.Now, log: t.h.log}
 }
 
 // Validate implements config.TransportFactory.
@@ -86,7 +87,7 @@ func (t *holdingTransport) GetConnection(ctx context.Context, target string) (ra
 
 func newHoldingConn(h *RaftHost, conn raftio.IConnection) *holdingConn {
 	c := &holdingConn{h: h, conn: conn, held: make(map[uint64][]raftpb.Message)}
-	c.ctx, c.cancel = context.WithCancel(h.ctx)
+	c.ctx, c.cancel = context.WithCancel(h.tasks.Context())
 	return c
 }
 
@@ -242,7 +243,7 @@ func (c *holdingConn) pause(ctx context.Context, m *raftpb.Message) {
 		return ok && id != m.From && r.Votes()
 	})
 	if have > voters/2 {
-		pause(ctx, witnessPause)
+		task.Pause(ctx, witnessPause)
 	}
 }
 

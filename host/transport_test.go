@@ -43,7 +43,7 @@ func (r *recorder) lasts() (out []uint64) {
 func witnessed(t *testing.T) *RaftHost {
 	t.Helper()
 	h := newRaftHost(Config{HostID: 1, Hosts: []HostSpec{{ID: 1}}})
-	t.Cleanup(h.cancel)
+	t.Cleanup(h.tasks.Stop)
 	s := catalog.NewState()
 	index := uint64(0)
 	apply := func(c catalog.Command) {

@@ -10,13 +10,14 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/queue"
 )
 
 // troubles knows which replicas of this host had to be stopped or are damaged (damage.go), and stops them.
 type troubles struct {
 	h    *RaftHost
-	wake chan struct{} // a replica waits to be stopped
+	wake task.Bell // a replica waits to be stopped
 
 	mu      sync.Mutex
 	stopped map[uint64]*trouble        // by shard
@@ -25,7 +26,7 @@ type troubles struct {
 
 func newTroubles(h *RaftHost) *troubles {
 	return &troubles{
-		h: h, wake: make(chan struct{}, 1), stopped: map[uint64]*trouble{}, damages: map[uint64]queue.ReplicaID{},
+		h: h, wake: task.NewBell(), stopped: map[uint64]*trouble{}, damages: map[uint64]queue.ReplicaID{},
 	}
 }
 
@@ -52,7 +53,7 @@ func (t *troubles) stuck(shard uint64, why *trouble) {
 	t.mu.Lock()
 	t.stopped[shard] = why
 	t.mu.Unlock()
-	nudge(t.wake)
+	t.wake.Ring()
 }
 
 // resting returns why a replica must not be started now, nil if it may.

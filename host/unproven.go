@@ -35,7 +35,7 @@ func (i *isolation) saved(key replicaKey) error {
 	i.changeMu.Lock()
 	defer i.changeMu.Unlock()
 	if i.unsaved[key] {
-		return fmt.Errorf("the mark of shard %d cannot be written: check the disk", key.shard)
+		return fmt.Errorf("the mark of shard %d cannot be written: check the disk", key.Shard)
 	}
 	return nil
 }
@@ -43,11 +43,11 @@ func (i *isolation) saved(key replicaKey) error {
 // Proven tells that this host's replica has agreed with another replica at index. After an error an unproven replica
 // stays unproven.
 func (h *RaftHost) Proven(shard uint64, replica queue.ReplicaID, index uint64) error {
-	key := replicaKey{shard, uint64(replica)}
+	key := replicaKey{Shard: shard, Replica: uint64(replica)}
 	lifted, err := h.isolation.lift(key, func(s Standing) bool { return s.Unproven && s.Index <= index })
 	if lifted {
 		h.log.Info("an unproven state agrees with the other replicas, and serves", event.Is("catch-up-proven"),
-			zap.Uint64("shard", shard), zap.Uint64("replica", key.replica), zap.Uint64("index", index))
+			zap.Uint64("shard", shard), zap.Uint64("replica", key.Replica), zap.Uint64("index", index))
 	}
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -49,7 +50,7 @@ func TestLoneVoterSendsNothingOfAnUnsavedTerm(t *testing.T) {
 			for _, u := range updates {
 				if u.ShardID == shard && u.Term > term {
 					proposed.Store(uint64(len(u.EntriesToSave) - 1))
-					pause(h.ctx, slowSave)
+					task.Pause(h.tasks.Context(), slowSave)
 					saved.Store(true)
 					return
 				}

@@ -30,7 +30,7 @@ func TestCatalogVotersFollowTheFleet(t *testing.T) {
 			}
 			crashed[e] = true
 			crash <- h.HostID()
-			<-h.ctx.Done()
+			<-h.tasks.Context().Done()
 			return errors.New("the host crashes here")
 		}
 	}

@@ -68,6 +68,8 @@ var rules = map[string]rule{
 	"host/internal/hold":                {},
 	"host/internal/flow":                {dragonboat: true},
 	"host/internal/room":                {},
+	"host/internal/task":                {ours: []string{"queue/code"}},
+	"host/internal/datadir":             {ours: []string{"queue", "host/catalog", "host/event"}},
 	"host/internal/lineage":             {ours: []string{"host/peer/peerv1"}},
 	"host/event":                        {},
 	"host/catalog":                      {ours: []string{"wal", "witness", "queue", "queue/code", "queue/store", "queue/replica"}, dragonboat: true},

@@ -1,4 +1,4 @@
-package host
+package datadir
 
 import (
 	"errors"
@@ -39,11 +39,11 @@ func makePrivate(dir string) error {
 
 func ownEntry(name string) bool {
 	switch strings.TrimSuffix(name, ".next") {
-	case lockFile, identityFile, placeFile, journalFile, catalogFile, crashFile, lastCrashFile, reserveFile,
-		raftDir, walDir, stateDir, evidenceDir, lineageFile, suspectFile:
+	case LockFile, IdentityFile, placeFile, journalFile, CatalogFile, crashFile, lastCrashFile, ReserveFile,
+		RaftDir, LogDir, StoreDir, EvidenceDir, LineageFile, SuspectFile:
 		return true
 	}
-	return strings.HasPrefix(name, stateDir+".damaged-")
+	return strings.HasPrefix(name, StoreDir+".damaged-")
 }
 
 // closeToOthers removes the permissions of group and others. It leaves alone a directory that is shared on purpose, as

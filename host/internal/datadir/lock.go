@@ -1,4 +1,4 @@
-package host
+package datadir
 
 import (
 	"errors"
@@ -11,21 +11,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const lockFile = "LOCK"
+// Lock is this process's exclusive right to a data directory.
+type Lock struct{ f *os.File }
 
-// dirLock is this process's exclusive right to a data directory.
-type dirLock struct{ f *os.File }
-
-// lockDir takes the lock of a data directory, which it creates if absent. A second holder, in this process or another, is
-// refused at once. The lock ends with the process, however that ends.
-func lockDir(dir string) (*dirLock, error) {
-	if err := makeDirectory(dir, syncDirectory); err != nil {
+// LockDir takes the lock of a data directory, which it creates if absent. A second holder, in this process or
+// another, is refused at once. The lock ends with the process.
+func LockDir(dir string) (*Lock, error) {
+	if err := MakeDirectory(dir); err != nil {
 		return nil, fmt.Errorf("create the data directory: %w", err)
 	}
 	if err := makePrivate(dir); err != nil {
 		return nil, fmt.Errorf("make the data directory private: %w", err)
 	}
-	path := filepath.Join(dir, lockFile)
+	path := filepath.Join(dir, LockFile)
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("lock the data directory: %w", err)
@@ -35,19 +33,20 @@ func lockDir(dir string) (*dirLock, error) {
 		holder := readHolder(f)
 		f.Close()
 		if errors.Is(err, unix.EWOULDBLOCK) {
-			return nil, fmt.Errorf("data directory %s is in use by %s: stop that host, or use another data directory", dir, holder)
+			return nil, fmt.Errorf("data directory %s is in use by %s: stop that host, or use another "+
+				"data directory", dir, holder)
 		}
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
-	l := &dirLock{f: f}
-	if err := l.writeHolder(); err != nil && !saysDiskFull(err) { // the lock holds without the process id
-		return nil, errors.Join(fmt.Errorf("lock %s: %w", path, err), l.release())
+	l := &Lock{f: f}
+	if err := l.writeHolder(); err != nil && !SaysDiskFull(err) { // the lock holds without the process id
+		return nil, errors.Join(fmt.Errorf("lock %s: %w", path, err), l.Release())
 	}
 	return l, nil
 }
 
-// writeHolder leaves the process id for whoever is refused.
-func (l *dirLock) writeHolder() error {
+// writeHolder leaves the process id for the error of a second holder.
+func (l *Lock) writeHolder() error {
 	if err := l.f.Truncate(0); err != nil {
 		return err
 	}
@@ -68,4 +67,5 @@ func readHolder(f *os.File) string {
 	return "process " + pid
 }
 
-func (l *dirLock) release() error { return l.f.Close() }
+// Release ends the lock.
+func (l *Lock) Release() error { return l.f.Close() }

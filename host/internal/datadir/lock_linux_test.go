@@ -1,4 +1,4 @@
-package host
+package datadir
 
 import (
 	"encoding/binary"
@@ -18,9 +18,9 @@ func TestDataDirectoryNameIsSynced(t *testing.T) {
 	_, err = unix.InotifyAddWatch(watch, parent, unix.IN_OPEN)
 	require.NoError(t, err)
 
-	lock, err := lockDir(filepath.Join(parent, "data"))
+	lock, err := LockDir(filepath.Join(parent, "data"))
 	require.NoError(t, err)
-	require.NoError(t, lock.release())
+	require.NoError(t, lock.Release())
 
 	events := make([]byte, 4096)
 	_, err = unix.Read(watch, events)
