@@ -9,6 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/standing"
+
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/event"
@@ -29,8 +33,21 @@ const (
 
 // catchUp runs this host's fetches, and holds its logs for the fetches of all hosts (DESIGN.md#catch-up).
 type catchUp struct {
-	h     *RaftHost
-	holds hold.Table
+	service
+	engine    *engine
+	disk      *disk
+	journal   *datadir.Journal
+	states    *states // nil on a witness host
+	peers     *peer.Peers
+	roster    *roster.Roster
+	standings *standing.Table
+	handover  *handover
+	outbound  *stateSender
+	troubles  *troubles
+	isolation *isolation
+	runner    *runner
+
+	holds *hold.Table
 	wake  task.Bell
 	turns chan struct{} // a token for each fetch that runs
 	jobs  sync.Map      // shard → *fetchJob; only run adds to it
@@ -40,24 +57,17 @@ type catchUp struct {
 	fetched, healed, givenUp atomic.Uint64
 }
 
-func newCatchUp(h *RaftHost) *catchUp {
-	return &catchUp{
-		h: h, holds: hold.Table{Lapse: 3*time.Second + probeTicks*h.cfg.RTT},
-		wake: task.NewBell(), turns: make(chan struct{}, statesAtOnce),
-	}
-}
-
 func (c *catchUp) poke() { c.wake.Ring() }
 
 // able says whether this host fetches and serves states. A switch cannot write its record to a stock log.
 func (c *catchUp) able() bool {
-	return c.h.cfg.Fetcher != nil && c.h.states != nil && c.h.raftLog.Load() != nil
+	return c.cfg.Fetcher != nil && c.states != nil && c.engine.raftLog.Load() != nil
 }
 
 func (c *catchUp) run(ctx context.Context) {
 	for c.able() {
 		c.beginJobs()
-		fetches := c.h.Fetches()
+		fetches := c.fetches()
 		c.updateHolds(fetches)
 		c.jobs.Range(func(_, j any) bool {
 			j.(*fetchJob).review()
@@ -78,14 +88,14 @@ func (c *catchUp) run(ctx context.Context) {
 
 // beginJobs gives a job to each replica of this host that is invited, or is to be healed.
 func (c *catchUp) beginJobs() {
-	for _, s := range c.h.isolation.reports() {
+	for _, s := range c.isolation.reports() {
 		c.begin(replicaKey{Shard: s.Shard, Replica: s.Replica})
 	}
-	for _, d := range c.h.Damaged() {
+	for _, d := range c.troubles.damaged() {
 		c.begin(replicaKey{Shard: d.Shard, Replica: d.Replica})
 	}
-	for _, host := range c.h.Catalog().Hosts() {
-		told, _ := c.h.peers.CatchUp(host.ID)
+	for _, host := range c.roster.Catalog().Hosts() {
+		told, _ := c.peers.CatchUp(host.ID)
 		for _, i := range told.Invitations {
 			c.begin(replicaKey{Shard: i.Shard, Replica: i.Replica})
 		}
@@ -102,29 +112,29 @@ func (c *catchUp) begin(key replicaKey) {
 	}
 	j := newFetchJob(c, key, heal)
 	c.jobs.Store(key.Shard, j)
-	c.h.tasks.Go(func(ctx context.Context) {
+	c.tasks.Go(func(ctx context.Context) {
 		j.run(ctx)
 		c.jobs.Delete(key.Shard)
-		c.h.peers.ReportSoon()
+		c.peers.ReportSoon()
 		c.poke()
 	})
 }
 
 // stays says whether a replica is this host's, and its data are neither lost nor being removed.
 func (c *catchUp) stays(key replicaKey) bool {
-	rec := c.h.journal.Get(key)
-	return key.Replica != 0 && c.h.present(key.Shard) == key && !rec.Lost && !rec.Removing
+	rec := c.journal.Get(key)
+	return key.Replica != 0 && c.roster.Present(key.Shard) == key && !rec.Lost && !rec.Removing
 }
 
 func (c *catchUp) needsHeal(key replicaKey) bool {
-	return c.h.isolation.get(key).Heal || hasShard(c.h.Damaged(), key.Shard)
+	return c.isolation.get(key).Heal || hasShard(c.troubles.damaged(), key.Shard)
 }
 
 // invitation returns the leader's invitation of a replica of this host, unless the leader's log reaches the replica.
 func (c *catchUp) invitation(key replicaKey) (peer.Invitation, bool) {
-	_, leader, _, _ := c.h.Leader(key.Shard)
-	told, age := c.h.peers.CatchUp(leader)
-	marks, runs := c.h.LogMarks(key.Shard)
+	_, leader, _, _ := c.roster.Leader(key.Shard)
+	told, age := c.peers.CatchUp(leader)
+	marks, runs := c.engine.logMarks(key.Shard)
 	for _, i := range told.Invitations {
 		if (replicaKey{Shard: i.Shard, Replica: i.Replica}) == key {
 			return i, runs && age < fetchSilence && max(marks.Commit, marks.Snapshot)+1 < i.First
@@ -135,14 +145,13 @@ func (c *catchUp) invitation(key replicaKey) (peer.Invitation, bool) {
 
 // level says whether this host's replica has applied all that its leader last reported.
 func (c *catchUp) level(shard uint64) bool {
-	run, err := c.h.running(shard)
-	_, leader, _, _ := c.h.Leader(shard)
-	report, told := c.h.peers.Reported(leader, shard)
-	return err == nil && (leader == c.h.cfg.HostID || told && run.applied.Load() >= max(report.Applied, 1))
+	run, err := c.engine.running(shard)
+	_, leader, _, _ := c.roster.Leader(shard)
+	report, told := c.peers.Reported(leader, shard)
+	return err == nil && (leader == c.cfg.HostID || told && run.applied.Load() >= max(report.Applied, 1))
 }
 
 func (c *catchUp) updateHolds(all []peer.FetchReport) {
-	h := c.h
 	var fetches []hold.Fetch
 	heldLogs := map[uint64]int64{}
 	for _, r := range all {
@@ -150,28 +159,28 @@ func (c *catchUp) updateHolds(all []peer.FetchReport) {
 			Key: hold.Key{Shard: r.Shard, Replica: r.Replica}, Steps: r.Steps,
 			Waiting: r.Phase == peer.PhaseWaiting, GivenUp: r.Phase == peer.PhaseGivenUp,
 		}
-		if run, err := h.running(r.Shard); err == nil {
+		if run, err := c.engine.running(r.Shard); err == nil {
 			f.Applied = run.applied.Load()
-		} else if r.Host != h.cfg.HostID {
+		} else if r.Host != c.cfg.HostID {
 			continue
 		}
-		log, _ := h.raftLog.Load().Replica(r.Shard, h.present(r.Shard).Replica)
+		log, _ := c.engine.raftLog.Load().Replica(r.Shard, c.roster.Present(r.Shard).Replica)
 		f.LogBytes = uint64(log.EntryBytes)
 		fetches = append(fetches, f)
 		if c.holds.Holds(r.Shard) {
 			heldLogs[r.Shard] = log.EntryBytes
 		}
 	}
-	spare, left := h.disk.Spare(), h.logBound().heldBytes()
+	spare, left := c.disk.Spare(), c.disk.logBound().heldBytes()
 	for _, bytes := range heldLogs {
 		if left -= bytes; left < 0 {
 			spare = 0 // ends the holds whose logs have grown
 		}
 	}
 	for key, s := range c.holds.Update(fetches, spare, time.Now()) {
-		h.peers.ReportSoon()
+		c.peers.ReportSoon()
 		if s.First != 0 && s.Refused != nil && !errors.Is(s.Refused, hold.ErrGivenUp) {
-			h.log.Warn("the leader no longer waits for a replica's fetch, and streams the whole state",
+			c.log.Warn("the leader no longer waits for a replica's fetch, and streams the whole state",
 				event.Is("hold-ended"), zap.Uint64("shard", key.Shard), zap.Uint64("replica", key.Replica),
 				zap.Error(s.Refused))
 		}
@@ -180,9 +189,9 @@ func (c *catchUp) updateHolds(all []peer.FetchReport) {
 
 // dropStages frees the stages that no fetch will use, and returns how many stages there were.
 func (c *catchUp) dropStages() int {
-	staged := c.h.states.store.Staged()
+	staged := c.states.store.Staged()
 	for _, shard := range staged {
-		if _, runs := c.jobs.Load(shard); !runs && (!c.stays(c.h.present(shard)) || c.level(shard)) {
+		if _, runs := c.jobs.Load(shard); !runs && (!c.stays(c.roster.Present(shard)) || c.level(shard)) {
 			c.dropStage(shard)
 		}
 	}
@@ -190,12 +199,12 @@ func (c *catchUp) dropStages() int {
 }
 
 func (c *catchUp) dropStage(shard uint64) {
-	s, err := c.h.states.store.Shard(shard)
+	s, err := c.states.store.Shard(shard)
 	if err == nil {
 		err = s.DropStage()
 	}
 	if err != nil {
-		c.h.log.Debug("a stage is not dropped yet", zap.Uint64("shard", shard), zap.Error(err))
+		c.log.Debug("a stage is not dropped yet", zap.Uint64("shard", shard), zap.Error(err))
 	}
 }
 
@@ -226,25 +235,25 @@ func (c *catchUp) report() peer.CatchUp {
 }
 
 func (c *catchUp) toldBy(hostID uint64) (told peer.CatchUp, age time.Duration) {
-	if hostID == c.h.cfg.HostID {
+	if hostID == c.cfg.HostID {
 		return c.report(), 0
 	}
-	return c.h.peers.CatchUp(hostID)
+	return c.peers.CatchUp(hostID)
 }
 
 // healsInPlace says whether a wrong or damaged replica is left to its own host, and is not rebuilt.
-func (c *catchUp) healsInPlace(key replicaKey) bool {
-	hostID, _ := c.h.hostOf(key.Shard, queue.ReplicaID(key.Replica))
+func (c *catchUp) healsInPlace(shard uint64, id queue.ReplicaID) bool {
+	hostID, _ := c.roster.HostOf(shard, id)
 	told, _ := c.toldBy(hostID)
 	return told.Able && !slices.ContainsFunc(told.Fetches, func(f peer.FetchReport) bool {
-		return f.Shard == key.Shard && f.Heal && f.Phase == peer.PhaseGivenUp
+		return f.Shard == shard && f.Heal && f.Phase == peer.PhaseGivenUp
 	})
 }
 
-// Fetches returns the fleet's replicas that catch up beside Raft, as their hosts last reported, by shard and host.
-func (h *RaftHost) Fetches() (all []peer.FetchReport) {
-	for _, host := range h.Catalog().Hosts() {
-		if told, age := h.catchUp.toldBy(host.ID); age < fetchSilence {
+// fetches implements RaftHost.Fetches.
+func (c *catchUp) fetches() (all []peer.FetchReport) {
+	for _, host := range c.roster.Catalog().Hosts() {
+		if told, age := c.toldBy(host.ID); age < fetchSilence {
 			all = append(all, told.Fetches...)
 		}
 	}
@@ -264,11 +273,10 @@ type CatchUpStats struct {
 	Holds int
 }
 
-// CatchUpStats returns the present numbers.
-func (h *RaftHost) CatchUpStats() CatchUpStats {
-	c := h.catchUp
+// stats implements RaftHost.CatchUpStats.
+func (c *catchUp) stats() CatchUpStats {
 	s := CatchUpStats{Fetched: c.fetched.Load(), Healed: c.healed.Load(), GivenUp: c.givenUp.Load(),
-		StreamedBytes: h.outbound.sentBytes.Load()}
+		StreamedBytes: c.outbound.sentBytes.Load()}
 	for _, state := range c.holds.All() {
 		if state.Held {
 			s.Holds++

@@ -128,13 +128,14 @@ func (c *Clock) readLocked(now time.Duration) {
 	}
 }
 
-// tellSkew is the clock's onSkew.
-func (h *RaftHost) tellSkew(refused bool) {
+// logSkew tells that the wall clock is refused, or taken up again.
+func logSkew(log *zap.Logger, refused bool) {
 	if refused {
-		h.log.Warn("this host's clock differs from the fleet's: it is not taken up, and calls are refused", event.Is("clock"), zap.Bool("refused", true))
+		log.Warn("this host's clock differs from the fleet's: it is not taken up, and calls are refused",
+			event.Is("clock"), zap.Bool("refused", true))
 		return
 	}
-	h.log.Info("this host's clock agrees with the fleet's again", event.Is("clock"), zap.Bool("refused", false))
+	log.Info("this host's clock agrees with the fleet's again", event.Is("clock"), zap.Bool("refused", false))
 }
 
 // stepLocked is by how much the wall clock has moved more than boot time since it was last taken up.

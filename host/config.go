@@ -7,9 +7,12 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/tierq/tierq/host/internal/datadir"
 
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/prometheus/client_golang/prometheus"
@@ -374,3 +377,19 @@ func (c *Config) catalogMembers() []catalog.Replica {
 	}
 	return members
 }
+
+// listed returns Hosts as the catalog records hosts.
+func (c *Config) listed() (hosts []catalog.Host) {
+	for _, h := range c.Hosts {
+		hosts = append(hosts, catalog.Host{
+			ID: h.ID, Role: h.Role, RaftAddr: h.RaftAddr, PeerAddr: h.PeerAddr, ClientAddr: h.ClientAddr,
+			Domain: h.Domain,
+		})
+	}
+	return hosts
+}
+
+func (c *Config) logDir() string { return filepath.Join(c.DataDir, datadir.LogDir) }
+
+// farBehind is the number of entries that a replica may lack and still count as level: half of what a cut keeps.
+func (c *Config) farBehind() uint64 { return c.SnapshotEntries / 8 }

@@ -5,6 +5,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/standing"
+
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
@@ -21,12 +24,16 @@ const copyTimeout = 300 * time.Millisecond
 // A report counts for index i if its term is the leader's and durable >= i: by Raft's log matching the whole prefix is
 // then the leader's. Else only if applied >= i: what is applied is committed, and on that disk.
 type copies struct {
-	h *RaftHost
+	service
+	engine    *engine
+	peers     *peer.Peers
+	roster    *roster.Roster
+	standings *standing.Table
 
 	mu     sync.Mutex
 	shards map[uint64]*shardCopies
-	barred map[uint64]standings // a quarantined replica is no copy, but the witness still waits for it
-	silent map[uint64]bool      // hosts; in an idle shard no waiting entry puts their replicas out of sync
+	barred map[uint64]standing.Shard // a quarantined replica is no copy, but the witness still waits for it
+	silent map[uint64]bool           // hosts; in an idle shard no waiting entry puts their replicas out of sync
 }
 
 // newborn is how long after the start of a new shard here its other full replicas are expected to tell of themselves for the first time.
@@ -52,12 +59,13 @@ type copyState struct {
 	present bool      // its host's stream is open
 }
 
-func newCopies(h *RaftHost) *copies { return &copies{h: h, shards: map[uint64]*shardCopies{}} }
-
 func (c *copies) shardLocked(shard uint64) *shardCopies {
 	s, ok := c.shards[shard]
 	if !ok {
 		s = &shardCopies{replicas: map[uint64]*copyState{}}
+		if c.shards == nil {
+			c.shards = map[uint64]*shardCopies{}
+		}
 		c.shards[shard] = s
 	}
 	return s
@@ -96,19 +104,15 @@ func (c *copies) newborn(shard uint64) (bool, <-chan struct{}) {
 	return time.Now().Before(s.until), s.waitLocked()
 }
 
-// CopiesReported implements peer.Backend.
-func (b *peerBackend) CopiesReported(hostID uint64, reports []peer.CopyReport) {
-	h := b.h
+// reported takes what another host's replicas have on disk.
+func (c *copies) reported(hostID uint64, reports []peer.CopyReport) {
 	for _, r := range reports {
-		if v, ok := h.replicas.Load(r.Shard); ok { // else it has stopped, and a late report would never be forgotten
-			_, term := h.ownLeader(r.Shard)
-			h.copies.report(hostID, r, term, v.(*running).applied.Load())
+		if v, ok := c.engine.replicas.Load(r.Shard); ok { // else nothing would ever drop the report
+			_, term := c.engine.ownLeader(r.Shard)
+			c.report(hostID, r, term, v.(*running).applied.Load())
 		}
 	}
 }
-
-// CopiesEnded implements peer.Backend: a broken connection puts the host's replicas out of sync at once.
-func (b *peerBackend) CopiesEnded(hostID uint64) { b.h.copies.ended(hostID) }
 
 func (c *copies) report(hostID uint64, r peer.CopyReport, term, leaderApplied uint64) {
 	c.mu.Lock()
@@ -168,6 +172,7 @@ func (st *copyState) takeLocked(r peer.CopyReport, term, leaderApplied uint64) {
 	}
 }
 
+// ended puts a host's replicas out of sync at once, because its connection has broken.
 func (c *copies) ended(hostID uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -206,7 +211,7 @@ func (c *copies) drop(shard, replica uint64) {
 }
 
 // bar takes the standings of all shards.
-func (c *copies) bar(table map[uint64]standings) {
+func (c *copies) bar(table map[uint64]standing.Shard) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.barred = table
@@ -230,7 +235,7 @@ func (c *copies) look(shard, term, index uint64, synced bool) (have, may int, ch
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.shardLocked(shard)
-	var barred standings
+	var barred standing.Shard
 	if !synced {
 		barred = c.barred[shard]
 	}
@@ -241,10 +246,10 @@ func (c *copies) look(shard, term, index uint64, synced bool) (have, may int, ch
 	return have, may, s.waitLocked()
 }
 
-func (s *shardCopies) countLocked(term, index uint64, barred standings) (have, may int) {
+func (s *shardCopies) countLocked(term, index uint64, barred standing.Shard) (have, may int) {
 	for id, st := range s.replicas {
 		switch {
-		case barred.of(queue.ReplicaID(id)).Quarantined:
+		case barred.Of(queue.ReplicaID(id)).Quarantined:
 		case st.present && covers(st.report, term, index):
 			have++
 		case st.inSync:
@@ -278,7 +283,7 @@ func (c *copies) inSync(shard uint64) (n int) {
 	defer c.mu.Unlock()
 	if s, ok := c.shards[shard]; ok {
 		for id, st := range s.replicas {
-			barred := c.barred[shard].of(queue.ReplicaID(id)).Quarantined
+			barred := c.barred[shard].Of(queue.ReplicaID(id)).Quarantined
 			if st.inSync && !barred && !c.silent[st.host] && covers(st.report, s.toldTerm, s.told) {
 				n++
 			}
@@ -345,35 +350,25 @@ func needsReports(p catalog.Placement) bool {
 	return false
 }
 
-// InSync returns how many full replicas of a shard that this host leads are in sync, this host's included.
-// Quarantined replicas do not count.
-func (h *RaftHost) InSync(shard uint64) int { return h.copies.allInSync(shard) }
-
-// AwaitInSync is InSync, but while a shard is new here, for at most a second, it waits for the other full replicas to tell of themselves.
-func (h *RaftHost) AwaitInSync(ctx context.Context, shard uint64) int {
-	return h.copies.awaitInSync(ctx, shard)
-}
-
-// AwaitCopies waits until two full replicas have a committed entry of a shard that this host leads on disk, and returns
-// 2, or 1 as soon as no other full replica is in sync (G1). It returns at the latest when ctx ends.
-func (h *RaftHost) AwaitCopies(ctx context.Context, shard uint64, index queue.Index) int {
-	p, ok := h.placement(shard)
-	if ok && !needsReports(p) && !h.isolation.of(shard).anyQuarantined() {
+// awaitCopies implements RaftHost.AwaitCopies.
+func (c *copies) awaitCopies(ctx context.Context, shard uint64, index queue.Index) int {
+	p, ok := c.roster.Placement(shard)
+	if ok && !needsReports(p) && !c.standings.Of(shard).AnyQuarantined() {
 		return 2
 	}
-	_, term := h.ownLeader(shard)
-	return h.copies.await(ctx, shard, term, uint64(index), false)
+	_, term := c.engine.ownLeader(shard)
+	return c.await(ctx, shard, term, uint64(index), false)
 }
 
 // allInSync is inSync with this host's replica.
 func (c *copies) allInSync(shard uint64) int {
-	p, ok := c.h.placement(shard)
+	p, ok := c.roster.Placement(shard)
 	if !ok {
 		return 1
 	}
-	all := c.h.isolation.of(shard)
-	if all.anyQuarantined() {
-		if own, _ := c.h.SelfReplica(shard); all.of(own).Quarantined {
+	all := c.standings.Of(shard)
+	if all.AnyQuarantined() {
+		if own, _ := c.engine.SelfReplica(shard); all.Of(own).Quarantined {
 			return c.inSync(shard)
 		}
 	} else if !needsReports(p) {
@@ -398,7 +393,7 @@ func (c *copies) awaitInSync(ctx context.Context, shard uint64) int {
 		case <-timer.C:
 		case <-ctx.Done():
 			return n
-		case <-c.h.tasks.Context().Done():
+		case <-c.tasks.Context().Done():
 			return n
 		}
 		timer.Stop()
@@ -429,7 +424,7 @@ func (c *copies) await(ctx context.Context, shard, term, index uint64, all bool)
 			timer.Reset(copyTimeout / 3)
 		case <-ctx.Done():
 			return 1
-		case <-c.h.tasks.Context().Done():
+		case <-c.tasks.Context().Done():
 			return 1
 		}
 	}
@@ -441,7 +436,7 @@ func (c *copies) reportOwn(run *running) {
 	if !run.reportsCopies() {
 		return
 	}
-	leader, _ := c.h.ownLeader(run.shard)
+	leader, _ := c.engine.ownLeader(run.shard)
 	c.reportOwnTo(run, leader)
 }
 
@@ -450,22 +445,21 @@ func (c *copies) reportOwnTo(run *running, leader queue.ReplicaID) {
 	if !run.reportsCopies() || leader == 0 || leader == run.id {
 		return
 	}
-	if host, ok := c.h.hostOf(run.shard, leader); ok && host != c.h.cfg.HostID {
-		c.h.peers.ReportCopy(host, run.copyReport(), run.marksFor(leader))
+	if host, ok := c.roster.HostOf(run.shard, leader); ok && host != c.cfg.HostID {
+		c.peers.ReportCopy(host, run.copyReport(), run.marksFor(leader))
 	}
 }
 
-// CopiesFor implements peer.Backend.
-func (b *peerBackend) CopiesFor(hostID uint64) []peer.CopyReport {
-	h := b.h
+// ledBy returns the reports of this host's replicas in the shards that another host leads.
+func (c *copies) ledBy(hostID uint64) []peer.CopyReport {
 	var out []peer.CopyReport
-	h.replicas.Range(func(_, v any) bool {
+	c.engine.replicas.Range(func(_, v any) bool {
 		run := v.(*running)
 		if !run.reportsCopies() {
 			return true
 		}
-		leader, _ := h.ownLeader(run.shard)
-		if host, ok := h.hostOf(run.shard, leader); ok && leader != 0 && leader != run.id && host == hostID {
+		leader, _ := c.engine.ownLeader(run.shard)
+		if host, ok := c.roster.HostOf(run.shard, leader); ok && leader != 0 && leader != run.id && host == hostID {
 			out = append(out, run.copyReport())
 		}
 		return true

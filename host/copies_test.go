@@ -21,7 +21,7 @@ func look(c *copies, term, index uint64) (have, may int) {
 // TestCopiesNeedTheLeadersTerm is the model's trace "durable index without its term": a follower whose last entry is another
 // leader's may hold something else at the index.
 func TestCopiesNeedTheLeadersTerm(t *testing.T) {
-	c := newCopies(nil)
+	c := &copies{}
 	c.report(2, peer.CopyReport{Shard: copyShard, Replica: 2, Durable: 1, Term: 1, Applied: 1}, 1, 1)
 	have, may := look(c, 2, 1)
 	require.Equal(t, 1, have, "what is applied is committed, whatever the term")
@@ -41,7 +41,7 @@ func TestCopiesNeedTheLeadersTerm(t *testing.T) {
 // kept from the witness for that.
 func TestCopiesOfANewShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCopies(nil)
+		c := &copies{}
 		c.expect(copyShard, 1)
 		have, may := look(c, 2, 3)
 		require.Equal(t, []int{0, 1}, []int{have, may})
@@ -78,7 +78,7 @@ func TestCopiesOfANewShard(t *testing.T) {
 // TestCopiesLeaveAndReturn: a broken connection or a stalled replica is out of sync at once, and back when it has applied what
 // was committed when it came back.
 func TestCopiesLeaveAndReturn(t *testing.T) {
-	c := newCopies(nil)
+	c := &copies{}
 	report := func(durable, applied, leaderApplied uint64) {
 		c.report(2, peer.CopyReport{Shard: copyShard, Replica: 2, Durable: durable, Term: 1, Applied: applied}, 1, leaderApplied)
 	}
@@ -109,7 +109,7 @@ func TestCopiesLeaveAndReturn(t *testing.T) {
 }
 
 func TestCopiesOfOtherHostsAreTheirOwn(t *testing.T) {
-	c := newCopies(nil)
+	c := &copies{}
 	c.report(2, peer.CopyReport{Shard: copyShard, Replica: 2, Durable: 3, Term: 1, Applied: 3}, 1, 1)
 	c.report(3, peer.CopyReport{Shard: copyShard, Replica: 3, Durable: 1, Term: 1, Applied: 1}, 1, 1)
 	c.ended(3)

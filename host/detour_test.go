@@ -99,7 +99,7 @@ func TestHostsOutsideTheCatalogWatchItsHolders(t *testing.T) {
 	outside := f.hosts[4]
 	eventually(t, "only holders are chosen", func() bool {
 		for range 16 {
-			if hostID, err := outside.viewHost(); err != nil || hostID > 3 {
+			if hostID, err := outside.catalog.HostToWatch(); err != nil || hostID > 3 {
 				return false
 			}
 		}
@@ -108,7 +108,7 @@ func TestHostsOutsideTheCatalogWatchItsHolders(t *testing.T) {
 
 	port.host.Store(1)
 	ended := make(chan error)
-	go func() { ended <- outside.watchCatalogAt(outside.tasks.Context(), 1) }()
+	go func() { ended <- outside.catalog.WatchAt(outside.tasks.Context(), 1) }()
 	for turn := uint64(1); ; turn++ {
 		select {
 		case <-ended:

@@ -26,8 +26,8 @@ func TestDiskReadingOfFullHostsAndWitness(t *testing.T) {
 
 func TestDiskReadingOfWhatIsNotKnown(t *testing.T) {
 	read := func(u room.Usage, err error) DiskReading {
-		h := &RaftHost{cfg: Config{diskUsage: func() (room.Usage, error) { return u, err }}}
-		h.lowSpace.Store(true)
+		h := newRaftHost(Config{diskUsage: func() (room.Usage, error) { return u, err }})
+		h.storage.disk.low.Store(true)
 		return h.DiskReading()
 	}
 	require.Equal(t, DiskReading{FreeBytes: 1, TotalBytes: 9, Low: true}, read(room.Usage{Free: 1, Total: 9}, nil))

@@ -12,7 +12,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/lni/dragonboat/v4/raftio"
+	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/standing"
+
 	"github.com/lni/dragonboat/v4/raftpb"
 	"go.uber.org/zap"
 
@@ -51,10 +53,13 @@ const (
 // endings looks after hosts whose connections have ended, and begins the elections that need not wait for a timeout:
 // those of the shards that such a host led, and the first one of a new shard (newborn.go).
 type endings struct {
-	h    *RaftHost
-	news chan uint64 // hosts whose last connection has ended
+	service
+	engine    *engine
+	roster    *roster.Roster
+	standings *standing.Table
+	copies    *copies
 
-	deliver atomic.Pointer[func(raftpb.Message)] // hands a message to the engine of this host
+	news chan uint64 // hosts whose last connection has ended
 
 	looks    atomic.Uint64 // that are over
 	ended    atomic.Uint64 // hosts that were found to have ended
@@ -73,12 +78,12 @@ type losses interface {
 	AskLost(ctx context.Context, hostID, lost uint64) bool
 }
 
-func newEndings(h *RaftHost) *endings {
-	return &endings{h: h, news: make(chan uint64, 64), again: endedAgain, refuses: refusesConnections}
+func newEndings(s service, e *engine, r *roster.Roster, t *standing.Table, c *copies, l losses) *endings {
+	return &endings{
+		service: s, engine: e, roster: r, standings: t, copies: c, losses: l,
+		news: make(chan uint64, 64), again: endedAgain, refuses: refusesConnections,
+	}
 }
-
-// ConnectionLost implements peer.Backend.
-func (b *peerBackend) ConnectionLost(hostID uint64) { b.h.endings.lost(hostID) }
 
 // lost makes a host be looked at. It does not block: one too many is left to the election timeout.
 func (e *endings) lost(hostID uint64) {
@@ -133,7 +138,7 @@ func (e *endings) look(ctx context.Context, hostID uint64) {
 				return
 			}
 			e.noteEnded(hostID)
-			agree, begun = map[uint64]bool{e.h.cfg.HostID: true}, map[uint64]bool{}
+			agree, begun = map[uint64]bool{e.cfg.HostID: true}, map[uint64]bool{}
 		}
 		if agree != nil {
 			e.ask(ctx, hostID, agree)
@@ -150,16 +155,16 @@ func (e *endings) look(ctx context.Context, hostID uint64) {
 // noteEnded says that a host has ended, to the log and to who waits for it.
 func (e *endings) noteEnded(hostID uint64) {
 	e.ended.Add(1)
-	e.h.log.Info("host has ended: its ports refuse connections", zap.Uint64("peer", hostID))
-	e.h.copies.ended(hostID)
-	if e.h.cfg.OnEnded != nil {
-		e.h.cfg.OnEnded(hostID)
+	e.log.Info("host has ended: its ports refuse connections", zap.Uint64("peer", hostID))
+	e.copies.ended(hostID)
+	if e.cfg.OnEnded != nil {
+		e.cfg.OnEnded(hostID)
 	}
 }
 
 // refusesAll says whether both ports of a host refuse connections.
 func (e *endings) refusesAll(ctx context.Context, hostID uint64) bool {
-	raft, peer, ok := e.h.book.addresses(hostID)
+	raft, peer, ok := e.roster.Book().Addresses(hostID)
 	return ok && e.refuses(ctx, raft) && e.refuses(ctx, peer)
 }
 
@@ -175,7 +180,7 @@ func refusesConnections(ctx context.Context, address string) bool {
 
 // others are the hosts of the fleet but this one and another.
 func (e *endings) others(but uint64) []uint64 {
-	return slices.DeleteFunc(e.h.book.others(e.h.cfg.HostID), func(id uint64) bool { return id == but })
+	return slices.DeleteFunc(e.roster.Others(), func(id uint64) bool { return id == but })
 }
 
 // ask asks the hosts that do not agree yet, all at once.
@@ -206,24 +211,24 @@ type lostShard struct {
 	rank  int // of this host's replica among those that may lead
 	ranks int
 
-	standings standings
+	standings standing.Shard
 }
 
 // led lists the shards that a host led, that this one may lead, and that have a quorum without it among the hosts that agree; those in
 // begun are left out, and the others added to it.
 func (e *endings) led(hostID uint64, agree, begun map[uint64]bool) []lostShard {
 	var out []lostShard
-	e.h.replicas.Range(func(_, v any) bool {
+	e.engine.replicas.Range(func(_, v any) bool {
 		run := v.(*running)
 		if run.witness || begun[run.shard] {
 			return true
 		}
-		leader, term := e.h.ownLeader(run.shard)
-		p, ok := e.h.placement(run.shard)
+		leader, term := e.engine.ownLeader(run.shard)
+		p, ok := e.roster.Placement(run.shard)
 		if r, led := p.Replica(leader); !ok || !led || r.HostID != hostID {
 			return true
 		}
-		s := lostShard{shard: run.shard, run: run, dead: leader, term: term, standings: e.h.isolation.of(run.shard)}
+		s := lostShard{shard: run.shard, run: run, dead: leader, term: term, standings: e.standings.Of(run.shard)}
 		if s.place(p, agree) {
 			begun[run.shard] = true
 			out = append(out, s)
@@ -248,7 +253,7 @@ func (s *lostShard) place(p catalog.Placement, agree map[uint64]bool) bool {
 			continue
 		}
 		with++
-		if r.Birth != catalog.BirthWitness && !s.standings.of(r.ID).Quarantined {
+		if r.Birth != catalog.BirthWitness && !s.standings.Of(r.ID).Quarantined {
 			may = append(may, r.ID)
 		}
 	}
@@ -294,7 +299,7 @@ func (e *endings) hasten(ctx context.Context, hostID uint64, shards []lostShard)
 		if ctx.Err() != nil {
 			return
 		}
-		leader, term := e.h.ownLeader(try.shard)
+		leader, term := e.engine.ownLeader(try.shard)
 		if leader != 0 && (leader != try.dead || term != try.term) {
 			continue // it has another one
 		}
@@ -307,31 +312,8 @@ func (e *endings) hasten(ctx context.Context, hostID uint64, shards []lostShard)
 // that leader would hand over to it. Raft allows an election at any time. The term is that of the loss, so whatever happens in between
 // makes the message one of the past, which is ignored.
 func (e *endings) campaign(s lostShard, term uint64) {
-	e.h.log.Debug("an election begins at once", zap.Uint64("shard", s.shard), zap.Uint64("term", term))
-	e.inject(raftpb.Message{
+	e.log.Debug("an election begins at once", zap.Uint64("shard", s.shard), zap.Uint64("term", term))
+	e.engine.inject(raftpb.Message{
 		Type: raftpb.TimeoutNow, ShardID: s.shard, To: uint64(s.run.id), From: uint64(s.dead), Term: term,
 	})
-}
-
-// inject hands this host's engine a message as if another host had sent it.
-func (e *endings) inject(m raftpb.Message) {
-	deliver := e.deliver.Load()
-	if deliver == nil || !e.h.gate.enter() {
-		return
-	}
-	defer e.h.gate.leave()
-	(*deliver)(m)
-}
-
-// connect takes the engine's own handler of messages that come from elsewhere.
-func (e *endings) connect(requests raftio.MessageHandler, deployment uint64) {
-	deliver := func(m raftpb.Message) {
-		requests(raftpb.MessageBatch{DeploymentId: deployment, BinVer: raftio.TransportBinVersion, Requests: []raftpb.Message{m}})
-	}
-	e.deliver.Store(&deliver)
-}
-
-// Ended counts the hosts that were found to have ended, and the elections that were begun for it.
-func (h *RaftHost) Ended() (hosts, elections uint64) {
-	return h.endings.ended.Load(), h.endings.hastened.Load()
 }

@@ -109,7 +109,7 @@ func TestManyAreAsked(t *testing.T) {
 	for id := uint64(1); id <= hosts; id++ {
 		listed = append(listed, HostSpec{ID: id})
 	}
-	e := newEndings(&RaftHost{cfg: Config{HostID: 1}, book: newAddressBook(NewRegistry(), listed)})
+	e := closedHost(t, Config{HostID: 1, Hosts: listed}).endings
 	e.losses = agreeing{}
 	agree := map[uint64]bool{1: true}
 	for range 2 {
@@ -155,7 +155,7 @@ func TestEndedLeader(t *testing.T) {
 			eventually(t, "it hears the leader", func() bool { return h.peers.Answers(leader.HostID()) })
 		}
 	}
-	term := func() uint64 { _, term := other.ownLeader(shard); return term }
+	term := func() uint64 { _, term := other.engine.ownLeader(shard); return term }
 	before := term()
 	looked := func(of *RaftHost, looks uint64) func() bool {
 		return func() bool { return of.endings.looks.Load() >= looks }

@@ -4,209 +4,167 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/lni/dragonboat/v4"
+	"github.com/lni/dragonboat/v4/raftio"
+	"github.com/lni/dragonboat/v4/raftpb"
+	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/flow"
+	"github.com/tierq/tierq/host/internal/moves"
 	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/wal"
 )
 
-// gate keeps calls out of the engine once it closes: it frees what they use. Nobody ever waits to enter: a call may wait, inside, for
-// the engine, whose own goroutines enter too.
-type gate struct {
-	inside atomic.Int64 // how many are inside, and gateClosed
-	empty  task.Bell    // one token when the last one has left a closed gate
+// engine is this host's Raft engine and the replicas that run in it. It knows nothing of the catalog's content.
+type engine struct {
+	service
+	resident *resident
+	registry *Registry
+	leaders  *leaderBoard
+	gate     *gate
+	holds    holds
+	steps    *steps
+	replicas sync.Map // shard → *running
+
+	catalogMachine *catalog.Machine
+	catalogApplied task.Bell // this host's replica of the catalog has changed, or begun
+
+	// Set by wire.
+	clock *Clock
+	use   func(*running) // wakes a sleeping replica before it is given work
+
+	// Set by open.
+	nodeHost *dragonboat.NodeHost
+	sender   *flow.Sender
+	raftLog  atomic.Pointer[wal.Log]              // nil with a stock log
+	deliver  atomic.Pointer[func(raftpb.Message)] // hands a message to the engine
+
+	conflictAt atomic.Int64 // unix seconds of the last report
 }
 
-const gateClosed = 1 << 62
-
-func newGate() *gate { return &gate{empty: task.NewBell()} }
-
-// enter must be followed by leave if it returned true.
-func (g *gate) enter() bool {
-	if g.inside.Add(1) < gateClosed {
-		return true
+func newEngine(s service) *engine {
+	e := &engine{
+		service: s, registry: NewRegistry(), leaders: newLeaderBoard(), gate: newGate(),
+		steps: newSteps(s.cfg.ExecWorkers), catalogApplied: task.NewBell(),
 	}
-	g.leave()
-	return false
+	e.catalogMachine = &catalog.Machine{OnChange: e.catalogApplied.Ring}
+	e.registry.OnConflict = e.conflict
+	return e
 }
 
-func (g *gate) leave() {
-	if g.inside.Add(-1) == gateClosed {
-		g.empty.Ring()
+// running returns this host's full replica of a shard.
+func (e *engine) running(shard uint64) (*running, error) {
+	if e.tasks.Stopped() {
+		return nil, task.ShuttingDown()
 	}
-}
-
-// close keeps the others out and waits for those inside. Call it once.
-func (g *gate) close() {
-	if g.inside.Add(gateClosed) == gateClosed {
-		return
+	r, ok := e.replicas.Load(shard)
+	if !ok || r.(*running).witness {
+		return nil, notReplica(shard)
 	}
-	<-g.empty
+	return r.(*running), nil
 }
 
-// holds keeps proposals to single shards out, for as long as they are held.
-type holds struct {
-	mu     sync.RWMutex
-	shards map[uint64]int // how often each is held
-}
-
-// hold keeps proposals to a shard out, until free. Those that were let in are in the engine when it returns.
-func (s *holds) hold(shard uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.shards == nil {
-		s.shards = make(map[uint64]int)
+// reader implements RaftHost.Reader.
+func (e *engine) reader(shard uint64) (queue.Reader, bool) {
+	r, ok := e.replicas.Load(shard)
+	if !ok {
+		return nil, false
 	}
-	s.shards[shard]++
+	return r.(*running).state.get()
 }
 
-func (s *holds) free(shard uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.shards[shard]--; s.shards[shard] == 0 {
-		delete(s.shards, shard)
+// SelfReplica implements RaftHost.SelfReplica.
+func (e *engine) SelfReplica(shard uint64) (queue.ReplicaID, bool) {
+	r, ok := e.replicas.Load(shard)
+	if !ok {
+		return 0, false
 	}
+	return r.(*running).id, true
 }
 
-// propose calls f, which must not wait for anything, unless the shard is held.
-func (s *holds) propose(shard uint64, f func()) bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	if s.shards[shard] != 0 {
-		return false
+// LogMarks says how far a replica's Raft log is on this host's disk. Commit is the commit index that this host knows,
+// and may be in memory only.
+type LogMarks struct{ Commit, Last, Snapshot uint64 }
+
+// logMarks implements RaftHost.LogMarks.
+func (e *engine) logMarks(shard uint64) (LogMarks, bool) {
+	l := e.raftLog.Load()
+	id, ok := e.SelfReplica(shard)
+	if l == nil || !ok {
+		return LogMarks{}, false
 	}
-	f()
-	return true
+	r, ok := l.Marks(shard, uint64(id))
+	return LogMarks{Commit: r.Commit, Last: r.Last, Snapshot: r.SnapshotIndex}, ok
 }
 
-// Leader returns who leads a shard: its replica and that one's host. It knows from its own replica, or from what the hosts
-// that have one report, and may be late: a leader that died stays until an election. ok is false when none is known.
-func (h *RaftHost) Leader(shard uint64) (replica queue.ReplicaID, hostID, term uint64, ok bool) {
-	replica, term = h.ownLeader(shard)
-	if replica == 0 {
-		replica, term = h.reportedLeader(shard)
+// stamp implements RaftHost.Stamp.
+func (e *engine) stamp(shard uint64) (queue.Stamp, error) {
+	wall, err := e.clock.Wall()
+	if err != nil {
+		return 0, err
 	}
-	if replica == 0 {
-		return 0, 0, term, false
+	if r, ok := e.replicas.Load(shard); ok {
+		return max(wall, r.(*running).clock.now(e.clock.Boot())), nil
 	}
-	hostID, ok = h.hostOf(shard, replica)
-	return replica, hostID, term, ok
+	return wall, nil
 }
 
-// ownLeader asks this host's replica. What the engine has told of a leader it says itself only once that is on its disk: who is woken by
-// the one must not be answered by the other.
-func (h *RaftHost) ownLeader(shard uint64) (queue.ReplicaID, uint64) {
-	if !h.gate.enter() {
+// ownLeader returns the leader that this host's replica knows. The engine's event names a new leader before GetLeaderID
+// does, so a caller that the event has woken gets the event's answer.
+func (e *engine) ownLeader(shard uint64) (queue.ReplicaID, uint64) {
+	if !e.gate.enter() {
 		return 0, 0
 	}
-	defer h.gate.leave()
-	leader, term, known, err := h.nodeHost.GetLeaderID(shard)
+	defer e.gate.leave()
+	leader, term, known, err := e.nodeHost.GetLeaderID(shard)
 	if err != nil {
 		return 0, term
 	}
 	if !known {
 		leader = 0
 	}
-	if told := h.leaders.get(shard); told.term > term || told.term == term && leader == 0 {
+	if told := e.leaders.get(shard); told.term > term || told.term == term && leader == 0 {
 		return told.replica, told.term
 	}
 	return queue.ReplicaID(leader), term
 }
 
-// reportedLeader asks what the hosts have reported that have a replica and are alive; the greatest term wins.
-func (h *RaftHost) reportedLeader(shard uint64) (leader queue.ReplicaID, term uint64) {
-	p, ok := h.placement(shard)
-	if !ok {
-		return 0, 0
-	}
-	for _, r := range p.Replicas {
-		report, ok := h.peers.Reported(r.HostID, shard)
-		if alive, _ := h.Alive(r.HostID); !ok || !alive || report.Leader == 0 || report.Term < term {
-			continue
-		}
-		leader, term = queue.ReplicaID(report.Leader), report.Term
-	}
-	return leader, term
-}
-
-// hostOf returns the host of a replica.
-func (h *RaftHost) hostOf(shard uint64, replica queue.ReplicaID) (uint64, bool) {
-	if p, ok := h.placement(shard); ok {
-		if r, ok := p.Replica(replica); ok {
-			return r.HostID, true
-		}
-	}
-	return h.registry.HostOf(shard, uint64(replica))
-}
-
-// placement returns where a shard's replicas live; that of the catalog is known before there is a catalog.
-func (h *RaftHost) placement(shard uint64) (catalog.Placement, bool) {
-	if p, ok := h.Catalog().Placement(shard); ok {
-		return p, true
-	}
-	if members := h.identity.Members(); shard == catalog.ShardID && len(members) > 0 {
-		return catalog.Placement{Shard: catalog.ShardID, Replicas: members}, true
-	}
-	return catalog.Placement{}, false
-}
-
-// TransferLeader asks for another leader of a shard that this host's replica leads or follows, and returns nil when this host's
-// replica knows it as leader. Proposals are refused meanwhile. The new leader must be a full replica. An error, when ctx
-// ends, does not mean that the transfer does not happen.
-func (h *RaftHost) TransferLeader(ctx context.Context, shard uint64, to queue.ReplicaID) error {
-	p, _ := h.placement(shard)
-	if r, ok := p.Replica(to); ok && r.Birth == catalog.BirthWitness {
-		return code.New(code.InvalidArgument, "replica %d of shard %d is a witness: leadership goes only to a full replica", to, shard)
-	}
-	if h.withholds(shard, to) {
-		return code.New(code.InvalidArgument, "replica %d of shard %d is quarantined, disputed or unproven, "+
-			"and must not lead", to, shard)
-	}
-	for {
-		changed := h.leaders.changed.Next()
-		if leader, _ := h.ownLeader(shard); leader == to {
-			return nil
-		}
-		if err := h.requestTransfer(shard, to); err != nil {
-			return err
-		}
-		if err := h.tasks.Await(ctx, changed); err != nil {
-			return err
-		}
-	}
-}
-
-func (h *RaftHost) requestTransfer(shard uint64, to queue.ReplicaID) error {
-	run, err := h.running(shard)
+// requestTransfer asks the engine once for another leader, and does not wait.
+func (e *engine) requestTransfer(shard uint64, to queue.ReplicaID) error {
+	run, err := e.running(shard)
 	if err != nil {
 		return err
 	}
-	h.sleep.use(run)
-	if !h.gate.enter() {
+	e.use(run)
+	if !e.gate.enter() {
 		return task.ShuttingDown()
 	}
-	defer h.gate.leave()
-	err = h.nodeHost.RequestLeaderTransfer(shard, uint64(to))
+	defer e.gate.leave()
+	err = e.nodeHost.RequestLeaderTransfer(shard, uint64(to))
 	if err != nil && !errors.Is(err, dragonboat.ErrSystemBusy) {
 		return notProposed(shard, err)
 	}
 	return nil
 }
 
-// AwaitLeader returns nil once this host's replica of a shard knows a leader.
-func (h *RaftHost) AwaitLeader(ctx context.Context, shard uint64) error {
+// awaitLeader implements RaftHost.AwaitLeader.
+func (e *engine) awaitLeader(ctx context.Context, shard uint64) error {
 	for {
-		changed := h.leaders.changed.Next()
-		if leader, _ := h.ownLeader(shard); leader != 0 {
+		changed := e.leaders.changed.Next()
+		if leader, _ := e.ownLeader(shard); leader != 0 {
 			return nil
 		}
-		if err := h.tasks.Await(ctx, changed); err != nil {
+		if err := e.tasks.Await(ctx, changed); err != nil {
 			return err
 		}
 	}
@@ -221,21 +179,21 @@ type Membership struct {
 	Removed   []queue.ReplicaID
 }
 
-// Membership reads a shard's membership, linearizably, at this host's full replica.
-func (h *RaftHost) Membership(ctx context.Context, shard uint64) (Membership, error) {
-	run, err := h.running(shard)
+// membership implements RaftHost.Membership.
+func (e *engine) membership(ctx context.Context, shard uint64) (Membership, error) {
+	run, err := e.running(shard)
 	if err != nil {
 		return Membership{}, err
 	}
-	h.sleep.use(run)
-	ctx, cancel := h.deadline(ctx)
+	e.use(run)
+	ctx, cancel := e.deadline(ctx)
 	defer cancel()
-	defer context.AfterFunc(h.tasks.Context(), cancel)()
-	if !h.gate.enter() {
+	defer context.AfterFunc(e.tasks.Context(), cancel)()
+	if !e.gate.enter() {
 		return Membership{}, task.ShuttingDown()
 	}
-	defer h.gate.leave()
-	m, err := h.nodeHost.SyncGetShardMembership(ctx, shard)
+	defer e.gate.leave()
+	m, err := e.nodeHost.SyncGetShardMembership(ctx, shard)
 	if err != nil {
 		return Membership{}, readFailed(shard, err)
 	}
@@ -257,114 +215,7 @@ func readFailed(shard uint64, err error) *code.Error {
 	return e
 }
 
-// Drain hands the leadership of every shard that this host leads to another host that is alive, so that stopping this one does
-// not interrupt them. It stops when ctx ends, and returns how many shards this host still leads.
-func (h *RaftHost) Drain(ctx context.Context) (led int) {
-	var failed atomic.Int64
-	var tasks sync.WaitGroup
-	slots := make(chan struct{}, drainsAtOnce)
-	h.replicas.Range(func(_, v any) bool {
-		run := v.(*running)
-		leader, _ := h.ownLeader(run.shard)
-		if leader != run.id || run.witness {
-			return true
-		}
-		slots <- struct{}{}
-		tasks.Go(func() {
-			defer func() { <-slots }()
-			if to := h.successor(run); to == 0 || h.handOver(ctx, run, to, handOvers) != nil {
-				failed.Add(1)
-			}
-		})
-		return true
-	})
-	tasks.Wait()
-	return int(failed.Load())
-}
-
-// HandOver hands the leadership of a shard that this host leads to another full replica, with no proposals on the way: those that
-// come meanwhile are refused for a moment, of one attempt. An error leaves this host, or nobody known, in the lead.
-func (h *RaftHost) HandOver(ctx context.Context, shard uint64, to queue.ReplicaID) error {
-	run, err := h.running(shard)
-	if err != nil {
-		return err
-	}
-	if leader, _ := h.ownLeader(shard); leader != run.id {
-		return code.New(code.StaleLeader, "this host does not lead shard %d", shard)
-	}
-	return h.handOver(ctx, run, to, 1)
-}
-
-const (
-	// drainsAtOnce bounds the shards that get another leader at the same time.
-	drainsAtOnce = 64
-	// handOvers is how often Drain asks for a transfer. The engine forgets one that did not happen after an election timeout.
-	handOvers = 3
-	// quietTimeout bounds how long Drain waits for what was proposed to a shard.
-	quietTimeout = 500 * time.Millisecond
-)
-
-// handOver transfers one shard's leadership, with no proposals on the way. The engine's transfer is one message, and the replica
-// that gets it ignores it while it has committed entries that it has not applied: under load, nearly always. The old leader
-// would then refuse every proposal for a whole election timeout, and lead on.
-func (h *RaftHost) handOver(ctx context.Context, run *running, to queue.ReplicaID, attempts int) error {
-	if h.cfg.OnHandOver != nil {
-		defer h.cfg.OnHandOver(ctx, run.shard)()
-	}
-	h.holds.hold(run.shard)
-	defer h.holds.free(run.shard)
-	h.sleep.use(run)
-	h.awaitQuiet(ctx, run)
-	var err error
-	for range attempts {
-		attempt, cancel := context.WithTimeout(ctx, time.Duration(h.cfg.ElectionTicks+4)*h.cfg.RTT)
-		err = h.TransferLeader(attempt, run.shard, to)
-		cancel()
-		if err == nil || ctx.Err() != nil {
-			break
-		}
-	}
-	return err
-}
-
-// awaitQuiet waits until this host has applied all of a shard's log, and for two heartbeats more, in which the followers
-// learn what is committed and apply it.
-func (h *RaftHost) awaitQuiet(ctx context.Context, run *running) {
-	ctx, cancel := context.WithTimeout(ctx, quietTimeout)
-	defer cancel()
-	for run.shard != catalog.ShardID && ctx.Err() == nil && !run.quiet() {
-		task.Pause(ctx, 5*time.Millisecond)
-	}
-	task.Pause(ctx, 2*time.Duration(h.cfg.HeartbeatTicks)*h.cfg.RTT)
-}
-
-// quiet says whether what is in the log has been applied.
-func (r *running) quiet() bool {
-	r.lastMu.Lock()
-	defer r.lastMu.Unlock()
-	return r.applied.Load() >= r.lastIndex
-}
-
-// successor returns another full replica of a shard on a host that is alive, 0 if there is none; the one that reports the most.
-func (h *RaftHost) successor(run *running) (to queue.ReplicaID) {
-	p, _ := h.placement(run.shard)
-	var most uint64
-	for _, r := range p.Replicas {
-		if r.ID == run.id || r.Birth == catalog.BirthWitness || r.State != catalog.ReplicaStarted || !r.Votes() {
-			continue
-		}
-		if !h.Stays(run.shard, r.ID) || h.withholds(run.shard, r.ID) {
-			continue
-		}
-		report, ok := h.peers.Reported(r.HostID, run.shard)
-		if ok && h.Reachable(r.HostID) && h.peers.Answers(r.HostID) && (to == 0 || report.LastIndex > most) {
-			to, most = r.ID, report.LastIndex
-		}
-	}
-	return to
-}
-
-// hosts reads targets.
+// hosts returns the host of each replica in a part of the engine's membership.
 func hosts(targets map[uint64]string) map[queue.ReplicaID]uint64 {
 	out := make(map[queue.ReplicaID]uint64, len(targets))
 	for replica, target := range targets {
@@ -377,7 +228,68 @@ func hosts(targets map[uint64]string) map[queue.ReplicaID]uint64 {
 	return out
 }
 
-// deadline gives ctx the default deadline if it has none: the engine demands one.
-func (h *RaftHost) deadline(ctx context.Context) (context.Context, context.CancelFunc) {
-	return task.WithDefaultTimeout(ctx, h.cfg.ProposeTimeout)
+// deadline gives ctx the default deadline if it has none, because the engine demands a deadline.
+func (e *engine) deadline(ctx context.Context) (context.Context, context.CancelFunc) {
+	return task.WithDefaultTimeout(ctx, e.cfg.ProposeTimeout)
+}
+
+// conflict logs that a message claims another host for a replica. Each such message calls it, so it logs once in 10 s.
+func (e *engine) conflict(shard, replica, hostID, claimed uint64) {
+	now := time.Now().Unix()
+	if last := e.conflictAt.Load(); now-last < 10 || !e.conflictAt.CompareAndSwap(last, now) {
+		return
+	}
+	e.log.Error("two hosts say that they hold the same replica: a data directory was copied, or an id was given to "+
+		"two hosts", event.Is("replica-held-twice"),
+		zap.Uint64("shard", shard), zap.Uint64("replica", replica), zap.Uint64("at", hostID),
+		zap.Uint64("claimedBy", claimed))
+}
+
+// recordWithoutCut asks the engine for a snapshot record that keeps the whole log. A failure only costs a longer scan.
+func (e *engine) recordWithoutCut(ctx context.Context, shard uint64) {
+	ctx, cancel := context.WithTimeout(ctx, e.engineTime(moves.AttemptTimeout))
+	defer cancel()
+	keep := dragonboat.SnapshotOption{OverrideCompactionOverhead: true, CompactionOverhead: math.MaxUint64}
+	_, _ = e.nodeHost.SyncRequestSnapshot(ctx, shard, keep)
+}
+
+func (e *engine) snapshotAndCut(ctx context.Context, shard, to uint64) error {
+	if !e.gate.enter() {
+		return task.ShuttingDown()
+	}
+	defer e.gate.leave()
+	cut := dragonboat.SnapshotOption{OverrideCompactionOverhead: true, CompactionIndex: to}
+	_, err := e.nodeHost.SyncRequestSnapshot(ctx, shard, cut)
+	return err
+}
+
+// ownReport is the part of a replica's report that says how far the replica is. It does not touch the state, which an
+// install may hold.
+func (e *engine) ownReport(run *running) peer.ShardReport {
+	leader, term := e.ownLeader(run.shard)
+	run.lastMu.Lock()
+	defer run.lastMu.Unlock()
+	return peer.ShardReport{
+		Shard: run.shard, Leader: uint64(leader), Term: term, LastIndex: run.lastIndex, Applied: run.applied.Load(),
+	}
+}
+
+// inject hands this host's engine a message as if another host had sent it.
+func (e *engine) inject(m raftpb.Message) {
+	deliver := e.deliver.Load()
+	if deliver == nil || !e.gate.enter() {
+		return
+	}
+	defer e.gate.leave()
+	(*deliver)(m)
+}
+
+// connect takes the engine's own handler of messages that come from elsewhere.
+func (e *engine) connect(requests raftio.MessageHandler, deployment uint64) {
+	deliver := func(m raftpb.Message) {
+		requests(raftpb.MessageBatch{
+			DeploymentId: deployment, BinVer: raftio.TransportBinVersion, Requests: []raftpb.Message{m},
+		})
+	}
+	e.deliver.Store(&deliver)
 }

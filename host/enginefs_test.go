@@ -23,8 +23,8 @@ func TestWitnessCatchesUpWithoutATempDir(t *testing.T) {
 	f.stop(witnessHost)
 	l.publish(8, 1<<20)
 	eventually(t, "no log reaches the witness", func() bool {
-		return l.writer.raftLog.Load().FirstEntry(l.shard, uint64(l.id(l.writer.HostID()))) > had.Last+4 &&
-			f.hosts[l.follower].raftLog.Load().FirstEntry(l.shard, uint64(l.id(l.follower))) > had.Last+4
+		return l.writer.engine.raftLog.Load().FirstEntry(l.shard, uint64(l.id(l.writer.HostID()))) > had.Last+4 &&
+			f.hosts[l.follower].engine.raftLog.Load().FirstEntry(l.shard, uint64(l.id(l.follower))) > had.Last+4
 	})
 	f.start(witnessHost)
 	want, _ := l.writer.LogMarks(l.shard)

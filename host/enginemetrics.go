@@ -22,7 +22,7 @@ func EngineGatherer() prometheus.Gatherer { return prometheus.GathererFunc(gathe
 // open in the process: the series name shards and replicas but no fleet, so they would show the other fleet's state.
 func (h *RaftHost) EngineGatherer() prometheus.Gatherer {
 	return prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
-		if !residents.oneFleet(h.resident) {
+		if !residents.oneFleet(h.engine.resident) {
 			return nil, nil
 		}
 		return gatherEngine()

@@ -55,12 +55,12 @@ type raftEvents struct{ h *RaftHost }
 func (e *raftEvents) LeaderUpdated(info raftio.LeaderInfo) {
 	h := e.h
 	leader := queue.ReplicaID(info.LeaderID)
-	h.leaders.set(info.ShardID, leadership{leader, info.Term})
-	h.outbound.forget(info.ShardID)
+	h.engine.leaders.set(info.ShardID, leadership{leader, info.Term})
+	h.transports.outbound.forget(info.ShardID)
 	if info.LeaderID == info.ReplicaID {
-		h.poke() // there may be members to add
+		h.reconcile.Ring() // there may be members to add
 	}
-	if v, ok := h.replicas.Load(info.ShardID); ok {
+	if v, ok := h.engine.replicas.Load(info.ShardID); ok {
 		h.copies.reportOwnTo(v.(*running), leader)
 	}
 	if h.cfg.OnLeader != nil {
@@ -71,8 +71,8 @@ func (e *raftEvents) LeaderUpdated(info raftio.LeaderInfo) {
 // systemEvents is called by one goroutine of the engine, which waits for it: nothing here may block.
 type systemEvents struct{ h *RaftHost }
 
-func (e *systemEvents) MembershipChanged(info raftio.NodeInfo) { e.h.poke() }
-func (e *systemEvents) NodeUnloaded(info raftio.NodeInfo)      { e.h.poke() }
+func (e *systemEvents) MembershipChanged(info raftio.NodeInfo) { e.h.reconcile.Ring() }
+func (e *systemEvents) NodeUnloaded(info raftio.NodeInfo)      { e.h.reconcile.Ring() }
 
 func (e *systemEvents) ConnectionEstablished(info raftio.ConnectionInfo) {
 	e.h.log.Debug("connected", zap.String("address", info.Address), zap.Bool("snapshot", info.SnapshotConnection))
@@ -83,7 +83,7 @@ func (e *systemEvents) ConnectionFailed(info raftio.ConnectionInfo) {
 }
 
 func (e *systemEvents) SnapshotReceived(info raftio.SnapshotInfo) {
-	if v, ok := e.h.replicas.Load(info.ShardID); ok {
+	if v, ok := e.h.engine.replicas.Load(info.ShardID); ok {
 		v.(*running).noteReceived(info.Index)
 	}
 	e.h.log.Info("snapshot received", event.Is("snapshot-received"), zap.Uint64("shard", info.ShardID), zap.Uint64("from", info.From), zap.Uint64("index", info.Index))
@@ -94,8 +94,8 @@ func (e *systemEvents) SendSnapshotAborted(info raftio.SnapshotInfo) {
 }
 
 func (e *systemEvents) SnapshotRecovered(info raftio.SnapshotInfo) {
-	e.h.snapshotAt(info.ShardID, info.Index)
-	if run, err := e.h.running(info.ShardID); err == nil && uint64(run.id) == info.ReplicaID {
+	e.h.cutter.snapshotAt(info.ShardID, info.Index)
+	if run, err := e.h.engine.running(info.ShardID); err == nil && uint64(run.id) == info.ReplicaID {
 		run.recovered.Store(info.Index)
 		e.h.copies.reportOwn(run)
 	}

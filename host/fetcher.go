@@ -43,33 +43,27 @@ type Fetched struct {
 	Drop  []store.Range
 }
 
-// IsSource says whether this host's replica of a shard may give its records to another replica now.
-func (h *RaftHost) IsSource(shard uint64) bool {
-	_, runs := h.Reader(shard)
-	return runs && !h.Withheld(shard, h.cfg.HostID) && !hasShard(h.Damaged(), shard)
-}
-
 func hasShard(damaged []peer.DamagedReplica, shard uint64) bool {
 	return slices.ContainsFunc(damaged, func(d peer.DamagedReplica) bool { return d.Shard == shard })
 }
 
 // sources returns the other hosts that may serve a shard's state, the leader's host last. unable counts the hosts that
 // only their version or their kind of log keeps from serving.
-func (h *RaftHost) sources(shard uint64) (hosts []uint64, unable int) {
-	p, _ := h.placement(shard)
-	_, leader, _, _ := h.Leader(shard)
-	ofLeader, _ := h.peers.CatchUp(leader)
+func (c *catchUp) sources(shard uint64) (hosts []uint64, unable int) {
+	p, _ := c.roster.Placement(shard)
+	_, leader, _, _ := c.roster.Leader(shard)
+	ofLeader, _ := c.peers.CatchUp(leader)
 	for _, r := range p.Replicas {
-		if r.HostID == h.cfg.HostID || r.Birth == catalog.BirthWitness || !h.runs(shard, r.ID, r.HostID) {
+		if r.HostID == c.cfg.HostID || r.Birth == catalog.BirthWitness || !c.roster.Runs(shard, r.ID, r.HostID) {
 			continue
 		}
-		told, _ := h.peers.CatchUp(r.HostID)
-		report, _ := h.peers.Reported(r.HostID, shard)
+		told, _ := c.peers.CatchUp(r.HostID)
+		report, _ := c.peers.Reported(r.HostID, shard)
 		behind := report.Applied == 0 || slices.ContainsFunc(ofLeader.Invitations, func(i peer.Invitation) bool {
 			return i.Shard == shard && report.LastIndex+1 < i.First
 		})
 		switch {
-		case behind || h.withholds(shard, r.ID) || hasShard(h.peers.Damaged(r.HostID), shard):
+		case behind || c.standings.Withholds(shard, r.ID) || hasShard(c.peers.Damaged(r.HostID), shard):
 		case !told.Able:
 			unable++
 		case r.HostID == leader:

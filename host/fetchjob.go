@@ -40,7 +40,6 @@ var (
 // fetchJob takes one replica of this host through wait, fetch, switch and replay.
 type fetchJob struct {
 	c    *catchUp
-	h    *RaftHost
 	log  *zap.Logger
 	key  replicaKey
 	heal bool
@@ -55,26 +54,25 @@ type fetchJob struct {
 }
 
 func newFetchJob(c *catchUp, key replicaKey, heal bool) *fetchJob {
-	h := c.h
-	marks, _ := h.LogMarks(key.Shard)
-	j := &fetchJob{c: c, h: h, key: key, heal: heal, lastEntry: max(marks.Last, marks.Snapshot), began: time.Now()}
-	j.log = h.log.With(zap.Uint64("shard", key.Shard), zap.Uint64("replica", key.Replica), zap.Bool("heal", heal))
-	j.status.report = peer.FetchReport{Host: h.cfg.HostID, Shard: key.Shard, Replica: key.Replica, Heal: heal}
+	marks, _ := c.engine.logMarks(key.Shard)
+	j := &fetchJob{c: c, key: key, heal: heal, lastEntry: max(marks.Last, marks.Snapshot), began: time.Now()}
+	j.log = c.log.With(zap.Uint64("shard", key.Shard), zap.Uint64("replica", key.Replica), zap.Bool("heal", heal))
+	j.status.report = peer.FetchReport{Host: c.cfg.HostID, Shard: key.Shard, Replica: key.Replica, Heal: heal}
 	j.status.enter(peer.PhaseWaiting, "")
-	j.ctx, j.cancel = context.WithCancelCause(h.tasks.Context())
+	j.ctx, j.cancel = context.WithCancelCause(c.tasks.Context())
 	return j
 }
 
 func (j *fetchJob) enter(phase, reason string) {
 	if j.status.enter(phase, reason) {
-		j.h.peers.ReportSoon()
+		j.c.peers.ReportSoon()
 		j.c.poke()
 	}
 }
 
 // needed is false once the replica has left, has changed its need of a heal, or has got on by Raft.
 func (j *fetchJob) needed() bool {
-	marks, _ := j.h.LogMarks(j.key.Shard)
+	marks, _ := j.c.engine.logMarks(j.key.Shard)
 	return j.c.stays(j.key) && j.heal == j.c.needsHeal(j.key) &&
 		(j.heal || max(marks.Commit, marks.Snapshot) <= j.lastEntry && !j.c.level(j.key.Shard))
 }
@@ -145,24 +143,24 @@ func (j *fetchJob) persist() error {
 func (j *fetchJob) awaitRoom(lack *room.LackError) {
 	j.log.Warn("a replica has no room for what it must fetch, and waits", event.Is("no-room"), zap.Error(lack))
 	j.enter(peer.PhaseWaiting, lack.Error())
-	spare, since := j.h.disk.Spare(), time.Now()
+	spare, since := j.c.disk.Spare(), time.Now()
 	if spare == 0 { // a stage must not keep the disk below its line
 		j.c.dropStage(j.key.Shard)
 	}
 	_ = until(j.ctx, func() bool {
-		return time.Since(since) >= roomRetry || j.h.disk.Spare() >= spare+lack.Need-lack.Free
+		return time.Since(since) >= roomRetry || j.c.disk.Spare() >= spare+lack.Need-lack.Free
 	})
 }
 
 // hasSource says whether a host can serve now. It cancels a job that no host will serve.
 func (j *fetchJob) hasSource() bool {
-	hosts, unable := j.h.sources(j.key.Shard)
-	standing := j.h.isolation.get(j.key)
+	hosts, unable := j.c.sources(j.key.Shard)
+	standing := j.c.isolation.get(j.key)
 	_, mended := j.c.mended.Load(j.key)
 	switch {
 	case !j.heal && (standing.Quarantined || standing.Disputed):
 		j.cancel(errSuspect)
-	case mended && hasShard(j.h.Damaged(), j.key.Shard):
+	case mended && hasShard(j.c.troubles.damaged(), j.key.Shard):
 		j.cancel(errDamagedAgain)
 	case len(hosts) == 0 && unable > 0:
 		j.cancel(errOldSources)
@@ -191,7 +189,7 @@ func (j *fetchJob) try() error {
 	if err != nil {
 		return err
 	}
-	defer j.h.disk.EndFetch(j.key.Shard)
+	defer j.c.disk.EndFetch(j.key.Shard)
 	s, err := j.fetch(minIndex)
 	if err != nil {
 		return err
@@ -201,12 +199,12 @@ func (j *fetchJob) try() error {
 
 // handOn gives away the lead of a damaged replica, so that its stop costs no election.
 func (j *fetchJob) handOn() {
-	run, err := j.h.running(j.key.Shard)
-	if leader, _ := j.h.ownLeader(j.key.Shard); err != nil || leader != run.id || run.restraint.withheld.Load() {
+	run, err := j.c.engine.running(j.key.Shard)
+	if leader, _ := j.c.engine.ownLeader(j.key.Shard); err != nil || leader != run.id || run.restraint.withheld.Load() {
 		return
 	}
-	if to := j.h.successor(run); to != 0 {
-		_ = j.h.handOver(j.ctx, run, to, handOvers)
+	if to := j.c.handover.successor(run); to != 0 {
+		_ = j.c.handover.quietly(j.ctx, run, to, handOvers)
 	}
 }
 
@@ -228,16 +226,16 @@ func (j *fetchJob) awaitHolds() (minIndex uint64, err error) {
 }
 
 func (j *fetchJob) applied() uint64 {
-	if run, err := j.h.running(j.key.Shard); err == nil {
+	if run, err := j.c.engine.running(j.key.Shard); err == nil {
 		return run.applied.Load()
 	}
 	return 0
 }
 
 func (j *fetchJob) fetch(minIndex uint64) (s stateSwitch, err error) {
-	h, id := j.h, j.key.Shard
+	id := j.key.Shard
 	var shard *store.Shard
-	if shard, err = h.states.store.Shard(id); err != nil {
+	if shard, err = j.c.states.store.Shard(id); err != nil {
 		return s, err
 	}
 	if s.stage, err = shard.Stage(); err != nil {
@@ -247,11 +245,11 @@ func (j *fetchJob) fetch(minIndex uint64) (s stateSwitch, err error) {
 	own := shard.Snapshot()
 	defer func() { _ = own.Close() }()
 	var begun atomic.Bool
-	got, err := h.cfg.Fetcher.Fetch(j.ctx, FetchOrder{
+	got, err := j.c.cfg.Fetcher.Fetch(j.ctx, FetchOrder{
 		Shard: id, MinIndex: minIndex, Own: own, Stage: s.stage, Heal: j.heal, Progress: j.status.progress,
-		Room: func(bytes uint64) error { return h.disk.Fetch(id, bytes, begun.Swap(true)) },
+		Room: func(bytes uint64) error { return j.c.disk.Fetch(id, bytes, begun.Swap(true)) },
 		Sources: func() []uint64 {
-			hosts, _ := h.sources(id)
+			hosts, _ := j.c.sources(id)
 			return hosts
 		},
 	})
@@ -260,17 +258,16 @@ func (j *fetchJob) fetch(minIndex uint64) (s stateSwitch, err error) {
 }
 
 func (j *fetchJob) switchTo(s stateSwitch) error {
-	h := j.h
 	j.handOn()
 	if j.review(); j.ctx.Err() != nil {
 		return context.Cause(j.ctx)
 	}
 	j.enter(peer.PhaseSwitching, "")
-	if err := h.isolation.markUnproven(j.key, s.index, false); err != nil {
+	if err := j.c.isolation.markUnproven(j.key, s.index, false); err != nil {
 		return err
 	}
 	s.placed = func() { j.placed(s.index) }
-	stopped, err := h.switchState(h.tasks.Context(), s)
+	stopped, err := j.c.runner.switchState(j.c.tasks.Context(), s)
 	if err != nil {
 		return err
 	}
@@ -294,14 +291,14 @@ func (j *fetchJob) switchTo(s stateSwitch) error {
 // placed runs when the fetched state is durable, before the replica starts on it.
 func (j *fetchJob) placed(index uint64) {
 	if j.heal {
-		if hasShard(j.h.Damaged(), j.key.Shard) {
+		if hasShard(j.c.troubles.damaged(), j.key.Shard) {
 			j.c.mended.Store(j.key, true)
 		}
-		j.h.troubles.forget(j.key.Shard)
-		_ = j.h.isolation.markUnproven(j.key, index, true) // until the mark is written, a restart heals again
+		j.c.troubles.forget(j.key.Shard)
+		_ = j.c.isolation.markUnproven(j.key, index, true) // until the mark is written, a restart heals again
 	}
-	if j.h.cfg.OnInstalled != nil {
-		j.h.cfg.OnInstalled(j.key.Shard)
+	if j.c.cfg.OnInstalled != nil {
+		j.c.cfg.OnInstalled(j.key.Shard)
 	}
 }
 
@@ -311,7 +308,8 @@ func (j *fetchJob) replay(ctx context.Context) {
 	_ = until(ctx, func() bool {
 		j.status.setSteps(j.applied())
 		_, behindAgain := j.c.invitation(j.key)
-		return behindAgain || j.c.level(j.key.Shard) || !j.c.stays(j.key) || j.c.holds.Of(hold.Key(j.key)).Refused != nil
+		return behindAgain || j.c.level(j.key.Shard) || !j.c.stays(j.key) ||
+			j.c.holds.Of(hold.Key(j.key)).Refused != nil
 	})
 }
 
@@ -322,7 +320,7 @@ func (j *fetchJob) giveUp(ctx context.Context, why error) {
 		event.Is("catch-up-given-up"), zap.Error(why))
 	j.c.dropStage(j.key.Shard)
 	j.enter(peer.PhaseGivenUp, why.Error())
-	j.h.poke()
+	j.c.reconcile.Ring()
 	since := time.Now()
 	_ = until(ctx, func() bool { return !j.needed() || time.Since(since) >= givenUpFor })
 }

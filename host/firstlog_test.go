@@ -19,9 +19,9 @@ import (
 func TestFirstLog(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	f.startAll()
-	own, _, err := f.hosts[1].raftLog.Load().IterateEntries(nil, 0, catalog.ShardID, 1, 1, 3, 1<<20)
+	own, _, err := f.hosts[1].engine.raftLog.Load().IterateEntries(nil, 0, catalog.ShardID, 1, 1, 3, 1<<20)
 	require.NoError(t, err)
-	p, _ := f.hosts[1].placement(catalog.ShardID)
+	p, _ := f.hosts[1].roster.Placement(catalog.ShardID)
 	require.Nil(t, firstLog(p))
 
 	p.Shard = catalog.FirstQueueShard
@@ -110,7 +110,7 @@ func bornInAnOutage(t *testing.T) *outageBirths {
 	b.write(1, b.written)
 	eventually(t, "the log is cut", func() bool {
 		b.write(1, b.cut)
-		state, err := b.hosts[1].raftLog.Load().ReadRaftState(b.cut, b.replicaOn(b.cut, 1), 0)
+		state, err := b.hosts[1].engine.raftLog.Load().ReadRaftState(b.cut, b.replicaOn(b.cut, 1), 0)
 		return err == nil && state.FirstIndex > 4
 	})
 
@@ -154,8 +154,8 @@ func TestAbsentHostReturnsAtEachStepOfABirth(t *testing.T) {
 			w.loses(func(from, to uint64, _ *raftpb.Message) bool { return from == 1 || to == 1 })
 			b.beforeStart = func(h *RaftHost) {
 				for _, shard := range b.all() {
-					if p, _ := b.hosts[1].placement(shard); entries == 2 {
-						require.NoError(t, h.raftLog.Load().SaveRaftState([]raftpb.Update{{
+					if p, _ := b.hosts[1].roster.Placement(shard); entries == 2 {
+						require.NoError(t, h.engine.raftLog.Load().SaveRaftState([]raftpb.Update{{
 							ShardID: shard, ReplicaID: b.replicaOn(shard, 2), EntriesToSave: firstLog(p)[:2],
 							State: raftpb.State{Term: bootstrapTerm, Commit: 2},
 						}}, 0))
@@ -167,7 +167,7 @@ func TestAbsentHostReturnsAtEachStepOfABirth(t *testing.T) {
 				eventually(t, "host 2 campaigns in vain", func() bool {
 					return w.locked(func() bool { return w.asked[shard] > 1 && (w.refused[shard] || entries == 2) })
 				})
-				leader, _ := b.hosts[2].ownLeader(shard)
+				leader, _ := b.hosts[2].engine.ownLeader(shard)
 				require.Zero(t, leader)
 			}
 			if entries == 3 { // Nothing was committed there, so host 2 and the witness may begin.

@@ -15,43 +15,39 @@ import (
 //
 // The removal of a replica cannot do that. Until all hosts have removed theirs, messages and chunks of the shard may
 // arrive, and the journal and the engine's folder say that this host's replica is gone.
-func (h *RaftHost) forgetShards(ctx context.Context) {
+func (c *reconciler) forgetShards(ctx context.Context) {
 	var warning task.Occasionally
-	for ; ctx.Err() == nil; task.Pause(ctx, h.cfg.ReconcileInterval) {
+	for ; ctx.Err() == nil; task.Pause(ctx, c.cfg.ReconcileInterval) {
 		var errs []error
-		for _, key := range h.journal.Without(h.Catalog().Forgotten) {
+		for _, key := range c.journal.Without(c.roster.Catalog().Forgotten) {
 			if ctx.Err() == nil {
-				errs = append(errs, h.forgetReplica(key))
+				c.catchUp.mended.Delete(key)
+				c.mover.Forget(key.Shard)
+				errs = append(errs, c.runner.forget(key))
 			}
 		}
-		if err := errors.Join(append(errs, h.journal.Shorten())...); err != nil && warning.Due() {
-			h.log.Warn("the files of deleted queues are not all removed", zap.Error(err))
+		if err := errors.Join(append(errs, c.journal.Shorten())...); err != nil && warning.Due() {
+			c.log.Warn("the files of deleted queues are not all removed", zap.Error(err))
 		}
 	}
 }
 
-// forgetReplica drops the journal's record last, so that a crash or an error leads to another attempt.
-func (h *RaftHost) forgetReplica(key replicaKey) error {
-	mu := h.shardLock(key.Shard)
+// forget drops the journal's record last, so that a crash or an error leads to another attempt.
+func (r *runner) forget(key replicaKey) error {
+	mu := r.shardLock(key.Shard)
 	mu.Lock()
 	defer mu.Unlock()
-	stream := h.inbound.lock(key.Shard)
+	stream := r.inbound.lock(key.Shard)
 	defer stream.mu.Unlock()
-	h.inbound.dropLocked(key.Shard, stream)
-	if err := h.snapshotFiles().RemoveReplica(key); err != nil {
+	r.inbound.dropLocked(key.Shard, stream)
+	if err := r.disk.snapshotFiles().RemoveReplica(key); err != nil {
 		return err
 	}
-	h.registry.RemoveShard(key.Shard)
-	h.leaders.forget(key.Shard)
-	h.copies.forget(key.Shard)
-	h.outbound.forget(key.Shard)
-	h.catchUp.mended.Delete(key)
-	for leaving := range h.leaving.Range {
-		if leaving.(replicaKey).Shard == key.Shard {
-			h.leaving.Delete(leaving)
-		}
-	}
-	h.journal.Forget(key)
+	r.engine.registry.RemoveShard(key.Shard)
+	r.engine.leaders.forget(key.Shard)
+	r.copies.forget(key.Shard)
+	r.outbound.forget(key.Shard)
+	r.journal.Forget(key)
 	return nil
 }
 

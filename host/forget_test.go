@@ -25,15 +25,15 @@ func traces(h *RaftHost) (found []string) {
 	for _, shard := range h.Catalog().ShardsOf(h.HostID()) {
 		note("catalog", shard)
 	}
-	for _, key := range h.journal.Where(func(replicaKey, datadir.ReplicaRecord) bool { return true }) {
+	for _, key := range h.storage.journal.Where(func(replicaKey, datadir.ReplicaRecord) bool { return true }) {
 		note("journal", key.Shard)
 	}
-	h.registry.mu.RLock()
-	for replica := range h.registry.replicas {
+	h.engine.registry.mu.RLock()
+	for replica := range h.engine.registry.replicas {
 		note("registry", replica.ShardID)
 	}
-	h.registry.mu.RUnlock()
-	parts, _ := fs.Glob(os.DirFS(string(h.snapshotFiles())), "*/*/snapshot-part-*")
+	h.engine.registry.mu.RUnlock()
+	parts, _ := fs.Glob(os.DirFS(string(h.storage.disk.snapshotFiles())), "*/*/snapshot-part-*")
 	ofCatalog := func(part string) bool { return filepath.Base(part) == "snapshot-part-1" }
 	return append(found, slices.DeleteFunc(parts, ofCatalog)...)
 }
@@ -62,7 +62,7 @@ func TestDeletedQueuesLeaveNothing(t *testing.T) {
 	awaitNothing()
 
 	shard := queues[0].Shards[0]
-	receive := f.hosts[2].inbound.chunks(func(raftpb.Chunk) bool { return true })
+	receive := f.hosts[2].transports.inbound.chunks(func(raftpb.Chunk) bool { return true })
 	require.False(t, receive(raftpb.Chunk{ShardID: shard, ReplicaID: 2, From: 1, Index: 9, ChunkCount: 2, FileSize: 1}))
 
 	f.stop(3)

@@ -94,23 +94,12 @@ func TestAddressLeadsElsewhereForAWhile(t *testing.T) {
 
 			raft.to.Store(raftAt)
 			peer.to.Store(peerAt)
-			eventually(t, "host 2 answers", func() bool { return one.peers.Answers(2) && h.hearsPulses(1) })
+			eventually(t, "host 2 answers", func() bool { return one.peers.Answers(2) && h.sleep.pulses.arrive(1) })
 			f.awaitCut()
 			f.enqueue(f.leader(shard), shard)
 			eventually(t, "two copies", func() bool { return f.leader(shard).InSync(shard) == 2 })
 			f.stop(1)
 			f.enqueue(f.leader(shard), shard)
 		})
-	}
-}
-
-func TestSharedAddressNamesNoHost(t *testing.T) {
-	book := newAddressBook(NewRegistry(), []HostSpec{
-		{ID: 1, RaftAddr: "a:1"}, {ID: 2, RaftAddr: "b:1"}, {ID: 4, RaftAddr: "b:1"},
-	})
-	for address, want := range map[string]uint64{"a:1": 1, "b:1": 0, "c:1": 0} {
-		id, ok := book.onlyHostAt(address)
-		require.Equal(t, want, id, address)
-		require.Equal(t, want != 0, ok, address)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tierq/tierq/host/internal/roster"
+
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
 	"go.uber.org/zap"
@@ -161,26 +163,32 @@ func (g *gatekeeper) chunks(next raftio.ChunkHandler) raftio.ChunkHandler {
 	}
 }
 
-// checkCert says whether a certificate is that of a host, 0 for any of the fleet.
-func (h *RaftHost) checkCert(cert *x509.Certificate, hostID uint64) error {
-	return certs.CheckHost(cert, h.identity.Fleet(), hostID, h.cfg.RequireHostIDs)
+// certificates checks who is at the other end of a connection with TLS.
+type certificates struct {
+	cfg   *Config
+	cache *roster.Cache
+}
+
+// checkHost says whether a certificate is that of a host, 0 for any of the fleet.
+func (c *certificates) checkHost(cert *x509.Certificate, hostID uint64) error {
+	return certs.CheckHost(cert, c.cache.FleetName(), hostID, c.cfg.RequireHostIDs)
 }
 
 // checkSource checks the certificate of who sends Raft messages; an empty source is a stream of chunks, which name no host.
-func (h *RaftHost) checkSource(cert *x509.Certificate, signed string) error {
+func (c *certificates) checkSource(cert *x509.Certificate, signed string) error {
 	source, _ := splitSource(signed)
 	if source == "" {
-		return h.checkCert(cert, 0)
+		return c.checkHost(cert, 0)
 	}
 	id, err := ParseTarget(source)
 	if err != nil {
 		return err
 	}
-	return h.checkCert(cert, id)
+	return c.checkHost(cert, id)
 }
 
 // checkTarget checks the certificate of who answers at a Raft address; one that is of no host any more is that of any.
-func (h *RaftHost) checkTarget(cert *x509.Certificate, address string) error {
-	id, _ := h.book.hostAt(address)
-	return h.checkCert(cert, id)
+func (c *certificates) checkTarget(cert *x509.Certificate, address string) error {
+	id, _ := c.cache.Book().HostAt(address)
+	return c.checkHost(cert, id)
 }

@@ -6,7 +6,6 @@ import (
 	"io"
 	"time"
 
-	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/raftpb"
 
 	"github.com/tierq/tierq/host/internal/hold"
@@ -36,7 +35,7 @@ func isPlaceholder(first *raftpb.Chunk) bool {
 func (i fittingInstaller) Save(
 	w io.Writer, shard, index uint64, level uint32, each func(func(k, v []byte) error) error, stop <-chan struct{},
 ) error {
-	s := i.h.outbound
+	s := i.outbound
 	if at, granted := s.granted.Load(shard); !s.isLarge(shard) || granted && time.Since(at.(time.Time)) < grantFor {
 		return i.Installer.Save(w, shard, index, level, each, stop)
 	}
@@ -46,16 +45,15 @@ func (i fittingInstaller) Save(
 
 // isLarge says whether this host's state of a shard is worth a fetch.
 func (s *stateSender) isLarge(shard uint64) bool {
-	return s.h.catchUp.able() && s.size(shard) >= s.h.cfg.MinFetchBytes
+	return s.canFetch() && s.size(shard) >= s.cfg.MinFetchBytes
 }
 
 // mayInvite says whether a follower is to fetch a state. A host that has just started gets time for its first report.
 func (s *stateSender) mayInvite(to replicaKey) bool {
-	h := s.h
-	hostID, _ := h.hostOf(to.Shard, queue.ReplicaID(to.Replica))
-	told, age := h.peers.CatchUp(hostID)
-	return s.isLarge(to.Shard) && (told.Able || age >= h.cfg.Silence) && !h.Withheld(to.Shard, h.cfg.HostID) &&
-		h.catchUp.holds.Of(hold.Key(to)).Refused == nil
+	hostID, _ := s.roster.HostOf(to.Shard, queue.ReplicaID(to.Replica))
+	told, age := s.peers.CatchUp(hostID)
+	return s.isLarge(to.Shard) && (told.Able || age >= s.cfg.Silence) &&
+		!s.standings.Withheld(to.Shard, s.cfg.HostID) && s.logHolds.Of(hold.Key(to)).Refused == nil
 }
 
 // discards says whether a stream stays on this host. It invites the follower, or has the next state be real.
@@ -74,16 +72,12 @@ func (s *stateSender) discards(first *raftpb.Chunk) bool {
 }
 
 func (s *stateSender) invite(to replicaKey, leader uint64) {
-	c := s.h.catchUp
-	news := c.holds.Of(hold.Key(to)).First == 0
-	// An error means that the leader has stopped.
-	_ = engineLogs{s.h}.read(to.Shard, leader, func(log dragonboat.ReadonlyLogReader) error {
-		first, _ := log.GetRange()
-		c.holds.Invite(hold.Key(to), first, time.Now())
-		return nil
-	})
+	news := s.logHolds.Of(hold.Key(to)).First == 0
+	if first, err := s.engine.firstIndexOf(to.Shard, leader); err == nil { // else the leader has stopped
+		s.logHolds.Invite(hold.Key(to), first, time.Now())
+	}
 	if news {
-		c.poke()
-		s.h.peers.ReportSoon()
+		s.wakeCatchUp.Ring()
+		s.peers.ReportSoon()
 	}
 }

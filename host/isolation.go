@@ -1,7 +1,6 @@
 package host
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +9,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/moves"
+	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/standing"
 
 	"go.uber.org/zap"
 
@@ -25,12 +29,22 @@ const isolationTick = 100 * time.Millisecond
 
 // isolation keeps the standings of the fleet's replicas, and enforces them on this host.
 //
-// Lock order: changeMu, enforceMu, a replica's restraint.mu, mu.
+// Lock order: changeMu, enforceMu, a replica's restraint.mu, verdicts.mu.
 type isolation struct {
-	h     *RaftHost
-	dir   *quarantineDir
-	wake  task.Bell
-	table atomic.Pointer[map[uint64]standings] // by shard, of all hosts; never nil, and replaced as a whole
+	service
+	*verdicts
+	engine      *engine
+	disk        *disk
+	journal     *datadir.Journal
+	peers       *peer.Peers
+	roster      *roster.Roster
+	standings   *standing.Table
+	copies      *copies
+	handover    *handover
+	planner     *moves.Planner
+	wakeCatchUp task.Bell
+
+	wake task.Bell
 
 	changeMu sync.Mutex // serializes the changes of own with their files
 	unsaved  map[replicaKey]bool
@@ -38,9 +52,6 @@ type isolation struct {
 
 	enforceMu sync.Mutex
 	due       []catalog.Planned // the heals for which the reconcile loop was woken
-
-	mu  sync.Mutex
-	own map[replicaKey]Standing
 }
 
 // restraint is what the standings of a shard mean for this host's running replica.
@@ -54,35 +65,7 @@ type restraint struct {
 	handingOn atomic.Bool
 }
 
-func newIsolation(h *RaftHost) *isolation {
-	i := &isolation{
-		h: h, dir: newQuarantineDir(h.cfg.DataDir), wake: task.NewBell(),
-		unsaved: map[replicaKey]bool{}, own: map[replicaKey]Standing{},
-	}
-	i.table.Store(new(map[uint64]standings))
-	return i
-}
-
 func (i *isolation) poke() { i.wake.Ring() }
-
-// of returns a shard's standings; nil for nearly every shard. It takes no lock.
-func (i *isolation) of(shard uint64) standings { return (*i.table.Load())[shard] }
-
-func (i *isolation) get(key replicaKey) Standing {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	return i.own[key]
-}
-
-func (i *isolation) set(key replicaKey, s Standing) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	if s == (Standing{}) {
-		delete(i.own, key)
-	} else {
-		i.own[key] = s
-	}
-}
 
 // impose changes the standing of a replica of this host. The change is in force before the disk is asked.
 func (i *isolation) impose(key replicaKey, change func(Standing) Standing) {
@@ -120,8 +103,8 @@ func (i *isolation) forget(key replicaKey) error {
 func (i *isolation) announce(key replicaKey, s Standing) {
 	i.set(key, s)
 	i.enforce()
-	i.h.peers.ReportSoon()
-	i.h.catchUp.poke()
+	i.peers.ReportSoon()
+	i.wakeCatchUp.Ring()
 	i.poke()
 }
 
@@ -137,7 +120,7 @@ func (i *isolation) saveLocked() {
 		if err := i.dir.saveMark(key, i.get(key)); err == nil {
 			delete(i.unsaved, key)
 		} else if i.warning.Due() {
-			i.h.log.Error("a replica's mark is not written yet, and a restart may forget the verdict: check the disk",
+			i.log.Error("a replica's mark is not written yet, and a restart may forget the verdict: check the disk",
 				zap.Uint64("shard", key.Shard), zap.Error(err))
 		}
 	}
@@ -152,24 +135,20 @@ func (i *isolation) reports() (out []peer.StandingReport) {
 		out = append(out, peer.StandingReport{
 			Shard: key.Shard, Replica: key.Replica, Quarantined: s.Quarantined, Heal: s.Heal, Disputed: s.Disputed,
 			Serving: uint64(s.Serving), Index: s.Index, Reason: s.Reason, Unproven: s.Unproven,
-			Stranded: s.Quarantined && i.h.stranded(key.Shard),
+			Stranded: s.Quarantined && i.standings.Stranded(key.Shard),
 		})
 	}
-	slices.SortFunc(out, compareStandings)
+	slices.SortFunc(out, standing.Compare)
 	return out
-}
-
-func compareStandings(a, b peer.StandingReport) int {
-	return cmp.Or(cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.Replica, b.Replica))
 }
 
 // run enforces the standings until ctx ends.
 func (i *isolation) run(ctx context.Context) {
 	for ticked := false; ; {
-		catalogChanged := i.h.changed.Next()
+		catalogChanged := i.roster.Changed()
 		i.enforce()
 		var tick <-chan time.Time
-		if table := *i.table.Load(); len(table) > 0 {
+		if table := i.standings.All(); len(table) > 0 {
 			tick = time.After(isolationTick)
 			for shard := range table {
 				i.handOn(shard)
@@ -195,21 +174,10 @@ func (i *isolation) run(ctx context.Context) {
 func (i *isolation) enforce() {
 	i.enforceMu.Lock()
 	defer i.enforceMu.Unlock()
-	v, all := i.h.Catalog(), i.reports()
-	for _, s := range i.h.peers.Standings() {
-		p, _ := v.Placement(s.Shard)
-		r, ok := p.Replica(queue.ReplicaID(s.Replica))
-		if ok && !p.Deleted && r.State != catalog.ReplicaRemoved && r.HostID != i.h.cfg.HostID {
-			all = append(all, s)
-		}
-	}
-	slices.SortFunc(all, compareStandings)
-	table := map[uint64]standings{}
-	for _, s := range all {
-		table[s.Shard] = append(table[s.Shard], s)
-	}
-	i.h.copies.bar(table)
-	before := *i.table.Swap(&table)
+	v, before := i.roster.Catalog(), i.standings.All()
+	table := i.standings.Gather(v, i.reports())
+	i.copies.bar(table)
+	i.standings.Replace(table)
 	for shard := range table {
 		i.restrain(shard)
 	}
@@ -218,10 +186,10 @@ func (i *isolation) enforce() {
 			i.restrain(shard)
 		}
 	}
-	due := slices.DeleteFunc(i.h.heals(v), func(m catalog.Planned) bool { return !i.h.Vet(m).Possible() })
+	due := i.planner.DueHeals(v)
 	if !slices.Equal(due, i.due) || !maps.EqualFunc(before, table, slices.Equal) {
 		i.due = due
-		i.h.poke()
+		i.reconcile.Ring()
 	}
 }
 
@@ -231,14 +199,13 @@ func (i *isolation) open(run *running, started func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.opened = true
-	r.withheld.Store(i.h.withholds(run.shard, run.id))
+	r.withheld.Store(i.standings.Withholds(run.shard, run.id))
 	started()
 }
 
 // restrain brings this host's replica of a shard in line with the table.
 func (i *isolation) restrain(shard uint64) {
-	h := i.h
-	run, err := h.running(shard)
+	run, err := i.engine.running(shard)
 	if err != nil {
 		return
 	}
@@ -248,47 +215,47 @@ func (i *isolation) restrain(shard uint64) {
 	if !r.opened {
 		return
 	}
-	if withheld := h.withholds(shard, run.id); r.withheld.Swap(withheld) != withheld && h.cfg.OnWithheld != nil {
-		run.state.call(func(reader queue.Reader) { h.cfg.OnWithheld(shard, run.id, reader, withheld) })
+	withheld := i.standings.Withholds(shard, run.id)
+	if r.withheld.Swap(withheld) != withheld && i.cfg.OnWithheld != nil {
+		run.state.call(func(reader queue.Reader) { i.cfg.OnWithheld(shard, run.id, reader, withheld) })
 	}
 	i.countCopies(run)
 }
 
 // countCopies makes the leader count only sound replicas as data copies.
 func (i *isolation) countCopies(run *running) {
-	h, r, all := i.h, &run.restraint, i.of(run.shard)
-	if counting := all.anyQuarantined(); r.counting.Swap(counting) != counting && !run.hasWitness.Load() {
+	r, all := &run.restraint, i.standings.Of(run.shard)
+	if counting := all.AnyQuarantined(); r.counting.Swap(counting) != counting && !run.hasWitness.Load() {
 		if counting {
-			h.copies.expect(run.shard, len(h.soundReplicas(run.shard))-1) // their first reports are on the way
-			h.copies.reportOwn(run)
+			i.copies.expect(run.shard, len(i.standings.SoundReplicas(run.shard))-1) // first reports are on the way
+			i.copies.reportOwn(run)
 		} else {
-			h.copies.forget(run.shard)
+			i.copies.forget(run.shard)
 		}
 	}
-	_, leader, _, _ := h.Leader(run.shard)
-	if noCopy := all.of(run.id).Quarantined && h.peers.IgnoresStandings(leader); r.noCopy.Swap(noCopy) != noCopy {
-		h.copies.reportOwn(run)
+	_, leader, _, _ := i.roster.Leader(run.shard)
+	if noCopy := all.Of(run.id).Quarantined && i.peers.IgnoresStandings(leader); r.noCopy.Swap(noCopy) != noCopy {
+		i.copies.reportOwn(run)
 	}
 }
 
 // handOn begins to give away the lead of a withheld replica. It does not wait.
 func (i *isolation) handOn(shard uint64) {
-	h := i.h
-	run, err := h.running(shard)
+	run, err := i.engine.running(shard)
 	if err != nil || !run.restraint.withheld.Load() {
 		return
 	}
-	if leader, _ := h.ownLeader(shard); leader != run.id {
+	if leader, _ := i.engine.ownLeader(shard); leader != run.id {
 		return
 	}
-	to := h.successor(run)
-	if to == 0 || h.stranded(shard) || run.restraint.handingOn.Swap(true) {
+	to := i.handover.successor(run)
+	if to == 0 || i.standings.Stranded(shard) || run.restraint.handingOn.Swap(true) {
 		return
 	}
-	h.tasks.Go(func(ctx context.Context) {
+	i.tasks.Go(func(ctx context.Context) {
 		defer run.restraint.handingOn.Store(false)
-		if h.handOver(ctx, run, to, 1) == nil { // else the next tick tries again
-			h.log.Info("leadership handed on by a replica that serves nothing", event.Is("leader-moved"),
+		if i.handover.quietly(ctx, run, to, 1) == nil { // else the next tick tries again
+			i.log.Info("leadership handed on by a replica that serves nothing", event.Is("leader-moved"),
 				zap.Uint64("shard", shard), zap.Uint64("to", uint64(to)))
 		}
 	})
@@ -298,15 +265,15 @@ func (i *isolation) handOn(shard uint64) {
 func (i *isolation) sweep() {
 	keys, err := i.dir.replicas()
 	for _, key := range keys {
-		if !i.h.journal.Get(key).Removed && !i.h.Catalog().Forgotten(key.Shard) {
+		if !i.journal.Get(key).Removed && !i.roster.Catalog().Forgotten(key.Shard) {
 			continue
 		}
 		err = errors.Join(err, i.forget(key))
-		if p, _ := i.h.Catalog().Placement(key.Shard); p.Deleted {
+		if p, _ := i.roster.Catalog().Placement(key.Shard); p.Deleted {
 			err = errors.Join(err, i.dir.remove(key, evidenceFile))
 		}
 	}
 	if err != nil && i.warning.Due() {
-		i.h.log.Warn("the quarantine directory is not cleaned", zap.Error(err))
+		i.log.Warn("the quarantine directory is not cleaned", zap.Error(err))
 	}
 }

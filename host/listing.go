@@ -3,10 +3,8 @@ package host
 import (
 	"context"
 	"errors"
-	"math"
 	"time"
 
-	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/raftpb"
 
 	"github.com/tierq/tierq/host/internal/task"
@@ -27,29 +25,25 @@ const (
 // or has just cut its log.
 var errNotListable = errors.New("the replica cannot list its state yet")
 
-// Listing returns the state of this host's full replica of a shard, the state's applied index, and the opaque anchor
-// with which another replica can switch to that state. The caller closes the snapshot. No quorum is needed.
-//
-// Listing waits, until ctx ends, for a state with every command up to minIndex. No-ops and config changes are not
-// commands, so index lies below minIndex if only such entries lie between.
-func (h *RaftHost) Listing(
+// listing implements RaftHost.Listing.
+func (c *catchUp) listing(
 	ctx context.Context, shard, minIndex uint64,
 ) (s *store.Snapshot, index uint64, anchor []byte, err error) {
-	if !h.gate.enter() {
+	if !c.engine.gate.enter() {
 		return nil, 0, nil, task.ShuttingDown()
 	}
-	defer h.gate.leave()
+	defer c.engine.gate.leave()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(h.tasks.Context(), cancel)()
+	defer context.AfterFunc(c.tasks.Context(), cancel)()
 	for ; ctx.Err() == nil; task.Pause(ctx, listingPause) {
-		if s, a, err := h.listOnce(ctx, shard, minIndex); err == nil {
+		if s, a, err := c.listOnce(ctx, shard, minIndex); err == nil {
 			return s, a.applied, a.encode(), nil
 		} else if !errors.Is(err, errNotListable) {
 			return nil, 0, nil, err
 		}
 	}
-	if h.tasks.Stopped() {
+	if c.tasks.Stopped() {
 		return nil, 0, nil, task.ShuttingDown()
 	}
 	return nil, 0, nil, &code.Error{
@@ -57,12 +51,12 @@ func (h *RaftHost) Listing(
 	}
 }
 
-func (h *RaftHost) listOnce(ctx context.Context, shard, minIndex uint64) (*store.Snapshot, anchor, error) {
-	run, err := h.running(shard)
+func (c *catchUp) listOnce(ctx context.Context, shard, minIndex uint64) (*store.Snapshot, anchor, error) {
+	run, err := c.engine.running(shard)
 	if err != nil {
 		return nil, anchor{}, err
 	}
-	l := anchoredLog{h.raftLog.Load(), replicaKey{Shard: shard, Replica: uint64(run.id)}}
+	l := anchoredLog{c.engine.raftLog.Load(), replicaKey{Shard: shard, Replica: uint64(run.id)}}
 	if _, open := run.state.get(); !open {
 		return nil, anchor{}, notReplica(shard)
 	} else if l.log == nil {
@@ -75,29 +69,21 @@ func (h *RaftHost) listOnce(ctx context.Context, shard, minIndex uint64) (*store
 		return nil, anchor{}, errNotListable
 	}
 	if l.log.EntryBytes(shard, l.key.Replica) > listingScanBytes {
-		h.recordWithoutCut(ctx, shard)
+		c.engine.recordWithoutCut(ctx, shard)
 	}
-	state, err := h.states.store.Shard(shard)
+	state, err := c.states.store.Shard(shard)
 	if err != nil {
 		return nil, anchor{}, err
 	}
 	s := state.Snapshot()
 	a, err := l.anchorOf(ctx, s)
-	if now, _ := h.running(shard); err == nil && (now != run || a.index < minIndex || l.doubts(state, a)) {
+	if now, _ := c.engine.running(shard); err == nil && (now != run || a.index < minIndex || l.doubts(state, a)) {
 		err = errNotListable
 	}
 	if err != nil {
 		return nil, anchor{}, errors.Join(err, s.Close())
 	}
 	return s, a, nil
-}
-
-// recordWithoutCut asks the engine for a snapshot record that keeps the whole log. A failure only costs a longer scan.
-func (h *RaftHost) recordWithoutCut(ctx context.Context, shard uint64) {
-	ctx, cancel := context.WithTimeout(ctx, h.engineTime(engineAttempt))
-	defer cancel()
-	keep := dragonboat.SnapshotOption{OverrideCompactionOverhead: true, CompactionOverhead: math.MaxUint64}
-	_, _ = h.nodeHost.SyncRequestSnapshot(ctx, shard, keep)
 }
 
 // doubts says whether the entries up to an anchor may differ from those that made the state. That takes a switch whose

@@ -194,32 +194,3 @@ func TestCatalogMembers(t *testing.T) {
 		require.Equal(t, c.want, got, c.roles)
 	}
 }
-
-func TestAddressBook(t *testing.T) {
-	r := NewRegistry()
-	b := newAddressBook(r, []HostSpec{{ID: 1, RaftAddr: "a:1", PeerAddr: "a:2"}, {ID: 2, RaftAddr: "b:1", PeerAddr: "b:2"}})
-	at := func(id uint64, raft, peer string) {
-		t.Helper()
-		got, _ := r.Address(id)
-		require.Equal(t, raft, got)
-		got, _ = b.peer(id)
-		require.Equal(t, peer, got)
-	}
-	at(2, "b:1", "b:2")
-	s := catalog.NewState()
-	s.Apply(1, &catalog.InitFleet{FleetID: catalog.FleetID{1}, Members: []catalog.Replica{{ID: 1, HostID: 1, Birth: catalog.BirthInitial}}})
-	s.Apply(2, &catalog.RegisterHost{Host: catalog.Host{ID: 2, Role: catalog.HostFull, RaftAddr: "c:1", PeerAddr: "c:2"}})
-	s.Apply(3, &catalog.RegisterHost{Host: catalog.Host{ID: 3, Role: catalog.HostFull, RaftAddr: "d:1", PeerAddr: "d:2"}})
-	b.update(s.Seal())
-	at(2, "c:1", "c:2")
-	at(3, "d:1", "d:2")
-	b.flip(2)
-	at(2, "b:1", "b:2")
-	b.update(s.Seal())
-	at(2, "b:1", "b:2")
-	b.flip(2)
-	at(2, "c:1", "c:2")
-	b.flip(3)
-	at(3, "d:1", "d:2")
-	require.Equal(t, []uint64{2, 3}, b.others(1))
-}

@@ -88,7 +88,7 @@ func TestPlanOfCuts(t *testing.T) {
 func awaitLogBelow(t *testing.T, h *RaftHost, bytes int64) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("the log of host %d has at most %d bytes", h.HostID(), bytes), func() bool {
-		return h.raftLog.Load().Sizes().LiveBytes <= bytes
+		return h.engine.raftLog.Load().Sizes().LiveBytes <= bytes
 	})
 }
 
@@ -115,7 +115,9 @@ func TestLogIsCutByBytes(t *testing.T) {
 	l.stop(l.follower)
 	l.publish(20, 1<<20)
 	awaitLogBelow(t, l.writer, bound/2+64<<10)
-	eventually(t, "the files follow", func() bool { return l.writer.raftLog.Load().Sizes().FileBytes <= 2*bound })
+	eventually(t, "the files follow", func() bool {
+		return l.writer.engine.raftLog.Load().Sizes().FileBytes <= 2*bound
+	})
 	l.start(l.follower)
 	l.awaitCaughtUp()
 }
@@ -133,10 +135,10 @@ func TestLowDiskCutsASleepingLog(t *testing.T) {
 	l.publish(17, 1<<20)
 	for _, h := range f.full(l.shard) {
 		awaitLogBelow(t, h, bound/4)
-		require.Greater(t, h.raftLog.Load().Sizes().LiveBytes, int64(2<<20), "a tail is kept")
+		require.Greater(t, h.engine.raftLog.Load().Sizes().LiveBytes, int64(2<<20), "a tail is kept")
 	}
 	f.sleeps(l.shard)
-	l.writer.lowSpace.Store(true)
+	l.writer.storage.disk.low.Store(true)
 	awaitLogBelow(t, l.writer, bound/128)
 
 	line = 1 << 62
@@ -180,7 +182,7 @@ func TestFetchHoldsOnlyAShareOfTheLog(t *testing.T) {
 		require.True(t, state().Held)
 		l.publish(1, 1<<20)
 	}
-	require.Greater(t, l.writer.raftLog.Load().Sizes().LiveBytes, int64(11<<20), "a held log is not cut")
+	require.Greater(t, l.writer.engine.raftLog.Load().Sizes().LiveBytes, int64(11<<20), "a held log is not cut")
 	l.publish(1, 1<<20)
 	require.ErrorIs(t, state().Refused, hold.ErrSpace)
 	awaitLogBelow(t, l.writer, bound/4)

@@ -3,6 +3,10 @@ package host
 import (
 	"sync/atomic"
 
+	"github.com/tierq/tierq/host/internal/hold"
+	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/peer"
+
 	"github.com/lni/dragonboat/v4"
 )
 
@@ -20,34 +24,45 @@ type logCut struct {
 	trimming atomic.Bool // a cut by bytes is under way (logtrim.go)
 }
 
+// logCutter keeps the replicas' logs short: by entries here, and by bytes in logtrim.go.
+type logCutter struct {
+	service
+	engine   *engine
+	disk     *disk
+	peers    *peer.Peers
+	roster   *roster.Roster
+	logHolds *hold.Table // the logs that are kept for fetches
+
+}
+
 // snapshotAt notes the snapshot that a replica has started from or installed.
-func (h *RaftHost) snapshotAt(shard, index uint64) {
-	if run, err := h.running(shard); err == nil {
-		run.cut.after.Store(index + h.cfg.SnapshotEntries)
-		h.cutLog(run)
+func (c *logCutter) snapshotAt(shard, index uint64) {
+	if run, err := c.engine.running(shard); err == nil {
+		run.cut.after.Store(index + c.cfg.SnapshotEntries)
+		c.cutLog(run)
 	}
 }
 
 // cutLog asks the engine for a snapshot if one is due. It does not wait.
-func (h *RaftHost) cutLog(run *running) {
+func (c *logCutter) cutLog(run *running) {
 	after, applied := run.cut.after.Load(), run.applied.Load()
 	if after == 0 || applied <= after {
 		return
 	}
-	if h.catchUp.holds.Holds(run.shard) {
+	if c.logHolds.Holds(run.shard) {
 		run.cut.heldAt.Store(applied)
 		return
 	}
-	overdue := applied > max(after, run.cut.heldAt.Load())+(latestCut-1)*h.cfg.SnapshotEntries
+	overdue := applied > max(after, run.cut.heldAt.Load())+(latestCut-1)*c.cfg.SnapshotEntries
 	// The longer log must not be what brings the disk to its line.
-	putOff := !overdue && h.sender.CatchingUp(run.shard) && h.disk.Spare() > h.cfg.LowSpaceBytes
-	if putOff || !h.gate.enter() {
+	putOff := !overdue && c.engine.sender.CatchingUp(run.shard) && c.disk.Spare() > c.cfg.LowSpaceBytes
+	if putOff || !c.engine.gate.enter() {
 		return
 	}
-	defer h.gate.leave()
+	defer c.engine.gate.leave()
 	// After an error the next apply asks again.
-	timeout := h.engineTime(h.cfg.ProposeTimeout)
-	if _, err := h.nodeHost.RequestSnapshot(run.shard, dragonboat.DefaultSnapshotOption, timeout); err == nil {
-		run.cut.after.Store(applied + h.cfg.SnapshotEntries)
+	timeout := c.engine.engineTime(c.cfg.ProposeTimeout)
+	if _, err := c.engine.nodeHost.RequestSnapshot(run.shard, dragonboat.DefaultSnapshotOption, timeout); err == nil {
+		run.cut.after.Store(applied + c.cfg.SnapshotEntries)
 	}
 }

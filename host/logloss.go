@@ -11,6 +11,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierq/tierq/host/internal/forming"
+	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/peer"
+
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -33,44 +37,51 @@ const (
 
 var errLogMissing = errors.New("it has no segment")
 
-func (h *RaftHost) logDir() string { return filepath.Join(h.cfg.DataDir, datadir.LogDir) }
+// logRecovery decides at a start whether the host keeps its Raft log. It asks the other hosts.
+type logRecovery struct {
+	*storage
+	engine *engine
+	peers  *peer.Peers
+	joiner *forming.Joiner
+}
 
-// openLog opens the engine on a log that is sound, or on an empty log.
-func (h *RaftHost) openLog() error {
-	if cmp.Or(h.cfg.LogKind, wal.KindOwn) != wal.KindOwn {
-		return h.openEngine()
+// openEngine opens the engine on a log that is sound, or on an empty log.
+func (r *logRecovery) openEngine(hooks engineHooks) error {
+	if cmp.Or(r.cfg.LogKind, wal.KindOwn) != wal.KindOwn {
+		return r.engine.open(hooks)
 	}
-	err := h.checkLog()
+	err := r.checkLog()
 	if err == nil {
-		err = h.openEngine()
+		err = r.engine.open(hooks)
 	}
 	if errors.Is(err, errLogMissing) || errors.Is(err, wal.ErrCorrupt) {
-		if err = h.giveUpLog(err); err == nil {
-			err = h.openEngine()
+		if err = r.giveUpLog(err); err == nil {
+			err = r.engine.open(hooks)
 		}
 	}
 	if err != nil {
 		return err
 	}
-	if err := os.Remove(filepath.Join(h.cfg.DataDir, datadir.SuspectFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	err = os.Remove(filepath.Join(r.cfg.DataDir, datadir.SuspectFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return h.beginRun()
+	return r.lineage.beginRun(r.engine.raftLog.Load())
 }
 
 // checkLog finds what opening the log does not: that there is none, or that a record in an older segment is damaged.
-func (h *RaftHost) checkLog() error {
-	found, err := wal.Exists(h.logDir())
+func (s *storage) checkLog() error {
+	found, err := wal.Exists(s.cfg.logDir())
 	if err != nil {
 		return err
 	}
 	if !found {
 		return errLogMissing
 	}
-	if suspect, err := datadir.Exists(filepath.Join(h.cfg.DataDir, datadir.SuspectFile)); err != nil || !suspect {
+	if suspect, err := datadir.Exists(filepath.Join(s.cfg.DataDir, datadir.SuspectFile)); err != nil || !suspect {
 		return err
 	}
-	report, err := wal.Verify(h.logDir())
+	report, err := wal.Verify(s.cfg.logDir())
 	if err != nil || len(report.Problems) == 0 {
 		return err
 	}
@@ -82,46 +93,43 @@ func (h *RaftHost) checkLog() error {
 
 // suspectLog ends a host whose running log has met damage, unless the engine's panic is faster. The error is no
 // refusal, so a supervisor starts the host again.
-func (h *RaftHost) suspectLog(damage error) {
-	h.suspectOnce.Do(func() {
-		err := datadir.ReplaceFile(filepath.Join(h.cfg.DataDir, datadir.SuspectFile), nil)
-		h.refuseOne.Do(func() {
-			h.refusal = fmt.Errorf("%w: start the host again, which then checks its Raft log", errors.Join(damage, err))
-			h.log.Error("the Raft log is damaged, this host stops", event.Is("log-failed"), zap.Error(h.refusal))
-			close(h.refused)
-		})
+func (s *storage) suspectLog(damage error) {
+	s.suspectOnce.Do(func() {
+		err := datadir.ReplaceFile(filepath.Join(s.cfg.DataDir, datadir.SuspectFile), nil)
+		err = fmt.Errorf("%w: start the host again, which then checks its Raft log", errors.Join(damage, err))
+		s.status.End(err, "the Raft log is damaged, this host stops", event.Is("log-failed"))
 	})
 }
 
 // giveUpLog makes way for an empty log. The losses are durable first, so a crash at any step starts no replica empty.
-func (h *RaftHost) giveUpLog(cause error) error {
-	used := len(h.journal.Begun()) > 0
-	if err := h.mayGiveUpLog(cause, used); err != nil {
+func (r *logRecovery) giveUpLog(cause error) error {
+	used := len(r.journal.Begun()) > 0
+	if err := r.mayGiveUpLog(cause, used); err != nil {
 		return err
 	}
-	if used && h.identity.Fleet() != "" { // An empty log outdates every other process of this host.
-		if err := h.awaitAlone(); err != nil {
+	if used { // An empty log outdates every other process of this host.
+		if err := r.joiner.AwaitAlone(r.tasks.Context()); err != nil {
 			return err
 		}
 	}
-	if err := h.journal.LoseAll(); err != nil {
+	if err := r.journal.LoseAll(); err != nil {
 		return err
 	}
-	if err := h.lineage.Renew(time.Now()); err != nil {
+	if err := r.lineage.Renew(time.Now()); err != nil {
 		return err
 	}
-	aside, err := wal.SetAside(h.logDir(), time.Now())
+	aside, err := wal.SetAside(r.cfg.logDir(), time.Now())
 	if err == nil && (used || aside != "") {
-		h.log.Error("the Raft log is damaged or gone: every replica of this host is lost, and is rebuilt from the others",
-			event.Is("log-lost"), zap.String("kept", aside), zap.Error(cause))
+		r.log.Error("the Raft log is damaged or gone: every replica of this host is lost, "+
+			"and is rebuilt from the others", event.Is("log-lost"), zap.String("kept", aside), zap.Error(cause))
 	}
 	return err
 }
 
 // mayGiveUpLog returns the refusal with which the host leaves its log as it is.
-func (h *RaftHost) mayGiveUpLog(cause error, used bool) error {
+func (r *logRecovery) mayGiveUpLog(cause error, used bool) error {
 	refuse := func(format string, args ...any) error {
-		return code.New(code.HostRefused, "the Raft log in %s is not usable (%v), and %s", h.logDir(), cause,
+		return code.New(code.HostRefused, "the Raft log in %s is not usable (%v), and %s", r.cfg.logDir(), cause,
 			fmt.Sprintf(format, args...))
 	}
 	if c, ok := errors.AsType[*wal.CorruptionError](cause); ok {
@@ -130,39 +138,40 @@ func (h *RaftHost) mayGiveUpLog(cause error, used bool) error {
 		}
 	}
 	// Without a store, or on a witness, nothing is left that a refusal could save.
-	hasStore, err := h.hasStates()
+	hasStore, err := r.hasStates()
 	if err != nil {
 		return err
 	}
 	// An outdated store may hold shards that have left this host, whose next replica here would find that state.
-	if why := h.lineage.OutdatedWithoutLog(); why != "" && hasStore {
-		return h.outdatedError(why + "; its folder " + datadir.StoreDir + " is still there")
+	if why := r.lineage.OutdatedWithoutLog(); why != "" && hasStore {
+		return outdatedError(r.cfg, why+"; its folder "+datadir.StoreDir+" is still there")
 	}
-	if shard, ok := h.irreplaceable(); ok && used && (hasStore || len(h.book.others(h.cfg.HostID)) == 0) {
+	if shard, ok := r.irreplaceable(); ok && used && (hasStore || len(r.cache.Others()) == 0) {
 		return refuse("no other hosts can rebuild shard %d: put the log back if it was moved; otherwise save the "+
 			"messages by RB-19 of the runbook", shard)
 	}
-	if shard, ok := h.unbacked(); ok && hasStore { // no refusal: a later start may succeed
+	if shard, ok := r.unbacked(); ok && hasStore { // no refusal: a later start may succeed
 		return fmt.Errorf("the Raft log in %s is not usable (%v), and may have the only copy of new messages, because no "+
-			"other full host of shard %d answers: start that host, or see RB-19 of the runbook", h.logDir(), cause, shard)
+			"other full host of shard %d answers: start that host, or see RB-19 of the runbook", r.cfg.logDir(), cause,
+			shard)
 	}
 	return nil
 }
 
 // mayGiveUpStore refuses a start without a store while a partition needs this host's replica, because the folder may
 // only be moved or not mounted. The operator of a fleet gives the replicas up by moving the log away too.
-func (h *RaftHost) mayGiveUpStore(dir string) error {
+func (s *storage) mayGiveUpStore(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("look for the store: %w", err)
 	}
 	hasFiles := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !e.IsDir() })
-	shard, needed := h.irreplaceable()
+	shard, needed := s.irreplaceable()
 	if hasFiles || !needed || shard == catalog.ShardID {
 		return nil
 	}
-	hasLog, err := wal.Exists(h.logDir())
-	if err != nil || !hasLog && len(h.book.others(h.cfg.HostID)) > 0 {
+	hasLog, err := wal.Exists(s.cfg.logDir())
+	if err != nil || !hasLog && len(s.cache.Others()) > 0 {
 		return err
 	}
 	return code.New(code.HostRefused, "the store in %s is missing, and no other hosts can rebuild shard %d: put the "+
@@ -170,23 +179,23 @@ func (h *RaftHost) mayGiveUpStore(dir string) error {
 }
 
 // unbacked returns a shard of this host whose other full voters are all on hosts that do not answer.
-func (h *RaftHost) unbacked() (shard uint64, found bool) {
+func (r *logRecovery) unbacked() (shard uint64, found bool) {
 	answers := make(map[uint64]bool)
-	backs := func(r catalog.Replica) bool {
-		if r.HostID == h.cfg.HostID || !isFullVoter(r) {
+	backs := func(other catalog.Replica) bool {
+		if other.HostID == r.cfg.HostID || !isFullVoter(other) {
 			return false
 		}
-		if _, asked := answers[r.HostID]; !asked {
-			ctx, cancel := context.WithTimeout(h.tasks.Context(), helloTimeout)
+		if _, asked := answers[other.HostID]; !asked {
+			ctx, cancel := context.WithTimeout(r.tasks.Context(), roster.HelloTimeout)
 			defer cancel()
-			address, _ := h.book.peer(r.HostID)
-			_, err := h.peers.HelloAt(ctx, r.HostID, address)
-			answers[r.HostID] = err == nil
+			address, _ := r.cache.Book().PeerAddress(other.HostID)
+			_, err := r.peers.HelloAt(ctx, other.HostID, address)
+			answers[other.HostID] = err == nil
 		}
-		return answers[r.HostID]
+		return answers[other.HostID]
 	}
-	for _, key := range h.journal.Begun() {
-		if p, ok := h.placement(key.Shard); ok && !p.Deleted && !slices.ContainsFunc(p.Replicas, backs) {
+	for _, key := range r.journal.Begun() {
+		if p, ok := r.cache.Placement(key.Shard); ok && !p.Deleted && !slices.ContainsFunc(p.Replicas, backs) {
 			shard, found = max(shard, key.Shard), true
 		}
 	}
@@ -197,18 +206,18 @@ func isFullVoter(r catalog.Replica) bool {
 	return r.Birth != catalog.BirthWitness && r.Votes() && !r.State.Gone()
 }
 
-func (h *RaftHost) hasStates() (bool, error) {
-	if h.states == nil {
+func (s *storage) hasStates() (bool, error) {
+	if s.states == nil {
 		return false, nil
 	}
-	shards, err := h.states.store.Shards()
+	shards, err := s.states.store.Shards()
 	return len(shards) > 0, err
 }
 
 // irreplaceable returns a shard that could not go on without this host's replica, as the catalog was last seen.
-func (h *RaftHost) irreplaceable() (shard uint64, found bool) {
-	for _, key := range h.journal.Begun() {
-		if p, ok := h.placement(key.Shard); ok && !p.Deleted && needs(p, queue.ReplicaID(key.Replica)) {
+func (s *storage) irreplaceable() (shard uint64, found bool) {
+	for _, key := range s.journal.Begun() {
+		if p, ok := s.cache.Placement(key.Shard); ok && !p.Deleted && needs(p, queue.ReplicaID(key.Replica)) {
 			shard, found = max(shard, key.Shard), true // a queue's shard rather than the catalog
 		}
 	}
@@ -226,19 +235,19 @@ func needs(p catalog.Placement, id queue.ReplicaID) bool {
 }
 
 // freeDamagedLogs removes the logs that were set aside, in their time.
-func (h *RaftHost) freeDamagedLogs(ctx context.Context) {
+func (s *storage) freeDamagedLogs(ctx context.Context) {
 	var warning task.Occasionally
-	asides, err := wal.Asides(h.logDir()) // Only a start makes more.
-	for ; err == nil && len(asides) > 0 && ctx.Err() == nil; task.Pause(ctx, h.cfg.ReconcileInterval) {
+	asides, err := wal.Asides(s.cfg.logDir()) // Only a start makes more.
+	for ; err == nil && len(asides) > 0 && ctx.Err() == nil; task.Pause(ctx, s.cfg.ReconcileInterval) {
 		for dir, since := range asides {
-			if time.Since(since) < keepDamagedLog && !h.lowSpace.Load() || h.awaitsRebuild() {
+			if time.Since(since) < keepDamagedLog && !s.disk.low.Load() || s.awaitsRebuild() {
 				continue
 			}
 			if err := os.RemoveAll(dir); err == nil {
-				h.log.Info("a damaged Raft log is removed", zap.String("dir", dir))
+				s.log.Info("a damaged Raft log is removed", zap.String("dir", dir))
 				delete(asides, dir)
 			} else if warning.Due() {
-				h.log.Warn("a damaged Raft log is not removed", zap.Error(err))
+				s.log.Warn("a damaged Raft log is not removed", zap.Error(err))
 			}
 		}
 	}
@@ -246,9 +255,10 @@ func (h *RaftHost) freeDamagedLogs(ctx context.Context) {
 
 // awaitsRebuild says whether a lost replica of this host may still be in its shard. The old log may then hold the only
 // copy of some entries.
-func (h *RaftHost) awaitsRebuild() bool {
-	return !isClosed(h.ready) || slices.ContainsFunc(h.ownPlacements(), func(p catalog.Placement) bool {
-		r, _ := p.OnHost(h.cfg.HostID)
-		return r.State != catalog.ReplicaRemoved && h.journal.Get(replicaKey{Shard: p.Shard, Replica: uint64(r.ID)}).Lost
+func (s *storage) awaitsRebuild() bool {
+	return !s.status.Ready() || slices.ContainsFunc(s.cache.OwnPlacements(), func(p catalog.Placement) bool {
+		r, _ := p.OnHost(s.cfg.HostID)
+		key := replicaKey{Shard: p.Shard, Replica: uint64(r.ID)}
+		return r.State != catalog.ReplicaRemoved && s.journal.Get(key).Lost
 	})
 }

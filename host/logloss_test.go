@@ -9,7 +9,6 @@ import (
 
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
-	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/datadir"
@@ -44,16 +43,19 @@ func TestDamagedLogIsSetAside(t *testing.T) {
 		f.rebuilt(shard, id, had)
 		f.awaitSeen(id)
 
-		asides, err := wal.Asides(h.logDir())
+		asides, err := wal.Asides(h.cfg.logDir())
 		require.NoError(t, err)
 		require.Len(t, asides, 1)
 		for aside := range asides {
 			report, err := wal.Verify(aside)
 			require.NoError(t, err)
 			require.NotEmpty(t, report.Problems, "the evidence")
-			h.lowSpace.Store(true)
-			eventually(t, "a full disk frees the evidence", func() bool { found, _ := datadir.Exists(aside); return !found })
-			h.lowSpace.Store(false)
+			h.storage.disk.low.Store(true)
+			eventually(t, "a full disk frees the evidence", func() bool {
+				found, _ := datadir.Exists(aside)
+				return !found
+			})
+			h.storage.disk.low.Store(false)
 		}
 	}
 	f.enqueue(f.leader(shard), shard)
@@ -79,8 +81,8 @@ func TestLogIsNotGivenUpWhileTheOtherCopyIsDown(t *testing.T) {
 
 // Opening a log does not read the entries of older segments. Damage there ends the host, and the next start finds it.
 func TestDamageOfRunningLogIsFoundAtNextStart(t *testing.T) {
-	h := &RaftHost{cfg: Config{DataDir: t.TempDir()}, log: zap.NewNop(), refused: make(chan struct{})}
-	o := wal.Options{Dir: h.logDir(), SegmentBytes: 1 << 20, OnDamage: h.suspectLog}
+	h := closedHost(t, Config{DataDir: t.TempDir()})
+	o := wal.Options{Dir: h.cfg.logDir(), SegmentBytes: 1 << 20, OnDamage: h.storage.suspectLog}
 	l, err := wal.Open(o)
 	require.NoError(t, err)
 	body := bytes.Repeat([]byte("body"), 25_000)
@@ -89,21 +91,21 @@ func TestDamageOfRunningLogIsFoundAtNextStart(t *testing.T) {
 		require.NoError(t, l.SaveRaftState([]raftpb.Update{{ShardID: 2, ReplicaID: 1, EntriesToSave: entries}}, 1))
 	}
 	require.NoError(t, l.Close())
-	first := filepath.Join(h.logDir(), "0000000000000001.seg")
+	first := filepath.Join(h.cfg.logDir(), "0000000000000001.seg")
 	content, err := os.ReadFile(first)
 	require.NoError(t, err)
 	content[bytes.Index(content, body)]++
 	require.NoError(t, os.WriteFile(first, content, 0o600))
-	require.NoError(t, h.checkLog())
+	require.NoError(t, h.storage.checkLog())
 
 	l, err = wal.Open(o)
 	require.NoError(t, err)
 	_, _, err = l.IterateEntries(nil, 0, 2, 1, 1, 2, 1)
 	require.ErrorIs(t, err, wal.ErrCorrupt)
 	require.NoError(t, l.Close())
-	require.True(t, isClosed(h.refused))
+	require.True(t, isClosed(h.Refused()))
 	require.Nil(t, code.Of(h.Refusal()), "a supervisor must try again")
-	require.ErrorIs(t, h.checkLog(), wal.ErrCorrupt)
+	require.ErrorIs(t, h.storage.checkLog(), wal.ErrCorrupt)
 }
 
 // A single server gives nothing up, whatever is wrong with its log.
@@ -177,7 +179,7 @@ func TestLastStoreIsGivenUpWithTheLog(t *testing.T) {
 	require.NoError(t, os.RemoveAll(filepath.Join(f.config(1).DataDir, datadir.LogDir)))
 	f.start(3)
 	f.start(1)
-	require.True(t, f.hosts[1].journal.Get(had).Lost)
+	require.True(t, f.hosts[1].storage.journal.Get(had).Lost)
 }
 
 func TestShardNeedsReplica(t *testing.T) {

@@ -22,15 +22,9 @@ const (
 	quietTicks = 50
 )
 
-// logBound returns the bound for the present size of the disk, which may have grown since the start.
-func (h *RaftHost) logBound() logBound {
-	u, _ := h.diskUsage() // the size is 0 after an error
-	return newLogBound(h.cfg.MaxLogBytes, u.Total)
-}
-
-// trimLog keeps the log within its bound in bytes. It needs no traffic, so it also cuts the logs of sleeping shards.
-func (h *RaftHost) trimLog(ctx context.Context) {
-	log, bound := h.raftLog.Load(), h.logBound()
+// trim keeps the log within its bound in bytes. It needs no traffic, so it also cuts the logs of sleeping shards.
+func (c *logCutter) trim(ctx context.Context) {
+	log, bound := c.engine.raftLog.Load(), c.disk.logBound()
 	if log == nil { // a stock log does not tell its size
 		return
 	}
@@ -40,27 +34,27 @@ func (h *RaftHost) trimLog(ctx context.Context) {
 		live, quiet := log.Sizes().LiveBytes, false
 		before, grown = live, grown+max(live-before, 0)
 		if tick%quietTicks == 0 {
-			bound = h.logBound()
+			bound = c.disk.logBound()
 			quiet, grown = grown < bound.quietBytes(), 0
 		}
-		if low := h.lowSpace.Load(); live > bound.limits(0, quiet, low).atDepth[pastNobody] {
-			logs, heldBytes := h.shardLogs(log)
-			for _, c := range bound.limits(heldBytes, quiet, low).plan(logs) {
-				h.beginCut(log, c)
+		if low := c.disk.low.Load(); live > bound.limits(0, quiet, low).atDepth[pastNobody] {
+			logs, heldBytes := c.shardLogs(log)
+			for _, cut := range bound.limits(heldBytes, quiet, low).plan(logs) {
+				c.beginCut(log, cut)
 			}
 		}
 	}
 }
 
 // shardLogs measures the logs that can be cut now, and those that fetches hold.
-func (h *RaftHost) shardLogs(log *wal.Log) (logs []shardLog, heldBytes int64) {
-	h.replicas.Range(func(_, v any) bool {
+func (c *logCutter) shardLogs(log *wal.Log) (logs []shardLog, heldBytes int64) {
+	c.engine.replicas.Range(func(_, v any) bool {
 		switch run := v.(*running); {
 		case run.witness || run.cut.trimming.Load():
-		case h.catchUp.holds.Holds(run.shard):
+		case c.logHolds.Holds(run.shard):
 			heldBytes += log.EntryBytes(run.shard, uint64(run.id))
 		default:
-			s := shardLog{shard: run.shard, index: h.cutIndexes(log, run)}
+			s := shardLog{shard: run.shard, index: c.cutIndexes(log, run)}
 			for depth, index := range s.index {
 				if depth > 0 && index == s.index[depth-1] {
 					s.bytes[depth] = s.bytes[depth-1]
@@ -77,7 +71,7 @@ func (h *RaftHost) shardLogs(log *wal.Log) (logs []shardLog, heldBytes int64) {
 
 // cutIndexes returns how far a replica's log may be cut at each depth. A follower keeps entries for the others too,
 // because it may lead next.
-func (h *RaftHost) cutIndexes(log *wal.Log, run *running) (index [cutDepths]uint64) {
+func (c *logCutter) cutIndexes(log *wal.Log, run *running) (index [cutDepths]uint64) {
 	if run.shard == catalog.ShardID { // its state is small, so no replica is waited for
 		marks, _ := log.Marks(run.shard, uint64(run.id))
 		if marks.Commit <= marks.SnapshotIndex {
@@ -87,21 +81,21 @@ func (h *RaftHost) cutIndexes(log *wal.Log, run *running) (index [cutDepths]uint
 	}
 	applied := run.applied.Load()
 	index = [...]uint64{applied, applied, applied}
-	if h.sender.CatchingUp(run.shard) {
+	if c.engine.sender.CatchingUp(run.shard) {
 		return [...]uint64{pastRunning: applied}
 	}
 	first := log.FirstEntry(run.shard, uint64(run.id))
-	p, _ := h.placement(run.shard)
+	p, _ := c.roster.Placement(run.shard)
 	for _, r := range p.Replicas {
 		if r.ID == run.id || r.Birth == catalog.BirthWitness || r.State >= catalog.ReplicaLost {
 			continue
 		}
-		report, runs := h.peers.Reported(r.HostID, run.shard)
+		report, runs := c.peers.Reported(r.HostID, run.shard)
 		if runs && report.LastIndex+1 < first { // the replica needs a state anyway
 			continue
 		}
 		index[pastNobody] = min(index[pastNobody], report.Applied)
-		if alive, _ := h.Alive(r.HostID); alive && runs {
+		if alive, _ := c.roster.Alive(r.HostID); alive && runs {
 			index[pastAway] = min(index[pastAway], report.Applied)
 		}
 	}
@@ -109,25 +103,25 @@ func (h *RaftHost) cutIndexes(log *wal.Log, run *running) (index [cutDepths]uint
 }
 
 // beginCut does not wait, so that a replica which hangs holds up no other cut.
-func (h *RaftHost) beginCut(log *wal.Log, c plannedCut) {
-	run, err := h.running(c.shard)
+func (c *logCutter) beginCut(log *wal.Log, cut plannedCut) {
+	run, err := c.engine.running(cut.shard)
 	if err != nil {
 		return
 	}
-	to, _ := log.Prefix(run.shard, uint64(run.id), c.maxIndex, c.bytes)
+	to, _ := log.Prefix(run.shard, uint64(run.id), cut.maxIndex, cut.bytes)
 	if to == 0 {
 		return
 	}
 	run.cut.trimming.Store(true)
-	h.tasks.Go(func(ctx context.Context) {
+	c.tasks.Go(func(ctx context.Context) {
 		defer run.cut.trimming.Store(false)
-		ctx, cancel := context.WithTimeout(ctx, h.engineTime(h.cfg.ProposeTimeout))
+		ctx, cancel := context.WithTimeout(ctx, c.engine.engineTime(c.cfg.ProposeTimeout))
 		defer cancel()
-		err := h.cutTo(ctx, run, to)
+		err := c.cutTo(ctx, run, to)
 		if errors.Is(err, dragonboat.ErrSystemBusy) { // a cut by entries is under way
 			return
 		} else if err != nil {
-			h.log.Debug("the log is not cut yet", zap.Uint64("shard", run.shard), zap.Error(err))
+			c.log.Debug("the log is not cut yet", zap.Uint64("shard", run.shard), zap.Error(err))
 			task.Pause(ctx, time.Second)
 			return
 		}
@@ -140,35 +134,25 @@ func (h *RaftHost) beginCut(log *wal.Log, c plannedCut) {
 
 // cutTo has the engine remove a replica's entries up to an index. The engine cuts only with a new snapshot, and only
 // below that snapshot. An idle shard has no entry for such a snapshot, so the shard gets an empty command first.
-func (h *RaftHost) cutTo(ctx context.Context, run *running, to uint64) error {
+func (c *logCutter) cutTo(ctx context.Context, run *running, to uint64) error {
 	if run.shard == catalog.ShardID {
-		return h.snapshotAndCut(ctx, run.shard, to)
+		return c.engine.snapshotAndCut(ctx, run.shard, to)
 	}
 	if to < run.applied.Load() {
-		if err := h.snapshotAndCut(ctx, run.shard, to); !errors.Is(err, dragonboat.ErrRejected) {
+		if err := c.engine.snapshotAndCut(ctx, run.shard, to); !errors.Is(err, dragonboat.ErrRejected) {
 			return err
 		}
 	}
-	stamp, err := h.Stamp(run.shard)
+	stamp, err := c.engine.stamp(run.shard)
 	if err != nil {
 		return err
 	}
 	empty, err := queue.EncodeCommand(nil, &queue.Retention{Stamp: stamp})
 	if err == nil {
-		_, err = h.Propose(ctx, run.shard, empty)
+		_, err = c.engine.propose(ctx, run.shard, empty)
 	}
 	if err != nil {
 		return err
 	}
-	return h.snapshotAndCut(ctx, run.shard, to)
-}
-
-func (h *RaftHost) snapshotAndCut(ctx context.Context, shard, to uint64) error {
-	if !h.gate.enter() {
-		return task.ShuttingDown()
-	}
-	defer h.gate.leave()
-	cut := dragonboat.SnapshotOption{OverrideCompactionOverhead: true, CompactionIndex: to}
-	_, err := h.nodeHost.SyncRequestSnapshot(ctx, shard, cut)
-	return err
+	return c.engine.snapshotAndCut(ctx, run.shard, to)
 }

@@ -32,7 +32,7 @@ func (c *copies) readMarks(next raftio.MessageHandler) raftio.MessageHandler {
 }
 
 func (c *copies) readMark(m *raftpb.Message) {
-	v, ok := c.h.replicas.Load(m.ShardID)
+	v, ok := c.engine.replicas.Load(m.ShardID)
 	if !ok {
 		return
 	}
@@ -47,7 +47,7 @@ func (c *copies) readMark(m *raftpb.Message) {
 	case marked && !m.Reject:
 		r := peer.CopyReport{Shard: m.ShardID, Replica: m.From, Durable: m.LogIndex, Term: m.Term, Applied: m.Commit}
 		m.HintHigh, m.Commit = 0, 0
-		_, term := c.h.ownLeader(m.ShardID)
+		_, term := c.engine.ownLeader(m.ShardID)
 		c.marked(r, term, run.applied.Load())
 	}
 }
@@ -85,7 +85,7 @@ func (c *copies) mark(m *raftpb.Message) {
 	if m.Type != raftpb.Replicate && (m.Type != raftpb.ReplicateResp || m.Reject) {
 		return
 	}
-	v, ok := c.h.replicas.Load(m.ShardID)
+	v, ok := c.engine.replicas.Load(m.ShardID)
 	if !ok {
 		return
 	}
@@ -119,7 +119,7 @@ func (r *running) noteReceived(index uint64) {
 // noteInstalls notes that a whole state comes before the engine has any of it.
 func (c *copies) noteInstalls(next raftio.ChunkHandler) raftio.ChunkHandler {
 	return func(chunk raftpb.Chunk) bool {
-		if v, ok := c.h.replicas.Load(chunk.ShardID); ok {
+		if v, ok := c.engine.replicas.Load(chunk.ShardID); ok {
 			if run := v.(*running); uint64(run.id) == chunk.ReplicaID {
 				run.noteReceived(chunk.Index)
 			}

@@ -18,10 +18,10 @@ import (
 func markedHost(t *testing.T, replica queue.ReplicaID) (*RaftHost, *running) {
 	t.Helper()
 	h := witnessed(t)
-	h.gate.close() // there is no engine to ask
+	h.engine.gate.close() // there is no engine to ask
 	run := &running{shard: catalog.FirstQueueShard, id: replica}
 	run.hasWitness.Store(true)
-	h.replicas.Store(run.shard, run)
+	h.engine.replicas.Store(run.shard, run)
 	return h, run
 }
 
@@ -120,7 +120,7 @@ func TestWitnessIsToldOfSeveralAtOnce(t *testing.T) {
 	}
 	report(10)
 	conn := &recorder{}
-	c := newHoldingConn(h, conn)
+	c := newHoldingConn(h.transports, conn)
 	defer c.Close()
 	var batch raftpb.MessageBatch
 	for prev := uint64(10); prev < 20; prev++ {

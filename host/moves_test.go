@@ -153,7 +153,7 @@ func (f *testFleet) restart(id uint64) {
 	delete(f.hosts, id)
 	f.mu.Unlock()
 	require.NoError(f.t, h.Close())
-	next, err := Open(h.cfg)
+	next, err := Open(*h.cfg)
 	require.NoError(f.t, err)
 	next.Start()
 	f.mu.Lock()
@@ -244,7 +244,7 @@ func TestHostsJoinAndLeave(t *testing.T) {
 	f.becomes(shard, min(3, staying), max(3, staying), 4)
 	f.becomes(catalog.ShardID, min(3, staying), max(3, staying), 4)
 	eventually(t, "the data are removed", func() bool { return four.Catalog().Left(leaving) == 0 })
-	left, err := f.hosts[leaving].states.store.Shards()
+	left, err := f.hosts[leaving].storage.states.store.Shards()
 	require.NoError(t, err)
 	require.Empty(t, left)
 	f.change(&catalog.RemoveHost{HostID: leaving})
@@ -254,7 +254,7 @@ func TestHostsJoinAndLeave(t *testing.T) {
 	f.refusedBy(cfg)
 
 	// What was promoted is started as it was born.
-	cfg = four.cfg
+	cfg = *four.cfg
 	f.stop(4)
 	f.open(cfg)
 	four = f.hosts[4]
@@ -324,7 +324,7 @@ func TestMoveSurvivesCrashes(t *testing.T) {
 	crashed := map[catalog.MoveEvent]bool{}
 	crash := make(chan uint64, 16)
 	f.beforeStart = func(h *RaftHost) {
-		h.beforeMoveReport = func(m catalog.Move, e catalog.MoveEvent) error {
+		beforeMoveReport(h, func(m catalog.Move, e catalog.MoveEvent) error {
 			mu.Lock()
 			defer mu.Unlock()
 			if m.Shard == catalog.ShardID || crashed[e] {
@@ -334,7 +334,7 @@ func TestMoveSurvivesCrashes(t *testing.T) {
 			crash <- h.HostID()
 			<-h.tasks.Context().Done()
 			return errors.New("the host crashes here")
-		}
+		})
 	}
 	f.startAll()
 	shard := f.create(1, "q", 3, 0).Shards[0]
@@ -346,7 +346,7 @@ func TestMoveSurvivesCrashes(t *testing.T) {
 	for range 4 {
 		select {
 		case id := <-crash:
-			cfg := f.hosts[id].cfg
+			cfg := *f.hosts[id].cfg
 			f.stop(id)
 			f.open(cfg)
 		case <-time.After(patience):

@@ -33,24 +33,24 @@ func (e *endings) leadNewborn(p catalog.Placement, run *running) {
 	if p.QueueID == 0 || run.witness {
 		return
 	}
-	down := e.h.DownHosts()
-	turns := e.h.Catalog().Turns(p.Shard, func(r catalog.Replica) bool { return r.Birth == catalog.BirthInitial })
+	down := e.roster.DownHosts()
+	turns := e.roster.Catalog().Turns(p.Shard, func(r catalog.Replica) bool { return r.Birth == catalog.BirthInitial })
 	turns = slices.DeleteFunc(turns, func(r catalog.Replica) bool { return slices.Contains(down, r.HostID) })
 	if len(turns) > 1 {
-		e.h.copies.expect(p.Shard, len(turns)-1)
+		e.copies.expect(p.Shard, len(turns)-1)
 	}
 	first, other := firstLeader(turns)
 	if first != run.id {
 		return
 	}
-	e.h.tasks.Go(func(ctx context.Context) {
+	e.tasks.Go(func(ctx context.Context) {
 		began := time.Now()
 		for _, at := range newbornTries {
 			task.Pause(ctx, at-time.Since(began))
-			if leader, _ := e.h.ownLeader(p.Shard); leader != 0 || ctx.Err() != nil {
+			if leader, _ := e.engine.ownLeader(p.Shard); leader != 0 || ctx.Err() != nil {
 				return
 			}
-			if _, err := e.h.clock.Wall(); err != nil {
+			if _, err := e.engine.clock.Wall(); err != nil {
 				return // nothing is published where the clock is refused
 			}
 			e.campaign(lostShard{shard: p.Shard, run: run, dead: other}, bootstrapTerm)

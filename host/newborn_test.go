@@ -39,7 +39,7 @@ func TestNewbornIsLedAtOnce(t *testing.T) {
 	var mu sync.Mutex
 	var begun []raftpb.Message // with the host in From
 	for _, h := range f.full(catalog.ShardID) {
-		engine := *h.endings.deliver.Load()
+		engine := *h.engine.deliver.Load()
 		deliver := func(m raftpb.Message) {
 			mu.Lock()
 			begun = append(begun, m)
@@ -47,12 +47,12 @@ func TestNewbornIsLedAtOnce(t *testing.T) {
 			mu.Unlock()
 			engine(m)
 		}
-		h.endings.deliver.Store(&deliver)
+		h.engine.deliver.Store(&deliver)
 	}
 	for i := 0; ; i++ { // a busy machine may get to it later than to the election timeout
 		q := f.create(1, fmt.Sprintf("q%d", i), 3, 0)
 		f.serves(q.Shards[0])
-		p, ok := f.any().placement(q.Shards[0])
+		p, ok := f.any().roster.Placement(q.Shards[0])
 		require.True(t, ok)
 		first, _ := firstLeader(p.Turns(1, isInitial))
 		mu.Lock()

@@ -17,10 +17,10 @@ import (
 // awaitSeen waits until all other running hosts remember how far a host's log is now.
 func (f *testFleet) awaitSeen(id uint64) {
 	f.t.Helper()
-	own := f.hosts[id].lineage.Own(false)
+	own := f.hosts[id].storage.lineage.Own(false)
 	for other, h := range f.hosts {
 		eventually(f.t, "the point is remembered", func() bool {
-			seen := h.lineage.Seen(id)
+			seen := h.storage.lineage.Seen(id)
 			return other == id || seen.GetRun() == own.Runs[0].Number && seen.GetBatch() >= own.Batch
 		})
 	}
@@ -63,7 +63,7 @@ func newMistakeFleet(t *testing.T) (f *testFleet, shard uint64) {
 func (f *testFleet) outdate(id, shard uint64) (older, newest diskImage) {
 	f.t.Helper()
 	older = takeImage(f.t, f.config(id).DataDir)
-	log := f.hosts[id].raftLog.Load()
+	log := f.hosts[id].engine.raftLog.Load()
 	for inImage := log.LastBatch() + 1; log.LastBatch() <= inImage; { // One batch may have been on its way.
 		f.enqueue(f.leader(shard), shard)
 	}
@@ -107,7 +107,7 @@ func TestOlderCopyIsRefusedAndRebuilt(t *testing.T) {
 	f.rebuilt(shard, id, had)
 	f.rebuilt(later, id, hadLater)
 	f.equal(shard, 1, 2)
-	require.Empty(t, f.hosts[id].lineage.Outdated())
+	require.Empty(t, f.hosts[id].storage.lineage.Outdated())
 }
 
 // The witness's snapshot starts while no other host runs. The first host that starts has remembered the witness over
@@ -137,7 +137,7 @@ func TestHeartbeatBeyondTheLog(t *testing.T) {
 	f.outdate(id, shard)
 	for _, h := range f.hosts {
 		eventually(t, "no report is under way", func() bool { alive, _ := h.Alive(id); return !alive })
-		h.lineage.Forget(func(uint64) bool { return true })
+		h.storage.lineage.Forget(func(uint64) bool { return true })
 	}
 	older.restore(t, f.config(id).DataDir)
 	f.start(id)
@@ -158,11 +158,11 @@ func TestEmptyDiskOutdatesNothing(t *testing.T) {
 	f.start(2)
 	empty := f.hosts[2]
 	eventually(t, "the empty host reports, and knows the queue", func() bool {
-		_, knows := empty.placement(shard)
+		_, knows := empty.roster.Placement(shard)
 		return knows && empty.peers.Answers(1)
 	})
-	p, _ := empty.placement(shard)
-	require.ErrorContains(t, empty.reconcileShard(within(t, patience), p), "not registered")
+	p, _ := empty.roster.Placement(shard)
+	require.ErrorContains(t, empty.reconciler.reconcileShard(within(t, patience), p), "not registered")
 	f.awaitRefusal(2, "another data directory")
 	require.NoError(t, os.RemoveAll(dir))
 	require.NoError(t, os.Rename(filepath.Join(f.dir, "right"), dir))

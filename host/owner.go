@@ -1,6 +1,9 @@
 package host
 
 import (
+	"errors"
+	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -32,4 +35,21 @@ func OwnerOf(dir string) (o Owner, used bool) {
 		}
 	}
 	return o, true
+}
+
+// KnownHosts returns the fleet's hosts as a data directory last recorded them; none for a new directory. It takes no
+// lock and changes nothing.
+func KnownHosts(dataDir string) ([]catalog.Host, error) {
+	b, err := os.ReadFile(filepath.Join(dataDir, datadir.CatalogFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the copy of the catalog: %w", err)
+	}
+	v, err := catalog.DecodeView(b)
+	if err != nil {
+		return nil, nil // Open warns of a damaged copy, and does without.
+	}
+	return v.Hosts(), nil
 }

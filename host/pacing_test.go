@@ -179,7 +179,7 @@ func TestWholeStateIsSentOnce(t *testing.T) {
 // TestSlowReplicaIsInSyncOnlyWhenClose: a replica that is in sync holds up the witness, and so every commit.
 func TestSlowReplicaIsInSyncOnlyWhenClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCopies(nil)
+		c := &copies{}
 		holdsUp := func(after time.Duration, has, leaderHas uint64) bool {
 			<-time.After(after)
 			c.report(2, peer.CopyReport{Shard: copyShard, Replica: 2, Durable: has, Term: 1, Applied: has}, 1, leaderHas)

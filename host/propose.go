@@ -28,26 +28,22 @@ type Pending struct {
 // and not while it waits for a disk.
 const deadlineGrace = time.Second
 
-// ProposeAsync queues a command at this host's replica of a shard and returns without waiting; the engine forwards it to the leader. cmd
-// may be reused when it returns. Proposals of one host to one leader keep their order. An error means that the command
-// was not queued and never takes effect: a *code.Error with EffectNone.
-//
-// It takes no goroutine: a pipeline waits for its oldest proposal.
-func (h *RaftHost) ProposeAsync(shard uint64, cmd []byte, timeout time.Duration) (*Pending, error) {
-	r, err := h.running(shard)
+// proposeAsync implements RaftHost.ProposeAsync.
+func (e *engine) proposeAsync(shard uint64, cmd []byte, timeout time.Duration) (*Pending, error) {
+	r, err := e.running(shard)
 	if err != nil {
 		return nil, err
 	}
-	if timeout < h.shortest() {
+	if timeout < e.shortest() {
 		return nil, code.New(code.DeadlineExceeded, "%v is too short for a proposal", timeout)
 	}
-	if !h.gate.enter() {
+	if !e.gate.enter() {
 		return nil, task.ShuttingDown()
 	}
-	defer h.gate.leave()
-	h.sleep.use(r)
+	defer e.gate.leave()
+	e.use(r)
 	var request *dragonboat.RequestState
-	if !h.holds.propose(shard, func() { request, err = h.nodeHost.Propose(r.session, cmd, h.engineTime(timeout)) }) {
+	if !e.holds.propose(shard, func() { request, err = e.nodeHost.Propose(r.session, cmd, e.engineTime(timeout)) }) {
 		return nil, noLeader(shard, errHandedOver)
 	}
 	if err != nil {
@@ -117,14 +113,13 @@ func (p *Pending) done(r dragonboat.RequestResult) (statemachine.Result, error) 
 	}
 }
 
-// Propose proposes a command and waits for its outcome, as ProposeAsync and Wait. Without a deadline in ctx, it has
-// Config.ProposeTimeout.
-func (h *RaftHost) Propose(ctx context.Context, shard uint64, cmd []byte) (queue.Result, error) {
-	timeout, err := h.timeout(ctx)
+// propose implements RaftHost.Propose.
+func (e *engine) propose(ctx context.Context, shard uint64, cmd []byte) (queue.Result, error) {
+	timeout, err := e.timeout(ctx)
 	if err != nil {
 		return queue.Result{}, err
 	}
-	p, err := h.ProposeAsync(shard, cmd, timeout)
+	p, err := e.proposeAsync(shard, cmd, timeout)
 	if err != nil {
 		return queue.Result{}, err
 	}
@@ -138,21 +133,17 @@ const (
 	readsAtFirst = 4
 )
 
-// ReadIndex returns nil once this host's replica of a shard has applied everything that was committed when ReadIndex was
-// called, as a quorum confirmed. Its errors are *code.Error with EffectNone. It returns by ctx's deadline.
-//
-// It asks again when an answer is late, and takes the first one that comes: where a quorum answers slowly, as on slow disks, an answer
-// must not be thrown away for a question that takes as long.
-func (h *RaftHost) ReadIndex(ctx context.Context, shard uint64) error {
-	run, err := h.running(shard)
+// readIndex implements RaftHost.ReadIndex.
+func (e *engine) readIndex(ctx context.Context, shard uint64) error {
+	run, err := e.running(shard)
 	if err != nil {
 		return err
 	}
-	timeout, err := h.timeout(ctx)
+	timeout, err := e.timeout(ctx)
 	if err != nil {
 		return err
 	}
-	h.sleep.use(run)
+	e.use(run)
 	deadline := time.Now().Add(timeout)
 	late, over := make(chan dragonboat.RequestResult), make(chan struct{})
 	defer close(over)
@@ -164,7 +155,7 @@ func (h *RaftHost) ReadIndex(ctx context.Context, shard uint64) error {
 		if n > readsAtFirst {
 			wait *= 2
 		}
-		request, err := h.askRead(shard, left)
+		request, err := e.askRead(shard, left)
 		if err != nil {
 			return err
 		}
@@ -192,12 +183,12 @@ func (h *RaftHost) ReadIndex(ctx context.Context, shard uint64) error {
 }
 
 // askRead has the engine ask for a read index.
-func (h *RaftHost) askRead(shard uint64, timeout time.Duration) (*dragonboat.RequestState, error) {
-	if !h.gate.enter() {
+func (e *engine) askRead(shard uint64, timeout time.Duration) (*dragonboat.RequestState, error) {
+	if !e.gate.enter() {
 		return nil, task.ShuttingDown()
 	}
-	defer h.gate.leave()
-	request, err := h.nodeHost.ReadIndex(shard, h.engineTime(timeout))
+	defer e.gate.leave()
+	request, err := e.nodeHost.ReadIndex(shard, e.engineTime(timeout))
 	if err != nil {
 		return nil, notProposed(shard, err)
 	}
@@ -229,26 +220,26 @@ func readOutcome(shard uint64, r dragonboat.RequestResult) error {
 }
 
 // timeout returns the time left until ctx's deadline, or the default.
-func (h *RaftHost) timeout(ctx context.Context) (time.Duration, error) {
+func (e *engine) timeout(ctx context.Context) (time.Duration, error) {
 	if err := ctx.Err(); err != nil {
 		return 0, &code.Error{Code: code.DeadlineExceeded, Effect: code.EffectNone, Cause: err}
 	}
 	deadline, ok := ctx.Deadline()
 	if !ok {
-		return h.cfg.ProposeTimeout, nil
+		return e.cfg.ProposeTimeout, nil
 	}
 	left := time.Until(deadline)
-	if left < h.shortest() {
+	if left < e.shortest() {
 		return 0, code.New(code.DeadlineExceeded, "%v are too short to ask the shard's replicas", left.Round(time.Millisecond))
 	}
 	return left, nil
 }
 
 // shortest is the least time in which anything is tried.
-func (h *RaftHost) shortest() time.Duration { return min(2*h.cfg.RTT, 100*time.Millisecond) }
+func (e *engine) shortest() time.Duration { return min(2*e.cfg.RTT, 100*time.Millisecond) }
 
 // engineTime is what the engine, which counts ticks, is told of a timeout. Who waits does not wait for it longer than its own.
-func (h *RaftHost) engineTime(timeout time.Duration) time.Duration { return max(timeout, 2*h.cfg.RTT) }
+func (e *engine) engineTime(timeout time.Duration) time.Duration { return max(timeout, 2*e.cfg.RTT) }
 
 // notProposed sorts the errors that the engine gives before it has queued anything: none has an effect.
 func notProposed(shard uint64, err error) *code.Error {

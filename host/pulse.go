@@ -6,6 +6,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/peer"
+
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
 
@@ -16,8 +19,12 @@ import (
 // interval (host/FORMAT.md#pulse). A pulse shows that the Raft link works, and says after which idle time the sender's
 // replicas sleep. A host of an older version may send none, and may drop them.
 type pulses struct {
-	h     *RaftHost
-	after time.Duration
+	service
+	engine *engine
+	peers  *peer.Peers
+	roster *roster.Roster
+
+	election, after time.Duration // those of sleep
 
 	// Set before the host starts.
 	transport  raftio.ITransport
@@ -34,20 +41,16 @@ type pulse struct {
 
 func isPulse(m *raftpb.Message) bool { return m.Type == raftpb.Ping && m.ShardID == 0 }
 
-func newPulses(h *RaftHost, after time.Duration) *pulses {
-	return &pulses{h: h, after: after, last: map[uint64]pulse{}}
-}
-
 // take reports whether a message from a source is a pulse, and notes it if so.
 func (p *pulses) take(source string, m *raftpb.Message) bool {
 	if !isPulse(m) {
 		return false
 	}
 	from, err := ParseTarget(source)
-	if err != nil || m.To != p.h.cfg.HostID {
+	if err != nil || m.To != p.cfg.HostID {
 		return true
 	}
-	_, _, known := p.h.book.addresses(from)
+	_, _, known := p.roster.Book().Addresses(from)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if known {
@@ -63,7 +66,7 @@ func (p *pulses) current(hostID uint64) (pulse, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	last, ok := p.last[hostID]
-	return last, ok && time.Since(last.at) < p.h.cfg.Silence
+	return last, ok && time.Since(last.at) < p.cfg.Silence
 }
 
 // arrive says whether a host's Raft messages arrive.
@@ -84,7 +87,7 @@ func (p *pulses) run(ctx context.Context) {
 	defer senders.Wait()
 	stops := map[uint64]context.CancelFunc{}
 	for ctx.Err() == nil {
-		others := p.h.book.others(p.h.cfg.HostID)
+		others := p.roster.Others()
 		for id, stop := range stops {
 			if !slices.Contains(others, id) {
 				stop()
@@ -98,7 +101,7 @@ func (p *pulses) run(ctx context.Context) {
 				senders.Go(func() { p.send(ctx, id) })
 			}
 		}
-		task.Pause(ctx, p.h.cfg.ReportInterval)
+		task.Pause(ctx, p.cfg.ReportInterval)
 	}
 }
 
@@ -107,24 +110,24 @@ func (p *pulses) run(ctx context.Context) {
 func (p *pulses) send(ctx context.Context, to uint64) {
 	var tried time.Time
 	for ctx.Err() == nil {
-		alive, _ := p.h.Alive(to)
-		if address, ok := p.address(to); ok && (alive || time.Since(tried) >= p.h.cfg.Silence) {
+		alive, _ := p.roster.Alive(to)
+		if address, ok := p.address(to); ok && (alive || time.Since(tried) >= p.cfg.Silence) {
 			tried = time.Now()
 			p.sendAt(ctx, to, address)
 		}
-		task.Pause(ctx, p.h.cfg.ReportInterval)
+		task.Pause(ctx, p.cfg.ReportInterval)
 	}
 }
 
 func (p *pulses) address(hostID uint64) (string, bool) {
-	address, _, ok := p.h.book.addresses(hostID)
-	return address, ok && p.h.identity.Fleet() != ""
+	address, _, ok := p.roster.Book().Addresses(hostID)
+	return address, ok && p.roster.FleetName() != ""
 }
 
 // hint is this host's idle time in ms, or 0 if the receiver's replicas must stay awake: this host does not sleep, its
 // reports do not arrive, or its engine stands still, so that its leaders could not send heartbeats.
 func (p *pulses) hint(to uint64) uint64 {
-	if p.h.cfg.NoSleep || !p.h.peers.Answers(to) || p.h.stalled(max(p.h.cfg.Silence, p.h.sleep.election)) {
+	if p.cfg.NoSleep || !p.peers.Answers(to) || p.engine.stalled(max(p.cfg.Silence, p.election)) {
 		return 0
 	}
 	return uint64(p.after.Milliseconds())
@@ -132,7 +135,7 @@ func (p *pulses) hint(to uint64) uint64 {
 
 func (p *pulses) batch(to uint64) raftpb.MessageBatch {
 	return raftpb.MessageBatch{
-		DeploymentId: p.deployment, BinVer: raftio.TransportBinVersion, SourceAddress: Target(p.h.cfg.HostID),
+		DeploymentId: p.deployment, BinVer: raftio.TransportBinVersion, SourceAddress: Target(p.cfg.HostID),
 		Requests: []raftpb.Message{{Type: raftpb.Ping, To: to, Hint: p.hint(to)}},
 	}
 }
@@ -151,6 +154,6 @@ func (p *pulses) sendAt(ctx context.Context, to uint64, address string) {
 		if conn.SendMessageBatch(p.batch(to)) != nil {
 			return
 		}
-		task.Pause(ctx, p.h.cfg.ReportInterval)
+		task.Pause(ctx, p.cfg.ReportInterval)
 	}
 }

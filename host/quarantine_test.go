@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/tierq/tierq/host/internal/standing"
+
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -17,7 +19,7 @@ import (
 )
 
 func (l *lagging) id(hostID uint64) queue.ReplicaID {
-	return queue.ReplicaID(l.hosts[hostID].present(l.shard).Replica)
+	return queue.ReplicaID(l.hosts[hostID].roster.Present(l.shard).Replica)
 }
 
 // everywhere waits until a condition holds at every running host.
@@ -108,20 +110,23 @@ func TestQuarantineLastsUntilTheHeal(t *testing.T) {
 	l.quarantine(wrong, true)
 	l.everywhere("the shard is halted", func(h *RaftHost) bool { return h.Halted(l.shard) })
 	l.awaitBlocked("quarantined")
-	require.Empty(t, f.hosts[wrong].toRebuild())
+	require.Empty(t, (&peerBackend{h: f.hosts[wrong]}).Damaged())
 
 	f.start(sound)
 	f.rebuilt(l.shard, wrong, id)
 	f.equal(l.shard, 1, 2)
 	require.NoFileExists(t, filepath.Join(dir.of(key), markFile))
-	l.everywhere("the standing is gone", func(h *RaftHost) bool { return h.isolation.of(l.shard) == nil })
+	l.everywhere("the standing is gone", func(h *RaftHost) bool { return h.standings.Of(l.shard) == nil })
 	eventually(t, "two data copies", func() bool { return f.leader(l.shard).InSync(l.shard) == 2 })
 	evidence, err := f.hosts[wrong].Evidence(l.shard)
 	require.NoError(t, err)
 	require.Equal(t, "keys", string(evidence))
 
 	f.change(&catalog.DeleteQueue{OperationID: 2, Name: "lagging"})
-	eventually(t, "the evidence goes with the queue", func() bool { found, _ := datadir.Exists(dir.of(key)); return !found })
+	eventually(t, "the evidence goes with the queue", func() bool {
+		found, _ := datadir.Exists(dir.of(key))
+		return !found
+	})
 }
 
 func TestTwoQuarantinedOfThreeHeal(t *testing.T) {
@@ -160,7 +165,7 @@ func TestQuarantinedLeaderSendsNoState(t *testing.T) {
 	id := l.quarantine(l.writer.HostID(), true)
 	l.start(l.follower)
 	l.everywhere("the sound replica cannot catch up", func(h *RaftHost) bool {
-		return h.isolation.of(l.shard).of(id).Stranded && h.Halted(l.shard)
+		return h.standings.Of(l.shard).Of(id).Stranded && h.Halted(l.shard)
 	})
 	l.awaitBlocked("quarantined")
 	require.Zero(t, installs.Load())
@@ -200,7 +205,7 @@ func TestDisputeWaitsForTheOperator(t *testing.T) {
 		m := h.Vet(catalog.Planned{Shard: l.shard, From: id, FromHost: hostID, ToHost: 4, Why: "balance"})
 		require.False(t, m.Possible())
 		require.Contains(t, m.Reason, "tierq shard rebuild")
-		require.NotNil(t, h.forbids(catalog.Move{Shard: l.shard, From: id, To: 4, Step: catalog.MoveLeave}))
+		require.NotNil(t, h.standings.Forbids(catalog.Move{Shard: l.shard, From: id, To: 4, Step: catalog.MoveLeave}))
 	}
 
 	eventually(t, "the rebuild begins", func() bool { return h.Rebuild(within(t, patience), l.shard, serving) == nil })
@@ -229,8 +234,8 @@ func TestDisputedSideBehindTheLogCatchesUp(t *testing.T) {
 }
 
 func TestWitnessWaitsForQuarantinedReplica(t *testing.T) {
-	c := newCopies(nil)
-	c.bar(map[uint64]standings{2: {{Shard: 2, Replica: 5, Quarantined: true}}})
+	c := &copies{}
+	c.bar(map[uint64]standing.Shard{2: {{Shard: 2, Replica: 5, Quarantined: true}}})
 	c.report(5, peer.CopyReport{Shard: 2, Replica: 5, Durable: 9, Term: 1, Applied: 9}, 1, 9)
 	have, may, _ := c.look(2, 1, 9, false)
 	require.Zero(t, have+may+c.inSync(2))

@@ -78,10 +78,14 @@ func TestOldestEvidenceGoesFirst(t *testing.T) {
 	d.maxBytes = 350 << 10
 	data := func(key replicaKey) []byte { return bytes.Repeat([]byte{byte(key.Shard), byte(key.Replica)}, 50<<10) }
 	require.NoError(t, d.saveMark(replicaKey{Shard: 9, Replica: 1}, Standing{Quarantined: true}))
-	for _, key := range []replicaKey{{Shard: 9, Replica: 1}, {Shard: 3, Replica: 9}, {Shard: 4, Replica: 1}, {Shard: 3, Replica: 10}} {
+	for _, key := range []replicaKey{
+		{Shard: 9, Replica: 1}, {Shard: 3, Replica: 9}, {Shard: 4, Replica: 1}, {Shard: 3, Replica: 10},
+	} {
 		require.NoError(t, d.saveEvidence(key, data(key)))
 	}
-	for shard, want := range map[uint64][]byte{9: nil, 4: data(replicaKey{Shard: 4, Replica: 1}), 3: data(replicaKey{Shard: 3, Replica: 10})} {
+	for shard, want := range map[uint64][]byte{
+		9: nil, 4: data(replicaKey{Shard: 4, Replica: 1}), 3: data(replicaKey{Shard: 3, Replica: 10}),
+	} {
 		got, err := d.evidence(shard)
 		require.NoError(t, err)
 		require.True(t, bytes.Equal(want, got), "shard %d", shard)

@@ -82,7 +82,7 @@ func (f *testFleet) leader(shard uint64) *RaftHost {
 	eventually(f.t, "the shard has a leader", func() bool {
 		for _, h := range f.full(shard) {
 			self, ok := h.SelfReplica(shard)
-			if l, _ := h.ownLeader(shard); ok && l == self {
+			if l, _ := h.engine.ownLeader(shard); ok && l == self {
 				leader = h
 				return true
 			}
@@ -152,8 +152,8 @@ func TestQueueLife(t *testing.T) {
 				}
 				return !running
 			})
-			if h.states != nil {
-				left, err := h.states.store.Shards()
+			if h.storage.states != nil {
+				left, err := h.storage.states.store.Shards()
 				require.NoError(t, err)
 				require.NotContains(t, left, shard)
 			}
@@ -369,7 +369,7 @@ func TestInstall(t *testing.T) {
 	known := r.Meta().Applied
 	eventually(t, "the log begins behind what the other one has", func() bool {
 		f.enqueue(left, shard)
-		log, err := left.nodeHost.GetLogReader(shard)
+		log, err := left.engine.nodeHost.GetLogReader(shard)
 		require.NoError(t, err)
 		first, _ := log.GetRange()
 		return first > uint64(known)+1

@@ -71,8 +71,10 @@ func TestLostReplicaIsRebuilt(t *testing.T) {
 		return errors.New("the host crashes here")
 	}
 	f.beforeStart = func(h *RaftHost) {
-		h.beforeMoveReport = func(m catalog.Move, e catalog.MoveEvent) error { return dies(h, m.Shard, e) }
-		h.beforeRemovedReport = func(shard uint64, _ queue.ReplicaID) error { return dies(h, shard, "removed") }
+		beforeMoveReport(h, func(m catalog.Move, e catalog.MoveEvent) error { return dies(h, m.Shard, e) })
+		h.reconciler.beforeRemovedReport = func(shard uint64, _ queue.ReplicaID) error {
+			return dies(h, shard, "removed")
+		}
 	}
 	f.startAll()
 	shard := f.create(1, "q", 2, 1).Shards[0]
@@ -89,7 +91,7 @@ func TestLostReplicaIsRebuilt(t *testing.T) {
 	for range 4 { // cleared, removed, added, promoted
 		select {
 		case id := <-crash:
-			cfg := f.hosts[id].cfg
+			cfg := *f.hosts[id].cfg
 			f.stop(id)
 			f.open(cfg)
 		case <-time.After(patience):
@@ -135,7 +137,9 @@ func TestRebuildOnDemand(t *testing.T) {
 	f.startAll()
 	shard := f.create(1, "q", 2, 1).Shards[0]
 	f.settled(shard)
-	eventually(t, "hosts tell of themselves", func() bool { return f.hosts[1].notYet(f.hosts[1].Catalog()) == nil })
+	eventually(t, "hosts tell of themselves", func() bool {
+		return min(f.hosts[1].peers.CommandLevel(2), f.hosts[1].peers.CommandLevel(3)) >= catalog.CommandLevel
+	})
 	require.Equal(t, code.UnknownPartition, f.refusedCode(f.hosts[1].Rebuild(within(t, patience), 99, 2)))
 	require.Equal(t, code.NotReplica, f.refusedCode(f.hosts[1].Rebuild(within(t, patience), shard, 9)))
 	p := f.publish(shard, f.hosts[1], f.hosts[2])

@@ -7,6 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/standing"
+
 	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/config"
 	"go.uber.org/zap"
@@ -25,115 +28,139 @@ const maxStarts = 2
 // errBusyReplica says that the engine still works on what is to be started or removed; it is tried again.
 var errBusyReplica = errors.New("the engine has not let go of the replica yet")
 
-// startReplica starts this host's replica r of p in the role of its birth. The caller has recorded that it may.
-func (h *RaftHost) startReplica(p catalog.Placement, r catalog.Replica) error {
-	defer h.beginStart(h.journal.Get(replicaKey{Shard: p.Shard, Replica: uint64(r.ID)}).Starts > 0)()
-	mu := h.shardLock(p.Shard)
-	mu.Lock()
-	defer mu.Unlock()
-	if _, runs := h.SelfReplica(p.Shard); runs {
-		return nil // a switch has started it meanwhile
-	}
-	return h.startReplicaLocked(p, r)
+// runner starts and stops this host's replicas, and follows their state machines.
+type runner struct {
+	service
+	engine    *engine
+	disk      *disk
+	journal   *datadir.Journal
+	states    *states // nil on a witness host
+	roster    *roster.Roster
+	standings *standing.Table
+	copies    *copies
+	sleep     *sleep
+	endings   *endings
+	inbound   *stateReceiver
+	outbound  *stateSender
+	troubles  *troubles
+	isolation *isolation
+	cutter    *logCutter
+
+	// Lock order: startMu, then one of shardMu.
+	startMu sync.RWMutex   // held for writing by a start that must be alone
+	shardMu [64]sync.Mutex // serialize starts and stops of a shard
 }
 
-// startReplicaLocked needs beginStart and the shard's lock.
-func (h *RaftHost) startReplicaLocked(p catalog.Placement, r catalog.Replica) error {
-	key := replicaKey{Shard: p.Shard, Replica: uint64(r.ID)}
-	rec := h.journal.Get(key)
-	if rec.Begun && r.Birth != catalog.BirthWitness && p.Shard != catalog.ShardID {
-		if err := h.finishSwitch(key); err != nil {
+// start starts this host's replica of p in the role of its birth. The caller has recorded that it may.
+func (r *runner) start(p catalog.Placement, own catalog.Replica) error {
+	defer r.beginStart(r.journal.Get(replicaKey{Shard: p.Shard, Replica: uint64(own.ID)}).Starts > 0)()
+	mu := r.shardLock(p.Shard)
+	mu.Lock()
+	defer mu.Unlock()
+	if _, runs := r.engine.SelfReplica(p.Shard); runs {
+		return nil // a switch has started it meanwhile
+	}
+	return r.startLocked(p, own)
+}
+
+// startLocked needs beginStart and the shard's lock.
+func (r *runner) startLocked(p catalog.Placement, own catalog.Replica) error {
+	key := replicaKey{Shard: p.Shard, Replica: uint64(own.ID)}
+	rec := r.journal.Get(key)
+	if rec.Begun && own.Birth != catalog.BirthWitness && p.Shard != catalog.ShardID {
+		if err := r.finishSwitch(key); err != nil {
 			return err
 		}
 	}
 	// The engine's start removes the part of a stream under way, and would panic at that stream's next chunk.
-	stream := h.inbound.lock(p.Shard)
+	stream := r.inbound.lock(p.Shard)
 	defer stream.mu.Unlock()
-	h.inbound.endLocked(p.Shard, stream)
-	if err := h.journal.Record(key, datadir.StepStarting, 0); err != nil {
+	r.inbound.endLocked(p.Shard, stream)
+	if err := r.journal.Record(key, datadir.StepStarting, 0); err != nil {
 		return err
 	}
 	if !rec.Begun {
-		if err := saveFirstLog(h.raftLog.Load(), p, r); err != nil {
-			return errors.Join(err, h.journal.Record(key, datadir.StepUp, 0))
+		if err := saveFirstLog(r.engine.raftLog.Load(), p, own); err != nil {
+			return errors.Join(err, r.journal.Record(key, datadir.StepUp, 0))
 		}
 	}
 	run := &running{
 		shard:   p.Shard,
-		id:      r.ID,
-		witness: r.Birth == catalog.BirthWitness,
-		session: h.nodeHost.GetNoOPSession(p.Shard),
+		id:      own.ID,
+		witness: own.Birth == catalog.BirthWitness,
+		session: r.engine.nodeHost.GetNoOPSession(p.Shard),
 	}
-	run.activity.stirred.Store(int64(h.sleep.now()))
+	run.activity.stirred.Store(int64(r.sleep.now()))
 	run.hasWitness.Store(needsReports(p))
-	run.restraint.withheld.Store(h.isolation.of(p.Shard).of(r.ID).Quarantined)
-	if err := h.recall(run); err != nil {
-		return errors.Join(err, h.journal.Record(key, datadir.StepUp, 0))
+	run.restraint.withheld.Store(r.standings.Of(p.Shard).Of(own.ID).Quarantined)
+	if err := r.recall(run); err != nil {
+		return errors.Join(err, r.journal.Record(key, datadir.StepUp, 0))
 	}
-	h.replicas.Store(p.Shard, run)
-	err := h.callEngine(p, r, run)
+	r.engine.replicas.Store(p.Shard, run)
+	err := r.callEngine(p, own, run)
 	if err != nil {
-		h.replicas.Delete(p.Shard)
+		r.engine.replicas.Delete(p.Shard)
 		dropReplicaSeries(run)
-		return errors.Join(err, h.journal.Record(key, datadir.StepUp, 0))
+		return errors.Join(err, r.journal.Record(key, datadir.StepUp, 0))
 	}
 	returned := datadir.StepStarted
 	if rec.Begun {
 		returned = datadir.StepUp
 	}
-	if err := h.journal.Record(key, returned, 0); err != nil {
+	if err := r.journal.Record(key, returned, 0); err != nil {
 		return err
 	}
-	h.log.Info("replica started", event.Is("replica-started"), zap.Uint64("shard", p.Shard), zap.Uint64("replica", uint64(r.ID)), zap.Stringer("birth", r.Birth))
-	h.signalApplied()
-	if r.Birth == catalog.BirthInitial && !rec.Begun {
-		h.endings.leadNewborn(p, run)
+	r.log.Info("replica started", event.Is("replica-started"), zap.Uint64("shard", p.Shard),
+		zap.Uint64("replica", uint64(own.ID)), zap.Stringer("birth", own.Birth))
+	r.engine.catalogApplied.Ring()
+	if own.Birth == catalog.BirthInitial && !rec.Begun {
+		r.endings.leadNewborn(p, run)
 	}
 	return nil
 }
 
 // beginStart lets replicas start side by side, but for one whose start has ended the process before: it starts alone, so that
 // no other is blamed if it does so again. The caller must call what it returns.
-func (h *RaftHost) beginStart(alone bool) (end func()) {
+func (r *runner) beginStart(alone bool) (end func()) {
 	if alone {
-		h.startMu.Lock()
-		return h.startMu.Unlock
+		r.startMu.Lock()
+		return r.startMu.Unlock
 	}
-	h.startMu.RLock()
-	return h.startMu.RUnlock
+	r.startMu.RLock()
+	return r.startMu.RUnlock
 }
 
 // shardLock serializes the starts and stops of one shard.
-func (h *RaftHost) shardLock(shard uint64) *sync.Mutex {
-	return &h.shardMu[shard%uint64(len(h.shardMu))]
+func (r *runner) shardLock(shard uint64) *sync.Mutex {
+	return &r.shardMu[shard%uint64(len(r.shardMu))]
 }
 
 // callEngine starts the replica in the engine, with the state machine that it needs. The initial members are the same at every
 // start, for ever.
-func (h *RaftHost) callEngine(p catalog.Placement, r catalog.Replica, run *running) error {
+func (r *runner) callEngine(p catalog.Placement, own catalog.Replica, run *running) error {
 	var members map[uint64]string
-	join := r.Birth != catalog.BirthInitial
+	join := own.Birth != catalog.BirthInitial
 	if !join {
 		members = make(map[uint64]string)
 		for id, hostID := range p.Initial() {
 			members[uint64(id)] = Target(hostID)
 		}
 	}
-	cfg := witness.Config(h.replicaConfig(p.Shard, r.ID), birthRole(r.Birth))
+	cfg := witness.Config(r.replicaConfig(p.Shard, own.ID), birthRole(own.Birth))
 	var err error
 	switch {
 	case run.witness:
-		err = h.nodeHost.StartReplica(members, join, witness.NewStateMachine, cfg)
+		err = r.engine.nodeHost.StartReplica(members, join, witness.NewStateMachine, cfg)
 	case p.Shard == catalog.ShardID:
-		err = h.nodeHost.StartReplica(members, join, h.catalog.Create, cfg)
+		err = r.engine.nodeHost.StartReplica(members, join, r.engine.catalogMachine.Create, cfg)
 	default:
-		err = h.startFull(members, join, run, cfg)
+		err = r.startFull(members, join, run, cfg)
 	}
 	if errors.Is(err, dragonboat.ErrShardAlreadyExist) {
 		return errBusyReplica
 	}
 	if err != nil {
-		return fmt.Errorf("start replica %d of shard %d: %w", r.ID, p.Shard, err)
+		return fmt.Errorf("start replica %d of shard %d: %w", own.ID, p.Shard, err)
 	}
 	return nil
 }
@@ -149,54 +176,56 @@ func birthRole(b catalog.Birth) witness.Role {
 }
 
 // replicaConfig is the same for every replica of a fleet, but for the log's size and for sleep.
-func (h *RaftHost) replicaConfig(shard uint64, replica queue.ReplicaID) config.Config {
+func (r *runner) replicaConfig(shard uint64, replica queue.ReplicaID) config.Config {
 	return config.Config{
 		ShardID:             shard,
 		ReplicaID:           uint64(replica),
-		ElectionRTT:         h.cfg.ElectionTicks,
-		HeartbeatRTT:        h.cfg.HeartbeatTicks,
+		ElectionRTT:         r.cfg.ElectionTicks,
+		HeartbeatRTT:        r.cfg.HeartbeatTicks,
 		CheckQuorum:         true,
 		PreVote:             true,
-		Quiesce:             h.sleep.allowed(shard),
+		Quiesce:             r.sleep.allowed(shard),
 		OrderedConfigChange: true,
 		WaitReady:           true,
-		SnapshotEntries:     h.cfg.SnapshotEntries,
-		CompactionOverhead:  h.cfg.SnapshotEntries / 4,
+		SnapshotEntries:     r.cfg.SnapshotEntries,
+		CompactionOverhead:  r.cfg.SnapshotEntries / 4,
 		MaxInMemLogSize:     maxInMemLogBytes,
 	}
 }
 
-// stopReplica stops this host's replica of a shard, if it runs. It does not wait for the engine to let go of it.
-func (h *RaftHost) stopReplica(shard uint64) {
-	mu := h.shardLock(shard)
+// stop stops this host's replica of a shard, if it runs. It does not wait for the engine to let go of it.
+func (r *runner) stop(shard uint64) {
+	mu := r.shardLock(shard)
 	mu.Lock()
 	defer mu.Unlock()
-	h.stopReplicaLocked(shard)
+	r.stopLocked(shard)
 }
 
-func (h *RaftHost) stopReplicaLocked(shard uint64) {
-	v, ok := h.replicas.LoadAndDelete(shard)
+func (r *runner) stopLocked(shard uint64) {
+	v, ok := r.engine.replicas.LoadAndDelete(shard)
 	if !ok {
 		return
 	}
 	run := v.(*running)
-	if err := h.nodeHost.StopReplica(shard, uint64(run.id)); err != nil && !errors.Is(err, dragonboat.ErrShardNotFound) {
-		h.log.Warn("replica not stopped", zap.Uint64("shard", shard), zap.Error(err))
+	err := r.engine.nodeHost.StopReplica(shard, uint64(run.id))
+	if err != nil && !errors.Is(err, dragonboat.ErrShardNotFound) {
+		r.log.Warn("replica not stopped", zap.Uint64("shard", shard), zap.Error(err))
 	}
-	h.leaders.forget(shard)
-	h.copies.forget(shard)
-	h.outbound.forget(shard)
+	r.engine.leaders.forget(shard)
+	r.copies.forget(shard)
+	r.outbound.forget(shard)
 	dropReplicaSeries(run)
-	h.log.Info("replica stopped", event.Is("replica-stopped"), zap.Uint64("shard", shard), zap.Uint64("replica", uint64(run.id)))
-	if run.state.stop() && h.cfg.OnReplicaStopped != nil {
-		h.cfg.OnReplicaStopped(shard)
+	r.log.Info("replica stopped", event.Is("replica-stopped"), zap.Uint64("shard", shard),
+		zap.Uint64("replica", uint64(run.id)))
+	if run.state.stop() && r.cfg.OnReplicaStopped != nil {
+		r.cfg.OnReplicaStopped(shard)
 	}
 }
 
 // stopAll stops every replica, when the host closes.
-func (h *RaftHost) stopAll() {
-	h.replicas.Range(func(shard, _ any) bool {
-		h.stopReplica(shard.(uint64))
+func (r *runner) stopAll() {
+	r.engine.replicas.Range(func(shard, _ any) bool {
+		r.stop(shard.(uint64))
 		return true
 	})
 }
@@ -205,33 +234,33 @@ func (h *RaftHost) stopAll() {
 const removeTimeout = 10 * time.Second
 
 // removeData removes what this host has of a stopped replica, from the log and from the store.
-func (h *RaftHost) removeData(ctx context.Context, key replicaKey, birth catalog.Birth) error {
+func (r *runner) removeData(ctx context.Context, key replicaKey, birth catalog.Birth) error {
 	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()
-	if err := h.nodeHost.SyncRemoveData(ctx, key.Shard, key.Replica); err != nil {
+	if err := r.engine.nodeHost.SyncRemoveData(ctx, key.Shard, key.Replica); err != nil {
 		return fmt.Errorf("%w: %w", errBusyReplica, err)
 	}
 	if birth == catalog.BirthWitness || key.Shard == catalog.ShardID {
 		return nil
 	}
-	return h.states.remove(key.Shard)
+	return r.states.remove(key.Shard)
 }
 
 // lastEntry is called by the log after each durable save.
-func (h *RaftHost) lastEntry(shard, replica, index, term uint64) {
-	if v, ok := h.replicas.Load(shard); ok {
+func (r *runner) lastEntry(shard, replica, index, term uint64) {
+	if v, ok := r.engine.replicas.Load(shard); ok {
 		run := v.(*running)
 		run.saved(index, term)
-		h.copies.reportOwn(run)
+		r.copies.reportOwn(run)
 	}
-	if h.cfg.OnLastEntry != nil {
-		h.cfg.OnLastEntry(shard, queue.ReplicaID(replica), queue.Index(index), term)
+	if r.cfg.OnLastEntry != nil {
+		r.cfg.OnLastEntry(shard, queue.ReplicaID(replica), queue.Index(index), term)
 	}
 }
 
 // recall takes up what a replica that starts again has on disk: in a shard in which nothing is written, no save will tell.
-func (h *RaftHost) recall(run *running) error {
-	l := h.raftLog.Load()
+func (r *runner) recall(run *running) error {
+	l := r.engine.raftLog.Load()
 	if l == nil || run.witness { // not our own log, or nothing that counts as a copy
 		return nil
 	}
@@ -243,33 +272,28 @@ func (h *RaftHost) recall(run *running) error {
 	return nil
 }
 
-func (r *running) saved(index, term uint64) {
-	r.lastMu.Lock()
-	r.lastIndex, r.lastTerm = index, term
-	r.lastMu.Unlock()
-}
-
 // reports returns what this host tells the others of its replicas.
-func (h *RaftHost) reports() []peer.ShardReport {
+func (r *runner) reports() []peer.ShardReport {
 	var out []peer.ShardReport
-	h.replicas.Range(func(shard, v any) bool {
+	r.engine.replicas.Range(func(shard, v any) bool {
 		run := v.(*running)
-		leader, term := h.ownLeader(run.shard)
+		leader, term := r.engine.ownLeader(run.shard)
 		report := peer.ShardReport{Shard: run.shard, Replica: uint64(run.id), Leader: uint64(leader), Term: term}
-		report.Hidden = h.hidden(run)
+		report.Hidden = run.restraint.withheld.Load() && r.standings.Hides(run.shard, run.id)
 		if leader == run.id {
-			report.FirstIndex = h.firstInDispute(run)
+			report.FirstIndex = r.standings.FirstInDispute(run.shard)
 		}
 		if reader, ok := run.state.get(); ok {
 			u := queue.UsageOf(reader)
 			report.Applied, report.StoredBytes = uint64(u.Applied), u.Bytes
 			report.OverheadBytes, report.Groups = u.OverheadBytes, u.Groups
 		}
-		run.lastMu.Lock()
-		report.LastIndex, report.LastTerm = run.lastIndex, run.lastTerm
-		run.lastMu.Unlock()
+		report.LastIndex, report.LastTerm = run.last()
 		out = append(out, report)
 		return true
 	})
 	return out
 }
+
+// maxInMemLogBytes is how much of a replica's log may wait in memory; more proposals are refused with BACKPRESSURE.
+const maxInMemLogBytes = 64 << 20

@@ -16,8 +16,8 @@ func TestNoReserve(t *testing.T) {
 		cfg.EnsureDefaults()
 		h := newRaftHost(cfg)
 		defer h.tasks.Stop()
-		h.keepReserve(t.Context())
-		_, err := os.Stat(h.reserve().Path)
+		h.storage.disk.keepReserve(t.Context())
+		_, err := os.Stat(h.storage.disk.reserve().Path)
 		require.Equal(t, none, os.IsNotExist(err))
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -62,7 +63,7 @@ func TestDiskFillsWhileStateArrives(t *testing.T) {
 	l.outrunLog()
 	l.start(l.follower)
 	parts := func() int {
-		files := os.DirFS(string(l.hosts[l.follower].snapshotFiles()))
+		files := os.DirFS(string(l.hosts[l.follower].storage.disk.snapshotFiles()))
 		found, _ := fs.Glob(files, "*/*/snapshot-part-*/*/*.receiving/*")
 		return len(found)
 	}
@@ -145,7 +146,7 @@ func TestEvacuationSkipsHostWithoutRoom(t *testing.T) {
 	}
 	l.change(&catalog.DrainHost{HostID: l.follower})
 	eventually(t, "the plan names the lack of room", func() bool {
-		plan := l.writer.evacuation(l.writer.Catalog())
+		plan := slices.DeleteFunc(l.writer.Planned(), func(m catalog.Planned) bool { return m.Shard != l.shard })
 		return len(plan) == 1 && plan[0].ToHost == 0 && strings.Contains(plan[0].Reason, "host 4 has no room")
 	})
 	disks.small.Store(0)
@@ -180,17 +181,18 @@ func TestFailedWriteOfChunkIsARefusal(t *testing.T) {
 	cfg := Config{HostID: 1, DataDir: t.TempDir()}
 	var disks fakeDisks
 	disks.tune(&cfg)
-	h := newRaftHost(cfg)
-	defer h.tasks.Stop()
-	spare := h.disk.Spare()
+	h := closedHost(t, cfg)
+	spare := h.storage.disk.Spare()
 	var cause error
-	take := h.inbound.chunks(func(raftpb.Chunk) bool { panic(fmt.Sprintf("failed to save chunk: %v", cause)) })
+	take := h.transports.inbound.chunks(func(raftpb.Chunk) bool {
+		panic(fmt.Sprintf("failed to save chunk: %v", cause))
+	})
 	chunk := raftpb.Chunk{ShardID: 7, From: 1, ReplicaID: 2, Index: 9, FileSize: 100}
 
 	cause = syscall.ENOSPC
 	require.False(t, take(chunk))
 	require.True(t, hasEvent(disks.events, "no-room", 7))
-	require.Equal(t, spare, h.disk.Spare(), "the promise has ended")
+	require.Equal(t, spare, h.storage.disk.Spare(), "the promise has ended")
 
 	cause, chunk.ChunkId = syscall.EIO, 1
 	require.False(t, take(chunk), "the rest of the stream does not reach the engine")

@@ -99,7 +99,7 @@ func (c watchedConn) SendMessageBatch(b raftpb.MessageBatch) error {
 	for _, m := range b.Requests {
 		if h := c.w.h.Load(); h != nil && m.ShardID != catalog.ShardID && len(m.Entries) > 0 {
 			c.w.sent.Add(1)
-			if m.Commit > h.durable(m.ShardID) {
+			if m.Commit > h.engine.durable(m.ShardID) {
 				c.w.ahead.Add(1)
 			}
 		}
@@ -117,7 +117,7 @@ func TestSecondReplicaWaitsWithoutAVote(t *testing.T) {
 	f.joinSingle(catalog.HostWitness)
 	f.becomes(catalog.ShardID, 1, 2, 3)
 	f.stop(3)
-	eventually(t, "the witness is missed", func() bool { return !first.isAlive(3) })
+	eventually(t, "the witness is missed", func() bool { return !first.Reachable(3) })
 	f.change(&catalog.Replicate{Replicas: 2, Witnesses: 1})
 	f.change(&catalog.Reseat{Shard: shard, ToHost: 2}) // as planned just before the witness went
 

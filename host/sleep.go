@@ -4,6 +4,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/standing"
+	"github.com/tierq/tierq/host/peer"
+
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
 
@@ -23,11 +27,16 @@ const (
 // the state of its shard, and does not wake it for a proposal or a lost leader. The host therefore follows each
 // replica's idle time from outside, and wakes a shard by a quorum read, which every voter counts as activity.
 type sleep struct {
-	h        *RaftHost
+	service
+	engine    *engine
+	peers     *peer.Peers
+	roster    *roster.Roster
+	standings *standing.Table
+	copies    *copies
+
 	election time.Duration // the shortest election timeout
 	after    time.Duration // the idle time after which the engine quiesces a replica
 	pulses   *pulses
-	steps    *steps
 }
 
 // activity says when a replica last did what, as times since the host's start.
@@ -39,19 +48,23 @@ type activity struct {
 	left    atomic.Int64 // its leader said so of itself; 0: the watch has dealt with that
 }
 
-func newSleep(h *RaftHost) *sleep {
-	election := time.Duration(h.cfg.ElectionTicks) * h.cfg.RTT
-	s := &sleep{h: h, election: election, after: sleepElections * election}
-	s.pulses, s.steps = newPulses(h, s.after), newSteps(h.cfg.ExecWorkers)
-	return s
+func newSleep(s service, e *engine, p *peer.Peers, r *roster.Roster, t *standing.Table, c *copies) *sleep {
+	election := time.Duration(s.cfg.ElectionTicks) * s.cfg.RTT
+	after := sleepElections * election
+	return &sleep{
+		service: s, engine: e, peers: p, roster: r, standings: t, copies: c, election: election, after: after,
+		pulses: &pulses{
+			service: s, engine: e, peers: p, roster: r, election: election, after: after, last: map[uint64]pulse{},
+		},
+	}
 }
 
-func (s *sleep) now() time.Duration { return s.h.tasks.Uptime() }
+func (s *sleep) now() time.Duration { return s.tasks.Uptime() }
 
 func (s *sleep) since(at *atomic.Int64) time.Duration { return s.now() - time.Duration(at.Load()) }
 
 // allowed says whether the engine may quiesce this host's replica of a shard.
-func (s *sleep) allowed(shard uint64) bool { return !s.h.cfg.NoSleep && shard != catalog.ShardID }
+func (s *sleep) allowed(shard uint64) bool { return !s.cfg.NoSleep && shard != catalog.ShardID }
 
 // drowsy says whether a replica sleeps or is about to. It errs towards yes.
 func (s *sleep) drowsy(run *running) bool {
@@ -84,8 +97,8 @@ func (s *sleep) stir(run *running) {
 }
 
 func (s *sleep) tell(run *running) {
-	if s.h.cfg.OnWake != nil && !run.witness {
-		s.h.cfg.OnWake(run.shard)
+	if s.cfg.OnWake != nil && !run.witness {
+		s.cfg.OnWake(run.shard)
 	}
 }
 
@@ -102,14 +115,14 @@ func (s *sleep) use(run *running) {
 // its leader is lost. Otherwise the follower first gets the heartbeat that its leader would have sent.
 func (s *sleep) wake(run *running) {
 	if s.drowsy(run) {
-		if leader, term := s.h.ownLeader(run.shard); leader != run.id && s.trusts(run.shard, leader, term) {
-			s.h.endings.inject(raftpb.Message{
+		if leader, term := s.engine.ownLeader(run.shard); leader != run.id && s.trusts(run.shard, leader, term) {
+			s.engine.inject(raftpb.Message{
 				Type: raftpb.Heartbeat, ShardID: run.shard, To: uint64(run.id), From: uint64(leader), Term: term,
 			})
 		}
 	}
 	if !run.witness { // A witness cannot read, and never campaigns.
-		if _, err := s.h.askRead(run.shard, s.election); err != nil {
+		if _, err := s.engine.askRead(run.shard, s.election); err != nil {
 			return // The replica starts, stops or is full of reads. The watch comes back.
 		}
 	}
@@ -119,13 +132,13 @@ func (s *sleep) wake(run *running) {
 // trusts says whether another replica's host has lately reported that replica as the leader of a term. The bound is
 // half of the silence, so that no host still trusts a leader that another host has found silent.
 func (s *sleep) trusts(shard uint64, leader queue.ReplicaID, term uint64) bool {
-	hostID, ok := s.h.hostOf(shard, leader)
+	hostID, ok := s.roster.HostOf(shard, leader)
 	if leader == 0 || !ok {
 		return false
 	}
-	alive, since := s.h.Alive(hostID)
-	r, ok := s.h.peers.Reported(hostID, shard)
-	return alive && since < s.h.cfg.Silence/2 &&
+	alive, since := s.roster.Alive(hostID)
+	r, ok := s.peers.Reported(hostID, shard)
+	return alive && since < s.cfg.Silence/2 &&
 		ok && r.Replica == uint64(leader) && r.Leader == r.Replica && r.Term == term
 }
 
@@ -146,7 +159,7 @@ func (s *sleep) messages(next raftio.MessageHandler) raftio.MessageHandler {
 
 // replica returns this host's replica of a shard if it has that id and can sleep.
 func (s *sleep) replica(shard, id uint64) (*running, bool) {
-	v, _ := s.h.replicas.Load(shard)
+	v, _ := s.engine.replicas.Load(shard)
 	run, ok := v.(*running)
 	return run, ok && uint64(run.id) == id && s.allowed(shard)
 }
@@ -171,7 +184,7 @@ func (s *sleep) admits(m *raftpb.Message) bool {
 // follows says whether a replica falls asleep because another one has. Only a leader takes its followers along, and
 // only those that are nearly there: the engine would let any late message of any replica put a busy shard to sleep.
 func (s *sleep) follows(run *running, from queue.ReplicaID) bool {
-	if leader, _ := s.h.ownLeader(run.shard); leader != from {
+	if leader, _ := s.engine.ownLeader(run.shard); leader != from {
 		return false
 	}
 	run.activity.left.Store(int64(s.now()))
@@ -182,7 +195,7 @@ func (s *sleep) follows(run *running, from queue.ReplicaID) bool {
 // sleeping replica would grant it, and a host that restarts would take the lead of all its shards. A leader that has
 // just woken would grant it too, until its next tick.
 func (s *sleep) keepsLeader(run *running, m *raftpb.Message) bool {
-	leader, term := s.h.ownLeader(run.shard)
+	leader, term := s.engine.ownLeader(run.shard)
 	switch {
 	case m.Term <= term || uint64(leader) == m.From:
 		return false
@@ -201,21 +214,4 @@ func (s *sleep) sent(batch raftpb.MessageBatch) {
 			}
 		}
 	}
-}
-
-// Asleep says whether this host's replica of a shard sleeps: it sends and expects no heartbeats. Any use wakes it.
-func (h *RaftHost) Asleep(shard uint64) bool {
-	v, ok := h.replicas.Load(shard)
-	return ok && h.sleep.asleep(v.(*running))
-}
-
-// Sleeping counts this host's replicas that sleep.
-func (h *RaftHost) Sleeping() (n int) {
-	h.replicas.Range(func(_, v any) bool {
-		if h.sleep.asleep(v.(*running)) {
-			n++
-		}
-		return true
-	})
-	return n
 }

@@ -110,7 +110,7 @@ func (f *testFleet) elects(shard, after, but uint64) {
 }
 
 func termAt(h *RaftHost, shard uint64) uint64 {
-	_, term := h.ownLeader(shard)
+	_, term := h.engine.ownLeader(shard)
 	return term
 }
 
@@ -189,7 +189,7 @@ func sleepingShardReplacesItsLeader(t *testing.T, full int) {
 		f.isolate(net, id, cut)
 		f.elects(shard, term, id)
 		eventually(t, "the old leader steps down", func() bool {
-			leader, _ := f.hosts[id].ownLeader(shard)
+			leader, _ := f.hosts[id].engine.ownLeader(shard)
 			return leader == 0
 		})
 		net.Heal()

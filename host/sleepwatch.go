@@ -34,12 +34,12 @@ type contact struct {
 // watch runs until ctx ends.
 func (s *sleep) watch(ctx context.Context) {
 	w := &sleepWatch{sleep: s}
-	every := min(s.after/10, s.h.cfg.Silence)
+	every := min(s.after/10, s.cfg.Silence)
 	for ctx.Err() == nil {
 		news := w.lookAtHosts()
 		if now := s.now(); news || now >= w.next {
 			w.next = now + every
-			s.h.replicas.Range(func(_, v any) bool {
+			s.engine.replicas.Range(func(_, v any) bool {
 				w.look(v.(*running), news)
 				return true
 			})
@@ -50,12 +50,12 @@ func (s *sleep) watch(ctx context.Context) {
 
 // lookAtHosts reports whether the contact to any host has changed.
 func (w *sleepWatch) lookAtHosts() bool {
-	w.h.links.update(w.h.suspectLinks(), time.Now(), cutSilences*w.h.cfg.Silence)
+	w.roster.UpdateLinks(time.Now())
 	hosts, silent := map[uint64]contact{}, map[uint64]bool{}
-	for _, id := range w.h.book.others(w.h.cfg.HostID) {
-		c := contact{pulsing: w.pulses.heard(id), process: w.h.peers.Process(id)}
-		c.alive, _ = w.h.Alive(id)
-		c.cut = w.h.links.raftCut(w.h.cfg.HostID, id)
+	for _, id := range w.roster.Others() {
+		c := contact{pulsing: w.pulses.heard(id), process: w.peers.Process(id)}
+		c.alive, _ = w.roster.Alive(id)
+		c.cut = w.roster.RaftCut(id)
 		if c.silent = !c.alive && c.process != 0; c.silent || c.cut {
 			silent[id] = true
 		}
@@ -65,7 +65,7 @@ func (w *sleepWatch) lookAtHosts() bool {
 		return false
 	}
 	w.hosts, w.changed = hosts, w.now()
-	w.h.copies.silence(silent)
+	w.copies.silence(silent)
 	return true
 }
 
@@ -105,17 +105,17 @@ func (w *sleepWatch) leftAwake(run *running) bool {
 // would campaign at their next tick, and might split the votes.
 func (w *sleepWatch) yields(run *running) bool {
 	due := w.changed + w.election
-	leader, _ := w.h.ownLeader(run.shard)
-	hostID, _ := w.h.hostOf(run.shard, leader)
+	leader, _ := w.engine.ownLeader(run.shard)
+	hostID, _ := w.roster.HostOf(run.shard, leader)
 	if c, known := w.hosts[hostID]; !known || c.alive && c.pulsing || w.now() >= due {
 		return false
 	}
-	alive := map[uint64]bool{w.h.cfg.HostID: true}
+	alive := map[uint64]bool{w.cfg.HostID: true}
 	for id, c := range w.hosts {
 		alive[id] = c.alive
 	}
-	p, _ := w.h.placement(run.shard)
-	lost := lostShard{shard: run.shard, run: run, dead: leader, standings: w.h.isolation.of(run.shard)}
+	p, _ := w.roster.Placement(run.shard)
+	lost := lostShard{shard: run.shard, run: run, dead: leader, standings: w.standings.Of(run.shard)}
 	if !lost.place(p, alive) || lost.rank == 0 {
 		return false
 	}
@@ -126,10 +126,10 @@ func (w *sleepWatch) yields(run *running) bool {
 // calm says whether Raft has nothing to do in a shard, as far as this host can tell: the leader and a quorum are
 // there, and every replica on a host that is alive is level with this one and can sleep too.
 func (s *sleep) calm(run *running) bool {
-	own := s.h.ownReport(run)
-	p, ok := s.h.placement(run.shard)
-	_, moves := s.h.Catalog().Move(run.shard)
-	marks, _ := s.h.LogMarks(run.shard)
+	own := s.engine.ownReport(run)
+	p, ok := s.roster.Placement(run.shard)
+	_, moves := s.roster.Catalog().Move(run.shard)
+	marks, _ := s.engine.logMarks(run.shard)
 	if !ok || moves || own.Leader == 0 || marks.Commit < marks.Last {
 		return false
 	}
@@ -138,7 +138,7 @@ func (s *sleep) calm(run *running) bool {
 		if r.State.Gone() {
 			continue
 		}
-		alive, _ := s.h.Alive(r.HostID)
+		alive, _ := s.roster.Alive(r.HostID)
 		if alive && r.ID != run.id && !s.level(own, r) {
 			return false
 		}
@@ -155,9 +155,9 @@ func (s *sleep) calm(run *running) bool {
 
 // level says whether another replica runs, is where this host's replica is, and sleeps when this one does.
 func (s *sleep) level(own peer.ShardReport, r catalog.Replica) bool {
-	got, ok := s.h.peers.Reported(r.HostID, own.Shard)
+	got, ok := s.peers.Reported(r.HostID, own.Shard)
 	switch {
-	case !ok || !s.pulses.heard(r.HostID) || s.h.links.raftCut(s.h.cfg.HostID, r.HostID):
+	case !ok || !s.pulses.heard(r.HostID) || s.roster.RaftCut(r.HostID):
 		return false
 	case got.Replica != uint64(r.ID) || got.Leader != own.Leader || got.Term != own.Term:
 		return false
@@ -165,15 +165,4 @@ func (s *sleep) level(own peer.ShardReport, r catalog.Replica) bool {
 		return got.LastIndex == own.LastIndex || got.LastIndex == 0
 	}
 	return got.LastIndex == own.LastIndex && got.Applied == own.Applied
-}
-
-// ownReport is the part of a replica's report that says how far the replica is. It does not touch the state, which an
-// install may hold.
-func (h *RaftHost) ownReport(run *running) peer.ShardReport {
-	leader, term := h.ownLeader(run.shard)
-	run.lastMu.Lock()
-	defer run.lastMu.Unlock()
-	return peer.ShardReport{
-		Shard: run.shard, Leader: uint64(leader), Term: term, LastIndex: run.lastIndex, Applied: run.applied.Load(),
-	}
 }

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"io"
 
+	"github.com/tierq/tierq/queue/store"
+
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/event"
@@ -18,17 +20,20 @@ const installStepBytes = 4 << 20
 // then stopped, and the received state stays.
 type fittingInstaller struct {
 	replica.Installer
-	h   *RaftHost
-	key replicaKey
+	key      replicaKey
+	log      *zap.Logger
+	disk     *disk
+	store    *store.Store
+	outbound *stateSender
 }
 
 // Load implements replica.Installer.
 func (i fittingInstaller) Load(
 	r io.Reader, shard uint64, set func(key, value []byte) error, stop <-chan struct{},
 ) (uint64, error) {
-	disk, store := i.h.disk, i.h.states.store
+	disk, store := i.disk, i.store
 	defer disk.EndInstall(shard)
-	size := i.h.snapshotFiles().ReceivedBytes(i.key)
+	size := disk.snapshotFiles().ReceivedBytes(i.key)
 	if err := disk.Install(shard, size); err != nil {
 		return 0, i.refused(err)
 	}
@@ -55,20 +60,20 @@ func (i fittingInstaller) Load(
 }
 
 func (i fittingInstaller) refused(err error) error {
-	i.h.log.Warn("a received state is not installed for lack of room, and its replica waits",
+	i.log.Warn("a received state is not installed for lack of room, and its replica waits",
 		event.Is("no-room"), zap.Uint64("shard", i.key.Shard), zap.Error(err))
 	return err
 }
 
 // stillLacksRoom returns a test of whether an install that failed with err would fail again; nil if room was not
 // the cause.
-func (h *RaftHost) stillLacksRoom(key replicaKey, err error) func() bool {
+func (r *runner) stillLacksRoom(key replicaKey, err error) func() bool {
 	if _, lack := errors.AsType[*room.LackError](err); !lack {
 		return nil
 	}
-	size := h.snapshotFiles().ReceivedBytes(key)
+	size := r.disk.snapshotFiles().ReceivedBytes(key)
 	return func() bool {
-		defer h.disk.EndInstall(key.Shard)
-		return h.disk.Install(key.Shard, size) != nil
+		defer r.disk.EndInstall(key.Shard)
+		return r.disk.Install(key.Shard, size) != nil
 	}
 }

@@ -6,6 +6,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/peer"
+
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
 	"go.uber.org/zap"
@@ -23,7 +26,13 @@ const streamSilence = time.Minute
 // stateReceiver gives the engine only those chunks of whole states that the disk has room for. The engine ends the
 // process if it cannot write a chunk.
 type stateReceiver struct {
-	h       *RaftHost
+	service
+	disk   *disk
+	peers  *peer.Peers
+	roster *roster.Roster
+
+	onChunk func(shard uint64) // ends the shard's fetch
+
 	streams sync.Map // shard → *inboundState
 }
 
@@ -44,7 +53,7 @@ func (r *stateReceiver) chunks(next raftio.ChunkHandler) raftio.ChunkHandler {
 	return func(chunk raftpb.Chunk) bool {
 		s := r.lock(chunk.ShardID)
 		defer s.mu.Unlock()
-		if r.h.Catalog().Forgotten(chunk.ShardID) { // the engine would panic without the replica's folder
+		if r.roster.Catalog().Forgotten(chunk.ShardID) { // the engine would panic without the replica's folder
 			return false
 		}
 		id := streamID{chunk.From, chunk.ReplicaID, chunk.Index}
@@ -56,10 +65,10 @@ func (r *stateReceiver) chunks(next raftio.ChunkHandler) raftio.ChunkHandler {
 			return false
 		}
 		s.chunkAt = time.Now()
-		r.h.catchUp.streamArrives(chunk.ShardID)
+		r.onChunk(chunk.ShardID)
 		taken, err := r.writeLocked(s, chunk, next)
 		if err != nil && s.warning.Due() {
-			r.h.log.Warn("a whole state is refused for lack of room, and its replica waits",
+			r.log.Warn("a whole state is refused for lack of room, and its replica waits",
 				event.Is("no-room"), zap.Uint64("shard", chunk.ShardID), zap.Error(err))
 		}
 		if !taken || chunk.IsLastChunk() {
@@ -85,8 +94,8 @@ func (r *stateReceiver) sizeOf(first *raftpb.Chunk) uint64 {
 	if size := max(first.FileSize, first.FileInfo.FileSize); size > 0 {
 		return size
 	}
-	sender, _ := r.h.hostOf(first.ShardID, queue.ReplicaID(first.From))
-	report, _ := r.h.peers.Reported(sender, first.ShardID)
+	sender, _ := r.roster.HostOf(first.ShardID, queue.ReplicaID(first.From))
+	report, _ := r.peers.Reported(sender, first.ShardID)
 	return report.StoredBytes
 }
 
@@ -94,7 +103,7 @@ func (r *stateReceiver) sizeOf(first *raftpb.Chunk) uint64 {
 func (r *stateReceiver) writeLocked(s *inboundState, c raftpb.Chunk, next raftio.ChunkHandler) (taken bool, err error) {
 	after := s.written + uint64(len(c.Data))
 	if c.ShardID != catalog.ShardID { // a host needs the catalog even to free its disk
-		if err := r.h.disk.Receive(c.ShardID, max(s.size, after), s.written); err != nil {
+		if err := r.disk.Receive(c.ShardID, max(s.size, after), s.written); err != nil {
 			return false, err
 		}
 	}
@@ -117,9 +126,9 @@ func (r *stateReceiver) endLocked(shard uint64, s *inboundState) {
 		return
 	}
 	s.id = streamID{}
-	r.h.disk.EndReceive(shard)
-	if err := r.h.snapshotFiles().RemoveParts(shard); err != nil {
-		r.h.log.Warn("a part of a whole state is not removed", zap.Uint64("shard", shard), zap.Error(err))
+	r.disk.EndReceive(shard)
+	if err := r.disk.snapshotFiles().RemoveParts(shard); err != nil {
+		r.log.Warn("a part of a whole state is not removed", zap.Uint64("shard", shard), zap.Error(err))
 	}
 }
 

@@ -6,13 +6,17 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tierq/tierq/host/internal/hold"
+	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/standing"
+	"github.com/tierq/tierq/host/peer"
+
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
-	"github.com/tierq/tierq/host/internal/room"
 	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/queue"
 )
@@ -33,7 +37,16 @@ const (
 // second, and then tries again. So the stream is discarded here, and the follower's answers are kept from the engine
 // until there is room. The engine takes the follower for switched off, and goes on sending it heartbeats.
 type stateSender struct {
-	h       *RaftHost
+	service
+	engine      *engine
+	peers       *peer.Peers
+	roster      *roster.Roster
+	standings   *standing.Table
+	logHolds    *hold.Table // the logs that are kept for fetches
+	wakeCatchUp task.Bell
+
+	canFetch func() bool // whether this host fetches and serves states
+
 	turns   sync.Map // Raft address → chan struct{}, with a token for each state on its way
 	waiting sync.Map // replicaKey → *task.Occasionally, the warning of a follower that waits for room
 	surplus sync.Map // shard → surplus
@@ -50,7 +63,7 @@ type surplus struct {
 
 // messageBytes estimates what the messages of this host's replica take in a whole state.
 func (s *stateSender) messageBytes(shard uint64) uint64 {
-	reader, ok := s.h.Reader(shard)
+	reader, ok := s.engine.reader(shard)
 	if !ok {
 		return 0
 	}
@@ -67,36 +80,22 @@ func (s *stateSender) size(shard uint64) uint64 {
 	return size
 }
 
-// lacksRoom returns how many bytes a host lacks for a whole state; 0 also if the host does not say. An older version
-// says only whether its disk is nearly full.
-func (h *RaftHost) lacksRoom(hostID, stateBytes uint64) uint64 {
-	spare, told := h.peers.SpareBytes(hostID)
-	if hostID == h.cfg.HostID {
-		spare, told = h.disk.Spare(), true
-	}
-	if stateBytes <= room.SmallState || !told && !h.peers.LowSpace(hostID) {
-		return 0
-	}
-	need := room.ForState(stateBytes)
-	return need - min(need, spare)
-}
-
 // mustWait says whether a follower lacks the room for a whole state, or this host's replica is withheld. It notes the
 // answer for hears.
 func (s *stateSender) mustWait(to replicaKey) bool {
-	if s.h.Withheld(to.Shard, s.h.cfg.HostID) {
+	if s.standings.Withheld(to.Shard, s.cfg.HostID) {
 		s.waiting.LoadOrStore(to, &task.Occasionally{})
 		return true
 	}
-	hostID, _ := s.h.hostOf(to.Shard, queue.ReplicaID(to.Replica))
+	hostID, _ := s.roster.HostOf(to.Shard, queue.ReplicaID(to.Replica))
 	size := s.size(to.Shard)
-	lack := s.h.lacksRoom(hostID, size)
+	lack := s.roster.LacksRoom(hostID, size)
 	if lack == 0 {
 		s.waiting.Delete(to)
 		return false
 	}
 	if warning, _ := s.waiting.LoadOrStore(to, &task.Occasionally{}); warning.(*task.Occasionally).Due() {
-		s.h.log.Warn("a replica's host has no room for the whole state: add space there, or move the replica",
+		s.log.Warn("a replica's host has no room for the whole state: add space there, or move the replica",
 			event.Is("no-room"), zap.Uint64("shard", to.Shard), zap.Uint64("peer", hostID),
 			zap.Uint64("state_bytes", size), zap.Uint64("lacking_bytes", lack))
 	}
@@ -163,14 +162,14 @@ func (o *outboundState) SendChunk(chunk raftpb.Chunk) error {
 	if o.sent += uint64(len(chunk.Data)); ofQueue && o.sent > o.estimate {
 		s.surplus.Store(chunk.ShardID, surplus{o.sent - o.estimate, time.Now()})
 	}
-	if ofQueue && s.h.Withheld(chunk.ShardID, s.h.cfg.HostID) {
+	if ofQueue && s.standings.Withheld(chunk.ShardID, s.cfg.HostID) {
 		o.Close() // the receiver never installs a part
 	}
 	if o.conn == nil {
 		return nil
 	}
 	if ofQueue {
-		s.h.sender.SendingState(chunk.ShardID, chunk.ReplicaID)
+		s.engine.sender.SendingState(chunk.ShardID, chunk.ReplicaID)
 		s.sentBytes.Add(uint64(len(chunk.Data)))
 	}
 	err := o.conn.SendChunk(chunk)
@@ -218,4 +217,10 @@ func (o *outboundState) Close() {
 		<-o.turn
 	}
 	o.conn, o.turn = nil, nil
+}
+
+// awaitsState says whether a follower's whole state is held back.
+func (s *stateSender) awaitsState(shard uint64, id queue.ReplicaID) bool {
+	_, waits := s.waiting.Load(replicaKey{Shard: shard, Replica: uint64(id)})
+	return waits
 }

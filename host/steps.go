@@ -23,10 +23,10 @@ func newSteps(workers uint64) *steps {
 }
 
 // stalled says whether a step worker with a replica has stood still for a time, as on a disk that hangs.
-func (h *RaftHost) stalled(limit time.Duration) (stalled bool) {
-	s := h.sleep.steps
+func (e *engine) stalled(limit time.Duration) (stalled bool) {
+	s := e.steps
 	seen := make(map[uint64]bool, len(s.last))
-	h.replicas.Range(func(shard, _ any) bool {
+	e.replicas.Range(func(shard, _ any) bool {
 		worker := shard.(uint64) % uint64(len(s.last))
 		seen[worker] = true
 		stalled = time.Since(s.begun)-time.Duration(s.last[worker].Load()) > limit

@@ -18,7 +18,7 @@ func TestSuccessorIsNotDeaf(t *testing.T) {
 	shard := f.create(1, "q", 2, 1).Shards[0]
 	f.settled(shard)
 	leader := f.leader(shard)
-	run, err := leader.running(shard)
+	run, err := leader.engine.running(shard)
 	require.NoError(t, err)
 	var other *RaftHost
 	for _, h := range f.full(shard) {
@@ -27,7 +27,7 @@ func TestSuccessorIsNotDeaf(t *testing.T) {
 		}
 	}
 	id, _ := other.SelfReplica(shard)
-	eventually(t, "the other full replica may follow", func() bool { return leader.successor(run) == id })
+	eventually(t, "the other full replica may follow", func() bool { return leader.handover.successor(run) == id })
 
 	net.Set(leader.HostID(), other.HostID(), faultnet.Rule{Cut: true})
 	deaf := 0
@@ -36,12 +36,12 @@ func TestSuccessorIsNotDeaf(t *testing.T) {
 		if !alive || leader.peers.Answers(other.HostID()) {
 			return false
 		}
-		if to := leader.successor(run); to != 0 && !leader.peers.Answers(other.HostID()) {
+		if to := leader.handover.successor(run); to != 0 && !leader.peers.Answers(other.HostID()) {
 			require.Equal(t, queue.ReplicaID(0), to)
 		}
 		deaf++
 		return deaf >= 50
 	})
 	net.Heal()
-	eventually(t, "it hears again", func() bool { return leader.successor(run) == id })
+	eventually(t, "it hears again", func() bool { return leader.handover.successor(run) == id })
 }

@@ -45,11 +45,11 @@ const (
 // switcher carries out one stateSwitch.
 type switcher struct {
 	stateSwitch
-	h     *RaftHost
-	at    anchor
-	log   anchoredLog
-	shard *store.Shard
-	merge *store.Batch // nil for a whole state
+	runner *runner
+	at     anchor
+	log    anchoredLog
+	shard  *store.Shard
+	merge  *store.Batch // nil for a whole state
 }
 
 // switchState stops a replica, puts a fetched state in place, ties the log to that state, and starts the replica. It
@@ -57,12 +57,12 @@ type switcher struct {
 //
 // An error before the call of placed leaves the old state and the stage. After any error the replica runs again if it
 // may, at the latest by the reconcile loop.
-func (h *RaftHost) switchState(ctx context.Context, s stateSwitch) (stopped time.Duration, err error) {
-	if !h.gate.enter() {
+func (r *runner) switchState(ctx context.Context, s stateSwitch) (stopped time.Duration, err error) {
+	if !r.engine.gate.enter() {
 		return 0, task.ShuttingDown()
 	}
-	defer h.gate.leave()
-	w := &switcher{stateSwitch: s, h: h, log: anchoredLog{h.raftLog.Load(), s.key}}
+	defer r.engine.gate.leave()
+	w := &switcher{stateSwitch: s, runner: r, log: anchoredLog{r.engine.raftLog.Load(), s.key}}
 	if w.after == nil {
 		w.after = func(switchStep) {}
 	}
@@ -76,7 +76,6 @@ func (h *RaftHost) switchState(ctx context.Context, s stateSwitch) (stopped time
 }
 
 func (w *switcher) run(ctx context.Context) (stopped time.Duration, err error) {
-	h := w.h
 	if err := w.open(); err != nil {
 		return 0, err
 	}
@@ -86,23 +85,23 @@ func (w *switcher) run(ctx context.Context) (stopped time.Duration, err error) {
 		}
 		defer w.merge.Close()
 		// The staged keys are written a second time, and a flush without room would end the host.
-		if err := h.disk.Install(w.key.Shard, uint64(w.merge.Bytes())); err != nil {
+		if err := w.runner.disk.Install(w.key.Shard, uint64(w.merge.Bytes())); err != nil {
 			return 0, err
 		}
-		defer h.disk.EndInstall(w.key.Shard)
+		defer w.runner.disk.EndInstall(w.key.Shard)
 	}
-	h.states.store.Sync() // leaves little for the flush during the stop
+	w.runner.states.store.Sync() // leaves little for the flush during the stop
 	// The locks keep the reconcile loop from starting or removing the replica halfway.
-	defer h.beginStart(h.journal.Get(w.key).Starts > 0)()
-	mu := h.shardLock(w.key.Shard)
+	defer w.runner.beginStart(w.runner.journal.Get(w.key).Starts > 0)()
+	mu := w.runner.shardLock(w.key.Shard)
 	mu.Lock()
 	defer mu.Unlock()
 	if err := errors.Join(ctx.Err(), w.check()); err != nil {
 		return 0, err
 	}
-	defer h.poke()
+	defer w.runner.reconcile.Ring()
 	began := time.Now()
-	h.stopReplicaLocked(w.key.Shard)
+	w.runner.stopLocked(w.key.Shard)
 	err = errors.Join(w.replace(ctx), w.start())
 	return time.Since(began), err
 }
@@ -132,7 +131,7 @@ func (w *switcher) open() (err error) {
 	if applied != w.index {
 		return fmt.Errorf("the staged state is at index %d", applied)
 	}
-	w.shard, err = w.h.states.store.Shard(w.key.Shard)
+	w.shard, err = w.runner.states.store.Shard(w.key.Shard)
 	return err
 }
 
@@ -145,12 +144,12 @@ func takeApplied(s *store.Snapshot) (uint64, error) {
 // replica returns the replica, unless it must not run. A replica that has lost its log has forgotten its votes, and a
 // new state must not bring it back.
 func (w *switcher) replica() (catalog.Placement, catalog.Replica, error) {
-	p, _ := w.h.placement(w.key.Shard)
-	r, here := p.OnHost(w.h.cfg.HostID)
-	switch rec := w.h.journal.Get(w.key); {
-	case w.h.tasks.Stopped():
+	p, _ := w.runner.roster.Placement(w.key.Shard)
+	r, here := p.OnHost(w.runner.cfg.HostID)
+	switch rec := w.runner.journal.Get(w.key); {
+	case w.runner.tasks.Stopped():
 		return p, r, task.ShuttingDown()
-	case rec.Lost || rec.Begun && !rec.Removing && !w.h.nodeHost.HasNodeInfo(w.key.Shard, w.key.Replica):
+	case rec.Lost || rec.Begun && !rec.Removing && !w.runner.engine.nodeHost.HasNodeInfo(w.key.Shard, w.key.Replica):
 		return p, r, errLost
 	case !here || uint64(r.ID) != w.key.Replica || p.Deleted || r.State.Gone() || rec.Removing || !rec.Begun:
 		return p, r, notReplica(w.key.Shard)
@@ -193,9 +192,9 @@ func (w *switcher) check() error {
 func (w *switcher) replace(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()
-	defer context.AfterFunc(w.h.tasks.Context(), cancel)()
+	defer context.AfterFunc(w.runner.tasks.Context(), cancel)()
 	// The engine closes the state machine when its last worker has let go, so the log rests too.
-	if err := w.h.states.store.AwaitUnused(ctx, w.key.Shard); err != nil {
+	if err := w.runner.states.store.AwaitUnused(ctx, w.key.Shard); err != nil {
 		return fmt.Errorf("%w: %w", errBusyReplica, err)
 	}
 	w.after(switchStopped)
@@ -218,7 +217,7 @@ func (w *switcher) replace(ctx context.Context) error {
 	if w.placed != nil {
 		w.placed()
 	}
-	if err := w.h.finishSwitch(w.key); err != nil {
+	if err := w.runner.finishSwitch(w.key); err != nil {
 		return err
 	}
 	w.after(switchRecorded)
@@ -236,12 +235,12 @@ func (w *switcher) commit() error {
 
 // start starts the replica, unless a trouble keeps it stopped.
 func (w *switcher) start() error {
-	for began := time.Now(); ; task.Pause(w.h.tasks.Context(), 5*time.Millisecond) {
+	for began := time.Now(); ; task.Pause(w.runner.tasks.Context(), 5*time.Millisecond) {
 		p, r, err := w.replica()
-		if err != nil || w.h.troubles.resting(w.key.Shard) != nil {
+		if err != nil || w.runner.troubles.resting(w.key.Shard) != nil {
 			return err
 		}
-		if err := w.h.startReplicaLocked(p, r); !errors.Is(err, errBusyReplica) || time.Since(began) > time.Second {
+		if err := w.runner.startLocked(p, r); !errors.Is(err, errBusyReplica) || time.Since(began) > time.Second {
 			return err
 		}
 	}
@@ -251,15 +250,15 @@ func (w *switcher) start() error {
 //
 // A mark that cannot be used stays, and the replica starts without the record. The state is then ahead of the log: the
 // engine skips the entries that the state has, and the replica catches up again.
-func (h *RaftHost) finishSwitch(key replicaKey) error {
-	log := anchoredLog{h.raftLog.Load(), key}
-	shard, err := h.states.store.Shard(key.Shard)
+func (r *runner) finishSwitch(key replicaKey) error {
+	log := anchoredLog{r.engine.raftLog.Load(), key}
+	shard, err := r.states.store.Shard(key.Shard)
 	if err != nil || log.log == nil {
 		return nil // the state machine reports a shard that does not open
 	}
 	a, marked, err := markedAnchor(shard)
 	if err != nil {
-		h.log.Warn("the mark of a fetched state is ignored, and the replica may have to catch up again",
+		r.log.Warn("the mark of a fetched state is ignored, and the replica may have to catch up again",
 			zap.Uint64("shard", key.Shard), zap.Error(err))
 	}
 	if !marked {

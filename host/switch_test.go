@@ -104,8 +104,8 @@ func (f switchFleet) awaitRuns(shard, hostID uint64) {
 	f.t.Helper()
 	h := f.hosts[hostID]
 	eventually(f.t, "the replica runs", func() bool {
-		h.shardLock(shard).Lock()
-		defer h.shardLock(shard).Unlock()
+		h.runner.shardLock(shard).Lock()
+		defer h.runner.shardLock(shard).Unlock()
 		_, ok := h.Reader(shard)
 		return ok
 	})
@@ -124,18 +124,19 @@ func (f switchFleet) cut(shard, hostID uint64) {
 	f.awaitRuns(shard, hostID)
 	f.enqueue(h, shard)
 	marks, _ := h.LogMarks(shard)
-	log, err := h.nodeHost.GetLogReader(shard)
+	log, err := h.engine.nodeHost.GetLogReader(shard)
 	require.NoError(f.t, err)
 	ctx := within(f.t, patience)
 	for first := uint64(0); first <= marks.Last; first, _ = log.GetRange() {
 		require.NoError(f.t, ctx.Err(), "the log is not cut: %v", err)
 		f.enqueue(h, shard)
-		_, err = h.nodeHost.SyncRequestSnapshot(ctx, shard, dragonboat.SnapshotOption{OverrideCompactionOverhead: true})
+		_, err = h.engine.nodeHost.SyncRequestSnapshot(ctx, shard,
+			dragonboat.SnapshotOption{OverrideCompactionOverhead: true})
 	}
 }
 
 func (f switchFleet) stored(shard uint64) *store.Shard {
-	s, err := f.hosts[2].states.store.Shard(shard)
+	s, err := f.hosts[2].storage.states.store.Shard(shard)
 	require.NoError(f.t, err)
 	return s
 }
@@ -185,7 +186,7 @@ func (f switchFleet) stage(listed *store.Snapshot, s stateSwitch) stateSwitch {
 }
 
 func (f switchFleet) try(s stateSwitch) error {
-	_, err := f.hosts[2].switchState(within(f.t, patience), s)
+	_, err := f.hosts[2].runner.switchState(within(f.t, patience), s)
 	return err
 }
 
@@ -238,7 +239,7 @@ func TestSwitchedReplicaServesOthers(t *testing.T) {
 			s = f.stage(listed, s)
 			f.stop(1)
 			require.NoError(t, f.try(s))
-			record, err := f.hosts[2].raftLog.Load().GetSnapshot(shard, s.key.Replica)
+			record, err := f.hosts[2].engine.raftLog.Load().GetSnapshot(shard, s.key.Replica)
 			require.NoError(t, err)
 			require.Empty(t, record.Filepath)
 
@@ -275,20 +276,20 @@ func TestSwitchOfAMemberBornNonVoting(t *testing.T) {
 	f.awaitEqual(shard, 2)
 
 	first := func() uint64 {
-		log, err := f.hosts[1].nodeHost.GetLogReader(shard)
+		log, err := f.hosts[1].engine.nodeHost.GetLogReader(shard)
 		require.NoError(t, err)
 		first, _ := log.GetRange()
 		return first
 	}
 	before := first()
 	eventually(t, "the lister has a new record", func() bool {
-		f.hosts[1].recordWithoutCut(t.Context(), shard)
+		f.hosts[1].engine.recordWithoutCut(t.Context(), shard)
 		f.enqueue(f.hosts[1], shard)
 		marks, _ := f.hosts[1].LogMarks(shard)
 		return marks.Snapshot > a.index
 	})
 	require.Equal(t, before, first())
-	record, err := f.hosts[1].raftLog.Load().GetSnapshot(shard, f.replicaOn(shard, 1))
+	record, err := f.hosts[1].engine.raftLog.Load().GetSnapshot(shard, f.replicaOn(shard, 1))
 	require.NoError(t, err)
 	require.Equal(t, anchor{members: record.Membership}.encode(), anchor{members: a.members}.encode())
 	_, _, _, err = f.hosts[1].Listing(within(t, 50*time.Millisecond), shard, 1<<40)
@@ -331,7 +332,7 @@ func TestRefusedSwitchChangesNothing(t *testing.T) {
 		s := f.fetch(shard, false)
 		s.placed = func() { t.Errorf("%s: the state was placed", c.says) }
 		c.change(&s)
-		stopped, err := h.switchState(t.Context(), s)
+		stopped, err := h.runner.switchState(t.Context(), s)
 		require.ErrorContains(t, err, c.says)
 		require.Equal(t, c.stale, errors.Is(err, errStaleFetch), c.says)
 		require.Equal(t, c.stops, stopped > 0, c.says)
@@ -359,10 +360,10 @@ func TestSwitchBesideTheHostsOtherWork(t *testing.T) {
 	// The reconcile loop wants to start the stopped replica, and publishers go on.
 	publisher := f.publish(shard, f.hosts[1])
 	s, started := f.fetch(shard, true), make(chan error, 1)
-	p, _ := h.placement(shard)
+	p, _ := h.roster.Placement(shard)
 	r, _ := p.OnHost(2)
-	s.after = at(switchStopped, func() { go func() { started <- h.startReplica(p, r) }() })
-	stopped, err := h.switchState(t.Context(), s)
+	s.after = at(switchStopped, func() { go func() { started <- h.runner.start(p, r) }() })
+	stopped, err := h.runner.switchState(t.Context(), s)
 	require.NoError(t, errors.Join(err, <-started))
 	t.Logf("the replica was stopped for %v", stopped)
 	publisher.end()
@@ -378,7 +379,7 @@ func TestSwitchBesideTheHostsOtherWork(t *testing.T) {
 	f.awaitEqual(shard, 2)
 
 	// A stream has begun, whose directory the engine's start removes.
-	receive := h.inbound.chunks(func(raftpb.Chunk) bool { return true })
+	receive := h.transports.inbound.chunks(func(raftpb.Chunk) bool { return true })
 	chunk := raftpb.Chunk{ShardID: shard, ReplicaID: s.key.Replica, From: 1, Index: 99, ChunkCount: 9, FileSize: 1}
 	s = f.fetch(shard, true)
 	require.True(t, receive(chunk))
@@ -391,16 +392,16 @@ func TestSwitchBesideTheHostsOtherWork(t *testing.T) {
 	s.after = at(switchCommitted, func() {
 		err := f.hosts[1].DeleteQueue(within(t, patience), catalog.DeleteQueue{OperationID: 99, Name: "a"})
 		require.NoError(t, err)
-		eventually(t, "the deletion is known", func() bool { p, _ := h.placement(shard); return p.Deleted })
+		eventually(t, "the deletion is known", func() bool { p, _ := h.roster.Placement(shard); return p.Deleted })
 	})
 	require.Equal(t, code.NotReplica, f.refusedCode(f.try(s)))
 	eventually(t, "the replica is removed", func() bool {
-		return h.journal.Get(s.key).Removed || h.Catalog().Forgotten(shard)
+		return h.storage.journal.Get(s.key).Removed || h.Catalog().Forgotten(shard)
 	})
-	left, err := h.states.store.Shards()
+	left, err := h.storage.states.store.Shards()
 	require.NoError(t, err)
 	require.Equal(t, shards[1:], left)
-	_, logged := h.raftLog.Load().Marks(shard, s.key.Replica)
+	_, logged := h.engine.raftLog.Load().Marks(shard, s.key.Replica)
 	require.False(t, logged)
 
 	// The host closes.
@@ -410,7 +411,7 @@ func TestSwitchBesideTheHostsOtherWork(t *testing.T) {
 		go h.Close()
 		<-h.tasks.Context().Done()
 	})
-	_, err = h.switchState(context.Background(), s)
+	_, err = h.runner.switchState(context.Background(), s)
 	require.Equal(t, code.ShuttingDown, f.refusedCode(err))
 	f.stop(2)
 	f.start(2)

@@ -103,7 +103,7 @@ func (c *switchCrashes) resume(placed bool) {
 	c.start(2)
 	for _, s := range c.orders {
 		c.awaitRuns(s.key.Shard, 2)
-		require.Equal(c.t, !placed, slices.Contains(c.hosts[2].states.store.Staged(), s.key.Shard))
+		require.Equal(c.t, !placed, slices.Contains(c.hosts[2].storage.states.store.Staged(), s.key.Shard))
 		if !placed {
 			var err error
 			s.stage, err = c.stored(s.key.Shard).Stage()
@@ -196,14 +196,14 @@ func (c *switchCrashes) staysLost() {
 	c.start(1, 2) // A host gives its log up only while another copy answers. Without the witness nothing is rebuilt.
 	h := c.hosts[2]
 	for _, s := range c.orders {
-		eventually(c.t, "the replica is lost", func() bool { return h.journal.Get(s.key).Lost })
-		before, _ := h.raftLog.Load().Marks(s.key.Shard, s.key.Replica)
+		eventually(c.t, "the replica is lost", func() bool { return h.storage.journal.Get(s.key).Lost })
+		before, _ := h.engine.raftLog.Load().Marks(s.key.Shard, s.key.Replica)
 		var err error
 		s.stage, err = c.stored(s.key.Shard).Stage()
 		require.NoError(c.t, err)
 		s.whole, s.base = false, s.index // lets an empty stage pass too
 		require.ErrorIs(c.t, c.try(s), errLost)
-		after, _ := h.raftLog.Load().Marks(s.key.Shard, s.key.Replica)
+		after, _ := h.engine.raftLog.Load().Marks(s.key.Shard, s.key.Replica)
 		require.Equal(c.t, before, after)
 		_, runs := h.SelfReplica(s.key.Shard)
 		require.False(c.t, runs)

@@ -142,7 +142,7 @@ func (l *lagging) publish(messages, bodyBytes int) {
 func (l *lagging) outrunLog() {
 	l.t.Helper()
 	marks, _ := l.writer.LogMarks(l.shard)
-	log, err := l.writer.nodeHost.GetLogReader(l.shard)
+	log, err := l.writer.engine.nodeHost.GetLogReader(l.shard)
 	require.NoError(l.t, err)
 	for first := uint64(0); first <= marks.Last+1; first, _ = log.GetRange() {
 		l.publish(1, 1)
@@ -150,7 +150,7 @@ func (l *lagging) outrunLog() {
 }
 
 func (l *lagging) term() uint64 {
-	_, term := l.writer.ownLeader(l.shard)
+	_, term := l.writer.engine.ownLeader(l.shard)
 	return term
 }
 

@@ -7,6 +7,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/peer"
+
 	"github.com/lni/dragonboat/v4/config"
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
@@ -28,34 +32,51 @@ import (
 // once, and the shard goes on with leader and witness.
 //
 // Raft allows any message to be late, so holding one back changes nothing that it relies on.
-type transports struct{ h *RaftHost }
+type transports struct {
+	service
+	engine   *engine
+	disk     *disk
+	journal  *datadir.Journal
+	lineage  *ancestry
+	peers    *peer.Peers
+	roster   *roster.Roster
+	copies   *copies
+	sleep    *sleep
+	inbound  *stateReceiver
+	outbound *stateSender
+
+	certificates certificates
+}
 
 // Create implements config.TransportFactory.
 func (t *transports) Create(nhc config.NodeHostConfig, requests raftio.MessageHandler, chunks raftio.ChunkHandler) raftio.ITransport {
-	t.h.endings.connect(requests, nhc.GetDeploymentID())
-	gate := &gatekeeper{self: t.h.cfg.HostID, fleet: t.h.identity.Fleet, deployment: nhc.GetDeploymentID(), log: t.h.log}
-	requests = gate.messages(t.h.copies.readMarks(t.h.paceMessages(t.h.sleep.messages(requests))))
-	chunks = gate.chunks(t.h.inbound.chunks(t.h.copies.noteInstalls(chunks)))
+	t.engine.connect(requests, nhc.GetDeploymentID())
+	gate := &gatekeeper{self: t.cfg.HostID, fleet: t.roster.FleetName, deployment: nhc.GetDeploymentID(), log: t.log}
+	requests = gate.messages(t.copies.readMarks(t.paceMessages(t.sleep.messages(requests))))
+	chunks = gate.chunks(t.inbound.chunks(t.copies.noteInstalls(chunks)))
 	var wire raftnet.Wire
-	if t.h.cfg.TLS == nil {
-		wire = raftnet.NewPlain(nhc.GetListenAddress(), t.h.log, requests, chunks)
+	if t.cfg.TLS == nil {
+		wire = raftnet.NewPlain(nhc.GetListenAddress(), t.log, requests, chunks)
 	} else {
-		wire = raftnet.New(raftnet.Options{Listen: nhc.GetListenAddress(), TLS: t.h.cfg.TLS, Logger: t.h.log, CheckSource: t.h.checkSource, CheckTarget: t.h.checkTarget}, requests, chunks)
+		wire = raftnet.New(raftnet.Options{
+			Listen: nhc.GetListenAddress(), TLS: t.cfg.TLS, Logger: t.log,
+			CheckSource: t.certificates.checkSource, CheckTarget: t.certificates.checkTarget,
+		}, requests, chunks)
 	}
 	wire.SetScreen(gate.screen)
 	var under raftio.ITransport = wire
-	if t.h.cfg.Faults != nil {
-		under = t.h.cfg.Faults.Raft(t.h.cfg.HostID, under, t.h.book.hostAt)
+	if t.cfg.Faults != nil {
+		under = t.cfg.Faults.Raft(t.cfg.HostID, under, t.roster.Book().HostAt)
 	}
-	under = &signingTransport{under, t.h.identity.Fleet}
-	under = &greeting{under, t.h.book.onlyHostAt, t.h.sleep.pulses.batch}
-	under = &markingTransport{under, t.h.copies}
-	under = &reconnecting{ITransport: under, ctx: t.h.tasks.Context(), process: t.h.processAt}
-	t.h.sleep.pulses.transport, t.h.sleep.pulses.deployment = under, nhc.GetDeploymentID()
-	under = t.h.sender.Transport(under)
-	under = &stateTransport{under, t.h.outbound}
-	under = &holdingTransport{ITransport: under, h: t.h}
-	return &redialing{ITransport: under, ctx: t.h.tasks.Context(), process: t.h.processAt, now: time.Now, log: t.h.log}
+	under = &signingTransport{under, t.roster.FleetName}
+	under = &greeting{under, t.roster.Book().OnlyHostAt, t.sleep.pulses.batch}
+	under = &markingTransport{under, t.copies}
+	under = &reconnecting{ITransport: under, ctx: t.tasks.Context(), process: t.processAt}
+	t.sleep.pulses.transport, t.sleep.pulses.deployment = under, nhc.GetDeploymentID()
+	under = t.engine.sender.Transport(under)
+	under = &stateTransport{under, t.outbound}
+	under = &holdingTransport{ITransport: under, transports: t}
+	return &redialing{ITransport: under, ctx: t.tasks.Context(), process: t.processAt, now: time.Now, log: t.log}
 }
 
 // Validate implements config.TransportFactory.
@@ -63,17 +84,17 @@ func (t *transports) Validate(address string) bool { return checkAddress(0, "Raf
 
 // processAt names the process that has last reported from a Raft address; 0: none has. The name also changes when the
 // host is found again after its address has led elsewhere, so that all connections are dialled anew.
-func (h *RaftHost) processAt(address string) uint64 {
-	id, ok := h.book.hostAt(address)
-	if !ok || h.peers == nil {
+func (t *transports) processAt(address string) uint64 {
+	id, ok := t.roster.Book().HostAt(address)
+	if !ok {
 		return 0
 	}
-	return h.peers.Process(id) + h.peers.Detours(id)
+	return t.peers.Process(id) + t.peers.Detours(id)
 }
 
 type holdingTransport struct {
 	raftio.ITransport
-	h *RaftHost
+	transports *transports
 }
 
 // GetConnection implements raftio.ITransport.
@@ -82,12 +103,12 @@ func (t *holdingTransport) GetConnection(ctx context.Context, target string) (ra
 	if err != nil {
 		return nil, err
 	}
-	return newHoldingConn(t.h, conn), nil
+	return newHoldingConn(t.transports, conn), nil
 }
 
-func newHoldingConn(h *RaftHost, conn raftio.IConnection) *holdingConn {
-	c := &holdingConn{h: h, conn: conn, held: make(map[uint64][]raftpb.Message)}
-	c.ctx, c.cancel = context.WithCancel(h.tasks.Context())
+func newHoldingConn(t *transports, conn raftio.IConnection) *holdingConn {
+	c := &holdingConn{t: t, conn: conn, held: make(map[uint64][]raftpb.Message)}
+	c.ctx, c.cancel = context.WithCancel(t.tasks.Context())
 	return c
 }
 
@@ -99,7 +120,7 @@ var errConnClosed = errors.New("the connection is closed")
 // holdingConn is one connection. The engine uses it from one goroutine; what was held is sent from others, which end
 // with Close.
 type holdingConn struct {
-	h      *RaftHost
+	t      *transports
 	ctx    context.Context
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
@@ -125,10 +146,10 @@ func (c *holdingConn) Close() {
 
 // SendMessageBatch implements raftio.IConnection.
 func (c *holdingConn) SendMessageBatch(batch raftpb.MessageBatch) error {
-	if batch.Requests = c.h.withoutUnsaved(batch.Requests); len(batch.Requests) == 0 {
+	if batch.Requests = c.t.withoutUnsaved(batch.Requests); len(batch.Requests) == 0 {
 		return nil
 	}
-	c.h.sleep.sent(batch)
+	c.t.sleep.sent(batch)
 	if rest, some := c.hold(batch); some {
 		if len(rest) == 0 {
 			return nil
@@ -151,7 +172,7 @@ func (c *holdingConn) send(batch raftpb.MessageBatch) error {
 func (c *holdingConn) hold(batch raftpb.MessageBatch) (rest []raftpb.Message, some bool) {
 	for i := range batch.Requests {
 		m := &batch.Requests[i]
-		if m.Type != raftpb.Replicate || !c.h.toWitness(m) || !c.keep(m, batch) {
+		if m.Type != raftpb.Replicate || !c.t.toWitness(m) || !c.keep(m, batch) {
 			if some {
 				rest = append(rest, *m)
 			}
@@ -165,8 +186,8 @@ func (c *holdingConn) hold(batch raftpb.MessageBatch) (rest []raftpb.Message, so
 }
 
 // toWitness says whether a message goes to a witness.
-func (h *RaftHost) toWitness(m *raftpb.Message) bool {
-	p, ok := h.placement(m.ShardID)
+func (t *transports) toWitness(m *raftpb.Message) bool {
+	p, ok := t.roster.Placement(m.ShardID)
 	if !ok {
 		return false
 	}
@@ -182,7 +203,7 @@ func (c *holdingConn) keep(m *raftpb.Message, batch raftpb.MessageBatch) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	queued, waits := c.held[m.ShardID]
-	if !waits && c.h.copies.mayTell(m.ShardID, m.Term, lastOf(m)) {
+	if !waits && c.t.copies.mayTell(m.ShardID, m.Term, lastOf(m)) {
 		return false
 	}
 	if len(queued) >= maxHeld {
@@ -214,7 +235,7 @@ func (c *holdingConn) release(ctx context.Context, shard uint64) {
 		}
 		first := queued[0]
 		c.mu.Unlock()
-		c.h.copies.await(ctx, shard, first.Term, lastOf(&first), true)
+		c.t.copies.await(ctx, shard, first.Term, lastOf(&first), true)
 		c.pause(ctx, &first)
 		err := ctx.Err() // at the end of the host nothing is let go that still had to wait
 		if err == nil {
@@ -231,14 +252,14 @@ func (c *holdingConn) release(ctx context.Context, shard uint64) {
 
 // pause waits while a message's last entry needs no vote of the witness: enough other voters have it on disk.
 func (c *holdingConn) pause(ctx context.Context, m *raftpb.Message) {
-	p, _ := c.h.placement(m.ShardID)
+	p, _ := c.t.roster.Placement(m.ShardID)
 	voters := 0
 	for _, r := range p.Replicas {
 		if r.Votes() {
 			voters++
 		}
 	}
-	have := 1 + c.h.copies.voters(m.ShardID, m.Term, lastOf(m), func(id uint64) bool {
+	have := 1 + c.t.copies.voters(m.ShardID, m.Term, lastOf(m), func(id uint64) bool {
 		r, ok := p.Replica(queue.ReplicaID(id))
 		return ok && id != m.From && r.Votes()
 	})
@@ -265,9 +286,9 @@ func (c *holdingConn) take(shard uint64) raftpb.MessageBatch {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	queued := c.held[shard]
-	c.h.copies.tell(shard, queued[0].Term, lastOf(&queued[0]))
+	c.t.copies.tell(shard, queued[0].Term, lastOf(&queued[0]))
 	n := 1
-	for n < len(queued) && c.h.copies.mayTell(shard, queued[n].Term, lastOf(&queued[n])) {
+	for n < len(queued) && c.t.copies.mayTell(shard, queued[n].Term, lastOf(&queued[n])) {
 		n++
 	}
 	batch := c.like

@@ -42,8 +42,7 @@ func (r *recorder) lasts() (out []uint64) {
 // witnessed is a host, without an engine, in whose catalog copyShard has two full replicas and a witness.
 func witnessed(t *testing.T) *RaftHost {
 	t.Helper()
-	h := newRaftHost(Config{HostID: 1, Hosts: []HostSpec{{ID: 1}}})
-	t.Cleanup(h.tasks.Stop)
+	h := closedHost(t, Config{HostID: 1, Hosts: []HostSpec{{ID: 1}}})
 	s := catalog.NewState()
 	index := uint64(0)
 	apply := func(c catalog.Command) {
@@ -62,10 +61,10 @@ func witnessed(t *testing.T) *RaftHost {
 	c := &catalog.CreateQueue{OperationID: 1, Name: "q", Replicas: 2, Witnesses: 1}
 	c.Options.EnsureDefaults()
 	apply(c)
-	h.view.Store(s.Seal())
+	h.roster.Set(s.Seal())
 	leader := &running{shard: catalog.FirstQueueShard, id: 1}
 	leader.savedTerm.Store(1)
-	h.replicas.Store(leader.shard, leader)
+	h.engine.replicas.Store(leader.shard, leader)
 	return h
 }
 
@@ -83,7 +82,7 @@ func TestWitnessWaitsForTheOtherFullReplica(t *testing.T) {
 	}
 	report(10)
 	conn := &recorder{}
-	c := newHoldingConn(h, conn)
+	c := newHoldingConn(h.transports, conn)
 	defer c.Close()
 	send := func(ms ...raftpb.Message) { require.NoError(t, c.SendMessageBatch(raftpb.MessageBatch{Requests: ms})) }
 	sent := func() int { conn.mu.Lock(); defer conn.mu.Unlock(); return len(conn.sent) }
@@ -132,7 +131,7 @@ func TestHeldMessagesEndWithTheConnection(t *testing.T) {
 	shard := catalog.FirstQueueShard
 	h.copies.report(2, peer.CopyReport{Shard: shard, Replica: 2, Durable: 1, Term: 1, Applied: 1}, 1, 1)
 	conn := &recorder{}
-	c := newHoldingConn(h, conn)
+	c := newHoldingConn(h.transports, conn)
 	require.NoError(t, c.SendMessageBatch(raftpb.MessageBatch{Requests: []raftpb.Message{replicate(shard, 3, 1, 1)}}))
 	c.Close()
 	require.Empty(t, conn.lasts())

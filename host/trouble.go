@@ -16,18 +16,18 @@ import (
 
 // troubles knows which replicas of this host had to be stopped or are damaged (damage.go), and stops them.
 type troubles struct {
-	h    *RaftHost
+	service
+	engine      *engine
+	states      *states // nil on a witness host
+	wakeCatchUp task.Bell
+
+	stop func(shard uint64) // the runner's
+
 	wake task.Bell // a replica waits to be stopped
 
 	mu      sync.Mutex
 	stopped map[uint64]*trouble        // by shard
 	damages map[uint64]queue.ReplicaID // by shard
-}
-
-func newTroubles(h *RaftHost) *troubles {
-	return &troubles{
-		h: h, wake: task.NewBell(), stopped: map[uint64]*trouble{}, damages: map[uint64]queue.ReplicaID{},
-	}
 }
 
 // trouble is why a replica had to be stopped.
@@ -47,7 +47,7 @@ const restartPause = 5 * time.Second
 // stuck is called in an engine's goroutine that waits until the replica is stopped.
 func (t *troubles) stuck(shard uint64, why *trouble) {
 	why.until = time.Now().Add(restartPause)
-	if id, ok := t.h.SelfReplica(shard); ok && why.damaged {
+	if id, ok := t.engine.SelfReplica(shard); ok && why.damaged {
 		t.noteDamage(shard, id, why.err)
 	}
 	t.mu.Lock()
@@ -100,23 +100,25 @@ func (t *troubles) stopOne(shard uint64, why *trouble) {
 	fields := []zap.Field{event.Is("replica-stuck"), zap.Uint64("shard", shard), zap.Error(why.err), zap.String("evidence", why.evidence)}
 	switch {
 	case why.damaged:
-		t.h.log.Error("this replica's state is damaged: it is stopped until it is healed or rebuilt, or this host starts again", fields...)
+		t.log.Error("this replica's state is damaged: it is stopped until it is healed or rebuilt, or this host "+
+			"starts again", fields...)
 	case why.forGood:
-		t.h.log.Error("this replica cannot apply a committed entry: it is stopped until this host starts again, with a version that can", fields...)
+		t.log.Error("this replica cannot apply a committed entry: it is stopped until this host starts again, with a "+
+			"version that can", fields...)
 	default:
-		t.h.log.Error("this replica is stopped, and started again later", fields...)
+		t.log.Error("this replica is stopped, and started again later", fields...)
 	}
-	if id, ok := t.h.SelfReplica(shard); ok {
-		if err := t.h.nodeHost.StopReplica(shard, uint64(id)); err != nil {
-			t.h.log.Debug("replica not stopped", zap.Uint64("shard", shard), zap.Error(err))
+	if id, ok := t.engine.SelfReplica(shard); ok {
+		if err := t.engine.nodeHost.StopReplica(shard, uint64(id)); err != nil {
+			t.log.Debug("replica not stopped", zap.Uint64("shard", shard), zap.Error(err))
 		}
 	}
 	if shard == catalog.ShardID {
-		t.h.catalog.Release()
+		t.engine.catalogMachine.Release()
 	}
-	t.h.stopReplica(shard)
-	if why.forGood && t.h.cfg.OnPoisoned != nil {
-		t.h.cfg.OnPoisoned(shard, why.err)
+	t.stop(shard)
+	if why.forGood && t.cfg.OnPoisoned != nil {
+		t.cfg.OnPoisoned(shard, why.err)
 	}
 }
 

@@ -2,14 +2,12 @@ package host
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
-	"slices"
 
 	"go.uber.org/zap"
 
-	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
-	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -40,55 +38,37 @@ func (i *isolation) saved(key replicaKey) error {
 	return nil
 }
 
-// Proven tells that this host's replica has agreed with another replica at index. After an error an unproven replica
-// stays unproven.
-func (h *RaftHost) Proven(shard uint64, replica queue.ReplicaID, index uint64) error {
+// proven implements RaftHost.Proven.
+func (i *isolation) proven(shard uint64, replica queue.ReplicaID, index uint64) error {
 	key := replicaKey{Shard: shard, Replica: uint64(replica)}
-	lifted, err := h.isolation.lift(key, func(s Standing) bool { return s.Unproven && s.Index <= index })
+	lifted, err := i.lift(key, func(s Standing) bool { return s.Unproven && s.Index <= index })
 	if lifted {
-		h.log.Info("an unproven state agrees with the other replicas, and serves", event.Is("catch-up-proven"),
+		i.log.Info("an unproven state agrees with the other replicas, and serves", event.Is("catch-up-proven"),
 			zap.Uint64("shard", shard), zap.Uint64("replica", key.Replica), zap.Uint64("index", index))
 	}
 	return err
 }
 
-// Unproven returns the fleet's unproven replicas, by shard.
-func (h *RaftHost) Unproven() (out []peer.StandingReport) {
-	for _, all := range *h.isolation.table.Load() {
-		for _, s := range all {
-			if s.Unproven {
-				out = append(out, s)
-			}
+// guardRepair implements store.Options.GuardRepair. A repair may be false and leaves no wrong checksum, so each replica
+// in the block is unproven on disk before the repair is written.
+func (i *isolation) guardRepair(inBlock func(shard uint64) bool, repair func() error) (err error) {
+	var keys []replicaKey
+	var shards []uint64
+	for _, key := range i.journal.Begun() {
+		if i.roster.Present(key.Shard) == key && inBlock(key.Shard) {
+			keys, shards = append(keys, key), append(shards, key.Shard)
 		}
 	}
-	slices.SortFunc(out, compareStandings)
-	return out
-}
-
-// awaitsProof says whether a replica is unproven while a proven replica can serve in its place. A replica below the
-// fetched index cannot: it may need the unproven replica's state to catch up.
-func (h *RaftHost) awaitsProof(shard uint64, id queue.ReplicaID) bool {
-	all := h.isolation.of(shard)
-	if !all.of(id).Unproven {
-		return false
+	if i.cfg.OnRepair != nil {
+		defer i.cfg.OnRepair(shards)()
 	}
-	leader, _, _, _ := h.Leader(shard)
-	return slices.ContainsFunc(h.soundReplicas(shard), func(r catalog.Replica) bool {
-		applied, known := h.appliedAt(shard, r.HostID)
-		behind := known && applied < all.of(id).Index || h.farBehind(shard, r)
-		return !all.of(r.ID).Unproven && (!behind || !all.of(leader).Unproven)
-	})
-}
-
-// needsProof keeps the replica that a move takes out in service while a replica that stays awaits its proof.
-func (h *RaftHost) needsProof(m catalog.Move) error {
-	from, _ := h.hostOf(m.Shard, m.From)
-	for _, s := range h.isolation.of(m.Shard) {
-		id := queue.ReplicaID(s.Replica)
-		if !m.Undo && id != m.From && h.awaitsProof(m.Shard, id) && h.seemsToRun(m.Shard, id) &&
-			h.runs(m.Shard, m.From, from) {
-			return moveWaits(m, "the state of replica %d is not proven yet", id)
-		}
+	for _, key := range keys {
+		err = errors.Join(err, i.distrust(key))
+		i.log.Warn("a replica has keys in a block that is repaired, and is unproven until a round agrees",
+			event.Is("replica-repaired"), zap.Uint64("shard", key.Shard), zap.Uint64("replica", key.Replica))
 	}
-	return nil
+	if err != nil {
+		return err
+	}
+	return repair()
 }

@@ -13,8 +13,10 @@ import (
 // sends it again: after a power loss the voter would use that term for other entries, which the follower could not
 // tell from those that it has. A lone voter's commit index is limited to its disk, or the follower would apply an entry
 // whose index goes to another entry.
-func (h *RaftHost) withoutUnsaved(messages []raftpb.Message) []raftpb.Message {
-	unsaved := func(m raftpb.Message) bool { return m.Type == raftpb.Replicate && m.Term > h.savedTerm(m.ShardID) }
+func (t *transports) withoutUnsaved(messages []raftpb.Message) []raftpb.Message {
+	unsaved := func(m raftpb.Message) bool {
+		return m.Type == raftpb.Replicate && m.Term > t.engine.savedTerm(m.ShardID)
+	}
 	if slices.ContainsFunc(messages, unsaved) {
 		messages = slices.DeleteFunc(slices.Clone(messages), unsaved)
 	}
@@ -23,18 +25,18 @@ func (h *RaftHost) withoutUnsaved(messages []raftpb.Message) []raftpb.Message {
 		if m.Type != raftpb.Replicate {
 			continue
 		}
-		if p, ok := h.placement(m.ShardID); ok && p.Alone() {
-			m.Commit = min(m.Commit, h.durable(m.ShardID))
+		if p, ok := t.roster.Placement(m.ShardID); ok && p.Alone() {
+			m.Commit = min(m.Commit, t.engine.durable(m.ShardID))
 		}
 	}
 	return messages
 }
 
 // termsSaved takes the updates that the log has made durable.
-func (h *RaftHost) termsSaved(updates []raftpb.Update) {
+func (e *engine) termsSaved(updates []raftpb.Update) {
 	for i := range updates {
 		if u := &updates[i]; u.Term != 0 {
-			if v, ok := h.replicas.Load(u.ShardID); ok && uint64(v.(*running).id) == u.ReplicaID {
+			if v, ok := e.replicas.Load(u.ShardID); ok && uint64(v.(*running).id) == u.ReplicaID {
 				v.(*running).savedTerm.Store(u.Term)
 			}
 		}
@@ -43,20 +45,19 @@ func (h *RaftHost) termsSaved(updates []raftpb.Update) {
 
 // savedTerm is the last term that a shard's replica has saved since its start; 0 if the replica does not run. A leader
 // has always saved a term since its start.
-func (h *RaftHost) savedTerm(shard uint64) uint64 {
-	if v, ok := h.replicas.Load(shard); ok {
+func (e *engine) savedTerm(shard uint64) uint64 {
+	if v, ok := e.replicas.Load(shard); ok {
 		return v.(*running).savedTerm.Load()
 	}
 	return 0
 }
 
 // durable is the last index of a shard that this host has on disk; 0 if its replica does not run.
-func (h *RaftHost) durable(shard uint64) uint64 {
-	run, err := h.running(shard)
+func (e *engine) durable(shard uint64) uint64 {
+	run, err := e.running(shard)
 	if err != nil {
 		return 0
 	}
-	run.lastMu.Lock()
-	defer run.lastMu.Unlock()
-	return run.lastIndex
+	index, _ := run.last()
+	return index
 }

@@ -27,14 +27,14 @@ func TestLoneVoterSendsNothingOfAnUnsavedTerm(t *testing.T) {
 	f.joinSingle(catalog.HostWitness)
 	f.becomes(catalog.ShardID, 1, 2, 3)
 	f.stop(3)
-	eventually(t, "the witness is missed", func() bool { return !f.hosts[1].isAlive(3) })
+	eventually(t, "the witness is missed", func() bool { return !f.hosts[1].Reachable(3) })
 	f.change(&catalog.Replicate{Replicas: 2, Witnesses: 1})
 	f.change(&catalog.Reseat{Shard: shard, ToHost: 2})
 	eventually(t, "the replica runs", func() bool { _, ok := f.hosts[2].Reader(shard); return ok })
 	f.enqueue(f.hosts[1], shard)
 	f.equal(shard, 1, 2)
-	cfg := f.hosts[1].cfg
-	_, term := f.hosts[1].ownLeader(shard)
+	cfg := *f.hosts[1].cfg
+	_, term := f.hosts[1].engine.ownLeader(shard)
 	stamp, err := f.hosts[1].Stamp(shard)
 	require.NoError(t, err)
 	command, err := queue.EncodeCommand(nil, &queue.Retention{Stamp: stamp})
@@ -55,11 +55,11 @@ func TestLoneVoterSendsNothingOfAnUnsavedTerm(t *testing.T) {
 					return
 				}
 			}
-			if run, err := h.running(shard); err == nil { // for the next step
-				_, _ = h.nodeHost.Propose(run.session, command, time.Second)
+			if run, err := h.engine.running(shard); err == nil { // for the next step
+				_, _ = h.engine.nodeHost.Propose(run.session, command, time.Second)
 			}
 		}
-		h.sleep.steps.beforeSave.Store(&before)
+		h.engine.steps.beforeSave.Store(&before)
 	}
 	f.open(cfg)
 	eventually(t, "the new term is saved", saved.Load)

@@ -22,7 +22,7 @@ func TestCatalogVotersFollowTheFleet(t *testing.T) {
 	crashed := map[catalog.MoveEvent]bool{}
 	crash := make(chan uint64, 16)
 	f.beforeStart = func(h *RaftHost) {
-		h.beforeMoveReport = func(m catalog.Move, e catalog.MoveEvent) error {
+		beforeMoveReport(h, func(m catalog.Move, e catalog.MoveEvent) error {
 			mu.Lock()
 			defer mu.Unlock()
 			if m.Shard != catalog.ShardID || crashed[e] {
@@ -32,7 +32,7 @@ func TestCatalogVotersFollowTheFleet(t *testing.T) {
 			crash <- h.HostID()
 			<-h.tasks.Context().Done()
 			return errors.New("the host crashes here")
-		}
+		})
 	}
 	// until waits for a state, and starts the hosts again that crash meanwhile.
 	until := func(what string, reached func() bool) {
@@ -41,7 +41,7 @@ func TestCatalogVotersFollowTheFleet(t *testing.T) {
 			require.True(t, time.Now().Before(deadline), "%s: %v", what, f.any().Catalog().Moves())
 			select {
 			case id := <-crash:
-				cfg := f.hosts[id].cfg
+				cfg := *f.hosts[id].cfg
 				f.stop(id)
 				f.open(cfg)
 			case <-time.After(5 * time.Millisecond):

@@ -17,7 +17,8 @@ func TestLockDir(t *testing.T) {
 	l, err := LockDir(dir)
 	require.NoError(t, err)
 	_, err = LockDir(dir)
-	require.EqualError(t, err, "data directory "+dir+" is in use by another host of this process: stop that host, or use another data directory")
+	require.EqualError(t, err, "data directory "+dir+" is in use by another host of this process: stop that host, or "+
+		"use another data directory")
 	require.NoError(t, os.WriteFile(filepath.Join(dir, LockFile), []byte("4242\n"), 0o640))
 	_, err = LockDir(dir)
 	require.ErrorContains(t, err, "process 4242")

@@ -77,8 +77,8 @@ type appendFile interface {
 	Truncate(size int64) error
 }
 
-// OpenJournal reads the journal of a data directory, cuts a torn tail, and rewrites it in its shortest form. A start that
-// was under way when the last process ended counts against its replica only if that process panicked.
+// OpenJournal reads the journal of a data directory, cuts a torn tail, and rewrites it in its shortest form. A start
+// that was under way when the last process ended counts against its replica only if that process panicked.
 func OpenJournal(dir string, panicked bool) (*Journal, error) {
 	path := filepath.Join(dir, journalFile)
 	b, err := os.ReadFile(path)

@@ -1,0 +1,94 @@
+package host
+
+import (
+	"context"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// peerBackend is what the peer API asks its host. The peer API calls it only after wire.
+type peerBackend struct {
+	h       *RaftHost
+	encoded encodedView
+}
+
+var _ peer.Backend = (*peerBackend)(nil)
+
+func (b *peerBackend) Identity() peer.Identity {
+	h := b.h
+	id := peer.Identity{HostID: h.cfg.HostID, Fleet: h.storage.identity.Fleet()}
+	members := h.storage.identity.Members()
+	if len(members) == 0 {
+		members = h.cfg.catalogMembers()
+	}
+	for _, m := range members {
+		id.Members = append(id.Members, peer.Member{Replica: uint64(m.ID), HostID: m.HostID, Birth: uint8(m.Birth)})
+	}
+	return id
+}
+
+// Hosts are those of the catalog and of the list.
+func (b *peerBackend) Hosts() []uint64 { return b.h.roster.Others() }
+
+func (b *peerBackend) CatalogAfter(ctx context.Context, version uint64) (uint64, []byte) {
+	if err := b.h.roster.Await(ctx, version+1); err != nil {
+		return version, nil
+	}
+	v := b.h.Catalog()
+	return v.Version(), b.encoded.of(v)
+}
+
+func (b *peerBackend) ReadCatalog(ctx context.Context) (uint64, []byte, error) {
+	if !b.h.catalog.Holds() {
+		return 0, nil, notReplica(catalog.ShardID)
+	}
+	v, err := b.h.catalog.Read(ctx)
+	if err != nil {
+		return 0, nil, err
+	}
+	return v.Version(), b.encoded.of(v), nil
+}
+
+func (b *peerBackend) ProposeCatalog(ctx context.Context, command []byte) ([]byte, error) {
+	c, err := catalog.Decode(command)
+	if err != nil {
+		return nil, code.New(code.Malformed, "%v", err)
+	}
+	if command, err = b.h.joiner.Admit(ctx, c, command); err != nil {
+		return nil, err
+	}
+	r, err := b.h.catalog.ProposeHere(ctx, command)
+	if err != nil {
+		return nil, err
+	}
+	return catalog.EncodeResult(r), nil
+}
+
+func (b *peerBackend) Reports() ([]peer.ShardReport, uint64) {
+	return b.h.runner.reports(), b.h.Catalog().Version()
+}
+
+// Damaged also has the replicas that may be healed now, because a catalog leader of an older version rebuilds only
+// damaged replicas.
+func (b *peerBackend) Damaged() []peer.DamagedReplica {
+	list := b.h.Damaged()
+	for _, m := range b.h.planner.DueHeals(b.h.Catalog()) {
+		if m.FromHost == b.h.cfg.HostID {
+			list = append(list, peer.DamagedReplica{Shard: m.Shard, Replica: uint64(m.From)})
+		}
+	}
+	return list
+}
+
+func (b *peerBackend) CopiesReported(hostID uint64, reports []peer.CopyReport) {
+	b.h.copies.reported(hostID, reports)
+}
+
+func (b *peerBackend) CopiesFor(hostID uint64) []peer.CopyReport { return b.h.copies.ledBy(hostID) }
+func (b *peerBackend) CopiesEnded(hostID uint64)                 { b.h.copies.ended(hostID) }
+func (b *peerBackend) ConnectionLost(hostID uint64)              { b.h.endings.lost(hostID) }
+func (b *peerBackend) LowSpace() bool                            { return b.h.SpaceIsLow() }
+func (b *peerBackend) ClockRefused() bool                        { return b.h.clock.Skewed() }
+func (b *peerBackend) Refused(err error)                         { b.h.status.Refuse(err) }

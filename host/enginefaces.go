@@ -1,0 +1,117 @@
+package host
+
+import (
+	"context"
+
+	"github.com/lni/dragonboat/v4"
+	"github.com/lni/dragonboat/v4/raftpb"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/queue"
+)
+
+// What the engine is to the packages under internal, which know no dragonboat.
+
+// OwnLeader implements roster.Local.
+func (e *engine) OwnLeader(shard uint64) (queue.ReplicaID, uint64) { return e.ownLeader(shard) }
+
+// HostOf implements roster.Local.
+func (e *engine) HostOf(shard uint64, id queue.ReplicaID) (uint64, bool) {
+	return e.registry.HostOf(shard, uint64(id))
+}
+
+// Applied implements standing.Local.
+func (e *engine) Applied(shard uint64) (index uint64, runs bool) {
+	run, err := e.running(shard)
+	if err != nil {
+		return 0, false
+	}
+	return run.applied.Load(), true
+}
+
+// Withheld implements standing.Local.
+func (e *engine) Withheld(shard uint64) (withheld, runs bool) {
+	v, runs := e.replicas.Load(shard)
+	return runs && v.(*running).restraint.withheld.Load(), runs
+}
+
+// FirstIndex implements standing.Local.
+func (e *engine) FirstIndex(shard uint64) (uint64, error) {
+	own, _ := e.SelfReplica(shard)
+	return e.firstIndexOf(shard, uint64(own))
+}
+
+func (e *engine) firstIndexOf(shard, replica uint64) (first uint64, err error) {
+	err = e.readLog(shard, replica, func(log dragonboat.ReadonlyLogReader) error {
+		first, _ = log.GetRange()
+		return nil
+	})
+	return first, err
+}
+
+// Term implements flow.Log.
+func (e *engine) Term(shard, replica, index uint64) (term uint64, err error) {
+	err = e.readLog(shard, replica, func(r dragonboat.ReadonlyLogReader) error {
+		term, err = r.Term(index)
+		return err
+	})
+	return term, err
+}
+
+// Entries implements flow.Log.
+func (e *engine) Entries(shard, replica, first, last, maxBytes uint64) (entries []raftpb.Entry, err error) {
+	err = e.readLog(shard, replica, func(r dragonboat.ReadonlyLogReader) error {
+		if _, saved := r.GetRange(); saved >= first { // a lone voter commits an entry before it is saved
+			entries, err = r.Entries(first, min(last, saved)+1, maxBytes)
+			return err
+		}
+		return dragonboat.ErrInvalidRange
+	})
+	return entries, err
+}
+
+func (e *engine) readLog(shard, replica uint64, f func(dragonboat.ReadonlyLogReader) error) error {
+	if !e.gate.enter() {
+		return task.ShuttingDown()
+	}
+	defer e.gate.leave()
+	r, err := e.nodeHost.GetLogReader(shard)
+	if err != nil {
+		return err
+	}
+	if id, _ := e.SelfReplica(shard); uint64(id) != replica {
+		return notReplica(shard)
+	}
+	return f(r)
+}
+
+// catalogReplica implements roster.Replica.
+type catalogReplica struct{ engine *engine }
+
+func (c catalogReplica) FullID() (queue.ReplicaID, bool) {
+	v, _ := c.engine.replicas.Load(catalog.ShardID)
+	if run, ok := v.(*running); ok && !run.witness {
+		return run.id, true
+	}
+	return 0, false
+}
+
+func (c catalogReplica) View() *catalog.View { return c.engine.catalogMachine.View() }
+
+func (c catalogReplica) Propose(ctx context.Context, command []byte) ([]byte, error) {
+	timeout, err := c.engine.timeout(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p, err := c.engine.proposeAsync(catalog.ShardID, command, timeout)
+	if err != nil {
+		return nil, err
+	}
+	raw, err := p.wait(ctx)
+	return raw.Data, err
+}
+
+func (c catalogReplica) ReadIndex(ctx context.Context) error {
+	return c.engine.readIndex(ctx, catalog.ShardID)
+}

@@ -1,0 +1,62 @@
+package host
+
+import (
+	"time"
+
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/store"
+)
+
+// The methods of RaftHost that concern this host's disk.
+
+// SpaceIsLow says whether this host's disk is nearly full.
+func (h *RaftHost) SpaceIsLow() bool { return h.storage.disk.low.Load() }
+
+// LowSpace names a host of a shard's full replicas whose disk is nearly full; 0 if there is none that is heard of. What
+// adds to a shard must wait then, what takes away from it may go on (G9). A witness keeps no bodies and does not count.
+func (h *RaftHost) LowSpace(shard uint64) (hostID uint64) { return h.roster.LowSpace(shard) }
+
+// DiskReading reads the state of this host's disk, on a full host or a witness. It costs one statfs, and takes no lock
+// that a write or a sync holds. Safe for concurrent use, also after Close.
+func (h *RaftHost) DiskReading() DiskReading {
+	r := DiskReading{Low: h.SpaceIsLow()}
+	if u, err := h.storage.disk.usage(); err == nil && u.Total > 0 {
+		r.FreeBytes, r.TotalBytes = u.Free, u.Total
+	}
+	if l := h.engine.raftLog.Load(); l != nil {
+		r.SyncTime, r.SyncKnown = l.SyncTime()
+	}
+	return r
+}
+
+// StoreHealth says whether this host's store keeps up with its writers. It returns false on a witness host.
+func (h *RaftHost) StoreHealth() (store.Health, bool) {
+	if h.storage.states == nil {
+		return store.Health{}, false
+	}
+	return h.storage.states.store.Health(), true
+}
+
+// LiveBytes sums what this host's running full replicas store, as the byte quota counts it.
+func (h *RaftHost) LiveBytes() (n uint64) {
+	h.engine.replicas.Range(func(_, v any) bool {
+		if reader, ok := v.(*running).state.get(); ok {
+			u := queue.UsageOf(reader)
+			n += u.Bytes + u.OverheadBytes
+		}
+		return true
+	})
+	return n
+}
+
+// DiskReading describes the disk of a host's data directory at one moment.
+type DiskReading struct {
+	// FreeBytes is the space that this process may still use. Both sizes are 0 if the file system does not tell.
+	FreeBytes, TotalBytes uint64
+	// Low is the answer of SpaceIsLow.
+	Low bool
+	// SyncTime is the mean time of the Raft log's syncs of about the last minute, or the wait so far of a sync that
+	// hangs. SyncKnown is false if the log has not synced in that time, or is of a kind that does not measure.
+	SyncTime  time.Duration
+	SyncKnown bool
+}

@@ -1,0 +1,160 @@
+package host
+
+import (
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/forming"
+	"github.com/tierq/tierq/host/internal/hold"
+	"github.com/tierq/tierq/host/internal/moves"
+	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/standing"
+	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/queue"
+)
+
+// wire makes the parts of a host whose storage is open, and gives each part the parts that it uses. A part uses only
+// parts that are made before it. The few calls that go the other way are functions, which are set at the end.
+func wire(h *RaftHost, peerPort net.Listener) {
+	h.peers = newPeers(h, peerPort)
+	h.clock = newClock(h.cfg.WallClock, h.cfg.BootClock, h.peers.ClockOffsets)
+	h.clock.ahead = h.cfg.Ahead
+	h.clock.onSkew = func(refused bool) { logSkew(h.log, refused) }
+	wireFleet(h)
+	wireMessages(h)
+	wireReplicas(h)
+
+	h.engine.clock = h.clock
+	h.engine.use = h.sleep.use
+	h.engine.catalogMachine.OnPoison = func(err error) {
+		h.troubles.stuck(catalog.ShardID, &trouble{err: err, forGood: true})
+	}
+	h.standings.OwnDamaged = h.troubles.damaged
+	h.standings.AwaitsState = h.transports.outbound.awaitsState
+	h.transports.outbound.canFetch = h.catchUp.able
+	h.transports.inbound.onChunk = h.catchUp.streamArrives
+	h.troubles.stop = h.runner.stop
+	h.planner.HealsInPlace = h.catchUp.healsInPlace
+}
+
+// newPeers makes the peer API. It asks parts that do not exist yet, but only once wire has returned.
+func newPeers(h *RaftHost, port net.Listener) *peer.Peers {
+	var through func(uint64, http.RoundTripper) http.RoundTripper
+	if h.cfg.Faults != nil {
+		through = func(to uint64, rt http.RoundTripper) http.RoundTripper {
+			return h.cfg.Faults.Peer(h.cfg.HostID, to, rt)
+		}
+	}
+	certs := &certificates{h.cfg, h.storage.cache}
+	return peer.New(peer.Config{
+		HostID:       h.cfg.HostID,
+		Listener:     port,
+		Fleet:        h.storage.identity.Fleet,
+		Address:      h.storage.cache.Book().PeerAddress,
+		Wall:         h.cfg.WallClock,
+		Boot:         h.cfg.BootClock,
+		Backend:      &peerBackend{h: h},
+		Interval:     h.cfg.ReportInterval,
+		Silence:      h.cfg.Silence,
+		CommandLevel: catalog.LevelForget,
+		FormatLevel:  queue.MaxFormatLevel(),
+		Logger:       h.log,
+		Lineage:      h.storage.lineage,
+		TLS:          h.cfg.TLS,
+		Cert:         certs.checkHost,
+		SpareBytes:   h.storage.disk.Spare,
+		Standings:    func() []peer.StandingReport { return h.isolation.reports() },
+		OnStandings:  func() { h.isolation.poke() },
+		CatchUp:      func() peer.CatchUp { return h.catchUp.report() },
+		OnCatchUp:    func() { h.catchUp.poke() },
+		Pulsing:      func(hostID uint64) bool { return h.sleep.pulses.arrive(hostID) },
+		Through:      through,
+	})
+}
+
+// wireFleet makes the parts that know the fleet.
+func wireFleet(h *RaftHost) {
+	h.roster = roster.New(h.storage.cache, roster.Options{
+		Peers: h.peers, Local: h.engine, Disk: h.storage.disk, Silence: h.cfg.Silence, Uptime: h.tasks.Uptime,
+	})
+	h.catalog = roster.NewClient(h.roster, roster.ClientOptions{
+		Peers: h.peers, Replica: catalogReplica{h.engine}, Applied: h.engine.catalogApplied, Listed: h.cfg.listed(),
+		Timeout: h.cfg.ProposeTimeout, ReportInterval: h.cfg.ReportInterval,
+	})
+	h.joiner = &forming.Joiner{
+		Listed: h.cfg.listed(), FirstMembers: h.cfg.catalogMembers(), DataDir: h.cfg.DataDir,
+		Tick: h.cfg.RTT, ProposeTimeout: h.cfg.ProposeTimeout,
+		Log: h.log, Identity: h.storage.identity, Status: h.status, Roster: h.roster, Catalog: h.catalog,
+		Peers: h.peers, Wall: h.clock.Wall, Reconcile: h.reconcile,
+	}
+	h.standings = &standing.Table{Roster: h.roster, Local: h.engine, Peers: h.peers, MaxLag: h.cfg.farBehind()}
+}
+
+// wireMessages makes the parts that Raft's messages pass.
+func wireMessages(h *RaftHost) {
+	s, st := h.service, h.storage
+	h.copies = &copies{
+		service: s, engine: h.engine, peers: h.peers, roster: h.roster, standings: h.standings,
+	}
+	h.sleep = newSleep(s, h.engine, h.peers, h.roster, h.standings, h.copies)
+	h.endings = newEndings(s, h.engine, h.roster, h.standings, h.copies, h.peers)
+	h.handover = &handover{service: s, engine: h.engine, peers: h.peers, roster: h.roster, standings: h.standings}
+	logHolds, wakeCatchUp := &hold.Table{Lapse: 3*time.Second + probeTicks*h.cfg.RTT}, task.NewBell()
+	inbound := &stateReceiver{service: s, disk: st.disk, peers: h.peers, roster: h.roster}
+	outbound := &stateSender{
+		service: s, engine: h.engine, peers: h.peers, roster: h.roster, standings: h.standings, logHolds: logHolds,
+		wakeCatchUp: wakeCatchUp,
+	}
+	h.transports = &transports{
+		service: s, engine: h.engine, disk: st.disk, journal: st.journal, lineage: st.lineage, peers: h.peers,
+		roster: h.roster, copies: h.copies, sleep: h.sleep, inbound: inbound, outbound: outbound,
+		certificates: certificates{h.cfg, st.cache},
+	}
+}
+
+// wireReplicas makes the parts that start, repair and move replicas.
+func wireReplicas(h *RaftHost) {
+	s, st := h.service, h.storage
+	inbound, outbound := h.transports.inbound, h.transports.outbound
+	logHolds, wakeCatchUp := outbound.logHolds, outbound.wakeCatchUp
+	h.troubles = &troubles{
+		service: s, engine: h.engine, states: st.states, wakeCatchUp: wakeCatchUp,
+		wake: task.NewBell(), stopped: map[uint64]*trouble{}, damages: map[uint64]queue.ReplicaID{},
+	}
+	h.planner = &moves.Planner{
+		Log: h.log, Roster: h.roster, Standings: h.standings, Catalog: h.catalog,
+		CatalogPatience: h.cfg.CatalogPatience, CommandLevel: h.peers.CommandLevel, StateBytes: outbound.size,
+	}
+	h.isolation = &isolation{
+		service: s, engine: h.engine, disk: st.disk, journal: st.journal, peers: h.peers, roster: h.roster,
+		standings: h.standings, copies: h.copies, handover: h.handover, planner: h.planner, wakeCatchUp: wakeCatchUp,
+		verdicts: st.verdicts, wake: task.NewBell(), unsaved: map[replicaKey]bool{},
+	}
+	h.cutter = &logCutter{
+		service: s, engine: h.engine, disk: st.disk, peers: h.peers, roster: h.roster, logHolds: logHolds,
+	}
+	h.runner = &runner{
+		service: s, engine: h.engine, disk: st.disk, journal: st.journal, states: st.states, roster: h.roster,
+		standings: h.standings, copies: h.copies, sleep: h.sleep, endings: h.endings, inbound: inbound,
+		outbound: outbound, troubles: h.troubles, isolation: h.isolation, cutter: h.cutter,
+	}
+	h.catchUp = &catchUp{
+		service: s, engine: h.engine, disk: st.disk, journal: st.journal, states: st.states, peers: h.peers,
+		roster: h.roster, standings: h.standings, handover: h.handover, outbound: outbound, troubles: h.troubles,
+		isolation: h.isolation, runner: h.runner,
+		holds: logHolds, wake: wakeCatchUp, turns: make(chan struct{}, statesAtOnce),
+	}
+	mover := &moves.Mover{
+		Log: h.log, Roster: h.roster, Standings: h.standings, Catalog: h.catalog, OnLeave: h.cfg.OnLeave,
+		Shards: ledShards{h.engine, h.copies, h.handover, outbound},
+	}
+	h.reconciler = &reconciler{
+		service: s, status: h.status, engine: h.engine, journal: st.journal, roster: h.roster, catalog: h.catalog,
+		standings: h.standings, copies: h.copies, troubles: h.troubles, planner: h.planner, isolation: h.isolation,
+		runner: h.runner, catchUp: h.catchUp, mover: mover,
+		slots: make(chan struct{}, itemsAtOnce), items: make(map[uint64]*item),
+	}
+}

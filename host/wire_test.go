@@ -1,0 +1,87 @@
+package host
+
+import (
+	"context"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/moves"
+)
+
+// closedHost has all parts of a host, but no files, no ports and no Raft engine.
+func closedHost(t *testing.T, cfg Config) *RaftHost {
+	cfg.EnsureDefaults()
+	h := newRaftHost(cfg)
+	t.Cleanup(h.tasks.Stop)
+	wire(h, nil)
+	return h
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// beforeMoveReport lets a test keep the report of a move's step from the catalog, as a crash would.
+func beforeMoveReport(h *RaftHost, before func(catalog.Move, catalog.MoveEvent) error) {
+	h.reconciler.mover.Catalog = hookedCatalog{h.catalog, func(r *catalog.MoveReport) error {
+		return before(catalog.Move{Shard: r.Shard, To: r.To}, r.Event)
+	}}
+}
+
+type hookedCatalog struct {
+	moves.Catalog
+	before func(*catalog.MoveReport) error
+}
+
+func (c hookedCatalog) Change(ctx context.Context, command catalog.Command) (catalog.Result, error) {
+	if err := c.before(command.(*catalog.MoveReport)); err != nil {
+		return catalog.Result{}, err
+	}
+	return c.Catalog.Change(ctx, command)
+}
+
+// A field that wire forgets is nil, and would panic only when a rare path uses it.
+func TestEveryPartIsWired(t *testing.T) {
+	f := newTestFleet(t, 2, 1)
+	h, err := Open(f.config(1))
+	require.NoError(t, err)
+	defer func() { require.NoError(t, h.Close()) }()
+
+	optional := []string{"CacheOptions.OnChange", "Mover.OnLeave", "Clock.ahead", "reconciler.beforeRemovedReport"}
+	isPart := func(typ reflect.Type) bool {
+		name, ours := strings.CutPrefix(typ.PkgPath(), reflect.TypeFor[RaftHost]().PkgPath())
+		packages := []string{"", "/internal/roster", "/internal/forming", "/internal/standing", "/internal/moves"}
+		return ours && slices.Contains(packages, name) && typ != reflect.TypeFor[Config]()
+	}
+	seen := map[reflect.Type]bool{}
+	var walk func(v reflect.Value)
+	walk = func(v reflect.Value) {
+		for v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
+			v = v.Elem()
+		}
+		if v.Kind() != reflect.Struct || !isPart(v.Type()) || seen[v.Type()] {
+			return
+		}
+		seen[v.Type()] = v.Type() != reflect.TypeFor[service]() // each part has its own copy
+		for field, value := range v.Fields() {
+			name := v.Type().Name() + "." + field.Name
+			switch value.Kind() {
+			case reflect.Pointer, reflect.Interface, reflect.Func, reflect.Chan:
+				require.False(t, value.IsNil() && !slices.Contains(optional, name) && field.Name != "refusal", name)
+			}
+			walk(value)
+		}
+	}
+	walk(reflect.ValueOf(h))
+	require.True(t, seen[reflect.TypeFor[moves.Mover]()], "the walk reaches the parts of parts")
+}
