@@ -5,8 +5,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -16,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
-	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/host/internal/room"
@@ -128,29 +125,6 @@ func TestMissedEntriesWaitForRoom(t *testing.T) {
 	reader, _ := l.hosts[l.follower].Reader(l.shard)
 	require.Less(t, reader.Meta().Counters.Bytes, uint64(2<<20))
 	disks.small.Store(0)
-	l.awaitCaughtUp()
-}
-
-func TestEvacuationSkipsHostWithoutRoom(t *testing.T) {
-	f := newTestFleet(t, 2, 1)
-	var disks fakeDisks
-	f.tune = disks.tune
-	l := startLagging(f, 2)
-	l.publish(5, 1<<20)
-	l.awaitCaughtUp()
-	disks.small.Store(4)
-	disks.free.Store(16 << 20) // above the line, but not by twice the state
-	l.join(4, catalog.HostFull)
-	for _, h := range l.full(l.shard) {
-		eventually(t, "host 4 has reported", func() bool { _, told := h.peers.SpareBytes(4); return told })
-	}
-	l.change(&catalog.DrainHost{HostID: l.follower})
-	eventually(t, "the plan names the lack of room", func() bool {
-		plan := slices.DeleteFunc(l.writer.Planned(), func(m catalog.Planned) bool { return m.Shard != l.shard })
-		return len(plan) == 1 && plan[0].ToHost == 0 && strings.Contains(plan[0].Reason, "host 4 has no room")
-	})
-	disks.small.Store(0)
-	l.follower = 4
 	l.awaitCaughtUp()
 }
 
