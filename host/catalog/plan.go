@@ -155,6 +155,8 @@ func (v *View) choose(load map[uint64]int, p Placement, m *Planned, alive func(u
 		}
 		seen++
 		switch refused := v.d.mayTake(load, p, from, h.ID); {
+		case slices.ContainsFunc(p.Seats(), func(r Replica) bool { return r.HostID == h.ID }):
+			m.Reason = fmt.Sprintf("host %d holds a replica of the shard: let another %v host join", h.ID, role)
 		case refused != nil:
 			m.Reason = refused.detail
 		case !alive(h.ID):
