@@ -147,6 +147,7 @@ func (b *outageBirths) whole(other uint64) {
 // TestAbsentHostReturnsAtEachStepOfABirth: host 2 starts its replicas while it cannot reach the only full replica that
 // has data. It leads no shard that had a leader, with the first log of this version or that of a release.
 func TestAbsentHostReturnsAtEachStepOfABirth(t *testing.T) {
+	t.Parallel()
 	for _, entries := range []int{2, 3} {
 		t.Run(fmt.Sprint(entries, " entries"), func(t *testing.T) {
 			b := bornInAnOutage(t)

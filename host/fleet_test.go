@@ -2,9 +2,11 @@ package host
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"sync"
 	"testing"
 	"time"
@@ -153,7 +155,12 @@ func (f *testFleet) settled(shard uint64) {
 	}
 }
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+// TestMain runs more fleets at once than there are cores, because fleets mostly wait. A -parallel flag overrides that.
+func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "5")
+	debug.SetGCPercent(200)
+	goleak.VerifyTestMain(m)
+}
 
 func TestFleetForms(t *testing.T) {
 	for _, layout := range []struct{ full, witnesses, members int }{{2, 1, 3}, {3, 0, 3}, {3, 2, 3}, {2, 0, 2}} {

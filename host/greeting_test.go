@@ -54,6 +54,7 @@ func newStaleName(t *testing.T, address, to string) *staleName {
 
 // Host 2 restarts while its addresses lead to a wrong host. Once they are right, the fleet becomes whole by itself.
 func TestAddressLeadsElsewhereForAWhile(t *testing.T) {
+	t.Parallel()
 	for _, wrong := range []string{"host", "host at the Raft port only", "fleet"} {
 		t.Run("another "+wrong, func(t *testing.T) {
 			f := newTestFleet(t, 2, 1)

@@ -37,6 +37,7 @@ func awaitMore(t *testing.T, what string, count *atomic.Int64, more int64) {
 
 // TestStalledFollowerDoesNotStopPublishes writes more than the engine's memory limit past a stalled follower.
 func TestStalledFollowerDoesNotStopPublishes(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		full     int
 		installs bool

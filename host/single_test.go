@@ -34,6 +34,7 @@ func (f *testFleet) joinSingle(third catalog.HostRole) {
 }
 
 func TestSingleServerGrows(t *testing.T) {
+	t.Parallel()
 	for third, layout := range map[catalog.HostRole]catalog.Replicate{
 		catalog.HostWitness: {Replicas: 2, Witnesses: 1}, catalog.HostFull: {Replicas: 3},
 	} {
