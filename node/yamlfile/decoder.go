@@ -111,7 +111,7 @@ func (d *decoder) mapping(n *yaml.Node, path string, out reflect.Value, done map
 		switch field := fieldOf(out, name); {
 		case isNull(k):
 		case !field.IsValid() && k.ShortTag() != "!!merge":
-			d.noteUnknown(name, key, line, out.Type())
+			d.noteUnknown(name, key, line, out)
 		case lines[name] != 0:
 			d.note(Wrong, line, key, fmt.Sprintf("the key is already defined at line %d: keep one", lines[name]))
 		case !field.IsValid():
@@ -163,24 +163,45 @@ func keyOf(f reflect.StructField) string {
 	return ""
 }
 
+// moreKeys is a pointer to a struct that has keys beside those of its fields.
+type moreKeys interface {
+	YAMLKeys() []string
+	// YAMLValue returns a pointer to the variable of a key, the same at each call; nil for an unknown key.
+	YAMLValue(key string) any
+}
+
+func keysOf(v reflect.Value) (keys []string) {
+	for f := range v.Type().Fields() {
+		if key := keyOf(f); key != "" {
+			keys = append(keys, key)
+		}
+	}
+	if more, ok := v.Addr().Interface().(moreKeys); ok {
+		keys = append(keys, more.YAMLKeys()...)
+	}
+	return keys
+}
+
 func fieldOf(v reflect.Value, key string) reflect.Value {
 	for i := range v.NumField() {
 		if key != "" && keyOf(v.Type().Field(i)) == key {
 			return v.Field(i)
 		}
 	}
+	if more, ok := v.Addr().Interface().(moreKeys); ok {
+		return reflect.Indirect(reflect.ValueOf(more.YAMLValue(key)))
+	}
 	return reflect.Value{}
 }
 
 var separators = strings.NewReplacer("_", "", "-", "", " ", "")
 
-func (d *decoder) noteUnknown(name, key string, line int, in reflect.Type) {
+func (d *decoder) noteUnknown(name, key string, line int, in reflect.Value) {
 	fix := fmt.Sprintf("remove it or correct its name (%s lists the keys)", d.format.Page)
-	for f := range in.Fields() {
-		known := keyOf(f)
-		if known != "" && strings.EqualFold(separators.Replace(name), separators.Replace(known)) {
+	for _, known := range keysOf(in) {
+		if strings.EqualFold(separators.Replace(name), separators.Replace(known)) {
 			fix = "write " + known
-		} else if outer, _, dotted := strings.Cut(name, "."); dotted && known != "" && outer == known {
+		} else if outer, _, dotted := strings.Cut(name, "."); dotted && outer == known {
 			fix = fmt.Sprintf("indent the rest of the key below `%s:`", known)
 		}
 	}

@@ -11,6 +11,9 @@
 //	struct         a mapping of known keys
 //	pointer        nil if the key is left out or null
 //
+// A struct can take more keys from a table. Its pointer then has the methods YAMLKeys() []string, and
+// YAMLValue(key string) any, which returns a pointer to the key's variable, or nil for an unknown key.
+//
 // Quotes change nothing. Anchors and merge keys work, and a key that begins with x- is skipped, so it can hold anchors.
 // Any scalar may hold ${NAME}, ${NAME:-default}, and $${ for a literal ${. Variables are filled in after the parse, so
 // a value never becomes structure. A file has at most 1,000,000 keys and values, with those that aliases stand for.
