@@ -38,16 +38,12 @@ func addCompletionCommand(root *cobra.Command) {
 }
 
 // flagWords are the values of the flags that take one of a few words.
-var flagWords = map[string][]string{
-	"ordering":   {"none", "key"},
-	"overflow":   {"reject", "drop-oldest"},
-	"durability": {"available", "strict"},
-	"mode":       {"work", "log"},
-	"output":     {"body", "json"},
-	"start":      {"earliest", "latest"},
-	"role":       {"produce", "consume", "admin", "operator"},
-	"log":        {"debug", "info", "warn", "error"},
-}
+var flagWords = withOptionWords(map[string][]string{
+	"output": {"body", "json"},
+	"start":  {"earliest", "latest"},
+	"role":   {"produce", "consume", "admin", "operator"},
+	"log":    {"debug", "info", "warn", "error"},
+})
 
 // A nameLister asks the fleet for names. args are the arguments that were typed before.
 type nameLister func(ctx context.Context, c *client.Client, args []string) ([]string, error)

@@ -90,7 +90,6 @@ func groupCreate(a *app) *cobra.Command {
 	}
 	f := c.Flags()
 	f.StringVar(&start, "start", "earliest", "earliest, latest, address:N, or time:RFC3339")
-	f.BoolVar(&cfg.Paused, "paused", false, "hand out nothing yet")
 	f.Uint64Var(&home, "home", 0, "host that serves the group (default: the fleet chooses)")
 	policy.add(c)
 	return c

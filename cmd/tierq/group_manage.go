@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/definitions"
 	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -182,7 +182,6 @@ func groupLag(a *app) *cobra.Command {
 
 func groupConfigure(a *app) *cobra.Command {
 	var policy policyFlags
-	var paused bool
 	c := &cobra.Command{
 		Use:   "configure QUEUE GROUP",
 		Short: "change a group's policy; without flags, show it",
@@ -203,7 +202,6 @@ func groupConfigure(a *app) *cobra.Command {
 				wanted := func(have *tierqv1.Group) *tierqv1.GroupConfig {
 					want := proto.CloneOf(have.Config)
 					policy.apply(want)
-					whenGiven(cmd, "paused", &want.Paused, paused)
 					return want
 				}
 				changes := func(have *tierqv1.Group) bool {
@@ -217,15 +215,16 @@ func groupConfigure(a *app) *cobra.Command {
 					}
 					for _, d := range cleared {
 						a.complain(fmt.Sprintf("--%s is cleared, because it would override --%s",
-							flagOf(d.Option).name, flagOf(d.Overrides).name))
+							definitions.Find(d.Option).Flag(), definitions.Find(d.Overrides).Flag()))
 					}
 				}
-				return a.printOptions(policyTable(g))
+				t := newTable("GROUP", "CONFIG_VERSION")
+				t.add(g.Name, g.ConfigVersion)
+				return a.printOptions(withOptionColumns(t, g.Config))
 			})
 		},
 	}
 	policy.add(c)
-	c.Flags().BoolVar(&paused, "paused", false, "hand out nothing; --paused=false resumes")
 	c.Flags().String("start", "", "refused: see tierq group reset")
 	c.Flags().Uint64("home", 0, "refused: see tierq group move")
 	return c
@@ -259,20 +258,4 @@ func findGroup(ctx context.Context, c *client.Client, queue, name string) (*tier
 		}
 	}
 	return nil, code.New(code.UnknownGroup, "%s", advice.NoGroup("", queue, name))
-}
-
-func policyTable(g *tierqv1.Group) *table {
-	c := g.Config
-	var delays []string
-	for _, d := range c.GetDelaysMs() {
-		delays = append(delays, strconv.FormatUint(d, 10))
-	}
-	t := newTable("GROUP", "CONFIG_VERSION", "PAUSED", "LEASE_MS", "MAX_ATTEMPTS", "BACKOFF_MS", "BACKOFF_FACTOR", "BACKOFF_CAP_MS", "JITTER_PERMILLE", "DELAYS_MS",
-		"MAX_IN_FLIGHT", "MAX_IN_FLIGHT_PER_CONSUMER", "SINGLE_ACTIVE_CONSUMER", "RECORD_AFTER_MS", "DEAD_LETTER_QUEUE",
-		"KEY_BATCHES", "UNLIMITED_ATTEMPTS", "DEAD_AT_RECEIVE", "FAIR")
-	t.add(g.Name, g.ConfigVersion, c.GetPaused(), c.GetLeaseMs(), c.GetMaxAttempts(), c.GetBackoffBaseMs(), float64(c.GetBackoffFactorPermille())/1000,
-		c.GetBackoffCapMs(), c.GetJitterPermille(), strings.Join(delays, ","), c.GetMaxInFlight(), c.GetMaxInFlightPerConsumer(), c.GetSingleActiveConsumer(),
-		c.GetRecordAfterMs(), c.GetDeadLetterQueue(),
-		c.GetKeyBatches(), c.GetUnlimitedAttempts(), c.GetDeadAtReceive(), c.GetFair())
-	return t
 }

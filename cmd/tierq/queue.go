@@ -1,13 +1,13 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/definitions"
 	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -22,10 +22,9 @@ func queueCommand(a *app) *cobra.Command {
 
 func queueCreate(a *app) *cobra.Command {
 	var (
-		req      tierqv1.CreateQueueRequest
-		opts     tierqv1.QueueOptions
-		ordering string
-		options  queueFlags
+		req     tierqv1.CreateQueueRequest
+		opts    tierqv1.QueueOptions
+		options optionFlags[*tierqv1.QueueOptions]
 	)
 	c := &cobra.Command{
 		Use:   "create NAME",
@@ -35,7 +34,7 @@ func queueCreate(a *app) *cobra.Command {
 			"`tierq queue configure` changes the queue.",
 		Args: queueArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := cmp.Or(choose("ordering", ordering, "none", "key", &opts.Ordering), options.check()); err != nil {
+			if err := options.check(); err != nil {
 				return err
 			}
 			options.apply(&opts)
@@ -54,7 +53,6 @@ func queueCreate(a *app) *cobra.Command {
 	f.Uint32Var(&req.Replicas, "replicas", 0,
 		"full replicas: 2 with one witness, 3, or 5; 1 on a single server (default: what the fleet can hold)")
 	f.Uint32Var(&req.Witnesses, "witnesses", 0, "witness replicas")
-	f.StringVar(&ordering, "ordering", "none", "none, or key: one message of a key at a time, in order")
 	options.add(c)
 	return c
 }
@@ -107,19 +105,9 @@ func queueList(a *app) *cobra.Command {
 	return c
 }
 
-func orderingName(o *tierqv1.QueueOptions) string {
-	if o.GetOrdering() == tierqv1.Ordering_ORDERING_KEY {
-		return "key"
-	}
-	return "none"
-}
+func orderingName(o *tierqv1.QueueOptions) string { return definitions.Find("ordering").Text(o) }
 
-func durabilityName(o *tierqv1.QueueOptions) string {
-	if o.GetDurability() == tierqv1.Durability_DURABILITY_STRICT {
-		return "strict"
-	}
-	return "available"
-}
+func durabilityName(o *tierqv1.QueueOptions) string { return definitions.Find("durability").Text(o) }
 
 func queueDescribe(a *app) *cobra.Command {
 	return &cobra.Command{

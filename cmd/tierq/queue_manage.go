@@ -67,7 +67,7 @@ func queueSwitch(a *app, use, short string, do func(*client.Client, context.Cont
 }
 
 func queueConfigure(a *app) *cobra.Command {
-	var options queueFlags
+	var options optionFlags[*tierqv1.QueueOptions]
 	var layout layoutFlags
 	c := &cobra.Command{
 		Use:   "configure QUEUE",
@@ -93,27 +93,13 @@ func queueConfigure(a *app) *cobra.Command {
 						return err
 					}
 				}
-				return a.printOptions(optionsTable(q))
+				t := newTable("QUEUE", "VERSION")
+				t.add(q.Name, q.Options.GetVersion())
+				return a.printOptions(withOptionColumns(t, q.Options))
 			})
 		},
 	}
 	layout.add(c)
 	options.add(c)
 	return c
-}
-
-func optionsTable(q *tierqv1.Queue) *table {
-	o := q.Options
-	mode, overflow := "work", "reject"
-	if o.GetMode() == tierqv1.QueueMode_QUEUE_MODE_LOG {
-		mode = "log"
-	}
-	if o.GetOverflow() == tierqv1.Overflow_OVERFLOW_DROP_OLDEST {
-		overflow = "drop-oldest"
-	}
-	t := newTable("QUEUE", "VERSION", "PAUSED", "MODE", "ORDERING", "OVERFLOW", "DURABILITY", "MAX_BODY_BYTES", "MAX_BYTES", "MAX_MESSAGES", "TTL_MS",
-		"MAX_DELAY_MS", "RETAIN_MS", "RETAIN_BYTES", "RETAIN_MESSAGES", "DEDUP_MS", "STRICT_SEQUENCE")
-	t.add(q.Name, o.GetVersion(), o.GetPaused(), mode, orderingName(o), overflow, durabilityName(o), o.GetMaxBodyBytes(), o.GetMaxBytes(), o.GetMaxMessages(),
-		o.GetTtlMs(), o.GetMaxDelayMs(), o.GetRetainMs(), o.GetRetainBytes(), o.GetRetainMessages(), o.GetDedupMs(), o.GetStrictSequence())
-	return t
 }

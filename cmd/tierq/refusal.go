@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/definitions"
 	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/notation"
 	"github.com/tierq/tierq/queue"
@@ -70,47 +71,30 @@ func withFittingAdvice(c *cobra.Command, line string) string {
 	return strings.Replace(line, found[0], look, 1)
 }
 
-// optionFlag is the flag that sets an option, and the way in which the flag writes the option's numbers.
-type optionFlag struct {
-	name   string
-	format func(uint64) string
-}
-
-// optionFlags are found by the name of a field, in lower case and without underscores.
-var optionFlags = map[string]optionFlag{
-	"maxbodybytes":           {"max-body-bytes", notation.FormatSize},
-	"maxbytes":               {"max-bytes", notation.FormatSize},
-	"maxmessages":            {"max-messages", formatCount},
-	"ttlms":                  {"ttl", formatMillis},
-	"maxdelayms":             {"max-delay", formatMillis},
-	"retainms":               {"retain-age", formatMillis},
-	"retainbytes":            {"retain-bytes", notation.FormatSize},
-	"retainmessages":         {"retain-messages", formatCount},
-	"dedupms":                {"dedup-window", formatMillis},
-	"strictsequence":         {"strict-sequence", formatCount},
-	"mode":                   {"mode", formatCount},
-	"partitions":             {"partitions", formatCount},
-	"leasems":                {"lease", formatMillis},
-	"maxattempts":            {"max-attempts", formatCount},
-	"backoffbasems":          {"backoff", formatMillis},
-	"backofffactorpermille":  {"backoff-factor", formatPer(1000)},
-	"backoffcapms":           {"backoff-cap", formatMillis},
-	"jitterpermille":         {"jitter", formatPer(10)},
-	"delaysms":               {"delays", formatMillis},
-	"maxinflight":            {"max-in-flight", formatCount},
-	"maxinflightperconsumer": {"max-in-flight-per-consumer", formatCount},
-	"singleactiveconsumer":   {"single-active-consumer", formatCount},
-	"recordafterms":          {"record-after", formatMillis},
-	"deadletterqueue":        {"dead-letter-queue", formatCount},
-	"keybatches":             {"key-batches", formatCount},
-	"unlimitedattempts":      {"unlimited-attempts", formatCount},
-	"deadatreceive":          {"dead-at-receive", formatCount},
-	"fair":                   {"fair", formatCount},
-}
-
 // flagOf finds the flag of a field as Go or the API spells it. The name is empty if there is no such flag.
-func flagOf(field string) optionFlag {
-	return optionFlags[strings.ToLower(strings.ReplaceAll(field, "_", ""))]
+func flagOf(field string) (name string, unit definitions.Unit) {
+	if o := definitions.Find(field); o != nil {
+		return o.Flag(), o.Unit
+	}
+	if strings.EqualFold(field, "Partitions") { // The hosts check this number with the options.
+		return "partitions", definitions.Plain
+	}
+	return "", definitions.Plain
+}
+
+// formatIn writes a number of the API as a flag of that unit takes it.
+func formatIn(unit definitions.Unit, n uint64) string {
+	switch unit {
+	case definitions.Bytes:
+		return notation.FormatSize(n)
+	case definitions.Millis, definitions.Lease:
+		return formatMillis(n)
+	case definitions.Factor:
+		return strconv.FormatFloat(float64(n)/1000, 'f', -1, 64)
+	case definitions.Percent:
+		return strconv.FormatFloat(float64(n)/10, 'f', -1, 64)
+	}
+	return formatCount(n)
 }
 
 func formatCount(n uint64) string { return strconv.FormatUint(n, 10) }
@@ -120,10 +104,6 @@ func formatMillis(ms uint64) string {
 		return formatCount(ms) + "ms"
 	}
 	return notation.FormatDuration(time.Duration(ms) * time.Millisecond)
-}
-
-func formatPer(unit float64) func(uint64) string {
-	return func(n uint64) string { return strconv.FormatFloat(float64(n)/unit, 'f', -1, 64) }
 }
 
 var (
@@ -139,16 +119,16 @@ var (
 func withFlagNames(c *cobra.Command, line string) string {
 	return fieldAndValues.ReplaceAllStringFunc(line, func(match string) string {
 		part := fieldAndValues.FindStringSubmatch(match)
-		flag := flagOf(part[1])
-		if c.Flags().Lookup(flag.name) == nil {
+		flag, unit := flagOf(part[1])
+		if c.Flags().Lookup(flag) == nil {
 			return match
 		}
 		if strings.HasPrefix(match, "length of ") {
-			return "length of --" + flag.name + part[2]
+			return "length of --" + flag + part[2]
 		}
-		return "--" + flag.name + digits.ReplaceAllStringFunc(part[2], func(number string) string {
+		return "--" + flag + digits.ReplaceAllStringFunc(part[2], func(number string) string {
 			if n, err := strconv.ParseUint(number, 10, 64); err == nil {
-				return flag.format(n)
+				return formatIn(unit, n)
 			}
 			return number
 		})

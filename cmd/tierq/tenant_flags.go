@@ -105,3 +105,10 @@ func (a *app) quotaCommand(c *cobra.Command, show func(*table) error,
 	})
 	return c
 }
+
+// whenGiven sets a field to its flag's value if the flag was given.
+func whenGiven[T any](c *cobra.Command, flag string, field *T, value T) {
+	if c.Flags().Changed(flag) {
+		*field = value
+	}
+}

@@ -59,8 +59,8 @@ func (t *tenantPlanner) deadLetterQueues(name string) []string {
 		byGroup[g.Name] = g.Config.GetDeadLetterQueue()
 	}
 	for _, g := range valueOf(t.specs[name]).Groups {
-		if g.DeadLetterQueue != nil {
-			byGroup[g.Name] = *g.DeadLetterQueue
+		if to, named := g.value("dead_letter_queue").(string); named {
+			byGroup[g.Name] = to
 		}
 	}
 	named := slices.Compact(slices.Sorted(maps.Values(byGroup)))
@@ -69,7 +69,8 @@ func (t *tenantPlanner) deadLetterQueues(name string) []string {
 
 // checkWay passes a way that the group has already, as the hosts do.
 func (t *tenantPlanner) checkWay(w ways, q *queueSpec, g *groupSpec) {
-	to, key := valueOf(g.DeadLetterQueue), g.key+".dead_letter_queue"
+	to, _ := g.value("dead_letter_queue").(string)
+	key := g.key + ".dead_letter_queue"
 	if !queue.ValidName(to) || to == t.groups[q.Name][g.Name].GetConfig().GetDeadLetterQueue() {
 		return
 	}

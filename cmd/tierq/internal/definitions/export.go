@@ -110,22 +110,22 @@ func (e exporter) addQueue(node *yaml.Node, q *tierqv1.Queue, groups map[string]
 // addOptions never writes `paused: false`, with which every later apply would end an operator's pause.
 func (e exporter) addOptions(node *yaml.Node, m, defaults proto.Message) {
 	queueOptions, _ := m.(*tierqv1.QueueOptions)
-	for _, o := range optionsOf(m) {
-		text := o.text(m)
-		unused := strings.HasPrefix(o.key, "retain_") && queueOptions.GetMode() != tierqv1.QueueMode_QUEUE_MODE_LOG
+	for _, o := range OptionsOf(m) {
+		text := o.Text(m)
+		unused := strings.HasPrefix(o.Key, "retain_") && queueOptions.GetMode() != tierqv1.QueueMode_QUEUE_MODE_LOG
 		switch {
-		case text == o.text(defaults) && (e.short || unused || o.key == "paused"):
+		case text == o.Text(defaults) && (e.short || unused || o.Key == "paused"):
 		case o.field.IsList():
 			list := sequence()
 			list.Style = yaml.FlowStyle
 			for _, item := range o.items(m) {
 				list.Content = append(list.Content, plain(item))
 			}
-			put(node, o.key, list)
+			put(node, o.Key, list)
 		case o.field.Kind() == protoreflect.StringKind:
-			put(node, o.key, quotable(text))
+			put(node, o.Key, quotable(text))
 		default:
-			put(node, o.key, plain(text))
+			put(node, o.Key, plain(text))
 		}
 	}
 }

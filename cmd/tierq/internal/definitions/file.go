@@ -9,8 +9,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
-	"time"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/yamlfile"
@@ -18,8 +16,8 @@ import (
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
-// The structs are the file's keys, in the order of an export. The tag `api` names the protocol's field of an option. A
-// nil pointer or slice is a key that is left out.
+// The structs are the file's keys, in the order of an export. The keys of the options come from their table. A nil
+// pointer or slice is a key that is left out.
 
 type document struct {
 	Tenants []tenantSpec `yaml:"tenants"`
@@ -28,66 +26,30 @@ type document struct {
 }
 
 type tenantSpec struct {
-	Name          string      `yaml:"name"`
-	MaxQueues     *uint32     `yaml:"max_queues" api:"max_queues"`
-	MaxPartitions *uint32     `yaml:"max_partitions" api:"max_partitions"`
-	MaxBytes      *uint64     `yaml:"max_bytes" api:"max_bytes"`
-	PublishRate   *uint32     `yaml:"publish_rate" api:"publish_rate"`
-	MaxGroups     *uint32     `yaml:"max_groups" api:"max_groups"`
-	MaxLeases     *uint32     `yaml:"max_leases" api:"max_leases"`
-	MaxStreams    *uint32     `yaml:"max_streams" api:"max_streams"`
-	Queues        []queueSpec `yaml:"queues"`
+	Name string `yaml:"name"`
+	given[*tierqv1.Tenant]
+	Queues []queueSpec `yaml:"queues"`
 
 	key string // in the file, as tenants[2]
 }
 
 type queueSpec struct {
-	Name           string         `yaml:"name"`
-	Partitions     *uint32        `yaml:"partitions"`
-	Replicas       *uint32        `yaml:"replicas"`
-	Witnesses      *uint32        `yaml:"witnesses"`
-	Ordering       *string        `yaml:"ordering" api:"ordering"`
-	Mode           *string        `yaml:"mode" api:"mode"`
-	Durability     *string        `yaml:"durability" api:"durability"`
-	Overflow       *string        `yaml:"overflow" api:"overflow"`
-	StrictSequence *bool          `yaml:"strict_sequence" api:"strict_sequence"`
-	MaxBodyBytes   *uint32        `yaml:"max_body_bytes" api:"max_body_bytes"`
-	MaxBytes       *uint64        `yaml:"max_bytes" api:"max_bytes"`
-	MaxMessages    *uint64        `yaml:"max_messages" api:"max_messages"`
-	TTL            *time.Duration `yaml:"ttl" api:"ttl_ms"`
-	MaxDelay       *time.Duration `yaml:"max_delay" api:"max_delay_ms"`
-	DedupWindow    *time.Duration `yaml:"dedup_window" api:"dedup_ms"`
-	RetainAge      *time.Duration `yaml:"retain_age" api:"retain_ms"`
-	RetainBytes    *uint64        `yaml:"retain_bytes" api:"retain_bytes"`
-	RetainMessages *uint64        `yaml:"retain_messages" api:"retain_messages"`
-	Paused         *bool          `yaml:"paused" api:"paused"`
-	Labels         []labelSpec    `yaml:"labels"`
-	Groups         []groupSpec    `yaml:"groups"`
+	Name       string  `yaml:"name"`
+	Partitions *uint32 `yaml:"partitions"`
+	Replicas   *uint32 `yaml:"replicas"`
+	Witnesses  *uint32 `yaml:"witnesses"`
+	given[*tierqv1.QueueOptions]
+	Labels []labelSpec `yaml:"labels"`
+	Groups []groupSpec `yaml:"groups"`
 
 	key string
 }
 
 type groupSpec struct {
-	Name                   string          `yaml:"name"`
-	Start                  *string         `yaml:"start"`
-	Home                   *uint64         `yaml:"home"`
-	Lease                  *time.Duration  `yaml:"lease" api:"lease_ms"`
-	MaxAttempts            *uint32         `yaml:"max_attempts" api:"max_attempts"`
-	Backoff                *time.Duration  `yaml:"backoff" api:"backoff_base_ms"`
-	BackoffFactor          *string         `yaml:"backoff_factor" api:"backoff_factor_permille"`
-	BackoffCap             *time.Duration  `yaml:"backoff_cap" api:"backoff_cap_ms"`
-	Jitter                 *string         `yaml:"jitter" api:"jitter_permille"`
-	Delays                 []time.Duration `yaml:"delays" api:"delays_ms"`
-	DeadLetterQueue        *string         `yaml:"dead_letter_queue" api:"dead_letter_queue"`
-	MaxInFlight            *uint32         `yaml:"max_in_flight" api:"max_in_flight"`
-	MaxInFlightPerConsumer *uint32         `yaml:"max_in_flight_per_consumer" api:"max_in_flight_per_consumer"`
-	SingleActiveConsumer   *bool           `yaml:"single_active_consumer" api:"single_active_consumer"`
-	RecordAfter            *time.Duration  `yaml:"record_after" api:"record_after_ms"`
-	KeyBatches             *bool           `yaml:"key_batches" api:"key_batches"`
-	UnlimitedAttempts      *bool           `yaml:"unlimited_attempts" api:"unlimited_attempts"`
-	DeadAtReceive          *bool           `yaml:"dead_at_receive" api:"dead_at_receive"`
-	Fair                   *bool           `yaml:"fair" api:"fair"`
-	Paused                 *bool           `yaml:"paused" api:"paused"`
+	Name  string  `yaml:"name"`
+	Start *string `yaml:"start"`
+	Home  *uint64 `yaml:"home"`
+	given[*tierqv1.GroupConfig]
 
 	key string
 }
@@ -197,11 +159,6 @@ func (f *File) checkQueues(prefix string, queues []queueSpec) {
 		q := &queues[i]
 		q.key = fmt.Sprintf("%squeues[%d]", prefix, i)
 		f.checkName(q.key, q.Name, queue.ValidName(q.Name), names)
-		for _, choice := range []*string{q.Ordering, q.Mode, q.Durability, q.Overflow} {
-			if choice != nil {
-				*choice = strings.ToLower(*choice)
-			}
-		}
 		f.overlay(q.key, q, &tierqv1.QueueOptions{})
 		if n := q.Partitions; n != nil && (*n < 1 || *n > tierqv1.MaxPartitions) {
 			f.refuse(q.key+".partitions", "%d: write 1 to %d", *n, tierqv1.MaxPartitions)

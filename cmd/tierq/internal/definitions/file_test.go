@@ -28,8 +28,8 @@ func TestTheFileHasEveryOptionOfTheProtocol(t *testing.T) {
 		&tierqv1.CreateGroupRequest{}: "queue name config start home_host operation_id partition",
 	} {
 		known, all := strings.Fields(others), []string{}
-		for _, o := range optionsOf(m) {
-			known = append(known, string(o.field.Name()))
+		for _, o := range OptionsOf(m) {
+			known = append(known, o.Field)
 		}
 		fields := m.ProtoReflect().Descriptor().Fields()
 		for i := range fields.Len() {
@@ -42,11 +42,14 @@ func TestTheFileHasEveryOptionOfTheProtocol(t *testing.T) {
 func TestThePageListsEveryKey(t *testing.T) {
 	page, err := os.ReadFile("../../../../" + Format.Page)
 	require.NoError(t, err)
-	for in, spec := range map[string]any{"tenant": tenantSpec{}, "queue": queueSpec{}, "group": groupSpec{}} {
+	type spec interface{ YAMLKeys() []string }
+	for in, spec := range map[string]spec{"tenant": &tenantSpec{}, "queue": &queueSpec{}, "group": &groupSpec{}} {
 		var keys []string
-		for f := range reflect.TypeOf(spec).Fields() {
+		for f := range reflect.TypeOf(spec).Elem().Fields() {
 			if key := f.Tag.Get("yaml"); key != "" && key != "name" {
 				keys = append(keys, key)
+			} else if f.Anonymous {
+				keys = append(keys, spec.YAMLKeys()...)
 			}
 		}
 		assert.Contains(t, string(page), "| a "+in+" | `"+strings.Join(keys, "`, `")+"` |")
@@ -133,8 +136,8 @@ func TestChoicesInAnyCaseAndDefaultsUnderAnOwnKey(t *testing.T) {
 queues: {<<: *d, name: Orders, groups: [{name: g, start: LATEST}, {name: h, start: "Time:2026-01-02T03:04:05Z"}]}`))
 	require.NoError(t, err)
 	q := f.doc.Queues[0]
-	assert.Equal(t, []string{"Orders", "key", "work", "strict", "drop-oldest"},
-		[]string{q.Name, *q.Ordering, *q.Mode, *q.Durability, *q.Overflow})
+	assert.Equal(t, []any{"Orders", "key", "work", "strict", "drop-oldest"},
+		[]any{q.Name, q.value("ordering"), q.value("mode"), q.value("durability"), q.value("overflow")})
 	for i, want := range []string{"latest", "time"} {
 		start, err := q.Groups[i].start()
 		require.NoError(t, err)

@@ -30,13 +30,9 @@ func (t *tenantPlanner) groupConfig(g *groupSpec, have *tierqv1.GroupConfig) *ti
 	want := &tierqv1.GroupConfig{}
 	proto.Merge(want, have)
 	t.overlay(g.key, g, want)
-	declare.ClearOverrides(want, func(field string) bool {
-		return slices.ContainsFunc(optionsOf(want), func(o option) bool {
-			_, given := o.given(g)
-			return given && string(o.field.Name()) == field
-		})
-	})
-	if g.BackoffCap == nil && want.BackoffCapMs != 0 { // a cap rises with the first pause, as the default cap does
+	declare.ClearOverrides(want, func(field string) bool { return g.value(field) != nil })
+	// A cap rises with the first pause, as the default cap does.
+	if g.value("backoff_cap_ms") == nil && want.BackoffCapMs != 0 {
 		want.BackoffCapMs = max(want.BackoffCapMs, want.BackoffBaseMs)
 	}
 	want, err := api.CompleteGroupConfig(want)
@@ -47,8 +43,8 @@ func (t *tenantPlanner) groupConfig(g *groupSpec, have *tierqv1.GroupConfig) *ti
 // checkOrdering refuses an option that the queue's order rules out.
 func (t *tenantPlanner) checkOrdering(q *queueSpec, g *groupSpec, want *tierqv1.GroupConfig) {
 	keyed := t.queues[q.Name].GetOptions().GetOrdering() == tierqv1.Ordering_ORDERING_KEY
-	if q.Ordering != nil {
-		keyed = *q.Ordering == "key"
+	if ordering := q.value("ordering"); ordering != nil {
+		keyed = ordering == "key"
 	}
 	if want.KeyBatches && !keyed {
 		t.refuse(g.key+".key_batches", "queue %s has no key order: leave the key out", q.Name)
@@ -91,7 +87,7 @@ func (t *tenantPlanner) updateGroup(c Change, g *groupSpec, have *tierqv1.Group,
 	for _, part := range have.Partitions {
 		for _, d := range differences(part.Config, want) {
 			listed := slices.ContainsFunc(c.Options, func(l Difference) bool { return l.Option == d.Option })
-			if !listed && (d.Option != "paused" || g.Paused != nil) {
+			if !listed && (d.Option != "paused" || g.value("paused") != nil) {
 				d.Old = new(fmt.Sprintf("%s in partition %d", *d.Old, part.Partition))
 				c.Options = append(c.Options, d)
 			}

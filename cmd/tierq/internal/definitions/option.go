@@ -1,217 +1,175 @@
 package definitions
 
 import (
-	"cmp"
-	"fmt"
-	"reflect"
-	"regexp"
-	"strconv"
+	"slices"
 	"strings"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/tierq/tierq/node/notation"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
-// option ties a key of the file to a field of the protocol.
-type option struct {
-	key   string
-	index int // of the field in the spec
+// Option ties a field of the protocol to its key in the file, its flag and its column.
+type Option struct {
+	// Field is the name in the protocol.
+	Field string
+	// Key is the name in the file. The flag has the same name, with dashes.
+	Key  string
+	Unit Unit
+	// Column is the heading in the answer of `configure`. Place counts those columns from 1. Scripts count them too, so
+	// a new option takes the next number.
+	Column string
+	Place  int
+	Help   Help
+
 	field protoreflect.FieldDescriptor
 }
 
-// options lists the options of each message of the protocol.
-var options = map[protoreflect.MessageDescriptor][]option{}
+// Unit says what a field's number counts.
+type Unit uint8
+
+// The units.
+const (
+	Plain   Unit = iota // a count, a switch, a text or a choice, as the field's type says
+	Bytes               // written as a size; the key must have the word "bytes"
+	Millis              // written as a duration, or as a list of durations
+	Lease               // Millis up to the longest lease
+	Factor              // thousandths, written as 1.5
+	Percent             // thousandths, written as percent
+)
+
+// Help is the text of an option's flag in each command. A command without a text has no such flag.
+type Help struct{ Create, Configure string }
+
+func help(text string) Help { return Help{text, text} }
+
+// helpAndZero adds what 0 stands for. Only a create takes that value for a flag that is left out.
+func helpAndZero(text, zero string) Help {
+	return Help{text + " (default " + zero + ")", text + "; 0 is " + zero}
+}
+
+// The tables are in the order of an export. Flags, refusals, columns and the file all follow from them.
+
+var queueTable = []*Option{
+	{Field: "ordering", Key: "ordering", Column: "ORDERING", Place: 3,
+		Help: Help{Create: "none, or key: one message of a key at a time, in order"}},
+	{Field: "mode", Key: "mode", Column: "MODE", Place: 2,
+		Help: help("work: a message goes when every group has finished it; log: messages are kept for replay")},
+	{Field: "durability", Key: "durability", Column: "DURABILITY", Place: 5,
+		Help: help("without a second copy: available answers with one, strict refuses")},
+	{Field: "overflow", Key: "overflow", Column: "OVERFLOW", Place: 4,
+		Help: help("what a full queue does: reject, or drop-oldest")},
+	{Field: "strict_sequence", Key: "strict_sequence", Column: "STRICT_SEQUENCE", Place: 15,
+		Help: help("demand contiguous seqs of every producer")},
+	{Field: "max_body_bytes", Key: "max_body_bytes", Unit: Bytes, Column: "MAX_BODY_BYTES", Place: 6,
+		Help: help("largest body; 0 is the default, 1 MiB")},
+	{Field: "max_bytes", Key: "max_bytes", Unit: Bytes, Column: "MAX_BYTES", Place: 7,
+		Help: help("limit of each partition; 0 is the default, 16 GiB")},
+	{Field: "max_messages", Key: "max_messages", Column: "MAX_MESSAGES", Place: 8,
+		Help: helpAndZero("limit of each partition", "none")},
+	{Field: "ttl_ms", Key: "ttl", Unit: Millis, Column: "TTL_MS", Place: 9,
+		Help: helpAndZero("time to live of messages", "none")},
+	{Field: "max_delay_ms", Key: "max_delay", Unit: Millis, Column: "MAX_DELAY_MS", Place: 10,
+		Help: helpAndZero("longest delay of a message", "720h")},
+	{Field: "dedup_ms", Key: "dedup_window", Unit: Millis, Column: "DEDUP_MS", Place: 14,
+		Help: help("how long dedup ids are remembered (default 5m)")},
+	{Field: "retain_ms", Key: "retain_age", Unit: Millis, Column: "RETAIN_MS", Place: 11,
+		Help: help("log mode: keep messages for so long (default: no limit of age)")},
+	{Field: "retain_bytes", Key: "retain_bytes", Unit: Bytes, Column: "RETAIN_BYTES", Place: 12,
+		Help: help("log mode: keep about so many bytes (default: no limit)")},
+	{Field: "retain_messages", Key: "retain_messages", Column: "RETAIN_MESSAGES", Place: 13,
+		Help: help("log mode: keep about so many messages (default: no limit)")},
+	{Field: "paused", Key: "paused", Column: "PAUSED", Place: 1},
+}
+
+var groupTable = []*Option{
+	{Field: "lease_ms", Key: "lease", Unit: Lease, Column: "LEASE_MS", Place: 2,
+		Help: helpAndZero("how long a received message stays hidden", "30s")},
+	{Field: "max_attempts", Key: "max_attempts", Column: "MAX_ATTEMPTS", Place: 3,
+		Help: helpAndZero("failures before a dead letter", "5")},
+	{Field: "backoff_base_ms", Key: "backoff", Unit: Millis, Column: "BACKOFF_MS", Place: 4,
+		Help: helpAndZero("pause after the first failure", "1s")},
+	{Field: "backoff_factor_permille", Key: "backoff_factor", Unit: Factor, Column: "BACKOFF_FACTOR", Place: 5,
+		Help: help("how much longer each further pause is; 0 is the default, 2")},
+	{Field: "backoff_cap_ms", Key: "backoff_cap", Unit: Millis, Column: "BACKOFF_CAP_MS", Place: 6,
+		Help: help("longest pause; 0 is the default, 30s or the first pause")},
+	{Field: "jitter_permille", Key: "jitter", Unit: Percent, Column: "JITTER_PERMILLE", Place: 7,
+		Help: help("up to so many percent on top of a pause; 0 is the default, 10")},
+	{Field: "delays_ms", Key: "delays", Unit: Millis, Column: "DELAYS_MS", Place: 8,
+		Help: help("pauses after the first, second, … failure in place of the backoff; the last one repeats; " +
+			"none: --delays=")},
+	{Field: "dead_letter_queue", Key: "dead_letter_queue", Column: "DEAD_LETTER_QUEUE", Place: 13,
+		Help: help("queue that dead letters go on to; they stay: --dead-letter-queue=")},
+	{Field: "max_in_flight", Key: "max_in_flight", Column: "MAX_IN_FLIGHT", Place: 9,
+		Help: help("messages leased at once; 0 is the default, 20000")},
+	{Field: "max_in_flight_per_consumer", Key: "max_in_flight_per_consumer",
+		Column: "MAX_IN_FLIGHT_PER_CONSUMER", Place: 10,
+		Help: help("messages leased at once by one named consumer; 0 is no limit of its own")},
+	{Field: "single_active_consumer", Key: "single_active_consumer", Column: "SINGLE_ACTIVE_CONSUMER", Place: 11,
+		Help: help("hand out to one consumer at a time")},
+	{Field: "record_after_ms", Key: "record_after", Unit: Lease, Column: "RECORD_AFTER_MS", Place: 12,
+		Help: helpAndZero("a lease open so long outlives its home", "1s")},
+	{Field: "key_batches", Key: "key_batches", Column: "KEY_BATCHES", Place: 14,
+		Help: help("with key order, one receive gets several messages of a key")},
+	{Field: "unlimited_attempts", Key: "unlimited_attempts", Column: "UNLIMITED_ATTEMPTS", Place: 15,
+		Help: help("no number of failures makes a dead letter; overrides --max-attempts and --dead-at-receive")},
+	{Field: "dead_at_receive", Key: "dead_at_receive", Column: "DEAD_AT_RECEIVE", Place: 16,
+		Help: help("after the last attempt, a message becomes a dead letter only when a receive would get it")},
+	{Field: "fair", Key: "fair", Column: "FAIR", Place: 17,
+		Help: help("without key order, keys with few messages in flight go first")},
+	{Field: "paused", Key: "paused", Column: "PAUSED", Place: 1,
+		Help: Help{Create: "hand out nothing yet", Configure: "hand out nothing; --paused=false resumes"}},
+}
+
+// tenantTable serves only the file. The commands of a tenant have flags and columns of their own.
+var tenantTable = []*Option{
+	{Field: "max_queues", Key: "max_queues"},
+	{Field: "max_partitions", Key: "max_partitions"},
+	{Field: "max_bytes", Key: "max_bytes", Unit: Bytes},
+	{Field: "publish_rate", Key: "publish_rate"},
+	{Field: "max_groups", Key: "max_groups"},
+	{Field: "max_leases", Key: "max_leases"},
+	{Field: "max_streams", Key: "max_streams"},
+}
 
 func init() {
-	for m, spec := range map[proto.Message]any{
-		&tierqv1.Tenant{}: tenantSpec{}, &tierqv1.QueueOptions{}: queueSpec{}, &tierqv1.GroupConfig{}: groupSpec{},
-	} {
-		message := m.ProtoReflect().Descriptor()
-		for f := range reflect.TypeOf(spec).Fields() {
-			if name := protoreflect.Name(f.Tag.Get("api")); name != "" {
-				options[message] = append(options[message],
-					option{f.Tag.Get("yaml"), f.Index[0], message.Fields().ByName(name)})
-			}
+	for _, m := range []proto.Message{&tierqv1.QueueOptions{}, &tierqv1.GroupConfig{}, &tierqv1.Tenant{}} {
+		for _, o := range OptionsOf(m) {
+			o.field = m.ProtoReflect().Descriptor().Fields().ByName(protoreflect.Name(o.Field))
 		}
 	}
 }
 
-func optionsOf(m proto.Message) []option { return options[m.ProtoReflect().Descriptor()] }
-
-// given returns the value in a spec, and whether the file names the option.
-func (o option) given(spec any) (any, bool) {
-	v := reflect.ValueOf(spec).Elem().Field(o.index)
-	if v.IsNil() {
-		return nil, false
+// OptionsOf returns the table of a message's type. The caller must not change the table.
+func OptionsOf(m proto.Message) []*Option {
+	switch m.(type) {
+	case *tierqv1.QueueOptions:
+		return queueTable
+	case *tierqv1.GroupConfig:
+		return groupTable
+	case *tierqv1.Tenant:
+		return tenantTable
 	}
-	return reflect.Indirect(v).Interface(), true
+	return nil
 }
 
-// overlay sets in m the options that spec names, zeros too. key is where spec stands in the file.
-func (f *File) overlay(key string, spec any, m proto.Message) {
-	for _, o := range optionsOf(m) {
-		if given, ok := o.given(spec); ok {
-			if err := o.set(m.ProtoReflect(), given); err != nil {
-				f.refuse(key+"."+o.key, "%v", err)
-			}
+// Find returns an option of a queue, or else of a group, by its field as Go or the protocol spells it; nil for none.
+func Find(field string) *Option {
+	for _, o := range slices.Concat(queueTable, groupTable) {
+		if o.isSpelled(field) {
+			return o
 		}
 	}
+	return nil
 }
 
-func (o option) set(m protoreflect.Message, given any) (err error) {
-	switch v := given.(type) {
-	case []time.Duration:
-		m.Clear(o.field)
-		for _, d := range v {
-			ms, err := millis(d)
-			if err != nil {
-				return err
-			}
-			m.Mutable(o.field).List().Append(protoreflect.ValueOfUint64(ms))
-		}
-		return nil
-	case time.Duration:
-		given, err = millis(v)
-	case string:
-		given, err = o.parse(v)
-	}
-	if err == nil {
-		m.Set(o.field, protoreflect.ValueOf(given))
-	}
-	return err
+func (o *Option) isSpelled(field string) bool {
+	return strings.EqualFold(strings.ReplaceAll(field, "_", ""), strings.ReplaceAll(o.Field, "_", ""))
 }
 
-func millis(d time.Duration) (uint64, error) {
-	if d < 0 || d%time.Millisecond != 0 {
-		return 0, fmt.Errorf("%v: write whole milliseconds from 0 on", d)
-	}
-	return uint64(d.Milliseconds()), nil
-}
+// Flag returns the flag's name, without the leading dashes.
+func (o *Option) Flag() string { return strings.ReplaceAll(o.Key, "_", "-") }
 
-var (
-	factorPattern  = regexp.MustCompile(`^\d{1,5}(\.\d{1,3})?$`)
-	percentPattern = regexp.MustCompile(`^([1-9]\d{0,4}(\.\d)?|0) ?%?$|^0\.\d ?%$`)
-)
-
-// parse reads the options that the file has as text.
-func (o option) parse(text string) (any, error) {
-	thousandths := func(scale float64) uint32 {
-		n, _ := strconv.ParseFloat(strings.TrimRight(text, " %"), 64) // A pattern has checked the text.
-		return uint32(n*scale + 0.5)
-	}
-	switch {
-	case o.key == "backoff_factor" && factorPattern.MatchString(text):
-		return thousandths(1000), nil
-	case o.key == "backoff_factor":
-		return nil, fmt.Errorf("%.40q: write a number from 1 to 100, with at most three decimals", text)
-	case o.key == "jitter" && percentPattern.MatchString(text):
-		return thousandths(10), nil
-	case o.key == "jitter":
-		return nil, fmt.Errorf("%.40q: write percent, such as 10%% or 0.5%%", text)
-	case o.field.Enum() == nil:
-		return text, nil
-	}
-	var words []string
-	for i := range o.field.Enum().Values().Len() {
-		value := o.field.Enum().Values().Get(i)
-		if words = append(words, o.word(value)); words[i] == text {
-			return value.Number(), nil
-		}
-	}
-	return nil, fmt.Errorf("%.40q: write %s", text, strings.Join(words, " or "))
-}
-
-// word turns OVERFLOW_DROP_OLDEST into drop-oldest.
-func (o option) word(value protoreflect.EnumValueDescriptor) string {
-	_, word, _ := strings.Cut(strings.ToLower(string(value.Name())), string(o.field.Name())+"_")
-	return strings.ReplaceAll(word, "_", "-")
-}
-
-// text writes the option's value in m as the file has it. Different values have different texts.
-func (o option) text(m proto.Message) string {
-	switch v := m.ProtoReflect().Get(o.field); {
-	case o.field.IsList():
-		return "[" + strings.Join(o.items(m), ", ") + "]"
-	case o.field.Enum() != nil && o.field.Enum().Values().ByNumber(v.Enum()) != nil:
-		return o.word(o.field.Enum().Values().ByNumber(v.Enum()))
-	case o.field.Kind() == protoreflect.Uint32Kind || o.field.Kind() == protoreflect.Uint64Kind:
-		return o.number(v.Uint())
-	default:
-		return v.String()
-	}
-}
-
-func (o option) items(m proto.Message) (texts []string) {
-	list := m.ProtoReflect().Get(o.field).List()
-	for i := range list.Len() {
-		texts = append(texts, o.number(list.Get(i).Uint()))
-	}
-	return texts
-}
-
-// number writes n in the option's unit.
-func (o option) number(n uint64) string {
-	switch name := string(o.field.Name()); {
-	case n == 0:
-	case strings.HasSuffix(name, "_ms"):
-		return notation.FormatDuration(time.Duration(n) * time.Millisecond)
-	case strings.HasSuffix(name, "_bytes"):
-		return notation.FormatSize(n)
-	case o.key == "backoff_factor":
-		return strconv.FormatFloat(float64(n)/1000, 'f', -1, 64)
-	case o.key == "jitter":
-		return strconv.FormatFloat(float64(n)/10, 'f', -1, 64) + "%"
-	}
-	return strconv.FormatUint(n, 10)
-}
-
-// differences lists the options in which two messages of one type differ.
-func differences(have, want proto.Message) (ds []Difference) {
-	for _, o := range optionsOf(want) {
-		if from, to := o.text(have), o.text(want); from != to {
-			ds = append(ds, Difference{Option: o.key, Old: &from, New: to})
-		}
-	}
-	return ds
-}
-
-// The hosts' check of options names the fields of package queue, and counts in bytes and milliseconds.
-var (
-	goName   = regexp.MustCompile(`\b[A-Z][A-Za-z]+\b`)
-	inBounds = regexp.MustCompile(`^[A-Za-z]+(?:\[\d+\])? (\d+) is not in \[(\d+), (\d+)\]$`)
-)
-
-// refuseOptions notes in the file's words what the hosts' check has found in m.
-func (f *File) refuseOptions(key string, m proto.Message, err error) {
-	if err == nil {
-		return
-	}
-	for line := range strings.SplitSeq(err.Error(), "\n") {
-		var first *option
-		text := goName.ReplaceAllStringFunc(line, func(name string) string {
-			for _, o := range optionsOf(m) {
-				if strings.EqualFold(name, strings.ReplaceAll(string(o.field.Name()), "_", "")) {
-					first = cmp.Or(first, &o)
-					return o.key
-				}
-			}
-			return name
-		})
-		if first == nil {
-			f.refuse(key, "%s", text)
-			continue
-		}
-		if n := inBounds.FindStringSubmatch(line); n != nil {
-			show := func(digits string) string {
-				n, _ := strconv.ParseUint(digits, 10, 64)
-				return first.number(n)
-			}
-			text = fmt.Sprintf("%s: write %s to %s", show(n[1]), show(n[2]), show(n[3]))
-		}
-		f.refuse(key+"."+first.key, "%s", text)
-	}
-}
+// Descriptor returns the field of the protocol.
+func (o *Option) Descriptor() protoreflect.FieldDescriptor { return o.field }

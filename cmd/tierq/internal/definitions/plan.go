@@ -149,12 +149,12 @@ func (p *planner) planQuotas(t *tenantSpec, have *tierqv1.Tenant, listed bool) *
 		return want
 	}
 	p.overlay(t.key, t, want)
-	for _, o := range optionsOf(want) {
-		switch _, named := o.given(t); {
+	for _, o := range OptionsOf(want) {
+		switch named := t.value(o.Field) != nil; {
 		case named && !p.fleet.operator:
-			p.refuse(t.key+"."+o.key, "quotas take an operator's token: use one, or remove the key")
-		case named && o.field.HasPresence() && o.text(want) != "0" && p.fleet.tenants[0].Leases == nil:
-			p.refuse(t.key+"."+o.key, "the host runs an older version without this quota: upgrade every host")
+			p.refuse(t.key+"."+o.Key, "quotas take an operator's token: use one, or remove the key")
+		case named && o.field.HasPresence() && o.Text(want) != "0" && p.fleet.tenants[0].Leases == nil:
+			p.refuse(t.key+"."+o.Key, "the host runs an older version without this quota: upgrade every host")
 		}
 	}
 	change := Change{Action: Update, Kind: "tenant", Tenant: t.Name, Options: differences(have, want)}

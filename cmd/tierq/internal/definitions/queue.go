@@ -45,7 +45,7 @@ func isStrict(q *tierqv1.Queue) bool {
 func (t *tenantPlanner) queueOptions(q *queueSpec, have *tierqv1.QueueOptions) *tierqv1.QueueOptions {
 	want := &tierqv1.QueueOptions{}
 	proto.Merge(want, have)
-	if valueOf(q.Mode) == "work" { // Only a log has these options.
+	if q.value("mode") == "work" { // Only a log has these options.
 		want.RetainMs, want.RetainBytes, want.RetainMessages = 0, 0, 0
 	}
 	t.overlay(q.key, q, want)

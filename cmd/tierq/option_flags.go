@@ -1,0 +1,179 @@
+package main
+
+import (
+	"math"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/tierq/tierq/cmd/tierq/internal/definitions"
+	"github.com/tierq/tierq/queue"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+// optionFlags are the flags that the table of options gives a create or a configure. M is the message of the options.
+type optionFlags[M proto.Message] struct {
+	flags []optionFlag
+	// values holds the values of the given flags, after check.
+	values M
+}
+
+type optionFlag struct {
+	*definitions.Option
+	flag *pflag.Flag
+	// variable is the pointer that pflag fills.
+	variable any
+}
+
+func (f *optionFlags[M]) add(c *cobra.Command) {
+	for _, o := range byColumn(f.values) {
+		help := o.Help.Configure
+		if c.Name() == "create" {
+			help = o.Help.Create
+		}
+		if help != "" {
+			variable := defineFlag(c.Flags(), o, help)
+			f.flags = append(f.flags, optionFlag{o, c.Flags().Lookup(o.Flag()), variable})
+		}
+	}
+}
+
+// defineFlag returns the variable of the new flag.
+func defineFlag(set *pflag.FlagSet, o *definitions.Option, help string) any {
+	switch name, kind := o.Flag(), o.Descriptor().Kind(); {
+	case o.Unit == definitions.Millis && o.Descriptor().IsList():
+		list := set.DurationSlice(name, nil, help)
+		set.Lookup(name).Value = listOrNone{set.Lookup(name).Value}
+		return list
+	case o.Unit == definitions.Millis || o.Unit == definitions.Lease:
+		return set.Duration(name, 0, help)
+	case o.Unit == definitions.Factor:
+		return set.Float64(name, 0, help)
+	case kind == protoreflect.EnumKind:
+		return set.String(name, o.Words()[0], help)
+	case kind == protoreflect.StringKind:
+		return set.String(name, "", help)
+	case kind == protoreflect.BoolKind:
+		return set.Bool(name, false, help)
+	case kind == protoreflect.Uint32Kind:
+		return set.Uint32(name, 0, help)
+	case kind == protoreflect.Uint64Kind:
+		return set.Uint64(name, 0, help)
+	}
+	panic("BUG: no kind of flag fits the option " + o.Field)
+}
+
+// listOrNone is the value of a list flag that takes the empty text for the empty list.
+type listOrNone struct{ pflag.Value }
+
+func (l listOrNone) Set(text string) error {
+	if text == "" {
+		return l.Value.(pflag.SliceValue).Replace(nil)
+	}
+	return l.Value.Set(text)
+}
+
+// check reads the given flags, and refuses values that no host takes.
+func (f *optionFlags[M]) check() error {
+	f.values = f.values.ProtoReflect().New().Interface().(M)
+	for _, o := range f.flags {
+		if !o.flag.Changed {
+			continue
+		}
+		value, err := f.read(o)
+		if err == nil {
+			err = o.Set(f.values, value)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// read returns a flag's value as Option.Set takes it.
+func (f *optionFlags[M]) read(o optionFlag) (any, error) {
+	switch v := o.variable.(type) {
+	case *time.Duration:
+		if o.Unit == definitions.Lease && (*v < 0 || *v > queue.MaxLeaseMs*time.Millisecond) {
+			return nil, usagef("%s are 0 to 12h", f.named(o.Unit))
+		}
+		if *v < 0 {
+			return nil, usagef("%s cannot be below zero", f.named(o.Unit))
+		}
+		return v.Truncate(time.Millisecond), nil
+	case *[]time.Duration:
+		var list []time.Duration
+		for _, d := range *v {
+			if d < 0 {
+				return nil, usagef("--%s %s: none is below 0", o.Flag(), d)
+			}
+			list = append(list, d.Truncate(time.Millisecond))
+		}
+		return list, nil
+	case *float64:
+		return f.thousandths(*v, 1000)
+	case *uint32:
+		if o.Unit == definitions.Percent {
+			return f.thousandths(float64(*v), 10)
+		}
+	case *string:
+		if words := o.Words(); words != nil && !slices.Contains(words, *v) {
+			return nil, usagef("--%s %q: it is %s", o.Flag(), *v, strings.Join(words, " or "))
+		}
+	}
+	return reflect.ValueOf(o.variable).Elem().Interface(), nil
+}
+
+// thousandths converts a factor or a percentage.
+func (f *optionFlags[M]) thousandths(n, scale float64) (any, error) {
+	if !(n >= 0 && n <= 100) {
+		return nil, usagef("%s is 1 to 100, %s 0 to 100", f.named(definitions.Factor), f.named(definitions.Percent))
+	}
+	return uint32(math.Round(n * scale)), nil
+}
+
+// named lists the flags that take one value of a unit, as in "--a, --b and --c".
+func (f *optionFlags[M]) named(unit definitions.Unit) string {
+	var names []string
+	for _, o := range f.flags {
+		if o.Unit == unit && !o.Descriptor().IsList() {
+			names = append(names, "--"+o.Flag())
+		}
+	}
+	if last := len(names) - 1; last > 0 {
+		return strings.Join(names[:last], ", ") + " and " + names[last]
+	}
+	return strings.Join(names, "")
+}
+
+// given reports whether the command line has the flag of a field of the API.
+func (f *optionFlags[M]) given(field string) bool {
+	return slices.ContainsFunc(f.flags, func(o optionFlag) bool { return o.Field == field && o.flag.Changed })
+}
+
+// apply sets the options whose flags were given. Call check before.
+func (f *optionFlags[M]) apply(m M) {
+	for _, o := range f.flags {
+		if o.flag.Changed {
+			m.ProtoReflect().Clear(o.Descriptor())
+		}
+	}
+	proto.Merge(m, f.values)
+}
+
+// withOptionWords adds the values of the options that are choices, by their flags.
+func withOptionWords(words map[string][]string) map[string][]string {
+	for _, o := range slices.Concat(byColumn(&tierqv1.QueueOptions{}), byColumn(&tierqv1.GroupConfig{})) {
+		if o.Words() != nil {
+			words[o.Flag()] = o.Words()
+		}
+	}
+	return words
+}
