@@ -3,6 +3,8 @@
 // Parse checks a file by itself. NewPlan compares it with a fleet, and refuses what that fleet cannot become. Apply
 // makes the changes, and Export writes a fleet's file. No tenant, queue or group is ever deleted, and an option that
 // the file leaves out stays as it is.
+//
+// The table of options, in option.go, also gives the commands their flags and columns.
 package definitions
 
 import (
