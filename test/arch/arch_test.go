@@ -23,6 +23,7 @@ type rule struct {
 // rules is the whole table: a package that is not in it fails, and so does an arrow that is not in it.
 var rules = map[string]rule{
 	"internal/advice":                   {},
+	"test/internal/program":             {},
 	"queue/stdlog":                      {ours: []string{"queue/stdlog/internal/saved"}},
 	"queue/stdlog/internal/saved":       {},
 	"node/internal/address":             {},
