@@ -126,8 +126,17 @@ var rules = map[string]rule{
 	"test/clients":   {},
 	"test/library":   {},
 	"test/scenario":  {ours: []string{"*"}, dragonboat: true},
-	"test/fault":     {ours: []string{"*"}, dragonboat: true},
+	"test/fault":     {},
 	"test/bench":     {ours: []string{"*"}, dragonboat: true},
+
+	"test/internal/rig": {ours: []string{"host/freeport", "queue/api/...", "queue/certs", "queue/certs/certstest",
+		"queue/client", "queue/code", "test/internal/program"}},
+	"test/internal/account": {ours: []string{"queue/client", "queue/code", "test/internal/rig"}},
+	"test/internal/advised": {ours: []string{"test/internal/runbook"}},
+	"test/internal/browser": {ours: []string{"test/internal/rig"}},
+	"test/internal/damage":  {ours: []string{"queue/store", "test/internal/rig"}},
+	"test/internal/runbook": {},
+	"test/internal/sqsuser": {ours: []string{"queue/api/...", "queue/client", "test/internal/rig"}},
 }
 
 type pkg struct {

@@ -13,6 +13,8 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/advised"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // dailySituations share one sound fleet, and run in CI.
@@ -54,7 +56,7 @@ func adviseOnMissingQueue(a *advising) {
 // awaitGroup waits until a group of the queue orders is as wanted.
 func (a *advising) awaitGroup(name string, wanted func(*tierqv1.Group) bool) {
 	a.t.Helper()
-	eventually(a.t, readyWithin, "a state of group "+name, func() error {
+	rig.Eventually(a.t, rig.ReadyWithin, "a state of group "+name, func() error {
 		groups, err := a.own().ListGroups(a.ctx(), "orders")
 		for _, g := range groups {
 			if g.Name == name && wanted(g) {
@@ -114,7 +116,7 @@ func adviseOnForgottenGroup(a *advising) {
 		"fillCommands: group delete":  func() string { return a.fails(asTenant("tierq send $Q six --timeout 100ms")) },
 		"unused.go use: group delete": func() string { return a.do("tierq doctor") },
 		"groupUnused: group delete":   func() string { return a.console("keeps every message") },
-		"RB-13: group delete":         func() string { return runbookSentences(a.t)["RB-13"] },
+		"RB-13: group delete":         func() string { return advised.RunbookSentences(a.t)["RB-13"] },
 	} {
 		a.do("tierq receive $Q --wait 0; seq 5 | tierq send $Q --lines; tierq receive $Q --group workers --max 5 --ack")
 		a.awaitGroup("workers", func(g *tierqv1.Group) bool { return g.Unfinished == 0 })
@@ -232,8 +234,8 @@ func adviseOnQuotas(a *advising) {
 func (a *advising) quotas(flags string) {
 	a.t.Helper()
 	a.do("tierq tenant configure $T " + flags)
-	for _, h := range a.f.full() {
-		a.fails("tierq queue describe $T/nosuch --addr " + h.api) // The host reads the catalog before it refuses.
+	for _, h := range a.f.Full() {
+		a.fails("tierq queue describe $T/nosuch --addr " + h.API) // The host reads the catalog before it refuses.
 	}
 }
 
@@ -266,7 +268,7 @@ func adviseOnAccess(a *advising) {
 		line := a.advice(a.overSQS(authorization), "caller.go "+key+": token create")
 		a.changes(func() { require.Contains(a.t, a.do(chosen.Replace(line)), "SECRET_ACCESS_KEY") }, "token")
 	}
-	a.set("CONFIG", a.f.host(1).config)
+	a.set("CONFIG", a.f.Host(1).Config)
 	a.do(`touch empty; sed "s|operator_token_file: [^}]*|operator_token_file: $PWD/empty|" $CONFIG > host.yaml`)
 	a.refusal("tierq config check host.yaml", "operatorToken: token generate")
 	a.do("tierq queue delete c/q; tierq tenant delete a; tierq tenant delete b; tierq tenant delete c")
@@ -285,7 +287,7 @@ func (a *advising) overSQS(authorization string) string {
 // post sends {} to the first host, and returns the answer.
 func (a *advising) post(path string, header http.Header) string {
 	a.t.Helper()
-	req, err := http.NewRequestWithContext(a.ctx(), http.MethodPost, "http://"+a.f.host(1).api+path,
+	req, err := http.NewRequestWithContext(a.ctx(), http.MethodPost, "http://"+a.f.Host(1).API+path,
 		strings.NewReader("{}"))
 	require.NoError(a.t, err)
 	req.Header = header
@@ -323,7 +325,7 @@ func adviseOnTyping(a *advising) {
 	a.awaitGroup("$default", func(g *tierqv1.Group) bool { return g.HomeHost == 2 })
 	a.mends(a.fails("tierq group configure $Q '$default' --start latest"), "refusePlacement: group reset",
 		"$Q group $GROUP counts")
-	runbook := runbookSentences(a.t)
+	runbook := advised.RunbookSentences(a.t)
 	a.looks(runbook["start"], "start: doctor")
 	a.looks(runbook["RB-15"], "RB-15: tenant list")
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 func adviseCommandsCutShort(a *advising) {
@@ -35,7 +36,7 @@ func adviseCommandsCutShort(a *advising) {
 // returnsTo waits until the fleet has a former state again.
 func (a *advising) returnsTo(former map[string]string) {
 	a.t.Helper()
-	eventually(a.t, readyWithin, "the fleet is as it was", func() error {
+	rig.Eventually(a.t, rig.ReadyWithin, "the fleet is as it was", func() error {
 		if changed := differences(former, a.state(a.t)); len(changed) > 0 {
 			return fmt.Errorf("%q differ", changed)
 		}
@@ -50,14 +51,14 @@ func adviseOnDisturbedRestores(a *advising) {
 	restore := "tierq snapshot restore backup --queue $Q --as $T/copy"
 	held := a.holds(restore, "FinishRestore", 1)
 	a.do("printf %060000d 0 | tierq send $Q --lines")
-	eventually(a.t, readyWithin, "the proxy's host counts the publish", func() error {
-		tenants, err := a.f.client(client.Options{Addrs: a.f.addrs()[:1], Token: a.token}).ListTenants(a.ctx())
+	rig.Eventually(a.t, rig.ReadyWithin, "the proxy's host counts the publish", func() error {
+		tenants, err := a.f.Client(client.Options{Addrs: a.f.Addrs()[:1], Token: a.token}).ListTenants(a.ctx())
 		for _, t := range tenants {
 			if t.Name == a.tenant && t.GetChargedBytes() > 120_000 {
 				return nil
 			}
 		}
-		return errors.Join(errNotYet, err)
+		return errors.Join(rig.ErrNotYet, err)
 	})
 	a.mends(held.pass().failure(), "AdmitRestore: tenant configure", "tenant $T max_bytes")
 	a.do(restore)
@@ -76,25 +77,25 @@ func adviseOnDisturbedRestores(a *advising) {
 }
 
 func adviseOnARepairedBlock(a *advising) {
-	f := layFleet(a.t, 1, 0)
-	h := f.host(1)
-	f.prepend(h, "single: true\n")
-	h.restart()
+	f := rig.LayFleet(a.t, 1, 0)
+	h := f.Host(1)
+	h.Configure("single: true\n")
+	h.Restart()
 	a.start(f)
 	body := make([]byte, 1000)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(body) // No compression hides these bytes.
 	_, err := a.own().Publish(a.ctx(), "orders", client.Message{Body: body})
 	require.NoError(a.t, err)
 	a.do("tierq queue create $T/next; tierq send $T/next x")
-	h.stop()
-	h.restart()
+	h.Stop()
+	h.Restart()
 	stored := a.do("tierq browse $Q --json")
 
 	// The check finds the damage. The store then repairs the block, to cut the deleted queue from its neighbours.
 	a.flipBit(h, body[500:532])
 	a.fails("tierq shard check $T/next")
 	a.do("tierq queue delete $T/next")
-	a.until("cat "+h.log, "replica-data-removed")
+	a.until("cat "+h.Log, "replica-data-removed")
 	for row := range strings.Lines(a.until("tierq shard watch --once", "repaired block")) { // one for each neighbour
 		if strings.Contains(row, "repaired block") {
 			require.NotContains(a.t, a.looks(row, "withProofs: shard verify"), "fail")
@@ -107,8 +108,8 @@ func adviseOnARepairedBlock(a *advising) {
 }
 
 // flipBit changes the first bit of some bytes in a host's table files.
-func (a *advising) flipBit(h *host, of []byte) {
-	tables, err := filepath.Glob(filepath.Join(h.dir, "state", "*.sst"))
+func (a *advising) flipBit(h *rig.Host, of []byte) {
+	tables, err := filepath.Glob(filepath.Join(h.Dir, "state", "*.sst"))
 	require.NoError(a.t, err)
 	for _, table := range tables {
 		content, _ := os.ReadFile(table) // A compaction may have removed the file.
@@ -124,7 +125,7 @@ func (a *advising) flipBit(h *host, of []byte) {
 }
 
 func adviseOnUnfinishedMoves(a *advising) {
-	a.start(newFleet(a.t, 2, 1))
+	a.start(rig.NewFleet(a.t, 2, 1))
 	drain := a.holds("tierq host drain 2 --no-wait", "ListHosts", 1)
 	require.Contains(a.t, a.looks(drain.cancel().failure(), "hostDrain: host list"), "draining")
 	a.do("tierq host drain 2 --cancel")
@@ -148,98 +149,98 @@ func adviseOnUnfinishedMoves(a *advising) {
 }
 
 // admit lets the newest host join, and starts that host.
-func (a *advising) admit(h *host) {
+func (a *advising) admit(h *rig.Host) {
 	a.do("tierq host token --file $TOKEN_FILE; tierq host join --config $NEW_CONFIG --token-file $TOKEN_FILE")
-	h.restart()
+	h.Restart()
 	a.use(a.f)
 }
 
 // adviseOnAComingReplica moves a replica to a host whose Raft port is cut, so the new replica gets no vote.
 func adviseOnAComingReplica(a *advising) {
-	a.start(newFleet(a.t, 2, 1))
+	a.start(rig.NewFleet(a.t, 2, 1))
 	h := a.newHost("full")
-	raft := newPortGate(a.t, h.raft)
-	a.f.prepend(h, fmt.Sprintf("listen: {raft: %s}\n", raft.bound))
+	raft := newPortGate(a.t, h.Raft)
+	h.Configure(fmt.Sprintf("listen: {raft: %s}\n", raft.bound))
 	a.admit(h)
 	a.cured("(hosts|ports|replicas)")
 	a.blind = true
 	raft.cut.Store(true)
 	a.do("tierq host drain 2 --no-wait")
-	move := "tierq group move $Q workers 4 --addr " + a.f.host(1).api
+	move := "tierq group move $Q workers 4 --addr " + a.f.Host(1).API
 	require.Contains(a.t, a.looks(a.until(move, "comes or leaves"), "ReplicaOn: host list"), "orders")
 	raft.mend()
 	a.until(move, "")
 }
 
 func adviseOnCutPorts(a *advising) {
-	f := layFleet(a.t, 2, 1)
-	second := f.host(2)
-	raft, peer := newPortGate(a.t, second.raft), newPortGate(a.t, second.peer)
-	f.prepend(second, fmt.Sprintf("listen: {raft: %s, peer: %s}\n", raft.bound, peer.bound))
-	f.startAll()
+	f := rig.LayFleet(a.t, 2, 1)
+	second := f.Host(2)
+	raft, peer := newPortGate(a.t, second.Raft), newPortGate(a.t, second.Peer)
+	second.Configure(fmt.Sprintf("listen: {raft: %s, peer: %s}\n", raft.bound, peer.bound))
+	f.StartAll()
 	a.start(f)
 	a.blind = true
 
 	peer.cut.Store(true)
-	look := `curl -s -m 2 -H 'Content-Type: application/json' -d '{"host": 2}' http://` + f.host(1).api +
+	look := `curl -s -m 2 -H 'Content-Type: application/json' -d '{"host": 2}' http://` + f.Host(1).API +
 		"/tierq.v1.FleetService/ListEvents" // The command would go to host 2 by itself.
 	require.Contains(a.t, a.looks(a.until(look, "does not reach the peer port"), "mayLook: doctor"), "peer port")
 	peer.mend()
 	a.cured("(hosts|ports)")
 
 	raft.cut.Store(true)
-	f.witness().kill()
+	f.Witness().Kill()
 	refusal := a.until("tierq group create $Q late --timeout 2s", "Raft links are cut")
 	require.Contains(a.t, a.looks(refusal, "withTrouble: doctor"), "raft port")
 	raft.mend()
-	f.witness().restart()
+	f.Witness().Restart()
 	a.cured("(hosts|ports|leader|quorum)")
 }
 
 // adviseWithoutPlace has a witness in the domain of host 1. So a layout with the witness needs hosts 2 and 3, while the
 // catalog votes on the three full hosts.
 func adviseWithoutPlace(a *advising) {
-	f := layFleet(a.t, 3, 1)
-	for _, h := range f.hosts {
-		config := strings.Replace(f.yaml(h), "domain: d4", "domain: d1", 1)
-		require.NoError(a.t, os.WriteFile(h.config, []byte(config), 0o600))
+	f := rig.LayFleet(a.t, 3, 1)
+	for _, h := range f.Hosts {
+		config := strings.Replace(f.YAML(h), "domain: d4", "domain: d1", 1)
+		require.NoError(a.t, os.WriteFile(h.Config, []byte(config), 0o600))
 	}
-	f.startAll()
+	f.StartAll()
 	a.start(f)
-	f.host(3).kill()
-	f.host(4).kill()
+	f.Host(3).Kill()
+	f.Host(4).Kill()
 	const bothSilent = `(?s)host 3 +[^\n]*silent.*host 4 +[^\n]*silent`
-	for _, h := range f.hosts[:2] {
-		a.until("tierq doctor --addr "+h.api, bothSilent)
+	for _, h := range f.Hosts[:2] {
+		a.until("tierq doctor --addr "+h.API, bothSilent)
 	}
 	create := "tierq queue create $T/new --replicas 2 --witnesses 1 --timeout 3s"
 	require.Regexp(a.t, bothSilent, a.looks(a.until(create, "a new partition needs"), "mayElect: doctor"))
-	f.host(3).restart()
+	f.Host(3).Restart()
 	a.until(create, "")
-	f.host(4).restart()
+	f.Host(4).Restart()
 	a.cured("(hosts|leader|quorum)")
 }
 
 func adviseOnLostReads(a *advising) {
-	a.start(newFleet(a.t, 2, 1))
+	a.start(rig.NewFleet(a.t, 2, 1))
 	check := a.holds("tierq shard check $Q --timeout 170s", "AwaitCheck", 1)
 	for round := range 5 {
 		if round > 0 {
 			check.awaitCall()
 		}
-		leader := a.f.leaderHost("orders")
-		leader.kill()
-		leader.restart()
-		a.f.awaitConverged("orders")
+		leader := a.f.LeaderHost("orders")
+		leader.Kill()
+		leader.Restart()
+		a.f.AwaitConverged("orders")
 		check.pass()
 	}
 	a.looks(check.failure(), "CheckShard: doctor")
 	a.until("tierq shard check $Q", "")
 
-	second := a.f.host(2)
-	second.kill()
+	second := a.f.Host(2)
+	second.Kill()
 	output := a.until("tierq shard verify $Q", "serves no read")
 	require.Contains(a.t, a.looks(output, "printExamined: doctor"), "host 2")
-	second.restart()
+	second.Restart()
 	a.until("tierq shard verify $Q", "")
 }

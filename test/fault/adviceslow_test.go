@@ -13,6 +13,8 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/advised"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // slowSituations share a sound fleet too, but wait for seconds.
@@ -74,9 +76,9 @@ func adviseOnQuotasOfCalls(a *advising) {
 	a.quotas("--max-streams 0 --publish-rate 1")
 	bearer := http.Header{"Authorization": {"Bearer " + a.vars["TENANT_TOKEN"]}}
 	var refusal string
-	eventually(a.t, readyWithin, "a publish is refused", func() error {
+	rig.Eventually(a.t, rig.ReadyWithin, "a publish is refused", func() error {
 		if refusal = a.post("/v1/queues/orders/messages", bearer); !strings.Contains(refusal, "RATE_LIMITED") {
-			return errNotYet
+			return rig.ErrNotYet
 		}
 		return nil
 	})
@@ -85,12 +87,12 @@ func adviseOnQuotasOfCalls(a *advising) {
 	// A token is revoked during a long poll.
 	token, err := a.own().CreateToken(a.ctx(), &tierqv1.Token{Tenant: a.tenant, Roles: []string{"consume"}})
 	require.NoError(a.t, err)
-	for _, h := range a.f.full() {
-		a.until("TIERQ_TOKEN="+token.Token+" tierq status --addr "+h.api, "")
+	for _, h := range a.f.Full() {
+		a.until("TIERQ_TOKEN="+token.Token+" tierq status --addr "+h.API, "")
 	}
 	a.do("tierq tenant configure $T --publish-rate 0; tierq group create $Q quiet --start latest")
 	a.do(fmt.Sprintf("curl -s -X POST -H 'Authorization: Bearer %s' "+
-		"'http://%s/v1/queues/orders/receive?group=quiet&wait=20s' > answer 2>&1 &", token.Token, a.f.host(1).api))
+		"'http://%s/v1/queues/orders/receive?group=quiet&wait=20s' > answer 2>&1 &", token.Token, a.f.Host(1).API))
 	a.awaitGroup("quiet", func(g *tierqv1.Group) bool { return g.WaitingReceives > 0 })
 	require.NoError(a.t, a.own().RevokeToken(a.ctx(), token.Id))
 	line := a.advice(a.until("cat answer", "revoked"), "recheck: token create")
@@ -127,7 +129,7 @@ func adviseOnManyLeases(a *advising) {
 	note, _ := a.try("tierq group consumers $Q workers --messages | tail -1")
 	require.Contains(a.t, a.looks(strings.ReplaceAll(note, "ADDRESS", "1001"), "printHeld: group explain"), "leased")
 	a.set("QUEUE", a.vars["Q"])
-	runbook := runbookSentences(a.t)
+	runbook := advised.RunbookSentences(a.t)
 	a.looks(runbook["RB-1"], "RB-1: shard watch")
 	a.looks(runbook["RB-6"], "RB-6: doctor")
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/test/internal/advised"
 )
 
 // examined is what the doctor reads of a fleet and of the queue orders. p and g are the first partition and group.
@@ -160,7 +161,7 @@ func adviseOnRareFindingsOfHosts(a *advising) {
 		Standing: "quarantined"}))
 	a.looks(strings.ReplaceAll(allWrong, "HOST", "1"), // The release of a sound replica changes nothing.
 		"allQuarantined: shard diff", "allWrongAdvice: shard diff", "allWrongAdvice: shard release")
-	ownFile := strings.NewReplacer(advice.HostFile, a.f.host(1).config)
+	ownFile := strings.NewReplacer(advice.HostFile, a.f.Host(1).Config)
 	for key, stage := range map[string]func(*examined){
 		"apiUnspecified":  func(r *examined) { r.status.Hosts[0].ApiUnspecified = true },
 		"hostUnreachable": func(r *examined) { r.hosts.Hosts[0].Raft = "0.0.0.0:1" },
@@ -196,7 +197,7 @@ func adviseOnRareFindingsOfHosts(a *advising) {
 
 // hints returns a file of the console, with its fixed commands in backquotes.
 func (a *advising) hints(file string) string {
-	source, err := os.ReadFile(sourceRoot + "/node/internal/console/page/src/" + file)
+	source, err := os.ReadFile(advised.SourceRoot + "/node/internal/console/page/src/" + file)
 	require.NoError(a.t, err)
 	return strings.NewReplacer("`", "", "<code>", "`", "</code>", "`").Replace(string(source))
 }

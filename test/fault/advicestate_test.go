@@ -16,11 +16,12 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // observer reads the state of a fleet as an operator.
 type observer struct {
-	fleet   *fleet
+	fleet   *rig.Fleet
 	token   string
 	clients map[string]*client.Client // by tenant
 	// bystanders are the full names of the queues that no advice is about, and untouched their state.
@@ -30,7 +31,7 @@ type observer struct {
 
 func (o *observer) in(tenant string) *client.Client {
 	if o.clients[tenant] == nil {
-		o.clients[tenant] = o.fleet.client(client.Options{Tenant: tenant, Token: o.token})
+		o.clients[tenant] = o.fleet.Client(client.Options{Tenant: tenant, Token: o.token})
 	}
 	return o.clients[tenant]
 }
@@ -45,8 +46,8 @@ func (o *observer) in(tenant string) *client.Client {
 //	shop/orders group workers counts
 func (o *observer) state(t *testing.T) (state map[string]string) {
 	t.Helper()
-	eventually(t, readyWithin, "the fleet tells its state", func() error {
-		ctx, cancel := context.WithTimeout(t.Context(), readyWithin/4)
+	rig.Eventually(t, rig.ReadyWithin, "the fleet tells its state", func() error {
+		ctx, cancel := context.WithTimeout(t.Context(), rig.ReadyWithin/4)
 		defer cancel()
 		state = map[string]string{}
 		return o.read(ctx, state)
@@ -171,8 +172,8 @@ func (a *advising) addBystanders() {
 		res, err := a.own().CreateToken(a.ctx(), &tierqv1.Token{Tenant: a.tenant, Roles: []string{"admin"}})
 		require.NoError(a.t, err)
 		a.set("TENANT_TOKEN", res.Token)
-		for _, h := range a.f.full() {
-			a.until(asTenant("tierq status --addr "+h.api), "")
+		for _, h := range a.f.Full() {
+			a.until(asTenant("tierq status --addr "+h.API), "")
 		}
 	}
 	a.untouched = a.ofBystanders()
@@ -209,7 +210,7 @@ func (a *advising) tidy() {
 func (a *advising) take(c *client.Client, queue, group string, n int) (receipts []string) {
 	a.t.Helper()
 	for ctx := a.ctx(); len(receipts) < n; {
-		o := client.ReceiveOptions{Max: min(n-len(receipts), 1000), Lease: 10 * readyWithin}
+		o := client.ReceiveOptions{Max: min(n-len(receipts), 1000), Lease: 10 * rig.ReadyWithin}
 		got, err := c.Receive(ctx, queue, group, o)
 		require.NoError(a.t, err)
 		for _, d := range got {

@@ -21,6 +21,8 @@ import (
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/rig"
+	"github.com/tierq/tierq/test/internal/runbook"
 )
 
 // advising is one situation under way. Its lines have $T, the tenant, and $Q, the full name of its queue orders.
@@ -35,28 +37,28 @@ type advising struct {
 }
 
 func (b *adviceBook) begin(t *testing.T, tenant string) *advising {
-	d := &drilling{t: t, section: &section{}, vars: map[string]string{}, bin: t.TempDir(), began: time.Now()}
-	require.NoError(t, os.Symlink(tierq(t), filepath.Join(d.bin, "tierq")))
+	d := &drilling{t: t, section: &runbook.Section{}, vars: map[string]string{}, bin: t.TempDir(), began: time.Now()}
+	require.NoError(t, os.Symlink(rig.Program(t), filepath.Join(d.bin, "tierq")))
 	d.set("T", tenant)
 	d.set("Q", tenant+"/orders")
 	return &advising{drilling: d, book: b, tenant: tenant, followed: map[string]bool{}}
 }
 
 // newTokenFleet starts a fleet that wants tokens. The operator's token is in the file operator.
-func newTokenFleet(t *testing.T) *fleet {
-	f := layFleet(t, 2, 1)
-	file := filepath.Join(f.dir, "operator")
+func newTokenFleet(t *testing.T) *rig.Fleet {
+	f := rig.LayFleet(t, 2, 1)
+	file := filepath.Join(f.Dir, "operator")
 	require.NoError(t, os.WriteFile(file, []byte(node.NewOperatorToken()), 0o600))
-	for _, h := range f.hosts {
-		f.prepend(h, fmt.Sprintf("auth: {required: true, operator_token_file: %s}\n", file))
+	for _, h := range f.Hosts {
+		h.Configure(fmt.Sprintf("auth: {required: true, operator_token_file: %s}\n", file))
 	}
-	f.startAll()
+	f.StartAll()
 	return f
 }
 
 // enter makes the situation's user the operator of a fleet.
-func (a *advising) enter(f *fleet) {
-	token, _ := os.ReadFile(filepath.Join(f.dir, "operator")) // Without the file the fleet wants no token.
+func (a *advising) enter(f *rig.Fleet) {
+	token, _ := os.ReadFile(filepath.Join(f.Dir, "operator")) // Without the file the fleet wants no token.
 	a.use(f)
 	a.set("TIERQ_TOKEN", string(token))
 	a.observer = &observer{fleet: f, token: string(token), clients: map[string]*client.Client{}}
@@ -72,7 +74,7 @@ func (a *advising) share(other *advising) {
 func (a *advising) own() *client.Client { return a.in(a.tenant) }
 
 func (a *advising) ctx() context.Context {
-	ctx, cancel := context.WithTimeout(a.t.Context(), readyWithin)
+	ctx, cancel := context.WithTimeout(a.t.Context(), rig.ReadyWithin)
 	a.t.Cleanup(cancel)
 	return ctx
 }
@@ -81,8 +83,8 @@ func (a *advising) ctx() context.Context {
 func (a *advising) try(line string) (output string, exit int) {
 	a.t.Helper()
 	r := a.shell(line)
-	fmt.Fprintf(&a.text, "[%.1f s] $ %s\n%.1500s%s", time.Since(a.began).Seconds(), line, r.stdout, r.stderr)
-	return r.stdout + r.stderr, r.exit
+	fmt.Fprintf(&a.text, "[%.1f s] $ %s\n%.1500s%s", time.Since(a.began).Seconds(), line, r.Stdout, r.Stderr)
+	return r.Stdout + r.Stderr, r.Exit
 }
 
 // do types lines that must succeed, and returns what the last one printed.
@@ -106,11 +108,11 @@ func (a *advising) fails(line string) string {
 // until repeats a line until its output matches. The pattern "" waits for exit status 0.
 func (a *advising) until(line, pattern string) (output string) {
 	a.t.Helper()
-	eventually(a.t, readyWithin, line+" prints "+pattern, func() error {
+	rig.Eventually(a.t, rig.ReadyWithin, line+" prints "+pattern, func() error {
 		r := a.shell(line)
-		if output = r.stdout + r.stderr; !regexp.MustCompile(pattern).MatchString(output) || pattern == "" &&
-			r.exit != 0 {
-			return fmt.Errorf("exit %d: %s", r.exit, output)
+		if output = r.Stdout + r.Stderr; !regexp.MustCompile(pattern).MatchString(output) || pattern == "" &&
+			r.Exit != 0 {
+			return fmt.Errorf("exit %d: %s", r.Exit, output)
 		}
 		return nil
 	})
@@ -131,9 +133,9 @@ func (a *advising) advice(output, key string) string {
 	place, verb, _ := strings.Cut(key, ": ")
 	lines := map[string]string{}
 	for _, s := range a.book.sites {
-		at := "/" + s.file + " " + s.name
+		at := "/" + s.File + " " + s.Name
 		isPlace := strings.HasSuffix(at, " "+place) || strings.HasSuffix(at, "/"+place)
-		if line, ok := s.find(output); ok && isPlace && strings.HasPrefix(s.command, "tierq "+verb) {
+		if line, ok := s.Find(output); ok && isPlace && strings.HasPrefix(s.Command, "tierq "+verb) {
 			lines[s.String()] = line
 		}
 	}
@@ -153,7 +155,7 @@ func (a *advising) looks(output string, keys ...string) (seen string) {
 		for _, key := range keys {
 			line := a.advice(output, key)
 			var exit int
-			if seen, exit = a.try(line); exit == exitRefused && judges.MatchString(line) {
+			if seen, exit = a.try(line); exit == rig.ExitRefused && judges.MatchString(line) {
 				require.NotRegexp(a.t, `(?m)^tierq: [A-Z_]+:`, seen, line)
 			} else {
 				require.Zero(a.t, exit, "%s: %s", line, seen)
@@ -185,9 +187,9 @@ func (a *advising) changes(do func(), parts ...string) {
 	}
 	before := a.state(a.t)
 	do()
-	within := func(key, part string) bool { return strings.HasPrefix(key+" ", expand(part, a.vars)+" ") }
+	within := func(key, part string) bool { return strings.HasPrefix(key+" ", runbook.Expand(part, a.vars)+" ") }
 	var changed []string
-	eventually(a.t, readyWithin, "the advice has its effect", func() error {
+	rig.Eventually(a.t, rig.ReadyWithin, "the advice has its effect", func() error {
 		changed = differences(before, a.state(a.t))
 		for _, part := range parts {
 			if !slices.ContainsFunc(changed, func(key string) bool { return within(key, part) }) {
@@ -205,7 +207,7 @@ func (a *advising) changes(do func(), parts ...string) {
 // console waits until the console shows a finding whose title matches, and returns its remedy.
 func (a *advising) console(title string) (remedy string) {
 	a.t.Helper()
-	eventually(a.t, readyWithin, "the console says "+title, func() error {
+	rig.Eventually(a.t, rig.ReadyWithin, "the console says "+title, func() error {
 		findings, err := a.findings()
 		for _, g := range findings {
 			if regexp.MustCompile(title).MatchString(g.Title) {
@@ -221,12 +223,12 @@ func (a *advising) console(title string) (remedy string) {
 
 // findings asks a running host what the console asks.
 func (a *advising) findings() ([]*tierqv1.FindingGroup, error) {
-	i := slices.IndexFunc(a.f.full(), (*host).running)
+	i := slices.IndexFunc(a.f.Full(), (*rig.Host).Running)
 	request := connect.NewRequest(&tierqv1.OverviewRequest{AllTenants: true})
 	if a.token != "" {
 		request.Header().Set("Authorization", "Bearer "+a.token)
 	}
-	monitor := tierqv1connect.NewMonitorServiceClient(a.f.plainHTTP(), "http://"+a.f.full()[i].api)
+	monitor := tierqv1connect.NewMonitorServiceClient(a.f.PlainHTTP(), "http://"+a.f.Full()[i].API)
 	res, err := monitor.Overview(a.ctx(), request)
 	if err != nil {
 		return nil, err
@@ -237,11 +239,11 @@ func (a *advising) findings() ([]*tierqv1.FindingGroup, error) {
 // cured waits until the doctor has no row of a check that is not ok.
 func (a *advising) cured(check string) {
 	a.t.Helper()
-	eventually(a.t, readyWithin, "the check "+check+" passes", func() error {
+	rig.Eventually(a.t, rig.ReadyWithin, "the check "+check+" passes", func() error {
 		r := a.shell("TIERQ_ADMIN= tierq doctor")
-		if !strings.Contains(r.stdout, "CHECK") ||
-			regexp.MustCompile(`(?m)^`+check+` +(warn|fail)`).MatchString(r.stdout) {
-			return fmt.Errorf("%s%s", r.stdout, r.stderr)
+		if !strings.Contains(r.Stdout, "CHECK") ||
+			regexp.MustCompile(`(?m)^`+check+` +(warn|fail)`).MatchString(r.Stdout) {
+			return fmt.Errorf("%s%s", r.Stdout, r.Stderr)
 		}
 		return nil
 	})

@@ -6,15 +6,12 @@ import (
 	"bytes"
 	"context"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -22,46 +19,9 @@ import (
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/test/internal/account"
+	"github.com/tierq/tierq/test/internal/rig"
 )
-
-// The exit codes of the command line.
-const (
-	exitUsage       = 2
-	exitUnreachable = 3
-	exitRefused     = 4
-)
-
-// cliTime is how long a command may take that answers by itself in well below a second: a machine may be busy.
-const cliTime = 90 * time.Second
-
-// run is one ended process.
-type run struct {
-	exit           int
-	stdout, stderr string
-}
-
-// cli runs the binary with stdin until it ends, or fails the test when it hangs.
-func cli(t *testing.T, within time.Duration, stdin []byte, args ...string) run {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), within)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, tierq(t), args...)
-	cmd.Dir = t.TempDir()
-	var stdout, stderr bytes.Buffer
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(stdin), &stdout, &stderr
-	err := cmd.Run()
-	r := run{stdout: stdout.String(), stderr: stderr.String()}
-	var ee *exec.ExitError
-	switch {
-	case ctx.Err() != nil:
-		t.Fatalf("tierq %s hung for %v; stdout %q stderr %q", strings.Join(args, " "), within, r.stdout, r.stderr)
-	case errors.As(err, &ee):
-		r.exit = ee.ExitCode()
-	case err != nil:
-		t.Fatal(err)
-	}
-	return r
-}
 
 // requireOneLine checks that a text is one line that says more than a code.
 func requireOneLine(t *testing.T, text string, hints ...string) {
@@ -77,48 +37,48 @@ func requireOneLine(t *testing.T, text string, hints ...string) {
 
 // TestFaultBadInput: whatever cannot be done is refused at once with one line that says what to do, and changes nothing.
 func TestFaultBadInput(t *testing.T) {
-	needsProcesses(t)
+	rig.NeedsProcesses(t)
 	t.Parallel()
-	newRand(t)
-	f := newFleet(t, 2, 1)
-	c := f.client(client.Options{})
-	f.createQueue(c, "good", nil)
-	home := f.full()[0]
-	f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: "good", Name: "g", HomeHost: home.id})
+	rig.NewRand(t)
+	f := rig.NewFleet(t, 2, 1)
+	c := f.Client(client.Options{})
+	f.CreateQueue(c, "good", nil)
+	home := f.Full()[0]
+	f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: "good", Name: "g", HomeHost: home.ID})
 	_, err := c.Publish(context.Background(), "good", client.Message{Body: []byte("one")})
 	require.NoError(t, err)
-	before := f.contents("good")
+	before := contentsOf(f, "good")
 
 	t.Run("HTTP", func(t *testing.T) { badHTTP(t, home) })
 	t.Run("publish results", func(t *testing.T) { badPublishes(t, home) })
 	t.Run("receipts", func(t *testing.T) { badReceipts(t, home) })
 	t.Run("command line", func(t *testing.T) { badCommands(t, home) })
-	require.Equal(t, before, f.contents("good"), "nothing may have changed")
+	require.Equal(t, before, contentsOf(f, "good"), "nothing may have changed")
 	qs, err := c.ListQueues(context.Background(), "")
 	require.NoError(t, err)
 	require.Len(t, qs, 1, "no queue was created")
 
 	t.Run("hosts", func(t *testing.T) { badHosts(t, f) })
-	require.Equal(t, before, f.contents("good"), "nothing may have changed")
-	f.noteGroups(t, "good", totals{sent: 1, acknowledged: 1}, "g")
+	require.Equal(t, before, contentsOf(f, "good"), "nothing may have changed")
+	account.NoteGroups(t, f, "good", account.Totals{Sent: 1, Acknowledged: 1}, "g")
 }
 
 // contents is what a queue holds and what its groups know. Some refusals are decided by the state machine and counted in it,
 // so its digest may change.
 type contents struct {
 	Messages, Bytes, Delayed, Last uint64
-	Groups                         []groupStats
+	Groups                         []rig.GroupStats
 }
 
-func (f *fleet) contents(queue string) contents {
-	f.t.Helper()
-	f.awaitConverged(queue)
-	q, err := f.describe(queue)
-	require.NoError(f.t, err)
-	return contents{q.Messages, q.Bytes, q.Delayed, q.LastAddress, mustStats(f.t, f.leaderHost(queue), queue).Partitions[0].Groups}
+func contentsOf(f *rig.Fleet, queue string) contents {
+	f.T.Helper()
+	f.AwaitConverged(queue)
+	q, err := f.Describe(queue)
+	require.NoError(f.T, err)
+	return contents{q.Messages, q.Bytes, q.Delayed, q.LastAddress, rig.MustStats(f.T, f.LeaderHost(queue), queue).Partitions[0].Groups}
 }
 
-func badHTTP(t *testing.T, h *host) {
+func badHTTP(t *testing.T, h *rig.Host) {
 	long := strings.Repeat("n", 81)
 	body := func(n int) string { return base64.StdEncoding.EncodeToString(bytes.Repeat([]byte("b"), n)) }
 	batch := func(n int) string { return "[" + strings.TrimSuffix(strings.Repeat(`{"body":"eA=="},`, n), ",") + "]" }
@@ -174,14 +134,14 @@ func badHTTP(t *testing.T, h *host) {
 		{"no such call", "QueueService/Nosuch", `{}`, 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			status, answer := h.post(t, tc.method, tc.body)
+			status, answer := postJSON(h, t, tc.method, tc.body)
 			require.GreaterOrEqual(t, status, 400, "%.300s", answer)
 			if tc.want == 0 {
 				require.Less(t, status, 600)
 				return
 			}
 			require.Less(t, status, 500, "%.300s", answer)
-			r := h.postRefused(t, tc.method, tc.body)
+			r := postRefused(h, t, tc.method, tc.body)
 			require.Len(t, r.Details, 1, "%.300s", answer)
 			d := r.Details[0].Debug
 			require.Equal(t, tc.want.String(), d.Name, r.Message)
@@ -192,7 +152,7 @@ func badHTTP(t *testing.T, h *host) {
 }
 
 // badPublishes are refused message by message.
-func badPublishes(t *testing.T, h *host) {
+func badPublishes(t *testing.T, h *rig.Host) {
 	for _, tc := range []struct {
 		name, message string
 		want          code.Code
@@ -201,20 +161,20 @@ func badPublishes(t *testing.T, h *host) {
 		{"a delay beyond the queue's limit", `{"body":"eA==","delayMs":"2592000001"}`, code.DelayTooLong},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			status, answer := h.post(t, "QueueService/Publish", `{"queue":"good","messages":[`+tc.message+`]}`)
+			status, answer := postJSON(h, t, "QueueService/Publish", `{"queue":"good","messages":[`+tc.message+`]}`)
 			require.Contains(t, string(answer), tc.want.String(), "status %d", status)
 		})
 	}
 }
 
 // badReceipts are refused receipt by receipt, at the home.
-func badReceipts(t *testing.T, h *host) {
+func badReceipts(t *testing.T, h *rig.Host) {
 	for name, receipt := range map[string]string{
 		"empty": "", "one letter": "x", "binary": "\x00\xff", "the right length": strings.Repeat("A", 87), "very long": strings.Repeat("A", 100_000),
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, kind := range settleKinds {
-				res, err := h.settle(kind, "good", "g", strings.ToValidUTF8(receipt, "?"))
+				res, err := h.Settle(kind, "good", "g", strings.ToValidUTF8(receipt, "?"))
 				require.NoError(t, err)
 				require.Equal(t, code.InvalidReceipt, code.Code(res.Code), res.Text)
 				require.Equal(t, "INVALID_RECEIPT", res.Name)
@@ -224,7 +184,7 @@ func badReceipts(t *testing.T, h *host) {
 	}
 }
 
-func badCommands(t *testing.T, h *host) {
+func badCommands(t *testing.T, h *rig.Host) {
 	big := make([]byte, 2<<20)
 	nobody := freeport.For(t)
 	for _, tc := range []struct {
@@ -234,38 +194,40 @@ func badCommands(t *testing.T, h *host) {
 		exit  int
 		hint  string
 	}{
-		{"no such command", nil, []string{"nosuch"}, exitUsage, "nosuch"},
-		{"no such flag", nil, []string{"send", "--nosuch", "good", "x"}, exitUsage, "nosuch"},
-		{"send without a queue", nil, []string{"send"}, exitUsage, ""},
-		{"send to an unknown queue", nil, []string{"send", "nosuch", "x"}, exitRefused, "tierq queue create"},
-		{"send a body that is too large", big, []string{"send", "--lines", "good"}, exitRefused, "TOO_LARGE"},
-		{"receive from an unknown queue", nil, []string{"receive", "nosuch"}, exitRefused, "tierq queue create"},
-		{"receive from an unknown group", nil, []string{"receive", "good", "--group", "nosuch"}, exitRefused, "tierq group create"},
-		{"create a queue with a bad name", nil, []string{"queue", "create", ".bad"}, exitUsage, "names are"},
-		{"create a queue that exists otherwise", nil, []string{"queue", "create", "good", "--max-body-bytes", "4096"}, exitRefused, "QUEUE_EXISTS_MISMATCH"},
-		{"create a group with a bad name", nil, []string{"group", "create", "good", "$bad"}, exitUsage, "names are"},
-		{"describe an unknown queue", nil, []string{"queue", "describe", "nosuch"}, exitRefused, "tierq queue create"},
-		{"delete an unknown group", nil, []string{"group", "delete", "good", "nosuch"}, exitRefused, "tierq group list good"},
-		{"move to an unknown host", nil, []string{"group", "move", "good", "g", "9"}, exitRefused, "UNKNOWN_HOST"},
+		{"no such command", nil, []string{"nosuch"}, rig.ExitUsage, "nosuch"},
+		{"no such flag", nil, []string{"send", "--nosuch", "good", "x"}, rig.ExitUsage, "nosuch"},
+		{"send without a queue", nil, []string{"send"}, rig.ExitUsage, ""},
+		{"send to an unknown queue", nil, []string{"send", "nosuch", "x"}, rig.ExitRefused, "tierq queue create"},
+		{"send a body that is too large", big, []string{"send", "--lines", "good"}, rig.ExitRefused, "TOO_LARGE"},
+		{"receive from an unknown queue", nil, []string{"receive", "nosuch"}, rig.ExitRefused, "tierq queue create"},
+		{"receive from an unknown group", nil, []string{"receive", "good", "--group", "nosuch"}, rig.ExitRefused, "tierq group create"},
+		{"create a queue with a bad name", nil, []string{"queue", "create", ".bad"}, rig.ExitUsage, "names are"},
+		{"create a queue that exists otherwise", nil, []string{"queue", "create", "good", "--max-body-bytes", "4096"}, rig.ExitRefused, "QUEUE_EXISTS_MISMATCH"},
+		{"create a group with a bad name", nil, []string{"group", "create", "good", "$bad"}, rig.ExitUsage,
+			"names are"},
+		{"describe an unknown queue", nil, []string{"queue", "describe", "nosuch"}, rig.ExitRefused,
+			"tierq queue create"},
+		{"delete an unknown group", nil, []string{"group", "delete", "good", "nosuch"}, rig.ExitRefused, "tierq group list good"},
+		{"move to an unknown host", nil, []string{"group", "move", "good", "g", "9"}, rig.ExitRefused, "UNKNOWN_HOST"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			r := cli(t, cliTime, tc.stdin, append([]string{"--addr", h.api}, tc.args...)...)
-			require.Equal(t, tc.exit, r.exit, "stdout %q stderr %q", r.stdout, r.stderr)
-			requireOneLine(t, r.stderr, tc.hint)
-			t.Logf("exit %d: %s", r.exit, strings.TrimSpace(r.stderr))
+			r := rig.CLI(t, rig.CLITime, tc.stdin, append([]string{"--addr", h.API}, tc.args...)...)
+			require.Equal(t, tc.exit, r.Exit, "stdout %q stderr %q", r.Stdout, r.Stderr)
+			requireOneLine(t, r.Stderr, tc.hint)
+			t.Logf("exit %d: %s", r.Exit, strings.TrimSpace(r.Stderr))
 		})
 	}
 	t.Run("nobody listens", func(t *testing.T) {
-		r := cli(t, cliTime, nil, "--addr", nobody, "send", "good", "x")
-		require.Equal(t, exitUnreachable, r.exit, "stdout %q stderr %q", r.stdout, r.stderr)
-		requireOneLine(t, r.stderr, nobody)
+		r := rig.CLI(t, rig.CLITime, nil, "--addr", nobody, "send", "good", "x")
+		require.Equal(t, rig.ExitUnreachable, r.Exit, "stdout %q stderr %q", r.Stdout, r.Stderr)
+		requireOneLine(t, r.Stderr, nobody)
 	})
 }
 
 // badHosts are hosts that must not start, beside a fleet that must not notice.
-func badHosts(t *testing.T, f *fleet) {
-	h := f.full()[0]
-	good := f.yaml(h)
+func badHosts(t *testing.T, f *rig.Fleet) {
+	h := f.Full()[0]
+	good := f.YAML(h)
 	write := func(t *testing.T, text string) string {
 		path := filepath.Join(t.TempDir(), "host.yaml")
 		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
@@ -273,23 +235,23 @@ func badHosts(t *testing.T, f *fleet) {
 	}
 	// elsewhere is h's file with ports and a directory of its own, so that only what a case changes is wrong.
 	elsewhere := func(t *testing.T) string {
-		text := strings.ReplaceAll(good, h.dir, filepath.Join(t.TempDir(), "data"))
-		for _, a := range []string{h.raft, h.peer, h.api, h.admin} {
+		text := strings.ReplaceAll(good, h.Dir, filepath.Join(t.TempDir(), "data"))
+		for _, a := range []string{h.Raft, h.Peer, h.API, h.Admin} {
 			text = strings.ReplaceAll(text, a, freeport.For(t))
 		}
 		return text
 	}
 	refuse := func(t *testing.T, text string, hints ...string) {
 		t.Helper()
-		r := cli(t, cliTime, nil, "serve", "--config", write(t, text))
-		require.NotZero(t, r.exit)
-		requireOneLine(t, r.stderr, hints...)
-		t.Logf("exit %d: %s", r.exit, strings.TrimSpace(r.stderr))
+		r := rig.CLI(t, rig.CLITime, nil, "serve", "--config", write(t, text))
+		require.NotZero(t, r.Exit)
+		requireOneLine(t, r.Stderr, hints...)
+		t.Logf("exit %d: %s", r.Exit, strings.TrimSpace(r.Stderr))
 	}
 	t.Run("no configuration file", func(t *testing.T) {
-		r := cli(t, cliTime, nil, "serve", "--config", filepath.Join(t.TempDir(), "nosuch.yaml"))
-		require.NotZero(t, r.exit)
-		requireOneLine(t, r.stderr, "nosuch.yaml")
+		r := rig.CLI(t, rig.CLITime, nil, "serve", "--config", filepath.Join(t.TempDir(), "nosuch.yaml"))
+		require.NotZero(t, r.Exit)
+		requireOneLine(t, r.Stderr, "nosuch.yaml")
 	})
 	t.Run("unknown key", func(t *testing.T) { refuse(t, elsewhere(t)+"colour: red\n", `"colour"`) })
 	t.Run("unknown key of a host", func(t *testing.T) {
@@ -320,15 +282,15 @@ func badHosts(t *testing.T, f *fleet) {
 		text := elsewhere(t)
 		i := strings.Index(text, "data: ") + len("data: ")
 		end := i + strings.IndexByte(text[i:], '\n')
-		refuse(t, text[:i]+h.dir+text[end:], h.dir, fmt.Sprint(h.pid()))
+		refuse(t, text[:i]+h.Dir+text[end:], h.Dir, fmt.Sprint(h.PID()))
 	})
 	t.Run("another host's data directory", func(t *testing.T) {
-		two := f.full()[1]
-		two.kill()
+		two := f.Full()[1]
+		two.Kill()
 		text := elsewhere(t)
 		i := strings.Index(text, "data: ") + len("data: ")
 		end := i + strings.IndexByte(text[i:], '\n')
-		refuse(t, text[:i]+two.dir+text[end:], two.dir, "host 2")
-		two.restart()
+		refuse(t, text[:i]+two.Dir+text[end:], two.Dir, "host 2")
+		two.Restart()
 	})
 }

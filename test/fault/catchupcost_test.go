@@ -17,6 +17,8 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/damage"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 var catchUpFlag = flag.Int("catchup", 0, "run the measurement TestCatchUpCost, over so many MiB of messages")
@@ -28,7 +30,7 @@ const (
 
 // TestCatchUpCost prints what a host's return costs, by a fetch and by Raft's stream, and what a heal costs.
 func TestCatchUpCost(t *testing.T) {
-	needsProcesses(t)
+	rig.NeedsProcesses(t)
 	if *catchUpFlag == 0 {
 		t.Skip("takes minutes: ask for it with -catchup")
 	}
@@ -59,7 +61,7 @@ func TestCatchUpCost(t *testing.T) {
 
 // catchUpBench has one queue, "big", of 1 KiB messages that do not compress.
 type catchUpBench struct {
-	*fleet
+	*rig.Fleet
 	c                  *client.Client
 	noise              *rand.ChaCha8
 	messages, expiring int
@@ -71,11 +73,11 @@ func startCatchUpBench(t *testing.T, way string, full int) *catchUpBench {
 	if way == "stream" { // the short hold keeps the round after an install out of the next baseline
 		config = "catch_up: {log_entries: %d, min_state_bytes: 1099511627776}\nanti_entropy: {snapshot_hold: 1s}\n"
 	}
-	b := &catchUpBench{fleet: startConfigured(t, full, fmt.Sprintf(config, benchLogEntries)),
+	b := &catchUpBench{Fleet: rig.StartConfigured(t, full, fmt.Sprintf(config, benchLogEntries)),
 		noise: rand.NewChaCha8([32]byte{}), messages: *catchUpFlag << 10}
-	b.c = b.client(client.Options{})
-	b.createQueue(b.c, "big", nil)
-	b.createGroup(b.c, &tierqv1.CreateGroupRequest{Queue: "big", Name: "unread"})
+	b.c = b.Client(client.Options{})
+	b.CreateQueue(b.c, "big", nil)
+	b.CreateGroup(b.c, &tierqv1.CreateGroupRequest{Queue: "big", Name: "unread"})
 	return b
 }
 
@@ -100,16 +102,16 @@ func (b *catchUpBench) publish(messages int, ttl func() time.Duration) {
 			batch[i] = client.Message{Body: make([]byte, 1024), TTL: ttl()}
 			_, _ = b.noise.Read(batch[i].Body)
 		}
-		_, err := b.c.Publish(b.t.Context(), "big", batch...)
-		require.NoError(b.t, err)
+		_, err := b.c.Publish(b.T.Context(), "big", batch...)
+		require.NoError(b.T, err)
 	}
 }
 
 func noTTL() time.Duration { return 0 }
 
 func (b *catchUpBench) awaitStored(atMost uint64) {
-	eventually(b.t, 20*time.Minute, "old messages are gone", func() error {
-		if n := b.stored("big"); n > atMost {
+	rig.Eventually(b.T, 20*time.Minute, "old messages are gone", func() error {
+		if n := b.Stored("big"); n > atMost {
 			return fmt.Errorf("%d messages are stored, %d too many", n, n-atMost)
 		}
 		return nil
@@ -118,18 +120,18 @@ func (b *catchUpBench) awaitStored(atMost uint64) {
 
 // expire replaces one message in a hundred, all over the queue.
 func (b *catchUpBench) expire() {
-	require.Positive(b.t, time.Until(b.expiry), "the machine is too busy: messages expired before the host left")
-	b.awaitStored(b.stored("big") - uint64(b.expiring))
+	require.Positive(b.T, time.Until(b.expiry), "the machine is too busy: messages expired before the host left")
+	b.awaitStored(b.Stored("big") - uint64(b.expiring))
 	b.publish(b.expiring, noTTL)
 }
 
 // turnOver replaces the oldest messages.
 func (b *catchUpBench) turnOver(messages int) {
-	q, err := b.describe("big")
-	require.NoError(b.t, err)
+	q, err := b.Describe("big")
+	require.NoError(b.T, err)
 	kept := uint64(b.messages - messages)
-	_, err = b.c.PurgeQueue(b.t.Context(), &tierqv1.PurgeQueueRequest{Queue: "big", ToAddress: q.LastAddress - kept})
-	require.NoError(b.t, err)
+	_, err = b.c.PurgeQueue(b.T.Context(), &tierqv1.PurgeQueueRequest{Queue: "big", ToAddress: q.LastAddress - kept})
+	require.NoError(b.T, err)
 	b.awaitStored(kept)
 	b.publish(messages, noTTL)
 }
@@ -140,7 +142,7 @@ func (b *catchUpBench) underLoad(steps ...func()) (took, p99 []time.Duration) {
 	type sample struct{ due, latency time.Duration }
 	var samples []sample
 	began := time.Now()
-	stop := publishAtRate(b.t, b.c, b.noise, func(d time.Duration) {
+	stop := publishAtRate(b.T, b.c, b.noise, func(d time.Duration) {
 		mu.Lock()
 		defer mu.Unlock()
 		samples = append(samples, sample{time.Since(began) - d, d})
@@ -164,20 +166,20 @@ func (b *catchUpBench) underLoad(steps ...func()) (took, p99 []time.Duration) {
 }
 
 func (b *catchUpBench) baseline() time.Duration {
-	b.awaitCalm()
+	b.AwaitCalm()
 	_, p99 := b.underLoad(func() { <-time.After(baselineTime) })
 	return p99[0]
 }
 
 func (b *catchUpBench) absence(meanwhile func()) string {
-	before, member := b.baseline(), b.other(b.leaderHost("big"))
-	member.stop()
+	before, member := b.baseline(), b.Other(b.LeaderHost("big"))
+	member.Stop()
 	meanwhile()
 	<-time.After(baselineTime / 3) // for the compactions of what was written
 	return b.measure(member, before, func() {
-		member.start()
-		b.awaitServing()
-		for member.series(`tierq_catchup_replicas{phase="proving"}`) == 0 && !member.isLevel("big") {
+		member.Start()
+		b.AwaitServing()
+		for member.Series(`tierq_catchup_replicas{phase="proving"}`) == 0 && !member.IsLevel("big") {
 			<-time.After(200 * time.Millisecond)
 		}
 	})
@@ -185,43 +187,43 @@ func (b *catchUpBench) absence(meanwhile func()) string {
 
 // heal changes one byte of a follower's state, and measures from the verdict on.
 func (b *catchUpBench) heal() string {
-	before, member := b.baseline(), b.other(b.leaderHost("big"))
-	was, err := b.describe("big")
-	require.NoError(b.t, err)
-	member.stop()
-	damage(b.t, member, was.Partitions[0].Shard)
-	member.restart()
-	b.awaitTwoCopies("big")
-	switches, removals := len(member.events("catch-up-switched")), len(member.events("replica-data-removed"))
-	_, err = b.c.CheckShard(b.t.Context(), "big", 0, nil)
-	require.NoError(b.t, err)
-	cells := b.measure(member, before, func() { member.awaitEventCount("catch-up-switched", switches) })
-	require.Len(b.t, member.events("replica-data-removed"), removals, "a heal changes no membership")
+	before, member := b.baseline(), b.Other(b.LeaderHost("big"))
+	was, err := b.Describe("big")
+	require.NoError(b.T, err)
+	member.Stop()
+	damage.Message(b.T, member, was.Partitions[0].Shard)
+	member.Restart()
+	b.AwaitTwoCopies("big")
+	switches, removals := len(member.Events("catch-up-switched")), len(member.Events("replica-data-removed"))
+	_, err = b.c.CheckShard(b.T.Context(), "big", 0, nil)
+	require.NoError(b.T, err)
+	cells := b.measure(member, before, func() { member.AwaitEventCount("catch-up-switched", switches) })
+	require.Len(b.T, member.Events("replica-data-removed"), removals, "a heal changes no membership")
 	return cells
 }
 
-func (b *catchUpBench) measure(member *host, before time.Duration, reachLevel func()) string {
+func (b *catchUpBench) measure(member *rig.Host, before time.Duration, reachLevel func()) string {
 	const streamed, sent = "tierq_catchup_streamed_bytes_total", "tierq_catchup_sent_bytes_total"
-	leader := b.leaderHost("big")
-	hadStreamed, hadSent := leader.series(streamed), leader.series(sent)
+	leader := b.LeaderHost("big")
+	hadStreamed, hadSent := leader.Series(streamed), leader.Series(sent)
 	took, p99 := b.underLoad(reachLevel, func() {
-		for member.series("tierq_catchup_replicas") > 0 {
+		for member.Series("tierq_catchup_replicas") > 0 {
 			<-time.After(500 * time.Millisecond)
 		}
 	})
 	share := func(bytes float64) string {
-		bytes += leader.series(streamed) - hadStreamed
+		bytes += leader.Series(streamed) - hadStreamed
 		return fmt.Sprintf("%.1f MiB (%.1f %%)", bytes/(1<<20), 100*bytes/float64(b.messages<<10))
 	}
 	stopped := "-"
-	if switches := member.events("catch-up-switched"); len(switches) > 0 {
+	if switches := member.Events("catch-up-switched"); len(switches) > 0 {
 		stopped = fmt.Sprintf("%.2f s", switches[len(switches)-1]["stopped"])
 	}
-	require.Empty(b.t, member.events("catch-up-given-up"))
+	require.Empty(b.T, member.Events("catch-up-given-up"))
 	cells := fmt.Sprintf("%s\t%s\t%.1f s\t%.1f s\t%v\t%.1f ms\tx %.1f\tx %.1f",
-		share(member.series("tierq_catchup_received_bytes_total")), share(leader.series(sent)-hadSent),
+		share(member.Series("tierq_catchup_received_bytes_total")), share(leader.Series(sent)-hadSent),
 		took[0].Seconds(), took[1].Seconds(), stopped, before.Seconds()*1000,
 		p99[0].Seconds()/before.Seconds(), p99[1].Seconds()/before.Seconds())
-	b.t.Log(cells)
+	b.T.Log(cells)
 	return cells
 }

@@ -17,6 +17,8 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/account"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 var (
@@ -25,7 +27,7 @@ var (
 )
 
 func needsCheckpointsFlag(t *testing.T) {
-	needsProcesses(t)
+	rig.NeedsProcesses(t)
 	if !*checkpointsFlag {
 		t.Skip("takes minutes: ask for it with -checkpoints")
 	}
@@ -34,9 +36,9 @@ func needsCheckpointsFlag(t *testing.T) {
 // TestCheckpointCostOfAGibibyte prints the CPU of a round, and the latency of publishes before and during rounds.
 func TestCheckpointCostOfAGibibyte(t *testing.T) {
 	needsCheckpointsFlag(t)
-	f := newFleet(t, 2, 1)
-	c := f.client(client.Options{})
-	f.createQueue(c, "big", nil)
+	f := rig.NewFleet(t, 2, 1)
+	c := f.Client(client.Options{})
+	f.CreateQueue(c, "big", nil)
 	random := rand.NewChaCha8([32]byte{})
 	for range 2048 {
 		batch := make([]client.Message, 512)
@@ -47,8 +49,8 @@ func TestCheckpointCostOfAGibibyte(t *testing.T) {
 		_, err := c.Publish(t.Context(), "big", batch...)
 		require.NoError(t, err)
 	}
-	f.awaitCalm()
-	f.measureRoundCPU(c)
+	f.AwaitCalm()
+	measureRoundCPU(f, c)
 
 	var mu sync.Mutex
 	phase, took := "", map[string][]time.Duration{}
@@ -77,7 +79,8 @@ func TestCheckpointCostOfAGibibyte(t *testing.T) {
 			return all[len(all)*99/100].Seconds() * 1000
 		}
 		before, digest, disk := p99("before"), p99("digest"), p99("inspect")
-		measured(t, "%s, publish P99 at %d/s: before %.2f ms, digest %.2f ms (x %.2f), disk check %.2f ms (x %.2f)",
+		account.Measured(t,
+			"%s, publish P99 at %d/s: before %.2f ms, digest %.2f ms (x %.2f), disk check %.2f ms (x %.2f)",
 			name, *checkpointRateFlag, before, digest, digest/before, disk, disk/before)
 	}
 	for i := range rounds {
@@ -102,21 +105,22 @@ func watchRound(t *testing.T, c *client.Client, enter func(phase string)) {
 	enter("done")
 }
 
-func (f *fleet) measureRoundCPU(c *client.Client) {
+func measureRoundCPU(f *rig.Fleet, c *client.Client) {
 	var at []time.Time
-	cpu := map[*host][]float64{}
-	watchRound(f.t, c, func(string) {
+	cpu := map[*rig.Host][]float64{}
+	watchRound(f.T, c, func(string) {
 		at = append(at, time.Now())
-		for _, h := range f.full() {
-			cpu[h] = append(cpu[h], float64(h.cpuTicks())/ticksPerSecond)
+		for _, h := range f.Full() {
+			cpu[h] = append(cpu[h], float64(h.CPUTicks())/rig.TicksPerSecond)
 		}
 	})
 	seconds := func(phase int) float64 { return at[phase+1].Sub(at[phase]).Seconds() }
-	for _, h := range f.full() {
+	for _, h := range f.Full() {
 		idle := (cpu[h][1] - cpu[h][0]) / seconds(0)
 		cost := func(phase int) float64 { return cpu[h][phase+1] - cpu[h][phase] - idle*seconds(phase) }
-		measured(f.t, "host %d, CPU above idle (%.3f cores): digest %.2f s in %.0f s, disk check %.2f s in %.0f s",
-			h.id, idle, cost(1), seconds(1), cost(2), seconds(2))
+		account.Measured(f.T,
+			"host %d, CPU above idle (%.3f cores): digest %.2f s in %.0f s, disk check %.2f s in %.0f s",
+			h.ID, idle, cost(1), seconds(1), cost(2), seconds(2))
 	}
 }
 
@@ -147,48 +151,41 @@ func publishAtRate(t *testing.T, c *client.Client, random *rand.ChaCha8, took fu
 func TestCheckpointCostOfIdleShards(t *testing.T) {
 	needsCheckpointsFlag(t)
 	const interval, periods = 15 * time.Second, 6
-	f := layFleet(t, 2, 1)
-	for _, h := range f.hosts {
-		h.configure(fmt.Sprintf("profile: many-shards\nanti_entropy: {interval: %v, scrub_interval: 1m}\n", interval))
-		h.start()
+	f := rig.LayFleet(t, 2, 1)
+	for _, h := range f.Hosts {
+		h.Configure(fmt.Sprintf("profile: many-shards\nanti_entropy: {interval: %v, scrub_interval: 1m}\n", interval))
+		h.Start()
 	}
-	f.awaitReady()
-	c := f.client(client.Options{RefreshEvery: -1, PublishTimeout: 2 * readyWithin})
+	f.AwaitReady()
+	c := f.Client(client.Options{RefreshEvery: -1, PublishTimeout: 2 * rig.ReadyWithin})
 	names := make([]string, 1000)
 	for i := range names {
 		names[i] = fmt.Sprintf("idle-%04d", i)
 	}
-	f.createQueues(c, names)
+	f.CreateQueues(c, names)
 	for _, name := range names {
 		_, err := c.Publish(t.Context(), name, client.Message{Body: []byte("last")})
 		require.NoError(t, err)
 	}
 	const rounds, scrubs = "tierq_check_rounds_total", `tierq_check_scrubs_total{result="sound"}`
-	for last := -1; last != f.sumOfSeries(rounds); <-time.After(2 * interval) {
-		last = f.sumOfSeries(rounds)
+	for last := -1; last != f.SumOfSeries(rounds); <-time.After(2 * interval) {
+		last = f.SumOfSeries(rounds)
 	}
 	applied := func() (sum uint64) {
 		for _, name := range names {
-			index, err := f.hosts[0].applied(name)
+			index, err := f.Hosts[0].Applied(name)
 			require.NoError(t, err)
 			sum += index
 		}
 		return sum
 	}
-	entries, ran, scrubbed := applied(), f.sumOfSeries(rounds), f.sumOfSeries(scrubs)
-	equal := f.sumOfSeries(rounds + `{verdict="equal"}`)
+	entries, ran, scrubbed := applied(), f.SumOfSeries(rounds), f.SumOfSeries(scrubs)
+	equal := f.SumOfSeries(rounds + `{verdict="equal"}`)
 	<-time.After(periods * interval)
-	measured(t, "%d shards, after %d rounds (%d equal), over %d intervals of %v: %d entries, %d rounds, %d scrubs",
-		len(names), ran, equal, periods, interval, applied()-entries, f.sumOfSeries(rounds)-ran,
-		f.sumOfSeries(scrubs)-scrubbed)
+	account.Measured(t,
+		"%d shards, after %d rounds (%d equal), over %d intervals of %v: %d entries, %d rounds, %d scrubs",
+		len(names), ran, equal, periods, interval, applied()-entries, f.SumOfSeries(rounds)-ran,
+		f.SumOfSeries(scrubs)-scrubbed)
 	require.GreaterOrEqual(t, equal, len(names))
 	require.Equal(t, entries, applied())
-}
-
-// sumOfSeries adds up the full hosts' counters whose lines begin with a prefix.
-func (f *fleet) sumOfSeries(prefix string) (sum int) {
-	for _, h := range f.full() {
-		sum += int(h.series(prefix))
-	}
-	return sum
 }

@@ -21,6 +21,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/account"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // commandLines is how many lines of real text TestFaultCommandLine sends.
@@ -29,57 +31,57 @@ const commandLines = 30_000
 // TestFaultCommandLine is TestFaultRealInput for people: `tierq send --lines < FILE` into two `tierq receive --ack
 // --follow`, with a kill -9 of the host that is home and leader in the middle.
 func TestFaultCommandLine(t *testing.T) {
-	needsProcesses(t)
+	rig.NeedsProcesses(t)
 	t.Parallel()
-	newRand(t)
-	f := newFleet(t, 2, 1)
-	one := f.full()[0]
-	r := cli(t, cliTime, nil, "--addr", one.api, "queue", "create", "text")
-	require.Zero(t, r.exit, r.stderr)
-	f.awaitConverged("text")
-	r = cli(t, cliTime, nil, "--addr", one.api, "group", "create", "text", "readers", "--home", strconv.FormatUint(f.leaderHost("text").id, 10))
-	require.Zero(t, r.exit, r.stderr)
+	rig.NewRand(t)
+	f := rig.NewFleet(t, 2, 1)
+	one := f.Full()[0]
+	r := rig.CLI(t, rig.CLITime, nil, "--addr", one.API, "queue", "create", "text")
+	require.Zero(t, r.Exit, r.Stderr)
+	f.AwaitConverged("text")
+	r = rig.CLI(t, rig.CLITime, nil, "--addr", one.API, "group", "create", "text", "readers", "--home", strconv.FormatUint(f.LeaderHost("text").ID, 10))
+	require.Zero(t, r.Exit, r.Stderr)
 
-	a := newAccount()
+	a := account.New()
 	var file bytes.Buffer
 	for i, text := range realLines(t, commandLines) {
-		body := bodyOf(uint64(i+1), bytes.TrimSuffix(text, []byte{'\r'}))
-		a.sending(uint64(i+1), body)
+		body := account.BodyOf(uint64(i+1), bytes.TrimSuffix(text, []byte{'\r'}))
+		a.Sending(uint64(i+1), body)
 		file.Write(append(body, '\n'))
 	}
 	path := filepath.Join(t.TempDir(), "lines.txt")
 	require.NoError(t, os.WriteFile(path, file.Bytes(), 0o600))
 
-	addrs := f.addrs()[0] + "," + f.addrs()[1]
+	addrs := f.Addrs()[0] + "," + f.Addrs()[1]
 	readers := []*reader{startReader(t, a, addrs), startReader(t, a, addrs)}
 	sender := startSender(t, path, addrs)
 
-	home := f.homeHost("text", "readers")
+	home := f.HomeHost("text", "readers")
 	awaitRead(t, readers, commandLines/10)
-	t.Logf("kill -9 of host %d, home and leader, after %d lines", home.id, read(readers))
-	home.kill()
+	t.Logf("kill -9 of host %d, home and leader, after %d lines", home.ID, read(readers))
+	home.Kill()
 	awaitRead(t, readers, min(commandLines, read(readers)+commandLines/20))
-	home.restart()
+	home.Restart()
 
 	sent := sender()
-	require.Zero(t, sent.exit, "stdout %q stderr %q", sent.stdout, sent.stderr)
-	t.Logf("send: %s", lastLine(sent.stdout))
+	require.Zero(t, sent.Exit, "stdout %q stderr %q", sent.Stdout, sent.Stderr)
+	t.Logf("send: %s", lastLine(sent.Stdout))
 	for id := range uint64(commandLines) {
-		a.answered(id+1, client.Published{}) // exit 0: every line is stored
+		a.Answered(id+1, client.Published{}) // exit 0: every line is stored
 	}
-	g := f.awaitFinished("text", "readers", readyWithin)
+	g := f.AwaitFinished("text", "readers", rig.ReadyWithin)
 	require.EqualValues(t, commandLines, g.Counters.Acked)
 	open := 0
 	for _, r := range readers {
 		open += r.stop(t)
 	}
-	f.awaitConverged("text")
+	f.AwaitConverged("text")
 
-	s := a.totals()
-	noteAccount(t, "", s)
-	require.Empty(t, a.problems)
-	require.Equal(t, commandLines, s.distinct)
-	require.LessOrEqual(t, s.duplicates, open, "a duplicate follows an ack that was refused or not answered")
+	s := a.Totals()
+	account.Note(t, "", s)
+	require.Empty(t, a.Problems)
+	require.Equal(t, commandLines, s.Distinct)
+	require.LessOrEqual(t, s.Duplicates, open, "a duplicate follows an ack that was refused or not answered")
 }
 
 // reader is one `tierq receive --ack --follow`.
@@ -92,10 +94,10 @@ type reader struct {
 	read int
 }
 
-func startReader(t *testing.T, a *account, addrs string) *reader {
+func startReader(t *testing.T, a *account.Account, addrs string) *reader {
 	t.Helper()
 	r := &reader{done: make(chan struct{})}
-	r.cmd = exec.Command(tierq(t), "--addr", addrs, "receive", "text", "--group", "readers", "--ack", "--follow")
+	r.cmd = exec.Command(rig.Program(t), "--addr", addrs, "receive", "text", "--group", "readers", "--ack", "--follow")
 	r.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	r.cmd.Stderr = &r.stderr
 	out, err := r.cmd.StdoutPipe()
@@ -115,7 +117,7 @@ func startReader(t *testing.T, a *account, addrs string) *reader {
 				return
 			}
 			// What is printed is acked next; which acks were refused is known as a number only, when it ends.
-			a.settled(a.got(line[:len(line)-1], 0, delivered{}), ackUnknown, nil)
+			a.Settled(a.Got(line[:len(line)-1], 0, account.Delivery{}), account.AckUnknown, nil)
 			r.mu.Lock()
 			r.read++
 			r.mu.Unlock()
@@ -151,7 +153,7 @@ func (r *reader) stop(t *testing.T) int {
 	require.NoError(t, r.cmd.Process.Signal(os.Interrupt))
 	select {
 	case <-r.done:
-	case <-time.After(stopWithin):
+	case <-time.After(rig.StopWithin):
 		t.Fatal("receive does not stop")
 	}
 	require.NoError(t, r.cmd.Wait(), r.stderr.String())
@@ -176,7 +178,7 @@ func read(rs []*reader) (n int) {
 
 func awaitRead(t *testing.T, rs []*reader, n int) {
 	t.Helper()
-	eventually(t, readyWithin, fmt.Sprintf("%d lines are received", n), func() error {
+	rig.Eventually(t, rig.ReadyWithin, fmt.Sprintf("%d lines are received", n), func() error {
 		if got := read(rs); got < n {
 			return fmt.Errorf("%d are; stderr of the readers %q %q", got, rs[0].stderr.String(), rs[1].stderr.String())
 		}
@@ -185,20 +187,20 @@ func awaitRead(t *testing.T, rs []*reader, n int) {
 }
 
 // startSender runs `tierq send --lines < path`; the returned function waits for its end.
-func startSender(t *testing.T, path, addrs string) func() run {
+func startSender(t *testing.T, path, addrs string) func() rig.Outcome {
 	t.Helper()
 	in, err := os.Open(path)
 	require.NoError(t, err)
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
-	cmd := exec.CommandContext(ctx, tierq(t), "--addr", addrs, "send", "text", "--lines")
+	cmd := exec.CommandContext(ctx, rig.Program(t), "--addr", addrs, "send", "text", "--lines")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	var stdout, stderr bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = in, &stdout, &stderr
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() { cancel(); _ = in.Close() })
-	return func() run {
+	return func() rig.Outcome {
 		_ = cmd.Wait()
-		return run{exit: cmd.ProcessState.ExitCode(), stdout: stdout.String(), stderr: stderr.String()}
+		return rig.Outcome{Exit: cmd.ProcessState.ExitCode(), Stdout: stdout.String(), Stderr: stderr.String()}
 	}
 }
 

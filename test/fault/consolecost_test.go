@@ -23,6 +23,9 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/account"
+	"github.com/tierq/tierq/test/internal/browser"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 var consoleFlag = flag.Int("console", 0, "queues in TestConsoleCost, which does not run without")
@@ -42,38 +45,38 @@ func TestConsoleCost(t *testing.T) {
 		t.Skip("a measurement: run with -console=1000")
 	}
 	require.Greater(t, *consoleFlag, fewQueues, "-console")
-	needsBrowser(t)
-	f := newFleet(t, 3, 0)
-	c := f.client(client.Options{})
+	browser.Require(t)
+	f := rig.NewFleet(t, 3, 0)
+	c := f.Client(client.Options{})
 	var names []string
 	for i := range *consoleFlag {
 		names = append(names, fmt.Sprintf("queue-%04d", i))
 	}
-	f.furnish(c, names[:fewQueues])
+	furnish(f, c, names[:fewQueues])
 	defer trickle(t, c, names[1:1+busyQueues])()
-	few, _ := f.loadOnce(fewQueues)
-	f.furnish(c, names[fewQueues:])
-	f.awaitCalm()
-	many, size := f.loadOnce(len(names))
-	measured(t, "console: one load calls the API %d times with %d queues and %d times with %d: %s",
+	few, _ := loadOnce(f, fewQueues)
+	furnish(f, c, names[fewQueues:])
+	f.AwaitCalm()
+	many, size := loadOnce(f, len(names))
+	account.Measured(t, "console: one load calls the API %d times with %d queues and %d times with %d: %s",
 		len(few), fewQueues, len(many), len(names), strings.Join(many, ", "))
 	require.Equal(t, few, many)
-	measured(t, "console: the page's files take %d bytes on the wire, compressed and with headers", size)
+	account.Measured(t, "console: the page's files take %d bytes on the wire, compressed and with headers", size)
 
-	b := newBrowser(t, f.host(1))
+	b := browser.New(t, f.Host(1))
 	times := timeOverview(b)
-	measured(t, "console: the overview of %d queues is drawn after %v (median of %v)",
-		len(names), middleRound(times), times)
-	f.measurePages(b, names[1])
+	account.Measured(t, "console: the overview of %d queues is drawn after %v (median of %v)",
+		len(names), account.MiddleRound(times), times)
+	measurePages(f, b, names[1])
 }
 
 // furnish creates queues, each with a group, and every tenth with a backlog.
-func (f *fleet) furnish(c *client.Client, names []string) {
-	f.createQueues(c, names)
+func furnish(f *rig.Fleet, c *client.Client, names []string) {
+	f.CreateQueues(c, names)
 	for i, name := range names {
-		f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: name, Name: "workers"})
+		f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: name, Name: "workers"})
 		if i%10 == 0 {
-			backstage{f.t, c, name}.publish(slices.Repeat([]client.Message{{Body: make([]byte, 100)}}, 500)...)
+			backstage{f.T, c, name}.publish(slices.Repeat([]client.Message{{Body: make([]byte, 100)}}, 500)...)
 		}
 	}
 }
@@ -106,32 +109,33 @@ func trickle(t *testing.T, c *client.Client, names []string) (stop func()) {
 }
 
 // beforeLoad runs a script in each document that the browser loads from now on.
-func (b *browser) beforeLoad(script string) (remove func()) {
-	added, err := chromedp.Call(b.ctx, page.AddScriptToEvaluateOnNewDocument,
+func beforeLoad(b *browser.Browser, script string) (remove func()) {
+	added, err := chromedp.Call(b.Ctx, page.AddScriptToEvaluateOnNewDocument,
 		page.AddScriptToEvaluateOnNewDocumentParams{Source: script})
-	require.NoError(b.t, err)
+	require.NoError(b.T, err)
 	return func() {
-		_, err := chromedp.Call(b.ctx, page.RemoveScriptToEvaluateOnNewDocument,
+		_, err := chromedp.Call(b.Ctx, page.RemoveScriptToEvaluateOnNewDocument,
 			page.RemoveScriptToEvaluateOnNewDocumentParams(added))
-		require.NoError(b.t, err)
+		require.NoError(b.T, err)
 	}
 }
 
 // loadOnce returns the sorted calls of one load of the overview, and the bytes of the page's files. The page's long
 // timers are off, so that no call is repeated and the count does not depend on time.
-func (f *fleet) loadOnce(queues int) (calls []string, size int) {
-	f.t.Run(fmt.Sprint(queues, " queues"), func(t *testing.T) {
-		b := newBrowser(t, f.host(1))
-		b.open("")
-		b.see("main:has(canvas) h1", "queues work")
-		b.do(chromedp.Navigate("about:blank"))
-		before, _ := b.record.traffic()
-		b.beforeLoad(`{const set = setTimeout; window.setTimeout = (f, ms, ...a) => ms >= 1000 ? 0 : set(f, ms, ...a)}`)
-		b.open("")
-		b.see("main canvas")
-		b.awaitLoaded()
+func loadOnce(f *rig.Fleet, queues int) (calls []string, size int) {
+	f.T.Run(fmt.Sprint(queues, " queues"), func(t *testing.T) {
+		b := browser.New(t, f.Host(1))
+		b.Open("")
+		b.See("main:has(canvas) h1", "queues work")
+		b.Do(chromedp.Navigate("about:blank"))
+		before, _ := b.Record.Traffic()
+		beforeLoad(b,
+			`{const set = setTimeout; window.setTimeout = (f, ms, ...a) => ms >= 1000 ? 0 : set(f, ms, ...a)}`)
+		b.Open("")
+		b.See("main canvas")
+		b.AwaitLoaded()
 		<-time.After(consoleRest) // A late call would count too.
-		calls, size = b.record.traffic()
+		calls, size = b.Record.Traffic()
 		calls = slices.Sorted(slices.Values(calls[len(before):]))
 	})
 	return calls, size
@@ -146,15 +150,16 @@ const markDrawn = `requestAnimationFrame(function look() {
 })`
 
 // timeOverview loads the overview with an empty cache, from hosts that have had no page for a while.
-func timeOverview(b *browser) (times []time.Duration) {
-	defer b.beforeLoad(markDrawn)()
-	_, err := chromedp.Call(b.ctx, network.SetCacheDisabled, network.SetCacheDisabledParams{CacheDisabled: true})
-	require.NoError(b.t, err)
+func timeOverview(b *browser.Browser) (times []time.Duration) {
+	defer beforeLoad(b, markDrawn)()
+	_, err := chromedp.Call(b.Ctx, network.SetCacheDisabled, network.SetCacheDisabledParams{CacheDisabled: true})
+	require.NoError(b.T, err)
 	for range consoleRounds {
-		b.do(chromedp.Navigate("about:blank"))
+		b.Do(chromedp.Navigate("about:blank"))
 		<-time.After(consoleRest)
-		b.open("")
-		ms := awaitPage(b, "the overview", `() => window.drawnAt ?? 0`, nil, func(ms float64) bool { return ms > 0 })
+		b.Open("")
+		ms := browser.Await(b, "the overview", `() => window.drawnAt ?? 0`, nil,
+			func(ms float64) bool { return ms > 0 })
 		times = append(times, time.Duration(ms)*time.Millisecond)
 	}
 	return times
@@ -166,42 +171,43 @@ const pageWork = `internal/monitor|tierq/node/doctor|net/http\.\(\*conn\)|ListEv
 
 // measurePages profiles the hosts without a page, and then with each of three screens. The whole process varies by
 // more than a page costs, so the figure to read is that of pageWork.
-func (f *fleet) measurePages(b *browser, queue string) {
+func measurePages(f *rig.Fleet, b *browser.Browser, queue string) {
 	window := func(address string) (work, whole []float64) {
-		b.do(chromedp.Navigate(address))
+		b.Do(chromedp.Navigate(address))
 		<-time.After(consoleRest)
-		work, whole = make([]float64, len(f.hosts)), make([]float64, len(f.hosts))
+		work, whole = make([]float64, len(f.Hosts)), make([]float64, len(f.Hosts))
 		var profiles sync.WaitGroup
-		for i, h := range f.hosts {
-			profiles.Go(func() { work[i], whole[i] = h.percentOfCore(pageWork) })
+		for i, h := range f.Hosts {
+			profiles.Go(func() { work[i], whole[i] = percentOfCore(h, pageWork) })
 		}
 		profiles.Wait()
 		return work, whole
 	}
 	bare, whole := window("about:blank")
-	measured(f.t, "console: %% of a core by host without a page: %.1f, of %.1f in all", bare, whole)
+	account.Measured(f.T, "console: %% of a core by host without a page: %.1f, of %.1f in all", bare, whole)
 	for _, place := range []string{"", "queues", "queues/" + queue} {
-		work, whole := window(b.origin + "/console/#/" + place)
-		b.seeNone(".loading, [role=alert]")
+		work, whole := window(b.Origin + "/console/#/" + place)
+		b.SeeNone(".loading, [role=alert]")
 		for i := range work {
 			work[i] -= bare[i]
 		}
-		measured(f.t, "console: %% of a core more with #/%s open at host 1: %.1f, of %.1f in all", place, work, whole)
+		account.Measured(f.T, "console: %% of a core more with #/%s open at host 1: %.1f, of %.1f in all", place, work,
+			whole)
 	}
 }
 
 var profileSums = regexp.MustCompile(`accounting for (\d+)(?:ms)?, \S+ of (\d+)ms total`)
 
 // percentOfCore profiles a host for one window. It returns the CPU of the stacks that match focus, and that of all.
-func (h *host) percentOfCore(focus string) (matching, all float64) {
-	t := h.f.t
-	profile := fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%.0f", h.admin, consoleWindow.Seconds())
+func percentOfCore(h *rig.Host, focus string) (matching, all float64) {
+	t := h.Fleet.T
+	profile := fmt.Sprintf("http://%s/debug/pprof/profile?seconds=%.0f", h.Admin, consoleWindow.Seconds())
 	pprof := exec.Command("go", "tool", "pprof", "-top", "-nodefraction=0", "-unit=ms", "-focus="+focus, profile)
 	pprof.Env = append(os.Environ(), "PPROF_TMPDIR="+t.TempDir())
 	out, err := pprof.CombinedOutput()
 	sums := profileSums.FindSubmatch(out)
 	if err != nil || sums == nil {
-		t.Errorf("the profile of host %d: %v\n%.1000s", h.id, err, out)
+		t.Errorf("the profile of host %d: %v\n%.1000s", h.ID, err, out)
 		return 0, 0
 	}
 	percent := func(digits []byte) float64 {

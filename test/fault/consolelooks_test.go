@@ -17,24 +17,26 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/browser"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 const axeFile = "../../node/internal/console/page/node_modules/axe-core/axe.min.js"
 
 // TestConsoleAccessibility looks at every screen, empty and full: with axe-core in both themes, and on a phone.
 func TestConsoleAccessibility(t *testing.T) {
-	needsBrowser(t)
+	browser.Require(t)
 	t.Parallel()
-	f := newFleet(t, 2, 1)
-	b := newBrowser(t, f.host(1))
-	b.open("")
-	axe := b.loadAxe()
+	f := rig.NewFleet(t, 2, 1)
+	b := browser.New(t, f.Host(1))
+	b.Open("")
+	axe := loadAxe(b)
 	for _, screen := range consoleScreens {
-		b.visit(screen)
-		b.inspect("empty "+screen, axe)
+		b.Visit(screen)
+		inspect(b, "empty "+screen, axe)
 	}
 
-	c, long := f.client(client.Options{}), strings.Repeat("long", 15)
+	c, long := f.Client(client.Options{}), strings.Repeat("long", 15)
 	q := backstage{t, c, "orders-" + long}.create(1, nil)
 	q.populate(client.Message{
 		Body: []byte(`{"text":"` + long + long + `"}`), Key: []byte(long),
@@ -44,33 +46,33 @@ func TestConsoleAccessibility(t *testing.T) {
 	_, err := c.CreateToken(t.Context(), &tierqv1.Token{Tenant: long, Name: long, Roles: []string{"admin"}})
 	require.NoError(t, err)
 	sendByKeyboard(b, q)
-	f.host(2).kill()
+	f.Host(2).Kill()
 	for _, screen := range [][2]string{
 		{"queues", "table.queues"}, {"dead", ".detail"}, {"delayed", ".detail"}, {"hosts", "table .bad"},
-		{"events", ".events li"}, {"access", tableNamed("Tokens")}, {"", "main:has([data-check]) canvas"},
+		{"events", ".events li"}, {"access", browser.TableNamed("Tokens")}, {"", "main:has([data-check]) canvas"},
 		{"queues/" + q.name, "main:has(.detail) canvas"},
 	} {
-		b.visit(screen[0])
-		b.see(screen[1])
-		b.inspect("full "+screen[0], axe)
+		b.Visit(screen[0])
+		b.See(screen[1])
+		inspect(b, "full "+screen[0], axe)
 	}
-	b.click("main", "Purge")
-	b.see("dialog")
-	b.inspect("a dialog", axe)
+	b.Click("main", "Purge")
+	b.See("dialog")
+	inspect(b, "a dialog", axe)
 }
 
 // loadAxe returns false if axe-core is not installed. Its subtest then says why the checks are skipped.
-func (b *browser) loadAxe() (loaded bool) {
+func loadAxe(b *browser.Browser) (loaded bool) {
 	var source []byte
-	b.t.Run("axe-core", func(t *testing.T) {
+	b.T.Run("axe-core", func(t *testing.T) {
 		var err error
 		if source, err = os.ReadFile(axeFile); errors.Is(err, fs.ErrNotExist) {
-			lacks(t, "axe-core is missing: run `npm ci --ignore-scripts` in node/internal/console/page")
+			browser.Lacks(t, "axe-core is missing: run `npm ci --ignore-scripts` in node/internal/console/page")
 		}
 		require.NoError(t, err)
 	})
 	if source != nil {
-		b.do(chromedp.Evaluate[chromedp.Void](string(source)))
+		b.Do(chromedp.Evaluate[chromedp.Void](string(source)))
 	}
 	return source != nil
 }
@@ -92,49 +94,53 @@ const tooWide = `async () => {
 
 func finished(found []string) bool { return found != nil }
 
-func (b *browser) inspect(what string, axe bool) {
-	b.t.Helper()
+func inspect(b *browser.Browser, what string, axe bool) {
+	b.T.Helper()
 	for _, theme := range []string{"light", "dark"} {
-		_, err := chromedp.Call(b.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
+		_, err := chromedp.Call(b.Ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
 			Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: theme}},
 		})
-		require.NoError(b.t, err)
-		b.see("html[data-theme=" + theme + "]")
+		require.NoError(b.T, err)
+		b.See("html[data-theme=" + theme + "]")
 		if axe {
-			found := awaitPage(b, "axe-core", axeFindings, nil, finished)
-			assert.Empty(b.t, found, "%s, %s", what, theme)
+			found := browser.Await(b, "axe-core", axeFindings, nil, finished)
+			assert.Empty(b.T, found, "%s, %s", what, theme)
 		}
 	}
-	b.do(chromedp.EmulateViewport(375, 700))
-	b.until("a phone's width", `() => innerWidth === 375 ? '' : 'another width'`)
-	assert.Empty(b.t, awaitPage(b, "the widths", tooWide, nil, finished), "%s scrolls sideways on a phone", what)
-	b.do(chromedp.EmulateViewport(1280, 900))
+	b.Do(chromedp.EmulateViewport(375, 700))
+	b.Until("a phone's width", `() => innerWidth === 375 ? '' : 'another width'`)
+	assert.Empty(b.T, browser.Await(b, "the widths", tooWide, nil, finished), "%s scrolls sideways on a phone", what)
+	b.Do(chromedp.EmulateViewport(1280, 900))
 }
 
 // tabTo presses Tab, and Enter on the element with this name, until the result is visible.
-func (b *browser) tabTo(name, result string) {
-	b.t.Helper()
-	holds(b.t, "Tab reaches "+name, func() bool {
-		b.press(kb.Tab)
-		if focused, err := evaluate[string](b, `() => nameOf(document.activeElement)`); err == nil && focused == name {
-			b.press(kb.Enter)
+func tabTo(b *browser.Browser, name, result string) {
+	b.T.Helper()
+	holds(b.T, "Tab reaches "+name, func() bool {
+		b.Press(kb.Tab)
+		if focused, err := browser.Evaluate[string](b, `() => nameOf(document.activeElement)`); err == nil &&
+			focused == name {
+			b.Press(kb.Enter)
 		}
-		done, err := evaluate[bool](b, `css => shown(css).length > 0`, result)
+		done, err := browser.Evaluate[bool](b, `css => shown(css).length > 0`, result)
 		return err == nil && done
 	})
 }
 
-func sendByKeyboard(b *browser, q backstage) {
-	b.press("gq")
-	b.see("table.queues", q.name)
-	b.tabTo(q.name, "[data-figure]")
-	b.tabTo("Send a message", "dialog textarea:focus")
-	b.press("by keys")
-	b.tabTo("Send", "dialog [aria-busy=true], .notice")
-	b.see(".notice", "address 5")
-	holds(b.t, "the message is stored", func() bool {
+func sendByKeyboard(b *browser.Browser, q backstage) {
+	b.Press("gq")
+	b.See("table.queues", q.name)
+	tabTo(b, q.name, "[data-figure]")
+	tabTo(b, "Send a message", "dialog textarea:focus")
+	b.Press("by keys")
+	tabTo(b, "Send", "dialog [aria-busy=true], .notice")
+	b.See(".notice", "address 5")
+	holds(b.T, "the message is stored", func() bool {
 		all := q.stored()
 		return len(all) == 5 && string(all[4].Body) == "by keys"
 	})
-	b.click(".notice", "Dismiss")
+	b.Click(".notice", "Dismiss")
 }
+
+// consoleScreens are the screens that need no queue.
+var consoleScreens = []string{"", "queues", "dead", "delayed", "hosts", "events", "access"}

@@ -12,6 +12,7 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/browser"
 )
 
 // markup returns a text for a field. As HTML, the text would end an attribute, make elements and open a dialog.
@@ -20,29 +21,29 @@ func markup(field string) string {
 }
 
 // seeLiterally waits for the markup of each field as text, and checks that no element was made of any markup.
-func (b *browser) seeLiterally(css string, fields ...string) {
-	b.t.Helper()
+func seeLiterally(b *browser.Browser, css string, fields ...string) {
+	b.T.Helper()
 	for _, field := range fields {
-		b.see(css, markup(field))
+		b.See(css, markup(field))
 	}
-	made, err := evaluate[int](b, `() => document.querySelectorAll('x-made, img[src=x], [onerror]').length`)
-	require.NoError(b.t, err)
-	require.Zero(b.t, made, "elements were made of a user's text")
+	made, err := browser.Evaluate[int](b, `() => document.querySelectorAll('x-made, img[src=x], [onerror]').length`)
+	require.NoError(b.T, err)
+	require.Zero(b.T, made, "elements were made of a user's text")
 }
 
 // TestConsoleMarkup puts markup and odd bytes into every field that users fill.
 func TestConsoleMarkup(t *testing.T) {
-	needsBrowser(t)
+	browser.Require(t)
 	t.Parallel()
 	f := newSingleServer(t)
-	c := f.client(client.Options{})
+	c := f.Client(client.Options{})
 	q := backstage{t, c, "orders"}.create(1, &tierqv1.QueueOptions{Ordering: tierqv1.Ordering_ORDERING_KEY})
 	q.populate(client.Message{
 		Body: []byte(markup("body")), Key: []byte(markup("key")),
 		Headers: []client.Header{{Name: markup("name"), Value: []byte(markup("value"))}},
 	}, markup("consumer"), markup("reason"))
-	b := newBrowser(t, f.host(1))
-	b.open("")
+	b := browser.New(t, f.Host(1))
+	b.Open("")
 	seeStoredMarkup(b)
 	seeTypedMarkup(b)
 	seeMarkupOfAddresses(b)
@@ -50,62 +51,62 @@ func TestConsoleMarkup(t *testing.T) {
 	seePolicyInForce(b)
 }
 
-func seeStoredMarkup(b *browser) {
-	b.visit("queues/orders")
-	b.seeLiterally(tableNamed("Messages"), "body", "key")
-	b.seeLiterally(".detail", "body", "key", "name", "value")
-	b.seeLiterally(tableNamed("Consumers"), "consumer")
-	b.fill("main", "What to explain", "the key")
-	b.fill("main", "the key", markup("key"))
-	b.click("main", "Explain")
-	b.seeLiterally(".chain", "key", "consumer")
+func seeStoredMarkup(b *browser.Browser) {
+	b.Visit("queues/orders")
+	seeLiterally(b, browser.TableNamed("Messages"), "body", "key")
+	seeLiterally(b, ".detail", "body", "key", "name", "value")
+	seeLiterally(b, browser.TableNamed("Consumers"), "consumer")
+	b.Fill("main", "What to explain", "the key")
+	b.Fill("main", "the key", markup("key"))
+	b.Click("main", "Explain")
+	seeLiterally(b, ".chain", "key", "consumer")
 
-	b.visit("dead/orders")
-	b.seeLiterally(tableNamed("Reasons"), "reason")
-	b.seeLiterally(".detail", "body", "key", "name", "value", "reason")
-	b.click(tableNamed("Reasons"), markup("reason"))
-	b.seeLiterally("h2", "reason")
-	b.click("main", "Remove for good")
-	b.seeLiterally("dialog", "reason")
+	b.Visit("dead/orders")
+	seeLiterally(b, browser.TableNamed("Reasons"), "reason")
+	seeLiterally(b, ".detail", "body", "key", "name", "value", "reason")
+	b.Click(browser.TableNamed("Reasons"), markup("reason"))
+	seeLiterally(b, "h2", "reason")
+	b.Click("main", "Remove for good")
+	seeLiterally(b, "dialog", "reason")
 
-	b.visit("delayed/orders")
-	b.seeLiterally(tableNamed("Delayed messages"), "key")
-	b.seeLiterally(".detail", "body", "key", "name", "value")
+	b.Visit("delayed/orders")
+	seeLiterally(b, browser.TableNamed("Delayed messages"), "key")
+	seeLiterally(b, ".detail", "body", "key", "name", "value")
 }
 
-func seeTypedMarkup(b *browser) {
-	b.visit("access")
-	b.click("main", "Create a token")
-	b.fill("dialog", "Name", markup("token"))
-	b.click("dialog", "Create the token")
-	b.see("dialog [role=status]")
-	b.click("dialog", "Close")
-	b.seeLiterally(tableNamed("Tokens"), "token")
+func seeTypedMarkup(b *browser.Browser) {
+	b.Visit("access")
+	b.Click("main", "Create a token")
+	b.Fill("dialog", "Name", markup("token"))
+	b.Click("dialog", "Create the token")
+	b.See("dialog [role=status]")
+	b.Click("dialog", "Close")
+	seeLiterally(b, browser.TableNamed("Tokens"), "token")
 
 	// No name may hold markup, so the page shows the name only in the fleet's refusal.
 	for _, form := range [][2]string{{"access", "tenant"}, {"queues", "queue"}, {"queues/orders", "group"}} {
-		b.visit(form[0])
-		b.click("main", "Create a "+form[1])
-		b.fill("dialog", "Name", "<x-made>")
-		b.click("dialog", "Create the "+form[1])
-		b.see("dialog [role=alert]", "refused", "<x-made>")
-		b.seeLiterally("dialog")
+		b.Visit(form[0])
+		b.Click("main", "Create a "+form[1])
+		b.Fill("dialog", "Name", "<x-made>")
+		b.Click("dialog", "Create the "+form[1])
+		b.See("dialog [role=alert]", "refused", "<x-made>")
+		seeLiterally(b, "dialog")
 	}
 
-	b.visit("")
-	b.fill("header", "Find a queue", markup("search"))
-	b.press(kb.Enter)
-	b.see("main", "No queue matches")
-	b.until("the search", `text => named('input', 'Filter queues')?.value === text ? '' : 'another text'`,
+	b.Visit("")
+	b.Fill("header", "Find a queue", markup("search"))
+	b.Press(kb.Enter)
+	b.See("main", "No queue matches")
+	b.Until("the search", `text => named('input', 'Filter queues')?.value === text ? '' : 'another text'`,
 		markup("search"))
-	b.seeLiterally("main")
+	seeLiterally(b, "main")
 }
 
-func seeMarkupOfAddresses(b *browser) {
+func seeMarkupOfAddresses(b *browser.Browser) {
 	escaped := url.PathEscape(markup("address"))
 	for _, place := range []string{"queues/" + escaped, "events?event=" + url.QueryEscape(markup("address"))} {
-		b.visit(place)
-		b.seeLiterally("h1", "address")
+		b.Visit(place)
+		seeLiterally(b, "h1", "address")
 	}
 	query := url.QueryEscape(markup("address"))
 	for _, place := range []string{
@@ -113,35 +114,35 @@ func seeMarkupOfAddresses(b *browser) {
 		"queues?view=" + query + "&by=" + query + "&page=" + query,
 		"queues/%E0%A4%A", "queues/orders?tenant=%E2%80%AE%0A",
 	} {
-		b.visit(place)
-		b.seeLiterally("main")
+		b.Visit(place)
+		seeLiterally(b, "main")
 	}
 }
 
-func seeOddBodies(b *browser, q backstage) {
+func seeOddBodies(b *browser.Browser, q backstage) {
 	q.publish(
 		client.Message{Body: []byte("\xff\x00<b>")},
 		client.Message{Body: []byte("pay \u202egnp.exe\x1b[2J\r"), Key: []byte("\u2066key\a")},
 		client.Message{Body: []byte(`{"id":12345678901234567891,"id":1.10,"s":"a, b: [\"c\"]"}`)},
 	)
-	b.visit("queues/" + q.name)
-	b.click(tableNamed("Messages"), "1")
-	b.see(".detail", "binary", "ff 00 3c 62 3e")
-	b.click(tableNamed("Messages"), "2")
-	b.seeExactly(".detail pre", `pay \u202egnp.exe\u001b[2J\u000d`)
-	b.see(".detail", `\u2066key\u0007`)
-	require.False(b.t, strings.ContainsAny(b.read("main"), "\u202e\u2066\x1b\a\x00"), "a control character is drawn")
-	b.click(tableNamed("Messages"), "3")
-	b.seeExactly(".detail pre",
+	b.Visit("queues/" + q.name)
+	b.Click(browser.TableNamed("Messages"), "1")
+	b.See(".detail", "binary", "ff 00 3c 62 3e")
+	b.Click(browser.TableNamed("Messages"), "2")
+	b.SeeExactly(".detail pre", `pay \u202egnp.exe\u001b[2J\u000d`)
+	b.See(".detail", `\u2066key\u0007`)
+	require.False(b.T, strings.ContainsAny(b.Read("main"), "\u202e\u2066\x1b\a\x00"), "a control character is drawn")
+	b.Click(browser.TableNamed("Messages"), "3")
+	b.SeeExactly(".detail pre",
 		"{\n  \"id\": 12345678901234567891,\n  \"id\": 1.10,\n  \"s\": \"a, b: [\\\"c\\\"]\"\n}")
 }
 
 // seePolicyInForce shows that not even a script of the page can make markup, and that the record notices an attempt.
-func seePolicyInForce(b *browser) {
-	require.Empty(b.t, b.record.takeComplaints())
-	_, err := evaluate[string](b, `() => document.createElement('p').innerHTML = '<b></b>'`)
-	require.ErrorContains(b.t, err, "TrustedHTML")
-	holds(b.t, "the record has the violation", func() bool {
-		return strings.Contains(strings.Join(b.record.takeComplaints(), " "), "TrustedHTML")
+func seePolicyInForce(b *browser.Browser) {
+	require.Empty(b.T, b.Record.TakeComplaints())
+	_, err := browser.Evaluate[string](b, `() => document.createElement('p').innerHTML = '<b></b>'`)
+	require.ErrorContains(b.T, err, "TrustedHTML")
+	holds(b.T, "the record has the violation", func() bool {
+		return strings.Contains(strings.Join(b.Record.TakeComplaints(), " "), "TrustedHTML")
 	})
 }

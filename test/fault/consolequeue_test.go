@@ -11,14 +11,15 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
-func newSingleServer(t *testing.T) *fleet {
+func newSingleServer(t *testing.T) *rig.Fleet {
 	t.Helper()
-	f := layFleet(t, 1, 0)
-	h := f.host(1)
-	h.flags = []string{"--single", "--data", h.dir, "--api", h.api, "--admin", h.admin}
-	h.restart()
+	f := rig.LayFleet(t, 1, 0)
+	h := f.Host(1)
+	h.Flags = []string{"--single", "--data", h.Dir, "--api", h.API, "--admin", h.Admin}
+	h.Restart()
 	return f
 }
 
@@ -32,7 +33,7 @@ type backstage struct {
 func (q backstage) create(partitions uint32, o *tierqv1.QueueOptions) backstage {
 	q.t.Helper()
 	req := &tierqv1.CreateQueueRequest{Name: q.name, Partitions: partitions, Options: o}
-	eventually(q.t, readyWithin, "create "+q.name, func() error {
+	rig.Eventually(q.t, rig.ReadyWithin, "create "+q.name, func() error {
 		_, err := q.c.CreateQueue(q.t.Context(), req)
 		return err
 	})
@@ -51,7 +52,7 @@ func (q backstage) publish(messages ...client.Message) {
 // take receives n messages and holds them until the test ends.
 func (q backstage) take(n int, consumer string) (all []*client.Delivery) {
 	q.t.Helper()
-	eventually(q.t, readyWithin, fmt.Sprintf("%d messages of %s", n, q.name), func() error {
+	rig.Eventually(q.t, rig.ReadyWithin, fmt.Sprintf("%d messages of %s", n, q.name), func() error {
 		o := client.ReceiveOptions{Max: n - len(all), Wait: client.NoWait, Lease: time.Hour, Consumer: consumer}
 		more, err := q.c.Receive(q.t.Context(), q.name, "", o)
 		if all = append(all, more...); len(all) < n {
@@ -133,9 +134,9 @@ func (q backstage) delayed() []*tierqv1.DelayedMessage {
 // holds waits for an effect. A host other than the one that has answered can learn of it a moment later.
 func holds(t *testing.T, what string, cond func() bool) {
 	t.Helper()
-	eventually(t, readyWithin, what, func() error {
+	rig.Eventually(t, rig.ReadyWithin, what, func() error {
 		if !cond() {
-			return errNotYet
+			return rig.ErrNotYet
 		}
 		return nil
 	})

@@ -12,113 +12,115 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/browser"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // TestConsoleTokens signs in to a fleet of two tenants. Each name and text of a tenant holds the tenant's name.
 func TestConsoleTokens(t *testing.T) {
-	needsBrowser(t)
+	browser.Require(t)
 	t.Parallel()
-	f := layFleet(t, 2, 1)
-	operatorToken, file := fmt.Sprintf("tierq-%064x", 1), filepath.Join(f.dir, "operator.token")
+	f := rig.LayFleet(t, 2, 1)
+	operatorToken, file := fmt.Sprintf("tierq-%064x", 1), filepath.Join(f.Dir, "operator.token")
 	require.NoError(t, os.WriteFile(file, []byte(operatorToken), 0o600))
-	for _, h := range f.hosts {
-		h.configure("auth: {required: true, operator_token_file: " + file + "}\n")
-		h.start()
+	for _, h := range f.Hosts {
+		h.Configure("auth: {required: true, operator_token_file: " + file + "}\n")
+		h.Start()
 	}
-	f.awaitReady()
-	operator := f.client(client.Options{Token: operatorToken, Addrs: f.addrs()[:1]})
+	f.AwaitReady()
+	operator := f.Client(client.Options{Token: operatorToken, Addrs: f.Addrs()[:1]})
 	for _, tenant := range []string{"acme", "zenith"} {
 		require.NoError(t, operator.PutTenant(t.Context(), &tierqv1.Tenant{Name: tenant}))
-		q := backstage{t, f.client(client.Options{Token: operatorToken, Tenant: tenant}), tenant + "-orders"}
+		q := backstage{t, f.Client(client.Options{Token: operatorToken, Tenant: tenant}), tenant + "-orders"}
 		q.create(1, nil).populate(client.Message{Body: []byte(tenant + "-body")}, tenant+"-packer", tenant+"-reason")
 	}
 	admin, err := operator.CreateToken(t.Context(), &tierqv1.Token{Tenant: "acme", Roles: []string{"admin"}})
 	require.NoError(t, err)
 
-	b := newBrowser(t, f.host(1))
-	b.open("")
-	b.signIn(fmt.Sprintf("tierq-%064x", 2))
-	b.see("[role=alert]", "refused")
-	b.requireAbsent("acme", "zenith")
+	b := browser.New(t, f.Host(1))
+	b.Open("")
+	signIn(b, fmt.Sprintf("tierq-%064x", 2))
+	b.See("[role=alert]", "refused")
+	requireAbsent(b, "acme", "zenith")
 
-	b.signIn(operatorToken)
+	signIn(b, operatorToken)
 	reader := seeAllTenants(b)
-	b.signOut()
-	b.signIn(reader)
+	signOut(b)
+	signIn(b, reader)
 	seeNoChangingButton(b)
-	b.signOut()
-	b.signIn(operatorToken)
+	signOut(b)
+	signIn(b, operatorToken)
 	revokeReader(b)
-	b.signOut()
-	b.signIn(reader)
-	b.see("[role=alert]", "refused")
+	signOut(b)
+	signIn(b, reader)
+	b.See("[role=alert]", "refused")
 
-	b.signIn(admin.Token)
-	seeOwnTenantOnly(b, f.host(2))
-	b.visit("queues/acme-orders")
-	eventually(t, readyWithin, "revoke", func() error { return operator.RevokeToken(t.Context(), admin.Id) })
-	b.see("h1", "wants a token")
-	b.requireAbsent("acme-body", "acme-packer")
+	signIn(b, admin.Token)
+	seeOwnTenantOnly(b, f.Host(2))
+	b.Visit("queues/acme-orders")
+	rig.Eventually(t, rig.ReadyWithin, "revoke", func() error { return operator.RevokeToken(t.Context(), admin.Id) })
+	b.See("h1", "wants a token")
+	requireAbsent(b, "acme-body", "acme-packer")
 }
 
-func (b *browser) signIn(token string) {
-	b.t.Helper()
-	b.fill("main", "Token", token)
-	b.click("main", "Sign in")
+func signIn(b *browser.Browser, token string) {
+	b.T.Helper()
+	b.Fill("main", "Token", token)
+	b.Click("main", "Sign in")
 }
 
-func (b *browser) signOut() {
-	b.t.Helper()
-	b.click("header nav", "Queues")
-	b.see("table.queues", "acme-orders")
-	b.click("header", "Sign out")
-	b.see("h1", "wants a token")
-	b.requireAbsent("acme", "zenith", "tierq-0")
-	b.until("the browser keeps nothing", `() => [...Object.keys(sessionStorage), ...Object.keys(localStorage),
+func signOut(b *browser.Browser) {
+	b.T.Helper()
+	b.Click("header nav", "Queues")
+	b.See("table.queues", "acme-orders")
+	b.Click("header", "Sign out")
+	b.See("h1", "wants a token")
+	requireAbsent(b, "acme", "zenith", "tierq-0")
+	b.Until("the browser keeps nothing", `() => [...Object.keys(sessionStorage), ...Object.keys(localStorage),
 		...shown('input').map(e => e.value), document.cookie].join('')`)
 }
 
 // requireAbsent searches the whole document, its hidden parts and attributes too.
-func (b *browser) requireAbsent(texts ...string) {
-	b.t.Helper()
-	document, err := evaluate[string](b, `() => document.documentElement.outerHTML`)
-	require.NoError(b.t, err)
+func requireAbsent(b *browser.Browser, texts ...string) {
+	b.T.Helper()
+	document, err := browser.Evaluate[string](b, `() => document.documentElement.outerHTML`)
+	require.NoError(b.T, err)
 	for _, text := range texts {
-		require.NotContains(b.t, document, text)
+		require.NotContains(b.T, document, text)
 	}
 }
 
 // seeAllTenants returns a token of acme that may only consume.
-func seeAllTenants(b *browser) string {
-	b.see("h1", "Both queues")
-	b.visit("queues")
-	b.seeExactly("table.queues tbody th a", "acme/acme-orders", "zenith/zenith-orders")
-	b.click("table.queues", "zenith/zenith-orders")
-	b.see(".detail", "zenith-body")
-	b.see(".detail .command", "--tenant zenith")
+func seeAllTenants(b *browser.Browser) string {
+	b.See("h1", "Both queues")
+	b.Visit("queues")
+	b.SeeExactly("table.queues tbody th a", "acme/acme-orders", "zenith/zenith-orders")
+	b.Click("table.queues", "zenith/zenith-orders")
+	b.See(".detail", "zenith-body")
+	b.See(".detail .command", "--tenant zenith")
 
-	b.visit("access")
-	b.seeCell("Tenants", "zenith", "Queues", "1")
-	b.click("main", "Create a token")
-	b.fill("dialog", "Tenant", "acme")
-	b.fill("dialog", "Roles", "consume")
-	b.fill("dialog", "Name", "reader")
-	b.click("dialog", "Create the token")
-	token := b.read("dialog [role=status] code")
-	require.Regexp(b.t, tokenPattern, token)
-	b.click("dialog", "Close")
-	b.see(tableNamed("Tokens"), "reader")
-	b.requireAbsent(token)
+	b.Visit("access")
+	b.SeeCell("Tenants", "zenith", "Queues", "1")
+	b.Click("main", "Create a token")
+	b.Fill("dialog", "Tenant", "acme")
+	b.Fill("dialog", "Roles", "consume")
+	b.Fill("dialog", "Name", "reader")
+	b.Click("dialog", "Create the token")
+	token := b.Read("dialog [role=status] code")
+	require.Regexp(b.T, browser.TokenPattern, token)
+	b.Click("dialog", "Close")
+	b.See(browser.TableNamed("Tokens"), "reader")
+	requireAbsent(b, token)
 	return token
 }
 
-func revokeReader(b *browser) {
-	b.see("table.queues")
-	b.visit("access")
-	b.fill("main", "Filter tenants", "reader")
-	b.click(tableNamed("Tokens"), "Revoke")
-	b.fill("dialog", "Type", "acme")
-	b.submit("Revoke the token")
+func revokeReader(b *browser.Browser) {
+	b.See("table.queues")
+	b.Visit("access")
+	b.Fill("main", "Filter tenants", "reader")
+	b.Click(browser.TableNamed("Tokens"), "Revoke")
+	b.Fill("dialog", "Type", "acme")
+	b.Submit("Revoke the token")
 }
 
 // acmeScreens are the screens of acme's queue, each with a text that comes last.
@@ -128,41 +130,41 @@ var acmeScreens = [][2]string{
 	{"access", "acme"},
 }
 
-func seeNoChangingButton(b *browser) {
-	b.see("table.queues")
+func seeNoChangingButton(b *browser.Browser) {
+	b.See("table.queues")
 	for _, screen := range acmeScreens {
-		b.visit(screen[0])
-		b.see("main", screen[1])
-		b.awaitLoaded()
-		b.seeNone(".problem")
-		buttons, err := evaluate[[]string](b, `() => shown('main button:not(.row)').map(words)`)
-		require.NoError(b.t, err)
-		require.Subset(b.t, []string{"Copy", "Explain", "Show"}, buttons, "on %q", screen[0])
+		b.Visit(screen[0])
+		b.See("main", screen[1])
+		b.AwaitLoaded()
+		b.SeeNone(".problem")
+		buttons, err := browser.Evaluate[[]string](b, `() => shown('main button:not(.row)').map(words)`)
+		require.NoError(b.T, err)
+		require.Subset(b.T, []string{"Copy", "Explain", "Show"}, buttons, "on %q", screen[0])
 	}
 }
 
 // seeOwnTenantOnly also kills a host, because the findings then name queues.
-func seeOwnTenantOnly(b *browser, other *host) {
-	b.see("table.queues")
+func seeOwnTenantOnly(b *browser.Browser, other *rig.Host) {
+	b.See("table.queues")
 	for _, screen := range acmeScreens {
-		b.visit(screen[0])
-		b.see("main", screen[1])
-		b.awaitLoaded()
-		b.seeNone(".problem")
-		b.requireAbsent("zenith")
+		b.Visit(screen[0])
+		b.See("main", screen[1])
+		b.AwaitLoaded()
+		b.SeeNone(".problem")
+		requireAbsent(b, "zenith")
 	}
 	for _, screen := range []string{"queues", "dead", "delayed"} {
-		b.visit(screen + "/zenith-orders?tenant=zenith")
-		b.see(".problem")
-		b.seeNone("[data-figure], .detail")
-		b.requireAbsent("zenith-body", "zenith-reason", "zenith-packer")
-		b.visit(screen + "?tenant=zenith")
-		b.see("main", "acme-orders")
-		b.requireAbsent("zenith-")
+		b.Visit(screen + "/zenith-orders?tenant=zenith")
+		b.See(".problem")
+		b.SeeNone("[data-figure], .detail")
+		requireAbsent(b, "zenith-body", "zenith-reason", "zenith-packer")
+		b.Visit(screen + "?tenant=zenith")
+		b.See("main", "acme-orders")
+		requireAbsent(b, "zenith-")
 	}
-	other.kill()
-	b.visit("")
-	b.see("h1", "Host 2 is silent", "The only queue", "would not if")
-	b.see("table.loss tr", "Host 1", "1 stands still")
-	b.requireAbsent("zenith")
+	other.Kill()
+	b.Visit("")
+	b.See("h1", "Host 2 is silent", "The only queue", "would not if")
+	b.See("table.loss tr", "Host 1", "1 stands still")
+	requireAbsent(b, "zenith")
 }

@@ -17,85 +17,77 @@ import (
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/test/internal/account"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // TestFaultLowSpace fills the disk of one full host, the leader's and then the other's: publishes are refused at once with
 // a code that names the host, consumers drain the queue, and with space again publishes go on (G9).
 func TestFaultLowSpace(t *testing.T) {
-	needsProcesses(t)
+	rig.NeedsProcesses(t)
 	t.Parallel()
-	newRand(t)
-	f := layFleet(t, 2, 1)
-	for _, h := range f.full() {
-		mountSmall(t, h.dir, 192<<20)
-		raw, err := os.ReadFile(h.config)
+	rig.NewRand(t)
+	f := rig.LayFleet(t, 2, 1)
+	for _, h := range f.Full() {
+		rig.MountSmall(t, h.Dir, 192<<20)
+		raw, err := os.ReadFile(h.Config)
 		require.NoError(t, err)
-		require.NoError(t, os.WriteFile(h.config, append([]byte("low_space_bytes: 67108864\n"), raw...), 0o600))
+		require.NoError(t, os.WriteFile(h.Config, append([]byte("low_space_bytes: 67108864\n"), raw...), 0o600))
 	}
-	for _, h := range f.hosts {
-		h.start()
+	for _, h := range f.Hosts {
+		h.Start()
 	}
-	f.awaitReady()
-	c := f.client(client.Options{PublishTimeout: time.Second})
-	f.createQueue(c, "space", nil)
-	f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: "space", Name: "g"})
-	var s totals
+	f.AwaitReady()
+	c := f.Client(client.Options{PublishTimeout: time.Second})
+	f.CreateQueue(c, "space", nil)
+	f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: "space", Name: "g"})
+	var s account.Totals
 	publish := func() error {
-		s.sent++
+		s.Sent++
 		ps, err := c.Publish(context.Background(), "space", client.Message{Body: bytes.Repeat([]byte("x"), 1000)})
 		if err == nil && ps[0].Err != nil {
 			return ps[0].Err
 		}
 		if err == nil {
-			s.acknowledged++
+			s.Acknowledged++
 		}
 		return err
 	}
-	leader := f.leaderHost("space")
-	for _, full := range []*host{leader, f.other(leader)} {
+	leader := f.LeaderHost("space")
+	for _, full := range []*rig.Host{leader, f.Other(leader)} {
 		for range 20 {
 			require.NoError(t, publish())
 		}
-		ballast := filepath.Join(full.dir, "ballast")
-		fill(t, ballast, full.dir, 48<<20)
+		ballast := filepath.Join(full.Dir, "ballast")
+		fill(t, ballast, full.Dir, 48<<20)
 		var last error
-		eventually(t, readyWithin, fmt.Sprintf("publishes are refused while the disk of host %d is full", full.id), func() error {
-			if last = publish(); codeOf(last) == code.StorageHighWatermark {
+		rig.Eventually(t, rig.ReadyWithin, fmt.Sprintf("publishes are refused while the disk of host %d is full", full.ID), func() error {
+			if last = publish(); rig.CodeOf(last) == code.StorageHighWatermark {
 				return nil
 			}
 			return fmt.Errorf("answered %v", last)
 		})
-		require.ErrorContains(t, last, fmt.Sprintf("host %d", full.id))
+		require.ErrorContains(t, last, fmt.Sprintf("host %d", full.ID))
 		t.Logf("refused: %v", last)
 		// The refused ones of the wait may have been stored: drain whatever there is.
-		home := f.homeHost("space", "g")
+		home := f.HomeHost("space", "g")
 		for {
-			m, err := home.receive("space", "g", 0)
-			if err == errNotYet {
+			m, err := home.Receive("space", "g", 0)
+			if err == rig.ErrNotYet {
 				break
 			}
 			require.NoError(t, err)
-			s.deliveries++
-			res, err := home.settle("ack", "space", "g", m.Receipt)
+			s.Deliveries++
+			res, err := home.Settle("ack", "space", "g", m.Receipt)
 			require.NoError(t, err)
 			require.Zero(t, res.Code, res.Text)
 		}
-		require.Equal(t, code.StorageHighWatermark, codeOf(publish()), "still full")
+		require.Equal(t, code.StorageHighWatermark, rig.CodeOf(publish()), "still full")
 		require.NoError(t, os.Remove(ballast))
-		eventually(t, readyWithin, "publishes go on", publish)
+		rig.Eventually(t, rig.ReadyWithin, "publishes go on", publish)
 	}
-	f.awaitConverged("space")
-	f.noteGroups(t, "space", s, "g")
-}
-
-// mountSmall makes dir a file system of its own, of so many bytes in memory, until the test ends.
-func mountSmall(t *testing.T, dir string, size int64) {
-	t.Helper()
-	require.NoError(t, os.MkdirAll(dir, 0o700))
-	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%d", size)); err != nil {
-		t.Skipf("needs the right to mount a small file system: %v", err)
-	}
-	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
+	f.AwaitConverged("space")
+	account.NoteGroups(t, f, "space", s, "g")
 }
 
 // fill writes a file until only so many bytes are left.

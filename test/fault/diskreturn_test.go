@@ -18,20 +18,20 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
-	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // inBothLayouts runs a test on a single server, and on two full hosts and a witness. The hosts do not run yet.
-func inBothLayouts(t *testing.T, test func(*testing.T, *fleet)) {
+func inBothLayouts(t *testing.T, test func(*testing.T, *rig.Fleet)) {
 	if !*smallDisksFlag {
 		t.Skip("mounts file systems, and writes gigabytes: give -small-disks")
 	}
 	t.Run("single", func(t *testing.T) {
-		f := layFleet(t, 1, 0)
-		f.prepend(f.host(1), "single: true\n")
+		f := rig.LayFleet(t, 1, 0)
+		f.Host(1).Configure("single: true\n")
 		test(t, f)
 	})
-	t.Run("2+1", func(t *testing.T) { test(t, layFleet(t, 2, 1)) })
+	t.Run("2+1", func(t *testing.T) { test(t, rig.LayFleet(t, 2, 1)) })
 }
 
 // usedMiB is what du says of a directory.
@@ -47,49 +47,9 @@ func usedMiB(dir string) (mib int64) {
 	return blocks * 512 >> 20
 }
 
-func (h *host) usage() string {
-	return fmt.Sprintf("host %d has %d MiB: log %d, store %d", h.id, usedMiB(h.dir),
-		usedMiB(filepath.Join(h.dir, "wal")), usedMiB(filepath.Join(h.dir, "state")))
-}
-
-// publishMiB publishes 1 MiB that does not compress, in bodies of the given size.
-func publishMiB(ctx context.Context, c *client.Client, noise *rand.ChaCha8, queue string, bodyBytes int) (int, error) {
-	messages := make([]client.Message, max(1<<20/bodyBytes, 1))
-	for i := range messages {
-		messages[i].Body = make([]byte, bodyBytes)
-		_, _ = noise.Read(messages[i].Body)
-	}
-	results, err := c.Publish(ctx, queue, messages...)
-	stored := 0
-	for _, r := range results {
-		if r.Err == nil {
-			stored++
-		} else if err == nil {
-			err = r.Err
-		}
-	}
-	return stored, err
-}
-
-// fillWithMessages publishes to the queues in turn until a low disk refuses for good, and returns what each has got.
-func fillWithMessages(t *testing.T, c *client.Client, bodyBytes int, perMiB time.Duration,
-	queues ...string) map[string]int {
-	noise, stored := rand.NewChaCha8([32]byte{1}), map[string]int{}
-	// A host reads its free space once a second, so a publisher without a pace could pass the line by that much.
-	pace := time.NewTicker(perMiB)
-	defer pace.Stop()
-	const forGood = 6 * time.Second // the cut of the log makes room once more
-	for i, last := 0, time.Now(); ; i++ {
-		<-pace.C
-		queue := queues[i%len(queues)]
-		n, err := publishMiB(t.Context(), c, noise, queue, bodyBytes)
-		if stored[queue] += n; n > 0 {
-			last = time.Now()
-		} else if time.Since(last) >= forGood && codeOf(err) == code.StorageHighWatermark {
-			return stored
-		}
-		require.Less(t, time.Since(last), readyWithin, "nothing is stored, and the disk is not low: %v", err)
-	}
+func usageOf(h *rig.Host) string {
+	return fmt.Sprintf("host %d has %d MiB: log %d, store %d", h.ID, usedMiB(h.Dir),
+		usedMiB(filepath.Join(h.Dir, "wal")), usedMiB(filepath.Join(h.Dir, "state")))
 }
 
 // drainGroup acks messages until count says that there are enough.
@@ -116,11 +76,11 @@ func drainGroup(ctx context.Context, c *client.Client, queue string, count func(
 // their defaults, on the machine's own disk.
 func TestSmallDiskFollowsADrainedQueue(t *testing.T) {
 	const bodyBytes, perMiB, totalMiB = 64 << 10, 16, 4 << 10
-	inBothLayouts(t, func(t *testing.T, f *fleet) {
-		f.startAll()
-		c := f.client(client.Options{})
-		f.createQueue(c, "through", nil)
-		f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: "through", Name: "g"})
+	inBothLayouts(t, func(t *testing.T, f *rig.Fleet) {
+		f.StartAll()
+		c := f.Client(client.Options{})
+		f.CreateQueue(c, "through", nil)
+		f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: "through", Name: "g"})
 		waiting, began := make(chan struct{}, 32*perMiB), time.Now()
 		var peak atomic.Int64
 		work, ctx := errgroup.WithContext(t.Context())
@@ -134,11 +94,11 @@ func TestSmallDiskFollowsADrainedQueue(t *testing.T) {
 						return ctx.Err()
 					}
 				}
-				if _, err := publishMiB(ctx, c, noise, "through", bodyBytes); err != nil {
+				if _, err := rig.PublishMiB(ctx, c, noise, "through", bodyBytes); err != nil {
 					return err
 				}
 				if mib%32 == 0 {
-					peak.Store(max(peak.Load(), usedMiB(f.host(1).dir)))
+					peak.Store(max(peak.Load(), usedMiB(f.Host(1).Dir)))
 				}
 			}
 			return nil
@@ -157,14 +117,14 @@ func TestSmallDiskFollowsADrainedQueue(t *testing.T) {
 		t.Logf("4 GiB passed in %v; host 1 had at most %d MiB", time.Since(began).Round(time.Second), peak.Load())
 		ended := time.Now()
 		for _, below := range []int64{768, 384} {
-			for _, h := range f.hosts {
-				eventually(t, time.Until(ended.Add(time.Minute)), fmt.Sprintf("below %d MiB", below), func() error {
-					if usedMiB(h.dir) >= below {
-						return fmt.Errorf("%s", h.usage())
+			for _, h := range f.Hosts {
+				rig.Eventually(t, time.Until(ended.Add(time.Minute)), fmt.Sprintf("below %d MiB", below), func() error {
+					if usedMiB(h.Dir) >= below {
+						return fmt.Errorf("%s", usageOf(h))
 					}
 					return nil
 				})
-				t.Logf("after %v %s", time.Since(ended).Round(time.Second), h.usage())
+				t.Logf("after %v %s", time.Since(ended).Round(time.Second), usageOf(h))
 			}
 		}
 	})
@@ -172,24 +132,24 @@ func TestSmallDiskFollowsADrainedQueue(t *testing.T) {
 
 // TestSmallDiskResumes fills the disks with two queues. One is emptied, and the other has no room to be written again.
 func TestSmallDiskResumes(t *testing.T) {
-	inBothLayouts(t, func(t *testing.T, f *fleet) {
-		for _, h := range f.full() {
-			mountSmall(t, h.dir, 1<<30)
-			f.prepend(h, "low_space_bytes: 192MiB\n")
+	inBothLayouts(t, func(t *testing.T, f *rig.Fleet) {
+		for _, h := range f.Full() {
+			rig.MountSmall(t, h.Dir, 1<<30)
+			h.Configure("low_space_bytes: 192MiB\n")
 		}
 		t.Cleanup(func() { // before the disks go
-			for _, h := range f.hosts {
-				h.kill()
+			for _, h := range f.Hosts {
+				h.Kill()
 			}
 		})
-		f.startAll()
-		c, filler := f.client(client.Options{}), f.client(client.Options{PublishTimeout: 5 * time.Second})
+		f.StartAll()
+		c, filler := f.Client(client.Options{}), f.Client(client.Options{PublishTimeout: 5 * time.Second})
 		create := func(queue string) {
-			f.createQueue(c, queue, nil)
-			f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: queue, Name: "g"})
+			f.CreateQueue(c, queue, nil)
+			f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: queue, Name: "g"})
 		}
 		create("kept")
-		purge := func(queue string, _ int) { f.command(f.host(1), "queue", "purge", queue, "--all") }
+		purge := func(queue string, _ int) { f.Command(f.Host(1), "queue", "purge", queue, "--all") }
 		kept := 0
 		for i, way := range []struct {
 			name      string
@@ -206,10 +166,10 @@ func TestSmallDiskResumes(t *testing.T) {
 			}},
 			{"purge-and-kill", 64 << 10, func(queue string, _ int) {
 				purge(queue, 0)
-				for _, h := range f.hosts {
-					h.kill()
+				for _, h := range f.Hosts {
+					h.Kill()
 				}
-				f.startAll()
+				f.StartAll()
 			}},
 		} {
 			create(way.name)
@@ -217,23 +177,23 @@ func TestSmallDiskResumes(t *testing.T) {
 			if i == 0 {
 				queues = append(queues, "kept")
 			}
-			stored := fillWithMessages(t, filler, way.bodyBytes, 25*time.Millisecond, queues...)
+			stored := rig.FillWithMessages(t, filler, way.bodyBytes, 25*time.Millisecond, queues...)
 			kept += stored["kept"]
-			t.Logf("before the %s %s", way.name, f.host(1).usage())
+			t.Logf("before the %s %s", way.name, usageOf(f.Host(1)))
 			way.empty(way.name, stored[way.name])
 			emptied := time.Now()
-			eventually(t, time.Minute, "publishes resume after the "+way.name, func() error {
-				n, err := publishMiB(t.Context(), c, rand.NewChaCha8([32]byte{}), "kept", 64<<10)
+			rig.Eventually(t, time.Minute, "publishes resume after the "+way.name, func() error {
+				n, err := rig.PublishMiB(t.Context(), c, rand.NewChaCha8([32]byte{}), "kept", 64<<10)
 				kept += n
 				return err
 			})
 			t.Logf("%v after the %s publishes resume; %s", time.Since(emptied).Round(100*time.Millisecond), way.name,
-				f.host(1).usage())
+				usageOf(f.Host(1)))
 		}
-		for _, h := range f.hosts {
-			require.True(t, h.running(), "host %d has ended", h.id)
+		for _, h := range f.Hosts {
+			require.True(t, h.Running(), "host %d has ended", h.ID)
 		}
-		f.awaitConverged("kept")
-		require.EqualValues(t, kept, f.stored("kept"))
+		f.AwaitConverged("kept")
+		require.EqualValues(t, kept, f.Stored("kept"))
 	})
 }

@@ -24,10 +24,12 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/account"
+	"github.com/tierq/tierq/test/internal/rig"
+	"github.com/tierq/tierq/test/internal/runbook"
 )
 
 var (
-	drillsFlag     = flag.Bool("drills", false, "run every drill of the runbook, not only the three cheapest")
 	rareDrillsFlag = flag.Bool("rare-drills", false, "with -drills, also run the drills that CI has no time for")
 	transcriptFlag = flag.String("drill.transcript", "", "directory in which the drills write what they typed and saw")
 )
@@ -84,31 +86,31 @@ var drills = []drill{
 // TestFaultDrill runs the runbook's own commands, as they are on the page, against the failures that its sections are about, under
 // load, and keeps the account. The three cheapest drills run always, the others under -drills.
 func TestFaultDrill(t *testing.T) {
-	needsProcesses(t)
-	newRand(t)
-	var f *fleet
+	rig.NeedsProcesses(t)
+	rig.NewRand(t)
+	var f *rig.Fleet
 	for _, d := range drills {
 		if d.kind == long || d.kind == forged || d.kind == rare {
 			continue
 		}
-		if d.kind == quick || *drillsFlag {
+		if d.kind == quick || rig.Flags.Drills {
 			if f == nil {
-				f = newFleet(t, 2, 1)
+				f = rig.NewFleet(t, 2, 1)
 			}
-			f.drill(t, d)
+			runDrill(f, t, d)
 		}
 	}
 }
 
 // TestFaultDrills does the same with the drills that take hosts of their own.
 func TestFaultDrills(t *testing.T) {
-	needsProcesses(t)
-	if !*drillsFlag {
+	rig.NeedsProcesses(t)
+	if !rig.Flags.Drills {
 		t.Skip("takes minutes: run with -drills, as make fault-quick and CI do")
 	}
 	for _, d := range drills {
 		if d.kind == long || d.kind == rare && *rareDrillsFlag {
-			(*fleet)(nil).drill(t, d)
+			runDrill((*rig.Fleet)(nil), t, d)
 		}
 	}
 }
@@ -117,8 +119,8 @@ func TestFaultDrills(t *testing.T) {
 type drilling struct {
 	t       *testing.T
 	name    string
-	f       *fleet // nil until the drill has made one, where it needs its own
-	section *section
+	f       *rig.Fleet // nil until the drill has made one, where it needs its own
+	section *runbook.Section
 	ran     map[string]bool
 	vars    map[string]string
 	bin     string // directory in which the program's name is tierq
@@ -126,17 +128,17 @@ type drilling struct {
 	began   time.Time
 }
 
-// drill runs one drill as a subtest, and checks that it ran the blocks that it says.
-func (f *fleet) drill(t *testing.T, d drill) {
+// runDrill runs one drill as a subtest, and checks that it ran the blocks that it says.
+func runDrill(f *rig.Fleet, t *testing.T, d drill) {
 	t.Helper()
-	sections := readRunbook(t)
-	s := sections[slices.IndexFunc(sections, func(s *section) bool { return s.id == d.section })]
+	sections := runbook.Read(t)
+	s := sections[slices.IndexFunc(sections, func(s *runbook.Section) bool { return s.ID == d.section })]
 	name := strings.TrimSuffix(d.section+"-"+d.name, "-")
 	t.Run(name, func(t *testing.T) {
 		r := &drilling{t: t, name: name, section: s, ran: map[string]bool{}, vars: map[string]string{}, bin: t.TempDir()}
-		require.NoError(t, os.Symlink(tierq(t), filepath.Join(r.bin, "tierq")))
+		require.NoError(t, os.Symlink(rig.Program(t), filepath.Join(r.bin, "tierq")))
 		r.began = time.Now()
-		fmt.Fprintf(&r.text, "%s %s\n\n", s.id, s.title)
+		fmt.Fprintf(&r.text, "%s %s\n\n", s.ID, s.Title)
 		defer r.store()
 		if f != nil {
 			r.use(f)
@@ -147,25 +149,25 @@ func (f *fleet) drill(t *testing.T, d drill) {
 }
 
 // use binds the variables that are a fleet's. The fleet reports to the drill's test from now on.
-func (d *drilling) use(f *fleet) {
+func (d *drilling) use(f *rig.Fleet) {
 	d.f = f
 	var admins []string
-	for _, h := range f.full() {
-		admins = append(admins, h.admin)
+	for _, h := range f.Full() {
+		admins = append(admins, h.Admin)
 	}
-	d.set("TIERQ_ADDR", strings.Join(f.addrs(), ","))
+	d.set("TIERQ_ADDR", strings.Join(f.Addrs(), ","))
 	d.set("TIERQ_ADMIN", strings.Join(admins, ","))
 }
 
 func (d *drilling) set(name, value string) { d.vars[name] = value }
 
 // at binds the variables of the host at hand.
-func (d *drilling) at(h *host) {
-	d.set("HOST", strconv.FormatUint(h.id, 10))
-	d.set("CONFIG", h.config)
-	d.set("DIR", h.dir)
-	d.set("ADMIN", h.admin)
-	d.set("PID", strconv.Itoa(h.pid()))
+func (d *drilling) at(h *rig.Host) {
+	d.set("HOST", strconv.FormatUint(h.ID, 10))
+	d.set("CONFIG", h.Config)
+	d.set("DIR", h.Dir)
+	d.set("ADMIN", h.Admin)
+	d.set("PID", strconv.Itoa(h.PID()))
 }
 
 // say writes a line for the reader of the transcript.
@@ -191,10 +193,10 @@ func (d *drilling) store() {
 func (d *drilling) do(name string) string {
 	d.t.Helper()
 	from := d.text.Len()
-	b := d.section.block(d.t, name)
+	b := d.section.Block(d.t, name)
 	d.ran[name] = true
-	fmt.Fprintf(&d.text, "\n# %.1f s, %s (%s)\n", time.Since(d.began).Seconds(), b.part, name)
-	for _, c := range b.commands {
+	fmt.Fprintf(&d.text, "\n# %.1f s, %s (%s)\n", time.Since(d.began).Seconds(), b.Part, name)
+	for _, c := range b.Commands {
 		d.command(b, c)
 	}
 	return d.text.String()[from:]
@@ -206,50 +208,50 @@ var (
 )
 
 // command types one line, and again until what its comment says is so.
-func (d *drilling) command(b block, c command) {
+func (d *drilling) command(b runbook.Block, c runbook.Command) {
 	d.t.Helper()
 	comment := ""
-	if c.want.kind != "" {
-		comment = "  # " + c.want.text
+	if c.Want.Kind != "" {
+		comment = "  # " + c.Want.Text
 	}
-	fmt.Fprintf(&d.text, "$ %s%s\n", expand(c.text, d.vars), comment)
-	if m := startsHost.FindStringSubmatch(c.text); m != nil {
-		d.startHost(m[1], expand(m[2], d.vars), c.text)
+	fmt.Fprintf(&d.text, "$ %s%s\n", runbook.Expand(c.Text, d.vars), comment)
+	if m := startsHost.FindStringSubmatch(c.Text); m != nil {
+		d.startHost(m[1], runbook.Expand(m[2], d.vars), c.Text)
 		return
 	}
-	if stopsHost.MatchString(c.text) {
+	if stopsHost.MatchString(c.Text) {
 		d.stopHost(c)
 		return
 	}
 	began, times := time.Now(), 0
-	var r run
-	err := poll(readyWithin, func() error {
+	var r rig.Outcome
+	err := rig.Poll(rig.ReadyWithin, func() error {
 		times++
-		r = d.shell(c.text)
-		if b.name == "look" && r.exit == exitRefused {
+		r = d.shell(c.Text)
+		if b.Name == "look" && r.Exit == rig.ExitRefused {
 			return nil
 		}
-		err := c.want.check(r.exit, r.stdout, d.vars)
-		if err != nil && c.want.kind == "" {
+		err := c.Want.Check(r.Exit, r.Stdout, d.vars)
+		if err != nil && c.Want.Kind == "" {
 			return nil // is not to be repeated: judged below
 		}
 		return err
 	})
-	d.text.WriteString(r.stdout + r.stderr)
-	if r.exit != 0 {
-		fmt.Fprintf(&d.text, "(exit %d)\n", r.exit)
+	d.text.WriteString(r.Stdout + r.Stderr)
+	if r.Exit != 0 {
+		fmt.Fprintf(&d.text, "(exit %d)\n", r.Exit)
 	}
 	if times > 1 {
 		fmt.Fprintf(&d.text, "(typed %d times in %v)\n", times, time.Since(began).Round(100*time.Millisecond))
 	}
-	failed := err != nil || c.want.kind == "" && r.exit != 0 && (b.name != "look" || r.exit != exitRefused)
-	require.False(d.t, failed, "%s, block %s: %s\nexit %d, %v\n%s%s", d.section.id, b.name, expand(c.text, d.vars), r.exit, err, r.stdout, r.stderr)
+	failed := err != nil || c.Want.Kind == "" && r.Exit != 0 && (b.Name != "look" || r.Exit != rig.ExitRefused)
+	require.False(d.t, failed, "%s, block %s: %s\nexit %d, %v\n%s%s", d.section.ID, b.Name, runbook.Expand(c.Text, d.vars), r.Exit, err, r.Stdout, r.Stderr)
 }
 
 // shell runs one line as a shell does.
-func (d *drilling) shell(line string) run {
+func (d *drilling) shell(line string) rig.Outcome {
 	d.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 3*readyWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), 3*rig.ReadyWithin)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", "-euc", line)
 	cmd.Env = append(os.Environ(), "PATH="+d.bin+string(os.PathListSeparator)+os.Getenv("PATH"))
@@ -260,13 +262,13 @@ func (d *drilling) shell(line string) run {
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	err := cmd.Run()
-	r := run{stdout: stdout.String(), stderr: stderr.String()}
+	r := rig.Outcome{Stdout: stdout.String(), Stderr: stderr.String()}
 	var ee *exec.ExitError
 	switch {
 	case ctx.Err() != nil:
-		d.t.Fatalf("%s hung; stdout %q stderr %q", line, r.stdout, r.stderr)
+		d.t.Fatalf("%s hung; stdout %q stderr %q", line, r.Stdout, r.Stderr)
 	case errors.As(err, &ee):
-		r.exit = ee.ExitCode()
+		r.Exit = ee.ExitCode()
 	case err != nil:
 		d.t.Fatal(err)
 	}
@@ -276,54 +278,35 @@ func (d *drilling) shell(line string) run {
 // startHost runs a line that starts a host, through a shell; the process goes on when the line is done.
 func (d *drilling) startHost(verb, config, line string) {
 	d.t.Helper()
-	i := slices.IndexFunc(d.f.hosts, func(h *host) bool { return h.config == config })
+	i := slices.IndexFunc(d.f.Hosts, func(h *rig.Host) bool { return h.Config == config })
 	require.GreaterOrEqual(d.t, i, 0, "no host has the file %s", config)
-	h := d.f.hosts[i]
-	require.Equal(d.t, verb == "witness", h.role == "witness", "%s for a %s host", verb, h.role)
-	require.False(d.t, h.running(), "host %d runs already", h.id)
+	h := d.f.Hosts[i]
+	require.Equal(d.t, verb == "witness", h.Role == "witness", "%s for a %s host", verb, h.Role)
+	require.False(d.t, h.Running(), "host %d runs already", h.ID)
 	bin := d.t.TempDir()
-	require.NoError(d.t, os.Symlink(h.binary(), filepath.Join(bin, "tierq")))
+	require.NoError(d.t, os.Symlink(h.Binary(), filepath.Join(bin, "tierq")))
 	shell := []string{"env", "PATH=" + bin + string(os.PathListSeparator) + os.Getenv("PATH")}
 	for name, value := range d.vars {
 		shell = append(shell, name+"="+value)
 	}
-	defer func(before []string) { h.within = before }(h.within)
-	h.within = slices.Concat(h.within, shell, []string{"sh", "-euc", "exec " + line}) // The line ignores further words.
-	h.start()
+	defer func(before []string) { h.Within = before }(h.Within)
+	h.Within = slices.Concat(h.Within, shell, []string{"sh", "-euc", "exec " + line}) // The line ignores further words.
+	h.Start()
 }
 
 // stopHost runs a line that ends the process at hand, and waits for its end.
-func (d *drilling) stopHost(c command) {
+func (d *drilling) stopHost(c runbook.Command) {
 	d.t.Helper()
-	i := slices.IndexFunc(d.f.hosts, func(h *host) bool { return strconv.Itoa(h.pid()) == d.vars["PID"] })
+	i := slices.IndexFunc(d.f.Hosts, func(h *rig.Host) bool { return strconv.Itoa(h.PID()) == d.vars["PID"] })
 	require.GreaterOrEqual(d.t, i, 0, "no host is process %s", d.vars["PID"])
-	require.Zero(d.t, d.f.hosts[i].endedBy(func() { require.Zero(d.t, d.shell(c.text).exit) }), "its exit status")
-}
-
-// endedBy lets do end the process, and returns the process's exit status.
-func (h *host) endedBy(do func()) int {
-	h.f.t.Helper()
-	h.mu.Lock()
-	cmd, done := h.cmd, h.done
-	h.wanted = true
-	h.mu.Unlock()
-	do()
-	select {
-	case <-done:
-	case <-time.After(stopWithin):
-		h.f.t.Fatalf("host %d did not stop within %v", h.id, stopWithin)
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.cmd = nil
-	return cmd.ProcessState.ExitCode()
+	require.Zero(d.t, d.f.Hosts[i].EndedBy(func() { require.Zero(d.t, d.shell(c.Text).Exit) }), "its exit status")
 }
 
 // traffic is a publisher and consumers of one queue, with their books.
 type traffic struct {
 	d             *drilling
 	queue         string
-	a             *account
+	a             *account.Account
 	stopPublisher func()
 	stopConsumers func()
 }
@@ -337,24 +320,24 @@ const (
 // load creates a queue with a group and lets messages flow through it until finish.
 func (d *drilling) load(queue string, o *tierqv1.QueueOptions) *traffic {
 	d.t.Helper()
-	c := d.f.client(client.Options{PublishTimeout: 2 * readyWithin})
-	d.f.createQueue(c, queue, o)
-	d.f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: queue, Name: "workers", Config: &tierqv1.GroupConfig{LeaseMs: drillLease}})
-	l := &traffic{d: d, queue: queue, a: newAccount()}
-	l.stopConsumers = consume(d.f, l.a, queue, "workers", 2, nil)
+	c := d.f.Client(client.Options{PublishTimeout: 2 * rig.ReadyWithin})
+	d.f.CreateQueue(c, queue, o)
+	d.f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: queue, Name: "workers", Config: &tierqv1.GroupConfig{LeaseMs: drillLease}})
+	l := &traffic{d: d, queue: queue, a: account.New()}
+	l.stopConsumers = account.Consume(d.f, l.a, queue, "workers", 2, nil)
 	l.stopPublisher = drip(d.t, c, l.a, queue)
 	d.set("QUEUE", queue)
 	d.set("GROUP", "workers")
-	awaitAcks(d.t, l.a, 100)
-	d.f.awaitTwoCopies(queue)
+	account.AwaitAcks(d.t, l.a, 100)
+	d.f.AwaitTwoCopies(queue)
 	return l
 }
 
 // goesOn waits until more messages are published and acked.
 func (l *traffic) goesOn() {
 	l.d.t.Helper()
-	awaitProgress(l.d.t, l.a, 50)
-	awaitAcks(l.d.t, l.a, 50)
+	account.AwaitProgress(l.d.t, l.a, 50)
+	account.AwaitAcks(l.d.t, l.a, 50)
 }
 
 // finish ends the load, and checks the account: nothing that was acknowledged is lost.
@@ -363,16 +346,16 @@ func (l *traffic) finish() {
 	t.Helper()
 	l.goesOn()
 	l.stopPublisher()
-	l.d.f.awaitFinished(l.queue, "workers", readyWithin)
+	l.d.f.AwaitFinished(l.queue, "workers", rig.ReadyWithin)
 	l.stopConsumers()
-	l.d.f.awaitConverged(l.queue)
-	s := l.a.verify(t)
-	require.Zero(t, s.lost+s.refused+s.unknown)
-	l.d.say("%s; longest time between two acknowledgements %v", s, l.a.longestGap.Round(time.Millisecond))
+	l.d.f.AwaitConverged(l.queue)
+	s := l.a.Verify(t)
+	require.Zero(t, s.Lost+s.Refused+s.Unknown)
+	l.d.say("%s; longest time between two acknowledgements %v", s, l.a.LongestGap.Round(time.Millisecond))
 }
 
 // drip publishes at a low pace until the returned function is called, which waits for every answer.
-func drip(t *testing.T, c *client.Client, a *account, queue string) (stop func()) {
+func drip(t *testing.T, c *client.Client, a *account.Account, queue string) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
@@ -386,7 +369,7 @@ func drip(t *testing.T, c *client.Client, a *account, queue string) (stop func()
 			case <-ctx.Done():
 				return
 			case <-tick.C:
-				publishOne(c, a, queue, id, fmt.Appendf(nil, "drill %d", id), &answers)
+				account.PublishOne(c, a, queue, id, fmt.Appendf(nil, "drill %d", id), &answers)
 			}
 		}
 	}()

@@ -21,6 +21,7 @@ import (
 	"github.com/tierq/tierq/host/freeport"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 const (
@@ -39,7 +40,7 @@ var languages = []language{{"python", ".py", []string{"python"}}, {"typescript",
 
 // balanced is a fleet behind HAProxy.
 type balanced struct {
-	*fleet
+	*rig.Fleet
 	addr  string
 	admin *client.Client
 }
@@ -65,30 +66,30 @@ func TestExamples(t *testing.T) {
 }
 
 func newBalanced(t *testing.T) *balanced {
-	b := &balanced{fleet: newFleet(t, 2, 1), addr: freeport.For(t)}
-	b.admin = b.client(client.Options{})
+	b := &balanced{Fleet: rig.NewFleet(t, 2, 1), addr: freeport.For(t)}
+	b.admin = b.Client(client.Options{})
 	cmd := exec.Command("haproxy", "-db", "-f", filepath.Join(examplesDir, "haproxy.cfg"))
 	cmd.Env = append(os.Environ(),
-		"TIERQ_BALANCER="+b.addr, "TIERQ_HOST_1="+b.hosts[0].api, "TIERQ_HOST_2="+b.hosts[1].api)
+		"TIERQ_BALANCER="+b.addr, "TIERQ_HOST_1="+b.Hosts[0].API, "TIERQ_HOST_2="+b.Hosts[1].API)
 	b.launch("haproxy", cmd)
-	_, err := b.client(client.Options{Addrs: []string{b.addr}, Forward: true}).ListQueues(t.Context(), "")
+	_, err := b.Client(client.Options{Addrs: []string{b.addr}, Forward: true}).ListQueues(t.Context(), "")
 	require.NoError(t, err)
 	return b
 }
 
 // launch starts a program that ends with the test. A failed test shows what the program has complained of.
 func (b *balanced) launch(name string, cmd *exec.Cmd) {
-	log, err := os.CreateTemp(b.dir, name+"-*.log")
-	require.NoError(b.t, err)
+	log, err := os.CreateTemp(b.Dir, name+"-*.log")
+	require.NoError(b.T, err)
 	cmd.Stderr, cmd.SysProcAttr = log, &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	require.NoError(b.t, cmd.Start())
-	b.t.Cleanup(func() {
+	require.NoError(b.T, cmd.Start())
+	b.T.Cleanup(func() {
 		if cmd.ProcessState == nil {
 			_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 			_ = cmd.Wait()
 		}
-		if _ = log.Close(); b.t.Failed() {
-			b.t.Logf("%s:\n%s", name, tail(log.Name(), 20))
+		if _ = log.Close(); b.T.Failed() {
+			b.T.Logf("%s:\n%s", name, rig.Tail(log.Name(), 20))
 		}
 	})
 }
@@ -115,10 +116,10 @@ func (w *worked) count() int {
 
 // startWorker starts a worker on a new group that is named for its language.
 func (b *balanced) startWorker(l language, queue string, config *tierqv1.GroupConfig) *worked {
-	b.createGroup(b.admin, &tierqv1.CreateGroupRequest{Queue: queue, Name: l.name, Config: config})
+	b.CreateGroup(b.admin, &tierqv1.CreateGroupRequest{Queue: queue, Name: l.name, Config: config})
 	cmd, w := b.example(l, "worker", queue, l.name), &worked{ids: map[string]bool{}}
 	out, err := cmd.StdoutPipe()
-	require.NoError(b.t, err)
+	require.NoError(b.T, err)
 	b.launch(l.name+"-worker", cmd)
 	go func() {
 		for lines := bufio.NewScanner(out); lines.Scan(); {
@@ -131,9 +132,9 @@ func (b *balanced) startWorker(l language, queue string, config *tierqv1.GroupCo
 }
 
 func (b *balanced) awaitGroup(queue, group, what string, holds func(*tierqv1.Group) bool) {
-	b.t.Helper()
-	eventually(b.t, exampleWithin, group+": "+what, func() error {
-		g, err := b.group(queue, group)
+	b.T.Helper()
+	rig.Eventually(b.T, exampleWithin, group+": "+what, func() error {
+		g, err := b.Group(queue, group)
 		if err == nil && !holds(g) {
 			err = fmt.Errorf("%d unfinished, %d acked, %d dead", g.Unfinished, g.Acked, g.Dead)
 		}
@@ -144,7 +145,7 @@ func (b *balanced) awaitGroup(queue, group, what string, holds func(*tierqv1.Gro
 func testSlowAndBadJobs(t *testing.T) {
 	b := newBalanced(t)
 	for _, l := range languages {
-		b.createQueue(b.admin, l.name, nil)
+		b.CreateQueue(b.admin, l.name, nil)
 		b.startWorker(l, l.name, &tierqv1.GroupConfig{MaxAttempts: 1})
 		_, err := b.admin.Publish(t.Context(), l.name, client.Message{Body: []byte("not JSON: ä")})
 		require.NoError(t, err)
@@ -156,12 +157,12 @@ func testSlowAndBadJobs(t *testing.T) {
 			out, err := producer.CombinedOutput()
 			require.NoError(t, err, "%s", out)
 		}
-		q, err := b.describe(l.name)
+		q, err := b.Describe(l.name)
 		require.NoError(t, err)
 		require.EqualValues(t, 2, q.LastAddress, "the second run of the producer has stored nothing")
 
 		var first uint64
-		eventually(t, exampleWithin, "the lease is extended", func() error {
+		rig.Eventually(t, exampleWithin, "the lease is extended", func() error {
 			e, err := b.admin.ExplainGroup(t.Context(),
 				&tierqv1.ExplainGroupRequest{Queue: l.name, Group: l.name, Address: 2})
 			if first == 0 {
@@ -200,22 +201,22 @@ func testKillsBehindBalancer(t *testing.T) {
 		}
 	}
 	awaitWorked := func(n int) {
-		eventually(t, exampleWithin, fmt.Sprintf("both workers have done %d jobs", n), func() error {
+		rig.Eventually(t, exampleWithin, fmt.Sprintf("both workers have done %d jobs", n), func() error {
 			if py, ts := workers[0].count(), workers[1].count(); min(py, ts) < n {
 				return fmt.Errorf("%d and %d", py, ts)
 			}
 			return nil
 		})
 	}
-	for _, h := range b.hosts {
-		b.awaitAllCopies(queue)
+	for _, h := range b.Hosts {
+		awaitAllCopies(b.Fleet, queue)
 		feed(2 * step)
 		awaitWorked(fed - 2*step + 1)
-		h.kill() // while producers and workers are busy
+		h.Kill() // while producers and workers are busy
 		feed(step)
 		awaitWorked(fed) // without that host
-		h.start()
-		h.awaitReady()
+		h.Start()
+		h.AwaitReady()
 	}
 	feed(jobs - fed)
 	for i, producer := range producers {
@@ -231,10 +232,10 @@ func testKillsBehindBalancer(t *testing.T) {
 }
 
 // awaitAllCopies waits until every partition can lose a host.
-func (f *fleet) awaitAllCopies(queue string) {
-	f.t.Helper()
-	eventually(f.t, readyWithin, "each partition of "+queue+" has two data copies", func() error {
-		q, err := f.describe(queue)
+func awaitAllCopies(f *rig.Fleet, queue string) {
+	f.T.Helper()
+	rig.Eventually(f.T, rig.ReadyWithin, "each partition of "+queue+" has two data copies", func() error {
+		q, err := f.Describe(queue)
 		for _, p := range q.GetPartitions() {
 			if p.DataCopies < 2 || p.QuorumState != 0 {
 				return fmt.Errorf("partition %d has %d, in quorum state %d", p.Number, p.DataCopies, p.QuorumState)

@@ -16,6 +16,7 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 var forwardingFlag = flag.Bool("forwarding", false, "measure forwarded consumers beside direct ones")
@@ -27,34 +28,34 @@ func TestForwardingCost(t *testing.T) {
 		t.Skip("a measurement: run `make bench-forward`")
 	}
 	const rounds = 5
-	f := newFleet(t, 2, 1)
-	direct := f.client(client.Options{})
-	clients := []*client.Client{direct, f.client(client.Options{Addrs: []string{f.hosts[0].api}, Forward: true})}
+	f := rig.NewFleet(t, 2, 1)
+	direct := f.Client(client.Options{})
+	clients := []*client.Client{direct, f.Client(client.Options{Addrs: []string{f.Hosts[0].API}, Forward: true})}
 	for i, c := range []struct {
 		name       string
 		partitions uint32
 		home       uint64
 		messages   int
-		drain      func(c *client.Client, queue, group string, n int)
+		drain      func(f *rig.Fleet, c *client.Client, queue, group string, n int)
 	}{
-		{"Consume", 1, 2, 200_000, f.drain},
-		{"Consume", 4, 0, 200_000, f.drain},
-		{"Receive of 16 and Ack, 8 workers", 1, 2, 50_000, f.drainByCalls},
-		{"Receive of 16 and Ack, 8 workers", 4, 0, 50_000, f.drainByCalls},
+		{"Consume", 1, 2, 200_000, drainQueue},
+		{"Consume", 4, 0, 200_000, drainQueue},
+		{"Receive of 16 and Ack, 8 workers", 1, 2, 50_000, drainByCalls},
+		{"Receive of 16 and Ack, 8 workers", 4, 0, 50_000, drainByCalls},
 	} {
 		queue := fmt.Sprint("q", i)
 		_, err := direct.CreateQueue(t.Context(), &tierqv1.CreateQueueRequest{Name: queue, Partitions: c.partitions})
 		require.NoError(t, err)
 		for turn := range 2 * rounds {
-			f.createGroup(direct,
+			f.CreateGroup(direct,
 				&tierqv1.CreateGroupRequest{Queue: queue, Name: fmt.Sprint("g", turn), HomeHost: c.home})
 		}
-		f.createGroup(direct, &tierqv1.CreateGroupRequest{Queue: queue, Name: "keeps-the-backlog"})
-		f.fill(direct, queue, c.messages)
+		f.CreateGroup(direct, &tierqv1.CreateGroupRequest{Queue: queue, Name: "keeps-the-backlog"})
+		fillQueue(f, direct, queue, c.messages)
 		var rates [2][]float64
 		for turn := range 2 * rounds {
 			began := time.Now()
-			c.drain(clients[turn%2], queue, fmt.Sprint("g", turn), c.messages)
+			c.drain(f, clients[turn%2], queue, fmt.Sprint("g", turn), c.messages)
 			rates[turn%2] = append(rates[turn%2], float64(c.messages)/time.Since(began).Seconds())
 		}
 		slices.Sort(rates[0])
@@ -66,21 +67,21 @@ func TestForwardingCost(t *testing.T) {
 }
 
 // drainByCalls receives and acks n messages of a group without streams.
-func (f *fleet) drainByCalls(c *client.Client, queue, group string, n int) {
-	f.settleByCalls(c, queue, group, n, 16, func(receipts []string) ([]client.Settled, error) {
-		return c.Ack(f.t.Context(), queue, group, receipts...)
+func drainByCalls(f *rig.Fleet, c *client.Client, queue, group string, n int) {
+	settleByCalls(f, c, queue, group, n, 16, func(receipts []string) ([]client.Settled, error) {
+		return c.Ack(f.T.Context(), queue, group, receipts...)
 	})
 }
 
 // settleByCalls has eight workers receive n messages of a group in batches, and settle each batch.
-func (f *fleet) settleByCalls(c *client.Client, queue, group string, n, batch int,
+func settleByCalls(f *rig.Fleet, c *client.Client, queue, group string, n, batch int,
 	settle func(receipts []string) ([]client.Settled, error)) {
 	var acked atomic.Int64
 	var workers sync.WaitGroup
 	for range 8 {
 		workers.Go(func() {
 			for acked.Load() < int64(n) {
-				got, err := c.Receive(f.t.Context(), queue, group,
+				got, err := c.Receive(f.T.Context(), queue, group,
 					client.ReceiveOptions{Max: batch, Wait: client.NoWait})
 				receipts := make([]string, len(got))
 				for i, d := range got {
@@ -89,7 +90,7 @@ func (f *fleet) settleByCalls(c *client.Client, queue, group string, n, batch in
 				if len(got) > 0 {
 					_, err = settle(receipts)
 				}
-				if !assert.NoError(f.t, err) {
+				if !assert.NoError(f.T, err) {
 					return
 				}
 				acked.Add(int64(len(got)))

@@ -1,3 +1,5 @@
+//go:build linux
+
 package fault
 
 import (
@@ -21,7 +23,13 @@ import (
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/browser"
+	"github.com/tierq/tierq/test/internal/rig"
+	"github.com/tierq/tierq/test/internal/sqsuser"
 )
+
+// object is a JSON object of a request.
+type object = map[string]any
 
 var accountStepsFlag = flag.Int("account-steps", 48, "steps of TestFaultGroupAccount")
 
@@ -44,13 +52,13 @@ type bookEntry struct {
 
 // bookkeeper drives the default group of one queue, and keeps its own count.
 type bookkeeper struct {
-	*fleet
+	*rig.Fleet
 	c       *client.Client
 	rng     *rand.Rand
 	queue   string
 	keyed   bool
 	entries []*bookEntry // in the order of their publishes
-	down    *host
+	down    *rig.Host
 }
 
 const (
@@ -61,17 +69,17 @@ const (
 // A group goes through every state, moves, kills and restarts. After each step the commands, the API, the metrics, the
 // console's survey and SQS must show the test's own count. A change of home is never followed by a receive first.
 func TestFaultGroupAccount(t *testing.T) {
-	needsProcesses(t)
+	rig.NeedsProcesses(t)
 	t.Parallel()
-	f, rng := newFleet(t, 2, 1), newRand(t)
-	c := f.client(client.Options{})
+	f, rng := rig.NewFleet(t, 2, 1), rig.NewRand(t)
+	c := f.Client(client.Options{})
 	books := []*bookkeeper{
-		{fleet: f, c: c, rng: rng, queue: "keyed", keyed: true}, {fleet: f, c: c, rng: rng, queue: "plain"},
+		{Fleet: f, c: c, rng: rng, queue: "keyed", keyed: true}, {Fleet: f, c: c, rng: rng, queue: "plain"},
 	}
 	books[0].create(2, tierqv1.Ordering_ORDERING_KEY)
 	books[1].create(1, tierqv1.Ordering_ORDERING_NONE)
 	troubles := []string{"move", "kill", "start", "restart all", "stop", "start"}
-	var down *host
+	var down *rig.Host
 	for step := range *accountStepsFlag {
 		what := []string{}
 		if step%8 == 7 {
@@ -84,13 +92,13 @@ func TestFaultGroupAccount(t *testing.T) {
 			}
 		}
 		for _, b := range books {
-			eventually(t, time.Minute, fmt.Sprintf("step %d %v, queue %s", step, what, b.queue), b.compare)
+			rig.Eventually(t, time.Minute, fmt.Sprintf("step %d %v, queue %s", step, what, b.queue), b.compare)
 		}
 		t.Logf("step %d %v: %+v %+v", step, what, books[0].count(), books[1].count())
 	}
 	t.Run("page", func(t *testing.T) {
-		needsBrowser(t)
-		page := newBrowser(t, books[0].up()[0])
+		browser.Require(t)
+		page := browser.New(t, books[0].up()[0])
 		for _, b := range books {
 			b.fillStates()
 			b.move()
@@ -101,7 +109,7 @@ func TestFaultGroupAccount(t *testing.T) {
 
 func (b *bookkeeper) ctx() context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	b.t.Cleanup(cancel)
+	b.T.Cleanup(cancel)
 	return ctx
 }
 
@@ -109,14 +117,14 @@ func (b *bookkeeper) create(partitions uint32, ordering tierqv1.Ordering) {
 	_, err := b.c.CreateQueue(b.ctx(), &tierqv1.CreateQueueRequest{
 		Name: b.queue, Partitions: partitions, Options: &tierqv1.QueueOptions{Ordering: ordering},
 	})
-	require.NoError(b.t, err)
-	b.createGroup(b.c, &tierqv1.CreateGroupRequest{Queue: b.queue, Name: bookGroup, Config: &tierqv1.GroupConfig{
+	require.NoError(b.T, err)
+	b.CreateGroup(b.c, &tierqv1.CreateGroupRequest{Queue: b.queue, Name: bookGroup, Config: &tierqv1.GroupConfig{
 		LeaseMs: 3_600_000, MaxAttempts: bookAttempts, DelaysMs: []uint64{1, 3_600_000}, RecordAfterMs: 100,
 	}})
 }
 
-func (b *bookkeeper) up() []*host {
-	return slices.DeleteFunc(b.full(), func(h *host) bool { return h == b.down })
+func (b *bookkeeper) up() []*rig.Host {
+	return slices.DeleteFunc(b.Full(), func(h *rig.Host) bool { return h == b.down })
 }
 
 func (b *bookkeeper) count() (s states) {
@@ -174,8 +182,8 @@ func (b *bookkeeper) fillStates() {
 	}
 	b.receive(int(b.count().ready))
 	more, err := b.c.Receive(b.ctx(), b.queue, bookGroup, client.ReceiveOptions{Wait: client.NoWait})
-	require.NoError(b.t, err)
-	require.Empty(b.t, more, "only ready messages are handed out")
+	require.NoError(b.T, err)
+	require.Empty(b.T, more, "only ready messages are handed out")
 	first := b.entries[len(b.entries)-6:]
 	b.settle(first[0], "nack")
 	b.settle(first[2], "reject")
@@ -197,7 +205,7 @@ func (b *bookkeeper) finish(e *bookEntry) {
 func (b *bookkeeper) publish(key string, n int, delay time.Duration) bool {
 	for range n {
 		stored, err := b.c.Publish(b.ctx(), b.queue, client.Message{Key: []byte(key), Body: []byte("x"), Delay: delay})
-		require.NoError(b.t, err)
+		require.NoError(b.T, err)
 		e := &bookEntry{partition: stored[0].Partition, address: stored[0].Address, key: key, state: "due"}
 		if delay > 0 {
 			e.state = "delayed"
@@ -212,12 +220,12 @@ func (b *bookkeeper) receive(n int) bool {
 	n = min(n, int(b.count().ready))
 	for left, ctx := n, b.ctx(); left > 0; {
 		ds, err := b.c.Receive(ctx, b.queue, bookGroup, client.ReceiveOptions{Max: left, Consumer: "stuck"})
-		require.NoError(b.t, err)
+		require.NoError(b.T, err)
 		for _, d := range ds {
 			e := b.entries[slices.IndexFunc(b.entries, func(e *bookEntry) bool {
 				return e.partition == d.Partition && e.address == d.Address
 			})]
-			require.Equal(b.t, "due", e.state)
+			require.Equal(b.T, "due", e.state)
 			e.state, e.receipt, left = "held", d.Receipt, left-1
 		}
 	}
@@ -255,8 +263,8 @@ func (b *bookkeeper) settle(e *bookEntry, how string) bool {
 		settled, err = b.c.Extend(ctx, b.queue, bookGroup, 200*time.Millisecond, e.receipt)
 		fail([]string{"due", "retrying"}[min(e.failures, 1)])
 	}
-	require.NoError(b.t, err, how)
-	require.Nil(b.t, settled[0].Err, how)
+	require.NoError(b.T, err, how)
+	require.Nil(b.T, settled[0].Err, how)
 	return true
 }
 
@@ -270,7 +278,7 @@ func (b *bookkeeper) redrive() bool {
 	_, err := b.c.RedriveSelected(b.ctx(), &tierqv1.RedriveDeadLettersRequest{
 		Queue: b.queue, Group: bookGroup, Partition: &e.partition, Addresses: []uint64{e.address},
 	})
-	require.NoError(b.t, err)
+	require.NoError(b.T, err)
 	e.state, e.failures = "due", 0
 	return true
 }
@@ -281,7 +289,7 @@ func (b *bookkeeper) purgeDead() bool {
 		_, err := b.c.PurgeSelected(b.ctx(), &tierqv1.PurgeDeadLettersRequest{
 			Queue: b.queue, Group: bookGroup, Partition: &e.partition, Addresses: []uint64{e.address},
 		})
-		require.NoError(b.t, err)
+		require.NoError(b.T, err)
 		b.finish(e)
 	}
 	return e != nil
@@ -293,7 +301,7 @@ func (b *bookkeeper) reschedule() bool {
 		_, err := b.c.RescheduleDelayed(b.ctx(), &tierqv1.RescheduleDelayedRequest{
 			Queue: b.queue, Partition: &e.partition, Address: e.address, DelayMs: 50,
 		})
-		require.NoError(b.t, err)
+		require.NoError(b.T, err)
 		e.state = "due"
 	}
 	return e != nil
@@ -303,7 +311,7 @@ func (b *bookkeeper) cancel() bool {
 	e := b.any("delayed")
 	if e != nil {
 		cancel := &tierqv1.CancelDelayedRequest{Queue: b.queue, Partition: &e.partition, Address: e.address}
-		require.NoError(b.t, b.c.CancelDelayed(b.ctx(), cancel))
+		require.NoError(b.T, b.c.CancelDelayed(b.ctx(), cancel))
 		b.finish(e)
 	}
 	return e != nil
@@ -312,7 +320,7 @@ func (b *bookkeeper) cancel() bool {
 // homes returns the group in each partition.
 func (b *bookkeeper) homes() []*tierqv1.Group {
 	groups, err := b.c.ListGroups(b.ctx(), b.queue)
-	require.NoError(b.t, err)
+	require.NoError(b.T, err)
 	if len(groups[0].Partitions) > 0 {
 		return groups[0].Partitions
 	}
@@ -325,44 +333,45 @@ func (b *bookkeeper) move() {
 		return
 	}
 	for _, g := range b.homes() {
-		_, err := b.c.MoveGroup(b.ctx(), b.queue, bookGroup, b.other(b.host(g.HomeHost)).id, g.Partition)
-		require.NoError(b.t, err)
+		_, err := b.c.MoveGroup(b.ctx(), b.queue, bookGroup, b.Other(b.Host(g.HomeHost)).ID, g.Partition)
+		require.NoError(b.T, err)
 	}
 }
 
 // causeTrouble returns the host that is down afterwards.
-func causeTrouble(books []*bookkeeper, what string, down *host) *host {
-	f := books[0].fleet
+func causeTrouble(books []*bookkeeper, what string, down *rig.Host) *rig.Host {
+	f := books[0].Fleet
 	for _, b := range books {
-		eventually(f.t, time.Minute, "the leases are recorded", b.leasesRecorded) // Younger ones end with their home.
+		// Younger leases end with their home.
+		rig.Eventually(f.T, time.Minute, "the leases are recorded", b.leasesRecorded)
 	}
-	home := f.host(books[0].homes()[0].HomeHost)
+	home := f.Host(books[0].homes()[0].HomeHost)
 	switch what {
 	case "move":
 		books[0].move()
 		books[1].move()
 	case "kill":
-		home.kill()
+		home.Kill()
 		return home
 	case "stop":
-		home.stop()
+		home.Stop()
 		return home
 	case "start":
-		down.start()
+		down.Start()
 	case "restart all":
-		for _, h := range f.hosts {
-			h.kill()
+		for _, h := range f.Hosts {
+			h.Kill()
 		}
-		for _, h := range f.hosts {
-			h.start()
+		for _, h := range f.Hosts {
+			h.Start()
 		}
 	}
-	f.awaitReady()
+	f.AwaitReady()
 	return nil
 }
 
 func (b *bookkeeper) leasesRecorded() error {
-	text, err := b.up()[0].get("/stats?queue=" + b.queue)
+	text, err := b.up()[0].Get("/stats?queue=" + b.queue)
 	var stats node.QueueStats
 	if err == nil {
 		err = json.Unmarshal(text, &stats)
@@ -385,13 +394,13 @@ func (b *bookkeeper) compare() error {
 	at := up[len(b.entries)%len(up)]
 	for _, place := range []struct {
 		name string
-		ask  func(*host, states) error
+		ask  func(*rig.Host, states) error
 	}{
 		{"API", b.inAPI}, {"metrics", b.inMetrics}, {"SQS", b.inSQS}, {"console", b.inSurvey},
 		{"commands", b.inCommands},
 	} {
 		if err := place.ask(at, want); err != nil {
-			return fmt.Errorf("%s at host %d: %w", place.name, at.id, err)
+			return fmt.Errorf("%s at host %d: %w", place.name, at.ID, err)
 		}
 	}
 	return nil
@@ -412,13 +421,13 @@ func groupDiffers(g *tierqv1.Group, want states) error {
 		[3]uint64{want.unfinished(), want.inFlight, want.dead})
 }
 
-func (b *bookkeeper) inAPI(at *host, want states) error {
-	calls := newRaw(b.plainHTTP(), "http://"+at.api)
-	list, err := calls.group.ListGroups(b.ctx(), connect.NewRequest(&tierqv1.ListGroupsRequest{Queue: b.queue}))
+func (b *bookkeeper) inAPI(at *rig.Host, want states) error {
+	calls := rig.NewStubs(b.PlainHTTP(), "http://"+at.API)
+	list, err := calls.Group.ListGroups(b.ctx(), connect.NewRequest(&tierqv1.ListGroupsRequest{Queue: b.queue}))
 	if err != nil {
 		return err
 	}
-	q, err := calls.queue.DescribeQueue(b.ctx(), connect.NewRequest(&tierqv1.DescribeQueueRequest{Name: b.queue}))
+	q, err := calls.Queue.DescribeQueue(b.ctx(), connect.NewRequest(&tierqv1.DescribeQueueRequest{Name: b.queue}))
 	if err != nil {
 		return err
 	}
@@ -428,8 +437,8 @@ func (b *bookkeeper) inAPI(at *host, want states) error {
 	return groupDiffers(q.Msg.Queue.Groups[0], want)
 }
 
-func (b *bookkeeper) inSurvey(at *host, want states) error {
-	monitor := tierqv1connect.NewMonitorServiceClient(b.plainHTTP(), "http://"+at.api)
+func (b *bookkeeper) inSurvey(at *rig.Host, want states) error {
+	monitor := tierqv1connect.NewMonitorServiceClient(b.PlainHTTP(), "http://"+at.API)
 	stats, err := monitor.GetQueueStats(b.ctx(), connect.NewRequest(&tierqv1.GetQueueStatsRequest{Queue: b.queue}))
 	if err != nil || len(stats.Msg.Groups) == 0 {
 		return fmt.Errorf("no groups: %w", err)
@@ -445,10 +454,10 @@ func (b *bookkeeper) inSurvey(at *host, want states) error {
 var groupSeries = regexp.MustCompile(
 	`(?m)^tierq_group_(messages|in_flight)\{.*queue="(\w+)"(?:,state="(\w+)")?\} (\d+)$`)
 
-func (b *bookkeeper) inMetrics(_ *host, want states) error {
+func (b *bookkeeper) inMetrics(_ *rig.Host, want states) error {
 	sums := map[string]uint64{}
 	for _, h := range b.up() {
-		text, err := h.get("/metrics")
+		text, err := h.Get("/metrics")
 		if err != nil {
 			return err
 		}
@@ -465,10 +474,10 @@ func (b *bookkeeper) inMetrics(_ *host, want states) error {
 	return differ("tierq_group_messages", got, want)
 }
 
-func (b *bookkeeper) inSQS(at *host, want states) error {
+func (b *bookkeeper) inSQS(at *rig.Host, want states) error {
 	var out struct{ Attributes map[string]string }
 	in := object{"QueueUrl": b.queue, "AttributeNames": []string{"All"}}
-	if err := newJSONCaller(b.t, at.api, 1).sqs(b.ctx(), "GetQueueAttributes", in, &out); err != nil {
+	if err := sqsuser.NewCaller(b.T, at.API, 1).SQS(b.ctx(), "GetQueueAttributes", in, &out); err != nil {
 		return err
 	}
 	const count = "ApproximateNumberOfMessages"
@@ -478,7 +487,7 @@ func (b *bookkeeper) inSQS(at *host, want states) error {
 }
 
 // inCommands sums the rows of each command, and expects an explanation that fits the figures.
-func (b *bookkeeper) inCommands(at *host, want states) error {
+func (b *bookkeeper) inCommands(at *rig.Host, want states) error {
 	type row struct {
 		Ready, Retrying, Delayed, Blocked, Dead uint64
 		InFlight                                uint64 `json:"in_flight"`
@@ -488,11 +497,11 @@ func (b *bookkeeper) inCommands(at *host, want states) error {
 	for _, line := range []string{
 		"group lag Q --by-partition", "queue list --prefix Q", "group explain Q $default", "group consumers Q $default",
 	} {
-		args := strings.Fields(strings.Replace(line, "Q", b.queue, 1) + " --json --addr " + at.api)
-		r := cli(b.t, cliTime, nil, args...)
+		args := strings.Fields(strings.Replace(line, "Q", b.queue, 1) + " --json --addr " + at.API)
+		r := rig.CLI(b.T, rig.CLITime, nil, args...)
 		var rows []row
-		if err := json.Unmarshal([]byte("["+strings.Trim(r.stdout, "[]\n")+"]"), &rows); err != nil || r.exit != 0 {
-			return fmt.Errorf("%s: %s%s", line, r.stdout, r.stderr)
+		if err := json.Unmarshal([]byte("["+strings.Trim(r.Stdout, "[]\n")+"]"), &rows); err != nil || r.Exit != 0 {
+			return fmt.Errorf("%s: %s%s", line, r.Stdout, r.Stderr)
 		}
 		var got states
 		for _, x := range rows {
@@ -500,7 +509,7 @@ func (b *bookkeeper) inCommands(at *host, want states) error {
 				x.InBackoff = x.Retrying
 			}
 			if x.Verdict == "ready" && x.Ready == 0 || x.Verdict == "leased" && x.InFlight == 0 {
-				return fmt.Errorf("%s: %s", line, r.stdout)
+				return fmt.Errorf("%s: %s", line, r.Stdout)
 			}
 			got = states{got.ready + x.Ready, got.inFlight + x.InFlight, got.retrying + x.InBackoff,
 				got.delayed + x.Delayed, got.blocked + x.Blocked, got.dead + x.Dead}
@@ -516,17 +525,17 @@ func (b *bookkeeper) inCommands(at *host, want states) error {
 }
 
 // seeIn expects the count on the console's screen of the queue, and the time that a lease of an hour has left.
-func (b *bookkeeper) seeIn(page *browser) {
+func (b *bookkeeper) seeIn(page *browser.Browser) {
 	want := b.count()
-	page.open("queues/" + b.queue)
+	page.Open("queues/" + b.queue)
 	for column, n := range map[string]uint64{
 		"Unfinished": want.unfinished(), "Ready": want.ready, "In flight": want.inFlight, "Retrying": want.retrying,
 		"Delayed": want.delayed, "Blocked": want.blocked, "Dead": want.dead,
 	} {
-		page.seeCell("Groups", bookGroup, column, strings.TrimPrefix(fmt.Sprint(n), "0"))
+		page.SeeCell("Groups", bookGroup, column, strings.TrimPrefix(fmt.Sprint(n), "0"))
 	}
-	page.seeFigure("Backlog", fmt.Sprint(want.unfinished()))
-	page.seeFigure("Delayed", fmt.Sprint(want.delayed))
-	page.seeCell("Consumers", "stuck", "Holds", fmt.Sprint(want.inFlight))
-	page.see(tableNamed("Consumers"), " min")
+	page.SeeFigure("Backlog", fmt.Sprint(want.unfinished()))
+	page.SeeFigure("Delayed", fmt.Sprint(want.delayed))
+	page.SeeCell("Consumers", "stuck", "Holds", fmt.Sprint(want.inFlight))
+	page.See(browser.TableNamed("Consumers"), " min")
 }

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // heldCommand is a command that reaches its fleet through a proxy. The proxy holds the calls of one name.
@@ -21,7 +23,7 @@ type heldCommand struct {
 	arrived chan chan struct{}
 	held    chan struct{}
 	ended   chan struct{}
-	result  run
+	result  rig.Outcome
 }
 
 // holds starts a line, and returns when the proxy holds the nth call of a name. Later calls of that name are held too.
@@ -31,7 +33,7 @@ func (a *advising) holds(line, call string, nth int32) *heldCommand {
 	protocols := new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)
 	transport := &http.Transport{Protocols: protocols}
-	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: a.f.full()[0].api})
+	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: a.f.Full()[0].API})
 	forward.Transport, forward.FlushInterval = transport, -1
 	forward.ErrorHandler = func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) }
 	var calls atomic.Int32
@@ -91,14 +93,14 @@ func (c *heldCommand) cut() *heldCommand {
 // output waits for the command's end, and returns all that it printed.
 func (c *heldCommand) output() string {
 	<-c.ended
-	c.a.text.WriteString(c.result.stdout + c.result.stderr)
-	return c.result.stdout + c.result.stderr
+	c.a.text.WriteString(c.result.Stdout + c.result.Stderr)
+	return c.result.Stdout + c.result.Stderr
 }
 
 // failure is output for a command that must fail.
 func (c *heldCommand) failure() string {
 	c.a.t.Helper()
 	output := c.output()
-	require.NotZero(c.a.t, c.result.exit, output)
+	require.NotZero(c.a.t, c.result.Exit, output)
 	return output
 }

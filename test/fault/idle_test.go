@@ -3,20 +3,19 @@
 package fault
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
-	"strconv"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/account"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // idleTime is how long an idle fleet is watched.
@@ -25,14 +24,14 @@ const idleTime = 5 * time.Second
 // TestFaultIdle: a fleet that nobody uses writes nothing: no applied index moves. Its use of CPU and the growth of its data
 // directories are printed.
 func TestFaultIdle(t *testing.T) {
-	needsProcesses(t)
-	newRand(t)
-	f := newTenantFleet(t, 2, 1)
-	c := f.client(client.Options{RefreshEvery: -1})
+	rig.NeedsProcesses(t)
+	rig.NewRand(t)
+	f := rig.NewTenantFleet(t, 2, 1)
+	c := f.Client(client.Options{RefreshEvery: -1})
 	const queues = 3
 	for i := range queues {
 		name := fmt.Sprintf("idle-%d", i+1)
-		f.createQueue(c, name, nil)
+		f.CreateQueue(c, name, nil)
 		_, err := c.Publish(context.Background(), name, client.Message{Body: []byte("x")})
 		require.NoError(t, err)
 		ds, err := c.Receive(context.Background(), name, "", client.ReceiveOptions{})
@@ -45,74 +44,55 @@ func TestFaultIdle(t *testing.T) {
 		out := map[string]uint64{}
 		for i := range queues {
 			name := fmt.Sprintf("idle-%d", i+1)
-			for _, h := range f.full() {
-				a, err := h.applied(name)
+			for _, h := range f.Full() {
+				a, err := h.Applied(name)
 				require.NoError(t, err)
-				out[fmt.Sprintf("%s at host %d", name, h.id)] = a
+				out[fmt.Sprintf("%s at host %d", name, h.ID)] = a
 			}
 		}
 		return out
 	}
 	for i := range queues {
-		f.awaitConverged(fmt.Sprintf("idle-%d", i+1))
+		f.AwaitConverged(fmt.Sprintf("idle-%d", i+1))
 	}
-	before := f.awaitQuiet(indexes)
+	before := awaitQuiet(f, indexes)
 	var cpu, bytes []int64
-	for _, h := range f.hosts {
-		cpu, bytes = append(cpu, h.cpuTicks()), append(bytes, dirBytes(h.dir))
+	for _, h := range f.Hosts {
+		cpu, bytes = append(cpu, h.CPUTicks()), append(bytes, dirBytes(h.Dir))
 	}
 	began := time.Now()
 	<-time.After(idleTime) // what is asserted is that nothing happens
 	took := time.Since(began)
 	require.Equal(t, before, indexes(), "an idle fleet applies nothing")
-	for i, h := range f.hosts {
-		used := float64(h.cpuTicks()-cpu[i]) / ticksPerSecond / took.Seconds()
-		t.Logf("host %d (%s): %.1f %% of a core, data grew by %d bytes in %v", h.id, h.role, 100*used, dirBytes(h.dir)-bytes[i], took.Round(time.Millisecond))
+	for i, h := range f.Hosts {
+		used := float64(h.CPUTicks()-cpu[i]) / rig.TicksPerSecond / took.Seconds()
+		t.Logf("host %d (%s): %.1f %% of a core, data grew by %d bytes in %v", h.ID, h.Role, 100*used, dirBytes(h.Dir)-bytes[i], took.Round(time.Millisecond))
 	}
-	s := totals{sent: queues, acknowledged: queues, deliveries: queues}
+	s := account.Totals{Sent: queues, Acknowledged: queues, Deliveries: queues}
 	for i := range queues {
-		s.lost += f.lost(fmt.Sprintf("idle-%d", i+1), "$default", 1)
+		s.Lost += account.Lost(f, fmt.Sprintf("idle-%d", i+1), "$default", 1)
 	}
-	noteAccount(t, "", s)
-	require.Zero(t, s.lost)
+	account.Note(t, "", s)
+	require.Zero(t, s.Lost)
 }
 
 // quietTime is how long nothing must be applied for a fleet to be idle: what was acked last is cleared away first.
 const quietTime = 2 * time.Second
 
 // awaitQuiet waits until no index has moved for quietTime.
-func (f *fleet) awaitQuiet(indexes func() map[string]uint64) map[string]uint64 {
-	f.t.Helper()
+func awaitQuiet(f *rig.Fleet, indexes func() map[string]uint64) map[string]uint64 {
+	f.T.Helper()
 	last, since := indexes(), time.Now()
-	eventually(f.t, readyWithin, "nothing is applied any more", func() error {
+	rig.Eventually(f.T, rig.ReadyWithin, "nothing is applied any more", func() error {
 		if now := indexes(); !maps.Equal(now, last) {
 			last, since = now, time.Now()
 		}
 		if time.Since(since) < quietTime {
-			return errNotYet
+			return rig.ErrNotYet
 		}
 		return nil
 	})
 	return last
-}
-
-// ticksPerSecond is USER_HZ, which is 100 on every Linux that Go runs on.
-const ticksPerSecond = 100
-
-// cpuTicks is the CPU time of h's process so far.
-func (h *host) cpuTicks() int64 {
-	h.f.t.Helper()
-	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", h.pid()))
-	require.NoError(h.f.t, err)
-	_, after, _ := bytes.Cut(raw, []byte(") ")) // the name may hold spaces
-	fields := bytes.Fields(after)
-	var sum int64
-	for _, i := range []int{11, 12} { // utime and stime, the 14th and 15th of all fields
-		n, err := strconv.ParseInt(string(fields[i]), 10, 64)
-		require.NoError(h.f.t, err)
-		sum += n
-	}
-	return sum
 }
 
 // dirBytes is the size of all files under dir.

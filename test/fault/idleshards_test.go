@@ -25,6 +25,8 @@ import (
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/test/internal/account"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 var idleFlag = flag.Int("idle", 0, "idle queues in TestFaultIdleShards, which does not run without it; 1000 is the full size")
@@ -46,7 +48,7 @@ type idleFigures struct {
 
 // idleFleet is three full hosts with many queues.
 type idleFleet struct {
-	*fleet
+	*rig.Fleet
 	label  string
 	sleeps bool
 	c      *client.Client
@@ -56,14 +58,15 @@ type idleFleet struct {
 // TestFaultIdleShards creates many queues on three full hosts, leaves them alone, and prints what their replicas cost,
 // and how soon they take publishes after a host is frozen. With -release it does the same with the release first.
 func TestFaultIdleShards(t *testing.T) {
-	needsProcesses(t)
+	rig.NeedsProcesses(t)
 	if *idleFlag <= 0 {
 		t.Skip("takes minutes: ask for it with -idle=1000")
 	}
-	tierq(t) // built before anything is measured
+	rig.Program(t) // built before anything is measured
 	var release, now idleFigures
-	if *releaseFlag != "" {
-		t.Run("release", func(t *testing.T) { release = startIdle(t, "release", "default", *releaseFlag).figures() })
+	if rig.Flags.Release != "" {
+		t.Run("release",
+			func(t *testing.T) { release = startIdle(t, "release", "default", rig.Flags.Release).figures() })
 	}
 	t.Run("default", func(t *testing.T) {
 		f := startIdle(t, "default", "default", "")
@@ -77,35 +80,36 @@ func TestFaultIdleShards(t *testing.T) {
 		f.useAll()
 	})
 	if release.alone > 0 && now.alone > 0 {
-		measured(t, "%d idle queues x 3 against the release: %.2f x its CPU without consumers, %.2f x with a waiting "+
-			"consumer each; slowest publish after a frozen host %v (release: %v)",
+		account.Measured(t,
+			"%d idle queues x 3 against the release: %.2f x its CPU without consumers, %.2f x with a waiting "+
+				"consumer each; slowest publish after a frozen host %v (release: %v)",
 			*idleFlag, now.alone/release.alone, now.waiting/release.waiting, now.frozen, release.frozen)
 	}
 }
 
 // startIdle starts a fleet of a program, by default the one under test, and creates the queues.
 func startIdle(t *testing.T, label, profile, program string) *idleFleet {
-	newRand(t)
-	f := &idleFleet{fleet: layFleet(t, 3, 0), label: label}
-	for _, h := range f.hosts {
-		h.program = program
-		h.configure("profile: " + profile + "\n")
-		h.start()
+	rig.NewRand(t)
+	f := &idleFleet{Fleet: rig.LayFleet(t, 3, 0), label: label}
+	for _, h := range f.Hosts {
+		h.Program = program
+		h.Configure("profile: " + profile + "\n")
+		h.Start()
 	}
-	f.awaitReady()
-	metrics, err := f.hosts[0].get("/metrics")
+	f.AwaitReady()
+	metrics, err := f.Hosts[0].Get("/metrics")
 	require.NoError(t, err)
 	f.sleeps = program == "" || strings.Contains(string(metrics), "\ntierq_replicas_sleeping ")
-	f.c = f.client(client.Options{RefreshEvery: -1, PublishTimeout: 2 * readyWithin})
-	empty := f.residentBytes()
+	f.c = f.Client(client.Options{RefreshEvery: -1, PublishTimeout: 2 * rig.ReadyWithin})
+	empty := residentBytes(f.Fleet)
 	for i := range *idleFlag {
 		f.names = append(f.names, fmt.Sprintf("idle-%04d", i+1))
 	}
-	took := f.createQueues(f.c, f.names)
+	took := f.CreateQueues(f.c, f.names)
 	f.awaitIdle()
-	resident := f.residentBytes()
+	resident := residentBytes(f.Fleet)
 	each := float64(resident-empty) / float64(3*len(f.names)) / (1 << 20)
-	measured(t, "%s: %d queues x 3 replicas created in %v; memory %d MiB in all, %.3f MiB a replica", label,
+	account.Measured(t, "%s: %d queues x 3 replicas created in %v; memory %d MiB in all, %.3f MiB a replica", label,
 		len(f.names), took.Round(time.Millisecond), resident>>20, each)
 	return f
 }
@@ -123,79 +127,58 @@ func (f *idleFleet) figures() (out idleFigures) {
 		e, c := f.publishBesideFrozen(round)
 		elsewhere, clients = append(elsewhere, e), append(clients, c)
 	}
-	out.frozen = middleRound(elsewhere)
-	measured(f.t, "%s: slowest publish after a host is frozen: %v at another host, median of %v; %v by the Go client, "+
-		"which first waits for the frozen host", f.label, out.frozen, elsewhere, middleRound(clients))
+	out.frozen = account.MiddleRound(elsewhere)
+	account.Measured(f.T,
+		"%s: slowest publish after a host is frozen: %v at another host, median of %v; %v by the Go client, "+
+			"which first waits for the frozen host", f.label, out.frozen, elsewhere, account.MiddleRound(clients))
 	return out
 }
 
 // retainBriefly publishes to a log whose retention ends after the log has fallen asleep.
 func (f *idleFleet) retainBriefly() (awaitRetention func()) {
 	const name = "brief"
-	f.createQueue(f.c, name, &tierqv1.QueueOptions{Mode: tierqv1.QueueMode_QUEUE_MODE_LOG, RetainMs: 15_000})
+	f.CreateQueue(f.c, name, &tierqv1.QueueOptions{Mode: tierqv1.QueueMode_QUEUE_MODE_LOG, RetainMs: 15_000})
 	f.publishEach([]string{name})
 	return func() {
-		eventually(f.t, readyWithin, "retention has dropped the message", func() error {
-			q, err := f.describe(name)
+		rig.Eventually(f.T, rig.ReadyWithin, "retention has dropped the message", func() error {
+			q, err := f.Describe(name)
 			if err == nil && q.Messages > 0 {
-				return errNotYet
+				return rig.ErrNotYet
 			}
 			return err
 		})
 	}
 }
 
-func middleRound[T cmp.Ordered](rounds []T) T {
-	return slices.Sorted(slices.Values(rounds))[len(rounds)/2]
-}
-
 // awaitIdle waits until the replicas sleep. Leaders are evened out for long, so a tenth may be awake.
 func (f *idleFleet) awaitIdle() {
-	f.t.Helper()
+	f.T.Helper()
 	if !f.sleeps {
-		f.awaitCalm()
+		f.AwaitCalm()
 		return
 	}
-	eventually(f.t, 5*time.Minute, "the replicas sleep", func() error {
+	rig.Eventually(f.T, 5*time.Minute, "the replicas sleep", func() error {
 		<-time.After(time.Second) // a page of metrics costs the hosts more than a second of sleep
-		if n := f.sleeping(); n < 3*len(f.names)*9/10 {
+		if n := f.Sleeping(); n < 3*len(f.names)*9/10 {
 			return fmt.Errorf("%d sleep", n)
 		}
 		return nil
 	})
 }
 
-// sleeping counts the sleeping replicas of all hosts that run.
-func (f *fleet) sleeping() (sum int) {
-	for _, h := range f.hosts {
-		if h.running() {
-			sum += h.sleeping()
-		}
-	}
-	return sum
-}
-
-// sleeping counts a host's sleeping replicas; 0 if the host does not say.
-func (h *host) sleeping() (n int) {
-	raw, _ := h.get("/metrics")
-	_, rest, _ := strings.Cut(string(raw), "\ntierq_replicas_sleeping ")
-	_, _ = fmt.Sscan(rest, &n)
-	return n
-}
-
 // cores prints and returns the CPU that all hosts use now.
 func (f *idleFleet) cores(state string) float64 {
 	var rounds []float64
 	for range idleRounds {
-		cpu, began := f.cpuAll(), time.Now()
+		cpu, began := f.CPUTicks(), time.Now()
 		<-time.After(idleWindow) // what is measured is that nothing happens
-		rounds = append(rounds, float64(f.cpuAll()-cpu)/ticksPerSecond/time.Since(began).Seconds())
+		rounds = append(rounds, float64(f.CPUTicks()-cpu)/rig.TicksPerSecond/time.Since(began).Seconds())
 	}
-	cores := middleRound(rounds)
-	measured(f.t, "%s: %s: %.2f cores in all, median of %.2f; %d replicas sleep", f.label, state, cores, rounds,
-		f.sleeping())
-	if *keepFlag {
-		f.keepProfiles(state)
+	cores := account.MiddleRound(rounds)
+	account.Measured(f.T, "%s: %s: %.2f cores in all, median of %.2f; %d replicas sleep", f.label, state, cores, rounds,
+		f.Sleeping())
+	if rig.Flags.Keep {
+		keepProfiles(f.Fleet, state)
 	}
 	return cores
 }
@@ -205,7 +188,7 @@ func (f *idleFleet) waitingConsumers() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var consumers sync.WaitGroup
 	stop = func() { cancel(); consumers.Wait() }
-	f.t.Cleanup(stop)
+	f.T.Cleanup(stop)
 	var served atomic.Int64
 	for _, name := range f.names {
 		var once sync.Once
@@ -215,14 +198,14 @@ func (f *idleFleet) waitingConsumers() (stop func()) {
 				return nil
 			}, client.ConsumeOptions{})
 			if ctx.Err() == nil {
-				f.t.Errorf("the consumer of %s has ended: %v", name, err)
+				f.T.Errorf("the consumer of %s has ended: %v", name, err)
 			}
 		})
 	}
 	for names := range slices.Chunk(f.names, frozenQueues) {
 		f.publishEach(names)
 	}
-	eventually(f.t, 5*readyWithin, "each consumer has had its message", func() error {
+	rig.Eventually(f.T, 5*rig.ReadyWithin, "each consumer has had its message", func() error {
 		if n := served.Load(); n < int64(len(f.names)) {
 			return fmt.Errorf("%d have", n)
 		}
@@ -238,7 +221,7 @@ func (f *idleFleet) publishEach(names []string) {
 		publishes.Go(func() {
 			ps, err := f.c.Publish(context.Background(), name, client.Message{Body: []byte("wake")})
 			if err != nil || ps[0].Err != nil {
-				f.t.Errorf("publish to %s: %v, %v", name, err, ps)
+				f.T.Errorf("publish to %s: %v, %v", name, err, ps)
 			}
 		})
 	}
@@ -251,34 +234,34 @@ func (f *idleFleet) publishBesideFrozen(round int) (elsewhere, goClient time.Dur
 	f.awaitIdle()
 	n := f.perRound()
 	names := f.names[2*round*n:][:2*n]
-	h, began := f.hosts[round%len(f.hosts)], time.Now()
-	h.pause()
+	h, began := f.Hosts[round%len(f.Hosts)], time.Now()
+	h.Pause()
 	var plain, clients sync.WaitGroup
 	clients.Go(func() {
 		f.publishEach(names[n:])
 		goClient = time.Since(began).Round(time.Millisecond)
 	})
 	for _, name := range names[:n] {
-		plain.Go(func() { f.other(h).insist(name) })
+		plain.Go(func() { insist(f.Other(h), name) })
 	}
 	plain.Wait()
 	elsewhere = time.Since(began).Round(time.Millisecond)
 	clients.Wait()
-	h.resume()
-	h.awaitReady()
+	h.Resume()
+	h.AwaitReady()
 	return elsewhere, goClient
 }
 
 // insist sends the same publish to h every 100 ms until one copy is answered: h forwards the first copies to a leader
 // that may never answer.
-func (h *host) insist(queue string) {
-	ctx, cancel := context.WithTimeout(context.Background(), readyWithin)
+func insist(h *rig.Host, queue string) {
+	ctx, cancel := context.WithTimeout(context.Background(), rig.ReadyWithin)
 	defer cancel()
 	var tries sync.WaitGroup
 	defer tries.Wait()
 	for ctx.Err() == nil {
 		tries.Go(func() {
-			res, err := h.raw().queue.Publish(ctx, connect.NewRequest(&tierqv1.PublishRequest{
+			res, err := h.Stubs().Queue.Publish(ctx, connect.NewRequest(&tierqv1.PublishRequest{
 				Queue: queue, ProducerId: 1, Low: 1, Messages: []*tierqv1.OutMessage{{Seq: 1, Body: []byte("wake")}},
 			}))
 			if err == nil && res.Msg.Results[0].Code == 0 {
@@ -291,7 +274,7 @@ func (h *host) insist(queue string) {
 		}
 	}
 	if !errors.Is(ctx.Err(), context.Canceled) {
-		h.f.t.Errorf("host %d takes no publish to %s", h.id, queue)
+		h.Fleet.T.Errorf("host %d takes no publish to %s", h.ID, queue)
 	}
 }
 
@@ -306,7 +289,7 @@ func (f *idleFleet) drain() {
 			if i >= 2*idleRounds*f.perRound() {
 				_, _ = f.c.Receive(context.Background(), name, "", client.ReceiveOptions{}) // only begins that wait
 			} else if err := f.take(name); err != nil {
-				f.t.Errorf("queue %s does not deliver what was published beside a frozen host: %v", name, err)
+				f.T.Errorf("queue %s does not deliver what was published beside a frozen host: %v", name, err)
 			}
 		})
 	}
@@ -316,7 +299,7 @@ func (f *idleFleet) drain() {
 func (f *idleFleet) take(name string) error {
 	ds, err := f.c.Receive(context.Background(), name, "", client.ReceiveOptions{Wait: 20 * time.Second})
 	if err != nil || len(ds) == 0 {
-		return cmp.Or(err, errNotYet)
+		return cmp.Or(err, rig.ErrNotYet)
 	}
 	rs, err := f.c.Ack(context.Background(), name, "", ds[0].Receipt)
 	switch {
@@ -332,107 +315,43 @@ func (f *idleFleet) perRound() int { return min(frozenQueues, len(f.names)/idleR
 
 // useAll sends a message through each queue.
 func (f *idleFleet) useAll() {
-	t, c, names := f.t, f.c, f.names
-	a := newAccount()
+	t, c, names := f.T, f.c, f.names
+	a := account.New()
 	for i, name := range names {
 		id := uint64(i + 1)
-		body := bodyOf(id, []byte("wake"))
-		a.sending(id, body)
+		body := account.BodyOf(id, []byte("wake"))
+		a.Sending(id, body)
 		ps, err := c.Publish(context.Background(), name, client.Message{Body: body})
 		require.NoError(t, err)
-		a.answered(id, client.Published{Err: ps[0].Err}) // addresses are a queue's own
+		a.Answered(id, client.Published{Err: ps[0].Err}) // addresses are a queue's own
 		var ds []*client.Delivery
-		eventually(t, readyWithin, "queue "+name+" delivers its message", func() error {
+		rig.Eventually(t, rig.ReadyWithin, "queue "+name+" delivers its message", func() error {
 			ds, err = c.Receive(context.Background(), name, "", client.ReceiveOptions{})
 			if err == nil && len(ds) != 1 {
-				err = errNotYet
+				err = rig.ErrNotYet
 			}
 			return err
 		})
-		n := a.got(ds[0].Body, 0, delivered{})
-		a.settling(n)
+		n := a.Got(ds[0].Body, 0, account.Delivery{})
+		a.Settling(n)
 		rs, err := c.Ack(context.Background(), name, "", ds[0].Receipt)
 		require.NoError(t, err)
-		a.settled(n, acked, rs[0].Err)
+		a.Settled(n, account.Acked, rs[0].Err)
 	}
-	measured(t, "%s: after a message in each: memory %d MiB in all", f.label, f.residentBytes()>>20)
-	a.verify(t)
-}
-
-// createQueues creates queues, several at once, and waits until every full host has its replica of each.
-func (f *fleet) createQueues(c *client.Client, names []string) time.Duration {
-	f.t.Helper()
-	began := time.Now()
-	work := make(chan string)
-	var workers sync.WaitGroup
-	for range 16 {
-		workers.Go(func() {
-			for name := range work {
-				ctx, cancel := context.WithTimeout(context.Background(), 5*readyWithin) // all hosts share the machine
-				if _, err := c.CreateQueue(ctx, &tierqv1.CreateQueueRequest{Name: name}); err != nil {
-					f.t.Errorf("create queue %s: %v", name, err)
-				}
-				cancel()
-			}
-		})
-	}
-	for _, name := range names {
-		work <- name
-	}
-	close(work)
-	workers.Wait()
-	for _, h := range f.full() {
-		f.awaitServed(h, names)
-	}
-	return time.Since(began)
-}
-
-// replicas counts the queues of which a host has a replica.
-func (h *host) replicas() (int, error) {
-	raw, err := h.get("/metrics")
-	return strings.Count(string(raw), "\ntierq_quorum_state{"), err
-}
-
-// awaitCalm waits until the hosts use about as little CPU as they did shortly before: what came with creation is over.
-func (f *fleet) awaitCalm() {
-	f.t.Helper()
-	const look = 5 * time.Second
-	last, since := f.cpuAll(), time.Now()
-	before := 1e9
-	eventually(f.t, 5*time.Minute, "the fleet is calm", func() error {
-		if time.Since(since) < look {
-			return errNotYet
-		}
-		now := f.cpuAll()
-		used := float64(now-last) / ticksPerSecond / time.Since(since).Seconds()
-		calm := used > before*0.85
-		last, since, before = now, time.Now(), used
-		if calm {
-			return nil
-		}
-		return fmt.Errorf("%.2f cores", used)
-	})
-}
-
-// cpuAll is the CPU time of all hosts so far.
-func (f *fleet) cpuAll() (sum int64) {
-	f.t.Helper()
-	for _, h := range f.hosts {
-		sum += h.cpuTicks()
-	}
-	return sum
+	account.Measured(t, "%s: after a message in each: memory %d MiB in all", f.label, residentBytes(f.Fleet)>>20)
+	a.Verify(t)
 }
 
 // residentBytes is the resident memory of all hosts, but for what of the files that they map is resident.
-func (f *fleet) residentBytes() (sum int64) {
-	f.t.Helper()
-	for _, h := range f.hosts {
-		raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", h.pid()))
-		require.NoError(f.t, err)
+func residentBytes(f *rig.Fleet) (sum int64) {
+	f.T.Helper()
+	for _, h := range f.Hosts {
+		raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", h.PID()))
+		require.NoError(f.T, err)
 		for line := range strings.Lines(string(raw)) {
 			if rest, ok := strings.CutPrefix(line, "RssAnon:"); ok {
 				kib, err := strconv.ParseInt(strings.Fields(rest)[0], 10, 64)
-				require.NoError(f.t, err)
+				require.NoError(f.T, err)
 				sum += kib << 10
 			}
 		}
@@ -441,26 +360,18 @@ func (f *fleet) residentBytes() (sum int64) {
 }
 
 // keepProfiles writes what the first host's memory and CPU go to beside its log.
-func (f *fleet) keepProfiles(state string) {
-	f.t.Helper()
-	h := f.hosts[0]
+func keepProfiles(f *rig.Fleet, state string) {
+	f.T.Helper()
+	h := f.Hosts[0]
 	for _, page := range []string{"heap", "goroutine", "profile"} {
-		url := "http://" + h.admin + "/debug/pprof/" + page
+		url := "http://" + h.Admin + "/debug/pprof/" + page
 		if page == "profile" {
 			url += "?seconds=10"
 		}
 		res, err := http.Get(url)
-		require.NoError(f.t, err)
+		require.NoError(f.T, err)
 		raw, err := io.ReadAll(res.Body)
-		require.NoError(f.t, errors.Join(err, res.Body.Close()))
-		require.NoError(f.t, os.WriteFile(h.log+"."+state+"."+page, raw, 0o600))
+		require.NoError(f.T, errors.Join(err, res.Body.Close()))
+		require.NoError(f.T, os.WriteFile(h.Log+"."+state+"."+page, raw, 0o600))
 	}
-}
-
-// configure puts lines at the beginning of h's file.
-func (h *host) configure(lines string) {
-	h.f.t.Helper()
-	raw, err := os.ReadFile(h.config)
-	require.NoError(h.f.t, err)
-	require.NoError(h.f.t, os.WriteFile(h.config, append([]byte(lines), raw...), 0o600))
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 var loudFlag = flag.String("loud", "", "set by TestNeighbours for the process of its loud tenant")
@@ -83,7 +84,8 @@ func TestLoudNeighbour(t *testing.T) {
 	for range 20 {
 		transport := &http.Transport{Protocols: new(http.Protocols), MaxConnsPerHost: 1}
 		transport.Protocols.SetUnencryptedHTTP2(true)
-		l.conns = append(l.conns, &http.Client{Transport: withHeader{transport, "Authorization", "Bearer " + l.Token}})
+		l.conns = append(l.conns,
+			&http.Client{Transport: rig.WithHeader{Next: transport, Name: "Authorization", Value: "Bearer " + l.Token}})
 	}
 	loudActs[slices.IndexFunc(loudActs, func(a loudAct) bool { return a.name == l.Act })].do(l)
 	l.mu.Lock()
@@ -112,10 +114,10 @@ func (l *loudTenant) conn(i int) (*http.Client, string) {
 func (l *loudTenant) timed(call func() error) (ok bool) {
 	began := time.Now()
 	err := call()
-	took, answer := time.Since(began), codeOf(err).String()
+	took, answer := time.Since(began), rig.CodeOf(err).String()
 	if err == nil {
 		answer = "OK"
-	} else if codeOf(err) == 0 {
+	} else if rig.CodeOf(err) == 0 {
 		answer = "no code (" + connect.CodeOf(err).String() + ")"
 	}
 	l.mu.Lock()

@@ -16,6 +16,8 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/account"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // matrixRow is a row of the table in docs/availability.md.
@@ -46,17 +48,17 @@ func matrixRows(t *testing.T) []matrixRow {
 // TestFaultMatrix takes the hosts of two full replicas and a witness down as each row of docs/availability.md says, and sees
 // exactly what the row promises.
 func TestFaultMatrix(t *testing.T) {
-	needsProcesses(t)
+	rig.NeedsProcesses(t)
 	t.Parallel()
 	rows := matrixRows(t)
-	f := newFleet(t, 2, 1)
-	c := f.client(client.Options{})
-	f.createQueue(c, "available", nil)
-	f.createQueue(c, "strict", &tierqv1.QueueOptions{Durability: tierqv1.Durability_DURABILITY_STRICT})
+	f := &matrix{Fleet: rig.NewFleet(t, 2, 1)}
+	c := f.Client(client.Options{})
+	f.CreateQueue(c, "available", nil)
+	f.CreateQueue(c, "strict", &tierqv1.QueueOptions{Durability: tierqv1.Durability_DURABILITY_STRICT})
 	for _, q := range []string{"available", "strict"} {
-		f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: q, Name: "g"})
+		f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: q, Name: "g"})
 	}
-	f.published = map[string]*totals{"available": {}, "strict": {}}
+	f.published = map[string]*account.Totals{"available": {}, "strict": {}}
 	var downs []string
 	for _, r := range rows {
 		if !slices.Contains(downs, r.down) {
@@ -66,11 +68,11 @@ func TestFaultMatrix(t *testing.T) {
 	for _, down := range downs {
 		// A message for the deliveries of this row, while everything runs.
 		for _, q := range []string{"available", "strict"} {
-			eventually(t, readyWithin, "publish to "+q, func() error {
+			rig.Eventually(t, rig.ReadyWithin, "publish to "+q, func() error {
 				// A leader that is lost while there is one copy leaves a shard that waits for it: not a row of the table.
-				res, err := f.matrixPublish(f.full()[0], q)
+				res, err := f.matrixPublish(f.Full()[0], q)
 				if err == nil && res.DataCopies < 2 {
-					err = errNotYet
+					err = rig.ErrNotYet
 				}
 				return err
 			})
@@ -84,80 +86,86 @@ func TestFaultMatrix(t *testing.T) {
 			}
 		}
 		for _, h := range stopped {
-			h.start()
+			h.Start()
 		}
-		f.awaitReady()
+		f.AwaitReady()
 	}
 	for queue, s := range f.published {
-		s.lost = f.lost(queue, "g", s.acknowledged)
-		noteAccount(t, queue, *s)
-		require.Zero(t, s.lost)
+		s.Lost = account.Lost(f.Fleet, queue, "g", s.Acknowledged)
+		account.Note(t, queue, *s)
+		require.Zero(t, s.Lost)
 	}
+}
+
+// matrix is the fleet that goes through the rows.
+type matrix struct {
+	*rig.Fleet
+	published map[string]*account.Totals // by queue
 }
 
 // matrixDown kills the hosts that a row names by their part, and starts the one that it says is back; the leader is that of
 // queue "available".
-func (f *fleet) matrixDown(down string) []*host {
-	leader := f.leaderHost("available")
-	parts := map[string][]*host{
-		"leader": {leader}, "other full": {f.other(leader)}, "witness": {f.hosts[len(f.hosts)-1]}, "both full": {leader, f.other(leader)},
+func (f *matrix) matrixDown(down string) []*rig.Host {
+	leader := f.LeaderHost("available")
+	parts := map[string][]*rig.Host{
+		"leader": {leader}, "other full": {f.Other(leader)}, "witness": {f.Hosts[len(f.Hosts)-1]}, "both full": {leader, f.Other(leader)},
 	}
 	down, back, _ := strings.Cut(strings.TrimSuffix(down, " back"), ", then ")
-	var stopped []*host
+	var stopped []*rig.Host
 	for part := range strings.SplitSeq(down, " and ") {
 		stopped = append(stopped, parts[part]...)
 	}
 	for _, h := range stopped {
-		h.kill()
+		h.Kill()
 	}
 	for _, h := range parts[back] {
-		h.start() // the rows tell when it serves; the catalog, which makes it ready, may wait for the other one
-		stopped = slices.DeleteFunc(stopped, func(s *host) bool { return s == h })
+		h.Start() // the rows tell when it serves; the catalog, which makes it ready, may wait for the other one
+		stopped = slices.DeleteFunc(stopped, func(s *rig.Host) bool { return s == h })
 	}
 	return stopped
 }
 
 // matrixPublish publishes once at a host, which forwards.
-func (f *fleet) matrixPublish(h *host, queue string) (*tierqv1.PublishResponse, error) {
+func (f *matrix) matrixPublish(h *rig.Host, queue string) (*tierqv1.PublishResponse, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	books := f.published[queue]
-	books.sent++
-	res, err := h.raw().queue.Publish(ctx, connect.NewRequest(&tierqv1.PublishRequest{Queue: queue, Messages: []*tierqv1.OutMessage{{Body: []byte("x")}}}))
+	books.Sent++
+	res, err := h.Stubs().Queue.Publish(ctx, connect.NewRequest(&tierqv1.PublishRequest{Queue: queue, Messages: []*tierqv1.OutMessage{{Body: []byte("x")}}}))
 	if err != nil {
 		return nil, err
 	}
 	if res.Msg.Results[0].Code == 0 {
-		books.acknowledged++
+		books.Acknowledged++
 	}
 	return res.Msg, nil
 }
 
 // checkUnreachable is checkRow while no full host runs: the witness, which does, serves nobody.
-func (f *fleet) checkUnreachable(r matrixRow) {
-	f.t.Helper()
-	require.Equal(f.t, matrixRow{r.queue, r.down, "unreachable", "-", "-", "no"}, r)
-	for _, h := range f.full() {
-		eventually(f.t, 60*time.Second, fmt.Sprintf("%+v", r), func() error {
+func (f *matrix) checkUnreachable(r matrixRow) {
+	f.T.Helper()
+	require.Equal(f.T, matrixRow{r.queue, r.down, "unreachable", "-", "-", "no"}, r)
+	for _, h := range f.Full() {
+		rig.Eventually(f.T, 60*time.Second, fmt.Sprintf("%+v", r), func() error {
 			_, err := f.matrixPublish(h, r.queue)
-			require.Error(f.t, err)
-			require.Zero(f.t, codeOf(err), "nobody answers")
+			require.Error(f.T, err)
+			require.Zero(f.T, rig.CodeOf(err), "nobody answers")
 			if connect.CodeOf(err) != connect.CodeUnavailable {
 				return err // of a connection from before, which broke under the request
 			}
 			return nil
 		})
 	}
-	_, err := f.hosts[len(f.hosts)-1].get("/healthz")
-	require.NoError(f.t, err, "the witness waits")
+	_, err := f.Hosts[len(f.Hosts)-1].Get("/healthz")
+	require.NoError(f.T, err, "the witness waits")
 }
 
 // checkRow waits until a row's outcome is there: an election and the leaving of the in-sync set take a moment.
-func (f *fleet) checkRow(r matrixRow) {
-	f.t.Helper()
-	var up *host
-	for _, h := range f.full() {
-		if h.running() {
+func (f *matrix) checkRow(r matrixRow) {
+	f.T.Helper()
+	var up *rig.Host
+	for _, h := range f.Full() {
+		if h.Running() {
 			up = h
 		}
 	}
@@ -165,11 +173,11 @@ func (f *fleet) checkRow(r matrixRow) {
 		f.checkUnreachable(r)
 		return
 	}
-	eventually(f.t, 60*time.Second, fmt.Sprintf("%+v", r), func() error {
+	rig.Eventually(f.T, 60*time.Second, fmt.Sprintf("%+v", r), func() error {
 		res, err := f.matrixPublish(up, r.queue)
 		publish, copies := "OK", "-"
 		if err != nil {
-			publish = codeOf(err).String()
+			publish = rig.CodeOf(err).String()
 		} else {
 			copies = fmt.Sprint(res.DataCopies)
 			if res.Warning != 0 {
@@ -181,28 +189,28 @@ func (f *fleet) checkRow(r matrixRow) {
 		}
 		return nil
 	})
-	eventually(f.t, 60*time.Second, fmt.Sprintf("the state of %+v", r), func() error {
-		metrics, err := up.get("/metrics")
+	rig.Eventually(f.T, 60*time.Second, fmt.Sprintf("the state of %+v", r), func() error {
+		metrics, err := up.Get("/metrics")
 		if want := fmt.Sprintf("tierq_quorum_state{partition=\"0\",queue=%q} %s\n", r.queue, r.state); err == nil && !strings.Contains(string(metrics), want) {
 			for line := range strings.Lines(string(metrics)) {
 				if strings.HasPrefix(line, "tierq_quorum_state{") {
-					err = fmt.Errorf("%w%s", errNotYet, line)
+					err = fmt.Errorf("%w%s", rig.ErrNotYet, line)
 				}
 			}
 		}
 		return err
 	})
 	deliver := func() (err error) {
-		for _, h := range f.full() {
-			if !h.running() {
+		for _, h := range f.Full() {
+			if !h.Running() {
 				continue
 			}
 			var m *tierqv1.Message
-			if m, err = h.receive(r.queue, "g", time.Minute); err != nil {
+			if m, err = h.Receive(r.queue, "g", time.Minute); err != nil {
 				continue // not the home
 			}
-			f.published[r.queue].deliveries++
-			res, err := h.settle("ack", r.queue, "g", m.Receipt)
+			f.published[r.queue].Deliveries++
+			res, err := h.Settle("ack", r.queue, "g", m.Receipt)
 			if err == nil && res.Code != 0 {
 				err = fmt.Errorf("ack: %s", res.Text)
 			}
@@ -211,12 +219,12 @@ func (f *fleet) checkRow(r matrixRow) {
 		return err
 	}
 	if r.deliver == "yes" {
-		eventually(f.t, 60*time.Second, fmt.Sprintf("deliver and ack of %+v", r), deliver)
+		rig.Eventually(f.T, 60*time.Second, fmt.Sprintf("deliver and ack of %+v", r), deliver)
 		return
 	}
-	eventually(f.t, 60*time.Second, fmt.Sprintf("no delivery of %+v", r), func() error {
+	rig.Eventually(f.T, 60*time.Second, fmt.Sprintf("no delivery of %+v", r), func() error {
 		if err := deliver(); err == nil {
-			return errNotYet
+			return rig.ErrNotYet
 		}
 		return nil
 	})

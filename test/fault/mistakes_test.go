@@ -14,77 +14,78 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // copyData copies the data directory of a host that is stopped or frozen.
-func copyData(t *testing.T, h *host) string {
+func copyData(t *testing.T, h *rig.Host) string {
 	t.Helper()
 	copied := filepath.Join(t.TempDir(), "copy")
-	require.NoError(t, os.CopyFS(copied, os.DirFS(h.dir)))
+	require.NoError(t, os.CopyFS(copied, os.DirFS(h.Dir)))
 	return copied
 }
 
 // putData gives a stopped host a copy of another directory.
-func putData(t *testing.T, h *host, from string) {
+func putData(t *testing.T, h *rig.Host, from string) {
 	t.Helper()
-	require.NoError(t, os.RemoveAll(h.dir))
-	require.NoError(t, os.CopyFS(h.dir, os.DirFS(from)))
+	require.NoError(t, os.RemoveAll(h.Dir))
+	require.NoError(t, os.CopyFS(h.Dir, os.DirFS(from)))
 }
 
 // refusedStart starts a host, which must end with the status that stops restarts, and name its section of the runbook.
-func (d *drilling) refusedStart(h *host) {
+func (d *drilling) refusedStart(h *rig.Host) {
 	d.t.Helper()
-	verb := map[string]string{"full": "serve", "witness": "witness"}[h.role]
-	r := d.shell(fmt.Sprintf("tierq %s --config %s", verb, h.config))
-	require.Equal(d.t, exitRefused, r.exit, r.stderr)
-	last := regexp.MustCompile(`(?m)^tierq: .*`).FindString(r.stderr)
-	require.Contains(d.t, last, d.section.id)
-	d.say("host %d exits with %d: %s", h.id, r.exit, last)
+	verb := map[string]string{"full": "serve", "witness": "witness"}[h.Role]
+	r := d.shell(fmt.Sprintf("tierq %s --config %s", verb, h.Config))
+	require.Equal(d.t, rig.ExitRefused, r.Exit, r.Stderr)
+	last := regexp.MustCompile(`(?m)^tierq: .*`).FindString(r.Stderr)
+	require.Contains(d.t, last, d.section.ID)
+	d.say("host %d exits with %d: %s", h.ID, r.Exit, last)
 }
 
 // survivesLeader proves that the other full replica and the witness have their votes.
 func (d *drilling) survivesLeader(l *traffic) {
 	d.t.Helper()
-	leader := d.f.leaderHost(l.queue)
-	d.say("kill -9 of host %d, which leads", leader.id)
-	leader.kill()
+	leader := d.f.LeaderHost(l.queue)
+	d.say("kill -9 of host %d, which leads", leader.ID)
+	leader.Kill()
 	l.goesOn()
-	leader.restart()
+	leader.Restart()
 }
 
 // drillOlderCopy is RB-18: the leader's host and then the witness start from a snapshot of their disks.
 func drillOlderCopy(d *drilling) {
-	d.use(newFleet(d.t, 2, 1))
+	d.use(rig.NewFleet(d.t, 2, 1))
 	l := d.load("rb-18", nil)
-	for _, h := range []*host{d.f.leaderHost("rb-18"), d.f.witness()} {
+	for _, h := range []*rig.Host{d.f.LeaderHost("rb-18"), d.f.Witness()} {
 		d.at(h)
 		d.set("ASIDE", filepath.Join(d.t.TempDir(), "aside"))
-		h.kill()
+		h.Kill()
 		older := copyData(d.t, h)
-		h.restart()
-		d.f.awaitTwoCopies("rb-18")
+		h.Restart()
+		d.f.AwaitTwoCopies("rb-18")
 		l.goesOn()
-		h.kill()
+		h.Kill()
 		newest := copyData(d.t, h)
 		putData(d.t, h, older)
 		d.refusedStart(h)
 		d.refusedStart(h)
-		require.Contains(d.t, tail(d.f.other(h).log, 1000), `"event":"host-refused"`)
-		eventually(d.t, readyWithin, "the doctor says that the host refuses to run", func() error {
-			if rows := d.shell("tierq doctor").stdout; !strings.Contains(rows, "host refuses to run") {
+		require.Contains(d.t, rig.Tail(d.f.Other(h).Log, 1000), `"event":"host-refused"`)
+		rig.Eventually(d.t, rig.ReadyWithin, "the doctor says that the host refuses to run", func() error {
+			if rows := d.shell("tierq doctor").Stdout; !strings.Contains(rows, "host refuses to run") {
 				return errors.New(rows)
 			}
 			return nil
 		})
 		d.do("look")
 		rebuild := "rebuild-witness"
-		if h.role == "full" {
+		if h.Role == "full" {
 			rebuild = "rebuild"
 			putData(d.t, h, newest)
 			d.do("start")
 			d.do("over")
 			d.say("the same again, and the newest directory is gone")
-			h.kill()
+			h.Kill()
 			putData(d.t, h, older)
 			d.refusedStart(h)
 		}
@@ -98,35 +99,37 @@ func drillOlderCopy(d *drilling) {
 
 // drillTwin is RB-18: a copy of a frozen host runs on other ports and takes publishes, and the original thaws.
 func drillTwin(d *drilling) {
-	d.use(newFleet(d.t, 2, 1))
+	d.use(rig.NewFleet(d.t, 2, 1))
 	l := d.load("rb-18", nil)
-	original := d.f.leaderHost("rb-18")
-	original.pause()
-	d.t.Cleanup(original.kill)
-	twin := &host{f: d.f, id: original.id, role: original.role, dir: copyData(d.t, original),
-		raft: freeport.For(d.t), peer: freeport.For(d.t), api: freeport.For(d.t), admin: freeport.For(d.t),
-		config: original.config + ".twin", log: original.log + ".twin"}
-	d.f.hosts[original.id-1] = twin
-	require.NoError(d.t, os.WriteFile(twin.config, []byte(d.f.yaml(twin)), 0o600))
-	twin.restart()
+	original := d.f.LeaderHost("rb-18")
+	original.Pause()
+	d.t.Cleanup(original.Kill)
+	twin := &rig.Host{Fleet: d.f, Place: rig.Place{
+		ID: original.ID, Role: original.Role, Dir: copyData(d.t, original),
+		Raft: freeport.For(d.t), Peer: freeport.For(d.t), API: freeport.For(d.t), Admin: freeport.For(d.t),
+		Config: original.Config + ".twin", Log: original.Log + ".twin",
+	}}
+	d.f.Hosts[original.ID-1] = twin
+	require.NoError(d.t, os.WriteFile(twin.Config, []byte(d.f.YAML(twin)), 0o600))
+	twin.Restart()
 	d.use(d.f)
 	d.at(twin)
-	d.f.awaitTwoCopies("rb-18")
+	d.f.AwaitTwoCopies("rb-18")
 	l.goesOn()
 
-	d.say("the original of host %d thaws", original.id)
-	require.Equal(d.t, exitRefused, original.endedBy(original.resume), tail(original.log, 15))
-	require.Empty(d.t, original.panicked())
-	d.say("the original has ended: %s", tail(original.log, 1))
+	d.say("the original of host %d thaws", original.ID)
+	require.Equal(d.t, rig.ExitRefused, original.EndedBy(original.Resume), rig.Tail(original.Log, 15))
+	require.Empty(d.t, original.Panicked())
+	d.say("the original has ended: %s", rig.Tail(original.Log, 1))
 	d.do("look")
 	d.do("over")
 	l.finish()
 }
 
 // damageLog changes a byte in the first record of a stopped host's log.
-func damageLog(t *testing.T, h *host) {
+func damageLog(t *testing.T, h *rig.Host) {
 	t.Helper()
-	segments, err := filepath.Glob(filepath.Join(h.dir, "wal", "*.seg"))
+	segments, err := filepath.Glob(filepath.Join(h.Dir, "wal", "*.seg"))
 	require.NoError(t, err)
 	content, err := os.ReadFile(segments[0])
 	require.NoError(t, err)
@@ -136,13 +139,13 @@ func damageLog(t *testing.T, h *host) {
 
 // drillDamagedLog is RB-19: the logs of the leader's host and then of the witness have a changed byte.
 func drillDamagedLog(d *drilling) {
-	d.use(newFleet(d.t, 2, 1))
+	d.use(rig.NewFleet(d.t, 2, 1))
 	l := d.load("rb-19", nil)
-	for _, h := range []*host{d.f.leaderHost("rb-19"), d.f.witness()} {
+	for _, h := range []*rig.Host{d.f.LeaderHost("rb-19"), d.f.Witness()} {
 		d.at(h)
-		h.kill()
+		h.Kill()
 		damageLog(d.t, h)
-		h.restart()
+		h.Restart()
 		require.Contains(d.t, d.do("look"), "log-lost")
 		d.do("over")
 	}
@@ -152,19 +155,19 @@ func drillDamagedLog(d *drilling) {
 
 // drillOnlyLogDamaged is RB-19 on a single server.
 func drillOnlyLogDamaged(d *drilling) {
-	f := layFleet(d.t, 1, 0)
-	h := f.hosts[0]
-	f.prepend(h, "single: true\n")
-	h.restart()
+	f := rig.LayFleet(d.t, 1, 0)
+	h := f.Hosts[0]
+	h.Configure("single: true\n")
+	h.Restart()
 	d.use(f)
 	d.at(h)
-	f.command(h, "queue", "create", "rb-19")
-	f.command(h, "group", "create", "rb-19", "workers")
-	f.command(h, "send", "rb-19", "the only copy")
+	f.Command(h, "queue", "create", "rb-19")
+	f.Command(h, "group", "create", "rb-19", "workers")
+	f.Command(h, "send", "rb-19", "the only copy")
 	d.set("QUEUE", "rb-19")
 	d.set("ASIDE", filepath.Join(d.t.TempDir(), "aside"))
 	d.set("BACKUP", filepath.Join(d.t.TempDir(), "recovered"))
-	h.stop()
+	h.Stop()
 	damageLog(d.t, h)
 	d.refusedStart(h)
 	printed := d.do("plan")
@@ -173,5 +176,5 @@ func drillOnlyLogDamaged(d *drilling) {
 	d.do("take")
 	d.do("single")
 	d.do("over")
-	require.Contains(d.t, f.command(h, "receive", "rb-19", "--group", "workers", "--ack"), "the only copy")
+	require.Contains(d.t, f.Command(h, "receive", "rb-19", "--group", "workers", "--ack"), "the only copy")
 }

@@ -23,6 +23,7 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 var neighboursFlag = flag.String("neighbours", "", "run TestNeighbours with the acts that match; . for all")
@@ -61,53 +62,53 @@ func TestNeighbours(t *testing.T) {
 
 // neighbours is a fleet with default settings that wants tokens, and has two tenants with a queue of one name.
 type neighbours struct {
-	*fleet
+	*rig.Fleet
 	operator, quiet, loud *client.Client
 	loudToken             string
 }
 
 func openNeighbours(t *testing.T) *neighbours {
-	n := &neighbours{fleet: layFleet(t, 2, 1)}
-	token, file := fmt.Sprintf("tierq-%064x", 1), filepath.Join(n.dir, "operator.token")
+	n := &neighbours{Fleet: rig.LayFleet(t, 2, 1)}
+	token, file := fmt.Sprintf("tierq-%064x", 1), filepath.Join(n.Dir, "operator.token")
 	require.NoError(t, os.WriteFile(file, []byte(token), 0o600))
-	for _, h := range n.hosts {
-		config := n.yaml(h) + "auth: {required: true, operator_token_file: " + file + "}\n"
-		require.NoError(t, os.WriteFile(h.config, []byte(config), 0o600))
-		h.start()
+	for _, h := range n.Hosts {
+		config := n.YAML(h) + "auth: {required: true, operator_token_file: " + file + "}\n"
+		require.NoError(t, os.WriteFile(h.Config, []byte(config), 0o600))
+		h.Start()
 	}
-	n.awaitReady()
-	n.operator = n.client(client.Options{Token: token})
+	n.AwaitReady()
+	n.operator = n.Client(client.Options{Token: token})
 	n.quiet, _ = n.moveIn("quiet")
 	n.loud, n.loudToken = n.moveIn("loud")
-	for _, h := range n.full() {
-		t.Logf("host %d has its profiles at http://%s/debug/pprof", h.id, h.admin)
+	for _, h := range n.Full() {
+		t.Logf("host %d has its profiles at http://%s/debug/pprof", h.ID, h.Admin)
 	}
 	return n
 }
 
 func (n *neighbours) moveIn(tenant string) (*client.Client, string) {
-	t := n.t
+	t := n.T
 	require.NoError(t, n.operator.PutTenant(t.Context(), &tierqv1.Tenant{Name: tenant}))
 	made, err := n.operator.CreateToken(t.Context(), &tierqv1.Token{Tenant: tenant, Roles: []string{"admin"}})
 	require.NoError(t, err)
-	for _, addr := range n.addrs() {
-		c := n.client(client.Options{Token: made.Token, Addrs: []string{addr}})
-		eventually(t, readyWithin, "the queue of "+tenant, func() error {
+	for _, addr := range n.Addrs() {
+		c := n.Client(client.Options{Token: made.Token, Addrs: []string{addr}})
+		rig.Eventually(t, rig.ReadyWithin, "the queue of "+tenant, func() error {
 			_, err := c.CreateQueue(t.Context(), &tierqv1.CreateQueueRequest{
 				Name: "orders", Options: &tierqv1.QueueOptions{MaxBodyBytes: 16_000_000},
 			})
 			return err
 		})
 	}
-	return n.client(client.Options{Token: made.Token}), made.Token
+	return n.Client(client.Options{Token: made.Token}), made.Token
 }
 
 // perform runs an act in a process of its own, so that the quiet client does not share a heap with the loud one.
 func (n *neighbours) perform(act loudAct) (report loudReport) {
-	t := n.t
+	t := n.T
 	require.NoError(t, n.operator.PutTenant(t.Context(), &tierqv1.Tenant{Name: "loud", PublishRate: act.rate}))
 	at := n.partition(n.quiet)
-	order := loudOrder{act.name, at.LeaderApi, at.LeaderHost, n.loudToken, filepath.Join(n.dir, "report.json")}
+	order := loudOrder{act.name, at.LeaderApi, at.LeaderHost, n.loudToken, filepath.Join(n.Dir, "report.json")}
 	text, err := json.Marshal(order)
 	require.NoError(t, err)
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestLoudNeighbour$", "-loud="+string(text))
@@ -120,15 +121,15 @@ func (n *neighbours) perform(act loudAct) (report loudReport) {
 }
 
 func (n *neighbours) partition(c *client.Client) *tierqv1.Partition {
-	q, err := c.DescribeQueue(n.t.Context(), "orders")
-	require.NoError(n.t, err)
+	q, err := c.DescribeQueue(n.T.Context(), "orders")
+	require.NoError(n.T, err)
 	return q.Partitions[0]
 }
 
 // terms adds up the terms of the catalog and of both tenants' lasting queues.
 func (n *neighbours) terms() uint64 {
-	status, err := n.operator.FleetStatus(n.t.Context())
-	require.NoError(n.t, err)
+	status, err := n.operator.FleetStatus(n.T.Context())
+	require.NoError(n.T, err)
 	return status.CatalogLeaderEpoch + n.partition(n.quiet).LeaderEpoch + n.partition(n.loud).LeaderEpoch
 }
 
@@ -143,14 +144,14 @@ type neighbourRow struct {
 func (n *neighbours) measure(name string, act func() loudReport) neighbourRow {
 	terms := n.terms()
 	row := neighbourRow{name: name, from: time.Now()}
-	n.t.Log(name)
+	n.T.Log(name)
 	row.loudReport = act()
 	row.to, row.leaderChanges = time.Now(), n.terms()-terms
-	for _, h := range n.hosts {
-		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", h.pid()))
-		require.NoError(n.t, err)
+	for _, h := range n.Hosts {
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", h.PID()))
+		require.NoError(n.T, err)
 		kib, err := strconv.Atoi(string(regexp.MustCompile(`VmHWM:\s*(\d+)`).FindSubmatch(status)[1]))
-		require.NoError(n.t, err)
+		require.NoError(n.T, err)
 		row.peakMiB = max(row.peakMiB, kib>>10)
 	}
 	return row
@@ -218,7 +219,7 @@ func startQuiet(t *testing.T, c *client.Client) *quietTenant {
 	q.stop = func() {
 		stopPublishing()
 		publishes.Wait()
-		q.fail(poll(readyWithin, func() error {
+		q.fail(rig.Poll(rig.ReadyWithin, func() error {
 			q.mu.Lock()
 			defer q.mu.Unlock()
 			if len(q.took) < sent {

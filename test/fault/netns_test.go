@@ -18,6 +18,8 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/account"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // lan is a network of namespaces: every host of a fleet has one, with its own address, and a bridge joins them and this process.
@@ -146,91 +148,92 @@ func removeStale(t *testing.T) {
 }
 
 // newFleetOn starts full hosts, each in a namespace of its own.
-func newFleetOn(t *testing.T, l *lan) *fleet {
+func newFleetOn(t *testing.T, l *lan) *rig.Fleet {
 	t.Helper()
-	f := layFleet(t, l.hosts, 0)
-	for i, h := range f.hosts {
-		for _, a := range []*string{&h.raft, &h.peer, &h.api, &h.admin} {
+	f := rig.LayFleet(t, l.hosts, 0)
+	for i, h := range f.Hosts {
+		for _, a := range []*string{&h.Raft, &h.Peer, &h.API, &h.Admin} {
 			_, port, err := net.SplitHostPort(*a)
 			require.NoError(t, err)
 			*a = net.JoinHostPort(l.address(i+1), port)
 		}
-		h.within = []string{"ip", "netns", "exec", l.namespace(i + 1)}
+		h.Within = []string{"ip", "netns", "exec", l.namespace(i + 1)}
 	}
-	for _, h := range f.hosts {
-		require.NoError(t, os.WriteFile(h.config, []byte(f.yaml(h)+"insecure: [api, raft, peer, admin]\n"), 0o600))
-		h.start()
+	for _, h := range f.Hosts {
+		require.NoError(t, os.WriteFile(h.Config, []byte(f.YAML(h)+"insecure: [api, raft, peer, admin]\n"), 0o600))
+		h.Start()
 	}
-	f.awaitReady()
+	f.AwaitReady()
 	return f
 }
 
 // TestFaultCutPackets loses the packets that a leader sends to the other hosts, then those that they send to one, under load: another
 // host leads, clients go on, and nothing that was acknowledged is lost. Clients reach every host all the time.
 func TestFaultCutPackets(t *testing.T) {
-	needsProcesses(t)
+	rig.NeedsProcesses(t)
 	t.Parallel()
-	newRand(t)
+	rig.NewRand(t)
 	l := newLAN(t, 3)
 	f := newFleetOn(t, l)
-	c := f.client(client.Options{PublishTimeout: 60 * time.Second})
-	f.createQueue(c, "cut", nil)
-	f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: "cut", Name: "g", Config: &tierqv1.GroupConfig{LeaseMs: 3000}})
-	a := newAccount()
-	stopConsumers := consume(f, a, "cut", "g", 2, func(*client.Delivery) (ending, error) { return acked, nil })
-	stopPublisher := publishAt(t, c, a, "cut", 300)
-	awaitProgress(t, a, 100)
+	c := f.Client(client.Options{PublishTimeout: 60 * time.Second})
+	f.CreateQueue(c, "cut", nil)
+	f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: "cut", Name: "g", Config: &tierqv1.GroupConfig{LeaseMs: 3000}})
+	a := account.New()
+	stopConsumers := account.Consume(f, a, "cut", "g", 2,
+		func(*client.Delivery) (account.Ending, error) { return account.Acked, nil })
+	stopPublisher := account.PublishAt(t, c, a, "cut", 300)
+	account.AwaitProgress(t, a, 100)
 	for _, direction := range []string{"egress", "ingress"} {
-		old := f.leaderHost("cut")
+		old := f.LeaderHost("cut")
 		began := time.Now()
-		for _, h := range f.hosts {
+		for _, h := range f.Hosts {
 			switch {
 			case h == old:
 			case direction == "egress":
-				l.cut(int(old.id), int(h.id))
+				l.cut(int(old.ID), int(h.ID))
 			default:
-				l.cut(int(h.id), int(old.id))
+				l.cut(int(h.ID), int(old.ID))
 			}
 		}
-		next := f.awaitOtherLeader("cut", old)
+		next := awaitOtherLeader(f, "cut", old)
 		took := time.Since(began)
-		awaitProgress(t, a, 100)
-		awaitAcks(t, a, 100)
-		measured(t, "cut of the %s of the leader's host: another host leads after %v", direction, took.Round(time.Millisecond))
+		account.AwaitProgress(t, a, 100)
+		account.AwaitAcks(t, a, 100)
+		account.Measured(t, "cut of the %s of the leader's host: another host leads after %v", direction, took.Round(time.Millisecond))
 		l.heal()
-		for _, h := range f.hosts {
-			f.awaitCaughtUp(h, "cut")
+		for _, h := range f.Hosts {
+			f.AwaitCaughtUp(h, "cut")
 		}
-		f.awaitTwoCopies("cut")
-		t.Logf("host %d led, then host %d", old.id, next)
+		f.AwaitTwoCopies("cut")
+		t.Logf("host %d led, then host %d", old.ID, next)
 	}
-	awaitProgress(t, a, 100)
+	account.AwaitProgress(t, a, 100)
 	stopPublisher()
-	g := f.awaitFinished("cut", "g", readyWithin)
+	g := f.AwaitFinished("cut", "g", rig.ReadyWithin)
 	stopConsumers()
-	f.awaitConverged("cut")
-	s := a.verify(t)
-	require.Zero(t, s.refused+s.unknown)
-	require.EqualValues(t, s.acknowledged, g.Counters.Assigned)
-	require.EqualValues(t, s.acknowledged, g.Counters.Acked)
+	f.AwaitConverged("cut")
+	s := a.Verify(t)
+	require.Zero(t, s.Refused+s.Unknown)
+	require.EqualValues(t, s.Acknowledged, g.Counters.Assigned)
+	require.EqualValues(t, s.Acknowledged, g.Counters.Acked)
 }
 
 // awaitOtherLeader waits until the other hosts agree on a leader that is not the old one.
-func (f *fleet) awaitOtherLeader(queue string, old *host) (leader uint64) {
-	f.t.Helper()
-	eventually(f.t, readyWithin, "the other hosts have another leader", func() error {
+func awaitOtherLeader(f *rig.Fleet, queue string, old *rig.Host) (leader uint64) {
+	f.T.Helper()
+	rig.Eventually(f.T, rig.ReadyWithin, "the other hosts have another leader", func() error {
 		leader = 0
-		for _, h := range f.hosts {
+		for _, h := range f.Hosts {
 			if h == old {
 				continue
 			}
-			q, err := h.describe(queue)
+			q, err := h.Describe(queue)
 			if err != nil {
 				return err
 			}
 			at := q.Partitions[0].LeaderHost
-			if at == 0 || at == old.id || leader != 0 && at != leader {
-				return errNotYet
+			if at == 0 || at == old.ID || leader != 0 && at != leader {
+				return rig.ErrNotYet
 			}
 			leader = at
 		}

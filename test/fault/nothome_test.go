@@ -15,6 +15,8 @@ import (
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/test/internal/account"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // refusal is a refused call as somebody with curl sees it.
@@ -35,15 +37,15 @@ type refusal struct {
 	} `json:"details"`
 }
 
-// post is `curl -H 'Content-Type: application/json' -d BODY http://ADDR/tierq.v1.METHOD`.
-func (h *host) post(t *testing.T, method, body string) (status int, answer []byte) {
+// postJSON is `curl -H 'Content-Type: application/json' -d BODY http://ADDR/tierq.v1.METHOD`.
+func postJSON(h *rig.Host, t *testing.T, method, body string) (status int, answer []byte) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 4*callTime)
+	ctx, cancel := context.WithTimeout(context.Background(), 4*rig.CallTime)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+h.api+"/tierq.v1."+method, bytes.NewReader([]byte(body)))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+h.API+"/tierq.v1."+method, bytes.NewReader([]byte(body)))
 	require.NoError(t, err)
 	req.Header.Set("Content-Type", "application/json")
-	res, err := h.f.plainHTTP().Do(req)
+	res, err := h.Fleet.PlainHTTP().Do(req)
 	require.NoError(t, err)
 	defer func() { _ = res.Body.Close() }()
 	answer, err = io.ReadAll(res.Body)
@@ -52,9 +54,9 @@ func (h *host) post(t *testing.T, method, body string) (status int, answer []byt
 }
 
 // postRefused posts what must be refused.
-func (h *host) postRefused(t *testing.T, method, body string) refusal {
+func postRefused(h *rig.Host, t *testing.T, method, body string) refusal {
 	t.Helper()
-	status, answer := h.post(t, method, body)
+	status, answer := postJSON(h, t, method, body)
 	require.NotEqual(t, http.StatusOK, status, "%s", answer)
 	var r refusal
 	require.NoError(t, json.Unmarshal(answer, &r), "%s", answer)
@@ -65,35 +67,35 @@ func (h *host) postRefused(t *testing.T, method, body string) refusal {
 // TestFaultNotHome: a consumer that comes to a host that is not its group's home is sent to the right one: as readable JSON
 // for curl, and by itself for the Go client and the command line.
 func TestFaultNotHome(t *testing.T) {
-	needsProcesses(t)
-	newRand(t)
-	f := newTenantFleet(t, 2, 1)
-	c := f.client(client.Options{})
-	f.createQueue(c, "sent-home", nil)
-	home, wrong := f.full()[0], f.full()[1]
-	f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: "sent-home", Name: "g", HomeHost: home.id})
+	rig.NeedsProcesses(t)
+	rig.NewRand(t)
+	f := rig.NewTenantFleet(t, 2, 1)
+	c := f.Client(client.Options{})
+	f.CreateQueue(c, "sent-home", nil)
+	home, wrong := f.Full()[0], f.Full()[1]
+	f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: "sent-home", Name: "g", HomeHost: home.ID})
 	publish := func(body string) uint64 {
 		t.Helper()
 		ps, err := c.Publish(context.Background(), "sent-home", client.Message{Body: []byte(body)})
 		require.NoError(t, err)
 		return ps[0].Address
 	}
-	f.awaitConverged("sent-home")
+	f.AwaitConverged("sent-home")
 
 	t.Run("curl", func(t *testing.T) {
 		for _, call := range []struct{ method, body string }{
 			{"GroupService/Receive", `{"queue":"sent-home","group":"g","waitMs":20000}`},
 			{"GroupService/Ack", `{"queue":"sent-home","group":"g","receipts":["x"]}`},
 		} {
-			r := wrong.postRefused(t, call.method, call.body) // one that was let wait would be answered, with nothing
+			r := postRefused(wrong, t, call.method, call.body) // one that was let wait would be answered, with nothing
 			require.Equal(t, "failed_precondition", r.Code)
-			require.Contains(t, r.Message, home.api, "the sentence names the address to go to")
+			require.Contains(t, r.Message, home.API, "the sentence names the address to go to")
 			require.Len(t, r.Details, 1)
 			d := r.Details[0].Debug
 			require.Equal(t, "NOT_OWNER", d.Name)
 			require.Equal(t, uint32(code.NotOwner), d.Code)
 			require.Equal(t, "EFFECT_NONE", d.Effect)
-			require.Equal(t, home.api, d.HomeAPI)
+			require.Equal(t, home.API, d.HomeAPI)
 			require.Equal(t, "1", d.HomeHost)
 			t.Logf("%s: %s", call.method, r.Message)
 		}
@@ -101,7 +103,7 @@ func TestFaultNotHome(t *testing.T) {
 
 	t.Run("Go client", func(t *testing.T) {
 		address := publish("for the Go client")
-		lost := f.client(client.Options{Addrs: []string{wrong.api}, RefreshEvery: -1})
+		lost := f.Client(client.Options{Addrs: []string{wrong.API}, RefreshEvery: -1})
 		ds, err := lost.Receive(context.Background(), "sent-home", "g", client.ReceiveOptions{})
 		require.NoError(t, err)
 		require.Len(t, ds, 1)
@@ -112,17 +114,17 @@ func TestFaultNotHome(t *testing.T) {
 
 	t.Run("command line", func(t *testing.T) {
 		publish("for the command line")
-		r := cli(t, cliTime, nil, "--addr", wrong.api, "--tenant", f.tenant,
+		r := rig.CLI(t, rig.CLITime, nil, "--addr", wrong.API, "--tenant", f.Tenant,
 			"receive", "sent-home", "--group", "g", "--ack")
-		require.Zero(t, r.exit, r.stderr)
-		require.Equal(t, "for the command line\n", r.stdout)
+		require.Zero(t, r.Exit, r.Stderr)
+		require.Equal(t, "for the command line\n", r.Stdout)
 	})
 
 	t.Run("Go client, a moved group", func(t *testing.T) {
-		follower := f.client(client.Options{Addrs: []string{home.api}, RefreshEvery: -1})
+		follower := f.Client(client.Options{Addrs: []string{home.API}, RefreshEvery: -1})
 		_, err := follower.Receive(context.Background(), "sent-home", "g", client.ReceiveOptions{Wait: client.NoWait})
 		require.NoError(t, err)
-		_, err = c.MoveGroup(context.Background(), "sent-home", "g", wrong.id)
+		_, err = c.MoveGroup(context.Background(), "sent-home", "g", wrong.ID)
 		require.NoError(t, err)
 		address := publish("after the move")
 		ds, err := follower.Receive(context.Background(), "sent-home", "g", client.ReceiveOptions{})
@@ -131,12 +133,12 @@ func TestFaultNotHome(t *testing.T) {
 		require.Equal(t, address, ds[0].Address)
 		_, err = follower.Ack(context.Background(), "sent-home", "g", ds[0].Receipt)
 		require.NoError(t, err)
-		_, err = c.MoveGroup(context.Background(), "sent-home", "g", home.id)
+		_, err = c.MoveGroup(context.Background(), "sent-home", "g", home.ID)
 		require.NoError(t, err)
 	})
 
-	g := f.awaitFinished("sent-home", "g", callTime)
+	g := f.AwaitFinished("sent-home", "g", rig.CallTime)
 	const sent = 3
 	require.EqualValues(t, sent, g.Counters.Acked)
-	f.noteGroups(t, "sent-home", totals{sent: sent, acknowledged: sent, deliveries: sent}, "g")
+	account.NoteGroups(t, f, "sent-home", account.Totals{Sent: sent, Acknowledged: sent, Deliveries: sent}, "g")
 }

@@ -13,6 +13,10 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/tierq/tierq/test/internal/rig"
+	"github.com/tierq/tierq/test/internal/runbook"
+	"github.com/tierq/tierq/test/internal/sqsuser"
 )
 
 // cellWithin bounds each cell of the table. Commands give up by themselves after 10 s or 60 s, so the bound finds
@@ -31,12 +35,12 @@ type telling struct {
 func (s *telling) cell(row *outageRow) (refused bool, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), cellWithin)
 	defer cancel()
-	answer, refused, err := s.ask(ctx, expand(row.line, s.vars))
+	answer, refused, err := s.ask(ctx, runbook.Expand(row.line, s.vars))
 	if err == nil {
 		err = s.judge(row, answer, refused)
 	}
 	if err != nil {
-		return refused, fmt.Errorf("%s: %w\n%s", expand(row.line, s.vars), err, answer)
+		return refused, fmt.Errorf("%s: %w\n%s", runbook.Expand(row.line, s.vars), err, answer)
 	}
 	return refused, nil
 }
@@ -59,7 +63,7 @@ func (s *telling) judge(row *outageRow, answer string, refused bool) error {
 
 // match looks for a pattern, and keeps its named groups as variables.
 func (s *telling) match(pattern, answer string) error {
-	re := regexp.MustCompile(expand(pattern, s.vars))
+	re := regexp.MustCompile(runbook.Expand(pattern, s.vars))
 	found := re.FindStringSubmatch(answer)
 	if found == nil {
 		return fmt.Errorf("the answer lacks %s", re)
@@ -81,14 +85,14 @@ func (s *telling) ask(ctx context.Context, line string) (answer string, refused 
 	case "http":
 		return s.post(ctx, "/v1/queues/"+name, http.Header{}, body)
 	case "sqs":
-		return s.post(ctx, "/", sqsHeader(name), body)
+		return s.post(ctx, "/", sqsuser.Header(name), body)
 	}
 	cmd := exec.CommandContext(ctx, s.program, strings.Fields(rest)...)
 	cmd.Env = append(os.Environ(), "TIERQ_ADDR="+s.vars["TIERQ_ADDR"], "TIERQ_ADMIN="+s.vars["TIERQ_ADMIN"])
 	var stdout, stderr strings.Builder
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	err = cmd.Run()
-	if cmd.ProcessState.ExitCode() == exitRefused {
+	if cmd.ProcessState.ExitCode() == rig.ExitRefused {
 		refused, err = true, nil
 	}
 	return stdout.String() + stderr.String(), refused, errors.Join(ctx.Err(), err)

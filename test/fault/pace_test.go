@@ -15,6 +15,7 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 var paceFlag = flag.Duration("pace", 0, "how long each remover is measured under 20,000 publishes a second")
@@ -62,27 +63,27 @@ func TestRemoversKeepPace(t *testing.T) {
 // measureLetters makes dead letters as fast as consumers can while their target is full, and then lets them go.
 func measureLetters(t *testing.T) {
 	const n = 200_000
-	f := newFleet(t, 2, 1)
-	c, ctx := f.client(client.Options{}), t.Context()
-	f.createQueue(c, "q", nil)
-	f.createQueue(c, "letters", &tierqv1.QueueOptions{MaxMessages: 1})
-	f.createGroup(c, &tierqv1.CreateGroupRequest{
+	f := rig.NewFleet(t, 2, 1)
+	c, ctx := f.Client(client.Options{}), t.Context()
+	f.CreateQueue(c, "q", nil)
+	f.CreateQueue(c, "letters", &tierqv1.QueueOptions{MaxMessages: 1})
+	f.CreateGroup(c, &tierqv1.CreateGroupRequest{
 		Queue: "q", Name: "g", Config: &tierqv1.GroupConfig{DeadLetterQueue: "letters"},
 	})
-	f.fill(c, "q", n)
+	fillQueue(f, c, "q", n)
 	began := time.Now()
-	f.settleByCalls(c, "q", "g", n, 500, func(receipts []string) ([]client.Settled, error) {
+	settleByCalls(f, c, "q", "g", n, 500, func(receipts []string) ([]client.Settled, error) {
 		return c.Reject(ctx, "q", "g", "no", receipts...)
 	})
 	died := time.Since(began)
-	target, err := f.describe("letters")
+	target, err := f.Describe("letters")
 	require.NoError(t, err)
 	target.Options.MaxMessages = 0
 	began = time.Now()
 	_, err = c.ConfigureQueue(ctx, "letters", target.Options)
 	require.NoError(t, err)
-	eventually(t, 2**paceFlag, "all letters are copied", func() error {
-		if left := f.groupStatsOf(f.host(1), "q", "g").Counters.Dead; left > 0 {
+	rig.Eventually(t, 2**paceFlag, "all letters are copied", func() error {
+		if left := f.GroupStatsOf(f.Host(1), "q", "g").Counters.Dead; left > 0 {
 			return fmt.Errorf("%d are left", left)
 		}
 		return nil
@@ -92,10 +93,10 @@ func measureLetters(t *testing.T) {
 }
 
 func (row paceRow) measure(t *testing.T) {
-	f := newFleet(t, 2, 1)
-	c := f.client(client.Options{})
-	f.createQueue(c, "q", row.options)
-	f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: "q", Name: "g"})
+	f := rig.NewFleet(t, 2, 1)
+	c := f.Client(client.Options{})
+	f.CreateQueue(c, "q", row.options)
+	f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: "q", Name: "g"})
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -128,7 +129,7 @@ func (row paceRow) measure(t *testing.T) {
 		t.Logf("%.0f/s; %.1f MiB in the middle third, and %.2f × that in the last; empty %v after the last publish",
 			reached, sums[1]/(1<<20), sums[2]/sums[1], time.Since(ended).Round(100*time.Millisecond))
 	}()
-	eventually(t, 2**paceFlag, "everything is given back", func() error {
+	rig.Eventually(t, 2**paceFlag, "everything is given back", func() error {
 		if left := tenant().ChargedBytes; left > 1<<10 {
 			return fmt.Errorf("%d bytes are charged", left)
 		}

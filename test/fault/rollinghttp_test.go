@@ -23,6 +23,7 @@ import (
 	"github.com/tierq/tierq/host/freeport"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 var restartsFlag = flag.Int("restarts", 0,
@@ -36,38 +37,38 @@ const (
 // TestFaultRollingHTTP restarts every host under plain HTTP publishes that nobody repeats. No publish is refused, and
 // each message is stored once. It needs a quiet machine: a commit that takes half a second makes a partition read-only.
 func TestFaultRollingHTTP(t *testing.T) {
-	needsProcesses(t)
+	rig.NeedsProcesses(t)
 	if *restartsFlag == 0 {
 		t.Skip("runs with -restarts=N")
 	}
-	direct := func(f *fleet, o *tierqv1.QueueOptions) {
-		rollUnderPlainLoad(f, o, &http.Transport{MaxIdleConnsPerHost: plainRate}, func(stops *host) string {
-			return f.other(stops).api
+	direct := func(f *rig.Fleet, o *tierqv1.QueueOptions) {
+		rollUnderPlainLoad(f, o, &http.Transport{MaxIdleConnsPerHost: plainRate}, func(stops *rig.Host) string {
+			return f.Other(stops).API
 		})
 	}
-	t.Run("at a host that stays", func(t *testing.T) { direct(newFleet(t, 2, 1), nil) })
-	t.Run("at a host that lacks some replicas", func(t *testing.T) { direct(newFleet(t, 4, 0), nil) })
+	t.Run("at a host that stays", func(t *testing.T) { direct(rig.NewFleet(t, 2, 1), nil) })
+	t.Run("at a host that lacks some replicas", func(t *testing.T) { direct(rig.NewFleet(t, 4, 0), nil) })
 	t.Run("a strict queue only refuses", func(t *testing.T) {
-		direct(newFleet(t, 2, 1), &tierqv1.QueueOptions{Durability: tierqv1.Durability_DURABILITY_STRICT})
+		direct(rig.NewFleet(t, 2, 1), &tierqv1.QueueOptions{Durability: tierqv1.Durability_DURABILITY_STRICT})
 	})
 	t.Run("behind HAProxy", func(t *testing.T) {
-		f := startConfigured(t, 2, "stop: {pause: 5s}\n")
+		f := rig.StartConfigured(t, 2, "stop: {pause: 5s}\n")
 		transport := &http.Transport{Protocols: new(http.Protocols)}
 		transport.Protocols.SetUnencryptedHTTP2(true)
 		addr := startBalancer(f, transport)
-		rollUnderPlainLoad(f, nil, transport, func(*host) string { return addr })
+		rollUnderPlainLoad(f, nil, transport, func(*rig.Host) string { return addr })
 	})
 }
 
 // startBalancer runs the manual's HAProxy in front of a fleet, and returns its address.
-func startBalancer(f *fleet, transport http.RoundTripper) string {
-	t, addr := f.t, freeport.For(f.t)
+func startBalancer(f *rig.Fleet, transport http.RoundTripper) string {
+	t, addr := f.T, freeport.For(f.T)
 	cmd := exec.CommandContext(t.Context(), "haproxy", "-db", "-f", "../../docs/examples/haproxy.cfg")
-	cmd.Env = append(os.Environ(), "TIERQ_BALANCER="+addr, "TIERQ_HOST_1="+f.hosts[0].api, "TIERQ_HOST_2="+f.hosts[1].api)
+	cmd.Env = append(os.Environ(), "TIERQ_BALANCER="+addr, "TIERQ_HOST_1="+f.Hosts[0].API, "TIERQ_HOST_2="+f.Hosts[1].API)
 	cmd.Stderr, cmd.SysProcAttr = t.Output(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() }) // The test's context has killed it.
-	eventually(t, readyWithin, "the balancer serves", func() error {
+	rig.Eventually(t, rig.ReadyWithin, "the balancer serves", func() error {
 		return post(transport, "http://"+addr+"/health", "")
 	})
 	return addr
@@ -75,7 +76,7 @@ func startBalancer(f *fleet, transport http.RoundTripper) string {
 
 // post makes one request, and returns an error unless the answer is 200.
 func post(transport http.RoundTripper, url, body string) error {
-	c := http.Client{Transport: transport, Timeout: stopWithin}
+	c := http.Client{Transport: transport, Timeout: rig.StopWithin}
 	// A body that cannot be read again keeps the transport from repeating the request.
 	res, err := c.Post(url, "text/plain", io.NopCloser(strings.NewReader(body)))
 	if err != nil {
@@ -90,25 +91,26 @@ func post(transport http.RoundTripper, url, body string) error {
 }
 
 // rollUnderPlainLoad restarts each host as soon as the one before is ready. target names where publishes go meanwhile.
-func rollUnderPlainLoad(f *fleet, o *tierqv1.QueueOptions, transport *http.Transport, target func(stops *host) string) {
-	t, c := f.t, f.client(client.Options{})
+func rollUnderPlainLoad(f *rig.Fleet, o *tierqv1.QueueOptions, transport *http.Transport,
+	target func(stops *rig.Host) string) {
+	t, c := f.T, f.Client(client.Options{})
 	defer transport.CloseIdleConnections()
 	_, err := c.CreateQueue(t.Context(), &tierqv1.CreateQueueRequest{Name: "q", Partitions: plainPartitions, Options: o})
 	require.NoError(t, err)
-	f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: "q", Name: "unread"})
+	f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: "q", Name: "unread"})
 	load := &plainLoad{transport: transport, failures: map[int64]error{}}
-	load.aim(target(f.hosts[0]))
+	load.aim(target(f.Hosts[0]))
 	end := load.start()
 	defer end()
 	for range *restartsFlag {
-		for _, h := range f.hosts {
+		for _, h := range f.Hosts {
 			load.aim(target(h))
 			load.await(t, plainRate/4)
 			began := time.Now()
-			h.stop()
-			t.Logf("host %d (%s) stopped within %v", h.id, h.role, time.Since(began).Round(time.Millisecond))
+			h.Stop()
+			t.Logf("host %d (%s) stopped within %v", h.ID, h.Role, time.Since(began).Round(time.Millisecond))
 			load.await(t, plainRate)
-			h.restart()
+			h.Restart()
 		}
 		load.await(t, 8*plainRate) // long enough for the leaders to spread again
 	}
@@ -195,9 +197,9 @@ func (l *plainLoad) publish(number int64) {
 // await waits for the end of n more publishes.
 func (l *plainLoad) await(t *testing.T, n int64) {
 	want := l.ended.Load() + n
-	eventually(t, readyWithin, "publishes go on", func() error {
+	rig.Eventually(t, rig.ReadyWithin, "publishes go on", func() error {
 		if l.ended.Load() < want {
-			return errNotYet
+			return rig.ErrNotYet
 		}
 		return nil
 	})

@@ -20,13 +20,14 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 var scaleFlag = flag.Int("scale", 0, "messages of backlog in TestScale…, which do not run without it; 10000000 is the full size")
 
 func needsScale(t *testing.T) {
 	t.Helper()
-	needsProcesses(t)
+	rig.NeedsProcesses(t)
 	if *scaleFlag <= 0 {
 		t.Skip("needs minutes and a quiet machine: ask for it with -scale=10000000")
 	}
@@ -36,31 +37,31 @@ func needsScale(t *testing.T) {
 // hundredth, a tenth and all of it. Then it acks a tenth of it above one message that stays leased.
 func TestScaleBacklog(t *testing.T) {
 	needsScale(t)
-	f := newFleet(t, 2, 1)
-	c := f.client(client.Options{PublishTimeout: time.Minute})
-	f.createQueue(c, "big", &tierqv1.QueueOptions{MaxBytes: 64 << 30})
-	f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: "big", Name: "workers"})
+	f := rig.NewFleet(t, 2, 1)
+	c := f.Client(client.Options{PublishTimeout: time.Minute})
+	f.CreateQueue(c, "big", &tierqv1.QueueOptions{MaxBytes: 64 << 30})
+	f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: "big", Name: "workers"})
 	t.Logf("%10s %12s %10s %10s %14s %14s %10s %10s", "MESSAGES", "PUBLISH/S", "P50", "P99", "HOST 1 RSS", "HOST 2 RSS", "DATA", "RESTART")
 	sent := 0
 	for _, part := range []int{*scaleFlag / 100, *scaleFlag / 10, *scaleFlag} {
 		began := time.Now()
-		f.fill(c, "big", part-sent)
+		fillQueue(f, c, "big", part-sent)
 		rate := float64(part-sent) / time.Since(began).Seconds()
 		sent = part
-		for _, h := range f.full() {
-			f.awaitCaughtUp(h, "big") // a digest of ten million messages takes longer than a test waits
+		for _, h := range f.Full() {
+			f.AwaitCaughtUp(h, "big") // a digest of ten million messages takes longer than a test waits
 		}
-		p50, p99 := f.timeReceives("big", "workers", 2000)
-		one, two := f.host(1).rss(), f.host(2).rss()
-		t.Logf("%10d %12.0f %10v %10v %14s %14s %10s %10v", sent, rate, p50, p99, one, two, mib(dirBytes(f.dir)), f.restartAll("big", "workers"))
+		p50, p99 := timeReceives(f, "big", "workers", 2000)
+		one, two := rssOf(f.Host(1)), rssOf(f.Host(2))
+		t.Logf("%10d %12.0f %10v %10v %14s %14s %10s %10v", sent, rate, p50, p99, one, two, mib(dirBytes(f.Dir)), restartAll(f, "big", "workers"))
 	}
-	f.ackAboveStuck(t, *scaleFlag/10)
-	t.Logf("host 1 %s, host 2 %s", f.host(1).rss(), f.host(2).rss())
+	ackAboveStuck(f, t, *scaleFlag/10)
+	t.Logf("host 1 %s, host 2 %s", rssOf(f.Host(1)), rssOf(f.Host(2)))
 }
 
-// fill publishes n messages of 100 bytes and waits for every answer.
-func (f *fleet) fill(c *client.Client, queue string, n int) {
-	f.t.Helper()
+// fillQueue publishes n messages of 100 bytes and waits for every answer.
+func fillQueue(f *rig.Fleet, c *client.Client, queue string, n int) {
+	f.T.Helper()
 	body := []byte(strings.Repeat("x", 100))
 	var failed atomic.Int64
 	var answers sync.WaitGroup
@@ -76,64 +77,64 @@ func (f *fleet) fill(c *client.Client, queue string, n int) {
 		})
 	}
 	answers.Wait()
-	require.Zero(f.t, failed.Load())
+	require.Zero(f.T, failed.Load())
 }
 
 // timeReceives receives single messages at the home and gives each back before the next.
-func (f *fleet) timeReceives(queue, group string, n int) (p50, p99 time.Duration) {
-	f.t.Helper()
-	home := f.homeHost(queue, group)
+func timeReceives(f *rig.Fleet, queue, group string, n int) (p50, p99 time.Duration) {
+	f.T.Helper()
+	home := f.HomeHost(queue, group)
 	var m *tierqv1.Message
-	eventually(f.t, readyWithin, "the home serves", func() (err error) {
-		m, err = home.receive(queue, group, 0)
+	rig.Eventually(f.T, rig.ReadyWithin, "the home serves", func() (err error) {
+		m, err = home.Receive(queue, group, 0)
 		return err
 	})
 	took := make([]time.Duration, 0, n)
 	for range n {
-		_, err := home.settle("release", queue, group, m.Receipt)
-		require.NoError(f.t, err)
+		_, err := home.Settle("release", queue, group, m.Receipt)
+		require.NoError(f.T, err)
 		began := time.Now()
-		m, err = home.receive(queue, group, 0)
-		require.NoError(f.t, err)
+		m, err = home.Receive(queue, group, 0)
+		require.NoError(f.T, err)
 		took = append(took, time.Since(began))
 	}
-	_, err := home.settle("release", queue, group, m.Receipt)
-	require.NoError(f.t, err)
+	_, err := home.Settle("release", queue, group, m.Receipt)
+	require.NoError(f.T, err)
 	slices.Sort(took)
 	return took[n/2].Round(time.Microsecond), took[n*99/100].Round(time.Microsecond)
 }
 
 // restartAll kills every host and returns how long it takes from their start to a message received.
-func (f *fleet) restartAll(queue, group string) time.Duration {
-	f.t.Helper()
-	for _, h := range f.hosts {
-		h.kill()
+func restartAll(f *rig.Fleet, queue, group string) time.Duration {
+	f.T.Helper()
+	for _, h := range f.Hosts {
+		h.Kill()
 	}
 	began := time.Now()
-	for _, h := range f.hosts {
-		h.start()
+	for _, h := range f.Hosts {
+		h.Start()
 	}
 	var m *tierqv1.Message
-	var home *host
-	eventually(f.t, readyWithin, "a message is received after the restart", func() (err error) {
-		for _, home = range f.full() {
-			if m, err = home.receive(queue, group, 0); err == nil {
+	var home *rig.Host
+	rig.Eventually(f.T, rig.ReadyWithin, "a message is received after the restart", func() (err error) {
+		for _, home = range f.Full() {
+			if m, err = home.Receive(queue, group, 0); err == nil {
 				return nil
 			}
 		}
 		return err
 	})
 	took := time.Since(began)
-	_, err := home.settle("release", queue, group, m.Receipt)
-	require.NoError(f.t, err)
+	_, err := home.Settle("release", queue, group, m.Receipt)
+	require.NoError(f.T, err)
 	return took.Round(time.Millisecond)
 }
 
 // ackAboveStuck holds one message and acks n others.
-func (f *fleet) ackAboveStuck(t *testing.T, n int) {
+func ackAboveStuck(f *rig.Fleet, t *testing.T, n int) {
 	t.Helper()
-	home := f.homeHost("big", "workers")
-	stuck, err := home.receive("big", "workers", 12*time.Hour)
+	home := f.HomeHost("big", "workers")
+	stuck, err := home.Receive("big", "workers", 12*time.Hour)
 	require.NoError(t, err)
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
@@ -141,7 +142,7 @@ func (f *fleet) ackAboveStuck(t *testing.T, n int) {
 	var consumers sync.WaitGroup
 	began := time.Now()
 	for i := range 2 {
-		c := f.client(client.Options{})
+		c := f.Client(client.Options{})
 		consumers.Go(func() {
 			_ = c.Consume(ctx, "big", "workers", func(context.Context, *client.Delivery) error { return nil }, client.ConsumeOptions{
 				Concurrency: 8, MaxInFlight: 1024, Consumer: fmt.Sprint("scale-", i+1),
@@ -156,44 +157,33 @@ func (f *fleet) ackAboveStuck(t *testing.T, n int) {
 	consumers.Wait()
 	took := time.Since(began)
 	require.GreaterOrEqual(t, acked.Load(), int64(n))
-	g := f.groupStatsOf(home, "big", "workers")
+	g := f.GroupStatsOf(home, "big", "workers")
 	require.Less(t, g.Floor, stuck.Address)
 	t.Logf("%d messages acked above a stuck one: %.0f/s; group %+v", acked.Load(), float64(acked.Load())/took.Seconds(), g)
-	_, err = home.settle("ack", "big", "workers", stuck.Receipt)
+	_, err = home.Settle("ack", "big", "workers", stuck.Receipt)
 	require.NoError(t, err)
-}
-
-func (f *fleet) groupStatsOf(h *host, queue, group string) groupStats {
-	f.t.Helper()
-	for _, g := range mustStats(f.t, h, queue).Partitions[0].Groups {
-		if g.Name == group {
-			return g
-		}
-	}
-	f.t.Fatalf("host %d knows no group %s", h.id, group)
-	return groupStats{}
 }
 
 // TestScaleGroups gives a queue a thousand groups, each of which receives and acks everything.
 func TestScaleGroups(t *testing.T) {
 	needsScale(t)
 	const groups, messages = 1000, 100
-	f := newFleet(t, 2, 1)
-	c := f.client(client.Options{})
-	f.createQueue(c, "wide", nil)
+	f := rig.NewFleet(t, 2, 1)
+	c := f.Client(client.Options{})
+	f.CreateQueue(c, "wide", nil)
 	began := time.Now()
 	for i := range groups {
-		f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: "wide", Name: fmt.Sprintf("g%04d", i)})
+		f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: "wide", Name: fmt.Sprintf("g%04d", i)})
 	}
 	t.Logf("%d groups created in %v", groups, time.Since(began).Round(time.Millisecond))
-	f.fill(c, "wide", messages)
+	fillQueue(f, c, "wide", messages)
 	began = time.Now()
 	work := make(chan int)
 	var workers sync.WaitGroup
 	for range 16 {
 		workers.Go(func() {
 			for i := range work {
-				f.drain(c, "wide", fmt.Sprintf("g%04d", i), messages)
+				drainQueue(f, c, "wide", fmt.Sprintf("g%04d", i), messages)
 			}
 		})
 	}
@@ -203,18 +193,18 @@ func TestScaleGroups(t *testing.T) {
 	close(work)
 	workers.Wait()
 	took := time.Since(began)
-	t.Logf("%d deliveries acked in %v, %.0f/s; host 1 %s, host 2 %s", groups*messages, took.Round(time.Millisecond), groups*messages/took.Seconds(), f.host(1).rss(), f.host(2).rss())
-	f.awaitConverged("wide")
-	for _, g := range mustStats(t, f.host(1), "wide").Partitions[0].Groups {
+	t.Logf("%d deliveries acked in %v, %.0f/s; host 1 %s, host 2 %s", groups*messages, took.Round(time.Millisecond), groups*messages/took.Seconds(), rssOf(f.Host(1)), rssOf(f.Host(2)))
+	f.AwaitConverged("wide")
+	for _, g := range rig.MustStats(t, f.Host(1), "wide").Partitions[0].Groups {
 		if g.Name != "$default" {
 			require.EqualValues(t, messages, g.Counters.Acked, g.Name)
-			require.NoError(t, g.balanced())
+			require.NoError(t, g.Balanced())
 		}
 	}
 }
 
-// drain receives and acks n messages of a group.
-func (f *fleet) drain(c *client.Client, queue, group string, n int) {
+// drainQueue receives and acks n messages of a group.
+func drainQueue(f *rig.Fleet, c *client.Client, queue, group string, n int) {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	var acked atomic.Int64
@@ -226,7 +216,7 @@ func (f *fleet) drain(c *client.Client, queue, group string, n int) {
 		},
 	})
 	if err != nil {
-		f.t.Errorf("group %s: %v", group, err)
+		f.T.Errorf("group %s: %v", group, err)
 	}
 }
 
@@ -234,11 +224,11 @@ func (f *fleet) drain(c *client.Client, queue, group string, n int) {
 func TestScaleConsumers(t *testing.T) {
 	needsScale(t)
 	const consumers, messages = 1000, 50_000
-	f := newFleet(t, 2, 1)
-	c := f.client(client.Options{})
-	f.createQueue(c, "busy", nil)
-	f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: "busy", Name: "workers"})
-	home := f.homeHost("busy", "workers")
+	f := rig.NewFleet(t, 2, 1)
+	c := f.Client(client.Options{})
+	f.CreateQueue(c, "busy", nil)
+	f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: "busy", Name: "workers"})
+	home := f.HomeHost("busy", "workers")
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	var mu sync.Mutex
@@ -249,7 +239,7 @@ func TestScaleConsumers(t *testing.T) {
 		running.Go(func() {
 			for ctx.Err() == nil {
 				wait := uint32(20_000)
-				res, err := home.raw().group.Receive(ctx, connect.NewRequest(&tierqv1.ReceiveRequest{
+				res, err := home.Stubs().Group.Receive(ctx, connect.NewRequest(&tierqv1.ReceiveRequest{
 					Queue: "busy", Group: "workers", MaxMessages: 10, WaitMs: &wait, Consumer: fmt.Sprint("c", i),
 				}))
 				if err != nil {
@@ -265,7 +255,7 @@ func TestScaleConsumers(t *testing.T) {
 				if len(receipts) == 0 {
 					continue
 				}
-				settled, err := home.raw().group.Ack(ctx, connect.NewRequest(&tierqv1.AckRequest{Queue: "busy", Group: "workers", Receipts: receipts}))
+				settled, err := home.Stubs().Group.Ack(ctx, connect.NewRequest(&tierqv1.AckRequest{Queue: "busy", Group: "workers", Receipts: receipts}))
 				if err != nil {
 					t.Errorf("ack: %v", err)
 					return
@@ -282,7 +272,7 @@ func TestScaleConsumers(t *testing.T) {
 		})
 	}
 	began := time.Now()
-	f.fill(c, "busy", messages)
+	fillQueue(f, c, "busy", messages)
 	published := time.Since(began)
 	running.Wait()
 	took := time.Since(began)
@@ -290,12 +280,12 @@ func TestScaleConsumers(t *testing.T) {
 	for a, n := range seen {
 		require.Equal(t, 1, n, "address %d", a)
 	}
-	t.Logf("%d messages published in %v and acked by %d consumers after %v; home %s", messages, published.Round(time.Millisecond), consumers, took.Round(time.Millisecond), home.rss())
+	t.Logf("%d messages published in %v and acked by %d consumers after %v; home %s", messages, published.Round(time.Millisecond), consumers, took.Round(time.Millisecond), rssOf(home))
 }
 
-// rss is the resident memory of h's process.
-func (h *host) rss() string {
-	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", h.pid()))
+// rssOf is the resident memory of h's process.
+func rssOf(h *rig.Host) string {
+	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", h.PID()))
 	if err != nil {
 		return err.Error()
 	}

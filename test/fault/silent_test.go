@@ -22,6 +22,7 @@ import (
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 var silentFlag = flag.Int("silent", 0, "queues in TestFaultLooks, which does not run without")
@@ -35,11 +36,11 @@ const (
 
 // newLookedAtFleet has two full hosts, a witness, and queues q0, q1, … with a group g. The group of q0 has its home on
 // host 2, and q1 has four partitions.
-func newLookedAtFleet(t *testing.T, queues int) *fleet {
-	needsProcesses(t)
-	f := newFleet(t, 2, 1)
-	c := f.client(client.Options{})
-	ctx, cancel := context.WithTimeout(t.Context(), 5*readyWithin)
+func newLookedAtFleet(t *testing.T, queues int) *rig.Fleet {
+	rig.NeedsProcesses(t)
+	f := rig.NewFleet(t, 2, 1)
+	c := f.Client(client.Options{})
+	ctx, cancel := context.WithTimeout(t.Context(), 5*rig.ReadyWithin)
 	defer cancel()
 	var creating errgroup.Group
 	creating.SetLimit(8)
@@ -64,39 +65,40 @@ func newLookedAtFleet(t *testing.T, queues int) *fleet {
 		})
 	}
 	require.NoError(t, creating.Wait())
-	first := f.client(client.Options{Addrs: []string{f.host(1).api}})
-	eventually(t, readyWithin, "host 1 no longer takes all hosts for alive, as it does at its start", func() error {
+	first := f.Client(client.Options{Addrs: []string{f.Host(1).API}})
+	const what = "host 1 no longer takes all hosts for alive, as it does at its start"
+	rig.Eventually(t, rig.ReadyWithin, what, func() error {
 		st, err := first.FleetStatus(ctx)
 		if err == nil && st.UptimeMs < 3000 {
-			return errNotYet
+			return rig.ErrNotYet
 		}
 		return err
 	})
 	return f
 }
 
-// look runs a command with the address of host 2 first.
-func (f *fleet) look(line string) run {
-	f.t.Helper()
-	return f.lookAt(f.host(2).api+","+f.host(1).api, line)
+// takeLook runs a command with the address of host 2 first.
+func takeLook(f *rig.Fleet, line string) rig.Outcome {
+	f.T.Helper()
+	return lookAt(f, f.Host(2).API+","+f.Host(1).API, line)
 }
 
-func (f *fleet) lookAt(addrs, line string) run {
-	f.t.Helper()
+func lookAt(f *rig.Fleet, addrs, line string) rig.Outcome {
+	f.T.Helper()
 	began := time.Now()
-	r := cli(f.t, 2*time.Minute, nil, append(strings.Fields(line), "--addr", addrs)...)
+	r := rig.CLI(f.T, 2*time.Minute, nil, append(strings.Fields(line), "--addr", addrs)...)
 	took := time.Since(began)
-	f.t.Logf("%6.2f s, exit %d: tierq %s: %.300s", took.Seconds(), r.exit, line, r.stderr)
-	assert.Less(f.t, took, lookWithin, line)
+	f.T.Logf("%6.2f s, exit %d: tierq %s: %.300s", took.Seconds(), r.Exit, line, r.Stderr)
+	assert.Less(f.T, took, lookWithin, line)
 	return r
 }
 
 // awaitLook repeats a command until it prints a pattern, or no longer does.
-func (f *fleet) awaitLook(line, pattern string, printed bool) {
-	f.t.Helper()
-	eventually(f.t, readyWithin, fmt.Sprintf("tierq %s prints %q: %v", line, pattern, printed), func() error {
-		r := cli(f.t, 2*time.Minute, nil, append(strings.Fields(line), "--addr", f.host(1).api)...)
-		if out := r.stdout + r.stderr; regexp.MustCompile(pattern).MatchString(out) != printed {
+func awaitLook(f *rig.Fleet, line, pattern string, printed bool) {
+	f.T.Helper()
+	rig.Eventually(f.T, rig.ReadyWithin, fmt.Sprintf("tierq %s prints %q: %v", line, pattern, printed), func() error {
+		r := rig.CLI(f.T, 2*time.Minute, nil, append(strings.Fields(line), "--addr", f.Host(1).API)...)
+		if out := r.Stdout + r.Stderr; regexp.MustCompile(pattern).MatchString(out) != printed {
 			return fmt.Errorf("it prints %.2000s", out)
 		}
 		return nil
@@ -104,23 +106,23 @@ func (f *fleet) awaitLook(line, pattern string, printed bool) {
 }
 
 // listenElsewhere restarts a host with one port at an address that the others do not know, or with none.
-func (f *fleet) listenElsewhere(h *host, port string) {
-	config := f.yaml(h)
+func listenElsewhere(f *rig.Fleet, h *rig.Host, port string) {
+	config := f.YAML(h)
 	if port != "" {
-		config += fmt.Sprintf("listen: {%s: %s}\n", port, freeport.For(f.t))
+		config += fmt.Sprintf("listen: {%s: %s}\n", port, freeport.For(f.T))
 	}
-	h.kill()
-	require.NoError(f.t, os.WriteFile(h.config, []byte(config), 0o600))
-	h.start()
+	h.Kill()
+	require.NoError(f.T, os.WriteFile(h.Config, []byte(config), 0o600))
+	h.Start()
 }
 
 func TestFaultDoctorNamesAFrozenHost(t *testing.T) {
 	t.Parallel()
 	f := newLookedAtFleet(t, 8)
-	f.host(2).pause()
-	r := cli(t, 2*time.Minute, nil, "doctor", "--addr", f.host(2).api+","+f.host(1).api)
-	require.Regexp(t, `hosts +warn +host 2 +full host silent`, r.stdout, r.stderr)
-	require.Regexp(t, `next-loss +warn +q7/0`, r.stdout, "the queues are examined too")
+	f.Host(2).Pause()
+	r := rig.CLI(t, 2*time.Minute, nil, "doctor", "--addr", f.Host(2).API+","+f.Host(1).API)
+	require.Regexp(t, `hosts +warn +host 2 +full host silent`, r.Stdout, r.Stderr)
+	require.Regexp(t, `next-loss +warn +q7/0`, r.Stdout, "the queues are examined too")
 }
 
 var looks = []string{
@@ -137,23 +139,23 @@ func TestFaultLooks(t *testing.T) {
 		t.Skip("needs -silent")
 	}
 	f := newLookedAtFleet(t, max(2, *silentFlag))
-	two, witness := f.host(2), f.host(3)
+	two, witness := f.Host(2), f.Host(3)
 	doctor := func(patterns ...string) {
 		t.Helper()
-		r := f.look("doctor --admin " + two.admin + "," + f.host(1).admin)
+		r := takeLook(f, "doctor --admin "+two.Admin+","+f.Host(1).Admin)
 		for _, pattern := range patterns {
-			assert.Regexp(t, pattern, r.stdout)
+			assert.Regexp(t, pattern, r.Stdout)
 		}
 	}
 	all := func() {
 		t.Helper()
 		for _, line := range looks {
-			r := f.look(line)
-			assert.Zero(t, r.exit, "tierq %s: %s", line, r.stderr)
+			r := takeLook(f, line)
+			assert.Zero(t, r.Exit, "tierq %s: %s", line, r.Stderr)
 		}
-		f.look("shard check q0") // These two fail if a replica is missing.
-		f.look("shard verify q0")
-		c := tierqv1connect.NewMonitorServiceClient(http.DefaultClient, "http://"+f.host(1).api)
+		takeLook(f, "shard check q0") // These two fail if a replica is missing.
+		takeLook(f, "shard verify q0")
+		c := tierqv1connect.NewMonitorServiceClient(http.DefaultClient, "http://"+f.Host(1).API)
 		ctx, cancel := context.WithTimeout(t.Context(), lookWithin)
 		defer cancel()
 		overview, err := c.Overview(ctx, connect.NewRequest(&tierqv1.OverviewRequest{}))
@@ -162,67 +164,67 @@ func TestFaultLooks(t *testing.T) {
 	}
 	whole := func() {
 		t.Helper()
-		f.awaitLook("doctor", `(?m)^\S+ +(warn|fail) |tierq: `, false)
+		awaitLook(f, "doctor", `(?m)^\S+ +(warn|fail) |tierq: `, false)
 	}
 
 	t.Log("host 2 is frozen")
-	two.pause()
+	two.Pause()
 	frozen := time.Now()
 	doctor(`hosts +warn +host 2 +full host silent`)
 	assert.Less(t, time.Since(frozen), namedWithin)
-	f.awaitLook("doctor", `leader +fail|home-alive +warn`, false)
+	awaitLook(f, "doctor", `leader +fail|home-alive +warn`, false)
 	doctor(`hosts +warn +host 2 `)
 	all()
-	assert.Contains(t, f.look("events --host 2").stderr, "host 2 is silent")
+	assert.Contains(t, takeLook(f, "events --host 2").Stderr, "host 2 is silent")
 
 	t.Log("the witness is frozen too")
-	witness.pause()
-	f.awaitLook("status", `3 +witness +no`, true)
+	witness.Pause()
+	awaitLook(f, "status", `3 +witness +no`, true)
 	doctor(`leader +fail +q0/0 +no leader: bring back a majority of its hosts \(silent: hosts 2, 3\)`)
-	described := f.look("queue describe q0")
-	assert.Contains(t, described.stderr, "partition 0 has no leader, so its counts may be old")
-	assert.NotRegexp(t, `full +yes`, described.stdout)
+	described := takeLook(f, "queue describe q0")
+	assert.Contains(t, described.Stderr, "partition 0 has no leader, so its counts may be old")
+	assert.NotRegexp(t, `full +yes`, described.Stdout)
 	for _, line := range []string{"status", "events", "queue usage", "shard digest q1"} {
-		assert.Zero(t, f.look(line).exit, line)
+		assert.Zero(t, takeLook(f, line).Exit, line)
 	}
 	for _, line := range []string{"host list", "queue list", "tenant list", "token list"} {
-		r := f.look(line)
-		assert.Zero(t, r.exit, line)
-		assert.Contains(t, r.stderr, "its list may be old", line)
+		r := takeLook(f, line)
+		assert.Zero(t, r.Exit, line)
+		assert.Contains(t, r.Stderr, "its list may be old", line)
 	}
 	for _, line := range []string{"replicate", "group list q0"} {
-		assert.Contains(t, f.look(line+" --timeout 3s").stderr, "(silent: hosts 2, 3)", line)
+		assert.Contains(t, takeLook(f, line+" --timeout 3s").Stderr, "(silent: hosts 2, 3)", line)
 	}
-	two.resume()
-	witness.resume()
+	two.Resume()
+	witness.Resume()
 	whole()
 
 	t.Log("the peer port of host 2 is cut")
-	f.listenElsewhere(two, "peer")
-	f.awaitLook("status", `host 2: calls of hosts 1, 3 do not arrive at its peer port`, true)
+	listenElsewhere(f, two, "peer")
+	awaitLook(f, "status", `host 2: calls of hosts 1, 3 do not arrive at its peer port`, true)
 	doctor(`ports +warn +host 2 .*listen.peer`)
 	all()
 	for _, line := range append(looks, "doctor") {
-		f.lookAt(f.host(1).api, line)
+		lookAt(f, f.Host(1).API, line)
 	}
 
 	t.Log("the Raft port of host 2 is cut")
-	f.listenElsewhere(two, "raft")
-	f.awaitLook("status", `host 2: full host has no vote`, true)
-	f.awaitLook("doctor", `leader +fail`, false)
+	listenElsewhere(f, two, "raft")
+	awaitLook(f, "status", `host 2: full host has no vote`, true)
+	awaitLook(f, "doctor", `leader +fail`, false)
 	doctor(`ports +warn +host 2 +full host has no vote.*listen.raft`, `copies +warn +q0/0 +only 1 disk`)
 	all()
-	f.listenElsewhere(two, "")
+	listenElsewhere(f, two, "")
 	whole()
 
 	t.Log("the Raft port of the witness is cut")
-	f.listenElsewhere(witness, "raft")
-	f.awaitLook("status", `host 3: witness host has no vote`, true)
+	listenElsewhere(f, witness, "raft")
+	awaitLook(f, "status", `host 3: witness host has no vote`, true)
 	doctor(`ports +warn +host 3 +witness host has no vote.*listen.raft`, `next-loss +warn +q0/0 +if host 1 stops`)
 	all()
-	page, err := f.host(1).get("/metrics")
+	page, err := f.Host(1).Get("/metrics")
 	require.NoError(t, err)
 	assert.Contains(t, string(page), `tierq_host_reachable{host="3",port="raft",role="witness"} 0`)
-	f.listenElsewhere(witness, "")
+	listenElsewhere(f, witness, "")
 	whole()
 }

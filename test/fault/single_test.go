@@ -9,120 +9,114 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/account"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // TestFaultSingleServerGrows begins with one server and a backlog, lets the other hosts join, and replicates under
 // load. The first server is then killed for good, and the others have all that was ever acknowledged.
 func TestFaultSingleServerGrows(t *testing.T) {
-	needsProcesses(t)
+	rig.NeedsProcesses(t)
 	t.Parallel()
 	t.Run("a full host and a witness join with tokens", func(t *testing.T) {
-		singleServerGrows(t, "witness", (*fleet).joinWithTokens)
+		singleServerGrows(t, "witness", joinWithTokens)
 	})
-	t.Run("two full hosts join by the list", func(t *testing.T) { singleServerGrows(t, "full", (*fleet).joinByList) })
+	t.Run("two full hosts join by the list", func(t *testing.T) { singleServerGrows(t, "full", joinByList) })
 }
 
-func singleServerGrows(t *testing.T, third string, join func(*fleet)) {
+func singleServerGrows(t *testing.T, third string, join func(*rig.Fleet)) {
 	t.Parallel()
-	f := layFleet(t, 1, 0)
-	first := f.hosts[0]
-	first.flags = []string{"--single", "--data", first.dir, "--api", first.api, "--admin", first.admin}
-	first.restart()
-	c := f.client(client.Options{})
+	f := rig.LayFleet(t, 1, 0)
+	first := f.Hosts[0]
+	first.Flags = []string{"--single", "--data", first.Dir, "--api", first.API, "--admin", first.Admin}
+	first.Restart()
+	c := f.Client(client.Options{})
 	for _, name := range []string{"backlog", "live"} {
-		f.createQueue(c, name, nil)
-		f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: name, Name: "workers"})
+		f.CreateQueue(c, name, nil)
+		f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: name, Name: "workers"})
 	}
 	backlog := fillBacklog(t, c, "backlog")
-	require.Contains(t, f.command(first, "doctor"), "data_copies=1")
-	require.Contains(t, f.command(first, "send", "live", "x", "--json"), `"data_copies":1`)
-	f.command(first, "receive", "live", "--group", "workers", "--ack")
+	require.Contains(t, f.Command(first, "doctor"), "data_copies=1")
+	require.Contains(t, f.Command(first, "send", "live", "x", "--json"), `"data_copies":1`)
+	f.Command(first, "receive", "live", "--group", "workers", "--ack")
 
-	f.layHost("full")
-	f.layHost(third)
-	live := newAccount()
-	stopConsumers := consume(f, live, "live", "workers", 2, ackAll)
-	stopPublisher := publishAt(t, f.client(client.Options{PublishTimeout: 2 * readyWithin}), live, "live", 500)
-	awaitAcks(t, live, 200)
-	first.kill()
-	first.restart()
-	awaitAcks(t, live, 200)
+	f.LayHost("full")
+	f.LayHost(third)
+	live := account.New()
+	stopConsumers := account.Consume(f, live, "live", "workers", 2, ackAll)
+	stopPublisher := account.PublishAt(t, f.Client(client.Options{PublishTimeout: 2 * rig.ReadyWithin}), live, "live",
+		500)
+	account.AwaitAcks(t, live, 200)
+	first.Kill()
+	first.Restart()
+	account.AwaitAcks(t, live, 200)
 
 	join(f)
-	require.Contains(t, f.command(first, "doctor"), "run `tierq replicate`")
-	require.Contains(t, f.command(first, "replicate"), "backlog")
-	awaitAcks(t, live, 200)
-	f.awaitTwoCopies("live")
+	require.Contains(t, f.Command(first, "doctor"), "run `tierq replicate`")
+	require.Contains(t, f.Command(first, "replicate"), "backlog")
+	account.AwaitAcks(t, live, 200)
+	f.AwaitTwoCopies("live")
 
-	first.kill()
-	first.gone = true
-	require.NoError(t, os.RemoveAll(first.dir))
-	awaitProgress(t, live, 200)
+	first.Kill()
+	first.Gone = true
+	require.NoError(t, os.RemoveAll(first.Dir))
+	account.AwaitProgress(t, live, 200)
 	stopPublisher()
-	stopBacklog := consume(f, backlog, "backlog", "workers", 1, ackAll)
-	f.awaitFinished("live", "workers", 2*readyWithin)
-	f.awaitFinished("backlog", "workers", 2*readyWithin)
+	stopBacklog := account.Consume(f, backlog, "backlog", "workers", 1, ackAll)
+	f.AwaitFinished("live", "workers", 2*rig.ReadyWithin)
+	f.AwaitFinished("backlog", "workers", 2*rig.ReadyWithin)
 	stopConsumers()
 	stopBacklog()
-	for name, a := range map[string]*account{"live": live, "backlog": backlog} {
-		s := a.verifyPart(t, name)
-		require.Zero(t, s.refused+s.unknown+s.lost)
+	for name, a := range map[string]*account.Account{"live": live, "backlog": backlog} {
+		s := a.VerifyPart(t, name)
+		require.Zero(t, s.Refused+s.Unknown+s.Lost)
 	}
-	f.command(f.host(2), "tenant", "put", "later") // The catalog has survived too.
+	f.Command(f.Host(2), "tenant", "put", "later") // The catalog has survived too.
 }
 
-func ackAll(*client.Delivery) (ending, error) { return acked, nil }
+func ackAll(*client.Delivery) (account.Ending, error) { return account.Acked, nil }
 
 // fillBacklog publishes a state that is too large to be streamed, so the second replica fetches it.
-func fillBacklog(t *testing.T, c *client.Client, queue string) *account {
-	a, body := newAccount(), bytes.Repeat([]byte("backlog "), 1024)
+func fillBacklog(t *testing.T, c *client.Client, queue string) *account.Account {
+	a, body := account.New(), bytes.Repeat([]byte("backlog "), 1024)
 	var answers sync.WaitGroup
 	for id := uint64(1); id <= 3000; id++ {
-		publishOne(c, a, queue, id, body, &answers)
+		account.PublishOne(c, a, queue, id, body, &answers)
 		if id%250 == 0 {
 			answers.Wait()
 		}
 	}
-	acknowledged, _ := a.counts()
+	acknowledged, _ := a.Counts()
 	require.Equal(t, 3000, acknowledged)
 	return a
 }
 
-// command runs a command against a host, and returns what it printed.
-func (f *fleet) command(at *host, args ...string) string {
-	f.t.Helper()
-	r := cli(f.t, 5*time.Minute, nil, append(args, "--addr", at.api, "--timeout", "3m")...)
-	require.Zero(f.t, r.exit, "tierq %v: %s%s", args, r.stdout, r.stderr)
-	return r.stdout
-}
-
 // joinWithTokens takes the other hosts in while the single server runs on.
-func (f *fleet) joinWithTokens() {
-	first := f.hosts[0]
+func joinWithTokens(f *rig.Fleet) {
+	first := f.Hosts[0]
 	var listed struct{ Raft, Peer string }
-	require.NoError(f.t, json.Unmarshal([]byte(f.command(first, "host", "list", "--json")), &[]any{&listed}))
-	first.raft, first.peer = listed.Raft, listed.Peer
-	for _, h := range f.hosts[1:] {
-		token := filepath.Join(f.t.TempDir(), "token")
-		require.NoError(f.t, os.WriteFile(h.config, []byte(f.yaml(h)), 0o600))
-		f.command(first, "host", "token", "--file", token)
-		f.command(first, "host", "join", "--config", h.config, "--token-file", token)
-		h.restart()
+	require.NoError(f.T, json.Unmarshal([]byte(f.Command(first, "host", "list", "--json")), &[]any{&listed}))
+	first.Raft, first.Peer = listed.Raft, listed.Peer
+	for _, h := range f.Hosts[1:] {
+		token := filepath.Join(f.T.TempDir(), "token")
+		require.NoError(f.T, os.WriteFile(h.Config, []byte(f.YAML(h)), 0o600))
+		f.Command(first, "host", "token", "--file", token)
+		f.Command(first, "host", "join", "--config", h.Config, "--token-file", token)
+		h.Restart()
 	}
 }
 
 // joinByList restarts the single server with the whole list, and other ports between the hosts.
-func (f *fleet) joinByList() {
-	f.hosts[0].stop()
-	f.hosts[0].flags = nil
-	for _, h := range f.hosts {
-		require.NoError(f.t, os.WriteFile(h.config, []byte(f.yaml(h)), 0o600))
-		h.restart()
+func joinByList(f *rig.Fleet) {
+	f.Hosts[0].Stop()
+	f.Hosts[0].Flags = nil
+	for _, h := range f.Hosts {
+		require.NoError(f.T, os.WriteFile(h.Config, []byte(f.YAML(h)), 0o600))
+		h.Restart()
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -17,70 +16,59 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 var smallDisksFlag = flag.Bool("small-disks", false, "run hosts on small file systems that fill up; needs root")
 
 // smallDisks starts a fleet with the queues "big" and "other". The named hosts have disks of 192 MiB.
-func smallDisks(t *testing.T, ids ...uint64) (*fleet, *client.Client) {
+func smallDisks(t *testing.T, ids ...uint64) (*rig.Fleet, *client.Client) {
 	if !*smallDisksFlag {
 		t.Skip("mounts file systems: give -small-disks")
 	}
-	f := layFleet(t, 2, 1)
+	f := rig.LayFleet(t, 2, 1)
 	for _, id := range ids {
-		h := f.host(id)
-		mountSmall(t, h.dir, 192<<20)
-		require.NoError(t, os.WriteFile(h.config, []byte("low_space_bytes: 33554432\n"+f.yaml(h)), 0o600))
+		h := f.Host(id)
+		rig.MountSmall(t, h.Dir, 192<<20)
+		require.NoError(t, os.WriteFile(h.Config, []byte("low_space_bytes: 33554432\n"+f.YAML(h)), 0o600))
 	}
 	t.Cleanup(func() { // before the disks go
-		for _, h := range f.hosts {
-			h.kill()
+		for _, h := range f.Hosts {
+			h.Kill()
 		}
 	})
-	for _, h := range f.hosts {
-		h.start()
+	for _, h := range f.Hosts {
+		h.Start()
 	}
-	f.awaitReady()
-	c := f.client(client.Options{})
+	f.AwaitReady()
+	c := f.Client(client.Options{})
 	for _, name := range []string{"big", "other"} {
-		f.createQueue(c, name, nil)
-		f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: name, Name: "g"})
-		f.awaitTwoCopies(name)
+		f.CreateQueue(c, name, nil)
+		f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: name, Name: "g"})
+		f.AwaitTwoCopies(name)
 	}
 	return f, c
 }
 
-// publishNoise publishes bodies that do not compress, each in an entry of its own.
-func publishNoise(t *testing.T, c *client.Client, queue string, messages, bodyBytes int) {
-	noise := rand.NewChaCha8([32]byte{})
-	for range messages {
-		body := make([]byte, bodyBytes)
-		_, _ = noise.Read(body)
-		results, err := c.Publish(t.Context(), queue, client.Message{Body: body})
-		require.NoError(t, err)
-		require.Nil(t, results[0].Err)
-	}
-}
-
 // fillUp takes every free byte of h's disk.
-func (h *host) fillUp() {
-	file, err := os.Create(filepath.Join(h.dir, "filler"))
-	require.NoError(h.f.t, err)
+func fillUp(h *rig.Host) {
+	file, err := os.Create(filepath.Join(h.Dir, "filler"))
+	require.NoError(h.Fleet.T, err)
 	defer file.Close()
 	for block := make([]byte, 1<<20); err == nil; {
 		_, err = file.Write(block)
 	}
-	require.ErrorIs(h.f.t, err, syscall.ENOSPC)
+	require.ErrorIs(h.Fleet.T, err, syscall.ENOSPC)
 }
 
-func (f *fleet) awaitEvent(name string) {
-	eventually(f.t, readyWithin, "a host logs "+name, func() error {
-		for _, h := range f.hosts {
-			if log, _ := os.ReadFile(h.log); bytes.Contains(log, []byte(name)) {
+func awaitEvent(f *rig.Fleet, name string) {
+	rig.Eventually(f.T, rig.ReadyWithin, "a host logs "+name, func() error {
+		for _, h := range f.Hosts {
+			if log, _ := os.ReadFile(h.Log); bytes.Contains(log, []byte(name)) {
 				return nil
 			}
 		}
-		return errNotYet
+		return rig.ErrNotYet
 	})
 }
 
@@ -88,17 +76,17 @@ func (f *fleet) awaitEvent(name string) {
 func TestSmallDiskStartsWhenFull(t *testing.T) {
 	f, c := smallDisks(t, 1, 2, 3)
 	const messages = 300
-	publishNoise(t, c, "big", messages, 100<<10)
-	for _, h := range f.hosts {
-		h.kill()
-		h.fillUp()
+	rig.PublishNoise(t, c, "big", messages, 100<<10)
+	for _, h := range f.Hosts {
+		h.Kill()
+		fillUp(h)
 	}
-	for _, h := range f.hosts {
-		h.start()
+	for _, h := range f.Hosts {
+		h.Start()
 	}
-	f.awaitReady()
+	f.AwaitReady()
 	acked := 0
-	eventually(t, readyWithin, "the queue is drained", func() error {
+	rig.Eventually(t, rig.ReadyWithin, "the queue is drained", func() error {
 		deliveries, err := c.Receive(t.Context(), "big", "g", client.ReceiveOptions{})
 		for _, d := range deliveries {
 			if _, err = c.Ack(t.Context(), "big", "g", d.Receipt); err == nil {
@@ -110,13 +98,13 @@ func TestSmallDiskStartsWhenFull(t *testing.T) {
 		}
 		return nil
 	})
-	f.awaitFinished("big", "g", readyWithin)
-	for _, h := range f.hosts {
-		h.stop()
-		h.start()
-		h.awaitReady()
+	f.AwaitFinished("big", "g", rig.ReadyWithin)
+	for _, h := range f.Hosts {
+		h.Stop()
+		h.Start()
+		h.AwaitReady()
 	}
-	f.awaitConverged("big")
+	f.AwaitConverged("big")
 }
 
 // TestSmallDiskOutlivesWhatDoesNotFit lets a host miss more than its disk holds. Its other queue goes on, also after a
@@ -125,19 +113,19 @@ func TestSmallDiskOutlivesWhatDoesNotFit(t *testing.T) {
 	for name, messages := range map[string]int{"entries": 400, "whole state": 21_000} {
 		t.Run(name, func(t *testing.T) {
 			f, c := smallDisks(t, 2)
-			small := f.host(2)
-			small.stop()
-			publishNoise(t, c, "big", messages, 200<<20/messages)
+			small := f.Host(2)
+			small.Stop()
+			rig.PublishNoise(t, c, "big", messages, 200<<20/messages)
 			for range 2 {
-				small.kill()
-				small.start()
-				f.awaitEvent("no-room")
-				f.awaitServing()
-				publishNoise(t, c, "other", 10, 100)
-				f.awaitConverged("other")
+				small.Kill()
+				small.Start()
+				awaitEvent(f, "no-room")
+				f.AwaitServing()
+				rig.PublishNoise(t, c, "other", 10, 100)
+				f.AwaitConverged("other")
 			}
-			require.NoError(t, syscall.Mount("tmpfs", small.dir, "tmpfs", syscall.MS_REMOUNT, "size=1g"))
-			f.awaitConverged("big")
+			require.NoError(t, syscall.Mount("tmpfs", small.Dir, "tmpfs", syscall.MS_REMOUNT, "size=1g"))
+			f.AwaitConverged("big")
 		})
 	}
 }

@@ -9,202 +9,205 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/rig"
+	"github.com/tierq/tierq/test/internal/sqsuser"
 )
 
 // numbered returns n entries whose bodies begin with a prefix.
-func numbered(prefix string, n, delaySeconds int) (entries []sqsEntry) {
+func numbered(prefix string, n, delaySeconds int) (entries []sqsuser.Entry) {
 	for i := range n {
-		entries = append(entries, sqsEntry{Body: fmt.Sprint(prefix, i), Delay: delaySeconds})
+		entries = append(entries, sqsuser.Entry{Body: fmt.Sprint(prefix, i), Delay: delaySeconds})
 	}
 	return entries
 }
 
-// hold receives the only visible message, and returns once its lease is recorded.
-func (q sqsQueue) hold() sqsMessage {
-	q.t.Helper()
+// holdMessages receives the only visible message, and returns once its lease is recorded.
+func holdMessages(q sqsuser.Queue) sqsuser.Message {
+	q.T.Helper()
 	for {
-		m := q.next()
-		if q.hide(m, longTimeout) {
+		m := q.Next()
+		if q.Hide(m, sqsuser.LongTimeout) {
 			return m
 		}
-		q.hide(m, 0)
+		q.Hide(m, 0)
 	}
 }
 
-// add stores one more message. The native client is used, because its repeats double nothing in a standard queue.
-func (q sqsQueue) add(body, group string) {
-	q.t.Helper()
-	_, err := q.native.Publish(q.t.Context(), q.name, client.Message{Body: []byte(body), Key: []byte(group)})
-	require.NoError(q.t, err)
+// addMessage stores one more message. The native client is used, because its repeats double nothing in a standard
+// queue.
+func addMessage(q sqsuser.Queue, body, group string) {
+	q.T.Helper()
+	_, err := q.Native.Publish(q.T.Context(), q.Name, client.Message{Body: []byte(body), Key: []byte(group)})
+	require.NoError(q.T, err)
 }
 
 // recordOnlyExtended keeps a lease as young as in its first second, however slow the machine is.
-func (q sqsQueue) recordOnlyExtended() {
-	q.t.Helper()
-	eventually(q.t, readyWithin, "the group is configured", func() error {
-		g, err := q.group(q.name, sqsGroup)
+func recordOnlyExtended(q sqsuser.Queue) {
+	q.T.Helper()
+	rig.Eventually(q.T, rig.ReadyWithin, "the group is configured", func() error {
+		g, err := q.Group(q.Name, rig.SQSGroup)
 		if err != nil {
 			return err
 		}
-		g.Config.RecordAfterMs = longTimeout * 1000
-		_, err = q.native.ConfigureGroup(q.t.Context(), q.name, sqsGroup, g.Config, g.ConfigVersion)
+		g.Config.RecordAfterMs = sqsuser.LongTimeout * 1000
+		_, err = q.Native.ConfigureGroup(q.T.Context(), q.Name, rig.SQSGroup, g.Config, g.ConfigVersion)
 		return err
 	})
 }
 
 // sqsHonoursHandles uses three handles from before the kill: a stale one, one of a recorded lease, and one of a lease
 // that is too young for that.
-func sqsHonoursHandles(s sqsScene, q sqsQueue) {
-	q.recordOnlyExtended()
-	q.stock(sqsEntry{Body: "contested", Group: "a"})
-	stale := q.hold()
-	q.hide(stale, 0)
-	current := q.hold()
-	require.NotEqual(s.t, stale.ReceiptHandle, current.ReceiptHandle)
-	q.add("recorded", "b")
-	recorded := q.hold()
-	q.add("young", "c")
+func sqsHonoursHandles(s sqsScene, q sqsuser.Queue) {
+	recordOnlyExtended(q)
+	q.Stock(sqsuser.Entry{Body: "contested", Group: "a"})
+	stale := holdMessages(q)
+	q.Hide(stale, 0)
+	current := holdMessages(q)
+	require.NotEqual(s.T, stale.ReceiptHandle, current.ReceiptHandle)
+	addMessage(q, "recorded", "b")
+	recorded := holdMessages(q)
+	addMessage(q, "young", "c")
 	behind := 0
-	if q.isFIFO() {
-		q.add("behind", "a")
+	if q.IsFIFO() {
+		addMessage(q, "behind", "a")
 		behind = 1
 	}
 	s.arm()
-	young := q.next()
-	require.Equal(s.t, "young", young.Body)
+	young := q.Next()
+	require.Equal(s.T, "young", young.Body)
 	s.kill()
 
-	q.delete(young)
-	q.delete(recorded)
-	for _, err := range []error{q.tryDelete(stale), q.tryHide(stale, 1), q.tryHide(stale, 0)} {
-		if q.isFIFO() {
-			require.ErrorContains(s.t, err, "The receipt handle has expired.")
+	q.Delete(young)
+	q.Delete(recorded)
+	for _, err := range []error{q.TryDelete(stale), q.TryHide(stale, 1), q.TryHide(stale, 0)} {
+		if q.IsFIFO() {
+			require.ErrorContains(s.T, err, "The receipt handle has expired.")
 		} else {
-			require.NoError(s.t, err)
+			require.NoError(s.T, err)
 		}
 	}
-	require.Empty(s.t, q.receive(10), "the contested message stays hidden, and holds its group")
-	q.awaitCounts(behind, 1, 0)
-	q.delete(current)
-	if q.isFIFO() {
-		m := q.next()
-		require.Equal(s.t, "behind", m.Body)
-		q.delete(m)
+	require.Empty(s.T, q.Receive(10), "the contested message stays hidden, and holds its group")
+	q.AwaitCounts(behind, 1, 0)
+	q.Delete(current)
+	if q.IsFIFO() {
+		m := q.Next()
+		require.Equal(s.T, "behind", m.Body)
+		q.Delete(m)
 	}
-	q.requireLeft(0, 0)
+	q.RequireLeft(0, 0)
 }
 
 // sqsKeepsReceiveCounts lets a message fail before the kill, during the kill, and after it.
 func sqsKeepsReceiveCounts(s sqsScene) {
-	dead := s.create(s.prefix+"dead", nil)
-	q := s.queue("q", object{"RedrivePolicy": dead.redrivePolicy(3)})
-	id := q.stock(sqsEntry{Body: "poison"})["poison"]
+	dead := s.Create(s.prefix+"dead", nil)
+	q := s.queue("q", object{"RedrivePolicy": dead.RedrivePolicy(3)})
+	id := q.Stock(sqsuser.Entry{Body: "poison"})["poison"]
 	count, sure := 0, true
 	// fail checks a receive's count, and ends that receive after some seconds.
-	fail := func(m sqsMessage, seconds int) {
-		require.Equal(s.t, id, m.MessageID)
-		if sure || m.receiveCount() != count {
+	fail := func(m sqsuser.Message, seconds int) {
+		require.Equal(s.T, id, m.MessageID)
+		if sure || m.ReceiveCount() != count {
 			count++
 		}
-		require.Equal(s.t, count, m.receiveCount())
-		require.LessOrEqual(s.t, count, 3)
-		sure = q.hide(m, seconds)
+		require.Equal(s.T, count, m.ReceiveCount())
+		require.LessOrEqual(s.T, count, 3)
+		sure = q.Hide(m, seconds)
 	}
-	fail(q.next(), 0)
+	fail(q.Next(), 0)
 	s.arm()
-	fail(q.next(), 2)
+	fail(q.Next(), 2)
 	s.kill()
 
-	var letter []sqsMessage
-	eventually(s.t, readyWithin, "the message is in the dead-letter queue", func() error {
-		for _, m := range q.receive(1) {
+	var letter []sqsuser.Message
+	rig.Eventually(s.T, rig.ReadyWithin, "the message is in the dead-letter queue", func() error {
+		for _, m := range q.Receive(1) {
 			fail(m, 0)
 		}
-		if letter = dead.receive(10); letter == nil {
-			return errNotYet
+		if letter = dead.Receive(10); letter == nil {
+			return rig.ErrNotYet
 		}
 		return nil
 	})
-	require.Equal(s.t, 3, count)
-	require.Len(s.t, letter, 1)
-	require.Equal(s.t, []string{id, "poison"}, []string{letter[0].MessageID, letter[0].Body})
-	dead.delete(letter[0])
-	q.requireLeft(0, 0)
-	dead.requireLeft(0, 0)
+	require.Equal(s.T, 3, count)
+	require.Len(s.T, letter, 1)
+	require.Equal(s.T, []string{id, "poison"}, []string{letter[0].MessageID, letter[0].Body})
+	dead.Delete(letter[0])
+	q.RequireLeft(0, 0)
+	dead.RequireLeft(0, 0)
 }
 
 // sqsPurgesWhole asks the queue's leader for a purge at the moment of the kill.
 func sqsPurgesWhole(s sqsScene) {
 	const stored = 20
 	q := s.queue("q", nil)
-	q.stock(append(numbered("now", stored-5, 0), numbered("later", 5, longTimeout)...)...)
-	old := q.await(5)
+	q.Stock(append(numbered("now", stored-5, 0), numbered("later", 5, sqsuser.LongTimeout)...)...)
+	old := q.Await(5)
 	s.arm()
 	s.ripe()
 	<-s.shared.imminent
-	purge := object{"QueueUrl": q.name}
-	err := s.callers[s.leader.id-1].sqs(s.t.Context(), "PurgeQueue", purge, nil)
+	purge := object{"QueueUrl": q.Name}
+	err := s.Callers[s.leader.ID-1].SQS(s.T.Context(), "PurgeQueue", purge, nil)
 	s.kill()
 
 	if err != nil {
-		_ = q.tryHide(old[0], 0) // Any answer shows that the queue has a home again.
-		left := q.awaitStored(0)
-		s.t.Logf("the purge has no answer, and has left %d messages", left)
-		require.Contains(s.t, []int{0, stored}, left)
+		_ = q.TryHide(old[0], 0) // Any answer shows that the queue has a home again.
+		left := q.AwaitStored(0)
+		s.T.Logf("the purge has no answer, and has left %d messages", left)
+		require.Contains(s.T, []int{0, stored}, left)
 		if left == stored {
-			if err := q.try("PurgeQueue", purge, nil); err != nil {
-				require.ErrorContains(s.t, err, "PurgeQueueInProgress")
+			if err := q.Try("PurgeQueue", purge, nil); err != nil {
+				require.ErrorContains(s.T, err, "PurgeQueueInProgress")
 			}
 		}
 	}
-	q.requireLeft(0, 0)
-	id := q.stock(sqsEntry{Body: "new"})["new"]
+	q.RequireLeft(0, 0)
+	id := q.Stock(sqsuser.Entry{Body: "new"})["new"]
 	for _, m := range old {
-		q.delete(m)
+		q.Delete(m)
 	}
-	q.hide(q.hold(), 0)
-	m := q.next()
-	require.Equal(s.t, id, m.MessageID)
-	require.GreaterOrEqual(s.t, m.receiveCount(), 2)
+	q.Hide(holdMessages(q), 0)
+	m := q.Next()
+	require.Equal(s.T, id, m.MessageID)
+	require.GreaterOrEqual(s.T, m.ReceiveCount(), 2)
 }
 
 // sqsKeepsDeleted deletes messages just before the kill, each after another kind of life.
 func sqsKeepsDeleted(s sqsScene) {
 	dead := s.queue("dead", nil)
-	q := s.queue("q", object{"RedrivePolicy": dead.redrivePolicy(3)})
-	ids := q.stock(sqsEntry{Body: "plain"}, sqsEntry{Body: "again"}, sqsEntry{Body: "delayed", Delay: 1},
-		sqsEntry{Body: "poison 1"}, sqsEntry{Body: "poison 2"})
-	held := map[string]sqsMessage{} // the newest receive of each message that stays in q
+	q := s.queue("q", object{"RedrivePolicy": dead.RedrivePolicy(3)})
+	ids := q.Stock(sqsuser.Entry{Body: "plain"}, sqsuser.Entry{Body: "again"}, sqsuser.Entry{Body: "delayed", Delay: 1},
+		sqsuser.Entry{Body: "poison 1"}, sqsuser.Entry{Body: "poison 2"})
+	held := map[string]sqsuser.Message{} // the newest receive of each message that stays in q
 	holdUntil := func(what string, reached func() bool) {
-		eventually(s.t, readyWithin, what, func() error {
-			for _, m := range q.receive(10) {
+		rig.Eventually(s.T, rig.ReadyWithin, what, func() error {
+			for _, m := range q.Receive(10) {
 				poison := m.MessageID == ids["poison 1"] || m.MessageID == ids["poison 2"] // A move gives a new id.
-				if poison || m.Body == "again" && m.receiveCount() == 1 {
-					q.hide(m, 0)
+				if poison || m.Body == "again" && m.ReceiveCount() == 1 {
+					q.Hide(m, 0)
 				} else {
 					held[m.Body] = m
 				}
 			}
 			if !reached() {
-				return errNotYet
+				return rig.ErrNotYet
 			}
 			return nil
 		})
 	}
-	holdUntil("two messages are dead", func() bool { return dead.awaitStored(0) == 2 })
-	letter := dead.next()
-	require.Equal(s.t, ids[letter.Body], letter.MessageID)
-	dead.delete(letter)
-	dead.startMove(object{})
-	dead.awaitMoved()
+	holdUntil("two messages are dead", func() bool { return dead.AwaitStored(0) == 2 })
+	letter := dead.Next()
+	require.Equal(s.T, ids[letter.Body], letter.MessageID)
+	dead.Delete(letter)
+	dead.StartMove(object{})
+	dead.AwaitMoved()
 	holdUntil("the other letter is back", func() bool { return len(held) == 4 })
 	s.arm()
 	for _, m := range held {
-		q.delete(m)
+		q.Delete(m)
 	}
 	s.kill()
-	q.requireLeft(0, 0)
-	dead.requireLeft(0, 0)
+	q.RequireLeft(0, 0)
+	dead.RequireLeft(0, 0)
 }
 
 // sqsKeepsDelays has messages that come due soon after the kill, and others that never do.
@@ -213,40 +216,40 @@ func sqsKeepsDelays(s sqsScene) {
 	q := s.queue("q", nil)
 	s.arm()
 	due := time.Now().Add(delaySeconds * time.Second).Truncate(time.Millisecond)
-	ids := q.stock(append(numbered("soon", soon, delaySeconds), numbered("never", never, longTimeout)...)...)
+	ids := q.Stock(append(numbered("soon", soon, delaySeconds), numbered("never", never, sqsuser.LongTimeout)...)...)
 	s.kill()
 	for len(ids) > never {
-		got := q.await(10)
-		require.WithinRange(s.t, time.Now(), due, due.Add(time.Hour), "a message is early")
+		got := q.Await(10)
+		require.WithinRange(s.T, time.Now(), due, due.Add(time.Hour), "a message is early")
 		for _, m := range got {
-			require.Contains(s.t, m.Body, "soon")
-			require.Equal(s.t, ids[m.Body], m.MessageID, "%s comes once", m.Body)
-			require.Equal(s.t, 1, m.receiveCount())
+			require.Contains(s.T, m.Body, "soon")
+			require.Equal(s.T, ids[m.Body], m.MessageID, "%s comes once", m.Body)
+			require.Equal(s.T, 1, m.ReceiveCount())
 			delete(ids, m.Body)
-			q.delete(m)
+			q.Delete(m)
 		}
 	}
-	q.requireLeft(0, never)
+	q.RequireLeft(0, never)
 }
 
 // sqsMovesOnce has a move task under way at the kill.
 func sqsMovesOnce(s sqsScene) {
 	const letters = 60
 	dead := s.queue("dead", nil)
-	q := s.create(s.prefix+"q", object{"RedrivePolicy": dead.redrivePolicy(3)})
-	missing := dead.stock(numbered("letter", letters, 0)...)
+	q := s.Create(s.prefix+"q", object{"RedrivePolicy": dead.RedrivePolicy(3)})
+	missing := dead.Stock(numbered("letter", letters, 0)...)
 	s.arm()
-	dead.startMove(object{"DestinationArn": q.arn(), "MaxNumberOfMessagesPerSecond": 30})
-	s.t.Logf("%d of %d messages are moved before the kill", q.awaitStored(1), letters)
+	dead.StartMove(object{"DestinationArn": q.ARN(), "MaxNumberOfMessagesPerSecond": 30})
+	s.T.Logf("%d of %d messages are moved before the kill", q.AwaitStored(1), letters)
 	s.kill()
-	dead.awaitMoved()
+	dead.AwaitMoved()
 	for len(missing) > 0 {
-		for _, m := range q.await(10) {
-			require.Contains(s.t, missing, m.Body, "a message is doubled")
+		for _, m := range q.Await(10) {
+			require.Contains(s.T, missing, m.Body, "a message is doubled")
 			delete(missing, m.Body)
-			q.delete(m)
+			q.Delete(m)
 		}
 	}
-	q.requireLeft(0, 0)
-	dead.requireLeft(0, 0)
+	q.RequireLeft(0, 0)
+	dead.RequireLeft(0, 0)
 }

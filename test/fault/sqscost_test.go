@@ -22,15 +22,15 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/account"
+	"github.com/tierq/tierq/test/internal/rig"
+	"github.com/tierq/tierq/test/internal/sqsuser"
 )
 
 var (
 	sqsCostFlag    = flag.Int("sqs", 0, "rounds of TestSQSCost, which does not run without")
 	sqsProfileFlag = flag.String("sqs-profile", "", "a directory for CPU profiles of the called host in TestSQSCost")
 )
-
-// sqsGroup is the group that SQS uses.
-const sqsGroup = "$default"
 
 var costActions = [...]string{"SendMessageBatch", "ReceiveMessage", "DeleteMessageBatch"}
 
@@ -50,16 +50,16 @@ func TestSQSCost(t *testing.T) {
 	if *sqsCostFlag == 0 {
 		t.Skip("a measurement: run `make bench-sqs`")
 	}
-	f := newFleet(t, 3, 0)
-	h, c := f.hosts[0], f.client(client.Options{})
-	f.createQueue(c, "native", nil)
-	f.createGroup(c, &tierqv1.CreateGroupRequest{
-		Queue: "native", Name: sqsGroup, Config: &tierqv1.GroupConfig{MaxInFlight: 120_000}, // as SQS sets it
+	f := rig.NewFleet(t, 3, 0)
+	h, c := f.Hosts[0], f.Client(client.Options{})
+	f.CreateQueue(c, "native", nil)
+	f.CreateGroup(c, &tierqv1.CreateGroupRequest{
+		Queue: "native", Name: rig.SQSGroup, Config: &tierqv1.GroupConfig{MaxInFlight: 120_000}, // as SQS sets it
 	})
 	pair := func(connections, waves, batches int) []*costSide {
 		sides := []*costSide{
-			{name: "sqs", api: newSQSBatches(t, newJSONCaller(t, h.api, connections), "sqs")},
-			{name: "native", api: nativeBatches{newJSONCaller(t, h.api, connections), "native"}},
+			{name: "sqs", api: newSQSBatches(t, sqsuser.NewCaller(t, h.API, connections), "sqs")},
+			{name: "native", api: nativeBatches{sqsuser.NewCaller(t, h.API, connections), "native"}},
 		}
 		for _, s := range sides {
 			s.connections, s.waves, s.batches = connections, waves, batches
@@ -67,7 +67,7 @@ func TestSQSCost(t *testing.T) {
 		return sides
 	}
 	one, many := pair(1, 5, 100), pair(64, 3, 1280)
-	placeAll := f.gather(c, "sqs", "native")
+	placeAll := gather(f, c, "sqs", "native")
 	if moto := startMoto(t); moto != nil {
 		one = append(one, &costSide{name: "moto", api: moto, connections: 1, waves: 3, batches: 10})
 	}
@@ -94,17 +94,17 @@ func TestSQSCost(t *testing.T) {
 
 // gather gives the first host two queues, and returns a function that does so again. The other hosts get an idle queue
 // each, because the fleet would otherwise even out the leaders.
-func (f *fleet) gather(c *client.Client, a, b string) (again func()) {
-	at := map[string]*host{a: f.hosts[0], b: f.hosts[0]}
-	for _, h := range f.hosts[1:] {
-		idle := fmt.Sprint("idle", h.id)
-		f.createQueue(c, idle, nil)
-		f.createGroup(c, &tierqv1.CreateGroupRequest{Queue: idle, Name: sqsGroup})
+func gather(f *rig.Fleet, c *client.Client, a, b string) (again func()) {
+	at := map[string]*rig.Host{a: f.Hosts[0], b: f.Hosts[0]}
+	for _, h := range f.Hosts[1:] {
+		idle := fmt.Sprint("idle", h.ID)
+		f.CreateQueue(c, idle, nil)
+		f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: idle, Name: rig.SQSGroup})
 		at[idle] = h
 	}
 	again = func() {
 		for queue, h := range at {
-			f.place(c, queue, h, h)
+			f.MoveLeaderAndHome(c, queue, h, h)
 		}
 	}
 	for range 2 {
@@ -112,28 +112,6 @@ func (f *fleet) gather(c *client.Client, a, b string) (again func()) {
 		<-time.After(6 * time.Second) // A host follows its last plan of leaders for 5 s.
 	}
 	return again
-}
-
-// place moves the leader of a queue's first partition, and the home of the group that SQS uses.
-func (f *fleet) place(c *client.Client, queue string, leader, home *host) {
-	f.t.Helper()
-	eventually(f.t, readyWithin, "leader and home of "+queue+" are in place", func() error {
-		ctx, cancel := context.WithTimeout(f.t.Context(), callTime)
-		defer cancel()
-		q, err := leader.describe(queue)
-		if err != nil {
-			return err
-		}
-		if p := q.Partitions[0]; p.LeaderHost != leader.id {
-			return fmt.Errorf("host %d leads; the move: %v", p.LeaderHost, c.MoveLeader(ctx, p.Shard, leader.id))
-		}
-		g, err := f.group(queue, sqsGroup)
-		if err == nil && g.HomeHost != home.id {
-			_, err = c.MoveGroup(ctx, queue, sqsGroup, home.id)
-			return fmt.Errorf("host %d is the home; the move: %v", g.HomeHost, err)
-		}
-		return err
-	})
 }
 
 // timings collects the calls of one action.
@@ -200,7 +178,7 @@ func (s *costSide) receiveRest(ctx context.Context, all *[]string, m *timings) e
 	began := time.Now()
 	for len(*all) < s.batches*costBatch {
 		more, err := s.api.receive(ctx)
-		if err != nil || time.Since(began) > readyWithin {
+		if err != nil || time.Since(began) > rig.ReadyWithin {
 			return fmt.Errorf("%d of %d messages have come: %v", len(*all), s.batches*costBatch, err)
 		}
 		*all = append(*all, more...)
@@ -227,15 +205,15 @@ func (s *costSide) median(action int) costFigures {
 	for _, r := range s.rounds[action] {
 		rates, p50s, p99s = append(rates, r.rate), append(p50s, r.p50Ms), append(p99s, r.p99Ms)
 	}
-	return costFigures{middleRound(rates), middleRound(p50s), middleRound(p99s)}
+	return costFigures{account.MiddleRound(rates), account.MiddleRound(p50s), account.MiddleRound(p99s)}
 }
 
 // profile writes a host's CPU profile of 10 s of waves.
-func (s *costSide) profile(t *testing.T, h *host) {
+func (s *costSide) profile(t *testing.T, h *rig.Host) {
 	var profile []byte
 	taken := make(chan error, 1)
 	go func() {
-		res, err := http.Get("http://" + h.admin + "/debug/pprof/profile?seconds=10")
+		res, err := http.Get("http://" + h.Admin + "/debug/pprof/profile?seconds=10")
 		if err == nil {
 			profile, err = io.ReadAll(res.Body)
 			_ = res.Body.Close()

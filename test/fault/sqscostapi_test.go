@@ -15,6 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/test/internal/rig"
+	"github.com/tierq/tierq/test/internal/sqsuser"
 )
 
 const (
@@ -33,35 +35,35 @@ type batchAPI interface {
 }
 
 type sqsBatches struct {
-	jsonCaller
+	sqsuser.Caller
 	url string
 }
 
-func newSQSBatches(t *testing.T, c jsonCaller, queue string) sqsBatches {
+func newSQSBatches(t *testing.T, c sqsuser.Caller, queue string) sqsBatches {
 	var created struct{ QueueURL string }
-	require.NoError(t, c.sqs(t.Context(), "CreateQueue", object{"QueueName": queue}, &created))
+	require.NoError(t, c.SQS(t.Context(), "CreateQueue", object{"QueueName": queue}, &created))
 	return sqsBatches{c, created.QueueURL}
 }
 
-func (s sqsBatches) batch(ctx context.Context, action string, entries []sqsEntry) error {
-	var answer sqsBatchAnswer
-	if err := s.sqs(ctx, action, object{"QueueUrl": s.url, "Entries": entries}, &answer); err != nil {
+func (s sqsBatches) batch(ctx context.Context, action string, entries []sqsuser.Entry) error {
+	var answer sqsuser.BatchAnswer
+	if err := s.SQS(ctx, action, object{"QueueUrl": s.url, "Entries": entries}, &answer); err != nil {
 		return err
 	}
-	return answer.complete(len(entries))
+	return answer.Complete(len(entries))
 }
 
 func (s sqsBatches) send(ctx context.Context) error {
-	entries := make([]sqsEntry, costBatch)
+	entries := make([]sqsuser.Entry, costBatch)
 	for i := range entries {
-		entries[i] = sqsEntry{ID: strconv.Itoa(i), Body: costBody}
+		entries[i] = sqsuser.Entry{ID: strconv.Itoa(i), Body: costBody}
 	}
 	return s.batch(ctx, "SendMessageBatch", entries)
 }
 
 func (s sqsBatches) receive(ctx context.Context) (receipts []string, err error) {
-	var answer struct{ Messages []sqsMessage }
-	err = s.sqs(ctx, "ReceiveMessage", object{
+	var answer struct{ Messages []sqsuser.Message }
+	err = s.SQS(ctx, "ReceiveMessage", object{
 		"QueueUrl": s.url, "MaxNumberOfMessages": costBatch, "WaitTimeSeconds": 1,
 		"VisibilityTimeout": costLeaseSeconds,
 	}, &answer)
@@ -75,15 +77,15 @@ func (s sqsBatches) receive(ctx context.Context) (receipts []string, err error) 
 }
 
 func (s sqsBatches) remove(ctx context.Context, receipts []string) error {
-	entries := make([]sqsEntry, len(receipts))
+	entries := make([]sqsuser.Entry, len(receipts))
 	for i, r := range receipts {
-		entries[i] = sqsEntry{ID: strconv.Itoa(i), Handle: r}
+		entries[i] = sqsuser.Entry{ID: strconv.Itoa(i), Handle: r}
 	}
 	return s.batch(ctx, "DeleteMessageBatch", entries)
 }
 
 type nativeBatches struct {
-	jsonCaller
+	sqsuser.Caller
 	queue string
 }
 
@@ -91,7 +93,7 @@ func (n nativeBatches) batch(ctx context.Context, method string, in object, entr
 	var answer struct {
 		Results []struct{ Address, Name, Text string }
 	}
-	if err := n.native(ctx, method, in, &answer); err != nil {
+	if err := n.Native(ctx, method, in, &answer); err != nil {
 		return err
 	}
 	for _, r := range answer.Results {
@@ -122,7 +124,7 @@ func (n nativeBatches) receive(ctx context.Context) (receipts []string, err erro
 			Body             []byte
 		}
 	}
-	err = n.native(ctx, "GroupService/Receive", object{
+	err = n.Native(ctx, "GroupService/Receive", object{
 		"queue": n.queue, "maxMessages": costBatch, "waitMs": 1000, "leaseMs": costLeaseSeconds * 1000, "forward": true,
 	}, &answer)
 	for _, m := range answer.Messages {
@@ -153,7 +155,8 @@ func startMoto(t *testing.T) batchAPI {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() })
-	c := newJSONCaller(t, addr, 1)
-	eventually(t, readyWithin, "moto answers", func() error { return c.sqs(t.Context(), "ListQueues", object{}, nil) })
+	c := sqsuser.NewCaller(t, addr, 1)
+	rig.Eventually(t, rig.ReadyWithin, "moto answers",
+		func() error { return c.SQS(t.Context(), "ListQueues", object{}, nil) })
 	return newSQSBatches(t, c, "moto")
 }

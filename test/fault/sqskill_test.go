@@ -13,6 +13,9 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/test/internal/rig"
+	"github.com/tierq/tierq/test/internal/sqsuser"
 )
 
 // sqsCases share each kill. A case with roles runs three times: the killed host is its leader, its home, and both.
@@ -32,52 +35,52 @@ var sqsCases = []struct {
 }
 
 // sqsRounds is 1 by default.
-func sqsRounds() int { return max(1, *roundsFlag/2) }
+func sqsRounds() int { return max(1, rig.Flags.Rounds/2) }
 
 // The killed host also leads the catalog, and stays down until all cases have ended.
 func TestSQSKillOfOneHost(t *testing.T) {
-	needsProcesses(t)
+	rig.NeedsProcesses(t)
 	t.Parallel()
-	u, random := newSQSUser(newFleet(t, 3, 0)), newRand(t)
+	u, random := sqsuser.New(rig.NewFleet(t, 3, 0)), rig.NewRand(t)
 	for round := 0; round < sqsRounds() && !t.Failed(); round++ {
-		victim := u.catalogLeader()
-		u.play(round, random, victim, victim.kill)
-		victim.restart()
+		victim := catalogLeader(u)
+		play(u, round, random, victim, victim.Kill)
+		victim.Restart()
 	}
 }
 
 func TestSQSKillOfAllHosts(t *testing.T) {
-	needsProcesses(t)
+	rig.NeedsProcesses(t)
 	t.Parallel()
-	u, random := newSQSUser(newFleet(t, 3, 0)), newRand(t)
+	u, random := sqsuser.New(rig.NewFleet(t, 3, 0)), rig.NewRand(t)
 	for round := 0; round < sqsRounds() && !t.Failed(); round++ {
-		u.play(round, random, nil, func() { u.killAndStart(u.hosts) })
+		play(u, round, random, nil, func() { u.KillAndStart(u.Hosts) })
 	}
 }
 
-func (u sqsUser) catalogLeader() (leader *host) {
-	eventually(u.t, readyWithin, "the catalog has a leader", func() error {
-		status, err := u.native.FleetStatus(u.t.Context())
+func catalogLeader(u sqsuser.User) (leader *rig.Host) {
+	rig.Eventually(u.T, rig.ReadyWithin, "the catalog has a leader", func() error {
+		status, err := u.Native.FleetStatus(u.T.Context())
 		if err != nil || status.CatalogLeaderHost == 0 {
 			return fmt.Errorf("none: %v", err)
 		}
-		leader = u.host(status.CatalogLeaderHost)
+		leader = u.Host(status.CatalogLeaderHost)
 		return nil
 	})
 	return leader
 }
 
 // play runs all cases at once around one kill. The victim is nil if all hosts are killed.
-func (u sqsUser) play(round int, random *rand.Rand, victim *host, kill func()) {
-	for _, q := range u.queues() { // of the last round
-		if err := u.try("DeleteQueue", object{"QueueUrl": q.name}, nil); err != nil {
-			require.ErrorContains(u.t, err, "QueueDoesNotExist") // A repeat has found the queue gone.
+func play(u sqsuser.User, round int, random *rand.Rand, victim *rig.Host, kill func()) {
+	for _, q := range u.Queues() { // of the last round
+		if err := u.Try("DeleteQueue", object{"QueueUrl": q.Name}, nil); err != nil {
+			require.ErrorContains(u.T, err, "QueueDoesNotExist") // A repeat has found the queue gone.
 		}
 	}
 	shared := &sqsKill{imminent: make(chan struct{}), done: make(chan struct{})}
 	cast := make(chan struct{}) // closed when all scenes are counted
 	var scenes sync.WaitGroup
-	start := func(name string, leader, home *host, run func(sqsScene)) {
+	start := func(name string, leader, home *rig.Host, run func(sqsScene)) {
 		shared.prepared.Add(1)
 		shared.ripe.Add(1)
 		s := sqsScene{
@@ -88,17 +91,17 @@ func (u sqsUser) play(round int, random *rand.Rand, victim *host, kill func()) {
 			defer s.ripe() // A case that has failed or is left out holds up nobody.
 			defer s.prepared()
 			<-cast
-			u.t.Run(name, func(t *testing.T) {
-				s.sqsUser = u.in(t)
+			u.T.Run(name, func(t *testing.T) {
+				s.User = u.In(t)
 				run(s)
 			})
 		})
 	}
 	for i, c := range sqsCases {
-		at := cmp.Or(victim, u.hosts[i%len(u.hosts)])
+		at := cmp.Or(victim, u.Hosts[i%len(u.Hosts)])
 		start(c.name, at, at, c.run)
 		if c.roles && victim != nil {
-			other := u.hosts[(int(victim.id)+i%2)%len(u.hosts)]
+			other := u.Hosts[(int(victim.ID)+i%2)%len(u.Hosts)]
 			start(c.name+"-leader", victim, other, c.run)
 			start(c.name+"-home", other, victim, c.run)
 		}
@@ -120,10 +123,10 @@ type sqsKill struct {
 
 // sqsScene is one case's part in a kill. A case prepares, calls arm, takes its last steps, calls kill, and checks.
 type sqsScene struct {
-	sqsUser
+	sqsuser.User
 	shared         *sqsKill
 	prefix         string
-	leader, home   *host
+	leader, home   *rig.Host
 	prepared, ripe func()
 }
 
@@ -140,14 +143,14 @@ func (s sqsScene) kill() {
 }
 
 // queue creates a queue with the scene's leader and home. A name that ends in .fifo makes a FIFO queue.
-func (s sqsScene) queue(name string, attributes object) sqsQueue {
-	s.t.Helper()
+func (s sqsScene) queue(name string, attributes object) sqsuser.Queue {
+	s.T.Helper()
 	all := object{}
 	if strings.HasSuffix(name, ".fifo") {
 		all["FifoQueue"], all["ContentBasedDeduplication"] = "true", "true"
 	}
 	maps.Copy(all, attributes)
-	q := s.create(s.prefix+name, all)
-	s.place(s.native, q.name, s.leader, s.home)
+	q := s.Create(s.prefix+name, all)
+	s.MoveLeaderAndHome(s.Native, q.Name, s.leader, s.home)
 	return q
 }

@@ -13,6 +13,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/test/internal/rig"
+	"github.com/tierq/tierq/test/internal/sqsuser"
 )
 
 const (
@@ -25,20 +28,20 @@ const (
 // sqsKeepsOrder sends, repeats and consumes the groups of a FIFO queue right through the kill.
 func sqsKeepsOrder(s sqsScene) {
 	q := s.queue("q.fifo", nil)
-	gone := sqsEntry{Body: "deleted before the kill", Group: "g", DedupID: "x"}
-	first, err := q.send(gone)
-	require.NoError(s.t, err)
-	q.delete(q.next())
+	gone := sqsuser.Entry{Body: "deleted before the kill", Group: "g", DedupID: "x"}
+	first, err := q.Send(gone)
+	require.NoError(s.T, err)
+	q.Delete(q.Next())
 
 	s.arm()
-	book := &orderBook{t: s.t, groups: map[string][]*orderEntry{}}
-	ctx, stop := context.WithCancel(s.t.Context())
+	book := &orderBook{t: s.T, groups: map[string][]*orderEntry{}}
+	ctx, stop := context.WithCancel(s.T.Context())
 	var begun, producers, consumers sync.WaitGroup
 	defer consumers.Wait()
 	defer stop()
 	for i := range orderGroups {
 		begun.Add(1)
-		own := sqsQueue{q.in(s.t), q.name} // with its own turn, so that a repeat goes to another host
+		own := sqsuser.Queue{q.In(s.T), q.Name} // with its own turn, so that a repeat goes to another host
 		producers.Go(func() { book.produce(own, fmt.Sprint("g", i), sync.OnceFunc(begun.Done), s.shared.done) })
 		consumers.Go(func() { book.consume(ctx, q) })
 	}
@@ -47,15 +50,15 @@ func sqsKeepsOrder(s sqsScene) {
 	producers.Wait()
 
 	gone.Body = "a repeat with another body"
-	again, err := q.send(gone)
-	require.NoError(s.t, err)
-	require.Equal(s.t, first, again)
-	eventually(s.t, 2*readyWithin, "all messages are received", book.allReceived)
-	q.awaitCounts(0, 0, 0)
+	again, err := q.Send(gone)
+	require.NoError(s.T, err)
+	require.Equal(s.T, first, again)
+	rig.Eventually(s.T, 2*rig.ReadyWithin, "all messages are received", book.allReceived)
+	q.AwaitCounts(0, 0, 0)
 	stop()
 	consumers.Wait()
 	book.checkIDs()
-	q.requireLeft(0, 0)
+	q.RequireLeft(0, 0)
 }
 
 // orderBook notes what becomes of each message. A body is the message's place in its group.
@@ -68,21 +71,21 @@ type orderBook struct {
 }
 
 type orderEntry struct {
-	sent      sqsSent
-	received  []sqsMessage
+	sent      sqsuser.Sent
+	received  []sqsuser.Message
 	deleting  bool
 	deletedAt uint64
 }
 
-func (b *orderBook) produce(q sqsQueue, group string, begun func(), killed <-chan struct{}) {
+func (b *orderBook) produce(q sqsuser.Queue, group string, begun func(), killed <-chan struct{}) {
 	defer begun()
 	for batch, after := 0, 0; after < orderBatches; batch++ {
 		entries, noted := b.nextBatch(group)
-		sent, err := q.send(entries...)
+		sent, err := q.Send(entries...)
 		if !assert.NoError(b.t, err) {
 			return
 		}
-		again, err := q.send(entries...)
+		again, err := q.Send(entries...)
 		if !assert.NoError(b.t, err) || !assert.Equal(b.t, sent, again, "a repeat has the first answer") {
 			return
 		}
@@ -101,12 +104,12 @@ func (b *orderBook) produce(q sqsQueue, group string, begun func(), killed <-cha
 	}
 }
 
-func (b *orderBook) nextBatch(group string) (entries []sqsEntry, noted []*orderEntry) {
+func (b *orderBook) nextBatch(group string) (entries []sqsuser.Entry, noted []*orderEntry) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for range orderBatch {
 		body, e := strconv.Itoa(len(b.groups[group])), new(orderEntry)
-		entries = append(entries, sqsEntry{Body: body, Group: group, DedupID: group + "-" + body})
+		entries = append(entries, sqsuser.Entry{Body: body, Group: group, DedupID: group + "-" + body})
 		noted = append(noted, e)
 		b.groups[group] = append(b.groups[group], e)
 	}
@@ -114,10 +117,10 @@ func (b *orderBook) nextBatch(group string) (entries []sqsEntry, noted []*orderE
 }
 
 // consume deletes what it receives, but gives every fifth answer back.
-func (b *orderBook) consume(ctx context.Context, q sqsQueue) {
+func (b *orderBook) consume(ctx context.Context, q sqsuser.Queue) {
 	for answers := 1; ctx.Err() == nil; {
 		began := b.clock.Add(1)
-		got, err := q.tryReceive(10, 1, 2)
+		got, err := q.TryReceive(10, 1, 2)
 		if !assert.NoError(b.t, err) {
 			return
 		}
@@ -136,8 +139,8 @@ func (b *orderBook) consume(ctx context.Context, q sqsQueue) {
 				entries[i]["VisibilityTimeout"] = 0
 			}
 		}
-		var answer sqsBatchAnswer
-		if !assert.NoError(b.t, q.try(action, object{"QueueUrl": q.name, "Entries": entries}, &answer)) {
+		var answer sqsuser.BatchAnswer
+		if !assert.NoError(b.t, q.Try(action, object{"QueueUrl": q.Name, "Entries": entries}, &answer)) {
 			return
 		}
 		if deletes {
@@ -147,7 +150,7 @@ func (b *orderBook) consume(ctx context.Context, q sqsQueue) {
 }
 
 // noteAnswer checks that no message is a deleted one, and that no message overtakes an earlier one.
-func (b *orderBook) noteAnswer(got []sqsMessage, began uint64, deletes bool) (noted []*orderEntry) {
+func (b *orderBook) noteAnswer(got []sqsuser.Message, began uint64, deletes bool) (noted []*orderEntry) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, m := range got {
@@ -172,7 +175,7 @@ func (b *orderBook) noteAnswer(got []sqsMessage, began uint64, deletes bool) (no
 	return noted
 }
 
-func (b *orderBook) noteDeletes(noted []*orderEntry, answer sqsBatchAnswer) {
+func (b *orderBook) noteDeletes(noted []*orderEntry, answer sqsuser.BatchAnswer) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, done := range answer.Successful {

@@ -19,6 +19,8 @@ import (
 
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/test/internal/rig"
+	"github.com/tierq/tierq/test/internal/sqsuser"
 )
 
 var (
@@ -31,7 +33,7 @@ const (
 	sampleEvery     = 2 * time.Second
 	restartEvery    = 10 * time.Second
 	// steadyPatience bounds a call that may meet several restarts, and each wait at the end of a run.
-	steadyPatience = 2 * readyWithin
+	steadyPatience = 2 * rig.ReadyWithin
 	// spareGoroutines may stay after a run, for the connections that the hosts open to each other at first
 	// use. A run deletes more replicas than that.
 	spareGoroutines = 40
@@ -61,15 +63,15 @@ func TestSteady(t *testing.T) {
 		t.Skip("takes half an hour and mounts file systems: run make steady")
 	}
 	require.Zero(t, os.Geteuid(), "mounts file systems: run as root")
-	f := layFleet(t, 2, 1)
-	for _, h := range f.hosts {
-		mountSmall(t, h.dir, steadyDiskBytes)
+	f := rig.LayFleet(t, 2, 1)
+	for _, h := range f.Hosts {
+		rig.MountSmall(t, h.Dir, steadyDiskBytes)
 	}
 	bytesPerSecond := *turnsFlag * steadyDiskBytes / (30 * time.Minute).Seconds()
 	s := newSteady(f, "", pace{
 		largeBytes: bytesPerSecond, messages: 500, lives: 1.25, lease: 5 * time.Second, long: 20 * time.Second,
 	})
-	early := []time.Duration{s.restart(f.host(1), true), s.restart(f.host(3), true)}
+	early := []time.Duration{s.restart(f.Host(1), true), s.restart(f.Host(3), true)}
 
 	var all figures
 	var restarts [3][]time.Duration // by third
@@ -78,7 +80,7 @@ func TestSteady(t *testing.T) {
 	for i := 0; i < 3*rounds && s.running.Err() == nil; i++ {
 		third, from := i/rounds, began.Add(time.Duration(i)*restartEvery)
 		s.sampleUntil(from.Add(restartEvery/2), &all, third)
-		restart := s.restart(f.host(2), i%rounds%2 == 0)
+		restart := s.restart(f.Host(2), i%rounds%2 == 0)
 		restarts[third] = append(restarts[third], restart)
 		all.add("restart, s", 2, third, restart.Seconds())
 		s.sampleUntil(from.Add(restartEvery), &all, third)
@@ -94,8 +96,8 @@ func TestSteady(t *testing.T) {
 	}
 	passed := s.finish()
 	s.keepHeaps("end")
-	for i, h := range []*host{f.host(1), f.host(3)} {
-		t.Logf("host %d restarts in %v at the beginning, and in %v at the end", h.id, early[i], s.restart(h, true))
+	for i, h := range []*rig.Host{f.Host(1), f.Host(3)} {
+		t.Logf("host %d restarts in %v at the beginning, and in %v at the end", h.ID, early[i], s.restart(h, true))
 	}
 	require.GreaterOrEqual(t, float64(passed), bytesPerSecond*took.Seconds(), "the fleet has not kept the pace")
 }
@@ -103,33 +105,33 @@ func TestSteady(t *testing.T) {
 // TestSteadyBriefly has the load of TestSteady for some seconds. Growth over so short a time is chance, so the test
 // only demands that nothing is lost or refused, and that everything is given back in the end.
 func TestSteadyBriefly(t *testing.T) {
-	needsProcesses(t)
+	rig.NeedsProcesses(t)
 	t.Parallel()
-	f := layFleet(t, 2, 1)
+	f := rig.LayFleet(t, 2, 1)
 	s := newSteady(f, "catch_up: {log_entries: 200}\nanti_entropy: {interval: 2s}\n", pace{
 		largeBytes: 2 << 20, messages: 400, lives: 4, lease: 4 * time.Second, long: 4 * time.Second,
 	})
 	for i, kill := range []bool{true, false} {
-		eventually(t, steadyPatience, "tenants come and go", func() error {
+		rig.Eventually(t, steadyPatience, "tenants come and go", func() error {
 			if s.lived.Load() < uint64(15*(i+1)) && s.running.Err() == nil {
-				return errNotYet
+				return rig.ErrNotYet
 			}
 			return nil
 		})
-		s.look(f.host(2)) // before its counters of refusals begin anew
-		s.restart(f.host(2), kill)
+		s.look(f.Host(2)) // before its counters of refusals begin anew
+		s.restart(f.Host(2), kill)
 	}
 	s.finish()
 }
 
 // steady is one run.
 type steady struct {
-	*fleet
+	*rig.Fleet
 	pace
 	seed     uint64
 	operator *client.Client
 	clients  []*client.Client // one for each tenant that stays
-	sqs      sqsUser
+	sqs      sqsuser.User
 	base     []reading // of the empty hosts
 	tallies  []*tally
 	lived    atomic.Uint64 // short-lived tenants so far
@@ -141,29 +143,29 @@ type steady struct {
 }
 
 // newSteady starts the hosts with some more keys in their files, and then the load.
-func newSteady(f *fleet, keys string, p pace) *steady {
-	s := &steady{fleet: f, pace: p, seed: newRand(f.t).Uint64()}
+func newSteady(f *rig.Fleet, keys string, p pace) *steady {
+	s := &steady{Fleet: f, pace: p, seed: rig.NewRand(f.T).Uint64()}
 	s.running, s.stop = context.WithCancel(context.Background())
 	s.loading, s.stopLoad = context.WithCancel(s.running)
-	for _, h := range f.hosts {
-		require.NoError(f.t, os.WriteFile(h.config, []byte(keys+f.yaml(h)), 0o600))
-		h.start()
+	for _, h := range f.Hosts {
+		require.NoError(f.T, os.WriteFile(h.Config, []byte(keys+f.YAML(h)), 0o600))
+		h.Start()
 	}
-	f.awaitReady()
-	s.operator = f.client(s.options(""))
-	s.sqs = sqsUser{fleet: f, native: s.operator, turn: new(atomic.Uint64)}
-	for _, h := range f.full() {
-		s.sqs.callers = append(s.sqs.callers, newJSONCaller(f.t, h.api, 16))
+	f.AwaitReady()
+	s.operator = f.Client(s.options(""))
+	s.sqs = sqsuser.User{Fleet: f, Native: s.operator, Turn: new(atomic.Uint64)}
+	for _, h := range f.Full() {
+		s.sqs.Callers = append(s.sqs.Callers, sqsuser.NewCaller(f.T, h.API, 16))
 	}
-	team := f.client(s.options(steadyTenant))
+	team := f.Client(s.options(steadyTenant))
 	s.clients = append(s.clients, s.operator, team)
-	f.t.Cleanup(s.halt) // before the clients close
+	f.T.Cleanup(s.halt) // before the clients close
 
 	// The first queue makes the hosts open the connections that they keep.
-	s.sqs.create("first", nil)
-	f.awaitTwoCopies("first")
-	require.NoError(f.t, s.operator.DeleteQueue(f.t.Context(), "first"))
-	for _, h := range f.hosts {
+	s.sqs.Create("first", nil)
+	f.AwaitTwoCopies("first")
+	require.NoError(f.T, s.operator.DeleteQueue(f.T.Context(), "first"))
+	for _, h := range f.Hosts {
 		s.base = append(s.base, s.awaitBare(h, func(reading) error { return nil }))
 	}
 	s.startLoad(team)
@@ -173,7 +175,7 @@ func newSteady(f *fleet, keys string, p pace) *steady {
 
 func (s *steady) options(tenant string) client.Options {
 	return client.Options{
-		Addrs: s.addrs(), Tenant: tenant, PublishTimeout: steadyPatience, ReconnectCap: time.Second,
+		Addrs: s.Addrs(), Tenant: tenant, PublishTimeout: steadyPatience, ReconnectCap: time.Second,
 		Logger: zap.NewNop(),
 		OnPublishRefused: func(queue string, err *code.Error) {
 			if code.Is(err, refusalsForRoom...) {
@@ -196,7 +198,7 @@ func (s *steady) withClient(tenant string, use func(*client.Client) error) error
 func (s *steady) check(what string, err error) {
 	if err != nil && s.running.Err() == nil {
 		s.stop()
-		s.t.Errorf("%s: %v", what, err)
+		s.T.Errorf("%s: %v", what, err)
 	}
 }
 
@@ -233,15 +235,15 @@ func (s *steady) halt() {
 }
 
 // restart ends a host by kill -9 or SIGTERM, and returns the time from its next start until it is ready.
-func (s *steady) restart(h *host, kill bool) time.Duration {
+func (s *steady) restart(h *rig.Host, kill bool) time.Duration {
 	if kill {
-		h.kill()
+		h.Kill()
 	} else {
-		h.stop()
+		h.Stop()
 	}
 	began := time.Now()
-	h.start()
-	eventually(s.t, readyWithin, fmt.Sprintf("host %d is ready", h.id), h.ready)
+	h.Start()
+	rig.Eventually(s.T, rig.ReadyWithin, fmt.Sprintf("host %d is ready", h.ID), h.Ready)
 	return time.Since(began).Round(time.Millisecond)
 }
 
@@ -250,9 +252,9 @@ func (s *steady) sampleUntil(end time.Time, all *figures, third int) {
 	tick := time.NewTicker(sampleEvery)
 	defer tick.Stop()
 	for again := true; again; again = time.Now().Before(end) {
-		for _, h := range s.hosts {
-			_, _ = h.heap() // so that the heap's figures are those of live objects
-			s.look(h).addTo(all, h.id, third)
+		for _, h := range s.Hosts {
+			_, _ = heapOf(h) // so that the heap's figures are those of live objects
+			s.look(h).addTo(all, h.ID, third)
 		}
 		select {
 		case <-tick.C:
@@ -262,18 +264,19 @@ func (s *steady) sampleUntil(end time.Time, all *figures, third int) {
 }
 
 // look reads a host's figures, and fails the test if the host has refused something.
-func (s *steady) look(h *host) (r reading) {
-	eventually(s.t, readyWithin, "a host shows its figures", func() (err error) { r, err = h.read(); return err })
-	s.check(fmt.Sprint("host ", h.id), r.refusals())
+func (s *steady) look(h *rig.Host) (r reading) {
+	rig.Eventually(s.T, rig.ReadyWithin, "a host shows its figures",
+		func() (err error) { r, err = readFigures(h); return err })
+	s.check(fmt.Sprint("host ", h.ID), r.refusals())
 	return r
 }
 
 // keepHeaps writes heap profiles beside the logs, where a failed run keeps them for `go tool pprof -diff_base`.
 func (s *steady) keepHeaps(name string) {
-	for _, h := range s.hosts {
-		profile, err := h.heap()
-		if err = errors.Join(err, os.WriteFile(h.log+".heap-"+name, profile, 0o600)); err != nil {
-			s.t.Logf("host %d's heap profile is not kept: %v", h.id, err)
+	for _, h := range s.Hosts {
+		profile, err := heapOf(h)
+		if err = errors.Join(err, os.WriteFile(h.Log+".heap-"+name, profile, 0o600)); err != nil {
+			s.T.Logf("host %d's heap profile is not kept: %v", h.ID, err)
 		}
 	}
 }
@@ -284,23 +287,23 @@ func (s *steady) finish() (passed uint64) {
 	s.stopLoad()
 	s.creators.Wait()
 	if s.running.Err() != nil {
-		s.t.FailNow()
+		s.T.FailNow()
 	}
 	for _, a := range s.tallies {
-		eventually(s.t, steadyPatience, "nothing is lost", a.settled)
+		rig.Eventually(s.T, steadyPatience, "nothing is lost", a.settled)
 		ended, doubly, bytes := a.totals()
-		s.t.Logf("%-8s %9d messages, %8.1f MiB, %d came twice", a.name, ended, float64(bytes)/(1<<20), doubly)
-		require.NotZero(s.t, ended, a.name)
+		s.T.Logf("%-8s %9d messages, %8.1f MiB, %d came twice", a.name, ended, float64(bytes)/(1<<20), doubly)
+		require.NotZero(s.T, ended, a.name)
 		passed += bytes
 	}
-	s.t.Logf("%.1f GiB have passed, and %d tenants have come and gone", float64(passed)/(1<<30), s.lived.Load())
+	s.T.Logf("%.1f GiB have passed, and %d tenants have come and gone", float64(passed)/(1<<30), s.lived.Load())
 	s.awaitEmpty()
-	for _, h := range s.hosts {
+	for _, h := range s.Hosts {
 		s.look(h)
 	}
 	s.halt()
 	s.deleteAll()
-	for i, h := range s.hosts {
+	for i, h := range s.Hosts {
 		s.awaitBare(h, func(r reading) error {
 			if base := s.base[i].goroutines(); r.goroutines() > base+spareGoroutines {
 				return fmt.Errorf("%.0f goroutines run, and %.0f ran before the load", r.goroutines(), base)
@@ -313,9 +316,9 @@ func (s *steady) finish() (passed uint64) {
 
 // awaitEmpty waits until the work queues store nothing.
 func (s *steady) awaitEmpty() {
-	for _, h := range s.full() {
-		eventually(s.t, steadyPatience, fmt.Sprintf("host %d has removed what is finished", h.id), func() error {
-			r, err := h.read()
+	for _, h := range s.Full() {
+		rig.Eventually(s.T, steadyPatience, fmt.Sprintf("host %d has removed what is finished", h.ID), func() error {
+			r, err := readFigures(h)
 			return errors.Join(err, r.stored("log"))
 		})
 	}
@@ -323,27 +326,28 @@ func (s *steady) awaitEmpty() {
 
 // deleteAll also closes the connections of the clients.
 func (s *steady) deleteAll() {
-	ctx := s.t.Context()
+	ctx := s.T.Context()
 	for _, c := range s.clients {
 		queues, err := c.ListQueues(ctx, "")
-		require.NoError(s.t, err)
+		require.NoError(s.T, err)
 		for _, q := range queues {
-			eventually(s.t, steadyPatience, "delete "+q.Name, func() error { return gone(c.DeleteQueue(ctx, q.Name)) })
+			rig.Eventually(s.T, steadyPatience, "delete "+q.Name,
+				func() error { return gone(c.DeleteQueue(ctx, q.Name)) })
 		}
 	}
-	require.NoError(s.t, s.operator.DeleteTenant(ctx, steadyTenant))
+	require.NoError(s.T, s.operator.DeleteTenant(ctx, steadyTenant))
 	for _, c := range s.clients {
-		require.NoError(s.t, c.Close(ctx))
+		require.NoError(s.T, c.Close(ctx))
 	}
-	for _, c := range s.sqs.callers {
-		c.http.Transport.(*http.Transport).CloseIdleConnections()
+	for _, c := range s.sqs.Callers {
+		c.HTTP.Transport.(*http.Transport).CloseIdleConnections()
 	}
 }
 
 // awaitBare waits until a host shows nothing of any queue or tenant, and passes a further check.
-func (s *steady) awaitBare(h *host, further func(reading) error) (r reading) {
-	eventually(s.t, steadyPatience, fmt.Sprintf("host %d has given everything back", h.id), func() (err error) {
-		if r, err = h.read(); err != nil {
+func (s *steady) awaitBare(h *rig.Host, further func(reading) error) (r reading) {
+	rig.Eventually(s.T, steadyPatience, fmt.Sprintf("host %d has given everything back", h.ID), func() (err error) {
+		if r, err = readFigures(h); err != nil {
 			return err
 		}
 		return errors.Join(r.leftovers(), further(r))

@@ -12,6 +12,8 @@ import (
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/test/internal/rig"
+	"github.com/tierq/tierq/test/internal/sqsuser"
 )
 
 // startChurn creates, uses and deletes things under ever new names.
@@ -30,7 +32,7 @@ type step func(context.Context) error
 // steps takes each step until it succeeds or is refused. A restart can leave a step's outcome unknown.
 func (s *steady) steps(all ...step) (err error) {
 	for i, do := range all {
-		_ = poll(steadyPatience, func() error {
+		_ = rig.Poll(steadyPatience, func() error {
 			if err = do(s.running); passing(err) && s.running.Err() == nil {
 				return err
 			}
@@ -46,7 +48,7 @@ func (s *steady) steps(all ...step) (err error) {
 // passing says whether a restart explains an error.
 func passing(err error) bool {
 	e := code.Of(err)
-	return errors.Is(err, errNotYet) || e != nil && !code.Is(err, refusalsForRoom...) &&
+	return errors.Is(err, rig.ErrNotYet) || e != nil && !code.Is(err, refusalsForRoom...) &&
 		(e.Effect == code.EffectMaybe || e.Code.Info().Class == code.ClassTransient ||
 			e.Code.Info().Class == code.ClassRenegotiate)
 }
@@ -105,7 +107,7 @@ func (s *steady) tenantLife(n uint64, a *tally) error {
 	return err
 }
 
-// receiveAll returns errNotYet until no message is missing. It acks all but the first message of a receive.
+// receiveAll returns rig.ErrNotYet until no message is missing. It acks all but the first message of a receive.
 func receiveAll(ctx context.Context, c *client.Client, queue string, a *tally, missing map[uint64]bool) error {
 	got, err := c.Receive(ctx, queue, steadyGroup, client.ReceiveOptions{Max: 10, Wait: time.Second})
 	for i, d := range got {
@@ -119,7 +121,7 @@ func receiveAll(ctx context.Context, c *client.Client, queue string, a *tally, m
 		}
 	}
 	if err == nil && len(missing) > 0 {
-		return fmt.Errorf("%w: messages %v are missing", errNotYet, missing)
+		return fmt.Errorf("%w: messages %v are missing", rig.ErrNotYet, missing)
 	}
 	return err
 }
@@ -140,33 +142,33 @@ func (s *steady) groupLife(n uint64) error {
 
 // moveTaskLife is the life of two SQS queues, and of a task that moves a message between them.
 func (s *steady) moveTaskLife(n uint64, a *tally) error {
-	dead, live := sqsQueue{s.sqs, fmt.Sprint("dead-", n)}, sqsQueue{s.sqs, fmt.Sprint("live-", n)}
-	arn := func(q sqsQueue) string { return "arn:aws:sqs:us-east-1:000000000000:" + q.name }
+	dead, live := sqsuser.Queue{s.sqs, fmt.Sprint("dead-", n)}, sqsuser.Queue{s.sqs, fmt.Sprint("live-", n)}
+	arn := func(q sqsuser.Queue) string { return "arn:aws:sqs:us-east-1:000000000000:" + q.Name }
 	call := func(action string, in object) step {
-		return func(context.Context) error { return s.sqs.try(action, in, nil) }
+		return func(context.Context) error { return s.sqs.Try(action, in, nil) }
 	}
 	id, body := a.begin(s.running)
 	policy := fmt.Sprintf(`{"deadLetterTargetArn":%q,"maxReceiveCount":1000}`, arn(dead))
 	return s.steps(
-		call("CreateQueue", object{"QueueName": dead.name}),
-		call("CreateQueue", object{"QueueName": live.name, "Attributes": object{"RedrivePolicy": policy}}),
-		call("SendMessage", object{"QueueUrl": dead.name, "MessageBody": string(body)}),
+		call("CreateQueue", object{"QueueName": dead.Name}),
+		call("CreateQueue", object{"QueueName": live.Name, "Attributes": object{"RedrivePolicy": policy}}),
+		call("SendMessage", object{"QueueUrl": dead.Name, "MessageBody": string(body)}),
 		func(context.Context) error {
-			err := s.sqs.try("StartMessageMoveTask", object{"SourceArn": arn(dead), "DestinationArn": arn(live)}, nil)
+			err := s.sqs.Try("StartMessageMoveTask", object{"SourceArn": arn(dead), "DestinationArn": arn(live)}, nil)
 			if err != nil && strings.Contains(err.Error(), "already a task running") {
 				return nil
 			}
 			return err
 		},
 		func(context.Context) error {
-			got, err := live.tryReceive(1, 1, int(s.lease.Seconds()))
+			got, err := live.TryReceive(1, 1, int(s.lease.Seconds()))
 			if err == nil && (len(got) == 0 || got[0].Body != string(body)) {
-				return fmt.Errorf("%w: message %d is not moved: %v", errNotYet, id, got)
+				return fmt.Errorf("%w: message %d is not moved: %v", rig.ErrNotYet, id, got)
 			}
 			a.end(id)
 			return err
 		},
-		func(context.Context) error { return gone(s.sqs.try("DeleteQueue", object{"QueueUrl": live.name}, nil)) },
-		func(context.Context) error { return gone(s.sqs.try("DeleteQueue", object{"QueueUrl": dead.name}, nil)) },
+		func(context.Context) error { return gone(s.sqs.Try("DeleteQueue", object{"QueueUrl": live.Name}, nil)) },
+		func(context.Context) error { return gone(s.sqs.Try("DeleteQueue", object{"QueueUrl": dead.Name}, nil)) },
 	)
 }

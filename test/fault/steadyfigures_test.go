@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // mostGrowth bounds a figure's mean over the last third of a steady run, as a multiple of the middle third's.
@@ -105,11 +106,11 @@ type reading struct {
 	catalogBytes int
 }
 
-// heap collects the host's garbage, and returns its heap profile.
-func (h *host) heap() ([]byte, error) { return h.get("/debug/pprof/heap?gc=1") }
+// heapOf collects the host's garbage, and returns its heap profile.
+func heapOf(h *rig.Host) ([]byte, error) { return h.Get("/debug/pprof/heap?gc=1") }
 
-func (h *host) read() (r reading, err error) {
-	page, err := h.get("/metrics")
+func readFigures(h *rig.Host) (r reading, err error) {
+	page, err := h.Get("/metrics")
 	if err != nil {
 		return r, err
 	}
@@ -119,7 +120,7 @@ func (h *host) read() (r reading, err error) {
 			r.series[line[:at]], _ = strconv.ParseFloat(strings.TrimSpace(line[at:]), 64)
 		}
 	}
-	_ = fs.WalkDir(os.DirFS(h.dir), ".", func(path string, d fs.DirEntry, err error) error {
+	_ = fs.WalkDir(os.DirFS(h.Dir), ".", func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return nil // files come and go under a running host
 		}
@@ -129,7 +130,7 @@ func (h *host) read() (r reading, err error) {
 		}
 		return nil
 	})
-	view, err := os.ReadFile(filepath.Join(h.dir, "catalog.copy"))
+	view, err := os.ReadFile(filepath.Join(h.Dir, "catalog.copy"))
 	if err != nil {
 		return r, err
 	}

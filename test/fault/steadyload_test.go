@@ -13,6 +13,8 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/rig"
+	"github.com/tierq/tierq/test/internal/sqsuser"
 )
 
 const (
@@ -30,9 +32,9 @@ type lane struct {
 
 // lane creates a queue. A nil group leaves the queue without one.
 func (s *steady) lane(c *client.Client, a *tally, spec client.QueueSpec, group *client.GroupSpec) lane {
-	require.NoError(s.t, c.EnsureQueue(s.t.Context(), a.name, spec))
+	require.NoError(s.T, c.EnsureQueue(s.T.Context(), a.name, spec))
 	if group != nil {
-		require.NoError(s.t, c.EnsureGroup(s.t.Context(), a.name, steadyGroup, *group))
+		require.NoError(s.T, c.EnsureGroup(s.T.Context(), a.name, steadyGroup, *group))
 	}
 	s.tallies = append(s.tallies, a)
 	return lane{a, s, c}
@@ -110,7 +112,7 @@ func (s *steady) hold(ctx context.Context) error {
 // startLoad starts the queues that live as long as the run. Each limit is far below what passes, and above what the
 // tally's window lets be unfinished.
 func (s *steady) startLoad(team *client.Client) {
-	require.NoError(s.t, s.operator.PutTenant(s.t.Context(), &tierqv1.Tenant{Name: steadyTenant, MaxBytes: 128 << 20}))
+	require.NoError(s.T, s.operator.PutTenant(s.T.Context(), &tierqv1.Tenant{Name: steadyTenant, MaxBytes: 128 << 20}))
 	s.startLarge()
 	s.startSmall(team)
 	s.startKeyed(team)
@@ -136,8 +138,8 @@ func (s *steady) startLarge() {
 // startSmall has delays, times to live, dedup ids, retries, long leases and a dead-letter queue.
 func (s *steady) startSmall(c *client.Client) {
 	const dead = "small-dead"
-	require.NoError(s.t, c.EnsureQueue(s.t.Context(), dead, client.QueueSpec{}))
-	require.NoError(s.t, c.EnsureGroup(s.t.Context(), dead, steadyGroup, *s.tireless()))
+	require.NoError(s.T, c.EnsureQueue(s.T.Context(), dead, client.QueueSpec{}))
+	require.NoError(s.T, c.EnsureGroup(s.T.Context(), dead, steadyGroup, *s.tireless()))
 	l := s.lane(c, newTally("small", s.seed, 50, 1000, 20_000),
 		client.QueueSpec{Partitions: 4, MaxMessages: 30_000, DedupWindow: dedupWindow},
 		&client.GroupSpec{Lease: s.lease, MaxAttempts: 3, Delays: []time.Duration{s.long / 10}, DeadLetterQueue: dead})
@@ -231,18 +233,18 @@ func (s *steady) startExpiring() {
 func (s *steady) startSQS() {
 	a := newTally("sqs", s.seed, 50, 4000, 1000).asText()
 	s.tallies = append(s.tallies, a)
-	q := s.sqs.create(a.name, nil)
+	q := s.sqs.Create(a.name, nil)
 	s.repeat("send by SQS", 1, s.messages/200, func(uint64) error {
-		var entries []sqsEntry
+		var entries []sqsuser.Entry
 		for range 10 {
 			if _, body := a.begin(s.loading); body != nil {
-				entries = append(entries, sqsEntry{Body: string(body)})
+				entries = append(entries, sqsuser.Entry{Body: string(body)})
 			}
 		}
 		if len(entries) == 0 {
 			return nil
 		}
-		return q.sendAll(entries)
+		return sendAll(q, entries)
 	})
 	for range 2 {
 		s.serve("receive by SQS", time.Millisecond, func() error { return s.drainSQS(q, a) })
@@ -250,24 +252,24 @@ func (s *steady) startSQS() {
 }
 
 // sendAll repeats a batch of which a restart has failed single entries. A refusal shows in the hosts' metrics.
-func (q sqsQueue) sendAll(entries []sqsEntry) error {
-	return poll(readyWithin, func() error { _, err := q.send(entries...); return err })
+func sendAll(q sqsuser.Queue, entries []sqsuser.Entry) error {
+	return rig.Poll(rig.ReadyWithin, func() error { _, err := q.Send(entries...); return err })
 }
 
 // drainSQS receives once, and deletes what came. A message whose deletion fails comes again.
-func (s *steady) drainSQS(q sqsQueue, a *tally) error {
-	got, err := q.tryReceive(10, 1, int(s.lease.Seconds()))
-	var entries []sqsEntry
+func (s *steady) drainSQS(q sqsuser.Queue, a *tally) error {
+	got, err := q.TryReceive(10, 1, int(s.lease.Seconds()))
+	var entries []sqsuser.Entry
 	for i, m := range got {
 		id, err := a.read([]byte(m.Body))
 		if err != nil {
 			return err
 		}
 		a.end(id)
-		entries = append(entries, sqsEntry{ID: strconv.Itoa(i), Handle: m.ReceiptHandle})
+		entries = append(entries, sqsuser.Entry{ID: strconv.Itoa(i), Handle: m.ReceiptHandle})
 	}
 	if len(entries) > 0 {
-		err = q.try("DeleteMessageBatch", object{"QueueUrl": q.name, "Entries": entries}, nil)
+		err = q.Try("DeleteMessageBatch", object{"QueueUrl": q.Name, "Entries": entries}, nil)
 	}
 	return err
 }

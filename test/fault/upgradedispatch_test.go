@@ -13,6 +13,7 @@ import (
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // TestUpgradeDispatch: a fleet with a host of the release refuses what needs format level 6. The same calls pass as
@@ -20,13 +21,13 @@ import (
 func TestUpgradeDispatch(t *testing.T) {
 	onlyFromTheFirstRelease(t)
 	u := startRelease(t, 2, 1)
-	upgraded, older := u.full()[0], u.full()[1]
+	upgraded, older := u.Full()[0], u.Full()[1]
 	u.oldCommand("queue", "create", "q", "--partitions", "2")
 	u.queues = append(u.queues, "q")
-	u.swap(upgraded, tierq(t))
+	u.swap(upgraded, rig.Program(t))
 
-	groups := tierqv1connect.NewGroupServiceClient(u.plainHTTP(), "http://"+upgraded.api)
-	queues := tierqv1connect.NewQueueServiceClient(u.plainHTTP(), "http://"+upgraded.api)
+	groups := tierqv1connect.NewGroupServiceClient(u.PlainHTTP(), "http://"+upgraded.API)
+	queues := tierqv1connect.NewQueueServiceClient(u.PlainHTTP(), "http://"+upgraded.API)
 	create := func() error {
 		m := &tierqv1.CreateGroupRequest{Queue: "q", Name: "g", Config: &tierqv1.GroupConfig{Fair: true}}
 		_, err := groups.CreateGroup(t.Context(), connect.NewRequest(m))
@@ -42,14 +43,14 @@ func TestUpgradeDispatch(t *testing.T) {
 	for partition := range uint32(2) {
 		refusedUntilUpgraded(t, func() error { return publish(partition) })
 	}
-	_, err := u.client(client.Options{Addrs: []string{older.api}}).CreateGroup(t.Context(),
+	_, err := u.Client(client.Options{Addrs: []string{older.API}}).CreateGroup(t.Context(),
 		&tierqv1.CreateGroupRequest{Queue: "q", Name: "ignored", Config: &tierqv1.GroupConfig{Fair: true}})
 	require.ErrorContains(t, err, "finish the upgrade")
 	u.reaches(u.release.level)
 
-	u.swap(older, tierq(t))
-	eventually(t, readyWithin, "the group is created", create)
-	eventually(t, readyWithin, "large headers are stored", func() error { return publish(0) })
+	u.swap(older, rig.Program(t))
+	rig.Eventually(t, rig.ReadyWithin, "the group is created", create)
+	rig.Eventually(t, rig.ReadyWithin, "large headers are stored", func() error { return publish(0) })
 	u.finish()
 }
 
@@ -57,7 +58,7 @@ func TestUpgradeDispatch(t *testing.T) {
 func refusedUntilUpgraded(t *testing.T, call func() error) {
 	t.Helper()
 	var err error
-	eventually(t, readyWithin, "the call is decided", func() error {
+	rig.Eventually(t, rig.ReadyWithin, "the call is decided", func() error {
 		err = call()
 		if d := tierqv1.DetailOf(err); d != nil && d.Err().Code.Info().Class == code.ClassTransient {
 			return err

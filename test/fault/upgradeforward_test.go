@@ -2,10 +2,12 @@
 
 package fault
 
-import "testing"
+import (
+	"testing"
+)
 
 // The release must serve the consumers of a new host, also the first release, which has no stream for polls.
 func TestUpgradeForwardsToAnOldHome(t *testing.T) {
 	m := startMixed(t, 2, 1)
-	m.awaitForwarded("q", m.hosts[1], m.old, func() {})
+	m.AwaitForwarded("q", m.Hosts[1], m.old, func() {})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // release is what the tests of upgrades know of the program that -release names.
@@ -28,8 +29,8 @@ var releases = map[string]release{
 var presentLevel = int(queue.MaxFormatLevel())
 
 func theRelease(t *testing.T) release {
-	require.NotEmpty(t, *releaseFlag, "run `make compat-upgrade`")
-	out, err := exec.Command(*releaseFlag, "--version").Output()
+	require.NotEmpty(t, rig.Flags.Release, "run `make compat-upgrade`")
+	out, err := exec.Command(rig.Flags.Release, "--version").Output()
 	require.NoError(t, err)
 	version := strings.TrimPrefix(strings.TrimSpace(string(out)), "tierq version ")
 	require.Contains(t, releases, version)

@@ -11,6 +11,8 @@ import (
 
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/test/internal/rig"
+	"github.com/tierq/tierq/test/internal/sqsuser"
 )
 
 // TestUpgradeRetention: a retention that is raised in a mixed fleet names the older host, and keeps the messages that
@@ -21,20 +23,20 @@ func TestUpgradeRetention(t *testing.T) {
 	}
 	type members = map[string]any
 	u := startRelease(t, 2, 1)
-	upgraded, older := u.full()[0], u.full()[1]
-	sqs := func(at *host, action string, in members, out any) error {
+	upgraded, older := u.Full()[0], u.Full()[1]
+	sqs := func(at *rig.Host, action string, in members, out any) error {
 		in["QueueName"], in["QueueUrl"] = "q", "q"
-		return newJSONCaller(t, at.api, 1).sqs(t.Context(), action, in, out)
+		return sqsuser.NewCaller(t, at.API, 1).SQS(t.Context(), action, in, out)
 	}
 	retention := func(seconds string) members {
 		return members{"Attributes": members{"MessageRetentionPeriod": seconds}}
 	}
-	eventually(t, readyWithin, "the queue is created", func() error {
+	rig.Eventually(t, rig.ReadyWithin, "the queue is created", func() error {
 		return sqs(older, "CreateQueue", retention("60"), new(members))
 	})
 	u.queues = append(u.queues, "q")
-	u.swap(upgraded, tierq(t))
-	c := u.client(client.Options{Addrs: []string{older.api}})
+	u.swap(upgraded, rig.Program(t))
+	c := u.Client(client.Options{Addrs: []string{older.API}})
 	_, err := c.SetLabels(t.Context(), "q", map[string]string{"a": "b"}, 1)
 	require.True(t, code.Is(err, code.LimitReached), "%v", err)
 
@@ -42,9 +44,9 @@ func TestUpgradeRetention(t *testing.T) {
 	_, err = c.Publish(t.Context(), "q", client.Message{Body: []byte("native, so it shows the end of the old period")})
 	require.NoError(t, err)
 	require.ErrorContains(t, sqs(upgraded, "SetQueueAttributes", retention("3600"), nil), "runs an older version")
-	u.swap(older, tierq(t))
+	u.swap(older, rig.Program(t))
 
-	eventually(t, 3*time.Minute, "the old period is over", func() error {
+	rig.Eventually(t, 3*time.Minute, "the old period is over", func() error {
 		q, err := c.DescribeQueue(t.Context(), "q")
 		if err == nil && q.GetMessages() > 1 {
 			err = errors.New("both messages are stored")

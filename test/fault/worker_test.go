@@ -22,6 +22,7 @@ import (
 
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/jobs"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // keyWatch follows the handlers of a queue whose keys count 1, 2, 3 and so on.
@@ -60,11 +61,11 @@ func (w *keyWatch) end(key string, n int, ok bool) (total int) {
 }
 
 func TestFaultKeyOrderOverAKillOfTheHome(t *testing.T) {
-	needsProcesses(t)
+	rig.NeedsProcesses(t)
 	t.Parallel()
 	const keys, each = 50, 200
-	random, f := newRand(t), newFleet(t, 2, 1)
-	c := f.client(client.Options{})
+	random, f := rig.NewRand(t), rig.NewFleet(t, 2, 1)
+	c := f.Client(client.Options{})
 	require.NoError(t, c.EnsureQueue(t.Context(), "steps", client.QueueSpec{KeyOrder: true}))
 	require.NoError(t, c.EnsureGroup(t.Context(), "steps", "g", client.GroupSpec{
 		KeyBatches: true, UnlimitedAttempts: true, Delays: []time.Duration{time.Millisecond},
@@ -79,7 +80,7 @@ func TestFaultKeyOrderOverAKillOfTheHome(t *testing.T) {
 	require.NoError(t, err)
 	groups, err := c.ListGroups(t.Context(), "steps")
 	require.NoError(t, err)
-	home := f.host(groups[0].HomeHost)
+	home := f.Host(groups[0].HomeHost)
 
 	w := &keyWatch{running: map[string]bool{}, finished: map[string]int{}}
 	ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
@@ -102,8 +103,8 @@ func TestFaultKeyOrderOverAKillOfTheHome(t *testing.T) {
 	done, began := make(chan error, 1), time.Now()
 	go func() { done <- c.Consume(ctx, "steps", "g", handle, client.ConsumeOptions{Concurrency: 16}) }()
 	<-third.Done()
-	home.kill()
-	eventually(t, 4*time.Minute, "all messages are handled", func() error {
+	home.Kill()
+	rig.Eventually(t, 4*time.Minute, "all messages are handled", func() error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if w.total < keys*each && len(w.faults) == 0 {
@@ -112,8 +113,8 @@ func TestFaultKeyOrderOverAKillOfTheHome(t *testing.T) {
 		return nil
 	})
 	took := time.Since(began)
-	home.start()
-	f.awaitFinished("steps", "g", callTime)
+	home.Start()
+	f.AwaitFinished("steps", "g", rig.CallTime)
 	stop()
 	require.NoError(t, <-done)
 	require.Empty(t, w.faults)
@@ -153,10 +154,10 @@ func init() {
 }
 
 // startWorker starts a worker's process, and waits until so many jobs have begun. stop sends SIGTERM and waits.
-func startWorker(t *testing.T, f *fleet, begun int, args ...string) (stop func()) {
+func startWorker(t *testing.T, f *rig.Fleet, begun int, args ...string) (stop func()) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	cmd := exec.CommandContext(ctx, os.Args[0], args...)
-	cmd.Env = append(os.Environ(), workerEnv+"="+strings.Join(f.addrs(), ","))
+	cmd.Env = append(os.Environ(), workerEnv+"="+strings.Join(f.Addrs(), ","))
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.StdoutPipe()
@@ -176,11 +177,11 @@ func startWorker(t *testing.T, f *fleet, begun int, args ...string) (stop func()
 }
 
 func TestFaultDeploysMakeNoDeadLetter(t *testing.T) {
-	needsProcesses(t)
+	rig.NeedsProcesses(t)
 	t.Parallel()
 	const deploys, exports = 20, 12
-	f := newFleet(t, 2, 1)
-	c := f.client(client.Options{})
+	f := rig.NewFleet(t, 2, 1)
+	c := f.Client(client.Options{})
 	require.NoError(t, c.EnsureQueue(t.Context(), "exports", client.QueueSpec{}))
 	// Leases are recorded at once, as those of long jobs are.
 	require.NoError(t, c.EnsureGroup(t.Context(), "exports", "g", client.GroupSpec{
@@ -198,7 +199,7 @@ func TestFaultDeploysMakeNoDeadLetter(t *testing.T) {
 	}
 	stopOld()
 	stop := startWorker(t, f, exports, "finish")
-	f.awaitFinished("exports", "g", callTime)
+	f.AwaitFinished("exports", "g", rig.CallTime)
 	stop()
 	dead, _, err := c.ListDeadLetters(t.Context(), "exports", "g", 0, 0)
 	require.NoError(t, err)

@@ -1,6 +1,4 @@
-//go:build linux
-
-package fault
+package runbook
 
 import (
 	"fmt"
@@ -9,15 +7,15 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"testing"
-
-	"github.com/stretchr/testify/require"
 )
 
-// expectation is what a comment behind a command of the runbook says to wait for. The zero value expects nothing but success.
-type expectation struct {
-	text  string // as the page has it, without the kind
-	kind  string // every row, some row, no row, every value, exit
+// exitRefused is the exit status of a command that sees trouble. Its rows still count.
+const exitRefused = 4
+
+// Expectation is the state that a comment behind a command says to wait for. The zero value expects only success.
+type Expectation struct {
+	Text  string // as the page has it, without the kind
+	Kind  string // every row, some row, no row, every value, exit
 	cells [][2]string
 	sign  string // of every value: < or >
 	bound float64
@@ -30,13 +28,13 @@ var (
 	valueLine       = regexp.MustCompile(`^([<>]) (\d+)$`)
 )
 
-func parseExpectation(comment string) (expectation, error) {
+func parseExpectation(comment string) (Expectation, error) {
 	m := expectationLine.FindStringSubmatch(comment)
 	if m == nil {
-		return expectation{}, fmt.Errorf("%q is nothing that can be expected", comment)
+		return Expectation{}, fmt.Errorf("%q is nothing that can be expected", comment)
 	}
-	e := expectation{text: comment, kind: m[1]}
-	switch e.kind {
+	e := Expectation{Text: comment, Kind: m[1]}
+	switch e.Kind {
 	case "exit":
 		var err error
 		e.exit, err = strconv.Atoi(m[2])
@@ -61,12 +59,14 @@ func parseExpectation(comment string) (expectation, error) {
 	return e, nil
 }
 
-// check says whether a command's end and what it printed are as expected. Variables are replaced by vars.
-func (e expectation) check(exit int, stdout string, vars map[string]string) error {
-	if rows := strings.HasSuffix(e.kind, "row"); e.kind != "exit" && exit != 0 && (!rows || exit != exitRefused) || e.kind == "exit" && exit != e.exit {
+// Check returns an error unless a command's exit status and output are as expected. The expected values may name
+// variables of vars.
+func (e Expectation) Check(exit int, stdout string, vars map[string]string) error {
+	if rows := strings.HasSuffix(e.Kind, "row"); e.Kind != "exit" && exit != 0 && (!rows || exit != exitRefused) ||
+		e.Kind == "exit" && exit != e.exit {
 		return fmt.Errorf("exit %d", exit)
 	}
-	switch e.kind {
+	switch e.Kind {
 	case "", "exit":
 		return nil
 	case "every value":
@@ -78,20 +78,20 @@ func (e expectation) check(exit int, stdout string, vars map[string]string) erro
 	}
 	matching := 0
 	for _, row := range rows {
-		if !slices.ContainsFunc(e.cells, func(c [2]string) bool { return row[c[0]] != expand(c[1], vars) }) {
+		if !slices.ContainsFunc(e.cells, func(c [2]string) bool { return row[c[0]] != Expand(c[1], vars) }) {
 			matching++
 		}
 	}
 	switch {
-	case e.kind == "every row" && (matching != len(rows) || len(rows) == 0),
-		e.kind == "some row" && matching == 0,
-		e.kind == "no row" && matching > 0:
+	case e.Kind == "every row" && (matching != len(rows) || len(rows) == 0),
+		e.Kind == "some row" && matching == 0,
+		e.Kind == "no row" && matching > 0:
 		return fmt.Errorf("%d of %d rows are so", matching, len(rows))
 	}
 	return nil
 }
 
-func (e expectation) checkValues(stdout string) error {
+func (e Expectation) checkValues(stdout string) error {
 	lines := strings.Split(strings.TrimSpace(stdout), "\n")
 	for _, line := range lines {
 		words := strings.Fields(line)
@@ -110,7 +110,7 @@ func (e expectation) checkValues(stdout string) error {
 }
 
 // rows returns the rows of the printed table that has the columns which are expected.
-func (e expectation) rows(stdout string) ([]map[string]string, error) {
+func (e Expectation) rows(stdout string) ([]map[string]string, error) {
 	for text := range strings.SplitSeq(stdout, "\n\n") {
 		lines := strings.Split(strings.Trim(text, "\n"), "\n")
 		columns := strings.Fields(lines[0])
@@ -123,7 +123,7 @@ func (e expectation) rows(stdout string) ([]map[string]string, error) {
 		}
 		return rows, nil
 	}
-	return nil, fmt.Errorf("no table has the columns of %q", e.text)
+	return nil, fmt.Errorf("no table has the columns of %q", e.Text)
 }
 
 // cellsOf cuts a line of a table where the names of its columns begin.
@@ -143,41 +143,7 @@ func cellsOf(header, line string) map[string]string {
 	return row
 }
 
-func expand(s string, vars map[string]string) string {
+// Expand replaces the variables in a text by their values.
+func Expand(s string, vars map[string]string) string {
 	return os.Expand(s, func(name string) string { return vars[name] })
-}
-
-func TestExpectation(t *testing.T) {
-	const status = "FLEET  HOST\nf      9\n\nHOST  ROLE     ALIVE\n1     full     yes\n2     witness  no\n"
-	vars := map[string]string{"HOST": "2"}
-	for _, c := range []struct {
-		comment, stdout string
-		exit            int
-		holds           bool
-	}{
-		{"every row: ALIVE yes", status, 0, false},
-		{"some row: HOST $HOST, ALIVE no", status, 0, true},
-		{"some row: HOST $HOST, ALIVE no", status, 4, true},
-		{"some row: HOST $HOST, ALIVE no", status, 3, false},
-		{"some row: HOST 1, ALIVE no", status, 0, false},
-		{"no row: HOST 1, ALIVE no", status, 4, true},
-		{"no row: ROLE full", status, 0, false},
-		{"every row: NOSUCH x", status, 0, false},
-		{"every row: HOST 1", "HOST\n", 0, false},
-		{"no row: HOST 1", "HOST\n", 0, true},
-		{"exit 4", "", 4, true},
-		{"exit 4", "", 0, false},
-		{"every value: > 5", "a 6\nb 7.5e+03\n", 0, true},
-		{"every value: < 1", "a 0\nb 1\n", 0, false},
-		{"every value: < 1", "", 0, false},
-	} {
-		e, err := parseExpectation(c.comment)
-		require.NoError(t, err)
-		err = e.check(c.exit, c.stdout, vars)
-		require.Equal(t, c.holds, err == nil, "%s: %v", c.comment, err)
-	}
-	for _, bad := range []string{"every row", "every row: alive yes", "every value: 7", "soon", "exit soon"} {
-		_, err := parseExpectation(bad)
-		require.Error(t, err, bad)
-	}
 }

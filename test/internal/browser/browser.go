@@ -1,6 +1,6 @@
 //go:build linux
 
-package fault
+package browser
 
 import (
 	"context"
@@ -18,10 +18,12 @@ import (
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
-// lacks skips a test for want of a tool. CI sets TIERQ_TEST_BROWSER=required, so that no test is skipped unnoticed.
-func lacks(t *testing.T, reason string) {
+// Lacks skips a test for want of a tool. CI sets TIERQ_TEST_BROWSER=required, so that no test is skipped unnoticed.
+func Lacks(t *testing.T, reason string) {
 	t.Helper()
 	if os.Getenv("TIERQ_TEST_BROWSER") == "required" {
 		t.Fatalf("TIERQ_TEST_BROWSER is required, but %s", reason)
@@ -29,53 +31,53 @@ func lacks(t *testing.T, reason string) {
 	t.Skip(reason)
 }
 
-// needsBrowser returns the path of Chromium.
-func needsBrowser(t *testing.T) string {
+// Require returns the path of Chromium. Without Chromium, or under -short, it skips the test.
+func Require(t *testing.T) string {
 	t.Helper()
-	needsProcesses(t)
+	rig.NeedsProcesses(t)
 	for _, name := range []string{"chromium", "chromium-browser"} {
 		if path, err := exec.LookPath(name); err == nil {
 			return path
 		}
 	}
-	lacks(t, "neither chromium nor chromium-browser is on PATH")
+	Lacks(t, "neither chromium nor chromium-browser is on PATH")
 	return ""
 }
 
-// browser is a Chromium with one tab, for the console of one host. It ends with the test.
-type browser struct {
-	t      *testing.T
-	ctx    context.Context
-	origin string
-	record *browserRecord
+// Browser is a Chromium with one tab, for the console of one host. It ends with the test.
+type Browser struct {
+	T      *testing.T
+	Ctx    context.Context
+	Origin string
+	Record *Record
 }
 
-// newBrowser starts a browser on an empty page. Each complaint of its record fails the test.
-func newBrowser(t *testing.T, h *host) *browser {
+// New starts a browser on an empty page. Each complaint of its record fails the test.
+func New(t *testing.T, h *rig.Host) *Browser {
 	t.Helper()
-	b := &browser{t: t, origin: "http://" + h.api}
-	b.record = &browserRecord{origin: b.origin, open: map[network.RequestID]string{}, files: map[string]int{}}
+	b := &Browser{T: t, Origin: "http://" + h.API}
+	b.Record = &Record{origin: b.Origin, open: map[network.RequestID]string{}, files: map[string]int{}}
 	allocator, stop := chromedp.NewExecAllocator(context.Background(), browserOptions(t, h)...)
 	t.Cleanup(stop)
-	ctx, cancel := chromedp.NewContext(allocator, chromedp.WithListener(b.record.note), chromedp.WithErrorf(t.Logf))
+	ctx, cancel := chromedp.NewContext(allocator, chromedp.WithListener(b.Record.note), chromedp.WithErrorf(t.Logf))
 	t.Cleanup(cancel)
-	b.ctx = ctx
+	b.Ctx = ctx
 	require.NoError(t, chromedp.Do(ctx), "start Chromium")
 	t.Cleanup(b.close)
 	return b
 }
 
 // browserOptions keep the browser away from all hosts but h, and from the user's own files.
-func browserOptions(t *testing.T, h *host) []chromedp.ExecAllocatorOption {
+func browserOptions(t *testing.T, h *rig.Host) []chromedp.ExecAllocatorOption {
 	home, err := os.MkdirTemp("", "tierq-browser-") // The path of t.TempDir can be too long for Chromium's socket.
 	require.NoError(t, err)
 	t.Cleanup(func() {
-		eventually(t, stopWithin, "the browser's files are removed", func() error { return os.RemoveAll(home) })
+		rig.Eventually(t, rig.StopWithin, "the browser's files are removed", func() error { return os.RemoveAll(home) })
 	})
-	ip, _, _ := strings.Cut(h.api, ":")
+	ip, _, _ := strings.Cut(h.API, ":")
 	return append(chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.ExecPath(needsBrowser(t)),
-		chromedp.StartTimeout(readyWithin),
+		chromedp.ExecPath(Require(t)),
+		chromedp.StartTimeout(rig.ReadyWithin),
 		chromedp.Env("HOME="+home, "TMPDIR="+home, "XDG_CONFIG_HOME="+home, "XDG_CACHE_HOME="+home),
 		chromedp.WindowSize(1280, 900),
 		chromedp.DisableGPU,
@@ -87,21 +89,22 @@ func browserOptions(t *testing.T, h *host) []chromedp.ExecAllocatorOption {
 	)
 }
 
-func (b *browser) close() {
-	if b.t.Failed() {
-		shown, err := evaluate[string](b, `() => location.href + '\n' + document.body.innerText`)
-		b.t.Logf("the page (error: %v):\n%.4000s", err, shown)
+func (b *Browser) close() {
+	if b.T.Failed() {
+		shown, err := Evaluate[string](b, `() => location.href + '\n' + document.body.innerText`)
+		b.T.Logf("the page (error: %v):\n%.4000s", err, shown)
 	}
-	for _, complaint := range b.record.takeComplaints() {
-		b.t.Errorf("the browser: %s", complaint)
+	for _, complaint := range b.Record.TakeComplaints() {
+		b.T.Errorf("the browser: %s", complaint)
 	}
 }
 
-var tokenPattern = regexp.MustCompile(`tierq-[0-9a-f]{64}`)
+// TokenPattern matches a token of TierQ.
+var TokenPattern = regexp.MustCompile(`tierq-[0-9a-f]{64}`)
 
-// browserRecord is what a tab has reported. Its complaints are errors and warnings of the log, among them violations
+// Record is what a tab has reported. Its complaints are errors and warnings of the log, among them violations
 // of the Content-Security-Policy; exceptions; dialogs of scripts; other origins; and tokens in addresses.
-type browserRecord struct {
+type Record struct {
 	origin string
 
 	mu         sync.Mutex
@@ -112,7 +115,7 @@ type browserRecord struct {
 	files      map[string]int               // bytes on the wire, by address
 }
 
-func (r *browserRecord) note(event any) {
+func (r *Record) note(event any) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch e := event.(type) {
@@ -139,14 +142,14 @@ func (r *browserRecord) note(event any) {
 	}
 }
 
-func (r *browserRecord) noteEntryLocked(e *cdplog.Entry) {
+func (r *Record) noteEntryLocked(e *cdplog.Entry) {
 	expected := r.hostKilled && strings.Contains(e.Text, "net::ERR_") && strings.HasPrefix(e.URL, r.origin+"/")
 	if (e.Level == "error" || e.Level == "warning") && !expected {
 		r.complainLocked("%s of %s: %s %s", e.Level, e.Source, e.Text, e.URL)
 	}
 }
 
-func (r *browserRecord) noteRequestLocked(id network.RequestID, request *network.Request) {
+func (r *Record) noteRequestLocked(id network.RequestID, request *network.Request) {
 	r.noteAddressLocked(request.URL + request.URLFragment)
 	r.open[id] = request.URL
 	if method, ok := strings.CutPrefix(request.URL, r.origin+"/tierq.v1."); ok {
@@ -155,16 +158,16 @@ func (r *browserRecord) noteRequestLocked(id network.RequestID, request *network
 	}
 }
 
-func (r *browserRecord) noteAddressLocked(address string) {
+func (r *Record) noteAddressLocked(address string) {
 	if !strings.HasPrefix(address, r.origin+"/") {
 		r.complainLocked("another origin: %s", address)
 	}
-	if tokenPattern.MatchString(address) {
+	if TokenPattern.MatchString(address) {
 		r.complainLocked("a token in an address: %s", address)
 	}
 }
 
-func (r *browserRecord) complainLocked(format string, args ...any) {
+func (r *Record) complainLocked(format string, args ...any) {
 	r.complaints = append(r.complaints, fmt.Sprintf(format, args...))
 }
 
@@ -177,21 +180,23 @@ func describeArgs(args []*runtime.RemoteObject) (text string) {
 	return text
 }
 
-func (r *browserRecord) takeComplaints() (all []string) {
+// TakeComplaints returns the complaints so far, and forgets them.
+func (r *Record) TakeComplaints() (all []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	all, r.complaints = r.complaints, nil
 	return all
 }
 
-func (r *browserRecord) setHostKilled(killed bool) {
+// SetHostKilled tells the record whether failed requests to the page's host are expected.
+func (r *Record) SetHostKilled(killed bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.hostKilled = killed
 }
 
-// traffic returns the calls so far, and the bytes of the page's files.
-func (r *browserRecord) traffic() (calls []string, fileBytes int) {
+// Traffic returns the calls so far, and the bytes of the page's files.
+func (r *Record) Traffic() (calls []string, fileBytes int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, n := range r.files {

@@ -1,6 +1,6 @@
 //go:build linux
 
-package fault
+package sqsuser
 
 import (
 	"bytes"
@@ -16,18 +16,19 @@ import (
 // object is a JSON object of a request.
 type object = map[string]any
 
-// jsonCaller posts JSON to one server over HTTP/1.1. It repeats nothing.
-type jsonCaller struct {
-	http *http.Client
+// Caller posts JSON to one server over HTTP/1.1. It repeats nothing.
+type Caller struct {
+	HTTP *http.Client
 	base string
 }
 
-func newJSONCaller(t *testing.T, addr string, connections int) jsonCaller {
+// NewCaller returns a caller that keeps at most so many connections to addr until the test ends.
+func NewCaller(t *testing.T, addr string, connections int) Caller {
 	transport := &http.Transport{
 		MaxConnsPerHost: connections, MaxIdleConnsPerHost: connections, DisableCompression: true,
 	}
 	t.Cleanup(transport.CloseIdleConnections)
-	return jsonCaller{&http.Client{Transport: transport, Timeout: time.Minute}, "http://" + addr}
+	return Caller{&http.Client{Transport: transport, Timeout: time.Minute}, "http://" + addr}
 }
 
 // httpRefusal is an answer with another status than 200.
@@ -39,7 +40,7 @@ type httpRefusal struct {
 func (r *httpRefusal) Error() string { return fmt.Sprintf("status %d: %s", r.status, r.body) }
 
 // post decodes the answer into out, unless out is nil.
-func (c jsonCaller) post(ctx context.Context, path string, header http.Header, in, out any) error {
+func (c Caller) post(ctx context.Context, path string, header http.Header, in, out any) error {
 	body, err := json.Marshal(in)
 	if err != nil {
 		return err
@@ -49,7 +50,7 @@ func (c jsonCaller) post(ctx context.Context, path string, header http.Header, i
 		return err
 	}
 	req.Header = header
-	res, err := c.http.Do(req)
+	res, err := c.HTTP.Do(req)
 	if err != nil {
 		return err
 	}
@@ -69,12 +70,13 @@ func (c jsonCaller) post(ctx context.Context, path string, header http.Header, i
 const madeUpSignature = "AWS4-HMAC-SHA256 Credential=any/20260101/us-east-1/sqs/aws4_request, " +
 	"SignedHeaders=host, Signature=0"
 
-// sqs calls an action in the JSON protocol of SQS.
-func (c jsonCaller) sqs(ctx context.Context, action string, in, out any) error {
-	return c.post(ctx, "/", sqsHeader(action), in, out)
+// SQS calls an action in the JSON protocol of SQS.
+func (c Caller) SQS(ctx context.Context, action string, in, out any) error {
+	return c.post(ctx, "/", Header(action), in, out)
 }
 
-func sqsHeader(action string) http.Header {
+// Header returns the HTTP headers of an action, with a made-up signature.
+func Header(action string) http.Header {
 	return http.Header{
 		"Content-Type":  {"application/x-amz-json-1.0"},
 		"X-Amz-Target":  {"AmazonSQS." + action},
@@ -82,13 +84,13 @@ func sqsHeader(action string) http.Header {
 	}
 }
 
-// native calls a method of tierq.v1, such as GroupService/Ack.
-func (c jsonCaller) native(ctx context.Context, method string, in, out any) error {
+// Native calls a method of tierq.v1, such as GroupService/Ack.
+func (c Caller) Native(ctx context.Context, method string, in, out any) error {
 	return c.post(ctx, "/tierq.v1."+method, http.Header{"Content-Type": {"application/json"}}, in, out)
 }
 
-// sqsEntry is an entry of a batch that sends or deletes.
-type sqsEntry struct {
+// Entry is an entry of a batch that sends or deletes.
+type Entry struct {
 	ID      string `json:"Id"`
 	Body    string `json:"MessageBody,omitempty"`
 	Group   string `json:"MessageGroupId,omitempty"`
@@ -97,22 +99,25 @@ type sqsEntry struct {
 	Handle  string `json:"ReceiptHandle,omitempty"`
 }
 
-type sqsSent struct{ ID, MessageID, SequenceNumber string }
+// Sent is the answer to one entry of a batch.
+type Sent struct{ ID, MessageID, SequenceNumber string }
 
-type sqsBatchAnswer struct {
-	Successful []sqsSent
+// BatchAnswer is the answer to a batch.
+type BatchAnswer struct {
+	Successful []Sent
 	Failed     []struct{ ID, Code, Message string }
 }
 
-// complete returns an error unless all of n entries have succeeded.
-func (a sqsBatchAnswer) complete(n int) error {
+// Complete returns an error unless all of n entries have succeeded.
+func (a BatchAnswer) Complete(n int) error {
 	if len(a.Successful) != n || len(a.Failed) > 0 {
 		return fmt.Errorf("%d of %d entries succeeded; failed: %+v", len(a.Successful), n, a.Failed)
 	}
 	return nil
 }
 
-type sqsMessage struct {
+// Message is a received message.
+type Message struct {
 	MessageID, ReceiptHandle, Body string
 	Attributes                     map[string]string
 }

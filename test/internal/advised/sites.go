@@ -1,6 +1,4 @@
-//go:build linux
-
-package fault
+package advised
 
 import (
 	"bytes"
@@ -18,33 +16,37 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/test/internal/runbook"
 )
 
 const (
-	sourceRoot  = "../.."
+	// SourceRoot is the root of the checkout, seen from a package directly below test.
+	SourceRoot  = "../.."
 	adviceTexts = "internal/advice/texts.go"
 )
 
-// site is a place in the sources that advises a command.
-type site struct {
-	file string
-	// name is that of the function, the problem or the section of the runbook.
-	name string
-	// command has * for each value that is filled in.
-	command string
+// Site is a place in the sources that advises a command.
+type Site struct {
+	File string
+	// Name is that of the function, the problem or the section of the runbook.
+	Name string
+	// Command has * for each value that is filled in.
+	Command string
 	// before is the end of the sentence before the command, if the source has both in one text.
 	before string
 }
 
-func (s site) String() string { return s.file + " " + s.name + " | " + s.command }
+// String returns the site as the table has it.
+func (s Site) String() string { return s.File + " " + s.Name + " | " + s.Command }
 
-// matches reports whether a command line has the site's verb and flags. A site without values takes only itself.
-func (s site) matches(line string) bool {
-	want, words := strings.Fields(s.command), strings.Fields(line)
+// Matches reports whether a command line has the site's verb and flags. A site without values takes only itself.
+func (s Site) Matches(line string) bool {
+	want, words := strings.Fields(s.Command), strings.Fields(line)
 	isValue := func(word string) bool { return strings.Contains(word, "*") || word != strings.ToLower(word) }
 	verb := slices.IndexFunc(want, isValue)
 	if verb < 0 {
-		return regexp.MustCompile(` --(tenant|addr) \S+`).ReplaceAllString(line, "") == s.command
+		return regexp.MustCompile(` --(tenant|addr) \S+`).ReplaceAllString(line, "") == s.Command
 	}
 	for i, word := range want {
 		if strings.HasPrefix(word, "--") {
@@ -58,27 +60,27 @@ func (s site) matches(line string) bool {
 	return len(words) > verb
 }
 
-// find returns the command that a site has put into an output.
-func (s site) find(output string) (line string, ok bool) {
+// Find returns the command that a site has put into an output.
+func (s Site) Find(output string) (line string, ok bool) {
 	for _, m := range quotedCommand.FindAllStringSubmatchIndex(output, -1) {
-		if line = output[m[2]:m[3]]; strings.HasSuffix(output[:m[0]], s.before) && s.matches(line) {
+		if line = output[m[2]:m[3]]; strings.HasSuffix(output[:m[0]], s.before) && s.Matches(line) {
 			return line, true
 		}
 	}
 	return "", false
 }
 
-// collectSites finds the advice of the Go and TypeScript sources, and that in the runbook's sentences. The runbook's
+// Sites finds the advice of the Go and TypeScript sources, and that in the runbook's sentences. The runbook's
 // blocks belong to the drills.
-func collectSites(t *testing.T) (sites []site) {
+func Sites(t *testing.T) (sites []Site) {
 	t.Helper()
 	shared := map[string][]string{}
 	for _, s := range goSites(t, adviceTexts, nil) {
-		shared[s.name] = append(shared[s.name], s.command)
+		shared[s.Name] = append(shared[s.Name], s.Command)
 	}
 	skipped := []string{"test", "docs", "node_modules", "dist", "gen"}
-	require.NoError(t, filepath.WalkDir(sourceRoot, func(path string, e fs.DirEntry, err error) error {
-		file, _ := filepath.Rel(sourceRoot, path)
+	require.NoError(t, filepath.WalkDir(SourceRoot, func(path string, e fs.DirEntry, err error) error {
+		file, _ := filepath.Rel(SourceRoot, path)
 		switch name := filepath.Base(file); {
 		case err != nil || file == ".":
 		case e.IsDir() && (slices.Contains(skipped, name) || name[0] == '.'):
@@ -92,7 +94,7 @@ func collectSites(t *testing.T) (sites []site) {
 		return err
 	}))
 	sites = append(sites, runbookSites(t)...)
-	slices.SortFunc(sites, func(a, b site) int {
+	slices.SortFunc(sites, func(a, b Site) int {
 		return cmp.Or(cmp.Compare(a.String(), b.String()), cmp.Compare(a.before, b.before))
 	})
 	return slices.Compact(sites)
@@ -105,20 +107,20 @@ var (
 )
 
 // sitesIn returns the commands that stand in backquotes in a text.
-func sitesIn(file, name, text string) (sites []site) {
+func sitesIn(file, name, text string) (sites []Site) {
 	text = formatVerb.ReplaceAllString(text, "*")
 	for _, m := range quotedCommand.FindAllStringSubmatchIndex(text, -1) {
 		before := text[max(m[0]-24, strings.LastIndexAny(text[:m[0]], "*`")+1):m[0]]
-		sites = append(sites, site{file, name, text[m[2]:m[3]], before})
+		sites = append(sites, Site{file, name, text[m[2]:m[3]], before})
 	}
 	return sites
 }
 
 // goSites reads a Go file. shared has the commands of the functions of package advice. The help of a command is no
 // advice, and is left out.
-func goSites(t *testing.T, file string, shared map[string][]string) (sites []site) {
+func goSites(t *testing.T, file string, shared map[string][]string) (sites []Site) {
 	t.Helper()
-	source, err := os.ReadFile(filepath.Join(sourceRoot, file))
+	source, err := os.ReadFile(filepath.Join(SourceRoot, file))
 	require.NoError(t, err)
 	mayAdvise := func(sign string) bool { return bytes.Contains(source, []byte(sign)) }
 	if !slices.ContainsFunc([]string{"`tierq", "advice.", "ommand(\""}, mayAdvise) {
@@ -240,21 +242,21 @@ func otherOperands(e ast.Expr) []ast.Expr {
 // consoleCommand matches a command in a sentence, the verb of a Cli, and the verb in a call of a function for a Cli.
 var consoleCommand = regexp.MustCompile(`<code>tierq ([^<]+)</code>|verb: '([a-z ]+)'|(?:: |\{)([a-z]+)Cli\(([^,]+),`)
 
-func consoleSites(t *testing.T, file string) (sites []site) {
+func consoleSites(t *testing.T, file string) (sites []Site) {
 	t.Helper()
-	source, err := os.ReadFile(filepath.Join(sourceRoot, file))
+	source, err := os.ReadFile(filepath.Join(SourceRoot, file))
 	require.NoError(t, err)
 	for _, m := range consoleCommand.FindAllStringSubmatch(string(source), -1) {
 		switch {
 		case m[1] != "":
-			sites = append(sites, site{file, "hint", "tierq " + m[1], ""})
+			sites = append(sites, Site{file, "hint", "tierq " + m[1], ""})
 		case m[2] != "":
-			sites = append(sites, site{file, "shown", "tierq " + m[2] + " *", ""})
+			sites = append(sites, Site{file, "shown", "tierq " + m[2] + " *", ""})
 		default:
 			verbs := regexp.MustCompile(`'([a-z]+)'`).FindAllStringSubmatch(m[4], -1)
 			require.NotEmpty(t, verbs, "%s: write the verbs out in %s", file, m[0])
 			for _, verb := range verbs {
-				sites = append(sites, site{file, "shown", "tierq " + m[3] + " " + verb[1] + " *", ""})
+				sites = append(sites, Site{file, "shown", "tierq " + m[3] + " " + verb[1] + " *", ""})
 			}
 		}
 	}
@@ -263,26 +265,26 @@ func consoleSites(t *testing.T, file string) (sites []site) {
 
 const runbookFile = "docs/operate/runbook.md"
 
-// runbookSentences returns the text of each section without its blocks. The beginning of the page is "start".
-func runbookSentences(t *testing.T) map[string]string {
+// RunbookSentences returns the text of each section without its blocks. The beginning of the page is "start".
+func RunbookSentences(t *testing.T) map[string]string {
 	t.Helper()
-	raw, err := os.ReadFile(runbookPage)
+	raw, err := os.ReadFile(runbook.Page)
 	require.NoError(t, err)
 	start, _, _ := strings.Cut(string(raw), "\n## ")
 	texts := map[string]string{"start": strings.ReplaceAll(start, "\n", " ")}
-	sections, err := parseRunbook(string(raw))
+	sections, err := runbook.Parse(string(raw))
 	require.NoError(t, err)
 	for _, s := range sections {
-		for _, part := range s.order {
-			texts[s.id] += strings.ReplaceAll(s.parts[part], "\n", " ")
+		for _, part := range s.Order {
+			texts[s.ID] += strings.ReplaceAll(s.Parts[part], "\n", " ")
 		}
 	}
 	return texts
 }
 
-func runbookSites(t *testing.T) (sites []site) {
+func runbookSites(t *testing.T) (sites []Site) {
 	t.Helper()
-	for section, text := range runbookSentences(t) {
+	for section, text := range RunbookSentences(t) {
 		sites = append(sites, sitesIn(runbookFile, section, text)...)
 	}
 	return sites

@@ -1,0 +1,99 @@
+//go:build linux
+
+package account
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// TestAccountFindsBreaches proves that the books notice each kind of breach: a checker that cannot fail proves nothing.
+func TestAccountFindsBreaches(t *testing.T) {
+	body := BodyOf(1, []byte("x"))
+	deliver := func(a *Account, address uint64, attempt uint32) Turn {
+		return a.Got(body, address, Delivery{attempt: attempt})
+	}
+	under := func(a *Account, epoch uint64) Turn {
+		return a.Got(body, 7, Delivery{attempt: 1, epoch: epoch, until: time.Now().Add(time.Hour)})
+	}
+	none := &code.Error{Code: code.StaleOwner, Effect: code.EffectNone}
+	for name, tc := range map[string]struct {
+		do   func(a *Account)
+		want string
+	}{
+		"good": {func(a *Account) {
+			a.Answered(1, client.Published{Address: 7})
+			a.Settled(deliver(a, 7, 1), Acked, nil)
+		}, ""},
+		"good after a refused ack": {func(a *Account) {
+			a.Answered(1, client.Published{Address: 7})
+			a.Settled(deliver(a, 7, 1), Acked, none)
+			a.Settled(deliver(a, 7, 1), Acked, nil)
+		}, ""},
+		"unknown and never received": {func(a *Account) {
+			a.Answered(1, client.Published{Err: code.Maybe(code.QuorumLost, nil, "")})
+		}, ""},
+		"good when it came again before its ack was answered": {func(a *Account) {
+			a.Answered(1, client.Published{Address: 7})
+			first := deliver(a, 7, 1)
+			a.Settled(deliver(a, 7, 2), Acked, nil)
+			a.Settled(first, Acked, nil)
+			require.Equal(t, 1, a.Totals().explained)
+		}, ""},
+		"lost": {func(a *Account) { a.Answered(1, client.Published{Address: 7}) }, "is lost"},
+		"received, not acked": {func(a *Account) { a.Answered(1, client.Published{Address: 7}); deliver(a, 7, 1) },
+			"is lost"},
+		"invented": {func(a *Account) { a.Got(BodyOf(2, nil), 8, Delivery{}) }, "never sent"},
+		"changed":  {func(a *Account) { a.Got(append(BodyOf(1, nil), 'y'), 7, Delivery{}) }, "received as"},
+		"refused": {func(a *Account) { a.Answered(1, client.Published{Err: none}); deliver(a, 7, 1) },
+			"although its publish was refused"},
+		"resurrected": {func(a *Account) {
+			a.Answered(1, client.Published{Address: 7})
+			a.Settled(deliver(a, 7, 1), Acked, nil)
+			deliver(a, 7, 1)
+		}, "after its ack was answered OK"},
+		"second address": {func(a *Account) { a.Answered(1, client.Published{Address: 7}); deliver(a, 8, 1) },
+			"address 7 and address 8"},
+		"attempts fell": {func(a *Account) {
+			a.Settled(deliver(a, 7, 2), Nacked, nil)
+			deliver(a, 7, 2)
+		}, "as attempt 2 after at least 2"},
+		"two leases": {func(a *Account) { under(a, 3); under(a, 3) }, "handed out twice under epoch 3"},
+		"good under another epoch": {func(a *Account) {
+			under(a, 3)
+			a.Settled(under(a, 4), Acked, nil)
+		}, ""},
+		"good when looked at late": {func(a *Account) {
+			a.Answered(1, client.Published{Address: 7})
+			a.Settled(under(a, 4), Acked, nil)
+			a.Settled(under(a, 3), Acked, none)
+		}, ""},
+		"looked at late and not fenced": {func(a *Account) {
+			a.Settled(under(a, 4), Acked, nil)
+			a.Settled(under(a, 3), Acked, nil)
+		}, "after a delivery under epoch 4"},
+		"not fenced": {func(a *Account) {
+			old := under(a, 3)
+			under(a, 4)
+			a.Settled(old, Acked, nil)
+		}, "after a delivery under epoch 4"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a := New()
+			a.Sending(1, body)
+			tc.do(a)
+			a.Totals()
+			if tc.want == "" {
+				require.Empty(t, a.Problems)
+				return
+			}
+			require.NotEmpty(t, a.Problems)
+			require.Contains(t, a.Problems[0], tc.want)
+		})
+	}
+}
