@@ -8,6 +8,9 @@ CORE := ./queue ./queue/store ./queue/replica ./queue/home ./queue/client ./wal 
 # The build tags of files that `go test ./...` leaves out.
 TAGS := clients,deploy,examples,generate,promtool,record,upgrade
 
+# The packages of the tests with "Fault" or "SQSKill" in their names. They run one at a time, because some measure.
+FAULTS := -p=1 ./test/fault ./test/drill ./test/measure ./test/sqs
+
 .PHONY: help
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -88,7 +91,7 @@ race: ## the core packages' short tests under the race detector
 .PHONY: race-all
 race-all: ## all tests, the fault scenarios and drills among them, under the race detector; half an hour, never in CI
 	GOFLAGS=-race GORACE=halt_on_error=1 $(GO) test -count=1 -timeout=1h ./...
-	GOFLAGS=-race GORACE=halt_on_error=1 $(GO) test -count=1 -timeout=1h -run Fault ./test/fault -args -rounds=2 -drills
+	GOFLAGS=-race GORACE=halt_on_error=1 $(GO) test -count=1 -timeout=1h -run Fault $(FAULTS) -args -rounds=2 -drills
 
 # The releases, oldest first. Upgrades and measurements begin at RELEASE.
 RELEASES := $(shell cut -c 1-7 test/compat/testdata/releases.txt)
@@ -110,7 +113,7 @@ WITH_RELEASE = release=$$(mktemp -d) && trap 'rm -rf "$$release"' EXIT && \
 
 .PHONY: compat-upgrade
 compat-upgrade: ## upgrade a fleet of RELEASE, by default the last, host by host while it is used (needs git history)
-	$(WITH_RELEASE) && $(GO) test -count=1 -timeout=30m -tags upgrade -run TestUpgrade -v ./test/fault -args -release="$$release/tierq"
+	$(WITH_RELEASE) && $(GO) test -count=1 -timeout=30m -tags upgrade -run TestUpgrade -v ./test/upgrade -args -release="$$release/tierq"
 
 .PHONY: compat-record
 compat-record: ## write the records of RELEASE, by default the last, in test/compat/testdata anew (needs git history)
@@ -123,7 +126,7 @@ alerts: ## evaluate the alert rules and the dashboard on a real fleet's metrics 
 
 .PHONY: examples
 examples: ## run, lint and type-check the programs of docs/examples (needs haproxy, and docs/examples/environment.yml)
-	$(GO) test -count=1 -tags examples -run TestExamples ./test/fault
+	$(GO) test -count=1 -tags examples -run TestExamples ./test/examples
 	cd docs/examples/python && ruff check . && ruff format --check . && mypy producer.py worker.py
 	cd docs/examples/typescript && npx biome ci . && npx tsc
 
@@ -170,11 +173,11 @@ deploy-test: release ## lint, install and run the release and docs/deploy; as ro
 
 .PHONY: bench-forward
 bench-forward: ## forwarded consumers beside direct ones, in one run; on a quiet machine
-	$(GO) test -count=1 -run TestForwardingCost -v ./test/fault -args -forwarding
+	$(GO) test -count=1 -run TestForwardingCost -v ./test/measure -args -forwarding
 
 .PHONY: bench-sqs
 bench-sqs: ## SQS beside tierq.v1, and moto if on PATH; on a quiet machine. PROFILE=dir keeps CPU profiles of the host
-	$(GO) test -count=1 -timeout=30m -run TestSQSCost -v ./test/fault -args -sqs=9 -sqs-profile=$(abspath $(PROFILE))
+	$(GO) test -count=1 -timeout=30m -run TestSQSCost -v ./test/measure -args -sqs=9 -sqs-profile=$(abspath $(PROFILE))
 
 .PHONY: bench-fair
 bench-fair: ## the wait of quiet keys behind 1,000,000 messages of a noisy one, and the home's memory; on a quiet machine
@@ -182,28 +185,31 @@ bench-fair: ## the wait of quiet keys behind 1,000,000 messages of a noisy one, 
 
 .PHONY: pace
 pace: ## each kind of housekeeping under 20,000 publishes a second; six minutes, on a quiet machine
-	$(GO) test -count=1 -timeout=30m -run TestRemoversKeepPace -v ./test/fault -args -pace=45s
+	$(GO) test -count=1 -timeout=30m -run TestRemoversKeepPace -v ./test/measure -args -pace=45s
 
 .PHONY: bench-console
 bench-console: ## what an open console costs with 1,000 queues (needs Chromium); on a quiet machine
-	$(GO) test -count=1 -timeout=30m -run TestConsoleCost -v ./test/fault -args -console=1000
+	$(GO) test -count=1 -timeout=30m -run TestConsoleCost -v ./test/console -args -console=1000
 
 .PHONY: checkpoints
 checkpoints: ## what a round over 1 GiB costs, and what 1,000 idle shards write; on a quiet machine
-	$(GO) test -count=1 -timeout=40m -run TestCheckpointCost -v ./test/fault -args -checkpoints
+	$(GO) test -count=1 -timeout=40m -run TestCheckpointCost -v ./test/measure -args -checkpoints
 
 .PHONY: bench-catchup
 bench-catchup: ## what a host's return and a heal cost at 1 GiB, beside Raft's stream; on a quiet machine
-	$(GO) test -count=1 -timeout=60m -run TestCatchUpCost -v ./test/fault -args -catchup=1024
+	$(GO) test -count=1 -timeout=60m -run TestCatchUpCost -v ./test/measure -args -catchup=1024
 
 .PHONY: fault-quick
 fault-quick: ## kill -9 scenarios with fixed seeds and the drills of the runbook, on real processes
-	$(GO) test -count=1 -run Fault ./test/fault -args -rounds=2 -drills
+	$(GO) test -count=1 -run Fault $(FAULTS) -args -rounds=2 -drills
 
 .PHONY: fault
-fault: ## every fault scenario, the drills and the measurements, with a table of their accounts; an hour. SEED=… repeats one
-	$(GO) test -count=1 -timeout=3h -run 'Fault|SQSKill' -v ./test/fault -args -rounds=20 -drills -rare-drills \
-		-outages=0 -silent=200 -failover=20 -rolling=200 -idle=1000 -account-steps=400 -seed=$(SEED)
+fault: ## every fault scenario, the drills and the measurements, with tables of their accounts; an hour. SEED=… repeats one
+	@status=0; for args in 'fault -silent=200 -account-steps=400' 'drill -rare-drills -outages=0' sqs \
+		'measure -failover=20 -rolling=200 -idle=1000'; do \
+		(set -x; $(GO) test -count=1 -timeout=3h -run 'Fault|SQSKill' -v ./test/$$args -rounds=20 -drills \
+			-seed=$(SEED)) || status=1; \
+	done; exit $$status
 	$(MAKE) histories SEED=$(SEED)
 
 # A fresh seed for each run of make. SEED=… repeats a run.
@@ -213,7 +219,7 @@ endif
 
 .PHONY: failover
 failover: ## what 20 kills and planned moves cost a publisher and a consumer
-	$(GO) test -count=1 -timeout=1h -run TestFaultFailover -v ./test/fault -args -failover=20
+	$(GO) test -count=1 -timeout=1h -run TestFaultFailover -v ./test/measure -args -failover=20
 
 .PHONY: measure-lag
 measure-lag: ## publishes beside a follower whose apply is held, and beside a slow link; on a quiet machine
@@ -223,7 +229,7 @@ ACTS ?= .
 
 .PHONY: neighbours
 neighbours: ## a quiet tenant beside one that goes over every limit; on a quiet machine. ACTS=leases picks acts
-	$(GO) test -count=1 -timeout=20m -run 'TestNeighbours$$' -v ./test/fault -args -neighbours='$(ACTS)'
+	$(GO) test -count=1 -timeout=20m -run 'TestNeighbours$$' -v ./test/measure -args -neighbours='$(ACTS)'
 
 .PHONY: full-disk
 full-disk: ## hosts whose disks fill up and get their space back; as root, because it mounts small file systems
@@ -233,25 +239,26 @@ STEADY ?= 30m
 
 .PHONY: steady
 steady: ## a fleet on disks of 3 GiB under an even load for STEADY (30m); fails if a figure keeps growing; as root, on a quiet machine
-	$(GO) test -count=1 -timeout=0 -run 'TestSteady$$' -v ./test/fault -args -steady=$(STEADY) -seed=$(SEED)
+	$(GO) test -count=1 -timeout=0 -run 'TestSteady$$' -v ./test/measure -args -steady=$(STEADY) -seed=$(SEED)
 
 .PHONY: idle
 idle: ## CPU, memory and failover of a thousand idle queues, beside the last release (needs git history); on a quiet machine
-	$(WITH_RELEASE) && $(GO) test -count=1 -timeout=1h -run TestFaultIdleShards -v ./test/fault -args -idle=1000 \
+	$(WITH_RELEASE) && $(GO) test -count=1 -timeout=1h -run TestFaultIdleShards -v ./test/measure -args -idle=1000 \
 		-release="$$release/tierq"
 
 .PHONY: rolling
 rolling: ## rolling restarts of 200 partitions, and under plain HTTP publishes; on a quiet machine (needs haproxy)
-	$(GO) test -count=1 -timeout=1h -run 'TestFaultRolling(Many|HTTP)' -v ./test/fault -args -rolling=200 -restarts=3
+	$(GO) test -count=1 -timeout=1h -run TestFaultRollingHTTP -v ./test/fault -args -restarts=3
+	$(GO) test -count=1 -timeout=1h -run TestFaultRollingMany -v ./test/measure -args -rolling=200
 
 .PHONY: outages
 outages: ## every command and call in every state of trouble; ten minutes
-	$(GO) test -count=1 -timeout=1h -run TestFaultOutage -v ./test/fault -args -outages=0
+	$(GO) test -count=1 -timeout=1h -run TestFaultOutage -v ./test/drill -args -outages=0
 
 .PHONY: soak
 soak: ## all random tests and long fault runs with a fresh seed; hours, never in CI. SEED=… repeats one
 	TIERQ_TEST_SEED=$(SEED) RAPID_CHECKS=1000 $(GO) test -count=1 -timeout=2h ./...
-	$(GO) test -count=1 -timeout=4h -run 'Fault|SQSKill' ./test/fault -args -rounds=100 -seed=$(SEED)
+	$(GO) test -count=1 -timeout=4h -run 'Fault|SQSKill' $(FAULTS) -args -rounds=100 -seed=$(SEED)
 	$(MAKE) soak-model SEED=$(SEED)
 
 DURATION ?= 2h
@@ -272,7 +279,7 @@ histories: ## a minute of a broken network with a fresh seed; publishes and acks
 
 .PHONY: scale
 scale: ## ten million messages of backlog, a thousand groups, a thousand consumers; minutes, on a quiet machine
-	$(GO) test -count=1 -timeout=1h -run Scale -v ./test/fault -args -scale=10000000
+	$(GO) test -count=1 -timeout=1h -run Scale -v ./test/measure -args -scale=10000000
 
 .PHONY: bench
 bench: ## the benchmarks; prints ratios within one run

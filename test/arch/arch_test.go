@@ -127,6 +127,12 @@ var rules = map[string]rule{
 	"test/library":   {},
 	"test/scenario":  {ours: []string{"*"}, dragonboat: true},
 	"test/fault":     {},
+	"test/drill":     {},
+	"test/measure":   {},
+	"test/console":   {},
+	"test/sqs":       {},
+	"test/upgrade":   {},
+	"test/examples":  {},
 	"test/bench":     {ours: []string{"*"}, dragonboat: true},
 
 	"test/internal/rig": {ours: []string{"host/freeport", "queue/api/...", "queue/certs", "queue/certs/certstest",

@@ -10,7 +10,7 @@ import (
 )
 
 // Table is the file that says what runs each site, relative to SourceRoot.
-const Table = "test/fault/testdata/advice.txt"
+const Table = "test/drill/testdata/advice.txt"
 
 // A row of the table may have one of these texts in place of a situation.
 const (

@@ -1,0 +1,11 @@
+//go:build linux && examples
+
+package examples
+
+import (
+	"testing"
+
+	"github.com/tierq/tierq/test/internal/rig"
+)
+
+func TestMain(m *testing.M) { rig.Run(m, 3) }

@@ -1,0 +1,45 @@
+//go:build linux && upgrade
+
+package upgrade
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/test/internal/rig"
+)
+
+// release is what the tests of upgrades know of the program that -release names.
+type release struct {
+	level int // the highest format level of its shards
+	// first marks the first release. It has catalog level 1, and neither compares, fetches nor sleeps.
+	first bool
+}
+
+var releases = map[string]release{
+	"a5e6d50": {level: 4, first: true},
+	"6165a98": {level: 6},
+}
+
+// presentLevel is the format level of this commit.
+var presentLevel = int(queue.MaxFormatLevel())
+
+func theRelease(t *testing.T) release {
+	require.NotEmpty(t, rig.Flags.Release, "run `make compat-upgrade`")
+	out, err := exec.Command(rig.Flags.Release, "--version").Output()
+	require.NoError(t, err)
+	version := strings.TrimPrefix(strings.TrimSpace(string(out)), "tierq version ")
+	require.Contains(t, releases, version)
+	return releases[version]
+}
+
+// onlyFromTheFirstRelease skips a test of what later releases have themselves.
+func onlyFromTheFirstRelease(t *testing.T) {
+	if !theRelease(t).first {
+		t.Skip("is about the first release: run `make compat`")
+	}
+}
