@@ -133,7 +133,7 @@ examples: ## run, lint and type-check the programs of docs/examples (needs hapro
 # The directory for the AWS SDKs and their environments.
 CLIENTS_DIR ?= .clients
 IN_CLIENTS = -C test/clients GO=$(GO) DIR=$(abspath $(CLIENTS_DIR))
-TEST_CLIENTS = TIERQ_CLIENTS_DIR=$(abspath $(CLIENTS_DIR)) $(GO) test -count=1 -tags clients -parallel=16 -v ./test/clients
+TEST_CLIENTS = TIERQ_CLIENTS_DIR=$(abspath $(CLIENTS_DIR)) $(GO) test -count=1 -tags clients -v ./test/clients
 
 .PHONY: clients-fetch
 clients-fetch: ## only the downloads of clients-install

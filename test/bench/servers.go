@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // servers are the processes of one running system, and their directory. They live and die together: if one ends, ctx
@@ -60,16 +61,17 @@ func (s *servers) run(name string, env []string, program string, args ...string)
 	defer out.Close()
 	cmd := exec.CommandContext(s.ctx, program, args...)
 	cmd.Env, cmd.Dir, cmd.Stdout, cmd.Stderr = env, s.dir, out, out
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	if err := cmd.Start(); err != nil {
+	process, err := rig.Start(cmd)
+	if err != nil {
 		return err
 	}
-	s.pids = append(s.pids, cmd.Process.Pid)
+	s.pids = append(s.pids, process.PID())
 	s.running.Go(func() {
-		_ = cmd.Wait() // the state says it
+		state := process.Wait()
 		output, _ := os.ReadFile(out.Name())
-		s.fail(fmt.Errorf("%s ended (%v): %q", name, cmd.ProcessState, lastWords(output)))
+		s.fail(fmt.Errorf("%s ended (%v): %q", name, state, lastWords(output)))
 	})
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // tierq is a fleet of three full hosts in processes of their own.
@@ -79,24 +80,19 @@ func startTierQ(ctx context.Context, s *servers, binary string) (peer, error) {
 
 // startHosts returns the hosts' API addresses.
 func startHosts(s *servers, binary string) (addrs []string, err error) {
-	ports, err := freePorts(12)
-	if err != nil {
-		return nil, err
-	}
-	var hosts strings.Builder
-	for i := range 3 {
-		raft, peer, api := loopback(ports[4*i]), loopback(ports[4*i+1]), loopback(ports[4*i+2])
-		fmt.Fprintf(&hosts, "  - {id: %d, role: full, raft: %s, peer: %s, api: %s}\n", i+1, raft, peer, api)
-		addrs, s.admins = append(addrs, api), append(s.admins, loopback(ports[4*i+3]))
-	}
-	for i := range 3 {
-		name := fmt.Sprint("host", i+1)
-		config := fmt.Sprintf("host: %d\ndata: %q\nadmin: %s\nlog: warn\nhosts:\n%s",
-			i+1, s.path(name), s.admins[i], &hosts)
-		if err := s.write(name+".yaml", config); err != nil {
+	fleet := make([]rig.Place, 3)
+	for i := range fleet {
+		// The paths are relative to the servers' directory, in which the hosts run.
+		if fleet[i], err = rig.NewPlace(".", uint64(i+1), "full"); err != nil {
 			return nil, err
 		}
-		if err := s.run(name, nil, binary, "serve", "--config", s.path(name+".yaml")); err != nil {
+	}
+	for _, h := range fleet {
+		addrs, s.admins = append(addrs, h.API), append(s.admins, h.Admin)
+		if err := s.write(h.Config, h.YAML("warn", fleet)); err != nil {
+			return nil, err
+		}
+		if err := s.run(h.Dir, nil, binary, h.Verb(), "--config", s.path(h.Config)); err != nil {
 			return nil, err
 		}
 	}

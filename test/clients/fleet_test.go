@@ -3,47 +3,19 @@
 package clients
 
 import (
-	"fmt"
-	"log"
 	"net/http"
-	"os"
-	"os/exec"
 	"path/filepath"
-	"syscall"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
-	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
-// tierq is the path of the program under test.
-var tierq string
+func TestMain(m *testing.M) { rig.Run(m, 16) }
 
-func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "tierq-bin-")
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer os.RemoveAll(dir)
-	tierq = filepath.Join(dir, "tierq")
-	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", tierq, "../../cmd/tierq")
-	if out, err := build.CombinedOutput(); err != nil {
-		log.Panicf("build the program: %v\n%s", err, out)
-	}
-	m.Run()
-}
-
-// fleet is three full hosts, which end with their test.
+// fleet is three full hosts, and the place of their operator.
 type fleet struct {
-	place
-	hosts []*host
-}
-
-type host struct {
-	name, api, admin string
-	cmd              *exec.Cmd
+	*rig.Fleet
+	operator place
 }
 
 const (
@@ -53,48 +25,24 @@ const (
 
 // newFleet starts a fleet whose hosts have these keys of the configuration, and waits until all hosts are ready.
 func newFleet(t *testing.T, keys string) *fleet {
-	f := &fleet{place: newPlace(t)}
-	f.run(t, tierq, "token", "generate", "--file", "operator.token")
-	keys += "hosts:\n"
-	for id := 1; id <= 3; id++ {
-		h := &host{name: fmt.Sprint("host-", id), api: freeport.For(t), admin: freeport.For(t)}
-		keys += fmt.Sprintf("  - {id: %d, role: full, domain: %s, api: %s, raft: %s, peer: %s}\n",
-			id, h.name, h.api, freeport.For(t), freeport.For(t))
-		f.hosts = append(f.hosts, h)
+	f := &fleet{Fleet: rig.LayFleet(t, 3, 0), operator: newPlace(t)}
+	f.operator.dir = f.Dir
+	f.operator.run(t, rig.Program(t), "token", "generate", "--file", "operator.token")
+	for _, h := range f.Hosts {
+		h.Within = append([]string{"env", "-i"}, f.operator.env...)
+		h.Configure(keys)
+		h.Start()
 	}
-	for i, h := range f.hosts {
-		config := fmt.Sprintf("host: %d\ndata: %s\nadmin: %s\n%s", i+1, h.name, h.admin, keys)
-		require.NoError(t, os.WriteFile(filepath.Join(f.dir, h.name+".yaml"), []byte(config), 0o600))
-		f.start(t, h)
-	}
-	for _, h := range f.hosts {
-		h.awaitReady(t)
+	for _, h := range f.Hosts {
+		awaitHealthy(t, h)
 	}
 	return f
 }
 
-func (f *fleet) start(t *testing.T, h *host) {
-	cmd := f.command(t, tierq, "serve", "--config", h.name+".yaml")
-	t.Cleanup(func() {
-		if cmd.ProcessState != nil {
-			signal := cmd.ProcessState.Sys().(syscall.WaitStatus).Signal()
-			assert.Equal(t, syscall.SIGKILL, signal, "%s has ended by itself: %v", h.name, cmd.ProcessState)
-		}
-	})
-	launch(t, h.name, cmd)
-	h.cmd = cmd
-}
-
-// kill is kill -9, and returns when the process is gone.
-func (h *host) kill(t *testing.T) {
-	require.NoError(t, h.cmd.Process.Kill())
-	_ = h.cmd.Wait()
-}
-
-func (h *host) awaitReady(t *testing.T) {
-	eventually(t, h.name+" is ready", func() bool {
-		return answersOK("http://"+h.admin+"/readyz") && answersOK("http://"+h.api+"/health")
-	})
+// awaitHealthy waits until a host is ready, and tells a balancer so.
+func awaitHealthy(t *testing.T, h *rig.Host) {
+	h.AwaitReady()
+	eventually(t, h.API+" is healthy", func() bool { return answersOK("http://" + h.API + "/health") })
 }
 
 // web uses no proxy.
@@ -111,9 +59,11 @@ func answersOK(url string) bool {
 
 // tenantPlace creates a tenant with a token for SQS, and returns a place that has the token's credentials. The
 // commands go to the host that the programs will ask.
-func (f *fleet) tenantPlace(t *testing.T, tenant string, h *host) place {
-	operator := []string{tierq, "--addr", h.api, "--token-file", "operator.token", "--timeout", stepWithin.String()}
-	f.run(t, append(operator, "tenant", "put", tenant)...)
-	f.run(t, append(operator, "token", "create", tenant, "--role", "admin", "--sqs", "--file", tenant)...)
-	return sdkPlace(t, h.api, filepath.Join(f.dir, tenant+".aws"))
+func (f *fleet) tenantPlace(t *testing.T, tenant string, h *rig.Host) place {
+	tierq := []string{
+		rig.Program(t), "--addr", h.API, "--token-file", "operator.token", "--timeout", stepWithin.String(),
+	}
+	f.operator.run(t, append(tierq, "tenant", "put", tenant)...)
+	f.operator.run(t, append(tierq, "token", "create", tenant, "--role", "admin", "--sqs", "--file", tenant)...)
+	return sdkPlace(t, h.API, filepath.Join(f.Dir, tenant+".aws"))
 }

@@ -38,13 +38,13 @@ func TestConsumerOverKills(t *testing.T) {
 		eventually(t, fmt.Sprintf("%d messages are handled", n), func() bool { return a.handled() >= n })
 	}
 	var outages []span
-	for i, h := range f.hosts {
+	for i, h := range f.Hosts {
 		awaitHandled((5 + 18*i) * rate)
 		killed := time.Now()
-		h.kill(t)
+		h.Kill()
 		awaitHandled(min(a.handled()+5*rate, total))
-		f.start(t, h)
-		h.awaitReady(t)
+		h.Start()
+		awaitHealthy(t, h)
 		outages = append(outages, span{killed.UnixMilli(), time.Now().UnixMilli()})
 	}
 	awaitHandled(total)
@@ -65,8 +65,8 @@ func TestConsumerOverKills(t *testing.T) {
 func (f *fleet) balance(t *testing.T) string {
 	addr := freeport.For(t)
 	p := newPlace(t, "TIERQ_BALANCER="+addr)
-	for i, h := range f.hosts {
-		p.env = append(p.env, fmt.Sprintf("TIERQ_HOST_%d=%s", i+1, h.api))
+	for i, h := range f.Hosts {
+		p.env = append(p.env, fmt.Sprintf("TIERQ_HOST_%d=%s", i+1, h.API))
 	}
 	config, err := filepath.Abs("../../docs/examples/haproxy-sqs.cfg")
 	require.NoError(t, err)

@@ -39,12 +39,12 @@ func TestWithoutTokens(t *testing.T) {
 		t.Parallel()
 		// With -record the tests call the endpoint, and do not replay answers of AWS. This test makes a client for SNS
 		// but never calls it, and that client has our endpoint too.
-		out := madeUpPlace(t, f.hosts[1].api).run(t,
+		out := madeUpPlace(t, f.Hosts[1].API).run(t,
 			installed(t, "gocloud.test"), "-test.run=^TestConformanceSQSTopic$", "-test.v", "-record")
 		require.Equal(t, 15, strings.Count(out, "--- PASS: TestConformanceSQSTopic/"), out)
 	})
 	t.Run("manual", func(t *testing.T) {
 		t.Parallel()
-		testManual(t, f.hosts[0].api)
+		testManual(t, f.Hosts[0].API)
 	})
 }

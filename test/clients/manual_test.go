@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 var (
@@ -45,7 +47,7 @@ func testManual(t *testing.T, addr string) {
 
 func runBlock(t *testing.T, addr, language, program string) string {
 	p := madeUpPlace(t, addr)
-	p.env = append(p.env, "TIERQ_ADDR="+addr, "PATH="+filepath.Dir(tierq)+":"+os.Getenv("PATH"))
+	p.env = append(p.env, "TIERQ_ADDR="+addr, "PATH="+filepath.Dir(rig.Program(t))+":"+os.Getenv("PATH"))
 	file := filepath.Join(p.dir, "main."+language)
 	require.NoError(t, os.WriteFile(file, []byte(program), 0o600))
 	switch language {

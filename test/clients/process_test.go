@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 const (
@@ -105,12 +107,10 @@ func tail(text string) string {
 // eventually waits until holds returns true. Unlike require.Eventually, it calls holds on the test's goroutine.
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	tick, end := time.Tick(50*time.Millisecond), time.After(stepWithin)
-	for !holds() {
-		select {
-		case <-tick:
-		case <-end:
-			t.Fatalf("not within %v: %s", stepWithin, what)
+	rig.Eventually(t, stepWithin, what, func() error {
+		if !holds() {
+			return rig.ErrNotYet
 		}
-	}
+		return nil
+	})
 }

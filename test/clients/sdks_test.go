@@ -34,7 +34,7 @@ func TestSDKs(t *testing.T) {
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
-			p := f.tenantPlace(t, s.name, f.hosts[i%len(f.hosts)])
+			p := f.tenantPlace(t, s.name, f.Hosts[i%len(f.Hosts)])
 			b := newBridge(t, p, s.command...)
 			run := func(name string, test func(*testing.T, sdk)) {
 				t.Run(name, func(t *testing.T) { test(t, sdk{b, t}) })
@@ -56,11 +56,11 @@ func TestSDKs(t *testing.T) {
 	}
 	t.Run("sqs-consumer", func(t *testing.T) {
 		t.Parallel()
-		f.tenantPlace(t, "sqs-consumer", f.hosts[2]).run(t, "node", "jobs.js")
+		f.tenantPlace(t, "sqs-consumer", f.Hosts[2]).run(t, "node", "jobs.js")
 	})
 	t.Run("celery", func(t *testing.T) {
 		t.Parallel()
-		testCelery(t, f.tenantPlace(t, "celery", f.hosts[0]))
+		testCelery(t, f.tenantPlace(t, "celery", f.Hosts[0]))
 	})
 }
 

@@ -4,7 +4,6 @@ package deploy
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -14,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // container is a root directory, a user and a network namespace, in which programs run.
@@ -84,21 +85,17 @@ func (c *container) awaitSuccess(argv ...string) {
 
 // process is a program that runs until it is stopped, or the test ends.
 type process struct {
-	t     *testing.T
-	cmd   *exec.Cmd
-	ended chan struct{}
-	log   bytes.Buffer // read it once the process has ended
+	*rig.Process
+	t   *testing.T
+	log bytes.Buffer // read it once the process has ended
 }
 
 func (c *container) start(argv ...string) *process {
 	c.t.Helper()
-	p := &process{t: c.t, ended: make(chan struct{})}
-	p.cmd = &exec.Cmd{Args: argv, Stdout: &p.log, Stderr: &p.log}
-	require.NoError(c.t, c.launch(p.cmd))
-	go func() {
-		_ = p.cmd.Wait()
-		close(p.ended)
-	}()
+	p := &process{t: c.t}
+	cmd := &exec.Cmd{Args: argv, Stdout: &p.log, Stderr: &p.log}
+	require.NoError(c.t, c.launch(cmd))
+	p.Process = rig.Adopt(cmd)
 	c.t.Cleanup(func() {
 		if p.stop(syscall.SIGKILL); c.t.Failed() {
 			log := p.log.String()
@@ -110,20 +107,14 @@ func (c *container) start(argv ...string) *process {
 
 // stop sends a signal, and returns the exit code.
 func (p *process) stop(s syscall.Signal) int {
-	_ = p.cmd.Process.Signal(s)
+	_ = p.Signal(s)
 	return p.wait()
 }
 
 // wait returns the exit code, which is -1 after a signal.
 func (p *process) wait() int {
 	p.t.Helper()
-	await(p.t, "the end of "+p.cmd.Path, func() error {
-		select {
-		case <-p.ended:
-			return nil
-		default:
-			return errors.New("it runs")
-		}
-	})
-	return p.cmd.ProcessState.ExitCode()
+	state, err := p.WaitWithin(patience)
+	require.NoError(p.t, err)
+	return state.ExitCode()
 }

@@ -136,7 +136,7 @@ func TestUnitRestarts(t *testing.T) {
 
 	server := service.start(machine)
 	machine.send("hello")
-	service.user(machine).run("prlimit", "--fsize=0", "--pid", strconv.Itoa(server.cmd.Process.Pid))
+	service.user(machine).run("prlimit", "--fsize=0", "--pid", strconv.Itoa(server.PID()))
 	_, err := machine.try("", "tierq", "send", "orders", "unwritten", "--timeout", "2s")
 	require.Error(t, err)
 	require.True(t, service.restartsAfter(server.wait()), "the log cannot be written")

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 const repository = "../.."
@@ -118,15 +120,7 @@ const patience = 2 * time.Minute
 // await waits until check returns nil.
 func await(t *testing.T, what string, check func() error) {
 	t.Helper()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for began := time.Now(); ; <-tick.C {
-		err := check()
-		if err == nil {
-			return
-		}
-		require.Less(t, time.Since(began), patience, "waiting for %s: %v", what, err)
-	}
+	rig.Eventually(t, patience, what, rig.Sparingly(check))
 }
 
 // unless returns an error unless ok, and err before that.

@@ -46,3 +46,18 @@ func Poll(within time.Duration, cond func() error) error {
 		}
 	}
 }
+
+// Sparingly wraps a condition that is costly to check, such as one that runs a command. Each check after the first
+// waits for a quarter of the time since the first, but for half a second at most. Without that pause a long wait would
+// keep a core busy, and slow down the hosts that it waits for.
+func Sparingly(cond func() error) func() error {
+	var first time.Time
+	return func() error {
+		if first.IsZero() {
+			first = time.Now()
+		} else {
+			<-time.After(min(time.Since(first)/4, 500*time.Millisecond))
+		}
+		return cond()
+	}
+}
