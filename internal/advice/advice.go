@@ -1,7 +1,7 @@
 // Package advice writes the commands that refusals and findings advise. A command stands in backquotes, has the real
 // names filled in, and can be pasted into a POSIX shell as it is.
 //
-// TestAdviceIsListed in test/fault finds every such command in the sources, and wants a test that runs it.
+// TestAdviceIsListed in test/drill finds every such command in the sources, and wants a test that runs it.
 package advice
 
 import (

@@ -5,5 +5,5 @@
 // `make compat-record` plays the scripts and writes the records. A script continues the script of the same name of the
 // release before, so it adds only what its release can store. program.ask describes the lines of a script.
 //
-// `make compat` adds the Go API (apicheck) and the upgrade of a running fleet (TestUpgrade in test/fault).
+// `make compat` adds the Go API (apicheck) and the upgrade of a running fleet (TestUpgrade in test/upgrade).
 package compat

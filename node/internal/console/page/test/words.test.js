@@ -1,4 +1,4 @@
-// The parts of the page that need no browser. test/fault drives the whole page.
+// The parts of the page that need no browser. test/console drives the whole page.
 import assert from 'node:assert/strict';
 import {execFileSync} from 'node:child_process';
 import test from 'node:test';
