@@ -108,14 +108,14 @@ func (a *advising) fails(line string) string {
 // until repeats a line until its output matches. The pattern "" waits for exit status 0.
 func (a *advising) until(line, pattern string) (output string) {
 	a.t.Helper()
-	rig.Eventually(a.t, rig.ReadyWithin, line+" prints "+pattern, func() error {
+	rig.Eventually(a.t, rig.ReadyWithin, line+" prints "+pattern, rig.Sparingly(func() error {
 		r := a.shell(line)
 		if output = r.Stdout + r.Stderr; !regexp.MustCompile(pattern).MatchString(output) || pattern == "" &&
 			r.Exit != 0 {
 			return fmt.Errorf("exit %d: %s", r.Exit, output)
 		}
 		return nil
-	})
+	}))
 	fmt.Fprintf(&a.text, "[%.1f s] $ %s\n%.3000s", time.Since(a.began).Seconds(), line, output)
 	return output
 }
@@ -239,12 +239,12 @@ func (a *advising) findings() ([]*tierqv1.FindingGroup, error) {
 // cured waits until the doctor has no row of a check that is not ok.
 func (a *advising) cured(check string) {
 	a.t.Helper()
-	rig.Eventually(a.t, rig.ReadyWithin, "the check "+check+" passes", func() error {
+	rig.Eventually(a.t, rig.ReadyWithin, "the check "+check+" passes", rig.Sparingly(func() error {
 		r := a.shell("TIERQ_ADMIN= tierq doctor")
 		if !strings.Contains(r.Stdout, "CHECK") ||
 			regexp.MustCompile(`(?m)^`+check+` +(warn|fail)`).MatchString(r.Stdout) {
 			return fmt.Errorf("%s%s", r.Stdout, r.Stderr)
 		}
 		return nil
-	})
+	}))
 }

@@ -47,7 +47,7 @@ type drillKind uint8
 
 const (
 	long   drillKind = iota // has hosts of its own, under -drills
-	shared                  // breaks and mends one fleet of two full hosts and a witness, with others of its kind, under -drills
+	shared                  // breaks and mends one fleet of two full hosts and a witness, with its kind, under -drills
 	quick                   // the same, in every run
 	forged                  // has hosts of its own, in every run: TestFaultWrongReplica
 	rare                    // as long, under -rare-drills too
@@ -83,34 +83,38 @@ var drills = []drill{
 	{"RB-19", []string{"plan", "take", "single", "over"}, drillOnlyLogDamaged, rare, "single"},
 }
 
-// TestFaultDrill runs the runbook's own commands, as they are on the page, against the failures that its sections are about, under
-// load, and keeps the account. The three cheapest drills run always, the others under -drills.
+// TestFaultDrill runs the runbook's own commands, as they are on the page, against the failures that its sections are
+// about, under load, and keeps the account. It has the three cheapest drills.
 func TestFaultDrill(t *testing.T) {
 	rig.NeedsProcesses(t)
+	t.Parallel()
 	rig.NewRand(t)
-	var f *rig.Fleet
+	runInOneFleet(t, quick)
+}
+
+// TestFaultDrills does the same with the other drills.
+func TestFaultDrills(t *testing.T) {
+	rig.NeedsProcesses(t)
+	if !rig.Flags.Drills {
+		t.Skip("takes minutes: run with -drills, as make drills does")
+	}
+	t.Run("shared", func(t *testing.T) {
+		t.Parallel()
+		runInOneFleet(t, shared)
+	})
 	for _, d := range drills {
-		if d.kind == long || d.kind == forged || d.kind == rare {
-			continue
-		}
-		if d.kind == quick || rig.Flags.Drills {
-			if f == nil {
-				f = rig.NewFleet(t, 2, 1)
-			}
-			runDrill(f, t, d)
+		if d.kind == long || d.kind == rare && *rareDrillsFlag {
+			runDrill(t, nil, d)
 		}
 	}
 }
 
-// TestFaultDrills does the same with the drills that take hosts of their own.
-func TestFaultDrills(t *testing.T) {
-	rig.NeedsProcesses(t)
-	if !rig.Flags.Drills {
-		t.Skip("takes minutes: run with -drills, as make fault-quick and CI do")
-	}
+// runInOneFleet runs the drills of a kind, one after the other.
+func runInOneFleet(t *testing.T, kind drillKind) {
+	f := rig.NewFleet(t, 2, 1)
 	for _, d := range drills {
-		if d.kind == long || d.kind == rare && *rareDrillsFlag {
-			runDrill((*rig.Fleet)(nil), t, d)
+		if d.kind == kind {
+			runDrill(t, f, d)
 		}
 	}
 }
@@ -128,13 +132,17 @@ type drilling struct {
 	began   time.Time
 }
 
-// runDrill runs one drill as a subtest, and checks that it ran the blocks that it says.
-func runDrill(f *rig.Fleet, t *testing.T, d drill) {
+// runDrill runs one drill as a subtest, and checks that it ran the blocks that it says. If f is nil, the drill starts
+// its own hosts, and runs beside other drills.
+func runDrill(t *testing.T, f *rig.Fleet, d drill) {
 	t.Helper()
 	sections := runbook.Read(t)
 	s := sections[slices.IndexFunc(sections, func(s *runbook.Section) bool { return s.ID == d.section })]
 	name := strings.TrimSuffix(d.section+"-"+d.name, "-")
 	t.Run(name, func(t *testing.T) {
+		if f == nil {
+			t.Parallel()
+		}
 		r := &drilling{t: t, name: name, section: s, ran: map[string]bool{}, vars: map[string]string{}, bin: t.TempDir()}
 		require.NoError(t, os.Symlink(rig.Program(t), filepath.Join(r.bin, "tierq")))
 		r.began = time.Now()
@@ -225,7 +233,7 @@ func (d *drilling) command(b runbook.Block, c runbook.Command) {
 	}
 	began, times := time.Now(), 0
 	var r rig.Outcome
-	err := rig.Poll(rig.ReadyWithin, func() error {
+	err := rig.Poll(rig.ReadyWithin, rig.Sparingly(func() error {
 		times++
 		r = d.shell(c.Text)
 		if b.Name == "look" && r.Exit == rig.ExitRefused {
@@ -236,7 +244,7 @@ func (d *drilling) command(b runbook.Block, c runbook.Command) {
 			return nil // is not to be repeated: judged below
 		}
 		return err
-	})
+	}))
 	d.text.WriteString(r.Stdout + r.Stderr)
 	if r.Exit != 0 {
 		fmt.Fprintf(&d.text, "(exit %d)\n", r.Exit)

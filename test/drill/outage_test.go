@@ -54,6 +54,7 @@ func troubles() (all []trouble) {
 // on a fleet with spare hosts. Each cell succeeds or is refused with a true reason, and the fleet then becomes whole.
 func TestFaultOutage(t *testing.T) {
 	rig.NeedsProcesses(t)
+	t.Parallel()
 	type column struct {
 		trouble
 		full, witnesses int
@@ -216,7 +217,7 @@ func (o *outage) point(name string, down bool) {
 	o.use(o.f)
 	healthy := o.f.Other(o.bad)
 	rig.Eventually(o.t, rig.ReadyWithin, "the fleet has noticed "+name,
-		func() error { return o.noticed(healthy, down) })
+		rig.Sparingly(func() error { return o.noticed(healthy, down) }))
 	var told sync.WaitGroup
 	defer told.Wait()
 	for i, story := range o.stories {

@@ -23,9 +23,10 @@ import (
 // TestFaultWrongReplica runs RB-2 against a changed message whose checksum is right. -v prints the transcripts.
 func TestFaultWrongReplica(t *testing.T) {
 	rig.NeedsProcesses(t)
+	t.Parallel()
 	for _, d := range drills {
 		if d.kind == forged {
-			runDrill((*rig.Fleet)(nil), t, d)
+			runDrill(t, nil, d)
 		}
 	}
 }

@@ -57,6 +57,7 @@ func TestExamples(t *testing.T) {
 		require.NoError(t, err, "%s", out)
 	}
 	t.Run("grpcurl lists the services", func(t *testing.T) {
+		t.Parallel()
 		out, err := exec.CommandContext(t.Context(), "grpcurl", "-plaintext", newBalanced(t).addr, "list").Output()
 		require.NoError(t, err)
 		require.Contains(t, string(out), "tierq.v1.GroupService")
@@ -143,6 +144,7 @@ func (b *balanced) awaitGroup(queue, group, what string, holds func(*tierqv1.Gro
 }
 
 func testSlowAndBadJobs(t *testing.T) {
+	t.Parallel()
 	b := newBalanced(t)
 	for _, l := range languages {
 		b.CreateQueue(b.admin, l.name, nil)
@@ -178,6 +180,7 @@ func testSlowAndBadJobs(t *testing.T) {
 
 // Each language publishes half of the jobs, and works on all of them in a group of its own.
 func testKillsBehindBalancer(t *testing.T) {
+	t.Parallel()
 	const queue, jobs, step = "jobs", 10_000, 1000
 	b := newBalanced(t)
 	_, err := b.admin.CreateQueue(t.Context(), &tierqv1.CreateQueueRequest{Name: queue, Partitions: 4})

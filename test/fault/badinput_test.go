@@ -134,14 +134,14 @@ func badHTTP(t *testing.T, h *rig.Host) {
 		{"no such call", "QueueService/Nosuch", `{}`, 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			status, answer := postJSON(h, t, tc.method, tc.body)
+			status, answer := postJSON(t, h, tc.method, tc.body)
 			require.GreaterOrEqual(t, status, 400, "%.300s", answer)
 			if tc.want == 0 {
 				require.Less(t, status, 600)
 				return
 			}
 			require.Less(t, status, 500, "%.300s", answer)
-			r := postRefused(h, t, tc.method, tc.body)
+			r := postRefused(t, h, tc.method, tc.body)
 			require.Len(t, r.Details, 1, "%.300s", answer)
 			d := r.Details[0].Debug
 			require.Equal(t, tc.want.String(), d.Name, r.Message)
@@ -161,7 +161,7 @@ func badPublishes(t *testing.T, h *rig.Host) {
 		{"a delay beyond the queue's limit", `{"body":"eA==","delayMs":"2592000001"}`, code.DelayTooLong},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			status, answer := postJSON(h, t, "QueueService/Publish", `{"queue":"good","messages":[`+tc.message+`]}`)
+			status, answer := postJSON(t, h, "QueueService/Publish", `{"queue":"good","messages":[`+tc.message+`]}`)
 			require.Contains(t, string(answer), tc.want.String(), "status %d", status)
 		})
 	}

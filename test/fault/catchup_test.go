@@ -20,6 +20,7 @@ import (
 // the switch are in package host.
 func TestFaultKillsDuringCatchUp(t *testing.T) {
 	rig.NeedsProcesses(t)
+	t.Parallel()
 	f := rig.StartConfigured(t, 3, "catch_up: {log_entries: 40, min_state_bytes: 1048576, bytes_per_second: 4194304}\n")
 	c, a, random := f.Client(client.Options{PublishTimeout: 2 * rig.ReadyWithin}), account.New(), rig.NewRand(t)
 	f.CreateQueue(c, "q", nil)
@@ -70,6 +71,7 @@ func TestFaultKillsDuringCatchUp(t *testing.T) {
 // TestFaultFetchSurvivesAKill kills a host in the second half of a slow fetch.
 func TestFaultFetchSurvivesAKill(t *testing.T) {
 	rig.NeedsProcesses(t)
+	t.Parallel()
 	const stateBytes = 24 << 20
 	f := rig.StartConfigured(t, 2, "catch_up: {log_entries: 16, bytes_per_second: 2097152}\n")
 	c := f.Client(client.Options{})

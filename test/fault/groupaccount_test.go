@@ -92,7 +92,8 @@ func TestFaultGroupAccount(t *testing.T) {
 			}
 		}
 		for _, b := range books {
-			rig.Eventually(t, time.Minute, fmt.Sprintf("step %d %v, queue %s", step, what, b.queue), b.compare)
+			rig.Eventually(t, time.Minute, fmt.Sprintf("step %d %v, queue %s", step, what, b.queue),
+				rig.Sparingly(b.compare))
 		}
 		t.Logf("step %d %v: %+v %+v", step, what, books[0].count(), books[1].count())
 	}

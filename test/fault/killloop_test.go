@@ -27,13 +27,15 @@ func TestFaultKillLoop(t *testing.T) {
 	t.Parallel()
 	for _, layout := range []struct{ full, witnesses int }{{2, 1}, {3, 0}} {
 		t.Run(fmt.Sprintf("%d full and %d witnesses", layout.full, layout.witnesses), func(t *testing.T) {
+			t.Parallel()
 			killLoop(t, rig.NewTenantFleet(t, layout.full, layout.witnesses))
 		})
 	}
 	t.Run("mutual TLS", func(t *testing.T) {
 		if !rig.Flags.Drills {
-			t.Skip("takes a minute: run with -drills, as make fault-quick and CI do")
+			t.Skip("takes a minute: run with -drills, as make drills does")
 		}
+		t.Parallel()
 		f := rig.LayFleet(t, 2, 1)
 		f.Secure(time.Hour)
 		f.StartAll()

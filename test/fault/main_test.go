@@ -11,6 +11,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	rig.Run(m, 3)
+	rig.Run(m, 6)
 	account.PrintLedger(os.Stdout)
 }

@@ -38,7 +38,7 @@ type refusal struct {
 }
 
 // postJSON is `curl -H 'Content-Type: application/json' -d BODY http://ADDR/tierq.v1.METHOD`.
-func postJSON(h *rig.Host, t *testing.T, method, body string) (status int, answer []byte) {
+func postJSON(t *testing.T, h *rig.Host, method, body string) (status int, answer []byte) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 4*rig.CallTime)
 	defer cancel()
@@ -54,9 +54,9 @@ func postJSON(h *rig.Host, t *testing.T, method, body string) (status int, answe
 }
 
 // postRefused posts what must be refused.
-func postRefused(h *rig.Host, t *testing.T, method, body string) refusal {
+func postRefused(t *testing.T, h *rig.Host, method, body string) refusal {
 	t.Helper()
-	status, answer := postJSON(h, t, method, body)
+	status, answer := postJSON(t, h, method, body)
 	require.NotEqual(t, http.StatusOK, status, "%s", answer)
 	var r refusal
 	require.NoError(t, json.Unmarshal(answer, &r), "%s", answer)
@@ -68,6 +68,7 @@ func postRefused(h *rig.Host, t *testing.T, method, body string) refusal {
 // for curl, and by itself for the Go client and the command line.
 func TestFaultNotHome(t *testing.T) {
 	rig.NeedsProcesses(t)
+	t.Parallel()
 	rig.NewRand(t)
 	f := rig.NewTenantFleet(t, 2, 1)
 	c := f.Client(client.Options{})
@@ -87,7 +88,7 @@ func TestFaultNotHome(t *testing.T) {
 			{"GroupService/Receive", `{"queue":"sent-home","group":"g","waitMs":20000}`},
 			{"GroupService/Ack", `{"queue":"sent-home","group":"g","receipts":["x"]}`},
 		} {
-			r := postRefused(wrong, t, call.method, call.body) // one that was let wait would be answered, with nothing
+			r := postRefused(t, wrong, call.method, call.body) // one that was let wait would be answered, with nothing
 			require.Equal(t, "failed_precondition", r.Code)
 			require.Contains(t, r.Message, home.API, "the sentence names the address to go to")
 			require.Len(t, r.Details, 1)

@@ -25,6 +25,7 @@ const idleTime = 5 * time.Second
 // directories are printed.
 func TestFaultIdle(t *testing.T) {
 	rig.NeedsProcesses(t)
+	t.Parallel()
 	rig.NewRand(t)
 	f := rig.NewTenantFleet(t, 2, 1)
 	c := f.Client(client.Options{RefreshEvery: -1})

@@ -55,7 +55,7 @@ func TestScaleBacklog(t *testing.T) {
 		one, two := rssOf(f.Host(1)), rssOf(f.Host(2))
 		t.Logf("%10d %12.0f %10v %10v %14s %14s %10s %10v", sent, rate, p50, p99, one, two, mib(dirBytes(f.Dir)), restartAll(f, "big", "workers"))
 	}
-	ackAboveStuck(f, t, *scaleFlag/10)
+	ackAboveStuck(t, f, *scaleFlag/10)
 	t.Logf("host 1 %s, host 2 %s", rssOf(f.Host(1)), rssOf(f.Host(2)))
 }
 
@@ -131,7 +131,7 @@ func restartAll(f *rig.Fleet, queue, group string) time.Duration {
 }
 
 // ackAboveStuck holds one message and acks n others.
-func ackAboveStuck(f *rig.Fleet, t *testing.T, n int) {
+func ackAboveStuck(t *testing.T, f *rig.Fleet, n int) {
 	t.Helper()
 	home := f.HomeHost("big", "workers")
 	stuck, err := home.Receive("big", "workers", 12*time.Hour)

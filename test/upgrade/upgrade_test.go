@@ -26,8 +26,10 @@ import (
 // TestUpgrade upgrades a fleet of the release host by host, under load, and creates a queue at every stage. The
 // partitions take the new format level by themselves, and not before the last full host is upgraded.
 func TestUpgrade(t *testing.T) {
+	t.Parallel()
 	for witnesses := range 2 {
 		t.Run(fmt.Sprintf("%d full and %d witnesses", 3-witnesses, witnesses), func(t *testing.T) {
+			t.Parallel()
 			u := startRelease(t, 3-witnesses, witnesses)
 			u.loadQueue("before")
 			u.oldCommand("queue", "create", "reminders")

@@ -16,6 +16,7 @@ import (
 // release only a new member under a new leader fetches, and beside a later release every host does. The release then
 // opens what the new member has written.
 func TestUpgradeCatchesUpAcrossVersions(t *testing.T) {
+	t.Parallel()
 	const shortLog = "catch_up: {log_entries: 100}\n"
 	u := startRelease(t, 3, 0)
 	old, newer, member := u.Hosts[0], u.Hosts[1], u.Hosts[2]

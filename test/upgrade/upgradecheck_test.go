@@ -21,8 +21,10 @@ import (
 // the first release is not compared, and a later one is equal. After its upgrade a round comes unasked, and finds that
 // the release has computed the same state.
 func TestUpgradeRaisesNoFalseAlarm(t *testing.T) {
+	t.Parallel()
 	for witnesses := range 2 {
 		t.Run(fmt.Sprintf("%d full and %d witnesses", 3-witnesses, witnesses), func(t *testing.T) {
+			t.Parallel()
 			m := startMixed(t, 3-witnesses, witnesses)
 			m.loadQueue("busy")
 			m.CreateQueue(m.c, "varied", nil)

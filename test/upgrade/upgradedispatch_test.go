@@ -19,6 +19,7 @@ import (
 // TestUpgradeDispatch: a fleet with a host of the release refuses what needs format level 6. The same calls pass as
 // soon as the last full host is upgraded.
 func TestUpgradeDispatch(t *testing.T) {
+	t.Parallel()
 	onlyFromTheFirstRelease(t)
 	u := startRelease(t, 2, 1)
 	upgraded, older := u.Full()[0], u.Full()[1]

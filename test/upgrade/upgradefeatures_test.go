@@ -18,6 +18,7 @@ import (
 // TestUpgradeKeepsTheFeaturesOfTheRelease: a mixed fleet refuses nothing that the release has served. That holds for
 // new queues too, whose partitions begin at the lowest format level, whichever version leads them.
 func TestUpgradeKeepsTheFeaturesOfTheRelease(t *testing.T) {
+	t.Parallel()
 	if theRelease(t).first {
 		t.Skip("the first release lacks these features")
 	}

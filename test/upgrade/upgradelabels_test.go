@@ -16,6 +16,7 @@ import (
 
 // TestUpgradeLabels: a fleet refuses labels and tokens for SQS until its last host is upgraded, which is a witness.
 func TestUpgradeLabels(t *testing.T) {
+	t.Parallel()
 	onlyFromTheFirstRelease(t)
 	u := startRelease(t, 2, 1)
 	upgraded, older, witness := u.Full()[0], u.Full()[1], u.Hosts[2]

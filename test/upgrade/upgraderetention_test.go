@@ -18,6 +18,7 @@ import (
 // TestUpgradeRetention: a retention that is raised in a mixed fleet names the older host, and keeps the messages that
 // the release has stored. The test takes the minute of SQS's shortest retention.
 func TestUpgradeRetention(t *testing.T) {
+	t.Parallel()
 	if theRelease(t).first {
 		t.Skip("the first release has no SQS")
 	}

@@ -17,6 +17,7 @@ import (
 // TestUpgradeSleep: idle partitions stay awake beside a host of the first release, and sleep once that host is
 // upgraded. Beside a later release they sleep at once.
 func TestUpgradeSleep(t *testing.T) {
+	t.Parallel()
 	u := startRelease(t, 3, 0)
 	c := u.Client(client.Options{})
 	_, err := c.CreateQueue(t.Context(), &tierqv1.CreateQueueRequest{Name: "idle", Partitions: 6})

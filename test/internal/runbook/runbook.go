@@ -13,9 +13,10 @@ import (
 )
 
 const (
-	// Page is the runbook, seen from a package directly below test.
-	Page        = "../../docs/operate/runbook.md"
-	upgradePage = "../../docs/operate/upgrade.md"
+	root = "../../" // seen from a package directly below test
+	// Page is the runbook.
+	Page        = root + "docs/operate/runbook.md"
+	upgradePage = root + "docs/operate/upgrade.md"
 )
 
 // Section is one procedure of the runbook.
@@ -132,7 +133,7 @@ func (s *Section) Block(t *testing.T, name string) Block {
 	return s.Blocks[i]
 }
 
-const alertsFile = "../../docs/operate/alerts.yaml"
+const alertsFile = root + "docs/operate/alerts.yaml"
 
 // Rule is one alert of alerts.yaml.
 type Rule struct {
