@@ -11,9 +11,17 @@ TAGS := clients,deploy,examples,generate,promtool,record,upgrade
 # The packages of the tests with "Fault" or "SQSKill" in their names. They run one at a time, because some measure.
 FAULTS := -p=1 ./test/fault ./test/drill ./test/measure ./test/sqs
 
+# A fresh seed for each run of make. SEED=… repeats a run.
+ifndef SEED
+SEED := $(shell date +%s)
+endif
+
+##@ Build
+
 .PHONY: help
 help: ## list the targets
-	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
+	@awk -F ':.*## ' '/^##@/ {print "\n" substr($$0, 5)} /^[a-z-]+:.*## / {printf "  %-17s%s\n", $$1, $$2}' \
+		$(MAKEFILE_LIST)
 
 .PHONY: build
 build: ## build ./tierq
@@ -22,6 +30,24 @@ build: ## build ./tierq
 .PHONY: release
 release: ## write archives, .deb packages and checksums to dist/; publishes nothing (needs docs/deploy/environment.yml)
 	.ci/release
+
+# The page of options reads the page of the command line, so the order matters.
+.PHONY: docs
+docs: ## write the generated pages in docs/reference anew
+	$(GO) test ./queue/code -run 'TestErrorsPage$$' -rewrite
+	$(GO) test ./node/internal/plainhttp -run 'TestOpenAPIPage$$' -rewrite
+	$(GO) test ./cmd/tierq -run 'TestReference$$' -update
+	$(GO) test ./test/reference -run 'Page$$' -rewrite
+
+.PHONY: cross
+cross: windows ## vet all packages and tests for macOS; make release builds the program for it
+	CGO_ENABLED=0 GOOS=darwin GOARCH=arm64 $(GO) vet -trimpath ./...
+
+.PHONY: windows
+windows: ## compile the client for Windows
+	CGO_ENABLED=0 GOOS=windows GOARCH=amd64 $(GO) build -trimpath -gcflags='all=$(CROSS_GCFLAGS)' ./queue/client
+
+##@ Test and lint
 
 .PHONY: test
 test: ## all tests, as CI runs them
@@ -53,31 +79,15 @@ staticcheck: ## staticcheck, at the version of go.mod
 generated: ## fail unless the generated code is fresh
 	$(GO) run -tags generate ./queue/api/gen -check
 
-# The page of options reads the page of the command line, so the order matters.
-.PHONY: docs
-docs: ## write the generated pages in docs/reference anew
-	$(GO) test ./queue/code -run 'TestErrorsPage$$' -rewrite
-	$(GO) test ./node/internal/plainhttp -run 'TestOpenAPIPage$$' -rewrite
-	$(GO) test ./cmd/tierq -run 'TestReference$$' -update
-	$(GO) test ./test/reference -run 'Page$$' -rewrite
-
-PAGE := node/internal/console/page
-
-$(PAGE)/node_modules/.package-lock.json: $(PAGE)/package-lock.json
-	cd $(PAGE) && npm ci --ignore-scripts --no-audit --no-fund
-
-.PHONY: console
-console: $(PAGE)/node_modules/.package-lock.json ## build the console anew, after a change to its source or to a .proto (needs Node)
-	cd $(PAGE) && npm run build
-
-.PHONY: console-check
-console-check: $(PAGE)/node_modules/.package-lock.json ## type-check, lint and test the console, and fail unless its build is fresh (needs Node)
-	cd $(PAGE) && npm run check
-
 .PHONY: tidy
 tidy: ## fail unless go.mod and go.sum are tidy
 	$(GO) mod tidy -diff
 	$(GO) -C test/compat/apicheck mod tidy -diff
+
+.PHONY: workflows
+workflows: ## lint the GitHub workflows and the scripts of .ci (needs .ci/environment.yml)
+	actionlint
+	shellcheck .ci/run .ci/install .ci/flake
 
 .PHONY: arch
 arch: ## the arrows between the packages
@@ -87,11 +97,29 @@ arch: ## the arrows between the packages
 race: ## the core packages' short tests under the race detector
 	$(GO) test -race -short $(CORE)
 
-# The programs that tests build and start are built so too; one in which a race is found ends, and its test with it.
-.PHONY: race-all
-race-all: ## all tests, the fault scenarios and drills among them, under the race detector; half an hour, never in CI
-	GOFLAGS=-race GORACE=halt_on_error=1 $(GO) test -count=1 -timeout=1h ./...
-	GOFLAGS=-race GORACE=halt_on_error=1 $(GO) test -count=1 -timeout=1h -run Fault $(FAULTS) -args -rounds=2 -drills
+.PHONY: race-compile
+race-compile: ## only the compiling of race
+	$(GO) list -race -test -export -f '{{""}}' $(CORE)
+
+##@ Console
+
+PAGE := node/internal/console/page
+
+$(PAGE)/node_modules/.package-lock.json: $(PAGE)/package-lock.json
+	cd $(PAGE) && npm ci --ignore-scripts --no-audit --no-fund
+
+.PHONY: console-install
+console-install: $(PAGE)/node_modules/.package-lock.json ## install the console's packages, axe-core too (needs Node)
+
+.PHONY: console
+console: $(PAGE)/node_modules/.package-lock.json ## build the console anew, after a change to its source or to a .proto (needs Node)
+	cd $(PAGE) && npm run build
+
+.PHONY: console-check
+console-check: $(PAGE)/node_modules/.package-lock.json ## type-check, lint and test the console, and fail unless its build is fresh (needs Node)
+	cd $(PAGE) && npm run check
+
+##@ Compatibility
 
 # The releases, oldest first. Upgrades and measurements begin at RELEASE.
 RELEASES := $(shell cut -c 1-7 test/compat/testdata/releases.txt)
@@ -119,6 +147,8 @@ compat-upgrade: ## upgrade a fleet of RELEASE, by default the last, host by host
 compat-record: ## write the records of RELEASE, by default the last, in test/compat/testdata anew (needs git history)
 	$(WITH_RELEASE) && $(GO) -C test/compat/apicheck run . record "$$release" ../testdata/$(RELEASE)/api.txt && \
 		$(GO) test -count=1 -tags record -run TestRecord ./test/compat -args -release="$$release/tierq" -commit=$(RELEASE)
+
+##@ With other programs
 
 .PHONY: alerts
 alerts: ## evaluate the alert rules and the dashboard on a real fleet's metrics (needs promtool)
@@ -155,14 +185,6 @@ clients-gap: clients-install ## fail if a killed host stops an sqs-consumer prog
 clients-check: ## lint and type-check the SDKs' side of test/clients (needs Node, and ruff of docs/examples/environment.yml)
 	$(MAKE) $(IN_CLIENTS) check
 
-.PHONY: cross
-cross: windows ## vet all packages and tests for macOS; make release builds the program for it
-	CGO_ENABLED=0 GOOS=darwin GOARCH=arm64 $(GO) vet -trimpath ./...
-
-.PHONY: windows
-windows: ## compile the client for Windows
-	CGO_ENABLED=0 GOOS=windows GOARCH=amd64 $(GO) build -trimpath -gcflags='all=$(CROSS_GCFLAGS)' ./queue/client
-
 # The tests have no network, so the modules are fetched first.
 .PHONY: deploy-test
 deploy-test: release ## lint, install and run the release and docs/deploy; as root on Debian, with iproute2 and systemd
@@ -171,33 +193,11 @@ deploy-test: release ## lint, install and run the release and docs/deploy; as ro
 	$(GO) mod download
 	$(GO) test -count=1 -parallel=4 -tags deploy ./test/deploy
 
-.PHONY: bench-forward
-bench-forward: ## forwarded consumers beside direct ones, in one run; on a quiet machine
-	$(GO) test -count=1 -run TestForwardingCost -v ./test/measure -args -forwarding
+##@ Faults and drills
 
-.PHONY: bench-sqs
-bench-sqs: ## SQS beside tierq.v1, and moto if on PATH; on a quiet machine. PROFILE=dir keeps CPU profiles of the host
-	$(GO) test -count=1 -timeout=30m -run TestSQSCost -v ./test/measure -args -sqs=9 -sqs-profile=$(abspath $(PROFILE))
-
-.PHONY: bench-fair
-bench-fair: ## the wait of quiet keys behind 1,000,000 messages of a noisy one, and the home's memory; on a quiet machine
-	$(GO) test -count=1 -run TestFairCost -v ./queue/home -args -fair=1000000
-
-.PHONY: pace
-pace: ## each kind of housekeeping under 20,000 publishes a second; six minutes, on a quiet machine
-	$(GO) test -count=1 -timeout=30m -run TestRemoversKeepPace -v ./test/measure -args -pace=45s
-
-.PHONY: bench-console
-bench-console: ## what an open console costs with 1,000 queues (needs Chromium); on a quiet machine
-	$(GO) test -count=1 -timeout=30m -run TestConsoleCost -v ./test/console -args -console=1000
-
-.PHONY: checkpoints
-checkpoints: ## what a round over 1 GiB costs, and what 1,000 idle shards write; on a quiet machine
-	$(GO) test -count=1 -timeout=40m -run TestCheckpointCost -v ./test/measure -args -checkpoints
-
-.PHONY: bench-catchup
-bench-catchup: ## what a host's return and a heal cost at 1 GiB, beside Raft's stream; on a quiet machine
-	$(GO) test -count=1 -timeout=60m -run TestCatchUpCost -v ./test/measure -args -catchup=1024
+.PHONY: drills
+drills: ## what fault-quick adds to go test ./...: most drills of the runbook, and kills under mutual TLS
+	$(GO) test -count=1 -run 'TestFaultDrills|TestFaultKillLoop/mutual' ./test/drill ./test/fault -args -drills
 
 .PHONY: fault-quick
 fault-quick: ## kill -9 scenarios with fixed seeds and the drills of the runbook, on real processes
@@ -212,51 +212,27 @@ fault: ## every fault scenario, the drills and the measurements, with tables of 
 	done; exit $$status
 	$(MAKE) histories SEED=$(SEED)
 
-# A fresh seed for each run of make. SEED=… repeats a run.
-ifndef SEED
-SEED := $(shell date +%s)
-endif
-
-.PHONY: failover
-failover: ## what 20 kills and planned moves cost a publisher and a consumer
-	$(GO) test -count=1 -timeout=1h -run TestFaultFailover -v ./test/measure -args -failover=20
-
-.PHONY: measure-lag
-measure-lag: ## publishes beside a follower whose apply is held, and beside a slow link; on a quiet machine
-	$(GO) test -count=1 -timeout=20m -run 'TestMeasure(HeldApply|SlowLink)' -v ./node -args -measure-lag
-
-ACTS ?= .
-
-.PHONY: neighbours
-neighbours: ## a quiet tenant beside one that goes over every limit; on a quiet machine. ACTS=leases picks acts
-	$(GO) test -count=1 -timeout=20m -run 'TestNeighbours$$' -v ./test/measure -args -neighbours='$(ACTS)'
-
-.PHONY: full-disk
-full-disk: ## hosts whose disks fill up and get their space back; as root, because it mounts small file systems
-	$(GO) test -count=1 -timeout=40m -run TestSmallDisk -v ./test/fault -args -small-disks
-
-STEADY ?= 30m
-
-.PHONY: steady
-steady: ## a fleet on disks of 3 GiB under an even load for STEADY (30m); fails if a figure keeps growing; as root, on a quiet machine
-	$(GO) test -count=1 -timeout=0 -run 'TestSteady$$' -v ./test/measure -args -steady=$(STEADY) -seed=$(SEED)
-
-.PHONY: idle
-idle: ## CPU, memory and failover of a thousand idle queues, beside the last release (needs git history); on a quiet machine
-	$(WITH_RELEASE) && $(GO) test -count=1 -timeout=1h -run TestFaultIdleShards -v ./test/measure -args -idle=1000 \
-		-release="$$release/tierq"
+.PHONY: outages
+outages: ## every command and call in every state of trouble; ten minutes
+	$(GO) test -count=1 -timeout=1h -run TestFaultOutage -v ./test/drill -args -outages=0
 
 .PHONY: rolling
 rolling: ## rolling restarts of 200 partitions, and under plain HTTP publishes; on a quiet machine (needs haproxy)
 	$(GO) test -count=1 -timeout=1h -run TestFaultRollingHTTP -v ./test/fault -args -restarts=3
 	$(GO) test -count=1 -timeout=1h -run TestFaultRollingMany -v ./test/measure -args -rolling=200
 
-.PHONY: outages
-outages: ## every command and call in every state of trouble; ten minutes
-	$(GO) test -count=1 -timeout=1h -run TestFaultOutage -v ./test/drill -args -outages=0
+.PHONY: full-disk
+full-disk: ## hosts whose disks fill up and get their space back; as root, because it mounts small file systems
+	$(GO) test -count=1 -timeout=40m -run TestSmallDisk -v ./test/fault -args -small-disks
+
+.PHONY: histories
+histories: ## a minute of a broken network with a fresh seed; publishes and acks are checked for linearizability
+	$(GO) test -count=1 -run TestHistories -v ./node -args -history=60s -history-seed=$(SEED)
+
+##@ Soaks
 
 .PHONY: soak
-soak: ## all random tests and long fault runs with a fresh seed; hours, never in CI. SEED=… repeats one
+soak: ## all random tests and long fault runs with a fresh seed; hours. SEED=… repeats one
 	TIERQ_TEST_SEED=$(SEED) RAPID_CHECKS=1000 $(GO) test -count=1 -timeout=2h ./...
 	$(GO) test -count=1 -timeout=4h -run 'Fault|SQSKill' $(FAULTS) -args -rounds=100 -seed=$(SEED)
 	$(MAKE) soak-model SEED=$(SEED)
@@ -267,19 +243,30 @@ DURATION ?= 2h
 soak-model: ## the users' model with a fresh seed, for DURATION (2h); prints the seed and what became of the messages
 	TIERQ_TEST_SEED=$(SEED) $(GO) test -count=1 -timeout=0 -run 'TestUsersModel$$' -v ./node -args -model=$(DURATION)
 
+STEADY ?= 30m
+
+.PHONY: steady
+steady: ## a fleet on disks of 3 GiB under an even load for STEADY (30m); fails if a figure keeps growing; as root, on a quiet machine
+	$(GO) test -count=1 -timeout=0 -run 'TestSteady$$' -v ./test/measure -args -steady=$(STEADY) -seed=$(SEED)
+
+# The programs that tests build and start are built so too; one in which a race is found ends, and its test with it.
+.PHONY: race-all
+race-all: ## all tests, the fault scenarios and drills among them, under the race detector; half an hour
+	GOFLAGS=-race GORACE=halt_on_error=1 $(GO) test -count=1 -timeout=1h ./...
+	GOFLAGS=-race GORACE=halt_on_error=1 $(GO) test -count=1 -timeout=1h -run Fault $(FAULTS) -args -rounds=2 -drills
+
+.PHONY: fuzz
+fuzz: ## every decoder for 20 s each
+	@for p in $$($(GO) list ./...); do for f in $$($(GO) test -list '^Fuzz' $$p | grep '^Fuzz'); do \
+		$(GO) test -run '^$$' -fuzz "^$$f$$" -fuzztime 20s $$p || exit 1; done; done
+
 ROUNDS ?= 2
 
 .PHONY: flake
 flake: ## all tests beside a busy CPU, then with GOMAXPROCS=1, ROUNDS times; never in CI
 	GO=$(GO) .ci/flake $(ROUNDS) ./...
 
-.PHONY: histories
-histories: ## a minute of a broken network with a fresh seed; publishes and acks are checked for linearizability
-	$(GO) test -count=1 -run TestHistories -v ./node -args -history=60s -history-seed=$(SEED)
-
-.PHONY: scale
-scale: ## ten million messages of backlog, a thousand groups, a thousand consumers; minutes, on a quiet machine
-	$(GO) test -count=1 -timeout=1h -run Scale -v ./test/measure -args -scale=10000000
+##@ Measurements
 
 .PHONY: bench
 bench: ## the benchmarks; prints ratios within one run
@@ -296,7 +283,53 @@ bench-check: ## lint and test the module test/bench, which the other targets do 
 	tool=$$($(GO) tool -n staticcheck) && cd test/bench && $$tool .
 	$(GO) -C test/bench test .
 
-.PHONY: fuzz
-fuzz: ## every decoder for 20 s each
-	@for p in $$($(GO) list ./...); do for f in $$($(GO) test -list '^Fuzz' $$p | grep '^Fuzz'); do \
-		$(GO) test -run '^$$' -fuzz "^$$f$$" -fuzztime 20s $$p || exit 1; done; done
+.PHONY: bench-forward
+bench-forward: ## forwarded consumers beside direct ones, in one run; on a quiet machine
+	$(GO) test -count=1 -run TestForwardingCost -v ./test/measure -args -forwarding
+
+.PHONY: bench-sqs
+bench-sqs: ## SQS beside tierq.v1, and moto if on PATH; on a quiet machine. PROFILE=dir keeps CPU profiles of the host
+	$(GO) test -count=1 -timeout=30m -run TestSQSCost -v ./test/measure -args -sqs=9 -sqs-profile=$(abspath $(PROFILE))
+
+.PHONY: bench-fair
+bench-fair: ## the wait of quiet keys behind 1,000,000 messages of a noisy one, and the home's memory; on a quiet machine
+	$(GO) test -count=1 -run TestFairCost -v ./queue/home -args -fair=1000000
+
+.PHONY: bench-console
+bench-console: ## what an open console costs with 1,000 queues (needs Chromium); on a quiet machine
+	$(GO) test -count=1 -timeout=30m -run TestConsoleCost -v ./test/console -args -console=1000
+
+.PHONY: bench-catchup
+bench-catchup: ## what a host's return and a heal cost at 1 GiB, beside Raft's stream; on a quiet machine
+	$(GO) test -count=1 -timeout=60m -run TestCatchUpCost -v ./test/measure -args -catchup=1024
+
+.PHONY: checkpoints
+checkpoints: ## what a round over 1 GiB costs, and what 1,000 idle shards write; on a quiet machine
+	$(GO) test -count=1 -timeout=40m -run TestCheckpointCost -v ./test/measure -args -checkpoints
+
+.PHONY: failover
+failover: ## what 20 kills and planned moves cost a publisher and a consumer
+	$(GO) test -count=1 -timeout=1h -run TestFaultFailover -v ./test/measure -args -failover=20
+
+.PHONY: idle
+idle: ## CPU, memory and failover of a thousand idle queues, beside the last release (needs git history); on a quiet machine
+	$(WITH_RELEASE) && $(GO) test -count=1 -timeout=1h -run TestFaultIdleShards -v ./test/measure -args -idle=1000 \
+		-release="$$release/tierq"
+
+.PHONY: measure-lag
+measure-lag: ## publishes beside a follower whose apply is held, and beside a slow link; on a quiet machine
+	$(GO) test -count=1 -timeout=20m -run 'TestMeasure(HeldApply|SlowLink)' -v ./node -args -measure-lag
+
+ACTS ?= .
+
+.PHONY: neighbours
+neighbours: ## a quiet tenant beside one that goes over every limit; on a quiet machine. ACTS=leases picks acts
+	$(GO) test -count=1 -timeout=20m -run 'TestNeighbours$$' -v ./test/measure -args -neighbours='$(ACTS)'
+
+.PHONY: pace
+pace: ## each kind of housekeeping under 20,000 publishes a second; six minutes, on a quiet machine
+	$(GO) test -count=1 -timeout=30m -run TestRemoversKeepPace -v ./test/measure -args -pace=45s
+
+.PHONY: scale
+scale: ## ten million messages of backlog, a thousand groups, a thousand consumers; minutes, on a quiet machine
+	$(GO) test -count=1 -timeout=1h -run Scale -v ./test/measure -args -scale=10000000
