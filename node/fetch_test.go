@@ -20,6 +20,7 @@ import (
 )
 
 func TestFetchedStateFollowsRandomHistories(t *testing.T) {
+	t.Parallel()
 	ways := map[bool]int{}
 	for seed := range byte(3) {
 		l := newQueueLife(t, queuetest.New(t), seed).begin()
@@ -58,6 +59,7 @@ func TestFetchedStateFollowsARestore(t *testing.T) {
 }
 
 func TestFetchedStateMovesLittleAfterOnePercent(t *testing.T) {
+	t.Parallel()
 	for name, trait := range map[string]func(*queueLife, *queue.Message){
 		"keys": (*queueLife).keyed, "times to live": (*queueLife).expiring, "dedup ids": (*queueLife).unique,
 		"delays": (*queueLife).delayed, "mixed": (*queueLife).mixed,
@@ -79,6 +81,7 @@ func TestFetchedStateMovesLittleAfterOnePercent(t *testing.T) {
 }
 
 func TestFetchedStateHealsADamagedBlock(t *testing.T) {
+	t.Parallel()
 	l, dir := newQueueLife(t, queuetest.New(t), 1).begin(), t.TempDir()
 	l.publish(6000, 1024) // The damaged block of 32 KiB is 0.5 % of this.
 	st, err := store.Open(dir, store.Options{})

@@ -43,7 +43,7 @@ func sortOneByOne(g observedGroup, now queue.Stamp) queue.Account {
 	a := queue.Account{Dead: uint64(len(g.Dead))}
 	for _, d := range g.Deliverables {
 		holdsUp := func(other queue.Deliverable) bool {
-			return len(d.Key) > 0 && string(other.Key) == string(d.Key) &&
+			return string(other.Key) == string(d.Key) &&
 				(other.Address < d.Address || other.HasLease && !g.Info.Config.KeyBatches)
 		}
 		switch {
@@ -53,7 +53,7 @@ func sortOneByOne(g observedGroup, now queue.Stamp) queue.Account {
 			a.Delayed++
 		case d.Retry.NotBefore > now:
 			a.Retrying++
-		case slices.ContainsFunc(g.Deliverables, holdsUp):
+		case len(d.Key) > 0 && slices.ContainsFunc(g.Deliverables, holdsUp):
 			a.Blocked++
 		default:
 			a.Ready++

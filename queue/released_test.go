@@ -16,11 +16,13 @@ import (
 // stored byte of level 4 must stay as released. The sum is what this test computes at commit a5e6d50. After a change
 // of the randomizer, run the test there with that randomizer.
 func TestLevelFourAppliesAsReleased(t *testing.T) {
+	t.Parallel()
 	require.Equal(t, "77b67a5a7608f2dcfff82d411a36b105b1fde48e291bd985de739eb96bfd14ec", sumOfRandomRuns(t, 0))
 }
 
 // TestLevelSixAppliesAsReleased is the same for commit 6165a98.
 func TestLevelSixAppliesAsReleased(t *testing.T) {
+	t.Parallel()
 	needsManyMessages(t)
 	require.Equal(t, "612762cc39676b17a019942cc1a2c96c72ae9cc9756fcbe0542385c52c41e930",
 		sumOfRandomRuns(t, queue.LevelDispatch))

@@ -74,6 +74,7 @@ func (r *recording) update(t *rapid.T, x *replica.Replica, to queue.Index) {
 // TestReplayThroughReplica applies one run of commands through the adapter in batches of any size, streams the state
 // in the middle to a replica that had one of its own, and goes on with both (G7).
 func TestReplayThroughReplica(t *testing.T) {
+	t.Parallel()
 	machines := newShards(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		r := record(rt, machines.open())

@@ -168,6 +168,7 @@ func install(t *rapid.T, from, to *store.Shard) {
 // and read at random moments; installed from another replica in the middle, over a state of its own. Every answer
 // and the digest after every command must be those of the first.
 func TestReplay(t *testing.T) {
+	t.Parallel()
 	machines := newShards(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		source := machines.open()
@@ -205,6 +206,7 @@ func TestReplay(t *testing.T) {
 // TestReplayAfterPowerLoss cuts the power at a random moment of a run: the state found is that of an index not below
 // the last Sync, and the rest of the run leads to the same state as ever.
 func TestReplayAfterPowerLoss(t *testing.T) {
+	t.Parallel()
 	machines := newShards(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		r := record(rt, machines.open())

@@ -72,8 +72,12 @@ func fewerIfShort(runs int) int {
 // TestRandomCommands applies random commands, and after each few checks every invariant; at the end a replay and a
 // reopened copy must be equal (G7).
 func TestRandomCommands(t *testing.T) {
+	t.Parallel()
 	for _, seed := range testseed.Several(t, 0, fewerIfShort(16)) {
-		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) { randomRun(t, seed) })
+		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
+			t.Parallel()
+			randomRun(t, seed)
+		})
 	}
 }
 

@@ -39,6 +39,7 @@ func TestHashesOnTheWire(t *testing.T) {
 }
 
 func TestDiffFindsExactlyTheDifferingKeys(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(3) {
 		inFleet(t, 3, AuditOptions{}, func(f *fleet) {
 			rng := rand.New(rand.NewPCG(seed, 1))
@@ -91,6 +92,7 @@ func TestDiffTellsOfAKeyOutsideItsBucket(t *testing.T) {
 }
 
 func TestEvidenceIsBounded(t *testing.T) {
+	t.Parallel()
 	inFleet(t, 2, AuditOptions{}, func(f *fleet) {
 		f.publish(theShard, 1, maxDifferences+1, mebibyte[:4096])
 		for address := range uint64(maxDifferences + 1) {

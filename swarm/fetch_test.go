@@ -62,6 +62,7 @@ func (r *fetchRig) strike(host byte, n int64, through link, ops ...byte) (struck
 }
 
 func TestFetchSurvivesEveryMishapAtEveryCall(t *testing.T) {
+	t.Parallel()
 	sources := []memState{stateOf(3, 80, recordBytes), stateOf(5, 82, recordBytes)}
 	for name, c := range map[string]struct {
 		link   link
@@ -192,6 +193,7 @@ func TestFetchSparesTheLeader(t *testing.T) {
 }
 
 func TestSlowFetchIsNoStall(t *testing.T) {
+	t.Parallel()
 	const rate, size = 64 << 10, 16 << 20
 	large, many := stateOf(1, 1, size), stateOf(1, size/recordBytes, recordBytes)
 	for name, slow := range map[string]func(*fetchRig){

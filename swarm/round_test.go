@@ -18,6 +18,7 @@ var mebibyte = strings.Repeat("x", 1<<20)
 
 // Each mishap strikes at each call of a round. The fleet must reach the right verdict unasked, and no other.
 func TestRoundSurvivesMishaps(t *testing.T) {
+	t.Parallel()
 	mishaps := map[string]func(*fleet){
 		"leader lost": func(f *fleet) {
 			f.host(1).stop()

@@ -108,6 +108,7 @@ func TestRecordGoesWithItsShard(t *testing.T) {
 }
 
 func TestScrub(t *testing.T) {
+	t.Parallel()
 	const period = 7 * interval
 	for name, c := range map[string]struct {
 		do                   harm

@@ -3,10 +3,12 @@ package wal
 import (
 	"bufio"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"math/rand"
 	"os"
 	"os/exec"
+	"runtime"
 	"runtime/debug"
 	"strconv"
 	"testing"
@@ -31,6 +33,9 @@ func TestMain(m *testing.M) {
 		}
 	} else {
 		debug.SetGCPercent(400) // segments of a megabyte come and go, and little stays
+		// Three tests wait for Raft while the others compute. Spare threads keep Raft's ticks on time meanwhile.
+		_ = flag.Set("test.parallel", "5")
+		runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), 6))
 		os.Exit(m.Run())
 	}
 	if err != nil {

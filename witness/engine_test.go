@@ -29,6 +29,7 @@ import (
 //
 // TIERQ_TEST_SEED repeats a run.
 func TestApplyAgreesWithTheEngine(t *testing.T) {
+	t.Parallel()
 	seed := testseed.Or(t, 1)
 	shards, changes := uint64(16), 40
 	if testing.Short() {
@@ -36,13 +37,18 @@ func TestApplyAgreesWithTheEngine(t *testing.T) {
 	}
 	f := startFleet(t)
 	seen := map[string]int{}
-	for shardID := uint64(1); shardID <= shards; shardID++ {
+	var all []*shardUnderTest
+	for shardID := uint64(1); shardID <= shards; shardID++ { // All shards elect their leaders at the same time.
 		s := &shardUnderTest{
 			fleet: f, shardID: shardID, ordered: shardID%2 == 1, seen: seen,
 			rand: rand.New(rand.NewPCG(seed, shardID)),
 		}
 		s.start(t)
-		if shardID%4 < 2 {
+		all = append(all, s)
+	}
+	for _, s := range all {
+		s.members = s.read(t)
+		if s.shardID%4 < 2 {
 			for replicaID := uint64(2); replicaID <= fleetHosts; replicaID++ {
 				s.addFullReplica(t, replicaID)
 			}
@@ -85,7 +91,6 @@ func (s *shardUnderTest) start(t *testing.T) {
 	s.nextID = fleetHosts + 1
 	s.started = map[uint64]bool{1: true}
 	s.fleet.startReplica(t, s.shardID, 1, map[uint64]string{1: target(1)}, s.ordered)
-	s.members = s.read(t)
 }
 
 // addFullReplica starts the replica before it is a member: the change commits without it, but the shard needs

@@ -19,6 +19,7 @@ import (
 // a snapshot made of nothing but its own log and Replay, and lets it carry the shard when a full replica is
 // gone.
 func TestWitnessOfARealShard(t *testing.T) {
+	t.Parallel()
 	const shardID = 1
 	f := newFleet(t, 3)
 	initial := map[uint64]string{1: target(1), 2: target(2)}

@@ -88,6 +88,7 @@ var largeFiles = []struct {
 var peakLine = regexp.MustCompile(`VmHWM:\s+(\d+) kB`)
 
 func TestApplyStaysBelow256MiB(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("-short starts no process")
 	}

@@ -14,6 +14,7 @@ import (
 
 // A tenant's deploy script and its worker start again after an operator's changes.
 func TestCreateAtEveryStart(t *testing.T) {
+	t.Parallel()
 	f := openTokenFleet(t)
 	f.ok("tenant put shop")
 	admin := f.token("shop", "admin")

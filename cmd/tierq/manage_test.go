@@ -86,6 +86,7 @@ func answers(f *clienttest.Fleet) {
 
 // The columns are frozen: scripts count them. A new one goes to the end.
 func TestGoldenAdminTables(t *testing.T) {
+	t.Parallel()
 	s := newShell(t, 2)
 	answers(s.fleet)
 	s.ok("queue", "create", "q", "--max-body-bytes", "9")

@@ -96,6 +96,7 @@ func TestQueueListWithoutLeader(t *testing.T) {
 }
 
 func TestQueueListGoesOnWithoutTheCountsOfAQueue(t *testing.T) {
+	t.Parallel()
 	never := make(chan struct{})
 	for _, fate := range []clienttest.Fate{{Err: code.New(code.NotPermitted, "")}, {Hold: never}} {
 		s := newShell(t, 1)

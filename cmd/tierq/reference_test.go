@@ -113,6 +113,7 @@ func TestErrorClasses(t *testing.T) {
 
 // TestRunbookCommands: every command and flag that a hand-written page tells to type exists.
 func TestRunbookCommands(t *testing.T) {
+	t.Parallel()
 	var pages []string
 	for _, pattern := range []string{"*.md", "[a-z]*/*.md", "[a-z]*/*/*.md"} {
 		found, err := filepath.Glob("../../" + pattern)

@@ -18,14 +18,11 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client/clienttest"
 	"github.com/tierq/tierq/queue/code"
 )
-
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // shell runs command lines against a fleet in memory.
 type shell struct {

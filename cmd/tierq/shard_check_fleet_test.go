@@ -8,6 +8,7 @@ import (
 
 // Both hosts are asked, so one of them forwards each call.
 func TestShardCheckKeepsTenantsApart(t *testing.T) {
+	t.Parallel()
 	f := openTokenFleet(t)
 	f.ok("tenant put acme")
 	f.ok("queue create orders --partitions 2 --tenant acme")

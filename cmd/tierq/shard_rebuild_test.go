@@ -11,6 +11,7 @@ import (
 )
 
 func TestShardRebuild(t *testing.T) {
+	t.Parallel()
 	s := newShell(t, 1)
 	steps := []string{"yield", "clear", "clear", "wipe", "add", "catch-up"}
 	asked := 0

@@ -23,6 +23,7 @@ func (s *checkShell) ListCatchUps(context.Context,
 }
 
 func TestShardWatch(t *testing.T) {
+	t.Parallel()
 	copying := &tierqv1.CatchUp{
 		Queue: "q", Partition: 1, Host: 3, Phase: "copying",
 		FetchedBytes: 3 << 20, MissingBytes: 10 << 20, ReusedBytes: 90 << 20, BytesPerSecond: 2 << 20,

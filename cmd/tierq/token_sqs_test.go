@@ -9,6 +9,7 @@ import (
 )
 
 func TestTokenForSQS(t *testing.T) {
+	t.Parallel()
 	f := openTokenFleet(t)
 	made := f.rows("access_key_id secret_access_key token", "token create default --role produce --sqs")[0]
 	require.Regexp(t, `^[A-Z0-9]{20} [A-Z0-9]{40} tierq-`, made)

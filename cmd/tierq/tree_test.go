@@ -91,6 +91,7 @@ func TestEveryLimitOfAnOptionNamesItsFlag(t *testing.T) {
 }
 
 func TestCompletionGivesUpOnASilentHost(t *testing.T) {
+	t.Parallel()
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer silent.Close()

@@ -51,6 +51,7 @@ func asUTF16(t *testing.T, text string) string {
 
 // What people type from habit, and files as they save them, give the right result or a message that names the cause.
 func TestDailyTyping(t *testing.T) {
+	t.Parallel()
 	f := openTokenFleet(t)
 	for _, part := range []struct {
 		name string
@@ -232,9 +233,17 @@ func typeTokenFiles(f *tokenFleet) {
 	}
 	f.typeIn(typed{line: "host join --config host.yaml --token-file " + f.path("operator"), exit: exitUsage,
 		errs: "operator: this is not a join token"})
-	f.t.Setenv("TIERQ_TOKEN", "\ufeff"+token+"\r")
+}
+
+// TestTokenVariable stands apart from TestDailyTyping, because a test that sets a variable must run alone.
+func TestTokenVariable(t *testing.T) {
+	f := openTokenFleet(t)
+	raw, err := os.ReadFile(f.path("operator"))
+	require.NoError(t, err)
+	token := string(raw)
+	t.Setenv("TIERQ_TOKEN", "\ufeff"+token+"\r")
 	f.typeIn(typed{line: "status --token-file="})
-	f.t.Setenv("TIERQ_TOKEN", "Bearer\n"+token)
+	t.Setenv("TIERQ_TOKEN", "Bearer\n"+token)
 	f.typeIn(typed{line: "status --token-file=", exit: exitUsage, errs: "TIERQ_TOKEN has a second word"})
 }
 

@@ -24,6 +24,7 @@ func refusingWith(t *testing.T, e *code.Error) (connect.Code, int) {
 
 // The manual's table is made from Error.Status.
 func TestClientsGetTheStatusesOfTheManual(t *testing.T) {
+	t.Parallel()
 	for _, info := range code.All() {
 		for _, e := range []*code.Error{code.New(info.Code, ""), code.Maybe(info.Code, nil, "")} {
 			grpc, status := refusingWith(t, e)

@@ -214,6 +214,7 @@ func TestForwardedLongPollFollowsAHomeThatMoves(t *testing.T) {
 }
 
 func TestForwardedCallsWithADeadHome(t *testing.T) {
+	t.Parallel()
 	f := newForwardingPair()
 	f.dead, f.one.ready[1] = true, 1
 	f.start(t)
@@ -298,6 +299,7 @@ func TestForwardedStream(t *testing.T) {
 
 // One partition of four cannot read, at the front or behind it. The others are empty, and then have a message.
 func TestUnreadablePartitionIsNotAnEmptyOne(t *testing.T) {
+	t.Parallel()
 	for _, waitMs := range []uint32{0, 300} {
 		for _, partition := range []uint32{0, 2} {
 			f := newForwardingPair()

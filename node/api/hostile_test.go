@@ -137,6 +137,7 @@ func TestMillionsOfEmptyMessagesAreNeitherBuiltNorInflated(t *testing.T) {
 }
 
 func TestRequestAboveTheLimitIsTooLarge(t *testing.T) {
+	t.Parallel()
 	s, c := serve(t, Options{Backend: storingAll()}), h2Client(t)
 	huge, one := make([]byte, 24<<20+1), publishOf("q", 1)
 	packed := gzipped(huge)
@@ -166,6 +167,7 @@ func TestRequestAboveTheLimitIsTooLarge(t *testing.T) {
 }
 
 func TestMessagesArriveWholeInEveryDialect(t *testing.T) {
+	t.Parallel()
 	got := make(chan []byte, 1)
 	s := serve(t, Options{Backend: &slowBackend{publish: func(p Publish) (PublishReply, error) {
 		got <- p.Publish.Messages[0].Body

@@ -159,6 +159,7 @@ func TestSettleAnswersEachReceipt(t *testing.T) {
 
 // TestForwardOnce sends a publish to a host that must forward it, and to one that may not.
 func TestForwardOnce(t *testing.T) {
+	t.Parallel()
 	leader := &fakeBackend{publish: func(p Publish) (PublishReply, error) {
 		if bytes.Equal(p.Publish.Messages[0].Body, []byte("full")) {
 			return PublishReply{}, &code.Error{Code: code.QueueFull, Effect: code.EffectNone}

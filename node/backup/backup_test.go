@@ -175,6 +175,7 @@ func TestSaveRefusesOtherDirectories(t *testing.T) {
 // TestDamageIsRefused flips bytes of each class: of the manifest, and of a stream's header, frames, keys, values and footer. Each
 // is found, with file and offset, and nothing is created.
 func TestDamageIsRefused(t *testing.T) {
+	t.Parallel()
 	f := newFleet(t)
 	dir, m := save(t, f)
 	size := int(m.Queues[0].Partitions[0].Bytes)

@@ -201,12 +201,14 @@ func restoredRoot(t *testing.T, dir string) string {
 }
 
 func TestSecondBackupWritesOnlyWhatIsNew(t *testing.T) {
+	t.Parallel()
 	for name, kind := range map[string]traffic{
 		"in order":             {bodyBytes: 1024},
 		"random times to live": {bodyBytes: 1024, randomTTL: true},
 		"small with dedup ids": {bodyBytes: 16, randomTTL: true, ids: true},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			n := newNightly(t, 10_000, kind)
 			first, _ := n.save("")
 			n.change(100)
@@ -230,12 +232,14 @@ func TestSecondBackupWritesOnlyWhatIsNew(t *testing.T) {
 }
 
 func TestChainStaysBounded(t *testing.T) {
+	t.Parallel()
 	for name, kind := range map[string]traffic{
 		"in order":             {bodyBytes: 1024},
 		"random times to live": {bodyBytes: 1024, randomTTL: true},
 		"growing":              {bodyBytes: 1024, grows: true},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			const nights = 80
 			n := newNightly(t, 400, kind)
 			base, _ := n.save("")
@@ -270,6 +274,7 @@ func packedBase(t *testing.T) (*nightly, string) {
 }
 
 func TestDamageIsNotInherited(t *testing.T) {
+	t.Parallel()
 	n, packed := packedBase(t)
 	plain, _ := n.save("")
 	n.change(1)
@@ -306,6 +311,7 @@ func TestDamageIsNotInherited(t *testing.T) {
 	}
 }
 
+// The test replaces hardLink, so it runs alone.
 func TestBaseOfAnotherShape(t *testing.T) {
 	t.Run("unchanged", func(t *testing.T) {
 		n, _ := packedBase(t)
@@ -371,6 +377,7 @@ func TestBaseOfAnotherShape(t *testing.T) {
 }
 
 func TestSaveOnBaseIsInterrupted(t *testing.T) {
+	t.Parallel()
 	t.Run("cut stream", func(t *testing.T) {
 		n, base := packedBase(t)
 		for _, n.fleet.cut = range []int{1, 36, 300_000} {

@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"net"
 	"slices"
@@ -19,7 +20,10 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "8") // Most parallel tests wait more than they compute.
+	goleak.VerifyTestMain(m)
+}
 
 // quick has pauses of a few milliseconds, so that tests of retries are fast.
 func quick(addrs ...string) client.Options {
@@ -311,6 +315,7 @@ func TestLearnsTheFleet(t *testing.T) {
 
 // One bad address among good ones costs nothing; none good is told apart from a refusal, and nothing outlives its deadline.
 func TestDeadlines(t *testing.T) {
+	t.Parallel()
 	f := fleetWithQueue(t, 1)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -443,6 +448,7 @@ func TestBufferIsBounded(t *testing.T) {
 
 // Close answers what it can, says so about the rest, and leaves nothing running (goleak).
 func TestClose(t *testing.T) {
+	t.Parallel()
 	f := fleetWithQueue(t, 1)
 	c := open(t, quick(f.Addrs()...))
 	for _, m := range bodies(500) {
@@ -480,6 +486,7 @@ func TestOptionsAreChecked(t *testing.T) {
 
 // A host that takes a publish and never answers holds it up for the first, short try only.
 func TestFrozenHostIsLeftSoon(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("waits for a try to time out")
 	}

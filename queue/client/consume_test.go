@@ -329,6 +329,7 @@ func TestExtendsDoNotWaitForEachOther(t *testing.T) {
 }
 
 func TestConsumeOutlastsAHomeThatCannotRead(t *testing.T) {
+	t.Parallel()
 	f := fleetWithQueue(t, 1)
 	c := open(t, quick(f.Addrs()...))
 	ctx, stop := context.WithCancel(within(t, clienttest.Patience))

@@ -22,6 +22,7 @@ func (hastyClock) After(d time.Duration) <-chan time.Time { return time.After(d 
 // A consumer and a producer that run while their queue grows come to use the new partitions, and never hold more than they may: at once
 // if hosts tell of them in their answers, with the next look half a minute later if not.
 func TestQueueGrowsUnderConsumer(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		clock          client.Clock // nil: it takes half a minute
 		hints, streams bool

@@ -119,6 +119,7 @@ func onlyAllIfShort(t *testing.T, name string) {
 // Connections break at every point of a publish stream, leaders move, and every message is stored once, those of a key in
 // order, whether the queue demands contiguous seqs or the producer alone.
 func TestPublishStreamBreaks(t *testing.T) {
+	t.Parallel()
 	for _, strict := range []bool{false, true} {
 		for name, kinds := range map[string][]string{"streams": {"PublishStream"}, "publishes": {"Publish"}, "all": {"PublishStream", "Publish", "LocateQueue"}} {
 			t.Run(fmt.Sprintf("%s strict=%v", name, strict), func(t *testing.T) {
@@ -413,6 +414,7 @@ func TestReceiveAroundPauses(t *testing.T) {
 // What may be in flight goes where the messages are, and is never exceeded in the sum: also with all messages in one partition,
 // and with fewer in flight than partitions.
 func TestInFlightGoesWhereTheMessagesAre(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct{ inFlight, most int }{"more than partitions": {16, 13}, "fewer": {2, 2}, "one": {1, 1}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

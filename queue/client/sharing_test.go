@@ -56,6 +56,7 @@ func TestPartitionsShareAStream(t *testing.T) {
 
 // Whatever ends a direct try, the repeat has the same seq, and the caller learns the right effect.
 func TestDirectTryGoesOn(t *testing.T) {
+	t.Parallel()
 	for name, fate := range map[string]clienttest.Fate{
 		"refused":      {Err: &code.Error{Code: code.NoLeader, Effect: code.EffectNone}},
 		"request lost": {LoseRequest: true},

@@ -63,6 +63,7 @@ func tablesMadeBy(s *Store, write func()) int {
 
 // The sizes are those of a host, because Pebble lets a compaction of level 0 take up to 200 MiB of neighbours along.
 func TestCompactionsDoNotRewriteABusyShardsMessages(t *testing.T) {
+	t.Parallel()
 	s, p := openGrown(t, vfs.Default, t.TempDir(), 64<<20), newPublisher()
 	for range 6 { // So many tables above each other start a compaction.
 		p.publish(t, shard(t, s, 1), 1)

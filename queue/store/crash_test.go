@@ -17,13 +17,17 @@ import (
 // random moment with a random share of unsynced data kept. Then each shard is exactly what its stored applied index
 // says, and at or above what Sync had promised.
 func TestPowerLossLeavesEachShardAPrefix(t *testing.T) {
+	t.Parallel()
 	seed := testseed.Or(t, 1)
 	rounds := 24
 	if testing.Short() {
 		rounds = 6
 	}
 	for round := range rounds {
-		t.Run(fmt.Sprint(round), func(t *testing.T) { powerLoss(t, seed+uint64(round)) })
+		t.Run(fmt.Sprint(round), func(t *testing.T) {
+			t.Parallel()
+			powerLoss(t, seed+uint64(round))
+		})
 	}
 }
 

@@ -110,6 +110,7 @@ func TestScrubBlamesTheOwnersOfABlock(t *testing.T) {
 }
 
 func TestScrubFindsAFlipInEveryByte(t *testing.T) {
+	t.Parallel()
 	s := openRoomy(t, vfs.NewMem(), "state")
 	b := shard(t, s, 1).NewBatch()
 	b.DeleteRange([]byte("a"), []byte("b"))

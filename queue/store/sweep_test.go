@@ -111,6 +111,7 @@ func countMessages(t *testing.T, r Reader) (n int) {
 }
 
 func TestRemovedKeysLeaveWithoutWrites(t *testing.T) {
+	t.Parallel()
 	each := func(keep func(address uint64) bool) func(*swept) {
 		return func(s *swept) {
 			s.write(1, func(b *Batch) {
@@ -141,6 +142,7 @@ func TestRemovedKeysLeaveWithoutWrites(t *testing.T) {
 				continue // -short has each way and each moment, but not each pair
 			}
 			t.Run(name+" "+when, func(t *testing.T) {
+				t.Parallel()
 				s := openSwept(t, newSmallFS())
 				s.fill(24, 1)
 				s.fill(4, 2)
@@ -182,6 +184,7 @@ func TestSmallShardsLeaveTheirSharedTables(t *testing.T) {
 
 // TestPurgeOnAFullDisk frees a queue beside a live queue that has no room to be written again.
 func TestPurgeOnAFullDisk(t *testing.T) {
+	t.Parallel()
 	s := openSwept(t, newSmallFS())
 	s.fill(16, 1, 2, 3)
 	s.fs.leave(1 << 20)
@@ -222,6 +225,7 @@ func TestSweepSparesABusyStore(t *testing.T) {
 }
 
 func TestSnapshotsKeepWhatIsSwept(t *testing.T) {
+	t.Parallel()
 	s := openSwept(t, newSmallFS())
 	s.fill(8, 1)
 	h := shard(t, s.Store, 1)
@@ -284,6 +288,7 @@ func TestSweepKeepsWhatIsWrittenMeanwhile(t *testing.T) {
 }
 
 func TestStoreSweepsByItself(t *testing.T) {
+	t.Parallel()
 	fs := newSmallFS()
 	s, err := Open("state", Options{FS: fs, DiskIsLow: func() bool { return true }})
 	require.NoError(t, err)

@@ -3,37 +3,22 @@ package compat
 import (
 	"bytes"
 	"flag"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/node"
+	built "github.com/tierq/tierq/test/internal/program"
 )
 
-var buildDir string
-
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "3") // fleets wait more than they compute
+	_ = flag.Set("test.parallel", "6") // fleets wait more than they compute
 	m.Run()
-	_ = os.RemoveAll(buildDir)
 }
-
-var build = sync.OnceValue(func() (err error) {
-	if buildDir, err = os.MkdirTemp("", "tierq-compat-"); err != nil {
-		return err
-	}
-	cmd := exec.Command("go", "build", "-ldflags=-s -w", "-o", buildDir, "../../cmd/tierq")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("build tierq: %w\n%s", err, out)
-	}
-	return nil
-})
 
 // program is a tierq binary, and the fleet that its commands go to.
 type program struct {
@@ -49,8 +34,9 @@ func present(t *testing.T, r release) program {
 		t.Skip("starts processes: not under -short")
 	}
 	t.Parallel()
-	require.NoError(t, build())
-	return program{path: filepath.Join(buildDir, "tierq"), release: r}
+	path, err := built.Path()
+	require.NoError(t, err)
+	return program{path: path, release: r}
 }
 
 // run returns what a command prints. The command must succeed.

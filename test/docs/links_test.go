@@ -59,16 +59,28 @@ func (tr *tree) deadLinks() (dead []string) {
 			}
 		}
 		text := tr.texts[name]
-		check(runbookName.FindAllString(text, -1), func(r string) bool { return anchors[strings.ToLower(r)] })
-		check(unlinked.FindAllString(text, -1), func(string) bool { return false })
+		check(findInLines(runbookName, text, "RB-"), func(r string) bool { return anchors[strings.ToLower(r)] })
+		check(findInLines(unlinked, text, "ADR ", "DESIGN", "see the "), func(string) bool { return false })
 		if p := tr.pages[name]; p != nil {
 			check(p.links, func(r string) bool { return webAddress.MatchString(r) || tr.leads(name, r) })
 		}
 		// A link in a generator's source is checked in the page that the generator writes.
 		text = webAddress.ReplaceAllString(linkSyntax.ReplaceAllString(text, " "), " ")
-		check(mention.FindAllString(text, -1), func(r string) bool { return tr.leads(name, r) || tr.leads(".", r) })
+		mentions := findInLines(mention, text, ".md", "docs/")
+		check(mentions, func(r string) bool { return tr.leads(name, r) || tr.leads(".", r) })
 	}
 	return dead
+}
+
+// findInLines returns the matches of a pattern that spans no line. Each match must contain one of the words: the search
+// skips all other lines, because a pattern without a fixed start is slow.
+func findInLines(pattern *regexp.Regexp, text string, words ...string) (matches []string) {
+	for line := range strings.Lines(text) {
+		if slices.ContainsFunc(words, func(word string) bool { return strings.Contains(line, word) }) {
+			matches = append(matches, pattern.FindAllString(line, -1)...)
+		}
+	}
+	return matches
 }
 
 // TestLinks checks links and anchors in pages, comments, alerts, help and error texts. It fetches no web address.

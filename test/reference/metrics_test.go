@@ -90,9 +90,13 @@ func sourceDirs(t *testing.T) (dirs []string) {
 func sourceMetrics(t *testing.T) map[string]metric {
 	metrics := map[string]metric{}
 	for _, dir := range sourceDirs(t) {
+		if strings.HasPrefix(dir, filepath.Join(root, "test", "internal")) { // The tests' helpers only read metrics.
+			continue
+		}
 		for _, file := range parseDir(t, token.NewFileSet(), dir) {
 			ast.PreorderStack(file, nil, func(n ast.Node, parents []ast.Node) bool {
-				if name := literal(n); strings.HasPrefix(name, "tierq_") {
+				if strings.HasPrefix(literalStart(n, len("tierq_")), "tierq_") {
+					name := literal(n)
 					require.NotContains(t, metrics, name, "the name stands twice in the code")
 					metrics[name] = definition(t, name, parents)
 				}
@@ -139,4 +143,18 @@ func literal(n ast.Node) (text string) {
 		text, _ = strconv.Unquote(l.Value) // The parser has checked the quotes.
 	}
 	return text
+}
+
+// literalStart is literal, but may stop after so many bytes. A generated descriptor is a sum of thousands of strings,
+// and each part of that sum is a node too.
+func literalStart(n ast.Node, bytes int) string {
+	sum, ok := n.(*ast.BinaryExpr)
+	if !ok || sum.Op != token.ADD {
+		return literal(n)
+	}
+	start := literalStart(sum.X, bytes)
+	if len(start) >= bytes {
+		return start
+	}
+	return start + literalStart(sum.Y, bytes)
 }

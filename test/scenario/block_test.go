@@ -3,11 +3,13 @@ package scenario
 import (
 	"bufio"
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -26,6 +28,8 @@ type block struct {
 	// output is the next fence, if that is marked "text output". The block must print these lines in this order; it
 	// may print other lines and other times.
 	output []string
+	// build returns the path of a Go block's program.
+	build func() (string, error)
 }
 
 func blocksOf(page string) (blocks []block) {
@@ -44,19 +48,30 @@ func timeless(text string) string { return logTime.ReplaceAllString(text, "TIME"
 // isWorker reports whether b runs until it gets a signal.
 func (b block) isWorker() bool { return b.language == "go" && strings.Contains(b.text, "jobs.Worker{") }
 
-// command runs b: commands in an empty directory, a program within this module, whose client it imports.
-func (b block) command(ctx context.Context, t *testing.T, bash string) *exec.Cmd {
+// builder returns a function that builds b's program once, within this module, whose client the program imports.
+func (b block) builder(t *testing.T) func() (string, error) {
 	dir := t.TempDir()
-	if b.language == "go" {
-		file, program := filepath.Join(dir, "main.go"), filepath.Join(dir, "main")
-		require.NoError(t, os.WriteFile(file, []byte(b.text), 0o600))
+	file, program := filepath.Join(dir, "main.go"), filepath.Join(dir, "main")
+	require.NoError(t, os.WriteFile(file, []byte(b.text), 0o600))
+	return sync.OnceValues(func() (string, error) {
 		// `go run` would not pass a signal on.
-		out, err := exec.CommandContext(ctx, "go", "build", "-ldflags=-s -w", "-o", program, file).CombinedOutput()
-		require.NoError(t, err, "%s\n%s", b.text, out)
+		build := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", program, file)
+		if out, err := build.CombinedOutput(); err != nil {
+			return "", fmt.Errorf("%w\n%s", err, out)
+		}
+		return program, nil
+	})
+}
+
+// command runs b: a program after its build, or commands in an empty directory.
+func (b block) command(ctx context.Context, t *testing.T, bash string) *exec.Cmd {
+	if b.language == "go" {
+		program, err := b.build()
+		require.NoError(t, err, b.text)
 		return exec.CommandContext(ctx, program)
 	}
 	cmd := exec.CommandContext(ctx, bash, "-eu", "-o", "pipefail", "-x", "-c", b.text)
-	cmd.Dir = dir
+	cmd.Dir = t.TempDir()
 	return cmd
 }
 

@@ -7,12 +7,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/test/internal/program"
 )
 
 // TestGuides runs the blocks of every page of docs/use, and of the README, each page from top to bottom, as a reader would: commands in a shell,
@@ -27,9 +29,8 @@ func TestGuides(t *testing.T) {
 	if err != nil {
 		t.Skip("there is no bash")
 	}
-	program := filepath.Join(t.TempDir(), "tierq")
-	out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", program, "github.com/tierq/tierq/cmd/tierq").CombinedOutput()
-	require.NoError(t, err, string(out))
+	tierq, err := program.Path()
+	require.NoError(t, err)
 	_, addrs := openFleetAt(t)
 	pages, err := filepath.Glob("../../docs/use/*.md")
 	require.NoError(t, err)
@@ -39,26 +40,51 @@ func TestGuides(t *testing.T) {
 	// The files of this page are a module of their own, so test/library runs them.
 	pages = slices.DeleteFunc(pages, func(page string) bool { return page == "../../docs/use/test-a-worker.md" })
 	// The README is for who has nothing yet: it builds the program, and speaks to the port of `tierq dev`.
-	here := strings.NewReplacer("go build -o tierq ./cmd/tierq", "cp "+program+" tierq",
+	here := strings.NewReplacer("go build -o tierq ./cmd/tierq", "cp "+tierq+" tierq",
 		"localhost:7188", addrs[0], "localhost:2112", freeport.For(t), "curl -s ", "curl -sSf ")
 	pages = append(pages, "testdata/flags.sh", "../../docs/start.md", "../../README.md", "../../docs/operate/quotas.md")
-	for _, page := range pages {
+	guides := make([][]block, len(pages))
+	for i, page := range pages {
+		text, err := os.ReadFile(page)
+		require.NoError(t, err)
+		guides[i] = blocksOf(here.Replace(string(text)))
+		if filepath.Ext(page) == ".sh" {
+			guides[i] = []block{{language: "sh", text: string(text)}}
+		}
+	}
+	buildAhead(t, guides)
+	for i, page := range pages {
 		t.Run(strings.TrimSuffix(filepath.Base(page), ".md"), func(t *testing.T) {
-			text, err := os.ReadFile(page)
-			require.NoError(t, err)
-			blocks := blocksOf(here.Replace(string(text)))
-			if filepath.Ext(page) == ".sh" {
-				blocks = []block{{language: "sh", text: string(text)}}
-			}
+			blocks := guides[i]
 			require.NotEmpty(t, blocks, "a guide shows what to type")
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 			defer cancel()
 			for _, block := range blocks {
 				cmd := block.command(ctx, t, bash)
 				cmd.Env = append(os.Environ(), "TIERQ_ADDR="+strings.Join(addrs, ","), "TIERQ_ADMIN=",
-					"PATH="+filepath.Dir(program)+string(os.PathListSeparator)+os.Getenv("PATH"))
+					"PATH="+filepath.Dir(tierq)+string(os.PathListSeparator)+os.Getenv("PATH"))
 				block.run(t, cmd)
 			}
 		})
 	}
+}
+
+// buildAhead builds the guides' programs one after the other, while the commands of earlier blocks wait for the fleet.
+func buildAhead(t *testing.T, guides [][]block) {
+	var builds []func() (string, error)
+	for _, blocks := range guides {
+		for i, b := range blocks {
+			if b.language == "go" {
+				blocks[i].build = b.builder(t)
+				builds = append(builds, blocks[i].build)
+			}
+		}
+	}
+	var building sync.WaitGroup
+	t.Cleanup(building.Wait)
+	building.Go(func() {
+		for _, build := range builds {
+			_, _ = build() // The program's block reports an error.
+		}
+	})
 }
