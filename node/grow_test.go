@@ -83,6 +83,8 @@ func testGrowUnderLoad(f *partitionFleet) {
 	var published atomic.Int64
 	var publishers sync.WaitGroup
 	producer := f.client(client.Options{ProducerID: 77})
+	defer publishers.Wait() // A publisher that outlives a failed test would hide the failure behind a panic.
+	defer stop()
 	for i := range 2 {
 		publishers.Go(func() {
 			for n := 0; publishing.Err() == nil; n++ {

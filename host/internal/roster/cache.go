@@ -43,6 +43,7 @@ type Cache struct {
 
 	setMu sync.Mutex                   // orders the changes of view
 	view  atomic.Pointer[catalog.View] // never nil
+	told  atomic.Uint64                // the view's version, once OnChange has returned
 }
 
 // NewCache returns a cache with an empty catalog.
@@ -79,11 +80,11 @@ func (c *Cache) Catalog() *catalog.View { return c.view.Load() }
 // Changed returns a channel that is closed at the next newer view.
 func (c *Cache) Changed() <-chan struct{} { return c.changed.Next() }
 
-// Await returns nil once the view has at least a version.
+// Await returns nil once the view has at least a version, and OnChange has taken that view.
 func (c *Cache) Await(ctx context.Context, version uint64) error {
 	for {
 		changed := c.Changed()
-		if c.Catalog().Version() >= version {
+		if c.told.Load() >= version {
 			return nil
 		}
 		if err := c.o.Status.tasks.Await(ctx, changed); err != nil {
@@ -114,6 +115,7 @@ func (c *Cache) Set(v *catalog.View) {
 	if c.o.OnChange != nil {
 		c.o.OnChange(v)
 	}
+	c.told.Store(v.Version())
 	c.changed.Signal()
 	c.o.Reconcile.Ring()
 }
@@ -140,6 +142,7 @@ func (c *Cache) Load() error {
 	}
 	c.saved = v.Version()
 	c.view.Store(v)
+	c.told.Store(v.Version())
 	c.o.Book.update(v)
 	return nil
 }

@@ -245,6 +245,7 @@ func (c *Client) Read(ctx context.Context) (*catalog.View, error) {
 		return nil, peer.FromConnect(err)
 	}
 	if len(resp.Msg.View) == 0 && resp.Msg.Version == known.Version() {
+		c.roster.Set(known) // waits until OnChange has taken that view
 		return known, nil
 	}
 	v, err := catalog.DecodeView(resp.Msg.View)
