@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	rpc "github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/client"
@@ -28,8 +29,7 @@ type sizedQueue struct {
 }
 
 func TestAnswersStayBelowFourMiB(t *testing.T) {
-	d, ctx := steadyFleet(t)
-	ctx = inTenant(t, ctx, d.Nodes)
+	d, ctx := sharedFleet(t)
 	repeat := func(n, body int, headers ...client.Header) []client.Message {
 		return slices.Repeat([]client.Message{{Body: make([]byte, body), Headers: headers}}, n)
 	}
@@ -44,7 +44,8 @@ func TestAnswersStayBelowFourMiB(t *testing.T) {
 		{name: "json", messages: [2][]client.Message{repeat(12, 0, escaped), repeat(1, 1<<20)},
 			encoding: connect.WithProtoJSON()},
 	} {
-		q.partitionFleet, q.http = partitionFleet{T: t, d: d, ctx: ctx}, tenantHTTP(transport)
+		q.partitionFleet = partitionFleet{T: t, d: d, ctx: ctx}
+		q.http = &http.Client{Transport: withHeader{transport, "Tierq-Tenant", api.TenantOf(ctx)}}
 		q.c = q.client(patientClient)
 		q.queue(q.name, 2, &tierqv1.QueueOptions{Mode: tierqv1.QueueMode_QUEUE_MODE_LOG, MaxBodyBytes: 3 << 20})
 		q.fill(0)
@@ -255,8 +256,7 @@ func (q *sizedQueue) testDelayed() {
 }
 
 func TestMessageAboveFourMiBComesAlone(t *testing.T) {
-	d, ctx := steadyFleet(t)
-	ctx = inTenant(t, ctx, d.Nodes)
+	d, ctx := sharedFleet(t)
 	f := &partitionFleet{T: t, d: d, ctx: ctx}
 	f.c = f.client(patientClient)
 	f.queue("q", 1, &tierqv1.QueueOptions{MaxBodyBytes: 5 << 20})

@@ -17,8 +17,7 @@ import (
 
 // The only worker of a consumer survives every way in which a handler or OnSettled can fail to return.
 func TestHandlerThatPanicsFailsOnlyItsMessage(t *testing.T) {
-	d, ctx := steadyFleet(t)
-	ctx = inTenant(t, ctx, d.Nodes)
+	d, ctx := sharedFleet(t)
 	core, logs := observer.New(zap.ErrorLevel)
 	f := &partitionFleet{T: t, d: d, ctx: ctx}
 	options := patientClient

@@ -2,6 +2,7 @@ package node
 
 import (
 	"flag"
+	"fmt"
 	"os"
 	"runtime/debug"
 	"testing"
@@ -11,5 +12,10 @@ import (
 func TestMain(m *testing.M) {
 	_ = flag.Set("test.parallel", "4")
 	debug.SetGCPercent(200) // The collector took a tenth of the CPU time.
-	os.Exit(m.Run())
+	status := m.Run()
+	if err := closeSharedFleet(status != 0); err != nil {
+		fmt.Println("close the shared fleet:", err)
+		status = 1
+	}
+	os.Exit(status)
 }

@@ -164,8 +164,7 @@ func (m mover) ends(source catalog.Queue, status movetask.Status, failure string
 }
 
 func TestMoveTasks(t *testing.T) {
-	d, ctx := steadyFleet(t)
-	ctx = inTenant(t, ctx, d.Nodes)
+	d, ctx := sharedFleet(t)
 	for name, test := range map[string]func(mover){
 		"own source": testMoveToOwnSource, "newer messages": testMoveLeavesNewerMessages, "cancel": testMoveCancel,
 		"failures": testMoveFailures, "full destination": testMoveToFullDestination,

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
@@ -156,9 +157,12 @@ func TestPlainHTTPHasTheQuotasOfTheAPI(t *testing.T) {
 
 // A balancer sends each call to another host. The queue's homes are on both.
 func TestPlainHTTPServesAllPartitionsAtAnyHost(t *testing.T) {
-	d, ctx := steadyFleet(t)
+	d, ctx := sharedFleet(t)
 	f := &partitionFleet{T: t, d: d, ctx: ctx}
 	f.c = f.client(patientClient)
+	post := func(node int, path, body string) plainAnswer {
+		return f.plain(node, path, body, "Tierq-Tenant", api.TenantOf(ctx)).require(t, http.StatusOK, "")
+	}
 	for _, partitions := range []uint32{4, 1} {
 		name, left := fmt.Sprint("q", partitions), map[string]bool{}
 		f.queue(name, partitions, nil)
@@ -172,12 +176,12 @@ func TestPlainHTTPServesAllPartitionsAtAnyHost(t *testing.T) {
 		for i := range 20 {
 			body := fmt.Sprint("order ", i)
 			left[body] = true
-			f.plain(i%2, fmt.Sprintf("%s/messages?key=%d", name, i), body).require(t, http.StatusOK, "")
+			post(i%2, fmt.Sprintf("%s/messages?key=%d", name, i), body)
 		}
 		seen := map[int]bool{}
 		for len(left) > 0 {
 			var receipts []string
-			for _, m := range f.plain(1, name+"/receive?group=g&max=7", "").require(t, http.StatusOK, "").Messages {
+			for _, m := range post(1, name+"/receive?group=g&max=7", "").Messages {
 				require.True(t, left[m.Body], "%q came twice", m.Body)
 				require.Equal(t, 1, m.Attempt)
 				delete(left, m.Body)
@@ -185,8 +189,8 @@ func TestPlainHTTPServesAllPartitionsAtAnyHost(t *testing.T) {
 			}
 			if len(receipts) > 0 {
 				body := `{"receipts":["` + strings.Join(receipts, `","`) + `"]}`
-				f.plain(0, name+"/extend?group=g&lease=1h", body).require(t, http.StatusOK, "")
-				f.plain(1, name+"/ack?group=g", body).require(t, http.StatusOK, "")
+				post(0, name+"/extend?group=g&lease=1h", body)
+				post(1, name+"/ack?group=g", body)
 			}
 		}
 		require.Len(t, seen, int(partitions))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/queue/client"
@@ -28,24 +29,42 @@ func steadyFleetOn(t *testing.T, faults host.Faults, more ...func(*Config)) (*De
 		t.Skip("-short opens no fleet")
 	}
 	t.Parallel()
-	ports, err := FreePorts(1)
-	require.NoError(t, err)
 	dir, d := t.TempDir(), &Dev{}
+	log := testLog(t, zapLevel)
 	t.Cleanup(func() { require.NoError(t, d.Close()) })
+	require.NoError(t, openSteady(d, dir, log, faults, more...))
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
+	t.Cleanup(cancel)
+	awaitSteady(t, ctx, d)
+	return d, ctx
+}
+
+// openSteady adds the hosts of a steady fleet to d. The caller closes d, also after an error.
+func openSteady(d *Dev, dir string, log *zap.Logger, faults host.Faults, more ...func(*Config)) error {
+	ports, err := FreePorts(1)
+	if err != nil {
+		return err
+	}
 	hosts, err := devHosts(DevConfig{Dir: dir, API: addr(ports[0])})
-	require.NoError(t, err)
+	if err != nil {
+		return err
+	}
 	for _, h := range hosts {
 		cfg := Config{Host: h.ID, Data: filepath.Join(dir, itoa(h.ID)), Hosts: hosts, Admin: "127.0.0.1:0"}
 		for _, adjust := range more {
 			adjust(&cfg)
 		}
-		n, err := open(cfg, Listeners{}, testLog(t, zapLevel),
-			func(c *host.Config) { c.Silence, c.Faults = time.Minute, faults })
-		require.NoError(t, err)
+		n, err := open(cfg, Listeners{}, log, func(c *host.Config) { c.Silence, c.Faults = time.Minute, faults })
+		if err != nil {
+			return err
+		}
 		d.Nodes = append(d.Nodes, n)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
-	t.Cleanup(cancel)
+	return nil
+}
+
+func awaitSteady(t *testing.T, ctx context.Context, d *Dev) {
+	t.Helper()
 	for _, n := range d.Nodes {
 		require.NoError(t, n.AwaitReady(ctx))
 	}
@@ -55,5 +74,4 @@ func steadyFleetOn(t *testing.T, faults host.Faults, more ...func(*Config)) (*De
 			require.Eventually(t, reported, time.Minute, time.Millisecond)
 		}
 	}
-	return d, ctx
 }

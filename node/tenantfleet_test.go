@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,18 +19,24 @@ const testTenant = "team"
 // inTenant creates testTenant and returns a context for its calls.
 func inTenant(t *testing.T, ctx context.Context, nodes []*Node) context.Context {
 	t.Helper()
-	require.NoError(t, nodes[0].PutTenant(ctx, api.TenantInfo{Name: testTenant}))
-	for _, n := range nodes {
-		require.Eventually(t, func() bool { _, ok := n.member.View().Tenant(testTenant); return ok }, time.Minute, time.Millisecond)
-	}
-	return api.WithTenant(ctx, testTenant)
+	return inNewTenant(t, ctx, nodes, testTenant)
 }
 
-// namesake gives a queue of testTenant a queue of the same name in the default tenant. The test fails if a message or
+func inNewTenant(t *testing.T, ctx context.Context, nodes []*Node, name string) context.Context {
+	t.Helper()
+	require.NoError(t, nodes[0].PutTenant(ctx, api.TenantInfo{Name: name}))
+	for _, n := range nodes {
+		known := func() bool { _, ok := n.member.View().Tenant(name); return ok }
+		require.Eventually(t, known, time.Minute, time.Millisecond)
+	}
+	return api.WithTenant(ctx, name)
+}
+
+// namesake gives a queue of a test's tenant a queue of the same name in the default tenant. The test fails if a message or
 // a group has reached that queue in the end.
 func namesake(t *testing.T, ctx context.Context, nodes func() []*Node, name string) {
 	t.Helper()
-	if api.TenantOf(ctx) != testTenant {
+	if !strings.HasPrefix(api.TenantOf(ctx), testTenant) {
 		return
 	}
 	q, _, err := nodes()[0].CreateQueue(api.WithTenant(ctx, ""), api.CreateQueue{Name: name})

@@ -5,14 +5,13 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
 func TestEmptyQueueNameAsksWhich(t *testing.T) {
-	d, _ := devFleet(t, time.Minute)
+	d, _ := sharedFleet(t)
 	for _, call := range [][2]string{
 		{"QueueService/Publish", `,"messages":[{}]`}, {"QueueService/DescribeQueue", ""},
 		{"QueueService/DeleteQueue", ""}, {"GroupService/Receive", ""}, {"GroupService/Ack", `,"receipts":["r"]`},
