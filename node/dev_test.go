@@ -78,7 +78,6 @@ func TestDevFleet(t *testing.T) {
 	if testing.Short() {
 		t.Skip("-short opens no fleet")
 	}
-	t.Parallel()
 	dir := t.TempDir()
 	d := openDev(t, dir)
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)

@@ -30,7 +30,6 @@ func TestPlannedMovesRedeliverNothing(t *testing.T) {
 	if testing.Short() {
 		t.Skip("-short opens no fleet")
 	}
-	t.Parallel()
 	d := openDev(t, t.TempDir())
 	defer func() { require.NoError(t, d.Close()) }()
 	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)

@@ -71,7 +71,6 @@ func TestHostCommands(t *testing.T) {
 
 // A drain says what is left whenever that changes, and goes on in the fleet when the command ends.
 func TestHostDrain(t *testing.T) {
-	t.Parallel()
 	s := newShell(t, 1)
 	host := &tierqv1.FleetHost{Id: 1, Role: "full", State: "active", Replicas: 2, Leaders: 1}
 	clienttest.Answer(s.fleet, func(r *tierqv1.DrainHostRequest) (*tierqv1.DrainHostResponse, error) {

@@ -315,7 +315,6 @@ func TestLearnsTheFleet(t *testing.T) {
 
 // One bad address among good ones costs nothing; none good is told apart from a refusal, and nothing outlives its deadline.
 func TestDeadlines(t *testing.T) {
-	t.Parallel()
 	f := fleetWithQueue(t, 1)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -448,7 +447,6 @@ func TestBufferIsBounded(t *testing.T) {
 
 // Close answers what it can, says so about the rest, and leaves nothing running (goleak).
 func TestClose(t *testing.T) {
-	t.Parallel()
 	f := fleetWithQueue(t, 1)
 	c := open(t, quick(f.Addrs()...))
 	for _, m := range bodies(500) {

@@ -40,7 +40,6 @@ func deafHost(t *testing.T) string {
 
 // A host that takes nothing more holds a publish up no longer than its deadline, and its client's close not at all.
 func TestDeafHostHoldsNoPublishUp(t *testing.T) {
-	t.Parallel()
 	c, err := New(Options{Addrs: []string{deafHost(t)}, RefreshEvery: -1})
 	require.NoError(t, err)
 	msgs := make([]Message, 16)
