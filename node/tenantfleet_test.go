@@ -32,8 +32,8 @@ func inNewTenant(t *testing.T, ctx context.Context, nodes []*Node, name string) 
 	return api.WithTenant(ctx, name)
 }
 
-// namesake gives a queue of a test's tenant a queue of the same name in the default tenant. The test fails if a message or
-// a group has reached that queue in the end.
+// namesake gives a queue of a test's tenant a queue of the same name in the default tenant. The test fails if a
+// message or a group has reached that queue in the end.
 func namesake(t *testing.T, ctx context.Context, nodes func() []*Node, name string) {
 	t.Helper()
 	if !strings.HasPrefix(api.TenantOf(ctx), testTenant) {
