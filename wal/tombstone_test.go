@@ -27,8 +27,8 @@ func TestOldSegmentKeepsOnlyItsOwnTombstones(t *testing.T) {
 			return next > from+100 && len(l.replicas) == replicas
 		}, 30*time.Second, time.Millisecond)
 	}
+	save(t, l, idle, 1, 48, 20_000) // begins a segment, so the next record lies in the same segment
 	require.NoError(t, l.SaveBootstrapInfo(early, 1, raftpb.Bootstrap{Join: true}))
-	save(t, l, idle, 1, 48, 20_000)
 	passUntil(3)
 	require.NoError(t, l.RemoveNodeData(early, 1))
 	for round := range uint64(2) {
