@@ -326,7 +326,8 @@ var advisedConfigure = regexp.MustCompile("`tierq (\\w+ configure [^`]+)`")
 func TestEveryOptionHasAFlagAndAColumn(t *testing.T) {
 	c, addr := openFake(t)
 	tierq := commandsAt(t, addr)
-	q, g := without(everyQueueOption(t), "paused"), without(everyGroupOption(t), "paused") // No create compares a pause.
+	// No create compares a pause.
+	q, g := without(everyQueueOption(t), "paused"), without(everyGroupOption(t), "paused")
 	createBare(t, c, "q", q)
 	_, ofQueue := c.CreateQueue(t.Context(), &tierqv1.CreateQueueRequest{Name: "q", Options: q})
 	_, ofGroup := c.CreateGroup(t.Context(), &tierqv1.CreateGroupRequest{Queue: "q", Name: "g", Config: g})

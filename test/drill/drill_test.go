@@ -253,7 +253,8 @@ func (d *drilling) command(b runbook.Block, c runbook.Command) {
 		fmt.Fprintf(&d.text, "(typed %d times in %v)\n", times, time.Since(began).Round(100*time.Millisecond))
 	}
 	failed := err != nil || c.Want.Kind == "" && r.Exit != 0 && (b.Name != "look" || r.Exit != rig.ExitRefused)
-	require.False(d.t, failed, "%s, block %s: %s\nexit %d, %v\n%s%s", d.section.ID, b.Name, runbook.Expand(c.Text, d.vars), r.Exit, err, r.Stdout, r.Stderr)
+	require.False(d.t, failed, "%s, block %s: %s\nexit %d, %v\n%s%s", d.section.ID, b.Name,
+		runbook.Expand(c.Text, d.vars), r.Exit, err, r.Stdout, r.Stderr)
 }
 
 // shell runs one line as a shell does.
@@ -330,7 +331,8 @@ func (d *drilling) load(queue string, o *tierqv1.QueueOptions) *traffic {
 	d.t.Helper()
 	c := d.f.Client(client.Options{PublishTimeout: 2 * rig.ReadyWithin})
 	d.f.CreateQueue(c, queue, o)
-	d.f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: queue, Name: "workers", Config: &tierqv1.GroupConfig{LeaseMs: drillLease}})
+	d.f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: queue, Name: "workers",
+		Config: &tierqv1.GroupConfig{LeaseMs: drillLease}})
 	l := &traffic{d: d, queue: queue, a: account.New()}
 	l.stopConsumers = account.Consume(d.f, l.a, queue, "workers", 2, nil)
 	l.stopPublisher = drip(d.t, c, l.a, queue)

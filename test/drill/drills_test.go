@@ -560,7 +560,8 @@ func (d *drilling) createQueue(c *client.Client, queue string) {
 	defer cancel()
 	_, err := c.CreateQueue(ctx, &tierqv1.CreateQueueRequest{Name: queue, Replicas: 2, Witnesses: 1})
 	require.NoError(d.t, err)
-	d.f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: queue, Name: "workers", Config: &tierqv1.GroupConfig{LeaseMs: drillLease}})
+	d.f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: queue, Name: "workers",
+		Config: &tierqv1.GroupConfig{LeaseMs: drillLease}})
 	d.set("QUEUE", queue)
 	d.set("GROUP", "workers")
 }

@@ -13,8 +13,9 @@ import (
 	"github.com/tierq/tierq/test/internal/runbook"
 )
 
-// TestRunbookForm: every section of the runbook has its five parts in order, ends in commands that verify it, uses only the variables that the page defines, and every
-// one of its blocks is run by a drill. Alerts and sections name each other.
+// TestRunbookForm: every section of the runbook has its five parts in order, ends in commands that verify it, uses only
+// the variables that the page defines, and every one of its blocks is run by a drill. Alerts and sections name each
+// other.
 func TestRunbookForm(t *testing.T) {
 	raw, err := os.ReadFile(runbook.Page)
 	require.NoError(t, err)
@@ -55,14 +56,16 @@ func TestRunbookForm(t *testing.T) {
 			require.True(t, run[s.ID+"/"+b.Name], "%s: no drill runs block %q", s.ID, b.Name)
 			verified = verified || b.Part == "Over"
 			for _, c := range b.Commands {
-				for _, m := range regexp.MustCompile(`\$([A-Za-z_]+)`).FindAllStringSubmatch(c.Text+" "+c.Want.Text, -1) {
+				variable := regexp.MustCompile(`\$([A-Za-z_]+)`)
+				for _, m := range variable.FindAllStringSubmatch(c.Text+" "+c.Want.Text, -1) {
 					require.True(t, defined[m[1]], "%s: %s: the page does not define $%s", s.ID, c.Text, m[1])
 				}
 			}
 		}
 		require.True(t, verified, "%s: nothing verifies that it is over", s.ID)
 	}
-	require.Len(t, run, blocks, "a drill runs a block that the page does not have, or two blocks of a section have one name")
+	require.Len(t, run, blocks,
+		"a drill runs a block that the page does not have, or two blocks of a section have one name")
 	for alert, anchor := range alerts {
 		require.Contains(t, named[alert], anchor, "%s: the section that it leads to does not name it", alert)
 	}

@@ -102,7 +102,8 @@ func (d *drilling) awaitSlowDisk(h *rig.Host) {
 		}
 		return err
 	})
-	d.say("host %d shows %g writes and fsyncs of more than 100 ms in tierq_wal_write_seconds and tierq_wal_fsync_seconds", h.ID, slow-was)
+	d.say("host %d shows %g writes and fsyncs of more than 100 ms in tierq_wal_write_seconds and "+
+		"tierq_wal_fsync_seconds", h.ID, slow-was)
 }
 
 // drillSlowDisk is RB-12: the disk of the leader's host stands still for 150 ms, again and again.

@@ -75,7 +75,8 @@ func contentsOf(f *rig.Fleet, queue string) contents {
 	f.AwaitConverged(queue)
 	q, err := f.Describe(queue)
 	require.NoError(f.T, err)
-	return contents{q.Messages, q.Bytes, q.Delayed, q.LastAddress, rig.MustStats(f.T, f.LeaderHost(queue), queue).Partitions[0].Groups}
+	return contents{q.Messages, q.Bytes, q.Delayed, q.LastAddress,
+		rig.MustStats(f.T, f.LeaderHost(queue), queue).Partitions[0].Groups}
 }
 
 func badHTTP(t *testing.T, h *rig.Host) {
@@ -200,14 +201,17 @@ func badCommands(t *testing.T, h *rig.Host) {
 		{"send to an unknown queue", nil, []string{"send", "nosuch", "x"}, rig.ExitRefused, "tierq queue create"},
 		{"send a body that is too large", big, []string{"send", "--lines", "good"}, rig.ExitRefused, "TOO_LARGE"},
 		{"receive from an unknown queue", nil, []string{"receive", "nosuch"}, rig.ExitRefused, "tierq queue create"},
-		{"receive from an unknown group", nil, []string{"receive", "good", "--group", "nosuch"}, rig.ExitRefused, "tierq group create"},
+		{"receive from an unknown group", nil, []string{"receive", "good", "--group", "nosuch"}, rig.ExitRefused,
+			"tierq group create"},
 		{"create a queue with a bad name", nil, []string{"queue", "create", ".bad"}, rig.ExitUsage, "names are"},
-		{"create a queue that exists otherwise", nil, []string{"queue", "create", "good", "--max-body-bytes", "4096"}, rig.ExitRefused, "QUEUE_EXISTS_MISMATCH"},
+		{"create a queue that exists otherwise", nil, []string{"queue", "create", "good", "--max-body-bytes", "4096"},
+			rig.ExitRefused, "QUEUE_EXISTS_MISMATCH"},
 		{"create a group with a bad name", nil, []string{"group", "create", "good", "$bad"}, rig.ExitUsage,
 			"names are"},
 		{"describe an unknown queue", nil, []string{"queue", "describe", "nosuch"}, rig.ExitRefused,
 			"tierq queue create"},
-		{"delete an unknown group", nil, []string{"group", "delete", "good", "nosuch"}, rig.ExitRefused, "tierq group list good"},
+		{"delete an unknown group", nil, []string{"group", "delete", "good", "nosuch"}, rig.ExitRefused,
+			"tierq group list good"},
 		{"move to an unknown host", nil, []string{"group", "move", "good", "g", "9"}, rig.ExitRefused, "UNKNOWN_HOST"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

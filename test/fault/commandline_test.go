@@ -39,7 +39,8 @@ func TestFaultCommandLine(t *testing.T) {
 	r := rig.CLI(t, rig.CLITime, nil, "--addr", one.API, "queue", "create", "text")
 	require.Zero(t, r.Exit, r.Stderr)
 	f.AwaitConverged("text")
-	r = rig.CLI(t, rig.CLITime, nil, "--addr", one.API, "group", "create", "text", "readers", "--home", strconv.FormatUint(f.LeaderHost("text").ID, 10))
+	r = rig.CLI(t, rig.CLITime, nil, "--addr", one.API, "group", "create", "text", "readers", "--home",
+		strconv.FormatUint(f.LeaderHost("text").ID, 10))
 	require.Zero(t, r.Exit, r.Stderr)
 
 	a := account.New()

@@ -61,7 +61,8 @@ func TestFaultLowSpace(t *testing.T) {
 		ballast := filepath.Join(full.Dir, "ballast")
 		fill(t, ballast, full.Dir, 48<<20)
 		var last error
-		rig.Eventually(t, rig.ReadyWithin, fmt.Sprintf("publishes are refused while the disk of host %d is full", full.ID), func() error {
+		rig.Eventually(t, rig.ReadyWithin, fmt.Sprintf("publishes are refused while the disk of host %d is full",
+			full.ID), func() error {
 			if last = publish(); rig.CodeOf(last) == code.StorageHighWatermark {
 				return nil
 			}

@@ -28,7 +28,8 @@ func TestFaultFrozenHome(t *testing.T) {
 	old := f.Other(f.LeaderHost("frozen-home"))
 	next := f.Other(old)
 	// No lease is recorded by itself: what the old home hands out ends with it.
-	f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: "frozen-home", Name: "g", HomeHost: old.ID, Config: &tierqv1.GroupConfig{RecordAfterMs: 3600_000}})
+	f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: "frozen-home", Name: "g", HomeHost: old.ID,
+		Config: &tierqv1.GroupConfig{RecordAfterMs: 3600_000}})
 	const messages = 40
 	for range messages {
 		_, err := c.Publish(context.Background(), "frozen-home", client.Message{Body: []byte("x")})
@@ -97,5 +98,6 @@ func TestFaultFrozenHome(t *testing.T) {
 	g := f.AwaitFinished("frozen-home", "g", rig.ReadyWithin)
 	require.EqualValues(t, messages, g.Counters.Acked)
 	f.AwaitConverged("frozen-home")
-	account.NoteGroups(t, f, "frozen-home", account.Totals{Sent: messages, Acknowledged: messages, Deliveries: len(held) + messages, Duplicates: len(held)}, "g")
+	account.NoteGroups(t, f, "frozen-home", account.Totals{Sent: messages, Acknowledged: messages,
+		Deliveries: len(held) + messages, Duplicates: len(held)}, "g")
 }

@@ -108,7 +108,8 @@ type matrix struct {
 func (f *matrix) matrixDown(down string) []*rig.Host {
 	leader := f.LeaderHost("available")
 	parts := map[string][]*rig.Host{
-		"leader": {leader}, "other full": {f.Other(leader)}, "witness": {f.Hosts[len(f.Hosts)-1]}, "both full": {leader, f.Other(leader)},
+		"leader": {leader}, "other full": {f.Other(leader)}, "witness": {f.Hosts[len(f.Hosts)-1]},
+		"both full": {leader, f.Other(leader)},
 	}
 	down, back, _ := strings.Cut(strings.TrimSuffix(down, " back"), ", then ")
 	var stopped []*rig.Host
@@ -131,7 +132,8 @@ func (f *matrix) matrixPublish(h *rig.Host, queue string) (*tierqv1.PublishRespo
 	defer cancel()
 	books := f.published[queue]
 	books.Sent++
-	res, err := h.Stubs().Queue.Publish(ctx, connect.NewRequest(&tierqv1.PublishRequest{Queue: queue, Messages: []*tierqv1.OutMessage{{Body: []byte("x")}}}))
+	res, err := h.Stubs().Queue.Publish(ctx, connect.NewRequest(&tierqv1.PublishRequest{Queue: queue,
+		Messages: []*tierqv1.OutMessage{{Body: []byte("x")}}}))
 	if err != nil {
 		return nil, err
 	}

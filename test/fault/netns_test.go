@@ -199,7 +199,8 @@ func TestFaultCutPackets(t *testing.T) {
 		took := time.Since(began)
 		account.AwaitProgress(t, a, 100)
 		account.AwaitAcks(t, a, 100)
-		account.Measured(t, "cut of the %s of the leader's host: another host leads after %v", direction, took.Round(time.Millisecond))
+		account.Measured(t, "cut of the %s of the leader's host: another host leads after %v", direction,
+			took.Round(time.Millisecond))
 		l.heal()
 		for _, h := range f.Hosts {
 			f.AwaitCaughtUp(h, "cut")

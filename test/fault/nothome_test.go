@@ -42,7 +42,8 @@ func postJSON(t *testing.T, h *rig.Host, method, body string) (status int, answe
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 4*rig.CallTime)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+h.API+"/tierq.v1."+method, bytes.NewReader([]byte(body)))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+h.API+"/tierq.v1."+method,
+		bytes.NewReader([]byte(body)))
 	require.NoError(t, err)
 	req.Header.Set("Content-Type", "application/json")
 	res, err := h.Fleet.PlainHTTP().Do(req)

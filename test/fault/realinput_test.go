@@ -64,7 +64,8 @@ func TestFaultRealInput(t *testing.T) {
 	f.AwaitTwoCopies("lines")
 
 	leader = f.LeaderHost("lines")
-	t.Logf("kill -9 of host %d, the leader (and home: %v), at %v", leader.ID, f.HomeHost("lines", "workers") == leader, account.Progress(a))
+	t.Logf("kill -9 of host %d, the leader (and home: %v), at %v", leader.ID, f.HomeHost("lines", "workers") == leader,
+		account.Progress(a))
 	leader.Kill()
 	free.Store(true)
 	awaitRecovery(t, a, len(lines)/50)
@@ -78,7 +79,9 @@ func TestFaultRealInput(t *testing.T) {
 	digest := f.AwaitConverged("lines")
 
 	s := a.Verify(t)
-	t.Logf("longest time between two acknowledgements %v, between two acks %v; digest %.16s at applied index %d on %d replicas", a.LongestGap.Round(time.Millisecond), a.LongestAck.Round(time.Millisecond), digest.Digest, digest.AppliedIndex, len(f.Full()))
+	t.Logf("longest time between two acknowledgements %v, between two acks %v; digest %.16s at applied index %d on %d "+
+		"replicas", a.LongestGap.Round(time.Millisecond), a.LongestAck.Round(time.Millisecond), digest.Digest,
+		digest.AppliedIndex, len(f.Full()))
 	require.Zero(t, s.Refused, "no publish may fail for want of one host of three")
 	require.Zero(t, s.Unknown, "no outcome may stay unknown while a quorum comes back")
 	require.Equal(t, len(lines), s.Acknowledged)

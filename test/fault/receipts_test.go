@@ -67,9 +67,10 @@ func TestFaultReceipts(t *testing.T) {
 	// No group records by itself: what is recorded here is so because it was extended, or moved.
 	const never = 3600_000
 	group := func(name string, home *rig.Host) {
-		f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: "receipts", Name: name, HomeHost: home.ID, Config: &tierqv1.GroupConfig{
-			DelaysMs: []uint64{1}, RecordAfterMs: never,
-		}})
+		f.CreateGroup(c, &tierqv1.CreateGroupRequest{Queue: "receipts", Name: name, HomeHost: home.ID,
+			Config: &tierqv1.GroupConfig{
+				DelaysMs: []uint64{1}, RecordAfterMs: never,
+			}})
 	}
 	take := func(h *rig.Host, group string, lease time.Duration) *tierqv1.Message {
 		var m *tierqv1.Message
@@ -183,5 +184,6 @@ func TestFaultReceipts(t *testing.T) {
 		finish(two, "killed", held.Receipt)
 	})
 	// Each of the 8 groups had the message, and four had it again after its lease was lost.
-	account.NoteGroups(t, f, "receipts", account.Totals{Sent: 1, Acknowledged: 1, Deliveries: 11, Duplicates: 4}, "holds", "moved", "again", "expired", "restarted", "kept", "killed", "lost")
+	account.NoteGroups(t, f, "receipts", account.Totals{Sent: 1, Acknowledged: 1, Deliveries: 11, Duplicates: 4},
+		"holds", "moved", "again", "expired", "restarted", "kept", "killed", "lost")
 }

@@ -31,7 +31,8 @@ func TestFaultRollingRestart(t *testing.T) {
 		account.AwaitAcks(t, a, 500)
 		began := time.Now()
 		h.Stop()
-		t.Logf("host %d (%s) stopped within %v at %v", h.ID, h.Role, time.Since(began).Round(time.Millisecond), account.Progress(a))
+		t.Logf("host %d (%s) stopped within %v at %v", h.ID, h.Role, time.Since(began).Round(time.Millisecond),
+			account.Progress(a))
 		account.AwaitAcks(t, a, 500)
 		h.Restart()
 		for _, full := range f.Full() {
@@ -43,6 +44,7 @@ func TestFaultRollingRestart(t *testing.T) {
 	stopConsumers()
 	f.AwaitConverged("rolling")
 	s := a.Verify(t)
-	t.Logf("longest time between two acknowledgements %v, between two acks %v", a.LongestGap.Round(time.Millisecond), a.LongestAck.Round(time.Millisecond))
+	t.Logf("longest time between two acknowledgements %v, between two acks %v", a.LongestGap.Round(time.Millisecond),
+		a.LongestAck.Round(time.Millisecond))
 	require.Zero(t, s.Refused+s.Unknown)
 }

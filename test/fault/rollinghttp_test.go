@@ -64,7 +64,8 @@ func TestFaultRollingHTTP(t *testing.T) {
 func startBalancer(f *rig.Fleet, transport http.RoundTripper) string {
 	t, addr := f.T, freeport.For(f.T)
 	cmd := exec.CommandContext(t.Context(), "haproxy", "-db", "-f", "../../docs/examples/haproxy.cfg")
-	cmd.Env = append(os.Environ(), "TIERQ_BALANCER="+addr, "TIERQ_HOST_1="+f.Hosts[0].API, "TIERQ_HOST_2="+f.Hosts[1].API)
+	cmd.Env = append(os.Environ(), "TIERQ_BALANCER="+addr, "TIERQ_HOST_1="+f.Hosts[0].API,
+		"TIERQ_HOST_2="+f.Hosts[1].API)
 	cmd.Stderr, cmd.SysProcAttr = t.Output(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() }) // The test's context has killed it.

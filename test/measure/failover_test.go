@@ -107,13 +107,15 @@ func failoverKills(t *testing.T, f *rig.Fleet) {
 	for round := range *failoverFlag {
 		victim := l.settle()
 		p, d := l.gaps(victim.Kill)
-		t.Logf("kill %d, of host %d: publishes stood still for %v, deliveries for %v", round+1, victim.ID, p.Round(time.Millisecond), d.Round(time.Millisecond))
+		t.Logf("kill %d, of host %d: publishes stood still for %v, deliveries for %v", round+1, victim.ID,
+			p.Round(time.Millisecond), d.Round(time.Millisecond))
 		publish, deliver = append(publish, p), append(deliver, d)
 		victim.Restart()
 	}
 	s := l.finish()
 	require.Zero(t, s.Refused+s.Unknown, "the client repeats what a kill interrupts")
-	what := fmt.Sprintf("%s: %d times kill -9 of leader and home, election %s", layoutOf(f), *failoverFlag, configuredElection)
+	what := fmt.Sprintf("%s: %d times kill -9 of leader and home, election %s", layoutOf(f), *failoverFlag,
+		configuredElection)
 	account.Measured(t, "%s: last confirmed publish to the next: %v", what, publish)
 	account.Measured(t, "%s: last delivery to the next: %v", what, deliver)
 }
@@ -130,7 +132,8 @@ func failoverStops(t *testing.T, f *rig.Fleet) {
 			victim.Stop()
 			took = time.Since(began)
 		})
-		t.Logf("stop of host %d: publishes stood still for %v, deliveries for %v; it took %v", victim.ID, p.Round(time.Millisecond), d.Round(time.Millisecond), took.Round(time.Millisecond))
+		t.Logf("stop of host %d: publishes stood still for %v, deliveries for %v; it took %v", victim.ID,
+			p.Round(time.Millisecond), d.Round(time.Millisecond), took.Round(time.Millisecond))
 		publish, deliver, stop = append(publish, p), append(deliver, d), append(stop, took)
 		victim.Restart()
 	}

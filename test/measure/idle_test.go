@@ -67,7 +67,8 @@ func TestFaultIdle(t *testing.T) {
 	require.Equal(t, before, indexes(), "an idle fleet applies nothing")
 	for i, h := range f.Hosts {
 		used := float64(h.CPUTicks()-cpu[i]) / rig.TicksPerSecond / took.Seconds()
-		t.Logf("host %d (%s): %.1f %% of a core, data grew by %d bytes in %v", h.ID, h.Role, 100*used, dirBytes(h.Dir)-bytes[i], took.Round(time.Millisecond))
+		t.Logf("host %d (%s): %.1f %% of a core, data grew by %d bytes in %v", h.ID, h.Role, 100*used,
+			dirBytes(h.Dir)-bytes[i], took.Round(time.Millisecond))
 	}
 	s := account.Totals{Sent: queues, Acknowledged: queues, Deliveries: queues}
 	for i := range queues {

@@ -16,16 +16,18 @@ import (
 	"github.com/tierq/tierq/test/internal/rig"
 )
 
-var rollingFlag = flag.Int("rolling", 0, "shards in TestFaultRollingMany, which does not run without it; 200 is the usual")
+var rollingFlag = flag.Int("rolling", 0,
+	"shards in TestFaultRollingMany, which does not run without it; 200 is the usual")
 
-// busyOfMany is how many of the queues of TestFaultRollingMany have a publisher and a consumer, rateOfMany what each gets a second.
+// busyOfMany is how many of the queues of TestFaultRollingMany have a publisher and a consumer, rateOfMany what each
+// gets a second.
 const (
 	busyOfMany = 10
 	rateOfMany = 20
 )
 
-// TestFaultRollingMany stops and starts every host of a fleet of many shards in turn, as an upgrade does, while messages flow through
-// some of them: no publish fails, nothing is lost, and every host leaves and comes back in time.
+// TestFaultRollingMany stops and starts every host of a fleet of many shards in turn, as an upgrade does, while
+// messages flow through some of them: no publish fails, nothing is lost, and every host leaves and comes back in time.
 func TestFaultRollingMany(t *testing.T) {
 	rig.NeedsProcesses(t)
 	if *rollingFlag <= 0 {
@@ -69,14 +71,16 @@ func TestFaultRollingMany(t *testing.T) {
 		h.Stop()
 		stopped := time.Since(began)
 		flow()
-		account.Measured(t, "host %d of %d shards stopped within %v: over %d busy queues, %s", h.ID, len(names), stopped.Round(time.Millisecond), len(busy), still())
+		account.Measured(t, "host %d of %d shards stopped within %v: over %d busy queues, %s", h.ID, len(names),
+			stopped.Round(time.Millisecond), len(busy), still())
 		began = time.Now()
 		h.Restart()
 		ready := time.Since(began)
 		f.AwaitServed(h, names)
 		served := time.Since(began)
 		flow()
-		account.Measured(t, "host %d ready after %v, all replicas there after %v: %s", h.ID, ready.Round(time.Millisecond), served.Round(time.Millisecond), still())
+		account.Measured(t, "host %d ready after %v, all replicas there after %v: %s", h.ID,
+			ready.Round(time.Millisecond), served.Round(time.Millisecond), still())
 	}
 	for _, name := range busy {
 		stops[name][0]()

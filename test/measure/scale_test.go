@@ -53,7 +53,8 @@ func TestScaleBacklog(t *testing.T) {
 		}
 		p50, p99 := timeReceives(f, "big", "workers", 2000)
 		one, two := rssOf(f.Host(1)), rssOf(f.Host(2))
-		t.Logf("%10d %12.0f %10v %10v %14s %14s %10s %10v", sent, rate, p50, p99, one, two, mib(dirBytes(f.Dir)), restartAll(f, "big", "workers"))
+		t.Logf("%10d %12.0f %10v %10v %14s %14s %10s %10v", sent, rate, p50, p99, one, two, mib(dirBytes(f.Dir)),
+			restartAll(f, "big", "workers"))
 	}
 	ackAboveStuck(t, f, *scaleFlag/10)
 	t.Logf("host 1 %s, host 2 %s", rssOf(f.Host(1)), rssOf(f.Host(2)))
@@ -193,7 +194,8 @@ func TestScaleGroups(t *testing.T) {
 	close(work)
 	workers.Wait()
 	took := time.Since(began)
-	t.Logf("%d deliveries acked in %v, %.0f/s; host 1 %s, host 2 %s", groups*messages, took.Round(time.Millisecond), groups*messages/took.Seconds(), rssOf(f.Host(1)), rssOf(f.Host(2)))
+	t.Logf("%d deliveries acked in %v, %.0f/s; host 1 %s, host 2 %s", groups*messages, took.Round(time.Millisecond),
+		groups*messages/took.Seconds(), rssOf(f.Host(1)), rssOf(f.Host(2)))
 	f.AwaitConverged("wide")
 	for _, g := range rig.MustStats(t, f.Host(1), "wide").Partitions[0].Groups {
 		if g.Name != "$default" {
@@ -255,7 +257,8 @@ func TestScaleConsumers(t *testing.T) {
 				if len(receipts) == 0 {
 					continue
 				}
-				settled, err := home.Stubs().Group.Ack(ctx, connect.NewRequest(&tierqv1.AckRequest{Queue: "busy", Group: "workers", Receipts: receipts}))
+				settled, err := home.Stubs().Group.Ack(ctx, connect.NewRequest(&tierqv1.AckRequest{Queue: "busy",
+					Group: "workers", Receipts: receipts}))
 				if err != nil {
 					t.Errorf("ack: %v", err)
 					return
@@ -280,7 +283,8 @@ func TestScaleConsumers(t *testing.T) {
 	for a, n := range seen {
 		require.Equal(t, 1, n, "address %d", a)
 	}
-	t.Logf("%d messages published in %v and acked by %d consumers after %v; home %s", messages, published.Round(time.Millisecond), consumers, took.Round(time.Millisecond), rssOf(home))
+	t.Logf("%d messages published in %v and acked by %d consumers after %v; home %s", messages,
+		published.Round(time.Millisecond), consumers, took.Round(time.Millisecond), rssOf(home))
 }
 
 // rssOf is the resident memory of h's process.

@@ -127,17 +127,18 @@ func (m mixed) vary() {
 func (m mixed) checkUnder(leader *rig.Host, queue string) (r *tierqv1.CheckRound) {
 	q, err := m.Describe(queue)
 	require.NoError(m.T, err)
-	rig.Eventually(m.T, rig.ReadyWithin, fmt.Sprintf("a round of %s while host %d leads", queue, leader.ID), func() error {
-		if err := m.c.MoveLeader(m.T.Context(), q.Partitions[0].Shard, leader.ID); err != nil {
-			return err
-		}
-		r, err = m.c.CheckShard(m.T.Context(), queue, 0, nil)
-		require.NoError(m.T, err)
-		if m.LeaderHost(queue) != leader {
-			return rig.ErrNotYet
-		}
-		return nil
-	})
+	rig.Eventually(m.T, rig.ReadyWithin, fmt.Sprintf("a round of %s while host %d leads", queue, leader.ID),
+		func() error {
+			if err := m.c.MoveLeader(m.T.Context(), q.Partitions[0].Shard, leader.ID); err != nil {
+				return err
+			}
+			r, err = m.c.CheckShard(m.T.Context(), queue, 0, nil)
+			require.NoError(m.T, err)
+			if m.LeaderHost(queue) != leader {
+				return rig.ErrNotYet
+			}
+			return nil
+		})
 	return r
 }
 
