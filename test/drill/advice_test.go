@@ -100,8 +100,7 @@ func TestFaultAdvice(t *testing.T) {
 		t.Skip("takes minutes: run with -rare-drills, as make fault does")
 	}
 	t.Run("default", func(t *testing.T) {
-		followInOneFleet(t, "default", slices.Concat(dailySituations,
-			slowSituations))
+		followInOneFleet(t, "default", slices.Concat(dailySituations, slowSituations))
 	})
 	t.Run("shop", func(t *testing.T) { followInOneFleet(t, "shop", slowSituations) })
 	all := newAdviceBook(t)

@@ -192,7 +192,7 @@ func adviseOnChangesOfHosts(a *advising) {
 	require.Equal(a.t, rig.ExitRefused, first.EndedBy(func() { a.do("tierq host remove 1") }))
 	first.Gone = true
 	a.use(a.f)
-	fifth := a.joins(a.newHost("full"), rig.Tail(first.Log, 5), "setView")
+	fifth := a.joins(a.newHost("full"), rig.Tail(first.Log, 5), "cache.go Set")
 	a.use(a.f)
 
 	// Host 2 comes back without its data.
@@ -206,7 +206,7 @@ func adviseOnChangesOfHosts(a *advising) {
 
 	// A host starts that nobody has let join, and host 5 is gone for good.
 	stranger := a.newHost("full")
-	a.joins(stranger, a.fails("timeout 20 tierq serve --config "+stranger.Config), "admitNewcomer")
+	a.joins(stranger, a.fails("timeout 20 tierq serve --config "+stranger.Config), "token.go Admit")
 	a.wipe(fifth)
 	fifth.Gone = true
 	a.use(a.f)
