@@ -204,7 +204,7 @@ fault-quick: ## kill -9 scenarios with fixed seeds and the drills of the runbook
 	$(GO) test -count=1 -run Fault $(FAULTS) -args -rounds=2 -drills
 
 .PHONY: fault
-fault: ## every fault scenario, the drills and the measurements, with tables of their accounts; an hour. SEED=… repeats one
+fault: ## every fault scenario, the drills and the measurements, with tables of their accounts; 40 minutes. SEED=… repeats one
 	@status=0; for args in 'fault -silent=200 -account-steps=400' 'drill -rare-drills -outages=0' sqs \
 		'measure -failover=20 -rolling=200 -idle=1000'; do \
 		(set -x; $(GO) test -count=1 -timeout=3h -run 'Fault|SQSKill' -v ./test/$$args -rounds=20 -drills \
