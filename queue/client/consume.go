@@ -69,7 +69,7 @@ type ConsumeOptions struct {
 	// extends a lease when half of it has passed.
 	NoExtend bool
 	// DrainTimeout is how long handlers may go on after the consumer is stopped. Their contexts then end. The consumer
-	// tries for as long to release the messages that no handler has seen. Defaults to 30 s.
+	// tries for as long, and at least for 3 s, to release the messages that no handler has seen. Defaults to 30 s.
 	DrainTimeout time.Duration
 	// AckTimeout bounds one settling call. Defaults to 30 s.
 	AckTimeout time.Duration
@@ -114,7 +114,7 @@ func (c *Client) Consume(ctx context.Context, queue, group string, h Handler, o 
 	running, stop := context.WithCancel(ctx)
 	defer stop()
 	defer context.AfterFunc(c.consumers.closing, stop)()
-	l := &consumer{c: c, queue: queue, group: group, h: h, o: o}
+	l := &consumer{c: c, queue: queue, group: group, h: h, o: o, callerDone: ctx.Done()}
 	err := l.run(running)
 	if err == nil && ctx.Err() == nil {
 		return errClosed()
@@ -132,6 +132,7 @@ type consumer struct {
 	lanesMu      sync.Mutex
 	lanes        []*lane         // one for each partition; more may come
 	stopped      <-chan struct{} // closed: no handler starts any more
+	callerDone   <-chan struct{} // of the caller's context, which a handler may see end a moment before stopped
 	backlog      *backlog
 	pace         *pace
 	shares       *shares
@@ -345,6 +346,8 @@ func (l *consumer) hasStopped() bool {
 	select {
 	case <-l.stopped:
 		return true
+	case <-l.callerDone:
+		return true
 	default:
 		return false
 	}
@@ -383,8 +386,13 @@ func (l *consumer) giveBack(js []*job, calls *sync.WaitGroup) {
 	l.release(js, calls)
 }
 
-// release gives messages back without counting, all of a lane together and at most for DrainTimeout; what cannot be told by then
-// comes again when its lease runs out.
+// minReleaseTime lets a release reach a busy home even if DrainTimeout is short.
+const minReleaseTime = 3 * time.Second
+
+func (l *consumer) releaseTime() time.Duration { return max(l.o.DrainTimeout, minReleaseTime) }
+
+// release gives messages back without counting, all of a lane together and at most for releaseTime.
+// A message that cannot be released by then comes again when its lease runs out.
 func (l *consumer) release(js []*job, calls *sync.WaitGroup) {
 	queued := map[*lane][]*job{}
 	for _, j := range js {
@@ -392,7 +400,7 @@ func (l *consumer) release(js []*job, calls *sync.WaitGroup) {
 	}
 	for n, js := range queued {
 		calls.Go(func() {
-			ctx, cancel := context.WithTimeout(context.Background(), l.o.DrainTimeout)
+			ctx, cancel := context.WithTimeout(context.Background(), l.releaseTime())
 			defer cancel()
 			for some := range slices.Chunk(js, maxReceipts) {
 				rs, _ := n.settle(ctx, releasing(), receiptsOf(some))

@@ -344,7 +344,7 @@ func (n *lane) take(s *session, ms []*tierqv1.Message) {
 
 // releaseLate gives back messages that came after the stop. Their leases could run out before the stream's end.
 func (n *lane) releaseLate(ms []*tierqv1.Message) {
-	ctx, cancel := context.WithTimeout(context.Background(), n.l.o.DrainTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), n.l.releaseTime())
 	defer cancel()
 	for some := range slices.Chunk(ms, maxReceipts) {
 		receipts := make([]string, len(some))
