@@ -172,7 +172,8 @@ func (l *consumer) run(ctx context.Context) error {
 	pacing := l.pace.start()
 	handlers, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
-	defer context.AfterFunc(l.c.consumers.closing, cancel)()
+	// The stop comes first, or this consumer could receive the message that an interrupted handler releases.
+	defer context.AfterFunc(l.c.consumers.closing, func() { stop(); cancel() })()
 	for i := range l.o.Concurrency {
 		l.workers.Go(func() { l.worker(handlers, i) })
 	}
