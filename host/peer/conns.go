@@ -4,7 +4,6 @@ import (
 	"context"
 	"net"
 	"net/http"
-	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -97,47 +96,6 @@ func (o *other) alive(silence time.Duration) bool {
 		return !o.ended && time.Since(o.broke) < min(breakGrace, silence/2)
 	}
 	return true
-}
-
-// dialled are the connections that this host has made lately, some of which may have ended. The zero value is ready to use.
-type dialled struct {
-	mu   sync.Mutex
-	last map[string][]net.Conn // by address
-}
-
-// dialledEach is how many are remembered of each address: one is in use.
-const dialledEach = 4
-
-func (d *dialled) add(address string, c net.Conn) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.last == nil {
-		d.last = make(map[string][]net.Conn)
-	}
-	cs := append(d.last[address], c)
-	d.last[address] = cs[max(0, len(cs)-dialledEach):]
-}
-
-// drop ends those of an address.
-func (d *dialled) drop(address string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, c := range d.last[address] {
-		_ = c.Close()
-	}
-	delete(d.last, address)
-}
-
-// close ends them, so that the other hosts notice the end of this one.
-func (d *dialled) close() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, cs := range d.last {
-		for _, c := range cs {
-			_ = c.Close()
-		}
-	}
-	d.last = nil
 }
 
 // Lost says whether the last connection that a host had made to this one has ended, and nothing has been heard of it since.

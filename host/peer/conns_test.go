@@ -5,8 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/host/peer/peerv1"
 	"github.com/tierq/tierq/queue/certs"
 	"github.com/tierq/tierq/queue/certs/certstest"
 	"github.com/tierq/tierq/queue/code"
@@ -35,9 +37,9 @@ func TestLostConnections(t *testing.T) {
 
 			// The connections break, and the host reports by new ones.
 			require.Zero(t, a.lost.Load())
-			b.pool(1).transport.CloseIdleConnections()
+			b.pool(1).route(a.Addr().String()).transport.CloseIdleConnections()
 			eventually(t, "a connection has ended, or all have been busy", func() bool {
-				b.pool(1).transport.CloseIdleConnections()
+				b.pool(1).route(a.Addr().String()).transport.CloseIdleConnections()
 				return a.lost.Load() == 2
 			})
 			eventually(t, "it is heard of again", func() bool {
@@ -99,4 +101,14 @@ func TestUnheard(t *testing.T) {
 	require.Equal(t, code.QuorumLost, codeOf(t, FromConnect(context.DeadlineExceeded)).Code, "of a proposal it is one")
 	own := code.New(code.WrongFleet, "x")
 	require.Equal(t, own, unheard(own))
+}
+
+func TestACallAfterAWrongAnswerGetsANewConnection(t *testing.T) {
+	a, b := newPair(t)
+	b.Start()
+	a.fleet.Store("g")
+	for range 300 {
+		_, err := a.Service(2).ProposeCatalog(t.Context(), connect.NewRequest(&peerv1.ProposeCatalogRequest{}))
+		require.Equal(t, code.WrongFleet, codeOf(t, err).Code)
+	}
 }

@@ -292,7 +292,7 @@ type dialer struct {
 }
 
 func (p *Peers) dialer(conns *pool, hostID uint64, address string) *dialer {
-	d := &dialer{p: p, hostID: hostID, address: address, pool: conns, under: conns.transport}
+	d := &dialer{p: p, hostID: hostID, address: address, pool: conns, under: conns}
 	if p.cfg.Through != nil {
 		d.under = p.cfg.Through(hostID, d.under)
 	}

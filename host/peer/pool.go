@@ -1,9 +1,8 @@
 package peer
 
 import (
-	"context"
-	"net"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,49 +12,51 @@ import (
 // pool holds the connections that were dialled for one host. Hosts share no pool, so a connection that leads to the
 // wrong host can be closed although another host is rightly called at that address.
 type pool struct {
-	transport *http.Transport
-	dialled   dialled
+	store       *certs.Store // nil: plain text
+	dialTimeout time.Duration
+	tune        func(*http.Transport) // optional
+
+	mu     sync.Mutex
+	routes map[string]*route // by address
 
 	astray  atomic.Bool   // the last answer came from another host or fleet
 	detours atomic.Uint64 // how often that has ended
 }
 
-// newPool speaks plain text if store is nil.
-func newPool(store *certs.Store, dialTimeout time.Duration) *pool {
-	p, h2 := &pool{}, new(http.Protocols)
-	h2.SetHTTP2(store != nil)
-	h2.SetUnencryptedHTTP2(store == nil)
-	p.transport = &http.Transport{
-		Protocols: h2,
-		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
-			c, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, address)
-			if err != nil {
-				return nil, err
-			}
-			p.dialled.add(address, c)
-			return c, nil
-		},
-		// A connection to a host that vanished is given up in the time of a few reports.
-		HTTP2: &http.HTTP2Config{SendPingTimeout: 2 * time.Second, PingTimeout: time.Second},
-	}
-	if store != nil {
-		p.transport.DialTLSContext = func(ctx context.Context, _, address string) (net.Conn, error) {
-			c, err := store.Dial(ctx, &net.Dialer{Timeout: dialTimeout}, address, "h2")
-			if err != nil {
-				return nil, err
-			}
-			p.dialled.add(address, c.NetConn())
-			return c, nil
+// RoundTrip sends a request by the route to its address.
+func (p *pool) RoundTrip(r *http.Request) (*http.Response, error) {
+	return p.route(r.URL.Host).transport.RoundTrip(r)
+}
+
+func (p *pool) route(address string) *route {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r, ok := p.routes[address]
+	if !ok {
+		r = newRoute(p.store, p.dialTimeout)
+		if p.tune != nil {
+			p.tune(r.transport)
 		}
+		if p.routes == nil {
+			p.routes = make(map[string]*route)
+		}
+		p.routes[address] = r
 	}
-	return p
+	return r
 }
 
 // misled closes the connections to an address at which another host or fleet has answered. A name is resolved only
-// when it is dialled, so such a connection would outlive the mistake.
+// when it is dialled, so such a connection would outlive the mistake. The next call gets a new route, because a
+// transport may hand out a connection for a moment after that connection was closed.
 func (p *pool) misled(address string) {
 	p.astray.Store(true)
-	p.dialled.drop(address)
+	p.mu.Lock()
+	r := p.routes[address]
+	delete(p.routes, address)
+	p.mu.Unlock()
+	if r != nil {
+		r.close()
+	}
 }
 
 // arrived notes an answer of the right host.
@@ -65,9 +66,15 @@ func (p *pool) arrived() {
 	}
 }
 
+// close ends the connections, so that the other host notices the end of this one.
 func (p *pool) close() {
-	p.transport.CloseIdleConnections()
-	p.dialled.close() // A connection whose last request has just ended does not count as idle yet.
+	p.mu.Lock()
+	routes := p.routes
+	p.routes = nil
+	p.mu.Unlock()
+	for _, r := range routes {
+		r.close()
+	}
 }
 
 type poolKey struct {
@@ -85,7 +92,7 @@ func (p *Peers) poolOf(key poolKey, create func() *pool) *pool {
 
 // pool returns the pool for ordinary calls to a host.
 func (p *Peers) pool(hostID uint64) *pool {
-	return p.poolOf(poolKey{hostID: hostID}, func() *pool { return newPool(p.cfg.TLS, time.Second) })
+	return p.poolOf(poolKey{hostID: hostID}, func() *pool { return &pool{store: p.cfg.TLS, dialTimeout: time.Second} })
 }
 
 // Detours counts how often a host has answered again at an address that had led to another host or fleet. Other
