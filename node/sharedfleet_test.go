@@ -26,6 +26,7 @@ var shared struct {
 	log     *os.File
 	err     error
 	tenants atomic.Int64
+	failed  atomic.Bool
 }
 
 // sharedFleet returns a steady fleet that other tests use at the same time, and a context in a new tenant. The test
@@ -46,6 +47,7 @@ func sharedFleet(t *testing.T) (*Dev, context.Context) {
 	ctx = inNewTenant(t, ctx, d.Nodes, fmt.Sprint(testTenant, shared.tenants.Add(1)))
 	t.Cleanup(func() {
 		if t.Failed() {
+			shared.failed.Store(true)
 			t.Logf("the tenant is %s, and the hosts' log is %s", api.TenantOf(ctx), shared.log.Name())
 			return
 		}
@@ -69,12 +71,14 @@ func openSharedFleet() (err error) {
 	return openSteady(&shared.dev, shared.dir, log, nil)
 }
 
-// closeSharedFleet keeps the data and the log after a failed run.
+// closeSharedFleet keeps the data and the log after a failure. The next sharedFleet opens a new fleet.
 func closeSharedFleet(failed bool) error {
 	if shared.log == nil {
 		return nil
 	}
-	if err := errors.Join(shared.dev.Close(), shared.log.Close()); err != nil || failed {
+	err := errors.Join(shared.dev.Close(), shared.log.Close())
+	shared.open, shared.dev, shared.log = sync.Once{}, Dev{}, nil
+	if err != nil || failed || shared.failed.Load() {
 		return err
 	}
 	return os.RemoveAll(shared.dir)

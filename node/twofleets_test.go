@@ -59,6 +59,7 @@ func TestTwoFleetsShareAProcess(t *testing.T) {
 	if testing.Short() {
 		t.Skip("-short opens no fleet")
 	}
+	require.NoError(t, closeSharedFleet(false), "with -count, the round before leaves that fleet open")
 	a := openEmbedded(t)
 	require.True(t, a.showsEngineSeries(t))
 	b := openEmbedded(t)

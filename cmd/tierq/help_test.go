@@ -15,7 +15,8 @@ import (
 func typedHelp(t *testing.T, args ...string) string {
 	t.Helper()
 	var out, errs strings.Builder
-	require.Equal(t, exitOK, run(t.Context(), args, nil, &out, &errs), errs.String())
+	// Cobra takes nil for the arguments of the process.
+	require.Equal(t, exitOK, run(t.Context(), append([]string{}, args...), nil, &out, &errs), errs.String())
 	return out.String()
 }
 
