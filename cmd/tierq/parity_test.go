@@ -358,6 +358,11 @@ var placeFields = regexp.MustCompile(`^(.*(address|partition|shard|epoch|unixms|
 	`next|nextcursor|home|leader|published|due|died|deadat|notbefore|leaseends|producer(string)?|seq(string)?|` +
 	`sequencenumber|taskhandle|waitinghistory|.*persecond|datacopies|elsewhere|replicas|value|homestate|seconds)$`)
 
+// warnsOfLag says whether a field is the warning FOLLOWER_LAG, by name or number. Any replica may lag for a moment.
+func warnsOfLag(name string, value any) bool {
+	return name == "warning" && (value == code.FollowerLag.String() || value == float64(code.FollowerLag))
+}
+
 // partitionFields are, by call, the figures that the manual gives to each partition alone: the limit of messages in
 // flight, the options as they are stored, and the figures beside the explanation of one key or message.
 var partitionFields = map[*regexp.Regexp][]string{
@@ -388,7 +393,7 @@ func (w *twin) plain(c twinCall, a twinAnswer) string {
 		case map[string]any:
 			out := map[string]any{}
 			for k, field := range v {
-				if !placeFields.MatchString(strings.ToLower(strings.ReplaceAll(k, "_", ""))) {
+				if !placeFields.MatchString(strings.ToLower(strings.ReplaceAll(k, "_", ""))) && !warnsOfLag(k, field) {
 					out[k] = strip(k, field)
 				}
 			}
