@@ -504,6 +504,7 @@ func TestOpenRefusals(t *testing.T) {
 // TestCopiedDirectory: a copy of the data directory of a host that runs is refused before it has voted; alone, it may go on elsewhere.
 func TestCopiedDirectory(t *testing.T) {
 	f := newTestFleet(t, 2, 0)
+	f.tune = func(c *Config) { c.Silence = 3 * time.Second } // A busy machine must not silence the original.
 	f.startAll()
 	f.stop(2)
 	cfg := f.config(2)

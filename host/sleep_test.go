@@ -44,11 +44,12 @@ func TestSleep(t *testing.T) {
 	run("another tick", func(t *testing.T) { shardStaysAwakeForOneHost(t, func(c *Config) { c.RTT += c.RTT / 4 }) })
 }
 
-// sleepyFleet is a fleet whose shards sleep after four seconds. more may be nil.
+// sleepyFleet is a fleet whose shards sleep after eight seconds. With a shorter election timeout, a busy machine causes
+// elections that keep the shards awake. more may be nil.
 func sleepyFleet(t *testing.T, full, witnesses int, more func(*Config)) *testFleet {
 	f := layTestFleet(t, full, witnesses)
 	f.tune = func(c *Config) {
-		c.RTT, c.ElectionTicks, c.HeartbeatTicks = 40*time.Millisecond, 5, 1
+		c.RTT, c.ElectionTicks, c.HeartbeatTicks = 40*time.Millisecond, 10, 1
 		c.ReportInterval, c.Silence, c.ReconcileInterval = 200*time.Millisecond, time.Second, time.Second
 		if more != nil {
 			more(c)

@@ -223,7 +223,7 @@ func testDueTimes(f *partitionFleet) {
 		return nil
 	}, client.ConsumeOptions{})
 	stop()
-	require.Equal(f, []uint64{3, 4, 5}, got)
+	require.Contains(f, [][]uint64{{3, 4, 5}, {3, 5, 4}, {5, 3, 4}}, got, "5 may be due before the consumer has begun")
 	page, err := f.c.Browse(f.ctx, &pb.BrowseRequest{Queue: name})
 	require.NoError(f, err)
 	due := uint64(tomorrow.UnixMilli())

@@ -75,9 +75,7 @@ func openFaultFleet(t *testing.T, l layoutOf, within time.Duration) *faultFleet 
 		require.NoError(t, n.AwaitReady(f.ctx))
 	}
 	f.ctx = inTenant(t, f.ctx, f.running())
-	info, _, err := f.nodes[0].CreateQueue(f.ctx, api.CreateQueue{Name: "q"})
-	require.NoError(t, err)
-	f.shard = info.Partitions[0].Shard
+	f.shard = createWhenLed(t, f.ctx, f.nodes[0], "q").Partitions[0].Shard
 	namesake(t, f.ctx, f.running, "q")
 	return f
 }

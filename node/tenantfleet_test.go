@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/queue/code"
 )
 
 // testTenant owns the queues of the fleet tests. Work that loses its tenant ends up in the default one, so a test in
@@ -24,12 +25,30 @@ func inTenant(t *testing.T, ctx context.Context, nodes []*Node) context.Context 
 
 func inNewTenant(t *testing.T, ctx context.Context, nodes []*Node, name string) context.Context {
 	t.Helper()
-	require.NoError(t, nodes[0].PutTenant(ctx, api.TenantInfo{Name: name}))
+	whenLed(t, func() error { return nodes[0].PutTenant(ctx, api.TenantInfo{Name: name}) })
 	for _, n := range nodes {
 		known := func() bool { _, ok := n.member.View().Tenant(name); return ok }
 		require.Eventually(t, known, time.Minute, time.Millisecond)
 	}
 	return api.WithTenant(ctx, name)
+}
+
+// whenLed makes a call of a test's set-up, and waits out an election as a client does.
+func whenLed(t *testing.T, call func() error) {
+	t.Helper()
+	var err error
+	led := func() bool { err = call(); return !code.Is(err, code.NoLeader) }
+	require.Eventually(t, led, 2*time.Minute, 10*time.Millisecond, "a leader")
+	require.NoError(t, err)
+}
+
+func createWhenLed(t *testing.T, ctx context.Context, n *Node, name string) (q api.QueueInfo) {
+	t.Helper()
+	whenLed(t, func() (err error) {
+		q, _, err = n.CreateQueue(ctx, api.CreateQueue{Name: name})
+		return err
+	})
+	return q
 }
 
 // namesake gives a queue of a test's tenant a queue of the same name in the default tenant. The test fails if a
@@ -39,8 +58,7 @@ func namesake(t *testing.T, ctx context.Context, nodes func() []*Node, name stri
 	if !strings.HasPrefix(api.TenantOf(ctx), testTenant) {
 		return
 	}
-	q, _, err := nodes()[0].CreateQueue(api.WithTenant(ctx, ""), api.CreateQueue{Name: name})
-	require.NoError(t, err)
+	q := createWhenLed(t, api.WithTenant(ctx, ""), nodes()[0], name)
 	t.Cleanup(func() {
 		for _, n := range nodes() {
 			if d, err := n.member.Partition(q.Partitions[0].Shard); err == nil {

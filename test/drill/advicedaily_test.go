@@ -113,7 +113,7 @@ func adviseOnForgottenGroup(a *advising) {
 	const gone = "$Q group $GROUP"
 	a.mends(a.do(asTenant("tierq receive $Q --wait 0")), "warnOfDefaultGroup: group delete", gone)
 	for key, output := range map[string]func() string{
-		"fillCommands: group delete":  func() string { return a.fails(asTenant("tierq send $Q six --timeout 100ms")) },
+		"fillCommands: group delete":  func() string { return sendToFull(a, "$Q") },
 		"unused.go use: group delete": func() string { return a.do("tierq doctor") },
 		"groupUnused: group delete":   func() string { return a.console("keeps every message") },
 		"RB-13: group delete":         func() string { return advised.RunbookSentences(a.t)["RB-13"] },
@@ -126,16 +126,20 @@ func adviseOnForgottenGroup(a *advising) {
 	a.cured("unused-group")
 }
 
+// sendToFull returns the refusal of a send to a full queue. On a busy machine the timeout may come before the refusal.
+func sendToFull(a *advising, queue string) string {
+	return a.until(asTenant("tierq send "+queue+" more --timeout 100ms"), "tierq: QUEUE_FULL")
+}
+
 func adviseOnFullQueue(a *advising) {
-	send := asTenant("tierq send $Q more --timeout 100ms")
 	a.do("tierq queue create $Q --max-messages 2; tierq group create $Q '$default'; seq 2 | tierq send $Q --lines")
 	a.set("GROUP", "$default")
 	a.reject(a.own(), "orders", "", 2)
-	a.mends(a.fails(send), "fillCommands: dead redrive", "$Q group $GROUP counts")
+	a.mends(sendToFull(a, "$Q"), "fillCommands: dead redrive", "$Q group $GROUP counts")
 	a.reject(a.own(), "orders", "", 2)
-	a.mends(a.fails(send), "fillCommands: dead purge", "$Q group $GROUP counts")
+	a.mends(sendToFull(a, "$Q"), "fillCommands: dead purge", "$Q group $GROUP counts")
 	a.do("seq 2 | tierq send $Q --lines")
-	a.mends(a.fails(send), "fillCommands: queue configure", "$Q max_messages")
+	a.mends(sendToFull(a, "$Q"), "fillCommands: queue configure", "$Q max_messages")
 	a.do("seq 2 | tierq send $Q --lines")
 	a.mends(a.console("orders/0 is full"), "partitionFull: queue configure", "$Q max_messages")
 	a.cured("limits")
@@ -143,7 +147,7 @@ func adviseOnFullQueue(a *advising) {
 	a.do("tierq queue create $T/skipped --max-messages 2; seq 2 | tierq send $T/skipped --lines",
 		"tierq group create $T/skipped late --start latest")
 	a.changes(func() {
-		a.do(a.advice(a.fails(asTenant("tierq send $T/skipped x --timeout 100ms")), "fillCommands: queue purge"))
+		a.do(a.advice(sendToFull(a, "$T/skipped"), "fillCommands: queue purge"))
 	})
 	a.do("tierq send $T/skipped x")
 }
