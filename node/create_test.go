@@ -207,15 +207,19 @@ func testDueTimes(f *partitionFleet) {
 		require.NoError(f, err)
 		require.EqualValues(f, 1, res.Msg.Results[0].Address)
 	}
-	soon := time.Now().Add(300 * time.Millisecond)
 	_, err := f.c.Publish(f.ctx, name, client.Message{Due: tomorrow},
-		client.Message{Due: time.Unix(1, 0), TTL: time.Hour},
-		client.Message{Delay: -time.Hour}, client.Message{Due: soon})
+		client.Message{Due: time.Unix(1, 0), TTL: time.Hour}, client.Message{Delay: -time.Hour})
 	require.NoError(f, err)
 
 	ctx, stop := context.WithCancel(f.ctx)
 	var got []uint64
+	var soon time.Time
 	_ = f.c.Consume(ctx, name, "", func(_ context.Context, d *client.Delivery) error {
+		if d.Address == 4 { // If 5 were due before the consumer began, 5 would come first.
+			soon = time.Now().Add(300 * time.Millisecond)
+			_, err := f.c.Publish(f.ctx, name, client.Message{Due: soon})
+			assert.NoError(f, err)
+		}
 		assert.False(f, d.Address == 5 && time.Now().Before(soon.Add(-2*time.Millisecond)), "delivered early")
 		if got = append(got, d.Address); len(got) == 3 {
 			stop()
@@ -223,7 +227,7 @@ func testDueTimes(f *partitionFleet) {
 		return nil
 	}, client.ConsumeOptions{})
 	stop()
-	require.Contains(f, [][]uint64{{3, 4, 5}, {3, 5, 4}, {5, 3, 4}}, got, "5 may be due before the consumer has begun")
+	require.Equal(f, []uint64{3, 4, 5}, got)
 	page, err := f.c.Browse(f.ctx, &pb.BrowseRequest{Queue: name})
 	require.NoError(f, err)
 	due := uint64(tomorrow.UnixMilli())
