@@ -108,7 +108,9 @@ func TestACallAfterAWrongAnswerGetsANewConnection(t *testing.T) {
 	b.Start()
 	a.fleet.Store("g")
 	for range 300 {
+		used := a.pool(2).route(b.Addr().String()).transport
 		_, err := a.Service(2).ProposeCatalog(t.Context(), connect.NewRequest(&peerv1.ProposeCatalogRequest{}))
 		require.Equal(t, code.WrongFleet, codeOf(t, err).Code)
+		require.NotSame(t, used, a.pool(2).route(b.Addr().String()).transport, "it may hand out the closed connection")
 	}
 }
