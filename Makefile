@@ -279,8 +279,8 @@ bench-peers: ## TierQ beside its last release (needs git history), JetStream, an
 .PHONY: bench-check
 bench-check: ## lint and test the module test/bench, which the other targets do not reach
 	$(GO) -C test/bench mod tidy -diff
-	$(GO) -C test/bench vet .
-	tool=$$($(GO) tool -n staticcheck) && cd test/bench && $$tool .
+	$(GO) -C test/bench vet ./...
+	tool=$$($(GO) tool -n staticcheck) && cd test/bench && $$tool ./...
 	$(GO) -C test/bench test .
 
 .PHONY: bench-forward

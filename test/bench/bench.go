@@ -34,7 +34,9 @@ func (b *bench) run(ctx context.Context, systems []system, rows []row) {
 			rows := slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return r.part != part })
 			takers := slices.Clone(systems)
 			if part != partShort {
-				takers = slices.DeleteFunc(takers, func(s system) bool { return !s.long })
+				takers = slices.DeleteFunc(takers, func(s system) bool {
+					return !s.long || s.forgets && part == partBacklog
+				})
 			}
 			if len(rows) == 0 || len(takers) == 0 || ctx.Err() != nil {
 				continue

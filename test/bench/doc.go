@@ -1,7 +1,8 @@
 // Command bench sets TierQ beside other systems on this machine, in one run, with one load generator. TierQ, an older
 // TierQ, JetStream and RabbitMQ have three processes, three replicas and an fsync before every confirmation. Redis has
-// one process, an fsync and no replica. The command prints each row as it ends, and then the medians and ratios as
-// Markdown. An interrupted run still prints its report.
+// one process, an fsync and no replica. TierQ also runs with two full hosts and a witness. The floor and the bare engine
+// of package bare show what the machine allows. The command prints each row as it ends, and then the medians and ratios
+// as Markdown. An interrupted run still prints its report.
 //
 // Usage, from the repository's root:
 //
@@ -23,8 +24,8 @@
 //     highest rate that holds for 60 s.
 //
 // The systems take turns in each part of each round, and another system goes first in each round. Only one system runs
-// at a time, and each turn starts with an empty directory. RabbitMQ and Redis take backlog and crowd only if -only
-// names them.
+// at a time, and each turn starts with an empty directory. TierQ, the older TierQ and JetStream take all parts. The
+// other systems take backlog and crowd only if -only names them, and the floor and the bare engine keep no backlog.
 //
 // # The load
 //
@@ -36,6 +37,10 @@
 // a publish: each driver hears of confirmations in the cheapest way that its library offers. The older TierQ is driven
 // by today's client. Every row gives the CPU time of a message, for the servers and for the load, over the measured
 // part only. The load's figure includes the system's client library.
+//
+// Every row also gives the servers' counts for a message: Raft messages received, fsyncs of the log, context switches
+// and bytes allocated. Counts vary far less than rates, so judge a change by both. Of other brokers, only the context
+// switches are known.
 //
 // A row with a rate is an open loop. Each message is due at a fixed time, whatever has been answered, and its latency
 // runs from that time until a handler has it. A stalled client therefore cannot hide a stall.

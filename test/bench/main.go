@@ -12,6 +12,8 @@ import (
 	"runtime"
 	"syscall"
 	"time"
+
+	"github.com/tierq/tierq/test/bench/bare"
 )
 
 // heapFloorBytes is allocated and never touched. The collector counts it as live, and so runs seldom. GOGC would do the
@@ -22,6 +24,10 @@ func main() {
 	if len(os.Args) > 1 && os.Args[1] == natsNode {
 		runNATSNode(os.Args[2:])
 		return
+	}
+	if len(os.Args) > 1 && os.Args[1] == bareHost {
+		fmt.Fprintln(os.Stderr, "bare host:", bare.Serve(os.Args[2:]))
+		os.Exit(1)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -70,7 +76,7 @@ func run(ctx context.Context, args []string) error {
 
 // buildTierQ builds the program into dir, unless -tierq names one or TierQ takes no part.
 func buildTierQ(ctx context.Context, o *options, chosen []system, dir string) error {
-	if o.tierq != "" || !hasSystem(chosen, subject) {
+	if o.tierq != "" || !hasSystem(chosen, subject) && !hasSystem(chosen, withWitness) {
 		return nil
 	}
 	o.tierq = filepath.Join(dir, "tierq")

@@ -24,6 +24,7 @@ type reading struct {
 	at            time.Time
 	servers, load time.Duration
 	messages      int64
+	counts        counts
 }
 
 // start begins the measured part, after so many messages.
@@ -50,7 +51,10 @@ func (m *meter) read(messages int64) reading {
 	var self syscall.Rusage
 	m.err = cmp.Or(m.err, err, syscall.Getrusage(syscall.RUSAGE_SELF, &self))
 	load := time.Duration(self.Utime.Nano() + self.Stime.Nano())
-	return reading{at: time.Now(), servers: servers, load: load, messages: messages}
+	r := reading{at: time.Now(), servers: servers, load: load, messages: messages}
+	r.counts, err = m.servers.counts() // Start and stop read the counts equally late.
+	m.err = cmp.Or(m.err, err)
+	return r
 }
 
 var errNoMessage = errors.New("no message got through")
@@ -65,5 +69,6 @@ func (m *meter) figures() (figures, error) {
 		rate:      float64(n) / m.till.at.Sub(m.from.at).Seconds(),
 		serverCPU: (m.till.servers - m.from.servers) / time.Duration(n),
 		loadCPU:   (m.till.load - m.from.load) / time.Duration(n),
+		counts:    m.till.counts.since(m.from.counts, n),
 	}, nil
 }

@@ -33,6 +33,9 @@ func (r report) write(w io.Writer) {
 	r.figureTable(w, "CPU of a message, µs: servers + load", func(f figures) string {
 		return micros(f.serverCPU) + " + " + micros(f.loadCPU)
 	})
+	r.figureTable(w, "for a message: Raft messages; fsyncs; context switches; bytes allocated", func(f figures) string {
+		return f.counts.String()
+	})
 	fmt.Fprintln(w)
 	for _, line := range slices.Concat(r.ownRatios(), r.goal(), r.notes()) {
 		fmt.Fprintln(w, "-", line)

@@ -15,8 +15,9 @@ type figures struct {
 	// p50 and p99 run from due to handled in an open loop, and otherwise from a publish to its confirmation. They are
 	// 0 in a row that publishes nothing.
 	p50, p99 time.Duration
-	// serverCPU and loadCPU are for one message.
+	// serverCPU, loadCPU and counts are for one message.
 	serverCPU, loadCPU time.Duration
+	counts             counts
 	// note is what a reader must know about the figures, if anything.
 	note string
 }
@@ -31,8 +32,8 @@ func (o outcome) String() string {
 	if o.err != nil {
 		return "FAILED: " + oneLine(o.err)
 	}
-	return strings.TrimSpace(fmt.Sprintf("%s/s  P50 %s  P99 %s  CPU of servers %s, of load %s µs  %s",
-		thousands(o.rate), millis(o.p50), millis(o.p99), micros(o.serverCPU), micros(o.loadCPU), o.note))
+	return strings.TrimSpace(fmt.Sprintf("%s/s  P50 %s  P99 %s  CPU of servers %s, of load %s µs  counts %v  %s",
+		thousands(o.rate), millis(o.p50), millis(o.p99), micros(o.serverCPU), micros(o.loadCPU), o.counts, o.note))
 }
 
 // percentiles sorts took and returns its P50 and P99. At most 1 % of the values are above the P99.
@@ -90,6 +91,12 @@ func median(rounds []outcome) (f figures, ok bool) {
 		p99:       nth(good, middle, func(o outcome) time.Duration { return o.p99 }),
 		serverCPU: nth(good, middle, func(o outcome) time.Duration { return o.serverCPU }),
 		loadCPU:   nth(good, middle, func(o outcome) time.Duration { return o.loadCPU }),
+		counts: counts{
+			raftMessages:   nth(good, middle, func(o outcome) float64 { return o.counts.raftMessages }),
+			fsyncs:         nth(good, middle, func(o outcome) float64 { return o.counts.fsyncs }),
+			switches:       nth(good, middle, func(o outcome) float64 { return o.counts.switches }),
+			allocatedBytes: nth(good, middle, func(o outcome) float64 { return o.counts.allocatedBytes }),
+		},
 	}, true
 }
 

@@ -23,7 +23,7 @@ type servers struct {
 	dir  string
 	ctx  context.Context
 	fail context.CancelCauseFunc
-	// admins are the addresses at which the servers give Go's CPU profiles, if they do.
+	// admins are the addresses at which the servers give their metrics and Go's CPU profiles, if they do.
 	admins []string
 
 	pids    []int

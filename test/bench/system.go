@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/tierq/tierq/test/bench/bare"
 )
 
 // peer is the driver of a running system. Sync, Async and Consume are called by many goroutines. A driver may keep a
@@ -35,6 +37,9 @@ const shared = -1
 // subject is the system that the ratios are about.
 const subject = "tierq"
 
+// withWitness is the subject in the layout that is recommended.
+const withWitness = "2+1"
+
 // system is a peer that can be started.
 type system struct {
 	// name is for flags and progress, title for the report.
@@ -45,6 +50,8 @@ type system struct {
 	missing string
 	// long makes the system take the long parts even if -only does not name it.
 	long bool
+	// forgets is set if the system keeps no backlog.
+	forgets bool
 	// start runs the system's processes on s, and returns when they serve or ctx ends.
 	start func(ctx context.Context, s *servers) (peer, error)
 }
@@ -54,15 +61,21 @@ func systems(o *options) []system {
 	const fleet, install = "3 full hosts, 3 replicas", "install it with test/bench/environment.yml, or Debian's "
 	return []system{
 		{name: subject, title: "TierQ", about: fleet, long: true,
-			start: func(ctx context.Context, s *servers) (peer, error) { return startTierQ(ctx, s, o.tierq) }},
+			start: func(ctx context.Context, s *servers) (peer, error) { return startTierQ(ctx, s, o.tierq, 0) }},
+		{name: withWitness, title: "TierQ 2 + 1", about: "2 full hosts and a witness, 2 replicas",
+			start: func(ctx context.Context, s *servers) (peer, error) { return startTierQ(ctx, s, o.tierq, 1) }},
 		{name: "old", title: "older TierQ", about: fleet, long: true,
 			missing: unless(o.old != "", "name its binary with -old"),
-			start:   func(ctx context.Context, s *servers) (peer, error) { return startTierQ(ctx, s, o.old) }},
+			start:   func(ctx context.Context, s *servers) (peer, error) { return startTierQ(ctx, s, o.old, 0) }},
 		{name: "nats", title: "JetStream", about: "3 nodes, 3 replicas, sync always", long: true, start: startNATS},
 		{name: "rabbit", title: "RabbitMQ", about: "3 nodes, quorum queues of 3 replicas",
 			missing: unless(haveRabbit(), install+"rabbitmq-server"), start: startRabbit},
 		{name: "redis", title: "Redis", about: "streams, appendfsync always; one node, no failover",
 			missing: unless(haveRedis(), install+"redis-server"), start: startRedis},
+		{name: bare.Engine, title: "bare engine", about: "dragonboat and TierQ's log, with no state", forgets: true,
+			start: func(ctx context.Context, s *servers) (peer, error) { return startBare(ctx, s, bare.Engine) }},
+		{name: bare.Floor, title: "floor", about: "3 processes that pass bytes and fdatasync", forgets: true,
+			start: func(ctx context.Context, s *servers) (peer, error) { return startBare(ctx, s, bare.Floor) }},
 	}
 }
 

@@ -13,14 +13,15 @@ import (
 	"github.com/tierq/tierq/test/internal/rig"
 )
 
-// tierq is a fleet of three full hosts in processes of their own.
+// tierq is a fleet of three hosts in processes of their own.
 type tierq struct {
-	version string
-	addrs   []string
-	client  *client.Client
-	crowd   []*client.Client
-	row     int
-	queues  []string
+	witnesses uint32
+	version   string
+	addrs     []string
+	client    *client.Client
+	crowd     []*client.Client
+	row       int
+	queues    []string
 	// The shared client has a lane for each queue, whose answers come in order. One lane does for the whole crowd.
 	lanes     []*lane
 	crowdLane *lane
@@ -58,13 +59,13 @@ func (l *lane) close() {
 	l.waiter.Wait()
 }
 
-func startTierQ(ctx context.Context, s *servers, binary string) (peer, error) {
+func startTierQ(ctx context.Context, s *servers, binary string, witnesses uint32) (peer, error) {
 	version, err := exec.CommandContext(ctx, binary, "--version").Output()
 	if err != nil {
 		return nil, fmt.Errorf("%s --version: %w", binary, err)
 	}
-	t := &tierq{version: strings.TrimPrefix(strings.TrimSpace(string(version)), "tierq version ")}
-	if t.addrs, err = startHosts(s, binary); err != nil {
+	t := &tierq{witnesses: witnesses, version: strings.TrimPrefix(strings.TrimSpace(string(version)), "tierq version ")}
+	if t.addrs, err = startHosts(s, binary, int(witnesses)); err != nil {
 		return nil, err
 	}
 	if t.client, err = client.New(client.Options{Addrs: t.addrs, Unordered: true, MaxBatchesInFlight: 4}); err != nil {
@@ -79,16 +80,22 @@ func startTierQ(ctx context.Context, s *servers, binary string) (peer, error) {
 }
 
 // startHosts returns the hosts' API addresses.
-func startHosts(s *servers, binary string) (addrs []string, err error) {
+func startHosts(s *servers, binary string, witnesses int) (addrs []string, err error) {
 	fleet := make([]rig.Place, 3)
 	for i := range fleet {
+		role := "full"
+		if i >= len(fleet)-witnesses {
+			role = "witness"
+		}
 		// The paths are relative to the servers' directory, in which the hosts run.
-		if fleet[i], err = rig.NewPlace(".", uint64(i+1), "full"); err != nil {
+		if fleet[i], err = rig.NewPlace(".", uint64(i+1), role); err != nil {
 			return nil, err
 		}
 	}
 	for _, h := range fleet {
-		addrs, s.admins = append(addrs, h.API), append(s.admins, h.Admin)
+		if s.admins = append(s.admins, h.Admin); h.API != "" {
+			addrs = append(addrs, h.API)
+		}
 		if err := s.write(h.Config, h.YAML("warn", fleet)); err != nil {
 			return nil, err
 		}
@@ -122,7 +129,8 @@ func (t *tierq) Queues(ctx context.Context, n int) error {
 	t.queues, t.lanes = nil, nil
 	for i := range n {
 		name := fmt.Sprintf("bench-%d-%d", t.row, i)
-		if _, err := t.client.CreateQueue(ctx, &tierqv1.CreateQueueRequest{Name: name, Replicas: 3}); err != nil {
+		create := &tierqv1.CreateQueueRequest{Name: name, Replicas: 3 - t.witnesses, Witnesses: t.witnesses}
+		if _, err := t.client.CreateQueue(ctx, create); err != nil {
 			return err
 		}
 		t.queues, t.lanes = append(t.queues, name), append(t.lanes, newLane(max(inFlight, 1<<15/n)))
