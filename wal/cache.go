@@ -1,48 +1,52 @@
 package wal
 
-// batchCache keeps the newest batches as they were written, oldest out first, so that entries that
-// a slower replica still wants are not read back from disk. Buffers are never reused: what was
-// decoded from one may alias it for ever.
+// cacheChunkBytes is the step in which the cache grows.
+const cacheChunkBytes = 256 << 10
+
+// cacheOrigin is the position of the cache's first byte. It lies above every offset of a segment, so a span with the
+// id 0 is never found.
+const cacheOrigin = 1 << 33
+
+// batchCache keeps the newest batches as they were written, oldest out first, so that entries that a slower replica
+// still wants are not read back from disk. The batches form one stream of bytes, which goes round in the cache's
+// memory.
 type batchCache struct {
-	limit   int64
-	bytes   int64
-	low     uint64 // id of batches[0]; ids grow by one
-	batches []cachedBatch
+	limit  int64
+	added  uint64   // the length of the stream
+	chunks [][]byte // together at most limit bytes
 }
 
-type cachedBatch struct {
-	off uint32 // segment offset of buf[0]
-	buf []byte
-}
+// nextID is the id that the next add will use, for a batch that begins at segment offset off.
+func (c *batchCache) nextID(off int64) uint64 { return cacheOrigin + c.added - uint64(off) }
 
-// nextID is the id that the next add will use.
-func (c *batchCache) nextID() uint64 { return c.low + uint64(len(c.batches)) }
-
-// add keeps a copy of buf, which begins at segment offset off, and drops what is above the limit.
-func (c *batchCache) add(off int64, buf []byte) {
-	if int64(len(buf)) > c.limit {
-		buf = nil
+// add keeps a copy of a batch, in place of the oldest bytes.
+func (c *batchCache) add(buf []byte) {
+	for len(buf) > 0 && c.limit > 0 {
+		n := copy(c.from(c.added), buf)
+		c.added, buf = c.added+uint64(n), buf[n:]
 	}
-	c.batches = append(c.batches, cachedBatch{off: uint32(off), buf: append([]byte(nil), buf...)})
-	c.bytes += int64(len(buf))
-	n := 0
-	for n < len(c.batches) && (c.bytes > c.limit || c.batches[n].buf == nil) {
-		c.bytes -= int64(len(c.batches[n].buf))
-		c.batches[n].buf = nil
-		n++
-	}
-	c.low += uint64(n)
-	c.batches = c.batches[n:]
 }
 
-// get returns the record of length n at segment offset off of batch id, or nil.
+// from returns the memory of a byte of the stream, up to the end of its chunk.
+func (c *batchCache) from(at uint64) []byte {
+	at %= uint64(c.limit)
+	chunk := at / cacheChunkBytes
+	if chunk == uint64(len(c.chunks)) {
+		c.chunks = append(c.chunks, make([]byte, min(cacheChunkBytes, uint64(c.limit)-at)))
+	}
+	return c.chunks[chunk][at%cacheChunkBytes:]
+}
+
+// get returns a copy of the record of length n at segment offset off of batch id, or nil.
 func (c *batchCache) get(id uint64, off, n uint32) []byte {
-	if id < c.low || id >= c.nextID() {
+	at := id + uint64(off) - cacheOrigin
+	if at > c.added || at+uint64(n) > c.added || c.added-at > uint64(c.limit) {
 		return nil
 	}
-	b := c.batches[id-c.low]
-	if b.buf == nil {
-		return nil
+	record := make([]byte, n)
+	for rest := record; len(rest) > 0; {
+		copied := copy(rest, c.from(at))
+		at, rest = at+uint64(copied), rest[copied:]
 	}
-	return b.buf[off-b.off : off-b.off+n]
+	return record
 }

@@ -42,10 +42,10 @@ type wakeup struct {
 // what waits at that moment, and everything that comes meanwhile goes into the next batch, so one
 // fsync serves all who wait and one who is alone waits for nobody.
 func (l *Log) submit(r *request) error {
-	r.wake = make(chan wakeup, 1)
 	l.queueMu.Lock()
 	l.queue = append(l.queue, r)
 	if l.leading {
+		r.wake = make(chan wakeup, 1)
 		l.queueMu.Unlock()
 		if w := <-r.wake; !w.lead {
 			return w.err
@@ -123,7 +123,7 @@ func (l *Log) writeGroup(group []*request) []error {
 	}
 
 	l.mu.Lock()
-	b := l.beginBatchLocked()
+	b := l.beginBatchLocked(bytes)
 	b.encodeGroup(group, errs, false)
 	l.encodeDirtyLocked(b, lateBytes, lateRecords)
 	b.encodeGroup(group, errs, true)
@@ -155,7 +155,7 @@ func (b *batch) encodeGroup(group []*request, errs []error, late bool) {
 }
 
 // batch is one atomic batch while it is encoded, at offset off of the active segment. buf is the
-// leader's scratch buffer.
+// writer's memory.
 type batch struct {
 	l       *Log
 	seg     *segment
@@ -189,8 +189,11 @@ func (b *batch) nextPosition() position {
 	return b.seg.position(uint32(b.off) + uint32(len(b.buf)))
 }
 
-func (l *Log) beginBatchLocked() *batch {
-	b := &batch{l: l, seg: l.active, off: l.active.off, cacheID: l.cache.nextID(), buf: l.scratch[:0]}
+// beginBatchLocked begins a batch whose records have about so many bytes.
+func (l *Log) beginBatchLocked(bytes int) *batch {
+	off := l.active.off
+	b := &batch{l: l, seg: l.active, off: off, cacheID: l.cache.nextID(off)}
+	b.buf = l.writer.begin(l.active, off, batchHeaderSize+bytes)
 	b.buf = append(b.buf, make([]byte, batchHeaderSize)...)
 	if l.active.off == pageBytes {
 		l.encodeLiveSetLocked(b)
@@ -219,11 +222,10 @@ func (l *Log) finishBatchLocked(b *batch) (file, error) {
 	batchHeader{payload: uint32(len(b.buf) - batchHeaderSize), seq: b.seg.h.seq, number: l.batchNumber,
 		records: b.records, offset: uint32(b.off)}.put(b.buf, b.seg.seed)
 	if b.entries {
-		l.cache.add(b.off, b.buf)
+		l.cache.add(b.buf)
 	}
 	l.flight = flight{seg: b.seg, off: uint32(b.off), buf: b.buf}
 	b.seg.off = alignUp(b.off+int64(len(b.buf)), batchAlign)
-	l.scratch = b.buf[:0]
 	if end := b.off + int64(len(b.buf)); end > int64(b.seg.h.size)-pageBytes {
 		return nil, fmt.Errorf("BUG: batch ends at %d of segment %s, which is %d bytes long", end, b.seg.path, b.seg.h.size)
 	}
@@ -246,35 +248,17 @@ func (f *flight) get(s *span) []byte {
 	return append([]byte(nil), f.buf[s.off-f.off:][:s.size]...)
 }
 
-// writeBatch writes the batch and makes it durable. The write goes on to the end of its last page, in
-// zeros: a page's first write is then always whole, so the kernel never reads it first, and what
-// an earlier use left there is gone.
+// writeBatch writes the batch and makes it durable.
 func (l *Log) writeBatch(f file, b *batch, waiters int) error {
-	n := len(b.buf)
-	padded := int(alignUp(b.off+int64(n), pageBytes) - b.off)
-	for len(b.buf) < padded {
-		b.buf = append(b.buf, zeroPage[:min(padded-len(b.buf), pageBytes)]...)
-	}
-	l.scratch = b.buf[:0]
-	start := time.Now()
-	if _, err := f.WriteAt(b.buf[:padded], b.off); err != nil {
-		return fmt.Errorf("wal: write %s at %d: %w", b.seg.path, b.off, err)
-	}
-	written := time.Now()
-	if err := syncPromptly(f); err != nil {
-		return fmt.Errorf("wal: sync %s: %w", b.seg.path, err)
+	copied, synced, err := l.writer.write(f, b.buf)
+	if err != nil {
+		return err
 	}
 	l.durable.Store(l.batchNumber)
-	took := time.Since(written)
-	l.metrics.batchWritten(n, waiters, written.Sub(start), took)
-	l.syncs.add(written.Add(took), took)
-	if cap(l.scratch) > 2*maxGroupBytes {
-		l.scratch = nil // a rare large save does not keep its memory
-	}
+	l.metrics.batchWritten(len(b.buf), waiters, copied, synced)
+	l.syncs.add(time.Now(), synced)
 	return nil
 }
-
-var zeroPage [pageBytes]byte
 
 // encodeUpdate appends what ud changes: a snapshot record, entries, and the replica's meta record if
 // the entries do not say all of it. Log.mu is held.

@@ -12,6 +12,7 @@ import (
 	"sort"
 	"strings"
 	"sync"
+	"unsafe"
 )
 
 // crashFS is a file system in memory that knows what would survive a power loss: the sectors that were
@@ -157,6 +158,21 @@ func (fs *crashFS) Open(name string) (file, error) {
 		return nil, fmt.Errorf("open %s: %w", name, os.ErrNotExist)
 	}
 	return &crashFile{fs, n, name}, nil
+}
+
+// OpenDirect returns a file that refuses what O_DIRECT refuses.
+func (fs *crashFS) OpenDirect(name string) (file, error) {
+	f, err := fs.Open(name)
+	return directFile{f}, err
+}
+
+type directFile struct{ file }
+
+func (f directFile) WriteAt(p []byte, off int64) (int, error) {
+	if (int64(uintptr(unsafe.Pointer(&p[0])))|int64(len(p))|off)%pageBytes != 0 {
+		panic("a direct write is not aligned")
+	}
+	return f.file.WriteAt(p, off)
 }
 
 func (fs *crashFS) Rename(oldName, newName string) error {

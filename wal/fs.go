@@ -21,6 +21,9 @@ type fileSystem interface {
 	Create(name string) (file, error)
 	// Open opens an existing file for reading and writing.
 	Open(name string) (file, error)
+	// OpenDirect opens an existing file for writes past the page cache. Their memory, offset and length are whole
+	// pages.
+	OpenDirect(name string) (file, error)
 	// Rename replaces newName if it exists. It is durable after SyncDir.
 	Rename(oldName, newName string) error
 	Remove(name string) error

@@ -7,6 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+func (osFS) OpenDirect(string) (file, error) { return nil, errors.ErrUnsupported }
+
 // Sync is F_FULLFSYNC, which os.File issues on macOS. A plain fsync leaves the data in the drive's cache.
 func (f osFile) Sync() error { return f.File.Sync() }
 

@@ -7,6 +7,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+func (osFS) OpenDirect(name string) (file, error) {
+	f, err := os.OpenFile(name, os.O_WRONLY|unix.O_DIRECT, 0)
+	if err != nil {
+		return nil, err
+	}
+	return osFile{f}, nil
+}
+
 func (f osFile) Sync() error {
 	for {
 		err := unix.Fdatasync(int(f.Fd()))

@@ -22,7 +22,7 @@ func TestAllocate(t *testing.T) {
 	} else {
 		require.NoError(t, err)
 	}
-	require.NoError(t, syncPromptly(f))
+	require.NoError(t, waitPromptly(f, f.Sync))
 
 	size, err := f.Size()
 	require.NoError(t, err)

@@ -43,7 +43,7 @@ type Log struct {
 	// The leader's own: used by one goroutine at a time, see writeGroup.
 	activeFile  file
 	batchNumber uint64
-	scratch     []byte
+	writer      batchWriter
 	rotatedAt   time.Time
 	nextBytes   int64   // size that the next segment is to have
 	rate        float64 // bytes a second at which the last segment was filled
@@ -88,7 +88,7 @@ func openFS(o Options, fs fileSystem) (*Log, error) {
 	l := &Log{
 		o: o, fs: fs, logger: o.Logger, metrics: m, syncs: syncTimes{origin: time.Now()},
 		replicas: make(map[replicaKey]*replica),
-		cache:    batchCache{limit: o.CacheBytes, low: 1},
+		cache:    batchCache{limit: o.CacheBytes},
 		prepare:  make(chan prepareOrder, 1),
 		prepared: make(chan preparedSegment, 1),
 		hurry:    make(chan struct{}, 1),
@@ -182,6 +182,7 @@ func (l *Log) flushDirty() error {
 
 func (l *Log) closeFiles() error {
 	var errs []error
+	l.writer.close()
 	if l.activeFile != nil {
 		l.active.release()
 		l.activeFile = nil
@@ -383,8 +384,7 @@ var errMoved = errors.New("moved")
 
 // IterateEntries implements raftio.ILogDB: it appends the entries from low up to high to ents until
 // their SizeUpperLimits, and size, exceed maxSize; the entry that exceeds it is included. It returns
-// fewer if the log ends before high, and none if low is compacted. The entries must not be modified;
-// their commands may share memory with the log's cache.
+// fewer if the log ends before high, and none if low is compacted.
 func (l *Log) IterateEntries(ents []raftpb.Entry, size uint64, shardID, replicaID,
 	low, high, maxSize uint64) ([]raftpb.Entry, uint64, error) {
 	k := replicaKey{shardID, replicaID}

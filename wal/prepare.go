@@ -254,7 +254,7 @@ func (l *Log) rotate(need int64) error {
 // writeLiveSet writes the first record of an empty segment that is to be sealed at once.
 func (l *Log) writeLiveSet() error {
 	l.mu.Lock()
-	b := l.beginBatchLocked()
+	b := l.beginBatchLocked(0)
 	f, err := l.finishBatchLocked(b)
 	l.mu.Unlock()
 	if err != nil {

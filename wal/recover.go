@@ -874,7 +874,7 @@ func (l *Log) openActive(wipeTrailer bool) error {
 	if err != nil {
 		return err
 	}
-	l.activeFile = f
+	l.activeFile, l.writer = f, batchWriter{fs: l.fs, logger: l.logger}
 	if wipeTrailer {
 		if _, err := f.WriteAt(zeroPage[:], int64(l.active.h.size)-pageBytes); err != nil {
 			return fmt.Errorf("wal: write %s: %w", l.active.path, err)

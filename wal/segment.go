@@ -242,7 +242,7 @@ func (s *segment) seal(f file) error {
 	if err := s.writeSeal(f, t, footer); err != nil {
 		return err
 	}
-	if err := syncPromptly(f); err != nil {
+	if err := waitPromptly(f, f.Sync); err != nil {
 		return fmt.Errorf("wal: sync %s: %w", s.path, err)
 	}
 	return nil
@@ -265,9 +265,11 @@ func alignUp(n, to int64) int64 { return (n + to - 1) / to * to }
 // behind much of it.
 const zeroChunk = 1 << 20
 
+// zeros are never written, and so take no memory.
+var zeros [zeroChunk]byte
+
 // fillZeros writes size zeros and makes them durable. pause is called between chunks; its error ends it.
 func fillZeros(f file, size int64, pause func(bytes int64) error) error {
-	zeros := make([]byte, min(zeroChunk, size))
 	for off := int64(0); off < size; off += zeroChunk {
 		if off > 0 {
 			if err := pause(zeroChunk); err != nil {

@@ -13,12 +13,12 @@ const promptSlice = 100_000
 // cannotPrompt is set when the kernel does not know slices (before 6.12), or a sandbox forbids them.
 var cannotPrompt atomic.Bool
 
-// syncPromptly is f.Sync, promptly if it waits for a disk.
-func syncPromptly(f file) error {
+// waitPromptly runs wait, promptly if f lies on a disk.
+func waitPromptly(f file, wait func() error) error {
 	if _, disk := f.(osFile); !disk {
-		return f.Sync()
+		return wait()
 	}
-	return promptly(f.Sync)
+	return promptly(wait)
 }
 
 // promptly runs f, which waits for the disk, so that its thread is soon running again once the disk is done. Among busy

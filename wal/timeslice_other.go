@@ -2,5 +2,5 @@
 
 package wal
 
-// syncPromptly is f.Sync: only Linux lets a thread ask for a short time slice.
-func syncPromptly(f file) error { return f.Sync() }
+// waitPromptly runs wait: only Linux has short time slices.
+func waitPromptly(_ file, wait func() error) error { return wait() }

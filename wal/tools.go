@@ -73,7 +73,7 @@ type Report struct {
 func toolLog(dir string, fs fileSystem) *Log {
 	m, _ := newMetrics(nil) // without a registerer there is no error
 	return &Log{o: Options{Dir: dir, HostID: anyHost, Logger: zap.NewNop()}, fs: fs, logger: zap.NewNop(),
-		metrics: m, replicas: make(map[replicaKey]*replica), cache: batchCache{low: 1}}
+		metrics: m, replicas: make(map[replicaKey]*replica)}
 }
 
 // segmentFiles lists the sequences of the segments in dir.
