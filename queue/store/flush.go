@@ -3,7 +3,11 @@ package store
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 )
+
+// maxUnflushedTime bounds the time over which unflushed commits have come, and so what a restart applies again.
+const maxUnflushedTime = 3 * time.Minute
 
 // flusher runs at most one flush at a time. Whoever asks while one runs is served, with all others, by the next one:
 // that one began after they asked.
@@ -13,6 +17,8 @@ type flusher struct {
 	failed atomic.Bool
 	// unflushed counts the bytes committed since the last flush began, and filled what they take of a memtable.
 	unflushed, filled atomic.Int64
+	// firstAt is when the first commit since the last flush came; nil: none has.
+	firstAt atomic.Pointer[time.Time]
 
 	mu sync.Mutex
 	// durable: every commit numbered at or below it survives a power loss.
@@ -57,6 +63,9 @@ const entryBytes = 56
 func (f *flusher) wrote(bytes int, entries uint32) {
 	f.unflushed.Add(int64(bytes))
 	f.filled.Add(int64(bytes) + int64(entries)*entryBytes)
+	if f.firstAt.Load() == nil {
+		f.firstAt.Store(new(time.Now()))
+	}
 	if !f.due() {
 		return
 	}
@@ -67,10 +76,13 @@ func (f *flusher) wrote(bytes int, entries uint32) {
 	f.mu.Unlock()
 }
 
-// due says whether MaxUnflushedBytes are reached or the memtable is nearly full. Pebble would flush a full memtable by
-// itself, but the flush for MaxUnflushedBytes would then follow at once and begin a third memtable, which takes the
-// room of the block cache.
+// due says whether maxUnflushedTime or MaxUnflushedBytes are reached, or the memtable is nearly full. Pebble would
+// flush a full memtable by itself, but the flush for MaxUnflushedBytes would then follow at once and begin a third
+// memtable, which takes the room of the block cache.
 func (f *flusher) due() bool {
+	if first := f.firstAt.Load(); first != nil && time.Since(*first) >= maxUnflushedTime {
+		return true
+	}
 	o := &f.store.opts
 	return f.unflushed.Load() >= o.MaxUnflushedBytes || f.filled.Load() >= int64(o.MemTableBytes/8*7)
 }
@@ -110,6 +122,7 @@ func (f *flusher) run() {
 func (f *flusher) flushOnce() uint64 {
 	f.unflushed.Store(0)
 	f.filled.Store(0)
+	f.firstAt.Store(nil)
 	cut := f.store.commits.Load()
 	if err := f.store.db.Flush(); err != nil {
 		f.store.fatal(err)
