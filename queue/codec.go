@@ -1,6 +1,8 @@
 package queue
 
 import (
+	"slices"
+
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -85,8 +87,11 @@ func appendHead(dst []byte, tag byte, s Stamp) []byte {
 // what b's length can hold. It refuses, with ErrFormat, an unknown version or tag, a number out of its field's range,
 // more entries than a command may have, and trailing bytes. It does not replace Validate, which apply calls and whose
 // refusals are results.
-func DecodeCommand(b []byte) (Command, error) {
-	d := decoder{b: b}
+func DecodeCommand(b []byte) (Command, error) { return decodeCommand(b, nil) }
+
+// decodeCommand uses slab for the first messages.
+func decodeCommand(b []byte, slab []Message) (Command, error) {
+	d := decoder{b: b, slab: slab}
 	if v := d.byte(); d.err == nil && v != commandVersion {
 		return nil, formatErrorf("command version %d: this binary reads version %d", v, commandVersion)
 	}
@@ -650,7 +655,11 @@ func DecodeQueueOptions(b []byte) (QueueOptions, error) {
 
 // EncodeResult appends the encoding of a result to dst.
 func EncodeResult(dst []byte, r *Result) []byte {
-	dst = append(dst, resultVersion)
+	size := 32 + len(r.Acks) // an estimate
+	for i := range r.Publishes {
+		size += 8 + 7*len(r.Publishes[i].Messages)
+	}
+	dst = append(slices.Grow(dst, size), resultVersion)
 	dst = appendCode(dst, r.Code)
 	dst = appendUint(dst, r.Index)
 	dst = appendUint(dst, r.Clock)

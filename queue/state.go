@@ -226,14 +226,16 @@ func (s *QueueStateMachine) Apply(index Index, cmd []byte) (result Result, err e
 			s.broken = err
 		}
 	}()
-	c, err := DecodeCommand(cmd)
+	w := workspaces.Get().(*workspace)
+	defer w.free()
+	c, err := w.decode(cmd)
 	if err == nil {
 		err = unknownLevel(c)
 	}
 	if err != nil {
 		return Result{}, poison(index, cmd, err, nil)
 	}
-	return s.apply(index, c), nil
+	return s.apply(w, index, c), nil
 }
 
 func applyFailure(r any, index Index, cmd []byte) error {
@@ -257,8 +259,8 @@ func (s *QueueStateMachine) LastApplied() Applied { return s.last }
 // Shard returns the store handle.
 func (s *QueueStateMachine) Shard() *store.Shard { return s.shard }
 
-func (s *QueueStateMachine) apply(index Index, c Command) Result {
-	t := s.newTx(index, c)
+func (s *QueueStateMachine) apply(w *workspace, index Index, c Command) Result {
+	t := s.newTx(w, index, c)
 	defer t.close()
 	result := Result{Code: code.OK}
 	if t.imp == nil {
@@ -334,9 +336,10 @@ type tx struct {
 }
 
 // newTx starts a command: it moves the clock.
-func (s *QueueStateMachine) newTx(index Index, c Command) *tx {
-	t := &tx{s: s, index: index, stamp: c.CommandStamp(), meta: s.meta, tail: s.tail, imp: s.imp}
-	t.val = s.scratch[:0]
+func (s *QueueStateMachine) newTx(w *workspace, index Index, c Command) *tx {
+	t := &w.tx
+	t.s, t.index, t.stamp, t.meta, t.tail, t.imp = s, index, c.CommandStamp(), s.meta, s.tail, s.imp
+	t.val, t.counts = s.scratch[:0], w.counts[:0]
 	if e, ok := c.(*Enqueue); ok && !s.needsRoom(e) {
 		t.b = s.shard.NewBatch()
 		t.r = s.shard

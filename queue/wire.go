@@ -79,6 +79,12 @@ func (d *decoder) bool(field string) bool {
 
 // uint reads a number of at most max; a form longer than needed is refused, so that every value has one encoding.
 func (d *decoder) uint(field string, max uint64) uint64 {
+	if d.off < len(d.b) {
+		if v := uint64(d.b[d.off]); v < 0x80 && v <= max { // most numbers
+			d.off++
+			return v
+		}
+	}
 	v, n := binary.Uvarint(d.b[d.off:])
 	switch {
 	case n == 0:

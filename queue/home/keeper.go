@@ -7,9 +7,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
-	"go.uber.org/zap"
 )
 
 // Keeper serves all groups of one shard whose home is this process's replica. All methods are safe for concurrent
@@ -89,9 +90,16 @@ func (k *Keeper) Applied(a queue.Applied) {
 	if len(a.Groups) > 0 {
 		k.version.Add(1)
 	}
-	if a.Appended || a.Delayed || a.Redrive || a.Expired || len(a.Groups) > 0 {
+	if a.Appended && !k.idle() || a.Delayed || a.Redrive || a.Expired || len(a.Groups) > 0 {
 		k.nudge()
 	}
+}
+
+// idle says whether new messages concern nobody here, as on most replicas that are no home.
+func (k *Keeper) idle() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return len(k.groups) == 0 && k.lease.BaseKnown() && k.adoptedAt.Load() == k.version.Load()
 }
 
 // Installed says that a snapshot was installed, or that the shard's state was replaced in another way: no epoch
