@@ -29,7 +29,7 @@ const (
 // bootTime reads the clock that counts from boot, also while the machine is suspended.
 func bootTime() time.Duration {
 	var t unix.Timespec
-	if err := unix.ClockGettime(bootClockID, &t); err != nil {
+	if err := readClock(bootClockID, &t); err != nil {
 		panic("BUG: read the boot clock: " + err.Error())
 	}
 	return time.Duration(t.Nano())

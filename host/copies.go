@@ -350,6 +350,26 @@ func needsReports(p catalog.Placement) bool {
 	return false
 }
 
+// needed is how many full followers must have an entry before its publish is answered; 0: all that can. Only a settled
+// shard of full voters has followers to spare.
+func (c *copies) needed(shard uint64) int {
+	p, _ := c.roster.Placement(shard)
+	voters := 0
+	for _, r := range p.Replicas {
+		switch {
+		case r.State == catalog.ReplicaRemoved:
+		case !isFullVoter(r):
+			return 0
+		default:
+			voters++
+		}
+	}
+	if shard == catalog.ShardID || len(c.standings.Of(shard)) > 0 {
+		return 0
+	}
+	return voters / 2
+}
+
 // awaitCopies implements RaftHost.AwaitCopies.
 func (c *copies) awaitCopies(ctx context.Context, shard uint64, index queue.Index) int {
 	p, ok := c.roster.Placement(shard)

@@ -25,6 +25,7 @@ type engineHooks struct {
 	transports   config.TransportFactory
 	segmentBytes int64
 	isFull       func(shard, replica uint64) bool
+	needed       func(shard uint64) int
 	onLastEntry  func(shard, replica, index, term uint64)
 	onSpace      func(wal.SpaceReport)
 	onDamage     func(error)
@@ -58,6 +59,7 @@ func (e *engine) open(hooks engineHooks) error {
 	e.sender = flow.NewSender(flow.Options{ // after the engine's settings are applied
 		Log:          e,
 		IsFull:       hooks.isFull,
+		Needed:       hooks.needed,
 		Heartbeat:    time.Duration(e.cfg.HeartbeatTicks) * e.cfg.RTT,
 		WindowPieces: int(engineReceiveQueue / 4),
 		FarBehind:    e.cfg.farBehind(),

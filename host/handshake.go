@@ -63,7 +63,7 @@ func (t *signingTransport) GetConnection(ctx context.Context, target string) (ra
 	if err != nil {
 		return nil, err
 	}
-	return &signingConn{c, t.fleet}, nil
+	return &signingConn{IConnection: c, fleet: t.fleet}, nil
 }
 
 // GetSnapshotConnection implements raftio.ITransport.
@@ -78,11 +78,17 @@ func (t *signingTransport) GetSnapshotConnection(ctx context.Context, target str
 type signingConn struct {
 	raftio.IConnection
 	fleet func() string
+
+	signedFor [2]string // source and fleet
+	signed    string
 }
 
 // SendMessageBatch implements raftio.IConnection.
 func (c *signingConn) SendMessageBatch(batch raftpb.MessageBatch) error {
-	batch.SourceAddress = signSource(batch.SourceAddress, c.fleet())
+	if key := [2]string{batch.SourceAddress, c.fleet()}; key != c.signedFor {
+		c.signedFor, c.signed = key, signSource(key[0], key[1])
+	}
+	batch.SourceAddress = c.signed
 	return c.IConnection.SendMessageBatch(batch)
 }
 

@@ -91,6 +91,7 @@ func Open(cfg Config) (_ *RaftHost, err error) {
 		transports:   h.transports,
 		segmentBytes: h.storage.disk.logBound().segmentBytes(),
 		isFull:       h.roster.IsFull,
+		needed:       h.copies.needed,
 		onLastEntry:  h.runner.lastEntry,
 		onSpace:      h.storage.disk.onSpace,
 		onDamage:     h.storage.suspectLog,

@@ -6,6 +6,7 @@ import (
 	"github.com/tierq/tierq/host/internal/hold"
 	"github.com/tierq/tierq/host/internal/roster"
 	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/queue"
 
 	"github.com/lni/dragonboat/v4"
 )
@@ -21,6 +22,7 @@ type logCut struct {
 	after  atomic.Uint64 // the applied index beyond which a cut is due; 0 until the replica's snapshot is known
 	heldAt atomic.Uint64 // the applied index at which a fetch last put a cut off
 
+	asking   atomic.Bool // a cut by entries is about to be asked for
 	trimming atomic.Bool // a cut by bytes is under way (logtrim.go)
 }
 
@@ -59,10 +61,29 @@ func (c *logCutter) cutLog(run *running) {
 	if putOff || !c.engine.gate.enter() {
 		return
 	}
-	defer c.engine.gate.leave()
-	// After an error the next apply asks again.
-	timeout := c.engine.engineTime(c.cfg.ProposeTimeout)
-	if _, err := c.engine.nodeHost.RequestSnapshot(run.shard, dragonboat.DefaultSnapshotOption, timeout); err == nil {
-		run.cut.after.Store(applied + c.cfg.SnapshotEntries)
+	if !run.cut.asking.CompareAndSwap(false, true) {
+		c.engine.gate.leave()
+		return
+	}
+	go func() { // The host's close waits at the gate.
+		defer c.engine.gate.leave()
+		defer run.cut.asking.Store(false)
+		if flushAhead(run); c.logHolds.Holds(run.shard) {
+			return
+		}
+		// After an error the next apply asks again.
+		applied, timeout := run.applied.Load(), c.engine.engineTime(c.cfg.ProposeTimeout)
+		_, err := c.engine.nodeHost.RequestSnapshot(run.shard, dragonboat.DefaultSnapshotOption, timeout)
+		if err == nil {
+			run.cut.after.Store(applied + c.cfg.SnapshotEntries)
+		}
+	}()
+}
+
+// flushAhead makes a replica's state durable before a snapshot. The engine's own sync stops the shard's apply, and then
+// has only a short flush to wait for.
+func flushAhead(run *running) {
+	if reader, ok := run.state.get(); ok {
+		reader.(*queue.QueueStateMachine).Shard().Sync()
 	}
 }

@@ -138,6 +138,7 @@ func (c *logCutter) cutTo(ctx context.Context, run *running, to uint64) error {
 	if run.shard == catalog.ShardID {
 		return c.engine.snapshotAndCut(ctx, run.shard, to)
 	}
+	flushAhead(run)
 	if to < run.applied.Load() {
 		if err := c.engine.snapshotAndCut(ctx, run.shard, to); !errors.Is(err, dragonboat.ErrRejected) {
 			return err

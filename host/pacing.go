@@ -23,6 +23,7 @@ func (t *transports) paceMessages(next raftio.MessageHandler) raftio.MessageHand
 		for i := range batch.Requests {
 			m := &batch.Requests[i]
 			if t.fitsLog(m) && t.outbound.hears(m) && t.engine.sender.Received(m) && t.takesEntries(m) {
+				t.noteCandidate(m)
 				kept = append(kept, *m)
 			}
 		}

@@ -3,7 +3,6 @@ package host
 import (
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 	"sync"
 
@@ -108,7 +107,7 @@ var (
 //
 // Invariants, checked by Check:
 //  1. every replica's host id is ≥ 1;
-//  2. every known host has a non-empty address, and one connection key per stream.
+//  2. every known host has a non-empty address.
 type Registry struct {
 	// OnConflict, if not nil, is told when something claims that a replica lives on another host than the one
 	// first learned: a copied data directory, or two hosts configured with one id. The first claim stands.
@@ -117,17 +116,8 @@ type Registry struct {
 	OnConflict func(shardID, replicaID, hostID, claimedHostID uint64)
 
 	mu       sync.RWMutex
-	streams  uint64
-	hosts    map[uint64]hostAddress
+	hosts    map[uint64]string
 	replicas map[raftio.NodeInfo]uint64
-}
-
-// hostAddress is a host's Raft address, and the names of the connections to it. The engine has one send
-// queue, and one TCP connection, per name, so a name contains the address: a changed address gets new ones,
-// and the old ones end by failing or by being idle.
-type hostAddress struct {
-	address string
-	keys    []string
 }
 
 var _ raftio.INodeRegistry = (*Registry)(nil)
@@ -135,8 +125,7 @@ var _ raftio.INodeRegistry = (*Registry)(nil)
 // NewRegistry returns a Registry that knows no host.
 func NewRegistry() *Registry {
 	return &Registry{
-		streams:  1,
-		hosts:    make(map[uint64]hostAddress),
+		hosts:    make(map[uint64]string),
 		replicas: make(map[raftio.NodeInfo]uint64),
 	}
 }
@@ -151,9 +140,7 @@ func (r *Registry) SetHost(hostID uint64, raftAddress string) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.hosts[hostID].address != raftAddress {
-		r.hosts[hostID] = newHostAddress(raftAddress, r.streams)
-	}
+	r.hosts[hostID] = raftAddress
 }
 
 // RemoveHost forgets a host's address. Its replicas stay known and get no messages.
@@ -167,8 +154,8 @@ func (r *Registry) RemoveHost(hostID uint64) {
 func (r *Registry) Address(hostID uint64) (raftAddress string, ok bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	h, ok := r.hosts[hostID]
-	return h.address, ok
+	address, ok := r.hosts[hostID]
+	return address, ok
 }
 
 // HostOf returns the host on which a replica lives, if the engine has told: it does for the replicas of
@@ -229,7 +216,8 @@ func (r *Registry) RemoveShard(shardID uint64) {
 }
 
 // Resolve is called by the engine for every message: where to connect for a replica, and the name of the
-// connection.
+// connection. All shards share one connection to a host, and so its writes and the other host's fsyncs. The name is the
+// address: a changed address gets a new connection, and the old one ends by failing or by being idle.
 func (r *Registry) Resolve(shardID, replicaID uint64) (address, connection string, err error) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -237,11 +225,10 @@ func (r *Registry) Resolve(shardID, replicaID uint64) (address, connection strin
 	if !ok {
 		return "", "", ErrUnknownReplica
 	}
-	h, ok := r.hosts[hostID]
-	if !ok {
+	if address, ok = r.hosts[hostID]; !ok {
 		return "", "", ErrUnknownHost
 	}
-	return h.address, h.keys[shardID%uint64(len(h.keys))], nil
+	return address, address, nil
 }
 
 // Close is called by the engine while its NodeHost closes. It forgets the replicas and keeps the hosts.
@@ -261,9 +248,9 @@ func (r *Registry) Check() error {
 			return fmt.Errorf("invariant 1: shard %d replica %d is on host 0", replica.ShardID, replica.ReplicaID)
 		}
 	}
-	for hostID, h := range r.hosts {
-		if h.address == "" || uint64(len(h.keys)) != r.streams {
-			return fmt.Errorf("invariant 2: host %d has address %q and %d connection keys, not %d", hostID, h.address, len(h.keys), r.streams)
+	for hostID, address := range r.hosts {
+		if address == "" {
+			return fmt.Errorf("invariant 2: host %d has no address", hostID)
 		}
 	}
 	return nil
@@ -276,28 +263,9 @@ type registryFactory struct{ registry *Registry }
 
 // Create is called by NewNodeHost. It fails if NodeHostID was not set to the target of a host: messages would
 // go out with a source that no other host can resolve.
-func (f registryFactory) Create(nodeHostID string, streams uint64, _ config.TargetValidator) (raftio.INodeRegistry, error) {
+func (f registryFactory) Create(nodeHostID string, _ uint64, _ config.TargetValidator) (raftio.INodeRegistry, error) {
 	if _, err := ParseTarget(nodeHostID); err != nil {
 		return nil, fmt.Errorf("NodeHostConfig.NodeHostID must be host.Target(id): %w", err)
 	}
-	f.registry.setStreams(max(streams, 1))
 	return f.registry, nil
-}
-
-// setStreams sets how many connections the engine wants to each host.
-func (r *Registry) setStreams(streams uint64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.streams = streams
-	for hostID, h := range r.hosts {
-		r.hosts[hostID] = newHostAddress(h.address, streams)
-	}
-}
-
-func newHostAddress(address string, streams uint64) hostAddress {
-	keys := make([]string, streams)
-	for i := range keys {
-		keys[i] = address + "-" + strconv.Itoa(i)
-	}
-	return hostAddress{address: address, keys: keys}
 }

@@ -23,6 +23,7 @@ type running struct {
 
 	restraint restraint
 	activity  activity
+	ballot    ballot
 
 	hasWitness atomic.Bool   // the shard has one: copies are reported (G1)
 	savedTerm  atomic.Uint64 // the last term on disk

@@ -26,6 +26,9 @@ var engineReadIndexQueue uint64
 //go:linkname engineReceiveQueue github.com/lni/dragonboat/v4.receiveQueueLen
 var engineReceiveQueue uint64
 
+//go:linkname engineSendQueue github.com/lni/dragonboat/v4/internal/transport.sendQueueLen
+var engineSendQueue uint64
+
 //go:linkname engineProposalShards github.com/lni/dragonboat/v4.pendingProposalShards
 var engineProposalShards uint64
 
@@ -34,6 +37,9 @@ var engineEntrySlice uint64
 
 //go:linkname engineMinEntrySlice github.com/lni/dragonboat/v4/internal/raft.minEntrySliceSize
 var engineMinEntrySlice uint64
+
+//go:linkname engineSyncInterval github.com/lni/dragonboat/v4.syncTaskInterval
+var engineSyncInterval uint64
 
 //go:linkname engineMaxEntrySize github.com/lni/dragonboat/v4/internal/raft.maxEntrySize
 var engineMaxEntrySize uint64
@@ -69,16 +75,21 @@ func softVariables() []softVariable {
 		// fsync makes a busy replica drop heartbeats and lose its leader; with many shards four times as long passes
 		// before it does.
 		{SoftSetting{"ReceiveQueueLength", 1024, 256}, &engineReceiveQueue, 64},
+		// One queue to each host, where the engine would have four. It takes the heartbeats of all shards at once.
+		{SoftSetting{"SendQueueLength", 2048, 8192}, &engineSendQueue, 0},
 		// Each shard of the pending proposals owns a map and a 5 KB random source.
 		{SoftSetting{"PendingProposalShards", 16, 2}, &engineProposalShards, 1},
-		{SoftSetting{"InMemEntrySliceSize", 512, 64}, &engineEntrySlice, 32},
+		// The engine allocates this many entries anew whenever a replica has applied all that it has.
+		{SoftSetting{"InMemEntrySliceSize", 512, 4}, &engineEntrySlice, 0},
 		// Must stay below InMemEntrySliceSize, or the engine panics.
-		{SoftSetting{"MinEntrySliceFreeSize", 96, 16}, &engineMinEntrySlice, 0},
+		{SoftSetting{"MinEntrySliceFreeSize", 96, 1}, &engineMinEntrySlice, 0},
 		// The most that the step worker of all shards reads at once for one lagging follower. A larger single
 		// entry still goes, alone.
 		{SoftSetting{"MaxEntrySize", 64 << 20, 4 << 20}, &engineMaxEntrySize, 0},
 		// The same for entries on their way to the state machine.
 		{SoftSetting{"MaxApplyEntrySize", 64 << 20, 4 << 20}, &engineMaxApplySize, 0},
+		// In ms. Each periodic sync stops a shard's apply for a whole flush. The store flushes by age instead.
+		{SoftSetting{"SyncTaskInterval", 180_000, 30 * 24 * 3_600_000}, &engineSyncInterval, 0},
 	}
 }
 

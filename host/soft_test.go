@@ -13,7 +13,7 @@ func TestApplySoftSettingsReachesTheEngine(t *testing.T) {
 	for range 3 {
 		settings, err := ApplySoftSettings(false)
 		require.NoError(t, err)
-		require.Len(t, settings, 8)
+		require.Len(t, settings, 10)
 		for _, s := range settings {
 			require.NotEqual(t, s.Default, s.Value, s.Name)
 		}

@@ -150,6 +150,7 @@ func (c *holdingConn) SendMessageBatch(batch raftpb.MessageBatch) error {
 		return nil
 	}
 	c.t.sleep.sent(batch)
+	c.t.outrunCandidates(batch.Requests)
 	if rest, some := c.hold(batch); some {
 		if len(rest) == 0 {
 			return nil
@@ -203,10 +204,13 @@ func (c *holdingConn) keep(m *raftpb.Message, batch raftpb.MessageBatch) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	queued, waits := c.held[m.ShardID]
-	if !waits && c.t.copies.mayTell(m.ShardID, m.Term, lastOf(m)) {
+	free := !waits && c.t.copies.mayTell(m.ShardID, m.Term, lastOf(m))
+	// A host that stops ends its reports, so that the full replicas seem out of sync, and sends those no more entries.
+	stops := c.t.tasks.Stopped()
+	if free && !stops {
 		return false
 	}
-	if len(queued) >= maxHeld {
+	if stops || len(queued) >= maxHeld {
 		return true // dropped
 	}
 	kept := *m

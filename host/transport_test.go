@@ -111,6 +111,18 @@ func TestWitnessWaitsForTheOtherFullReplica(t *testing.T) {
 	require.Equal(t, 1, h.copies.inSync(shard))
 }
 
+// A witness that got a stopping leader's last entry alone would refuse its vote to the other full replica.
+func TestStoppingHostTellsNoWitness(t *testing.T) {
+	h := witnessed(t)
+	conn := &recorder{}
+	c := newHoldingConn(h.transports, conn)
+	defer c.Close()
+	h.tasks.Stop()
+	batch := raftpb.MessageBatch{Requests: []raftpb.Message{replicate(catalog.FirstQueueShard, 3, 10, 1)}}
+	require.NoError(t, c.SendMessageBatch(batch))
+	require.Empty(t, conn.lasts())
+}
+
 // TestInSyncInANewTerm: what a witness was told in an older term does not count under a leader of a newer one, whose first
 // entry outranks it.
 func TestInSyncInANewTerm(t *testing.T) {

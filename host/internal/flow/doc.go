@@ -6,6 +6,8 @@
 //
 //   - A Sender takes the engine's Replicate messages as offers. The Sender sends each entry once, in small pieces,
 //     with a bounded window per follower, on a connection that carries no heartbeats or votes.
+//   - A Sender saves messages: notices of commits linger (notice.go), a follower that no commit needs gets its entries
+//     gathered (spare.go), and a follower that takes entries gets no heartbeats.
 //   - A Backlog counts what a follower has received and not applied, so that its host can stop taking entries.
 //
 // Only ordinary Raft messages travel, so the other host needs no flow control of its own.

@@ -8,14 +8,13 @@ import (
 
 // The engine tells each commit in a message without entries, a notice, which the follower answers. That doubles the
 // messages of a small command. The next entries carry the commit too, so a notice lingers if entries are expected.
-// A lone shard's notices do not linger: its followers then apply while the client prepares the next publish.
 
 const (
 	// noticeLinger bounds the wait of a notice.
 	noticeLinger = 10 * time.Millisecond
-	// waitingFor is how long a follower gets its notices at once after it has proposed or read. Its callers wait for
-	// its apply.
-	waitingFor = 2 * time.Second
+	// waitingFor is how long a follower gets its entries and notices at once after it has proposed or read. Its
+	// callers wait for its apply.
+	waitingFor = 500 * time.Millisecond
 )
 
 // notices decides whether one follower's notice lingers.
@@ -23,28 +22,20 @@ type notices struct {
 	offeredAt time.Time // of the last notice; zero once entries have followed it
 	expected  bool      // entries followed the last notice within noticeLinger
 	askedAt   time.Time // when the follower last proposed or read
+	members   uint64    // the index of the last change of members
 	held      bool      // a notice is owed
 	listed    bool      // in lane.lingering
-}
-
-// traffic knows whether several shards send entries.
-type traffic struct {
-	shard    uint64    // of the last entries
-	switchAt time.Time // when entries last followed those of another shard
-}
-
-// several takes an offer, and reports whether several shards have sent entries within noticeLinger.
-func (t *traffic) several(m *raftpb.Message, now time.Time) bool {
-	if len(m.Entries) > 0 && m.ShardID != t.shard {
-		t.shard, t.switchAt = m.ShardID, now
-	}
-	return now.Sub(t.switchAt) < noticeLinger
 }
 
 // lingers takes an offer, before progress does, and reports whether the offer is a notice that should wait.
 func (f *follower) lingers(m *raftpb.Message, now time.Time) bool {
 	n := &f.notices
 	if len(m.Entries) > 0 {
+		for i := range m.Entries {
+			if m.Entries[i].IsConfigChange() {
+				n.members = m.Entries[i].Index
+			}
+		}
 		if !n.offeredAt.IsZero() {
 			n.expected, n.offeredAt = now.Sub(n.offeredAt) < noticeLinger, time.Time{}
 		}
@@ -54,9 +45,15 @@ func (f *follower) lingers(m *raftpb.Message, now time.Time) bool {
 		return false
 	}
 	n.offeredAt = now
+	if f.commit < n.members { // A follower counts a new voter only from its commit on, and may need its vote.
+		return false
+	}
 	return n.expected && !f.due && f.phase == streaming && f.sent.index >= max(f.last(), m.LogIndex) &&
-		now.Sub(n.askedAt) >= waitingFor
+		!f.waitsForApply(now)
 }
+
+// waitsForApply says whether the follower has lately proposed or read, as the home of a group does.
+func (f *follower) waitsForApply(now time.Time) bool { return now.Sub(f.notices.askedAt) < waitingFor }
 
 // holdLocked owes f a notice, which the lane's timer sends unless another message does.
 func (l *lane) holdLocked(f *follower) {
@@ -84,7 +81,7 @@ func (l *lane) release() {
 func (s *Sender) releaseLocked(f *follower) {
 	if f.notices.held {
 		f.notices.held, f.due = false, true
-		s.scheduleLocked(f)
+		s.scheduleLocked(f, time.Now())
 	}
 }
 
@@ -95,5 +92,8 @@ func (s *Sender) asked(m *raftpb.Message) {
 	if f := s.findLocked(m.ShardID, m.From); f != nil {
 		f.notices.askedAt = time.Now()
 		s.releaseLocked(f)
+		if f.gathering.listed {
+			s.scheduleLocked(f, f.notices.askedAt)
+		}
 	}
 }

@@ -25,42 +25,52 @@ func (w *world) exchange(offers ...raftpb.Message) []raftpb.Message {
 }
 
 // commitOne replicates one entry, and returns the messages that its commit causes at once.
-func (w *world) commitOne(otherShardsBusy bool) []raftpb.Message {
+func (w *world) commitOne() []raftpb.Message {
 	w.append(testTerm, 1)
 	got := w.exchange(w.replicate())
 	require.Len(w, got, 1)
 	require.Equal(w, w.commit, got[0].Commit, "entries carry the commit")
-	if otherShardsBusy {
-		w.s.traffic.several(&raftpb.Message{ShardID: testShard + 1, Entries: w.log[:1]}, time.Now())
-	}
 	w.commit = w.last()
 	return w.exchange(w.replicate())
 }
 
-func TestNoticesLingerOnlyAmongBusyShards(t *testing.T) {
+func TestNoticesLingerWhileEntriesFollow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 0, 0)
 		w.exchange(w.replicate())
-		require.Len(t, w.commitOne(true), 1, "no entries are expected yet")
-		require.Empty(t, w.commitOne(true))
-		require.Empty(t, w.commitOne(true))
+		require.Len(t, w.commitOne(), 1, "no entries are expected yet")
+		require.Empty(t, w.commitOne())
+		require.Empty(t, w.commitOne())
 
 		<-time.After(noticeLinger)
 		synctest.Wait()
 		late := w.exchange()
 		require.Len(t, late, 1, "the last notice comes by the timer")
 		require.Equal(t, w.commit, late[0].Commit)
-		require.Len(t, w.commitOne(true), 1, "the last notice waited in vain")
+		require.Len(t, w.commitOne(), 1, "the last notice waited in vain")
 
-		require.Empty(t, w.commitOne(true))
+		require.Empty(t, w.commitOne())
 		read := answer(raftpb.ReadIndex)
 		require.True(t, w.s.Received(&read))
 		require.Len(t, w.exchange(), 1, "a follower that reads waits for the commit")
-		require.Len(t, w.commitOne(false), 1)
+		require.Len(t, w.commitOne(), 1)
 
 		<-time.After(waitingFor)
-		for range 3 {
-			require.Len(t, w.commitOne(false), 1, "a lone shard")
-		}
+		require.Len(t, w.commitOne(), 1)
+		require.Empty(t, w.commitOne(), "the follower has stopped reading")
+	})
+}
+
+func TestNoticeOfNewMembersDoesNotLinger(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 0, 0)
+		w.exchange(w.replicate())
+		w.commitOne()
+		require.Empty(t, w.commitOne())
+		w.append(testTerm, 1)
+		w.log[w.last()].Type = raftpb.ConfigChangeEntry
+		w.exchange(w.replicate())
+		w.commit = w.last()
+		require.Len(t, w.exchange(w.replicate()), 1)
 	})
 }

@@ -36,10 +36,18 @@ type piece struct {
 	bytes int
 }
 
+// flight is a piece on its way to a follower.
+type flight struct {
+	piece
+	at     time.Time
+	offset int // lane.written, with this piece
+}
+
 // progress is what a leader knows of one follower in one term. It has no clock and does no I/O.
 //
 // Invariants: (1) acked.index <= sent.index; (2) inFlight covers the entries between them, in order; (3) tail
-// follows base without a gap, and holds no committed entry, so the engine keeps the same bodies in memory.
+// follows base without a gap; (4) tail holds committed entries only if they are unsent and below gatherBytes, so the
+// engine keeps nearly the same bodies in memory.
 type progress struct {
 	leader, term uint64
 	phase        phase
@@ -50,7 +58,7 @@ type progress struct {
 	tail    []raftpb.Entry
 
 	acked, sent   position
-	inFlight      []piece
+	inFlight      []flight
 	inFlightBytes int
 
 	due    bool // a message is to be sent even if it can carry no entries
@@ -68,7 +76,7 @@ func (p *progress) offer(m *raftpb.Message, now time.Time, probeEvery time.Durat
 	p.due = p.due || p.phase == searching || upToDate || now.Sub(p.sentAt) >= probeEvery
 }
 
-// extendTail keeps the uncommitted entries of m. Entries of tail are never overwritten: messages share them.
+// extendTail keeps the entries of m that are still needed. Entries of tail are never overwritten: messages share them.
 func (p *progress) extendTail(m *raftpb.Message) {
 	if m.LogIndex < p.base.index || m.LogIndex > p.tailEnd() || len(p.tail) == 0 {
 		p.base, p.tail = p.offered, nil
@@ -76,11 +84,29 @@ func (p *progress) extendTail(m *raftpb.Message) {
 	if known := p.tailEnd() - m.LogIndex; known < uint64(len(m.Entries)) {
 		p.tail = append(p.tail, m.Entries[known:]...)
 	}
-	if upTo := min(p.commit, p.tailEnd()); upTo > p.base.index {
+	p.trimTail()
+}
+
+func (p *progress) trimTail() {
+	upTo := min(p.commit, p.tailEnd())
+	if p.level() && p.unsentBytes() < gatherBytes {
+		upTo = min(upTo, p.sent.index)
+	}
+	if upTo > p.base.index {
 		n := upTo - p.base.index
 		p.base = position{upTo, p.tail[n-1].Term}
 		p.tail = append([]raftpb.Entry(nil), p.tail[n:]...) // a copy lets go of the committed bodies
 	}
+}
+
+// level says whether the follower takes entries, and needs none from the log.
+func (p *progress) level() bool {
+	return p.phase == streaming && !p.paused && p.sent.index >= p.base.index && p.commit <= p.tailEnd()
+}
+
+// unsentBytes is the size of the entries that a level follower has not been sent.
+func (p *progress) unsentBytes() int {
+	return sizeOf(p.tail[min(p.sent.index, p.tailEnd())-p.base.index:])
 }
 
 func (p *progress) tailEnd() uint64 { return p.base.index + uint64(len(p.tail)) }
@@ -89,15 +115,16 @@ func (p *progress) tailEnd() uint64 { return p.base.index + uint64(len(p.tail)) 
 func (p *progress) last() uint64 { return max(p.commit, p.tailEnd()) }
 
 // accepted takes the follower's word that its log matches up to index, and reports whether that is news.
-func (p *progress) accepted(index uint64) bool {
+// arrived is the last piece that the word covers, if any.
+func (p *progress) accepted(index uint64) (advanced bool, arrived flight) {
 	if index < p.acked.index {
-		return false
+		return false, flight{}
 	}
-	advanced := index > p.acked.index
+	advanced = index > p.acked.index
 	for len(p.inFlight) > 0 && p.inFlight[0].last.index <= index {
-		p.acked = p.inFlight[0].last
-		p.inFlightBytes -= p.inFlight[0].bytes
-		p.inFlight = p.inFlight[1:]
+		arrived = pop(&p.inFlight)
+		p.acked = arrived.last
+		p.inFlightBytes -= arrived.bytes
 	}
 	if p.acked.index < index {
 		p.acked = position{index: index}
@@ -106,7 +133,7 @@ func (p *progress) accepted(index uint64) bool {
 		p.sent = p.acked
 	}
 	p.phase = streaming
-	return advanced
+	return advanced, arrived
 }
 
 // rejected takes the rejection of a message that began after index, and reports whether the engine must see it.
@@ -171,8 +198,8 @@ func (p *progress) next(windowPieces int) (draft, bool) {
 	return d, true
 }
 
-// sending notes that a completed draft is sent.
-func (p *progress) sending(d draft, now time.Time) {
+// sending notes that a completed draft is sent, and will end at an offset of its lane.
+func (p *progress) sending(d draft, now time.Time, offset int) {
 	p.due, p.sentAt = false, now
 	if p.phase == searching {
 		return
@@ -181,8 +208,9 @@ func (p *progress) sending(d draft, now time.Time) {
 	if n := len(d.entries); n > 0 {
 		bytes := sizeOf(d.entries)
 		p.sent = position{d.entries[n-1].Index, d.entries[n-1].Term}
-		p.inFlight = append(p.inFlight, piece{p.sent, bytes})
+		p.inFlight = append(p.inFlight, flight{piece{p.sent, bytes}, now, offset})
 		p.inFlightBytes += bytes
+		p.trimTail()
 	}
 }
 

@@ -31,6 +31,8 @@ type Options struct {
 	Log Log
 	// IsFull says whether a replica is known to store bodies. Messages to other replicas pass unchanged.
 	IsFull func(shard, replica uint64) bool
+	// Needed is how many full followers a shard's commits need. The other followers may be spares; 0: none may.
+	Needed func(shard uint64) int
 	// Heartbeat is the time between a leader's heartbeats.
 	Heartbeat time.Duration
 	// WindowPieces bounds the unacknowledged messages to a follower. Keep it well below the engine's receive queue.
@@ -46,19 +48,21 @@ type Sender struct {
 	mu        sync.Mutex             // also guards the queues of every lane
 	followers map[uint64][]*follower // by shard
 	sweptAt   time.Time
-	traffic   traffic
+	spares    spares
 }
 
 // follower is another host's full replica of a shard that this host leads, or led.
 type follower struct {
 	shard, id uint64
 	progress
-	lane    *lane // nil before the first offer
-	queued  bool  // in lane.ready
-	notices notices
+	lane      *lane // nil before the first offer
+	queued    bool  // in lane.ready
+	notices   notices
+	gathering gathering
 
 	activeAt   time.Time // of the last offer or answer
 	advancedAt time.Time // when the follower last took something
+	reachedAt  time.Time // when the last piece that has arrived was sent
 	behindAt   time.Time // when it was last seen to catch up
 }
 
@@ -96,25 +100,41 @@ func (s *Sender) offerLocked(l *lane, m *raftpb.Message, now time.Time) {
 		f.progress = progress{leader: m.From, term: m.Term}
 		f.lane, f.queued = l, f.queued && f.lane == l
 	}
-	several, lingers := s.traffic.several(m, now), f.lingers(m, now)
-	if f.offer(m, now, s.opts.Heartbeat/2); several && lingers {
+	lingers, last := f.lingers(m, now), f.last()
+	if f.offer(m, now, s.opts.Heartbeat/2); lingers {
 		l.holdLocked(f)
 	}
+	f.watch(f.last() > last, now)
 	if f.phase != searching && !s.farBehind(f) {
 		f.behindAt = time.Time{}
 	}
-	s.scheduleLocked(f)
+	s.scheduleLocked(f, now)
 }
 
 func (s *Sender) farBehind(f *follower) bool { return f.acked.index+s.opts.FarBehind < f.commit }
 
-// scheduleLocked gives a follower a turn on its lane if there is something to send.
-func (s *Sender) scheduleLocked(f *follower) {
-	if !f.queued && (f.due || f.hasPiece(s.opts.WindowPieces)) {
-		f.queued = true
-		f.lane.ready = append(f.lane.ready, f)
-		f.lane.signal()
+// scheduleLocked gives a follower a turn on its lane if there is something to send, unless the follower gathers.
+func (s *Sender) scheduleLocked(f *follower, now time.Time) (gathers bool) {
+	entries := f.hasPiece(s.opts.WindowPieces)
+	if f.queued || !f.due && !entries {
+		return false
 	}
+	if entries && s.gathersLocked(f, now) {
+		return true
+	}
+	f.queued, f.gathering.until = true, time.Time{}
+	f.lane.ready = append(f.lane.ready, f)
+	f.lane.signalLocked()
+	return false
+}
+
+// needlessLocked says whether a message is a plain heartbeat to a follower that has just taken entries.
+func (s *Sender) needlessLocked(m *raftpb.Message, now time.Time) bool {
+	if m.Type != raftpb.Heartbeat || m.Hint != 0 || m.HintHigh != 0 {
+		return false
+	}
+	f := s.findLocked(m.ShardID, m.To)
+	return f != nil && f.term == m.Term && f.level() && now.Sub(f.reachedAt) < s.opts.Heartbeat/2
 }
 
 // Received looks at a message from another host, and reports whether the engine is to get it.
@@ -144,14 +164,26 @@ func (s *Sender) Received(m *raftpb.Message) (forEngine bool) {
 		f.paused = m.Hint > BacklogBytes && m.Hint <= math.MaxInt64
 	case m.Reject:
 		forEngine = f.rejected(m.LogIndex)
-	case f.accepted(m.LogIndex):
-		f.advancedAt = now
+	default:
+		f.takeAnswer(m.LogIndex, now)
 	}
 	if f.phase != searching && s.farBehind(f) && now.Sub(f.advancedAt) < stallLimit {
 		f.behindAt = now
 	}
-	s.scheduleLocked(f)
+	s.scheduleLocked(f, now)
 	return forEngine
+}
+
+// takeAnswer takes the follower's word that its log matches up to index.
+func (f *follower) takeAnswer(index uint64, now time.Time) {
+	advanced, arrived := f.accepted(index)
+	if advanced {
+		f.advancedAt = now
+	}
+	if !arrived.at.IsZero() {
+		f.reachedAt = arrived.at
+		f.lane.arrivedLocked(arrived, now)
+	}
 }
 
 // SendingState notes that a part of a whole state is sent to a follower.
@@ -208,12 +240,14 @@ func (s *Sender) messageLocked(f *follower, now time.Time) (raftpb.Message, bool
 			return raftpb.Message{}, false
 		}
 	}
-	f.sending(d, now)
-	f.notices.held = false
-	return raftpb.Message{
+	m := raftpb.Message{
 		Type: raftpb.Replicate, ShardID: f.shard, From: f.leader, To: f.id, Term: f.term,
 		LogIndex: d.after.index, LogTerm: d.after.term, Entries: d.entries, Commit: f.commit,
-	}, true
+	}
+	f.lane.written += m.SizeUpperLimit()
+	f.sending(d, now, f.lane.written)
+	f.notices.held = false
+	return m, true
 }
 
 // maxPieceEntries bounds a read of the log, which allocates for every entry that is asked for.

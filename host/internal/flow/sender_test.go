@@ -75,7 +75,8 @@ func (w *world) replicate() raftpb.Message {
 }
 
 func (w *world) offer(ms ...raftpb.Message) {
-	require.NoError(w, w.sort(raftpb.MessageBatch{Requests: ms}))
+	_, err := w.sort(raftpb.MessageBatch{Requests: ms})
+	require.NoError(w, err)
 }
 
 // send puts what the lane has on the wire, and checks every message against the leader's log.
