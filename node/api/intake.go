@@ -53,7 +53,7 @@ func proceduresOf(path string) map[string]*intake.Procedure {
 		p.RefuseBase64 = refuseBase64
 		switch m.Input().Name() {
 		case "PublishRequest":
-			p.Publish, p.Finish = true, textToBodies
+			p.Publish, p.Decode, p.Finish = true, decodeBatch, textToBodies
 		case "ConsumeRequest":
 			p.Identify = identifySettle
 		}

@@ -66,10 +66,13 @@ func (c *Call) decode(ctx context.Context, h *Hold, data []byte, msg proto.Messa
 		return err
 	}
 	h.built = size.Built
-	if c.format.json {
+	switch o := (proto.UnmarshalOptions{DiscardUnknown: size.Unknown > maxUnknownBytes}); {
+	case c.format.json:
 		err = protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(data, msg)
-	} else {
-		err = proto.UnmarshalOptions{DiscardUnknown: size.Unknown > maxUnknownBytes}.Unmarshal(data, msg)
+	case p.Decode != nil && size.Unknown == 0:
+		err = p.Decode(o, data, msg)
+	default:
+		err = o.Unmarshal(data, msg)
 	}
 	switch {
 	case err != nil:

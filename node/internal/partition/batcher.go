@@ -101,7 +101,7 @@ func (b *batcher) follow(host *beat.Beat) {
 	b.crowd.beat = host
 	b.crowd.onBeat = func() {
 		b.mu.Lock()
-		b.crowd.armed = false
+		b.crowd.armed.Store(false)
 		b.pumpAndUnlock()
 	}
 }
@@ -214,7 +214,7 @@ func (b *batcher) mayCutLocked() bool {
 	if len(b.waiting) == 0 || b.inFlight >= pipelineDepth {
 		return false
 	}
-	return b.inFlight == 0 && !b.crowd.armed || b.bytes >= fillBytes || b.messages >= fillMessages
+	return b.inFlight == 0 && !b.crowd.armed.Load() || b.bytes >= fillBytes || b.messages >= fillMessages
 }
 
 // takeLocked cuts the next batch from the front of the waiting publishes.

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/tierq/tierq/node/internal/beat"
@@ -18,7 +19,7 @@ type crowd struct {
 
 	last   queue.Producer
 	lastAt time.Time
-	armed  bool // what waits is held until onBeat
+	armed  atomic.Bool // what waits is held until onBeat; may be read without the lock
 	timer  *time.Timer
 }
 
@@ -35,10 +36,10 @@ func (c *crowd) join(producer queue.Producer, first bool) {
 	now := time.Now()
 	crowded := producer != c.last && now.Sub(c.lastAt) < crowdGap
 	c.last, c.lastAt = producer, now
-	if !crowded || !first || c.armed {
+	if !crowded || !first || c.armed.Load() {
 		return
 	}
-	c.armed = true
+	c.armed.Store(true)
 	if c.timer == nil {
 		c.timer = time.AfterFunc(until, c.onBeat)
 		return

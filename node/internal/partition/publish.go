@@ -137,7 +137,7 @@ func (p *Partition) admit(pub *queue.Publish, delays []time.Duration, inSync fun
 	if strict && (inSync() < 2 || p.lastCopyStops()) {
 		return false, &code.Error{Code: code.InSyncNotEnough, Effect: code.EffectNone, RetryAfterMs: 500}
 	}
-	if p.QuorumState() == QuorumReadOnly {
+	if p.recentQuorum() == QuorumReadOnly {
 		return false, &code.Error{Code: code.ReadOnlyDegraded, Effect: code.EffectNone, RetryAfterMs: readOnlyRetry,
 			Text: "the partition has no quorum for writes in time" + p.silent() +
 				", nothing was stored: repeat after a pause"}

@@ -31,6 +31,14 @@ func (p *Partition) QuorumState() uint32 {
 	return state
 }
 
+// recentQuorum is QuorumState, judged once for all publishes that wait for the same beat.
+func (p *Partition) recentQuorum() uint32 {
+	if state := p.quorum.Load(); state == QuorumHealthy && p.batcher.crowd.armed.Load() {
+		return state
+	}
+	return p.QuorumState()
+}
+
 // PeekQuorum returns QuorumState and the copies, but proposes no barrier and writes no line.
 func (p *Partition) PeekQuorum() (state uint32, copies int) {
 	copies = p.raft.InSync()

@@ -71,16 +71,31 @@ func (r hostRaft) ProposeAsync(cmd []byte, timeout time.Duration, done func(queu
 			done(queue.Result{}, 0, err)
 			return
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), 2*timeout)
-		defer cancel()
-		res, err := p.Wait(ctx)
+		res, err := p.Wait(context.Background()) // The proposal has its own deadline.
 		r.level.ended(number, res.Index, size, boot())
 		copies := 0
 		if err == nil {
-			copies = r.h.AwaitCopies(ctx, r.shard, res.Index)
+			copies = r.awaitCopies(res.Index, timeout)
 		}
 		done(res, copies, err)
 	}()
+}
+
+// lapsed is a context that has ended.
+var lapsed = func() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return ctx
+}()
+
+// awaitCopies makes no timer if the second copy is there, as it nearly always is.
+func (r hostRaft) awaitCopies(index queue.Index, timeout time.Duration) int {
+	if copies := r.h.AwaitCopies(lapsed, r.shard, index); copies >= 2 {
+		return copies
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	return r.h.AwaitCopies(ctx, r.shard, index)
 }
 
 func (r hostRaft) HandOver(ctx context.Context, to queue.ReplicaID) error {
