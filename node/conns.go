@@ -20,6 +20,7 @@ import (
 
 const (
 	// An HTTP/2 client that is silent for pingAfter is pinged, and cut off if it does not answer within pingTimeout.
+	// A lean connection has the same times.
 	pingAfter   = 10 * time.Second
 	pingTimeout = 10 * time.Second
 	// unackedTimeout does the same for HTTP/1.1, which has no ping: TCP gives up on data and keep-alive probes.

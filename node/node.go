@@ -20,6 +20,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/peer/peerv1/peerv1connect"
+	"github.com/tierq/tierq/internal/lean"
 	"github.com/tierq/tierq/node/admin"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/address"
@@ -88,6 +89,7 @@ type Node struct {
 	growing             func()       // ends the driving of growths; nil on a witness host
 
 	api, admin *http.Server
+	lean       *lean.Server // of api
 	health     health.State
 	apiAddr    net.Addr
 	adminAddr  net.Addr
@@ -286,6 +288,7 @@ func (n *Node) serve(ls Listeners) {
 		}
 		n.api.Handler = sqsFront(n, public, publicGate, count, n.api.Handler)
 		n.api.Handler = n.health.Front(func() bool { return canServe(n) }, n.api.Handler)
+		n.lean = offerLean(n.api)
 		limitConns(n.api, openfiles.Clients, n.log, refused)
 		go n.run("API", n.api, ls.API)
 	}
@@ -386,6 +389,9 @@ func (n *Node) close() error {
 		if err := s.Shutdown(ctx); err != nil {
 			_ = s.Close()
 		}
+	}
+	if n.lean != nil {
+		n.lean.Shutdown(ctx)
 	}
 	// The listeners may have used their time up waiting for streams, which clients keep open while they have nothing to say.
 	ctx, cancelParts := context.WithTimeout(context.Background(), drainTimeout)

@@ -46,7 +46,6 @@ func newAPIs(hc connect.HTTPClient, scheme, addr string) *apis {
 		group:  stubs(tierqv1connect.NewGroupServiceClient, hc, base),
 		status: stubs(tierqv1connect.NewStatusServiceClient, hc, base),
 		admin:  stubs(tierqv1connect.NewAdminServiceClient, hc, base),
-		stream: stubs(tierqv1connect.NewStreamServiceClient, hc, base),
 		fleet:  stubs(tierqv1connect.NewFleetServiceClient, hc, base),
 		access: stubs(tierqv1connect.NewAccessServiceClient, hc, base),
 

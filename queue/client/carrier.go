@@ -59,8 +59,7 @@ func (c carrier) Do(r *http.Request) (*http.Response, error) {
 	_ = r.Body.Close() // Connect writes nothing into it.
 	r = r.WithContext(r.Context())
 	r.Body = &frameBody{p: c.p}
-	o := &c.p.host.c.opts
-	return o.withToken(o.HTTPClient).Do(r)
+	return c.p.host.http.Do(r)
 }
 
 // frameBody is a pipe's requests as the body of a call.
@@ -83,6 +82,19 @@ func (b *frameBody) Read(into []byte) (int, error) {
 		b.frame.free()
 	}
 	return n, nil
+}
+
+// SendTo implements lean.Sender.
+func (b *frameBody) SendTo(w io.Writer) error {
+	b.p.connect(w)
+	defer b.p.connect(nil)
+	for f := b.p.next(); f != nil; f = b.p.next() {
+		if _, err := w.Write(f.data); err != nil {
+			return err
+		}
+		f.free()
+	}
+	return nil
 }
 
 // Close ends a Read that waits: the transport may wait for that before it reports why the call has ended.

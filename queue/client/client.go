@@ -22,6 +22,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/hands"
 )
@@ -44,8 +45,7 @@ type Client struct {
 	consumers *consumers
 	warned    warnedQueues
 
-	openMu sync.Mutex // below every other lock
-	open   map[*publish]struct{}
+	open openPublishes
 
 	mu      sync.Mutex
 	placers map[string]*placer
@@ -60,6 +60,7 @@ type Client struct {
 // New checks o and returns a client. It does no call: an unreachable fleet is found by the first one.
 func New(o Options) (*Client, error) {
 	random := o.ProducerID == 0
+	o.NoUpgrade = o.NoUpgrade || o.HTTPClient != nil
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
 		return nil, &code.Error{Code: code.InvalidArgument, Effect: code.EffectNone, Text: err.Error(), Cause: err}
@@ -71,7 +72,6 @@ func New(o Options) (*Client, error) {
 		stubs:   map[string]*apis{},
 		streams: map[streamKey]*stream{},
 		placers: map[string]*placer{},
-		open:    map[*publish]struct{}{},
 		buffer:  newBuffer(o.MaxBufferedMessages, o.MaxBufferedBytes),
 	}
 	c.consumers = newConsumers()
@@ -124,7 +124,9 @@ func (c *Client) apisOf(addr string) *apis {
 	a := c.stubs[addr]
 	if a == nil {
 		a = newAPIs(wholeMessages{c.opts.withToken(c.opts.HTTPClient)}, c.scheme, addr)
-		a.pipes = &hostPipes{c: c, addr: addr}
+		a.pipes = &hostPipes{c: c, addr: addr, http: c.streamClient(addr, leanPipes)}
+		consumers := wholeMessages{c.streamClient(addr, leanConsumers)}
+		a.stream = stubs(tierqv1connect.NewStreamServiceClient, consumers, c.scheme+"://"+addr)
 		c.stubs[addr] = a
 	}
 	return a

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"net/http"
 	"sync"
 
 	"connectrpc.com/connect"
@@ -15,6 +16,7 @@ import (
 type hostPipes struct {
 	c    *Client
 	addr string
+	http *http.Client
 
 	mu      sync.Mutex // above the pipes' locks
 	open    map[streamKey]*pipe

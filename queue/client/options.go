@@ -106,6 +106,10 @@ type Options struct {
 	// HTTPClient replaces the built-in one, which speaks HTTP/2 and keeps connections alive by pings. It does its own TLS:
 	// with TLS set, addresses are https.
 	HTTPClient *http.Client
+	// NoUpgrade keeps the streams of publishes and deliveries on HTTP/2. Otherwise a few of them get connections of
+	// their own, which cost less CPU, if the host and its proxies take an HTTP/1.1 Upgrade. An HTTPClient implies
+	// NoUpgrade.
+	NoUpgrade bool
 	// Clock and Rand are for tests; they default to the process's. Rand returns a number in [0, 1) and must be safe
 	// for concurrent use.
 	Clock Clock
@@ -238,7 +242,7 @@ func (o *Options) scheme() string {
 // newHTTPClient makes a client that speaks HTTP/2 with prior knowledge, one connection a host, pinged when silent.
 func newHTTPClient(o *Options) *http.Client {
 	protocols := new(http.Protocols)
-	dialer := &net.Dialer{Timeout: o.DialTimeout, KeepAlive: 5 * time.Second}
+	dialer := o.dialer()
 	t := &http.Transport{
 		Protocols:          protocols,
 		DialContext:        dialer.DialContext,

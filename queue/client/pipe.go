@@ -18,6 +18,9 @@ import (
 // pipeIdle is how long a pipe without requests stays open.
 const pipeIdle = 30 * time.Second
 
+// roomBytes is what the kernel takes without a wait, on a connection whose requests are all answered.
+const roomBytes = 8 << 10
+
 // errUnsent says that a request did not leave by this pipe.
 var errUnsent = errors.New("the stream had ended")
 
@@ -35,6 +38,7 @@ type pipe struct {
 
 	mu       sync.Mutex
 	more     sync.Cond // the writer waits for unsent requests or the end
+	socket   io.Writer // of a lean connection, or nil
 	unsent   []*errand
 	waiting  map[uint64]*errand // by number
 	written  uint64             // requests that the writer has taken
@@ -86,8 +90,21 @@ func (p *pipe) add(e *errand) bool {
 	if !e.due.IsZero() {
 		p.wakeByLocked(e.due)
 	}
-	p.more.Signal()
+	if p.socket == nil || p.ended || len(p.unsent) > 1 || p.written > p.answers || len(e.frame.data) > roomBytes {
+		p.more.Signal()
+		return true
+	}
+	// The write cannot block, so it is not worth waking the writer. The reader learns of an error too.
+	f := p.takeLocked()
+	_, _ = p.socket.Write(f.data)
+	f.free()
 	return true
+}
+
+func (p *pipe) connect(socket io.Writer) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.socket = socket
 }
 
 // state reports whether the pipe takes requests, and whether its host has answered one.
@@ -184,6 +201,10 @@ func (p *pipe) next() *frame {
 	if p.ended {
 		return nil
 	}
+	return p.takeLocked()
+}
+
+func (p *pipe) takeLocked() *frame {
 	var all *frame
 	n := 0
 	for _, e := range p.unsent {

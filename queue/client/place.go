@@ -67,7 +67,8 @@ const refreshPartitions = 30 * time.Second
 func (l *placer) refreshLocked() {
 	now := l.c.opts.Clock.Now()
 	if l.refreshed.IsZero() {
-		l.refreshed = now
+		// Clients that start together would otherwise all ask in the same moment, and hold up their publishes.
+		l.refreshed = now.Add(-time.Duration(l.c.opts.Rand() * float64(refreshPartitions/2)))
 	}
 	if now.Sub(l.refreshed) < refreshPartitions || l.c.base.Err() != nil {
 		return
@@ -184,7 +185,7 @@ type placer struct {
 
 	mu   sync.Mutex
 	turn uint32
-	// refreshed is when the partitions were asked for again last, or first used.
+	// refreshed is when the partitions were asked for again last, or some time before the first use.
 	refreshed time.Time
 	waiting   []placing
 	asking    bool

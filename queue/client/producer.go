@@ -90,27 +90,17 @@ func (c *Client) PublishAsync(ctx context.Context, queue string, msg Message) *F
 func (c *Client) Flush(ctx context.Context) error { return c.flush(ctx) }
 
 func (c *Client) flush(ctx context.Context) error {
-	for _, p := range c.openPublishes() {
+	for _, p := range c.open.all() {
 		select {
 		case <-p.done:
 		case <-ctx.Done():
-			if left := len(c.openPublishes()); left > 0 {
+			if left := len(c.open.all()); left > 0 {
 				return waitEnded(ctx, fmt.Sprintf("%d publishes are not answered", left))
 			}
 			return nil
 		}
 	}
 	return nil
-}
-
-func (c *Client) openPublishes() []*publish {
-	c.openMu.Lock()
-	defer c.openMu.Unlock()
-	all := make([]*publish, 0, len(c.open))
-	for p := range c.open {
-		all = append(all, p)
-	}
-	return all
 }
 
 // publish is one call of Publish or PublishAsync: its messages may travel in several requests, to several partitions.
@@ -123,6 +113,8 @@ type publish struct {
 	bytes    int64
 	placer   *placer
 	streams  []*stream // guarded by the placer's mu; nil until it is placed
+
+	previous, next *publish // of Client.open
 
 	// What one asynchronous message, or one partition, needs.
 	future Future
@@ -145,10 +137,11 @@ func (c *Client) newPublish(ctx context.Context, o PublishOptions, messages int)
 	} else {
 		p.results = make([]Published, messages)
 	}
+	p.began = time.Now()
 	if d, ok := ctx.Deadline(); ok {
 		p.deadline = d
 	} else {
-		p.deadline = time.Now().Add(c.opts.PublishTimeout)
+		p.deadline = p.began.Add(c.opts.PublishTimeout)
 	}
 	return p
 }
@@ -183,11 +176,10 @@ func (c *Client) enqueue(ctx context.Context, queue string, p *publish, msgs []M
 		if e := c.awaitRoom(ctx, p); e != nil {
 			return e
 		}
+		p.began = time.Now()
 	}
-	p.placer, p.began = l, time.Now()
-	c.openMu.Lock()
-	c.open[p] = struct{}{}
-	c.openMu.Unlock()
+	p.placer = l
+	c.open.add(p)
 	l.add(p, msgs)
 	return nil
 }
@@ -219,9 +211,7 @@ func (p *publish) resolve(i int, r Published) {
 	if !through {
 		return
 	}
-	p.c.openMu.Lock()
-	delete(p.c.open, p)
-	p.c.openMu.Unlock()
+	p.c.open.remove(p)
 	p.c.buffer.release(p.messages, p.bytes)
 	close(p.done)
 }

@@ -21,11 +21,9 @@ func (c *Client) forgetUnusedLocked() {
 		return
 	}
 	c.unused.looked = now
-	c.openMu.Lock()
-	for p := range c.open {
+	for _, p := range c.open.all() {
 		p.placer.unused = false
 	}
-	c.openMu.Unlock()
 	maps.DeleteFunc(c.placers, func(_ string, l *placer) bool { return l.unused })
 	for _, l := range c.placers {
 		l.unused = true

@@ -5,9 +5,11 @@ package rig
 import (
 	"context"
 	"fmt"
+	"hash/crc32"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -26,6 +28,8 @@ type Fleet struct {
 	tls   *certs.Store // of clients, where the API speaks TLS
 
 	Tenant string // of its clients; empty: the default one
+
+	clients *atomic.Uint64 // how many were made
 }
 
 // NewFleet starts full hosts and witnesses and waits until all are ready.
@@ -54,7 +58,7 @@ func LayFleet(t *testing.T, full, witnesses int) *Fleet {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &Fleet{T: t, Dir: dir}
+	f := &Fleet{clients: new(atomic.Uint64), T: t, Dir: dir}
 	t.Cleanup(f.clean)
 	for i := range full + witnesses {
 		role := "full"
@@ -192,6 +196,9 @@ func (f *Fleet) Client(o client.Options) *client.Client {
 	if o.TLS == nil {
 		o.TLS = f.tls
 	}
+	// Clients take turns between lean connections and HTTP/2. Which comes first differs by test and seed.
+	turn := uint64(crc32.ChecksumIEEE([]byte(f.T.Name()))) + Flags.Seed + f.clients.Add(1)
+	o.NoUpgrade = o.NoUpgrade || turn%2 == 0
 	c, err := client.New(o)
 	if err != nil {
 		f.T.Fatal(err)
