@@ -42,7 +42,11 @@ func startBare(ctx context.Context, s *servers, kind string) (peer, error) {
 	}
 	for _, addr := range f.addrs {
 		var c *bare.Conn
-		if err := untilReady(ctx, func() (err error) { c, err = bare.Dial(addr, 64<<10, nil); return err }); err != nil {
+		if err := untilReady(ctx, func() (err error) {
+			c, err = bare.Dial(addr, 64<<10,
+				nil)
+			return err
+		}); err != nil {
 			f.Close()
 			return nil, err
 		}

@@ -1,8 +1,8 @@
 // Command bench sets TierQ beside other systems on this machine, in one run, with one load generator. TierQ, an older
 // TierQ, JetStream and RabbitMQ have three processes, three replicas and an fsync before every confirmation. Redis has
-// one process, an fsync and no replica. TierQ also runs with two full hosts and a witness. The floor and the bare engine
-// of package bare show what the machine allows. The command prints each row as it ends, and then the medians and ratios
-// as Markdown. An interrupted run still prints its report.
+// one process, an fsync and no replica. TierQ also runs with two full hosts and a witness. The floor and the bare
+// engine of package bare show what the machine allows. The command prints each row as it ends, and then the medians and
+// ratios as Markdown. An interrupted run still prints its report.
 //
 // Usage, from the repository's root:
 //
@@ -51,7 +51,8 @@
 // 131.8 ms. The rates that are tried lie 10 % apart, and 10,000/s is one of them. Probes of 4 s find a candidate. A
 // probe allows 2 % of late messages and is tried twice, because a single pause can spoil so short a run. A run of 60 s
 // then confirms the candidate, or the search steps down. Probes and confirmations end as soon as too many messages are
-// late. The queues are drained after each of them. A later round begins at the result of the round before.
+// late. The load collects its garbage before each of them, and the queues are drained after each. A run that passes
+// names the stretches in which messages were late. A later round begins at the result of the round before.
 //
 // # Failures
 //

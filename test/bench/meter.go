@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"errors"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -24,7 +25,8 @@ type reading struct {
 	at            time.Time
 	servers, load time.Duration
 	messages      int64
-	counts        counts
+	// counts waits for the servers' counts. They are read beside the load, and equally late at the start and the stop.
+	counts func() (counts, error)
 }
 
 // start begins the measured part, after so many messages.
@@ -51,10 +53,9 @@ func (m *meter) read(messages int64) reading {
 	var self syscall.Rusage
 	m.err = cmp.Or(m.err, err, syscall.Getrusage(syscall.RUSAGE_SELF, &self))
 	load := time.Duration(self.Utime.Nano() + self.Stime.Nano())
-	r := reading{at: time.Now(), servers: servers, load: load, messages: messages}
-	r.counts, err = m.servers.counts() // Start and stop read the counts equally late.
-	m.err = cmp.Or(m.err, err)
-	return r
+	counts := sync.OnceValues(m.servers.counts)
+	go func() { _, _ = counts() }()
+	return reading{at: time.Now(), servers: servers, load: load, messages: messages, counts: counts}
 }
 
 var errNoMessage = errors.New("no message got through")
@@ -65,10 +66,12 @@ func (m *meter) figures() (figures, error) {
 	if m.err != nil || n <= 0 {
 		return figures{}, cmp.Or(m.err, errNoMessage)
 	}
+	from, errFrom := m.from.counts()
+	till, errTill := m.till.counts()
 	return figures{
 		rate:      float64(n) / m.till.at.Sub(m.from.at).Seconds(),
 		serverCPU: (m.till.servers - m.from.servers) / time.Duration(n),
 		loadCPU:   (m.till.load - m.from.load) / time.Duration(n),
-		counts:    m.till.counts.since(m.from.counts, n),
-	}, nil
+		counts:    till.since(from, n),
+	}, cmp.Or(errFrom, errTill)
 }

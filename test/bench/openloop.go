@@ -5,6 +5,9 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"runtime"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 )
@@ -24,6 +27,10 @@ type trial struct {
 	// 100 the trial only measures.
 	latePercent int
 }
+
+// crowdFloorBytes is added to the heap floor for a crowd. A collection among 1,000 clients stops the load for 0.2 s,
+// and three of those in a minute would decide the P99.
+const crowdFloorBytes = 1 << 30
 
 // openLoop publishes at a rate, whatever is answered. A body begins with the loop's number and the message's, four
 // bytes each, so a message that comes twice counts once.
@@ -49,6 +56,11 @@ func (s *stage) hold(ctx context.Context, m *meter, t trial) (f figures, drained
 	s.loops++
 	l := &openLoop{trial: t, stage: s, id: s.loops, warm: t.messages(warmUp(t.time))}
 	l.took, l.judged = make([]atomic.Int64, l.warm+t.messages(t.time)), l.warm
+	if s.row.clients > 0 {
+		floor := make([]byte, crowdFloorBytes)
+		defer runtime.KeepAlive(floor)
+		runtime.GC()
+	}
 	l.began = time.Now()
 	s.loop.Store(l)
 	l.publish(ctx, m)
@@ -60,6 +72,7 @@ func (s *stage) hold(ctx context.Context, m *meter, t trial) (f figures, drained
 	}
 	f, err = m.figures()
 	f.p50, f.p99 = percentiles(l.latencies())
+	f.note = pauses(l.latencies(), t)
 	return f, drained, err
 }
 
@@ -143,4 +156,30 @@ func (l *openLoop) latencies() []time.Duration {
 		took = append(took, time.Duration(l.took[i].Load()))
 	}
 	return took
+}
+
+// pauses names the longest stretches in which messages missed the bound. took is in the order of the messages.
+func pauses(took []time.Duration, t trial) string {
+	type stretch struct {
+		first, last int
+		worst       time.Duration
+	}
+	var all []stretch
+	for i, d := range took {
+		if d <= bound {
+			continue
+		}
+		if len(all) == 0 || t.due(i-all[len(all)-1].last) > bound {
+			all = append(all, stretch{first: i})
+		}
+		s := &all[len(all)-1]
+		s.last, s.worst = i, max(s.worst, d)
+	}
+	slices.SortStableFunc(all, func(a, b stretch) int { return (b.last - b.first) - (a.last - a.first) })
+	var texts []string
+	for _, s := range all[:min(len(all), 5)] {
+		texts = append(texts, fmt.Sprintf("%.1f to %.1f s (%s)", t.due(s.first).Seconds(), t.due(s.last).Seconds(),
+			millis(s.worst)))
+	}
+	return unless(len(all) == 0, fmt.Sprintf("%d late stretches, the longest: %s", len(all), strings.Join(texts, ", ")))
 }

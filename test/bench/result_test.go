@@ -37,3 +37,18 @@ func TestPercentiles(t *testing.T) {
 	p50, p99 := percentiles(took)
 	require.Equal(t, []time.Duration{100, 198}, []time.Duration{p50, p99})
 }
+
+func TestCountsAreForOneMessage(t *testing.T) {
+	page := []byte("# HELP a_total x\na_total 1.5e+03\na_total_more 7\na_total{b=\"c\"} 9\n")
+	require.Equal(t, 1500.0, sumOf(page, "a_total"))
+	c := counts{raftMessages: 900, switches: 7500, allocatedBytes: 5e6}.since(counts{raftMessages: 100}, 100)
+	require.Equal(t, "8; –; 75; 50,000", c.String())
+}
+
+func TestPausesAreNamed(t *testing.T) {
+	took := make([]time.Duration, 3000)
+	require.Empty(t, pauses(took, trial{rate: 1000}))
+	took[100], took[2000], took[2100], took[2200] = time.Second, 2*bound, 2*bound, 3*bound
+	require.Equal(t, "2 late stretches, the longest: 2.0 to 2.2 s (395.4 ms), 0.1 to 0.1 s (1.0 s)",
+		pauses(took, trial{rate: 1000}))
+}

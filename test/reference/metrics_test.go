@@ -90,7 +90,7 @@ func sourceDirs(t *testing.T) (dirs []string) {
 func sourceMetrics(t *testing.T) map[string]metric {
 	metrics := map[string]metric{}
 	for _, dir := range sourceDirs(t) {
-		if strings.HasPrefix(dir, filepath.Join(root, "test", "internal")) { // The tests' helpers only read metrics.
+		if strings.HasPrefix(dir, filepath.Join(root, "test")) { // The helpers and benchmarks there define none.
 			continue
 		}
 		for _, file := range parseDir(t, token.NewFileSet(), dir) {
