@@ -41,7 +41,7 @@ func TestOnlyAShorterLogIsOutrun(t *testing.T) {
 // No timeout and no turn begins an election here: only the shorter log's campaign does.
 func TestLongerLogCampaignsAtOnce(t *testing.T) {
 	f := newTestFleet(t, 3, 0)
-	var behind, asked atomic.Uint64
+	var behind, asked atomic.Uint64 // the spare's host, and the term of its first campaign
 	f.tune = func(c *Config) {
 		c.ElectionTicks = 100
 		c.Faults = tap{message: func(from, to uint64, m *raftpb.Message) {
@@ -49,10 +49,8 @@ func TestLongerLogCampaignsAtOnce(t *testing.T) {
 			case m.Type == raftpb.Replicate && to == spare && asked.Load() == 0:
 				m.To += 100 // The receiver drops it.
 			case m.Type == raftpb.RequestVote && from == spare:
-				asked.Add(1)
-			case m.Type == raftpb.RequestPreVote && spare != 0:
-				m.To += 100
-			case m.Type == raftpb.RequestVote && spare != 0 && m.Hint != m.From:
+				asked.CompareAndSwap(0, m.Term)
+			case m.Type == raftpb.RequestPreVote && asked.Load() > 0:
 				m.To += 100
 			}
 		}}
@@ -61,15 +59,16 @@ func TestLongerLogCampaignsAtOnce(t *testing.T) {
 	behind.Store(l.follower)
 	l.publish(3, 1)
 	spare := f.hosts[l.follower]
-	leader, term := spare.engine.ownLeader(l.shard)
 	run, err := spare.engine.running(l.shard)
 	require.NoError(t, err)
 	eventually(t, "the spare campaigns", func() bool {
-		spare.endings.campaign(lostShard{shard: l.shard, run: run, dead: leader}, term)
+		if leader, term := spare.engine.ownLeader(l.shard); leader != 0 && asked.Load() == 0 {
+			spare.endings.campaign(lostShard{shard: l.shard, run: run, dead: leader}, term)
+		}
 		return asked.Load() > 0
 	})
 	eventually(t, "a longer log leads", func() bool {
 		now, nowTerm := spare.engine.ownLeader(l.shard)
-		return nowTerm > term && now != 0 && now != run.id
+		return nowTerm > asked.Load() && now != 0 && now != run.id
 	})
 }
