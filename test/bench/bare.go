@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/tierq/tierq/test/bench/bare"
+	"github.com/tierq/tierq/test/bench/internal/bare"
 )
 
 // bareHost is the argument that makes this program a host of the floor or of the bare engine.

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tierq/tierq/test/bench/bare"
+	"github.com/tierq/tierq/test/bench/internal/bare"
 )
 
 // heapFloorBytes is allocated and never touched. The collector counts it as live, and so runs seldom. GOGC would do the

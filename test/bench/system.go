@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierq/tierq/test/bench/bare"
+	"github.com/tierq/tierq/test/bench/internal/bare"
 )
 
 // peer is the driver of a running system. Sync, Async and Consume are called by many goroutines. A driver may keep a
