@@ -48,7 +48,8 @@ var engineMaxEntrySize uint64
 var engineMaxApplySize uint64
 
 // SoftSetting is one tuned variable of the Raft engine: its name in dragonboat's settings, the value it has in
-// the pinned version, and the value this process runs with. Sizes are in bytes, lengths in elements.
+// the pinned version, and the value this process runs with. Sizes are in bytes, lengths in elements, and
+// intervals in milliseconds.
 type SoftSetting struct {
 	Name    string
 	Default uint64

@@ -108,7 +108,7 @@ type Options struct {
 	HTTPClient *http.Client
 	// NoUpgrade keeps the streams of publishes and deliveries on HTTP/2. Otherwise a few of them get connections of
 	// their own, which cost less CPU, if the host and its proxies take an HTTP/1.1 Upgrade. An HTTPClient implies
-	// NoUpgrade.
+	// NoUpgrade, and so does a PingAfter below 1s.
 	NoUpgrade bool
 	// Clock and Rand are for tests; they default to the process's. Rand returns a number in [0, 1) and must be safe
 	// for concurrent use.
