@@ -39,7 +39,7 @@ func (c counts) String() string {
 		switch {
 		case v <= 0:
 			return none
-		case v >= 100:
+		case v >= 10:
 			return thousands(v)
 		}
 		return strconv.FormatFloat(v, 'g', 2, 64)

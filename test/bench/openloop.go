@@ -181,5 +181,6 @@ func pauses(took []time.Duration, t trial) string {
 		texts = append(texts, fmt.Sprintf("%.1f to %.1f s (%s)", t.due(s.first).Seconds(), t.due(s.last).Seconds(),
 			millis(s.worst)))
 	}
-	return unless(len(all) == 0, fmt.Sprintf("%d late stretches, the longest: %s", len(all), strings.Join(texts, ", ")))
+	longest := strings.Join(texts, ", ")
+	return unless(len(all) == 0, fmt.Sprintf("late stretches: %d, the longest: %s", len(all), longest))
 }

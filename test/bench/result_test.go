@@ -43,12 +43,13 @@ func TestCountsAreForOneMessage(t *testing.T) {
 	require.Equal(t, 1500.0, sumOf(page, "a_total"))
 	c := counts{raftMessages: 900, switches: 7500, allocatedBytes: 5e6}.since(counts{raftMessages: 100}, 100)
 	require.Equal(t, "8; –; 75; 50,000", c.String())
+	require.Equal(t, "0.011; 10; 100; –", counts{raftMessages: 0.0112, fsyncs: 9.97, switches: 99.7}.String())
 }
 
 func TestPausesAreNamed(t *testing.T) {
 	took := make([]time.Duration, 3000)
 	require.Empty(t, pauses(took, trial{rate: 1000}))
 	took[100], took[2000], took[2100], took[2200] = time.Second, 2*bound, 2*bound, 3*bound
-	require.Equal(t, "2 late stretches, the longest: 2.0 to 2.2 s (395.4 ms), 0.1 to 0.1 s (1.0 s)",
+	require.Equal(t, "late stretches: 2, the longest: 2.0 to 2.2 s (395.4 ms), 0.1 to 0.1 s (1.0 s)",
 		pauses(took, trial{rate: 1000}))
 }
