@@ -2,13 +2,13 @@ package host
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/internal/faketime"
 )
 
 const copyShard = 7
@@ -40,7 +40,7 @@ func TestCopiesNeedTheLeadersTerm(t *testing.T) {
 // TestCopiesOfANewShard: for a second, the other full replicas of a new shard may have an entry though they have told nothing yet; entries are not
 // kept from the witness for that.
 func TestCopiesOfANewShard(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		c := &copies{}
 		c.expect(copyShard, 1)
 		have, may := look(c, 2, 3)

@@ -4,13 +4,13 @@ import (
 	"io"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -179,7 +179,7 @@ func TestWholeStateIsSentOnce(t *testing.T) {
 
 // TestSlowReplicaIsInSyncOnlyWhenClose: a replica that is in sync holds up the witness, and so every commit.
 func TestSlowReplicaIsInSyncOnlyWhenClose(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		c := &copies{}
 		holdsUp := func(after time.Duration, has, leaderHas uint64) bool {
 			<-time.After(after)

@@ -3,16 +3,17 @@ package node
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/tierq/tierq/internal/faketime"
 )
 
 func TestServerLogIsBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		core, logs := observer.New(zap.WarnLevel)
 		l := newServerLog(zap.New(core), "api")
 		for range 1000 {

@@ -15,6 +15,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/faketime"
 )
 
 // memState is a State whose meta record is its number of messages in place. A nil value is unreadable.
@@ -221,7 +223,7 @@ type fetchRig struct {
 }
 
 func inFetchRig(t *testing.T, own memState, sources []memState, test func(*fetchRig)) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		r := &fetchRig{t: t, stage: &memStage{pairs: map[string][]byte{}}, link: soundLink}
 		var hosts []uint64
 		for i, s := range sources {

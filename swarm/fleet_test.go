@@ -16,6 +16,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/faketime"
 )
 
 // The fleet in this file has real Auditors over states in memory, and runs on synctest's clock.
@@ -84,7 +86,7 @@ type fleet struct {
 }
 
 func inFleet(t *testing.T, hosts int, opts AuditOptions, test func(*fleet)) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		opts.Interval = interval
 		f := &fleet{t: t, opts: opts, leader: 1, wire: map[string][]string{}}
 		for id := range uint64(hosts) {

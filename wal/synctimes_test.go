@@ -3,10 +3,11 @@ package wal
 import (
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/faketime"
 )
 
 // slowFS makes each sync of a file take delay.
@@ -36,7 +37,7 @@ func (f slowFile) Sync() error {
 }
 
 func TestSyncTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // Sleeps take no real time here.
+	faketime.Test(t, func(t *testing.T) { // Sleeps take no real time here.
 		fs := &slowFS{fileSystem: newCrashFS()}
 		l, err := openFS(testOptions(1<<20), fs)
 		require.NoError(t, err)

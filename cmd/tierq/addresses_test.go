@@ -4,10 +4,11 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/faketime"
 )
 
 func TestFittestAddressComesFirst(t *testing.T) {
@@ -25,7 +26,7 @@ func TestFittestAddressComesFirst(t *testing.T) {
 		"refuses refuses":   {"refuses refuses", 0},
 		"hangs refuses fit": {"fit hangs refuses", headStart},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		faketime.Test(t, func(t *testing.T) {
 			began := time.Now()
 			got := fittestFirst(strings.Fields(given), hostPatience, func(ctx context.Context, addr string) fitness {
 				if addr == "hangs" {

@@ -16,13 +16,13 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/node/nodetest"
 	"github.com/tierq/tierq/queue/client/clienttest"
 )
@@ -260,7 +260,7 @@ func TestACancelEndsTheReadingOfFiles(t *testing.T) {
 }
 
 func TestOutlasting(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		began := time.Now()

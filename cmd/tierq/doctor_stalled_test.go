@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/queue/client/clienttest"
 )
 
@@ -41,7 +42,7 @@ func TestDoctorNamesAnElectionThatLasts(t *testing.T) {
 }
 
 func TestGraceRunsOnlyWhileReadsWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		d := &examination{grace: grace{length: 4 * time.Second}}
 		_, first := d.patience(t.Context(), true)
 		_, second := d.patience(t.Context(), true)

@@ -14,6 +14,8 @@ import (
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/faketime"
 )
 
 // wire is a transport that remembers what arrives, and when.
@@ -99,7 +101,7 @@ func advance(d time.Duration) { <-time.After(d) }
 
 // TestDelayKeepsOrder: with a delay and jitter messages are late and in order, also those sent after the delay has ended.
 func TestDelayKeepsOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		n := New(1)
 		w, c := open(t, n)
 		require.NoError(t, c.SendMessageBatch(batch(1)))
@@ -120,7 +122,7 @@ func TestDelayKeepsOrder(t *testing.T) {
 
 // TestReorderAndLoss: some messages overtake others, some are lost, none comes twice; the other direction is left alone.
 func TestReorderAndLoss(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		n := New(2)
 		w, c := open(t, n)
 		n.Set(2, 1, Rule{Cut: true})
@@ -147,7 +149,7 @@ func TestReorderAndLoss(t *testing.T) {
 // TestCut: what is on its way when a cut begins does not arrive; a cut that lasts breaks the connection, and none is made behind
 // it; a refusal does at once.
 func TestCut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		n := New(3)
 		w, c := open(t, n)
 		n.Set(1, 2, Rule{Delay: time.Second})
@@ -175,7 +177,7 @@ func TestCut(t *testing.T) {
 
 // TestOnly: a rule for entries leaves heartbeats, chunks and the peer API alone.
 func TestOnly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		n := New(4)
 		w, c := open(t, n)
 		n.Set(1, 2, Rule{Delay: time.Second, Only: Entries})
@@ -192,7 +194,7 @@ func TestOnly(t *testing.T) {
 
 // TestChunks: chunks are late and in order, wait behind a short cut, and break behind a long one.
 func TestChunks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		n := New(5)
 		w := &wire{begun: time.Now()}
 		c, err := n.Raft(1, w, hostAt).GetSnapshotConnection(t.Context(), "two")
@@ -235,7 +237,7 @@ func (a *answer) RoundTrip(r *http.Request) (*http.Response, error) {
 // TestPeer: a lost request is not served, a lost answer is to one that was; both take until the caller gives up; a stream breaks
 // behind a cut.
 func TestPeer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		n, a := New(6), &answer{}
 		rt := n.Peer(1, 2, a)
 		call := func() (took time.Duration, err error) {

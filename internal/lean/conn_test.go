@@ -7,10 +7,11 @@ import (
 	"net"
 	"net/http"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/faketime"
 )
 
 var testPings = Pings{After: 2 * time.Second, Timeout: 3 * time.Second}
@@ -23,7 +24,7 @@ func pair(t *testing.T) (a, b *conn) {
 }
 
 func TestSilentSideIsGivenUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		a, _ := pair(t)
 		a.startPings(testPings, time.Second) // Its pings block too.
 		<-time.After(time.Hour)              // Nobody reads, so nobody is missed.
@@ -35,7 +36,7 @@ func TestSilentSideIsGivenUp(t *testing.T) {
 }
 
 func TestPingsKeepAnIdleConnection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		a, b := pair(t)
 		got := make(chan string)
 		for _, c := range []*conn{a, b} {

@@ -6,17 +6,17 @@ import (
 	"strconv"
 	"sync"
 	"testing"
-	"testing/synctest"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/faketime"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
 func TestPatientAcksShareCalls(t *testing.T) {
 	for _, failure := range []error{nil, errors.New("no home")} {
-		synctest.Test(t, func(t *testing.T) {
+		faketime.Test(t, func(t *testing.T) {
 			var acks ackBatcher
 			var callers sync.WaitGroup
 			calls := make(chan int, 5)

@@ -7,13 +7,13 @@ import (
 	"net/http/httptest"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/node/internal/refusal"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -40,7 +40,7 @@ func TestEveryLastingCallEndsWithinFiveSeconds(t *testing.T) {
 	})
 	require.Len(t, procedures, len(lasting))
 	for _, procedure := range procedures {
-		synctest.Test(t, func(t *testing.T) {
+		faketime.Test(t, func(t *testing.T) {
 			var revoked atomic.Bool
 			door := Door{Tenants: everyTenant{}, OnRefusal: func(code.Code) {}, Bearers: func(string) (Caller, bool) {
 				return Caller{Tenant: "acme", Roles: RoleOperator}, !revoked.Load()

@@ -15,6 +15,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/node/internal/refusal"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -242,7 +243,7 @@ func TestGroupsWhileGrowing(t *testing.T) {
 	}
 	first := testseed.Or(t, 1)
 	for round := range uint64(rounds) {
-		synctest.Test(t, func(t *testing.T) { growOnce(t, first+round) })
+		faketime.Test(t, func(t *testing.T) { growOnce(t, first+round) })
 		if t.Failed() {
 			t.Fatalf("seed %d", first+round)
 		}

@@ -3,16 +3,16 @@ package api
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/queue/code"
 )
 
 func TestRefusalOfABatchIsHeldBriefly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		held := func(messages int, retryAfterMs uint32, timeout time.Duration) time.Duration {
 			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			defer cancel()

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/node/internal/intake"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -45,7 +46,7 @@ const (
 
 // withPipedHost runs a test, and requires that the whole budget comes back afterwards.
 func withPipedHost(t *testing.T, peer bool, test func(*testing.T, *pipedHost)) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		h := &pipedHost{t: t, registry: prometheus.NewRegistry(), conns: make(chan net.Conn), end: make(chan struct{})}
 		mux := http.NewServeMux()
 		s := &http.Server{Handler: NamedTenant(mux), Protocols: new(http.Protocols), HTTP2: new(http.HTTP2Config)}

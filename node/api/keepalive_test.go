@@ -3,16 +3,16 @@ package api
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/faketime"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
 func TestIdleStreamIsNotSilent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 59*time.Second)
 		defer cancel()
 		pushes := 0

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
@@ -137,7 +138,7 @@ func (u *numbered) ends(why string) {
 }
 
 func TestPartitionWithoutLeaderHoldsUpOnlyItself(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		l := &leaders{elected: make(chan struct{})}
 		u := numberedStream(t, l)
 		u.send("a", "wait")
@@ -156,7 +157,7 @@ func TestPartitionWithoutLeaderHoldsUpOnlyItself(t *testing.T) {
 }
 
 func TestRequestOnADetourKeepsItsDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		u, began := numberedStream(t, &leaders{}), time.Now()
 		for range 3 {
 			u.send("a", "wait")
@@ -170,7 +171,7 @@ func TestRequestOnADetourKeepsItsDeadline(t *testing.T) {
 }
 
 func TestNumberedPipelineIsBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		l := &leaders{commit: make(chan struct{})}
 		u := numberedStream(t, l)
 		go u.conn.Write(bytes.Repeat(publishFrame("q", "m"), numberedPipeline+5))
@@ -188,7 +189,7 @@ func TestNumberedPipelineIsBounded(t *testing.T) {
 
 // The end of a stream says "no effect", so every request that was begun must have its answer before.
 func TestFailedStreamAnswersWhatWasBegun(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		l := &leaders{commit: make(chan struct{})}
 		u := numberedStream(t, l)
 		u.send("q", "m")
@@ -203,7 +204,7 @@ func TestFailedStreamAnswersWhatWasBegun(t *testing.T) {
 }
 
 func TestRefusedRequestKeepsItsNumber(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		u := numberedStream(t, &leaders{})
 		go func() {
 			const size = 25 << 20
@@ -226,7 +227,7 @@ func FuzzNumberedStream(f *testing.F) {
 	f.Add([]byte{0, 255, 255, 255, 255, 1, 2})
 	f.Add([]byte{0, 0, 0, 0, 2, 255, 255})
 	f.Fuzz(func(t *testing.T, data []byte) {
-		synctest.Test(t, func(t *testing.T) {
+		faketime.Test(t, func(t *testing.T) {
 			l := &leaders{}
 			u := numberedStream(t, l)
 			go func() { _, _ = u.conn.Write(data); _ = u.conn.Close() }()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/faketime"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
@@ -26,7 +27,7 @@ func barePipe(t *testing.T) (p *pipe, ask func(time.Duration, func(pipeAnswer)) 
 }
 
 func TestOverdueRequestRetiresItsPipe(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		p, ask, ended := barePipe(t)
 		answers := make(chan pipeAnswer, 2)
 		tell := func(a pipeAnswer) { answers <- a }
@@ -46,7 +47,7 @@ func TestOverdueRequestRetiresItsPipe(t *testing.T) {
 }
 
 func TestIdlePipeEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		p, ask, ended := barePipe(t)
 		<-time.After(pipeIdle / 2)
 		ask(time.Second, nil)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -22,7 +23,7 @@ type activePart struct {
 // nothing and is gone for 10 s, whatever it does in others; a home that moves keeps the one that holds recorded leases, and without one
 // takes who asks first.
 func TestSingleActiveConsumerOfEachPartition(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		var parts [2]activePart
 		for i := range parts {
 			r := newFakeRaft(t, 2, queue.QueueOptions{})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -15,7 +16,7 @@ import (
 // bubble runs a test on a shard of n replicas, the first of which has a keeper.
 func bubble(t *testing.T, n int, o queue.QueueOptions, f func(t *testing.T, r *fakeRaft, k *Keeper)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		r := newFakeRaft(t, n, o)
 		k := r.replicas[0].open()
 		synctest.Wait()

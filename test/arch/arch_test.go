@@ -28,6 +28,7 @@ var rules = map[string]rule{
 	"queue/stdlog/internal/saved":       {},
 	"node/internal/address":             {},
 	"node/internal/browser":             {},
+	"internal/faketime":                 {},
 	"internal/lean":                     {},
 	"internal/jsonfault":                {},
 	"node/internal/budget":              {},

@@ -20,15 +20,7 @@ const testseed = module + "/test/testseed"
 // TestSeedsAreFixed fails on a test whose random choices differ from run to run.
 func TestSeedsAreFixed(t *testing.T) {
 	usesRapid, seeded := map[string]bool{}, map[string]bool{}
-	files := token.NewFileSet()
-	require.NoError(t, filepath.WalkDir("../..", func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, "_test.go") {
-			return err
-		}
-		file, err := parser.ParseFile(files, path, nil, parser.SkipObjectResolution)
-		if err != nil {
-			return err
-		}
+	eachTestFile(t, func(files *token.FileSet, path string, file *ast.File) {
 		if importedAs(file, "rapid", "pgregory.net/rapid") != "" {
 			usesRapid[filepath.Dir(path)] = true
 		}
@@ -38,8 +30,7 @@ func TestSeedsAreFixed(t *testing.T) {
 		for _, at := range unseeded(file) {
 			t.Errorf("%s differs from run to run: use rand.New with testseed.Or", files.Position(at))
 		}
-		return nil
-	}))
+	})
 	require.NotEmpty(t, usesRapid)
 	for dir := range usesRapid {
 		assert.True(t, seeded[dir], "%s uses rapid with a random seed: add `import _ %q` to a test file", dir, testseed)
@@ -58,6 +49,21 @@ func TestUnseededIsFound(t *testing.T) {
 		require.NoError(t, err)
 		assert.Len(t, unseeded(file), want, statement)
 	}
+}
+
+// eachTestFile parses the test files of the whole checkout.
+func eachTestFile(t *testing.T, visit func(files *token.FileSet, path string, file *ast.File)) {
+	files := token.NewFileSet()
+	require.NoError(t, filepath.WalkDir("../..", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+		file, err := parser.ParseFile(files, path, nil, parser.SkipObjectResolution)
+		if err == nil {
+			visit(files, path, file)
+		}
+		return err
+	}))
 }
 
 var seedName = regexp.MustCompile(`(?i)seed$`)

@@ -4,14 +4,15 @@ import (
 	"errors"
 	"regexp"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/faketime"
 )
 
 func TestEveryRowMeasuresTheSystemsRate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		fast, slow := &fake{each: time.Millisecond}, &fake{each: 2 * time.Millisecond}
 		r := runFakes(t, "-rows=publish,fill|-fill=2", fast.system(subject), slow.system("nats"))
 		require.Len(t, r.rows, 7)
@@ -27,7 +28,7 @@ func TestEveryRowMeasuresTheSystemsRate(t *testing.T) {
 }
 
 func TestSystemsTakeTurns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		a, b := (&fake{each: time.Millisecond}).system("a"), (&fake{each: time.Millisecond}).system("b")
 		b.long = false
 		r := runFakes(t, "-rows=synchronous,fill|-fill=1|-rounds=2", a, b)
@@ -42,7 +43,7 @@ func TestSystemsTakeTurns(t *testing.T) {
 }
 
 func TestASystemThatDoesNotStartIsAResult(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		broken, good := &fake{startErr: errRefused}, &fake{each: time.Millisecond}
 		r := runFakes(t, "-rows=8 queues,backlog,crowd|-fill=1|-crowd=1s", broken.system("nats"), good.system(subject))
 		for n := range r.rows {
@@ -62,7 +63,7 @@ func TestABrokenSystemIsRestartedForTheNextRow(t *testing.T) {
 		"limit of 1m0s":          func(s *servers, _ chan struct{}) error { <-s.ctx.Done(); return errRefused },
 		"not done within":        func(_ *servers, deaf chan struct{}) error { <-deaf; return errRefused },
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		faketime.Test(t, func(t *testing.T) {
 			deaf := make(chan struct{})
 			defer close(deaf)
 			f := &fake{each: time.Millisecond, queues: func(s *servers, n int) error {
@@ -80,7 +81,7 @@ func TestABrokenSystemIsRestartedForTheNextRow(t *testing.T) {
 }
 
 func TestARowEndsAtItsLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		began := time.Now()
 		r := runFakes(t, "-rows=backlog|-fill=2", (&fake{each: 100 * time.Millisecond}).system(subject))
 		require.ErrorContains(t, r.first(subject, 0).err, "not done within the limit of 30s")
@@ -101,7 +102,7 @@ func except(message, deliveries int, err error) func(int) (int, error) {
 
 func TestAFailedPublishFailsTheRow(t *testing.T) {
 	for _, flags := range []string{"-rows=synchronous", "-rows=256 B", "-rows=fill", "-rate=500|-clients=10"} {
-		synctest.Test(t, func(t *testing.T) {
+		faketime.Test(t, func(t *testing.T) {
 			f := &fake{each: time.Millisecond, fate: except(1500, 0, errRefused)}
 			require.ErrorIs(t, runFakes(t, flags, f.system(subject)).first(subject, 0).err, errRefused, flags)
 		})
@@ -109,7 +110,7 @@ func TestAFailedPublishFailsTheRow(t *testing.T) {
 }
 
 func TestARepeatDoesNotMakeUpForALoss(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		f := &fake{each: time.Millisecond, fate: func(n int) (int, error) {
 			if n == 200 {
 				return 2, nil
@@ -122,7 +123,7 @@ func TestARepeatDoesNotMakeUpForALoss(t *testing.T) {
 }
 
 func TestAnUnfinishedBacklogHasANote(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		f := &fake{each: time.Millisecond}
 		s := &stage{row: row{queues: 1, messages: 1000}}
 		var err error
@@ -144,7 +145,7 @@ func TestAnUnfinishedBacklogHasANote(t *testing.T) {
 }
 
 func TestTheSearchFindsWhatTheSystemCarries(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		// 1,020/s is a step. A probe does not show that it is 2 % too much, but 20 s do.
 		r := runFakes(t, "-rows=crowd|-clients=20|-crowd=20s", (&fake{each: time.Millisecond}).system(subject))
 		require.Equal(t, 920.0, r.first(subject, 0).rate, r.output)
@@ -156,7 +157,7 @@ func TestTheSearchFindsWhatTheSystemCarries(t *testing.T) {
 // A pause of 0.6 s makes 0.8 % of a minute's messages late, and one of 0.8 s makes 1.1 % late.
 func TestOnePercentMayBeLate(t *testing.T) {
 	for stall, holds := range map[time.Duration]bool{600 * time.Millisecond: true, 800 * time.Millisecond: false} {
-		synctest.Test(t, func(t *testing.T) {
+		faketime.Test(t, func(t *testing.T) {
 			f := &fake{fate: func(n int) (int, error) {
 				if n == 1000 {
 					time.Sleep(stall)

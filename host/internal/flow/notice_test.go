@@ -7,6 +7,8 @@ import (
 
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/faketime"
 )
 
 // exchange passes the engine's next message on, and returns what the follower gets now.
@@ -35,7 +37,7 @@ func (w *world) commitOne() []raftpb.Message {
 }
 
 func TestNoticesLingerWhileEntriesFollow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		w := newWorld(t, 0, 0)
 		w.exchange(w.replicate())
 		require.Len(t, w.commitOne(), 1, "no entries are expected yet")
@@ -62,7 +64,7 @@ func TestNoticesLingerWhileEntriesFollow(t *testing.T) {
 }
 
 func TestNoticeOfNewMembersDoesNotLinger(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		w := newWorld(t, 0, 0)
 		w.exchange(w.replicate())
 		w.commitOne()

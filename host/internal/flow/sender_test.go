@@ -5,12 +5,12 @@ import (
 	"math"
 	"math/rand/v2"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/test/testseed"
 )
 
@@ -212,7 +212,7 @@ func TestCatchingUpEnds(t *testing.T) {
 			}
 		},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		faketime.Test(t, func(t *testing.T) {
 			w := newWorld(t, 100, 1<<20)
 			w.heartbeats(3)
 			require.True(t, w.s.CatchingUp(testShard))

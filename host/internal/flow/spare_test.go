@@ -9,6 +9,8 @@ import (
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/faketime"
 )
 
 // shard is a leader with full followers, which answer after their delay. Time moves in steps of a millisecond.
@@ -127,7 +129,7 @@ func TestSparesGetEntriesGathered(t *testing.T) {
 		"two among five":   {[]time.Duration{3 * ms, ms, 4 * ms, 2 * ms}, 2 * ms, []bool{false, true, false, true}},
 		"one far follower": {[]time.Duration{80 * ms, ms}, ms, []bool{false, true}},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		faketime.Test(t, func(t *testing.T) {
 			s := newShard(t, c.delays...)
 			for range 300 {
 				s.publish(256)
@@ -148,7 +150,7 @@ func TestSparesGetEntriesGathered(t *testing.T) {
 }
 
 func TestHesitationReleasesTheSpare(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		s := newShard(t, ms, 2*ms)
 		s.peers[0].frozen = true
 		require.LessOrEqual(t, s.publish(1), leastPatience+2*ms)
@@ -177,7 +179,7 @@ func TestWhoGetsEntriesAtOnce(t *testing.T) {
 			s.publish(1)
 		},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		faketime.Test(t, func(t *testing.T) {
 			s := newShard(t, ms, 3*ms)
 			publish(s)
 			for _, p := range s.peers {
@@ -188,7 +190,7 @@ func TestWhoGetsEntriesAtOnce(t *testing.T) {
 }
 
 func TestRemovedFollowerDoesNotCount(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		s := newShard(t, ms, 2*ms, 2*ms)
 		s.pass(busyWithin)
 		s.peers, s.needed = s.peers[1:], 1
@@ -198,7 +200,7 @@ func TestRemovedFollowerDoesNotCount(t *testing.T) {
 }
 
 func TestBusyFollowerGetsOnlyHeartbeatsOfReads(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		s := newShard(t, ms, ms)
 		p := s.peers[0]
 		passes := func(hint uint64) bool {

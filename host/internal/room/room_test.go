@@ -5,10 +5,11 @@ import (
 	"math"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/faketime"
 )
 
 const mib = 1 << 20
@@ -40,7 +41,7 @@ func TestStatesShareTheRoom(t *testing.T) {
 }
 
 func TestMissedEntriesAreRationed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		free := uint64(40)
 		d := testDisk(&free)
 		require.NoError(t, d.CatchUp(10*mib))

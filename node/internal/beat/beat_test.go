@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/faketime"
 )
 
 // host is a beat on a machine whose load the test sets, in percent.
@@ -40,7 +42,7 @@ func (h *host) periods(windows, producers, busy int) (ms []int64) {
 }
 
 func TestBeatsOnlyWhenShortOfCPUWithManyProducers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		h := newHost()
 		require.Equal(t, []int64{0, 0, 0}, h.periods(3, 48, 100), "few producers")
 		require.Equal(t, []int64{0, 0, 0}, h.periods(3, 1000, 50), "CPU to spare")
@@ -55,7 +57,7 @@ func TestBeatsOnlyWhenShortOfCPUWithManyProducers(t *testing.T) {
 }
 
 func TestHostsMeetAtMultiplesOfWallTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		for period := shortest; period <= longest; period *= 2 {
 			b := New(nil)
 			b.period.Store(int64(period))

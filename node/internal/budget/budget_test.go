@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/faketime"
 )
 
 // The pools of these tests have a share of 160 and a floor of 10.
@@ -30,7 +32,7 @@ func TestShareKeepsRoomForBegunWork(t *testing.T) {
 }
 
 func TestFullPoolGivesFloorsAndServesTheModestFirst(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		p := NewPool(size)
 		for _, tenant := range "abcdefgh" {
 			require.True(t, p.TryTake(string(tenant), 80))
@@ -48,7 +50,7 @@ func TestFullPoolGivesFloorsAndServesTheModestFirst(t *testing.T) {
 }
 
 func TestLineIsOrderedAndBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		p, began := NewPool(size), time.Now()
 		require.True(t, p.TryTake("a", 100))
 		ctx, leave := context.WithCancel(t.Context())

@@ -2,12 +2,12 @@ package fleet
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/faketime"
 )
 
 // TestKeepTenants: nothing is remembered of tenants that are no more.
@@ -23,7 +23,7 @@ func TestKeepTenants(t *testing.T) {
 	require.Contains(t, a.bytes, catalog.DefaultTenant)
 }
 
-func TestByteQuota(t *testing.T) { synctest.Test(t, testByteQuota) }
+func TestByteQuota(t *testing.T) { faketime.Test(t, testByteQuota) }
 
 func testByteQuota(t *testing.T) {
 	q, now, stored, sums := newByteQuota(), time.Now(), uint64(0), 0
@@ -49,7 +49,7 @@ func testByteQuota(t *testing.T) {
 }
 
 func TestByteQuotaRefusesOnlyForWantedBytes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		q, now, wanted, counts := newByteQuota(), time.Now(), uint64(1), 0
 		look := func() bool {
 			over, _ := q.look(1000, now, func() uint64 { return 5000 }, func() uint64 { counts++; return wanted })

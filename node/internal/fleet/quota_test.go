@@ -2,13 +2,13 @@ package fleet
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/peer/peerv1"
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -33,7 +33,7 @@ func TestDefaultQuotasArePartOfTheHost(t *testing.T) {
 }
 
 func TestGroupReservations(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		var a groupArbiter
 		reserve := func(id uint64, tenant, key string, groups uint32) code.Code {
 			r := &peerv1.ReserveGroupsRequest{Id: id, Tenant: tenant, Key: key, Groups: hostGroups{1: groups}}

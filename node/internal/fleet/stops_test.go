@@ -6,11 +6,11 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -22,7 +22,7 @@ func (answering) RoundTrip(*http.Request) (*http.Response, error) {
 }
 
 func TestCloseWaitsUntilForwardedPublishesAreAnswered(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		s, process := NewStops(nil), uint64(1)
 		s.process = func(uint64) uint64 { return process }
 		publish := func(host uint64) (*http.Response, error) {

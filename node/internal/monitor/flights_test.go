@@ -7,20 +7,20 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/node/internal/monitor/surveyv1"
 	"github.com/tierq/tierq/node/internal/monitor/surveyv1/surveyv1connect"
 	"github.com/tierq/tierq/queue/code"
 )
 
 func TestCallersShareWorkThatBeganAfterThem(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		f, works := &flights[time.Time]{ctx: t.Context()}, atomic.Int32{}
 		work := func() time.Time {
 			works.Add(1)
@@ -43,7 +43,7 @@ func TestCallersShareWorkThatBeganAfterThem(t *testing.T) {
 }
 
 func TestWorkThatHangsHoldsNoCaller(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		open, end := context.WithCancel(t.Context())
 		f, works, stuck := &flights[int32]{ctx: open}, atomic.Int32{}, make(chan struct{})
 		work := func() int32 { works.Add(1); <-stuck; return 0 }

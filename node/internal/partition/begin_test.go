@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/beat"
 	"github.com/tierq/tierq/queue"
@@ -144,7 +145,7 @@ func beating() *beat.Beat {
 }
 
 func TestOnlyACrowdWaitsForTheBeat(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		log, host := newFakeLog(), beating()
 		b := newTestBatcher(log)
 		b.follow(host)

@@ -4,13 +4,13 @@ import (
 	"context"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/queuetest"
 )
@@ -36,7 +36,7 @@ type house struct {
 }
 
 func inHouse(t *testing.T, level uint32, o queue.QueueOptions, test func(t *testing.T, h house)) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		h := house{keeperOf(newFakeFleet()), queuetest.New(t)}
 		h.reader, h.raft, h.log, h.pace = h.m, slowRaft{fakeRaft{m: h.m}}, zap.NewNop(), NewPace()
 		h.asleep = func(uint64) bool { return false }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -27,7 +28,7 @@ func (pairFleet) HandsOn(uint64, uint64) bool             { return false }
 func (pairFleet) Elsewhere(_ uint64, e *code.Error) error { return e }
 
 func inPair(t *testing.T, test func(t *testing.T, p *Partition, r *leadingRaft, log *fakeLog)) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		log := newFakeLog()
 		p, r := strictPartition(log)
 		p.fleet = pairFleet{viewedFleet{newFakeFleet()}}
@@ -149,7 +150,7 @@ func TestCommandIsCarriedOverAHandOver(t *testing.T) {
 		"a caller in haste":  {noLeaderYet(), never, time.Second, time.Second / 2},
 		"an unknown outcome": {unknown, handOver, time.Minute, 0},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		faketime.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), c.timeout)
 			defer cancel()
 			began := time.Now()

@@ -3,13 +3,13 @@ package partition
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/queuetest"
@@ -179,7 +179,7 @@ func (r *deadlineRaft) ReadIndex(ctx context.Context) error {
 
 func TestFreshenLeavesTimeForTheAnswer(t *testing.T) {
 	for left, want := range map[time.Duration]time.Duration{time.Hour: freshenTimeout, time.Second: time.Second / 2} {
-		synctest.Test(t, func(t *testing.T) {
+		faketime.Test(t, func(t *testing.T) {
 			r := &deadlineRaft{}
 			ctx, cancel := context.WithTimeout(t.Context(), left)
 			defer cancel()

@@ -2,11 +2,11 @@ package partition
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -21,7 +21,7 @@ func TestOptionsOfDispatchNeedNewHosts(t *testing.T) {
 	require.ErrorContains(t, err, "host 2 cannot apply: finish the upgrade")
 
 	*f = fakeFleet{unheard: 2}
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		began := time.Now()
 		require.True(t, code.Is(p.mayStore(t.Context(), fair), code.Unavailable))
 		require.GreaterOrEqual(t, time.Since(began), reportWait)
@@ -59,7 +59,7 @@ func TestFirstReportOfALiveHostIsAwaited(t *testing.T) {
 		f := newFakeFleet()
 		f.dead[2] = c.dead
 		p, _ := oldLevelPartition(t, f)
-		synctest.Test(t, func(t *testing.T) {
+		faketime.Test(t, func(t *testing.T) {
 			began := time.Now()
 			p.fleet = reportsAt{f, began.Add(c.reports)}
 			p.awaitReports(t.Context())

@@ -3,11 +3,11 @@ package partition
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -21,7 +21,7 @@ func (noQuorum) ReadIndex(ctx context.Context) error {
 
 // TestGoneWaitsLittleForAQuorum: a source without a quorum tells nothing, and leaves the round the time for the rest.
 func TestGoneWaitsLittleForAQuorum(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		p := &Partition{raft: noQuorum{}}
 		ctx, cancel := context.WithTimeout(t.Context(), proposeTimeout)
 		defer cancel()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -47,7 +48,7 @@ func (e *electing) Leader() (queue.ReplicaID, uint64, uint64, bool) {
 
 // TestHeldPublishesAreBounded: a held publish counts for as long as it waits, and one beyond the bound is not held.
 func TestHeldPublishesAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		e, begun := &electing{changed: make(chan struct{})}, time.Now()
 		p := &Partition{self: 1, raft: e, fleet: e, boot: func() time.Duration { return time.Since(begun) }}
 		answers := make(chan error, 1)

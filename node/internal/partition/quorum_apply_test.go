@@ -3,10 +3,11 @@ package partition
 import (
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/faketime"
 )
 
 // Nobody asks for the level while the only proposal is under way, and the log does not grow.
@@ -20,7 +21,7 @@ func TestSlowApplyOfALoneBatchIsNoLostQuorum(t *testing.T) {
 		"slow commit": {650 * ms, time.Second, true},
 		"stuck apply": {10 * ms, applyTimeout, true},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		faketime.Test(t, func(t *testing.T) {
 			start := time.Now()
 			now := func() time.Duration { return time.Since(start) }
 			var applying atomic.Bool

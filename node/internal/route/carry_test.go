@@ -6,12 +6,12 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/node/internal/refusal"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -54,7 +54,7 @@ func carry(ctx context.Context, here code.Code, other http.RoundTripper, leadsAf
 }
 
 func TestCarryRepeatsOnlyAfterTheLeaderHasMoved(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		for _, c := range []struct {
 			here    code.Code
 			there   *code.Error
@@ -88,13 +88,13 @@ func (closedHost) RoundTrip(*http.Request) (*http.Response, error) {
 }
 
 func TestCallThatWasNotSentIsCarried(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		require.NoError(t, carry(t.Context(), code.NotReplica, closedHost{}, time.Second))
 	})
 }
 
 func TestCarryEndsInTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		for has, takes := range map[time.Duration]time.Duration{time.Hour: carryFor, 2 * time.Second: time.Second} {
 			ctx, cancel := context.WithTimeout(t.Context(), has)
 			began := time.Now()

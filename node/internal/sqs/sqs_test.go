@@ -6,13 +6,13 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/node/internal/sqs/wire"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -56,7 +56,7 @@ func TestRefusalsThatPassAreRetried(t *testing.T) {
 }
 
 func TestPersistWaitsOutAFailover(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		// took runs a step that fails for so long.
 		took := func(fault func(context.Context) error, lasts time.Duration) (time.Duration, error) {
 			began := time.Now()
@@ -87,7 +87,7 @@ func TestPersistWaitsOutAFailover(t *testing.T) {
 }
 
 func TestRememberedReceivesAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		r := newRetriedReceives()
 		messages := []incoming{{Message: &tierqv1.Message{Body: make([]byte, 1<<20)}}}
 		for id := range uint64(40) {
