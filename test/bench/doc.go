@@ -1,8 +1,8 @@
 // Command bench sets TierQ beside other systems on this machine, in one run, with one load generator. TierQ, an older
 // TierQ, JetStream and RabbitMQ have three processes, three replicas and an fsync before every confirmation. Redis has
-// one process, an fsync and no replica. TierQ also runs with two full hosts and a witness. The floor and the bare
-// engine of package bare show what the machine allows. The command prints each row as it ends, and then the medians and
-// ratios as Markdown. An interrupted run still prints its report.
+// one process, an fsync and no replica. TierQ also runs with two full hosts and a witness, and with clients that keep
+// to HTTP/2. The floor and the bare engine of package bare show what the machine allows. The command prints each row as
+// it ends, and then the medians and ratios as Markdown. An interrupted run still prints its report.
 //
 // Usage, from the repository's root:
 //

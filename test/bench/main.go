@@ -76,7 +76,7 @@ func run(ctx context.Context, args []string) error {
 
 // buildTierQ builds the program into dir, unless -tierq names one or TierQ takes no part.
 func buildTierQ(ctx context.Context, o *options, chosen []system, dir string) error {
-	if o.tierq != "" || !hasSystem(chosen, subject) && !hasSystem(chosen, withWitness) {
+	if o.tierq != "" || !hasSystem(chosen, subject, withWitness, overHTTP2) {
 		return nil
 	}
 	o.tierq = filepath.Join(dir, "tierq")

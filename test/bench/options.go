@@ -26,8 +26,8 @@ func parseOptions(args []string, out io.Writer) (*options, error) {
 	f.SetOutput(out)
 	f.StringVar(&o.tierq, "tierq", "", "the tierq binary; built if empty")
 	f.StringVar(&o.old, "old", "", "an older tierq binary, which runs as the system old")
-	f.StringVar(&o.only, "only", "", "only these of tierq, 2+1, old, nats, rabbit, redis, engine, floor, with commas "+
-		"between; all but tierq, old and nats take the parts backlog and crowd only if they are named here")
+	f.StringVar(&o.only, "only", "", "only these of tierq, 2+1, http2, old, nats, rabbit, redis, engine, floor, with "+
+		"commas between; all but tierq, old and nats take the parts backlog and crowd only if they are named here")
 	f.StringVar(&o.rows, "rows", "", "only these of the parts short, backlog, crowd, or rows with this in their name; "+
 		"a comma without a space after it separates choices")
 	f.IntVar(&o.rounds, "rounds", 1, "how often all rows are repeated; the median counts")

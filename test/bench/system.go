@@ -40,6 +40,9 @@ const subject = "tierq"
 // withWitness is the subject in the layout that is recommended.
 const withWitness = "2+1"
 
+// overHTTP2 is the subject with clients that ask for no lean connection.
+const overHTTP2 = "http2"
+
 // system is a peer that can be started.
 type system struct {
 	// name is for flags and progress, title for the report.
@@ -60,13 +63,13 @@ type system struct {
 func systems(o *options) []system {
 	const fleet, install = "3 full hosts, 3 replicas", "install it with test/bench/environment.yml, or Debian's "
 	return []system{
-		{name: subject, title: "TierQ", about: fleet, long: true,
-			start: func(ctx context.Context, s *servers) (peer, error) { return startTierQ(ctx, s, o.tierq, 0) }},
+		{name: subject, title: "TierQ", about: fleet, long: true, start: setup{binary: &o.tierq}.start},
 		{name: withWitness, title: "TierQ 2 + 1", about: "2 full hosts and a witness, 2 replicas",
-			start: func(ctx context.Context, s *servers) (peer, error) { return startTierQ(ctx, s, o.tierq, 1) }},
+			start: setup{binary: &o.tierq, witnesses: 1}.start},
+		{name: overHTTP2, title: "TierQ, HTTP/2", about: fleet + "; clients with NoUpgrade",
+			start: setup{binary: &o.tierq, noUpgrade: true}.start},
 		{name: "old", title: "older TierQ", about: fleet, long: true,
-			missing: unless(o.old != "", "name its binary with -old"),
-			start:   func(ctx context.Context, s *servers) (peer, error) { return startTierQ(ctx, s, o.old, 0) }},
+			missing: unless(o.old != "", "name its binary with -old"), start: setup{binary: &o.old}.start},
 		{name: "nats", title: "JetStream", about: "3 nodes, 3 replicas, sync always", long: true, start: startNATS},
 		{name: "rabbit", title: "RabbitMQ", about: "3 nodes, quorum queues of 3 replicas",
 			missing: unless(haveRabbit(), install+"rabbitmq-server"), start: startRabbit},
@@ -86,8 +89,8 @@ func unless(ok bool, text string) string {
 	return text
 }
 
-func hasSystem(list []system, name string) bool {
-	return slices.ContainsFunc(list, func(s system) bool { return s.name == name })
+func hasSystem(list []system, names ...string) bool {
+	return slices.ContainsFunc(list, func(s system) bool { return slices.Contains(names, s.name) })
 }
 
 // chooseSystems returns the systems that only names, or all if only is empty. It leaves out those that cannot run here,

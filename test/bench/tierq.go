@@ -13,15 +13,22 @@ import (
 	"github.com/tierq/tierq/test/internal/rig"
 )
 
+// setup is how a system runs TierQ.
+type setup struct {
+	binary    *string // is read at the start, because the program may be built after the systems are chosen
+	witnesses uint32
+	noUpgrade bool
+}
+
 // tierq is a fleet of three hosts in processes of their own.
 type tierq struct {
-	witnesses uint32
-	version   string
-	addrs     []string
-	client    *client.Client
-	crowd     []*client.Client
-	row       int
-	queues    []string
+	setup
+	version string
+	addrs   []string
+	client  *client.Client
+	crowd   []*client.Client
+	row     int
+	queues  []string
 	// The shared client has a lane for each queue, whose answers come in order. One lane does for the whole crowd.
 	lanes     []*lane
 	crowdLane *lane
@@ -59,16 +66,18 @@ func (l *lane) close() {
 	l.waiter.Wait()
 }
 
-func startTierQ(ctx context.Context, s *servers, binary string, witnesses uint32) (peer, error) {
+func (u setup) start(ctx context.Context, s *servers) (peer, error) {
+	binary := *u.binary
 	version, err := exec.CommandContext(ctx, binary, "--version").Output()
 	if err != nil {
 		return nil, fmt.Errorf("%s --version: %w", binary, err)
 	}
-	t := &tierq{witnesses: witnesses, version: strings.TrimPrefix(strings.TrimSpace(string(version)), "tierq version ")}
-	if t.addrs, err = startHosts(s, binary, int(witnesses)); err != nil {
+	t := &tierq{setup: u, version: strings.TrimPrefix(strings.TrimSpace(string(version)), "tierq version ")}
+	if t.addrs, err = startHosts(s, binary, int(u.witnesses)); err != nil {
 		return nil, err
 	}
-	if t.client, err = client.New(client.Options{Addrs: t.addrs, Unordered: true, MaxBatchesInFlight: 4}); err != nil {
+	options := client.Options{Addrs: t.addrs, Unordered: true, MaxBatchesInFlight: 4, NoUpgrade: u.noUpgrade}
+	if t.client, err = client.New(options); err != nil {
 		return nil, err
 	}
 	t.crowdLane = newLane(1 << 18)
@@ -142,7 +151,7 @@ func (t *tierq) Connect(_ context.Context, clients int) error {
 	closeClients(t.crowd)
 	t.crowd = nil
 	for range clients {
-		c, err := client.New(client.Options{Addrs: t.addrs})
+		c, err := client.New(client.Options{Addrs: t.addrs, NoUpgrade: t.noUpgrade})
 		if err != nil {
 			return err
 		}
