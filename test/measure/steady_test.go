@@ -57,7 +57,8 @@ type pace struct {
 // TestSteady holds a fleet under an even load, and fails if a figure of a host keeps growing.
 //
 // A restart hides what a process has leaked. Host 1 and the witness therefore restart only in the first third, which
-// is not judged, and after the last. Host 2 restarts at the same moments of each third.
+// is not judged, and after the last. Host 2 restarts at the same moments of each third. Its restarts are counted in
+// yardsticks of the same moments, because a shared machine's speed moves by more than the bound.
 func TestSteady(t *testing.T) {
 	if *steadyFlag == 0 {
 		t.Skip("takes half an hour and mounts file systems: run make steady")
@@ -74,23 +75,27 @@ func TestSteady(t *testing.T) {
 	early := []time.Duration{s.restart(f.Host(1), true), s.restart(f.Host(3), true)}
 
 	var all figures
-	var restarts [3][]time.Duration // by third
+	var restarts, yardsticks [3][]time.Duration // by third
 	began := time.Now()
 	rounds := max(int(*steadyFlag/3/restartEvery), 2) // of a third
 	for i := 0; i < 3*rounds && s.running.Err() == nil; i++ {
 		third, from := i/rounds, began.Add(time.Duration(i)*restartEvery)
-		s.sampleUntil(from.Add(restartEvery/2), &all, third)
+		before := s.sampleUntil(from.Add(restartEvery/2), &all, third)
 		restart := s.restart(f.Host(2), i%rounds%2 == 0)
-		restarts[third] = append(restarts[third], restart)
-		all.add("restart, s", 2, third, restart.Seconds())
-		s.sampleUntil(from.Add(restartEvery), &all, third)
+		after := s.sampleUntil(from.Add(restartEvery), &all, third)
+		yard := mean(append(before, after...)).Round(100 * time.Microsecond)
+		restarts[third], yardsticks[third] = append(restarts[third], restart), append(yardsticks[third], yard)
+		all.add("restart, yardsticks", 2, third, float64(restart)/float64(yard))
 		if i%rounds == rounds-1 {
 			s.keepHeaps(fmt.Sprint("third-", third+1))
 		}
 	}
 	took := time.Since(began)
 	t.Logf("means over %v:\n%v", took.Round(time.Second), all)
-	t.Logf("host 2's restarts, after kill -9 and SIGTERM in turn:\n%v\n%v\n%v", restarts[0], restarts[1], restarts[2])
+	for third := 0; third < 3 && len(restarts[third]) > 0; third++ {
+		t.Logf("third %d: host 2 restarts in %v, after kill -9 and SIGTERM in turn: %v\nthe yardstick takes %v: %v",
+			third+1, mean(restarts[third]), restarts[third], mean(yardsticks[third]), yardsticks[third])
+	}
 	if err := all.judge(); err != nil && s.running.Err() == nil {
 		t.Error(err)
 	}
@@ -247,8 +252,9 @@ func (s *steady) restart(h *rig.Host, kill bool) time.Duration {
 	return time.Since(began).Round(time.Millisecond)
 }
 
-// sampleUntil samples each host at least once, and leaves out the samples for which a slow machine has no time.
-func (s *steady) sampleUntil(end time.Time, all *figures, third int) {
+// sampleUntil samples each host at least once, and leaves out the samples for which a slow machine has no time. It
+// returns a yardstick for each sample.
+func (s *steady) sampleUntil(end time.Time, all *figures, third int) (yardsticks []time.Duration) {
 	tick := time.NewTicker(sampleEvery)
 	defer tick.Stop()
 	for again := true; again; again = time.Now().Before(end) {
@@ -256,11 +262,13 @@ func (s *steady) sampleUntil(end time.Time, all *figures, third int) {
 			_, _ = heapOf(h) // so that the heap's figures are those of live objects
 			s.look(h).addTo(all, h.ID, third)
 		}
+		yardsticks = append(yardsticks, yardstick(s.T))
 		select {
 		case <-tick.C:
 		case <-time.After(time.Until(end)):
 		}
 	}
+	return yardsticks
 }
 
 // look reads a host's figures, and fails the test if the host has refused something.
