@@ -134,13 +134,20 @@ func (m *Member) Alive(id uint64) bool {
 	return alive
 }
 
-// heard is host.Alive, but a host gets the time to report for the first time after this one started.
+// heard is host.Alive, but a host gets the time to report for the first time after this one started. A host
+// that has reported and then lost its connections gets no such time.
 func (m *Member) heard(id uint64) (bool, time.Duration) {
 	alive, silent := m.raft.Alive(id)
-	if !alive && time.Since(m.started) < startGrace {
+	if !alive && m.inGrace(id) {
 		return true, 0
 	}
 	return alive, silent
+}
+
+// inGrace says whether this host is too young to tell anything from another host's silence.
+func (m *Member) inGrace(id uint64) bool {
+	peers := m.raft.Peers()
+	return m.Uptime() < startGrace && (peers.Process(id) == 0 || !peers.Lost(id))
 }
 
 // startGrace is how long after its own start a host takes the others for alive: it has not heard them yet.

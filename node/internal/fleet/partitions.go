@@ -68,7 +68,7 @@ func (m *Member) servingHost(shard uint64) uint64 {
 
 // takesCalls says whether a host answers at its peer port. A host that has just started has had no answer yet.
 func (m *Member) takesCalls(host uint64) bool {
-	return m.raft.Peers().Answers(host) || m.Uptime() < startGrace
+	return m.raft.Peers().Answers(host) || m.inGrace(host)
 }
 
 // hostToAsk chooses the host to ask about a shard: its leader's, else the first other one of its full replicas that is
