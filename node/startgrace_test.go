@@ -14,8 +14,7 @@ func TestJustStartedHostKnowsThatAnotherHasEnded(t *testing.T) {
 	f.start(0)
 	young := f.nodes[0]
 	peers := young.raft.Peers()
-	f.eventually("host 2 is heard", func() bool { return peers.Process(2) != 0 })
-	require.True(t, young.member.Alive(2))
+	f.eventually("host 2 is heard", func() bool { return peers.Process(2) != 0 && young.member.Alive(2) })
 
 	f.stop(1)
 	f.eventually("host 2 is seen to end", func() bool {
