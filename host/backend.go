@@ -5,6 +5,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/host/peer/peerv1"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -41,14 +42,40 @@ func (b *peerBackend) CatalogAfter(ctx context.Context, version uint64) (uint64,
 }
 
 func (b *peerBackend) ReadCatalog(ctx context.Context) (uint64, []byte, error) {
-	if !b.h.catalog.Holds() {
-		return 0, nil, notReplica(catalog.ShardID)
-	}
-	v, err := b.h.catalog.Read(ctx)
+	v, err := b.read(ctx)
 	if err != nil {
 		return 0, nil, err
 	}
 	return v.Version(), b.encoded.of(v), nil
+}
+
+func (b *peerBackend) read(ctx context.Context) (*catalog.View, error) {
+	if !b.h.catalog.Holds() {
+		return nil, notReplica(catalog.ShardID)
+	}
+	return b.h.catalog.Read(ctx)
+}
+
+func (b *peerBackend) AwaitNews(ctx context.Context, version uint64) *peerv1.WatchCatalogResponse {
+	if err := b.h.roster.Await(ctx, version+1); err != nil {
+		return &peerv1.WatchCatalogResponse{Version: version}
+	}
+	return b.news(b.h.Catalog(), version)
+}
+
+func (b *peerBackend) ReadNews(ctx context.Context, version uint64) (*peerv1.WatchCatalogResponse, error) {
+	v, err := b.read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return b.news(v, version), nil
+}
+
+func (b *peerBackend) news(v *catalog.View, known uint64) *peerv1.WatchCatalogResponse {
+	if commands, ok := v.CommandsSince(known); ok {
+		return &peerv1.WatchCatalogResponse{Version: v.Version(), Commands: commands}
+	}
+	return &peerv1.WatchCatalogResponse{Version: v.Version(), View: b.encoded.of(v)}
 }
 
 func (b *peerBackend) ProposeCatalog(ctx context.Context, command []byte) ([]byte, error) {

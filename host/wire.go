@@ -48,7 +48,7 @@ func newPeers(h *RaftHost, port net.Listener) *peer.Peers {
 			return h.cfg.Faults.Peer(h.cfg.HostID, to, rt)
 		}
 	}
-	certs := &certificates{h.cfg, h.storage.cache}
+	certs, backend := &certificates{h.cfg, h.storage.cache}, &peerBackend{h: h}
 	return peer.New(peer.Config{
 		HostID:       h.cfg.HostID,
 		Listener:     port,
@@ -56,7 +56,8 @@ func newPeers(h *RaftHost, port net.Listener) *peer.Peers {
 		Address:      h.storage.cache.Book().PeerAddress,
 		Wall:         h.cfg.WallClock,
 		Boot:         h.cfg.BootClock,
-		Backend:      &peerBackend{h: h},
+		Backend:      backend,
+		CatalogNews:  backend,
 		Interval:     h.cfg.ReportInterval,
 		Silence:      h.cfg.Silence,
 		CommandLevel: catalog.LevelForget,

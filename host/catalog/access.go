@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -164,10 +163,8 @@ func (d *decoder) accessToken() AccessToken {
 
 // tenant finds a tenant by name.
 func (d *data) tenant(name string) (Tenant, bool) {
-	for _, t := range d.tenants {
-		if t.Name == name {
-			return t, true
-		}
+	if id, ok := d.tenantIDs.Get(name); ok {
+		return d.tenants.at(id), true
 	}
 	return Tenant{Name: name}, name == DefaultTenant || name == StagingTenant
 }
@@ -190,13 +187,13 @@ func (s *State) putTenant(c *PutTenant) (bool, *refusal) {
 		return false, refuse(code.MutationFenced, "tenant %s is at version %d, this was decided on %d", want.Name, have.Version, want.Version)
 	}
 	if want.ID == 0 {
-		if len(s.d.tenants) >= MaxTenants {
+		if s.d.tenants.Len() >= MaxTenants {
 			return false, refuse(code.LimitReached, "there are %d tenants, which is the limit: delete some", MaxTenants)
 		}
 		want.ID = s.d.newTenantID()
 	}
 	want.Version = have.Version + 1
-	s.d.tenants[want.ID] = want
+	s.d.setTenant(want)
 	return true, nil
 }
 
@@ -208,26 +205,24 @@ func (s *State) deleteTenant(c *DeleteTenant) (bool, *refusal) {
 	if n := s.d.queuesOf(t.Name); n > 0 && t.Name != DefaultTenant {
 		return false, refuse(code.LimitReached, "tenant %s has %d queues: delete them first", t.Name, n)
 	}
-	delete(s.d.tenants, t.ID)
-	if t.Name != DefaultTenant {
-		maps.DeleteFunc(s.d.accessTokens, func(_ uint64, a AccessToken) bool { return a.Tenant == t.Name })
+	s.d.dropTenant(t)
+	for _, a := range s.d.accessTokens.Values() {
+		if a.Tenant == t.Name && t.Name != DefaultTenant {
+			s.d.dropToken(a)
+		}
 	}
 	return true, nil
 }
 
-func (d *data) queuesOf(tenant string) (n uint32) {
-	for key := range d.queues {
-		if key.Tenant == tenant {
-			n++
-		}
-	}
-	return n
+func (d *data) queuesOf(tenant string) uint32 {
+	byName := d.names.at(tenant)
+	return uint32(byName.Len())
 }
 
 func (s *State) createAccessToken(c *CreateAccessToken) (bool, *refusal) {
 	t := c.Token
 	_, known := s.d.tenant(t.Tenant)
-	switch have, ok := s.d.accessTokens[t.ID]; {
+	switch have, ok := s.d.accessTokens.Get(t.ID); {
 	case ok && have == t:
 		return false, nil
 	case ok:
@@ -238,38 +233,30 @@ func (s *State) createAccessToken(c *CreateAccessToken) (bool, *refusal) {
 		return false, t.Roles.checkMark()
 	case !known || t.Tenant == StagingTenant:
 		return false, refuse(code.InvalidArgument, "%s", advice.NoTenant(clip(t.Tenant)))
-	case len(s.d.accessTokens) >= MaxAccessTokens:
+	case s.d.accessTokens.Len() >= MaxAccessTokens:
 		return false, refuse(code.LimitReached, "there are %d tokens, which is the limit: revoke some", MaxAccessTokens)
+	case s.d.tokenIDs.has(string(t.Hash[:])):
+		return false, refuse(code.MutationFenced, "the token was given out")
 	}
-	for _, have := range s.d.accessTokens {
-		if have.Hash == t.Hash {
-			return false, refuse(code.MutationFenced, "the token was given out")
-		}
-	}
-	s.d.accessTokens[t.ID] = t
+	s.d.setToken(t)
 	return true, nil
 }
 
 func (s *State) revokeAccessToken(c *RevokeAccessToken) (bool, *refusal) {
-	if _, ok := s.d.accessTokens[c.ID]; !ok {
-		return false, nil
+	t, ok := s.d.accessTokens.Get(c.ID)
+	if ok {
+		s.d.dropToken(t)
 	}
-	delete(s.d.accessTokens, c.ID)
-	return true, nil
+	return ok, nil
 }
 
 // Tenants returns the tenants that have a record, by name.
 func (v *View) Tenants() []Tenant {
-	return slices.SortedFunc(maps.Values(v.d.tenants), func(a, b Tenant) int { return cmp.Compare(a.Name, b.Name) })
+	return slices.SortedFunc(slices.Values(v.d.tenants.Values()), func(a, b Tenant) int { return cmp.Compare(a.Name, b.Name) })
 }
 
 // Tenant returns a tenant; the default one exists without a record.
-func (v *View) Tenant(name string) (Tenant, bool) {
-	if t, ok := v.d.tenants[v.byTenant[name]]; ok {
-		return t, true
-	}
-	return Tenant{Name: name}, name == DefaultTenant || name == StagingTenant
-}
+func (v *View) Tenant(name string) (Tenant, bool) { return v.d.tenant(name) }
 
 // TenantID returns what tells a tenant from earlier and later ones of its name; "" is DefaultTenant. The id is 0 for
 // the default tenant, which outlives its record, and for an owner of queues that has no record.
@@ -277,8 +264,8 @@ func (v *View) TenantID(name string) (id uint64, ok bool) {
 	if name == "" || name == DefaultTenant || name == StagingTenant {
 		return 0, true
 	}
-	id, ok = v.byTenant[name]
-	return id, ok
+	id, ok = v.d.tenantIDs.Get(name)
+	return id, ok || v.d.names.has(name)
 }
 
 // ValidName reports whether a queue or a tenant can have a name.
@@ -286,19 +273,22 @@ func ValidName(name string) bool { return queue.ValidName(name) }
 
 // AccessTokens returns the tokens by id.
 func (v *View) AccessTokens() []AccessToken {
-	return slices.SortedFunc(maps.Values(v.d.accessTokens), func(a, b AccessToken) int { return cmp.Compare(a.ID, b.ID) })
+	if v.d.accessTokens.Len() == 0 {
+		return nil
+	}
+	return v.d.accessTokens.Values()
 }
 
 // TokenOf returns the token with a hash. What is compared is a hash of 256 random bits, so the time that a lookup takes tells nothing.
 func (v *View) TokenOf(hash [sha256.Size]byte) (AccessToken, bool) {
-	id, ok := v.byToken[hash]
-	return v.d.accessTokens[id], ok
+	id, ok := v.d.tokenIDs.Get(string(hash[:]))
+	return v.d.accessTokens.at(id), ok
 }
 
 // tenantBytes are the quotas of stored bytes by the tenants' ids.
 func (d *data) tenantBytes() map[uint64]uint64 {
 	out := map[uint64]uint64{}
-	for id, t := range d.tenants {
+	for id, t := range d.tenants.Scan {
 		if t.MaxBytes > 0 {
 			out[id] = t.MaxBytes
 		}
@@ -309,12 +299,12 @@ func (d *data) tenantBytes() map[uint64]uint64 {
 // setTenantBytes is the inverse; false if one is of no tenant, or none.
 func (d *data) setTenantBytes(limits map[uint64]uint64) bool {
 	for id, limit := range limits {
-		t, ok := d.tenants[id]
+		t, ok := d.tenants.Get(id)
 		if !ok || limit == 0 {
 			return false
 		}
 		t.MaxBytes = limit
-		d.tenants[id] = t
+		d.setTenant(t)
 	}
 	return true
 }

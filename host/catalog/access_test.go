@@ -13,17 +13,17 @@ import (
 
 // goldenAccess is a view with tenants and tokens.
 func goldenAccess(v *View) *View {
-	d := v.d
-	d.tenants = map[uint64]Tenant{2: {ID: 2, Name: "acme", MaxQueues: 3, PublishRate: 4, Version: 5}}
-	d.accessTokens = map[uint64]AccessToken{6: {ID: 6, Hash: [32]byte{7}, Tenant: "acme", Roles: RoleProduce | RoleConsume, Name: "web"}}
-	return newView(d)
+	d := v.d.fork()
+	d.tenants = tableOf(map[uint64]Tenant{2: {ID: 2, Name: "acme", MaxQueues: 3, PublishRate: 4, Version: 5}})
+	d.accessTokens = tableOf(map[uint64]AccessToken{6: {ID: 6, Hash: [32]byte{7}, Tenant: "acme", Roles: RoleProduce | RoleConsume, Name: "web"}})
+	return &View{d: d}
 }
 
 // goldenTenantBytes is a view with a tenant that has a quota of bytes, and one that has none.
 func goldenTenantBytes(v *View) *View {
-	d := v.d
-	d.tenants = map[uint64]Tenant{2: {ID: 2, Name: "acme", MaxBytes: 6, Version: 5}, 3: {ID: 3, Name: "zeta", Version: 1}}
-	return newView(d)
+	d := v.d.fork()
+	d.tenants = tableOf(map[uint64]Tenant{2: {ID: 2, Name: "acme", MaxBytes: 6, Version: 5}, 3: {ID: 3, Name: "zeta", Version: 1}})
+	return &View{d: d}
 }
 
 func TestTenantBytes(t *testing.T) {

@@ -60,7 +60,7 @@ func TestPlacementAvoidsHostsThatAreDown(t *testing.T) {
 			apply(t, s, &Avoiding{c.down, &GrowQueue{Name: q.Name, ExpectedID: q.ID, Partitions: 6}}, code.OK)
 			load := map[uint64]int{}
 			for _, shard := range s.Seal().AllShards(q) {
-				for _, r := range s.d.placements[shard].Replicas {
+				for _, r := range s.d.placements.at(shard).Replicas {
 					load[r.HostID]++
 				}
 			}
@@ -77,7 +77,7 @@ func TestASecondCopyDecidesAmongWitnesses(t *testing.T) {
 	apply(t, s, &RegisterHost{beside}, code.OK)
 	q := apply(t, s, &Avoiding{[]uint64{2}, newQueue(0, 2, 1)}, code.OK).Queue
 	var hosts []uint64
-	for _, r := range s.d.placements[q.Shards[0]].Replicas {
+	for _, r := range s.d.placements.at(q.Shards[0]).Replicas {
 		hosts = append(hosts, r.HostID)
 	}
 	require.ElementsMatch(t, []uint64{1, 3, 5}, hosts)
@@ -123,6 +123,6 @@ func TestTurnsSpreadOverAllFullHosts(t *testing.T) {
 func TestTurnsWaitForTheLevel(t *testing.T) {
 	s := fleet(t, HostFull, HostFull, HostFull, HostFull, HostWitness)
 	for _, shard := range apply(t, s, newQueue(0, 2, 8), code.OK).Queue.Shards {
-		require.Equal(t, s.d.placements[shard].Turns(8, holdsMessages), s.Seal().Turns(shard, holdsMessages))
+		require.Equal(t, s.d.placements.at(shard).Turns(8, holdsMessages), s.Seal().Turns(shard, holdsMessages))
 	}
 }

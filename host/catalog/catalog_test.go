@@ -368,12 +368,15 @@ func golden() map[string][]byte {
 		{ID: 2, HostID: 3, Birth: BirthWitness, State: ReplicaLost, Member: true},
 	}
 	h := Host{ID: 3, Role: HostWitness, RaftAddr: "r:1", PeerAddr: "p:2", ClientAddr: "", Domain: "d", Version: 2}
-	v := newView(data{
-		version: 12, fleet: FleetID{1, 2}, macKey: [32]byte{3, 4}, nextShard: 7, nextQueue: 5,
-		hosts: map[uint64]Host{3: h, 1: host(1, HostFull)}, queues: map[QueueKey]Queue{q.Key(): q},
-		placements: map[uint64]Placement{5: {Shard: 5, QueueID: 4, Replicas: members, Deleted: true}, 1: {Shard: 1, Replicas: members}},
-		created:    map[uint64]uint64{77: 4, 3: 1},
-	})
+	d := NewState().d
+	d.version, d.fleet, d.macKey, d.nextShard, d.nextQueue = 12, FleetID{1, 2}, [32]byte{3, 4}, 7, 5
+	d.hosts = map[uint64]Host{3: h, 1: host(1, HostFull)}
+	d.putQueue(q)
+	d.put(Placement{Shard: 5, QueueID: 4, Replicas: members, Deleted: true})
+	d.put(Placement{Shard: 1, Replicas: members})
+	d.setCreation(77, 4)
+	d.setCreation(3, 1)
+	v := &View{d: d}
 	return map[string][]byte{
 		"init-fleet":        Encode(&InitFleet{FleetID: FleetID{1, 2}, MACKey: [32]byte{3, 4}, Members: members}),
 		"register-host":     Encode(&RegisterHost{h}),
@@ -427,13 +430,13 @@ func golden() map[string][]byte {
 
 // goldenSections is a view with every section.
 func goldenSections(v *View) *View {
-	d := v.d
+	d := v.d.fork()
 	d.incarnations = map[uint64]uint64{3: 30, 1: 10}
 	d.hostStates = map[uint64]HostState{3: HostLost}
 	d.removed = map[uint64]bool{2: true}
 	d.moves = map[uint64]Move{1: {Shard: 1, From: 1, To: 2, Step: MoveLeave, Undo: true}}
 	d.joinTokens = map[uint64]JoinToken{6: {ID: 6, Hash: [32]byte{7}, ExpiresMs: 9}}
-	return newView(d)
+	return &View{d: d}
 }
 
 func TestGoldenBytes(t *testing.T) {

@@ -7,7 +7,7 @@
 //
 //	command (Encode, Decode) ─► State.Apply ─► Result
 //	                              │
-//	                              └─► View: an immutable copy, as bytes on the wire and on the disks of hosts that
+//	                              └─► View: immutable, and made in constant time; as bytes on the wire and on the disks of hosts that
 //	                                  are not members (EncodeView, DecodeView)
 //
 // Ids are never reused: shard ids count up from 2, queue ids from 1, and each shard's replica ids from 1. A deleted shard

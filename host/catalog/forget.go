@@ -1,7 +1,6 @@
 package catalog
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/tierq/tierq/queue/code"
@@ -12,11 +11,15 @@ import (
 // given out and has no placement names a deleted shard.
 const LevelForget = 5
 
+// LevelCold is the level from which hosts may stop idle shards, and leave new shards unborn. Hosts and tenants may
+// have many more partitions at this level.
+const LevelCold = LevelForget
+
 // Forgotten says whether a shard was deleted, and all hosts have removed their replicas of it.
 func (v *View) Forgotten(shard uint64) bool { return v.d.forgotten(shard) }
 
 func (d *data) forgotten(shard uint64) bool {
-	_, placed := d.placements[shard]
+	_, placed := d.placements.Get(shard)
 	return !placed && shard >= FirstQueueShard && shard < d.nextShard
 }
 
@@ -27,18 +30,13 @@ func (d *data) mayForget(p Placement) bool {
 	})
 }
 
-// put stores a changed placement, or forgets it.
-func (d *data) put(p Placement) {
-	if d.mayForget(p) {
-		delete(d.placements, p.Shard)
-	} else {
-		d.placements[p.Shard] = p
-	}
-}
-
 // forgetAll forgets the placements that waited for the level, or for a host that is now removed.
 func (d *data) forgetAll() {
-	maps.DeleteFunc(d.placements, func(_ uint64, p Placement) bool { return d.mayForget(p) })
+	for _, p := range d.placements.Values() {
+		if d.mayForget(p) {
+			d.put(p)
+		}
+	}
 }
 
 // reportOfForgotten answers a late report as the deleted shard's placement would.

@@ -43,7 +43,7 @@ func TestDeletedShardsAreForgotten(t *testing.T) {
 	require.False(t, known || v.Forgotten(late+1) || v.Forgotten(ShardID) || v.Forgotten(0))
 
 	apply(t, s, &RemoveHost{HostID: 3, Lost: true}, code.OK)
-	require.Len(t, s.d.placements, 1, "a removed host reports nothing any more")
+	require.Equal(t, 1, s.d.placements.Len(), "a removed host reports nothing any more")
 }
 
 func TestLevelForgetKeepsTheSingleServersRules(t *testing.T) {

@@ -1,7 +1,6 @@
 package catalog
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -82,7 +81,7 @@ func (d *decoder) growQueue() *GrowQueue {
 // growthsBegun are the times of the growths that have one, by queue id.
 func (d *data) growthsBegun() map[uint64]uint64 {
 	out := map[uint64]uint64{}
-	for id, g := range d.growths {
+	for id, g := range d.growths.Scan {
 		if g.BegunMs != 0 {
 			out[id] = g.BegunMs
 		}
@@ -93,12 +92,12 @@ func (d *data) growthsBegun() map[uint64]uint64 {
 // setGrowthsBegun is the inverse; false if one is of no growth, or none.
 func (d *data) setGrowthsBegun(times map[uint64]uint64) bool {
 	for id, ms := range times {
-		g, ok := d.growths[id]
+		g, ok := d.growths.Get(id)
 		if !ok || ms == 0 {
 			return false
 		}
 		g.BegunMs = ms
-		d.growths[id] = g
+		d.growths.Set(id, g)
 	}
 	return true
 }
@@ -140,7 +139,7 @@ func (s *State) growQueue(c *GrowQueue, down downHosts, r *Result) (bool, *refus
 	}
 	r.Queue = q
 	have := uint32(len(q.Shards))
-	g, growing := s.d.growths[q.ID]
+	g, growing := s.d.growths.Get(q.ID)
 	target := have
 	if growing && !g.Opened {
 		target += uint32(len(g.Shards))
@@ -175,10 +174,10 @@ func (s *State) growQueue(c *GrowQueue, down downHosts, r *Result) (bool, *refus
 	for i, members := range placed {
 		p := Placement{Shard: s.d.nextShard, QueueID: q.ID, Partition: have + uint32(i), Replicas: members}
 		s.d.nextShard++
-		s.d.placements[p.Shard] = p
+		s.d.put(p)
 		g.Shards = append(g.Shards, p.Shard)
 	}
-	s.d.growths[q.ID] = g
+	s.d.growths.Set(q.ID, g)
 	return true, nil
 }
 
@@ -188,7 +187,7 @@ func (s *State) reportGrowth(c *GrowthReport, r *Result) (bool, *refusal) {
 		return false, refuse(code.UnknownQueue, "queue %d does not exist", c.QueueID)
 	}
 	r.Queue = q
-	g, growing := s.d.growths[q.ID]
+	g, growing := s.d.growths.Get(q.ID)
 	growing = growing && g.ID() == c.Growth
 	has := slices.Contains(q.Shards, c.Growth)
 	switch c.Event {
@@ -207,7 +206,8 @@ func (s *State) reportGrowth(c *GrowthReport, r *Result) (bool, *refusal) {
 		if !growing {
 			return false, nil
 		}
-		delete(s.d.growths, q.ID)
+		s.d.growths.Delete(q.ID)
+		s.d.putQueue(q) // names the shards as changed
 	case GrowthCancelled:
 		if has {
 			return false, refuse(code.MutationFenced, "queue %s has %d partitions already: they are open and cannot go", q.Name, len(q.Shards))
@@ -216,7 +216,7 @@ func (s *State) reportGrowth(c *GrowthReport, r *Result) (bool, *refusal) {
 			return false, nil
 		}
 		s.deleteShards(g.Shards)
-		delete(s.d.growths, q.ID)
+		s.d.growths.Delete(q.ID)
 	default:
 		return false, refuse(code.Malformed, "unknown report of a growth")
 	}
@@ -228,24 +228,15 @@ func (s *State) open(q Queue, g Growth) Queue {
 	q.Shards = slices.Concat(q.Shards, g.Shards)
 	q.Options.Partitions = uint32(len(q.Shards))
 	q.Options.Version++
-	s.d.queues[q.Key()] = q
+	s.d.putQueue(q)
 	g.Opened = true
-	s.d.growths[q.ID] = g
+	s.d.growths.Set(q.ID, g)
 	return q
-}
-
-func (d *data) queueByID(id uint64) (Queue, bool) {
-	for _, q := range d.queues {
-		if q.ID == id {
-			return q, true
-		}
-	}
-	return Queue{}, false
 }
 
 // checkGrowths checks invariant 6.
 func (s *State) checkGrowths() error {
-	for id, g := range s.d.growths {
+	for id, g := range s.d.growths.Scan {
 		q, ok := s.d.queueByID(id)
 		if !ok || g.QueueID != id || len(g.Shards) == 0 {
 			return fmt.Errorf("invariant 6: growth %+v of queue %d", g, id)
@@ -255,7 +246,7 @@ func (s *State) checkGrowths() error {
 			first -= len(g.Shards)
 		}
 		for i, shard := range g.Shards {
-			p, ok := s.d.placements[shard]
+			p, ok := s.d.placements.Get(shard)
 			if !ok || p.Deleted || p.QueueID != id || int(p.Partition) != first+i || slices.Contains(q.Shards, shard) != g.Opened {
 				return fmt.Errorf("invariant 6: growth %+v: shard %d is %+v", g, shard, p)
 			}
@@ -266,29 +257,22 @@ func (s *State) checkGrowths() error {
 
 // Growth returns a queue's growth that is not finished.
 func (v *View) Growth(queueID uint64) (Growth, bool) {
-	g, ok := v.d.growths[queueID]
-	return g, ok
+	return v.d.growths.Get(queueID)
 }
 
 // Growths returns those that are not finished, by queue id.
 func (v *View) Growths() []Growth {
-	out := make([]Growth, 0, len(v.d.growths))
-	for _, g := range v.d.growths {
-		out = append(out, g)
-	}
-	slices.SortFunc(out, func(a, b Growth) int { return cmp.Compare(a.QueueID, b.QueueID) })
-	return out
+	return v.d.growths.Values()
 }
 
 // QueueByID returns a queue.
 func (v *View) QueueByID(id uint64) (Queue, bool) {
-	q, ok := v.byQueue[id]
-	return q, ok
+	return v.d.queueByID(id)
 }
 
 // AllShards returns a queue's shards by partition, with those that are not open yet behind.
 func (v *View) AllShards(q Queue) []uint64 {
-	g, ok := v.d.growths[q.ID]
+	g, ok := v.d.growths.Get(q.ID)
 	if !ok || g.Opened {
 		return q.Shards
 	}
@@ -303,7 +287,7 @@ func (v *View) OptionsOf(shard uint64) (queue.QueueOptions, bool) {
 		return queue.QueueOptions{}, false
 	}
 	o := q.Options
-	o.Partition = v.d.placements[shard].Partition
+	o.Partition = v.d.placements.at(shard).Partition
 	if int(o.Partition) >= len(q.Shards) {
 		o.Partitions = uint32(len(v.AllShards(q)))
 	}

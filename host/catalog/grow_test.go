@@ -13,17 +13,17 @@ import (
 
 // goldenGrowth is a view with a queue that grows.
 func goldenGrowth(v *View) *View {
-	d := v.d
-	d.growths = map[uint64]Growth{4: {QueueID: 4, Shards: []uint64{8, 9}}, 2: {QueueID: 2, Opened: true, Shards: []uint64{3}}}
-	return newView(d)
+	d := v.d.fork()
+	d.growths = tableOf(map[uint64]Growth{4: {QueueID: 4, Shards: []uint64{8, 9}}, 2: {QueueID: 2, Opened: true, Shards: []uint64{3}}})
+	return &View{d: d}
 }
 
 // goldenGrowthBegun is one of whose growths it is known when it began.
 func goldenGrowthBegun(v *View) *View {
 	v = goldenGrowth(v)
-	g := v.d.growths[4]
+	g := v.d.growths.at(4)
 	g.BegunMs = 5
-	v.d.growths[4] = g
+	v.d.growths.Set(4, g)
 	return v
 }
 
@@ -89,7 +89,7 @@ func TestGrowQueue(t *testing.T) {
 	}
 	decoded, err := DecodeView(EncodeView(v))
 	require.NoError(t, err)
-	require.Equal(t, v.d.growths, decoded.d.growths)
+	require.Equal(t, v.d.growths.Values(), decoded.d.growths.Values())
 
 	report := func(e GrowthEvent) *GrowthReport {
 		return &GrowthReport{QueueID: q.ID, Growth: g.ID(), Event: e}
@@ -101,7 +101,7 @@ func TestGrowQueue(t *testing.T) {
 	require.Equal(t, q.Options.Version+1, got.Options.Version, "a change that was decided on before is fenced")
 	require.Equal(t, got.Shards, s.Seal().AllShards(got))
 	require.Equal(t, s.Seal().Version(), apply(t, s, report(GrowthOpened), code.OK).Version, "the same again changes nothing")
-	require.Equal(t, q.Shards, v.d.queues[q.Key()].Shards, "a view that was taken before is as it was")
+	require.Equal(t, q.Shards, v.d.queues.at(q.ID).Shards, "a view that was taken before is as it was")
 	apply(t, s, report(GrowthCancelled), code.MutationFenced)
 	apply(t, s, &grow, code.OK)
 	more := grow

@@ -130,7 +130,7 @@ func (s *State) setLabels(c *SetLabels) (bool, *refusal) {
 		return false, refused
 	}
 	q.label(c.Labels, c.Version+1)
-	s.d.queues[q.Key()] = q
+	s.d.putQueue(q)
 	return true, nil
 }
 
@@ -155,11 +155,7 @@ func (d *data) labelRoom(tenant string, more int) *refusal {
 	if more <= 0 {
 		return nil
 	}
-	fleet := more
-	for _, q := range d.queues {
-		fleet += q.labels.counted()
-	}
-	if fleet > MaxFleetLabelBytes {
+	if d.labels+more > MaxFleetLabelBytes {
 		return refuse(code.LimitReached, "labels: the fleet's queues may have %d bytes of large labels: "+
 			"keep this queue's within %d bytes, or shorten those of others", MaxFleetLabelBytes, FreeLabelBytes)
 	}
@@ -171,12 +167,7 @@ func (d *data) tenantLabelRoom(tenant string, more int) *refusal {
 	if more <= 0 || tenant == StagingTenant {
 		return nil
 	}
-	for _, q := range d.queues {
-		if q.Tenant == tenant {
-			more += q.labels.counted()
-		}
-	}
-	if more > MaxTenantLabelBytes {
+	if d.owned.at(tenant).labels+more > MaxTenantLabelBytes {
 		return refuse(code.LimitReached, "labels: the queues of tenant %s may have %d bytes of large labels: "+
 			"keep this queue's within %d bytes, or shorten those of others", tenant, MaxTenantLabelBytes,
 			FreeLabelBytes)
@@ -220,13 +211,13 @@ func (d *decoder) createQueue() *CreateQueue {
 
 // encodedLabels is the section of the queues that have had labels.
 func (d *data) encodedLabels() []byte {
-	labelled := map[uint64]Queue{}
-	for _, q := range d.queues {
+	labelled := map[uint64]*Queue{}
+	for _, q := range d.queues.Scan {
 		if q.LabelsVersion > 0 {
 			labelled[q.ID] = q
 		}
 	}
-	return list(labelled, func(e *encoder, id uint64, q Queue) {
+	return list(labelled, func(e *encoder, id uint64, q *Queue) {
 		e.u64(id)
 		e.u64(q.LabelsVersion)
 		e.labels(q.labels)
@@ -237,14 +228,13 @@ func (d *data) encodedLabels() []byte {
 func (d *decoder) queueLabels(out *data) {
 	all := map[uint64]SetLabels{}
 	unlist(d, 20, all, func() (uint64, SetLabels) { return d.u64(), SetLabels{Version: d.u64(), Labels: d.labels()} })
-	for key, q := range out.queues {
-		if l := all[q.ID]; l.Version > 0 {
-			q.label(l.Labels, l.Version)
-			out.queues[key] = q
-			delete(all, q.ID)
+	for id, l := range all {
+		q, ok := out.queueByID(id)
+		if !ok || l.Version == 0 {
+			d.err = errMalformed
+			return
 		}
-	}
-	if len(all) > 0 {
-		d.err = errMalformed
+		q.label(l.Labels, l.Version)
+		out.putQueue(q)
 	}
 }

@@ -41,11 +41,12 @@ func withLabels(t *testing.T, tenants ...Tenant) *State {
 
 // goldenLabels is a view of LevelLabels whose queue has labels.
 func goldenLabels(v *View) *View {
-	d := v.d
+	d := v.d.fork()
 	q, _ := v.QueueByID(4)
 	q.label(labelSet("b", "", "a", "é"), 3)
-	d.level, d.wasSingle, d.queues = LevelLabels, true, map[QueueKey]Queue{q.Key(): q}
-	return newView(d)
+	d.level, d.wasSingle = LevelLabels, true
+	d.putQueue(q)
+	return &View{d: d}
 }
 
 func TestLabelsChangeByVersion(t *testing.T) {
@@ -151,7 +152,7 @@ func BenchmarkSetLabels(b *testing.B) {
 	for id := uint64(1); id <= 1000; id++ {
 		q := Queue{ID: id, Name: fmt.Sprint("q", id), Options: defaults()}
 		q.label(labelSet("a", "1", "b", "2", "c", "3", "d", "4", "e", "5", "f", strings.Repeat("v", 500)), 1)
-		s.d.queues[q.Key()] = q
+		s.d.putQueue(q)
 	}
 	for version := uint64(1); b.Loop(); version++ {
 		r := s.Apply(version, &SetLabels{7, version, labelSet("k", strings.Repeat(fmt.Sprint(version), 1100))})

@@ -3,7 +3,6 @@ package catalog
 import (
 	"crypto/sha256"
 	"encoding/binary"
-	"maps"
 	"slices"
 
 	"github.com/tierq/tierq/queue/code"
@@ -67,7 +66,7 @@ func needsLevel(what string) *refusal {
 }
 
 func (s *State) raiseLevel(c *RaiseLevel) (bool, *refusal) {
-	switch own := s.d.placements[ShardID]; {
+	switch own := s.d.placements.at(ShardID); {
 	case c.Level < LevelLimits || c.Level > LevelForget:
 		return false, refuse(code.InvalidArgument, "level: %d, this version has %d", c.Level, LevelForget)
 	case s.d.reached(c.Level):
@@ -84,26 +83,22 @@ func (s *State) raiseLevel(c *RaiseLevel) (bool, *refusal) {
 	s.d.level = c.Level
 	s.d.forgetAll()
 	// The tenant of a deleted queue is not known, so the id of that creation stays the default tenant's.
-	for _, q := range s.d.queues {
-		delete(s.d.created, q.OperationID)
+	for _, q := range s.d.queues.Scan {
+		s.d.dropCreation(q.OperationID)
 	}
-	for _, q := range s.d.queues {
+	for _, q := range s.d.queues.Scan {
 		key := s.d.creationKey(q.Tenant, q.OperationID)
-		s.d.created[key] = max(s.d.created[key], q.ID)
+		s.d.setCreation(key, max(s.d.created.at(key), q.ID))
 	}
 	return true, nil
 }
 
 // recordOwners gives a record to each owner of queues that has none. Below LevelLimits a restore can make such owners.
 func (d *data) recordOwners() {
-	owners := map[string]bool{}
-	for key := range d.queues {
-		owners[key.Tenant] = true
-	}
-	for _, name := range slices.Sorted(maps.Keys(owners)) {
+	for name := range d.names.Scan {
 		if _, ok := d.tenant(name); !ok {
 			id := d.newTenantID()
-			d.tenants[id] = Tenant{ID: id, Name: name, Version: 1}
+			d.setTenant(Tenant{ID: id, Name: name, Version: 1})
 		}
 	}
 }
@@ -114,7 +109,7 @@ func (d *data) newTenantID() uint64 {
 		return d.version + 1
 	}
 	next := uint64(1)
-	for id := range d.tenants {
+	for id := range d.tenants.Scan {
 		next = max(next, id+1)
 	}
 	return next
@@ -134,15 +129,19 @@ func (d *data) creationKey(tenant string, operationID uint64) uint64 {
 
 // rememberCreation notes the operation id of a new queue, and forgets the oldest ones.
 func (d *data) rememberCreation(q Queue) {
-	d.created[d.creationKey(q.Tenant, q.OperationID)] = q.ID
-	if d.level >= LevelLimits && len(d.created) > keptCreations {
-		maps.DeleteFunc(d.created, func(_, id uint64) bool { return id+keptCreations <= q.ID })
+	d.setCreation(d.creationKey(q.Tenant, q.OperationID), q.ID)
+	if d.level < LevelLimits || d.created.Len() <= keptCreations {
+		return
+	}
+	for id, key, ok := d.creations.Min(); ok && id+keptCreations <= q.ID; id, key, ok = d.creations.Min() {
+		d.creations.Delete(id)
+		d.created.Delete(key)
 	}
 }
 
 // usedOperation refuses a creation whose operation id has made a queue before.
 func (d *data) usedOperation(want Queue) *refusal {
-	id, used := d.created[d.creationKey(want.Tenant, want.OperationID)]
+	id, used := d.created.Get(d.creationKey(want.Tenant, want.OperationID))
 	if !used {
 		return nil
 	}

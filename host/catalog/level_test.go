@@ -12,10 +12,10 @@ import (
 
 // goldenLimits is a view of LevelLimits with a tenant that has limits, and one that has none.
 func goldenLimits(v *View) *View {
-	d := v.d
+	d := v.d.fork()
 	d.level = LevelLimits
-	d.tenants = map[uint64]Tenant{2: {ID: 2, Name: "acme", Limits: Limits{1, 2, 3, 4}}, 3: {ID: 3, Name: "zeta"}}
-	return newView(d)
+	d.tenants = tableOf(map[uint64]Tenant{2: {ID: 2, Name: "acme", Limits: Limits{1, 2, 3, 4}}, 3: {ID: 3, Name: "zeta"}})
+	return &View{d: d}
 }
 
 func withTenants(t *testing.T, raised bool, tenants ...Tenant) *State {
@@ -67,7 +67,7 @@ func TestOperationIDsAreBounded(t *testing.T) {
 	for id := uint64(1); id <= keptCreations+2; id++ {
 		s.d.rememberCreation(Queue{ID: id, Tenant: DefaultTenant, OperationID: id})
 	}
-	require.Len(t, s.d.created, keptCreations)
+	require.Equal(t, keptCreations, s.d.created.Len())
 	require.Nil(t, s.d.usedOperation(Queue{Tenant: DefaultTenant, OperationID: 2}))
 	require.NotNil(t, s.d.usedOperation(Queue{Tenant: DefaultTenant, OperationID: 3}))
 }

@@ -11,6 +11,9 @@ import (
 // bounded by its hosts alone. Part of the catalog's behaviour at LevelLimits.
 const DefaultTenantPartitions = 512
 
+// DefaultColdTenantPartitions takes the place of DefaultTenantPartitions at LevelCold.
+const DefaultColdTenantPartitions = 16_384
+
 // Limits are the quotas of a tenant for which 0 means a default. They need LevelLimits. The catalog enforces
 // MaxPartitions, and the hosts enforce the others.
 type Limits struct {
@@ -38,7 +41,7 @@ func (d *decoder) limits() Limits {
 // tenantLimits returns the limits that are not all defaults, by tenant id.
 func (d *data) tenantLimits() map[uint64]Limits {
 	out := map[uint64]Limits{}
-	for id, t := range d.tenants {
+	for id, t := range d.tenants.Scan {
 		if t.Limits != (Limits{}) {
 			out[id] = t.Limits
 		}
@@ -51,22 +54,42 @@ func (d *decoder) tenantLimits(out *data) {
 	all := map[uint64]Limits{}
 	unlist(d, 8+limitsBytes, all, func() (uint64, Limits) { return d.u64(), d.limits() })
 	for id, l := range all {
-		t, ok := out.tenants[id]
+		t, ok := out.tenants.Get(id)
 		if !ok {
 			d.err = errMalformed
 			return
 		}
 		t.Limits = l
-		out.tenants[id] = t
+		out.setTenant(t)
 	}
 }
 
-// PartitionLimit returns how many partitions the tenant's queues may have together; 0: no bound.
-func (t Tenant) PartitionLimit() uint32 {
+// PartitionLimit returns how many partitions the tenant's queues may have together below LevelCold; 0: no bound.
+func (t Tenant) PartitionLimit() uint32 { return t.partitionLimit(DefaultTenantPartitions) }
+
+// PartitionLimit returns how many partitions a tenant's queues may have together; 0: no bound.
+func (v *View) PartitionLimit(t Tenant) uint32 { return v.d.partitionLimit(t) }
+
+func (d *data) partitionLimit(t Tenant) uint32 {
+	if d.reached(LevelCold) {
+		return t.partitionLimit(DefaultColdTenantPartitions)
+	}
+	return t.PartitionLimit()
+}
+
+// maxLoad is the number of replicas from which a host gets no further ones.
+func (d *data) maxLoad() int {
+	if d.reached(LevelCold) {
+		return MaxColdReplicasPerHost
+	}
+	return MaxReplicasPerHost
+}
+
+func (t Tenant) partitionLimit(byDefault uint32) uint32 {
 	if t.Name == DefaultTenant || t.Name == StagingTenant {
 		return t.Limits.MaxPartitions
 	}
-	return cmp.Or(t.Limits.MaxPartitions, DefaultTenantPartitions)
+	return cmp.Or(t.Limits.MaxPartitions, byDefault)
 }
 
 // PartitionsOf counts the partitions of a tenant's queues, with those that the queues are growing by.
@@ -83,17 +106,18 @@ func (v *View) MayOwn(tenant string, queues, partitions int) error {
 	return nil
 }
 
-func (d *data) partitionsOf(tenant string) (n uint32) {
-	for _, q := range d.queues {
-		if q.Tenant == tenant {
-			n += uint32(d.shardCount(q))
+func (d *data) partitionsOf(tenant string) uint32 {
+	n := d.owned.at(tenant).partitions
+	for id, g := range d.growths.Scan {
+		if q, _ := d.queueByID(id); q.Tenant == tenant && !g.Opened {
+			n += len(g.Shards)
 		}
 	}
-	return n
+	return uint32(n)
 }
 
 func (d *data) shardCount(q Queue) int {
-	if g := d.growths[q.ID]; !g.Opened {
+	if g := d.growths.at(q.ID); !g.Opened {
 		return len(q.Shards) + len(g.Shards)
 	}
 	return len(q.Shards)
@@ -109,7 +133,7 @@ func (d *data) mayOwn(tenant string, queues, partitions int) *refusal {
 		return refuse(code.LimitReached, "tenant %s may have %d queues: delete one, or raise the quota with %s",
 			tenant, t.MaxQueues, advice.RaiseQuota(tenant, "max-queues", uint64(t.MaxQueues), need))
 	}
-	if limit := int(t.PartitionLimit()); partitions > 0 && limit != 0 {
+	if limit := int(d.partitionLimit(t)); partitions > 0 && limit != 0 {
 		if have := int(d.partitionsOf(tenant)); have+partitions > limit {
 			return refuse(code.LimitReached, "partitions: tenant %s has %d and may have %d, so %d more do not fit: "+
 				"delete a queue, or raise the quota with %s", tenant, have, limit, partitions,

@@ -218,11 +218,10 @@ func unknownHost(id uint64) *refusal {
 }
 
 func (s *State) setHostState(id uint64, state HostState) {
-	if state == HostActive {
+	if s.d.hostStates[id] = state; state == HostActive {
 		delete(s.d.hostStates, id)
-		return
 	}
-	s.d.hostStates[id] = state
+	s.d.classifyAll()
 }
 
 func (s *State) removeHost(c *RemoveHost, r *Result) (bool, *refusal) {
@@ -261,28 +260,24 @@ func (s *State) removeHost(c *RemoveHost, r *Result) (bool, *refusal) {
 
 // left counts the replicas that keep a host in the fleet. One that is out of its shard waits for the host to remove its data, unless the
 // host is lost.
-func (s *State) left(hostID uint64, lost bool) (n int) {
-	for _, p := range s.d.placements {
-		for _, r := range p.Replicas {
-			if r.HostID == hostID && r.State != ReplicaRemoved && !(lost && (r.State == ReplicaRetired || p.Deleted)) {
-				n++
-			}
-		}
+func (s *State) left(hostID uint64, lost bool) int {
+	if lost {
+		return s.d.load[hostID]
 	}
-	return n
+	return s.d.holding[hostID]
 }
 
 // loseReplicas takes the replicas of a host for lost, and those that it never started too: they must not be started by whoever comes in its
 // place.
 func (s *State) loseReplicas(hostID uint64) {
-	for shard, p := range s.d.placements {
+	for _, p := range s.d.placements.Values() {
 		if p.Deleted {
 			continue
 		}
 		for i, r := range p.Replicas {
 			if r.HostID == hostID && !r.State.Gone() {
 				r.State = ReplicaLost
-				s.setReplica(shard, i, r)
+				s.setReplica(p.Shard, i, r)
 			}
 		}
 	}
@@ -290,10 +285,10 @@ func (s *State) loseReplicas(hostID uint64) {
 
 // setReplica replaces one replica of a placement, whose slice views may share.
 func (s *State) setReplica(shard uint64, i int, r Replica) {
-	p := s.d.placements[shard]
+	p := s.d.placements.at(shard)
 	replicas := make([]Replica, len(p.Replicas))
 	copy(replicas, p.Replicas)
 	replicas[i] = r
 	p.Replicas = replicas
-	s.d.placements[shard] = p
+	s.d.put(p)
 }

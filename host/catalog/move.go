@@ -40,7 +40,7 @@ func (s *State) moveQueue(c *MoveQueue, r *Result) (bool, *refusal) {
 	if !queue.ValidName(to.Name) || !queue.ValidName(to.Tenant) {
 		return false, refuse(code.InvalidName, "%q is not a queue's name: %s", clip(to.Name), code.InvalidName.Info().Text)
 	}
-	there, taken := s.d.queues[to]
+	there, taken := s.d.queue(to)
 	if taken && there.ID == c.ExpectedID && c.ExpectedID != 0 {
 		r.Queue = there
 		return false, nil
@@ -73,9 +73,8 @@ func (s *State) moveQueue(c *MoveQueue, r *Result) (bool, *refusal) {
 	if taken {
 		s.drop(there)
 	}
-	delete(s.d.queues, q.Key())
 	q.Tenant, q.Name = to.Tenant, to.Name
-	s.d.queues[q.Key()] = q
+	s.d.putQueue(q)
 	r.Queue = q
 	return true, nil
 }
@@ -83,15 +82,15 @@ func (s *State) moveQueue(c *MoveQueue, r *Result) (bool, *refusal) {
 // drop deletes a queue, with what it was growing by; its hosts remove its replicas.
 func (s *State) drop(q Queue) {
 	s.deleteShards(q.Shards)
-	s.deleteShards(s.d.growths[q.ID].Shards)
-	delete(s.d.growths, q.ID)
-	delete(s.d.tasks, q.ID)
-	delete(s.d.queues, q.Key())
+	s.deleteShards(s.d.growths.at(q.ID).Shards)
+	s.d.growths.Delete(q.ID)
+	s.d.tasks.Delete(q.ID)
+	s.d.dropQueue(q)
 }
 
 func (s *State) deleteShards(shards []uint64) {
 	for _, shard := range shards {
-		p := s.d.placements[shard]
+		p := s.d.placements.at(shard)
 		p.Deleted = true
 		s.d.put(p)
 		delete(s.d.moves, shard)

@@ -13,7 +13,7 @@ import (
 // queue may be repeated after other hosts have joined.
 func (d *data) checkLayout(q Queue) *refusal {
 	replicas, witnesses := q.Replicas, q.Witnesses
-	_, exists := d.queues[q.Key()]
+	_, exists := d.queue(q.Key())
 	switch {
 	case replicas == 1 && witnesses == 0 && (d.single() || exists && d.reached(LevelSingle)):
 		return nil
@@ -28,7 +28,7 @@ func (d *data) checkLayout(q Queue) *refusal {
 // place chooses hosts for each partition of a queue: distinct failure domains, hosts that are up first, then the least
 // loaded, ties by id. Each partition sees the load of the ones before it. Nothing is changed.
 func (s *State) place(q Queue, down downHosts) ([][]Replica, *refusal) {
-	load := s.d.load()
+	load := s.d.loads()
 	placed := make([][]Replica, q.Options.Partitions)
 	for i := range placed {
 		hosts := s.choose(load, down, int(q.Replicas), int(q.Witnesses))
@@ -51,21 +51,8 @@ func (s *State) place(q Queue, down downHosts) ([][]Replica, *refusal) {
 	return placed, nil
 }
 
-// load counts the replicas that each host has, of shards that are not deleted.
-func (d *data) load() map[uint64]int {
-	load := make(map[uint64]int, len(d.hosts))
-	for _, p := range d.placements {
-		if p.Deleted {
-			continue
-		}
-		for _, r := range p.Replicas {
-			if r.State != ReplicaRemoved && r.State != ReplicaRetired {
-				load[r.HostID]++
-			}
-		}
-	}
-	return load
-}
+// loads returns a copy of the hosts' loads, which the caller may change.
+func (d *data) loads() map[uint64]int { return maps.Clone(d.load) }
 
 // choose returns full hosts and then witness hosts, all in distinct failure domains, or nil. A witness is chosen first, as there are
 // few hosts for it: taking full hosts first could use up its domain. The full hosts come in the order of their ids, turned so
@@ -112,7 +99,7 @@ func (s *State) distinct(load map[uint64]int, down downHosts, role HostRole, n i
 func (s *State) candidates(load map[uint64]int, down downHosts, role HostRole) []Host {
 	var hosts []Host
 	for _, h := range s.d.hosts {
-		if h.Role == role && s.d.hostStates[h.ID] == HostActive && load[h.ID] < MaxReplicasPerHost {
+		if h.Role == role && s.d.hostStates[h.ID] == HostActive && load[h.ID] < s.d.maxLoad() {
 			hosts = append(hosts, h)
 		}
 	}

@@ -50,17 +50,17 @@ func (v *View) Moves() []Move {
 }
 
 // Load returns how many replicas each host has, of shards that are not deleted.
-func (v *View) Load() map[uint64]int { return v.d.load() }
+func (v *View) Load() map[uint64]int { return v.d.loads() }
 
 // settledLoad is Load as it will be when the moves that are under way have ended.
 func (v *View) settledLoad() map[uint64]int {
-	load := v.d.load()
+	load := v.d.loads()
 	for shard, m := range v.d.moves {
 		gone := m.From
 		if m.Undo {
 			gone = m.To
 		}
-		p := v.d.placements[shard]
+		p := v.d.placements.at(shard)
 		if r, ok := p.Replica(gone); ok && !p.Rebuilds(m) {
 			load[r.HostID]--
 		}
@@ -84,16 +84,52 @@ func (v *View) Leaves(shard uint64, id queue.ReplicaID) bool {
 // lost ones first. alive says which hosts can take something now. Each plan sees the load of those before it. A lost replica that no
 // other host can take is rebuilt on its own, if that is alive and the others can go on meanwhile. The catalog has CatalogStep.
 func (v *View) Evacuation(alive func(hostID uint64) bool) []Planned {
+	return v.EvacuationOf(slices.Sorted(slices.Values(slices.Concat(v.d.lost.Keys(), v.d.draining.Keys()))), alive)
+}
+
+// Need is a reason for which a queue's shard needs a move.
+type Need int
+
+// The needs, the most urgent first.
+const (
+	NeedLost     Need = iota // a replica is lost
+	NeedDraining             // a replica is on a host that is drained, and none is lost
+	NeedLacking              // the shard began with one replica, and has fewer than its queue's layout
+)
+
+func (v *View) needing(n Need) *shardSet {
+	return [...]*shardSet{&v.d.lost, &v.d.draining, &v.d.lacking}[n]
+}
+
+// Needs says whether a shard has a need.
+func (v *View) Needs(shard uint64, n Need) bool { return v.needing(n).has(shard) }
+
+// CountNeeding counts the shards that have a need.
+func (v *View) CountNeeding(n Need) int { return v.needing(n).Len() }
+
+// Needing returns at most limit shards that have a need, ascending from a shard.
+func (v *View) Needing(n Need, from uint64, limit int) (shards []uint64) {
+	for shard := range v.needing(n).from(from) {
+		if len(shards) == limit {
+			break
+		}
+		shards = append(shards, shard)
+	}
+	return shards
+}
+
+// EvacuationOf is Evacuation for some of the shards, in their order.
+func (v *View) EvacuationOf(shards []uint64, alive func(hostID uint64) bool) []Planned {
 	load := v.settledLoad()
 	var lost, draining []Planned
-	for _, shard := range v.Shards() {
-		if _, moves := v.d.moves[shard]; moves || shard == ShardID {
+	for _, shard := range shards {
+		p := v.d.placements.at(shard)
+		if _, moves := v.d.moves[shard]; moves || shard == ShardID || p.Deleted {
 			continue
 		}
-		p := v.d.placements[shard]
 		var first *Planned
 		for _, r := range p.Replicas {
-			why := v.whyLeave(r)
+			why := v.d.whyLeave(r)
 			if why == "" || first != nil && (first.Why == "lost" || why != "lost") {
 				continue
 			}
@@ -118,7 +154,7 @@ func (v *View) Evacuation(alive func(hostID uint64) bool) []Planned {
 // PlanRebuild plans to make a replica anew on its own host; false if that must not be, or a move of the shard is under way. A Reason says
 // why it cannot be now.
 func (v *View) PlanRebuild(shard uint64, id queue.ReplicaID, why string, alive func(hostID uint64) bool) (Planned, bool) {
-	p := v.d.placements[shard]
+	p := v.d.placements.at(shard)
 	r, ok := p.Replica(id)
 	if _, moves := v.d.moves[shard]; !ok || moves || p.Deleted || r.State != ReplicaStarted || v.d.hostStates[r.HostID] != HostActive {
 		return Planned{}, false
@@ -132,13 +168,13 @@ func (v *View) PlanRebuild(shard uint64, id queue.ReplicaID, why string, alive f
 	return m, true
 }
 
-func (v *View) whyLeave(r Replica) string {
+func (d *data) whyLeave(r Replica) string {
 	switch {
 	case r.State == ReplicaRetired || r.State == ReplicaRemoved:
 		return ""
 	case r.State == ReplicaLost:
 		return "lost"
-	case v.d.hostStates[r.HostID] == HostDraining:
+	case d.hostStates[r.HostID] == HostDraining:
 		return "draining"
 	}
 	return ""
@@ -184,9 +220,10 @@ func (v *View) Rebalance(alive func(hostID uint64) bool) []Planned {
 		moved[shard] = true
 	}
 	var out []Planned
+	searched := make(map[[2]uint64]uint64)
 	for _, role := range []HostRole{HostFull, HostWitness} {
 		for {
-			m, ok := v.evener(load, role, moved, alive)
+			m, ok := v.evener(load, role, moved, searched, alive)
 			if !ok {
 				break
 			}
@@ -200,7 +237,9 @@ func (v *View) Rebalance(alive func(hostID uint64) bool) []Planned {
 }
 
 // evener finds one move from a host with more to one with at least two fewer.
-func (v *View) evener(load map[uint64]int, role HostRole, moved map[uint64]bool, alive func(uint64) bool) (Planned, bool) {
+func (v *View) evener(
+	load map[uint64]int, role HostRole, moved map[uint64]bool, searched map[[2]uint64]uint64, alive func(uint64) bool,
+) (Planned, bool) {
 	var hosts []uint64
 	for _, h := range v.Hosts() {
 		if h.Role == role && v.d.hostStates[h.ID] == HostActive && alive(h.ID) {
@@ -213,7 +252,7 @@ func (v *View) evener(load map[uint64]int, role HostRole, moved map[uint64]bool,
 			if load[from]-load[to] < 2 {
 				break
 			}
-			if m, ok := v.movable(load, from, to, moved); ok {
+			if m, ok := v.movable(load, from, to, moved, searched); ok {
 				return m, true
 			}
 		}
@@ -222,9 +261,12 @@ func (v *View) evener(load map[uint64]int, role HostRole, moved map[uint64]bool,
 }
 
 // movable finds a replica that can move from a host to another one. The catalog itself is not moved for balance.
-func (v *View) movable(load map[uint64]int, from, to uint64, moved map[uint64]bool) (Planned, bool) {
-	for _, shard := range v.byHost[from] {
-		p := v.d.placements[shard]
+// searched has the shard at which the last search between two hosts has ended.
+func (v *View) movable(
+	load map[uint64]int, from, to uint64, moved map[uint64]bool, searched map[[2]uint64]uint64,
+) (Planned, bool) {
+	for shard, p := range v.d.placements.from(searched[[2]uint64{from, to}]) {
+		searched[[2]uint64{from, to}] = shard
 		r, ok := p.OnHost(from)
 		if !ok || p.Deleted || shard == ShardID || moved[shard] || r.State != ReplicaStarted || !r.Votes() || v.incomplete(p) {
 			continue

@@ -137,7 +137,7 @@ func (d *decoder) move() Move {
 }
 
 func (s *State) startMove(c *StartMove) (bool, *refusal) {
-	p, ok := s.d.placements[c.Shard]
+	p, ok := s.d.placements.Get(c.Shard)
 	if !ok || p.Deleted {
 		return false, refuse(code.UnknownPartition, "shard %d is not in the catalog, or deleted", c.Shard)
 	}
@@ -154,7 +154,7 @@ func (s *State) startMove(c *StartMove) (bool, *refusal) {
 	if !ok || from.State == ReplicaRetired || from.State == ReplicaRemoved {
 		return false, refuse(code.NotReplica, "shard %d has no replica %d", c.Shard, c.From)
 	}
-	if refused := s.d.mayTake(s.d.load(), p, from, c.ToHost); refused != nil {
+	if refused := s.d.mayTake(s.d.loads(), p, from, c.ToHost); refused != nil {
 		return false, refused
 	}
 	birth := BirthNonVoting
@@ -163,7 +163,7 @@ func (s *State) startMove(c *StartMove) (bool, *refusal) {
 	}
 	to := Replica{ID: queue.ReplicaID(len(p.Replicas) + 1), HostID: c.ToHost, Birth: birth}
 	p.Replicas = append(slices.Clone(p.Replicas), to)
-	s.d.placements[p.Shard] = p
+	s.d.put(p)
 	s.d.moves[p.Shard] = Move{Shard: p.Shard, From: from.ID, To: to.ID, Step: MoveAdd}
 	return true, nil
 }
@@ -191,8 +191,8 @@ func (d *data) mayTake(load map[uint64]int, p Placement, from Replica, hostID ui
 			return refuse(code.NoPlacement, "host %d is in one failure domain with host %d, which has a replica of shard %d", hostID, r.HostID, p.Shard)
 		}
 	}
-	if load[hostID] >= MaxReplicasPerHost {
-		return refuse(code.NoPlacement, "host %d has %d replicas", hostID, MaxReplicasPerHost)
+	if load[hostID] >= d.maxLoad() {
+		return refuse(code.NoPlacement, "host %d has %d replicas", hostID, d.maxLoad())
 	}
 	return nil
 }
@@ -216,7 +216,7 @@ func (s *State) reportMove(c *MoveReport) (bool, *refusal) {
 	if m.clears() {
 		return s.reportClearing(m, c.Event), nil
 	}
-	p := s.d.placements[c.Shard]
+	p := s.d.placements.at(c.Shard)
 	next, seated := m, m.Widens() || p.Rebuilds(m) // seated: when To votes, nothing is left to be done
 	switch c.Event {
 	case MoveAdded:
@@ -266,7 +266,7 @@ func (s *State) reportMove(c *MoveReport) (bool, *refusal) {
 
 // reportEnded answers a report of a move that is not under way: the repetition of one that has ended changes nothing.
 func (s *State) reportEnded(c *MoveReport) (bool, *refusal) {
-	p := s.d.placements[c.Shard]
+	p := s.d.placements.at(c.Shard)
 	if _, ok := p.Replica(c.To); ok && c.To > 0 {
 		return false, nil
 	}
@@ -274,7 +274,7 @@ func (s *State) reportEnded(c *MoveReport) (bool, *refusal) {
 }
 
 func (s *State) setMember(shard uint64, id queue.ReplicaID) {
-	p := s.d.placements[shard]
+	p := s.d.placements.at(shard)
 	i := slices.IndexFunc(p.Replicas, func(r Replica) bool { return r.ID == id })
 	r := p.Replicas[i]
 	r.Member = true
@@ -297,7 +297,7 @@ func (s *State) checkMoves() error {
 		return fmt.Errorf("invariant 5: %d moves", len(s.d.moves))
 	}
 	for shard, m := range s.d.moves {
-		p, ok := s.d.placements[shard]
+		p, ok := s.d.placements.Get(shard)
 		if ok && !p.Deleted && m.Shard == shard && (m.Widens() || m.Narrows() || p.Rebuilds(m)) {
 			if err := checkReseat(p, m); err != nil {
 				return err

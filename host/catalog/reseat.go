@@ -56,7 +56,7 @@ func (p *Placement) Rebuilds(m Move) bool {
 }
 
 func (s *State) reseat(c *Reseat) (bool, *refusal) {
-	p, ok := s.d.placements[c.Shard]
+	p, ok := s.d.placements.Get(c.Shard)
 	if !ok || p.Deleted {
 		return false, refuse(code.UnknownPartition, "shard %d is not in the catalog, or deleted", c.Shard)
 	}
@@ -199,7 +199,7 @@ func (s *State) reportClearing(m Move, e MoveEvent) bool {
 		delete(s.d.moves, m.Shard)
 		return true
 	case e == MoveCleared && m.Step < MoveWipe:
-		p := s.d.placements[m.Shard]
+		p := s.d.placements.at(m.Shard)
 		from, _ := p.Replica(m.From)
 		s.retire(m.Shard, m.From)
 		if m.Narrows() {
@@ -221,14 +221,14 @@ func (s *State) reportClearing(m Move, e MoveEvent) bool {
 
 // seat adds the new replica of a move to the placement.
 func (s *State) seat(m Move, hostID uint64, birth Birth) {
-	p := s.d.placements[m.Shard]
+	p := s.d.placements.at(m.Shard)
 	p.Replicas = append(slices.Clone(p.Replicas), Replica{ID: m.To, HostID: hostID, Birth: birth})
-	s.d.placements[m.Shard] = p
+	s.d.put(p)
 }
 
 // wiped goes on with a rebuild whose old replica's data have been removed.
 func (s *State) wiped(m Move) {
-	p := s.d.placements[m.Shard]
+	p := s.d.placements.at(m.Shard)
 	from, _ := p.Replica(m.From)
 	s.seat(m, from.HostID, birthOn(roleOf(from.Birth)))
 	m.Step = MoveAdd
@@ -237,6 +237,7 @@ func (s *State) wiped(m Move) {
 
 // forfeit ends a rebuild whose host is lost. The seat stays, as a replica that is lost: another host takes it.
 func (s *State) forfeit(m Move) {
+	s.d.history.touch(m.Shard)
 	switch m.Step {
 	case MoveYield, MoveClear:
 	case MoveWipe:
@@ -252,7 +253,7 @@ func (s *State) forfeit(m Move) {
 // forfeitAll ends the rebuilds on a host that is lost.
 func (s *State) forfeitAll(hostID uint64) {
 	for _, m := range s.d.moves {
-		p := s.d.placements[m.Shard]
+		p := s.d.placements.at(m.Shard)
 		if from, _ := p.Replica(m.From); from.HostID == hostID && p.Rebuilds(m) {
 			s.forfeit(m)
 		}
@@ -262,7 +263,7 @@ func (s *State) forfeitAll(hostID uint64) {
 func (s *State) retire(shard uint64, id queue.ReplicaID) { s.setState(shard, id, ReplicaRetired) }
 
 func (s *State) setState(shard uint64, id queue.ReplicaID, state ReplicaState) {
-	p := s.d.placements[shard]
+	p := s.d.placements.at(shard)
 	i := slices.IndexFunc(p.Replicas, func(r Replica) bool { return r.ID == id })
 	r := p.Replicas[i]
 	r.State = state

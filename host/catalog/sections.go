@@ -39,14 +39,14 @@ func (d *data) sections() []section {
 		{sectionMoves, list(d.moves, func(e *encoder, _ uint64, m Move) { e.move(m) })},
 		{sectionJoinTokens, list(d.joinTokens, func(e *encoder, _ uint64, t JoinToken) { e.joinToken(t) })},
 		{sectionLevel, d.encodedLevel()},
-		{sectionTenants, list(d.tenants, func(e *encoder, _ uint64, t Tenant) { e.tenant(t) })},
-		{sectionAccessTokens, list(d.accessTokens, func(e *encoder, _ uint64, t AccessToken) { e.accessToken(t) })},
+		{sectionTenants, listTable(&d.tenants, (*encoder).tenant)},
+		{sectionAccessTokens, listTable(&d.accessTokens, (*encoder).accessToken)},
 		{sectionTenantBytes, list(d.tenantBytes(), func(e *encoder, id, v uint64) { e.u64(id); e.u64(v) })},
 		{sectionTenantLimits, list(d.tenantLimits(), func(e *encoder, id uint64, l Limits) { e.u64(id); e.limits(l) })},
-		{sectionGrowths, list(d.growths, func(e *encoder, _ uint64, g Growth) { e.growth(g) })},
+		{sectionGrowths, listTable(&d.growths, (*encoder).growth)},
 		{sectionGrowthsBegun, list(d.growthsBegun(), func(e *encoder, id, v uint64) { e.u64(id); e.u64(v) })},
 		{sectionLabels, d.encodedLabels()},
-		{sectionTasks, list(d.tasks, func(e *encoder, _ uint64, tasks []Task) { encodeEach(e, tasks, e.task) })},
+		{sectionTasks, listTable(&d.tasks, func(e *encoder, tasks []Task) { encodeEach(e, tasks, e.task) })},
 	}
 	return slices.DeleteFunc(all, func(s section) bool { return s.body == nil })
 }
@@ -110,9 +110,9 @@ func (d *decoder) section(tag uint16, out *data) {
 	case sectionJoinTokens:
 		unlist(d, 48, out.joinTokens, func() (uint64, JoinToken) { t := d.joinToken(); return t.ID, t })
 	case sectionTenants:
-		unlist(d, tenantBytes, out.tenants, func() (uint64, Tenant) { t := d.tenant(); return t.ID, t })
+		unlistEach(d, tenantBytes, func() uint64 { t := d.tenant(); out.setTenant(t); return t.ID })
 	case sectionAccessTokens:
-		unlist(d, accessTokenBytes, out.accessTokens, func() (uint64, AccessToken) { t := d.accessToken(); return t.ID, t })
+		unlistEach(d, accessTokenBytes, func() uint64 { t := d.accessToken(); out.setToken(t); return t.ID })
 	case sectionTenantBytes:
 		limits := map[uint64]uint64{}
 		unlist(d, 16, limits, func() (uint64, uint64) { return d.u64(), d.u64() })
@@ -123,13 +123,13 @@ func (d *decoder) section(tag uint16, out *data) {
 		out.level = d.level()
 		out.wasSingle = out.level > LevelSingle && d.bool()
 	case sectionTasks:
-		unlist(d, 4+taskBytes, out.tasks, d.tasksOfSource)
+		unlistEach(d, 4+taskBytes, func() uint64 { id, all := d.tasksOfSource(); out.tasks.Set(id, all); return id })
 	case sectionLabels:
 		d.queueLabels(out)
 	case sectionTenantLimits:
 		d.tenantLimits(out)
 	case sectionGrowths:
-		unlist(d, growthBytes, out.growths, func() (uint64, Growth) { g := d.growth(); return g.QueueID, g })
+		unlistEach(d, growthBytes, func() uint64 { g := d.growth(); out.growths.Set(g.QueueID, g); return g.QueueID })
 	case sectionGrowthsBegun:
 		times := map[uint64]uint64{}
 		unlist(d, 16, times, func() (uint64, uint64) { return d.u64(), d.u64() })
@@ -143,18 +143,22 @@ func (d *decoder) section(tag uint16, out *data) {
 
 // unlist reads what list wrote; keys must ascend.
 func unlist[V any](d *decoder, size int, m map[uint64]V, record func() (uint64, V)) {
+	unlistEach(d, size, func() uint64 { k, v := record(); m[k] = v; return k })
+}
+
+// unlistEach is unlist for a record that stores itself, and returns its key.
+func unlistEach(d *decoder, size int, record func() uint64) {
 	n := d.count(size)
 	if n == 0 {
 		d.err = errMalformed
 	}
 	var last uint64
 	for i := range n {
-		k, v := record()
+		k := record()
 		if d.err != nil || i > 0 && k <= last {
 			d.err = errMalformed
 			return
 		}
 		last = k
-		m[k] = v
 	}
 }

@@ -52,7 +52,7 @@ func (v *View) SecretAccessKey(t AccessToken) string {
 // Signer returns the token with an access key id.
 func (v *View) Signer(accessKeyID string) (AccessToken, bool) {
 	id, err := strconv.ParseUint(strings.TrimPrefix(accessKeyID, accessKeyPrefix), 16, 64)
-	if t := v.d.accessTokens[id]; err == nil && t.AccessKeyID() == accessKeyID {
+	if t := v.d.accessTokens.at(id); err == nil && t.AccessKeyID() == accessKeyID {
 		return t, true
 	}
 	return AccessToken{}, false

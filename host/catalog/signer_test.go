@@ -37,7 +37,7 @@ func TestOnlyMarkedTokensSign(t *testing.T) {
 
 func TestSecretAccessKey(t *testing.T) {
 	secret := func(key, fleet, id, hash byte) string {
-		v := newView(data{macKey: [32]byte{key}, fleet: FleetID{fleet}})
+		v := &View{d: data{macKey: [32]byte{key}, fleet: FleetID{fleet}}}
 		return v.SecretAccessKey(AccessToken{ID: uint64(id), Hash: [32]byte{hash}})
 	}
 	golden := secret(1, 2, 3, 4)

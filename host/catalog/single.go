@@ -31,10 +31,10 @@ func (s *State) replicate(c *Replicate) (changed bool, _ *refusal) {
 	if refused := s.mayReplicate(c); refused != nil {
 		return false, refused
 	}
-	for key, q := range s.d.queues {
-		if q.Replicas == 1 {
-			q.Replicas, q.Witnesses = c.Replicas, c.Witnesses
-			s.d.queues[key], changed = q, true
+	for _, stored := range s.d.queues.Values() {
+		if q := *stored; q.Replicas == 1 {
+			q.Replicas, q.Witnesses, changed = c.Replicas, c.Witnesses, true
+			s.d.putQueue(q)
 		}
 	}
 	return changed, nil
@@ -47,7 +47,7 @@ func (s *State) mayReplicate(c *Replicate) *refusal {
 	case *c != Replicate{2, 1} && *c != Replicate{3, 0}:
 		return refuse(code.InvalidArgument, "replicas: %d with %d witnesses: use 3, or 2 with 1 witness",
 			c.Replicas, c.Witnesses)
-	case s.choose(s.d.load(), nil, int(c.Replicas), int(c.Witnesses)) == nil:
+	case s.choose(s.d.loads(), nil, int(c.Replicas), int(c.Witnesses)) == nil:
 		refused := s.tooFewHosts(c.Replicas, c.Witnesses)
 		refused.detail += ": let the missing hosts join (" + advice.Join() + ")"
 		return refused
@@ -68,7 +68,7 @@ func (v *View) MayReplicate(c Replicate) error {
 func (v *View) Single() bool { return v.d.single() }
 
 func (d *data) single() bool {
-	p := d.placements[ShardID]
+	p := d.placements.at(ShardID)
 	return d.reached(LevelSingle) && len(p.Seats()) == 1
 }
 
@@ -76,7 +76,7 @@ func (d *data) single() bool {
 // of one replica do not depend on several hosts.
 func (s *State) singleHost(load map[uint64]int) []Host {
 	hosts := s.candidates(load, nil, HostFull)
-	first := s.d.placements[ShardID].Replicas[0].HostID
+	first := s.d.placements.at(ShardID).Replicas[0].HostID
 	if i := slices.IndexFunc(hosts, func(h Host) bool { return h.ID == first }); i >= 0 {
 		return hosts[i : i+1]
 	}
@@ -130,7 +130,7 @@ func (d *data) mayReplicateShard(p Placement, hostID uint64) *refusal {
 	if len(roles) == 0 {
 		return refuse(code.MutationFenced, "shard %d has all the replicas of its queue's layout", p.Shard)
 	}
-	return d.mayTake(d.load(), p, Replica{Birth: birthOn(roles[0])}, hostID)
+	return d.mayTake(d.loads(), p, Replica{Birth: birthOn(roles[0])}, hostID)
 }
 
 // nextHost returns the least loaded host for the first of roles that leaves a host for each of the others; 0 if none.
@@ -166,21 +166,26 @@ func (v *View) mayReachThree(load map[uint64]int, p Placement, alive func(uint64
 
 // MayPromote says whether a move's new replica may get its vote: a second voter waits until a third can follow.
 func (v *View) MayPromote(m Move, alive func(hostID uint64) bool) bool {
-	p := v.d.placements[m.Shard]
-	return !m.Widens() || !p.Alone() || v.mayReachThree(v.d.load(), p, alive)
+	p := v.d.placements.at(m.Shard)
+	return !m.Widens() || !p.Alone() || v.mayReachThree(v.d.loads(), p, alive)
 }
 
 // Replication plans the next replica of each shard that has fewer than its queue's layout, as far as no move is under
 // way there. Shards of two voters come first. alive says which hosts can take a replica now.
 func (v *View) Replication(alive func(hostID uint64) bool) []Planned {
+	return v.ReplicationOf(v.d.lacking.Keys(), alive)
+}
+
+// ReplicationOf is Replication for some of the shards.
+func (v *View) ReplicationOf(shards []uint64, alive func(hostID uint64) bool) []Planned {
 	if !v.d.reached(LevelSingle) {
 		return nil
 	}
 	load := v.settledLoad()
 	var plan []Planned
 	seats := map[uint64]int{}
-	for _, shard := range v.Shards() {
-		p := v.d.placements[shard]
+	for _, shard := range shards {
+		p := v.d.placements.at(shard)
 		q, ok := v.QueueOfShard(shard)
 		roles := p.lacks(q.Replicas, q.Witnesses)
 		if _, moves := v.d.moves[shard]; !ok || moves || len(roles) == 0 || v.incomplete(p) {
@@ -201,7 +206,7 @@ func (v *View) Replication(alive func(hostID uint64) bool) []Planned {
 // Unreplicated returns the shards, the catalog included, that began with one replica and have fewer than three voters.
 func (v *View) Unreplicated() (shards []uint64) {
 	for _, shard := range v.Shards() {
-		p := v.d.placements[shard]
+		p := v.d.placements.at(shard)
 		if voters, _ := p.Voters(); p.BornSingle() && voters < 3 {
 			shards = append(shards, shard)
 		}

@@ -3,7 +3,6 @@ package catalog
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"sync/atomic"
 
@@ -37,41 +36,39 @@ type data struct {
 	nextShard uint64
 	nextQueue uint64
 
-	hosts      map[uint64]Host
-	queues     map[QueueKey]Queue
-	placements map[uint64]Placement
-	created    map[uint64]uint64 // creationKey of an operation id → queue id
+	queues       table[uint64, *Queue] // by id
+	placements   table[uint64, Placement]
+	created      table[uint64, uint64] // creationKey of an operation id → queue id
+	tenants      table[uint64, Tenant]
+	accessTokens table[uint64, AccessToken]
+	growths      table[uint64, Growth] // by queue id
+	tasks        table[uint64, []Task] // by source queue id, newest first
 
+	// These maps are small, and each view has its own copy.
+	hosts        map[uint64]Host
 	incarnations map[uint64]uint64    // host → that of its data directory
 	hostStates   map[uint64]HostState // without the active ones
 	removed      map[uint64]bool      // ids of removed hosts, for ever
 	moves        map[uint64]Move      // by shard
 	joinTokens   map[uint64]JoinToken
-	tenants      map[uint64]Tenant
-	accessTokens map[uint64]AccessToken
-	growths      map[uint64]Growth // by queue id
-	tasks        map[uint64][]Task // by source queue id, newest first
+
+	index
+	history history
 }
 
 // NewState returns the catalog of a fleet that does not exist yet.
 func NewState() *State {
 	return &State{d: data{
-		nextShard:  FirstQueueShard,
-		nextQueue:  1,
-		hosts:      make(map[uint64]Host),
-		queues:     make(map[QueueKey]Queue),
-		placements: make(map[uint64]Placement),
-		created:    make(map[uint64]uint64),
+		nextShard: FirstQueueShard,
+		nextQueue: 1,
+		hosts:     make(map[uint64]Host),
 
 		incarnations: make(map[uint64]uint64),
 		hostStates:   make(map[uint64]HostState),
 		removed:      make(map[uint64]bool),
 		moves:        make(map[uint64]Move),
 		joinTokens:   make(map[uint64]JoinToken),
-		tenants:      make(map[uint64]Tenant),
-		accessTokens: make(map[uint64]AccessToken),
-		growths:      make(map[uint64]Growth),
-		tasks:        make(map[uint64][]Task),
+		index:        index{load: make(map[uint64]int), holding: make(map[uint64]int)},
 	}}
 }
 
@@ -94,8 +91,10 @@ func (s *State) Apply(index uint64, c Command) Result {
 		r.Code, r.Detail = refused.code, refused.detail
 	} else if changed {
 		s.d.version++
+		s.d.history.add(s.d.version, c)
 		s.view.Store(nil)
 	}
+	s.d.history.touched = nil
 	r.Version = s.d.version
 	r.Queue.label(LabelSet{}, 0) // as its encoding has it
 	return r
@@ -145,10 +144,12 @@ func (s *State) apply(c Command, r *Result) (changed bool, _ *refusal) {
 	case *StartMove:
 		return s.startMove(c)
 	case *MoveReport:
+		s.d.history.touch(c.Shard)
 		return s.reportMove(c)
 	case *RaiseLevel:
 		return s.raiseLevel(c)
 	case *Reseat:
+		s.d.history.touch(c.Shard)
 		return s.reseat(c)
 	case *StartTask:
 		return s.startTask(c)
@@ -178,7 +179,7 @@ func (s *State) initFleet(c *InitFleet, r *Result) (bool, *refusal) {
 		}
 	}
 	s.d.fleet, s.d.macKey = c.FleetID, c.MACKey
-	s.d.placements[ShardID] = Placement{Shard: ShardID, Replicas: slices.Clone(c.Members)}
+	s.d.put(Placement{Shard: ShardID, Replicas: slices.Clone(c.Members)})
 	r.Fleet = c.FleetID
 	return true, nil
 }
@@ -218,7 +219,7 @@ func (s *State) checkNewcomer(h Host) *refusal {
 	if len(s.d.hosts) >= MaxHosts {
 		return refuse(code.LimitReached, "the fleet has %d hosts", MaxHosts)
 	}
-	p := s.d.placements[ShardID]
+	p := s.d.placements.at(ShardID)
 	if r, ok := p.OnHost(h.ID); ok && h.Role == HostWitness && r.Birth != BirthWitness {
 		return refuse(code.MutationFenced, "host %d holds the catalog and is no witness: give this host another id", h.ID)
 	}
@@ -247,7 +248,7 @@ func (s *State) createQueue(c *CreateQueue, down downHosts, r *Result) (bool, *r
 	if refused != nil {
 		return false, refused
 	}
-	if q, ok := s.d.queues[want.Key()]; ok {
+	if q, ok := s.d.queue(want.Key()); ok {
 		r.Queue = q
 		return false, compare(q, want)
 	}
@@ -265,10 +266,10 @@ func (s *State) createQueue(c *CreateQueue, down downHosts, r *Result) (bool, *r
 	for partition, members := range placed {
 		p := Placement{Shard: s.d.nextShard, QueueID: want.ID, Partition: uint32(partition), Replicas: members}
 		s.d.nextShard++
-		s.d.placements[p.Shard] = p
+		s.d.put(p)
 		want.Shards = append(want.Shards, p.Shard)
 	}
-	s.d.queues[want.Key()] = want
+	s.d.putQueue(want)
 	s.d.rememberCreation(want)
 	r.Queue = want
 	return true, nil
@@ -330,7 +331,7 @@ func (s *State) configureQueue(c *ConfigureQueue, r *Result) (bool, *refusal) {
 	}
 	next.Version++
 	q.Options = next
-	s.d.queues[q.Key()] = q
+	s.d.putQueue(q)
 	r.Queue = q
 	return true, nil
 }
@@ -340,7 +341,7 @@ func (s *State) find(tenant, name string, expectedID uint64) (Queue, *refusal) {
 	if tenant == "" {
 		tenant = DefaultTenant
 	}
-	q, ok := s.d.queues[QueueKey{tenant, name}]
+	q, ok := s.d.queue(QueueKey{tenant, name})
 	if !ok {
 		return q, refuse(code.UnknownQueue, "queue %q does not exist", clip(name))
 	}
@@ -375,7 +376,7 @@ func (s *State) reportReplica(c *ReplicaReport) (bool, *refusal) {
 	if s.d.forgotten(c.Shard) {
 		return false, reportOfForgotten(c)
 	}
-	p, ok := s.d.placements[c.Shard]
+	p, ok := s.d.placements.Get(c.Shard)
 	if !ok {
 		return false, refuse(code.UnknownPartition, "shard %d is not in the catalog", c.Shard)
 	}
@@ -438,17 +439,18 @@ func started(p Placement, r Replica, c *ReplicaReport) (Replica, *refusal) {
 
 // Check returns an error that names the first invariant that does not hold.
 func (s *State) Check() error {
-	for _, shard := range slices.Sorted(maps.Keys(s.d.placements)) {
-		if err := s.checkPlacement(s.d.placements[shard]); err != nil {
+	for _, p := range s.d.placements.Scan {
+		if err := s.checkPlacement(p); err != nil {
 			return err
 		}
 	}
-	for key, q := range s.d.queues {
-		if q.Key() != key || q.ID == 0 || q.ID >= s.d.nextQueue {
+	for _, q := range s.d.queues.Scan {
+		key := q.Key()
+		if named, _ := s.d.queue(key); named.ID != q.ID || q.ID == 0 || q.ID >= s.d.nextQueue {
 			return fmt.Errorf("invariant 1: queue %v has id %d, the next is %d", key, q.ID, s.d.nextQueue)
 		}
 		for i, shard := range q.Shards {
-			if p, ok := s.d.placements[shard]; !ok || p.Deleted || p.QueueID != q.ID || p.Partition != uint32(i) {
+			if p, ok := s.d.placements.Get(shard); !ok || p.Deleted || p.QueueID != q.ID || p.Partition != uint32(i) {
 				return fmt.Errorf("invariant 2: partition %d of queue %v is at shard %d, which is %+v", i, key, shard, p)
 			}
 		}

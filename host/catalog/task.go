@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"github.com/tierq/tierq/queue"
@@ -69,7 +68,7 @@ type ReportTasks struct{ Reports []TaskProgress }
 func (s *State) startTask(c *StartTask) (bool, *refusal) {
 	t := c.Task
 	source, exists := s.d.queueByID(t.SourceID)
-	have := s.d.tasks[t.SourceID]
+	have := s.d.tasks.at(t.SourceID)
 	switch {
 	case s.d.level < LevelLabels:
 		return false, needsLevel("move tasks")
@@ -84,7 +83,7 @@ func (s *State) startTask(c *StartTask) (bool, *refusal) {
 		return false, refused
 	}
 	t.Ends = slices.Clone(t.Ends)
-	s.d.tasks[t.SourceID] = slices.Concat([]Task{t}, have[:min(len(have), KeptTasks-1)])
+	s.d.tasks.Set(t.SourceID, slices.Concat([]Task{t}, have[:min(len(have), KeptTasks-1)]))
 	return true, nil
 }
 
@@ -102,8 +101,8 @@ func (t Task) checkNew() *refusal {
 
 func (d *data) taskRoom(tenant string) *refusal {
 	active := 0
-	for _, q := range d.queues {
-		if tasks := d.tasks[q.ID]; q.Tenant == tenant && len(tasks) > 0 && tasks[0].State.Active() {
+	for id, tasks := range d.tasks.Scan {
+		if q, _ := d.queueByID(id); q.Tenant == tenant && tasks[0].State.Active() {
 			active++
 		}
 	}
@@ -115,14 +114,14 @@ func (d *data) taskRoom(tenant string) *refusal {
 
 // newestTask returns a source's newest task if that has the id. No other task can be active.
 func (d *data) newestTask(sourceID, id uint64) (Task, bool) {
-	if tasks := d.tasks[sourceID]; len(tasks) > 0 && tasks[0].ID == id {
+	if tasks := d.tasks.at(sourceID); len(tasks) > 0 && tasks[0].ID == id {
 		return tasks[0], true
 	}
 	return Task{}, false
 }
 
 func (d *data) replaceNewestTask(t Task) {
-	d.tasks[t.SourceID] = slices.Concat([]Task{t}, d.tasks[t.SourceID][1:])
+	d.tasks.Set(t.SourceID, slices.Concat([]Task{t}, d.tasks.at(t.SourceID)[1:]))
 }
 
 func (s *State) cancelTask(c *CancelTask) (bool, *refusal) {
@@ -169,12 +168,12 @@ func (t Task) after(report TaskProgress) Task {
 }
 
 // Tasks returns the move tasks of a source queue, newest first.
-func (v *View) Tasks(sourceID uint64) []Task { return v.d.tasks[sourceID] }
+func (v *View) Tasks(sourceID uint64) []Task { return v.d.tasks.at(sourceID) }
 
 // ActiveTasks returns the move tasks that have not ended, by source queue.
 func (v *View) ActiveTasks() (active []Task) {
-	for _, id := range slices.Sorted(maps.Keys(v.d.tasks)) {
-		if t := v.d.tasks[id][0]; t.State.Active() {
+	for _, tasks := range v.d.tasks.Scan {
+		if t := tasks[0]; t.State.Active() {
 			active = append(active, t)
 		}
 	}

@@ -18,9 +18,9 @@ var (
 )
 
 func goldenTasks(v *View) *View {
-	d := v.d
-	d.level, d.tasks = LevelLabels, map[uint64][]Task{4: {goldenTask, failedTask}}
-	return newView(d)
+	d := v.d.fork()
+	d.level, d.tasks = LevelLabels, tableOf(map[uint64][]Task{4: {goldenTask, failedTask}})
+	return &View{d: d}
 }
 
 func startOf(source, id uint64) *StartTask {

@@ -24,7 +24,7 @@ func (p Placement) Turns(partitions int, mayLead func(Replica) bool) []Replica {
 // then goes to the host with the fewest of the queue's earlier partitions, and ties are scattered. That rule waits for
 // LevelForget, because hosts that disagreed would hand the lead back and forth.
 func (v *View) Turns(shard uint64, mayLead func(Replica) bool) []Replica {
-	p := v.d.placements[shard]
+	p := v.d.placements.at(shard)
 	q, _ := v.QueueOfShard(shard)
 	shards := v.AllShards(q)
 	turns := p.Turns(len(shards), mayLead)
@@ -33,7 +33,7 @@ func (v *View) Turns(shard uint64, mayLead func(Replica) bool) []Replica {
 	}
 	dealt := map[uint64]int{}
 	for _, earlier := range shards[:max(slices.Index(shards, shard), 0)] {
-		if first := v.d.placements[earlier].deal(dealt, holdsMessages); len(first) > 0 {
+		if first := v.d.placements.at(earlier).deal(dealt, holdsMessages); len(first) > 0 {
 			dealt[first[0].HostID]++
 		}
 	}

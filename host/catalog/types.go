@@ -17,8 +17,10 @@ const (
 const (
 	// MaxHosts bounds the hosts of a fleet.
 	MaxHosts = 1024
-	// MaxReplicasPerHost is the number of replicas from which a host gets no further ones.
+	// MaxReplicasPerHost is the number of replicas from which a host gets no further ones, below LevelCold.
 	MaxReplicasPerHost = 2000
+	// MaxColdReplicasPerHost is that number at LevelCold, at which a host runs only the replicas that are in use.
+	MaxColdReplicasPerHost = 250_000
 	// MaxPartitions bounds the partitions of one queue.
 	MaxPartitions = 64
 	// MaxAddressBytes bounds each address of a host, and MaxDomainBytes the name of its failure domain.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"iter"
 	"maps"
 	"slices"
 
@@ -13,67 +14,16 @@ import (
 
 // View is an immutable copy of the catalog at one version. Records that it returns share memory with it: they must not be
 // changed. The zero *View is not valid; an empty catalog's view has Version 0.
-type View struct {
-	d        data
-	byHost   map[uint64][]uint64 // host → shards with a replica on it, ascending, deleted ones included
-	byToken  map[[32]byte]uint64 // hash of an access token → its id
-	byQueue  map[uint64]Queue    // by id
-	byTenant map[string]uint64   // name → id; 0 for an owner of queues that has no record
-}
+type View struct{ d data }
 
 // Seal makes the view of the present version, if it is not made yet, and returns it. It must not run beside Apply.
 func (s *State) Seal() *View {
 	if v := s.view.Load(); v != nil {
 		return v
 	}
-	v := newView(data{
-		version:    s.d.version,
-		level:      s.d.level,
-		wasSingle:  s.d.wasSingle,
-		fleet:      s.d.fleet,
-		macKey:     s.d.macKey,
-		nextShard:  s.d.nextShard,
-		nextQueue:  s.d.nextQueue,
-		hosts:      maps.Clone(s.d.hosts),
-		queues:     maps.Clone(s.d.queues),
-		placements: maps.Clone(s.d.placements),
-		created:    maps.Clone(s.d.created),
-
-		incarnations: maps.Clone(s.d.incarnations),
-		hostStates:   maps.Clone(s.d.hostStates),
-		removed:      maps.Clone(s.d.removed),
-		moves:        maps.Clone(s.d.moves),
-		joinTokens:   maps.Clone(s.d.joinTokens),
-		tenants:      maps.Clone(s.d.tenants),
-		accessTokens: maps.Clone(s.d.accessTokens),
-		growths:      maps.Clone(s.d.growths),
-		tasks:        maps.Clone(s.d.tasks),
-	})
+	v := &View{d: s.d}
+	s.d = s.d.fork()
 	s.view.Store(v)
-	return v
-}
-
-func newView(d data) *View {
-	v := &View{d: d, byHost: make(map[uint64][]uint64), byToken: make(map[[32]byte]uint64), byQueue: make(map[uint64]Queue, len(d.queues))}
-	v.byTenant = make(map[string]uint64, len(d.tenants))
-	for _, q := range d.queues {
-		v.byQueue[q.ID] = q
-		v.byTenant[q.Tenant] = 0
-	}
-	for id, t := range d.tenants {
-		v.byTenant[t.Name] = id
-	}
-	for id, t := range d.accessTokens {
-		v.byToken[t.Hash] = id
-	}
-	for _, shard := range slices.Sorted(maps.Keys(d.placements)) {
-		p := d.placements[shard]
-		for i, r := range p.Replicas {
-			if !slices.ContainsFunc(p.Replicas[:i], func(o Replica) bool { return o.HostID == r.HostID }) {
-				v.byHost[r.HostID] = append(v.byHost[r.HostID], shard)
-			}
-		}
-	}
 	return v
 }
 
@@ -102,40 +52,39 @@ func (v *View) Queue(tenant, name string) (Queue, bool) {
 	if tenant == "" {
 		tenant = DefaultTenant
 	}
-	q, ok := v.d.queues[QueueKey{tenant, name}]
-	return q, ok
+	return v.d.queue(QueueKey{tenant, name})
 }
 
 // Queues returns a tenant's queues by name; tenant "" is DefaultTenant.
-func (v *View) Queues(tenant string) []Queue {
-	if tenant == "" {
-		tenant = DefaultTenant
+func (v *View) Queues(tenant string) []Queue { return slices.Collect(v.QueuesFrom(tenant, "")) }
+
+// QueuesFrom yields a tenant's queues by name, beginning at a name; tenant "" is DefaultTenant.
+func (v *View) QueuesFrom(tenant, name string) iter.Seq[Queue] {
+	return func(yield func(Queue) bool) {
+		byName := v.d.names.at(cmp.Or(tenant, DefaultTenant))
+		byName.Ascend(name, func(_ string, q *Queue) bool { return yield(*q) })
 	}
-	var qs []Queue
-	for _, q := range v.d.queues {
-		if q.Tenant == tenant {
-			qs = append(qs, q)
-		}
-	}
-	slices.SortFunc(qs, func(a, b Queue) int { return cmp.Compare(a.Name, b.Name) })
-	return qs
+}
+
+// QueueCount counts a tenant's queues; tenant "" is DefaultTenant.
+func (v *View) QueueCount(tenant string) int { return int(v.d.queuesOf(cmp.Or(tenant, DefaultTenant))) }
+
+// Owners returns the tenants that have queues, by name, without StagingTenant.
+func (v *View) Owners() []string {
+	return slices.DeleteFunc(v.d.names.Keys(), func(name string) bool { return name == StagingTenant })
 }
 
 // AllQueues returns the queues of all tenants by tenant and name, without those that a restore is filling.
-func (v *View) AllQueues() []Queue {
-	var qs []Queue
-	for _, q := range v.d.queues {
-		if q.Tenant != StagingTenant {
-			qs = append(qs, q)
-		}
+func (v *View) AllQueues() (qs []Queue) {
+	for _, tenant := range v.Owners() {
+		qs = slices.AppendSeq(qs, v.QueuesFrom(tenant, ""))
 	}
-	slices.SortFunc(qs, func(a, b Queue) int { return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Name, b.Name)) })
 	return qs
 }
 
 // QueueOfShard returns the queue that a shard belongs to; false for the catalog's own and for deleted ones.
 func (v *View) QueueOfShard(shard uint64) (Queue, bool) {
-	p, ok := v.d.placements[shard]
+	p, ok := v.d.placements.Get(shard)
 	if !ok || p.QueueID == 0 || p.Deleted {
 		return Queue{}, false
 	}
@@ -145,7 +94,7 @@ func (v *View) QueueOfShard(shard uint64) (Queue, bool) {
 // Placement returns where a shard's replicas live; also of a deleted shard, which it says. A forgotten shard has
 // neither a queue nor replicas.
 func (v *View) Placement(shard uint64) (Placement, bool) {
-	p, ok := v.d.placements[shard]
+	p, ok := v.d.placements.Get(shard)
 	if !ok && v.Forgotten(shard) {
 		return Placement{Shard: shard, Deleted: true}, true
 	}
@@ -155,22 +104,38 @@ func (v *View) Placement(shard uint64) (Placement, bool) {
 // Shards returns the shards that are not deleted, ascending.
 func (v *View) Shards() []uint64 {
 	var shards []uint64
-	for shard, p := range v.d.placements {
+	for shard, p := range v.d.placements.Scan {
 		if !p.Deleted {
 			shards = append(shards, shard)
 		}
 	}
-	slices.Sort(shards)
 	return shards
+}
+
+// ShardCount is len(Shards()).
+func (v *View) ShardCount() int { return v.d.shards }
+
+// PlacementsFrom yields the placements by shard, beginning at a shard; deleted ones until they are forgotten.
+func (v *View) PlacementsFrom(shard uint64) iter.Seq[Placement] {
+	return func(yield func(Placement) bool) {
+		v.d.placements.Ascend(shard, func(_ uint64, p Placement) bool { return yield(p) })
+	}
 }
 
 // ShardsOf returns the shards that have, or had, a replica on a host, ascending; deleted ones until they are
 // forgotten.
-func (v *View) ShardsOf(hostID uint64) []uint64 { return v.byHost[hostID] }
+func (v *View) ShardsOf(hostID uint64) (shards []uint64) {
+	for shard, p := range v.d.placements.Scan {
+		if _, ok := p.OnHost(hostID); ok {
+			shards = append(shards, shard)
+		}
+	}
+	return shards
+}
 
 // HostOf returns the host of a shard's replica.
 func (v *View) HostOf(shard uint64, replica queue.ReplicaID) (Host, bool) {
-	p := v.d.placements[shard]
+	p := v.d.placements.at(shard)
 	r, ok := p.Replica(replica)
 	if !ok {
 		return Host{}, false
@@ -211,18 +176,20 @@ func EncodeView(v *View) []byte {
 	for _, h := range v.Hosts() {
 		e.host(h)
 	}
-	e.u32(uint32(len(d.queues)))
-	for _, key := range slices.SortedFunc(maps.Keys(d.queues), compareKeys) {
-		e.queue(d.queues[key])
+	e.u32(uint32(d.queues.Len()))
+	for _, byName := range d.names.Scan {
+		for _, q := range byName.Scan {
+			e.queue(*q)
+		}
 	}
-	e.u32(uint32(len(d.placements)))
-	for _, shard := range slices.Sorted(maps.Keys(d.placements)) {
-		e.placement(d.placements[shard])
+	e.u32(uint32(d.placements.Len()))
+	for _, p := range d.placements.Scan {
+		e.placement(p)
 	}
-	e.u32(uint32(len(d.created)))
-	for _, op := range slices.Sorted(maps.Keys(d.created)) {
+	e.u32(uint32(d.created.Len()))
+	for op, queueID := range d.created.Scan {
 		e.u64(op)
-		e.u64(d.created[op])
+		e.u64(queueID)
 	}
 	if len(sections) > 0 {
 		e.sections(sections)
@@ -231,17 +198,13 @@ func EncodeView(v *View) []byte {
 	return e.b
 }
 
-func compareKeys(a, b QueueKey) int {
-	return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Name, b.Name))
-}
-
 // DecodeView reads what EncodeView wrote. Its errors wrap ErrCorrupt.
 func DecodeView(b []byte) (*View, error) {
 	d, err := decodeData(b)
 	if err != nil {
 		return nil, err
 	}
-	return newView(d), nil
+	return &View{d: d}, nil
 }
 
 func decodeData(b []byte) (data, error) {
@@ -264,6 +227,8 @@ func decodeData(b []byte) (data, error) {
 	if err := d.end(); err != nil {
 		return data{}, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
+	out.classifyAll()
+	out.history.touched = nil
 	return out, nil
 }
 
@@ -280,15 +245,17 @@ func (d *decoder) data() data {
 	}
 	for range d.count(8) {
 		q := d.queue()
-		out.queues[q.Key()] = q
+		if _, taken := out.queue(q.Key()); taken || out.queues.has(q.ID) {
+			d.err = errMalformed
+			break
+		}
+		out.putQueue(q)
 	}
 	for range d.count(8) {
-		p := d.placement()
-		out.placements[p.Shard] = p
+		out.store(d.placement(), true)
 	}
 	for range d.count(16) {
-		op := d.u64()
-		out.created[op] = d.u64()
+		out.setCreation(d.u64(), d.u64())
 	}
 	return out
 }

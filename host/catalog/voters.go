@@ -28,7 +28,7 @@ type voters struct {
 // Voters that are lost, on hosts that leave, or silent are replaced first, new ones before old ones go. What is not urgent waits until all
 // voters are alive. A plan without ToHost and without Narrows cannot be made now, and has a Reason.
 func (v *View) CatalogStep(alive, silent func(hostID uint64) bool) (Planned, bool) {
-	p, ok := v.d.placements[ShardID]
+	p, ok := v.d.placements.Get(ShardID)
 	if _, moves := v.d.moves[ShardID]; !ok || moves {
 		return Planned{}, false
 	}
@@ -90,7 +90,7 @@ func (s *voters) sort() {
 
 // why says why a voter is to be replaced, "" if it is not.
 func (s *voters) why(r Replica) string {
-	if w := s.v.whyLeave(r); w != "" || !s.silent(r.HostID) {
+	if w := s.v.d.whyLeave(r); w != "" || !s.silent(r.HostID) {
 		return w
 	}
 	return "silent"
@@ -131,7 +131,7 @@ func (s *voters) best(seats []Replica, role HostRole, want int, there func(uint6
 	var best Host
 	for _, h := range s.v.Hosts() {
 		n := inDomain[h.failureDomain()]
-		if h.Role != role || s.v.d.hostStates[h.ID] != HostActive || !there(h.ID) || taken[h.ID] || n+1 > want/2 || s.load[h.ID] >= MaxReplicasPerHost {
+		if h.Role != role || s.v.d.hostStates[h.ID] != HostActive || !there(h.ID) || taken[h.ID] || n+1 > want/2 || s.load[h.ID] >= s.v.d.maxLoad() {
 			continue
 		}
 		if best.ID == 0 || cmp.Or(cmp.Compare(n, inDomain[best.failureDomain()]), cmp.Compare(s.load[h.ID], s.load[best.ID])) < 0 {

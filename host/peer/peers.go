@@ -96,6 +96,13 @@ type Backend interface {
 	ConnectionLost(hostID uint64)
 }
 
+// CatalogNews is Backend's CatalogAfter and ReadCatalog for a caller that has the view of a version. An answer has the
+// commands since that version, or else the whole view.
+type CatalogNews interface {
+	AwaitNews(ctx context.Context, version uint64) *peerv1.WatchCatalogResponse
+	ReadNews(ctx context.Context, version uint64) (*peerv1.WatchCatalogResponse, error)
+}
+
 // Config says how Peers is made; all fields but the last two are required.
 type Config struct {
 	HostID   uint64
@@ -115,6 +122,9 @@ type Config struct {
 	TLS         *certs.Store // nil: plain text. Else mutual, with one CA for all hosts
 	// Cert says whether a certificate is that of a host; nil takes any.
 	Cert func(cert *x509.Certificate, hostID uint64) error
+
+	// CatalogNews, if not nil, answers the hosts that take commands in place of a whole view.
+	CatalogNews CatalogNews
 
 	// SpareBytes, if not nil, returns the room that this host has for whole states.
 	SpareBytes func() uint64
@@ -471,11 +481,21 @@ const maxWatch = 30 * time.Second
 func (s *service) WatchCatalog(ctx context.Context, r *connect.Request[peerv1.WatchCatalogRequest]) (*connect.Response[peerv1.WatchCatalogResponse], error) {
 	ctx, cancel := context.WithTimeout(ctx, min(time.Duration(r.Msg.WaitMs)*time.Millisecond, maxWatch))
 	defer cancel()
+	if news := s.p.cfg.CatalogNews; news != nil && r.Msg.TakesCommands {
+		return connect.NewResponse(news.AwaitNews(ctx, r.Msg.AfterVersion)), nil
+	}
 	version, view := s.p.cfg.Backend.CatalogAfter(ctx, r.Msg.AfterVersion)
 	return connect.NewResponse(&peerv1.WatchCatalogResponse{Version: version, View: view}), nil
 }
 
 func (s *service) ReadCatalog(ctx context.Context, r *connect.Request[peerv1.ReadCatalogRequest]) (*connect.Response[peerv1.WatchCatalogResponse], error) {
+	if news := s.p.cfg.CatalogNews; news != nil && r.Msg.TakesCommands {
+		resp, err := news.ReadNews(ctx, r.Msg.KnownVersion)
+		if err != nil {
+			return nil, ToConnect(err)
+		}
+		return connect.NewResponse(resp), nil
+	}
 	version, view, err := s.p.cfg.Backend.ReadCatalog(ctx)
 	if err != nil {
 		return nil, ToConnect(err)

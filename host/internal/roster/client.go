@@ -60,6 +60,8 @@ type Client struct {
 	log    *zap.Logger
 	status *Status
 	turn   atomic.Uint64 // picks the holder of the catalog that is asked next
+	// misled is the version of a view that some commands did not fit. The next fetch takes a whole view.
+	misled atomic.Uint64
 }
 
 // NewClient returns a client that keeps the roster's cache fresh.
@@ -239,20 +241,15 @@ func (c *Client) Read(ctx context.Context) (*catalog.View, error) {
 		return nil, err
 	}
 	known := c.roster.Catalog()
-	request := &peerv1.ReadCatalogRequest{KnownVersion: known.Version()}
+	request := &peerv1.ReadCatalogRequest{KnownVersion: known.Version(), TakesCommands: c.takesCommands(known)}
 	resp, err := c.o.Peers.Service(hostID).ReadCatalog(ctx, connect.NewRequest(request))
 	if err != nil {
 		return nil, peer.FromConnect(err)
 	}
-	if len(resp.Msg.View) == 0 && resp.Msg.Version == known.Version() {
-		c.roster.Set(known) // waits until OnChange has taken that view
-		return known, nil
-	}
-	v, err := catalog.DecodeView(resp.Msg.View)
+	v, err := c.take(known, resp.Msg)
 	if err != nil {
 		return nil, &code.Error{Code: code.Internal, Effect: code.EffectNone, Cause: err}
 	}
-	c.roster.Set(v)
 	return v, nil
 }
 

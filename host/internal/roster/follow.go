@@ -2,6 +2,7 @@ package roster
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -16,8 +17,10 @@ import (
 )
 
 const (
-	// saveInterval is the least time between two writes of the cache.
-	saveInterval = time.Second
+	// Two writes of the cache are saveRest times a write's duration apart, within these bounds.
+	saveInterval    = time.Second
+	maxSaveInterval = time.Minute
+	saveRest        = 50
 	// ownReplicaWait is how long this host's replica may be silent before the other hosts' versions are compared.
 	ownReplicaWait = time.Second
 	// watchWait is how long a watch lasts without news. A host that becomes a holder notices after that time.
@@ -26,7 +29,8 @@ const (
 
 // Follow keeps the cache fresh until ctx ends: from this host's replica, or else by watching another host.
 func (c *Client) Follow(ctx context.Context) {
-	var saved time.Time
+	var saver sync.WaitGroup
+	saver.Go(func() { c.keepSaved(ctx) })
 	for ctx.Err() == nil {
 		if c.Holds() {
 			c.roster.Set(c.o.Replica.View())
@@ -35,10 +39,8 @@ func (c *Client) Follow(ctx context.Context) {
 			c.log.Debug("the catalog cannot be watched now", zap.Error(err))
 			task.Pause(ctx, RetryPause)
 		}
-		if time.Since(saved) > saveInterval && c.roster.save() {
-			saved = time.Now()
-		}
 	}
+	saver.Wait()
 	c.roster.save()
 }
 
@@ -116,19 +118,51 @@ func (c *Client) WatchAt(ctx context.Context, hostID uint64) error {
 			}
 		}
 	})
+	known := c.roster.Catalog()
 	resp, err := peers.Service(hostID).WatchCatalog(ctx, connect.NewRequest(&peerv1.WatchCatalogRequest{
-		AfterVersion: c.roster.Catalog().Version(), WaitMs: uint32(watchWait.Milliseconds()),
+		AfterVersion: known.Version(), WaitMs: uint32(watchWait.Milliseconds()), TakesCommands: c.takesCommands(known),
 	}))
 	if err != nil {
 		return peer.FromConnect(err)
 	}
-	if len(resp.Msg.View) == 0 {
-		return nil
+	_, err = c.take(known, resp.Msg)
+	return err
+}
+
+// takesCommands says whether a view is to be brought up to date by commands. An empty view is not.
+func (c *Client) takesCommands(known *catalog.View) bool {
+	return known.Version() > 0 && known.Version() != c.misled.Load()
+}
+
+// take gives the cache the view of an answer to a host that has known. It returns once OnChange has taken that view.
+func (c *Client) take(known *catalog.View, news *peerv1.WatchCatalogResponse) (v *catalog.View, err error) {
+	switch {
+	case len(news.View) > 0:
+		v, err = catalog.DecodeView(news.View)
+	case len(news.Commands) == 0:
+		v = known
+	default:
+		v, err = known.After(news.Commands)
 	}
-	v, err := catalog.DecodeView(resp.Msg.View)
+	if err == nil && v.Version() != news.Version {
+		err = fmt.Errorf("an answer for version %d of the catalog leads to version %d", news.Version, v.Version())
+	}
 	if err != nil {
-		return err
+		c.misled.Store(known.Version())
+		return nil, err
 	}
 	c.roster.Set(v)
-	return nil
+	return v, nil
+}
+
+// keepSaved writes the cache after each change, until ctx ends. A large catalog is written less often.
+func (c *Client) keepSaved(ctx context.Context) {
+	for ctx.Err() == nil {
+		changed, began := c.roster.Changed(), time.Now()
+		if c.roster.save() {
+			task.Pause(ctx, max(saveInterval, min(saveRest*time.Since(began), maxSaveInterval)))
+		} else {
+			_ = c.status.tasks.Await(ctx, changed)
+		}
+	}
 }

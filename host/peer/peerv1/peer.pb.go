@@ -342,9 +342,11 @@ func (x *CatalogMember) GetBirth() uint32 {
 }
 
 type WatchCatalogRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	AfterVersion  uint64                 `protobuf:"varint,1,opt,name=after_version,json=afterVersion,proto3" json:"after_version,omitempty"`
-	WaitMs        uint32                 `protobuf:"varint,2,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	AfterVersion uint64                 `protobuf:"varint,1,opt,name=after_version,json=afterVersion,proto3" json:"after_version,omitempty"`
+	WaitMs       uint32                 `protobuf:"varint,2,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	// The caller has the view of `after_version`, and applies `commands`.
+	TakesCommands bool `protobuf:"varint,3,opt,name=takes_commands,json=takesCommands,proto3" json:"takes_commands,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -393,11 +395,20 @@ func (x *WatchCatalogRequest) GetWaitMs() uint32 {
 	return 0
 }
 
+func (x *WatchCatalogRequest) GetTakesCommands() bool {
+	if x != nil {
+		return x.TakesCommands
+	}
+	return false
+}
+
 type WatchCatalogResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Version uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
 	// The encoded view (host/catalog); empty if nothing is newer than was asked for.
-	View          []byte `protobuf:"bytes,2,opt,name=view,proto3" json:"view,omitempty"`
+	View []byte `protobuf:"bytes,2,opt,name=view,proto3" json:"view,omitempty"`
+	// In place of the view: the encoded commands that lead from the caller's version to `version`.
+	Commands      [][]byte `protobuf:"bytes,3,rep,name=commands,proto3" json:"commands,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -446,10 +457,19 @@ func (x *WatchCatalogResponse) GetView() []byte {
 	return nil
 }
 
+func (x *WatchCatalogResponse) GetCommands() [][]byte {
+	if x != nil {
+		return x.Commands
+	}
+	return nil
+}
+
 type ReadCatalogRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The version that the caller has. If the catalog is no newer, the answer may leave the view out. 0: none.
-	KnownVersion  uint64 `protobuf:"varint,1,opt,name=known_version,json=knownVersion,proto3" json:"known_version,omitempty"`
+	KnownVersion uint64 `protobuf:"varint,1,opt,name=known_version,json=knownVersion,proto3" json:"known_version,omitempty"`
+	// The caller applies `commands`.
+	TakesCommands bool `protobuf:"varint,2,opt,name=takes_commands,json=takesCommands,proto3" json:"takes_commands,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -489,6 +509,13 @@ func (x *ReadCatalogRequest) GetKnownVersion() uint64 {
 		return x.KnownVersion
 	}
 	return 0
+}
+
+func (x *ReadCatalogRequest) GetTakesCommands() bool {
+	if x != nil {
+		return x.TakesCommands
+	}
+	return false
 }
 
 type ProposeCatalogRequest struct {
@@ -2233,15 +2260,18 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\x04R\treplicaId\x12\x17\n" +
 	"\ahost_id\x18\x02 \x01(\x04R\x06hostId\x12\x14\n" +
-	"\x05birth\x18\x03 \x01(\rR\x05birth\"S\n" +
+	"\x05birth\x18\x03 \x01(\rR\x05birth\"z\n" +
 	"\x13WatchCatalogRequest\x12#\n" +
 	"\rafter_version\x18\x01 \x01(\x04R\fafterVersion\x12\x17\n" +
-	"\await_ms\x18\x02 \x01(\rR\x06waitMs\"D\n" +
+	"\await_ms\x18\x02 \x01(\rR\x06waitMs\x12%\n" +
+	"\x0etakes_commands\x18\x03 \x01(\bR\rtakesCommands\"`\n" +
 	"\x14WatchCatalogResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x12\n" +
-	"\x04view\x18\x02 \x01(\fR\x04view\"9\n" +
+	"\x04view\x18\x02 \x01(\fR\x04view\x12\x1a\n" +
+	"\bcommands\x18\x03 \x03(\fR\bcommands\"`\n" +
 	"\x12ReadCatalogRequest\x12#\n" +
-	"\rknown_version\x18\x01 \x01(\x04R\fknownVersion\"1\n" +
+	"\rknown_version\x18\x01 \x01(\x04R\fknownVersion\x12%\n" +
+	"\x0etakes_commands\x18\x02 \x01(\bR\rtakesCommands\"1\n" +
 	"\x15ProposeCatalogRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\fR\acommand\"0\n" +
 	"\x16ProposeCatalogResponse\x12\x16\n" +
