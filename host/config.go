@@ -108,6 +108,20 @@ type Config struct {
 	// idle election timeouts (host/DESIGN.md#sleep).
 	NoSleep bool
 
+	// ColdAbove is how many replicas the fleet's fullest host may have before idle shards stop, and new shards wait for
+	// their first use (host/DESIGN.md#cold-shards). RaftHost.Reader and RaftHost.SelfReplica know no cold replica.
+	//
+	// Defaults to catalog.MaxReplicasPerHost, and must not be greater.
+	ColdAbove int
+	// ColdAfter is the idle time after which a shard stops then. A crowded host stops shards sooner.
+	//
+	// Defaults to 2 minutes. Must be in [1s, 24h].
+	ColdAfter time.Duration
+	// MaxRunning is the number of running replicas from which calls that need a further one are refused.
+	//
+	// Defaults to catalog.MaxReplicasPerHost. Must be in [8, 20,000].
+	MaxRunning int
+
 	// ManyShards lets idle replicas cost less memory and CPU, and elections take longer (docs/reference/config.md#profiles). It is the same for all hosts of a
 	// process.
 	ManyShards bool
@@ -206,6 +220,13 @@ type Config struct {
 	// OnWithheld is called when a started replica must stop serving, or may serve again. A replica can be withheld from
 	// its start, so OnReplicaStarted must ask RaftHost.Withheld.
 	OnWithheld func(shard uint64, replica queue.ReplicaID, r queue.Reader, withheld bool)
+	// MayCool says whether nothing needs an idle full replica that has applied an index. At the leader, due is when the
+	// shard must run again; 0: never. pressed says that the host is short of room for running replicas.
+	MayCool func(shard uint64, applied queue.Index, pressed bool) (due queue.Stamp, ok bool)
+	// OnCooled is called before OnReplicaStopped for a replica that goes cold.
+	OnCooled func(shard uint64)
+	// OnColdReport is told the shards of which another host has reported a cold replica, or a stop.
+	OnColdReport func(shards []uint64)
 }
 
 // Faults is a broken network, as package faultnet has it.
@@ -239,6 +260,9 @@ func (c *Config) EnsureDefaults() {
 	setDefault(&c.CatalogPatience, 5*time.Minute)
 	setDefault(&c.LowSpaceBytes, 1<<30)
 	setDefault(&c.MinFetchBytes, 16<<20)
+	setDefault(&c.ColdAbove, catalog.MaxReplicasPerHost)
+	setDefault(&c.ColdAfter, 2*time.Minute)
+	setDefault(&c.MaxRunning, catalog.MaxReplicasPerHost)
 	if c.Logger == nil {
 		c.Logger = zap.NewNop()
 	}
@@ -276,6 +300,15 @@ func (c *Config) Validate() error {
 	}
 	if c.MaxLogBytes != 0 && c.MaxLogBytes < LeastLogBytes {
 		fail("Config.MaxLogBytes: the log's bound of %d bytes is below %d", c.MaxLogBytes, LeastLogBytes)
+	}
+	if c.ColdAbove < 0 || c.ColdAbove > catalog.MaxReplicasPerHost {
+		fail("Config.ColdAbove: %d is not in [1, %d]", c.ColdAbove, catalog.MaxReplicasPerHost)
+	}
+	if c.ColdAfter != 0 && (c.ColdAfter < time.Second || c.ColdAfter > 24*time.Hour) {
+		fail("Config.ColdAfter: %v is not in [1s, 24h]", c.ColdAfter)
+	}
+	if c.MaxRunning != 0 && (c.MaxRunning < 8 || c.MaxRunning > 20_000) {
+		fail("Config.MaxRunning: %d is not in [8, 20000]", c.MaxRunning)
 	}
 	if self, ok := c.self(); !ok {
 		fail("Config.HostID: host %d is not in the list of hosts", c.HostID)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -34,7 +35,8 @@ type engine struct {
 	gate     *gate
 	holds    holds
 	steps    *steps
-	replicas sync.Map // shard → *running
+	replicas sync.Map     // shard → *running
+	size     atomic.Int64 // of replicas
 
 	catalogMachine *catalog.Machine
 	catalogApplied task.Bell // this host's replica of the catalog has changed, or begun
@@ -72,6 +74,41 @@ func (e *engine) running(shard uint64) (*running, error) {
 		return nil, notReplica(shard)
 	}
 	return r.(*running), nil
+}
+
+// using is running for a replica that is about to be given work. It wakes a replica that sleeps.
+func (e *engine) using(shard uint64) (*running, error) {
+	run, err := e.running(shard)
+	if err != nil {
+		return nil, err
+	}
+	if !run.idle.touch(e.tasks.Uptime()) {
+		return nil, noLeader(shard, nil) // It has just gone cold.
+	}
+	e.use(run)
+	return run, nil
+}
+
+// count returns how many replicas run.
+func (e *engine) count() int { return int(e.size.Load()) }
+
+// campaign makes a replica begin an election, if it is still in a term: by the message of a hand-over.
+func (e *engine) campaign(p catalog.Placement, run *running, term uint64) {
+	from := run.id
+	if i := slices.IndexFunc(p.Replicas, func(r catalog.Replica) bool { return r.ID != run.id && r.Votes() }); i >= 0 {
+		from = p.Replicas[i].ID
+	}
+	e.inject(raftpb.Message{Type: raftpb.TimeoutNow, ShardID: run.shard, To: uint64(run.id), From: uint64(from), Term: term})
+}
+
+// foldWitness spares a stopped witness the replay of a long log at its next start.
+func (e *engine) foldWitness(shard uint64, id queue.ReplicaID) error {
+	const longLog = 1000
+	log := e.raftLog.Load()
+	if marks, _ := log.Marks(shard, uint64(id)); marks.Last < marks.SnapshotIndex+longLog {
+		return nil
+	}
+	return log.FoldWitness(shard, uint64(id))
 }
 
 // reader implements RaftHost.Reader.
@@ -141,16 +178,14 @@ func (e *engine) ownLeader(shard uint64) (queue.ReplicaID, uint64) {
 
 // requestTransfer asks the engine once for another leader, and does not wait.
 func (e *engine) requestTransfer(shard uint64, to queue.ReplicaID) error {
-	run, err := e.running(shard)
-	if err != nil {
+	if _, err := e.using(shard); err != nil {
 		return err
 	}
-	e.use(run)
 	if !e.gate.enter() {
 		return task.ShuttingDown()
 	}
 	defer e.gate.leave()
-	err = e.nodeHost.RequestLeaderTransfer(shard, uint64(to))
+	err := e.nodeHost.RequestLeaderTransfer(shard, uint64(to))
 	if err != nil && !errors.Is(err, dragonboat.ErrSystemBusy) {
 		return notProposed(shard, err)
 	}
@@ -181,11 +216,9 @@ type Membership struct {
 
 // membership implements RaftHost.Membership.
 func (e *engine) membership(ctx context.Context, shard uint64) (Membership, error) {
-	run, err := e.running(shard)
-	if err != nil {
+	if _, err := e.using(shard); err != nil {
 		return Membership{}, err
 	}
-	e.use(run)
 	ctx, cancel := e.deadline(ctx)
 	defer cancel()
 	defer context.AfterFunc(e.tasks.Context(), cancel)()

@@ -55,10 +55,13 @@ type raftEvents struct{ h *RaftHost }
 func (e *raftEvents) LeaderUpdated(info raftio.LeaderInfo) {
 	h := e.h
 	leader := queue.ReplicaID(info.LeaderID)
+	if _, runs := h.engine.SelfReplica(info.ShardID); !runs {
+		return // The event has outlived its replica.
+	}
 	h.engine.leaders.set(info.ShardID, leadership{leader, info.Term})
 	h.transports.outbound.forget(info.ShardID)
 	if info.LeaderID == info.ReplicaID {
-		h.reconcile.Ring() // there may be members to add
+		h.reconciler.revisit(info.ShardID) // there may be members to add
 	}
 	if v, ok := h.engine.replicas.Load(info.ShardID); ok {
 		h.copies.reportOwnTo(v.(*running), leader)
@@ -71,8 +74,8 @@ func (e *raftEvents) LeaderUpdated(info raftio.LeaderInfo) {
 // systemEvents is called by one goroutine of the engine, which waits for it: nothing here may block.
 type systemEvents struct{ h *RaftHost }
 
-func (e *systemEvents) MembershipChanged(info raftio.NodeInfo) { e.h.reconcile.Ring() }
-func (e *systemEvents) NodeUnloaded(info raftio.NodeInfo)      { e.h.reconcile.Ring() }
+func (e *systemEvents) MembershipChanged(info raftio.NodeInfo) { e.h.reconciler.revisit(info.ShardID) }
+func (e *systemEvents) NodeUnloaded(info raftio.NodeInfo)      { e.h.reconciler.revisit(info.ShardID) }
 
 func (e *systemEvents) ConnectionEstablished(info raftio.ConnectionInfo) {
 	e.h.log.Debug("connected", zap.String("address", info.Address), zap.Bool("snapshot", info.SnapshotConnection))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 
 	"go.uber.org/zap"
 
@@ -17,19 +18,43 @@ import (
 // arrive, and the journal and the engine's folder say that this host's replica is gone.
 func (c *reconciler) forgetShards(ctx context.Context) {
 	var warning task.Occasionally
+	var seen *catalog.View // nil: all replicas must be looked at
 	for ; ctx.Err() == nil; task.Pause(ctx, c.cfg.ReconcileInterval) {
-		var errs []error
-		for _, key := range c.journal.Without(c.roster.Catalog().Forgotten) {
-			if ctx.Err() == nil {
-				c.catchUp.mended.Delete(key)
-				c.mover.Forget(key.Shard)
-				errs = append(errs, c.runner.forget(key))
-			}
+		v := c.roster.Catalog()
+		var changed []uint64
+		known := seen != nil
+		if known {
+			changed, known = v.ChangedSince(seen.Version())
 		}
-		if err := errors.Join(append(errs, c.journal.Shorten())...); err != nil && warning.Due() {
+		changed = slices.DeleteFunc(changed, func(shard uint64) bool { return !v.Forgotten(shard) })
+		for _, shard := range changed {
+			c.peers.ForgetCold(shard)
+			c.notes.Forget(shard)
+		}
+		var errs []error
+		if !known || len(changed) > 0 {
+			errs = c.forgetReplicas(ctx, v)
+		}
+		err := errors.Join(append(errs, c.journal.Shorten())...)
+		if seen = v; err != nil {
+			seen = nil
+		}
+		if err != nil && warning.Due() {
 			c.log.Warn("the files of deleted queues are not all removed", zap.Error(err))
 		}
 	}
+}
+
+func (c *reconciler) forgetReplicas(ctx context.Context, v *catalog.View) (errs []error) {
+	for _, key := range c.journal.Without(v.Forgotten) {
+		if ctx.Err() == nil {
+			c.catchUp.mended.Delete(key)
+			c.mover.Forget(key.Shard)
+			c.notes.Forget(key.Shard)
+			errs = append(errs, c.runner.forget(key))
+		}
+	}
+	return errs
 }
 
 // forget drops the journal's record last, so that a crash or an error leads to another attempt.

@@ -30,7 +30,7 @@ func traces(h *RaftHost) (found []string) {
 	}
 	h.engine.registry.mu.RLock()
 	for replica := range h.engine.registry.replicas {
-		note("registry", replica.ShardID)
+		note("registry", replica)
 	}
 	h.engine.registry.mu.RUnlock()
 	parts, _ := fs.Glob(os.DirFS(string(h.storage.disk.snapshotFiles())), "*/*/snapshot-part-*")

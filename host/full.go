@@ -77,6 +77,7 @@ func (r *runner) opened(run *running, m *queue.QueueStateMachine) {
 // appliedUpdate is called by the state machine after each Update.
 func (r *runner) appliedUpdate(run *running, a queue.Applied) {
 	run.applied.Store(uint64(a.Index))
+	run.idle.applied.Store(int64(r.tasks.Uptime()))
 	r.copies.reportOwn(run)
 	r.cutter.cutLog(run)
 	run.state.call(func(reader queue.Reader) {
@@ -90,6 +91,7 @@ func (r *runner) appliedUpdate(run *running, a queue.Applied) {
 func (r *runner) installed(run *running) {
 	run.state.call(func(reader queue.Reader) {
 		run.applied.Store(uint64(reader.Meta().Applied))
+		run.idle.applied.Store(int64(r.tasks.Uptime()))
 		r.copies.reportOwn(run)
 		run.clock.observe(reader.Meta().Clock, r.engine.clock.Boot())
 		if r.cfg.OnInstalled != nil {

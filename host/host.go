@@ -52,6 +52,7 @@ type RaftHost struct {
 	runner     *runner
 	catchUp    *catchUp
 	reconciler *reconciler
+	cold       *Cold
 }
 
 // service is what every part of a host has.
@@ -133,6 +134,7 @@ func (h *RaftHost) openParts() error {
 func (h *RaftHost) Start() { h.start() }
 
 func (h *RaftHost) startTasks() {
+	h.cold.waker.open()
 	h.peers.Start()
 	h.tasks.Go(h.joiner.Run)
 	h.tasks.Go(h.catalog.Follow)
@@ -151,6 +153,8 @@ func (h *RaftHost) startTasks() {
 	h.tasks.Go(h.catchUp.run)
 	h.tasks.Go(h.sleep.watch)
 	h.tasks.Go(h.sleep.pulses.run)
+	h.tasks.Go(h.cold.cooler.run)
+	h.tasks.Go(h.cold.rouser.run)
 }
 
 // Close stops the host's replicas and releases everything. It may be called more than once, and before Start.

@@ -13,14 +13,23 @@ import (
 // to the leader. cmd may be reused after the call. Proposals of one host to one leader keep their order. An error is a
 // *code.Error with EffectNone: the command never takes effect.
 //
-// The call takes no goroutine, so a pipeline waits for its oldest proposal.
+// The call takes no goroutine, so a pipeline waits for its oldest proposal. It begins the wake of a cold replica, and
+// answers NO_LEADER meanwhile.
 func (h *RaftHost) ProposeAsync(shard uint64, cmd []byte, timeout time.Duration) (*Pending, error) {
+	if k, err := h.cold.waker.forCall(shard); err != nil {
+		return nil, err
+	} else if _, runs := h.engine.SelfReplica(shard); k != nil && !runs {
+		return nil, noLeader(shard, nil)
+	}
 	return h.engine.proposeAsync(shard, cmd, timeout)
 }
 
 // Propose proposes a command and waits for its outcome, as ProposeAsync and Wait. Without a deadline in ctx, it has
 // Config.ProposeTimeout.
 func (h *RaftHost) Propose(ctx context.Context, shard uint64, cmd []byte) (queue.Result, error) {
+	if err := h.cold.Wake(ctx, shard); err != nil {
+		return queue.Result{}, err
+	}
 	return h.engine.propose(ctx, shard, cmd)
 }
 
@@ -37,6 +46,9 @@ func (h *RaftHost) Stamp(shard uint64) (queue.Stamp, error) {
 // ReadIndex asks again when an answer is late, and takes the first answer that comes. On slow disks the new question
 // would take as long as the old one.
 func (h *RaftHost) ReadIndex(ctx context.Context, shard uint64) error {
+	if err := h.cold.Wake(ctx, shard); err != nil {
+		return err
+	}
 	return h.engine.readIndex(ctx, shard)
 }
 
@@ -58,6 +70,9 @@ func (h *RaftHost) LogMarks(shard uint64) (LogMarks, bool) {
 
 // Membership reads a shard's membership, linearizably, at this host's full replica.
 func (h *RaftHost) Membership(ctx context.Context, shard uint64) (Membership, error) {
+	if err := h.cold.Wake(ctx, shard); err != nil {
+		return Membership{}, err
+	}
 	return h.engine.membership(ctx, shard)
 }
 
@@ -70,6 +85,9 @@ func (h *RaftHost) Leader(shard uint64) (replica queue.ReplicaID, hostID, term u
 
 // AwaitLeader returns nil once this host's replica of a shard knows a leader.
 func (h *RaftHost) AwaitLeader(ctx context.Context, shard uint64) error {
+	if err := h.cold.Wake(ctx, shard); err != nil {
+		return err
+	}
 	return h.engine.awaitLeader(ctx, shard)
 }
 
@@ -77,12 +95,18 @@ func (h *RaftHost) AwaitLeader(ctx context.Context, shard uint64) error {
 // host's replica knows the new leader, which must be a full replica. Proposals are refused meanwhile. After an error
 // the transfer may still happen.
 func (h *RaftHost) TransferLeader(ctx context.Context, shard uint64, to queue.ReplicaID) error {
+	if err := h.cold.Wake(ctx, shard); err != nil {
+		return err
+	}
 	return h.handover.transfer(ctx, shard, to)
 }
 
 // HandOver passes the lead of a shard from this host to another full replica, in one attempt. Proposals are refused for
 // that moment. After an error this host still leads, or no leader is known.
 func (h *RaftHost) HandOver(ctx context.Context, shard uint64, to queue.ReplicaID) error {
+	if err := h.cold.Wake(ctx, shard); err != nil {
+		return err
+	}
 	return h.handover.once(ctx, shard, to)
 }
 
@@ -94,7 +118,12 @@ func (h *RaftHost) Drain(ctx context.Context) (led int) {
 
 // InSync returns how many full replicas of a shard that this host leads are in sync, this host's included.
 // Quarantined replicas do not count.
-func (h *RaftHost) InSync(shard uint64) int { return h.copies.allInSync(shard) }
+func (h *RaftHost) InSync(shard uint64) int {
+	if h.cold.Is(shard) {
+		return min(h.cold.Copies(shard), 2)
+	}
+	return h.copies.allInSync(shard)
+}
 
 // AwaitInSync is InSync, but waits up to a second for the first reports of a new shard's other full replicas.
 func (h *RaftHost) AwaitInSync(ctx context.Context, shard uint64) int {

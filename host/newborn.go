@@ -28,8 +28,8 @@ func firstLeader(turns []catalog.Replica) (first queue.ReplicaID, other queue.Re
 
 // leadNewborn begins the first election of a shard that this host has just made its replica of, if it is the one to lead: a new queue
 // need not wait for an election timeout. By the message of a handover, as for a leader that has ended (host/DESIGN.md#elections); it counts only in
-// the term before the first election.
-func (e *endings) leadNewborn(p catalog.Placement, run *running) {
+// the term before the first election. Without byTurn the replica that a call has woken begins (waking.go).
+func (e *endings) leadNewborn(p catalog.Placement, run *running, byTurn bool) {
 	if p.QueueID == 0 || run.witness {
 		return
 	}
@@ -40,7 +40,7 @@ func (e *endings) leadNewborn(p catalog.Placement, run *running) {
 		e.copies.expect(p.Shard, len(turns)-1)
 	}
 	first, other := firstLeader(turns)
-	if first != run.id {
+	if first != run.id || !byTurn {
 		return
 	}
 	e.tasks.Go(func(ctx context.Context) {

@@ -30,7 +30,7 @@ const deadlineGrace = time.Second
 
 // proposeAsync implements RaftHost.ProposeAsync.
 func (e *engine) proposeAsync(shard uint64, cmd []byte, timeout time.Duration) (*Pending, error) {
-	r, err := e.running(shard)
+	r, err := e.using(shard)
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +41,6 @@ func (e *engine) proposeAsync(shard uint64, cmd []byte, timeout time.Duration) (
 		return nil, task.ShuttingDown()
 	}
 	defer e.gate.leave()
-	e.use(r)
 	var request *dragonboat.RequestState
 	if !e.holds.propose(shard, func() { request, err = e.nodeHost.Propose(r.session, cmd, e.engineTime(timeout)) }) {
 		return nil, noLeader(shard, errHandedOver)
@@ -135,15 +134,13 @@ const (
 
 // readIndex implements RaftHost.ReadIndex.
 func (e *engine) readIndex(ctx context.Context, shard uint64) error {
-	run, err := e.running(shard)
-	if err != nil {
+	if _, err := e.using(shard); err != nil {
 		return err
 	}
 	timeout, err := e.timeout(ctx)
 	if err != nil {
 		return err
 	}
-	e.use(run)
 	deadline := time.Now().Add(timeout)
 	late, over := make(chan dragonboat.RequestResult), make(chan struct{})
 	defer close(over)

@@ -3,7 +3,9 @@ package host
 import (
 	"context"
 	"errors"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,6 +18,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -42,23 +45,32 @@ type reconciler struct {
 	runner    *runner
 	catchUp   *catchUp
 	mover     *moves.Mover
+	peers     *peer.Peers
+	notes     *notes
+	waker     *waker
+	rouser    *rouser
 
 	// beforeRemovedReport, if not nil, may keep the removal of a replica's data from the catalog: a test's crash.
 	beforeRemovedReport func(shard uint64, id queue.ReplicaID) error
 
-	slots chan struct{}
+	marks task.Bell // a shard is marked
 
-	mu    sync.Mutex
-	items map[uint64]*item
+	mu      sync.Mutex
+	marked  map[uint64]bool
+	items   map[uint64]*item
+	urgent  []uint64 // the busy items that no worker has yet
+	line    []uint64 // the same, after those
+	workers int
 }
 
-// item is one shard.
+// item is a shard that has work, or trouble.
 type item struct {
-	busy  bool // a goroutine works on it
+	busy  bool // it is in the line, or a worker has it
 	again bool // and must do so once more
 
 	failures int  // rounds in a row that failed for what passes by itself
 	waiting  bool // a goroutine waits to visit it again
+	lost     bool // only a change of the catalog helps
 
 	// What it complains of, since when, and whether that was logged.
 	text  string
@@ -66,39 +78,90 @@ type item struct {
 	said  bool
 }
 
-// run makes this host run what the catalog says, on every change and every few seconds.
+// run makes this host run what the catalog says. It looks at all replicas only at the start, or if the catalog does not
+// remember its changes. Otherwise it looks at what has changed, and every few seconds at what runs or has trouble.
 func (c *reconciler) run(ctx context.Context) {
-	for {
-		for _, p := range c.roster.OwnPlacements() {
-			if !c.rests(p) {
-				c.visit(ctx, p.Shard)
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	var seen *catalog.View
+	for routine := true; ; {
+		changed, v := c.roster.Changed(), c.roster.Catalog()
+		for _, shard := range c.candidates(seen, v, routine) {
+			if p, ok := c.roster.Placement(shard); ok && !c.rests(p) {
+				c.visit(ctx, shard)
 			}
 		}
-		c.forget(c.roster.Catalog())
-		wait := c.cfg.ReconcileInterval
-		wait += time.Duration((rand.Float64() - 0.5) * 0.2 * float64(wait))
-		timer := time.NewTimer(wait)
+		c.notes.listed.Store(true)
+		if seen = v; routine {
+			c.forget(v)
+			wait := c.cfg.ReconcileInterval
+			timer.Reset(wait + time.Duration((rand.Float64()-0.5)*0.2*float64(wait)))
+		}
 		select {
 		case <-ctx.Done():
-			timer.Stop()
 			return
 		case <-c.reconcile:
+			routine = true
 		case <-timer.C:
+			routine = true
+		case <-changed:
+			routine = false
+		case <-c.marks:
+			routine = false
 		}
-		timer.Stop()
 	}
+}
+
+// candidates returns the shards of one round; seen is the view of the last round, or nil.
+func (c *reconciler) candidates(seen, v *catalog.View, routine bool) (shards []uint64) {
+	known := seen != nil && c.notes.onIn(seen) == c.notes.onIn(v)
+	if known {
+		shards, known = v.ChangedSince(seen.Version())
+	}
+	if !known {
+		shards = v.ShardsOf(c.cfg.HostID)
+	}
+	if routine || seen != v {
+		shards = append(shards, catalog.ShardID)
+	}
+	if routine {
+		shards = slices.AppendSeq(shards, maps.Keys(c.standings.All()))
+		for shard := range c.engine.replicas.Range {
+			shards = append(shards, shard.(uint64))
+		}
+	}
+	c.mu.Lock()
+	for shard, it := range c.items {
+		if !routine {
+			break
+		} else if !it.lost && !it.busy {
+			shards = append(shards, shard)
+		}
+	}
+	shards = slices.AppendSeq(shards, maps.Keys(c.marked))
+	clear(c.marked)
+	c.mu.Unlock()
+	slices.Sort(shards)
+	return slices.Compact(shards)
+}
+
+// revisit has the next round look at a shard. It does not block.
+func (c *reconciler) revisit(shard uint64) {
+	c.mu.Lock()
+	c.marked[shard] = true
+	c.mu.Unlock()
+	c.marks.Ring()
 }
 
 // rests says whether there is nothing to do for a shard, nor to say of it: what most shards of a round are.
 func (c *reconciler) rests(p catalog.Placement) bool {
 	c.mu.Lock()
-	it := c.items[p.Shard]
-	quiet := it != nil && !it.busy && it.text == "" && it.failures == 0
+	quiet := c.items[p.Shard] == nil
 	c.mu.Unlock()
 	return quiet && c.settled(p)
 }
 
-// visit has a shard worked on, by a goroutine of its own.
+// visit has a shard worked on. The catalog and the shards that run go first, because many cold ones may have work.
 func (c *reconciler) visit(ctx context.Context, shard uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -112,17 +175,38 @@ func (c *reconciler) visit(ctx context.Context, shard uint64) {
 		return
 	}
 	it.busy = true
-	c.tasks.Go(func(context.Context) { c.work(ctx, shard) })
+	if _, runs := c.engine.SelfReplica(shard); runs || shard == catalog.ShardID {
+		c.urgent = append(c.urgent, shard)
+	} else {
+		c.line = append(c.line, shard)
+	}
+	if c.workers < itemsAtOnce {
+		c.workers++
+		c.tasks.Go(func(context.Context) {
+			for shard, ok := c.next(); ok; shard, ok = c.next() {
+				c.work(ctx, shard)
+			}
+		})
+	}
+}
+
+// next gives a worker its next shard, or ends the worker.
+func (c *reconciler) next() (shard uint64, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, line := range []*[]uint64{&c.urgent, &c.line} {
+		if len(*line) > 0 {
+			shard, *line = (*line)[0], (*line)[1:]
+			return shard, true
+		}
+	}
+	c.workers--
+	c.urgent, c.line = nil, nil
+	return 0, false
 }
 
 // work reconciles a shard until nobody asks for it again.
 func (c *reconciler) work(ctx context.Context, shard uint64) {
-	select {
-	case c.slots <- struct{}{}:
-		defer func() { <-c.slots }()
-	case <-ctx.Done():
-		return
-	}
 	for again := true; again && ctx.Err() == nil; {
 		err := c.once(ctx, shard)
 		if errors.Is(err, errBusyReplica) {
@@ -183,7 +267,10 @@ func (c *reconciler) finish(ctx context.Context, shard uint64, err error) (again
 		it.failures = 0
 	}
 	again = it.again || errors.Is(err, errBusyReplica)
-	it.busy, it.again = again, false
+	it.busy, it.again, it.lost = again, false, err == errLost
+	if err == nil && !again && !it.waiting {
+		delete(c.items, shard)
+	}
 	return again
 }
 

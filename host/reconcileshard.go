@@ -37,10 +37,10 @@ func (c *reconciler) reconcileShard(ctx context.Context, p catalog.Placement) er
 		return c.removeReplica(ctx, p, r)
 	}
 	if _, ok := c.engine.SelfReplica(p.Shard); !ok {
-		if err := c.admitReplica(ctx, p, r); err != nil {
-			return err
+		if c.staysCold(p, r) {
+			return nil
 		}
-		if err := c.runner.start(p, r); err != nil {
+		if err := c.waker.startNow(ctx, p.Shard); err != nil {
 			return err
 		}
 	}
@@ -69,11 +69,13 @@ func (c *reconciler) settled(p catalog.Placement) bool {
 	_, runs := c.engine.SelfReplica(p.Shard)
 	_, moves := v.Move(p.Shard)
 	switch {
+	case !here || r.State == catalog.ReplicaRemoved:
+		return true
 	case p.Shard == catalog.ShardID:
 		return false
-	case here && r.State == catalog.ReplicaRemoved:
-		return true
-	case !here || !runs || moves || p.Deleted || r.State != catalog.ReplicaStarted:
+	case !runs:
+		return c.staysCold(p, r)
+	case moves || p.Deleted || r.State != catalog.ReplicaStarted:
 		return false
 	case r.Birth == catalog.BirthWitness:
 		return true
@@ -87,6 +89,25 @@ func (c *reconciler) settled(p catalog.Placement) bool {
 		}
 	}
 	return c.hasOptions(v, p.Shard)
+}
+
+// staysCold says whether a replica that does not run is left to its next use.
+func (c *reconciler) staysCold(p catalog.Placement, r catalog.Replica) bool {
+	return len(c.standings.Of(p.Shard)) == 0 && c.rouser.leavesCold(p, r)
+}
+
+// startReplica starts a replica if it may run. Only the waker calls it, so no two claims of a replica race.
+func (c *reconciler) startReplica(ctx context.Context, p catalog.Placement, r catalog.Replica) error {
+	if err := c.speaksFor(replicaKey{Shard: p.Shard, Replica: uint64(r.ID)}); err != nil {
+		return err
+	}
+	if p.Deleted {
+		return errLost
+	}
+	if err := c.admitReplica(ctx, p, r); err != nil {
+		return err
+	}
+	return c.runner.start(p, r)
 }
 
 // admitReplica decides whether a replica that does not run here may be started. The first start needs a claim, which

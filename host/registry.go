@@ -117,7 +117,7 @@ type Registry struct {
 
 	mu       sync.RWMutex
 	hosts    map[uint64]string
-	replicas map[raftio.NodeInfo]uint64
+	replicas map[uint64]map[uint64]uint64 // hosts by shard and replica
 }
 
 var _ raftio.INodeRegistry = (*Registry)(nil)
@@ -126,7 +126,7 @@ var _ raftio.INodeRegistry = (*Registry)(nil)
 func NewRegistry() *Registry {
 	return &Registry{
 		hosts:    make(map[uint64]string),
-		replicas: make(map[raftio.NodeInfo]uint64),
+		replicas: make(map[uint64]map[uint64]uint64),
 	}
 }
 
@@ -163,7 +163,7 @@ func (r *Registry) Address(hostID uint64) (raftAddress string, ok bool) {
 func (r *Registry) HostOf(shardID, replicaID uint64) (hostID uint64, ok bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	hostID, ok = r.replicas[raftio.GetNodeInfo(shardID, replicaID)]
+	hostID, ok = r.replicas[shardID][replicaID]
 	return hostID, ok
 }
 
@@ -182,10 +182,13 @@ func (r *Registry) Add(shardID, replicaID uint64, target string) {
 		return
 	}
 	r.mu.Lock()
-	hostID, ok := r.replicas[replica]
+	hostID, ok := r.replicas[shardID][replicaID]
+	if r.replicas[shardID] == nil {
+		r.replicas[shardID] = make(map[uint64]uint64)
+	}
 	if !ok {
 		hostID = claimed
-		r.replicas[replica] = claimed
+		r.replicas[shardID][replicaID] = claimed
 	}
 	r.mu.Unlock()
 	r.checkClaim(replica, hostID, claimed)
@@ -201,18 +204,16 @@ func (r *Registry) checkClaim(replica raftio.NodeInfo, hostID, claimed uint64) {
 func (r *Registry) Remove(shardID, replicaID uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.replicas, raftio.GetNodeInfo(shardID, replicaID))
+	if delete(r.replicas[shardID], replicaID); len(r.replicas[shardID]) == 0 {
+		delete(r.replicas, shardID)
+	}
 }
 
 // RemoveShard is called by the engine when this host's own replica has left the shard.
 func (r *Registry) RemoveShard(shardID uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for replica := range r.replicas {
-		if replica.ShardID == shardID {
-			delete(r.replicas, replica)
-		}
-	}
+	delete(r.replicas, shardID)
 }
 
 // Resolve is called by the engine for every message: where to connect for a replica, and the name of the
@@ -221,7 +222,7 @@ func (r *Registry) RemoveShard(shardID uint64) {
 func (r *Registry) Resolve(shardID, replicaID uint64) (address, connection string, err error) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	hostID, ok := r.replicas[raftio.GetNodeInfo(shardID, replicaID)]
+	hostID, ok := r.replicas[shardID][replicaID]
 	if !ok {
 		return "", "", ErrUnknownReplica
 	}
@@ -243,9 +244,11 @@ func (r *Registry) Close() error {
 func (r *Registry) Check() error {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	for replica, hostID := range r.replicas {
-		if hostID == 0 {
-			return fmt.Errorf("invariant 1: shard %d replica %d is on host 0", replica.ShardID, replica.ReplicaID)
+	for shard, hosts := range r.replicas {
+		for replica, hostID := range hosts {
+			if hostID == 0 {
+				return fmt.Errorf("invariant 1: shard %d replica %d is on host 0", shard, replica)
+			}
 		}
 	}
 	for hostID, address := range r.hosts {

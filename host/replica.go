@@ -13,6 +13,7 @@ import (
 	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/config"
 	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
@@ -45,6 +46,8 @@ type runner struct {
 	troubles  *troubles
 	isolation *isolation
 	cutter    *logCutter
+	notes     *notes
+	revisit   func(shard uint64) // the reconciler's
 
 	// Lock order: startMu, then one of shardMu.
 	startMu sync.RWMutex   // held for writing by a start that must be alone
@@ -67,6 +70,9 @@ func (r *runner) start(p catalog.Placement, own catalog.Replica) error {
 func (r *runner) startLocked(p catalog.Placement, own catalog.Replica) error {
 	key := replicaKey{Shard: p.Shard, Replica: uint64(own.ID)}
 	rec := r.journal.Get(key)
+	if rec.Removing { // The removal has overtaken a wake.
+		return errLost
+	}
 	if rec.Begun && own.Birth != catalog.BirthWitness && p.Shard != catalog.ShardID {
 		if err := r.finishSwitch(key); err != nil {
 			return err
@@ -91,15 +97,18 @@ func (r *runner) startLocked(p catalog.Placement, own catalog.Replica) error {
 		session: r.engine.nodeHost.GetNoOPSession(p.Shard),
 	}
 	run.activity.stirred.Store(int64(r.sleep.now()))
+	run.idle.applied.Store(int64(r.sleep.now()))
 	run.hasWitness.Store(needsReports(p))
 	run.restraint.withheld.Store(r.standings.Of(p.Shard).Of(own.ID).Quarantined)
 	if err := r.recall(run); err != nil {
 		return errors.Join(err, r.journal.Record(key, datadir.StepUp, 0))
 	}
 	r.engine.replicas.Store(p.Shard, run)
+	r.engine.size.Add(1)
 	err := r.callEngine(p, own, run)
 	if err != nil {
 		r.engine.replicas.Delete(p.Shard)
+		r.engine.size.Add(-1)
 		dropReplicaSeries(run)
 		return errors.Join(err, r.journal.Record(key, datadir.StepUp, 0))
 	}
@@ -110,13 +119,22 @@ func (r *runner) startLocked(p catalog.Placement, own catalog.Replica) error {
 	if err := r.journal.Record(key, returned, 0); err != nil {
 		return err
 	}
-	r.log.Info("replica started", event.Is("replica-started"), zap.Uint64("shard", p.Shard),
+	cools := r.notes.on() && p.Shard != catalog.ShardID
+	r.log.Log(routine(cools), "replica started", event.Is("replica-started"), zap.Uint64("shard", p.Shard),
 		zap.Uint64("replica", uint64(own.ID)), zap.Stringer("birth", own.Birth))
 	r.engine.catalogApplied.Ring()
 	if own.Birth == catalog.BirthInitial && !rec.Begun {
-		r.endings.leadNewborn(p, run)
+		r.endings.leadNewborn(p, run, !cools)
 	}
 	return nil
+}
+
+// routine is the level of a line that every wake or cooling would write.
+func routine(cools bool) zapcore.Level {
+	if cools {
+		return zap.DebugLevel
+	}
+	return zap.InfoLevel
 }
 
 // beginStart lets replicas start side by side, but for one whose start has ended the process before: it starts alone, so that
@@ -202,11 +220,38 @@ func (r *runner) stop(shard uint64) {
 }
 
 func (r *runner) stopLocked(shard uint64) {
-	v, ok := r.engine.replicas.LoadAndDelete(shard)
-	if !ok {
-		return
+	if _, noted := r.notes.Get(shard); (noted || r.notes.on()) && !r.tasks.Stopped() {
+		r.notes.Drop(shard)
 	}
-	run := v.(*running)
+	if v, ok := r.engine.replicas.Load(shard); ok {
+		r.endLocked(v.(*running), false)
+		r.revisit(shard)
+	}
+}
+
+// cool stops a replica until its next use, if the replica still runs and commit returns true.
+func (r *runner) cool(run *running, commit func() bool) bool {
+	mu := r.shardLock(run.shard)
+	mu.Lock()
+	defer mu.Unlock()
+	if now, _ := r.engine.replicas.Load(run.shard); now != run || !commit() {
+		return false
+	}
+	if r.cfg.OnCooled != nil && !run.witness {
+		r.cfg.OnCooled(run.shard)
+	}
+	r.endLocked(run, true)
+	r.engine.registry.RemoveShard(run.shard)
+	stream := r.inbound.lock(run.shard)
+	defer stream.mu.Unlock()
+	r.inbound.dropLocked(run.shard, stream)
+	return true
+}
+
+func (r *runner) endLocked(run *running, cools bool) {
+	shard := run.shard
+	r.engine.replicas.Delete(shard)
+	r.engine.size.Add(-1)
 	err := r.engine.nodeHost.StopReplica(shard, uint64(run.id))
 	if err != nil && !errors.Is(err, dragonboat.ErrShardNotFound) {
 		r.log.Warn("replica not stopped", zap.Uint64("shard", shard), zap.Error(err))
@@ -215,7 +260,7 @@ func (r *runner) stopLocked(shard uint64) {
 	r.copies.forget(shard)
 	r.outbound.forget(shard)
 	dropReplicaSeries(run)
-	r.log.Info("replica stopped", event.Is("replica-stopped"), zap.Uint64("shard", shard),
+	r.log.Log(routine(cools), "replica stopped", event.Is("replica-stopped"), zap.Uint64("shard", shard),
 		zap.Uint64("replica", uint64(run.id)))
 	if run.state.stop() && r.cfg.OnReplicaStopped != nil {
 		r.cfg.OnReplicaStopped(shard)
@@ -272,27 +317,31 @@ func (r *runner) recall(run *running) error {
 	return nil
 }
 
-// reports returns what this host tells the others of its replicas.
+// reports returns what this host tells the others of its running replicas.
 func (r *runner) reports() []peer.ShardReport {
-	var out []peer.ShardReport
-	r.engine.replicas.Range(func(shard, v any) bool {
-		run := v.(*running)
-		leader, term := r.engine.ownLeader(run.shard)
-		report := peer.ShardReport{Shard: run.shard, Replica: uint64(run.id), Leader: uint64(leader), Term: term}
-		report.Hidden = run.restraint.withheld.Load() && r.standings.Hides(run.shard, run.id)
-		if leader == run.id {
-			report.FirstIndex = r.standings.FirstInDispute(run.shard)
-		}
-		if reader, ok := run.state.get(); ok {
-			u := queue.UsageOf(reader)
-			report.Applied, report.StoredBytes = uint64(u.Applied), u.Bytes
-			report.OverheadBytes, report.Groups = u.OverheadBytes, u.Groups
-		}
-		report.LastIndex, report.LastTerm = run.last()
-		out = append(out, report)
+	out := make([]peer.ShardReport, 0, r.engine.count())
+	r.engine.replicas.Range(func(_, v any) bool {
+		out = append(out, r.report(v.(*running)))
 		return true
 	})
 	return out
+}
+
+func (r *runner) report(run *running) peer.ShardReport {
+	leader, term := r.engine.ownLeader(run.shard)
+	report := peer.ShardReport{Shard: run.shard, Replica: uint64(run.id), Leader: uint64(leader), Term: term}
+	report.Hidden = run.restraint.withheld.Load() && r.standings.Hides(run.shard, run.id)
+	if leader == run.id {
+		report.FirstIndex = r.standings.FirstInDispute(run.shard)
+	}
+	if reader, ok := run.state.get(); ok {
+		u := queue.UsageOf(reader)
+		report.Applied, report.StoredBytes = uint64(u.Applied), u.Bytes
+		report.OverheadBytes, report.Groups = u.OverheadBytes, u.Groups
+	}
+	report.LastIndex, report.LastTerm = run.last()
+	report.Rest = peer.Rest(run.idle.rest.Load())
+	return report
 }
 
 // maxInMemLogBytes is how much of a replica's log may wait in memory; more proposals are refused with BACKPRESSURE.

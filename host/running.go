@@ -23,6 +23,7 @@ type running struct {
 
 	restraint restraint
 	activity  activity
+	idle      idleness
 	ballot    ballot
 
 	hasWitness atomic.Bool   // the shard has one: copies are reported (G1)

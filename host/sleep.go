@@ -139,7 +139,7 @@ func (s *sleep) trusts(shard uint64, leader queue.ReplicaID, term uint64) bool {
 	alive, since := s.roster.Alive(hostID)
 	r, ok := s.peers.Reported(hostID, shard)
 	return alive && since < s.cfg.Silence/2 &&
-		ok && r.Replica == uint64(leader) && r.Leader == r.Replica && r.Term == term
+		ok && !r.Cold && r.Replica == uint64(leader) && r.Leader == r.Replica && r.Term == term
 }
 
 // messages follows what arrives for the engine, and drops what the engine must not get.

@@ -157,7 +157,7 @@ func (s *sleep) calm(run *running) bool {
 func (s *sleep) level(own peer.ShardReport, r catalog.Replica) bool {
 	got, ok := s.peers.Reported(r.HostID, own.Shard)
 	switch {
-	case !ok || !s.pulses.heard(r.HostID) || s.roster.RaftCut(r.HostID):
+	case !ok || got.Cold || !s.pulses.heard(r.HostID) || s.roster.RaftCut(r.HostID):
 		return false
 	case got.Replica != uint64(r.ID) || got.Leader != own.Leader || got.Term != own.Term:
 		return false

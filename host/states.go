@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -94,13 +95,6 @@ func (s *storage) openStore(dir string, open func() (*store.Store, error)) (*sto
 
 // loseStates records that every replica with a state in the store is lost. The catalog's state is not in the store.
 func (s *storage) loseStates() error {
-	for _, key := range s.journal.Begun() {
-		if key.Shard == catalog.ShardID {
-			continue
-		}
-		if err := s.journal.Record(key, datadir.StepLost, 0); err != nil {
-			return err
-		}
-	}
-	return nil
+	isCatalog := func(key replicaKey) bool { return key.Shard == catalog.ShardID }
+	return s.journal.Lose(slices.DeleteFunc(s.journal.Begun(), isCatalog))
 }

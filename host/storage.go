@@ -34,7 +34,7 @@ func newStorage(s service, status *roster.Status, onRaftAddress func(hostID uint
 	identity := &datadir.Identity{}
 	cache := roster.NewCache(roster.CacheOptions{
 		Self: s.cfg.HostID, DataDir: s.cfg.DataDir, Log: s.log, Identity: identity, Status: status,
-		Book: roster.NewBook(s.cfg.listed(), onRaftAddress), OnChange: s.cfg.OnCatalog, Reconcile: s.reconcile,
+		Book: roster.NewBook(s.cfg.listed(), onRaftAddress), OnChange: s.cfg.OnCatalog,
 	})
 	return &storage{
 		service: s, status: status, identity: identity, cache: cache, disk: newDisk(s),

@@ -99,7 +99,7 @@ func (w *switcher) run(ctx context.Context) (stopped time.Duration, err error) {
 	if err := errors.Join(ctx.Err(), w.check()); err != nil {
 		return 0, err
 	}
-	defer w.runner.reconcile.Ring()
+	defer w.runner.revisit(w.key.Shard)
 	began := time.Now()
 	w.runner.stopLocked(w.key.Shard)
 	err = errors.Join(w.replace(ctx), w.start())

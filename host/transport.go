@@ -42,6 +42,7 @@ type transports struct {
 	roster   *roster.Roster
 	copies   *copies
 	sleep    *sleep
+	waker    *waker
 	inbound  *stateReceiver
 	outbound *stateSender
 
@@ -52,7 +53,7 @@ type transports struct {
 func (t *transports) Create(nhc config.NodeHostConfig, requests raftio.MessageHandler, chunks raftio.ChunkHandler) raftio.ITransport {
 	t.engine.connect(requests, nhc.GetDeploymentID())
 	gate := &gatekeeper{self: t.cfg.HostID, fleet: t.roster.FleetName, deployment: nhc.GetDeploymentID(), log: t.log}
-	requests = gate.messages(t.copies.readMarks(t.paceMessages(t.sleep.messages(requests))))
+	requests = gate.messages(t.copies.readMarks(t.paceMessages(t.waker.messages(t.sleep.messages(requests)))))
 	chunks = gate.chunks(t.inbound.chunks(t.copies.noteInstalls(chunks)))
 	var wire raftnet.Wire
 	if t.cfg.TLS == nil {

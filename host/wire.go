@@ -19,6 +19,7 @@ import (
 // wire makes the parts of a host whose storage is open, and gives each part the parts that it uses. A part uses only
 // parts that are made before it. The few calls that go the other way are functions, which are set at the end.
 func wire(h *RaftHost, peerPort net.Listener) {
+	h.cold = &Cold{engine: h.engine, notes: newNotes(h.service, h.engine, h.storage)}
 	h.peers = newPeers(h, peerPort)
 	h.clock = newClock(h.cfg.WallClock, h.cfg.BootClock, h.peers.ClockOffsets)
 	h.clock.ahead = h.cfg.Ahead
@@ -27,6 +28,7 @@ func wire(h *RaftHost, peerPort net.Listener) {
 	wireMessages(h)
 	wireReplicas(h)
 
+	h.cold.waker.start, h.cold.waker.revisit = h.reconciler.startReplica, h.reconciler.revisit
 	h.engine.clock = h.clock
 	h.engine.use = h.sleep.use
 	h.engine.catalogMachine.OnPoison = func(err error) {
@@ -37,6 +39,7 @@ func wire(h *RaftHost, peerPort net.Listener) {
 	h.transports.outbound.canFetch = h.catchUp.able
 	h.transports.inbound.onChunk = h.catchUp.streamArrives
 	h.troubles.stop = h.runner.stop
+	h.runner.revisit = h.reconciler.revisit
 	h.planner.HealsInPlace = h.catchUp.healsInPlace
 }
 
@@ -58,6 +61,7 @@ func newPeers(h *RaftHost, port net.Listener) *peer.Peers {
 		Boot:         h.cfg.BootClock,
 		Backend:      backend,
 		CatalogNews:  backend,
+		Cold:         h.cold.notes,
 		Interval:     h.cfg.ReportInterval,
 		Silence:      h.cfg.Silence,
 		CommandLevel: catalog.LevelForget,
@@ -80,6 +84,7 @@ func newPeers(h *RaftHost, port net.Listener) *peer.Peers {
 func wireFleet(h *RaftHost) {
 	h.roster = roster.New(h.storage.cache, roster.Options{
 		Peers: h.peers, Local: h.engine, Disk: h.storage.disk, Silence: h.cfg.Silence, Uptime: h.tasks.Uptime,
+		Cold: h.cold.notes.forRoster,
 	})
 	h.catalog = roster.NewClient(h.roster, roster.ClientOptions{
 		Peers: h.peers, Replica: catalogReplica{h.engine}, Applied: h.engine.catalogApplied, Listed: h.cfg.listed(),
@@ -109,10 +114,15 @@ func wireMessages(h *RaftHost) {
 		service: s, engine: h.engine, peers: h.peers, roster: h.roster, standings: h.standings, logHolds: logHolds,
 		wakeCatchUp: wakeCatchUp,
 	}
+	h.cold.roster, h.cold.peers = h.roster, h.peers
+	h.cold.waker = newWaker(s, h.engine, h.cold.notes, h.roster, h.copies)
+	h.cold.rouser = &rouser{
+		service: s, engine: h.engine, notes: h.cold.notes, roster: h.roster, waker: h.cold.waker, room: task.NewBell(),
+	}
 	h.transports = &transports{
 		service: s, engine: h.engine, disk: st.disk, journal: st.journal, lineage: st.lineage, peers: h.peers,
 		roster: h.roster, copies: h.copies, sleep: h.sleep, inbound: inbound, outbound: outbound,
-		certificates: certificates{h.cfg, st.cache},
+		waker: h.cold.waker, certificates: certificates{h.cfg, st.cache},
 	}
 }
 
@@ -140,7 +150,7 @@ func wireReplicas(h *RaftHost) {
 	h.runner = &runner{
 		service: s, engine: h.engine, disk: st.disk, journal: st.journal, states: st.states, roster: h.roster,
 		standings: h.standings, copies: h.copies, sleep: h.sleep, endings: h.endings, inbound: inbound,
-		outbound: outbound, troubles: h.troubles, isolation: h.isolation, cutter: h.cutter,
+		outbound: outbound, troubles: h.troubles, isolation: h.isolation, cutter: h.cutter, notes: h.cold.notes,
 	}
 	h.catchUp = &catchUp{
 		service: s, engine: h.engine, disk: st.disk, journal: st.journal, states: st.states, peers: h.peers,
@@ -155,7 +165,11 @@ func wireReplicas(h *RaftHost) {
 	h.reconciler = &reconciler{
 		service: s, status: h.status, engine: h.engine, journal: st.journal, roster: h.roster, catalog: h.catalog,
 		standings: h.standings, copies: h.copies, troubles: h.troubles, planner: h.planner, isolation: h.isolation,
-		runner: h.runner, catchUp: h.catchUp, mover: mover,
-		slots: make(chan struct{}, itemsAtOnce), items: make(map[uint64]*item),
+		runner: h.runner, catchUp: h.catchUp, mover: mover, peers: h.peers, notes: h.cold.notes, waker: h.cold.waker,
+		rouser: h.cold.rouser, items: make(map[uint64]*item), marked: make(map[uint64]bool), marks: task.NewBell(),
+	}
+	h.cold.cooler = &cooler{
+		service: s, engine: h.engine, notes: h.cold.notes, roster: h.roster, standings: h.standings, cutter: h.cutter,
+		runner: h.runner, waker: h.cold.waker, peers: h.peers, settled: h.reconciler.settled,
 	}
 }

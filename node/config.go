@@ -115,6 +115,8 @@ type Config struct {
 	CatchUp CatchUp `yaml:"catch_up"`
 	// Stop says what the host waits for before it stops.
 	Stop StopConfig `yaml:"stop,omitempty"`
+	// Cold says when idle partitions stop until their next use.
+	Cold ColdConfig `yaml:"cold,omitempty"`
 	// Profile is what the host is tuned for: default or many-shards; the same on all hosts. Defaults to default.
 	Profile Profile `yaml:"profile"`
 	// NoSleep keeps the heartbeats of idle partitions going, in every partition with a replica on this host.
@@ -230,6 +232,7 @@ func (c *Config) problems() []error {
 	problems = append(problems, c.AntiEntropy.problems()...)
 	problems = append(problems, c.CatchUp.problems()...)
 	problems = append(problems, c.Stop.problems()...)
+	problems = append(problems, c.Cold.problems()...)
 	problems = append(problems, c.SQS.problems()...)
 	if _, err := c.browserPolicy(); err != nil {
 		problems = append(problems, err)

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/fleet"
+	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -23,13 +25,29 @@ func (n *Node) Receive(ctx context.Context, r api.Receive) ([]api.Delivery, queu
 }
 
 func (n *Node) receive(ctx context.Context, r api.Receive) ([]api.Delivery, queue.Epoch, error) {
-	q, part, err := n.member.PartitionOf(ctx, r.Queue, r.Partition)
-	if err := n.pinQueue(&r, q); err != nil {
+	q, shard, err := n.member.Locate(ctx, r.Queue, r.Partition)
+	if err := cmp.Or(n.pinQueue(&r, q), err); err != nil {
 		return nil, 0, err
 	}
-	if err != nil {
-		return nil, 0, toClient(err)
+	for end := time.Now().Add(r.Wait); ; {
+		part, g, err := n.member.ForReceive(ctx, shard, r, end)
+		if err != nil {
+			return nil, 0, n.unlessDeleted(q, toClient(err))
+		} else if part == nil {
+			return nil, g.Epoch, nil
+		}
+		if r.Wait > 0 {
+			r.Wait = max(time.Until(end), time.Millisecond)
+		}
+		if out, epoch, err := n.receiveAt(ctx, q, part, r); !errors.Is(err, partition.ErrCooled) {
+			return out, epoch, err
+		}
 	}
+}
+
+func (n *Node) receiveAt(
+	ctx context.Context, q catalog.Queue, part *partition.Partition, r api.Receive,
+) ([]api.Delivery, queue.Epoch, error) {
 	if r.MinIndex > part.State().Meta().Applied {
 		if err := part.Barrier(ctx); err != nil {
 			return nil, 0, err
@@ -51,7 +69,11 @@ func (n *Node) receive(ctx context.Context, r api.Receive) ([]api.Delivery, queu
 
 // Settle implements api.Backend at the group's home.
 func (n *Node) Settle(ctx context.Context, r api.Settle) ([]api.SettleResult, error) {
-	_, part, err := n.member.PartitionOf(ctx, r.Queue, r.Partition)
+	_, shard, err := n.member.Locate(ctx, r.Queue, r.Partition)
+	if err != nil || r.Kind == api.SettleLeave && n.raft.Cold().Is(shard) { // A cold home knows no consumer.
+		return nil, err
+	}
+	part, err := n.member.Wake(ctx, shard)
 	if err != nil {
 		return nil, toClient(err)
 	}
@@ -113,7 +135,9 @@ func (n *Node) unlessDeleted(q catalog.Queue, err error) error {
 func (n *Node) deleted(q catalog.Queue) error {
 	now, _ := n.raft.Catalog().Queue(q.Tenant, q.Name)
 	for _, shard := range now.Shards {
-		if part, err := n.member.Partition(shard); err == nil && part.State().Meta().RecoveryNumber > 0 {
+		var recovered bool
+		n.member.Peek(shard, func(p *partition.Partition) { recovered = p.State().Meta().RecoveryNumber > 0 })
+		if recovered {
 			return code.New(code.Unavailable, "queue %q was recovered: repeat the call", q.Name)
 		}
 	}

@@ -20,15 +20,19 @@ import (
 // defaultGroupRetry is how long receives leave a queue alone after a partition did not take the default group.
 const defaultGroupRetry = 5 * time.Second
 
+// sweepRecords is after how many new records of withDefaultGroups those of deleted queues go.
+const sweepRecords = 64
+
 // withDefaultGroups is a backend whose receives create the default group in every partition, as `group create` does for
 // other groups. Otherwise lists and metrics would leave out the partitions that no receive has come to.
 type withDefaultGroups struct {
 	api.Backend
 	node *Node
 	// ensure creates the group in one partition, on whichever host, unless it is there.
-	ensure func(ctx context.Context, queue string, partition uint32) error
-	failed func(ctx context.Context, queue string, err error)
-	queues sync.Map // queue id to *defaultGroup
+	ensure  func(ctx context.Context, queue string, partition uint32) error
+	failed  func(ctx context.Context, queue string, err error)
+	queues  sync.Map      // queue id to *defaultGroup
+	records atomic.Uint64 // that were made
 }
 
 // defaultGroup is what this host knows of one queue's default group.
@@ -176,25 +180,23 @@ func (b *withDefaultGroups) unchanged(g *defaultGroup, shards []uint64) bool {
 
 // local returns the id of the default group in this host's replica of a shard, 0 if there is no group or no replica.
 func (b *withDefaultGroups) local(shard uint64) (id queue.GroupID, here bool) {
-	part := b.node.member.Local(shard)
-	if part == nil {
-		return 0, false
-	}
-	g, _ := part.State().GroupByName(api.DefaultGroup)
-	return g.ID, true
+	here = b.node.member.Peek(shard, func(part *partition.Partition) {
+		g, _ := part.State().GroupByName(api.DefaultGroup)
+		id = g.ID
+	})
+	return id, here
 }
 
-// groupOf returns the record of a queue. With each new record it forgets those of deleted queues.
+// groupOf returns the record of a queue. Now and then it forgets those of deleted queues.
 func (b *withDefaultGroups) groupOf(id uint64) *defaultGroup {
 	g, ok := b.queues.Load(id)
 	if !ok {
-		exists := map[any]bool{}
-		for _, q := range b.node.member.View().AllQueues() {
-			exists[q.ID] = true
-		}
-		for known := range b.queues.Range {
-			if !exists[known] {
-				b.queues.Delete(known)
+		if b.records.Add(1)%sweepRecords == 0 {
+			v := b.node.member.View()
+			for known := range b.queues.Range {
+				if _, exists := v.QueueByID(known.(uint64)); !exists {
+					b.queues.Delete(known)
+				}
 			}
 		}
 		g, _ = b.queues.LoadOrStore(id, &defaultGroup{seen: map[uint64]queue.GroupID{}})

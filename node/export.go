@@ -15,6 +15,7 @@ import (
 	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/fleet"
+	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/node/outbox"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -113,7 +114,7 @@ func hostOfRefusal(err error) uint64 {
 
 // publishExport publishes here, or says which host to ask.
 func (n *Node) publishExport(ctx context.Context, shard uint64, p queue.Publish) (queue.PublishResult, error) {
-	part, err := n.member.Partition(shard)
+	part, err := n.member.Wake(ctx, shard)
 	if err != nil {
 		return queue.PublishResult{}, asPassing(err, code.NotReplica)
 	}
@@ -226,16 +227,18 @@ func loopRefused(source string, way []string) error {
 
 // deadLetterQueuesOf lists the queues that the groups of a queue name for their dead letters.
 func (n *Node) deadLetterQueuesOf(ctx context.Context, q catalog.Queue) (names []string, err error) {
-	part, err := n.member.Partition(q.Shards[0])
-	if err == nil {
+	err = n.member.Read(ctx, q.Shards[0], func(part *partition.Partition) error {
 		if err := part.Barrier(ctx); err != nil {
-			return nil, err
+			return err
 		}
 		for _, g := range part.State().Groups() {
 			if to := g.Config.DeadLetterQueue; to != "" {
 				names = append(names, to)
 			}
 		}
+		return nil
+	})
+	if err == nil {
 		return names, nil
 	}
 	var where *api.ElsewhereError

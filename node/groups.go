@@ -57,12 +57,33 @@ func (n *Node) CreateGroup(ctx context.Context, r api.CreateGroup) (api.GroupInf
 }
 
 // ListGroups implements api.Backend.
-func (n *Node) ListGroups(ctx context.Context, name string, p api.Partition) ([]api.GroupInfo, error) {
-	_, part, err := n.member.PartitionOfGroups(ctx, name, p)
+func (n *Node) ListGroups(ctx context.Context, name string, p api.Partition) (groups []api.GroupInfo, err error) {
+	_, shard, err := n.member.LocateGroups(ctx, name, p)
 	if err != nil {
 		return nil, err
 	}
-	return part.ListGroups(ctx, name)
+	err = n.member.Read(ctx, shard, func(part *partition.Partition) (err error) {
+		groups, err = part.ListGroups(ctx, name)
+		return err
+	})
+	return groups, err
+}
+
+// readGroup is group for a call that only reads, and so leaves a cold partition cold.
+func (n *Node) readGroup(
+	ctx context.Context, name string, p api.Partition, group string, read func(partition.Group) error,
+) error {
+	_, shard, err := n.member.LocateGroups(ctx, name, p)
+	if err != nil {
+		return err
+	}
+	return n.member.Read(ctx, shard, func(part *partition.Partition) error {
+		g, err := part.Group(ctx, name, group)
+		if err != nil {
+			return err
+		}
+		return read(g)
+	})
 }
 
 // DeleteGroup implements api.Backend.
@@ -125,12 +146,16 @@ func (n *Node) PauseGroup(ctx context.Context, name string, p api.Partition, gro
 }
 
 // Consumers implements api.Backend at the group's home.
-func (n *Node) Consumers(ctx context.Context, name string, p api.Partition, group string, withMessages bool) (api.Consumers, error) {
-	g, err := n.atHome(ctx, name, p, group)
-	if err != nil {
-		return api.Consumers{}, err
-	}
-	return g.Consumers(withMessages)
+func (n *Node) Consumers(
+	ctx context.Context, name string, p api.Partition, group string, withMessages bool,
+) (out api.Consumers, err error) {
+	err = n.readGroup(ctx, name, p, group, func(g partition.Group) (err error) {
+		if err = g.AtHome(); err == nil {
+			out, err = g.Consumers(withMessages)
+		}
+		return err
+	})
+	return out, err
 }
 
 // ClaimIdle implements api.Backend at the group's home.
@@ -152,12 +177,12 @@ func (n *Node) Explain(ctx context.Context, r api.Explain) (api.Explanation, err
 }
 
 // ListDead implements api.Backend on any replica.
-func (n *Node) ListDead(ctx context.Context, r api.Dead) ([]queue.DeadLetter, queue.Address, error) {
-	g, err := n.group(ctx, r.Queue, r.Partition, r.Group)
-	if err != nil {
-		return nil, 0, err
-	}
-	return g.ListDead(ctx, r)
+func (n *Node) ListDead(ctx context.Context, r api.Dead) (list []queue.DeadLetter, next queue.Address, err error) {
+	err = n.readGroup(ctx, r.Queue, r.Partition, r.Group, func(g partition.Group) (err error) {
+		list, next, err = g.ListDead(ctx, r)
+		return err
+	})
+	return list, next, err
 }
 
 // RedriveDead implements api.Backend at the group's home.

@@ -38,5 +38,8 @@ func (n *Node) arrived() error {
 		return fmt.Errorf("the host has not caught up since its start in %d shards, such as %v", len(shards),
 			shards[:min(len(shards), namedShards)])
 	}
+	if replicas, done := n.arrival.Cold(); !done {
+		return fmt.Errorf("the host compares its cold replicas, and %d wait for their turn to catch up", replicas)
+	}
 	return nil
 }

@@ -52,11 +52,11 @@ func (b withLimits) DescribeQueue(ctx context.Context, name string, p api.Partit
 		if p != nil && *p != part.Number {
 			continue
 		}
-		if local, gone := b.member.Partition(part.Shard); gone == nil {
+		b.member.Peek(part.Shard, func(local *partition.Partition) {
 			if text, commands, nearly := local.Fill(); nearly {
 				info.Partitions[i].Full = text + commands
 			}
-		}
+		})
 	}
 	return info, err
 }

@@ -22,7 +22,7 @@ func (n *Node) Publish(ctx context.Context, r api.Publish) (api.PublishReply, er
 	if err := checkKeys(q, r); err != nil {
 		return api.PublishReply{}, err
 	}
-	part, err := n.member.Partition(shard)
+	part, err := n.member.Wake(ctx, shard)
 	if err != nil {
 		return api.PublishReply{}, err
 	}
@@ -41,7 +41,7 @@ func (n *Node) beginPublish(ctx context.Context, r *api.Publish, deadline time.T
 		return false
 	}
 	shard, err := n.member.ShardOf(q, r.Partition)
-	if err != nil || checkKeys(q, *r) != nil {
+	if err != nil || checkKeys(q, *r) != nil || !n.raft.Cold().Touch(shard) {
 		return false
 	}
 	part, err := n.member.Partition(shard)
@@ -82,13 +82,27 @@ func (n *Node) fresh(ctx context.Context, name string, p api.Partition) (*partit
 	return part, part.Barrier(ctx)
 }
 
-// Browse implements api.Backend on any replica.
-func (n *Node) Browse(ctx context.Context, r api.Browse) ([]queue.StoredMessage, queue.Address, error) {
-	part, err := n.fresh(ctx, r.Queue, r.Partition)
+// readFresh is fresh for a call that only reads, and so leaves a cold partition cold.
+func (n *Node) readFresh(ctx context.Context, name string, p api.Partition, read func(*partition.Partition) error) error {
+	_, shard, err := n.member.Locate(ctx, name, p)
 	if err != nil {
-		return nil, 0, err
+		return err
 	}
-	return part.Browse(ctx, r)
+	return n.member.Read(ctx, shard, func(part *partition.Partition) error {
+		if err := part.Barrier(ctx); err != nil {
+			return err
+		}
+		return read(part)
+	})
+}
+
+// Browse implements api.Backend on any replica.
+func (n *Node) Browse(ctx context.Context, r api.Browse) (list []queue.StoredMessage, next queue.Address, err error) {
+	err = n.readFresh(ctx, r.Queue, r.Partition, func(part *partition.Partition) (err error) {
+		list, next, err = part.Browse(ctx, r)
+		return err
+	})
+	return list, next, err
 }
 
 // LookupPublish implements api.Backend on any replica.
@@ -101,12 +115,12 @@ func (n *Node) LookupPublish(ctx context.Context, r api.LookupPublish) (queue.Pu
 }
 
 // ListDelayed implements api.Backend on any replica.
-func (n *Node) ListDelayed(ctx context.Context, r api.ListDelayed) (api.DelayedPage, error) {
-	part, err := n.fresh(ctx, r.Queue, r.Partition)
-	if err != nil {
-		return api.DelayedPage{}, err
-	}
-	return part.ListDelayed(r)
+func (n *Node) ListDelayed(ctx context.Context, r api.ListDelayed) (page api.DelayedPage, err error) {
+	err = n.readFresh(ctx, r.Queue, r.Partition, func(part *partition.Partition) (err error) {
+		page, err = part.ListDelayed(r)
+		return err
+	})
+	return page, err
 }
 
 // ChangeDelayed implements api.Backend on any replica.

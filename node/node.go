@@ -215,9 +215,13 @@ func (n *Node) hostConfig(ls Listeners) host.Config {
 		OnEnded:          n.member.OnEnded,
 		OnWake:           n.onWake,
 		OnCatalog:        n.onCatalog,
+		MayCool:          n.mayCool,
+		OnCooled:         n.onCooled,
+		OnColdReport:     n.onColdReport,
 	}
 	c.RaftListen, c.PeerListen = n.cfg.Listen.raft(), n.cfg.Listen.Peer
 	c.Single, c.NoSleep = n.cfg.Single, n.cfg.NoSleep
+	c.ColdAbove, c.ColdAfter, c.MaxRunning = n.cfg.coldAbove(), n.cfg.Cold.After, n.cfg.Cold.MaxRunning
 	c.SnapshotEntries, c.MaxLogBytes = uint64(n.cfg.CatchUp.LogEntries), n.cfg.MaxLogBytes
 	limit := openfiles.Limit()
 	c.StoreOpenFiles, c.LogIdleFiles = openfiles.ForStore(limit), openfiles.ForLog(limit)

@@ -37,6 +37,25 @@ func (n *Node) onStopped(shard uint64) {
 	n.audit.Stopped(shard)
 	n.fetch.source.Stopped(shard)
 	n.closePartition(shard)
+	n.quotas.Recount(shard)
+}
+
+func (n *Node) mayCool(shard uint64, applied queue.Index, pressed bool) (due queue.Stamp, ok bool) {
+	if part := n.member.Local(shard); part != nil {
+		return part.MayCool(applied, pressed)
+	}
+	return 0, false
+}
+
+func (n *Node) onCooled(shard uint64) {
+	if part := n.member.Local(shard); part != nil {
+		part.Cooled()
+	}
+}
+
+func (n *Node) onColdReport(shards []uint64) {
+	n.quotas.Recount(shards...)
+	n.member.OnColdReport(shards)
 }
 
 func (n *Node) closePartition(shard uint64) {

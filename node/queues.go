@@ -81,21 +81,26 @@ func (n *Node) ListQueues(ctx context.Context, prefix string) ([]api.QueueInfo, 
 // DescribeQueue implements api.Backend. A queue that was deleted before the call is unknown, whichever host deleted it.
 func (n *Node) DescribeQueue(ctx context.Context, name string, p api.Partition) (api.QueueInfo, error) {
 	n.member.FreshView(ctx)
-	q, part, err := n.member.PartitionOf(ctx, name, p)
-	if _, diverted := err.(*api.ElsewhereError); !diverted && code.Is(err, code.Divergent) {
-		// A halted partition is described without its state.
-		return n.member.QueueInfo(q), nil
-	}
+	q, shard, err := n.member.Locate(ctx, name, p)
 	if err != nil {
 		return api.QueueInfo{}, err
 	}
-	// A partition without a leader is still described, as this host last saw it.
-	fresh := n.freshen(ctx, part.Shard())
-	info := n.member.QueueInfo(q)
-	for i := range info.Partitions {
-		info.Partitions[i].Stale = !fresh && info.Partitions[i].Shard == part.Shard()
+	var info api.QueueInfo
+	err = n.member.Read(ctx, shard, func(part *partition.Partition) (err error) {
+		// A partition without a leader is still described, as this host last saw it.
+		fresh := part.IsCold() && part.Barrier(ctx) == nil || !part.IsCold() && n.freshen(ctx, shard)
+		info = n.member.QueueInfo(q)
+		for i := range info.Partitions {
+			info.Partitions[i].Stale = !fresh && info.Partitions[i].Shard == shard
+		}
+		info, err = part.Describe(info)
+		return err
+	})
+	if _, diverted := err.(*api.ElsewhereError); !diverted && info.ID == 0 && code.Is(err, code.Divergent) {
+		// A halted partition is described without its state.
+		return n.member.QueueInfo(q), nil
 	}
-	return part.Describe(info)
+	return info, err
 }
 
 // freshen is a brief read barrier that an answer does not depend on. It reports whether a quorum has answered.
@@ -180,6 +185,9 @@ func (n *Node) PurgeQueue(ctx context.Context, r api.PurgeQueue) (api.PurgeReply
 	}
 	shard, err := n.member.ShardOf(q, r.Partition)
 	if err != nil {
+		return api.PurgeReply{}, err
+	}
+	if err := n.raft.Cold().Wake(ctx, shard); err != nil {
 		return api.PurgeReply{}, err
 	}
 	switch _, host, _, ok := n.raft.Leader(shard); {

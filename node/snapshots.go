@@ -180,7 +180,7 @@ func (n *Node) restoring(ctx context.Context, r api.Restore, number uint32) (*pa
 	if err != nil {
 		return nil, err
 	}
-	part, err := n.member.Partition(shard)
+	part, err := n.member.Wake(ctx, shard)
 	if err != nil {
 		return nil, err
 	}

@@ -76,8 +76,8 @@ func (n *Node) awaitCopies(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	only, told := fleet.NewOnlyCopies(n.member), false
-	for shards := only.Shards(); len(shards) > 0; shards = only.Shards() {
-		log := n.log.With(zap.Int("count", len(shards)), zap.Uint64s("shards", shards[:min(len(shards), namedShards)]))
+	for shards, cold := only.Shards(), only.Cold(); len(shards)+cold > 0; shards, cold = only.Shards(), only.Cold() {
+		log := n.log.With(zap.Int("count", len(shards)+cold), zap.Uint64s("shards", shards[:min(len(shards), namedShards)]))
 		if ctx.Err() != nil {
 			log.Warn("the host stops with the only current copy: these partitions stand still until it is back",
 				event.Is("stop-without-copy"))

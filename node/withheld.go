@@ -47,6 +47,9 @@ func (n *Node) examine(ctx context.Context, name string, number uint32) (shard u
 	if _, shard, err = n.member.Locate(ctx, name, &number); err != nil {
 		return 0, nil, err
 	}
+	if err := n.raft.Cold().Wake(ctx, shard); err != nil {
+		return 0, nil, err
+	}
 	r, runs := n.raft.Reader(shard)
 	if part, err := n.member.Partition(shard); err == nil {
 		r = part.State()

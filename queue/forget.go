@@ -152,3 +152,14 @@ func (t *tx) forgetOutboxes(list []Producer) {
 		t.meta.Counters.Producers--
 	}
 }
+
+// DedupsEnd returns when the window of the last stored dedup id ends; 0 if there is no such id.
+func (s *QueueStateMachine) DedupsEnd() (at Stamp, err error) {
+	defer recoverFault(&err)
+	it := openIter(s.shard, []byte{kindDedupAge}, []byte{kindDedupAge + 1})
+	defer it.Close()
+	if it.Last() {
+		at = Stamp(lastU64(it.Key()[:9])) + forgetLag + 1
+	}
+	return at, it.Err()
+}

@@ -793,3 +793,13 @@ func (r *replica) countPins(pins map[*segment]int, live map[*segment]int64) {
 
 // noLimit is an IterateEntries size that is never exceeded.
 const noLimit = math.MaxUint64
+
+// Term returns a replica's current term as the log has it; 0 for an unknown replica.
+func (l *Log) Term(shardID, replicaID uint64) uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if r := l.replicas[replicaKey{shardID, replicaID}]; r != nil {
+		return r.m.state.Term
+	}
+	return 0
+}

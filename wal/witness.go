@@ -15,8 +15,8 @@ import (
 // through its state machine, one entry at a time. Instead the log presents, at open, a witness
 // snapshot at the persisted commit index, as the leader would have sent it. Its membership is that
 // of the newest snapshot before it, with the committed config changes applied by dragonboat's own
-// rules: a config change that committed may still have been rejected. It is made once, at open, and does
-// not move while dragonboat runs; the one in the log, if newer, wins.
+// rules: a config change that committed may still have been rejected. It is made at open or by FoldWitness,
+// and does not move while dragonboat runs the replica; the one in the log, if newer, wins.
 //
 // It becomes a snapshot record like any other with the replica's next write, in the same batch with
 // the meta record that says that the entries below it are gone: dragonboat compacts a log up to a
@@ -37,6 +37,18 @@ func (l *Log) synthesizeWitnesses() error {
 		}
 	}
 	return nil
+}
+
+// FoldWitness makes a stopped witness's snapshot anew, as an open of the log does. The engine must have let go of the
+// replica.
+func (l *Log) FoldWitness(shardID, replicaID uint64) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r := l.replicas[replicaKey{shardID, replicaID}]
+	if r == nil || !r.isWitness() || r.made || l.o.WitnessMembership == nil || l.failed != nil {
+		return nil
+	}
+	return l.synthesize(r)
 }
 
 // synthesize makes r's snapshot at the commit index, if there is something to make it of.

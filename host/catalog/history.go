@@ -15,6 +15,7 @@ const (
 type history struct {
 	changes table[uint64, change] // by the version that each has made, without a gap
 	bytes   int
+	tenants uint64   // the version of the latest change that has touched a tenant or an owner of queues
 	touched []uint64 // by the command that is being applied
 }
 
@@ -55,6 +56,9 @@ func (v *View) ChangedSince(version uint64) (shards []uint64, ok bool) {
 	slices.Sort(shards)
 	return slices.Compact(shards), true
 }
+
+// TenantsChangedSince says whether Tenants or Owners may have changed after a version.
+func (v *View) TenantsChangedSince(version uint64) bool { return v.d.history.tenants > version }
 
 // CommandsSince returns the encoded commands that have made the view out of the view of a version. ok is false if the
 // view does not remember that far. Nobody may change the commands.

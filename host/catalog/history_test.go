@@ -22,7 +22,7 @@ func tableOf[V any](m map[uint64]V) (t table[uint64, V]) {
 
 // indexed returns all that a view answers from its index.
 func indexed(v *View) []any {
-	out := []any{v.Load(), v.d.holding, v.ShardCount(), v.d.labels, v.Owners(), v.AllQueues(),
+	out := []any{v.Load(), v.d.holding, v.ShardCount(), v.d.labels, v.d.ofThree, v.Owners(), v.AllQueues(),
 		v.d.tenantIDs.Keys(), v.d.tokenIDs.Keys(), v.d.creations.Keys(), v.d.owned.Values()}
 	for _, need := range []Need{NeedLost, NeedDraining, NeedLacking} {
 		out = append(out, v.Needing(need, 0, 1000))
@@ -55,6 +55,8 @@ func TestAViewNamesWhatChanged(t *testing.T) {
 				same := reflect.DeepEqual(seen(old, shard), seen(v, shard))
 				require.True(r, same || slices.Contains(changed, shard), "shard %d", shard)
 			}
+			same := slices.Equal(old.Tenants(), v.Tenants()) && slices.Equal(old.Owners(), v.Owners())
+			require.True(r, same || v.TenantsChangedSince(old.Version()))
 			commands, ok := v.CommandsSince(old.Version())
 			require.True(r, ok)
 			next, err := old.After(commands)

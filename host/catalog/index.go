@@ -11,6 +11,7 @@ type index struct {
 	names     table[string, table[string, *Queue]] // by tenant, then by name
 	owned     table[string, owned]                 // by tenant
 	labels    int                                  // counted bytes of all queues
+	ofThree   int                                  // queues of at least three replicas
 	tenantIDs table[string, uint64]
 	tokenIDs  table[string, uint64] // by hash
 	creations table[uint64, uint64] // data.created, by queue id
@@ -62,6 +63,9 @@ func (d *data) putQueue(q Queue) {
 	if old, ok := d.queueByID(q.ID); ok {
 		d.dropQueue(old)
 	}
+	if !d.names.has(q.Tenant) {
+		d.touchTenants()
+	}
 	byName := d.names.at(q.Tenant).fork()
 	byName.Set(q.Name, &q)
 	d.names.Set(q.Tenant, byName)
@@ -81,6 +85,7 @@ func (d *data) dropQueue(q Queue) {
 		d.names.Set(q.Tenant, byName)
 		return
 	}
+	d.touchTenants()
 	d.names.Delete(q.Tenant)
 	d.owned.Delete(q.Tenant)
 }
@@ -90,7 +95,9 @@ func (d *data) own(q Queue, sign int) {
 	o.partitions += sign * len(q.Shards)
 	o.labels += sign * q.labels.counted()
 	d.owned.Set(q.Tenant, o)
-	d.labels += sign * q.labels.counted()
+	if d.labels += sign * q.labels.counted(); q.Replicas >= 3 && q.Tenant != StagingTenant {
+		d.ofThree += sign
+	}
 }
 
 // put stores a new or changed placement, or forgets it.
@@ -153,12 +160,16 @@ func (d *data) classifyAll() {
 	}
 }
 
+func (d *data) touchTenants() { d.history.tenants = d.version + 1 }
+
 func (d *data) setTenant(t Tenant) {
+	d.touchTenants()
 	d.tenants.Set(t.ID, t)
 	d.tenantIDs.Set(t.Name, t.ID)
 }
 
 func (d *data) dropTenant(t Tenant) {
+	d.touchTenants()
 	d.tenants.Delete(t.ID)
 	d.tenantIDs.Delete(t.Name)
 }

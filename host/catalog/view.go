@@ -69,6 +69,9 @@ func (v *View) QueuesFrom(tenant, name string) iter.Seq[Queue] {
 // QueueCount counts a tenant's queues; tenant "" is DefaultTenant.
 func (v *View) QueueCount(tenant string) int { return int(v.d.queuesOf(cmp.Or(tenant, DefaultTenant))) }
 
+// HasQueueOfThree says whether some queue has at least three replicas.
+func (v *View) HasQueueOfThree() bool { return v.d.ofThree > 0 }
+
 // Owners returns the tenants that have queues, by name, without StagingTenant.
 func (v *View) Owners() []string {
 	return slices.DeleteFunc(v.d.names.Keys(), func(name string) bool { return name == StagingTenant })
@@ -228,7 +231,7 @@ func decodeData(b []byte) (data, error) {
 		return data{}, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	out.classifyAll()
-	out.history.touched = nil
+	out.history = history{tenants: out.version}
 	return out, nil
 }
 

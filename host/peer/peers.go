@@ -60,6 +60,29 @@ type ShardReport struct {
 
 	// Hidden makes older versions take the replica for stopped.
 	Hidden bool
+
+	// Cold says that the replica is stopped until its next use. Leader and Term are then the last ones.
+	Cold  bool
+	DueMs uint64 // of a cold replica: when its partition has work again, in Unix time; 0: never
+	Rest  Rest   // of a running replica
+}
+
+func (s ShardReport) encode() *peerv1.ShardReport {
+	return &peerv1.ShardReport{
+		ShardId: s.Shard, ReplicaId: s.Replica, AppliedIndex: s.Applied,
+		LastIndex: s.LastIndex, LastTerm: s.LastTerm, LeaderId: s.Leader, Term: s.Term, StoredBytes: s.StoredBytes,
+		OverheadBytes: s.OverheadBytes, Groups: s.Groups, Hidden: s.Hidden, Gone: s.Hidden,
+		FirstIndex: s.FirstIndex, Rest: uint32(s.Rest), DueMs: s.DueMs,
+	}
+}
+
+func decodeShard(s *peerv1.ShardReport) ShardReport {
+	return ShardReport{
+		Shard: s.ShardId, Replica: s.ReplicaId, Applied: s.AppliedIndex,
+		LastIndex: s.LastIndex, LastTerm: s.LastTerm, Leader: s.LeaderId, Term: s.Term, StoredBytes: s.StoredBytes,
+		OverheadBytes: s.OverheadBytes, Groups: s.Groups, Hidden: s.Hidden, FirstIndex: s.FirstIndex,
+		Rest: Rest(s.Rest), DueMs: s.DueMs,
+	}
 }
 
 // DamagedReplica is one whose state on its host's disk is damaged.
@@ -122,6 +145,9 @@ type Config struct {
 	TLS         *certs.Store // nil: plain text. Else mutual, with one CA for all hosts
 	// Cert says whether a certificate is that of a host; nil takes any.
 	Cert func(cert *x509.Certificate, hostID uint64) error
+
+	// Cold, if not nil, has this host's cold replicas.
+	Cold Cold
 
 	// CatalogNews, if not nil, answers the hosts that take commands in place of a whole view.
 	CatalogNews CatalogNews
@@ -203,6 +229,9 @@ func New(cfg Config) *Peers {
 	}
 	p.watchConns(p.server)
 	p.Handle(peerv1connect.NewPeerServiceHandler(&service{p: p}, connect.WithCompressMinBytes(compressFrom)))
+	if cfg.Cold != nil {
+		p.Handle(peerv1connect.NewColdServiceHandler(coldService{cfg.Cold}, connect.WithCompressMinBytes(compressFrom)))
+	}
 	return p
 }
 
@@ -527,7 +556,12 @@ func (s *service) Report(ctx context.Context, r *connect.Request[peerv1.ReportRe
 	if err != nil {
 		return nil, ToConnect(err)
 	}
+	coldTo, changed := s.p.takeCold(r.Msg)
+	if len(changed) > 0 && s.p.cfg.Cold != nil {
+		s.p.cfg.Cold.Changed(changed)
+	}
 	return connect.NewResponse(&peerv1.ReportResponse{
 		WallMs: s.p.cfg.Wall().UnixMilli(), NeedFull: needFull, Seen: s.p.lineage().Seen(r.Msg.HostId),
+		ColdTo: coldTo,
 	}), nil
 }

@@ -43,6 +43,7 @@ type other struct {
 	ignoresStandings bool
 	catchUp          CatchUp
 	hearing          *peerv1.Hearing
+	cold             coldExchange
 
 	// Its wall clock at boot time 0 of this host, as its last answer showed: a step of this host's own wall clock does not move it.
 	wallMs  int64
@@ -50,6 +51,7 @@ type other struct {
 
 	// What it was told.
 	busy bool // a report is on its way
+	owed bool // and the next one is due at its end
 	sent uint64
 	told map[uint64]ShardReport // nil: the next report must be full
 	down bool                   // its silence was logged
@@ -87,7 +89,7 @@ func (p *Peers) Answers(hostID uint64) bool {
 	return ok && !o.answered.IsZero() && time.Since(o.answered) < p.cfg.Silence && o.alive(p.cfg.Silence)
 }
 
-// Reported returns what a host last told of its replica of a shard. It may be old: see Alive.
+// Reported returns what a host last told of its replica of a shard, running or cold. It may be old: see Alive.
 func (p *Peers) Reported(hostID, shard uint64) (ShardReport, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -96,6 +98,9 @@ func (p *Peers) Reported(hostID, shard uint64) (ShardReport, bool) {
 		return ShardReport{}, false
 	}
 	r, ok := o.shards[shard]
+	if !ok {
+		r, ok = o.cold.shards[shard]
+	}
 	return r, ok
 }
 
@@ -295,11 +300,7 @@ func (p *Peers) takeReport(r *peerv1.ReportRequest, from string, at time.Time) (
 			delete(o.shards, s.ShardId)
 			continue
 		}
-		o.shards[s.ShardId] = ShardReport{
-			Shard: s.ShardId, Replica: s.ReplicaId, Applied: s.AppliedIndex,
-			LastIndex: s.LastIndex, LastTerm: s.LastTerm, Leader: s.LeaderId, Term: s.Term, StoredBytes: s.StoredBytes,
-			OverheadBytes: s.OverheadBytes, Groups: s.Groups, Hidden: s.Hidden, FirstIndex: s.FirstIndex,
-		}
+		o.shards[s.ShardId] = decodeShard(s)
 	}
 	return false, nil
 }
@@ -308,7 +309,7 @@ func (p *Peers) takeReport(r *peerv1.ReportRequest, from string, at time.Time) (
 func (p *Peers) reportLoop() {
 	ticker := time.NewTicker(p.cfg.Interval)
 	defer ticker.Stop()
-	for {
+	for soon := false; ; {
 		// An older version would take the reports of an outdated process for a reason to refuse its successor.
 		if p.cfg.Fleet() != "" && p.lineage().Outdated() == "" {
 			shards, version := p.cfg.Backend.Reports()
@@ -326,24 +327,26 @@ func (p *Peers) reportLoop() {
 				about.Damaged = append(about.Damaged, &peerv1.DamagedReplica{ShardId: d.Shard, ReplicaId: d.Replica})
 			}
 			for _, hostID := range p.cfg.Backend.Hosts() {
-				p.report(hostID, shards, about)
+				p.report(hostID, shards, about, soon)
 			}
 		}
 		select {
 		case <-p.ctx.Done():
 			return
 		case <-ticker.C:
+			soon = false
 		case <-p.soon:
+			soon = true
 		}
 	}
 }
 
 // report sends one report, in a goroutine of its own. about is what it says of the host itself; it is not changed.
-func (p *Peers) report(hostID uint64, shards []ShardReport, about *peerv1.ReportRequest) {
+func (p *Peers) report(hostID uint64, shards []ShardReport, about *peerv1.ReportRequest, soon bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	o := p.otherLocked(hostID)
-	if o.busy {
+	if o.owed = o.busy && (o.owed || soon); o.busy {
 		return
 	}
 	if p.closed {
@@ -354,6 +357,9 @@ func (p *Peers) report(hostID uint64, shards []ShardReport, about *peerv1.Report
 	r := proto.CloneOf(about)
 	r.Sequence, r.Full, r.Shards = o.sent, o.told == nil, changes(o.told, shards)
 	r.Lineage = p.lineage().Own(r.Full)
+	if p.cfg.Cold != nil {
+		r.Cold = o.cold.page(p.cfg.Cold)
+	}
 	p.tasks.Add(1)
 	go func() {
 		defer p.tasks.Done()
@@ -373,12 +379,7 @@ func changes(told map[uint64]ShardReport, shards []ShardReport) []*peerv1.ShardR
 		if ok && old == s {
 			continue
 		}
-		out = append(out, &peerv1.ShardReport{
-			ShardId: s.Shard, ReplicaId: s.Replica, AppliedIndex: s.Applied,
-			LastIndex: s.LastIndex, LastTerm: s.LastTerm, LeaderId: s.Leader, Term: s.Term, StoredBytes: s.StoredBytes,
-			OverheadBytes: s.OverheadBytes, Groups: s.Groups, Hidden: s.Hidden, Gone: s.Hidden,
-			FirstIndex: s.FirstIndex,
-		})
+		out = append(out, s.encode())
 	}
 	if kept == len(told) {
 		return out
@@ -412,7 +413,7 @@ func (p *Peers) send(hostID uint64, r *peerv1.ReportRequest, shards []ShardRepor
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	o := p.otherLocked(hostID)
-	o.busy = false
+	o.busy, o.cold.reached = false, err == nil
 	if err != nil {
 		o.told = nil
 		// A host that refuses is there; it may not be of the fleet yet.
@@ -432,6 +433,9 @@ func (p *Peers) send(hostID uint64, r *peerv1.ReportRequest, shards []ShardRepor
 		o.wallMs, o.hasWall = resp.Msg.WallMs-(before+(after-before)/2).Milliseconds(), true
 	}
 	p.noteLocked(hostID, o, nil)
+	if o.cold.told = resp.Msg.ColdTo; o.owed || r.Cold.GetMore() && o.cold.told == r.Cold.GetTo() {
+		p.ReportSoon()
+	}
 	if !resp.Msg.NeedFull && !r.Full && len(r.Shards) == 0 {
 		return // An idle host has told nothing new.
 	}

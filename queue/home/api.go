@@ -4,9 +4,10 @@ import (
 	"context"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
-	"go.uber.org/zap"
 )
 
 // Bounds of the calls. They are checked before anything is looked up.
@@ -52,6 +53,9 @@ type Options struct {
 	// HomeLease is how long one ReadIndex lets this process start deliveries: the same on every host of the
 	// fleet, since a new home waits 1.1 times as long. Defaults to 1 s.
 	HomeLease time.Duration
+	// Rested is an index at which this replica stopped, more than 1.1 leases after applying it, with its keeper
+	// closed. No home up to that index still delivers, so a group that was here then is served without a wait.
+	Rested queue.Index
 	// ProposeTimeout bounds one attempt to commit a command. Defaults to 5 s.
 	ProposeTimeout time.Duration
 	// MaxWaiters bounds the parked receives of one group. Defaults to 10,000.

@@ -8,9 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
-	"go.uber.org/zap"
 )
 
 // group is one consumer group in this process: its part of the home lease, its ledger under the present epoch, and
@@ -395,6 +396,7 @@ func (g *group) obtain() (again time.Duration) {
 	}
 	cmd := &queue.Home{
 		Stamp: g.k.o.Stamp(), Group: g.id, ExpectedHome: g.k.o.Self, ExpectedEpoch: g.info.Epoch, NewHome: g.k.o.Self,
+		Released: g.info.HomeIndex <= g.k.o.Rested,
 	}
 	g.obtaining = g.k.spawn(func() {
 		res, err := g.k.propose(g.k.ctx, cmd)

@@ -12,6 +12,9 @@ import (
 // minReceiptKey is the least length of the secret that keys receipts.
 const minReceiptKey = 16
 
+// DefaultMaxWaiters is the default of Options.MaxWaiters.
+const DefaultMaxWaiters = 10_000
+
 // EnsureDefaults fills zero values.
 func (o *Options) EnsureDefaults() {
 	if o.HomeLease == 0 {
@@ -21,7 +24,7 @@ func (o *Options) EnsureDefaults() {
 		o.ProposeTimeout = 5 * time.Second
 	}
 	if o.MaxWaiters == 0 {
-		o.MaxWaiters = 10_000
+		o.MaxWaiters = DefaultMaxWaiters
 	}
 	if o.Logger == nil {
 		o.Logger = zap.NewNop()

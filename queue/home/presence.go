@@ -57,3 +57,16 @@ func (g *group) presence() Presence {
 	p.Consumers = slices.Collect(maps.Keys(names))
 	return p
 }
+
+// Idle says whether no message is leased here, and nothing waits to be proposed. Receives may wait.
+func (k *Keeper) Idle() bool {
+	for _, g := range k.list(nil) {
+		g.mu.Lock()
+		busy := g.moving || g.obtaining || g.wanted > 0 || g.led != nil && (g.led.leased > 0 || !g.led.idle())
+		g.mu.Unlock()
+		if busy {
+			return false
+		}
+	}
+	return true
+}

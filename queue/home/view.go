@@ -9,10 +9,7 @@ import (
 // View returns what the account of a group needs from its home. A replica that is not the home, or has no ledger,
 // knows nothing beyond the state.
 func (k *Keeper) View(id queue.GroupID) queue.HomeView {
-	v := queue.HomeView{LookAhead: lookAhead}
-	if k.o.Reader.Meta().Options.Ordering == queue.OrderKey {
-		v.LookAhead = lookAheadKeyed + readAhead // The last page may reach beyond the bound.
-	}
+	v := ViewWithoutHome(k.o.Reader.Meta().Options)
 	k.mu.Lock()
 	g := k.groups[id]
 	k.mu.Unlock()
@@ -27,6 +24,14 @@ func (k *Keeper) View(id queue.GroupID) queue.HomeView {
 	slices.Sort(v.Held)
 	slices.Sort(v.Requeued)
 	return v
+}
+
+// ViewWithoutHome is the view of a group that no ledger serves.
+func ViewWithoutHome(o queue.QueueOptions) queue.HomeView {
+	if o.Ordering == queue.OrderKey {
+		return queue.HomeView{LookAhead: lookAheadKeyed + readAhead} // The last page may reach beyond the bound.
+	}
+	return queue.HomeView{LookAhead: lookAhead}
 }
 
 func (l *Ledger) fill(v *queue.HomeView, stamp queue.Stamp) {

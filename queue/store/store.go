@@ -7,6 +7,7 @@
 //	shard u64 | 0               | 0x01       the shard's pointer: which incarnation is live, which is being installed
 //	shard u64 | 0               | 0x02       which incarnation is the shard's Stage
 //	shard u64 | 0               | 0x03       the mark that came with a stage's state
+//	shard u64 | 0               | 0x04       the host's note of a cold replica
 //	0         | 0               | 0x01       the store's format version
 //
 // Shard 0 is reserved. Callers name keys relative to a shard's live incarnation, so an incarnation reaches no digest,

@@ -68,6 +68,7 @@ var rules = map[string]rule{
 	"witness":                           {dragonboat: true},
 	"swarm":                             {},
 	"host":                              {ours: []string{"queue/certs", "wal", "witness", "swarm", "queue", "queue/code", "queue/store", "queue/replica", "host/catalog", "host/event", "host/peer", "host/peer/...", "host/raftnet", "host/internal/..."}, dragonboat: true},
+	"host/internal/cold":                {ours: []string{"host/catalog", "host/peer"}},
 	"host/internal/hold":                {},
 	"host/internal/flow":                {dragonboat: true},
 	"host/internal/room":                {},

@@ -8,10 +8,10 @@ import (
 	"hash/crc32"
 	"io"
 	"io/fs"
-	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"syscall"
 )
@@ -62,6 +62,11 @@ var journalMagic = []byte("TQREPL\x00\x01")
 // and which start is under way. Safe for concurrent use.
 type Journal struct {
 	path string
+
+	// Lock order: recording, syncMu, mu.
+	recording sync.RWMutex // held for reading from a record's write to its effect, and for writing by Shorten
+	syncMu    sync.Mutex
+	synced    int64 // the size that is durable
 
 	mu       sync.Mutex
 	f        appendFile
@@ -120,10 +125,14 @@ func (j *Journal) load(path string, b []byte) error {
 			}
 			return nil
 		}
-		key := ReplicaKey{binary.BigEndian.Uint64(r[1:]), binary.BigEndian.Uint64(r[9:])}
-		j.step(key, Step(r[0]), binary.BigEndian.Uint64(r[17:]))
+		j.apply(r)
 	}
 	return nil
+}
+
+func (j *Journal) apply(r []byte) {
+	key := ReplicaKey{binary.BigEndian.Uint64(r[1:]), binary.BigEndian.Uint64(r[9:])}
+	j.step(key, Step(r[0]), binary.BigEndian.Uint64(r[17:]))
 }
 
 // step applies one record to the replica's state.
@@ -220,19 +229,54 @@ func (j *Journal) append(record []byte) error {
 
 // Record writes a step. Every step but StepStarting and StepUp is durable when Record returns.
 func (j *Journal) Record(key ReplicaKey, s Step, nonce uint64) error {
+	return j.record([]ReplicaKey{key}, s, func() uint64 { return nonce })
+}
+
+// Lose records StepLost for many replicas, with one sync.
+func (j *Journal) Lose(keys []ReplicaKey) error {
+	return j.record(keys, StepLost, func() uint64 { return 0 })
+}
+
+// record holds no lock during its sync that a start of another replica would wait for. Callers share their syncs.
+func (j *Journal) record(keys []ReplicaKey, s Step, nonce func() uint64) error {
+	var records []byte
+	for _, key := range keys {
+		records = appendJournalRecord(records, key, s, nonce())
+	}
+	j.recording.RLock()
+	defer j.recording.RUnlock()
 	j.mu.Lock()
-	defer j.mu.Unlock()
-	if err := j.append(appendJournalRecord(nil, key, s, nonce)); err != nil {
+	err := j.append(records)
+	end := j.size
+	j.mu.Unlock()
+	if err != nil {
 		return fmt.Errorf("write the journal of replicas: %w", err)
 	}
 	if s != StepStarting && s != StepUp {
-		if err := j.f.Sync(); err != nil {
-			// The file's content is unknown from here on.
-			panic(fmt.Sprintf("FATAL: sync the journal of replicas: %v", err))
-		}
+		j.syncTo(end)
 	}
-	j.step(key, s, nonce)
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for r := range slices.Chunk(records, journalRecordBytes) {
+		j.apply(r)
+	}
 	return nil
+}
+
+func (j *Journal) syncTo(end int64) {
+	j.syncMu.Lock()
+	defer j.syncMu.Unlock()
+	if j.synced >= end {
+		return
+	}
+	j.mu.Lock()
+	size := j.size
+	j.mu.Unlock()
+	if err := j.f.Sync(); err != nil {
+		// The file's content is unknown from here on.
+		panic(fmt.Sprintf("FATAL: sync the journal of replicas: %v", err))
+	}
+	j.synced = size
 }
 
 // Where returns the replicas that pass a test, in no order. The test must not call the journal.
@@ -255,23 +299,10 @@ func (j *Journal) Begun() []ReplicaKey {
 // LoseAll records, durably, that no replica has a log here any more. A claim that led to no known start gets another
 // Nonce: an older copy of the journal may have missed the start, and the catalog then refuses the new claim.
 func (j *Journal) LoseAll() error {
-	j.mu.Lock()
-	replicas := maps.Clone(j.replicas)
-	j.mu.Unlock()
-	for key, r := range replicas {
-		var err error
-		switch {
-		case r.Lost || r.Removing:
-		case r.Begun:
-			err = j.Record(key, StepLost, 0)
-		case r.Nonce != 0:
-			err = j.Record(key, StepBorn, rand.Uint64()|1)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	claimed := j.Where(func(_ ReplicaKey, r ReplicaRecord) bool {
+		return r.Nonce != 0 && !r.Begun && !r.Lost && !r.Removing
+	})
+	return errors.Join(j.Lose(j.Begun()), j.record(claimed, StepBorn, func() uint64 { return rand.Uint64() | 1 }))
 }
 
 // Without returns the replicas of the gone shards that have no data here.
@@ -294,8 +325,13 @@ const journalSlack = 4 << 10
 
 // Shorten rewrites the file if most of it is garbage. After an error the old file goes on.
 func (j *Journal) Shorten() error {
+	j.recording.Lock()
+	defer j.recording.Unlock()
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	if j.size <= 4*journalRecordBytes*int64(len(j.replicas))+journalSlack { // A started replica has two records.
+		return nil
+	}
 	whole := j.encode()
 	if j.size <= 2*int64(len(whole))+journalSlack {
 		return nil
@@ -321,7 +357,7 @@ func (j *Journal) Shorten() error {
 		panic(fmt.Sprintf("FATAL: sync the directory of the journal of replicas: %v", err))
 	}
 	old := j.f
-	j.f, j.size, j.torn = f, int64(len(whole)), nil
+	j.f, j.size, j.torn, j.synced = f, int64(len(whole)), nil, 0
 	return old.Close()
 }
 

@@ -16,7 +16,7 @@ import (
 type SnapshotFiles string
 
 func (d SnapshotFiles) find(pattern string) []string {
-	paths, _ := fs.Glob(os.DirFS(string(d)), "*/*/snapshot-part-*/"+pattern) // fails only for a bad pattern
+	paths, _ := fs.Glob(os.DirFS(string(d)), "*/*/snapshot-part-"+pattern) // fails only for a bad pattern
 	for i := range paths {
 		paths[i] = filepath.Join(string(d), paths[i])
 	}
@@ -26,7 +26,8 @@ func (d SnapshotFiles) find(pattern string) []string {
 // ReceivedBytes returns the size of a replica's newest received state, 0 if there is none.
 func (d SnapshotFiles) ReceivedBytes(key ReplicaKey) (size uint64) {
 	// The index has a fixed width, so the newest is the last.
-	pattern := fmt.Sprintf("snapshot-%d-%d/snapshot-????????????????/*.gbsnap", key.Shard, key.Replica)
+	pattern := fmt.Sprintf("%d/snapshot-%d-%d/snapshot-????????????????/*.gbsnap",
+		key.Shard%snapshotParts, key.Shard, key.Replica)
 	for _, path := range d.find(pattern) {
 		if info, err := os.Stat(path); err == nil {
 			size = uint64(info.Size())
@@ -37,11 +38,11 @@ func (d SnapshotFiles) ReceivedBytes(key ReplicaKey) (size uint64) {
 
 // RemoveParts removes what broken streams have left of a shard's state. The engine would keep it for 15 minutes.
 func (d SnapshotFiles) RemoveParts(shard uint64) error {
-	return d.remove(fmt.Sprintf("snapshot-%d-*/*.receiving", shard))
+	return d.remove(fmt.Sprintf("%d/snapshot-%d-*/*.receiving", shard%snapshotParts, shard))
 }
 
 // RemoveAllParts is RemoveParts for all shards.
-func (d SnapshotFiles) RemoveAllParts() error { return d.remove("snapshot-*/*.receiving") }
+func (d SnapshotFiles) RemoveAllParts() error { return d.remove("*/snapshot-*/*.receiving") }
 
 // snapshotParts is the number of folders over which the engine spreads the shards. It is a multiple of the number of
 // shard locks, so the shards of one folder share a lock.

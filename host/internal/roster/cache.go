@@ -31,8 +31,6 @@ type CacheOptions struct {
 	Book     *Book
 	// OnChange is called with each newer view, in order, before the waiters wake. It may be nil.
 	OnChange func(*catalog.View)
-	// Reconcile rings after each newer view.
-	Reconcile task.Bell
 }
 
 // Cache is the catalog as this host last saw it, in memory and on disk. It asks no other host. Safe for concurrent use.
@@ -117,7 +115,6 @@ func (c *Cache) Set(v *catalog.View) {
 	}
 	c.told.Store(v.Version())
 	c.changed.Signal()
-	c.o.Reconcile.Ring()
 }
 
 func (c *Cache) path() string { return filepath.Join(c.o.DataDir, datadir.CatalogFile) }

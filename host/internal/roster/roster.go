@@ -45,6 +45,8 @@ type Options struct {
 	Peers Peers
 	Local Local
 	Disk  Disk
+	// Cold, if not nil, says whether idle shards stop, and returns the note of this host's stopped replica.
+	Cold func(shard uint64) (own peer.ShardReport, on bool)
 	// Silence is the time without a report after which a host counts as dead.
 	Silence time.Duration
 	// Uptime is the time since this host was opened.
@@ -82,11 +84,14 @@ func (r *Roster) Reported(hostID, shard uint64) (peer.ShardReport, bool) {
 }
 
 // Leader returns the replica that leads a shard, and its host. This host's replica is asked first, and then the
-// reports. A leader that has died stays until an election.
+// reports. A leader that has died stays until an election. A cold shard has the leader that a wake would give it.
 func (r *Roster) Leader(shard uint64) (replica queue.ReplicaID, hostID, term uint64, ok bool) {
 	replica, term = r.o.Local.OwnLeader(shard)
 	if replica == 0 {
 		replica, term = r.reportedLeader(shard)
+	}
+	if replica == 0 {
+		replica, term = r.coldLeader(shard, term)
 	}
 	if replica == 0 {
 		return 0, 0, term, false
@@ -100,7 +105,8 @@ func (r *Roster) reportedLeader(shard uint64) (leader queue.ReplicaID, term uint
 	p, _ := r.Placement(shard)
 	for _, replica := range p.Replicas {
 		report, ok := r.Reported(replica.HostID, shard)
-		if alive, _ := r.Alive(replica.HostID); !ok || !alive || report.Leader == 0 || report.Term < term {
+		if alive, _ := r.Alive(replica.HostID); !ok || !alive || report.Leader == 0 || report.Cold ||
+			report.Term < term {
 			continue
 		}
 		leader, term = queue.ReplicaID(report.Leader), report.Term
@@ -131,14 +137,20 @@ func (r *Roster) Runs(shard uint64, id queue.ReplicaID, hostID uint64) bool {
 // DownHosts returns the hosts that are silent, or cut off from most other hosts, by id. A host that has just started
 // takes the hosts that it has not heard yet to be up.
 func (r *Roster) DownHosts() (ids []uint64) {
-	hosts, age := r.Catalog().Hosts(), r.Uptime()
+	hosts := r.Catalog().Hosts()
 	for _, each := range hosts {
-		alive, silent := r.Alive(each.ID)
-		if !alive && (silent < age || age > 2*r.o.Silence) || 2*r.links.cutFrom(each.ID) >= len(hosts) {
+		if r.silent(each.ID) || 2*r.links.cutFrom(each.ID) >= len(hosts) {
 			ids = append(ids, each.ID)
 		}
 	}
 	return ids
+}
+
+// silent says whether a host is not alive, although this host has had the time to hear it.
+func (r *Roster) silent(hostID uint64) bool {
+	alive, since := r.Alive(hostID)
+	age := r.Uptime()
+	return !alive && (since < age || age > 2*r.o.Silence)
 }
 
 // FindHosts looks for the hosts that do not answer at their other addresses, until ctx ends. It calls afterRound once

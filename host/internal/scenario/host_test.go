@@ -47,7 +47,7 @@ func newHost(w *world, id uint64) *host {
 	status := roster.NewStatus(log, task.NewGroup())
 	status.SetFormed()
 	cache := roster.NewCache(roster.CacheOptions{
-		Self: id, Log: log, Identity: &datadir.Identity{}, Status: status, Reconcile: task.NewBell(),
+		Self: id, Log: log, Identity: &datadir.Identity{}, Status: status,
 		Book: roster.NewBook(nil, func(uint64, string) {}),
 	})
 	h.roster = roster.New(cache, roster.Options{

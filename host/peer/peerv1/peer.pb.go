@@ -641,7 +641,9 @@ type ReportRequest struct {
 	Fetches       []*ReplicaFetch `protobuf:"bytes,16,rep,name=fetches,proto3" json:"fetches,omitempty"`
 	Invitations   []*Invitation   `protobuf:"bytes,17,rep,name=invitations,proto3" json:"invitations,omitempty"`
 	// Older versions do not say, and may send no pulses.
-	Hearing       *Hearing `protobuf:"bytes,20,opt,name=hearing,proto3" json:"hearing,omitempty"`
+	Hearing *Hearing `protobuf:"bytes,20,opt,name=hearing,proto3" json:"hearing,omitempty"`
+	// Older versions have no cold replicas.
+	Cold          *ColdPage `protobuf:"bytes,21,opt,name=cold,proto3" json:"cold,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -809,6 +811,199 @@ func (x *ReportRequest) GetHearing() *Hearing {
 	return nil
 }
 
+func (x *ReportRequest) GetCold() *ColdPage {
+	if x != nil {
+		return x.Cold
+	}
+	return nil
+}
+
+// ColdPage has the changes of the host's cold replicas, which the process numbers from 1. It is taken only by a callee
+// that has all changes up to `after`.
+type ColdPage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	After uint64                 `protobuf:"varint,1,opt,name=after,proto3" json:"after,omitempty"`
+	To    uint64                 `protobuf:"varint,2,opt,name=to,proto3" json:"to,omitempty"`
+	// A replica that is not cold any more has `gone`.
+	Shards []*ShardReport `protobuf:"bytes,3,rep,name=shards,proto3" json:"shards,omitempty"`
+	// Further changes follow.
+	More bool `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
+	// The replicas that wait for their turn to catch up.
+	Behind        uint32 `protobuf:"varint,5,opt,name=behind,proto3" json:"behind,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ColdPage) Reset() {
+	*x = ColdPage{}
+	mi := &file_peerv1_peer_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ColdPage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ColdPage) ProtoMessage() {}
+
+func (x *ColdPage) ProtoReflect() protoreflect.Message {
+	mi := &file_peerv1_peer_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ColdPage.ProtoReflect.Descriptor instead.
+func (*ColdPage) Descriptor() ([]byte, []int) {
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ColdPage) GetAfter() uint64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
+}
+
+func (x *ColdPage) GetTo() uint64 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
+func (x *ColdPage) GetShards() []*ShardReport {
+	if x != nil {
+		return x.Shards
+	}
+	return nil
+}
+
+func (x *ColdPage) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+func (x *ColdPage) GetBehind() uint32 {
+	if x != nil {
+		return x.Behind
+	}
+	return 0
+}
+
+type LastEntryRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ShardId       uint64                 `protobuf:"varint,1,opt,name=shard_id,json=shardId,proto3" json:"shard_id,omitempty"`
+	ReplicaId     uint64                 `protobuf:"varint,2,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LastEntryRequest) Reset() {
+	*x = LastEntryRequest{}
+	mi := &file_peerv1_peer_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LastEntryRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LastEntryRequest) ProtoMessage() {}
+
+func (x *LastEntryRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_peerv1_peer_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LastEntryRequest.ProtoReflect.Descriptor instead.
+func (*LastEntryRequest) Descriptor() ([]byte, []int) {
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *LastEntryRequest) GetShardId() uint64 {
+	if x != nil {
+		return x.ShardId
+	}
+	return 0
+}
+
+func (x *LastEntryRequest) GetReplicaId() uint64 {
+	if x != nil {
+		return x.ReplicaId
+	}
+	return 0
+}
+
+// Both are 0 for a replica that was never started.
+type LastEntryResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LastEntryResponse) Reset() {
+	*x = LastEntryResponse{}
+	mi := &file_peerv1_peer_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LastEntryResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LastEntryResponse) ProtoMessage() {}
+
+func (x *LastEntryResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_peerv1_peer_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LastEntryResponse.ProtoReflect.Descriptor instead.
+func (*LastEntryResponse) Descriptor() ([]byte, []int) {
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *LastEntryResponse) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *LastEntryResponse) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
 // Hearing names the hosts of which nothing has arrived lately at a port of the reporting host.
 type Hearing struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -822,7 +1017,7 @@ type Hearing struct {
 
 func (x *Hearing) Reset() {
 	*x = Hearing{}
-	mi := &file_peerv1_peer_proto_msgTypes[11]
+	mi := &file_peerv1_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -834,7 +1029,7 @@ func (x *Hearing) String() string {
 func (*Hearing) ProtoMessage() {}
 
 func (x *Hearing) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[11]
+	mi := &file_peerv1_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -847,7 +1042,7 @@ func (x *Hearing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hearing.ProtoReflect.Descriptor instead.
 func (*Hearing) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{11}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Hearing) GetNoPulse() []uint64 {
@@ -886,7 +1081,7 @@ type ReplicaFetch struct {
 
 func (x *ReplicaFetch) Reset() {
 	*x = ReplicaFetch{}
-	mi := &file_peerv1_peer_proto_msgTypes[12]
+	mi := &file_peerv1_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -898,7 +1093,7 @@ func (x *ReplicaFetch) String() string {
 func (*ReplicaFetch) ProtoMessage() {}
 
 func (x *ReplicaFetch) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[12]
+	mi := &file_peerv1_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -911,7 +1106,7 @@ func (x *ReplicaFetch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaFetch.ProtoReflect.Descriptor instead.
 func (*ReplicaFetch) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{12}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReplicaFetch) GetShardId() uint64 {
@@ -1006,7 +1201,7 @@ type Invitation struct {
 
 func (x *Invitation) Reset() {
 	*x = Invitation{}
-	mi := &file_peerv1_peer_proto_msgTypes[13]
+	mi := &file_peerv1_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1018,7 +1213,7 @@ func (x *Invitation) String() string {
 func (*Invitation) ProtoMessage() {}
 
 func (x *Invitation) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[13]
+	mi := &file_peerv1_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1031,7 +1226,7 @@ func (x *Invitation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Invitation.ProtoReflect.Descriptor instead.
 func (*Invitation) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{13}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Invitation) GetShardId() uint64 {
@@ -1085,7 +1280,7 @@ type ReplicaStanding struct {
 
 func (x *ReplicaStanding) Reset() {
 	*x = ReplicaStanding{}
-	mi := &file_peerv1_peer_proto_msgTypes[14]
+	mi := &file_peerv1_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1097,7 +1292,7 @@ func (x *ReplicaStanding) String() string {
 func (*ReplicaStanding) ProtoMessage() {}
 
 func (x *ReplicaStanding) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[14]
+	mi := &file_peerv1_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1110,7 +1305,7 @@ func (x *ReplicaStanding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStanding.ProtoReflect.Descriptor instead.
 func (*ReplicaStanding) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{14}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReplicaStanding) GetShardId() uint64 {
@@ -1193,7 +1388,7 @@ type DamagedReplica struct {
 
 func (x *DamagedReplica) Reset() {
 	*x = DamagedReplica{}
-	mi := &file_peerv1_peer_proto_msgTypes[15]
+	mi := &file_peerv1_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1205,7 +1400,7 @@ func (x *DamagedReplica) String() string {
 func (*DamagedReplica) ProtoMessage() {}
 
 func (x *DamagedReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[15]
+	mi := &file_peerv1_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1218,7 +1413,7 @@ func (x *DamagedReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DamagedReplica.ProtoReflect.Descriptor instead.
 func (*DamagedReplica) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{15}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DamagedReplica) GetShardId() uint64 {
@@ -1242,14 +1437,16 @@ type ReportResponse struct {
 	// The callee has not taken up the report before this one: the next one must be full.
 	NeedFull bool `protobuf:"varint,2,opt,name=need_full,json=needFull,proto3" json:"need_full,omitempty"`
 	// How far the callee has seen the caller's data directory get.
-	Seen          *Point `protobuf:"bytes,3,opt,name=seen,proto3" json:"seen,omitempty"`
+	Seen *Point `protobuf:"bytes,3,opt,name=seen,proto3" json:"seen,omitempty"`
+	// The callee has the changes of this process's cold replicas up to this number.
+	ColdTo        uint64 `protobuf:"varint,4,opt,name=cold_to,json=coldTo,proto3" json:"cold_to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[16]
+	mi := &file_peerv1_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1261,7 +1458,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[16]
+	mi := &file_peerv1_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1274,7 +1471,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{16}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ReportResponse) GetWallMs() int64 {
@@ -1296,6 +1493,13 @@ func (x *ReportResponse) GetSeen() *Point {
 		return x.Seen
 	}
 	return nil
+}
+
+func (x *ReportResponse) GetColdTo() uint64 {
+	if x != nil {
+		return x.ColdTo
+	}
+	return 0
 }
 
 // ShardReport is one replica of the host.
@@ -1320,14 +1524,18 @@ type ShardReport struct {
 	// The replica runs but serves nothing. `gone` is set too, so that older versions give the replica no work.
 	Hidden bool `protobuf:"varint,12,opt,name=hidden,proto3" json:"hidden,omitempty"`
 	// The first entry that the leader of a disputed shard can still send; else 0, as from older versions.
-	FirstIndex    uint64 `protobuf:"varint,13,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`
+	FirstIndex uint64 `protobuf:"varint,13,opt,name=first_index,json=firstIndex,proto3" json:"first_index,omitempty"`
+	// Of a running replica: 0 busy, 1 it could stop, 2 it would like to.
+	Rest uint32 `protobuf:"varint,14,opt,name=rest,proto3" json:"rest,omitempty"`
+	// Of a cold replica: when its partition has work again, unix ms; 0: never.
+	DueMs         uint64 `protobuf:"varint,15,opt,name=due_ms,json=dueMs,proto3" json:"due_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ShardReport) Reset() {
 	*x = ShardReport{}
-	mi := &file_peerv1_peer_proto_msgTypes[17]
+	mi := &file_peerv1_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1339,7 +1547,7 @@ func (x *ShardReport) String() string {
 func (*ShardReport) ProtoMessage() {}
 
 func (x *ShardReport) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[17]
+	mi := &file_peerv1_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1352,7 +1560,7 @@ func (x *ShardReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardReport.ProtoReflect.Descriptor instead.
 func (*ShardReport) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{17}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ShardReport) GetShardId() uint64 {
@@ -1446,6 +1654,20 @@ func (x *ShardReport) GetFirstIndex() uint64 {
 	return 0
 }
 
+func (x *ShardReport) GetRest() uint32 {
+	if x != nil {
+		return x.Rest
+	}
+	return 0
+}
+
+func (x *ShardReport) GetDueMs() uint64 {
+	if x != nil {
+		return x.DueMs
+	}
+	return 0
+}
+
 type LostRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	HostId        uint64                 `protobuf:"varint,1,opt,name=host_id,json=hostId,proto3" json:"host_id,omitempty"`
@@ -1455,7 +1677,7 @@ type LostRequest struct {
 
 func (x *LostRequest) Reset() {
 	*x = LostRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[18]
+	mi := &file_peerv1_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1467,7 +1689,7 @@ func (x *LostRequest) String() string {
 func (*LostRequest) ProtoMessage() {}
 
 func (x *LostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[18]
+	mi := &file_peerv1_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1480,7 +1702,7 @@ func (x *LostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostRequest.ProtoReflect.Descriptor instead.
 func (*LostRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{18}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *LostRequest) GetHostId() uint64 {
@@ -1499,7 +1721,7 @@ type LostResponse struct {
 
 func (x *LostResponse) Reset() {
 	*x = LostResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[19]
+	mi := &file_peerv1_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1511,7 +1733,7 @@ func (x *LostResponse) String() string {
 func (*LostResponse) ProtoMessage() {}
 
 func (x *LostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[19]
+	mi := &file_peerv1_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1524,7 +1746,7 @@ func (x *LostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostResponse.ProtoReflect.Descriptor instead.
 func (*LostResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{19}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *LostResponse) GetLost() bool {
@@ -1543,7 +1765,7 @@ type CopiesRequest struct {
 
 func (x *CopiesRequest) Reset() {
 	*x = CopiesRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[20]
+	mi := &file_peerv1_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1555,7 +1777,7 @@ func (x *CopiesRequest) String() string {
 func (*CopiesRequest) ProtoMessage() {}
 
 func (x *CopiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[20]
+	mi := &file_peerv1_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1568,7 +1790,7 @@ func (x *CopiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRequest.ProtoReflect.Descriptor instead.
 func (*CopiesRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{20}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CopiesRequest) GetReports() []*CopyReport {
@@ -1592,7 +1814,7 @@ type CopyReport struct {
 
 func (x *CopyReport) Reset() {
 	*x = CopyReport{}
-	mi := &file_peerv1_peer_proto_msgTypes[21]
+	mi := &file_peerv1_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1604,7 +1826,7 @@ func (x *CopyReport) String() string {
 func (*CopyReport) ProtoMessage() {}
 
 func (x *CopyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[21]
+	mi := &file_peerv1_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1617,7 +1839,7 @@ func (x *CopyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyReport.ProtoReflect.Descriptor instead.
 func (*CopyReport) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{21}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CopyReport) GetShardId() uint64 {
@@ -1663,7 +1885,7 @@ type CopiesResponse struct {
 
 func (x *CopiesResponse) Reset() {
 	*x = CopiesResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[22]
+	mi := &file_peerv1_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1675,7 +1897,7 @@ func (x *CopiesResponse) String() string {
 func (*CopiesResponse) ProtoMessage() {}
 
 func (x *CopiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[22]
+	mi := &file_peerv1_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1688,7 +1910,7 @@ func (x *CopiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesResponse.ProtoReflect.Descriptor instead.
 func (*CopiesResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{22}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{25}
 }
 
 // ErrorDetail is a failure or a refusal with its registry code (queue/code), as a detail of a connect error.
@@ -1709,7 +1931,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_peerv1_peer_proto_msgTypes[23]
+	mi := &file_peerv1_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1721,7 +1943,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[23]
+	mi := &file_peerv1_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1734,7 +1956,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{23}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ErrorDetail) GetCode() uint32 {
@@ -1816,7 +2038,7 @@ type ReserveGroupsRequest struct {
 
 func (x *ReserveGroupsRequest) Reset() {
 	*x = ReserveGroupsRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[24]
+	mi := &file_peerv1_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1828,7 +2050,7 @@ func (x *ReserveGroupsRequest) String() string {
 func (*ReserveGroupsRequest) ProtoMessage() {}
 
 func (x *ReserveGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[24]
+	mi := &file_peerv1_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1841,7 +2063,7 @@ func (x *ReserveGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ReserveGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{24}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ReserveGroupsRequest) GetId() uint64 {
@@ -1887,7 +2109,7 @@ type ReserveGroupsResponse struct {
 
 func (x *ReserveGroupsResponse) Reset() {
 	*x = ReserveGroupsResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[25]
+	mi := &file_peerv1_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1899,7 +2121,7 @@ func (x *ReserveGroupsResponse) String() string {
 func (*ReserveGroupsResponse) ProtoMessage() {}
 
 func (x *ReserveGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[25]
+	mi := &file_peerv1_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1912,7 +2134,7 @@ func (x *ReserveGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ReserveGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{25}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{28}
 }
 
 type SettleGroupsRequest struct {
@@ -1928,7 +2150,7 @@ type SettleGroupsRequest struct {
 
 func (x *SettleGroupsRequest) Reset() {
 	*x = SettleGroupsRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[26]
+	mi := &file_peerv1_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1940,7 +2162,7 @@ func (x *SettleGroupsRequest) String() string {
 func (*SettleGroupsRequest) ProtoMessage() {}
 
 func (x *SettleGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[26]
+	mi := &file_peerv1_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1953,7 +2175,7 @@ func (x *SettleGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleGroupsRequest.ProtoReflect.Descriptor instead.
 func (*SettleGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{26}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SettleGroupsRequest) GetId() uint64 {
@@ -1985,7 +2207,7 @@ type SettleGroupsResponse struct {
 
 func (x *SettleGroupsResponse) Reset() {
 	*x = SettleGroupsResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[27]
+	mi := &file_peerv1_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1997,7 +2219,7 @@ func (x *SettleGroupsResponse) String() string {
 func (*SettleGroupsResponse) ProtoMessage() {}
 
 func (x *SettleGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[27]
+	mi := &file_peerv1_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2010,7 +2232,7 @@ func (x *SettleGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleGroupsResponse.ProtoReflect.Descriptor instead.
 func (*SettleGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{27}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{30}
 }
 
 type TenantUseRequest struct {
@@ -2023,7 +2245,7 @@ type TenantUseRequest struct {
 
 func (x *TenantUseRequest) Reset() {
 	*x = TenantUseRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[28]
+	mi := &file_peerv1_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2035,7 +2257,7 @@ func (x *TenantUseRequest) String() string {
 func (*TenantUseRequest) ProtoMessage() {}
 
 func (x *TenantUseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[28]
+	mi := &file_peerv1_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2048,7 +2270,7 @@ func (x *TenantUseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantUseRequest.ProtoReflect.Descriptor instead.
 func (*TenantUseRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{28}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *TenantUseRequest) GetChargesOf() string {
@@ -2071,7 +2293,7 @@ type TenantUseResponse struct {
 
 func (x *TenantUseResponse) Reset() {
 	*x = TenantUseResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[29]
+	mi := &file_peerv1_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2083,7 +2305,7 @@ func (x *TenantUseResponse) String() string {
 func (*TenantUseResponse) ProtoMessage() {}
 
 func (x *TenantUseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[29]
+	mi := &file_peerv1_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2096,7 +2318,7 @@ func (x *TenantUseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantUseResponse.ProtoReflect.Descriptor instead.
 func (*TenantUseResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{29}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *TenantUseResponse) GetLeases() map[string]uint32 {
@@ -2131,7 +2353,7 @@ type ShardCharge struct {
 
 func (x *ShardCharge) Reset() {
 	*x = ShardCharge{}
-	mi := &file_peerv1_peer_proto_msgTypes[30]
+	mi := &file_peerv1_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2143,7 +2365,7 @@ func (x *ShardCharge) String() string {
 func (*ShardCharge) ProtoMessage() {}
 
 func (x *ShardCharge) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[30]
+	mi := &file_peerv1_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2156,7 +2378,7 @@ func (x *ShardCharge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardCharge.ProtoReflect.Descriptor instead.
 func (*ShardCharge) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{30}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ShardCharge) GetApplied() uint64 {
@@ -2184,7 +2406,7 @@ type ReplicaFetch_Source struct {
 
 func (x *ReplicaFetch_Source) Reset() {
 	*x = ReplicaFetch_Source{}
-	mi := &file_peerv1_peer_proto_msgTypes[31]
+	mi := &file_peerv1_peer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2196,7 +2418,7 @@ func (x *ReplicaFetch_Source) String() string {
 func (*ReplicaFetch_Source) ProtoMessage() {}
 
 func (x *ReplicaFetch_Source) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[31]
+	mi := &file_peerv1_peer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2209,7 +2431,7 @@ func (x *ReplicaFetch_Source) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaFetch_Source.ProtoReflect.Descriptor instead.
 func (*ReplicaFetch_Source) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{12, 0}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{15, 0}
 }
 
 func (x *ReplicaFetch_Source) GetHostId() uint64 {
@@ -2275,7 +2497,7 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\x15ProposeCatalogRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\fR\acommand\"0\n" +
 	"\x16ProposeCatalogResponse\x12\x16\n" +
-	"\x06result\x18\x01 \x01(\fR\x06result\"\xb3\x06\n" +
+	"\x06result\x18\x01 \x01(\fR\x06result\"\xe0\x06\n" +
 	"\rReportRequest\x12\x17\n" +
 	"\ahost_id\x18\x01 \x01(\x04R\x06hostId\x12\x1d\n" +
 	"\n" +
@@ -2298,8 +2520,22 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\x0efetches_states\x18\x0f \x01(\bR\rfetchesStates\x125\n" +
 	"\afetches\x18\x10 \x03(\v2\x1b.tierq.peer.v1.ReplicaFetchR\afetches\x12;\n" +
 	"\vinvitations\x18\x11 \x03(\v2\x19.tierq.peer.v1.InvitationR\vinvitations\x120\n" +
-	"\ahearing\x18\x14 \x01(\v2\x16.tierq.peer.v1.HearingR\ahearingB\x0e\n" +
-	"\f_spare_bytes\"A\n" +
+	"\ahearing\x18\x14 \x01(\v2\x16.tierq.peer.v1.HearingR\ahearing\x12+\n" +
+	"\x04cold\x18\x15 \x01(\v2\x17.tierq.peer.v1.ColdPageR\x04coldB\x0e\n" +
+	"\f_spare_bytes\"\x90\x01\n" +
+	"\bColdPage\x12\x14\n" +
+	"\x05after\x18\x01 \x01(\x04R\x05after\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\x04R\x02to\x122\n" +
+	"\x06shards\x18\x03 \x03(\v2\x1a.tierq.peer.v1.ShardReportR\x06shards\x12\x12\n" +
+	"\x04more\x18\x04 \x01(\bR\x04more\x12\x16\n" +
+	"\x06behind\x18\x05 \x01(\rR\x06behind\"L\n" +
+	"\x10LastEntryRequest\x12\x19\n" +
+	"\bshard_id\x18\x01 \x01(\x04R\ashardId\x12\x1d\n" +
+	"\n" +
+	"replica_id\x18\x02 \x01(\x04R\treplicaId\"=\n" +
+	"\x11LastEntryResponse\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\"A\n" +
 	"\aHearing\x12\x19\n" +
 	"\bno_pulse\x18\x01 \x03(\x04R\anoPulse\x12\x1b\n" +
 	"\tno_report\x18\x02 \x03(\x04R\bnoReport\"\xc9\x03\n" +
@@ -2346,11 +2582,12 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\x0eDamagedReplica\x12\x19\n" +
 	"\bshard_id\x18\x01 \x01(\x04R\ashardId\x12\x1d\n" +
 	"\n" +
-	"replica_id\x18\x02 \x01(\x04R\treplicaId\"p\n" +
+	"replica_id\x18\x02 \x01(\x04R\treplicaId\"\x89\x01\n" +
 	"\x0eReportResponse\x12\x17\n" +
 	"\awall_ms\x18\x01 \x01(\x03R\x06wallMs\x12\x1b\n" +
 	"\tneed_full\x18\x02 \x01(\bR\bneedFull\x12(\n" +
-	"\x04seen\x18\x03 \x01(\v2\x14.tierq.peer.v1.PointR\x04seen\"\x88\x03\n" +
+	"\x04seen\x18\x03 \x01(\v2\x14.tierq.peer.v1.PointR\x04seen\x12\x17\n" +
+	"\acold_to\x18\x04 \x01(\x04R\x06coldTo\"\xb3\x03\n" +
 	"\vShardReport\x12\x19\n" +
 	"\bshard_id\x18\x01 \x01(\x04R\ashardId\x12\x1d\n" +
 	"\n" +
@@ -2368,7 +2605,9 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\x06groups\x18\v \x01(\rR\x06groups\x12\x16\n" +
 	"\x06hidden\x18\f \x01(\bR\x06hidden\x12\x1f\n" +
 	"\vfirst_index\x18\r \x01(\x04R\n" +
-	"firstIndex\"&\n" +
+	"firstIndex\x12\x12\n" +
+	"\x04rest\x18\x0e \x01(\rR\x04rest\x12\x15\n" +
+	"\x06due_ms\x18\x0f \x01(\x04R\x05dueMs\"&\n" +
 	"\vLostRequest\x12\x17\n" +
 	"\ahost_id\x18\x01 \x01(\x04R\x06hostId\"\"\n" +
 	"\fLostResponse\x12\x12\n" +
@@ -2437,7 +2676,9 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\x0eProposeCatalog\x12$.tierq.peer.v1.ProposeCatalogRequest\x1a%.tierq.peer.v1.ProposeCatalogResponse\x12E\n" +
 	"\x06Report\x12\x1c.tierq.peer.v1.ReportRequest\x1a\x1d.tierq.peer.v1.ReportResponse\x12G\n" +
 	"\x06Copies\x12\x1c.tierq.peer.v1.CopiesRequest\x1a\x1d.tierq.peer.v1.CopiesResponse(\x01\x12?\n" +
-	"\x04Lost\x12\x1a.tierq.peer.v1.LostRequest\x1a\x1b.tierq.peer.v1.LostResponse2e\n" +
+	"\x04Lost\x12\x1a.tierq.peer.v1.LostRequest\x1a\x1b.tierq.peer.v1.LostResponse2]\n" +
+	"\vColdService\x12N\n" +
+	"\tLastEntry\x12\x1f.tierq.peer.v1.LastEntryRequest\x1a .tierq.peer.v1.LastEntryResponse2e\n" +
 	"\rOutboxService\x12T\n" +
 	"\aPublish\x12#.tierq.peer.v1.OutboxPublishRequest\x1a$.tierq.peer.v1.OutboxPublishResponse2\x93\x02\n" +
 	"\fQuotaService\x12Z\n" +
@@ -2457,7 +2698,7 @@ func file_peerv1_peer_proto_rawDescGZIP() []byte {
 	return file_peerv1_peer_proto_rawDescData
 }
 
-var file_peerv1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_peerv1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_peerv1_peer_proto_goTypes = []any{
 	(*OutboxPublishRequest)(nil),   // 0: tierq.peer.v1.OutboxPublishRequest
 	(*OutboxPublishResponse)(nil),  // 1: tierq.peer.v1.OutboxPublishResponse
@@ -2470,81 +2711,88 @@ var file_peerv1_peer_proto_goTypes = []any{
 	(*ProposeCatalogRequest)(nil),  // 8: tierq.peer.v1.ProposeCatalogRequest
 	(*ProposeCatalogResponse)(nil), // 9: tierq.peer.v1.ProposeCatalogResponse
 	(*ReportRequest)(nil),          // 10: tierq.peer.v1.ReportRequest
-	(*Hearing)(nil),                // 11: tierq.peer.v1.Hearing
-	(*ReplicaFetch)(nil),           // 12: tierq.peer.v1.ReplicaFetch
-	(*Invitation)(nil),             // 13: tierq.peer.v1.Invitation
-	(*ReplicaStanding)(nil),        // 14: tierq.peer.v1.ReplicaStanding
-	(*DamagedReplica)(nil),         // 15: tierq.peer.v1.DamagedReplica
-	(*ReportResponse)(nil),         // 16: tierq.peer.v1.ReportResponse
-	(*ShardReport)(nil),            // 17: tierq.peer.v1.ShardReport
-	(*LostRequest)(nil),            // 18: tierq.peer.v1.LostRequest
-	(*LostResponse)(nil),           // 19: tierq.peer.v1.LostResponse
-	(*CopiesRequest)(nil),          // 20: tierq.peer.v1.CopiesRequest
-	(*CopyReport)(nil),             // 21: tierq.peer.v1.CopyReport
-	(*CopiesResponse)(nil),         // 22: tierq.peer.v1.CopiesResponse
-	(*ErrorDetail)(nil),            // 23: tierq.peer.v1.ErrorDetail
-	(*ReserveGroupsRequest)(nil),   // 24: tierq.peer.v1.ReserveGroupsRequest
-	(*ReserveGroupsResponse)(nil),  // 25: tierq.peer.v1.ReserveGroupsResponse
-	(*SettleGroupsRequest)(nil),    // 26: tierq.peer.v1.SettleGroupsRequest
-	(*SettleGroupsResponse)(nil),   // 27: tierq.peer.v1.SettleGroupsResponse
-	(*TenantUseRequest)(nil),       // 28: tierq.peer.v1.TenantUseRequest
-	(*TenantUseResponse)(nil),      // 29: tierq.peer.v1.TenantUseResponse
-	(*ShardCharge)(nil),            // 30: tierq.peer.v1.ShardCharge
-	(*ReplicaFetch_Source)(nil),    // 31: tierq.peer.v1.ReplicaFetch.Source
-	nil,                            // 32: tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
-	nil,                            // 33: tierq.peer.v1.TenantUseResponse.LeasesEntry
-	nil,                            // 34: tierq.peer.v1.TenantUseResponse.StreamsEntry
-	nil,                            // 35: tierq.peer.v1.TenantUseResponse.ChargesEntry
-	(*Point)(nil),                  // 36: tierq.peer.v1.Point
-	(*Lineage)(nil),                // 37: tierq.peer.v1.Lineage
+	(*ColdPage)(nil),               // 11: tierq.peer.v1.ColdPage
+	(*LastEntryRequest)(nil),       // 12: tierq.peer.v1.LastEntryRequest
+	(*LastEntryResponse)(nil),      // 13: tierq.peer.v1.LastEntryResponse
+	(*Hearing)(nil),                // 14: tierq.peer.v1.Hearing
+	(*ReplicaFetch)(nil),           // 15: tierq.peer.v1.ReplicaFetch
+	(*Invitation)(nil),             // 16: tierq.peer.v1.Invitation
+	(*ReplicaStanding)(nil),        // 17: tierq.peer.v1.ReplicaStanding
+	(*DamagedReplica)(nil),         // 18: tierq.peer.v1.DamagedReplica
+	(*ReportResponse)(nil),         // 19: tierq.peer.v1.ReportResponse
+	(*ShardReport)(nil),            // 20: tierq.peer.v1.ShardReport
+	(*LostRequest)(nil),            // 21: tierq.peer.v1.LostRequest
+	(*LostResponse)(nil),           // 22: tierq.peer.v1.LostResponse
+	(*CopiesRequest)(nil),          // 23: tierq.peer.v1.CopiesRequest
+	(*CopyReport)(nil),             // 24: tierq.peer.v1.CopyReport
+	(*CopiesResponse)(nil),         // 25: tierq.peer.v1.CopiesResponse
+	(*ErrorDetail)(nil),            // 26: tierq.peer.v1.ErrorDetail
+	(*ReserveGroupsRequest)(nil),   // 27: tierq.peer.v1.ReserveGroupsRequest
+	(*ReserveGroupsResponse)(nil),  // 28: tierq.peer.v1.ReserveGroupsResponse
+	(*SettleGroupsRequest)(nil),    // 29: tierq.peer.v1.SettleGroupsRequest
+	(*SettleGroupsResponse)(nil),   // 30: tierq.peer.v1.SettleGroupsResponse
+	(*TenantUseRequest)(nil),       // 31: tierq.peer.v1.TenantUseRequest
+	(*TenantUseResponse)(nil),      // 32: tierq.peer.v1.TenantUseResponse
+	(*ShardCharge)(nil),            // 33: tierq.peer.v1.ShardCharge
+	(*ReplicaFetch_Source)(nil),    // 34: tierq.peer.v1.ReplicaFetch.Source
+	nil,                            // 35: tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
+	nil,                            // 36: tierq.peer.v1.TenantUseResponse.LeasesEntry
+	nil,                            // 37: tierq.peer.v1.TenantUseResponse.StreamsEntry
+	nil,                            // 38: tierq.peer.v1.TenantUseResponse.ChargesEntry
+	(*Point)(nil),                  // 39: tierq.peer.v1.Point
+	(*Lineage)(nil),                // 40: tierq.peer.v1.Lineage
 }
 var file_peerv1_peer_proto_depIdxs = []int32{
-	36, // 0: tierq.peer.v1.HelloRequest.seen:type_name -> tierq.peer.v1.Point
+	39, // 0: tierq.peer.v1.HelloRequest.seen:type_name -> tierq.peer.v1.Point
 	4,  // 1: tierq.peer.v1.HelloResponse.members:type_name -> tierq.peer.v1.CatalogMember
-	36, // 2: tierq.peer.v1.HelloResponse.seen:type_name -> tierq.peer.v1.Point
-	37, // 3: tierq.peer.v1.ReportRequest.lineage:type_name -> tierq.peer.v1.Lineage
-	17, // 4: tierq.peer.v1.ReportRequest.shards:type_name -> tierq.peer.v1.ShardReport
-	15, // 5: tierq.peer.v1.ReportRequest.damaged:type_name -> tierq.peer.v1.DamagedReplica
-	14, // 6: tierq.peer.v1.ReportRequest.standings:type_name -> tierq.peer.v1.ReplicaStanding
-	12, // 7: tierq.peer.v1.ReportRequest.fetches:type_name -> tierq.peer.v1.ReplicaFetch
-	13, // 8: tierq.peer.v1.ReportRequest.invitations:type_name -> tierq.peer.v1.Invitation
-	11, // 9: tierq.peer.v1.ReportRequest.hearing:type_name -> tierq.peer.v1.Hearing
-	31, // 10: tierq.peer.v1.ReplicaFetch.sources:type_name -> tierq.peer.v1.ReplicaFetch.Source
-	36, // 11: tierq.peer.v1.ReportResponse.seen:type_name -> tierq.peer.v1.Point
-	21, // 12: tierq.peer.v1.CopiesRequest.reports:type_name -> tierq.peer.v1.CopyReport
-	32, // 13: tierq.peer.v1.ReserveGroupsRequest.groups:type_name -> tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
-	17, // 14: tierq.peer.v1.SettleGroupsRequest.changed:type_name -> tierq.peer.v1.ShardReport
-	33, // 15: tierq.peer.v1.TenantUseResponse.leases:type_name -> tierq.peer.v1.TenantUseResponse.LeasesEntry
-	34, // 16: tierq.peer.v1.TenantUseResponse.streams:type_name -> tierq.peer.v1.TenantUseResponse.StreamsEntry
-	35, // 17: tierq.peer.v1.TenantUseResponse.charges:type_name -> tierq.peer.v1.TenantUseResponse.ChargesEntry
-	30, // 18: tierq.peer.v1.TenantUseResponse.ChargesEntry.value:type_name -> tierq.peer.v1.ShardCharge
-	2,  // 19: tierq.peer.v1.PeerService.Hello:input_type -> tierq.peer.v1.HelloRequest
-	5,  // 20: tierq.peer.v1.PeerService.WatchCatalog:input_type -> tierq.peer.v1.WatchCatalogRequest
-	7,  // 21: tierq.peer.v1.PeerService.ReadCatalog:input_type -> tierq.peer.v1.ReadCatalogRequest
-	8,  // 22: tierq.peer.v1.PeerService.ProposeCatalog:input_type -> tierq.peer.v1.ProposeCatalogRequest
-	10, // 23: tierq.peer.v1.PeerService.Report:input_type -> tierq.peer.v1.ReportRequest
-	20, // 24: tierq.peer.v1.PeerService.Copies:input_type -> tierq.peer.v1.CopiesRequest
-	18, // 25: tierq.peer.v1.PeerService.Lost:input_type -> tierq.peer.v1.LostRequest
-	0,  // 26: tierq.peer.v1.OutboxService.Publish:input_type -> tierq.peer.v1.OutboxPublishRequest
-	24, // 27: tierq.peer.v1.QuotaService.ReserveGroups:input_type -> tierq.peer.v1.ReserveGroupsRequest
-	26, // 28: tierq.peer.v1.QuotaService.SettleGroups:input_type -> tierq.peer.v1.SettleGroupsRequest
-	28, // 29: tierq.peer.v1.QuotaService.TenantUse:input_type -> tierq.peer.v1.TenantUseRequest
-	3,  // 30: tierq.peer.v1.PeerService.Hello:output_type -> tierq.peer.v1.HelloResponse
-	6,  // 31: tierq.peer.v1.PeerService.WatchCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
-	6,  // 32: tierq.peer.v1.PeerService.ReadCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
-	9,  // 33: tierq.peer.v1.PeerService.ProposeCatalog:output_type -> tierq.peer.v1.ProposeCatalogResponse
-	16, // 34: tierq.peer.v1.PeerService.Report:output_type -> tierq.peer.v1.ReportResponse
-	22, // 35: tierq.peer.v1.PeerService.Copies:output_type -> tierq.peer.v1.CopiesResponse
-	19, // 36: tierq.peer.v1.PeerService.Lost:output_type -> tierq.peer.v1.LostResponse
-	1,  // 37: tierq.peer.v1.OutboxService.Publish:output_type -> tierq.peer.v1.OutboxPublishResponse
-	25, // 38: tierq.peer.v1.QuotaService.ReserveGroups:output_type -> tierq.peer.v1.ReserveGroupsResponse
-	27, // 39: tierq.peer.v1.QuotaService.SettleGroups:output_type -> tierq.peer.v1.SettleGroupsResponse
-	29, // 40: tierq.peer.v1.QuotaService.TenantUse:output_type -> tierq.peer.v1.TenantUseResponse
-	30, // [30:41] is the sub-list for method output_type
-	19, // [19:30] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	39, // 2: tierq.peer.v1.HelloResponse.seen:type_name -> tierq.peer.v1.Point
+	40, // 3: tierq.peer.v1.ReportRequest.lineage:type_name -> tierq.peer.v1.Lineage
+	20, // 4: tierq.peer.v1.ReportRequest.shards:type_name -> tierq.peer.v1.ShardReport
+	18, // 5: tierq.peer.v1.ReportRequest.damaged:type_name -> tierq.peer.v1.DamagedReplica
+	17, // 6: tierq.peer.v1.ReportRequest.standings:type_name -> tierq.peer.v1.ReplicaStanding
+	15, // 7: tierq.peer.v1.ReportRequest.fetches:type_name -> tierq.peer.v1.ReplicaFetch
+	16, // 8: tierq.peer.v1.ReportRequest.invitations:type_name -> tierq.peer.v1.Invitation
+	14, // 9: tierq.peer.v1.ReportRequest.hearing:type_name -> tierq.peer.v1.Hearing
+	11, // 10: tierq.peer.v1.ReportRequest.cold:type_name -> tierq.peer.v1.ColdPage
+	20, // 11: tierq.peer.v1.ColdPage.shards:type_name -> tierq.peer.v1.ShardReport
+	34, // 12: tierq.peer.v1.ReplicaFetch.sources:type_name -> tierq.peer.v1.ReplicaFetch.Source
+	39, // 13: tierq.peer.v1.ReportResponse.seen:type_name -> tierq.peer.v1.Point
+	24, // 14: tierq.peer.v1.CopiesRequest.reports:type_name -> tierq.peer.v1.CopyReport
+	35, // 15: tierq.peer.v1.ReserveGroupsRequest.groups:type_name -> tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
+	20, // 16: tierq.peer.v1.SettleGroupsRequest.changed:type_name -> tierq.peer.v1.ShardReport
+	36, // 17: tierq.peer.v1.TenantUseResponse.leases:type_name -> tierq.peer.v1.TenantUseResponse.LeasesEntry
+	37, // 18: tierq.peer.v1.TenantUseResponse.streams:type_name -> tierq.peer.v1.TenantUseResponse.StreamsEntry
+	38, // 19: tierq.peer.v1.TenantUseResponse.charges:type_name -> tierq.peer.v1.TenantUseResponse.ChargesEntry
+	33, // 20: tierq.peer.v1.TenantUseResponse.ChargesEntry.value:type_name -> tierq.peer.v1.ShardCharge
+	2,  // 21: tierq.peer.v1.PeerService.Hello:input_type -> tierq.peer.v1.HelloRequest
+	5,  // 22: tierq.peer.v1.PeerService.WatchCatalog:input_type -> tierq.peer.v1.WatchCatalogRequest
+	7,  // 23: tierq.peer.v1.PeerService.ReadCatalog:input_type -> tierq.peer.v1.ReadCatalogRequest
+	8,  // 24: tierq.peer.v1.PeerService.ProposeCatalog:input_type -> tierq.peer.v1.ProposeCatalogRequest
+	10, // 25: tierq.peer.v1.PeerService.Report:input_type -> tierq.peer.v1.ReportRequest
+	23, // 26: tierq.peer.v1.PeerService.Copies:input_type -> tierq.peer.v1.CopiesRequest
+	21, // 27: tierq.peer.v1.PeerService.Lost:input_type -> tierq.peer.v1.LostRequest
+	12, // 28: tierq.peer.v1.ColdService.LastEntry:input_type -> tierq.peer.v1.LastEntryRequest
+	0,  // 29: tierq.peer.v1.OutboxService.Publish:input_type -> tierq.peer.v1.OutboxPublishRequest
+	27, // 30: tierq.peer.v1.QuotaService.ReserveGroups:input_type -> tierq.peer.v1.ReserveGroupsRequest
+	29, // 31: tierq.peer.v1.QuotaService.SettleGroups:input_type -> tierq.peer.v1.SettleGroupsRequest
+	31, // 32: tierq.peer.v1.QuotaService.TenantUse:input_type -> tierq.peer.v1.TenantUseRequest
+	3,  // 33: tierq.peer.v1.PeerService.Hello:output_type -> tierq.peer.v1.HelloResponse
+	6,  // 34: tierq.peer.v1.PeerService.WatchCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
+	6,  // 35: tierq.peer.v1.PeerService.ReadCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
+	9,  // 36: tierq.peer.v1.PeerService.ProposeCatalog:output_type -> tierq.peer.v1.ProposeCatalogResponse
+	19, // 37: tierq.peer.v1.PeerService.Report:output_type -> tierq.peer.v1.ReportResponse
+	25, // 38: tierq.peer.v1.PeerService.Copies:output_type -> tierq.peer.v1.CopiesResponse
+	22, // 39: tierq.peer.v1.PeerService.Lost:output_type -> tierq.peer.v1.LostResponse
+	13, // 40: tierq.peer.v1.ColdService.LastEntry:output_type -> tierq.peer.v1.LastEntryResponse
+	1,  // 41: tierq.peer.v1.OutboxService.Publish:output_type -> tierq.peer.v1.OutboxPublishResponse
+	28, // 42: tierq.peer.v1.QuotaService.ReserveGroups:output_type -> tierq.peer.v1.ReserveGroupsResponse
+	30, // 43: tierq.peer.v1.QuotaService.SettleGroups:output_type -> tierq.peer.v1.SettleGroupsResponse
+	32, // 44: tierq.peer.v1.QuotaService.TenantUse:output_type -> tierq.peer.v1.TenantUseResponse
+	33, // [33:45] is the sub-list for method output_type
+	21, // [21:33] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_peerv1_peer_proto_init() }
@@ -2560,9 +2808,9 @@ func file_peerv1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peerv1_peer_proto_rawDesc), len(file_peerv1_peer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   36,
+			NumMessages:   39,
 			NumExtensions: 0,
-			NumServices:   3,
+			NumServices:   4,
 		},
 		GoTypes:           file_peerv1_peer_proto_goTypes,
 		DependencyIndexes: file_peerv1_peer_proto_depIdxs,

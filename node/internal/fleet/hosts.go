@@ -213,16 +213,15 @@ func (hs *Hosts) ListEvents(ctx context.Context, r api.ListEvents) ([]api.HostEv
 		for _, s := range q.Shards {
 			shards[s] = true
 		}
-	} else if r.OwnTenant {
-		shards = map[uint64]bool{0: true, catalog.ShardID: true} // events of the host and the catalog concern everybody
-		for _, q := range v.Queues(api.TenantOf(ctx)) {
-			for _, s := range v.AllShards(q) {
-				shards[s] = true
-			}
+	}
+	concerns := func(shard uint64) bool { // events of the host and the catalog concern everybody
+		if shards != nil {
+			return shards[shard]
 		}
+		return !r.OwnTenant || shard <= catalog.ShardID || TenantName(v, shard) == callingTenant(ctx)
 	}
 	kept, newest := hs.Events.Since(r.After, r.Limit, func(e *event.Event) bool {
-		return (r.Event == "" || e.Name == r.Event) && (shards == nil || shards[e.Shard])
+		return (r.Event == "" || e.Name == r.Event) && concerns(e.Shard)
 	})
 	events := make([]api.HostEvent, len(kept))
 	for i, e := range kept {

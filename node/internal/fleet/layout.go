@@ -34,8 +34,7 @@ func replacesAHost(v *catalog.View, down []uint64) bool {
 			up[h.Role]++
 		}
 	}
-	return up[catalog.HostFull] < 3 && up[catalog.HostWitness] > 0 &&
-		!slices.ContainsFunc(v.AllQueues(), func(q catalog.Queue) bool { return q.Replicas >= 3 })
+	return up[catalog.HostFull] < 3 && up[catalog.HostWitness] > 0 && !v.HasQueueOfThree()
 }
 
 func replicated(v *catalog.View) catalog.Replicate {

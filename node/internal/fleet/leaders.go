@@ -54,10 +54,10 @@ func planLeaders(leads map[uint64]uint64, movable []uint64, candidates func(shar
 	return out
 }
 
-// leaders are the hosts that lead the shards, as far as known.
+// leaders are the hosts that lead the shards that are not cold, as far as known.
 func (l *Leaders) leaders(v *catalog.View) map[uint64]uint64 {
 	out := map[uint64]uint64{}
-	for _, shard := range v.Shards() {
+	for _, shard := range l.Active(v) {
 		if _, hostID, _, ok := l.raft.Leader(shard); ok {
 			out[shard] = hostID
 		}

@@ -31,6 +31,7 @@ type Member struct {
 	closing atomic.Bool
 
 	addressing atomic.Pointer[addressing]
+	lobby      partition.Lobby
 
 	mu      sync.RWMutex
 	parts   map[uint64]*partition.Partition // in service, by shard

@@ -3,6 +3,7 @@ package fleet
 import (
 	"context"
 	"maps"
+	"slices"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
@@ -94,6 +95,11 @@ func (m *Member) Homes(shards []uint64, group string) (hosts []uint64) {
 			hosts = append(hosts, part.HomeHost(group))
 			continue
 		}
+		if m.readCold(shard, nil, func(part *partition.Partition) { hosts = append(hosts, part.HomeHost(group)) }) {
+			if home := hosts[len(hosts)-1]; m.Serves(home, shard) {
+				continue
+			}
+		}
 		for _, r := range m.FullReplicas(shard) {
 			hosts = append(hosts, r.Host)
 		}
@@ -101,7 +107,7 @@ func (m *Member) Homes(shards []uint64, group string) (hosts []uint64) {
 	return hosts
 }
 
-// PartitionOf returns a queue and one of its partitions.
+// PartitionOf returns a queue and one of its partitions, which it wakes.
 func (m *Member) PartitionOf(
 	ctx context.Context, name string, p api.Partition,
 ) (catalog.Queue, *partition.Partition, error) {
@@ -109,7 +115,7 @@ func (m *Member) PartitionOf(
 	if err != nil {
 		return q, nil, err
 	}
-	part, err := m.Partition(shard)
+	part, err := m.Wake(ctx, shard)
 	return q, part, err
 }
 
@@ -117,23 +123,32 @@ func (m *Member) PartitionOf(
 func (m *Member) PartitionOfGroups(
 	ctx context.Context, name string, p api.Partition,
 ) (catalog.Queue, *partition.Partition, error) {
+	q, shard, err := m.LocateGroups(ctx, name, p)
+	if err != nil {
+		return q, nil, err
+	}
+	part, err := m.Wake(ctx, shard)
+	return q, part, err
+}
+
+// LocateGroups is Locate for calls about groups.
+func (m *Member) LocateGroups(ctx context.Context, name string, p api.Partition) (catalog.Queue, uint64, error) {
 	q, err := m.Queue(ctx, name)
 	if err != nil || p == nil || int(*p) < len(q.Shards) {
-		return m.PartitionOf(ctx, name, p)
+		return m.Locate(ctx, name, p)
 	}
 	v := m.View()
 	if int(*p) >= len(v.AllShards(q)) {
 		if v, err = m.raft.ReadCatalog(ctx); err != nil {
-			return q, nil, err
+			return q, 0, err
 		}
 	}
 	q, _ = QueueIn(ctx, v, name)
 	all := v.AllShards(q)
 	if int(*p) >= len(all) {
-		return q, nil, code.New(code.UnknownPartition, "partition: %d, queue %q has %d, numbered from 0", *p, q.Name, len(q.Shards))
+		return q, 0, code.New(code.UnknownPartition, "partition: %d, queue %q has %d, numbered from 0", *p, q.Name, len(q.Shards))
 	}
-	part, err := m.Partition(all[*p])
-	return q, part, err
+	return q, all[*p], nil
 }
 
 // quorumAt is the state of a shard whose leader is taken to be on a host. Only that one knows it; but a leader that is silent leads
@@ -151,14 +166,14 @@ func (m *Member) quorumAt(shard, leaderHost uint64) uint32 {
 }
 
 // Gone lists those groups of a shard that exist no more, and never will; none when that cannot be told here now.
-func (m *Member) Gone(ctx context.Context, shard uint64, groups []queue.GroupID) []queue.GroupID {
+func (m *Member) Gone(ctx context.Context, shard uint64, groups []queue.GroupID) (gone []queue.GroupID) {
 	if m.Placement(shard).Deleted {
 		return groups
 	}
-	if part := m.Local(shard); part != nil {
-		return part.Gone(ctx, groups)
+	if m.Holds(shard) {
+		_ = m.Read(ctx, shard, func(part *partition.Partition) error { gone = part.Gone(ctx, groups); return nil })
 	}
-	return nil
+	return gone
 }
 
 // WhyClosed is the answer to calls that wait at a partition when the partition closes.
@@ -179,6 +194,7 @@ func (m *Member) Put(part *partition.Partition) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.parts[part.Shard()] = part
+	m.lobby.Tell(part.Shard())
 	m.signalLocked()
 }
 
@@ -202,7 +218,10 @@ func (m *Member) TakeAll() map[uint64]*partition.Partition {
 }
 
 // BeginClose refuses all further calls for partitions with SHUTTING_DOWN.
-func (m *Member) BeginClose() { m.closing.Store(true) }
+func (m *Member) BeginClose() {
+	m.closing.Store(true)
+	m.lobby.Tell(m.lobby.Shards()...)
+}
 
 // Closing says whether BeginClose was called.
 func (m *Member) Closing() bool { return m.closing.Load() }
@@ -235,8 +254,33 @@ func (m *Member) OnCatalog(v *catalog.View) {
 	m.catalog = v
 	close(m.news)
 	m.news = make(chan struct{})
-	for _, part := range m.parts {
-		part.CatalogChanged(was, v)
+	var changed []uint64
+	known := was != nil
+	if known {
+		changed, known = v.ChangedSince(was.Version())
+	}
+	if !known {
+		changed = slices.AppendSeq(m.lobby.Shards(), maps.Keys(m.parts))
+	}
+	for _, shard := range changed {
+		if part := m.parts[shard]; part != nil {
+			part.CatalogChanged(was, v)
+		}
+	}
+	m.lobby.Tell(changed...)
+	if !known || changesQueues(was, v, changed) {
+		for _, part := range m.parts {
+			part.QueuesChanged()
+		}
 	}
 	m.signalLocked()
+}
+
+// changesQueues says whether a change of some shards has made, removed or changed a queue.
+func changesQueues(was, now *catalog.View, shards []uint64) bool {
+	return len(shards) == 0 || slices.ContainsFunc(shards, func(shard uint64) bool {
+		before, _ := was.QueueOfShard(shard)
+		after, _ := now.QueueOfShard(shard)
+		return before.Key() != after.Key() || before.Options != after.Options
+	})
 }

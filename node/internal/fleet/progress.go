@@ -3,6 +3,7 @@ package fleet
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -84,6 +85,7 @@ func awaitsCopy(own progress, others []progress, mark uint64) bool {
 type Arrival struct {
 	member *Member
 	within time.Duration
+	level  atomic.Bool // the cold replicas have caught up
 
 	mu      sync.Mutex
 	listed  bool
@@ -107,10 +109,11 @@ func (a *Arrival) Behind() (shards []uint64) {
 		if m.catalogLags(v) {
 			return []uint64{catalog.ShardID}
 		}
-		a.listed, a.pending = true, withCatalog(v)
+		a.listed, a.pending = true, m.withCatalog(v)
 	}
 	a.pending = slices.DeleteFunc(a.pending, func(shard uint64) bool {
 		own, others, ok := m.progressOf(v, shard)
+		ok = ok && !m.restsLevel(shard)
 		now, final := caughtUp(own, others)
 		if ok && !now {
 			shards = append(shards, shard)
@@ -120,8 +123,27 @@ func (a *Arrival) Behind() (shards []uint64) {
 	return shards
 }
 
-func withCatalog(v *catalog.View) []uint64 {
-	shards := slices.Clone(v.Shards())
+// Cold returns how many cold replicas wait for their turn to catch up. done says that none does, or once did.
+func (a *Arrival) Cold() (replicas int, done bool) {
+	m := a.member
+	if !a.level.Load() && m.Uptime() < a.within && m.raft.Cold().On() {
+		replicas, known := m.raft.Cold().CatchingUp(m.id)
+		if replicas > 0 || !known {
+			return replicas, false
+		}
+		a.level.Store(true)
+	}
+	return 0, true
+}
+
+// restsLevel says whether this host's replica is cold, and has all that the others have reported.
+func (m *Member) restsLevel(shard uint64) bool {
+	_, runs := m.raft.SelfReplica(shard)
+	return !runs && shard != catalog.ShardID && m.raft.Cold().On() && !m.raft.Cold().Behind(shard)
+}
+
+func (m *Member) withCatalog(v *catalog.View) []uint64 {
+	shards := m.Active(v)
 	if !slices.Contains(shards, catalog.ShardID) {
 		shards = append(shards, catalog.ShardID)
 	}
@@ -161,7 +183,7 @@ func (c *OnlyCopies) Shards() (shards []uint64) {
 		c.older, c.newer, c.turned = c.newer, map[uint64]uint64{}, time.Now()
 	}
 	v := c.member.raft.Catalog()
-	for _, shard := range withCatalog(v) {
+	for _, shard := range c.member.withCatalog(v) {
 		own, others, _ := c.member.progressOf(v, shard)
 		for _, marks := range []map[uint64]uint64{c.older, c.newer} {
 			if _, ok := marks[shard]; !ok {
@@ -173,4 +195,19 @@ func (c *OnlyCopies) Shards() (shards []uint64) {
 		}
 	}
 	return shards
+}
+
+// Cold counts the cold replicas that other full hosts are still to catch up with. Those shards might stand still too.
+// A host that has not told of all its replicas counts as one.
+func (c *OnlyCopies) Cold() (replicas int) {
+	m := c.member
+	for _, h := range m.raft.Catalog().Hosts() {
+		if h.ID != m.id && h.Role == catalog.HostFull && m.raft.Cold().On() && m.raft.Reachable(h.ID) {
+			n, known := m.raft.Cold().CatchingUp(h.ID)
+			if replicas += n; !known && n == 0 {
+				replicas++
+			}
+		}
+	}
+	return replicas
 }

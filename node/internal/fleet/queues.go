@@ -84,7 +84,7 @@ func (m *Member) AwaitServed(ctx context.Context, q catalog.Queue) {
 		served := true
 		for _, s := range q.Shards {
 			_, known := m.View().Placement(s) // what the catalog has answered may not have come here yet
-			if _, _, _, ok := m.raft.Leader(s); !known || !ok && m.Holds(s) || !m.complete(s) {
+			if _, _, _, ok := m.raft.Leader(s); !known || !ok && m.Holds(s) && !m.unborn(s) || !m.complete(s) {
 				served = false
 			}
 		}
@@ -154,6 +154,10 @@ func Describe(v *catalog.View, q catalog.Queue, leadership func(shard uint64) ap
 func (m *Member) Leadership(shard uint64) api.PartitionInfo {
 	info := m.Leader(shard)
 	if info.LeaderHost != m.id {
+		return info
+	}
+	if m.raft.Cold().Is(shard) && info.QuorumState == partition.QuorumHealthy {
+		info.QuorumState, info.DataCopies = m.ColdQuorum(shard)
 		return info
 	}
 	info.DataCopies = uint32(m.raft.InSync(shard))

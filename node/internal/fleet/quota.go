@@ -21,6 +21,7 @@ type Quotas struct {
 	bounds    Bounds
 	leases    *home.Budget
 	groups    groupArbiter
+	sums      sums
 	// HasGroup asks a partition on any host. The field is set before the API is served.
 	HasGroup func(ctx context.Context, queue string, partition uint32, group string) (bool, error)
 
@@ -42,19 +43,18 @@ func NewQuotas(m *Member, b Bounds) *Quotas {
 	return &Quotas{Member: m, publishes: newPublishQuotas(), bounds: b, leases: home.NewBudget(int(b.MaxLeases))}
 }
 
-// Follow takes up a newer catalog.
+// Follow takes up the tenants and quotas of a catalog, unless a newer one was seen.
 func (qs *Quotas) Follow(v *catalog.View) {
-	qs.follow(v)
-	qs.publishes.keepTenants(v)
-}
-
-// follow takes up the tenants and quotas of a catalog, unless a newer one was seen.
-func (qs *Quotas) follow(v *catalog.View) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	if qs.accounts != nil && v.Version() <= qs.version {
 		return
 	}
+	if qs.accounts != nil && !v.TenantsChangedSince(qs.version) {
+		qs.version = v.Version()
+		return
+	}
+	qs.publishes.keepTenants(v)
 	tenants, accounts := allTenants(v), map[string]*account{}
 	for _, t := range tenants {
 		a, limits := qs.accounts[t.Name], qs.bounds.of(t, len(tenants) == 1)
@@ -69,7 +69,7 @@ func (qs *Quotas) follow(v *catalog.View) {
 
 // account returns a tenant's account. The last calls of a deleted tenant count for the host only.
 func (qs *Quotas) account(v *catalog.View, tenant string) *account {
-	qs.follow(v)
+	qs.Follow(v)
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	if a := qs.accounts[tenant]; a != nil {
@@ -143,7 +143,7 @@ type Bounds struct{ MaxLeases, MaxStreams, MaxGroups uint32 }
 const tenantParts = 3
 
 func (b Bounds) withDefaults() Bounds {
-	return Bounds{cmp.Or(b.MaxLeases, 300_000), cmp.Or(b.MaxStreams, 12_000), cmp.Or(b.MaxGroups, 15_000)}
+	return Bounds{cmp.Or(b.MaxLeases, 300_000), cmp.Or(b.MaxStreams, 12_000), cmp.Or(b.MaxGroups, 300_000)}
 }
 
 // of returns the quotas in force for a tenant on a host with these bounds. The fleet's only tenant gets the whole host.
@@ -178,9 +178,9 @@ func allTenants(v *catalog.View) []catalog.Tenant {
 	for _, t := range tenants {
 		listed[t.Name] = true
 	}
-	for _, q := range v.AllQueues() {
-		if !listed[q.Tenant] {
-			listed[q.Tenant], tenants = true, append(tenants, catalog.Tenant{Name: q.Tenant})
+	for _, name := range v.Owners() {
+		if !listed[name] {
+			tenants = append(tenants, catalog.Tenant{Name: name})
 		}
 	}
 	return tenants

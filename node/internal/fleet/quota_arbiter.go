@@ -9,7 +9,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/host/peer/peerv1"
 	"github.com/tierq/tierq/host/peer/peerv1/peerv1connect"
@@ -23,6 +22,8 @@ const (
 	reservationLife = 30 * time.Second
 	// reservationWait is how long a creation waits for the outcome of others that may take its room.
 	reservationWait = 500 * time.Millisecond
+	// groupLook is how old the counts of running partitions may be. The arbiter is told of each new group anyway.
+	groupLook = 100 * time.Millisecond
 )
 
 // groupArbiter keeps the reservations for groups that are being created. The zero value is ready, and safe for
@@ -133,24 +134,23 @@ func (a *groupArbiter) release(id uint64) {
 	}
 }
 
-// note remembers the groups of a partition, and forgets partitions that were deleted.
-func (a *groupArbiter) note(v *catalog.View, r *peerv1.ShardReport) {
+// note remembers the groups of a partition.
+func (a *groupArbiter) note(r *peerv1.ShardReport) {
 	a.toldMu.Lock()
 	defer a.toldMu.Unlock()
 	if a.told == nil {
 		a.told = map[uint64]queue.Usage{}
 	}
-	maps.DeleteFunc(a.told, func(shard uint64, _ queue.Usage) bool { _, ok := v.QueueOfShard(shard); return !ok })
 	if applied := queue.Index(r.AppliedIndex); applied > a.told[r.ShardId].Applied {
 		a.told[r.ShardId] = queue.Usage{Applied: applied, Groups: r.Groups}
 	}
 }
 
-// newest returns the groups of known, unless a later change was noted.
-func (a *groupArbiter) newest(shard uint64, known queue.Usage) uint32 {
+// newest returns the groups of known, unless a later change was noted. It forgets a partition that does not exist.
+func (a *groupArbiter) newest(shard uint64, known queue.Usage, exists bool) uint32 {
 	a.toldMu.Lock()
 	defer a.toldMu.Unlock()
-	if told := a.told[shard]; told.Applied > known.Applied {
+	if told := a.told[shard]; exists && told.Applied > known.Applied {
 		return told.Groups
 	}
 	delete(a.told, shard)
@@ -176,10 +176,10 @@ func (s quotaService) ReserveGroups(
 	r := req.Msg
 	s.catchUp(ctx, r.CatalogVersion)
 	err := s.qs.groups.reserve(ctx, r, func() groupRoom {
-		v := s.qs.raft.Catalog()
+		sum, all := s.qs.sumOf(r.Tenant, groupLook)
 		return groupRoom{
-			tenant: s.qs.countGroups(v, v.Queues(r.Tenant)...), maxTenant: s.qs.bounds.in(v, r.Tenant).MaxGroups,
-			all: s.qs.countGroups(v, v.AllQueues()...), maxAll: s.qs.bounds.MaxGroups, name: r.Tenant,
+			tenant: sum.groups, maxTenant: s.qs.bounds.in(s.qs.raft.Catalog(), r.Tenant).MaxGroups,
+			all: all, maxAll: s.qs.bounds.MaxGroups, name: r.Tenant,
 		}
 	})
 	return connect.NewResponse(&peerv1.ReserveGroupsResponse{}), peer.ToConnect(err)
@@ -190,7 +190,8 @@ func (s quotaService) SettleGroups(
 ) (*connect.Response[peerv1.SettleGroupsResponse], error) {
 	s.catchUp(ctx, req.Msg.CatalogVersion)
 	if req.Msg.Changed != nil {
-		s.qs.groups.note(s.qs.raft.Catalog(), req.Msg.Changed)
+		s.qs.groups.note(req.Msg.Changed)
+		s.qs.Recount(req.Msg.Changed.ShardId)
 	}
 	if req.Msg.Id != 0 {
 		s.qs.groups.release(req.Msg.Id)

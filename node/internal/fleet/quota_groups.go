@@ -34,7 +34,7 @@ type hostGroups map[uint64]uint32
 func (h hostGroups) add(v *catalog.View, shard uint64, groups uint32) {
 	p, _ := v.Placement(shard)
 	for _, r := range p.Replicas {
-		if groups > 0 && r.Birth != catalog.BirthWitness && r.State <= catalog.ReplicaStarted {
+		if groups > 0 && holdsGroups(r) {
 			h[r.HostID] += groups
 		}
 	}
@@ -56,7 +56,7 @@ func (qs *Quotas) countGroups(v *catalog.View, queues ...catalog.Queue) hostGrou
 }
 
 func (qs *Quotas) shardGroups(v *catalog.View, shard uint64) uint32 {
-	return qs.groups.newest(shard, qs.shardUsage(v, shard))
+	return qs.groups.newest(shard, qs.shardUsage(v, shard), true)
 }
 
 // AdmitGroup reserves room for a group in those of the partitions that lack the group; p nil means all partitions.
@@ -92,12 +92,9 @@ func (qs *Quotas) AdmitGroup(ctx context.Context, q catalog.Queue, p api.Partiti
 }
 
 // HoldsGroup says whether this host's replica of a shard serves and has a group.
-func (qs *Quotas) HoldsGroup(shard uint64, name string) bool {
-	r, ok := qs.ServingReader(shard)
-	if ok {
-		_, ok = r.GroupByName(name)
-	}
-	return ok
+func (qs *Quotas) HoldsGroup(shard uint64, name string) (holds bool) {
+	qs.Peek(shard, func(part *partition.Partition) { _, holds = part.State().GroupByName(name) })
+	return holds
 }
 
 // stillLacking asks partitions for a group, and returns those that do not confirm it. A creation begins at the first

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -123,9 +124,8 @@ func (qs *Quotas) admitBytes(ctx context.Context, t catalog.Tenant) error {
 	}
 	qs.publishes.mu.Unlock()
 	over, stored := q.look(t.MaxBytes, time.Now(), func() uint64 {
-		v := qs.View()
-		_, charged := qs.queueBytes(v, v.Queues(t.Name)...)
-		return charged
+		sum, _ := qs.sumOf(t.Name, quotaLook/10)
+		return sum.charged
 	}, func() uint64 { return qs.wantedBytes(ctx, qs.View(), t.Name) })
 	if !over {
 		return nil
@@ -151,6 +151,8 @@ func (qs *Quotas) queueBytes(v *catalog.View, queues ...catalog.Queue) (stored, 
 func (qs *Quotas) shardUsage(v *catalog.View, shard uint64) (u queue.Usage) {
 	if r, ok := qs.ServingReader(shard); ok {
 		u = queue.UsageOf(r)
+	} else if note, ok := qs.raft.Cold().Note(shard); ok {
+		u = usageOf(note)
 	}
 	p, _ := v.Placement(shard)
 	for _, r := range p.Replicas {
@@ -163,10 +165,16 @@ func (qs *Quotas) shardUsage(v *catalog.View, shard uint64) (u queue.Usage) {
 		case applied == u.Applied: // Hosts of an older version report neither overhead nor groups.
 			u.OverheadBytes, u.Groups = max(u.OverheadBytes, told.OverheadBytes), max(u.Groups, told.Groups)
 		default:
-			u = queue.Usage{Applied: applied, Bytes: told.StoredBytes, OverheadBytes: told.OverheadBytes, Groups: told.Groups}
+			u = usageOf(told)
 		}
 	}
 	return u
+}
+
+func usageOf(r peer.ShardReport) queue.Usage {
+	return queue.Usage{
+		Applied: queue.Index(r.Applied), Bytes: r.StoredBytes, OverheadBytes: r.OverheadBytes, Groups: r.Groups,
+	}
 }
 
 // publishRate is a token bucket that holds one second's worth of messages and can go into debt. rate.Limiter can
@@ -234,7 +242,7 @@ func (qs *Quotas) awaitUsage(ctx context.Context, q catalog.Queue) {
 	for _, shard := range q.Shards {
 		if part, err := qs.Partition(shard); err == nil {
 			part.Freshen(ctx)
-		} else {
+		} else if !qs.raft.Cold().Is(shard) {
 			wait = reportLag
 		}
 	}

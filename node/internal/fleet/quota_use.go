@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"context"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -23,41 +24,18 @@ func (qs *Quotas) askUses(ctx context.Context, v *catalog.View) hostUses {
 	return uses
 }
 
-// TenantsHere describes every tenant with this host's use of the quotas that hold on each host. It is cheap: the caller
-// has counted the groups on this host by tenant, and bytes are summed only for a tenant that has a limit of them.
-func (qs *Quotas) TenantsHere(v *catalog.View, groups map[string]uint32) []api.TenantInfo {
-	tenants, use := allTenants(v), qs.use()
-	out := make([]api.TenantInfo, len(tenants))
-	queues := queuesByTenant(v)
-	for i, t := range tenants {
-		info := qs.quotasOf(t, len(tenants) == 1)
-		if info.Queues = uint32(len(queues[t.Name])); t.MaxBytes > 0 {
-			info.StoredBytes, info.ChargedBytes = qs.queueBytes(v, queues[t.Name]...)
-		}
-		for _, q := range queues[t.Name] {
-			info.Partitions.Used += uint32(len(v.AllShards(q)))
-		}
-		info.Groups.Used, info.Leases.Used, info.Streams.Used = groups[t.Name], use.Leases[t.Name], use.Streams[t.Name]
-		out[i] = info
-	}
-	return out
-}
-
-func queuesByTenant(v *catalog.View) map[string][]catalog.Queue {
-	queues := map[string][]catalog.Queue{}
-	for _, q := range v.AllQueues() {
-		queues[q.Tenant] = append(queues[q.Tenant], q)
-	}
-	return queues
+// TenantsHere describes every tenant with this host's use of the quotas that hold on each host.
+func (qs *Quotas) TenantsHere(v *catalog.View) []api.TenantInfo {
+	return qs.tenantInfos(v, hostUses{qs.id: qs.use()})
 }
 
 // quotasOf describes a tenant without its use. alone says that the fleet has no other tenant.
-func (qs *Quotas) quotasOf(t catalog.Tenant, alone bool) api.TenantInfo {
+func (qs *Quotas) quotasOf(v *catalog.View, t catalog.Tenant, alone bool) api.TenantInfo {
 	limits := qs.bounds.of(t, alone)
 	quota := func(set, limit uint32) api.Quota { return api.Quota{Max: set, HasMax: set != 0, Limit: limit} }
 	return api.TenantInfo{
 		Name: t.Name, MaxQueues: t.MaxQueues, PublishRate: t.PublishRate, MaxBytes: t.MaxBytes,
-		Partitions: quota(t.Limits.MaxPartitions, t.PartitionLimit()),
+		Partitions: quota(t.Limits.MaxPartitions, v.PartitionLimit(t)),
 		Groups:     quota(t.Limits.MaxGroups, limits.MaxGroups),
 		Leases:     quota(t.Limits.MaxLeases, limits.MaxLeases),
 		Streams:    quota(t.Limits.MaxStreams, limits.MaxStreams),
@@ -66,16 +44,16 @@ func (qs *Quotas) quotasOf(t catalog.Tenant, alone bool) api.TenantInfo {
 
 // tenantInfos describes every tenant. A quota that holds on each host shows the greatest use among the hosts of uses.
 func (qs *Quotas) tenantInfos(v *catalog.View, uses hostUses) []api.TenantInfo {
-	queues, tenants := queuesByTenant(v), allTenants(v)
+	tenants, age := allTenants(v), time.Duration(0)
 	out := make([]api.TenantInfo, len(tenants))
 	for i, t := range tenants {
-		info := qs.quotasOf(t, len(tenants) == 1)
-		info.Queues = uint32(len(queues[t.Name]))
-		info.StoredBytes, info.ChargedBytes = qs.queueBytes(v, queues[t.Name]...)
+		info := qs.quotasOf(v, t, len(tenants) == 1)
+		sum, _ := qs.sumOf(t.Name, age)
+		age = time.Second // One look serves all tenants.
+		info.Queues, info.StoredBytes, info.ChargedBytes = uint32(v.QueueCount(t.Name)), sum.stored, sum.charged
 		info.Partitions.Used = v.PartitionsOf(t.Name)
-		groups := qs.countGroups(v, queues[t.Name]...)
 		for host, use := range uses {
-			info.Groups.Used = max(info.Groups.Used, groups[host])
+			info.Groups.Used = max(info.Groups.Used, sum.groups[host])
 			info.Leases.Used = max(info.Leases.Used, use.GetLeases()[t.Name])
 			info.Streams.Used = max(info.Streams.Used, use.GetStreams()[t.Name])
 		}
@@ -112,7 +90,7 @@ func (qs *Quotas) Collect(ch chan<- prometheus.Metric) {
 		}
 	}
 	var groups, streams uint64
-	for _, t := range qs.tenantInfos(qs.View(), hostUses{qs.id: qs.use()}) {
+	for _, t := range qs.TenantsHere(qs.View()) {
 		pair(descTenantUsed, descTenantLimit, t.ChargedBytes, t.MaxBytes, t.Name, "bytes")
 		for name, q := range map[string]api.Quota{
 			"queues":     {Used: t.Queues, Limit: t.MaxQueues},

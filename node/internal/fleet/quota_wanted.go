@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,30 +20,36 @@ const wantedTimeout = 250 * time.Millisecond
 // wantedHere counts a tenant's charge in each replica of this host, without the messages that every group has finished.
 func (qs *Quotas) wantedHere(v *catalog.View, tenant string) map[uint64]*peerv1.ShardCharge {
 	charges := map[uint64]*peerv1.ShardCharge{}
-	for _, q := range v.Queues(tenant) {
-		for _, shard := range q.Shards {
-			r, serves := qs.ServingReader(shard)
-			state, counts := r.(interface{ WantedUsage() (queue.Usage, error) })
-			if !serves || !counts {
-				continue
-			}
-			if u, err := state.WantedUsage(); err == nil {
-				charges[shard] = &peerv1.ShardCharge{Applied: uint64(u.Applied), Bytes: u.Bytes + u.OverheadBytes}
-			}
+	for _, shard := range qs.activeOf(v, tenant) {
+		r, serves := qs.ServingReader(shard)
+		state, counts := r.(interface{ WantedUsage() (queue.Usage, error) })
+		if !serves || !counts {
+			continue
+		}
+		if u, err := state.WantedUsage(); err == nil {
+			charges[shard] = &peerv1.ShardCharge{Applied: uint64(u.Applied), Bytes: u.Bytes + u.OverheadBytes}
 		}
 	}
 	return charges
+}
+
+// activeOf returns a tenant's open partitions that are not cold. A cold one has removed what is finished.
+func (qs *Quotas) activeOf(v *catalog.View, tenant string) []uint64 {
+	return slices.DeleteFunc(qs.Active(v), func(shard uint64) bool {
+		q, _ := v.QueueOfShard(shard)
+		return q.Tenant != tenant || !slices.Contains(q.Shards, shard)
+	})
 }
 
 // wantedBytes counts a tenant's charge without the messages that every group has finished. All hosts are asked, and the
 // most advanced replica counts: the home that has answered an ack has applied that ack.
 func (qs *Quotas) wantedBytes(ctx context.Context, v *catalog.View, tenant string) (charged uint64) {
 	newest := map[uint64]*peerv1.ShardCharge{}
-	for _, q := range v.Queues(tenant) {
-		for _, shard := range q.Shards {
-			u := qs.shardUsage(v, shard)
-			newest[shard] = &peerv1.ShardCharge{Applied: uint64(u.Applied), Bytes: u.Bytes + u.OverheadBytes}
-		}
+	active := qs.activeOf(v, tenant)
+	charged = qs.chargedBeside(tenant, active)
+	for _, shard := range active {
+		u := qs.shardUsage(v, shard)
+		newest[shard] = &peerv1.ShardCharge{Applied: uint64(u.Applied), Bytes: u.Bytes + u.OverheadBytes}
 	}
 	var here map[uint64]*peerv1.ShardCharge
 	var counted sync.WaitGroup

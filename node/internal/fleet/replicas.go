@@ -46,9 +46,9 @@ func (m *Member) Holds(shard uint64) bool {
 	return slices.ContainsFunc(m.FullReplicas(shard), func(r partition.Replica) bool { return r.Host == m.id })
 }
 
-// complete says whether the witnesses of a shard have been added to its members.
+// complete says whether the witnesses of a shard have been added to its members, or will be at its birth.
 func (m *Member) complete(shard uint64) bool {
-	return !slices.ContainsFunc(m.Placement(shard).Replicas, func(r catalog.Replica) bool {
+	return m.unborn(shard) || !slices.ContainsFunc(m.Placement(shard).Replicas, func(r catalog.Replica) bool {
 		return r.Birth == catalog.BirthWitness && !r.Member && r.State < catalog.ReplicaLost
 	})
 }
@@ -77,7 +77,7 @@ func (m *Member) Serves(id, shard uint64) bool {
 	_, refused, _ := m.ClockOf(id)
 	if id == m.id {
 		_, ok := m.raft.SelfReplica(shard)
-		return ok && !refused
+		return (ok || m.raft.Cold().Is(shard)) && !refused
 	}
 	if refused || !m.Alive(id) {
 		return false

@@ -12,7 +12,6 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/peer"
-	"github.com/tierq/tierq/node/internal/fleet"
 	"github.com/tierq/tierq/node/internal/monitor/surveyv1"
 	"github.com/tierq/tierq/node/internal/monitor/surveyv1/surveyv1connect"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -86,7 +85,7 @@ func (r *reporter) onAll() *ownReport {
 		own.OpenFiles, own.Growths = status.OpenFiles, h.growths(v)
 		own.Replicas, r.replicas = h.replicas(v.ShardsOf(h.ID), r.replicas, brief)
 		own.Reading.Quarantined = quarantined(v, own.Replicas)
-		own.Tenants = h.tenants(v, own.Replicas)
+		own.Tenants = h.tenants(v)
 	}
 	r.last.Store(own)
 	return own
@@ -126,12 +125,8 @@ func (h *Host) growths(v *catalog.View) map[uint64]*tierqv1.Growth {
 	return out
 }
 
-func (h *Host) tenants(v *catalog.View, replicas []*surveyv1.Replica) (out []*tierqv1.Tenant) {
-	groups := map[string]uint32{}
-	for _, r := range replicas {
-		groups[fleet.TenantName(v, r.Shard)] += uint32(len(r.Stored.GetGroups()))
-	}
-	for _, t := range h.Quotas.TenantsHere(v, groups) {
+func (h *Host) tenants(v *catalog.View) (out []*tierqv1.Tenant) {
+	for _, t := range h.Quotas.TenantsHere(v) {
 		out = append(out, t.Proto())
 	}
 	return out

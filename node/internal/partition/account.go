@@ -55,7 +55,7 @@ func (p *Partition) count(g *queue.GroupInfo, rest Rest) (queue.Account, error) 
 	c := &p.counts
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	view := p.keeper.View(g.ID)
+	view := p.homeView(g.ID)
 	now := cmp.Or(p.raft.Stamp(), p.reader.Meta().Clock) // A host that distrusts its clock has no stamp.
 	if k, ok := c.kept[g.ID]; ok && k.epoch == g.Epoch {
 		if k.Applied == p.reader.Meta().Applied && k.view == fingerprint(&view) && now < k.Until {

@@ -66,8 +66,10 @@ func (k *housekeeper) chores(ctx context.Context) {
 	}
 	k.moved.Store(false)
 	k.nextChores, k.hurried = now.Add(choreEvery), false
-	line := k.reader.Meta().Line
+	meta := k.reader.Meta()
+	line := meta.Line
 	s, err := k.plan(now, line)
+	k.clean = resting{}
 	if err != nil {
 		k.metrics.choreErrors.Inc()
 		k.log.Error("the state cannot be read for housekeeping", zap.Error(err))
@@ -76,6 +78,9 @@ func (k *housekeeper) chores(ctx context.Context) {
 	}
 	if k.from == 0 {
 		k.nextRest = now.Add(choreRest)
+	}
+	if k.from == 0 && len(s.commands) == 0 && k.noteClean(meta.Applied) != nil {
+		k.clean = resting{}
 	}
 	if err := k.proposeAll(ctx, s.commands); err != nil {
 		k.moved.Store(true)
@@ -149,9 +154,13 @@ func (k *housekeeper) hasChores() bool {
 // expiryTime is the time by which chores find expired messages. It lies in the past, so that a lease that began just
 // before the end of a life is recorded first and keeps its message. Homes hand out nothing expired meanwhile.
 func (k *housekeeper) expiryTime() queue.Stamp {
-	var wait queue.Stamp
+	wait := k.expiryLag()
+	return max(k.raft.Stamp(), wait) - wait
+}
+
+func (k *housekeeper) expiryLag() (wait queue.Stamp) {
 	for i := range k.known {
 		wait = max(wait, queue.Stamp(min(k.known[i].Config.RecordAfterMs, maxRecordWaitMs)+recordCommitMs))
 	}
-	return max(k.raft.Stamp(), wait) - wait
+	return wait
 }

@@ -153,7 +153,7 @@ func (g Group) Consumers(withMessages bool) (api.Consumers, error) {
 	if unnamed > 0 {
 		out.Consumers = append(out.Consumers, api.Consumer{InFlight: unnamed})
 	}
-	if withMessages {
+	if withMessages && !g.p.IsCold() {
 		return out, g.p.withHome(info.Name, g.p.addHeld(info.Name, out.Consumers))
 	}
 	return out, nil

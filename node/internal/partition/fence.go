@@ -7,9 +7,11 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// fence ends the calls that are still at a partition when its replica is withheld. A fence never opens again.
+// fence ends the calls that are still at a partition when its replica is withheld or goes cold. A fence never opens
+// again.
 type fence struct {
 	closed  atomic.Bool
+	cooled  atomic.Bool
 	refusal func() *code.Error
 }
 

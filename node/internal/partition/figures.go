@@ -31,7 +31,12 @@ func (p *Partition) Figures() Figures {
 }
 
 // Presences returns the groups that have consumers at this replica.
-func (p *Partition) Presences() map[queue.GroupID]home.Presence { return p.keeper.Presences() }
+func (p *Partition) Presences() map[queue.GroupID]home.Presence {
+	if p.IsCold() {
+		return p.lobby.Presences(p.shard)
+	}
+	return p.keeper.Presences()
+}
 
 // Now is the time by which the partition's messages age.
 func (p *Partition) Now() queue.Stamp { return p.raft.Stamp() }

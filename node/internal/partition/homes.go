@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"hash/fnv"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -20,6 +21,12 @@ type HomeStats map[queue.GroupID]home.GroupStats
 // HomeStats returns the figures of now.
 func (p *Partition) HomeStats() HomeStats {
 	stats := HomeStats{}
+	if p.IsCold() {
+		for id, present := range p.Presences() {
+			stats[id] = home.GroupStats{Group: id, Waiters: present.Waiters}
+		}
+		return stats
+	}
 	for _, s := range p.keeper.Stats() {
 		stats[s.Group] = s
 	}
@@ -29,7 +36,7 @@ func (p *Partition) HomeStats() HomeStats {
 // AtHome returns nil at the group's home, or says which host that is.
 func (g Group) AtHome() error {
 	switch host, ok := g.p.hostOf(g.info.Home); {
-	case g.info.Home == g.p.self || !ok:
+	case g.info.Home == g.p.self || !ok || g.p.IsCold() && !g.p.fleet.Serves(host, g.p.shard):
 		return nil
 	case g.p.fleet.HandsOn(host, g.p.shard):
 		return &code.Error{Code: code.Unavailable, Effect: code.EffectNone, RetryAfterMs: 100,
@@ -42,8 +49,8 @@ func (g Group) AtHome() error {
 
 // HomeHost returns the host of a group's home as this replica knows it, or this host if the group is unknown here.
 func (p *Partition) HomeHost(group string) uint64 {
-	if replica, _, ok := p.keeper.HomeOf(group); ok {
-		if host, ok := p.hostOf(replica); ok {
+	if g, ok := p.reader.GroupByName(group); ok {
+		if host, ok := p.hostOf(g.Home); ok {
 			return host
 		}
 	}
@@ -58,13 +65,13 @@ func (p *Partition) withHome(group string, err error) error {
 	if p.fence.isClosed() {
 		return p.fence.refusal()
 	}
-	replica, epoch, ok := p.keeper.HomeOf(group)
+	g, ok := p.reader.GroupByName(group)
 	if !ok {
 		return err
 	}
 	out := *code.Of(err)
-	out.Epoch = uint64(epoch)
-	if h, ok := p.fleet.View().HostOf(p.shard, replica); ok {
+	out.Epoch = uint64(g.Epoch)
+	if h, ok := p.fleet.View().HostOf(p.shard, g.Home); ok {
 		out.HomeHost, out.HomeAPI = h.ID, address.Told(h.ClientAddr)
 		out.Text = fmt.Sprintf("host %d%s is the home of group %s: go there, or set `forward: true` in the call",
 			h.ID, address.At(h.ClientAddr), group)
@@ -134,7 +141,7 @@ func (p *Partition) hostOf(r queue.ReplicaID) (uint64, bool) {
 func (p *Partition) spread(name string) queue.ReplicaID {
 	var alive []queue.ReplicaID
 	for _, f := range p.fleet.FullReplicas(p.shard) {
-		if p.fleet.Serves(f.Host, p.shard) && p.fleet.Settled(p.shard, f.Replica) {
+		if (p.fleet.Serves(f.Host, p.shard) || p.expects(f.Host)) && p.fleet.Settled(p.shard, f.Replica) {
 			alive = append(alive, f.Replica)
 		}
 	}
@@ -144,6 +151,12 @@ func (p *Partition) spread(name string) queue.ReplicaID {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(name))
 	return alive[(uint64(h.Sum32())+p.shard)%uint64(len(alive))]
+}
+
+// expects says whether a host's replica is taken to start, although it is not reported yet: a call has just given
+// birth to the shard.
+func (p *Partition) expects(host uint64) bool {
+	return p.born && time.Since(p.opened) < 2*reportsAge && p.fleet.Follows(host, p.shard)
 }
 
 // otherReplica is an alive full replica on another host, 0 if there is none.

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"go.uber.org/zap"
@@ -46,6 +47,7 @@ func (p *Partition) housekeep(ctx context.Context) {
 		if p.leads() {
 			p.QuorumState()
 			k.round(ctx)
+			k.noteRest()
 			timer.Reset(k.pause(time.Now()))
 		} else {
 			next := followTicks * tick
@@ -56,6 +58,7 @@ func (p *Partition) housekeep(ctx context.Context) {
 				next = housekeepAsleep
 			}
 			k.follow(time.Now())
+			p.resting.Store(nil)
 			k.sqsDelay = sqsDelay{} // Another leader may see other delays meanwhile.
 			timer.Reset(next)
 		}
@@ -70,6 +73,7 @@ type housekeeper struct {
 	from       queue.Address               // where the look for expired messages goes on; 0: from the beginning
 	again      queue.Stamp                 // see queue.Chores.Again
 	hurried    bool                        // work is left, and goes on at nextChores
+	clean      resting                     // the last look that found no chore
 	patience   patience
 	nextChores time.Time
 	nextRest   time.Time
@@ -107,6 +111,7 @@ func (k *housekeeper) round(ctx context.Context) {
 	}
 	if k.groups.Swap(false) || k.known == nil {
 		k.known = k.reader.Groups()
+		maps.DeleteFunc(k.missing, func(id queue.GroupID, _ time.Time) bool { _, ok := k.reader.Group(id); return !ok })
 	}
 	k.replaceHomes(ctx)
 	if err := k.raiseLevel(ctx); err != nil {

@@ -35,7 +35,7 @@ func (p *Partition) LeaderChanged(leader queue.ReplicaID, term uint64) {
 	if leader != 0 {
 		if p.leadership.elected(term) {
 			p.level.elected()
-			if leader == p.self {
+			if woken := p.woken.Swap(false); leader == p.self && !woken {
 				p.log.Info("this host leads", event.Is("leader"), zap.Uint64("term", term))
 			}
 		}

@@ -46,6 +46,9 @@ func (p *Partition) redriveWaiting(ctx context.Context, group string, letters []
 
 // ParkedExport is why the dead letters of a group do not go on, as its home knows.
 func (p *Partition) ParkedExport(id queue.GroupID) *api.ParkedExport {
+	if p.IsCold() {
+		return nil
+	}
 	at, ok := p.outbox.Parked(id)
 	if !ok {
 		return nil

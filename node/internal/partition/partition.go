@@ -41,6 +41,7 @@ type State interface {
 	DedupsCounted() bool
 	CountDedups(canceled func() error) error
 	Overdue(now queue.Stamp) (bool, error)
+	DedupsEnd() (queue.Stamp, error)
 	Freeze() *queue.Frozen
 	Importing() (queue.ImportProgress, bool)
 }
@@ -87,7 +88,8 @@ type Partition struct {
 	raft    raft
 	fence   fence
 	fleet   Fleet
-	keeper  *home.Keeper
+	keeper  *home.Keeper // nil in a cold partition
+	lobby   *Lobby       // only in a cold partition
 	receipt *home.Receipts
 	batcher *batcher
 	outbox  *outbox.Outbox
@@ -110,6 +112,10 @@ type Partition struct {
 	probing    atomic.Bool   // a barrier is on its way
 	quorum     atomic.Uint32 // as it was last told in the log
 	configured atomic.Bool   // the shard's options are the catalog's
+	resting    atomic.Pointer[resting]
+	woken      atomic.Bool // cold shards stop, and the replica has had no leader yet
+	born       bool        // and the replica is new
+	opened     time.Time
 	wake       chan struct{}
 	groups     atomic.Bool   // groups changed since the housekeeper looked
 	moved      atomic.Bool   // something was applied since the housekeeper looked
@@ -151,13 +157,20 @@ func Open(o Options) (*Partition, error) {
 		p.tick = housekeepTickMany
 	}
 	p.asleep, p.stops = o.Raft.Asleep, o.Stops
-	p.fence.refusal = func() *code.Error { return o.Fleet.Divergent(o.Shard) }
+	p.opened, p.born = time.Now(), o.Raft.Cold().On() && o.State.Meta().Applied == 0
+	p.woken.Store(o.Raft.Cold().On())
+	p.fence.refusal = func() *code.Error {
+		if p.fence.cooled.Load() {
+			return cooled()
+		}
+		return o.Fleet.Divergent(o.Shard)
+	}
 	p.level = watchLevel(o.Raft, o.Shard, o.State)
 	p.raft = hostRaft{o.Raft, o.Shard, p.level, &p.fence}
 	key := o.Raft.Catalog().MACKey()
 	k, err := home.NewKeeper(home.Options{
 		Shard: o.Shard, Self: o.Self, Reader: o.State, Propose: p.proposeForHome, ReadIndex: p.raft.ReadIndex,
-		Stamp: p.raft.Stamp, Boot: o.Raft.Clock().LeaseClock(),
+		Stamp: p.raft.Stamp, Boot: o.Raft.Clock().LeaseClock(), Rested: o.Raft.Cold().Rested(o.Shard),
 		ReceiptKey: key[:], ProposeTimeout: proposeTimeout, Logger: p.log,
 		Account: func() *home.Account { return o.Quotas.Leases(o.Shard) }, UntilBeat: o.Beat.UntilBar,
 		OnReadFailed: func(err error) { o.Raft.ReadFailed(o.Shard, err) },
@@ -320,10 +333,11 @@ func (p *Partition) Wake() {
 func (p *Partition) CatalogChanged(was, now *catalog.View) {
 	if concerns(was, now, p.shard) {
 		p.Nudge()
-	} else {
-		p.outbox.Nudge() // a queue that it looks for may be there now
 	}
 }
+
+// QueuesChanged says that a queue which the outbox looks for may be there now.
+func (p *Partition) QueuesChanged() { p.outbox.Nudge() }
 
 // concerns says whether a shard has other options, labels or replicas in now than in was, which may be nil.
 func concerns(was, now *catalog.View, shard uint64) bool {

@@ -132,7 +132,7 @@ func (r hostRaft) AwaitInSync(ctx context.Context) int { return r.h.AwaitInSync(
 func (r hostRaft) LowSpace() uint64 { return r.h.LowSpace(r.shard) }
 
 func (r hostRaft) ReadIndex(ctx context.Context) error {
-	if _, err := r.h.Stamp(r.shard); err != nil {
+	if _, err := r.h.Stamp(r.shard); err != nil || r.fence.isClosed() {
 		return r.fence.or(err)
 	}
 	return r.fence.or(r.h.ReadIndex(ctx, r.shard))

@@ -35,8 +35,13 @@ func (d *Deletions) Follow(v *catalog.View) {
 		return
 	}
 	maps.DeleteFunc(d.deleted, func(_ catalog.QueueKey, at time.Time) bool { return time.Since(at) >= nameRest })
-	for _, q := range d.last.AllQueues() {
-		if _, exists := v.Queue(q.Tenant, q.Name); !exists {
+	changed, known := v.ChangedSince(d.last.Version())
+	if !known {
+		changed = d.last.Shards()
+	}
+	for _, shard := range changed {
+		q, had := d.last.QueueOfShard(shard)
+		if _, exists := v.Queue(q.Tenant, q.Name); had && !exists && q.Tenant != catalog.StagingTenant {
 			d.deleted[q.Key()] = time.Now()
 		}
 	}

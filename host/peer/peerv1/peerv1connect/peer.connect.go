@@ -8,12 +8,14 @@
 package peerv1connect
 
 import (
-	connect "connectrpc.com/connect"
 	context "context"
 	errors "errors"
-	peerv1 "github.com/tierq/tierq/host/peer/peerv1"
 	http "net/http"
 	strings "strings"
+
+	connect "connectrpc.com/connect"
+
+	peerv1 "github.com/tierq/tierq/host/peer/peerv1"
 )
 
 // This is a compile-time assertion to ensure that this generated file and the connect package are
@@ -26,6 +28,8 @@ const _ = connect.IsAtLeastVersion1_13_0
 const (
 	// PeerServiceName is the fully-qualified name of the PeerService service.
 	PeerServiceName = "tierq.peer.v1.PeerService"
+	// ColdServiceName is the fully-qualified name of the ColdService service.
+	ColdServiceName = "tierq.peer.v1.ColdService"
 	// OutboxServiceName is the fully-qualified name of the OutboxService service.
 	OutboxServiceName = "tierq.peer.v1.OutboxService"
 	// QuotaServiceName is the fully-qualified name of the QuotaService service.
@@ -56,6 +60,8 @@ const (
 	PeerServiceCopiesProcedure = "/tierq.peer.v1.PeerService/Copies"
 	// PeerServiceLostProcedure is the fully-qualified name of the PeerService's Lost RPC.
 	PeerServiceLostProcedure = "/tierq.peer.v1.PeerService/Lost"
+	// ColdServiceLastEntryProcedure is the fully-qualified name of the ColdService's LastEntry RPC.
+	ColdServiceLastEntryProcedure = "/tierq.peer.v1.ColdService/LastEntry"
 	// OutboxServicePublishProcedure is the fully-qualified name of the OutboxService's Publish RPC.
 	OutboxServicePublishProcedure = "/tierq.peer.v1.OutboxService/Publish"
 	// QuotaServiceReserveGroupsProcedure is the fully-qualified name of the QuotaService's
@@ -312,6 +318,78 @@ func (UnimplementedPeerServiceHandler) Copies(context.Context, *connect.ClientSt
 
 func (UnimplementedPeerServiceHandler) Lost(context.Context, *connect.Request[peerv1.LostRequest]) (*connect.Response[peerv1.LostResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("tierq.peer.v1.PeerService.Lost is not implemented"))
+}
+
+// ColdServiceClient is a client for the tierq.peer.v1.ColdService service.
+type ColdServiceClient interface {
+	// LastEntry says where the log of the callee's replica ends, whether the replica runs or not. It wakes nothing.
+	LastEntry(context.Context, *connect.Request[peerv1.LastEntryRequest]) (*connect.Response[peerv1.LastEntryResponse], error)
+}
+
+// NewColdServiceClient constructs a client for the tierq.peer.v1.ColdService service. By default,
+// it uses the Connect protocol with the binary Protobuf Codec, asks for gzipped responses, and
+// sends uncompressed requests. To use the gRPC or gRPC-Web protocols, supply the connect.WithGRPC()
+// or connect.WithGRPCWeb() options.
+//
+// The URL supplied here should be the base URL for the Connect or gRPC server (for example,
+// http://api.acme.com or https://acme.com/grpc).
+func NewColdServiceClient(httpClient connect.HTTPClient, baseURL string, opts ...connect.ClientOption) ColdServiceClient {
+	baseURL = strings.TrimRight(baseURL, "/")
+	coldServiceMethods := peerv1.File_peerv1_peer_proto.Services().ByName("ColdService").Methods()
+	return &coldServiceClient{
+		lastEntry: connect.NewClient[peerv1.LastEntryRequest, peerv1.LastEntryResponse](
+			httpClient,
+			baseURL+ColdServiceLastEntryProcedure,
+			connect.WithSchema(coldServiceMethods.ByName("LastEntry")),
+			connect.WithClientOptions(opts...),
+		),
+	}
+}
+
+// coldServiceClient implements ColdServiceClient.
+type coldServiceClient struct {
+	lastEntry *connect.Client[peerv1.LastEntryRequest, peerv1.LastEntryResponse]
+}
+
+// LastEntry calls tierq.peer.v1.ColdService.LastEntry.
+func (c *coldServiceClient) LastEntry(ctx context.Context, req *connect.Request[peerv1.LastEntryRequest]) (*connect.Response[peerv1.LastEntryResponse], error) {
+	return c.lastEntry.CallUnary(ctx, req)
+}
+
+// ColdServiceHandler is an implementation of the tierq.peer.v1.ColdService service.
+type ColdServiceHandler interface {
+	// LastEntry says where the log of the callee's replica ends, whether the replica runs or not. It wakes nothing.
+	LastEntry(context.Context, *connect.Request[peerv1.LastEntryRequest]) (*connect.Response[peerv1.LastEntryResponse], error)
+}
+
+// NewColdServiceHandler builds an HTTP handler from the service implementation. It returns the path
+// on which to mount the handler and the handler itself.
+//
+// By default, handlers support the Connect, gRPC, and gRPC-Web protocols with the binary Protobuf
+// and JSON codecs. They also support gzip compression.
+func NewColdServiceHandler(svc ColdServiceHandler, opts ...connect.HandlerOption) (string, http.Handler) {
+	coldServiceMethods := peerv1.File_peerv1_peer_proto.Services().ByName("ColdService").Methods()
+	coldServiceLastEntryHandler := connect.NewUnaryHandler(
+		ColdServiceLastEntryProcedure,
+		svc.LastEntry,
+		connect.WithSchema(coldServiceMethods.ByName("LastEntry")),
+		connect.WithHandlerOptions(opts...),
+	)
+	return "/tierq.peer.v1.ColdService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case ColdServiceLastEntryProcedure:
+			coldServiceLastEntryHandler.ServeHTTP(w, r)
+		default:
+			http.NotFound(w, r)
+		}
+	})
+}
+
+// UnimplementedColdServiceHandler returns CodeUnimplemented from all methods.
+type UnimplementedColdServiceHandler struct{}
+
+func (UnimplementedColdServiceHandler) LastEntry(context.Context, *connect.Request[peerv1.LastEntryRequest]) (*connect.Response[peerv1.LastEntryResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("tierq.peer.v1.ColdService.LastEntry is not implemented"))
 }
 
 // OutboxServiceClient is a client for the tierq.peer.v1.OutboxService service.

@@ -1,0 +1,119 @@
+package host
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/cold"
+	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/task"
+)
+
+const (
+	// rouseEvery is how often a host looks at the due times of its cold replicas.
+	rouseEvery = 100 * time.Millisecond
+	// rousesAtOnce bounds the wakes under way that no caller waits for.
+	rousesAtOnce = 16
+	// secondTurnMs is how long after a due time the hosts that would not lead a shard wake it. A shard without a
+	// quorum is looked at again after that time too.
+	secondTurnMs = 5000
+)
+
+// rouser wakes the cold replicas that nobody calls for: first those with a due time, and then the backlog. It leaves
+// room for the wakes of calls.
+type rouser struct {
+	service
+	engine *engine
+	notes  *notes
+	roster *roster.Roster
+	waker  *waker
+
+	room     task.Bell // a wake has ended, or the backlog has grown
+	underWay atomic.Int64
+	last     uint64 // the shard of the backlog that was woken last; only run uses it
+}
+
+// leavesCold says whether a replica that does not run stays so. If the replica has work, the work gets its turn.
+func (o *rouser) leavesCold(p catalog.Placement, r catalog.Replica) bool {
+	v := o.roster.Catalog()
+	if _, moves := v.Move(p.Shard); moves || !o.notes.onIn(v) || p.QueueID == 0 || p.Deleted || r.State.Gone() {
+		return false
+	}
+	note, noted := o.notes.of(p.Shard, r)
+	_, known := o.notes.Get(p.Shard)
+	switch {
+	case known && !noted:
+		return false // It has stopped in trouble.
+	case p.Unborn() || o.waker.underWay(p.Shard) != nil:
+	case !noted || lagsBehind(o.roster, p, r, note):
+		o.notes.Postpone(p.Shard)
+		o.room.Ring()
+	case r.Birth != catalog.BirthWitness && note.Settings != cold.SettingsOf(v, p.Shard):
+		now, _ := o.engine.clock.Wall()
+		o.notes.SetAlarm(p.Shard, max(uint64(now), 1), uint64(now))
+	}
+	return true
+}
+
+func (o *rouser) run(ctx context.Context) {
+	ticker := time.NewTicker(rouseEvery)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-o.room:
+		case <-ticker.C:
+		}
+		for ctx.Err() == nil && o.notes.on() && o.underWay.Load() < rousesAtOnce && o.next() {
+		}
+	}
+}
+
+// next deals with one shard, and returns false if none has its turn now.
+func (o *rouser) next() bool {
+	stamp, err := o.engine.clock.Wall()
+	now, running := uint64(stamp), o.engine.count()
+	if err == nil && running < o.cfg.MaxRunning/2 {
+		if shard, due, ok := o.notes.Ring(now); ok {
+			_, leaderHost, _, _ := o.roster.Leader(shard)
+			if leaderHost != o.cfg.HostID && now < due+secondTurnMs {
+				o.notes.SetAlarm(shard, due+secondTurnMs, due)
+			} else if !o.wake(shard) {
+				o.notes.SetAlarm(shard, now+secondTurnMs, due)
+			}
+			return true
+		}
+	}
+	if running >= min(2*crowd, o.cfg.MaxRunning/2) {
+		return false
+	}
+	shard, ok := o.notes.Next(o.last)
+	if o.last = shard; ok && !o.wake(shard) {
+		o.notes.Postpone(shard)
+		return false
+	}
+	return ok
+}
+
+// wake returns false if the shard has no quorum.
+func (o *rouser) wake(shard uint64) bool {
+	p, _, ok := o.notes.own(shard)
+	if _, runs := o.engine.SelfReplica(shard); runs || !ok {
+		return true
+	}
+	if !o.roster.MayElect(p) {
+		return false
+	}
+	if k, err := o.waker.begin(shard, byHost); err == nil {
+		o.underWay.Add(1)
+		o.tasks.Go(func(context.Context) {
+			<-k.done
+			o.underWay.Add(-1)
+			o.room.Ring()
+		})
+	}
+	return true
+}

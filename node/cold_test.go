@@ -1,0 +1,344 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/host/faultnet"
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/partition"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
+)
+
+var (
+	withWitness = layoutOf{full: 2, witnesses: 1}
+	threeFull   = layoutOf{full: 3}
+)
+
+func TestColdPartitionServes(t *testing.T) {
+	t.Parallel()
+	run, wait := coldCases(t)
+	defer wait()
+	run("wake with a witness", withWitness, coldWakesForCalls)
+	run("wake of three", threeFull, coldWakesForCalls)
+	run("waiting consumer", withWitness, coldConsumerWaits)
+	run("due times", withWitness, coldKeepsTime)
+	run("options", threeFull, coldTakesOptions)
+	run("lease", withWitness, coldWaitsForLeases)
+}
+
+func TestColdPartitionInTrouble(t *testing.T) {
+	t.Parallel()
+	run, wait := coldCases(t)
+	defer wait()
+	run("follower away", withWitness, coldWithoutAFollower)
+	run("follower cut off", threeFull, coldFollowerMissesAWake)
+	run("home down", withWitness, coldHomeIsReplaced)
+	run("restart", withWitness, coldOverARestart)
+	run("no quorum", withWitness, coldWithoutAQuorum)
+}
+
+func TestColdLimits(t *testing.T) {
+	t.Parallel()
+	run, wait := coldCases(t)
+	defer wait()
+	run("birth", withWitness, coldBirthAtFirstUse)
+	run("birth without the witness", withWitness, func(f coldFleet) { coldBirthWithout(f, 2) })
+	run("birth without a full host", withWitness, func(f coldFleet) { coldBirthWithout(f, 1) })
+	run("long log", withWitness, coldCutsItsLog)
+	run("storm", layoutOf{full: 2, witnesses: 1, config: func(c *Config) { c.Cold.MaxRunning = 8 }}, coldStorm)
+}
+
+func coldWakesForCalls(f coldFleet) {
+	f.send("q", 1, queue.Message{})
+	f.withoutWake(func() {
+		for _, n := range f.full() {
+			info := f.describeAt(n, "q")
+			require.EqualValues(f, 1, info.Messages)
+			require.EqualValues(f, 1, info.Groups[0].Account.Ready)
+			require.EqualValues(f, partition.QuorumHealthy, info.Partitions[0].QuorumState)
+			if info.Partitions[0].LeaderHost == n.id {
+				require.EqualValues(f, 2, info.Partitions[0].DataCopies)
+			}
+			groups, err := n.ListGroups(f.ctx, "q", nil)
+			require.NoError(f, err)
+			require.Len(f, groups, 1)
+			stored, _, err := n.Browse(f.ctx, api.Browse{Queue: "q", Limit: 10, MaxBytes: 1 << 10})
+			require.NoError(f, err)
+			require.Len(f, stored, 1)
+			_, err = n.ListQueues(f.ctx, "")
+			require.NoError(f, err)
+			_, err = n.gatherer().Gather()
+			require.NoError(f, err)
+		}
+	})
+	require.Equal(f, "message 1", f.take("q"))
+	require.True(f, f.describeAt(f.nodes[0], "q").Groups[0].Released, "the home of a cold group waits for no lease")
+
+	f.cools()
+	reply, err := f.nodes[1].Publish(f.ctx, api.Publish{Queue: "q", Publish: queue.Publish{
+		Messages: []queue.Message{{Body: []byte("first try")}},
+	}})
+	require.NoError(f, err, "any full host wakes the partition, and leads it")
+	require.EqualValues(f, 2, reply.DataCopies)
+	require.Equal(f, "first try", f.take("q"))
+}
+
+// waitsCold returns once a receive waits at the cold partition, and is counted there.
+func (f coldFleet) waitsCold() {
+	f.Helper()
+	f.eventually("a receive waits at the cold home", func() bool {
+		return slices.ContainsFunc(f.full(), func(n *Node) bool {
+			if !n.raft.Cold().Is(f.shard) {
+				return false
+			}
+			groups, err := n.ListGroups(f.ctx, "q", nil)
+			return err == nil && groups[0].Waiting == 1
+		})
+	})
+}
+
+func coldConsumerWaits(f coldFleet) {
+	got := make(chan string)
+	for seq := range queue.Seq(2) { // The second receive begins at a running partition.
+		go func() { got <- f.take("q") }()
+		f.waitsCold()
+		f.send("q", seq+1, queue.Message{})
+		require.Equal(f, fmt.Sprint("message ", seq+1), <-got)
+	}
+
+	home := f.nodes[f.indexOf(f.describeAt(f.nodes[0], "q").Groups[0].HomeHost)]
+	ended := make(chan error)
+	go func() {
+		_, _, err := home.Receive(f.ctx, api.Receive{Queue: "q", Group: "g", Max: 1, Wait: 20 * time.Second})
+		ended <- err
+	}()
+	f.waitsCold()
+	f.withoutWake(func() {
+		require.NoError(f, home.DeleteQueue(f.ctx, "q"))
+		require.True(f, code.Is(<-ended, code.UnknownQueue))
+		f.eventually("the shard is forgotten", func() bool { return home.raft.Catalog().Forgotten(f.shard) })
+	})
+}
+
+// dueCold is a time that ends when the partition is cold.
+const dueCold = 8 * time.Second
+
+func coldKeepsTime(f coldFleet) {
+	f.createQueue("brief", queue.QueueOptions{TTLMs: uint64(dueCold.Milliseconds())})
+	f.send("brief", 1, queue.Message{})
+	due := stampIn(dueCold)
+	f.send("q", 1, queue.Message{VisibleAt: due})
+	got := make(chan queue.Stamp)
+	go func() { f.take("q"); got <- stampIn(0) }()
+	f.waitsCold()
+	require.GreaterOrEqual(f, <-got, due)
+	f.eventually("the message expires without a call", func() bool {
+		return f.describeAt(f.nodes[0], "brief").Messages == 0
+	})
+}
+
+func coldTakesOptions(f coldFleet) {
+	f.send("q", 1, queue.Message{})
+	f.cools()
+	_, err := f.nodes[0].PauseQueue(f.ctx, "q", true)
+	require.NoError(f, err)
+	f.eventually("the replicas have the new options", func() (paused bool) {
+		f.nodes[1].member.Peek(f.shard, func(p *partition.Partition) { paused = p.State().Meta().Options.Paused })
+		return paused
+	})
+	f.withoutWake(func() {
+		home := f.nodes[f.indexOf(f.describeAt(f.nodes[0], "q").Groups[0].HomeHost)]
+		_, _, err := home.Receive(f.ctx, api.Receive{Queue: "q", Group: "g", Max: 1})
+		require.True(f, code.Is(err, code.GroupPaused), "%v", err)
+	})
+	_, err = f.nodes[0].PauseQueue(f.ctx, "q", false)
+	require.NoError(f, err)
+	require.Equal(f, "message 1", f.take("q"))
+}
+
+func coldWaitsForLeases(f coldFleet) {
+	f.send("q", 1, queue.Message{})
+	require.Equal(f, "message 1", f.awaitMessage(dueCold/2))
+	f.cools()
+	group := f.describeAt(f.nodes[0], "q").Groups[0]
+	require.EqualValues(f, 1, group.Counters.Retries, "the partition has run until the lease's end")
+	require.Equal(f, "message 1", f.take("q"))
+}
+
+func coldWithoutAFollower(f coldFleet) {
+	f.cools()
+	f.stop(1)
+	f.send("q", 1, queue.Message{})
+	f.cools()
+	part := f.describeAt(f.nodes[0], "q").Partitions[0]
+	require.EqualValues(f, 1, part.DataCopies)
+	require.EqualValues(f, partition.QuorumSoft, part.QuorumState)
+
+	f.start(1)
+	f.eventually("the host has caught up", func() bool { return f.nodes[1].arrived() == nil })
+	f.cools()
+	f.stop(0)
+	require.Equal(f, "message 1", f.take("q"))
+}
+
+func coldFollowerMissesAWake(f coldFleet) {
+	f.cools()
+	f.deaf(3, faultnet.Rule{Cut: true})
+	f.mute(3, faultnet.Rule{Cut: true})
+	f.eventually("host 3 is silent", func() bool { return !f.nodes[0].Alive(3) && !f.nodes[1].Alive(3) })
+	f.send("q", 1, queue.Message{})
+	f.eventually("the others are cold", func() bool { return f.nodes[0].raft.Cold().Is(f.shard) })
+	_, err := f.nodes[2].ListGroups(f.ctx, "q", nil)
+	require.True(f, code.Is(err, code.NoLeader), "a host that is cut off knows that it may be behind: %v", err)
+
+	f.net.Heal()
+	f.eventually("host 3 has the message without a call", func() (has bool) {
+		f.nodes[2].member.Peek(f.shard, func(p *partition.Partition) { has = p.State().Meta().Last == 1 })
+		return has
+	})
+}
+
+func coldHomeIsReplaced(f coldFleet) {
+	f.send("q", 1, queue.Message{})
+	f.cools()
+	f.stop(f.indexOf(f.describeAt(f.nodes[0], "q").Groups[0].HomeHost))
+	require.Equal(f, "message 1", f.take("q"))
+}
+
+func coldOverARestart(f coldFleet) {
+	f.createQueue("brief", queue.QueueOptions{TTLMs: uint64(3 * dueCold.Milliseconds())})
+	f.send("brief", 1, queue.Message{})
+	f.send("q", 1, queue.Message{})
+	f.cools()
+	for i := range f.nodes {
+		f.stop(i)
+	}
+	for i := range f.nodes {
+		f.start(i)
+	}
+	f.eventually("the hosts are ready", func() bool {
+		return !slices.ContainsFunc(f.running(), func(n *Node) bool { return n.arrived() != nil })
+	})
+	info := f.describeAt(f.nodes[0], "q")
+	require.EqualValues(f, 1, info.Messages)
+	_, runs := f.nodes[0].raft.SelfReplica(f.shard)
+	require.False(f, runs, "a restart leaves cold replicas stopped")
+	require.Equal(f, "message 1", f.take("q"))
+	f.eventually("a due time outlasts the restart", func() bool { return f.describeAt(f.nodes[0], "brief").Messages == 0 })
+}
+
+func coldWithoutAQuorum(f coldFleet) {
+	f.send("q", 1, queue.Message{})
+	f.cools()
+	f.stop(1)
+	f.stop(2)
+	n := f.nodes[0]
+	f.eventually("no leader is claimed", func() bool { return f.level(n) == partition.QuorumElecting })
+	f.eventually("the others are silent", func() bool { return len(n.raft.DownHosts()) == 2 })
+	_, err := n.Publish(f.ctx, api.Publish{Queue: "q", Publish: queue.Publish{Messages: []queue.Message{{}}}})
+	require.True(f, code.Is(err, code.NoLeader), "%v", err)
+	require.True(f, n.raft.Cold().Is(f.shard), "a wake without a quorum would only take room")
+	info, err := n.DescribeQueue(f.ctx, "q", nil)
+	require.NoError(f, err)
+	require.True(f, info.Partitions[0].Stale)
+	require.EqualValues(f, 1, info.Messages)
+
+	f.start(1)
+	require.Equal(f, "message 1", f.take("q"))
+}
+
+func coldBirthAtFirstUse(f coldFleet) {
+	f.withoutWake(func() {
+		before := f.nodes[0].member.FreshView(f.ctx).Version()
+		info := f.createQueue("later", queue.QueueOptions{Partitions: 4})
+		require.NotZero(f, info.Partitions[3].LeaderHost)
+		require.Equal(f, before+1, f.nodes[0].member.FreshView(f.ctx).Version(), "a create is one command")
+		described, err := f.nodes[1].DescribeQueue(f.ctx, "later", new(uint32(2)))
+		require.NoError(f, err)
+		require.True(f, described.HasState)
+		require.NoError(f, f.nodes[0].DeleteQueue(f.ctx, "later"))
+		f.eventually("the shards are forgotten", func() bool {
+			return f.nodes[0].raft.Catalog().Forgotten(info.Partitions[3].Shard)
+		})
+	})
+}
+
+// coldBirthWithout lets a queue be created and born while a host is down. That host's replica must then be able to
+// take the place of another one.
+func coldBirthWithout(f coldFleet, away int) {
+	f.stop(away)
+	shard := f.createQueue("later", queue.QueueOptions{}).Partitions[0].Shard
+	f.createGroup("later")
+	f.send("later", 1, queue.Message{})
+	f.cools()
+	f.start(away)
+	f.eventually("the replica is born", func() bool {
+		report, ok := f.nodes[0].raft.Peers().Reported(uint64(away+1), shard)
+		return ok && report.Cold && f.nodes[away].arrived() == nil
+	})
+	f.cools()
+	f.stop(0)
+	require.Equal(f, "message 1", f.take("later"))
+}
+
+func coldCutsItsLog(f coldFleet) {
+	const messages = 1500
+	for seq := range queue.Seq(messages) {
+		f.send("q", seq+1, queue.Message{Body: bytes.Repeat([]byte{'x'}, 2<<10)})
+	}
+	f.cools()
+	for round := range queue.Seq(2) { // The witness's second start follows its folded log.
+		f.send("q", messages+1+round, queue.Message{})
+		for _, n := range f.full() {
+			marks, _ := n.raft.LogMarks(f.shard)
+			require.Greater(f, marks.Snapshot, uint64(messages))
+		}
+		f.cools()
+	}
+	f.stop(2)
+	f.start(2)
+	f.stop(1)
+	f.send("q", messages+3, queue.Message{})
+	require.EqualValues(f, messages+3, f.describeAt(f.nodes[0], "q").Messages)
+}
+
+func coldStorm(f coldFleet) {
+	const queues = 24
+	for i := range queues {
+		f.createQueue(fmt.Sprint("storm", i), queue.QueueOptions{})
+	}
+	var refused sync.Map
+	var all sync.WaitGroup
+	for i := range queues {
+		all.Go(func() {
+			f.atSomeHost("a publish", func(ctx context.Context, _ *Node) error {
+				_, err := f.nodes[0].Publish(ctx, api.Publish{Queue: fmt.Sprint("storm", i), Publish: queue.Publish{
+					Producer: queue.Producer{Kind: queue.ProducerClient, ID: 1}, Low: 1, Messages: []queue.Message{{Seq: 1}},
+				}})
+				if e := code.Of(err); e != nil && e.Code == code.Backpressure {
+					refused.Store(e.Text, e.Effect)
+				}
+				return err
+			})
+		})
+	}
+	all.Wait()
+	require.NotZero(f, f.nodes[0].raft.Cold().Stats().Refused)
+	for text, effect := range refused.Range {
+		require.Contains(f, text, "cold.max_running")
+		require.Equal(f, code.EffectNone, effect)
+	}
+	f.cools()
+	for i := range queues {
+		require.EqualValues(f, 1, f.describeAt(f.nodes[1], fmt.Sprint("storm", i)).Messages)
+	}
+}

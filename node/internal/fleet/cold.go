@@ -1,0 +1,153 @@
+package fleet
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/partition"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// Wake is Partition for a call that needs the partition to run: it starts a cold one.
+func (m *Member) Wake(ctx context.Context, shard uint64) (*partition.Partition, error) {
+	if _, cut := m.raft.Detour(shard); !cut && !m.Closing() {
+		if err := m.raft.Cold().Wake(ctx, shard); err != nil {
+			return nil, m.whyCold(shard, err)
+		}
+	}
+	return m.Partition(shard)
+}
+
+// whyCold names the hosts that keep a shard from waking.
+func (m *Member) whyCold(shard uint64, err error) error {
+	if code.Is(err, code.NoLeader) {
+		if hosts := m.SilentHosts(shard, true); hosts != "" {
+			return &code.Error{Code: code.NoLeader, Effect: code.EffectNone, RetryAfterMs: 200,
+				Text: "the partition has no quorum (silent: host " + hosts + "): start a missing host"}
+		}
+	}
+	return err
+}
+
+// Peek calls read with the partition of a shard on this host, running or cold, and returns false if there is none. It
+// takes no barrier and wakes nothing. A wake waits until read has returned, and read must not keep a cold partition.
+func (m *Member) Peek(shard uint64, read func(*partition.Partition)) bool {
+	if part := m.Local(shard); part != nil {
+		read(part)
+		return true
+	}
+	return m.readCold(shard, nil, read)
+}
+
+func (m *Member) readCold(shard uint64, barrier error, read func(*partition.Partition)) bool {
+	cold := m.raft.Cold()
+	return cold.Is(shard) && !m.Withholds(m.id, shard) && cold.Read(shard, func(state *queue.QueueStateMachine) {
+		p, _ := m.raft.Catalog().Placement(shard)
+		own, _ := p.OnHost(m.id)
+		read(partition.Cold(partition.ColdOptions{
+			Shard: shard, Host: m.id, Self: own.ID, State: state, Raft: m.raft, Fleet: m, Lobby: &m.lobby, Barrier: barrier,
+		}))
+	})
+}
+
+// Read is Wake for a call that only reads. A cold partition stays cold if a majority confirms that it is current, and
+// its Barrier then returns at once. The rules of Peek hold for read.
+func (m *Member) Read(ctx context.Context, shard uint64, read func(*partition.Partition) error) (err error) {
+	if cold := m.raft.Cold(); cold.Is(shard) && !m.Closing() {
+		brief, cancel := partition.Briefly(ctx)
+		current, failure := cold.Confirm(brief, shard)
+		cancel()
+		if (current || failure != nil) && m.readCold(shard, failure, func(p *partition.Partition) { err = read(p) }) {
+			return err
+		}
+	}
+	part, err := m.Wake(ctx, shard)
+	if err != nil {
+		return err
+	}
+	return read(part)
+}
+
+// ForReceive returns the running partition that is to serve a receive, by the end of its wait. While the partition is
+// cold and has nothing for the group, the receive waits without it. If it does to the end, the partition is nil, and
+// the group and the error are the answer.
+func (m *Member) ForReceive(
+	ctx context.Context, shard uint64, r api.Receive, end time.Time,
+) (*partition.Partition, queue.GroupInfo, error) {
+	if m.Local(shard) != nil {
+		part, err := m.Partition(shard)
+		if part == nil || !part.Withheld() {
+			return part, queue.GroupInfo{}, err
+		}
+	}
+	guest := m.lobby.Enter(shard, r.Consumer)
+	defer m.lobby.Leave(guest)
+	for {
+		var v *partition.Vigil
+		var err error
+		if !m.Closing() && !m.raft.Cold().Behind(shard) {
+			m.readCold(shard, nil, func(p *partition.Partition) { v, err = p.Vigil(r) })
+		}
+		if err != nil {
+			return nil, queue.GroupInfo{}, err
+		}
+		if v == nil || !m.lobby.Wait(guest, v.Group.ID) {
+			part, err := m.Wake(ctx, shard)
+			return part, queue.GroupInfo{}, err
+		}
+		if !time.Now().Before(end) {
+			if _, _, _, ok := m.raft.Leader(shard); !ok && r.Wait > 0 { // This host may be cut off from another home.
+				v.Refusal = &code.Error{Code: code.NoLeader, Effect: code.EffectNone, RetryAfterMs: 200}
+			}
+			return nil, v.Group, v.Refusal
+		}
+		timer := time.NewTimer(min(time.Until(end), cmp.Or(v.For, time.Hour)))
+		select {
+		case <-guest.News:
+		case <-timer.C:
+		case <-ctx.Done():
+		}
+		if timer.Stop(); ctx.Err() != nil {
+			return nil, v.Group, &code.Error{Code: code.DeadlineExceeded, Effect: code.EffectNone, Cause: ctx.Err()}
+		}
+	}
+}
+
+// Waiting returns the cold shards at which receives wait on this host, in no order.
+func (m *Member) Waiting() []uint64 { return m.lobby.Shards() }
+
+// OnColdReport has the receives of some shards look whether this host's replica is still current.
+func (m *Member) OnColdReport(shards []uint64) { m.lobby.Tell(shards...) }
+
+// unborn says whether a shard waits for its first use.
+func (m *Member) unborn(shard uint64) bool {
+	p := m.Placement(shard)
+	return m.raft.Cold().On() && p.Unborn()
+}
+
+// ColdQuorum returns the quorum state and the copies of a cold shard that could elect a leader.
+func (m *Member) ColdQuorum(shard uint64) (state, copies uint32) {
+	p := m.Placement(shard)
+	_, full := p.Voters()
+	level := m.raft.Cold().Copies(shard)
+	options, _ := m.Options(shard)
+	switch copies = uint32(min(level, 2)); {
+	case copies < 2 && options.Durability == queue.DurabilityStrict:
+		return partition.QuorumReadOnly, copies
+	case level < full:
+		return partition.QuorumSoft, copies
+	}
+	return partition.QuorumHealthy, copies
+}
+
+// Active returns the shards that need attention, ascending: all of a small fleet, and else those that run somewhere.
+func (m *Member) Active(v *catalog.View) []uint64 {
+	if cold := m.raft.Cold(); cold.On() {
+		return cold.Warm()
+	}
+	return v.Shards()
+}

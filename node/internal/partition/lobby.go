@@ -1,0 +1,101 @@
+package partition
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/home"
+)
+
+// Lobby has the receives that wait at cold partitions. The zero value is empty. Safe for concurrent use.
+type Lobby struct {
+	mu     sync.Mutex
+	shards map[uint64]map[*Guest]struct{}
+}
+
+// Guest is one receive in a Lobby.
+type Guest struct {
+	// News gets a value when the receive must look at its partition again.
+	News chan struct{}
+
+	shard    uint64
+	consumer string
+	group    queue.GroupID // 0 until the receive waits; guarded by Lobby.mu
+}
+
+// Enter adds a receive. It must enter before it looks at the partition, so that it misses no news.
+func (l *Lobby) Enter(shard uint64, consumer string) *Guest {
+	g := &Guest{News: make(chan struct{}, 1), shard: shard, consumer: consumer}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.shards == nil {
+		l.shards = map[uint64]map[*Guest]struct{}{}
+	}
+	if l.shards[shard] == nil {
+		l.shards[shard] = map[*Guest]struct{}{}
+	}
+	l.shards[shard][g] = struct{}{}
+	return g
+}
+
+// Wait counts a receive as waiting for a group. It returns false if home.DefaultMaxWaiters wait at the partition.
+func (l *Lobby) Wait(g *Guest, group queue.GroupID) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	g.group = group
+	return len(l.shards[g.shard]) <= home.DefaultMaxWaiters
+}
+
+// Leave removes a receive.
+func (l *Lobby) Leave(g *Guest) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if delete(l.shards[g.shard], g); len(l.shards[g.shard]) == 0 {
+		delete(l.shards, g.shard)
+	}
+}
+
+// Tell has the receives of some shards look again.
+func (l *Lobby) Tell(shards ...uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, shard := range shards {
+		for g := range l.shards[shard] {
+			select {
+			case g.News <- struct{}{}:
+			default:
+			}
+		}
+	}
+}
+
+// Shards returns the shards at which receives wait, in no order.
+func (l *Lobby) Shards() (shards []uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for shard := range l.shards {
+		shards = append(shards, shard)
+	}
+	return shards
+}
+
+// Presences is Partition.Presences for a cold partition.
+func (l *Lobby) Presences(shard uint64) (out map[queue.GroupID]home.Presence) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for g := range l.shards[shard] {
+		if g.group == 0 {
+			continue
+		}
+		if out == nil {
+			out = map[queue.GroupID]home.Presence{}
+		}
+		p := out[g.group]
+		if p.Waiters++; !slices.Contains(p.Consumers, g.consumer) {
+			p.Consumers = append(p.Consumers, g.consumer)
+		}
+		out[g.group] = p
+	}
+	return out
+}
