@@ -40,6 +40,18 @@ func (c *Cold) Is(shard uint64) bool {
 	return ok && r.Birth != catalog.BirthWitness && (note.Cold || !known)
 }
 
+// Rests says whether a queue's shard has no running replica on any host that is alive. It is the opposite of Warm.
+func (c *Cold) Rests(shard uint64) bool {
+	if _, runs := c.engine.SelfReplica(shard); runs || !c.On() {
+		return false
+	}
+	p, _ := c.roster.Placement(shard)
+	return p.QueueID != 0 && !slices.ContainsFunc(p.Replicas, func(r catalog.Replica) bool {
+		alive, _ := c.roster.Alive(r.HostID)
+		return alive && c.peers.Runs(r.HostID, shard)
+	})
+}
+
 // Wake starts this host's full replica of a shard if it is cold, and waits briefly for a leader. A replica that runs
 // does not go cold within the next second. Wake returns nil also if the host has no such replica, or cannot start it.
 // Its errors have EffectNone: BACKPRESSURE beyond the host's bounds, and NO_LEADER while too many hosts are down.
@@ -76,6 +88,18 @@ func (c *Cold) Behind(shard uint64) bool {
 
 // Copies counts the full replicas on hosts that are up and have all of a cold shard, as far as the reports tell.
 func (c *Cold) Copies(shard uint64) (n int) {
+	hosts, _ := c.Holders(shard)
+	for _, hostID := range hosts {
+		if c.roster.Up(hostID) {
+			n++
+		}
+	}
+	return n
+}
+
+// Holders returns the hosts, up or not, whose full replica has all of a cold shard, and the index that they have
+// applied.
+func (c *Cold) Holders(shard uint64) (hosts []uint64, applied uint64) {
 	p, _ := c.roster.Placement(shard)
 	var newest peer.ShardReport
 	for _, r := range p.Replicas {
@@ -88,13 +112,13 @@ func (c *Cold) Copies(shard uint64) (n int) {
 		}
 		order := roster.CompareLogs(got, newest)
 		if order > 0 {
-			newest, n = got, 0
+			newest, hosts = got, hosts[:0]
 		}
-		if order >= 0 && c.roster.Up(r.HostID) {
-			n++
+		if order >= 0 {
+			hosts = append(hosts, r.HostID)
 		}
 	}
-	return n
+	return hosts, newest.Applied
 }
 
 // unbornShard has no key in any store, and so the state of a shard before its first entry.

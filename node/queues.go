@@ -65,17 +65,28 @@ func (n *Node) existingQueue(ctx context.Context, q catalog.Queue) api.QueueInfo
 
 // ListQueues implements api.Backend.
 func (n *Node) ListQueues(ctx context.Context, prefix string) ([]api.QueueInfo, error) {
-	var out []api.QueueInfo
+	all, _, err := n.ListQueuePage(ctx, api.QueuePage{Prefix: prefix})
+	return all, err
+}
+
+// ListQueuePage implements api.QueuePager.
+func (n *Node) ListQueuePage(ctx context.Context, p api.QueuePage) (page []api.QueueInfo, more bool, _ error) {
 	v := n.member.FreshView(ctx)
 	if err := fleet.Outlived(ctx, n.raft.Catalog()); err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	for _, q := range v.Queues(api.TenantOf(ctx)) {
-		if strings.HasPrefix(q.Name, prefix) {
-			out = append(out, n.member.QueueInfo(q))
+	for q := range v.QueuesFrom(api.TenantOf(ctx), max(p.Prefix, p.After)) {
+		switch {
+		case !strings.HasPrefix(q.Name, p.Prefix):
+			return page, false, nil
+		case q.Name == p.After || p.SkipCold && n.member.QueueRests(q):
+		case len(page) == p.Limit && p.Limit > 0:
+			return page, true, nil
+		default:
+			page = append(page, n.member.QueueInfo(q))
 		}
 	}
-	return out, nil
+	return page, false, nil
 }
 
 // DescribeQueue implements api.Backend. A queue that was deleted before the call is unknown, whichever host deleted it.

@@ -39,7 +39,7 @@ func (a *app) checkTenant(ctx context.Context, c *client.Client) error {
 	}
 	st, err := c.FleetStatus(ctx)
 	if err == nil && st.Tenant != "" && st.Tenant != a.auth.tenant {
-		_, err = c.ListQueues(ctx, "") // refused, unless the tenant is so new that the host had not heard of it
+		_, err = c.LookUpQueue(ctx, "") // refused, unless the tenant is so new that the host had not heard of it
 	}
 	return err
 }

@@ -130,6 +130,16 @@ func (p *Peers) Running(hostID uint64) (shards []uint64) {
 	return shards
 }
 
+// Runs says whether Running has a shard.
+func (p *Peers) Runs(hostID, shard uint64) (runs bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if o, ok := p.others[hostID]; ok {
+		_, runs = o.shards[shard]
+	}
+	return runs
+}
+
 // ForgetCold drops what the other hosts have told of a deleted shard.
 func (p *Peers) ForgetCold(shard uint64) {
 	p.mu.Lock()

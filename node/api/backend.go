@@ -124,6 +124,8 @@ type PartitionInfo struct {
 	Full string
 	// Stale says that no quorum has confirmed the description in time. Only DescribeQueue sets it.
 	Stale bool
+	// Cold says that the partition is stopped on all hosts until its next use.
+	Cold bool
 }
 
 // ReplicaInfo is one member of a shard.
@@ -322,6 +324,9 @@ type HostInfo struct {
 	APIUnspecified bool
 	// Refused says that the host's last process has refused to run.
 	Refused bool
+	// ColdBehind counts the host's cold replicas that wait to catch up. The number may rise while ColdComparing is set.
+	ColdBehind    int
+	ColdComparing bool
 }
 
 // CutLink says that nothing of one host arrives at a port of another one, although both are alive.

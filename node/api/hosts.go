@@ -125,6 +125,7 @@ func (l HostList) Proto() *tierqv1.ListHostsResponse {
 			Id: h.ID, Role: h.Role, State: h.State, Alive: h.Alive, Replicas: uint32(h.Replicas), Leaders: uint32(h.Leaders),
 			Domain: h.Domain, Api: h.API, Peer: h.Peer, Raft: h.Raft,
 			ClockOffsetMs: h.Clock.Milliseconds(), ClockKnown: h.ClockKnown, ClockRefused: h.ClockRefused,
+			ColdBehind: uint32(h.ColdBehind), ColdComparing: h.ColdComparing,
 		})
 	}
 	return out

@@ -25,19 +25,6 @@ func (s queueService) CreateQueue(ctx context.Context, req *connect.Request[tier
 	return route.One(ctx, s.router, m, func() (*tierqv1.CreateQueueResponse, error) { return s.createQueue(ctx, m) })
 }
 
-func (s queueService) ListQueues(ctx context.Context, req *connect.Request[tierqv1.ListQueuesRequest]) (*connect.Response[tierqv1.ListQueuesResponse], error) {
-	infos, err := s.backend.ListQueues(ctx, req.Msg.GetPrefix())
-	if err != nil {
-		return nil, err
-	}
-	out := &tierqv1.ListQueuesResponse{}
-	for _, i := range infos {
-		out.Queues = append(out.Queues, protoQueue(i))
-	}
-	trimLabels(out.Queues)
-	return connect.NewResponse(out), nil
-}
-
 func (s queueService) DescribeQueue(ctx context.Context, req *connect.Request[tierqv1.DescribeQueueRequest]) (*connect.Response[tierqv1.DescribeQueueResponse], error) {
 	each := route.Each(s.describeAtLeader, route.MergeQueue)
 	return route.All(ctx, s.router, req.Msg, each, func() (*tierqv1.DescribeQueueResponse, error) {
@@ -338,7 +325,7 @@ func protoQueue(i QueueInfo) *tierqv1.Queue {
 	for _, p := range i.Partitions {
 		pp := &tierqv1.Partition{
 			Number: p.Number, Shard: p.Shard, LeaderHost: p.LeaderHost, LeaderEpoch: p.Term, LeaderApi: p.LeaderAPI,
-			QuorumState: p.QuorumState, DataCopies: p.DataCopies, Full: p.Full, Stale: p.Stale,
+			QuorumState: p.QuorumState, DataCopies: p.DataCopies, Full: p.Full, Stale: p.Stale, Cold: p.Cold,
 		}
 		for _, r := range p.Replicas {
 			pp.Replicas = append(pp.Replicas, &tierqv1.Replica{ReplicaId: uint64(r.Replica), Host: r.Host, Role: r.Role, Api: r.API})

@@ -40,7 +40,8 @@ func (f Fleet) Proto() *tierqv1.FleetStatusResponse {
 			ApiUnspecified: h.APIUnspecified, RaftCutFrom: f.cutFrom(h.ID, true), PeerCutFrom: f.cutFrom(h.ID, false),
 			Refused: h.Refused,
 			// A host that was never heard has been silent for as long as this host has listened.
-			SilentMs: uint64(min(h.Silent, f.Uptime).Milliseconds()),
+			SilentMs:   uint64(min(h.Silent, f.Uptime).Milliseconds()),
+			ColdBehind: uint32(h.ColdBehind), ColdComparing: h.ColdComparing,
 		})
 	}
 	return out

@@ -31,15 +31,6 @@ func orOperation(id *uint64) {
 	}
 }
 
-// ListQueues lists the queues whose names begin with prefix.
-func (c *Client) ListQueues(ctx context.Context, prefix string) ([]*tierqv1.Queue, error) {
-	res, err := call(ctx, c, read(route{}), listQueues, &tierqv1.ListQueuesRequest{Prefix: prefix})
-	if err != nil {
-		return nil, err
-	}
-	return res.Queues, nil
-}
-
 // DescribeQueue returns a queue with its partitions, counters and groups.
 func (c *Client) DescribeQueue(ctx context.Context, name string) (*tierqv1.Queue, error) {
 	res, err := call(ctx, c, read(route{kind: toLeader, queue: name}), describeQueue, &tierqv1.DescribeQueueRequest{Name: name})

@@ -24,16 +24,15 @@ func (c *Client) EnsureQueue(ctx context.Context, name string, spec QueueSpec) e
 		return e
 	}
 	return c.ensure(ctx, func(ctx context.Context) (again bool, err error) {
-		queues, err := c.ListQueues(ctx, name)
+		have, err := c.LookUpQueue(ctx, name)
 		if err != nil {
 			return false, err
 		}
-		at := slices.IndexFunc(queues, func(q *tierqv1.Queue) bool { return q.Name == name })
-		if at < 0 {
+		if have == nil {
 			_, err := c.CreateQueue(ctx, proto.CloneOf(want))
 			return code.Is(err, code.QueueExistsMismatch), err
 		}
-		err = c.changeQueue(ctx, queues[at], want)
+		err = c.changeQueue(ctx, have, want)
 		return overtaken(err) || code.Is(err, code.UnknownQueue), err
 	})
 }

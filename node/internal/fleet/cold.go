@@ -3,6 +3,7 @@ package fleet
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -10,6 +11,7 @@ import (
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/queue/home"
 )
 
 // Wake is Partition for a call that needs the partition to run: it starts a cold one.
@@ -119,6 +121,16 @@ func (m *Member) ForReceive(
 
 // Waiting returns the cold shards at which receives wait on this host, in no order.
 func (m *Member) Waiting() []uint64 { return m.lobby.Shards() }
+
+// Waiters returns the receives that wait on this host at a cold shard, by group.
+func (m *Member) Waiters(shard uint64) map[queue.GroupID]home.Presence {
+	return m.lobby.Presences(shard)
+}
+
+// QueueRests says whether all partitions of a queue are cold.
+func (m *Member) QueueRests(q catalog.Queue) bool {
+	return !slices.ContainsFunc(q.Shards, func(shard uint64) bool { return !m.raft.Cold().Rests(shard) })
+}
 
 // OnColdReport has the receives of some shards look whether this host's replica is still current.
 func (m *Member) OnColdReport(shards []uint64) { m.lobby.Tell(shards...) }

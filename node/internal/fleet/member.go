@@ -157,11 +157,16 @@ const startGrace = 3 * time.Second
 // HostInfo describes a host, and whether it is heard of.
 func (m *Member) HostInfo(h catalog.Host) api.HostInfo {
 	alive, silent := m.heard(h.ID)
-	return api.HostInfo{
+	info := api.HostInfo{
 		ID: h.ID, Role: h.Role.String(), Peer: h.PeerAddr, Domain: h.Domain, Alive: alive, Silent: silent,
 		API: address.Told(h.ClientAddr), APIUnspecified: address.Unspecified(h.ClientAddr),
 		Refused: !alive && m.raft.Peers().Refusal(h.ID) != "",
 	}
+	if cold := m.raft.Cold(); alive && cold.On() {
+		behind, known := cold.CatchingUp(h.ID)
+		info.ColdBehind, info.ColdComparing = behind, !known
+	}
+	return info
 }
 
 // ClockOf says how far a host's wall clock is ahead of this one's, and whether the host takes it up.

@@ -153,7 +153,7 @@ func Describe(v *catalog.View, q catalog.Queue, leadership func(shard uint64) ap
 // Leadership describes a partition's leader and quorum as far as this host knows them.
 func (m *Member) Leadership(shard uint64) api.PartitionInfo {
 	info := m.Leader(shard)
-	if info.LeaderHost != m.id {
+	if info.Cold || info.LeaderHost != m.id {
 		return info
 	}
 	if m.raft.Cold().Is(shard) && info.QuorumState == partition.QuorumHealthy {
@@ -174,7 +174,10 @@ func (m *Member) Leader(shard uint64) api.PartitionInfo {
 		h, _ := m.View().Host(host)
 		info.LeaderHost, info.LeaderAPI, info.Term = host, address.Told(h.ClientAddr), term
 	}
-	info.QuorumState = m.quorumAt(shard, info.LeaderHost)
+	info.QuorumState, info.Cold = m.quorumAt(shard, info.LeaderHost), m.raft.Cold().Rests(shard)
+	if info.Cold && info.QuorumState == partition.QuorumHealthy {
+		info.QuorumState, info.DataCopies = m.ColdQuorum(shard)
+	}
 	return info
 }
 

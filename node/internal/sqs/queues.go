@@ -29,9 +29,17 @@ func (c *call) getQueueURL(ctx context.Context) (any, error) {
 }
 
 func (c *call) listQueues(ctx context.Context) (any, error) {
-	names, err := c.namesOf(ctx, func(q target) bool { return strings.HasPrefix(q.Name, c.QueueNamePrefix) })
+	v, err := c.currentView(ctx)
 	if err != nil {
 		return nil, err
+	}
+	from, _ := base64.RawURLEncoding.DecodeString(c.NextToken) // pageOf refuses a bad token.
+	var names []string
+	for q := range v.QueuesFrom(c.caller.Tenant, max(c.QueueNamePrefix, string(from))) {
+		if len(names) > maxPage || !strings.HasPrefix(q.Name, c.QueueNamePrefix) {
+			break
+		}
+		names = append(names, q.Name)
 	}
 	page, err := c.pageOf(names)
 	return &page, err

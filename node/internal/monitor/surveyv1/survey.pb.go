@@ -25,7 +25,9 @@ const (
 type ReportRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Asks for a fresh and detailed report on one queue. 0 asks for a recent and brief report on all.
-	QueueId       uint64 `protobuf:"varint,1,opt,name=queue_id,json=queueId,proto3" json:"queue_id,omitempty"`
+	QueueId uint64 `protobuf:"varint,1,opt,name=queue_id,json=queueId,proto3" json:"queue_id,omitempty"`
+	// Asks for a fresh and brief report on just these shards, at most 500. The report has only replicas.
+	Shards        []uint64 `protobuf:"varint,2,rep,packed,name=shards,proto3" json:"shards,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -65,6 +67,13 @@ func (x *ReportRequest) GetQueueId() uint64 {
 		return x.QueueId
 	}
 	return 0
+}
+
+func (x *ReportRequest) GetShards() []uint64 {
+	if x != nil {
+		return x.Shards
+	}
+	return nil
 }
 
 type ReportResponse struct {
@@ -124,13 +133,14 @@ type Report struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Reading   *v1.HostReading        `protobuf:"bytes,1,opt,name=reading,proto3" json:"reading,omitempty"`
 	OpenFiles *v1.OpenFiles          `protobuf:"bytes,2,opt,name=open_files,json=openFiles,proto3" json:"open_files,omitempty"`
-	// The host's full replicas.
+	// The host's full replicas. A report on all queues leaves the cold partitions out.
 	Replicas []*Replica `protobuf:"bytes,3,rep,name=replicas,proto3" json:"replicas,omitempty"`
 	// With this host's use of the quotas that hold on each host, and with bytes only beside a limit of them. Only in a
 	// report on all queues.
 	Tenants []*v1.Tenant `protobuf:"bytes,4,rep,name=tenants,proto3" json:"tenants,omitempty"`
 	// By queue id.
 	Growths       map[uint64]*v1.Growth `protobuf:"bytes,5,rep,name=growths,proto3" json:"growths,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Waiting       []*Waiting            `protobuf:"bytes,6,rep,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -200,6 +210,82 @@ func (x *Report) GetGrowths() map[uint64]*v1.Growth {
 	return nil
 }
 
+func (x *Report) GetWaiting() []*Waiting {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
+// The receives that wait on this host at a group of a cold partition.
+type Waiting struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Shard         uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	Group         uint64                 `protobuf:"varint,2,opt,name=group,proto3" json:"group,omitempty"`
+	Receives      uint64                 `protobuf:"varint,3,opt,name=receives,proto3" json:"receives,omitempty"`
+	Consumers     []string               `protobuf:"bytes,4,rep,name=consumers,proto3" json:"consumers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Waiting) Reset() {
+	*x = Waiting{}
+	mi := &file_surveyv1_survey_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Waiting) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Waiting) ProtoMessage() {}
+
+func (x *Waiting) ProtoReflect() protoreflect.Message {
+	mi := &file_surveyv1_survey_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Waiting.ProtoReflect.Descriptor instead.
+func (*Waiting) Descriptor() ([]byte, []int) {
+	return file_surveyv1_survey_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Waiting) GetShard() uint64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *Waiting) GetGroup() uint64 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+func (x *Waiting) GetReceives() uint64 {
+	if x != nil {
+		return x.Receives
+	}
+	return 0
+}
+
+func (x *Waiting) GetConsumers() []string {
+	if x != nil {
+		return x.Consumers
+	}
+	return nil
+}
+
 type Replica struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Shard uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
@@ -220,7 +306,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_surveyv1_survey_proto_msgTypes[3]
+	mi := &file_surveyv1_survey_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -232,7 +318,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_surveyv1_survey_proto_msgTypes[3]
+	mi := &file_surveyv1_survey_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -245,7 +331,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_surveyv1_survey_proto_rawDescGZIP(), []int{3}
+	return file_surveyv1_survey_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Replica) GetShard() uint64 {
@@ -308,7 +394,7 @@ type Lead struct {
 
 func (x *Lead) Reset() {
 	*x = Lead{}
-	mi := &file_surveyv1_survey_proto_msgTypes[4]
+	mi := &file_surveyv1_survey_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -320,7 +406,7 @@ func (x *Lead) String() string {
 func (*Lead) ProtoMessage() {}
 
 func (x *Lead) ProtoReflect() protoreflect.Message {
-	mi := &file_surveyv1_survey_proto_msgTypes[4]
+	mi := &file_surveyv1_survey_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -333,7 +419,7 @@ func (x *Lead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lead.ProtoReflect.Descriptor instead.
 func (*Lead) Descriptor() ([]byte, []int) {
-	return file_surveyv1_survey_proto_rawDescGZIP(), []int{4}
+	return file_surveyv1_survey_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Lead) GetTerm() uint64 {
@@ -376,7 +462,7 @@ type Stored struct {
 
 func (x *Stored) Reset() {
 	*x = Stored{}
-	mi := &file_surveyv1_survey_proto_msgTypes[5]
+	mi := &file_surveyv1_survey_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -388,7 +474,7 @@ func (x *Stored) String() string {
 func (*Stored) ProtoMessage() {}
 
 func (x *Stored) ProtoReflect() protoreflect.Message {
-	mi := &file_surveyv1_survey_proto_msgTypes[5]
+	mi := &file_surveyv1_survey_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -401,7 +487,7 @@ func (x *Stored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stored.ProtoReflect.Descriptor instead.
 func (*Stored) Descriptor() ([]byte, []int) {
-	return file_surveyv1_survey_proto_rawDescGZIP(), []int{5}
+	return file_surveyv1_survey_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Stored) GetApplied() uint64 {
@@ -474,7 +560,7 @@ type Live struct {
 
 func (x *Live) Reset() {
 	*x = Live{}
-	mi := &file_surveyv1_survey_proto_msgTypes[6]
+	mi := &file_surveyv1_survey_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -486,7 +572,7 @@ func (x *Live) String() string {
 func (*Live) ProtoMessage() {}
 
 func (x *Live) ProtoReflect() protoreflect.Message {
-	mi := &file_surveyv1_survey_proto_msgTypes[6]
+	mi := &file_surveyv1_survey_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -499,7 +585,7 @@ func (x *Live) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Live.ProtoReflect.Descriptor instead.
 func (*Live) Descriptor() ([]byte, []int) {
-	return file_surveyv1_survey_proto_rawDescGZIP(), []int{6}
+	return file_surveyv1_survey_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Live) GetOldestAgeMs() uint64 {
@@ -555,22 +641,29 @@ var File_surveyv1_survey_proto protoreflect.FileDescriptor
 
 const file_surveyv1_survey_proto_rawDesc = "" +
 	"\n" +
-	"\x15surveyv1/survey.proto\x12\x0ftierq.survey.v1\x1a\x15tierq/v1/access.proto\x1a\x14tierq/v1/check.proto\x1a\x16tierq/v1/monitor.proto\x1a\x14tierq/v1/tierq.proto\"*\n" +
+	"\x15surveyv1/survey.proto\x12\x0ftierq.survey.v1\x1a\x15tierq/v1/access.proto\x1a\x14tierq/v1/check.proto\x1a\x16tierq/v1/monitor.proto\x1a\x14tierq/v1/tierq.proto\"B\n" +
 	"\rReportRequest\x12\x19\n" +
-	"\bqueue_id\x18\x01 \x01(\x04R\aqueueId\"X\n" +
+	"\bqueue_id\x18\x01 \x01(\x04R\aqueueId\x12\x16\n" +
+	"\x06shards\x18\x02 \x03(\x04R\x06shards\"X\n" +
 	"\x0eReportResponse\x12/\n" +
 	"\x06report\x18\x01 \x01(\v2\x17.tierq.survey.v1.ReportR\x06report\x12\x15\n" +
-	"\x06age_ms\x18\x02 \x01(\x04R\x05ageMs\"\xdd\x02\n" +
+	"\x06age_ms\x18\x02 \x01(\x04R\x05ageMs\"\x91\x03\n" +
 	"\x06Report\x12/\n" +
 	"\areading\x18\x01 \x01(\v2\x15.tierq.v1.HostReadingR\areading\x122\n" +
 	"\n" +
 	"open_files\x18\x02 \x01(\v2\x13.tierq.v1.OpenFilesR\topenFiles\x124\n" +
 	"\breplicas\x18\x03 \x03(\v2\x18.tierq.survey.v1.ReplicaR\breplicas\x12*\n" +
 	"\atenants\x18\x04 \x03(\v2\x10.tierq.v1.TenantR\atenants\x12>\n" +
-	"\agrowths\x18\x05 \x03(\v2$.tierq.survey.v1.Report.GrowthsEntryR\agrowths\x1aL\n" +
+	"\agrowths\x18\x05 \x03(\v2$.tierq.survey.v1.Report.GrowthsEntryR\agrowths\x122\n" +
+	"\awaiting\x18\x06 \x03(\v2\x18.tierq.survey.v1.WaitingR\awaiting\x1aL\n" +
 	"\fGrowthsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x04R\x03key\x12&\n" +
-	"\x05value\x18\x02 \x01(\v2\x10.tierq.v1.GrowthR\x05value:\x028\x01\"\xaa\x02\n" +
+	"\x05value\x18\x02 \x01(\v2\x10.tierq.v1.GrowthR\x05value:\x028\x01\"o\n" +
+	"\aWaiting\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\x04R\x05group\x12\x1a\n" +
+	"\breceives\x18\x03 \x01(\x04R\breceives\x12\x1c\n" +
+	"\tconsumers\x18\x04 \x03(\tR\tconsumers\"\xaa\x02\n" +
 	"\aReplica\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12)\n" +
 	"\x04lead\x18\x02 \x01(\v2\x15.tierq.survey.v1.LeadR\x04lead\x12/\n" +
@@ -617,49 +710,51 @@ func file_surveyv1_survey_proto_rawDescGZIP() []byte {
 	return file_surveyv1_survey_proto_rawDescData
 }
 
-var file_surveyv1_survey_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_surveyv1_survey_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_surveyv1_survey_proto_goTypes = []any{
 	(*ReportRequest)(nil),      // 0: tierq.survey.v1.ReportRequest
 	(*ReportResponse)(nil),     // 1: tierq.survey.v1.ReportResponse
 	(*Report)(nil),             // 2: tierq.survey.v1.Report
-	(*Replica)(nil),            // 3: tierq.survey.v1.Replica
-	(*Lead)(nil),               // 4: tierq.survey.v1.Lead
-	(*Stored)(nil),             // 5: tierq.survey.v1.Stored
-	(*Live)(nil),               // 6: tierq.survey.v1.Live
-	nil,                        // 7: tierq.survey.v1.Report.GrowthsEntry
-	(*v1.HostReading)(nil),     // 8: tierq.v1.HostReading
-	(*v1.OpenFiles)(nil),       // 9: tierq.v1.OpenFiles
-	(*v1.Tenant)(nil),          // 10: tierq.v1.Tenant
-	(*v1.ReplicaStanding)(nil), // 11: tierq.v1.ReplicaStanding
-	(*v1.CheckRound)(nil),      // 12: tierq.v1.CheckRound
-	(*v1.Group)(nil),           // 13: tierq.v1.Group
-	(*v1.ParkedExport)(nil),    // 14: tierq.v1.ParkedExport
-	(*v1.GroupAccount)(nil),    // 15: tierq.v1.GroupAccount
-	(*v1.Growth)(nil),          // 16: tierq.v1.Growth
+	(*Waiting)(nil),            // 3: tierq.survey.v1.Waiting
+	(*Replica)(nil),            // 4: tierq.survey.v1.Replica
+	(*Lead)(nil),               // 5: tierq.survey.v1.Lead
+	(*Stored)(nil),             // 6: tierq.survey.v1.Stored
+	(*Live)(nil),               // 7: tierq.survey.v1.Live
+	nil,                        // 8: tierq.survey.v1.Report.GrowthsEntry
+	(*v1.HostReading)(nil),     // 9: tierq.v1.HostReading
+	(*v1.OpenFiles)(nil),       // 10: tierq.v1.OpenFiles
+	(*v1.Tenant)(nil),          // 11: tierq.v1.Tenant
+	(*v1.ReplicaStanding)(nil), // 12: tierq.v1.ReplicaStanding
+	(*v1.CheckRound)(nil),      // 13: tierq.v1.CheckRound
+	(*v1.Group)(nil),           // 14: tierq.v1.Group
+	(*v1.ParkedExport)(nil),    // 15: tierq.v1.ParkedExport
+	(*v1.GroupAccount)(nil),    // 16: tierq.v1.GroupAccount
+	(*v1.Growth)(nil),          // 17: tierq.v1.Growth
 }
 var file_surveyv1_survey_proto_depIdxs = []int32{
 	2,  // 0: tierq.survey.v1.ReportResponse.report:type_name -> tierq.survey.v1.Report
-	8,  // 1: tierq.survey.v1.Report.reading:type_name -> tierq.v1.HostReading
-	9,  // 2: tierq.survey.v1.Report.open_files:type_name -> tierq.v1.OpenFiles
-	3,  // 3: tierq.survey.v1.Report.replicas:type_name -> tierq.survey.v1.Replica
-	10, // 4: tierq.survey.v1.Report.tenants:type_name -> tierq.v1.Tenant
-	7,  // 5: tierq.survey.v1.Report.growths:type_name -> tierq.survey.v1.Report.GrowthsEntry
-	4,  // 6: tierq.survey.v1.Replica.lead:type_name -> tierq.survey.v1.Lead
-	5,  // 7: tierq.survey.v1.Replica.stored:type_name -> tierq.survey.v1.Stored
-	6,  // 8: tierq.survey.v1.Replica.live:type_name -> tierq.survey.v1.Live
-	11, // 9: tierq.survey.v1.Replica.standing:type_name -> tierq.v1.ReplicaStanding
-	12, // 10: tierq.survey.v1.Replica.last_round:type_name -> tierq.v1.CheckRound
-	13, // 11: tierq.survey.v1.Stored.groups:type_name -> tierq.v1.Group
-	14, // 12: tierq.survey.v1.Live.parked:type_name -> tierq.v1.ParkedExport
-	15, // 13: tierq.survey.v1.Live.account:type_name -> tierq.v1.GroupAccount
-	16, // 14: tierq.survey.v1.Report.GrowthsEntry.value:type_name -> tierq.v1.Growth
-	0,  // 15: tierq.survey.v1.SurveyService.Report:input_type -> tierq.survey.v1.ReportRequest
-	1,  // 16: tierq.survey.v1.SurveyService.Report:output_type -> tierq.survey.v1.ReportResponse
-	16, // [16:17] is the sub-list for method output_type
-	15, // [15:16] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	9,  // 1: tierq.survey.v1.Report.reading:type_name -> tierq.v1.HostReading
+	10, // 2: tierq.survey.v1.Report.open_files:type_name -> tierq.v1.OpenFiles
+	4,  // 3: tierq.survey.v1.Report.replicas:type_name -> tierq.survey.v1.Replica
+	11, // 4: tierq.survey.v1.Report.tenants:type_name -> tierq.v1.Tenant
+	8,  // 5: tierq.survey.v1.Report.growths:type_name -> tierq.survey.v1.Report.GrowthsEntry
+	3,  // 6: tierq.survey.v1.Report.waiting:type_name -> tierq.survey.v1.Waiting
+	5,  // 7: tierq.survey.v1.Replica.lead:type_name -> tierq.survey.v1.Lead
+	6,  // 8: tierq.survey.v1.Replica.stored:type_name -> tierq.survey.v1.Stored
+	7,  // 9: tierq.survey.v1.Replica.live:type_name -> tierq.survey.v1.Live
+	12, // 10: tierq.survey.v1.Replica.standing:type_name -> tierq.v1.ReplicaStanding
+	13, // 11: tierq.survey.v1.Replica.last_round:type_name -> tierq.v1.CheckRound
+	14, // 12: tierq.survey.v1.Stored.groups:type_name -> tierq.v1.Group
+	15, // 13: tierq.survey.v1.Live.parked:type_name -> tierq.v1.ParkedExport
+	16, // 14: tierq.survey.v1.Live.account:type_name -> tierq.v1.GroupAccount
+	17, // 15: tierq.survey.v1.Report.GrowthsEntry.value:type_name -> tierq.v1.Growth
+	0,  // 16: tierq.survey.v1.SurveyService.Report:input_type -> tierq.survey.v1.ReportRequest
+	1,  // 17: tierq.survey.v1.SurveyService.Report:output_type -> tierq.survey.v1.ReportResponse
+	17, // [17:18] is the sub-list for method output_type
+	16, // [16:17] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_surveyv1_survey_proto_init() }
@@ -667,14 +762,14 @@ func file_surveyv1_survey_proto_init() {
 	if File_surveyv1_survey_proto != nil {
 		return
 	}
-	file_surveyv1_survey_proto_msgTypes[6].OneofWrappers = []any{}
+	file_surveyv1_survey_proto_msgTypes[7].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_surveyv1_survey_proto_rawDesc), len(file_surveyv1_survey_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -129,7 +129,10 @@ type FleetHost struct {
 	ClockOffsetMs int64 `protobuf:"zigzag64,11,opt,name=clock_offset_ms,json=clockOffsetMs,proto3" json:"clock_offset_ms,omitempty"`
 	ClockKnown    bool  `protobuf:"varint,12,opt,name=clock_known,json=clockKnown,proto3" json:"clock_known,omitempty"`
 	// It does not take up its wall clock, and refuses calls with CLOCK_SKEW.
-	ClockRefused  bool `protobuf:"varint,13,opt,name=clock_refused,json=clockRefused,proto3" json:"clock_refused,omitempty"`
+	ClockRefused bool `protobuf:"varint,13,opt,name=clock_refused,json=clockRefused,proto3" json:"clock_refused,omitempty"`
+	// As in Host.
+	ColdBehind    uint32 `protobuf:"varint,14,opt,name=cold_behind,json=coldBehind,proto3" json:"cold_behind,omitempty"`
+	ColdComparing bool   `protobuf:"varint,15,opt,name=cold_comparing,json=coldComparing,proto3" json:"cold_comparing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -251,6 +254,20 @@ func (x *FleetHost) GetClockKnown() bool {
 func (x *FleetHost) GetClockRefused() bool {
 	if x != nil {
 		return x.ClockRefused
+	}
+	return false
+}
+
+func (x *FleetHost) GetColdBehind() uint32 {
+	if x != nil {
+		return x.ColdBehind
+	}
+	return 0
+}
+
+func (x *FleetHost) GetColdComparing() bool {
+	if x != nil {
+		return x.ColdComparing
 	}
 	return false
 }
@@ -1456,7 +1473,7 @@ const file_tierq_v1_fleet_proto_rawDesc = "" +
 	"\x10ListHostsRequest\"k\n" +
 	"\x11ListHostsResponse\x12)\n" +
 	"\x05hosts\x18\x01 \x03(\v2\x13.tierq.v1.FleetHostR\x05hosts\x12+\n" +
-	"\x05moves\x18\x02 \x03(\v2\x15.tierq.v1.ReplicaMoveR\x05moves\"\xd1\x02\n" +
+	"\x05moves\x18\x02 \x03(\v2\x15.tierq.v1.ReplicaMoveR\x05moves\"\x99\x03\n" +
 	"\tFleetHost\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x14\n" +
@@ -1472,7 +1489,10 @@ const file_tierq_v1_fleet_proto_rawDesc = "" +
 	"\x0fclock_offset_ms\x18\v \x01(\x12R\rclockOffsetMs\x12\x1f\n" +
 	"\vclock_known\x18\f \x01(\bR\n" +
 	"clockKnown\x12#\n" +
-	"\rclock_refused\x18\r \x01(\bR\fclockRefused\"\xfd\x01\n" +
+	"\rclock_refused\x18\r \x01(\bR\fclockRefused\x12\x1f\n" +
+	"\vcold_behind\x18\x0e \x01(\rR\n" +
+	"coldBehind\x12%\n" +
+	"\x0ecold_comparing\x18\x0f \x01(\bR\rcoldComparing\"\xfd\x01\n" +
 	"\vReplicaMove\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +

@@ -144,7 +144,9 @@ func (QueueView) EnumDescriptor() ([]byte, []int) {
 type OverviewRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Covers the queues of all tenants if the caller is an operator. Other callers get their own tenant in any case.
-	AllTenants    bool `protobuf:"varint,1,opt,name=all_tenants,json=allTenants,proto3" json:"all_tenants,omitempty"`
+	AllTenants bool `protobuf:"varint,1,opt,name=all_tenants,json=allTenants,proto3" json:"all_tenants,omitempty"`
+	// Limits the counts, the findings and next_loss to the cold queues.
+	OnlyCold      bool `protobuf:"varint,2,opt,name=only_cold,json=onlyCold,proto3" json:"only_cold,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -182,6 +184,13 @@ func (*OverviewRequest) Descriptor() ([]byte, []int) {
 func (x *OverviewRequest) GetAllTenants() bool {
 	if x != nil {
 		return x.AllTenants
+	}
+	return false
+}
+
+func (x *OverviewRequest) GetOnlyCold() bool {
+	if x != nil {
+		return x.OnlyCold
 	}
 	return false
 }
@@ -642,7 +651,9 @@ type QueueCounts struct {
 	OneDisk  uint32 `protobuf:"varint,4,opt,name=one_disk,json=oneDisk,proto3" json:"one_disk,omitempty"`
 	Unknown  uint32 `protobuf:"varint,5,opt,name=unknown,proto3" json:"unknown,omitempty"`
 	// Queues that work now, and would stand still or become read-only if a certain further host stopped.
-	AtRisk        uint32 `protobuf:"varint,6,opt,name=at_risk,json=atRisk,proto3" json:"at_risk,omitempty"`
+	AtRisk uint32 `protobuf:"varint,6,opt,name=at_risk,json=atRisk,proto3" json:"at_risk,omitempty"`
+	// Queues whose partitions are all cold. They count in the states too.
+	Cold          uint32 `protobuf:"varint,7,opt,name=cold,proto3" json:"cold,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -715,6 +726,13 @@ func (x *QueueCounts) GetUnknown() uint32 {
 func (x *QueueCounts) GetAtRisk() uint32 {
 	if x != nil {
 		return x.AtRisk
+	}
+	return 0
+}
+
+func (x *QueueCounts) GetCold() uint32 {
+	if x != nil {
+		return x.Cold
 	}
 	return 0
 }
@@ -1160,8 +1178,10 @@ type QueueStats struct {
 	WaitingHistory []float32 `protobuf:"fixed32,8,rep,packed,name=waiting_history,json=waitingHistory,proto3" json:"waiting_history,omitempty"`
 	// The groups that the concern no-consumer is about.
 	GroupsWithoutConsumer []string `protobuf:"bytes,9,rep,name=groups_without_consumer,json=groupsWithoutConsumer,proto3" json:"groups_without_consumer,omitempty"`
-	unknownFields         protoimpl.UnknownFields
-	sizeCache             protoimpl.SizeCache
+	// All partitions are stopped until their next use. The state is the one that a wake would find.
+	Cold          bool `protobuf:"varint,10,opt,name=cold,proto3" json:"cold,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *QueueStats) Reset() {
@@ -1255,6 +1275,13 @@ func (x *QueueStats) GetGroupsWithoutConsumer() []string {
 		return x.GroupsWithoutConsumer
 	}
 	return nil
+}
+
+func (x *QueueStats) GetCold() bool {
+	if x != nil {
+		return x.Cold
+	}
+	return false
 }
 
 type QueueLoad struct {
@@ -1984,10 +2011,11 @@ var File_tierq_v1_monitor_proto protoreflect.FileDescriptor
 
 const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\n" +
-	"\x16tierq/v1/monitor.proto\x12\btierq.v1\x1a\x14tierq/v1/check.proto\x1a\x14tierq/v1/fleet.proto\x1a\x14tierq/v1/tierq.proto\"2\n" +
+	"\x16tierq/v1/monitor.proto\x12\btierq.v1\x1a\x14tierq/v1/check.proto\x1a\x14tierq/v1/fleet.proto\x1a\x14tierq/v1/tierq.proto\"O\n" +
 	"\x0fOverviewRequest\x12\x1f\n" +
 	"\vall_tenants\x18\x01 \x01(\bR\n" +
-	"allTenants\"\xeb\x03\n" +
+	"allTenants\x12\x1b\n" +
+	"\tonly_cold\x18\x02 \x01(\bR\bonlyCold\"\xeb\x03\n" +
 	"\x10OverviewResponse\x12\x19\n" +
 	"\bfleet_id\x18\x01 \x01(\tR\afleetId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\x04R\x04host\x12\x18\n" +
@@ -2028,14 +2056,15 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
 	"\tpartition\x18\x03 \x01(\rR\tpartition\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason\"\xa8\x01\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\"\xbc\x01\n" +
 	"\vQueueCounts\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\rR\x05total\x12\x18\n" +
 	"\astopped\x18\x02 \x01(\rR\astopped\x12\x1b\n" +
 	"\tread_only\x18\x03 \x01(\rR\breadOnly\x12\x19\n" +
 	"\bone_disk\x18\x04 \x01(\rR\aoneDisk\x12\x18\n" +
 	"\aunknown\x18\x05 \x01(\rR\aunknown\x12\x17\n" +
-	"\aat_risk\x18\x06 \x01(\rR\x06atRisk\"\xaf\x01\n" +
+	"\aat_risk\x18\x06 \x01(\rR\x06atRisk\x12\x12\n" +
+	"\x04cold\x18\a \x01(\rR\x04cold\"\xaf\x01\n" +
 	"\fFindingGroup\x12\x14\n" +
 	"\x05check\x18\x01 \x01(\tR\x05check\x12\x16\n" +
 	"\x06result\x18\x02 \x01(\tR\x06result\x12\x14\n" +
@@ -2072,7 +2101,7 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"viewCounts\x12\x12\n" +
 	"\x04dead\x18\x04 \x01(\x04R\x04dead\x12\x18\n" +
 	"\adelayed\x18\x05 \x01(\x04R\adelayed\x12(\n" +
-	"\x10surveyed_unix_ms\x18\x06 \x01(\x04R\x0esurveyedUnixMs\"\xcb\x02\n" +
+	"\x10surveyed_unix_ms\x18\x06 \x01(\x04R\x0esurveyedUnixMs\"\xdf\x02\n" +
 	"\n" +
 	"QueueStats\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
@@ -2086,7 +2115,9 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\bconcerns\x18\x06 \x03(\tR\bconcerns\x12'\n" +
 	"\x04load\x18\a \x01(\v2\x13.tierq.v1.QueueLoadR\x04load\x12'\n" +
 	"\x0fwaiting_history\x18\b \x03(\x02R\x0ewaitingHistory\x126\n" +
-	"\x17groups_without_consumer\x18\t \x03(\tR\x15groupsWithoutConsumer\"\xf6\x03\n" +
+	"\x17groups_without_consumer\x18\t \x03(\tR\x15groupsWithoutConsumer\x12\x12\n" +
+	"\x04cold\x18\n" +
+	" \x01(\bR\x04cold\"\xf6\x03\n" +
 	"\tQueueLoad\x12\x18\n" +
 	"\awaiting\x18\x01 \x01(\x04R\awaiting\x12\x1a\n" +
 	"\bmessages\x18\x02 \x01(\x04R\bmessages\x12\x14\n" +

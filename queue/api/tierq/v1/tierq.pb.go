@@ -798,7 +798,9 @@ type Partition struct {
 	// From DescribeQueue, if the partition has reached 90 % of a limit at which it refuses publishes: what fills it.
 	Full string `protobuf:"bytes,9,opt,name=full,proto3" json:"full,omitempty"`
 	// From DescribeQueue: no quorum has confirmed the leader and the counts in time, so they may be old.
-	Stale         bool `protobuf:"varint,10,opt,name=stale,proto3" json:"stale,omitempty"`
+	Stale bool `protobuf:"varint,10,opt,name=stale,proto3" json:"stale,omitempty"`
+	// The partition is stopped on all hosts until its next use. The leader is the one that a wake would give it.
+	Cold          bool `protobuf:"varint,11,opt,name=cold,proto3" json:"cold,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -899,6 +901,13 @@ func (x *Partition) GetFull() string {
 func (x *Partition) GetStale() bool {
 	if x != nil {
 		return x.Stale
+	}
+	return false
+}
+
+func (x *Partition) GetCold() bool {
+	if x != nil {
+		return x.Cold
 	}
 	return false
 }
@@ -1057,8 +1066,14 @@ func (x *Queue) GetLabelsVersion() uint64 {
 }
 
 type ListQueuesRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Prefix        string                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Prefix string                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	// Only names that sort after this one: the next_after of the page before.
+	After string `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`
+	// The size of a page; at most 1,000. 0 lists all queues in one answer, as hosts of older versions always do.
+	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	// Leaves out the queues whose partitions are all cold.
+	SkipCold      bool `protobuf:"varint,4,opt,name=skip_cold,json=skipCold,proto3" json:"skip_cold,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1100,10 +1115,33 @@ func (x *ListQueuesRequest) GetPrefix() string {
 	return ""
 }
 
+func (x *ListQueuesRequest) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
+}
+
+func (x *ListQueuesRequest) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *ListQueuesRequest) GetSkipCold() bool {
+	if x != nil {
+		return x.SkipCold
+	}
+	return false
+}
+
 type ListQueuesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// One answer has at most 2 MiB of labels. A queue whose labels do not fit shows only their version: describe it.
-	Queues        []*Queue `protobuf:"bytes,1,rep,name=queues,proto3" json:"queues,omitempty"`
+	Queues []*Queue `protobuf:"bytes,1,rep,name=queues,proto3" json:"queues,omitempty"`
+	// The value of after for the next page; empty on the last page.
+	NextAfter     string `protobuf:"bytes,2,opt,name=next_after,json=nextAfter,proto3" json:"next_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1143,6 +1181,13 @@ func (x *ListQueuesResponse) GetQueues() []*Queue {
 		return x.Queues
 	}
 	return nil
+}
+
+func (x *ListQueuesResponse) GetNextAfter() string {
+	if x != nil {
+		return x.NextAfter
+	}
+	return ""
 }
 
 type DescribeQueueRequest struct {
@@ -6122,7 +6167,11 @@ type Host struct {
 	RaftCutFrom []uint64 `protobuf:"varint,9,rep,packed,name=raft_cut_from,json=raftCutFrom,proto3" json:"raft_cut_from,omitempty"`
 	PeerCutFrom []uint64 `protobuf:"varint,10,rep,packed,name=peer_cut_from,json=peerCutFrom,proto3" json:"peer_cut_from,omitempty"`
 	// The host's last process has refused to run. The event host-refused has its reason.
-	Refused       bool `protobuf:"varint,11,opt,name=refused,proto3" json:"refused,omitempty"`
+	Refused bool `protobuf:"varint,11,opt,name=refused,proto3" json:"refused,omitempty"`
+	// The host's cold replicas that have missed entries, and wait for their turn to catch up.
+	ColdBehind uint32 `protobuf:"varint,12,opt,name=cold_behind,json=coldBehind,proto3" json:"cold_behind,omitempty"`
+	// The host is alive, and still compares its cold replicas with the others, so cold_behind may rise.
+	ColdComparing bool `protobuf:"varint,13,opt,name=cold_comparing,json=coldComparing,proto3" json:"cold_comparing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6230,6 +6279,20 @@ func (x *Host) GetPeerCutFrom() []uint64 {
 func (x *Host) GetRefused() bool {
 	if x != nil {
 		return x.Refused
+	}
+	return false
+}
+
+func (x *Host) GetColdBehind() uint32 {
+	if x != nil {
+		return x.ColdBehind
+	}
+	return 0
+}
+
+func (x *Host) GetColdComparing() bool {
+	if x != nil {
+		return x.ColdComparing
 	}
 	return false
 }
@@ -9596,7 +9659,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"replica_id\x18\x01 \x01(\x04R\treplicaId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\x04R\x04host\x12\x12\n" +
 	"\x04role\x18\x03 \x01(\tR\x04role\x12\x10\n" +
-	"\x03api\x18\x04 \x01(\tR\x03api\"\xb9\x02\n" +
+	"\x03api\x18\x04 \x01(\tR\x03api\"\xcd\x02\n" +
 	"\tPartition\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12-\n" +
@@ -9611,7 +9674,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"dataCopies\x12\x12\n" +
 	"\x04full\x18\t \x01(\tR\x04full\x12\x14\n" +
 	"\x05stale\x18\n" +
-	" \x01(\bR\x05stale\"\x9a\x04\n" +
+	" \x01(\bR\x05stale\x12\x12\n" +
+	"\x04cold\x18\v \x01(\bR\x04cold\"\x9a\x04\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x120\n" +
@@ -9633,11 +9697,16 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x0elabels_version\x18\x0e \x01(\x04R\rlabelsVersion\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"+\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"t\n" +
 	"\x11ListQueuesRequest\x12\x16\n" +
-	"\x06prefix\x18\x01 \x01(\tR\x06prefix\"=\n" +
+	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x14\n" +
+	"\x05after\x18\x02 \x01(\tR\x05after\x12\x14\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x1b\n" +
+	"\tskip_cold\x18\x04 \x01(\bR\bskipCold\"\\\n" +
 	"\x12ListQueuesResponse\x12'\n" +
-	"\x06queues\x18\x01 \x03(\v2\x0f.tierq.v1.QueueR\x06queues\"[\n" +
+	"\x06queues\x18\x01 \x03(\v2\x0f.tierq.v1.QueueR\x06queues\x12\x1d\n" +
+	"\n" +
+	"next_after\x18\x02 \x01(\tR\tnextAfter\"[\n" +
 	"\x14DescribeQueueRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12!\n" +
 	"\tpartition\x18\x02 \x01(\rH\x00R\tpartition\x88\x01\x01B\f\n" +
@@ -10106,7 +10175,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x06purged\x18\x01 \x01(\x04R\x06purged\x12!\n" +
 	"\fnext_address\x18\x02 \x01(\x04R\vnextAddress\x12\x18\n" +
 	"\amatched\x18\x03 \x01(\x04R\amatched\x12%\n" +
-	"\x0enext_partition\x18\x04 \x01(\rR\rnextPartition\"\xa6\x02\n" +
+	"\x0enext_partition\x18\x04 \x01(\rR\rnextPartition\"\xee\x02\n" +
 	"\x04Host\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x10\n" +
@@ -10119,7 +10188,10 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\rraft_cut_from\x18\t \x03(\x04R\vraftCutFrom\x12\"\n" +
 	"\rpeer_cut_from\x18\n" +
 	" \x03(\x04R\vpeerCutFrom\x12\x18\n" +
-	"\arefused\x18\v \x01(\bR\arefused\"\x14\n" +
+	"\arefused\x18\v \x01(\bR\arefused\x12\x1f\n" +
+	"\vcold_behind\x18\f \x01(\rR\n" +
+	"coldBehind\x12%\n" +
+	"\x0ecold_comparing\x18\r \x01(\bR\rcoldComparing\"\x14\n" +
 	"\x12FleetStatusRequest\"\xf8\x02\n" +
 	"\x13FleetStatusResponse\x12\x19\n" +
 	"\bfleet_id\x18\x01 \x01(\tR\afleetId\x12\x12\n" +

@@ -163,7 +163,7 @@ type QueueServiceClient interface {
 	// CreateQueue makes a queue. If the queue exists, the call compares only the options that it names (not 0), and
 	// refuses a difference with both values. The queue may be paused, and without key order may have more partitions.
 	CreateQueue(context.Context, *connect.Request[v1.CreateQueueRequest]) (*connect.Response[v1.CreateQueueResponse], error)
-	// ListQueues lists the tenant's queues whose names begin with a prefix.
+	// ListQueues lists the tenant's queues whose names begin with a prefix, by name. It wakes no partition.
 	ListQueues(context.Context, *connect.Request[v1.ListQueuesRequest]) (*connect.Response[v1.ListQueuesResponse], error)
 	// DescribeQueue returns a queue's options, partitions, counters and groups.
 	DescribeQueue(context.Context, *connect.Request[v1.DescribeQueueRequest]) (*connect.Response[v1.DescribeQueueResponse], error)
@@ -272,7 +272,7 @@ type QueueServiceHandler interface {
 	// CreateQueue makes a queue. If the queue exists, the call compares only the options that it names (not 0), and
 	// refuses a difference with both values. The queue may be paused, and without key order may have more partitions.
 	CreateQueue(context.Context, *connect.Request[v1.CreateQueueRequest]) (*connect.Response[v1.CreateQueueResponse], error)
-	// ListQueues lists the tenant's queues whose names begin with a prefix.
+	// ListQueues lists the tenant's queues whose names begin with a prefix, by name. It wakes no partition.
 	ListQueues(context.Context, *connect.Request[v1.ListQueuesRequest]) (*connect.Response[v1.ListQueuesResponse], error)
 	// DescribeQueue returns a queue's options, partitions, counters and groups.
 	DescribeQueue(context.Context, *connect.Request[v1.DescribeQueueRequest]) (*connect.Response[v1.DescribeQueueResponse], error)
