@@ -118,8 +118,14 @@ func (h *RaftHost) CatchUpStats() CatchUpStats {
 }
 
 // Planned returns the moves that are due and not under way, the most urgent first: the catalog's own, then those of
-// wrong or damaged replicas, of replicas that must leave their hosts, and of shards that lack replicas.
+// wrong or damaged replicas, of replicas that must leave their hosts, and of shards that lack replicas. Of
+// many shards with one need, the list has those that run, and then some of the others.
 func (h *RaftHost) Planned() []catalog.Planned { return h.planner.Planned() }
+
+// Startable returns the moves of a plan that may begin beside those that are under way in v.
+func (h *RaftHost) Startable(v *catalog.View, plan []catalog.Planned) []catalog.Planned {
+	return h.planner.Startable(v, plan)
+}
 
 // Vet returns a planned move unchanged, or blocked with a reason if a quarantine or a dispute forbids the move.
 func (h *RaftHost) Vet(m catalog.Planned) catalog.Planned { return h.standings.Vet(m) }

@@ -137,7 +137,11 @@ func wireReplicas(h *RaftHost) {
 	}
 	h.planner = &moves.Planner{
 		Log: h.log, Roster: h.roster, Standings: h.standings, Catalog: h.catalog,
-		CatalogPatience: h.cfg.CatalogPatience, CommandLevel: h.peers.CommandLevel, StateBytes: outbound.size,
+		CatalogPatience: h.cfg.CatalogPatience, CommandLevel: h.peers.CommandLevel, Warm: h.cold.Warm,
+		StateBytes: func(shard uint64) uint64 {
+			note, _ := h.cold.Note(shard)
+			return max(outbound.size(shard), note.StoredBytes)
+		},
 	}
 	h.isolation = &isolation{
 		service: s, engine: h.engine, disk: st.disk, journal: st.journal, peers: h.peers, roster: h.roster,

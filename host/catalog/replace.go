@@ -11,6 +11,30 @@ import (
 // MaxMoves bounds the moves that are under way in a fleet: each costs a copy of a whole state.
 const MaxMoves = 4
 
+// MaxSmallMoves takes the place of MaxMoves in a fleet of LevelCold with more than manyShards shards. The catalog knows
+// no sizes, so those who begin moves keep the large states to MaxMoves.
+const (
+	MaxSmallMoves = 64
+	manyShards    = 256
+)
+
+func (d *data) maxMoves() int {
+	if d.reached(LevelCold) && d.shards > manyShards {
+		return MaxSmallMoves
+	}
+	return MaxMoves
+}
+
+// FreeMoves returns how many further moves the catalog would take.
+func (v *View) FreeMoves() int { return max(v.d.maxMoves()-len(v.d.moves), 0) }
+
+func (d *data) mayMove() *refusal {
+	if len(d.moves) >= d.maxMoves() {
+		return refuse(code.LimitReached, "%d moves are under way in the fleet: wait until one has ended", len(d.moves))
+	}
+	return nil
+}
+
 // MoveStep is what a move waits for. It only moves forward, in the order that Move shows. Part of the format; do not renumber.
 type MoveStep uint8
 
@@ -147,8 +171,8 @@ func (s *State) startMove(c *StartMove) (bool, *refusal) {
 		}
 		return false, refuse(code.MutationFenced, "replica %d of shard %d is being replaced: one move at a time", m.From, c.Shard)
 	}
-	if len(s.d.moves) >= MaxMoves {
-		return false, refuse(code.LimitReached, "%d moves are under way in the fleet: wait until one has ended", MaxMoves)
+	if refused := s.d.mayMove(); refused != nil {
+		return false, refused
 	}
 	from, ok := p.Replica(c.From)
 	if !ok || from.State == ReplicaRetired || from.State == ReplicaRemoved {
@@ -293,7 +317,7 @@ func (s *State) endMove(m Move) {
 
 // checkMoves checks invariant 5.
 func (s *State) checkMoves() error {
-	if len(s.d.moves) > MaxMoves {
+	if n := len(s.d.moves); n > MaxSmallMoves || n > MaxMoves && !s.d.reached(LevelCold) {
 		return fmt.Errorf("invariant 5: %d moves", len(s.d.moves))
 	}
 	for shard, m := range s.d.moves {

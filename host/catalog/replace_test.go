@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"crypto/sha256"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -107,22 +108,32 @@ func TestMoveOfAWitness(t *testing.T) {
 }
 
 func TestMovesAreBounded(t *testing.T) {
-	s := fleet(t, HostFull, HostFull, HostFull, HostFull)
-	for i := range MaxMoves + 1 {
-		name := string(rune('a' + i))
-		q := apply(t, s, &CreateQueue{OperationID: uint64(i + 1), Name: name, Options: defaults(), Replicas: 3}, code.OK).Queue
-		p, _ := s.Seal().Placement(q.Shards[0])
-		var free uint64
-		for id := uint64(1); id <= 4; id++ {
-			if _, ok := p.OnHost(id); !ok {
-				free = id
+	for _, c := range []struct {
+		level         uint32
+		queues, moves int
+	}{{1, manyShards, MaxMoves}, {LevelCold, MaxMoves + 1, MaxMoves}, {LevelCold, manyShards, MaxSmallMoves}} {
+		s := fleet(t, HostFull, HostFull, HostFull, HostFull)
+		s.d.level = c.level
+		var shards []uint64
+		for i := range c.queues {
+			create := &CreateQueue{OperationID: uint64(i + 1), Name: fmt.Sprint("q", i), Options: defaults(), Replicas: 3}
+			shards = append(shards, apply(t, s, create, code.OK).Queue.Shards[0])
+		}
+		for i, shard := range shards[:c.moves+1] {
+			require.Equal(t, c.moves-i, s.Seal().FreeMoves())
+			p, _ := s.Seal().Placement(shard)
+			var free uint64
+			for id := uint64(1); id <= 4; id++ {
+				if _, ok := p.OnHost(id); !ok {
+					free = id
+				}
 			}
+			want := code.OK
+			if i == c.moves {
+				want = code.LimitReached
+			}
+			apply(t, s, &StartMove{Shard: shard, From: 1, ToHost: free}, want)
 		}
-		want := code.OK
-		if i == MaxMoves {
-			want = code.LimitReached
-		}
-		apply(t, s, &StartMove{Shard: q.Shards[0], From: 1, ToHost: free}, want)
 	}
 }
 

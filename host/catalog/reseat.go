@@ -66,8 +66,8 @@ func (s *State) reseat(c *Reseat) (bool, *refusal) {
 		}
 		return false, refuse(code.MutationFenced, "a replica of shard %d is being replaced: one move at a time", c.Shard)
 	}
-	if len(s.d.moves) >= MaxMoves {
-		return false, refuse(code.LimitReached, "%d moves are under way in the fleet: wait until one has ended", MaxMoves)
+	if refused := s.d.mayMove(); refused != nil {
+		return false, refused
 	}
 	next, refused := s.d.reseated(p, c)
 	if refused != nil {

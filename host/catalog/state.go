@@ -18,7 +18,7 @@ import (
 //  3. replica ids of a placement ascend from 1, and no two of its replicas that are not removed are on one host;
 //  4. a witness is never an initial member;
 //  5. a move is of a shard that is not deleted, between two of its replicas that are not out of it, or as checkReseat has it; and there
-//     are at most MaxMoves;
+//     are at most MaxMoves, or MaxSmallMoves;
 //  6. a growth is of a queue, and its shards are placed, not deleted, and numbered as the queue's last partitions: behind the others
 //     until it is opened, among them from then on.
 type State struct {

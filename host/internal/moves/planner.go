@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -24,6 +25,8 @@ const (
 	// upgradeSilences is for how many silences a host may be silent before its version stops counting. The host may be
 	// down for good, and its replicas must then be replaced.
 	upgradeSilences = 10
+	// smallState is the size up to which a shard's move does not count against catalog.MaxMoves.
+	smallState = 4 << 20
 )
 
 // Planner decides which moves begin, and which are given up. Its fields are set once. Safe for concurrent use.
@@ -40,22 +43,18 @@ type Planner struct {
 	HealsInPlace func(shard uint64, id queue.ReplicaID) bool
 	// StateBytes estimates the whole state of this host's replica; 0 if there is none.
 	StateBytes func(shard uint64) uint64
+	// Warm returns the shards that run on some host, ascending.
+	Warm func() []uint64
+
+	window window
 }
 
 // Plan is one round of the catalog's leader. It gives up the moves that cannot end, removes the lost hosts that have no
 // replica left, and begins the moves that are due. The catalog checks each command again.
 func (pl *Planner) Plan(ctx context.Context) error {
 	v := pl.Roster.Catalog()
-	var errs []error
-	propose := func(c catalog.Command) {
-		_, err := pl.Catalog.Change(ctx, c)
-		// A refusal means that the catalog has changed meanwhile. The next round sees the change.
-		if refused := code.Of(err); refused != nil && refused.Effect == code.EffectNone && !IsTransient(err) {
-			pl.Log.Debug("the catalog did not take a plan", zap.Error(err))
-			return
-		}
-		errs = append(errs, err)
-	}
+	var commands []catalog.Command
+	propose := func(c catalog.Command) { commands = append(commands, c) }
 	for _, m := range v.Moves() {
 		if why := pl.abortReason(v, m); why != "" {
 			pl.Log.Info("move given up", event.Is("move-given-up"), zap.Uint64("shard", m.Shard),
@@ -68,19 +67,65 @@ func (pl *Planner) Plan(ctx context.Context) error {
 			propose(&catalog.RemoveHost{HostID: host.ID})
 		}
 	}
-	free := catalog.MaxMoves - len(v.Moves())
-	for _, planned := range pl.Planned() {
-		c := planned.Command()
-		if free <= 0 || !planned.Possible() {
-			continue
+	if v.FreeMoves() > 0 {
+		plan := slices.DeleteFunc(pl.planned(v), func(m catalog.Planned) bool {
+			_, reseats := m.Command().(*catalog.Reseat)
+			return reseats && pl.checkCommandLevel(v) != nil
+		})
+		begin := pl.Startable(v, plan)
+		for _, m := range begin {
+			propose(m.Command())
 		}
-		if _, ok := c.(*catalog.Reseat); ok && pl.checkCommandLevel(v) != nil {
-			continue
+		if len(begin) == 0 {
+			pl.window.advance(v)
 		}
-		free--
-		propose(c)
 	}
+	return pl.proposeAll(ctx, commands)
+}
+
+// proposeAll proposes commands side by side, so that they share a write.
+func (pl *Planner) proposeAll(ctx context.Context, commands []catalog.Command) error {
+	errs := make([]error, len(commands))
+	var all sync.WaitGroup
+	for i, c := range commands {
+		all.Go(func() {
+			_, err := pl.Catalog.Change(ctx, c)
+			// A refusal means that the catalog has changed meanwhile. The next round sees the change.
+			if refused := code.Of(err); refused != nil && refused.Effect == code.EffectNone && !IsTransient(err) {
+				pl.Log.Debug("the catalog did not take a plan", zap.Error(err))
+				return
+			}
+			errs[i] = err
+		})
+	}
+	all.Wait()
 	return errors.Join(errs...)
+}
+
+// Startable returns the moves of a plan that may begin now, in their order.
+func (pl *Planner) Startable(v *catalog.View, plan []catalog.Planned) (begin []catalog.Planned) {
+	isLarge := func(shard uint64) bool { return shard == catalog.ShardID || pl.size(v, shard) > smallState }
+	large := 0
+	for _, m := range v.Moves() {
+		if isLarge(m.Shard) {
+			large++
+		}
+	}
+	for _, m := range plan {
+		if len(begin) == v.FreeMoves() {
+			break
+		}
+		if !m.Possible() {
+			continue
+		}
+		if isLarge(m.Shard) {
+			if large++; large > catalog.MaxMoves {
+				continue
+			}
+		}
+		begin = append(begin, m)
+	}
+	return begin
 }
 
 // abortReason says why a move is to be given up; "" if the move may go on.
@@ -111,9 +156,11 @@ func (pl *Planner) silentFor(hostID uint64, d time.Duration) bool {
 }
 
 // Planned returns the moves that are due and not under way, the most urgent first: the catalog's own, then those of
-// wrong or damaged replicas, of replicas that must leave their hosts, and of shards that lack replicas.
-func (pl *Planner) Planned() []catalog.Planned {
-	v := pl.Roster.Catalog()
+// wrong or damaged replicas, of replicas that must leave their hosts, and of shards that lack replicas. Of
+// many shards with one need, the list has those that run, and then some of the others.
+func (pl *Planner) Planned() []catalog.Planned { return pl.planned(pl.Roster.Catalog()) }
+
+func (pl *Planner) planned(v *catalog.View) []catalog.Planned {
 	var out []catalog.Planned
 	longSilent := func(hostID uint64) bool { return pl.silentFor(hostID, pl.CatalogPatience) }
 	if step, ok := v.CatalogStep(pl.Roster.Reachable, longSilent); ok {
@@ -126,7 +173,10 @@ func (pl *Planner) Planned() []catalog.Planned {
 			plan = append(plan, m)
 		}
 	}
-	return append(out, pl.onePerShard(slices.Concat(plan, pl.evacuation(v), v.Replication(pl.Roster.MayHold)))...)
+	warm := sync.OnceValue(pl.Warm)
+	leaving := append(pl.window.of(v, catalog.NeedLost, warm), pl.window.of(v, catalog.NeedDraining, warm)...)
+	lacking := v.ReplicationOf(pl.window.of(v, catalog.NeedLacking, warm), pl.Roster.MayHold)
+	return append(out, pl.onePerShard(slices.Concat(plan, pl.evacuation(v, leaving), lacking))...)
 }
 
 // onePerShard vets planned moves, and keeps each shard's first possible move, or else its first blocked move.
@@ -165,8 +215,8 @@ func (pl *Planner) DueHeals(v *catalog.View) []catalog.Planned {
 
 // evacuation is the catalog's plan for the replicas that must leave their hosts, but sends no full replica to a host
 // that lacks the room for its state.
-func (pl *Planner) evacuation(v *catalog.View) []catalog.Planned {
-	plan := v.Evacuation(pl.Roster.MayReceive)
+func (pl *Planner) evacuation(v *catalog.View, shards []uint64) []catalog.Planned {
+	plan := v.EvacuationOf(shards, pl.Roster.MayReceive)
 	without := make(map[string][]catalog.Planned) // other plans, by the hosts that they leave out
 	for i, m := range plan {
 		if m.ToHost == 0 || m.Rebuild || !pl.Roster.IsFull(m.Shard, uint64(m.From)) {
@@ -179,7 +229,7 @@ func (pl *Planner) evacuation(v *catalog.View) []catalog.Planned {
 		key := fmt.Sprint(small)
 		if without[key] == nil {
 			fits := func(id uint64) bool { return pl.Roster.MayReceive(id) && !slices.Contains(small, id) }
-			without[key] = v.Evacuation(fits)
+			without[key] = v.EvacuationOf(shards, fits)
 		}
 		// All plans of one view name the same replicas in the same order.
 		if plan[i] = without[key][i]; plan[i].ToHost == 0 {
@@ -192,15 +242,23 @@ func (pl *Planner) evacuation(v *catalog.View) []catalog.Planned {
 
 // tooSmall returns the hosts that lack the room for a shard's whole state.
 func (pl *Planner) tooSmall(v *catalog.View, shard uint64) (hostIDs []uint64) {
-	size := pl.StateBytes(shard)
-	if _, leader, _, ok := pl.Roster.Leader(shard); ok {
-		report, _ := pl.Roster.Reported(leader, shard)
-		size = max(size, report.StoredBytes)
-	}
+	size := pl.size(v, shard)
 	for _, host := range v.Hosts() {
 		if pl.Roster.LacksRoom(host.ID, size) > 0 {
 			hostIDs = append(hostIDs, host.ID)
 		}
 	}
 	return hostIDs
+}
+
+// size estimates a shard's whole state.
+func (pl *Planner) size(v *catalog.View, shard uint64) uint64 {
+	size := pl.StateBytes(shard)
+	p, _ := v.Placement(shard)
+	for _, r := range p.Replicas {
+		if report, ok := pl.Roster.Reported(r.HostID, shard); ok && !r.State.Gone() && pl.Roster.Up(r.HostID) {
+			size = max(size, report.StoredBytes)
+		}
+	}
+	return size
 }

@@ -140,13 +140,13 @@ func (hs *Hosts) Rebalance(ctx context.Context, dryRun bool) (api.Rebalanced, er
 		return api.Rebalanced{}, err
 	}
 	out := api.Rebalanced{UnderWay: len(v.Moves())}
-	for _, planned := range v.Rebalance(hs.Alive) {
-		if !hs.raft.Vet(planned).Possible() {
-			continue
-		}
+	plan := slices.DeleteFunc(v.Rebalance(hs.Alive), func(m catalog.Planned) bool { return !hs.raft.Vet(m).Possible() })
+	for _, planned := range plan {
 		out.Moves = append(out.Moves, plannedMove(v, planned))
-		if dryRun || out.UnderWay >= catalog.MaxMoves {
-			continue
+	}
+	for _, planned := range hs.raft.Startable(v, plan) {
+		if dryRun {
+			break
 		}
 		if _, err := hs.Change(ctx, planned.Command()); err != nil {
 			if code.Is(err, code.LimitReached, code.MutationFenced) {
