@@ -316,6 +316,12 @@ idle: ## CPU, memory and failover of a thousand idle queues, beside the last rel
 	$(WITH_RELEASE) && $(GO) test -count=1 -timeout=1h -run TestFaultIdleShards -v ./test/measure -args -idle=1000 \
 		-release="$$release/tierq"
 
+QUEUES ?= 100000
+
+.PHONY: cold
+cold: ## what QUEUES (100000) idle queues cost two full hosts and a witness; up to two hours, on a quiet machine
+	$(GO) test -count=1 -timeout=4h -run TestColdQueues -v ./test/measure -args -cold=$(QUEUES)
+
 .PHONY: measure-lag
 measure-lag: ## publishes beside a follower whose apply is held, and beside a slow link; on a quiet machine
 	$(GO) test -count=1 -timeout=20m -run 'TestMeasure(HeldApply|SlowLink)' -v ./node -args -measure-lag
