@@ -320,3 +320,60 @@ func TestThousandWitnesses(t *testing.T) {
 	require.Equal(t, uint64(3+(rounds-1)*n), ss.Index)
 	require.NoError(t, l.Close())
 }
+
+// A stopped witness starts at its commit index without an open of the log, and a power loss keeps its term.
+func TestFoldWitness(t *testing.T) {
+	fs := newCrashFS()
+	o := testOptions(1 << 20)
+	o.WitnessMembership = addAll
+	l, err := openFS(o, fs)
+	require.NoError(t, err)
+	requireSnapshot := func(index uint64) {
+		t.Helper()
+		ss, err := l.GetSnapshot(1, 3)
+		require.NoError(t, err)
+		require.Equal(t, index, ss.Index)
+		require.Equal(t, map[uint64]string{3: "a3"}, ss.Membership.Witnesses)
+		require.NoError(t, l.Check())
+	}
+	require.NoError(t, l.FoldWitness(1, 3), "an unknown replica")
+	require.Zero(t, l.Term(1, 3))
+	beginWitness(t, l, 1)
+	for term := uint64(2); term <= 4; term++ {
+		first := 4 + 100*(term-2)
+		require.NoError(t, l.SaveRaftState([]raftpb.Update{{ShardID: 1, ReplicaID: 3,
+			State: raftpb.State{Term: term, Commit: first + 90}, EntriesToSave: metadata(first, 100, term)}}, 1))
+		require.Equal(t, term, l.Term(1, 3))
+		for range 2 {
+			require.NoError(t, l.FoldWitness(1, 3))
+			requireSnapshot(first + 90)
+		}
+		ents, _, err := l.IterateEntries(nil, 0, 1, 3, first+91, first+100, noLimit)
+		require.NoError(t, err)
+		require.Len(t, ents, 9, "what is not committed stays")
+	}
+	fs.powerOff()
+	_ = l.Close()
+	l, err = openFS(o, fs.crash(rand.New(rand.NewSource(1))))
+	require.NoError(t, err)
+	requireSnapshot(294)
+	require.EqualValues(t, 4, l.Term(1, 3))
+	require.NoError(t, l.Close())
+}
+
+func TestFoldWitnessLeavesAFullReplica(t *testing.T) {
+	o := testOptions(1 << 20)
+	o.WitnessMembership = addAll
+	l, err := openFS(o, newCrashFS())
+	require.NoError(t, err)
+	require.NoError(t, l.SaveRaftState([]raftpb.Update{{ShardID: 1, ReplicaID: 1, State: raftpb.State{Term: 1, Commit: 2},
+		EntriesToSave: []raftpb.Entry{
+			configChange(t, 1, 1, raftpb.ConfigChange{Type: raftpb.AddNode, ReplicaID: 1, Address: "a1", Initialize: true}),
+			{Index: 2, Term: 1, Cmd: []byte("command")},
+		}}}, 1))
+	require.NoError(t, l.FoldWitness(1, 1))
+	ents, _, err := l.IterateEntries(nil, 0, 1, 1, 1, 3, noLimit)
+	require.NoError(t, err)
+	require.Len(t, ents, 2)
+	require.NoError(t, l.Close())
+}

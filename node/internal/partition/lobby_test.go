@@ -1,0 +1,52 @@
+package partition
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/queue/home"
+)
+
+func TestLobbyKeepsNewsUntilItIsRead(t *testing.T) {
+	var l Lobby
+	l.Tell(2)
+	a, b, other := l.Enter(2, ""), l.Enter(2, ""), l.Enter(3, "")
+	require.Empty(t, a.News)
+	l.Tell(2, 2, 4)
+	require.Equal(t, []int{1, 1, 0}, []int{len(a.News), len(b.News), len(other.News)})
+	require.ElementsMatch(t, []uint64{2, 3}, l.Shards())
+
+	<-a.News
+	l.Leave(a)
+	l.Tell(2)
+	require.Empty(t, a.News)
+	l.Leave(b)
+	l.Leave(other)
+	require.Empty(t, l.shards)
+}
+
+func TestLobbyCountsOnlyThoseThatWait(t *testing.T) {
+	var l Lobby
+	l.Enter(2, "looks")
+	require.Empty(t, l.Presences(2))
+	for _, consumer := range []string{"a", "a", "b"} {
+		require.True(t, l.Wait(l.Enter(2, consumer), 1))
+	}
+	require.True(t, l.Wait(l.Enter(2, "c"), 5))
+	got := l.Presences(2)
+	require.Len(t, got, 2)
+	require.EqualValues(t, 3, got[1].Waiters)
+	require.ElementsMatch(t, []string{"a", "b"}, got[1].Consumers)
+	require.Equal(t, []string{"c"}, got[5].Consumers)
+	require.Empty(t, l.Presences(3))
+}
+
+func TestLobbyIsBoundedByPartition(t *testing.T) {
+	var l Lobby
+	for range home.DefaultMaxWaiters {
+		require.True(t, l.Wait(l.Enter(2, ""), 1))
+	}
+	require.False(t, l.Wait(l.Enter(2, ""), 1))
+	require.True(t, l.Wait(l.Enter(3, ""), 1))
+}
