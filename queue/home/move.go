@@ -36,6 +36,11 @@ func (k *Keeper) Move(ctx context.Context, group string, to queue.ReplicaID) err
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if g.obtaining { // That epoch would fence the move. A move wakes a cold partition, and waiting receives ask for one.
+		if err := g.awaitOr(ctx, false, func() (bool, error) { return !g.obtaining, nil }); err != nil {
+			return err
+		}
+	}
 	if err := g.enter(); err != nil {
 		return err
 	}
