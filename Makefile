@@ -16,6 +16,9 @@ ifndef SEED
 SEED := $(shell date +%s)
 endif
 
+# COLD=1 runs soak-model, outages and steady on fleets whose partitions go cold after a second.
+COLD ?=
+
 ##@ Build
 
 .PHONY: help
@@ -214,7 +217,7 @@ fault: ## every fault scenario, the drills and the measurements, with tables of 
 
 .PHONY: outages
 outages: ## every command and call in every state of trouble; ten minutes
-	$(GO) test -count=1 -timeout=1h -run TestFaultOutage -v ./test/drill -args -outages=0
+	$(GO) test -count=1 -timeout=3h -run TestFaultOutage -v ./test/drill -args -outages=0 $(if $(COLD),-cooling -seed=$(SEED))
 
 .PHONY: rolling
 rolling: ## rolling restarts of 200 partitions, and under plain HTTP publishes; on a quiet machine (needs haproxy)
@@ -236,18 +239,19 @@ soak: ## all random tests and long fault runs with a fresh seed; hours. SEED=…
 	TIERQ_TEST_SEED=$(SEED) RAPID_CHECKS=1000 $(GO) test -count=1 -timeout=2h ./...
 	$(GO) test -count=1 -timeout=4h -run 'Fault|SQSKill' $(FAULTS) -args -rounds=100 -seed=$(SEED)
 	$(MAKE) soak-model SEED=$(SEED)
+	$(MAKE) soak-model SEED=$(SEED) COLD=1
 
 DURATION ?= 2h
 
 .PHONY: soak-model
 soak-model: ## the users' model with a fresh seed, for DURATION (2h); prints the seed and what became of the messages
-	TIERQ_TEST_SEED=$(SEED) $(GO) test -count=1 -timeout=0 -run 'TestUsersModel$$' -v ./node -args -model=$(DURATION)
+	TIERQ_TEST_SEED=$(SEED) $(GO) test -count=1 -timeout=0 -run 'TestUsersModel$(if $(COLD),Cold)$$' -v ./node -args -model=$(DURATION)
 
 STEADY ?= 30m
 
 .PHONY: steady
 steady: ## a fleet on disks of 3 GiB under an even load for STEADY (30m); fails if a figure keeps growing; as root, on a quiet machine
-	$(GO) test -count=1 -timeout=0 -run 'TestSteady$$' -v ./test/measure -args -steady=$(STEADY) -seed=$(SEED)
+	$(GO) test -count=1 -timeout=0 -run 'TestSteady$$' -v ./test/measure -args -steady=$(STEADY) -seed=$(SEED) $(if $(COLD),-cooling)
 
 # The programs that tests build and start are built so too; one in which a race is found ends, and its test with it.
 .PHONY: race-all

@@ -5,15 +5,20 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host"
+	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/usermodel"
+	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/test/testseed"
 )
 
@@ -21,6 +26,19 @@ var modelFor = flag.Duration("model", 0, "how long TestUsersModel begins new epi
 
 // TestUsersModel holds a fleet to docs/message-life.md. An episode is named for its seed.
 func TestUsersModel(t *testing.T) {
+	runModel(t, func(t *testing.T, seed uint64) usermodel.Fleet { return openModelFleet(t, seed, nil) })
+}
+
+// TestUsersModelCold is TestUsersModel on a fleet whose queues go cold after a second.
+func TestUsersModelCold(t *testing.T) {
+	runModel(t, func(t *testing.T, seed uint64) usermodel.Fleet {
+		f := &coolingModelFleet{modelFleet: openModelFleet(t, seed, coolsAtOnce)}
+		t.Cleanup(f.requireWakes)
+		return f
+	})
+}
+
+func runModel(t *testing.T, open func(*testing.T, uint64) usermodel.Fleet) {
 	if testing.Short() {
 		t.Skip("-short opens no fleet")
 	}
@@ -29,7 +47,7 @@ func TestUsersModel(t *testing.T) {
 	var total usermodel.Counts
 	for seed := first; !t.Failed() && (seed == first || time.Since(began) < *modelFor); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			counts, err := usermodel.Episode(t.Context(), openModelFleet(t, seed), seed)
+			counts, err := usermodel.Episode(t.Context(), open(t, seed), seed)
 			total.Add(counts)
 			t.Log(counts)
 			if err != nil {
@@ -49,9 +67,9 @@ type modelFleet struct {
 }
 
 // openModelFleet opens two full hosts and a witness for an odd seed, else three full hosts.
-func openModelFleet(t *testing.T, seed uint64) modelFleet {
+func openModelFleet(t *testing.T, seed uint64, config func(*Config)) modelFleet {
 	clock, witnesses := &movableClock{booted: time.Now().Add(-time.Hour)}, int(seed%2)
-	layout := layoutOf{full: 3 - witnesses, witnesses: witnesses, adjust: func(c *host.Config) {
+	layout := layoutOf{full: 3 - witnesses, witnesses: witnesses, config: config, adjust: func(c *host.Config) {
 		c.WallClock, c.BootClock = clock.Now, clock.boot
 		c.RTT = 0 // the default
 	}}
@@ -117,8 +135,76 @@ func (f modelFleet) awaitReplicas() {
 	for _, n := range f.running()[:len(f.Addrs())] {
 		require.Eventually(f, func() bool {
 			v, err := n.raft.ReadCatalog(f.ctx)
-			return err == nil && len(n.member.InService()) == len(v.AllQueues())
+			if err != nil || !n.raft.Cold().On() {
+				return err == nil && len(n.member.InService()) == len(v.AllQueues())
+			}
+			return !slices.ContainsFunc(v.AllQueues(), func(q catalog.Queue) bool {
+				return n.member.Local(q.Shards[0]) == nil && !n.raft.Cold().Is(q.Shards[0])
+			})
 		}, time.Minute, 5*time.Millisecond, "host %d runs all replicas", n.id)
+	}
+}
+
+// coolingModelFleet implements usermodel.Cooling.
+type coolingModelFleet struct {
+	modelFleet
+	woken int               // the queues that were cold at the end of a rest, and have run since
+	cold  map[uint64]uint64 // the shards that were cold then, with their applied indexes
+}
+
+// Rest waits until three quarters of the idle queues are cold. The others have woken early, and so wait longer.
+func (f *coolingModelFleet) Rest() {
+	cold := f.awaitCold(3)
+	f.countWakes()
+	f.cold = cold
+}
+
+// awaitCold waits until so many quarters of the used queues without a lease are cold, and returns the cold ones.
+func (f *coolingModelFleet) awaitCold(quarters int) map[uint64]uint64 {
+	n, cold := f.running()[0], map[uint64]uint64{}
+	leases := func(g queue.GroupInfo) bool { return g.Counters.Leased > 0 }
+	require.EventuallyWithT(f, func(c *assert.CollectT) {
+		var idle []string
+		clear(cold)
+		for _, q := range n.member.View().AllQueues() {
+			shard := q.Shards[0]
+			if note, ok := n.raft.Cold().Note(shard); ok && note.Applied > 0 {
+				cold[shard] = note.Applied
+			} else if part := n.member.Local(shard); part != nil && !slices.ContainsFunc(part.State().Groups(), leases) {
+				idle = append(idle, q.Name+f.rests(shard))
+			}
+		}
+		assert.GreaterOrEqual(c, 4*len(cold), quarters*(len(cold)+len(idle)), strings.Join(idle, "\n"))
+	}, 90*time.Second, 100*time.Millisecond, "idle queues go cold")
+	return cold
+}
+
+// rests describes the replicas of a shard that runs.
+func (f *coolingModelFleet) rests(shard uint64) (text string) {
+	for i, n := range f.running() {
+		r, _ := f.running()[(i+1)%len(f.configs)].raft.Peers().Reported(n.id, shard)
+		_, may := n.mayCool(shard, queue.Index(r.Applied), false)
+		text += fmt.Sprintf("; host %d: leader %d, term %d, applied %d of %d, rest %d, cold %v, may cool %v",
+			n.id, r.Leader, r.Term, r.Applied, r.LastIndex, r.Rest, r.Cold, may)
+	}
+	return text
+}
+
+func (f *coolingModelFleet) countWakes() {
+	for shard, applied := range f.cold {
+		if note, _ := f.running()[0].raft.Cold().Note(shard); note.Applied != applied {
+			f.woken++
+		}
+	}
+}
+
+// requireWakes ends an episode: queues have gone cold and woken, and nothing keeps an idle queue running.
+func (f *coolingModelFleet) requireWakes() {
+	if !f.Failed() {
+		f.countWakes()
+		f.Logf("%d times a queue was seen cold and has run again", f.woken)
+		require.GreaterOrEqual(f, f.woken, 10)
+		f.awaitCold(4)
 	}
 }
 

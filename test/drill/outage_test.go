@@ -16,6 +16,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -80,6 +81,10 @@ func TestFaultOutage(t *testing.T) {
 	}
 	t.Logf("%d points, %d cells, %d refused; the slowest took %v: %s",
 		total.points, total.cells, total.refused, total.longest.Round(time.Millisecond), total.slowest)
+	if rig.Flags.Cooling {
+		t.Logf("%d cells have met their story's queue cold", total.cold.Load())
+		require.GreaterOrEqual(t, int(total.cold.Load()), total.points)
+	}
 }
 
 // outageCount is the size of the table that has run.
@@ -88,6 +93,7 @@ type outageCount struct {
 	points, cells, refused int
 	longest                time.Duration
 	slowest                string
+	cold                   atomic.Int64 // cells
 }
 
 func (c *outageCount) add(cell string, refused bool, took time.Duration) {
@@ -226,7 +232,8 @@ func (o *outage) point(name string, down bool) {
 		}
 		s := &telling{program: rig.Program(o.t), api: healthy.API, down: down, vars: o.varsOf(story)}
 		told.Go(func() {
-			for _, row := range story.rows {
+			for number, row := range story.rows {
+				o.letCool(s, number, row)
 				began := time.Now()
 				refused, err := s.cell(row)
 				o.count.add(fmt.Sprintf("%s, after %s: %s", o.t.Name(), name, row.line), refused, time.Since(began))

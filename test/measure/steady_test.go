@@ -100,6 +100,9 @@ func TestSteady(t *testing.T) {
 		t.Error(err)
 	}
 	passed := s.finish()
+	if rig.Flags.Cooling {
+		s.requireWakes(took)
+	}
 	s.keepHeaps("end")
 	for i, h := range []*rig.Host{f.Host(1), f.Host(3)} {
 		t.Logf("host %d restarts in %v at the beginning, and in %v at the end", h.ID, early[i], s.restart(h, true))
@@ -140,6 +143,7 @@ type steady struct {
 	base     []reading // of the empty hosts
 	tallies  []*tally
 	lived    atomic.Uint64 // short-lived tenants so far
+	cold     coldWatch
 
 	// The load ends before the consumers do. The first failure ends both.
 	running, loading    context.Context
@@ -175,6 +179,9 @@ func newSteady(f *rig.Fleet, keys string, p pace) *steady {
 	}
 	s.startLoad(team)
 	s.startChurn()
+	if rig.Flags.Cooling {
+		s.startCold()
+	}
 	return s
 }
 
@@ -324,6 +331,10 @@ func (s *steady) finish() (passed uint64) {
 
 // awaitEmpty waits until the work queues store nothing.
 func (s *steady) awaitEmpty() {
+	if rig.Flags.Cooling {
+		s.awaitEmptyCold()
+		return
+	}
 	for _, h := range s.Full() {
 		rig.Eventually(s.T, steadyPatience, fmt.Sprintf("host %d has removed what is finished", h.ID), func() error {
 			r, err := readFigures(h)

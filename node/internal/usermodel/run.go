@@ -27,7 +27,7 @@ import (
 )
 
 // Fleet is the fleet under test. Advance and Restart are called while no call is under way, and return when
-// every full host runs its replica of every queue.
+// every full host runs its replica of every queue, or has a cold one.
 type Fleet interface {
 	// Addrs returns the API addresses of the full hosts.
 	Addrs() []string
@@ -89,7 +89,11 @@ func Episode(ctx context.Context, fleet Fleet, seed uint64) (Counts, error) {
 	together(all, (*story).begin)
 	for round := range rounds {
 		least := time.After(roundTime)
-		together(all, (*story).round)
+		if cooling, ok := fleet.(Cooling); ok && (round == restartAt || round == idleAt || random.IntN(4) == 0) {
+			quietRound(cooling, all)
+		} else {
+			together(all, (*story).round)
+		}
 		<-least
 		jump := pick(random, minutes(2, 7, 7, 16, 16, 45)...)
 		if round == idleAt {

@@ -110,11 +110,17 @@ func (s *story) begin() error {
 	return nil
 }
 
-func (s *story) round() error {
+func (s *story) round() error { return s.roundWithPause(-1) }
+
+// roundWithPause pauses before the step with a number, if there is such a step.
+func (s *story) roundWithPause(before int) error {
 	if s.oneIn(8) {
 		return nil // the queue is idle
 	}
-	for range stepsPerRound {
+	for step := range stepsPerRound {
+		if step == before {
+			s.pause()
+		}
 		if err := pick(s.random, s.steps...)(s); err != nil {
 			return err
 		}

@@ -93,6 +93,9 @@ func (f *Fleet) YAML(h *Host) string {
 	for _, o := range f.Hosts {
 		places = append(places, o.Place)
 	}
+	if Flags.Cooling {
+		return coolsAtOnce + h.Place.YAML(Flags.Log, places)
+	}
 	return h.Place.YAML(Flags.Log, places)
 }
 

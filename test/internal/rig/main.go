@@ -14,6 +14,7 @@ var Flags = struct {
 	Seed           uint64
 	Rounds         int
 	Drills, Keep   bool
+	Cooling        bool
 	Log, Release   string
 	program, other string
 }{Seed: 20260730, Rounds: 2, Log: "info"}
@@ -25,6 +26,7 @@ func Run(m *testing.M, parallel int) {
 	flag.IntVar(&Flags.Rounds, "rounds", Flags.Rounds,
 		"rounds of kills in TestFaultKillLoop; the SQS tests make half as many")
 	flag.BoolVar(&Flags.Drills, "drills", false, "run every drill of the runbook, not only the three cheapest")
+	flag.BoolVar(&Flags.Cooling, "cooling", false, "partitions go cold after a second; for TestFaultOutage and TestSteady")
 	flag.BoolVar(&Flags.Keep, "keep", false, "keep data and logs of passed tests too")
 	flag.StringVar(&Flags.Log, "log", Flags.Log, "log level of the hosts")
 	flag.StringVar(&Flags.Release, "release", "", "the release's binary")
