@@ -1,6 +1,7 @@
 import type {ComponentChildren} from 'preact';
 
 import type {HostReading, HostStats} from '../../gen/tierq/v1/monitor_pb';
+import type {Host} from '../../gen/tierq/v1/tierq_pb';
 import {may, useFleet} from '../fleet';
 import {age, bytes, list, num, plural, short} from '../format';
 import {aboutPorts, cutPorts} from '../summary';
@@ -17,7 +18,12 @@ function HostState({stats: {host, member, reported, unreported}, why}: {stats: H
   if (!host?.alive) return <><Bad>silent{since}</Bad>{state}</>;
   return <>up{state}{cutPorts(host).map(({port, from}) => <span key={port}>
     , <Bad>{port} port cut</Bad>{why && <Unit>(from host {list(from.map(String))})</Unit>}
-  </span>)}{!reported && <>, <Warn>no report</Warn>{why && <Unit>({unreported})</Unit>}</>}</>;
+  </span>)}{!reported && <>, <Warn>no report</Warn>{why && <Unit>({unreported})</Unit>}</>}<Return host={host}/></>;
+}
+
+function Return({host: {coldBehind, coldComparing}}: {host: Host}) {
+  if (coldBehind > 0) return <>, <Warn>{plural(coldBehind, 'cold replica')} behind{coldComparing && ' so far'}</Warn></>;
+  return coldComparing ? <>, <Warn>compares cold replicas</Warn></> : null;
 }
 
 function disk(r: HostReading): ComponentChildren {

@@ -4,7 +4,7 @@ import type {Group, Partition, Replica} from '../../gen/tierq/v1/tierq_pb';
 import type {QueueRef} from '../api';
 import {may, useFleet} from '../fleet';
 import {num} from '../format';
-import {Bad, Command, HostName, joined, Section, Time, Unit, Unknown, Warn} from '../ui/parts';
+import {Bad, Command, Hint, HostName, joined, Section, Time, Unit, Unknown, Warn} from '../ui/parts';
 import {State} from '../ui/stats';
 import {Table} from '../ui/table';
 import {partsOf} from './groups';
@@ -52,7 +52,7 @@ export function Partitions({queue, report}: {queue: QueueRef; report: GetQueueSt
     <Table label="Partitions" rows={report.queue?.partitions ?? []} id={p => p.number} columns={[
       {title: 'No.', cell: p => p.number},
       {title: 'State', class: 'whole',
-        cell: p => <State state={statsOf(p)?.state ?? QueueState.UNKNOWN} copies={p.dataCopies}/>},
+        cell: p => <State state={statsOf(p)?.state ?? QueueState.UNKNOWN} copies={p.dataCopies} cold={p.cold}/>},
       {title: 'Leader', cell: p => p.leaderHost ? <HostName id={p.leaderHost}/> : <Bad>none</Bad>},
       {title: 'Replicas', class: 'whole',
         cell: p => joined(p.replicas.map(r => <Copy replica={r} check={statsOf(p)?.check}/>))},
@@ -61,6 +61,8 @@ export function Partitions({queue, report}: {queue: QueueRef; report: GetQueueSt
         {title: 'Last comparison', class: 'whole', cell: p => <Comparison check={statsOf(p)?.check}/>},
       {title: 'Backlog', class: 'n', cell: p => waiting(p) === undefined ? <Unknown/> : num(waiting(p) ?? 0)},
     ]}/>
+    {report.queue?.partitions.some(p => p.cold) &&
+      <Hint>A cold partition is idle, and stopped on all hosts. Its next use starts it within milliseconds.</Hint>}
     {may(fleet, 'operator') && <details>
       <summary>Compare the replicas now</summary>
       <Command cli={{verb: 'shard check', args: [queue.name], tenant: queue.tenant}}/>

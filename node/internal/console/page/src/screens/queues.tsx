@@ -42,7 +42,8 @@ const columns: (Column<QueueStats> & {by?: string})[] = [
   {by: 'dead', title: 'Dead', class: 'n minor',
     cell: q => q.load?.dead ? <a href={queueHref(q, 'dead')}>{num(q.load.dead)}</a> : count(q.load?.dead)},
   {by: 'consumers', title: 'Consumers', class: 'n minor', cell: q => count(q.load?.consumers)},
-  {by: 'state', title: 'Copies', class: 'minor whole', cell: q => <State state={q.state} copies={q.dataCopies}/>},
+  {by: 'state', title: 'Copies', class: 'minor whole',
+    cell: q => <State state={q.state} copies={q.dataCopies} cold={q.cold}/>},
 ];
 
 /** A first click sorts names upwards and figures downwards. A second click turns the order around. */

@@ -3,9 +3,13 @@ import type {ComponentChildren} from 'preact';
 
 import {QueueState} from '../../gen/tierq/v1/monitor_pb';
 import {age, num, plural, short} from '../format';
-import {Bad, Unknown, Warn} from './parts';
+import {Bad, Unit, Unknown, Warn} from './parts';
 
-export function State({state, copies}: {state: QueueState; copies: number}) {
+export function State({state, copies, cold}: {state: QueueState; copies: number; cold: boolean}) {
+  return <><Copies state={state} copies={copies}/>{cold && <Unit>cold</Unit>}</>;
+}
+
+function Copies({state, copies}: {state: QueueState; copies: number}) {
   switch (state) {
     case QueueState.HEALTHY: return <>{copies > 0 ? plural(copies, 'disk') : 'works'}</>;
     case QueueState.ONE_DISK: return <Warn>one disk</Warn>;
