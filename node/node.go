@@ -81,6 +81,7 @@ type Node struct {
 	beat      *beat.Beat
 	pace      *partition.Pace
 	monitor   *monitor.Monitor
+	coldNews  monitor.News
 
 	deletions *sqs.Deletions // nil unless sqs.wait_after_delete is set
 
@@ -161,7 +162,7 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 	warnOfSingle(&cfg, n.raft.Catalog(), n.log)
 	n.registry.MustRegister(collector{n}, buildInfo(cfg.Version), storeCollector(n.raft.StoreHealth, n.raft.LiveBytes))
 	n.registry.MustRegister(prometheus.CollectorFunc(n.collectMoves), prometheus.CollectorFunc(n.collectEnded))
-	n.registry.MustRegister(prometheus.CollectorFunc(n.collectSleeping))
+	n.registry.MustRegister(prometheus.CollectorFunc(n.collectSleeping), prometheus.CollectorFunc(n.collectCold))
 	n.watchCerts()
 	n.openAudit()
 	n.fetch.serve()
@@ -251,17 +252,17 @@ func (n *Node) serve(ls Listeners) {
 		publicGate, peerGate := n.openGates()
 		local := api.NewServer(api.Options{
 			Backend: withLimits{n}, Logger: n.log, OnRefusal: count, OnFailure: failed, Gate: peerGate,
-			Checks: checks{n}, Monitor: n.monitor,
+			Checks: checks{n}, Monitor: n.monitor, Pager: n,
 		})
 		local.Mount(api.Forwarded(n.raft.Peers()))
 		local.MountPolls(api.Forwarded(n.raft.Peers()))
 		n.raft.Peers().Handle(peerv1connect.NewOutboxServiceHandler(exportService{n}))
 		n.raft.Peers().Handle(peerv1connect.NewQuotaServiceHandler(n.quotas.Service()))
 		n.stops.Mount()
-		n.registry.MustRegister(n.quotas)
+		n.registry.MustRegister(n.quotas, totalsCollector{n.monitor, n.raft.Cold()})
 		backend := &withDefaultGroups{Backend: withLimits{n}, node: n}
 		public := api.NewServer(api.Options{
-			Examine: n.ExamineShard, Now: n.raft.Clock().Wall, Replicate: n.member.Replicate,
+			Examine: n.ExamineShard, Now: n.raft.Clock().Wall, Replicate: n.member.Replicate, Pager: n,
 			Backend: n.quotas.Enforce(backend), Logger: n.log, Admit: n.quotas.Admit, Begin: n.beginPublish,
 			Forward:   api.ForwardTenant(n.stops.Client),
 			Level:     n.raft.Peers().FormatLevel,
@@ -300,6 +301,7 @@ func (n *Node) serve(ls Listeners) {
 		n.adminAddr = ls.Admin.Addr()
 		n.admin = newServer(admin.Handler(admin.Options{
 			Gatherer: n.gatherer(), Healthy: n.healthy, Ready: n.arrived, Stats: n.stats, AllStats: n.allStats,
+			StatsPage: n.statsPage,
 		}))
 		n.admin.ErrorLog = newServerLog(n.log, "admin")
 		n.refuseForeignPages(n.admin)

@@ -38,6 +38,7 @@ func (n *Node) onStopped(shard uint64) {
 	n.fetch.source.Stopped(shard)
 	n.closePartition(shard)
 	n.quotas.Recount(shard)
+	n.coldNews.Add(shard)
 }
 
 func (n *Node) mayCool(shard uint64, applied queue.Index, pressed bool) (due queue.Stamp, ok bool) {
@@ -55,6 +56,7 @@ func (n *Node) onCooled(shard uint64) {
 
 func (n *Node) onColdReport(shards []uint64) {
 	n.quotas.Recount(shards...)
+	n.coldNews.Add(shards...)
 	n.member.OnColdReport(shards)
 }
 

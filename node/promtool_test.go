@@ -283,6 +283,7 @@ func testFaultsRaiseAlerts(t *testing.T, quiet map[string]string) {
 		{alert: "TierQCheckOverdue", series: `tierq_check_overdue_replicas`, bad: 1},
 		{alert: "TierQOneDataCopy", series: `tierq_data_copies`, good: 2, bad: 1},
 		{alert: "TierQCatchUpStuck", series: `tierq_catchup_replicas.*"waiting"`, bad: 1, patience: 29},
+		{alert: "TierQColdCatchUpStuck", series: `tierq_cold_replicas_behind`, bad: 5, patience: 29},
 		{alert: "TierQCatchUpStuck", series: `tierq_catchup_replicas.*"proving"`, bad: 1, patience: 29},
 		{alert: "TierQCatchUpStuck", series: `tierq_catchup_replicas.*"given_up"`, bad: 1, patience: 29},
 		{alert: "TierQReplicaDamaged", series: `tierq_replicas_damaged`, bad: 1},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -52,6 +53,8 @@ type PartitionStats struct {
 
 	// Withheld says that this host's replica is quarantined, or does not serve during a dispute. Here is then false.
 	Withheld bool `json:"withheld,omitempty"`
+	// Cold says that this host's replica is stopped until its next use.
+	Cold bool `json:"cold,omitempty"`
 }
 
 // GroupStats is one group; what is known at its home only is 0 elsewhere.
@@ -101,10 +104,30 @@ func (n *Node) stats(ctx context.Context, name string) (any, error) {
 	return n.queueStats(q), nil
 }
 
-func (n *Node) allStats(context.Context) (any, error) {
-	out := []QueueStats{}
-	for _, q := range n.member.View().AllQueues() {
-		out = append(out, n.queueStats(q))
+func (n *Node) allStats(ctx context.Context) (any, error) { return n.statsPage(ctx, "", 0) }
+
+// statsPage reads the queues that follow one, by tenant and name. A limit of 0 is none.
+func (n *Node) statsPage(ctx context.Context, after string, limit int) (any, error) {
+	last := catalog.QueueKey{Tenant: catalog.DefaultTenant, Name: after}
+	if tenant, name, ok := strings.Cut(after, "/"); ok || after == "" {
+		last = catalog.QueueKey{Tenant: tenant, Name: name}
+	}
+	out, v := []QueueStats{}, n.member.View()
+	for _, tenant := range v.Owners() {
+		var from string
+		if tenant < last.Tenant {
+			continue
+		} else if tenant == last.Tenant {
+			from = last.Name + "\x00"
+		}
+		for q := range v.QueuesFrom(tenant, from) {
+			if ctx.Err() != nil {
+				return nil, code.New(code.DeadlineExceeded, "too many queues for one answer: read pages with &limit=1000")
+			}
+			if out = append(out, n.queueStats(q)); len(out) == limit {
+				return out, nil
+			}
+		}
 	}
 	return out, nil
 }
@@ -112,22 +135,26 @@ func (n *Node) allStats(context.Context) (any, error) {
 func (n *Node) queueStats(q catalog.Queue) QueueStats {
 	out := QueueStats{Queue: fleet.QualifiedName(q), ID: q.ID, Host: n.id}
 	for i, shard := range q.Shards {
-		at, part := n.member.Leadership(shard), n.member.Local(shard)
-		p := PartitionStats{
-			Partition: i, Shard: shard, Groups: []GroupStats{},
-			LeaderHost: at.LeaderHost, Term: at.Term, DataCopies: int(at.DataCopies), QuorumState: int(at.QuorumState),
-		}
-		if p.Withheld = n.member.Withholds(n.id, shard); part != nil && !p.Withheld {
-			n.fillPartition(&p, part)
-		}
-		out.Partitions = append(out.Partitions, p)
+		out.Partitions = append(out.Partitions, n.partitionStats(i, shard))
 	}
 	return out
 }
 
+func (n *Node) partitionStats(number int, shard uint64) PartitionStats {
+	at := n.member.Leadership(shard)
+	p := PartitionStats{
+		Partition: number, Shard: shard, Groups: []GroupStats{},
+		LeaderHost: at.LeaderHost, Term: at.Term, DataCopies: int(at.DataCopies), QuorumState: int(at.QuorumState),
+	}
+	if p.Withheld = n.member.Withholds(n.id, shard); !p.Withheld {
+		n.member.Peek(shard, func(part *partition.Partition) { n.fillPartition(&p, part) })
+	}
+	return p
+}
+
 func (n *Node) fillPartition(p *PartitionStats, part *partition.Partition) {
 	meta, groups := part.State().ReadStats()
-	p.Here, p.Replica = true, uint64(part.Self())
+	p.Here, p.Replica, p.Cold = true, uint64(part.Self()), part.IsCold()
 	p.Applied, p.Clock, p.Last, p.Line = uint64(meta.Applied), uint64(meta.Clock), uint64(meta.Last), uint64(meta.Line)
 	p.FormatLevel, p.Recovery, p.Counters = meta.FormatLevel, meta.RecoveryNumber, meta.Counters
 	p.FillRatio = partition.FillRatio(meta.Options, meta.Counters)
@@ -316,44 +343,48 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 			gauge(descGrowing, g.For.Seconds(), g.Queue, g.Phase)
 		}
 	}
-	for _, q := range n.member.View().AllQueues() {
-		name := fleet.QualifiedName(q)
-		for _, p := range n.queueStats(q).Partitions {
-			n.collectStanding(ch, name, &p)
-			if !p.Here && !p.Withheld {
-				continue
+	v := n.member.View()
+	for _, shard := range n.withSeries(v) {
+		q, _ := v.QueueOfShard(shard)
+		number := slices.Index(q.Shards, shard)
+		if number < 0 || q.Tenant == catalog.StagingTenant {
+			continue
+		}
+		name, p := fleet.QualifiedName(q), n.partitionStats(number, shard)
+		n.collectStanding(ch, name, &p)
+		if !p.Here && !p.Withheld {
+			continue
+		}
+		part := itoa(uint64(p.Partition))
+		gauge(descQuorum, float64(p.QuorumState), name, part)
+		gauge(descTerm, float64(p.Term), name, part)
+		if p.LeaderHost == n.id {
+			gauge(descCopies, float64(p.DataCopies), name, part)
+			placement := n.member.Placement(p.Shard)
+			_, full := placement.Voters()
+			gauge(descVoters, float64(full), name, part)
+		}
+		if p.Withheld {
+			if _, runs := n.raft.Reader(p.Shard); runs {
+				replicas++
 			}
-			part := itoa(uint64(p.Partition))
-			gauge(descQuorum, float64(p.QuorumState), name, part)
-			gauge(descTerm, float64(p.Term), name, part)
-			if p.LeaderHost == n.id {
-				gauge(descCopies, float64(p.DataCopies), name, part)
-				placement := n.member.Placement(p.Shard)
-				_, full := placement.Voters()
-				gauge(descVoters, float64(full), name, part)
+			continue
+		}
+		gauge(descLast, float64(p.Last), name, part)
+		gauge(descStored, float64(p.Counters.Messages), name, part)
+		gauge(descBytes, float64(p.Counters.Bytes), name, part)
+		gauge(descFill, p.FillRatio, name, part)
+		for _, g := range p.Groups {
+			ch <- prometheus.MustNewConstMetric(descDeadTotal, prometheus.CounterValue, float64(g.Counters.DeadTotal),
+				name, part, g.Name)
+			gauge(descLag, float64(g.Counters.Unfinished), name, part, g.Name)
+			gauge(descDead, float64(g.Counters.Dead), name, part, g.Name)
+			gauge(descExports, float64(g.Exports), name, part, g.Name)
+			if g.Parked != nil {
+				gauge(descParked, float64(g.Parked.ForMs)/1000, name, part, g.Name, g.Parked.Code)
 			}
-			if p.Withheld {
-				if _, runs := n.raft.Reader(p.Shard); runs {
-					replicas++
-				}
-				continue
-			}
-			gauge(descLast, float64(p.Last), name, part)
-			gauge(descStored, float64(p.Counters.Messages), name, part)
-			gauge(descBytes, float64(p.Counters.Bytes), name, part)
-			gauge(descFill, p.FillRatio, name, part)
-			for _, g := range p.Groups {
-				ch <- prometheus.MustNewConstMetric(descDeadTotal, prometheus.CounterValue, float64(g.Counters.DeadTotal),
-					name, part, g.Name)
-				gauge(descLag, float64(g.Counters.Unfinished), name, part, g.Name)
-				gauge(descDead, float64(g.Counters.Dead), name, part, g.Name)
-				gauge(descExports, float64(g.Exports), name, part, g.Name)
-				if g.Parked != nil {
-					gauge(descParked, float64(g.Parked.ForMs)/1000, name, part, g.Name, g.Parked.Code)
-				}
-				ch <- prometheus.MustNewConstMetric(descRetries, prometheus.CounterValue, float64(g.Counters.Retries), name, part, g.Name)
-				collectAccount(ch, &g, name, part)
-			}
+			ch <- prometheus.MustNewConstMetric(descRetries, prometheus.CounterValue, float64(g.Counters.Retries), name, part, g.Name)
+			collectAccount(ch, &g, name, part)
 		}
 	}
 	gauge(descReplicas, float64(replicas))

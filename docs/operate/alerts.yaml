@@ -84,6 +84,13 @@ groups:
         annotations:
           summary: "{{ $value }} replicas of {{ $labels.instance }} wait to catch up, or for their proof."
           runbook_url: docs/operate/runbook.md#rb-1
+      - alert: TierQColdCatchUpStuck
+        expr: tierq_cold_replicas_behind > 0 and delta(tierq_cold_replicas_behind[5m]) >= 0
+        for: 30m
+        labels: {severity: warn}
+        annotations:
+          summary: "{{ $value }} cold replicas of {{ $labels.instance }} wait to catch up, and the number does not fall."
+          runbook_url: docs/operate/runbook.md#rb-1
       - alert: TierQLeaderChanged
         expr: changes((max by (queue, partition) (tierq_leader_epoch) > 0)[10m:15s]) > 0
         labels: {severity: warn}

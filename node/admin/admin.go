@@ -3,9 +3,12 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -25,10 +28,15 @@ type Options struct {
 	Stats func(ctx context.Context, queue string) (any, error)
 	// AllStats reads every queue of which this host has a replica.
 	AllStats func(ctx context.Context) (any, error)
+	// StatsPage is AllStats for at most limit queues that follow one. If it is nil, AllStats answers.
+	StatsPage func(ctx context.Context, after string, limit int) (any, error)
 }
 
 // statsTimeout bounds a /stats call.
 const statsTimeout = 10 * time.Second
+
+// maxStatsPage is the most queues in a page of /stats.
+const maxStatsPage = 1000
 
 // Handler returns the listener's routes.
 func Handler(o Options) http.Handler {
@@ -61,9 +69,17 @@ func stats(w http.ResponseWriter, r *http.Request, o Options) {
 	defer cancel()
 	var v any
 	var err error
-	if name == "*" {
+	switch query := r.URL.Query(); {
+	case name == "*" && o.StatsPage != nil && (query.Has("limit") || query.Has("after")):
+		limit, bad := strconv.Atoi(cmp.Or(query.Get("limit"), strconv.Itoa(maxStatsPage)))
+		if bad != nil || limit < 1 || limit > maxStatsPage {
+			http.Error(w, fmt.Sprintf("limit: use 1 to %d", maxStatsPage), http.StatusBadRequest)
+			return
+		}
+		v, err = o.StatsPage(ctx, query.Get("after"), limit)
+	case name == "*":
 		v, err = o.AllStats(ctx)
-	} else {
+	default:
 		v, err = o.Stats(ctx, name)
 	}
 	if err != nil {

@@ -19,7 +19,7 @@ type QueuePage struct {
 	SkipCold      bool
 }
 
-// QueuePager is a Backend that lists queues in pages. Any other Backend answers with all queues, like an older host.
+// QueuePager lists queues in pages.
 type QueuePager interface {
 	// ListQueuePage returns queues by name, and whether more follow.
 	ListQueuePage(ctx context.Context, p QueuePage) (queues []QueueInfo, more bool, err error)
@@ -48,8 +48,8 @@ func (s queueService) ListQueues(
 }
 
 func (s queueService) queuePage(ctx context.Context, p QueuePage) (_ []QueueInfo, more bool, _ error) {
-	if pager, ok := s.backend.(QueuePager); ok {
-		return pager.ListQueuePage(ctx, p)
+	if s.pager != nil {
+		return s.pager.ListQueuePage(ctx, p)
 	}
 	all, err := s.backend.ListQueues(ctx, p.Prefix)
 	return all, false, err

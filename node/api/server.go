@@ -39,6 +39,7 @@ const (
 // refused with the right host's name, so that a call is forwarded at most twice, by the host that took it.
 type Server struct {
 	backend          Backend
+	pager            QueuePager
 	checks           Checks
 	monitor          Monitor
 	relabel          SetLabelsFunc
@@ -71,6 +72,8 @@ type Mux interface {
 // Options configure a Server.
 type Options struct {
 	Backend Backend
+	// Pager serves ListQueues; with nil, Backend answers with all queues, like an older host.
+	Pager QueuePager
 	// Checks serves CheckService; nil leaves that service out.
 	Checks Checks
 	// Monitor serves MonitorService; nil leaves that service out.
@@ -113,6 +116,7 @@ type Options struct {
 // NewServer makes a server; register its handlers with Mount.
 func NewServer(o Options) *Server {
 	s := &Server{backend: o.Backend, router: newRouter(o), log: o.Logger, onRefusal: o.OnRefusal, admit: o.Admit}
+	s.pager = o.Pager
 	s.replication, s.credentials, s.relabel = replicationService{o.Replicate}, o.Credentials, o.SetLabels
 	s.checks, s.monitor, s.examine, s.onFailure = o.Checks, o.Monitor, o.Examine, o.OnFailure
 	s.homes, s.warn, s.forwardConsumers, s.begin = o.Homes, o.Warn, o.ForwardConsumers, o.Begin

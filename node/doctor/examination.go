@@ -43,6 +43,8 @@ type Examination struct {
 	risks    risks
 	// manyTenants makes commands name the default tenant too: the reader's own tenant may be another one.
 	manyTenants bool
+	// more is how many further queues the queue at hand stands for.
+	more int
 }
 
 // Finding is a check that did not pass for one subject.
@@ -80,7 +82,7 @@ type tally struct {
 // bad, which is Warn or Fail.
 func (e *Examination) Check(name, subject string, ok bool, bad, format string, args ...any) {
 	if c := e.named(name); ok {
-		c.passed++
+		c.passed += 1 + e.more
 		return
 	}
 	e.findings = append(e.findings,
@@ -121,7 +123,7 @@ func (e *Examination) tally(p problem) *tally {
 }
 
 // pass counts a pass of the check that looks for p.
-func (e *Examination) pass(p problem) { e.tally(p).check.passed++ }
+func (e *Examination) pass(p problem) { e.tally(p).check.passed += 1 + e.more }
 
 // unless counts a pass if ok is true, and else is find.
 func (e *Examination) unless(ok bool, p problem, s subject) *Finding {
@@ -137,9 +139,10 @@ func (e *Examination) unless(ok bool, p problem, s subject) *Finding {
 func (e *Examination) find(p problem, s subject) *Finding {
 	t := e.tally(p)
 	if counted := s.counted(problems[p].perReplica); t.subjects == 0 || counted != t.last {
-		t.subjects, t.last = t.subjects+1, counted
+		t.subjects, t.last = t.subjects+1+e.more, counted
 	}
-	if t.findings++; e.Brief && t.findings > maxExamples {
+	before := t.findings
+	if t.findings += 1 + e.more; e.Brief && before >= maxExamples {
 		return nil
 	}
 	e.findings = append(e.findings, Finding{

@@ -28,7 +28,7 @@ func (e *Examination) NextLoss(tenant string, q *tierqv1.Queue) {
 			}
 		}
 	}
-	e.risks.count(tenant, q, e.AllTenants)
+	e.risks.count(tenant, q, e.AllTenants, uint32(1+e.more))
 }
 
 // harmNow returns the harm that a queue's worst partition has suffered already.

@@ -108,7 +108,9 @@ func (e *Examination) onlyReplica(s subject) {
 
 // group checks a group in one partition, which may be nil.
 func (e *Examination) group(s subject, g *tierqv1.Group, p *tierqv1.Partition) {
-	e.home(s.on(g.HomeHost), p)
+	if !p.GetCold() { // A wake replaces a home that is gone.
+		e.home(s.on(g.HomeHost), p)
+	}
 	// The queue and the group were read one after the other: only what later messages cannot break is checked.
 	if f := e.unless(g.InFlight <= g.Unfinished+g.Acked, inFlightMiscounted, s); f != nil {
 		f.say("%d in flight of %d unfinished", g.InFlight, g.Unfinished)

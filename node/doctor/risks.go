@@ -60,11 +60,11 @@ func (r *risks) note(c cost) {
 }
 
 // count ends the queue at hand.
-func (r *risks) count(tenant string, q *tierqv1.Queue, allTenants bool) {
+func (r *risks) count(tenant string, q *tierqv1.Queue, allTenants bool, times uint32) {
 	if !r.noted {
 		return
 	}
-	r.queues, r.noted = r.queues+1, false
+	r.queues, r.noted = r.queues+times, false
 	for i := range r.hosts {
 		h := &r.hosts[i]
 		if h.worst.harm == harmless {
@@ -74,7 +74,7 @@ func (r *risks) count(tenant string, q *tierqv1.Queue, allTenants bool) {
 		if h.worst.harm.stops() {
 			harmed = &h.stopped
 		}
-		if harmed.count++; harmed.count <= maxExamples {
+		if harmed.count += times; len(harmed.first) < maxExamples {
 			harmed.first = append(harmed.first, Finding{
 				Subject: ofQueue(tenant, q.Name).text(allTenants), Detail: h.worst.text(q),
 				Tenant: tenant, Queue: q.Name, Host: h.id,

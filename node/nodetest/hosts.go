@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host"
+	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/freeport"
 	"github.com/tierq/tierq/node"
 	"github.com/tierq/tierq/node/internal/testseam"
@@ -53,6 +54,7 @@ func (f *Fleet) config(id uint64) node.Config {
 	return node.Config{
 		Host: id, Hosts: slices.Clone(f.specs), Single: f.single(), Data: filepath.Join(f.dir, fmt.Sprint("host-", id)),
 		Admin: "off", LowSpaceBytes: lowSpaceBytes, MaxLogBytes: 64 << 20,
+		Cold: node.ColdConfig{Above: catalog.MaxReplicasPerHost}, // Advance and WaitIdle ask running partitions.
 	}
 }
 

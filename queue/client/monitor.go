@@ -14,3 +14,9 @@ func (c *Client) ListQueueStats(ctx context.Context,
 	}
 	return call(ctx, c, read(route{}), list, req)
 }
+
+// Overview returns the hosts, the counts of queues by state, and the findings of the doctor, from a recent survey.
+func (c *Client) Overview(ctx context.Context, req *tierqv1.OverviewRequest) (*tierqv1.OverviewResponse, error) {
+	overview := func(a *apis) method[tierqv1.OverviewRequest, tierqv1.OverviewResponse] { return a.monitor().Overview }
+	return call(ctx, c, read(route{}), overview, req)
+}

@@ -191,6 +191,18 @@ func (s *Store) Spark(key Key, n int) []float32 {
 	return points
 }
 
+// Keys returns those of the kept subjects of a kind, by rising id.
+func (s *Store) Keys(kind Kind) (keys []Key) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, sub := range s.subjects {
+		if sub.key.Kind == kind {
+			keys = append(keys, sub.key)
+		}
+	}
+	return keys
+}
+
 // Bytes returns an upper bound of the memory that the Store holds between calls.
 func (s *Store) Bytes() int {
 	s.mu.RLock()

@@ -10,20 +10,23 @@ import (
 )
 
 // DeadReasons implements api.Monitor. It reads after a barrier, so the count includes the latest changes.
-func (m *Monitor) DeadReasons(ctx context.Context, r api.Dead) (*tierqv1.ListDeadReasonsResponse, error) {
-	_, part, err := m.host.Member.PartitionOf(ctx, r.Queue, r.Partition)
+func (m *Monitor) DeadReasons(ctx context.Context, r api.Dead) (out *tierqv1.ListDeadReasonsResponse, _ error) {
+	_, shard, err := m.host.Member.Locate(ctx, r.Queue, r.Partition)
 	if err != nil {
 		return nil, err
 	}
-	g, err := part.Group(ctx, r.Queue, r.Group)
-	if err != nil {
-		return nil, err
-	}
-	counted, err := g.CountDeadReasons(ctx, r.Limit)
-	if err != nil {
-		return nil, err
-	}
-	return mergedReasons(counted), nil
+	err = m.host.Member.Read(ctx, shard, func(part *partition.Partition) error {
+		g, err := part.Group(ctx, r.Queue, r.Group)
+		if err != nil {
+			return err
+		}
+		counted, err := g.CountDeadReasons(ctx, r.Limit)
+		if err == nil {
+			out = mergedReasons(counted)
+		}
+		return err
+	})
+	return out, err
 }
 
 // MergeDeadReasons implements api.Monitor.

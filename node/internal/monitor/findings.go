@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
@@ -27,32 +28,50 @@ func (s *survey) digest(sc scope) *digest {
 func (s *survey) examine(sc scope) *digest {
 	e := &doctor.Examination{AllTenants: sc.allTenants(), Brief: true}
 	s.examineHosts(e, sc)
-	counts, byTenant := &tierqv1.QueueCounts{}, map[string][]*queueFigures{}
+	counts, forwards := &tierqv1.QueueCounts{}, forwarding{}
+	visit := func(q *queueFigures, times int) {
+		count(counts, q.stats, uint32(times))
+		e.Times(times, func() { s.examineQueue(e, q) })
+	}
 	for _, q := range s.queues {
+		if sc.covers(q) && (q.stats.Cold || !sc.onlyCold) {
+			visit(q, 1)
+		}
 		if sc.covers(q) {
-			count(counts, q.stats.State)
-			s.examineQueue(e, q)
-			byTenant[q.tenant] = append(byTenant[q.tenant], q)
+			forwards.add(q)
 		}
 	}
-	for _, tenant := range slices.Sorted(maps.Keys(byTenant)) {
-		examineLoops(e, byTenant[tenant], byTenant[tenant])
+	s.examineShelved(sc, visit, forwards)
+	relays := forwards.relays()
+	for _, tenant := range slices.Sorted(maps.Keys(relays)) {
+		s.examineLoops(e, tenant, relays[tenant], nil)
 	}
 	d := &digest{counts: counts, findings: e.Groups()}
 	d.nextLoss, counts.AtRisk = e.Losses()
+	if sc.onlyCold {
+		d.findings = ofQueues(d.findings)
+	}
 	return d
 }
 
-func count(c *tierqv1.QueueCounts, state tierqv1.QueueState) {
-	switch c.Total++; state {
+// ofQueues drops the findings that are about no queue.
+func ofQueues(groups []*tierqv1.FindingGroup) []*tierqv1.FindingGroup {
+	return slices.DeleteFunc(groups, func(g *tierqv1.FindingGroup) bool { return g.Examples[0].Queue == "" })
+}
+
+func count(c *tierqv1.QueueCounts, q *tierqv1.QueueStats, times uint32) {
+	if q.Cold {
+		c.Cold += times
+	}
+	switch c.Total += times; q.State {
 	case stopped:
-		c.Stopped++
+		c.Stopped += times
 	case readOnly:
-		c.ReadOnly++
+		c.ReadOnly += times
 	case oneDisk:
-		c.OneDisk++
+		c.OneDisk += times
 	case unknown:
-		c.Unknown++
+		c.Unknown += times
 	}
 }
 
@@ -64,7 +83,7 @@ func (s *survey) examineHosts(e *doctor.Examination, sc scope) {
 	for _, h := range status.Hosts {
 		e.OpenFiles(h.Id, s.reports[h.Id].GetOpenFiles())
 	}
-	if sc.operator {
+	if sc.operator && !sc.onlyCold {
 		e.Hosts(s.members())
 		e.Tenants(s.tenants())
 	}
@@ -125,15 +144,48 @@ func (s *survey) growths(queue uint64) []*tierqv1.Growth {
 	return nil
 }
 
-// examineLoops follows the dead letters of some queues through all queues of their tenant.
-func examineLoops(e *doctor.Examination, some, all []*queueFigures) {
-	groups := make(map[string][]*tierqv1.Group, len(all))
-	for _, q := range all {
-		groups[q.queue.Name] = q.groups
+// forwarding has the dead-letter queues of each queue that names one.
+type forwarding map[catalog.QueueKey][]string
+
+func (f forwarding) add(q *queueFigures) {
+	key := catalog.QueueKey{Tenant: q.tenant, Name: q.queue.Name}
+	for _, p := range q.parts {
+		for _, g := range p.groups {
+			if to := g.Config.GetDeadLetterQueue(); to != "" {
+				f[key] = append(f[key], to)
+			}
+		}
 	}
-	names := make([]string, len(some))
-	for i, q := range some {
-		names[i], groups[q.queue.Name] = q.queue.Name, q.groups
+}
+
+// relays returns the sorted names of each tenant's queues that both take dead letters and pass some on. No other queue
+// is in a loop.
+func (f forwarding) relays() map[string][]string {
+	relays := map[string][]string{}
+	for from, targets := range f {
+		for _, name := range targets {
+			if f[catalog.QueueKey{Tenant: from.Tenant, Name: name}] != nil {
+				relays[from.Tenant] = append(relays[from.Tenant], name)
+			}
+		}
 	}
-	e.Loops(some[0].tenant, names, func(queue string) []*tierqv1.Group { return groups[queue] })
+	for tenant, names := range relays {
+		slices.Sort(names)
+		relays[tenant] = slices.Compact(names)
+	}
+	return relays
+}
+
+// examineLoops follows the dead letters of some queues of a tenant. fresh may be nil, or a newer look at one queue.
+func (s *survey) examineLoops(e *doctor.Examination, tenant string, names []string, fresh *queueFigures) {
+	groups := map[string][]*tierqv1.Group{}
+	if fresh != nil {
+		groups[fresh.queue.Name] = fresh.groups
+	}
+	e.Loops(tenant, names, func(name string) []*tierqv1.Group {
+		if _, known := groups[name]; !known {
+			groups[name] = s.groupsNamed(tenant, name)
+		}
+		return groups[name]
+	})
 }

@@ -70,9 +70,25 @@ func (s *surveyor) ask(ctx context.Context, id, queue uint64) report {
 		}
 		return newReport(own.Report, own.at)
 	}
+	return s.askPeer(ctx, id, &surveyv1.ReportRequest{QueueId: queue})
+}
+
+// askAbout gets a host's report on some shards.
+func (s *surveyor) askAbout(ctx context.Context, id uint64, shards []uint64) report {
+	if id != s.host.ID {
+		return s.askPeer(ctx, id, &surveyv1.ReportRequest{Shards: shards})
+	}
+	own, err := s.reporter.onShards(ctx, shards)
+	if err != nil {
+		return report{missing: whyMissing(err)}
+	}
+	return newReport(own.Report, own.at)
+}
+
+func (s *surveyor) askPeer(ctx context.Context, id uint64, r *surveyv1.ReportRequest) report {
 	client, base := s.host.Raft.Peers().Client(id)
 	service := surveyv1connect.NewSurveyServiceClient(client, base, connect.WithReadMaxBytes(maxReportBytes))
-	resp, err := service.Report(ctx, connect.NewRequest(&surveyv1.ReportRequest{QueueId: queue}))
+	resp, err := service.Report(ctx, connect.NewRequest(r))
 	if err != nil {
 		return report{missing: whyMissing(err)}
 	}

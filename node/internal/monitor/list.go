@@ -3,6 +3,7 @@ package monitor
 import (
 	"cmp"
 	"context"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -76,10 +77,10 @@ func (m *Monitor) ListQueueStats(ctx context.Context,
 	if err != nil {
 		return nil, err
 	}
-	out, page := list(s.queues, sc, r)
+	out, page := list(s.sketches(sc), sc, r)
 	out.SurveyedUnixMs = unixMs(s.at)
 	for _, q := range page {
-		out.Queues = append(out.Queues, m.withHistory(q))
+		out.Queues = append(out.Queues, m.withHistory(s.whole(q.id)))
 	}
 	return out, nil
 }
@@ -99,12 +100,13 @@ func checkList(r *tierqv1.ListQueueStatsRequest) error {
 }
 
 // list returns the answer to a checked request without its queues, and the queues of its page.
-func list(queues []*queueFigures, sc scope,
-	r *tierqv1.ListQueueStatsRequest) (*tierqv1.ListQueueStatsResponse, []*queueFigures) {
+func list(queues iter.Seq[*queueFigures], sc scope,
+	r *tierqv1.ListQueueStatsRequest) (*tierqv1.ListQueueStatsResponse, []listed) {
 	out := &tierqv1.ListQueueStatsResponse{ViewCounts: make([]uint32, len(views))}
 	words := strings.Fields(strings.ToLower(r.GetSearch()))
-	var matched []*queueFigures
-	for _, q := range queues {
+	var matched []listed
+	by := sorts[r.GetSort()]
+	for q := range queues {
 		if !sc.covers(q) || !q.matches(words, sc) {
 			continue
 		}
@@ -114,13 +116,13 @@ func list(queues []*queueFigures, sc scope,
 			}
 		}
 		if views[r.GetView()](q.stats) {
-			matched = append(matched, q)
+			matched = append(matched, listedBy(by, q, len(matched)))
 			out.Dead += q.stats.Load.GetDead()
 			out.Delayed += q.stats.Load.GetDelayed()
 		}
 	}
 	out.Matched = uint32(len(matched))
-	sortQueues(matched, sorts[r.GetSort()], r.GetDescending())
+	sortListed(matched, r.GetDescending())
 	page := matched[min(r.GetOffset(), out.Matched):]
 	return out, page[:min(len(page), int(cmp.Or(r.GetLimit(), defaultPage)))]
 }
@@ -139,36 +141,35 @@ func (q *queueFigures) matches(words []string, sc scope) bool {
 	})
 }
 
-// sortQueues sorts queues that are in the order of tenant and name. Equal figures keep that order.
-func sortQueues(queues []*queueFigures, by figure, descending bool) {
-	if by == nil {
+// listed is a queue's place in a list.
+type listed struct {
+	id     uint64
+	place  int // by tenant and name
+	absent int
+	value  float64
+}
+
+// listedBy takes nil for the order by name.
+func listedBy(by figure, q *queueFigures, place int) listed {
+	l, known := listed{id: q.queue.GetId(), place: place, value: float64(place)}, true
+	if by != nil {
+		l.value, known = by(q.stats)
+	}
+	if !known {
+		l.absent = 1
+	}
+	return l
+}
+
+// sortListed keeps equal figures in the order of tenant and name.
+func sortListed(queues []listed, descending bool) {
+	slices.SortFunc(queues, func(a, b listed) int {
+		order := cmp.Compare(a.value, b.value)
 		if descending {
-			slices.Reverse(queues)
+			order = -order
 		}
-		return
-	}
-	type row struct {
-		queue  *queueFigures
-		absent int
-		value  float64
-		place  int
-	}
-	rows := make([]row, len(queues))
-	for i, q := range queues {
-		value, known := by(q.stats)
-		if rows[i] = (row{queue: q, value: value, place: i}); descending {
-			rows[i].value = -value
-		}
-		if !known {
-			rows[i].absent = 1
-		}
-	}
-	slices.SortFunc(rows, func(a, b row) int {
-		return cmp.Or(a.absent-b.absent, cmp.Compare(a.value, b.value), a.place-b.place)
+		return cmp.Or(a.absent-b.absent, order, a.place-b.place)
 	})
-	for i, r := range rows {
-		queues[i] = r.queue
-	}
 }
 
 // withHistory returns a copy of a queue's figures with the history of now.

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -24,6 +25,9 @@ func TestList(t *testing.T) {
 	}
 	type request = tierqv1.ListQueueStatsRequest
 	all, acme := scope{operator: true}, scope{tenant: "acme"}
+	for i, q := range queues {
+		q.queue = &tierqv1.Queue{Id: uint64(i)}
+	}
 	for _, c := range []struct {
 		scope   scope
 		request *request
@@ -45,15 +49,15 @@ func TestList(t *testing.T) {
 		{scope{tenant: "acme", tenantID: 9}, &request{}, ""},
 	} {
 		require.NoError(t, checkList(c.request))
-		_, page := list(queues, c.scope, c.request)
+		_, page := list(slices.Values(queues), c.scope, c.request)
 		var names []string
 		for _, q := range page {
-			names = append(names, q.stats.Name)
+			names = append(names, queues[q.id].stats.Name)
 		}
 		require.Equal(t, c.want, strings.Join(names, " "), "%v of %v", c.request, c.scope)
 	}
 
-	out, _ := list(queues, all, &request{Search: "mail", View: tierqv1.QueueView_QUEUE_VIEW_DEAD})
+	out, _ := list(slices.Values(queues), all, &request{Search: "mail", View: tierqv1.QueueView_QUEUE_VIEW_DEAD})
 	require.Equal(t, []uint32{2, 1, 1, 1, 1, 0}, out.ViewCounts)
 	require.Equal(t, [3]uint64{1, 3, 0}, [3]uint64{uint64(out.Matched), out.Dead, out.Delayed})
 	require.Len(t, views, len(tierqv1.QueueView_name))

@@ -18,6 +18,7 @@ func (q *queueFigures) sum() {
 	q.stats = &tierqv1.QueueStats{
 		Tenant: q.tenant, Name: q.queue.Name, Partitions: uint32(len(q.parts)), State: healthy, Load: q.load(q.parts),
 	}
+	q.stats.Cold = !slices.ContainsFunc(q.parts, func(p partitionFigures) bool { return !p.Cold })
 	for i, p := range q.parts {
 		if gravity[p.state] > gravity[q.stats.State] {
 			q.stats.State = p.state

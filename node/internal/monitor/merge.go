@@ -46,6 +46,8 @@ type partitionFigures struct {
 	*tierqv1.Partition
 	state tierqv1.QueueState
 	check *tierqv1.CheckStatusResponse
+	// shelved is the partition as it last went cold.
+	shelved shelvedPart
 
 	// stored is nil unless a full replica has reported. The other fields need it.
 	stored   *surveyv1.Stored
@@ -69,6 +71,7 @@ type testimony struct {
 	alive   map[uint64]bool
 	cuts    doctor.Cuts
 	reports map[uint64]report
+	cold    *coldSide // nil unless partitions go cold
 }
 
 // newTestimony drops the reports of hosts that have fallen silent since.
@@ -85,11 +88,19 @@ func newTestimony(hosts []*tierqv1.Host, reports map[uint64]report) testimony {
 // merge completes q, which is this host's description of a queue.
 func (t testimony) merge(q *tierqv1.Queue, checks StatusFunc) *queueFigures {
 	out := &queueFigures{queue: q, parts: make([]partitionFigures, len(q.Partitions))}
+	var row *shelved
+	if t.cold != nil {
+		row = t.cold.shelf.get(q.Id)
+	}
 	for i, p := range q.Partitions {
 		f := &out.parts[i]
-		f.Partition, f.check = p, t.completeCheck(checks(p.Shard, false))
-		led := t.takeLeadersWord(p)
-		f.state = t.stateOf(p, led)
+		f.Partition, f.check, f.shelved = p, checks(p.Shard, false), row.part(i)
+		led := !p.Cold && t.takeLeadersWord(p)
+		if !led && t.rests(q, p) {
+			t.mergeCold(f, q.Name)
+			continue
+		}
+		f.check, f.state = t.completeCheck(f.check), t.stateOf(p, led)
 		if host, ok := t.source(p, led && f.state != stopped); ok {
 			f.byLeader = f.state != stopped && led && host == p.LeaderHost
 			t.takeFigures(f, q.Name, host)
@@ -152,8 +163,14 @@ func (t testimony) source(p *tierqv1.Partition, led bool) (host uint64, ok bool)
 }
 
 func (t testimony) takeFigures(f *partitionFigures, queue string, host uint64) {
-	replica := t.reports[host].byShard[f.Shard]
-	f.stored, f.at, f.Full = replica.Stored, t.reports[host].at, replica.Stored.Full
+	f.take(t.reports[host].byShard[f.Shard], queue, t.reports[host].at, func(g *groupFigures) {
+		g.takeHomesWord(t.reports[g.HomeHost].byShard[f.Shard], f.stored.Applied)
+	})
+}
+
+// take reads a replica's report of some time. fromHome adds what only a group's home knows.
+func (f *partitionFigures) take(replica *surveyv1.Replica, queue string, at time.Time, fromHome func(*groupFigures)) {
+	f.stored, f.at, f.Full = replica.Stored, at, replica.Stored.Full
 	if len(f.stored.Groups) == 0 {
 		f.oldest = replica.Live[0].OldestAgeMs
 	}
@@ -163,7 +180,7 @@ func (t testimony) takeFigures(f *partitionFigures, queue string, host uint64) {
 		g.Group, g.oldestKnown = proto.CloneOf(stored), live.OldestAgeMs != nil
 		g.Queue, g.OldestAgeMs, g.OldestAddress = queue, live.GetOldestAgeMs(), live.OldestAddress
 		g.Account, g.InFlight = live.Account, live.Account.GetInFlight()
-		g.takeHomesWord(t.reports[g.HomeHost].byShard[f.Shard], f.stored.Applied)
+		fromHome(g)
 		g.Account = route.FitAccount(g.Account, g.Group)
 	}
 }

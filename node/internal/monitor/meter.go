@@ -64,11 +64,18 @@ func (m *meter) observe(q *queueFigures, now time.Time) {
 	}
 	for i := range q.parts {
 		p := &q.parts[i]
+		if p.Cold {
+			delete(m.shards, p.Shard)
+			continue
+		}
 		s := m.shards[p.Shard]
 		if s == nil {
 			s = &shardMeter{}
 			if m.shards[p.Shard] = s; now.Sub(m.surveyed) < maxGap {
 				s.born = now
+				if was := p.shelved.open(now); was != nil { // The partition was cold at the last survey.
+					s.read(&partitionFigures{stored: was.Stored, at: m.surveyed})
+				}
 			}
 		}
 		q.young = q.young || now.Sub(s.born) < rateWindow

@@ -5,6 +5,8 @@
 // them with its copy of the catalog into a survey. Nothing here takes a read barrier or proposes, so the answers need
 // no quorum and wake no replica. Only DeadReasons reads as other calls do.
 //
+// While partitions go cold, reports and surveys cover the queues that are in use. A shelf has the others.
+//
 // Reports and surveys are shared among callers, and never change once they are made.
 package monitor
 
@@ -28,6 +30,7 @@ type Host struct {
 	Leaders *fleet.Leaders
 	Quotas  *fleet.Quotas
 	Growths *fleet.Growths
+	News    *News
 	// Status returns what FleetStatus tells.
 	Status func() api.Fleet
 	// Checks returns a StatusFunc for one report or survey, and Troubled is swarm.Auditor.Troubled. Both are nil on a
@@ -71,5 +74,6 @@ func (m *Monitor) Close() {
 	m.stop()
 	m.sampler.Wait()
 	m.surveyor.flights.wait()
+	m.surveyor.stocker.working.Wait()
 	m.reporter.flights.wait()
 }

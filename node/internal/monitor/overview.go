@@ -21,6 +21,7 @@ func (m *Monitor) Overview(ctx context.Context, r *tierqv1.OverviewRequest) (*ti
 	if err != nil {
 		return nil, err
 	}
+	sc.onlyCold = r.GetOnlyCold()
 	d, status := s.digest(sc), m.host.Status().Proto()
 	out := &tierqv1.OverviewResponse{
 		FleetId: status.FleetId, Host: status.Host, Version: status.Version, NowUnixMs: unixMs(time.Now()),

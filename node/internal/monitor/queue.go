@@ -58,9 +58,9 @@ func (s *survey) findingsOn(q *queueFigures, all *survey) []*tierqv1.FindingGrou
 	s.examineQueue(e, q)
 	forwards := inGroup(func(g groupFigures) bool { return g.Config.GetDeadLetterQueue() != "" })
 	if all != nil && forwards(q) {
-		sc := scope{tenant: q.tenant, tenantID: q.tenantID}
-		others := slices.DeleteFunc(slices.Clone(all.queues), func(q *queueFigures) bool { return !sc.covers(q) })
-		examineLoops(e, []*queueFigures{q}, others)
+		if id, _ := all.stamp.view.TenantID(q.tenant); id == q.tenantID {
+			all.examineLoops(e, q.tenant, []string{q.queue.Name}, q)
+		}
 	}
-	return slices.DeleteFunc(e.Groups(), func(g *tierqv1.FindingGroup) bool { return g.Examples[0].Queue == "" })
+	return ofQueues(e.Groups())
 }

@@ -47,6 +47,8 @@ func (h *Host) replicas(shards []uint64, last map[uint64]*replicaCache,
 		if part := h.Member.Local(shard); part != nil && !h.Member.Withholds(h.ID, shard) {
 			next[shard] = last[shard].refreshed(part, v, d)
 			h.addFigures(r, next[shard], d)
+		} else if part == nil {
+			h.Member.Peek(shard, func(part *partition.Partition) { h.addCold(r, part, v, d) })
 		}
 	}
 	now := time.Now()
@@ -59,6 +61,14 @@ func (h *Host) replicas(shards []uint64, last map[uint64]*replicaCache,
 		}
 	}
 	return out, next
+}
+
+// addCold adds the figures of a cold replica. No cache can keep such a partition.
+func (h *Host) addCold(r *surveyv1.Replica, part *partition.Partition, v *catalog.View, d depth) {
+	c, now := (*replicaCache)(nil).refreshed(part, v, d), time.Now()
+	h.addFigures(r, c, d)
+	readOldest(map[uint64]*replicaCache{r.Shard: c}, now)
+	c.addOldest(r.Live, now, d)
 }
 
 // addStanding adds this host's row of the shard's status. It returns false if the host has no full replica.
@@ -118,7 +128,7 @@ func (h *Host) addFigures(r *surveyv1.Replica, c *replicaCache, d depth) {
 	for i := range r.Live {
 		r.Live[i] = &surveyv1.Live{}
 	}
-	if _, leader, term, _ := h.Raft.Leader(r.Shard); leader == h.ID {
+	if _, leader, term, _ := h.Raft.Leader(r.Shard); leader == h.ID && !c.part.IsCold() {
 		state, copies := c.part.PeekQuorum()
 		r.Lead = &surveyv1.Lead{Term: term, QuorumState: state, DataCopies: uint32(copies)}
 	}

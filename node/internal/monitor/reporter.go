@@ -15,6 +15,7 @@ import (
 	"github.com/tierq/tierq/node/internal/monitor/surveyv1"
 	"github.com/tierq/tierq/node/internal/monitor/surveyv1/surveyv1connect"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
 )
 
 const (
@@ -22,8 +23,9 @@ const (
 	maxQuarantined = 100
 	// reportReuse is the share of a survey's reuse for which a host hands out the same report.
 	reportReuse = 4
-	// maxRequestBytes bounds a ReportRequest.
-	maxRequestBytes = 1 << 10
+	// maxRequestShards and maxRequestBytes bound a ReportRequest.
+	maxRequestShards = 500
+	maxRequestBytes  = 8 << 10
 )
 
 // reporter makes this host's reports.
@@ -53,7 +55,13 @@ func (r *reporter) service() (string, http.Handler) {
 // Report implements surveyv1connect.SurveyServiceHandler.
 func (r *reporter) Report(ctx context.Context,
 	req *connect.Request[surveyv1.ReportRequest]) (*connect.Response[surveyv1.ReportResponse], error) {
-	own, err := r.report(ctx, req.Msg.GetQueueId())
+	var own *ownReport
+	var err error
+	if shards := req.Msg.GetShards(); len(shards) > 0 {
+		own, err = r.onShards(ctx, shards)
+	} else {
+		own, err = r.report(ctx, req.Msg.GetQueueId())
+	}
 	if err != nil {
 		return nil, peer.ToConnect(err)
 	}
@@ -83,7 +91,8 @@ func (r *reporter) onAll() *ownReport {
 	own.Report = &surveyv1.Report{Reading: h.reading(status)}
 	if h.Checks != nil {
 		own.OpenFiles, own.Growths = status.OpenFiles, h.growths(v)
-		own.Replicas, r.replicas = h.replicas(v.ShardsOf(h.ID), r.replicas, brief)
+		own.Replicas, r.replicas = h.replicas(h.activeHere(v), r.replicas, brief)
+		own.Waiting = h.waiting(h.Member.Waiting())
 		own.Reading.Quarantined = quarantined(v, own.Replicas)
 		own.Tenants = h.tenants(v)
 	}
@@ -97,8 +106,37 @@ func (r *reporter) onQueue(id uint64) *ownReport {
 	if q, ok := v.QueueByID(id); ok && h.Checks != nil {
 		own.Growths = h.growths(v)
 		own.Replicas, _ = h.replicas(q.Shards, nil, detailed)
+		own.Waiting = h.waiting(q.Shards)
 	}
 	return own
+}
+
+// onShards returns a fresh report on some shards. It leaves out those for which its time is too short.
+func (r *reporter) onShards(ctx context.Context, shards []uint64) (*ownReport, error) {
+	if len(shards) > maxRequestShards {
+		return nil, code.New(code.InvalidArgument, "shards: %d, ask for at most %d", len(shards), maxRequestShards)
+	}
+	done, err := r.flights.fly(allQueues, 0, func() *ownReport {
+		own := &ownReport{at: time.Now(), Report: &surveyv1.Report{}}
+		for some := range slices.Chunk(shards, 20) {
+			if r.host.Checks == nil || ctx.Err() != nil || time.Since(own.at) > reportTimeout*3/4 {
+				break
+			}
+			replicas, _ := r.host.replicas(some, nil, brief)
+			own.Replicas = append(own.Replicas, replicas...)
+		}
+		return own
+	})
+	return done.result, err
+}
+
+// activeHere returns the shards with a replica on this host that are not cold on all hosts.
+func (h *Host) activeHere(v *catalog.View) []uint64 {
+	return slices.DeleteFunc(h.Member.Active(v), func(shard uint64) bool {
+		p, _ := v.Placement(shard)
+		_, here := p.OnHost(h.ID)
+		return !here
+	})
 }
 
 func (h *Host) reading(status *tierqv1.FleetStatusResponse) *tierqv1.HostReading {

@@ -3,6 +3,7 @@ package monitor
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -38,7 +39,38 @@ func (m *Monitor) KeepHistory() {
 func (m *Monitor) Sample(at time.Time) {
 	// A host that has not joined its fleet yet knows no queues, which is not the same as none.
 	if s, err := m.surveyor.recent(m.ctx); err == nil && s.stamp.view.Version() > 0 {
-		m.history.Add(at, samples(s.stamp.view, s.queues))
+		all := samples(s.stamp.view, s.queues)
+		if s.cold != nil {
+			s.addShelved(all, m.history.Keys(history.Queue))
+		}
+		m.history.Add(at, all)
+	}
+}
+
+// maxColdHistories bounds the cold queues whose history goes on.
+const maxColdHistories = 2000
+
+// addShelved adds the queues that the survey has left out to the sums. Of the queues that have a history, the newest
+// keep it for their first cold hour.
+func (s *survey) addShelved(all map[history.Key]history.Sample, kept []history.Key) {
+	v, whole, totals := s.stamp.view, history.Key{Kind: history.Fleet}, s.shelvedTotals()
+	for _, name := range v.Owners() {
+		sample := history.Sample{Waiting: history.Unknown, OldestAgeSeconds: history.Unknown}
+		if t, known := totals[name]; known {
+			sample = history.Sample{Waiting: float32(t.Waiting), OldestAgeSeconds: float32(t.Oldest.Seconds())}
+		}
+		id, _ := v.TenantID(name)
+		tenant := tenantKey(name, id)
+		all[tenant], all[whole] = plus(all[tenant], sample), plus(all[whole], sample)
+	}
+	room := maxColdHistories
+	for _, key := range slices.Backward(kept) {
+		row := s.cold.shelf.get(key.ID)
+		recent := func(p shelvedPart) bool { return s.at.Sub(p.at) < time.Hour }
+		if s.byID[key.ID] == nil && row != nil && row.known && room > 0 && slices.ContainsFunc(row.parts, recent) {
+			all[key] = history.Sample{Waiting: float32(row.waiting), OldestAgeSeconds: float32(row.age(s.at).Seconds())}
+			room--
+		}
 	}
 }
 
@@ -116,6 +148,10 @@ func (m *Monitor) GetHistory(ctx context.Context, r *tierqv1.GetHistoryRequest) 
 	s := m.history.Read(key)
 	if s.NoRoom {
 		out.NotKept = fmt.Sprintf("the host's %d MiB for history are used up by older queues", history.MaxBytes>>20)
+	}
+	if q, ok := m.host.Raft.Catalog().QueueByID(key.ID); ok && key.Kind == history.Queue && len(s.Waiting) == 0 &&
+		m.host.Member.QueueRests(q) {
+		out.NotKept = "the queue is cold, and its history begins with its next use"
 	}
 	out.FirstUnixMs, out.Waiting, out.OldestAgeSeconds = unixMs(s.First), s.Waiting, s.OldestAgeSeconds
 	out.InPerSecond, out.OutPerSecond, out.AgainPerSecond = s.InPerSecond, s.OutPerSecond, s.AgainPerSecond

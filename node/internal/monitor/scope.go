@@ -15,6 +15,8 @@ type scope struct {
 	tenant   string
 	tenantID uint64
 	operator bool
+	// onlyCold leaves the hosts and the running queues out of a digest.
+	onlyCold bool
 }
 
 // scopeOf refuses a call whose tenant has been deleted.

@@ -55,7 +55,6 @@ type leaderWatch struct {
 
 	mu     sync.Mutex
 	view   *catalog.View
-	shards []uint64
 	readAt time.Time
 	sum    uint64
 }
@@ -66,20 +65,15 @@ const leaderWatchPause = 250 * time.Millisecond
 func (w *leaderWatch) hash(h *Host, v *catalog.View) uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.view != v {
-		w.view, w.shards = v, w.shards[:0]
-		for _, shard := range v.Shards() {
-			if _, here := h.Raft.SelfReplica(shard); !here {
-				w.shards = append(w.shards, shard)
-			}
-		}
-	} else if time.Since(w.readAt) < leaderWatchPause {
+	if w.view == v && time.Since(w.readAt) < leaderWatchPause {
 		return w.sum
 	}
-	w.readAt, w.sum = time.Now(), 0
-	for _, shard := range w.shards {
-		_, leader, term, _ := h.Raft.Leader(shard)
-		w.sum += maphash.Comparable(w.seed, [3]uint64{shard, leader, term})
+	w.view, w.readAt, w.sum = v, time.Now(), 0
+	for _, shard := range h.Member.Active(v) {
+		if _, here := h.Raft.SelfReplica(shard); !here {
+			_, leader, term, _ := h.Raft.Leader(shard)
+			w.sum += maphash.Comparable(w.seed, [3]uint64{shard, leader, term})
+		}
 	}
 	return w.sum
 }

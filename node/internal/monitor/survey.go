@@ -1,8 +1,10 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"hash/maphash"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -26,12 +28,15 @@ type survey struct {
 	stamp stamp
 	at    time.Time
 	reuse time.Duration
-	// shards counts those of the whole fleet.
+	// shards counts those that the survey covers.
 	shards int
 
 	testimony
 	status *tierqv1.FleetStatusResponse
-	queues []*queueFigures // by tenant and name
+	queues []*queueFigures // by tenant and name; without the cold ones at which no consumer waits
+	byID   map[uint64]*queueFigures
+	// mergeQueue returns any queue of the catalog, without rates and sums.
+	mergeQueue func(catalog.Queue) *queueFigures
 	// members returns what only an operator is told of the hosts.
 	members func() *tierqv1.ListHostsResponse
 	// digests holds a func() *digest for each scope that was asked for.
@@ -46,12 +51,17 @@ type surveyor struct {
 	last     atomic.Pointer[survey] // of all queues
 	leaders  leaderWatch
 	meter    meter
+	shelf    shelf
+	stocker  *stocker
+	transits transits
 }
 
 func newSurveyor(ctx context.Context, h *Host, r *reporter) *surveyor {
-	return &surveyor{
+	s := &surveyor{
 		host: h, reporter: r, flights: flights[*survey]{ctx: ctx}, leaders: leaderWatch{seed: maphash.MakeSeed()},
 	}
+	s.stocker = &stocker{ctx: ctx, host: h, shelf: &s.shelf, ask: s.askAbout, seed: maphash.MakeSeed()}
+	return s
 }
 
 func (s *surveyor) stamp() stamp {
@@ -77,12 +87,23 @@ func (s *surveyor) recent(ctx context.Context) (*survey, error) {
 func (s *surveyor) ofAll() *survey {
 	out := &survey{stamp: s.stamp(), at: time.Now(), reuse: minReuse}
 	v := out.stamp.view
-	out.shards = len(v.Shards())
 	var hosts []uint64
 	for _, h := range v.Hosts() {
 		hosts = append(hosts, h.ID)
 	}
-	s.fill(out, v.AllQueues(), s.gather(hosts, allQueues))
+	reports := s.gather(hosts, allQueues)
+	if s.host.Raft.Cold().On() {
+		warm := s.host.Member.Active(v)
+		s.stocker.follow(out.stamp, warm)
+		out.cold = newColdSide(s, reports, out.at)
+		active := slices.AppendSeq(slices.Clone(warm), maps.Keys(out.cold.waiting))
+		out.shards = len(active)
+		s.fill(out, queuesOf(v, active), reports)
+		s.transits.keepOnly(out.at)
+	} else {
+		out.shards = v.ShardCount()
+		s.fill(out, v.AllQueues(), reports)
+	}
 	s.meter.keepOnly(out.queues, out.at)
 	// After a change, copies and homes take a moment to settle, and other hosts may not have seen the change yet.
 	if last := s.last.Load(); last == nil || last.stamp == out.stamp {
@@ -95,6 +116,22 @@ func (s *surveyor) ofAll() *survey {
 	return out
 }
 
+// queuesOf returns the queues of some shards, and those that grow, by tenant and name.
+func queuesOf(v *catalog.View, shards []uint64) (queues []catalog.Queue) {
+	for _, g := range v.Growths() {
+		shards = append(shards, g.Shards...)
+	}
+	for _, shard := range shards {
+		if q, ok := v.QueueOfShard(shard); ok && q.Tenant != catalog.StagingTenant {
+			queues = append(queues, q)
+		}
+	}
+	slices.SortFunc(queues, func(a, b catalog.Queue) int {
+		return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Name, b.Name))
+	})
+	return slices.CompactFunc(queues, func(a, b catalog.Queue) bool { return a.ID == b.ID })
+}
+
 // ofQueue returns a survey of one queue whose reports were all made after the call. The survey has no queue if the
 // queue was deleted meanwhile.
 func (s *surveyor) ofQueue(ctx context.Context, id uint64) (*survey, error) {
@@ -102,7 +139,11 @@ func (s *surveyor) ofQueue(ctx context.Context, id uint64) (*survey, error) {
 		v := s.host.Raft.Catalog()
 		out := &survey{stamp: stamp{view: v}, at: time.Now()}
 		if q, ok := v.QueueByID(id); ok {
-			s.fill(out, []catalog.Queue{q}, s.gather(s.hostsOf(v, q), id))
+			reports := s.gather(s.hostsOf(v, q), id)
+			if s.host.Raft.Cold().On() {
+				out.cold = newColdSide(s, reports, out.at)
+			}
+			s.fill(out, []catalog.Queue{q}, reports)
 		}
 		return out
 	})
@@ -129,13 +170,19 @@ func (s *surveyor) hostsOf(v *catalog.View, q catalog.Queue) (hosts []uint64) {
 func (s *surveyor) fill(out *survey, queues []catalog.Queue, reports map[uint64]report) {
 	v, checks := out.stamp.view, s.host.Checks()
 	out.status = s.host.Status().Proto()
+	cold := out.cold
 	out.testimony = newTestimony(out.status.Hosts, reports)
-	for _, q := range queues {
+	out.cold, out.byID = cold, make(map[uint64]*queueFigures, len(queues))
+	out.mergeQueue = func(q catalog.Queue) *queueFigures {
 		figures := out.merge(fleet.Describe(v, q, s.host.Member.Leader).Proto(), checks)
 		figures.tenant = q.Tenant
 		figures.tenantID, _ = v.TenantID(q.Tenant)
+		return figures
+	}
+	for _, q := range queues {
+		figures := out.mergeQueue(q)
 		s.meter.observe(figures, out.at)
 		figures.sum()
-		out.queues = append(out.queues, figures)
+		out.queues, out.byID[q.ID] = append(out.queues, figures), figures
 	}
 }

@@ -1,0 +1,196 @@
+package node
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/queue"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+)
+
+func TestMonitorOfColdQueues(t *testing.T) {
+	t.Parallel()
+	run, wait := coldCases(t)
+	defer wait()
+	run("figures", withWitness, coldQueuesHaveFigures)
+	run("lost hosts", withWitness, coldQueuesShowLostHosts)
+	run("pages", withWitness, coldQueuesComeInPages)
+	run("SQS", withWitness, coldQueuesHaveSQSCounts)
+}
+
+// createUnborn makes more queues than a finding has examples.
+func (f coldFleet) createUnborn() (names []string) {
+	for i := range 14 {
+		names = append(names, fmt.Sprintf("idle-%02d", i))
+		f.createQueue(names[i], queue.QueueOptions{})
+	}
+	return names
+}
+
+// gauge returns a series that has one label at most; -1 if it is absent.
+func (f coldFleet) gauge(n *Node, name, label string) float64 {
+	families, err := n.gatherer().Gather()
+	require.NoError(f, err)
+	for _, family := range families {
+		for _, m := range family.Metric {
+			if family.GetName() == name && (len(m.Label) == 0 || m.Label[0].GetValue() == label) {
+				return m.GetGauge().GetValue()
+			}
+		}
+	}
+	return -1
+}
+
+func coldQueuesHaveFigures(f coldFleet) {
+	v := f.viewer(f.nodes[0])
+	f.createUnborn()
+	v.create(&tierqv1.CreateQueueRequest{Name: "wide", Partitions: 2}, "g")
+	v.send("wide", 0, 3)
+	v.send("wide", 1, 2)
+	v.reject("wide", "bad", v.take("wide", 1, "worker", 1))
+	got := make(chan string, 1)
+	go func() { got <- f.take("q") }()
+	f.waitsCold()
+
+	f.withoutWake(func() {
+		byBacklog := &tierqv1.ListQueueStatsRequest{Sort: "waiting", Descending: true, Limit: 2}
+		shows(v, v.ListQueueStats, byBacklog, func(t *assert.CollectT, l *tierqv1.ListQueueStatsResponse) {
+			require.Equal(t, []uint32{16, 1, 1, 0, 0, 0}, l.ViewCounts)
+			wide := l.Queues[0]
+			require.Equal(t, "wide", wide.Name)
+			require.True(t, wide.Cold)
+			require.Equal(t, stateHealthy, wide.State)
+			require.Equal(t, [3]uint64{4, 1, 2}, [3]uint64{wide.Load.GetWaiting(), l.Dead, uint64(wide.DataCopies)})
+			require.Positive(t, wide.Load.GetOldestAgeMs())
+			require.NotNil(t, l.Queues[1].Load, "an unborn queue is empty")
+		})
+		awaited := &tierqv1.ListQueueStatsRequest{Sort: "consumers", Descending: true}
+		shows(v, v.ListQueueStats, awaited, func(t *assert.CollectT, l *tierqv1.ListQueueStatsResponse) {
+			require.Equal(t, "q", l.Queues[0].Name)
+			require.EqualValues(t, 1, l.Queues[0].Load.GetConsumers())
+		})
+		v.showsOverview(func(t *assert.CollectT, o *tierqv1.OverviewResponse) {
+			require.Equal(t, [3]uint32{16, 16, 0}, [3]uint32{o.Queues.Total, o.Queues.Cold, o.Queues.Unknown})
+			require.Empty(t, slices.DeleteFunc(o.Findings, func(g *tierqv1.FindingGroup) bool {
+				return g.Examples[0].Queue == ""
+			}))
+		})
+		require.EqualValues(f, 4, v.showsState("wide", stateHealthy).Stats.Load.Waiting)
+		require.Empty(f, v.showsState("idle-00", stateHealthy).Findings)
+		require.Equal(f, "bad=1 of 1, incomplete false", v.reasons(&tierqv1.ListDeadReasonsRequest{Queue: "wide", Group: "g"}))
+
+		require.EqualValues(f, 4, f.gauge(f.nodes[0], "tierq_tenant_backlog", testTenant))
+		require.EqualValues(f, 1, f.gauge(f.nodes[0], "tierq_tenant_dead", testTenant))
+		require.EqualValues(f, f.nodes[0].raft.Catalog().ShardCount()-1, f.gauge(f.nodes[0], "tierq_host_replicas", "cold"))
+		shows(v, v.GetHistory, &tierqv1.GetHistoryRequest{}, func(t *assert.CollectT, h *tierqv1.GetHistoryResponse) {
+			f.nodes[0].monitor.Sample(time.Now())
+			require.NotEmpty(t, h.Waiting)
+			require.EqualValues(t, 4, h.Waiting[len(h.Waiting)-1])
+		})
+	})
+
+	f.send("q", 1, queue.Message{})
+	require.Equal(f, "message 1", <-got)
+	v.send("idle-03", 0, 7)
+	require.NoError(f, v.c.DeleteQueue(f.ctx, "wide"))
+	f.cools()
+	f.eventually("the totals follow", func() bool { return f.gauge(f.nodes[0], "tierq_tenant_backlog", testTenant) == 7 })
+}
+
+func coldQueuesShowLostHosts(f coldFleet) {
+	v := f.viewer(f.nodes[0])
+	f.createUnborn()
+	f.send("q", 1, queue.Message{})
+	f.cools()
+	before := f.nodes[0].raft.Cold().Stats().Woken
+	f.stop(1)
+	shows(v, v.Overview, &tierqv1.OverviewRequest{OnlyCold: true}, func(t *assert.CollectT, o *tierqv1.OverviewResponse) {
+		q := o.Queues
+		require.Equal(t, [4]uint32{15, 15, 15, 0}, [4]uint32{q.Total, q.OneDisk, q.AtRisk, q.Stopped})
+		at := slices.IndexFunc(o.Findings, func(g *tierqv1.FindingGroup) bool { return g.Check == "copies" })
+		require.GreaterOrEqual(t, at, 0, "%v", checksOf(o.Findings))
+		require.EqualValues(t, 15, o.Findings[at].Count)
+		require.Len(t, o.Findings[at].Examples, 10)
+	})
+	require.Len(f, v.names(&tierqv1.ListQueueStatsRequest{View: tierqv1.QueueView_QUEUE_VIEW_ONE_DISK}), 15)
+	f.stop(2)
+	v.showsOverview(func(t *assert.CollectT, o *tierqv1.OverviewResponse) { require.EqualValues(t, 15, o.Queues.Stopped) })
+	require.EqualValues(f, 1, v.showsState("q", stateStopped).Stats.Load.Waiting)
+	require.Equal(f, before, f.nodes[0].raft.Cold().Stats().Woken)
+}
+
+func coldQueuesComeInPages(f coldFleet) {
+	n, v := f.nodes[0], f.viewer(f.nodes[0])
+	idle := f.createUnborn()
+	names := func(r *tierqv1.ListQueuesRequest) (names []string) {
+		for q, err := range v.c.Queues(f.ctx, r) {
+			require.NoError(f, err)
+			names = append(names, q.Name)
+		}
+		return names
+	}
+	f.withoutWake(func() {
+		require.Equal(f, append(slices.Clone(idle), "q"), names(&tierqv1.ListQueuesRequest{Limit: 4}))
+		require.Equal(f, idle[11:], names(&tierqv1.ListQueuesRequest{Prefix: "idle-1", After: "idle-10", Limit: 1}))
+		require.Empty(f, names(&tierqv1.ListQueuesRequest{SkipCold: true}))
+		page, more, err := n.ListQueuePage(f.ctx, api.QueuePage{Prefix: "idle-", Limit: 14})
+		require.NoError(f, err)
+		require.False(f, more)
+		require.True(f, page[0].Partitions[0].Cold)
+		for _, err := range v.c.Queues(f.ctx, &tierqv1.ListQueuesRequest{Limit: api.MaxQueuePage + 1}) {
+			require.ErrorContains(f, err, "limit: 1001, use 1 to 1000")
+		}
+
+		stats, err := n.statsPage(f.ctx, testTenant+"/idle-12", 2)
+		require.NoError(f, err)
+		require.Len(f, stats, 2)
+		last := stats.([]QueueStats)[1].Partitions[0]
+		require.True(f, last.Here && last.Cold)
+		require.Equal(f, "g", last.Groups[0].Name)
+	})
+	f.send("q", 1, queue.Message{})
+	f.eventually("a lease keeps the queue running", func() bool {
+		got, _ := v.c.Receive(f.ctx, "q", "g", client.ReceiveOptions{Max: 1})
+		return len(got) == 1
+	})
+	require.Equal(f, []string{"q"}, names(&tierqv1.ListQueuesRequest{SkipCold: true}))
+}
+
+func coldQueuesHaveSQSCounts(f coldFleet) {
+	calls := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	sqs := func(query string) string {
+		form, err := url.ParseQuery(query)
+		require.NoError(f, err)
+		resp, err := calls.PostForm("http://"+f.nodes[0].APIAddr().String(), form)
+		require.NoError(f, err)
+		defer resp.Body.Close()
+		body, err := io.ReadAll(resp.Body)
+		require.NoError(f, err)
+		require.Equal(f, http.StatusOK, resp.StatusCode, "%s", body)
+		return string(body)
+	}
+	sqs("Action=CreateQueue&QueueName=sqs-a")
+	sqs("Action=CreateQueue&QueueName=sqs-b")
+	sqs("Action=SendMessage&QueueUrl=sqs-a&MessageBody=now")
+	sqs("Action=SendMessage&QueueUrl=sqs-a&MessageBody=later&DelaySeconds=900")
+	f.withoutWake(func() {
+		const all = "Action=GetQueueAttributes&AttributeName.1=All&QueueUrl="
+		used := sqs(all + "sqs-a")
+		require.Contains(f, used, "ApproximateNumberOfMessages</Name><Value>1<")
+		require.Contains(f, used, "ApproximateNumberOfMessagesDelayed</Name><Value>1<")
+		require.Contains(f, sqs(all+"sqs-b"), "ApproximateNumberOfMessages</Name><Value>0<")
+		require.Regexp(f, "/sqs-a</QueueUrl><NextToken>c3FzLWI<", sqs("Action=ListQueues&QueueNamePrefix=sqs&MaxResults=1"))
+		require.NotContains(f, sqs("Action=ListQueues&QueueNamePrefix=sqs&NextToken=c3FzLWI"), "sqs-a")
+		sqs("Action=ListDeadLetterSourceQueues&QueueUrl=sqs-b")
+	})
+}
