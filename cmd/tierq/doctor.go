@@ -21,6 +21,8 @@ type examination struct {
 	prefix string // goes before each subject: the tenant whose queues are being examined
 	grace  grace
 	mute   map[string]bool // the API addresses that have not answered
+	// skipCold says that the findings about cold queues have come from a survey.
+	skipCold bool
 }
 
 const (
@@ -34,16 +36,28 @@ func (d *examination) check(name, subject string, ok bool, bad, format string, a
 	d.Check(name, d.prefix+subject, ok, bad, format, args...)
 }
 
-// table has for each check one row for all subjects that passed, and one for each that did not.
+// maxEqualRows bounds the rows of one check with one result.
+const maxEqualRows = 50
+
+// table has for each check one row for all subjects that passed, and one for each that did not, up to maxEqualRows.
 func (d *examination) table() *table {
 	t := newTable("CHECK", "RESULT", "SUBJECT", "DETAIL")
 	for name, passed := range d.Checks() {
 		if passed > 0 {
 			t.add(name, resultOK, fmt.Sprint(passed), "")
 		}
+		rows := map[string]int{}
 		for _, f := range d.Findings() {
-			if f.Check == name {
+			if f.Check != name {
+				continue
+			}
+			if rows[f.Result]++; rows[f.Result] <= maxEqualRows {
 				t.add(f.Check, f.Result, f.Subject, f.Detail)
+			}
+		}
+		for _, result := range []string{resultFail, resultWarn} {
+			if more := rows[result] - maxEqualRows; more > 0 {
+				t.add(name, result, fmt.Sprintf("%d more", more), "name a queue to see its findings")
 			}
 		}
 	}
@@ -72,6 +86,8 @@ func doctorCommand(a *app) *cobra.Command {
 			"/stats are read at one applied index per shard; without it the sums are not checked.\n\n" +
 			"An operator who names neither queues nor --tenant gets all tenants examined, " +
 			"with subjects like TENANT/QUEUE.\n\n" +
+			"The doctor wakes no cold partition, and compares no digests of one. With more than 100 cold queues it\n" +
+			"takes their findings from a host's survey. Each check prints at most 50 warnings and 50 failures.\n\n" +
 			"--accept-clock HOST is for a host that refuses calls with CLOCK_SKEW although its clock is right: it shows the clock and, with --yes,\n" +
 			"makes the host take it up until it starts again. Delays and TTLs of that host's partitions go by that clock from then on.",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -112,6 +128,7 @@ func (a *app) examine(ctx context.Context, names, admin []string) error {
 	var tenants []string
 	err := a.withClientFor(ctx, time.Minute, func(ctx context.Context, c *client.Client) (err error) {
 		tenants, err = a.examineWhole(ctx, c, d, len(names) == 0)
+		d.skipCold = err == nil && len(names) == 0 && a.examineCold(ctx, c, d)
 		return err
 	})
 	if err != nil {

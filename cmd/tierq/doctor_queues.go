@@ -49,12 +49,11 @@ func (a *app) examineQueues(
 ) (found []examinedQueue, unread error) {
 	all := len(names) == 0
 	if all {
-		qs, err := c.ListQueues(ctx, "")
-		if err != nil {
-			d.check("queues", "", false, resultFail, "the queues cannot be listed: %v", err)
-			return nil, err
-		}
-		for _, q := range qs {
+		for q, err := range c.Queues(ctx, &tierqv1.ListQueuesRequest{SkipCold: d.skipCold}) {
+			if err != nil {
+				d.check("queues", "", false, resultFail, "the queues cannot be listed: %v", err)
+				return nil, err
+			}
 			names = append(names, q.Name)
 		}
 	}
@@ -97,8 +96,8 @@ func (a *app) readQueues(ctx context.Context, c *client.Client, d *examination, 
 	digests.SetLimit(digestsAtOnce)
 	for _, r := range readings {
 		for i := range r.partitions {
-			// A host waits for a quorum before it reads a digest.
-			if (r.unread == nil || r.stalled) && !d.unconfirmed(r.queue.Partitions[i]) {
+			// A host waits for a quorum before it reads a digest, and wakes the partition.
+			if p := r.queue.Partitions[i]; (r.unread == nil || r.stalled) && !d.unconfirmed(p) && !p.Cold {
 				digests.Go(func() error {
 					r.partitions[i].readDigests(ctx, c)
 					return nil

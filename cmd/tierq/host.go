@@ -40,16 +40,29 @@ func hostList(a *app) *cobra.Command {
 			if moves {
 				return a.print(movesTable(l.Moves))
 			}
-			a.notePorts(a.noteOldList(ctx, c))
+			st := a.noteOldList(ctx, c)
+			a.notePorts(st)
+			a.noteReturns(st)
 			t := newTable("HOST", "ROLE", "STATE", "ALIVE", "REPLICAS", "LEADERS", "MOVING", "DOMAIN", "API", "PEER", "RAFT")
 			for _, h := range l.Hosts {
 				t.add(h.Id, h.Role, h.State, h.Alive, h.Replicas, h.Leaders, movingFrom(l.Moves, h.Id), h.Domain, h.Api, h.Peer, h.Raft)
 			}
+			addColdBehind(t, l.Hosts)
 			return a.print(t)
 		}),
 	}
 	c.Flags().BoolVar(&moves, "moves", false, "show the replicas that are, or should be, on their way, and what each waits for")
 	return c
+}
+
+// addColdBehind adds a column while cold replicas of some host catch up.
+func addColdBehind(t *table, hosts []*tierqv1.FleetHost) {
+	if slices.ContainsFunc(hosts, func(h *tierqv1.FleetHost) bool { return h.ColdBehind > 0 || h.ColdComparing }) {
+		t.columns = append(t.columns, "COLD_BEHIND")
+		for i, h := range hosts {
+			t.rows[i] = append(t.rows[i], h.ColdBehind)
+		}
+	}
 }
 
 // movingFrom counts the replicas of a host that are being replaced.

@@ -76,7 +76,8 @@ func firstPartition(q *tierqv1.Queue) *tierqv1.Partition {
 }
 
 func queueList(a *app) *cobra.Command {
-	var prefix string
+	var selected tierqv1.ListQueuesRequest
+	var limit uint32
 	var noCounts bool
 	c := &cobra.Command{
 		Use:   "list",
@@ -84,7 +85,7 @@ func queueList(a *app) *cobra.Command {
 		Long:  queueListHelp,
 		Args:  cobra.NoArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
-			qs, err := c.ListQueues(ctx, prefix)
+			qs, err := a.listQueues(ctx, c, &selected, limit)
 			if err != nil {
 				return err
 			}
@@ -100,9 +101,29 @@ func queueList(a *app) *cobra.Command {
 			return a.print(t)
 		}),
 	}
-	c.Flags().StringVar(&prefix, "prefix", "", "only queues whose names begin so")
+	c.Flags().StringVar(&selected.Prefix, "prefix", "", "only queues whose names begin so")
+	c.Flags().StringVar(&selected.After, "after", "", "only queues whose names sort after this one")
+	c.Flags().Uint32Var(&limit, "limit", 0, "at most so many queues; 0 lists all")
+	c.Flags().BoolVar(&selected.SkipCold, "skip-cold", false, "leave out the queues whose partitions are all cold")
 	c.Flags().BoolVar(&noCounts, "no-counts", false, "leave out the last three columns, which take a call a queue")
 	return c
+}
+
+// listQueues returns the first queues that r selects, and says on stderr if more follow. A limit of 0 is none.
+func (a *app) listQueues(
+	ctx context.Context, c *client.Client, r *tierqv1.ListQueuesRequest, limit uint32,
+) (qs []*tierqv1.Queue, _ error) {
+	for q, err := range c.Queues(ctx, r) {
+		if err != nil {
+			return nil, err
+		}
+		if limit > 0 && len(qs) == int(limit) {
+			a.complain("more queues follow: go on with --after " + qs[limit-1].Name)
+			break
+		}
+		qs = append(qs, q)
+	}
+	return qs, nil
 }
 
 func orderingName(o *tierqv1.QueueOptions) string { return definitions.Find("ordering").Text(o) }
@@ -135,9 +156,13 @@ func (a *app) printQueue(q *tierqv1.Queue, g *tierqv1.Growth) error {
 		row = append(row, q.GetGrowingTo())
 	}
 	parts := newTable("PARTITION", "SHARD", "REPLICA", "HOST", "ROLE", "LEADER", "API")
+	if slices.ContainsFunc(q.Partitions, (*tierqv1.Partition).GetCold) {
+		parts.columns = append(parts.columns, "COLD")
+	}
 	for _, p := range q.Partitions {
 		for _, r := range p.Replicas {
-			parts.add(p.Number, p.Shard, r.ReplicaId, r.Host, r.Role, r.Host == p.LeaderHost && isLed(p), r.Api)
+			cells := []any{p.Number, p.Shard, r.ReplicaId, r.Host, r.Role, r.Host == p.LeaderHost && isLed(p), r.Api, p.Cold}
+			parts.add(cells[:len(parts.columns)]...)
 		}
 	}
 	groups := groupTable(q.Groups)

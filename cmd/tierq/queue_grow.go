@@ -77,22 +77,17 @@ func (a *app) awaitGrowth(ctx context.Context, c *client.Client, q *tierqv1.Queu
 				q.GetName(), len(q.GetPartitions()), partitions, advice.Command("tierq queue describe %s", q.GetName()))
 		case <-time.After(growthLook):
 		}
-		list, err := c.ListQueues(ctx, q.GetName())
+		have, err := c.LookUpQueue(ctx, q.GetName())
 		if err != nil {
 			if ctx.Err() != nil {
 				continue
 			}
 			return nil, err
 		}
-		found := false
-		for _, have := range list {
-			if have.GetName() == q.GetName() && have.GetId() == q.GetId() {
-				q, found = have, true
-			}
-		}
-		if !found {
+		if have.GetId() != q.GetId() {
 			return nil, code.New(code.UnknownQueue, "queue %q was deleted meanwhile", q.GetName())
 		}
+		q = have
 	}
 	return q, nil
 }

@@ -17,7 +17,8 @@ func statusCommand(a *app) *cobra.Command {
 		Short: "show the fleet and its hosts",
 		Long: "Show the fleet as one host sees it. ALIVE is the health of each host. ANSWERS only marks the host\n" +
 			"that this command asked, so `no` is not a fault. A terminal shows that column as ASKED.\n" +
-			"A host that is alive and cannot be reached at its raft or peer port is named on stderr.",
+			"A host that is alive and cannot be reached at its raft or peer port is named on stderr, and so is a\n" +
+			"host whose cold replicas still catch up.",
 		Args: cobra.NoArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
 			if err := a.checkTenant(ctx, c); err != nil {
@@ -27,6 +28,7 @@ func statusCommand(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			defer a.noteReturns(st)
 			defer a.notePorts(st)
 			return a.printStatus(st)
 		}),

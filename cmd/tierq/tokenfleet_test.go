@@ -26,7 +26,9 @@ type tokenFleet struct {
 	dir, api, admin string
 }
 
-func openTokenFleet(t *testing.T) *tokenFleet {
+func openTokenFleet(t *testing.T) *tokenFleet { return openTokenFleetWith(t, node.ColdConfig{}) }
+
+func openTokenFleetWith(t *testing.T, cold node.ColdConfig) *tokenFleet {
 	if testing.Short() {
 		t.Skip("-short opens no fleet")
 	}
@@ -41,7 +43,7 @@ func openTokenFleet(t *testing.T) *tokenFleet {
 		{ID: 3, Raft: free(), Peer: free(), Role: node.RoleWitness},
 	}
 	for i, admin := range []string{f.admin, "off", "off"} {
-		c := node.Config{Host: hosts[i].ID, Hosts: hosts, Admin: admin, Auth: auth}
+		c := node.Config{Host: hosts[i].ID, Hosts: hosts, Admin: admin, Auth: auth, Cold: cold}
 		c.Data = f.path(fmt.Sprint("host-", c.Host))
 		n, err := node.Open(c, node.Listeners{}, zap.NewNop())
 		require.NoError(t, err)

@@ -61,6 +61,17 @@ func (a *app) notePorts(st *tierqv1.FleetStatusResponse) {
 	}
 }
 
+// noteReturns says on stderr which hosts still bring their cold replicas up to date.
+func (a *app) noteReturns(st *tierqv1.FleetStatusResponse) {
+	for _, h := range st.GetHosts() {
+		if h.ColdComparing {
+			a.complain(fmt.Sprintf("host %d compares its cold replicas, and %d wait to catch up so far", h.Id, h.ColdBehind))
+		} else if h.ColdBehind > 0 {
+			a.complain(fmt.Sprintf("host %d has %d cold replicas that wait to catch up", h.Id, h.ColdBehind))
+		}
+	}
+}
+
 // noteOldList says on stderr if a list from the catalog may be old. It returns the fleet's status, or nil.
 func (a *app) noteOldList(ctx context.Context, c *client.Client) *tierqv1.FleetStatusResponse {
 	ctx, cancel := context.WithTimeout(ctx, hostPatience)

@@ -1,0 +1,33 @@
+package main
+
+import (
+	"context"
+	"fmt"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+)
+
+// coldOneByOne is how many cold queues the doctor still reads itself.
+const coldOneByOne = 100
+
+// examineCold takes the findings about many cold queues from a host's survey, and returns whether it did. Otherwise
+// cold queues are to be read like all others.
+func (a *app) examineCold(ctx context.Context, c *client.Client, d *examination) bool {
+	ctx, cancel := context.WithTimeout(ctx, a.tryFor(queuePatience))
+	defer cancel()
+	o, err := c.Overview(ctx, &tierqv1.OverviewRequest{AllTenants: d.AllTenants, OnlyCold: true})
+	if err != nil || o.GetQueues().GetCold() <= coldOneByOne {
+		return false
+	}
+	d.Times(int(o.Queues.Cold), func() { d.check("cold-queues", "", true, "", "") })
+	for _, g := range o.Findings {
+		for _, f := range g.Examples {
+			d.check(g.Check, f.Subject, false, g.Result, "%s", f.Detail)
+		}
+		if more := int(g.Count) - len(g.Examples); more > 0 {
+			d.check(g.Check, fmt.Sprintf("%d more", more), false, g.Result, "of cold queues: %s", g.Title)
+		}
+	}
+	return true
+}
