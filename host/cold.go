@@ -193,6 +193,9 @@ func (c *Cold) Confirm(ctx context.Context, shard uint64) (current bool, err err
 	return ok && now == note, nil
 }
 
+// DamagedTables counts the store's tables in which damage was met since the host's start.
+func (c *Cold) DamagedTables() int { return c.notes.states.store.DamagedTables() }
+
 // Warm returns the shards that have a running replica here, or on a host that is alive, ascending.
 func (c *Cold) Warm() (shards []uint64) {
 	c.engine.replicas.Range(func(shard, _ any) bool {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/prometheus/client_golang/prometheus"
@@ -21,6 +22,9 @@ import (
 // checksDir holds the auditor's records in the data directory.
 const checksDir = "checks"
 
+// checkWakeTimeout bounds the wake of a cold replica for a check on demand.
+const checkWakeTimeout = 5 * time.Second
+
 var queueSchema = swarm.Schema{
 	VerifyPair: queue.VerifyPair, DescribeKey: queue.DescribeKey, DescribeValue: queue.DescribeValue,
 	IsDamage: func(err error) bool { return store.IsDamaged(err) || errors.Is(err, queue.ErrDamaged) },
@@ -33,7 +37,7 @@ func (n *Node) openAudit() {
 	}
 	c, news := n.cfg.AntiEntropy, newAuditNews(n)
 	n.audit = swarm.NewAuditor(swarm.AuditOptions{
-		Host: auditHost{n}, Schema: queueSchema, Self: n.id, Version: n.cfg.Version,
+		Host: auditHost{n}, Cold: coldAuditHost{n.raft}, Schema: queueSchema, Self: n.id, Version: n.cfg.Version,
 		Dir:      filepath.Join(n.cfg.Data, checksDir),
 		Interval: c.Interval, ScrubInterval: c.ScrubInterval, SnapshotHold: c.SnapshotHold,
 		ReadBytesPerSecond: c.ReadBytesPerSecond, OnRound: news.round, OnScrub: news.scrub,
@@ -53,6 +57,11 @@ func (n *Node) onCheckpoint(shard uint64, _ queue.ReplicaID, index queue.Index, 
 // beginCheck starts a round, or names the host that runs the shard's rounds: the leader's host, or the first host that
 // can compare if the leader cannot.
 func (n *Node) beginCheck(shard uint64) (swarm.Report, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), checkWakeTimeout)
+	defer cancel()
+	if err := n.raft.Cold().Wake(ctx, shard); err != nil {
+		return swarm.Report{}, err
+	}
 	h := auditHost{n}
 	able := slices.DeleteFunc(h.Members(shard), func(m swarm.Member) bool { return m.Absent != "" })
 	_, leader, _, known := n.raft.Leader(shard)

@@ -34,6 +34,15 @@ func (h auditHost) machine(shard uint64) (*queue.QueueStateMachine, bool) {
 	return m, runs && ok
 }
 
+// stored returns the keys of a replica that runs or is cold.
+func (h auditHost) stored(shard uint64) (keys *store.Shard, ok bool) {
+	if m, runs := h.machine(shard); runs {
+		return m.Shard(), true
+	}
+	ok = h.n.raft.Cold().Read(shard, func(m *queue.QueueStateMachine) { keys = m.Shard() })
+	return keys, ok
+}
+
 func (h auditHost) Replica(shard uint64) (swarm.Replica, bool) {
 	raft := h.n.raft
 	id, runs := raft.SelfReplica(shard)
@@ -51,11 +60,11 @@ func (h auditHost) Replica(shard uint64) (swarm.Replica, bool) {
 }
 
 func (h auditHost) Snapshot(shard uint64) (swarm.Snapshot, uint64, error) {
-	m, ok := h.machine(shard)
+	keys, ok := h.stored(shard)
 	if !ok {
 		return nil, 0, errStopped
 	}
-	s := m.Shard().Snapshot()
+	s := keys.Snapshot()
 	meta, _, err := queue.PositionOf(s)
 	if err != nil {
 		return nil, 0, errors.Join(err, s.Close())
@@ -64,16 +73,18 @@ func (h auditHost) Snapshot(shard uint64) (swarm.Snapshot, uint64, error) {
 }
 
 func (h auditHost) CheckMedium(shard uint64, pace swarm.Pace) error {
-	m, ok := h.machine(shard)
+	keys, ok := h.stored(shard)
 	if !ok {
 		return errStopped
 	}
-	return m.Shard().Scrub(pace)
+	return keys.Scrub(pace)
 }
 
 func (h auditHost) Suspect(shard uint64) bool {
-	m, ok := h.machine(shard)
-	return ok && m.Shard().Suspect()
+	if keys, ok := h.stored(shard); ok {
+		return keys.Suspect()
+	}
+	return h.n.raft.Cold().Is(shard) // The state does not open.
 }
 
 func (h auditHost) Members(shard uint64) (out []swarm.Member) {

@@ -49,6 +49,8 @@ func (a auditNews) round(r swarm.Report, afterAlarm bool) {
 		log.Error("replicas differ: `tierq doctor` says what to do", event.Is("replicas-differ"))
 	case r.Verdict == swarm.VerdictFlawed:
 		log.Error("every compared replica has a bad record, so none is rebuilt", event.Is("replicas-flawed"))
+	case r.Verdict == swarm.VerdictNotCompared && r.Round == 0: // A host that is down would cause a line a second.
+		log.Debug("not all cold replicas were compared")
 	case r.Verdict == swarm.VerdictNotCompared:
 		log.Info("not all replicas were compared")
 	case afterAlarm:

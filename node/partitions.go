@@ -13,7 +13,7 @@ import (
 // onHandOver block.
 
 func (n *Node) onStarted(shard uint64, replica queue.ReplicaID, r queue.Reader) {
-	n.audit.Started(shard, uint64(replica), uint64(r.Meta().Applied))
+	n.auditStarted(shard, replica, r)
 	if !n.member.Withholds(n.id, shard) {
 		n.openPartition(shard, replica, r)
 	}
@@ -42,7 +42,7 @@ func (n *Node) onStopped(shard uint64) {
 }
 
 func (n *Node) mayCool(shard uint64, applied queue.Index, pressed bool) (due queue.Stamp, ok bool) {
-	if part := n.member.Local(shard); part != nil {
+	if part := n.member.Local(shard); part != nil && !n.audit.InRound(shard) {
 		return part.MayCool(applied, pressed)
 	}
 	return 0, false

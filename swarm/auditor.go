@@ -11,6 +11,8 @@ import (
 type AuditOptions struct {
 	Host   Host
 	Schema Schema
+	// Cold is nil if no replica ever goes cold.
+	Cold ColdHost
 	// Self is this host's id. A replica is compared soon after its host's Version has changed.
 	Self    uint64
 	Version string
@@ -27,7 +29,8 @@ type AuditOptions struct {
 	ReadBytesPerSecond int64
 
 	// The hooks must be set. OnRound hears of each round that this host has run; afterAlarm says that no round was
-	// equal since the last alarm. OnScrub hears how a scrub ended, and OnError of a file that was not read or written.
+	// equal since the last alarm. A comparison of cold replicas comes as Round 0. OnScrub hears how a scrub ended, and
+	// OnError of a file that was not read or written.
 	OnRound func(r Report, afterAlarm bool)
 	OnScrub func(shard uint64, err error)
 	OnError func(error)
@@ -71,7 +74,13 @@ func (a *Auditor) Start() {
 	a.tasks.start(a.proveFetched)
 	tick := min(5*time.Second, a.soon()/2, a.opts.ScrubInterval/4)
 	ask, scrub := asker{a, map[uint64]time.Time{}}, scrubber{a, map[uint64]time.Time{}}
-	for _, work := range []func(context.Context){ask.keepUp, a.runDueRounds, scrub.runDue} {
+	works := []func(context.Context){ask.keepUp, a.runDueRounds, scrub.runDue}
+	if a.opts.Cold != nil {
+		comparer, scrubber := coldComparer{a, map[uint64]retry{}}, &coldScrubber{Auditor: a}
+		works = append(works, comparer.runWanted, a.newSweep("compared", a.opts.Interval, comparer.visit).advance,
+			scrubber.runSuspects, a.newSweep("scrubbed", a.opts.ScrubInterval, scrubber.visit).advance)
+	}
+	for _, work := range works {
 		a.tasks.start(func(ctx context.Context) {
 			for pause(ctx, tick) {
 				work(ctx)
@@ -88,12 +97,7 @@ func (a *Auditor) Close() {
 
 // Started tells of a replica that has opened its state. Like Stopped, Installed and Checkpointed, it does not block.
 func (a *Auditor) Started(shard, replica, applied uint64) {
-	if a.records.get(shard).Replica == replica {
-		return
-	}
-	a.records.change(shard, func(r *record) {
-		*r = record{Replica: replica, Since: time.Now(), Wanted: r.Replica != 0,
-			Last: r.Last, Alarm: r.Alarm, Heal: r.Heal}
+	a.records.start(shard, replica, func(r *record) {
 		if applied == 0 {
 			r.Version = a.opts.Version
 		} else { // an unknown version has written the state
@@ -125,12 +129,12 @@ func (a *Auditor) Installed(shard uint64) {
 // Checkpointed takes the state right after a checkpoint entry, and closes it.
 func (a *Auditor) Checkpointed(shard, index uint64, s Snapshot) { a.prover.admit(shard, index, 0, s) }
 
-// History returns what is known of the host's replica of a shard; false if none runs.
+// History returns what is known of the host's replica of a shard; false if none runs or is cold.
 func (a *Auditor) History(shard uint64) (History, bool) {
 	own, ok := a.host.Replica(shard)
 	r := a.records.get(shard)
 	return History{Last: r.Last, Compared: r.Compared, Scrubbed: r.Scrubbed, Overdue: a.overdue(r),
-		Flawed: r.Flawed && !own.Quarantined}, ok
+		Flawed: r.Flawed && !own.Quarantined}, ok || a.isCold(shard)
 }
 
 // Troubled reports whether History can call the host's replica of a shard overdue or flawed. It does not look at the

@@ -29,6 +29,7 @@ const (
 	opConclude     = "conclude"
 	opSaveEvidence = "save_evidence"
 	opLoadEvidence = "load_evidence"
+	opCompareCold  = "compare_cold"
 )
 
 type request struct {
@@ -39,6 +40,7 @@ type request struct {
 	Index   uint64 `json:"index,omitempty"`
 
 	Shards     []uint64  `json:"shards,omitempty"`
+	Root       string    `json:"root,omitempty"`
 	Invariants bool      `json:"invariants,omitempty"`
 	Level      int       `json:"level,omitempty"`
 	Nodes      []uint64  `json:"nodes,omitempty"`
@@ -120,6 +122,8 @@ func (a *Auditor) answer(ctx context.Context, q *request) (out response, err err
 		a.rounds.want(q.Shards)
 	case q.Op == opLoadEvidence:
 		out.Evidence, err = a.loadEvidence(q.Shard)
+	case q.Op == opCompareCold:
+		out = a.answerCold(ctx, q)
 	case !runs || own.ID != q.Replica:
 		err = errNoReplica
 	case q.Op == opDigest || q.Op == opInspect:

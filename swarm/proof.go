@@ -71,8 +71,8 @@ func newProof(a *Auditor, shard, index, round uint64) *proof {
 // refuse stands in for run if the proof has no snapshot.
 func (p *proof) refuse(why error) {
 	p.release(why)
-	p.digest.end(p.failure(why))
-	p.inspection.end(p.failure(why))
+	p.digest.end(p.a.failure(why))
+	p.inspection.end(p.a.failure(why))
 }
 
 // run reads the snapshot as far as the round asks, and closes the snapshot when the proof is released.
@@ -88,7 +88,7 @@ func (p *proof) run() {
 	case invariants := <-p.inspect:
 		p.inspection.end(p.takeInspection(inspecting, own.SizeBytes, invariants))
 	case <-p.ctx.Done():
-		p.inspection.end(p.failure(context.Cause(p.ctx)))
+		p.inspection.end(p.a.failure(context.Cause(p.ctx)))
 	}
 	<-p.ctx.Done()
 	p.snapshotMu.Lock()
@@ -118,8 +118,8 @@ func (p *proof) paced(ctx context.Context, sizeBytes uint64, read func(Pace) err
 }
 
 // failure turns the error of a read into a finding. Only a wrong checksum counts against the replica.
-func (p *proof) failure(err error) finding {
-	if p.a.opts.Schema.IsDamage(err) {
+func (a *Auditor) failure(err error) finding {
+	if a.opts.Schema.IsDamage(err) {
 		return finding{Fault: clip("the disk is damaged: " + err.Error())}
 	}
 	return skipped(err)
@@ -127,14 +127,9 @@ func (p *proof) failure(err error) finding {
 
 func (p *proof) takeDigest(sizeBytes uint64) finding {
 	v := verifier{verify: p.a.opts.Schema.VerifyPair, Digester: Digester{OnBucket: p.tree.add}}
-	err := p.paced(p.ctx, sizeBytes, func(pace Pace) error {
-		return p.snapshot.Scan(nil, func(key, value []byte) error {
-			v.add(key, value)
-			return pace(len(key) + len(value))
-		})
-	})
+	err := p.paced(p.ctx, sizeBytes, func(pace Pace) error { return v.scan(p.snapshot, pace) })
 	if err != nil {
-		return p.failure(err)
+		return p.a.failure(err)
 	}
 	return v.finding()
 }
@@ -150,7 +145,7 @@ func (p *proof) takeInspection(ctx context.Context, sizeBytes uint64, invariants
 	})
 	broken := clip(f.Broken)
 	if err != nil {
-		f = p.failure(err)
+		f = p.a.failure(err)
 	} else {
 		p.a.records.change(p.shard, func(r *record) { r.Scrubbed = time.Now() })
 	}
@@ -177,6 +172,13 @@ func (v *verifier) add(key, value []byte) {
 			v.first = err
 		}
 	}
+}
+
+func (v *verifier) scan(s Snapshot, pace Pace) error {
+	return s.Scan(nil, func(key, value []byte) error {
+		v.add(key, value)
+		return pace(len(key) + len(value))
+	})
 }
 
 func (v *verifier) finding() finding {

@@ -43,6 +43,33 @@ type record struct {
 	Last  Report `json:"last,omitzero"`
 	Alarm bool   `json:"alarm,omitempty"`
 	Heal  heal   `json:"heal,omitzero"`
+
+	starts uint64 // of the replica in this process
+}
+
+// waits says whether the replica needs a comparison.
+func (r record) waits() bool { return r.Wanted || r.Copy || !r.Needed.IsZero() }
+
+// matters says whether a cold replica must keep its record: for a verdict, or for a comparison ahead of the sweep.
+func (r record) matters() bool {
+	return r.Wanted || r.Copy || r.Alarm || r.Flawed || time.Since(r.Heal.At) <= healEvery
+}
+
+// lastChecks is what stays in memory of a cold replica's record: record.Compared and record.Scrubbed as Unix seconds.
+type lastChecks struct{ compared, scrubbed uint32 }
+
+func lastChecksOf(r record) lastChecks {
+	return lastChecks{uint32(max(r.Compared.Unix(), 0)), uint32(max(r.Scrubbed.Unix(), 0))}
+}
+
+func (c lastChecks) record() (r record) {
+	if c.compared != 0 {
+		r.Compared = time.Unix(int64(c.compared), 0)
+	}
+	if c.scrubbed != 0 {
+		r.Scrubbed = time.Unix(int64(c.scrubbed), 0)
+	}
+	return r
 }
 
 // heal is a shard's last automatic repair.
@@ -51,7 +78,8 @@ type heal struct {
 	Replicas []uint64  `json:"replicas"`
 }
 
-// records keeps one file for each shard. A record that cannot be written stays in force, and is written later.
+// records keeps one file for each shard that runs, or whose record matters. A record that cannot be written stays in
+// force, and is written later.
 type records struct {
 	dir     string
 	onError func(error)
@@ -62,10 +90,12 @@ type records struct {
 	mu      sync.Mutex
 	byShard map[uint64]record
 	dirty   map[uint64]bool
+	cold    map[uint64]lastChecks // of shards that are not in byShard
 }
 
 func loadRecords(dir string, onError func(error)) *records {
 	rs := &records{dir: dir, onError: onError, byShard: map[uint64]record{}, dirty: map[uint64]bool{}}
+	rs.cold = map[uint64]lastChecks{}
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		onError(err)
@@ -103,16 +133,97 @@ func (rs *records) shards() []uint64 {
 func (rs *records) get(shard uint64) record {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	return rs.byShard[shard]
+	return rs.getLocked(shard)
+}
+
+func (rs *records) getLocked(shard uint64) record {
+	if r, ok := rs.byShard[shard]; ok {
+		return r
+	}
+	return rs.cold[shard].record()
 }
 
 // change changes a record in memory.
 func (rs *records) change(shard uint64, f func(*record)) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	r := rs.byShard[shard]
+	r := rs.getLocked(shard)
 	f(&r)
+	rs.putLocked(shard, r)
+}
+
+func (rs *records) putLocked(shard uint64, r record) {
 	rs.byShard[shard], rs.dirty[shard] = r, true
+	delete(rs.cold, shard)
+}
+
+// changeCold is change for a replica that may be cold. It makes no record that does not matter.
+func (rs *records) changeCold(shard uint64, f func(*record)) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r := rs.getLocked(shard)
+	f(&r)
+	if _, has := rs.byShard[shard]; has || r.matters() {
+		rs.putLocked(shard, r)
+	} else {
+		rs.cold[shard] = lastChecksOf(r)
+	}
+}
+
+// start notes the start of a replica. If the record is not that replica's, a new record is made and given to fill.
+func (rs *records) start(shard, replica uint64, fill func(*record)) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	old := rs.getLocked(shard)
+	if old.starts++; old.Replica == replica {
+		rs.byShard[shard] = old
+		return
+	}
+	r := record{Replica: replica, Since: time.Now(), Wanted: old.Wanted || old.Replica != 0,
+		Last: old.Last, Alarm: old.Alarm, Heal: old.Heal, starts: old.starts}
+	if old.Replica == 0 {
+		r.Compared, r.Scrubbed = old.Compared, old.Scrubbed
+	}
+	fill(&r)
+	rs.putLocked(shard, r)
+}
+
+// shed drops the record of a cold replica, unless the record matters or the replica has started since seen was read.
+func (rs *records) shed(shard uint64, seen record) {
+	rs.filesMu.Lock()
+	defer rs.filesMu.Unlock()
+	rs.mu.Lock()
+	r := rs.getLocked(shard)
+	keep := r.starts != seen.starts || r.matters()
+	if !keep {
+		rs.deleteLocked(shard)
+		if c := lastChecksOf(r); c != (lastChecks{}) {
+			rs.cold[shard] = c
+		}
+	}
+	rs.mu.Unlock()
+	if !keep {
+		rs.removeFile(shard)
+	}
+}
+
+// forgetCold drops the last checks of the shards that are gone.
+func (rs *records) forgetCold(gone func(shard uint64) bool) {
+	rs.mu.Lock()
+	shards := slices.Collect(maps.Keys(rs.cold))
+	rs.mu.Unlock()
+	shards = slices.DeleteFunc(shards, func(shard uint64) bool { return !gone(shard) })
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for _, shard := range shards {
+		delete(rs.cold, shard)
+	}
+}
+
+func (rs *records) coldCount() int {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	return len(rs.cold)
 }
 
 func (rs *records) saveAll() {
@@ -176,9 +287,17 @@ func (rs *records) remove(shard uint64) {
 	rs.filesMu.Lock()
 	defer rs.filesMu.Unlock()
 	rs.mu.Lock()
+	rs.deleteLocked(shard)
+	rs.mu.Unlock()
+	rs.removeFile(shard)
+}
+
+func (rs *records) deleteLocked(shard uint64) {
 	delete(rs.byShard, shard)
 	delete(rs.dirty, shard)
-	rs.mu.Unlock()
+}
+
+func (rs *records) removeFile(shard uint64) {
 	if err := os.Remove(rs.path(shard)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		rs.onError(err)
 	}

@@ -62,17 +62,28 @@ func (rs *rounds) with(shard uint64, f func(*shardRounds)) {
 	f(rs.byShard[shard])
 }
 
-// forgetDeleted does not go by the records, because a late call may note a shard after its record is gone.
-func (rs *rounds) forgetDeleted() {
+// forgetUnused forgets the shards that are deleted or cold. It does not go by the records, because a late call may note
+// a shard after its record is gone.
+func (rs *rounds) forgetUnused() {
 	rs.mu.Lock()
 	shards := slices.Collect(maps.Keys(rs.byShard))
 	rs.mu.Unlock()
-	shards = slices.DeleteFunc(shards, func(shard uint64) bool { return !rs.a.host.Deleted(shard) })
+	for _, shard := range shards {
+		deleted, cold := rs.a.host.Deleted(shard), rs.a.isCold(shard)
+		rs.mu.Lock()
+		// A caller may still come for the result of a cold shard's round.
+		if s := rs.byShard[shard]; deleted || cold && s.running() == nil && time.Since(s.ended) > abandonAfter {
+			delete(rs.byShard, shard)
+		}
+		rs.mu.Unlock()
+	}
+}
+
+func (rs *rounds) runs(shard uint64) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	for _, shard := range shards {
-		delete(rs.byShard, shard)
-	}
+	s := rs.byShard[shard]
+	return s != nil && s.running() != nil
 }
 
 func (rs *rounds) find(shard, id uint64) *round {

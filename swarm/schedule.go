@@ -28,13 +28,20 @@ type asker struct {
 
 func (k asker) keepUp(ctx context.Context) {
 	k.prover.dropIf(func(p *proof) bool { return time.Since(p.asked) > abandonAfter })
-	k.rounds.forgetDeleted()
+	k.rounds.forgetUnused()
+	if cold := k.opts.Cold; cold != nil && k.records.coldCount() > 2*cold.Shards() { // Most of those are deleted.
+		k.records.forgetCold(func(shard uint64) bool { return !k.isCold(shard) })
+	}
 	byLeader := map[uint64][]uint64{}
 	for _, shard := range k.records.shards() {
+		seen := k.records.get(shard)
 		own, runs := k.host.Replica(shard)
 		switch {
 		case !runs && k.host.Deleted(shard):
 			k.records.remove(shard)
+			delete(k.since, shard)
+		case !runs && (k.isCold(shard) || k.hasLeft(shard)):
+			k.records.shed(shard, seen)
 			delete(k.since, shard)
 		case len(k.host.Members(shard)) == 1: // A single server has nothing to compare, so no round becomes overdue.
 			delete(k.since, shard)

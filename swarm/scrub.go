@@ -12,6 +12,8 @@ const (
 	scrubSliceBytes = 64 << 20
 	// scrubRank lets every round read before a scrub does.
 	scrubRank = math.MaxUint64
+	// coldRank puts the comparisons of cold replicas between rounds and scrubs.
+	coldRank = scrubRank - 1
 	// scrubRetry is the pause after a scrub that failed.
 	scrubRetry = time.Hour
 )
@@ -30,6 +32,9 @@ func (s scrubber) runDue(ctx context.Context) {
 		}
 	}
 	for _, shard := range s.records.shards() {
+		if s.isCold(shard) {
+			continue
+		}
 		r, suspect := s.records.get(shard), s.host.Suspect(shard)
 		due := suspect || elapsed(r.Since, period, shard) && elapsed(r.Scrubbed, period, shard)
 		if !due || !s.failed[shard].IsZero() {
@@ -53,7 +58,7 @@ func (s scrubber) runDue(ctx context.Context) {
 // A sound suspect asks for a round, because the removal of the damage changes its file.
 func (s scrubber) finish(shard uint64, suspect bool, err error) {
 	if err == nil {
-		s.records.change(shard, func(r *record) { r.Scrubbed, r.Wanted = time.Now(), r.Wanted || suspect })
+		s.records.changeCold(shard, func(r *record) { r.Scrubbed, r.Wanted = time.Now(), r.Wanted || suspect })
 	} else if s.failed[shard] = time.Now(); s.opts.Schema.IsDamage(err) {
 		s.host.Damaged(shard, err)
 	}

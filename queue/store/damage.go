@@ -72,6 +72,9 @@ func (s *Store) onlyDamaged(tables []pebble.SSTableInfo) []pebble.SSTableInfo {
 	return slices.DeleteFunc(tables, func(t pebble.SSTableInfo) bool { return !s.damage.has(s.tablePath(t)) })
 }
 
+// DamagedTables counts the tables in which damage was met since the store was opened.
+func (s *Store) DamagedTables() int { return int(s.damage.count()) }
+
 // Suspect says whether a Scrub is due now: since the shard's last Scrub, damage was met in a table that the shard
 // shares. Compactions of that table fail until its damaged shards are deleted. The call reads nothing from the disk.
 func (h *Shard) Suspect() bool {
