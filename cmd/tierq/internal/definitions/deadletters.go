@@ -23,7 +23,7 @@ func (t *tenantPlanner) deadLetterOrder(ctx context.Context) (order []*queueSpec
 		if _, seen := w[name]; seen {
 			return nil
 		}
-		if t.queues[name] != nil {
+		if t.queues[name] != nil && t.groups[name] == nil {
 			if t.groups[name], err = groupsOf(ctx, t.client, name); err != nil {
 				return about("queue "+name, err)
 			}
@@ -33,6 +33,7 @@ func (t *tenantPlanner) deadLetterOrder(ctx context.Context) (order []*queueSpec
 			if err := visit(next); err != nil {
 				return err
 			}
+			t.hops[name] = max(t.hops[name], t.hops[next]+1)
 		}
 		if q := t.specs[name]; q != nil {
 			order = append(order, q)

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"gopkg.in/yaml.v3"
 
+	"github.com/tierq/tierq/internal/sidebyside"
 	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -68,17 +69,21 @@ func (e exporter) addQueues(ctx context.Context, to *yaml.Node, tenant string) e
 	slices.SortFunc(queues, func(a, b *tierqv1.Queue) int { return cmp.Compare(a.Name, b.Name) })
 	list := sequence()
 	put(to, "queues", list)
-	for _, q := range queues {
-		groups, err := groupsOf(ctx, c, q.Name)
-		switch err = cmp.Or(err, completeLabels(ctx, c, q)); {
-		case code.Is(err, code.UnknownQueue): // deleted since it was listed
-		case err != nil:
-			return about("queue "+q.Name, err)
-		default:
-			e.addQueue(named(list, q.Name), q, groups)
+	groups := make([]map[string]*tierqv1.Group, len(queues))
+	err = sidebyside.Do(len(queues), func(i int) error {
+		found, err := groupsOf(ctx, c, queues[i].Name)
+		if err = cmp.Or(err, completeLabels(ctx, c, queues[i])); code.Is(err, code.UnknownQueue) {
+			return nil // deleted since it was listed
+		}
+		groups[i] = found
+		return about("queue "+queues[i].Name, err)
+	})
+	for i, q := range queues {
+		if groups[i] != nil {
+			e.addQueue(named(list, q.Name), q, groups[i])
 		}
 	}
-	return nil
+	return err
 }
 
 func (e exporter) addQueue(node *yaml.Node, q *tierqv1.Queue, groups map[string]*tierqv1.Group) {

@@ -72,6 +72,20 @@ func (s *survey) tenant(name string) (_ *tierqv1.Tenant, listed bool) {
 	return &tierqv1.Tenant{Name: name}, false
 }
 
+// partitionLimit returns how many partitions a tenant with these quotas may have; 0: no bound. The default rises at the
+// end of an upgrade, and shows in each tenant that has no quota of its own.
+func (s *survey) partitionLimit(quotas *tierqv1.Tenant) uint32 {
+	if own := quotas.GetMaxPartitions(); own != 0 || quotas.Name == defaultTenant {
+		return own
+	}
+	for _, t := range s.tenants {
+		if limit := t.GetPartitions().GetLimit(); t.GetMaxPartitions() == 0 && limit != 0 {
+			return limit
+		}
+	}
+	return catalog.DefaultColdTenantPartitions
+}
+
 // single reports whether new queues get one replica, as on a single server until two more hosts have joined.
 func (s *survey) single() bool { return len(s.hosts) < 3 }
 

@@ -18,6 +18,7 @@ func (t *tenantPlanner) planGroup(q *queueSpec, g *groupSpec) {
 	want := t.groupConfig(g, have.GetConfig())
 	t.checkOrdering(q, g, want)
 	change := Change{Kind: "group", Tenant: t.spec.Name, Queue: q.Name, Group: g.Name}
+	change.stage = stageGroups + t.hops[q.Name]
 	if have == nil {
 		t.add(t.createGroup(change, q, g, want))
 	} else {

@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/sidebyside"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -37,7 +37,8 @@ type Change struct {
 	Group   string       `json:"group,omitempty"`
 	Options []Difference `json:"options"`
 
-	do func(context.Context) error
+	do    func(context.Context) error
+	stage int
 }
 
 // Subject names what is changed, as in "group orders/billing of tenant acme".
@@ -158,6 +159,7 @@ func (p *planner) planQuotas(t *tenantSpec, have *tierqv1.Tenant, listed bool) *
 		}
 	}
 	change := Change{Action: Update, Kind: "tenant", Tenant: t.Name, Options: differences(have, want)}
+	change.stage = stageTenants
 	change.do = func(ctx context.Context) error { return p.fleet.root.PutTenant(ctx, want) }
 	if p.fleet.operator && !listed {
 		change.Action = Create
@@ -174,12 +176,13 @@ type tenantPlanner struct {
 	specs  map[string]*queueSpec
 	queues map[string]*tierqv1.Queue            // that exist
 	groups map[string]map[string]*tierqv1.Group // that exist, of the queues that were looked at
+	hops   map[string]int                       // of the longest way that a queue's dead letters will have
 }
 
 func newTenantPlanner(p *planner, t tenantSpec, c *client.Client) *tenantPlanner {
 	in := &tenantPlanner{
 		planner: p, spec: t, client: c, specs: map[string]*queueSpec{},
-		queues: map[string]*tierqv1.Queue{}, groups: map[string]map[string]*tierqv1.Group{},
+		queues: map[string]*tierqv1.Queue{}, groups: map[string]map[string]*tierqv1.Group{}, hops: map[string]int{},
 	}
 	for i, q := range t.Queues {
 		in.specs[q.Name] = &t.Queues[i]
@@ -187,13 +190,26 @@ func newTenantPlanner(p *planner, t tenantSpec, c *client.Client) *tenantPlanner
 	return in
 }
 
+// listQueues reads the tenant's queues, and the groups and labels of those that the file names.
 func (t *tenantPlanner) listQueues(ctx context.Context) error {
 	list, err := t.client.ListQueues(ctx, "")
+	if err != nil {
+		return err
+	}
 	for _, q := range list {
 		t.queues[q.Name] = q
-		if valueOf(t.specs[q.Name]).Labels != nil && err == nil {
-			err = about("queue "+q.Name, completeLabels(ctx, t.client, q))
+	}
+	list = slices.DeleteFunc(list, func(q *tierqv1.Queue) bool { return t.specs[q.Name] == nil })
+	groups := make([]map[string]*tierqv1.Group, len(list))
+	err = sidebyside.Do(len(list), func(i int) (err error) {
+		q := list[i]
+		if groups[i], err = groupsOf(ctx, t.client, q.Name); err == nil && t.specs[q.Name].Labels != nil {
+			err = completeLabels(ctx, t.client, q)
 		}
+		return about("queue "+q.Name, err)
+	})
+	for i, q := range list {
+		t.groups[q.Name] = groups[i]
 	}
 	return err
 }
@@ -219,8 +235,7 @@ func (t *tenantPlanner) checkQuotas(quotas *tierqv1.Tenant) {
 	for _, q := range t.queues {
 		partitions += partitionsOf(q)
 	}
-	limits := catalog.Limits{MaxPartitions: quotas.GetMaxPartitions()}
-	maxPartitions := catalog.Tenant{Name: quotas.Name, Limits: limits}.PartitionLimit()
+	maxPartitions := t.fleet.partitionLimit(quotas)
 	for _, q := range t.spec.Queues {
 		have, want := partitionsOf(t.queues[q.Name]), max(valueOf(q.Partitions), 1)
 		if want <= have {
@@ -254,14 +269,4 @@ func Apply(ctx context.Context, fleet Fleet, f *File, plan Plan, done func(Chang
 			return err
 		}
 	}
-}
-
-func (p Plan) run(ctx context.Context, done func(Change)) error {
-	for _, c := range p.Changes {
-		if err := c.do(ctx); err != nil {
-			return about(c.Action+" "+c.Subject(), err)
-		}
-		done(c)
-	}
-	return nil
 }

@@ -29,7 +29,7 @@ func (t *tenantPlanner) planQueue(q *queueSpec) {
 		t.Notes = append(t.Notes, fmt.Sprintf("line %d: queue %s has the one replica of a single server, whatever "+
 			"`replicas` says", t.text.Line(q.key+".replicas"), q.Name))
 	}
-	change := Change{Kind: "queue", Tenant: t.spec.Name, Queue: q.Name}
+	change := Change{Kind: "queue", Tenant: t.spec.Name, Queue: q.Name, stage: stageQueues}
 	if have == nil {
 		t.add(t.createQueue(change, q, want))
 	} else {
@@ -97,6 +97,7 @@ func (t *tenantPlanner) updateQueue(c Change, q *queueSpec, have *tierqv1.Queue,
 	grows := t.checkFixed(q, have, want)
 	configures := differences(have.Options, want.Options)
 	if grows {
+		c.stage = stageGrowth
 		c.Options = []Difference{number("partitions", partitionsOf(have), want.Partitions)}
 	}
 	relabels := labelDifferences(have.Labels, want.Labels)

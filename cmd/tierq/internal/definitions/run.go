@@ -1,0 +1,66 @@
+package definitions
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/tierq/tierq/internal/sidebyside"
+)
+
+// The stages of a Change. A change waits for all changes of earlier stages.
+const (
+	stageTenants = iota
+	stageQueues
+	stageGrowth // one queue at a time
+	// stageGroups is for queues without a dead-letter queue. Each further hop of dead letters adds one.
+	stageGroups
+)
+
+// run makes the changes, and calls done after each, one call at a time. A long plan runs side by side.
+func (p Plan) run(ctx context.Context, done func(Change)) error {
+	var mu sync.Mutex
+	inOrder := func(changes []Change) error {
+		for _, c := range changes {
+			if err := c.do(ctx); err != nil {
+				return about(c.Action+" "+c.Subject(), err)
+			}
+			mu.Lock()
+			done(c)
+			mu.Unlock()
+		}
+		return nil
+	}
+	if sidebyside.Workers(len(p.Changes)) == 1 {
+		return inOrder(p.Changes)
+	}
+	byStage := lanes(p.Changes)
+	for _, stage := range slices.Sorted(maps.Keys(byStage)) {
+		steps := byStage[stage]
+		var err error
+		if stage == stageGrowth {
+			err = inOrder(slices.Concat(steps...))
+		} else {
+			err = sidebyside.Do(len(steps), func(i int) error { return inOrder(steps[i]) })
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// lanes cuts changes into lanes, by stage. A lane has the changes of one tenant or queue, which keep their order.
+func lanes(changes []Change) map[int][][]Change {
+	byStage := map[int][][]Change{}
+	for len(changes) > 0 {
+		first, n := changes[0], 1
+		for n < len(changes) && changes[n].stage == first.stage && changes[n].Tenant == first.Tenant &&
+			changes[n].Queue == first.Queue {
+			n++
+		}
+		byStage[first.stage], changes = append(byStage[first.stage], changes[:n]), changes[n:]
+	}
+	return byStage
+}
