@@ -24,12 +24,13 @@ import (
 // this host has is all there is. It takes the data directory's lock, opens the log and the store as a start would, and
 // changes neither a replica's log nor its state, so that the host may be started again afterwards.
 type Salvage struct {
-	dir   string
-	lock  *datadir.Lock
-	id    *datadir.Identity
-	view  *catalog.View
-	log   *wal.Log
-	store *store.Store
+	dir    string
+	lock   *datadir.Lock
+	id     *datadir.Identity
+	view   *catalog.View
+	log    *wal.Log
+	store  *store.Store
+	stored []uint64 // the shards that the store has, ascending
 }
 
 // SalvageShard is a full replica of a queue's partition on this host.
@@ -45,6 +46,7 @@ type SalvageShard struct {
 	LastTerm  uint64
 	Standing  Standing
 	NoLog     bool // The log is gone, so the entries that the store had not flushed are lost.
+	Unborn    bool // The partition was never used, as far as this host knows. It has no state to stream.
 }
 
 // OpenSalvage opens the data directory of a stopped host. A host that runs, or a directory that does not know its fleet's queues,
@@ -78,7 +80,10 @@ func OpenSalvage(dir string) (_ *Salvage, err error) {
 	if err := s.openLog(); err != nil {
 		return nil, err
 	}
-	s.store, err = store.Open(filepath.Join(dir, datadir.StoreDir), store.Options{})
+	if s.store, err = store.Open(filepath.Join(dir, datadir.StoreDir), store.Options{}); err != nil {
+		return s, err
+	}
+	s.stored, err = s.store.Shards()
 	return s, err
 }
 
@@ -148,16 +153,16 @@ func (s *Salvage) shard(q catalog.Queue, number uint32, shard uint64) (SalvageSh
 		return out, nil
 	}
 	rs, logged := s.raftState(shard, r.ID)
-	if !logged && s.log != nil {
-		if stored, err := s.store.Shards(); !slices.Contains(stored, shard) {
-			return out, err // it was placed here and never started
+	if _, stored := slices.BinarySearch(s.stored, shard); !logged && !stored {
+		if p.Unborn() && s.view.Reached(catalog.LevelCold) {
+			out.Replica, out.Unborn = r.ID, true
+			return out, nil
+		}
+		if s.log != nil {
+			return out, nil // it was placed here and never started
 		}
 	}
-	h, err := s.store.Shard(shard)
-	if err != nil {
-		return out, err
-	}
-	m, err := queue.Open(h, queue.Options{})
+	m, err := openState(s.store, shard)
 	if err != nil {
 		return out, err
 	}
@@ -221,7 +226,17 @@ const tailBytes = 4 << 20
 // Stream rebuilds a replica's state beside the host's own, in a directory that must not exist and is left for the caller to remove:
 // a copy of what the store holds, on which all of the log's entries behind it are applied, committed or not. What was answered
 // is among them, as far as it reached this host. save then gets the state.
+// A state that lacks no entry, like a cold replica's, is not copied. Calls may run side by side.
 func (s *Salvage) Stream(sh SalvageShard, work string, save func(*queue.Frozen) error) (err error) {
+	errTail := errors.New("the log has further commands")
+	if sh.Applied > 0 && s.eachOfTail(sh, func(queue.Index, []byte) error { return errTail }) == nil {
+		m, err := openState(s.store, sh.Shard)
+		if err != nil {
+			return err
+		}
+		z := m.Freeze()
+		return errors.Join(save(z), z.Close())
+	}
 	st, err := store.Open(work, store.Options{})
 	if err != nil {
 		return err
@@ -230,15 +245,15 @@ func (s *Salvage) Stream(sh SalvageShard, work string, save func(*queue.Frozen) 
 	if err := s.copyState(sh.Shard, st); err != nil {
 		return err
 	}
-	h, err := st.Shard(sh.Shard)
+	m, err := openState(st, sh.Shard)
 	if err != nil {
 		return err
 	}
-	m, err := queue.Open(h, queue.Options{})
-	if err != nil {
+	err = s.eachOfTail(sh, func(index queue.Index, cmd []byte) error {
+		_, err := m.Apply(index, cmd)
 		return err
-	}
-	if err := s.applyTail(sh, m); err != nil {
+	})
+	if err != nil {
 		return explainDamagedLog(err)
 	}
 	if err := begin(sh, m); err != nil {
@@ -246,6 +261,14 @@ func (s *Salvage) Stream(sh SalvageShard, work string, save func(*queue.Frozen) 
 	}
 	z := m.Freeze()
 	return errors.Join(save(z), z.Close())
+}
+
+func openState(st *store.Store, shard uint64) (*queue.QueueStateMachine, error) {
+	h, err := st.Shard(shard)
+	if err != nil {
+		return nil, err
+	}
+	return queue.Open(h, queue.Options{})
 }
 
 // begin gives a shard that has applied nothing yet its options, so that there is a state to save.
@@ -293,8 +316,8 @@ func (s *Salvage) copyState(shard uint64, to *store.Store) error {
 	return into.Finish()
 }
 
-// applyTail applies the log's entries above what the store held.
-func (s *Salvage) applyTail(sh SalvageShard, m *queue.QueueStateMachine) error {
+// eachOfTail calls apply with the log's commands above what the store held.
+func (s *Salvage) eachOfTail(sh SalvageShard, apply func(queue.Index, []byte) error) error {
 	if sh.NoLog {
 		return nil
 	}
@@ -323,7 +346,7 @@ func (s *Salvage) applyTail(sh SalvageShard, m *queue.QueueStateMachine) error {
 			}
 			cmd, err := payload(&list[i])
 			if err == nil && cmd != nil {
-				_, err = m.Apply(queue.Index(next), cmd)
+				err = apply(queue.Index(next), cmd)
 			}
 			if err != nil {
 				return fmt.Errorf("entry %d of shard %d: %w", next, sh.Shard, err)

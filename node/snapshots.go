@@ -22,7 +22,7 @@ import (
 
 // SnapshotQueue implements api.Snapshots.
 func (n *Node) SnapshotQueue(ctx context.Context, name string) (api.SavedQueue, error) {
-	n.member.FreshView(ctx) // The labels are saved from the catalog alone.
+	now, fresh := n.member.TryFreshView(ctx) // The labels, and what is unborn, are saved from the catalog alone.
 	q, err := n.member.Queue(ctx, name)
 	if err != nil {
 		return api.SavedQueue{}, err
@@ -32,7 +32,8 @@ func (n *Node) SnapshotQueue(ctx context.Context, name string) (api.SavedQueue, 
 	out.Labels = q.Labels
 	for _, shard := range q.Shards {
 		_, leader, _, _ := n.raft.Leader(shard)
-		p := api.SavedPartition{Shard: shard}
+		placement, placed := now.Placement(shard)
+		p := api.SavedPartition{Shard: shard, Unborn: fresh && placed && placement.Unborn() && n.raft.Cold().On()}
 		var last []string
 		for _, r := range n.member.FullReplicas(shard) {
 			h, ok := v.Host(r.Host)
@@ -40,7 +41,7 @@ func (n *Node) SnapshotQueue(ctx context.Context, name string) (api.SavedQueue, 
 			switch {
 			case ok && n.member.Withholds(r.Host, shard) && n.Alive(r.Host):
 				p.WithheldAPIs = append(p.WithheldAPIs, at)
-			case !ok || !n.Serves(r.Host, shard):
+			case !ok || !n.Serves(r.Host, shard) && !(p.Unborn && n.Alive(r.Host)):
 			case r.Host == leader:
 				last = append(last, at)
 			default:
@@ -53,24 +54,47 @@ func (n *Node) SnapshotQueue(ctx context.Context, name string) (api.SavedQueue, 
 	return out, nil
 }
 
-// SaveShard implements api.Snapshots.
+// SaveShard implements api.Snapshots. A cold partition stays cold if a majority confirms that its state is current.
 func (n *Node) SaveShard(ctx context.Context, name string, number uint32, w io.Writer) error {
-	_, part, err := n.member.PartitionOf(ctx, name, &number)
+	_, shard, err := n.member.Locate(ctx, name, &number)
 	if err != nil {
 		return toClient(err)
 	}
-	return part.Save(ctx, w, func(s partition.State, w io.Writer) error {
-		return n.streamState(ctx, part.Shard(), s, w)
-	})
+	var cold *queue.Frozen
+	save := func(part *partition.Partition) error {
+		return part.Save(ctx, w, func(s partition.State, w io.Writer) error {
+			if !part.IsCold() {
+				return n.streamState(ctx, shard, s.Freeze(), w)
+			}
+			cold = s.Freeze() // A wake waits for this call, so the stream comes afterwards.
+			return nil
+		})
+	}
+	if note, isCold := n.raft.Cold().Note(shard); isCold && note.Applied == 0 {
+		_, err = n.member.Wake(ctx, shard) // An older client takes no unborn partition.
+	}
+	if err == nil {
+		err = n.member.Read(ctx, shard, save)
+	}
+	if cold == nil {
+		return toClient(err)
+	}
+	if err = n.streamState(ctx, shard, cold, w); err == nil && n.member.Withholds(n.id, shard) {
+		return n.member.Divergent(shard)
+	}
+	return err
 }
 
-func (n *Node) streamState(ctx context.Context, shard uint64, state partition.State, w io.Writer) error {
-	z := state.Freeze()
+// streamState writes a state, and closes it.
+func (n *Node) streamState(ctx context.Context, shard uint64, z *queue.Frozen, w io.Writer) error {
 	defer func() { _ = z.Close() }()
 	if z.Meta.Applied == 0 { // its leader is about to give it its options
 		return &code.Error{Code: code.Unavailable, Effect: code.EffectNone, RetryAfterMs: 300}
 	}
 	err := new(swarm.Installer).Save(w, shard, uint64(z.Meta.Applied), z.Meta.FormatLevel, z.Each, ctx.Done())
+	if err != nil && queueSchema.IsDamage(err) {
+		_ = n.raft.Cold().Wake(ctx, shard) // Only a running replica is healed. The scrub tries again.
+	}
 	n.raft.ReadFailed(shard, err)
 	return err
 }

@@ -66,7 +66,7 @@ func (n *Node) ExamineShard(ctx context.Context, name string, number uint32, w i
 	if err != nil {
 		return err
 	}
-	return n.streamState(ctx, shard, r.(partition.State), w)
+	return n.streamState(ctx, shard, r.(partition.State).Freeze(), w)
 }
 
 var (

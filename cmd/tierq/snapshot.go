@@ -29,13 +29,19 @@ func (a *app) withPatience(ctx context.Context, f func(context.Context, *client.
 	return withOptions(ctx, o, f)
 }
 
+// namedPartitions is how many partitions a reporter names for sure.
+const namedPartitions = 100
+
 // reporter prints, on stderr, what a backup or restore does, at most once a second, and a partition's beginning and end.
 func (a *app) reporter(verb string) backup.Progress {
 	var last time.Time
-	key := ""
+	key, begun := "", 0
 	return func(queue string, partition int, done, total uint64) {
 		now, this := time.Now(), fmt.Sprint(queue, "\x00", partition)
-		if this == key && now.Sub(last) < time.Second && (total == 0 || done < total) {
+		if this != key {
+			begun++
+		}
+		if now.Sub(last) < time.Second && (begun > namedPartitions || this == key && (total == 0 || done < total)) {
 			return
 		}
 		key, last = this, now
@@ -122,7 +128,7 @@ func (a *app) printIncrement(m *backup.Manifest) error {
 		}
 	}
 	a.complain(fmt.Sprintf("%d bytes written (%.1f %%), %d bytes reused from the base",
-		total-reused, 100*float64(total-reused)/float64(total), reused))
+		total-reused, 100*float64(total-reused)/float64(max(total, 1)), reused))
 	return a.print(t)
 }
 

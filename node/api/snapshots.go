@@ -45,6 +45,8 @@ type SavedPartition struct {
 	APIs  []string
 	// WithheldAPIs are the hosts whose replica may be examined, but not saved.
 	WithheldAPIs []string
+	// Unborn says that the partition was never used, and has no state.
+	Unborn bool
 }
 
 // Restore names a restore.
@@ -89,7 +91,7 @@ func (s snapshotService) SnapshotQueue(ctx context.Context, req *connect.Request
 	}
 	for i, p := range q.Partitions {
 		out.Partitions = append(out.Partitions, &tierqv1.SnapshotPartition{
-			Number: uint32(i), Shard: p.Shard, Apis: p.APIs, WithheldApis: p.WithheldAPIs,
+			Number: uint32(i), Shard: p.Shard, Apis: p.APIs, WithheldApis: p.WithheldAPIs, Unborn: p.Unborn,
 		})
 	}
 	return connect.NewResponse(out), nil

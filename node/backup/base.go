@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
+	"sync/atomic"
 
 	"github.com/tierq/tierq/internal/advice"
 )
@@ -19,7 +21,7 @@ type base struct {
 	queues map[queueName]*Queue
 	notef  func(format string, args ...any)
 	// toldOfLinks keeps a file system without hard links from causing a note for every partition.
-	toldOfLinks bool
+	toldOfLinks atomic.Bool
 }
 
 type queueName struct{ tenant, name string }
@@ -38,7 +40,13 @@ func (f Fleet) openBase() (*base, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrBase, err)
 	}
-	b := &base{dir: f.Base, queues: map[queueName]*Queue{}, notef: f.notef}
+	b := &base{dir: f.Base, queues: map[queueName]*Queue{}}
+	var mu sync.Mutex
+	b.notef = func(format string, args ...any) {
+		mu.Lock()
+		defer mu.Unlock()
+		f.notef(format, args...)
+	}
 	for i, q := range m.Queues {
 		b.queues[queueName{q.Tenant, q.Name}] = &m.Queues[i]
 	}
@@ -55,7 +63,7 @@ func (b *base) partition(q *Queue, number int) *Partition {
 	if old == nil && number == 0 {
 		b.notef("queue %s is not in the base, and is written whole", FullName(q.Tenant, q.Name))
 	}
-	if old == nil || number >= len(old.Partitions) {
+	if old == nil || number >= len(old.Partitions) || old.Partitions[number].Unborn {
 		return nil
 	}
 	return &old.Partitions[number]
@@ -71,8 +79,7 @@ func (b *base) noteUnused(q *Queue, number int, why error) {
 			b.dir, name, advice.Command("tierq snapshot verify %s", b.dir), why)
 	case !noLink:
 		b.notef("warning: %s is written whole, without the base: %v", name, why)
-	case !b.toldOfLinks:
-		b.toldOfLinks = true
+	case !b.toldOfLinks.Swap(true):
 		b.notef("warning: partitions that cannot be linked to the base are copied whole from the fleet. "+
 			"Keep both backups under one user on one file system with hard links: %v", why)
 	}

@@ -33,6 +33,10 @@ func Examine(ctx context.Context, from Source, name string, progress Progress) (
 	var all []Examined
 	for number, p := range r.Partitions {
 		for _, addr := range slices.Concat(p.Apis, p.WithheldApis) {
+			if p.Unborn {
+				all = append(all, Examined{Partition: number, API: addr, Found: Partition{Shard: p.Shard, Unborn: true}})
+				continue
+			}
 			t := newTee(io.Discard, meterOf(progress, name, number, 0))
 			sourceErr := read(ctx, addr, name, uint32(number), t)
 			out, err := t.end(sourceErr)

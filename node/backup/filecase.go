@@ -15,7 +15,7 @@ func (m *Manifest) checkCase(dir string) error {
 	for _, q := range m.Queues {
 		for _, p := range q.Partitions {
 			folded := strings.ToLower(p.File)
-			if twin, ok := seen[folded]; ok {
+			if twin, ok := seen[folded]; ok && !p.Unborn {
 				if same, err := ignoresCase(dir); err != nil || !same {
 					return err
 				}

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 
 	"github.com/tierq/tierq/internal/advice"
+	"github.com/tierq/tierq/internal/sidebyside"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -169,24 +171,24 @@ func (f Fleet) Abort(ctx context.Context, dir string, o RestoreOptions) error {
 	if f.Tenant != "" && have[f.Tenant] == nil {
 		return noTenant(f.Tenant)
 	}
-	removed := 0
+	var removed atomic.Bool
 	for _, s := range shares {
 		if s.into != "" && have[s.into] == nil {
 			continue
 		}
 		err = errors.Join(err, f.As(ctx, s.into, func(c Client) error {
-			for _, q := range s.queues {
-				err := c.AbortRestore(ctx, &tierqv1.AbortRestoreRequest{Restore: m.restoreOf(q, o)})
+			return sidebyside.Do(len(s.queues), func(i int) error {
+				err := c.AbortRestore(ctx, &tierqv1.AbortRestoreRequest{Restore: m.restoreOf(s.queues[i], o)})
 				if err == nil {
-					removed++
+					removed.Store(true)
 				} else if !code.Is(err, code.UnknownQueue) {
 					return err
 				}
-			}
-			return nil
+				return nil
+			})
 		}))
 	}
-	if err == nil && removed == 0 {
+	if err == nil && !removed.Load() {
 		return code.New(code.UnknownQueue, "no restore of this backup is under way: give the flags of the restore")
 	}
 	return err

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -66,20 +65,13 @@ func (f Fleet) saveTenant(ctx context.Context, c Client, s *saving, tenant strin
 	if err != nil {
 		return err
 	}
-	for _, listed := range list {
-		q, err := s.queue(ctx, c, tenant, listed.Name)
-		if code.Is(err, code.UnknownQueue) {
-			f.notef("queue %s was deleted meanwhile, and is left out", FullName(tenant, q.Name))
-			err = nil
-			for _, p := range q.Partitions {
-				err = errors.Join(err, p.remove(s.dir))
-			}
-		}
-		if err != nil {
-			return fmt.Errorf("queue %s: %w", q.Name, err)
-		}
+	names := make([]string, len(list))
+	for i, q := range list {
+		names[i] = q.Name
 	}
-	return nil
+	return s.queues(ctx, c, tenant, names, func(name string) {
+		f.notef("queue %s was deleted meanwhile, and is left out", FullName(tenant, name))
+	})
 }
 
 // Save writes a backup of some queues of f.Tenant, or of the token's tenant. Unlike the function Save, it names the
@@ -112,7 +104,7 @@ func (f Fleet) Save(ctx context.Context, queues []string, dir string, progress P
 	} else if len(all) > 1 {
 		f.notef("the backup names no tenant, because the host is too old to tell the token's: say --tenant")
 	}
-	if err := f.As(ctx, f.Tenant, func(c Client) error { return s.queues(ctx, c, tenant, queues) }); err != nil {
+	if err := f.As(ctx, f.Tenant, func(c Client) error { return s.queues(ctx, c, tenant, queues, nil) }); err != nil {
 		return nil, err
 	}
 	return s.m, s.m.write(dir)

@@ -171,6 +171,9 @@ func sizeOf(packs []pack) (bytes uint64) {
 
 // remove deletes the files of a partition.
 func (p *Partition) remove(dir string) (err error) {
+	if p.Unborn {
+		return nil
+	}
 	var packs []pack
 	if p.packed() {
 		packs, err = p.readIndex(dir)

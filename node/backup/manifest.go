@@ -22,15 +22,16 @@ const (
 	ManifestFile = "manifest.json"
 
 	manifestFormat = "tierq-backup"
-	// The versions of a manifest: without tenants, with tenants, with packs, and with labels.
+	// The versions of a manifest: without tenants, with tenants, with packs, with labels, and with unborn partitions.
 	// Part of the format; do not renumber.
 	manifestVersion = 1
 	versionTenants  = 2
 	versionPacks    = 3
 	versionLabels   = 4
+	versionUnborn   = 5
 	// maxManifestBytes bounds a manifest that is read, maxQueues and maxPartitions what it lists.
-	maxManifestBytes = 64 << 20
-	maxQueues        = 100_000
+	maxManifestBytes = 1 << 30
+	maxQueues        = 1_000_000
 	maxPartitions    = 4096
 	maxTenants       = 4096
 )
@@ -94,6 +95,8 @@ type Partition struct {
 	// save linked and did not write.
 	PackBytes   uint64 `json:"pack_bytes,omitempty"`
 	ReusedBytes uint64 `json:"reused_bytes,omitempty"`
+	// Unborn says that the partition was never used. It has no file, and no field but Shard.
+	Unborn bool `json:"unborn,omitempty"`
 }
 
 // TotalBytes returns the length of all files of the partition.
@@ -112,6 +115,11 @@ func (p *Partition) validFiles() bool {
 
 // leastVersion returns the oldest version that can describe the backup. A manifest has no other version.
 func (m *Manifest) leastVersion() int {
+	for _, q := range m.Queues {
+		if slices.ContainsFunc(q.Partitions, func(p Partition) bool { return p.Unborn }) {
+			return versionUnborn
+		}
+	}
 	if slices.ContainsFunc(m.Queues, func(q Queue) bool { return len(q.Labels) > 0 }) {
 		return versionLabels
 	}
@@ -186,8 +194,8 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 	switch {
 	case m.Format != manifestFormat:
 		return bad("at offset 0: its format is %q, not %q", m.Format, manifestFormat)
-	case m.Version < manifestVersion || m.Version > versionLabels:
-		return bad("at offset 0: version %d: this binary reads versions 1 to %d", m.Version, versionLabels)
+	case m.Version < manifestVersion || m.Version > versionUnborn:
+		return bad("at offset 0: version %d: this binary reads versions 1 to %d", m.Version, versionUnborn)
 	}
 	again, err := m.Encode()
 	if err != nil {
@@ -283,7 +291,10 @@ func (q *Queue) check(files map[string]bool) error {
 	}
 	for i := range q.Partitions {
 		p := &q.Partitions[i]
-		if files[p.File] || !p.validFiles() || !isHash(p.SHA256) || !isHash(p.Root) ||
+		if p.Shard != 0 && *p == (Partition{Shard: p.Shard, Unborn: true}) {
+			continue
+		}
+		if p.Unborn || files[p.File] || !p.validFiles() || !isHash(p.SHA256) || !isHash(p.Root) ||
 			p.Shard == 0 || p.Index == 0 || p.Keys == 0 {
 			return fmt.Errorf("partition %d: a field that no backup has", i)
 		}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tierq/tierq/internal/sidebyside"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 
@@ -76,6 +77,7 @@ func Restore(ctx context.Context, to Target, dir string, o RestoreOptions) ([]Re
 func (m *Manifest) jobs(dir, into string, list []*Queue, o RestoreOptions) ([]*job, error) {
 	var jobs []*job
 	var errs []error
+	o.Progress = o.Progress.inTurn()
 	for _, q := range list {
 		j := &job{dir: dir, q: q, o: o, id: m.restoreOf(q, o), label: FullName(into, nameOf(q, o))}
 		for n := range q.Partitions {
@@ -145,37 +147,49 @@ func (m *Manifest) selected(o RestoreOptions) ([]*Queue, error) {
 
 // beginTaken begins the jobs whose name is taken. They are done, replace a queue, or are refused, and then nothing has
 // been created.
-func beginTaken(ctx context.Context, to Target, jobs []*job) (err error) {
-	for _, j := range jobs {
+func beginTaken(ctx context.Context, to Target, jobs []*job) error {
+	return eachJob(jobs, func(j *job) (err error) {
 		j.to = to
 		if j.taken, err = j.exists(ctx); j.taken {
-			err = j.begin(ctx)
+			return j.begin(ctx)
 		}
-		if err != nil {
-			return fmt.Errorf("queue %s: %w", j.id.Name, err)
+		return err
+	})
+}
+
+func eachJob(jobs []*job, step func(*job) error) error {
+	return sidebyside.Do(len(jobs), func(i int) error {
+		if err := step(jobs[i]); err != nil {
+			return fmt.Errorf("queue %s: %w", jobs[i].id.Name, err)
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // run begins the jobs that beginTaken has left, and then completes all.
 func run(ctx context.Context, to Target, jobs []*job) (done []Restored, err error) {
-	for _, j := range jobs {
+	err = eachJob(jobs, func(j *job) error {
 		if j.to = to; j.taken {
-			continue
+			return nil
 		}
-		if err := j.begin(ctx); err != nil {
-			return nil, fmt.Errorf("queue %s: %w", j.id.Name, err)
-		}
+		return j.begin(ctx)
+	})
+	if err != nil {
+		return nil, err
 	}
-	for _, j := range jobs {
+	err = eachJob(jobs, func(j *job) error {
 		r, err := j.run(ctx)
-		if err != nil {
-			return done, fmt.Errorf("queue %s: %w", j.id.Name, err)
+		if err == nil {
+			j.result = &r
 		}
-		done = append(done, r)
+		return err
+	})
+	for _, j := range jobs {
+		if j.result != nil {
+			done = append(done, *j.result)
+		}
 	}
-	return done, nil
+	return done, err
 }
 
 // job restores one queue.
@@ -189,6 +203,7 @@ type job struct {
 	usage    queue.Usage // of all partitions
 	taken    bool
 	finished bool
+	result   *Restored // nil until the queue has its name
 }
 
 func (j *job) measure(key, value []byte) error {
@@ -250,6 +265,9 @@ func (j *job) run(ctx context.Context) (Restored, error) {
 
 // partition sends what is missing of one partition, and begins its new life.
 func (j *job) partition(ctx context.Context, n int) error {
+	if j.q.Partitions[n].Unborn {
+		return nil
+	}
 	st, err := j.to.RestoreStatus(ctx, &tierqv1.RestoreStatusRequest{Restore: j.id, Partition: uint32(n)})
 	if err != nil {
 		return err

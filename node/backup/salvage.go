@@ -14,6 +14,7 @@ import (
 
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/sidebyside"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/swarm"
 	"github.com/tierq/tierq/wal"
@@ -135,6 +136,9 @@ func (p *Plan) fill(others []string, tenant string, names []string) error {
 		}
 		found[s.Queue.Name] = true
 		k := known[s.Shard]
+		if s.Unborn && k.last > 0 { // This host has missed the birth.
+			s.Unborn, s.Replica = false, 0
+		}
 		p.Shards = append(p.Shards, PlanShard{SalvageShard: s, Known: k.last, KnownTerm: k.term})
 	}
 	for _, n := range names {
@@ -221,6 +225,11 @@ func (p *Plan) SaveContext(ctx context.Context, dir string, progress Progress) (
 	for _, n := range p.Missing() {
 		missing[n] = true
 	}
+	type part struct {
+		*PlanShard
+		queue int // in m.Queues
+	}
+	var parts []part
 	for i := range p.Shards {
 		s := &p.Shards[i]
 		if missing[p.nameOf(s)] {
@@ -230,15 +239,21 @@ func (p *Plan) SaveContext(ctx context.Context, dir string, progress Progress) (
 			q := m.newQueue(s.Queue.Tenant, s.Queue.Name)
 			q.ID, q.Replicas, q.Witnesses = s.Queue.ID, s.Queue.Replicas, s.Queue.Witnesses
 			q.Options = hex.EncodeToString(queue.AppendQueueOptions(nil, s.Queue.Options))
-			q.Labels = s.Queue.Labels
+			q.Labels, q.Partitions = s.Queue.Labels, make([]Partition, len(s.Queue.Shards))
 			m.Queues = append(m.Queues, q)
 		}
-		q := &m.Queues[len(m.Queues)-1]
-		out, err := p.saveShard(ctx, s, dir, m.fileOf(q, int(s.Partition)), progress)
-		if err != nil {
-			return nil, fmt.Errorf("queue %s, partition %d: %w", p.nameOf(s), s.Partition, err)
+		parts = append(parts, part{s, len(m.Queues) - 1})
+	}
+	progress = progress.inTurn()
+	err = sidebyside.Do(len(parts), func(i int) (err error) {
+		s, q := parts[i].PlanShard, &m.Queues[parts[i].queue]
+		if q.Partitions[s.Partition], err = p.saveShard(ctx, s, dir, m.fileOf(q, int(s.Partition)), progress); err != nil {
+			return fmt.Errorf("queue %s, partition %d: %w", p.nameOf(s), s.Partition, err)
 		}
-		q.Partitions = append(q.Partitions, out)
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	if len(m.Queues) == 0 {
 		return nil, errors.New("this host has no queue whole: use another host")
@@ -248,10 +263,10 @@ func (p *Plan) SaveContext(ctx context.Context, dir string, progress Progress) (
 
 func (p *Plan) saveShard(ctx context.Context, s *PlanShard, dir, file string,
 	progress Progress) (out Partition, err error) {
-	work := filepath.Join(dir, "work"+tempSuffix)
-	if err := os.RemoveAll(work); err != nil {
-		return out, err
+	if s.Unborn {
+		return Partition{Shard: s.Shard, Unborn: true}, ctx.Err()
 	}
+	work := filepath.Join(dir, fmt.Sprint(workPrefix, s.Shard, tempSuffix))
 	if err := os.Mkdir(work, 0o700); err != nil { // fails if somebody has put a link there meanwhile
 		return out, err
 	}

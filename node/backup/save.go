@@ -12,10 +12,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/tierq/tierq/internal/sidebyside"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 
@@ -30,12 +31,28 @@ type Source interface {
 }
 
 // Progress hears what is done, now and then; it may be nil. Total is 0 while it is not known.
+// Many queues are saved or restored side by side, so their calls may alternate, but never overlap.
 type Progress func(queue string, partition int, done, total uint64)
+
+// inTurn returns a Progress that many goroutines may call.
+func (p Progress) inTurn() Progress {
+	if p == nil {
+		return nil
+	}
+	var mu sync.Mutex
+	return func(queue string, partition int, done, total uint64) {
+		mu.Lock()
+		defer mu.Unlock()
+		p(queue, partition, done, total)
+	}
+}
 
 // saveRounds is how often every host of a partition is asked for its stream, savePause the time between: an election passes.
 const (
 	saveRounds = 3
 	savePause  = time.Second
+	// busyRounds takes the place of saveRounds while a host has no room to wake the partition.
+	busyRounds = 30
 )
 
 func pause(ctx context.Context, d time.Duration) {
@@ -55,7 +72,7 @@ func Save(ctx context.Context, from Source, queues []string, dir string, progres
 	if err != nil {
 		return nil, err
 	}
-	if err := s.queues(ctx, from, "", queues); err != nil {
+	if err := s.queues(ctx, from, "", queues, nil); err != nil {
 		return nil, err
 	}
 	return s.m, s.m.write(dir)
@@ -74,17 +91,43 @@ func newSaving(dir string, base *base, progress Progress) (*saving, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &saving{m: m, dir: dir, base: base, progress: progress}, prepare(dir)
+	return &saving{m: m, dir: dir, base: base, progress: progress.inTurn()}, prepare(dir)
 }
 
-func (s *saving) queues(ctx context.Context, from Source, tenant string, names []string) error {
-	for i, name := range names {
-		if slices.Contains(names[:i], name) {
+// queues saves some queues of a tenant, and adds them to the manifest in their order. If onDeleted is set, a queue that
+// does not exist is left out.
+func (s *saving) queues(ctx context.Context, from Source, tenant string, names []string, onDeleted func(string)) error {
+	seen := map[string]bool{}
+	var list []Queue
+	for _, name := range names {
+		if !seen[name] {
+			seen[name], list = true, append(list, s.m.newQueue(tenant, name))
+		}
+	}
+	fleets := make([]string, len(list))
+	err := sidebyside.Do(len(list), func(i int) (err error) {
+		q := &list[i]
+		if fleets[i], err = s.queue(ctx, from, q); onDeleted != nil && code.Is(err, code.UnknownQueue) {
+			err = nil
+			for _, p := range q.Partitions {
+				err = errors.Join(err, p.remove(s.dir))
+			}
+			q.Partitions = nil
+		}
+		if err != nil {
+			return fmt.Errorf("queue %s: %w", q.Name, err)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	for i, q := range list {
+		if len(q.Partitions) == 0 && onDeleted != nil {
+			onDeleted(q.Name)
 			continue
 		}
-		if _, err := s.queue(ctx, from, tenant, name); err != nil {
-			return fmt.Errorf("queue %s: %w", name, err)
-		}
+		s.m.Queues, s.m.Fleet = append(s.m.Queues, q), fleets[i]
 	}
 	return nil
 }
@@ -121,6 +164,8 @@ func prepare(dir string) error {
 	for _, e := range entries { // the next save would not replace these, and packs take space
 		if validPackedFile(strings.TrimSuffix(e.Name(), tempSuffix)) {
 			err = errors.Join(err, os.Remove(filepath.Join(dir, e.Name())))
+		} else if e.IsDir() && strings.HasPrefix(e.Name(), workPrefix) && filepath.Ext(e.Name()) == tempSuffix {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
 		}
 	}
 	return err
@@ -136,6 +181,9 @@ func removeFile(path string) error {
 
 // tempSuffix ends the names of files that are being written.
 const tempSuffix = ".tmp"
+
+// workPrefix begins the names of the directories in which a forced recovery rebuilds states.
+const workPrefix = "work"
 
 // write makes the manifest durable, and with it the backup.
 func (m *Manifest) write(dir string) error {
@@ -154,7 +202,13 @@ func (m *Manifest) write(dir string) error {
 	if err := m.checkCase(dir); err != nil {
 		return err
 	}
-	return writeFile(dir, ManifestFile, b)
+	if err := syncDir(dir); err != nil { // The names of all other files must be durable first.
+		return err
+	}
+	if err := writeFile(dir, ManifestFile, b); err != nil {
+		return err
+	}
+	return syncDir(dir)
 }
 
 func writeFile(dir, name string, b []byte) error {
@@ -168,7 +222,7 @@ func writeFile(dir, name string, b []byte) error {
 	return f.commit()
 }
 
-// file is one that appears under its name only when it is whole and durable.
+// file is one that appears under its name only when it is whole and durable. The name is durable after a syncDir.
 type file struct {
 	*os.File
 	dir, name string
@@ -194,10 +248,7 @@ func (f *file) commit() error {
 	if err := f.Close(); err != nil {
 		return err
 	}
-	if err := os.Rename(f.Name(), filepath.Join(f.dir, f.name)); err != nil {
-		return err
-	}
-	return syncDir(f.dir)
+	return os.Rename(f.Name(), filepath.Join(f.dir, f.name))
 }
 
 func (f *file) abandon() error {
@@ -216,30 +267,31 @@ func syncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// queue saves a queue and adds it to the manifest. With an error it returns the partitions that were written.
-func (s *saving) queue(ctx context.Context, from Source, tenant, name string) (Queue, error) {
-	q := s.m.newQueue(tenant, name)
-	r, err := from.SnapshotQueue(ctx, name)
+// queue saves a queue, fills q in, and returns the fleet's id. After an error q has the partitions that were written.
+func (s *saving) queue(ctx context.Context, from Source, q *Queue) (fleet string, _ error) {
+	r, err := from.SnapshotQueue(ctx, q.Name)
 	if err != nil {
-		return q, err
+		return "", err
 	}
 	q.ID, q.Options, q.Replicas, q.Witnesses = r.QueueId, hex.EncodeToString(r.Options), r.Replicas, r.Witnesses
 	q.Labels = r.Labels
 	for i, p := range r.Partitions {
-		saved, err := s.partition(ctx, from, &q, i, p)
+		saved, err := s.partition(ctx, from, q, i, p)
 		if err != nil {
-			return q, fmt.Errorf("partition %d: %w", i, err)
+			return "", fmt.Errorf("partition %d: %w", i, err)
 		}
 		q.Partitions = append(q.Partitions, saved)
 	}
-	s.m.Queues, s.m.Fleet = append(s.m.Queues, q), r.FleetId
-	return q, nil
+	return r.FleetId, nil
 }
 
 // partition takes the stream of the first host that delivers it whole.
 func (s *saving) partition(
 	ctx context.Context, from Source, q *Queue, number int, p *tierqv1.SnapshotPartition,
 ) (out Partition, err error) {
+	if p.Unborn {
+		return Partition{Shard: p.Shard, Unborn: true}, nil
+	}
 	if len(p.Apis) == 0 && len(p.WithheldApis) > 0 {
 		return out, code.New(code.Divergent, "only quarantined replicas answer: start the host of a sound replica")
 	}
@@ -247,7 +299,7 @@ func (s *saving) partition(
 		return out, code.New(code.Unavailable, "no host with a full replica answers")
 	}
 	write := s.writer(ctx, q, number)
-	for round := range saveRounds {
+	for round := 0; round < saveRounds || round < busyRounds && code.Is(err, code.Backpressure); round++ {
 		if round > 0 {
 			pause(ctx, savePause)
 		}

@@ -94,6 +94,9 @@ func Verify(dir string, progress Progress) (*Manifest, error) {
 
 // verify reads a partition's stream and compares it with the manifest. take gets every pair.
 func (p *Partition) verify(dir string, meter func(uint64), take func(key, value []byte) error) error {
+	if p.Unborn {
+		return nil
+	}
 	if p.packed() {
 		return p.verifyPacks(context.Background(), dir, meter, take)
 	}

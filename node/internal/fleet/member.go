@@ -63,15 +63,21 @@ func (m *Member) View() *catalog.View {
 
 // FreshView is the catalog as it is now, or if it has no quorum, as this host last saw it.
 func (m *Member) FreshView(ctx context.Context) *catalog.View {
+	v, _ := m.TryFreshView(ctx)
+	return v
+}
+
+// TryFreshView is FreshView, and also says whether the view has every change from before the call.
+func (m *Member) TryFreshView(ctx context.Context) (_ *catalog.View, fresh bool) {
 	if m.CutOff(catalog.ShardID) {
-		return m.raft.Catalog()
+		return m.raft.Catalog(), false
 	}
 	brief, cancel := partition.Briefly(ctx)
 	defer cancel()
 	if v, err := m.raft.ReadCatalog(brief); err == nil {
-		return v
+		return v, true
 	}
-	return m.raft.Catalog()
+	return m.raft.Catalog(), false
 }
 
 // Refresh brings what Options says to the catalog's state of now.

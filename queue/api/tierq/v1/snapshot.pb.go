@@ -166,7 +166,9 @@ type SnapshotPartition struct {
 	// A host without an address is named as ADDRESS/hosts/ID, and the host at ADDRESS relays SaveShard.
 	Apis []string `protobuf:"bytes,3,rep,name=apis,proto3" json:"apis,omitempty"`
 	// API addresses of the hosts whose replica serves nothing, because of a quarantine or a dispute.
-	WithheldApis  []string `protobuf:"bytes,4,rep,name=withheld_apis,json=withheldApis,proto3" json:"withheld_apis,omitempty"`
+	WithheldApis []string `protobuf:"bytes,4,rep,name=withheld_apis,json=withheldApis,proto3" json:"withheld_apis,omitempty"`
+	// The partition was never used, and has no state to save. SaveShard would start the partition.
+	Unborn        bool `protobuf:"varint,5,opt,name=unborn,proto3" json:"unborn,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -227,6 +229,13 @@ func (x *SnapshotPartition) GetWithheldApis() []string {
 		return x.WithheldApis
 	}
 	return nil
+}
+
+func (x *SnapshotPartition) GetUnborn() bool {
+	if x != nil {
+		return x.Unborn
+	}
+	return false
 }
 
 type SaveShardRequest struct {
@@ -1084,12 +1093,13 @@ const file_tierq_v1_snapshot_proto_rawDesc = "" +
 	"\x06labels\x18\a \x03(\v2+.tierq.v1.SnapshotQueueResponse.LabelsEntryR\x06labels\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"z\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x92\x01\n" +
 	"\x11SnapshotPartition\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x12\n" +
 	"\x04apis\x18\x03 \x03(\tR\x04apis\x12#\n" +
-	"\rwithheld_apis\x18\x04 \x03(\tR\fwithheldApis\"`\n" +
+	"\rwithheld_apis\x18\x04 \x03(\tR\fwithheldApis\x12\x16\n" +
+	"\x06unborn\x18\x05 \x01(\bR\x06unborn\"`\n" +
 	"\x10SaveShardRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x18\n" +

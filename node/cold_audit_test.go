@@ -1,0 +1,135 @@
+package node
+
+import (
+	"context"
+	"encoding/binary"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/queue"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/store"
+	"github.com/tierq/tierq/swarm"
+)
+
+func checking(full int, interval, scrubInterval time.Duration) layoutOf {
+	return layoutOf{full: full, witnesses: 3 - full, config: func(c *Config) {
+		c.AntiEntropy.Interval, c.AntiEntropy.ScrubInterval = interval, scrubInterval
+	}}
+}
+
+// checkedAgain waits until the running hosts have compared and scrubbed their replicas of some shards once more.
+func (f coldFleet) checkedAgain(shards ...uint64) {
+	since := time.Now()
+	for _, n := range f.full() {
+		for _, shard := range shards {
+			f.eventually("a comparison and a scrub", func() bool {
+				h, _ := n.audit.History(shard)
+				return h.Compared.After(since) && h.Scrubbed.After(since)
+			})
+		}
+	}
+}
+
+func (f coldFleet) keysOn(n *Node) (keys *store.Shard) {
+	f.eventually("the replica has a state", func() (ok bool) {
+		keys, ok = auditHost{n}.stored(f.shard)
+		return ok
+	})
+	return keys
+}
+
+// storedMessage returns the record of the first message of q, or nil.
+func (f coldFleet) storedMessage(n *Node) []byte {
+	value, _, _ := f.keysOn(n).Get(firstMessageKey)
+	return value
+}
+
+var firstMessageKey = binary.BigEndian.AppendUint64([]byte{2}, 1)
+
+func TestColdReplicasAreChecked(t *testing.T) {
+	t.Parallel()
+	run, wait := coldCases(t)
+	defer wait()
+
+	run("without a wake or a file, also with a host down", checking(3, time.Second, time.Second), func(f coldFleet) {
+		shards := []uint64{f.shard}
+		for _, p := range f.createQueue("wide", queue.QueueOptions{Partitions: 3}).Partitions {
+			shards = append(shards, p.Shard)
+		}
+		_, err := f.clientOf(testTenant).CreateGroup(f.ctx, &tierqv1.CreateGroupRequest{Queue: "wide", Name: "g"})
+		require.NoError(f, err)
+		unborn := f.createQueue("unborn", queue.QueueOptions{}).Partitions[0].Shard
+		f.send("q", 1, queue.Message{})
+		f.withoutWake(func() {
+			f.checkedAgain(shards...)
+			for _, c := range f.configs {
+				f.eventually("no record is left", func() bool {
+					files, _ := filepath.Glob(filepath.Join(c.Data, checksDir, "*.json"))
+					return len(files) == 0
+				})
+			}
+		})
+		f.stop(0)
+		f.withoutWake(func() { f.checkedAgain(shards...) })
+		p := f.full()[0].member.Placement(unborn)
+		require.True(f, p.Unborn())
+	})
+
+	run("a forged record is outvoted and healed", checking(3, time.Second, time.Hour), func(f coldFleet) {
+		f.send("q", 1, queue.Message{})
+		f.cools()
+		n := f.full()[1]
+		keys, right := f.keysOn(n), f.storedMessage(n)
+		b := keys.NewBatch()
+		b.Set(firstMessageKey, forgePair(slices.Clone(right)))
+		require.NoError(f, keys.Commit(b))
+		f.eventually("the heal", func() bool { return slices.Equal(right, f.storedMessage(n)) })
+		f.cools()
+		require.Equal(f, "message 1", f.take("q"))
+	})
+
+	run("a flipped bit is found and healed", checking(2, time.Hour, time.Second), func(f coldFleet) {
+		body := make([]byte, 8000)
+		_, _ = rand.NewChaCha8([32]byte{}).Read(body)
+		f.send("q", 1, queue.Message{Body: body})
+		f.cools()
+		n := f.full()[0]
+		f.keysOn(n).Sync()
+		before := f.keysOn(n).Incarnation()
+		spoil(f.T, n, body, oneBit)
+		f.eventually("the heal", func() bool { return f.keysOn(n).Incarnation() != before })
+		f.cools()
+		require.Equal(f, string(body), f.take("q"))
+	})
+
+	run("an operator checks and rebuilds", checking(2, time.Hour, time.Hour), func(f coldFleet) {
+		f.send("q", 1, queue.Message{})
+		f.cools()
+		var round swarm.Report
+		f.atSomeHost("a check", func(ctx context.Context, n *Node) error {
+			begun, err := n.beginCheck(f.shard)
+			if err == nil {
+				round, _ = n.audit.Await(ctx, f.shard, begun.Round)
+			}
+			return err
+		})
+		require.Equal(f, swarm.VerdictEqual, round.Verdict, "%+v", round)
+		f.cools()
+		f.atSomeHost("a digest", func(ctx context.Context, n *Node) error {
+			_, err := n.Digest(ctx, "q", 0)
+			return err
+		})
+		f.cools()
+		n := f.full()[0]
+		old := f.replicaID(n)
+		require.NoError(f, f.clientOf("").RebuildReplica(f.ctx, f.shard, n.id))
+		f.awaitSuccessor(n, old)
+		f.requireEqual()
+	})
+}
