@@ -26,6 +26,7 @@ func TestMonitorOfColdQueues(t *testing.T) {
 	run("lost hosts", withWitness, coldQueuesShowLostHosts)
 	run("pages", withWitness, coldQueuesComeInPages)
 	run("SQS", withWitness, coldQueuesHaveSQSCounts)
+	run("far replicas", layoutOf{full: 4}, coldQueuesAreReadAtOtherHosts)
 }
 
 // createUnborn makes more queues than a finding has examples.
@@ -87,7 +88,8 @@ func coldQueuesHaveFigures(f coldFleet) {
 		})
 		require.EqualValues(f, 4, v.showsState("wide", stateHealthy).Stats.Load.Waiting)
 		require.Empty(f, v.showsState("idle-00", stateHealthy).Findings)
-		require.Equal(f, "bad=1 of 1, incomplete false", v.reasons(&tierqv1.ListDeadReasonsRequest{Queue: "wide", Group: "g"}))
+		dead := &tierqv1.ListDeadReasonsRequest{Queue: "wide", Group: "g"}
+		require.Equal(f, "bad=1 of 1, incomplete false", v.reasons(dead))
 
 		require.EqualValues(f, 4, f.gauge(f.nodes[0], "tierq_tenant_backlog", testTenant))
 		require.EqualValues(f, 1, f.gauge(f.nodes[0], "tierq_tenant_dead", testTenant))
@@ -192,5 +194,15 @@ func coldQueuesHaveSQSCounts(f coldFleet) {
 		require.Regexp(f, "/sqs-a</QueueUrl><NextToken>c3FzLWI<", sqs("Action=ListQueues&QueueNamePrefix=sqs&MaxResults=1"))
 		require.NotContains(f, sqs("Action=ListQueues&QueueNamePrefix=sqs&NextToken=c3FzLWI"), "sqs-a")
 		sqs("Action=ListDeadLetterSourceQueues&QueueUrl=sqs-b")
+	})
+}
+
+func coldQueuesAreReadAtOtherHosts(f coldFleet) {
+	f.send("q", 1, queue.Message{})
+	f.withoutWake(func() {
+		for _, n := range f.full() { // One of the four has no replica.
+			f.eventually("the backlog shows", func() bool { return f.gauge(n, "tierq_tenant_backlog", testTenant) == 1 })
+			require.True(f, f.viewer(n).showsState("q", stateHealthy).Stats.Cold)
+		}
 	})
 }

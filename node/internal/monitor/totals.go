@@ -32,7 +32,7 @@ func (m *Monitor) Totals(ctx context.Context) (map[string]Totals, error) {
 	return totals, nil
 }
 
-// shelvedTotals returns the totals of the queues that the survey has left out, for each tenant for which they are known.
+// shelvedTotals returns, for each tenant, the totals of the queues that the survey has left out, if they are known.
 func (s *survey) shelvedTotals() map[string]Totals {
 	surveyed := map[string]map[uint64]bool{}
 	for _, q := range s.queues {

@@ -1070,7 +1070,7 @@ type ListQueuesRequest struct {
 	Prefix string                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	// Only names that sort after this one: the next_after of the page before.
 	After string `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`
-	// The size of a page; at most 1,000. 0 lists all queues in one answer, as hosts of older versions always do.
+	// The size of a page; at most 1,000. 0 lists all queues in one answer.
 	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	// Leaves out the queues whose partitions are all cold.
 	SkipCold      bool `protobuf:"varint,4,opt,name=skip_cold,json=skipCold,proto3" json:"skip_cold,omitempty"`

@@ -22,7 +22,8 @@ function HostState({stats: {host, member, reported, unreported}, why}: {stats: H
 }
 
 function Return({host: {coldBehind, coldComparing}}: {host: Host}) {
-  if (coldBehind > 0) return <>, <Warn>{plural(coldBehind, 'cold replica')} behind{coldComparing && ' so far'}</Warn></>;
+  const soFar = coldComparing && ' so far';
+  if (coldBehind > 0) return <>, <Warn>{plural(coldBehind, 'cold replica')} behind{soFar}</Warn></>;
   return coldComparing ? <>, <Warn>compares cold replicas</Warn></> : null;
 }
 
