@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/tierq/tierq/internal/sidebyside"
+	"github.com/tierq/tierq/queue/code"
 )
 
 // The stages of a Change. A change waits for all changes of earlier stages.
@@ -18,12 +19,27 @@ const (
 	stageGroups
 )
 
+// sideBySideTries is how often a change of a long plan is tried. Such changes wait for each other on a busy fleet, and
+// the command's clients take one slow answer for the end of a host.
+const sideBySideTries = 6
+
+// try makes a change. A repeat is safe, because it finds the change made or is fenced.
+func (c Change) try(ctx context.Context, tries int) error {
+	for ; ; tries-- {
+		err := c.do(ctx)
+		if tries == 1 || ctx.Err() != nil || !code.Is(err, code.QuorumLost, code.DeadlineExceeded, code.Backpressure) {
+			return err
+		}
+	}
+}
+
 // run makes the changes, and calls done after each, one call at a time. A long plan runs side by side.
 func (p Plan) run(ctx context.Context, done func(Change)) error {
 	var mu sync.Mutex
+	tries := sideBySideTries
 	inOrder := func(changes []Change) error {
 		for _, c := range changes {
-			if err := c.do(ctx); err != nil {
+			if err := c.try(ctx, tries); err != nil {
 				return about(c.Action+" "+c.Subject(), err)
 			}
 			mu.Lock()
@@ -33,6 +49,7 @@ func (p Plan) run(ctx context.Context, done func(Change)) error {
 		return nil
 	}
 	if sidebyside.Workers(len(p.Changes)) == 1 {
+		tries = 1
 		return inOrder(p.Changes)
 	}
 	byStage := lanes(p.Changes)

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/queue/code"
 )
 
 func TestALongPlanKeepsTheOrderThatMatters(t *testing.T) {
@@ -35,5 +37,21 @@ func TestALongPlanKeepsTheOrderThatMatters(t *testing.T) {
 	require.True(t, slices.IsSorted(stages))
 	for i := range 100 {
 		require.Equal(t, "012", groups[fmt.Sprint("bq", i)])
+	}
+}
+
+func TestALongPlanOutlastsSlowAnswers(t *testing.T) {
+	for slow, ok := range map[int]bool{sideBySideTries - 1: true, sideBySideTries: false} {
+		var p Plan
+		for i := range 100 {
+			left := slow
+			p.Changes = append(p.Changes, Change{Queue: fmt.Sprint("q", i), do: func(context.Context) error {
+				if left--; left >= 0 {
+					return code.Maybe(code.QuorumLost, nil, "no answer in time")
+				}
+				return nil
+			}})
+		}
+		require.Equal(t, ok, p.run(t.Context(), func(Change) {}) == nil)
 	}
 }
