@@ -248,7 +248,11 @@ func coldCountsForQuotas(f coldFleet) {
 	u := f.user("small")
 	u.ensure("filled", client.QueueSpec{}, client.GroupSpec{})
 	u.ensure("other", client.QueueSpec{}, client.GroupSpec{})
-	u.publish("filled", "", strings.Repeat("x", 80<<10))
+	f.atSomeHost("a publish", func(ctx context.Context, n *Node) error { // The API's quota would refuse a repeat.
+		large := oncePublished(strings.Repeat("x", 80<<10))
+		_, err := n.Publish(api.WithTenant(ctx, "small"), api.Publish{Queue: "filled", Publish: large})
+		return err
+	})
 	f.cools()
 	for i := range f.nodes {
 		f.stop(i)
@@ -257,12 +261,11 @@ func coldCountsForQuotas(f coldFleet) {
 		f.start(i)
 	}
 	f.cools()
-	refused := func(n *Node) bool {
-		_, err := n.Publish(api.WithTenant(f.ctx, "small"), api.Publish{Queue: "other", Publish: oncePublished("more")})
-		require.Error(f, err, "the cold queue's bytes count")
-		return code.Is(err, code.QuotaExceeded)
+	for _, n := range f.full() {
+		f.eventually("the cold queue's bytes count", func() bool {
+			return code.Is(n.quotas.Admit(api.WithTenant(f.ctx, "small"), 1), code.QuotaExceeded)
+		})
 	}
-	f.eventually("the quota refuses", func() bool { return slices.ContainsFunc(f.full(), refused) })
 
 	_, err := u.c.PurgeQueue(f.ctx, &tierqv1.PurgeQueueRequest{Queue: "filled", All: true})
 	require.NoError(f, err)

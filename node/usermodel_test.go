@@ -170,6 +170,8 @@ func (f *coolingModelFleet) awaitCold(quarters int) map[uint64]uint64 {
 			shard := q.Shards[0]
 			if note, ok := n.raft.Cold().Note(shard); ok && note.Applied > 0 {
 				cold[shard] = note.Applied
+			} else if q.Name == "letters" {
+				continue // A dead-letter queue runs for ten minutes after the deletion of a group that has sent to it.
 			} else if part := n.member.Local(shard); part != nil && !slices.ContainsFunc(part.State().Groups(), leases) {
 				idle = append(idle, q.Name+f.rests(shard))
 			}
