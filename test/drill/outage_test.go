@@ -267,6 +267,9 @@ func (o *outage) noticed(healthy *rig.Host, down bool) error {
 				return fmt.Errorf("partition %d of %s has leader %d", p.Number, q.Name, p.LeaderHost)
 			}
 		}
+		if isCold(healthy, q.Name) {
+			continue // The home of a cold group is replaced at the next wake.
+		}
 		for _, g := range q.Groups {
 			atBad := func(g *tierqv1.Group) bool { return g.HomeHost == o.bad.ID }
 			if down && (atBad(g) || slices.ContainsFunc(g.Partitions, atBad)) {

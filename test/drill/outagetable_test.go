@@ -12,6 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
+
+	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // outageStory is a part of testdata/outage.txt, which explains the form.
@@ -41,6 +43,10 @@ func readOutageTable(t *testing.T) (stories []*outageStory) {
 			story.rows = append(story.rows, &outageRow{strings.TrimSpace(line), map[string]string{}})
 		case "calls", "shows", "names", "or", "refused":
 			story.rows[len(story.rows)-1].notes[word] = rest
+		case "cold":
+			if rig.Flags.Cooling {
+				story.rows[len(story.rows)-1].notes["shows"] = rest
+			}
 		default:
 			t.Fatalf("testdata/outage.txt: unknown line %q", line)
 		}

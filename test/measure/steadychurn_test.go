@@ -48,7 +48,8 @@ func (s *steady) steps(all ...step) (err error) {
 // passing says whether a restart explains an error.
 func passing(err error) bool {
 	e := code.Of(err)
-	return errors.Is(err, rig.ErrNotYet) || e != nil && !code.Is(err, refusalsForRoom...) &&
+	slowWake := strings.Contains(fmt.Sprint(err), "BACKPRESSURE: the partition is cold") // as SQS says it
+	return errors.Is(err, rig.ErrNotYet) || slowWake || e != nil && !code.Is(err, refusalsForRoom...) &&
 		(e.Effect == code.EffectMaybe || e.Code.Info().Class == code.ClassTransient ||
 			e.Code.Info().Class == code.ClassRenegotiate)
 }
