@@ -78,6 +78,9 @@ func TestColdQueues(t *testing.T) {
 		if !skipped("receive") {
 			f.receiveAll()
 		}
+		if !skipped("delete") {
+			f.deleteSome()
+		}
 		f.say("memory of the hosts at their peak: %v MiB", f.memory("VmHWM"))
 	})
 	if busyAlone(); beside > 0 {
@@ -246,16 +249,7 @@ func (f *crowd) replaceHost() {
 	lost.Gone = true
 	began := time.Now()
 	f.Command(other, "host", "remove", fmt.Sprint(lost.ID), "--lost")
-	c := f.Client(client.Options{})
-	f.follow("replicas are left on the lost host", func() (int, error) {
-		l, err := c.ListHosts(f.T.Context())
-		for _, h := range l.GetHosts() {
-			if h.Id == lost.ID {
-				return int(h.Replicas), nil
-			}
-		}
-		return 0, err
-	})
+	f.awaitReplicas(lost, 0)
 	took := time.Since(began).Round(time.Second)
 	f.say("a lost host is replaced in %v: %.0f replicas a second", took, float64(len(f.queues))/took.Seconds())
 }
@@ -288,4 +282,28 @@ func (f *crowd) receiveAll() {
 		require.Equal(f.T, slices.Repeat([]int{1}, len(q.received)), q.received, "deliveries of %s", q.name)
 	}
 	f.say("all %d messages were received once; the last receives took %v", messages, took)
+}
+
+// awaitReplicas waits until a host has at most so many replicas.
+func (f *crowd) awaitReplicas(h *rig.Host, most int) {
+	c := f.Client(client.Options{})
+	f.follow(fmt.Sprint("replicas are yet to leave host ", h.ID), func() (int, error) {
+		l, err := c.ListHosts(f.T.Context())
+		for _, listed := range l.GetHosts() {
+			if listed.Id == h.ID {
+				return max(int(listed.Replicas)-most, 0), nil
+			}
+		}
+		return 0, err
+	})
+}
+
+func (f *crowd) deleteSome() {
+	f.awaitCold()
+	began, queues := time.Now(), f.unread[:1000]
+	f.each(queues, func(ctx context.Context, q *crowdQueue) error { return q.c.DeleteQueue(ctx, q.name) })
+	for _, h := range f.Full() {
+		f.awaitReplicas(h, len(f.queues)-len(queues)+1)
+	}
+	f.say("the data of %d deleted cold queues are gone after %v", len(queues), time.Since(began).Round(time.Second))
 }

@@ -114,6 +114,7 @@ type Partition struct {
 	configured atomic.Bool   // the shard's options are the catalog's
 	resting    atomic.Pointer[resting]
 	woken      atomic.Bool // cold shards stop, and the replica has had no leader yet
+	unjudged   atomic.Bool // or no quorum state
 	born       bool        // and the replica is new
 	opened     time.Time
 	wake       chan struct{}
@@ -159,6 +160,7 @@ func Open(o Options) (*Partition, error) {
 	p.asleep, p.stops = o.Raft.Asleep, o.Stops
 	p.opened, p.born = time.Now(), o.Raft.Cold().On() && o.State.Meta().Applied == 0
 	p.woken.Store(o.Raft.Cold().On())
+	p.unjudged.Store(p.woken.Load())
 	p.fence.refusal = func() *code.Error {
 		if p.fence.cooled.Load() {
 			return cooled()

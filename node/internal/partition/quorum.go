@@ -24,7 +24,9 @@ func (p *Partition) QuorumState() uint32 {
 	if late {
 		p.probe()
 	}
-	if was := p.quorum.Swap(state); was != state {
+	// The first state after a wake is no change. While a host is down, every wake would otherwise write a line.
+	first := p.unjudged.Load() && p.unjudged.Swap(false)
+	if was := p.quorum.Swap(state); was != state && !first {
 		p.log.Info("the quorum state has changed", event.Is("quorum"), zap.String("from", quorumNames[was]), zap.String("to", quorumNames[state]),
 			zap.Int("dataCopies", copies), zap.Bool("strict", strict))
 	}
