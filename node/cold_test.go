@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/faultnet"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/partition"
@@ -44,6 +45,7 @@ func TestColdPartitionInTrouble(t *testing.T) {
 	run("home down", withWitness, coldHomeIsReplaced)
 	run("restart", withWitness, coldOverARestart)
 	run("no quorum", withWitness, coldWithoutAQuorum)
+	run("lost host", layoutOf{full: 4}, coldOutlivesAHost)
 }
 
 func TestColdLimits(t *testing.T) {
@@ -254,6 +256,30 @@ func coldWithoutAQuorum(f coldFleet) {
 
 	f.start(1)
 	require.Equal(f, "message 1", f.take("q"))
+}
+
+// coldOutlivesAHost loses a host with cold and unborn replicas. The new replicas must then be able to serve.
+func coldOutlivesAHost(f coldFleet) {
+	const queues = 4
+	for i := range queues {
+		f.createQueue(fmt.Sprint("unborn", i), queue.QueueOptions{})
+		f.createQueue(fmt.Sprint("cold", i), queue.QueueOptions{})
+		f.createGroup(fmt.Sprint("cold", i))
+		f.send(fmt.Sprint("cold", i), 1, queue.Message{})
+	}
+	f.cools()
+	f.stop(1)
+	f.atSomeHost("the loss of host 2", func(ctx context.Context, n *Node) error {
+		_, err := n.member.Change(ctx, &catalog.RemoveHost{HostID: 2, Lost: true})
+		return err
+	})
+	f.eventually("host 2 is replaced", func() bool { return f.nodes[0].raft.Catalog().RemovedHost(2) })
+	f.cools()
+	f.stop(0)
+	for i := range queues {
+		require.Equal(f, "message 1", f.take(fmt.Sprint("cold", i)))
+		f.send(fmt.Sprint("unborn", i), 1, queue.Message{})
+	}
 }
 
 func coldBirthAtFirstUse(f coldFleet) {

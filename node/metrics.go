@@ -125,6 +125,17 @@ func (n *Node) collectMoves(ch chan<- prometheus.Metric) {
 			count["blocked"]++
 		}
 	}
+	if n.raft.Cold().On() { // The plan has only some of the cold shards, and the others count as those do.
+		rest := -count["moving"] - count["planned"] - count["blocked"]
+		for need := range catalog.NeedLacking + 1 {
+			rest += v.CountNeeding(need)
+		}
+		if count["blocked"] > count["planned"] {
+			count["blocked"] += max(rest, 0)
+		} else {
+			count["planned"] += max(rest, 0)
+		}
+	}
 	ch <- prometheus.MustNewConstMetric(descDamaged, prometheus.GaugeValue, float64(len(n.raft.Damaged())))
 	for state, replicas := range count {
 		ch <- prometheus.MustNewConstMetric(descMoves, prometheus.GaugeValue, float64(replicas), state)

@@ -177,7 +177,7 @@ func (f *crowd) awaitCold() {
 	f.follow("replicas run", func() (running int, _ error) {
 		for _, h := range f.Hosts {
 			if h.Running() {
-				running += int(h.Series("tierq_replicas_running ")) - 1
+				running += int(h.Series(`tierq_host_replicas{state="running"}`)) - 1
 			}
 		}
 		return max(running, 0), nil
