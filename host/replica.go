@@ -112,6 +112,7 @@ func (r *runner) startLocked(p catalog.Placement, own catalog.Replica) error {
 		dropReplicaSeries(run)
 		return errors.Join(err, r.journal.Record(key, datadir.StepUp, 0))
 	}
+	run.reads = readSlotsOf(r.engine.nodeHost, p.Shard)
 	returned := datadir.StepStarted
 	if rec.Begun {
 		returned = datadir.StepUp
@@ -255,6 +256,8 @@ func (r *runner) endLocked(run *running, cools bool) {
 	err := r.engine.nodeHost.StopReplica(shard, uint64(run.id))
 	if err != nil && !errors.Is(err, dragonboat.ErrShardNotFound) {
 		r.log.Warn("replica not stopped", zap.Uint64("shard", shard), zap.Error(err))
+	} else {
+		run.reads.clear()
 	}
 	r.engine.leaders.forget(shard)
 	r.copies.forget(shard)

@@ -16,6 +16,7 @@ type running struct {
 	id      queue.ReplicaID
 	witness bool
 	session *client.Session
+	reads   readSlots // guarded by the shard's lock
 	clock   shardClock
 	state   liveState // full replicas of queues
 	intake  intake
