@@ -134,6 +134,7 @@ func (c *consumer) run(ctx context.Context) error {
 // tellGrowth tells the consumer, until ctx ends, when its queue has more partitions than it was told.
 func (c *consumer) tellGrowth(ctx context.Context, told uint32) {
 	for {
+		looked := time.Now()
 		n, changed := c.s.backend.PartitionCount(ctx, c.receive.Queue)
 		if n > told {
 			told = n
@@ -145,8 +146,17 @@ func (c *consumer) tellGrowth(ctx context.Context, told uint32) {
 		case <-ctx.Done():
 			return
 		}
+		select {
+		case <-time.After(growthLook - time.Since(looked)):
+		case <-ctx.Done():
+			return
+		}
 	}
 }
+
+// growthLook is the least time between two looks of a stream at its queue. Any change of the catalog ends the wait of
+// every stream, and a large fleet has hundreds of changes a second.
+const growthLook = 500 * time.Millisecond
 
 func (c *consumer) end() {
 	c.mu.Lock()

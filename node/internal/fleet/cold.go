@@ -89,11 +89,7 @@ func (m *Member) ForReceive(
 	guest := m.lobby.Enter(shard, r.Consumer)
 	defer m.lobby.Leave(guest)
 	for {
-		var v *partition.Vigil
-		var err error
-		if !m.Closing() && !m.raft.Cold().Behind(shard) {
-			m.readCold(shard, nil, func(p *partition.Partition) { v, err = p.Vigil(r) })
-		}
+		v, err := m.vigil(guest, shard, r)
 		if err != nil {
 			return nil, queue.GroupInfo{}, err
 		}
@@ -117,6 +113,23 @@ func (m *Member) ForReceive(
 			return nil, v.Group, &code.Error{Code: code.DeadlineExceeded, Effect: code.EffectNone, Cause: ctx.Err()}
 		}
 	}
+}
+
+// vigil is Partition.Vigil, and returns nil and no error also unless the partition is cold and current.
+func (m *Member) vigil(guest *partition.Guest, shard uint64, r api.Receive) (v *partition.Vigil, err error) {
+	cold, now := m.raft.Cold(), time.Now()
+	if _, ok := cold.Note(shard); !ok || m.Closing() || cold.Behind(shard) || m.Withholds(m.id, shard) {
+		return nil, nil
+	}
+	if v = m.lobby.Kept(shard, r.Group, now); v != nil && r.MinIndex == 0 {
+		return v, nil
+	}
+	v = nil
+	m.readCold(shard, nil, func(p *partition.Partition) { v, err = p.Vigil(r) })
+	if v != nil && r.Wait > 0 && !v.Group.Config.SingleActiveConsumer {
+		m.lobby.Keep(guest, *v, now)
+	}
+	return v, err
 }
 
 // Waiting returns the cold shards at which receives wait on this host, in no order.

@@ -1,8 +1,10 @@
 package partition
 
 import (
+	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/home"
@@ -12,7 +14,18 @@ import (
 type Lobby struct {
 	mu     sync.Mutex
 	shards map[uint64]map[*Guest]struct{}
+	kept   map[uint64][]keptVigil // by shard, until news
+	swept  time.Time
 }
+
+// keptVigil spares the next long poll of a group the opening of the state.
+type keptVigil struct {
+	Vigil
+	at time.Time
+}
+
+// keepVigil is for how long a vigil is used again.
+const keepVigil = time.Minute
 
 // Guest is one receive in a Lobby.
 type Guest struct {
@@ -47,6 +60,38 @@ func (l *Lobby) Wait(g *Guest, group queue.GroupID) bool {
 	return len(l.shards[g.shard]) <= home.DefaultMaxWaiters
 }
 
+// Keep remembers what a receive has found, unless there is news since.
+func (l *Lobby) Keep(g *Guest, v Vigil, now time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	old := func(k keptVigil) bool { return now.Sub(k.at) >= keepVigil }
+	if now.Sub(l.swept) >= keepVigil {
+		l.swept = now
+		maps.DeleteFunc(l.kept, func(_ uint64, all []keptVigil) bool { return old(all[len(all)-1]) })
+	}
+	if len(g.News) > 0 {
+		return
+	}
+	if l.kept == nil {
+		l.kept = map[uint64][]keptVigil{}
+	}
+	others := slices.DeleteFunc(l.kept[g.shard], func(k keptVigil) bool { return old(k) || k.Group.ID == v.Group.ID })
+	l.kept[g.shard] = append(others, keptVigil{v, now})
+}
+
+// Kept returns a group's vigil if that still holds, and else nil.
+func (l *Lobby) Kept(shard uint64, group string, now time.Time) *Vigil {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, k := range l.kept[shard] {
+		if age := now.Sub(k.at); k.Group.Name == group && age < keepVigil && (k.For == 0 || age < k.For) {
+			k.For = max(k.For-age, 0)
+			return &k.Vigil
+		}
+	}
+	return nil
+}
+
 // Leave removes a receive.
 func (l *Lobby) Leave(g *Guest) {
 	l.mu.Lock()
@@ -61,6 +106,7 @@ func (l *Lobby) Tell(shards ...uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, shard := range shards {
+		delete(l.kept, shard)
 		for g := range l.shards[shard] {
 			select {
 			case g.News <- struct{}{}:

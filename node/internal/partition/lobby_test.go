@@ -2,9 +2,11 @@ package partition
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/home"
 )
 
@@ -49,4 +51,26 @@ func TestLobbyIsBoundedByPartition(t *testing.T) {
 	}
 	require.False(t, l.Wait(l.Enter(2, ""), 1))
 	require.True(t, l.Wait(l.Enter(3, ""), 1))
+}
+
+func TestLobbyKeepsAVigilUntilNews(t *testing.T) {
+	var l Lobby
+	now, v := time.Now(), Vigil{Group: queue.GroupInfo{ID: 1, Name: "g"}, For: 10 * time.Second}
+	g := l.Enter(7, "")
+	l.Keep(g, v, now)
+	require.Equal(t, 6*time.Second, l.Kept(7, "g", now.Add(4*time.Second)).For)
+	require.Nil(t, l.Kept(7, "g", now.Add(v.For)), "a message is due")
+	require.Nil(t, l.Kept(7, "other", now))
+
+	l.Tell(7)
+	require.Nil(t, l.Kept(7, "g", now))
+	l.Keep(g, v, now)
+	require.Nil(t, l.Kept(7, "g", now), "the news may be later than the look")
+
+	<-g.News
+	v.For = 0
+	l.Keep(g, v, now)
+	require.Zero(t, l.Kept(7, "g", now.Add(keepVigil/2)).For)
+	l.Keep(l.Enter(8, ""), v, now.Add(keepVigil))
+	require.Len(t, l.kept, 1, "old vigils are freed")
 }
