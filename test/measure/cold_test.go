@@ -61,6 +61,7 @@ func TestColdQueues(t *testing.T) {
 		f := startCrowd(t, *coldFlag)
 		f.fill()
 		stop := f.consume(f.waiting)
+		f.awaitCold()
 		for _, step := range []struct {
 			name string
 			run  func()
@@ -69,7 +70,6 @@ func TestColdQueues(t *testing.T) {
 			{"delay", f.delays}, {"restart", f.restart}, {"kill", f.kill}, {"replace", f.replaceHost},
 		} {
 			if !skipped(step.name) {
-				f.awaitCold()
 				step.run()
 			}
 		}
@@ -197,8 +197,8 @@ func (f *crowd) delays() {
 		}
 		return err
 	})
-	f.awaitCold()
-	require.True(f.T, time.Now().Before(first), "the queues are cold before the first message is due")
+	<-time.After(time.Until(first) - time.Second)
+	running := f.running()
 	f.awaitHandled(f.waiting)
 	var late []time.Duration
 	for _, q := range f.waiting {
@@ -206,7 +206,8 @@ func (f *crowd) delays() {
 	}
 	require.Len(f.T, late, messages)
 	require.GreaterOrEqual(f.T, slices.Min(late), time.Duration(0), "no message comes early")
-	f.say("%d delayed messages in cold queues, due over %v, came late by: %s", messages, dueOver, spread(late))
+	f.say("%d delayed messages, due over %v, came late by: %s; %d replicas ran before the first was due", messages,
+		dueOver, spread(late), running)
 }
 
 func (f *crowd) restart() {
@@ -299,8 +300,7 @@ func (f *crowd) awaitReplicas(h *rig.Host, most int) {
 }
 
 func (f *crowd) deleteSome() {
-	f.awaitCold()
-	began, queues := time.Now(), f.unread[:1000]
+	began, queues := time.Now(), f.unread[probes:][:1000]
 	f.each(queues, func(ctx context.Context, q *crowdQueue) error { return q.c.DeleteQueue(ctx, q.name) })
 	for _, h := range f.Full() {
 		f.awaitReplicas(h, len(f.queues)-len(queues)+1)

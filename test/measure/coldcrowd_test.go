@@ -171,17 +171,19 @@ func (f *crowd) awaitHandled(queues []*crowdQueue) {
 	})
 }
 
-// awaitCold waits until only the catalog runs.
+// running counts the queues' replicas that run.
+func (f *crowd) running() (n int) {
+	for _, h := range f.Hosts {
+		if h.Running() {
+			n += int(h.Series(`tierq_host_replicas{state="running"}`)) - 1 // The catalog always runs.
+		}
+	}
+	return n
+}
+
 func (f *crowd) awaitCold() {
 	f.T.Helper()
-	f.follow("replicas run", func() (running int, _ error) {
-		for _, h := range f.Hosts {
-			if h.Running() {
-				running += int(h.Series(`tierq_host_replicas{state="running"}`)) - 1
-			}
-		}
-		return max(running, 0), nil
-	})
+	f.follow("replicas run", func() (int, error) { return f.running(), nil })
 }
 
 // follow waits until a count is 0, for as long as the count keeps falling.
