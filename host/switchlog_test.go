@@ -141,9 +141,10 @@ func TestSalvageSkipsWhatAnAnchorCovers(t *testing.T) {
 	require.NoError(t, err)
 
 	s := &Salvage{log: l.log, store: st}
-	require.NoError(t, s.applyTail(SalvageShard{Shard: 7, Replica: 1, Applied: 3, Last: 6}, m))
+	apply := func(index queue.Index, cmd []byte) error { _, err := m.Apply(index, cmd); return err }
+	require.NoError(t, s.eachOfTail(SalvageShard{Shard: 7, Replica: 1, Applied: 3, Last: 6}, apply))
 	require.NoError(t, l.saveRecord(a))
-	require.NoError(t, s.applyTail(SalvageShard{Shard: 7, Replica: 1, Applied: 3, Last: 4}, m))
+	require.NoError(t, s.eachOfTail(SalvageShard{Shard: 7, Replica: 1, Applied: 3, Last: 4}, apply))
 	require.EqualValues(t, 3, m.Meta().Applied)
 }
 

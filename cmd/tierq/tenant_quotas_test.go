@@ -11,7 +11,7 @@ func TestTenantPutKeepsOtherQuotas(t *testing.T) {
 	d := startDev(t, 1024)
 	printed := func(line string) string { return strings.Join(strings.Fields(d.output(line)()), " ") }
 	d.ok("tenant put acme --max-bytes 9000", "")
-	d.await(`acme +0 +0 +9000 +512 +5000 +7 +4000`, d.output("tenant put acme --max-leases 7"))
+	d.await(`acme +0 +0 +9000 +16384 +100000 +7 +4000`, d.output("tenant put acme --max-leases 7"))
 	require.Contains(t, printed("tenant put acme --max-queues 2"), "acme 2 0 0 512 5000 7 4000")
 	d.ok("tenant put acme --max-leases 0 --max-partitions 3 --max-groups 4 --max-streams 5", "")
 	list := printed("tenant list")
