@@ -110,9 +110,9 @@ func (o *rouser) wake(shard uint64) bool {
 	if k, err := o.waker.begin(shard, byHost); err == nil {
 		o.underWay.Add(1)
 		o.tasks.Go(func(context.Context) {
+			began := time.Now()
 			<-k.done
-			o.underWay.Add(-1)
-			o.room.Ring()
+			o.waker.giveBack(began, func() { o.underWay.Add(-1); o.room.Ring() })
 		})
 	}
 	return true

@@ -223,8 +223,8 @@ func (w *waker) run(shard uint64, k *wake) {
 	if k.cause == byCall {
 		select {
 		case w.slots <- struct{}{}:
-			defer func() { <-w.slots }()
 			_ = w.limiter.Wait(ctx)
+			defer w.giveBack(time.Now(), func() { <-w.slots })
 		case <-k.needed:
 		case <-ctx.Done():
 		}
@@ -248,6 +248,21 @@ func (w *waker) run(shard uint64, k *wake) {
 		w.woken.Add(1)
 		w.elect(ctx, p, v.(*running), note, k)
 	}
+}
+
+// giveBack frees the slot of a wake that has ended, after the pause that the host needs.
+func (w *waker) giveBack(began time.Time, free func()) {
+	time.AfterFunc(wakePause(time.Since(began), w.engine.count()), free)
+}
+
+// wakePause is for how long a wake's slot stays empty. A woken shard costs CPU until it stops again. A host that woke
+// shards faster than they finish would miss its heartbeats, and then no shard would finish. So the pause grows with
+// the replicas that run beyond the crowd, and more steeply once wakes are slow.
+func wakePause(took time.Duration, running int) time.Duration {
+	const slow, longest = 100 * time.Millisecond, 10 * time.Second
+	load := float64(running) / crowd
+	pause := float64(took) * max(load*load-1, 0) * max(float64(took)/float64(slow), 1)
+	return time.Duration(min(pause, float64(longest)))
 }
 
 func (w *waker) startReplica(ctx context.Context, p catalog.Placement, r catalog.Replica, note cold.Note) error {
