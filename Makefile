@@ -321,10 +321,11 @@ idle: ## CPU, memory and failover of a thousand idle queues, beside the last rel
 		-release="$$release/tierq"
 
 QUEUES ?= 100000
+WAITING ?= 2000
 
 .PHONY: cold
-cold: ## what QUEUES (100000) idle queues cost two full hosts and a witness; up to two hours, on a quiet machine
-	$(GO) test -count=1 -timeout=4h -run TestColdQueues -v ./test/measure -args -cold=$(QUEUES)
+cold: ## what QUEUES (100000) idle queues, WAITING (2000) with a consumer, cost two full hosts and a witness; up to two hours, on a quiet machine
+	$(GO) test -count=1 -timeout=4h -run TestColdQueues -v ./test/measure -args -cold=$(QUEUES) -cold-waiting=$(WAITING)
 
 .PHONY: measure-lag
 measure-lag: ## publishes beside a follower whose apply is held, and beside a slow link; on a quiet machine

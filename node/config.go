@@ -313,6 +313,6 @@ type Bounds struct {
 	MaxLeases uint32 `yaml:"max_leases"`
 	// MaxStreams bounds open streams and waiting receives. Defaults to 12,000.
 	MaxStreams uint32 `yaml:"max_streams"`
-	// MaxGroups bounds the groups of the host's replicas; a group counts once in each partition. Defaults to 15,000.
+	// MaxGroups bounds the groups of the host's replicas; a group counts once in each partition. Defaults to 300,000.
 	MaxGroups uint32 `yaml:"max_groups"`
 }

@@ -154,6 +154,7 @@ func TestCheckpointCostOfIdleShards(t *testing.T) {
 	f := rig.LayFleet(t, 2, 1)
 	for _, h := range f.Hosts {
 		h.Configure(fmt.Sprintf("profile: many-shards\nanti_entropy: {interval: %v, scrub_interval: 1m}\n", interval))
+		h.Configure(staysWarm)
 		h.Start()
 	}
 	f.AwaitReady()

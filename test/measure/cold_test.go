@@ -24,8 +24,9 @@ import (
 )
 
 var (
-	coldFlag = flag.Int("cold", 0, "queues in TestColdQueues, which does not run without it; 100000 is the full size")
-	coldSkip = flag.String("cold-skip", "^$", "the steps that TestColdQueues leaves out, as a regular expression")
+	coldFlag    = flag.Int("cold", 0, "queues in TestColdQueues, which does not run without it; 100000 is the full size")
+	coldWaiting = flag.Int("cold-waiting", 2000, "how many of those queues have a waiting consumer")
+	coldSkip    = flag.String("cold-skip", "^$", "the steps that TestColdQueues leaves out, as a regular expression")
 )
 
 const (
@@ -46,7 +47,7 @@ func TestColdQueues(t *testing.T) {
 	if *coldFlag == 0 {
 		t.Skip("takes up to two hours: ask for it with -cold=100000")
 	}
-	require.GreaterOrEqual(t, *coldFlag, 2000, "-cold")
+	require.GreaterOrEqual(t, *coldFlag, *coldWaiting+2000, "-cold")
 	rig.Program(t)
 	skipped := regexp.MustCompile(*coldSkip).MatchString
 	var alone []time.Duration
@@ -60,7 +61,10 @@ func TestColdQueues(t *testing.T) {
 	t.Run("crowd", func(t *testing.T) {
 		f := startCrowd(t, *coldFlag)
 		f.fill()
+		began := time.Now()
 		stop := f.consume(f.waiting)
+		f.say("%d consumers that start at once have all had a message after %v", len(f.waiting),
+			time.Since(began).Round(time.Second))
 		f.awaitCold()
 		for _, step := range []struct {
 			name string

@@ -51,8 +51,7 @@ type crowdQueue struct {
 	late     []time.Duration // from the publish, or the due time, to the handler
 }
 
-// startCrowd gives up to 100 tenants their share of the queues, and creates no queue. Up to 2,000 of the queues are
-// those with a waiting consumer.
+// startCrowd gives up to 100 tenants their share of the queues, and creates no queue.
 func startCrowd(t *testing.T, queues int) *crowd {
 	f := &crowd{Fleet: rig.StartConfigured(t, 2, coldLines)}
 	operator := f.Client(client.Options{})
@@ -65,10 +64,7 @@ func startCrowd(t *testing.T, queues int) *crowd {
 	for i := range queues {
 		f.queues = append(f.queues, &crowdQueue{c: clients[i%len(clients)], name: fmt.Sprintf("customer-%06d", i)})
 	}
-	waiting := busyQueues + min(queues/50, 2000)
-	if queues >= 30_000 {
-		waiting = busyQueues + 2000
-	}
+	waiting := min(busyQueues+*coldWaiting, queues)
 	f.busy, f.waiting, f.unread = f.queues[:busyQueues], f.queues[busyQueues:waiting], f.queues[waiting:]
 	return f
 }

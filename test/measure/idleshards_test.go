@@ -38,6 +38,8 @@ const (
 	idleWindow = 5 * time.Second
 	// frozenQueues is how many queues get a publish after a host is frozen, in each of two ways.
 	frozenQueues = 90
+	// staysWarm keeps idle partitions running, so that they only sleep.
+	staysWarm = "cold: {above: 2000}\n"
 )
 
 // idleFigures are what a fleet of idle queues costs.
@@ -94,6 +96,9 @@ func startIdle(t *testing.T, label, profile, program string) *idleFleet {
 	for _, h := range f.Hosts {
 		h.Program = program
 		h.Configure("profile: " + profile + "\n")
+		if program == "" {
+			h.Configure(staysWarm)
+		}
 		h.Start()
 	}
 	f.AwaitReady()
