@@ -98,7 +98,9 @@ func (e *engine) campaign(p catalog.Placement, run *running, term uint64) {
 	if i := slices.IndexFunc(p.Replicas, func(r catalog.Replica) bool { return r.ID != run.id && r.Votes() }); i >= 0 {
 		from = p.Replicas[i].ID
 	}
-	e.inject(raftpb.Message{Type: raftpb.TimeoutNow, ShardID: run.shard, To: uint64(run.id), From: uint64(from), Term: term})
+	e.inject(raftpb.Message{
+		Type: raftpb.TimeoutNow, ShardID: run.shard, To: uint64(run.id), From: uint64(from), Term: term,
+	})
 }
 
 // foldWitness spares a stopped witness the replay of a long log at its next start.

@@ -83,7 +83,9 @@ func (n *Node) fresh(ctx context.Context, name string, p api.Partition) (*partit
 }
 
 // readFresh is fresh for a call that only reads, and so leaves a cold partition cold.
-func (n *Node) readFresh(ctx context.Context, name string, p api.Partition, read func(*partition.Partition) error) error {
+func (n *Node) readFresh(
+	ctx context.Context, name string, p api.Partition, read func(*partition.Partition) error,
+) error {
 	_, shard, err := n.member.Locate(ctx, name, p)
 	if err != nil {
 		return err

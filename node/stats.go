@@ -383,7 +383,8 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 			if g.Parked != nil {
 				gauge(descParked, float64(g.Parked.ForMs)/1000, name, part, g.Name, g.Parked.Code)
 			}
-			ch <- prometheus.MustNewConstMetric(descRetries, prometheus.CounterValue, float64(g.Counters.Retries), name, part, g.Name)
+			ch <- prometheus.MustNewConstMetric(descRetries, prometheus.CounterValue, float64(g.Counters.Retries),
+				name, part, g.Name)
 			collectAccount(ch, &g, name, part)
 		}
 	}

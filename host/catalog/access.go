@@ -252,7 +252,8 @@ func (s *State) revokeAccessToken(c *RevokeAccessToken) (bool, *refusal) {
 
 // Tenants returns the tenants that have a record, by name.
 func (v *View) Tenants() []Tenant {
-	return slices.SortedFunc(slices.Values(v.d.tenants.Values()), func(a, b Tenant) int { return cmp.Compare(a.Name, b.Name) })
+	byName := func(a, b Tenant) int { return cmp.Compare(a.Name, b.Name) }
+	return slices.SortedFunc(slices.Values(v.d.tenants.Values()), byName)
 }
 
 // Tenant returns a tenant; the default one exists without a record.

@@ -131,7 +131,8 @@ func (s *voters) best(seats []Replica, role HostRole, want int, there func(uint6
 	var best Host
 	for _, h := range s.v.Hosts() {
 		n := inDomain[h.failureDomain()]
-		if h.Role != role || s.v.d.hostStates[h.ID] != HostActive || !there(h.ID) || taken[h.ID] || n+1 > want/2 || s.load[h.ID] >= s.v.d.maxLoad() {
+		if h.Role != role || s.v.d.hostStates[h.ID] != HostActive || !there(h.ID) || taken[h.ID] ||
+			n+1 > want/2 || s.load[h.ID] >= s.v.d.maxLoad() {
 			continue
 		}
 		if best.ID == 0 || cmp.Or(cmp.Compare(n, inDomain[best.failureDomain()]), cmp.Compare(s.load[h.ID], s.load[best.ID])) < 0 {

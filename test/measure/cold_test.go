@@ -88,7 +88,7 @@ func TestColdQueues(t *testing.T) {
 		f.say("memory of the hosts at their peak: %v MiB", f.memory("VmHWM"))
 	})
 	if busyAlone(); beside > 0 {
-		account.Measured(t, "P99 of a publish to a busy queue: %v; %.2f x that of a fleet of only those, before and after: %v",
+		account.Measured(t, "P99 of a publish to a busy queue: %v; %.2f x that of only those queues (before, after: %v)",
 			beside, float64(beside)/float64(mean(alone)), alone)
 	}
 }

@@ -146,7 +146,8 @@ func (m *Member) LocateGroups(ctx context.Context, name string, p api.Partition)
 	q, _ = QueueIn(ctx, v, name)
 	all := v.AllShards(q)
 	if int(*p) >= len(all) {
-		return q, 0, code.New(code.UnknownPartition, "partition: %d, queue %q has %d, numbered from 0", *p, q.Name, len(q.Shards))
+		return q, 0, code.New(code.UnknownPartition, "partition: %d, queue %q has %d, numbered from 0",
+			*p, q.Name, len(q.Shards))
 	}
 	return q, all[*p], nil
 }

@@ -8,14 +8,12 @@
 package peerv1connect
 
 import (
+	connect "connectrpc.com/connect"
 	context "context"
 	errors "errors"
+	peerv1 "github.com/tierq/tierq/host/peer/peerv1"
 	http "net/http"
 	strings "strings"
-
-	connect "connectrpc.com/connect"
-
-	peerv1 "github.com/tierq/tierq/host/peer/peerv1"
 )
 
 // This is a compile-time assertion to ensure that this generated file and the connect package are
