@@ -9,7 +9,6 @@ import (
 )
 
 func TestStoppedReplicaHoldsNoRequests(t *testing.T) {
-	t.Parallel()
 	f, shard := newMistakeFleet(t)
 	h := f.leader(shard)
 	slots := readSlotsOf(h.engine.nodeHost, shard)
