@@ -40,17 +40,18 @@ func Get() (int, error) {
 		if ports.taken[p] {
 			continue
 		}
-		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", p))
-		if err != nil {
-			continue
-		}
-		_ = l.Close()
 		ports.taken[p] = true // also one that another process has
-		if reserve(p) {
+		if reserve(p) && isFree(p) {
 			return p, nil
 		}
 	}
 	return 0, errors.New("no free loopback port found")
+}
+
+// isFree listens on a port for a moment. The port must be reserved, or its owner might fail to listen just then.
+func isFree(port int) bool {
+	l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+	return err == nil && l.Close() == nil
 }
 
 // Put gives back a port of Get that its owner will never listen on again. A process that opens thousands of fleets
