@@ -173,12 +173,18 @@ func coldQueuesHaveSQSCounts(f coldFleet) {
 	sqs := func(query string) string {
 		form, err := url.ParseQuery(query)
 		require.NoError(f, err)
-		resp, err := calls.PostForm("http://"+f.nodes[0].APIAddr().String(), form)
-		require.NoError(f, err)
-		defer resp.Body.Close()
-		body, err := io.ReadAll(resp.Body)
-		require.NoError(f, err)
-		require.Equal(f, http.StatusOK, resp.StatusCode, "%s", body)
+		var status int
+		var body []byte
+		f.eventually("the fleet is available for "+query, func() bool {
+			resp, err := calls.PostForm("http://"+f.nodes[0].APIAddr().String(), form)
+			require.NoError(f, err)
+			defer resp.Body.Close()
+			body, err = io.ReadAll(resp.Body)
+			require.NoError(f, err)
+			status = resp.StatusCode
+			return status != http.StatusServiceUnavailable
+		})
+		require.Equal(f, http.StatusOK, status, "%s", body)
 		return string(body)
 	}
 	sqs("Action=CreateQueue&QueueName=sqs-a")
