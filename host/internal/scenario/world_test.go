@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -43,6 +44,8 @@ type world struct {
 	// crashing makes the first attempt at each report of a move fail.
 	crashing bool
 	crashed  map[catalog.MoveReport]bool
+
+	changing sync.Mutex // the planner proposes side by side
 }
 
 // shard is what the Raft engines know of one shard.
@@ -83,6 +86,8 @@ func (w *world) mustApply(c catalog.Command) {
 
 // Change implements moves.Catalog.
 func (w *world) Change(_ context.Context, c catalog.Command) (catalog.Result, error) {
+	w.changing.Lock()
+	defer w.changing.Unlock()
 	if report, ok := c.(*catalog.MoveReport); ok && w.crashing && !w.crashed[*report] {
 		w.crashed[*report] = true
 		w.say("shard %d: the host crashes before its report", report.Shard)
