@@ -113,6 +113,7 @@ func (r *runner) startLocked(p catalog.Placement, own catalog.Replica) error {
 		return errors.Join(err, r.journal.Record(key, datadir.StepUp, 0))
 	}
 	run.reads = readSlotsOf(r.engine.nodeHost, p.Shard)
+	r.engine.setRequestClock(run)
 	returned := datadir.StepStarted
 	if rec.Begun {
 		returned = datadir.StepUp

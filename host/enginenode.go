@@ -1,0 +1,77 @@
+package host
+
+import (
+	"cmp"
+	"reflect"
+	"sync/atomic"
+	"unsafe"
+
+	"github.com/lni/dragonboat/v4"
+	"github.com/lni/dragonboat/v4/raftpb"
+)
+
+// engineNode is the inside of a running replica, for two things that the engine has no API for. It is not valid if the
+// replica has stopped.
+func engineNode(nh *dragonboat.NodeHost, shard uint64) reflect.Value {
+	user, err := nh.GetNodeUser(shard)
+	if err != nil {
+		return reflect.Value{}
+	}
+	return reflect.ValueOf(user).Elem().FieldByName("node").Elem()
+}
+
+// readSlots are the two buffers in which the engine queues a replica's reads. The engine never clears a slot. A request
+// goes from its slot to a pool, and from there to another replica, to which the request may then point for good. Each
+// stopped replica would so keep later ones in memory, at 250 KB each.
+type readSlots [2][]*dragonboat.RequestState
+
+// readSlotsOf finds the slots of a running replica. They are empty if the replica has stopped.
+func readSlotsOf(nh *dragonboat.NodeHost, shard uint64) (slots readSlots) {
+	node := engineNode(nh, shard)
+	if !node.IsValid() {
+		return slots
+	}
+	queue := node.FieldByName("incomingReadIndexes").Elem()
+	for i, name := range []string{"left", "right"} {
+		field := queue.FieldByName(name)
+		readable := reflect.NewAt(field.Type(), unsafe.Pointer(field.UnsafeAddr()))
+		slots[i] = *readable.Interface().(*[]*dragonboat.RequestState)
+	}
+	return slots
+}
+
+// clear must follow the replica's stop, after which the engine does not touch the slots.
+func (s readSlots) clear() {
+	clear(s[0])
+	clear(s[1])
+}
+
+// requestClock returns the tick from which a replica counts the deadlines of its requests; 0 before its first tick.
+func requestClock(nh *dragonboat.NodeHost, shard uint64) uint64 {
+	node := engineNode(nh, shard)
+	if !node.IsValid() {
+		return 0
+	}
+	tick := node.FieldByName("pendingReadIndexes").FieldByName("ltick")
+	return atomic.LoadUint64((*uint64)(tick.Addr().UnsafePointer()))
+}
+
+// setRequestClock gives a started replica the engine's tick. The replica would count from 0 until its first tick, which
+// then jumps to the engine's, and so ends all its requests as timed out.
+func (e *engine) setRequestClock(run *running) {
+	const asked = 4 // One replica's clock stands still while that replica installs a state.
+	var tick uint64
+	n := 0
+	for shard := range e.replicas.Range {
+		if other := requestClock(e.nodeHost, shard.(uint64)); other > 0 {
+			tick = max(tick, other)
+			if n++; n == asked {
+				break
+			}
+		}
+	}
+	e.inject(raftpb.Message{
+		Type: raftpb.LocalTick, ShardID: run.shard, To: uint64(run.id), From: uint64(run.id),
+		Hint: cmp.Or(tick, uint64(e.tasks.Uptime()/e.cfg.RTT)),
+	})
+}
