@@ -290,6 +290,7 @@ func (l *Ledger) expired(o *op, r queue.ExpireResult, again bool, now time.Durat
 	}
 	if !ours {
 		if again && r.Finished && o.expire.Kind == queue.ExpireDead { // perhaps it died, and was exported
+			resolveAll(o.refs, ItemResult{Code: code.QuorumLost, Effect: code.EffectMaybe})
 			resolveAll(o.late, plain(code.UnknownDelivery))
 		}
 		return l.skipped(o, r)

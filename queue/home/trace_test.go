@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -405,6 +406,8 @@ func TestSilentDeathBesideTheOutbox(t *testing.T) {
 			require.Equal(t, code.UnknownDelivery, c.results[0].Code, "an ack of a dead letter took no effect")
 			if !finished {
 				require.Equal(t, ItemResult{Code: code.OK, Effect: code.EffectDone, Dead: true}, nacked.results[0])
+			} else {
+				require.Equal(t, ItemResult{Code: code.QuorumLost, Effect: code.EffectMaybe}, nacked.results[0])
 			}
 			require.Empty(t, l.tracked)
 		})
