@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -25,8 +26,10 @@ const (
 	// coolEvery is how often a host looks at its running replicas.
 	coolEvery = 200 * time.Millisecond
 	// crowd is the number of running replicas above which idle ones stop after leastIdle. Each start and stop costs the
-	// engine a walk of all running replicas.
-	crowd = 256
+	// engine a walk of all running replicas, so the number falls to leastCrowd as wakes become frequent (crowdAt).
+	crowd, leastCrowd = 256, 32
+	// wakeWorth is the time for which a replica can run idle at the cost of one wake.
+	wakeWorth = 10 * time.Second
 	// syncNotesEvery and syncNotesAt bound the notes that a crash takes away, in time and number. Those replicas must
 	// run once more.
 	syncNotesEvery = 10 * time.Second
@@ -36,7 +39,8 @@ const (
 )
 
 // cooler stops idle replicas. A shard's leader stops first, once all replicas are willing, and the others follow its
-// report. One goroutine owns the cooler.
+// report. One goroutine judges all replicas, and never waits for a stop: a follower that heard late of its leader's
+// stop would campaign, and so wake the shard again.
 type cooler struct {
 	service
 	engine    *engine
@@ -49,8 +53,12 @@ type cooler struct {
 	peers     *peer.Peers
 	settled   func(catalog.Placement) bool // the reconciler's
 
-	unsynced int
+	woken    uint64 // the waker's count at the last tick
+	wakeRate float64
+	stops    []func() // those that the present round has found due
 	synced   time.Duration
+
+	unsynced atomic.Int64
 	syncing  atomic.Bool
 	cooled   atomic.Uint64
 }
@@ -59,21 +67,47 @@ func (c *cooler) run(ctx context.Context) {
 	ticker := time.NewTicker(coolEvery)
 	defer ticker.Stop()
 	for {
-		before := c.cooled.Load()
 		select {
 		case <-ctx.Done():
 			return
 		case <-c.notes.news:
 			c.notes.eachChanged(c.takeNews)
 		case <-ticker.C:
+			c.followWakes()
 			if c.notes.on() {
 				c.engine.replicas.Range(func(_, v any) bool { c.look(v.(*running)); return true })
 			}
 			c.syncNotes()
-			if c.cooled.Load() != before {
-				c.peers.ReportSoon() // The followers stop before they miss their leader.
-			}
 		}
+		c.beginStops()
+	}
+}
+
+// followWakes keeps the wakes a second, averaged over about two seconds.
+func (c *cooler) followWakes() {
+	woken := c.waker.woken.Load()
+	c.wakeRate += (float64(woken-c.woken)/coolEvery.Seconds() - c.wakeRate) / 10
+	c.woken = woken
+}
+
+// crowdAt is the crowd of a host with so many wakes a second.
+func crowdAt(wakeRate float64) int {
+	const walked = 1024 // replicas a second
+	return max(int(walked/max(wakeRate, walked/crowd)), leastCrowd)
+}
+
+// beginStops runs a round's stops side by side, so that the engine lists its replicas once for many of them.
+func (c *cooler) beginStops() {
+	if stops := c.stops; len(stops) > 0 {
+		c.stops = nil
+		c.tasks.Go(func(context.Context) {
+			var all sync.WaitGroup
+			for _, stop := range stops {
+				all.Go(stop)
+			}
+			all.Wait()
+			c.peers.ReportSoon() // The followers stop before they miss their leader.
+		})
 	}
 }
 
@@ -98,7 +132,9 @@ func lagsBehind(ros *roster.Roster, p catalog.Placement, own catalog.Replica, no
 // pressed says whether calls will soon be refused for the number of running replicas.
 func (c *cooler) pressed() bool { return c.engine.count() > c.cfg.MaxRunning*3/4 }
 
-func (c *cooler) crowded() bool { return c.engine.count() > min(crowd, c.cfg.MaxRunning/4) }
+func (c *cooler) crowded() bool {
+	return c.engine.count() > min(crowdAt(c.wakeRate), c.cfg.MaxRunning/4)
+}
 
 // idleTime is how long a replica must have applied nothing before it wants to stop.
 func (c *cooler) idleTime(shard uint64) time.Duration {
@@ -114,7 +150,7 @@ func (c *cooler) idleTime(shard uint64) time.Duration {
 // look judges a running replica, and stops it if its turn has come.
 func (c *cooler) look(run *running) {
 	p, _, ok := c.notes.own(run.shard)
-	if !ok || c.waker.underWay(run.shard) != nil {
+	if !ok || run.idle.leaving.Load() || c.waker.underWay(run.shard) != nil {
 		return
 	}
 	touched := run.idle.touched.Load()
@@ -129,18 +165,33 @@ func (c *cooler) look(run *running) {
 	switch {
 	case run.witness:
 		if rest != peer.RestBusy && c.nobodyLeads(p, own) {
-			c.cool(run, own, touched)
+			c.planStop(run, own, touched, nil)
 		}
 	case own.Leader == own.Replica:
 		if own.DueMs = uint64(due); rest != peer.RestBusy && c.allAgree(p, own) {
-			c.cool(run, own, touched)
+			c.planStop(run, own, touched, nil)
 		}
 	case led.Cold && led.Replica == own.Leader && led.Term == own.Term:
 		own.DueMs = led.DueMs
-		if rest == peer.RestBusy || led.LastIndex != own.LastIndex || !c.cool(run, own, touched) {
-			c.engine.campaign(p, run, own.Term) // That wakes the others.
+		wakeOthers := func() { c.engine.campaign(p, run, own.Term) }
+		if rest == peer.RestBusy || led.LastIndex != own.LastIndex {
+			wakeOthers()
+		} else {
+			c.planStop(run, own, touched, wakeOthers)
 		}
 	}
+}
+
+// planStop adds a replica to the round's stops. ifNeeded, unless nil, is called if the replica stays.
+func (c *cooler) planStop(run *running, own peer.ShardReport, touched int64, ifNeeded func()) {
+	early := max(2*c.idleTime(run.shard), min(wakeWorth, 2*c.cfg.ColdAfter))
+	run.idle.leaving.Store(true)
+	c.stops = append(c.stops, func() {
+		defer run.idle.leaving.Store(false)
+		if !c.cool(run, own, touched, early) && ifNeeded != nil {
+			ifNeeded()
+		}
+	})
 }
 
 // rest says whether a replica could stop, and when its shard has work again.
@@ -242,19 +293,18 @@ func (c *cooler) nobodyLeads(p catalog.Placement, own peer.ShardReport) bool {
 	})
 }
 
-// cool stops a replica, unless it was touched since it was judged.
-func (c *cooler) cool(run *running, own peer.ShardReport, touched int64) bool {
+// cool stops a replica, unless it was touched since it was judged. A wake within early makes it more patient.
+func (c *cooler) cool(run *running, own peer.ShardReport, touched int64, early time.Duration) bool {
 	if run.witness && !c.leaderIsCold(own) {
 		own.Term = 0 // The leader may only be cut off, so each of its messages wakes the witness.
 	}
 	own.Cold, own.Rest = true, peer.RestBusy
 	note := cold.Note{ShardReport: own, Settings: cold.SettingsOf(c.roster.Catalog(), run.shard)}
-	idle, now := c.idleTime(run.shard), c.tasks.Uptime()
 	stopped := c.runner.cool(run, func() bool {
 		if !run.idle.touched.CompareAndSwap(touched, stopping) {
 			return false
 		}
-		c.notes.Put(note, now, 2*idle)
+		c.notes.Put(note, c.tasks.Uptime(), early)
 		return true
 	})
 	if !stopped {
@@ -262,7 +312,7 @@ func (c *cooler) cool(run *running, own peer.ShardReport, touched int64) bool {
 	}
 	c.cooled.Add(1)
 	if !run.witness {
-		c.unsynced++
+		c.unsynced.Add(1)
 		if err := c.notes.states.store.SetNote(run.shard, note.Encode()); err != nil {
 			c.log.Debug("a note is not stored: the replica runs once after the next start", zap.Error(err))
 		}
@@ -278,10 +328,11 @@ func (c *cooler) leaderIsCold(own peer.ShardReport) bool {
 
 // syncNotes makes many notes durable by one flush.
 func (c *cooler) syncNotes() {
-	now := c.tasks.Uptime()
-	due := c.unsynced >= syncNotesAt || c.unsynced > 0 && now-c.synced >= syncNotesEvery
+	now, unsynced := c.tasks.Uptime(), c.unsynced.Load()
+	due := unsynced >= syncNotesAt || unsynced > 0 && now-c.synced >= syncNotesEvery
 	if due && c.syncing.CompareAndSwap(false, true) {
-		c.unsynced, c.synced = 0, now
+		c.unsynced.Add(-unsynced)
+		c.synced = now
 		c.tasks.Go(func(context.Context) {
 			defer c.syncing.Store(false)
 			c.notes.states.store.Sync()

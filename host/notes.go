@@ -159,6 +159,7 @@ type idleness struct {
 	applied atomic.Int64 // it started, or applied an entry
 	touched atomic.Int64 // a call or a message needed it; stopping: it goes cold
 	rest    atomic.Uint32
+	leaving atomic.Bool // the cooler has planned its stop
 }
 
 const (

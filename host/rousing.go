@@ -2,6 +2,7 @@ package host
 
 import (
 	"context"
+	"maps"
 	"sync/atomic"
 	"time"
 
@@ -16,6 +17,10 @@ const (
 	rouseEvery = 100 * time.Millisecond
 	// rousesAtOnce bounds the wakes under way that no caller waits for.
 	rousesAtOnce = 16
+	// mostRoused bounds the replicas that run because of such a wake. The backlog gets half of them. A replica that
+	// still runs after rousedFor has other work, and counts no more.
+	mostRoused = crowd
+	rousedFor  = 10 * time.Second
 	// secondTurnMs is how long after a due time the hosts that would not lead a shard wake it. A shard without a
 	// quorum is looked at again after that time too.
 	secondTurnMs = 5000
@@ -32,7 +37,10 @@ type rouser struct {
 
 	room     task.Bell // a wake has ended, or the backlog has grown
 	underWay atomic.Int64
-	last     uint64 // the shard of the backlog that was woken last; only run uses it
+
+	// Only run uses these.
+	last   uint64                   // the shard of the backlog that was woken last
+	roused map[uint64]time.Duration // the uptime of each wake that counts for mostRoused
 }
 
 // leavesCold says whether a replica that does not run stays so. If the replica has work, the work gets its turn.
@@ -60,23 +68,32 @@ func (o *rouser) leavesCold(p catalog.Placement, r catalog.Replica) bool {
 func (o *rouser) run(ctx context.Context) {
 	ticker := time.NewTicker(rouseEvery)
 	defer ticker.Stop()
+	o.roused = map[uint64]time.Duration{}
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-o.room:
 		case <-ticker.C:
+			maps.DeleteFunc(o.roused, o.hasEnded)
 		}
 		for ctx.Err() == nil && o.notes.on() && o.underWay.Load() < rousesAtOnce && o.next() {
 		}
 	}
 }
 
+func (o *rouser) hasEnded(shard uint64, woken time.Duration) bool {
+	_, runs := o.engine.SelfReplica(shard)
+	return !runs && o.waker.underWay(shard) == nil || o.tasks.Uptime()-woken > rousedFor
+}
+
 // next deals with one shard, and returns false if none has its turn now.
 func (o *rouser) next() bool {
 	stamp, err := o.engine.clock.Wall()
-	now, running := uint64(stamp), o.engine.count()
-	if err == nil && running < o.cfg.MaxRunning/2 {
+	if o.engine.count() >= o.cfg.MaxRunning/2 || len(o.roused) >= mostRoused {
+		return false
+	}
+	if now := uint64(stamp); err == nil {
 		if shard, due, ok := o.notes.Ring(now); ok {
 			_, leaderHost, _, _ := o.roster.Leader(shard)
 			if leaderHost != o.cfg.HostID && now < due+secondTurnMs {
@@ -87,7 +104,7 @@ func (o *rouser) next() bool {
 			return true
 		}
 	}
-	if running >= min(2*crowd, o.cfg.MaxRunning/2) {
+	if len(o.roused) >= mostRoused/2 {
 		return false
 	}
 	shard, ok := o.notes.Next(o.last)
@@ -109,6 +126,7 @@ func (o *rouser) wake(shard uint64) bool {
 	}
 	if k, err := o.waker.begin(shard, byHost); err == nil {
 		o.underWay.Add(1)
+		o.roused[shard] = o.tasks.Uptime()
 		o.tasks.Go(func(context.Context) {
 			began := time.Now()
 			<-k.done

@@ -14,3 +14,9 @@ func TestWakesSlowDownWithTheHost(t *testing.T) {
 	require.Equal(t, 4800*ms, wakePause(400*ms, 2*crowd), "slow wakes let 7 a second in")
 	require.Equal(t, 10*time.Second, wakePause(itemTimeout, 100*crowd))
 }
+
+func TestCrowdShrinksAsWakesBecomeFrequent(t *testing.T) {
+	for wakeRate, want := range map[float64]int{0: crowd, 4: crowd, 16: 64, 32: leastCrowd, 500: leastCrowd} {
+		require.Equal(t, want, crowdAt(wakeRate))
+	}
+}
