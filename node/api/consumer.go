@@ -178,6 +178,7 @@ func (c *consumer) push(ctx context.Context) error {
 			return nil
 		}
 		r := c.receive
+		r.Wait = onGrid(pushWait)
 		c.mu.Lock()
 		r.Held = len(c.held)
 		c.mu.Unlock()

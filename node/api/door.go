@@ -122,7 +122,7 @@ func watchCall(
 	var timer *time.Timer
 	mu.Lock()
 	defer mu.Unlock()
-	timer = time.AfterFunc(recheckEvery, func() {
+	timer = time.AfterFunc(onGrid(recheckEvery), func() {
 		mu.Lock()
 		defer mu.Unlock()
 		if ctx.Err() != nil {
@@ -130,7 +130,7 @@ func watchCall(
 		}
 		refusal := check()
 		if refusal == nil {
-			timer.Reset(recheckEvery)
+			timer.Reset(onGrid(recheckEvery))
 			return
 		}
 		end(refusal)

@@ -13,13 +13,11 @@ const keepAliveEvery = 20 * time.Second
 // keepAlive pushes no messages in each period, until ctx ends or a send fails. A cut stream would cost its messages an
 // attempt.
 func keepAlive(ctx context.Context, send func(*tierqv1.ConsumeResponse) error) {
-	ticker := time.NewTicker(keepAliveEvery)
-	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticker.C:
+		case <-time.After(onGrid(keepAliveEvery)):
 		}
 		none := &tierqv1.ConsumeResponse_Messages{Messages: &tierqv1.ConsumeMessages{}}
 		if send(&tierqv1.ConsumeResponse{Response: none}) != nil {
