@@ -18,9 +18,13 @@ const garbageBytes = 96 << 20
 // as live, and runs less often while the real heap is small. A high GOGC would multiply a sudden peak too.
 const floorBytes = 48 << 20
 
+// coldGarbageBytes is the least garbage that a full host lets pile up once its shards go cold. Each wake allocates a
+// replica, and each collection walks the whole catalog.
+const coldGarbageBytes = 256 << 20
+
 // limitGarbage lowers GOGC from 100 to 50 as the live heap grows, until stop is called. A large message is copied
 // about ten times on its way to the disks, and Go's default would double that peak. A GOGC in the environment holds.
-func limitGarbage(p Profile, role Role) (stop func()) {
+func limitGarbage(p Profile, role Role, cools func() bool) (stop func()) {
 	if _, set := os.LookupEnv("GOGC"); set || p == ProfileManyShards {
 		return func() {}
 	}
@@ -30,11 +34,11 @@ func limitGarbage(p Profile, role Role) (stop func()) {
 	if role != RoleWitness {
 		floor = make([]byte, floorBytes)
 	}
-	following.Go(func() { followHeap(ctx, uint64(len(floor))); runtime.KeepAlive(floor) })
+	following.Go(func() { followHeap(ctx, uint64(len(floor)), cools); runtime.KeepAlive(floor) })
 	return func() { cancel(); following.Wait() }
 }
 
-func followHeap(ctx context.Context, floor uint64) {
+func followHeap(ctx context.Context, floor uint64, cools func() bool) {
 	live := []runtimemetrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	tick := time.Tick(250 * time.Millisecond)
 	for percent := 100; ; {
@@ -44,7 +48,11 @@ func followHeap(ctx context.Context, floor uint64) {
 		case <-tick:
 		}
 		runtimemetrics.Read(live)
-		if want := percentAbove(floor, live[0].Value.Uint64()); want != percent {
+		want := percentAbove(floor, live[0].Value.Uint64())
+		if floor > 0 && cools() {
+			want = max(want, coldPercent(live[0].Value.Uint64()))
+		}
+		if want != percent {
 			percent = want
 			debug.SetGCPercent(percent)
 		}
@@ -64,4 +72,9 @@ func percentAbove(floor, heapBytes uint64) int {
 	live := heapBytes - floor
 	garbage := max(live*uint64(garbagePercent(live))/100, garbageBytes)
 	return 10 * int((10*garbage+heapBytes/2)/heapBytes)
+}
+
+// coldPercent is the GOGC that allows coldGarbageBytes, but at most twice the heap.
+func coldPercent(heapBytes uint64) int {
+	return 10 * int(min(10*coldGarbageBytes/max(heapBytes, 1), 20))
 }

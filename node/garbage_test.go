@@ -19,3 +19,9 @@ func TestFloorAddsGarbageOnlyToASmallHeap(t *testing.T) {
 	}
 	require.Equal(t, 50, percentAbove(0, 1<<30))
 }
+
+func TestColdFleetMayPileUpMoreGarbage(t *testing.T) {
+	for heapMiB, want := range map[uint64]int{0: 200, 128: 200, 256: 100, 512: 50} {
+		require.Equal(t, want, coldPercent(heapMiB<<20))
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strconv"
+	"sync/atomic"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
@@ -42,11 +43,14 @@ func Run(ctx context.Context, cfg Config, log *zap.Logger) error {
 func RunUntil(ctx, patience context.Context, cfg Config, log *zap.Logger) error {
 	procs()
 	collect(cfg.Profile)
-	defer limitGarbage(cfg.Profile, cfg.Self().Role)()
+	var opened atomic.Pointer[Node]
+	cools := func() bool { return opened.Load() != nil && opened.Load().raft.Cold().On() }
+	defer limitGarbage(cfg.Profile, cfg.Self().Role, cools)()
 	n, err := Open(cfg, Listeners{}, log)
 	if err != nil {
 		return err
 	}
+	opened.Store(n)
 	fields := []zap.Field{event.Is("host-serves"), zap.String("version", cfg.Version), zap.String("role", string(cfg.Self().Role)), zap.String("data", cfg.Data)}
 	if a := n.APIAddr(); a != nil {
 		fields = append(fields, zap.String("api", a.String()))
