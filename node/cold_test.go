@@ -3,7 +3,10 @@ package node
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"slices"
 	"sync"
 	"testing"
@@ -16,6 +19,7 @@ import (
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -43,6 +47,9 @@ func TestColdPartitionInTrouble(t *testing.T) {
 	run("follower away", withWitness, coldWithoutAFollower)
 	run("follower cut off", threeFull, coldFollowerMissesAWake)
 	run("home down", withWitness, coldHomeIsReplaced)
+	run("home down under a consumer", withWitness, coldConsumerOutlivesItsHome)
+	run("home down, two partitions", withWitness, coldForwardsWithoutAHome)
+	run("drain", layoutOf{full: 4}, coldIsDrained)
 	run("restart", withWitness, coldOverARestart)
 	run("no quorum", withWitness, coldWithoutAQuorum)
 	run("lost host", layoutOf{full: 4}, coldOutlivesAHost)
@@ -216,6 +223,59 @@ func coldHomeIsReplaced(f coldFleet) {
 	require.Equal(f, "message 1", f.take("q"))
 }
 
+func coldConsumerOutlivesItsHome(f coldFleet) {
+	u := f.user(testTenant)
+	next := u.consume("q")
+	f.waitCold(1)
+	f.stop(f.indexOf(f.describeAt(f.nodes[0], "q").Groups[0].HomeHost))
+	before := f.wakes()
+	f.waitCold(1)
+	require.Equal(f, before, f.wakes(), "the loss of a home wakes nothing while no message is ready")
+	u.publish("q", "", "after the loss")
+	require.Equal(f, "after the loss", next())
+}
+
+func coldForwardsWithoutAHome(f coldFleet) {
+	u := f.user(testTenant)
+	u.ensure("two", client.QueueSpec{Partitions: 2}, client.GroupSpec{})
+	_, err := u.c.MoveGroup(f.ctx, "two", "g", 2)
+	require.NoError(f, err)
+	for p := range uint32(2) {
+		f.atSomeHost("a publish", func(ctx context.Context, n *Node) error {
+			_, err := n.Publish(ctx, api.Publish{Queue: "two", Partition: &p, Publish: oncePublished("held")})
+			return err
+		})
+	}
+	f.cools()
+	f.stop(1)
+	transport := &http.Transport{}
+	defer transport.CloseIdleConnections()
+	for range 2 { // One long poll must do for each message.
+		url := fmt.Sprintf("http://%s/v1/queues/two/receive?group=g&wait=20s", f.nodes[0].APIAddr())
+		res, err := tenantHTTP(transport).Post(url, "", nil)
+		require.NoError(f, err)
+		body, err := io.ReadAll(res.Body)
+		require.NoError(f, errors.Join(err, res.Body.Close()))
+		require.Contains(f, string(body), "receipt")
+	}
+}
+
+func coldIsDrained(f coldFleet) {
+	f.createQueue("unborn", queue.QueueOptions{})
+	f.send("q", 1, queue.Message{})
+	f.cools()
+	home := f.describeAt(f.nodes[0], "q").Groups[0].HomeHost
+	u := f.user(testTenant)
+	f.atSomeHost("the drain", func(ctx context.Context, n *Node) error {
+		_, err := n.member.Change(ctx, &catalog.DrainHost{HostID: home})
+		return err
+	})
+	f.eventually("the host is empty", func() bool { return f.nodes[f.indexOf(home)].raft.Catalog().Left(home) == 0 })
+	f.stop(f.indexOf(home))
+	require.Equal(f, "message 1", f.take("q"))
+	u.publish("unborn", "", "first")
+}
+
 func coldOverARestart(f coldFleet) {
 	f.createQueue("brief", queue.QueueOptions{TTLMs: uint64(3 * dueCold.Milliseconds())})
 	f.send("brief", 1, queue.Message{})
@@ -366,5 +426,20 @@ func coldStorm(f coldFleet) {
 	f.cools()
 	for i := range queues {
 		require.EqualValues(f, 1, f.describeAt(f.nodes[1], fmt.Sprint("storm", i)).Messages)
+	}
+
+	// More consumers than may run start at once. Their streams wait in line.
+	const consumers = 12
+	for i := range consumers {
+		f.createGroup(fmt.Sprint("storm", i))
+	}
+	f.cools()
+	u := f.user(testTenant)
+	var streams []func() string
+	for i := range consumers {
+		streams = append(streams, u.consume(fmt.Sprint("storm", i)))
+	}
+	for _, next := range streams {
+		require.Empty(f, next())
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/queue/home"
 )
 
 // Receive implements api.Backend at the group's home; elsewhere it fails at once with the home's address.
@@ -30,6 +31,7 @@ func (n *Node) receive(ctx context.Context, r api.Receive) ([]api.Delivery, queu
 		return nil, 0, err
 	}
 	for end := time.Now().Add(r.Wait); ; {
+		wasCold := n.member.Local(shard) == nil
 		part, g, err := n.member.ForReceive(ctx, shard, r, end)
 		if err != nil {
 			return nil, 0, n.unlessDeleted(q, toClient(err))
@@ -38,6 +40,9 @@ func (n *Node) receive(ctx context.Context, r api.Receive) ([]api.Delivery, queu
 		}
 		if r.Wait > 0 {
 			r.Wait = max(time.Until(end), time.Millisecond)
+		}
+		if wasCold && r.Wait < home.DefaultHomeLease/2 {
+			r.Wait = 0 // Such a receive waits for the new home's lease, where the rest of the wait could end in a refusal.
 		}
 		if out, epoch, err := n.receiveAt(ctx, q, part, r); !errors.Is(err, partition.ErrCooled) {
 			return out, epoch, err

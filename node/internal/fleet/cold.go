@@ -74,6 +74,9 @@ func (m *Member) Read(ctx context.Context, shard uint64, read func(*partition.Pa
 	return read(part)
 }
 
+// refusedWakePause is after how long a stream asks again for a wake that the host had no room for.
+const refusedWakePause = 500 * time.Millisecond
+
 // ForReceive returns the running partition that is to serve a receive, by the end of its wait. While the partition is
 // cold and has nothing for the group, the receive waits without it. If it does to the end, the partition is nil, and
 // the group and the error are the answer.
@@ -88,14 +91,24 @@ func (m *Member) ForReceive(
 	}
 	guest := m.lobby.Enter(shard, r.Consumer)
 	defer m.lobby.Leave(guest)
-	for {
-		v, err := m.vigil(guest, shard, r)
-		if err != nil {
-			return nil, queue.GroupInfo{}, err
+	for due := false; ; {
+		var v *partition.Vigil
+		if !due {
+			var err error
+			if v, err = m.vigil(guest, shard, r); err != nil {
+				return nil, queue.GroupInfo{}, err
+			}
 		}
 		if v == nil || !m.lobby.Wait(guest, v.Group.ID) {
 			part, err := m.Wake(ctx, shard)
-			return part, queue.GroupInfo{}, err
+			if !InStream(ctx) || !code.Is(err, code.Backpressure) {
+				return part, queue.GroupInfo{}, err
+			}
+			// A stream waits for its turn. Its end and its next start would cost more than the wake.
+			v = &partition.Vigil{For: refusedWakePause}
+			if !time.Now().Add(v.For).Before(end) {
+				return nil, v.Group, nil
+			}
 		}
 		if !time.Now().Before(end) {
 			if _, _, _, ok := m.raft.Leader(shard); !ok && r.Wait > 0 { // This host may be cut off from another home.
@@ -106,7 +119,9 @@ func (m *Member) ForReceive(
 		timer := time.NewTimer(min(time.Until(end), cmp.Or(v.For, time.Hour)))
 		select {
 		case <-guest.News:
+			due = false
 		case <-timer.C:
+			due = time.Now().Before(end)
 		case <-ctx.Done():
 		}
 		if timer.Stop(); ctx.Err() != nil {
@@ -130,6 +145,20 @@ func (m *Member) vigil(guest *partition.Guest, shard uint64, r api.Receive) (v *
 		m.lobby.Keep(guest, *v, now)
 	}
 	return v, err
+}
+
+// coldHome is Partition.HomeHost for this host's cold replica; 0 without one.
+func (m *Member) coldHome(shard uint64, group string) (host uint64) {
+	now := time.Now()
+	if host = m.lobby.KeptHome(shard, group, now); host == 0 {
+		m.readCold(shard, nil, func(p *partition.Partition) {
+			host = p.HomeHost(group)
+			if _, known := p.State().GroupByName(group); known {
+				m.lobby.KeepHome(shard, group, host, now)
+			}
+		})
+	}
+	return host
 }
 
 // Waiting returns the cold shards at which receives wait on this host, in no order.

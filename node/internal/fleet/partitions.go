@@ -95,10 +95,9 @@ func (m *Member) Homes(shards []uint64, group string) (hosts []uint64) {
 			hosts = append(hosts, part.HomeHost(group))
 			continue
 		}
-		if m.readCold(shard, nil, func(part *partition.Partition) { hosts = append(hosts, part.HomeHost(group)) }) {
-			if home := hosts[len(hosts)-1]; m.Serves(home, shard) {
-				continue
-			}
+		if home := m.coldHome(shard, group); home != 0 && m.Serves(home, shard) {
+			hosts = append(hosts, home)
+			continue
 		}
 		for _, r := range m.FullReplicas(shard) {
 			hosts = append(hosts, r.Host)

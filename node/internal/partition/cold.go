@@ -159,10 +159,9 @@ func (p *Partition) Vigil(r api.Receive) (*Vigil, error) {
 	if !ok || now == 0 || r.MinIndex > p.reader.Meta().Applied || g.Config.SingleActiveConsumer && r.Consumer == "" {
 		return nil, nil
 	}
-	if g.Home != p.self {
-		if host, ok := p.hostOf(g.Home); !ok || !p.fleet.Serves(host, p.shard) {
-			return nil, nil // The leader replaces the home.
-		}
+	// A home that is away is replaced only when a message is ready. The loss of a host would otherwise wake all its
+	// consumers' partitions at once.
+	if host, ok := p.hostOf(g.Home); g.Home != p.self && ok && p.fleet.Serves(host, p.shard) {
 		return nil, p.withHome(r.Group, code.New(code.NotOwner, ""))
 	}
 	v := &Vigil{Group: g}

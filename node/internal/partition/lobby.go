@@ -15,6 +15,7 @@ type Lobby struct {
 	mu     sync.Mutex
 	shards map[uint64]map[*Guest]struct{}
 	kept   map[uint64][]keptVigil // by shard, until news
+	homes  map[uint64][]keptHome  // the same
 	swept  time.Time
 }
 
@@ -24,7 +25,14 @@ type keptVigil struct {
 	at time.Time
 }
 
-// keepVigil is for how long a vigil is used again.
+// keptHome spares the next forwarded poll of a group the opening of the state.
+type keptHome struct {
+	group string
+	host  uint64
+	at    time.Time
+}
+
+// keepVigil is for how long a vigil or a home is used again.
 const keepVigil = time.Minute
 
 // Guest is one receive in a Lobby.
@@ -65,10 +73,7 @@ func (l *Lobby) Keep(g *Guest, v Vigil, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	old := func(k keptVigil) bool { return now.Sub(k.at) >= keepVigil }
-	if now.Sub(l.swept) >= keepVigil {
-		l.swept = now
-		maps.DeleteFunc(l.kept, func(_ uint64, all []keptVigil) bool { return old(all[len(all)-1]) })
-	}
+	l.sweepLocked(now)
 	if len(g.News) > 0 {
 		return
 	}
@@ -77,6 +82,37 @@ func (l *Lobby) Keep(g *Guest, v Vigil, now time.Time) {
 	}
 	others := slices.DeleteFunc(l.kept[g.shard], func(k keptVigil) bool { return old(k) || k.Group.ID == v.Group.ID })
 	l.kept[g.shard] = append(others, keptVigil{v, now})
+}
+
+func (l *Lobby) sweepLocked(now time.Time) {
+	if now.Sub(l.swept) >= keepVigil {
+		l.swept = now
+		maps.DeleteFunc(l.kept, func(_ uint64, all []keptVigil) bool { return now.Sub(all[len(all)-1].at) >= keepVigil })
+		maps.DeleteFunc(l.homes, func(_ uint64, all []keptHome) bool { return now.Sub(all[len(all)-1].at) >= keepVigil })
+	}
+}
+
+// KeepHome remembers the host of a group's home. That is only a hint: a wrong host names the right one.
+func (l *Lobby) KeepHome(shard uint64, group string, host uint64, now time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.sweepLocked(now); l.homes == nil {
+		l.homes = map[uint64][]keptHome{}
+	}
+	ended := func(k keptHome) bool { return now.Sub(k.at) >= keepVigil || k.group == group }
+	l.homes[shard] = append(slices.DeleteFunc(l.homes[shard], ended), keptHome{group, host, now})
+}
+
+// KeptHome returns the hint of KeepHome, or 0.
+func (l *Lobby) KeptHome(shard uint64, group string, now time.Time) (host uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, k := range l.homes[shard] {
+		if k.group == group && now.Sub(k.at) < keepVigil {
+			return k.host
+		}
+	}
+	return 0
 }
 
 // Kept returns a group's vigil if that still holds, and else nil.
@@ -107,6 +143,7 @@ func (l *Lobby) Tell(shards ...uint64) {
 	defer l.mu.Unlock()
 	for _, shard := range shards {
 		delete(l.kept, shard)
+		delete(l.homes, shard)
 		for g := range l.shards[shard] {
 			select {
 			case g.News <- struct{}{}:

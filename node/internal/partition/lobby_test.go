@@ -74,3 +74,18 @@ func TestLobbyKeepsAVigilUntilNews(t *testing.T) {
 	l.Keep(l.Enter(8, ""), v, now.Add(keepVigil))
 	require.Len(t, l.kept, 1, "old vigils are freed")
 }
+
+func TestLobbyForgetsHomes(t *testing.T) {
+	var l Lobby
+	now := time.Now()
+	l.KeepHome(1, "g", 2, now)
+	l.KeepHome(1, "g", 3, now)
+	l.KeepHome(2, "g", 2, now)
+	require.EqualValues(t, 3, l.KeptHome(1, "g", now))
+	require.Zero(t, l.KeptHome(1, "other", now))
+	l.Tell(1)
+	require.Zero(t, l.KeptHome(1, "g", now), "the partition has run since")
+	require.Zero(t, l.KeptHome(2, "g", now.Add(keepVigil)))
+	l.KeepHome(3, "g", 2, now.Add(keepVigil))
+	require.Len(t, l.homes, 1)
+}
