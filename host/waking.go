@@ -257,11 +257,15 @@ func (w *waker) giveBack(began time.Time, free func()) {
 
 // wakePause is for how long a wake's slot stays empty. A woken shard costs CPU until it stops again. A host that woke
 // shards faster than they finish would miss its heartbeats, and then no shard would finish. So the pause grows with
-// the replicas that run beyond the crowd, and more steeply once wakes are slow.
+// the replicas that run beyond the crowd, and more steeply once wakes are slow. A starved host cannot carry even the
+// crowd: there the pause keeps the time of a wake well below an election timeout.
 func wakePause(took time.Duration, running int) time.Duration {
-	const slow, longest = 100 * time.Millisecond, 10 * time.Second
+	const slow, starved, longest = 100 * time.Millisecond, 250 * time.Millisecond, 10 * time.Second
 	load := float64(running) / crowd
 	pause := float64(took) * max(load*load-1, 0) * max(float64(took)/float64(slow), 1)
+	if late := float64(took) / float64(starved); running > 2*leastCrowd {
+		pause = max(pause, float64(took)*(late*late-1))
+	}
 	return time.Duration(min(pause, float64(longest)))
 }
 
