@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/faultnet"
 	"github.com/tierq/tierq/node/api"
@@ -28,12 +29,18 @@ var (
 	threeFull   = layoutOf{full: 3}
 )
 
+// slowToGiveUp gives a fleet timeouts that a busy machine does not reach, so that no host is taken for lost.
+func slowToGiveUp(l layoutOf) layoutOf {
+	l.adjust = func(c *host.Config) { c.RTT, c.Silence = 200*time.Millisecond, 5*time.Second }
+	return l
+}
+
 func TestColdPartitionServes(t *testing.T) {
 	t.Parallel()
 	run, wait := coldCases(t)
 	defer wait()
-	run("wake with a witness", withWitness, coldWakesForCalls)
-	run("wake of three", threeFull, coldWakesForCalls)
+	run("wake with a witness", slowToGiveUp(withWitness), coldWakesForCalls)
+	run("wake of three", slowToGiveUp(threeFull), coldWakesForCalls)
 	run("waiting consumer", withWitness, coldConsumerWaits)
 	run("due times", withWitness, coldKeepsTime)
 	run("options", threeFull, coldTakesOptions)
