@@ -22,7 +22,8 @@ func CompareLogs(a, b peer.ShardReport) int {
 }
 
 // coldLeader returns the replica that would lead a cold shard after a wake, and the shard's last term. That is the
-// last leader, unless its host is down. The replica is 0 if the shard runs, or if no replica could win.
+// last leader, unless its host is down or takes no calls. The replica is 0 if the shard runs, or if no replica could
+// win.
 func (r *Roster) coldLeader(shard, knownTerm uint64) (leader queue.ReplicaID, term uint64) {
 	if r.o.Cold == nil {
 		return 0, knownTerm
@@ -41,10 +42,13 @@ func (r *Roster) coldLeader(shard, knownTerm uint64) (leader queue.ReplicaID, te
 	}
 	mayLead := func(v catalog.Replica) bool { return v.Birth != catalog.BirthWitness && v.Votes() && r.Up(v.HostID) }
 	var best peer.ShardReport
+	var bestIsCut bool
 	for _, v := range r.Catalog().Turns(shard, mayLead) {
 		note := noteOf(v)
-		if order := CompareLogs(note, best); leader == 0 || order > 0 || order == 0 && note.Leader == uint64(v.ID) {
-			leader, best = v.ID, note
+		order, cut := CompareLogs(note, best), r.PeerCut(v.HostID)
+		preferred := !cut && (bestIsCut || note.Leader == uint64(v.ID))
+		if leader == 0 || order > 0 || order == 0 && preferred {
+			leader, best, bestIsCut = v.ID, note, cut
 		}
 		if note.Replica != 0 && !note.Cold {
 			return 0, note.Term // an election is under way
