@@ -90,7 +90,7 @@ func (o *rouser) hasEnded(shard uint64, woken time.Duration) bool {
 // next deals with one shard, and returns false if none has its turn now.
 func (o *rouser) next() bool {
 	stamp, err := o.engine.clock.Wall()
-	if o.engine.count() >= o.cfg.MaxRunning/2 || len(o.roused) >= mostRoused {
+	if o.engine.count()+int(o.underWay.Load()) >= o.cfg.MaxRunning/2 || len(o.roused) >= mostRoused {
 		return false
 	}
 	if now := uint64(stamp); err == nil {
