@@ -27,6 +27,7 @@ func TestColdForClients(t *testing.T) {
 	run("streams", withWitness, coldStreamsWait)
 	run("HTTP", withWitness, coldLongPolls)
 	run("dead letters", withWitness, coldDeadLetters)
+	run("parked letters", withWitness, coldParksLetters)
 	run("growth", threeFull, coldGrows)
 	run("memory", withWitness, coldRemembers)
 	run("quota", withWitness, coldCountsForQuotas)
@@ -176,6 +177,28 @@ func coldDeadLetters(f coldFleet) {
 		stored(i + 1)
 	}
 	f.cools()
+	require.Zero(f, f.describeAt(f.nodes[0], "work").Groups[0].Counters.Dead)
+}
+
+// coldParksLetters has a letter wait for room in a cold dead-letter queue.
+func coldParksLetters(f coldFleet) {
+	u := f.user(testTenant)
+	f.createQueue("letters", queue.QueueOptions{MaxMessages: 1})
+	u.publish("letters", "", "fills the queue")
+	u.ensure("work", client.QueueSpec{}, client.GroupSpec{DeadLetterQueue: "letters"})
+	u.consume("work")
+	f.cools()
+	u.publish("work", "", "bad")
+	f.eventually("the letter is parked", func() bool {
+		return slices.ContainsFunc(f.full(), func(n *Node) bool {
+			q, _ := n.member.View().Queue(testTenant, "work")
+			return n.queueStats(q).Partitions[0].Groups[0].Parked != nil
+		})
+	})
+	_, err := u.c.PurgeQueue(f.ctx, &tierqv1.PurgeQueueRequest{Queue: "letters", All: true})
+	require.NoError(f, err)
+	f.cools()
+	require.EqualValues(f, 1, f.describeAt(f.nodes[0], "letters").Messages)
 	require.Zero(f, f.describeAt(f.nodes[0], "work").Groups[0].Counters.Dead)
 }
 

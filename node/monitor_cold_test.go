@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/host/faultnet"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -26,6 +27,8 @@ func TestMonitorOfColdQueues(t *testing.T) {
 	run("lost hosts", withWitness, coldQueuesShowLostHosts)
 	run("pages", withWitness, coldQueuesComeInPages)
 	run("SQS", withWitness, coldQueuesHaveSQSCounts)
+	run("series", withWitness, coldSeriesAreBounded)
+	run("progress", layoutOf{full: 2, witnesses: 1, config: func(c *Config) { c.Cold.MaxRunning = 8 }}, coldReturnShows)
 	run("far replicas", layoutOf{full: 4}, coldQueuesAreReadAtOtherHosts)
 }
 
@@ -211,4 +214,60 @@ func coldQueuesAreReadAtOtherHosts(f coldFleet) {
 			require.True(f, f.viewer(n).showsState("q", stateHealthy).Stats.Cold)
 		}
 	})
+}
+
+func coldSeriesAreBounded(f coldFleet) {
+	n := f.nodes[0]
+	withSeries := func() (queues []string) {
+		families, err := n.gatherer().Gather()
+		require.NoError(f, err)
+		for _, family := range families {
+			for _, m := range family.Metric {
+				if family.GetName() == "tierq_partition_messages" {
+					queues = append(queues, m.Label[1].GetValue())
+				}
+			}
+		}
+		return queues
+	}
+	f.cools()
+	require.NotEmpty(f, withSeries(), "a small host keeps the series of its cold partitions")
+	for i := 0; n.member.View().Load()[n.id] <= maxSeriesReplicas; i++ {
+		f.createQueue(fmt.Sprint("wide", i), queue.QueueOptions{Partitions: 64})
+	}
+	require.Empty(f, withSeries())
+	f.send("q", 1, queue.Message{})
+	require.Equal(f, "message 1", f.awaitMessage(time.Minute)) // The lease keeps the partition running.
+	require.Equal(f, []string{testTenant + "/q"}, withSeries())
+}
+
+// coldReturnShows lets a host return that cannot catch up yet, and has room for four replicas.
+func coldReturnShows(f coldFleet) {
+	const queues = 10
+	for i := range queues {
+		f.createQueue(fmt.Sprint("missed", i), queue.QueueOptions{})
+		f.createGroup(fmt.Sprint("missed", i))
+	}
+	f.cools()
+	f.stop(1)
+	for i := range queues {
+		f.send(fmt.Sprint("missed", i), 1, queue.Message{})
+	}
+	f.cools()
+	f.deaf(2, faultnet.Rule{Cut: true, Only: faultnet.Entries})
+	f.start(1)
+	f.eventually("host 1 tells of the replicas that host 2 has yet to catch up", func() bool {
+		return f.nodes[0].Fleet().Hosts[1].ColdBehind >= queues-4
+	})
+	require.Error(f, f.nodes[1].arrived())
+
+	f.net.Heal()
+	f.eventually("host 2 has caught up", func() bool {
+		seen := f.nodes[0].Fleet().Hosts[1]
+		return seen.ColdBehind == 0 && !seen.ColdComparing && f.nodes[1].arrived() == nil
+	})
+	f.cools()
+	for i := range queues {
+		require.EqualValues(f, 1, f.describeAt(f.nodes[1], fmt.Sprint("missed", i)).Messages)
+	}
 }
