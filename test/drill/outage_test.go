@@ -267,13 +267,11 @@ func (o *outage) noticed(healthy *rig.Host, down bool) error {
 				return fmt.Errorf("partition %d of %s has leader %d", p.Number, q.Name, p.LeaderHost)
 			}
 		}
-		if isCold(healthy, q.Name) {
-			continue // The home of a cold group is replaced at the next wake.
-		}
 		for _, g := range q.Groups {
-			atBad := func(g *tierqv1.Group) bool { return g.HomeHost == o.bad.ID }
-			if down && (atBad(g) || slices.ContainsFunc(g.Partitions, atBad)) {
-				return fmt.Errorf("group %s of %s has a home at host %d", g.Name, q.Name, o.bad.ID)
+			for i, p := range q.Partitions { // The home of a cold partition is replaced at the next wake.
+				if down && !p.Cold && (i >= len(g.Partitions) || g.Partitions[i].HomeHost == o.bad.ID) {
+					return fmt.Errorf("group %s of %s has a home at host %d, or none", g.Name, q.Name, o.bad.ID)
+				}
 			}
 		}
 	}

@@ -43,11 +43,3 @@ func (o *outage) letCool(s *telling, number int, row *outageRow) {
 		o.count.cold.Add(1)
 	}
 }
-
-func isCold(h *rig.Host, queue string) bool {
-	if !rig.Flags.Cooling {
-		return false
-	}
-	running, err := h.RunningQueues()
-	return err == nil && !running[queue]
-}
