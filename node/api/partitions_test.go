@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
@@ -35,8 +36,9 @@ type parted struct {
 	refuse   map[uint32]*code.Error
 	// late partitions let a receive that does not wait, wait: for ever, or until so many of them have been asked
 	late     map[uint32]int
-	looking  int           // looks at late partitions so far
-	together chan struct{} // closed: they are enough
+	slow     map[uint32]time.Duration // before each answer
+	looking  int                      // looks at late partitions so far
+	together chan struct{}            // closed: they are enough
 	// leaderless partitions refuse a long poll at its end
 	leaderless map[uint32]bool
 	arrive     chan struct{} // closed: something is ready
@@ -109,6 +111,7 @@ func (p *parted) Receive(ctx context.Context, r Receive) ([]Delivery, queue.Epoc
 	if err != nil {
 		return nil, 0, err
 	}
+	<-time.After(p.slow[n])
 	if late := p.late[n]; late > 0 && r.Wait == 0 && !p.meet(ctx, late) {
 		return nil, 0, &code.Error{Code: code.DeadlineExceeded, Effect: code.EffectNone}
 	}
@@ -346,6 +349,20 @@ func TestLateLooksSideBySide(t *testing.T) {
 		left += n
 	}
 	require.Equal(t, 8, left+len(resp.Msg.Messages)+len(one.released))
+}
+
+func TestLateMessagesDoNotWaitForOtherLooks(t *testing.T) {
+	one, _, _, c := twoHosts(t)
+	one.here = map[uint32]bool{0: true, 1: true, 2: true, 3: true}
+	one.late = map[uint32]int{0: never, 1: never, 3: never}
+	one.ready[2] = 1
+	one.slow = map[uint32]time.Duration{2: 8 * route.LookPatience}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	m := &tierqv1.ReceiveRequest{Queue: "q", Group: "g", MaxMessages: 5, WaitMs: proto.Uint32(0)}
+	resp, err := c.Receive(ctx, connect.NewRequest(m))
+	require.NoError(t, err)
+	require.Len(t, resp.Msg.Messages, 1)
 }
 
 // A wait that ends without a leader is told: of all that is served here as the refusal, of some of it as partitions elsewhere.

@@ -229,18 +229,21 @@ func (a *anyReceive) lookAround(ctx context.Context, first, n uint32) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	var looks sync.WaitGroup
+	var allBegun atomic.Bool
 	for i := uint32(0); i < n && a.got() < a.r.Max; i++ {
 		done := make(chan struct{})
 		looks.Go(func() {
 			defer close(done)
-			a.look(ctx, (first+i)%n)
+			if a.look(ctx, (first+i)%n); allBegun.Load() && a.got() > 0 {
+				stop()
+			}
 		})
 		select {
 		case <-done:
 		case <-time.After(route.LookPatience):
 		}
 	}
-	if a.got() > 0 {
+	if allBegun.Store(true); a.got() > 0 {
 		stop()
 	}
 	looks.Wait()
