@@ -30,7 +30,7 @@ func (n *Node) receive(ctx context.Context, r api.Receive) ([]api.Delivery, queu
 	if err := cmp.Or(n.pinQueue(&r, q), err); err != nil {
 		return nil, 0, err
 	}
-	for end := time.Now().Add(r.Wait); ; {
+	for began, end := time.Now(), time.Now().Add(r.Wait); ; {
 		wasCold := n.member.Local(shard) == nil
 		part, g, err := n.member.ForReceive(ctx, shard, r, end)
 		if err != nil {
@@ -41,13 +41,38 @@ func (n *Node) receive(ctx context.Context, r api.Receive) ([]api.Delivery, queu
 		if r.Wait > 0 {
 			r.Wait = max(time.Until(end), time.Millisecond)
 		}
-		if wasCold && r.Wait < home.DefaultHomeLease/2 {
-			r.Wait = 0 // Such a receive waits for the new home's lease, where the rest of the wait could end in a refusal.
+		var out []api.Delivery
+		var epoch queue.Epoch
+		if wasCold {
+			out, epoch, err = n.receiveAtWoken(ctx, q, part, r, began)
+		} else {
+			out, epoch, err = n.receiveAt(ctx, q, part, r)
 		}
-		if out, epoch, err := n.receiveAt(ctx, q, part, r); !errors.Is(err, partition.ErrCooled) {
+		if !errors.Is(err, partition.ErrCooled) {
 			return out, epoch, err
 		}
 	}
+}
+
+// receiveAtWoken is receiveAt for a receive whose time has partly gone into a wake.
+func (n *Node) receiveAtWoken(
+	ctx context.Context, q catalog.Queue, part *partition.Partition, r api.Receive, began time.Time,
+) ([]api.Delivery, queue.Epoch, error) {
+	if r.Wait < home.DefaultHomeLease/2 {
+		r.Wait = 0 // Such a receive waits for the new home's lease, where the rest of the wait could end in a refusal.
+	}
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return n.receiveAt(ctx, q, part, r)
+	}
+	// Messages that reached the caller too late would be held for their whole lease.
+	early, cancel := context.WithDeadline(ctx, deadline.Add(-min(deadline.Sub(began)/3, time.Second)))
+	defer cancel()
+	out, epoch, err := n.receiveAt(early, q, part, r)
+	if code.Is(err, code.DeadlineExceeded) && early.Err() != nil && ctx.Err() == nil {
+		err = nil
+	}
+	return out, epoch, err
 }
 
 func (n *Node) receiveAt(
