@@ -56,6 +56,7 @@ type cooler struct {
 	woken    uint64 // the waker's count at the last tick
 	wakeRate float64
 	stops    []func() // those that the present round has found due
+	leaders  bool     // a leader is among them
 	synced   time.Duration
 
 	unsynced atomic.Int64
@@ -98,15 +99,16 @@ func crowdAt(wakeRate float64) int {
 
 // beginStops runs a round's stops side by side, so that the engine lists its replicas once for many of them.
 func (c *cooler) beginStops() {
-	if stops := c.stops; len(stops) > 0 {
-		c.stops = nil
+	if stops, leaders := c.stops, c.leaders; len(stops) > 0 {
+		c.stops, c.leaders = nil, false
 		c.tasks.Go(func(context.Context) {
 			var all sync.WaitGroup
 			for _, stop := range stops {
 				all.Go(stop)
 			}
-			all.Wait()
-			c.peers.ReportSoon() // The followers stop before they miss their leader.
+			if all.Wait(); leaders {
+				c.peers.ReportSoon() // The followers stop before they miss their leader.
+			}
 		})
 	}
 }
@@ -186,6 +188,7 @@ func (c *cooler) look(run *running) {
 func (c *cooler) planStop(run *running, own peer.ShardReport, touched int64, ifNeeded func()) {
 	early := max(2*c.idleTime(run.shard), min(wakeWorth, 2*c.cfg.ColdAfter))
 	run.idle.leaving.Store(true)
+	c.leaders = c.leaders || own.Leader == own.Replica
 	c.stops = append(c.stops, func() {
 		defer run.idle.leaving.Store(false)
 		if !c.cool(run, own, touched, early) && ifNeeded != nil {
