@@ -59,7 +59,7 @@ func TestNewbornIsLedAtOnce(t *testing.T) {
 		got := begun
 		mu.Unlock()
 		for _, m := range got {
-			if m.ShardID != p.Shard {
+			if m.ShardID != p.Shard || m.Type == raftpb.LocalTick { // Each started replica gets a tick.
 				continue
 			}
 			r, _ := p.Replica(first)
