@@ -177,6 +177,8 @@ var (
 	// fileOfShard matches what a shard other than the catalog has in the data directory.
 	fileOfShard = regexp.MustCompile(
 		`^(checks|quarantine)/.|/snapshot-part-([02-9]|1\d)|/snapshot-([2-9]|1\d)\d*-\d+$`)
+	// fileOfSweep matches the two files in which a host keeps how far its checks of cold shards are.
+	fileOfSweep = regexp.MustCompile(`^checks/(compared|scrubbed)$`)
 )
 
 // leftovers returns an error if the host shows anything of a queue or a tenant.
@@ -193,7 +195,7 @@ func (r reading) leftovers() error {
 		}
 	}
 	for _, path := range r.files {
-		if fileOfShard.MatchString(path) {
+		if fileOfShard.MatchString(path) && !fileOfSweep.MatchString(path) {
 			left = append(left, path)
 		}
 	}
