@@ -117,6 +117,9 @@ func (f *matrix) matrixDown(down string) []*rig.Host {
 		stopped = append(stopped, parts[part]...)
 	}
 	for _, h := range stopped {
+		h.Pause() // A host that outlived the other one would commit alone, and then be the only one that can lead.
+	}
+	for _, h := range stopped {
 		h.Kill()
 	}
 	for _, h := range parts[back] {
