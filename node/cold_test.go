@@ -111,14 +111,16 @@ func coldWakesForCalls(f coldFleet) {
 // waitsCold returns once a receive waits at the cold partition, and is counted there.
 func (f coldFleet) waitsCold() {
 	f.Helper()
-	f.eventually("a receive waits at the cold home", func() bool {
-		return slices.ContainsFunc(f.full(), func(n *Node) bool {
-			if !n.raft.Cold().Is(f.shard) {
-				return false
-			}
-			groups, err := n.ListGroups(f.ctx, "q", nil)
-			return err == nil && groups[0].Waiting == 1
-		})
+	f.eventually("a receive waits at the cold home", f.hasColdWaiter)
+}
+
+func (f coldFleet) hasColdWaiter() bool {
+	return slices.ContainsFunc(f.full(), func(n *Node) bool {
+		if !n.raft.Cold().Is(f.shard) {
+			return false
+		}
+		groups, err := n.ListGroups(f.ctx, "q", nil)
+		return err == nil && groups[0].Waiting == 1
 	})
 }
 
@@ -151,12 +153,19 @@ const dueCold = 8 * time.Second
 func coldKeepsTime(f coldFleet) {
 	f.createQueue("brief", queue.QueueOptions{TTLMs: uint64(dueCold.Milliseconds())})
 	f.send("brief", 1, queue.Message{})
-	due := stampIn(dueCold)
-	f.send("q", 1, queue.Message{VisibleAt: due})
-	got := make(chan queue.Stamp)
-	go func() { f.take("q"); got <- stampIn(0) }()
-	f.waitsCold()
-	require.GreaterOrEqual(f, <-got, due)
+	// A slow fleet may reach the due time before it is cold. The next message then has a longer delay.
+	for seq, wasCold := queue.Seq(1), false; !wasCold; seq++ {
+		due := stampIn(dueCold * time.Duration(seq))
+		f.send("q", seq, queue.Message{VisibleAt: due})
+		got := make(chan queue.Stamp, 1)
+		go func() { f.take("q"); got <- stampIn(0) }()
+		f.eventually("the receive waits at the cold home, or has ended", func() bool {
+			wasCold = f.hasColdWaiter()
+			return wasCold || len(got) > 0
+		})
+		f.eventually("the delivery", func() bool { return len(got) > 0 })
+		require.GreaterOrEqual(f, <-got, due)
+	}
 	f.eventually("the message expires without a call", func() bool {
 		return f.describeAt(f.nodes[0], "brief").Messages == 0
 	})
@@ -413,12 +422,15 @@ func coldStorm(f coldFleet) {
 	var all sync.WaitGroup
 	for i := range queues {
 		all.Go(func() {
+			at := 0 // The storm hits host 1. A publish follows a leader that the other host has become meanwhile.
 			f.atSomeHost("a publish", func(ctx context.Context, _ *Node) error {
-				_, err := f.nodes[0].Publish(ctx, api.Publish{Queue: fmt.Sprint("storm", i), Publish: queue.Publish{
+				_, err := f.nodes[at].Publish(ctx, api.Publish{Queue: fmt.Sprint("storm", i), Publish: queue.Publish{
 					Producer: queue.Producer{Kind: queue.ProducerClient, ID: 1}, Low: 1, Messages: []queue.Message{{Seq: 1}},
 				}})
-				if e := code.Of(err); e != nil && e.Code == code.Backpressure {
+				if e := code.Of(err); code.Is(err, code.Backpressure) {
 					refused.Store(e.Text, e.Effect)
+				} else if code.Is(err, code.StaleLeader) {
+					at = 1 - at
 				}
 				return err
 			})
