@@ -20,6 +20,9 @@ const (
 	// Each of the seldomQueues gets a message every seldomEvery. That is enough time to go cold and stay so.
 	seldomQueues = 24
 	seldomEvery  = 8 * time.Second
+	// seldomBytes is the largest of those messages. The first cut of a cold log adds a snapshot's files for good, so
+	// every log must reach its limit within the first third of a run.
+	seldomBytes = 200_000
 )
 
 // coldWatch follows which queues run on host 1.
@@ -62,7 +65,7 @@ func (s *steady) startCold() {
 	var lanes []lane
 	for i := range seldomQueues {
 		spec := client.QueueSpec{Partitions: uint32(1 + i%2), KeyOrder: i%3 == 0}
-		l := s.lane(s.operator, newTally(seldomName(i), s.seed, 50, 20_000, 100), spec, s.tireless())
+		l := s.lane(s.operator, newTally(seldomName(i), s.seed, 50, seldomBytes, 100), spec, s.tireless())
 		l.consume(l.name, nil)
 		lanes = append(lanes, l)
 	}
