@@ -287,11 +287,26 @@ func (l *consumer) follow(ctx context.Context, begin func(*lane)) {
 		select {
 		case <-grown:
 		case <-l.c.opts.Clock.After(refreshPartitions):
-			n = int(l.c.relocate(ctx, l.queue))
+			if l.toldPartitions() != len(l.allLanes()) {
+				n = int(l.c.relocate(ctx, l.queue))
+			}
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+// toldPartitions is the most partitions that an open stream has told of, or 0. Such a stream tells of any growth, so
+// thousands of idle consumers need not ask.
+func (l *consumer) toldPartitions() (most int) {
+	for _, n := range l.allLanes() {
+		n.mu.Lock()
+		if n.session != nil {
+			most = max(most, int(n.session.partitions.Load()))
+		}
+		n.mu.Unlock()
+	}
+	return most
 }
 
 func (l *consumer) closeLanes() {

@@ -68,6 +68,45 @@ func TestIdleConsumerHearsOfGrowth(t *testing.T) {
 	require.NoError(t, <-done)
 }
 
+// lookClock is the system's, but that the test ends each wait of half a minute.
+type lookClock chan time.Time
+
+func (lookClock) Now() time.Time { return time.Now() }
+
+func (c lookClock) After(d time.Duration) <-chan time.Time {
+	if d == 30*time.Second {
+		return c
+	}
+	return time.After(d)
+}
+
+func TestConsumerAsksForGrowthOnlyIfNoStreamTells(t *testing.T) {
+	for _, tells := range []bool{true, false} {
+		f := partitioned(t, 1)
+		f.SetStreams(true)
+		f.SetGrowthHints(tells)
+		o, looks := quick(f.Addrs()...), make(lookClock)
+		o.Clock = looks
+		c := open(t, o)
+		ctx, cancel := context.WithCancel(within(t, time.Minute))
+		got, done := make(chan struct{}, 1), make(chan error, 1)
+		go func() {
+			handler := func(context.Context, *client.Delivery) error { got <- struct{}{}; return nil }
+			done <- c.Consume(ctx, "q", "g", handler, client.ConsumeOptions{})
+		}()
+		_, err := c.Publish(ctx, "q", bodies(1)...)
+		require.NoError(t, err)
+		<-got
+		before := f.Calls("LocateQueue")
+		for range 3 {
+			looks <- time.Now()
+		}
+		require.Equal(t, tells, f.Calls("LocateQueue") == before)
+		cancel()
+		require.NoError(t, <-done)
+	}
+}
+
 func growUnderConsumer(t *testing.T, f *clienttest.Fleet, clock client.Clock) {
 	o := quick(f.Addrs()...)
 	o.Clock = clock

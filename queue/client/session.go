@@ -20,6 +20,8 @@ type session struct {
 	bidi      *connect.BidiStreamForClient[tierqv1.ConsumeRequest, tierqv1.ConsumeResponse]
 	end       context.CancelCauseFunc
 	delivered atomic.Bool
+	// partitions is the queue's number as the host has last told it; 0: the host does not tell.
+	partitions atomic.Uint32
 
 	sendMu sync.Mutex // one sender at a time; above the lane's mu
 	closed bool       // nothing more may be sent
@@ -57,11 +59,16 @@ func (s *session) read(first *tierqv1.ConsumeResponse) {
 		case m.GetWindowed() != nil:
 			s.n.inForce(s, m.GetWindowed())
 		case m.GetStarted() != nil:
-			s.n.l.c.heardPartitions(s.n.l.queue, m.GetStarted().GetPartitions())
+			s.hear(m.GetStarted().GetPartitions())
 		case m.GetPartitions() != 0:
-			s.n.l.c.heardPartitions(s.n.l.queue, m.GetPartitions())
+			s.hear(m.GetPartitions())
 		}
 	}
+}
+
+func (s *session) hear(partitions uint32) {
+	s.partitions.Store(partitions)
+	s.n.l.c.heardPartitions(s.n.l.queue, partitions)
 }
 
 func (s *session) settled(m *tierqv1.ConsumeSettled) {
