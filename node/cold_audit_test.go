@@ -94,6 +94,26 @@ func TestColdReplicasAreChecked(t *testing.T) {
 		require.Equal(f, "message 1", f.take("q"))
 	})
 
+	run("a dispute waits for the operator", checking(2, time.Second, time.Hour), func(f coldFleet) {
+		f.send("q", 1, queue.Message{})
+		f.cools()
+		n := f.full()[1]
+		keys, old := f.keysOn(n), f.replicaID(n)
+		b := keys.NewBatch()
+		b.Set(firstMessageKey, forgePair(slices.Clone(f.storedMessage(n))))
+		require.NoError(f, keys.Commit(b))
+		namesTheKey := func() bool {
+			diff, err := checks{n}.Diff(f.ctx, f.shard)
+			return err == nil && len(diff.Differences) == 1 && slices.Equal(firstMessageKey, diff.Differences[0].Key)
+		}
+		f.eventually("the dispute", func() bool { return n.raft.Standing(f.shard, old).Disputed && namesTheKey() })
+		f.eventually("the rebuild is accepted", func() bool { return n.RebuildReplica(f.ctx, f.shard, n.id) == nil })
+		f.awaitSuccessor(n, old)
+		f.cools()
+		f.eventually("the evidence outlasts the stop", namesTheKey)
+		require.Equal(f, "message 1", f.take("q"))
+	})
+
 	run("a flipped bit is found and healed", checking(2, time.Hour, time.Second), func(f coldFleet) {
 		body := make([]byte, 8000)
 		_, _ = rand.NewChaCha8([32]byte{}).Read(body)
