@@ -3,6 +3,7 @@ package host
 import (
 	"cmp"
 	"reflect"
+	"sync"
 	"sync/atomic"
 	"unsafe"
 
@@ -33,11 +34,38 @@ func readSlotsOf(nh *dragonboat.NodeHost, shard uint64) (slots readSlots) {
 	}
 	queue := node.FieldByName("incomingReadIndexes").Elem()
 	for i, name := range []string{"left", "right"} {
-		field := queue.FieldByName(name)
-		readable := reflect.NewAt(field.Type(), unsafe.Pointer(field.UnsafeAddr()))
-		slots[i] = *readable.Interface().(*[]*dragonboat.RequestState)
+		slots[i] = *privateField[[]*dragonboat.RequestState](queue, name)
 	}
 	return slots
+}
+
+// privateField points to a field of one of the engine's structs. It panics if the field has another type.
+func privateField[T any](of reflect.Value, name string) *T {
+	field := of.FieldByName(name)
+	return reflect.NewAt(field.Type(), unsafe.Pointer(field.UnsafeAddr())).Interface().(*T)
+}
+
+// dropReadyMarks takes a stopped shard out of the sets that the engine fills at each start and stop, and never reads.
+// A deleted queue would otherwise keep about 200 bytes until the host's end. It returns how many sets had the shard.
+func dropReadyMarks(nh *dragonboat.NodeHost, shard uint64) (dropped int) {
+	e := reflect.ValueOf(nh).Elem().FieldByName("engine").Elem()
+	for _, work := range []reflect.Value{
+		e.FieldByName("stepCCIReady"), e.FieldByName("commitCCIReady"), e.FieldByName("applyCCIReady"),
+		e.FieldByName("wp").Elem().FieldByName("cciReady"),
+		e.FieldByName("commitWorkReady"), // It has no worker without NotifyCommit.
+	} {
+		sets := work.Elem().FieldByName("maps")
+		set := sets.Index(int(shard % uint64(sets.Len()))).Elem()
+		mu := privateField[sync.Mutex](set, "mu")
+		mu.Lock()
+		ready := *privateField[map[uint64]struct{}](set, "ready")
+		if _, marked := ready[shard]; marked {
+			delete(ready, shard)
+			dropped++
+		}
+		mu.Unlock()
+	}
+	return dropped
 }
 
 // clear must follow the replica's stop, after which the engine does not touch the slots.

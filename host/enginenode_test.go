@@ -24,6 +24,20 @@ func TestStoppedReplicaHoldsNoRequests(t *testing.T) {
 	require.False(t, slices.ContainsFunc(held, func(r *dragonboat.RequestState) bool { return r != nil }))
 }
 
+func TestStoppedReplicaLeavesNoMarks(t *testing.T) {
+	f := newTestFleet(t, 2, 1)
+	f.startAll()
+	h := f.hosts[1]
+	q, err := h.CreateQueue(within(t, patience), catalog.CreateQueue{OperationID: 1, Name: "q", Replicas: 2, Witnesses: 1})
+	require.NoError(t, err)
+	require.Equal(t, 4, dropReadyMarks(h.engine.nodeHost, catalog.ShardID), "the marks of a start")
+	shard := q.Shards[0]
+	eventually(t, "the replica runs", func() bool { _, runs := h.SelfReplica(shard); return runs })
+	require.NoError(t, h.DeleteQueue(within(t, patience), catalog.DeleteQueue{OperationID: 2, Name: "q"}))
+	eventually(t, "the shard is forgotten", func() bool { return h.Catalog().Forgotten(shard) })
+	require.Zero(t, dropReadyMarks(h.engine.nodeHost, shard))
+}
+
 func TestWokenReplicaCountsDeadlinesFromNow(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	f.tune = func(c *Config) { c.RTT, c.ElectionTicks, c.HeartbeatTicks, c.ColdAbove = 0, 0, 0, 1 }

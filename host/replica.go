@@ -259,6 +259,7 @@ func (r *runner) endLocked(run *running, cools bool) {
 		r.log.Warn("replica not stopped", zap.Uint64("shard", shard), zap.Error(err))
 	} else {
 		run.reads.clear()
+		dropReadyMarks(r.engine.nodeHost, shard)
 	}
 	r.engine.leaders.forget(shard)
 	r.copies.forget(shard)
