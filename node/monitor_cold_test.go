@@ -78,6 +78,7 @@ func coldQueuesHaveFigures(f coldFleet) {
 			require.Positive(t, wide.Load.GetOldestAgeMs())
 			require.NotNil(t, l.Queues[1].Load, "an unborn queue is empty")
 		})
+		f.nodes[0].monitor.Sample(time.Now()) // Its survey counts no consumer of a cold queue, so no list may use it.
 		awaited := &tierqv1.ListQueueStatsRequest{Sort: "consumers", Descending: true}
 		shows(v, v.ListQueueStats, awaited, func(t *assert.CollectT, l *tierqv1.ListQueueStatsResponse) {
 			require.Equal(t, "q", l.Queues[0].Name)

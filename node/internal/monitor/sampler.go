@@ -38,7 +38,7 @@ func (m *Monitor) KeepHistory() {
 // Sample adds the step of a time to the history, from a recent survey. It needs KeepHistory.
 func (m *Monitor) Sample(at time.Time) {
 	// A host that has not joined its fleet yet knows no queues, which is not the same as none.
-	if s, err := m.surveyor.recent(m.ctx); err == nil && s.stamp.view.Version() > 0 {
+	if s, err := m.surveyor.recentSums(m.ctx); err == nil && s.stamp.view.Version() > 0 {
 		all := samples(s.stamp.view, s.queues)
 		if s.cold != nil {
 			s.addShelved(all, m.history.Keys(history.Queue))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"hash/maphash"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -21,6 +22,8 @@ const (
 	surveyPause = 20
 	// queuePause is the least time between two surveys of one queue.
 	queuePause = 100 * time.Millisecond
+	// forSums stands for the id of a queue in a survey for sums.
+	forSums = math.MaxUint64
 )
 
 // survey is the merged reports on all queues, or on one.
@@ -30,6 +33,8 @@ type survey struct {
 	reuse time.Duration
 	// shards counts those that the survey covers.
 	shards int
+	// onlySums says that the survey has left out cold queues at which consumers wait.
+	onlySums bool
 
 	testimony
 	status *tierqv1.FleetStatusResponse
@@ -71,9 +76,22 @@ func (s *surveyor) stamp() stamp {
 }
 
 // recent returns a survey of all queues that is recent, and fits the catalog, the leaders and the silent hosts of now.
-func (s *surveyor) recent(ctx context.Context) (*survey, error) {
+func (s *surveyor) recent(ctx context.Context) (*survey, error) { return s.recentOf(ctx, allQueues) }
+
+// recentSums is recent for the history and the metrics. Those count no consumers, so the shelf serves for all cold
+// queues. Merging thousands of them every few seconds would hold up the calls of the running queues.
+func (s *surveyor) recentSums(ctx context.Context) (*survey, error) {
+	if !s.host.Raft.Cold().On() {
+		return s.recent(ctx)
+	}
+	return s.recentOf(ctx, forSums)
+}
+
+func (s *surveyor) recentOf(ctx context.Context, kind uint64) (*survey, error) {
 	now, last := s.stamp(), s.last.Load()
-	fits := func(v *survey) bool { return v.stamp == now && time.Since(v.at) < v.reuse }
+	fits := func(v *survey) bool {
+		return v.stamp == now && time.Since(v.at) < v.reuse && (kind == forSums || !v.onlySums)
+	}
 	if last != nil && fits(last) {
 		return last, nil
 	}
@@ -81,10 +99,10 @@ func (s *surveyor) recent(ctx context.Context) (*survey, error) {
 	if last != nil {
 		pause = reuseFor(last.shards) / surveyPause
 	}
-	return s.flights.fresh(ctx, allQueues, pause, fits, s.ofAll)
+	return s.flights.fresh(ctx, kind, pause, fits, func() *survey { return s.ofAll(kind) })
 }
 
-func (s *surveyor) ofAll() *survey {
+func (s *surveyor) ofAll(kind uint64) *survey {
 	out := &survey{stamp: s.stamp(), at: time.Now(), reuse: minReuse}
 	v := out.stamp.view
 	var hosts []uint64
@@ -96,7 +114,10 @@ func (s *surveyor) ofAll() *survey {
 		warm := s.host.Member.Active(v)
 		s.stocker.follow(out.stamp, warm)
 		out.cold = newColdSide(s, reports, out.at)
-		active := slices.AppendSeq(slices.Clone(warm), maps.Keys(out.cold.waiting))
+		active := slices.Clone(warm)
+		if out.onlySums = kind == forSums && len(out.cold.waiting) > 0; !out.onlySums {
+			active = slices.AppendSeq(active, maps.Keys(out.cold.waiting))
+		}
 		out.shards = len(active)
 		s.fill(out, queuesOf(v, active), reports)
 		s.transits.keepOnly(out.at)

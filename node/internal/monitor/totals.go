@@ -15,7 +15,7 @@ type Totals struct {
 // Totals returns those of each tenant that has queues, by a recent survey. It leaves a tenant out if the load of one of
 // its queues is not known.
 func (m *Monitor) Totals(ctx context.Context) (map[string]Totals, error) {
-	s, err := m.surveyor.recent(ctx)
+	s, err := m.surveyor.recentSums(ctx)
 	if err != nil {
 		return nil, err
 	}
