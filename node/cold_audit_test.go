@@ -132,10 +132,10 @@ func TestColdReplicasAreChecked(t *testing.T) {
 		f.send("q", 1, queue.Message{})
 		f.cools()
 		var round swarm.Report
-		f.atSomeHost("a check", func(ctx context.Context, n *Node) error {
+		f.atSomeHost("a check", func(_ context.Context, n *Node) error {
 			begun, err := n.beginCheck(f.shard)
 			if err == nil {
-				round, _ = n.audit.Await(ctx, f.shard, begun.Round)
+				round, _ = n.audit.Await(f.ctx, f.shard, begun.Round)
 			}
 			return err
 		})

@@ -14,7 +14,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/faultnet"
 	"github.com/tierq/tierq/node/api"
@@ -29,18 +28,12 @@ var (
 	threeFull   = layoutOf{full: 3}
 )
 
-// slowToGiveUp gives a fleet timeouts that a busy machine does not reach, so that no host is taken for lost.
-func slowToGiveUp(l layoutOf) layoutOf {
-	l.adjust = func(c *host.Config) { c.RTT, c.Silence = 200*time.Millisecond, 5*time.Second }
-	return l
-}
-
 func TestColdPartitionServes(t *testing.T) {
 	t.Parallel()
 	run, wait := coldCases(t)
 	defer wait()
-	run("wake with a witness", slowToGiveUp(withWitness), coldWakesForCalls)
-	run("wake of three", slowToGiveUp(threeFull), coldWakesForCalls)
+	run("wake with a witness", withWitness, coldWakesForCalls)
+	run("wake of three", threeFull, coldWakesForCalls)
 	run("waiting consumer", withWitness, coldConsumerWaits)
 	run("due times", withWitness, coldKeepsTime)
 	run("options", threeFull, coldTakesOptions)
@@ -174,8 +167,13 @@ func coldKeepsTime(f coldFleet) {
 func coldTakesOptions(f coldFleet) {
 	f.send("q", 1, queue.Message{})
 	f.cools()
-	_, err := f.nodes[0].PauseQueue(f.ctx, "q", true)
-	require.NoError(f, err)
+	setPaused := func(paused bool) {
+		f.atSomeHost("a change of the pause", func(ctx context.Context, n *Node) error {
+			_, err := n.PauseQueue(ctx, "q", paused)
+			return err
+		})
+	}
+	setPaused(true)
 	f.eventually("the replicas have the new options", func() (paused bool) {
 		f.nodes[1].member.Peek(f.shard, func(p *partition.Partition) { paused = p.State().Meta().Options.Paused })
 		return paused
@@ -185,8 +183,7 @@ func coldTakesOptions(f coldFleet) {
 		_, _, err := home.Receive(f.ctx, api.Receive{Queue: "q", Group: "g", Max: 1})
 		require.True(f, code.Is(err, code.GroupPaused), "%v", err)
 	})
-	_, err = f.nodes[0].PauseQueue(f.ctx, "q", false)
-	require.NoError(f, err)
+	setPaused(false)
 	require.Equal(f, "message 1", f.take("q"))
 }
 

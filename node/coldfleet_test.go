@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 )
@@ -28,6 +29,8 @@ func openColdFleet(t *testing.T, l layoutOf) coldFleet {
 			more(c)
 		}
 	}
+	// A busy machine does not reach these timeouts, so only a host that the test stops or cuts off is taken for lost.
+	l.adjust = func(c *host.Config) { c.RTT, c.Silence = 200*time.Millisecond, 5*time.Second }
 	f := coldFleet{comparedFleet{openFaultFleet(t, l, 4*time.Minute)}}
 	f.eventually("the fleet lets shards go cold", func() bool {
 		return !slices.ContainsFunc(f.running(), func(n *Node) bool { return !n.raft.Cold().On() })
