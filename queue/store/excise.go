@@ -50,6 +50,8 @@ func (s *Store) excise(span pebble.KeyRange) error {
 			return fmt.Errorf("table %s: %w", s.tablePath(t), err)
 		}
 	}
+	s.removals.commits.Lock()
+	defer s.removals.commits.Unlock()
 	return s.db.Excise(context.Background(), span)
 }
 

@@ -61,7 +61,8 @@ func greater(a, b []byte) []byte { return slices.MaxFunc([][]byte{a, b}, bytes.C
 
 // removals hears of every batch before its commit.
 type removals struct {
-	// commits is held for reading by each commit, from before note until the batch is visible.
+	// commits is held for reading by each commit, from before note until the batch is visible, and while a file-only
+	// snapshot is taken. Each excision holds it for writing.
 	commits sync.RWMutex
 	// watched is a range that is about to be cut out of the tables; it changes only under commits.
 	watched *pebble.KeyRange

@@ -161,6 +161,9 @@ type pebbleSnapshot interface {
 // Snapshot takes a snapshot of the live incarnation. It is exactly what is committed: call it from the writer.
 func (h *Shard) Snapshot() *Snapshot {
 	return h.snapshot(func(sp *space) pebbleSnapshot {
+		// Pebble panics at the end of an excision if such a snapshot of the range has begun meanwhile.
+		h.store.removals.commits.RLock()
+		defer h.store.removals.commits.RUnlock()
 		return h.store.db.NewEventuallyFileOnlySnapshot([]pebble.KeyRange{{Start: sp.prefix, End: sp.end}})
 	})
 }

@@ -120,7 +120,13 @@ func sameKind(a, b []byte) bool {
 // all commits before them, are durable too.
 func (s *Store) dropRun(ctx context.Context, span pebble.KeyRange) (done bool, err error) {
 	s.removals.watch(&span)
-	defer s.removals.watch(nil)
+	done, err = s.dropWatched(ctx, span)
+	// Not deferred: after a panic in Pebble no commit ends, so the host would hang here and never crash.
+	s.removals.watch(nil)
+	return done, err
+}
+
+func (s *Store) dropWatched(ctx context.Context, span pebble.KeyRange) (done bool, err error) {
 	if n, err := s.liveBytes(ctx, span, 0); n > 0 || err != nil {
 		return true, err
 	}
