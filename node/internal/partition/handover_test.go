@@ -75,6 +75,19 @@ func TestHandOverFinishesOldPublishesAndHoldsNewOnes(t *testing.T) {
 	}
 }
 
+func TestExportWaitsForAHandOver(t *testing.T) {
+	inPair(t, func(t *testing.T, p *Partition, r *leadingRaft, _ *fakeLog) {
+		resume, outcome := p.HoldPublishes(t.Context()), make(chan error, 1)
+		go func() { _, err := p.PublishExport(t.Context(), publishOf("letter")); outcome <- err }()
+		synctest.Wait()
+		require.Empty(t, outcome)
+		r.leader = 2
+		resume()
+		err := <-outcome
+		require.True(t, code.Is(err, code.StaleLeader), "%v", err)
+	})
+}
+
 func TestHeldPublishHearsWhyInTime(t *testing.T) {
 	inPair(t, func(t *testing.T, p *Partition, _ *leadingRaft, _ *fakeLog) {
 		defer p.HoldPublishes(t.Context())()

@@ -26,11 +26,17 @@ const (
 
 // PublishExport takes the publish of an outbox at the leader's host; any other host names that one.
 func (p *Partition) PublishExport(ctx context.Context, pub queue.Publish) (queue.PublishResult, error) {
-	if err := p.MustLead(); err != nil {
-		return queue.PublishResult{}, err
+	for {
+		if err := p.awaitResume(ctx, publishSize(&pub)); err != nil {
+			return queue.PublishResult{}, err
+		}
+		if err := p.MustLead(); err != nil {
+			return queue.PublishResult{}, err
+		}
+		if out := p.publish(ctx, pub, nil, nil, nil); !errors.Is(out.err, errPaused) {
+			return out.result, out.err
+		}
 	}
-	out := p.publish(ctx, pub, nil, nil, nil)
-	return out.result, out.err
 }
 
 // redriveWaiting is outbox.Options.Redrive.
