@@ -50,6 +50,15 @@ func (f coldFleet) storedMessage(n *Node) []byte {
 	return value
 }
 
+// forgeMessage gives the first message of q another record with a valid checksum, and returns the right record.
+func (f coldFleet) forgeMessage(n *Node) (right []byte) {
+	keys, right := f.keysOn(n), f.storedMessage(n)
+	b := keys.NewBatch()
+	b.Set(firstMessageKey, forgePair(slices.Clone(right)))
+	require.NoError(f, keys.Commit(b))
+	return right
+}
+
 var firstMessageKey = binary.BigEndian.AppendUint64([]byte{2}, 1)
 
 func TestColdReplicasAreChecked(t *testing.T) {
@@ -85,10 +94,7 @@ func TestColdReplicasAreChecked(t *testing.T) {
 		f.send("q", 1, queue.Message{})
 		f.cools()
 		n := f.full()[1]
-		keys, right := f.keysOn(n), f.storedMessage(n)
-		b := keys.NewBatch()
-		b.Set(firstMessageKey, forgePair(slices.Clone(right)))
-		require.NoError(f, keys.Commit(b))
+		right := f.forgeMessage(n)
 		f.eventually("the heal", func() bool { return slices.Equal(right, f.storedMessage(n)) })
 		f.cools()
 		require.Equal(f, "message 1", f.take("q"))
@@ -98,10 +104,8 @@ func TestColdReplicasAreChecked(t *testing.T) {
 		f.send("q", 1, queue.Message{})
 		f.cools()
 		n := f.full()[1]
-		keys, old := f.keysOn(n), f.replicaID(n)
-		b := keys.NewBatch()
-		b.Set(firstMessageKey, forgePair(slices.Clone(f.storedMessage(n))))
-		require.NoError(f, keys.Commit(b))
+		old := f.replicaID(n)
+		f.forgeMessage(n)
 		namesTheKey := func() bool {
 			diff, err := checks{n}.Diff(f.ctx, f.shard)
 			return err == nil && len(diff.Differences) == 1 && slices.Equal(firstMessageKey, diff.Differences[0].Key)

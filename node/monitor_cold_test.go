@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -186,7 +187,7 @@ func coldQueuesHaveSQSCounts(f coldFleet) {
 			body, err = io.ReadAll(resp.Body)
 			require.NoError(f, err)
 			status = resp.StatusCode
-			return status != http.StatusServiceUnavailable
+			return status != http.StatusServiceUnavailable && !strings.Contains(string(body), "RequestThrottled")
 		})
 		require.Equal(f, http.StatusOK, status, "%s", body)
 		return string(body)
