@@ -69,14 +69,14 @@ func persist(ctx context.Context, step func(context.Context) error) error {
 	}
 }
 
-// passes reports whether a failover, or the end of another change, mends a fault.
+// passes reports whether a failover, a cold partition's wake, or the end of another change mends a fault.
 func passes(err error) bool {
 	if _, own := errors.AsType[*wire.Fault](err); own {
 		return false
 	}
 	return refused(err, code.NoLeader, code.Unavailable, code.ShuttingDown, code.QuorumLost, code.Unknown,
 		code.ReadOnlyDegraded, code.MetadataReadOnly, code.DeadlineExceeded, code.NotOwner, code.NotReplica,
-		code.StaleLeader, code.LeaseExpired, code.Divergent, code.MutationFenced, code.Skipped)
+		code.StaleLeader, code.LeaseExpired, code.Divergent, code.MutationFenced, code.Skipped, code.Backpressure)
 }
 
 // refused is code.Is for the refusals of all hosts.
