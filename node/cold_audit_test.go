@@ -6,11 +6,13 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/store"
@@ -116,6 +118,30 @@ func TestColdReplicasAreChecked(t *testing.T) {
 		f.cools()
 		f.eventually("the evidence outlasts the stop", namesTheKey)
 		require.Equal(f, "message 1", f.take("q"))
+	})
+
+	run("an operator releases what was quarantined while cold", checking(2, time.Hour, time.Hour), func(f coldFleet) {
+		f.send("q", 1, queue.Message{})
+		operator, first, second := f.clientOf(testTenant), f.full()[0], f.full()[1]
+		release := func(n *Node) {
+			f.eventually("a release", func() bool { return operator.ReleaseReplica(f.ctx, "q", 0, n.id) == nil })
+		}
+		f.withoutWake(func() { release(first) })
+		for _, n := range f.full() {
+			require.NoError(f, n.raft.Quarantine(f.shard, f.replicaID(n), 1, "outvoted", false))
+		}
+		for _, n := range f.full() {
+			f.eventually("the partition halts", func() bool {
+				_, _, err := n.Browse(f.ctx, api.Browse{Queue: "q"})
+				require.Error(f, err)
+				return strings.Contains(err.Error(), "tierq shard release")
+			})
+		}
+		release(first)
+		require.Equal(f, "message 1", f.take("q"))
+		release(second)
+		f.cools()
+		f.requireEqual()
 	})
 
 	run("a flipped bit is found and healed", checking(2, time.Hour, time.Second), func(f coldFleet) {
