@@ -66,7 +66,7 @@ func (w *sweeper) run(ctx context.Context) {
 	}
 }
 
-// round drops the tables that hold only removed keys, and then rewrites those that hold many.
+// round drops the tables that hold only removed keys, merges a chain, and rewrites the tables with many removed keys.
 func (w *sweeper) round(ctx context.Context, low bool) error {
 	removed, written := w.store.removals.take()
 	quiet := float64(written) <= quietBytesPerSecond*max(time.Since(w.takenAt), time.Second).Seconds()
@@ -87,19 +87,22 @@ func (w *sweeper) round(ctx context.Context, low bool) error {
 	if low {
 		worth = lowWorthBytes
 	}
-	dropErr := w.drop(ctx, worth)
+	err := w.drop(ctx, worth)
+	if !low {
+		err = errors.Join(err, w.store.mergeChain(ctx, quiet))
+	}
 	if !quiet && !low {
 		w.forgetEmpty()
-		return dropErr
+		return err
 	}
 	switch tables := w.store.Metrics().Table; {
 	case tables.ObsoleteSize >= worth:
 		// Pebble deletes the tables that a closed snapshot has held only after its next flush or compaction.
 		w.store.flush.force()
 	case tables.ZombieSize >= max(worth, pieceBytes):
-		return dropErr // a snapshot holds old tables, so a compaction would only take more room
+		return err // a snapshot holds old tables, so a compaction would only take more room
 	}
-	return errors.Join(dropErr, w.thin(ctx, worth, low))
+	return errors.Join(err, w.thin(ctx, worth, low))
 }
 
 // forgetEmpty bounds the hulls of a host that is never quiet: those of deleted shards go when their keys are gone.
