@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -177,7 +178,12 @@ func TestHostWritesThroughNoLink(t *testing.T) {
 	require.NoError(t, n.stop())
 	target := filepath.Join(t.TempDir(), "thesis.txt")
 	require.NoError(t, os.WriteFile(target, []byte("thesis"), 0o600))
-	for _, name := range []string{"LOCK", "crash.log", "reserve", "replicas.journal.next", "state/LOCK", "wal/LOCK"} {
+	for i := range 100 {
+		require.NoError(t, os.MkdirAll(filepath.Join(c.Data, "raft", "many", fmt.Sprint(i)), 0o700))
+	}
+	for _, name := range []string{
+		"LOCK", "crash.log", "reserve", "replicas.journal.next", "state/LOCK", "wal/LOCK", "raft/many/0/a", "raft/many/99/a",
+	} {
 		link := filepath.Join(c.Data, name)
 		require.NoError(t, os.RemoveAll(link))
 		require.NoError(t, os.Symlink(target, link))

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // makePrivate closes a data directory, and the host's entries in it, to other users. It refuses a link in the place of
@@ -65,13 +67,28 @@ func refuseFileLinks(path string, e fs.DirEntry) error {
 	if err := refuseFileLink(path, e); err != nil || e.Type().IsRegular() {
 		return err
 	}
-	// With the final separator the walk enters path even if path is a link.
-	return filepath.WalkDir(path+string(filepath.Separator), func(below string, e fs.DirEntry, err error) error {
-		if err != nil {
-			return nil // lost+found, for example; the log and the store report a directory that they cannot read
+	var walkers errgroup.Group
+	walkers.SetLimit(linkWalkers)
+	return errors.Join(refuseFileLinksBelow(path, &walkers), walkers.Wait())
+}
+
+// linkWalkers read directories side by side. The engine has a directory for each replica, and after a boot each is a
+// read from the disk.
+const linkWalkers = 32
+
+func refuseFileLinksBelow(dir string, walkers *errgroup.Group) error {
+	entries, _ := os.ReadDir(dir) // lost+found, for example; the log and the store report what they cannot read
+	for _, e := range entries {
+		path := filepath.Join(dir, e.Name())
+		err := refuseFileLink(path, e)
+		if walk := func() error { return refuseFileLinksBelow(path, walkers) }; e.IsDir() && !walkers.TryGo(walk) {
+			err = walk()
 		}
-		return refuseFileLink(below, e)
-	})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func refuseFileLink(path string, e fs.DirEntry) error {
