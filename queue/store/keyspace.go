@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -87,6 +88,33 @@ func successor(prefix []byte) []byte {
 		}
 	}
 	return append(append([]byte(nil), prefix...), 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff)
+}
+
+// untidy keeps those of some ascending shards for which dropLeftovers may have work, or that cannot be read. One
+// iterator for all shards is several times as quick as dropLeftovers.
+func (s *Store) untidy(ids []uint64) ([]uint64, error) {
+	it, err := s.db.NewIter(nil)
+	if err != nil {
+		return nil, err
+	}
+	defer it.Close()
+	empty := func(lower, upper []byte) bool {
+		it.SetBounds(lower, upper)
+		return !it.First() && it.Error() == nil
+	}
+	return slices.DeleteFunc(ids, func(id uint64) bool {
+		p, key := pointer{live: 1, last: 1}, pointerKey(id)
+		if !empty(key, successor(key)) {
+			if !it.Valid() {
+				return false
+			}
+			if p, err = decodePointer(it.Value()); err != nil || p != (pointer{live: p.live, last: p.live}) {
+				return false
+			}
+		}
+		return (p.live == 1 || empty(appendPrefix(nil, id, 1), appendPrefix(nil, id, p.live))) &&
+			empty(incarnationEnd(id, p.live), shardEnd(id))
+	}), nil
 }
 
 // dropLeftovers removes every incarnation of a shard but the live one and the stage, and the installing mark.

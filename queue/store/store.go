@@ -126,6 +126,9 @@ func (s *Store) prepare() error {
 	} else if err != nil {
 		return err
 	}
+	if ids, err = s.untidy(ids); err != nil {
+		return err
+	}
 	for _, id := range ids {
 		if err := s.dropLeftovers(id); IsDamaged(err) {
 			s.backgroundError(fmt.Errorf("shard %d: drop what an unfinished install left: %w", id, err))
