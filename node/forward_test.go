@@ -196,8 +196,16 @@ func testForwardedStream(f *partitionFleet) {
 		f.publishToEach("stream", 2)
 		f.take(stream, 2)
 	}
+	_, resized := f.d.Nodes[0].PartitionCount(f.ctx, "stream")
+	f.queue("beside-the-stream", 1, nil)
+	select {
+	case <-resized:
+		f.Fatal("another queue's creation has ended the wait of every stream")
+	default:
+	}
 	_, err := f.c.GrowQueue(f.ctx, "stream", 3)
 	require.NoError(f, err)
+	<-resized
 	require.Eventually(f, func() bool {
 		one, _ := f.d.Nodes[0].PartitionCount(f.ctx, "stream")
 		two, _ := f.d.Nodes[1].PartitionCount(f.ctx, "stream")

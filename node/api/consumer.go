@@ -154,8 +154,8 @@ func (c *consumer) tellGrowth(ctx context.Context, told uint32) {
 	}
 }
 
-// growthLook is the least time between two looks of a stream at its queue. Any change of the catalog ends the wait of
-// every stream, and a large fleet has hundreds of changes a second.
+// growthLook is the least time between two looks of a stream at its queue. The growth or deletion of any queue ends the
+// wait of every stream, and a large fleet has hundreds of those in a second.
 const growthLook = 500 * time.Millisecond
 
 func (c *consumer) end() {

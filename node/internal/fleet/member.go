@@ -38,6 +38,7 @@ type Member struct {
 	notify  chan struct{}                   // closed and replaced at every change of leaders, replicas or the catalog
 	catalog *catalog.View
 	news    chan struct{} // closed and replaced at every change of the catalog
+	resized chan struct{} // the same if a queue has grown or gone
 }
 
 // NewMember returns a Member whose callbacks can be given to a Raft host. Call Attach before that host starts.
@@ -45,6 +46,7 @@ func NewMember(id uint64, log *zap.Logger) *Member {
 	return &Member{
 		id: id, log: log, started: time.Now(),
 		parts: map[uint64]*partition.Partition{}, notify: make(chan struct{}), news: make(chan struct{}),
+		resized: make(chan struct{}),
 	}
 }
 

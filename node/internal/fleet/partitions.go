@@ -268,12 +268,28 @@ func (m *Member) OnCatalog(v *catalog.View) {
 		}
 	}
 	m.lobby.Tell(changed...)
+	if !known || resizesQueues(was, v, changed) {
+		close(m.resized)
+		m.resized = make(chan struct{})
+	}
 	if !known || changesQueues(was, v, changed) {
 		for _, part := range m.parts {
 			part.QueuesChanged()
 		}
 	}
 	m.signalLocked()
+}
+
+// resizesQueues says whether a change of some shards has given a name in use another number of partitions.
+func resizesQueues(was, now *catalog.View, shards []uint64) bool {
+	resized := func(q catalog.Queue, _ bool) bool {
+		before, inUse := was.Queue(q.Tenant, q.Name)
+		after, _ := now.Queue(q.Tenant, q.Name)
+		return inUse && len(before.Shards) != len(after.Shards)
+	}
+	return slices.ContainsFunc(shards, func(shard uint64) bool {
+		return resized(was.QueueOfShard(shard)) || resized(now.QueueOfShard(shard))
+	})
 }
 
 // changesQueues says whether a change of some shards has made, removed or changed a queue.

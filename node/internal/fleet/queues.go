@@ -69,8 +69,10 @@ func (m *Member) ShardOf(q catalog.Queue, p api.Partition) (uint64, error) {
 func (m *Member) PartitionCount(ctx context.Context, name string) (uint32, <-chan struct{}) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	q, _ := QueueIn(ctx, m.catalog, name)
-	return uint32(len(q.Shards)), m.news
+	if q, _ := QueueIn(ctx, m.catalog, name); len(q.Shards) > 0 {
+		return uint32(len(q.Shards)), m.resized
+	}
+	return 0, m.news
 }
 
 // AwaitServed waits until each shard is known here, its leader too if this host has a replica, and its witnesses are members, so that a publish right after
