@@ -175,7 +175,7 @@ func (m *Member) QueueRests(q catalog.Queue) bool {
 }
 
 // OnColdReport has the receives of some shards look whether this host's replica is still current.
-func (m *Member) OnColdReport(shards []uint64) { m.lobby.Tell(shards...) }
+func (m *Member) OnColdReport(shards []uint64) { m.lobby.TellOfOthers(shards) }
 
 // unborn says whether a shard waits for its first use.
 func (m *Member) unborn(shard uint64) bool {

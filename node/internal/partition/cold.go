@@ -150,6 +150,8 @@ type Vigil struct {
 	For time.Duration
 	// Refusal is the answer at the end of the wait; nil: an empty list.
 	Refusal error
+
+	atHome bool // this replica is the group's home
 }
 
 // Vigil judges a receive at a cold partition. It returns nil and no error if only a running partition can answer.
@@ -164,7 +166,7 @@ func (p *Partition) Vigil(r api.Receive) (*Vigil, error) {
 	if host, ok := p.hostOf(g.Home); g.Home != p.self && ok && p.fleet.Serves(host, p.shard) {
 		return nil, p.withHome(r.Group, code.New(code.NotOwner, ""))
 	}
-	v := &Vigil{Group: g}
+	v := &Vigil{Group: g, atHome: g.Home == p.self}
 	if options, _ := p.fleet.Options(p.shard); g.Config.Paused || options.Paused {
 		v.Refusal = code.New(code.GroupPaused, "group %q or its queue is paused: resume it", g.Name)
 		return v, nil

@@ -138,11 +138,22 @@ func (l *Lobby) Leave(g *Guest) {
 }
 
 // Tell has the receives of some shards look again.
-func (l *Lobby) Tell(shards ...uint64) {
+func (l *Lobby) Tell(shards ...uint64) { l.tell(shards, func(keptVigil) bool { return true }) }
+
+// TellOfOthers is Tell for news of other hosts' replicas. A vigil at the group's home does not depend on those.
+func (l *Lobby) TellOfOthers(shards []uint64) {
+	l.tell(shards, func(k keptVigil) bool { return !k.atHome })
+}
+
+func (l *Lobby) tell(shards []uint64, outdated func(keptVigil) bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, shard := range shards {
-		delete(l.kept, shard)
+		if kept := slices.DeleteFunc(l.kept[shard], outdated); len(kept) > 0 {
+			l.kept[shard] = kept
+		} else {
+			delete(l.kept, shard)
+		}
 		delete(l.homes, shard)
 		for g := range l.shards[shard] {
 			select {

@@ -75,6 +75,19 @@ func TestLobbyKeepsAVigilUntilNews(t *testing.T) {
 	require.Len(t, l.kept, 1, "old vigils are freed")
 }
 
+func TestLobbyKeepsAVigilAtHomeOverReports(t *testing.T) {
+	var l Lobby
+	now, g := time.Now(), l.Enter(7, "")
+	l.Keep(g, Vigil{Group: queue.GroupInfo{ID: 1, Name: "here"}, atHome: true}, now)
+	l.Keep(g, Vigil{Group: queue.GroupInfo{ID: 2, Name: "away"}}, now)
+	l.TellOfOthers([]uint64{7, 8})
+	require.Len(t, g.News, 1, "the replica may be behind")
+	require.NotNil(t, l.Kept(7, "here", now))
+	require.Nil(t, l.Kept(7, "away", now), "the home may be back")
+	l.Tell(7)
+	require.Empty(t, l.kept)
+}
+
 func TestLobbyForgetsHomes(t *testing.T) {
 	var l Lobby
 	now := time.Now()
