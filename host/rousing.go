@@ -37,6 +37,7 @@ type rouser struct {
 
 	room     task.Bell // a wake has ended, or the backlog has grown
 	underWay atomic.Int64
+	pacer    wakePacer // of underWay
 
 	// Only run uses these.
 	last   uint64                   // the shard of the backlog that was woken last
@@ -128,9 +129,9 @@ func (o *rouser) wake(shard uint64) bool {
 		o.underWay.Add(1)
 		o.roused[shard] = o.tasks.Uptime()
 		o.tasks.Go(func(context.Context) {
-			began := time.Now()
+			end := o.pacer.begin(func() { o.underWay.Add(-1); o.room.Ring() })
 			<-k.done
-			o.waker.giveBack(began, func() { o.underWay.Add(-1); o.room.Ring() })
+			end(o.engine.count())
 		})
 	}
 	return true

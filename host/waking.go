@@ -67,6 +67,7 @@ type waker struct {
 	deliver raftio.MessageHandler // set with the transport
 
 	slots   chan struct{}
+	pacer   wakePacer // of slots
 	limiter *rate.Limiter
 	wakes   sync.Map // shard → *wake; changed under mu
 
@@ -224,7 +225,8 @@ func (w *waker) run(shard uint64, k *wake) {
 		select {
 		case w.slots <- struct{}{}:
 			_ = w.limiter.Wait(ctx)
-			defer w.giveBack(time.Now(), func() { <-w.slots })
+			end := w.pacer.begin(func() { <-w.slots })
+			defer func() { end(w.engine.count()) }()
 		case <-k.needed:
 		case <-ctx.Done():
 		}
@@ -248,25 +250,6 @@ func (w *waker) run(shard uint64, k *wake) {
 		w.woken.Add(1)
 		w.elect(ctx, p, v.(*running), note, k)
 	}
-}
-
-// giveBack frees the slot of a wake that has ended, after the pause that the host needs.
-func (w *waker) giveBack(began time.Time, free func()) {
-	time.AfterFunc(wakePause(time.Since(began), w.engine.count()), free)
-}
-
-// wakePause is for how long a wake's slot stays empty. A woken shard costs CPU until it stops again. A host that woke
-// shards faster than they finish would miss its heartbeats, and then no shard would finish. So the pause grows with
-// the replicas that run beyond the crowd, and more steeply once wakes are slow. A starved host cannot carry even the
-// crowd: there the pause keeps the time of a wake well below an election timeout.
-func wakePause(took time.Duration, running int) time.Duration {
-	const slow, starved, longest = 100 * time.Millisecond, 250 * time.Millisecond, 10 * time.Second
-	load := float64(running) / crowd
-	pause := float64(took) * max(load*load-1, 0) * max(float64(took)/float64(slow), 1)
-	if late := float64(took) / float64(starved); running > 2*leastCrowd {
-		pause = max(pause, float64(took)*(late*late-1))
-	}
-	return time.Duration(min(pause, float64(longest)))
 }
 
 func (w *waker) startReplica(ctx context.Context, p catalog.Placement, r catalog.Replica, note cold.Note) error {
