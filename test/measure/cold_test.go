@@ -165,6 +165,7 @@ func (f *crowd) busyP99() time.Duration {
 		rounds = append(rounds, percentile(f.load(time.After(busyRound)), 99))
 	}
 	f.awaitHandled(f.busy)
+	f.T.Logf("P99 of the busy queues' rounds: %v", rounds)
 	return account.MiddleRound(rounds)
 }
 
