@@ -267,7 +267,7 @@ func (c *cooler) hasShortLog(run *running, rest peer.Rest) bool {
 }
 
 // allAgree says whether every other full replica that is up is willing to stop where the leader is, and whether some
-// replica wants to.
+// replica wants to. A replica behind a cut peer link would not hear of the stop, and would campaign.
 func (c *cooler) allAgree(p catalog.Placement, own peer.ShardReport) bool {
 	wanted := own.Rest == peer.RestWanted
 	for _, r := range p.Replicas {
@@ -276,7 +276,7 @@ func (c *cooler) allAgree(p catalog.Placement, own peer.ShardReport) bool {
 		}
 		got, _ := c.roster.Reported(r.HostID, p.Shard)
 		level := got.Replica == uint64(r.ID) && got.Term == own.Term && got.LastIndex == own.LastIndex
-		if r.Birth != catalog.BirthWitness && (!level || got.Rest == peer.RestBusy) {
+		if r.Birth != catalog.BirthWitness && (!level || got.Rest == peer.RestBusy || c.roster.PeerCut(r.HostID)) {
 			return false
 		}
 		wanted = wanted || got.Rest == peer.RestWanted

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/faultnet"
+	"github.com/tierq/tierq/host/peer"
 )
 
 // hangingPort makes the calls of one host's peer port hang.
@@ -118,4 +120,40 @@ func TestHostsOutsideTheCatalogWatchItsHolders(t *testing.T) {
 			_, _ = f.hosts[2].ProposeCatalog(within(t, patience), &catalog.DrainHost{HostID: 5, Cancel: turn%2 == 0})
 		}
 	}
+}
+
+// TestShardRunsOnWhileItsFollowerCannotHearOfAStop: that follower would campaign after each stop.
+func TestShardRunsOnWhileItsFollowerCannotHearOfAStop(t *testing.T) {
+	f, port := newTestFleet(t, 2, 1), &hangingPort{}
+	f.tune = func(c *Config) { c.Faults, c.ColdAbove, c.ColdAfter = port, 1, time.Second }
+	f.startAll()
+	h := f.hosts[2]
+	q, err := h.CreateQueue(within(t, patience),
+		catalog.CreateQueue{OperationID: 1, Name: "q", Replicas: 2, Witnesses: 1})
+	require.NoError(t, err)
+	shard := q.Shards[0]
+	cools := func() {
+		for _, h := range f.full(shard) {
+			eventually(t, "the shard is cold", func() bool { return h.Cold().Is(shard) })
+		}
+	}
+	cools()
+	port.host.Store(1)
+	eventually(t, "the cut is known", func() bool { return h.roster.PeerCut(1) })
+	p, _ := h.roster.Placement(shard)
+	var own peer.ShardReport
+	eventually(t, "the follower wants to stop where its leader is", func() bool {
+		_ = h.Cold().Wake(t.Context(), shard)
+		run, runs := h.engine.replicas.Load(shard)
+		if !runs {
+			return false
+		}
+		own = h.cold.cooler.runner.report(run.(*running))
+		got, _ := h.roster.Reported(1, shard)
+		return own.Leader == own.Replica && got.Rest == peer.RestWanted &&
+			got.Term == own.Term && got.LastIndex == own.LastIndex
+	})
+	require.False(t, h.cold.cooler.allAgree(p, own))
+	port.host.Store(0)
+	cools()
 }
