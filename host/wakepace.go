@@ -11,9 +11,9 @@ const (
 	longestWakePause      = 10 * time.Second
 )
 
-// wakePacer keeps the slots of ended wakes empty for as long as the host needs. A stall that passes, such as a collection
-// of garbage, makes all wakes under way slow. So the last of them leaves its slot to a probe, and each quick wake cuts
-// the pause of a slow one short.
+// wakePacer keeps the slots of ended wakes empty for as long as the host needs. A stall that passes, such as a
+// collection of garbage, makes all wakes under way slow. So the last of them leaves its slot to a probe, and each quick
+// wake cuts the pause of a slow one short.
 type wakePacer struct {
 	mu       sync.Mutex
 	underWay int

@@ -182,7 +182,8 @@ func TestHostWritesThroughNoLink(t *testing.T) {
 		require.NoError(t, os.MkdirAll(filepath.Join(c.Data, "raft", "many", fmt.Sprint(i)), 0o700))
 	}
 	for _, name := range []string{
-		"LOCK", "crash.log", "reserve", "replicas.journal.next", "state/LOCK", "wal/LOCK", "raft/many/0/a", "raft/many/99/a",
+		"LOCK", "crash.log", "reserve", "replicas.journal.next", "state/LOCK", "wal/LOCK",
+		"raft/many/0/a", "raft/many/99/a",
 	} {
 		link := filepath.Join(c.Data, name)
 		require.NoError(t, os.RemoveAll(link))
