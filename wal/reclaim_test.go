@@ -139,6 +139,16 @@ func TestIdleShardDoesNotPinSegments(t *testing.T) {
 	require.NoError(t, l.Close())
 }
 
+// reclaimerRests says whether the reclaimer has nothing left to copy or to free.
+func reclaimerRests(l *Log) bool {
+	c := coalescer{l: l}
+	_, stretch, _ := c.pick()
+	idle, victim, _ := l.pickVictims()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(stretch) == 0 && len(idle) == 0 && victim == nil && l.active.h.seq == c.done
+}
+
 // What the index takes does not follow the number of saves, and what was copied together is as it was.
 func TestIndexIsBounded(t *testing.T) {
 	fs := newCrashFS()
@@ -167,6 +177,12 @@ func TestIndexIsBounded(t *testing.T) {
 		l.wakeReclaim()
 		return sealed() <= 500
 	}, 120*time.Second, time.Millisecond)
+	// More copies may be under way, or due at the next start. Each can seal the segment with the last small records,
+	// which then count. So the bound is looked at again only when all copies are made.
+	require.NoError(t, l.Close())
+	l, err = openFS(o, fs)
+	require.NoError(t, err)
+	require.Eventually(t, func() bool { return reclaimerRests(l) }, 120*time.Second, time.Millisecond)
 	for range 2 {
 		require.NoError(t, l.Check())
 		for s := uint64(1); s <= 2; s++ {
