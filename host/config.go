@@ -160,6 +160,12 @@ type Config struct {
 	// Defaults to 5 min.
 	CatalogPatience time.Duration
 
+	// RepairAfter is the silence after which a host's replicas are made anew on other hosts. The fleet goes by the
+	// longest time that any of its hosts has.
+	//
+	// Defaults to 0: never. Must otherwise be in [LeastRepairAfter, MostRepairAfter].
+	RepairAfter time.Duration
+
 	// LowSpaceBytes is the free space of the data directory below which LowSpace says so. Defaults to 1 GiB.
 	LowSpaceBytes uint64
 
@@ -306,6 +312,9 @@ func (c *Config) Validate() error {
 	}
 	if c.ColdAfter != 0 && (c.ColdAfter < time.Second || c.ColdAfter > 24*time.Hour) {
 		fail("Config.ColdAfter: %v is not in [1s, 24h]", c.ColdAfter)
+	}
+	if c.RepairAfter != 0 && (c.RepairAfter < LeastRepairAfter || c.RepairAfter > MostRepairAfter) {
+		fail("Config.RepairAfter: %v is not in [%v, %v]", c.RepairAfter, LeastRepairAfter, MostRepairAfter)
 	}
 	if c.MaxRunning != 0 && (c.MaxRunning < 8 || c.MaxRunning > 20_000) {
 		fail("Config.MaxRunning: %d is not in [8, 20000]", c.MaxRunning)

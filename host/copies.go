@@ -292,6 +292,14 @@ func (c *copies) inSync(shard uint64) (n int) {
 	return n
 }
 
+// keepsUp says whether another full replica reports its disk, and is in sync.
+func (c *copies) keepsUp(shard, replica uint64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s, ok := c.shards[shard]
+	return ok && s.replicas[replica] != nil && s.replicas[replica].present && s.replicas[replica].inSync
+}
+
 // mayTell says whether a witness may be sent entries up to an index, and takes it that it is, if so: every other full
 // replica that is in sync has them on its disk. (One of them may be new and have no vote yet: it is not enough.)
 func (c *copies) mayTell(shard, term, index uint64) bool {
@@ -335,21 +343,6 @@ func (s *shardCopies) tellLocked(term, index uint64) {
 	}
 }
 
-// needsReports says whether a shard's commits may leave the bodies on one disk: it has two full replicas and a witness.
-// With three full replicas and no witness every quorum holds two. A shard that began with one replica always reports,
-// because its running replicas outlive each change of its layout.
-func needsReports(p catalog.Placement) bool {
-	if p.BornSingle() {
-		return true
-	}
-	for _, r := range p.Replicas {
-		if r.Birth == catalog.BirthWitness && r.State != catalog.ReplicaRemoved {
-			return true
-		}
-	}
-	return false
-}
-
 // needed is how many full followers must have an entry before its publish is answered; 0: all that can. Only a settled
 // shard of full voters has followers to spare.
 func (c *copies) needed(shard uint64) int {
@@ -357,7 +350,7 @@ func (c *copies) needed(shard uint64) int {
 	voters := 0
 	for _, r := range p.Replicas {
 		switch {
-		case r.State == catalog.ReplicaRemoved:
+		case r.State > catalog.ReplicaLost:
 		case !isFullVoter(r):
 			return 0
 		default:
@@ -373,7 +366,7 @@ func (c *copies) needed(shard uint64) int {
 // awaitCopies implements RaftHost.AwaitCopies.
 func (c *copies) awaitCopies(ctx context.Context, shard uint64, index queue.Index) int {
 	p, ok := c.roster.Placement(shard)
-	if ok && !needsReports(p) && !c.standings.Of(shard).AnyQuarantined() {
+	if ok && !c.countsByReports(p) && !c.standings.Of(shard).AnyQuarantined() {
 		return 2
 	}
 	_, term := c.engine.ownLeader(shard)
@@ -391,7 +384,7 @@ func (c *copies) allInSync(shard uint64) int {
 		if own, _ := c.engine.SelfReplica(shard); all.Of(own).Quarantined {
 			return c.inSync(shard)
 		}
-	} else if !needsReports(p) {
+	} else if !c.countsByReports(p) {
 		return 2
 	}
 	return 1 + c.inSync(shard)

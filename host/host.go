@@ -142,7 +142,12 @@ func (h *RaftHost) startTasks() {
 	h.tasks.Go(h.troubles.blameDamage)
 	h.tasks.Go(h.reconciler.run)
 	h.tasks.Go(h.reconciler.forgetShards)
-	h.tasks.Go(func(ctx context.Context) { h.roster.FindHosts(ctx, h.handover.relieveLeaders) })
+	h.tasks.Go(func(ctx context.Context) {
+		h.roster.FindHosts(ctx, func() {
+			h.handover.relieveLeaders()
+			h.planner.Watch.Look()
+		})
+	})
 	h.tasks.Go(h.endings.run)
 	h.tasks.Go(h.transports.inbound.run)
 	h.tasks.Go(h.storage.disk.keepReserve)

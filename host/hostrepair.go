@@ -118,7 +118,7 @@ func (h *RaftHost) CatchUpStats() CatchUpStats {
 }
 
 // Planned returns the moves that are due and not under way, the most urgent first: the catalog's own, then those of
-// wrong or damaged replicas, of replicas that must leave their hosts, and of shards that lack replicas. Of
+// wrong or damaged replicas, of replicas that must leave their hosts, and of shards that lack their layout. Of
 // many shards with one need, the list has those that run, and then some of the others.
 func (h *RaftHost) Planned() []catalog.Planned { return h.planner.Planned() }
 

@@ -48,6 +48,10 @@ func (l ledShards) Change(ctx context.Context, shard uint64, c moves.Change, r c
 	panic(fmt.Sprintf("BUG: change %d of a membership", c))
 }
 
+func (l ledShards) InSync(shard uint64, id queue.ReplicaID) bool {
+	return l.copies.keepsUp(shard, uint64(id))
+}
+
 func (l ledShards) Removed(shard uint64, id queue.ReplicaID) { l.copies.drop(shard, uint64(id)) }
 
 func (l ledShards) WouldFetch(shard uint64, id queue.ReplicaID) bool {

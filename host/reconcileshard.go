@@ -44,7 +44,8 @@ func (c *reconciler) reconcileShard(ctx context.Context, p catalog.Placement) er
 			return err
 		}
 	}
-	if err := errors.Join(c.claimLate(ctx, p, r), c.mover.Leave(ctx, p, r)); err != nil {
+	c.copies.follow(p)
+	if err := errors.Join(c.claimLate(ctx, p, r), c.mover.Leave(ctx, p.Shard, r)); err != nil {
 		return err
 	}
 	switch leader, _ := c.engine.ownLeader(p.Shard); {
@@ -55,7 +56,7 @@ func (c *reconciler) reconcileShard(ctx context.Context, p catalog.Placement) er
 	case leader != r.ID:
 		return nil
 	}
-	err := errors.Join(c.addMembers(ctx, p), c.mover.Advance(ctx, p), c.applyOptions(ctx, p))
+	err := errors.Join(c.addMembers(ctx, p), c.mover.Advance(ctx, p.Shard), c.applyOptions(ctx, p))
 	if p.Shard == catalog.ShardID && c.roster.Catalog().Version() > 0 {
 		err = errors.Join(err, c.catalog.RaiseToNewest(ctx), c.planner.Plan(ctx))
 	}
@@ -75,7 +76,7 @@ func (c *reconciler) settled(p catalog.Placement) bool {
 		return false
 	case !runs:
 		return c.staysCold(p, r)
-	case moves || p.Deleted || r.State != catalog.ReplicaStarted:
+	case moves || p.Deleted || r.State != catalog.ReplicaStarted || c.copies.mustBegin(p) != nil:
 		return false
 	case r.Birth == catalog.BirthWitness:
 		return true

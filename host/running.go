@@ -27,7 +27,7 @@ type running struct {
 	idle      idleness
 	ballot    ballot
 
-	hasWitness atomic.Bool   // the shard has one: copies are reported (G1)
+	hasWitness atomic.Bool   // the shard has had one since the start: copies are reported (G1)
 	savedTerm  atomic.Uint64 // the last term on disk
 	applied    atomic.Uint64 // as the state machine last told
 	received   atomic.Uint64 // index of the newest snapshot of which something was received

@@ -71,6 +71,7 @@ func newPeers(h *RaftHost, port net.Listener) *peer.Peers {
 		TLS:          h.cfg.TLS,
 		Cert:         certs.checkHost,
 		SpareBytes:   h.storage.disk.Spare,
+		RepairAfter:  h.cfg.RepairAfter,
 		Standings:    func() []peer.StandingReport { return h.isolation.reports() },
 		OnStandings:  func() { h.isolation.poke() },
 		CatchUp:      func() peer.CatchUp { return h.catchUp.report() },
@@ -138,6 +139,8 @@ func wireReplicas(h *RaftHost) {
 	h.planner = &moves.Planner{
 		Log: h.log, Roster: h.roster, Standings: h.standings, Catalog: h.catalog,
 		CatalogPatience: h.cfg.CatalogPatience, CommandLevel: h.peers.CommandLevel, Warm: h.cold.Warm,
+		Watch: &moves.Watch{Roster: h.roster, After: h.peers.RepairAfter},
+		NowMs: func() uint64 { return uint64(h.clock.Reading().GoesBy) },
 		StateBytes: func(shard uint64) uint64 {
 			note, _ := h.cold.Note(shard)
 			return max(outbound.size(shard), note.StoredBytes)
@@ -164,7 +167,7 @@ func wireReplicas(h *RaftHost) {
 	}
 	mover := &moves.Mover{
 		Log: h.log, Roster: h.roster, Standings: h.standings, Catalog: h.catalog, OnLeave: h.cfg.OnLeave,
-		Shards: ledShards{h.engine, h.copies, h.handover, outbound},
+		Shards: ledShards{h.engine, h.copies, h.handover, outbound}, ReportsWithin: h.cfg.Silence,
 	}
 	h.reconciler = &reconciler{
 		service: s, status: h.status, engine: h.engine, journal: st.journal, roster: h.roster, catalog: h.catalog,

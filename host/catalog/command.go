@@ -9,7 +9,7 @@ import (
 // Command is one change of the catalog: *InitFleet, *RegisterHost, *CreateQueue, *ConfigureQueue, *DeleteQueue, *ReplicaReport,
 // *MoveQueue, *JoinHost, *CreateJoinToken, *DrainHost, *RemoveHost, *StartMove, *MoveReport, *Reseat, *PutTenant, *DeleteTenant,
 // *CreateAccessToken, *RevokeAccessToken, *GrowQueue, *GrowthReport, *RaiseLevel, *Replicate, *SetLabels,
-// *StartTask, *CancelTask, *ReportTasks, *Avoiding.
+// *StartTask, *CancelTask, *ReportTasks, *Avoiding, *SetLayout, *CancelLayout, *SetRepair, *PauseRepair.
 //
 // Encoded form: version byte, tag byte, fields. Decode never panics, allocates in proportion to its input, and refuses
 // trailing bytes and unknown versions and tags.
@@ -53,6 +53,11 @@ const (
 	tagCancelTask  = 42
 	tagReportTasks = 43
 	tagAvoiding    = 44
+
+	tagSetLayout    = 45
+	tagCancelLayout = 46
+	tagSetRepair    = 47
+	tagPauseRepair  = 48
 )
 
 // InitFleet gives the fleet its id, the key of its receipts, and the placement of the catalog itself. The first one wins; a
@@ -208,6 +213,14 @@ func (d *decoder) command(tag uint8) Command {
 		return d.createQueue()
 	case tagAvoiding:
 		return d.avoiding()
+	case tagSetLayout:
+		return &SetLayout{QueueID: d.u64(), Layout: d.layout()}
+	case tagCancelLayout:
+		return &CancelLayout{QueueID: d.u64()}
+	case tagSetRepair:
+		return &SetRepair{HostID: d.u64(), Due: d.bool(), NowMs: d.u64()}
+	case tagPauseRepair:
+		return &PauseRepair{HostID: d.u64(), UntilMs: d.u64()}
 	case tagStartTask:
 		return &StartTask{Task: d.task()}
 	case tagCancelTask:

@@ -217,6 +217,7 @@ func (s *State) reportGrowth(c *GrowthReport, r *Result) (bool, *refusal) {
 		}
 		s.deleteShards(g.Shards)
 		s.d.growths.Delete(q.ID)
+		s.d.endRelayout(q.ID)
 	default:
 		return false, refuse(code.Malformed, "unknown report of a growth")
 	}

@@ -24,7 +24,7 @@ func tableOf[V any](m map[uint64]V) (t table[uint64, V]) {
 func indexed(v *View) []any {
 	out := []any{v.Load(), v.d.holding, v.ShardCount(), v.d.labels, v.d.ofThree, v.Owners(), v.AllQueues(),
 		v.d.tenantIDs.Keys(), v.d.tokenIDs.Keys(), v.d.creations.Keys(), v.d.owned.Values()}
-	for _, need := range []Need{NeedLost, NeedDraining, NeedLacking} {
+	for need := range Needs {
 		out = append(out, v.Needing(need, 0, 1000))
 	}
 	return out

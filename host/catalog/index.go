@@ -20,8 +20,7 @@ type index struct {
 	load    map[uint64]int // by host: replicas that are in shards which are not deleted
 	holding map[uint64]int // by host: replicas whose data are not removed
 
-	lost, draining shardSet // have a replica that is lost, or on a host that is drained
-	lacking        shardSet // began with one replica, and have fewer than their queue's layout
+	needs [Needs]shardSet
 }
 
 // owned is what the queues of one tenant add up to.
@@ -39,7 +38,10 @@ func (d data) fork() data {
 	d.growths, d.tasks = d.growths.fork(), d.tasks.fork()
 	d.names, d.owned, d.creations = d.names.fork(), d.owned.fork(), d.creations.fork()
 	d.tenantIDs, d.tokenIDs = d.tenantIDs.fork(), d.tokenIDs.fork()
-	d.lost, d.draining, d.lacking = d.lost.fork(), d.draining.fork(), d.lacking.fork()
+	d.repairs, d.relayouts = maps.Clone(d.repairs), d.relayouts.fork()
+	for n := range d.needs {
+		d.needs[n] = d.needs[n].fork()
+	}
 	d.history.changes = d.history.changes.fork()
 	return d
 }
@@ -140,18 +142,12 @@ func (d *data) count(p Placement, sign int) {
 func (d *data) classify(shard uint64) {
 	p, ok := d.placements.Get(shard)
 	ok = ok && !p.Deleted && shard != ShardID
-	leaves := func(why string) bool {
-		return ok && slices.ContainsFunc(p.Replicas, func(r Replica) bool { return d.whyLeave(r) == why })
-	}
-	lost := leaves("lost")
-	include(&d.lost, shard, lost)
-	include(&d.draining, shard, !lost && leaves("draining"))
-	lacks := ok && p.BornSingle()
-	if lacks {
-		q, _ := d.queueByID(p.QueueID)
-		lacks = len(p.lacks(q.Replicas, q.Witnesses)) > 0
-	}
-	include(&d.lacking, shard, lacks)
+	_, why := d.leaver(p)
+	include(&d.needs[NeedLost], shard, ok && why == "lost")
+	include(&d.needs[NeedCopy], shard, ok && why == WhySilent && d.copies(p) < 2)
+	include(&d.needs[NeedRepair], shard, ok && why == WhySilent && d.copies(p) >= 2)
+	include(&d.needs[NeedDraining], shard, ok && why == "draining")
+	include(&d.needs[NeedLayout], shard, ok && d.misfits(p))
 }
 
 func (d *data) classifyAll() {

@@ -243,6 +243,7 @@ func (s *State) removeHost(c *RemoveHost, r *Result) (bool, *refusal) {
 		delete(s.d.hosts, c.HostID)
 		delete(s.d.hostStates, c.HostID)
 		delete(s.d.incarnations, c.HostID)
+		delete(s.d.repairs, c.HostID)
 		s.d.removed[c.HostID] = true
 		s.d.forgetAll()
 		return true, nil

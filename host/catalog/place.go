@@ -17,7 +17,7 @@ func (d *data) checkLayout(q Queue) *refusal {
 	switch {
 	case replicas == 1 && witnesses == 0 && (d.single() || exists && d.reached(LevelSingle)):
 		return nil
-	case replicas == 3 && witnesses == 0, replicas == 5 && witnesses == 0, replicas == 2 && witnesses == 1:
+	case q.Layout().Replicated():
 		return nil
 	case replicas == 1:
 		return refuse(code.InvalidArgument, "replicas: 1 has no second copy of an acknowledged message: use replicas: 3, or replicas: 2 with witnesses: 1")

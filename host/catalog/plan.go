@@ -15,7 +15,7 @@ type Planned struct {
 	From     queue.ReplicaID
 	FromHost uint64
 	ToHost   uint64 // 0: nowhere
-	Why      string // "lost", "damaged", "draining", "balance", WhyReplicate; of the catalog also "silent", "voters"
+	Why      string // "lost", "damaged", "draining", "balance", WhySilent, WhyLayout, WhyReplicate; "voters"
 	Reason   string // why there is no host for it
 	Rebuild  bool   // ToHost is FromHost
 	Narrows  bool   // the replica leaves, and none comes
@@ -84,22 +84,38 @@ func (v *View) Leaves(shard uint64, id queue.ReplicaID) bool {
 // lost ones first. alive says which hosts can take something now. Each plan sees the load of those before it. A lost replica that no
 // other host can take is rebuilt on its own, if that is alive and the others can go on meanwhile. The catalog has CatalogStep.
 func (v *View) Evacuation(alive func(hostID uint64) bool) []Planned {
-	return v.EvacuationOf(slices.Sorted(slices.Values(slices.Concat(v.d.lost.Keys(), v.d.draining.Keys()))), alive)
+	shards := slices.Concat(v.d.needs[NeedLost].Keys(), v.d.needs[NeedDraining].Keys())
+	return v.EvacuationOf(slices.Sorted(slices.Values(shards)), Health{Takes: alive})
 }
+
+// Health is what a plan must know of the running fleet.
+type Health struct {
+	// Takes says whether a host can be given a replica now.
+	Takes func(hostID uint64) bool
+	// Fits, unless nil, says whether a host has the room for a replica of a shard.
+	Fits func(shard, hostID uint64) bool
+	// Sound, unless nil, says whether a replica's host is up, and nothing is known against the replica.
+	Sound func(shard uint64, r Replica) bool
+}
+
+func (h Health) fits(shard, hostID uint64) bool { return h.Fits == nil || h.Fits(shard, hostID) }
+
+func (h Health) sound(shard uint64, r Replica) bool { return h.Sound == nil || h.Sound(shard, r) }
 
 // Need is a reason for which a queue's shard needs a move.
 type Need int
 
-// The needs, the most urgent first.
+// The needs, the most urgent first. A shard has at most one of those before NeedLayout.
 const (
 	NeedLost     Need = iota // a replica is lost
-	NeedDraining             // a replica is on a host that is drained, and none is lost
-	NeedLacking              // the shard began with one replica, and has fewer than its queue's layout
+	NeedCopy                 // a replica is on a host whose repair is due, and one copy is left
+	NeedRepair               // the same, but more copies are left
+	NeedDraining             // a replica is on a host that is drained
+	NeedLayout               // the shard does not have its queue's layout yet
+	Needs                    // the number of needs
 )
 
-func (v *View) needing(n Need) *shardSet {
-	return [...]*shardSet{&v.d.lost, &v.d.draining, &v.d.lacking}[n]
-}
+func (v *View) needing(n Need) *shardSet { return &v.d.needs[n] }
 
 // Needs says whether a shard has a need.
 func (v *View) Needs(shard uint64, n Need) bool { return v.needing(n).has(shard) }
@@ -118,37 +134,49 @@ func (v *View) Needing(n Need, from uint64, limit int) (shards []uint64) {
 	return shards
 }
 
-// EvacuationOf is Evacuation for some of the shards, in their order.
-func (v *View) EvacuationOf(shards []uint64, alive func(hostID uint64) bool) []Planned {
+// EvacuationOf is Evacuation for some of the shards, and also plans the repairs that are due. Of the shards that miss a
+// replica, those with the fewest copies come first. Otherwise the shards keep their order.
+func (v *View) EvacuationOf(shards []uint64, h Health) []Planned {
 	load := v.settledLoad()
-	var lost, draining []Planned
+	var missing, draining []Planned
+	copies := map[uint64]int{}
 	for _, shard := range shards {
 		p := v.d.placements.at(shard)
-		if _, moves := v.d.moves[shard]; moves || shard == ShardID || p.Deleted {
-			continue
-		}
-		var first *Planned
-		for _, r := range p.Replicas {
-			why := v.d.whyLeave(r)
-			if why == "" || first != nil && (first.Why == "lost" || why != "lost") {
-				continue
-			}
-			first = &Planned{Shard: shard, From: r.ID, FromHost: r.HostID, Why: why}
-		}
-		if first == nil {
-			continue
-		}
-		v.choose(load, p, first, alive)
-		if r, _ := p.Replica(first.From); first.ToHost == 0 && v.mayRebuild(p, r, alive) {
-			first.ToHost, first.Reason, first.Rebuild = r.HostID, "", true
-		}
-		if first.Why == "lost" {
-			lost = append(lost, *first)
-		} else {
-			draining = append(draining, *first)
+		r, why := v.d.leaver(p)
+		switch _, moves := v.d.moves[shard]; {
+		case moves || shard == ShardID || p.Deleted || why == "":
+		case why == "draining":
+			draining = append(draining, v.evacuate(load, p, r, why, h))
+		default:
+			missing, copies[shard] = append(missing, v.evacuate(load, p, r, why, h)), v.d.copies(p)
 		}
 	}
-	return append(lost, draining...)
+	slices.SortStableFunc(missing, func(a, b Planned) int { return copies[a.Shard] - copies[b.Shard] })
+	return append(missing, draining...)
+}
+
+// evacuate plans the move of a replica that must leave its host. A replica that the layout does not need any more gets
+// no successor of its role, if the shard can change its layout now.
+func (v *View) evacuate(load map[uint64]int, p Placement, r Replica, why string, h Health) Planned {
+	m := Planned{Shard: p.Shard, From: r.ID, FromHost: r.HostID, Why: why}
+	q, _ := v.QueueByID(p.QueueID)
+	role := roleOf(r.Birth)
+	var unshed string
+	if p.shape(Move{}).of(role) > q.Layout().of(role) {
+		if v.shed(load, p, &m, q.Layout(), h); m.Possible() {
+			return m
+		}
+		if unshed = m.Reason; why == "draining" {
+			return m // No copy is missing, so nothing is copied that would have to leave again.
+		}
+	}
+	if v.choose(load, p, &m, role, h); m.ToHost != 0 {
+		return m
+	}
+	if m.Reason = cmp.Or(unshed, m.Reason); v.mayRebuild(p, r, h.Takes) {
+		m.ToHost, m.Reason, m.Rebuild = r.HostID, "", true
+	}
+	return m
 }
 
 // PlanRebuild plans to make a replica anew on its own host; false if that must not be, or a move of the shard is under way. A Reason says
@@ -174,16 +202,30 @@ func (d *data) whyLeave(r Replica) string {
 		return ""
 	case r.State == ReplicaLost:
 		return "lost"
+	case d.repairs[r.HostID].Due:
+		return WhySilent
 	case d.hostStates[r.HostID] == HostDraining:
 		return "draining"
 	}
 	return ""
 }
 
-// choose names the best host for a planned move, or why there is none, and counts it into load.
-func (v *View) choose(load map[uint64]int, p Placement, m *Planned, alive func(uint64) bool) {
-	from, _ := p.Replica(m.From)
-	role := roleOf(from.Birth)
+// urgency orders the results of whyLeave; the least is the most urgent.
+func urgency(why string) int { return slices.Index([]string{"lost", WhySilent, "draining", ""}, why) }
+
+// leaver returns the replica of a shard that must leave its host most urgently, and why; "" if none must.
+func (d *data) leaver(p Placement) (first Replica, why string) {
+	for _, r := range p.Replicas {
+		if w := d.whyLeave(r); w != "" && urgency(w) < urgency(why) {
+			first, why = r, w
+		}
+	}
+	return first, why
+}
+
+// choose names the best host of a role for a planned move, or why there is none, and counts it into load.
+func (v *View) choose(load map[uint64]int, p Placement, m *Planned, role HostRole, health Health) {
+	from, cramped := Replica{ID: m.From, Birth: birthOn(role)}, uint64(0)
 	best, seen := uint64(0), 0
 	for _, h := range v.Hosts() {
 		if h.Role != role || h.ID == m.FromHost {
@@ -195,7 +237,9 @@ func (v *View) choose(load map[uint64]int, p Placement, m *Planned, alive func(u
 			m.Reason = fmt.Sprintf("host %d holds a replica of the shard: let another %v host join", h.ID, role)
 		case refused != nil:
 			m.Reason = refused.detail
-		case !alive(h.ID):
+		case !health.fits(p.Shard, h.ID):
+			cramped = h.ID
+		case !health.Takes(h.ID):
 			m.Reason = fmt.Sprintf("host %d is not heard of", h.ID)
 		case best == 0 || load[h.ID] < load[best]:
 			best = h.ID
@@ -206,6 +250,8 @@ func (v *View) choose(load map[uint64]int, p Placement, m *Planned, alive func(u
 		m.ToHost, m.Reason = best, ""
 		load[best]++
 		load[m.FromHost]--
+	case cramped != 0:
+		m.Reason = fmt.Sprintf("host %d has no room for twice the partition's size: add space, or a host", cramped)
 	case seen != 1:
 		m.Reason = fmt.Sprintf("none of %d other %v hosts can take it: each is drained, not heard of, or holds or shares a failure domain with a replica of the shard: let another %v host join", seen, role, role)
 	}

@@ -84,6 +84,7 @@ func (s MoveStep) String() string {
 //
 //	add ─► catch-up ─► leave ─► remove ─► done: From is retired          a full replica
 //	add ──────────────────────► remove ─► done                           a witness
+//	add ─────────────► leave ─► remove ─► done                           a witness in place of a full replica
 //	  └────────┴─────────┴─ abort ─► (undo) ─► done: To is retired
 //	yield ─► clear ─► wipe ─► add ─► catch-up ─► done                    one that is rebuilt on its host; a witness: add ─► done
 //	add ─► catch-up ─► done                                              a voter more: From is 0
@@ -118,6 +119,7 @@ const (
 
 // StartMove begins a move. From is the replica that leaves; the new one gets the next replica id, and the birth role that it keeps for ever:
 // non-voting for a full replica, else witness. A shard that is being moved, or a fleet with MaxMoves under way, refuses it.
+// At LevelLayouts ToHost may have the other role, if the queue's layout asks for that exchange.
 type StartMove struct {
 	Shard  uint64
 	From   queue.ReplicaID
@@ -178,12 +180,12 @@ func (s *State) startMove(c *StartMove) (bool, *refusal) {
 	if !ok || from.State == ReplicaRetired || from.State == ReplicaRemoved {
 		return false, refuse(code.NotReplica, "shard %d has no replica %d", c.Shard, c.From)
 	}
-	if refused := s.d.mayTake(s.d.loads(), p, from, c.ToHost); refused != nil {
-		return false, refused
+	birth := birthOn(roleOf(from.Birth))
+	if role := s.d.hosts[c.ToHost].Role; s.d.mayExchange(p, from, role) {
+		birth = birthOn(role)
 	}
-	birth := BirthNonVoting
-	if from.Birth == BirthWitness {
-		birth = BirthWitness
+	if refused := s.d.mayTake(s.d.loads(), p, Replica{ID: from.ID, Birth: birth}, c.ToHost); refused != nil {
+		return false, refused
 	}
 	to := Replica{ID: queue.ReplicaID(len(p.Replicas) + 1), HostID: c.ToHost, Birth: birth}
 	p.Replicas = append(slices.Clone(p.Replicas), to)
@@ -248,6 +250,9 @@ func (s *State) reportMove(c *MoveReport) (bool, *refusal) {
 		if to, _ := p.Replica(m.To); to.Birth == BirthWitness {
 			s.setMember(c.Shard, m.To)
 			next.Step = MoveRemove
+			if from, _ := p.Replica(m.From); !m.Widens() && from.Birth != BirthWitness { // It has homes.
+				next.Step = max(m.Step, MoveLeave)
+			}
 		}
 	case MovePromoted:
 		s.setMember(c.Shard, m.To)
@@ -323,7 +328,7 @@ func (s *State) checkMoves() error {
 	for shard, m := range s.d.moves {
 		p, ok := s.d.placements.Get(shard)
 		if ok && !p.Deleted && m.Shard == shard && (m.Widens() || m.Narrows() || p.Rebuilds(m)) {
-			if err := checkReseat(p, m); err != nil {
+			if err := checkReseat(p, m, s.d.reached(LevelLayouts)); err != nil {
 				return err
 			}
 			continue

@@ -20,9 +20,9 @@ const MaxCatalogVoters = 6
 //
 //	From ≠ 0, ToHost is its host   the replica is rebuilt there: its host can have only one replica of a shard, so the old one leaves
 //	                               before the new one comes
-//	From = 0                       the catalog gets a voter more, on ToHost; at LevelSingle also a shard that has
-//	                               fewer replicas than its queue's layout
-//	ToHost = 0                     the catalog loses the voter From
+//	From = 0                       the catalog gets a voter more, on ToHost; at LevelSingle and LevelLayouts also a
+//	                               shard that has fewer replicas than its queue's layout
+//	ToHost = 0                     the catalog loses the voter From; at LevelLayouts also a shard that has more
 //
 // It is refused with ReplicaNeeded if the replicas that stay, and are not lost, would be no majority, or none of them a full one. The
 // same again is OK.
@@ -118,6 +118,9 @@ func (d *data) reseated(p Placement, c *Reseat) (Move, *refusal) {
 		m.Step = MoveClear
 	}
 	switch state, known := d.hostStates[c.ToHost]; {
+	case c.ToHost == 0 && p.Shard != ShardID && d.reached(LevelLayouts):
+		m.To = from.ID
+		return m, d.mayNarrow(p, from)
 	case c.ToHost == 0 && p.Shard != ShardID:
 		return m, refuse(code.InvalidArgument, "only the catalog has more or fewer voters than it was made with")
 	case c.ToHost == 0:
@@ -134,7 +137,7 @@ func (d *data) reseated(p Placement, c *Reseat) (Move, *refusal) {
 func (d *data) mayWiden(p Placement, hostID uint64) *refusal {
 	h, ok := d.hosts[hostID]
 	switch {
-	case p.Shard != ShardID && d.reached(LevelSingle):
+	case p.Shard != ShardID && (d.reached(LevelSingle) || d.reached(LevelLayouts)):
 		return d.mayReplicateShard(p, hostID)
 	case p.Shard != ShardID:
 		return refuse(code.InvalidArgument, "only the catalog has more or fewer voters than it was made with")
@@ -271,16 +274,17 @@ func (s *State) setState(shard uint64, id queue.ReplicaID, state ReplicaState) {
 }
 
 // checkReseat checks invariant 5 for a move that Reseat began.
-func checkReseat(p Placement, m Move) error {
+func checkReseat(p Placement, m Move, reshapes bool) error {
 	from, hasFrom := p.Replica(m.From)
 	to, hasTo := p.Replica(m.To)
 	ok := false
 	switch {
 	case m.Widens():
-		ok = (p.Shard == ShardID || p.BornSingle()) && hasTo && to.Birth != BirthInitial &&
+		ok = (p.Shard == ShardID || p.BornSingle() || reshapes) && hasTo && to.Birth != BirthInitial &&
 			to.State <= ReplicaLost && m.Step <= MoveCatchUp
 	case m.Narrows():
-		ok = p.Shard == ShardID && hasFrom && from.State <= ReplicaLost && (m.Step == MoveYield || m.Step == MoveClear) && !m.Undo
+		ok = (p.Shard == ShardID || reshapes) && hasFrom && from.State <= ReplicaLost &&
+			(m.Step == MoveYield || m.Step == MoveClear) && !m.Undo
 	case m.Step == MoveYield || m.Step == MoveClear:
 		ok = hasFrom && !hasTo && from.State <= ReplicaLost && !m.Undo
 	case m.Step == MoveWipe:

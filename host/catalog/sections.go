@@ -22,6 +22,9 @@ const (
 	sectionGrowthsBegun = 25
 	sectionLabels       = 32
 	sectionTasks        = 33
+	sectionNewLayout    = 34
+	sectionRelayouts    = 35
+	sectionRepairs      = 36
 )
 
 // section is one of them, encoded.
@@ -47,6 +50,9 @@ func (d *data) sections() []section {
 		{sectionGrowthsBegun, list(d.growthsBegun(), func(e *encoder, id, v uint64) { e.u64(id); e.u64(v) })},
 		{sectionLabels, d.encodedLabels()},
 		{sectionTasks, listTable(&d.tasks, func(e *encoder, tasks []Task) { encodeEach(e, tasks, e.task) })},
+		{sectionNewLayout, d.encodedNewLayout()},
+		{sectionRelayouts, listTable(&d.relayouts, (*encoder).relayout)},
+		{sectionRepairs, list(d.repairs, (*encoder).repair)},
 	}
 	return slices.DeleteFunc(all, func(s section) bool { return s.body == nil })
 }
@@ -124,6 +130,14 @@ func (d *decoder) section(tag uint16, out *data) {
 		out.wasSingle = out.level > LevelSingle && d.bool()
 	case sectionTasks:
 		unlistEach(d, 4+taskBytes, func() uint64 { id, all := d.tasksOfSource(); out.tasks.Set(id, all); return id })
+	case sectionNewLayout:
+		if out.newLayout = d.layout(); !out.newLayout.Replicated() {
+			d.err = errMalformed
+		}
+	case sectionRelayouts:
+		d.relayouts(out)
+	case sectionRepairs:
+		unlist(d, repairBytes, out.repairs, d.repair)
 	case sectionLabels:
 		d.queueLabels(out)
 	case sectionTenantLimits:

@@ -1,10 +1,8 @@
 package catalog
 
 import (
-	"cmp"
 	"slices"
 
-	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -47,12 +45,8 @@ func (s *State) mayReplicate(c *Replicate) *refusal {
 	case *c != Replicate{2, 1} && *c != Replicate{3, 0}:
 		return refuse(code.InvalidArgument, "replicas: %d with %d witnesses: use 3, or 2 with 1 witness",
 			c.Replicas, c.Witnesses)
-	case s.choose(s.d.loads(), nil, int(c.Replicas), int(c.Witnesses)) == nil:
-		refused := s.tooFewHosts(c.Replicas, c.Witnesses)
-		refused.detail += ": let the missing hosts join (" + advice.Join() + ")"
-		return refused
 	}
-	return nil
+	return s.mayHave(Layout(*c))
 }
 
 // MayReplicate returns the error with which the catalog would refuse the command now.
@@ -173,34 +167,8 @@ func (v *View) MayPromote(m Move, alive func(hostID uint64) bool) bool {
 // Replication plans the next replica of each shard that has fewer than its queue's layout, as far as no move is under
 // way there. Shards of two voters come first. alive says which hosts can take a replica now.
 func (v *View) Replication(alive func(hostID uint64) bool) []Planned {
-	return v.ReplicationOf(v.d.lacking.Keys(), alive)
-}
-
-// ReplicationOf is Replication for some of the shards.
-func (v *View) ReplicationOf(shards []uint64, alive func(hostID uint64) bool) []Planned {
-	if !v.d.reached(LevelSingle) {
-		return nil
-	}
-	load := v.settledLoad()
-	var plan []Planned
-	seats := map[uint64]int{}
-	for _, shard := range shards {
-		p := v.d.placements.at(shard)
-		q, ok := v.QueueOfShard(shard)
-		roles := p.lacks(q.Replicas, q.Witnesses)
-		if _, moves := v.d.moves[shard]; !ok || moves || len(roles) == 0 || v.incomplete(p) {
-			continue
-		}
-		m := Planned{Shard: shard, ToHost: v.nextHost(load, p, roles, alive), Why: WhyReplicate}
-		if m.ToHost == 0 {
-			m.Reason = "a host that the layout needs is silent, drained, short of space, " +
-				"or in the failure domain of another replica"
-		}
-		load[m.ToHost]++
-		plan, seats[shard] = append(plan, m), len(p.Seats())
-	}
-	slices.SortStableFunc(plan, func(a, b Planned) int { return cmp.Compare(seats[b.Shard], seats[a.Shard]) })
-	return plan
+	plan := v.ReshapingOf(v.d.needs[NeedLayout].Keys(), Health{Takes: alive})
+	return slices.DeleteFunc(plan, func(m Planned) bool { return m.Why != WhyReplicate })
 }
 
 // Unreplicated returns the shards, the catalog included, that began with one replica and have fewer than three voters.

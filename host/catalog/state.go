@@ -35,14 +35,16 @@ type data struct {
 	macKey    [32]byte
 	nextShard uint64
 	nextQueue uint64
+	newLayout Layout // of new queues; zero: the hosts decide
 
 	queues       table[uint64, *Queue] // by id
 	placements   table[uint64, Placement]
 	created      table[uint64, uint64] // creationKey of an operation id → queue id
 	tenants      table[uint64, Tenant]
 	accessTokens table[uint64, AccessToken]
-	growths      table[uint64, Growth] // by queue id
-	tasks        table[uint64, []Task] // by source queue id, newest first
+	growths      table[uint64, Growth]   // by queue id
+	tasks        table[uint64, []Task]   // by source queue id, newest first
+	relayouts    table[uint64, relayout] // by queue id
 
 	// These maps are small, and each view has its own copy.
 	hosts        map[uint64]Host
@@ -51,6 +53,7 @@ type data struct {
 	removed      map[uint64]bool      // ids of removed hosts, for ever
 	moves        map[uint64]Move      // by shard
 	joinTokens   map[uint64]JoinToken
+	repairs      map[uint64]Repair // by host
 
 	index
 	history history
@@ -68,6 +71,7 @@ func NewState() *State {
 		removed:      make(map[uint64]bool),
 		moves:        make(map[uint64]Move),
 		joinTokens:   make(map[uint64]JoinToken),
+		repairs:      make(map[uint64]Repair),
 		index:        index{load: make(map[uint64]int), holding: make(map[uint64]int)},
 	}}
 }
@@ -142,15 +146,21 @@ func (s *State) apply(c Command, r *Result) (changed bool, _ *refusal) {
 	case *GrowthReport:
 		return s.reportGrowth(c, r)
 	case *StartMove:
-		return s.startMove(c)
+		return moving(s, c.Shard, c, s.startMove)
 	case *MoveReport:
-		s.d.history.touch(c.Shard)
-		return s.reportMove(c)
+		return moving(s, c.Shard, c, s.reportMove)
 	case *RaiseLevel:
 		return s.raiseLevel(c)
 	case *Reseat:
-		s.d.history.touch(c.Shard)
-		return s.reseat(c)
+		return moving(s, c.Shard, c, s.reseat)
+	case *SetLayout:
+		return s.setLayout(c)
+	case *CancelLayout:
+		return s.cancelLayout(c)
+	case *SetRepair:
+		return s.setRepair(c)
+	case *PauseRepair:
+		return s.pauseRepair(c)
 	case *StartTask:
 		return s.startTask(c)
 	case *CancelTask:

@@ -16,7 +16,7 @@ type voters struct {
 
 	bad                 []Replica // on their way out, or lost, the most urgent first
 	full, witnesses     []Replica // the others
-	fullHosts, fullLive int       // that may hold the catalog; and are not silent
+	fullHosts, fullLive int       // that may hold the catalog; the failure domains of those that are not silent
 	target              int       // full voters that there should be
 	incomplete, missing bool      // one of the others does not vote yet; or is not alive
 }
@@ -58,7 +58,6 @@ func (s *voters) stayAlone() (Planned, bool) {
 
 // sort looks at every seat.
 func (s *voters) sort() {
-	urgency := map[string]int{"lost": 0, "silent": 1, "draining": 2}
 	why := func(r Replica) string { return s.why(r) }
 	for _, r := range s.p.Seats() {
 		switch {
@@ -73,15 +72,17 @@ func (s *voters) sort() {
 		s.incomplete = s.incomplete || r.State != ReplicaStarted || !r.Votes()
 		s.missing = s.missing || !s.alive(r.HostID)
 	}
-	slices.SortStableFunc(s.bad, func(a, b Replica) int { return cmp.Compare(urgency[why(a)], urgency[why(b)]) })
+	slices.SortStableFunc(s.bad, func(a, b Replica) int { return cmp.Compare(urgency(why(a)), urgency(why(b))) })
+	live := map[string]bool{}
 	for _, h := range s.v.Hosts() {
 		if h.Role == HostFull && s.v.d.hostStates[h.ID] == HostActive {
 			s.fullHosts++
 			if !s.silent(h.ID) {
-				s.fullLive++
+				live[h.failureDomain()] = true
 			}
 		}
 	}
+	s.fullLive = len(live)
 	s.target = 3
 	if s.fullHosts >= 5 && (s.reach(5) == 5 || len(s.full)+len(s.bad) >= 5) {
 		s.target = 5
@@ -90,10 +91,15 @@ func (s *voters) sort() {
 
 // why says why a voter is to be replaced, "" if it is not.
 func (s *voters) why(r Replica) string {
-	if w := s.v.d.whyLeave(r); w != "" || !s.silent(r.HostID) {
-		return w
+	switch {
+	case r.State == ReplicaLost:
+		return "lost"
+	case s.v.d.hostStates[r.HostID] == HostDraining:
+		return "draining"
+	case s.silent(r.HostID):
+		return WhySilent
 	}
-	return "silent"
+	return ""
 }
 
 // reach returns how many full voters there can be, up to want: a host that is away for a moment counts.
@@ -195,12 +201,31 @@ func (s *voters) shape() (Planned, bool) {
 			}
 			return add(s.candidate(s.full, HostFull, 4)) // two in one domain are better than two in all
 		}
+	case s.crowded(s.full) && len(s.witnesses) > 0:
+		return s.remove(s.spare(), why)
+	case s.crowded(s.full) && len(s.full) == s.target:
+		spare := s.spare()
+		rest := slices.DeleteFunc(slices.Clone(s.full), func(r Replica) bool { return r == spare })
+		if h := s.candidate(rest, HostFull, s.target); h != 0 || s.target > 3 || s.crowded(rest) {
+			return add(h)
+		}
+		return add(s.candidate(rest, HostWitness, s.target))
 	case len(s.witnesses) > 0 && len(s.full) >= 3:
 		return s.remove(s.witnesses[0], why)
 	case len(s.full) > s.target:
 		return s.remove(s.spare(), why)
 	}
 	return Planned{}, false
+}
+
+// crowded says whether one failure domain has most of some voters. A fleet's first catalog goes by host ids alone.
+func (s *voters) crowded(seats []Replica) bool {
+	inDomain := make(map[string]int)
+	return s.v.Reached(LevelLayouts) && slices.ContainsFunc(seats, func(r Replica) bool {
+		h, _ := s.v.Host(r.HostID)
+		inDomain[h.failureDomain()]++
+		return 2*inDomain[h.failureDomain()] > len(seats)
+	})
 }
 
 func (s *voters) remove(r Replica, why string) (Planned, bool) {

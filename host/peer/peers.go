@@ -152,6 +152,8 @@ type Config struct {
 	// CatalogNews, if not nil, answers the hosts that take commands in place of a whole view.
 	CatalogNews CatalogNews
 
+	// RepairAfter is told to the other hosts; see Peers.RepairAfter.
+	RepairAfter time.Duration
 	// SpareBytes, if not nil, returns the room that this host has for whole states.
 	SpareBytes func() uint64
 

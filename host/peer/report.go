@@ -43,6 +43,7 @@ type other struct {
 	ignoresStandings bool
 	catchUp          CatchUp
 	hearing          *peerv1.Hearing
+	repairAfter      time.Duration
 	cold             coldExchange
 
 	// Its wall clock at boot time 0 of this host, as its last answer showed: a step of this host's own wall clock does not move it.
@@ -131,6 +132,20 @@ func (p *Peers) SpareBytes(hostID uint64) (spare uint64, told bool) {
 		return *o.spare, true
 	}
 	return 0, false
+}
+
+// RepairAfter returns the longest Config.RepairAfter of the fleet's hosts, as they last told. So all hosts go by one
+// time, whichever leads the catalog.
+func (p *Peers) RepairAfter() time.Duration {
+	hosts, longest := p.cfg.Backend.Hosts(), p.cfg.RepairAfter
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, id := range hosts {
+		if o, ok := p.others[id]; ok {
+			longest = max(longest, o.repairAfter)
+		}
+	}
+	return longest
 }
 
 // CommandLevel returns which commands of the catalog a host's version understands, as it last told; 0 of one that was never heard of.
@@ -283,6 +298,7 @@ func (p *Peers) takeReport(r *peerv1.ReportRequest, from string, at time.Time) (
 	o.ended = o.ended && o.lost()
 	o.level, o.format, o.damaged = r.CommandLevel, r.FormatLevel, nil
 	o.spare, o.hearing = r.SpareBytes, r.Hearing
+	o.repairAfter = time.Duration(min(r.RepairAfterMs, 1<<40)) * time.Millisecond
 	p.takeStandingsLocked(o, r)
 	p.takeCatchUpLocked(o, r)
 	for _, d := range r.Damaged {
@@ -317,6 +333,7 @@ func (p *Peers) reportLoop() {
 				HostId: p.cfg.HostID, ProcessId: p.processID, CatalogVersion: version, LowSpace: p.cfg.Backend.LowSpace(),
 				ClockRefused: p.cfg.Backend.ClockRefused(), CommandLevel: p.cfg.CommandLevel,
 				FormatLevel: p.cfg.FormatLevel, Hearing: p.ownHearing(),
+				RepairAfterMs: uint64(p.cfg.RepairAfter.Milliseconds()),
 			}
 			p.addStandings(about)
 			p.addCatchUp(about)

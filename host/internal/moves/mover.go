@@ -42,6 +42,8 @@ type Shards interface {
 	Membership(ctx context.Context, shard uint64) (Membership, error)
 	// Change is refused unless changeID is that of the present membership. After an error the outcome is unknown.
 	Change(ctx context.Context, shard uint64, c Change, r catalog.Replica, changeID uint64) error
+	// InSync says whether another full replica tells what it has on disk, and keeps up.
+	InSync(shard uint64, id queue.ReplicaID) bool
 	// Removed tells that a replica is no member any more.
 	Removed(shard uint64, id queue.ReplicaID)
 
@@ -67,6 +69,8 @@ type Mover struct {
 	Shards    Shards
 	// OnLeave, unless nil, hands over the homes of this host's replica. It returns an error while homes are left.
 	OnLeave func(ctx context.Context, shard uint64) error
+	// ReportsWithin is how long a step waits for the next reports of the other hosts.
+	ReportsWithin time.Duration
 
 	leaving sync.Map // leaver → the uptime since which this host has waited for its homes
 }
@@ -78,8 +82,8 @@ type leaver struct {
 }
 
 // Advance takes the move of a shard that this host leads one step forward, if there is a move.
-func (mv *Mover) Advance(ctx context.Context, p catalog.Placement) error {
-	m, ok := mv.Roster.Catalog().Move(p.Shard)
+func (mv *Mover) Advance(ctx context.Context, shard uint64) error {
+	p, m, ok := mv.moveOf(shard)
 	if !ok {
 		return nil
 	}
@@ -88,6 +92,9 @@ func (mv *Mover) Advance(ctx context.Context, p catalog.Placement) error {
 	cancel()
 	if err != nil {
 		return err
+	}
+	if m.Step != catalog.MoveLeave && m.Step != catalog.MoveYield {
+		mv.leaving.Delete(leaver{m.Shard, m.From}) // The replica may be asked again, if this move is given up.
 	}
 	to, _ := p.Replica(m.To)
 	from, _ := p.Replica(m.From)
@@ -98,11 +105,11 @@ func (mv *Mover) Advance(ctx context.Context, p catalog.Placement) error {
 	case m.Undo:
 		return mv.remove(ctx, m, members, to)
 	case m.Step == catalog.MoveAdd:
-		return mv.add(ctx, m, members, to)
+		return mv.add(ctx, p, m, members)
 	case m.Step == catalog.MoveCatchUp:
 		return mv.promote(ctx, m, members, to)
 	case m.Step == catalog.MoveLeave, m.Step == catalog.MoveYield:
-		return mv.awaitLeave(ctx, m, from)
+		return mv.awaitLeave(ctx, p, m, from)
 	case m.Step == catalog.MoveRemove:
 		return mv.remove(ctx, m, members, from)
 	case m.Step == catalog.MoveClear:
@@ -111,6 +118,14 @@ func (mv *Mover) Advance(ctx context.Context, p catalog.Placement) error {
 		return waits(m, "host %d removes what replica %d has", from.HostID, from.ID)
 	}
 	return nil
+}
+
+// moveOf returns a shard's move and its placement from one view.
+func (mv *Mover) moveOf(shard uint64) (catalog.Placement, catalog.Move, bool) {
+	v := mv.Roster.Catalog()
+	p, _ := v.Placement(shard)
+	m, ok := v.Move(shard)
+	return p, m, ok
 }
 
 // change asks the engine for one change. If the outcome is unknown, the next attempt finds it in the membership.
@@ -126,7 +141,8 @@ func (mv *Mover) change(ctx context.Context, m catalog.Move, members Membership,
 
 // add adds the new replica once it runs. With a member dead, the shard may need the new vote at once, and the catalog
 // could then not even grant the replica's start.
-func (mv *Mover) add(ctx context.Context, m catalog.Move, members Membership, to catalog.Replica) error {
+func (mv *Mover) add(ctx context.Context, p catalog.Placement, m catalog.Move, members Membership) error {
+	to, _ := p.Replica(m.To)
 	if !members.has(to.ID) {
 		if _, err := mv.reportOf(m, to); err != nil {
 			return err
@@ -136,6 +152,9 @@ func (mv *Mover) add(ctx context.Context, m catalog.Move, members Membership, to
 		}
 		c := AddNonVoting
 		if to.Birth == catalog.BirthWitness {
+			if err := mv.mayGetWitness(p, m); err != nil {
+				return err
+			}
 			c = AddWitness
 		}
 		if err := mv.change(ctx, m, members, c, to); err != nil {
@@ -217,17 +236,10 @@ func (mv *Mover) needsThird(m catalog.Move) error {
 	return waits(m, "no host can be the third voter: start the witness, or the third full host")
 }
 
-func (mv *Mover) needsProof(m catalog.Move) error {
-	if id := mv.Standings.NeedsProof(m); id != 0 {
-		return waits(m, "the state of replica %d is not proven yet", id)
-	}
-	return nil
-}
-
 // awaitLeave ends the wait for the old replica's homes if its host cannot hand them over. A host that can reports to
 // the catalog by itself.
-func (mv *Mover) awaitLeave(ctx context.Context, m catalog.Move, from catalog.Replica) error {
-	if err := mv.needsProof(m); err != nil {
+func (mv *Mover) awaitLeave(ctx context.Context, p catalog.Placement, m catalog.Move, from catalog.Replica) error {
+	if err := mv.mayLeave(ctx, p, m); err != nil {
 		return err
 	}
 	now := mv.Roster.Uptime()
@@ -242,15 +254,15 @@ func (mv *Mover) awaitLeave(ctx context.Context, m catalog.Move, from catalog.Re
 }
 
 // Leave hands over the homes of this host's replica r, if a move is about to take r out of its shard.
-func (mv *Mover) Leave(ctx context.Context, p catalog.Placement, r catalog.Replica) error {
-	m, ok := mv.Roster.Catalog().Move(p.Shard)
+func (mv *Mover) Leave(ctx context.Context, shard uint64, r catalog.Replica) error {
+	p, m, ok := mv.moveOf(shard)
 	if !ok || m.Undo || m.From != r.ID || m.Step != catalog.MoveLeave && m.Step != catalog.MoveYield {
 		return nil
 	}
 	if refused := mv.Standings.Forbids(m); refused != nil {
 		return waits(m, "%s", refused.Text)
 	}
-	if err := mv.needsProof(m); err != nil {
+	if err := mv.mayLeave(ctx, p, m); err != nil {
 		return err
 	}
 	if mv.OnLeave != nil && r.Birth != catalog.BirthWitness && p.Shard != catalog.ShardID {

@@ -3,7 +3,6 @@ package moves
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -44,16 +43,22 @@ type Planner struct {
 	// StateBytes estimates the whole state of this host's replica; 0 if there is none.
 	StateBytes func(shard uint64) uint64
 	// Warm returns the shards that run on some host, ascending.
-	Warm func() []uint64
+	Warm  func() []uint64
+	Watch *Watch
+	// NowMs returns the Unix time.
+	NowMs func() uint64
 
 	window window
+
+	mu   sync.Mutex
+	told map[uint64]string // the states of the repairs, by host, as the events have them
 }
 
 // Plan is one round of the catalog's leader. It gives up the moves that cannot end, removes the lost hosts that have no
 // replica left, and begins the moves that are due. The catalog checks each command again.
 func (pl *Planner) Plan(ctx context.Context) error {
 	v := pl.Roster.Catalog()
-	var commands []catalog.Command
+	commands := pl.markRepairs(v)
 	propose := func(c catalog.Command) { commands = append(commands, c) }
 	for _, m := range v.Moves() {
 		if why := pl.abortReason(v, m); why != "" {
@@ -72,13 +77,12 @@ func (pl *Planner) Plan(ctx context.Context) error {
 			_, reseats := m.Command().(*catalog.Reseat)
 			return reseats && pl.checkCommandLevel(v) != nil
 		})
+		pl.tellRepairs(pl.Repairs(v, plan))
 		begin := pl.Startable(v, plan)
 		for _, m := range begin {
 			propose(m.Command())
 		}
-		if len(begin) == 0 {
-			pl.window.advance(v)
-		}
+		pl.window.advance(v, begin)
 	}
 	return pl.proposeAll(ctx, commands)
 }
@@ -102,13 +106,23 @@ func (pl *Planner) proposeAll(ctx context.Context, commands []catalog.Command) e
 	return errors.Join(errs...)
 }
 
-// Startable returns the moves of a plan that may begin now, in their order.
+// Startable returns the moves of a plan that may begin now, in their order. A host gets a further large state only if
+// it has the room for all that are on their way to it.
 func (pl *Planner) Startable(v *catalog.View, plan []catalog.Planned) (begin []catalog.Planned) {
-	isLarge := func(shard uint64) bool { return shard == catalog.ShardID || pl.size(v, shard) > smallState }
-	large := 0
+	large, coming := 0, map[uint64]uint64{}
+	weigh := func(shard, toHost uint64) (isLarge bool, bytes uint64) {
+		size := pl.Size(v, shard)
+		if h, _ := v.Host(toHost); h.Role == catalog.HostFull && size > smallState {
+			bytes = size
+		}
+		return shard == catalog.ShardID || size > smallState, bytes
+	}
 	for _, m := range v.Moves() {
-		if isLarge(m.Shard) {
-			large++
+		to, _ := v.HostOf(m.Shard, m.To)
+		if isLarge, bytes := weigh(m.Shard, to.ID); isLarge {
+			if large++; m.Step <= catalog.MoveCatchUp {
+				coming[to.ID] += bytes
+			}
 		}
 	}
 	for _, m := range plan {
@@ -118,35 +132,16 @@ func (pl *Planner) Startable(v *catalog.View, plan []catalog.Planned) (begin []c
 		if !m.Possible() {
 			continue
 		}
-		if isLarge(m.Shard) {
-			if large++; large > catalog.MaxMoves {
+		if isLarge, bytes := weigh(m.Shard, m.ToHost); isLarge {
+			if large >= catalog.MaxMoves || coming[m.ToHost] > 0 && pl.Roster.LacksRoom(m.ToHost, coming[m.ToHost]+bytes) > 0 {
 				continue
 			}
+			large++
+			coming[m.ToHost] += bytes
 		}
 		begin = append(begin, m)
 	}
 	return begin
-}
-
-// abortReason says why a move is to be given up; "" if the move may go on.
-func (pl *Planner) abortReason(v *catalog.View, m catalog.Move) string {
-	p, _ := v.Placement(m.Shard)
-	to, _ := p.Replica(m.To)
-	switch refused := pl.Standings.Forbids(m); {
-	case refused != nil && !m.Undo && (m.Step < catalog.MoveRemove || m.Step == catalog.MoveYield):
-		return refused.Text
-	case m.Undo || m.Step >= catalog.MoveRemove:
-		return ""
-	case to.State == catalog.ReplicaLost:
-		return "its new replica is lost"
-	case p.Rebuilds(m):
-		return "" // The old replica is gone already.
-	case v.HostState(to.HostID) != catalog.HostActive:
-		return fmt.Sprintf("host %d is %v", to.HostID, v.HostState(to.HostID))
-	case m.Step < catalog.MoveLeave && pl.silentFor(to.HostID, abortSilences*pl.Roster.Silence()):
-		return fmt.Sprintf("host %d is silent", to.HostID)
-	}
-	return ""
 }
 
 // silentFor says whether this host has listened for longer than d, and has not heard a host in that time.
@@ -156,13 +151,16 @@ func (pl *Planner) silentFor(hostID uint64, d time.Duration) bool {
 }
 
 // Planned returns the moves that are due and not under way, the most urgent first: the catalog's own, then those of
-// wrong or damaged replicas, of replicas that must leave their hosts, and of shards that lack replicas. Of
+// wrong or damaged replicas, of replicas that must leave their hosts, and of shards that lack their layout. Of
 // many shards with one need, the list has those that run, and then some of the others.
 func (pl *Planner) Planned() []catalog.Planned { return pl.planned(pl.Roster.Catalog()) }
 
 func (pl *Planner) planned(v *catalog.View) []catalog.Planned {
 	var out []catalog.Planned
-	longSilent := func(hostID uint64) bool { return pl.silentFor(hostID, pl.CatalogPatience) }
+	longSilent := func(hostID uint64) bool {
+		return pl.silentFor(hostID, pl.CatalogPatience) ||
+			v.Repair(hostID).Due && pl.heard(hostID) == "" && pl.Watch.Hold(v) == ""
+	}
 	if step, ok := v.CatalogStep(pl.Roster.Reachable, longSilent); ok {
 		out = append(out, step)
 	}
@@ -174,23 +172,13 @@ func (pl *Planner) planned(v *catalog.View) []catalog.Planned {
 		}
 	}
 	warm := sync.OnceValue(pl.Warm)
-	leaving := append(pl.window.of(v, catalog.NeedLost, warm), pl.window.of(v, catalog.NeedDraining, warm)...)
-	lacking := v.ReplicationOf(pl.window.of(v, catalog.NeedLacking, warm), pl.Roster.MayHold)
-	return append(out, pl.onePerShard(slices.Concat(plan, pl.evacuation(v, leaving), lacking))...)
-}
-
-// onePerShard vets planned moves, and keeps each shard's first possible move, or else its first blocked move.
-func (pl *Planner) onePerShard(plan []catalog.Planned) (out []catalog.Planned) {
-	at := make(map[uint64]int)
-	for _, m := range plan {
-		m = pl.Standings.Vet(m)
-		if i, ok := at[m.Shard]; !ok {
-			at[m.Shard], out = len(out), append(out, m)
-		} else if m.Possible() && !out[i].Possible() {
-			out[i] = m
-		}
+	var leaving []uint64
+	for need := range catalog.NeedLayout {
+		leaving = append(leaving, pl.window.of(v, need, warm)...)
 	}
-	return out
+	health := pl.health(v)
+	reshaping := v.ReshapingOf(pl.window.of(v, catalog.NeedLayout, warm), health)
+	return append(out, pl.onePerShard(v, slices.Concat(plan, v.EvacuationOf(leaving, health), reshaping))...)
 }
 
 // heals plans the rebuilds of the quarantined replicas that cannot be healed in place.
@@ -213,46 +201,8 @@ func (pl *Planner) DueHeals(v *catalog.View) []catalog.Planned {
 	return slices.DeleteFunc(pl.heals(v), func(m catalog.Planned) bool { return !pl.Standings.Vet(m).Possible() })
 }
 
-// evacuation is the catalog's plan for the replicas that must leave their hosts, but sends no full replica to a host
-// that lacks the room for its state.
-func (pl *Planner) evacuation(v *catalog.View, shards []uint64) []catalog.Planned {
-	plan := v.EvacuationOf(shards, pl.Roster.MayReceive)
-	without := make(map[string][]catalog.Planned) // other plans, by the hosts that they leave out
-	for i, m := range plan {
-		if m.ToHost == 0 || m.Rebuild || !pl.Roster.IsFull(m.Shard, uint64(m.From)) {
-			continue
-		}
-		small := pl.tooSmall(v, m.Shard)
-		if !slices.Contains(small, m.ToHost) {
-			continue
-		}
-		key := fmt.Sprint(small)
-		if without[key] == nil {
-			fits := func(id uint64) bool { return pl.Roster.MayReceive(id) && !slices.Contains(small, id) }
-			without[key] = v.EvacuationOf(shards, fits)
-		}
-		// All plans of one view name the same replicas in the same order.
-		if plan[i] = without[key][i]; plan[i].ToHost == 0 {
-			plan[i].Reason = fmt.Sprintf("host %d has no room for twice the partition's size: add space, or a host",
-				m.ToHost)
-		}
-	}
-	return plan
-}
-
-// tooSmall returns the hosts that lack the room for a shard's whole state.
-func (pl *Planner) tooSmall(v *catalog.View, shard uint64) (hostIDs []uint64) {
-	size := pl.size(v, shard)
-	for _, host := range v.Hosts() {
-		if pl.Roster.LacksRoom(host.ID, size) > 0 {
-			hostIDs = append(hostIDs, host.ID)
-		}
-	}
-	return hostIDs
-}
-
-// size estimates a shard's whole state.
-func (pl *Planner) size(v *catalog.View, shard uint64) uint64 {
+// Size estimates a shard's whole state.
+func (pl *Planner) Size(v *catalog.View, shard uint64) uint64 {
 	size := pl.StateBytes(shard)
 	p, _ := v.Placement(shard)
 	for _, r := range p.Replicas {

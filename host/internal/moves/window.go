@@ -12,7 +12,7 @@ const windowShards = 256
 
 // window picks the shards that a plan looks at, so that a plan costs the same however many shards need a move.
 type window struct {
-	from [catalog.NeedLacking + 1]atomic.Uint64 // by need
+	from [catalog.Needs]atomic.Uint64 // by need
 }
 
 // of returns all shards with a need if they are few. Otherwise the warm ones come first, and then the window's.
@@ -41,10 +41,12 @@ func (w *window) cold(v *catalog.View, n catalog.Need) []uint64 {
 	return v.Needing(n, 0, windowShards)
 }
 
-// advance goes on to the next shards, so that blocked moves do not hold the others up.
-func (w *window) advance(v *catalog.View) {
-	for n := range w.from {
-		if shards := w.cold(v, catalog.Need(n)); len(shards) > 0 {
+// advance goes on to the next shards of each need of which no move begins, so that blocked moves do not hold the others
+// up.
+func (w *window) advance(v *catalog.View, begin []catalog.Planned) {
+	for n := range catalog.Needs {
+		begins := slices.ContainsFunc(begin, func(m catalog.Planned) bool { return v.Needs(m.Shard, n) })
+		if shards := w.cold(v, n); len(shards) > 0 && !begins {
 			w.from[n].Store(shards[len(shards)-1] + 1)
 		}
 	}

@@ -50,7 +50,7 @@ func TestWindowTakesRunningShardsFirst(t *testing.T) {
 		for _, shard := range shards {
 			seen[shard] = true
 		}
-		w.advance(v)
+		w.advance(v, nil)
 	}
 	require.Len(t, seen, len(all), "blocked shards do not hide the others")
 	require.Contains(t, w.of(v, catalog.NeedLost, warm), all[windowShards], "the window goes round")

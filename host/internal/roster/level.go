@@ -21,6 +21,10 @@ func (c *Client) raiseFor(ctx context.Context, command catalog.Command) error {
 	}
 	tenant, needed := "", false
 	switch command := command.(type) {
+	case *catalog.SetLayout, *catalog.CancelLayout:
+		return c.requireLevel(ctx, catalog.LevelLayouts, "changes of layout")
+	case *catalog.PauseRepair:
+		return c.requireLevel(ctx, catalog.LevelLayouts, "repairs")
 	case *catalog.PutTenant:
 		tenant, needed = command.Tenant.Name, command.Tenant.Limits != catalog.Limits{}
 	case *catalog.CreateQueue, *catalog.GrowQueue, *catalog.MoveQueue:

@@ -122,6 +122,15 @@ func (r *Roster) Reachable(hostID uint64) bool {
 	return alive && !r.RaftCut(hostID)
 }
 
+// HeardByOthers says whether another host has just reported that it hears a host.
+func (r *Roster) HeardByOthers(hostID uint64) bool {
+	unheard := r.o.Peers.Hearing(r.Self()).NoReport
+	return slices.ContainsFunc(r.Others(), func(id uint64) bool {
+		return id != hostID && !slices.Contains(unheard, id) && r.o.Peers.Pulses(id) &&
+			!slices.Contains(r.o.Peers.Hearing(id).NoReport, hostID)
+	})
+}
+
 // Follows says whether Raft links a host with the leader of a shard, as far as this host knows.
 func (r *Roster) Follows(hostID, shard uint64) bool {
 	if len(r.links.all()) == 0 {

@@ -189,13 +189,18 @@ func (r *Roster) MayHold(hostID uint64) bool {
 	return r.MayReceive(hostID)
 }
 
+// Spare returns a host's room for whole states. told is false if the host is silent, or does not say.
+func (r *Roster) Spare(hostID uint64) (bytes uint64, told bool) {
+	if hostID == r.Self() {
+		return r.o.Disk.Spare(), true
+	}
+	return r.o.Peers.SpareBytes(hostID)
+}
+
 // LacksRoom returns how many bytes a host lacks for a whole state; 0 also if the host does not say. An older version
 // says only whether its disk is nearly full.
 func (r *Roster) LacksRoom(hostID, stateBytes uint64) uint64 {
-	spare, told := r.o.Peers.SpareBytes(hostID)
-	if hostID == r.Self() {
-		spare, told = r.o.Disk.Spare(), true
-	}
+	spare, told := r.Spare(hostID)
 	if stateBytes <= room.SmallState || !told && !r.o.Peers.LowSpace(hostID) {
 		return 0
 	}

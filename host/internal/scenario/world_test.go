@@ -210,13 +210,11 @@ func (w *world) round() (waits []string) {
 		w.settle()
 		for _, h := range w.hosts {
 			if r, runs := w.running(h.id, id); runs {
-				p, _ := w.view.Placement(id)
-				note(id, h.mover.Leave(ctx, p, r))
+				note(id, h.mover.Leave(ctx, id, r))
 			}
 		}
 		if h := w.leader(id); h != nil {
-			p, _ := w.view.Placement(id)
-			note(id, h.mover.Advance(ctx, p))
+			note(id, h.mover.Advance(ctx, id))
 		}
 	}
 	return slices.Compact(waits)

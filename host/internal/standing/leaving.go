@@ -19,7 +19,7 @@ func (t *Table) Vet(m catalog.Planned) catalog.Planned {
 		refused = t.needsSoundLeader(m.Shard, m.From)
 	}
 	if refused != nil {
-		m.ToHost, m.Reason = 0, refused.Text
+		m.ToHost, m.Narrows, m.Reason = 0, false, refused.Text
 	}
 	return m
 }

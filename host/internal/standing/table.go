@@ -93,7 +93,9 @@ func (t *Table) Gather(v *catalog.View, own []peer.StandingReport) map[uint64]Sh
 	for _, s := range t.Peers.Standings() {
 		p, _ := v.Placement(s.Shard)
 		r, ok := p.Replica(queue.ReplicaID(s.Replica))
-		if ok && !p.Deleted && r.State != catalog.ReplicaRemoved && r.HostID != t.Roster.Self() {
+		alive, _ := t.Roster.Alive(r.HostID) // A silent host keeps its retired replicas, perhaps for ever.
+		out := r.State == catalog.ReplicaRemoved || r.State == catalog.ReplicaRetired && !alive
+		if ok && !p.Deleted && !out && r.HostID != t.Roster.Self() {
 			all = append(all, s)
 		}
 	}

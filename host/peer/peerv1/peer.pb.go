@@ -643,7 +643,9 @@ type ReportRequest struct {
 	// Older versions do not say, and may send no pulses.
 	Hearing *Hearing `protobuf:"bytes,20,opt,name=hearing,proto3" json:"hearing,omitempty"`
 	// Older versions have no cold replicas.
-	Cold          *ColdPage `protobuf:"bytes,21,opt,name=cold,proto3" json:"cold,omitempty"`
+	Cold *ColdPage `protobuf:"bytes,21,opt,name=cold,proto3" json:"cold,omitempty"`
+	// The host's repair_after; 0: it has none.
+	RepairAfterMs uint64 `protobuf:"varint,22,opt,name=repair_after_ms,json=repairAfterMs,proto3" json:"repair_after_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -816,6 +818,13 @@ func (x *ReportRequest) GetCold() *ColdPage {
 		return x.Cold
 	}
 	return nil
+}
+
+func (x *ReportRequest) GetRepairAfterMs() uint64 {
+	if x != nil {
+		return x.RepairAfterMs
+	}
+	return 0
 }
 
 // ColdPage has the changes of the host's cold replicas, which the process numbers from 1. It is taken only by a callee
@@ -2497,7 +2506,7 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\x15ProposeCatalogRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\fR\acommand\"0\n" +
 	"\x16ProposeCatalogResponse\x12\x16\n" +
-	"\x06result\x18\x01 \x01(\fR\x06result\"\xe0\x06\n" +
+	"\x06result\x18\x01 \x01(\fR\x06result\"\x88\a\n" +
 	"\rReportRequest\x12\x17\n" +
 	"\ahost_id\x18\x01 \x01(\x04R\x06hostId\x12\x1d\n" +
 	"\n" +
@@ -2521,7 +2530,8 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\afetches\x18\x10 \x03(\v2\x1b.tierq.peer.v1.ReplicaFetchR\afetches\x12;\n" +
 	"\vinvitations\x18\x11 \x03(\v2\x19.tierq.peer.v1.InvitationR\vinvitations\x120\n" +
 	"\ahearing\x18\x14 \x01(\v2\x16.tierq.peer.v1.HearingR\ahearing\x12+\n" +
-	"\x04cold\x18\x15 \x01(\v2\x17.tierq.peer.v1.ColdPageR\x04coldB\x0e\n" +
+	"\x04cold\x18\x15 \x01(\v2\x17.tierq.peer.v1.ColdPageR\x04cold\x12&\n" +
+	"\x0frepair_after_ms\x18\x16 \x01(\x04R\rrepairAfterMsB\x0e\n" +
 	"\f_spare_bytes\"\x90\x01\n" +
 	"\bColdPage\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\x12\x0e\n" +

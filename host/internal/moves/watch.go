@@ -1,0 +1,105 @@
+package moves
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/roster"
+)
+
+// settleSilences is for how many silences the hosts that come back with a long silent host are waited for. A host that
+// has not looked for that long begins its watch anew.
+const settleSilences = 5
+
+// Watch knows for how long each host has been silent to the whole fleet. Every host keeps a watch, because any host may
+// lead the catalog next. Its fields are set once. Safe for concurrent use.
+type Watch struct {
+	Roster *roster.Roster
+	// After returns the silence after which a host's repair is due; 0: never.
+	After func() time.Duration
+
+	// The times are uptimes.
+	mu      sync.Mutex
+	heard   map[uint64]time.Duration // when some host last heard a host
+	looked  time.Duration
+	settled time.Duration // no repair becomes due before
+}
+
+// Look takes up the reports. It is called once in each silence.
+func (w *Watch) Look() {
+	now, after, settle := w.Roster.Uptime(), w.After(), settleSilences*w.Roster.Silence()
+	others := w.Roster.Others()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	// A host that was frozen or cut off knows nothing of that time.
+	deaf := now-w.looked > settle || !slices.ContainsFunc(others, w.Roster.Reachable)
+	heard := make(map[uint64]time.Duration, len(others))
+	for _, id := range others {
+		last, known := w.heard[id]
+		if heard[id] = max(last, now-w.silence(id)); deaf || !known {
+			heard[id] = now
+		}
+		if known && heard[id]-last >= max(after/2, settle) {
+			w.settled = now + settle
+		}
+	}
+	w.heard, w.looked = heard, now
+}
+
+// silence is the time since this host heard a host; 0 while any host hears it.
+func (w *Watch) silence(hostID uint64) time.Duration {
+	alive, since := w.Roster.Alive(hostID)
+	if alive || w.Roster.HeardByOthers(hostID) {
+		return 0
+	}
+	return since
+}
+
+// Silent says whether no host hears a host, and for how long.
+func (w *Watch) Silent(hostID uint64) (silent bool, since time.Duration) {
+	if since = w.silence(hostID); since == 0 {
+		return false, 0
+	}
+	now := w.Roster.Uptime()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	last, known := w.heard[hostID]
+	if !known || now-w.looked > settleSilences*w.Roster.Silence() {
+		return true, 0
+	}
+	return true, min(since, now-last)
+}
+
+// Left returns the time until a silent host's repair is due.
+func (w *Watch) Left(hostID uint64) time.Duration {
+	_, since := w.Silent(hostID)
+	left, now := w.After()-since, w.Roster.Uptime()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return max(left, w.settled-now, 0)
+}
+
+// Hold says why no repair may act now; "" if repairs may. Silence in several failure domains is more likely a broken
+// network than several dead hosts. A host does not count if it has no replicas, or was declared lost.
+func (w *Watch) Hold(v *catalog.View) string {
+	load, domains := v.Load(), map[string]string{}
+	for _, h := range v.Hosts() {
+		if w.silence(h.ID) > 0 && load[h.ID] > 0 && v.HostState(h.ID) != catalog.HostLost {
+			name := fmt.Sprint("host ", h.ID)
+			if h.Domain == "" {
+				h.Domain = "\x00" + name
+			}
+			domains[h.Domain] = name
+		}
+	}
+	if len(domains) < 2 {
+		return ""
+	}
+	return fmt.Sprintf("hosts in %d failure domains are silent (%s): start them, or declare the dead ones lost",
+		len(domains), strings.Join(slices.Sorted(maps.Values(domains)), ", "))
+}
