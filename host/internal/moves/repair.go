@@ -37,12 +37,14 @@ func (pl *Planner) Repairs(v *catalog.View, plan []catalog.Planned) (out []Repai
 	load, now := v.Load(), pl.NowMs()
 	for _, h := range v.Hosts() {
 		r, record := Repair{HostID: h.ID, Replicas: load[h.ID]}, v.Repair(h.ID)
-		switch silent, _ := pl.Watch.Silent(h.ID); {
+		switch silent, since := pl.Watch.Silent(h.ID); {
 		case v.HostState(h.ID) == catalog.HostLost:
 			continue
 		case record.PausedUntilMs > now:
 			r.State, r.In = RepairPaused, time.Duration(record.PausedUntilMs-now)*time.Millisecond
 		case !silent || pl.Watch.After() == 0:
+			continue
+		case since < pl.Roster.Silence() && !record.Due: // This host may not have had the time to hear it.
 			continue
 		case r.Replicas == 0:
 			r.State = RepairDone

@@ -17,7 +17,7 @@ func (mv *Mover) mayLeave(ctx context.Context, p catalog.Placement, m catalog.Mo
 	if id := mv.Standings.NeedsProof(m); id != 0 {
 		return waits(m, "the state of replica %d is not proven yet", id)
 	}
-	if !p.Reshapes(m) {
+	if from, _ := p.Replica(m.From); !p.Reshapes(m) || from.Birth == catalog.BirthWitness {
 		return nil
 	}
 	v := mv.Roster.Catalog()

@@ -64,6 +64,8 @@ func newHost(w *world, id uint64) *host {
 		CommandLevel: func(uint64) uint32 { return catalog.LevelForget },
 		HealsInPlace: func(uint64, queue.ReplicaID) bool { return false },
 		StateBytes:   func(shard uint64) uint64 { return w.shards[shard].bytes },
+		Watch:        &moves.Watch{Roster: h.roster, After: func() time.Duration { return w.repairAfter }},
+		NowMs:        func() uint64 { return uint64(w.now.Milliseconds()) },
 	}
 	h.mover = &moves.Mover{Log: log, Roster: h.roster, Standings: h.standings, Catalog: w, Shards: h, OnLeave: h.leave}
 	return h
@@ -99,6 +101,12 @@ func (h *host) FirstIndex(shard uint64) (uint64, error)       { return h.w.shard
 func (h *host) WouldFetch(shard uint64, _ queue.ReplicaID) bool {
 	return h.w.shards[shard].bytes > 0
 }
+
+func (h *host) InSync(shard uint64, id queue.ReplicaID) bool {
+	_, runs := h.w.running(h.w.replica(shard, id).HostID, shard)
+	return runs && h.w.shards[shard].lag[id] == 0
+}
+
 func (h *host) Removed(uint64, queue.ReplicaID) {}
 
 func (h *host) Applied(shard uint64) (uint64, bool) {
@@ -107,7 +115,8 @@ func (h *host) Applied(shard uint64) (uint64, bool) {
 }
 
 func (h *host) Progress(shard uint64) (moves.Progress, error) {
-	applied, _ := h.Applied(shard)
+	applied, full := h.Applied(shard)
+	require.True(h.w.t, full, "only a full replica knows its progress")
 	return moves.Progress{LastIndex: applied, LastTerm: 1, Applied: applied}, nil
 }
 
@@ -143,6 +152,9 @@ func (h *host) Change(_ context.Context, shard uint64, c moves.Change, r catalog
 		delete(m.Witnesses, r.ID)
 		m.Removed = append(m.Removed, r.ID)
 		h.w.say("shard %d: replica %d on host %d is removed", shard, r.ID, r.HostID)
+	}
+	if h.w.onChange != nil {
+		h.w.onChange(shard, c, r)
 	}
 	return nil
 }
@@ -189,6 +201,9 @@ func (r reports) Alive(id uint64) (bool, time.Duration) {
 	if h := r.self.w.host(id); h.down {
 		return false, r.self.w.now - h.downAt
 	}
+	if since, ok := r.self.w.unheard[[2]uint64{r.self.id, id}]; ok {
+		return false, r.self.w.now - since
+	}
 	return true, 0
 }
 
@@ -218,6 +233,11 @@ func (r reports) Hearing(id uint64) (h peer.Hearing) {
 			h.NoPulse = append(h.NoPulse, l.From)
 		} else if l.To == id {
 			h.NoReport = append(h.NoReport, l.From)
+		}
+	}
+	for _, other := range r.self.w.hosts {
+		if alive, _ := (reports{r.self.w.host(id)}).Alive(other.id); !alive {
+			h.NoReport = append(h.NoReport, other.id)
 		}
 	}
 	return h

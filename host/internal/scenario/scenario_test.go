@@ -22,6 +22,9 @@ func TestPlacement(t *testing.T) { walk(t, "testdata/placement") }
 func TestStandings(t *testing.T) { walk(t, "testdata/standings") }
 func TestMoves(t *testing.T)     { walk(t, "testdata/moves") }
 
+func TestLayouts(t *testing.T) { walk(t, "testdata/layouts") }
+func TestRepairs(t *testing.T) { walk(t, "testdata/repairs") }
+
 func walk(t *testing.T, dir string) {
 	datadriven.Walk(t, dir, func(t *testing.T, path string) {
 		w := &world{t: t}
@@ -58,8 +61,8 @@ func (a args) replica() queue.ReplicaID { return queue.ReplicaID(a.number("repli
 // directives are the commands of a scenario file. The default of shard= is the first queue's shard.
 var directives = map[string]func(*world, args){
 	// What the operator does.
-	"fleet":  (*world).form,   // full=N [witnesses=N]
-	"join":   (*world).join,   // role=full|witness
+	"fleet":  (*world).form,   // full=N [witnesses=N] [domains=(NAME,...)] [repair-after=SECONDS]
+	"join":   (*world).join,   // role=full|witness [domain=NAME]
 	"create": (*world).create, // replicas=N [witnesses=N] [partitions=N]
 	"drain": func(w *world, a args) { // host=N [cancel]
 		w.command(&catalog.DrainHost{HostID: a.host(), Cancel: a.HasArg("cancel")})
@@ -68,6 +71,17 @@ var directives = map[string]func(*world, args){
 	"rebuild": func(w *world, a args) { // host=N
 		w.refusal(w.leader(catalog.ShardID).planner.Rebuild(w.t.Context(), a.shard(), a.host()))
 	},
+	"layout": func(w *world, a args) { // replicas=N [witnesses=N] [queue=ID] | cancel
+		l := catalog.Layout{Replicas: uint32(a.number("replicas", 0)), Witnesses: uint32(a.number("witnesses", 0))}
+		if a.HasArg("cancel") {
+			w.command(&catalog.CancelLayout{QueueID: a.number("queue", 0)})
+		} else {
+			w.command(&catalog.SetLayout{QueueID: a.number("queue", 0), Layout: l})
+		}
+	},
+	"pause-repair": func(w *world, a args) { // host=N seconds=N
+		w.command(&catalog.PauseRepair{HostID: a.host(), UntilMs: uint64(w.now.Milliseconds()) + 1000*a.number("seconds", 0)})
+	},
 
 	// What happens to the fleet.
 	"down": func(w *world, a args) { w.host(a.host()).down, w.host(a.host()).downAt = true, w.now }, // host=N
@@ -75,8 +89,9 @@ var directives = map[string]func(*world, args){
 	"cut": func(w *world, a args) { // from=N to=N port=raft|peer
 		w.cut = append(w.cut, roster.Link{From: a.number("from", 0), To: a.number("to", 0), Port: a.text("port")})
 	},
-	"mend": func(w *world, _ args) { w.cut = nil },
-	"wait": func(w *world, a args) { w.now += time.Duration(a.number("seconds", 0)) * time.Second }, // seconds=N
+	"deaf": func(w *world, a args) { w.unheard[[2]uint64{a.host(), a.number("to", 0)}] = w.now }, // host=N to=N
+	"mend": func(w *world, _ args) { w.cut = nil; clear(w.unheard) },
+	"wait": func(w *world, a args) { w.wait(time.Duration(a.number("seconds", 0)) * time.Second) }, // seconds=N
 	"disk": func(w *world, a args) { // host=N [spare-mib=N] [low]
 		w.host(a.host()).spare, w.host(a.host()).low = a.number("spare-mib", 1<<20)<<20, a.HasArg("low")
 	},
@@ -92,8 +107,14 @@ var directives = map[string]func(*world, args){
 		w.run()
 		w.sayAborts()
 	},
+	"rounds": func(w *world, a args) { // n=N
+		for range a.number("n", 1) {
+			w.round()
+		}
+	},
 
 	// What the hosts make of it.
+	"repairs": (*world).sayRepairs,
 	"show":    func(w *world, a args) { w.show(a.shard()) },
 	"plan":    (*world).plan,
 	"hosts":   (*world).sayHosts, // at=N
@@ -101,8 +122,19 @@ var directives = map[string]func(*world, args){
 }
 
 func (w *world) form(a args) {
-	*w = world{t: w.t, now: time.Hour, state: catalog.NewState(), shards: map[uint64]*shard{}}
-	full, witnesses := a.number("full", 0), a.number("witnesses", 0)
+	var domains []string
+	a.MaybeScanArgs(a.t, "domains", &domains)
+	w.begin(a.number("full", 0), a.number("witnesses", 0), domains)
+	w.repairAfter = time.Duration(a.number("repair-after", 0)) * time.Second
+	w.wait(min(w.repairAfter, 10*silence))
+}
+
+func (w *world) begin(full, witnesses uint64, domains []string) {
+	*w = world{
+		t: w.t, now: time.Hour, state: catalog.NewState(), shards: map[uint64]*shard{},
+		unheard: map[[2]uint64]time.Duration{},
+	}
+	domains = append(domains, make([]string, full+witnesses)...)
 	members := []catalog.Replica{{ID: 1, HostID: 1}, {ID: 2, HostID: 2}, {ID: 3, HostID: 3}}
 	for i := range members {
 		members[i].Birth = catalog.BirthInitial
@@ -112,22 +144,24 @@ func (w *world) form(a args) {
 	}
 	w.mustApply(&catalog.InitFleet{FleetID: catalog.FleetID{1}, Members: members})
 	for i := range full + witnesses {
-		w.register(i < full)
+		w.register(i < full, domains[i])
 	}
 	w.mustApply(&catalog.RaiseLevel{Level: catalog.LevelForget})
 	w.bear(catalog.ShardID)
 }
 
 func (w *world) join(a args) {
-	w.register(a.text("role") == "full")
+	var domain string
+	a.MaybeScanArgs(a.t, "domain", &domain)
+	w.register(a.text("role") == "full", domain)
 	w.say("host %d", len(w.hosts))
 }
 
-func (w *world) register(full bool) {
+func (w *world) register(full bool, domain string) {
 	id := uint64(len(w.hosts) + 1)
 	w.hosts = append(w.hosts, newHost(w, id))
 	at := func(port int) string { return fmt.Sprintf("host%d:%d", id, port) }
-	h := catalog.Host{ID: id, Role: catalog.HostWitness, RaftAddr: at(1), PeerAddr: at(2)}
+	h := catalog.Host{ID: id, Role: catalog.HostWitness, RaftAddr: at(1), PeerAddr: at(2), Domain: domain}
 	if full {
 		h.Role, h.ClientAddr = catalog.HostFull, at(3)
 	}
@@ -207,12 +241,22 @@ func (w *world) plan(args) {
 		to := fmt.Sprint("to host ", m.ToHost)
 		if !m.Possible() {
 			to = "is blocked: " + m.Reason
+		} else if m.Narrows {
+			to = "leaves"
 		}
 		if m.From == 0 {
-			w.say("shard %d, %s: a voter more on host %d", m.Shard, m.Why, m.ToHost)
+			w.say("shard %d, %s: a voter more %s", m.Shard, m.Why, strings.Replace(to, "to host", "on host", 1))
 			continue
 		}
 		w.say("shard %d, %s: replica %d on host %d %s", m.Shard, m.Why, m.From, m.FromHost, to)
+	}
+}
+
+func (w *world) sayRepairs(args) {
+	pl := w.leader(catalog.ShardID).planner
+	for _, r := range pl.Repairs(w.view, pl.Planned()) {
+		w.say("%s", strings.TrimSpace(fmt.Sprintf("host %d: %s, in %v, %d replicas. %s", r.HostID, r.State, r.In, r.Replicas,
+			r.Reason)))
 	}
 }
 
@@ -221,6 +265,8 @@ func (w *world) sayAborts() {
 		for _, e := range h.events.TakeAll() {
 			if fields := e.ContextMap(); e.Message == "move given up" {
 				w.say("shard %d: the move was given up: %s", fields["shard"], fields["because"])
+			} else if name, _ := fields["event"].(string); strings.HasPrefix(name, "repair-") {
+				w.say("event %s of host %d", name, fields["of"])
 			}
 		}
 	}

@@ -37,7 +37,11 @@ type world struct {
 	hosts  []*host // by id, from 1
 	shards map[uint64]*shard
 
+	repairAfter time.Duration
+	onChange    func(shard uint64, c moves.Change, r catalog.Replica) // of a membership
+
 	cut       []roster.Link
+	unheard   map[[2]uint64]time.Duration // since when a host does not hear another one that runs
 	standings []peer.StandingReport
 	damaged   []peer.DamagedReplica
 
@@ -181,6 +185,18 @@ func (w *world) settle() {
 			return w.replica(s.Shard, queue.ReplicaID(s.Replica)).HostID != h.id
 		})
 		h.standings.Replace(h.standings.Gather(w.view, own))
+	}
+}
+
+// wait lets time pass. The hosts that run look at each other once a second.
+func (w *world) wait(d time.Duration) {
+	for end := w.now + d; w.now < end; {
+		w.now += silence
+		for _, h := range w.hosts {
+			if !h.down && w.repairAfter > 0 {
+				h.planner.Watch.Look()
+			}
+		}
 	}
 }
 
