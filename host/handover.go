@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lni/dragonboat/v4/raftpb"
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/catalog"
@@ -176,4 +177,30 @@ func (o *handover) mayRelieve(run *running, leaderHost uint64) bool {
 	report, ok := o.peers.Reported(leaderHost, run.shard)
 	return ok && r.Birth != catalog.BirthWitness && r.Votes() && o.standings.Stays(run.shard, run.id) &&
 		!o.standings.Withholds(run.shard, run.id) && o.engine.durable(run.shard)+moves.MaxLag >= report.LastIndex
+}
+
+// insistEvery is how often a replica is told again that it is to take the lead.
+const insistEvery = 25 * time.Millisecond
+
+// insist takes a message that the engine is about to get. The engine ignores a leader's only TimeoutNow while the
+// replica has entries to apply, and the shard then stands still until the leader gives up. So the replica gets the
+// message again, for the first half of that time.
+func (t *transports) insist(m *raftpb.Message) {
+	if m.Type != raftpb.TimeoutNow {
+		return
+	}
+	again := raftpb.Message{Type: m.Type, ShardID: m.ShardID, To: m.To, From: m.From, Term: m.Term}
+	end := time.Now().Add(time.Duration(t.cfg.ElectionTicks) * t.cfg.RTT / 2)
+	if !t.engine.gate.enter() {
+		return
+	}
+	go func() { // The host's close waits at the gate.
+		defer t.engine.gate.leave()
+		for time.Sleep(insistEvery); time.Now().Before(end); time.Sleep(insistEvery) {
+			if leader, term := t.engine.ownLeader(again.ShardID); uint64(leader) != again.From || term != again.Term {
+				return
+			}
+			t.engine.inject(again)
+		}
+	}()
 }

@@ -59,8 +59,13 @@ func (l ledShards) WouldFetch(shard uint64, id queue.ReplicaID) bool {
 }
 
 func (l ledShards) CutFirstEntry(shard uint64) error {
+	run, err := l.running(shard)
+	if err != nil {
+		return err
+	}
+	flushAhead(run)
 	cut := dragonboat.SnapshotOption{OverrideCompactionOverhead: true, CompactionIndex: 1}
-	_, err := l.nodeHost.RequestSnapshot(shard, cut, l.engineTime(moves.AttemptTimeout))
+	_, err = l.nodeHost.RequestSnapshot(shard, cut, l.engineTime(moves.AttemptTimeout))
 	return err
 }
 

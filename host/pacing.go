@@ -24,6 +24,7 @@ func (t *transports) paceMessages(next raftio.MessageHandler) raftio.MessageHand
 			m := &batch.Requests[i]
 			if t.fitsLog(m) && t.outbound.hears(m) && t.engine.sender.Received(m) && t.takesEntries(m) {
 				t.noteCandidate(m)
+				t.insist(m)
 				kept = append(kept, *m)
 			}
 		}

@@ -75,7 +75,8 @@ func (s *voters) sort() {
 	slices.SortStableFunc(s.bad, func(a, b Replica) int { return cmp.Compare(urgency(why(a)), urgency(why(b))) })
 	live := map[string]bool{}
 	for _, h := range s.v.Hosts() {
-		if h.Role == HostFull && s.v.d.hostStates[h.ID] == HostActive {
+		repaired := s.v.d.repairs[h.ID].Due && s.silent(h.ID) // The fleet does not wait for its return.
+		if h.Role == HostFull && s.v.d.hostStates[h.ID] == HostActive && !repaired {
 			s.fullHosts++
 			if !s.silent(h.ID) {
 				live[h.failureDomain()] = true

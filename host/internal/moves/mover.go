@@ -51,7 +51,7 @@ type Shards interface {
 	WouldFetch(shard uint64, id queue.ReplicaID) bool
 	// FirstIndex returns the first entry that this host's replica can send.
 	FirstIndex(shard uint64) (uint64, error)
-	// CutFirstEntry begins to remove entry 1 from the log, and does not wait.
+	// CutFirstEntry begins to remove entry 1 from the log, and waits only for a flush of the store.
 	CutFirstEntry(shard uint64) error
 
 	// Successor returns a replica that could lead; 0 if there is none.

@@ -46,7 +46,7 @@ func (pl *Planner) Repairs(v *catalog.View, plan []catalog.Planned) (out []Repai
 			continue
 		case since < pl.Roster.Silence() && !record.Due: // This host may not have had the time to hear it.
 			continue
-		case r.Replicas == 0:
+		case record.Due && r.Replicas == 0:
 			r.State = RepairDone
 		case record.Due:
 			r.State, r.Reason = progressOf(v, h.ID, plan)
@@ -55,7 +55,9 @@ func (pl *Planner) Repairs(v *catalog.View, plan []catalog.Planned) (out []Repai
 			if r.Reason = pl.Watch.Hold(v); r.Reason != "" && r.In == 0 {
 				r.State = RepairBlocked
 			} else if r.Reason == "" {
-				_, r.Reason = progressOf(v, h.ID, pl.onePerShard(v, v.RepairOf(h.ID, windowShards, pl.health(v))))
+				for _, m := range pl.onePerShard(v, v.RepairOf(h.ID, windowShards, pl.health(v))) {
+					r.Reason = cmp.Or(r.Reason, m.Reason)
+				}
 			}
 		}
 		out = append(out, r)
@@ -87,10 +89,11 @@ func (pl *Planner) markRepairs(v *catalog.View) (commands []catalog.Command) {
 		return nil
 	}
 	on, now := pl.Watch.After() > 0, pl.NowMs()
+	hasHeard := pl.Roster.Uptime() > settleSilences*pl.Roster.Silence() // Another host's file may turn repair on.
 	for _, h := range v.Hosts() {
 		silent, _ := pl.Watch.Silent(h.ID)
 		switch record := v.Repair(h.ID); {
-		case record.Due && !(on && silent):
+		case record.Due && (!silent || !on && hasHeard):
 			commands = append(commands, &catalog.SetRepair{HostID: h.ID})
 		case !record.Due && on && silent && record.PausedUntilMs <= now && pl.Watch.Left(h.ID) == 0 &&
 			pl.Watch.Hold(v) == "":

@@ -85,11 +85,12 @@ func (w *Watch) Left(hostID uint64) time.Duration {
 }
 
 // Hold says why no repair may act now; "" if repairs may. Silence in several failure domains is more likely a broken
-// network than several dead hosts. A host does not count if it has no replicas, or was declared lost.
+// network than several dead hosts. A host does not count once it is declared lost, or repaired or drained.
 func (w *Watch) Hold(v *catalog.View) string {
 	load, domains := v.Load(), map[string]string{}
 	for _, h := range v.Hosts() {
-		if w.silence(h.ID) > 0 && load[h.ID] > 0 && v.HostState(h.ID) != catalog.HostLost {
+		emptied := load[h.ID] == 0 && (v.Repair(h.ID).Due || v.HostState(h.ID) == catalog.HostDraining)
+		if w.silence(h.ID) > 0 && !emptied && v.HostState(h.ID) != catalog.HostLost {
 			name := fmt.Sprint("host ", h.ID)
 			if h.Domain == "" {
 				h.Domain = "\x00" + name
