@@ -113,6 +113,9 @@ type Config struct {
 	AntiEntropy AntiEntropy `yaml:"anti_entropy"`
 	// CatchUp bounds the fetches of replicas that the log no longer reaches.
 	CatchUp CatchUp `yaml:"catch_up"`
+	// RepairAfter is the silence after which a host's replicas are made anew on other hosts. The fleet goes by the longest
+	// time in the files of its hosts. Defaults to 0: never. Must otherwise be in [5s, 720h].
+	RepairAfter time.Duration `yaml:"repair_after,omitempty"`
 	// Stop says what the host waits for before it stops.
 	Stop StopConfig `yaml:"stop,omitempty"`
 	// Cold says when idle partitions stop until their next use.
@@ -142,6 +145,8 @@ type Config struct {
 }
 
 const defaultData = "tierq-data"
+
+const useRepairAfter = "use 5s to 30d, such as 30m, or leave the key out to repair nothing"
 
 // EnsureDefaults fills what the file left out.
 func (c *Config) EnsureDefaults() {
@@ -193,6 +198,9 @@ func (c *Config) problems() []error {
 	}
 	if c.MaxLogBytes != 0 && c.MaxLogBytes < host.LeastLogBytes {
 		bad("max_log_bytes: %d is too small: use at least 4MiB, or leave the key out", c.MaxLogBytes)
+	}
+	if c.RepairAfter != 0 && (c.RepairAfter < host.LeastRepairAfter || c.RepairAfter > host.MostRepairAfter) {
+		bad("repair_after: %v: %s", c.RepairAfter, useRepairAfter)
 	}
 	if len(c.Hosts) == 0 {
 		bad("hosts: list every host of the fleet with id, role, raft, peer and api")

@@ -171,6 +171,9 @@ func (f *configFile) refuseZeroDurations() {
 			f.Notef(yamlfile.Wrong, key, "0s: %s", useWait)
 		}
 	}
+	if _, set := f.Written("repair_after"); set && f.cfg.RepairAfter == 0 { // It may mean "at once" or "never".
+		f.Notef(yamlfile.Wrong, "repair_after", "0s: %s", useRepairAfter)
+	}
 }
 
 // noteDomains names failure domains that count as two, but look like one.

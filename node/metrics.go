@@ -127,7 +127,7 @@ func (n *Node) collectMoves(ch chan<- prometheus.Metric) {
 	}
 	if n.raft.Cold().On() { // The plan has only some of the cold shards, and the others count as those do.
 		rest := -count["moving"] - count["planned"] - count["blocked"]
-		for need := range catalog.NeedLacking + 1 {
+		for need := range catalog.Needs {
 			rest += v.CountNeeding(need)
 		}
 		if count["blocked"] > count["planned"] {

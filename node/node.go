@@ -221,7 +221,7 @@ func (n *Node) hostConfig(ls Listeners) host.Config {
 		OnColdReport:     n.onColdReport,
 	}
 	c.RaftListen, c.PeerListen = n.cfg.Listen.raft(), n.cfg.Listen.Peer
-	c.Single, c.NoSleep = n.cfg.Single, n.cfg.NoSleep
+	c.Single, c.NoSleep, c.RepairAfter = n.cfg.Single, n.cfg.NoSleep, n.cfg.RepairAfter
 	c.ColdAbove, c.ColdAfter, c.MaxRunning = n.cfg.coldAbove(), n.cfg.Cold.After, n.cfg.Cold.MaxRunning
 	c.SnapshotEntries, c.MaxLogBytes = uint64(n.cfg.CatchUp.LogEntries), n.cfg.MaxLogBytes
 	limit := openfiles.Limit()
@@ -262,7 +262,7 @@ func (n *Node) serve(ls Listeners) {
 		n.registry.MustRegister(n.quotas, totalsCollector{n.monitor, n.raft.Cold()})
 		backend := &withDefaultGroups{Backend: withLimits{n}, node: n}
 		public := api.NewServer(api.Options{
-			Examine: n.ExamineShard, Now: n.raft.Clock().Wall, Replicate: n.member.Replicate, Pager: n,
+			Examine: n.ExamineShard, Now: n.raft.Clock().Wall, Replicate: n.member.Replicate, Pager: n, Layouts: n.member,
 			Backend: n.quotas.Enforce(backend), Logger: n.log, Admit: n.quotas.Admit, Begin: n.beginPublish,
 			Forward:   api.ForwardTenant(n.stops.Client),
 			Level:     n.raft.Peers().FormatLevel,

@@ -23,7 +23,9 @@ var operatorsOnly = map[string]bool{
 	// The list names the queues of all tenants.
 	"/tierq.v1.CheckService/ListCatchUps": true,
 
-	"/tierq.v1.ReplicationService/Replicate": true,
+	"/tierq.v1.ReplicationService/Replicate":    true,
+	"/tierq.v1.LayoutService/ChangeFleetLayout": true,
+	"/tierq.v1.LayoutService/PauseRepair":       true,
 }
 
 // Whole services for operators.

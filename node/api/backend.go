@@ -99,6 +99,7 @@ type QueueInfo struct {
 	GrowingTo  uint32 // partitions that there will be; 0: it does not grow
 	// Replicas and Witnesses are what each partition is meant to have.
 	Replicas, Witnesses uint32
+	PartitionsChanging  uint32 // those that do not have them yet
 	Labels              Labels // shared: nobody may change the map
 	LabelsVersion       uint64
 

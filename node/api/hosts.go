@@ -59,6 +59,12 @@ type ClockState struct {
 type HostList struct {
 	Hosts []HostDetail
 	Moves []ReplicaMove
+	// RepairAfter is the silence after which a host's replicas are made anew; 0: never.
+	RepairAfter time.Duration
+	Repairs     []*tierqv1.HostRepair
+	// NewReplicas and NewWitnesses are the layout of new queues.
+	NewReplicas, NewWitnesses uint32
+	PartitionsChanging        uint32
 }
 
 // HostDetail is one host.
@@ -119,7 +125,10 @@ func (s fleetService) ListHosts(ctx context.Context, _ *connect.Request[tierqv1.
 
 // Proto returns the answer of ListHosts.
 func (l HostList) Proto() *tierqv1.ListHostsResponse {
-	out := &tierqv1.ListHostsResponse{Moves: protoMoves(l.Moves)}
+	out := &tierqv1.ListHostsResponse{
+		Moves: protoMoves(l.Moves), RepairAfterMs: uint64(l.RepairAfter.Milliseconds()), Repairs: l.Repairs,
+		NewReplicas: l.NewReplicas, NewWitnesses: l.NewWitnesses, PartitionsChanging: l.PartitionsChanging,
+	}
 	for _, h := range l.Hosts {
 		out.Hosts = append(out.Hosts, &tierqv1.FleetHost{
 			Id: h.ID, Role: h.Role, State: h.State, Alive: h.Alive, Replicas: uint32(h.Replicas), Leaders: uint32(h.Leaders),
@@ -134,12 +143,17 @@ func (l HostList) Proto() *tierqv1.ListHostsResponse {
 func protoMoves(moves []ReplicaMove) []*tierqv1.ReplicaMove {
 	var out []*tierqv1.ReplicaMove
 	for _, m := range moves {
-		out = append(out, &tierqv1.ReplicaMove{
-			Shard: m.Shard, Queue: m.Queue, Partition: m.Partition, Replica: m.Replica, FromHost: m.From, ToHost: m.To,
-			Step: m.Step, Why: m.Why, Reason: m.Reason, Tenant: m.Tenant,
-		})
+		out = append(out, m.Proto())
 	}
 	return out
+}
+
+// Proto returns the move as the API has it.
+func (m ReplicaMove) Proto() *tierqv1.ReplicaMove {
+	return &tierqv1.ReplicaMove{
+		Shard: m.Shard, Queue: m.Queue, Partition: m.Partition, Replica: m.Replica, FromHost: m.From, ToHost: m.To,
+		Step: m.Step, Why: m.Why, Reason: m.Reason, Tenant: m.Tenant,
+	}
 }
 
 func (s fleetService) CreateJoinToken(ctx context.Context, req *connect.Request[tierqv1.CreateJoinTokenRequest]) (*connect.Response[tierqv1.CreateJoinTokenResponse], error) {

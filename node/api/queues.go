@@ -319,7 +319,7 @@ func (i QueueInfo) Proto() *tierqv1.Queue { return protoQueue(i) }
 func protoQueue(i QueueInfo) *tierqv1.Queue {
 	q := &tierqv1.Queue{
 		Name: i.Name, Id: i.ID, Options: protoOptions(i.Options), Messages: i.Messages, Bytes: i.Bytes, Delayed: i.Delayed, LastAddress: uint64(i.Last),
-		GrowingTo: i.GrowingTo, Replicas: i.Replicas, Witnesses: i.Witnesses,
+		GrowingTo: i.GrowingTo, Replicas: i.Replicas, Witnesses: i.Witnesses, PartitionsChanging: i.PartitionsChanging,
 		Labels: i.Labels, LabelsVersion: i.LabelsVersion,
 	}
 	for _, p := range i.Partitions {

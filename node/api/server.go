@@ -59,6 +59,7 @@ type Server struct {
 	now       func() (queue.Stamp, error)
 
 	replication replicationService
+	layouts     Layouts
 }
 
 // Forward returns the client and base URL of a host's peer API.
@@ -82,6 +83,8 @@ type Options struct {
 	Credentials func(token string) (accessKeyID, secret string)
 	// Replicate serves ReplicationService; nil leaves that service out.
 	Replicate ReplicateFunc
+	// Layouts serves LayoutService; nil leaves that service out.
+	Layouts Layouts
 	// Examine is Backend.SaveShard that also reads a replica that serves nothing; nil uses Backend.SaveShard.
 	Examine func(ctx context.Context, name string, partition uint32, w io.Writer) error
 	// Forward finds other hosts' peer APIs; nil refuses calls that belong elsewhere.
@@ -116,7 +119,7 @@ type Options struct {
 // NewServer makes a server; register its handlers with Mount.
 func NewServer(o Options) *Server {
 	s := &Server{backend: o.Backend, router: newRouter(o), log: o.Logger, onRefusal: o.OnRefusal, admit: o.Admit}
-	s.pager = o.Pager
+	s.pager, s.layouts = o.Pager, o.Layouts
 	s.replication, s.credentials, s.relabel = replicationService{o.Replicate}, o.Credentials, o.SetLabels
 	s.checks, s.monitor, s.examine, s.onFailure = o.Checks, o.Monitor, o.Examine, o.OnFailure
 	s.homes, s.warn, s.forwardConsumers, s.begin = o.Homes, o.Warn, o.ForwardConsumers, o.Begin
@@ -183,6 +186,9 @@ func (s *Server) Mount(mux Mux) {
 	}
 	if s.monitor != nil {
 		mux.Handle(tierqv1connect.NewMonitorServiceHandler(monitorService{s}, opts...))
+	}
+	if s.layouts != nil {
+		mux.Handle(tierqv1connect.NewLayoutServiceHandler(layoutService{s.layouts}, opts...))
 	}
 	if s.replication.replicate != nil {
 		mux.Handle(tierqv1connect.NewReplicationServiceHandler(s.replication, opts...))

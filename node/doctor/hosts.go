@@ -71,6 +71,8 @@ func (e *Examination) OpenFiles(host uint64, files *tierqv1.OpenFiles) {
 
 // Hosts checks what only an operator is told: the moves of replicas, the clocks, and the addresses between hosts.
 func (e *Examination) Hosts(l *tierqv1.ListHostsResponse) {
+	e.repairs(l)
+	e.layouts(l)
 	e.moves(l.Moves)
 	e.clocks(l.Hosts)
 	e.hostAddresses(l.Hosts)

@@ -48,6 +48,9 @@ func moveText(m *tierqv1.ReplicaMove) string {
 	if m.Why == "replicate" {
 		return "its next replica cannot be added now: " + m.Reason
 	}
+	if m.Why == "layout" {
+		return "its layout cannot be changed now: " + m.Reason
+	}
 	if m.Why == "voters" {
 		return "its voters cannot be changed now: " + m.Reason
 	}
@@ -65,6 +68,8 @@ func moveText(m *tierqv1.ReplicaMove) string {
 	switch {
 	case m.Step == "blocked":
 		return fmt.Sprintf("%s and cannot be replaced now: %s", what, m.Reason)
+	case m.ToHost == 0:
+		return fmt.Sprintf("%s, and leaves without a successor: %s", what, m.Step)
 	case m.ToHost == m.FromHost && RebuildStep(m.Step) != "":
 		return fmt.Sprintf("%s, and is made anew there: %s", what, RebuildStep(m.Step))
 	}

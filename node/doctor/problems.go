@@ -25,6 +25,10 @@ const (
 	inFlightOverLimit
 	retryingMiscounted
 	hostSilent
+	repairBlocked
+	repairDue
+	repairDone
+	repairPaused
 	hostWithoutVote
 	raftLinkCut
 	peerPortCut
@@ -35,6 +39,7 @@ const (
 	fileLimitLow
 	moveBlocked
 	replicaReplaced
+	layoutChanging
 	replicaHeals
 	replicaCatchesUp
 	leaderUnconfirmed
@@ -180,6 +185,33 @@ var problems = [problemCount]description{
 			"with `tierq witness --config " + advice.HostFile + "`; if the host runs, see its log and its network. " +
 			"See RB-3 of the runbook, or RB-6 for a witness, or RB-9 if its disk is gone.",
 	},
+	repairBlocked: {
+		check: "repair", result: Warn,
+		one:  "the replicas of {it} cannot all be repaired",
+		many: "the replicas of {n} hosts cannot all be repaired",
+		remedy: "Start the host, or mend what the finding names. Usually another host must join; see RB-21 of the " +
+			"runbook.",
+	},
+	repairDue: {
+		check: "repair", result: Warn,
+		one:  "the fleet will make the replicas of {it} anew",
+		many: "the fleet will make the replicas of {n} hosts anew",
+		remedy: "The fleet does this by itself. If the host is away for planned work, run `tierq host pause-repair " +
+			"HOST --for 2h`; see RB-21 of the runbook.",
+	},
+	repairDone: {
+		check: "repair", result: Warn,
+		one:  "{it} is repaired, and has no replica left",
+		many: "{n} hosts are repaired, and have no replica left",
+		remedy: "No queue depends on such a host. Start the host to have a spare again, or, if it is gone for good, " +
+			"run `tierq host remove HOST --lost`; see RB-21 of the runbook.",
+	},
+	repairPaused: {
+		check: "repair", result: Warn,
+		one:    "the repair of {it} is paused",
+		many:   "the repair of {n} hosts is paused",
+		remedy: "The pause ends by itself. After the planned work, run `tierq host pause-repair HOST --cancel`.",
+	},
 	hostWithoutVote: {
 		check: "ports", result: Warn,
 		one:  "{it} has no vote",
@@ -257,6 +289,12 @@ var problems = [problemCount]description{
 		many: "{n} replicas are being replaced",
 		remedy: "The fleet does this by itself, and `tierq host list --moves` shows how far it is. Keep the other " +
 			"hosts running meanwhile.",
+	},
+	layoutChanging: {
+		check: "layout", result: Warn,
+		one: "some queues are changing their layout",
+		remedy: "The fleet does this by itself, and `tierq queue configure --all` shows what is left. Keep all hosts " +
+			"running meanwhile; see RB-20 of the runbook.",
 	},
 	replicaHeals: {
 		check: "catch-up", result: Warn, perReplica: true,
@@ -353,7 +391,7 @@ var problems = [problemCount]description{
 		one:  "partition {it} would refuse publishes if a full host stopped",
 		many: "{n} partitions would refuse publishes if a full host stopped",
 		remedy: "A strict queue takes publishes only while two full replicas run, so it needs three to outlast a " +
-			"loss. `tierq queue describe QUEUE` shows its replicas.",
+			"loss. `tierq queue describe QUEUE` shows its replicas; RB-20 of the runbook adds a third.",
 	},
 	growthStalled: {
 		check: "growth", result: Warn,

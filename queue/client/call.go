@@ -32,6 +32,7 @@ type apis struct {
 	check    func() tierqv1connect.CheckServiceClient
 
 	replication func() tierqv1connect.ReplicationServiceClient
+	layout      func() tierqv1connect.LayoutServiceClient
 	monitor     func() tierqv1connect.MonitorServiceClient
 }
 
@@ -53,6 +54,7 @@ func newAPIs(hc connect.HTTPClient, scheme, addr string) *apis {
 		check:    stubs(tierqv1connect.NewCheckServiceClient, hc, base),
 
 		replication: stubs(tierqv1connect.NewReplicationServiceClient, hc, base),
+		layout:      stubs(tierqv1connect.NewLayoutServiceClient, hc, base),
 		monitor:     stubs(tierqv1connect.NewMonitorServiceClient, hc, base),
 	}
 }

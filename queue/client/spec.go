@@ -14,7 +14,7 @@ import (
 type QueueSpec struct {
 	// Partitions is the least number of partitions. With KeyOrder it is the exact number, and cannot change.
 	Partitions uint32
-	// Replicas is 3 or 5, or 2 with Witnesses 1. Neither can change.
+	// Replicas is 3 or 5, or 2 with Witnesses 1. EnsureQueue does not change them; ChangeLayout does.
 	Replicas, Witnesses uint32
 	// KeyOrder delivers one message of a key at a time, in order. It cannot change.
 	KeyOrder bool

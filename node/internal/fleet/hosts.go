@@ -10,6 +10,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/node/api"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -30,7 +31,8 @@ func (hs *Hosts) HostsIn(v *catalog.View) api.HostList {
 	for _, hostID := range hs.leaders(v) {
 		leads[hostID]++
 	}
-	var out api.HostList
+	out := api.HostList{RepairAfter: hs.raft.RepairAfter(), PartitionsChanging: uint32(v.CountNeeding(catalog.NeedLayout))}
+	out.NewReplicas, out.NewWitnesses = Layout(v, hs.raft.DownHosts())
 	for _, h := range v.Hosts() {
 		offset, refused, known := hs.ClockOf(h.ID)
 		out.Hosts = append(out.Hosts, api.HostDetail{
@@ -42,8 +44,14 @@ func (hs *Hosts) HostsIn(v *catalog.View) api.HostList {
 	for _, m := range v.Moves() {
 		out.Moves = append(out.Moves, moveUnderWay(v, m))
 	}
-	for _, planned := range hs.raft.Planned() {
+	plan := hs.raft.Planned()
+	for _, planned := range plan {
 		out.Moves = append(out.Moves, plannedMove(v, planned))
+	}
+	for _, r := range hs.raft.Repairs(v, plan) {
+		out.Repairs = append(out.Repairs, &tierqv1.HostRepair{
+			Host: r.HostID, State: r.State, InMs: uint64(r.In.Milliseconds()), Replicas: uint32(r.Replicas), Reason: r.Reason,
+		})
 	}
 	return out
 }
@@ -80,23 +88,30 @@ func moveUnderWay(v *catalog.View, m catalog.Move) api.ReplicaMove {
 	out := api.ReplicaMove{Shard: m.Shard, Partition: p.Partition, Replica: uint64(m.From), From: from.HostID, To: to.HostID, Step: m.Step.String(), Why: "balance"}
 	switch {
 	case m.Widens() && m.Shard != catalog.ShardID:
-		out.Why, out.Replica = catalog.WhyReplicate, uint64(m.To)
+		out.Why, out.Replica = p.WhyWider(m), uint64(m.To)
 	case m.Widens():
 		out.Why, out.Replica = "voters", uint64(m.To)
-	case m.Narrows():
-		out.Why, out.To = "voters", 0
+	case m.Narrows() && m.Shard == catalog.ShardID:
+		out.Why = "voters"
 	case from.State == catalog.ReplicaLost:
 		out.Why = "lost"
 	case p.Rebuilds(m):
 		out.Why = "rebuild"
+	case v.Repair(from.HostID).Due:
+		out.Why = catalog.WhySilent
 	case v.HostState(from.HostID) == catalog.HostDraining:
 		out.Why = "draining"
+	case p.Reshapes(m):
+		out.Why = catalog.WhyLayout
+	}
+	if m.Narrows() {
+		out.To = 0
 	}
 	if p.Rebuilds(m) {
 		out.To = from.HostID
 	}
 	if m.Undo {
-		out.Step, out.Reason = "undo", "the new replica did not come: it is taken back"
+		out.Step, out.Reason = "undo", "the new replica did not come, or is not wanted: it is taken back"
 	}
 	out.Tenant, out.Queue = TenantName(v, m.Shard), QueueName(v, m.Shard)
 	return out

@@ -12,12 +12,14 @@ import (
 // maxUnreplicated bounds the queues that one answer names.
 const maxUnreplicated = 10_000
 
-// Layout is what a new queue gets unless its creation says otherwise: one replica on a single server, else three full
-// replicas, or two and a witness.
+// Layout is what a new queue gets unless its creation says otherwise: one replica on a single server, else the layout
+// that an operator has set, else three full replicas, or two and a witness.
 func Layout(v *catalog.View, down []uint64) (replicas, witnesses uint32) {
-	switch {
+	switch set, isSet := v.NewLayout(); {
 	case v.Single():
 		return 1, 0
+	case isSet:
+		return set.Replicas, set.Witnesses
 	case replacesAHost(v, down):
 		return 2, 1
 	}

@@ -77,7 +77,7 @@ func (l *Leaders) leaderPlan(v *catalog.View) []leaderMove {
 	var movable []uint64
 	for _, shard := range slices.Sorted(maps.Keys(leads)) {
 		p, _ := v.Placement(shard)
-		if _, moves := v.Move(shard); !moves && partitions[p.QueueID] == 1 {
+		if _, moves := v.Move(shard); !moves && !v.Needs(shard, catalog.NeedLayout) && partitions[p.QueueID] == 1 {
 			movable = append(movable, shard)
 		}
 	}

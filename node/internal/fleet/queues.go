@@ -131,6 +131,7 @@ func Describe(v *catalog.View, q catalog.Queue, leadership func(shard uint64) ap
 		q = grown // The caller's record is older than the growth, and would show neither the growth nor its result.
 	}
 	info := api.QueueInfo{Name: q.Name, ID: q.ID, Options: q.Options, Replicas: q.Replicas, Witnesses: q.Witnesses}
+	info.PartitionsChanging = uint32(v.Changing(q))
 	if g, ok := v.Growth(q.ID); ok && !g.Opened {
 		info.GrowingTo = uint32(len(v.AllShards(q)))
 	}

@@ -32,8 +32,9 @@ func (m *Monitor) Overview(ctx context.Context, r *tierqv1.OverviewRequest) (*ti
 		out.Hosts = append(out.Hosts, s.hostStats(h, sc))
 	}
 	if sc.operator {
-		moves := s.members().Moves
-		out.Moves = moves[:min(len(moves), maxMoves)]
+		l := s.members()
+		out.Moves, out.RepairAfterMs, out.Repairs = l.Moves[:min(len(l.Moves), maxMoves)], l.RepairAfterMs, l.Repairs
+		out.NewReplicas, out.NewWitnesses, out.PartitionsChanging = l.NewReplicas, l.NewWitnesses, l.PartitionsChanging
 	}
 	return out, nil
 }

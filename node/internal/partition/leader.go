@@ -189,6 +189,10 @@ func (k *housekeeper) turn() queue.ReplicaID {
 	if !k.fleet.Serves(k.host, k.shard) { // its clock is refused, so nothing is published here: any other one is better
 		return k.otherReplica()
 	}
+	// The turn changes with each step, and a hand-over fails beside a change of members.
+	if _, moves := k.fleet.View().Move(k.shard); moves || k.fleet.View().Needs(k.shard, catalog.NeedLayout) {
+		return 0
+	}
 	partitions := k.reader.Meta().Options.Partitions
 	if partitions < 2 {
 		return k.leaderFor(k.shard)

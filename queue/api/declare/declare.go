@@ -30,7 +30,7 @@ type Remedy uint8
 const (
 	Configure Remedy = iota
 	Grow
-	Recreate // The option never changes.
+	Recreate // No create and no Ensure… changes the option. Only the layout can change in another way.
 )
 
 // Difference is a named option that has another value. Option is the name of the API's field.
@@ -164,18 +164,22 @@ func QueueRefusal(name string, ds Differences) error {
 		return nil
 	}
 	var fixes, fixed []string
+	ensures := ", or with EnsureQueue of the Go client"
 	if ds.Need(Configure) {
 		fixes = append(fixes, advice.Command("tierq queue configure %s %s", name, ds.flags()))
 	}
 	for _, d := range ds {
-		switch d.Remedy {
-		case Grow:
+		switch {
+		case d.Option == "replicas":
+			replicas, _, _ := strings.Cut(d.Want, " ") // The number implies the witness.
+			fixes, ensures = append(fixes, advice.Command("tierq queue configure %s --replicas %s", name, replicas)), ""
+		case d.Remedy == Grow:
 			fixes = append(fixes, advice.Command("tierq queue grow %s --partitions %s", name, d.Want))
-		case Recreate:
+		case d.Remedy == Recreate:
 			fixed = append(fixed, d.Option)
 		}
 	}
-	fix := "change the queue with " + strings.Join(fixes, " and ") + ", or with EnsureQueue of the Go client"
+	fix := "change the queue with " + strings.Join(fixes, " and ") + ensures
 	if len(fixed) > 0 {
 		fix = "this queue's " + strings.Join(fixed, " and ") + " cannot change, so create a queue of another name"
 	}

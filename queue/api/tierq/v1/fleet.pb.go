@@ -58,11 +58,20 @@ func (*ListHostsRequest) Descriptor() ([]byte, []int) {
 }
 
 type ListHostsResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Hosts         []*FleetHost           `protobuf:"bytes,1,rep,name=hosts,proto3" json:"hosts,omitempty"`
-	Moves         []*ReplicaMove         `protobuf:"bytes,2,rep,name=moves,proto3" json:"moves,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Hosts []*FleetHost           `protobuf:"bytes,1,rep,name=hosts,proto3" json:"hosts,omitempty"`
+	Moves []*ReplicaMove         `protobuf:"bytes,2,rep,name=moves,proto3" json:"moves,omitempty"`
+	// The silence after which the fleet makes a host's replicas anew on other hosts; 0: never.
+	RepairAfterMs uint64 `protobuf:"varint,3,opt,name=repair_after_ms,json=repairAfterMs,proto3" json:"repair_after_ms,omitempty"`
+	// The hosts whose repair is paused, and with repair_after_ms those that are silent.
+	Repairs []*HostRepair `protobuf:"bytes,4,rep,name=repairs,proto3" json:"repairs,omitempty"`
+	// The layout of a queue that is created without a layout of its own.
+	NewReplicas  uint32 `protobuf:"varint,5,opt,name=new_replicas,json=newReplicas,proto3" json:"new_replicas,omitempty"`
+	NewWitnesses uint32 `protobuf:"varint,6,opt,name=new_witnesses,json=newWitnesses,proto3" json:"new_witnesses,omitempty"`
+	// The partitions that do not have their queue's layout yet.
+	PartitionsChanging uint32 `protobuf:"varint,7,opt,name=partitions_changing,json=partitionsChanging,proto3" json:"partitions_changing,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ListHostsResponse) Reset() {
@@ -109,6 +118,121 @@ func (x *ListHostsResponse) GetMoves() []*ReplicaMove {
 	return nil
 }
 
+func (x *ListHostsResponse) GetRepairAfterMs() uint64 {
+	if x != nil {
+		return x.RepairAfterMs
+	}
+	return 0
+}
+
+func (x *ListHostsResponse) GetRepairs() []*HostRepair {
+	if x != nil {
+		return x.Repairs
+	}
+	return nil
+}
+
+func (x *ListHostsResponse) GetNewReplicas() uint32 {
+	if x != nil {
+		return x.NewReplicas
+	}
+	return 0
+}
+
+func (x *ListHostsResponse) GetNewWitnesses() uint32 {
+	if x != nil {
+		return x.NewWitnesses
+	}
+	return 0
+}
+
+func (x *ListHostsResponse) GetPartitionsChanging() uint32 {
+	if x != nil {
+		return x.PartitionsChanging
+	}
+	return 0
+}
+
+type HostRepair struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Host  uint64                 `protobuf:"varint,1,opt,name=host,proto3" json:"host,omitempty"`
+	// scheduled, paused, repairing, blocked or done.
+	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	// The time until a scheduled repair begins, or until a pause ends.
+	InMs uint64 `protobuf:"varint,3,opt,name=in_ms,json=inMs,proto3" json:"in_ms,omitempty"`
+	// The replicas that are left on the host.
+	Replicas uint32 `protobuf:"varint,4,opt,name=replicas,proto3" json:"replicas,omitempty"`
+	// Why some replica cannot be made anew as things stand; empty if nothing is known against any.
+	Reason        string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HostRepair) Reset() {
+	*x = HostRepair{}
+	mi := &file_tierq_v1_fleet_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HostRepair) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HostRepair) ProtoMessage() {}
+
+func (x *HostRepair) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_fleet_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HostRepair.ProtoReflect.Descriptor instead.
+func (*HostRepair) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *HostRepair) GetHost() uint64 {
+	if x != nil {
+		return x.Host
+	}
+	return 0
+}
+
+func (x *HostRepair) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *HostRepair) GetInMs() uint64 {
+	if x != nil {
+		return x.InMs
+	}
+	return 0
+}
+
+func (x *HostRepair) GetReplicas() uint32 {
+	if x != nil {
+		return x.Replicas
+	}
+	return 0
+}
+
+func (x *HostRepair) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 type FleetHost struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -139,7 +263,7 @@ type FleetHost struct {
 
 func (x *FleetHost) Reset() {
 	*x = FleetHost{}
-	mi := &file_tierq_v1_fleet_proto_msgTypes[2]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -151,7 +275,7 @@ func (x *FleetHost) String() string {
 func (*FleetHost) ProtoMessage() {}
 
 func (x *FleetHost) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_fleet_proto_msgTypes[2]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -164,7 +288,7 @@ func (x *FleetHost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetHost.ProtoReflect.Descriptor instead.
 func (*FleetHost) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{2}
+	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *FleetHost) GetId() uint64 {
@@ -285,7 +409,7 @@ type ReplicaMove struct {
 	ToHost uint64 `protobuf:"varint,6,opt,name=to_host,json=toHost,proto3" json:"to_host,omitempty"`
 	// What it waits for: add, catch-up, leave, remove, undo, and where the old one leaves first, yield, clear, wipe; or planned, blocked.
 	Step string `protobuf:"bytes,7,opt,name=step,proto3" json:"step,omitempty"`
-	// lost, damaged, quarantined, rebuild, draining, balance, or replicate; of the catalog also silent, or voters.
+	// lost, damaged, quarantined, rebuild, draining, balance, replicate, layout, or silent; of the catalog also voters.
 	Why    string `protobuf:"bytes,8,opt,name=why,proto3" json:"why,omitempty"`
 	Reason string `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The queue's tenant.
@@ -296,7 +420,7 @@ type ReplicaMove struct {
 
 func (x *ReplicaMove) Reset() {
 	*x = ReplicaMove{}
-	mi := &file_tierq_v1_fleet_proto_msgTypes[3]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -308,7 +432,7 @@ func (x *ReplicaMove) String() string {
 func (*ReplicaMove) ProtoMessage() {}
 
 func (x *ReplicaMove) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_fleet_proto_msgTypes[3]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -321,7 +445,7 @@ func (x *ReplicaMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaMove.ProtoReflect.Descriptor instead.
 func (*ReplicaMove) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{3}
+	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ReplicaMove) GetShard() uint64 {
@@ -405,7 +529,7 @@ type RebuildReplicaRequest struct {
 
 func (x *RebuildReplicaRequest) Reset() {
 	*x = RebuildReplicaRequest{}
-	mi := &file_tierq_v1_fleet_proto_msgTypes[4]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -417,7 +541,7 @@ func (x *RebuildReplicaRequest) String() string {
 func (*RebuildReplicaRequest) ProtoMessage() {}
 
 func (x *RebuildReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_fleet_proto_msgTypes[4]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -430,7 +554,7 @@ func (x *RebuildReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildReplicaRequest.ProtoReflect.Descriptor instead.
 func (*RebuildReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{4}
+	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RebuildReplicaRequest) GetShard() uint64 {
@@ -455,7 +579,7 @@ type RebuildReplicaResponse struct {
 
 func (x *RebuildReplicaResponse) Reset() {
 	*x = RebuildReplicaResponse{}
-	mi := &file_tierq_v1_fleet_proto_msgTypes[5]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -467,7 +591,7 @@ func (x *RebuildReplicaResponse) String() string {
 func (*RebuildReplicaResponse) ProtoMessage() {}
 
 func (x *RebuildReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_fleet_proto_msgTypes[5]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -480,7 +604,7 @@ func (x *RebuildReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildReplicaResponse.ProtoReflect.Descriptor instead.
 func (*RebuildReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{5}
+	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{6}
 }
 
 type CreateJoinTokenRequest struct {
@@ -493,7 +617,7 @@ type CreateJoinTokenRequest struct {
 
 func (x *CreateJoinTokenRequest) Reset() {
 	*x = CreateJoinTokenRequest{}
-	mi := &file_tierq_v1_fleet_proto_msgTypes[6]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -505,7 +629,7 @@ func (x *CreateJoinTokenRequest) String() string {
 func (*CreateJoinTokenRequest) ProtoMessage() {}
 
 func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_fleet_proto_msgTypes[6]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -518,7 +642,7 @@ func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{6}
+	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CreateJoinTokenRequest) GetTtlMs() uint64 {
@@ -539,7 +663,7 @@ type CreateJoinTokenResponse struct {
 
 func (x *CreateJoinTokenResponse) Reset() {
 	*x = CreateJoinTokenResponse{}
-	mi := &file_tierq_v1_fleet_proto_msgTypes[7]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -551,7 +675,7 @@ func (x *CreateJoinTokenResponse) String() string {
 func (*CreateJoinTokenResponse) ProtoMessage() {}
 
 func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_fleet_proto_msgTypes[7]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -564,7 +688,7 @@ func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{7}
+	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CreateJoinTokenResponse) GetToken() string {
@@ -592,7 +716,7 @@ type DrainHostRequest struct {
 
 func (x *DrainHostRequest) Reset() {
 	*x = DrainHostRequest{}
-	mi := &file_tierq_v1_fleet_proto_msgTypes[8]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -604,7 +728,7 @@ func (x *DrainHostRequest) String() string {
 func (*DrainHostRequest) ProtoMessage() {}
 
 func (x *DrainHostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_fleet_proto_msgTypes[8]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -617,7 +741,7 @@ func (x *DrainHostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainHostRequest.ProtoReflect.Descriptor instead.
 func (*DrainHostRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{8}
+	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DrainHostRequest) GetHost() uint64 {
@@ -642,7 +766,7 @@ type DrainHostResponse struct {
 
 func (x *DrainHostResponse) Reset() {
 	*x = DrainHostResponse{}
-	mi := &file_tierq_v1_fleet_proto_msgTypes[9]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -654,7 +778,7 @@ func (x *DrainHostResponse) String() string {
 func (*DrainHostResponse) ProtoMessage() {}
 
 func (x *DrainHostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_fleet_proto_msgTypes[9]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -667,7 +791,7 @@ func (x *DrainHostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainHostResponse.ProtoReflect.Descriptor instead.
 func (*DrainHostResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{9}
+	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{10}
 }
 
 type RemoveHostRequest struct {
@@ -681,7 +805,7 @@ type RemoveHostRequest struct {
 
 func (x *RemoveHostRequest) Reset() {
 	*x = RemoveHostRequest{}
-	mi := &file_tierq_v1_fleet_proto_msgTypes[10]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -693,7 +817,7 @@ func (x *RemoveHostRequest) String() string {
 func (*RemoveHostRequest) ProtoMessage() {}
 
 func (x *RemoveHostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_fleet_proto_msgTypes[10]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -706,7 +830,7 @@ func (x *RemoveHostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveHostRequest.ProtoReflect.Descriptor instead.
 func (*RemoveHostRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{10}
+	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RemoveHostRequest) GetHost() uint64 {
@@ -733,7 +857,7 @@ type RemoveHostResponse struct {
 
 func (x *RemoveHostResponse) Reset() {
 	*x = RemoveHostResponse{}
-	mi := &file_tierq_v1_fleet_proto_msgTypes[11]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -745,7 +869,7 @@ func (x *RemoveHostResponse) String() string {
 func (*RemoveHostResponse) ProtoMessage() {}
 
 func (x *RemoveHostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_fleet_proto_msgTypes[11]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -758,7 +882,7 @@ func (x *RemoveHostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveHostResponse.ProtoReflect.Descriptor instead.
 func (*RemoveHostResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{11}
+	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RemoveHostResponse) GetRemoved() bool {
@@ -777,7 +901,7 @@ type RebalanceRequest struct {
 
 func (x *RebalanceRequest) Reset() {
 	*x = RebalanceRequest{}
-	mi := &file_tierq_v1_fleet_proto_msgTypes[12]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -789,7 +913,7 @@ func (x *RebalanceRequest) String() string {
 func (*RebalanceRequest) ProtoMessage() {}
 
 func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_fleet_proto_msgTypes[12]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -802,7 +926,7 @@ func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{12}
+	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RebalanceRequest) GetDryRun() bool {
@@ -828,7 +952,7 @@ type RebalanceResponse struct {
 
 func (x *RebalanceResponse) Reset() {
 	*x = RebalanceResponse{}
-	mi := &file_tierq_v1_fleet_proto_msgTypes[13]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -840,7 +964,7 @@ func (x *RebalanceResponse) String() string {
 func (*RebalanceResponse) ProtoMessage() {}
 
 func (x *RebalanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_fleet_proto_msgTypes[13]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -853,7 +977,7 @@ func (x *RebalanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceResponse.ProtoReflect.Descriptor instead.
 func (*RebalanceResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{13}
+	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RebalanceResponse) GetMoves() []*ReplicaMove {
@@ -899,7 +1023,7 @@ type LeaderMove struct {
 
 func (x *LeaderMove) Reset() {
 	*x = LeaderMove{}
-	mi := &file_tierq_v1_fleet_proto_msgTypes[14]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -911,7 +1035,7 @@ func (x *LeaderMove) String() string {
 func (*LeaderMove) ProtoMessage() {}
 
 func (x *LeaderMove) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_fleet_proto_msgTypes[14]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -924,7 +1048,7 @@ func (x *LeaderMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderMove.ProtoReflect.Descriptor instead.
 func (*LeaderMove) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{14}
+	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LeaderMove) GetShard() uint64 {
@@ -979,7 +1103,7 @@ type MoveLeaderRequest struct {
 
 func (x *MoveLeaderRequest) Reset() {
 	*x = MoveLeaderRequest{}
-	mi := &file_tierq_v1_fleet_proto_msgTypes[15]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -991,7 +1115,7 @@ func (x *MoveLeaderRequest) String() string {
 func (*MoveLeaderRequest) ProtoMessage() {}
 
 func (x *MoveLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_fleet_proto_msgTypes[15]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1004,7 +1128,7 @@ func (x *MoveLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveLeaderRequest.ProtoReflect.Descriptor instead.
 func (*MoveLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{15}
+	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *MoveLeaderRequest) GetShard() uint64 {
@@ -1029,7 +1153,7 @@ type MoveLeaderResponse struct {
 
 func (x *MoveLeaderResponse) Reset() {
 	*x = MoveLeaderResponse{}
-	mi := &file_tierq_v1_fleet_proto_msgTypes[16]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1041,7 +1165,7 @@ func (x *MoveLeaderResponse) String() string {
 func (*MoveLeaderResponse) ProtoMessage() {}
 
 func (x *MoveLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_fleet_proto_msgTypes[16]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1054,7 +1178,7 @@ func (x *MoveLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveLeaderResponse.ProtoReflect.Descriptor instead.
 func (*MoveLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{16}
+	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{17}
 }
 
 type AcceptClockRequest struct {
@@ -1067,7 +1191,7 @@ type AcceptClockRequest struct {
 
 func (x *AcceptClockRequest) Reset() {
 	*x = AcceptClockRequest{}
-	mi := &file_tierq_v1_fleet_proto_msgTypes[17]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1079,7 +1203,7 @@ func (x *AcceptClockRequest) String() string {
 func (*AcceptClockRequest) ProtoMessage() {}
 
 func (x *AcceptClockRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_fleet_proto_msgTypes[17]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1092,7 +1216,7 @@ func (x *AcceptClockRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptClockRequest.ProtoReflect.Descriptor instead.
 func (*AcceptClockRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{17}
+	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *AcceptClockRequest) GetHost() uint64 {
@@ -1127,7 +1251,7 @@ type AcceptClockResponse struct {
 
 func (x *AcceptClockResponse) Reset() {
 	*x = AcceptClockResponse{}
-	mi := &file_tierq_v1_fleet_proto_msgTypes[18]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1139,7 +1263,7 @@ func (x *AcceptClockResponse) String() string {
 func (*AcceptClockResponse) ProtoMessage() {}
 
 func (x *AcceptClockResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_fleet_proto_msgTypes[18]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1152,7 +1276,7 @@ func (x *AcceptClockResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptClockResponse.ProtoReflect.Descriptor instead.
 func (*AcceptClockResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{18}
+	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AcceptClockResponse) GetHost() uint64 {
@@ -1222,7 +1346,7 @@ type ListEventsRequest struct {
 
 func (x *ListEventsRequest) Reset() {
 	*x = ListEventsRequest{}
-	mi := &file_tierq_v1_fleet_proto_msgTypes[19]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1234,7 +1358,7 @@ func (x *ListEventsRequest) String() string {
 func (*ListEventsRequest) ProtoMessage() {}
 
 func (x *ListEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_fleet_proto_msgTypes[19]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1247,7 +1371,7 @@ func (x *ListEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventsRequest.ProtoReflect.Descriptor instead.
 func (*ListEventsRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{19}
+	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListEventsRequest) GetHost() uint64 {
@@ -1312,7 +1436,7 @@ type FleetEvent struct {
 
 func (x *FleetEvent) Reset() {
 	*x = FleetEvent{}
-	mi := &file_tierq_v1_fleet_proto_msgTypes[20]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1324,7 +1448,7 @@ func (x *FleetEvent) String() string {
 func (*FleetEvent) ProtoMessage() {}
 
 func (x *FleetEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_fleet_proto_msgTypes[20]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1337,7 +1461,7 @@ func (x *FleetEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetEvent.ProtoReflect.Descriptor instead.
 func (*FleetEvent) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{20}
+	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FleetEvent) GetSeq() uint64 {
@@ -1416,7 +1540,7 @@ type ListEventsResponse struct {
 
 func (x *ListEventsResponse) Reset() {
 	*x = ListEventsResponse{}
-	mi := &file_tierq_v1_fleet_proto_msgTypes[21]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1428,7 +1552,7 @@ func (x *ListEventsResponse) String() string {
 func (*ListEventsResponse) ProtoMessage() {}
 
 func (x *ListEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_fleet_proto_msgTypes[21]
+	mi := &file_tierq_v1_fleet_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1441,7 +1565,7 @@ func (x *ListEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventsResponse.ProtoReflect.Descriptor instead.
 func (*ListEventsResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{21}
+	return file_tierq_v1_fleet_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListEventsResponse) GetHost() uint64 {
@@ -1470,10 +1594,22 @@ var File_tierq_v1_fleet_proto protoreflect.FileDescriptor
 const file_tierq_v1_fleet_proto_rawDesc = "" +
 	"\n" +
 	"\x14tierq/v1/fleet.proto\x12\btierq.v1\"\x12\n" +
-	"\x10ListHostsRequest\"k\n" +
+	"\x10ListHostsRequest\"\xbc\x02\n" +
 	"\x11ListHostsResponse\x12)\n" +
 	"\x05hosts\x18\x01 \x03(\v2\x13.tierq.v1.FleetHostR\x05hosts\x12+\n" +
-	"\x05moves\x18\x02 \x03(\v2\x15.tierq.v1.ReplicaMoveR\x05moves\"\x99\x03\n" +
+	"\x05moves\x18\x02 \x03(\v2\x15.tierq.v1.ReplicaMoveR\x05moves\x12&\n" +
+	"\x0frepair_after_ms\x18\x03 \x01(\x04R\rrepairAfterMs\x12.\n" +
+	"\arepairs\x18\x04 \x03(\v2\x14.tierq.v1.HostRepairR\arepairs\x12!\n" +
+	"\fnew_replicas\x18\x05 \x01(\rR\vnewReplicas\x12#\n" +
+	"\rnew_witnesses\x18\x06 \x01(\rR\fnewWitnesses\x12/\n" +
+	"\x13partitions_changing\x18\a \x01(\rR\x12partitionsChanging\"\x7f\n" +
+	"\n" +
+	"HostRepair\x12\x12\n" +
+	"\x04host\x18\x01 \x01(\x04R\x04host\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x12\x13\n" +
+	"\x05in_ms\x18\x03 \x01(\x04R\x04inMs\x12\x1a\n" +
+	"\breplicas\x18\x04 \x01(\rR\breplicas\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\"\x99\x03\n" +
 	"\tFleetHost\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x14\n" +
@@ -1608,62 +1744,64 @@ func file_tierq_v1_fleet_proto_rawDescGZIP() []byte {
 	return file_tierq_v1_fleet_proto_rawDescData
 }
 
-var file_tierq_v1_fleet_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_tierq_v1_fleet_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_tierq_v1_fleet_proto_goTypes = []any{
 	(*ListHostsRequest)(nil),        // 0: tierq.v1.ListHostsRequest
 	(*ListHostsResponse)(nil),       // 1: tierq.v1.ListHostsResponse
-	(*FleetHost)(nil),               // 2: tierq.v1.FleetHost
-	(*ReplicaMove)(nil),             // 3: tierq.v1.ReplicaMove
-	(*RebuildReplicaRequest)(nil),   // 4: tierq.v1.RebuildReplicaRequest
-	(*RebuildReplicaResponse)(nil),  // 5: tierq.v1.RebuildReplicaResponse
-	(*CreateJoinTokenRequest)(nil),  // 6: tierq.v1.CreateJoinTokenRequest
-	(*CreateJoinTokenResponse)(nil), // 7: tierq.v1.CreateJoinTokenResponse
-	(*DrainHostRequest)(nil),        // 8: tierq.v1.DrainHostRequest
-	(*DrainHostResponse)(nil),       // 9: tierq.v1.DrainHostResponse
-	(*RemoveHostRequest)(nil),       // 10: tierq.v1.RemoveHostRequest
-	(*RemoveHostResponse)(nil),      // 11: tierq.v1.RemoveHostResponse
-	(*RebalanceRequest)(nil),        // 12: tierq.v1.RebalanceRequest
-	(*RebalanceResponse)(nil),       // 13: tierq.v1.RebalanceResponse
-	(*LeaderMove)(nil),              // 14: tierq.v1.LeaderMove
-	(*MoveLeaderRequest)(nil),       // 15: tierq.v1.MoveLeaderRequest
-	(*MoveLeaderResponse)(nil),      // 16: tierq.v1.MoveLeaderResponse
-	(*AcceptClockRequest)(nil),      // 17: tierq.v1.AcceptClockRequest
-	(*AcceptClockResponse)(nil),     // 18: tierq.v1.AcceptClockResponse
-	(*ListEventsRequest)(nil),       // 19: tierq.v1.ListEventsRequest
-	(*FleetEvent)(nil),              // 20: tierq.v1.FleetEvent
-	(*ListEventsResponse)(nil),      // 21: tierq.v1.ListEventsResponse
-	nil,                             // 22: tierq.v1.FleetEvent.DetailsEntry
+	(*HostRepair)(nil),              // 2: tierq.v1.HostRepair
+	(*FleetHost)(nil),               // 3: tierq.v1.FleetHost
+	(*ReplicaMove)(nil),             // 4: tierq.v1.ReplicaMove
+	(*RebuildReplicaRequest)(nil),   // 5: tierq.v1.RebuildReplicaRequest
+	(*RebuildReplicaResponse)(nil),  // 6: tierq.v1.RebuildReplicaResponse
+	(*CreateJoinTokenRequest)(nil),  // 7: tierq.v1.CreateJoinTokenRequest
+	(*CreateJoinTokenResponse)(nil), // 8: tierq.v1.CreateJoinTokenResponse
+	(*DrainHostRequest)(nil),        // 9: tierq.v1.DrainHostRequest
+	(*DrainHostResponse)(nil),       // 10: tierq.v1.DrainHostResponse
+	(*RemoveHostRequest)(nil),       // 11: tierq.v1.RemoveHostRequest
+	(*RemoveHostResponse)(nil),      // 12: tierq.v1.RemoveHostResponse
+	(*RebalanceRequest)(nil),        // 13: tierq.v1.RebalanceRequest
+	(*RebalanceResponse)(nil),       // 14: tierq.v1.RebalanceResponse
+	(*LeaderMove)(nil),              // 15: tierq.v1.LeaderMove
+	(*MoveLeaderRequest)(nil),       // 16: tierq.v1.MoveLeaderRequest
+	(*MoveLeaderResponse)(nil),      // 17: tierq.v1.MoveLeaderResponse
+	(*AcceptClockRequest)(nil),      // 18: tierq.v1.AcceptClockRequest
+	(*AcceptClockResponse)(nil),     // 19: tierq.v1.AcceptClockResponse
+	(*ListEventsRequest)(nil),       // 20: tierq.v1.ListEventsRequest
+	(*FleetEvent)(nil),              // 21: tierq.v1.FleetEvent
+	(*ListEventsResponse)(nil),      // 22: tierq.v1.ListEventsResponse
+	nil,                             // 23: tierq.v1.FleetEvent.DetailsEntry
 }
 var file_tierq_v1_fleet_proto_depIdxs = []int32{
-	2,  // 0: tierq.v1.ListHostsResponse.hosts:type_name -> tierq.v1.FleetHost
-	3,  // 1: tierq.v1.ListHostsResponse.moves:type_name -> tierq.v1.ReplicaMove
-	3,  // 2: tierq.v1.RebalanceResponse.moves:type_name -> tierq.v1.ReplicaMove
-	14, // 3: tierq.v1.RebalanceResponse.leaders:type_name -> tierq.v1.LeaderMove
-	22, // 4: tierq.v1.FleetEvent.details:type_name -> tierq.v1.FleetEvent.DetailsEntry
-	20, // 5: tierq.v1.ListEventsResponse.events:type_name -> tierq.v1.FleetEvent
-	0,  // 6: tierq.v1.FleetService.ListHosts:input_type -> tierq.v1.ListHostsRequest
-	6,  // 7: tierq.v1.FleetService.CreateJoinToken:input_type -> tierq.v1.CreateJoinTokenRequest
-	8,  // 8: tierq.v1.FleetService.DrainHost:input_type -> tierq.v1.DrainHostRequest
-	10, // 9: tierq.v1.FleetService.RemoveHost:input_type -> tierq.v1.RemoveHostRequest
-	12, // 10: tierq.v1.FleetService.Rebalance:input_type -> tierq.v1.RebalanceRequest
-	15, // 11: tierq.v1.FleetService.MoveLeader:input_type -> tierq.v1.MoveLeaderRequest
-	4,  // 12: tierq.v1.FleetService.RebuildReplica:input_type -> tierq.v1.RebuildReplicaRequest
-	17, // 13: tierq.v1.FleetService.AcceptClock:input_type -> tierq.v1.AcceptClockRequest
-	19, // 14: tierq.v1.FleetService.ListEvents:input_type -> tierq.v1.ListEventsRequest
-	1,  // 15: tierq.v1.FleetService.ListHosts:output_type -> tierq.v1.ListHostsResponse
-	7,  // 16: tierq.v1.FleetService.CreateJoinToken:output_type -> tierq.v1.CreateJoinTokenResponse
-	9,  // 17: tierq.v1.FleetService.DrainHost:output_type -> tierq.v1.DrainHostResponse
-	11, // 18: tierq.v1.FleetService.RemoveHost:output_type -> tierq.v1.RemoveHostResponse
-	13, // 19: tierq.v1.FleetService.Rebalance:output_type -> tierq.v1.RebalanceResponse
-	16, // 20: tierq.v1.FleetService.MoveLeader:output_type -> tierq.v1.MoveLeaderResponse
-	5,  // 21: tierq.v1.FleetService.RebuildReplica:output_type -> tierq.v1.RebuildReplicaResponse
-	18, // 22: tierq.v1.FleetService.AcceptClock:output_type -> tierq.v1.AcceptClockResponse
-	21, // 23: tierq.v1.FleetService.ListEvents:output_type -> tierq.v1.ListEventsResponse
-	15, // [15:24] is the sub-list for method output_type
-	6,  // [6:15] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	3,  // 0: tierq.v1.ListHostsResponse.hosts:type_name -> tierq.v1.FleetHost
+	4,  // 1: tierq.v1.ListHostsResponse.moves:type_name -> tierq.v1.ReplicaMove
+	2,  // 2: tierq.v1.ListHostsResponse.repairs:type_name -> tierq.v1.HostRepair
+	4,  // 3: tierq.v1.RebalanceResponse.moves:type_name -> tierq.v1.ReplicaMove
+	15, // 4: tierq.v1.RebalanceResponse.leaders:type_name -> tierq.v1.LeaderMove
+	23, // 5: tierq.v1.FleetEvent.details:type_name -> tierq.v1.FleetEvent.DetailsEntry
+	21, // 6: tierq.v1.ListEventsResponse.events:type_name -> tierq.v1.FleetEvent
+	0,  // 7: tierq.v1.FleetService.ListHosts:input_type -> tierq.v1.ListHostsRequest
+	7,  // 8: tierq.v1.FleetService.CreateJoinToken:input_type -> tierq.v1.CreateJoinTokenRequest
+	9,  // 9: tierq.v1.FleetService.DrainHost:input_type -> tierq.v1.DrainHostRequest
+	11, // 10: tierq.v1.FleetService.RemoveHost:input_type -> tierq.v1.RemoveHostRequest
+	13, // 11: tierq.v1.FleetService.Rebalance:input_type -> tierq.v1.RebalanceRequest
+	16, // 12: tierq.v1.FleetService.MoveLeader:input_type -> tierq.v1.MoveLeaderRequest
+	5,  // 13: tierq.v1.FleetService.RebuildReplica:input_type -> tierq.v1.RebuildReplicaRequest
+	18, // 14: tierq.v1.FleetService.AcceptClock:input_type -> tierq.v1.AcceptClockRequest
+	20, // 15: tierq.v1.FleetService.ListEvents:input_type -> tierq.v1.ListEventsRequest
+	1,  // 16: tierq.v1.FleetService.ListHosts:output_type -> tierq.v1.ListHostsResponse
+	8,  // 17: tierq.v1.FleetService.CreateJoinToken:output_type -> tierq.v1.CreateJoinTokenResponse
+	10, // 18: tierq.v1.FleetService.DrainHost:output_type -> tierq.v1.DrainHostResponse
+	12, // 19: tierq.v1.FleetService.RemoveHost:output_type -> tierq.v1.RemoveHostResponse
+	14, // 20: tierq.v1.FleetService.Rebalance:output_type -> tierq.v1.RebalanceResponse
+	17, // 21: tierq.v1.FleetService.MoveLeader:output_type -> tierq.v1.MoveLeaderResponse
+	6,  // 22: tierq.v1.FleetService.RebuildReplica:output_type -> tierq.v1.RebuildReplicaResponse
+	19, // 23: tierq.v1.FleetService.AcceptClock:output_type -> tierq.v1.AcceptClockResponse
+	22, // 24: tierq.v1.FleetService.ListEvents:output_type -> tierq.v1.ListEventsResponse
+	16, // [16:25] is the sub-list for method output_type
+	7,  // [7:16] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_fleet_proto_init() }
@@ -1677,7 +1815,7 @@ func file_tierq_v1_fleet_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tierq_v1_fleet_proto_rawDesc), len(file_tierq_v1_fleet_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

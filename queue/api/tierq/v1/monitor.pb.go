@@ -215,9 +215,15 @@ type OverviewResponse struct {
 	// One entry for each host that is alive.
 	NextLoss []*NextLoss `protobuf:"bytes,11,rep,name=next_loss,json=nextLoss,proto3" json:"next_loss,omitempty"`
 	// Replicas that are being replaced, or should be; at most 100, and only for an operator.
-	Moves         []*ReplicaMove `protobuf:"bytes,12,rep,name=moves,proto3" json:"moves,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Moves []*ReplicaMove `protobuf:"bytes,12,rep,name=moves,proto3" json:"moves,omitempty"`
+	// As in ListHostsResponse, and only for an operator.
+	RepairAfterMs      uint64        `protobuf:"varint,13,opt,name=repair_after_ms,json=repairAfterMs,proto3" json:"repair_after_ms,omitempty"`
+	Repairs            []*HostRepair `protobuf:"bytes,14,rep,name=repairs,proto3" json:"repairs,omitempty"`
+	NewReplicas        uint32        `protobuf:"varint,15,opt,name=new_replicas,json=newReplicas,proto3" json:"new_replicas,omitempty"`
+	NewWitnesses       uint32        `protobuf:"varint,16,opt,name=new_witnesses,json=newWitnesses,proto3" json:"new_witnesses,omitempty"`
+	PartitionsChanging uint32        `protobuf:"varint,17,opt,name=partitions_changing,json=partitionsChanging,proto3" json:"partitions_changing,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *OverviewResponse) Reset() {
@@ -332,6 +338,41 @@ func (x *OverviewResponse) GetMoves() []*ReplicaMove {
 		return x.Moves
 	}
 	return nil
+}
+
+func (x *OverviewResponse) GetRepairAfterMs() uint64 {
+	if x != nil {
+		return x.RepairAfterMs
+	}
+	return 0
+}
+
+func (x *OverviewResponse) GetRepairs() []*HostRepair {
+	if x != nil {
+		return x.Repairs
+	}
+	return nil
+}
+
+func (x *OverviewResponse) GetNewReplicas() uint32 {
+	if x != nil {
+		return x.NewReplicas
+	}
+	return 0
+}
+
+func (x *OverviewResponse) GetNewWitnesses() uint32 {
+	if x != nil {
+		return x.NewWitnesses
+	}
+	return 0
+}
+
+func (x *OverviewResponse) GetPartitionsChanging() uint32 {
+	if x != nil {
+		return x.PartitionsChanging
+	}
+	return 0
 }
 
 // The bearer of the call's token.
@@ -2015,7 +2056,7 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\x0fOverviewRequest\x12\x1f\n" +
 	"\vall_tenants\x18\x01 \x01(\bR\n" +
 	"allTenants\x12\x1b\n" +
-	"\tonly_cold\x18\x02 \x01(\bR\bonlyCold\"\xeb\x03\n" +
+	"\tonly_cold\x18\x02 \x01(\bR\bonlyCold\"\xbc\x05\n" +
 	"\x10OverviewResponse\x12\x19\n" +
 	"\bfleet_id\x18\x01 \x01(\tR\afleetId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\x04R\x04host\x12\x18\n" +
@@ -2029,7 +2070,12 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\bfindings\x18\n" +
 	" \x03(\v2\x16.tierq.v1.FindingGroupR\bfindings\x12/\n" +
 	"\tnext_loss\x18\v \x03(\v2\x12.tierq.v1.NextLossR\bnextLoss\x12+\n" +
-	"\x05moves\x18\f \x03(\v2\x15.tierq.v1.ReplicaMoveR\x05moves\"]\n" +
+	"\x05moves\x18\f \x03(\v2\x15.tierq.v1.ReplicaMoveR\x05moves\x12&\n" +
+	"\x0frepair_after_ms\x18\r \x01(\x04R\rrepairAfterMs\x12.\n" +
+	"\arepairs\x18\x0e \x03(\v2\x14.tierq.v1.HostRepairR\arepairs\x12!\n" +
+	"\fnew_replicas\x18\x0f \x01(\rR\vnewReplicas\x12#\n" +
+	"\rnew_witnesses\x18\x10 \x01(\rR\fnewWitnesses\x12/\n" +
+	"\x13partitions_changing\x18\x11 \x01(\rR\x12partitionsChanging\"]\n" +
 	"\x06Caller\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05roles\x18\x02 \x03(\tR\x05roles\x12%\n" +
@@ -2253,11 +2299,12 @@ var file_tierq_v1_monitor_proto_goTypes = []any{
 	(*ListDeadReasonsResponse)(nil), // 22: tierq.v1.ListDeadReasonsResponse
 	(*DeadReason)(nil),              // 23: tierq.v1.DeadReason
 	(*ReplicaMove)(nil),             // 24: tierq.v1.ReplicaMove
-	(*Host)(nil),                    // 25: tierq.v1.Host
-	(*FleetHost)(nil),               // 26: tierq.v1.FleetHost
-	(*Queue)(nil),                   // 27: tierq.v1.Queue
-	(*Group)(nil),                   // 28: tierq.v1.Group
-	(*CheckStatusResponse)(nil),     // 29: tierq.v1.CheckStatusResponse
+	(*HostRepair)(nil),              // 25: tierq.v1.HostRepair
+	(*Host)(nil),                    // 26: tierq.v1.Host
+	(*FleetHost)(nil),               // 27: tierq.v1.FleetHost
+	(*Queue)(nil),                   // 28: tierq.v1.Queue
+	(*Group)(nil),                   // 29: tierq.v1.Group
+	(*CheckStatusResponse)(nil),     // 30: tierq.v1.CheckStatusResponse
 }
 var file_tierq_v1_monitor_proto_depIdxs = []int32{
 	4,  // 0: tierq.v1.OverviewResponse.caller:type_name -> tierq.v1.Caller
@@ -2266,40 +2313,41 @@ var file_tierq_v1_monitor_proto_depIdxs = []int32{
 	9,  // 3: tierq.v1.OverviewResponse.findings:type_name -> tierq.v1.FindingGroup
 	11, // 4: tierq.v1.OverviewResponse.next_loss:type_name -> tierq.v1.NextLoss
 	24, // 5: tierq.v1.OverviewResponse.moves:type_name -> tierq.v1.ReplicaMove
-	25, // 6: tierq.v1.HostStats.host:type_name -> tierq.v1.Host
-	26, // 7: tierq.v1.HostStats.member:type_name -> tierq.v1.FleetHost
-	6,  // 8: tierq.v1.HostStats.reading:type_name -> tierq.v1.HostReading
-	7,  // 9: tierq.v1.HostReading.quarantined:type_name -> tierq.v1.QuarantinedReplica
-	10, // 10: tierq.v1.FindingGroup.examples:type_name -> tierq.v1.Finding
-	10, // 11: tierq.v1.NextLoss.examples:type_name -> tierq.v1.Finding
-	1,  // 12: tierq.v1.ListQueueStatsRequest.view:type_name -> tierq.v1.QueueView
-	14, // 13: tierq.v1.ListQueueStatsResponse.queues:type_name -> tierq.v1.QueueStats
-	0,  // 14: tierq.v1.QueueStats.state:type_name -> tierq.v1.QueueState
-	15, // 15: tierq.v1.QueueStats.load:type_name -> tierq.v1.QueueLoad
-	14, // 16: tierq.v1.GetQueueStatsResponse.stats:type_name -> tierq.v1.QueueStats
-	27, // 17: tierq.v1.GetQueueStatsResponse.queue:type_name -> tierq.v1.Queue
-	28, // 18: tierq.v1.GetQueueStatsResponse.groups:type_name -> tierq.v1.Group
-	18, // 19: tierq.v1.GetQueueStatsResponse.partitions:type_name -> tierq.v1.PartitionStats
-	9,  // 20: tierq.v1.GetQueueStatsResponse.findings:type_name -> tierq.v1.FindingGroup
-	0,  // 21: tierq.v1.PartitionStats.state:type_name -> tierq.v1.QueueState
-	15, // 22: tierq.v1.PartitionStats.load:type_name -> tierq.v1.QueueLoad
-	29, // 23: tierq.v1.PartitionStats.check:type_name -> tierq.v1.CheckStatusResponse
-	23, // 24: tierq.v1.ListDeadReasonsResponse.reasons:type_name -> tierq.v1.DeadReason
-	2,  // 25: tierq.v1.MonitorService.Overview:input_type -> tierq.v1.OverviewRequest
-	12, // 26: tierq.v1.MonitorService.ListQueueStats:input_type -> tierq.v1.ListQueueStatsRequest
-	16, // 27: tierq.v1.MonitorService.GetQueueStats:input_type -> tierq.v1.GetQueueStatsRequest
-	19, // 28: tierq.v1.MonitorService.GetHistory:input_type -> tierq.v1.GetHistoryRequest
-	21, // 29: tierq.v1.MonitorService.ListDeadReasons:input_type -> tierq.v1.ListDeadReasonsRequest
-	3,  // 30: tierq.v1.MonitorService.Overview:output_type -> tierq.v1.OverviewResponse
-	13, // 31: tierq.v1.MonitorService.ListQueueStats:output_type -> tierq.v1.ListQueueStatsResponse
-	17, // 32: tierq.v1.MonitorService.GetQueueStats:output_type -> tierq.v1.GetQueueStatsResponse
-	20, // 33: tierq.v1.MonitorService.GetHistory:output_type -> tierq.v1.GetHistoryResponse
-	22, // 34: tierq.v1.MonitorService.ListDeadReasons:output_type -> tierq.v1.ListDeadReasonsResponse
-	30, // [30:35] is the sub-list for method output_type
-	25, // [25:30] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	25, // 6: tierq.v1.OverviewResponse.repairs:type_name -> tierq.v1.HostRepair
+	26, // 7: tierq.v1.HostStats.host:type_name -> tierq.v1.Host
+	27, // 8: tierq.v1.HostStats.member:type_name -> tierq.v1.FleetHost
+	6,  // 9: tierq.v1.HostStats.reading:type_name -> tierq.v1.HostReading
+	7,  // 10: tierq.v1.HostReading.quarantined:type_name -> tierq.v1.QuarantinedReplica
+	10, // 11: tierq.v1.FindingGroup.examples:type_name -> tierq.v1.Finding
+	10, // 12: tierq.v1.NextLoss.examples:type_name -> tierq.v1.Finding
+	1,  // 13: tierq.v1.ListQueueStatsRequest.view:type_name -> tierq.v1.QueueView
+	14, // 14: tierq.v1.ListQueueStatsResponse.queues:type_name -> tierq.v1.QueueStats
+	0,  // 15: tierq.v1.QueueStats.state:type_name -> tierq.v1.QueueState
+	15, // 16: tierq.v1.QueueStats.load:type_name -> tierq.v1.QueueLoad
+	14, // 17: tierq.v1.GetQueueStatsResponse.stats:type_name -> tierq.v1.QueueStats
+	28, // 18: tierq.v1.GetQueueStatsResponse.queue:type_name -> tierq.v1.Queue
+	29, // 19: tierq.v1.GetQueueStatsResponse.groups:type_name -> tierq.v1.Group
+	18, // 20: tierq.v1.GetQueueStatsResponse.partitions:type_name -> tierq.v1.PartitionStats
+	9,  // 21: tierq.v1.GetQueueStatsResponse.findings:type_name -> tierq.v1.FindingGroup
+	0,  // 22: tierq.v1.PartitionStats.state:type_name -> tierq.v1.QueueState
+	15, // 23: tierq.v1.PartitionStats.load:type_name -> tierq.v1.QueueLoad
+	30, // 24: tierq.v1.PartitionStats.check:type_name -> tierq.v1.CheckStatusResponse
+	23, // 25: tierq.v1.ListDeadReasonsResponse.reasons:type_name -> tierq.v1.DeadReason
+	2,  // 26: tierq.v1.MonitorService.Overview:input_type -> tierq.v1.OverviewRequest
+	12, // 27: tierq.v1.MonitorService.ListQueueStats:input_type -> tierq.v1.ListQueueStatsRequest
+	16, // 28: tierq.v1.MonitorService.GetQueueStats:input_type -> tierq.v1.GetQueueStatsRequest
+	19, // 29: tierq.v1.MonitorService.GetHistory:input_type -> tierq.v1.GetHistoryRequest
+	21, // 30: tierq.v1.MonitorService.ListDeadReasons:input_type -> tierq.v1.ListDeadReasonsRequest
+	3,  // 31: tierq.v1.MonitorService.Overview:output_type -> tierq.v1.OverviewResponse
+	13, // 32: tierq.v1.MonitorService.ListQueueStats:output_type -> tierq.v1.ListQueueStatsResponse
+	17, // 33: tierq.v1.MonitorService.GetQueueStats:output_type -> tierq.v1.GetQueueStatsResponse
+	20, // 34: tierq.v1.MonitorService.GetHistory:output_type -> tierq.v1.GetHistoryResponse
+	22, // 35: tierq.v1.MonitorService.ListDeadReasons:output_type -> tierq.v1.ListDeadReasonsResponse
+	31, // [31:36] is the sub-list for method output_type
+	26, // [26:31] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_monitor_proto_init() }

@@ -933,8 +933,10 @@ type Queue struct {
 	// Text that the fleet keeps with the queue, such as SQS attributes and tags. The version rises with every change.
 	Labels        map[string]string `protobuf:"bytes,13,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	LabelsVersion uint64            `protobuf:"varint,14,opt,name=labels_version,json=labelsVersion,proto3" json:"labels_version,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The partitions that do not have these replicas and witnesses yet.
+	PartitionsChanging uint32 `protobuf:"varint,15,opt,name=partitions_changing,json=partitionsChanging,proto3" json:"partitions_changing,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Queue) Reset() {
@@ -1061,6 +1063,13 @@ func (x *Queue) GetLabels() map[string]string {
 func (x *Queue) GetLabelsVersion() uint64 {
 	if x != nil {
 		return x.LabelsVersion
+	}
+	return 0
+}
+
+func (x *Queue) GetPartitionsChanging() uint32 {
+	if x != nil {
+		return x.PartitionsChanging
 	}
 	return 0
 }
@@ -9675,7 +9684,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x04full\x18\t \x01(\tR\x04full\x12\x14\n" +
 	"\x05stale\x18\n" +
 	" \x01(\bR\x05stale\x12\x12\n" +
-	"\x04cold\x18\v \x01(\bR\x04cold\"\x9a\x04\n" +
+	"\x04cold\x18\v \x01(\bR\x04cold\"\xcb\x04\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x120\n" +
@@ -9694,7 +9703,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\breplicas\x18\v \x01(\rR\breplicas\x12\x1c\n" +
 	"\twitnesses\x18\f \x01(\rR\twitnesses\x123\n" +
 	"\x06labels\x18\r \x03(\v2\x1b.tierq.v1.Queue.LabelsEntryR\x06labels\x12%\n" +
-	"\x0elabels_version\x18\x0e \x01(\x04R\rlabelsVersion\x1a9\n" +
+	"\x0elabels_version\x18\x0e \x01(\x04R\rlabelsVersion\x12/\n" +
+	"\x13partitions_changing\x18\x0f \x01(\rR\x12partitionsChanging\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"t\n" +
