@@ -133,7 +133,7 @@ func testApplyRefusals(f *tokenFleet) {
 		"{name: wide, ordering: key}":                               `\.ordering: queue wide has ordering none`,
 		"{name: keyed, partitions: 2}":                              `\.partitions: queue keyed has key order and 1`,
 		"{name: wide, partitions: 1}":                               `\.partitions: queue wide has 2 partitions`,
-		"{name: wide, replicas: 3}":                                 `\.replicas: .* replicas 2 with 1 witness`,
+		"{name: wide, replicas: 3}":                                 `\.replicas: the fleet has too few hosts`,
 		"{name: x, replicas: 5}":                                    `\.replicas: the fleet has too few hosts`,
 		"{name: x, dedup_window: 8d}":                               `\.dedup_window: 8d: write 1ms to 7d`,
 		"{name: wide, max_bytes: 1kB}":                              `\.max_bytes: .* is below max_body_bytes`,

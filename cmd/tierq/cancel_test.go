@@ -94,6 +94,8 @@ var cancelRows = []cancelRow{
 	{"shard watch --once", noEffect, 3},
 	{"shard release q/0 --host 2 --yes", noEffect, 3},
 	{"replicate", maybe, 3},
+	{"queue configure --all --replicas 2", maybe, 3},
+	{"host pause-repair 2 --for 1h", maybe, 3},
 	{"rebalance --no-wait", "cancelled: the moves that have begun go on in the fleet", 3},
 	{"snapshot save a DIR/backup", "backup has no backup yet: repeat the command", 3},
 	{"snapshot restore DIR/backup --as restored", "cancelled: 0 queues are restored: the same command goes on", 1},

@@ -62,7 +62,11 @@ tierq queue list --prefix order --json`,
 tierq queue describe orders`,
 	"queue configure": `
 tierq queue configure orders   # shows the options
-tierq queue configure orders --ttl 7d --max-bytes 10GiB`,
+tierq queue configure orders --ttl 7d --max-bytes 10GiB
+tierq queue configure orders --replicas 3 --dry-run
+tierq queue configure --all --replicas 2 --witnesses 1`,
+	"host pause-repair": `
+tierq host pause-repair 2 --for 2h`,
 	"queue purge": `
 tierq queue purge orders --to 500   # up to this address
 tierq queue purge orders --all`,

@@ -15,7 +15,8 @@ import (
 )
 
 func fleetHostCommand(a *app) *cobra.Command {
-	return parent("host", "let hosts join the fleet and leave it", hostList(a), hostToken(a), hostJoin(a), hostDrain(a), hostRemove(a))
+	return parent("host", "let hosts join the fleet and leave it", hostList(a), hostToken(a), hostJoin(a), hostDrain(a),
+		hostRemove(a), hostPauseRepair(a))
 }
 
 func hostID(text string) (uint64, error) {
@@ -48,6 +49,7 @@ func hostList(a *app) *cobra.Command {
 				t.add(h.Id, h.Role, h.State, h.Alive, h.Replicas, h.Leaders, movingFrom(l.Moves, h.Id), h.Domain, h.Api, h.Peer, h.Raft)
 			}
 			addColdBehind(t, l.Hosts)
+			addRepairs(t, l)
 			return a.print(t)
 		}),
 	}

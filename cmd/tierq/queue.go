@@ -155,6 +155,10 @@ func (a *app) printQueue(q *tierqv1.Queue, g *tierqv1.Growth) error {
 		head.columns = append(head.columns, "GROWING_TO")
 		row = append(row, q.GetGrowingTo())
 	}
+	if q.GetPartitionsChanging() != 0 {
+		head.columns = append(head.columns, "CHANGING_TO", "PARTITIONS_LEFT")
+		row = append(row, layoutOf(q).String(), q.GetPartitionsChanging())
+	}
 	parts := newTable("PARTITION", "SHARD", "REPLICA", "HOST", "ROLE", "LEADER", "API")
 	if slices.ContainsFunc(q.Partitions, (*tierqv1.Partition).GetCold) {
 		parts.columns = append(parts.columns, "COLD")

@@ -2,18 +2,21 @@ package main
 
 import (
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
+	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/internal/advice"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
 
-// layoutFlags are the flags of `queue create` that `queue configure` cannot change. Configure takes them when they
-// repeat what the queue has, so one list of flags serves both commands.
+// layoutFlags are the flags of `queue configure` that are no options. Partitions and order cannot change there, and are
+// taken when they repeat what the queue has, so one list of flags serves `queue create` too.
 type layoutFlags struct {
 	cmd                             *cobra.Command
 	partitions, replicas, witnesses uint32
 	ordering                        string
+	all, dryRun, cancel, noWait     bool
 }
 
 func (l *layoutFlags) add(c *cobra.Command) {
@@ -21,49 +24,101 @@ func (l *layoutFlags) add(c *cobra.Command) {
 	const fixed = "refused unless it is what the queue has"
 	f := c.Flags()
 	f.Uint32Var(&l.partitions, "partitions", 0, fixed+": see tierq queue grow")
-	f.Uint32Var(&l.replicas, "replicas", 0, fixed)
-	f.Uint32Var(&l.witnesses, "witnesses", 0, fixed)
 	f.StringVar(&l.ordering, "ordering", "", fixed)
+	f.Uint32Var(&l.replicas, "replicas", 0, "change the layout: 3 or 5 full replicas, or 2 with a witness")
+	f.Uint32Var(&l.witnesses, "witnesses", 0, "change the layout: 1 with --replicas 2, else 0")
+	f.BoolVar(&l.all, "all", false, "the layout of all queues of all tenants, and of new queues; in place of QUEUE")
+	f.BoolVar(&l.dryRun, "dry-run", false, "only show what a change of layout would move, and the room that it needs")
+	f.BoolVar(&l.cancel, "cancel", false, "take an unfinished change of layout back")
+	f.BoolVar(&l.noWait, "no-wait", false, "begin the change of layout and return")
 }
 
-// check refuses a given flag that differs from the queue, and says what to do instead.
-func (l *layoutFlags) check(q *tierqv1.Queue) error {
-	given := l.cmd.Flags().Changed
-	replicas, witnesses := replicasOf(q)
+func (l *layoutFlags) given(name string) bool { return l.cmd.Flags().Changed(name) }
+
+// concernLayout says whether the command is to change the layout, or to show or await a change.
+func (l *layoutFlags) concernLayout() bool {
+	return l.all || l.dryRun || l.cancel || l.given("replicas") || l.given("witnesses")
+}
+
+// checkArgs takes a queue, or --all.
+func (l *layoutFlags) checkArgs(c *cobra.Command, args []string) (err error) {
 	switch {
-	case given("partitions") && int(l.partitions) > len(q.Partitions) && orderingName(q.Options) != "key":
+	case l.cancel && (l.given("replicas") || l.given("witnesses")):
+		return usagef("--cancel returns to the former layout: leave --replicas and --witnesses out")
+	case l.all && len(args) > 0:
+		return usagef("say a queue or --all, not both")
+	case l.all && l.given("tenant"):
+		return usagef("--all is for the queues of all tenants: leave --tenant out, or name a queue")
+	}
+	c.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
+		switch f.Name {
+		case "replicas", "witnesses", "all", "dry-run", "cancel", "no-wait":
+		default:
+			if f.Changed && (l.all || l.dryRun) {
+				err = usagef("--all and --dry-run are for the layout only: give --%s in a command of its own", f.Name)
+			}
+		}
+	})
+	if err != nil || l.all {
+		return err
+	}
+	return queueArgs(cobra.ExactArgs(1))(c, args)
+}
+
+// change returns what the flags ask for. has is the queue's layout; zero with --all. One of the two numbers is enough.
+func (l *layoutFlags) change(has catalog.Layout) (*tierqv1.LayoutChange, error) {
+	c := &tierqv1.LayoutChange{Cancel: l.cancel, DryRun: l.dryRun}
+	want := catalog.Layout{Replicas: l.replicas, Witnesses: l.witnesses}
+	switch {
+	case !l.given("replicas") && !l.given("witnesses"):
+		return c, nil
+	case !l.given("witnesses") && l.replicas == 2:
+		want.Witnesses = 1
+	case !l.given("replicas") && l.witnesses == 1:
+		want.Replicas = 2
+	case !l.given("replicas"):
+		want.Replicas = has.Replicas
+	}
+	if want == has && has.Replicas != 0 {
+		return c, nil
+	}
+	if !want.Replicated() {
+		return nil, usagef("--replicas %d --witnesses %d is no layout: say --replicas 3, --replicas 5, or "+
+			"--replicas 2 --witnesses 1", want.Replicas, want.Witnesses)
+	}
+	c.Replicas, c.Witnesses = want.Replicas, want.Witnesses
+	return c, nil
+}
+
+// check refuses a given flag that differs from the queue and cannot change, and says what to do instead.
+func (l *layoutFlags) check(q *tierqv1.Queue) error {
+	switch {
+	case l.given("partitions") && int(l.partitions) > len(q.Partitions) && orderingName(q.Options) != "key":
 		return code.New(code.InvalidArgument, "queue %q has %d partitions: %s gives it more", q.Name, len(q.Partitions),
 			advice.Command("tierq queue grow %s --partitions %d", q.Name, l.partitions))
-	case given("partitions") && int(l.partitions) != len(q.Partitions):
+	case l.given("partitions") && int(l.partitions) != len(q.Partitions):
 		return code.New(code.InvalidArgument, "queue %q has %d partitions, and only a queue without key order can get "+
 			"more: create another queue with %d, and move producers, then consumers over",
 			q.Name, len(q.Partitions), l.partitions)
-	case given("ordering") && l.ordering != orderingName(q.Options):
+	case l.given("ordering") && l.ordering != orderingName(q.Options):
 		return code.New(code.InvalidArgument, "queue %q has --ordering %s, which is set at creation: create another "+
 			"queue, and move producers, then consumers over", q.Name, orderingName(q.Options))
-	case given("replicas") && l.replicas != replicas && replicas == 1:
-		return code.New(code.InvalidArgument, "queue %q has the one replica of a single server: let other hosts join, "+
-			"then run `tierq replicate`", q.Name)
-	case given("replicas") && l.replicas != replicas, given("witnesses") && l.witnesses != witnesses:
-		return code.New(code.InvalidArgument, "queue %q has --replicas %d --witnesses %d, which are set at creation: "+
-			"create another queue, or restore a backup of this one with other values of these flags",
-			q.Name, replicas, witnesses)
 	}
 	return nil
 }
 
-// replicasOf counts the replicas of the first partition if the host is too old to tell what the queue should have.
-func replicasOf(q *tierqv1.Queue) (full, witnesses uint32) {
+// layoutOf counts the replicas of the first partition if the host is too old to tell what the queue should have.
+func layoutOf(q *tierqv1.Queue) (l catalog.Layout) {
 	if q.Replicas != 0 {
-		return q.Replicas, q.Witnesses
+		return catalog.Layout{Replicas: q.Replicas, Witnesses: q.Witnesses}
 	}
 	for _, r := range firstPartition(q).GetReplicas() {
 		switch r.Role {
 		case "full":
-			full++
+			l.Replicas++
 		case "witness":
-			witnesses++
+			l.Witnesses++
 		}
 	}
-	return full, witnesses
+	return l
 }

@@ -28,7 +28,7 @@ type tokenFleet struct {
 
 func openTokenFleet(t *testing.T) *tokenFleet { return openTokenFleetWith(t, node.ColdConfig{}) }
 
-func openTokenFleetWith(t *testing.T, cold node.ColdConfig) *tokenFleet {
+func openTokenFleetWith(t *testing.T, cold node.ColdConfig, more ...node.Role) *tokenFleet {
 	if testing.Short() {
 		t.Skip("-short opens no fleet")
 	}
@@ -42,8 +42,14 @@ func openTokenFleetWith(t *testing.T, cold node.ColdConfig) *tokenFleet {
 		{ID: 2, Raft: free(), Peer: free(), API: free()},
 		{ID: 3, Raft: free(), Peer: free(), Role: node.RoleWitness},
 	}
-	for i, admin := range []string{f.admin, "off", "off"} {
-		c := node.Config{Host: hosts[i].ID, Hosts: hosts, Admin: admin, Auth: auth, Cold: cold}
+	for _, role := range more {
+		hosts = append(hosts, node.HostConfig{ID: uint64(len(hosts) + 1), Role: role, Raft: free(), Peer: free(), API: free()})
+	}
+	for i, h := range hosts {
+		c := node.Config{Host: h.ID, Hosts: hosts, Admin: "off", Auth: auth, Cold: cold}
+		if i == 0 {
+			c.Admin = f.admin
+		}
 		c.Data = f.path(fmt.Sprint("host-", c.Host))
 		n, err := node.Open(c, node.Listeners{}, zap.NewNop())
 		require.NoError(t, err)

@@ -60,7 +60,7 @@ func TestNoNameMeansTwoCommands(t *testing.T) {
 
 func TestCreateAndConfigureTakeTheSameFlags(t *testing.T) {
 	for noun, onlyAtCreation := range map[string][]string{
-		"queue":  {"ordering", "partitions", "replicas", "witnesses"},
+		"queue":  {"ordering", "partitions"},
 		"group":  {"home", "start"},
 		"tenant": nil,
 	} {
@@ -69,6 +69,9 @@ func TestCreateAndConfigureTakeTheSameFlags(t *testing.T) {
 			create = append(create, f.Name+" "+f.Value.Type())
 		})
 		commandAt(t, noun+" configure").LocalFlags().VisitAll(func(f *pflag.Flag) {
+			if noun == "queue" && slices.Contains([]string{"all", "cancel", "dry-run", "no-wait"}, f.Name) {
+				return // These steer a change of layout.
+			}
 			if configure = append(configure, f.Name+" "+f.Value.Type()); strings.HasPrefix(f.Usage, "refused") {
 				refused = append(refused, f.Name)
 			}

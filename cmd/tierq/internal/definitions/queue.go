@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue/api/declare"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -58,11 +59,30 @@ func number(option string, from, to uint32) Difference {
 	return Difference{Option: option, Old: new(fmt.Sprint(from)), New: fmt.Sprint(to)}
 }
 
-func (t *tenantPlanner) createQueue(c Change, q *queueSpec, want *tierqv1.CreateQueueRequest) Change {
+func (t *tenantPlanner) checkHosts(q *queueSpec, want *tierqv1.CreateQueueRequest) {
 	if !t.fleet.holds(layout{want.Replicas, want.Witnesses}) {
 		t.refuse(q.key+".replicas", "the fleet has too few hosts in different failure domains for this layout: "+
 			"leave replicas and witnesses out")
 	}
+}
+
+// layoutDifferences returns what a queue that exists must change. An older host does not tell the layout.
+func (t *tenantPlanner) layoutDifferences(q *queueSpec, have *tierqv1.Queue,
+	want *tierqv1.CreateQueueRequest) []Difference {
+	if have.Replicas == 0 || want.Replicas == 0 || have.Replicas == want.Replicas {
+		return nil
+	}
+	t.checkHosts(q, want)
+	t.Notes = append(t.Notes, fmt.Sprintf("line %d: the replicas of queue %s move after the apply has ended: %s shows "+
+		"how far they are", t.text.Line(q.key+".replicas"), q.Name,
+		advice.In(t.spec.Name, "tierq queue describe %s", q.Name)))
+	return slices.DeleteFunc([]Difference{
+		number("replicas", have.Replicas, want.Replicas), number("witnesses", have.Witnesses, want.Witnesses),
+	}, func(d Difference) bool { return *d.Old == d.New })
+}
+
+func (t *tenantPlanner) createQueue(c Change, q *queueSpec, want *tierqv1.CreateQueueRequest) Change {
+	t.checkHosts(q, want)
 	for _, d := range []Difference{
 		number("partitions", 1, max(want.Partitions, 1)),
 		number("replicas", 0, want.Replicas), number("witnesses", 0, want.Witnesses),
@@ -101,8 +121,15 @@ func (t *tenantPlanner) updateQueue(c Change, q *queueSpec, have *tierqv1.Queue,
 		c.Options = []Difference{number("partitions", partitionsOf(have), want.Partitions)}
 	}
 	relabels := labelDifferences(have.Labels, want.Labels)
-	c.Action, c.Options = Update, slices.Concat(c.Options, configures, relabels)
+	reshapes := t.layoutDifferences(q, have, want)
+	c.Action, c.Options = Update, slices.Concat(c.Options, reshapes, configures, relabels)
 	c.do = func(ctx context.Context) error {
+		if len(reshapes) > 0 { // before a growth, whose partitions then begin with the new layout
+			change := &tierqv1.LayoutChange{Replicas: want.Replicas, Witnesses: want.Witnesses}
+			if _, err := t.client.ChangeLayout(ctx, q.Name, change); err != nil {
+				return err
+			}
+		}
 		if len(relabels) > 0 {
 			if _, err := t.client.SetLabels(ctx, q.Name, want.Labels, have.LabelsVersion); err != nil {
 				return err
@@ -136,12 +163,9 @@ func (t *tenantPlanner) checkFixed(q *queueSpec, have *tierqv1.Queue, want *tier
 			fixed(d.Option, "ordering "+*d.Old)
 		}
 	}
-	shape := declare.Queue(have, &tierqv1.CreateQueueRequest{
-		Partitions: want.Partitions, Replicas: want.Replicas, Witnesses: want.Witnesses})
+	shape := declare.Queue(have, &tierqv1.CreateQueueRequest{Partitions: want.Partitions})
 	for _, d := range shape {
 		switch {
-		case d.Option == "replicas":
-			fixed(d.Option, "replicas "+d.Have)
 		case d.Remedy == declare.Recreate:
 			fixed(d.Option, "key order and "+d.Have+" partitions")
 		case have.GrowingTo != 0:

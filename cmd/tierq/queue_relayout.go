@@ -1,0 +1,120 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/tierq/tierq/host/catalog"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// relayout is a change of the layout of a queue, or with an empty name of all queues.
+type relayout struct {
+	*app
+	queue string
+}
+
+func (r relayout) call(ctx context.Context, c *client.Client,
+	change *tierqv1.LayoutChange) (*tierqv1.ChangeLayoutResponse, error) {
+	if r.queue == "" {
+		return c.ChangeFleetLayout(ctx, change)
+	}
+	return c.ChangeLayout(ctx, r.queue, change)
+}
+
+// configureAll is `queue configure --all`.
+func (a *app) configureAll(ctx context.Context, flags *layoutFlags) error {
+	change, err := flags.change(catalog.Layout{})
+	if err != nil {
+		return err
+	}
+	r := relayout{app: a}
+	var res *tierqv1.ChangeLayoutResponse
+	err = a.withClient(ctx, func(ctx context.Context, c *client.Client) (err error) {
+		res, err = r.call(ctx, c, change)
+		return err
+	})
+	switch {
+	case err != nil:
+		return err
+	case change.DryRun:
+		return r.printForecast(res)
+	case !flags.noWait && (change.Cancel || change.Replicas != 0):
+		if res, err = r.await(ctx, res); err != nil {
+			return err
+		}
+	case res.Blocked != "":
+		a.complain(layoutProgress(res))
+	}
+	t := newTable("REPLICAS", "WITNESSES", "QUEUES_CHANGED", "PARTITIONS_LEFT", "MOVING")
+	t.add(res.Replicas, res.Witnesses, res.Queues, res.PartitionsLeft, len(res.Moves))
+	return a.printOne(t)
+}
+
+// printForecast writes a row for each host, and the sums beside them.
+func (r relayout) printForecast(res *tierqv1.ChangeLayoutResponse) error {
+	t := newTable("HOST", "ROLE", "REPLICAS_ADDED", "REPLICAS_REMOVED", "BYTES_ADDED", "BYTES_REMOVED", "ROOM_BYTES_NEEDED",
+		"FITS")
+	var bytes uint64
+	for _, h := range res.Hosts {
+		t.add(h.Host, h.Role, h.ReplicasAdded, h.ReplicasRemoved, h.BytesAdded, h.BytesRemoved, h.RoomNeeded, h.Fits)
+		bytes += h.BytesAdded
+	}
+	fmt.Fprintf(r.err, "dry run: queues that would get another layout: %d; partitions to change: %d; to copy: %s\n",
+		res.Queues, res.PartitionsLeft, humanize.IBytes(bytes))
+	if res.Blocked != "" {
+		r.complain("some partitions could not change: " + res.Blocked)
+	}
+	return r.print(t)
+}
+
+// await says what is left whenever that changes, until nothing is. It outlasts the loss of a host.
+func (r relayout) await(ctx context.Context,
+	first *tierqv1.ChangeLayoutResponse) (res *tierqv1.ChangeLayoutResponse, _ error) {
+	res = first
+	if res.PartitionsLeft == 0 {
+		return res, nil
+	}
+	err := r.withClientFor(ctx, time.Hour, func(ctx context.Context, c *client.Client) error {
+		for said := ""; ; {
+			if text := layoutProgress(res); text != said {
+				said = text
+				fmt.Fprintln(r.err, text)
+			}
+			if res.PartitionsLeft == 0 {
+				return nil
+			}
+			select {
+			case <-ctx.Done():
+				return &checkError{said + ": the fleet goes on; the same command watches, and --cancel takes it back"}
+			case <-time.After(drainPause):
+			}
+			switch now, err := r.call(ctx, c, nil); {
+			case code.Is(err, code.UnknownQueue, code.NotPermitted, code.AuthFailed):
+				return err
+			case err != nil:
+			case now.Replicas != first.Replicas && first.Queues > 0 && r.queue != "":
+				return code.New(code.MutationFenced, "somebody has cancelled the change, or asked for another layout")
+			default:
+				res, now.Queues = now, first.Queues
+			}
+		}
+	})
+	return res, err
+}
+
+func layoutProgress(res *tierqv1.ChangeLayoutResponse) string {
+	if res.PartitionsLeft == 0 {
+		return "every partition has its layout"
+	}
+	text := fmt.Sprintf("partitions left to change: %d, moving: %d", res.PartitionsLeft, len(res.Moves))
+	if res.Blocked != "" {
+		text += "; blocked: " + res.Blocked
+	}
+	return text
+}
