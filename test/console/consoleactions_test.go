@@ -56,7 +56,7 @@ func TestConsoleActions(t *testing.T) {
 			a.filterEvents()
 			a.manageAccess("tenant-" + way)
 			if a.byCommand {
-				requirePasted(t, *a.pasted)
+				requirePasted(t, advised.ByConsole, *a.pasted)
 			}
 		})
 	}
@@ -385,11 +385,11 @@ func (a actor) manageToken(tenant string) {
 }
 
 // requirePasted checks that a user of the console has pasted each command that the table leaves to that user.
-func requirePasted(t *testing.T, lines []string) {
+func requirePasted(t *testing.T, heading string, lines []string) {
 	t.Helper()
 	rows := advised.ReadTable(t)
 	for _, s := range advised.Sites(t) {
-		if rows[s.String()] == advised.ByConsole {
+		if rows[s.String()] == heading {
 			assert.True(t, slices.ContainsFunc(lines, s.Matches), "nobody has pasted %s", s)
 		}
 	}

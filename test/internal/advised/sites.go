@@ -240,7 +240,7 @@ func otherOperands(e ast.Expr) []ast.Expr {
 }
 
 // consoleCommand matches a command in a sentence, the verb of a Cli, and the verb in a call of a function for a Cli.
-var consoleCommand = regexp.MustCompile(`<code>tierq ([^<]+)</code>|verb: '([a-z ]+)'|(?:: |\{)([a-z]+)Cli\(([^,]+),`)
+var consoleCommand = regexp.MustCompile(`<code>tierq ([^<]+)</code>|verb: '([a-z -]+)'|(?:: |\{)([a-z]+)Cli\(([^,]+),`)
 
 func consoleSites(t *testing.T, file string) (sites []Site) {
 	t.Helper()

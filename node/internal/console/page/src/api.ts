@@ -4,6 +4,7 @@ import {createGrpcWebTransport} from '@connectrpc/connect-web';
 import {AccessService} from '../gen/tierq/v1/access_pb';
 import {CheckService} from '../gen/tierq/v1/check_pb';
 import {FleetService} from '../gen/tierq/v1/fleet_pb';
+import {LayoutService} from '../gen/tierq/v1/layout_pb';
 import {MonitorService} from '../gen/tierq/v1/monitor_pb';
 import {AdminService, Effect, ErrorDetailSchema, GroupService, QueueService} from '../gen/tierq/v1/tierq_pb';
 import {token} from './settings';
@@ -24,6 +25,7 @@ export const api = {
   checks: createClient(CheckService, transport),
   fleet: createClient(FleetService, transport),
   groups: createClient(GroupService, transport),
+  layouts: createClient(LayoutService, transport),
   monitor: createClient(MonitorService, transport),
   queues: createClient(QueueService, transport),
 };

@@ -64,3 +64,12 @@ export function sentence(text: string): string {
 export function list(items: string[], type: Intl.ListFormatType = 'conjunction'): string {
   return new Intl.ListFormat('en-GB', {type}).format(items);
 }
+
+export interface Layout {
+  replicas: number;
+  witnesses: number;
+}
+
+export function layoutText({replicas, witnesses}: Layout): string {
+  return `${plural(replicas, 'full replica')}${witnesses > 0 ? ' and a witness' : ''}`;
+}

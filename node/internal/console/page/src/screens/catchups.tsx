@@ -49,7 +49,8 @@ export function Moves() {
       empty="No replica is being replaced." columns={[
         {title: 'Queue', class: 'name', cell: m => <Shard of={m}/>},
         {title: 'From', cell: m => m.fromHost > 0 && <HostName id={m.fromHost}/>},
-        {title: 'To', cell: m => m.toHost ? <HostName id={m.toHost}/> : <Warn>no host</Warn>},
+        {title: 'To', cell: m => m.toHost ? <HostName id={m.toHost}/>
+          : m.step === 'blocked' ? <Warn>no host</Warn> : <Unit>no successor</Unit>},
         {title: 'Why', cell: m => m.why},
         {title: 'Step', class: 'text', cell: m => <>{m.step}<Unit><Prose text={m.reason}/></Unit></>},
       ]}/>

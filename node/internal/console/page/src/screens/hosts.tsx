@@ -8,6 +8,7 @@ import {aboutPorts, cutPorts} from '../summary';
 import {Bad, Hint, Prose, QueueLink, Section, Unit, Unknown, Warn} from '../ui/parts';
 import {Table} from '../ui/table';
 import {CatchUps, Moves} from './catchups';
+import {FleetLayout, Repairs} from './layout';
 
 /** A host that was never heard of has the greatest silence that the API can express. */
 const neverMs = 100 * 365 * 86_400_000;
@@ -99,6 +100,6 @@ export function Hosts() {
       <Hint>{operator ? `Clock is how far a host is ahead of host ${fleet.host}. Disk sync is the log’s recent mean.`
         : 'Only an operator sees disks, clocks and catch-ups.'}</Hint>
     </section>
-    {operator && <><CatchUps/><Quarantine/><Moves/></>}
+    {operator && <><Repairs/><FleetLayout/><CatchUps/><Quarantine/><Moves/></>}
   </>;
 }

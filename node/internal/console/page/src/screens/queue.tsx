@@ -1,11 +1,12 @@
 import type {GetQueueStatsResponse, QueueLoad} from '../../gen/tierq/v1/monitor_pb';
 import {Durability, type Group, Ordering, type Queue as QueueInfo, QueueMode} from '../../gen/tierq/v1/tierq_pb';
+import {cancelLayout, changeLayout} from '../actions/layout';
 import {configureQueue, deleteQueue, pauseQueue, purgeQueue} from '../actions/queue';
 import {send} from '../actions/send';
 import {api, of, type QueueRef} from '../api';
 import {concernsOf} from '../concerns';
 import {may, useFleet} from '../fleet';
-import {age, bytes, num, plural, sentence, short} from '../format';
+import {age, bytes, layoutText, num, plural, sentence, short} from '../format';
 import {usePoll} from '../poll';
 import {queueHref} from '../route';
 import {Act} from '../ui/dialog';
@@ -17,10 +18,12 @@ import {Explain} from './explain';
 import {Consumers, Groups} from './groups';
 import {Partitions} from './partitions';
 
-function kindOf({options, partitions, growingTo}: QueueInfo): string {
+function kindOf(info: QueueInfo): string {
+  const {options, partitions, growingTo, partitionsChanging: left} = info;
   return sentence([
     `a ${options?.mode === QueueMode.LOG ? 'log' : 'work queue'} of ${plural(partitions.length, 'partition')}`,
     growingTo > 0 && `growing to ${growingTo}`,
+    left > 0 && `changing to ${layoutText(info)} with ${plural(left, 'partition')} left`,
     options?.ordering === Ordering.KEY && 'in order by key',
     options?.durability === Durability.STRICT && 'with strict durability',
   ].filter(Boolean).join(', '));
@@ -62,6 +65,8 @@ function Actions({queue, info}: {queue: QueueRef; info: QueueInfo}) {
     {may(fleet, 'admin') ? <>
       <Act action={() => pauseQueue(queue, !paused)}>{paused ? 'Resume deliveries' : 'Pause deliveries'}</Act>
       <Act action={() => configureQueue(queue, info)}>Configure</Act>
+      <Act action={() => changeLayout(queue, info)}>Change the layout</Act>
+      {info.partitionsChanging > 0 && <Act action={() => cancelLayout(queue)}>Take the change back</Act>}
       <Act kind="danger" action={() => purgeQueue(queue)}>Purge</Act>
       <Act kind="danger" action={() => deleteQueue(queue)}>Delete</Act>
     </> : <Hint>Changes to the queue take a token with the role admin.</Hint>}
