@@ -224,6 +224,10 @@ rolling: ## rolling restarts of 200 partitions, and under plain HTTP publishes; 
 	$(GO) test -count=1 -timeout=1h -run TestFaultRollingHTTP -v ./test/fault -args -restarts=3
 	$(GO) test -count=1 -timeout=1h -run TestFaultRollingMany -v ./test/measure -args -rolling=200
 
+.PHONY: layouts
+layouts: ## 100 queues through all layouts under load and kills, and the repair of dead hosts; on a quiet machine
+	$(GO) test -count=1 -timeout=1h -run 'TestFaultLayouts|TestFaultRepair' -v ./test/fault -args -crowd=100
+
 .PHONY: full-disk
 full-disk: ## hosts whose disks fill up and get their space back; as root, because it mounts small file systems
 	$(GO) test -count=1 -timeout=40m -run TestSmallDisk -v ./test/fault -args -small-disks

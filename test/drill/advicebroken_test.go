@@ -23,6 +23,7 @@ var brokenFleets = []situation{
 	{name: "stalled growth", run: adviseOnStalledGrowth},
 	{name: "single server", run: adviseASingleServer},
 	{name: "hosts come and go", run: adviseOnChangesOfHosts},
+	{name: "layouts and repairs", run: adviseOnLayoutsAndRepairs},
 	{name: "replicas differ", run: adviseOnADispute},
 	{name: "damaged replicas", run: adviseOnDamage},
 	{name: "no sound replica", run: adviseWithoutSoundReplica},
@@ -144,9 +145,8 @@ func adviseASingleServer(a *advising) {
 
 	a.do(`echo "tenants: [{name: $T, queues: [{name: strict, durability: strict}]}]" > queues.yaml`)
 	refused := map[string]string{
-		"checkDurability":       "tierq queue create $T/strict --durability strict",
-		"queue_layout.go check": "tierq queue configure $Q --replicas 2",
-		"planQueue":             "tierq apply -f queues.yaml",
+		"checkDurability": "tierq queue create $T/strict --durability strict",
+		"planQueue":       "tierq apply -f queues.yaml",
 	}
 	outputs := map[string]string{"singleServer": remedy, "hosts.go Fleet": a.do("tierq doctor")}
 	for place, line := range refused {
@@ -155,7 +155,7 @@ func adviseASingleServer(a *advising) {
 	second, third := f.LayHost("full"), f.LayHost("witness")
 	for _, h := range []*rig.Host{second, third} {
 		require.NoError(a.t, os.WriteFile(h.Config, []byte(f.YAML(h)), 0o600))
-		a.joins(h, a.fails("tierq replicate"), "mayReplicate")
+		a.joins(h, a.fails("tierq replicate"), "mayHave")
 	}
 	a.use(a.f)
 	outputs["onlyReplica"], outputs["oneReplica"] = a.until("tierq doctor", "hold no copy"),

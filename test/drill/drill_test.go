@@ -81,6 +81,8 @@ var drills = []drill{
 	{"RB-18", []string{"look", "start", "check", "rebuild", "rebuild-witness", "over"}, drillOlderCopy, rare, ""},
 	{"RB-19", []string{"look", "over"}, drillDamagedLog, rare, ""},
 	{"RB-19", []string{"plan", "take", "single", "over"}, drillOnlyLogDamaged, rare, "single"},
+	{"RB-20", []string{"look", "three", "back", "over"}, drillLayouts, long, ""},
+	{"RB-21", []string{"look", "pause", "resume", "start", "over"}, drillRepair, long, ""},
 }
 
 // TestFaultDrill runs the runbook's own commands, as they are on the page, against the failures that its sections are

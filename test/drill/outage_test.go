@@ -46,7 +46,9 @@ func troubles() (all []trouble) {
 			trouble{"peer-cut", role, func(o *outage) { o.behind(o.peer) }},
 			trouble{"replaced", role, (*outage).replace},
 			trouble{"drained", role, (*outage).drain},
-			trouble{"upgraded", role, (*outage).upgrade})
+			trouble{"upgraded", role, (*outage).upgrade},
+			trouble{"reshaped", role, (*outage).reshape},
+			trouble{"repaired", role, (*outage).repair})
 	}
 	return all
 }
@@ -130,6 +132,9 @@ func newOutage(t *testing.T, full, witnesses int, role string, count *outageCoun
 	if name := t.Name(); strings.HasSuffix(name, "-cut") {
 		o.raft, o.peer = newPortGate(t, o.bad.Raft), newPortGate(t, o.bad.Peer)
 		o.bad.Configure(fmt.Sprintf("listen: {raft: %s, peer: %s}\n", o.raft.bound, o.peer.bound))
+	}
+	if strings.HasSuffix(t.Name(), "-repaired") {
+		f.Other(o.bad).Configure("repair_after: 5s\n")
 	}
 	f.StartAll()
 	o.use(f)
