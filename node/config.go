@@ -113,8 +113,8 @@ type Config struct {
 	AntiEntropy AntiEntropy `yaml:"anti_entropy"`
 	// CatchUp bounds the fetches of replicas that the log no longer reaches.
 	CatchUp CatchUp `yaml:"catch_up"`
-	// RepairAfter is the silence after which a host's replicas are made anew on other hosts. The fleet goes by the longest
-	// time in the files of its hosts. Defaults to 0: never. Must otherwise be in [5s, 720h].
+	// RepairAfter is the silence after which a host's replicas are made anew on other hosts. The fleet goes by the
+	// longest time in the files of its hosts. Defaults to 0: never. Must otherwise be in [5s, 720h].
 	RepairAfter time.Duration `yaml:"repair_after,omitempty"`
 	// Stop says what the host waits for before it stops.
 	Stop StopConfig `yaml:"stop,omitempty"`

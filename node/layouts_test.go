@@ -86,12 +86,14 @@ func TestLateWitnessCountsCopies(t *testing.T) {
 // A cut that splits the fleet moves nothing, however long it lasts. A host that is cut off alone is repaired once.
 func TestRepairAndASplitFleet(t *testing.T) {
 	t.Parallel()
-	f := coldFleet{comparedFleet{openFaultFleet(t, layoutOf{full: 4, witnesses: 2, config: repairsSoon}, 2*time.Minute)}}
+	spare := layoutOf{full: 4, witnesses: 2, config: repairsSoon}
+	f := coldFleet{comparedFleet{openFaultFleet(t, spare, 2*time.Minute)}}
 	f.createGroup("q")
 	f.send("q", 1, queue.Message{})
 	first, before := f.nodes[0], replicasEver(f.nodes[0])
 	p := first.member.Placement(f.shard)
-	cutOff := p.Replicas[slices.IndexFunc(p.Replicas, func(r catalog.Replica) bool { return r.HostID != first.id })].HostID
+	elsewhere := func(r catalog.Replica) bool { return r.HostID != first.id }
+	cutOff := p.Replicas[slices.IndexFunc(p.Replicas, elsewhere)].HostID
 	split := func(side ...uint64) {
 		f.net.Change(func(set func(from, to uint64, r faultnet.Rule)) {
 			for _, id := range side {

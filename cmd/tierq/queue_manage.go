@@ -108,9 +108,11 @@ func (a *app) configureQueue(ctx context.Context, name string, options *optionFl
 			return err
 		}
 		// An older host knows no change of layout, and takes flags that repeat what the queue has.
-		changes := change.Replicas != 0 || change.Cancel || change.DryRun || layout.concernLayout() && q.PartitionsChanging > 0
+		changes := change.Replicas != 0 || change.Cancel || change.DryRun ||
+			layout.concernLayout() && q.PartitionsChanging > 0
 		want := proto.CloneOf(q.Options)
-		if options.apply(want); changes && !proto.Equal(want, q.Options) { // A refused layout must leave the options too.
+		options.apply(want)
+		if changes && !proto.Equal(want, q.Options) { // A refused layout must leave the options too.
 			trial := proto.CloneOf(change)
 			trial.DryRun = true
 			_, err = c.ChangeLayout(ctx, name, trial)

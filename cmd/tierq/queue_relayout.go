@@ -58,8 +58,8 @@ func (a *app) configureAll(ctx context.Context, flags *layoutFlags) error {
 
 // printForecast writes a row for each host, and the sums beside them.
 func (r relayout) printForecast(res *tierqv1.ChangeLayoutResponse) error {
-	t := newTable("HOST", "ROLE", "REPLICAS_ADDED", "REPLICAS_REMOVED", "BYTES_ADDED", "BYTES_REMOVED", "ROOM_BYTES_NEEDED",
-		"FITS")
+	t := newTable("HOST", "ROLE", "REPLICAS_ADDED", "REPLICAS_REMOVED", "BYTES_ADDED", "BYTES_REMOVED",
+		"ROOM_BYTES_NEEDED", "FITS")
 	var bytes uint64
 	for _, h := range res.Hosts {
 		t.add(h.Host, h.Role, h.ReplicasAdded, h.ReplicasRemoved, h.BytesAdded, h.BytesRemoved, h.RoomNeeded, h.Fits)

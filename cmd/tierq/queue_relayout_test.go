@@ -46,7 +46,8 @@ func TestChangeOfLayout(t *testing.T) {
 		return strings.Repeat("f", strings.Count(out, " full ")) + strings.Repeat("w", strings.Count(out, " witness "))
 	}
 
-	forecast := f.rows("role replicas_added replicas_removed fits", "queue configure orders --replicas 3 --dry-run "+admin)
+	forecast := f.rows("role replicas_added replicas_removed fits",
+		"queue configure orders --replicas 3 --dry-run "+admin)
 	require.Contains(t, forecast, "witness 0 2 true")
 	_, said := f.ok("queue configure --all --replicas 3 --dry-run")
 	require.Regexp(t, `another layout: 2; partitions to change: 3; to copy: (49|5\d) KiB`, said)

@@ -43,7 +43,8 @@ func openTokenFleetWith(t *testing.T, cold node.ColdConfig, more ...node.Role) *
 		{ID: 3, Raft: free(), Peer: free(), Role: node.RoleWitness},
 	}
 	for _, role := range more {
-		hosts = append(hosts, node.HostConfig{ID: uint64(len(hosts) + 1), Role: role, Raft: free(), Peer: free(), API: free()})
+		id := uint64(len(hosts) + 1)
+		hosts = append(hosts, node.HostConfig{ID: id, Role: role, Raft: free(), Peer: free(), API: free()})
 	}
 	for i, h := range hosts {
 		c := node.Config{Host: h.ID, Hosts: hosts, Admin: "off", Auth: auth, Cold: cold}

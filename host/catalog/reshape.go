@@ -154,7 +154,8 @@ func (v *View) Forecast(shards []uint64, want func(Queue) Layout, tell func(shar
 			}
 			if m.ToHost != 0 {
 				p.Replicas = append(slices.Clip(p.Replicas), Replica{
-					ID: queue.ReplicaID(len(p.Replicas) + 1), HostID: m.ToHost, Birth: birthOn(v.d.hosts[m.ToHost].Role),
+					ID: queue.ReplicaID(len(p.Replicas) + 1), HostID: m.ToHost,
+					Birth: birthOn(v.d.hosts[m.ToHost].Role),
 				})
 				tell(shard, m.ToHost, true)
 			}

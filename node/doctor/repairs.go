@@ -29,7 +29,8 @@ func repairFinding(r *tierqv1.HostRepair) (problem, string) {
 	case "scheduled":
 		return repairDue, fmt.Sprintf("its %d replicas are due for repair in %v, unless it returns", r.Replicas, in)
 	case "paused":
-		return repairPaused, fmt.Sprintf("its %d replicas stay in place for another %v, even if it is silent", r.Replicas, in)
+		return repairPaused, fmt.Sprintf("its %d replicas stay in place for another %v, even if it is silent",
+			r.Replicas, in)
 	case "done":
 		return repairDone, "it is silent, and has no replica left"
 	}

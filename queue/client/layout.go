@@ -33,8 +33,8 @@ func layoutCall(change *tierqv1.LayoutChange) how {
 	return write(true)
 }
 
-// PauseRepair keeps the fleet from making a silent host's replicas anew for d from now; 0 ends the pause. The call takes
-// an operator.
+// PauseRepair keeps the fleet from making a silent host's replicas anew for d from now; 0 ends the pause. The call
+// takes an operator.
 func (c *Client) PauseRepair(ctx context.Context, host uint64, d time.Duration) (*tierqv1.PauseRepairResponse, error) {
 	stub := func(a *apis) method[tierqv1.PauseRepairRequest, tierqv1.PauseRepairResponse] {
 		return a.layout().PauseRepair

@@ -84,7 +84,8 @@ func newCrowd(f *rig.Fleet, n int, layout func(i int, r *tierqv1.CreateQueueRequ
 			live: account.New(), backlog: account.New(), burst: make(chan struct{}, 1),
 		}
 		q.c = clients[q.tenant]
-		r := &tierqv1.CreateQueueRequest{Name: q.name, Options: &tierqv1.QueueOptions{Ordering: tierqv1.Ordering_ORDERING_KEY}}
+		r := &tierqv1.CreateQueueRequest{Name: q.name,
+			Options: &tierqv1.QueueOptions{Ordering: tierqv1.Ordering_ORDERING_KEY}}
 		if q.strict {
 			r.Options.Durability = tierqv1.Durability_DURABILITY_STRICT
 		}
@@ -99,7 +100,8 @@ func newCrowd(f *rig.Fleet, n int, layout func(i int, r *tierqv1.CreateQueueRequ
 			groups = groups[:1]
 		}
 		for _, group := range groups {
-			f.CreateGroup(q.c, &tierqv1.CreateGroupRequest{Queue: q.name, Name: group, Config: &tierqv1.GroupConfig{LeaseMs: 5000}})
+			f.CreateGroup(q.c, &tierqv1.CreateGroupRequest{Queue: q.name, Name: group,
+				Config: &tierqv1.GroupConfig{LeaseMs: 5000}})
 		}
 		text := make([]byte, 256)
 		if i%3 == 0 {
@@ -126,8 +128,8 @@ func (w *crowd) publish(q *crowdQueue, text []byte, n int) {
 		body := account.BodyOf(q.sent, text)
 		q.live.Sending(q.sent, body)
 		q.backlog.Sending(q.sent, body)
-		futures = append(futures,
-			q.c.PublishAsync(context.Background(), q.name, client.Message{Key: fmt.Append(nil, q.sent%crowdKeys), Body: body}))
+		m := client.Message{Key: fmt.Append(nil, q.sent%crowdKeys), Body: body}
+		futures = append(futures, q.c.PublishAsync(context.Background(), q.name, m))
 	}
 	for i, future := range futures {
 		p, _ := future.Wait(context.Background())
@@ -358,7 +360,9 @@ func (w *crowd) awaitEqual(q *crowdQueue) {
 				return err
 			}
 			require.Len(w.t, res.Replicas, int(have.Replicas))
-			up := slices.DeleteFunc(res.Replicas, func(d *tierqv1.ReplicaDigest) bool { return !w.f.Host(d.Host).Running() })
+			up := slices.DeleteFunc(res.Replicas, func(d *tierqv1.ReplicaDigest) bool {
+				return !w.f.Host(d.Host).Running()
+			})
 			for _, d := range up {
 				if d.Error != "" || d.AppliedIndex != up[0].AppliedIndex {
 					return fmt.Errorf("%v", up)

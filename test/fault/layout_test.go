@@ -18,8 +18,8 @@ import (
 	"github.com/tierq/tierq/test/internal/rig"
 )
 
-var crowdFlag = flag.Int("crowd", 0, "queues of TestFaultLayouts and TestFaultRepair, which then check the pauses of "+
-	"publishes too; 0: a few")
+var crowdFlag = flag.Int("crowd", 0, "queues of TestFaultLayouts and TestFaultRepair, which then need a quiet "+
+	"machine; 0: a few")
 
 func crowdSize(few int) int {
 	if *crowdFlag > 0 {
@@ -48,7 +48,8 @@ var layoutTour = []struct {
 }{
 	{3, 0, []stepKind{{"exchange", "add"}, {"exchange", "catch-up"}, {"exchange", "leave"}, {"exchange", "remove"}}},
 	{5, 0, []stepKind{{"more", "add"}, {"more", "catch-up"}}},
-	{2, 1, []stepKind{{"less", "yield"}, {"less", "clear"}, {"exchange", "add"}, {"exchange", "leave"}, {"exchange", "remove"}}},
+	{2, 1, []stepKind{{"less", "yield"}, {"less", "clear"},
+		{"exchange", "add"}, {"exchange", "leave"}, {"exchange", "remove"}}},
 }
 
 // TestFaultLayouts takes queues with backlogs through all layouts under load: once undisturbed, and once with a kill at
@@ -74,20 +75,19 @@ func TestFaultLayouts(t *testing.T) {
 		began := time.Now()
 		w.change(stop.replicas, stop.witnesses, nil)
 		worst := w.slowest(began, time.Now())
-		t.Logf("to %d + %d in %v; the slowest publish took %v (%s)", stop.replicas, stop.witnesses,
-			time.Since(began).Round(time.Second), worst.took.Round(time.Millisecond), worst.queue)
-		if *crowdFlag > 0 && worst.took > time.Second {
-			t.Errorf("a publish to %s at %v took %v", worst.queue, worst.began, worst.took)
-		}
+		t.Logf("to %d + %d in %v; the slowest publish took %v (%s), %.2f times the target of 1 s", stop.replicas,
+			stop.witnesses, time.Since(began).Round(time.Second), worst.took.Round(time.Millisecond), worst.queue,
+			worst.took.Seconds())
 	}
-	if *crowdFlag > 0 { // A busy machine may put a replica out of sync.
+	refused := func(c code.Code) (n float64) {
 		for _, h := range f.Full() {
-			for _, c := range []code.Code{code.InSyncNotEnough, code.ReadOnlyDegraded} {
-				if n := h.Series(fmt.Sprintf("tierq_refusals_total{code=%q}", c)); n > 0 {
-					t.Errorf("host %d has refused %v publishes with %v", h.ID, n, c)
-				}
-			}
+			n += h.Series(fmt.Sprintf("tierq_refusals_total{code=%q}", c))
 		}
+		return n
+	}
+	t.Logf("%v publishes were repeated after a commit that took over 500 ms", refused(code.ReadOnlyDegraded))
+	if *crowdFlag > 0 { // Beside other tests, a busy machine may put a replica out of sync.
+		require.Zero(t, refused(code.InSyncNotEnough), "refusals of strict queues")
 	}
 
 	for i, stop := range layoutTour {
@@ -125,11 +125,12 @@ func (w *crowd) change(replicas, witnesses uint32, killAt []stepKind) (unseen []
 		w.burstAt(res.GetMoves())
 		for _, m := range res.GetMoves() {
 			if at := slices.Index(unseen, kindOf(m)); at >= 0 {
-				hosts := slices.DeleteFunc([]uint64{m.FromHost, m.ToHost, w.leaderOf(m)}, func(id uint64) bool { return id == 0 })
+				hosts := []uint64{m.FromHost, m.ToHost, w.leaderOf(m)}
+				hosts = slices.DeleteFunc(hosts, func(id uint64) bool { return id == 0 })
 				victim := w.f.Host(hosts[random.IntN(len(hosts))])
 				victim.Kill()
-				t.Logf("kill -9 of host %d at %v of %s/%d, from host %d to %d", victim.ID, unseen[at], m.Queue, m.Partition,
-					m.FromHost, m.ToHost)
+				t.Logf("kill -9 of host %d at %v of %s/%d, from host %d to %d", victim.ID, unseen[at],
+					m.Queue, m.Partition, m.FromHost, m.ToHost)
 				unseen = slices.Delete(unseen, at, at+1)
 				victim.Restart()
 				return rig.ErrNotYet

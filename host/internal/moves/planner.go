@@ -133,7 +133,8 @@ func (pl *Planner) Startable(v *catalog.View, plan []catalog.Planned) (begin []c
 			continue
 		}
 		if isLarge, bytes := weigh(m.Shard, m.ToHost); isLarge {
-			if large >= catalog.MaxMoves || coming[m.ToHost] > 0 && pl.Roster.LacksRoom(m.ToHost, coming[m.ToHost]+bytes) > 0 {
+			before := coming[m.ToHost]
+			if large >= catalog.MaxMoves || before > 0 && pl.Roster.LacksRoom(m.ToHost, before+bytes) > 0 {
 				continue
 			}
 			large++

@@ -39,7 +39,8 @@ func (mv *Mover) mayLeave(ctx context.Context, p catalog.Placement, m catalog.Mo
 	}
 	level := func(r catalog.Replica) bool {
 		got, _ := mv.Roster.Reported(r.HostID, m.Shard)
-		return proven(r) && (r.Birth == catalog.BirthWitness || r.HostID == mv.Roster.Self() || got.Applied >= own.Applied)
+		return proven(r) &&
+			(r.Birth == catalog.BirthWitness || r.HostID == mv.Roster.Self() || got.Applied >= own.Applied)
 	}
 	for began := time.Now(); ; task.Pause(ctx, levelPoll) {
 		r, lacks := p.Wanting(m.From, q.Layout(), level)

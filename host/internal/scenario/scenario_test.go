@@ -80,7 +80,8 @@ var directives = map[string]func(*world, args){
 		}
 	},
 	"pause-repair": func(w *world, a args) { // host=N seconds=N
-		w.command(&catalog.PauseRepair{HostID: a.host(), UntilMs: uint64(w.now.Milliseconds()) + 1000*a.number("seconds", 0)})
+		until := uint64(w.now.Milliseconds()) + 1000*a.number("seconds", 0)
+		w.command(&catalog.PauseRepair{HostID: a.host(), UntilMs: until})
 	},
 
 	// What happens to the fleet.
@@ -255,8 +256,8 @@ func (w *world) plan(args) {
 func (w *world) sayRepairs(args) {
 	pl := w.leader(catalog.ShardID).planner
 	for _, r := range pl.Repairs(w.view, pl.Planned()) {
-		w.say("%s", strings.TrimSpace(fmt.Sprintf("host %d: %s, in %v, %d replicas. %s", r.HostID, r.State, r.In, r.Replicas,
-			r.Reason)))
+		w.say("%s", strings.TrimSpace(fmt.Sprintf("host %d: %s, in %v, %d replicas. %s",
+			r.HostID, r.State, r.In, r.Replicas, r.Reason)))
 	}
 }
 

@@ -35,7 +35,8 @@ func TestLayoutsHoldTheirInvariants(t *testing.T) {
 		hostID, queueID := rapid.Uint64Range(1, 8), rapid.Uint64Range(0, 3)
 		r.Repeat(map[string]func(*rapid.T){
 			"layout": func(r *rapid.T) {
-				w.apply(&catalog.SetLayout{QueueID: queueID.Draw(r, "queue"), Layout: rapid.SampledFrom(layouts).Draw(r, "layout")})
+				w.apply(&catalog.SetLayout{QueueID: queueID.Draw(r, "queue"),
+					Layout: rapid.SampledFrom(layouts).Draw(r, "layout")})
 			},
 			"cancel": func(r *rapid.T) { w.apply(&catalog.CancelLayout{QueueID: queueID.Draw(r, "queue")}) },
 			"down": func(r *rapid.T) {
@@ -65,7 +66,8 @@ func TestLayoutsHoldTheirInvariants(t *testing.T) {
 		require.Zero(r, w.view.CountNeeding(catalog.NeedLayout), w.out.String())
 		for _, q := range w.view.AllQueues() {
 			m := w.shards[q.Shards[0]].members
-			require.Equal(r, q.Layout(), catalog.Layout{Replicas: uint32(len(m.Full)), Witnesses: uint32(len(m.Witnesses))})
+			got := catalog.Layout{Replicas: uint32(len(m.Full)), Witnesses: uint32(len(m.Witnesses))}
+			require.Equal(r, q.Layout(), got)
 			_, cancels := w.view.FormerLayout(q.ID)
 			require.False(r, cancels)
 		}

@@ -31,7 +31,9 @@ func (hs *Hosts) HostsIn(v *catalog.View) api.HostList {
 	for _, hostID := range hs.leaders(v) {
 		leads[hostID]++
 	}
-	out := api.HostList{RepairAfter: hs.raft.RepairAfter(), PartitionsChanging: uint32(v.CountNeeding(catalog.NeedLayout))}
+	out := api.HostList{
+		RepairAfter: hs.raft.RepairAfter(), PartitionsChanging: uint32(v.CountNeeding(catalog.NeedLayout)),
+	}
 	out.NewReplicas, out.NewWitnesses = Layout(v, hs.raft.DownHosts())
 	for _, h := range v.Hosts() {
 		offset, refused, known := hs.ClockOf(h.ID)
@@ -50,7 +52,8 @@ func (hs *Hosts) HostsIn(v *catalog.View) api.HostList {
 	}
 	for _, r := range hs.raft.Repairs(v, plan) {
 		out.Repairs = append(out.Repairs, &tierqv1.HostRepair{
-			Host: r.HostID, State: r.State, InMs: uint64(r.In.Milliseconds()), Replicas: uint32(r.Replicas), Reason: r.Reason,
+			Host: r.HostID, State: r.State, InMs: uint64(r.In.Milliseconds()), Replicas: uint32(r.Replicas),
+			Reason: r.Reason,
 		})
 	}
 	return out

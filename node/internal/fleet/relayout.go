@@ -184,7 +184,9 @@ func (m *Member) forecast(r relayout) (*tierqv1.ChangeLayoutResponse, error) {
 }
 
 // PauseRepair implements api.Layouts.
-func (m *Member) PauseRepair(ctx context.Context, hostID uint64, d time.Duration) (*tierqv1.PauseRepairResponse, error) {
+func (m *Member) PauseRepair(
+	ctx context.Context, hostID uint64, d time.Duration,
+) (*tierqv1.PauseRepairResponse, error) {
 	out := &tierqv1.PauseRepairResponse{RepairAfterMs: uint64(m.raft.RepairAfter().Milliseconds())}
 	if d > 0 {
 		now, err := m.raft.Clock().Wall()
