@@ -46,7 +46,7 @@ func TestRemediesNameWhatExists(t *testing.T) {
 	}
 	runbook, reference := read("docs/operate/runbook.md"), read("docs/reference/cli.md")
 	entry, flag := regexp.MustCompile(`RB-\d+`), regexp.MustCompile(`--[a-z-]+`)
-	command := regexp.MustCompile("`(tierq(?: [a-z]+)+)([^`]*)`")
+	command := regexp.MustCompile("`(tierq(?: [a-z][a-z-]*)+)([^`]*)`")
 	for _, d := range problems {
 		for _, name := range entry.FindAllString(d.remedy, -1) {
 			assert.True(t, strings.Contains(runbook, "\n## "+name+" "), "%s names %s", d.check, name)

@@ -189,8 +189,8 @@ var problems = [problemCount]description{
 		check: "repair", result: Warn,
 		one:  "the replicas of {it} cannot all be repaired",
 		many: "the replicas of {n} hosts cannot all be repaired",
-		remedy: "Start the host, or mend what the finding names. Usually another host must join; see RB-21 of the " +
-			"runbook.",
+		remedy: "Start the host, or mend what the finding names. `tierq host list --moves` shows each replica, and " +
+			"usually another host must join; see RB-21 of the runbook.",
 	},
 	repairDue: {
 		check: "repair", result: Warn,
@@ -292,7 +292,8 @@ var problems = [problemCount]description{
 	},
 	layoutChanging: {
 		check: "layout", result: Warn,
-		one: "some queues are changing their layout",
+		one:  "some queues are changing their layout",
+		many: "{n} changes of layout are under way",
 		remedy: "The fleet does this by itself, and `tierq queue configure --all` shows what is left. Keep all hosts " +
 			"running meanwhile; see RB-20 of the runbook.",
 	},
