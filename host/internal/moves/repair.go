@@ -104,12 +104,17 @@ func (pl *Planner) markRepairs(v *catalog.View) (commands []catalog.Command) {
 }
 
 // repairEvents has the event and the words for each state. A pause has its event where it was asked for.
-var repairEvents = map[string][2]string{
-	RepairScheduled: {"repair-scheduled", "a host is silent, and its replicas will be made anew unless it returns"},
-	RepairUnderWay:  {"repair-begun", "the replicas of a silent host are being made anew"},
-	RepairBlocked:   {"repair-blocked", "the replicas of a silent host cannot be made anew"},
-	RepairDone:      {"repair-done", "a silent host has no replica left"},
-	"":              {"repair-ended", "a host is no longer repaired"},
+var repairEvents = map[string]struct {
+	event zap.Field
+	words string
+}{
+	RepairScheduled: {
+		event.Is("repair-scheduled"), "a host is silent, and its replicas will be made anew unless it returns",
+	},
+	RepairUnderWay: {event.Is("repair-begun"), "the replicas of a silent host are being made anew"},
+	RepairBlocked:  {event.Is("repair-blocked"), "the replicas of a silent host cannot be made anew"},
+	RepairDone:     {event.Is("repair-done"), "a silent host has no replica left"},
+	"":             {event.Is("repair-ended"), "a host is no longer repaired"},
 }
 
 // tellRepairs writes an event for each repair whose state has changed.
@@ -127,7 +132,7 @@ func (pl *Planner) tellRepairs(repairs []Repair) {
 	}
 	for _, r := range repairs {
 		if e, ok := repairEvents[r.State]; ok && pl.told[r.HostID] != r.State {
-			fields := []zap.Field{event.Is(e[0]), zap.Uint64("of", r.HostID)}
+			fields := []zap.Field{e.event, zap.Uint64("of", r.HostID)}
 			if r.Replicas > 0 {
 				fields = append(fields, zap.Int("replicas", r.Replicas))
 			}
@@ -137,7 +142,7 @@ func (pl *Planner) tellRepairs(repairs []Repair) {
 			if r.Reason != "" {
 				fields = append(fields, zap.String("because", r.Reason))
 			}
-			pl.Log.Info(e[1], fields...)
+			pl.Log.Info(e.words, fields...)
 		}
 	}
 	pl.told = states

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
-	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/beat"
@@ -37,8 +36,6 @@ func (strictState) Meta() queue.Meta {
 }
 
 type viewedFleet struct{ *fakeFleet }
-
-func (viewedFleet) View() *catalog.View { return new(catalog.View) }
 
 func (viewedFleet) Changed() <-chan struct{} { return nil }
 

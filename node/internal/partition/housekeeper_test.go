@@ -24,6 +24,8 @@ type fakeFleet struct {
 	gone           map[queue.Producer]bool
 }
 
+func (f *fakeFleet) View() *catalog.View { return new(catalog.View) }
+
 func (f *fakeFleet) Options(uint64) (queue.QueueOptions, bool) { return queue.QueueOptions{}, true }
 func (f *fakeFleet) Refresh(context.Context) error             { return nil }
 func (f *fakeFleet) FullReplicas(uint64) []Replica {

@@ -38,7 +38,9 @@ func TestQueue(t *testing.T) {
 				"or with EnsureQueue of the Go client"},
 		"fixed": {plain, &create{Options: &options{Ordering: key}, Replicas: 3},
 			"(ordering is ORDERING_NONE, not ORDERING_KEY; replicas is 2 with 1 witness, not 3): " +
-				"this queue's ordering and replicas cannot change, so create a queue of another name"},
+				"this queue's ordering cannot change, so create a queue of another name"},
+		"another layout": {plain, &create{Replicas: 3},
+			"(replicas is 2 with 1 witness, not 3): change the queue with `tierq queue configure q --replicas 3`"},
 		"fewer with key order": {keyed, &create{Partitions: 2},
 			"(partitions is 4, not 2): this queue's partitions cannot change, so create a queue of another name"},
 	} {
