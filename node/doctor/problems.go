@@ -189,8 +189,8 @@ var problems = [problemCount]description{
 		check: "repair", result: Warn,
 		one:  "the replicas of {it} cannot all be repaired",
 		many: "the replicas of {n} hosts cannot all be repaired",
-		remedy: "Start the host, or mend what the finding names. `tierq host list --moves` shows each replica, and " +
-			"usually another host must join; see RB-21 of the runbook.",
+		remedy: "Start the host, or mend what the finding names. `tierq host list --moves` lists the replicas that " +
+			"are due, and usually another host must join; see RB-21 of the runbook.",
 	},
 	repairDue: {
 		check: "repair", result: Warn,

@@ -136,7 +136,11 @@ func adviseOnLayoutsAndRepairs(a *advising) {
 	a.looks(a.do("tierq apply -f queues.yaml"), "layoutDifferences: queue describe")
 	a.do("tierq queue configure $Q --replicas 3")
 
+	a.do("tierq queue create $T/pair --replicas 2 --witnesses 1")
 	f.Witness().Kill()
+	a.until("tierq host list", `(?m)^5 .* blocked\b`) // No other witness can take the vote.
+	require.Contains(a.t, a.looks(a.console("cannot all be repaired"), "repairBlocked: host list"), "blocked")
+	a.do("tierq queue configure $T/pair --replicas 3")
 	a.do("tierq queue configure $Q --replicas 2 --no-wait")
 	require.Contains(a.t, a.looks(a.console("changing their layout"), "layoutChanging: queue configure"), "blocked")
 	a.do("tierq queue configure $Q --cancel")
