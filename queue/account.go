@@ -13,8 +13,13 @@ type Account struct {
 	Dead     uint64 `json:"dead"`
 	// LookAheadFull says that nothing is ready, and that some blocked messages lie beyond the home's look-ahead.
 	LookAheadFull bool `json:"look_ahead_full"`
-	// Estimated says that the messages were too large to read all keys, so Ready and Blocked come from a sample.
+	// Estimated says that the messages were too large or too many to read all keys, so Ready and Blocked come from a
+	// sample.
 	Estimated bool `json:"estimated"`
+	// Throttled counts those of Ready that wait for a rate, a limit of their key, or a hold. Only the home knows it.
+	Throttled uint64 `json:"throttled"`
+	// ByPriority counts the unfinished messages of each priority above 0, in whatever state.
+	ByPriority [MaxPriority + 1]uint64 `json:"by_priority,omitzero"`
 }
 
 // Unfinished is the number of messages that are neither finished nor dead.
@@ -37,6 +42,10 @@ func (a Account) Fit(unfinished, dead uint64) Account {
 	a.Ready = take(a.Ready)
 	a.Blocked, a.Dead = unfinished, dead
 	a.LookAheadFull = a.LookAheadFull && a.Blocked > 0
+	a.Throttled = min(a.Throttled, a.Ready)
+	for priority, n := range a.ByPriority {
+		a.ByPriority[priority] = min(n, a.Unfinished())
+	}
 	return a
 }
 
@@ -44,6 +53,8 @@ func (a Account) Fit(unfinished, dead uint64) Account {
 type HomeView struct {
 	// LookAhead is how many waiting messages a home reads before it stops.
 	LookAhead uint64
+	// ReadsOn says that the home reads on behind the backlog of a key. LookAhead then bounds only the count.
+	ReadsOn bool
 	// Serving says that the home has a ledger. Without one the recorded leases are in flight, and the fields below
 	// are empty.
 	Serving bool
@@ -53,6 +64,25 @@ type HomeView struct {
 	Requeued []Address
 	// Stalled says that the look-ahead is used up by messages that cannot be handed out.
 	Stalled bool
+	// Heads lists, in address order, the first message of each key and the messages without a key, as far as the home
+	// has read: below ReadTo. Every other message below ReadTo is held or blocked. Both are zero if the home does not
+	// tell.
+	Heads  []Address
+	ReadTo Address
+	// Throttled counts the ready messages that the limits and holds of their keys keep back.
+	Throttled uint64
+	// Paced says that a rate or a hold of the group lets only Tokens messages go now.
+	Paced  bool
+	Tokens uint64
+}
+
+// Throttles says how many of the ready messages must wait for a limit or a hold.
+func (v *HomeView) Throttles(ready uint64) uint64 {
+	free := ready - min(ready, v.Throttled)
+	if v.Paced {
+		free = min(free, v.Tokens)
+	}
+	return ready - free
 }
 
 // Count is an account with what a caller needs to reuse it.
@@ -84,9 +114,11 @@ func (s *QueueStateMachine) Count(id GroupID, now Stamp, home *HomeView) (_ Coun
 		c.countHeld()
 		c.countFailed()
 		c.countDelayed()
+		c.countPriorities()
 	}
 	c.out.Account = c.out.Fit(sums.Unfinished, sums.Dead)
 	c.countBlocked()
+	c.out.Throttled = home.Throttles(c.out.Ready)
 	return c.out, nil
 }
 
@@ -194,7 +226,9 @@ func (c *counter) countBlocked() {
 	case c.home.Stalled:
 		ready, beyond = 0, true
 	case c.meta.Options.Ordering == OrderKey:
-		ready, beyond = c.countHeads(due)
+		if ready, beyond = c.countHeads(due); beyond && c.home.ReadsOn {
+			c.out.Estimated, beyond = ready == 0, false
+		}
 	case c.out.Retrying >= c.home.LookAhead:
 		ready, beyond = min(due, c.dueAgain), true
 	}
@@ -208,7 +242,7 @@ func (c *counter) countHeads(due uint64) (ready uint64, beyond bool) {
 	defer l.close()
 	headIsReady := map[string]bool{}
 	var waiting, dueSeen, bytes uint64
-	for a, ok := l.walk.next(0); ok; a, ok = l.walk.next(a + 1) {
+	for a, ok := c.nextToCount(l, 0); ok; a, ok = c.nextToCount(l, a+1) {
 		if waiting >= c.home.LookAhead {
 			return min(ready, due), dueSeen < due
 		}
@@ -250,4 +284,21 @@ func (c *counter) countHeads(due uint64) (ready uint64, beyond bool) {
 		}
 	}
 	return min(ready, due), false
+}
+
+// nextToCount finds the least unfinished address at or above one, and skips what the home knows to be blocked.
+func (c *counter) nextToCount(l *lister, from Address) (Address, bool) {
+	for from < c.home.ReadTo {
+		a := c.home.ReadTo
+		for _, sorted := range [...][]Address{c.home.Heads, c.home.Held} {
+			if i, _ := slices.BinarySearch(sorted, from); i < len(sorted) {
+				a = min(a, sorted[i])
+			}
+		}
+		if l.walk.has(a) {
+			return a, true
+		}
+		from = a + 1
+	}
+	return l.walk.next(from)
 }

@@ -46,6 +46,9 @@ func sortOneByOne(g observedGroup, now queue.Stamp) queue.Account {
 			return string(other.Key) == string(d.Key) &&
 				(other.Address < d.Address || other.HasLease && !g.Info.Config.KeyBatches)
 		}
+		if d.Priority > 0 {
+			a.ByPriority[d.Priority]++
+		}
 		switch {
 		case d.HasLease:
 			a.InFlight++

@@ -16,6 +16,7 @@ import (
 // (contiguous producers), TooLarge, DelayTooLong, QueueFull, LimitReached (no address left).
 // A duplicate by (producer, seq) or dedup id answers the first address, and changes nothing but low.
 // A message whose visible-at lies above the shard's clock is parked and enters the delayed index.
+// A message with a priority gets its bit (priority.go).
 //
 // Version 1: as above.
 
@@ -31,6 +32,7 @@ type enqueuer struct {
 	results []MessageResult // backing of all publishes' results
 	head    []byte
 	lookup  dedupLookup // the last one, until its id is written
+	bits    []*changedBits
 }
 
 // dedupLookup is what the store holds for a dedup id.
@@ -74,6 +76,7 @@ func (t *tx) enqueue(c *Enqueue, r *Result) {
 		}
 	}
 	e.writeProducers()
+	e.writeBits()
 }
 
 func (e *enqueuer) publish(p *Publish) PublishResult {
@@ -215,13 +218,14 @@ func (e *enqueuer) append(p *Publish, m *Message) Address {
 		}
 		h.expiresAt = begin + Stamp(e.meta.Options.TTLMs)
 	}
+	h.priority = e.prioritize(a, m.Priority)
 	kind := byte(kindMessage)
 	count := e.count(a)
 	c := &e.meta.Counters
 	if m.VisibleAt > clock {
 		kind = kindParked
 		h.visibleAt, h.flags = m.VisibleAt, messageDelayed
-		e.b.Set(appendDelayedKey(e.key[:0], DelayedKey{m.VisibleAt, a}), nil)
+		e.b.Set(appendDelayedKey(e.key[:0], DelayedKey{m.VisibleAt, a}), delayedValue(h.priority))
 		count.parked++
 		count.parkedBytes += h.size
 		count.delayed++
@@ -238,7 +242,7 @@ func (e *enqueuer) append(p *Publish, m *Message) Address {
 			e.meta.expiringTo = a
 		}
 	}
-	e.head = h.put(e.head[:0], m.Priority)
+	e.head = h.put(e.head[:0])
 	e.b.SetFunc(appendKey1(e.key[:0], kind, uint64(a)), len(e.head)+tailLen(m), func(dst []byte) { fillMessage(dst, e.head, m) })
 	if len(m.DedupID) > 0 {
 		e.remember(hashDedup(m.DedupID), a)

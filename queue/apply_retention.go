@@ -496,7 +496,7 @@ func (t *tx) changeOne(c DelayedChange, rewritten *uint64) code.Code {
 	moved, err := rewriteMessage(value, h.flags, c.NewVisibleAt, expiresAt)
 	check(err)
 	t.b.Delete(appendDelayedKey(t.key[:0], DelayedKey{h.visibleAt, c.Address}))
-	t.b.Set(appendDelayedKey(t.key[:0], DelayedKey{c.NewVisibleAt, c.Address}), nil)
+	t.b.Set(appendDelayedKey(t.key[:0], DelayedKey{c.NewVisibleAt, c.Address}), delayedValue(h.priority))
 	t.b.Set(appendKey1(t.key[:0], kindParked, uint64(c.Address)), moved)
 	t.lives.moved = append(t.lives.moved, piece{
 		AddressRange: AddressRange{c.Address, c.Address}, due: lifeOf(h.stamp, c.NewVisibleAt, expiresAt).end,

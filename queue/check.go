@@ -30,6 +30,7 @@ type checker struct {
 	gone           [lanes][]laneRange
 	stored, parked addressSet
 	delayed        keySum
+	prioritized    keySum
 	buckets        map[uint64]*countValue
 	sum            Counters
 	key            [32]byte
@@ -50,6 +51,7 @@ func (c *checker) run(groups []*group, gone *rangeSet) (err error) {
 	c.stored, c.parked, c.buckets = addressSet{}, addressSet{}, map[uint64]*countValue{}
 	c.gone = c.rangesOf(goneSet)
 	c.messages()
+	c.priorities()
 	c.counters()
 	for _, g := range groups {
 		err := c.groupOf(g)
@@ -149,9 +151,9 @@ func (c *checker) messages() {
 		c.each(kind, func(key, value []byte) { c.message(Address(lastU64(key)), kind == kindParked, value) })
 	}
 	var entries keySum
-	c.each(kindDelayed, func(key, _ []byte) {
+	c.each(kindDelayed, func(key, value []byte) {
 		if !c.meta.sweeping || delayedKeyOf(key).Address > c.meta.purgedTo {
-			entries.add(key)
+			entries.add(append(append(c.key[:0], key...), value...))
 		}
 	})
 	invariant(1, entries == c.delayed, "%d delayed entries do not match %d delayed messages", entries.n, c.delayed.n)
@@ -173,7 +175,9 @@ func (c *checker) message(a Address, parked bool, value []byte) {
 	case a <= c.meta.mapped && covered(c.gone[laneOf(a)], a):
 		violated(10, "%s is both stored and gone", a)
 	}
-	c.stored.add(a)
+	if c.stored.add(a); h.priority != 0 {
+		c.prioritized.add(appendPriorityKey(c.key[:0], h.priority, uint64(a)))
+	}
 	b := c.buckets[bucketOf(a)]
 	if b == nil {
 		b = &countValue{}
@@ -193,7 +197,7 @@ func (c *checker) message(a Address, parked bool, value []byte) {
 	if h.flags&messageDelayed != 0 {
 		b.delayed++
 		c.sum.Delayed++
-		c.delayed.add(appendDelayedKey(c.key[:0], DelayedKey{h.visibleAt, a}))
+		c.delayed.add(append(appendDelayedKey(c.key[:0], DelayedKey{h.visibleAt, a}), delayedValue(h.priority)...))
 	}
 }
 

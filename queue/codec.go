@@ -537,7 +537,10 @@ func nested[T any](d *decoder, field string, decode func([]byte) (T, error)) T {
 // AppendGroupConfig appends a configuration: format byte, fields. It is the same inside commands and values.
 func AppendGroupConfig(dst []byte, c GroupConfig) []byte {
 	version, flags := byte(configVersion), c.dispatch()
-	if flags != 0 {
+	switch {
+	case c.Limits != Limits{}:
+		version = configVersion3
+	case flags != 0:
 		version = configVersion2
 	}
 	dst = append(dst, version)
@@ -557,8 +560,11 @@ func AppendGroupConfig(dst []byte, c GroupConfig) []byte {
 	dst = appendBool(dst, c.SingleActiveConsumer)
 	dst = appendBool(dst, c.Paused)
 	dst = appendBytes(dst, c.DeadLetterQueue)
-	if flags != 0 {
+	if version >= configVersion2 {
 		dst = append(dst, flags)
+	}
+	if version >= configVersion3 {
+		dst = c.Limits.append(dst)
 	}
 	return dst
 }
@@ -567,9 +573,9 @@ func AppendGroupConfig(dst []byte, c GroupConfig) []byte {
 func DecodeGroupConfig(b []byte) (GroupConfig, error) {
 	d := decoder{b: b}
 	v := d.byte()
-	if d.err == nil && v != configVersion && v != configVersion2 {
-		return GroupConfig{}, formatErrorf("group config version %d: this binary reads versions %d and %d",
-			v, configVersion, configVersion2)
+	if d.err == nil && (v < configVersion || v > configVersion3) {
+		return GroupConfig{}, formatErrorf("group config version %d: this binary reads versions %d to %d",
+			v, configVersion, configVersion3)
 	}
 	c := GroupConfig{
 		LeaseMs:               d.uint64("lease"),
@@ -591,8 +597,12 @@ func DecodeGroupConfig(b []byte) (GroupConfig, error) {
 	c.SingleActiveConsumer = d.bool("single active consumer")
 	c.Paused = d.bool("paused")
 	c.DeadLetterQueue = d.string("dead-letter queue", MaxNameBytes)
-	if v == configVersion2 {
+	switch v {
+	case configVersion2:
 		c.setDispatch(d.enumFrom("dispatch flags", 1, dispatchFlags))
+	case configVersion3:
+		c.setDispatch(d.enum("dispatch flags", dispatchFlags))
+		c.Limits = d.limits()
 	}
 	if err := d.finish(); err != nil {
 		return GroupConfig{}, err

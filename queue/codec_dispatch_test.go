@@ -30,6 +30,24 @@ func TestDispatchConfigGolden(t *testing.T) {
 	}
 }
 
+func limitedConfig() GroupConfig {
+	return GroupConfig{Limits: Limits{Rate{100, 1000, 0}, Rate{10, 60_000, 5}, 3}}
+}
+
+func TestLimitedConfigGolden(t *testing.T) {
+	b := AppendGroupConfig(nil, limitedConfig())
+	golden(t, "groupconfig_limits", "GroupConfig", b)
+	got, err := DecodeGroupConfig(b)
+	require.NoError(t, err)
+	require.Equal(t, limitedConfig(), got)
+	refusesEveryCut(t, b, func(b []byte) error { _, err := DecodeGroupConfig(b); return err })
+
+	b = AppendGroupConfig(nil, GroupConfig{Limits: Limits{MaxInFlightPerKey: 1}})
+	b[len(b)-1] = 0
+	_, err = DecodeGroupConfig(b)
+	require.ErrorIs(t, err, ErrFormat, "a configuration has one encoding")
+}
+
 func fairConfig() GroupConfig {
 	c := fullConfig()
 	c.Fair, c.DeadAtReceive = true, true

@@ -374,6 +374,7 @@ func FuzzDecodeResult(f *testing.F) {
 
 func FuzzDecodeGroupConfig(f *testing.F) {
 	f.Add(AppendGroupConfig(nil, fullConfig()))
+	f.Add(AppendGroupConfig(nil, limitedConfig()))
 	for _, c := range dispatchConfigs() {
 		f.Add(AppendGroupConfig(nil, c))
 	}
@@ -442,7 +443,7 @@ func TestValidate(t *testing.T) {
 		{"too large", publish(Publish{Messages: []Message{{Body: big(MaxBodyBytesHard + 1)}}}), code.TooLarge, "Messages[0]: Body has 16776193 bytes"},
 		{"key", publish(Publish{Messages: []Message{{Key: big(256)}}}), code.InvalidArgument, "Key has 256"},
 		{"dedup id", publish(Publish{Messages: []Message{{DedupID: big(256)}}}), code.InvalidArgument, "DedupID has 256"},
-		{"priority", publish(Publish{Messages: []Message{{Priority: 1}}}), code.InvalidArgument, "Priority"},
+		{"priority", publish(Publish{Messages: []Message{{Priority: 10}}}), code.InvalidArgument, "Priority"},
 		{"headers", publish(Publish{Messages: []Message{{Headers: make([]Header, 65)}}}), code.InvalidArgument, "65 Headers"},
 		{"header name", publish(Publish{Messages: []Message{{Headers: make([]Header, 1)}}}), code.InvalidArgument, "Headers[0].Name is empty"},
 		{"long header name",

@@ -36,7 +36,7 @@ type Message struct {
 	Key       []byte
 	VisibleAt Stamp
 	ExpiresAt Stamp
-	Priority  uint8 // reserved: must be 0
+	Priority  uint8 // at most MaxPriority; a queue with key order stores 0
 	Headers   []Header
 	Body      []byte
 }

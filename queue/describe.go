@@ -71,6 +71,8 @@ func DescribeKey(key []byte) string {
 		return "import"
 	case kindUnseen:
 		return fmt.Sprintf("unseen @%d", last)
+	case kindPriority:
+		return fmt.Sprintf("priority %d bucket=%d", key[1], last)
 	}
 	return "key " + describeRaw(key)
 }
@@ -130,6 +132,10 @@ func describeRecord(kind byte, value []byte) string {
 	case kindExport:
 		a, _ := decodeExport(value)
 		return "address=" + a.String()
+	case kindDelayed:
+		return fmt.Sprintf("priority=%d", value[0])
+	case kindPriority:
+		return "bits=" + describeRaw(value[1:])
 	case kindImport:
 		return describeFields(decoded((*importValue).decode, value))
 	}
@@ -153,9 +159,8 @@ func describeMessage(value []byte) string {
 	return describeFields(struct {
 		body []byte
 		messageHead
-		priority byte
-		headers  []Header
-	}{body, h, value[2], headers})
+		headers []Header
+	}{body, h, headers})
 }
 
 // describeGroup shows the watermark as its least W and, if the lanes differ, how far each lane is ahead.

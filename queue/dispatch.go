@@ -1,9 +1,6 @@
 package queue
 
-import (
-	"errors"
-	"slices"
-)
+import "errors"
 
 // LevelDispatch adds two things: the options of dispatch of a group, and large headers. This file says what needs that
 // level. Homes give the options their effect; apply only stores them.
@@ -39,6 +36,9 @@ func flagIf(set bool, flag byte) byte {
 
 // Level returns the least format level of a shard that takes the configuration, or 0 if any will do.
 func (c *GroupConfig) Level() uint32 {
+	if c.Limits != (Limits{}) {
+		return LevelLimits
+	}
 	if c.dispatch() != 0 {
 		return LevelDispatch
 	}
@@ -55,24 +55,44 @@ func (c *GroupConfig) ValidateOrdering(o Ordering) error {
 }
 
 // Level returns the least format level of a shard that takes the publish, or 0 if any will do.
-func (p *Publish) Level() uint32 {
+func (p *Publish) Level() (level uint32) {
 	for i := range p.Messages {
-		if m := &p.Messages[i]; m.Bytes()-len(m.Body)-len(m.Key) > MaxHeaderBytes {
-			return LevelDispatch
+		switch m := &p.Messages[i]; {
+		case m.Priority != 0:
+			return LevelLimits
+		case m.Bytes()-len(m.Body)-len(m.Key) > MaxHeaderBytes:
+			level = LevelDispatch
 		}
 	}
-	return 0
+	return level
 }
 
-// needsDispatch reports whether apply refuses a command below LevelDispatch.
-func needsDispatch(c Command) bool {
+// levelOf returns the format level below which apply refuses a command.
+func levelOf(c Command) (level uint32) {
 	switch c := c.(type) {
 	case *Enqueue:
-		return slices.ContainsFunc(c.Publishes, func(p Publish) bool { return p.Level() != 0 })
+		for i := range c.Publishes {
+			level = max(level, c.Publishes[i].Level())
+		}
 	case *Group:
-		return c.Config.Level() != 0
+		level = c.Config.Level()
 	}
-	return false
+	return level
+}
+
+// pairNeedsLimits reports whether only a shard from LevelLimits on can have stored a pair.
+func pairNeedsLimits(key, value []byte) bool {
+	switch key[0] {
+	case kindGroup:
+		var g group
+		return g.decode(value) == nil && g.config.Level() >= LevelLimits
+	case kindMessage, kindParked:
+		h, err := readHead(value)
+		return err == nil && h.priority != 0
+	case kindDelayed:
+		return len(value) > 0
+	}
+	return key[0] == kindPriority
 }
 
 // pairNeedsDispatch reports whether only a shard from LevelDispatch on can have stored a pair. A value that does not

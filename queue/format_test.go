@@ -52,7 +52,14 @@ func storedValues(t testing.TB) map[string][]byte {
 	collecting.checking.add(1, 300)
 	reset := idle
 	reset.epoch, reset.since = 9, 7
+	prioritized := collecting
+	prioritized.LastOfPriority[1], prioritized.LastOfPriority[9] = 499, 3
+	var bits priorityBits
+	bits.set(bucketSize + 1)
+	bits.set(bucketSize + 20)
 	return map[string][]byte{
+		"meta4":         prioritized.encode(nil),
+		"priority":      bits.encode(nil),
 		"group2":        reset.encode(nil),
 		"meta2":         raised.encode(nil),
 		"meta3":         collecting.encode(nil),
@@ -84,7 +91,8 @@ func fullMessage() *Message {
 func messageValue(t testing.TB, m *Message, h messageHead) []byte {
 	t.Helper()
 	h.size, h.key = uint64(m.Bytes()), m.Key
-	head := h.put(nil, m.Priority)
+	h.priority = m.Priority
+	head := h.put(nil)
 	v := make([]byte, len(head)+tailLen(m))
 	fillMessage(v, head, m)
 	return v
@@ -93,7 +101,11 @@ func messageValue(t testing.TB, m *Message, h messageHead) []byte {
 // decodeStored decodes a value of a kind and encodes it again.
 func decodeStored(kind string, b []byte) ([]byte, error) {
 	switch kind {
-	case "meta", "meta2", "meta3":
+	case "priority":
+		var v priorityBits
+		err := v.decode(b)
+		return v.encode(nil), err
+	case "meta", "meta2", "meta3", "meta4":
 		var v metaValue
 		err := v.decode(b)
 		return v.encode(nil), err
@@ -265,6 +277,8 @@ func keysInOrder() [][]byte {
 		appendKey2(nil, kindExport, 1, 256),
 		importKey,
 		appendKey1(nil, kindUnseen, 5),
+		appendPriorityKey(nil, 1, 300),
+		appendPriorityKey(nil, 9, 2),
 		{kindEnd},
 	}
 }

@@ -227,6 +227,9 @@ func (g *generator) message() queue.Message {
 		delays := []uint64{1_000, 5_000, 60_000, queue.Hour, 40 * queue.Day}
 		m.VisibleAt = g.now + queue.Stamp(pick(g, "delay ms", delays...))
 	}
+	if g.n.level >= queue.LevelLimits && g.chance("priority", 30) {
+		m.Priority = pick[uint8](g, "its priority", 1, 9)
+	}
 	if g.chance("ttl", 20) {
 		m.ExpiresAt = g.now + queue.Stamp(pick(g, "ttl ms", uint64(500), 5_000, 60_000))
 	}

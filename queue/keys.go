@@ -29,7 +29,8 @@ const (
 	kindExport      = 0x12 // group id, export number
 	kindImport      = 0x13 // –: an import that is under way
 	kindUnseen      = 0x14 // address
-	kindEnd         = 0x15 // above all keys
+	kindPriority    = 0x15 // priority, bucket of bucketSize addresses
+	kindEnd         = 0x16 // above all keys
 )
 
 // The store cuts its tables at message keys: this fails to compile unless both packages mean the same byte.

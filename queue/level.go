@@ -13,6 +13,9 @@ const LevelDispatch = 6
 // outlasts the set-up of its groups.
 const LevelCollect = 7
 
+// LevelLimits is the format level from which on groups have Limits, and messages a priority.
+const LevelLimits = LevelCollect
+
 // MaxFormatLevel returns the highest format level that this version can apply.
 func MaxFormatLevel() uint32 { return maxFormatLevel }
 
@@ -85,6 +88,9 @@ func (c *Import) Level() (level uint32) {
 		}
 		if pairNeedsDispatch(key, value) {
 			level = max(level, LevelDispatch)
+		}
+		if pairNeedsLimits(key, value) {
+			level = max(level, LevelLimits)
 		}
 		return nil
 	})

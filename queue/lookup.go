@@ -194,6 +194,7 @@ type MessageHead struct {
 	Key       []byte
 	Bytes     int  // of body, headers and key
 	OfSQS     bool // the message has the SQSHeader
+	Priority  uint8
 }
 
 // Head reads what is known of a message without copying its body; false when it does not exist (any more).
@@ -203,7 +204,7 @@ func (s *QueueStateMachine) Head(a Address) (m MessageHead, ok bool, err error) 
 		ok, err = s.shard.View(appendKey1(nil, kind, uint64(a)), func(v []byte) error {
 			h, err := readHead(v)
 			m = MessageHead{Address: a, Stamp: h.stamp, VisibleAt: h.visibleAt, ExpiresAt: h.expiresAt, Key: bytes.Clone(h.key), Bytes: int(h.size)}
-			if m.OfSQS = h.ofSQS; m.OfSQS {
+			if m.OfSQS, m.Priority = h.ofSQS, h.priority; m.OfSQS {
 				m.ExpiresAt = meta.lifeOf(&h).end
 			}
 			return err

@@ -96,6 +96,7 @@ func (n *naive) observe() observed {
 func (n *naive) meta() queue.Meta {
 	m := queue.Meta{Applied: n.applied, Clock: n.clock, Last: n.last, Line: n.line, FormatLevel: n.level,
 		Retired: n.retired, Options: n.options, Counters: n.counters, KeptTo: n.keptTo, KeptUntil: n.keptUntil}
+	m.LastOfPriority = n.lastOfPriority
 	c := &m.Counters
 	c.Messages, c.Bytes = n.stored()
 	for _, x := range n.messages {
@@ -158,7 +159,7 @@ func (n *naive) state(g *naiveGroup, a queue.Address) observedState {
 func (n *naive) deliverable(g *naiveGroup, a queue.Address) queue.Deliverable {
 	m := n.messages[a]
 	d := queue.Deliverable{Address: a, VisibleAt: m.VisibleAt, ExpiresAt: m.end(g.retries[a]), Parked: m.Parked,
-		Size: int(m.size)}
+		Size: int(m.size), Priority: m.Priority}
 	if n.options.Ordering == queue.OrderKey {
 		d.Key = m.Key
 	}

@@ -13,6 +13,8 @@ import (
 // Everything that the real state counts as it goes along is counted here by looking at all there is. It knows nothing
 // of keys, ranges or lanes but the definition of W.
 type naive struct {
+	lastOfPriority [queue.MaxPriority + 1]queue.Address
+
 	applied    queue.Index
 	clock      queue.Stamp
 	last, line queue.Address
@@ -483,6 +485,9 @@ func (n *naive) append(p *queue.Publish, m *queue.Message) queue.Address {
 		if n.level >= 5 {
 			s.ExpiresAt = max(n.now(), m.VisibleAt) + queue.Stamp(n.options.TTLMs)
 		}
+	}
+	if m.Priority > 0 && n.options.Ordering != queue.OrderKey {
+		s.Priority, n.lastOfPriority[m.Priority] = m.Priority, n.last
 	}
 	n.unseen[n.last] = n.level >= 5
 	if m.VisibleAt > n.now() {

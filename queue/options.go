@@ -79,6 +79,9 @@ func (c *GroupConfig) Validate() error {
 	for i, d := range c.DelaysMs {
 		p.between(fmt.Sprintf("DelaysMs[%d]", i), d, 0, MaxDelayMsHard)
 	}
+	if err := c.Limits.Validate(); err != nil {
+		p = append(p, err)
+	}
 	if c.DeadLetterQueue != "" {
 		if err := ValidateName(c.DeadLetterQueue); err != nil {
 			p = append(p, fmt.Errorf("DeadLetterQueue: %w", err))

@@ -21,6 +21,8 @@ type Meta struct {
 	// Messages of SQS that were published up to LapsedTo had expired when the time to live was raised, and keep their
 	// stored life.
 	LapsedTo Stamp
+	// LastOfPriority has the greatest address that was published with each priority above 0; 0 for none.
+	LastOfPriority [MaxPriority + 1]Address
 }
 
 // Counters are exact, replicated sums of a shard.
@@ -88,6 +90,7 @@ type StoredMessage struct {
 	Producer  Producer
 	Seq       Seq
 	Parked    bool
+	Priority  uint8
 	Key       []byte
 	Headers   []Header
 	Body      []byte
@@ -121,7 +124,8 @@ type Deliverable struct {
 	VisibleAt Stamp
 	ExpiresAt Stamp // for this group: see StoredMessage.LifeEnd
 	Parked    bool
-	Key       []byte // nil unless the queue has key order or the group is fair
+	Priority  uint8
+	Key       []byte // nil unless the queue has key order, or GroupConfig.ByKey holds
 	Size      int    // bytes of body, headers and key
 	Retry     RetryState
 	HasRetry  bool // a retry entry is stored (Change > 0)

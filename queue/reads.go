@@ -178,6 +178,7 @@ type lister struct {
 	retry  keyCursor
 	lease  keyCursor
 	dead   keyCursor
+	keys   bool // describe gives keys
 }
 
 func (v *view) lister() *lister {
@@ -188,12 +189,17 @@ func (v *view) lister() *lister {
 		retry:  groupCursorOf(v.snap, kindRetry, g.id, g.c.Retrying > 0),
 		lease:  groupCursorOf(v.snap, kindLease, g.id, g.c.Leased > 0),
 		dead:   groupCursorOf(v.snap, kindDead, g.id, g.c.Dead > 0),
+		keys:   v.meta.Options.Ordering == OrderKey || g.config.ByKey(),
 	}
+}
+
+func (l *lister) cursors() [5]*keyCursor {
+	return [...]*keyCursor{&l.inline, &l.parked, &l.retry, &l.lease, &l.dead}
 }
 
 func (l *lister) close() {
 	l.walk.close()
-	for _, c := range [...]*keyCursor{&l.inline, &l.parked, &l.retry, &l.lease, &l.dead} {
+	for _, c := range l.cursors() {
 		c.close()
 	}
 }
@@ -204,8 +210,8 @@ const maxListSteps = 16 << 10
 // usualPage bounds the room that a list makes before it knows how much it will find.
 const usualPage = 256
 
-// Deliverables implements Reader. Besides the limit a call looks at no more than maxListSteps addresses, so it may
-// return fewer than limit, even none, and an address to go on from.
+// Deliverables implements Reader. Besides the limit a call looks at no more than maxListSteps addresses and
+// 8 MiB of messages, so it may return fewer than limit, even none, and an address to go on from.
 func (s *QueueStateMachine) Deliverables(id GroupID, from Address, limit int, withParked bool) (list []Deliverable, next Address, err error) {
 	return s.list(id, from, limit, func(l *lister, a Address) (Deliverable, bool) { return l.deliverable(a, withParked) })
 }
@@ -219,19 +225,19 @@ func (s *QueueStateMachine) list(id GroupID, from Address, limit int, pick func(
 	}
 	l := v.lister()
 	defer l.close()
-	for steps := 0; ; steps++ {
+	for steps, size := 0, 0; ; steps++ {
 		a, ok := l.walk.next(from)
 		if !ok {
 			return list, 0, nil
 		}
-		if len(list) >= limit || steps >= maxListSteps+limit {
+		if len(list) >= limit || steps >= maxListSteps+limit || size >= maxReadBytes {
 			return list, a, nil
 		}
 		if d, ok := pick(l, a); ok {
 			if list == nil {
 				list = make([]Deliverable, 0, min(uint64(limit), uint64(v.meta.Last-a)+1, usualPage))
 			}
-			list = append(list, d)
+			list, size = append(list, d), size+d.Size
 		}
 		from = a + 1
 	}
@@ -256,8 +262,8 @@ func (l *lister) describe(a Address, parked bool) Deliverable {
 	}
 	h, err := readHead(c.value())
 	check(err)
-	d := Deliverable{Address: a, VisibleAt: h.visibleAt, Parked: parked, Size: int(h.size)}
-	if (l.meta.Options.Ordering == OrderKey || l.group.config.Fair) && len(h.key) > 0 {
+	d := Deliverable{Address: a, VisibleAt: h.visibleAt, Parked: parked, Size: int(h.size), Priority: h.priority}
+	if l.keys && len(h.key) > 0 {
 		d.Key = append([]byte(nil), h.key...)
 	}
 	if d.HasRetry = l.retry.has(a); d.HasRetry {
@@ -335,7 +341,7 @@ func (s *QueueStateMachine) listKeyed(id GroupID, from Address, limit int, kind 
 
 // Due implements Reader.
 func (s *QueueStateMachine) Due(after DelayedKey, upTo Stamp, limit int) (list []DelayedKey, err error) {
-	err = s.eachDelayed(after, func(k DelayedKey) bool {
+	err = s.eachDelayed(after, func(k DelayedKey, _ uint8) bool {
 		if k.VisibleAt > upTo || len(list) >= limit {
 			return false
 		}
@@ -347,7 +353,7 @@ func (s *QueueStateMachine) Due(after DelayedKey, upTo Stamp, limit int) (list [
 
 // NextDue implements Reader.
 func (s *QueueStateMachine) NextDue(after DelayedKey) (at Stamp, ok bool, err error) {
-	err = s.eachDelayed(after, func(k DelayedKey) bool {
+	err = s.eachDelayed(after, func(k DelayedKey, _ uint8) bool {
 		at, ok = k.VisibleAt, true
 		return false
 	})
@@ -355,7 +361,7 @@ func (s *QueueStateMachine) NextDue(after DelayedKey) (at Stamp, ok bool, err er
 }
 
 // eachDelayed walks the delayed index above a key until f returns false, without what a purge left behind.
-func (s *QueueStateMachine) eachDelayed(after DelayedKey, f func(DelayedKey) bool) (err error) {
+func (s *QueueStateMachine) eachDelayed(after DelayedKey, f func(k DelayedKey, priority uint8) bool) (err error) {
 	defer recoverFault(&err)
 	if s.Meta().Counters.Delayed == 0 {
 		return nil
@@ -363,6 +369,7 @@ func (s *QueueStateMachine) eachDelayed(after DelayedKey, f func(DelayedKey) boo
 	v := s.view(0)
 	defer v.close()
 	after.Address++
+	prioritized := v.meta.HasPriorities()
 	it := openIter(v.snap, appendDelayedKey(nil, after), []byte{kindDelayed + 1})
 	defer it.Close()
 	for ok := it.First(); ok; ok = it.Next() {
@@ -370,7 +377,15 @@ func (s *QueueStateMachine) eachDelayed(after DelayedKey, f func(DelayedKey) boo
 		if v.meta.sweeping && k.Address <= v.meta.purgedTo {
 			continue
 		}
-		if !f(k) {
+		var priority uint8
+		if prioritized {
+			value, err := it.Value()
+			check(err)
+			if len(value) > 0 {
+				priority = value[0]
+			}
+		}
+		if !f(k, priority) {
 			break
 		}
 	}

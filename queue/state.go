@@ -56,7 +56,7 @@ type Options struct {
 // address, and not below W_floor, when the group last changed; (7) what a group has not finished exists; (8) dedup,
 // operation and producer records and their mirrors by age agree; (9) the index by export number holds each group's numbered
 // dead letters; (10) from the first stored message up to meta.mapped an address is either stored or gone; (11) an
-// unseen key belongs to a dedup record.
+// unseen key belongs to a dedup record; (12) a stored message has the bit of its priority above 0, and no other.
 type QueueStateMachine struct {
 	shard *store.Shard
 	opts  Options
@@ -268,7 +268,7 @@ func (s *QueueStateMachine) apply(w *workspace, index Index, c Command) Result {
 	}
 	if err := validate(c); err != nil {
 		result.Code = err.Code
-	} else if t.meta.FormatLevel < LevelDispatch && needsDispatch(c) {
+	} else if t.meta.FormatLevel < maxFormatLevel && t.meta.FormatLevel < levelOf(c) {
 		result.Code = code.InvalidArgument
 	} else {
 		t.dispatch(c, &result)
@@ -460,6 +460,7 @@ func (t *tx) writeCounts() {
 		key := appendKey1(t.key[:0], kindCount, c.bucket)
 		if c.v.empty() {
 			t.b.Delete(key)
+			t.deleteBits(c.bucket)
 			t.lives.emptied = append(t.lives.emptied, c.bucket)
 		} else {
 			t.b.Set(key, c.v.encode(t.val[:0]))

@@ -178,6 +178,8 @@ type GroupConfig struct {
 	UnlimitedAttempts bool // no number of failures makes a dead letter
 	DeadAtReceive     bool // the last failure makes a dead letter only when a receive would get the message
 	Fair              bool // without key order, keys with few messages in flight go first
+
+	Limits Limits
 }
 
 // StartKind says where a new or reset group starts. Part of the format; do not renumber.

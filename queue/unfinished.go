@@ -43,6 +43,18 @@ func (u *unfinished) next(a Address) (Address, bool) {
 	return 0, false
 }
 
+// has says whether an address is unfinished. Addresses must not fall from call to call.
+func (u *unfinished) has(a Address) bool {
+	if a <= u.g.start || a > u.last {
+		return false
+	}
+	l := laneOf(a)
+	if a >= u.end[l] {
+		u.advance(l, a)
+	}
+	return a >= u.pos[l]
+}
+
 func (u *unfinished) leastPos() Address {
 	least := u.pos[0]
 	for _, p := range &u.pos {

@@ -234,8 +234,8 @@ func (m *Message) validate() *code.Error {
 	if len(m.DedupID) > MaxKeyBytes {
 		return invalid("DedupID has %d bytes, at most %d are allowed", len(m.DedupID), MaxKeyBytes)
 	}
-	if m.Priority != 0 {
-		return invalid("Priority is reserved and must be 0, not %d", m.Priority)
+	if m.Priority > MaxPriority {
+		return invalid("Priority is %d, at most %d is allowed", m.Priority, MaxPriority)
 	}
 	if err := firstRefusal(stampBound("VisibleAt", m.VisibleAt), stampBound("ExpiresAt", m.ExpiresAt)); err != nil {
 		return err

@@ -13,6 +13,7 @@ const (
 	metaFormat     = 1
 	metaFormat2    = 2 // from LevelLife on, so that an older version does not open the shard
 	metaFormat3    = 3 // from LevelCollect on
+	metaFormat4    = 4 // in its place, once a message had a priority
 	messageFormat  = 1
 	producerFormat = 1
 	// producerFormat2 is that of a producer that has registered since the shard's first recovery.
@@ -147,19 +148,21 @@ type metaValue struct {
 	parkedFrom Address
 }
 
-// metaFormatOf returns the format of the meta record at a format level.
-func metaFormatOf(level uint32) byte {
+// format returns the format of the meta record.
+func (m *metaValue) format() byte {
 	switch {
-	case level < LevelLife:
+	case m.FormatLevel < LevelLife:
 		return metaFormat
-	case level < LevelCollect:
+	case m.FormatLevel < LevelCollect:
 		return metaFormat2
+	case m.HasPriorities():
+		return metaFormat4
 	}
 	return metaFormat3
 }
 
 func (m *metaValue) encode(dst []byte) []byte {
-	format := metaFormatOf(m.FormatLevel)
+	format := m.format()
 	dst = append(dst, format)
 	if format >= metaFormat2 {
 		dst = putUint(putUint(dst, uint64(m.mapped)), uint64(m.unseenTo))
@@ -167,6 +170,11 @@ func (m *metaValue) encode(dst []byte) []byte {
 	if format >= metaFormat3 {
 		dst = putUint(putUint(putUint(dst, uint64(m.expiringTo)), uint64(m.KeptTo)), uint64(m.KeptUntil))
 		dst = putUint(m.checking.encode(m.unchecked.encode(dst)), uint64(m.LapsedTo))
+	}
+	if format >= metaFormat4 {
+		for _, last := range m.LastOfPriority[1:] {
+			dst = putUint(dst, uint64(last))
+		}
 	}
 	dst = putUint(dst, uint64(m.Applied))
 	dst = putUint(dst, uint64(m.Clock))
@@ -188,7 +196,7 @@ func (m *metaValue) encode(dst []byte) []byte {
 }
 
 func (m *metaValue) decode(b []byte) error {
-	format := formatOf(b, formatOf(b, metaFormat, metaFormat2), metaFormat3)
+	format := formatOf(b, formatOf(b, formatOf(b, metaFormat, metaFormat2), metaFormat3), metaFormat4)
 	r, err := readValue("meta", format, b)
 	if err != nil {
 		return err
@@ -202,13 +210,16 @@ func (m *metaValue) decode(b []byte) error {
 		m.checking.decode(&r)
 		m.LapsedTo = Stamp(r.uint())
 	}
+	for priority := 1; priority <= MaxPriority && format >= metaFormat4; priority++ {
+		m.LastOfPriority[priority] = Address(r.uint())
+	}
 	m.Applied = Index(r.uint())
 	m.Clock = Stamp(r.uint())
 	m.Last = Address(r.uint())
 	m.Line = Address(r.uint())
 	m.nextGroup = GroupID(r.uint())
 	m.FormatLevel = uint32(r.uint())
-	if format != metaFormatOf(m.FormatLevel) {
+	if format != m.format() {
 		r.fail()
 	}
 	m.RecoveryNumber = r.uint()
@@ -247,6 +258,7 @@ const (
 // messageHead is a message value without its headers and body.
 type messageHead struct {
 	flags     byte
+	priority  uint8
 	size      uint64 // bytes of body, headers and key
 	stamp     Stamp
 	visibleAt Stamp
@@ -257,8 +269,8 @@ type messageHead struct {
 	ofSQS     bool // set by read, from the first header
 }
 
-func (h *messageHead) put(dst []byte, priority byte) []byte {
-	dst = append(dst, messageFormat, h.flags, priority)
+func (h *messageHead) put(dst []byte) []byte {
+	dst = append(dst, messageFormat, h.flags, h.priority)
 	dst = putUint(dst, h.size)
 	dst = putUint(dst, uint64(h.stamp))
 	dst = putUint(dst, uint64(h.visibleAt))
@@ -278,7 +290,9 @@ func (h *messageHead) read(b []byte) (valueReader, error) {
 		return r, err
 	}
 	h.flags = r.byte()
-	_ = r.byte() // priority
+	if h.priority = r.byte(); h.priority > MaxPriority {
+		r.fail()
+	}
 	h.size = r.uint()
 	h.stamp, h.visibleAt, h.expiresAt = Stamp(r.uint()), Stamp(r.uint()), Stamp(r.uint())
 	h.producer = Producer{Kind: ProducerKind(r.byte())}
@@ -355,7 +369,7 @@ func readMessage(a Address, parked bool, value []byte) (StoredMessage, error) {
 		return StoredMessage{}, err
 	}
 	m := StoredMessage{Address: a, Stamp: h.stamp, VisibleAt: h.visibleAt, ExpiresAt: h.expiresAt,
-		Producer: h.producer, Seq: h.seq, Parked: parked, Key: h.key}
+		Producer: h.producer, Seq: h.seq, Parked: parked, Key: h.key, Priority: h.priority}
 	if len(m.Key) == 0 {
 		m.Key = nil
 	}
@@ -387,7 +401,7 @@ func rewriteMessage(value []byte, flags byte, visibleAt, expiresAt Stamp) ([]byt
 	}
 	h.flags, h.visibleAt, h.expiresAt = flags, visibleAt, expiresAt
 	out := make([]byte, 0, len(value)+10)
-	out = append(h.put(out, value[2]), r.b...)
+	out = append(h.put(out), r.b...)
 	return be.AppendUint32(out, crc32.Checksum(out, castagnoli)), nil
 }
 

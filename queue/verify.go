@@ -36,7 +36,7 @@ var keyShapes = [256]struct{ least, most int }{
 	kindProducer: {18, 18}, kindProducerUse: {26, 26}, kindDedup: {1 + dedupHashBytes, 1 + dedupHashBytes},
 	kindDedupAge: {9 + dedupHashBytes, 9 + dedupHashBytes}, kindGroup: {9, 9}, kindGroupName: {2, 1 + MaxNameBytes},
 	kindDone: {18, 18}, kindRetry: {17, 17}, kindLease: {17, 17}, kindDead: {17, 17}, kindOp: {9, 9}, kindOpAge: {17, 17},
-	kindCount: {9, 9}, kindExport: {17, 17}, kindImport: {1, 1}, kindUnseen: {9, 9},
+	kindCount: {9, 9}, kindExport: {17, 17}, kindImport: {1, 1}, kindUnseen: {9, 9}, kindPriority: {10, 10},
 }
 
 func verifyValue(key, value []byte) error {
@@ -76,6 +76,10 @@ func verifyValue(key, value []byte) error {
 		return err
 	case kindImport:
 		return new(importValue).decode(value)
+	case kindDelayed:
+		return verifyDelayed(value)
+	case kindPriority:
+		return verifyPriority(key, value)
 	}
 	if len(value) != 0 { // the kinds that are an order only
 		return corruptf("a value where there is none: % x", clipBytes(value))

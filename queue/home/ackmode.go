@@ -75,7 +75,7 @@ func (l *Ledger) ackEarlier(r Receipt, patient bool, by ref, at moment) (code.Co
 		if !ok || d.Retry.Round > 0 {
 			return code.StaleOwner, err
 		}
-		e = l.admit(&d, d.Address >= l.scan, at.now, at.stamp)
+		e = l.admit(&d, l.unscanned(&d), at.now, at.stamp)
 	}
 	if e.had || e.dead || e.round > 0 {
 		return code.StaleOwner, nil

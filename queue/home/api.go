@@ -67,6 +67,9 @@ type Options struct {
 	UntilBeat func() time.Duration
 	// OnReadFailed hears of each failed read of the state. It must not block, or call the keeper. May be nil.
 	OnReadFailed func(error)
+	// OnEvicted hears of each bucket of a key that a group forgets before it is full. It must not block, or call the
+	// keeper. May be nil.
+	OnEvicted func()
 	// Logger gets state changes and faults. Defaults to none.
 	Logger *zap.Logger
 	// Rand gives the jitter of redeliveries. Safe for concurrent use. Defaults to math/rand/v2.
@@ -151,7 +154,7 @@ type ExtendItem struct {
 type ItemResult struct {
 	Code   code.Code
 	Effect code.Effect
-	// NotBefore is when a nacked message may be handed out again. Dead says that it became a dead letter.
+	// NotBefore is when a nacked or released message may be handed out again. Dead says that it became a dead letter.
 	NotBefore queue.Stamp
 	Dead      bool
 	// Already says that the message was gone before: finished, a dead letter, or expired. Only refusals of Nack and
@@ -181,8 +184,8 @@ type GroupStats struct {
 	Leased      int
 	Retrying    int // waiting for their not-before, also delayed heads of a key
 	BlockedKeys int // keys whose head is leased, retrying or delayed and that have messages behind it
-	Blocked     int // messages behind such a head, within the look-ahead
-	NoisyKeys   int // keys of a fair group whose messages were set aside
+	Blocked     int // messages behind such a head, as far as the scan has come
+	NoisyKeys   int // noisy or closed keys whose messages were set aside
 	Unresolved  int // messages with an ack or Expire entry that apply has not answered
 	Handed      uint64
 	Acked       uint64

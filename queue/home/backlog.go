@@ -7,13 +7,22 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// backlog is a queue of rising addresses in little memory: a run of consecutive addresses costs about two bytes.
+const (
+	// maxBacklogBytes bounds the backlogs of one group. A key with a backlog counts as flowBytes beside its addresses.
+	maxBacklogBytes = 8 << 20
+	flowBytes       = 256
+	// entryBytes is about what a tracked message costs.
+	entryBytes = 256
+)
+
+// backlog is a queue of addresses in little memory: a run of consecutive addresses costs about two bytes.
 type backlog struct {
 	head  run           // the first run; empty only if the backlog is
-	runs  []byte        // the runs between: distance from the end of the run before, and length, as uvarints
+	runs  []byte        // the runs between: distance from the end of the run before as a varint, length as a uvarint
 	tail  run           // the last run, unless head is
 	last  queue.Address // the end of the last run in head and runs
 	spent int           // bytes before runs that its array still holds
+	size  int           // addresses
 }
 
 // run is the addresses from first up to end, without end.
@@ -21,11 +30,17 @@ type run struct{ first, end queue.Address }
 
 func (r run) empty() bool { return r.first == r.end }
 
-func (b *backlog) empty() bool { return b.head.empty() }
+func (b *backlog) empty() bool { return b == nil || b.head.empty() }
 
-// push appends an address that is greater than all before.
+func (b *backlog) count() int {
+	if b == nil {
+		return 0
+	}
+	return b.size
+}
+
 func (b *backlog) push(a queue.Address) {
-	switch {
+	switch b.size++; {
 	case b.empty():
 		b.head, b.last = run{a, a + 1}, a+1
 	case b.tail.empty():
@@ -33,23 +48,44 @@ func (b *backlog) push(a queue.Address) {
 	case b.tail.end == a:
 		b.tail.end++
 	default:
-		b.runs = binary.AppendUvarint(b.runs, uint64(b.tail.first-b.last))
+		b.runs = binary.AppendVarint(b.runs, int64(b.tail.first-b.last))
 		b.runs = binary.AppendUvarint(b.runs, uint64(b.tail.end-b.tail.first))
 		b.last, b.tail = b.tail.end, run{a, a + 1}
 	}
 }
 
-// skipTo removes the addresses below a.
-func (b *backlog) skipTo(a queue.Address) {
-	for !b.empty() && b.head.end <= a {
-		b.nextRun()
+// peek appends the first n addresses.
+func (b backlog) peek(to []queue.Address, n int) []queue.Address {
+	for ; n > 0 && !b.empty(); n-- {
+		to = append(to, b.head.first)
+		b.skipOne()
 	}
-	if !b.empty() {
-		b.head.first = max(b.head.first, a)
+	return to
+}
+
+// skip removes the first n addresses.
+func (b *backlog) skip(n int) {
+	for ; n > 0 && !b.empty(); n-- {
+		b.skipOne()
 	}
 	if b.spent > len(b.runs) {
 		b.runs, b.spent = slices.Clone(b.runs), 0
 	}
+}
+
+func (b *backlog) skipOne() {
+	if b.head.first, b.size = b.head.first+1, b.size-1; b.head.empty() {
+		b.nextRun()
+	}
+}
+
+// least needs a backlog that is not empty.
+func (b backlog) least() queue.Address {
+	least := b.head.first
+	for ; !b.empty(); b.nextRun() {
+		least = min(least, b.head.first)
+	}
+	return least
 }
 
 func (b *backlog) nextRun() {
@@ -57,20 +93,41 @@ func (b *backlog) nextRun() {
 		b.head, b.last, b.tail = b.tail, b.tail.end, run{}
 		return
 	}
-	gap, n := binary.Uvarint(b.runs)
+	gap, n := binary.Varint(b.runs)
 	length, m := binary.Uvarint(b.runs[n:])
 	b.runs, b.spent = b.runs[n+m:], b.spent+n+m
 	first := b.head.end + queue.Address(gap)
 	b.head = run{first, first + queue.Address(length)}
 }
 
-// span is how many addresses one read should cover, from the first of the backlog on: at most limit, and none beyond a
-// gap that costs more to read than a read of its own.
-func (b backlog) span(limit int) int {
-	const maxGap = 16
-	first, end := b.head.first, b.head.end
-	for b.nextRun(); !b.empty() && b.head.first-end <= maxGap && int(end-first) < limit; b.nextRun() {
-		end = b.head.end
-	}
-	return min(int(end-first), limit)
+// backlogs counts the memory of a ledger's backlogs. A backlog that it manages is nil while it is empty.
+type backlogs struct {
+	lists int
+	bytes int // of their runs
 }
+
+func (s *backlogs) push(b **backlog, a queue.Address) {
+	if *b == nil {
+		*b, s.lists = &backlog{}, s.lists+1
+	}
+	before := len((*b).runs)
+	(*b).push(a)
+	s.bytes += len((*b).runs) - before
+}
+
+func (s *backlogs) skip(b **backlog, n int) {
+	before := len((*b).runs)
+	(*b).skip(n)
+	if s.bytes += len((*b).runs) - before; (*b).empty() {
+		s.clear(b)
+	}
+}
+
+func (s *backlogs) clear(b **backlog) {
+	if *b != nil {
+		s.lists, s.bytes, *b = s.lists-1, s.bytes-len((*b).runs), nil
+	}
+}
+
+// weight is the memory, counted in tracked messages.
+func (s *backlogs) weight() int { return (s.bytes + s.lists*flowBytes) / entryBytes }

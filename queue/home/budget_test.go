@@ -159,7 +159,7 @@ func TestLookAheadIsBoundedAcrossGroups(t *testing.T) {
 		require.Less(b, b.account.Tracked(), lookAheadKeyed)
 		for _, g := range b.k.list(nil) {
 			g.mu.Lock()
-			name, room, tracked := g.info.Name, cap(g.led.timed.items), len(g.led.tracked)
+			name, room, tracked := g.info.Name, cap(g.led.levels.at(0).timed.items), len(g.led.tracked)
 			g.mu.Unlock()
 			require.LessOrEqual(b, room, 4*max(tracked, shortPage))
 			if tracked == 0 {

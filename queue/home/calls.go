@@ -48,8 +48,7 @@ func LongestNackDelay(o queue.QueueOptions) time.Duration { return max(ms(o.MaxD
 
 // Release gives messages back at once and without counting a failure. See Ack for errors and unknown outcomes.
 func (k *Keeper) Release(ctx context.Context, group string, receipts []string) ([]ItemResult, error) {
-	return k.settle(ctx, group, len(receipts), func(i int) string { return receipts[i] },
-		func(l *Ledger, r Receipt, by ref, at moment) (code.Code, error) { return l.release(r, by, at.now), nil })
+	return k.ReleaseWith(ctx, group, receipts, ReleaseOptions{})
 }
 
 // Reject makes messages dead letters now, whatever attempts are left. OK is given after apply. See Ack for errors and

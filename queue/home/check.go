@@ -3,6 +3,7 @@ package home
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/tierq/tierq/queue"
 )
@@ -32,7 +33,7 @@ func (l *Ledger) Check() error {
 			return fmt.Errorf("consumer %q holds %d, counted as %d", name, held[c], c.held)
 		}
 	}
-	return errors.Join(l.checkChains(), l.checkFlows())
+	return errors.Join(l.checkChains(), l.checkFlows(), l.checkBacklogs())
 }
 
 func (l *Ledger) checkEntry(a queue.Address, e *entry) error {
@@ -56,11 +57,13 @@ func (l *Ledger) checkEntry(a queue.Address, e *entry) error {
 		return fail("leased, and not in the heap of deadlines, or in it and not leased")
 	case e.live && (e.lease.Number == 0 || e.consumer == nil || l.holders[e.consumer.name] != e.consumer):
 		return fail("leased without a name or a known consumer")
-	case e.place == placeTimed && (int(e.slot) >= len(l.timed.items) || l.timed.items[e.slot] != e):
-		return fail("not in the heap by not-before")
-	case e.place == placeLeased && (int(e.slot) >= len(l.leases.items) || l.leases.items[e.slot] != e):
+	case e.place == placeTimed && !l.levelOf(e).timed.holds(e):
+		return fail("not in its level's heap by not-before")
+	case e.place == placeLeased && !l.leases.holds(e):
 		return fail("not in the heap of deadlines")
-	case (e.place == placeFresh || e.place == placeTimed) && !l.mayGo(e):
+	case e.place == placeClosed && (!l.closed.holds(e) || e.chain == nil):
+		return fail("not in the heap of closed keys, or without a key")
+	case (e.place == placeFresh || e.place == placeTimed || e.place == placeClosed) && !l.mayGo(e):
 		return fail("ready, and its key does not let it go")
 	case e.live && (e.nacked || !e.had):
 		return fail("leased, and nacked or never had")
@@ -73,12 +76,15 @@ func (l *Ledger) checkEntry(a queue.Address, e *entry) error {
 func (l *Ledger) checkChains() error {
 	unmet := 0
 	for key, c := range l.chains {
-		if c.head == nil {
+		if c.head == nil && c.rest == nil {
 			return fmt.Errorf("key %q has an empty chain", key)
 		}
-		out := 0
+		if c.rest != nil && (c.head == nil || c.head.unmet) && !slices.Contains(l.dry, c) {
+			return fmt.Errorf("key %q waits for a refill, and is not among the dry ones", key)
+		}
+		out, size := 0, 0
 		for e := c.head; e != nil; e = e.next {
-			if e.live {
+			if size++; e.live {
 				out++
 			} else if e.unmet {
 				unmet++
@@ -90,8 +96,9 @@ func (l *Ledger) checkChains() error {
 				return fmt.Errorf("key %q: %s is in the wrong chain or not tracked", key, e.address)
 			}
 		}
-		if out != c.out {
-			return fmt.Errorf("key %q: %d live leases are counted as %d", key, out, c.out)
+		if out != c.out || size != c.size {
+			return fmt.Errorf("key %q: %d live leases of %d entries are counted as %d of %d", key, out, size, c.out,
+				c.size)
 		}
 	}
 	if unmet != l.unmet {
@@ -111,27 +118,58 @@ func (l *Ledger) checkFlows() error {
 		if e.live && e.flow != 0 && l.flows != nil {
 			out[e.flow]++
 		}
-		if e.place == placeAside && (f == nil || f.aside == nil || int(e.slot) >= len(f.aside.entries.items) ||
-			f.aside.entries.items[e.slot] != e) {
+		if e.place == placeAside && (f == nil || f.at(l.levelOf(e)) == nil || !f.at(l.levelOf(e)).entries.holds(e)) {
 			return fmt.Errorf("%s: set aside, and not with its key", a)
 		}
 	}
-	noisy, bytes := 0, 0
 	for key, f := range s.byKey {
-		if f.out != out[key] || f.aside == nil && f.out+f.recent == 0 {
+		if f.out != out[key] || len(f.asides)+f.out+f.recent == 0 {
 			return fmt.Errorf("a key has %d leases, counted as %d, or is kept without need", out[key], f.out)
 		}
 		delete(out, key)
-		if a := f.aside; a != nil {
-			noisy, bytes = noisy+1, bytes+len(a.rest.runs)
-			if s.noisy[a.slot] != f || s.noisy.Less(a.slot, (a.slot-1)/2) || a.entries.peek() == nil && a.rest.empty() {
-				return errors.New("a noisy key is out of its place, or has set nothing aside")
-			}
+	}
+	if len(out) > 0 {
+		return fmt.Errorf("%d keys with leases are unknown", len(out))
+	}
+	return l.checkAsides(s)
+}
+
+func (l *Ledger) checkAsides(s *flows) (err error) {
+	asides, inHeaps := map[*level]int{}, s.closed.Len()
+	s.each(func(a *aside) {
+		h := &a.level.noisy
+		if asides[a.level]++; a.closed {
+			h = &s.closed
+		}
+		if h.items[a.slot] != a || h.Less(a.slot, (a.slot-1)/2) || a.entries.peek() == nil && a.listed() == 0 {
+			err = errors.New("a noisy or closed key is out of its place, or has set nothing aside")
+		}
+	})
+	for _, lv := range l.levels.inOrder {
+		if inHeaps += lv.noisy.Len() - lv.asides; asides[lv] != lv.asides {
+			return fmt.Errorf("priority %d: %d keys with messages aside are counted as %d", lv.priority, asides[lv],
+				lv.asides)
 		}
 	}
-	if len(out) > 0 || noisy != len(s.noisy) || bytes != s.bytes {
-		return fmt.Errorf("%d keys with leases are unknown; %d noisy keys and %d bytes are counted as %d and %d",
-			len(out), noisy, bytes, len(s.noisy), s.bytes)
+	if inHeaps != 0 {
+		return errors.New("the heaps of noisy and closed keys hold others than those with messages aside")
+	}
+	return err
+}
+
+func (l *Ledger) checkBacklogs() error {
+	var found backlogs
+	count := func(b *backlog) {
+		if b != nil {
+			found.lists, found.bytes = found.lists+1, found.bytes+len(b.runs)
+		}
+	}
+	l.flows.each(func(a *aside) { count(a.due); count(a.rest) })
+	for _, c := range l.chains {
+		count(c.rest)
+	}
+	if found != l.backlogs {
+		return fmt.Errorf("backlogs of %+v are counted as %+v", found, l.backlogs)
 	}
 	return nil
 }

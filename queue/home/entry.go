@@ -16,7 +16,8 @@ const (
 	placeLeased               // in the heap by deadline
 	placeBlocked              // behind the head of its key
 	placeBusy                 // an ack or Expire entry is unresolved: in no heap
-	placeAside                // ready, and of a noisy key
+	placeAside                // ready, and of a noisy or closed key
+	placeClosed               // the ready head of a closed key, in the heap by the time at which the key opens
 )
 
 // entry is one unfinished message that the ledger has to remember: read ahead, retrying, leased, behind the head of
@@ -39,9 +40,12 @@ type entry struct {
 	had       bool // somebody has had a lease of it that this ledger knew
 	nacked    bool // its last lease ended by a nack
 	unmet     bool // tracked before the scan has met it: see order.go
+	delayed   bool // it has an entry in the delayed index
+	paid      bool // its lease has spent tokens
+	priority  uint8
 
 	lease    queue.LeaseName // the present lease, or the last one if it failed and nobody has had the message since
-	deadline time.Duration
+	deadline time.Duration   // of the lease; in placeClosed, when its key opens
 	handed   time.Duration
 	touched  time.Duration // the hand-out, or the last extend
 	first    queue.Stamp
@@ -49,7 +53,7 @@ type entry struct {
 	reason   string
 	consumer *consumer
 
-	flow       flowKey // in a fair group
+	flow       flowKey // 0: no key, or the group does not tell keys apart
 	chain      *chain  // nil: no key
 	prev, next *entry
 
@@ -63,6 +67,12 @@ type entry struct {
 
 func (e *entry) resolved() bool { return e.ack == nil && e.exp == nil && e.rec == nil }
 
+// isReady says whether only the limits and other messages stand before an entry's hand-out.
+func (e *entry) isReady(stamp queue.Stamp) bool {
+	return e.place == placeFresh || e.place == placeAside || e.place == placeClosed ||
+		e.place == placeTimed && e.notBefore <= stamp
+}
+
 // overdue says whether the time of a live lease is over, also by an extend that is being recorded.
 func (e *entry) overdue(now time.Duration) bool {
 	return e.deadline <= now && (e.rec == nil || e.rec.deadline <= now)
@@ -75,13 +85,27 @@ type chain struct {
 	head, tail *entry
 	unmet      *entry // the first unmet entry; the others follow it without a gap
 	out        int    // live leases
+	size       int    // entries
+
+	rest   *backlog // the messages behind the met entries that the scan has passed: see slowkey.go
+	dry    bool     // among the ledger's dry chains
+	barren bool     // the last refill has found nothing
+
 	// served is the scan's place at the key's last hand-out. With key batches, fresh messages below it go first.
 	served queue.Address
 }
 
+// first is the address of the key's first message.
+func (c *chain) first() queue.Address {
+	if c.rest != nil && (c.head == nil || c.head.unmet) {
+		return c.rest.head.first
+	}
+	return c.head.address
+}
+
 // insert puts an entry before another; nil is the end.
 func (c *chain) insert(e, before *entry) {
-	e.chain, e.next = c, before
+	e.chain, e.next, c.size = c, before, c.size+1
 	if before == nil {
 		e.prev, c.tail = c.tail, e
 	} else {
@@ -105,7 +129,7 @@ func (c *chain) remove(e *entry) {
 	} else {
 		e.next.prev = e.prev
 	}
-	e.chain, e.prev, e.next = nil, nil, nil
+	e.chain, e.prev, e.next, c.size = nil, nil, nil, c.size-1
 }
 
 // ages is the leases that have no record yet and nothing unresolved, in order of hand-out.
@@ -185,6 +209,8 @@ func (h *entryHeap) peek() *entry {
 	}
 	return h.items[0]
 }
+
+func (h *entryHeap) holds(e *entry) bool { return int(e.slot) < len(h.items) && h.items[e.slot] == e }
 
 func (h *entryHeap) push(e *entry) {
 	e.place, e.slot = h.place, int32(len(h.items))

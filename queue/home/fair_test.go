@@ -1,7 +1,6 @@
 package home
 
 import (
-	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -156,29 +155,30 @@ func TestStateTellsKeysToAFairGroupOnly(t *testing.T) {
 	}
 }
 
-func TestBacklogAgainstASet(t *testing.T) {
+func TestBacklogAgainstAList(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var b backlog
-		last, want := queue.Address(0), map[queue.Address]bool{}
+		var want []queue.Address
+		last := queue.Address(1 << 30)
 		t.Repeat(map[string]func(*rapid.T){
 			"push": func(t *rapid.T) {
-				for _, gap := range rapid.SliceOf(rapid.SampledFrom([]queue.Address{1, 1, 2, 300})).Draw(t, "gaps") {
-					last += gap
+				for _, gap := range rapid.SliceOf(rapid.SampledFrom([]int{1, 1, 1, 2, 300, 0, -1, -300})).Draw(t, "gaps") {
+					last += queue.Address(gap)
 					b.push(last)
-					want[last] = true
+					want = append(want, last)
 				}
 			},
 			"skip": func(t *rapid.T) {
-				to := b.head.first + queue.Address(rapid.IntRange(0, 700).Draw(t, "by"))
-				b.skipTo(to)
-				maps.DeleteFunc(want, func(a queue.Address, _ bool) bool { return a < to })
+				n := rapid.IntRange(0, 20).Draw(t, "n")
+				b.skip(n)
+				want = want[min(n, len(want)):]
 			},
 			"": func(t *rapid.T) {
-				var got []queue.Address
-				for c := b; !c.empty(); c.skipTo(c.head.first + 1) {
-					got = append(got, c.head.first)
+				require.True(t, slices.Equal(want, b.peek(nil, len(want)+1)))
+				require.Equal(t, len(want), b.count())
+				if len(want) > 0 {
+					require.Equal(t, slices.Min(want), b.least())
 				}
-				require.Equal(t, slices.Sorted(maps.Keys(want)), got)
 			},
 		})
 	})

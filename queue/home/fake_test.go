@@ -73,8 +73,11 @@ func (s *fakeState) enqueue(c *queue.Enqueue, a *queue.Applied) {
 			d := m.VisibleAt > s.meta.Clock
 			s.messages[s.meta.Last] = &fakeMessage{delayed: d, StoredMessage: queue.StoredMessage{
 				Address: s.meta.Last, Stamp: s.meta.Clock, VisibleAt: m.VisibleAt, ExpiresAt: m.ExpiresAt,
-				Key: m.Key, Headers: m.Headers, Body: m.Body, Parked: d,
+				Key: m.Key, Headers: m.Headers, Body: m.Body, Parked: d, Priority: m.Priority,
 			}}
+			if m.Priority > 0 {
+				s.meta.LastOfPriority[m.Priority] = s.meta.Last
+			}
 			a.Appended, a.Delayed = true, a.Delayed || d
 		}
 	}
@@ -338,6 +341,7 @@ func (s *fakeState) collect(id queue.GroupID, from queue.Address, limit int, wan
 			continue
 		}
 		d := queue.Deliverable{Address: a, VisibleAt: m.VisibleAt, ExpiresAt: m.ExpiresAt, Parked: m.Parked, Key: m.Key, Size: len(m.Body)}
+		d.Priority = m.Priority
 		d.Retry, d.HasRetry = g.retry[a]
 		d.Lease, d.HasLease = g.lease[a]
 		if !want(m, &d) {

@@ -1,10 +1,9 @@
 package home
 
 import (
-	"container/heap"
 	"hash/maphash"
-
-	"github.com/tierq/tierq/queue"
+	"slices"
+	"time"
 )
 
 const (
@@ -31,118 +30,184 @@ func flowKeyOf(key []byte) flowKey {
 // flow is one key of a fair group, while the key has leases, recent hand-outs, or messages that were set aside.
 type flow struct {
 	key    flowKey
-	out    int    // live leases
-	recent int    // among the last recentLeases hand-outs
-	turn   uint64 // the number of its last hand-out
-	aside  *aside // nil: nothing was set aside
+	out    int      // live leases
+	recent int      // among the last recentLeases hand-outs
+	turn   uint64   // the number of its last hand-out
+	asides []*aside // one for each level at which messages were set aside
 }
 
-// aside is the ready messages of a noisy key.
+// aside is the ready messages of a noisy or closed key at one level.
 type aside struct {
+	flow    *flow
+	level   *level
 	entries entryHeap // tracked, by address
-	rest    backlog   // not tracked
-	slot    int       // in flows.noisy
+	due     *backlog  // not tracked, and in the delayed index
+	rest    *backlog  // the others that are not tracked
+
+	closed  bool // in flows.closed until opensAt; else in level.noisy
+	opensAt time.Duration
+	slot    int
 }
+
+func (a *aside) index() *int { return &a.slot }
+
+// listed counts the messages that are not tracked.
+func (a *aside) listed() int { return a.due.count() + a.rest.count() }
 
 func byAddress(a, b *entry) bool { return a.address < b.address }
+
+// byLeases orders keys by their leases, then by their last hand-out.
+func byLeases(a, b *aside) bool {
+	return a.flow.out < b.flow.out || a.flow.out == b.flow.out && a.flow.turn < b.flow.turn
+}
 
 // flows is what a fair group knows of its keys.
 type flows struct {
 	byKey  map[flowKey]*flow
 	recent [recentLeases]*flow // a ring, by the number of the hand-out; nil: a message without key
 	turn   uint64              // hand-outs so far
-	noisy  noisyHeap           // the flows that have set messages aside
-	bytes  int                 // of their backlogs
+	closed indexHeap[*aside]   // by opensAt
 	passed int                 // hand-outs of quiet keys while noisy ones waited, since the last of a noisy one
 	picked *entry              // the last pick among the noisy keys
+}
 
-	barren bool          // the last page of the scan had no message of a quiet key
-	newest queue.Address // the read of the newest messages goes on here
+func newFlows() *flows {
+	return &flows{
+		byKey:  map[flowKey]*flow{},
+		closed: indexHeap[*aside]{less: func(a, b *aside) bool { return a.opensAt < b.opensAt }},
+	}
 }
 
 // isNoisy says whether a flow's messages go behind the others. A key stays noisy until its backlog is gone.
 func (s *flows) isNoisy(f *flow, leased int) bool {
 	large := func(n, of int) bool { return n >= noisyLeast && n*noisyShare > of }
-	return f != nil && (f.aside != nil || large(f.out, leased) || large(f.recent, int(min(s.turn, recentLeases))))
+	return f != nil && (len(f.asides) > 0 || large(f.out, leased) || large(f.recent, int(min(s.turn, recentLeases))))
 }
 
-// begin counts a new lease.
-func (s *flows) begin(e *entry) {
+// leases counts the live leases of a key.
+func (s *flows) leases(key flowKey) int {
+	if f := s.byKey[key]; f != nil {
+		return f.out
+	}
+	return 0
+}
+
+// of finds or makes the flow of a key. The caller gives it a reason to be there.
+func (s *flows) of(key flowKey) *flow {
+	f := s.byKey[key]
+	if f == nil {
+		f = &flow{key: key}
+		s.byKey[key] = f
+	}
+	return f
+}
+
+// begin counts a new lease of a level.
+func (s *flows) begin(e *entry, lv *level) {
 	var f *flow
 	if s.turn++; e.flow != 0 {
-		if f = s.byKey[e.flow]; f == nil {
-			f = &flow{key: e.flow}
-			s.byKey[f.key] = f
-		}
+		f = s.of(e.flow)
 		f.out, f.recent, f.turn = f.out+1, f.recent+1, s.turn
 		s.changed(f)
 	}
 	slot := &s.recent[s.turn%recentLeases]
 	if old := *slot; old != nil {
 		old.recent--
-		s.changed(old)
+		s.forgetIdle(old)
 	}
 	*slot = f
-	if s.passed++; e == s.picked || len(s.noisy) == 0 {
+	if s.passed++; e == s.picked || lv.noisy.Len() == 0 {
 		s.passed = 0
 	}
 }
 
-// end counts a lease that is over.
+// end counts a lease that is over. Its key may be open now.
 func (s *flows) end(e *entry) {
-	if e.flow != 0 {
-		f := s.byKey[e.flow]
-		f.out--
-		s.changed(f)
+	if e.flow == 0 {
+		return
+	}
+	f := s.byKey[e.flow]
+	f.out--
+	s.changed(f)
+	for _, a := range f.asides {
+		s.open(a)
 	}
 }
 
-// asideOf returns the place for a flow's messages. The caller puts one there.
-func (s *flows) asideOf(f *flow) *aside {
-	if f.aside == nil {
-		f.aside = &aside{entries: entryHeap{less: byAddress, place: placeAside}}
-		heap.Push(&s.noisy, f)
+// at returns what a flow has set aside at a level; nil if nothing.
+func (f *flow) at(lv *level) *aside {
+	for _, a := range f.asides {
+		if a.level == lv {
+			return a
+		}
 	}
-	return f.aside
+	return nil
 }
 
-// changed puts a flow where it belongs now.
+// asideOf returns the place for a key's messages at a level. The caller puts one there, or calls tend.
+func (s *flows) asideOf(key flowKey, lv *level) *aside {
+	f := s.of(key)
+	a := f.at(lv)
+	if a == nil {
+		a = &aside{flow: f, level: lv, entries: entryHeap{less: byAddress, place: placeAside}}
+		f.asides, lv.asides = append(f.asides, a), lv.asides+1
+		lv.noisy.add(a)
+	}
+	return a
+}
+
+// close takes an open aside out of its level's turns until a time, or until a lease of its key ends.
+func (s *flows) close(a *aside, until time.Duration) {
+	a.level.noisy.remove(a)
+	a.closed, a.opensAt = true, until
+	s.closed.add(a)
+}
+
+// open gives an aside its turns back. The next pick judges the key again.
+func (s *flows) open(a *aside) {
+	if a.closed {
+		s.closed.remove(a)
+		a.closed = false
+		a.level.noisy.add(a)
+	}
+}
+
+// tend removes an aside that has become empty.
+func (s *flows) tend(a *aside) {
+	if a.entries.peek() != nil || a.listed() > 0 {
+		return
+	}
+	s.open(a)
+	a.level.noisy.remove(a)
+	a.level.asides--
+	a.flow.asides = slices.DeleteFunc(a.flow.asides, func(b *aside) bool { return a == b })
+	s.forgetIdle(a.flow)
+}
+
+// changed puts a flow where its leases and its turn say.
 func (s *flows) changed(f *flow) {
-	switch a := f.aside; {
-	case a == nil:
-	case a.entries.peek() == nil && a.rest.empty():
-		heap.Remove(&s.noisy, a.slot)
-		f.aside = nil
-	default:
-		heap.Fix(&s.noisy, a.slot)
+	for _, a := range f.asides {
+		if !a.closed {
+			a.level.noisy.fix(a)
+		}
 	}
-	if f.aside == nil && f.out == 0 && f.recent == 0 {
+	s.forgetIdle(f)
+}
+
+func (s *flows) forgetIdle(f *flow) {
+	if len(f.asides) == 0 && f.out == 0 && f.recent == 0 {
 		delete(s.byKey, f.key)
 	}
 }
 
-// noisyHeap orders flows by their leases, then by their last hand-out. It implements heap.Interface.
-type noisyHeap []*flow
-
-func (h noisyHeap) Len() int { return len(h) }
-
-func (h noisyHeap) Less(i, j int) bool {
-	return h[i].out < h[j].out || h[i].out == h[j].out && h[i].turn < h[j].turn
-}
-
-func (h noisyHeap) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].aside.slot, h[j].aside.slot = i, j
-}
-
-func (h *noisyHeap) Push(x any) {
-	f := x.(*flow)
-	f.aside.slot, *h = len(*h), append(*h, f)
-}
-
-func (h *noisyHeap) Pop() any {
-	last := len(*h) - 1
-	f := (*h)[last]
-	(*h)[last], *h = nil, (*h)[:last]
-	return f
+// each calls f for every aside. f may empty the aside.
+func (s *flows) each(f func(*aside)) {
+	if s == nil {
+		return
+	}
+	for _, flow := range s.byKey {
+		for i := len(flow.asides) - 1; i >= 0; i-- {
+			f(flow.asides[i])
+		}
+	}
 }

@@ -68,6 +68,7 @@ func (g *group) pump() {
 		}
 	}
 	faults := g.faults.count
+	served := moment{g.k.o.Boot(), g.k.o.Stamp()} // Whatever becomes ready from here on may be missed by serve.
 	again := g.serve()
 	g.dismissShort()
 	now, stamp := g.k.o.Boot(), g.k.o.Stamp()
@@ -87,8 +88,8 @@ func (g *group) pump() {
 		l.runOut(now, stamp)
 		l.recordDue(now, stamp)
 		g.flush(l, now, stamp)
-		again = min(again, g.refuseStarved(now), l.nextEvent(now, stamp, g.waiters.n > 0))
-		l.peak = max(l.peak, len(l.tracked))
+		again = min(again, g.refuseStarved(now), l.nextEvent(served.now, served.stamp, g.waiters.n > 0))
+		l.peak = max(l.peak, l.weight())
 		l.share.report(l.leased, l.weight(), g.starved())
 	}
 	if g.faults.count != faults { // a read that has just failed is not repeated at once
@@ -132,7 +133,9 @@ func (g *group) refresh() {
 		case generation != g.generation:
 			g.endLedger(code.StaleOwner, false)
 		default:
-			l.configure(info)
+			if err := l.configure(info, now); err != nil {
+				g.fault(err)
+			}
 		}
 	}
 	g.info, g.recovery, g.generation = info, meta.RecoveryNumber, generation
@@ -267,7 +270,7 @@ func (g *group) build(stamp queue.Stamp) error {
 	if err != nil {
 		return err
 	}
-	l.acks.untilBeat = g.k.o.UntilBeat
+	l.acks.untilBeat, l.limits.onEvict = g.k.o.UntilBeat, g.k.o.OnEvicted
 	g.led, g.inherited = l, inherited{}
 	g.k.log.Debug("serves a group", zap.String("group", g.info.Name), zap.Stringer("epoch", g.info.Epoch))
 	return nil
@@ -599,13 +602,13 @@ func (g *group) stats() GroupStats {
 
 // describe adds what a ledger knows.
 func (l *Ledger) describe(s *GroupStats, stamp queue.Stamp) {
-	s.More = l.scan <= queue.Address(l.marks.last.Load()) || !l.keyed && stamp >= l.dueAt
+	s.More = slices.ContainsFunc(l.levels.inOrder, func(lv *level) bool { return l.hasUnread(lv, stamp) })
 	l.describeNoisy(s)
 	s.Leased, s.Blocked = l.leased, l.blocked
 	s.Handed, s.Acked, s.Failed, s.Dead = l.counters.handed, l.counters.acked, l.counters.failed, l.counters.dead
 	for _, e := range l.tracked {
 		switch {
-		case e.place == placeFresh, e.place == placeAside, e.place == placeTimed && e.notBefore <= stamp:
+		case e.isReady(stamp):
 			s.Ready++
 		case e.place == placeTimed:
 			s.Retrying++
@@ -615,7 +618,7 @@ func (l *Ledger) describe(s *GroupStats, stamp queue.Stamp) {
 		}
 	}
 	for _, c := range l.chains {
-		if c.head != c.tail {
+		if s.Blocked += c.rest.count(); c.head != c.tail || c.rest != nil {
 			s.BlockedKeys++
 		}
 	}

@@ -32,19 +32,24 @@ const (
 	overQuota                    // something is ready, but the tenant or the host holds all the leases that it may
 	recording                    // a failure or dead letter is being recorded, after which something may be ready
 	unreadable                   // a read of the state has failed
+	throttled                    // the group has no token, or is held
 )
 
 // take leases ready messages to one consumer and appends them to out. Each is in the ledger, leased, when take
 // returns; undo takes back what will not be sent. An error is one of the state's reads; what was taken before it is
 // returned with it.
 func (l *Ledger) take(t take, now time.Duration, stamp queue.Stamp, out []Delivery) ([]Delivery, hindrance, error) {
-	l.pages, l.buried = 0, nil
+	l.buried = nil
+	l.beginTake(now)
 	if !l.elect(t.consumer, now) {
 		return out, standby, nil
 	}
 	room, why := l.room(t.consumer)
 	if room <= 0 {
 		return out, why, nil
+	}
+	if room = min(room, l.limits.room(now)); room == 0 {
+		return out, throttled, nil
 	}
 	messages := l.reader.Messages()
 	defer messages.Close()
@@ -63,7 +68,7 @@ func (l *Ledger) take(t take, now time.Duration, stamp queue.Stamp, out []Delive
 			l.putBack(e)
 			return out, nothing, err
 		}
-		if !ok {
+		if !ok || l.learnKey(e, m.Key) {
 			continue
 		}
 		if last = e; l.spent(e) {
@@ -75,7 +80,7 @@ func (l *Ledger) take(t take, now time.Duration, stamp queue.Stamp, out []Delive
 				l.putBack(e)
 				return out, overQuota, nil
 			}
-			out = slices.Grow(out, min(n, 1+l.fresh.size))
+			out = slices.Grow(out, min(n, 1+l.levelOf(e).fresh.size))
 		}
 		size := m.Bytes()
 		if len(out) > before && bytes+size > t.maxBytes {
@@ -84,7 +89,8 @@ func (l *Ledger) take(t take, now time.Duration, stamp queue.Stamp, out []Delive
 		}
 		bytes += size
 		out = append(out, l.lend(e, m, t, now, stamp))
-		n--
+		l.limits.spend(e.flow, now)
+		e.paid, n = true, n-1
 		if t.onePerKey {
 			last = nil
 		}
@@ -92,12 +98,22 @@ func (l *Ledger) take(t take, now time.Duration, stamp queue.Stamp, out []Delive
 	switch {
 	case l.awaited.any():
 		return out, recording, nil
-	case l.full():
-		return out, overtracked, nil
 	case l.unread:
 		return out, reading, nil
+	case l.full() || l.backlogs.lists > 0 && l.pressure() == exhausted:
+		return out, overtracked, nil
 	}
 	return out, nothing, nil
+}
+
+// learnKey puts a picked message back if it was read without its key, so that the next pick judges it by that key.
+func (l *Ledger) learnKey(e *entry, key []byte) bool {
+	if l.flows == nil || e.flow != 0 || len(key) == 0 {
+		return false
+	}
+	e.flow = flowKeyOf(key)
+	l.putBack(e)
+	return true
 }
 
 // room is how many messages a consumer may get now, and whose limit that is.
@@ -192,11 +208,8 @@ func (l *Ledger) lend(e *entry, m queue.StoredMessage, t take, now time.Duration
 	if e.first == 0 {
 		e.first = stamp
 	}
-	if l.flows != nil {
-		e.flow = flowKeyOf(m.Key) // the entry may be older than the option, or of a redrive
-	}
 	if e.chain != nil && !t.keepTurn {
-		e.chain.served = l.scan
+		e.chain.served = l.levelOf(e).scan
 	}
 	l.hold(e, t.consumer, now)
 	l.leases.push(e)
@@ -217,20 +230,20 @@ func (l *Ledger) undo(ds []Delivery, now time.Duration) {
 			continue
 		}
 		l.counters.handed--
-		if l.unrecorded(e) {
-			l.giveBack(e)
+		if l.refund(e); l.unrecorded(e) {
+			l.giveBack(e, 0)
 		} else {
 			l.decide(e, queue.ExpireEntry{Kind: queue.ExpireRelease, Attempts: e.attempts}, now).own = true
 		}
 	}
 }
 
-// giveBack makes a leased message ready without counting.
-func (l *Ledger) giveBack(e *entry) {
+// giveBack makes a leased message ready from a time on, without counting.
+func (l *Ledger) giveBack(e *entry, notBefore queue.Stamp) {
 	l.lift(e)
 	l.unhold(e)
 	e.forget()
-	l.requeue(e, 0)
+	l.requeue(e, notBefore)
 }
 
 // ranOut is the reason of a failure that nobody has told.

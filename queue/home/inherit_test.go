@@ -88,10 +88,11 @@ func TestLeasesRunOutAfterARestartThatNobodyLooksAt(t *testing.T) {
 	})
 }
 
-func TestTheViewTellsOfALookAheadThatOneKeyFills(t *testing.T) {
+func TestTheViewTellsOfAFullLookAhead(t *testing.T) {
 	bubble(t, 1, queue.QueueOptions{Ordering: queue.OrderKey}, func(t *testing.T, r *fakeRaft, k *Keeper) {
 		id := r.create("g", r.replicas[0], queue.GroupConfig{})
-		r.send(lookAheadKeyed+2*readAhead, func(m *queue.Message) { m.Key = []byte("hot") })
+		r.send(2, func(m *queue.Message) { m.Key = []byte("hot") })
+		r.send(lookAhead+2*readAhead, func(m *queue.Message) { m.VisibleAt = r.stamp() + queue.Hour })
 		r.send(1, func(m *queue.Message) { m.Key = []byte("other") })
 		ds := get(t, k, ReceiveRequest{})
 		require.Empty(t, get(t, k, ReceiveRequest{Wait: time.Second}))

@@ -32,17 +32,17 @@ func (l *Ledger) hadItsTurn(head *entry) bool {
 	if !l.cfg.KeyBatches || head.chain == nil {
 		return false
 	}
-	waiting := l.fresh.peek()
+	waiting := l.levelOf(head).fresh.peek()
 	return waiting != nil && waiting.address < head.chain.served
 }
 
 // follower takes the next message of last's key, if that may go along. A buried message takes only spent ones along.
 func (l *Ledger) follower(last *entry, now time.Duration, stamp queue.Stamp) (*entry, error) {
+	if last.live && l.keyRoom(last.flow, last.chain, now) == 0 {
+		return nil, nil
+	}
 	for last.next == nil || last.next.unmet {
-		if l.pages >= maxPages {
-			return nil, nil
-		}
-		if more, err := l.readAhead(now, stamp); err != nil || !more {
+		if more, err := l.readFor(last.chain, now, stamp); err != nil || !more {
 			return nil, err
 		}
 	}
@@ -52,6 +52,21 @@ func (l *Ledger) follower(last *entry, now time.Duration, stamp queue.Stamp) (*e
 	}
 	l.lift(e)
 	return e, nil
+}
+
+// readFor reads what may follow the met entries of a chain; false when a receive should read no more for that.
+func (l *Ledger) readFor(c *chain, now time.Duration, stamp queue.Stamp) (bool, error) {
+	lv := l.levels.at(0)
+	switch {
+	case c.rest != nil && !c.barren:
+	case lv.pages >= maxPages:
+		return false, nil
+	case c.rest == nil:
+		return l.readAhead(lv, now, stamp)
+	default:
+		lv.pages++
+	}
+	return true, l.refillChains([]*chain{c}, now, stamp)
 }
 
 // gathering says whether a head waits because the next lease of its key is ending: one receive should get both
@@ -75,8 +90,12 @@ func (l *Ledger) shared(e *entry) bool {
 // meetLeases reads ahead, within bounds, until the scan has met the leases that a claim wants.
 func (l *Ledger) meetLeases(idle []*entry, now time.Duration, stamp queue.Stamp) error {
 	unmet := func(e *entry) bool { return e.unmet && l.shared(e) }
-	for pages := 0; pages < maxPages && slices.ContainsFunc(idle, unmet); pages++ {
-		if more, err := l.readAhead(now, stamp); err != nil || !more {
+	for l.beginTake(now); ; {
+		i := slices.IndexFunc(idle, unmet)
+		if i < 0 || idle[i].chain.size >= lookAheadKeyed {
+			break
+		}
+		if more, err := l.readFor(idle[i].chain, now, stamp); err != nil || !more {
 			return err
 		}
 	}

@@ -13,7 +13,7 @@ import (
 // is remembered is retrying, delayed at the head of a key, or behind such a head. Past the bound only what is
 // remembered is served until some of it is done.
 const (
-	lookAheadKeyed = 16_384
+	lookAheadKeyed = 16_384 // what the keys of a queue with key order share for the messages behind their heads
 	lookAhead      = 131_072
 	readAhead      = 256 // messages of one read
 	maxPages       = 8   // reads of one pick
@@ -57,17 +57,17 @@ func (m *marks) noteLast(a queue.Address) {
 //  3. Only the first tracked message of a key is ready, and without key batches only while no other one is leased.
 //  4. leased and every consumer's held are the numbers of live leases.
 //  5. A lease without a record is among the ages, in order of hand-out, unless a command for its message is unresolved.
-//  6. Every unfinished message below scan is tracked, has expired, is in the delayed index above the due cursor, or is
-//     in the backlog of a noisy key.
-//  7. In a fair group each key's count of leases is right, and the noisy keys are those that have set messages aside.
+//  6. Every unfinished message below its level's scan is tracked, has expired, is in the delayed index above the
+//     level's due cursor, or is in the backlog of its key.
+//  7. In a fair group each key's count of leases is right, and what a key has set aside is in one heap: noisy or closed.
 type Ledger struct {
-	reader queue.Reader
+	reader source
 	marks  *marks
 	random func() uint64
 
 	share  *share        // nil: no budget
 	picked time.Duration // when a message was last asked for
-	peak   int           // of len(tracked), since the last compaction
+	peak   int           // of weight, since the last compaction
 
 	id    queue.GroupID
 	epoch queue.Epoch
@@ -82,40 +82,33 @@ type Ledger struct {
 	doubtful bool
 	lapses   lapses
 
-	tracked  map[queue.Address]*entry
-	chains   map[string]*chain
-	timed    entryHeap // by (not-before, address): heads of keys, retrying, given back
-	leases   entryHeap // by deadline
-	ages     ages      // of leases: those without a record
-	leaving  bool      // the group is being moved: every open lease is recorded now
-	fresh    buffer    // read ahead, in address order
-	due      buffer    // delayed messages that are due, in (visible-at, address) order
-	flows    *flows    // nil: the group is not fair
-	blocked  int
-	number   uint64 // the last lease's
-	leased   int
-	holders  map[string]*consumer
-	active   *consumer // single active consumer
-	claims   []*op     // those that take its place; answered ones are removed when it matters
-	awaited  openOps   // failures and dead letters that a receive without a wait waits for
-	buried   []*op     // the dead letters that the last take began
-	acks     batcher
-	expires  batcher
-	counters counters
+	tracked    map[queue.Address]*entry
+	chains     map[string]*chain
+	dry        []*chain // chains that need a refill, in order
+	levels     levels
+	chainShare int // lookAheadKeyed; tests lower it
+	backlogs   backlogs
+	limits     limiter
+	closed     entryHeap // heads of closed keys, by the time at which the key opens
+	leases     entryHeap // by deadline
+	ages       ages      // of leases: those without a record
+	leaving    bool      // the group is being moved: every open lease is recorded now
+	flows      *flows    // nil: the queue has key order, or the group does not tell keys apart
+	blocked    int
+	number     uint64 // the last lease's
+	leased     int
+	holders    map[string]*consumer
+	active     *consumer // single active consumer
+	claims     []*op     // those that take its place; answered ones are removed when it matters
+	awaited    openOps   // failures and dead letters that a receive without a wait waits for
+	buried     []*op     // the dead letters that the last take began
+	acks       batcher
+	expires    batcher
+	counters   counters
 
-	scan   queue.Address // everything below was read
 	unread bool          // pick stopped before it found anything, or the end
-	pages  int           // read since the last take began
 	unmet  int           // unmet entries without a live lease
 	shedTo queue.Address // the greatest address that was shed after somebody had the message
-
-	dueAfter  queue.DelayedKey // the delayed index was read up to here
-	dueAt     queue.Stamp      // nothing more is due before it
-	dueSeen   uint64           // marks.delayed as of the last read
-	clockSeen queue.Stamp      // the shard's clock before that read
-	sweep     bool             // the whole due part of the index is to be read again
-	sweepFrom time.Duration    // not before
-	swept     int              // entries passed since the last sweep began
 
 	disorderSeen uint64
 	delayedSeen  uint64
@@ -132,18 +125,22 @@ type counters struct{ handed, acked, failed, dead uint64 }
 func newLedger(r queue.Reader, m *marks, g queue.GroupInfo, o queue.QueueOptions, random func() uint64,
 	now time.Duration, stamp queue.Stamp, setup ...func(*Ledger)) (*Ledger, error) {
 	l := &Ledger{
-		reader: r, marks: m, random: random,
+		reader: sourceOf(r), marks: m, random: random,
 		id: g.ID, epoch: g.Epoch, since: g.SinceEpoch, start: g.Start, cfg: policy(g.Config),
-		keyed:   o.Ordering == queue.OrderKey,
+		keyed: o.Ordering == queue.OrderKey, chainShare: lookAheadKeyed,
 		tracked: map[queue.Address]*entry{}, chains: map[string]*chain{}, holders: map[string]*consumer{},
-		timed:  entryHeap{less: byNotBefore, place: placeTimed},
+		closed: entryHeap{less: byDeadline, place: placeClosed},
 		leases: entryHeap{less: byDeadline, place: placeLeased},
-		scan:   max(g.Floor, g.Start) + 1,
+		levels: levels{first: max(g.Floor, g.Start) + 1},
+		limits: newLimiter(g.Config.Limits, o.Partitions, now),
 	}
-	l.dueSeen, l.disorderSeen, l.delayedSeen = m.delayed.Load(), m.disorder.Load(), l.delayedMark()
+	l.levels.at(0)
+	l.disorderSeen, l.delayedSeen = m.disorder.Load(), l.delayedMark()
 	l.expiredSeen = m.expired.Load()
 	m.noteLast(r.Meta().Last)
-	l.setFair(l.cfg.Fair && !l.keyed)
+	if l.cfg.ByKey() && !l.keyed {
+		l.flows = newFlows()
+	}
 	for _, f := range setup {
 		f(l)
 	}
@@ -182,15 +179,19 @@ func policy(c queue.GroupConfig) queue.GroupConfig {
 	return c
 }
 
-// configure takes a changed configuration; the epoch is the same.
-func (l *Ledger) configure(g queue.GroupInfo) {
+// configure takes a changed configuration; the epoch is the same. An error is one of the state's reads.
+func (l *Ledger) configure(g queue.GroupInfo, now time.Duration) error {
 	was := l.cfg
 	if l.cfg = policy(g.Config); l.cfg.KeyBatches != was.KeyBatches {
 		for _, c := range l.chains {
 			l.review(c)
 		}
 	}
-	l.setFair(l.cfg.Fair && !l.keyed)
+	if l.cfg.Limits != was.Limits {
+		l.limits.set(l.cfg.Limits, now)
+		l.reopen(never)
+	}
+	return l.setFair(l.cfg.ByKey() && !l.keyed)
 }
 
 // discover tracks a message that a read has met, unless it is tracked already.
@@ -219,9 +220,9 @@ func (l *Ledger) admit(d *queue.Deliverable, unmet bool, now time.Duration, stam
 	case !l.mayGo(e):
 		l.block(e)
 	case e.notBefore == 0:
-		l.fresh.push(e)
+		l.levelOf(e).fresh.push(e)
 	default:
-		l.timed.push(e)
+		l.levelOf(e).timed.push(e)
 	}
 	return e
 }
@@ -231,15 +232,13 @@ func (l *Ledger) track(d *queue.Deliverable, stamp queue.Stamp) *entry {
 	e := &entry{
 		address: d.Address, change: d.Retry.Change, round: d.Retry.Round, attempts: d.Retry.Attempts,
 		notBefore: max(d.Retry.NotBefore, d.VisibleAt), reason: d.Retry.Reason, place: placeBusy,
-		expiresAt: d.ExpiresAt,
+		expiresAt: d.ExpiresAt, delayed: d.Delayed(), flow: flowKeyOf(d.Key),
+		priority: l.levels.at(l.priorityOf(d.Priority)).priority,
 	}
 	if e.notBefore <= stamp && !d.HasRetry {
 		e.notBefore = 0
 	}
 	l.tracked[e.address] = e
-	if l.flows != nil {
-		e.flow = flowKeyOf(d.Key)
-	}
 	return e
 }
 
@@ -288,14 +287,16 @@ func (l *Ledger) requeue(e *entry, notBefore queue.Stamp) {
 		l.block(e)
 		return
 	}
-	l.timed.push(e)
+	l.levelOf(e).timed.push(e)
 }
 
 // lift takes an entry out of the structure that holds it.
 func (l *Ledger) lift(e *entry) {
 	switch e.place {
 	case placeTimed:
-		l.timed.remove(e)
+		l.levelOf(e).timed.remove(e)
+	case placeClosed:
+		l.closed.remove(e)
 	case placeLeased:
 		l.leases.remove(e)
 		if l.ages.holds(e) {
@@ -313,7 +314,8 @@ func (l *Ledger) lift(e *entry) {
 
 // unbuffer forgets an entry that still stands in a buffer: pop will skip it, so it must not be pushed there again.
 func (l *Ledger) unbuffer(e *entry) {
-	for _, b := range [...]*buffer{&l.fresh, &l.due} {
+	lv := l.levelOf(e)
+	for _, b := range [...]*buffer{&lv.fresh, &lv.due} {
 		for i := b.head; i < len(b.items); i++ {
 			if b.items[i] == e {
 				b.items = append(b.items[:i], b.items[i+1:]...)
@@ -336,6 +338,14 @@ func (l *Ledger) drop(e *entry) {
 	}
 }
 
+// untrack drops a message that only waits, and that a cursor or a backlog will find again.
+func (l *Ledger) untrack(e *entry) {
+	if e.had {
+		l.shedTo = max(l.shedTo, e.address)
+	}
+	l.drop(e)
+}
+
 // hold makes an entry's lease live for a consumer.
 func (l *Ledger) hold(e *entry, name string, now time.Duration) {
 	c := l.consumer(name, now)
@@ -344,7 +354,7 @@ func (l *Ledger) hold(e *entry, name string, now time.Duration) {
 	l.leased++
 	l.countOut(e, 1)
 	if l.flows != nil {
-		l.flows.begin(e)
+		l.flows.begin(e, l.levelOf(e))
 	}
 }
 
@@ -353,7 +363,7 @@ func (l *Ledger) unhold(e *entry) {
 	if !e.live {
 		return
 	}
-	e.live = false
+	e.live, e.paid = false, false
 	l.leased--
 	e.consumer.held--
 	l.forgetIdle(e.consumer)
@@ -370,7 +380,10 @@ func (l *Ledger) countOut(e *entry, n int) {
 		l.unmet -= n
 	}
 	if c := e.chain; c != nil {
-		c.out += n
+		if c.out += n; c.head.place == placeClosed { // The key may be open now.
+			l.lift(c.head)
+			l.putBack(c.head)
+		}
 		l.review(c)
 	}
 }

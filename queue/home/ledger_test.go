@@ -37,6 +37,10 @@ type ledgerWorld struct {
 
 	batched   bool // the group has had key batches
 	unbounded bool // messages may have outlived their fifth failure
+
+	paced       paceRecord
+	prioritized bool // messages get priorities
+	chainShare  int
 }
 
 // worldState is a shard's state that applies commands.
@@ -71,7 +75,9 @@ func newLedgerWorld(t *rapid.T, open func(queue.QueueOptions) worldState) *ledge
 	}
 	w.cfg.EnsureDefaults()
 	w.cfg.JitterPermille = 0
-	w.commit(&queue.Retention{Stamp: w.stamp(), FormatLevel: queue.LevelDispatch, Binding: true})
+	w.commit(&queue.Retention{Stamp: w.stamp(), FormatLevel: queue.LevelLimits, Binding: true})
+	w.prioritized = o.Ordering == queue.OrderNone && rapid.Bool().Draw(t, "priorities")
+	w.chainShare = rapid.SampledFrom([]int{1, 6, lookAheadKeyed}).Draw(t, "share of chains")
 	if rapid.IntRange(0, 2).Draw(t, "options") > 0 {
 		w.drawOptions()
 	}
@@ -86,7 +92,7 @@ func (w *ledgerWorld) build() {
 	info, _ := w.state.Group(worldGroup)
 	l, err := newLedger(w.state, &w.marks, info, w.state.Meta().Options, func() uint64 { return 0 }, w.now, w.stamp())
 	require.NoError(w.t, err)
-	w.led = l
+	w.led, l.chainShare, w.paced = l, w.chainShare, paceRecord{held: map[string]time.Duration{}}
 }
 
 func (w *ledgerWorld) commit(cmd queue.Command) queue.Result {
@@ -168,6 +174,9 @@ func (w *ledgerWorld) receive(consumer string, n int, lease time.Duration) []Del
 		w.checkDelivery(&ds[i])
 		w.checkOptions(ds[:i+1])
 	}
+	w.checkLimits(ds)
+	room, _ := w.led.room(consumer)
+	w.checkNothingWithheld(ds, len(ds) == n || room <= 0 || w.led.limits.room(w.now) == 0)
 	return ds
 }
 
@@ -282,6 +291,9 @@ func (w *ledgerWorld) enqueue(n int) {
 		if rapid.IntRange(0, 3).Draw(w.t, "delayed") == 0 {
 			m.VisibleAt = w.stamp() + queue.Stamp(rapid.IntRange(1, 5000).Draw(w.t, "by"))
 		}
+		if w.prioritized {
+			m.Priority = rapid.SampledFrom([]uint8{0, 0, 3, 9}).Draw(w.t, "priority")
+		}
 		p.Messages = append(p.Messages, m)
 	}
 	// Committed some time after it was stamped.
@@ -316,6 +328,7 @@ func (w *ledgerWorld) actions() map[string]func(*rapid.T) {
 		"receive and hang up": step(func() {
 			ds := w.receive("x", draw(1, 5, "max"), time.Second)
 			w.led.undo(ds, w.now)
+			w.paced.handed = w.paced.handed[:len(w.paced.handed)-len(ds)]
 			for _, d := range ds {
 				w.letGo(d)
 			}
@@ -328,8 +341,11 @@ func (w *ledgerWorld) actions() map[string]func(*rapid.T) {
 			w.settleOne("nack", func(r Receipt, by ref) code.Code { return w.led.nack(r, n, by, w.now, w.stamp()) })
 		}),
 		"release": step(func() {
-			w.settleOne("release", func(r Receipt, by ref) code.Code { return w.led.release(r, by, w.now) })
+			w.settleOne("release", func(r Receipt, by ref) code.Code {
+				return w.led.release(r, ReleaseOptions{}, by, moment{w.now, w.stamp()})
+			})
 		}),
+		"release later": step(w.releaseLater),
 		"reject": step(func() {
 			w.settleOne("reject", func(r Receipt, by ref) code.Code { return w.led.reject(r, "no", by, w.now) })
 		}),

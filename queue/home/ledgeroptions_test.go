@@ -18,6 +18,7 @@ func (w *ledgerWorld) drawOptions() {
 	c.KeyBatches, c.Fair = on && keyed, on && !keyed
 	c.UnlimitedAttempts = rapid.IntRange(0, 3).Draw(w.t, "unlimited") == 3
 	c.DeadAtReceive = rapid.Bool().Draw(w.t, "dead at receive")
+	w.drawLimits()
 	w.batched = w.batched || c.KeyBatches
 	w.unbounded = w.unbounded || c.UnlimitedAttempts || c.DeadAtReceive
 }
@@ -33,7 +34,7 @@ func (w *ledgerWorld) configure() {
 		Stamp: w.stamp(), Op: queue.GroupConfigure, ID: worldGroup, ExpectedVersion: info.ConfigVersion, Config: w.cfg})
 	require.Equal(w.t, code.OK, res.Code)
 	info, _ = w.state.Group(worldGroup)
-	w.led.configure(info)
+	require.NoError(w.t, w.led.configure(info, w.now))
 }
 
 // checkOptions checks the last delivery of an answer against those before it.

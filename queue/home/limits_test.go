@@ -378,7 +378,7 @@ func TestLateCopyOfARefusedPurge(t *testing.T) {
 	})
 }
 
-// A key that stands still is remembered up to a bound; keys that were met before go on.
+// A key that stands still is tracked up to a bound, and the keys before and behind it go on.
 func TestLookAheadIsBounded(t *testing.T) {
 	bubble(t, 1, queue.QueueOptions{Ordering: queue.OrderKey}, func(t *testing.T, r *fakeRaft, k *Keeper) {
 		r.create("g", r.replicas[0], queue.GroupConfig{LeaseMs: 60_000})
@@ -387,10 +387,12 @@ func TestLookAheadIsBounded(t *testing.T) {
 		r.send(1, func(m *queue.Message) { m.Key = []byte("c") })
 		ds := get(t, k, ReceiveRequest{Max: 10, Wait: 5 * time.Second})
 		require.Equal(t, []int{1, 3}, bodies(ds))
+		require.Equal(t, "c", keysOf(get(t, k, ReceiveRequest{Wait: 5 * time.Second})))
+		require.Less(t, onlyLedger(t, k), 2*readAhead)
 		require.Empty(t, get(t, k, ReceiveRequest{Wait: 5 * time.Second}))
 		s := k.Stats()[0]
 		require.True(t, s.More)
-		require.InDelta(t, lookAheadKeyed, s.Blocked, readAhead)
+		require.Equal(t, lookAheadKeyed+2*readAhead, s.Blocked)
 		require.Equal(t, []code.Code{code.OK, code.OK}, ack(t, k, receipts(ds...)...))
 		require.Equal(t, []int{2, 4}, bodies(get(t, k, ReceiveRequest{Max: 10, Wait: 5 * time.Second})))
 	})

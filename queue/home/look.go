@@ -57,7 +57,7 @@ type Seen struct {
 	NotBefore  queue.Stamp   // it waits until then; 0: it does not
 	Head       queue.Address // the message of its key that goes first; 0: none, or itself
 	Ahead      bool          // not tracked, and the scan has not come to it
-	Noisy      bool          // a fair group has set it aside
+	Noisy      bool          // it was set aside, as its key is noisy or closed
 	Full       bool          // the look-ahead is used up by retrying, delayed and blocked messages
 }
 
@@ -81,13 +81,11 @@ func (l *Ledger) outdated() bool {
 }
 
 func (l *Ledger) look(a queue.Address, now time.Duration, stamp queue.Stamp) Seen {
-	s := Seen{Serving: true, Full: l.full()}
 	e := l.tracked[a]
 	if e == nil {
-		s.Ahead = a >= l.scan
-		s.Noisy = !s.Ahead && l.hasNoisy()
-		return s
+		return l.lookUntracked(a)
 	}
+	s := Seen{Serving: true, Full: !l.mayRead(l.levelOf(e))}
 	s.Tracked, s.Unresolved, s.Leased = true, !e.resolved(), e.live
 	if e.live {
 		s.Held = e.held(now)
@@ -96,6 +94,23 @@ func (l *Ledger) look(a queue.Address, now time.Duration, stamp queue.Stamp) See
 		s.NotBefore = e.notBefore
 	}
 	s.Head, s.Noisy = l.before(e), e.place == placeAside
+	return s
+}
+
+// lookUntracked reads the message for its level and key. After a failed read it is one of priority 0 without a key.
+func (l *Ledger) lookUntracked(a queue.Address) Seen {
+	var d queue.Deliverable
+	if page, _ := l.reader.Listed(l.id, []queue.Address{a}); len(page) > 0 {
+		d = page[0]
+	}
+	lv := l.levels.at(l.priorityOf(d.Priority))
+	s := Seen{Serving: true, Full: !l.mayRead(lv), Ahead: a >= lv.scan}
+	if l.flows != nil {
+		s.Noisy = l.flows.isNoisy(l.flows.byKey[flowKeyOf(d.Key)], l.leased)
+	}
+	if c := l.chains[string(d.Key)]; c != nil && c.first() != a {
+		s.Head = c.first()
+	}
 	return s
 }
 

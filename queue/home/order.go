@@ -65,11 +65,7 @@ func (l *Ledger) unchain(e *entry) {
 	c := e.chain
 	l.markMet(e)
 	c.remove(e)
-	if c.head == nil {
-		delete(l.chains, c.key)
-		return
-	}
-	l.review(c)
+	l.tend(c)
 }
 
 // mayGo says whether its key lets an entry be ready.
@@ -87,10 +83,11 @@ func (l *Ledger) block(e *entry) {
 // review makes the head of a key ready or blocked, after a change of its chain.
 func (l *Ledger) review(c *chain) {
 	switch h := c.head; {
+	case h == nil:
 	case h.place == placeBlocked && l.mayGo(h):
 		l.blocked--
-		l.timed.push(h)
-	case (h.place == placeTimed || h.place == placeFresh) && !l.mayGo(h):
+		l.levelOf(h).timed.push(h)
+	case (h.place == placeTimed || h.place == placeFresh || h.place == placeClosed) && !l.mayGo(h):
 		l.lift(h)
 		l.block(h)
 	}

@@ -44,7 +44,7 @@ func (g *group) presence() Presence {
 		names[w.take.consumer] = true
 	}
 	if g.led != nil {
-		p.Leased, p.Stalled = g.led.leased, g.led.stalled(g.k.o.Stamp())
+		p.Leased, p.Stalled = g.led.leased, g.led.stalled(g.k.o.Boot(), g.k.o.Stamp())
 		for name, c := range g.led.holders {
 			names[name] = names[name] || c.held > 0
 		}

@@ -1,61 +1,98 @@
 package home
 
 import (
-	"math"
+	"cmp"
 	"time"
 
 	"github.com/tierq/tierq/queue"
 )
 
-// Where messages come from. Without key order there are two sources: the delayed index by due time, and the scan of all
-// other messages, parked or in place, in address order. With key order one scan reads everything in address order,
-// delayed ones too, since a delayed head blocks its key.
+// Where messages come from. Without key order a level has two sources: the delayed index by due time (due.go), and the
+// scan of all other messages, parked or in place, in address order. With key order one scan reads everything in address
+// order, delayed ones too, since a delayed head blocks its key.
 
-// pick takes the next message that may be handed out now out of its structure; nil if there is none. Messages that
-// were given back or failed go first, by not-before and address, then delayed ones that are due, then fresh ones.
+const (
+	// newestSpan is how many of the newest messages are read first while a scan crosses what cannot go.
+	newestSpan = 4 * readAhead
+	// behindAfter is after how many pages without a message a cursor is behind. Scout moves it on from there, and
+	// receives take what else is ready.
+	behindAfter = maxPages / 2
+)
+
+// pick takes the next message that may be handed out now out of its structure; nil if there is none. The highest
+// priority goes first. In a level, messages that were given back or failed go first, by not-before and address, then
+// delayed ones that are due, then fresh ones.
 //
 // It reads a bounded number of pages; unread says that it stopped there, and the caller should come again.
-func (l *Ledger) pick(now time.Duration, stamp queue.Stamp) (*entry, error) {
+func (l *Ledger) pick(now time.Duration, stamp queue.Stamp) (e *entry, err error) {
 	l.unread, l.picked = false, now
-	if l.flows != nil {
-		return l.pickFair(now, stamp)
+	l.reopen(now)
+	for _, lv := range l.levels.inOrder {
+		if l.flows != nil {
+			e, err = l.pickFair(lv, now, stamp)
+		} else {
+			e, err = l.pickOpen(lv, now, stamp)
+		}
+		if e != nil || err != nil {
+			break
+		}
 	}
-	return l.pickInOrder(now, stamp)
+	return e, err
 }
 
-// pickInOrder is pick without regard to noisy keys.
-func (l *Ledger) pickInOrder(now time.Duration, stamp queue.Stamp) (*entry, error) {
+// pickOpen is the pick of one level in a group that is not fair. With key order it passes the heads of closed keys.
+func (l *Ledger) pickOpen(lv *level, now time.Duration, stamp queue.Stamp) (*entry, error) {
+	for {
+		e, _, err := l.pickInOrder(lv, now, stamp)
+		if e == nil || e.chain == nil || l.keyRoom(e.flow, e.chain, now) > 0 {
+			return e, err
+		}
+		e.deadline = l.limits.keyOpensAt(e.flow, e.chain.out)
+		l.closed.push(e)
+	}
+}
+
+// pickInOrder is the pick of one level without regard to noisy and closed keys. readAhead says that the message comes
+// from a buffer.
+func (l *Ledger) pickInOrder(lv *level, now time.Duration, stamp queue.Stamp) (e *entry, readAhead bool, err error) {
 	for pages := 0; ; pages++ {
-		if e := l.timed.peek(); e != nil && e.wake() <= stamp && !l.hadItsTurn(e) {
-			l.timed.remove(e)
-			return e, nil
+		if err := l.readDue(lv, now, stamp); err != nil {
+			return nil, false, err
 		}
-		if err := l.readDue(now, stamp); err != nil {
-			return nil, err
+		if e := lv.timed.peek(); e != nil && e.wake() <= stamp && !l.hadItsTurn(e) {
+			lv.timed.remove(e)
+			return e, false, nil
 		}
-		if e := l.due.pop(); e != nil {
-			return e, nil
+		if e := lv.due.pop(); e != nil {
+			return e, true, nil
 		}
-		if e := l.fresh.pop(); e != nil {
-			return e, nil
+		if e := lv.fresh.pop(); e != nil {
+			return e, true, nil
 		}
-		if l.unread = pages == maxPages; l.unread {
-			return nil, nil
+		if pages == maxPages {
+			l.unread = true
+			return nil, false, nil
 		}
-		if more, err := l.readAhead(now, stamp); err != nil || !more {
-			return nil, err
+		if more, err := l.readAhead(lv, now, stamp); err != nil || !more {
+			return nil, false, err
 		}
 	}
 }
 
-// ready says whether pick would find something. It may read ahead.
+// ready says whether take would find something. It may read ahead.
 func (l *Ledger) ready(now time.Duration, stamp queue.Stamp) (bool, error) {
-	l.pages = 0
+	e, err := l.peek(now, stamp)
+	return e != nil && l.limits.room(now) > 0, err
+}
+
+// peek finds the message that goes next, whatever the group's rate says. It may read ahead.
+func (l *Ledger) peek(now time.Duration, stamp queue.Stamp) (*entry, error) {
+	l.beginTake(now)
 	e, err := l.pick(now, stamp)
 	if e != nil {
 		l.putBack(e)
 	}
-	return e != nil, err
+	return e, err
 }
 
 // putBack undoes a pick: the message is the next one again.
@@ -63,160 +100,156 @@ func (l *Ledger) putBack(e *entry) { l.requeue(e, e.notBefore) }
 
 // full says whether the look-ahead is used up.
 func (l *Ledger) full() bool {
-	bound := lookAhead
-	if l.keyed {
-		bound = lookAheadKeyed
-	}
 	met := len(l.tracked) - l.unmet // unmet entries wait for the scan, so they must not stop it
-	return met-l.leased >= bound || met >= shortPage && l.pressure() == exhausted
+	return met-l.leased >= lookAhead || met >= shortPage && l.pressure() == exhausted
 }
 
-// readAhead reads one more page of the scan; false when there is nothing to read now.
-func (l *Ledger) readAhead(now time.Duration, stamp queue.Stamp) (bool, error) {
-	if l.full() {
+// fullAt says whether a level may track no more. Each of several levels may always track a page.
+func (l *Ledger) fullAt(lv *level) bool {
+	return l.full() && (len(l.levels.inOrder) == 1 || lv.waiting() >= l.pageSize())
+}
+
+// mayRead says whether a level's cursors may go on. A level without backlogs is not held up by those of others.
+func (l *Ledger) mayRead(lv *level) bool {
+	weight := l.backlogs.weight()
+	listsFull := weight >= maxBacklogBytes/entryBytes || weight >= shortPage && l.pressure() == exhausted
+	return !l.fullAt(lv) && (!listsFull || !l.keyed && lv.asides == 0)
+}
+
+// hasUnread says whether a cursor of a level has something to read.
+func (l *Ledger) hasUnread(lv *level, stamp queue.Stamp) bool {
+	return lv.scan <= l.lastOf(lv) || !l.keyed && stamp >= lv.delays.at
+}
+
+// readAhead reads one more page for a receive; false when there is nothing to read now.
+func (l *Ledger) readAhead(lv *level, now time.Duration, stamp queue.Stamp) (bool, error) {
+	if len(l.dry) > 0 {
+		return true, l.refillDry(now, stamp)
+	}
+	last := l.lastOf(lv)
+	switch {
+	case lv.scan > last:
+		return false, nil
+	case l.newestDue(lv, last):
+		return true, l.readNewest(lv, last, now, stamp)
+	case !l.mayRead(lv):
+		return false, nil
+	case lv.behind(last), lv.asides > 0 && lv.pages >= maxPages, l.keyed && lv.pages >= lookAheadKeyed/readAhead &&
+		l.backlogs.lists > 0:
+		l.unread = true
 		return false, nil
 	}
-	last := queue.Address(l.marks.last.Load())
-	if l.newestDue(last) {
-		return true, l.readNewest(last, now, stamp)
+	return true, l.readScan(lv, last, now, stamp)
+}
+
+// behind says whether the scan of a level above 0 crosses many messages that cannot go, as at a new home.
+func (lv *level) behind(last queue.Address) bool {
+	return lv.priority > 0 && lv.barren >= behindAfter && lv.scan+newestSpan < last
+}
+
+// readScan reads the next page in address order. last was assigned, and is visible, before the read.
+func (l *Ledger) readScan(lv *level, last queue.Address, now time.Duration, stamp queue.Stamp) error {
+	page, next, err := l.scanPage(lv, lv.scan)
+	if err != nil {
+		return err
 	}
-	if l.scan <= last && l.mayPassNoisy() {
-		return true, l.readScan(last, now, stamp)
+	had := lv.fresh.size
+	for i := range page {
+		switch d := &page[i]; {
+		case l.keyed:
+			l.scanInOrder(d, now, stamp)
+		case d.Priority == lv.priority && !d.Delayed() && !l.passOver(lv, d, now, stamp):
+			l.discover(d, now, stamp)
+		}
+		last = max(last, page[i].Address)
+	}
+	switch lv.scan = max(cmp.Or(next, last+1), lv.scan); {
+	case lv.fresh.size > had:
+		lv.barren = 0
+	case next == 0:
+		lv.barren = 1
+	default:
+		lv.barren++
+	}
+	return nil
+}
+
+// scanPage reads from an address on. Without key order the page may leave out delayed messages and other priorities.
+func (l *Ledger) scanPage(lv *level, from queue.Address) ([]queue.Deliverable, queue.Address, error) {
+	switch lv.pages++; {
+	case l.keyed:
+		return l.reader.Deliverables(l.id, from, l.pageSize(), true)
+	case lv.priority > 0:
+		return l.reader.Prioritized(l.id, lv.priority, from, l.pageSize())
+	}
+	return l.reader.Undelayed(l.id, from, l.pageSize())
+}
+
+// newestDue says whether the newest messages should be read before the next page of the scan.
+func (l *Ledger) newestDue(lv *level, last queue.Address) bool {
+	return (lv.asides > 0 && lv.barren > 0 || lv.behind(last)) && lv.fresh.size == 0 && lv.pages < maxPages &&
+		lv.scan+newestSpan < last && lv.newest <= last && !l.fullAt(lv)
+}
+
+// readNewest tracks the messages of quiet keys in a page of the newest ones. The scan comes to that page later, so
+// what is skipped here is not lost.
+func (l *Ledger) readNewest(lv *level, last queue.Address, now time.Duration, stamp queue.Stamp) error {
+	page, next, err := l.scanPage(lv, max(lv.newest, last-newestSpan+1))
+	if err != nil {
+		return err
+	}
+	for i := range page {
+		if d := &page[i]; d.Priority == lv.priority && !d.Delayed() && !l.restrained(flowKeyOf(d.Key), now) {
+			l.discover(d, now, stamp)
+		}
+	}
+	lv.newest = cmp.Or(next, last+1)
+	return nil
+}
+
+// scout does between receives the reads that they have left: it refills keys, and moves the cursors on that cross what
+// cannot go. It says whether it has read anything.
+func (l *Ledger) scout(now time.Duration, stamp queue.Stamp) (read bool, err error) {
+	for _, lv := range l.levels.inOrder {
+		lv.pages = 0
+	}
+	for pages := 0; pages < maxPages && stamp != 0; pages++ {
+		if more, err := l.scoutPage(now, stamp); err != nil || !more {
+			return read && err == nil, err
+		}
+		read = true
+	}
+	return read, nil
+}
+
+func (l *Ledger) scoutPage(now time.Duration, stamp queue.Stamp) (bool, error) {
+	if len(l.dry) > 0 {
+		return true, l.refillDry(now, stamp)
+	}
+	for _, lv := range l.levels.inOrder {
+		last := l.lastOf(lv)
+		crosses := lv.asides > 0 && (lv.fresh.size == 0 || lv.barren > 0) || lv.behind(last)
+		switch {
+		case l.newestDue(lv, last):
+			return true, l.readNewest(lv, last, now, stamp)
+		case l.dueBehind(lv) && stamp >= lv.delays.at && l.mayRead(lv):
+			return true, l.readDuePage(lv, now, stamp)
+		case crosses && lv.scan <= last && l.mayRead(lv):
+			return true, l.readScan(lv, last, now, stamp)
+		}
 	}
 	return false, nil
 }
 
-// readScan reads the next page in address order. last was assigned, and is visible, before the read.
-func (l *Ledger) readScan(last queue.Address, now time.Duration, stamp queue.Stamp) error {
-	l.pages++
-	page, next, err := l.scanPage(l.scan)
-	if err != nil {
-		return err
-	}
-	had := l.fresh.size
-	for i := range page {
-		if l.keyed || !page[i].Delayed() && !l.passOver(&page[i], now, stamp) {
-			l.discover(&page[i], now, stamp)
-		}
-		last = max(last, page[i].Address)
-	}
-	if next == 0 {
-		next = last + 1
-	}
-	if l.scan = max(next, l.scan); l.flows != nil {
-		l.flows.barren = l.fresh.size == had
-	}
-	return nil
-}
-
-// undelayed is a reader that skips delayed messages without reading them; *queue.QueueStateMachine is one.
-type undelayed interface {
-	Undelayed(id queue.GroupID, from queue.Address, limit int) ([]queue.Deliverable, queue.Address, error)
-}
-
-// scanPage reads from an address on. Without key order the page may leave out delayed messages.
-func (l *Ledger) scanPage(from queue.Address) ([]queue.Deliverable, queue.Address, error) {
-	if r, ok := l.reader.(undelayed); ok && !l.keyed {
-		return r.Undelayed(l.id, from, l.pageSize())
-	}
-	return l.reader.Deliverables(l.id, from, l.pageSize(), true)
-}
-
-// readDue reads delayed messages that have become due into their buffer, when it is empty.
-func (l *Ledger) readDue(now time.Duration, stamp queue.Stamp) error {
-	if l.keyed || l.due.size > 0 {
-		return nil
-	}
-	l.noteDelayed()
-	if l.sweep && l.dueAt > stamp && now >= l.sweepFrom {
-		l.beginSweep(now)
-	}
-	for stamp >= l.dueAt && l.due.size == 0 && !l.full() {
-		if l.hasNoisy() && (l.pages >= maxPages/2 || l.crowded()) { // the scan keeps the other pages and entries
-			return nil
-		}
-		l.pages++
-		if err := l.readDuePage(now, stamp); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// noteDelayed takes up a change of the delayed index. A message is put there only if it is due later than the
-// shard's clock at its apply, so a new entry may lie behind the cursor, but not behind the clock as it was before
-// the last read. A rescheduled one may lie anywhere: for it the due part is read again, at a bounded rate.
-func (l *Ledger) noteDelayed() {
-	seen := l.marks.delayed.Load()
-	if seen == l.dueSeen {
-		return
-	}
-	l.dueSeen, l.dueAt, l.sweep = seen, 0, true
-	if l.dueAfter.VisibleAt > l.clockSeen {
-		l.dueAfter = queue.DelayedKey{VisibleAt: l.clockSeen, Address: queue.MaxAddress}
-	}
-}
-
-func (l *Ledger) beginSweep(now time.Duration) {
-	l.sweep = false
-	l.sweepFrom = now + sweepEvery + time.Duration(l.swept)*time.Millisecond
-	l.dueAfter, l.dueAt, l.swept = queue.DelayedKey{}, 0, 0
-}
-
-func (l *Ledger) readDuePage(now time.Duration, stamp queue.Stamp) error {
-	clock, size := l.reader.Meta().Clock, l.pageSize()
-	keys, err := l.reader.Due(l.dueAfter, stamp, size)
-	if err != nil {
-		return err
-	}
-	for _, k := range keys {
-		if err := l.takeDue(k.Address, now, stamp); err != nil {
-			return err
-		}
-		l.dueAfter = k
-	}
-	l.clockSeen = clock
-	l.swept += len(keys)
-	if len(keys) == size {
-		return nil
-	}
-	next, any, err := l.reader.NextDue(l.dueAfter)
-	if err != nil {
-		return err
-	}
-	if l.dueAt = math.MaxUint64; any {
-		l.dueAt = max(next, stamp+1) // what has become due during this read is met by the next change mark
-	}
-	return nil
-}
-
-// takeDue buffers a delayed message that is due, if this group still has to do with it.
-func (l *Ledger) takeDue(a queue.Address, now time.Duration, stamp queue.Stamp) error {
-	if l.tracked[a] != nil || a <= l.start {
-		return nil
-	}
-	page, _, err := l.reader.Deliverables(l.id, a, 1, true)
-	if err != nil || len(page) == 0 || page[0].Address != a {
-		return err
-	}
-	e := l.discover(&page[0], now, stamp)
-	if e != nil && e.place == placeFresh { // in the order of its due time, not behind what was read ahead
-		l.fresh.items = l.fresh.items[:len(l.fresh.items)-1]
-		l.fresh.size--
-		l.due.push(e)
-	}
-	return nil
-}
-
-// nextReady is when, as a stamp, the next message becomes deliverable that is not yet; math.MaxUint64 if none is
-// known.
-func (l *Ledger) nextReady() queue.Stamp {
-	next := queue.Stamp(math.MaxUint64)
-	if e := l.timed.peek(); e != nil {
+// nextReady is when, as a stamp, the next message of a level becomes deliverable that is not yet; queue.MaxStamp if
+// none is known.
+func (l *Ledger) nextReady(lv *level) queue.Stamp {
+	next := queue.MaxStamp
+	if e := lv.timed.peek(); e != nil {
 		next = e.wake()
 	}
-	if !l.keyed && !l.full() && !(l.hasNoisy() && l.crowded()) {
-		next = min(next, l.dueAt)
+	if !l.keyed && l.mayRead(lv) {
+		next = min(next, lv.delays.at)
 	}
 	return next
 }

@@ -53,7 +53,8 @@ func (l *Ledger) ack(r Receipt, patient bool, by ref, now time.Duration) (code.C
 
 // ackEntry acks a message whose receipt was found good.
 func (l *Ledger) ackEntry(e *entry, patient bool, by ref, now time.Duration) code.Code {
-	patient = patient && !l.keyed && l.cfg.MaxInFlightPerConsumer == 0 && 2*l.leased < int(l.cfg.MaxInFlight)
+	patient = patient && !l.keyed && l.cfg.MaxInFlightPerConsumer == 0 && 2*l.leased < int(l.cfg.MaxInFlight) &&
+		!l.keyWaits(e)
 	switch {
 	case e.ack != nil:
 		e.ack.join(by)
@@ -159,24 +160,6 @@ func (l *Ledger) reject(r Receipt, reason string, by ref, now time.Duration) cod
 	return 0
 }
 
-// release gives a message back without counting. A lease that apply has no record of, and never will, is a matter of
-// the ledger alone.
-func (l *Ledger) release(r Receipt, by ref, now time.Duration) code.Code {
-	e, c := l.heldBy(r, now)
-	if c != 0 {
-		if repeats(e, by, queue.ExpireRelease) {
-			return 0
-		}
-		return c
-	}
-	if l.unrecorded(e) {
-		l.giveBack(e)
-		return code.OK
-	}
-	l.decide(e, queue.ExpireEntry{Kind: queue.ExpireRelease, Attempts: e.attempts}, now).join(by)
-	return 0
-}
-
 // deadOp begins a redrive or purge of a dead letter; false when something is under way for it already.
 func (l *Ledger) deadOp(d *queue.DeadLetter, redrive bool, by ref, now time.Duration) bool {
 	if l.tracked[d.Address] != nil {
@@ -219,6 +202,7 @@ func (l *Ledger) next(now time.Duration, stamp queue.Stamp) *batch {
 func (l *Ledger) answered(b *batch, res *queue.Result, now time.Duration, stamp queue.Stamp) error {
 	b.from.settled()
 	var first error
+	var redriven []*entry
 	for i, o := range b.ops {
 		var err error
 		if b.from == &l.acks {
@@ -229,8 +213,11 @@ func (l *Ledger) answered(b *batch, res *queue.Result, now time.Duration, stamp 
 		if first == nil {
 			first = err
 		}
+		if o.expire.Kind == queue.ExpireRedrive && o.e.place == placeBusy && !o.e.dead {
+			redriven = append(redriven, o.e)
+		}
 	}
-	return first
+	return cmp.Or(first, l.redriven(redriven))
 }
 
 func itemOr[T any](items []T, i int, or T) T {
@@ -308,13 +295,13 @@ func (l *Ledger) expired(o *op, r queue.ExpireResult, again bool, now time.Durat
 	case queue.ExpireUpdate:
 		l.failed(o, now)
 	case queue.ExpireRelease:
-		l.giveBack(e)
-		resolveAll(o.refs, plain(code.OK))
+		l.giveBack(e, o.expire.NotBefore)
+		resolveAll(o.refs, ItemResult{Code: code.OK, Effect: code.EffectDone, NotBefore: e.notBefore})
 	case queue.ExpireClaim:
 		return l.claimed(o, r, now, stamp)
 	case queue.ExpireRedrive:
+		e.dead, e.attempts, e.round, e.notBefore = false, 0, r.Round, 0 // The caller makes it deliverable.
 		resolveAll(o.refs, plain(code.OK))
-		return l.redriven(e, r)
 	}
 	return nil
 }
@@ -339,21 +326,30 @@ func (l *Ledger) failed(o *op, now time.Duration) {
 	l.requeue(e, e.notBefore)
 }
 
-// redriven makes a dead letter deliverable again; with key order it goes behind what is tracked of its key.
-func (l *Ledger) redriven(e *entry, r queue.ExpireResult) error {
-	e.dead, e.attempts, e.round, e.notBefore = false, 0, r.Round, 0
-	if l.keyed {
-		m, ok, err := l.reader.Message(e.address)
-		if err != nil || !ok {
-			l.drop(e) // the scan of the next epoch meets it again
-			return err
-		}
-		if len(m.Key) > 0 {
-			l.enchain(e, m.Key, false)
-		}
+// redriven makes former dead letters deliverable again; with key order each goes behind what is tracked of its key.
+func (l *Ledger) redriven(entries []*entry) error {
+	if len(entries) == 0 {
+		return nil
 	}
-	l.requeue(e, 0)
-	return nil
+	addresses := make([]queue.Address, len(entries))
+	for i, e := range entries {
+		addresses[i] = e.address
+	}
+	page, err := l.reader.Listed(l.id, addresses)
+	for _, e := range entries {
+		switch d := findIn(page, e.address); {
+		case d != nil:
+			e.flow, e.delayed = flowKeyOf(d.Key), d.Delayed()
+			if e.priority = l.levels.at(l.priorityOf(d.Priority)).priority; l.keyed && len(d.Key) > 0 {
+				l.enchain(e, d.Key, false)
+			}
+		case err == nil || l.keyed: // After a failed read the scan of the next epoch meets it again.
+			l.drop(e)
+			continue
+		}
+		l.requeue(e, 0)
+	}
+	return err
 }
 
 // skipped takes an entry that apply did not apply: the message has changed since, or is finished. The ledger takes
@@ -519,14 +515,18 @@ func (l *Ledger) nextEvent(now time.Duration, stamp queue.Stamp, waiting bool) t
 			at = min(at, t)
 		}
 	}
-	if next := l.nextReady(); next > stamp {
-		if d := ms(uint64(next - stamp)); d < never-now {
-			soon(now + d)
+	for _, lv := range l.levels.inOrder {
+		if next := l.nextReady(lv); next > stamp {
+			if d := ms(uint64(next - stamp)); d < never-now {
+				soon(now + d)
+			}
+		}
+		if !l.keyed && lv.delays.sweep {
+			soon(lv.delays.sweepFrom)
 		}
 	}
-	if !l.keyed && l.sweep {
-		soon(l.sweepFrom)
-	}
+	soon(l.limits.opensAt())
+	soon(l.nextKeyOpens())
 	if len(l.recheck) > 0 || l.unread {
 		return now
 	}

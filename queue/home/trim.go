@@ -3,8 +3,6 @@ package home
 import (
 	"maps"
 	"time"
-
-	"github.com/tierq/tierq/queue"
 )
 
 const (
@@ -34,7 +32,7 @@ func (g *group) trim() {
 	if shed {
 		l.shed()
 	}
-	if l.peak > 4*max(len(l.tracked), shortPage) {
+	if l.limits.trim(g.k.o.Boot()); l.peak > 4*max(l.weight(), shortPage) {
 		l.compact()
 	}
 	if shed || l.leased > 0 && l.outdated() || g.waiters.n > 0 && g.why == overtracked {
@@ -43,7 +41,7 @@ func (g *group) trim() {
 }
 
 // weight is the ledger's memory, counted in tracked messages.
-func (l *Ledger) weight() int { return len(l.tracked) + l.backlogWeight() }
+func (l *Ledger) weight() int { return len(l.tracked) + l.backlogs.weight() }
 
 func (l *Ledger) pressure() pressure { return l.share.pressure(l.weight()) }
 
@@ -62,24 +60,25 @@ func (l *Ledger) shed() {
 			return // Only the ledger knows the place of a redriven message in its key.
 		}
 	}
+	l.forgetChains()
+	l.forgetAsides()
 	for _, e := range l.tracked {
 		if !e.live && e.resolved() {
 			l.shedBack(e)
 		}
 	}
-	l.forgetBacklogs()
-	l.dueAfter, l.dueAt = queue.DelayedKey{}, 0
+	for _, lv := range l.levels.inOrder {
+		lv.delays.rewind()
+	}
 }
 
 // shedBack forgets a waiting message at the end of its key, and the waiting ones before it. A message before one that
 // is out keeps its place, because the scan would put it behind.
 func (l *Ledger) shedBack(e *entry) {
 	for e != nil && e.next == nil && !e.live && e.resolved() {
-		prev := e.prev
-		if l.scan = min(l.scan, e.address); e.had {
-			l.shedTo = max(l.shedTo, e.address)
-		}
-		l.drop(e)
+		prev, lv := e.prev, l.levelOf(e)
+		lv.scan = min(lv.scan, e.address)
+		l.untrack(e)
 		e = prev
 	}
 }
@@ -89,16 +88,19 @@ func (l *Ledger) compact() {
 	l.tracked = maps.Collect(maps.All(l.tracked))
 	l.chains = maps.Collect(maps.All(l.chains))
 	l.holders = maps.Collect(maps.All(l.holders))
-	l.timed.items, l.leases.items = refit(l.timed.items), refit(l.leases.items)
+	l.closed.items, l.leases.items = refit(l.closed.items), refit(l.leases.items)
 	l.acks.waiting, l.expires.waiting = refit(l.acks.waiting), refit(l.expires.waiting)
 	l.recheck = refit(l.recheck)
-	for _, b := range [...]*buffer{&l.fresh, &l.due} {
-		b.items, b.head = refit(b.items[b.head:]), 0
+	for _, lv := range l.levels.inOrder {
+		lv.timed.items, lv.noisy.items = refit(lv.timed.items), refit(lv.noisy.items)
+		for _, b := range [...]*buffer{&lv.fresh, &lv.due} {
+			b.items, b.head = refit(b.items[b.head:]), 0
+		}
 	}
 	if l.flows != nil {
-		l.flows.byKey = maps.Collect(maps.All(l.flows.byKey))
+		l.flows.byKey, l.flows.closed.items = maps.Collect(maps.All(l.flows.byKey)), refit(l.flows.closed.items)
 	}
-	l.peak = len(l.tracked)
+	l.peak = l.weight()
 }
 
 func refit[T any](s []T) []T { return append([]T(nil), s...) }

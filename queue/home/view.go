@@ -2,6 +2,7 @@ package home
 
 import (
 	"slices"
+	"time"
 
 	"github.com/tierq/tierq/queue"
 )
@@ -18,24 +19,29 @@ func (k *Keeper) View(id queue.GroupID) queue.HomeView {
 	}
 	g.mu.Lock()
 	if g.refresh(); g.led != nil {
-		g.led.fill(&v, k.o.Stamp())
+		g.led.fill(&v, k.o.Boot(), k.o.Stamp())
 	}
 	g.mu.Unlock()
 	slices.Sort(v.Held)
 	slices.Sort(v.Requeued)
+	slices.Sort(v.Heads)
 	return v
 }
 
 // ViewWithoutHome is the view of a group that no ledger serves.
 func ViewWithoutHome(o queue.QueueOptions) queue.HomeView {
 	if o.Ordering == queue.OrderKey {
-		return queue.HomeView{LookAhead: lookAheadKeyed + readAhead} // The last page may reach beyond the bound.
+		return queue.HomeView{LookAhead: lookAheadKeyed + readAhead, ReadsOn: true}
 	}
 	return queue.HomeView{LookAhead: lookAhead}
 }
 
-func (l *Ledger) fill(v *queue.HomeView, stamp queue.Stamp) {
-	v.Serving, v.Stalled = true, l.stalled(stamp)
+func (l *Ledger) fill(v *queue.HomeView, now time.Duration, stamp queue.Stamp) {
+	v.Serving, v.Stalled = true, l.stalled(now, stamp)
+	l.fillThrottled(v, now, stamp)
+	if l.keyed && (l.backlogs.lists > 0 || len(l.tracked) > lookAheadKeyed) && !l.outdated() {
+		l.fillHeads(v)
+	}
 	for a, e := range l.tracked {
 		switch {
 		case e.live:
@@ -46,13 +52,24 @@ func (l *Ledger) fill(v *queue.HomeView, stamp queue.Stamp) {
 	}
 }
 
+// fillHeads spares the count the messages behind the heads of keys.
+func (l *Ledger) fillHeads(v *queue.HomeView) {
+	for a, e := range l.tracked {
+		if e.chain == nil {
+			v.Heads = append(v.Heads, a)
+		}
+	}
+	for _, c := range l.chains {
+		v.Heads = append(v.Heads, c.first())
+	}
+	v.ReadTo = l.levels.at(0).scan
+	v.LookAhead += uint64(len(v.Heads))
+}
+
 // stalled says whether messages that cannot be handed out keep the ledger from reading others.
-func (l *Ledger) stalled(stamp queue.Stamp) bool {
-	if !l.full() || l.outdated() || l.hasNoisy() || l.fresh.size > 0 || l.due.size > 0 {
-		return false
-	}
-	if e := l.timed.peek(); e != nil && e.wake() <= stamp {
-		return false
-	}
-	return l.scan <= queue.Address(l.marks.last.Load()) || !l.keyed && stamp >= l.dueAt
+func (l *Ledger) stalled(now time.Duration, stamp queue.Stamp) bool {
+	stuck := func(lv *level) bool { return !l.mayRead(lv) && l.hasUnread(lv, stamp) }
+	ready := func(lv *level) bool { return lv.hasReady(stamp) }
+	return slices.ContainsFunc(l.levels.inOrder, stuck) && !slices.ContainsFunc(l.levels.inOrder, ready) &&
+		!l.outdated() && len(l.dry) == 0 && l.nextKeyOpens() > now
 }

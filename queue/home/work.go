@@ -25,7 +25,10 @@ func (k *Keeper) Work(ctx context.Context, group string) (w Work, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if l := g.led; l != nil {
-		l.sweepFrom, l.recheckFrom = 0, 0 // Rescheduled and redriven messages are otherwise found at a bounded rate.
+		l.recheckFrom = 0 // Rescheduled and redriven messages are otherwise found at a bounded rate.
+		for _, lv := range l.levels.inOrder {
+			lv.delays.sweepFrom = 0
+		}
 	}
 	err = g.awaitOr(ctx, true, func() (bool, error) {
 		err := g.enter()
