@@ -303,6 +303,11 @@ bench-sqs: ## SQS beside tierq.v1, and moto if on PATH; on a quiet machine. PROF
 bench-fair: ## the wait of quiet keys behind 1,000,000 messages of a noisy one, and the home's memory; on a quiet machine
 	$(GO) test -count=1 -run TestFairCost -v ./queue/home -args -fair=1000000
 
+.PHONY: bench-dispatch
+bench-dispatch: ## limits and priorities behind 1,000,000 messages; ten minutes, on a quiet machine
+	$(GO) test -count=1 -timeout=40m -run TestDispatch -v ./test/measure -args -dispatch=1000000
+	$(GO) test -count=1 -run TestSlowKeyMemory -v ./queue/home -args -fair=1000000
+
 .PHONY: bench-console
 bench-console: ## what an open console costs with 1,000 queues (needs Chromium); on a quiet machine
 	$(GO) test -count=1 -timeout=30m -run TestConsoleCost -v ./test/console -args -console=1000

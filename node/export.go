@@ -84,6 +84,9 @@ func (e exports) Publish(ctx context.Context, shard uint64, p queue.Publish) (qu
 	if e.n.member.Withholds(e.n.id, e.shard) {
 		return queue.PublishResult{}, e.n.member.Divergent(e.shard)
 	}
+	if older, _ := e.n.member.Behind(shard, queue.LevelLimits); older != 0 {
+		p = partition.WithoutPriorities(p)
+	}
 	res, err := e.n.publishExport(ctx, shard, p)
 	for range exportHops {
 		host := hostOfRefusal(err)

@@ -120,7 +120,8 @@ func (n *Node) MoveGroup(ctx context.Context, name string, p api.Partition, grou
 	return g.Move(ctx, to, toHost)
 }
 
-// ConfigureGroup implements api.Backend.
+// ConfigureGroup implements api.Backend. Zero limits keep those of the group, unless ctx comes from
+// api.WithLimitsRemoved.
 func (n *Node) ConfigureGroup(ctx context.Context, name string, p api.Partition, group string, cfg queue.GroupConfig, version uint64) (api.GroupInfo, error) {
 	g, err := n.group(ctx, name, p, group)
 	if err != nil {
@@ -130,6 +131,9 @@ func (n *Node) ConfigureGroup(ctx context.Context, name string, p api.Partition,
 		if err := n.mayNameDeadLetterQueue(ctx, g.Shard(), cfg.DeadLetterQueue); err != nil {
 			return api.GroupInfo{}, err
 		}
+	}
+	if cfg.Limits == (queue.Limits{}) && !api.RemovesLimits(ctx) {
+		cfg.Limits = g.Info().Config.Limits
 	}
 	return g.Configure(ctx, n.asSQSGroup(g, cfg), version)
 }

@@ -23,8 +23,8 @@ type plainAnswer struct {
 	Name, Text string
 	Duplicate  bool
 	Messages   []struct {
-		Receipt, Body      string
-		Attempt, Partition int
+		Receipt, Body                string
+		Attempt, Partition, Priority int
 	}
 }
 

@@ -31,6 +31,7 @@ func TestSQS(t *testing.T) {
 	s.run("partitions", testSQSPartitions)
 	s.run("native clients", testSQSBesideNativeClients)
 	s.run("queues", testSQSQueues)
+	s.run("limits and priorities", testSQSDispatch)
 	s.run("move tasks", testSQSMoveTasks)
 	s.run("a policy goes away", testSQSPolicyGoesAway)
 	s.run("attributes follow the engine", testSQSAttributesFollowTheEngine)

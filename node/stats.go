@@ -311,6 +311,8 @@ func (c collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- descDeadTotal
 	ch <- descFill
 	ch <- descAccount
+	ch <- descThrottled
+	ch <- descPrioritized
 	ch <- descQuarantined
 	ch <- descUndecided
 }

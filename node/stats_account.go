@@ -1,11 +1,25 @@
 package node
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"strconv"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
 
 var descAccount = prometheus.NewDesc("tierq_group_messages",
 	"The group's messages by state: ready, in_flight, retrying, delayed, blocked or dead. All but dead add up to "+
 		"tierq_group_unfinished. Only the home has this series.",
 	[]string{"queue", "partition", "group", "state"}, nil)
+
+var descThrottled = prometheus.NewDesc("tierq_group_throttled",
+	"Those of the group's ready messages that wait for a rate, a limit of their key, or a hold. Only the home has "+
+		"this series.",
+	[]string{"queue", "partition", "group"}, nil)
+
+var descPrioritized = prometheus.NewDesc("tierq_group_prioritized",
+	"The group's unfinished messages by priority, from 1 on. Only the home has this series, and only for priorities "+
+		"that have such messages.",
+	[]string{"queue", "partition", "group", "priority"}, nil)
 
 // collectAccount gives the series that only a group's home has.
 func collectAccount(ch chan<- prometheus.Metric, g *GroupStats, queueName, partition string) {
@@ -23,6 +37,12 @@ func collectAccount(ch chan<- prometheus.Metric, g *GroupStats, queueName, parti
 	gauge(descAccount, a.Delayed, "delayed")
 	gauge(descAccount, a.Blocked, "blocked")
 	gauge(descAccount, a.Dead, "dead")
+	gauge(descThrottled, a.Throttled)
+	for priority, n := range a.ByPriority {
+		if n > 0 {
+			gauge(descPrioritized, n, strconv.Itoa(priority))
+		}
+	}
 	gauge(descFlight, a.InFlight)
 	var waiting uint64
 	if g.AtHome != nil {

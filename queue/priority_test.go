@@ -68,12 +68,14 @@ func TestReadsByPriority(t *testing.T) {
 
 	page, next, err := m.Prioritized(g, 7, 0, 10)
 	require.NoError(t, err)
-	require.Equal(t, []queue.Deliverable{{Address: 1, Size: 1, Priority: 7}, {Address: last, Size: 1, Priority: 7}}, page)
+	require.Equal(t,
+		[]queue.Deliverable{{Address: 1, Size: 1, Priority: 7}, {Address: last, Size: 1, Priority: 7}}, page)
 	require.Zero(t, next)
 
 	due, err := m.DueOf(7, queue.DelayedKey{}, t0+599, 10)
 	require.NoError(t, err)
-	require.Equal(t, queue.DuePage{After: queue.DelayedKey{VisibleAt: t0 + 400, Address: 4}, Passed: 1, Next: t0 + 600}, due)
+	require.Equal(t,
+		queue.DuePage{After: queue.DelayedKey{VisibleAt: t0 + 400, Address: 4}, Passed: 1, Next: t0 + 600}, due)
 	due, err = m.DueOf(7, due.After, t0+600, 10)
 	require.NoError(t, err)
 	require.Equal(t, []queue.Address{3}, due.Addresses, "a reschedule keeps the priority")

@@ -29,7 +29,8 @@ func browseCommand(a *app) *cobra.Command {
 		Use:   "browse QUEUE",
 		Short: "look at messages without taking them",
 		Long: "Show stored messages in address order: delayed, leased and dead ones too, and nothing changes. For people a body is cut to\n" +
-			"64 bytes; --json prints it whole, with the headers. TRACE_ID is shown if a message has the header traceparent.",
+			"64 bytes; --json prints it whole, with the headers. TRACE_ID is shown if a message has the header\n" +
+			"traceparent, and PRIORITY if a message has one.",
 		Args: queueArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 1 {
@@ -77,6 +78,7 @@ func (a *app) browse(ctx context.Context, c *client.Client, req *tierqv1.BrowseR
 		alsoHeaders(t, m.Headers)
 	}
 	addTraceIDs(t, rows)
+	addIfUsed(t, "PRIORITY", rows, (*tierqv1.BrowsedMessage).GetPriority)
 	if next != nil {
 		return a.printCut(t, cursor{partition: next.Partition, address: next.Address})
 	}
@@ -87,12 +89,18 @@ var traceparent = regexp.MustCompile(`^[0-9a-f]{2}-([0-9a-f]{32})-[0-9a-f]{16}-[
 
 // addTraceIDs adds the column TRACE_ID, unless no message has a trace.
 func addTraceIDs(t *table, messages []*tierqv1.BrowsedMessage) {
-	if !slices.ContainsFunc(messages, func(m *tierqv1.BrowsedMessage) bool { return traceID(m.Headers) != "" }) {
+	addIfUsed(t, "TRACE_ID", messages, func(m *tierqv1.BrowsedMessage) string { return traceID(m.Headers) })
+}
+
+// addIfUsed adds a column to a table with a row for each item, unless all its cells would be zero.
+func addIfUsed[Item any, Cell comparable](t *table, column string, items []Item, cell func(Item) Cell) {
+	var zero Cell
+	if !slices.ContainsFunc(items, func(item Item) bool { return cell(item) != zero }) {
 		return
 	}
-	t.columns = append(t.columns, "TRACE_ID")
-	for i, m := range messages {
-		t.rows[i] = append(t.rows[i], traceID(m.Headers))
+	t.columns = append(t.columns, column)
+	for i, item := range items {
+		t.rows[i] = append(t.rows[i], cell(item))
 	}
 }
 

@@ -39,6 +39,7 @@ func addCompletionCommand(root *cobra.Command) {
 
 // flagWords are the values of the flags that take one of a few words.
 var flagWords = withOptionWords(map[string][]string{
+	"hold":   {"key", "group"},
 	"output": {"body", "json"},
 	"start":  {"earliest", "latest"},
 	"role":   {"produce", "consume", "admin", "operator"},

@@ -101,6 +101,7 @@ func (a *app) listDead(ctx context.Context, c *client.Client, req *tierqv1.ListD
 		alsoBinaryKey(t, d.Key)
 		alsoHeaders(t, d.Headers)
 	}
+	addIfUsed(t, "PRIORITY", rows, (*tierqv1.DeadLetter).GetPriority)
 	if next != nil {
 		return a.printCut(t, cursor{partition: next.Partition, address: next.Address})
 	}

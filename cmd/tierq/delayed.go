@@ -62,6 +62,7 @@ func (a *app) listDelayed(ctx context.Context, c *client.Client, req *tierqv1.Li
 		t.add(m.Address, stamp(m.VisibleUnixMs), stamp(m.PublishedUnixMs), m.Bytes, string(m.Key), m.Partition)
 		alsoBinaryKey(t, m.Key)
 	}
+	addIfUsed(t, "PRIORITY", rows, (*tierqv1.DelayedMessage).GetPriority)
 	if next != nil {
 		last := rows[len(rows)-1] // This list goes on behind a message, not at one.
 		return a.printCut(t, cursor{last.Partition, last.Address, last.VisibleUnixMs})

@@ -103,6 +103,7 @@ func groupExplain(a *app) *cobra.Command {
 				t.add(res.Verdict, res.Address, res.Attempts, stamp(res.NotBeforeUnixMs), res.LeaseConsumer, stamp(res.LeaseDeadlineUnixMs), res.BlockedBy, res.Behind,
 					res.Ready, res.InFlight, res.Retrying, res.BlockedMessages, res.WaitingReceives, text,
 					res.Account.GetDelayed(), res.Dead, res.Unfinished)
+				addDispatch(t, []*tierqv1.GroupAccount{res.Account})
 				t.terminal = &terminalView{
 					first: []string{"VERDICT", "ADDRESS", "ATTEMPTS", "NOT_BEFORE", "CONSUMER", "LEASE_ENDS",
 						"BLOCKED_BY", "BEHIND", "UNFINISHED", "READY", "IN_FLIGHT", "RETRYING", "DELAYED", "BLOCKED",
@@ -113,7 +114,7 @@ func groupExplain(a *app) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&key, "key", "", "explain the first unfinished message of this ordering key")
+	c.Flags().StringVar(&key, "key", "", "explain this key: its first message with key order, else its limits")
 	in.add(c, "all; an address needs it when there are several")
 	return c
 }
@@ -201,7 +202,9 @@ func groupConfigure(a *app) *cobra.Command {
 				}
 				wanted := func(have *tierqv1.Group) *tierqv1.GroupConfig {
 					want := proto.CloneOf(have.Config)
-					policy.apply(want)
+					if policy.apply(want); have.Config.GetLimits() == nil && want.Limits.IsEmpty() {
+						want.Limits = nil
+					}
 					return want
 				}
 				changes := func(have *tierqv1.Group) bool {

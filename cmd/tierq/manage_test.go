@@ -98,7 +98,7 @@ func TestGoldenAdminTables(t *testing.T) {
 		{"queue resume q --json", `{"queue":"q","paused":false,"version":2}` + "\n"},
 		{"queue configure q --ttl 2s --mode log --retain-age 1h", "QUEUE  VERSION  PAUSED  MODE  ORDERING  OVERFLOW  DURABILITY  MAX_BODY_BYTES  MAX_BYTES    MAX_MESSAGES  TTL_MS  MAX_DELAY_MS  RETAIN_MS  RETAIN_BYTES  RETAIN_MESSAGES  DEDUP_MS  STRICT_SEQUENCE\n" +
 			"q      1        no      log   none      reject    available   9               17179869184  0             2000    0             3600000    0             0                0         no\n"},
-		{"group configure q g --max-attempts 3 --delays 1s,2s --backoff-factor 1.5 --record-after 2s", "GROUP  CONFIG_VERSION  PAUSED  LEASE_MS  MAX_ATTEMPTS  BACKOFF_MS  BACKOFF_FACTOR  BACKOFF_CAP_MS  JITTER_PERMILLE  DELAYS_MS  MAX_IN_FLIGHT  MAX_IN_FLIGHT_PER_CONSUMER  SINGLE_ACTIVE_CONSUMER  RECORD_AFTER_MS  DEAD_LETTER_QUEUE  KEY_BATCHES  UNLIMITED_ATTEMPTS  DEAD_AT_RECEIVE  FAIR\n"},
+		{"group configure q g --max-attempts 3 --delays 1s,2s --backoff-factor 1.5 --record-after 2s", "GROUP  CONFIG_VERSION  PAUSED  LEASE_MS  MAX_ATTEMPTS  BACKOFF_MS  BACKOFF_FACTOR  BACKOFF_CAP_MS  JITTER_PERMILLE  DELAYS_MS  MAX_IN_FLIGHT  MAX_IN_FLIGHT_PER_CONSUMER  SINGLE_ACTIVE_CONSUMER  RECORD_AFTER_MS  DEAD_LETTER_QUEUE  KEY_BATCHES  UNLIMITED_ATTEMPTS  DEAD_AT_RECEIVE  FAIR  RATE  RATE_PER_KEY  MAX_IN_FLIGHT_PER_KEY\n"},
 		{"group pause q g", "GROUP  PAUSED  CONFIG_VERSION\ng      yes     2\n"},
 		{"group resume q g --json", `{"group":"g","paused":false,"config_version":3}` + "\n"},
 		{"group lag q", "GROUP  UNFINISHED  IN_FLIGHT  RETRYING  DEAD  WAITING  OLDEST_ADDRESS  OLDEST_AGE_MS  PAUSED  EXPORTS  PARKED  READY  IN_BACKOFF  DELAYED  BLOCKED\n" +

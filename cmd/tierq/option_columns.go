@@ -24,14 +24,14 @@ func withOptionColumns(t *table, m proto.Message) *table {
 }
 
 func optionCell(o *definitions.Option, m proto.Message) any {
-	switch v := m.ProtoReflect().Get(o.Descriptor()); {
+	switch v := o.Get(m); {
 	case o.Descriptor().IsList():
 		items := make([]string, v.List().Len())
 		for i := range items {
 			items[i] = v.List().Get(i).String()
 		}
 		return strings.Join(items, ",")
-	case o.Words() != nil:
+	case o.Words() != nil || o.Unit == definitions.Rate:
 		return o.Text(m)
 	case o.Unit == definitions.Factor:
 		return float64(v.Uint()) / 1000

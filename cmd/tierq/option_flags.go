@@ -57,7 +57,7 @@ func defineFlag(set *pflag.FlagSet, o *definitions.Option, help string) any {
 		return set.Float64(name, 0, help)
 	case kind == protoreflect.EnumKind:
 		return set.String(name, o.Words()[0], help)
-	case kind == protoreflect.StringKind:
+	case kind == protoreflect.StringKind || o.Unit == definitions.Rate:
 		return set.String(name, "", help)
 	case kind == protoreflect.BoolKind:
 		return set.Bool(name, false, help)
@@ -88,7 +88,9 @@ func (f *optionFlags[M]) check() error {
 		}
 		value, err := f.read(o)
 		if err == nil {
-			err = o.Set(f.values, value)
+			if err = o.Set(f.values, value); err != nil && o.Unit == definitions.Rate {
+				err = usagef("--%s %v", o.Flag(), err)
+			}
 		}
 		if err != nil {
 			return err
@@ -162,7 +164,7 @@ func (f *optionFlags[M]) given(field string) bool {
 func (f *optionFlags[M]) apply(m M) {
 	for _, o := range f.flags {
 		if o.flag.Changed {
-			m.ProtoReflect().Clear(o.Descriptor())
+			o.Clear(m)
 		}
 	}
 	proto.Merge(m, f.values)

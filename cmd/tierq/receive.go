@@ -216,7 +216,8 @@ type jsonMessage struct {
 	Round          uint32 `json:"round,omitempty"`
 	Partition      uint32 `json:"partition,omitempty"`
 	// KeyText is the key again, if that is UTF-8.
-	KeyText *string `json:"key,omitempty"`
+	KeyText  *string `json:"key,omitempty"`
+	Priority uint8   `json:"priority,omitempty"`
 }
 
 type jsonHeader struct {
@@ -252,7 +253,7 @@ func (r *receiver) write(d *client.Delivery) error {
 		m.KeyText, _ = jsonBody(d.Key)
 	}
 	m.Body, m.BodyBase64 = jsonBody(d.Body)
-	m.LastFailure, m.Round, m.Partition = d.LastFailure, d.Round, d.Partition
+	m.LastFailure, m.Round, m.Partition, m.Priority = d.LastFailure, d.Round, d.Partition, d.Priority
 	if !d.FirstDelivered.IsZero() && (d.Attempt > 1 || d.Round > 0) {
 		m.FirstDelivered = d.FirstDelivered.UTC().Format(time.RFC3339Nano)
 	}

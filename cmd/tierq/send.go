@@ -25,6 +25,7 @@ type sendFlags struct {
 	delay     time.Duration
 	due       string
 	ttl       time.Duration
+	priority  int
 	dedupID   string
 	batch     int
 	unordered bool
@@ -92,6 +93,7 @@ func sendCommand(a *app) *cobra.Command {
 	fs.StringVar(&f.due, "due", "",
 		"hide the message until this time, such as 2030-01-02T15:04:05Z; a past time is due now")
 	fs.DurationVar(&f.ttl, "ttl", 0, "drop the message unread after so long")
+	fs.IntVar(&f.priority, "priority", 0, "0 to 9; 9 goes first. A queue with key order refuses a priority")
 	fs.StringVar(&f.dedupID, "dedup-id", "", "drop a second message of this id within the queue's dedup window")
 	fs.IntVar(&f.batch, "batch", 1024, "with --lines: most messages in one request, 1 to 8192")
 	fs.BoolVar(&f.unordered, "unordered", false, "with --lines: several requests at once; lines may be stored out of order")
@@ -104,7 +106,10 @@ func sendCommand(a *app) *cobra.Command {
 
 // message is what all messages of one send share.
 func (f *sendFlags) message() (client.Message, error) {
-	m := client.Message{Delay: f.delay, TTL: f.ttl}
+	m := client.Message{Delay: f.delay, TTL: f.ttl, Priority: uint8(f.priority)}
+	if f.priority < 0 || f.priority > client.MaxPriority {
+		return m, usagef("--priority %d: it is 0 to %d", f.priority, client.MaxPriority)
+	}
 	if f.delay < 0 || f.ttl < 0 {
 		return m, usagef("--delay and --ttl cannot be below zero")
 	}

@@ -83,9 +83,26 @@ func checkReason(reason string) error {
 }
 
 func settleRelease(a *app) *cobra.Command {
-	return settleOne(a, "release", "give messages back without counting a failure", noCheck, func(ctx context.Context, c *client.Client, queue, group string, receipts []string) ([]client.Settled, error) {
-		return c.Release(ctx, queue, group, receipts...)
+	var delay time.Duration
+	var hold string
+	c := settleOne(a, "release", "give messages back without counting a failure", func() error {
+		switch scope := client.Scope(hold); {
+		case delay < 0 || delay > 365*24*time.Hour:
+			return usagef("--delay is 0 up to the queue's --max-delay, which is at most 365d")
+		case scope == client.ScopeMessage:
+		case scope != client.ScopeKey && scope != client.ScopeGroup:
+			return usagef("--hold %q: it is key or group", hold)
+		case delay == 0 || delay > client.MaxHold:
+			return usagef("--hold lasts as long as --delay: give a delay above 0, at most 12h")
+		}
+		return nil
+	}, func(ctx context.Context, c *client.Client, queue, group string, receipts []string) ([]client.Settled, error) {
+		o := client.ReleaseOptions{Delay: delay, Hold: client.Scope(hold)}
+		return c.ReleaseWith(ctx, queue, group, o, receipts...)
 	})
+	c.Flags().DurationVar(&delay, "delay", 0, "when they come again (default: at once)")
+	c.Flags().StringVar(&hold, "hold", "", "key or group: what else waits during --delay")
+	return c
 }
 
 func settleReject(a *app) *cobra.Command {

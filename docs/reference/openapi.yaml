@@ -40,6 +40,10 @@ paths:
           in: query
           description: The time at which the message is due, in place of delay. A time that is past is due now.
           schema: {type: string, format: date-time, example: "2030-01-02T15:04:05Z"}
+        - name: priority
+          in: query
+          description: 9 goes first. A queue with key order refuses a priority above 0.
+          schema: {type: integer, minimum: 0, maximum: 9, default: 0}
         - name: header.NAME
           in: query
           description: >-
@@ -128,6 +132,30 @@ paths:
             is the group's backoff.
           schema: {$ref: "#/components/schemas/Duration"}
         - $ref: "#/components/parameters/reason"
+      requestBody: {$ref: "#/components/requestBodies/Receipts"}
+      responses:
+        "200": {$ref: "#/components/responses/Settled"}
+        default: {$ref: "#/components/responses/Failure"}
+  /v1/queues/{queue}/release:
+    post:
+      operationId: release
+      summary: Give messages back without counting a failure.
+      parameters:
+        - $ref: "#/components/parameters/queue"
+        - $ref: "#/components/parameters/group"
+        - $ref: "#/components/parameters/receipt"
+        - name: delay
+          in: query
+          description: >-
+            The pause before the next delivery; at most the queue's longest delay, or 12h if that is more. The default
+            is none.
+          schema: {$ref: "#/components/schemas/Duration"}
+        - name: hold
+          in: query
+          description: >-
+            What else waits during the delay, which is then at most 12h: each message's key, or the group in each
+            message's partition. A key needs key order, a fair group or a limit per key.
+          schema: {type: string, enum: [key, group]}
       requestBody: {$ref: "#/components/requestBodies/Receipts"}
       responses:
         "200": {$ref: "#/components/responses/Settled"}
@@ -254,6 +282,7 @@ components:
         lease_ms: {type: integer}
         published: {type: string, format: date-time}
         last_failure: {type: string, description: Why the message has come again.}
+        priority: {type: integer, description: Absent for 0.}
     Header:
       type: object
       required: [name]

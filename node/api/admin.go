@@ -250,6 +250,9 @@ func (s adminService) ConfigureGroup(ctx context.Context, req *connect.Request[t
 	if m.Partition == nil {
 		return s.configureEverywhere(ctx, m)
 	}
+	if m.GetConfig().GetLimits() != nil {
+		ctx = WithLimitsRemoved(ctx)
+	}
 	return route.One(ctx, s.router, m, func() (*tierqv1.ConfigureGroupResponse, error) {
 		g, err := s.backend.ConfigureGroup(ctx, m.GetQueue(), m.Partition, groupName(m.GetName()), groupConfig(m.GetConfig()), m.GetExpectedVersion())
 		return &tierqv1.ConfigureGroupResponse{Group: protoGroup(g)}, err
@@ -382,7 +385,7 @@ func (s adminService) listDelayedOfAll(ctx context.Context, m *tierqv1.ListDelay
 func protoDelayed(m *DelayedMessage) *tierqv1.DelayedMessage {
 	return &tierqv1.DelayedMessage{
 		Address: uint64(m.Address), VisibleUnixMs: uint64(m.VisibleAt), PublishedUnixMs: uint64(m.Stamp), Bytes: uint64(m.Bytes), Key: m.Key,
-		Body: m.Message.Body, Headers: protoHeaders(m.Message.Headers),
+		Body: m.Message.Body, Headers: protoHeaders(m.Message.Headers), Priority: uint32(m.Priority),
 	}
 }
 
@@ -465,6 +468,7 @@ func protoBrowsed(m *queue.StoredMessage, most *uint32) *tierqv1.BrowsedMessage 
 	out := &tierqv1.BrowsedMessage{
 		Address: uint64(m.Address), PublishedUnixMs: uint64(m.Stamp), VisibleUnixMs: uint64(m.VisibleAt), ExpiresUnixMs: uint64(m.ExpiresAt),
 		Key: m.Key, Headers: protoHeaders(m.Headers), Body: m.Body, BodyBytes: uint64(len(m.Body)), Seq: uint64(m.Seq),
+		Priority: uint32(m.Priority),
 	}
 	if most != nil && len(out.Body) > int(*most) {
 		out.Body = out.Body[:*most]

@@ -88,7 +88,8 @@ func (s groupService) giveBack(ctx context.Context, queueName, group string, uns
 		receipts[m.Partition] = append(receipts[m.Partition], m.Receipt)
 	}
 	for p, part := range receipts {
-		s.settleUnasked(ctx, Settle{Kind: SettleRelease, Queue: queueName, Partition: &p, Group: group, Receipts: part})
+		s.settleUnasked(ctx, Settle{
+			Kind: SettleRelease, Queue: queueName, Partition: &p, Group: group, Receipts: part, Unsent: true})
 	}
 }
 

@@ -244,7 +244,8 @@ func (k SettleKind) String() string {
 	return [...]string{"ack", "nack", "release", "reject", "extend", "unseen", "leave"}[k]
 }
 
-// Settle settles leases by receipt, all of one partition. Delay is nil for the group's backoff.
+// Settle settles leases by receipt, all of one partition. Delay is nil for the group's backoff, or for a release
+// at once.
 type Settle struct {
 	Kind      SettleKind
 	Queue     string
@@ -261,6 +262,9 @@ type Settle struct {
 	Forward bool
 	// Consumer is who leaves, with SettleLeave.
 	Consumer string
+	// Hold and Unsent are those of ReleaseRequest. Hold is "", HoldKey or HoldGroup.
+	Hold   string
+	Unsent bool
 }
 
 // SettleResult answers one receipt: Err nil means OK.
@@ -268,6 +272,8 @@ type SettleResult struct {
 	Address queue.Address
 	Already bool
 	Err     error
+	// NotBefore is when a message that was released with a delay may come again.
+	NotBefore queue.Stamp
 }
 
 // Dead selects dead letters of a group: the named ones, or those from From on that the filters let through.

@@ -120,14 +120,14 @@ func (c *consumer) run(ctx context.Context) error {
 	cancel()
 	c.end()
 	if closed {
-		c.release(ctx, slices.Collect(maps.Keys(c.held)))
+		c.settleAll(ctx, Settle{Kind: SettleRelease, Receipts: slices.Collect(maps.Keys(c.held))})
 	}
 	c.release(ctx, c.unsent)
 	if closed {
 		c.leave(ctx)
 	}
 	c.breaks(call.Err())
-	c.settleAll(ctx, SettleUnseen, c.unseen())
+	c.settleAll(ctx, Settle{Kind: SettleUnseen, Receipts: c.unseen()})
 	return err
 }
 
@@ -494,6 +494,13 @@ func (c *consumer) settleResults(ctx context.Context, m *tierqv1.ConsumeSettle, 
 		d := time.Duration(m.GetDelayMs()) * time.Millisecond
 		r.Delay = &d
 	}
+	if kind == SettleRelease {
+		if err := r.readRelease(m); err != nil {
+			return nil, err
+		}
+	} else if m.GetHold() != "" {
+		return nil, code.New(code.InvalidArgument, "settle.hold: only a release holds: use the kind release")
+	}
 	ctx, cancel := context.WithTimeout(ctx, defaultDeadline)
 	defer cancel()
 	send := func(receipts []string) ([]*tierqv1.SettleResult, error) {
@@ -513,20 +520,17 @@ func (c *consumer) settleResults(ctx context.Context, m *tierqv1.ConsumeSettle, 
 	return send(r.Receipts)
 }
 
-// release gives leases back without counting: after a clean close what the consumer did not settle, and always what
-// never left. A consumer that broke off may have seen its messages: their leases run out, and those count that a handler may
-// have had.
+// release gives back what never left, without counting. After a clean close the same goes for what the consumer did not
+// settle. A consumer that broke off may have seen its messages: their leases run out, and those count that a handler
+// may have had.
 func (c *consumer) release(ctx context.Context, receipts []string) {
-	c.settleAll(ctx, SettleRelease, receipts)
+	c.settleAll(ctx, Settle{Kind: SettleRelease, Receipts: receipts, Unsent: true})
 }
 
 // settleAll settles without the consumer. A stream that names no partition and is not forwarded has messages of the
 // first one, also if the queue has grown since.
-func (c *consumer) settleAll(ctx context.Context, kind SettleKind, receipts []string) {
-	r := Settle{
-		Kind: kind, Queue: c.receive.Queue, Partition: c.receive.Partition, Group: c.receive.Group, Receipts: receipts,
-		Forward: c.forward,
-	}
+func (c *consumer) settleAll(ctx context.Context, r Settle) {
+	r.Queue, r.Partition, r.Group, r.Forward = c.receive.Queue, c.receive.Partition, c.receive.Group, c.forward
 	if !c.forward {
 		r.Partition = cmp.Or(r.Partition, new(uint32))
 	}

@@ -143,7 +143,7 @@ func (s groupService) follow(ctx context.Context, queueName string, p uint32, na
 		}
 		_, err = route.Call(ctx, adminService(s).ConfigureGroup, &tierqv1.ConfigureGroupRequest{
 			Queue: queueName, Name: name, Partition: &p,
-			Config: first.GetConfig(), ExpectedVersion: have.GetConfigVersion(),
+			Config: wholePolicy(first.GetConfig()), ExpectedVersion: have.GetConfigVersion(),
 		})
 		if err != nil && refusal.Of(err).Code != code.MutationFenced {
 			return nil, err

@@ -33,6 +33,7 @@ func (s groupService) ListDeadLetters(ctx context.Context, req *connect.Request[
 				Address: uint64(d.Address), Attempts: d.Attempts, Reason: d.Reason, FirstFailureUnixMs: uint64(d.FirstFailure), DeadUnixMs: uint64(d.DeadAt),
 				Body: d.Message.Body, Headers: protoHeaders(d.Message.Headers), Key: d.Message.Key, Partition: m.GetPartition(),
 				ExportNumber: d.ExportNumber, ExportState: exportState(d.ExportState), TargetShard: d.Target,
+				Priority: uint32(d.Message.Priority),
 			})
 		}
 		return out, err

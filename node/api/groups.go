@@ -225,7 +225,7 @@ func groupConfig(c *tierqv1.GroupConfig) queue.GroupConfig {
 		DeadLetterQueue: c.GetDeadLetterQueue(),
 
 		KeyBatches: c.GetKeyBatches(), UnlimitedAttempts: c.GetUnlimitedAttempts(),
-		DeadAtReceive: c.GetDeadAtReceive(), Fair: c.GetFair(),
+		DeadAtReceive: c.GetDeadAtReceive(), Fair: c.GetFair(), Limits: limitsOf(c.GetLimits()),
 	}
 }
 
@@ -238,6 +238,7 @@ func protoGroupConfig(c queue.GroupConfig) *tierqv1.GroupConfig {
 		DeadLetterQueue: c.DeadLetterQueue,
 
 		KeyBatches: c.KeyBatches, UnlimitedAttempts: c.UnlimitedAttempts, DeadAtReceive: c.DeadAtReceive, Fair: c.Fair,
+		Limits: ProtoLimits(c.Limits),
 	}
 }
 

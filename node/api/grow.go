@@ -91,7 +91,9 @@ func (s adminService) configureFirst(ctx context.Context,
 		return nil, err
 	}
 	asked := groupConfig(one.GetConfig())
-	asked.EnsureDefaults()
+	if asked.EnsureDefaults(); one.GetConfig().GetLimits() == nil {
+		asked.Limits = limitsOf(have.GetConfig().GetLimits())
+	}
 	if have.GetConfigVersion() != one.GetExpectedVersion()+1 || !proto.Equal(protoGroupConfig(asked), have.GetConfig()) {
 		return nil, refused
 	}
@@ -142,7 +144,8 @@ func (g *matching) match(ctx context.Context, p uint32, have, want map[string]*t
 			}
 		case !proto.Equal(h.GetConfig(), w.GetConfig()):
 			_, err := adminService(g.s).ConfigureGroup(ctx, connect.NewRequest(&tierqv1.ConfigureGroupRequest{
-				Queue: g.queue, Name: name, Config: w.GetConfig(), ExpectedVersion: h.GetConfigVersion(), Partition: &p,
+				Queue: g.queue, Name: name, Config: wholePolicy(w.GetConfig()), ExpectedVersion: h.GetConfigVersion(),
+				Partition: &p,
 			}))
 			if err != nil {
 				return err

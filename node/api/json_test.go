@@ -120,11 +120,11 @@ func TestOtherUnknownFieldsAreNamedInAHeader(t *testing.T) {
 	s, bodies := keepingBodies(t)
 	for messages, want := range map[string]string{
 		`{"body":"aGk="}`: "",
-		`{"body":"aGk=","priority":1},{"priority":2,"id":{"bdy":1}}`: "messages[0].priority, messages[1].id",
-		`{"body":"aGk=","delay":"1s","delayMs":1000}`:                "messages[0].delay",
-		`{"body":"aGk=","ttl":null}`:                                 "messages[0].ttl",
-		`{"body":"aGk=","a\r\nb, <ä>":1}`:                            "messages[0].a%0D%0Ab%2C+%3C%C3%A4%3E",
-		`{"body":"aGk=","` + strings.Repeat("x", 9999) + `":1}`:      "messages[0]." + strings.Repeat("x", 64),
+		`{"body":"aGk=","urgency":1},{"urgency":2,"id":{"bdy":1}}`: "messages[0].urgency, messages[1].id",
+		`{"body":"aGk=","delay":"1s","delayMs":1000}`:              "messages[0].delay",
+		`{"body":"aGk=","ttl":null}`:                               "messages[0].ttl",
+		`{"body":"aGk=","a\r\nb, <ä>":1}`:                          "messages[0].a%0D%0Ab%2C+%3C%C3%A4%3E",
+		`{"body":"aGk=","` + strings.Repeat("x", 9999) + `":1}`:    "messages[0]." + strings.Repeat("x", 64),
 	} {
 		got := publishJSON(t, s, messages)
 		require.Equal(t, http.StatusOK, got.status, got.Message)

@@ -1,8 +1,6 @@
 package api
 
 import (
-	"slices"
-
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tierq/tierq/queue"
@@ -13,38 +11,63 @@ import (
 // LevelFunc returns the highest format level that a host applies. reported is false if the host has not told it yet.
 type LevelFunc func(host uint64) (level uint32, reported bool)
 
-// mayAsk refuses to forward a call to a host that is too old for it. The first release would ignore the options of
-// dispatch and answer OK, and would refuse large headers without a word of the upgrade.
+// mayAsk refuses to forward a call to a host that is too old for it. That host would ignore the fields that it does not
+// know and answer OK, and would refuse large headers without a word of the upgrade.
 func (levelOf LevelFunc) mayAsk(host uint64, m proto.Message) error {
-	what := needsDispatch(m)
-	if what == "" {
+	need, what := levelOfCall(m)
+	if need == 0 {
 		return nil
 	}
 	switch level, reported := levelOf(host); {
-	case level >= queue.LevelDispatch:
+	case level >= need:
 		return nil
 	case reported:
 		return code.New(code.LimitReached, "%s need format level %d, which host %d cannot apply: "+
-			"finish the upgrade of the fleet", what, queue.LevelDispatch, host)
+			"finish the upgrade of the fleet", what, need, host)
 	}
 	e := code.New(code.Unavailable, "host %d has not reported its version yet: repeat after a pause", host)
 	e.RetryAfterMs = 100
 	return e
 }
 
-// needsDispatch names the fields of a request that need queue.LevelDispatch; "" for none.
-func needsDispatch(m proto.Message) string {
+// levelOfCall returns the format level that a host must know for a request, and names the fields that need it; 0 for
+// none.
+func levelOfCall(m proto.Message) (level uint32, what string) {
 	switch m := m.(type) {
 	case interface{ GetConfig() *tierqv1.GroupConfig }:
-		if c := groupConfig(m.GetConfig()); c.Level() != 0 {
-			return "config: key_batches, unlimited_attempts, dead_at_receive and fair"
-		}
+		c := groupConfig(m.GetConfig())
+		return c.Level(), ConfigFieldsOf(c.Level())
 	case *tierqv1.PublishRequest:
-		if slices.ContainsFunc(m.GetMessages(), hasLargeHeaders) {
-			return "messages.headers: more than 64 KiB"
+		for _, one := range m.GetMessages() {
+			if one.GetPriority() != 0 {
+				level = queue.LevelLimits
+			} else if level == 0 && hasLargeHeaders(one) {
+				level = queue.LevelDispatch
+			}
+		}
+		return level, PublishFieldsOf(level)
+	case *tierqv1.ReleaseRequest:
+		if m.GetDelayMs() != 0 || m.GetHold() != "" {
+			return queue.LevelLimits, "delay_ms and hold of a release"
 		}
 	}
-	return ""
+	return 0, ""
+}
+
+// ConfigFieldsOf names, in the plural, the fields of a group's configuration that need a format level.
+func ConfigFieldsOf(level uint32) string {
+	if level >= queue.LevelLimits {
+		return "config: limits"
+	}
+	return "config: key_batches, unlimited_attempts, dead_at_receive and fair"
+}
+
+// PublishFieldsOf does the same for a publish.
+func PublishFieldsOf(level uint32) string {
+	if level >= queue.LevelLimits {
+		return "messages.priority: priorities"
+	}
+	return "messages.headers: more than 64 KiB"
 }
 
 func hasLargeHeaders(m *tierqv1.OutMessage) bool {

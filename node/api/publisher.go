@@ -175,7 +175,7 @@ func (p *publisher) beginHere(r *streamPublish) bool {
 			p.finish(r, nil, err)
 			return
 		}
-		p.finish(r, protoPublish(reply, r.checked.Partition), nil)
+		p.finish(r, protoPublish(reply, &r.checked), nil)
 	})
 }
 

@@ -136,7 +136,7 @@ func (s queueService) routePublish(ctx context.Context, m *tierqv1.PublishReques
 	}
 	return route.Carry(ctx, s.router, m, s.publishInParts, func() (*tierqv1.PublishResponse, error) {
 		reply, err := s.backend.Publish(ctx, p)
-		return protoPublish(reply, p.Partition), err
+		return protoPublish(reply, &p), err
 	})
 }
 
@@ -211,11 +211,16 @@ func message(p *Publish, i int, in *tierqv1.OutMessage, hasProducer bool, last *
 	if len(in.GetDedupId()) > queue.MaxKeyBytes {
 		return code.New(code.InvalidArgument, "messages[%d].dedup_id: %d bytes, at most %d are allowed", i, len(in.GetDedupId()), queue.MaxKeyBytes)
 	}
+	if in.GetPriority() > queue.MaxPriority {
+		return code.New(code.InvalidArgument, "messages[%d].priority: %d: use 0 to %d", i, in.GetPriority(),
+			queue.MaxPriority)
+	}
 	headers, err := headers(i, in.GetHeaders())
 	if err != nil {
 		return err
 	}
 	*out = queue.Message{Seq: seq, DedupID: in.GetDedupId(), Key: in.GetKey(), Headers: headers, Body: in.GetBody()}
+	out.Priority = uint8(in.GetPriority())
 	if err := whenDue(p, i, in); err != nil {
 		return err
 	}
@@ -261,7 +266,7 @@ func headers(i int, in []*tierqv1.Header) ([]queue.Header, error) {
 	return out, nil
 }
 
-func protoPublish(r PublishReply, partition Partition) *tierqv1.PublishResponse {
+func protoPublish(r PublishReply, asked *Publish) *tierqv1.PublishResponse {
 	out := &tierqv1.PublishResponse{
 		Shard: r.Shard, Index: uint64(r.Index), DataCopies: r.DataCopies, LeaderHost: r.LeaderHost, LeaderApi: r.LeaderAPI, Warning: r.Warning, Partitions: r.Partitions,
 		Results: make([]*tierqv1.PublishResult, len(r.Result.Messages)),
@@ -270,8 +275,11 @@ func protoPublish(r PublishReply, partition Partition) *tierqv1.PublishResponse 
 	for i, m := range r.Result.Messages {
 		p := &results[i]
 		p.Address, p.Duplicate = uint64(m.Address), m.Duplicate
-		if partition != nil {
-			p.Partition = *partition
+		if asked.Partition != nil {
+			p.Partition = *asked.Partition
+		}
+		if i < len(asked.Publish.Messages) {
+			p.Priority = uint32(asked.Publish.Messages[i].Priority)
 		}
 		if m.Code != code.OK {
 			p.Code, p.Name, p.Text = uint32(m.Code), m.Code.String(), m.Code.Info().Text

@@ -35,11 +35,17 @@ func (s groupService) Nack(ctx context.Context, req *connect.Request[tierqv1.Nac
 
 func (s groupService) Release(ctx context.Context, req *connect.Request[tierqv1.ReleaseRequest]) (*connect.Response[tierqv1.SettleResponse], error) {
 	r := settleOf(SettleRelease, req.Msg, req.Msg.Partition)
-	if r.Consumer = req.Msg.GetLeaving(); r.Consumer != "" {
-		return route.Answer(&tierqv1.SettleResponse{}, s.leave(ctx, r))
-	}
-	if req.Msg.GetAtLeaseEnd() {
+	switch r.Consumer = req.Msg.GetLeaving(); {
+	case r.Consumer != "":
+		r.Kind = SettleLeave
+	case req.Msg.GetAtLeaseEnd():
 		r.Kind = SettleUnseen
+	}
+	if err := r.readRelease(req.Msg); err != nil {
+		return nil, err
+	}
+	if r.Kind == SettleLeave {
+		return route.Answer(&tierqv1.SettleResponse{}, s.leave(ctx, r))
 	}
 	return s.settle(ctx, r)
 }
@@ -145,7 +151,7 @@ func (s groupService) settleHere(ctx context.Context, r Settle) (*tierqv1.Settle
 			p = refusal.SettleResult(refusal.Of(res.Err))
 			s.onRefusal(code.Code(p.Code))
 		}
-		p.Address, p.Already = uint64(res.Address), res.Already
+		p.Address, p.Already, p.NotBeforeUnixMs = uint64(res.Address), res.Already, uint64(res.NotBefore)
 		out.Results[i] = p
 	}
 	return out, nil
@@ -177,9 +183,13 @@ func (s groupService) settleAt(ctx context.Context, host uint64, r Settle) (*tie
 		}
 		return route.Forward[tierqv1.SettleResponse](ctx, s.router, host, m)
 	case SettleRelease, SettleUnseen, SettleLeave:
-		return route.Forward[tierqv1.SettleResponse](ctx, s.router, host, &tierqv1.ReleaseRequest{
+		m := &tierqv1.ReleaseRequest{
 			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts,
-			AtLeaseEnd: r.Kind == SettleUnseen, Leaving: r.Consumer})
+			AtLeaseEnd: r.Kind == SettleUnseen, Leaving: r.Consumer, Hold: r.Hold, Unsent: r.Unsent}
+		if r.Delay != nil {
+			m.DelayMs = uint64(r.Delay.Milliseconds())
+		}
+		return route.Forward[tierqv1.SettleResponse](ctx, s.router, host, m)
 	case SettleReject:
 		return route.Forward[tierqv1.SettleResponse](ctx, s.router, host, &tierqv1.RejectRequest{
 			Queue: r.Queue, Partition: r.Partition, Group: r.Group, Receipts: r.Receipts, Reason: r.Reason})

@@ -61,15 +61,16 @@ type Origin struct {
 	Shard     uint64 // 0: not known
 }
 
-// Copy makes the message for the dead-letter queue: body, key and headers, and where it comes from. Its times to live and
-// delays are the target's own. why is not empty when there can be none: the letter is to stay where it is.
+// Copy makes the message for the dead-letter queue: body, key, priority and headers, and where it comes from. Its times
+// to live and delays are the target's own. why is not empty when there can be none: the letter is to stay where it
+// is.
 func Copy(d *queue.DeadLetter, from Origin) (m queue.Message, why string) {
 	hops := Hops(d.Message.Headers) + 1
 	if hops > MaxHops {
 		return m, "it has come through " + strconv.Itoa(hops-1) + " dead-letter queues: they lead to each other"
 	}
 	m = queue.Message{Seq: queue.Seq(d.ExportNumber), Key: d.Message.Key, Body: d.Message.Body,
-		Headers: make([]queue.Header, 0, len(d.Message.Headers)+addedHeaders)}
+		Priority: d.Message.Priority, Headers: make([]queue.Header, 0, len(d.Message.Headers)+addedHeaders)}
 	for _, h := range d.Message.Headers {
 		if !strings.HasPrefix(h.Name, headerPrefix) {
 			m.Headers = append(m.Headers, h)

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"slices"
 	"sync"
 	"time"
 )
@@ -108,6 +109,24 @@ func (b *backlog) rest() []*job {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.takeLocked(func(*job) bool { return true })
+}
+
+// takeAll takes out the messages that match, wherever they wait. The messages of one key must all match, or none.
+func (b *backlog) takeAll(match func(*job) bool) []*job {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var out []*job
+	kept := slices.DeleteFunc(b.jobs[b.head:], func(j *job) bool {
+		if !match(j) {
+			return false
+		}
+		if out = append(out, j); j.ordered {
+			out = append(out, b.turns.abandon(j)...)
+		}
+		return true
+	})
+	b.jobs = b.jobs[:b.head+len(kept)]
+	return append(out, b.turns.takeLines(match)...)
 }
 
 func (b *backlog) takeLocked(due func(*job) bool) []*job {

@@ -13,9 +13,10 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// Handler works on one message. nil acks it; an error nacks it, see NackAfter, Reject and ErrRelease for other ends. Its
-// context ends when the lease is lost, when the consumer stops and DrainTimeout has passed, or when the client is
-// closed. After one of the last two, an error other than NackAfter or Reject releases the message without counting.
+// Handler works on one message. nil acks it; an error nacks it, see NackAfter, Reject, Hold and ErrRelease for other
+// ends. Its context ends when the lease is lost, when the consumer stops and DrainTimeout has passed, or when the
+// client is closed. After one of the last two, an error other than NackAfter, Reject or Hold releases the message
+// without counting.
 //
 // In a queue with key order, a key's next message reaches a Handler only when the ack of the message before it is
 // answered.
@@ -419,7 +420,7 @@ func (l *consumer) release(js []*job, calls *sync.WaitGroup) {
 			ctx, cancel := context.WithTimeout(context.Background(), l.releaseTime())
 			defer cancel()
 			for some := range slices.Chunk(js, maxReceipts) {
-				rs, _ := n.settle(ctx, releasing(), receiptsOf(some))
+				rs, _ := n.settle(ctx, &settling{kind: "release", insists: true, unsent: true}, receiptsOf(some))
 				l.settled("release", some, rs)
 			}
 		})

@@ -161,7 +161,8 @@ func (c *Client) Extend(ctx context.Context, queue, group string, lease time.Dur
 // settling is what is done to leases. kind is ack, nack, release, reject or extend.
 type settling struct {
 	kind   string
-	delay  time.Duration // nack: below 0, the group's backoff
+	delay  time.Duration // of a release, or of a nack: there, below 0 is the group's backoff
+	hold   Scope         // of a release
 	reason string
 	lease  time.Duration
 	// patient: of an ack by a stream whose answer nobody waits for
@@ -169,13 +170,15 @@ type settling struct {
 	ack     AckOptions
 	// insists: of a release that is repeated like an ack
 	insists bool
+	// unsent: of a release of messages that no handler has seen
+	unsent bool
 }
 
 // repeats says that the call may be made again when its outcome is unknown.
 func (s *settling) repeats() bool { return s.kind == "ack" || s.kind == "extend" || s.insists }
 
 func (s *settling) delayMs() *uint64 {
-	if s.kind != "nack" || s.delay < 0 {
+	if s.delay < 0 || s.delay == 0 && s.kind != "nack" {
 		return nil
 	}
 	return proto.Uint64(wireMillis(s.delay))
@@ -219,7 +222,8 @@ func (c *Client) settleOnce(ctx context.Context, to route, partition *uint32, s 
 	case "nack":
 		return settle(ctx, c, to, receipts, s, nackStub, &tierqv1.NackRequest{Queue: q, Partition: partition, Group: g, Receipts: receipts, Reason: s.reason, DelayMs: s.delayMs()})
 	case "release":
-		return settle(ctx, c, to, receipts, s, releaseStub, &tierqv1.ReleaseRequest{Queue: q, Partition: partition, Group: g, Receipts: receipts})
+		return settle(ctx, c, to, receipts, s, releaseStub, &tierqv1.ReleaseRequest{Queue: q, Partition: partition,
+			Group: g, Receipts: receipts, DelayMs: wireMillis(s.delay), Hold: string(s.hold), Unsent: s.unsent})
 	case "reject":
 		return settle(ctx, c, to, receipts, s, rejectStub, &tierqv1.RejectRequest{Queue: q, Partition: partition, Group: g, Receipts: receipts, Reason: s.reason})
 	}
@@ -236,11 +240,11 @@ func settle[Req any](ctx context.Context, c *Client, to route, receipts []string
 	if err != nil {
 		return settleAll(receipts, callError(err)), err
 	}
-	return settledOf(receipts, res.Results, maybe)
+	return s.read(receipts, res.Results, maybe)
 }
 
-// settledOf reads the results of one call. maybe says that an earlier try of it may have been applied.
-func settledOf(receipts []string, results []*tierqv1.SettleResult, maybe bool) ([]Settled, error) {
+// read reads the results of one call. maybe says that an earlier try of it may have been applied.
+func (s *settling) read(receipts []string, results []*tierqv1.SettleResult, maybe bool) ([]Settled, error) {
 	if len(results) != len(receipts) {
 		e := code.Maybe(code.Internal, nil, "the host answered %d results to %d receipts", len(results), len(receipts))
 		return settleAll(receipts, e), e
@@ -251,9 +255,11 @@ func settledOf(receipts []string, results []*tierqv1.SettleResult, maybe bool) (
 		out[i] = Settled{Receipt: receipts[i], Address: r.Address, Already: r.Already}
 		if cd := code.Code(r.Code); cd != 0 && cd != code.OK {
 			out[i].Err = sticky((&tierqv1.ErrorDetail{Code: r.Code, Effect: r.Effect, Text: r.Text}).Err(), maybe)
-			if first == nil {
-				first = out[i].Err
-			}
+		} else {
+			out[i].Err = s.ignored(r)
+		}
+		if first == nil && out[i].Err != nil {
+			first = out[i].Err
 		}
 	}
 	return out, first

@@ -17,5 +17,18 @@ func keptDispatch(g *tierqv1.Group, asked *tierqv1.GroupConfig) (*tierqv1.Group,
 				"or fair, which an older host ignores: finish the upgrade of the fleet, then configure the group",
 				g.GetName())
 	}
+	if want, got := asked.GetLimits(), has.GetLimits(); !want.IsEmpty() && got.IsEmpty() {
+		return nil, code.Maybe(code.LimitReached, nil, "group %q lacks its limits, which an older host ignores: "+
+			"finish the upgrade of the fleet, then configure the group", g.GetName())
+	}
 	return g, nil
+}
+
+// keptPriority returns an error if a host has stored a message without knowing its priority.
+func keptPriority(m *tierqv1.OutMessage, r *tierqv1.PublishResult) *code.Error {
+	if m.Priority == r.Priority {
+		return nil
+	}
+	return code.Maybe(code.LimitReached, nil, "the message is stored at address %d without its priority, which an "+
+		"older host ignores: finish the upgrade of the fleet", r.Address)
 }

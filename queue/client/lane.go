@@ -534,7 +534,7 @@ func (n *lane) settle(ctx context.Context, how *settling, receipts []string) ([]
 		results, sent := s.settle(ctx, how, receipts)
 		switch {
 		case results != nil:
-			out, err := settledOf(receipts, results, false)
+			out, err := how.read(receipts, results, false)
 			if !elsewhereNow(out, how) {
 				return out, err
 			}

@@ -105,7 +105,8 @@ func (c *Client) ResumeQueue(ctx context.Context, queue string) (*tierqv1.Queue,
 	return res.Queue, nil
 }
 
-// ConfigureGroup replaces a group's policy; version is the config version that ListGroups told.
+// ConfigureGroup replaces a group's policy; version is the config version that ListGroups told. A config without
+// Limits keeps the group's limits, and one with empty Limits removes them.
 func (c *Client) ConfigureGroup(ctx context.Context, queue, name string, config *tierqv1.GroupConfig, version uint64) (*tierqv1.Group, error) {
 	res, err := call(ctx, c, writeTo(homeOf(queue, name), false), func(a *apis) method[tierqv1.ConfigureGroupRequest, tierqv1.ConfigureGroupResponse] {
 		return a.admin().ConfigureGroup

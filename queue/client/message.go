@@ -30,7 +30,12 @@ type Message struct {
 	DedupID []byte
 	// Due hides the message until that time on the fleet's clock, in place of a Delay. A time that is past is due now.
 	Due time.Time
+	// Priority is 0 to MaxPriority, which goes first. A queue with key order refuses a priority.
+	Priority uint8
 }
+
+// MaxPriority is the highest priority of a Message.
+const MaxPriority = 9
 
 // Header is one name-value pair. Names may repeat; order is kept.
 type Header struct {
@@ -81,6 +86,7 @@ type Delivery struct {
 	Round          uint32
 	// Queue and Group are the names under which the message was received. The default group is "$default".
 	Queue, Group string
+	Priority     uint8
 }
 
 func (m *Message) check() *code.Error {
@@ -91,6 +97,8 @@ func (m *Message) check() *code.Error {
 		return code.New(code.InvalidArgument, "the key has %d bytes: at most %d", len(m.Key), MaxKeyBytes)
 	case len(m.DedupID) > MaxKeyBytes:
 		return code.New(code.InvalidArgument, "the dedup id has %d bytes: at most %d", len(m.DedupID), MaxKeyBytes)
+	case m.Priority > MaxPriority:
+		return code.New(code.InvalidArgument, "Priority is %d: use 0 to %d", m.Priority, MaxPriority)
 	case m.TTL < 0:
 		return code.New(code.InvalidArgument, "a time to live below zero: use 0 for none")
 	case m.Delay != 0 && !m.Due.IsZero():
@@ -118,7 +126,7 @@ func checkText(what string, texts ...string) *code.Error {
 
 func (m *Message) wire(out *tierqv1.OutMessage, clock Clock) {
 	out.Body, out.Headers, out.Key, out.DedupId = m.Body, wireHeaders(m.Headers), m.Key, m.DedupID
-	out.DelayMs, out.TtlMs = wireMillis(m.Delay), wireMillis(m.TTL)
+	out.DelayMs, out.TtlMs, out.Priority = wireMillis(m.Delay), wireMillis(m.TTL), uint32(m.Priority)
 	if m.Due.After(time.UnixMilli(0)) {
 		// A host of the first release ignores the time. It waits for the delay that is left now, so it is never early.
 		due := m.Due.Add(time.Millisecond - 1).UnixMilli()
@@ -173,7 +181,7 @@ func deliveryOf(queue, group string, m *tierqv1.Message) *Delivery {
 		Address: m.Address, Partition: m.Partition, Receipt: m.Receipt, Body: m.Body, Headers: headersOf(m.Headers), Key: m.Key,
 		Attempt: m.Attempt, Published: time.UnixMilli(int64(m.PublishedUnixMs)),
 		Lease: time.Duration(m.LeaseMs) * time.Millisecond, Producer: m.ProducerId, Seq: m.Seq, LastFailure: m.LastFailure, Round: m.Round,
-		Queue: queue, Group: cmp.Or(group, defaultGroup),
+		Queue: queue, Group: cmp.Or(group, defaultGroup), Priority: uint8(m.Priority),
 	}
 	if m.FirstDeliveredUnixMs != 0 {
 		d.FirstDelivered = time.UnixMilli(int64(m.FirstDeliveredUnixMs))

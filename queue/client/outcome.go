@@ -54,9 +54,12 @@ func (l *consumer) interrupted(handlers context.Context, err error) bool {
 func outcomeOf(err error, interrupted bool) *settling {
 	var reject *Reject
 	var after *NackAfter
+	var hold *Hold
 	switch {
 	case err == nil:
 		return nil
+	case errors.As(err, &hold):
+		return hold.settling()
 	case errors.Is(err, ErrRelease):
 		return releasing()
 	case errors.As(err, &reject):
@@ -85,17 +88,23 @@ func (l *consumer) settle(j *job, s *settling) {
 	if j.ordered {
 		l.giveBackNow(l.backlog.takeFollowers(j))
 	}
+	held := l.takeHeld(j, s.hold) // They go back after the hold is in force.
 	ctx, cancel := context.WithTimeout(context.Background(), l.o.AckTimeout)
 	defer cancel()
-	rs := l.settleWithinLimit(ctx, j, s)
-	l.giveBackNow(l.backlog.pass(j, false, l.c.opts.Clock.Now()))
+	settle := l.settleWithinLimit
+	if s.hold != ScopeMessage {
+		settle = l.settleHold
+	}
+	rs := settle(ctx, j, s)
+	held = append(held, l.takeHeld(j, s.hold)...)
+	l.giveBackNow(append(held, l.backlog.pass(j, false, l.c.opts.Clock.Now())...))
 	l.settled(s.kind, []*job{j}, rs)
 }
 
 // surelyAllowed is the delay of a nack that every queue and every version of a host allows.
 const surelyAllowed = 12 * time.Hour
 
-// settleWithinLimit settles one message. It shortens a nack's delay that the host refuses: first to the queue's longest
+// settleWithinLimit settles one message. It shortens a delay that the host refuses: first to the queue's longest
 // delay, and then to what an older host takes.
 func (l *consumer) settleWithinLimit(ctx context.Context, j *job, s *settling) []Settled {
 	try := func(delay time.Duration) (rs []Settled, tooLong bool) {
@@ -117,7 +126,8 @@ func (l *consumer) settleWithinLimit(ctx context.Context, j *job, s *settling) [
 			rs, tooLong = try(delay)
 		}
 	}
-	l.warn("the delay of a NackAfter was cut to the longest that the queue allows", j,
+	asker := map[string]string{"nack": "NackAfter", "release": "Hold"}[s.kind]
+	l.warn("the delay of a "+asker+" was cut to the longest that the queue allows", j,
 		zap.Stringer("asked", s.delay), zap.Stringer("delay", delay))
 	return rs
 }

@@ -75,6 +75,19 @@ type GroupSpec struct {
 	DeadAtReceive bool
 	// Fair hands out keys with few messages in flight before keys with many. The queue must not have key order.
 	Fair bool
+	// Rate bounds the hand-outs of the whole group, and RatePerKey those of each key. Retries count.
+	Rate, RatePerKey Rate
+	// MaxInFlightPerKey bounds the messages of one key that are leased at once. Without key order, a limit per key
+	// makes the group fair.
+	MaxInFlightPerKey uint32
+}
+
+// Rate is Count messages in each Period, which is at most a day. The zero value is no limit.
+type Rate struct {
+	Count  uint32
+	Period time.Duration
+	// Burst is how many messages may go at once after a pause. It defaults to a tenth of a second's worth, at least 1.
+	Burst uint32
 }
 
 func (s *QueueSpec) request(name string) (*tierqv1.CreateQueueRequest, *code.Error) {
@@ -122,6 +135,11 @@ func (s *GroupSpec) request(queue, name string) (*tierqv1.CreateGroupRequest, *c
 		DeadAtReceive:          s.DeadAtReceive,
 		Fair:                   s.Fair,
 	}
+	limits := &tierqv1.Limits{
+		Rate: u.rate("Rate", s.Rate), RatePerKey: u.rate("RatePerKey", s.RatePerKey),
+		MaxInFlightPerKey: s.MaxInFlightPerKey,
+	}
+	c.Limits = when(!limits.IsEmpty(), limits)
 	for _, d := range s.Delays {
 		c.DelaysMs = append(c.DelaysMs, u.millis("Delays", d))
 	}
@@ -147,6 +165,16 @@ func (u *units) millis(field string, d time.Duration) uint64 {
 		u.err = code.New(code.InvalidArgument, "%s: %v is below zero: use a longer time, or 0", field, d)
 	}
 	return wireMillis(d)
+}
+
+func (u *units) rate(field string, r Rate) *tierqv1.Rate {
+	if r == (Rate{}) {
+		return nil
+	}
+	if (r.Count == 0 || r.Period <= 0) && u.err == nil {
+		u.err = code.New(code.InvalidArgument, "%s needs both Count and Period, such as 100 and time.Second", field)
+	}
+	return &tierqv1.Rate{Count: r.Count, PeriodMs: wireMillis(r.Period), Burst: r.Burst}
 }
 
 func (u *units) permille(field string, v, least, most float64) uint32 {

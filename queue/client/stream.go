@@ -630,6 +630,10 @@ func (s *stream) answeredLocked(b *batch, sent []*item, res *tierqv1.PublishResp
 
 func (s *stream) storedLocked(it *item, r *tierqv1.PublishResult, res *tierqv1.PublishResponse) {
 	s.stored, s.registered = max(s.stored, it.seq), 0
+	if e := keptPriority(&it.msg, r); e != nil {
+		s.resolveLocked(it, Published{Seq: it.seq, Err: e})
+		return
+	}
 	s.resolveLocked(it, Published{
 		Address: r.Address, Seq: it.seq, Duplicate: r.Duplicate, Shard: res.Shard, Index: res.Index,
 		DataCopies: res.DataCopies, Warning: code.Code(res.Warning),

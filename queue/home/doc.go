@@ -9,7 +9,8 @@
 //   - Ledger: one group under one epoch, in memory, built from state that includes its own Home: ready, delayed,
 //     leased, retrying, and which of its commands apply has not answered. It is a bounded look-ahead, whatever the
 //     backlog (G9). With key order one message of a key is out at a time (G6), or with key batches one run of
-//     them. A fair group sets the messages of noisy keys aside.
+//     them. A fair group sets the messages of noisy keys aside. Higher priorities go first, within the group's rates
+//     and holds.
 //   - Receipts: the signed name of one lease.
 //   - Keeper: all groups of one shard on this host. It drives the ledgers: calls of consumers, what the apply
 //     goroutine tells, timers, reads and proposals.
@@ -23,8 +24,8 @@
 //
 //	            take                    ack ─► apply: finished
 //	(state) ─► fresh ───► leased ──────────────────────────────► gone
-//	   │         ▲          │ │ release: at once, uncounted
-//	   │  its time comes    │ └───────► retrying (not-before 0)
+//	   │         ▲          │ │ release: uncounted
+//	   │  its time comes    │ └───────► retrying (at once, or after its delay)
 //	   ▼         │          │ nack, run out, claimed ─► apply: attempts + 1
 //	delayed ── retrying ◄───┤
 //	                        │ reject, last attempt ─► apply: dead letter

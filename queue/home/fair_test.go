@@ -162,7 +162,8 @@ func TestBacklogAgainstAList(t *testing.T) {
 		last := queue.Address(1 << 30)
 		t.Repeat(map[string]func(*rapid.T){
 			"push": func(t *rapid.T) {
-				for _, gap := range rapid.SliceOf(rapid.SampledFrom([]int{1, 1, 1, 2, 300, 0, -1, -300})).Draw(t, "gaps") {
+				gaps := rapid.SliceOf(rapid.SampledFrom([]int{1, 1, 1, 2, 300, 0, -1, -300}))
+				for _, gap := range gaps.Draw(t, "gaps") {
 					last += queue.Address(gap)
 					b.push(last)
 					want = append(want, last)

@@ -37,7 +37,7 @@ func newSoloShard(t *testing.T, c queue.GroupConfig) *soloShard {
 	t.Cleanup(func() { require.NoError(t, st.Close()) })
 	s := &soloShard{t: t, state: machineState{queuetest.Open(t, st, 1), t}}
 	c.EnsureDefaults()
-	s.do(&queue.Retention{Stamp: wallStamp(), FormatLevel: queue.LevelDispatch, Binding: true})
+	s.do(&queue.Retention{Stamp: wallStamp(), FormatLevel: queue.LevelLimits, Binding: true})
 	s.do(&queue.Group{Stamp: wallStamp(), Op: queue.GroupCreate, OperationID: 1, Name: "g", FirstHome: 1, Config: c})
 	return s
 }
@@ -187,4 +187,28 @@ func drainRate(t *testing.T, c queue.GroupConfig, keys int) float64 {
 		left -= len(ds)
 	}
 	return float64(n) / time.Since(began).Seconds()
+}
+
+// The live heap of a home that has crossed the backlogs of closed keys.
+func TestSlowKeyMemory(t *testing.T) {
+	if *fairBacklog == 0 {
+		t.Skip("a measurement: run `make bench-dispatch`")
+	}
+	for _, keys := range []int{1, 1000} {
+		bothOrders(t, func(t *testing.T, o queue.QueueOptions) {
+			s := newSoloShard(t, perKey(1, time.Hour))
+			o.EnsureDefaults()
+			s.do(&queue.Retention{Stamp: wallStamp(), Options: &o})
+			s.publish(*fairBacklog, func(i int) string { return fmt.Sprint("slow", i%keys) })
+			s.publish(1, func(int) string { return "last" })
+			k := s.serve()
+			for len(get(t, k, ReceiveRequest{Max: MaxReceive, Wait: 3 * time.Second})) > 0 {
+			}
+			require.EqualValues(t, keys+1, k.Stats()[0].Handed)
+			serving := liveHeap()
+			require.NoError(t, k.Close(t.Context()))
+			t.Logf("behind %d messages of %d keys the home held %.2f MiB (target: 64 MiB)",
+				*fairBacklog, keys, serving-liveHeap())
+		})
+	}
 }

@@ -59,7 +59,8 @@ func (m *marks) noteLast(a queue.Address) {
 //  5. A lease without a record is among the ages, in order of hand-out, unless a command for its message is unresolved.
 //  6. Every unfinished message below its level's scan is tracked, has expired, is in the delayed index above the
 //     level's due cursor, or is in the backlog of its key.
-//  7. In a fair group each key's count of leases is right, and what a key has set aside is in one heap: noisy or closed.
+//  7. In a fair group each key's count of leases is right, and what a key has set aside is in one heap: noisy or
+//     closed.
 type Ledger struct {
 	reader source
 	marks  *marks

@@ -23,7 +23,8 @@ func TestABacklogDrainsByPriority(t *testing.T) {
 	}
 	require.Len(t, got, 20_000)
 	require.True(t, slices.IsSortedFunc(got, func(a, b Delivery) int {
-		return int(b.Message.Priority)<<20 - int(a.Message.Priority)<<20 + int(a.Message.Address) - int(b.Message.Address)
+		return int(b.Message.Priority)<<20 - int(a.Message.Priority)<<20 +
+			int(a.Message.Address) - int(b.Message.Address)
 	}))
 }
 

@@ -92,7 +92,8 @@ func TestADelayedReleaseCountsNoAttemptAndOutlivesItsHome(t *testing.T) {
 		r.create("g", r.replicas[0], queue.GroupConfig{MaxAttempts: 1})
 		r.send(1)
 		due := r.stamp() + 10_000
-		require.Equal(t, due, releaseWith(t, k, ReleaseOptions{Delay: 10 * time.Second}, get(t, k, ReceiveRequest{})...).NotBefore)
+		require.Equal(t, due,
+			releaseWith(t, k, ReleaseOptions{Delay: 10 * time.Second}, get(t, k, ReceiveRequest{})...).NotBefore)
 		require.Empty(t, get(t, k, ReceiveRequest{Wait: time.Second}))
 		ds := get(t, r.replicas[0].restart(), ReceiveRequest{Wait: MaxWait})
 		require.Equal(t, due, r.stamp())
@@ -165,7 +166,8 @@ func TestBucketsAreBoundedAndForgotten(t *testing.T) {
 }
 
 func TestTheExtremesOfARate(t *testing.T) {
-	slowest := paceOf(queue.Rate{Count: 1, PeriodMs: queue.MaxRatePeriodMs, Burst: queue.MaxRateCount}, queue.MaxPartitions)
+	slowest := paceOf(queue.Rate{Count: 1, PeriodMs: queue.MaxRatePeriodMs, Burst: queue.MaxRateCount},
+		queue.MaxPartitions)
 	require.Positive(t, slowest.room(0, time.Hour))
 	fastest := paceOf(queue.Rate{Count: queue.MaxRateCount, PeriodMs: 1}, 1)
 	require.Equal(t, 100*queue.MaxRateCount, fastest.room(0, time.Hour))

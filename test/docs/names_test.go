@@ -63,7 +63,8 @@ func TestStops(t *testing.T) {
 // TestVerdicts checks that the manual lists exactly the verdicts of `tierq group explain`.
 func TestVerdicts(t *testing.T) {
 	tr := readTree(t, repository)
-	given := captures(`x\.(?:say|idle)\("([a-z-]+)"`, tr.texts["node/internal/partition/explain.go"])
+	given := captures(`x\.(?:say|idle)\("([a-z-]+)"`,
+		tr.texts["node/internal/partition/explain.go"]+tr.texts["node/internal/partition/explainlimits.go"])
 	require.NotEmpty(t, given)
 	_, table, _ := strings.Cut(tr.texts["docs/use/consume.md"], "| verdict |")
 	listed := captures("`([a-z-]+)`", strings.Join(captures(`(?m)^\|([^|]+)`, table), " "))

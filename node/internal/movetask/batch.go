@@ -12,6 +12,7 @@ import (
 	"github.com/tierq/tierq/node/internal/refusal"
 	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/node/outbox"
+	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -40,6 +41,9 @@ func (r *run) split(ctx context.Context, letters []*tierqv1.Message) (batches []
 		}
 		out := moved(letter, r.source.queue.Shards[letter.GetPartition()], to)
 		p, _ := out.PartitionOf(uint32(len(to.Shards)))
+		if letter.GetPriority() != 0 && r.takesPriorities(to, p) {
+			out.Priority = letter.GetPriority()
+		}
 		i := slices.IndexFunc(batches, func(b *batch) bool {
 			return b.request.Queue == to.Name && b.request.GetPartition() == p
 		})
@@ -63,6 +67,12 @@ func (r *run) destination(ctx context.Context, name string) (catalog.Queue, erro
 		return q, failure(FailureNoDestination)
 	}
 	return q, err
+}
+
+// takesPriorities says whether a partition would take a message with a priority. A refusal would end the task.
+func (r *run) takesPriorities(to catalog.Queue, partition uint32) bool {
+	older, unheard := r.Member.Behind(to.Shards[partition], queue.LevelLimits)
+	return to.Options.Ordering != queue.OrderKey && older == 0 && unheard == 0
 }
 
 // ownSource names the queue that a dead letter came from; "" if the message does not say.

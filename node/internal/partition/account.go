@@ -58,6 +58,7 @@ func (p *Partition) count(g *queue.GroupInfo, rest Rest) (queue.Account, error) 
 	view := p.homeView(g.ID)
 	now := cmp.Or(p.raft.Stamp(), p.reader.Meta().Clock) // A host that distrusts its clock has no stamp.
 	if k, ok := c.kept[g.ID]; ok && k.epoch == g.Epoch {
+		k.Throttled = view.Throttles(k.Ready)
 		if k.Applied == p.reader.Meta().Applied && k.view == fingerprint(&view) && now < k.Until {
 			return k.Account, nil
 		}
@@ -92,7 +93,8 @@ func fingerprint(v *queue.HomeView) uint64 {
 			add(1)
 		}
 	}
-	for _, list := range [...][]queue.Address{v.Held, v.Requeued} {
+	add(uint64(v.ReadTo))
+	for _, list := range [...][]queue.Address{v.Held, v.Requeued, v.Heads} {
 		for _, a := range list {
 			add(uint64(a))
 		}

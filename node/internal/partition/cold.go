@@ -81,6 +81,9 @@ func (p *Partition) MayCool(applied queue.Index, pressed bool) (due queue.Stamp,
 	if !p.keeper.Idle() || !p.batcher.empty() || p.held.Load() > 0 {
 		return 0, false
 	}
+	if !pressed && p.keeper.Pacing() { // Buckets and holds are only in the home's memory.
+		return 0, false
+	}
 	now, waiting := p.raft.Stamp(), p.keeper.Presences()
 	for _, g := range p.reader.Groups() {
 		// The active consumer has its place only in the home's memory.

@@ -76,10 +76,12 @@ func (p *Partition) Settle(ctx context.Context, r api.Settle) ([]api.SettleResul
 	if r.Kind == api.SettleLeave {
 		return nil, p.withHome(r.Group, p.keeper.Leave(r.Group, r.Consumer))
 	}
-	if err := p.checkNackDelay(r.Delay); err != nil {
+	delayed := r.Kind == api.SettleRelease && r.Delay != nil
+	if err := p.checkNackDelay(r.Delay); err != nil && !delayed { // The keeper checks a release.
 		return nil, err
 	}
-	if r.Kind != api.SettleRelease && r.Kind != api.SettleUnseen { // those need no command, but for recorded leases
+	// The others need a command only if their leases are recorded.
+	if delayed || r.Kind != api.SettleRelease && r.Kind != api.SettleUnseen {
 		if err := p.mayCommit(); err != nil {
 			return nil, err
 		}
@@ -98,15 +100,21 @@ func (p *Partition) Settle(ctx context.Context, r api.Settle) ([]api.SettleResul
 			out[i].Address = rc.Address
 		}
 		if out[i].Already = it.Already; it.Code == code.OK {
-			ok++
+			if ok++; delayed {
+				out[i].NotBefore = it.NotBefore
+			}
 			continue
 		}
 		effect := cmp.Or(it.Effect, code.EffectNone)
 		out[i].Err = p.withHome(r.Group, &code.Error{Code: it.Code, Effect: effect})
 	}
-	p.metrics.settled.WithLabelValues(r.Kind.String()).Add(float64(ok))
+	if p.metrics.settled.WithLabelValues(r.Kind.String()).Add(float64(ok)); r.Hold != "" {
+		p.metrics.holds.WithLabelValues(r.Hold).Add(float64(ok))
+	}
 	return out, nil
 }
+
+var holds = map[string]home.Hold{"": home.HoldNothing, api.HoldKey: home.HoldKey, api.HoldGroup: home.HoldGroup}
 
 func settle(ctx context.Context, k *home.Keeper, r api.Settle) ([]home.ItemResult, error) {
 	switch r.Kind {
@@ -114,7 +122,15 @@ func settle(ctx context.Context, k *home.Keeper, r api.Settle) ([]home.ItemResul
 		o := home.AckOptions{Patient: r.Patient, AcrossHomes: r.AcrossHomes, LiveLease: r.LiveLease}
 		return k.AckWith(ctx, r.Group, r.Receipts, o)
 	case api.SettleRelease:
-		return k.Release(ctx, r.Group, r.Receipts)
+		hold, known := holds[r.Hold]
+		if !known {
+			return nil, code.New(code.InvalidArgument, "hold: %.32q: use key or group", r.Hold)
+		}
+		o := home.ReleaseOptions{Hold: hold, Unsent: r.Unsent}
+		if r.Delay != nil {
+			o.Delay = *r.Delay
+		}
+		return k.ReleaseWith(ctx, r.Group, r.Receipts, o)
 	case api.SettleNack:
 		items := make([]home.NackItem, len(r.Receipts))
 		for i, rc := range r.Receipts {

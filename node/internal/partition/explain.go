@@ -126,6 +126,10 @@ func (x *explainer) stored(m *queue.StoredMessage) error {
 		x.say("delayed", "it becomes due at %s: %s", at(m.VisibleAt), x.p.delayedAdvice(m.Address))
 	case max(retry.NotBefore, seen.NotBefore) > x.now:
 		x.out.NotBefore = max(retry.NotBefore, seen.NotBefore)
+		if retry.Attempts == 0 {
+			x.say("retrying", "it was released with a delay, and is due at %s", at(x.out.NotBefore))
+			break
+		}
 		x.say("retrying", "attempt %d failed, the next one is due at %s", retry.Attempts, at(x.out.NotBefore))
 	default:
 		return x.ready(m, seen)
@@ -168,6 +172,10 @@ func (x *explainer) ready(m *queue.StoredMessage, seen home.Seen) error {
 	if err != nil {
 		return err
 	}
+	throttle, err := x.p.keeper.Throttle(x.group.Name, m.Key)
+	if err != nil {
+		return err
+	}
 	switch c := &x.group.Config; {
 	case head != 0 && c.KeyBatches:
 		x.out.BlockedBy = head
@@ -180,12 +188,14 @@ func (x *explainer) ready(m *queue.StoredMessage, seen home.Seen) error {
 	case x.obstacle():
 	case seen.Unresolved:
 		x.say("unresolved", "what became of its last delivery is being recorded: it goes on when a quorum has answered")
+	case x.limited(throttle), x.outranked(m, seen, throttle):
 	case c.DeadAtReceive && !c.UnlimitedAttempts && x.out.Attempts >= c.MaxAttempts:
 		x.idle("ready", "its last attempt has failed, so the receive that would get it makes it a dead letter")
 	case seen.Noisy:
 		x.idle("ready", "its key is noisy, so messages of quiet keys go first")
 	case seen.Serving && !seen.Tracked && seen.Full, !seen.Tracked && x.account.LookAheadFull:
-		x.say("beyond-look-ahead", "too many messages before it are retrying, delayed, or behind a slow key: finish, purge, or dead-letter some of them")
+		x.say("beyond-look-ahead", "too many messages before it are retrying or delayed, or too many keys are stuck: "+
+			"finish, purge, or dead-letter some of them")
 	default:
 		x.idle("ready", "it is the next to be handed out, or behind others that are ready")
 	}
@@ -234,6 +244,9 @@ func (x *explainer) idle(verdict, text string) {
 // key explains the first unfinished message of a key.
 func (x *explainer) key(ctx context.Context, key []byte) error {
 	if x.meta.Options.Ordering != queue.OrderKey {
+		if x.group.Config.ByKey() {
+			return x.keyLimits(key)
+		}
 		return code.New(code.InvalidArgument, "key: the queue has no key order, so no message waits for another: explain an address")
 	}
 	var found []queue.Deliverable
@@ -274,6 +287,8 @@ func (x *explainer) whole() error {
 		x.say("dead-letters-parked", "everything is finished but %d dead letters, which dead-letter queue %s does not take: %s", x.group.Exports, parked.Queue, parked.Text)
 	case c.Unfinished == 0:
 		x.say("idle", "everything is finished: %d acked, %d dead, %d sent on to a dead-letter queue", c.Acked, c.Dead, c.Exported)
+	case a.Ready > 0 && a.Throttled == a.Ready:
+		return x.allThrottled()
 	case a.Ready > 0 && s.NoisyKeys > 0:
 		x.idle("ready", fmt.Sprintf("messages are ready, and quiet keys go before %d noisy ones", s.NoisyKeys))
 	case a.Ready > 0:

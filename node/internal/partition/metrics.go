@@ -3,6 +3,7 @@ package partition
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -20,6 +21,8 @@ type Metrics struct {
 	chores        prometheus.Counter
 	exported      prometheus.Counter
 	exportGivenUp prometheus.Counter
+	holds         *prometheus.CounterVec
+	evicted       prometheus.Counter
 
 	refused             *prometheus.CounterVec
 	parked, choreErrors prometheus.Counter
@@ -76,6 +79,18 @@ func NewMetrics(
 		Help: "Dead letters that homes on this host have given up moving to a dead-letter queue. The letters stay " +
 			"in their group.",
 	})
+	m.holds = prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "tierq_holds_total",
+		Help: "Releases at homes on this host that have held a key or a group, by hold: key or group.",
+	}, []string{"hold"})
+	m.holds.WithLabelValues(api.HoldKey)
+	m.holds.WithLabelValues(api.HoldGroup)
+	m.evicted = prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "tierq_key_buckets_evicted_total",
+		Help: "Keys whose spent rate or hold a home on this host has forgotten early, because a group had 131,072 " +
+			"such keys in one partition. Such a key may exceed its rate.",
+	})
+	reg.MustRegister(m.holds, m.evicted)
 	reg.MustRegister(m.exported, m.exportGivenUp, m.published, m.publishedB, m.duplicates, m.delivered, m.settled,
 		m.batchMessages, m.commitSeconds, m.homesReplaced, m.chores)
 	return m

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -29,7 +30,7 @@ func (p *Partition) mayStore(ctx context.Context, cfg *queue.GroupConfig) error 
 	if err := cfg.ValidateOrdering(options.Ordering); err != nil {
 		return code.New(code.InvalidArgument, "config: %v", err)
 	}
-	return p.needLevel(ctx, cfg.Level(), "config: key_batches, unlimited_attempts, dead_at_receive and fair")
+	return p.needLevel(ctx, cfg.Level(), api.ConfigFieldsOf(cfg.Level()))
 }
 
 // needLevel raises the shard to the level that a call needs, or refuses the call. what names the fields, in the plural.
@@ -43,7 +44,7 @@ func (p *Partition) needLevel(ctx context.Context, need uint32, what string) err
 		case older != 0:
 			return code.New(code.LimitReached, "%s need format level %d, which host %d cannot apply: "+
 				"finish the upgrade of the fleet", what, need, older)
-		case unheard == 0 || p.upgraded(unheard):
+		case unheard == 0 || need <= queue.LevelDispatch && p.upgraded(unheard):
 			return p.proposeLevel(ctx, need)
 		case time.Now().After(deadline) || ctx.Err() != nil:
 			return &code.Error{Code: code.Unavailable, Effect: code.EffectNone, RetryAfterMs: 1000,

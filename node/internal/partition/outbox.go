@@ -33,10 +33,27 @@ func (p *Partition) PublishExport(ctx context.Context, pub queue.Publish) (queue
 		if err := p.MustLead(); err != nil {
 			return queue.PublishResult{}, err
 		}
+		if pub.Level() >= queue.LevelLimits && !p.takesPriorities(ctx) {
+			pub = WithoutPriorities(pub) // A refusal would park all letters.
+		}
 		if out := p.publish(ctx, pub, nil, nil, nil); !errors.Is(out.err, errPaused) {
 			return out.result, out.err
 		}
 	}
+}
+
+func (p *Partition) takesPriorities(ctx context.Context) bool {
+	options, _ := p.fleet.Options(p.shard)
+	return options.Ordering != queue.OrderKey && p.needLevel(ctx, queue.LevelLimits, "priorities") == nil
+}
+
+// WithoutPriorities returns a publish whose messages have priority 0.
+func WithoutPriorities(pub queue.Publish) queue.Publish {
+	pub.Messages = slices.Clone(pub.Messages)
+	for i := range pub.Messages {
+		pub.Messages[i].Priority = 0
+	}
+	return pub
 }
 
 // redriveWaiting is outbox.Options.Redrive.

@@ -175,6 +175,7 @@ func Open(o Options) (*Partition, error) {
 		Stamp: p.raft.Stamp, Boot: o.Raft.Clock().LeaseClock(), Rested: o.Raft.Cold().Rested(o.Shard),
 		ReceiptKey: key[:], ProposeTimeout: proposeTimeout, Logger: p.log,
 		Account: func() *home.Account { return o.Quotas.Leases(o.Shard) }, UntilBeat: o.Beat.UntilBar,
+		OnEvicted:    o.Metrics.evicted.Inc,
 		OnReadFailed: func(err error) { o.Raft.ReadFailed(o.Shard, err) },
 	})
 	if err != nil {

@@ -106,8 +106,8 @@ func (p *Partition) publish(ctx context.Context, pub queue.Publish, delays, ttls
 		}
 	}
 	strict, err := p.admit(&pub, delays, func() int { return p.awaitInSync(ctx) })
-	if err == nil {
-		err = p.needLevel(ctx, pub.Level(), "messages.headers: more than 64 KiB")
+	if level := pub.Level(); err == nil {
+		err = p.needLevel(ctx, level, api.PublishFieldsOf(level))
 	}
 	if err == nil {
 		ttls, err = p.atOldLevel(ctx, &pub, ttls)
@@ -164,6 +164,10 @@ func (p *Partition) hint(pub *queue.Publish, delays []time.Duration) error {
 		return code.New(code.QueueRetired, "")
 	}
 	for i := range pub.Messages {
+		if pub.Messages[i].Priority != 0 && meta.Options.Ordering == queue.OrderKey {
+			return code.New(code.InvalidArgument, "messages[%d].priority: a queue with key order takes none: leave it "+
+				"out, or use a queue without key order and a group with --max-in-flight-per-key 1", i)
+		}
 		if n := len(pub.Messages[i].Body); n > int(meta.Options.MaxBodyBytes) {
 			return code.New(code.TooLarge, "messages[%d].body: %d bytes, this queue allows %d: send less, or raise the queue's max body bytes", i, n, meta.Options.MaxBodyBytes)
 		}

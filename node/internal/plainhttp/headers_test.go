@@ -41,7 +41,7 @@ func TestHeaderParameters(t *testing.T) {
 	got, _ := headersOf("header.kind=mail&key=k&header.Big.Name=a%20%ff&header.empty=&header.NAME=x", nil)
 	assert.Equal(t, []string{"Big.Name=a \xff", "NAME=x", "kind=mail"}, got)
 
-	const unknown = `unknown parameter "header": this call takes key, delay, ttl, dedup_id, due, header.NAME`
+	const unknown = `unknown parameter "header": this call takes key, delay, ttl, dedup_id, due, priority, header.NAME`
 	for rawQuery, want := range map[string]string{
 		"header.=x":             "the name is missing",
 		"header=x":              unknown,

@@ -47,6 +47,7 @@ type Groups interface {
 	Ack(context.Context, *connect.Request[tierqv1.AckRequest]) (*settleResponse, error)
 	Nack(context.Context, *connect.Request[tierqv1.NackRequest]) (*settleResponse, error)
 	Reject(context.Context, *connect.Request[tierqv1.RejectRequest]) (*settleResponse, error)
+	Release(context.Context, *connect.Request[tierqv1.ReleaseRequest]) (*settleResponse, error)
 	Extend(context.Context, *connect.Request[tierqv1.ExtendRequest]) (*settleResponse, error)
 }
 

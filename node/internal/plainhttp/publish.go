@@ -34,6 +34,7 @@ func publish(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 	message := &tierqv1.OutMessage{
 		Key: q.bytes("key"), DedupId: q.bytes("dedup_id"), Headers: withTrace(q.headers(), c.header),
 		DelayMs: orZero(q.millis("delay")), TtlMs: orZero(q.millis("ttl")), DueUnixMs: q.unixMillis("due"),
+		Priority: q.priority(),
 	}
 	if message.DelayMs != 0 && message.DueUnixMs != 0 {
 		q.refuse("delay and due exclude each other: give one")

@@ -77,6 +77,15 @@ func (q *query) count(name string) uint32 {
 	return uint32(n)
 }
 
+func (q *query) priority() uint32 {
+	text := q.values.Get("priority")
+	n, err := strconv.ParseUint(text, 10, 32)
+	if text != "" && (err != nil || n > 9) {
+		q.refuse("priority: write a number from 0 to 9; 9 goes first")
+	}
+	return uint32(n)
+}
+
 // millis returns a duration in milliseconds, and nil if the parameter is absent.
 func (q *query) millis(name string) *uint64 {
 	text := q.values.Get(name)

@@ -48,6 +48,7 @@ type message struct {
 	LeaseMs     uint32   `json:"lease_ms"`
 	Published   string   `json:"published"`
 	LastFailure string   `json:"last_failure,omitempty"`
+	Priority    uint32   `json:"priority,omitempty"`
 }
 
 type header struct {
@@ -86,7 +87,7 @@ func receive(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 func messageOf(m *tierqv1.Message) message {
 	out := message{
 		Receipt: m.GetReceipt(), Partition: m.GetPartition(), Address: m.GetAddress(), Attempt: m.GetAttempt(),
-		LeaseMs: uint32(m.GetLeaseMs()), LastFailure: m.GetLastFailure(),
+		LeaseMs: uint32(m.GetLeaseMs()), LastFailure: m.GetLastFailure(), Priority: m.GetPriority(),
 		Published: time.UnixMilli(int64(m.GetPublishedUnixMs())).UTC().Format("2006-01-02T15:04:05.000Z07:00"),
 	}
 	out.Body, out.BodyBase64 = textOrBytes(m.GetBody())

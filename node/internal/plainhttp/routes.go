@@ -23,7 +23,7 @@ type route struct {
 var routes = map[string]*route{
 	"messages": {
 		tierqv1connect.QueueServicePublishProcedure,
-		[]string{"key", "delay", "ttl", "dedup_id", "due", headerParameter}, messageBody, publish,
+		[]string{"key", "delay", "ttl", "dedup_id", "due", "priority", headerParameter}, messageBody, publish,
 	},
 	"receive": {
 		tierqv1connect.GroupServiceReceiveProcedure, []string{"group", "max", "wait", "lease", "consumer"},
@@ -34,6 +34,10 @@ var routes = map[string]*route{
 	},
 	"nack": {
 		tierqv1connect.GroupServiceNackProcedure, []string{"group", "receipt", "delay", "reason"}, receiptsBody, nack,
+	},
+	"release": {
+		tierqv1connect.GroupServiceReleaseProcedure, []string{"group", "receipt", "delay", "hold"},
+		receiptsBody, release,
 	},
 	"reject": {
 		tierqv1connect.GroupServiceRejectProcedure, []string{"group", "receipt", "reason"}, receiptsBody, reject,

@@ -92,6 +92,15 @@ func nack(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 	return answerSettle(w, resp, failed)
 }
 
+func release(ctx context.Context, c *call, w http.ResponseWriter) *failure {
+	q := &c.query
+	resp, failed := invoke(ctx, c, c.Groups.Release, &tierqv1.ReleaseRequest{
+		Queue: c.queue, Group: q.text("group"), Receipts: q.receipts(), Forward: true,
+		DelayMs: orZero(q.millis("delay")), Hold: q.text("hold"),
+	})
+	return answerSettle(w, resp, failed)
+}
+
 func reject(ctx context.Context, c *call, w http.ResponseWriter) *failure {
 	q := &c.query
 	resp, failed := invoke(ctx, c, c.Groups.Reject, &tierqv1.RejectRequest{

@@ -10,10 +10,24 @@ func ProtoAccount(a *queue.Account) *tierqv1.GroupAccount {
 	if a == nil {
 		return nil
 	}
-	return &tierqv1.GroupAccount{
+	out := &tierqv1.GroupAccount{
 		Ready: a.Ready, InFlight: a.InFlight, Retrying: a.Retrying, Delayed: a.Delayed, Blocked: a.Blocked,
-		Dead: a.Dead, LookAheadFull: a.LookAheadFull, Estimated: a.Estimated,
+		Dead: a.Dead, LookAheadFull: a.LookAheadFull, Estimated: a.Estimated, Throttled: a.Throttled,
 	}
+	for priority, n := range a.ByPriority {
+		addOfPriority(out, uint32(priority), n)
+	}
+	return out
+}
+
+func addOfPriority(a *tierqv1.GroupAccount, priority uint32, n uint64) {
+	if n == 0 {
+		return
+	}
+	if a.ByPriority == nil {
+		a.ByPriority = map[uint32]uint64{}
+	}
+	a.ByPriority[priority] += n
 }
 
 // FitAccount makes an account add up to the counters of a group that was read at another moment, and takes the group's
@@ -22,10 +36,14 @@ func FitAccount(a *tierqv1.GroupAccount, g *tierqv1.Group) *tierqv1.GroupAccount
 	if a == nil {
 		return nil
 	}
-	return ProtoAccount(new(queue.Account{
+	account := queue.Account{
 		Ready: a.Ready, InFlight: g.InFlight, Retrying: a.Retrying, Delayed: a.Delayed, Blocked: a.Blocked,
-		LookAheadFull: a.LookAheadFull, Estimated: a.Estimated,
-	}.Fit(g.Unfinished, g.Dead)))
+		LookAheadFull: a.LookAheadFull, Estimated: a.Estimated, Throttled: a.Throttled,
+	}
+	for priority := range account.ByPriority {
+		account.ByPriority[priority] = a.ByPriority[uint32(priority)]
+	}
+	return ProtoAccount(new(account.Fit(g.Unfinished, g.Dead)))
 }
 
 // SumAccounts adds the accounts of several partitions. The sum is nil if a part has none.
@@ -42,6 +60,10 @@ func SumAccounts[Part interface{ GetAccount() *tierqv1.GroupAccount }](parts []P
 		sum.Delayed += a.Delayed
 		sum.Blocked += a.Blocked
 		sum.Dead += a.Dead
+		sum.Throttled += a.Throttled
+		for priority, n := range a.ByPriority {
+			addOfPriority(sum, priority, n)
+		}
 		sum.LookAheadFull = sum.LookAheadFull || a.LookAheadFull
 		sum.Estimated = sum.Estimated || a.Estimated
 	}

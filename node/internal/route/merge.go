@@ -133,7 +133,10 @@ func MergeExplanations(parts []*tierqv1.ExplainGroupResponse) *tierqv1.ExplainGr
 
 // verdicts are those that one partition gives last, in the order in which it tries them. Any other verdict says that
 // the partition is held up as a whole, and goes before these.
-var verdicts = []string{"ready", "leased", "retrying", "delayed", "blocked", "dead-letters-parked", "idle"}
+var verdicts = []string{
+	"ready", "held", "rate-limit", "key-limit", "leased", "retrying", "delayed", "blocked",
+	"dead-letters-parked", "idle",
+}
 
 // MergeDelayed merges a page of each partition by due time, then partition, then address.
 func MergeDelayed(parts []*tierqv1.ListDelayedResponse, limit int) *tierqv1.ListDelayedResponse {

@@ -41,6 +41,9 @@ func (c *call) prepare(q target, o *outgoing) (err error) {
 	if o.message.Headers, err = headersOf(e.MessageAttributes); err != nil {
 		return err
 	}
+	if !q.fifo() {
+		o.message.Priority = priorityOf(e)
+	}
 	if err := o.setIDs(q); err != nil {
 		return err
 	}
@@ -52,6 +55,18 @@ func (c *call) prepare(q target, o *outgoing) (err error) {
 		MD5OfMessageSystemAttributes: e.MessageSystemAttributes.MD5(),
 	}
 	return o.setTrace(c.http.Header.Get("X-Amzn-Trace-Id"))
+}
+
+// priorityAttribute is the message attribute that gives a message of a standard queue its priority.
+const priorityAttribute = "tierq-priority"
+
+// priorityOf reads a digit. Any other value is only an attribute, as it is in SQS.
+func priorityOf(e *wire.Entry) uint32 {
+	value := e.MessageAttributes[priorityAttribute].StringValue
+	if len(value) != 1 || value[0] < '0' || value[0] > '9' {
+		return 0
+	}
+	return uint32(value[0] - '0')
 }
 
 func checkID(parameter string, id *wire.Text) error {

@@ -61,6 +61,9 @@ func (s *story) addGroup(start *pb.Start) error {
 		SingleActiveConsumer: s.oneIn(5),
 		DeadLetterQueue:      pick(s.random, "", "", "", deadLetterQueue),
 	}}
+	if g.config.Fair = s.options.Ordering == pb.Ordering_ORDERING_NONE && s.oneIn(4); s.oneIn(2) {
+		g.config.Limits = s.randomLimits()
+	}
 	if s.quota > 0 { // The dead-letter queue is another tenant's.
 		g.config.DeadLetterQueue = ""
 	}

@@ -60,7 +60,7 @@ func (s *story) compareStored(browsed []*pb.BrowsedMessage) error {
 	for _, b := range browsed {
 		m, at := s.find(b.Address), time.UnixMilli(int64(b.PublishedUnixMs))
 		switch {
-		case m == nil || m.body != string(b.Body):
+		case m == nil || m.body != string(b.Body) || m.priority != b.Priority:
 			return fmt.Errorf("browse shows a message that nobody published: %v", b)
 		case m.gone:
 			return fmt.Errorf("%v was removed and is there", m)
@@ -162,6 +162,9 @@ func (s *story) arrived(letter *pb.BrowsedMessage) error {
 	s.note("%q has sent %v to the dead-letter queue", g.name, m)
 	if err := s.died(g, m, letter.Body); err != nil {
 		return err
+	}
+	if letter.Priority != m.priority {
+		return fmt.Errorf("the copy of %v has priority %d, not %d", m, letter.Priority, m.priority)
 	}
 	delete(g.debts, m)
 	g.copied[m] = true

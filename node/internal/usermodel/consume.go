@@ -1,6 +1,7 @@
 package usermodel
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/binary"
 	"fmt"
@@ -18,6 +19,7 @@ const (
 	nack    verb = "nack"
 	reject  verb = "reject"
 	release verb = "release"
+	putOff  verb = "release with a delay"
 	extend  verb = "extend"
 	keep    verb = "keep" // nothing
 )
@@ -25,7 +27,7 @@ const (
 const lease = 10 * time.Minute
 
 func (g *group) verbs() []verb {
-	verbs := []verb{ack, ack, ack, nack, nack, reject, reject, release}
+	verbs := []verb{ack, ack, ack, nack, nack, reject, reject, release, putOff}
 	if g.name == defaultGroup {
 		return verbs // a lease that runs out would cost the default backoff in real time
 	}
@@ -112,20 +114,27 @@ func (s *story) work(g *group, answer *pb.ReceiveResponse, verbs []verb) error {
 	for _, got := range answer.Messages {
 		s.note("%q receives #%d attempt=%d epoch=%d", g.name, got.Address, got.Attempt, epochOf(got.Receipt))
 		m := s.find(got.Address)
-		if m == nil || m.body != string(got.Body) || m.key != string(got.Key) {
+		if m == nil || m.body != string(got.Body) || m.key != string(got.Key) || m.priority != got.Priority {
 			return fmt.Errorf("%q gets a message that nobody published: %v", g.name, got)
 		}
 		m.handedOut = true
 		if epochOf(got.Receipt) < g.epoch {
 			continue // the home has not heard of the reset yet, and the receipt is void
 		}
-		if why := s.objection(g, m, s.during); why != "" {
+		epoch := epochOf(got.Receipt)
+		if why := cmp.Or(s.objection(g, m, s.during), s.throttled(g, m, taken, epoch, s.during)); why != "" {
 			return fmt.Errorf("%v comes to %q, though %s", m, g.name, why)
 		}
 		d := g.debts[m]
 		d.receipt, d.leaseEnd, d.recorded = got.Receipt, s.during.add(lease), false
 		d.mayBeDead = got.Attempt >= g.config.MaxAttempts
+		g.spend(m, epoch, s.during)
 		taken = append(taken, m)
+	}
+	for _, m := range taken {
+		if first := s.outranks(g, m, s.during); first != nil {
+			return fmt.Errorf("%v comes to %q before %v, which has a higher priority", m, g.name, first)
+		}
 	}
 	for _, m := range taken {
 		if err := s.settle(g, m, pick(s.random, verbs...)); err != nil {
@@ -156,23 +165,29 @@ func (s *story) settle(g *group, m *message, v verb) error {
 		return nil
 	}
 	var length time.Duration
+	var hold string
 	switch v {
+	case putOff:
+		length = pick(s.random, append(minutes(3, 3, 30), time.Millisecond)...)
+		hold = pick(s.random, s.holds(g, s.now())...)
 	case nack:
 		length = pick(s.random, append(minutes(5, 60, 600), time.Millisecond)...)
 	case extend:
 		length = pick(s.random, minutes(11, 30, 120)...)
 	}
-	answer, err := s.send(g, v, []string{d.receipt}, length)
+	answer, err := s.send(g, v, []string{d.receipt}, length, hold)
 	if err != nil {
 		return err
 	}
 	result := answer.Results[0]
-	s.note("%q %s %v %v: %s already=%v", g.name, v, m, length, result.Name, result.Already)
+	s.note("%q %s %v %v hold=%q: %s already=%v", g.name, v, m, length, hold, result.Name, result.Already)
 	c := code.Code(result.Code)
+	g.hold(m, hold, s.during.add(length), 0)
 	switch {
 	case result.Effect == pb.Effect_EFFECT_MAYBE || !s.during.before(d.leaseEnd):
 		return fmt.Errorf("%w: %v", errUndecided, result)
 	case c == 0 && !result.Already:
+		g.hold(m, hold, s.during.add(length), epochOf(d.receipt))
 		s.settled(g, m, v, length)
 	case d.recorded && (result.Already || c == code.StaleOwner || !s.passes(c)):
 		return s.unlessGone(m, fmt.Errorf("%v has lost its recorded lease in %q: %v", m, g.name, result))
@@ -180,7 +195,8 @@ func (s *story) settle(g *group, m *message, v verb) error {
 	return nil // a refusal changes nothing: the group still should have the message
 }
 
-func (s *story) send(g *group, v verb, receipts []string, length time.Duration) (*pb.SettleResponse, error) {
+func (s *story) send(g *group, v verb, receipts []string, length time.Duration, hold string) (
+	*pb.SettleResponse, error) {
 	q, name := s.queue, g.name
 	switch v {
 	case ack:
@@ -189,8 +205,9 @@ func (s *story) send(g *group, v verb, receipts []string, length time.Duration) 
 		return change(s, api.Nack, &pb.NackRequest{Queue: q, Group: name, Receipts: receipts, DelayMs: new(ms(length))})
 	case reject:
 		return change(s, api.Reject, &pb.RejectRequest{Queue: q, Group: name, Receipts: receipts})
-	case release:
-		return change(s, api.Release, &pb.ReleaseRequest{Queue: q, Group: name, Receipts: receipts})
+	case release, putOff:
+		return change(s, api.Release,
+			&pb.ReleaseRequest{Queue: q, Group: name, Receipts: receipts, DelayMs: ms(length), Hold: hold})
 	}
 	return change(s, api.Extend, &pb.ExtendRequest{Queue: q, Group: name, Receipts: receipts, LeaseMs: ms(length)})
 }
@@ -209,6 +226,8 @@ func (s *story) settled(g *group, m *message, v verb, length time.Duration) {
 		d.dead = true
 	case release:
 		d.mayBeDead = false
+	case putOff:
+		d.retry, d.mayBeDead = s.during.add(length), false
 	case extend:
 		d.leaseEnd, d.recorded = s.during.add(length), true
 	}

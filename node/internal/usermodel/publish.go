@@ -27,6 +27,9 @@ func (s *story) randomMessage() *pb.OutMessage {
 	if s.oneIn(3) {
 		out.TtlMs = ms(pick(s.random, minutes(3, 12, 90)...))
 	}
+	if s.options.Ordering == pb.Ordering_ORDERING_NONE {
+		out.Priority = pick[uint32](s.random, 0, 0, 0, 1, 9)
+	}
 	return out
 }
 
@@ -79,7 +82,7 @@ func (s *story) published(out *pb.OutMessage, result *pb.PublishResult) error {
 	first := s.dedupIDs[id]
 	known, free := s.dedup(first, s.during)
 	m := &message{
-		address: result.Address, body: string(out.Body), key: string(out.Key),
+		address: result.Address, body: string(out.Body), key: string(out.Key), priority: out.Priority,
 		published: s.during, due: s.during.add(duration(out.DelayMs)), delayed: out.DelayMs > 0,
 		life: duration(cmp.Or(out.TtlMs, s.options.TtlMs)),
 	}

@@ -37,6 +37,7 @@ type books struct {
 type message struct {
 	address        uint64
 	body, key      string
+	priority       uint32
 	published, due span
 	stamp          uint64 // the time of the publish as browse shows it
 	delayed        bool
@@ -60,13 +61,16 @@ type group struct {
 	epoch  uint64 // of the last reset
 	debts  map[*message]*debt
 	copied map[*message]bool // to the dead-letter queue
+
+	limitsSince span // the last change of its limits
+	closures    []closure
 }
 
 // debt is a message that a group should have and has not finished.
 type debt struct {
 	dead      bool
 	mayBeDead bool  // the last attempt was handed out, and its end was not seen
-	retry     span  // the end of a nack's delay
+	retry     span  // the end of the delay of a nack or a release
 	redriven  *span // nil: never
 	receipt   string
 	leaseEnd  span
@@ -235,7 +239,7 @@ func (b *books) owed(g *group, now span) *message {
 			return g.mayAwait(other, now) && !g.ready(other, now) &&
 				(other.address < m.address || g.debts[m].redriven != nil)
 		}
-		if g.ready(m, now) && !slices.ContainsFunc(b.sameKey(m), mayBlock) {
+		if g.ready(m, now) && !slices.ContainsFunc(b.sameKey(m), mayBlock) && !b.mayBeThrottled(g, m, now) {
 			return m
 		}
 	}

@@ -47,6 +47,7 @@ var repertoire = []struct {
 	{(*story).cancel, 1, true},
 	{(*story).reschedule, 2, true},
 	{(*story).configure, 1, true},
+	{(*story).changeLimits, 1, true},
 }
 
 func newStory(l link, queue string, random *rand.Rand) *story {
@@ -141,6 +142,11 @@ func (s *story) finish() error {
 	for _, g := range s.groups {
 		if err := s.setPaused(g, false); err != nil {
 			return err
+		}
+		if !g.config.Limits.IsEmpty() {
+			if err := s.setLimits(g, &pb.Limits{}); err != nil {
+				return err
+			}
 		}
 		if err := s.drain(g, []verb{ack}); err != nil {
 			return err

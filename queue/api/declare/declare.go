@@ -103,6 +103,10 @@ func Merge[M *tierqv1.QueueOptions | *tierqv1.GroupConfig](have, want M) {
 func merge(have, want proto.Message) (cleared Differences) {
 	to, from := have.ProtoReflect(), want.ProtoReflect()
 	for _, f := range named(from) {
+		if f.Name() == "limits" {
+			merge(to.Mutable(f).Message().Interface(), from.Get(f).Message().Interface())
+			continue
+		}
 		to.Set(f, from.Get(f))
 	}
 	policy, ok := have.(*tierqv1.GroupConfig)
@@ -117,6 +121,10 @@ func merge(have, want proto.Message) (cleared Differences) {
 func compare(have, want proto.Message) (ds Differences) {
 	h, w := have.ProtoReflect(), want.ProtoReflect()
 	for _, f := range named(w) {
+		if f.Name() == "limits" { // Each limit is an option of its own.
+			ds = append(ds, compare(h.Get(f).Message().Interface(), w.Get(f).Message().Interface())...)
+			continue
+		}
 		d := Difference{Option: string(f.Name()), Have: text(f, h.Get(f)), Want: text(f, w.Get(f))}
 		if d.Option == "ordering" {
 			d.Remedy = Recreate
@@ -132,11 +140,15 @@ func compare(have, want proto.Message) (ds Differences) {
 func named(m protoreflect.Message) (out []protoreflect.FieldDescriptor) {
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
-		if f := fields.Get(i); m.Has(f) && f.Name() != "paused" && f.Name() != "version" {
+		if f := fields.Get(i); m.Has(f) && f.Name() != "paused" && f.Name() != "version" && !isEmpty(f, m.Get(f)) {
 			out = append(out, f)
 		}
 	}
 	return out
+}
+
+func isEmpty(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+	return f.Message() != nil && v.Message().Interface().(interface{ IsEmpty() bool }).IsEmpty()
 }
 
 // text writes a value. Two values of a field have the same text only if they are equal.
@@ -148,6 +160,8 @@ func text(f protoreflect.FieldDescriptor, v protoreflect.Value) string {
 			items[i] = v.List().Get(i).String()
 		}
 		return "[" + strings.Join(items, ",") + "]"
+	case f.Message() != nil:
+		return v.Message().Interface().(*tierqv1.Rate).Text()
 	case f.Kind() == protoreflect.StringKind:
 		return fmt.Sprintf("%q", v.String())
 	case f.Kind() == protoreflect.EnumKind:

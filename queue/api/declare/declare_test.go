@@ -71,7 +71,7 @@ func TestGroup(t *testing.T) {
 
 // An option that is added to the API is compared too, and text must be able to tell its values apart.
 func TestEveryOptionIsCompared(t *testing.T) {
-	for _, empty := range []proto.Message{&pb.QueueOptions{}, &pb.GroupConfig{}} {
+	for _, empty := range []proto.Message{&pb.QueueOptions{}, &pb.GroupConfig{}, &pb.Limits{}} {
 		fields := empty.ProtoReflect().Descriptor().Fields()
 		for i := range fields.Len() {
 			f, m := fields.Get(i), empty.ProtoReflect().New()
@@ -79,6 +79,12 @@ func TestEveryOptionIsCompared(t *testing.T) {
 				protoreflect.BoolKind: true, protoreflect.StringKind: "a", protoreflect.Uint32Kind: uint32(1),
 				protoreflect.Uint64Kind: uint64(1), protoreflect.EnumKind: protoreflect.EnumNumber(1),
 			}[f.Kind()]
+			if f.Message() != nil {
+				rate := &pb.Rate{Count: 1, PeriodMs: 1000}
+				one, ok = map[protoreflect.Name]any{
+					"Rate": rate.ProtoReflect(), "Limits": (&pb.Limits{Rate: rate}).ProtoReflect(),
+				}[f.Message().Name()]
+			}
 			require.True(t, ok, "%s is of a new kind", f.FullName())
 			if f.IsList() {
 				m.Mutable(f).List().Append(protoreflect.ValueOf(one))

@@ -61,6 +61,9 @@ func (v adminView) ConfigureGroup(_ context.Context,
 		case first.version != m.ExpectedVersion:
 			return nil, refuse(code.MutationFenced, "")
 		}
+		if m.Config != nil && m.Config.Limits == nil {
+			m.Config.Limits = first.config.GetLimits()
+		}
 		for _, g := range v.f.groupParts(m.Queue, m.Name) {
 			g.config, g.version = m.Config, m.ExpectedVersion+1
 		}

@@ -23,6 +23,8 @@ const producerWindow = 8192
 
 // queueState is one partition of a queue; the first one has them all in parts.
 type queueState struct {
+	prioritized bool // some message has a priority
+
 	id        uint64
 	number    uint32
 	parts     []*queueState
@@ -331,7 +333,7 @@ func (f *Fleet) storeLocked(q *queueState, r *tierqv1.PublishRequest, m *tierqv1
 	case r.ProducerEpoch < p.epoch:
 		return result(code.ProducerEpochStale)
 	case first != 0:
-		return &tierqv1.PublishResult{Address: first, Duplicate: true}
+		return &tierqv1.PublishResult{Address: first, Duplicate: true, Priority: m.Priority}
 	case m.Seq < p.low:
 		return result(code.SeqExpired)
 	case m.Seq >= p.low+producerWindow:
@@ -345,10 +347,10 @@ func (f *Fleet) storeLocked(q *queueState, r *tierqv1.PublishRequest, m *tierqv1
 	p.seqs[m.Seq], p.last = a, max(p.last, m.Seq)
 	q.messages = append(q.messages, &tierqv1.Message{
 		Address: a, Body: m.Body, Headers: m.Headers, Key: m.Key, PublishedUnixMs: 1_700_000_000_000 + a,
-		LeaseMs: 30_000, ProducerId: r.ProducerId, Seq: m.Seq,
+		LeaseMs: 30_000, ProducerId: r.ProducerId, Seq: m.Seq, Priority: m.Priority,
 	})
-	q.bytes += uint64(len(m.Body))
-	return &tierqv1.PublishResult{Address: a}
+	q.bytes, q.prioritized = q.bytes+uint64(len(m.Body)), q.prioritized || m.Priority != 0
+	return &tierqv1.PublishResult{Address: a, Priority: m.Priority}
 }
 
 func newGroup(id uint64, c *tierqv1.GroupConfig) *groupState {
@@ -488,7 +490,12 @@ func (v *view) Receive(ctx context.Context, r *connect.Request[tierqv1.ReceiveRe
 
 func (f *Fleet) leaseLocked(q *queueState, g *groupState, n int) []*tierqv1.Message {
 	var out []*tierqv1.Message
-	for _, m := range q.messages {
+	inOrder := q.messages
+	if q.prioritized {
+		inOrder = slices.SortedStableFunc(slices.Values(inOrder),
+			func(a, b *tierqv1.Message) int { return int(b.Priority) - int(a.Priority) })
+	}
+	for _, m := range inOrder {
 		if len(out) == n {
 			break
 		}
@@ -499,7 +506,7 @@ func (f *Fleet) leaseLocked(q *queueState, g *groupState, n int) []*tierqv1.Mess
 		g.leases[m.Address] = f.lease
 		c := &tierqv1.Message{
 			Address: m.Address, Body: m.Body, Headers: m.Headers, Key: m.Key, PublishedUnixMs: m.PublishedUnixMs, LeaseMs: m.LeaseMs,
-			ProducerId: m.ProducerId, Seq: m.Seq, Attempt: g.fails[m.Address] + 1,
+			ProducerId: m.ProducerId, Seq: m.Seq, Attempt: g.fails[m.Address] + 1, Priority: m.Priority,
 			Receipt: fmt.Sprintf("r.%d.%d.%d", m.Address, f.epochOf(q), f.lease), Partition: q.number,
 		}
 		if q.number > 0 {
@@ -586,7 +593,20 @@ func (v *view) Nack(_ context.Context, r *connect.Request[tierqv1.NackRequest]) 
 }
 
 func (v *view) Release(_ context.Context, r *connect.Request[tierqv1.ReleaseRequest]) (*connect.Response[tierqv1.SettleResponse], error) {
-	return v.settle(r.Msg.Queue, r.Msg.Partition, r.Msg.Group, r.Msg.Receipts, v.settling("release", ""))
+	res, err := v.settle(r.Msg.Queue, r.Msg.Partition, r.Msg.Group, r.Msg.Receipts, v.settling("release", ""))
+	if err == nil {
+		confirmDelay(res.Msg, r.Msg.DelayMs)
+	}
+	return res, err
+}
+
+// confirmDelay answers a release with a delay. The fake has no clock, so the delay is over at once, as a nack's is.
+func confirmDelay(res *tierqv1.SettleResponse, delayMs uint64) {
+	for _, r := range res.GetResults() {
+		if r.Code == 0 && delayMs != 0 {
+			r.NotBeforeUnixMs = 1_700_000_000_000 + delayMs
+		}
+	}
 }
 
 func (v *view) Reject(_ context.Context, r *connect.Request[tierqv1.RejectRequest]) (*connect.Response[tierqv1.SettleResponse], error) {

@@ -290,6 +290,9 @@ func (c *consuming) settle(ctx context.Context, s *tierqv1.ConsumeSettle) error 
 			res.Results = append(res.Results, &tierqv1.SettleResult{Code: d.Code, Name: d.Name, Text: d.Text, Effect: d.Effect})
 		}
 	}
+	if s.Kind == "release" {
+		confirmDelay(res, s.GetDelayMs())
+	}
 	f := c.v.h.f
 	f.mu.Lock()
 	if s.Kind != "extend" {

@@ -32,6 +32,8 @@ type Options struct {
 	TTL time.Duration
 	// Headers must not name KindHeader.
 	Headers []client.Header
+	// Priority is 0 to 9, which goes first.
+	Priority uint8
 }
 
 // Enqueue stores one job in q, and waits for the answer as [client.Client.Publish] does. An error is a *code.Error.
@@ -73,7 +75,7 @@ func (k Kind[T]) Message(payload T, o Options) (client.Message, error) {
 	}
 	return client.Message{
 		Body: body, Headers: append([]client.Header{{Name: KindHeader, Value: []byte(k)}}, o.Headers...),
-		Key: []byte(o.Key), DedupID: []byte(o.DedupID), Delay: o.Delay, Due: o.Due, TTL: o.TTL,
+		Key: []byte(o.Key), DedupID: []byte(o.DedupID), Delay: o.Delay, Due: o.Due, TTL: o.TTL, Priority: o.Priority,
 	}, nil
 }
 

@@ -33,7 +33,14 @@ func TestTheFileHasEveryOptionOfTheProtocol(t *testing.T) {
 		}
 		fields := m.ProtoReflect().Descriptor().Fields()
 		for i := range fields.Len() {
-			all = append(all, string(fields.Get(i).Name()))
+			if f := fields.Get(i); f.Name() != "limits" {
+				all = append(all, string(f.Name()))
+				continue
+			}
+			limits := fields.Get(i).Message().Fields()
+			for j := range limits.Len() {
+				all = append(all, string(limits.Get(j).Name()))
+			}
 		}
 		assert.ElementsMatch(t, all, known, "%T", m)
 	}

@@ -1,6 +1,7 @@
 package definitions
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -105,7 +106,9 @@ func (t *tenantPlanner) updateGroup(c Change, g *groupSpec, have *tierqv1.Group,
 				&tierqv1.CreateGroupRequest{Queue: c.Queue, Name: g.Name, Config: have.Config})
 		}
 		if err == nil && configures {
-			_, err = t.client.ConfigureGroup(ctx, c.Queue, g.Name, want, have.ConfigVersion)
+			whole := proto.CloneOf(want)
+			whole.Limits = cmp.Or(whole.Limits, &tierqv1.Limits{}) // Absent limits would be kept.
+			_, err = t.client.ConfigureGroup(ctx, c.Queue, g.Name, whole, have.ConfigVersion)
 		}
 		return err
 	}

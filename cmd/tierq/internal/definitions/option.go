@@ -24,6 +24,8 @@ type Option struct {
 	Help   Help
 
 	field protoreflect.FieldDescriptor
+	// within is the field of the message that has field; nil if the options' own message has it.
+	within protoreflect.FieldDescriptor
 }
 
 // Unit says what a field's number counts.
@@ -37,6 +39,7 @@ const (
 	Lease               // Millis up to the longest lease
 	Factor              // thousandths, written as 1.5
 	Percent             // thousandths, written as percent
+	Rate                // a message of that name, written as 100/1s or 10/1m:5
 )
 
 // Help is the text of an option's flag in each command. A command without a text has no such flag.
@@ -118,6 +121,12 @@ var groupTable = []*Option{
 		Help: help("after the last attempt, a message becomes a dead letter only when a receive would get it")},
 	{Field: "fair", Key: "fair", Column: "FAIR", Place: 17,
 		Help: help("without key order, keys with few messages in flight go first")},
+	{Field: "rate", Key: "rate", Unit: Rate, Column: "RATE", Place: 18,
+		Help: help("hand-outs of the group, such as 100/1s, or 10/1m:5 with a burst of 5; none is no limit")},
+	{Field: "rate_per_key", Key: "rate_per_key", Unit: Rate, Column: "RATE_PER_KEY", Place: 19,
+		Help: help("hand-outs of each key, written as --rate is")},
+	{Field: "max_in_flight_per_key", Key: "max_in_flight_per_key", Column: "MAX_IN_FLIGHT_PER_KEY", Place: 20,
+		Help: help("messages of one key leased at once; 0 is no limit")},
 	{Field: "paused", Key: "paused", Column: "PAUSED", Place: 1,
 		Help: Help{Create: "hand out nothing yet", Configure: "hand out nothing; --paused=false resumes"}},
 }
@@ -136,7 +145,11 @@ var tenantTable = []*Option{
 func init() {
 	for _, m := range []proto.Message{&tierqv1.QueueOptions{}, &tierqv1.GroupConfig{}, &tierqv1.Tenant{}} {
 		for _, o := range OptionsOf(m) {
-			o.field = m.ProtoReflect().Descriptor().Fields().ByName(protoreflect.Name(o.Field))
+			fields := m.ProtoReflect().Descriptor().Fields()
+			if o.field = fields.ByName(protoreflect.Name(o.Field)); o.field == nil {
+				o.within = fields.ByName("limits")
+				o.field = o.within.Message().Fields().ByName(protoreflect.Name(o.Field))
+			}
 		}
 	}
 }
@@ -173,3 +186,23 @@ func (o *Option) Flag() string { return strings.ReplaceAll(o.Key, "_", "-") }
 
 // Descriptor returns the field of the protocol.
 func (o *Option) Descriptor() protoreflect.FieldDescriptor { return o.field }
+
+// Get returns the option's value in m.
+func (o *Option) Get(m proto.Message) protoreflect.Value {
+	holder := m.ProtoReflect()
+	if o.within != nil {
+		holder = holder.Get(o.within).Message()
+	}
+	return holder.Get(o.field)
+}
+
+// Clear sets the option to its zero value. A cleared limit leaves the message of limits there, so a host removes it.
+func (o *Option) Clear(m proto.Message) { o.holder(m).Clear(o.field) }
+
+// holder returns the message that has the option's field, to be changed.
+func (o *Option) holder(m proto.Message) protoreflect.Message {
+	if o.within != nil {
+		return m.ProtoReflect().Mutable(o.within).Message()
+	}
+	return m.ProtoReflect()
+}

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/tierq/tierq/node/notation"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
 // fileType is the type into which the file's reader decodes the option. Its zero value is a key that is left out.
@@ -22,7 +23,7 @@ func (o *Option) fileType() reflect.Type {
 		return reflect.TypeFor[[]time.Duration]()
 	case o.Unit == Millis || o.Unit == Lease:
 		return reflect.TypeFor[*time.Duration]()
-	case o.Unit == Factor || o.Unit == Percent || o.field.Enum() != nil:
+	case o.Unit == Factor || o.Unit == Percent || o.Unit == Rate || o.field.Enum() != nil:
 		return reflect.TypeFor[*string]()
 	}
 	return reflect.PointerTo(reflect.TypeOf(o.field.Default().Interface()))
@@ -31,7 +32,7 @@ func (o *Option) fileType() reflect.Type {
 // Set sets the option in a message. given has the field's own type, or is a duration, a list of durations, or a text
 // as the file has it.
 func (o *Option) Set(in proto.Message, given any) (err error) {
-	m := in.ProtoReflect()
+	m := o.holder(in)
 	switch v := given.(type) {
 	case []time.Duration:
 		m.Clear(o.field)
@@ -48,7 +49,11 @@ func (o *Option) Set(in proto.Message, given any) (err error) {
 	case string:
 		given, err = o.parse(v)
 	}
-	if err == nil {
+	switch {
+	case err != nil:
+	case given == nil:
+		m.Clear(o.field)
+	default:
 		m.Set(o.field, protoreflect.ValueOf(given))
 	}
 	return err
@@ -66,13 +71,19 @@ var (
 	percentPattern = regexp.MustCompile(`^([1-9]\d{0,4}(\.\d)?|0) ?%?$|^0\.\d ?%$`)
 )
 
-// parse reads the options that the file has as text.
+// parse reads the options that the file has as text. It returns nil for a rate that is no limit.
 func (o *Option) parse(text string) (any, error) {
 	thousandths := func(scale float64) uint32 {
 		n, _ := strconv.ParseFloat(strings.TrimRight(text, " %"), 64) // A pattern has checked the text.
 		return uint32(n*scale + 0.5)
 	}
 	switch {
+	case o.Unit == Rate:
+		rate, err := parseRate(text)
+		if rate == nil {
+			return nil, err
+		}
+		return rate.ProtoReflect(), nil
 	case o.Unit == Factor && factorPattern.MatchString(text):
 		return thousandths(1000), nil
 	case o.Unit == Factor:
@@ -108,7 +119,9 @@ func (o *Option) word(value protoreflect.EnumValueDescriptor) string {
 
 // Text writes the option's value in m as the file has it. Different values have different texts.
 func (o *Option) Text(m proto.Message) string {
-	switch v := m.ProtoReflect().Get(o.field); {
+	switch v := o.Get(m); {
+	case o.Unit == Rate:
+		return v.Message().Interface().(*tierqv1.Rate).Text()
 	case o.field.IsList():
 		return "[" + strings.Join(o.items(m), ", ") + "]"
 	case o.field.Enum() != nil && o.field.Enum().Values().ByNumber(v.Enum()) != nil:
@@ -121,7 +134,7 @@ func (o *Option) Text(m proto.Message) string {
 }
 
 func (o *Option) items(m proto.Message) (texts []string) {
-	list := m.ProtoReflect().Get(o.field).List()
+	list := o.Get(m).List()
 	for i := range list.Len() {
 		texts = append(texts, o.number(list.Get(i).Uint()))
 	}

@@ -1552,8 +1552,10 @@ type OutMessage struct {
 	DueUnixMs uint64 `protobuf:"varint,8,opt,name=due_unix_ms,json=dueUnixMs,proto3" json:"due_unix_ms,omitempty"`
 	// Allows delay_ms beside due_unix_ms. The delay is then used only during an upgrade.
 	DelayIsFallback bool `protobuf:"varint,9,opt,name=delay_is_fallback,json=delayIsFallback,proto3" json:"delay_is_fallback,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// 0 to 9; 9 goes first. A queue with key order refuses a priority.
+	Priority      uint32 `protobuf:"varint,10,opt,name=priority,proto3" json:"priority,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *OutMessage) Reset() {
@@ -1654,6 +1656,13 @@ func (x *OutMessage) GetDelayIsFallback() bool {
 		return x.DelayIsFallback
 	}
 	return false
+}
+
+func (x *OutMessage) GetPriority() uint32 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
 }
 
 type PublishRequest struct {
@@ -1776,12 +1785,14 @@ func (x *PublishRequest) GetPartition() uint32 {
 type PublishResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 0 code means OK.
-	Code          uint32 `protobuf:"varint,1,opt,name=code,proto3" json:"code,omitempty"`
-	Name          string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Text          string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
-	Address       uint64 `protobuf:"varint,4,opt,name=address,proto3" json:"address,omitempty"`
-	Duplicate     bool   `protobuf:"varint,5,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
-	Partition     uint32 `protobuf:"varint,6,opt,name=partition,proto3" json:"partition,omitempty"`
+	Code      uint32 `protobuf:"varint,1,opt,name=code,proto3" json:"code,omitempty"`
+	Name      string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Text      string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	Address   uint64 `protobuf:"varint,4,opt,name=address,proto3" json:"address,omitempty"`
+	Duplicate bool   `protobuf:"varint,5,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
+	Partition uint32 `protobuf:"varint,6,opt,name=partition,proto3" json:"partition,omitempty"`
+	// The priority of the request, as a sign that the host knows priorities. A duplicate keeps that of its first copy.
+	Priority      uint32 `protobuf:"varint,7,opt,name=priority,proto3" json:"priority,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1854,6 +1865,13 @@ func (x *PublishResult) GetDuplicate() bool {
 func (x *PublishResult) GetPartition() uint32 {
 	if x != nil {
 		return x.Partition
+	}
+	return 0
+}
+
+func (x *PublishResult) GetPriority() uint32 {
+	if x != nil {
+		return x.Priority
 	}
 	return 0
 }
@@ -2068,7 +2086,9 @@ type GroupConfig struct {
 	// then.
 	DeadAtReceive bool `protobuf:"varint,16,opt,name=dead_at_receive,json=deadAtReceive,proto3" json:"dead_at_receive,omitempty"`
 	// Without key order: keys with few messages in flight go before keys with many.
-	Fair          bool `protobuf:"varint,17,opt,name=fair,proto3" json:"fair,omitempty"`
+	Fair bool `protobuf:"varint,17,opt,name=fair,proto3" json:"fair,omitempty"`
+	// Absent if the group has none. In ConfigureGroup, absent keeps the group's limits, and empty removes them.
+	Limits        *Limits `protobuf:"bytes,18,opt,name=limits,proto3" json:"limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2222,6 +2242,142 @@ func (x *GroupConfig) GetFair() bool {
 	return false
 }
 
+func (x *GroupConfig) GetLimits() *Limits {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+// Limits slow a group down. A message that a limit holds back waits, and counts no attempt. Without key order, a limit
+// per key makes the group fair. A message without a key has only the group's rate.
+type Limits struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Hand-outs of the whole group, retries included. Each partition gets an equal share. Absent: no limit.
+	Rate *Rate `protobuf:"bytes,1,opt,name=rate,proto3" json:"rate,omitempty"`
+	// Hand-outs of each key. Absent: no limit.
+	RatePerKey *Rate `protobuf:"bytes,2,opt,name=rate_per_key,json=ratePerKey,proto3" json:"rate_per_key,omitempty"`
+	// Messages of one key that are leased at once; 0: no limit.
+	MaxInFlightPerKey uint32 `protobuf:"varint,3,opt,name=max_in_flight_per_key,json=maxInFlightPerKey,proto3" json:"max_in_flight_per_key,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *Limits) Reset() {
+	*x = Limits{}
+	mi := &file_tierq_v1_tierq_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Limits) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Limits) ProtoMessage() {}
+
+func (x *Limits) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_tierq_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Limits.ProtoReflect.Descriptor instead.
+func (*Limits) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *Limits) GetRate() *Rate {
+	if x != nil {
+		return x.Rate
+	}
+	return nil
+}
+
+func (x *Limits) GetRatePerKey() *Rate {
+	if x != nil {
+		return x.RatePerKey
+	}
+	return nil
+}
+
+func (x *Limits) GetMaxInFlightPerKey() uint32 {
+	if x != nil {
+		return x.MaxInFlightPerKey
+	}
+	return 0
+}
+
+// Rate is a token bucket.
+type Rate struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// So many in each period: 1 to 1,000,000.
+	Count uint32 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	// 1 ms to a day.
+	PeriodMs uint64 `protobuf:"varint,2,opt,name=period_ms,json=periodMs,proto3" json:"period_ms,omitempty"`
+	// How many may go at once after a pause, at most 1,000,000; 0 means a tenth of a second's worth, and at least 1.
+	Burst         uint32 `protobuf:"varint,3,opt,name=burst,proto3" json:"burst,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Rate) Reset() {
+	*x = Rate{}
+	mi := &file_tierq_v1_tierq_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Rate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Rate) ProtoMessage() {}
+
+func (x *Rate) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_tierq_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Rate.ProtoReflect.Descriptor instead.
+func (*Rate) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *Rate) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Rate) GetPeriodMs() uint64 {
+	if x != nil {
+		return x.PeriodMs
+	}
+	return 0
+}
+
+func (x *Rate) GetBurst() uint32 {
+	if x != nil {
+		return x.Burst
+	}
+	return 0
+}
+
 type Group struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Queue    string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -2278,7 +2434,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[22]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2290,7 +2446,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[22]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2303,7 +2459,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{22}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Group) GetQueue() string {
@@ -2538,17 +2694,21 @@ type GroupAccount struct {
 	// They wait for earlier messages: of their key, or those that fill the home's look-ahead.
 	Blocked uint64 `protobuf:"varint,5,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	Dead    uint64 `protobuf:"varint,6,opt,name=dead,proto3" json:"dead,omitempty"`
-	// In some partition nothing is ready, and blocked messages lie beyond the look-ahead: stuck keys hold up all keys.
+	// In some partition nothing is ready, and blocked messages lie beyond the look-ahead, which waiting messages fill.
 	LookAheadFull bool `protobuf:"varint,7,opt,name=look_ahead_full,json=lookAheadFull,proto3" json:"look_ahead_full,omitempty"`
-	// The messages are too large to read all their keys, so ready and blocked are divided by a sample.
-	Estimated     bool `protobuf:"varint,8,opt,name=estimated,proto3" json:"estimated,omitempty"`
+	// The messages are too large or too many to read all their keys, so ready and blocked are divided by a sample.
+	Estimated bool `protobuf:"varint,8,opt,name=estimated,proto3" json:"estimated,omitempty"`
+	// Those of ready that must wait for a rate, a limit of their key, or a hold.
+	Throttled uint64 `protobuf:"varint,9,opt,name=throttled,proto3" json:"throttled,omitempty"`
+	// The unfinished messages of each priority above 0, in whatever state.
+	ByPriority    map[uint32]uint64 `protobuf:"bytes,10,rep,name=by_priority,json=byPriority,proto3" json:"by_priority,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupAccount) Reset() {
 	*x = GroupAccount{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[23]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2560,7 +2720,7 @@ func (x *GroupAccount) String() string {
 func (*GroupAccount) ProtoMessage() {}
 
 func (x *GroupAccount) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[23]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2573,7 +2733,7 @@ func (x *GroupAccount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupAccount.ProtoReflect.Descriptor instead.
 func (*GroupAccount) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{23}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GroupAccount) GetReady() uint64 {
@@ -2632,6 +2792,20 @@ func (x *GroupAccount) GetEstimated() bool {
 	return false
 }
 
+func (x *GroupAccount) GetThrottled() uint64 {
+	if x != nil {
+		return x.Throttled
+	}
+	return 0
+}
+
+func (x *GroupAccount) GetByPriority() map[uint32]uint64 {
+	if x != nil {
+		return x.ByPriority
+	}
+	return nil
+}
+
 // ParkedExport is why a group's dead letters do not get to their dead-letter queue. Nothing is lost: they are tried again.
 type ParkedExport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2648,7 +2822,7 @@ type ParkedExport struct {
 
 func (x *ParkedExport) Reset() {
 	*x = ParkedExport{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[24]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2660,7 +2834,7 @@ func (x *ParkedExport) String() string {
 func (*ParkedExport) ProtoMessage() {}
 
 func (x *ParkedExport) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[24]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2673,7 +2847,7 @@ func (x *ParkedExport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ParkedExport.ProtoReflect.Descriptor instead.
 func (*ParkedExport) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{24}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ParkedExport) GetCode() uint32 {
@@ -2730,7 +2904,7 @@ type Start struct {
 
 func (x *Start) Reset() {
 	*x = Start{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[25]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2742,7 +2916,7 @@ func (x *Start) String() string {
 func (*Start) ProtoMessage() {}
 
 func (x *Start) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[25]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2755,7 +2929,7 @@ func (x *Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Start.ProtoReflect.Descriptor instead.
 func (*Start) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{25}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Start) GetAt() string {
@@ -2796,7 +2970,7 @@ type CreateGroupRequest struct {
 
 func (x *CreateGroupRequest) Reset() {
 	*x = CreateGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[26]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2808,7 +2982,7 @@ func (x *CreateGroupRequest) String() string {
 func (*CreateGroupRequest) ProtoMessage() {}
 
 func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[26]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2821,7 +2995,7 @@ func (x *CreateGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupRequest.ProtoReflect.Descriptor instead.
 func (*CreateGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{26}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CreateGroupRequest) GetQueue() string {
@@ -2882,7 +3056,7 @@ type CreateGroupResponse struct {
 
 func (x *CreateGroupResponse) Reset() {
 	*x = CreateGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[27]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2894,7 +3068,7 @@ func (x *CreateGroupResponse) String() string {
 func (*CreateGroupResponse) ProtoMessage() {}
 
 func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[27]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2907,7 +3081,7 @@ func (x *CreateGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateGroupResponse.ProtoReflect.Descriptor instead.
 func (*CreateGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{27}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CreateGroupResponse) GetGroup() *Group {
@@ -2928,7 +3102,7 @@ type ListGroupsRequest struct {
 
 func (x *ListGroupsRequest) Reset() {
 	*x = ListGroupsRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[28]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2940,7 +3114,7 @@ func (x *ListGroupsRequest) String() string {
 func (*ListGroupsRequest) ProtoMessage() {}
 
 func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[28]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2953,7 +3127,7 @@ func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ListGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{28}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListGroupsRequest) GetQueue() string {
@@ -2979,7 +3153,7 @@ type ListGroupsResponse struct {
 
 func (x *ListGroupsResponse) Reset() {
 	*x = ListGroupsResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[29]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2991,7 +3165,7 @@ func (x *ListGroupsResponse) String() string {
 func (*ListGroupsResponse) ProtoMessage() {}
 
 func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[29]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3004,7 +3178,7 @@ func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ListGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{29}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListGroupsResponse) GetGroups() []*Group {
@@ -3028,7 +3202,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[30]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3040,7 +3214,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[30]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3053,7 +3227,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{30}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DeleteGroupRequest) GetQueue() string {
@@ -3092,7 +3266,7 @@ type DeleteGroupResponse struct {
 
 func (x *DeleteGroupResponse) Reset() {
 	*x = DeleteGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[31]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3104,7 +3278,7 @@ func (x *DeleteGroupResponse) String() string {
 func (*DeleteGroupResponse) ProtoMessage() {}
 
 func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[31]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3117,7 +3291,7 @@ func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{31}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{33}
 }
 
 type ResetGroupRequest struct {
@@ -3133,7 +3307,7 @@ type ResetGroupRequest struct {
 
 func (x *ResetGroupRequest) Reset() {
 	*x = ResetGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[32]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3145,7 +3319,7 @@ func (x *ResetGroupRequest) String() string {
 func (*ResetGroupRequest) ProtoMessage() {}
 
 func (x *ResetGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[32]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3158,7 +3332,7 @@ func (x *ResetGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetGroupRequest.ProtoReflect.Descriptor instead.
 func (*ResetGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{32}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ResetGroupRequest) GetQueue() string {
@@ -3198,7 +3372,7 @@ type ResetGroupResponse struct {
 
 func (x *ResetGroupResponse) Reset() {
 	*x = ResetGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[33]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3210,7 +3384,7 @@ func (x *ResetGroupResponse) String() string {
 func (*ResetGroupResponse) ProtoMessage() {}
 
 func (x *ResetGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[33]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3223,7 +3397,7 @@ func (x *ResetGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetGroupResponse.ProtoReflect.Descriptor instead.
 func (*ResetGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{33}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ResetGroupResponse) GetGroup() *Group {
@@ -3246,7 +3420,7 @@ type MoveGroupRequest struct {
 
 func (x *MoveGroupRequest) Reset() {
 	*x = MoveGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[34]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3258,7 +3432,7 @@ func (x *MoveGroupRequest) String() string {
 func (*MoveGroupRequest) ProtoMessage() {}
 
 func (x *MoveGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[34]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3271,7 +3445,7 @@ func (x *MoveGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveGroupRequest.ProtoReflect.Descriptor instead.
 func (*MoveGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{34}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *MoveGroupRequest) GetQueue() string {
@@ -3311,7 +3485,7 @@ type MoveGroupResponse struct {
 
 func (x *MoveGroupResponse) Reset() {
 	*x = MoveGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[35]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3323,7 +3497,7 @@ func (x *MoveGroupResponse) String() string {
 func (*MoveGroupResponse) ProtoMessage() {}
 
 func (x *MoveGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[35]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3336,7 +3510,7 @@ func (x *MoveGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveGroupResponse.ProtoReflect.Descriptor instead.
 func (*MoveGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{35}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *MoveGroupResponse) GetGroup() *Group {
@@ -3378,7 +3552,7 @@ type ReceiveRequest struct {
 
 func (x *ReceiveRequest) Reset() {
 	*x = ReceiveRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[36]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3390,7 +3564,7 @@ func (x *ReceiveRequest) String() string {
 func (*ReceiveRequest) ProtoMessage() {}
 
 func (x *ReceiveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[36]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3403,7 +3577,7 @@ func (x *ReceiveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiveRequest.ProtoReflect.Descriptor instead.
 func (*ReceiveRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{36}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ReceiveRequest) GetQueue() string {
@@ -3510,13 +3684,14 @@ type Message struct {
 	// Why it came back; empty if it did not.
 	LastFailure   string `protobuf:"bytes,13,opt,name=last_failure,json=lastFailure,proto3" json:"last_failure,omitempty"`
 	Partition     uint32 `protobuf:"varint,14,opt,name=partition,proto3" json:"partition,omitempty"`
+	Priority      uint32 `protobuf:"varint,15,opt,name=priority,proto3" json:"priority,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Message) Reset() {
 	*x = Message{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[37]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3528,7 +3703,7 @@ func (x *Message) String() string {
 func (*Message) ProtoMessage() {}
 
 func (x *Message) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[37]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3541,7 +3716,7 @@ func (x *Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Message.ProtoReflect.Descriptor instead.
 func (*Message) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{37}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Message) GetAddress() uint64 {
@@ -3642,6 +3817,13 @@ func (x *Message) GetPartition() uint32 {
 	return 0
 }
 
+func (x *Message) GetPriority() uint32 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
 // PartitionHome says where a group of one partition is served; host 0 is not known now.
 type PartitionHome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3655,7 +3837,7 @@ type PartitionHome struct {
 
 func (x *PartitionHome) Reset() {
 	*x = PartitionHome{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[38]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3667,7 +3849,7 @@ func (x *PartitionHome) String() string {
 func (*PartitionHome) ProtoMessage() {}
 
 func (x *PartitionHome) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[38]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3680,7 +3862,7 @@ func (x *PartitionHome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionHome.ProtoReflect.Descriptor instead.
 func (*PartitionHome) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{38}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *PartitionHome) GetPartition() uint32 {
@@ -3730,7 +3912,7 @@ type ReceiveResponse struct {
 
 func (x *ReceiveResponse) Reset() {
 	*x = ReceiveResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[39]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3742,7 +3924,7 @@ func (x *ReceiveResponse) String() string {
 func (*ReceiveResponse) ProtoMessage() {}
 
 func (x *ReceiveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[39]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3755,7 +3937,7 @@ func (x *ReceiveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiveResponse.ProtoReflect.Descriptor instead.
 func (*ReceiveResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{39}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ReceiveResponse) GetMessages() []*Message {
@@ -3825,7 +4007,7 @@ type ClaimIdleRequest struct {
 
 func (x *ClaimIdleRequest) Reset() {
 	*x = ClaimIdleRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[40]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3837,7 +4019,7 @@ func (x *ClaimIdleRequest) String() string {
 func (*ClaimIdleRequest) ProtoMessage() {}
 
 func (x *ClaimIdleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[40]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3850,7 +4032,7 @@ func (x *ClaimIdleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimIdleRequest.ProtoReflect.Descriptor instead.
 func (*ClaimIdleRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{40}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ClaimIdleRequest) GetQueue() string {
@@ -3930,7 +4112,7 @@ type ClaimIdleResponse struct {
 
 func (x *ClaimIdleResponse) Reset() {
 	*x = ClaimIdleResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[41]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3942,7 +4124,7 @@ func (x *ClaimIdleResponse) String() string {
 func (*ClaimIdleResponse) ProtoMessage() {}
 
 func (x *ClaimIdleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[41]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3955,7 +4137,7 @@ func (x *ClaimIdleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimIdleResponse.ProtoReflect.Descriptor instead.
 func (*ClaimIdleResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{41}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ClaimIdleResponse) GetMessages() []*Message {
@@ -4007,7 +4189,7 @@ type AckRequest struct {
 
 func (x *AckRequest) Reset() {
 	*x = AckRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[42]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4019,7 +4201,7 @@ func (x *AckRequest) String() string {
 func (*AckRequest) ProtoMessage() {}
 
 func (x *AckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[42]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4032,7 +4214,7 @@ func (x *AckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckRequest.ProtoReflect.Descriptor instead.
 func (*AckRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{42}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *AckRequest) GetQueue() string {
@@ -4108,7 +4290,7 @@ type NackRequest struct {
 
 func (x *NackRequest) Reset() {
 	*x = NackRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[43]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4120,7 +4302,7 @@ func (x *NackRequest) String() string {
 func (*NackRequest) ProtoMessage() {}
 
 func (x *NackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[43]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4133,7 +4315,7 @@ func (x *NackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NackRequest.ProtoReflect.Descriptor instead.
 func (*NackRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{43}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *NackRequest) GetQueue() string {
@@ -4198,14 +4380,22 @@ type ReleaseRequest struct {
 	AtLeaseEnd bool `protobuf:"varint,6,opt,name=at_lease_end,json=atLeaseEnd,proto3" json:"at_lease_end,omitempty"`
 	// In place of receipts: the name of a consumer that stops. A single active consumer gives up its place, in every
 	// partition if none is named. A stream that is closed in good order does this by itself.
-	Leaving       string `protobuf:"bytes,7,opt,name=leaving,proto3" json:"leaving,omitempty"`
+	Leaving string `protobuf:"bytes,7,opt,name=leaving,proto3" json:"leaving,omitempty"`
+	// The messages come again after so long: up to the queue's max_delay_ms or 12 h, whichever is longer.
+	DelayMs uint64 `protobuf:"varint,8,opt,name=delay_ms,json=delayMs,proto3" json:"delay_ms,omitempty"`
+	// "key" or "group": nothing of each message's key, or of the group in each message's partition, is handed out during
+	// delay_ms, which is then 1 ms to 12 h. "key" needs key order, a fair group or a limit per key. A hold ends with its
+	// home.
+	Hold string `protobuf:"bytes,9,opt,name=hold,proto3" json:"hold,omitempty"`
+	// No consumer has got the messages, so they do not count against a rate.
+	Unsent        bool `protobuf:"varint,10,opt,name=unsent,proto3" json:"unsent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[44]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4217,7 +4407,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[44]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4230,7 +4420,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{44}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ReleaseRequest) GetQueue() string {
@@ -4282,6 +4472,27 @@ func (x *ReleaseRequest) GetLeaving() string {
 	return ""
 }
 
+func (x *ReleaseRequest) GetDelayMs() uint64 {
+	if x != nil {
+		return x.DelayMs
+	}
+	return 0
+}
+
+func (x *ReleaseRequest) GetHold() string {
+	if x != nil {
+		return x.Hold
+	}
+	return ""
+}
+
+func (x *ReleaseRequest) GetUnsent() bool {
+	if x != nil {
+		return x.Unsent
+	}
+	return false
+}
+
 type RejectRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Queue    string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -4298,7 +4509,7 @@ type RejectRequest struct {
 
 func (x *RejectRequest) Reset() {
 	*x = RejectRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[45]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4310,7 +4521,7 @@ func (x *RejectRequest) String() string {
 func (*RejectRequest) ProtoMessage() {}
 
 func (x *RejectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[45]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4323,7 +4534,7 @@ func (x *RejectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectRequest.ProtoReflect.Descriptor instead.
 func (*RejectRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{45}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RejectRequest) GetQueue() string {
@@ -4384,7 +4595,7 @@ type ExtendRequest struct {
 
 func (x *ExtendRequest) Reset() {
 	*x = ExtendRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[46]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4396,7 +4607,7 @@ func (x *ExtendRequest) String() string {
 func (*ExtendRequest) ProtoMessage() {}
 
 func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[46]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4409,7 +4620,7 @@ func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendRequest.ProtoReflect.Descriptor instead.
 func (*ExtendRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{46}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ExtendRequest) GetQueue() string {
@@ -4463,15 +4674,17 @@ type SettleResult struct {
 	Text    string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
 	Address uint64 `protobuf:"varint,4,opt,name=address,proto3" json:"address,omitempty"`
 	// True when it had been finished before.
-	Already       bool   `protobuf:"varint,5,opt,name=already,proto3" json:"already,omitempty"`
-	Effect        Effect `protobuf:"varint,6,opt,name=effect,proto3,enum=tierq.v1.Effect" json:"effect,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Already bool   `protobuf:"varint,5,opt,name=already,proto3" json:"already,omitempty"`
+	Effect  Effect `protobuf:"varint,6,opt,name=effect,proto3,enum=tierq.v1.Effect" json:"effect,omitempty"`
+	// Of a release with a delay: when the message may come again. A host that does not know such delays leaves it 0.
+	NotBeforeUnixMs uint64 `protobuf:"varint,7,opt,name=not_before_unix_ms,json=notBeforeUnixMs,proto3" json:"not_before_unix_ms,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *SettleResult) Reset() {
 	*x = SettleResult{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[47]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4483,7 +4696,7 @@ func (x *SettleResult) String() string {
 func (*SettleResult) ProtoMessage() {}
 
 func (x *SettleResult) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[47]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4496,7 +4709,7 @@ func (x *SettleResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleResult.ProtoReflect.Descriptor instead.
 func (*SettleResult) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{47}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SettleResult) GetCode() uint32 {
@@ -4541,6 +4754,13 @@ func (x *SettleResult) GetEffect() Effect {
 	return Effect_EFFECT_UNSPECIFIED
 }
 
+func (x *SettleResult) GetNotBeforeUnixMs() uint64 {
+	if x != nil {
+		return x.NotBeforeUnixMs
+	}
+	return 0
+}
+
 type SettleResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Results       []*SettleResult        `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
@@ -4550,7 +4770,7 @@ type SettleResponse struct {
 
 func (x *SettleResponse) Reset() {
 	*x = SettleResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[48]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4562,7 +4782,7 @@ func (x *SettleResponse) String() string {
 func (*SettleResponse) ProtoMessage() {}
 
 func (x *SettleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[48]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4575,7 +4795,7 @@ func (x *SettleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleResponse.ProtoReflect.Descriptor instead.
 func (*SettleResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{48}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SettleResponse) GetResults() []*SettleResult {
@@ -4604,7 +4824,7 @@ type PublishStreamResponse struct {
 
 func (x *PublishStreamResponse) Reset() {
 	*x = PublishStreamResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[49]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4616,7 +4836,7 @@ func (x *PublishStreamResponse) String() string {
 func (*PublishStreamResponse) ProtoMessage() {}
 
 func (x *PublishStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[49]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4629,7 +4849,7 @@ func (x *PublishStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishStreamResponse.ProtoReflect.Descriptor instead.
 func (*PublishStreamResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{49}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *PublishStreamResponse) GetOutcome() isPublishStreamResponse_Outcome {
@@ -4714,7 +4934,7 @@ type ConsumeStart struct {
 
 func (x *ConsumeStart) Reset() {
 	*x = ConsumeStart{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[50]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4726,7 +4946,7 @@ func (x *ConsumeStart) String() string {
 func (*ConsumeStart) ProtoMessage() {}
 
 func (x *ConsumeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[50]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4739,7 +4959,7 @@ func (x *ConsumeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeStart.ProtoReflect.Descriptor instead.
 func (*ConsumeStart) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{50}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ConsumeStart) GetQueue() string {
@@ -4819,22 +5039,26 @@ type ConsumeSettle struct {
 	// ack, nack, release, reject, extend.
 	Kind     string   `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
 	Receipts []string `protobuf:"bytes,3,rep,name=receipts,proto3" json:"receipts,omitempty"`
-	DelayMs  *uint64  `protobuf:"varint,4,opt,name=delay_ms,json=delayMs,proto3,oneof" json:"delay_ms,omitempty"`
-	Reason   string   `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
-	LeaseMs  uint64   `protobuf:"varint,6,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
+	// Of a nack or a release.
+	DelayMs *uint64 `protobuf:"varint,4,opt,name=delay_ms,json=delayMs,proto3,oneof" json:"delay_ms,omitempty"`
+	Reason  string  `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	LeaseMs uint64  `protobuf:"varint,6,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
 	// Of an ack: nobody waits for the answer, so the home may let it wait for others, for up to 10 ms after those before, or 20 ms
 	// while a command of acks is in flight. The window has room for the next messages all the same.
 	Patient bool `protobuf:"varint,7,opt,name=patient,proto3" json:"patient,omitempty"`
 	// Of an ack, as in AckRequest.
-	AcrossHomes   bool `protobuf:"varint,8,opt,name=across_homes,json=acrossHomes,proto3" json:"across_homes,omitempty"`
-	LiveLease     bool `protobuf:"varint,9,opt,name=live_lease,json=liveLease,proto3" json:"live_lease,omitempty"`
+	AcrossHomes bool `protobuf:"varint,8,opt,name=across_homes,json=acrossHomes,proto3" json:"across_homes,omitempty"`
+	LiveLease   bool `protobuf:"varint,9,opt,name=live_lease,json=liveLease,proto3" json:"live_lease,omitempty"`
+	// Of a release, as in ReleaseRequest.
+	Hold          string `protobuf:"bytes,10,opt,name=hold,proto3" json:"hold,omitempty"`
+	Unsent        bool   `protobuf:"varint,11,opt,name=unsent,proto3" json:"unsent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConsumeSettle) Reset() {
 	*x = ConsumeSettle{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[51]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4846,7 +5070,7 @@ func (x *ConsumeSettle) String() string {
 func (*ConsumeSettle) ProtoMessage() {}
 
 func (x *ConsumeSettle) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[51]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4859,7 +5083,7 @@ func (x *ConsumeSettle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeSettle.ProtoReflect.Descriptor instead.
 func (*ConsumeSettle) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{51}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ConsumeSettle) GetId() uint64 {
@@ -4925,6 +5149,20 @@ func (x *ConsumeSettle) GetLiveLease() bool {
 	return false
 }
 
+func (x *ConsumeSettle) GetHold() string {
+	if x != nil {
+		return x.Hold
+	}
+	return ""
+}
+
+func (x *ConsumeSettle) GetUnsent() bool {
+	if x != nil {
+		return x.Unsent
+	}
+	return false
+}
+
 // ConsumeWindow replaces the stream's window. 0 messages pause the stream. A smaller window takes nothing back.
 type ConsumeWindow struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -4939,7 +5177,7 @@ type ConsumeWindow struct {
 
 func (x *ConsumeWindow) Reset() {
 	*x = ConsumeWindow{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[52]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4951,7 +5189,7 @@ func (x *ConsumeWindow) String() string {
 func (*ConsumeWindow) ProtoMessage() {}
 
 func (x *ConsumeWindow) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[52]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4964,7 +5202,7 @@ func (x *ConsumeWindow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeWindow.ProtoReflect.Descriptor instead.
 func (*ConsumeWindow) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{52}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ConsumeWindow) GetMessages() uint32 {
@@ -5003,7 +5241,7 @@ type ConsumeRequest struct {
 
 func (x *ConsumeRequest) Reset() {
 	*x = ConsumeRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[53]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5015,7 +5253,7 @@ func (x *ConsumeRequest) String() string {
 func (*ConsumeRequest) ProtoMessage() {}
 
 func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[53]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5028,7 +5266,7 @@ func (x *ConsumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeRequest.ProtoReflect.Descriptor instead.
 func (*ConsumeRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{53}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ConsumeRequest) GetRequest() isConsumeRequest_Request {
@@ -5117,7 +5355,7 @@ type ConsumeStarted struct {
 
 func (x *ConsumeStarted) Reset() {
 	*x = ConsumeStarted{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[54]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5129,7 +5367,7 @@ func (x *ConsumeStarted) String() string {
 func (*ConsumeStarted) ProtoMessage() {}
 
 func (x *ConsumeStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[54]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5142,7 +5380,7 @@ func (x *ConsumeStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeStarted.ProtoReflect.Descriptor instead.
 func (*ConsumeStarted) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{54}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ConsumeStarted) GetWindowMessages() uint32 {
@@ -5184,7 +5422,7 @@ type ConsumeMessages struct {
 
 func (x *ConsumeMessages) Reset() {
 	*x = ConsumeMessages{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[55]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5196,7 +5434,7 @@ func (x *ConsumeMessages) String() string {
 func (*ConsumeMessages) ProtoMessage() {}
 
 func (x *ConsumeMessages) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[55]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5209,7 +5447,7 @@ func (x *ConsumeMessages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeMessages.ProtoReflect.Descriptor instead.
 func (*ConsumeMessages) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{55}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ConsumeMessages) GetMessages() []*Message {
@@ -5236,7 +5474,7 @@ type ConsumeSettled struct {
 
 func (x *ConsumeSettled) Reset() {
 	*x = ConsumeSettled{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[56]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5248,7 +5486,7 @@ func (x *ConsumeSettled) String() string {
 func (*ConsumeSettled) ProtoMessage() {}
 
 func (x *ConsumeSettled) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[56]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5261,7 +5499,7 @@ func (x *ConsumeSettled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeSettled.ProtoReflect.Descriptor instead.
 func (*ConsumeSettled) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{56}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ConsumeSettled) GetId() uint64 {
@@ -5290,7 +5528,7 @@ type ConsumeWindowed struct {
 
 func (x *ConsumeWindowed) Reset() {
 	*x = ConsumeWindowed{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[57]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5302,7 +5540,7 @@ func (x *ConsumeWindowed) String() string {
 func (*ConsumeWindowed) ProtoMessage() {}
 
 func (x *ConsumeWindowed) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[57]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5315,7 +5553,7 @@ func (x *ConsumeWindowed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeWindowed.ProtoReflect.Descriptor instead.
 func (*ConsumeWindowed) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{57}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ConsumeWindowed) GetId() uint64 {
@@ -5348,7 +5586,7 @@ type ConsumeResponse struct {
 
 func (x *ConsumeResponse) Reset() {
 	*x = ConsumeResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[58]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5360,7 +5598,7 @@ func (x *ConsumeResponse) String() string {
 func (*ConsumeResponse) ProtoMessage() {}
 
 func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[58]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5373,7 +5611,7 @@ func (x *ConsumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsumeResponse.ProtoReflect.Descriptor instead.
 func (*ConsumeResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{58}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ConsumeResponse) GetResponse() isConsumeResponse_Response {
@@ -5480,13 +5718,14 @@ type DeadLetter struct {
 	// it stays here.
 	ExportState   string `protobuf:"bytes,13,opt,name=export_state,json=exportState,proto3" json:"export_state,omitempty"`
 	TargetShard   uint64 `protobuf:"varint,14,opt,name=target_shard,json=targetShard,proto3" json:"target_shard,omitempty"`
+	Priority      uint32 `protobuf:"varint,15,opt,name=priority,proto3" json:"priority,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeadLetter) Reset() {
 	*x = DeadLetter{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[59]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5498,7 +5737,7 @@ func (x *DeadLetter) String() string {
 func (*DeadLetter) ProtoMessage() {}
 
 func (x *DeadLetter) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[59]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5511,7 +5750,7 @@ func (x *DeadLetter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadLetter.ProtoReflect.Descriptor instead.
 func (*DeadLetter) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{59}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *DeadLetter) GetAddress() uint64 {
@@ -5598,6 +5837,13 @@ func (x *DeadLetter) GetTargetShard() uint64 {
 	return 0
 }
 
+func (x *DeadLetter) GetPriority() uint32 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
 type ListDeadLettersRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Queue       string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -5617,7 +5863,7 @@ type ListDeadLettersRequest struct {
 
 func (x *ListDeadLettersRequest) Reset() {
 	*x = ListDeadLettersRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[60]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5629,7 +5875,7 @@ func (x *ListDeadLettersRequest) String() string {
 func (*ListDeadLettersRequest) ProtoMessage() {}
 
 func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[60]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5642,7 +5888,7 @@ func (x *ListDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{60}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ListDeadLettersRequest) GetQueue() string {
@@ -5714,7 +5960,7 @@ type ListDeadLettersResponse struct {
 
 func (x *ListDeadLettersResponse) Reset() {
 	*x = ListDeadLettersResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[61]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5726,7 +5972,7 @@ func (x *ListDeadLettersResponse) String() string {
 func (*ListDeadLettersResponse) ProtoMessage() {}
 
 func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[61]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5739,7 +5985,7 @@ func (x *ListDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{61}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ListDeadLettersResponse) GetDeadLetters() []*DeadLetter {
@@ -5787,7 +6033,7 @@ type RedriveDeadLettersRequest struct {
 
 func (x *RedriveDeadLettersRequest) Reset() {
 	*x = RedriveDeadLettersRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[62]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5799,7 +6045,7 @@ func (x *RedriveDeadLettersRequest) String() string {
 func (*RedriveDeadLettersRequest) ProtoMessage() {}
 
 func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[62]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5812,7 +6058,7 @@ func (x *RedriveDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{62}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RedriveDeadLettersRequest) GetQueue() string {
@@ -5908,7 +6154,7 @@ type RedriveDeadLettersResponse struct {
 
 func (x *RedriveDeadLettersResponse) Reset() {
 	*x = RedriveDeadLettersResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[63]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5920,7 +6166,7 @@ func (x *RedriveDeadLettersResponse) String() string {
 func (*RedriveDeadLettersResponse) ProtoMessage() {}
 
 func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[63]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5933,7 +6179,7 @@ func (x *RedriveDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RedriveDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*RedriveDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{63}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *RedriveDeadLettersResponse) GetRedriven() uint64 {
@@ -5991,7 +6237,7 @@ type PurgeDeadLettersRequest struct {
 
 func (x *PurgeDeadLettersRequest) Reset() {
 	*x = PurgeDeadLettersRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[64]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6003,7 +6249,7 @@ func (x *PurgeDeadLettersRequest) String() string {
 func (*PurgeDeadLettersRequest) ProtoMessage() {}
 
 func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[64]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6016,7 +6262,7 @@ func (x *PurgeDeadLettersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersRequest.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{64}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *PurgeDeadLettersRequest) GetQueue() string {
@@ -6102,7 +6348,7 @@ type PurgeDeadLettersResponse struct {
 
 func (x *PurgeDeadLettersResponse) Reset() {
 	*x = PurgeDeadLettersResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[65]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6114,7 +6360,7 @@ func (x *PurgeDeadLettersResponse) String() string {
 func (*PurgeDeadLettersResponse) ProtoMessage() {}
 
 func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[65]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6127,7 +6373,7 @@ func (x *PurgeDeadLettersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeDeadLettersResponse.ProtoReflect.Descriptor instead.
 func (*PurgeDeadLettersResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{65}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *PurgeDeadLettersResponse) GetPurged() uint64 {
@@ -6187,7 +6433,7 @@ type Host struct {
 
 func (x *Host) Reset() {
 	*x = Host{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[66]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6199,7 +6445,7 @@ func (x *Host) String() string {
 func (*Host) ProtoMessage() {}
 
 func (x *Host) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[66]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6212,7 +6458,7 @@ func (x *Host) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Host.ProtoReflect.Descriptor instead.
 func (*Host) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{66}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Host) GetId() uint64 {
@@ -6314,7 +6560,7 @@ type FleetStatusRequest struct {
 
 func (x *FleetStatusRequest) Reset() {
 	*x = FleetStatusRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[67]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6326,7 +6572,7 @@ func (x *FleetStatusRequest) String() string {
 func (*FleetStatusRequest) ProtoMessage() {}
 
 func (x *FleetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[67]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6339,7 +6585,7 @@ func (x *FleetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetStatusRequest.ProtoReflect.Descriptor instead.
 func (*FleetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{67}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{69}
 }
 
 type FleetStatusResponse struct {
@@ -6362,7 +6608,7 @@ type FleetStatusResponse struct {
 
 func (x *FleetStatusResponse) Reset() {
 	*x = FleetStatusResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[68]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6374,7 +6620,7 @@ func (x *FleetStatusResponse) String() string {
 func (*FleetStatusResponse) ProtoMessage() {}
 
 func (x *FleetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[68]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6387,7 +6633,7 @@ func (x *FleetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetStatusResponse.ProtoReflect.Descriptor instead.
 func (*FleetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{68}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *FleetStatusResponse) GetFleetId() string {
@@ -6474,7 +6720,7 @@ type OpenFiles struct {
 
 func (x *OpenFiles) Reset() {
 	*x = OpenFiles{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[69]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6486,7 +6732,7 @@ func (x *OpenFiles) String() string {
 func (*OpenFiles) ProtoMessage() {}
 
 func (x *OpenFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[69]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6499,7 +6745,7 @@ func (x *OpenFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenFiles.ProtoReflect.Descriptor instead.
 func (*OpenFiles) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{69}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *OpenFiles) GetLimit() uint64 {
@@ -6540,7 +6786,7 @@ type ShardDigestRequest struct {
 
 func (x *ShardDigestRequest) Reset() {
 	*x = ShardDigestRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[70]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6552,7 +6798,7 @@ func (x *ShardDigestRequest) String() string {
 func (*ShardDigestRequest) ProtoMessage() {}
 
 func (x *ShardDigestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[70]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6565,7 +6811,7 @@ func (x *ShardDigestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardDigestRequest.ProtoReflect.Descriptor instead.
 func (*ShardDigestRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{70}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ShardDigestRequest) GetQueue() string {
@@ -6596,7 +6842,7 @@ type ReplicaDigest struct {
 
 func (x *ReplicaDigest) Reset() {
 	*x = ReplicaDigest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[71]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6608,7 +6854,7 @@ func (x *ReplicaDigest) String() string {
 func (*ReplicaDigest) ProtoMessage() {}
 
 func (x *ReplicaDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[71]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6621,7 +6867,7 @@ func (x *ReplicaDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaDigest.ProtoReflect.Descriptor instead.
 func (*ReplicaDigest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{71}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ReplicaDigest) GetReplicaId() uint64 {
@@ -6669,7 +6915,7 @@ type ShardDigestResponse struct {
 
 func (x *ShardDigestResponse) Reset() {
 	*x = ShardDigestResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6681,7 +6927,7 @@ func (x *ShardDigestResponse) String() string {
 func (*ShardDigestResponse) ProtoMessage() {}
 
 func (x *ShardDigestResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6694,7 +6940,7 @@ func (x *ShardDigestResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardDigestResponse.ProtoReflect.Descriptor instead.
 func (*ShardDigestResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{72}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ShardDigestResponse) GetShard() uint64 {
@@ -6725,7 +6971,7 @@ type BenchProposeRequest struct {
 
 func (x *BenchProposeRequest) Reset() {
 	*x = BenchProposeRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6737,7 +6983,7 @@ func (x *BenchProposeRequest) String() string {
 func (*BenchProposeRequest) ProtoMessage() {}
 
 func (x *BenchProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6750,7 +6996,7 @@ func (x *BenchProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BenchProposeRequest.ProtoReflect.Descriptor instead.
 func (*BenchProposeRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{73}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *BenchProposeRequest) GetQueue() string {
@@ -6801,7 +7047,7 @@ type BenchProposeResponse struct {
 
 func (x *BenchProposeResponse) Reset() {
 	*x = BenchProposeResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6813,7 +7059,7 @@ func (x *BenchProposeResponse) String() string {
 func (*BenchProposeResponse) ProtoMessage() {}
 
 func (x *BenchProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6826,7 +7072,7 @@ func (x *BenchProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BenchProposeResponse.ProtoReflect.Descriptor instead.
 func (*BenchProposeResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{74}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *BenchProposeResponse) GetCommands() uint64 {
@@ -6881,7 +7127,7 @@ type PurgeQueueRequest struct {
 
 func (x *PurgeQueueRequest) Reset() {
 	*x = PurgeQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6893,7 +7139,7 @@ func (x *PurgeQueueRequest) String() string {
 func (*PurgeQueueRequest) ProtoMessage() {}
 
 func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6906,7 +7152,7 @@ func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueRequest.ProtoReflect.Descriptor instead.
 func (*PurgeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{75}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *PurgeQueueRequest) GetQueue() string {
@@ -6958,7 +7204,7 @@ type PurgeQueueResponse struct {
 
 func (x *PurgeQueueResponse) Reset() {
 	*x = PurgeQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6970,7 +7216,7 @@ func (x *PurgeQueueResponse) String() string {
 func (*PurgeQueueResponse) ProtoMessage() {}
 
 func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6983,7 +7229,7 @@ func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueResponse.ProtoReflect.Descriptor instead.
 func (*PurgeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{76}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *PurgeQueueResponse) GetPurged() uint64 {
@@ -7021,7 +7267,7 @@ type ConfigureQueueRequest struct {
 
 func (x *ConfigureQueueRequest) Reset() {
 	*x = ConfigureQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7033,7 +7279,7 @@ func (x *ConfigureQueueRequest) String() string {
 func (*ConfigureQueueRequest) ProtoMessage() {}
 
 func (x *ConfigureQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7046,7 +7292,7 @@ func (x *ConfigureQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureQueueRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{77}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ConfigureQueueRequest) GetQueue() string {
@@ -7081,7 +7327,7 @@ type QueueLabels struct {
 
 func (x *QueueLabels) Reset() {
 	*x = QueueLabels{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7093,7 +7339,7 @@ func (x *QueueLabels) String() string {
 func (*QueueLabels) ProtoMessage() {}
 
 func (x *QueueLabels) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7106,7 +7352,7 @@ func (x *QueueLabels) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueLabels.ProtoReflect.Descriptor instead.
 func (*QueueLabels) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{78}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *QueueLabels) GetLabels() map[string]string {
@@ -7132,7 +7378,7 @@ type ConfigureQueueResponse struct {
 
 func (x *ConfigureQueueResponse) Reset() {
 	*x = ConfigureQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7144,7 +7390,7 @@ func (x *ConfigureQueueResponse) String() string {
 func (*ConfigureQueueResponse) ProtoMessage() {}
 
 func (x *ConfigureQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7157,7 +7403,7 @@ func (x *ConfigureQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureQueueResponse.ProtoReflect.Descriptor instead.
 func (*ConfigureQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{79}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ConfigureQueueResponse) GetQueue() *Queue {
@@ -7180,7 +7426,7 @@ type GrowQueueRequest struct {
 
 func (x *GrowQueueRequest) Reset() {
 	*x = GrowQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7192,7 +7438,7 @@ func (x *GrowQueueRequest) String() string {
 func (*GrowQueueRequest) ProtoMessage() {}
 
 func (x *GrowQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7205,7 +7451,7 @@ func (x *GrowQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrowQueueRequest.ProtoReflect.Descriptor instead.
 func (*GrowQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{80}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *GrowQueueRequest) GetQueue() string {
@@ -7238,7 +7484,7 @@ type GrowQueueResponse struct {
 
 func (x *GrowQueueResponse) Reset() {
 	*x = GrowQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7250,7 +7496,7 @@ func (x *GrowQueueResponse) String() string {
 func (*GrowQueueResponse) ProtoMessage() {}
 
 func (x *GrowQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7263,7 +7509,7 @@ func (x *GrowQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrowQueueResponse.ProtoReflect.Descriptor instead.
 func (*GrowQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{81}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *GrowQueueResponse) GetQueue() *Queue {
@@ -7283,7 +7529,7 @@ type ListGrowthsRequest struct {
 
 func (x *ListGrowthsRequest) Reset() {
 	*x = ListGrowthsRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7295,7 +7541,7 @@ func (x *ListGrowthsRequest) String() string {
 func (*ListGrowthsRequest) ProtoMessage() {}
 
 func (x *ListGrowthsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7308,7 +7554,7 @@ func (x *ListGrowthsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGrowthsRequest.ProtoReflect.Descriptor instead.
 func (*ListGrowthsRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{82}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ListGrowthsRequest) GetQueue() string {
@@ -7327,7 +7573,7 @@ type ListGrowthsResponse struct {
 
 func (x *ListGrowthsResponse) Reset() {
 	*x = ListGrowthsResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7339,7 +7585,7 @@ func (x *ListGrowthsResponse) String() string {
 func (*ListGrowthsResponse) ProtoMessage() {}
 
 func (x *ListGrowthsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7352,7 +7598,7 @@ func (x *ListGrowthsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGrowthsResponse.ProtoReflect.Descriptor instead.
 func (*ListGrowthsResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{83}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ListGrowthsResponse) GetGrowths() []*Growth {
@@ -7387,7 +7633,7 @@ type Growth struct {
 
 func (x *Growth) Reset() {
 	*x = Growth{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7399,7 +7645,7 @@ func (x *Growth) String() string {
 func (*Growth) ProtoMessage() {}
 
 func (x *Growth) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7412,7 +7658,7 @@ func (x *Growth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Growth.ProtoReflect.Descriptor instead.
 func (*Growth) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{84}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Growth) GetQueue() string {
@@ -7494,7 +7740,7 @@ type PauseQueueRequest struct {
 
 func (x *PauseQueueRequest) Reset() {
 	*x = PauseQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7506,7 +7752,7 @@ func (x *PauseQueueRequest) String() string {
 func (*PauseQueueRequest) ProtoMessage() {}
 
 func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7519,7 +7765,7 @@ func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueRequest.ProtoReflect.Descriptor instead.
 func (*PauseQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{85}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *PauseQueueRequest) GetQueue() string {
@@ -7538,7 +7784,7 @@ type PauseQueueResponse struct {
 
 func (x *PauseQueueResponse) Reset() {
 	*x = PauseQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7550,7 +7796,7 @@ func (x *PauseQueueResponse) String() string {
 func (*PauseQueueResponse) ProtoMessage() {}
 
 func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7563,7 +7809,7 @@ func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueResponse.ProtoReflect.Descriptor instead.
 func (*PauseQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{86}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *PauseQueueResponse) GetQueue() *Queue {
@@ -7582,7 +7828,7 @@ type ResumeQueueRequest struct {
 
 func (x *ResumeQueueRequest) Reset() {
 	*x = ResumeQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7594,7 +7840,7 @@ func (x *ResumeQueueRequest) String() string {
 func (*ResumeQueueRequest) ProtoMessage() {}
 
 func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7607,7 +7853,7 @@ func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueRequest.ProtoReflect.Descriptor instead.
 func (*ResumeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{87}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ResumeQueueRequest) GetQueue() string {
@@ -7626,7 +7872,7 @@ type ResumeQueueResponse struct {
 
 func (x *ResumeQueueResponse) Reset() {
 	*x = ResumeQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7638,7 +7884,7 @@ func (x *ResumeQueueResponse) String() string {
 func (*ResumeQueueResponse) ProtoMessage() {}
 
 func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7651,7 +7897,7 @@ func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueResponse.ProtoReflect.Descriptor instead.
 func (*ResumeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{88}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ResumeQueueResponse) GetQueue() *Queue {
@@ -7678,7 +7924,7 @@ type ConfigureGroupRequest struct {
 
 func (x *ConfigureGroupRequest) Reset() {
 	*x = ConfigureGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7690,7 +7936,7 @@ func (x *ConfigureGroupRequest) String() string {
 func (*ConfigureGroupRequest) ProtoMessage() {}
 
 func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7703,7 +7949,7 @@ func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{89}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ConfigureGroupRequest) GetQueue() string {
@@ -7750,7 +7996,7 @@ type ConfigureGroupResponse struct {
 
 func (x *ConfigureGroupResponse) Reset() {
 	*x = ConfigureGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7762,7 +8008,7 @@ func (x *ConfigureGroupResponse) String() string {
 func (*ConfigureGroupResponse) ProtoMessage() {}
 
 func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7775,7 +8021,7 @@ func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupResponse.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{90}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ConfigureGroupResponse) GetGroup() *Group {
@@ -7797,7 +8043,7 @@ type PauseGroupRequest struct {
 
 func (x *PauseGroupRequest) Reset() {
 	*x = PauseGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7809,7 +8055,7 @@ func (x *PauseGroupRequest) String() string {
 func (*PauseGroupRequest) ProtoMessage() {}
 
 func (x *PauseGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7822,7 +8068,7 @@ func (x *PauseGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseGroupRequest.ProtoReflect.Descriptor instead.
 func (*PauseGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{91}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *PauseGroupRequest) GetQueue() string {
@@ -7855,7 +8101,7 @@ type PauseGroupResponse struct {
 
 func (x *PauseGroupResponse) Reset() {
 	*x = PauseGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7867,7 +8113,7 @@ func (x *PauseGroupResponse) String() string {
 func (*PauseGroupResponse) ProtoMessage() {}
 
 func (x *PauseGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7880,7 +8126,7 @@ func (x *PauseGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseGroupResponse.ProtoReflect.Descriptor instead.
 func (*PauseGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{92}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *PauseGroupResponse) GetGroup() *Group {
@@ -7902,7 +8148,7 @@ type ResumeGroupRequest struct {
 
 func (x *ResumeGroupRequest) Reset() {
 	*x = ResumeGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7914,7 +8160,7 @@ func (x *ResumeGroupRequest) String() string {
 func (*ResumeGroupRequest) ProtoMessage() {}
 
 func (x *ResumeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7927,7 +8173,7 @@ func (x *ResumeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeGroupRequest.ProtoReflect.Descriptor instead.
 func (*ResumeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{93}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ResumeGroupRequest) GetQueue() string {
@@ -7960,7 +8206,7 @@ type ResumeGroupResponse struct {
 
 func (x *ResumeGroupResponse) Reset() {
 	*x = ResumeGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7972,7 +8218,7 @@ func (x *ResumeGroupResponse) String() string {
 func (*ResumeGroupResponse) ProtoMessage() {}
 
 func (x *ResumeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7985,7 +8231,7 @@ func (x *ResumeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeGroupResponse.ProtoReflect.Descriptor instead.
 func (*ResumeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{94}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ResumeGroupResponse) GetGroup() *Group {
@@ -8009,7 +8255,7 @@ type ListConsumersRequest struct {
 
 func (x *ListConsumersRequest) Reset() {
 	*x = ListConsumersRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8021,7 +8267,7 @@ func (x *ListConsumersRequest) String() string {
 func (*ListConsumersRequest) ProtoMessage() {}
 
 func (x *ListConsumersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8034,7 +8280,7 @@ func (x *ListConsumersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConsumersRequest.ProtoReflect.Descriptor instead.
 func (*ListConsumersRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{95}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ListConsumersRequest) GetQueue() string {
@@ -8079,7 +8325,7 @@ type HeldMessage struct {
 
 func (x *HeldMessage) Reset() {
 	*x = HeldMessage{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8091,7 +8337,7 @@ func (x *HeldMessage) String() string {
 func (*HeldMessage) ProtoMessage() {}
 
 func (x *HeldMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8104,7 +8350,7 @@ func (x *HeldMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldMessage.ProtoReflect.Descriptor instead.
 func (*HeldMessage) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{96}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *HeldMessage) GetAddress() uint64 {
@@ -8156,7 +8402,7 @@ type Consumer struct {
 
 func (x *Consumer) Reset() {
 	*x = Consumer{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8168,7 +8414,7 @@ func (x *Consumer) String() string {
 func (*Consumer) ProtoMessage() {}
 
 func (x *Consumer) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8181,7 +8427,7 @@ func (x *Consumer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consumer.ProtoReflect.Descriptor instead.
 func (*Consumer) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{97}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Consumer) GetName() string {
@@ -8227,7 +8473,7 @@ type ListConsumersResponse struct {
 
 func (x *ListConsumersResponse) Reset() {
 	*x = ListConsumersResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8239,7 +8485,7 @@ func (x *ListConsumersResponse) String() string {
 func (*ListConsumersResponse) ProtoMessage() {}
 
 func (x *ListConsumersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8252,7 +8498,7 @@ func (x *ListConsumersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConsumersResponse.ProtoReflect.Descriptor instead.
 func (*ListConsumersResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{98}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ListConsumersResponse) GetConsumers() []*Consumer {
@@ -8308,7 +8554,7 @@ type ExplainGroupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
 	Group string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
-	// A message; or the head of a key of a queue with key order; or neither, for the group as a whole.
+	// A message; or a key: its head with key order, and else its limits; or neither, for the group as a whole.
 	Address uint64 `protobuf:"varint,3,opt,name=address,proto3" json:"address,omitempty"`
 	Key     []byte `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`
 	// An address needs it when the queue has several; a key has its own. Absent for a group as a whole: all.
@@ -8319,7 +8565,7 @@ type ExplainGroupRequest struct {
 
 func (x *ExplainGroupRequest) Reset() {
 	*x = ExplainGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8331,7 +8577,7 @@ func (x *ExplainGroupRequest) String() string {
 func (*ExplainGroupRequest) ProtoMessage() {}
 
 func (x *ExplainGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8344,7 +8590,7 @@ func (x *ExplainGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainGroupRequest.ProtoReflect.Descriptor instead.
 func (*ExplainGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{99}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ExplainGroupRequest) GetQueue() string {
@@ -8385,7 +8631,8 @@ func (x *ExplainGroupRequest) GetPartition() uint32 {
 type ExplainGroupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// unknown, not-owned, finished, dead, expired, delayed, retrying, leased, blocked, unresolved, paused-group,
-	// paused-queue, no-home-lease, in-flight-limit, beyond-look-ahead, ready; for a group as a whole also idle, dead-letters-parked.
+	// paused-queue, no-home-lease, in-flight-limit, rate-limit, key-limit, held, outranked, beyond-look-ahead, ready;
+	// for a group as a whole also idle, dead-letters-parked.
 	Verdict string `protobuf:"bytes,1,opt,name=verdict,proto3" json:"verdict,omitempty"`
 	// One sentence: what holds it up, until when, and what to do.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
@@ -8393,7 +8640,7 @@ type ExplainGroupResponse struct {
 	Address  uint64 `protobuf:"varint,3,opt,name=address,proto3" json:"address,omitempty"`
 	Attempts uint32 `protobuf:"varint,4,opt,name=attempts,proto3" json:"attempts,omitempty"`
 	Reason   string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
-	// When it may be delivered again (retrying) or for the first time (delayed).
+	// When it may be delivered again (retrying) or for the first time (delayed), or when a rate or a hold lets it go.
 	NotBeforeUnixMs uint64 `protobuf:"varint,6,opt,name=not_before_unix_ms,json=notBeforeUnixMs,proto3" json:"not_before_unix_ms,omitempty"`
 	// Of a recorded lease.
 	LeaseDeadlineUnixMs uint64 `protobuf:"varint,7,opt,name=lease_deadline_unix_ms,json=leaseDeadlineUnixMs,proto3" json:"lease_deadline_unix_ms,omitempty"`
@@ -8432,7 +8679,7 @@ type ExplainGroupResponse struct {
 
 func (x *ExplainGroupResponse) Reset() {
 	*x = ExplainGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8444,7 +8691,7 @@ func (x *ExplainGroupResponse) String() string {
 func (*ExplainGroupResponse) ProtoMessage() {}
 
 func (x *ExplainGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8457,7 +8704,7 @@ func (x *ExplainGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainGroupResponse.ProtoReflect.Descriptor instead.
 func (*ExplainGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{100}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ExplainGroupResponse) GetVerdict() string {
@@ -8661,7 +8908,7 @@ type DelayedPosition struct {
 
 func (x *DelayedPosition) Reset() {
 	*x = DelayedPosition{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8673,7 +8920,7 @@ func (x *DelayedPosition) String() string {
 func (*DelayedPosition) ProtoMessage() {}
 
 func (x *DelayedPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8686,7 +8933,7 @@ func (x *DelayedPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DelayedPosition.ProtoReflect.Descriptor instead.
 func (*DelayedPosition) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{101}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *DelayedPosition) GetVisibleUnixMs() uint64 {
@@ -8722,13 +8969,14 @@ type DelayedMessage struct {
 	Body          []byte    `protobuf:"bytes,6,opt,name=body,proto3" json:"body,omitempty"`
 	Headers       []*Header `protobuf:"bytes,7,rep,name=headers,proto3" json:"headers,omitempty"`
 	Partition     uint32    `protobuf:"varint,8,opt,name=partition,proto3" json:"partition,omitempty"`
+	Priority      uint32    `protobuf:"varint,9,opt,name=priority,proto3" json:"priority,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DelayedMessage) Reset() {
 	*x = DelayedMessage{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8740,7 +8988,7 @@ func (x *DelayedMessage) String() string {
 func (*DelayedMessage) ProtoMessage() {}
 
 func (x *DelayedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8753,7 +9001,7 @@ func (x *DelayedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DelayedMessage.ProtoReflect.Descriptor instead.
 func (*DelayedMessage) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{102}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *DelayedMessage) GetAddress() uint64 {
@@ -8812,6 +9060,13 @@ func (x *DelayedMessage) GetPartition() uint32 {
 	return 0
 }
 
+func (x *DelayedMessage) GetPriority() uint32 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
 type ListDelayedRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -8830,7 +9085,7 @@ type ListDelayedRequest struct {
 
 func (x *ListDelayedRequest) Reset() {
 	*x = ListDelayedRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8842,7 +9097,7 @@ func (x *ListDelayedRequest) String() string {
 func (*ListDelayedRequest) ProtoMessage() {}
 
 func (x *ListDelayedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8855,7 +9110,7 @@ func (x *ListDelayedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDelayedRequest.ProtoReflect.Descriptor instead.
 func (*ListDelayedRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{103}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ListDelayedRequest) GetQueue() string {
@@ -8915,7 +9170,7 @@ type ListDelayedResponse struct {
 
 func (x *ListDelayedResponse) Reset() {
 	*x = ListDelayedResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8927,7 +9182,7 @@ func (x *ListDelayedResponse) String() string {
 func (*ListDelayedResponse) ProtoMessage() {}
 
 func (x *ListDelayedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8940,7 +9195,7 @@ func (x *ListDelayedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDelayedResponse.ProtoReflect.Descriptor instead.
 func (*ListDelayedResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{104}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ListDelayedResponse) GetMessages() []*DelayedMessage {
@@ -8985,7 +9240,7 @@ type CancelDelayedRequest struct {
 
 func (x *CancelDelayedRequest) Reset() {
 	*x = CancelDelayedRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8997,7 +9252,7 @@ func (x *CancelDelayedRequest) String() string {
 func (*CancelDelayedRequest) ProtoMessage() {}
 
 func (x *CancelDelayedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9010,7 +9265,7 @@ func (x *CancelDelayedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelDelayedRequest.ProtoReflect.Descriptor instead.
 func (*CancelDelayedRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{105}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *CancelDelayedRequest) GetQueue() string {
@@ -9056,7 +9311,7 @@ type RescheduleDelayedRequest struct {
 
 func (x *RescheduleDelayedRequest) Reset() {
 	*x = RescheduleDelayedRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9068,7 +9323,7 @@ func (x *RescheduleDelayedRequest) String() string {
 func (*RescheduleDelayedRequest) ProtoMessage() {}
 
 func (x *RescheduleDelayedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9081,7 +9336,7 @@ func (x *RescheduleDelayedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleDelayedRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleDelayedRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{106}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *RescheduleDelayedRequest) GetQueue() string {
@@ -9130,7 +9385,7 @@ type ChangeDelayedResponse struct {
 
 func (x *ChangeDelayedResponse) Reset() {
 	*x = ChangeDelayedResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9142,7 +9397,7 @@ func (x *ChangeDelayedResponse) String() string {
 func (*ChangeDelayedResponse) ProtoMessage() {}
 
 func (x *ChangeDelayedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9155,7 +9410,7 @@ func (x *ChangeDelayedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDelayedResponse.ProtoReflect.Descriptor instead.
 func (*ChangeDelayedResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{107}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ChangeDelayedResponse) GetAddress() uint64 {
@@ -9191,7 +9446,7 @@ type BrowseRequest struct {
 
 func (x *BrowseRequest) Reset() {
 	*x = BrowseRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9203,7 +9458,7 @@ func (x *BrowseRequest) String() string {
 func (*BrowseRequest) ProtoMessage() {}
 
 func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9216,7 +9471,7 @@ func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseRequest.ProtoReflect.Descriptor instead.
 func (*BrowseRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{108}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *BrowseRequest) GetQueue() string {
@@ -9277,13 +9532,14 @@ type BrowsedMessage struct {
 	ProducerId    uint64 `protobuf:"varint,9,opt,name=producer_id,json=producerId,proto3" json:"producer_id,omitempty"`
 	Seq           uint64 `protobuf:"varint,10,opt,name=seq,proto3" json:"seq,omitempty"`
 	Partition     uint32 `protobuf:"varint,11,opt,name=partition,proto3" json:"partition,omitempty"`
+	Priority      uint32 `protobuf:"varint,12,opt,name=priority,proto3" json:"priority,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BrowsedMessage) Reset() {
 	*x = BrowsedMessage{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9295,7 +9551,7 @@ func (x *BrowsedMessage) String() string {
 func (*BrowsedMessage) ProtoMessage() {}
 
 func (x *BrowsedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9308,7 +9564,7 @@ func (x *BrowsedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowsedMessage.ProtoReflect.Descriptor instead.
 func (*BrowsedMessage) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{109}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *BrowsedMessage) GetAddress() uint64 {
@@ -9388,6 +9644,13 @@ func (x *BrowsedMessage) GetPartition() uint32 {
 	return 0
 }
 
+func (x *BrowsedMessage) GetPriority() uint32 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
 type BrowseResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Messages []*BrowsedMessage      `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
@@ -9401,7 +9664,7 @@ type BrowseResponse struct {
 
 func (x *BrowseResponse) Reset() {
 	*x = BrowseResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9413,7 +9676,7 @@ func (x *BrowseResponse) String() string {
 func (*BrowseResponse) ProtoMessage() {}
 
 func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9426,7 +9689,7 @@ func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseResponse.ProtoReflect.Descriptor instead.
 func (*BrowseResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{110}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *BrowseResponse) GetMessages() []*BrowsedMessage {
@@ -9463,7 +9726,7 @@ type LookupPublishRequest struct {
 
 func (x *LookupPublishRequest) Reset() {
 	*x = LookupPublishRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9475,7 +9738,7 @@ func (x *LookupPublishRequest) String() string {
 func (*LookupPublishRequest) ProtoMessage() {}
 
 func (x *LookupPublishRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9488,7 +9751,7 @@ func (x *LookupPublishRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookupPublishRequest.ProtoReflect.Descriptor instead.
 func (*LookupPublishRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{111}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *LookupPublishRequest) GetQueue() string {
@@ -9537,7 +9800,7 @@ type LookupPublishResponse struct {
 
 func (x *LookupPublishResponse) Reset() {
 	*x = LookupPublishResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[112]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9549,7 +9812,7 @@ func (x *LookupPublishResponse) String() string {
 func (*LookupPublishResponse) ProtoMessage() {}
 
 func (x *LookupPublishResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[112]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9562,7 +9825,7 @@ func (x *LookupPublishResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookupPublishResponse.ProtoReflect.Descriptor instead.
 func (*LookupPublishResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{112}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *LookupPublishResponse) GetOutcome() string {
@@ -9737,7 +10000,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x13DeleteQueueResponse\"2\n" +
 	"\x06Header\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value\"\xa6\x02\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\"\xc2\x02\n" +
 	"\n" +
 	"OutMessage\x12\x12\n" +
 	"\x04body\x18\x01 \x01(\fR\x04body\x12*\n" +
@@ -9749,7 +10012,9 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x03seq\x18\a \x01(\x04R\x03seq\x12\x1b\n" +
 	"\tbody_text\x18\x0f \x01(\tR\bbodyText\x12\x1e\n" +
 	"\vdue_unix_ms\x18\b \x01(\x04R\tdueUnixMs\x12*\n" +
-	"\x11delay_is_fallback\x18\t \x01(\bR\x0fdelayIsFallback\"\xee\x02\n" +
+	"\x11delay_is_fallback\x18\t \x01(\bR\x0fdelayIsFallback\x12\x1a\n" +
+	"\bpriority\x18\n" +
+	" \x01(\rR\bpriority\"\xee\x02\n" +
 	"\x0ePublishRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x120\n" +
 	"\bmessages\x18\x02 \x03(\v2\x14.tierq.v1.OutMessageR\bmessages\x12\x1f\n" +
@@ -9765,14 +10030,15 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\tpartition\x18\t \x01(\rH\x01R\tpartition\x88\x01\x01B\x18\n" +
 	"\x16_expected_last_addressB\f\n" +
 	"\n" +
-	"_partition\"\xa1\x01\n" +
+	"_partition\"\xbd\x01\n" +
 	"\rPublishResult\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\rR\x04code\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x18\n" +
 	"\aaddress\x18\x04 \x01(\x04R\aaddress\x12\x1c\n" +
 	"\tduplicate\x18\x05 \x01(\bR\tduplicate\x12\x1c\n" +
-	"\tpartition\x18\x06 \x01(\rR\tpartition\"z\n" +
+	"\tpartition\x18\x06 \x01(\rR\tpartition\x12\x1a\n" +
+	"\bpriority\x18\a \x01(\rR\bpriority\"z\n" +
 	"\rPublishedPart\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x14\n" +
@@ -9793,7 +10059,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x05parts\x18\b \x03(\v2\x17.tierq.v1.PublishedPartR\x05parts\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\t \x01(\rR\n" +
-	"partitions\"\xa5\x05\n" +
+	"partitions\"\xcf\x05\n" +
 	"\vGroupConfig\x12\x19\n" +
 	"\blease_ms\x18\x01 \x01(\x04R\aleaseMs\x12!\n" +
 	"\fmax_attempts\x18\x02 \x01(\rR\vmaxAttempts\x12&\n" +
@@ -9813,7 +10079,17 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"keyBatches\x12-\n" +
 	"\x12unlimited_attempts\x18\x0f \x01(\bR\x11unlimitedAttempts\x12&\n" +
 	"\x0fdead_at_receive\x18\x10 \x01(\bR\rdeadAtReceive\x12\x12\n" +
-	"\x04fair\x18\x11 \x01(\bR\x04fair\"\xde\a\n" +
+	"\x04fair\x18\x11 \x01(\bR\x04fair\x12(\n" +
+	"\x06limits\x18\x12 \x01(\v2\x10.tierq.v1.LimitsR\x06limits\"\x90\x01\n" +
+	"\x06Limits\x12\"\n" +
+	"\x04rate\x18\x01 \x01(\v2\x0e.tierq.v1.RateR\x04rate\x120\n" +
+	"\frate_per_key\x18\x02 \x01(\v2\x0e.tierq.v1.RateR\n" +
+	"ratePerKey\x120\n" +
+	"\x15max_in_flight_per_key\x18\x03 \x01(\rR\x11maxInFlightPerKey\"O\n" +
+	"\x04Rate\x12\x14\n" +
+	"\x05count\x18\x01 \x01(\rR\x05count\x12\x1b\n" +
+	"\tperiod_ms\x18\x02 \x01(\x04R\bperiodMs\x12\x14\n" +
+	"\x05burst\x18\x03 \x01(\rR\x05burst\"\xde\a\n" +
 	"\x05Group\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -9851,7 +10127,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\aexports\x18\x1e \x01(\x04R\aexports\x12.\n" +
 	"\x06parked\x18\x1f \x01(\v2\x16.tierq.v1.ParkedExportR\x06parked\x12!\n" +
 	"\fhome_unheard\x18  \x01(\bR\vhomeUnheard\x120\n" +
-	"\aaccount\x18! \x01(\v2\x16.tierq.v1.GroupAccountR\aaccount\"\xeb\x01\n" +
+	"\aaccount\x18! \x01(\v2\x16.tierq.v1.GroupAccountR\aaccount\"\x91\x03\n" +
 	"\fGroupAccount\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\x04R\x05ready\x12\x1b\n" +
 	"\tin_flight\x18\x02 \x01(\x04R\binFlight\x12\x1a\n" +
@@ -9860,7 +10136,14 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\ablocked\x18\x05 \x01(\x04R\ablocked\x12\x12\n" +
 	"\x04dead\x18\x06 \x01(\x04R\x04dead\x12&\n" +
 	"\x0flook_ahead_full\x18\a \x01(\bR\rlookAheadFull\x12\x1c\n" +
-	"\testimated\x18\b \x01(\bR\testimated\"\xa7\x01\n" +
+	"\testimated\x18\b \x01(\bR\testimated\x12\x1c\n" +
+	"\tthrottled\x18\t \x01(\x04R\tthrottled\x12G\n" +
+	"\vby_priority\x18\n" +
+	" \x03(\v2&.tierq.v1.GroupAccount.ByPriorityEntryR\n" +
+	"byPriority\x1a=\n" +
+	"\x0fByPriorityEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\rR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xa7\x01\n" +
 	"\fParkedExport\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\rR\x04code\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -9935,7 +10218,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\b_wait_msB\v\n" +
 	"\t_lease_msB\f\n" +
 	"\n" +
-	"_partition\"\xb1\x03\n" +
+	"_partition\"\xcd\x03\n" +
 	"\aMessage\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\x04R\aaddress\x12\x18\n" +
 	"\areceipt\x18\x02 \x01(\tR\areceipt\x12\x12\n" +
@@ -9952,7 +10235,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x17first_delivered_unix_ms\x18\v \x01(\x04R\x14firstDeliveredUnixMs\x12\x14\n" +
 	"\x05round\x18\f \x01(\rR\x05round\x12!\n" +
 	"\flast_failure\x18\r \x01(\tR\vlastFailure\x12\x1c\n" +
-	"\tpartition\x18\x0e \x01(\rR\tpartition\"i\n" +
+	"\tpartition\x18\x0e \x01(\rR\tpartition\x12\x1a\n" +
+	"\bpriority\x18\x0f \x01(\rR\bpriority\"i\n" +
 	"\rPartitionHome\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\x04R\x04host\x12\x10\n" +
@@ -10008,7 +10292,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\aforward\x18\a \x01(\bR\aforwardB\v\n" +
 	"\t_delay_msB\f\n" +
 	"\n" +
-	"_partition\"\xdf\x01\n" +
+	"_partition\"\xa6\x02\n" +
 	"\x0eReleaseRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1a\n" +
@@ -10017,7 +10301,11 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\aforward\x18\x05 \x01(\bR\aforward\x12 \n" +
 	"\fat_lease_end\x18\x06 \x01(\bR\n" +
 	"atLeaseEnd\x12\x18\n" +
-	"\aleaving\x18\a \x01(\tR\aleavingB\f\n" +
+	"\aleaving\x18\a \x01(\tR\aleaving\x12\x19\n" +
+	"\bdelay_ms\x18\b \x01(\x04R\adelayMs\x12\x12\n" +
+	"\x04hold\x18\t \x01(\tR\x04hold\x12\x16\n" +
+	"\x06unsent\x18\n" +
+	" \x01(\bR\x06unsentB\f\n" +
 	"\n" +
 	"_partition\"\xba\x01\n" +
 	"\rRejectRequest\x12\x14\n" +
@@ -10037,14 +10325,15 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\tpartition\x18\x05 \x01(\rH\x00R\tpartition\x88\x01\x01\x12\x18\n" +
 	"\aforward\x18\x06 \x01(\bR\aforwardB\f\n" +
 	"\n" +
-	"_partition\"\xa8\x01\n" +
+	"_partition\"\xd5\x01\n" +
 	"\fSettleResult\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\rR\x04code\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04text\x18\x03 \x01(\tR\x04text\x12\x18\n" +
 	"\aaddress\x18\x04 \x01(\x04R\aaddress\x12\x18\n" +
 	"\aalready\x18\x05 \x01(\bR\aalready\x12(\n" +
-	"\x06effect\x18\x06 \x01(\x0e2\x10.tierq.v1.EffectR\x06effect\"B\n" +
+	"\x06effect\x18\x06 \x01(\x0e2\x10.tierq.v1.EffectR\x06effect\x12+\n" +
+	"\x12not_before_unix_ms\x18\a \x01(\x04R\x0fnotBeforeUnixMs\"B\n" +
 	"\x0eSettleResponse\x120\n" +
 	"\aresults\x18\x01 \x03(\v2\x16.tierq.v1.SettleResultR\aresults\"\xc7\x01\n" +
 	"\x15PublishStreamResponse\x129\n" +
@@ -10067,7 +10356,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	" \x01(\bR\tonePerKeyB\v\n" +
 	"\t_lease_msB\f\n" +
 	"\n" +
-	"_partition\"\x8b\x02\n" +
+	"_partition\"\xb7\x02\n" +
 	"\rConsumeSettle\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x1a\n" +
@@ -10078,7 +10367,10 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\apatient\x18\a \x01(\bR\apatient\x12!\n" +
 	"\facross_homes\x18\b \x01(\bR\vacrossHomes\x12\x1d\n" +
 	"\n" +
-	"live_lease\x18\t \x01(\bR\tliveLeaseB\v\n" +
+	"live_lease\x18\t \x01(\bR\tliveLease\x12\x12\n" +
+	"\x04hold\x18\n" +
+	" \x01(\tR\x04hold\x12\x16\n" +
+	"\x06unsent\x18\v \x01(\bR\x06unsentB\v\n" +
 	"\t_delay_ms\"Q\n" +
 	"\rConsumeWindow\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\rR\bmessages\x12\x14\n" +
@@ -10115,7 +10407,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"partitions\x18\x05 \x01(\rH\x00R\n" +
 	"partitionsB\n" +
 	"\n" +
-	"\bresponse\"\x8a\x03\n" +
+	"\bresponse\"\xa6\x03\n" +
 	"\n" +
 	"DeadLetter\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\x04R\aaddress\x12\x1a\n" +
@@ -10130,7 +10422,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\tpartition\x18\t \x01(\rR\tpartition\x12#\n" +
 	"\rexport_number\x18\f \x01(\x04R\fexportNumber\x12!\n" +
 	"\fexport_state\x18\r \x01(\tR\vexportState\x12!\n" +
-	"\ftarget_shard\x18\x0e \x01(\x04R\vtargetShard\"\x9e\x02\n" +
+	"\ftarget_shard\x18\x0e \x01(\x04R\vtargetShard\x12\x1a\n" +
+	"\bpriority\x18\x0f \x01(\rR\bpriority\"\x9e\x02\n" +
 	"\x16ListDeadLettersRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12!\n" +
@@ -10406,7 +10699,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x0fDelayedPosition\x12&\n" +
 	"\x0fvisible_unix_ms\x18\x01 \x01(\x04R\rvisibleUnixMs\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\x04R\aaddress\x12\x1c\n" +
-	"\tpartition\x18\x03 \x01(\rR\tpartition\"\x84\x02\n" +
+	"\tpartition\x18\x03 \x01(\rR\tpartition\"\xa0\x02\n" +
 	"\x0eDelayedMessage\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\x04R\aaddress\x12&\n" +
 	"\x0fvisible_unix_ms\x18\x02 \x01(\x04R\rvisibleUnixMs\x12*\n" +
@@ -10415,7 +10708,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x03key\x18\x05 \x01(\fR\x03key\x12\x12\n" +
 	"\x04body\x18\x06 \x01(\fR\x04body\x12*\n" +
 	"\aheaders\x18\a \x03(\v2\x10.tierq.v1.HeaderR\aheaders\x12\x1c\n" +
-	"\tpartition\x18\b \x01(\rR\tpartition\"\xd9\x01\n" +
+	"\tpartition\x18\b \x01(\rR\tpartition\x12\x1a\n" +
+	"\bpriority\x18\t \x01(\rR\bpriority\"\xd9\x01\n" +
 	"\x12ListDelayedRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12!\n" +
 	"\tpartition\x18\x02 \x01(\rH\x00R\tpartition\x88\x01\x01\x12/\n" +
@@ -10458,7 +10752,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x0efrom_partition\x18\x06 \x01(\rR\rfromPartitionB\f\n" +
 	"\n" +
 	"_partitionB\x11\n" +
-	"\x0f_max_body_bytes\"\xe8\x02\n" +
+	"\x0f_max_body_bytes\"\x84\x03\n" +
 	"\x0eBrowsedMessage\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\x04R\aaddress\x12*\n" +
 	"\x11published_unix_ms\x18\x02 \x01(\x04R\x0fpublishedUnixMs\x12&\n" +
@@ -10473,7 +10767,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"producerId\x12\x10\n" +
 	"\x03seq\x18\n" +
 	" \x01(\x04R\x03seq\x12\x1c\n" +
-	"\tpartition\x18\v \x01(\rR\tpartition\"\x90\x01\n" +
+	"\tpartition\x18\v \x01(\rR\tpartition\x12\x1a\n" +
+	"\bpriority\x18\f \x01(\rR\bpriority\"\x90\x01\n" +
 	"\x0eBrowseResponse\x124\n" +
 	"\bmessages\x18\x01 \x03(\v2\x18.tierq.v1.BrowsedMessageR\bmessages\x12!\n" +
 	"\fnext_address\x18\x02 \x01(\x04R\vnextAddress\x12%\n" +
@@ -10578,7 +10873,7 @@ func file_tierq_v1_tierq_proto_rawDescGZIP() []byte {
 }
 
 var file_tierq_v1_tierq_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_tierq_v1_tierq_proto_msgTypes = make([]protoimpl.MessageInfo, 116)
+var file_tierq_v1_tierq_proto_msgTypes = make([]protoimpl.MessageInfo, 119)
 var file_tierq_v1_tierq_proto_goTypes = []any{
 	(Effect)(0),                        // 0: tierq.v1.Effect
 	(Ordering)(0),                      // 1: tierq.v1.Ordering
@@ -10607,100 +10902,103 @@ var file_tierq_v1_tierq_proto_goTypes = []any{
 	(*PublishedPart)(nil),              // 24: tierq.v1.PublishedPart
 	(*PublishResponse)(nil),            // 25: tierq.v1.PublishResponse
 	(*GroupConfig)(nil),                // 26: tierq.v1.GroupConfig
-	(*Group)(nil),                      // 27: tierq.v1.Group
-	(*GroupAccount)(nil),               // 28: tierq.v1.GroupAccount
-	(*ParkedExport)(nil),               // 29: tierq.v1.ParkedExport
-	(*Start)(nil),                      // 30: tierq.v1.Start
-	(*CreateGroupRequest)(nil),         // 31: tierq.v1.CreateGroupRequest
-	(*CreateGroupResponse)(nil),        // 32: tierq.v1.CreateGroupResponse
-	(*ListGroupsRequest)(nil),          // 33: tierq.v1.ListGroupsRequest
-	(*ListGroupsResponse)(nil),         // 34: tierq.v1.ListGroupsResponse
-	(*DeleteGroupRequest)(nil),         // 35: tierq.v1.DeleteGroupRequest
-	(*DeleteGroupResponse)(nil),        // 36: tierq.v1.DeleteGroupResponse
-	(*ResetGroupRequest)(nil),          // 37: tierq.v1.ResetGroupRequest
-	(*ResetGroupResponse)(nil),         // 38: tierq.v1.ResetGroupResponse
-	(*MoveGroupRequest)(nil),           // 39: tierq.v1.MoveGroupRequest
-	(*MoveGroupResponse)(nil),          // 40: tierq.v1.MoveGroupResponse
-	(*ReceiveRequest)(nil),             // 41: tierq.v1.ReceiveRequest
-	(*Message)(nil),                    // 42: tierq.v1.Message
-	(*PartitionHome)(nil),              // 43: tierq.v1.PartitionHome
-	(*ReceiveResponse)(nil),            // 44: tierq.v1.ReceiveResponse
-	(*ClaimIdleRequest)(nil),           // 45: tierq.v1.ClaimIdleRequest
-	(*ClaimIdleResponse)(nil),          // 46: tierq.v1.ClaimIdleResponse
-	(*AckRequest)(nil),                 // 47: tierq.v1.AckRequest
-	(*NackRequest)(nil),                // 48: tierq.v1.NackRequest
-	(*ReleaseRequest)(nil),             // 49: tierq.v1.ReleaseRequest
-	(*RejectRequest)(nil),              // 50: tierq.v1.RejectRequest
-	(*ExtendRequest)(nil),              // 51: tierq.v1.ExtendRequest
-	(*SettleResult)(nil),               // 52: tierq.v1.SettleResult
-	(*SettleResponse)(nil),             // 53: tierq.v1.SettleResponse
-	(*PublishStreamResponse)(nil),      // 54: tierq.v1.PublishStreamResponse
-	(*ConsumeStart)(nil),               // 55: tierq.v1.ConsumeStart
-	(*ConsumeSettle)(nil),              // 56: tierq.v1.ConsumeSettle
-	(*ConsumeWindow)(nil),              // 57: tierq.v1.ConsumeWindow
-	(*ConsumeRequest)(nil),             // 58: tierq.v1.ConsumeRequest
-	(*ConsumeStarted)(nil),             // 59: tierq.v1.ConsumeStarted
-	(*ConsumeMessages)(nil),            // 60: tierq.v1.ConsumeMessages
-	(*ConsumeSettled)(nil),             // 61: tierq.v1.ConsumeSettled
-	(*ConsumeWindowed)(nil),            // 62: tierq.v1.ConsumeWindowed
-	(*ConsumeResponse)(nil),            // 63: tierq.v1.ConsumeResponse
-	(*DeadLetter)(nil),                 // 64: tierq.v1.DeadLetter
-	(*ListDeadLettersRequest)(nil),     // 65: tierq.v1.ListDeadLettersRequest
-	(*ListDeadLettersResponse)(nil),    // 66: tierq.v1.ListDeadLettersResponse
-	(*RedriveDeadLettersRequest)(nil),  // 67: tierq.v1.RedriveDeadLettersRequest
-	(*RedriveDeadLettersResponse)(nil), // 68: tierq.v1.RedriveDeadLettersResponse
-	(*PurgeDeadLettersRequest)(nil),    // 69: tierq.v1.PurgeDeadLettersRequest
-	(*PurgeDeadLettersResponse)(nil),   // 70: tierq.v1.PurgeDeadLettersResponse
-	(*Host)(nil),                       // 71: tierq.v1.Host
-	(*FleetStatusRequest)(nil),         // 72: tierq.v1.FleetStatusRequest
-	(*FleetStatusResponse)(nil),        // 73: tierq.v1.FleetStatusResponse
-	(*OpenFiles)(nil),                  // 74: tierq.v1.OpenFiles
-	(*ShardDigestRequest)(nil),         // 75: tierq.v1.ShardDigestRequest
-	(*ReplicaDigest)(nil),              // 76: tierq.v1.ReplicaDigest
-	(*ShardDigestResponse)(nil),        // 77: tierq.v1.ShardDigestResponse
-	(*BenchProposeRequest)(nil),        // 78: tierq.v1.BenchProposeRequest
-	(*BenchProposeResponse)(nil),       // 79: tierq.v1.BenchProposeResponse
-	(*PurgeQueueRequest)(nil),          // 80: tierq.v1.PurgeQueueRequest
-	(*PurgeQueueResponse)(nil),         // 81: tierq.v1.PurgeQueueResponse
-	(*ConfigureQueueRequest)(nil),      // 82: tierq.v1.ConfigureQueueRequest
-	(*QueueLabels)(nil),                // 83: tierq.v1.QueueLabels
-	(*ConfigureQueueResponse)(nil),     // 84: tierq.v1.ConfigureQueueResponse
-	(*GrowQueueRequest)(nil),           // 85: tierq.v1.GrowQueueRequest
-	(*GrowQueueResponse)(nil),          // 86: tierq.v1.GrowQueueResponse
-	(*ListGrowthsRequest)(nil),         // 87: tierq.v1.ListGrowthsRequest
-	(*ListGrowthsResponse)(nil),        // 88: tierq.v1.ListGrowthsResponse
-	(*Growth)(nil),                     // 89: tierq.v1.Growth
-	(*PauseQueueRequest)(nil),          // 90: tierq.v1.PauseQueueRequest
-	(*PauseQueueResponse)(nil),         // 91: tierq.v1.PauseQueueResponse
-	(*ResumeQueueRequest)(nil),         // 92: tierq.v1.ResumeQueueRequest
-	(*ResumeQueueResponse)(nil),        // 93: tierq.v1.ResumeQueueResponse
-	(*ConfigureGroupRequest)(nil),      // 94: tierq.v1.ConfigureGroupRequest
-	(*ConfigureGroupResponse)(nil),     // 95: tierq.v1.ConfigureGroupResponse
-	(*PauseGroupRequest)(nil),          // 96: tierq.v1.PauseGroupRequest
-	(*PauseGroupResponse)(nil),         // 97: tierq.v1.PauseGroupResponse
-	(*ResumeGroupRequest)(nil),         // 98: tierq.v1.ResumeGroupRequest
-	(*ResumeGroupResponse)(nil),        // 99: tierq.v1.ResumeGroupResponse
-	(*ListConsumersRequest)(nil),       // 100: tierq.v1.ListConsumersRequest
-	(*HeldMessage)(nil),                // 101: tierq.v1.HeldMessage
-	(*Consumer)(nil),                   // 102: tierq.v1.Consumer
-	(*ListConsumersResponse)(nil),      // 103: tierq.v1.ListConsumersResponse
-	(*ExplainGroupRequest)(nil),        // 104: tierq.v1.ExplainGroupRequest
-	(*ExplainGroupResponse)(nil),       // 105: tierq.v1.ExplainGroupResponse
-	(*DelayedPosition)(nil),            // 106: tierq.v1.DelayedPosition
-	(*DelayedMessage)(nil),             // 107: tierq.v1.DelayedMessage
-	(*ListDelayedRequest)(nil),         // 108: tierq.v1.ListDelayedRequest
-	(*ListDelayedResponse)(nil),        // 109: tierq.v1.ListDelayedResponse
-	(*CancelDelayedRequest)(nil),       // 110: tierq.v1.CancelDelayedRequest
-	(*RescheduleDelayedRequest)(nil),   // 111: tierq.v1.RescheduleDelayedRequest
-	(*ChangeDelayedResponse)(nil),      // 112: tierq.v1.ChangeDelayedResponse
-	(*BrowseRequest)(nil),              // 113: tierq.v1.BrowseRequest
-	(*BrowsedMessage)(nil),             // 114: tierq.v1.BrowsedMessage
-	(*BrowseResponse)(nil),             // 115: tierq.v1.BrowseResponse
-	(*LookupPublishRequest)(nil),       // 116: tierq.v1.LookupPublishRequest
-	(*LookupPublishResponse)(nil),      // 117: tierq.v1.LookupPublishResponse
-	nil,                                // 118: tierq.v1.CreateQueueRequest.LabelsEntry
-	nil,                                // 119: tierq.v1.Queue.LabelsEntry
-	nil,                                // 120: tierq.v1.QueueLabels.LabelsEntry
+	(*Limits)(nil),                     // 27: tierq.v1.Limits
+	(*Rate)(nil),                       // 28: tierq.v1.Rate
+	(*Group)(nil),                      // 29: tierq.v1.Group
+	(*GroupAccount)(nil),               // 30: tierq.v1.GroupAccount
+	(*ParkedExport)(nil),               // 31: tierq.v1.ParkedExport
+	(*Start)(nil),                      // 32: tierq.v1.Start
+	(*CreateGroupRequest)(nil),         // 33: tierq.v1.CreateGroupRequest
+	(*CreateGroupResponse)(nil),        // 34: tierq.v1.CreateGroupResponse
+	(*ListGroupsRequest)(nil),          // 35: tierq.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),         // 36: tierq.v1.ListGroupsResponse
+	(*DeleteGroupRequest)(nil),         // 37: tierq.v1.DeleteGroupRequest
+	(*DeleteGroupResponse)(nil),        // 38: tierq.v1.DeleteGroupResponse
+	(*ResetGroupRequest)(nil),          // 39: tierq.v1.ResetGroupRequest
+	(*ResetGroupResponse)(nil),         // 40: tierq.v1.ResetGroupResponse
+	(*MoveGroupRequest)(nil),           // 41: tierq.v1.MoveGroupRequest
+	(*MoveGroupResponse)(nil),          // 42: tierq.v1.MoveGroupResponse
+	(*ReceiveRequest)(nil),             // 43: tierq.v1.ReceiveRequest
+	(*Message)(nil),                    // 44: tierq.v1.Message
+	(*PartitionHome)(nil),              // 45: tierq.v1.PartitionHome
+	(*ReceiveResponse)(nil),            // 46: tierq.v1.ReceiveResponse
+	(*ClaimIdleRequest)(nil),           // 47: tierq.v1.ClaimIdleRequest
+	(*ClaimIdleResponse)(nil),          // 48: tierq.v1.ClaimIdleResponse
+	(*AckRequest)(nil),                 // 49: tierq.v1.AckRequest
+	(*NackRequest)(nil),                // 50: tierq.v1.NackRequest
+	(*ReleaseRequest)(nil),             // 51: tierq.v1.ReleaseRequest
+	(*RejectRequest)(nil),              // 52: tierq.v1.RejectRequest
+	(*ExtendRequest)(nil),              // 53: tierq.v1.ExtendRequest
+	(*SettleResult)(nil),               // 54: tierq.v1.SettleResult
+	(*SettleResponse)(nil),             // 55: tierq.v1.SettleResponse
+	(*PublishStreamResponse)(nil),      // 56: tierq.v1.PublishStreamResponse
+	(*ConsumeStart)(nil),               // 57: tierq.v1.ConsumeStart
+	(*ConsumeSettle)(nil),              // 58: tierq.v1.ConsumeSettle
+	(*ConsumeWindow)(nil),              // 59: tierq.v1.ConsumeWindow
+	(*ConsumeRequest)(nil),             // 60: tierq.v1.ConsumeRequest
+	(*ConsumeStarted)(nil),             // 61: tierq.v1.ConsumeStarted
+	(*ConsumeMessages)(nil),            // 62: tierq.v1.ConsumeMessages
+	(*ConsumeSettled)(nil),             // 63: tierq.v1.ConsumeSettled
+	(*ConsumeWindowed)(nil),            // 64: tierq.v1.ConsumeWindowed
+	(*ConsumeResponse)(nil),            // 65: tierq.v1.ConsumeResponse
+	(*DeadLetter)(nil),                 // 66: tierq.v1.DeadLetter
+	(*ListDeadLettersRequest)(nil),     // 67: tierq.v1.ListDeadLettersRequest
+	(*ListDeadLettersResponse)(nil),    // 68: tierq.v1.ListDeadLettersResponse
+	(*RedriveDeadLettersRequest)(nil),  // 69: tierq.v1.RedriveDeadLettersRequest
+	(*RedriveDeadLettersResponse)(nil), // 70: tierq.v1.RedriveDeadLettersResponse
+	(*PurgeDeadLettersRequest)(nil),    // 71: tierq.v1.PurgeDeadLettersRequest
+	(*PurgeDeadLettersResponse)(nil),   // 72: tierq.v1.PurgeDeadLettersResponse
+	(*Host)(nil),                       // 73: tierq.v1.Host
+	(*FleetStatusRequest)(nil),         // 74: tierq.v1.FleetStatusRequest
+	(*FleetStatusResponse)(nil),        // 75: tierq.v1.FleetStatusResponse
+	(*OpenFiles)(nil),                  // 76: tierq.v1.OpenFiles
+	(*ShardDigestRequest)(nil),         // 77: tierq.v1.ShardDigestRequest
+	(*ReplicaDigest)(nil),              // 78: tierq.v1.ReplicaDigest
+	(*ShardDigestResponse)(nil),        // 79: tierq.v1.ShardDigestResponse
+	(*BenchProposeRequest)(nil),        // 80: tierq.v1.BenchProposeRequest
+	(*BenchProposeResponse)(nil),       // 81: tierq.v1.BenchProposeResponse
+	(*PurgeQueueRequest)(nil),          // 82: tierq.v1.PurgeQueueRequest
+	(*PurgeQueueResponse)(nil),         // 83: tierq.v1.PurgeQueueResponse
+	(*ConfigureQueueRequest)(nil),      // 84: tierq.v1.ConfigureQueueRequest
+	(*QueueLabels)(nil),                // 85: tierq.v1.QueueLabels
+	(*ConfigureQueueResponse)(nil),     // 86: tierq.v1.ConfigureQueueResponse
+	(*GrowQueueRequest)(nil),           // 87: tierq.v1.GrowQueueRequest
+	(*GrowQueueResponse)(nil),          // 88: tierq.v1.GrowQueueResponse
+	(*ListGrowthsRequest)(nil),         // 89: tierq.v1.ListGrowthsRequest
+	(*ListGrowthsResponse)(nil),        // 90: tierq.v1.ListGrowthsResponse
+	(*Growth)(nil),                     // 91: tierq.v1.Growth
+	(*PauseQueueRequest)(nil),          // 92: tierq.v1.PauseQueueRequest
+	(*PauseQueueResponse)(nil),         // 93: tierq.v1.PauseQueueResponse
+	(*ResumeQueueRequest)(nil),         // 94: tierq.v1.ResumeQueueRequest
+	(*ResumeQueueResponse)(nil),        // 95: tierq.v1.ResumeQueueResponse
+	(*ConfigureGroupRequest)(nil),      // 96: tierq.v1.ConfigureGroupRequest
+	(*ConfigureGroupResponse)(nil),     // 97: tierq.v1.ConfigureGroupResponse
+	(*PauseGroupRequest)(nil),          // 98: tierq.v1.PauseGroupRequest
+	(*PauseGroupResponse)(nil),         // 99: tierq.v1.PauseGroupResponse
+	(*ResumeGroupRequest)(nil),         // 100: tierq.v1.ResumeGroupRequest
+	(*ResumeGroupResponse)(nil),        // 101: tierq.v1.ResumeGroupResponse
+	(*ListConsumersRequest)(nil),       // 102: tierq.v1.ListConsumersRequest
+	(*HeldMessage)(nil),                // 103: tierq.v1.HeldMessage
+	(*Consumer)(nil),                   // 104: tierq.v1.Consumer
+	(*ListConsumersResponse)(nil),      // 105: tierq.v1.ListConsumersResponse
+	(*ExplainGroupRequest)(nil),        // 106: tierq.v1.ExplainGroupRequest
+	(*ExplainGroupResponse)(nil),       // 107: tierq.v1.ExplainGroupResponse
+	(*DelayedPosition)(nil),            // 108: tierq.v1.DelayedPosition
+	(*DelayedMessage)(nil),             // 109: tierq.v1.DelayedMessage
+	(*ListDelayedRequest)(nil),         // 110: tierq.v1.ListDelayedRequest
+	(*ListDelayedResponse)(nil),        // 111: tierq.v1.ListDelayedResponse
+	(*CancelDelayedRequest)(nil),       // 112: tierq.v1.CancelDelayedRequest
+	(*RescheduleDelayedRequest)(nil),   // 113: tierq.v1.RescheduleDelayedRequest
+	(*ChangeDelayedResponse)(nil),      // 114: tierq.v1.ChangeDelayedResponse
+	(*BrowseRequest)(nil),              // 115: tierq.v1.BrowseRequest
+	(*BrowsedMessage)(nil),             // 116: tierq.v1.BrowsedMessage
+	(*BrowseResponse)(nil),             // 117: tierq.v1.BrowseResponse
+	(*LookupPublishRequest)(nil),       // 118: tierq.v1.LookupPublishRequest
+	(*LookupPublishResponse)(nil),      // 119: tierq.v1.LookupPublishResponse
+	nil,                                // 120: tierq.v1.CreateQueueRequest.LabelsEntry
+	nil,                                // 121: tierq.v1.Queue.LabelsEntry
+	nil,                                // 122: tierq.v1.GroupAccount.ByPriorityEntry
+	nil,                                // 123: tierq.v1.QueueLabels.LabelsEntry
 }
 var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	0,   // 0: tierq.v1.ErrorDetail.effect:type_name -> tierq.v1.Effect
@@ -10709,13 +11007,13 @@ var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	3,   // 3: tierq.v1.QueueOptions.durability:type_name -> tierq.v1.Durability
 	4,   // 4: tierq.v1.QueueOptions.mode:type_name -> tierq.v1.QueueMode
 	6,   // 5: tierq.v1.CreateQueueRequest.options:type_name -> tierq.v1.QueueOptions
-	118, // 6: tierq.v1.CreateQueueRequest.labels:type_name -> tierq.v1.CreateQueueRequest.LabelsEntry
+	120, // 6: tierq.v1.CreateQueueRequest.labels:type_name -> tierq.v1.CreateQueueRequest.LabelsEntry
 	11,  // 7: tierq.v1.CreateQueueResponse.queue:type_name -> tierq.v1.Queue
 	9,   // 8: tierq.v1.Partition.replicas:type_name -> tierq.v1.Replica
 	6,   // 9: tierq.v1.Queue.options:type_name -> tierq.v1.QueueOptions
 	10,  // 10: tierq.v1.Queue.partitions:type_name -> tierq.v1.Partition
-	27,  // 11: tierq.v1.Queue.groups:type_name -> tierq.v1.Group
-	119, // 12: tierq.v1.Queue.labels:type_name -> tierq.v1.Queue.LabelsEntry
+	29,  // 11: tierq.v1.Queue.groups:type_name -> tierq.v1.Group
+	121, // 12: tierq.v1.Queue.labels:type_name -> tierq.v1.Queue.LabelsEntry
 	11,  // 13: tierq.v1.ListQueuesResponse.queues:type_name -> tierq.v1.Queue
 	11,  // 14: tierq.v1.DescribeQueueResponse.queue:type_name -> tierq.v1.Queue
 	1,   // 15: tierq.v1.LocateQueueResponse.ordering:type_name -> tierq.v1.Ordering
@@ -10724,151 +11022,155 @@ var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	21,  // 18: tierq.v1.PublishRequest.messages:type_name -> tierq.v1.OutMessage
 	23,  // 19: tierq.v1.PublishResponse.results:type_name -> tierq.v1.PublishResult
 	24,  // 20: tierq.v1.PublishResponse.parts:type_name -> tierq.v1.PublishedPart
-	26,  // 21: tierq.v1.Group.config:type_name -> tierq.v1.GroupConfig
-	27,  // 22: tierq.v1.Group.partitions:type_name -> tierq.v1.Group
-	29,  // 23: tierq.v1.Group.parked:type_name -> tierq.v1.ParkedExport
-	28,  // 24: tierq.v1.Group.account:type_name -> tierq.v1.GroupAccount
-	26,  // 25: tierq.v1.CreateGroupRequest.config:type_name -> tierq.v1.GroupConfig
-	30,  // 26: tierq.v1.CreateGroupRequest.start:type_name -> tierq.v1.Start
-	27,  // 27: tierq.v1.CreateGroupResponse.group:type_name -> tierq.v1.Group
-	27,  // 28: tierq.v1.ListGroupsResponse.groups:type_name -> tierq.v1.Group
-	30,  // 29: tierq.v1.ResetGroupRequest.start:type_name -> tierq.v1.Start
-	27,  // 30: tierq.v1.ResetGroupResponse.group:type_name -> tierq.v1.Group
-	27,  // 31: tierq.v1.MoveGroupResponse.group:type_name -> tierq.v1.Group
-	20,  // 32: tierq.v1.Message.headers:type_name -> tierq.v1.Header
-	42,  // 33: tierq.v1.ReceiveResponse.messages:type_name -> tierq.v1.Message
-	43,  // 34: tierq.v1.ReceiveResponse.elsewhere:type_name -> tierq.v1.PartitionHome
-	5,   // 35: tierq.v1.ReceiveResponse.held_up:type_name -> tierq.v1.ErrorDetail
-	42,  // 36: tierq.v1.ClaimIdleResponse.messages:type_name -> tierq.v1.Message
-	0,   // 37: tierq.v1.SettleResult.effect:type_name -> tierq.v1.Effect
-	52,  // 38: tierq.v1.SettleResponse.results:type_name -> tierq.v1.SettleResult
-	25,  // 39: tierq.v1.PublishStreamResponse.published:type_name -> tierq.v1.PublishResponse
-	5,   // 40: tierq.v1.PublishStreamResponse.refused:type_name -> tierq.v1.ErrorDetail
-	55,  // 41: tierq.v1.ConsumeRequest.start:type_name -> tierq.v1.ConsumeStart
-	56,  // 42: tierq.v1.ConsumeRequest.settle:type_name -> tierq.v1.ConsumeSettle
-	57,  // 43: tierq.v1.ConsumeRequest.window:type_name -> tierq.v1.ConsumeWindow
-	42,  // 44: tierq.v1.ConsumeMessages.messages:type_name -> tierq.v1.Message
-	52,  // 45: tierq.v1.ConsumeSettled.results:type_name -> tierq.v1.SettleResult
-	59,  // 46: tierq.v1.ConsumeResponse.started:type_name -> tierq.v1.ConsumeStarted
-	60,  // 47: tierq.v1.ConsumeResponse.messages:type_name -> tierq.v1.ConsumeMessages
-	61,  // 48: tierq.v1.ConsumeResponse.settled:type_name -> tierq.v1.ConsumeSettled
-	62,  // 49: tierq.v1.ConsumeResponse.windowed:type_name -> tierq.v1.ConsumeWindowed
-	20,  // 50: tierq.v1.DeadLetter.headers:type_name -> tierq.v1.Header
-	64,  // 51: tierq.v1.ListDeadLettersResponse.dead_letters:type_name -> tierq.v1.DeadLetter
-	71,  // 52: tierq.v1.FleetStatusResponse.hosts:type_name -> tierq.v1.Host
-	74,  // 53: tierq.v1.FleetStatusResponse.open_files:type_name -> tierq.v1.OpenFiles
-	76,  // 54: tierq.v1.ShardDigestResponse.replicas:type_name -> tierq.v1.ReplicaDigest
-	6,   // 55: tierq.v1.ConfigureQueueRequest.options:type_name -> tierq.v1.QueueOptions
-	83,  // 56: tierq.v1.ConfigureQueueRequest.new_labels:type_name -> tierq.v1.QueueLabels
-	120, // 57: tierq.v1.QueueLabels.labels:type_name -> tierq.v1.QueueLabels.LabelsEntry
-	11,  // 58: tierq.v1.ConfigureQueueResponse.queue:type_name -> tierq.v1.Queue
-	11,  // 59: tierq.v1.GrowQueueResponse.queue:type_name -> tierq.v1.Queue
-	89,  // 60: tierq.v1.ListGrowthsResponse.growths:type_name -> tierq.v1.Growth
-	11,  // 61: tierq.v1.PauseQueueResponse.queue:type_name -> tierq.v1.Queue
-	11,  // 62: tierq.v1.ResumeQueueResponse.queue:type_name -> tierq.v1.Queue
-	26,  // 63: tierq.v1.ConfigureGroupRequest.config:type_name -> tierq.v1.GroupConfig
-	27,  // 64: tierq.v1.ConfigureGroupResponse.group:type_name -> tierq.v1.Group
-	27,  // 65: tierq.v1.PauseGroupResponse.group:type_name -> tierq.v1.Group
-	27,  // 66: tierq.v1.ResumeGroupResponse.group:type_name -> tierq.v1.Group
-	101, // 67: tierq.v1.Consumer.messages:type_name -> tierq.v1.HeldMessage
-	102, // 68: tierq.v1.ListConsumersResponse.consumers:type_name -> tierq.v1.Consumer
-	105, // 69: tierq.v1.ExplainGroupResponse.partitions:type_name -> tierq.v1.ExplainGroupResponse
-	28,  // 70: tierq.v1.ExplainGroupResponse.account:type_name -> tierq.v1.GroupAccount
-	20,  // 71: tierq.v1.DelayedMessage.headers:type_name -> tierq.v1.Header
-	106, // 72: tierq.v1.ListDelayedRequest.after:type_name -> tierq.v1.DelayedPosition
-	107, // 73: tierq.v1.ListDelayedResponse.messages:type_name -> tierq.v1.DelayedMessage
-	106, // 74: tierq.v1.ListDelayedResponse.next:type_name -> tierq.v1.DelayedPosition
-	20,  // 75: tierq.v1.BrowsedMessage.headers:type_name -> tierq.v1.Header
-	114, // 76: tierq.v1.BrowseResponse.messages:type_name -> tierq.v1.BrowsedMessage
-	7,   // 77: tierq.v1.QueueService.CreateQueue:input_type -> tierq.v1.CreateQueueRequest
-	12,  // 78: tierq.v1.QueueService.ListQueues:input_type -> tierq.v1.ListQueuesRequest
-	14,  // 79: tierq.v1.QueueService.DescribeQueue:input_type -> tierq.v1.DescribeQueueRequest
-	18,  // 80: tierq.v1.QueueService.DeleteQueue:input_type -> tierq.v1.DeleteQueueRequest
-	16,  // 81: tierq.v1.QueueService.LocateQueue:input_type -> tierq.v1.LocateQueueRequest
-	22,  // 82: tierq.v1.QueueService.Publish:input_type -> tierq.v1.PublishRequest
-	31,  // 83: tierq.v1.GroupService.CreateGroup:input_type -> tierq.v1.CreateGroupRequest
-	33,  // 84: tierq.v1.GroupService.ListGroups:input_type -> tierq.v1.ListGroupsRequest
-	35,  // 85: tierq.v1.GroupService.DeleteGroup:input_type -> tierq.v1.DeleteGroupRequest
-	37,  // 86: tierq.v1.GroupService.ResetGroup:input_type -> tierq.v1.ResetGroupRequest
-	39,  // 87: tierq.v1.GroupService.MoveGroup:input_type -> tierq.v1.MoveGroupRequest
-	41,  // 88: tierq.v1.GroupService.Receive:input_type -> tierq.v1.ReceiveRequest
-	47,  // 89: tierq.v1.GroupService.Ack:input_type -> tierq.v1.AckRequest
-	48,  // 90: tierq.v1.GroupService.Nack:input_type -> tierq.v1.NackRequest
-	49,  // 91: tierq.v1.GroupService.Release:input_type -> tierq.v1.ReleaseRequest
-	50,  // 92: tierq.v1.GroupService.Reject:input_type -> tierq.v1.RejectRequest
-	51,  // 93: tierq.v1.GroupService.Extend:input_type -> tierq.v1.ExtendRequest
-	45,  // 94: tierq.v1.GroupService.ClaimIdle:input_type -> tierq.v1.ClaimIdleRequest
-	65,  // 95: tierq.v1.GroupService.ListDeadLetters:input_type -> tierq.v1.ListDeadLettersRequest
-	67,  // 96: tierq.v1.GroupService.RedriveDeadLetters:input_type -> tierq.v1.RedriveDeadLettersRequest
-	69,  // 97: tierq.v1.GroupService.PurgeDeadLetters:input_type -> tierq.v1.PurgeDeadLettersRequest
-	22,  // 98: tierq.v1.StreamService.PublishStream:input_type -> tierq.v1.PublishRequest
-	58,  // 99: tierq.v1.StreamService.Consume:input_type -> tierq.v1.ConsumeRequest
-	72,  // 100: tierq.v1.StatusService.FleetStatus:input_type -> tierq.v1.FleetStatusRequest
-	75,  // 101: tierq.v1.StatusService.ShardDigest:input_type -> tierq.v1.ShardDigestRequest
-	78,  // 102: tierq.v1.StatusService.BenchPropose:input_type -> tierq.v1.BenchProposeRequest
-	80,  // 103: tierq.v1.AdminService.PurgeQueue:input_type -> tierq.v1.PurgeQueueRequest
-	82,  // 104: tierq.v1.AdminService.ConfigureQueue:input_type -> tierq.v1.ConfigureQueueRequest
-	85,  // 105: tierq.v1.AdminService.GrowQueue:input_type -> tierq.v1.GrowQueueRequest
-	87,  // 106: tierq.v1.AdminService.ListGrowths:input_type -> tierq.v1.ListGrowthsRequest
-	90,  // 107: tierq.v1.AdminService.PauseQueue:input_type -> tierq.v1.PauseQueueRequest
-	92,  // 108: tierq.v1.AdminService.ResumeQueue:input_type -> tierq.v1.ResumeQueueRequest
-	94,  // 109: tierq.v1.AdminService.ConfigureGroup:input_type -> tierq.v1.ConfigureGroupRequest
-	96,  // 110: tierq.v1.AdminService.PauseGroup:input_type -> tierq.v1.PauseGroupRequest
-	98,  // 111: tierq.v1.AdminService.ResumeGroup:input_type -> tierq.v1.ResumeGroupRequest
-	100, // 112: tierq.v1.AdminService.ListConsumers:input_type -> tierq.v1.ListConsumersRequest
-	104, // 113: tierq.v1.AdminService.ExplainGroup:input_type -> tierq.v1.ExplainGroupRequest
-	108, // 114: tierq.v1.AdminService.ListDelayed:input_type -> tierq.v1.ListDelayedRequest
-	110, // 115: tierq.v1.AdminService.CancelDelayed:input_type -> tierq.v1.CancelDelayedRequest
-	111, // 116: tierq.v1.AdminService.RescheduleDelayed:input_type -> tierq.v1.RescheduleDelayedRequest
-	113, // 117: tierq.v1.AdminService.Browse:input_type -> tierq.v1.BrowseRequest
-	116, // 118: tierq.v1.AdminService.LookupPublish:input_type -> tierq.v1.LookupPublishRequest
-	8,   // 119: tierq.v1.QueueService.CreateQueue:output_type -> tierq.v1.CreateQueueResponse
-	13,  // 120: tierq.v1.QueueService.ListQueues:output_type -> tierq.v1.ListQueuesResponse
-	15,  // 121: tierq.v1.QueueService.DescribeQueue:output_type -> tierq.v1.DescribeQueueResponse
-	19,  // 122: tierq.v1.QueueService.DeleteQueue:output_type -> tierq.v1.DeleteQueueResponse
-	17,  // 123: tierq.v1.QueueService.LocateQueue:output_type -> tierq.v1.LocateQueueResponse
-	25,  // 124: tierq.v1.QueueService.Publish:output_type -> tierq.v1.PublishResponse
-	32,  // 125: tierq.v1.GroupService.CreateGroup:output_type -> tierq.v1.CreateGroupResponse
-	34,  // 126: tierq.v1.GroupService.ListGroups:output_type -> tierq.v1.ListGroupsResponse
-	36,  // 127: tierq.v1.GroupService.DeleteGroup:output_type -> tierq.v1.DeleteGroupResponse
-	38,  // 128: tierq.v1.GroupService.ResetGroup:output_type -> tierq.v1.ResetGroupResponse
-	40,  // 129: tierq.v1.GroupService.MoveGroup:output_type -> tierq.v1.MoveGroupResponse
-	44,  // 130: tierq.v1.GroupService.Receive:output_type -> tierq.v1.ReceiveResponse
-	53,  // 131: tierq.v1.GroupService.Ack:output_type -> tierq.v1.SettleResponse
-	53,  // 132: tierq.v1.GroupService.Nack:output_type -> tierq.v1.SettleResponse
-	53,  // 133: tierq.v1.GroupService.Release:output_type -> tierq.v1.SettleResponse
-	53,  // 134: tierq.v1.GroupService.Reject:output_type -> tierq.v1.SettleResponse
-	53,  // 135: tierq.v1.GroupService.Extend:output_type -> tierq.v1.SettleResponse
-	46,  // 136: tierq.v1.GroupService.ClaimIdle:output_type -> tierq.v1.ClaimIdleResponse
-	66,  // 137: tierq.v1.GroupService.ListDeadLetters:output_type -> tierq.v1.ListDeadLettersResponse
-	68,  // 138: tierq.v1.GroupService.RedriveDeadLetters:output_type -> tierq.v1.RedriveDeadLettersResponse
-	70,  // 139: tierq.v1.GroupService.PurgeDeadLetters:output_type -> tierq.v1.PurgeDeadLettersResponse
-	54,  // 140: tierq.v1.StreamService.PublishStream:output_type -> tierq.v1.PublishStreamResponse
-	63,  // 141: tierq.v1.StreamService.Consume:output_type -> tierq.v1.ConsumeResponse
-	73,  // 142: tierq.v1.StatusService.FleetStatus:output_type -> tierq.v1.FleetStatusResponse
-	77,  // 143: tierq.v1.StatusService.ShardDigest:output_type -> tierq.v1.ShardDigestResponse
-	79,  // 144: tierq.v1.StatusService.BenchPropose:output_type -> tierq.v1.BenchProposeResponse
-	81,  // 145: tierq.v1.AdminService.PurgeQueue:output_type -> tierq.v1.PurgeQueueResponse
-	84,  // 146: tierq.v1.AdminService.ConfigureQueue:output_type -> tierq.v1.ConfigureQueueResponse
-	86,  // 147: tierq.v1.AdminService.GrowQueue:output_type -> tierq.v1.GrowQueueResponse
-	88,  // 148: tierq.v1.AdminService.ListGrowths:output_type -> tierq.v1.ListGrowthsResponse
-	91,  // 149: tierq.v1.AdminService.PauseQueue:output_type -> tierq.v1.PauseQueueResponse
-	93,  // 150: tierq.v1.AdminService.ResumeQueue:output_type -> tierq.v1.ResumeQueueResponse
-	95,  // 151: tierq.v1.AdminService.ConfigureGroup:output_type -> tierq.v1.ConfigureGroupResponse
-	97,  // 152: tierq.v1.AdminService.PauseGroup:output_type -> tierq.v1.PauseGroupResponse
-	99,  // 153: tierq.v1.AdminService.ResumeGroup:output_type -> tierq.v1.ResumeGroupResponse
-	103, // 154: tierq.v1.AdminService.ListConsumers:output_type -> tierq.v1.ListConsumersResponse
-	105, // 155: tierq.v1.AdminService.ExplainGroup:output_type -> tierq.v1.ExplainGroupResponse
-	109, // 156: tierq.v1.AdminService.ListDelayed:output_type -> tierq.v1.ListDelayedResponse
-	112, // 157: tierq.v1.AdminService.CancelDelayed:output_type -> tierq.v1.ChangeDelayedResponse
-	112, // 158: tierq.v1.AdminService.RescheduleDelayed:output_type -> tierq.v1.ChangeDelayedResponse
-	115, // 159: tierq.v1.AdminService.Browse:output_type -> tierq.v1.BrowseResponse
-	117, // 160: tierq.v1.AdminService.LookupPublish:output_type -> tierq.v1.LookupPublishResponse
-	119, // [119:161] is the sub-list for method output_type
-	77,  // [77:119] is the sub-list for method input_type
-	77,  // [77:77] is the sub-list for extension type_name
-	77,  // [77:77] is the sub-list for extension extendee
-	0,   // [0:77] is the sub-list for field type_name
+	27,  // 21: tierq.v1.GroupConfig.limits:type_name -> tierq.v1.Limits
+	28,  // 22: tierq.v1.Limits.rate:type_name -> tierq.v1.Rate
+	28,  // 23: tierq.v1.Limits.rate_per_key:type_name -> tierq.v1.Rate
+	26,  // 24: tierq.v1.Group.config:type_name -> tierq.v1.GroupConfig
+	29,  // 25: tierq.v1.Group.partitions:type_name -> tierq.v1.Group
+	31,  // 26: tierq.v1.Group.parked:type_name -> tierq.v1.ParkedExport
+	30,  // 27: tierq.v1.Group.account:type_name -> tierq.v1.GroupAccount
+	122, // 28: tierq.v1.GroupAccount.by_priority:type_name -> tierq.v1.GroupAccount.ByPriorityEntry
+	26,  // 29: tierq.v1.CreateGroupRequest.config:type_name -> tierq.v1.GroupConfig
+	32,  // 30: tierq.v1.CreateGroupRequest.start:type_name -> tierq.v1.Start
+	29,  // 31: tierq.v1.CreateGroupResponse.group:type_name -> tierq.v1.Group
+	29,  // 32: tierq.v1.ListGroupsResponse.groups:type_name -> tierq.v1.Group
+	32,  // 33: tierq.v1.ResetGroupRequest.start:type_name -> tierq.v1.Start
+	29,  // 34: tierq.v1.ResetGroupResponse.group:type_name -> tierq.v1.Group
+	29,  // 35: tierq.v1.MoveGroupResponse.group:type_name -> tierq.v1.Group
+	20,  // 36: tierq.v1.Message.headers:type_name -> tierq.v1.Header
+	44,  // 37: tierq.v1.ReceiveResponse.messages:type_name -> tierq.v1.Message
+	45,  // 38: tierq.v1.ReceiveResponse.elsewhere:type_name -> tierq.v1.PartitionHome
+	5,   // 39: tierq.v1.ReceiveResponse.held_up:type_name -> tierq.v1.ErrorDetail
+	44,  // 40: tierq.v1.ClaimIdleResponse.messages:type_name -> tierq.v1.Message
+	0,   // 41: tierq.v1.SettleResult.effect:type_name -> tierq.v1.Effect
+	54,  // 42: tierq.v1.SettleResponse.results:type_name -> tierq.v1.SettleResult
+	25,  // 43: tierq.v1.PublishStreamResponse.published:type_name -> tierq.v1.PublishResponse
+	5,   // 44: tierq.v1.PublishStreamResponse.refused:type_name -> tierq.v1.ErrorDetail
+	57,  // 45: tierq.v1.ConsumeRequest.start:type_name -> tierq.v1.ConsumeStart
+	58,  // 46: tierq.v1.ConsumeRequest.settle:type_name -> tierq.v1.ConsumeSettle
+	59,  // 47: tierq.v1.ConsumeRequest.window:type_name -> tierq.v1.ConsumeWindow
+	44,  // 48: tierq.v1.ConsumeMessages.messages:type_name -> tierq.v1.Message
+	54,  // 49: tierq.v1.ConsumeSettled.results:type_name -> tierq.v1.SettleResult
+	61,  // 50: tierq.v1.ConsumeResponse.started:type_name -> tierq.v1.ConsumeStarted
+	62,  // 51: tierq.v1.ConsumeResponse.messages:type_name -> tierq.v1.ConsumeMessages
+	63,  // 52: tierq.v1.ConsumeResponse.settled:type_name -> tierq.v1.ConsumeSettled
+	64,  // 53: tierq.v1.ConsumeResponse.windowed:type_name -> tierq.v1.ConsumeWindowed
+	20,  // 54: tierq.v1.DeadLetter.headers:type_name -> tierq.v1.Header
+	66,  // 55: tierq.v1.ListDeadLettersResponse.dead_letters:type_name -> tierq.v1.DeadLetter
+	73,  // 56: tierq.v1.FleetStatusResponse.hosts:type_name -> tierq.v1.Host
+	76,  // 57: tierq.v1.FleetStatusResponse.open_files:type_name -> tierq.v1.OpenFiles
+	78,  // 58: tierq.v1.ShardDigestResponse.replicas:type_name -> tierq.v1.ReplicaDigest
+	6,   // 59: tierq.v1.ConfigureQueueRequest.options:type_name -> tierq.v1.QueueOptions
+	85,  // 60: tierq.v1.ConfigureQueueRequest.new_labels:type_name -> tierq.v1.QueueLabels
+	123, // 61: tierq.v1.QueueLabels.labels:type_name -> tierq.v1.QueueLabels.LabelsEntry
+	11,  // 62: tierq.v1.ConfigureQueueResponse.queue:type_name -> tierq.v1.Queue
+	11,  // 63: tierq.v1.GrowQueueResponse.queue:type_name -> tierq.v1.Queue
+	91,  // 64: tierq.v1.ListGrowthsResponse.growths:type_name -> tierq.v1.Growth
+	11,  // 65: tierq.v1.PauseQueueResponse.queue:type_name -> tierq.v1.Queue
+	11,  // 66: tierq.v1.ResumeQueueResponse.queue:type_name -> tierq.v1.Queue
+	26,  // 67: tierq.v1.ConfigureGroupRequest.config:type_name -> tierq.v1.GroupConfig
+	29,  // 68: tierq.v1.ConfigureGroupResponse.group:type_name -> tierq.v1.Group
+	29,  // 69: tierq.v1.PauseGroupResponse.group:type_name -> tierq.v1.Group
+	29,  // 70: tierq.v1.ResumeGroupResponse.group:type_name -> tierq.v1.Group
+	103, // 71: tierq.v1.Consumer.messages:type_name -> tierq.v1.HeldMessage
+	104, // 72: tierq.v1.ListConsumersResponse.consumers:type_name -> tierq.v1.Consumer
+	107, // 73: tierq.v1.ExplainGroupResponse.partitions:type_name -> tierq.v1.ExplainGroupResponse
+	30,  // 74: tierq.v1.ExplainGroupResponse.account:type_name -> tierq.v1.GroupAccount
+	20,  // 75: tierq.v1.DelayedMessage.headers:type_name -> tierq.v1.Header
+	108, // 76: tierq.v1.ListDelayedRequest.after:type_name -> tierq.v1.DelayedPosition
+	109, // 77: tierq.v1.ListDelayedResponse.messages:type_name -> tierq.v1.DelayedMessage
+	108, // 78: tierq.v1.ListDelayedResponse.next:type_name -> tierq.v1.DelayedPosition
+	20,  // 79: tierq.v1.BrowsedMessage.headers:type_name -> tierq.v1.Header
+	116, // 80: tierq.v1.BrowseResponse.messages:type_name -> tierq.v1.BrowsedMessage
+	7,   // 81: tierq.v1.QueueService.CreateQueue:input_type -> tierq.v1.CreateQueueRequest
+	12,  // 82: tierq.v1.QueueService.ListQueues:input_type -> tierq.v1.ListQueuesRequest
+	14,  // 83: tierq.v1.QueueService.DescribeQueue:input_type -> tierq.v1.DescribeQueueRequest
+	18,  // 84: tierq.v1.QueueService.DeleteQueue:input_type -> tierq.v1.DeleteQueueRequest
+	16,  // 85: tierq.v1.QueueService.LocateQueue:input_type -> tierq.v1.LocateQueueRequest
+	22,  // 86: tierq.v1.QueueService.Publish:input_type -> tierq.v1.PublishRequest
+	33,  // 87: tierq.v1.GroupService.CreateGroup:input_type -> tierq.v1.CreateGroupRequest
+	35,  // 88: tierq.v1.GroupService.ListGroups:input_type -> tierq.v1.ListGroupsRequest
+	37,  // 89: tierq.v1.GroupService.DeleteGroup:input_type -> tierq.v1.DeleteGroupRequest
+	39,  // 90: tierq.v1.GroupService.ResetGroup:input_type -> tierq.v1.ResetGroupRequest
+	41,  // 91: tierq.v1.GroupService.MoveGroup:input_type -> tierq.v1.MoveGroupRequest
+	43,  // 92: tierq.v1.GroupService.Receive:input_type -> tierq.v1.ReceiveRequest
+	49,  // 93: tierq.v1.GroupService.Ack:input_type -> tierq.v1.AckRequest
+	50,  // 94: tierq.v1.GroupService.Nack:input_type -> tierq.v1.NackRequest
+	51,  // 95: tierq.v1.GroupService.Release:input_type -> tierq.v1.ReleaseRequest
+	52,  // 96: tierq.v1.GroupService.Reject:input_type -> tierq.v1.RejectRequest
+	53,  // 97: tierq.v1.GroupService.Extend:input_type -> tierq.v1.ExtendRequest
+	47,  // 98: tierq.v1.GroupService.ClaimIdle:input_type -> tierq.v1.ClaimIdleRequest
+	67,  // 99: tierq.v1.GroupService.ListDeadLetters:input_type -> tierq.v1.ListDeadLettersRequest
+	69,  // 100: tierq.v1.GroupService.RedriveDeadLetters:input_type -> tierq.v1.RedriveDeadLettersRequest
+	71,  // 101: tierq.v1.GroupService.PurgeDeadLetters:input_type -> tierq.v1.PurgeDeadLettersRequest
+	22,  // 102: tierq.v1.StreamService.PublishStream:input_type -> tierq.v1.PublishRequest
+	60,  // 103: tierq.v1.StreamService.Consume:input_type -> tierq.v1.ConsumeRequest
+	74,  // 104: tierq.v1.StatusService.FleetStatus:input_type -> tierq.v1.FleetStatusRequest
+	77,  // 105: tierq.v1.StatusService.ShardDigest:input_type -> tierq.v1.ShardDigestRequest
+	80,  // 106: tierq.v1.StatusService.BenchPropose:input_type -> tierq.v1.BenchProposeRequest
+	82,  // 107: tierq.v1.AdminService.PurgeQueue:input_type -> tierq.v1.PurgeQueueRequest
+	84,  // 108: tierq.v1.AdminService.ConfigureQueue:input_type -> tierq.v1.ConfigureQueueRequest
+	87,  // 109: tierq.v1.AdminService.GrowQueue:input_type -> tierq.v1.GrowQueueRequest
+	89,  // 110: tierq.v1.AdminService.ListGrowths:input_type -> tierq.v1.ListGrowthsRequest
+	92,  // 111: tierq.v1.AdminService.PauseQueue:input_type -> tierq.v1.PauseQueueRequest
+	94,  // 112: tierq.v1.AdminService.ResumeQueue:input_type -> tierq.v1.ResumeQueueRequest
+	96,  // 113: tierq.v1.AdminService.ConfigureGroup:input_type -> tierq.v1.ConfigureGroupRequest
+	98,  // 114: tierq.v1.AdminService.PauseGroup:input_type -> tierq.v1.PauseGroupRequest
+	100, // 115: tierq.v1.AdminService.ResumeGroup:input_type -> tierq.v1.ResumeGroupRequest
+	102, // 116: tierq.v1.AdminService.ListConsumers:input_type -> tierq.v1.ListConsumersRequest
+	106, // 117: tierq.v1.AdminService.ExplainGroup:input_type -> tierq.v1.ExplainGroupRequest
+	110, // 118: tierq.v1.AdminService.ListDelayed:input_type -> tierq.v1.ListDelayedRequest
+	112, // 119: tierq.v1.AdminService.CancelDelayed:input_type -> tierq.v1.CancelDelayedRequest
+	113, // 120: tierq.v1.AdminService.RescheduleDelayed:input_type -> tierq.v1.RescheduleDelayedRequest
+	115, // 121: tierq.v1.AdminService.Browse:input_type -> tierq.v1.BrowseRequest
+	118, // 122: tierq.v1.AdminService.LookupPublish:input_type -> tierq.v1.LookupPublishRequest
+	8,   // 123: tierq.v1.QueueService.CreateQueue:output_type -> tierq.v1.CreateQueueResponse
+	13,  // 124: tierq.v1.QueueService.ListQueues:output_type -> tierq.v1.ListQueuesResponse
+	15,  // 125: tierq.v1.QueueService.DescribeQueue:output_type -> tierq.v1.DescribeQueueResponse
+	19,  // 126: tierq.v1.QueueService.DeleteQueue:output_type -> tierq.v1.DeleteQueueResponse
+	17,  // 127: tierq.v1.QueueService.LocateQueue:output_type -> tierq.v1.LocateQueueResponse
+	25,  // 128: tierq.v1.QueueService.Publish:output_type -> tierq.v1.PublishResponse
+	34,  // 129: tierq.v1.GroupService.CreateGroup:output_type -> tierq.v1.CreateGroupResponse
+	36,  // 130: tierq.v1.GroupService.ListGroups:output_type -> tierq.v1.ListGroupsResponse
+	38,  // 131: tierq.v1.GroupService.DeleteGroup:output_type -> tierq.v1.DeleteGroupResponse
+	40,  // 132: tierq.v1.GroupService.ResetGroup:output_type -> tierq.v1.ResetGroupResponse
+	42,  // 133: tierq.v1.GroupService.MoveGroup:output_type -> tierq.v1.MoveGroupResponse
+	46,  // 134: tierq.v1.GroupService.Receive:output_type -> tierq.v1.ReceiveResponse
+	55,  // 135: tierq.v1.GroupService.Ack:output_type -> tierq.v1.SettleResponse
+	55,  // 136: tierq.v1.GroupService.Nack:output_type -> tierq.v1.SettleResponse
+	55,  // 137: tierq.v1.GroupService.Release:output_type -> tierq.v1.SettleResponse
+	55,  // 138: tierq.v1.GroupService.Reject:output_type -> tierq.v1.SettleResponse
+	55,  // 139: tierq.v1.GroupService.Extend:output_type -> tierq.v1.SettleResponse
+	48,  // 140: tierq.v1.GroupService.ClaimIdle:output_type -> tierq.v1.ClaimIdleResponse
+	68,  // 141: tierq.v1.GroupService.ListDeadLetters:output_type -> tierq.v1.ListDeadLettersResponse
+	70,  // 142: tierq.v1.GroupService.RedriveDeadLetters:output_type -> tierq.v1.RedriveDeadLettersResponse
+	72,  // 143: tierq.v1.GroupService.PurgeDeadLetters:output_type -> tierq.v1.PurgeDeadLettersResponse
+	56,  // 144: tierq.v1.StreamService.PublishStream:output_type -> tierq.v1.PublishStreamResponse
+	65,  // 145: tierq.v1.StreamService.Consume:output_type -> tierq.v1.ConsumeResponse
+	75,  // 146: tierq.v1.StatusService.FleetStatus:output_type -> tierq.v1.FleetStatusResponse
+	79,  // 147: tierq.v1.StatusService.ShardDigest:output_type -> tierq.v1.ShardDigestResponse
+	81,  // 148: tierq.v1.StatusService.BenchPropose:output_type -> tierq.v1.BenchProposeResponse
+	83,  // 149: tierq.v1.AdminService.PurgeQueue:output_type -> tierq.v1.PurgeQueueResponse
+	86,  // 150: tierq.v1.AdminService.ConfigureQueue:output_type -> tierq.v1.ConfigureQueueResponse
+	88,  // 151: tierq.v1.AdminService.GrowQueue:output_type -> tierq.v1.GrowQueueResponse
+	90,  // 152: tierq.v1.AdminService.ListGrowths:output_type -> tierq.v1.ListGrowthsResponse
+	93,  // 153: tierq.v1.AdminService.PauseQueue:output_type -> tierq.v1.PauseQueueResponse
+	95,  // 154: tierq.v1.AdminService.ResumeQueue:output_type -> tierq.v1.ResumeQueueResponse
+	97,  // 155: tierq.v1.AdminService.ConfigureGroup:output_type -> tierq.v1.ConfigureGroupResponse
+	99,  // 156: tierq.v1.AdminService.PauseGroup:output_type -> tierq.v1.PauseGroupResponse
+	101, // 157: tierq.v1.AdminService.ResumeGroup:output_type -> tierq.v1.ResumeGroupResponse
+	105, // 158: tierq.v1.AdminService.ListConsumers:output_type -> tierq.v1.ListConsumersResponse
+	107, // 159: tierq.v1.AdminService.ExplainGroup:output_type -> tierq.v1.ExplainGroupResponse
+	111, // 160: tierq.v1.AdminService.ListDelayed:output_type -> tierq.v1.ListDelayedResponse
+	114, // 161: tierq.v1.AdminService.CancelDelayed:output_type -> tierq.v1.ChangeDelayedResponse
+	114, // 162: tierq.v1.AdminService.RescheduleDelayed:output_type -> tierq.v1.ChangeDelayedResponse
+	117, // 163: tierq.v1.AdminService.Browse:output_type -> tierq.v1.BrowseResponse
+	119, // 164: tierq.v1.AdminService.LookupPublish:output_type -> tierq.v1.LookupPublishResponse
+	123, // [123:165] is the sub-list for method output_type
+	81,  // [81:123] is the sub-list for method input_type
+	81,  // [81:81] is the sub-list for extension type_name
+	81,  // [81:81] is the sub-list for extension extendee
+	0,   // [0:81] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_tierq_proto_init() }
@@ -10878,58 +11180,58 @@ func file_tierq_v1_tierq_proto_init() {
 	}
 	file_tierq_v1_tierq_proto_msgTypes[9].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[17].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[26].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[28].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[30].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[32].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[34].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[36].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[40].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[38].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[42].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[43].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[44].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[45].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[46].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[49].OneofWrappers = []any{
+	file_tierq_v1_tierq_proto_msgTypes[47].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[48].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[51].OneofWrappers = []any{
 		(*PublishStreamResponse_Published)(nil),
 		(*PublishStreamResponse_Refused)(nil),
 	}
-	file_tierq_v1_tierq_proto_msgTypes[50].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[51].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[53].OneofWrappers = []any{
+	file_tierq_v1_tierq_proto_msgTypes[52].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[53].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[55].OneofWrappers = []any{
 		(*ConsumeRequest_Start)(nil),
 		(*ConsumeRequest_Settle)(nil),
 		(*ConsumeRequest_Drain)(nil),
 		(*ConsumeRequest_Window)(nil),
 	}
-	file_tierq_v1_tierq_proto_msgTypes[58].OneofWrappers = []any{
+	file_tierq_v1_tierq_proto_msgTypes[60].OneofWrappers = []any{
 		(*ConsumeResponse_Started)(nil),
 		(*ConsumeResponse_Messages)(nil),
 		(*ConsumeResponse_Settled)(nil),
 		(*ConsumeResponse_Windowed)(nil),
 		(*ConsumeResponse_Partitions)(nil),
 	}
-	file_tierq_v1_tierq_proto_msgTypes[60].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[62].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[64].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[75].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[89].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[66].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[77].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[91].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[93].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[95].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[99].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[103].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[97].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[101].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[105].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[106].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[107].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[108].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[111].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[110].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[113].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tierq_v1_tierq_proto_rawDesc), len(file_tierq_v1_tierq_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   116,
+			NumMessages:   119,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

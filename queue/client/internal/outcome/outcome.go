@@ -28,10 +28,11 @@ var All = []Outcome{Ack, Nack, Reject, Release, Interrupted}
 func Of(ctx context.Context, err error) Outcome {
 	_, rejected := errors.AsType[*client.Reject](err)
 	_, putOff := errors.AsType[*client.NackAfter](err)
+	_, held := errors.AsType[*client.Hold](err)
 	switch {
 	case err == nil:
 		return Ack
-	case errors.Is(err, client.ErrRelease):
+	case held, errors.Is(err, client.ErrRelease):
 		return Release
 	case rejected:
 		return Reject

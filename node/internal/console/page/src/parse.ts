@@ -36,3 +36,28 @@ export function parseCount(field: string, text: string, bits: 32 | 64 = 64): big
   }
   return BigInt(digits);
 }
+
+interface RateFields {
+  count: number;
+  periodMs: bigint;
+  burst: number;
+}
+
+/** Reads COUNT/PERIOD[:BURST]. The empty text, 0 and none are no limit. */
+export function parseRate(field: string, text: string): RateFields | undefined {
+  const packed = text.replaceAll(' ', '');
+  if (/^(0|none)?$/i.test(packed)) return undefined;
+  const [, count = '0', period = '', burst] = /^([\d,]{1,9})\/([^:]+)(?::([\d,]{1,9}))?$/.exec(packed) ?? [];
+  const [n, most] = [count, burst ?? '1'].map(digits => Number(digits.replaceAll(',', '')));
+  if (!n || !most || Math.max(n, most) > 1_000_000) {
+    throw new Error(`${field}: use a count and a period, such as 100/1s, or 10/1m:5 with a burst; at most 1,000,000`);
+  }
+  const periodMs = parseDuration(field, period.replace(/^(?=\D)/, '1'));
+  if (periodMs < 1n || periodMs > 86_400_000n) throw new Error(`${field}: use a period from 1ms to 1d`);
+  return {count: n, periodMs, burst: burst ? most : 0};
+}
+
+/** Writes a rate as parseRate and the command line read it; 0 for none. */
+export function rateText(rate?: RateFields): string {
+  return rate ? `${rate.count}/${durationText(rate.periodMs)}${rate.burst > 0 ? `:${rate.burst}` : ''}` : '0';
+}

@@ -6,7 +6,7 @@ import test from 'node:test';
 import {commandLine} from '../src/cli';
 import {concernsOf} from '../src/concerns';
 import {age, bytes, short, when} from '../src/format';
-import {durationText, parseCount, parseDuration} from '../src/parse';
+import {durationText, parseCount, parseDuration, parseRate, rateText} from '../src/parse';
 import {summary} from '../src/summary';
 import {encode, preview, readable, shownBodyBytes, traceId} from '../src/text';
 
@@ -85,4 +85,14 @@ test('a trace id comes only from a well-formed traceparent', () => {
   assert.equal(of('traceparent', `00-${id}-2222222222222222-01`), id);
   assert.equal(of('traceparent', id), undefined);
   assert.equal(of('other', `00-${id}-2222222222222222-01`), undefined);
+});
+
+test('a rate is read as the command line reads it', () => {
+  const rates = [['100/1s', '100/1s'], [' 1,000 / m : 5', '1000/1m:5'], ['1/1d', '1/24h'], ['none', '0']];
+  for (const [typed, text] of rates) {
+    assert.equal(rateText(parseRate('Rate', typed)), text);
+  }
+  for (const typed of ['100', '0/1s', '1/2d', '1/1s:0', '2000000/1s', '1/1', '1.5/1s']) {
+    assert.throws(() => parseRate('Rate', typed), /^Error: Rate: use/, typed);
+  }
 });

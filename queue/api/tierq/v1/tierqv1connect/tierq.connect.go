@@ -397,7 +397,8 @@ type GroupServiceClient interface {
 	// Nack gives back and counts a failure; delay_ms overrides the group's backoff, up to the queue's max_delay_ms or
 	// 12 h, whichever is longer.
 	Nack(context.Context, *connect.Request[v1.NackRequest]) (*connect.Response[v1.SettleResponse], error)
-	// Release gives back without counting.
+	// Release gives back without counting. With delay_ms the messages come again after that time, and with hold their key
+	// or their group waits as long.
 	Release(context.Context, *connect.Request[v1.ReleaseRequest]) (*connect.Response[v1.SettleResponse], error)
 	// Reject makes dead letters now.
 	Reject(context.Context, *connect.Request[v1.RejectRequest]) (*connect.Response[v1.SettleResponse], error)
@@ -635,7 +636,8 @@ type GroupServiceHandler interface {
 	// Nack gives back and counts a failure; delay_ms overrides the group's backoff, up to the queue's max_delay_ms or
 	// 12 h, whichever is longer.
 	Nack(context.Context, *connect.Request[v1.NackRequest]) (*connect.Response[v1.SettleResponse], error)
-	// Release gives back without counting.
+	// Release gives back without counting. With delay_ms the messages come again after that time, and with hold their key
+	// or their group waits as long.
 	Release(context.Context, *connect.Request[v1.ReleaseRequest]) (*connect.Response[v1.SettleResponse], error)
 	// Reject makes dead letters now.
 	Reject(context.Context, *connect.Request[v1.RejectRequest]) (*connect.Response[v1.SettleResponse], error)
@@ -1108,7 +1110,7 @@ type AdminServiceClient interface {
 	PauseQueue(context.Context, *connect.Request[v1.PauseQueueRequest]) (*connect.Response[v1.PauseQueueResponse], error)
 	// ResumeQueue ends the pause of a queue. A paused group stays paused.
 	ResumeQueue(context.Context, *connect.Request[v1.ResumeQueueRequest]) (*connect.Response[v1.ResumeQueueResponse], error)
-	// ConfigureGroup replaces a group's policy.
+	// ConfigureGroup replaces a group's policy. The group keeps its limits if config.limits is absent.
 	ConfigureGroup(context.Context, *connect.Request[v1.ConfigureGroupRequest]) (*connect.Response[v1.ConfigureGroupResponse], error)
 	// PauseGroup stops the deliveries of one group. Acks and leases go on.
 	PauseGroup(context.Context, *connect.Request[v1.PauseGroupRequest]) (*connect.Response[v1.PauseGroupResponse], error)
@@ -1356,7 +1358,7 @@ type AdminServiceHandler interface {
 	PauseQueue(context.Context, *connect.Request[v1.PauseQueueRequest]) (*connect.Response[v1.PauseQueueResponse], error)
 	// ResumeQueue ends the pause of a queue. A paused group stays paused.
 	ResumeQueue(context.Context, *connect.Request[v1.ResumeQueueRequest]) (*connect.Response[v1.ResumeQueueResponse], error)
-	// ConfigureGroup replaces a group's policy.
+	// ConfigureGroup replaces a group's policy. The group keeps its limits if config.limits is absent.
 	ConfigureGroup(context.Context, *connect.Request[v1.ConfigureGroupRequest]) (*connect.Response[v1.ConfigureGroupResponse], error)
 	// PauseGroup stops the deliveries of one group. Acks and leases go on.
 	PauseGroup(context.Context, *connect.Request[v1.PauseGroupRequest]) (*connect.Response[v1.PauseGroupResponse], error)

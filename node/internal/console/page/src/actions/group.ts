@@ -4,6 +4,7 @@ import {type Group, type GroupConfig, GroupConfigSchema} from '../../gen/tierq/v
 import {api, of, type QueueRef} from '../api';
 import type {Cli} from '../cli';
 import type {Action} from '../ui/dialog';
+import {checkKept, limitOptions} from './limits';
 import {apply, fieldsOf, optionsOf} from './options';
 
 const {duration, text, uint32} = optionsOf<GroupConfig>();
@@ -15,6 +16,7 @@ const policy = [
   duration('backoffCapMs', 'backoff-cap', 'Longest pause'),
   uint32('maxInFlight', 'max-in-flight', 'Most in flight', {hint: 'In each partition'}),
   text('deadLetterQueue', 'dead-letter-queue', 'Dead-letter queue', {hint: 'Empty: dead letters stay in the group'}),
+  ...limitOptions,
 ];
 
 function groupCli(verb: string, queue: QueueRef, group: string, flags?: Cli['flags']): Cli {
@@ -37,7 +39,8 @@ export function createGroup(queue: QueueRef): Action {
       return {
         cli: groupCli('create', queue, name || 'NAME', {start: at !== 'earliest' && at, ...flags}),
         run: async () => {
-          await api.groups.createGroup({queue: queue.name, name, config, start: {at}}, of(queue));
+          const made = await api.groups.createGroup({queue: queue.name, name, config, start: {at}}, of(queue));
+          checkKept(config, made.group?.config);
           return `The queue ${queue.name} has the group ${name}.`;
         },
       };
@@ -62,7 +65,8 @@ export function configureGroup(queue: QueueRef, group: Group): Action {
       return {
         cli: groupCli('configure', queue, name, apply(options, config, value).flags),
         run: async () => {
-          await api.admin.configureGroup({queue: queue.name, name, config, expectedVersion}, of(queue));
+          const saved = await api.admin.configureGroup({queue: queue.name, name, config, expectedVersion}, of(queue));
+          checkKept(config, saved.group?.config);
           return `The policy of the group ${name} was saved.`;
         },
       };

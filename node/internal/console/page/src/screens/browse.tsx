@@ -59,6 +59,7 @@ export function Browse({queue, partitions, stored}: {queue: QueueRef; partitions
               addressColumn(open, setOpen, partitions),
               {title: 'Published', class: 'whole', cell: m => <Time at={m.publishedUnixMs}/>},
               {title: 'Key', class: 'clip minor', cell: m => <Bytes data={m.key}/>},
+              page.messages.some(m => m.priority > 0) && {title: 'Priority', class: 'n minor', cell: m => m.priority},
               {title: 'Size', class: 'n minor', cell: m => bytes(m.bodyBytes)},
               {title: 'Body', class: 'clip body', cell: m => <Bytes data={m.body}/>},
             ]}/>

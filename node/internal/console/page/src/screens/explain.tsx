@@ -57,6 +57,8 @@ export function Explain(p: {queue: QueueRef; groups: Group[]; partitions: number
   const [typed, setTyped] = useState<Question>({group: '', subject: subjects[0], text: '', partition: 0});
   const [answer, setAnswer] = useState<{at: bigint; cli: Cli; steps?: ExplainGroupResponse[]; problem?: Problem}>();
   const q = {...typed, group: (p.groups.find(g => g.name === typed.group) ?? p.groups[0])?.name ?? ''};
+  const config = p.groups.find(g => g.name === q.group)?.config;
+  const byKey = [p.keyed, config?.fair, config?.limits?.ratePerKey, config?.limits?.maxInFlightPerKey].some(Boolean);
   const set = (change: Partial<Question>) => setTyped(old => ({...old, ...change}));
   const submit = (e: Event) => {
     e.preventDefault();
@@ -72,7 +74,7 @@ export function Explain(p: {queue: QueueRef; groups: Group[]; partitions: number
       </select>
       <select name="subject" aria-label="What to explain" value={q.subject}
         onInput={e => set({subject: e.currentTarget.value})}>
-        {subjects.filter(s => p.keyed || s !== 'the key').map(s => <option>{s}</option>)}
+        {subjects.filter(s => byKey || s !== 'the key' || s === q.subject).map(s => <option>{s}</option>)}
       </select>
       {q.subject !== 'the whole group' && <input name="text" aria-label={q.subject} size={14} required value={q.text}
         autocomplete="off" spellcheck={false} onInput={e => set({text: e.currentTarget.value})}/>}

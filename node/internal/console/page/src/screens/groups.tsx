@@ -1,6 +1,7 @@
 import {type GetQueueStatsResponse, QueueState} from '../../gen/tierq/v1/monitor_pb';
 import type {Consumer, Group} from '../../gen/tierq/v1/tierq_pb';
 import {configureGroup, createGroup, deleteGroup, pauseGroup} from '../actions/group';
+import {limitsText} from '../actions/limits';
 import {api, of, type QueueRef} from '../api';
 import {may, useFleet} from '../fleet';
 import {age, num} from '../format';
@@ -25,10 +26,22 @@ function GroupState({group, report, atHome}: {group: Group; report: GetQueueStat
   if (partsOf(group).some(part => part.inFlight > 0 && part.inFlight >= (part.config?.maxInFlight ?? 0))) {
     return <Warn>at its in-flight limit</Warn>;
   }
+  if (group.account?.throttled) return <>{num(group.account.throttled)} wait for a limit or a hold</>;
   if (group.inFlight > 0) return <>consumers are at work</>;
   if (group.waitingReceives > 0) return <>consumers ask for messages</>;
   if (group.unfinished === 0n) return <>nothing to do</>;
   return <>{group.account?.ready === 0n ? 'nothing is ready yet' : 'no consumer asks right now'}</>;
+}
+
+/** The group's limits, and its unfinished messages by priority. */
+function Dispatch({group, whole}: {group: Group; whole: boolean}) {
+  const limits = limitsText(group.config?.limits);
+  const priorities = Object.entries(whole ? group.account?.byPriority ?? {} : {}).reverse();
+  return <>
+    {limits && <small class="line">Limits: {limits}</small>}
+    {priorities.length > 0 &&
+      <small class="line">{priorities.map(([p, n]) => `${num(n)} of priority ${p}`).join(', ')}</small>}
+  </>;
 }
 
 function GroupActions({queue, group}: {queue: QueueRef; group: Group}) {
@@ -66,7 +79,9 @@ export function Groups({queue, report}: {queue: QueueRef; report: GetQueueStatsR
           ? <a href={queueHref(queue, 'dead', {group: g.name})}>{num(g.dead)}</a> : count(summed(g.dead))},
         {title: 'Oldest', class: 'n', cell: g => oldest(summed(g.oldestAgeMs))},
         {title: 'State', class: 'text long',
-          cell: g => <GroupState group={g} report={report} atHome={atHome(g)}/>},
+          cell: g => <>
+            <GroupState group={g} report={report} atHome={atHome(g)}/><Dispatch group={g} whole={whole}/>
+          </>},
         admin && {title: 'Actions', class: 'n actions', cell: g => <GroupActions queue={queue} group={g}/>},
       ]}/>
   </Section>;

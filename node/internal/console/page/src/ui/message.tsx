@@ -11,6 +11,7 @@ export interface Shown {
   address: bigint;
   partition: number;
   key: Uint8Array;
+  priority: number;
   headers: Header[];
   body: Uint8Array;
   /** The size of the whole body, if `body` may be only its start. */
@@ -42,7 +43,10 @@ export function MessageDetail({message: m, facts = [], children}: Props) {
   const body = readable(m.body, size);
   return <div class="detail">
     <h3>Message {m.address}<Unit>partition {m.partition}, {body.kind}, {bytes(size)}</Unit></h3>
-    <Facts facts={[...facts, ['Key', m.key.length > 0 && <Bytes data={m.key}/>], ['Trace id', traceId(m.headers)]]}/>
+    <Facts facts={[
+      ...facts, ['Key', m.key.length > 0 && <Bytes data={m.key}/>], ['Priority', m.priority > 0 && m.priority],
+      ['Trace id', traceId(m.headers)],
+    ]}/>
     {m.headers.length > 0 && <div class="headers" role="group" aria-label="Headers">
       <Facts facts={m.headers.map(h => [<UserText text={h.name}/>, <Bytes data={h.value} most={1024}/>])}/>
     </div>}

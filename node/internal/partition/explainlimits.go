@@ -1,0 +1,78 @@
+package partition
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/home"
+)
+
+// limited explains what a limit or a hold keeps back; false if nothing does.
+func (x *explainer) limited(t home.Throttle) bool {
+	if t.For > 0 {
+		x.out.NotBefore = x.now + queue.Stamp((t.For + time.Millisecond - 1).Milliseconds())
+	}
+	limits, until := api.ProtoLimits(x.group.Config.Limits), at(x.out.NotBefore)
+	switch t.Limit {
+	case home.LimitGroupHold:
+		x.say("held", "a release holds the group in this partition until %s", until)
+	case home.LimitKeyHold:
+		x.say("held", "a release holds the key until %s", until)
+	case home.LimitKeyLeases:
+		x.say("key-limit", "the key has %d messages in flight, which is its limit: the next goes when a lease ends",
+			limits.GetMaxInFlightPerKey())
+	case home.LimitKeyRate:
+		x.say("key-limit", "the key has used up its rate of %s: its next message may go at %s",
+			limits.GetRatePerKey().Text(), until)
+	case home.LimitRate:
+		x.say("rate-limit", "the group has used up its rate of %s%s: the next message may go at %s",
+			limits.GetRate().Text(), x.share(), until)
+	default:
+		return false
+	}
+	return true
+}
+
+func (x *explainer) share() string {
+	if n := x.meta.Options.Partitions; n > 1 {
+		return fmt.Sprintf(", of which each of the %d partitions gets an equal share", n)
+	}
+	return ""
+}
+
+// outranked explains a message that waits for a higher priority; false if it does not. A home that nobody has asked yet
+// knows only that such messages are unfinished.
+func (x *explainer) outranked(m *queue.StoredMessage, seen home.Seen, t home.Throttle) bool {
+	next := t.Next
+	for priority, n := range x.account.ByPriority {
+		if !seen.Serving && n > x.account.Delayed+x.account.Retrying+x.account.InFlight {
+			next = uint8(priority)
+		}
+	}
+	if next <= m.Priority {
+		return false
+	}
+	x.idle("outranked", fmt.Sprintf("it has priority %d, and messages of priority %d go first", m.Priority, next))
+	return true
+}
+
+// keyLimits explains a key in a queue without key order, where only its limits hold a key up.
+func (x *explainer) keyLimits(key []byte) error {
+	t, err := x.p.keeper.Throttle(x.group.Name, key)
+	if x.out.Key = key; err == nil && !x.obstacle() && !x.limited(t) {
+		x.idle("ready", "no limit or hold keeps the key's next message back")
+	}
+	return err
+}
+
+// allThrottled explains a group all of whose ready messages wait for a limit or a hold.
+func (x *explainer) allThrottled() error {
+	t, err := x.p.keeper.Throttle(x.group.Name, nil)
+	if err == nil && !x.limited(t) {
+		x.say("key-limit", "%d messages wait for the limits or holds of their keys: explain one of these keys",
+			x.account.Throttled)
+	}
+	return err
+}

@@ -1,0 +1,67 @@
+//go:build linux && upgrade
+
+package upgrade
+
+import (
+	"testing"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/stretchr/testify/require"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/rig"
+)
+
+// TestUpgradeLimits: a fleet with a host of the release refuses limits, priorities and holds, and the Go client
+// notices what that host ignores. Afterwards the release's command cannot erase a limit.
+func TestUpgradeLimits(t *testing.T) {
+	t.Parallel()
+	u := startRelease(t, 2, 1)
+	upgraded, older := u.Full()[0], u.Full()[1]
+	u.oldCommand("queue", "create", "q")
+	u.oldCommand("group", "create", "q", "g")
+	u.queues = append(u.queues, "q")
+	u.swap(upgraded, rig.Program(t))
+	old := u.Client(client.Options{Addrs: []string{older.API}})
+	u.MoveLeaderAndHome(old, "q", older, older)
+
+	stubs, limits := upgraded.Stubs(), &tierqv1.GroupConfig{Limits: &tierqv1.Limits{MaxInFlightPerKey: 2}}
+	create := func() error {
+		m := &tierqv1.CreateGroupRequest{Queue: "q", Name: "limited", Config: limits}
+		_, err := stubs.Group.CreateGroup(t.Context(), connect.NewRequest(m))
+		return err
+	}
+	publish := func() error {
+		m := &tierqv1.PublishRequest{Queue: "q", Messages: []*tierqv1.OutMessage{{Priority: 3}}}
+		_, err := stubs.Queue.Publish(t.Context(), connect.NewRequest(m))
+		return err
+	}
+	refusedUntilUpgraded(t, create)
+	refusedUntilUpgraded(t, publish)
+	_, err := old.CreateGroup(t.Context(), &tierqv1.CreateGroupRequest{Queue: "q", Name: "ignored", Config: limits})
+	require.ErrorContains(t, err, "finish the upgrade")
+	_, err = old.Publish(t.Context(), "q", client.Message{Priority: 3})
+	require.ErrorContains(t, err, "finish the upgrade")
+
+	ds, err := old.Receive(t.Context(), "q", "g", client.ReceiveOptions{Wait: 20 * time.Second, Lease: time.Hour})
+	require.NoError(t, err)
+	refusedUntilUpgraded(t, func() error {
+		m := &tierqv1.ReleaseRequest{Queue: "q", Group: "g", Receipts: []string{ds[0].Receipt}, DelayMs: 1, Forward: true}
+		_, err := stubs.Group.Release(t.Context(), connect.NewRequest(m))
+		return err
+	})
+	_, err = old.ReleaseWith(t.Context(), "q", "g", client.ReleaseOptions{Delay: time.Hour}, ds[0].Receipt)
+	require.ErrorContains(t, err, "finish the upgrade")
+
+	u.swap(older, rig.Program(t))
+	rig.Eventually(t, rig.ReadyWithin, "the group is created", create)
+	rig.Eventually(t, rig.ReadyWithin, "a priority is stored", publish)
+	u.oldCommand("group", "configure", "q", "limited", "--max-attempts", "9")
+	g, err := u.Group("q", "limited")
+	require.NoError(t, err)
+	require.EqualValues(t, 9, g.Config.MaxAttempts)
+	require.EqualValues(t, 2, g.Config.Limits.GetMaxInFlightPerKey())
+	u.finish()
+}
