@@ -289,7 +289,13 @@ func checkNear(s *rangeSet, stored *[lanes][]laneRange) {
 			rest, top = rest[:n-1], rest[n-1]
 		}
 		invariant(6, s.top[l] == top, "lane %d: the greatest range is %v, stored is %v", l, s.top[l], top)
-		n := s.nearOf(l)
+		if far := s.far.of(l); far.end != 0 {
+			part := slices.DeleteFunc(slices.Clone(rest), func(r laneRange) bool {
+				return r.first >= far.end || r.first < far.from && far.from > s.low[l]
+			})
+			invariant(6, slices.Equal(far.list, part), "lane %d: far ranges are %v, stored are %v", l, far, part)
+		}
+		n := s.near.of(l)
 		for len(rest) > 0 && rest[0].first < n.from && len(rest) > len(n.list) {
 			rest = rest[1:]
 		}

@@ -14,11 +14,11 @@ func (r laneRange) covers(a Address) bool { return r.last != 0 && r.first <= a &
 // rangeSet is a set of addresses as ranges of lanes, stored under done keys; set 0 is what exists no more, the
 // others are what a group has finished above its watermark.
 //
-// Only the greatest range of each lane and at most maxNear below it are in memory, so memory does not grow with the
-// number of holes. A set is changed by one tx, on a copy (clone), and is immutable once that tx is committed.
+// Only the greatest range of each lane and at most twice maxNear below it are in memory, so memory does not grow with
+// the number of holes. A set is changed by one tx, on a copy (clone), and is immutable once that tx is committed.
 //
 // Invariants: (1) ranges of a lane are disjoint and at least one free position lies between two of them; (2) stored
-// is what the set holds, once flush has written the dirty tops; (3) near is what is stored, from its bound on.
+// is what the set holds, once flush has written the dirty tops; (3) near and far are what is stored, in their bounds.
 type rangeSet struct {
 	id    GroupID
 	top   [lanes]laneRange
@@ -26,17 +26,15 @@ type rangeSet struct {
 	// low is a bound for searches: no range of the lane begins below it. It decides nothing. Without it a search that finds
 	// nothing walks over all that was deleted below since the last flush, which is whatever the group has finished.
 	low [lanes]Address
-	// near is nil while it is empty, and shared with older copies of the set while no lane is owned.
-	near *[lanes]nearRanges
-	// owned tells the lanes whose list of near ranges is this copy's own, a bit each.
-	owned uint64
+	// near and far are what memory has of the ranges below the tops.
+	near, far nearLanes
 	// writes counts changes of what is stored, so that a rangeCursor notices them.
 	writes uint64
 }
 
 func (s *rangeSet) clone() *rangeSet {
 	c := *s
-	c.owned = 0
+	c.near.owned, c.far.owned = 0, 0
 	return &c
 }
 
@@ -48,7 +46,7 @@ func loadRangeSet(r store.Reader, id GroupID) *rangeSet {
 	for ok := it.Last(); ok; {
 		lane := int(it.Key()[9])
 		s.top[lane] = rangeAt(it)
-		n := s.own(lane)
+		n := s.near.own(lane)
 		for ok = it.Prev(); ok && int(it.Key()[9]) == lane; ok = it.Prev() {
 			if len(n.list) == maxNear {
 				n.from = n.list[len(n.list)-1].first
@@ -182,6 +180,9 @@ func (t *tx) addRange(s *rangeSet, add laneRange) {
 // insertRange merges a range that lies below the lane's top.
 func (t *tx) insertRange(s *rangeSet, l int, add laneRange) {
 	s.writes++
+	if _, _, known := s.nearAt(l, add.first-1); !known {
+		t.readFar(s, l, add.first)
+	}
 	if before, ok := t.rangeBelow(s, l, add.first); ok && before.last+lanes == add.first {
 		s.drop(l, before.first)
 		add.first = before.first // the same key is written again

@@ -10,10 +10,13 @@ var maxNear = 64 // tests lower it
 // flush: with one message stuck, that is whatever was finished above it.
 //
 // list is in ascending order, and complete from its bound on: a stored range that begins at or above from is in it,
-// unless it is the lane's greatest one. It is shared with older copies of its set; see rangeSet.owned.
+// unless it is the lane's greatest one.
+//
+// A second list, the far one, follows acks that fill holes much further down, as each priority of a backlog does.
 type nearRanges struct {
 	list []laneRange
 	from Address
+	end  Address // of a far list: it has only the ranges that begin below
 }
 
 // search returns the place of the first range that begins above a.
@@ -27,57 +30,43 @@ func (n *nearRanges) search(a Address) int {
 	return i
 }
 
-// nearOf returns a lane's near ranges, not to be changed.
-func (s *rangeSet) nearOf(l int) nearRanges {
-	if s.near == nil {
+// nearLanes has the near ranges of every lane. A copy shares all lists until it owns them.
+type nearLanes struct {
+	all   *[lanes]nearRanges // nil while it is empty
+	owned uint64             // the lanes whose list is this copy's own, a bit each
+}
+
+// of returns a lane's ranges, not to be changed.
+func (w *nearLanes) of(l int) nearRanges {
+	if w.all == nil {
 		return nearRanges{}
 	}
-	return s.near[l]
-}
-
-// nearBelow finds the range with the greatest first position at or below a, if memory can tell; found is false if
-// there is none. The lane's greatest range is not looked at.
-func (s *rangeSet) nearBelow(l int, a Address) (r laneRange, found, known bool) {
-	n := s.nearOf(l)
-	if i := n.search(a); i > 0 {
-		return n.list[i-1], true, true
-	}
-	return laneRange{}, false, n.from <= s.low[l]
-}
-
-// nearAbove is the first position above a that is covered, when nearBelow has told about a. The lane's greatest
-// range must begin above a.
-func (s *rangeSet) nearAbove(l int, a Address) Address {
-	n := s.nearOf(l)
-	if i := n.search(a); i < len(n.list) {
-		return n.list[i].first
-	}
-	return s.top[l].first
+	return w.all[l]
 }
 
 // own makes a lane's list one that may be changed.
-func (s *rangeSet) own(l int) *nearRanges {
-	if s.owned == 0 {
+func (w *nearLanes) own(l int) *nearRanges {
+	if w.owned == 0 {
 		all := new([lanes]nearRanges)
-		if s.near != nil {
-			*all = *s.near
+		if w.all != nil {
+			*all = *w.all
 		}
-		s.near = all
+		w.all = all
 	}
-	n := &s.near[l]
-	if s.owned&(1<<l) == 0 {
-		s.owned |= 1 << l
+	n := &w.all[l]
+	if w.owned&(1<<l) == 0 {
+		w.owned |= 1 << l
 		n.list = slices.Clone(n.list)
 	}
 	return n
 }
 
-// keep adds a range that is stored, and is not the lane's greatest one, or replaces the one that begins there.
-func (s *rangeSet) keep(l int, r laneRange) {
-	if n := s.nearOf(l); r.first < n.from && n.from > s.low[l] {
+// keep adds or replaces a range, unless it begins below the list's bound. No range of the lane begins below low.
+func (w *nearLanes) keep(l int, r laneRange, low Address) {
+	if n := w.of(l); r.first < n.from && n.from > low {
 		return
 	}
-	n := s.own(l)
+	n := w.own(l)
 	i := n.search(r.first)
 	if i > 0 && n.list[i-1].first == r.first {
 		n.list[i-1] = r
@@ -90,19 +79,88 @@ func (s *rangeSet) keep(l int, r laneRange) {
 	}
 }
 
+// drop forgets the ranges that begin in first..last.
+func (w *nearLanes) drop(l int, first, last Address) {
+	n := w.of(l)
+	if i, j := n.search(first-1), n.search(last); i < j {
+		n := w.own(l)
+		n.list = slices.Delete(n.list, i, j)
+	}
+}
+
+// nearAt returns a list that tells about a position, if there is one, and the place of the first range above it.
+func (s *rangeSet) nearAt(l int, a Address) (n nearRanges, i int, known bool) {
+	n = s.near.of(l)
+	if i = n.search(a); i > 0 || n.from <= s.low[l] {
+		return n, i, true
+	}
+	n = s.far.of(l)
+	i = n.search(a)
+	return n, i, a < n.end && (i > 0 || n.from <= s.low[l])
+}
+
+// nearBelow finds the range with the greatest first position at or below a, if memory can tell; found is false if
+// there is none. The lane's greatest range is not looked at.
+func (s *rangeSet) nearBelow(l int, a Address) (r laneRange, found, known bool) {
+	n, i, known := s.nearAt(l, a)
+	if known && i > 0 {
+		return n.list[i-1], true, true
+	}
+	return laneRange{}, false, known
+}
+
+// nearAbove is the first position above a that may be covered, when nearBelow has told about a. The lane's greatest
+// range must begin above a.
+func (s *rangeSet) nearAbove(l int, a Address) Address {
+	switch n, i, _ := s.nearAt(l, a); {
+	case i < len(n.list):
+		return n.list[i].first
+	case n.end != 0:
+		return min(n.end, s.top[l].first)
+	}
+	return s.top[l].first
+}
+
+// keep adds a range that is stored, and is not the lane's greatest one, or replaces the one that begins there.
+func (s *rangeSet) keep(l int, r laneRange) {
+	if s.near.keep(l, r, s.low[l]); r.first < s.far.of(l).end {
+		s.far.keep(l, r, s.low[l])
+	}
+}
+
 // drop forgets the range that begins at first, if memory has it.
 func (s *rangeSet) drop(l int, first Address) {
-	n := s.nearOf(l)
-	if i := n.search(first); i > 0 && n.list[i-1].first == first {
-		n := s.own(l)
-		n.list = slices.Delete(n.list, i-1, i)
-	}
+	s.near.drop(l, first, first)
+	s.far.drop(l, first, first)
 }
 
 // dropBelow forgets the ranges that begin below a.
 func (s *rangeSet) dropBelow(l int, a Address) {
-	if n := s.nearOf(l); len(n.list) > 0 && n.list[0].first < a {
-		n := s.own(l)
-		n.list = slices.Delete(n.list, 0, n.search(a-1))
+	s.near.drop(l, 1, a-1)
+	s.far.drop(l, 1, a-1)
+}
+
+// readFar moves a lane's far list to a position below its greatest range: it reads the range before that position, and
+// some after it. The batch must be an indexed one.
+func (t *tx) readFar(s *rangeSet, l int, a Address) {
+	n := s.far.own(l)
+	// The end also bounds the deleted keys that the read walks over.
+	*n = nearRanges{list: n.list[:0], end: min(a+Address(4*maxNear*lanes), s.top[l].first)}
+	it := openIter(t.r, appendDoneKey(nil, s.id, l, min(s.low[l], a)), appendDoneKey(nil, s.id, l, n.end))
+	defer it.Close()
+	ok := it.SeekLT(appendDoneKey(t.key[:0], s.id, l, a))
+	if check(it.Err()); ok {
+		n.from = rangeAt(it).first
+	} else {
+		ok = it.First()
 	}
+	for ; ok; ok = it.Next() {
+		r := rangeAt(it)
+		if len(n.list) > maxNear/2 {
+			n.end = r.first
+			break
+		}
+		n.list = append(n.list, r)
+	}
+	check(it.Err())
 }

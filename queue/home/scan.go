@@ -17,6 +17,8 @@ const (
 	// behindAfter is after how many pages without a message a cursor is behind. Scout moves it on from there, and
 	// receives take what else is ready.
 	behindAfter = maxPages / 2
+	// scoutPages is how many pages a scout reads at once. The group's calls wait meanwhile.
+	scoutPages = 2
 )
 
 // pick takes the next message that may be handed out now out of its structure; nil if there is none. The highest
@@ -142,9 +144,9 @@ func (l *Ledger) readAhead(lv *level, now time.Duration, stamp queue.Stamp) (boo
 	return true, l.readScan(lv, last, now, stamp)
 }
 
-// behind says whether the scan of a level above 0 crosses many messages that cannot go, as at a new home.
+// behind says whether a level's scan crosses many messages that cannot go, as at a new home.
 func (lv *level) behind(last queue.Address) bool {
-	return lv.priority > 0 && lv.barren >= behindAfter && lv.scan+newestSpan < last
+	return (lv.priority > 0 || lv.asides > 0) && lv.barren >= behindAfter && lv.scan+newestSpan < last
 }
 
 // readScan reads the next page in address order. last was assigned, and is visible, before the read.
@@ -213,7 +215,7 @@ func (l *Ledger) scout(now time.Duration, stamp queue.Stamp) (read bool, err err
 	for _, lv := range l.levels.inOrder {
 		lv.pages = 0
 	}
-	for pages := 0; pages < maxPages && stamp != 0; pages++ {
+	for pages := 0; pages < scoutPages && stamp != 0; pages++ {
 		if more, err := l.scoutPage(now, stamp); err != nil || !more {
 			return read && err == nil, err
 		}

@@ -43,7 +43,7 @@ func (f *Fleet) AwaitCalm() {
 		}
 		now := f.CPUTicks()
 		used := float64(now-last) / TicksPerSecond / time.Since(since).Seconds()
-		calm := used > before*0.85
+		calm := used >= before*0.85
 		last, since, before = now, time.Now(), used
 		if calm {
 			return nil
