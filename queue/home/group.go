@@ -502,7 +502,8 @@ func (g *group) arm(at, now time.Duration) {
 		g.disarm()
 		return
 	}
-	if g.timer != nil && g.timerAt == at {
+	// A timer that has fired has a tick that waits for mu, and will arm it. Further ticks would queue up before calls.
+	if g.timer != nil && (g.timerAt == at || g.timerAt != never && !g.timer.Stop()) {
 		return
 	}
 	g.timerAt = at

@@ -216,3 +216,20 @@ func TestARecheckOpensNoKey(t *testing.T) {
 	require.Empty(t, d.all())
 	require.Equal(t, time.Hour, d.led.nextEvent(d.now, d.stamp(), true))
 }
+
+// While a scout crosses a backlog, every call asks for a tick at once. Each tick would queue up for the group's lock,
+// and ask for the next.
+func TestAGroupHasOneTickWaiting(t *testing.T) {
+	s := newSoloShard(t, queue.GroupConfig{})
+	s.publish(1, func(int) string { return "" })
+	g, err := s.serve().group("g")
+	require.NoError(t, err)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	at := time.Duration(0)
+	require.Eventually(t, func() bool {
+		at++
+		g.arm(at, at)
+		return g.timerAt != at
+	}, time.Minute, time.Millisecond)
+}
