@@ -183,7 +183,9 @@ func TestDispatchSlowKey(t *testing.T) {
 		slices.Sort(waits)
 		t.Logf("behind %d messages at 1/1s, another key's first message came after %v; from publish to handler then: "+
 			"P50 %v, P99 %v (target: 100 ms)", *dispatchBacklog, first.Round(time.Millisecond), waits[500], waits[990])
-		f.killHome("q", func() { t.Logf("after a kill of the home: %v (target: 10 s)", another().Round(time.Millisecond)) })
+		f.killHome("q", func() {
+			t.Logf("after a kill of the home: %v (target: 10 s)", another().Round(time.Millisecond))
+		})
 	})
 }
 
@@ -319,7 +321,7 @@ func TestDispatchUrgent(t *testing.T) {
 			}
 			f.AwaitCalm()
 			f.take(client.ReceiveOptions{})
-			t.Logf("behind %d messages, the slowest of 50 first receives with an urgent message took %v (target: 50 ms)",
+			t.Logf("behind %d messages, the slowest of 50 receives of an urgent message took %v (target: 50 ms)",
 				*dispatchBacklog, f.slowestUrgent())
 			f.killHome("q", func() {
 				f.take(client.ReceiveOptions{})

@@ -48,7 +48,8 @@ func TestUpgradeLimits(t *testing.T) {
 	ds, err := old.Receive(t.Context(), "q", "g", client.ReceiveOptions{Wait: 20 * time.Second, Lease: time.Hour})
 	require.NoError(t, err)
 	refusedUntilUpgraded(t, func() error {
-		m := &tierqv1.ReleaseRequest{Queue: "q", Group: "g", Receipts: []string{ds[0].Receipt}, DelayMs: 1, Forward: true}
+		m := &tierqv1.ReleaseRequest{Queue: "q", Group: "g", Receipts: []string{ds[0].Receipt},
+			DelayMs: 1, Forward: true}
 		_, err := stubs.Group.Release(t.Context(), connect.NewRequest(m))
 		return err
 	})

@@ -57,7 +57,8 @@ func (s *story) setLimits(g *group, limits *pb.Limits) error {
 	if limits != nil {
 		g.changeLimits(limits, s.during)
 	}
-	if got, want := answer.Group.Config.Limits, g.config.Limits; !proto.Equal(got, want) && (got != nil || !want.IsEmpty()) {
+	got, want := answer.Group.Config.Limits, g.config.Limits
+	if !proto.Equal(got, want) && (got != nil || !want.IsEmpty()) {
 		return fmt.Errorf("%q has the limits {%v}, not {%v}", g.name, got, want)
 	}
 	return nil
@@ -125,7 +126,8 @@ func (b *books) mayBeThrottled(g *group, m *message, now span) bool {
 		return (c.key == "" || c.key == m.key) && !c.until.before(now)
 	})
 	limit := g.config.Limits.GetMaxInFlightPerKey()
-	return closed || limit > 0 && b.leasesOfKey(g, m, func(_ *message, d *debt) bool { return d.mayBeHeld(now) }) >= limit
+	held := func(_ *message, d *debt) bool { return d.mayBeHeld(now) }
+	return closed || limit > 0 && b.leasesOfKey(g, m, held) >= limit
 }
 
 // throttled says why a limit or a hold certainly keeps the home of an epoch from handing out m; "" if none does. along

@@ -15,7 +15,9 @@ func TestRatesAsPeopleWriteThem(t *testing.T) {
 		require.NoError(t, err, typed)
 		require.Equal(t, want, rate.Text())
 	}
-	for _, typed := range []string{"100", "/1s", "1/", "0.5/1s", "-1/1s", "1/-1s", "1/25h", "1/1us", "1/1s:0", "1/1s:"} {
+	for _, typed := range []string{
+		"100", "/1s", "1/", "0.5/1s", "-1/1s", "1/-1s", "1/25h", "1/1us", "1/1s:0", "1/1s:",
+	} {
 		_, err := parseRate(typed)
 		require.ErrorContains(t, err, "write a ", typed)
 	}
