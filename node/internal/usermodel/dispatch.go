@@ -151,10 +151,14 @@ func (b *books) throttled(g *group, m *message, along []*message, epoch uint64, 
 // whole answer that m came in.
 func (b *books) outranks(g *group, m *message, now span) *message {
 	paced := g.config.Limits.GetRatePerKey() != nil || !g.limitsSince.before(now)
+	limit := g.config.Limits.GetMaxInFlightPerKey()
+	unsettled := func(_ *message, d *debt) bool { return d.leaseEnd != (span{}) }
 	for _, other := range b.stored() {
-		// The home may not have heard of a new message yet, or recorded the end of a lease that ran out.
+		// The home may not have heard of a new message yet, or recorded the end of a lease that ran out. Until then
+		// that lease also counts for its key.
 		if other.priority > m.priority && other.endedBy == "" && other.published.before(now) && g.ready(other, now) &&
-			g.awaits(other, now) && g.debts[other].leaseEnd == (span{}) &&
+			g.awaits(other, now) && !unsettled(other, g.debts[other]) &&
+			(limit == 0 || b.leasesOfKey(g, other, unsettled) < limit) &&
 			!b.mayBeThrottled(g, other, now) && (!paced || other.key == "") {
 			return other
 		}
