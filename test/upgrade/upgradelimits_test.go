@@ -18,10 +18,11 @@ import (
 // notices what that host ignores. Afterwards the release's command cannot erase a limit.
 func TestUpgradeLimits(t *testing.T) {
 	t.Parallel()
+	const group = "$default"
 	u := startRelease(t, 2, 1)
 	upgraded, older := u.Full()[0], u.Full()[1]
 	u.oldCommand("queue", "create", "q")
-	u.oldCommand("group", "create", "q", "g")
+	u.oldCommand("group", "create", "q", group)
 	u.queues = append(u.queues, "q")
 	u.swap(upgraded, rig.Program(t))
 	old := u.Client(client.Options{Addrs: []string{older.API}})
@@ -45,15 +46,15 @@ func TestUpgradeLimits(t *testing.T) {
 	_, err = old.Publish(t.Context(), "q", client.Message{Priority: 3})
 	require.ErrorContains(t, err, "finish the upgrade")
 
-	ds, err := old.Receive(t.Context(), "q", "g", client.ReceiveOptions{Wait: 20 * time.Second, Lease: time.Hour})
+	ds, err := old.Receive(t.Context(), "q", group, client.ReceiveOptions{Wait: 20 * time.Second, Lease: time.Hour})
 	require.NoError(t, err)
 	refusedUntilUpgraded(t, func() error {
-		m := &tierqv1.ReleaseRequest{Queue: "q", Group: "g", Receipts: []string{ds[0].Receipt},
+		m := &tierqv1.ReleaseRequest{Queue: "q", Group: group, Receipts: []string{ds[0].Receipt},
 			DelayMs: 1, Forward: true}
 		_, err := stubs.Group.Release(t.Context(), connect.NewRequest(m))
 		return err
 	})
-	_, err = old.ReleaseWith(t.Context(), "q", "g", client.ReleaseOptions{Delay: time.Hour}, ds[0].Receipt)
+	_, err = old.ReleaseWith(t.Context(), "q", group, client.ReleaseOptions{Delay: time.Hour}, ds[0].Receipt)
 	require.ErrorContains(t, err, "finish the upgrade")
 
 	u.swap(older, rig.Program(t))
