@@ -341,6 +341,10 @@ func (g *group) handTo(w *waiter) (served bool, again time.Duration) {
 		w.why = gated
 		return false, g.k.wantRead()
 	}
+	if stamp == 0 { // The clock is refused, so a message whose life is over cannot be told from the others.
+		w.why = gated
+		return false, now + maxHold
+	}
 	t := w.take
 	if !w.leaseSet {
 		t.lease = ms(g.led.cfg.LeaseMs)

@@ -699,6 +699,18 @@ func TestRefusedClock(t *testing.T) {
 	})
 }
 
+// Without a clock a home cannot tell whose time to live is over. The home lease outlasts the refusal by up to a second.
+func TestRefusedClockHandsOutNothing(t *testing.T) {
+	two(t, func(t *testing.T, r *fakeRaft, ka, _ *Keeper) {
+		serving(t, r, queue.GroupConfig{}, 2)
+		require.Len(t, get(t, ka, ReceiveRequest{Max: 1}), 1)
+		r.replicas[0].setClock(0, true)
+		require.Empty(t, get(t, ka, ReceiveRequest{Wait: 100 * time.Millisecond}))
+		r.replicas[0].setClock(0, false)
+		require.Len(t, get(t, ka, ReceiveRequest{Wait: 5 * time.Second}), 1)
+	})
+}
+
 // B23: homes that change do not lengthen leases: a recorded one ends once, a margin after its deadline, however many homes
 // it has seen.
 func TestB23HomeChangesDoNotExtendLeases(t *testing.T) {
