@@ -139,11 +139,27 @@ func (f *faultFleet) hungCommits(w *traffic) {
 	before := w.refused[code.ReadOnlyDegraded]
 	w.mu.Unlock()
 	leads := f.awaitLeader(nil)
+	// The traffic's group may have nothing left when publishes stop, so a second group keeps a backlog.
+	f.eventually("a second group", func() bool {
+		_, err := leads.CreateGroup(f.ctx, api.CreateGroup{Queue: "q", Name: "backlog", OperationID: 2})
+		return err == nil
+	})
+	delivers := func() bool {
+		for _, n := range f.full() {
+			ds, _, _ := n.Receive(f.ctx, api.Receive{
+				Queue: "q", Group: "backlog", Max: 1, MaxBytes: 1 << 20, Wait: 100 * time.Millisecond})
+			if len(ds) > 0 {
+				return true
+			}
+		}
+		return false
+	}
+	f.eventually("the second group delivers", delivers)
+	w.goesOn()
 	f.everywhere(faultnet.Rule{Delay: partition.QuorumAckTimeout, Only: faultnet.Entries})
 	f.eventually("publishes are refused", func() bool { return w.refusals(code.ReadOnlyDegraded) > before+20 })
 	require.Equal(f, uint32(partition.QuorumReadOnly), f.level(f.awaitLeader(nil)))
-	h := w.handed()
-	f.eventually("deliveries go on", func() bool { return w.handed() > h })
+	f.eventually("deliveries go on", delivers)
 	f.net.Heal()
 	f.awaitHealthy()
 	w.goesOn()
