@@ -172,6 +172,8 @@ func (f *coolingModelFleet) awaitCold(quarters int) map[uint64]uint64 {
 				cold[shard] = note.Applied
 			} else if q.Name == "letters" {
 				continue // A dead-letter queue runs for ten minutes after the deletion of a group that has sent to it.
+			} else if f.paces(shard) {
+				continue
 			} else if part := n.member.Local(shard); part != nil && !slices.ContainsFunc(part.State().Groups(), leases) {
 				idle = append(idle, q.Name+f.rests(shard))
 			}
@@ -179,6 +181,14 @@ func (f *coolingModelFleet) awaitCold(quarters int) map[uint64]uint64 {
 		assert.GreaterOrEqual(c, 4*len(cold), quarters*(len(cold)+len(idle)), strings.Join(idle, "\n"))
 	}, 90*time.Second, 100*time.Millisecond, "idle queues go cold")
 	return cold
+}
+
+// paces says whether a spent rate or a hold keeps a shard running.
+func (f *coolingModelFleet) paces(shard uint64) bool {
+	return slices.ContainsFunc(f.running(), func(n *Node) bool {
+		part := n.member.Local(shard)
+		return part != nil && part.Pacing()
+	})
 }
 
 // rests describes the replicas of a shard that runs.

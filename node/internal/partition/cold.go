@@ -81,7 +81,7 @@ func (p *Partition) MayCool(applied queue.Index, pressed bool) (due queue.Stamp,
 	if !p.keeper.Idle() || !p.batcher.empty() || p.held.Load() > 0 {
 		return 0, false
 	}
-	if !pressed && p.keeper.Pacing() { // Buckets and holds are only in the home's memory.
+	if !pressed && p.Pacing() {
 		return 0, false
 	}
 	now, waiting := p.raft.Stamp(), p.keeper.Presences()
@@ -184,3 +184,6 @@ func (p *Partition) Vigil(r api.Receive) (*Vigil, error) {
 	}
 	return v, nil
 }
+
+// Pacing says whether a home here has a spent rate or a hold, which are only in its memory.
+func (p *Partition) Pacing() bool { return p.keeper.Pacing() }
