@@ -2,6 +2,7 @@ package moves
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -125,8 +126,8 @@ func (pl *Planner) tellRepairs(repairs []Repair) {
 	for _, r := range repairs {
 		states[r.HostID] = r.State
 	}
-	for hostID, was := range pl.told {
-		if states[hostID] == "" && was != RepairPaused {
+	for _, hostID := range slices.Sorted(maps.Keys(pl.told)) {
+		if states[hostID] == "" && pl.told[hostID] != RepairPaused {
 			repairs = append(repairs, Repair{HostID: hostID})
 		}
 	}
