@@ -140,8 +140,8 @@ func TestRebuildOnDemand(t *testing.T) {
 	eventually(t, "hosts tell of themselves", func() bool {
 		return min(f.hosts[1].peers.CommandLevel(2), f.hosts[1].peers.CommandLevel(3)) >= catalog.CommandLevel
 	})
-	require.Equal(t, code.UnknownPartition, f.refusedCode(f.hosts[1].Rebuild(within(t, patience), 99, 2)))
-	require.Equal(t, code.NotReplica, f.refusedCode(f.hosts[1].Rebuild(within(t, patience), shard, 9)))
+	require.Equal(t, code.UnknownPartition, f.rebuildRefusal(f.hosts[1], 99, 2))
+	require.Equal(t, code.NotReplica, f.rebuildRefusal(f.hosts[1], shard, 9))
 	p := f.publish(shard, f.hosts[1], f.hosts[2])
 	was := f.leader(shard).HostID() // the leader hands over and goes
 	had := queue.ReplicaID(f.replicaOn(shard, was))
@@ -152,7 +152,7 @@ func TestRebuildOnDemand(t *testing.T) {
 
 	f.stop(3)
 	eventually(t, "the witness is silent", func() bool { alive, _ := f.hosts[1].Alive(3); return !alive })
-	require.Equal(t, code.ReplicaNeeded, f.refusedCode(f.hosts[1].Rebuild(within(t, patience), shard, was)))
+	require.Equal(t, code.ReplicaNeeded, f.rebuildRefusal(f.hosts[1], shard, was))
 	f.start(3)
 	f.ready()
 
@@ -171,6 +171,16 @@ func TestRebuildOnDemand(t *testing.T) {
 	f.rebuilt(shard, 2, had)
 	f.equal(shard, 1, 2)
 	require.False(t, slices.ContainsFunc(f.hosts[1].Planned(), func(p catalog.Planned) bool { return p.Shard == shard }))
+}
+
+// rebuildRefusal returns the code that refuses a rebuild. Like a client, it repeats the call while the catalog elects.
+func (f *testFleet) rebuildRefusal(h *RaftHost, shard, hostID uint64) (refusal code.Code) {
+	f.t.Helper()
+	eventually(f.t, "the catalog has a leader", func() bool {
+		refusal = f.refusedCode(h.Rebuild(within(f.t, patience), shard, hostID))
+		return refusal != code.NoLeader
+	})
+	return refusal
 }
 
 func (f *testFleet) refusedCode(err error) code.Code {
