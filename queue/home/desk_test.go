@@ -68,6 +68,9 @@ func (d *desk) configure(c queue.GroupConfig) {
 
 // send publishes n messages, and returns the address of the last.
 func (d *desk) send(n int, message func(i int) queue.Message) queue.Address {
+	if n > 10_000 && testing.Short() {
+		d.t.Skip("a large backlog: not under -short") // The race detector needs minutes, and a desk has one goroutine.
+	}
 	all := make([]queue.Message, n)
 	for i := range all {
 		all[i] = message(i)
