@@ -3,9 +3,11 @@ package compat
 import (
 	"bytes"
 	"flag"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -16,7 +18,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "6") // fleets wait more than they compute
+	_ = flag.Set("test.parallel", "3") // All fleets run in this process, and three of them fill two cores.
 	m.Run()
 }
 
@@ -52,8 +54,22 @@ func (p program) run(t *testing.T, args ...string) string {
 		cmd.Env = []string{"TIERQ_TOKEN=" + p.token}
 	}
 	out, err := cmd.Output()
+	if err != nil {
+		t.Log(load())
+	}
 	require.NoError(t, err, "tierq %s\n%s%s", strings.Join(args, " "), out, &stderr)
 	return string(out)
+}
+
+// load tells a starved machine from a fleet that hangs or spins. Only Linux has the files.
+func load() string {
+	text := fmt.Sprintln(runtime.NumGoroutine(), "goroutines")
+	for _, name := range []string{"loadavg", "pressure/cpu", "pressure/io", "pressure/memory"} {
+		if figures, err := os.ReadFile("/proc/" + name); err == nil {
+			text += name + ": " + string(figures)
+		}
+	}
+	return text
 }
 
 // demandTokens makes an operator's token for the following commands, and returns the hosts' setting for that token.
