@@ -77,9 +77,9 @@ func (p *Partition) atOldLevel(ctx context.Context, pub *queue.Publish, ttls []t
 	}
 	timed := meta.Options.RetainMs > 0 ||
 		slices.ContainsFunc(pub.Messages, func(m queue.Message) bool { return len(m.DedupID) > 0 })
-	for timed && p.raft.Stamp() > p.reader.Meta().Clock+queue.Hour/2 {
-		if _, err := p.proposed(ctx, &queue.Retention{Stamp: p.raft.Stamp()}); err != nil {
-			return nil, notBegun(err)
+	if timed {
+		if err := p.catchUpClock(ctx); err != nil {
+			return nil, err
 		}
 	}
 	if meta.Options.TTLMs == 0 {

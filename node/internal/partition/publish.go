@@ -60,8 +60,10 @@ func (p *Partition) awaitLead(ctx context.Context, size int) error {
 func (p *Partition) Begin(ctx context.Context, r *api.Publish, deadline time.Time,
 	done func(api.PublishReply, error)) bool {
 	leader, _, _, known := p.raft.Leader()
-	if !known || leader != p.self || !p.configured.Load() ||
-		p.reader.Meta().FormatLevel < max(queue.LevelLife, r.Publish.Level()) {
+	if !known || leader != p.self || !p.configured.Load() {
+		return false
+	}
+	if meta := p.reader.Meta(); meta.FormatLevel < max(queue.LevelLife, r.Publish.Level()) || p.keepsTooLong(meta) {
 		return false
 	}
 	p.heardOfLeader()
@@ -108,6 +110,9 @@ func (p *Partition) publish(ctx context.Context, pub queue.Publish, delays, ttls
 	strict, err := p.admit(&pub, delays, func() int { return p.awaitInSync(ctx) })
 	if level := pub.Level(); err == nil {
 		err = p.needLevel(ctx, level, api.PublishFieldsOf(level))
+	}
+	if err == nil && p.keepsTooLong(p.reader.Meta()) {
+		err = p.catchUpClock(ctx)
 	}
 	if err == nil {
 		ttls, err = p.atOldLevel(ctx, &pub, ttls)
