@@ -196,6 +196,8 @@ func merge(all *queue.Applied, one queue.Applied) {
 	all.Appended = all.Appended || one.Appended
 	all.Delayed = all.Delayed || one.Delayed
 	all.Redrive = all.Redrive || one.Redrive
+	all.Expired = all.Expired || one.Expired
+	all.Schedules = all.Schedules || one.Schedules
 	all.Groups = join(all.Groups, one.Groups)
 	all.Exports = join(all.Exports, one.Exports)
 }
