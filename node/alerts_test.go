@@ -26,6 +26,7 @@ func testAlerts(f *adminFleet) {
 		"tierq_queue_growing_seconds":      {"queue", "phase"},
 		"tierq_replica_quarantined":        {"queue", "partition"},
 		"tierq_divergent_undecided":        {"queue", "partition"},
+		"tierq_schedule_stuck":             {"queue", "partition"},
 		"tierq_refusals_total":             {"code"},
 		"tierq_certificate_expiry_seconds": {"use"},
 	}

@@ -121,7 +121,7 @@ func (n *Node) MoveGroup(ctx context.Context, name string, p api.Partition, grou
 }
 
 // ConfigureGroup implements api.Backend. Zero limits keep those of the group, unless ctx comes from
-// api.WithLimitsRemoved.
+// api.WithLimitsRemoved. The same holds for an empty filter and api.WithFilterRemoved.
 func (n *Node) ConfigureGroup(ctx context.Context, name string, p api.Partition, group string, cfg queue.GroupConfig, version uint64) (api.GroupInfo, error) {
 	g, err := n.group(ctx, name, p, group)
 	if err != nil {
@@ -134,6 +134,9 @@ func (n *Node) ConfigureGroup(ctx context.Context, name string, p api.Partition,
 	}
 	if cfg.Limits == (queue.Limits{}) && !api.RemovesLimits(ctx) {
 		cfg.Limits = g.Info().Config.Limits
+	}
+	if cfg.Filter == "" && !api.RemovesFilter(ctx) {
+		cfg.Filter = g.Info().Config.Filter
 	}
 	return g.Configure(ctx, n.asSQSGroup(g, cfg), version)
 }

@@ -252,7 +252,7 @@ func (n *Node) serve(ls Listeners) {
 		publicGate, peerGate := n.openGates()
 		local := api.NewServer(api.Options{
 			Backend: withLimits{n}, Logger: n.log, OnRefusal: count, OnFailure: failed, Gate: peerGate,
-			Checks: checks{n}, Monitor: n.monitor, Pager: n,
+			Checks: checks{n}, Monitor: n.monitor, Pager: n, Schedules: schedules{n}, Search: n.search,
 		})
 		local.Mount(api.Forwarded(n.raft.Peers()))
 		local.MountPolls(api.Forwarded(n.raft.Peers()))
@@ -263,7 +263,7 @@ func (n *Node) serve(ls Listeners) {
 		backend := &withDefaultGroups{Backend: withLimits{n}, node: n}
 		public := api.NewServer(api.Options{
 			Examine: n.ExamineShard, Now: n.raft.Clock().Wall, Replicate: n.member.Replicate, Pager: n,
-			Layouts: n.member,
+			Layouts: n.member, Schedules: schedules{n}, Search: n.search,
 			Backend: n.quotas.Enforce(backend), Logger: n.log, Admit: n.quotas.Admit, Begin: n.beginPublish,
 			Forward:   api.ForwardTenant(n.stops.Client),
 			Level:     n.raft.Peers().FormatLevel,

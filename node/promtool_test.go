@@ -304,6 +304,7 @@ func testFaultsRaiseAlerts(t *testing.T, quiet map[string]string) {
 		{alert: "TierQCertificateEnds", series: `tierq_certificate_expiry_seconds`, good: 1e7, bad: 60, absent: true},
 		{alert: "TierQDeadLettersParked", series: `tierq_outbox_parked_seconds`, perMinute: 60, absent: true},
 		{alert: "TierQGrowthStandsStill", series: `tierq_queue_growing_seconds`, perMinute: 60, absent: true},
+		{alert: "TierQScheduleStuck", series: `tierq_schedule_stuck`, bad: 1, absent: true},
 		{alert: "TierQRefusals", series: `tierq_refusals_total{code="QUEUE_FULL"}`, perMinute: 600, absent: true},
 	}
 	covered := []string{"TierQDeadLetters", "TierQBacklogGrows", "TierQQueueFull"}

@@ -55,6 +55,10 @@ type PartitionStats struct {
 	Withheld bool `json:"withheld,omitempty"`
 	// Cold says that this host's replica is stopped until its next use.
 	Cold bool `json:"cold,omitempty"`
+	// Unmatched and Schedules are those of queue.Meta. ScheduleFault is known at the leader's host only.
+	Unmatched     uint64 `json:"unmatched,omitempty"`
+	Schedules     uint64 `json:"schedules,omitempty"`
+	ScheduleFault string `json:"schedule_fault,omitempty"`
 }
 
 // GroupStats is one group; what is known at its home only is 0 elsewhere.
@@ -77,6 +81,8 @@ type GroupStats struct {
 	Parked          *ParkedStats `json:"parked,omitempty"`
 	// Account is the group's messages by state; at the home only.
 	Account *queue.Account `json:"account,omitempty"`
+	// Filtered says that the group has a filter.
+	Filtered bool `json:"filtered,omitempty"`
 }
 
 // ParkedStats is why dead letters do not go on to their dead-letter queue; at the home only.
@@ -158,6 +164,7 @@ func (n *Node) fillPartition(p *PartitionStats, part *partition.Partition) {
 	p.Applied, p.Clock, p.Last, p.Line = uint64(meta.Applied), uint64(meta.Clock), uint64(meta.Last), uint64(meta.Line)
 	p.FormatLevel, p.Recovery, p.Counters = meta.FormatLevel, meta.RecoveryNumber, meta.Counters
 	p.FillRatio = partition.FillRatio(meta.Options, meta.Counters)
+	p.Unmatched, p.Schedules, p.ScheduleFault = meta.Unmatched, meta.Schedules, part.ScheduleFault()
 	atHome := part.HomeStats()
 	for _, g := range groups {
 		gs := GroupStats{
@@ -175,7 +182,7 @@ func (n *Node) fillPartition(p *PartitionStats, part *partition.Partition) {
 				gs.Account = &a
 			}
 		}
-		gs.DeadLetterQueue, gs.Exports = g.Config.DeadLetterQueue, g.Exports
+		gs.DeadLetterQueue, gs.Exports, gs.Filtered = g.Config.DeadLetterQueue, g.Exports, g.Config.Filter != ""
 		if x := part.ParkedExport(g.ID); x != nil {
 			gs.Parked = &ParkedStats{Code: x.Code.String(), Text: x.Text, ForMs: uint64(x.For.Milliseconds()), Address: uint64(x.Address), DeadLetterQueue: x.Queue}
 		}
@@ -313,6 +320,9 @@ func (c collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- descAccount
 	ch <- descThrottled
 	ch <- descPrioritized
+	ch <- descSkipped
+	ch <- descUnmatched
+	ch <- descScheduleStuck
 	ch <- descQuarantined
 	ch <- descUndecided
 }
@@ -376,6 +386,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		gauge(descStored, float64(p.Counters.Messages), name, part)
 		gauge(descBytes, float64(p.Counters.Bytes), name, part)
 		gauge(descFill, p.FillRatio, name, part)
+		collectDispatch(ch, &p, name, part, p.LeaderHost == n.id)
 		for _, g := range p.Groups {
 			ch <- prometheus.MustNewConstMetric(descDeadTotal, prometheus.CounterValue, float64(g.Counters.DeadTotal),
 				name, part, g.Name)

@@ -58,6 +58,8 @@ func runModel(t *testing.T, open func(*testing.T, uint64) usermodel.Fleet) {
 	t.Logf("seed %d, %v: %v", first, time.Since(began).Round(time.Second), total)
 	require.Positive(t, total.Stories)
 	require.Positive(t, total.Delivered)
+	require.Positive(t, total.Filtered)
+	require.Positive(t, total.Fired)
 }
 
 // modelFleet is a fleet whose hosts share a clock that can be moved.

@@ -187,6 +187,10 @@ func (c *counter) countDelayed() {
 	if total == 0 {
 		return
 	}
+	if c.group.sifts() || c.group.c.Skipped > 0 {
+		c.countDelayedWanted()
+		return
+	}
 	l := c.lister()
 	defer l.close()
 	ownsAll := !l.parked.has(0) && l.parked.at > c.group.start
@@ -215,6 +219,29 @@ func (c *counter) countDelayed() {
 		}
 	}
 	check(earlier.Err())
+	check(later.Err())
+}
+
+// countDelayedWanted is countDelayed for a group that may have skipped delayed messages. It takes the index in chunks,
+// and looks each chunk up in address order.
+func (c *counter) countDelayedWanted() {
+	later := openIter(c.snap, appendDelayedKey(nil, DelayedKey{VisibleAt: c.now + 1}), []byte{kindDelayed + 1})
+	defer later.Close()
+	var chunk []Address
+	for ok := later.First(); ok; chunk = chunk[:0] {
+		c.out.Until = min(c.out.Until, delayedKeyOf(later.Key()).VisibleAt)
+		for ; ok && len(chunk) < 64<<10; ok = later.Next() {
+			chunk = append(chunk, delayedKeyOf(later.Key()).Address)
+		}
+		slices.Sort(chunk)
+		walk := newUnfinished(c.snap, c.group, c.gone, c.meta.Last)
+		for _, a := range chunk {
+			if c.out.Steps++; walk.has(a) {
+				c.out.Delayed++
+			}
+		}
+		walk.close()
+	}
 	check(later.Err())
 }
 
@@ -254,6 +281,10 @@ func (c *counter) countHeads(due uint64) (ready uint64, beyond bool) {
 		d, alive := l.deliverable(a, true)
 		bytes, c.out.Steps = bytes+uint64(d.Size), c.out.Steps+1+uint64(d.Size>>10)
 		if !alive {
+			if l.refusedBytes >= maxReadBytes { // The sift is far behind.
+				c.out.Estimated = true
+				return min(ready, due), false
+			}
 			continue
 		}
 		isReady, hasHead := headIsReady[string(d.Key)]

@@ -148,7 +148,7 @@ func (f *finisher) forget(a Address) {
 
 // releaseParked deletes a parked message, unless a group still wants it or the queue keeps its messages for replay.
 func (t *tx) releaseParked(a Address, value []byte) {
-	if t.meta.Options.Mode == ModeLog || !t.finishedByAll(a) {
+	if t.meta.Options.Mode == ModeLog || !t.finishedByAll(a) || a <= t.kept() {
 		return
 	}
 	h, err := readHead(value)

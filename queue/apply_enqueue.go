@@ -16,7 +16,7 @@ import (
 // (contiguous producers), TooLarge, DelayTooLong, QueueFull, LimitReached (no address left).
 // A duplicate by (producer, seq) or dedup id answers the first address, and changes nothing but low.
 // A message whose visible-at lies above the shard's clock is parked and enters the delayed index.
-// A message with a priority gets its bit (priority.go).
+// A message with a priority gets its bit (priority.go). A schedule's publish has its own rules (apply_schedule.go).
 //
 // Version 1: as above.
 
@@ -33,6 +33,8 @@ type enqueuer struct {
 	head    []byte
 	lookup  dedupLookup // the last one, until its id is written
 	bits    []*changedBits
+	// The schedules that this command has read.
+	schedules map[string]*Schedule
 }
 
 // dedupLookup is what the store holds for a dedup id.
@@ -80,6 +82,9 @@ func (t *tx) enqueue(c *Enqueue, r *Result) {
 }
 
 func (e *enqueuer) publish(p *Publish) PublishResult {
+	if p.Producer.Kind == ProducerSchedule {
+		return e.fire(p)
+	}
 	pr := e.producerOf(p)
 	if pr != nil && e.stale(pr, p) {
 		return PublishResult{Code: code.ProducerEpochStale, Last: e.meta.Last}

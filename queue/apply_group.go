@@ -20,7 +20,8 @@ const MaxGroups = 1024
 // Messages that only this group held back are reclaimed by Retention commands.
 // Reset: the group starts anew, as a new group would: finished ranges, retry state, recorded leases and dead
 // letters go, epoch + 1. The home stays, and so do HomeIndex and Released: no Home has been committed.
-// Configure: MutationFenced unless the config version is the expected one.
+// Configure: MutationFenced unless the config version is the expected one. A new filter holds for the messages above
+// the last address. Backpressure if the filter changes before the sift has come to the last change.
 //
 // Version 1: as above.
 func (t *tx) groupCommand(c *Group, r *Result) {
@@ -38,6 +39,10 @@ func (t *tx) groupCommand(c *Group, r *Result) {
 		r.Code = code.MutationFenced
 		r.describe(g)
 		return
+	case c.Op == GroupConfigure && c.Config.Filter != g.config.Filter && g.former != "":
+		r.Code = code.Backpressure
+		r.describe(g)
+		return
 	}
 	t.event.Groups = append(t.event.Groups, c.ID)
 	switch c.Op {
@@ -49,7 +54,9 @@ func (t *tx) groupCommand(c *Group, r *Result) {
 		t.resetGroup(g, c.Start)
 		t.reviewAll()
 	case GroupConfigure:
-		g = t.edit(c.ID)
+		if g = t.edit(c.ID); c.Config.Filter != g.config.Filter {
+			g.changeFilter(c.Config.Filter, t.meta.Last)
+		}
 		g.config = ownConfig(c.Config)
 		g.configVersion++
 	}
@@ -81,7 +88,7 @@ func (t *tx) createGroup(c *Group, r *Result) {
 	g.done = &rangeSet{id: g.id}
 	t.meta.nextGroup++
 	t.begins(g, t.startOf(c.Start))
-	if len(t.s.ids) == 0 && g.assigned(&t.meta) < t.meta.Counters.Messages {
+	if len(t.s.ids) == 0 && (g.sifts() || g.assigned(&t.meta) < t.meta.Counters.Messages) {
 		t.keepSkipped(g)
 	}
 	t.edited = append(t.edited, g)

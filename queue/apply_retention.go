@@ -30,10 +30,11 @@ import (
 //	Forget       forgets what outboxes have published: only for those whose source exists no more.
 //	Import       takes a chunk of a saved state into a fresh shard (import.go); alone in its command.
 //	Recover      begins a new life of the shard (recovery.go); alone in its command.
+//	Schedule     puts or deletes a schedule (apply_schedule.go); alone in its command.
 //	CheckpointID is stored, so that replicas can compare their state right after this entry.
 //
 // An empty command goes on removing entries of the delayed index that a purge left behind, mapping what is gone
-// (gone.go) and collecting, like every other.
+// (gone.go), sifting (sift.go) and collecting, like every other.
 //
 // Version 1: as above.
 func (t *tx) retention(c *Retention, r *Result) {
@@ -54,6 +55,11 @@ func (t *tx) retention(c *Retention, r *Result) {
 		r.Version = t.meta.Options.Version
 		return
 	}
+	if c.Schedule != nil {
+		t.changeSchedule(c.Schedule, r)
+		return
+	}
+	t.sift()
 	collectTo := t.reclaimTo(c.ReclaimLine)
 	t.reclaim(c.Reclaim)
 	t.collect(collectTo)

@@ -53,6 +53,7 @@ func (c *checker) run(groups []*group, gone *rangeSet) (err error) {
 	c.messages()
 	c.priorities()
 	c.counters()
+	c.schedules()
 	for _, g := range groups {
 		err := c.groupOf(g)
 		if errors.Is(err, ErrCorrupt) {
@@ -227,6 +228,8 @@ func (c *checker) groupOf(g *group) (err error) {
 	perGroup := func(kind byte, f func(a Address, value []byte)) {
 		c.eachOf(kind, g.id, func(key, value []byte) { f(Address(lastU64(key)), value) })
 	}
+	invariant(14, max(g.sifted, g.changedAt) <= c.meta.Last && (g.former != "") == (g.sifted < g.changedAt) &&
+		(g.sifts() || g.sifted == 0), "sifted to %s, with a change at %s", g.sifted, g.changedAt)
 	own := c.rangesOf(g.id)
 	finished := c.finishedBy(g, &own)
 	c.lanesOf(g, finished)

@@ -40,12 +40,13 @@ const (
 	flagImport     // a chunk of an import follows that
 	flagRecover    // a recovery ends the command
 	flagBinding    // versions up to level 4 do not decode it, and so stop their replica
-	retentionFlags = flagRetire | flagForget | flagImport | flagRecover | flagBinding
+	flagSchedule   // a change of a schedule ends the command
+	retentionFlags = flagRetire | flagForget | flagImport | flagRecover | flagBinding | flagSchedule
 )
 
 // Bounds of the decoder where Validate's are not structural.
 const (
-	maxConfigBytes = 1 << 10
+	maxConfigBytes = 1<<10 + maxFilterBytes
 	minPublish     = 8 // the bytes of an empty publish
 	minMessage     = 8 // the bytes of an empty message
 	minExpireEntry = 12
@@ -167,7 +168,7 @@ func (p *Publish) append(dst []byte) []byte {
 }
 
 func (d *decoder) publish(p *Publish, maxMessages, laterPublishes int) {
-	p.Producer.Kind = ProducerKind(d.enum("producer kind", uint8(ProducerOutbox)))
+	p.Producer.Kind = ProducerKind(d.enum("producer kind", uint8(ProducerSchedule)))
 	p.Producer.ID = d.uint64("producer id")
 	p.Producer.Sub = d.uint64("producer sub")
 	p.ProducerEpoch = d.uint64("producer epoch")
@@ -392,7 +393,7 @@ func (c *Retention) append(dst []byte) []byte {
 	if c.Recover != nil {
 		flags |= flagRecover
 	}
-	dst = append(dst, flags)
+	dst = append(dst, flags|flagIf(c.Schedule != nil, flagSchedule))
 	dst = appendUint(dst, c.FormatLevel)
 	dst = appendUint(dst, c.CheckpointID)
 	if len(c.Forget) > 0 {
@@ -407,6 +408,9 @@ func (c *Retention) append(dst []byte) []byte {
 	}
 	if c.Recover != nil {
 		dst = appendUint(dst, c.Recover.Expected)
+	}
+	if c.Schedule != nil {
+		dst = c.Schedule.append(dst)
 	}
 	return dst
 }
@@ -467,6 +471,9 @@ func (d *decoder) retention(s Stamp) *Retention {
 	}
 	if flags&flagRecover != 0 {
 		c.Recover = &Recovery{Expected: d.uint64("expected recovery number")}
+	}
+	if flags&flagSchedule != 0 {
+		c.Schedule = d.scheduleChange()
 	}
 	return c
 }
@@ -538,6 +545,8 @@ func nested[T any](d *decoder, field string, decode func([]byte) (T, error)) T {
 func AppendGroupConfig(dst []byte, c GroupConfig) []byte {
 	version, flags := byte(configVersion), c.dispatch()
 	switch {
+	case c.Filter != "":
+		version = configVersion4
 	case c.Limits != Limits{}:
 		version = configVersion3
 	case flags != 0:
@@ -566,6 +575,9 @@ func AppendGroupConfig(dst []byte, c GroupConfig) []byte {
 	if version >= configVersion3 {
 		dst = c.Limits.append(dst)
 	}
+	if version >= configVersion4 {
+		dst = appendBytes(dst, c.Filter)
+	}
 	return dst
 }
 
@@ -573,9 +585,9 @@ func AppendGroupConfig(dst []byte, c GroupConfig) []byte {
 func DecodeGroupConfig(b []byte) (GroupConfig, error) {
 	d := decoder{b: b}
 	v := d.byte()
-	if d.err == nil && (v < configVersion || v > configVersion3) {
+	if d.err == nil && (v < configVersion || v > configVersion4) {
 		return GroupConfig{}, formatErrorf("group config version %d: this binary reads versions %d to %d",
-			v, configVersion, configVersion3)
+			v, configVersion, configVersion4)
 	}
 	c := GroupConfig{
 		LeaseMs:               d.uint64("lease"),
@@ -602,7 +614,14 @@ func DecodeGroupConfig(b []byte) (GroupConfig, error) {
 		c.setDispatch(d.enumFrom("dispatch flags", 1, dispatchFlags))
 	case configVersion3:
 		c.setDispatch(d.enum("dispatch flags", dispatchFlags))
-		c.Limits = d.limits()
+		if c.Limits = d.limits(); c.Limits == (Limits{}) {
+			d.failf("group config version %d has no limits", v)
+		}
+	case configVersion4:
+		c.setDispatch(d.enum("dispatch flags", dispatchFlags))
+		if c.Limits, c.Filter = d.limits(), Filter(d.string("filter", maxFilterBytes)); c.Filter == "" {
+			d.failf("group config version %d has no filter", v)
+		}
 	}
 	if err := d.finish(); err != nil {
 		return GroupConfig{}, err

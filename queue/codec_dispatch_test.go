@@ -48,6 +48,46 @@ func TestLimitedConfigGolden(t *testing.T) {
 	require.ErrorIs(t, err, ErrFormat, "a configuration has one encoding")
 }
 
+func filteredConfig() GroupConfig {
+	return GroupConfig{Filter: FilterClauses{
+		{{Header: "type", Prefixes: []string{"order."}}, {Header: "region", Not: true, Values: []string{"eu", ""}}},
+		{{Values: []string{"key"}}},
+	}.Encode()}
+}
+
+func fullSpec() ScheduleSpec {
+	return ScheduleSpec{Timing: Timing{Cron: "30 2 * * *", Zone: "Europe/Berlin"}, Missed: MissedAll,
+		SkipIfPending: true, Paused: true, Priority: 7, TTLMs: 60_000,
+		Headers: []Header{{Name: "type", Value: []byte("report")}}, Body: []byte("{}")}
+}
+
+func TestFilteredConfigGolden(t *testing.T) {
+	b := AppendGroupConfig(nil, filteredConfig())
+	golden(t, "groupconfig_filter", "GroupConfig", b)
+	got, err := DecodeGroupConfig(b)
+	require.NoError(t, err)
+	require.Equal(t, filteredConfig(), got)
+	refusesEveryCut(t, b, func(b []byte) error { _, err := DecodeGroupConfig(b); return err })
+
+	_, err = DecodeGroupConfig(append(b[:len(b)-len(got.Filter)-1], 0))
+	require.ErrorIs(t, err, ErrFormat, "a configuration has one encoding")
+}
+
+// FuzzFilterClauses: bytes that decode are the only encoding of their clauses.
+func FuzzFilterClauses(f *testing.F) {
+	for _, seed := range []Filter{filteredConfig().Filter, "\x00", "\x01\x00", "\x01\x01\x00\x00\x00\x00"} {
+		f.Add(string(seed))
+	}
+	f.Fuzz(func(t *testing.T, b string) {
+		clauses, err := Filter(b).Clauses()
+		if err != nil {
+			require.ErrorIs(t, err, ErrFormat)
+			return
+		}
+		require.Equal(t, Filter(b), clauses.Encode())
+	})
+}
+
 func fairConfig() GroupConfig {
 	c := fullConfig()
 	c.Fair, c.DeadAtReceive = true, true

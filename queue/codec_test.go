@@ -114,7 +114,12 @@ func variants() map[string]Command {
 		"group_dispatch":    &Group{Stamp: at, Op: GroupConfigure, ID: 3, ExpectedVersion: 2, Config: fairConfig()},
 		"retention_binding": &Retention{Stamp: at, FormatLevel: 5, Binding: true},
 		"retention_recover": &Retention{Stamp: at, Recover: &Recovery{Expected: 1 << 40}},
-		"stamp_max":         &Home{Stamp: MaxStamp, Group: math.MaxUint64, ExpectedHome: math.MaxUint64, ExpectedEpoch: math.MaxUint64, NewHome: math.MaxUint64},
+		"retention_schedule": &Retention{Stamp: at, OperationID: 82,
+			Schedule: &ScheduleChange{Name: "nightly", ExpectedVersion: 4, Spec: new(fullSpec()), Restart: true}},
+		"retention_unschedule": &Retention{Stamp: at, Schedule: &ScheduleChange{Name: "nightly", ExpectedVersion: 5}},
+		"enqueue_firing": &Enqueue{Stamp: at, Publishes: []Publish{{Producer: Producer{Kind: ProducerSchedule, ID: 3},
+			ProducerEpoch: 5, Messages: []Message{{Seq: 1_700_000_000, Key: []byte("nightly")}}}}},
+		"stamp_max": &Home{Stamp: MaxStamp, Group: math.MaxUint64, ExpectedHome: math.MaxUint64, ExpectedEpoch: math.MaxUint64, NewHome: math.MaxUint64},
 	}
 }
 
@@ -211,7 +216,7 @@ func TestDecodeCommandRefuses(t *testing.T) {
 		{"a stamp above 2^48", []byte{1, tagHome, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1}, "is above 281474976710655"},
 		{"more publishes than bytes", append(head, 100), "100 items cannot be in 0 bytes"},
 		{"too many publishes", append(head, 0xff, 0xff, 3), "65535 is above 10000"},
-		{"producer kind 3", append(head, 1, 3, 0, 0, 0, 0, 0, 0, 0, 0), "producer kind 3 is unknown"},
+		{"producer kind 4", append(head, 1, 4, 0, 0, 0, 0, 0, 0, 0, 0), "producer kind 4 is unknown"},
 		{"publish flag 8", append(head, 1, 0, 0, 0, 0, 0, 8, 0, 0), "publish flags 8 is unknown"},
 		{"a boolean of 2", []byte{1, tagHome, 0, 1, 0, 0, 1, 2}, "2 is no boolean"},
 		{"expire kind 8", append([]byte{1, tagExpire, 0, 1, 0, 1, 8}, make([]byte, 11)...), "expire kind 8 is unknown"},
@@ -375,6 +380,7 @@ func FuzzDecodeResult(f *testing.F) {
 func FuzzDecodeGroupConfig(f *testing.F) {
 	f.Add(AppendGroupConfig(nil, fullConfig()))
 	f.Add(AppendGroupConfig(nil, limitedConfig()))
+	f.Add(AppendGroupConfig(nil, filteredConfig()))
 	for _, c := range dispatchConfigs() {
 		f.Add(AppendGroupConfig(nil, c))
 	}

@@ -20,11 +20,14 @@ func (m *metaValue) reclaims(groups int) bool { return m.Options.Mode == ModeWor
 // uncollected says whether a finished message may be stored that only a collection finds.
 func (m *metaValue) uncollected() bool { return !m.unchecked.empty() || !m.checking.empty() }
 
-// kept is the address up to which messages wait for a group that starts earlier than these; 0 for none.
+// kept is the address up to which messages wait for a group that starts earlier than these, or has another filter; 0
+// for none.
 func (m *metaValue) kept(groups []*group) Address {
 	to := m.KeptTo
 	for _, g := range groups {
-		to = min(to, g.start)
+		if !g.sifts() {
+			to = min(to, g.start)
+		}
 	}
 	return to
 }
@@ -44,22 +47,34 @@ func (t *tx) allGroups() []*group {
 	return groups
 }
 
-// keepSkipped keeps the messages below the start of a queue's first group.
+// keepSkipped keeps the messages that a queue's first group skips: those below its start, or with a filter all stored
+// ones, and those of the next moments.
 func (t *tx) keepSkipped(first *group) {
-	m := &t.meta
-	if m.FormatLevel >= LevelCollect && m.Options.Mode == ModeWork {
-		m.KeptTo, m.KeptUntil = first.start, t.now()+SetUpMs
-	} else {
+	switch m := &t.meta; {
+	case m.FormatLevel < LevelCollect || m.Options.Mode != ModeWork:
 		t.reviewAll()
+	case !first.sifts():
+		m.KeptTo, m.KeptUntil = first.start, t.now()+SetUpMs
+	case m.Counters.Messages > 0:
+		m.KeptTo, m.KeptUntil, m.keepsNewUntil = m.Last, t.now()+SetUpMs, t.now()+KeepsNewMs
+	default:
+		m.KeptTo, m.KeptUntil, m.keepsNewUntil = 0, t.now()+KeepsNewMs, t.now()+KeepsNewMs
 	}
 }
 
 // endSetUp gives the kept messages up once their time is over.
 func (t *tx) endSetUp() {
-	if m := &t.meta; m.KeptTo != 0 && !t.clamped && m.KeptUntil <= m.Clock {
-		t.mayBeFinished(1, m.KeptTo)
-		m.KeptTo, m.KeptUntil = 0, 0
+	m := &t.meta
+	if m.KeptUntil == 0 || t.clamped || m.KeptUntil > m.Clock {
+		return
 	}
+	if m.KeptTo != 0 {
+		t.mayBeFinished(1, m.KeptTo)
+	}
+	if m.keptUnmatched != 0 && m.reclaims(len(t.liveGroups())) {
+		m.Unmatched, m.UnmatchedAt = m.Unmatched+m.keptUnmatched, t.now()
+	}
+	m.KeptTo, m.KeptUntil, m.keepsNewUntil, m.keptUnmatched = 0, 0, 0, 0
 }
 
 // mayBeFinished notes addresses whose messages may have lost their last group.
@@ -95,14 +110,20 @@ func (t *tx) collect(to Address) {
 	t.removeFinished(search.step(&m.checking))
 }
 
-// collectForRoom collects until more messages fit. It returns false if they do not fit and finished ones may be left.
+// collectForRoom collects and sifts until more messages fit. It returns false if they do not fit and finished ones may
+// be left.
 func (t *tx) collectForRoom(messages, bytes uint64) bool {
 	m := &t.meta
-	for steps := 0; m.uncollected() && overflows(&m.Options, &m.Counters, messages, bytes); steps++ {
-		if steps == maxRoomSteps {
-			return false
+	for steps := 0; overflows(&m.Options, &m.Counters, messages, bytes); steps++ {
+		switch {
+		case steps == maxRoomSteps:
+			_, _, unsifted := siftSpan(t.allGroups(), m.Last)
+			return !m.uncollected() && !unsifted
+		case m.uncollected():
+			t.collect(m.Last)
+		case m.Options.Mode != ModeWork || !t.sift():
+			return true
 		}
-		t.collect(m.Last)
 	}
 	return true
 }

@@ -164,6 +164,7 @@ type Retention struct {
 	Forget       []Producer      // outboxes (ProducerOutbox) whose source exists no more: what they have published is forgotten
 	Import       *Import         // a chunk of a saved state, for a fresh shard; it stands alone
 	Recover      *Recovery       // a new life of the shard; it stands alone
+	Schedule     *ScheduleChange // puts or deletes a schedule; it stands alone, but for OperationID
 }
 
 func (c *Enqueue) CommandStamp() Stamp   { return c.Stamp }

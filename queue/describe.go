@@ -18,11 +18,11 @@ func DescribeKey(key []byte) string {
 	if verifyKey(key) != nil {
 		return "malformed key " + describeRaw(key)
 	}
-	if key[0] == kindGroupName {
-		if text := fmt.Sprintf("group-name %+q", key[1:]); len(text) <= maxDescribedBytes {
+	if kind, named := map[byte]string{kindGroupName: "group-name ", kindSchedule: "schedule "}[key[0]]; named {
+		if text := fmt.Sprintf("%s%+q", kind, key[1:]); len(text) <= maxDescribedBytes {
 			return text
 		}
-		return "group-name " + describeText(key[1:])
+		return kind + describeText(key[1:])
 	}
 	var first, last uint64
 	if len(key) > 8 {
@@ -136,6 +136,8 @@ func describeRecord(kind byte, value []byte) string {
 		return fmt.Sprintf("priority=%d", value[0])
 	case kindPriority:
 		return "bits=" + describeRaw(value[1:])
+	case kindSchedule:
+		return describeFields(decoded((*Schedule).decode, value))
 	case kindImport:
 		return describeFields(decoded((*importValue).decode, value))
 	}
@@ -184,7 +186,7 @@ func describeGroup(g group) string {
 		}
 	}
 	counters := g.c
-	g.c, g.wm = GroupCounters{}, Watermark{}
+	g.c, g.wm, g.present, g.before = GroupCounters{}, Watermark{}, nil, nil
 	return fmt.Sprintf("%s counters={%s} watermark={%s}",
 		describeFields(g), describeFields(counters), describeFields(wm))
 }

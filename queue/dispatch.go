@@ -36,7 +36,7 @@ func flagIf(set bool, flag byte) byte {
 
 // Level returns the least format level of a shard that takes the configuration, or 0 if any will do.
 func (c *GroupConfig) Level() uint32 {
-	if c.Limits != (Limits{}) {
+	if c.Limits != (Limits{}) || c.Filter != "" {
 		return LevelLimits
 	}
 	if c.dispatch() != 0 {
@@ -58,7 +58,7 @@ func (c *GroupConfig) ValidateOrdering(o Ordering) error {
 func (p *Publish) Level() (level uint32) {
 	for i := range p.Messages {
 		switch m := &p.Messages[i]; {
-		case m.Priority != 0:
+		case m.Priority != 0, p.Producer.Kind == ProducerSchedule:
 			return LevelLimits
 		case m.Bytes()-len(m.Body)-len(m.Key) > MaxHeaderBytes:
 			level = LevelDispatch
@@ -76,6 +76,10 @@ func levelOf(c Command) (level uint32) {
 		}
 	case *Group:
 		level = c.Config.Level()
+	case *Retention:
+		if c.Schedule != nil {
+			level = LevelLimits
+		}
 	}
 	return level
 }
@@ -85,14 +89,14 @@ func pairNeedsLimits(key, value []byte) bool {
 	switch key[0] {
 	case kindGroup:
 		var g group
-		return g.decode(value) == nil && g.config.Level() >= LevelLimits
+		return g.decode(value) == nil && (g.config.Level() >= LevelLimits || g.format() >= groupFormat3)
 	case kindMessage, kindParked:
 		h, err := readHead(value)
-		return err == nil && h.priority != 0
+		return err == nil && (h.priority != 0 || h.producer.Kind == ProducerSchedule)
 	case kindDelayed:
 		return len(value) > 0
 	}
-	return key[0] == kindPriority
+	return key[0] == kindPriority || key[0] == kindSchedule
 }
 
 // pairNeedsDispatch reports whether only a shard from LevelDispatch on can have stored a pair. A value that does not

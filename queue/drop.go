@@ -193,11 +193,10 @@ func (t *tx) sweep() {
 // needsRoom says whether an Enqueue could overflow a queue that then collects finished messages or drops the oldest.
 func (s *QueueStateMachine) needsRoom(c *Enqueue) bool {
 	m := &s.meta
-	if m.Retired || m.Options.Overflow != OverflowDropOldest && !m.uncollected() && m.KeptTo == 0 {
+	if n, size := c.load(); m.Retired || !overflows(&m.Options, &m.Counters, n, size) {
 		return false
 	}
-	n, size := c.load()
-	return overflows(&m.Options, &m.Counters, n, size)
+	return m.Options.Overflow == OverflowDropOldest || m.uncollected() || m.KeptTo != 0 || s.unsifted()
 }
 
 func (c *Enqueue) load() (messages, bytes uint64) {
@@ -239,7 +238,11 @@ func (t *tx) freshLoad(c *Enqueue) (messages, bytes uint64) {
 
 // mayStore needs to be right only when it says no.
 func (e *enqueuer) mayStore(p *Publish, m *Message) bool {
-	if p.Producer.Kind != ProducerNone {
+	if p.Producer.Kind == ProducerSchedule {
+		if !e.mayFire(p, m) {
+			return false
+		}
+	} else if p.Producer.Kind != ProducerNone {
 		v, stored := e.s.producer(p.Producer)
 		if stored && p.ProducerEpoch < v.epoch || m.Seq < p.Low {
 			return false
@@ -299,35 +302,10 @@ func (t *tx) dropForRoom(n, size uint64) {
 
 // eachStored walks messages in place and parked ones together in address order, until f returns false.
 func eachStored(r store.Reader, m *metaValue, f func(a Address, h *messageHead) bool) {
-	its := [2]keyCursor{
-		{r: r, prefix: []byte{kindMessage}, some: true},
-		{r: r, prefix: []byte{kindParked}, some: m.Counters.Parked > 0},
-	}
-	for i := range its {
-		defer its[i].close()
-	}
-	for a := emptyTo(r, m) + 1; ; a++ {
-		next := MaxAddress + 1
-		for i := range its {
-			if its[i].some && !its[i].has(a) {
-				next = min(next, its[i].at)
-			} else if its[i].some {
-				next = a
-			}
-		}
-		if next > MaxAddress {
+	for a, at := range storedFrom(r, m, emptyTo(r, m)+1) {
+		h, err := readHead(at.value())
+		if check(err); !f(a, &h) {
 			return
-		}
-		a = next
-		for i := range its {
-			if !its[i].has(a) {
-				continue
-			}
-			h, err := readHead(its[i].value())
-			check(err)
-			if !f(a, &h) {
-				return
-			}
 		}
 	}
 }

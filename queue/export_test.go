@@ -22,3 +22,10 @@ func LowerMaxFinished(t *testing.T, n int) {
 	t.Cleanup(func() { maxFinished = before })
 	maxFinished = n
 }
+
+// LowerMaxSifted makes the steps of a sift small, for a test that does not run beside others.
+func LowerMaxSifted(t *testing.T, n int) {
+	before := maxSifted
+	t.Cleanup(func() { maxSifted = before })
+	maxSifted = n
+}

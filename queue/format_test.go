@@ -57,7 +57,17 @@ func storedValues(t testing.TB) map[string][]byte {
 	var bits priorityBits
 	bits.set(bucketSize + 1)
 	bits.set(bucketSize + 20)
+	scheduling := collecting
+	scheduling.Unmatched, scheduling.UnmatchedAt, scheduling.keptUnmatched, scheduling.keepsNewUntil = 1, 2, 3, 4
+	scheduling.Schedules, scheduling.scheduleBytes, scheduling.scheduleVersion = 5, 6, 7
+	filtered := idle
+	filtered.c.Skipped, filtered.selection = 40, selection{sifted: 50, changedAt: 60, former: filteredConfig().Filter}
+	schedule := Schedule{ID: 3, Version: 5, ScheduleSpec: fullSpec(), After: 1_700_000_060, LastTime: 1_700_000_000,
+		LastAddress: 499, Fired: 12, Skipped: 1}
 	return map[string][]byte{
+		"meta5":         scheduling.encode(nil),
+		"group3":        filtered.encode(nil),
+		"schedule":      schedule.encode(nil),
 		"meta4":         prioritized.encode(nil),
 		"priority":      bits.encode(nil),
 		"group2":        reset.encode(nil),
@@ -105,7 +115,11 @@ func decodeStored(kind string, b []byte) ([]byte, error) {
 		var v priorityBits
 		err := v.decode(b)
 		return v.encode(nil), err
-	case "meta", "meta2", "meta3", "meta4":
+	case "schedule":
+		var v Schedule
+		err := v.decode(b)
+		return v.encode(nil), err
+	case "meta", "meta2", "meta3", "meta4", "meta5":
 		var v metaValue
 		err := v.decode(b)
 		return v.encode(nil), err
@@ -124,7 +138,7 @@ func decodeStored(kind string, b []byte) ([]byte, error) {
 		var v dedupValue
 		err := v.decode(b)
 		return v.encode(nil), err
-	case "group", "group2", "group_idle":
+	case "group", "group2", "group3", "group_idle":
 		var v group
 		if err := v.decode(b); err != nil {
 			return nil, err
@@ -279,6 +293,8 @@ func keysInOrder() [][]byte {
 		appendKey1(nil, kindUnseen, 5),
 		appendPriorityKey(nil, 1, 300),
 		appendPriorityKey(nil, 9, 2),
+		appendScheduleKey(nil, "a"),
+		appendScheduleKey(nil, "nightly"),
 		{kindEnd},
 	}
 }
@@ -331,7 +347,8 @@ func TestLanesAndBuckets(t *testing.T) {
 
 // FuzzStoredValue: no bytes make a decoder panic or allocate beyond them.
 func FuzzStoredValue(f *testing.F) {
-	kinds := []string{"meta", "message", "producer", "dedup", "group", "retry", "lease", "dead", "op", "count", "done"}
+	kinds := []string{"meta", "message", "producer", "dedup", "group", "retry", "lease", "dead", "op", "count", "done",
+		"meta5", "group3", "schedule"}
 	values := storedValues(f)
 	for i, kind := range kinds {
 		f.Add(uint8(i), values[kind])

@@ -38,6 +38,7 @@ type group struct {
 	c    GroupCounters // without Assigned and Unfinished, which follow from base
 
 	wm Watermark
+	selection
 
 	next [lanes]Address
 	done *rangeSet
@@ -50,11 +51,25 @@ func (g *group) counterList() [11]*uint64 {
 		&c.DeadTotal, &c.Retrying, &c.Leased}
 }
 
+// format returns the format of the group's record.
+func (g *group) format() byte {
+	switch {
+	case g.sifted != 0 || g.changedAt != 0 || g.c.Skipped != 0:
+		return groupFormat3
+	case g.since != 0:
+		return groupFormat2
+	}
+	return groupFormat
+}
+
 func (g *group) encode(dst []byte) []byte {
-	if g.since == 0 {
-		dst = append(dst, groupFormat)
-	} else {
-		dst = putUint(append(dst, groupFormat2), uint64(g.since))
+	format := g.format()
+	if dst = append(dst, format); format >= groupFormat2 {
+		dst = putUint(dst, uint64(g.since))
+	}
+	if format >= groupFormat3 {
+		dst = putUint(putUint(putUint(dst, g.c.Skipped), uint64(g.sifted)), uint64(g.changedAt))
+		dst = putString(dst, string(g.former))
 	}
 	dst = putString(dst, g.name)
 	dst = putUint(dst, g.configVersion)
@@ -79,19 +94,28 @@ func (g *group) encode(dst []byte) []byte {
 }
 
 func (g *group) decode(b []byte) error {
-	format := formatOf(b, groupFormat, groupFormat2)
+	format := formatUpTo(b, groupFormat3)
 	r, err := readValue("group", format, b)
 	if err != nil {
 		return err
 	}
-	if format == groupFormat2 {
-		if g.since = Epoch(r.uint()); g.since == 0 {
-			r.fail()
-		}
+	if format >= groupFormat2 {
+		g.since = Epoch(r.uint())
+	}
+	if format >= groupFormat3 {
+		g.c.Skipped, g.sifted, g.changedAt, g.former = r.uint(), Address(r.uint()), Address(r.uint()), Filter(r.string())
+	}
+	if format != g.format() {
+		r.fail()
 	}
 	g.name = r.string()
 	g.configVersion = r.uint()
-	g.config, err = DecodeGroupConfig(r.bytes())
+	if g.config, err = DecodeGroupConfig(r.bytes()); err == nil {
+		g.present, err = g.config.Filter.Clauses()
+	}
+	if err == nil {
+		g.before, err = g.former.Clauses()
+	}
 	if err != nil {
 		return fmt.Errorf("%w: group: %w", ErrCorrupt, err)
 	}
@@ -164,7 +188,7 @@ func (g *group) assigned(m *metaValue) uint64 { return m.Counters.Published - g.
 // open counts the messages that are neither finished nor dead.
 func (g *group) unfinished(m *metaValue) uint64 {
 	c := &g.c
-	return g.assigned(m) - c.Acked - c.Dead - c.Exported - c.Expired - c.Purged - c.Cancelled
+	return g.assigned(m) - c.Acked - c.Dead - c.Exported - c.Expired - c.Purged - c.Cancelled - c.Skipped
 }
 
 // owns says whether an address is one of the group's, finished or not.
@@ -174,7 +198,10 @@ func (g *group) info(m *metaValue) GroupInfo {
 	i := GroupInfo{ID: g.id, Name: g.name, Config: g.config, ConfigVersion: g.configVersion, Home: g.home,
 		HomeIndex: g.homeIndex, Released: g.released, Epoch: g.epoch, ClaimGeneration: g.claims, Start: g.start,
 		Floor: g.wm.Floor(), WatermarkBytes: g.wm.EncodedBytes(), Exports: g.exports, Counters: g.c}
-	i.SinceEpoch = g.since
+	i.SinceEpoch, i.FilterFrom = g.since, g.changedAt
+	if g.behind(m.Last) {
+		i.Unsifted = g.sifted + 1
+	}
 	i.Config.DelaysMs = append([]uint64(nil), g.config.DelaysMs...)
 	i.Counters.Assigned, i.Counters.Unfinished = g.assigned(m), g.unfinished(m)
 	return i
@@ -310,6 +337,9 @@ func (t *tx) begins(g *group, a Address) {
 		g.setNext(l, t.freeFrom(g, firstInLane(l, a)))
 	}
 	g.base = t.meta.Counters.Published - t.storedAbove(a)
+	if g.selectAbove(a); a < t.meta.KeptTo {
+		t.meta.keptUnmatched = 0 // The group takes the kept messages, or its sift counts them anew.
+	}
 }
 
 // finishedByAll says whether every group that owns a has finished it; also when no group owns it.

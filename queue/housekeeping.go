@@ -16,6 +16,9 @@ type Chores struct {
 	// Sweep says that an empty Retention goes on with work that apply does in steps: sweeping the delayed index,
 	// mapping what is gone, collecting, or forgetting.
 	Sweep bool
+	// Sift says that messages wait for the filter of a group. Any Retention takes a step, and the messages of a busy
+	// shard can wait for the housekeeper's next round.
+	Sift bool
 	// More says that a bound has cut the chores short: ask again as soon as they are applied.
 	More bool
 	// Next is where the next look for expired and unwanted messages goes on; 0: it came to the end.
@@ -26,7 +29,8 @@ type Chores struct {
 
 // Empty says whether there is nothing to propose. An idle shard writes nothing.
 func (c *Chores) Empty() bool {
-	return c.Line == 0 && c.Finished == 0 && len(c.Reclaim) == 0 && len(c.Park) == 0 && c.DropTo == 0 && !c.Sweep
+	return c.Line == 0 && c.Finished == 0 && len(c.Reclaim) == 0 && len(c.Park) == 0 && c.DropTo == 0 && !c.Sweep &&
+		!c.Sift
 }
 
 // Retention makes the command, to be stamped.
@@ -59,11 +63,14 @@ func (s *QueueStateMachine) Chores(now Stamp, from Address) (c Chores, err error
 		now > forgetLag && k.overdue(now-forgetLag)
 	k.line(&c)
 	k.scan(&c, &s.expiry, from, version)
-	c.Again = earlier(s.expiry.again(now), m.KeptUntil)
+	if c.Again = s.expiry.again(now); m.KeptTo != 0 {
+		c.Again = earlier(c.Again, m.KeptUntil)
+	}
 	if m.Options.Mode == ModeLog {
 		k.retained(&c)
 	}
 	c.More = c.More || c.Sweep || len(c.Park) > 0
+	_, _, c.Sift = siftSpan(k.groups, m.Last)
 	return c, nil
 }
 

@@ -30,7 +30,8 @@ const (
 	kindImport      = 0x13 // –: an import that is under way
 	kindUnseen      = 0x14 // address
 	kindPriority    = 0x15 // priority, bucket of bucketSize addresses
-	kindEnd         = 0x16 // above all keys
+	kindSchedule    = 0x16 // name
+	kindEnd         = 0x17 // above all keys
 )
 
 // The store cuts its tables at message keys: this fails to compile unless both packages mean the same byte.

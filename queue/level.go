@@ -13,7 +13,8 @@ const LevelDispatch = 6
 // outlasts the set-up of its groups.
 const LevelCollect = 7
 
-// LevelLimits is the format level from which on groups have Limits, and messages a priority.
+// LevelLimits is the format level from which on groups have Limits and a Filter, messages a priority, and shards
+// schedules.
 const LevelLimits = LevelCollect
 
 // MaxFormatLevel returns the highest format level that this version can apply.

@@ -61,8 +61,6 @@ func (d *decoder) limits() (l Limits) {
 	for _, r := range [...]*Rate{&l.Rate, &l.RatePerKey} {
 		*r = Rate{Count: d.uint32("rate count"), PeriodMs: d.uint64("rate period"), Burst: d.uint32("rate burst")}
 	}
-	if l.MaxInFlightPerKey = d.uint32("max in flight per key"); l == (Limits{}) && d.err == nil {
-		d.err = formatErrorf("group config version %d has no limits", configVersion3)
-	}
+	l.MaxInFlightPerKey = d.uint32("max in flight per key")
 	return l
 }

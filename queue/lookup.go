@@ -51,40 +51,8 @@ func (s *QueueStateMachine) everythingLocked() *housekeeper {
 // payload. Messages that every group of a work-mode queue has finished are left out, though they may still be stored.
 // next is where to go on, 0 at the end; a call may return fewer than limit, even none, and a next.
 func (s *QueueStateMachine) Browse(from Address, limit, maxBytes int) (list []StoredMessage, next Address, err error) {
-	defer recoverFault(&err)
-	k := s.everything()
-	defer k.close()
-	w := k.wants()
-	defer w.close()
-	in := keyCursor{r: k.snap, prefix: []byte{kindMessage}, some: true}
-	parked := keyCursor{r: k.snap, prefix: []byte{kindParked}, some: k.meta.Counters.Parked > 0}
-	defer in.close()
-	defer parked.close()
-	all := k.meta.Options.Mode == ModeLog || len(k.groups) == 0
-	a, size := max(from, 1), 0
-	for steps := 0; ; steps++ {
-		cur := &in
-		if !in.has(a) {
-			cur = &parked
-			if !parked.has(a) {
-				if a = nextKey(&in, &parked); a > MaxAddress {
-					return list, 0, nil
-				}
-				continue
-			}
-		}
-		if len(list) >= limit || size >= maxBytes || steps >= maxListSteps {
-			return list, a, nil
-		}
-		if all || a <= k.kept || w.any(a) {
-			m, err := readMessage(a, cur == &parked, cur.value())
-			check(err)
-			k.meta.lengthen(&m)
-			list = append(list, m)
-			size += m.Bytes()
-		}
-		a++
-	}
+	f, err := s.Search(Search{From: from, Limit: limit, MaxBytes: maxBytes})
+	return f.Messages, f.Next, err
 }
 
 // Oldest finds the message of a group that has waited longest: the one, neither finished nor dead, that was

@@ -82,6 +82,9 @@ func (c *GroupConfig) Validate() error {
 	if err := c.Limits.Validate(); err != nil {
 		p = append(p, err)
 	}
+	if _, err := c.Filter.Clauses(); err != nil {
+		p = append(p, fmt.Errorf("the Filter: %w", err))
+	}
 	if c.DeadLetterQueue != "" {
 		if err := ValidateName(c.DeadLetterQueue); err != nil {
 			p = append(p, fmt.Errorf("DeadLetterQueue: %w", err))

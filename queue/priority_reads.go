@@ -27,7 +27,7 @@ func (s *QueueStateMachine) Prioritized(id GroupID, priority uint8, from Address
 		if !ok {
 			return list, 0, nil
 		}
-		if len(list) >= limit || steps >= maxBitSteps+limit || size >= maxReadBytes {
+		if len(list) >= limit || steps >= maxBitSteps+limit || size+l.refusedBytes >= maxReadBytes {
 			return list, a, nil
 		}
 		if from, ok = l.walk.next(a); !ok {

@@ -23,6 +23,11 @@ type Meta struct {
 	LapsedTo Stamp
 	// LastOfPriority has the greatest address that was published with each priority above 0; 0 for none.
 	LastOfPriority [MaxPriority + 1]Address
+	// Unmatched counts the messages that a work queue has given up because no group's filter matches them, and
+	// UnmatchedAt is when it last did.
+	Unmatched   uint64
+	UnmatchedAt Stamp
+	Schedules   uint64
 }
 
 // Counters are exact, replicated sums of a shard.
@@ -61,9 +66,13 @@ type GroupInfo struct {
 	WatermarkBytes  int     // 19 or 1,216
 	Exports         uint64  // dead letters with an export number: on their way to the dead-letter queue, or waiting for it
 	Counters        GroupCounters
+	// FilterFrom is the last address when the filter was changed; 0 if the filter holds for all of the group's messages.
+	FilterFrom Address
+	// Unsifted is an address from which on Counters.Unfinished may count messages that the filter refuses; 0 for none.
+	Unsifted Address
 }
 
-// GroupCounters: Assigned = Unfinished + Acked + Dead + Exported + Expired + Purged + Cancelled, for the
+// GroupCounters: Assigned = Unfinished + Acked + Dead + Exported + Expired + Purged + Cancelled + Skipped, for the
 // messages above Start (a drop counts as Expired).
 type GroupCounters struct {
 	Assigned   uint64
@@ -79,6 +88,7 @@ type GroupCounters struct {
 	DeadTotal  uint64
 	Retrying   uint64 // retry entries of unfinished messages now
 	Leased     uint64 // recorded leases now
+	Skipped    uint64 // by the group's filter
 }
 
 // StoredMessage is a message at rest.
@@ -209,4 +219,6 @@ type Applied struct {
 	Redrive  bool      // some messages became deliverable out of order (redrive, purge, reset)
 	Expired  bool      // a group has finished a message whose life was over
 	Groups   []GroupID // groups created, deleted, reset, configured, or given a home
+	// Schedules says that a schedule was put or deleted.
+	Schedules bool
 }

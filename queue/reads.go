@@ -179,6 +179,9 @@ type lister struct {
 	lease  keyCursor
 	dead   keyCursor
 	keys   bool // describe gives keys
+
+	candidate    candidate
+	refusedBytes int // of the messages that the group's filter has refused
 }
 
 func (v *view) lister() *lister {
@@ -230,7 +233,7 @@ func (s *QueueStateMachine) list(id GroupID, from Address, limit int, pick func(
 		if !ok {
 			return list, 0, nil
 		}
-		if len(list) >= limit || steps >= maxListSteps+limit || size >= maxReadBytes {
+		if len(list) >= limit || steps >= maxListSteps+limit || size+l.refusedBytes >= maxReadBytes {
 			return list, a, nil
 		}
 		if d, ok := pick(l, a); ok {
@@ -243,24 +246,29 @@ func (s *QueueStateMachine) list(id GroupID, from Address, limit int, pick func(
 	}
 }
 
-// deliverable describes an unfinished address unless it is dead, or parked when those are not wanted.
+// deliverable describes an unfinished address unless it is dead, refused by the group's filter, or parked when those
+// are not wanted.
 func (l *lister) deliverable(a Address, withParked bool) (Deliverable, bool) {
 	parked := !l.inline.has(a)
-	if parked && !withParked || l.dead.has(a) {
+	if parked && !withParked || l.dead.has(a) || l.refuses(a, parked) {
 		return Deliverable{}, false
 	}
 	return l.describe(a, parked), true
 }
 
-func (l *lister) describe(a Address, parked bool) Deliverable {
-	c := &l.inline
-	if parked {
-		c = &l.parked
-		if !c.has(a) {
-			check(corruptf("message %s is not finished by group %d and does not exist", a, l.group.id))
-		}
+// valueOf returns the value of a message that exists. The cursor of those in place has been asked for it.
+func (l *lister) valueOf(a Address, parked bool) []byte {
+	if !parked {
+		return l.inline.value()
 	}
-	h, err := readHead(c.value())
+	if !l.parked.has(a) {
+		check(corruptf("message %s is not finished by group %d and does not exist", a, l.group.id))
+	}
+	return l.parked.value()
+}
+
+func (l *lister) describe(a Address, parked bool) Deliverable {
+	h, err := readHead(l.valueOf(a, parked))
 	check(err)
 	d := Deliverable{Address: a, VisibleAt: h.visibleAt, Parked: parked, Size: int(h.size), Priority: h.priority}
 	if l.keys && len(h.key) > 0 {
@@ -290,7 +298,7 @@ func (s *QueueStateMachine) ParkedStragglers(id GroupID, from Address, limit int
 	return s.listKeyed(id, from, limit, kindParked, func(l *lister, c *keyCursor, a Address) (Deliverable, bool) {
 		h, err := readHead(c.value())
 		check(err)
-		if h.flags&messageDelayed != 0 || l.dead.has(a) {
+		if h.flags&messageDelayed != 0 || l.dead.has(a) || l.refuses(a, true) {
 			return Deliverable{}, false
 		}
 		return l.describe(a, true), true

@@ -47,6 +47,8 @@ const (
 	// ProducerOutbox is a dead-letter outbox: ID is the source shard, Sub the source group id. Exempt from
 	// contiguity, and not forgotten by age.
 	ProducerOutbox ProducerKind = 2
+	// ProducerSchedule fires a schedule: ID is the schedule's. The shard keeps no producer record for it.
+	ProducerSchedule ProducerKind = 3
 )
 
 // Producer names who publishes. The zero value is "no producer": its publishes are never deduplicated by seq.
@@ -179,7 +181,10 @@ type GroupConfig struct {
 	DeadAtReceive     bool // the last failure makes a dead letter only when a receive would get the message
 	Fair              bool // without key order, keys with few messages in flight go first
 
+	// The options below need LevelLimits.
+
 	Limits Limits
+	Filter Filter
 }
 
 // StartKind says where a new or reset group starts. Part of the format; do not renumber.

@@ -6,7 +6,7 @@ import "github.com/tierq/tierq/queue/store"
 const (
 	messageCharge  = 48
 	producerCharge = 48
-	recordCharge   = 64 // a dedup id, a delay, and a group's retry state, recorded lease or dead letter
+	recordCharge   = 64 // a dedup id, a delay, a schedule, and a group's retry state, recorded lease or dead letter
 )
 
 // dedupsAtOpen bounds the dedup ids that Open counts, so that a long dedup window does not slow a start.
@@ -45,7 +45,7 @@ func (s *QueueStateMachine) usageLocked() Usage {
 	}
 	return Usage{
 		Applied: s.meta.Applied, Bytes: c.Bytes, Groups: uint32(len(s.ids)),
-		OverheadBytes: c.overheadBytes() + records*recordCharge,
+		OverheadBytes: s.meta.overheadBytes() + records*recordCharge,
 	}
 }
 
@@ -117,7 +117,7 @@ func (u *Usage) AddPair(key, value []byte) error {
 			return err
 		}
 		u.Applied, u.Bytes = m.Applied, u.Bytes+m.Counters.Bytes
-		u.OverheadBytes += m.Counters.overheadBytes()
+		u.OverheadBytes += m.overheadBytes()
 	case kindGroup:
 		u.Groups++
 	case kindDedup, kindRetry, kindLease, kindDead:
@@ -126,6 +126,7 @@ func (u *Usage) AddPair(key, value []byte) error {
 	return nil
 }
 
-func (c *Counters) overheadBytes() uint64 {
-	return c.Messages*messageCharge + c.Producers*producerCharge + c.Delayed*recordCharge
+func (m *metaValue) overheadBytes() uint64 {
+	c := &m.Counters
+	return c.Messages*messageCharge + c.Producers*producerCharge + (c.Delayed+m.Schedules)*recordCharge + m.scheduleBytes
 }

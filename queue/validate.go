@@ -215,6 +215,8 @@ func (p *Publish) validateProducer() *code.Error {
 		if p.Producer.ID == 0 || p.Producer.Sub == 0 {
 			return invalid("Producer: an outbox's ID (shard) and Sub (group id) are not 0")
 		}
+	case ProducerSchedule:
+		return p.validateFiring()
 	default:
 		return invalid("Producer.Kind %d is unknown", p.Producer.Kind)
 	}
@@ -406,6 +408,13 @@ func (c *Retention) validate() *code.Error {
 
 // validateState checks the parts that replace or continue a state: they stand alone.
 func (c *Retention) validateState() *code.Error {
+	if c.Schedule != nil {
+		alone := Retention{Stamp: c.Stamp, OperationID: c.OperationID, Schedule: c.Schedule}
+		if !bytes.Equal(appendCommand(nil, c), appendCommand(nil, &alone)) {
+			return invalid("Schedule stands alone in its command")
+		}
+		return c.Schedule.validate()
+	}
 	if c.Import == nil && c.Recover == nil {
 		return nil
 	}

@@ -14,6 +14,7 @@ const (
 	metaFormat2    = 2 // from LevelLife on, so that an older version does not open the shard
 	metaFormat3    = 3 // from LevelCollect on
 	metaFormat4    = 4 // in its place, once a message had a priority
+	metaFormat5    = 5 // in place of both, once filters or schedules have left a trace
 	messageFormat  = 1
 	producerFormat = 1
 	// producerFormat2 is that of a producer that has registered since the shard's first recovery.
@@ -22,6 +23,7 @@ const (
 	groupFormat     = 1
 	retryFormat     = 1
 	groupFormat2    = 2 // with the epoch since which there was no reset
+	groupFormat3    = 3 // with that epoch, and what filters have done
 	retryFormat2    = 2 // with the time of the redrive
 	leaseFormat     = 1
 	leaseFormat2    = 2 // with the time of the hand-out
@@ -75,6 +77,14 @@ func formatOf(b []byte, older, newer byte) byte {
 		return newer
 	}
 	return older
+}
+
+// formatUpTo returns the format of a value if it lies in 1..newest, and otherwise 1.
+func formatUpTo(b []byte, newest byte) byte {
+	if len(b) > 0 && b[0] >= 1 && b[0] <= newest {
+		return b[0]
+	}
+	return 1
 }
 
 func (r *valueReader) fail() { r.b, r.bad = nil, true }
@@ -143,6 +153,12 @@ type metaValue struct {
 	// Stored messages that every group has finished lie in one of these two (collect.go).
 	unchecked, checking spanSet
 	expiringTo          Address // from LevelCollect on, no message above has a time to live
+	// While a queue is set up, a message that no group matches is kept if it was published before keepsNewUntil.
+	// keptUnmatched counts those that are kept (sift.go).
+	keepsNewUntil Stamp
+	keptUnmatched uint64
+	// The last version that a schedule got, and the sum of ScheduleSpec.Bytes.
+	scheduleVersion, scheduleBytes uint64
 	// parkedFrom is not stored, and decides nothing: no parked message lies below. A search from the first address
 	// would walk over every parked message that was deleted since the last compaction.
 	parkedFrom Address
@@ -155,10 +171,18 @@ func (m *metaValue) format() byte {
 		return metaFormat
 	case m.FormatLevel < LevelCollect:
 		return metaFormat2
+	case m.Unmatched != 0 || m.keepsNewUntil != 0 || m.keptUnmatched != 0 || m.scheduleVersion != 0:
+		return metaFormat5
 	case m.HasPriorities():
 		return metaFormat4
 	}
 	return metaFormat3
+}
+
+// format5 names the fields that metaFormat5 adds, in the order of the format.
+func (m *metaValue) format5() [7]*uint64 {
+	return [...]*uint64{&m.Unmatched, (*uint64)(&m.UnmatchedAt), &m.keptUnmatched, (*uint64)(&m.keepsNewUntil),
+		&m.Schedules, &m.scheduleBytes, &m.scheduleVersion}
 }
 
 func (m *metaValue) encode(dst []byte) []byte {
@@ -174,6 +198,11 @@ func (m *metaValue) encode(dst []byte) []byte {
 	if format >= metaFormat4 {
 		for _, last := range m.LastOfPriority[1:] {
 			dst = putUint(dst, uint64(last))
+		}
+	}
+	if format >= metaFormat5 {
+		for _, n := range m.format5() {
+			dst = putUint(dst, *n)
 		}
 	}
 	dst = putUint(dst, uint64(m.Applied))
@@ -196,7 +225,7 @@ func (m *metaValue) encode(dst []byte) []byte {
 }
 
 func (m *metaValue) decode(b []byte) error {
-	format := formatOf(b, formatOf(b, formatOf(b, metaFormat, metaFormat2), metaFormat3), metaFormat4)
+	format := formatUpTo(b, metaFormat5)
 	r, err := readValue("meta", format, b)
 	if err != nil {
 		return err
@@ -212,6 +241,11 @@ func (m *metaValue) decode(b []byte) error {
 	}
 	for priority := 1; priority <= MaxPriority && format >= metaFormat4; priority++ {
 		m.LastOfPriority[priority] = Address(r.uint())
+	}
+	if format >= metaFormat5 {
+		for _, n := range m.format5() {
+			*n = r.uint()
+		}
 	}
 	m.Applied = Index(r.uint())
 	m.Clock = Stamp(r.uint())

@@ -25,6 +25,7 @@ func browseCommand(a *app) *cobra.Command {
 	var limit uint32
 	var at cursor
 	var in partitionFlag
+	var clauses []string
 	c := &cobra.Command{
 		Use:   "browse QUEUE",
 		Short: "look at messages without taking them",
@@ -39,8 +40,13 @@ func browseCommand(a *app) *cobra.Command {
 			if err := at.check(in, false); err != nil {
 				return err
 			}
+			filter, err := parseFilter(clauses)
+			if err != nil {
+				return err
+			}
 			req := &tierqv1.BrowseRequest{
 				Queue: args[0], Partition: in.given, FromPartition: at.partition, FromAddress: cmp.Or(at.address, from),
+				Filter: filter,
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				return a.browse(ctx, c, req, limit)
@@ -49,12 +55,26 @@ func browseCommand(a *app) *cobra.Command {
 	}
 	c.Flags().Uint64Var(&from, "from", 0, "from this address on")
 	c.Flags().Uint32Var(&limit, "limit", 100, "most messages")
+	c.Flags().StringArrayVar(&clauses, "filter", nil, "only what a group with this filter would get; may be repeated")
 	at.add(c)
 	in.add(c, "all, one after the other")
 	return c
 }
 
 func (a *app) browse(ctx context.Context, c *client.Client, req *tierqv1.BrowseRequest, limit uint32) error {
+	t, next, err := a.browseTable(ctx, c, req, limit)
+	switch {
+	case err != nil:
+		return err
+	case next != nil:
+		return a.printCut(t, cursor{partition: next.Partition, address: next.Address})
+	}
+	return a.print(t)
+}
+
+// browseTable also returns the first message that the limit has left out.
+func (a *app) browseTable(ctx context.Context, c *client.Client, req *tierqv1.BrowseRequest,
+	limit uint32) (*table, *tierqv1.BrowsedMessage, error) {
 	t := newTable("ADDRESS", "PUBLISHED", "DUE", "EXPIRES", "KEY", "BYTES", "PRODUCER", "SEQ", "BODY")
 	if a.json {
 		t.columns = append(t.columns, "BODY_BASE64")
@@ -69,9 +89,6 @@ func (a *app) browse(ctx context.Context, c *client.Client, req *tierqv1.BrowseR
 		req.FromPartition, req.FromAddress = res.GetNextPartition(), res.GetNextAddress()
 		return res.GetMessages(), req.FromAddress != 0, err
 	})
-	if err != nil {
-		return err
-	}
 	for _, m := range rows {
 		t.rows = append(t.rows, append(browseRow(m, a.json), m.Partition))
 		alsoBinaryKey(t, m.Key)
@@ -79,10 +96,7 @@ func (a *app) browse(ctx context.Context, c *client.Client, req *tierqv1.BrowseR
 	}
 	addTraceIDs(t, rows)
 	addIfUsed(t, "PRIORITY", rows, (*tierqv1.BrowsedMessage).GetPriority)
-	if next != nil {
-		return a.printCut(t, cursor{partition: next.Partition, address: next.Address})
-	}
-	return a.print(t)
+	return t, next, err
 }
 
 var traceparent = regexp.MustCompile(`^[0-9a-f]{2}-([0-9a-f]{32})-[0-9a-f]{16}-[0-9a-f]{2}(?:-|$)`)

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/definitions"
 	"github.com/tierq/tierq/queue/client"
 )
 
@@ -40,6 +41,7 @@ func addCompletionCommand(root *cobra.Command) {
 // flagWords are the values of the flags that take one of a few words.
 var flagWords = withOptionWords(map[string][]string{
 	"hold":   {"key", "group"},
+	"missed": definitions.MissedWords,
 	"output": {"body", "json"},
 	"start":  {"earliest", "latest"},
 	"role":   {"produce", "consume", "admin", "operator"},
@@ -52,7 +54,7 @@ type nameLister func(ctx context.Context, c *client.Client, args []string) ([]st
 // nameListers are found by the name of a flag, or by the placeholder of an argument in lower case.
 var nameListers = map[string]nameLister{
 	"queue": listQueueNames, "dead-letter-queue": listQueueNames,
-	"group": listGroupNames, "tenant": listTenantNames,
+	"group": listGroupNames, "tenant": listTenantNames, "schedule": listScheduleNames,
 }
 
 func listQueueNames(ctx context.Context, c *client.Client, _ []string) ([]string, error) {

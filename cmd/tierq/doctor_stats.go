@@ -45,7 +45,7 @@ type (
 		AtHome      *atHome       `json:"at_home"`
 	}
 	groupCounters struct {
-		Assigned, Unfinished, Acked, Dead, Exported, Expired, Purged, Cancelled, Retrying, Leased uint64
+		Assigned, Unfinished, Acked, Dead, Exported, Expired, Purged, Cancelled, Skipped, Retrying, Leased uint64
 	}
 	atHome struct {
 		Epoch            uint64
@@ -179,10 +179,11 @@ func (d *examination) examinePartition(st *queueStats, p partitionStats, seen ma
 	for _, g := range p.Groups {
 		subject := at + " " + g.Name
 		c := g.Counters
-		sum := c.Unfinished + c.Acked + c.Dead + c.Exported + c.Expired + c.Purged + c.Cancelled
+		sum := c.Unfinished + c.Acked + c.Dead + c.Exported + c.Expired + c.Purged + c.Cancelled + c.Skipped
 		d.check("sums", subject, c.Assigned == sum, resultFail,
-			"assigned %d is not unfinished %d + acked %d + dead %d + exported %d + expired %d + purged %d + cancelled %d",
-			c.Assigned, c.Unfinished, c.Acked, c.Dead, c.Exported, c.Expired, c.Purged, c.Cancelled)
+			"assigned %d is not unfinished %d + acked %d + dead %d + exported %d + expired %d + purged %d + cancelled %d"+
+				" + skipped %d",
+			c.Assigned, c.Unfinished, c.Acked, c.Dead, c.Exported, c.Expired, c.Purged, c.Cancelled, c.Skipped)
 		d.check("exports", subject, g.Exports <= c.Dead, resultFail, "%d dead letters are on their way to another queue, of %d", g.Exports, c.Dead)
 		d.check("floor", subject, g.Floor <= p.Last, resultFail, "the floor %d lies above the last address %d", g.Floor, p.Last)
 		d.check("retry-entries", subject, c.Retrying <= c.Unfinished, resultFail, "%d retry entries of %d unfinished", c.Retrying, c.Unfinished)

@@ -53,6 +53,7 @@ func groupTableOf(gs []*tierqv1.Group, split bool) *table {
 		t.rows = append(t.rows, withPartition(g, split, g.Name, g.Id, g.HomeHost, g.Epoch, g.Floor, g.Unfinished, g.InFlight, g.Retrying, g.Dead, g.Acked, g.WaitingReceives, g.HomeApi))
 	}
 	addAccounts(t, gs, "GROUP", "PARTITION", "ID", "HOME", "EPOCH", "FLOOR", "UNFINISHED")
+	addFilters(t, gs)
 	return t
 }
 
@@ -62,6 +63,7 @@ func groupCreate(a *app) *cobra.Command {
 		cfg    tierqv1.GroupConfig
 		start  string
 		home   uint64
+		dryRun bool
 	)
 	c := &cobra.Command{
 		Use:   "create QUEUE GROUP",
@@ -78,7 +80,9 @@ func groupCreate(a *app) *cobra.Command {
 			if err := policy.check(); err != nil {
 				return err
 			}
-			policy.apply(&cfg)
+			if policy.apply(&cfg); dryRun {
+				return a.tryFilter(cmd.Context(), args[0], cfg.Filter)
+			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				g, err := c.CreateGroup(ctx, &tierqv1.CreateGroupRequest{Queue: args[0], Name: args[1], Config: &cfg, Start: s, HomeHost: home})
 				if err != nil {
@@ -92,6 +96,7 @@ func groupCreate(a *app) *cobra.Command {
 	f.StringVar(&start, "start", "earliest", "earliest, latest, address:N, or time:RFC3339")
 	f.Uint64Var(&home, "home", 0, "host that serves the group (default: the fleet chooses)")
 	policy.add(c)
+	dryRunFlag(c, &dryRun)
 	return c
 }
 

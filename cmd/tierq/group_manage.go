@@ -183,6 +183,7 @@ func groupLag(a *app) *cobra.Command {
 
 func groupConfigure(a *app) *cobra.Command {
 	var policy policyFlags
+	var dryRun bool
 	c := &cobra.Command{
 		Use:   "configure QUEUE GROUP",
 		Short: "change a group's policy; without flags, show it",
@@ -195,6 +196,9 @@ func groupConfigure(a *app) *cobra.Command {
 			if err := cmp.Or(refusePlacement(cmd, args[0], args[1]), policy.check()); err != nil {
 				return err
 			}
+			if dryRun {
+				return a.tryFilter(cmd.Context(), args[0], policy.values.Filter)
+			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				g, err := findGroup(ctx, c, args[0], args[1])
 				if err != nil {
@@ -204,6 +208,9 @@ func groupConfigure(a *app) *cobra.Command {
 					want := proto.CloneOf(have.Config)
 					if policy.apply(want); have.Config.GetLimits() == nil && want.Limits.IsEmpty() {
 						want.Limits = nil
+					}
+					if have.Config.GetFilter() == nil && want.Filter.IsEmpty() {
+						want.Filter = nil
 					}
 					return want
 				}
@@ -228,6 +235,7 @@ func groupConfigure(a *app) *cobra.Command {
 		},
 	}
 	policy.add(c)
+	dryRunFlag(c, &dryRun)
 	c.Flags().String("start", "", "refused: see tierq group reset")
 	c.Flags().Uint64("home", 0, "refused: see tierq group move")
 	return c

@@ -4,7 +4,7 @@ package main
 type heading struct{ title, commands string }
 
 var headings = []heading{
-	{"Messages", "send receive settle browse dead delayed lookup"},
+	{"Messages", "send receive settle browse dead delayed schedule lookup"},
 	{"Queues and tenants", "queue group apply export tenant token"},
 	{"Run hosts", "dev serve witness config host rebalance replicate"},
 	{"Watch and repair", "status doctor events snapshot leader shard wal bench"},
@@ -46,6 +46,11 @@ tierq dead redrive orders --group billing --all --rate 50
 tierq dead redrive orders 17 18 --group billing   # by address`,
 	"dead purge": `
 tierq dead purge orders --group billing --older 7d`,
+	"schedule put": `
+tierq schedule put orders nightly --cron '30 2 * * *' --zone Europe/Berlin
+tierq schedule put orders poll --every 5m --skip-if-pending`,
+	"schedule list": `
+tierq schedule list orders`,
 	"delayed list": `
 tierq delayed list orders`,
 	"delayed reschedule": `

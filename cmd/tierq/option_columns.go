@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tierq/tierq/cmd/tierq/internal/definitions"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
 // byColumn returns the options of a queue or of a group in the order of their columns.
@@ -31,6 +32,8 @@ func optionCell(o *definitions.Option, m proto.Message) any {
 			items[i] = v.List().Get(i).String()
 		}
 		return strings.Join(items, ",")
+	case o.Unit == definitions.Filter:
+		return filterCell(v.Message().Interface().(*tierqv1.Filter))
 	case o.Words() != nil || o.Unit == definitions.Rate:
 		return o.Text(m)
 	case o.Unit == definitions.Factor:

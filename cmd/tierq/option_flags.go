@@ -53,6 +53,8 @@ func defineFlag(set *pflag.FlagSet, o *definitions.Option, help string) any {
 		return list
 	case o.Unit == definitions.Millis || o.Unit == definitions.Lease:
 		return set.Duration(name, 0, help)
+	case o.Unit == definitions.Filter:
+		return set.StringArray(name, nil, help)
 	case o.Unit == definitions.Factor:
 		return set.Float64(name, 0, help)
 	case kind == protoreflect.EnumKind:
@@ -119,6 +121,9 @@ func (f *optionFlags[M]) read(o optionFlag) (any, error) {
 			list = append(list, d.Truncate(time.Millisecond))
 		}
 		return list, nil
+	case *[]string:
+		_, err := parseFilter(*v)
+		return *v, err
 	case *float64:
 		return f.thousandths(*v, 1000)
 	case *uint32:

@@ -32,6 +32,9 @@ import (
 // sampleText is the value of every option that is a text. The tests give the fleet a queue of that name.
 const sampleText = "dead"
 
+// sampleFilter needs no quotes in an advised command.
+var sampleFilter = []string{"type=a,tier=b", "region=eu"}
+
 // optionFields lists the fields of m but the version, which the fleet sets.
 func optionFields(m proto.Message) (out []protoreflect.FieldDescriptor) {
 	fields := m.ProtoReflect().Descriptor().Fields()
@@ -56,6 +59,10 @@ func setSample(m protoreflect.Message, f protoreflect.FieldDescriptor, n uint64)
 		case protoreflect.EnumNumber:
 			return protoreflect.ValueOfEnum(1)
 		case protoreflect.Message:
+			if filter, ok := v.Interface().(*tierqv1.Filter); ok { // Some of its fields exclude each other.
+				filter.Clauses = (&tierqv1.Filter{Text: sampleFilter}).Parsed()
+				return zero
+			}
 			for _, inner := range optionFields(v.Interface()) {
 				setSample(v, inner, n)
 			}
@@ -297,6 +304,7 @@ func TestEveryOptionCanBeEnsured(t *testing.T) {
 	var groupSpec client.GroupSpec
 	setAll(reflect.ValueOf(&queueSpec).Elem())
 	setAll(reflect.ValueOf(&groupSpec).Elem())
+	groupSpec.Filter = sampleFilter
 	queueSpec.Replicas, queueSpec.Witnesses = 0, 0 // The layout is no option.
 
 	ensure("created", queueSpec, groupSpec)

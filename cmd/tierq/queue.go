@@ -159,6 +159,12 @@ func (a *app) printQueue(q *tierqv1.Queue, g *tierqv1.Growth) error {
 		head.columns = append(head.columns, "CHANGING_TO", "PARTITIONS_LEFT")
 		row = append(row, layoutOf(q).String(), q.GetPartitionsChanging())
 	}
+	if q.GetUnmatched() != 0 {
+		head.columns, row = append(head.columns, "UNMATCHED"), append(row, q.GetUnmatched())
+	}
+	if q.GetSchedules() != 0 {
+		head.columns, row = append(head.columns, "SCHEDULES"), append(row, q.GetSchedules())
+	}
 	parts := newTable("PARTITION", "SHARD", "REPLICA", "HOST", "ROLE", "LEADER", "API")
 	if slices.ContainsFunc(q.Partitions, (*tierqv1.Partition).GetCold) {
 		parts.columns = append(parts.columns, "COLD")

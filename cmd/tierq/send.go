@@ -134,14 +134,20 @@ func (f *sendFlags) message() (client.Message, error) {
 	if f.dedupID != "" {
 		m.DedupID = []byte(f.dedupID)
 	}
-	for _, h := range f.headers {
+	var err error
+	m.Headers, err = parseHeaders(f.headers)
+	return m, err
+}
+
+func parseHeaders(flags []string) (headers []client.Header, _ error) {
+	for _, h := range flags {
 		name, value, ok := strings.Cut(h, "=")
 		if !ok || name == "" {
-			return m, usagef("--header %q: it is name=value", h)
+			return nil, usagef("--header %q: it is name=value", h)
 		}
-		m.Headers = append(m.Headers, client.Header{Name: name, Value: []byte(value)})
+		headers = append(headers, client.Header{Name: name, Value: []byte(value)})
 	}
-	return m, nil
+	return headers, nil
 }
 
 const sendTimeout = 60 * time.Second

@@ -187,6 +187,13 @@ groups:
         annotations:
           summary: "Queue {{ $labels.queue }} has been growing for {{ $value | humanizeDuration }}, and is at {{ $labels.phase }}."
           runbook_url: docs/operate/runbook.md#rb-16
+      - alert: TierQScheduleStuck
+        expr: max by (queue) (tierq_schedule_stuck) > 0
+        for: 1m
+        labels: {severity: warn}
+        annotations:
+          summary: "A schedule of queue {{ $labels.queue }} does not fire."
+          runbook_url: docs/operate/runbook.md#rb-15
       - alert: TierQRefusals
         expr: sum by (code) (rate(tierq_refusals_total{code=~"QUEUE_FULL|BACKPRESSURE|STORAGE_HIGH_WATERMARK|IN_SYNC_REPLICAS_NOT_ENOUGH|READ_ONLY_DEGRADED"}[5m])) > 1
         for: 5m

@@ -247,11 +247,17 @@ func (s adminService) ConfigureGroup(ctx context.Context, req *connect.Request[t
 	if m.GetExpectedVersion() == 0 {
 		return nil, code.New(code.InvalidArgument, "expected_version: name the config version that the change was decided on, as ListGroups tells it")
 	}
+	if err := m.GetConfig().GetFilter().Validate(); err != nil {
+		return nil, err
+	}
 	if m.Partition == nil {
 		return s.configureEverywhere(ctx, m)
 	}
 	if m.GetConfig().GetLimits() != nil {
 		ctx = WithLimitsRemoved(ctx)
+	}
+	if m.GetConfig().GetFilter() != nil {
+		ctx = WithFilterRemoved(ctx)
 	}
 	return route.One(ctx, s.router, m, func() (*tierqv1.ConfigureGroupResponse, error) {
 		g, err := s.backend.ConfigureGroup(ctx, m.GetQueue(), m.Partition, groupName(m.GetName()), groupConfig(m.GetConfig()), m.GetExpectedVersion())
@@ -431,11 +437,18 @@ func (s adminService) Browse(ctx context.Context, req *connect.Request[tierqv1.B
 	if err != nil {
 		return nil, err
 	}
+	if err := s.checkSearch(m); err != nil {
+		return nil, err
+	}
 	return route.All(ctx, s.router, m, s.browseAll, func() (*tierqv1.BrowseResponse, error) {
-		list, next, err := s.backend.Browse(ctx, Browse{Queue: m.GetQueue(), Partition: m.Partition, From: from, Limit: limit, MaxBytes: browseBytes})
-		out := &tierqv1.BrowseResponse{NextAddress: uint64(next)}
-		for i := range list {
-			one := protoBrowsed(&list[i], m.MaxBodyBytes)
+		found, err := s.browseHere(ctx, m,
+			Browse{Queue: m.GetQueue(), Partition: m.Partition, From: from, Limit: limit, MaxBytes: browseBytes})
+		out := &tierqv1.BrowseResponse{NextAddress: uint64(found.Next)}
+		if m.GetFilter() != nil {
+			out.Count = &tierqv1.FilterCount{Compared: found.Seen, Matched: found.Matched}
+		}
+		for i := range found.Messages {
+			one := protoBrowsed(&found.Messages[i], m.MaxBodyBytes)
 			one.Partition = m.GetPartition()
 			out.Messages = append(out.Messages, one)
 		}
@@ -448,6 +461,9 @@ func (s adminService) browseAll(ctx context.Context, m *tierqv1.BrowseRequest,
 	n int) (*tierqv1.BrowseResponse, error) {
 	limit, _ := pageOf(m.GetLimit()) // The handler has checked the limit.
 	out, bytes := &tierqv1.BrowseResponse{}, 0
+	if m.GetFilter() != nil {
+		out.Count = &tierqv1.FilterCount{}
+	}
 	var err error
 	out.NextPartition, out.NextAddress, err = route.Walk(ctx, n, m.GetFromPartition(), m.GetFromAddress(),
 		uint64(limit), func(p uint32, from, left uint64) (uint64, uint64, error) {
@@ -457,6 +473,14 @@ func (s adminService) browseAll(ctx context.Context, m *tierqv1.BrowseRequest,
 			one := route.InPartition(m, p)
 			one.FromAddress, one.Limit = from, uint32(left)
 			resp, err := route.Call(ctx, s.Browse, one)
+			if err == nil && out.Count != nil {
+				if resp.GetCount() == nil {
+					return 0, 0, code.New(code.LimitReached, "filter: the host of partition %d is too old for filters: "+
+						"finish the upgrade of the fleet", p)
+				}
+				out.Count.Compared += resp.Count.Compared
+				out.Count.Matched += resp.Count.Matched
+			}
 			bytes += proto.Size(resp)
 			out.Messages = append(out.Messages, resp.GetMessages()...)
 			return uint64(len(resp.GetMessages())), resp.GetNextAddress(), err

@@ -65,6 +65,13 @@ var needed = map[string]Role{
 	tierqv1connect.AdminServiceListDelayedProcedure:     RoleConsume,
 	tierqv1connect.AdminServiceBrowseProcedure:          RoleConsume,
 
+	tierqv1connect.ScheduleServiceListSchedulesProcedure:  RoleConsume,
+	tierqv1connect.ScheduleServicePutScheduleProcedure:    RoleAdmin,
+	tierqv1connect.ScheduleServiceDeleteScheduleProcedure: RoleAdmin,
+	tierqv1connect.ScheduleServicePauseScheduleProcedure:  RoleAdmin,
+	tierqv1connect.ScheduleServiceResumeScheduleProcedure: RoleAdmin,
+	tierqv1connect.ScheduleServiceRunScheduleProcedure:    RoleAdmin,
+
 	tierqv1connect.QueueServiceCreateQueueProcedure:        RoleAdmin,
 	tierqv1connect.QueueServiceDeleteQueueProcedure:        RoleAdmin,
 	tierqv1connect.GroupServiceCreateGroupProcedure:        RoleAdmin,

@@ -109,6 +109,8 @@ type QueueInfo struct {
 	Delayed  uint64
 	Last     queue.Address
 	Groups   []GroupInfo
+	// Unmatched and Schedules are those of queue.Meta.
+	Unmatched, Schedules uint64
 }
 
 // PartitionInfo is one partition: its shard, its members, and who leads it now (0: nobody known).
@@ -127,6 +129,10 @@ type PartitionInfo struct {
 	Stale bool
 	// Cold says that the partition is stopped on all hosts until its next use.
 	Cold bool
+	// These are as in tierqv1.Partition. Only DescribeQueue sets them.
+	Unmatched       uint64
+	UnmatchedLately bool
+	ScheduleFault   string
 }
 
 // ReplicaInfo is one member of a shard.

@@ -28,7 +28,7 @@ func base64Fix(e *shape.NotBase64) string {
 	switch {
 	case e.LineEnd:
 		return "encode it with `base64 -w0`"
-	case e.Field.FullName() == "tierq.v1.OutMessage.body":
+	case e.Field.FullName() == "tierq.v1.OutMessage.body", e.Field.FullName() == "tierq.v1.ScheduleSpec.body":
 		return "encode it with `base64 -w0`, or send text as bodyText"
 	}
 	return "JSON has bytes in base64: encode it with `base64 -w0`"

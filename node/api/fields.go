@@ -8,6 +8,7 @@ import (
 
 	"github.com/tierq/tierq/node/internal/shape"
 	"github.com/tierq/tierq/queue"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -32,6 +33,11 @@ var listRules = map[protoreflect.Name]listRule{
 	"delays_ms": {queue.MaxDelays, 16, code.InvalidArgument},
 	"labels":    {maxLabels, 128, code.InvalidArgument},
 	"roles":     {maxRoles, 32, code.InvalidArgument},
+	"clauses":   {tierqv1.MaxFilterClauses, 128, code.InvalidArgument},
+	"text":      {tierqv1.MaxFilterClauses, 128, code.InvalidArgument},
+	"terms":     {tierqv1.MaxFilterTerms, 128, code.InvalidArgument},
+	"values":    {tierqv1.MaxFilterBytes, 32, code.InvalidArgument},
+	"prefixes":  {tierqv1.MaxFilterBytes, 32, code.InvalidArgument},
 }
 
 // ruleOf also bounds the pieces of a singular message, and a list that lacks a rule.
@@ -46,6 +52,12 @@ func limitOf(f protoreflect.FieldDescriptor) shape.Limit {
 	case f.Kind() != protoreflect.StringKind:
 	case f.Name() == "receipts": // A bad receipt has a result of its own, which does not quote the receipt.
 	case f.FullName() == "tierq.v1.OutMessage.body_text": // It has the limits of a body.
+	case f.FullName() == "tierq.v1.ScheduleSpec.body_text":
+		l.Bytes = queue.MaxScheduleBytes
+	case f.ContainingMessage().Name() == "FilterTerm":
+		l.Bytes = tierqv1.MaxFilterBytes
+	case f.FullName() == "tierq.v1.Filter.text":
+		l.Bytes = tierqv1.MaxFilterText
 	case f.FullName() == "tierq.v1.Header.name":
 		l.Bytes = queue.MaxHeaderBytes
 	case f.ContainingMessage().Name() == "LabelsEntry":

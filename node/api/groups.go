@@ -28,6 +28,9 @@ func (s groupService) CreateGroup(ctx context.Context, req *connect.Request[tier
 	if _, err := startOf(m.GetStart()); err != nil {
 		return nil, err
 	}
+	if err := m.GetConfig().GetFilter().Validate(); err != nil {
+		return nil, err
+	}
 	ctx, done, err := s.admitGroup(ctx, m)
 	if err != nil {
 		return nil, err
@@ -226,6 +229,7 @@ func groupConfig(c *tierqv1.GroupConfig) queue.GroupConfig {
 
 		KeyBatches: c.GetKeyBatches(), UnlimitedAttempts: c.GetUnlimitedAttempts(),
 		DeadAtReceive: c.GetDeadAtReceive(), Fair: c.GetFair(), Limits: limitsOf(c.GetLimits()),
+		Filter: filterOf(c.GetFilter()),
 	}
 }
 
@@ -238,7 +242,7 @@ func protoGroupConfig(c queue.GroupConfig) *tierqv1.GroupConfig {
 		DeadLetterQueue: c.DeadLetterQueue,
 
 		KeyBatches: c.KeyBatches, UnlimitedAttempts: c.UnlimitedAttempts, DeadAtReceive: c.DeadAtReceive, Fair: c.Fair,
-		Limits: ProtoLimits(c.Limits),
+		Limits: ProtoLimits(c.Limits), Filter: ProtoFilter(c.Filter),
 	}
 }
 
@@ -254,5 +258,6 @@ func protoGroup(g GroupInfo) *tierqv1.Group {
 		Purged: g.Counters.Purged, Cancelled: g.Counters.Cancelled, RetriesTotal: g.Counters.Retries, DeadTotal: g.Counters.DeadTotal,
 		RedrivenTotal: g.Counters.Redriven, OldestAddress: uint64(g.Oldest), OldestAgeMs: uint64(g.OldestAge.Milliseconds()),
 		Exports: g.Exports, Parked: protoParked(g.Parked), Account: route.ProtoAccount(g.Account),
+		Skipped: g.Counters.Skipped, Sifting: g.Unsifted != 0,
 	}
 }

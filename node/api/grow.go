@@ -94,6 +94,9 @@ func (s adminService) configureFirst(ctx context.Context,
 	if asked.EnsureDefaults(); one.GetConfig().GetLimits() == nil {
 		asked.Limits = limitsOf(have.GetConfig().GetLimits())
 	}
+	if one.GetConfig().GetFilter() == nil {
+		asked.Filter = filterOf(have.GetConfig().GetFilter())
+	}
 	if have.GetConfigVersion() != one.GetExpectedVersion()+1 || !proto.Equal(protoGroupConfig(asked), have.GetConfig()) {
 		return nil, refused
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -51,12 +52,11 @@ func ProtoLimits(l queue.Limits) *tierqv1.Limits {
 	return &tierqv1.Limits{Rate: rate(l.Rate), RatePerKey: rate(l.RatePerKey), MaxInFlightPerKey: l.MaxInFlightPerKey}
 }
 
-// wholePolicy returns a stored policy as a change that makes another partition equal, also in having no limits.
+// wholePolicy returns a stored policy as a change that makes another partition equal, also in having no limits and no
+// filter.
 func wholePolicy(c *tierqv1.GroupConfig) *tierqv1.GroupConfig {
-	if c.GetLimits() == nil {
-		c = proto.CloneOf(c)
-		c.Limits = &tierqv1.Limits{}
-	}
+	c = proto.CloneOf(c)
+	c.Limits, c.Filter = cmp.Or(c.Limits, &tierqv1.Limits{}), cmp.Or(c.Filter, &tierqv1.Filter{})
 	return c
 }
 

@@ -15,7 +15,8 @@ func isLook(m proto.Message) bool {
 	case *tierqv1.DescribeQueueRequest, *tierqv1.ListGroupsRequest, *tierqv1.ListConsumersRequest,
 		*tierqv1.ExplainGroupRequest, *tierqv1.ListDeadLettersRequest, *tierqv1.ListDeadReasonsRequest,
 		*tierqv1.ListDelayedRequest, *tierqv1.BrowseRequest, *tierqv1.LookupPublishRequest,
-		*tierqv1.ShardDigestRequest, *tierqv1.ShardDiffRequest, *tierqv1.ListEventsRequest:
+		*tierqv1.ShardDigestRequest, *tierqv1.ShardDiffRequest, *tierqv1.ListEventsRequest,
+		*tierqv1.ListSchedulesRequest:
 		return true
 	}
 	return false

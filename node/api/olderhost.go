@@ -36,7 +36,7 @@ func levelOfCall(m proto.Message) (level uint32, what string) {
 	switch m := m.(type) {
 	case interface{ GetConfig() *tierqv1.GroupConfig }:
 		c := groupConfig(m.GetConfig())
-		return c.Level(), ConfigFieldsOf(c.Level())
+		return c.Level(), FieldsOfConfig(&c)
 	case *tierqv1.PublishRequest:
 		for _, one := range m.GetMessages() {
 			if one.GetPriority() != 0 {
@@ -46,6 +46,8 @@ func levelOfCall(m proto.Message) (level uint32, what string) {
 			}
 		}
 		return level, PublishFieldsOf(level)
+	case *tierqv1.PutScheduleRequest:
+		return queue.LevelLimits, "schedules"
 	case *tierqv1.ReleaseRequest:
 		if m.GetDelayMs() != 0 || m.GetHold() != "" {
 			return queue.LevelLimits, "delay_ms and hold of a release"
@@ -54,9 +56,12 @@ func levelOfCall(m proto.Message) (level uint32, what string) {
 	return 0, ""
 }
 
-// ConfigFieldsOf names, in the plural, the fields of a group's configuration that need a format level.
-func ConfigFieldsOf(level uint32) string {
-	if level >= queue.LevelLimits {
+// FieldsOfConfig names, in the plural, the fields of a group's configuration that need its format level.
+func FieldsOfConfig(c *queue.GroupConfig) string {
+	switch {
+	case c.Filter != "":
+		return "config: filters"
+	case c.Level() >= queue.LevelLimits:
 		return "config: limits"
 	}
 	return "config: key_batches, unlimited_attempts, dead_at_receive and fair"

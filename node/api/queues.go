@@ -328,12 +328,13 @@ func protoQueue(i QueueInfo) *tierqv1.Queue {
 	q := &tierqv1.Queue{
 		Name: i.Name, Id: i.ID, Options: protoOptions(i.Options), Messages: i.Messages, Bytes: i.Bytes, Delayed: i.Delayed, LastAddress: uint64(i.Last),
 		GrowingTo: i.GrowingTo, Replicas: i.Replicas, Witnesses: i.Witnesses, PartitionsChanging: i.PartitionsChanging,
-		Labels: i.Labels, LabelsVersion: i.LabelsVersion,
+		Labels: i.Labels, LabelsVersion: i.LabelsVersion, Unmatched: i.Unmatched, Schedules: i.Schedules,
 	}
 	for _, p := range i.Partitions {
 		pp := &tierqv1.Partition{
 			Number: p.Number, Shard: p.Shard, LeaderHost: p.LeaderHost, LeaderEpoch: p.Term, LeaderApi: p.LeaderAPI,
 			QuorumState: p.QuorumState, DataCopies: p.DataCopies, Full: p.Full, Stale: p.Stale, Cold: p.Cold,
+			Unmatched: p.Unmatched, UnmatchedLately: p.UnmatchedLately, ScheduleFault: p.ScheduleFault,
 		}
 		for _, r := range p.Replicas {
 			pp.Replicas = append(pp.Replicas, &tierqv1.Replica{ReplicaId: uint64(r.Replica), Host: r.Host, Role: r.Role, Api: r.API})

@@ -60,6 +60,8 @@ type Server struct {
 
 	replication replicationService
 	layouts     Layouts
+	schedules   Schedules
+	search      SearchFunc
 }
 
 // Forward returns the client and base URL of a host's peer API.
@@ -85,6 +87,10 @@ type Options struct {
 	Replicate ReplicateFunc
 	// Layouts serves LayoutService; nil leaves that service out.
 	Layouts Layouts
+	// Schedules serves ScheduleService; nil leaves that service out.
+	Schedules Schedules
+	// Search serves a Browse with a filter; nil refuses such a call.
+	Search SearchFunc
 	// Examine is Backend.SaveShard that also reads a replica that serves nothing; nil uses Backend.SaveShard.
 	Examine func(ctx context.Context, name string, partition uint32, w io.Writer) error
 	// Forward finds other hosts' peer APIs; nil refuses calls that belong elsewhere.
@@ -119,7 +125,7 @@ type Options struct {
 // NewServer makes a server; register its handlers with Mount.
 func NewServer(o Options) *Server {
 	s := &Server{backend: o.Backend, router: newRouter(o), log: o.Logger, onRefusal: o.OnRefusal, admit: o.Admit}
-	s.pager, s.layouts = o.Pager, o.Layouts
+	s.pager, s.layouts, s.schedules, s.search = o.Pager, o.Layouts, o.Schedules, o.Search
 	s.replication, s.credentials, s.relabel = replicationService{o.Replicate}, o.Credentials, o.SetLabels
 	s.checks, s.monitor, s.examine, s.onFailure = o.Checks, o.Monitor, o.Examine, o.OnFailure
 	s.homes, s.warn, s.forwardConsumers, s.begin = o.Homes, o.Warn, o.ForwardConsumers, o.Begin
@@ -186,6 +192,9 @@ func (s *Server) Mount(mux Mux) {
 	}
 	if s.monitor != nil {
 		mux.Handle(tierqv1connect.NewMonitorServiceHandler(monitorService{s}, opts...))
+	}
+	if s.schedules != nil {
+		mux.Handle(tierqv1connect.NewScheduleServiceHandler(scheduleService{s}, opts...))
 	}
 	if s.layouts != nil {
 		mux.Handle(tierqv1connect.NewLayoutServiceHandler(layoutService{s.layouts}, opts...))

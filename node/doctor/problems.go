@@ -61,6 +61,8 @@ const (
 	groupUnused
 	groupUnread
 	partitionFull
+	scheduleStuck
+	messagesUnmatched
 	deadLetterLoop
 	lettersParked
 	lookAheadFull
@@ -435,6 +437,20 @@ var problems = [problemCount]description{
 		many: "{n} partitions are full or nearly full",
 		remedy: "A full partition refuses publishes. Start consumers, delete an unused group, clear dead letters, " +
 			"or raise the limit with `tierq queue configure QUEUE FLAGS`; see RB-15 of the runbook.",
+	},
+	scheduleStuck: {
+		check: "schedules", result: Warn,
+		one:  "a schedule of {it} does not fire",
+		many: "schedules of {n} partitions do not fire",
+		remedy: "The finding says why, and `tierq schedule list QUEUE` shows all schedules. Once the cause is gone, " +
+			"a schedule fires what it has missed, by its policy.",
+	},
+	messagesUnmatched: {
+		check: "unmatched", result: Warn,
+		one:  "no group matches some messages of queue {it}",
+		many: "no group matches some messages of {n} queues",
+		remedy: "Such messages are removed, so compare the publishers' headers with the filters that `tierq group " +
+			"list QUEUE` shows. The warning ends an hour after the last such message.",
 	},
 	deadLetterLoop: {
 		check: "dead-letter-loop", result: Warn,

@@ -17,12 +17,18 @@ func (e *Examination) Queue(tenant string, q *tierqv1.Queue, groups []*tierqv1.G
 		s := ofPartition(Partition{tenant, q.Name, p.Number})
 		e.partition(s, p)
 		e.fill(s, q, p)
+		if p.ScheduleFault != "" {
+			if f := e.find(scheduleStuck, s); f != nil {
+				f.Detail = p.ScheduleFault
+			}
+		}
 		if q.Replicas == 1 {
 			e.onlyReplica(s)
 		} else {
 			e.copies(s, p)
 		}
 	}
+	e.unmatched(tenant, q)
 	worked := slices.ContainsFunc(groups, hasSettled)
 	for _, g := range groups {
 		s := subject{Partition: Partition{Tenant: tenant, Queue: q.Name}, form: aGroup, name: g.Name}
@@ -39,6 +45,21 @@ func (e *Examination) Queue(tenant string, q *tierqv1.Queue, groups []*tierqv1.G
 			s.form, s.Number = aGroupInPartition, part.Partition
 			e.group(s, part, numbered(q, part.Partition))
 		}
+	}
+}
+
+// unmatched reports a queue that has lately removed messages which no filter matches.
+func (e *Examination) unmatched(tenant string, q *tierqv1.Queue) {
+	lately, total := false, uint64(0)
+	for _, p := range q.Partitions {
+		lately, total = lately || p.UnmatchedLately, total+p.Unmatched
+	}
+	if !lately {
+		return
+	}
+	if f := e.find(messagesUnmatched, ofQueue(tenant, q.Name)); f != nil {
+		f.say("%d messages were removed because no group's filter matches them, the last within the hour: %s shows "+
+			"the filters", total, advice.Command("tierq group list %s", q.Name))
 	}
 }
 

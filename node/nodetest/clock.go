@@ -18,8 +18,9 @@ func (f *Fleet) Now() time.Time { return time.Now().Round(0).Add(f.moved()) }
 func (f *Fleet) moved() time.Duration { return time.Duration(f.ahead.Load()) }
 
 // Advance moves the clock of all hosts on by d, in one step; the clock also keeps running by itself. Delays, backoffs,
-// leases, times to live, retention and dedup windows go by that clock. When Advance returns, a receive sees the effect,
-// and waiting consumers are being served. The steps of a fleet may sum to ten years.
+// leases, times to live, retention, dedup windows and schedules go by that clock. For a schedule a step is an outage,
+// so its policy for missed times holds. When Advance returns, a receive sees the effect, and waiting consumers are
+// being served. The steps of a fleet may sum to ten years.
 //
 // The clocks of workers do not move, so for the hosts each worker is frozen during d. A lease that ends within d runs
 // out and counts as an attempt, even if Consume would have extended it or is about to ack it. The backoff counts from

@@ -33,6 +33,7 @@ type apis struct {
 
 	replication func() tierqv1connect.ReplicationServiceClient
 	layout      func() tierqv1connect.LayoutServiceClient
+	schedule    func() tierqv1connect.ScheduleServiceClient
 	monitor     func() tierqv1connect.MonitorServiceClient
 }
 
@@ -55,6 +56,7 @@ func newAPIs(hc connect.HTTPClient, scheme, addr string) *apis {
 
 		replication: stubs(tierqv1connect.NewReplicationServiceClient, hc, base),
 		layout:      stubs(tierqv1connect.NewLayoutServiceClient, hc, base),
+		schedule:    stubs(tierqv1connect.NewScheduleServiceClient, hc, base),
 		monitor:     stubs(tierqv1connect.NewMonitorServiceClient, hc, base),
 	}
 }

@@ -21,6 +21,10 @@ func keptDispatch(g *tierqv1.Group, asked *tierqv1.GroupConfig) (*tierqv1.Group,
 		return nil, code.Maybe(code.LimitReached, nil, "group %q lacks its limits, which an older host ignores: "+
 			"finish the upgrade of the fleet, then configure the group", g.GetName())
 	}
+	if !asked.GetFilter().IsEmpty() && has.GetFilter().IsEmpty() {
+		return nil, code.Maybe(code.LimitReached, nil, "group %q lacks its filter, which an older host ignores, and "+
+			"gets every message: finish the upgrade of the fleet, then configure the group", g.GetName())
+	}
 	return g, nil
 }
 

@@ -2,8 +2,10 @@ package client
 
 import (
 	"context"
+	"time"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
 )
 
 // What administrators do beyond creating and deleting. Calls of unknown outcome are repeated where that is harmless: a purge
@@ -106,7 +108,7 @@ func (c *Client) ResumeQueue(ctx context.Context, queue string) (*tierqv1.Queue,
 }
 
 // ConfigureGroup replaces a group's policy; version is the config version that ListGroups told. A config without
-// Limits keeps the group's limits, and one with empty Limits removes them.
+// Limits keeps the group's limits, and one with empty Limits removes them. The same holds for Filter.
 func (c *Client) ConfigureGroup(ctx context.Context, queue, name string, config *tierqv1.GroupConfig, version uint64) (*tierqv1.Group, error) {
 	res, err := call(ctx, c, writeTo(homeOf(queue, name), false), func(a *apis) method[tierqv1.ConfigureGroupRequest, tierqv1.ConfigureGroupResponse] {
 		return a.admin().ConfigureGroup
@@ -176,9 +178,21 @@ func (c *Client) RescheduleDelayed(ctx context.Context, req *tierqv1.RescheduleD
 	}, req)
 }
 
+// searchWait is how long a host may read for one Browse with a filter.
+const searchWait = 2 * time.Second
+
 // Browse reads stored messages and changes nothing.
 func (c *Client) Browse(ctx context.Context, req *tierqv1.BrowseRequest) (*tierqv1.BrowseResponse, error) {
-	return call(ctx, c, read(c.leaderOf(req.Queue, req.Partition)), func(a *apis) method[tierqv1.BrowseRequest, tierqv1.BrowseResponse] { return a.admin().Browse }, req)
+	stub := func(a *apis) method[tierqv1.BrowseRequest, tierqv1.BrowseResponse] { return a.admin().Browse }
+	h := read(c.leaderOf(req.Queue, req.Partition))
+	if req.Filter != nil {
+		h.wait = searchWait
+	}
+	res, err := call(ctx, c, h, stub, req)
+	if err == nil && req.Filter != nil && res.Count == nil {
+		return nil, code.New(code.LimitReached, "an older host ignores the filter: finish the upgrade of the fleet")
+	}
+	return res, err
 }
 
 // LookupPublish tells whether and where a producer's seq was stored: what to ask after a publish of unknown outcome

@@ -80,6 +80,9 @@ type GroupSpec struct {
 	// MaxInFlightPerKey bounds the messages of one key that are leased at once. Without key order, a limit per key
 	// makes the group fair.
 	MaxInFlightPerKey uint32
+	// Filter chooses the group's messages: those that any clause matches, such as "type=order.*,region=eu|us".
+	// docs/use/filters.md has the rules. A changed filter holds for later messages.
+	Filter []string
 }
 
 // Rate is Count messages in each Period, which is at most a day. The zero value is no limit.
@@ -140,6 +143,11 @@ func (s *GroupSpec) request(queue, name string) (*tierqv1.CreateGroupRequest, *c
 		MaxInFlightPerKey: s.MaxInFlightPerKey,
 	}
 	c.Limits = when(!limits.IsEmpty(), limits)
+	filter, err := tierqv1.ParseFilter(s.Filter...)
+	if err != nil {
+		return nil, code.Of(err)
+	}
+	c.Filter = when(!filter.IsEmpty(), filter)
 	for _, d := range s.Delays {
 		c.DelaysMs = append(c.DelaysMs, u.millis("Delays", d))
 	}

@@ -78,6 +78,7 @@ const (
 	LimitReached        Code = 0x200b
 	HostRefused         Code = 0x200c // removed from the fleet, or back without its data
 	ReplicaNeeded       Code = 0x200d // the others could not go on without it
+	UnknownSchedule     Code = 0x200e
 
 	Backpressure         Code = 0x4001
 	QuotaExceeded        Code = 0x4002

@@ -57,7 +57,7 @@ func (e *Error) Status() Status {
 		return deadlineExceeded
 	}
 	switch e.Code {
-	case UnknownQueue, UnknownGroup, UnknownPartition, UnknownMessage, UnknownHost:
+	case UnknownQueue, UnknownGroup, UnknownPartition, UnknownMessage, UnknownHost, UnknownSchedule:
 		return notFound
 	case QueueExistsMismatch, GroupExistsMismatch:
 		return alreadyExists

@@ -49,6 +49,8 @@ func TestConsoleActions(t *testing.T) {
 			a.steerQueue()
 			a.steerGroup()
 			a.changeDelayed()
+			a.steerFilter()
+			a.steerSchedule()
 			a.purgeAndDelete()
 			a.q.name += "-wide"
 			a.redriveAndPurge()
@@ -261,7 +263,7 @@ func (a actor) changeDelayed() {
 
 func (a actor) purgeAndDelete() {
 	a.Visit("queues/" + a.q.name)
-	holds(a.T, "two messages are left", func() bool { return len(a.q.stored()) == 2 })
+	holds(a.T, "three messages are left", func() bool { return len(a.q.stored()) == 3 })
 	a.Click("main", "Purge")
 	a.destroy("Purge all", a.q.name, "PurgeQueue")
 	holds(a.T, "the queue is empty", func() bool { return len(a.q.stored()) == 0 })

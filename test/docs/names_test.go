@@ -64,7 +64,8 @@ func TestStops(t *testing.T) {
 func TestVerdicts(t *testing.T) {
 	tr := readTree(t, repository)
 	given := captures(`x\.(?:say|idle)\("([a-z-]+)"`,
-		tr.texts["node/internal/partition/explain.go"]+tr.texts["node/internal/partition/explainlimits.go"])
+		tr.texts["node/internal/partition/explain.go"]+tr.texts["node/internal/partition/explainlimits.go"]+
+			tr.texts["node/internal/partition/filters.go"])
 	require.NotEmpty(t, given)
 	_, table, _ := strings.Cut(tr.texts["docs/use/consume.md"], "| verdict |")
 	listed := captures("`([a-z-]+)`", strings.Join(captures(`(?m)^\|([^|]+)`, table), " "))

@@ -26,6 +26,7 @@ var dailySituations = []situation{
 	{name: "other options", run: adviseOnOtherOptions},
 	{name: "long delays", run: adviseOnDelays},
 	{name: "held messages", run: adviseOnHeldMessages},
+	{name: "filters and schedules", run: adviseOnSchedules, staged: true},
 	{name: "quotas", run: adviseOnQuotas},
 	{name: "tenants and tokens", run: adviseOnAccess},
 	{name: "typing", run: adviseOnTyping},

@@ -111,6 +111,15 @@ func (o *observer) readQueue(ctx context.Context, state map[string]string, tenan
 		state[key+" counts"] = fmt.Sprint(g.Unfinished, g.Acked, g.Dead, g.Purged, g.Cancelled)
 		addFields(state, key+" config", g.Config)
 	}
+	if q.Schedules > 0 {
+		schedules, err := c.ListSchedules(ctx, name)
+		if err != nil {
+			return err
+		}
+		for _, s := range schedules {
+			state[full+" schedule "+s.Name] = fmt.Sprint(s.Version)
+		}
+	}
 	if slices.Contains(o.bystanders, full) {
 		stored, err := c.Browse(ctx, &tierqv1.BrowseRequest{Queue: name})
 		for _, m := range stored.GetMessages() {

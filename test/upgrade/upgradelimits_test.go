@@ -14,8 +14,9 @@ import (
 	"github.com/tierq/tierq/test/internal/rig"
 )
 
-// TestUpgradeLimits: a fleet with a host of the release refuses limits, priorities and holds, and the Go client
-// notices what that host ignores. Afterwards the release's command cannot erase a limit.
+// TestUpgradeLimits: a fleet with a host of the release refuses limits, priorities, holds, filters and
+// schedules, and the Go client notices what that host ignores. Afterwards the release's command cannot erase a limit
+// or a filter.
 func TestUpgradeLimits(t *testing.T) {
 	t.Parallel()
 	const group = "$default"
@@ -39,9 +40,22 @@ func TestUpgradeLimits(t *testing.T) {
 		_, err := stubs.Queue.Publish(t.Context(), connect.NewRequest(m))
 		return err
 	}
+	filter := &tierqv1.GroupConfig{Filter: &tierqv1.Filter{Text: []string{"type=a"}}}
+	choose := func() error {
+		m := &tierqv1.CreateGroupRequest{Queue: "q", Name: "picky", Config: filter}
+		_, err := stubs.Group.CreateGroup(t.Context(), connect.NewRequest(m))
+		return err
+	}
+	yearly := &tierqv1.PutScheduleRequest{Queue: "q", Name: "s", Spec: &tierqv1.ScheduleSpec{Cron: "@yearly"}}
+	atUpgraded := u.Client(client.Options{Addrs: []string{upgraded.API}})
+	schedule := func() error { _, err := atUpgraded.PutSchedule(t.Context(), yearly); return err }
+	refusedUntilUpgraded(t, choose)
+	refusedUntilUpgraded(t, schedule)
 	refusedUntilUpgraded(t, create)
 	refusedUntilUpgraded(t, publish)
 	_, err := old.CreateGroup(t.Context(), &tierqv1.CreateGroupRequest{Queue: "q", Name: "ignored", Config: limits})
+	require.ErrorContains(t, err, "finish the upgrade")
+	_, err = old.CreateGroup(t.Context(), &tierqv1.CreateGroupRequest{Queue: "q", Name: "unpicky", Config: filter})
 	require.ErrorContains(t, err, "finish the upgrade")
 	_, err = old.Publish(t.Context(), "q", client.Message{Priority: 3})
 	require.ErrorContains(t, err, "finish the upgrade")
@@ -65,5 +79,11 @@ func TestUpgradeLimits(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 9, g.Config.MaxAttempts)
 	require.EqualValues(t, 2, g.Config.Limits.GetMaxInFlightPerKey())
+	require.NoError(t, choose())
+	require.NoError(t, schedule())
+	u.oldCommand("group", "configure", "q", "picky", "--max-attempts", "9")
+	g, err = u.Group("q", "picky")
+	require.NoError(t, err)
+	require.Equal(t, []string{"type=a"}, g.Config.Filter.Lines())
 	u.finish()
 }

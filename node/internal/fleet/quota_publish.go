@@ -14,6 +14,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/internal/advice"
+	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -72,6 +73,11 @@ func (qs *Quotas) Admit(ctx context.Context, messages int) error {
 	return &code.Error{Code: code.RateLimited, Effect: code.EffectNone, RetryAfterMs: uint32(min(wait.Milliseconds()+1, 60_000)),
 		Text: fmt.Sprintf("the tenant may publish %d messages a second through each host: slow down, or raise the "+
 			"quota with %s", t.PublishRate, advice.RaiseQuota(t.Name, "publish-rate", uint64(t.PublishRate), 0))}
+}
+
+// AdmitFiring is Admit for the messages of a schedule.
+func (qs *Quotas) AdmitFiring(ctx context.Context, shard uint64, messages int) error {
+	return qs.Admit(api.WithTenant(ctx, TenantName(qs.View(), shard)), messages)
 }
 
 // byteQuota is what one tenant stores, as this host last added it up.

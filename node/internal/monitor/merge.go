@@ -106,6 +106,11 @@ func (t testimony) merge(q *tierqv1.Queue, checks StatusFunc) *queueFigures {
 			t.takeFigures(f, q.Name, host)
 		}
 	}
+	q.Unmatched, q.Schedules = 0, 0
+	for i := range out.parts {
+		stored := out.parts[i].stored
+		q.Unmatched, q.Schedules = q.Unmatched+stored.GetUnmatched(), q.Schedules+stored.GetSchedules()
+	}
 	return out
 }
 
@@ -171,6 +176,7 @@ func (t testimony) takeFigures(f *partitionFigures, queue string, host uint64) {
 // take reads a replica's report of some time. fromHome adds what only a group's home knows.
 func (f *partitionFigures) take(replica *surveyv1.Replica, queue string, at time.Time, fromHome func(*groupFigures)) {
 	f.stored, f.at, f.Full = replica.Stored, at, replica.Stored.Full
+	f.Unmatched, f.UnmatchedLately, f.ScheduleFault = f.stored.Unmatched, replica.UnmatchedLately, replica.ScheduleFault
 	if len(f.stored.Groups) == 0 {
 		f.oldest = replica.Live[0].OldestAgeMs
 	}

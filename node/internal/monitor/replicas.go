@@ -101,7 +101,7 @@ func (c *replicaCache) refreshed(part *partition.Partition, v *catalog.View, d d
 	sums := f.Meta.Counters
 	stored := &surveyv1.Stored{
 		Applied: uint64(f.Meta.Applied), Messages: sums.Messages, Bytes: sums.Bytes, Delayed: sums.Delayed,
-		Published: sums.Published, Full: f.Full,
+		Published: sums.Published, Full: f.Full, Unmatched: f.Meta.Unmatched, Schedules: f.Meta.Schedules,
 	}
 	for _, g := range f.Groups {
 		stored.Groups = append(stored.Groups, trimmed(g.Proto(), d))
@@ -132,6 +132,7 @@ func (h *Host) addFigures(r *surveyv1.Replica, c *replicaCache, d depth) {
 		state, copies := c.part.PeekQuorum()
 		r.Lead = &surveyv1.Lead{Term: term, QuorumState: state, DataCopies: uint32(copies)}
 	}
+	r.UnmatchedLately, r.ScheduleFault = c.part.UnmatchedLately(), c.part.ScheduleFault()
 	presences := c.part.Presences()
 	for i, g := range c.stored.Groups {
 		live, p := r.Live[i], presences[queue.GroupID(g.Id)]

@@ -45,7 +45,7 @@ type shelvedPart struct {
 }
 
 func newShelvedPart(r *surveyv1.Replica, at time.Time) shelvedPart {
-	p := shelvedPart{at: at, applied: r.Stored.Applied, doubtful: r.Standing != nil}
+	p := shelvedPart{at: at, applied: r.Stored.Applied, doubtful: r.Standing != nil || r.UnmatchedLately}
 	for i, live := range r.Live {
 		unfinished := r.Stored.Messages
 		if len(r.Stored.Groups) > 0 {

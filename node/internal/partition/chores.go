@@ -51,6 +51,7 @@ type step struct {
 	commands []*queue.Retention
 	line     queue.Address // that the first command asks for
 	more     bool          // work is left beside the look for expired messages
+	sifts    bool          // the first command sifts
 	fruitful bool          // that look removes enough to go on at full pace
 	cost     time.Duration
 }
@@ -89,6 +90,9 @@ func (k *housekeeper) chores(ctx context.Context) {
 		return
 	}
 	reached := k.reader.Meta().Line
+	if s.sifts && k.unsiftedUpTo(meta.Last) { // A bound has cut the step short, so it has cost more than most.
+		s.more, s.cost = true, max(s.cost, min(time.Since(now), siftCost))
+	}
 	switch now = time.Now(); {
 	case s.more, line < reached && reached < s.line, k.from != 0 && s.fruitful:
 		k.nextChores, k.hurried = now.Add(k.pace.afterRemoving(now, s.cost)), true
@@ -108,7 +112,7 @@ func (k *housekeeper) plan(now time.Time, line queue.Address) (s step, err error
 		s.fruitful = len(c.Reclaim) >= worthRemoving || c.ReclaimBytes >= queue.MaxCommandMessageBytes
 		if first {
 			c.Finished = k.patience.ripe(&c, line, now)
-			s.line, s.more = c.Line, c.More || c.Finished != 0
+			s.line, s.more, s.sifts = c.Line, c.More || c.Finished != 0, c.Sift
 		} else {
 			c = queue.Chores{Reclaim: c.Reclaim}
 		}

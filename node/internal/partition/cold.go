@@ -43,7 +43,8 @@ const (
 
 // noteRest follows a leader's round.
 func (k *housekeeper) noteRest() {
-	if k.hasChores() || k.clean.applied == 0 || !k.configured.Load() || k.balance.result != nil || len(k.missing) > 0 {
+	if k.hasChores() || k.clean.applied == 0 || !k.configured.Load() || k.balance.result != nil || len(k.missing) > 0 ||
+		!k.timers.current.Load() {
 		k.resting.Store(nil)
 		return
 	}
@@ -51,7 +52,8 @@ func (k *housekeeper) noteRest() {
 	if r.due != 0 && r.due <= k.raft.Stamp() { // The next round finds the chore.
 		k.nextRest = time.Now()
 	}
-	r.lingers = k.sqsDelay.open() || len(k.gone) > 0
+	_, stuck := k.timers.stuck(k.raft.Wall()) // Only a running leader tells the doctor of it.
+	r.due, r.lingers = earlier(r.due, k.timers.nextDue()), k.sqsDelay.open() || len(k.gone) > 0 || stuck != 0
 	if k.sqsDelay.open() && k.reader.Meta().Counters.Delayed > 0 {
 		r.applied = 0
 	}

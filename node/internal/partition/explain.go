@@ -72,9 +72,16 @@ func (x *explainer) message(a queue.Address) error {
 		x.say("not-owned", "the group starts behind address %d: reset the group to an earlier start to get it", uint64(x.group.Start))
 		return nil
 	}
+	if filtered, err := x.filtered(a); filtered || err != nil {
+		return err
+	}
 	finished, err := x.p.reader.Finished(x.group.ID, a)
 	if err != nil {
 		return x.p.readFault(err)
+	}
+	if finished && x.group.Counters.Skipped > 0 {
+		x.say("finished", "the group has finished it: it was filtered, acked, purged, cancelled, or expired")
+		return nil
 	}
 	if finished {
 		x.say("finished", "the group has finished it: it was acked, purged, cancelled, or expired")

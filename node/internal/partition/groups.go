@@ -105,6 +105,11 @@ func (g Group) Configure(ctx context.Context, cfg queue.GroupConfig, version uin
 	if err := g.p.mayStore(ctx, &cfg); err != nil {
 		return api.GroupInfo{}, err
 	}
+	if cfg.Filter != g.info.Config.Filter {
+		if err := g.siftForChange(ctx); err != nil {
+			return api.GroupInfo{}, err
+		}
+	}
 	info, err := g.after(g.propose(ctx, queue.Group{Op: queue.GroupConfigure, ExpectedVersion: version, Config: cfg}))
 	if err == nil && info.ID == 0 {
 		return api.GroupInfo{}, code.New(code.UnknownGroup, "the group was deleted meanwhile")
@@ -150,7 +155,12 @@ func (p *Partition) Describe(info api.QueueInfo) (api.QueueInfo, error) {
 	meta, groups := p.reader.ReadStats()
 	info.HasState, info.Last = true, meta.Last
 	info.Messages, info.Bytes, info.Delayed = meta.Counters.Messages, meta.Counters.Bytes, meta.Counters.Delayed
-	info.Groups = p.groupInfos(info.Name, groups)
+	info.Groups, info.Unmatched, info.Schedules = p.groupInfos(info.Name, groups), meta.Unmatched, meta.Schedules
+	for i := range info.Partitions {
+		if own := &info.Partitions[i]; own.Shard == p.shard {
+			own.Unmatched, own.UnmatchedLately, own.ScheduleFault = meta.Unmatched, p.UnmatchedLately(), p.ScheduleFault()
+		}
+	}
 	return info, p.fence.or(nil)
 }
 

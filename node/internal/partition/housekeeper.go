@@ -28,7 +28,8 @@ const (
 )
 
 // housekeep runs while the replica runs and acts only while this host leads the shard: it brings the shard's options to
-// the catalog's, replaces homes whose host is silent, and proposes the state's chores. An idle shard writes nothing.
+// the catalog's, replaces homes whose host is silent, fires schedules, and proposes the state's chores. An idle shard
+// writes nothing.
 func (p *Partition) housekeep(ctx context.Context) {
 	tick := p.tick
 	timer := time.NewTimer(tick)
@@ -48,7 +49,7 @@ func (p *Partition) housekeep(ctx context.Context) {
 			p.QuorumState()
 			k.round(ctx)
 			k.noteRest()
-			timer.Reset(k.pause(time.Now()))
+			timer.Reset(k.untilFiring(k.pause(time.Now())))
 		} else {
 			next := followTicks * tick
 			if p.level.isReadOnly(p.boot()) {
@@ -59,6 +60,7 @@ func (p *Partition) housekeep(ctx context.Context) {
 			}
 			k.follow(time.Now())
 			p.resting.Store(nil)
+			p.timers.forget()
 			k.sqsDelay = sqsDelay{} // Another leader may see other delays meanwhile.
 			timer.Reset(next)
 		}
@@ -100,6 +102,18 @@ func (k *housekeeper) pause(now time.Time) time.Duration {
 	return max(wait, k.tick)
 }
 
+// untilFiring shortens a pause to the next time of a schedule.
+func (k *housekeeper) untilFiring(pause time.Duration) time.Duration {
+	switch next, now := k.timers.nextDue(), k.raft.Wall(); {
+	case !k.timers.current.Load() || now == 0:
+		return min(pause, k.tick)
+	case next == 0 || next > now+queue.Stamp(pause.Milliseconds()):
+		return pause
+	default:
+		return time.Duration(next-min(next, now)) * time.Millisecond
+	}
+}
+
 func (k *housekeeper) round(ctx context.Context) {
 	k.handOver(ctx, time.Now())
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
@@ -120,6 +134,7 @@ func (k *housekeeper) round(ctx context.Context) {
 	if q, ok := k.fleet.View().QueueOfShard(k.shard); ok {
 		k.moveDelayed(ctx, q)
 	}
+	k.fire(ctx)
 	k.chores(ctx)
 	k.forget(ctx)
 }

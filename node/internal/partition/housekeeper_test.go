@@ -131,6 +131,7 @@ func (r fakeRaft) Leader() (queue.ReplicaID, uint64, uint64, bool) {
 }
 
 func (r fakeRaft) Stamp() queue.Stamp { return 1 }
+func (r fakeRaft) Wall() queue.Stamp  { return 1 }
 func (r fakeRaft) Propose(_ context.Context, cmd []byte) (queue.Result, error) {
 	return r.m.Raw(cmd), nil
 }

@@ -23,10 +23,18 @@ type Metrics struct {
 	exportGivenUp prometheus.Counter
 	holds         *prometheus.CounterVec
 	evicted       prometheus.Counter
+	firings       *prometheus.CounterVec
 
 	refused             *prometheus.CounterVec
 	parked, choreErrors prometheus.Counter
 }
+
+// The results of a firing.
+const (
+	firingStored  = "stored"
+	firingSkipped = "skipped"
+	firingRefused = "refused"
+)
 
 // NewMetrics registers the series. The others belong to the host: refusals by code, and the background errors of
 // outboxes and of housekeepers.
@@ -90,7 +98,15 @@ func NewMetrics(
 		Help: "Keys whose spent rate or hold a home on this host has forgotten early, because a group had 131,072 " +
 			"such keys in one partition. Such a key may exceed its rate.",
 	})
-	reg.MustRegister(m.holds, m.evicted)
+	m.firings = prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "tierq_schedule_firings_total",
+		Help: "Times of schedules that this host has proposed as a leader, by result: stored, skipped (the last " +
+			"message was pending), or refused. A refused time is tried again each second.",
+	}, []string{"result"})
+	for _, result := range []string{firingStored, firingSkipped, firingRefused} {
+		m.firings.WithLabelValues(result)
+	}
+	reg.MustRegister(m.holds, m.evicted, m.firings)
 	reg.MustRegister(m.exported, m.exportGivenUp, m.published, m.publishedB, m.duplicates, m.delivered, m.settled,
 		m.batchMessages, m.commitSeconds, m.homesReplaced, m.chores)
 	return m
@@ -100,6 +116,7 @@ func (m *Metrics) countPublish(p *queue.Publish, res queue.PublishResult) {
 	stored, bytes, dup := 0, 0, 0
 	for i, r := range res.Messages {
 		switch {
+		case r.Code == code.Skipped: // by a schedule
 		case r.Code != code.OK:
 			m.refused.WithLabelValues(r.Code.String()).Inc()
 		case r.Duplicate:

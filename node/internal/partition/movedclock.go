@@ -25,8 +25,8 @@ func (p *Partition) Work(ctx context.Context, group string) (home.Work, error) {
 // clockSteps is how many commands that move the shard's clock commit together.
 const clockSteps = 240
 
-// FollowClock brings the shard's clock to the host's, an hour a command, and then does the chores that are due. It
-// goes on for as long as each commit comes within proposeTimeout.
+// FollowClock brings the shard's clock to the host's, an hour a command, and then fires and does the chores that
+// are due. It goes on for as long as each commit comes within proposeTimeout.
 func (p *Partition) FollowClock() error {
 	k := &housekeeper{Partition: p, known: p.reader.Groups()}
 	commit := func(commands []*queue.Retention) error {
@@ -48,12 +48,17 @@ func (p *Partition) FollowClock() error {
 			break
 		}
 	}
-	for {
+	for more := true; more; {
+		ctx, cancel := context.WithTimeout(context.Background(), proposeTimeout)
+		more = p.fire(ctx)
+		cancel()
+	}
+	for last := p.reader.Meta().Last; ; {
 		s, err := k.plan(time.Now(), p.reader.Meta().Line)
 		if err == nil {
 			err = commit(s.commands)
 		}
-		if err != nil || !s.more && k.from == 0 {
+		if err != nil || !s.more && k.from == 0 && !p.unsiftedUpTo(last) {
 			return err
 		}
 	}

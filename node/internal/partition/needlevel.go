@@ -30,7 +30,7 @@ func (p *Partition) mayStore(ctx context.Context, cfg *queue.GroupConfig) error 
 	if err := cfg.ValidateOrdering(options.Ordering); err != nil {
 		return code.New(code.InvalidArgument, "config: %v", err)
 	}
-	return p.needLevel(ctx, cfg.Level(), api.ConfigFieldsOf(cfg.Level()))
+	return p.needLevel(ctx, cfg.Level(), api.FieldsOfConfig(cfg))
 }
 
 // needLevel raises the shard to the level that a call needs, or refuses the call. what names the fields, in the plural.

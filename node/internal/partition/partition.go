@@ -31,6 +31,10 @@ type State interface {
 	outbox.State
 	LookupPublish(p queue.Producer, seq queue.Seq) (queue.PublishLookup, error)
 	Browse(from queue.Address, limit, maxBytes int) ([]queue.StoredMessage, queue.Address, error)
+	Search(s queue.Search) (queue.Found, error)
+	Filtered(id queue.GroupID, a queue.Address) (bool, error)
+	Schedule(name string) (queue.Schedule, bool, error)
+	Schedules(after string, limit int) ([]queue.Schedule, error)
 	Oldest(id queue.GroupID, now queue.Stamp) (queue.Address, queue.Stamp, bool, error)
 	Count(id queue.GroupID, now queue.Stamp, home *queue.HomeView) (queue.Count, error)
 	OldestStored(now queue.Stamp) (queue.Address, queue.Stamp, bool, error)
@@ -108,6 +112,7 @@ type Partition struct {
 	leaderless atomic.Int64 // by boot, ns: when a publish first found no leader since one was heard of; 0: there is one
 	leadership leadership
 	counts     counts
+	timers     timers
 	level      *quorumLevel
 	probing    atomic.Bool   // a barrier is on its way
 	quorum     atomic.Uint32 // as it was last told in the log
@@ -308,6 +313,9 @@ func (p *Partition) Applied(a queue.Applied) {
 	if len(a.Groups) > 0 {
 		p.groups.Store(true)
 	}
+	if a.Schedules {
+		p.timers.current.Store(false)
+	}
 	p.moved.Store(true)
 }
 
@@ -315,6 +323,7 @@ func (p *Partition) Applied(a queue.Applied) {
 func (p *Partition) Reload() {
 	p.keeper.Installed()
 	p.outbox.Installed()
+	p.timers.current.Store(false)
 	p.groups.Store(true)
 }
 

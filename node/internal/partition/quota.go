@@ -16,6 +16,7 @@ type Quotas interface {
 	Leases(shard uint64) *home.Account
 	HasByteQuota(shard uint64) bool
 	AdmitMove(ctx context.Context, leases, toHost uint64) error
+	AdmitFiring(ctx context.Context, shard uint64, messages int) error
 	GroupsChanged(ctx context.Context, shard uint64, u queue.Usage)
 }
 

@@ -27,6 +27,8 @@ func sumGroup(parts []*tierqv1.Group) *tierqv1.Group {
 		sum.Expired += g.GetExpired()
 		sum.Purged += g.GetPurged()
 		sum.Cancelled += g.GetCancelled()
+		sum.Skipped += g.GetSkipped()
+		sum.Sifting = sum.Sifting || g.GetSifting()
 		sum.RetriesTotal += g.GetRetriesTotal()
 		sum.DeadTotal += g.GetDeadTotal()
 		sum.RedrivenTotal += g.GetRedrivenTotal()
@@ -75,6 +77,8 @@ func MergeQueue(parts []*tierqv1.DescribeQueueResponse) *tierqv1.DescribeQueueRe
 			sum.Messages += q.GetMessages()
 			sum.Bytes += q.GetBytes()
 			sum.Delayed += q.GetDelayed()
+			sum.Unmatched += q.GetUnmatched()
+			sum.Schedules += q.GetSchedules()
 			sum.LastAddress = max(sum.LastAddress, q.GetLastAddress())
 		}
 	}

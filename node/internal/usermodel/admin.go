@@ -64,7 +64,8 @@ func (s *story) addGroup(start *pb.Start) error {
 	if g.config.Fair = s.options.Ordering == pb.Ordering_ORDERING_NONE && s.oneIn(4); s.oneIn(2) {
 		g.config.Limits = s.randomLimits()
 	}
-	if s.quota > 0 { // The dead-letter queue is another tenant's.
+	g.choice = s.randomChoice()
+	if g.config.Filter = g.choice.filter(); s.quota > 0 { // The dead-letter queue is another tenant's.
 		g.config.DeadLetterQueue = ""
 	}
 	s.note("create %q {%v} start {%v}", g.name, g.config, start)

@@ -16,6 +16,9 @@ const page = 1000
 // audit compares the fleet's lists with the books. The fleet goes on meanwhile, so the order matters: a message that
 // has left a list is explained by a list that is read later.
 func (s *story) audit() error {
+	if s.almanac != nil {
+		return s.auditSchedule()
+	}
 	dead := map[*group][]*message{}
 	for _, g := range s.groups {
 		var err error

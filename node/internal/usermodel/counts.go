@@ -17,6 +17,9 @@ type Counts struct {
 	Listed    int            // never delivered, and still stored
 	Ended     map[string]int // never delivered, by the rule that ended them
 	Lost      int            // or withheld
+
+	Filtered int // kept from a group by its filter, whatever else became of them
+	Fired    int // times of schedules
 }
 
 // Add adds other to c.
@@ -26,6 +29,8 @@ func (c *Counts) Add(other Counts) {
 	c.Delivered += other.Delivered
 	c.Listed += other.Listed
 	c.Lost += other.Lost
+	c.Filtered += other.Filtered
+	c.Fired += other.Fired
 	if c.Ended == nil {
 		c.Ended = map[string]int{}
 	}
@@ -41,8 +46,9 @@ func (c Counts) String() string {
 		ended += c.Ended[name]
 		each = append(each, fmt.Sprintf("%s %d", name, c.Ended[name]))
 	}
-	return fmt.Sprintf("stories=%d undecided=%d delivered=%d listed=%d ended-by-rule=%d (%s) lost=%d",
-		c.Stories, c.Undecided, c.Delivered, c.Listed, ended, strings.Join(each, ", "), c.Lost)
+	return fmt.Sprintf("stories=%d undecided=%d delivered=%d listed=%d ended-by-rule=%d (%s) filtered=%d fired=%d "+
+		"lost=%d", c.Stories, c.Undecided, c.Delivered, c.Listed, ended, strings.Join(each, ", "), c.Filtered, c.Fired,
+		c.Lost)
 }
 
 func (s *story) counts() Counts {
@@ -53,7 +59,13 @@ func (s *story) counts() Counts {
 	case errors.Is(s.err, errUndecided):
 		c.Undecided++
 	}
+	if s.almanac != nil {
+		c.Fired = len(s.almanac.fired)
+	}
 	for _, m := range s.messages {
+		if m.filtered {
+			c.Filtered++
+		}
 		switch {
 		case m.lost:
 			c.Lost++

@@ -39,18 +39,10 @@ func (s *story) changeLimits() error {
 	return nil
 }
 
-// setLimits leaves the limits out of its call if they are nil.
+// setLimits leaves the limits out of its call if they are nil, and always the filter.
 func (s *story) setLimits(g *group, limits *pb.Limits) error {
-	list, err := repeatable(&s.link, api.ListGroups, &pb.ListGroupsRequest{Queue: s.queue})
-	at := slices.IndexFunc(list.GetGroups(), func(listed *pb.Group) bool { return listed.Name == g.name })
-	if err != nil || at < 0 {
-		return errors.Join(err, fmt.Errorf("group %q is not listed", g.name))
-	}
-	have := list.Groups[at]
-	have.Config.Limits = limits
 	s.note("limits of %q {%v} named=%v", g.name, limits, limits != nil)
-	answer, err := change(s, api.ConfigureGroup, &pb.ConfigureGroupRequest{
-		Queue: s.queue, Name: g.name, Config: have.Config, ExpectedVersion: have.ConfigVersion})
+	answer, err := s.configureGroup(g, func(c *pb.GroupConfig) { c.Limits, c.Filter = limits, nil })
 	if err != nil {
 		return err
 	}
@@ -62,6 +54,19 @@ func (s *story) setLimits(g *group, limits *pb.Limits) error {
 		return fmt.Errorf("%q has the limits {%v}, not {%v}", g.name, got, want)
 	}
 	return nil
+}
+
+// configureGroup changes the policy that the fleet lists.
+func (s *story) configureGroup(g *group, edit func(*pb.GroupConfig)) (*pb.ConfigureGroupResponse, error) {
+	list, err := repeatable(&s.link, api.ListGroups, &pb.ListGroupsRequest{Queue: s.queue})
+	at := slices.IndexFunc(list.GetGroups(), func(listed *pb.Group) bool { return listed.Name == g.name })
+	if err != nil || at < 0 {
+		return nil, errors.Join(err, fmt.Errorf("group %q is not listed", g.name))
+	}
+	have := list.Groups[at]
+	edit(have.Config)
+	return change(s, api.ConfigureGroup, &pb.ConfigureGroupRequest{
+		Queue: s.queue, Name: g.name, Config: have.Config, ExpectedVersion: have.ConfigVersion})
 }
 
 // changeLimits notes a change at a time. Spent tokens stay spent, so a slow rate may close anything for one period.

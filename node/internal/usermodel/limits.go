@@ -17,9 +17,14 @@ const (
 // setUpTime is how long a work queue keeps the messages that its first group skips.
 const setUpTime = 5 * time.Minute
 
-// keepSkipped notes the messages that a queue's first group, created at a time, does not get.
+// keepSkipped notes the messages that a queue's first group, created at a time, does not get. A filter has all
+// messages kept.
 func (b *books) keepSkipped(first *group, at span) {
-	for _, m := range b.stored(func(m *message) bool { return first.debts[m] == nil }) {
+	filtered := first.choice.takes != nil
+	if filtered {
+		b.filteredSince = at
+	}
+	for _, m := range b.stored(func(m *message) bool { return filtered || first.debts[m] == nil }) {
 		m.keptUntil, m.owned = at.add(setUpTime), false
 	}
 }
@@ -27,9 +32,11 @@ func (b *books) keepSkipped(first *group, at span) {
 // kept says whether m certainly waits for a group that starts earlier.
 func (m *message) kept(now span) bool { return !m.owned && now.before(m.keptUntil) }
 
-// mayCount is false for a message that every group of a work queue has certainly finished.
+// mayCount is false for a message that every group of a work queue has certainly finished. A message that no filter
+// matches needs room while it is published.
 func (b *books) mayCount(m *message, now span) bool {
-	if b.options.Mode != pb.QueueMode_QUEUE_MODE_WORK || len(b.groups) == 0 || !m.keptUntil.before(now) {
+	if b.options.Mode != pb.QueueMode_QUEUE_MODE_WORK || len(b.groups) == 0 || !m.keptUntil.before(now) ||
+		!m.published.before(now) {
 		return true
 	}
 	return slices.ContainsFunc(b.groups, func(g *group) bool { return g.debts[m] != nil || g.copied[m] })
@@ -46,7 +53,7 @@ func (b *books) mayBeOverQuota(dedupIDs int, now span) bool {
 	charge := dedupIDs * recordCharge
 	for _, m := range b.stored(func(m *message) bool { return b.mayCount(m, now) }) {
 		// A delay, and in each group a retry state and a lease.
-		charge += len(m.body) + len(m.key) + messageCharge + (1+2*len(b.groups))*recordCharge
+		charge += m.size() + messageCharge + (1+2*len(b.groups))*recordCharge
 	}
 	return b.quota > 0 && charge*100 >= b.quota*opensPercent
 }

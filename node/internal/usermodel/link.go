@@ -26,6 +26,7 @@ type api struct {
 	tierqv1connect.QueueServiceClient
 	tierqv1connect.GroupServiceClient
 	tierqv1connect.AdminServiceClient
+	tierqv1connect.ScheduleServiceClient
 }
 
 type method[Q, A any] func(api, context.Context, *connect.Request[Q]) (*connect.Response[A], error)
@@ -53,6 +54,7 @@ func dial(ctx context.Context, fleet Fleet, clientOf func(http.RoundTripper) *ht
 			tierqv1connect.NewQueueServiceClient(client, "http://"+addr),
 			tierqv1connect.NewGroupServiceClient(client, "http://"+addr),
 			tierqv1connect.NewAdminServiceClient(client, "http://"+addr),
+			tierqv1connect.NewScheduleServiceClient(client, "http://"+addr),
 		})
 	}
 	return l

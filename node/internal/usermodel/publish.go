@@ -18,7 +18,7 @@ func (s *story) randomDelay() time.Duration {
 func (s *story) randomMessage() *pb.OutMessage {
 	s.serial++
 	out := &pb.OutMessage{Body: fmt.Append(nil, "body ", s.serial), Key: []byte(pick(s.random, "", "a", "a", "b", "c"))}
-	if s.quota > 0 { // Bodies decide, and not the records around them.
+	if out.Headers = s.randomHeaders(); s.quota > 0 { // Bodies decide, and not the records around them.
 		out.Body = append(out.Body, bytes.Repeat([]byte{'.'}, s.quota/8)...)
 	}
 	if s.oneIn(3) {
@@ -59,6 +59,7 @@ func (s *story) publish() error {
 			return err
 		}
 	}
+	s.noteEnds(s.during)
 	return nil
 }
 
@@ -77,14 +78,17 @@ func (s *story) mayRefuse(c code.Code, batch ...*pb.OutMessage) bool {
 // published judges the result of one message and enters it.
 func (s *story) published(out *pb.OutMessage, result *pb.PublishResult) error {
 	id := string(out.DedupId)
-	s.note("publish key=%s delay=%v ttl=%v id=%s: #%d %s duplicate=%v",
-		out.Key, duration(out.DelayMs), duration(out.TtlMs), id, result.Address, result.Name, result.Duplicate)
+	s.note("publish key=%s type=%s delay=%v ttl=%v id=%s: #%d %s duplicate=%v", out.Key, kindOf(out.Headers),
+		duration(out.DelayMs), duration(out.TtlMs), id, result.Address, result.Name, result.Duplicate)
 	first := s.dedupIDs[id]
 	known, free := s.dedup(first, s.during)
 	m := &message{
 		address: result.Address, body: string(out.Body), key: string(out.Key), priority: out.Priority,
 		published: s.during, due: s.during.add(duration(out.DelayMs)), delayed: out.DelayMs > 0,
-		life: duration(cmp.Or(out.TtlMs, s.options.TtlMs)),
+		life: duration(cmp.Or(out.TtlMs, s.options.TtlMs)), kind: kindOf(out.Headers),
+	}
+	if !s.filteredSince.add(keepsNewFor).before(s.during) { // It may be kept, and need not.
+		m.keptUntil, m.owned = s.filteredSince.add(setUpTime), true
 	}
 	switch {
 	case result.Code != 0 && s.mayRefuse(code.Code(result.Code), out):
@@ -106,7 +110,7 @@ func (s *story) published(out *pb.OutMessage, result *pb.PublishResult) error {
 		s.dedupIDs[id] = m
 	}
 	for _, g := range s.groups {
-		g.debts[m] = &debt{}
+		g.offer(m)
 	}
 	return nil
 }

@@ -31,12 +31,15 @@ type books struct {
 	groups   []*group
 	last     uint64 // address
 	quota    int    // of the tenant, in bytes; 0: none
+	// filteredSince is when the first group was created, if it had a filter.
+	filteredSince span
 }
 
 // message is an acknowledged message.
 type message struct {
 	address        uint64
 	body, key      string
+	kind           string // its header for filters
 	priority       uint32
 	published, due span
 	stamp          uint64 // the time of the publish as browse shows it
@@ -44,7 +47,8 @@ type message struct {
 	life           time.Duration // 0: no end
 
 	keptUntil span // for a group that starts before the first one
-	owned     bool // by a group, since keptUntil was set
+	owned     bool // by a group without a filter, since keptUntil was set
+	filtered  bool
 
 	handedOut bool
 	got       bool // certainly, in the sense of the rule for dedup ids
@@ -58,6 +62,7 @@ type message struct {
 type group struct {
 	name   string
 	config *pb.GroupConfig
+	choice choice
 	epoch  uint64 // of the last reset
 	debts  map[*message]*debt
 	copied map[*message]bool // to the dead-letter queue
@@ -78,6 +83,13 @@ type debt struct {
 }
 
 func (m *message) String() string { return fmt.Sprint("#", m.address) }
+
+func (m *message) size() int {
+	if m.kind == "" {
+		return len(m.body) + len(m.key)
+	}
+	return len(m.body) + len(m.key) + len(typeHeader) + len(m.kind)
+}
 
 func (m *message) remove(by rule, at span) { m.gone, m.goneAt, m.endedBy = true, at, by }
 
@@ -142,8 +154,18 @@ func (b *books) start(g *group, at *pb.Start) {
 	g.debts, g.copied = map[*message]*debt{}, map[*message]bool{}
 	for _, m := range b.stored() {
 		if at.At != "latest" && m.address >= at.Address && m.stamp >= at.UnixMs {
-			g.debts[m], m.owned = &debt{}, true
+			g.offer(m)
+			m.owned = m.owned || g.choice.takes == nil
 		}
+	}
+}
+
+// offer makes m a debt of the group, if its present filter matches.
+func (g *group) offer(m *message) {
+	if g.takes(m) {
+		g.debts[m] = &debt{}
+	} else {
+		m.filtered = true
 	}
 }
 
@@ -213,7 +235,7 @@ func (b *books) beyondSize(m *message) bool {
 func (b *books) sizeFrom(address uint64) (count, bytes uint64) {
 	for _, m := range b.messages {
 		if !m.gone && m.address >= address {
-			count, bytes = count+1, bytes+uint64(len(m.body)+len(m.key))
+			count, bytes = count+1, bytes+uint64(m.size())
 		}
 	}
 	return count, bytes
@@ -251,7 +273,7 @@ func (b *books) objection(g *group, m *message, now span) string {
 	d := g.debts[m]
 	switch {
 	case d == nil:
-		return "the group has finished it, or starts behind it"
+		return "the group has finished it, starts behind it, or has filtered it"
 	case m.gone && m.goneAt.before(now):
 		return "it was removed"
 	case d.dead:

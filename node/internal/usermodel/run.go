@@ -50,10 +50,12 @@ type Fleet interface {
 const (
 	stories = 24 // of an episode
 	// tightStories are as many more of two kinds: a work queue with a small limit, and one of a tenant with a quota.
-	tightStories  = 3
-	quotaBytes    = 64 << 10
-	rounds        = 12
-	stepsPerRound = 8
+	tightStories = 3
+	// scheduleStories are as many more about a schedule.
+	scheduleStories = 4
+	quotaBytes      = 64 << 10
+	rounds          = 12
+	stepsPerRound   = 8
 	// roundTime is the least real time of a round. The fleet's housekeeping gets the chance to do harm in that time;
 	// no verdict relies on it.
 	roundTime = 400 * time.Millisecond
@@ -83,6 +85,9 @@ func Episode(ctx context.Context, fleet Fleet, seed uint64) (Counts, error) {
 		metered.options, metered.quota = tightOptions(metered.random, 0), quotaBytes
 		defer metered.hangUp()
 		all = append(all, limited, metered)
+	}
+	for i := range uint64(scheduleStories) {
+		all = append(all, newStory(*link, fmt.Sprint("timed-", i), rand.New(rand.NewPCG(seed, 300+i))).withAlmanac())
 	}
 	random := rand.New(rand.NewPCG(seed, 0))
 	restartAt, idleAt := random.IntN(rounds), rounds/2+random.IntN(rounds/2)

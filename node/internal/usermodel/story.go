@@ -17,6 +17,9 @@ type story struct {
 	random *rand.Rand
 	steps  []func(*story) error // to draw from
 	began  time.Time
+	// filters says that groups may have filters. A story with an almanac is only about a schedule.
+	filters bool
+	almanac *almanac
 
 	serial     int                 // of bodies and group names
 	dedupIDs   map[string]*message // the message that last took each id
@@ -48,11 +51,12 @@ var repertoire = []struct {
 	{(*story).reschedule, 2, true},
 	{(*story).configure, 1, true},
 	{(*story).changeLimits, 1, true},
+	{(*story).changeFilter, 2, true},
 }
 
 func newStory(l link, queue string, random *rand.Rand) *story {
 	s := &story{link: l, queue: queue, random: random, began: l.clock(), dedupIDs: map[string]*message{}}
-	s.options = randomOptions(random)
+	s.options, s.filters = randomOptions(random), s.oneIn(2)
 	for _, r := range repertoire {
 		if !r.optional || s.oneIn(2) {
 			for range r.weight {
@@ -100,6 +104,9 @@ func (s *story) begin() error {
 	if _, err := repeatable(&s.link, api.CreateQueue, request); err != nil {
 		return err
 	}
+	if s.almanac != nil {
+		return s.changeSchedule()
+	}
 	if o := s.options; o.MaxMessages == 0 && o.RetainMessages+o.RetainBytes > 0 {
 		if err := s.skipAddresses(retentionBlock - 15); err != nil {
 			return err
@@ -131,6 +138,9 @@ func (s *story) roundWithPause(before int) error {
 
 // finish asks for everything that is still owed, also to a group that comes last.
 func (s *story) finish() error {
+	if s.almanac != nil {
+		return s.auditSchedule()
+	}
 	if s.options.Paused {
 		if err := s.setOptions(func(o *pb.QueueOptions) { o.Paused = false }); err != nil {
 			return err

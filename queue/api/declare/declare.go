@@ -160,6 +160,8 @@ func text(f protoreflect.FieldDescriptor, v protoreflect.Value) string {
 			items[i] = v.List().Get(i).String()
 		}
 		return "[" + strings.Join(items, ",") + "]"
+	case f.Name() == "filter":
+		return filterText(v.Message().Interface().(*tierqv1.Filter))
 	case f.Message() != nil:
 		return v.Message().Interface().(*tierqv1.Rate).Text()
 	case f.Kind() == protoreflect.StringKind:

@@ -83,6 +83,7 @@ func TestEveryOptionIsCompared(t *testing.T) {
 				rate := &pb.Rate{Count: 1, PeriodMs: 1000}
 				one, ok = map[protoreflect.Name]any{
 					"Rate": rate.ProtoReflect(), "Limits": (&pb.Limits{Rate: rate}).ProtoReflect(),
+					"Filter": (&pb.Filter{Text: []string{"a=b"}}).ProtoReflect(),
 				}[f.Message().Name()]
 			}
 			require.True(t, ok, "%s is of a new kind", f.FullName())

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/internal/advice"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
 // flagNames are the flags that are not named as their field is without its unit.
@@ -22,6 +23,10 @@ func (ds Differences) flags() (flags advice.Flags) {
 		name = strings.ReplaceAll(name, "_", "-")
 		name = "--" + cmp.Or(flagNames[name], name)
 		switch value := d.flagValue(); {
+		case d.Option == "filter":
+			for _, clause := range clausesOf(d.Want) {
+				flags = append(flags, name, clause)
+			}
 		case d.Want == "true":
 			flags = append(flags, name)
 		case d.Want == "false" || value == "":
@@ -58,4 +63,25 @@ func (d Difference) flagValue() string {
 		return value
 	}
 	return word
+}
+
+// filterText writes a filter's clauses in quotes, joined by "or".
+func filterText(f *tierqv1.Filter) string {
+	clauses := f.Lines()
+	for i, clause := range clauses {
+		clauses[i] = strconv.Quote(clause)
+	}
+	return cmp.Or(strings.Join(clauses, " or "), "none")
+}
+
+// clausesOf reads what filterText has written.
+func clausesOf(text string) (clauses []string) {
+	for {
+		quoted, err := strconv.QuotedPrefix(text)
+		if err != nil {
+			return clauses
+		}
+		clause, _ := strconv.Unquote(quoted)
+		clauses, text = append(clauses, clause), strings.TrimPrefix(text[len(quoted):], " or ")
+	}
 }

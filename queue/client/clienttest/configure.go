@@ -64,6 +64,9 @@ func (v adminView) ConfigureGroup(_ context.Context,
 		if m.Config != nil && m.Config.Limits == nil {
 			m.Config.Limits = first.config.GetLimits()
 		}
+		if m.Config != nil && m.Config.Filter == nil {
+			m.Config.Filter = first.config.GetFilter()
+		}
 		for _, g := range v.f.groupParts(m.Queue, m.Name) {
 			g.config, g.version = m.Config, m.ExpectedVersion+1
 		}

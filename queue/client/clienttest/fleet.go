@@ -9,10 +9,10 @@
 //   - Dedup ids. A second message of the same id is stored.
 //   - The length of a lease, and backoffs. A lease ends when a test says so, and a nacked message is ready at once.
 //   - The limit of attempts. Only a reject makes a dead letter, and no dead letter moves to a dead-letter queue.
-//   - Key order, fair dispatch, a single active consumer, limits in flight, and a group's start.
+//   - Key order, fair dispatch, a single active consumer, limits in flight, and a group's start and filter.
 //   - A queue's bounds on messages and bytes, and retention.
 //
-// The fake has no disk, Raft, tenants, quotas, plain HTTP or SQS API either.
+// The fake has no disk, Raft, tenants, quotas, schedules, plain HTTP or SQS API either.
 package clienttest
 
 import (

@@ -111,15 +111,15 @@ type GroupStats struct {
 	Epoch    uint64 `json:"epoch"`
 	Floor    uint64 `json:"floor"`
 	Counters struct {
-		Assigned, Unfinished, Acked, Dead, Exported, Expired, Purged, Cancelled uint64
-		Retries, Redriven, DeadTotal, Retrying, Leased                          uint64
+		Assigned, Unfinished, Acked, Dead, Exported, Expired, Purged, Cancelled, Skipped uint64
+		Retries, Redriven, DeadTotal, Retrying, Leased                                   uint64
 	} `json:"counters"`
 }
 
 // Balanced returns an error unless the counters account for every message that was assigned to the group.
 func (g GroupStats) Balanced() error {
 	c := g.Counters
-	if sum := c.Unfinished + c.Acked + c.Dead + c.Exported + c.Expired + c.Purged + c.Cancelled; sum != c.Assigned {
+	if sum := c.Unfinished + c.Acked + c.Dead + c.Exported + c.Expired + c.Purged + c.Cancelled + c.Skipped; sum != c.Assigned {
 		return fmt.Errorf("group %s: %d assigned, but %d accounted for: %+v", g.Name, c.Assigned, sum, c)
 	}
 	return nil

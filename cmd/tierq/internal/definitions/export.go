@@ -70,8 +70,12 @@ func (e exporter) addQueues(ctx context.Context, to *yaml.Node, tenant string) e
 	list := sequence()
 	put(to, "queues", list)
 	groups := make([]map[string]*tierqv1.Group, len(queues))
+	schedules := make([][]*tierqv1.Schedule, len(queues))
 	err = sidebyside.Do(len(queues), func(i int) error {
 		found, err := groupsOf(ctx, c, queues[i].Name)
+		if err == nil {
+			schedules[i], err = schedulesOf(ctx, c, queues[i].Name)
+		}
 		if err = cmp.Or(err, completeLabels(ctx, c, queues[i])); code.Is(err, code.UnknownQueue) {
 			return nil // deleted since it was listed
 		}
@@ -80,7 +84,9 @@ func (e exporter) addQueues(ctx context.Context, to *yaml.Node, tenant string) e
 	})
 	for i, q := range queues {
 		if groups[i] != nil {
-			e.addQueue(named(list, q.Name), q, groups[i])
+			node := named(list, q.Name)
+			e.addQueue(node, q, groups[i])
+			addSchedules(node, schedules[i])
 		}
 	}
 	return err
@@ -120,6 +126,12 @@ func (e exporter) addOptions(node *yaml.Node, m, defaults proto.Message) {
 		unused := strings.HasPrefix(o.Key, "retain_") && queueOptions.GetMode() != tierqv1.QueueMode_QUEUE_MODE_LOG
 		switch {
 		case text == o.Text(defaults) && (e.short || unused || o.Key == "paused"):
+		case o.Unit == Filter:
+			list := sequence()
+			for _, clause := range o.Get(m).Message().Interface().(*tierqv1.Filter).Lines() {
+				list.Content = append(list.Content, literal(clause))
+			}
+			put(node, o.Key, list)
 		case o.field.IsList():
 			list := sequence()
 			list.Style = yaml.FlowStyle

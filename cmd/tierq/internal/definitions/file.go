@@ -1,7 +1,7 @@
-// Package definitions keeps tenants, queues and groups as a YAML file (docs/use/create.md).
+// Package definitions keeps tenants, queues, groups and schedules as a YAML file (docs/use/create.md).
 //
 // Parse checks a file by itself. NewPlan compares it with a fleet, and refuses what that fleet cannot become. Apply
-// makes the changes, and Export writes a fleet's file. No tenant, queue or group is ever deleted, and an option that
+// makes the changes, and Export writes a fleet's file. None of them is ever deleted, and an option that
 // the file leaves out stays as it is.
 //
 // The table of options, in option.go, also gives the commands their flags and columns.
@@ -41,8 +41,9 @@ type queueSpec struct {
 	Replicas   *uint32 `yaml:"replicas"`
 	Witnesses  *uint32 `yaml:"witnesses"`
 	given[*tierqv1.QueueOptions]
-	Labels []labelSpec `yaml:"labels"`
-	Groups []groupSpec `yaml:"groups"`
+	Labels    []labelSpec    `yaml:"labels"`
+	Groups    []groupSpec    `yaml:"groups"`
+	Schedules []scheduleSpec `yaml:"schedules"`
 
 	key string
 }
@@ -63,7 +64,7 @@ var Format = yamlfile.Format{MaxBytes: 16 << 20, Page: "docs/use/create.md"}
 type File struct {
 	doc  document
 	text *yamlfile.File
-	// size is the number of tenants, queues and groups.
+	// size is the number of tenants, queues, groups and schedules.
 	size int
 }
 
@@ -127,7 +128,7 @@ func (f *File) checkSize() {
 	count := func(list []queueSpec) {
 		queues += len(list)
 		for i := range list {
-			groups += len(list[i].Groups)
+			groups += len(list[i].Groups) + len(list[i].Schedules)
 		}
 	}
 	count(f.doc.Queues)
@@ -171,6 +172,7 @@ func (f *File) checkQueues(prefix string, queues []queueSpec) {
 		}
 		f.checkLabels(q)
 		f.checkGroups(q)
+		f.checkSchedules(q)
 	}
 }
 

@@ -49,14 +49,15 @@ func TestTheFileHasEveryOptionOfTheProtocol(t *testing.T) {
 func TestThePageListsEveryKey(t *testing.T) {
 	page, err := os.ReadFile("../../../../" + Format.Page)
 	require.NoError(t, err)
-	type spec interface{ YAMLKeys() []string }
-	for in, spec := range map[string]spec{"tenant": &tenantSpec{}, "queue": &queueSpec{}, "group": &groupSpec{}} {
+	for in, spec := range map[string]any{
+		"tenant": &tenantSpec{}, "queue": &queueSpec{}, "group": &groupSpec{}, "schedule": &scheduleSpec{},
+	} {
 		var keys []string
 		for f := range reflect.TypeOf(spec).Elem().Fields() {
 			if key := f.Tag.Get("yaml"); key != "" && key != "name" {
 				keys = append(keys, key)
 			} else if f.Anonymous {
-				keys = append(keys, spec.YAMLKeys()...)
+				keys = append(keys, spec.(interface{ YAMLKeys() []string }).YAMLKeys()...)
 			}
 		}
 		assert.Contains(t, string(page), "| a "+in+" | `"+strings.Join(keys, "`, `")+"` |")

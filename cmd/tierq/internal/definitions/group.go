@@ -42,12 +42,17 @@ func (t *tenantPlanner) groupConfig(g *groupSpec, have *tierqv1.GroupConfig) *ti
 	return want
 }
 
+// isKeyed says whether a queue will have key order.
+func (t *tenantPlanner) isKeyed(q *queueSpec) bool {
+	if ordering := q.value("ordering"); ordering != nil {
+		return ordering == "key"
+	}
+	return t.queues[q.Name].GetOptions().GetOrdering() == tierqv1.Ordering_ORDERING_KEY
+}
+
 // checkOrdering refuses an option that the queue's order rules out.
 func (t *tenantPlanner) checkOrdering(q *queueSpec, g *groupSpec, want *tierqv1.GroupConfig) {
-	keyed := t.queues[q.Name].GetOptions().GetOrdering() == tierqv1.Ordering_ORDERING_KEY
-	if ordering := q.value("ordering"); ordering != nil {
-		keyed = ordering == "key"
-	}
+	keyed := t.isKeyed(q)
 	if want.KeyBatches && !keyed {
 		t.refuse(g.key+".key_batches", "queue %s has no key order: leave the key out", q.Name)
 	}
@@ -107,7 +112,8 @@ func (t *tenantPlanner) updateGroup(c Change, g *groupSpec, have *tierqv1.Group,
 		}
 		if err == nil && configures {
 			whole := proto.CloneOf(want)
-			whole.Limits = cmp.Or(whole.Limits, &tierqv1.Limits{}) // Absent limits would be kept.
+			whole.Limits = cmp.Or(whole.Limits, &tierqv1.Limits{}) // Absent limits would be kept, and so would a filter.
+			whole.Filter = cmp.Or(whole.Filter, &tierqv1.Filter{})
 			_, err = t.client.ConfigureGroup(ctx, c.Queue, g.Name, whole, have.ConfigVersion)
 		}
 		return err

@@ -40,6 +40,7 @@ const (
 	Factor              // thousandths, written as 1.5
 	Percent             // thousandths, written as percent
 	Rate                // a message of that name, written as 100/1s or 10/1m:5
+	Filter              // a message of that name, written as a list of clauses
 )
 
 // Help is the text of an option's flag in each command. A command without a text has no such flag.
@@ -127,6 +128,9 @@ var groupTable = []*Option{
 		Help: help("hand-outs of each key, written as --rate is")},
 	{Field: "max_in_flight_per_key", Key: "max_in_flight_per_key", Column: "MAX_IN_FLIGHT_PER_KEY", Place: 20,
 		Help: help("messages of one key leased at once; 0 is no limit")},
+	{Field: "filter", Key: "filter", Unit: Filter, Column: "FILTER", Place: 21, Help: Help{
+		Create:    "take only messages that match, such as 'type=order.*,region=eu|us'; repeat it for alternatives",
+		Configure: "take only those later messages that match; repeat it for alternatives; none takes all"}},
 	{Field: "paused", Key: "paused", Column: "PAUSED", Place: 1,
 		Help: Help{Create: "hand out nothing yet", Configure: "hand out nothing; --paused=false resumes"}},
 }

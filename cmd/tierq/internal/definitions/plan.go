@@ -27,15 +27,16 @@ const (
 	Update = "change"
 )
 
-// Change creates or changes one tenant, queue or group. A creation lists the options that are not the defaults.
+// Change creates or changes one tenant, queue, group or schedule. A creation lists the options that are not the defaults.
 type Change struct {
 	Action string `json:"action"`
-	// Kind is tenant, queue or group.
-	Kind    string       `json:"kind"`
-	Tenant  string       `json:"tenant"`
-	Queue   string       `json:"queue,omitempty"`
-	Group   string       `json:"group,omitempty"`
-	Options []Difference `json:"options"`
+	// Kind is tenant, queue, group or schedule.
+	Kind     string       `json:"kind"`
+	Tenant   string       `json:"tenant"`
+	Queue    string       `json:"queue,omitempty"`
+	Group    string       `json:"group,omitempty"`
+	Schedule string       `json:"schedule,omitempty"`
+	Options  []Difference `json:"options"`
 
 	do    func(context.Context) error
 	stage int
@@ -47,9 +48,9 @@ func (c Change) Subject() string {
 	case c.Queue == "":
 		return "tenant " + c.Tenant
 	case c.Tenant == defaultTenant:
-		return c.Kind + " " + path.Join(c.Queue, c.Group)
+		return c.Kind + " " + path.Join(c.Queue, c.Group, c.Schedule)
 	}
-	return c.Kind + " " + path.Join(c.Queue, c.Group) + " of tenant " + c.Tenant
+	return c.Kind + " " + path.Join(c.Queue, c.Group, c.Schedule) + " of tenant " + c.Tenant
 }
 
 // Plan is what a fleet lacks of a file.
@@ -177,12 +178,15 @@ type tenantPlanner struct {
 	queues map[string]*tierqv1.Queue            // that exist
 	groups map[string]map[string]*tierqv1.Group // that exist, of the queues that were looked at
 	hops   map[string]int                       // of the longest way that a queue's dead letters will have
+	// schedules are those that exist, of the queues for which the file has that key.
+	schedules map[string][]*tierqv1.Schedule
 }
 
 func newTenantPlanner(p *planner, t tenantSpec, c *client.Client) *tenantPlanner {
 	in := &tenantPlanner{
 		planner: p, spec: t, client: c, specs: map[string]*queueSpec{},
 		queues: map[string]*tierqv1.Queue{}, groups: map[string]map[string]*tierqv1.Group{}, hops: map[string]int{},
+		schedules: map[string][]*tierqv1.Schedule{},
 	}
 	for i, q := range t.Queues {
 		in.specs[q.Name] = &t.Queues[i]
@@ -190,7 +194,7 @@ func newTenantPlanner(p *planner, t tenantSpec, c *client.Client) *tenantPlanner
 	return in
 }
 
-// listQueues reads the tenant's queues, and the groups and labels of those that the file names.
+// listQueues reads the tenant's queues, and the groups, labels and schedules of those that the file names.
 func (t *tenantPlanner) listQueues(ctx context.Context) error {
 	list, err := t.client.ListQueues(ctx, "")
 	if err != nil {
@@ -201,15 +205,21 @@ func (t *tenantPlanner) listQueues(ctx context.Context) error {
 	}
 	list = slices.DeleteFunc(list, func(q *tierqv1.Queue) bool { return t.specs[q.Name] == nil })
 	groups := make([]map[string]*tierqv1.Group, len(list))
+	schedules := make([][]*tierqv1.Schedule, len(list))
 	err = sidebyside.Do(len(list), func(i int) (err error) {
 		q := list[i]
 		if groups[i], err = groupsOf(ctx, t.client, q.Name); err == nil && t.specs[q.Name].Labels != nil {
 			err = completeLabels(ctx, t.client, q)
 		}
+		if err == nil && t.specs[q.Name].Schedules != nil {
+			schedules[i], err = schedulesOf(ctx, t.client, q.Name)
+		}
 		return about("queue "+q.Name, err)
 	})
 	for i, q := range list {
-		t.groups[q.Name] = groups[i]
+		if t.groups[q.Name] = groups[i]; schedules[i] != nil {
+			t.schedules[q.Name] = schedules[i]
+		}
 	}
 	return err
 }
@@ -225,6 +235,7 @@ func (t *tenantPlanner) plan(ctx context.Context) error {
 		for _, g := range earliestFirst(q.Groups) {
 			t.planGroup(q, g)
 		}
+		t.planSchedules(q)
 	}
 	return err
 }

@@ -1,6 +1,7 @@
 package definitions
 
 import (
+	"errors"
 	"fmt"
 	"reflect"
 	"regexp"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/tierq/tierq/node/notation"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
 )
 
 // fileType is the type into which the file's reader decodes the option. Its zero value is a key that is left out.
@@ -21,6 +23,8 @@ func (o *Option) fileType() reflect.Type {
 	switch {
 	case o.field.IsList():
 		return reflect.TypeFor[[]time.Duration]()
+	case o.Unit == Filter:
+		return reflect.TypeFor[[]string]()
 	case o.Unit == Millis || o.Unit == Lease:
 		return reflect.TypeFor[*time.Duration]()
 	case o.Unit == Factor || o.Unit == Percent || o.Unit == Rate || o.field.Enum() != nil:
@@ -29,8 +33,8 @@ func (o *Option) fileType() reflect.Type {
 	return reflect.PointerTo(reflect.TypeOf(o.field.Default().Interface()))
 }
 
-// Set sets the option in a message. given has the field's own type, or is a duration, a list of durations, or a text
-// as the file has it.
+// Set sets the option in a message. given has the field's own type, or is a duration, a list of durations, the
+// clauses of a filter, or a text as the file has it.
 func (o *Option) Set(in proto.Message, given any) (err error) {
 	m := o.holder(in)
 	switch v := given.(type) {
@@ -44,6 +48,12 @@ func (o *Option) Set(in proto.Message, given any) (err error) {
 			m.Mutable(o.field).List().Append(protoreflect.ValueOfUint64(ms))
 		}
 		return nil
+	case []string: // An empty filter stays in the message, so a host removes the group's.
+		filter, err := tierqv1.ParseFilter(v...)
+		if err != nil {
+			return errors.New(strings.TrimLeft(strings.TrimPrefix(code.Of(err).Text, "filter"), ": "))
+		}
+		given = filter.ProtoReflect()
 	case time.Duration:
 		given, err = millis(v)
 	case string:
@@ -122,6 +132,8 @@ func (o *Option) Text(m proto.Message) string {
 	switch v := o.Get(m); {
 	case o.Unit == Rate:
 		return v.Message().Interface().(*tierqv1.Rate).Text()
+	case o.Unit == Filter:
+		return fmt.Sprintf("%q", v.Message().Interface().(*tierqv1.Filter).Lines())
 	case o.field.IsList():
 		return "[" + strings.Join(o.items(m), ", ") + "]"
 	case o.field.Enum() != nil && o.field.Enum().Values().ByNumber(v.Enum()) != nil:

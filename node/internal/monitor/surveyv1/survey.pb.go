@@ -298,10 +298,13 @@ type Replica struct {
 	// The replica applied entries while live was read, so the homes' figures may not fit stored.
 	Moving bool `protobuf:"varint,5,opt,name=moving,proto3" json:"moving,omitempty"`
 	// A brief report leaves both out if the replica is in good standing.
-	Standing      *v1.ReplicaStanding `protobuf:"bytes,6,opt,name=standing,proto3" json:"standing,omitempty"`
-	LastRound     *v1.CheckRound      `protobuf:"bytes,7,opt,name=last_round,json=lastRound,proto3" json:"last_round,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Standing  *v1.ReplicaStanding `protobuf:"bytes,6,opt,name=standing,proto3" json:"standing,omitempty"`
+	LastRound *v1.CheckRound      `protobuf:"bytes,7,opt,name=last_round,json=lastRound,proto3" json:"last_round,omitempty"`
+	// As in tierq.v1.Partition. They change with time, so they are not part of stored.
+	UnmatchedLately bool   `protobuf:"varint,8,opt,name=unmatched_lately,json=unmatchedLately,proto3" json:"unmatched_lately,omitempty"`
+	ScheduleFault   string `protobuf:"bytes,9,opt,name=schedule_fault,json=scheduleFault,proto3" json:"schedule_fault,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Replica) Reset() {
@@ -383,6 +386,20 @@ func (x *Replica) GetLastRound() *v1.CheckRound {
 	return nil
 }
 
+func (x *Replica) GetUnmatchedLately() bool {
+	if x != nil {
+		return x.UnmatchedLately
+	}
+	return false
+}
+
+func (x *Replica) GetScheduleFault() string {
+	if x != nil {
+		return x.ScheduleFault
+	}
+	return ""
+}
+
 type Lead struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
@@ -456,6 +473,8 @@ type Stored struct {
 	// Without what only a home knows, and without the oldest message. A brief report has only the fields that a survey
 	// of all queues reads.
 	Groups        []*v1.Group `protobuf:"bytes,7,rep,name=groups,proto3" json:"groups,omitempty"`
+	Unmatched     uint64      `protobuf:"varint,8,opt,name=unmatched,proto3" json:"unmatched,omitempty"`
+	Schedules     uint64      `protobuf:"varint,9,opt,name=schedules,proto3" json:"schedules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -537,6 +556,20 @@ func (x *Stored) GetGroups() []*v1.Group {
 		return x.Groups
 	}
 	return nil
+}
+
+func (x *Stored) GetUnmatched() uint64 {
+	if x != nil {
+		return x.Unmatched
+	}
+	return 0
+}
+
+func (x *Stored) GetSchedules() uint64 {
+	if x != nil {
+		return x.Schedules
+	}
+	return 0
 }
 
 // The figures of a group that change without an entry in the log.
@@ -663,7 +696,7 @@ const file_surveyv1_survey_proto_rawDesc = "" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\x04R\x05group\x12\x1a\n" +
 	"\breceives\x18\x03 \x01(\x04R\breceives\x12\x1c\n" +
-	"\tconsumers\x18\x04 \x03(\tR\tconsumers\"\xaa\x02\n" +
+	"\tconsumers\x18\x04 \x03(\tR\tconsumers\"\xfc\x02\n" +
 	"\aReplica\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12)\n" +
 	"\x04lead\x18\x02 \x01(\v2\x15.tierq.survey.v1.LeadR\x04lead\x12/\n" +
@@ -672,12 +705,14 @@ const file_surveyv1_survey_proto_rawDesc = "" +
 	"\x06moving\x18\x05 \x01(\bR\x06moving\x125\n" +
 	"\bstanding\x18\x06 \x01(\v2\x19.tierq.v1.ReplicaStandingR\bstanding\x123\n" +
 	"\n" +
-	"last_round\x18\a \x01(\v2\x14.tierq.v1.CheckRoundR\tlastRound\"^\n" +
+	"last_round\x18\a \x01(\v2\x14.tierq.v1.CheckRoundR\tlastRound\x12)\n" +
+	"\x10unmatched_lately\x18\b \x01(\bR\x0funmatchedLately\x12%\n" +
+	"\x0eschedule_fault\x18\t \x01(\tR\rscheduleFault\"^\n" +
 	"\x04Lead\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12!\n" +
 	"\fquorum_state\x18\x02 \x01(\rR\vquorumState\x12\x1f\n" +
 	"\vdata_copies\x18\x03 \x01(\rR\n" +
-	"dataCopies\"\xc9\x01\n" +
+	"dataCopies\"\x85\x02\n" +
 	"\x06Stored\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x1a\n" +
 	"\bmessages\x18\x02 \x01(\x04R\bmessages\x12\x14\n" +
@@ -685,7 +720,9 @@ const file_surveyv1_survey_proto_rawDesc = "" +
 	"\adelayed\x18\x04 \x01(\x04R\adelayed\x12\x1c\n" +
 	"\tpublished\x18\x05 \x01(\x04R\tpublished\x12\x12\n" +
 	"\x04full\x18\x06 \x01(\tR\x04full\x12'\n" +
-	"\x06groups\x18\a \x03(\v2\x0f.tierq.v1.GroupR\x06groups\"\xb0\x02\n" +
+	"\x06groups\x18\a \x03(\v2\x0f.tierq.v1.GroupR\x06groups\x12\x1c\n" +
+	"\tunmatched\x18\b \x01(\x04R\tunmatched\x12\x1c\n" +
+	"\tschedules\x18\t \x01(\x04R\tschedules\"\xb0\x02\n" +
 	"\x04Live\x12'\n" +
 	"\roldest_age_ms\x18\x01 \x01(\x04H\x00R\voldestAgeMs\x88\x01\x01\x12%\n" +
 	"\x0eoldest_address\x18\x02 \x01(\x04R\roldestAddress\x12\x1b\n" +

@@ -6,6 +6,7 @@ import {CheckService} from '../gen/tierq/v1/check_pb';
 import {FleetService} from '../gen/tierq/v1/fleet_pb';
 import {LayoutService} from '../gen/tierq/v1/layout_pb';
 import {MonitorService} from '../gen/tierq/v1/monitor_pb';
+import {ScheduleService} from '../gen/tierq/v1/schedule_pb';
 import {AdminService, Effect, ErrorDetailSchema, GroupService, QueueService} from '../gen/tierq/v1/tierq_pb';
 import {token} from './settings';
 
@@ -28,6 +29,7 @@ export const api = {
   layouts: createClient(LayoutService, transport),
   monitor: createClient(MonitorService, transport),
   queues: createClient(QueueService, transport),
+  schedules: createClient(ScheduleService, transport),
 };
 
 export const defaultTenant = 'default';

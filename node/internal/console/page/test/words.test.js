@@ -5,6 +5,7 @@ import test from 'node:test';
 
 import {commandLine} from '../src/cli';
 import {concernsOf} from '../src/concerns';
+import {filterLines} from '../src/filter';
 import {age, bytes, short, when} from '../src/format';
 import {durationText, parseCount, parseDuration, parseRate, rateText} from '../src/parse';
 import {summary} from '../src/summary';
@@ -95,4 +96,14 @@ test('a rate is read as the command line reads it', () => {
   for (const typed of ['100', '0/1s', '1/2d', '1/1s:0', '2000000/1s', '1/1', '1.5/1s']) {
     assert.throws(() => parseRate('Rate', typed), /^Error: Rate: use/, typed);
   }
+});
+
+test('a filter is written as the command line takes it', () => {
+  const term = t => ({header: '', values: [], prefixes: [], ...t});
+  const clauses = [
+    {terms: [term({header: 'type', prefixes: ['order.']}), term({key: true, not: true, values: ['a|b', '', ' "x" ']})]},
+    {terms: [term({header: '$key', values: ['~=*\\'], prefixes: ['']})]},
+  ];
+  assert.deepEqual(filterLines({clauses}),
+    [String.raw`type=order.*,$key!=a\|b|""|\ "x"\ `, String.raw`\$key=\~\=\*\\|*`]);
 });

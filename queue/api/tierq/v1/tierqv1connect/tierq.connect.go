@@ -1110,7 +1110,8 @@ type AdminServiceClient interface {
 	PauseQueue(context.Context, *connect.Request[v1.PauseQueueRequest]) (*connect.Response[v1.PauseQueueResponse], error)
 	// ResumeQueue ends the pause of a queue. A paused group stays paused.
 	ResumeQueue(context.Context, *connect.Request[v1.ResumeQueueRequest]) (*connect.Response[v1.ResumeQueueResponse], error)
-	// ConfigureGroup replaces a group's policy. The group keeps its limits if config.limits is absent.
+	// ConfigureGroup replaces a group's policy. The group keeps its limits if config.limits is absent, and its filter
+	// if config.filter is.
 	ConfigureGroup(context.Context, *connect.Request[v1.ConfigureGroupRequest]) (*connect.Response[v1.ConfigureGroupResponse], error)
 	// PauseGroup stops the deliveries of one group. Acks and leases go on.
 	PauseGroup(context.Context, *connect.Request[v1.PauseGroupRequest]) (*connect.Response[v1.PauseGroupResponse], error)
@@ -1358,7 +1359,8 @@ type AdminServiceHandler interface {
 	PauseQueue(context.Context, *connect.Request[v1.PauseQueueRequest]) (*connect.Response[v1.PauseQueueResponse], error)
 	// ResumeQueue ends the pause of a queue. A paused group stays paused.
 	ResumeQueue(context.Context, *connect.Request[v1.ResumeQueueRequest]) (*connect.Response[v1.ResumeQueueResponse], error)
-	// ConfigureGroup replaces a group's policy. The group keeps its limits if config.limits is absent.
+	// ConfigureGroup replaces a group's policy. The group keeps its limits if config.limits is absent, and its filter
+	// if config.filter is.
 	ConfigureGroup(context.Context, *connect.Request[v1.ConfigureGroupRequest]) (*connect.Response[v1.ConfigureGroupResponse], error)
 	// PauseGroup stops the deliveries of one group. Acks and leases go on.
 	PauseGroup(context.Context, *connect.Request[v1.PauseGroupRequest]) (*connect.Response[v1.PauseGroupResponse], error)

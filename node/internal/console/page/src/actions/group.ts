@@ -4,6 +4,7 @@ import {type Group, type GroupConfig, GroupConfigSchema} from '../../gen/tierq/v
 import {api, of, type QueueRef} from '../api';
 import type {Cli} from '../cli';
 import type {Action} from '../ui/dialog';
+import {applyFilter, filterField} from './filter';
 import {checkKept, limitOptions} from './limits';
 import {apply, fieldsOf, optionsOf} from './options';
 
@@ -26,16 +27,17 @@ function groupCli(verb: string, queue: QueueRef, group: string, flags?: Cli['fla
 export function createGroup(queue: QueueRef): Action {
   return {
     title: `Create a group of ${queue.name}`,
-    text: 'Each group gets every message. An empty field means the default.',
+    text: 'Each group gets every message that its filter matches. An empty field means the default.',
     button: 'Create the group',
     fields: [
       {name: 'name', label: 'Name', required: true},
       {name: 'start', label: 'Start', choices: ['earliest', 'latest']},
       ...fieldsOf(policy, create(GroupConfigSchema)),
+      filterField(),
     ],
     plan: value => {
       const [name, at, config] = [value('name').trim(), value('start'), create(GroupConfigSchema)];
-      const {flags} = apply(policy, config, value);
+      const flags = {...apply(policy, config, value).flags, filter: applyFilter(config, value('filter'))};
       return {
         cli: groupCli('create', queue, name || 'NAME', {start: at !== 'earliest' && at, ...flags}),
         run: async () => {
@@ -57,13 +59,15 @@ export function configureGroup(queue: QueueRef, group: Group): Action {
   const options = policy.filter(o => !overrides.some(({hides}) => hides.includes(o.name)));
   return {
     title: `Configure the group ${name}`,
-    text: `${overrides.map(o => o.text).join('')}An empty field means the default.`,
+    text: `${overrides.map(o => o.text).join('')}An empty field means the default. ` +
+      'A changed filter holds for later messages.',
     button: 'Save the policy',
-    fields: fieldsOf(options, before),
+    fields: [...fieldsOf(options, before), filterField(before.filter)],
     plan: value => {
       const config = clone(GroupConfigSchema, before);
+      const flags = {...apply(options, config, value).flags, filter: applyFilter(config, value('filter'))};
       return {
-        cli: groupCli('configure', queue, name, apply(options, config, value).flags),
+        cli: groupCli('configure', queue, name, flags),
         run: async () => {
           const saved = await api.admin.configureGroup({queue: queue.name, name, config, expectedVersion}, of(queue));
           checkKept(config, saved.group?.config);

@@ -40,8 +40,11 @@ export function limitsText(limits?: Limits): string {
   ].filter(Boolean).join(', ');
 }
 
-/** Throws if the group that a host has answered lacks the limits that were asked for. */
+/** Throws if the group that a host has answered lacks the limits or the filter that were asked for. */
 export function checkKept(asked: GroupConfig, answered?: GroupConfig): void {
+  if (asked.filter?.text.some(line => line !== 'none') && !answered?.filter) {
+    throw new Error('The group was saved without its filter: finish the upgrade of the fleet, then set it again.');
+  }
   if (limitsText(asked.limits) && !answered?.limits) {
     throw new Error('The group was saved without its limits: finish the upgrade of the fleet, then set them again.');
   }

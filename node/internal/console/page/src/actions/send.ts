@@ -3,7 +3,7 @@ import {durationText, parseDuration} from '../parse';
 import {encode} from '../text';
 import type {Action} from '../ui/dialog';
 
-function parseHeader(line: string) {
+export function parseHeader(line: string) {
   const at = line.indexOf('=');
   if (at < 1) throw new Error('Headers: write each header as name=value, on a line of its own');
   return {name: line.slice(0, at), value: encode(line.slice(at + 1))};

@@ -1,10 +1,12 @@
 import {type GetQueueStatsResponse, QueueState} from '../../gen/tierq/v1/monitor_pb';
 import type {Consumer, Group} from '../../gen/tierq/v1/tierq_pb';
+import {tryFilter} from '../actions/filter';
 import {configureGroup, createGroup, deleteGroup, pauseGroup} from '../actions/group';
 import {limitsText} from '../actions/limits';
 import {api, of, type QueueRef} from '../api';
+import {filterLines} from '../filter';
 import {may, useFleet} from '../fleet';
-import {age, num} from '../format';
+import {age, num, plural} from '../format';
 import {usePoll} from '../poll';
 import {queueHref} from '../route';
 import {Act} from '../ui/dialog';
@@ -33,11 +35,15 @@ function GroupState({group, report, atHome}: {group: Group; report: GetQueueStat
   return <>{group.account?.ready === 0n ? 'nothing is ready yet' : 'no consumer asks right now'}</>;
 }
 
-/** The group's limits, and its unfinished messages by priority. */
+/** The group's filter and limits, and its unfinished messages by priority. */
 function Dispatch({group, whole}: {group: Group; whole: boolean}) {
   const limits = limitsText(group.config?.limits);
   const priorities = Object.entries(whole ? group.account?.byPriority ?? {} : {}).reverse();
+  const filter = filterLines(group.config?.filter).join(' or ');
   return <>
+    {filter && <small class="line">
+      Filter: <UserText text={filter}/>{whole && `; ${num(group.skipped)} skipped`}
+    </small>}
     {limits && <small class="line">Limits: {limits}</small>}
     {priorities.length > 0 &&
       <small class="line">{priorities.map(([p, n]) => `${num(n)} of priority ${p}`).join(', ')}</small>}
@@ -54,7 +60,8 @@ function GroupActions({queue, group}: {queue: QueueRef; group: Group}) {
 }
 
 export function Groups({queue, report}: {queue: QueueRef; report: GetQueueStatsResponse}) {
-  const admin = may(useFleet(), 'admin');
+  const fleet = useFleet();
+  const [admin, unmatched] = [may(fleet, 'admin'), report.queue?.unmatched ?? 0n];
   // A sum that lacks a partition or a home is not the group's figure.
   const whole = report.stats?.load !== undefined;
   const atHome = (g: Group) => whole && partsOf(g).every(part => !report.unreportedHosts.includes(part.homeHost));
@@ -63,8 +70,10 @@ export function Groups({queue, report}: {queue: QueueRef; report: GetQueueStatsR
     const n = atHome(g) ? g.account?.[state] : undefined;
     return <>{n && g.account?.estimated ? 'about ' : ''}{count(n)}</>;
   };
-  return <Section title="Groups"
-    acts={admin && <Act kind="plain" action={() => createGroup(queue)}>Create a group</Act>}>
+  return <Section title="Groups" acts={<div class="acts">
+    {may(fleet, 'consume') && <Act kind="plain" action={() => tryFilter(queue)}>Try a filter</Act>}
+    {admin && <Act kind="plain" action={() => createGroup(queue)}>Create a group</Act>}
+  </div>}>
     <Table label="Groups" rows={report.groups} id={g => g.name}
       empty={whole ? 'The queue has no group yet. The first receive creates the group $default.' : <Unknown/>}
       columns={[
@@ -84,6 +93,7 @@ export function Groups({queue, report}: {queue: QueueRef; report: GetQueueStatsR
           </>},
         admin && {title: 'Actions', class: 'n actions', cell: g => <GroupActions queue={queue} group={g}/>},
       ]}/>
+    {unmatched > 0 && <Hint>The queue has removed {plural(unmatched, 'message')} that no filter matched.</Hint>}
   </Section>;
 }
 

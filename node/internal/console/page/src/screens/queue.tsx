@@ -2,6 +2,7 @@ import type {GetQueueStatsResponse, QueueLoad} from '../../gen/tierq/v1/monitor_
 import {Durability, type Group, Ordering, type Queue as QueueInfo, QueueMode} from '../../gen/tierq/v1/tierq_pb';
 import {cancelLayout, changeLayout} from '../actions/layout';
 import {configureQueue, deleteQueue, pauseQueue, purgeQueue} from '../actions/queue';
+import {putSchedule} from '../actions/schedule';
 import {send} from '../actions/send';
 import {api, of, type QueueRef} from '../api';
 import {concernsOf} from '../concerns';
@@ -17,6 +18,7 @@ import {Browse} from './browse';
 import {Explain} from './explain';
 import {Consumers, Groups} from './groups';
 import {Partitions} from './partitions';
+import {Schedules} from './schedules';
 
 function kindOf(info: QueueInfo): string {
   const {options, partitions, growingTo, partitionsChanging: left} = info;
@@ -65,6 +67,7 @@ function Actions({queue, info}: {queue: QueueRef; info: QueueInfo}) {
     {may(fleet, 'admin') ? <>
       <Act action={() => pauseQueue(queue, !paused)}>{paused ? 'Resume deliveries' : 'Pause deliveries'}</Act>
       <Act action={() => configureQueue(queue, info)}>Configure</Act>
+      <Act action={() => putSchedule(queue)}>Create a schedule</Act>
       <Act action={() => changeLayout(queue, info)}>Change the layout</Act>
       {info.partitionsChanging > 0 && <Act action={() => cancelLayout(queue)}>Take the change back</Act>}
       <Act kind="danger" action={() => purgeQueue(queue)}>Purge</Act>
@@ -87,6 +90,7 @@ function Body({queue, report}: {queue: QueueRef; report: GetQueueStatsResponse})
     {findings.length > 0 && <Section title="Needs you"><ol class="needs"><Findings groups={findings}/></ol></Section>}
     <History queue={queue}/>
     <Groups queue={queue} report={report}/>
+    {reads && info.schedules > 0 && <Schedules queue={queue}/>}
     {reads && groups.length > 0 && <div class="cols even">
       <Explain queue={queue} groups={groups} partitions={partitions} keyed={info.options?.ordering === Ordering.KEY}/>
       <Consumers queue={queue} groups={groups}/>

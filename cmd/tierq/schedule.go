@@ -1,0 +1,233 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tierq/tierq/cmd/tierq/internal/definitions"
+	"github.com/tierq/tierq/internal/timetable"
+	"github.com/tierq/tierq/node/api"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+)
+
+func scheduleCommand(a *app) *cobra.Command {
+	return parent("schedule", "put, list, pause, run and delete schedules, which publish at set times",
+		schedulePut(a), scheduleList(a),
+		scheduleSwitch(a, "pause", "stop a schedule; the times of the pause never fire", (*client.Client).PauseSchedule),
+		scheduleSwitch(a, "resume", "let a paused schedule count from now", (*client.Client).ResumeSchedule),
+		scheduleRun(a), scheduleDelete(a))
+}
+
+// scheduleArgs checks QUEUE SCHEDULE.
+func scheduleArgs(c *cobra.Command, args []string) error {
+	if err := queueArgs(cobra.ExactArgs(2))(c, args); err != nil {
+		return err
+	}
+	return checkName("schedule", args[1])
+}
+
+type scheduleFlags struct {
+	spec       tierqv1.ScheduleSpec
+	every, ttl time.Duration
+	missed     string
+	headers    []string
+}
+
+func schedulePut(a *app) *cobra.Command {
+	var f scheduleFlags
+	c := &cobra.Command{
+		Use:   "put QUEUE SCHEDULE",
+		Short: "make a schedule, or replace it",
+		Long: "Publish one message at each time of --cron or --every. A put replaces the whole schedule, but keeps a\n" +
+			"pause. A new schedule, expression, interval or zone counts from now.\n\n" +
+			"The message's key is the schedule's name, and the message gets the headers tierq-schedule and\n" +
+			"tierq-scheduled-unix-ms.",
+		Args: scheduleArgs,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := f.check(); err != nil {
+				return err
+			}
+			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				res, err := c.PutSchedule(ctx, &tierqv1.PutScheduleRequest{Queue: args[0], Name: args[1], Spec: &f.spec})
+				if err != nil {
+					return err
+				}
+				t := scheduleTable([]*tierqv1.Schedule{res.Schedule})
+				t.also("created", res.Created)
+				t.also("changed", res.Changed)
+				return a.printOne(t)
+			})
+		},
+	}
+	fs := c.Flags()
+	fs.StringVar(&f.spec.Cron, "cron", "", "minute, hour, day of month, month and day of week, or a word such as @daily")
+	fs.DurationVar(&f.every, "every", 0, "in place of --cron: whole seconds, counted from 1970")
+	fs.StringVar(&f.spec.Zone, "zone", "UTC", "time zone of --cron, such as Europe/Berlin")
+	fs.StringVar(&f.missed, "missed", "latest", "which times fire after an outage: latest, all or none")
+	fs.BoolVar(&f.spec.SkipIfPending, "skip-if-pending", false, "skip a time while the last message is not finished")
+	fs.StringVar(&f.spec.BodyText, "body", "", "the message's body; at most 8 KiB with the headers")
+	fs.StringArrayVar(&f.headers, "header", nil, "header as name=value; may be repeated")
+	fs.Uint32Var(&f.spec.Priority, "priority", 0, "0 to 9; 9 goes first. A queue with key order refuses a priority")
+	fs.DurationVar(&f.ttl, "ttl", 0, "drop each message unread after so long")
+	fs.BoolVar(&f.spec.Paused, "paused", false, "a new schedule does not fire yet")
+	return c
+}
+
+// check completes the specification from the flags.
+func (f *scheduleFlags) check() error {
+	missed := slices.Index(definitions.MissedWords, f.missed)
+	switch {
+	case missed < 0:
+		return usagef("--missed %q: it is latest, all or none", f.missed)
+	case f.every < 0 || f.ttl < 0:
+		return usagef("--every and --ttl cannot be below zero")
+	}
+	f.spec.Missed, f.spec.Body, f.spec.BodyText = tierqv1.Missed(missed), []byte(f.spec.BodyText), ""
+	f.spec.EveryMs, f.spec.TtlMs = uint64(f.every.Milliseconds()), uint64(f.ttl.Milliseconds())
+	headers, err := parseHeaders(f.headers)
+	if err != nil {
+		return err
+	}
+	for _, h := range headers {
+		f.spec.Headers = append(f.spec.Headers, &tierqv1.Header{Name: h.Name, Value: h.Value})
+	}
+	switch key, why := definitions.CheckSchedule(&f.spec); {
+	case key == "":
+		return nil
+	case strings.HasPrefix(key, "headers"):
+		return usagef("--header: %s", why)
+	default:
+		return usagef("--%s: %s", strings.ReplaceAll(key, ", ", ", --"), why)
+	}
+}
+
+func scheduleList(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "list QUEUE",
+		Short: "show a queue's schedules with their next times",
+		Long: "Show each schedule with its last and next times, in its own zone. STATE is active, paused, refused (the\n" +
+			"leader tries a time again each second), or ahead (a wrong clock has fired a time of the future).\n" +
+			"REFUSAL is the last one that the present leader has met. --json adds the message and the options.",
+		Args: queueArgs(cobra.ExactArgs(1)),
+		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
+			list, err := c.ListSchedules(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			if i := slices.IndexFunc(list, (*tierqv1.Schedule).GetAhead); i >= 0 {
+				a.complain(api.ScheduleAhead(a.auth.tenant, args[0], list[i].Name))
+			}
+			return a.print(scheduleTable(list))
+		}),
+	}
+}
+
+func scheduleTable(list []*tierqv1.Schedule) *table {
+	t := newTable("SCHEDULE", "WHEN", "ZONE", "STATE", "NEXT", "THEN", "LAST", "FIRED", "SKIPPED", "REFUSAL")
+	for _, s := range list {
+		spec, when := s.Spec.Canonical(), s.Spec.GetCron()
+		if when == "" {
+			when = "every " + formatMillis(spec.EveryMs)
+		}
+		zone, err := timetable.LoadZone(spec.Zone)
+		if err != nil { // The host has a newer database.
+			zone = time.UTC
+		}
+		local := func(ms uint64) any {
+			if ms == 0 {
+				return nil
+			}
+			return time.UnixMilli(int64(ms)).In(zone).Format(time.RFC3339)
+		}
+		var refusal any
+		if r := s.Refusal; r != nil {
+			refusal = local(r.UnixMs).(string) + " " + r.Name + ": " + r.Text
+		}
+		next := append(slices.Clone(s.NextUnixMs), 0, 0)
+		t.add(s.Name, when, spec.Zone, scheduleState(s), local(next[0]), local(next[1]), local(s.LastUnixMs), s.Fired,
+			s.Skipped, refusal)
+		body := bodyCells(spec.Body)
+		for _, f := range []field{
+			{"cron", spec.Cron}, {"every_ms", spec.EveryMs}, {"missed", definitions.MissedWord(spec.Missed)},
+			{"skip_if_pending", spec.SkipIfPending}, {"priority", spec.Priority}, {"ttl_ms", spec.TtlMs},
+			{"body", body[0]}, {"body_base64", body[1]}, {"partition", s.Partition}, {"last_address", s.LastAddress},
+		} {
+			t.also(f.name, f.value)
+		}
+		alsoHeaders(t, spec.Headers)
+	}
+	return t
+}
+
+func scheduleState(s *tierqv1.Schedule) string {
+	switch {
+	case s.Spec.GetPaused():
+		return "paused"
+	case s.Ahead:
+		return "ahead"
+	case s.Refusal.GetSinceUnixMs() != 0:
+		return "refused"
+	}
+	return "active"
+}
+
+func scheduleSwitch(a *app, use, short string,
+	do func(*client.Client, context.Context, string, string) (*tierqv1.Schedule, error)) *cobra.Command {
+	return &cobra.Command{
+		Use:   use + " QUEUE SCHEDULE",
+		Short: short,
+		Args:  scheduleArgs,
+		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
+			s, err := do(c, ctx, args[0], args[1])
+			if err != nil {
+				return err
+			}
+			return a.printOne(scheduleTable([]*tierqv1.Schedule{s}))
+		}),
+	}
+}
+
+func scheduleRun(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "run QUEUE SCHEDULE",
+		Short: "publish a schedule's message once, now",
+		Args:  scheduleArgs,
+		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
+			res, err := c.RunSchedule(ctx, args[0], args[1])
+			if err != nil {
+				return err
+			}
+			t := newTable("SCHEDULE", "ADDRESS", "PARTITION")
+			t.add(args[1], res.Address, res.Partition)
+			return a.printOne(t)
+		}),
+	}
+}
+
+func scheduleDelete(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "delete QUEUE SCHEDULE",
+		Short: "delete a schedule; its stored messages stay",
+		Args:  scheduleArgs,
+		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
+			if err := c.DeleteSchedule(ctx, args[0], args[1]); err != nil {
+				return err
+			}
+			t := newTable("SCHEDULE", "RESULT")
+			t.add(args[1], "deleted")
+			return a.printOne(t)
+		}),
+	}
+}
+
+func listScheduleNames(ctx context.Context, c *client.Client, args []string) ([]string, error) {
+	if len(args) == 0 {
+		return nil, nil
+	}
+	return namesOf(c.ListSchedules(ctx, args[0]))
+}

@@ -1,0 +1,76 @@
+package partition
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
+)
+
+const (
+	// searchFor is about how long one call of Search reads.
+	searchFor = time.Second
+	// unmatchedLatelyMs is for how long the doctor hears of a message that no group has matched.
+	unmatchedLatelyMs = queue.Hour
+)
+
+// Search implements api.SearchFunc, after a barrier.
+func (p *Partition) Search(ctx context.Context, s queue.Search) (all queue.Found, _ error) {
+	for end := time.Now().Add(searchFor); ; {
+		f, err := p.reader.Search(s)
+		all = queue.Found{Messages: f.Messages, Seen: all.Seen + f.Seen, Matched: all.Matched + f.Matched, Next: f.Next}
+		if err != nil || len(f.Messages) > 0 || f.Next == 0 || ctx.Err() != nil || time.Now().After(end) {
+			return all, p.readFault(err)
+		}
+		s.From = f.Next
+	}
+}
+
+// UnmatchedLately says whether the partition has lately removed a message that no group's filter matches.
+func (p *Partition) UnmatchedLately() bool {
+	at := p.reader.Meta().UnmatchedAt
+	return at != 0 && p.raft.Stamp() < at+unmatchedLatelyMs
+}
+
+// unsiftedUpTo says whether a message up to an address waits for the filter of some group.
+func (p *Partition) unsiftedUpTo(a queue.Address) bool {
+	return slices.ContainsFunc(p.reader.Groups(), func(g queue.GroupInfo) bool {
+		return g.Unsifted != 0 && g.Unsifted <= a
+	})
+}
+
+// siftForChange readies the group for another filter. A group knows only two, so the sift must have come to the last
+// change.
+func (g Group) siftForChange(ctx context.Context) error {
+	ctx, cancel := Briefly(ctx)
+	defer cancel()
+	for info := g.info; info.Unsifted != 0 && info.Unsifted <= info.FilterFrom; info, _ = g.p.reader.Group(info.ID) {
+		_, err := g.p.carried(ctx, &queue.Retention{Stamp: g.p.raft.Stamp()})
+		if ctx.Err() != nil {
+			return &code.Error{Code: code.Backpressure, Effect: code.EffectNone, RetryAfterMs: 200,
+				Text: "the group's former filter is still being applied to its backlog: repeat after a pause"}
+		}
+		if err != nil {
+			return notBegun(err)
+		}
+	}
+	return nil
+}
+
+// filtered explains a message that the group's filter keeps out; false if it does not, or nobody can tell any more.
+func (x *explainer) filtered(a queue.Address) (bool, error) {
+	filtered, err := x.p.reader.Filtered(x.group.ID, a)
+	switch {
+	case !filtered:
+	case a <= x.group.FilterFrom || x.group.Config.Filter == "":
+		x.say("filtered", "the filter that the group had when the message was published does not match it")
+	default:
+		x.say("filtered", "the group's filter %q does not match it: a changed filter holds for later messages, and "+
+			"after a reset for all stored ones", strings.Join(api.ProtoFilter(x.group.Config.Filter).Lines(), " or "))
+	}
+	return filtered, x.p.readFault(err)
+}

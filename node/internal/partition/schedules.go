@@ -1,0 +1,169 @@
+package partition
+
+import (
+	"context"
+
+	"github.com/tierq/tierq/internal/timetable"
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/queue"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// nextTimes is how many of a schedule's next times an answer has.
+const nextTimes = 3
+
+// Schedule is a schedule of a partition as one call has read it, after a barrier. It need not exist. Each change is
+// refused with MUTATION_FENCED if the schedule has changed since.
+type Schedule struct {
+	p    *Partition
+	have queue.Schedule // version 0: there is none
+}
+
+// Schedule reads a schedule.
+func (p *Partition) Schedule(name string) (Schedule, error) {
+	have, _, err := p.reader.Schedule(name)
+	have.Name = name
+	return Schedule{p, have}, p.readFault(err)
+}
+
+func (s Schedule) exists() error {
+	if s.have.Version != 0 {
+		return nil
+	}
+	q, _ := s.p.named()
+	return api.UnknownSchedule(q.Tenant, q.Name, s.have.Name)
+}
+
+// Put makes or replaces the schedule. A schedule that exists keeps its pause.
+func (s Schedule) Put(ctx context.Context, spec queue.ScheduleSpec) (*tierqv1.PutScheduleResponse, error) {
+	out := &tierqv1.PutScheduleResponse{Created: s.have.Version == 0}
+	if !out.Created {
+		spec.Paused = s.have.Paused
+	}
+	if out.Changed = out.Created || !spec.Equal(&s.have.ScheduleSpec); !out.Changed {
+		out.Schedule = s.p.describeSchedule(&s.have)
+		return out, nil
+	}
+	err := s.p.mayFire(&spec)
+	if err == nil {
+		out.Schedule, err = s.store(ctx, spec, spec.Timing != s.have.Timing)
+	}
+	return out, err
+}
+
+// mayFire refuses a schedule whose messages the queue would refuse for good.
+func (p *Partition) mayFire(spec *queue.ScheduleSpec) error {
+	options, ok := p.fleet.Options(p.shard)
+	switch options.EnsureDefaults(); {
+	case !ok:
+		return code.New(code.UnknownQueue, "")
+	case spec.Priority != 0 && options.Ordering == queue.OrderKey:
+		return code.New(code.InvalidArgument, "priority: a queue with key order takes none: leave it out")
+	case len(spec.Body) > int(options.MaxBodyBytes):
+		return code.New(code.TooLarge, "body: %d bytes, this queue allows %d: send less, or raise the queue's max "+
+			"body bytes", len(spec.Body), options.MaxBodyBytes)
+	}
+	return nil
+}
+
+// Pause pauses or resumes the schedule. A resume also brings back a schedule that is ahead.
+func (s Schedule) Pause(ctx context.Context, paused bool) (*tierqv1.Schedule, error) {
+	if err := s.exists(); err != nil {
+		return nil, err
+	}
+	spec := s.have.ScheduleSpec
+	if spec.Paused == paused && (paused || !isAhead(s.have.After, s.p.raft.Wall())) {
+		return s.p.describeSchedule(&s.have), nil
+	}
+	spec.Paused = paused
+	return s.store(ctx, spec, !paused)
+}
+
+// isAhead says whether a schedule has fired a time that is far in the future.
+func isAhead(after uint64, now queue.Stamp) bool {
+	return now != 0 && after > uint64(now/1000)+queue.ScheduleAheadSeconds
+}
+
+// Delete deletes the schedule.
+func (s Schedule) Delete(ctx context.Context) error {
+	if err := s.exists(); err != nil {
+		return err
+	}
+	return s.propose(ctx, nil, false)
+}
+
+func (s Schedule) store(ctx context.Context, spec queue.ScheduleSpec, restart bool) (*tierqv1.Schedule, error) {
+	if err := s.p.needLevel(ctx, queue.LevelLimits, "schedules"); err != nil {
+		return nil, err
+	}
+	if err := s.propose(ctx, &spec, restart); err != nil {
+		return nil, err
+	}
+	now, err := s.p.Schedule(s.have.Name)
+	if err == nil {
+		err = now.exists()
+	}
+	return s.p.describeSchedule(&now.have), err
+}
+
+func (s Schedule) propose(ctx context.Context, spec *queue.ScheduleSpec, restart bool) error {
+	stamp := s.p.raft.Wall()
+	if stamp == 0 && spec != nil { // The schedule would count from 1970.
+		return code.New(code.ClockSkew, "")
+	}
+	_, err := s.p.carried(ctx, &queue.Retention{Stamp: stamp, OperationID: Operation(0),
+		Schedule: &queue.ScheduleChange{Name: s.have.Name, ExpectedVersion: s.have.Version, Spec: spec, Restart: restart},
+	})
+	if code.Is(err, code.LimitReached) {
+		q, _ := s.p.named()
+		return api.TooManySchedules(q.Tenant, q.Name)
+	}
+	return err
+}
+
+// ListSchedules implements api.Schedules, after a barrier.
+func (p *Partition) ListSchedules(r *tierqv1.ListSchedulesRequest) (list []*tierqv1.Schedule, _ error) {
+	if r.GetName() != "" {
+		s, err := p.Schedule(r.GetName())
+		if err == nil {
+			err = s.exists()
+		}
+		return []*tierqv1.Schedule{p.describeSchedule(&s.have)}, err
+	}
+	stored, err := p.reader.Schedules(r.GetAfter(), int(r.GetLimit())+1)
+	for i := range stored {
+		list = append(list, p.describeSchedule(&stored[i]))
+	}
+	return list, p.readFault(err)
+}
+
+// describeSchedule adds the next times, and what this host knows as the leader.
+func (p *Partition) describeSchedule(s *queue.Schedule) *tierqv1.Schedule {
+	out, now := api.ProtoSchedule(s), p.raft.Wall()
+	q, number := p.named()
+	out.Queue, out.Partition, out.Ahead, out.Refusal = q.Name, number, isAhead(s.After, now), p.timers.refusalOf(s)
+	table, err := timetableOf(s)
+	if s.Paused || err != nil {
+		return out
+	}
+	times := dueTimes(table, s, now)
+	for at := table.Next(int64(max(s.After, uint64(now/1000)))); at != 0 && len(times) < nextTimes; at = table.Next(at) {
+		times = append(times, at)
+	}
+	for _, at := range times[:min(len(times), nextTimes)] {
+		out.NextUnixMs = append(out.NextUnixMs, uint64(at)*1000)
+	}
+	return out
+}
+
+func timetableOf(s *queue.Schedule) (*timetable.Timetable, error) {
+	return timetable.New(s.Cron, s.EverySeconds*1000, s.Zone)
+}
+
+// missedToFire is how many of the newest missed times each policy fires.
+var missedToFire = [...]int{queue.MissedLatest: 1, queue.MissedAll: 1000, queue.MissedNone: 0}
+
+func dueTimes(table *timetable.Timetable, s *queue.Schedule, now queue.Stamp) []int64 {
+	return table.Due(int64(s.After), int64(now/1000), missedToFire[s.Missed])
+}

@@ -1,0 +1,80 @@
+package usermodel
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	pb "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+// The rules of docs/use/filters.md.
+
+const typeHeader = "type"
+
+// keepsNewFor is how long after the creation of a first group with a filter new messages may be kept for further groups.
+const keepsNewFor = 10 * time.Second
+
+// choice is a filter, with its meaning written out. The zero value takes every message.
+type choice struct {
+	clause string
+	takes  func(*message) bool
+}
+
+var choices = []choice{
+	{"type=refund", func(m *message) bool { return m.kind == "refund" }},
+	{"type=order.*", func(m *message) bool { return strings.HasPrefix(m.kind, "order.") }},
+	{"type!=order.new|refund", func(m *message) bool { return m.kind != "order.new" && m.kind != "refund" }},
+	{"type=*,$key!=a", func(m *message) bool { return m.kind != "" && m.key != "a" }},
+}
+
+func (c choice) filter() *pb.Filter {
+	if c.takes == nil {
+		return &pb.Filter{}
+	}
+	f, _ := pb.ParseFilter(c.clause)
+	return f
+}
+
+func (g *group) takes(m *message) bool { return g.choice.takes == nil || g.choice.takes(m) }
+
+// randomChoice gives a tenant with a quota no filter: that quota counts a message until the filter has judged it.
+func (s *story) randomChoice() choice {
+	if !s.filters || s.quota > 0 || s.oneIn(4) {
+		return choice{}
+	}
+	return pick(s.random, choices...)
+}
+
+func (s *story) randomHeaders() []*pb.Header {
+	kind := pick(s.random, "", "refund", "order.new", "order.paid")
+	if !s.filters || kind == "" {
+		return nil
+	}
+	return []*pb.Header{{Name: typeHeader, Value: []byte(kind)}}
+}
+
+func kindOf(headers []*pb.Header) string {
+	if at := slices.IndexFunc(headers, func(h *pb.Header) bool { return h.Name == typeHeader }); at >= 0 {
+		return string(headers[at].Value)
+	}
+	return ""
+}
+
+// changeFilter gives a group another filter, which holds for later messages. So no debt changes.
+func (s *story) changeFilter() error {
+	g, next := s.anyGroup(), s.randomChoice()
+	if g == nil || g.name == defaultGroup || !s.filters {
+		return nil
+	}
+	s.note("filter of %q: %q", g.name, next.clause)
+	if _, err := s.configureGroup(g, func(c *pb.GroupConfig) { c.Filter = next.filter() }); err != nil {
+		return err
+	}
+	if g.choice = next; next.takes == nil { // The queue waits for no further group now.
+		for _, m := range s.messages {
+			m.owned = true
+		}
+	}
+	return nil
+}

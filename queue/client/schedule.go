@@ -1,0 +1,156 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"strconv"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// Missed says which times of a schedule fire that lie more than a minute back, as after an outage or a restore.
+type Missed = tierqv1.Missed
+
+// The policies for missed times. MissedAll fires the newest 1,000, in order.
+const (
+	MissedLatest = tierqv1.Missed_MISSED_LATEST
+	MissedAll    = tierqv1.Missed_MISSED_ALL
+	MissedNone   = tierqv1.Missed_MISSED_NONE
+)
+
+// ScheduleSpec says when a schedule fires, and what it publishes. The message's key is the schedule's name.
+type ScheduleSpec struct {
+	// Cron is five fields, such as "30 2 * * mon-fri", or a word such as "@daily". Every takes its place: whole
+	// seconds, counted from 1970.
+	Cron  string
+	Every time.Duration
+	// Zone is a name of the time zone database, such as "Europe/Berlin". It defaults to UTC.
+	Zone   string
+	Missed Missed
+	// SkipIfPending skips a time while the schedule's last message is not finished.
+	SkipIfPending bool
+
+	// These are as in Message. Body and Headers have at most 8 KiB together.
+	Body     []byte
+	Headers  []Header
+	Priority uint8
+	TTL      time.Duration
+}
+
+// EnsureSchedule makes a schedule of a queue, or replaces it with spec. Call it at every start, from any number of
+// instances at once. If nothing differs it only reads, and the role consume is enough; a change needs admin. A
+// schedule that exists keeps a pause. After any error the call may be repeated.
+func (c *Client) EnsureSchedule(ctx context.Context, queue, name string, spec ScheduleSpec) error {
+	var u units
+	want := (&tierqv1.ScheduleSpec{
+		Cron: spec.Cron, EveryMs: u.millis("Every", spec.Every), Zone: spec.Zone, Missed: spec.Missed,
+		SkipIfPending: spec.SkipIfPending, Body: spec.Body, Headers: wireHeaders(spec.Headers),
+		Priority: uint32(spec.Priority), TtlMs: u.millis("TTL", spec.TTL),
+	}).Canonical()
+	message := Message{Headers: spec.Headers}
+	if e := cmp.Or(u.err, checkText("a name", queue, name, spec.Cron, spec.Zone), message.check()); e != nil {
+		return e
+	}
+	have, err := c.LookUpSchedule(ctx, queue, name)
+	if err != nil {
+		return err
+	}
+	if want.Paused = have.GetSpec().GetPaused(); have == nil || !proto.Equal(have.Spec, want) {
+		_, err = c.PutSchedule(ctx, &tierqv1.PutScheduleRequest{Queue: queue, Name: name, Spec: want})
+	}
+	return err
+}
+
+// PutSchedule makes a schedule, or replaces it. A new schedule, expression, interval or zone counts from now.
+func (c *Client) PutSchedule(ctx context.Context,
+	req *tierqv1.PutScheduleRequest) (*tierqv1.PutScheduleResponse, error) {
+	stub := func(a *apis) method[tierqv1.PutScheduleRequest, tierqv1.PutScheduleResponse] {
+		return a.schedule().PutSchedule
+	}
+	return call(ctx, c, write(true), stub, req)
+}
+
+func listSchedules(a *apis) method[tierqv1.ListSchedulesRequest, tierqv1.ListSchedulesResponse] {
+	return a.schedule().ListSchedules
+}
+
+// ListSchedules returns all schedules of a queue, by name.
+func (c *Client) ListSchedules(ctx context.Context, queue string) (all []*tierqv1.Schedule, _ error) {
+	for after := ""; ; {
+		page, err := call(ctx, c, read(route{}), listSchedules, &tierqv1.ListSchedulesRequest{Queue: queue, After: after})
+		if err != nil {
+			return nil, err
+		}
+		if all, after = append(all, page.Schedules...), page.NextAfter; after == "" {
+			return all, nil
+		}
+	}
+}
+
+// LookUpSchedule returns one schedule, or nil if the queue has none of that name.
+func (c *Client) LookUpSchedule(ctx context.Context, queue, name string) (*tierqv1.Schedule, error) {
+	if name == "" {
+		return nil, code.New(code.InvalidName, "the schedule's name is empty")
+	}
+	page, err := call(ctx, c, read(route{}), listSchedules, &tierqv1.ListSchedulesRequest{Queue: queue, Name: name})
+	switch {
+	case code.Is(err, code.UnknownSchedule):
+		return nil, nil
+	case err != nil || len(page.Schedules) == 0:
+		return nil, err
+	}
+	return page.Schedules[0], nil
+}
+
+// DeleteSchedule removes a schedule. Nothing fires after the answer, and the stored messages stay.
+func (c *Client) DeleteSchedule(ctx context.Context, queue, name string) error {
+	stub := func(a *apis) method[tierqv1.DeleteScheduleRequest, tierqv1.DeleteScheduleResponse] {
+		return a.schedule().DeleteSchedule
+	}
+	_, err := call(ctx, c, write(true), stub, &tierqv1.DeleteScheduleRequest{Queue: queue, Name: name})
+	if e := code.Of(err); e != nil && e.Code == code.UnknownSchedule && e.Effect == code.EffectMaybe {
+		return nil // An earlier try has deleted it.
+	}
+	return err
+}
+
+// PauseSchedule stops a schedule. The times of a pause never fire.
+func (c *Client) PauseSchedule(ctx context.Context, queue, name string) (*tierqv1.Schedule, error) {
+	stub := func(a *apis) method[tierqv1.PauseScheduleRequest, tierqv1.PauseScheduleResponse] {
+		return a.schedule().PauseSchedule
+	}
+	res, err := call(ctx, c, write(true), stub, &tierqv1.PauseScheduleRequest{Queue: queue, Name: name})
+	return res.GetSchedule(), err
+}
+
+// ResumeSchedule lets a paused schedule count from now.
+func (c *Client) ResumeSchedule(ctx context.Context, queue, name string) (*tierqv1.Schedule, error) {
+	stub := func(a *apis) method[tierqv1.ResumeScheduleRequest, tierqv1.ResumeScheduleResponse] {
+		return a.schedule().ResumeSchedule
+	}
+	res, err := call(ctx, c, write(true), stub, &tierqv1.ResumeScheduleRequest{Queue: queue, Name: name})
+	return res.GetSchedule(), err
+}
+
+// RunSchedule publishes a schedule's message once, now. The schedule itself does not change.
+func (c *Client) RunSchedule(ctx context.Context, queue, name string) (*tierqv1.RunScheduleResponse, error) {
+	stub := func(a *apis) method[tierqv1.RunScheduleRequest, tierqv1.RunScheduleResponse] {
+		return a.schedule().RunSchedule
+	}
+	req := &tierqv1.RunScheduleRequest{Queue: queue, Name: name}
+	orOperation(&req.OperationId)
+	return call(ctx, c, write(true), stub, req)
+}
+
+// Scheduled returns the time for which a schedule has published the message, or the zero time for any other message.
+func (d *Delivery) Scheduled() time.Time {
+	ms, err := strconv.ParseInt(d.Header(tierqv1.ScheduledHeader), 10, 64)
+	if err != nil {
+		return time.Time{}
+	}
+	return time.UnixMilli(ms)
+}
