@@ -308,6 +308,15 @@ bench-dispatch: ## limits and priorities behind 1,000,000 messages; ten minutes,
 	$(GO) test -count=1 -timeout=40m -run TestDispatch -v ./test/measure -args -dispatch=1000000
 	$(GO) test -count=1 -run TestSlowKeyMemory -v ./queue/home -args -fair=1000000
 
+.PHONY: bench-filters
+bench-filters: ## filters behind 1,000,000 messages, and at 10,000 publishes a second; three minutes, on a quiet machine
+	$(GO) test -count=1 -timeout=20m -run TestFilters -v ./test/measure -args -dispatch=1000000
+
+.PHONY: bench-schedules
+bench-schedules: ## schedules over 20 kills of the leader, in a sleeping partition, and in every zone; 15 minutes
+	$(GO) test -count=1 -timeout=40m -run TestSchedules -v ./test/measure -args -dispatch=1
+	$(GO) test -count=1 -run TestDailyTimesInEveryZone -v ./internal/timetable
+
 .PHONY: bench-console
 bench-console: ## what an open console costs with 1,000 queues (needs Chromium); on a quiet machine
 	$(GO) test -count=1 -timeout=30m -run TestConsoleCost -v ./test/console -args -console=1000

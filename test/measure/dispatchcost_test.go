@@ -20,7 +20,7 @@ import (
 	"github.com/tierq/tierq/test/internal/rig"
 )
 
-var dispatchBacklog = flag.Int("dispatch", 0, "measure limits and priorities behind so many messages")
+var dispatchBacklog = flag.Int("dispatch", 0, "measure dispatch behind so many messages")
 
 // dispatchFleet is two full hosts and a witness. Bodies have 256 bytes.
 type dispatchFleet struct {
@@ -30,7 +30,7 @@ type dispatchFleet struct {
 
 func newDispatchFleet(t *testing.T) dispatchFleet {
 	if *dispatchBacklog == 0 {
-		t.Skip("a measurement: run `make bench-dispatch`")
+		t.Skip("a measurement: run `make bench-dispatch`, `make bench-filters` or `make bench-schedules`")
 	}
 	f := rig.NewFleet(t, 2, 1)
 	return dispatchFleet{f, f.Client(client.Options{})}

@@ -116,6 +116,7 @@ func (s *steady) startLoad(team *client.Client) {
 	s.startLarge()
 	s.startSmall(team)
 	s.startKeyed(team)
+	s.startChosen(team)
 	s.startLog()
 	s.startExpiring()
 	s.startSQS()
