@@ -22,6 +22,18 @@ import (
 // join takes a new host into the fleet with a token, and starts it. The other hosts' lists stay as they are.
 func (f *testFleet) join(id uint64, role catalog.HostRole) *RaftHost {
 	f.t.Helper()
+	cfg, token := f.invite(id, role)
+	h, err := Join(within(f.t, patience), cfg, token)
+	require.NoError(f.t, err)
+	require.Equal(f.t, id, h.ID)
+	f.open(cfg)
+	require.NoError(f.t, f.hosts[id].AwaitReady(within(f.t, patience)))
+	return f.hosts[id]
+}
+
+// invite returns the configuration and the token of a new host.
+func (f *testFleet) invite(id uint64, role catalog.HostRole) (Config, string) {
+	f.t.Helper()
 	spec := HostSpec{ID: id, Role: role, RaftAddr: freeport.For(f.t), PeerAddr: freeport.For(f.t), ClientAddr: "client:1", Domain: "rack-" + string(rune('0'+id))}
 	if role == catalog.HostWitness {
 		spec.ClientAddr = ""
@@ -33,12 +45,7 @@ func (f *testFleet) join(id uint64, role catalog.HostRole) *RaftHost {
 	f.specs = specs
 	token, _, err := f.any().CreateJoinToken(within(f.t, patience), time.Minute)
 	require.NoError(f.t, err)
-	h, err := Join(within(f.t, patience), cfg, token)
-	require.NoError(f.t, err)
-	require.Equal(f.t, id, h.ID)
-	f.open(cfg)
-	require.NoError(f.t, f.hosts[id].AwaitReady(within(f.t, patience)))
-	return f.hosts[id]
+	return cfg, token
 }
 
 func (f *testFleet) open(cfg Config) {

@@ -9,6 +9,8 @@ import (
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/queue"
@@ -31,6 +33,23 @@ func singleFleet(t *testing.T, faults Faults) (*testFleet, uint64) {
 func (f *testFleet) joinSingle(third catalog.HostRole) {
 	f.join(2, catalog.HostFull)
 	f.join(3, third)
+}
+
+// A join asks again when the fleet misses its first greeting.
+func TestJoinOutlastsAMissedGreeting(t *testing.T) {
+	f, _ := singleFleet(t, nil)
+	cfg, token := f.invite(2, catalog.HostFull)
+	core, logs := observer.New(zap.DebugLevel)
+	cfg.Logger = zap.New(core)
+	f.stop(1)
+	joined, ctx := make(chan error, 1), within(t, patience)
+	go func() {
+		_, err := Join(ctx, cfg, token)
+		joined <- err
+	}()
+	eventually(t, "a second greeting", func() bool { return logs.FilterMessage("no answer").Len() > 1 })
+	f.start(1)
+	require.NoError(t, <-joined)
 }
 
 func TestSingleServerGrows(t *testing.T) {

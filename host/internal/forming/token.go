@@ -94,14 +94,21 @@ func (j *Joiner) Join(ctx context.Context, tokenID uint64, hash [sha256.Size]byt
 	return catalog.Host{}, last
 }
 
+// meetPatience is how long a join asks for the fleet. A busy host misses a single greeting.
+const meetPatience = 5 * time.Second
+
 // meetFleet records the fleet of the listed hosts, or checks the fleet of an earlier attempt.
 func (j *Joiner) meetFleet(ctx context.Context) error {
 	if j.Identity.Fleet() != "" {
 		return j.CheckFleet(context.WithoutCancel(ctx))
 	}
-	fleet, members, err := j.askFleet(ctx, nil)
-	if err != nil {
-		return code.New(code.Unavailable, "%v: check the list of hosts, and that they run", err)
+	for deadline := time.Now().Add(meetPatience); ; task.Pause(ctx, roster.RetryPause) {
+		fleet, members, err := j.askFleet(ctx, nil)
+		if err == nil {
+			return j.Identity.SetFleet(fleet, members)
+		}
+		if ctx.Err() != nil || time.Now().After(deadline) {
+			return code.New(code.Unavailable, "%v: check the list of hosts, and that they run", err)
+		}
 	}
-	return j.Identity.SetFleet(fleet, members)
 }
