@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -65,13 +66,22 @@ func (c *Client) EnsureSchedule(ctx context.Context, queue, name string, spec Sc
 	return err
 }
 
+// callSchedules is call, and explains the refusal of a host that is older than schedules.
+func callSchedules[Req, Res any](ctx context.Context, c *Client, h how, f stub[Req, Res], req *Req) (*Res, error) {
+	res, err := call(ctx, c, h, f, req)
+	if e := code.Of(err); e != nil && e.Code == code.Malformed && connect.CodeOf(e.Cause) == connect.CodeUnimplemented {
+		e.Text += ". A host of an older version has no schedules: finish the upgrade of the fleet"
+	}
+	return res, err
+}
+
 // PutSchedule makes a schedule, or replaces it. A new schedule, expression, interval or zone counts from now.
 func (c *Client) PutSchedule(ctx context.Context,
 	req *tierqv1.PutScheduleRequest) (*tierqv1.PutScheduleResponse, error) {
 	stub := func(a *apis) method[tierqv1.PutScheduleRequest, tierqv1.PutScheduleResponse] {
 		return a.schedule().PutSchedule
 	}
-	return call(ctx, c, write(true), stub, req)
+	return callSchedules(ctx, c, write(true), stub, req)
 }
 
 func listSchedules(a *apis) method[tierqv1.ListSchedulesRequest, tierqv1.ListSchedulesResponse] {
@@ -81,7 +91,8 @@ func listSchedules(a *apis) method[tierqv1.ListSchedulesRequest, tierqv1.ListSch
 // ListSchedules returns all schedules of a queue, by name.
 func (c *Client) ListSchedules(ctx context.Context, queue string) (all []*tierqv1.Schedule, _ error) {
 	for after := ""; ; {
-		page, err := call(ctx, c, read(route{}), listSchedules, &tierqv1.ListSchedulesRequest{Queue: queue, After: after})
+		req := &tierqv1.ListSchedulesRequest{Queue: queue, After: after}
+		page, err := callSchedules(ctx, c, read(route{}), listSchedules, req)
 		if err != nil {
 			return nil, err
 		}
@@ -96,7 +107,8 @@ func (c *Client) LookUpSchedule(ctx context.Context, queue, name string) (*tierq
 	if name == "" {
 		return nil, code.New(code.InvalidName, "the schedule's name is empty")
 	}
-	page, err := call(ctx, c, read(route{}), listSchedules, &tierqv1.ListSchedulesRequest{Queue: queue, Name: name})
+	req := &tierqv1.ListSchedulesRequest{Queue: queue, Name: name}
+	page, err := callSchedules(ctx, c, read(route{}), listSchedules, req)
 	switch {
 	case code.Is(err, code.UnknownSchedule):
 		return nil, nil
@@ -111,7 +123,7 @@ func (c *Client) DeleteSchedule(ctx context.Context, queue, name string) error {
 	stub := func(a *apis) method[tierqv1.DeleteScheduleRequest, tierqv1.DeleteScheduleResponse] {
 		return a.schedule().DeleteSchedule
 	}
-	_, err := call(ctx, c, write(true), stub, &tierqv1.DeleteScheduleRequest{Queue: queue, Name: name})
+	_, err := callSchedules(ctx, c, write(true), stub, &tierqv1.DeleteScheduleRequest{Queue: queue, Name: name})
 	if e := code.Of(err); e != nil && e.Code == code.UnknownSchedule && e.Effect == code.EffectMaybe {
 		return nil // An earlier try has deleted it.
 	}
@@ -123,7 +135,7 @@ func (c *Client) PauseSchedule(ctx context.Context, queue, name string) (*tierqv
 	stub := func(a *apis) method[tierqv1.PauseScheduleRequest, tierqv1.PauseScheduleResponse] {
 		return a.schedule().PauseSchedule
 	}
-	res, err := call(ctx, c, write(true), stub, &tierqv1.PauseScheduleRequest{Queue: queue, Name: name})
+	res, err := callSchedules(ctx, c, write(true), stub, &tierqv1.PauseScheduleRequest{Queue: queue, Name: name})
 	return res.GetSchedule(), err
 }
 
@@ -132,7 +144,7 @@ func (c *Client) ResumeSchedule(ctx context.Context, queue, name string) (*tierq
 	stub := func(a *apis) method[tierqv1.ResumeScheduleRequest, tierqv1.ResumeScheduleResponse] {
 		return a.schedule().ResumeSchedule
 	}
-	res, err := call(ctx, c, write(true), stub, &tierqv1.ResumeScheduleRequest{Queue: queue, Name: name})
+	res, err := callSchedules(ctx, c, write(true), stub, &tierqv1.ResumeScheduleRequest{Queue: queue, Name: name})
 	return res.GetSchedule(), err
 }
 
@@ -143,7 +155,7 @@ func (c *Client) RunSchedule(ctx context.Context, queue, name string) (*tierqv1.
 	}
 	req := &tierqv1.RunScheduleRequest{Queue: queue, Name: name}
 	orOperation(&req.OperationId)
-	return call(ctx, c, write(true), stub, req)
+	return callSchedules(ctx, c, write(true), stub, req)
 }
 
 // Scheduled returns the time for which a schedule has published the message, or the zero time for any other message.
