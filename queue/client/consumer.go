@@ -64,11 +64,11 @@ func (c *Client) Receive(ctx context.Context, queue, group string, o ReceiveOpti
 }
 
 func (c *Client) receive(ctx context.Context, to route, partition *uint32, o ReceiveOptions) (*tierqv1.ReceiveResponse, error) {
-	return c.receiveAs(ctx, how{to: to}, partition, o)
+	return c.receiveAs(ctx, how{to: to}, receiveStub, partition, o)
 }
 
 // receiveAs is receive with the route and other wishes in h.
-func (c *Client) receiveAs(ctx context.Context, h how, partition *uint32,
+func (c *Client) receiveAs(ctx context.Context, h how, ask receiveCall, partition *uint32,
 	o ReceiveOptions) (*tierqv1.ReceiveResponse, error) {
 	to := h.to
 	req := &tierqv1.ReceiveRequest{
@@ -81,7 +81,7 @@ func (c *Client) receiveAs(ctx context.Context, h how, partition *uint32,
 	}
 	var from string
 	h.idempotent, h.wait, h.from = true, max(o.Wait, 0), &from
-	res, err := call(ctx, c, h, receiveStub, req)
+	res, err := call(ctx, c, h, ask, req)
 	c.heardPartitions(to.queue, res.GetPartitions())
 	c.heardWarning(to.queue, res.GetWarning())
 	for _, e := range res.GetElsewhere() {
@@ -293,6 +293,8 @@ func passes(e *code.Error) bool {
 // has answered, if a home cannot read its messages, or if every partition is paused or at a limit.
 func (c *Client) receiveAround(ctx context.Context, queue, group string, o ReceiveOptions, n uint32) ([]*Delivery, error) {
 	began, wait := time.Now(), max(o.Wait, 0)
+	late := c.newLateAnswers()
+	defer late.close()
 	for round := 0; ; round++ {
 		served := make([]bool, n)
 		answered, failed, unreadable := false, error(nil), error(nil)
@@ -314,8 +316,13 @@ func (c *Client) receiveAround(ctx context.Context, queue, group string, o Recei
 				one.Wait = NoWait
 			}
 			try, cancel := context.WithTimeout(ctx, aroundTry+max(one.Wait, 0))
-			res, err := c.receive(try, homeIn(queue, p, group), nil, one)
+			res, err := c.receiveAs(try, how{to: homeIn(queue, p, group)}, late.stub, nil, one)
 			cancel()
+			if len(res.GetMessages()) == 0 {
+				if earlier := late.take(); earlier != nil {
+					return deliveriesOf(queue, group, earlier), nil
+				}
+			}
 			switch {
 			case err != nil && !passes(callError(err)):
 				return nil, err

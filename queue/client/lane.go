@@ -516,7 +516,7 @@ func (n *lane) poll(ctx context.Context, until time.Time) (worked bool, err erro
 func (n *lane) pollOnce(ctx context.Context, free, bytes uint32) error {
 	defer n.used()
 	o, c := &n.l.o, n.l.c
-	res, err := c.receiveAs(ctx, how{to: n.route(), tryIn: c.consumers.closing}, &n.number, ReceiveOptions{
+	res, err := c.receiveAs(ctx, how{to: n.route(), tryIn: c.consumers.closing}, receiveStub, &n.number, ReceiveOptions{
 		Max: min(int(free), maxReceipts), MaxBytes: int(bytes), Wait: o.Wait, Lease: o.Lease, Consumer: o.Consumer,
 		OnePerKey: true,
 	})

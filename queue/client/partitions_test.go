@@ -394,6 +394,44 @@ func TestReceiveGoesAround(t *testing.T) {
 	require.NoError(t, err)
 }
 
+// The messages of a home that answers after its turn are not lost. The receive takes them, or releases them if it has
+// returned.
+func TestReceiveAroundKeepsLateAnswers(t *testing.T) {
+	for name, wait := range map[string]time.Duration{"waiting": 20 * time.Second, "returned": client.NoWait} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := partitioned(t, 2)
+			o := quick(f.Addrs()...)
+			o.AttemptTimeout = clienttest.Patience
+			c, ctx := open(t, o), within(t, clienttest.Patience)
+			_, err := c.Publish(ctx, "q", client.Message{Body: []byte("x")})
+			require.NoError(t, err)
+			slow := uint64(slices.IndexFunc(f.PartitionBodies("q"), func(in []string) bool { return len(in) > 0 })) + 2
+			answer, asked := make(chan struct{}), new(atomic.Int64)
+			f.SetHook(func(call clienttest.Call) (fate clienttest.Fate) {
+				if call.Procedure == "Receive" && call.Host == slow {
+					if n := asked.Add(1); n == 1 {
+						fate.Hold = answer
+					} else if n == 2 && wait > 0 {
+						close(answer)
+					}
+				}
+				return fate
+			})
+			ds, err := c.Receive(ctx, "q", "g", client.ReceiveOptions{Wait: wait, Lease: time.Hour})
+			require.NoError(t, err)
+			if wait == client.NoWait {
+				require.Empty(t, ds)
+				close(answer)
+				ds, err = c.Receive(ctx, "q", "g", client.ReceiveOptions{Wait: 20 * time.Second})
+				require.NoError(t, err)
+			}
+			require.Len(t, ds, 1)
+			require.EqualValues(t, 1, ds[0].Attempt)
+		})
+	}
+}
+
 // Homes that refuse a receive at once are asked again after a pause, not at full speed.
 func TestReceiveAroundPauses(t *testing.T) {
 	f := partitioned(t, 2)

@@ -458,7 +458,8 @@ func (v *view) Receive(ctx context.Context, r *connect.Request[tierqv1.ReceiveRe
 	over := time.After(wait)
 	for {
 		f.mu.Lock()
-		q, g, err := v.homeLocked(r.Msg.Queue, r.Msg.Partition, r.Msg.Group)
+		partition, elsewhere := v.servedLocked(r.Msg)
+		q, g, err := v.homeLocked(r.Msg.Queue, partition, r.Msg.Group)
 		if err != nil {
 			f.mu.Unlock()
 			return nil, err
@@ -467,7 +468,9 @@ func (v *view) Receive(ctx context.Context, r *connect.Request[tierqv1.ReceiveRe
 		epoch, changed, partitions := f.epochOf(q), f.changed, f.hintLocked(r.Msg.Queue)
 		if len(ms) > 0 || wait == 0 {
 			f.mu.Unlock()
-			return connect.NewResponse(&tierqv1.ReceiveResponse{Messages: ms, Epoch: epoch, Partitions: partitions}), nil
+			return connect.NewResponse(&tierqv1.ReceiveResponse{
+				Messages: ms, Epoch: epoch, Partitions: partitions, Elsewhere: elsewhere,
+			}), nil
 		}
 		g.waiting++
 		f.mu.Unlock()
@@ -483,9 +486,31 @@ func (v *view) Receive(ctx context.Context, r *connect.Request[tierqv1.ReceiveRe
 		g.waiting--
 		f.mu.Unlock()
 		if ended {
-			return connect.NewResponse(&tierqv1.ReceiveResponse{Epoch: epoch, Partitions: partitions}), nil
+			return connect.NewResponse(&tierqv1.ReceiveResponse{
+				Epoch: epoch, Partitions: partitions, Elsewhere: elsewhere,
+			}), nil
 		}
 	}
+}
+
+// servedLocked chooses the partition for a receive that names none: one whose home is this host, if possible with a
+// free message. It also lists the partitions of other homes.
+func (v *view) servedLocked(r *tierqv1.ReceiveRequest) (partition *uint32, elsewhere []*tierqv1.PartitionHome) {
+	f := v.h.f
+	q := f.queues[r.Queue]
+	if r.Partition != nil || q == nil || len(q.parts) < 2 {
+		return r.Partition, nil
+	}
+	for _, part := range q.parts {
+		home, g := f.homeOf(part), part.groups[cmp.Or(r.Group, "$default")]
+		if home != v.h.ID {
+			there := &tierqv1.PartitionHome{Partition: part.number, Host: home, Api: f.apiLocked(home)}
+			elsewhere = append(elsewhere, there)
+		} else if partition == nil || g == nil || len(part.messages) > len(g.acked)+len(g.dead)+len(g.leases) {
+			partition = &part.number
+		}
+	}
+	return cmp.Or(partition, new(uint32(0))), elsewhere
 }
 
 func (f *Fleet) leaseLocked(q *queueState, g *groupState, n int) []*tierqv1.Message {
