@@ -6,7 +6,7 @@ package queue
 // Bounds of one step of the sift, beside maxReadBytes. Part of the format.
 const maxJudgements = 256 << 10
 
-var maxSifted = 16 << 10 // messages; tests lower it
+var maxSifted = 4 << 10 // messages. Publishes wait behind a step, so a step is short. Tests lower the bound.
 
 // KeepsNewMs is for how long after the creation of a work queue's first group, if that has a filter, new messages that
 // no group matches are kept for further groups. Part of the format.

@@ -14,7 +14,7 @@ const (
 	// commandCost is about the CPU time in which a replica applies a full Retention.
 	commandCost = 4 * time.Millisecond
 	// siftCost is the same for a full step of a sift.
-	siftCost = 20 * time.Millisecond
+	siftCost = 10 * time.Millisecond
 )
 
 // Pace shares CPU time among the housekeepers of a host. Safe for concurrent use.
