@@ -15,7 +15,8 @@ func TestParseFilter(t *testing.T) {
 			{Header: "type", Prefixes: []string{"order."}}, {Header: "region", Values: []string{"eu", "us"}},
 		},
 		" $key != a b | c * , x=*": {
-			{Key: true, Not: true, Values: []string{"a b"}, Prefixes: []string{"c "}}, {Header: "x", Prefixes: []string{""}},
+			{Key: true, Not: true, Values: []string{"a b"}, Prefixes: []string{"c "}},
+			{Header: "x", Prefixes: []string{""}},
 		},
 		`\$key=\*\,\=\ |""|\"é"`: {{Header: "$key", Values: []string{"*,= ", "", `"é"`}}},
 	} {
@@ -65,6 +66,20 @@ func TestValidateFilter(t *testing.T) {
 		require.ErrorContains(t, f.Validate(), "filter.clauses[0].terms[1]: "+want)
 	}
 	require.ErrorContains(t, (&Filter{Clauses: []*FilterClause{{}}}).Validate(), "0 terms")
+}
+
+func TestFilterAsText(t *testing.T) {
+	f := &Filter{Text: []string{"type=order.*,$key!=x", "type=refund"}}
+	require.NoError(t, f.Validate())
+	order := []*Header{{Name: "type", Value: []byte("order.paid")}}
+	require.True(t, f.Matches([]byte("y"), order))
+	require.False(t, f.Matches([]byte("x"), order))
+	require.Equal(t, f.Text, f.Lines())
+	require.True(t, (&Filter{Text: []string{"none"}}).IsEmpty())
+
+	require.Error(t, (&Filter{Text: []string{"type"}}).Validate())
+	f.Clauses = f.Parsed()
+	require.ErrorContains(t, f.Validate(), "set either clauses or text")
 }
 
 // FuzzFilterText: any text is refused or read, and any term comes back from its text.
