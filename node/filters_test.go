@@ -121,7 +121,8 @@ func testDryRunOfAFilter(f *partitionFleet) {
 			res, err := f.c.Browse(f.ctx, req)
 			require.NoError(f, err)
 			compared, matched = compared+res.Count.Compared, matched+res.Count.Matched
-			listed, req.FromPartition, req.FromAddress = listed+uint64(len(res.Messages)), res.NextPartition, res.NextAddress
+			listed += uint64(len(res.Messages))
+			req.FromPartition, req.FromAddress = res.NextPartition, res.NextAddress
 		}
 		require.Equal(f, []uint64{30, 10}, []uint64{compared, matched})
 		require.Equal(f, count, listed == 0)

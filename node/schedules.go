@@ -44,7 +44,9 @@ func changeSchedule[T any](ctx context.Context, n *Node, queueName, name string,
 
 func (s schedules) PutSchedule(ctx context.Context, queueName, name string,
 	spec queue.ScheduleSpec) (*tierqv1.PutScheduleResponse, error) {
-	return changeSchedule(ctx, s.n, queueName, name, func(have partition.Schedule) (*tierqv1.PutScheduleResponse, error) {
+	return changeSchedule(ctx, s.n, queueName, name, func(
+		have partition.Schedule,
+	) (*tierqv1.PutScheduleResponse, error) {
 		return have.Put(ctx, spec)
 	})
 }

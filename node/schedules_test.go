@@ -57,7 +57,8 @@ func testSchedulesOfSeveralPartitions(f *partitionFleet) {
 		"a put that changes nothing writes nothing, and ends no pause")
 	ran, err := f.c.RunSchedule(f.ctx, "timed", "s007")
 	require.NoError(f, err)
-	require.Equal(f, []uint64{paused.LastAddress + 1, uint64(paused.Partition)}, []uint64{ran.Address, uint64(ran.Partition)})
+	require.Equal(f, []uint64{paused.LastAddress + 1, uint64(paused.Partition)},
+		[]uint64{ran.Address, uint64(ran.Partition)})
 
 	require.NoError(f, f.c.DeleteSchedule(f.ctx, "timed", "s007"))
 	f.refused(f.c.DeleteSchedule(f.ctx, "timed", "s007"), code.UnknownSchedule)

@@ -119,7 +119,8 @@ func variants() map[string]Command {
 		"retention_unschedule": &Retention{Stamp: at, Schedule: &ScheduleChange{Name: "nightly", ExpectedVersion: 5}},
 		"enqueue_firing": &Enqueue{Stamp: at, Publishes: []Publish{{Producer: Producer{Kind: ProducerSchedule, ID: 3},
 			ProducerEpoch: 5, Messages: []Message{{Seq: 1_700_000_000, Key: []byte("nightly")}}}}},
-		"stamp_max": &Home{Stamp: MaxStamp, Group: math.MaxUint64, ExpectedHome: math.MaxUint64, ExpectedEpoch: math.MaxUint64, NewHome: math.MaxUint64},
+		"stamp_max": &Home{Stamp: MaxStamp, Group: math.MaxUint64, ExpectedHome: math.MaxUint64,
+			ExpectedEpoch: math.MaxUint64, NewHome: math.MaxUint64},
 	}
 }
 

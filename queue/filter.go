@@ -13,8 +13,8 @@ const (
 // is never empty.
 const configVersion4 = 4
 
-// Filter is the encoded clauses by which a group chooses its messages; the empty one takes all. Equal clauses have equal
-// bytes. Apply runs filters, so their meaning is part of the format.
+// Filter is the encoded clauses by which a group chooses its messages; the empty one takes all. Equal clauses have
+// equal bytes. Apply runs filters, so their meaning is part of the format.
 type Filter string
 
 // FilterClauses match a message if any clause does, and a clause matches if all its terms do. No clauses match all.
@@ -100,7 +100,9 @@ type candidate struct {
 func (c *candidate) read(value []byte) {
 	var err error
 	c.headers = c.headers[:0]
-	c.head, _, err = scanMessage(value, func(name, value []byte) { c.headers = append(c.headers, [2][]byte{name, value}) })
+	c.head, _, err = scanMessage(value, func(name, value []byte) {
+		c.headers = append(c.headers, [2][]byte{name, value})
+	})
 	check(err)
 }
 

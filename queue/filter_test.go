@@ -71,20 +71,25 @@ func TestWhatAFilterMatches(t *testing.T) {
 		clauses queue.FilterClauses
 		want    []queue.Address
 	}{
-		"exact":         {queue.FilterClauses{{{Header: "type", Values: []string{"order"}}}}, []queue.Address{2}},
-		"any header":    {queue.FilterClauses{{order}}, []queue.Address{1, 3}},
-		"all terms":     {queue.FilterClauses{{order, {Header: "region", Values: []string{"us", "eu"}}}}, []queue.Address{1}},
-		"any clause":    {queue.FilterClauses{{order}, {{Header: "region", Values: []string{""}}}}, []queue.Address{1, 3, 5}},
-		"negation":      {queue.FilterClauses{{{Header: "type", Not: true, Values: []string{"refund"}}}}, []queue.Address{1, 2, 4, 5}},
-		"has no header": {queue.FilterClauses{{{Header: "type", Not: true, Prefixes: []string{""}}}}, []queue.Address{4, 5}},
-		"key":           {queue.FilterClauses{{{Values: []string{"k2"}}}}, []queue.Address{3}},
-		"has a key":     {queue.FilterClauses{{{Prefixes: []string{""}}}}, []queue.Address{1, 3}},
+		"exact":      {queue.FilterClauses{{{Header: "type", Values: []string{"order"}}}}, []queue.Address{2}},
+		"any header": {queue.FilterClauses{{order}}, []queue.Address{1, 3}},
+		"all terms": {queue.FilterClauses{{order, {Header: "region", Values: []string{"us", "eu"}}}},
+			[]queue.Address{1}},
+		"any clause": {queue.FilterClauses{{order}, {{Header: "region", Values: []string{""}}}},
+			[]queue.Address{1, 3, 5}},
+		"negation": {queue.FilterClauses{{{Header: "type", Not: true, Values: []string{"refund"}}}},
+			[]queue.Address{1, 2, 4, 5}},
+		"has no header": {queue.FilterClauses{{{Header: "type", Not: true, Prefixes: []string{""}}}},
+			[]queue.Address{4, 5}},
+		"key":       {queue.FilterClauses{{{Values: []string{"k2"}}}}, []queue.Address{3}},
+		"has a key": {queue.FilterClauses{{{Prefixes: []string{""}}}}, []queue.Address{1, 3}},
 	} {
 		require.Equal(t, c.want, waiting(t, m, subscribe(t, m, t0, c.clauses.Encode())), name)
 		found, err := m.Search(queue.Search{Filter: c.clauses.Encode(), Limit: 1, MaxBytes: 100, Count: true})
 		require.NoError(t, err)
 		require.Equal(t, c.want[0], found.Messages[0].Address, name)
-		require.Equal(t, []uint64{5, uint64(len(c.want)), 1}, []uint64{found.Seen, found.Matched, uint64(len(found.Messages))})
+		require.Equal(t, []uint64{5, uint64(len(c.want)), 1},
+			[]uint64{found.Seen, found.Matched, uint64(len(found.Messages))})
 	}
 }
 
@@ -366,7 +371,8 @@ func (f *filterModel) Settle(t *rapid.T) {
 			entries := []queue.ExpireEntry{{Kind: queue.ExpireDead, Address: a}}
 			f.m.Do(&queue.Expire{Stamp: f.now, Group: s.id, Epoch: g.Epoch, Entries: entries})
 		} else {
-			f.m.Do(&queue.Ack{Stamp: f.now, Group: s.id, Epoch: g.Epoch, Ranges: []queue.AddressRange{{First: a, Last: a}}})
+			f.m.Do(&queue.Ack{Stamp: f.now, Group: s.id, Epoch: g.Epoch,
+				Ranges: []queue.AddressRange{{First: a, Last: a}}})
 		}
 	}
 	s.wants = slices.Delete(s.wants, i, min(len(s.wants), i+30))

@@ -103,7 +103,8 @@ func (g *group) decode(b []byte) error {
 		g.since = Epoch(r.uint())
 	}
 	if format >= groupFormat3 {
-		g.c.Skipped, g.sifted, g.changedAt, g.former = r.uint(), Address(r.uint()), Address(r.uint()), Filter(r.string())
+		g.c.Skipped, g.sifted, g.changedAt = r.uint(), Address(r.uint()), Address(r.uint())
+		g.former = Filter(r.string())
 	}
 	if format != g.format() {
 		r.fail()

@@ -171,8 +171,8 @@ func adopted(key, value []byte) []byte {
 // fresh says whether nothing but options was ever stored here.
 func (t *tx) fresh() bool {
 	m := &t.meta
-	return m.Last == 0 && m.Counters == Counters{} && m.RecoveryNumber == 0 && m.nextGroup == 1 && len(t.s.ids) == 0 && !m.Retired &&
-		m.scheduleVersion == 0
+	return m.Last == 0 && m.Counters == Counters{} && m.RecoveryNumber == 0 && m.nextGroup == 1 &&
+		len(t.s.ids) == 0 && !m.Retired && m.scheduleVersion == 0
 }
 
 // load makes the saved meta record the shard's. The shard's own options stay, if it has been given any: they are the catalog's.

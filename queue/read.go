@@ -66,7 +66,8 @@ type GroupInfo struct {
 	WatermarkBytes  int     // 19 or 1,216
 	Exports         uint64  // dead letters with an export number: on their way to the dead-letter queue, or waiting for it
 	Counters        GroupCounters
-	// FilterFrom is the last address when the filter was changed; 0 if the filter holds for all of the group's messages.
+	// FilterFrom is the last address when the filter was changed; 0 if the filter holds for all of the group's
+	// messages.
 	FilterFrom Address
 	// Unsifted is an address from which on Counters.Unfinished may count messages that the filter refuses; 0 for none.
 	Unsifted Address

@@ -25,7 +25,8 @@ func scheduleOf(t *testing.T, m *queuetest.Machine) queue.Schedule {
 	return s
 }
 
-func putSchedule(t *testing.T, m *queuetest.Machine, at queue.Stamp, spec queue.ScheduleSpec, restart bool) queue.Schedule {
+func putSchedule(t *testing.T, m *queuetest.Machine, at queue.Stamp, spec queue.ScheduleSpec,
+	restart bool) queue.Schedule {
 	t.Helper()
 	change := &queue.ScheduleChange{Name: "s", ExpectedVersion: scheduleOf(t, m).Version, Spec: &spec, Restart: restart}
 	require.Equal(t, code.OK, m.Do(&queue.Retention{Stamp: at, Schedule: change}).Code)
@@ -83,7 +84,8 @@ func TestAChangeFencesLateFirings(t *testing.T) {
 	second := putSchedule(t, m, t0+5000, everySecond(), false)
 	require.Equal(t, []string{"MUTATION_FENCED", "@1"}, fire(m, t0, firing(first, 1), firing(second, 1)))
 	remove := func(version uint64) code.Code {
-		return m.Do(&queue.Retention{Stamp: t0, Schedule: &queue.ScheduleChange{Name: "s", ExpectedVersion: version}}).Code
+		return m.Do(&queue.Retention{Stamp: t0,
+			Schedule: &queue.ScheduleChange{Name: "s", ExpectedVersion: version}}).Code
 	}
 	require.Equal(t, code.MutationFenced, remove(first.Version))
 	require.Equal(t, code.OK, remove(second.Version))
@@ -171,7 +173,8 @@ func TestSchedulesAreBoundedChargedAndImported(t *testing.T) {
 	list, err := to.Schedules("s0997", 10)
 	require.NoError(t, err)
 	require.Len(t, list, 2)
-	require.Equal(t, queue.Schedule{Name: "s0999", ID: 1000, Version: 1000, ScheduleSpec: everySecond(), After: second0},
+	require.Equal(t,
+		queue.Schedule{Name: "s0999", ID: 1000, Version: 1000, ScheduleSpec: everySecond(), After: second0},
 		list[1])
 	to.RequireSame()
 }

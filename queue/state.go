@@ -52,12 +52,12 @@ type Options struct {
 // entries and producers; (2) published = stored + reclaimed + purged + dropped + expired + cancelled; (3) a count
 // record is the sum of its bucket; (4) no message in place lies at or below the line; (5) for each group, assigned =
 // unfinished + acked + dead + exported + expired + purged + cancelled + skipped, and each of unfinished, dead,
-// retrying and leased is what its keys say; (6) each lane's W is the address before its next unfinished position, or the
-// last address, and not below W_floor, when the group last changed; (7) what a group has not finished exists; (8) dedup,
-// operation and producer records and their mirrors by age agree; (9) the index by export number holds each group's numbered
-// dead letters; (10) from the first stored message up to meta.mapped an address is either stored or gone; (11) an
-// unseen key belongs to a dedup record; (12) a stored message has the bit of its priority above 0, and no other;
-// (13) meta counts the schedules and their bytes; (14) a group's selection has its invariants.
+// retrying and leased is what its keys say; (6) each lane's W is the address before its next unfinished position, or
+// the last address, and not below W_floor, when the group last changed; (7) what a group has not finished exists; (8)
+// dedup, operation and producer records and their mirrors by age agree; (9) the index by export number holds each
+// group's numbered dead letters; (10) from the first stored message up to meta.mapped an address is either stored or
+// gone; (11) an unseen key belongs to a dedup record; (12) a stored message has the bit of its priority above 0, and no
+// other; (13) meta counts the schedules and their bytes; (14) a group's selection has its invariants.
 type QueueStateMachine struct {
 	shard *store.Shard
 	opts  Options

@@ -128,5 +128,6 @@ func (u *Usage) AddPair(key, value []byte) error {
 
 func (m *metaValue) overheadBytes() uint64 {
 	c := &m.Counters
-	return c.Messages*messageCharge + c.Producers*producerCharge + (c.Delayed+m.Schedules)*recordCharge + m.scheduleBytes
+	return c.Messages*messageCharge + c.Producers*producerCharge + (c.Delayed+m.Schedules)*recordCharge +
+		m.scheduleBytes
 }

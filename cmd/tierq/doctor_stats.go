@@ -181,8 +181,8 @@ func (d *examination) examinePartition(st *queueStats, p partitionStats, seen ma
 		c := g.Counters
 		sum := c.Unfinished + c.Acked + c.Dead + c.Exported + c.Expired + c.Purged + c.Cancelled + c.Skipped
 		d.check("sums", subject, c.Assigned == sum, resultFail,
-			"assigned %d is not unfinished %d + acked %d + dead %d + exported %d + expired %d + purged %d + cancelled %d"+
-				" + skipped %d",
+			"assigned %d is not unfinished %d + acked %d + dead %d + exported %d + expired %d + purged %d"+
+				" + cancelled %d + skipped %d",
 			c.Assigned, c.Unfinished, c.Acked, c.Dead, c.Exported, c.Expired, c.Purged, c.Cancelled, c.Skipped)
 		d.check("exports", subject, g.Exports <= c.Dead, resultFail, "%d dead letters are on their way to another queue, of %d", g.Exports, c.Dead)
 		d.check("floor", subject, g.Floor <= p.Last, resultFail, "the floor %d lies above the last address %d", g.Floor, p.Last)

@@ -18,7 +18,8 @@ import (
 func scheduleCommand(a *app) *cobra.Command {
 	return parent("schedule", "put, list, pause, run and delete schedules, which publish at set times",
 		schedulePut(a), scheduleList(a),
-		scheduleSwitch(a, "pause", "stop a schedule; the times of the pause never fire", (*client.Client).PauseSchedule),
+		scheduleSwitch(a, "pause", "stop a schedule; the times of the pause never fire",
+			(*client.Client).PauseSchedule),
 		scheduleSwitch(a, "resume", "let a paused schedule count from now", (*client.Client).ResumeSchedule),
 		scheduleRun(a), scheduleDelete(a))
 }
@@ -43,8 +44,8 @@ func schedulePut(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "put QUEUE SCHEDULE",
 		Short: "make a schedule, or replace it",
-		Long: "Publish one message at each time of --cron or --every. A put replaces the whole schedule, but keeps a\n" +
-			"pause. A new schedule, expression, interval or zone counts from now.\n\n" +
+		Long: "Publish one message at each time of --cron or --every. A put replaces the whole schedule, but\n" +
+			"keeps a pause. A new schedule, expression, interval or zone counts from now.\n\n" +
 			"The message's key is the schedule's name, and the message gets the headers tierq-schedule and\n" +
 			"tierq-scheduled-unix-ms.",
 		Args: scheduleArgs,
@@ -53,7 +54,8 @@ func schedulePut(a *app) *cobra.Command {
 				return err
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				res, err := c.PutSchedule(ctx, &tierqv1.PutScheduleRequest{Queue: args[0], Name: args[1], Spec: &f.spec})
+				res, err := c.PutSchedule(ctx,
+					&tierqv1.PutScheduleRequest{Queue: args[0], Name: args[1], Spec: &f.spec})
 				if err != nil {
 					return err
 				}
@@ -65,7 +67,8 @@ func schedulePut(a *app) *cobra.Command {
 		},
 	}
 	fs := c.Flags()
-	fs.StringVar(&f.spec.Cron, "cron", "", "minute, hour, day of month, month and day of week, or a word such as @daily")
+	fs.StringVar(&f.spec.Cron, "cron", "",
+		"minute, hour, day of month, month and day of week, or a word such as @daily")
 	fs.DurationVar(&f.every, "every", 0, "in place of --cron: whole seconds, counted from 1970")
 	fs.StringVar(&f.spec.Zone, "zone", "UTC", "time zone of --cron, such as Europe/Berlin")
 	fs.StringVar(&f.missed, "missed", "latest", "which times fire after an outage: latest, all or none")
@@ -110,8 +113,8 @@ func scheduleList(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list QUEUE",
 		Short: "show a queue's schedules with their next times",
-		Long: "Show each schedule with its last and next times, in its own zone. STATE is active, paused, refused (the\n" +
-			"leader tries a time again each second), or ahead (a wrong clock has fired a time of the future).\n" +
+		Long: "Show each schedule with its last and next times, in its own zone. STATE is active, paused, refused\n" +
+			"(the leader tries a time again each second), or ahead (a wrong clock has fired a time of the future).\n" +
 			"REFUSAL is the last one that the present leader has met. --json adds the message and the options.",
 		Args: queueArgs(cobra.ExactArgs(1)),
 		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {

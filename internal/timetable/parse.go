@@ -32,8 +32,8 @@ var (
 	word     = regexp.MustCompile(`\S+`)
 	item     = `(\*|\?|\w+(-\w+)?)(/\d+)?`
 	field    = regexp.MustCompile(`^` + item + `(,` + item + `)*$`)
-	longName = regexp.MustCompile(`\b((sun|mon|tues|wednes|thurs|fri|satur)day|january|february|march|april|june|july|` +
-		`august|september|october|november|december)\b`)
+	longName = regexp.MustCompile(`\b((sun|mon|tues|wednes|thurs|fri|satur)day|january|february|march|april|june|` +
+		`july|august|september|october|november|december)\b`)
 	zoneName = regexp.MustCompile(`^[A-Z][\w+-]*(/[\w+-]+)*$`)
 )
 

@@ -67,7 +67,8 @@ func (t *Timetable) period(at int64) (offset, past, end int64) {
 	return offset, past, end
 }
 
-// Due returns the times in (after, now] that are to fire, in order: of the missed ones only the newest, at most so many.
+// Due returns the times in (after, now] that are to fire, in order: of the missed ones only the newest, at most so
+// many.
 func (t *Timetable) Due(after, now int64, missed int) []int64 {
 	edge := max(after, now-MissedAfter-1)
 	var times []int64

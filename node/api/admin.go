@@ -475,8 +475,8 @@ func (s adminService) browseAll(ctx context.Context, m *tierqv1.BrowseRequest,
 			resp, err := route.Call(ctx, s.Browse, one)
 			if err == nil && out.Count != nil {
 				if resp.GetCount() == nil {
-					return 0, 0, code.New(code.LimitReached, "filter: the host of partition %d is too old for filters: "+
-						"finish the upgrade of the fleet", p)
+					return 0, 0, code.New(code.LimitReached, "filter: the host of partition %d is too old "+
+						"for filters: finish the upgrade of the fleet", p)
 				}
 				out.Count.Compared += resp.Count.Compared
 				out.Count.Matched += resp.Count.Matched

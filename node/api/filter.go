@@ -27,8 +27,9 @@ func filterOf(f *tierqv1.Filter) queue.Filter {
 	clauses := make(queue.FilterClauses, len(parsed))
 	for i, clause := range parsed {
 		for _, t := range clause.GetTerms() {
-			clauses[i] = append(clauses[i],
-				queue.FilterTerm{Header: t.GetHeader(), Not: t.GetNot(), Values: t.GetValues(), Prefixes: t.GetPrefixes()})
+			clauses[i] = append(clauses[i], queue.FilterTerm{
+				Header: t.GetHeader(), Not: t.GetNot(), Values: t.GetValues(), Prefixes: t.GetPrefixes(),
+			})
 		}
 	}
 	return clauses.Encode()

@@ -87,7 +87,8 @@ func (s scheduleService) RunSchedule(ctx context.Context,
 	if err = cmp.Or(validName("name", m.GetName()), err); err != nil {
 		return nil, err
 	}
-	found, err := route.Call(ctx, s.ListSchedules, &tierqv1.ListSchedulesRequest{Queue: m.GetQueue(), Name: m.GetName()})
+	found, err := route.Call(ctx, s.ListSchedules,
+		&tierqv1.ListSchedulesRequest{Queue: m.GetQueue(), Name: m.GetName()})
 	if err != nil {
 		return nil, err
 	}

@@ -16,7 +16,8 @@ import (
 )
 
 func ofType(kind any) client.Message {
-	return client.Message{Headers: []client.Header{{Name: "type", Value: fmt.Append(nil, kind)}}, Body: make([]byte, 256)}
+	headers := []client.Header{{Name: "type", Value: fmt.Append(nil, kind)}}
+	return client.Message{Headers: headers, Body: make([]byte, 256)}
 }
 
 func wanting(kind any) client.GroupSpec {
@@ -46,7 +47,8 @@ func TestFiltersRareMatches(t *testing.T) {
 		waits[i] = time.Since(began)
 	}
 	slices.Sort(waits)
-	t.Logf("a new match behind 99 others, from publish to handler: P50 %v, P99 %v (target: 50 ms)", waits[500], waits[990])
+	t.Logf("a new match behind 99 others, from publish to handler: P50 %v, P99 %v (target: 50 ms)",
+		waits[500], waits[990])
 }
 
 // One group has no consumer, and its messages are few.

@@ -21,7 +21,8 @@ import (
 // that keeps changing.
 func (s *steady) startChosen(c *client.Client) {
 	ctx, group := s.T.Context(), s.tireless()
-	l := s.lane(c, newTally("chosen", s.seed, 50, 500, 5000), client.QueueSpec{Partitions: 2, MaxMessages: 20_000}, group)
+	l := s.lane(c, newTally("chosen", s.seed, 50, 500, 5000),
+		client.QueueSpec{Partitions: 2, MaxMessages: 20_000}, group)
 	group.Filter = []string{"type=wanted"} // As a change, so that the queue waits for no further group.
 	require.NoError(s.T, c.EnsureGroup(ctx, l.name, steadyGroup, *group))
 	wanted := func(id uint64) bool { return l.draw(id, 'w', 2) == 0 }
@@ -83,12 +84,13 @@ func (s *steady) startSchedules(c *client.Client, queue string) {
 		}
 	})
 	s.consumers.Go(func() {
-		s.check("consume the timer", c.Consume(s.running, queue, "timer", func(_ context.Context, d *client.Delivery) error {
+		err := c.Consume(s.running, queue, "timer", func(_ context.Context, d *client.Delivery) error {
 			if string(d.Key) == "lasting" {
 				fired.note(d)
 			}
 			return nil
-		}, client.ConsumeOptions{DrainTimeout: time.Second}))
+		}, client.ConsumeOptions{DrainTimeout: time.Second})
+		s.check("consume the timer", err)
 	})
 }
 

@@ -158,7 +158,8 @@ func (p *Partition) Describe(info api.QueueInfo) (api.QueueInfo, error) {
 	info.Groups, info.Unmatched, info.Schedules = p.groupInfos(info.Name, groups), meta.Unmatched, meta.Schedules
 	for i := range info.Partitions {
 		if own := &info.Partitions[i]; own.Shard == p.shard {
-			own.Unmatched, own.UnmatchedLately, own.ScheduleFault = meta.Unmatched, p.UnmatchedLately(), p.ScheduleFault()
+			own.Unmatched, own.UnmatchedLately = meta.Unmatched, p.UnmatchedLately()
+			own.ScheduleFault = p.ScheduleFault()
 		}
 	}
 	return info, p.fence.or(nil)

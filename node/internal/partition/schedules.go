@@ -113,7 +113,9 @@ func (s Schedule) propose(ctx context.Context, spec *queue.ScheduleSpec, restart
 		return code.New(code.ClockSkew, "")
 	}
 	_, err := s.p.carried(ctx, &queue.Retention{Stamp: stamp, OperationID: Operation(0),
-		Schedule: &queue.ScheduleChange{Name: s.have.Name, ExpectedVersion: s.have.Version, Spec: spec, Restart: restart},
+		Schedule: &queue.ScheduleChange{
+			Name: s.have.Name, ExpectedVersion: s.have.Version, Spec: spec, Restart: restart,
+		},
 	})
 	if code.Is(err, code.LimitReached) {
 		q, _ := s.p.named()
@@ -148,7 +150,8 @@ func (p *Partition) describeSchedule(s *queue.Schedule) *tierqv1.Schedule {
 		return out
 	}
 	times := dueTimes(table, s, now)
-	for at := table.Next(int64(max(s.After, uint64(now/1000)))); at != 0 && len(times) < nextTimes; at = table.Next(at) {
+	from := int64(max(s.After, uint64(now/1000)))
+	for at := table.Next(from); at != 0 && len(times) < nextTimes; at = table.Next(at) {
 		times = append(times, at)
 	}
 	for _, at := range times[:min(len(times), nextTimes)] {

@@ -129,7 +129,9 @@ func (ts *timers) due(now queue.Stamp, most int) (list []timer) {
 			list = append(list, t)
 		}
 	}
-	slices.SortFunc(list, func(a, b timer) int { return cmp.Or(cmp.Compare(a.due, b.due), cmp.Compare(a.name, b.name)) })
+	slices.SortFunc(list, func(a, b timer) int {
+		return cmp.Or(cmp.Compare(a.due, b.due), cmp.Compare(a.name, b.name))
+	})
 	return list[:min(len(list), most)]
 }
 

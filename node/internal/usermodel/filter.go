@@ -12,7 +12,8 @@ import (
 
 const typeHeader = "type"
 
-// keepsNewFor is how long after the creation of a first group with a filter new messages may be kept for further groups.
+// keepsNewFor is how long after the creation of a first group with a filter new messages may be kept for further
+// groups.
 const keepsNewFor = 10 * time.Second
 
 // choice is a filter, with its meaning written out. The zero value takes every message.

@@ -25,8 +25,8 @@ func (k Kind[T]) Schedule(ctx context.Context, q Queue, name string, payload T, 
 	return q.Client.EnsureSchedule(ctx, q.Name, name, spec)
 }
 
-// Filter returns the [client.GroupSpec.Filter] of a group that takes only jobs of some kinds. A queue removes a job that
-// no group takes, so add a kind to the filter before the first such job is enqueued.
+// Filter returns the [client.GroupSpec.Filter] of a group that takes only jobs of some kinds. A queue removes a job
+// that no group takes, so add a kind to the filter before the first such job is enqueued.
 func Filter(kind string, more ...string) []string {
 	term := &tierqv1.FilterTerm{Header: KindHeader, Values: append([]string{kind}, more...)}
 	return (&tierqv1.Filter{Clauses: []*tierqv1.FilterClause{{Terms: []*tierqv1.FilterTerm{term}}}}).Lines()

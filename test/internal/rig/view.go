@@ -119,7 +119,8 @@ type GroupStats struct {
 // Balanced returns an error unless the counters account for every message that was assigned to the group.
 func (g GroupStats) Balanced() error {
 	c := g.Counters
-	if sum := c.Unfinished + c.Acked + c.Dead + c.Exported + c.Expired + c.Purged + c.Cancelled + c.Skipped; sum != c.Assigned {
+	sum := c.Unfinished + c.Acked + c.Dead + c.Exported + c.Expired + c.Purged + c.Cancelled + c.Skipped
+	if sum != c.Assigned {
 		return fmt.Errorf("group %s: %d assigned, but %d accounted for: %+v", g.Name, c.Assigned, sum, c)
 	}
 	return nil

@@ -112,7 +112,8 @@ func (t *tenantPlanner) updateGroup(c Change, g *groupSpec, have *tierqv1.Group,
 		}
 		if err == nil && configures {
 			whole := proto.CloneOf(want)
-			whole.Limits = cmp.Or(whole.Limits, &tierqv1.Limits{}) // Absent limits would be kept, and so would a filter.
+			// Absent limits would be kept, and so would a filter.
+			whole.Limits = cmp.Or(whole.Limits, &tierqv1.Limits{})
 			whole.Filter = cmp.Or(whole.Filter, &tierqv1.Filter{})
 			_, err = t.client.ConfigureGroup(ctx, c.Queue, g.Name, whole, have.ConfigVersion)
 		}

@@ -27,7 +27,8 @@ const (
 	Update = "change"
 )
 
-// Change creates or changes one tenant, queue, group or schedule. A creation lists the options that are not the defaults.
+// Change creates or changes one tenant, queue, group or schedule. A creation lists the options that are not the
+// defaults.
 type Change struct {
 	Action string `json:"action"`
 	// Kind is tenant, queue, group or schedule.

@@ -20,7 +20,8 @@ const (
 )
 
 // ParseFilter reads clauses as the commands and the definitions file take them, such as "type=order.*,region=eu|us".
-// No clause, or the one word "none", gives an empty filter. A refusal is a *code.Error with the position and an example.
+// No clause, or the one word "none", gives an empty filter. A refusal is a *code.Error with the position and an
+// example.
 func ParseFilter(clauses ...string) (*Filter, error) {
 	f := &Filter{}
 	if len(clauses) == 1 && clauses[0] == "none" {

@@ -76,8 +76,8 @@ func (Missed) EnumDescriptor() ([]byte, []int) {
 // message gets the headers tierq-schedule and tierq-scheduled-unix-ms.
 type ScheduleSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Minute, hour, day of month, month and day of week, such as "30 2 * * mon-fri"; or @hourly, @daily, @weekly, @monthly
-	// or @yearly.
+	// Minute, hour, day of month, month and day of week, such as "30 2 * * mon-fri"; or @hourly, @daily, @weekly,
+	// @monthly or @yearly.
 	Cron string `protobuf:"bytes,1,opt,name=cron,proto3" json:"cron,omitempty"`
 	// In place of cron: whole seconds, counted from 1970.
 	EveryMs uint64 `protobuf:"varint,2,opt,name=every_ms,json=everyMs,proto3" json:"every_ms,omitempty"`

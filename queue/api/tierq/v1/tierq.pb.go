@@ -2133,8 +2133,8 @@ type GroupConfig struct {
 	Fair bool `protobuf:"varint,17,opt,name=fair,proto3" json:"fair,omitempty"`
 	// Absent if the group has none. In ConfigureGroup, absent keeps the group's limits, and empty removes them.
 	Limits *Limits `protobuf:"bytes,18,opt,name=limits,proto3" json:"limits,omitempty"`
-	// Absent if the group takes every message. In ConfigureGroup, absent keeps the group's filter, and empty removes it. A
-	// changed filter holds for the messages that are published after the change.
+	// Absent if the group takes every message. In ConfigureGroup, absent keeps the group's filter, and empty removes it.
+	// A changed filter holds for the messages that are published after the change.
 	Filter        *Filter `protobuf:"bytes,19,opt,name=filter,proto3" json:"filter,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -8882,9 +8882,9 @@ func (x *ExplainGroupRequest) GetPartition() uint32 {
 
 type ExplainGroupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// unknown, not-owned, finished, filtered, dead, expired, delayed, retrying, leased, blocked, unresolved, paused-group,
-	// paused-queue, no-home-lease, in-flight-limit, rate-limit, key-limit, held, outranked, beyond-look-ahead, ready;
-	// for a group as a whole also idle, dead-letters-parked.
+	// unknown, not-owned, finished, filtered, dead, expired, delayed, retrying, leased, blocked, unresolved,
+	// paused-group, paused-queue, no-home-lease, in-flight-limit, rate-limit, key-limit, held, outranked,
+	// beyond-look-ahead, ready; for a group as a whole also idle, dead-letters-parked.
 	Verdict string `protobuf:"bytes,1,opt,name=verdict,proto3" json:"verdict,omitempty"`
 	// One sentence: what holds it up, until when, and what to do.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`

@@ -55,8 +55,8 @@ const (
 
 // ScheduleServiceClient is a client for the tierq.v1.ScheduleService service.
 type ScheduleServiceClient interface {
-	// PutSchedule makes a schedule, or replaces it. A put that changes nothing writes nothing. A new schedule, expression,
-	// interval or zone counts from now.
+	// PutSchedule makes a schedule, or replaces it. A put that changes nothing writes nothing. A new schedule,
+	// expression, interval or zone counts from now.
 	PutSchedule(context.Context, *connect.Request[v1.PutScheduleRequest]) (*connect.Response[v1.PutScheduleResponse], error)
 	// ListSchedules returns a page of a queue's schedules, by name. A cold partition stays cold.
 	ListSchedules(context.Context, *connect.Request[v1.ListSchedulesRequest]) (*connect.Response[v1.ListSchedulesResponse], error)
@@ -162,8 +162,8 @@ func (c *scheduleServiceClient) RunSchedule(ctx context.Context, req *connect.Re
 
 // ScheduleServiceHandler is an implementation of the tierq.v1.ScheduleService service.
 type ScheduleServiceHandler interface {
-	// PutSchedule makes a schedule, or replaces it. A put that changes nothing writes nothing. A new schedule, expression,
-	// interval or zone counts from now.
+	// PutSchedule makes a schedule, or replaces it. A put that changes nothing writes nothing. A new schedule,
+	// expression, interval or zone counts from now.
 	PutSchedule(context.Context, *connect.Request[v1.PutScheduleRequest]) (*connect.Response[v1.PutScheduleResponse], error)
 	// ListSchedules returns a page of a queue's schedules, by name. A cold partition stays cold.
 	ListSchedules(context.Context, *connect.Request[v1.ListSchedulesRequest]) (*connect.Response[v1.ListSchedulesResponse], error)
