@@ -25,8 +25,27 @@ const (
 	scheduleFaultAfter = time.Minute
 )
 
-// fire takes one round through the schedules that are due, at the leader. It says whether more are due at once.
-func (p *Partition) fire(ctx context.Context) (more bool) {
+// fire takes one round through the schedules that are due, at the leader.
+func (p *Partition) fire(ctx context.Context) {
+	p.timers.firing.Lock()
+	defer p.timers.firing.Unlock()
+	p.fireLocked(ctx)
+}
+
+// fireAll fires everything that is due, also what would wait for its next try.
+func (p *Partition) fireAll() {
+	p.timers.firing.Lock()
+	defer p.timers.firing.Unlock()
+	p.timers.hurry()
+	for more := true; more; {
+		ctx, cancel := context.WithTimeout(context.Background(), proposeTimeout)
+		more = p.fireLocked(ctx)
+		cancel()
+	}
+}
+
+// fireLocked says whether more schedules are due at once.
+func (p *Partition) fireLocked(ctx context.Context) (more bool) {
 	now := p.raft.Wall()
 	if now == 0 || !p.loadTimers(now) { // A host whose clock is refused has no time.
 		return false

@@ -48,11 +48,7 @@ func (p *Partition) FollowClock() error {
 			break
 		}
 	}
-	for more := true; more; {
-		ctx, cancel := context.WithTimeout(context.Background(), proposeTimeout)
-		more = p.fire(ctx)
-		cancel()
-	}
+	p.fireAll()
 	for last := p.reader.Meta().Last; ; {
 		s, err := k.plan(time.Now(), p.reader.Meta().Line)
 		if err == nil {

@@ -51,6 +51,7 @@ func (t *timer) goOn(after uint64) {
 // too early does no harm. The zero value has no timers, and is stale. Safe for concurrent use.
 type timers struct {
 	current atomic.Bool // no schedule has changed since the last load
+	firing  sync.Mutex  // held from due to put, so that no round undoes a later one
 
 	mu        sync.Mutex
 	byName    map[string]timer
@@ -108,6 +109,20 @@ func (ts *timers) findNextLocked() {
 	if ts.next != 0 {
 		ts.next = max(ts.next, ts.notBefore)
 	}
+}
+
+// hurry ends the pause of the timers that were refused.
+func (ts *timers) hurry() {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	ts.notBefore = 0
+	for name, t := range ts.byName {
+		if t.refused() && t.due != 0 {
+			t.due = 1
+			ts.byName[name] = t
+		}
+	}
+	ts.findNextLocked()
 }
 
 // nextDue is when the next timer is due; 0 for never.
