@@ -301,8 +301,7 @@ func (c *Client) receiveAround(ctx context.Context, queue, group string, o Recei
 		free, heldUp := false, error(nil)
 		for i := range n {
 			if c.forwards() { // One host waits at all homes.
-				o.Wait = max(wait-time.Since(began), 0)
-				res, err := c.receive(ctx, homeOf(queue, group), nil, o)
+				res, err := late.receiveForwarded(ctx, homeOf(queue, group), o, began.Add(wait))
 				if err != nil || len(res.Messages) > 0 || len(res.Elsewhere) == 0 {
 					return deliveriesOf(queue, group, res), err
 				}

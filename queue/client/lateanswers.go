@@ -2,6 +2,8 @@ package client
 
 import (
 	"context"
+	"sync/atomic"
+	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -17,6 +19,7 @@ type lateAnswers struct {
 	c       *Client
 	answers chan *tierqv1.ReceiveResponse
 	over    chan struct{} // closed when the receive has returned
+	open    atomic.Int32  // requests that are unanswered, or whose answer is on offer
 }
 
 func (c *Client) newLateAnswers() *lateAnswers {
@@ -33,6 +36,28 @@ func (l *lateAnswers) take() *tierqv1.ReceiveResponse {
 	}
 }
 
+// receiveForwarded has one host wait at all homes until a time. While a late answer may come, it waits in short stays.
+func (l *lateAnswers) receiveForwarded(ctx context.Context, to route, o ReceiveOptions,
+	until time.Time) (*tierqv1.ReceiveResponse, error) {
+	for {
+		o.Wait = max(time.Until(until), 0)
+		last := l.open.Load() == 0 || o.Wait <= aroundStay
+		if !last {
+			o.Wait = aroundStay
+		}
+		res, err := l.c.receive(ctx, to, nil, o)
+		if len(res.GetMessages()) > 0 {
+			return res, err
+		}
+		if earlier := l.take(); earlier != nil {
+			return earlier, nil
+		}
+		if last || err != nil || len(res.Elsewhere) > 0 || res.HeldUp != nil {
+			return res, err
+		}
+	}
+}
+
 // close releases the messages of every answer that was not taken, now or when the answer comes.
 func (l *lateAnswers) close() { close(l.over) }
 
@@ -46,7 +71,9 @@ func (l *lateAnswers) stub(a *apis) method[tierqv1.ReceiveRequest, tierqv1.Recei
 		req *connect.Request[tierqv1.ReceiveRequest]) (*connect.Response[tierqv1.ReceiveResponse], error) {
 		inTime := make(chan answer)
 		own := connect.NewRequest(proto.CloneOf(req.Msg)) // The next try changes the request.
+		l.open.Add(1)
 		go func() {
+			defer l.open.Add(-1)
 			asking, cancel := l.c.bound(context.WithoutCancel(ctx), how{timeout: l.c.opts.AttemptTimeout + aroundStay})
 			res, err := receiveStub(a)(asking, own)
 			cancel()

@@ -397,7 +397,7 @@ func TestReceiveGoesAround(t *testing.T) {
 // The messages of a home that answers after its turn are not lost. The receive takes them, or releases them if it has
 // returned.
 func TestReceiveAroundKeepsLateAnswers(t *testing.T) {
-	for name, wait := range map[string]time.Duration{"waiting": 20 * time.Second, "returned": client.NoWait} {
+	for name, wait := range map[string]time.Duration{"waiting": time.Hour, "returned": client.NoWait} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f := partitioned(t, 2)
@@ -409,10 +409,11 @@ func TestReceiveAroundKeepsLateAnswers(t *testing.T) {
 			slow := uint64(slices.IndexFunc(f.PartitionBodies("q"), func(in []string) bool { return len(in) > 0 })) + 2
 			answer, asked := make(chan struct{}), new(atomic.Int64)
 			f.SetHook(func(call clienttest.Call) (fate clienttest.Fate) {
-				if call.Procedure == "Receive" && call.Host == slow {
+				// The next request goes to any host, if the client has begun to forward.
+				if call.Procedure == "Receive" && (call.Host == slow || asked.Load() > 0) {
 					if n := asked.Add(1); n == 1 {
 						fate.Hold = answer
-					} else if n == 2 && wait > 0 {
+					} else if n == 4 && wait > 0 {
 						close(answer)
 					}
 				}
@@ -423,8 +424,10 @@ func TestReceiveAroundKeepsLateAnswers(t *testing.T) {
 			if wait == client.NoWait {
 				require.Empty(t, ds)
 				close(answer)
-				ds, err = c.Receive(ctx, "q", "g", client.ReceiveOptions{Wait: 20 * time.Second})
-				require.NoError(t, err)
+				for len(ds) == 0 {
+					ds, err = c.Receive(ctx, "q", "g", client.ReceiveOptions{Wait: 100 * time.Millisecond})
+					require.NoError(t, err)
+				}
 			}
 			require.Len(t, ds, 1)
 			require.EqualValues(t, 1, ds[0].Attempt)
