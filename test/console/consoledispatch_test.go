@@ -68,7 +68,7 @@ func (a actor) steerSchedule() {
 	a.Fill("dialog", "While the last", "skip")
 	a.Fill("dialog", "Headers", "first="+awkwardLine)
 	a.finish("Save the schedule")
-	a.See(table, "30 2 29 feb *", "Europe/Berlin", "-02-29 01:30:00", "active")
+	a.See(table, "30 2 29 feb *", "Europe/Berlin", "Next, in UTC", "-02-29 01:30:00", "active")
 	require.Contains(a.T, a.paste("section:has("+table+")"), "-02-29T02:30:00+01:00")
 
 	a.Click(table, "Change")

@@ -5,6 +5,7 @@ import {may, useFleet} from '../fleet';
 import {num} from '../format';
 import {durationText} from '../parse';
 import {usePoll} from '../poll';
+import {zone} from '../settings';
 import {Act} from '../ui/dialog';
 import {Bad, Command, Loaded, Prose, Section, Time, Unit, UserText, Warn} from '../ui/parts';
 import {Pager, Table, useCursors} from '../ui/table';
@@ -40,12 +41,13 @@ export function Schedules({queue}: {queue: QueueRef}) {
   const cursors = useCursors<string>();
   const request = {queue: queue.name, after: cursors.at, limit: schedulesOnAPage};
   const poll = usePoll(request, o => api.schedules.listSchedules(request, of(queue, o)));
+  const nextTitle = zone.value ? 'Next, in your zone' : 'Next, in UTC';
   return <Section title="Schedules">
     <Loaded poll={poll}>{({schedules, nextAfter}) => <>
       <Table label="Schedules" rows={schedules} id={s => s.name} empty="The queue has no further schedule." columns={[
         {title: 'Schedule', class: 'name', cell: s => s.name},
-        {title: 'When', class: 'text', cell: s => <When schedule={s}/>},
-        {title: 'Next', class: 'whole', cell: ({nextUnixMs: [at]}) => at !== undefined && <Time at={at}/>},
+        {title: 'When', class: 'text long', cell: s => <When schedule={s}/>},
+        {title: nextTitle, class: 'whole', cell: ({nextUnixMs: [at]}) => at !== undefined && <Time at={at}/>},
         {title: 'Last', class: 'whole minor', cell: s => s.lastUnixMs > 0 && <Time at={s.lastUnixMs}/>},
         {title: 'Fired', class: 'n minor', cell: s => num(s.fired)},
         {title: 'Skipped', class: 'n minor', cell: s => num(s.skipped)},
