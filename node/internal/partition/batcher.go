@@ -38,8 +38,8 @@ type proposeFunc func(cmd []byte, timeout time.Duration, done func(res queue.Res
 //
 // Invariants: (1) publishes leave in arrival order; (2) a publish is in exactly one proposal, and is never proposed
 // twice (a publish without a producer must not be, and one with a producer is repeated by its client under the same
-// seq); (3) at most pipelineDepth proposals are in flight; (4) a proposal carries at most 1 MiB of messages or one
-// publish.
+// seq); (3) at most pipelineDepth proposals of one term are in flight; (4) a proposal carries at most 1 MiB of messages
+// or one publish.
 type batcher struct {
 	propose proposeFunc
 	stamp   func() queue.Stamp
@@ -50,7 +50,9 @@ type batcher struct {
 	waiting  []*pendingPublish
 	bytes    int
 	messages int
-	inFlight int
+	inFlight int    // proposals since the last change of leader
+	former   int    // earlier proposals that have no outcome yet
+	changes  uint64 // of the leader
 	closed   bool
 	paused   pause
 	bufs     [][]byte
@@ -156,6 +158,15 @@ func (b *batcher) add(pp *pendingPublish) error {
 	return nil
 }
 
+// leaderChanged lets publishes pass the proposals in flight. The engine may have dropped those, and would say so only
+// at their deadline. An ordered producer keeps its order by its seqs.
+func (b *batcher) leaderChanged() {
+	b.mu.Lock()
+	b.changes++
+	b.former, b.inFlight = b.former+b.inFlight, 0
+	b.pumpAndUnlock()
+}
+
 // withdraw removes a publish that has not been proposed.
 func (b *batcher) withdraw(pp *pendingPublish) bool {
 	b.mu.Lock()
@@ -259,11 +270,15 @@ func (b *batcher) sendLocked(batch []*pendingPublish) {
 		return
 	}
 	b.metrics.batchMessages.Observe(float64(countMessages(batch)))
-	started := time.Now()
+	started, changes := time.Now(), b.changes
 	b.propose(raw, b.timeout, func(res queue.Result, copies int, err error) {
 		b.metrics.commitSeconds.Observe(time.Since(started).Seconds())
 		b.mu.Lock()
-		b.inFlight--
+		if changes == b.changes {
+			b.inFlight--
+		} else {
+			b.former--
+		}
 		if err == nil {
 			b.recycleLocked(raw)
 		}

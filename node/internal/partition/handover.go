@@ -59,7 +59,7 @@ func (b *batcher) resumed() <-chan struct{} {
 func (b *batcher) empty() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return len(b.waiting) == 0 && b.inFlight == 0
+	return len(b.waiting) == 0 && b.inFlight == 0 && b.former == 0
 }
 
 // HoldPublishes holds new publishes until resume is called. It returns when the earlier publishes have their outcome,

@@ -118,6 +118,9 @@ func (k *housekeeper) round(ctx context.Context) {
 	k.handOver(ctx, time.Now())
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
+	// The next round finds again whatever a change of leader has dropped.
+	_, _, term, _ := k.raft.Leader()
+	defer context.AfterFunc(k.leadership.of(term), cancel)()
 	if !k.configured.Load() {
 		if err := k.configure(ctx); err != nil {
 			k.log.Debug("options not brought to the catalog's yet", zap.Error(err))

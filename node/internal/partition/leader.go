@@ -35,6 +35,7 @@ func (p *Partition) LeaderChanged(leader queue.ReplicaID, term uint64) {
 	if leader != 0 {
 		if p.leadership.elected(term) {
 			p.level.elected()
+			go p.batcher.leaderChanged() // It proposes and answers, which must not run under the caller's locks.
 			if woken := p.woken.Swap(false); leader == p.self && !woken {
 				p.log.Info("this host leads", event.Is("leader"), zap.Uint64("term", term))
 			}
@@ -60,6 +61,17 @@ type leadership struct {
 func (l *leadership) current() context.Context {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	return l.currentLocked()
+}
+
+// of is current for a term that the engine has named. The news of that very term must not end the context, so the
+// context of a term that is still to be told never ends.
+func (l *leadership) of(term uint64) context.Context {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if term > l.term {
+		return context.Background()
+	}
 	return l.currentLocked()
 }
 
