@@ -130,6 +130,8 @@ type counter struct {
 	out  Count
 	// dueAgain counts the messages that have failed before, and whose backoff is over.
 	dueAgain uint64
+	// heads gets the ready messages that countHeads finds; it may be nil.
+	heads map[Address]bool
 }
 
 func listed(sorted []Address, a Address) bool {
@@ -187,7 +189,7 @@ func (c *counter) countDelayed() {
 	if total == 0 {
 		return
 	}
-	if c.group.sifts() || c.group.c.Skipped > 0 {
+	if c.group.sifts() || c.group.c.Skipped > 0 || c.group.endedEarly {
 		c.countDelayedWanted()
 		return
 	}
@@ -222,8 +224,8 @@ func (c *counter) countDelayed() {
 	check(later.Err())
 }
 
-// countDelayedWanted is countDelayed for a group that may have skipped delayed messages. It takes the index in chunks,
-// and looks each chunk up in address order.
+// countDelayedWanted is countDelayed for a group that may have skipped or ended delayed messages. It takes the index in
+// chunks, and looks each chunk up in address order.
 func (c *counter) countDelayedWanted() {
 	later := openIter(c.snap, appendDelayedKey(nil, DelayedKey{VisibleAt: c.now + 1}), []byte{kindDelayed + 1})
 	defer later.Close()
@@ -234,13 +236,13 @@ func (c *counter) countDelayedWanted() {
 			chunk = append(chunk, delayedKeyOf(later.Key()).Address)
 		}
 		slices.Sort(chunk)
-		walk := newUnfinished(c.snap, c.group, c.gone, c.meta.Last)
+		l := c.lister()
 		for _, a := range chunk {
-			if c.out.Steps++; walk.has(a) {
+			if c.out.Steps++; l.walk.has(a) && !l.dead.has(a) {
 				c.out.Delayed++
 			}
 		}
-		walk.close()
+		l.close()
 	}
 	check(later.Err())
 }
@@ -267,7 +269,7 @@ func (c *counter) countBlocked() {
 func (c *counter) countHeads(due uint64) (ready uint64, beyond bool) {
 	l := c.lister()
 	defer l.close()
-	headIsReady := map[string]bool{}
+	readyHead := map[string]Address{} // 0: the first message of the key is not ready
 	var waiting, dueSeen, bytes uint64
 	for a, ok := c.nextToCount(l, 0); ok; a, ok = c.nextToCount(l, a+1) {
 		if waiting >= c.home.LookAhead {
@@ -287,16 +289,17 @@ func (c *counter) countHeads(due uint64) (ready uint64, beyond bool) {
 			}
 			continue
 		}
-		isReady, hasHead := headIsReady[string(d.Key)]
+		head, hasHead := readyHead[string(d.Key)]
 		if listed(c.home.Held, a) || !c.home.Serving && d.HasLease {
-			if isReady && c.group.config.KeyBatches {
+			if head != 0 && c.group.config.KeyBatches {
 				continue // An earlier message of a batch has come back, and goes again at once.
 			}
-			if isReady {
+			if head != 0 {
 				ready--
+				delete(c.heads, head)
 			}
 			if len(d.Key) > 0 {
-				headIsReady[string(d.Key)] = false
+				readyHead[string(d.Key)] = 0
 			}
 			continue
 		}
@@ -308,10 +311,12 @@ func (c *counter) countHeads(due uint64) (ready uint64, beyond bool) {
 			continue
 		}
 		if isDue {
-			ready++
+			if head, ready = a, ready+1; c.heads != nil {
+				c.heads[a] = true
+			}
 		}
 		if len(d.Key) > 0 {
-			headIsReady[string(d.Key)] = isDue
+			readyHead[string(d.Key)] = head
 		}
 	}
 	return min(ready, due), false

@@ -26,6 +26,7 @@ func (p *pair) compareAccounts(t *rapid.T, o observed) {
 			require.Equal(t, g.Info.Counters.Unfinished, got.Unfinished())
 			if !handedOutEarly(o, g, now) {
 				require.Equal(t, sortOneByOne(g, now), got.Account, "group %d at %d", g.Info.ID, now)
+				compareStandings(t, p.real.QueueStateMachine, g.Info.ID, now, got.Account)
 			}
 		}
 	}

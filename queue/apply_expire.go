@@ -17,6 +17,7 @@ const maxRewriteBytes = 1 << 20
 //	claim    not dead           attempts + 1; drops the recorded lease; the claim generation moves by one per command
 //	redrive  dead, not exporting  attempts 0, round + 1; from level 5 on a new life begins
 //	export   dead               moves it along its export: see expirer.export
+//	remove   not dead           finishes it, as purged; from level 7 on
 //
 // A dead entry is also skipped, with the stored change number unchanged, when the messages that the command parked
 // before it exceed maxRewriteBytes: propose it again.
@@ -102,7 +103,9 @@ func (x *expirer) entry(c *ExpireEntry) ExpireResult {
 	if deadKind != e.isDead || !x.apply(c, e) {
 		return r
 	}
-	x.finisher.seen(c.Address)
+	if c.Kind != ExpireRemove {
+		x.finisher.seen(c.Address)
+	}
 	x.lives.touched.add(c.Address, c.Address)
 	return e.result(true)
 }
@@ -132,6 +135,9 @@ func (x *expirer) apply(c *ExpireEntry, e *entryState) bool {
 		return x.redrive(c, e)
 	case ExpireExport:
 		return x.export(c, e)
+	case ExpireRemove:
+		x.remove(c.Address, e)
+		return true
 	}
 	x.putRetry(c.Address, e)
 	return true
@@ -167,15 +173,39 @@ func (x *expirer) dropLease(a Address, e *entryState) {
 	x.b.Delete(appendGroupAddressKey(x.key[:0], kindLease, x.g.id, a))
 }
 
+// endAttempts removes the lease and the retry state of a message that dies or is removed.
+func (x *expirer) endAttempts(a Address, e *entryState) {
+	x.dropLease(a, e)
+	if e.retry.Change != 0 {
+		x.g.c.Retrying--
+		x.b.Delete(appendGroupAddressKey(x.key[:0], kindRetry, x.g.id, a))
+	}
+	if x.meta.FormatLevel >= LevelLimits && x.meta.Counters.Delayed > 0 && x.finisher.parked.has(a) {
+		h, err := readHead(x.finisher.parked.value())
+		check(err)
+		x.g.endedEarly = x.g.endedEarly || h.visibleAt > x.now()
+	}
+}
+
+// remove does not use finisher.finish, whose cursors miss what earlier entries of the command have written.
+func (x *expirer) remove(a Address, e *entryState) {
+	x.endAttempts(a, e)
+	*e = entryState{finished: true}
+	x.g.c.Purged++
+	x.finish(x.g, a)
+	value, parked, err := x.r.Get(appendKey1(x.key[:0], kindParked, uint64(a)))
+	if check(err); parked {
+		x.releaseParked(a, value)
+	} else {
+		x.mayBeFinished(a, a)
+	}
+}
+
 func (x *expirer) die(c *ExpireEntry, e *entryState) bool {
 	if !x.park(c.Address, messageDied, &x.rewritten) {
 		return false
 	}
-	x.dropLease(c.Address, e)
-	if e.retry.Change != 0 {
-		x.g.c.Retrying--
-		x.b.Delete(appendGroupAddressKey(x.key[:0], kindRetry, x.g.id, c.Address))
-	}
+	x.endAttempts(c.Address, e)
 	e.isDead = true
 	e.dead = DeadLetter{Address: c.Address, Change: e.retry.Change, Round: e.retry.Round, Attempts: c.Attempts,
 		Reason: c.Reason, FirstFailure: e.retry.firstFailure, DeadAt: x.now()}

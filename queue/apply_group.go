@@ -114,7 +114,7 @@ func (t *tx) clearGroup(id GroupID) {
 func (t *tx) resetGroup(g *group, at Start) {
 	t.clearGroup(g.id)
 	g.done = &rangeSet{id: g.id, writes: g.done.writes + 1}
-	g.exports = 0
+	g.exports, g.endedEarly = 0, false
 	g.c = GroupCounters{Retries: g.c.Retries, Redriven: g.c.Redriven, DeadTotal: g.c.DeadTotal}
 	g.epoch++
 	t.markEpoch(g)

@@ -327,7 +327,7 @@ func (e *ExpireEntry) append(dst []byte) []byte {
 }
 
 func (d *decoder) expireEntry(e *ExpireEntry) {
-	e.Kind = ExpireKind(d.enumFrom("expire kind", uint8(ExpireUpdate), uint8(ExpireExport)))
+	e.Kind = ExpireKind(d.enumFrom("expire kind", uint8(ExpireUpdate), uint8(ExpireRemove)))
 	e.Address = d.address("address")
 	e.Change = Change(d.uint64("change"))
 	e.Attempts = d.uint32("attempts")

@@ -220,7 +220,7 @@ func TestDecodeCommandRefuses(t *testing.T) {
 		{"producer kind 4", append(head, 1, 4, 0, 0, 0, 0, 0, 0, 0, 0), "producer kind 4 is unknown"},
 		{"publish flag 8", append(head, 1, 0, 0, 0, 0, 0, 8, 0, 0), "publish flags 8 is unknown"},
 		{"a boolean of 2", []byte{1, tagHome, 0, 1, 0, 0, 1, 2}, "2 is no boolean"},
-		{"expire kind 8", append([]byte{1, tagExpire, 0, 1, 0, 1, 8}, make([]byte, 11)...), "expire kind 8 is unknown"},
+		{"expire kind 9", append([]byte{1, tagExpire, 0, 1, 0, 1, 9}, make([]byte, 11)...), "expire kind 9 is unknown"},
 		{"group op 5", []byte{1, tagGroup, 0, 5}, "group op 5 is unknown"},
 		{"too many ranges", append([]byte{1, tagAck, 0, 1, 1, 0x81, 8}, make([]byte, 3000)...), "1025 is above 1024"},
 	} {
@@ -280,7 +280,7 @@ func genCommand() *rapid.Generator[Command] {
 		case tagExpire:
 			c := &Expire{Stamp: stamp, Group: GroupID(u("group") | 1), Epoch: Epoch(u("epoch"))}
 			for range rapid.IntRange(1, 10).Draw(t, "entries") {
-				c.Entries = append(c.Entries, ExpireEntry{Kind: ExpireKind(rapid.IntRange(1, 7).Draw(t, "kind")), Address: address("address"),
+				c.Entries = append(c.Entries, ExpireEntry{Kind: ExpireKind(rapid.IntRange(1, 8).Draw(t, "kind")), Address: address("address"),
 					Change: Change(u("change")), Attempts: rapid.Uint32().Draw(t, "attempts"), NotBefore: stamp, Reason: string(bytesOf("reason", 255)),
 					Lease: LeaseName{Epoch(u("lease epoch")), u("lease number")}, Deadline: stamp, Consumer: string(bytesOf("consumer", 80)),
 					ExportState: ExportExporting, Target: u("target")})

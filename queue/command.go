@@ -94,6 +94,8 @@ const (
 	ExpireRedrive ExpireKind = 6
 	// ExpireExport moves a dead letter along its export: ExportState and Target.
 	ExpireExport ExpireKind = 7
+	// ExpireRemove finishes a message that is not dead, and counts it as purged. It needs LevelLimits.
+	ExpireRemove ExpireKind = 8
 )
 
 // ExpireEntry is decided on one message at one change number; anything else stored means "skipped".

@@ -76,6 +76,12 @@ func levelOf(c Command) (level uint32) {
 		}
 	case *Group:
 		level = c.Config.Level()
+	case *Expire:
+		for i := range c.Entries {
+			if c.Entries[i].Kind == ExpireRemove {
+				return LevelLimits
+			}
+		}
 	case *Retention:
 		if c.Schedule != nil {
 			level = LevelLimits

@@ -94,27 +94,30 @@ func (d *decoder) filterTerm() FilterTerm {
 type candidate struct {
 	head    messageHead
 	headers [][2][]byte // name and value
+	body    []byte
 }
 
 // read takes a message value, and ignores its checksum.
 func (c *candidate) read(value []byte) {
 	var err error
 	c.headers = c.headers[:0]
-	c.head, _, err = scanMessage(value, func(name, value []byte) {
+	c.head, c.body, err = scanMessage(value, func(name, value []byte) {
 		c.headers = append(c.headers, [2][]byte{name, value})
 	})
 	check(err)
 }
 
 func (cs FilterClauses) match(c *candidate) bool {
-	return len(cs) == 0 || slices.ContainsFunc(cs, func(clause []FilterTerm) bool {
-		for i := range clause {
-			if clause[i].finds(c) == clause[i].Not {
-				return false
-			}
+	return len(cs) == 0 || slices.ContainsFunc(cs, func(clause []FilterTerm) bool { return holdAll(clause, c) })
+}
+
+func holdAll(terms []FilterTerm, c *candidate) bool {
+	for i := range terms {
+		if terms[i].finds(c) == terms[i].Not {
+			return false
 		}
-		return true
-	})
+	}
+	return true
 }
 
 func (t *FilterTerm) finds(c *candidate) bool {

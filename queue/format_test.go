@@ -64,9 +64,12 @@ func storedValues(t testing.TB) map[string][]byte {
 	filtered.c.Skipped, filtered.selection = 40, selection{sifted: 50, changedAt: 60, former: filteredConfig().Filter}
 	schedule := Schedule{ID: 3, Version: 5, ScheduleSpec: fullSpec(), After: 1_700_000_060, LastTime: 1_700_000_000,
 		LastAddress: 499, Fired: 12, Skipped: 1}
+	early := filtered
+	early.endedEarly = true
 	return map[string][]byte{
 		"meta5":         scheduling.encode(nil),
 		"group3":        filtered.encode(nil),
+		"group4":        early.encode(nil),
 		"schedule":      schedule.encode(nil),
 		"meta4":         prioritized.encode(nil),
 		"priority":      bits.encode(nil),
@@ -138,7 +141,7 @@ func decodeStored(kind string, b []byte) ([]byte, error) {
 		var v dedupValue
 		err := v.decode(b)
 		return v.encode(nil), err
-	case "group", "group2", "group3", "group_idle":
+	case "group", "group2", "group3", "group4", "group_idle":
 		var v group
 		if err := v.decode(b); err != nil {
 			return nil, err
@@ -348,7 +351,7 @@ func TestLanesAndBuckets(t *testing.T) {
 // FuzzStoredValue: no bytes make a decoder panic or allocate beyond them.
 func FuzzStoredValue(f *testing.F) {
 	kinds := []string{"meta", "message", "producer", "dedup", "group", "retry", "lease", "dead", "op", "count", "done",
-		"meta5", "group3", "schedule"}
+		"meta5", "group3", "schedule", "group4"}
 	values := storedValues(f)
 	for i, kind := range kinds {
 		f.Add(uint8(i), values[kind])

@@ -351,6 +351,9 @@ func (g *generator) expireEntry(x *naiveGroup) queue.ExpireEntry {
 		e.Change--
 	}
 	kinds := []queue.ExpireKind{queue.ExpireUpdate, queue.ExpireDead, queue.ExpireLease, queue.ExpireRelease, queue.ExpireClaim}
+	if g.n.level >= queue.LevelLimits {
+		kinds = append(kinds, queue.ExpireRemove)
+	}
 	if dead != g.chance("wrong kind", 10) {
 		kinds = []queue.ExpireKind{queue.ExpireRedrive, queue.ExpireExport}
 	}

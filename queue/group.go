@@ -37,6 +37,9 @@ type group struct {
 	base uint64
 	c    GroupCounters // without Assigned and Unfinished, which follow from base
 
+	// endedEarly says that the group has removed or buried a message before the message was due.
+	endedEarly bool
+
 	wm Watermark
 	selection
 
@@ -54,6 +57,8 @@ func (g *group) counterList() [11]*uint64 {
 // format returns the format of the group's record.
 func (g *group) format() byte {
 	switch {
+	case g.endedEarly:
+		return groupFormat4
 	case g.sifted != 0 || g.changedAt != 0 || g.c.Skipped != 0:
 		return groupFormat3
 	case g.since != 0:
@@ -94,7 +99,7 @@ func (g *group) encode(dst []byte) []byte {
 }
 
 func (g *group) decode(b []byte) error {
-	format := formatUpTo(b, groupFormat3)
+	format := formatUpTo(b, groupFormat4)
 	r, err := readValue("group", format, b)
 	if err != nil {
 		return err
@@ -104,7 +109,7 @@ func (g *group) decode(b []byte) error {
 	}
 	if format >= groupFormat3 {
 		g.c.Skipped, g.sifted, g.changedAt = r.uint(), Address(r.uint()), Address(r.uint())
-		g.former = Filter(r.string())
+		g.former, g.endedEarly = Filter(r.string()), format == groupFormat4
 	}
 	if format != g.format() {
 		r.fail()

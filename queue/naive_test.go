@@ -748,7 +748,7 @@ func (n *naive) expire(c *queue.Expire, r *queue.Result) {
 	claimed := false
 	for i := range c.Entries {
 		e := n.expireOne(g, &c.Entries[i])
-		if e.Applied {
+		if e.Applied && c.Entries[i].Kind != queue.ExpireRemove {
 			delete(n.unseen, c.Entries[i].Address)
 		}
 		claimed = claimed || e.Applied && c.Entries[i].Kind == queue.ExpireClaim
@@ -775,6 +775,11 @@ func (n *naive) expireOne(g *naiveGroup, e *queue.ExpireEntry) queue.ExpireResul
 	r := queue.ExpireResult{Change: x.Change, Round: x.Round, Attempts: x.Attempts}
 	if e.Change != x.Change || e.Kind == queue.ExpireRedrive || e.Kind == queue.ExpireExport {
 		return r
+	}
+	if e.Kind == queue.ExpireRemove {
+		g.finish(a, purged)
+		n.release(a)
+		return queue.ExpireResult{Applied: true, Finished: true}
 	}
 	if e.Kind == queue.ExpireDead {
 		d := n.die(g, e, x)

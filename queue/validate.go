@@ -355,7 +355,7 @@ func (c *Expire) validate() *code.Error {
 }
 
 func (e *ExpireEntry) validate() *code.Error {
-	if e.Kind < ExpireUpdate || e.Kind > ExpireExport {
+	if e.Kind < ExpireUpdate || e.Kind > ExpireRemove {
 		return invalid("Kind %d is unknown", e.Kind)
 	}
 	if e.ExportState > ExportDone {

@@ -24,6 +24,7 @@ const (
 	retryFormat     = 1
 	groupFormat2    = 2 // with the epoch since which there was no reset
 	groupFormat3    = 3 // with that epoch, and what filters have done
+	groupFormat4    = 4 // as 3, of a group that has ended a delayed message early
 	retryFormat2    = 2 // with the time of the redrive
 	leaseFormat     = 1
 	leaseFormat2    = 2 // with the time of the hand-out
