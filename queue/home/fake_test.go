@@ -149,6 +149,10 @@ func (s *fakeState) expireOne(g *fakeGroup, x queue.ExpireEntry, a *queue.Applie
 	if x.Change != st.Change || (d != nil) != (x.Kind == queue.ExpireRedrive) {
 		return r
 	}
+	if x.Kind == queue.ExpireRemove {
+		g.finish(x.Address)
+		return queue.ExpireResult{Applied: true, Finished: true}
+	}
 	st.Change++
 	delete(g.lease, x.Address)
 	switch x.Kind {

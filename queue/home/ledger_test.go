@@ -385,6 +385,7 @@ func (w *ledgerWorld) actions() map[string]func(*rapid.T) {
 		"move":      step(func() { w.move() }),
 		"configure": step(w.configure),
 		"ack with":  step(w.ackWith),
+		"act":       step(w.act),
 	}
 	for range 3 { // often
 		for i := range 3 {

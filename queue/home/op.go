@@ -54,8 +54,8 @@ type ref struct {
 	i int
 }
 
-// call collects the results of one Ack, Nack, Release, Reject, Extend, ClaimIdle, Redrive or PurgeDead. Guarded by the
-// group's lock.
+// call collects the results of one Ack, Nack, Release, Reject, Extend, ClaimIdle, Redrive, PurgeDead or Act. Guarded by
+// the group's lock.
 type call struct {
 	results []ItemResult
 	ops     []*op // by item; nil: resolved

@@ -251,8 +251,11 @@ func (l *Ledger) acked(o *op, s queue.AckState, again bool) {
 // ledger alone changes a message that is not dead, so the change number tells. The outbox moves dead letters: one that
 // the ledger has just made is its own whatever the number, and one that is still dead was not redriven.
 func (o *op) appliedBefore(r queue.ExpireResult) bool {
-	if o.expire.Kind == queue.ExpireDead {
+	switch o.expire.Kind {
+	case queue.ExpireDead:
 		return r.Dead
+	case queue.ExpireRemove:
+		return r.Finished
 	}
 	return !r.Finished && !r.Dead && r.Change == o.expire.Change+1
 }
@@ -292,6 +295,9 @@ func (l *Ledger) expired(o *op, r queue.ExpireResult, again bool, now time.Durat
 		l.drop(e)
 		resolveAll(o.refs, ItemResult{Code: code.OK, Effect: code.EffectDone, Dead: true})
 		resolveAll(o.late, plain(code.UnknownDelivery))
+	case queue.ExpireRemove:
+		l.drop(e)
+		resolveAll(o.refs, plain(code.OK))
 	case queue.ExpireUpdate:
 		l.failed(o, now)
 	case queue.ExpireRelease:
