@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -43,7 +44,7 @@ func (a *app) exitCancelled(c *cobra.Command, err error) int {
 	case known:
 		line = stopped.state
 	case ofCall != nil: // The code of an unknown outcome, QUORUM_LOST, would blame the fleet.
-		line = callWords.Replace(ofCall.Text)
+		line = callWords.Replace(codeInText.ReplaceAllString(ofCall.Text, ""))
 	}
 	a.complain("cancelled: " + line)
 	return exit
@@ -53,6 +54,9 @@ func (a *app) exitCancelled(c *cobra.Command, err error) int {
 var callWords = strings.NewReplacer(
 	"the call was cancelled: it had no effect", "the last call had no effect",
 	"the call was cancelled before its answer: the outcome is unknown", "the last call may have taken effect")
+
+// codeInText is the code of a refusal that an earlier try has met. That refusal has not ended the command.
+var codeInText = regexp.MustCompile(`[A-Z_]+ \(0x[0-9a-f]{4}\): `)
 
 // stoppedError is an error that knows how far its command has come.
 type stoppedError struct {
