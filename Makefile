@@ -312,6 +312,10 @@ bench-dispatch: ## limits and priorities behind 1,000,000 messages; ten minutes,
 bench-filters: ## filters behind 1,000,000 messages, and at 10,000 publishes a second; three minutes, on a quiet machine
 	$(GO) test -count=1 -timeout=20m -run TestFilters -v ./test/measure -args -dispatch=1000000
 
+.PHONY: bench-search
+bench-search: ## finding and acting among 1,000,000 messages, and publishes beside a search through 1 GiB; five minutes, on a quiet machine
+	$(GO) test -count=1 -timeout=20m -run TestSearch -v ./test/measure -args -dispatch=1000000
+
 .PHONY: bench-schedules
 bench-schedules: ## schedules over 20 kills of the leader, in a sleeping partition, and in every zone; 15 minutes
 	$(GO) test -count=1 -timeout=40m -run TestSchedules -v ./test/measure -args -dispatch=1

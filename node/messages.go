@@ -107,15 +107,6 @@ func (n *Node) Browse(ctx context.Context, r api.Browse) (list []queue.StoredMes
 	return list, next, err
 }
 
-// search is the api.SearchFunc of the listeners.
-func (n *Node) search(ctx context.Context, name string, p api.Partition, s queue.Search) (f queue.Found, err error) {
-	err = n.readFresh(ctx, name, p, func(part *partition.Partition) (err error) {
-		f, err = part.Search(ctx, s)
-		return err
-	})
-	return f, err
-}
-
 // LookupPublish implements api.Backend on any replica.
 func (n *Node) LookupPublish(ctx context.Context, r api.LookupPublish) (queue.PublishLookup, bool, error) {
 	part, err := n.fresh(ctx, r.Queue, r.Partition)

@@ -250,9 +250,11 @@ func (n *Node) serve(ls Listeners) {
 		failed := n.metrics.reporter(n.log, workGiveBack,
 			"leases were not given back: they run out, which costs each message an attempt")
 		publicGate, peerGate := n.openGates()
+		find := finder{n, partition.NewSearchTurns()}
 		local := api.NewServer(api.Options{
 			Backend: withLimits{n}, Logger: n.log, OnRefusal: count, OnFailure: failed, Gate: peerGate,
-			Checks: checks{n}, Monitor: n.monitor, Pager: n, Schedules: schedules{n}, Search: n.search,
+			Checks: checks{n}, Monitor: n.monitor, Pager: n, Schedules: schedules{n}, Search: find.search,
+			Messages: find,
 		})
 		local.Mount(api.Forwarded(n.raft.Peers()))
 		local.MountPolls(api.Forwarded(n.raft.Peers()))
@@ -263,8 +265,9 @@ func (n *Node) serve(ls Listeners) {
 		backend := &withDefaultGroups{Backend: withLimits{n}, node: n}
 		public := api.NewServer(api.Options{
 			Examine: n.ExamineShard, Now: n.raft.Clock().Wall, Replicate: n.member.Replicate, Pager: n,
-			Layouts: n.member, Schedules: schedules{n}, Search: n.search,
-			Backend: n.quotas.Enforce(backend), Logger: n.log, Admit: n.quotas.Admit, Begin: n.beginPublish,
+			Layouts: n.member, Schedules: schedules{n}, Search: find.search,
+			Messages: find,
+			Backend:  n.quotas.Enforce(backend), Logger: n.log, Admit: n.quotas.Admit, Begin: n.beginPublish,
 			Forward:   api.ForwardTenant(n.stops.Client),
 			Level:     n.raft.Peers().FormatLevel,
 			OnForward: n.metrics.forwarded.Inc, Gate: publicGate, OnRefusal: count, OnFailure: failed,

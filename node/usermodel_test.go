@@ -60,6 +60,7 @@ func runModel(t *testing.T, open func(*testing.T, uint64) usermodel.Fleet) {
 	require.Positive(t, total.Delivered)
 	require.Positive(t, total.Filtered)
 	require.Positive(t, total.Fired)
+	require.Positive(t, total.Acted)
 }
 
 // modelFleet is a fleet whose hosts share a clock that can be moved.

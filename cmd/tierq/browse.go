@@ -25,13 +25,16 @@ func browseCommand(a *app) *cobra.Command {
 	var limit uint32
 	var at cursor
 	var in partitionFlag
-	var clauses []string
+	var which queryFlags
+	var group string
 	c := &cobra.Command{
 		Use:   "browse QUEUE",
-		Short: "look at messages without taking them",
+		Short: "find and look at messages without taking them",
 		Long: "Show stored messages in address order: delayed, leased and dead ones too, and nothing changes. For people a body is cut to\n" +
 			"64 bytes; --json prints it whole, with the headers. TRACE_ID is shown if a message has the header\n" +
-			"traceparent, and PRIORITY if a message has one.",
+			"traceparent, and PRIORITY if a message has one.\n\n" +
+			"A message is shown if it meets all conditions. With --group, or a condition about a group, each row has the\n" +
+			"message's state in that group.",
 		Args: queueArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 1 {
@@ -40,13 +43,18 @@ func browseCommand(a *app) *cobra.Command {
 			if err := at.check(in, false); err != nil {
 				return err
 			}
-			filter, err := parseFilter(clauses)
-			if err != nil {
+			query, err := which.query(cmd)
+			if err = cmp.Or(checkNames(args[0], group), err); err != nil {
 				return err
+			}
+			if query != nil || group != "" {
+				return a.find(cmd.Context(), &tierqv1.FindMessagesRequest{
+					Queue: args[0], Partition: in.given, Group: group, Query: query,
+					FromPartition: at.partition, FromAddress: cmp.Or(at.address, from),
+				}, limit)
 			}
 			req := &tierqv1.BrowseRequest{
 				Queue: args[0], Partition: in.given, FromPartition: at.partition, FromAddress: cmp.Or(at.address, from),
-				Filter: filter,
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				return a.browse(ctx, c, req, limit)
@@ -55,7 +63,8 @@ func browseCommand(a *app) *cobra.Command {
 	}
 	c.Flags().Uint64Var(&from, "from", 0, "from this address on")
 	c.Flags().Uint32Var(&limit, "limit", 100, "most messages")
-	c.Flags().StringArrayVar(&clauses, "filter", nil, "only what a group with this filter would get; may be repeated")
+	c.Flags().StringVar(&group, "group", "", "show each message's state in this group")
+	which.add(c)
 	at.add(c)
 	in.add(c, "all, one after the other")
 	return c
@@ -75,20 +84,30 @@ func (a *app) browse(ctx context.Context, c *client.Client, req *tierqv1.BrowseR
 // browseTable also returns the first message that the limit has left out.
 func (a *app) browseTable(ctx context.Context, c *client.Client, req *tierqv1.BrowseRequest,
 	limit uint32) (*table, *tierqv1.BrowsedMessage, error) {
-	t := newTable("ADDRESS", "PUBLISHED", "DUE", "EXPIRES", "KEY", "BYTES", "PRODUCER", "SEQ", "BODY")
-	if a.json {
-		t.columns = append(t.columns, "BODY_BASE64")
-	} else {
-		cut := uint32(browseBodyBytes)
-		req.MaxBodyBytes = &cut
-	}
-	t.columns = append(t.columns, "PARTITION")
+	req.MaxBodyBytes = a.browsedBodyBytes()
 	rows, next, err := readPages(limit, func(n uint32) ([]*tierqv1.BrowsedMessage, bool, error) {
 		req.Limit = n
 		res, err := c.Browse(ctx, req)
 		req.FromPartition, req.FromAddress = res.GetNextPartition(), res.GetNextAddress()
 		return res.GetMessages(), req.FromAddress != 0, err
 	})
+	return a.browsedTable(rows), next, err
+}
+
+// browsedBodyBytes is nil for whole bodies.
+func (a *app) browsedBodyBytes() *uint32 {
+	if a.json {
+		return nil
+	}
+	return new(uint32(browseBodyBytes))
+}
+
+func (a *app) browsedTable(rows []*tierqv1.BrowsedMessage) *table {
+	t := newTable("ADDRESS", "PUBLISHED", "DUE", "EXPIRES", "KEY", "BYTES", "PRODUCER", "SEQ", "BODY")
+	if a.json {
+		t.columns = append(t.columns, "BODY_BASE64")
+	}
+	t.columns = append(t.columns, "PARTITION")
 	for _, m := range rows {
 		t.rows = append(t.rows, append(browseRow(m, a.json), m.Partition))
 		alsoBinaryKey(t, m.Key)
@@ -96,7 +115,7 @@ func (a *app) browseTable(ctx context.Context, c *client.Client, req *tierqv1.Br
 	}
 	addTraceIDs(t, rows)
 	addIfUsed(t, "PRIORITY", rows, (*tierqv1.BrowsedMessage).GetPriority)
-	return t, next, err
+	return t
 }
 
 var traceparent = regexp.MustCompile(`^[0-9a-f]{2}-([0-9a-f]{32})-[0-9a-f]{16}-[0-9a-f]{2}(?:-|$)`)

@@ -4,7 +4,7 @@ package main
 type heading struct{ title, commands string }
 
 var headings = []heading{
-	{"Messages", "send receive settle browse dead delayed schedule lookup"},
+	{"Messages", "send receive settle browse message dead delayed schedule lookup"},
 	{"Queues and tenants", "queue group apply export tenant token"},
 	{"Run hosts", "dev serve witness config host rebalance replicate"},
 	{"Watch and repair", "status doctor events snapshot leader shard wal bench"},
@@ -36,7 +36,17 @@ tierq settle nack orders "$RECEIPT" --group billing --delay 1m --reason busy`,
 tierq settle extend orders "$RECEIPT" --group billing --lease 5m`,
 	"browse": `
 tierq browse orders
-tierq browse orders --from 500 --limit 10 --json`,
+tierq browse orders --from 500 --limit 10 --json
+tierq browse orders --text 1042 --since 2h
+tierq browse orders --group billing --state retrying,dead`,
+	"message retry": `
+tierq message retry orders --group billing --state retrying
+tierq message retry orders --group billing --consumer worker-7 --take-held`,
+	"message remove": `
+tierq message remove orders --group billing --key order-1042 --dry-run
+tierq message remove orders 2:17 --group billing --take-held`,
+	"message bury": `
+tierq message bury orders --group billing --header v=1 --why "old format"`,
 	"dead list": `
 tierq dead list orders --group billing
 tierq dead list orders --group billing --reason timeout --older 1h`,

@@ -81,7 +81,7 @@ func TestSeveralPartitionsAnswerAsOneDoes(t *testing.T) {
 }
 
 // looks are the calls that change nothing. Their answers may lag, and so are asked for until they agree.
-var looks = regexp.MustCompile(`(^|/)(List|Describe|Get|Explain|Browse|Locate|Lookup)|` +
+var looks = regexp.MustCompile(`(^|/)(List|Describe|Get|Explain|Browse|Find|Locate|Lookup)|` +
 	`\b(list|lag|describe|explain|browse)\b`)
 
 func compareTwins(t *testing.T, twins [2]*twin, c twinCall) (outcome string) {

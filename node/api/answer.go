@@ -101,6 +101,10 @@ func cutPage(size answerSize, answer any) {
 		if taken, rest := fit(&size, page.Messages); len(rest) > 0 {
 			page.Messages, page.NextPartition, page.NextAddress = taken, rest[0].Partition, rest[0].Address
 		}
+	case *tierqv1.FindMessagesResponse:
+		if taken, rest := fit(&size, page.Messages); len(rest) > 0 {
+			page.Messages, page.NextPartition, page.NextAddress = taken, rest[0].Message.Partition, rest[0].Message.Address
+		}
 	case *tierqv1.ListDeadLettersResponse:
 		if taken, rest := fit(&size, page.DeadLetters); len(rest) > 0 {
 			page.DeadLetters, page.NextPartition, page.NextAddress = taken, rest[0].Partition, rest[0].Address

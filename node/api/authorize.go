@@ -65,6 +65,9 @@ var needed = map[string]Role{
 	tierqv1connect.AdminServiceListDelayedProcedure:     RoleConsume,
 	tierqv1connect.AdminServiceBrowseProcedure:          RoleConsume,
 
+	tierqv1connect.MessageServiceFindMessagesProcedure:  RoleConsume,
+	tierqv1connect.MessageServiceActOnMessagesProcedure: RoleAdmin,
+
 	tierqv1connect.ScheduleServiceListSchedulesProcedure:  RoleConsume,
 	tierqv1connect.ScheduleServicePutScheduleProcedure:    RoleAdmin,
 	tierqv1connect.ScheduleServiceDeleteScheduleProcedure: RoleAdmin,

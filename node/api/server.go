@@ -62,6 +62,7 @@ type Server struct {
 	layouts     Layouts
 	schedules   Schedules
 	search      SearchFunc
+	messages    Messages
 }
 
 // Forward returns the client and base URL of a host's peer API.
@@ -91,6 +92,8 @@ type Options struct {
 	Schedules Schedules
 	// Search serves a Browse with a filter; nil refuses such a call.
 	Search SearchFunc
+	// Messages serves MessageService; nil leaves that service out.
+	Messages Messages
 	// Examine is Backend.SaveShard that also reads a replica that serves nothing; nil uses Backend.SaveShard.
 	Examine func(ctx context.Context, name string, partition uint32, w io.Writer) error
 	// Forward finds other hosts' peer APIs; nil refuses calls that belong elsewhere.
@@ -125,7 +128,7 @@ type Options struct {
 // NewServer makes a server; register its handlers with Mount.
 func NewServer(o Options) *Server {
 	s := &Server{backend: o.Backend, router: newRouter(o), log: o.Logger, onRefusal: o.OnRefusal, admit: o.Admit}
-	s.pager, s.layouts, s.schedules, s.search = o.Pager, o.Layouts, o.Schedules, o.Search
+	s.pager, s.layouts, s.schedules, s.search, s.messages = o.Pager, o.Layouts, o.Schedules, o.Search, o.Messages
 	s.replication, s.credentials, s.relabel = replicationService{o.Replicate}, o.Credentials, o.SetLabels
 	s.checks, s.monitor, s.examine, s.onFailure = o.Checks, o.Monitor, o.Examine, o.OnFailure
 	s.homes, s.warn, s.forwardConsumers, s.begin = o.Homes, o.Warn, o.ForwardConsumers, o.Begin
@@ -195,6 +198,9 @@ func (s *Server) Mount(mux Mux) {
 	}
 	if s.schedules != nil {
 		mux.Handle(tierqv1connect.NewScheduleServiceHandler(scheduleService{s}, opts...))
+	}
+	if s.messages != nil {
+		mux.Handle(tierqv1connect.NewMessageServiceHandler(messageService{s}, opts...))
 	}
 	if s.layouts != nil {
 		mux.Handle(tierqv1connect.NewLayoutServiceHandler(layoutService{s.layouts}, opts...))

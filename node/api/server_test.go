@@ -54,6 +54,7 @@ func serve(t *testing.T, o Options) *httptest.Server {
 	if o.Checks == nil {
 		o.Checks = struct{ Checks }{} // The service is mounted, and a call that gets this far panics.
 	}
+	o.Messages = struct{ Messages }{}
 	o.Monitor, o.Layouts, o.Schedules = struct{ Monitor }{}, struct{ Layouts }{}, struct{ Schedules }{}
 	NewServer(o).Mount(mux)
 	s := httptest.NewUnstartedServer(mux)

@@ -178,7 +178,7 @@ func (c *Client) RescheduleDelayed(ctx context.Context, req *tierqv1.RescheduleD
 	}, req)
 }
 
-// searchWait is how long a host may read for one Browse with a filter.
+// searchWait is how long a host may read for one call that searches.
 const searchWait = 2 * time.Second
 
 // Browse reads stored messages and changes nothing.

@@ -69,10 +69,15 @@ func (c *Client) EnsureSchedule(ctx context.Context, queue, name string, spec Sc
 // callSchedules is call, and explains the refusal of a host that is older than schedules.
 func callSchedules[Req, Res any](ctx context.Context, c *Client, h how, f stub[Req, Res], req *Req) (*Res, error) {
 	res, err := call(ctx, c, h, f, req)
+	return res, orOlderHost(err, "schedules")
+}
+
+// orOlderHost explains the refusal of a host that does not know a call. what names the feature.
+func orOlderHost(err error, what string) error {
 	if e := code.Of(err); e != nil && e.Code == code.Malformed && connect.CodeOf(e.Cause) == connect.CodeUnimplemented {
-		e.Text += ". A host of an older version has no schedules: finish the upgrade of the fleet"
+		e.Text += ". A host of an older version has no " + what + ": finish the upgrade of the fleet"
 	}
-	return res, err
+	return err
 }
 
 // PutSchedule makes a schedule, or replaces it. A new schedule, expression, interval or zone counts from now.

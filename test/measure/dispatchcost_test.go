@@ -30,7 +30,7 @@ type dispatchFleet struct {
 
 func newDispatchFleet(t *testing.T) dispatchFleet {
 	if *dispatchBacklog == 0 {
-		t.Skip("a measurement: run `make bench-dispatch`, `make bench-filters` or `make bench-schedules`")
+		t.Skip("a measurement: run `make bench-dispatch`, `bench-filters`, `bench-schedules` or `bench-search`")
 	}
 	f := rig.NewFleet(t, 2, 1)
 	return dispatchFleet{f, f.Client(client.Options{})}

@@ -288,18 +288,18 @@ func TestScaleConsumers(t *testing.T) {
 }
 
 // rssOf is the resident memory of h's process.
-func rssOf(h *rig.Host) string {
-	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", h.PID()))
-	if err != nil {
-		return err.Error()
-	}
+func rssOf(h *rig.Host) string { return mib(residentOf(h)) }
+
+// residentOf is in bytes; 0 if the process has ended.
+func residentOf(h *rig.Host) int64 {
+	raw, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", h.PID()))
 	for line := range strings.Lines(string(raw)) {
 		if rest, ok := strings.CutPrefix(line, "VmRSS:"); ok {
 			kib, _ := strconv.ParseInt(strings.Fields(rest)[0], 10, 64)
-			return mib(kib << 10)
+			return kib << 10
 		}
 	}
-	return "unknown"
+	return 0
 }
 
 func mib(n int64) string { return fmt.Sprintf("%d MiB", n>>20) }

@@ -4,31 +4,14 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
 
-const (
-	// searchFor is about how long one call of Search reads.
-	searchFor = time.Second
-	// unmatchedLatelyMs is for how long the doctor hears of a message that no group has matched.
-	unmatchedLatelyMs = queue.Hour
-)
-
-// Search implements api.SearchFunc, after a barrier.
-func (p *Partition) Search(ctx context.Context, s queue.Search) (all queue.Found, _ error) {
-	for end := time.Now().Add(searchFor); ; {
-		f, err := p.reader.Search(s)
-		all = queue.Found{Messages: f.Messages, Seen: all.Seen + f.Seen, Matched: all.Matched + f.Matched, Next: f.Next}
-		if err != nil || len(f.Messages) > 0 || f.Next == 0 || ctx.Err() != nil || time.Now().After(end) {
-			return all, p.readFault(err)
-		}
-		s.From = f.Next
-	}
-}
+// unmatchedLatelyMs is for how long the doctor hears of a message that no group has matched.
+const unmatchedLatelyMs = queue.Hour
 
 // UnmatchedLately says whether the partition has lately removed a message that no group's filter matches.
 func (p *Partition) UnmatchedLately() bool {

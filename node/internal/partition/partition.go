@@ -32,6 +32,7 @@ type State interface {
 	LookupPublish(p queue.Producer, seq queue.Seq) (queue.PublishLookup, error)
 	Browse(from queue.Address, limit, maxBytes int) ([]queue.StoredMessage, queue.Address, error)
 	Search(s queue.Search) (queue.Found, error)
+	Readiness(id queue.GroupID, now queue.Stamp, home *queue.HomeView) (queue.Readiness, error)
 	Filtered(id queue.GroupID, a queue.Address) (bool, error)
 	Schedule(name string) (queue.Schedule, bool, error)
 	Schedules(after string, limit int) ([]queue.Schedule, error)

@@ -20,6 +20,7 @@ type Counts struct {
 
 	Filtered int // kept from a group by its filter, whatever else became of them
 	Fired    int // times of schedules
+	Acted    int // acts of an operator that have changed a message
 }
 
 // Add adds other to c.
@@ -31,6 +32,7 @@ func (c *Counts) Add(other Counts) {
 	c.Lost += other.Lost
 	c.Filtered += other.Filtered
 	c.Fired += other.Fired
+	c.Acted += other.Acted
 	if c.Ended == nil {
 		c.Ended = map[string]int{}
 	}
@@ -47,12 +49,12 @@ func (c Counts) String() string {
 		each = append(each, fmt.Sprintf("%s %d", name, c.Ended[name]))
 	}
 	return fmt.Sprintf("stories=%d undecided=%d delivered=%d listed=%d ended-by-rule=%d (%s) filtered=%d fired=%d "+
-		"lost=%d", c.Stories, c.Undecided, c.Delivered, c.Listed, ended, strings.Join(each, ", "), c.Filtered, c.Fired,
-		c.Lost)
+		"acted=%d lost=%d", c.Stories, c.Undecided, c.Delivered, c.Listed, ended, strings.Join(each, ", "), c.Filtered,
+		c.Fired, c.Acted, c.Lost)
 }
 
 func (s *story) counts() Counts {
-	c := Counts{Ended: map[string]int{}}
+	c := Counts{Ended: map[string]int{}, Acted: s.acts}
 	switch {
 	case s.err == nil:
 		c.Stories++

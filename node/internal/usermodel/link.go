@@ -27,6 +27,7 @@ type api struct {
 	tierqv1connect.GroupServiceClient
 	tierqv1connect.AdminServiceClient
 	tierqv1connect.ScheduleServiceClient
+	tierqv1connect.MessageServiceClient
 }
 
 type method[Q, A any] func(api, context.Context, *connect.Request[Q]) (*connect.Response[A], error)
@@ -55,6 +56,7 @@ func dial(ctx context.Context, fleet Fleet, clientOf func(http.RoundTripper) *ht
 			tierqv1connect.NewGroupServiceClient(client, "http://"+addr),
 			tierqv1connect.NewAdminServiceClient(client, "http://"+addr),
 			tierqv1connect.NewScheduleServiceClient(client, "http://"+addr),
+			tierqv1connect.NewMessageServiceClient(client, "http://"+addr),
 		})
 	}
 	return l

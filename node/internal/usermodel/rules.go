@@ -51,6 +51,7 @@ type message struct {
 	filtered  bool
 
 	handedOut bool
+	buried    bool // by an operator, which keeps its dedup id as a failure does
 	got       bool // certainly, in the sense of the rule for dedup ids
 	endedBy   rule // may have removed the message since browse last showed it
 	unlisted  bool // at the last browse
@@ -303,7 +304,7 @@ func (b *books) dedup(first *message, now span) (known, free bool) {
 	}
 	windowEnd, lifeEnd := first.published.add(duration(b.options.DedupMs)), first.lifeEnd(nil)
 	known = now.before(windowEnd) && (first.got || first.endedBy == "" && now.before(lifeEnd))
-	free = windowEnd.before(now) || !first.handedOut && (first.gone || lifeEnd.before(now))
+	free = windowEnd.before(now) || !first.handedOut && !first.buried && (first.gone || lifeEnd.before(now))
 	return known, free
 }
 

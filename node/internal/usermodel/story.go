@@ -21,6 +21,7 @@ type story struct {
 	filters bool
 	almanac *almanac
 
+	acts       int                 // that have changed a message
 	serial     int                 // of bodies and group names
 	dedupIDs   map[string]*message // the message that last took each id
 	nextLetter uint64              // the first unread address of the dead-letter queue
@@ -52,6 +53,7 @@ var repertoire = []struct {
 	{(*story).configure, 1, true},
 	{(*story).changeLimits, 1, true},
 	{(*story).changeFilter, 2, true},
+	{(*story).act, 4, true},
 }
 
 func newStory(l link, queue string, random *rand.Rand) *story {

@@ -5,6 +5,7 @@ import {AccessService} from '../gen/tierq/v1/access_pb';
 import {CheckService} from '../gen/tierq/v1/check_pb';
 import {FleetService} from '../gen/tierq/v1/fleet_pb';
 import {LayoutService} from '../gen/tierq/v1/layout_pb';
+import {MessageService} from '../gen/tierq/v1/message_pb';
 import {MonitorService} from '../gen/tierq/v1/monitor_pb';
 import {ScheduleService} from '../gen/tierq/v1/schedule_pb';
 import {AdminService, Effect, ErrorDetailSchema, GroupService, QueueService} from '../gen/tierq/v1/tierq_pb';
@@ -27,6 +28,7 @@ export const api = {
   fleet: createClient(FleetService, transport),
   groups: createClient(GroupService, transport),
   layouts: createClient(LayoutService, transport),
+  messages: createClient(MessageService, transport),
   monitor: createClient(MonitorService, transport),
   queues: createClient(QueueService, transport),
   schedules: createClient(ScheduleService, transport),

@@ -2,7 +2,7 @@ import type {ComponentChildren} from 'preact';
 import {useState} from 'preact/hooks';
 
 export interface Column<R> {
-  title: string;
+  title: ComponentChildren;
   cell: (row: R) => ComponentChildren;
   /** n: a number; minor: left out on a narrow screen; clip: one line; and any class of the style sheet. */
   class?: string;

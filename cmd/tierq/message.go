@@ -1,0 +1,176 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+)
+
+func messageCommand(a *app) *cobra.Command {
+	return parent("message", "retry, remove or bury chosen messages in one group",
+		actCommand(a, tierqv1.Act_ACT_RETRY, "retry", "end the backoff of messages, and count no attempt",
+			"A dead letter is redriven."),
+		actCommand(a, tierqv1.Act_ACT_REMOVE, "remove", "finish messages for one group, for good",
+			"Other groups keep the messages."),
+		actCommand(a, tierqv1.Act_ACT_BURY, "bury", "make dead letters of messages",
+			"A redrive brings them back."))
+}
+
+func actCommand(a *app, act tierqv1.Act, verb, short, more string) *cobra.Command {
+	req := &tierqv1.ActOnMessagesRequest{Act: act}
+	var which queryFlags
+	var in partitionFlag
+	var all bool
+	c := &cobra.Command{
+		Use:   verb + " QUEUE [ADDRESS...]",
+		Short: short,
+		Long: strings.ToUpper(short[:1]) + short[1:] + ". " + more + " The command is safe to repeat.\n\n" +
+			"Name addresses, each as ADDRESS or PARTITION:ADDRESS, or choose messages by the flags of `tierq browse`.\n" +
+			"Flags choose dead letters only with --state dead. A message that a consumer holds is named and left.",
+		Args: cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			req.Queue, req.Partition = args[0], in.given
+			req.Query, err = which.query(cmd)
+			switch err = cmp.Or(checkNames(req.Queue, req.Group), err); {
+			case err != nil:
+				return err
+			case len(args) > 1 && (all || req.Query != nil):
+				return usagef("addresses exclude --all and the flags that choose messages")
+			case len(args) == 1 && !all && req.Query == nil:
+				return usagef("name addresses, choose messages with flags such as --key, or say --all")
+			}
+			calls, err := actCalls(req, args[1:])
+			if err != nil {
+				return err
+			}
+			return a.act(cmd.Context(), calls)
+		},
+	}
+	fs := c.Flags()
+	fs.StringVar(&req.Group, "group", "", "consumer group (default: the queue's default group)")
+	fs.BoolVar(&all, "all", false, "all messages of the group that are not dead")
+	fs.BoolVar(&req.DryRun, "dry-run", false, "count only")
+	fs.BoolVar(&req.TakeHeld, "take-held", false, "also take messages that consumers hold")
+	if act == tierqv1.Act_ACT_BURY {
+		fs.StringVar(&req.Reason, "why", "", `the reason of the dead letters (default "buried by an operator")`)
+	}
+	in.add(c, "all; an address needs one when there are several")
+	which.add(c)
+	return c
+}
+
+// actCalls divides an act on addresses into requests of one partition each.
+func actCalls(req *tierqv1.ActOnMessagesRequest, words []string) (calls []*tierqv1.ActOnMessagesRequest, _ error) {
+	if len(words) == 0 {
+		req.Query = cmp.Or(req.Query, &tierqv1.MessageQuery{})
+		return append(calls, req), nil
+	}
+	const unnamed = -1
+	byPartition := map[int64][]uint64{}
+	for _, word := range words {
+		partition, address, err := int64(unnamed), uint64(0), error(nil)
+		if req.Partition != nil {
+			partition = int64(*req.Partition)
+		}
+		if at := new(cursor); at.Set(word) == nil && at.dueMs == 0 && (req.Partition == nil ||
+			*req.Partition == at.partition) {
+			partition, address = int64(at.partition), at.address
+		} else {
+			address, err = strconv.ParseUint(word, 10, 64)
+		}
+		if err != nil || address == 0 {
+			return nil, usagef("address %.80q: it is a number from 1, or PARTITION:ADDRESS without --partition", word)
+		}
+		byPartition[partition] = append(byPartition[partition], address)
+	}
+	for _, p := range slices.Sorted(maps.Keys(byPartition)) {
+		for part := range slices.Chunk(byPartition[p], maxPage) {
+			one := proto.CloneOf(req)
+			if one.Addresses = part; p != unnamed {
+				one.Partition = new(uint32(p))
+			}
+			calls = append(calls, one)
+		}
+	}
+	return calls, nil
+}
+
+// act makes the calls, each to its end, and prints the sums.
+func (a *app) act(ctx context.Context, calls []*tierqv1.ActOnMessagesRequest) error {
+	first, sum := calls[0], &tierqv1.ActOnMessagesResponse{}
+	err := a.inSteps(ctx, func(ctx context.Context, c *client.Client) (bool, float64, string, error) {
+		req := calls[0]
+		res, err := c.ActOnMessages(ctx, req)
+		if err != nil {
+			return false, 0, "", err
+		}
+		sum.Matched, sum.Changed, sum.Held = sum.Matched+res.Matched, sum.Changed+res.Changed, sum.Held+res.Held
+		sum.HeldMessages = append(sum.HeldMessages, res.HeldMessages...)
+		req.FromPartition, req.FromAddress, req.ToAddress = res.NextPartition, res.NextAddress, res.ToAddress
+		if res.NextAddress == 0 {
+			calls = calls[1:]
+		}
+		return len(calls) > 0, res.Progress, fmt.Sprintf("%d matched", sum.Matched), nil
+	})
+	if err != nil && sum.Matched == 0 {
+		return err
+	}
+	t := newTable("MATCHED", "CHANGED", "HELD")
+	if first.DryRun {
+		t.columns[1] = "WOULD_CHANGE"
+	}
+	t.add(sum.Matched, sum.Changed, sum.Held)
+	left := nameHeld(t, sum)
+	if printErr := a.printOne(t); err != nil {
+		a.complain("not all is done: repeat the command")
+		return errors.Join(printErr, err)
+	} else if printErr != nil || left == nil {
+		return printErr
+	}
+	if first.DryRun || first.Act == tierqv1.Act_ACT_RETRY { // A held message is being tried already.
+		a.complain(left.Error())
+		return nil
+	}
+	return left
+}
+
+// heldNamed is how many held messages a person is told of.
+const heldNamed = 5
+
+// nameHeld adds the held messages to the JSON of a table, and returns the sentence about them.
+func nameHeld(t *table, sum *tierqv1.ActOnMessagesResponse) error {
+	if sum.Held == 0 {
+		return nil
+	}
+	type held struct {
+		Partition uint32 `json:"partition"`
+		Address   uint64 `json:"address"`
+		Consumer  string `json:"consumer"`
+	}
+	var list []held
+	var names []string
+	for i, m := range sum.HeldMessages {
+		if list = append(list, held{m.Partition, m.Address, m.Consumer}); i < heldNamed {
+			holder := "a consumer without a name"
+			if m.Consumer != "" {
+				holder = strconv.Quote(m.Consumer)
+			}
+			names = append(names, fmt.Sprintf("%d:%d is held by %s", m.Partition, m.Address, holder))
+		}
+	}
+	if t.also("held_messages", list); sum.Held > heldNamed {
+		names = append(names, fmt.Sprintf("and %d more are held", sum.Held-heldNamed))
+	}
+	return &checkError{strings.Join(names, ", ") + ": --take-held takes a message from its consumer"}
+}
