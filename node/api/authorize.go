@@ -45,6 +45,7 @@ var needed = map[string]Role{
 	tierqv1connect.MonitorServiceGetQueueStatsProcedure:   RoleProduce | RoleConsume,
 	tierqv1connect.MonitorServiceGetHistoryProcedure:      RoleProduce | RoleConsume,
 	tierqv1connect.MonitorServiceListDeadReasonsProcedure: RoleConsume,
+	tierqv1connect.MonitorServiceGetSQSMessageIDProcedure: RoleConsume,
 
 	reflection.V1:      RoleProduce | RoleConsume,
 	reflection.V1Alpha: RoleProduce | RoleConsume,

@@ -24,6 +24,11 @@ type Monitor interface {
 	MergeDeadReasons(parts []*tierqv1.ListDeadReasonsResponse) *tierqv1.ListDeadReasonsResponse
 }
 
+// sqsMonitor is a Monitor that knows the SQS API.
+type sqsMonitor interface {
+	GetSQSMessageID(context.Context, *tierqv1.GetSQSMessageIDRequest) (*tierqv1.GetSQSMessageIDResponse, error)
+}
+
 // maxCountedDead bounds the dead letters that one ListDeadReasons counts.
 const maxCountedDead = 100_000
 
@@ -48,6 +53,14 @@ func (s monitorService) GetQueueStats(ctx context.Context,
 func (s monitorService) GetHistory(ctx context.Context,
 	req *connect.Request[tierqv1.GetHistoryRequest]) (*connect.Response[tierqv1.GetHistoryResponse], error) {
 	return route.Answer(s.monitor.GetHistory(ctx, req.Msg))
+}
+
+func (s monitorService) GetSQSMessageID(ctx context.Context,
+	req *connect.Request[tierqv1.GetSQSMessageIDRequest]) (*connect.Response[tierqv1.GetSQSMessageIDResponse], error) {
+	if m, ok := s.monitor.(sqsMonitor); ok {
+		return route.Answer(m.GetSQSMessageID(ctx, req.Msg))
+	}
+	return connect.NewResponse(&tierqv1.GetSQSMessageIDResponse{}), nil
 }
 
 type (

@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"github.com/tierq/tierq/internal/advice"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
 // The results of a check.
@@ -31,8 +32,8 @@ const maxExamples = 10
 type Examination struct {
 	// AllTenants names a queue TENANT/QUEUE in subjects, unless its tenant is the default one.
 	AllTenants bool
-	// Brief keeps only the first 10 findings of each kind, and counts the others without formatting them. Groups
-	// returns the same either way.
+	// Brief keeps only the first 10 findings of each kind and cause, and counts the others without formatting them.
+	// Groups and Cards return the same either way.
 	Brief bool
 
 	alive    map[uint64]bool // has an entry for each host of the fleet
@@ -45,6 +46,16 @@ type Examination struct {
 	manyTenants bool
 	// more is how many further queues the queue at hand stands for.
 	more int
+
+	silent   []uint64
+	everyone map[uint64]bool // alive as it would be if no host were silent
+	full     []cause         // the queues that are a cause
+	piles    map[pile]*tally
+	// catalogStall is why the catalog has no leader, and stall the cause of what Check finds now.
+	catalogStall, stall cause
+	// surveyed and the concerns are for Cards alone. fullConcerns are those of the queues that are a cause.
+	surveyed               []entry
+	concerns, fullConcerns []*tierqv1.QueueStats
 }
 
 // Finding is a check that did not pass for one subject.
@@ -57,6 +68,13 @@ type Finding struct {
 
 	problem problem
 	names   names
+	// surveyed says that a survey's card has the finding.
+	surveyed bool
+}
+
+// Runbook returns the entries of the runbook that the finding's remedy names, such as RB-15.
+func (f *Finding) Runbook() []string {
+	return runbookEntry.FindAllString(problems[f.problem].remedy, -1)
 }
 
 // say sets the detail. Its commands get the finding's tenant.
@@ -78,6 +96,15 @@ type tally struct {
 	last     subject
 }
 
+// add counts a finding that stands for n, and returns how many there were before.
+func (t *tally) add(counted subject, n int) (before int) {
+	if t.subjects == 0 || counted != t.last {
+		t.subjects, t.last = t.subjects+n, counted
+	}
+	t.findings += n
+	return t.findings - n
+}
+
 // Check notes an assertion of the caller's own, such as that a call was answered. Unless ok is true, the result is
 // bad, which is Warn or Fail.
 func (e *Examination) Check(name, subject string, ok bool, bad, format string, args ...any) {
@@ -85,8 +112,9 @@ func (e *Examination) Check(name, subject string, ok bool, bad, format string, a
 		c.passed += 1 + e.more
 		return
 	}
-	e.findings = append(e.findings,
-		Finding{Check: name, Result: bad, Subject: subject, Detail: fmt.Sprintf(format, args...)})
+	f := Finding{Check: name, Result: bad, Subject: subject, Detail: fmt.Sprintf(format, args...)}
+	f.names.cause = e.stall
+	e.findings = append(e.findings, f)
 }
 
 // Checks yields the name of each check that has run, and how often it passed, in the order of first use.
@@ -122,6 +150,16 @@ func (e *Examination) tally(p problem) *tally {
 	return t
 }
 
+func (e *Examination) pile(k pile) *tally {
+	if e.piles == nil {
+		e.piles = map[pile]*tally{}
+	}
+	if e.piles[k] == nil {
+		e.piles[k] = new(tally)
+	}
+	return e.piles[k]
+}
+
 // pass counts a pass of the check that looks for p.
 func (e *Examination) pass(p problem) { e.tally(p).check.passed += 1 + e.more }
 
@@ -137,12 +175,9 @@ func (e *Examination) unless(ok bool, p problem, s subject) *Finding {
 // find notes a problem, and returns the finding, to which the caller adds the detail at once. The result is nil if the
 // finding is only counted, so no detail is formatted in vain.
 func (e *Examination) find(p problem, s subject) *Finding {
-	t := e.tally(p)
-	if counted := s.counted(problems[p].perReplica); t.subjects == 0 || counted != t.last {
-		t.subjects, t.last = t.subjects+1+e.more, counted
-	}
-	before := t.findings
-	if t.findings += 1 + e.more; e.Brief && before >= maxExamples {
+	counted := s.counted(problems[p].perReplica)
+	e.tally(p).add(counted, 1+e.more)
+	if before := e.pile(pile{s.cause, p}).add(counted, 1+e.more); e.Brief && before >= maxExamples {
 		return nil
 	}
 	e.findings = append(e.findings, Finding{

@@ -21,11 +21,11 @@ func (e *Examination) Groups() []*tierqv1.FindingGroup {
 		if t.findings == 0 {
 			continue
 		}
-		g, title := groups.of(d.check, d.result), t.title(d, e.AllTenants)
+		g := groups.of(d.check, d.result)
 		if g.Count == 0 {
-			g.Title, g.Remedy = strings.ToUpper(title[:1])+title[1:], e.remedy(p)
+			t.describe(g, e.first(p, 1)[0], e.AllTenants)
 		} else {
-			g.Title += "; " + title
+			g.Title += "; " + t.title(d, e.AllTenants)
 		}
 		g.Count += uint32(t.findings)
 		g.Examples = append(g.Examples, examples(e.first(p, maxExamples-len(g.Examples)))...)
@@ -73,6 +73,12 @@ func (l *groupList) addOwn(f Finding) {
 	if g.Count++; len(g.Examples) < maxExamples {
 		g.Examples = append(g.Examples, f.message())
 	}
+}
+
+// describe gives a group the title and the remedy of the findings that t has counted.
+func (t *tally) describe(g *tierqv1.FindingGroup, first Finding, allTenants bool) {
+	title := t.title(&problems[first.problem], allTenants)
+	g.Title, g.Remedy, g.Runbook = strings.ToUpper(title[:1])+title[1:], t.remedy(first), first.Runbook()
 }
 
 func (t *tally) title(d *description, allTenants bool) string {

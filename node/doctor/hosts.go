@@ -16,7 +16,7 @@ const clockAgreement = 500 * time.Millisecond
 func (e *Examination) Fleet(st *tierqv1.FleetStatusResponse) {
 	e.takeHosts(st.Hosts)
 	for _, h := range st.Hosts {
-		if f := e.unless(h.Alive, hostSilent, ofHost(h.Id)); f != nil && h.Refused {
+		if f := e.unless(h.Alive, hostSilent, ofHost(h.Id).because(e.silence(h.Id))); f != nil && h.Refused {
 			f.say("%s host refuses to run: `tierq events --event host-refused` has the reason and the fix", h.Role)
 		} else if f != nil {
 			f.say("%s host silent for %d ms: start it, or see its log", h.Role, h.SilentMs)
@@ -36,8 +36,11 @@ func (e *Examination) Fleet(st *tierqv1.FleetStatusResponse) {
 
 func (e *Examination) takeHosts(hosts []*tierqv1.Host) {
 	e.alive, e.cuts, e.risks = make(map[uint64]bool, len(hosts)), CutsOf(hosts), newRisks(hosts)
+	e.everyone, e.silent = make(map[uint64]bool, len(hosts)), nil
 	for _, h := range hosts {
-		e.alive[h.Id] = h.Alive
+		if e.alive[h.Id], e.everyone[h.Id] = h.Alive, true; !h.Alive {
+			e.silent = append(e.silent, h.Id)
+		}
 	}
 }
 

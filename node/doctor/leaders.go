@@ -28,21 +28,12 @@ func (e *Examination) Elects(q *tierqv1.Queue) bool {
 func CatalogElects(st *tierqv1.FleetStatusResponse) bool {
 	var e Examination
 	e.takeHosts(st.Hosts)
-	return !e.CatalogLed(st) && 2*len(silentHosts(st)) < len(st.Hosts)
-}
-
-func silentHosts(st *tierqv1.FleetStatusResponse) (silent []uint64) {
-	for _, h := range st.Hosts {
-		if !h.Alive {
-			silent = append(silent, h.Id)
-		}
-	}
-	return silent
+	return !e.CatalogLed(st) && 2*len(e.silent) < len(st.Hosts)
 }
 
 // leader checks that a partition has a leader that serves.
 func (e *Examination) leader(s subject, p *tierqv1.Partition) {
-	switch {
+	switch s = s.because(e.standstill(p)); {
 	case !e.leads(p):
 		if f := e.find(noLeader, s); f != nil {
 			f.Detail = "no leader" + e.whyNoLeader(p)
@@ -93,11 +84,12 @@ func silentNote(ids []uint64) string {
 // catalogLeader checks that the catalog has a leader that is alive and has a vote. The status does not say which hosts
 // are the catalog's, so the advice goes by all hosts.
 func (e *Examination) catalogLeader(s subject, st *tierqv1.FleetStatusResponse) {
-	f := e.unless(e.CatalogLed(st), noCatalogLeader, s)
+	f := e.unless(e.CatalogLed(st), noCatalogLeader, s.because(e.catalogStandstill(st.Hosts)))
 	if f == nil {
 		return
 	}
-	silent := silentHosts(st)
+	e.catalogStall = f.names.cause
+	silent := e.silent
 	switch f.Detail = "the catalog has no leader"; {
 	case 2*len(silent) >= len(st.Hosts):
 		f.Detail += ": bring back a majority of its hosts" + silentNote(silent)

@@ -23,7 +23,7 @@ func (e *Examination) NextLoss(tenant string, q *tierqv1.Queue) {
 			if q.Replicas == 1 {
 				continue // The finding about its copies says all.
 			}
-			if f := e.unless(c.harm == harmless, c.problem(), s.on(r.Host)); f != nil {
+			if f := e.unless(c.harm == harmless, c.problem(), s.on(r.Host).because(e.lossCause(q, p, c))); f != nil {
 				f.Detail = c.text(q)
 			}
 		}
@@ -67,7 +67,11 @@ type cost struct {
 
 // costOf judges a partition without the silent hosts and the cut links, and without host stops, which may be 0.
 func (e *Examination) costOf(q *tierqv1.Queue, p *tierqv1.Partition, stops uint64) cost {
-	v := e.cuts.best(p, e.alive, stops)
+	return e.costAmong(e.alive, q, p, stops)
+}
+
+func (e *Examination) costAmong(alive map[uint64]bool, q *tierqv1.Queue, p *tierqv1.Partition, stops uint64) cost {
+	v := e.cuts.best(p, alive, stops)
 	c, full := cost{host: stops, left: v.left, voters: v.voters}, v.full
 	switch {
 	case c.left <= c.voters/2:

@@ -15,7 +15,7 @@ func (e *Examination) moves(moves []*tierqv1.ReplicaMove) {
 			continue
 		}
 		sound = false
-		if f := e.find(p, moveSubject(m)); f != nil {
+		if f := e.find(p, moveSubject(m).because(e.moveCause(m))); f != nil {
 			f.Detail = moveText(m)
 		}
 	}

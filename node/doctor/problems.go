@@ -74,6 +74,8 @@ const (
 // description is what an operator is told of a problem.
 type description struct {
 	check, result string
+	// level is that of the problem's card, if the result is not.
+	level string
 	// The title for one subject, {it}, and for {n} subjects. A problem of the whole fleet needs no plural.
 	one, many string
 	// In a command of the remedy, TENANT, QUEUE, PARTITION, GROUP, HOST and FLAGS stand for the names of a finding.
@@ -314,7 +316,7 @@ var problems = [problemCount]description{
 			"replica is, or why it waits; see RB-1 of the runbook.",
 	},
 	quorumQuarantined: {
-		check: "quorum", result: Warn,
+		check: "quorum", result: Warn, level: Urgent,
 		one:  "partition {it} stands still in quarantine",
 		many: "{n} partitions stand still in quarantine",
 		remedy: "No sound full replica runs. Start the host of one, which `tierq shard digest QUEUE` names; see " +
@@ -328,7 +330,7 @@ var problems = [problemCount]description{
 			"see RB-4 of the runbook.",
 	},
 	quorumReadOnly: {
-		check: "quorum", result: Warn,
+		check: "quorum", result: Warn, level: Urgent,
 		one:  "partition {it} refuses publishes",
 		many: "{n} partitions refuse publishes",
 		remedy: "Too few replicas are in sync. Start the hosts that `tierq status` shows as not alive, or else " +
@@ -390,7 +392,7 @@ var problems = [problemCount]description{
 			"let their replicas catch up; see RB-1 of the runbook.",
 	},
 	nextLossReadOnly: {
-		check: "next-loss", result: Warn,
+		check: "next-loss", result: Warn, level: Note,
 		one:  "partition {it} would refuse publishes if a full host stopped",
 		many: "{n} partitions would refuse publishes if a full host stopped",
 		remedy: "A strict queue takes publishes only while two full replicas run, so it needs three to outlast a " +
@@ -404,7 +406,7 @@ var problems = [problemCount]description{
 			"queue grow QUEUE --cancel`. See RB-16 of the runbook.",
 	},
 	tenantFull: {
-		check: "tenant-bytes", result: Warn,
+		check: "tenant-bytes", result: Warn, level: Urgent,
 		one:  "tenant {it} has used up its storage",
 		many: "{n} tenants have used up their storage",
 		remedy: "Publishes are refused. Consume or purge messages, or raise the quota with `tierq tenant " +
@@ -432,7 +434,7 @@ var problems = [problemCount]description{
 			"would get messages; see RB-13 of the runbook.",
 	},
 	partitionFull: {
-		check: "limits", result: Warn,
+		check: "limits", result: Warn, level: Urgent,
 		one:  "partition {it} is full or nearly full",
 		many: "{n} partitions are full or nearly full",
 		remedy: "A full partition refuses publishes. Start consumers, delete an unused group, clear dead letters, " +

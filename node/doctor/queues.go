@@ -13,12 +13,13 @@ import (
 // Queue checks a queue's leaders, quorums and copies, and the homes and counters of its groups. The partitions carry
 // their leaders' quorum states and copies, and the groups are as ListGroups returns them.
 func (e *Examination) Queue(tenant string, q *tierqv1.Queue, groups []*tierqv1.Group) {
+	full := e.fullness(tenant, q)
 	for _, p := range q.Partitions {
 		s := ofPartition(Partition{tenant, q.Name, p.Number})
-		e.partition(s, p)
-		e.fill(s, q, p)
+		e.partition(s, q, p)
+		e.fill(s.because(full), q, p)
 		if p.ScheduleFault != "" {
-			if f := e.find(scheduleStuck, s); f != nil {
+			if f := e.find(scheduleStuck, s.because(scheduleCause(p, full))); f != nil {
 				f.Detail = p.ScheduleFault
 			}
 		}
@@ -32,7 +33,7 @@ func (e *Examination) Queue(tenant string, q *tierqv1.Queue, groups []*tierqv1.G
 	worked := slices.ContainsFunc(groups, hasSettled)
 	for _, g := range groups {
 		s := subject{Partition: Partition{Tenant: tenant, Queue: q.Name}, form: aGroup, name: g.Name}
-		e.use(s, q, g, worked)
+		e.use(s.because(full), q, g, worked) // Such a group is what fills the queue.
 		if len(g.Partitions) == 0 {
 			e.group(s, g, numbered(q, 0))
 			continue
@@ -78,8 +79,9 @@ func numbered(q *tierqv1.Queue, n uint32) *tierqv1.Partition {
 
 func isFull(r *tierqv1.Replica) bool { return r.Role == "full" }
 
-func (e *Examination) partition(s subject, p *tierqv1.Partition) {
+func (e *Examination) partition(s subject, q *tierqv1.Queue, p *tierqv1.Partition) {
 	e.leader(s, p)
+	s = s.because(e.quorumCause(q, p))
 	if f := e.unless(p.QuorumState == stateHealthy || p.LeaderHost == 0, quorumProblem(p.QuorumState), s); f != nil {
 		f.Detail = QuorumName(p.QuorumState)
 	}
@@ -108,7 +110,7 @@ func (e *Examination) copies(s subject, p *tierqv1.Partition) {
 			fulls++
 		}
 	}
-	if f := e.unless(p.DataCopies == 0 || p.DataCopies >= min(2, fulls), oneDisk, s); f != nil {
+	if f := e.unless(p.DataCopies == 0 || p.DataCopies >= min(2, fulls), oneDisk, s.because(e.lastCopy(p))); f != nil {
 		f.say("only %d disk holds new messages", p.DataCopies)
 	}
 }
@@ -140,7 +142,7 @@ func (e *Examination) group(s subject, g *tierqv1.Group, p *tierqv1.Partition) {
 	if f := e.unless(limit == 0 || g.InFlight <= limit, inFlightOverLimit, s); f != nil {
 		f.say("%d in flight, at most %d are allowed", g.InFlight, limit)
 	}
-	if f := e.unless(g.Parked == nil, lettersParked, s); f != nil {
+	if f := e.unless(g.Parked == nil, lettersParked, s.because(e.parkedCause(s.Tenant, g.Parked))); f != nil {
 		f.say("%d dead letters have waited %d ms for queue %s: %s",
 			g.Exports, g.Parked.ForMs, g.Parked.DeadLetterQueue, g.Parked.Text)
 	}
@@ -167,7 +169,7 @@ func (e *Examination) home(s subject, p *tierqv1.Partition) {
 			}
 		}
 	}
-	if f := e.unless(e.alive[s.host], homeSilent, s); f != nil {
+	if f := e.unless(e.alive[s.host], homeSilent, s.because(e.silence(s.host))); f != nil {
 		f.say("its home, host %d, is silent: another one takes over within seconds", s.host)
 	}
 }

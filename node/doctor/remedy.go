@@ -24,6 +24,7 @@ func (e *Examination) namesOf(s subject) names {
 
 var (
 	remedyCommand = regexp.MustCompile("`tierq [^`]+`")
+	runbookEntry  = regexp.MustCompile(`RB-\d+`)
 	placeholder   = regexp.MustCompile(`\b(?:TENANT|QUEUE|PARTITION|GROUP|HOST|FLAGS)\b`)
 )
 
@@ -47,10 +48,10 @@ func (n names) fill(text string) string {
 }
 
 // remedy returns the remedy of a problem with the names of its first finding.
-func (e *Examination) remedy(p problem) string {
-	first, general := e.first(p, 1)[0], problems[p].remedy
+func (t *tally) remedy(first Finding) string {
+	general := problems[first.problem].remedy
 	filled := first.names.fill(general)
-	if filled != general && e.tallies[p].subjects > 1 {
+	if filled != general && t.subjects > 1 {
 		filled += " These commands are for " + first.Subject + ", the first of them."
 	}
 	return validText(filled)

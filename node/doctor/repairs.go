@@ -14,7 +14,7 @@ func (e *Examination) repairs(l *tierqv1.ListHostsResponse) {
 		if r.Reason != "" {
 			p, text = repairBlocked, text+"; some cannot be made anew: "+r.Reason
 		}
-		if f := e.find(p, ofHost(r.Host)); f != nil {
+		if f := e.find(p, ofHost(r.Host).because(e.silence(r.Host))); f != nil {
 			f.Detail = text
 		}
 	}

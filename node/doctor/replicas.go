@@ -27,7 +27,8 @@ func (e *Examination) Standing(p Partition, st *tierqv1.CheckStatusResponse) {
 		if r.Error != "" {
 			continue
 		}
-		if f := e.unless(!r.Overdue, comparisonOverdue, ofPartition(p).on(r.Host)); f != nil {
+		s := ofPartition(p).on(r.Host).because(unanswered(e, st.Replicas))
+		if f := e.unless(!r.Overdue, comparisonOverdue, s); f != nil {
 			f.say("the comparison of the replica on host %d is overdue (last: %s): %s says why",
 				r.Host, lastTime(r.ComparedUnixMs), p.Command("check"))
 		}
@@ -67,7 +68,7 @@ func (e *Examination) Digests(p Partition, replicas []*tierqv1.ReplicaDigest, la
 	unproven := slices.ContainsFunc(replicas, func(r *tierqv1.ReplicaDigest) bool {
 		return r.Error != "" || outcomeOf(last, r.ReplicaId) != outcomeEqual
 	})
-	if f := e.unless(!unproven, digestsUnproven, s); f != nil {
+	if f := e.unless(!unproven, digestsUnproven, s.because(unanswered(e, replicas))); f != nil {
 		f.say("not compared, because %s: run %s", detail, p.Command("check"))
 	}
 }

@@ -42,6 +42,8 @@ type subject struct {
 	form form
 	name string // of a group, or the whole text of form plain
 	host uint64
+	// cause is what a finding about the subject would follow from.
+	cause cause
 }
 
 type form uint8
@@ -72,6 +74,7 @@ func (s subject) on(host uint64) subject {
 // counted returns the subject as a title counts it: a group once for all partitions, and a partition once for all
 // hosts unless replicas are counted.
 func (s subject) counted(perReplica bool) subject {
+	s.cause = cause{}
 	if s.form == aGroupInPartition {
 		s.form = aGroup
 	}

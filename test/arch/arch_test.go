@@ -118,7 +118,7 @@ var rules = map[string]rule{
 		"node/outbox", "node/internal/fleet", "node/internal/refusal", "node/internal/route"}},
 	"node/internal/monitor": {ours: []string{"queue", "queue/code", "queue/api/...", "host", "host/catalog", "host/peer",
 		"node/api", "node/doctor", "node/internal/fleet", "node/internal/history", "node/internal/monitor/...",
-		"node/internal/partition", "node/internal/route"}},
+		"node/internal/partition", "node/internal/route", "node/internal/sqs"}},
 	"node/internal/monitor/surveyv1":                 {ours: []string{"queue/api/..."}},
 	"node/internal/monitor/surveyv1/surveyv1connect": {ours: []string{"node/internal/monitor/surveyv1"}},
 	"node/yamlfile": {ours: []string{"node/notation"}},

@@ -16,7 +16,9 @@ import (
 type digest struct {
 	counts   *tierqv1.QueueCounts
 	findings []*tierqv1.FindingGroup
+	cards    []*tierqv1.Card
 	nextLoss []*tierqv1.NextLoss
+	tenant   *tierqv1.Tenant // nil in the scope of all tenants
 }
 
 // digest runs the doctor's checks, once for each scope.
@@ -31,7 +33,10 @@ func (s *survey) examine(sc scope) *digest {
 	counts, forwards := &tierqv1.QueueCounts{}, forwarding{}
 	visit := func(q *queueFigures, times int) {
 		count(counts, q.stats, uint32(times))
-		e.Times(times, func() { s.examineQueue(e, q) })
+		e.Times(times, func() {
+			s.examineQueue(e, q)
+			e.Concerns(q.queue, q.stats)
+		})
 	}
 	for _, q := range s.queues {
 		if sc.covers(q) && (q.stats.Cold || !sc.onlyCold) {
@@ -46,22 +51,32 @@ func (s *survey) examine(sc scope) *digest {
 	for _, tenant := range slices.Sorted(maps.Keys(relays)) {
 		s.examineLoops(e, tenant, relays[tenant], nil)
 	}
-	d := &digest{counts: counts, findings: e.Groups()}
+	d := &digest{counts: counts, findings: e.Groups(), cards: e.Cards(), tenant: s.tenantIn(sc)}
 	d.nextLoss, counts.AtRisk = e.Losses()
 	if sc.onlyCold {
-		d.findings = ofQueues(d.findings)
+		d.findings, d.cards = ofQueues(d.findings), cardsOfQueues(d.cards)
 	}
 	return d
 }
 
 // ofQueues drops the findings that are about no queue.
 func ofQueues(groups []*tierqv1.FindingGroup) []*tierqv1.FindingGroup {
-	return slices.DeleteFunc(groups, func(g *tierqv1.FindingGroup) bool { return g.Examples[0].Queue == "" })
+	return slices.DeleteFunc(groups, func(g *tierqv1.FindingGroup) bool { return !doctor.AboutQueues(g) })
+}
+
+// cardsOfQueues drops the cards that have no finding about a queue.
+func cardsOfQueues(cards []*tierqv1.Card) []*tierqv1.Card {
+	return slices.DeleteFunc(cards, func(c *tierqv1.Card) bool {
+		return !doctor.AboutQueues(c.Cause) && !slices.ContainsFunc(c.Effects, doctor.AboutQueues)
+	})
 }
 
 func count(c *tierqv1.QueueCounts, q *tierqv1.QueueStats, times uint32) {
 	if q.Cold {
 		c.Cold += times
+	}
+	if len(q.Concerns) > 0 {
+		c.WithConcerns += times
 	}
 	switch c.Total += times; q.State {
 	case stopped:
@@ -81,20 +96,35 @@ func (s *survey) examineHosts(e *doctor.Examination, sc scope) {
 	status.CatalogLeaderHost = catalogLeader(status)
 	e.Fleet(status)
 	for _, h := range status.Hosts {
-		e.OpenFiles(h.Id, s.reports[h.Id].GetOpenFiles())
+		r := s.reports[h.Id]
+		e.OpenFiles(h.Id, r.GetOpenFiles())
+		if h.Alive && r.Report == nil && r.missing != "" {
+			e.Mute(h.Id, r.missing)
+		}
 	}
 	if sc.operator && !sc.onlyCold {
 		e.Hosts(s.members())
-		e.Tenants(s.tenants())
+		e.Tenants(s.tenants(""))
 	}
 }
 
-// tenants returns the tenants that this host has reported. A quota that holds on each host shows the greatest use.
-func (s *survey) tenants() (out []*tierqv1.Tenant) {
+// tenantIn returns the tenant of a scope, or nil.
+func (s *survey) tenantIn(sc scope) *tierqv1.Tenant {
+	if id, _ := s.stamp.view.TenantID(sc.tenant); sc.allTenants() || id != sc.tenantID {
+		return nil
+	}
+	return append(s.tenants(sc.tenant), nil)[0]
+}
+
+// tenants returns the named tenant as this host has reported it, or all for "". A quota that holds on each host shows
+// the greatest use.
+func (s *survey) tenants(name string) (out []*tierqv1.Tenant) {
 	byName := map[string]*tierqv1.Tenant{}
 	for _, t := range s.reports[s.status.Host].GetTenants() {
-		byName[t.Name] = proto.CloneOf(t)
-		out = append(out, byName[t.Name])
+		if name == "" || t.Name == name {
+			byName[t.Name] = proto.CloneOf(t)
+			out = append(out, byName[t.Name])
+		}
 	}
 	raise := func(use, other *tierqv1.QuotaUse) {
 		if use != nil {

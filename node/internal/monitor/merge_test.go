@@ -96,7 +96,7 @@ func summary(s *survey, q *queueFigures) string {
 			l.Waiting, optional(l.InFlight), optional(l.Consumers), optional(l.OldestAgeMs))
 	}
 	var checks []string
-	for _, g := range s.findingsOn(q, nil) {
+	for _, g := range ofQueues(s.examineOne(q, nil).Groups()) {
 		if g.Check != "next-loss" {
 			checks = append(checks, g.Check)
 		}

@@ -26,7 +26,7 @@ func (m *Monitor) Overview(ctx context.Context, r *tierqv1.OverviewRequest) (*ti
 	out := &tierqv1.OverviewResponse{
 		FleetId: status.FleetId, Host: status.Host, Version: status.Version, NowUnixMs: unixMs(time.Now()),
 		Caller: callerOf(ctx), CatalogLeaderHost: catalogLeader(status), SurveyedUnixMs: unixMs(s.at),
-		Queues: d.counts, Findings: d.findings, NextLoss: d.nextLoss,
+		Queues: d.counts, Findings: d.findings, NextLoss: d.nextLoss, Cards: d.cards, Tenant: d.tenant,
 	}
 	for _, h := range status.Hosts {
 		out.Hosts = append(out.Hosts, s.hostStats(h, sc))

@@ -7,7 +7,9 @@ import (
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/doctor"
 	"github.com/tierq/tierq/node/internal/fleet"
+	"github.com/tierq/tierq/node/internal/sqs"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
 )
 
 // GetQueueStats implements api.Monitor.
@@ -25,9 +27,11 @@ func (m *Monitor) GetQueueStats(ctx context.Context,
 		return nil, fleet.UnknownQueue(ctx, m.host.Raft.Catalog(), named.Name)
 	}
 	q := s.queues[0]
+	e := s.examineOne(q, m.surveyor.last.Load())
 	out := &tierqv1.GetQueueStatsResponse{
 		Stats: m.withHistory(q), Queue: q.queue, Groups: q.groups, UnreportedHosts: s.unreported(q),
-		Findings: s.findingsOn(q, m.surveyor.last.Load()),
+		Findings: ofQueues(e.Groups()), Cards: cardsOfQueues(e.Cards()),
+		SqsAttributes: sqs.Attributes(named, q.tenantID, q.groups),
 	}
 	for i, p := range q.parts {
 		stats := &tierqv1.PartitionStats{Number: p.Number, State: p.state, Load: q.load(q.parts[i : i+1])}
@@ -37,6 +41,22 @@ func (m *Monitor) GetQueueStats(ctx context.Context,
 		out.Partitions = append(out.Partitions, stats)
 	}
 	return out, nil
+}
+
+// GetSQSMessageID serves the call of that name.
+func (m *Monitor) GetSQSMessageID(ctx context.Context,
+	r *tierqv1.GetSQSMessageIDRequest) (*tierqv1.GetSQSMessageIDResponse, error) {
+	q, err := m.queue(ctx, r.GetQueue())
+	switch {
+	case err != nil:
+		return nil, err
+	case r.Partition >= uint32(len(q.Shards)):
+		return nil, code.New(code.InvalidArgument, "partition: %d, use 0 to %d", r.Partition, len(q.Shards)-1)
+	case r.Address == 0:
+		return nil, code.New(code.InvalidArgument, "address: name the message's address, which is at least 1")
+	}
+	id := sqs.MessageID(m.host.Raft.Catalog().Fleet(), q, r.Partition, r.Address, r.FirstId)
+	return &tierqv1.GetSQSMessageIDResponse{MessageId: id}, nil
 }
 
 func (s *survey) unreported(q *queueFigures) (hosts []uint64) {
@@ -51,8 +71,8 @@ func (s *survey) unreported(q *queueFigures) (hosts []uint64) {
 	return hosts
 }
 
-// findingsOn examines one queue. A loop of dead letters leads through other queues, which the last survey of all has.
-func (s *survey) findingsOn(q *queueFigures, all *survey) []*tierqv1.FindingGroup {
+// examineOne examines one queue. A loop of dead letters leads through other queues, which the last survey of all has.
+func (s *survey) examineOne(q *queueFigures, all *survey) *doctor.Examination {
 	e := &doctor.Examination{Brief: true}
 	e.Fleet(s.status)
 	s.examineQueue(e, q)
@@ -62,5 +82,5 @@ func (s *survey) findingsOn(q *queueFigures, all *survey) []*tierqv1.FindingGrou
 			all.examineLoops(e, q.tenant, []string{q.queue.Name}, q)
 		}
 	}
-	return ofQueues(e.Groups())
+	return e
 }

@@ -29,20 +29,12 @@ func (c *call) getAttributes(ctx context.Context) (any, error) {
 		names = slices.AppendSeq(slices.Clone(readOnly), maps.Keys(attributes))
 	}
 	values, err := c.valuesOf(ctx, q, names)
-	if q.attribute(kmsKey) == "" {
-		delete(values, kmsReuse)
-	}
 	return &wire.QueueAttributes{Attributes: values}, err
 }
 
 // valuesOf returns those of the named attributes that a queue has.
 func (c *call) valuesOf(ctx context.Context, q target, names []string) (wire.Pairs, error) {
-	known := wire.Pairs{
-		queueARN:     c.arnOf(q.Name),
-		created:      cmp.Or(q.Labels[attributePrefix+created], "0"),
-		lastModified: cmp.Or(q.Labels[attributePrefix+lastModified], q.Labels[attributePrefix+created], "0"),
-		maximumSize:  strconv.Itoa(q.sizeLimit()),
-	}
+	known := wire.Pairs{}
 	if slices.Contains(names, visibilityTimeout) || slices.Contains(names, redrivePolicy) {
 		if err := c.addPolicy(ctx, q, known); err != nil {
 			return nil, err
@@ -54,6 +46,17 @@ func (c *call) valuesOf(ctx context.Context, q target, names []string) (wire.Pai
 			return nil, err
 		}
 	}
+	return c.complete(q, names, known), nil
+}
+
+// complete returns the named attributes. known has those that were read from the queue's shards.
+func (c *call) complete(q target, names []string, known wire.Pairs) wire.Pairs {
+	known[queueARN], known[maximumSize] = c.arnOf(q.Name), strconv.Itoa(q.sizeLimit())
+	known[created] = cmp.Or(q.Labels[attributePrefix+created], "0")
+	known[lastModified] = cmp.Or(q.Labels[attributePrefix+lastModified], known[created])
+	if q.attribute(kmsKey) == "" {
+		known[kmsReuse] = ""
+	}
 	values := wire.Pairs{}
 	for _, name := range names {
 		value, ok := known[name]
@@ -64,7 +67,7 @@ func (c *call) valuesOf(ctx context.Context, q target, names []string) (wire.Pai
 			values[name] = value
 		}
 	}
-	return values, nil
+	return values
 }
 
 // addState adds the attributes that the queue's shards hold.

@@ -63,11 +63,15 @@ func (c *call) groupsOf(ctx context.Context, name string) ([]*tierqv1.Group, err
 // addPolicy adds the attributes that the default group holds. Without that group the labels hold them.
 func (c *call) addPolicy(ctx context.Context, q target, values wire.Pairs) error {
 	groups, err := c.groupsOf(ctx, q.Name)
+	c.takePolicy(q, groups, values)
+	return err
+}
+
+func (c *call) takePolicy(q target, groups []*tierqv1.Group, values wire.Pairs) {
 	if g := defaultGroupIn(groups).GetConfig(); g != nil {
 		values[visibilityTimeout] = strconv.FormatUint(g.GetLeaseMs()/1000, 10)
 		values[redrivePolicy] = c.redriveOf(q, g)
 	}
-	return err
 }
 
 // wantsGroup reports false for a queue that only other groups consume. A default group would keep every message there.

@@ -16,6 +16,16 @@ import (
 // place is where a message is stored. A fleet never uses a place twice.
 type place struct{ shard, address uint64 }
 
+// or returns the place that a value of outbox.HeaderFirstID names, or p if it names none.
+func (p place) or(firstID string) (first place) {
+	if firstID != "" {
+		if _, err := fmt.Sscanf(firstID, "%d-%d", &first.shard, &first.address); err == nil {
+			return first
+		}
+	}
+	return p
+}
+
 // messageID has the form of a random UUID, which some programs check.
 func (p place) messageID(fleet catalog.FleetID) string {
 	return uuid.NewHash(sha256.New(), uuid.UUID(fleet),

@@ -3,7 +3,6 @@ package sqs
 import (
 	"cmp"
 	"encoding/base64"
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -37,14 +36,7 @@ func (m incoming) receives() uint64 {
 }
 
 // origin is where the message was stored before it became a dead letter, or else where it is.
-func (m incoming) origin() (first place) {
-	if text := m.headers().get(outbox.HeaderFirstID); text != "" {
-		if _, err := fmt.Sscanf(text, "%d-%d", &first.shard, &first.address); err == nil {
-			return first
-		}
-	}
-	return m.at
-}
+func (m incoming) origin() place { return m.at.or(m.headers().get(outbox.HeaderFirstID)) }
 
 // sentUnixMs is when the message's retention began. A FIFO queue counts anew for a dead letter.
 func (m incoming) sentUnixMs(q target) uint64 {

@@ -222,8 +222,12 @@ type OverviewResponse struct {
 	NewReplicas        uint32        `protobuf:"varint,15,opt,name=new_replicas,json=newReplicas,proto3" json:"new_replicas,omitempty"`
 	NewWitnesses       uint32        `protobuf:"varint,16,opt,name=new_witnesses,json=newWitnesses,proto3" json:"new_witnesses,omitempty"`
 	PartitionsChanging uint32        `protobuf:"varint,17,opt,name=partitions_changing,json=partitionsChanging,proto3" json:"partitions_changing,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// The findings by cause, with the hosts that give no report and the queues' gravest concerns. The worst come first.
+	Cards []*Card `protobuf:"bytes,18,rep,name=cards,proto3" json:"cards,omitempty"`
+	// The quotas of the caller's tenant and their use, as in ListTenants. Absent if the answer covers all tenants.
+	Tenant        *Tenant `protobuf:"bytes,19,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *OverviewResponse) Reset() {
@@ -373,6 +377,20 @@ func (x *OverviewResponse) GetPartitionsChanging() uint32 {
 		return x.PartitionsChanging
 	}
 	return 0
+}
+
+func (x *OverviewResponse) GetCards() []*Card {
+	if x != nil {
+		return x.Cards
+	}
+	return nil
+}
+
+func (x *OverviewResponse) GetTenant() *Tenant {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
 }
 
 // The bearer of the call's token.
@@ -694,7 +712,9 @@ type QueueCounts struct {
 	// Queues that work now, and would stand still or become read-only if a certain further host stopped.
 	AtRisk uint32 `protobuf:"varint,6,opt,name=at_risk,json=atRisk,proto3" json:"at_risk,omitempty"`
 	// Queues whose partitions are all cold. They count in the states too.
-	Cold          uint32 `protobuf:"varint,7,opt,name=cold,proto3" json:"cold,omitempty"`
+	Cold uint32 `protobuf:"varint,7,opt,name=cold,proto3" json:"cold,omitempty"`
+	// Queues that have a concern.
+	WithConcerns  uint32 `protobuf:"varint,8,opt,name=with_concerns,json=withConcerns,proto3" json:"with_concerns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -778,6 +798,13 @@ func (x *QueueCounts) GetCold() uint32 {
 	return 0
 }
 
+func (x *QueueCounts) GetWithConcerns() uint32 {
+	if x != nil {
+		return x.WithConcerns
+	}
+	return 0
+}
+
 // The findings of one check that have one result.
 type FindingGroup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -790,7 +817,9 @@ type FindingGroup struct {
 	Remedy string `protobuf:"bytes,4,opt,name=remedy,proto3" json:"remedy,omitempty"`
 	Count  uint32 `protobuf:"varint,5,opt,name=count,proto3" json:"count,omitempty"`
 	// At most 10.
-	Examples      []*Finding `protobuf:"bytes,6,rep,name=examples,proto3" json:"examples,omitempty"`
+	Examples []*Finding `protobuf:"bytes,6,rep,name=examples,proto3" json:"examples,omitempty"`
+	// The entries of the runbook that the remedy names, such as RB-15.
+	Runbook       []string `protobuf:"bytes,7,rep,name=runbook,proto3" json:"runbook,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -867,6 +896,87 @@ func (x *FindingGroup) GetExamples() []*Finding {
 	return nil
 }
 
+func (x *FindingGroup) GetRunbook() []string {
+	if x != nil {
+		return x.Runbook
+	}
+	return nil
+}
+
+// One trouble: a silent host or a full queue with the findings that belong to it, or else findings of one kind, or the
+// concerns of one queue. Silent hosts share a card if a finding follows from them together.
+type Card struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The worst on the card: fail, urgent (publishes are refused, or soon will be), warn, or note (nothing is broken).
+	Level string `protobuf:"bytes,1,opt,name=level,proto3" json:"level,omitempty"`
+	// Absent if the card has only concerns.
+	Cause *FindingGroup `protobuf:"bytes,2,opt,name=cause,proto3" json:"cause,omitempty"`
+	// The worst first.
+	Effects []*FindingGroup `protobuf:"bytes,3,rep,name=effects,proto3" json:"effects,omitempty"`
+	// The card's queue, with only those concerns that no finding tells of. Absent if there are none.
+	Queue         *QueueStats `protobuf:"bytes,4,opt,name=queue,proto3" json:"queue,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Card) Reset() {
+	*x = Card{}
+	mi := &file_tierq_v1_monitor_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Card) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Card) ProtoMessage() {}
+
+func (x *Card) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_monitor_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Card.ProtoReflect.Descriptor instead.
+func (*Card) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Card) GetLevel() string {
+	if x != nil {
+		return x.Level
+	}
+	return ""
+}
+
+func (x *Card) GetCause() *FindingGroup {
+	if x != nil {
+		return x.Cause
+	}
+	return nil
+}
+
+func (x *Card) GetEffects() []*FindingGroup {
+	if x != nil {
+		return x.Effects
+	}
+	return nil
+}
+
+func (x *Card) GetQueue() *QueueStats {
+	if x != nil {
+		return x.Queue
+	}
+	return nil
+}
+
 type Finding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As `tierq doctor` prints them.
@@ -882,7 +992,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[8]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -894,7 +1004,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[8]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -907,7 +1017,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{8}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Finding) GetSubject() string {
@@ -959,7 +1069,7 @@ type NextLoss struct {
 
 func (x *NextLoss) Reset() {
 	*x = NextLoss{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[9]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -971,7 +1081,7 @@ func (x *NextLoss) String() string {
 func (*NextLoss) ProtoMessage() {}
 
 func (x *NextLoss) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[9]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -984,7 +1094,7 @@ func (x *NextLoss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NextLoss.ProtoReflect.Descriptor instead.
 func (*NextLoss) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{9}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *NextLoss) GetHost() uint64 {
@@ -1037,7 +1147,7 @@ type ListQueueStatsRequest struct {
 
 func (x *ListQueueStatsRequest) Reset() {
 	*x = ListQueueStatsRequest{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[10]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1049,7 +1159,7 @@ func (x *ListQueueStatsRequest) String() string {
 func (*ListQueueStatsRequest) ProtoMessage() {}
 
 func (x *ListQueueStatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[10]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1062,7 +1172,7 @@ func (x *ListQueueStatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueueStatsRequest.ProtoReflect.Descriptor instead.
 func (*ListQueueStatsRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{10}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListQueueStatsRequest) GetAllTenants() bool {
@@ -1131,7 +1241,7 @@ type ListQueueStatsResponse struct {
 
 func (x *ListQueueStatsResponse) Reset() {
 	*x = ListQueueStatsResponse{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[11]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1143,7 +1253,7 @@ func (x *ListQueueStatsResponse) String() string {
 func (*ListQueueStatsResponse) ProtoMessage() {}
 
 func (x *ListQueueStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[11]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1156,7 +1266,7 @@ func (x *ListQueueStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueueStatsResponse.ProtoReflect.Descriptor instead.
 func (*ListQueueStatsResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{11}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListQueueStatsResponse) GetQueues() []*QueueStats {
@@ -1227,7 +1337,7 @@ type QueueStats struct {
 
 func (x *QueueStats) Reset() {
 	*x = QueueStats{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[12]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1239,7 +1349,7 @@ func (x *QueueStats) String() string {
 func (*QueueStats) ProtoMessage() {}
 
 func (x *QueueStats) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[12]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1252,7 +1362,7 @@ func (x *QueueStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueStats.ProtoReflect.Descriptor instead.
 func (*QueueStats) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{12}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *QueueStats) GetTenant() string {
@@ -1354,7 +1464,7 @@ type QueueLoad struct {
 
 func (x *QueueLoad) Reset() {
 	*x = QueueLoad{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[13]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1366,7 +1476,7 @@ func (x *QueueLoad) String() string {
 func (*QueueLoad) ProtoMessage() {}
 
 func (x *QueueLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[13]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1379,7 +1489,7 @@ func (x *QueueLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueLoad.ProtoReflect.Descriptor instead.
 func (*QueueLoad) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{13}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *QueueLoad) GetWaiting() uint64 {
@@ -1475,7 +1585,7 @@ type GetQueueStatsRequest struct {
 
 func (x *GetQueueStatsRequest) Reset() {
 	*x = GetQueueStatsRequest{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[14]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1487,7 +1597,7 @@ func (x *GetQueueStatsRequest) String() string {
 func (*GetQueueStatsRequest) ProtoMessage() {}
 
 func (x *GetQueueStatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[14]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1500,7 +1610,7 @@ func (x *GetQueueStatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetQueueStatsRequest.ProtoReflect.Descriptor instead.
 func (*GetQueueStatsRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{14}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetQueueStatsRequest) GetQueue() string {
@@ -1524,14 +1634,19 @@ type GetQueueStatsResponse struct {
 	// The hosts of the queue's replicas that gave no report, silent hosts and witnesses included.
 	UnreportedHosts []uint64 `protobuf:"varint,5,rep,packed,name=unreported_hosts,json=unreportedHosts,proto3" json:"unreported_hosts,omitempty"`
 	// The doctor's findings about the queue.
-	Findings      []*FindingGroup `protobuf:"bytes,6,rep,name=findings,proto3" json:"findings,omitempty"`
+	Findings []*FindingGroup `protobuf:"bytes,6,rep,name=findings,proto3" json:"findings,omitempty"`
+	// The same findings under their causes, the worst first.
+	Cards []*Card `protobuf:"bytes,7,rep,name=cards,proto3" json:"cards,omitempty"`
+	// As GetQueueAttributes answers for the region us-east-1, without the three counts. Empty unless the SQS API has
+	// created the queue or set an attribute.
+	SqsAttributes map[string]string `protobuf:"bytes,8,rep,name=sqs_attributes,json=sqsAttributes,proto3" json:"sqs_attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetQueueStatsResponse) Reset() {
 	*x = GetQueueStatsResponse{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[15]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1543,7 +1658,7 @@ func (x *GetQueueStatsResponse) String() string {
 func (*GetQueueStatsResponse) ProtoMessage() {}
 
 func (x *GetQueueStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[15]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1556,7 +1671,7 @@ func (x *GetQueueStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetQueueStatsResponse.ProtoReflect.Descriptor instead.
 func (*GetQueueStatsResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{15}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetQueueStatsResponse) GetStats() *QueueStats {
@@ -1601,6 +1716,20 @@ func (x *GetQueueStatsResponse) GetFindings() []*FindingGroup {
 	return nil
 }
 
+func (x *GetQueueStatsResponse) GetCards() []*Card {
+	if x != nil {
+		return x.Cards
+	}
+	return nil
+}
+
+func (x *GetQueueStatsResponse) GetSqsAttributes() map[string]string {
+	if x != nil {
+		return x.SqsAttributes
+	}
+	return nil
+}
+
 type PartitionStats struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Number uint32                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
@@ -1615,7 +1744,7 @@ type PartitionStats struct {
 
 func (x *PartitionStats) Reset() {
 	*x = PartitionStats{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[16]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1627,7 +1756,7 @@ func (x *PartitionStats) String() string {
 func (*PartitionStats) ProtoMessage() {}
 
 func (x *PartitionStats) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[16]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1640,7 +1769,7 @@ func (x *PartitionStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionStats.ProtoReflect.Descriptor instead.
 func (*PartitionStats) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{16}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PartitionStats) GetNumber() uint32 {
@@ -1683,7 +1812,7 @@ type GetHistoryRequest struct {
 
 func (x *GetHistoryRequest) Reset() {
 	*x = GetHistoryRequest{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[17]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1695,7 +1824,7 @@ func (x *GetHistoryRequest) String() string {
 func (*GetHistoryRequest) ProtoMessage() {}
 
 func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[17]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1708,7 +1837,7 @@ func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryRequest.ProtoReflect.Descriptor instead.
 func (*GetHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{17}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetHistoryRequest) GetQueue() string {
@@ -1744,7 +1873,7 @@ type GetHistoryResponse struct {
 
 func (x *GetHistoryResponse) Reset() {
 	*x = GetHistoryResponse{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[18]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1756,7 +1885,7 @@ func (x *GetHistoryResponse) String() string {
 func (*GetHistoryResponse) ProtoMessage() {}
 
 func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[18]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1769,7 +1898,7 @@ func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryResponse.ProtoReflect.Descriptor instead.
 func (*GetHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{18}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetHistoryResponse) GetFirstUnixMs() uint64 {
@@ -1844,7 +1973,7 @@ type ListDeadReasonsRequest struct {
 
 func (x *ListDeadReasonsRequest) Reset() {
 	*x = ListDeadReasonsRequest{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[19]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1856,7 +1985,7 @@ func (x *ListDeadReasonsRequest) String() string {
 func (*ListDeadReasonsRequest) ProtoMessage() {}
 
 func (x *ListDeadReasonsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[19]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1869,7 +1998,7 @@ func (x *ListDeadReasonsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadReasonsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeadReasonsRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{19}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListDeadReasonsRequest) GetQueue() string {
@@ -1915,7 +2044,7 @@ type ListDeadReasonsResponse struct {
 
 func (x *ListDeadReasonsResponse) Reset() {
 	*x = ListDeadReasonsResponse{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[20]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1927,7 +2056,7 @@ func (x *ListDeadReasonsResponse) String() string {
 func (*ListDeadReasonsResponse) ProtoMessage() {}
 
 func (x *ListDeadReasonsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[20]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1940,7 +2069,7 @@ func (x *ListDeadReasonsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadReasonsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadReasonsResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{20}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListDeadReasonsResponse) GetReasons() []*DeadReason {
@@ -1985,7 +2114,7 @@ type DeadReason struct {
 
 func (x *DeadReason) Reset() {
 	*x = DeadReason{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[21]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1997,7 +2126,7 @@ func (x *DeadReason) String() string {
 func (*DeadReason) ProtoMessage() {}
 
 func (x *DeadReason) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[21]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2010,7 +2139,7 @@ func (x *DeadReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadReason.ProtoReflect.Descriptor instead.
 func (*DeadReason) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{21}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DeadReason) GetReason() string {
@@ -2048,15 +2177,129 @@ func (x *DeadReason) GetLastUnixMs() uint64 {
 	return 0
 }
 
+type GetSQSMessageIDRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Queue     string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	Partition uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	Address   uint64                 `protobuf:"varint,3,opt,name=address,proto3" json:"address,omitempty"`
+	// The message's header tierq-first-id, if it has one. A message keeps its id in a dead-letter queue.
+	FirstId       string `protobuf:"bytes,4,opt,name=first_id,json=firstId,proto3" json:"first_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetSQSMessageIDRequest) Reset() {
+	*x = GetSQSMessageIDRequest{}
+	mi := &file_tierq_v1_monitor_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetSQSMessageIDRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetSQSMessageIDRequest) ProtoMessage() {}
+
+func (x *GetSQSMessageIDRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_monitor_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetSQSMessageIDRequest.ProtoReflect.Descriptor instead.
+func (*GetSQSMessageIDRequest) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *GetSQSMessageIDRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *GetSQSMessageIDRequest) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *GetSQSMessageIDRequest) GetAddress() uint64 {
+	if x != nil {
+		return x.Address
+	}
+	return 0
+}
+
+func (x *GetSQSMessageIDRequest) GetFirstId() string {
+	if x != nil {
+		return x.FirstId
+	}
+	return ""
+}
+
+type GetSQSMessageIDResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty unless the SQS API has created the queue or set an attribute.
+	MessageId     string `protobuf:"bytes,1,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetSQSMessageIDResponse) Reset() {
+	*x = GetSQSMessageIDResponse{}
+	mi := &file_tierq_v1_monitor_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetSQSMessageIDResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetSQSMessageIDResponse) ProtoMessage() {}
+
+func (x *GetSQSMessageIDResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_monitor_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetSQSMessageIDResponse.ProtoReflect.Descriptor instead.
+func (*GetSQSMessageIDResponse) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *GetSQSMessageIDResponse) GetMessageId() string {
+	if x != nil {
+		return x.MessageId
+	}
+	return ""
+}
+
 var File_tierq_v1_monitor_proto protoreflect.FileDescriptor
 
 const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\n" +
-	"\x16tierq/v1/monitor.proto\x12\btierq.v1\x1a\x14tierq/v1/check.proto\x1a\x14tierq/v1/fleet.proto\x1a\x14tierq/v1/tierq.proto\"O\n" +
+	"\x16tierq/v1/monitor.proto\x12\btierq.v1\x1a\x15tierq/v1/access.proto\x1a\x14tierq/v1/check.proto\x1a\x14tierq/v1/fleet.proto\x1a\x14tierq/v1/tierq.proto\"O\n" +
 	"\x0fOverviewRequest\x12\x1f\n" +
 	"\vall_tenants\x18\x01 \x01(\bR\n" +
 	"allTenants\x12\x1b\n" +
-	"\tonly_cold\x18\x02 \x01(\bR\bonlyCold\"\xbc\x05\n" +
+	"\tonly_cold\x18\x02 \x01(\bR\bonlyCold\"\x8c\x06\n" +
 	"\x10OverviewResponse\x12\x19\n" +
 	"\bfleet_id\x18\x01 \x01(\tR\afleetId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\x04R\x04host\x12\x18\n" +
@@ -2075,7 +2318,9 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\arepairs\x18\x0e \x03(\v2\x14.tierq.v1.HostRepairR\arepairs\x12!\n" +
 	"\fnew_replicas\x18\x0f \x01(\rR\vnewReplicas\x12#\n" +
 	"\rnew_witnesses\x18\x10 \x01(\rR\fnewWitnesses\x12/\n" +
-	"\x13partitions_changing\x18\x11 \x01(\rR\x12partitionsChanging\"]\n" +
+	"\x13partitions_changing\x18\x11 \x01(\rR\x12partitionsChanging\x12$\n" +
+	"\x05cards\x18\x12 \x03(\v2\x0e.tierq.v1.CardR\x05cards\x12(\n" +
+	"\x06tenant\x18\x13 \x01(\v2\x10.tierq.v1.TenantR\x06tenant\"]\n" +
 	"\x06Caller\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05roles\x18\x02 \x03(\tR\x05roles\x12%\n" +
@@ -2102,7 +2347,7 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +
 	"\tpartition\x18\x03 \x01(\rR\tpartition\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason\"\xbc\x01\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\"\xe1\x01\n" +
 	"\vQueueCounts\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\rR\x05total\x12\x18\n" +
 	"\astopped\x18\x02 \x01(\rR\astopped\x12\x1b\n" +
@@ -2110,14 +2355,21 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\bone_disk\x18\x04 \x01(\rR\aoneDisk\x12\x18\n" +
 	"\aunknown\x18\x05 \x01(\rR\aunknown\x12\x17\n" +
 	"\aat_risk\x18\x06 \x01(\rR\x06atRisk\x12\x12\n" +
-	"\x04cold\x18\a \x01(\rR\x04cold\"\xaf\x01\n" +
+	"\x04cold\x18\a \x01(\rR\x04cold\x12#\n" +
+	"\rwith_concerns\x18\b \x01(\rR\fwithConcerns\"\xc9\x01\n" +
 	"\fFindingGroup\x12\x14\n" +
 	"\x05check\x18\x01 \x01(\tR\x05check\x12\x16\n" +
 	"\x06result\x18\x02 \x01(\tR\x06result\x12\x14\n" +
 	"\x05title\x18\x03 \x01(\tR\x05title\x12\x16\n" +
 	"\x06remedy\x18\x04 \x01(\tR\x06remedy\x12\x14\n" +
 	"\x05count\x18\x05 \x01(\rR\x05count\x12-\n" +
-	"\bexamples\x18\x06 \x03(\v2\x11.tierq.v1.FindingR\bexamples\"}\n" +
+	"\bexamples\x18\x06 \x03(\v2\x11.tierq.v1.FindingR\bexamples\x12\x18\n" +
+	"\arunbook\x18\a \x03(\tR\arunbook\"\xa8\x01\n" +
+	"\x04Card\x12\x14\n" +
+	"\x05level\x18\x01 \x01(\tR\x05level\x12,\n" +
+	"\x05cause\x18\x02 \x01(\v2\x16.tierq.v1.FindingGroupR\x05cause\x120\n" +
+	"\aeffects\x18\x03 \x03(\v2\x16.tierq.v1.FindingGroupR\aeffects\x12*\n" +
+	"\x05queue\x18\x04 \x01(\v2\x14.tierq.v1.QueueStatsR\x05queue\"}\n" +
 	"\aFinding\x12\x18\n" +
 	"\asubject\x18\x01 \x01(\tR\asubject\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\x12\x16\n" +
@@ -2187,7 +2439,7 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\x0f_out_per_secondB\x13\n" +
 	"\x11_again_per_second\",\n" +
 	"\x14GetQueueStatsRequest\x12\x14\n" +
-	"\x05queue\x18\x01 \x01(\tR\x05queue\"\xac\x02\n" +
+	"\x05queue\x18\x01 \x01(\tR\x05queue\"\xef\x03\n" +
 	"\x15GetQueueStatsResponse\x12*\n" +
 	"\x05stats\x18\x01 \x01(\v2\x14.tierq.v1.QueueStatsR\x05stats\x12%\n" +
 	"\x05queue\x18\x02 \x01(\v2\x0f.tierq.v1.QueueR\x05queue\x12'\n" +
@@ -2196,7 +2448,12 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"partitions\x18\x04 \x03(\v2\x18.tierq.v1.PartitionStatsR\n" +
 	"partitions\x12)\n" +
 	"\x10unreported_hosts\x18\x05 \x03(\x04R\x0funreportedHosts\x122\n" +
-	"\bfindings\x18\x06 \x03(\v2\x16.tierq.v1.FindingGroupR\bfindings\"\xb2\x01\n" +
+	"\bfindings\x18\x06 \x03(\v2\x16.tierq.v1.FindingGroupR\bfindings\x12$\n" +
+	"\x05cards\x18\a \x03(\v2\x0e.tierq.v1.CardR\x05cards\x12Y\n" +
+	"\x0esqs_attributes\x18\b \x03(\v22.tierq.v1.GetQueueStatsResponse.SqsAttributesEntryR\rsqsAttributes\x1a@\n" +
+	"\x12SqsAttributesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb2\x01\n" +
 	"\x0ePartitionStats\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12*\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x14.tierq.v1.QueueStateR\x05state\x12'\n" +
@@ -2236,7 +2493,15 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\fmax_attempts\x18\x03 \x01(\rR\vmaxAttempts\x12\"\n" +
 	"\rfirst_unix_ms\x18\x04 \x01(\x04R\vfirstUnixMs\x12 \n" +
 	"\flast_unix_ms\x18\x05 \x01(\x04R\n" +
-	"lastUnixMs*\x8c\x01\n" +
+	"lastUnixMs\"\x81\x01\n" +
+	"\x16GetSQSMessageIDRequest\x12\x14\n" +
+	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x18\n" +
+	"\aaddress\x18\x03 \x01(\x04R\aaddress\x12\x19\n" +
+	"\bfirst_id\x18\x04 \x01(\tR\afirstId\"8\n" +
+	"\x17GetSQSMessageIDResponse\x12\x1d\n" +
+	"\n" +
+	"message_id\x18\x01 \x01(\tR\tmessageId*\x8c\x01\n" +
 	"\n" +
 	"QueueState\x12\x17\n" +
 	"\x13QUEUE_STATE_UNKNOWN\x10\x00\x12\x17\n" +
@@ -2250,14 +2515,15 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\x0fQUEUE_VIEW_DEAD\x10\x02\x12\x16\n" +
 	"\x12QUEUE_VIEW_DELAYED\x10\x03\x12\x17\n" +
 	"\x13QUEUE_VIEW_ONE_DISK\x10\x04\x12\x1a\n" +
-	"\x16QUEUE_VIEW_NO_CONSUMER\x10\x052\x9b\x03\n" +
+	"\x16QUEUE_VIEW_NO_CONSUMER\x10\x052\xf3\x03\n" +
 	"\x0eMonitorService\x12A\n" +
 	"\bOverview\x12\x19.tierq.v1.OverviewRequest\x1a\x1a.tierq.v1.OverviewResponse\x12S\n" +
 	"\x0eListQueueStats\x12\x1f.tierq.v1.ListQueueStatsRequest\x1a .tierq.v1.ListQueueStatsResponse\x12P\n" +
 	"\rGetQueueStats\x12\x1e.tierq.v1.GetQueueStatsRequest\x1a\x1f.tierq.v1.GetQueueStatsResponse\x12G\n" +
 	"\n" +
 	"GetHistory\x12\x1b.tierq.v1.GetHistoryRequest\x1a\x1c.tierq.v1.GetHistoryResponse\x12V\n" +
-	"\x0fListDeadReasons\x12 .tierq.v1.ListDeadReasonsRequest\x1a!.tierq.v1.ListDeadReasonsResponseB3Z1github.com/tierq/tierq/queue/api/tierq/v1;tierqv1b\x06proto3"
+	"\x0fListDeadReasons\x12 .tierq.v1.ListDeadReasonsRequest\x1a!.tierq.v1.ListDeadReasonsResponse\x12V\n" +
+	"\x0fGetSQSMessageID\x12 .tierq.v1.GetSQSMessageIDRequest\x1a!.tierq.v1.GetSQSMessageIDResponseB3Z1github.com/tierq/tierq/queue/api/tierq/v1;tierqv1b\x06proto3"
 
 var (
 	file_tierq_v1_monitor_proto_rawDescOnce sync.Once
@@ -2272,7 +2538,7 @@ func file_tierq_v1_monitor_proto_rawDescGZIP() []byte {
 }
 
 var file_tierq_v1_monitor_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tierq_v1_monitor_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_tierq_v1_monitor_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_tierq_v1_monitor_proto_goTypes = []any{
 	(QueueState)(0),                 // 0: tierq.v1.QueueState
 	(QueueView)(0),                  // 1: tierq.v1.QueueView
@@ -2284,70 +2550,84 @@ var file_tierq_v1_monitor_proto_goTypes = []any{
 	(*QuarantinedReplica)(nil),      // 7: tierq.v1.QuarantinedReplica
 	(*QueueCounts)(nil),             // 8: tierq.v1.QueueCounts
 	(*FindingGroup)(nil),            // 9: tierq.v1.FindingGroup
-	(*Finding)(nil),                 // 10: tierq.v1.Finding
-	(*NextLoss)(nil),                // 11: tierq.v1.NextLoss
-	(*ListQueueStatsRequest)(nil),   // 12: tierq.v1.ListQueueStatsRequest
-	(*ListQueueStatsResponse)(nil),  // 13: tierq.v1.ListQueueStatsResponse
-	(*QueueStats)(nil),              // 14: tierq.v1.QueueStats
-	(*QueueLoad)(nil),               // 15: tierq.v1.QueueLoad
-	(*GetQueueStatsRequest)(nil),    // 16: tierq.v1.GetQueueStatsRequest
-	(*GetQueueStatsResponse)(nil),   // 17: tierq.v1.GetQueueStatsResponse
-	(*PartitionStats)(nil),          // 18: tierq.v1.PartitionStats
-	(*GetHistoryRequest)(nil),       // 19: tierq.v1.GetHistoryRequest
-	(*GetHistoryResponse)(nil),      // 20: tierq.v1.GetHistoryResponse
-	(*ListDeadReasonsRequest)(nil),  // 21: tierq.v1.ListDeadReasonsRequest
-	(*ListDeadReasonsResponse)(nil), // 22: tierq.v1.ListDeadReasonsResponse
-	(*DeadReason)(nil),              // 23: tierq.v1.DeadReason
-	(*ReplicaMove)(nil),             // 24: tierq.v1.ReplicaMove
-	(*HostRepair)(nil),              // 25: tierq.v1.HostRepair
-	(*Host)(nil),                    // 26: tierq.v1.Host
-	(*FleetHost)(nil),               // 27: tierq.v1.FleetHost
-	(*Queue)(nil),                   // 28: tierq.v1.Queue
-	(*Group)(nil),                   // 29: tierq.v1.Group
-	(*CheckStatusResponse)(nil),     // 30: tierq.v1.CheckStatusResponse
+	(*Card)(nil),                    // 10: tierq.v1.Card
+	(*Finding)(nil),                 // 11: tierq.v1.Finding
+	(*NextLoss)(nil),                // 12: tierq.v1.NextLoss
+	(*ListQueueStatsRequest)(nil),   // 13: tierq.v1.ListQueueStatsRequest
+	(*ListQueueStatsResponse)(nil),  // 14: tierq.v1.ListQueueStatsResponse
+	(*QueueStats)(nil),              // 15: tierq.v1.QueueStats
+	(*QueueLoad)(nil),               // 16: tierq.v1.QueueLoad
+	(*GetQueueStatsRequest)(nil),    // 17: tierq.v1.GetQueueStatsRequest
+	(*GetQueueStatsResponse)(nil),   // 18: tierq.v1.GetQueueStatsResponse
+	(*PartitionStats)(nil),          // 19: tierq.v1.PartitionStats
+	(*GetHistoryRequest)(nil),       // 20: tierq.v1.GetHistoryRequest
+	(*GetHistoryResponse)(nil),      // 21: tierq.v1.GetHistoryResponse
+	(*ListDeadReasonsRequest)(nil),  // 22: tierq.v1.ListDeadReasonsRequest
+	(*ListDeadReasonsResponse)(nil), // 23: tierq.v1.ListDeadReasonsResponse
+	(*DeadReason)(nil),              // 24: tierq.v1.DeadReason
+	(*GetSQSMessageIDRequest)(nil),  // 25: tierq.v1.GetSQSMessageIDRequest
+	(*GetSQSMessageIDResponse)(nil), // 26: tierq.v1.GetSQSMessageIDResponse
+	nil,                             // 27: tierq.v1.GetQueueStatsResponse.SqsAttributesEntry
+	(*ReplicaMove)(nil),             // 28: tierq.v1.ReplicaMove
+	(*HostRepair)(nil),              // 29: tierq.v1.HostRepair
+	(*Tenant)(nil),                  // 30: tierq.v1.Tenant
+	(*Host)(nil),                    // 31: tierq.v1.Host
+	(*FleetHost)(nil),               // 32: tierq.v1.FleetHost
+	(*Queue)(nil),                   // 33: tierq.v1.Queue
+	(*Group)(nil),                   // 34: tierq.v1.Group
+	(*CheckStatusResponse)(nil),     // 35: tierq.v1.CheckStatusResponse
 }
 var file_tierq_v1_monitor_proto_depIdxs = []int32{
 	4,  // 0: tierq.v1.OverviewResponse.caller:type_name -> tierq.v1.Caller
 	5,  // 1: tierq.v1.OverviewResponse.hosts:type_name -> tierq.v1.HostStats
 	8,  // 2: tierq.v1.OverviewResponse.queues:type_name -> tierq.v1.QueueCounts
 	9,  // 3: tierq.v1.OverviewResponse.findings:type_name -> tierq.v1.FindingGroup
-	11, // 4: tierq.v1.OverviewResponse.next_loss:type_name -> tierq.v1.NextLoss
-	24, // 5: tierq.v1.OverviewResponse.moves:type_name -> tierq.v1.ReplicaMove
-	25, // 6: tierq.v1.OverviewResponse.repairs:type_name -> tierq.v1.HostRepair
-	26, // 7: tierq.v1.HostStats.host:type_name -> tierq.v1.Host
-	27, // 8: tierq.v1.HostStats.member:type_name -> tierq.v1.FleetHost
-	6,  // 9: tierq.v1.HostStats.reading:type_name -> tierq.v1.HostReading
-	7,  // 10: tierq.v1.HostReading.quarantined:type_name -> tierq.v1.QuarantinedReplica
-	10, // 11: tierq.v1.FindingGroup.examples:type_name -> tierq.v1.Finding
-	10, // 12: tierq.v1.NextLoss.examples:type_name -> tierq.v1.Finding
-	1,  // 13: tierq.v1.ListQueueStatsRequest.view:type_name -> tierq.v1.QueueView
-	14, // 14: tierq.v1.ListQueueStatsResponse.queues:type_name -> tierq.v1.QueueStats
-	0,  // 15: tierq.v1.QueueStats.state:type_name -> tierq.v1.QueueState
-	15, // 16: tierq.v1.QueueStats.load:type_name -> tierq.v1.QueueLoad
-	14, // 17: tierq.v1.GetQueueStatsResponse.stats:type_name -> tierq.v1.QueueStats
-	28, // 18: tierq.v1.GetQueueStatsResponse.queue:type_name -> tierq.v1.Queue
-	29, // 19: tierq.v1.GetQueueStatsResponse.groups:type_name -> tierq.v1.Group
-	18, // 20: tierq.v1.GetQueueStatsResponse.partitions:type_name -> tierq.v1.PartitionStats
-	9,  // 21: tierq.v1.GetQueueStatsResponse.findings:type_name -> tierq.v1.FindingGroup
-	0,  // 22: tierq.v1.PartitionStats.state:type_name -> tierq.v1.QueueState
-	15, // 23: tierq.v1.PartitionStats.load:type_name -> tierq.v1.QueueLoad
-	30, // 24: tierq.v1.PartitionStats.check:type_name -> tierq.v1.CheckStatusResponse
-	23, // 25: tierq.v1.ListDeadReasonsResponse.reasons:type_name -> tierq.v1.DeadReason
-	2,  // 26: tierq.v1.MonitorService.Overview:input_type -> tierq.v1.OverviewRequest
-	12, // 27: tierq.v1.MonitorService.ListQueueStats:input_type -> tierq.v1.ListQueueStatsRequest
-	16, // 28: tierq.v1.MonitorService.GetQueueStats:input_type -> tierq.v1.GetQueueStatsRequest
-	19, // 29: tierq.v1.MonitorService.GetHistory:input_type -> tierq.v1.GetHistoryRequest
-	21, // 30: tierq.v1.MonitorService.ListDeadReasons:input_type -> tierq.v1.ListDeadReasonsRequest
-	3,  // 31: tierq.v1.MonitorService.Overview:output_type -> tierq.v1.OverviewResponse
-	13, // 32: tierq.v1.MonitorService.ListQueueStats:output_type -> tierq.v1.ListQueueStatsResponse
-	17, // 33: tierq.v1.MonitorService.GetQueueStats:output_type -> tierq.v1.GetQueueStatsResponse
-	20, // 34: tierq.v1.MonitorService.GetHistory:output_type -> tierq.v1.GetHistoryResponse
-	22, // 35: tierq.v1.MonitorService.ListDeadReasons:output_type -> tierq.v1.ListDeadReasonsResponse
-	31, // [31:36] is the sub-list for method output_type
-	26, // [26:31] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	12, // 4: tierq.v1.OverviewResponse.next_loss:type_name -> tierq.v1.NextLoss
+	28, // 5: tierq.v1.OverviewResponse.moves:type_name -> tierq.v1.ReplicaMove
+	29, // 6: tierq.v1.OverviewResponse.repairs:type_name -> tierq.v1.HostRepair
+	10, // 7: tierq.v1.OverviewResponse.cards:type_name -> tierq.v1.Card
+	30, // 8: tierq.v1.OverviewResponse.tenant:type_name -> tierq.v1.Tenant
+	31, // 9: tierq.v1.HostStats.host:type_name -> tierq.v1.Host
+	32, // 10: tierq.v1.HostStats.member:type_name -> tierq.v1.FleetHost
+	6,  // 11: tierq.v1.HostStats.reading:type_name -> tierq.v1.HostReading
+	7,  // 12: tierq.v1.HostReading.quarantined:type_name -> tierq.v1.QuarantinedReplica
+	11, // 13: tierq.v1.FindingGroup.examples:type_name -> tierq.v1.Finding
+	9,  // 14: tierq.v1.Card.cause:type_name -> tierq.v1.FindingGroup
+	9,  // 15: tierq.v1.Card.effects:type_name -> tierq.v1.FindingGroup
+	15, // 16: tierq.v1.Card.queue:type_name -> tierq.v1.QueueStats
+	11, // 17: tierq.v1.NextLoss.examples:type_name -> tierq.v1.Finding
+	1,  // 18: tierq.v1.ListQueueStatsRequest.view:type_name -> tierq.v1.QueueView
+	15, // 19: tierq.v1.ListQueueStatsResponse.queues:type_name -> tierq.v1.QueueStats
+	0,  // 20: tierq.v1.QueueStats.state:type_name -> tierq.v1.QueueState
+	16, // 21: tierq.v1.QueueStats.load:type_name -> tierq.v1.QueueLoad
+	15, // 22: tierq.v1.GetQueueStatsResponse.stats:type_name -> tierq.v1.QueueStats
+	33, // 23: tierq.v1.GetQueueStatsResponse.queue:type_name -> tierq.v1.Queue
+	34, // 24: tierq.v1.GetQueueStatsResponse.groups:type_name -> tierq.v1.Group
+	19, // 25: tierq.v1.GetQueueStatsResponse.partitions:type_name -> tierq.v1.PartitionStats
+	9,  // 26: tierq.v1.GetQueueStatsResponse.findings:type_name -> tierq.v1.FindingGroup
+	10, // 27: tierq.v1.GetQueueStatsResponse.cards:type_name -> tierq.v1.Card
+	27, // 28: tierq.v1.GetQueueStatsResponse.sqs_attributes:type_name -> tierq.v1.GetQueueStatsResponse.SqsAttributesEntry
+	0,  // 29: tierq.v1.PartitionStats.state:type_name -> tierq.v1.QueueState
+	16, // 30: tierq.v1.PartitionStats.load:type_name -> tierq.v1.QueueLoad
+	35, // 31: tierq.v1.PartitionStats.check:type_name -> tierq.v1.CheckStatusResponse
+	24, // 32: tierq.v1.ListDeadReasonsResponse.reasons:type_name -> tierq.v1.DeadReason
+	2,  // 33: tierq.v1.MonitorService.Overview:input_type -> tierq.v1.OverviewRequest
+	13, // 34: tierq.v1.MonitorService.ListQueueStats:input_type -> tierq.v1.ListQueueStatsRequest
+	17, // 35: tierq.v1.MonitorService.GetQueueStats:input_type -> tierq.v1.GetQueueStatsRequest
+	20, // 36: tierq.v1.MonitorService.GetHistory:input_type -> tierq.v1.GetHistoryRequest
+	22, // 37: tierq.v1.MonitorService.ListDeadReasons:input_type -> tierq.v1.ListDeadReasonsRequest
+	25, // 38: tierq.v1.MonitorService.GetSQSMessageID:input_type -> tierq.v1.GetSQSMessageIDRequest
+	3,  // 39: tierq.v1.MonitorService.Overview:output_type -> tierq.v1.OverviewResponse
+	14, // 40: tierq.v1.MonitorService.ListQueueStats:output_type -> tierq.v1.ListQueueStatsResponse
+	18, // 41: tierq.v1.MonitorService.GetQueueStats:output_type -> tierq.v1.GetQueueStatsResponse
+	21, // 42: tierq.v1.MonitorService.GetHistory:output_type -> tierq.v1.GetHistoryResponse
+	23, // 43: tierq.v1.MonitorService.ListDeadReasons:output_type -> tierq.v1.ListDeadReasonsResponse
+	26, // 44: tierq.v1.MonitorService.GetSQSMessageID:output_type -> tierq.v1.GetSQSMessageIDResponse
+	39, // [39:45] is the sub-list for method output_type
+	33, // [33:39] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_monitor_proto_init() }
@@ -2355,19 +2635,20 @@ func file_tierq_v1_monitor_proto_init() {
 	if File_tierq_v1_monitor_proto != nil {
 		return
 	}
+	file_tierq_v1_access_proto_init()
 	file_tierq_v1_check_proto_init()
 	file_tierq_v1_fleet_proto_init()
 	file_tierq_v1_tierq_proto_init()
 	file_tierq_v1_monitor_proto_msgTypes[4].OneofWrappers = []any{}
-	file_tierq_v1_monitor_proto_msgTypes[13].OneofWrappers = []any{}
-	file_tierq_v1_monitor_proto_msgTypes[19].OneofWrappers = []any{}
+	file_tierq_v1_monitor_proto_msgTypes[14].OneofWrappers = []any{}
+	file_tierq_v1_monitor_proto_msgTypes[20].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tierq_v1_monitor_proto_rawDesc), len(file_tierq_v1_monitor_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   22,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

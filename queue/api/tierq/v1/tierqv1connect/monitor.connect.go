@@ -47,6 +47,9 @@ const (
 	// MonitorServiceListDeadReasonsProcedure is the fully-qualified name of the MonitorService's
 	// ListDeadReasons RPC.
 	MonitorServiceListDeadReasonsProcedure = "/tierq.v1.MonitorService/ListDeadReasons"
+	// MonitorServiceGetSQSMessageIDProcedure is the fully-qualified name of the MonitorService's
+	// GetSQSMessageID RPC.
+	MonitorServiceGetSQSMessageIDProcedure = "/tierq.v1.MonitorService/GetSQSMessageID"
 )
 
 // MonitorServiceClient is a client for the tierq.v1.MonitorService service.
@@ -61,6 +64,8 @@ type MonitorServiceClient interface {
 	GetHistory(context.Context, *connect.Request[v1.GetHistoryRequest]) (*connect.Response[v1.GetHistoryResponse], error)
 	// ListDeadReasons counts a group's dead letters by reason. The call reads the dead letters' records.
 	ListDeadReasons(context.Context, *connect.Request[v1.ListDeadReasonsRequest]) (*connect.Response[v1.ListDeadReasonsResponse], error)
+	// GetSQSMessageID returns the MessageId that the SQS API gives a message. The call reads no message.
+	GetSQSMessageID(context.Context, *connect.Request[v1.GetSQSMessageIDRequest]) (*connect.Response[v1.GetSQSMessageIDResponse], error)
 }
 
 // NewMonitorServiceClient constructs a client for the tierq.v1.MonitorService service. By default,
@@ -104,6 +109,12 @@ func NewMonitorServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			connect.WithSchema(monitorServiceMethods.ByName("ListDeadReasons")),
 			connect.WithClientOptions(opts...),
 		),
+		getSQSMessageID: connect.NewClient[v1.GetSQSMessageIDRequest, v1.GetSQSMessageIDResponse](
+			httpClient,
+			baseURL+MonitorServiceGetSQSMessageIDProcedure,
+			connect.WithSchema(monitorServiceMethods.ByName("GetSQSMessageID")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
@@ -114,6 +125,7 @@ type monitorServiceClient struct {
 	getQueueStats   *connect.Client[v1.GetQueueStatsRequest, v1.GetQueueStatsResponse]
 	getHistory      *connect.Client[v1.GetHistoryRequest, v1.GetHistoryResponse]
 	listDeadReasons *connect.Client[v1.ListDeadReasonsRequest, v1.ListDeadReasonsResponse]
+	getSQSMessageID *connect.Client[v1.GetSQSMessageIDRequest, v1.GetSQSMessageIDResponse]
 }
 
 // Overview calls tierq.v1.MonitorService.Overview.
@@ -141,6 +153,11 @@ func (c *monitorServiceClient) ListDeadReasons(ctx context.Context, req *connect
 	return c.listDeadReasons.CallUnary(ctx, req)
 }
 
+// GetSQSMessageID calls tierq.v1.MonitorService.GetSQSMessageID.
+func (c *monitorServiceClient) GetSQSMessageID(ctx context.Context, req *connect.Request[v1.GetSQSMessageIDRequest]) (*connect.Response[v1.GetSQSMessageIDResponse], error) {
+	return c.getSQSMessageID.CallUnary(ctx, req)
+}
+
 // MonitorServiceHandler is an implementation of the tierq.v1.MonitorService service.
 type MonitorServiceHandler interface {
 	// Overview returns the hosts, the findings of `tierq doctor`, and what the loss of each further host would stop.
@@ -153,6 +170,8 @@ type MonitorServiceHandler interface {
 	GetHistory(context.Context, *connect.Request[v1.GetHistoryRequest]) (*connect.Response[v1.GetHistoryResponse], error)
 	// ListDeadReasons counts a group's dead letters by reason. The call reads the dead letters' records.
 	ListDeadReasons(context.Context, *connect.Request[v1.ListDeadReasonsRequest]) (*connect.Response[v1.ListDeadReasonsResponse], error)
+	// GetSQSMessageID returns the MessageId that the SQS API gives a message. The call reads no message.
+	GetSQSMessageID(context.Context, *connect.Request[v1.GetSQSMessageIDRequest]) (*connect.Response[v1.GetSQSMessageIDResponse], error)
 }
 
 // NewMonitorServiceHandler builds an HTTP handler from the service implementation. It returns the
@@ -192,6 +211,12 @@ func NewMonitorServiceHandler(svc MonitorServiceHandler, opts ...connect.Handler
 		connect.WithSchema(monitorServiceMethods.ByName("ListDeadReasons")),
 		connect.WithHandlerOptions(opts...),
 	)
+	monitorServiceGetSQSMessageIDHandler := connect.NewUnaryHandler(
+		MonitorServiceGetSQSMessageIDProcedure,
+		svc.GetSQSMessageID,
+		connect.WithSchema(monitorServiceMethods.ByName("GetSQSMessageID")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/tierq.v1.MonitorService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case MonitorServiceOverviewProcedure:
@@ -204,6 +229,8 @@ func NewMonitorServiceHandler(svc MonitorServiceHandler, opts ...connect.Handler
 			monitorServiceGetHistoryHandler.ServeHTTP(w, r)
 		case MonitorServiceListDeadReasonsProcedure:
 			monitorServiceListDeadReasonsHandler.ServeHTTP(w, r)
+		case MonitorServiceGetSQSMessageIDProcedure:
+			monitorServiceGetSQSMessageIDHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -231,4 +258,8 @@ func (UnimplementedMonitorServiceHandler) GetHistory(context.Context, *connect.R
 
 func (UnimplementedMonitorServiceHandler) ListDeadReasons(context.Context, *connect.Request[v1.ListDeadReasonsRequest]) (*connect.Response[v1.ListDeadReasonsResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("tierq.v1.MonitorService.ListDeadReasons is not implemented"))
+}
+
+func (UnimplementedMonitorServiceHandler) GetSQSMessageID(context.Context, *connect.Request[v1.GetSQSMessageIDRequest]) (*connect.Response[v1.GetSQSMessageIDResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("tierq.v1.MonitorService.GetSQSMessageID is not implemented"))
 }
