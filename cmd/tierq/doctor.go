@@ -40,7 +40,7 @@ func (d *examination) check(name, subject string, ok bool, bad, format string, a
 const maxEqualRows = 50
 
 // table has for each check one row for all subjects that passed, and one for each that did not, up to maxEqualRows.
-func (d *examination) table() *table {
+func (d *examination) table(link func(runbookEntry string) string) *table {
 	t := newTable("CHECK", "RESULT", "SUBJECT", "DETAIL")
 	for name, passed := range d.Checks() {
 		if passed > 0 {
@@ -53,6 +53,9 @@ func (d *examination) table() *table {
 			}
 			if rows[f.Result]++; rows[f.Result] <= maxEqualRows {
 				t.add(f.Check, f.Result, f.Subject, f.Detail)
+				if entries := f.Runbook(); len(entries) > 0 {
+					t.also("runbook", link(entries[0]))
+				}
 			}
 		}
 		for _, result := range []string{resultFail, resultWarn} {
@@ -75,7 +78,7 @@ func (d *examination) failed() int {
 }
 
 func doctorCommand(a *app) *cobra.Command {
-	var admin, clock string
+	var admin, clock, view string
 	var yes bool
 	c := &cobra.Command{
 		Use:   "doctor [QUEUE...]",
@@ -84,6 +87,8 @@ func doctorCommand(a *app) *cobra.Command {
 			"that replicas are equal and none is quarantined, that every group has one home, and that its counters\n" +
 			"add up. --admin names the hosts' admin listeners, whose\n" +
 			"/stats are read at one applied index per shard; without it the sums are not checked.\n\n" +
+			"A terminal gets each cause once, the worst first, with its remedy and a link to the runbook.\n" +
+			"A pipe and --json get a row for each check and finding.\n\n" +
 			"An operator who names neither queues nor --tenant gets all tenants examined, " +
 			"with subjects like TENANT/QUEUE.\n\n" +
 			"The doctor wakes no cold partition, and compares no digests of one. With more than 100 cold queues it\n" +
@@ -99,10 +104,15 @@ func doctorCommand(a *app) *cobra.Command {
 			if clock != "" {
 				return a.acceptClock(cmd.Context(), clock, yes)
 			}
-			return a.examine(cmd.Context(), args, splitList(admin))
+			view, err := a.doctorView(view)
+			if err != nil {
+				return err
+			}
+			return a.examine(cmd.Context(), args, splitList(admin), view)
 		},
 	}
 	c.Flags().StringVar(&clock, "accept-clock", "", "the full host that is to take its clock up as it is; nothing is checked")
+	c.Flags().StringVar(&view, "view", "", "causes or rows (default: causes on a terminal, and otherwise rows)")
 	c.Flags().BoolVar(&yes, "yes", false, "with --accept-clock: do it, after a look without")
 	c.Flags().StringVar(&admin, "admin", os.Getenv("TIERQ_ADMIN"), "admin addresses of full hosts, separated by commas (env TIERQ_ADMIN)")
 	return c
@@ -119,7 +129,7 @@ func splitList(s string) []string {
 }
 
 // examine gives the fleet, and then each tenant, a minute, unless --timeout bounds the whole.
-func (a *app) examine(ctx context.Context, names, admin []string) error {
+func (a *app) examine(ctx context.Context, names, admin []string, view string) error {
 	ctx, cancel := a.withinTimeout(ctx)
 	defer cancel()
 	d := &examination{grace: grace{length: min(electionGrace, a.tryFor(time.Minute)/2)}}
@@ -135,14 +145,14 @@ func (a *app) examine(ctx context.Context, names, admin []string) error {
 		return err
 	}
 	// A cancelled call is no finding, so a cancelled doctor prints only the steps that had ended before.
-	var sound *table
+	var sound func() error
 	cancelled := func() bool {
 		if !isCancelled(ctx) {
-			sound = d.table()
+			sound = a.report(d, view)
 			return false
 		}
 		if sound != nil {
-			_ = a.print(sound) // The cancel is the error to tell.
+			_ = sound() // The cancel is the error to tell.
 		}
 		return true
 	}
@@ -177,7 +187,7 @@ func (a *app) examine(ctx context.Context, names, admin []string) error {
 	if d.examineStats(ctx, listeners, queues); cancelled() {
 		return unfinished
 	}
-	if err := cmp.Or(a.print(d.table()), unread); err != nil {
+	if err := cmp.Or(a.report(d, view)(), unread); err != nil {
 		return err
 	}
 	if n := d.failed(); n > 0 {

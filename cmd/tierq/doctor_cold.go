@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -21,13 +20,6 @@ func (a *app) examineCold(ctx context.Context, c *client.Client, d *examination)
 		return false
 	}
 	d.Times(int(o.Queues.Cold), func() { d.check("cold-queues", "", true, "", "") })
-	for _, g := range o.Findings {
-		for _, f := range g.Examples {
-			d.check(g.Check, f.Subject, false, g.Result, "%s", f.Detail)
-		}
-		if more := int(g.Count) - len(g.Examples); more > 0 {
-			d.check(g.Check, fmt.Sprintf("%d more", more), false, g.Result, "of cold queues: %s", g.Title)
-		}
-	}
+	d.Cold(o)
 	return true
 }

@@ -65,7 +65,9 @@ func (a *app) examineQueues(
 		switch {
 		case r.unread == nil || all && gone: // It was deleted after it was listed.
 		case r.stalled && !gone:
-			d.check("groups", name, false, resultFail, "not examined, because a partition stands still")
+			d.Stalled(func() {
+				d.check("groups", name, false, resultFail, "not examined, because a partition stands still")
+			}, r.queue.Partitions...)
 		default:
 			d.check("queues", name, false, resultFail, "not examined: %v", r.unread)
 			unread = cmp.Or(unread, r.unread)
@@ -160,7 +162,7 @@ func (d *examination) judge(tenant string, r queueReading) {
 		d.Growths(tenant, r.queue.Name, r.growths)
 	}
 	d.NextLoss(tenant, r.queue)
-	for _, p := range r.partitions {
-		d.judgeReplicas(p)
+	for i, p := range r.partitions {
+		d.Stalled(func() { d.judgeReplicas(p) }, r.queue.Partitions[i])
 	}
 }

@@ -21,7 +21,7 @@ func (a *app) examineWhole(ctx context.Context, c *client.Client, d *examination
 	if l, err := c.ListHosts(ctx); err == nil {
 		d.Hosts(l)
 	} else if !code.Is(err, code.NotPermitted) && !code.Is(err, code.Malformed) {
-		d.check("replicas", "", false, resultWarn, "moves and clocks are left out: %v", err)
+		d.Stalled(func() { d.check("replicas", "", false, resultWarn, "moves and clocks are left out: %v", err) })
 	}
 	own := cmp.Or(a.auth.tenant, st.Tenant)
 	listing, done := d.patience(ctx, !d.CatalogLed(st))
@@ -34,7 +34,9 @@ func (a *app) examineWhole(ctx context.Context, c *client.Client, d *examination
 			"are left out, because they take an operator's token")
 	case !allQueues:
 	case err != nil:
-		d.check("tenants", "", false, resultWarn, "other tenants are left out, as they cannot be listed: %v", err)
+		d.Stalled(func() {
+			d.check("tenants", "", false, resultWarn, "other tenants are left out, as they cannot be listed: %v", err)
+		})
 	case a.auth.tenant == "":
 		d.AllTenants = true
 		var names []string

@@ -26,6 +26,15 @@ func TestOverviewAgreesWithDoctor(t *testing.T) {
 	f.ok("queue create small --max-messages 1")
 	f.ok("send small x")
 	acme := f.token("acme", "admin")
+	own, _ := f.ok("tenant describe --token-file " + f.token("acme", "produce"))
+	require.Regexp(t, `^TENANT .*\nacme +0 +0 +1 +0 +0 +0 +2 +2 .*\n$`, own)
+	for line, refusal := range map[string]string{
+		"--tenant default --token-file " + acme: "the token is for another tenant", "--tenant nobody": "nobody",
+	} {
+		out, errs, _ := f.run("tenant describe " + line)
+		require.Empty(t, out)
+		require.Contains(t, errs, refusal)
+	}
 	require.NoError(t, f.hosts.Nodes[1].Close())
 
 	monitor := tierqv1connect.NewMonitorServiceClient(http.DefaultClient, "http://"+f.api)

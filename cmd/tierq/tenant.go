@@ -14,7 +14,7 @@ import (
 
 func tenantCommand(a *app) *cobra.Command {
 	return parent("tenant", "keep tenants, which own queues and have quotas",
-		tenantCreate(a), tenantConfigure(a), tenantPut(a), tenantList(a), tenantDelete(a))
+		tenantCreate(a), tenantConfigure(a), tenantPut(a), tenantList(a), tenantDescribe(a), tenantDelete(a))
 }
 
 const tenantPutHelp = `Make a tenant, or change its quotas (docs/operate/quotas.md).
@@ -98,6 +98,27 @@ func tenantList(a *app) *cobra.Command {
 			}
 			a.noteOldList(ctx, c)
 			return a.print(tenantTable(ts, true))
+		}),
+	}
+}
+
+func tenantDescribe(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "describe",
+		Short: "show the quotas of your own tenant, and their use",
+		Long: "Show the quotas of the token's tenant, and their use. Any token may ask, and an operator names\n" +
+			"another tenant with --tenant. The figures come from a host's survey, and can be some seconds old.",
+		Args: cobra.NoArgs,
+		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
+			o, err := c.Overview(ctx, &tierqv1.OverviewRequest{})
+			switch {
+			case err != nil:
+				return err
+			case o.Tenant != nil:
+				return a.printOptions(tenantTable([]*tierqv1.Tenant{o.Tenant}, true))
+			}
+			return cmp.Or(a.checkTenant(ctx, c), error(code.New(code.MutationFenced,
+				"host %d tells no quotas, as a host of an older version does: upgrade the host, then repeat", o.Host)))
 		}),
 	}
 }

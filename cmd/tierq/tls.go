@@ -22,9 +22,13 @@ func (f *tlsFlags) register(fs *pflag.FlagSet) {
 	fs.StringVar(&f.serverName, "server-name", os.Getenv("TIERQ_SERVER_NAME"), "name that the fleet's certificates must be for, in place of the address (env TIERQ_SERVER_NAME)")
 }
 
+func (f *tlsFlags) wanted() bool {
+	return f.on || f.ca != "" || f.cert != "" || f.key != "" || f.serverName != ""
+}
+
 // store is nil without TLS.
 func (f *tlsFlags) store() (*certs.Store, error) {
-	if !f.on && f.ca == "" && f.cert == "" && f.key == "" && f.serverName == "" {
+	if !f.wanted() {
 		return nil, nil
 	}
 	s, err := certs.Open(certs.Options{

@@ -1,0 +1,41 @@
+package main
+
+import (
+	"regexp"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/node/nodetest"
+)
+
+func TestDoctorPrintsEachCauseOnce(t *testing.T) {
+	t.Parallel()
+	f := nodetest.NewFleet(t)
+	typed, await := onATerminal(t, f)
+	typed("queue create small --max-messages 1", "")
+	typed("send small x", "")
+	f.Kill(2)
+	link := `http://[\d.:]+/console/runbook\.html#rb-`
+	await(`^URGENT  Queue small is full or nearly full \[limits\]\n`+
+		`.*small/0.*\n.*tierq queue configure small --max-messages 2.*\n +RB-15: `+link+`15\n\n`+
+		`WARN    Host 2 is silent \[hosts\]\n( .*\n)+ +This comes with:\n( .*\n)*.*\[next-loss\]\n( .*\n)*\n`+
+		`Checks: \d+ ok, \d+ warn, 0 fail\.`, "doctor")
+	require.Regexp(t, regexp.MustCompile(`(?ms)^CHECK .*^hosts +warn +host 2.*^next-loss +warn`),
+		typed("doctor --view rows", ""))
+	require.Regexp(t, `\{"check":"limits","result":"warn","subject":"small/0","detail":"[^{]*","runbook":"`+link+`15"\}`,
+		typed("doctor --json", ""))
+	require.Contains(t, typed("doctor --view cards", ""), `--view "cards": write causes or rows`)
+	require.Contains(t, typed("doctor --view causes --json", ""), "leave out --view or --json")
+}
+
+func TestRunbookLink(t *testing.T) {
+	for want, a := range map[string]*app{
+		"http://a:1":  {addr: "a:1, b:2"},
+		"http://b:2":  {addr: "a:1,b:2", ordered: []string{"b:2", "a:1"}},
+		"https://a:1": {addr: "a:1", tls: tlsFlags{ca: "ca.pem"}},
+		"https://c:3": {addr: "https://c:3/", tls: tlsFlags{on: true}},
+	} {
+		require.Equal(t, want+"/console/runbook.html#rb-4", a.runbookLink("RB-4"))
+	}
+}
