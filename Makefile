@@ -115,7 +115,7 @@ $(PAGE)/node_modules/.package-lock.json: $(PAGE)/package-lock.json
 console-install: $(PAGE)/node_modules/.package-lock.json ## install the console's packages, axe-core too (needs Node)
 
 .PHONY: console
-console: $(PAGE)/node_modules/.package-lock.json ## build the console anew, after a change to its source or to a .proto (needs Node)
+console: $(PAGE)/node_modules/.package-lock.json ## build the console anew, after a change to its source, the runbook or a .proto (needs Node)
 	cd $(PAGE) && npm run build
 
 .PHONY: console-check

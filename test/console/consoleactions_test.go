@@ -55,6 +55,7 @@ func TestConsoleActions(t *testing.T) {
 			a.q.name += "-wide"
 			a.redriveAndPurge()
 			a.listConsumers()
+			a.resetOnePartition()
 			a.filterEvents()
 			a.manageAccess("tenant-" + way)
 			if a.byCommand {
@@ -242,9 +243,30 @@ func (a actor) steerGroup() {
 	a.finish("Create the group")
 	a.SeeCell("Groups", "audit", "Unfinished", "0")
 	a.SeeExactly(groups+" tbody th", "$default", "audit")
+	a.resetAudit()
 	a.Click(groups+" tr:last-child", "Delete")
 	a.destroy("Delete the group", a.q.name, "DeleteGroup")
 	holds(a.T, "the group is gone", func() bool { return a.q.group("audit") == nil })
+}
+
+// resetAudit moves the start of the last group over the queue's three messages.
+func (a actor) resetAudit() {
+	tomorrow := time.Now().UTC().Add(24 * time.Hour).Format(time.DateTime)
+	for _, c := range []struct {
+		start, from, refusal string
+		unfinished           uint64
+	}{
+		{"address", "2", "address of a message", 2}, {"time", tomorrow, "2030-01-02", 0},
+		{"earliest", "", "", 3}, {"latest", "", "", 0},
+	} {
+		a.Click(browser.TableNamed("Groups")+" tr:last-child", "Reset")
+		if a.Fill("dialog", "Start", c.start); c.from != "" {
+			a.See("dialog [role=alert]", "Address or time", c.refusal)
+			a.Fill("dialog", "Address or time", c.from)
+		}
+		a.destroy("Reset the group", a.q.name, "ResetGroup")
+		holds(a.T, "a reset to "+c.start, func() bool { return a.q.group("audit").GetUnfinished() == c.unfinished })
+	}
 }
 
 func (a actor) changeDelayed() {
@@ -337,6 +359,27 @@ func (a actor) listConsumers() {
 	}
 	a.Visit("queues/" + a.q.name)
 	require.Contains(a.T, a.paste("section:has([aria-label='Consumers'])"), "consumer-20")
+}
+
+// resetOnePartition resets a new group in one of the queue's three partitions.
+func (a actor) resetOnePartition() {
+	late := &tierqv1.CreateGroupRequest{Queue: a.q.name, Name: "late", Start: &tierqv1.Start{At: "latest"}}
+	_, err := a.q.c.PublishWith(a.T.Context(), a.q.name, client.PublishOptions{Partition: new(uint32(2))},
+		client.Message{})
+	require.NoError(a.T, err)
+	_, err = a.q.c.CreateGroup(a.T.Context(), late)
+	require.NoError(a.T, err)
+	a.SeeCell("Groups", "late", "Unfinished", "0")
+	a.Click(browser.TableNamed("Groups")+" tr:last-child", "Reset")
+	a.Fill("dialog", "Start", "address")
+	a.Fill("dialog", "Address or time", "1")
+	a.See("dialog [role=alert]", "Partition", "0 to 2", "its own addresses")
+	a.Fill("dialog", "Partition", "2")
+	a.destroy("Reset the group", a.q.name, "ResetGroup")
+	holds(a.T, "only partition 2 is reset", func() bool {
+		g := a.q.group("late")
+		return g.GetUnfinished() > 0 && g.Unfinished == g.Partitions[2].Unfinished
+	})
 }
 
 func (a actor) filterEvents() {

@@ -101,7 +101,7 @@ func inspect(b *browser.Browser, what string, axe bool) {
 			Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: theme}},
 		})
 		require.NoError(b.T, err)
-		b.See("html[data-theme=" + theme + "]")
+		b.See("html:is([data-theme=" + theme + "], :has(.manual))") // The runbook runs no script.
 		if axe {
 			found := browser.Await(b, "axe-core", axeFindings, nil, finished)
 			assert.Empty(b.T, found, "%s, %s", what, theme)

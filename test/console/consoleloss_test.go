@@ -42,7 +42,9 @@ func TestConsoleHostLoss(t *testing.T) {
 
 	witness.Kill()
 	b.See("h1", "Hosts 2 and 3 are silent", "stands still")
+	b.See(".needs > .bad:only-child", "Hosts 2, 3 are silent", "The catalog has no leader", "orders/0 has no leader")
 	b.Visit("queues/orders")
+	b.See(".needs > .bad:only-child", "Hosts 2, 3 are silent", "orders/0 has no leader")
 	b.SeeCell("Partitions", "0", "State", "stands still")
 	b.SeeFigure("Backlog", "1")
 
@@ -69,6 +71,7 @@ func seeSilentHost(b *browser.Browser) {
 	require.Contains(b.T, b.Read(".needs > [data-check=hosts] > p"), "tierq ", "the remedy names a command")
 	b.Click(".needs > [data-check=hosts]", "What")
 	b.See(".needs > [data-check=hosts] .examples", "host 2")
+	b.See(".needs > .warn:only-child", "Host 2 is silent", "on one disk", "if one more host stopped")
 	b.See("h1", "would not if")
 	for _, h := range []string{"Host 1", "Host 3"} {
 		b.See("table.loss tr", h, "1 stands still")

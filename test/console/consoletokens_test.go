@@ -5,13 +5,16 @@ package console
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/internal/advised"
 	"github.com/tierq/tierq/test/internal/browser"
 	"github.com/tierq/tierq/test/internal/rig"
 )
@@ -30,7 +33,8 @@ func TestConsoleTokens(t *testing.T) {
 	f.AwaitReady()
 	operator := f.Client(client.Options{Token: operatorToken, Addrs: f.Addrs()[:1]})
 	for _, tenant := range []string{"acme", "zenith"} {
-		require.NoError(t, operator.PutTenant(t.Context(), &tierqv1.Tenant{Name: tenant}))
+		quotas := &tierqv1.Tenant{Name: tenant, MaxQueues: uint32(len(tenant))}
+		require.NoError(t, operator.PutTenant(t.Context(), quotas))
 		q := backstage{t, f.Client(client.Options{Token: operatorToken, Tenant: tenant}), tenant + "-orders"}
 		q.create(1, nil).populate(client.Message{Body: []byte(tenant + "-body")}, tenant+"-packer", tenant+"-reason")
 	}
@@ -48,6 +52,14 @@ func TestConsoleTokens(t *testing.T) {
 	signOut(b)
 	signIn(b, reader)
 	seeNoChangingButton(b)
+	b.See("[data-quota=Queues]", "1 of 4")
+	line := strings.Fields(b.Read("main .command code"))
+	own := exec.CommandContext(t.Context(), rig.Program(t), line[1:]...)
+	own.Env = []string{"TIERQ_TOKEN=" + reader}
+	out, err := own.CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	require.Regexp(t, `^TENANT +MAX_QUEUES.*\nacme +4 .*\n$`, string(out))
+	requirePasted(t, advised.ByTenant, []string{strings.Join(line, " ")})
 	signOut(b)
 	signIn(b, operatorToken)
 	revokeReader(b)
@@ -100,7 +112,7 @@ func seeAllTenants(b *browser.Browser) string {
 	b.See(".detail .command", "--tenant zenith")
 
 	b.Visit("access")
-	b.SeeCell("Tenants", "zenith", "Queues", "1")
+	b.SeeCell("Tenants", "zenith", "Queues", "1 of 6")
 	b.Click("main", "Create a token")
 	b.Fill("dialog", "Tenant", "acme")
 	b.Fill("dialog", "Roles", "consume")
@@ -166,5 +178,7 @@ func seeOwnTenantOnly(b *browser.Browser, other *rig.Host) {
 	b.Visit("")
 	b.See("h1", "Host 2 is silent", "The only queue", "would not if")
 	b.See("table.loss tr", "Host 1", "1 stands still")
+	b.See(".needs > [data-check=hosts] [data-effect=next-loss]", "acme-orders/0")
+	b.SeeNone(".needs > [data-check]:not([data-check=hosts])")
 	requireAbsent(b, "zenith")
 }

@@ -77,7 +77,7 @@ func kindOfRow(how string) string {
 		}
 	}
 	for prefix, kind := range map[string]string{advised.ByConsole: "CI", advised.NotRun: advised.NotRun,
-		advised.NoAdvice: advised.NoAdvice} {
+		advised.NoAdvice: advised.NoAdvice, advised.ByTenant: "CI"} {
 		if strings.HasPrefix(how, prefix) {
 			return kind
 		}

@@ -15,6 +15,7 @@ const Table = "test/drill/testdata/advice.txt"
 // A row of the table may have one of these texts in place of a situation.
 const (
 	ByConsole = "TestConsoleActions"
+	ByTenant  = "TestConsoleTokens"
 	NotRun    = "not run: "
 	NoAdvice  = "no advice: "
 )

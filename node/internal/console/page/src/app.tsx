@@ -2,8 +2,8 @@ import type {ComponentChildren} from 'preact';
 import {useErrorBoundary, useLayoutEffect, useRef} from 'preact/hooks';
 
 import type {OverviewResponse} from '../gen/tierq/v1/monitor_pb';
-import {api, defaultTenant, type Problem} from './api';
-import {FleetContext, may, useFleet} from './fleet';
+import {api, type Problem} from './api';
+import {FleetContext, queueAt, useFleet} from './fleet';
 import {Header, screenTitles} from './header';
 import {useKeys} from './keys';
 import {current, usePoll} from './poll';
@@ -23,12 +23,11 @@ import {dialog, notice} from './ui/dialog';
 import {Hint, Prose} from './ui/parts';
 
 function Screen({at}: {at: Route}) {
-  const fleet = useFleet();
-  const tenant = at.params.get('tenant') ?? (may(fleet, 'operator') ? defaultTenant : fleet.caller?.tenant ?? '');
-  const queue = at.queue ? {tenant, name: at.queue} : undefined;
+  const queue = queueAt(at, useFleet());
   switch (at.screen) {
     case '': return <Overview/>;
-    case 'queues': return queue ? <Queue key={`${tenant}/${queue.name}`} queue={queue}/> : <Queues params={at.params}/>;
+    case 'queues':
+      return queue ? <Queue key={`${queue.tenant}/${queue.name}`} queue={queue}/> : <Queues params={at.params}/>;
     case 'dead': return <Dead queue={queue} group={at.params.get('group') ?? ''}/>;
     case 'delayed': return <Delayed queue={queue}/>;
     case 'hosts': return <Hosts/>;

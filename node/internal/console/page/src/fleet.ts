@@ -2,6 +2,8 @@ import {createContext} from 'preact';
 import {useContext} from 'preact/hooks';
 
 import type {OverviewResponse} from '../gen/tierq/v1/monitor_pb';
+import {defaultTenant, type QueueRef} from './api';
+import type {Route} from './route';
 
 /** The newest overview. Every screen has one. */
 export const FleetContext = createContext<OverviewResponse | undefined>(undefined);
@@ -21,4 +23,10 @@ export function may(fleet: OverviewResponse, role: Role): boolean {
 
 export function isSilent(fleet: OverviewResponse, id: bigint): boolean {
   return fleet.hosts.some(({host}) => host?.id === id && !host.alive);
+}
+
+/** The queue that an address names. */
+export function queueAt(at: Route, fleet: OverviewResponse): QueueRef | undefined {
+  const tenant = at.params.get('tenant') ?? (may(fleet, 'operator') ? defaultTenant : fleet.caller?.tenant ?? '');
+  return at.queue ? {tenant, name: at.queue} : undefined;
 }

@@ -37,6 +37,18 @@ export function parseCount(field: string, text: string, bits: 32 | 64 = 64): big
   return BigInt(digits);
 }
 
+/** Reads a time such as 2030-01-02 15:04:05 as Unix milliseconds. A time without a zone is in UTC, unless `local`. */
+export function parseTime(field: string, text: string, local: boolean): number {
+  const [, day = '', clock = '00:00', zone = local ? '' : 'Z'] =
+    /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d)?) ?(Z|[+-]\d\d:\d\d)?)?$/.exec(text.trim().toUpperCase()) ?? [];
+  const ms = Date.parse(`${day}T${clock}${zone}`);
+  // Date takes 30 February for a day of March.
+  if (!day || !(ms > 0) || !new Date(day).toISOString().startsWith(day)) {
+    throw new Error(`${field}: use a time after 1970, such as 2030-01-02 15:04:05 or 2030-01-02T15:04:05+01:00`);
+  }
+  return ms;
+}
+
 interface RateFields {
   count: number;
   periodMs: bigint;

@@ -33,13 +33,16 @@ function aboutQueues({queues: q, hosts, findings, nextLoss}: OverviewResponse): 
   if (q.readOnly > 0) return `${some(q.readOnly, 'refuses', 'refuse')} publishes.`;
   const work = some(q.total, 'works', 'work');
   if (hosts.length === 1) return `${work}, on a single server with one disk.`;
-  if (q.atRisk > 0) {
+  // A strict queue with two full replicas is read-only without one of them. Its owner has chosen that.
+  const chosen = hosts.every(({host}) => host?.alive) && nextLoss.every(loss => loss.stopped === 0);
+  if (q.atRisk > 0 && !chosen) {
     const which = q.atRisk === q.total ? '' : `${num(q.atRisk)} of them `;
     const ids = nextLoss.filter(harms).map(loss => String(loss.host));
     const host = ids.length > 3 ? `one of ${ids.length} hosts` : `host ${list(ids, 'disjunction')}`;
     return `${work}, but ${which}would not if ${host} stopped.`;
   }
   if (findings.some(f => f.result === 'fail')) return `${work}, but a check fails.`;
+  if (q.atRisk > 0) return `${work}, and deliveries go on if any one host stops.`;
   return `${work}, and any one host can stop without harm.`;
 }
 

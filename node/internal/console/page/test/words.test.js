@@ -7,7 +7,7 @@ import {commandLine} from '../src/cli';
 import {concernsOf} from '../src/concerns';
 import {filterLines} from '../src/filter';
 import {age, bytes, short, when} from '../src/format';
-import {durationText, parseCount, parseDuration, parseRate, rateText} from '../src/parse';
+import {durationText, parseCount, parseDuration, parseRate, parseTime, rateText} from '../src/parse';
 import {summary} from '../src/summary';
 import {encode, preview, readable, shownBodyBytes, traceId} from '../src/text';
 
@@ -106,4 +106,21 @@ test('a filter is written as the command line takes it', () => {
   ];
   assert.deepEqual(filterLines({clauses}),
     [String.raw`type=order.*,$key!=a\|b|""|\ "x"\ `, String.raw`\$key=\~\=\*\\|*`]);
+});
+
+test('a strict queue with two full replicas is no warning in a whole fleet', () => {
+  const hosts = [1, 2, 3].map(id => ({host: {id, alive: true, raftCutFrom: [], peerCutFrom: []}}));
+  const nextLoss = [1, 1, 0].map((readOnly, i) => ({host: i + 1, stopped: 0, readOnly}));
+  assert.equal(summary({queues: {total: 2, atRisk: 1}, findings: [{result: 'warn'}], nextLoss, hosts}),
+    'Both queues work, and deliveries go on if any one host stops.');
+});
+
+test('a time is read with its zone, or else in that of the page', () => {
+  for (const typed of ['2030-01-02 15:04', ' 2030-01-02t15:04:00z ', '2030-01-02T16:04:00+01:00']) {
+    assert.equal(parseTime('Time', typed, false), Date.UTC(2030, 0, 2, 15, 4), typed);
+  }
+  assert.equal(parseTime('Time', '2030-01-02', true), new Date(2030, 0, 2).getTime());
+  for (const typed of ['', '1042', 'yesterday', '2030-02-30', '2030-13-01', '2030-01-02 25:00', '1969-01-01']) {
+    assert.throws(() => parseTime('Time', typed, false), /^Error: Time: use/, typed);
+  }
 });

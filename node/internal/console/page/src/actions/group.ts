@@ -1,8 +1,11 @@
 import {clone, create} from '@bufbuild/protobuf';
 
-import {type Group, type GroupConfig, GroupConfigSchema} from '../../gen/tierq/v1/tierq_pb';
+import {type Group, type GroupConfig, GroupConfigSchema, type Start, StartSchema} from '../../gen/tierq/v1/tierq_pb';
 import {api, of, type QueueRef} from '../api';
 import type {Cli} from '../cli';
+import {zoneName} from '../format';
+import {parseCount, parseTime} from '../parse';
+import {zone} from '../settings';
 import type {Action} from '../ui/dialog';
 import {applyFilter, filterField} from './filter';
 import {checkKept, limitOptions} from './limits';
@@ -90,6 +93,58 @@ export function pauseGroup(queue: QueueRef, name: string, pause: boolean): Actio
         return `The group ${name} is ${pause ? 'paused' : 'no longer paused'}.`;
       },
     }),
+  };
+}
+
+const fromLabel = 'Address or time';
+
+/** Returns a start, and the value of the flag --start. */
+function startOf(at: string, from: string): [Start, string] {
+  if (at === 'address') {
+    const address = parseCount(fromLabel, from);
+    if (address === 0n) throw new Error(`${fromLabel}: use the address of a message, from 1`);
+    return [create(StartSchema, {at, address}), `address:${address}`];
+  }
+  if (at === 'time') {
+    const ms = parseTime(fromLabel, from, Boolean(zone.value));
+    return [create(StartSchema, {at, unixMs: BigInt(ms)}), `time:${new Date(ms).toISOString().replace('.000', '')}`];
+  }
+  if (from.trim()) throw new Error(`${fromLabel}: leave this empty, or choose the start address or time`);
+  return [create(StartSchema, {at}), at];
+}
+
+function partitionOf(text: string, partitions: number, needed: boolean): number | undefined {
+  const typed = text.trim();
+  if (!typed && !needed) return undefined;
+  if (/^\d+$/.test(typed) && Number(typed) < partitions) return Number(typed);
+  const why = needed ? 'because each partition has its own addresses' : 'or leave this empty for all';
+  throw new Error(`Partition: use a number from 0 to ${partitions - 1}, ${why}`);
+}
+
+export function resetGroup(queue: QueueRef, name: string, partitions: number): Action {
+  return {
+    title: `Reset the group ${name} of ${queue.name}?`,
+    text: 'The group forgets its acks, attempts, leases and dead letters. ' +
+      'It gets every stored message from the new start on again, and no earlier message.',
+    button: 'Reset the group',
+    fields: [
+      {name: 'start', label: 'Start', choices: ['earliest', 'latest', 'address', 'time']},
+      {name: 'from', label: fromLabel, hint: `Such as 1042, or 2030-01-02 15:04 in ${zoneName()}`},
+      ...partitions > 1 ? [{name: 'partition', label: 'Partition', hint: 'Empty: all'}] : [],
+    ],
+    plan: value => {
+      const [start, flag] = startOf(value('start'), value('from'));
+      const partition = partitionOf(value('partition'), partitions, partitions > 1 && start.at === 'address');
+      return {
+        cli: groupCli('reset', queue, name, {start: flag, partition}),
+        confirm: queue.name,
+        run: async () => {
+          await api.groups.resetGroup({queue: queue.name, name, start, partition}, of(queue));
+          const where = partition === undefined ? '' : ` in partition ${partition}`;
+          return `The group ${name} was reset to ${flag}${where}.`;
+        },
+      };
+    },
   };
 }
 

@@ -7,7 +7,7 @@ import {may, useFleet} from '../fleet';
 import {bytes, list, num} from '../format';
 import {current, usePoll} from '../poll';
 import {Act} from '../ui/dialog';
-import {Hint, Loaded, Meter, Section, Unit, Unknown, UserText} from '../ui/parts';
+import {Command, Hint, Loaded, Meter, Section, Unit, Unknown, UserText} from '../ui/parts';
 import {type Column, Table} from '../ui/table';
 
 function Use(p: {what: string; used: number | bigint; limit: number | bigint; format?: typeof num}) {
@@ -26,18 +26,34 @@ function quota(title: string, read: (t: Tenant) => QuotaUse | undefined): Column
   }};
 }
 
+const quotas: Column<Tenant>[] = [
+  {title: 'Queues', class: 'n', cell: t => <Use what="Queues" used={t.queues} limit={t.maxQueues}/>},
+  {title: 'Bytes', class: 'n', cell: t => <Use what="Bytes" format={bytes} limit={t.maxBytes}
+    used={t.chargedBytes > t.storedBytes ? t.chargedBytes : t.storedBytes}/>},
+  quota('Partitions', t => t.partitions),
+  quota('Groups', t => t.groups),
+  quota('Leases', t => t.leases),
+  quota('Streams', t => t.streams),
+  {title: 'Publishes/s', class: 'n',
+    cell: t => t.publishRate ? `at most ${num(t.publishRate)}` : <Unit>no limit</Unit>},
+];
+
+const busiestHost = <Hint>Groups, leases and streams are those of the host on which the tenant has the most.</Hint>;
+
+function OwnQuotas({tenant}: {tenant: Tenant}) {
+  return <Section title="Quotas">
+    <dl class="figures quotas">{quotas.map(q =>
+      <div><dt>{q.title}</dt><dd data-quota={q.title}>{q.cell(tenant)}</dd></div>)}
+    </dl>
+    {busiestHost}
+    <Command cli={{verb: 'tenant describe'}}/>
+  </Section>;
+}
+
 function Tenants({all, shown}: {all: Tenant[]; shown: Tenant[]}) {
   return <Table label="Tenants" rows={shown} id={t => t.name} empty="No tenant matches." columns={[
     {title: 'Tenant', class: 'name', cell: t => t.name},
-    {title: 'Queues', class: 'n', cell: t => <Use what="Queues" used={t.queues} limit={t.maxQueues}/>},
-    {title: 'Bytes', class: 'n', cell: t => <Use what="Bytes" format={bytes} limit={t.maxBytes}
-      used={t.chargedBytes > t.storedBytes ? t.chargedBytes : t.storedBytes}/>},
-    quota('Partitions', t => t.partitions),
-    quota('Groups', t => t.groups),
-    quota('Leases', t => t.leases),
-    quota('Streams', t => t.streams),
-    {title: 'Publishes/s', class: 'n',
-      cell: t => t.publishRate ? `at most ${num(t.publishRate)}` : <Unit>no limit</Unit>},
+    ...quotas,
     {title: 'Actions', class: 'n actions', cell: t => <>
       {t.name !== defaultTenant && t.queues === 0 &&
         <Act kind="plain danger" action={() => deleteTenant(t)}>Delete</Act>}
@@ -67,7 +83,7 @@ function Everyone() {
         const found = answer.tenants.filter(t => matches(t.name));
         return <><Tenants all={answer.tenants} shown={found.slice(0, shownRows)}/><More of={found}/></>;
       }}</Loaded>
-      <Hint>Groups, leases and streams are those of the host on which the tenant has the most.</Hint>
+      {busiestHost}
     </Section>
     <Section title="Tokens" acts={all && <Act kind="plain" action={() => createToken(all)}>Create a token</Act>}>
       <Loaded poll={tokens}>{answer => {
@@ -93,12 +109,16 @@ export function Access() {
   const fleet = useFleet();
   const {tenant = '', roles = [], tokenRequired = false} = fleet.caller ?? {};
   if (!may(fleet, 'operator')) {
-    return <div class="say">
-      <h1>Your token acts for the tenant {tenant}.</h1>
-      <p>
-        The token has the {roles.length > 1 ? 'roles' : 'role'} {list(roles)}. Only an operator sees quotas and tokens.
-      </p>
-    </div>;
+    return <>
+      <div class="say">
+        <h1>Your token acts for the tenant {tenant}.</h1>
+        <p>
+          The token has the {roles.length > 1 ? 'roles' : 'role'} {list(roles)}.
+          Only an operator changes quotas and sees tokens.
+        </p>
+      </div>
+      {fleet.tenant && <OwnQuotas tenant={fleet.tenant}/>}
+    </>;
   }
   return <>
     <div class="say">

@@ -1,7 +1,7 @@
 import {type GetQueueStatsResponse, QueueState} from '../../gen/tierq/v1/monitor_pb';
 import type {Consumer, Group} from '../../gen/tierq/v1/tierq_pb';
 import {tryFilter} from '../actions/filter';
-import {configureGroup, createGroup, deleteGroup, pauseGroup} from '../actions/group';
+import {configureGroup, createGroup, deleteGroup, pauseGroup, resetGroup} from '../actions/group';
 import {limitsText} from '../actions/limits';
 import {api, of, type QueueRef} from '../api';
 import {filterLines} from '../filter';
@@ -50,11 +50,12 @@ function Dispatch({group, whole}: {group: Group; whole: boolean}) {
   </>;
 }
 
-function GroupActions({queue, group}: {queue: QueueRef; group: Group}) {
+function GroupActions({queue, group, partitions}: {queue: QueueRef; group: Group; partitions: number}) {
   const paused = group.config?.paused ?? false;
   return <>
     <Act kind="plain" action={() => pauseGroup(queue, group.name, !paused)}>{paused ? 'Resume' : 'Pause'}</Act>
     <Act kind="plain" action={() => configureGroup(queue, group)}>Configure</Act>
+    <Act kind="plain danger" action={() => resetGroup(queue, group.name, partitions)}>Reset</Act>
     <Act kind="plain danger" action={() => deleteGroup(queue, group.name)}>Delete</Act>
   </>;
 }
@@ -91,7 +92,8 @@ export function Groups({queue, report}: {queue: QueueRef; report: GetQueueStatsR
           cell: g => <>
             <GroupState group={g} report={report} atHome={atHome(g)}/><Dispatch group={g} whole={whole}/>
           </>},
-        admin && {title: 'Actions', class: 'n actions', cell: g => <GroupActions queue={queue} group={g}/>},
+        admin && {title: 'Actions', class: 'n actions',
+          cell: g => <GroupActions queue={queue} group={g} partitions={report.partitions.length}/>},
       ]}/>
     {unmatched > 0 && <Hint>The queue has removed {plural(unmatched, 'message')} that no filter matched.</Hint>}
   </Section>;

@@ -1,55 +1,27 @@
-import {type NextLoss, QueueView} from '../../gen/tierq/v1/monitor_pb';
+import type {NextLoss} from '../../gen/tierq/v1/monitor_pb';
 import {createQueue} from '../actions/queue';
-import {api} from '../api';
-import {concernsOf} from '../concerns';
 import {may, useFleet} from '../fleet';
-import {list, num, plural, sentence} from '../format';
-import {current, usePoll} from '../poll';
-import {href, queueHref} from '../route';
+import {list, num, plural} from '../format';
+import {href} from '../route';
 import {harms, summary} from '../summary';
 import {Act} from '../ui/dialog';
-import {Examples, Findings} from '../ui/findings';
+import {Cards, Examples, headingOf} from '../ui/findings';
 import {History} from '../ui/history';
-import {Hint, Loaded, Prose, QueueName, Section, Unit, Warn} from '../ui/parts';
+import {Hint, Section, Unit, Warn} from '../ui/parts';
 import {Table} from '../ui/table';
 import {LatestEvents} from './events';
 import {HostTable} from './hosts';
 
-const shownConcerns = 5;
-
 function Needs() {
-  const {findings, hosts} = useFleet();
-  const poll = usePoll('concerns', o =>
-    api.monitor.listQueueStats({allTenants: true, view: QueueView.CONCERNS, limit: shownConcerns}, o));
-  const page = current(poll);
-  // The hosts' entries cover the queues whose trouble lies with the hosts.
-  const queues = (page?.queues ?? []).filter(q => !['stopped', 'unknown'].includes(q.concerns[0] ?? ''));
-  const mute = hosts.filter(h => h.host?.alive && !h.reported);
-  const entries = findings.length + mute.length;
-  const urgent = entries > 0 || queues.some(q => concernsOf(q)[0]?.tone !== 'info');
-  return <Section title={urgent ? 'Needs you' : 'Nothing urgent'}>
-    <ol class="needs">
-      <Findings groups={findings}/>
-      {mute.map(h => <li key={String(h.host?.id)} class="warn">
-        <h3>Host {h.host?.id} runs, but gives no report</h3>
-        <p><Prose text={sentence(h.unreported)}/> Figures that only this host has are not known.</p>
-      </li>)}
-      {queues.map(q => {
-        const concerns = concernsOf(q);
-        const dead = q.concerns[0] === 'dead';
-        return <li key={`${q.tenant}/${q.name}`} class={concerns[0]?.tone}>
-          <h3><a href={queueHref(q)}><QueueName queue={q}/>: {concerns.map(c => c.note).join(', ')}</a></h3>
-          <a href={queueHref(q, dead ? 'dead' : 'queues')}>{dead ? 'See reasons' : 'See queue'}</a>
-          <p>{concerns[0]?.text}</p>
-        </li>;
-      })}
-    </ol>
-    <Loaded poll={poll}>{({matched}) => matched > queues.length
+  const {cards, queues} = useFleet();
+  const concerned = queues?.withConcerns ?? 0;
+  return <Section title={headingOf(cards)}>
+    <Cards cards={cards}/>
+    {concerned > cards.filter(card => card.queue).length
       ? <Hint>
-        <a href={href('queues', {view: 'concerns'})}>{plural(matched, 'queue needs', 'queues need')} a look</a>
+        <a href={href('queues', {view: 'concerns'})}>{plural(concerned, 'queue needs', 'queues need')} a look</a>
       </Hint>
-      : entries + matched === 0 && <p class="empty">The checks find nothing, and no queue needs a look.</p>}
-    </Loaded>
+      : cards.length === 0 && <p class="empty">The checks find nothing, and no queue needs a look.</p>}
   </Section>;
 }
 

@@ -11,9 +11,10 @@ import {age, bytes, layoutText, num, plural, sentence, short} from '../format';
 import {usePoll} from '../poll';
 import {queueHref} from '../route';
 import {Act} from '../ui/dialog';
-import {Findings} from '../ui/findings';
+import {Cards, headingOf} from '../ui/findings';
 import {History} from '../ui/history';
 import {Hint, Loaded, QueueName, Section, Unknown} from '../ui/parts';
+import {SQSAttributes} from '../ui/sqs';
 import {Browse} from './browse';
 import {Explain} from './explain';
 import {Consumers, Groups} from './groups';
@@ -78,7 +79,7 @@ function Actions({queue, info}: {queue: QueueRef; info: QueueInfo}) {
 
 function Body({queue, report}: {queue: QueueRef; report: GetQueueStatsResponse}) {
   const reads = may(useFleet(), 'consume');
-  const {stats, queue: info, groups, findings} = report;
+  const {stats, queue: info, groups, cards} = report;
   if (!stats || !info) return null;
   const partitions = info.partitions.length;
   return <>
@@ -87,7 +88,7 @@ function Body({queue, report}: {queue: QueueRef; report: GetQueueStatsResponse})
       <Actions queue={queue} info={info}/>
     </div>
     <Figures queue={queue} load={stats.load} groups={groups}/>
-    {findings.length > 0 && <Section title="Needs you"><ol class="needs"><Findings groups={findings}/></ol></Section>}
+    {cards.length > 0 && <Section title={headingOf(cards)}><Cards cards={cards}/></Section>}
     <History queue={queue}/>
     <Groups queue={queue} report={report}/>
     {reads && info.schedules > 0 && <Schedules queue={queue}/>}
@@ -96,6 +97,7 @@ function Body({queue, report}: {queue: QueueRef; report: GetQueueStatsResponse})
       <Consumers queue={queue} groups={groups}/>
     </div>}
     <Partitions queue={queue} report={report}/>
+    <SQSAttributes attributes={report.sqsAttributes}/>
     {reads && <Browse key={String(info.id)} queue={queue} partitions={partitions} stored={stats.load?.messages}/>}
   </>;
 }

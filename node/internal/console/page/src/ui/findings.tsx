@@ -1,7 +1,8 @@
-import type {Finding, FindingGroup} from '../../gen/tierq/v1/monitor_pb';
+import type {Card, Finding, FindingGroup, QueueStats} from '../../gen/tierq/v1/monitor_pb';
+import {concernsOf} from '../concerns';
 import {num} from '../format';
 import {queueHref} from '../route';
-import {Hint, Prose} from './parts';
+import {Hint, Prose, QueueName} from './parts';
 
 export function Examples({examples, count}: {examples: Finding[]; count: number}) {
   return <>
@@ -15,17 +16,64 @@ export function Examples({examples, count}: {examples: Finding[]; count: number}
   </>;
 }
 
-/** The items of a list of class `needs`. */
-export function Findings({groups}: {groups: FindingGroup[]}) {
-  return <>{groups.map(g =>
-    <li key={`${g.check} ${g.result}`} class={g.result === 'fail' ? 'bad' : 'warn'} data-check={g.check}>
-      <h3>{g.title}</h3>
-      <span class={g.result === 'fail' ? 'tone bad' : 'tone warn'}>{g.result === 'fail' ? 'fails' : 'warning'}</span>
-      <p><Prose text={g.remedy}/></p>
-      <details>
-        <summary>What the check “{g.check}” has found</summary>
-        <Examples examples={g.examples} count={g.count}/>
-      </details>
-    </li>)}
-  </>;
+const levels: Record<string, [tone: string, word: string]> = {
+  fail: ['bad', 'fails'], urgent: ['bad', 'urgent'], warn: ['warn', 'warning'], note: ['info', 'note'],
+};
+
+const Remedy = ({of}: {of: FindingGroup}) => <p><Prose text={of.remedy} runbook={of.runbook}/></p>;
+
+/** The screen of the queue that all findings of a group are about, if there is one. */
+function onlyQueueHref({examples, count}: FindingGroup): string | undefined {
+  const [only, ...others] = new Set(examples.map(f => f.queue && queueHref({tenant: f.tenant, name: f.queue})));
+  return only && others.length === 0 && count === examples.length ? only : undefined;
 }
+
+function Concerns({queue}: {queue: QueueStats}) {
+  return <a href={queueHref(queue)}><QueueName queue={queue}/>: {concernsOf(queue).map(c => c.note).join(', ')}</a>;
+}
+
+function ConcernCard({queue, tone}: {queue: QueueStats; tone: string}) {
+  const dead = queue.concerns[0] === 'dead';
+  return <li class={tone}>
+    <h3><Concerns queue={queue}/></h3>
+    <a href={queueHref(queue, dead ? 'dead' : 'queues')}>{dead ? 'See reasons' : 'See queue'}</a>
+    <p>{concernsOf(queue)[0]?.text}</p>
+  </li>;
+}
+
+/** The title of each effect stays in sight, and opens its remedy. */
+function Effects({card: {effects, queue}}: {card: Card}) {
+  return (effects.length > 0 || queue) && <div class="effects">
+    <h4>This comes with</h4>
+    {effects.map((g, i) => <details key={`${g.check} ${i}`} data-effect={g.check}>
+      <summary class={g.result === 'fail' ? 'tone bad' : undefined}>{g.title}</summary>
+      <Remedy of={g}/>
+      <Examples examples={g.examples} count={g.count}/>
+    </details>)}
+    {queue && <p><Concerns queue={queue}/></p>}
+  </div>;
+}
+
+/** The cards come folded and sorted from the host. */
+export function Cards({cards}: {cards: Card[]}) {
+  return <ol class="needs">{cards.map(card => {
+    const {cause, queue, level} = card;
+    const [tone, word] = levels[level] ?? ['warn', level];
+    if (!cause) return queue && <ConcernCard key={`${queue.tenant}/${queue.name}`} queue={queue} tone={tone}/>;
+    // A title changes with its count, which must not close what the user has opened.
+    const key = `${cause.check} ${cause.title.replace(/^[\d,]+/, '')}`;
+    return <li key={key} class={tone} data-check={cause.check}>
+      <h3><a href={onlyQueueHref(cause)}>{cause.title}</a></h3>
+      <span class={`tone ${tone}`}>{word}</span>
+      <Remedy of={cause}/>
+      <details>
+        <summary>What the check “{cause.check}” has found</summary>
+        <Examples examples={cause.examples} count={cause.count}/>
+      </details>
+      <Effects card={card}/>
+    </li>;
+  })}</ol>;
+}
+
+export const headingOf = (cards: Card[]): string =>
+  cards.some(card => card.level !== 'note') ? 'Needs you' : 'Nothing urgent';

@@ -4,6 +4,7 @@ import type {Header} from '../../gen/tierq/v1/tierq_pb';
 import {bytes} from '../format';
 import {preview, readable, shownBodyBytes, traceId} from '../text';
 import {Facts, Hint, Unit, UserText} from './parts';
+import {useSQSMessageId} from './sqs';
 import {type Column, RowButton} from './table';
 
 /** What browsed, dead and delayed messages have in common. */
@@ -41,11 +42,12 @@ interface Props {
 export function MessageDetail({message: m, facts = [], children}: Props) {
   const size = Number(m.bodyBytes ?? m.body.length);
   const body = readable(m.body, size);
+  const sqsId = useSQSMessageId(m);
   return <div class="detail">
     <h3>Message {m.address}<Unit>partition {m.partition}, {body.kind}, {bytes(size)}</Unit></h3>
     <Facts facts={[
       ...facts, ['Key', m.key.length > 0 && <Bytes data={m.key}/>], ['Priority', m.priority > 0 && m.priority],
-      ['Trace id', traceId(m.headers)],
+      ['Trace id', traceId(m.headers)], ['SQS message id', sqsId && <code>{sqsId}</code>],
     ]}/>
     {m.headers.length > 0 && <div class="headers" role="group" aria-label="Headers">
       <Facts facts={m.headers.map(h => [<UserText text={h.name}/>, <Bytes data={h.value} most={1024}/>])}/>

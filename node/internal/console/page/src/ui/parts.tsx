@@ -29,9 +29,18 @@ export const Unknown = () => <span class="unit unknown">not known</span>;
 /** Text that a user has written. Its direction does not reach the text around it. */
 export const UserText = ({text}: {text: string}) => <bdi>{visible(text)}</bdi>;
 
+/** Links "RB-15 of the runbook", and the bare names of these entries. */
+function linked(text: string, entries: string[]): ComponentChildren {
+  return text.split(/\b(RB-\d+(?: of the runbook)?)/).map((part, i) => {
+    const [entry = '', more] = part.split(' ');
+    const isLink = i % 2 === 1 && (more !== undefined || entries.includes(entry));
+    return isLink ? <a href={`runbook.html#${entry.toLowerCase()}`}>{part}</a> : part;
+  });
+}
+
 /** A host's text, in which commands stand in backquotes. */
-export function Prose({text}: {text: string}) {
-  return <>{visible(text).split(/`([^`]+)`/).map((part, i) => i % 2 ? <code>{part}</code> : part)}</>;
+export function Prose({text, runbook = []}: {text: string; runbook?: string[]}) {
+  return <>{visible(text).split(/`([^`]+)`/).map((part, i) => i % 2 ? <code>{part}</code> : linked(part, runbook))}</>;
 }
 
 export function Time({at}: {at: bigint}) {
