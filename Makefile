@@ -315,6 +315,7 @@ bench-filters: ## filters behind 1,000,000 messages, and at 10,000 publishes a s
 .PHONY: bench-search
 bench-search: ## finding and acting among 1,000,000 messages, and publishes beside a search through 1 GiB; five minutes, on a quiet machine
 	$(GO) test -count=1 -timeout=20m -run TestSearch -v ./test/measure -args -dispatch=1000000
+	$(GO) test -count=1 -timeout=20m -run TestConsoleSearchOfMany -v ./test/console -args -orders=1000000
 
 .PHONY: bench-schedules
 bench-schedules: ## schedules over 20 kills of the leader, in a sleeping partition, and in every zone; 15 minutes

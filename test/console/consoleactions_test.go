@@ -56,6 +56,7 @@ func TestConsoleActions(t *testing.T) {
 			a.redriveAndPurge()
 			a.listConsumers()
 			a.resetOnePartition()
+			a.findAndAct()
 			a.filterEvents()
 			a.manageAccess("tenant-" + way)
 			if a.byCommand {

@@ -56,6 +56,12 @@ func TestConsoleAccessibility(t *testing.T) {
 		b.See(screen[1])
 		inspect(b, "full "+screen[0], axe)
 	}
+	search(b, "Key", long, "In the group", "")
+	b.See(".searching", "to the end")
+	search(b, "Key", long)
+	b.SeeCell("Messages", "1", "State", "dead")
+	tick(b, browser.TableNamed("Messages"), 0)
+	inspect(b, "a search", axe)
 	b.Click("main", "Purge")
 	b.See("dialog")
 	inspect(b, "a dialog", axe)

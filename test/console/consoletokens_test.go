@@ -151,7 +151,8 @@ func seeNoChangingButton(b *browser.Browser) {
 		b.SeeNone(".problem")
 		buttons, err := browser.Evaluate[[]string](b, `() => shown('main button:not(.row)').map(words)`)
 		require.NoError(b.T, err)
-		require.Subset(b.T, []string{"Copy", "Explain", "Show", "Try a filter"}, buttons, "on %q", screen[0])
+		require.Subset(b.T, []string{"Copy", "Explain", "Find a message", "Search", "Show", "Try a filter"}, buttons,
+			"on %q", screen[0])
 	}
 }
 

@@ -3,6 +3,7 @@ import type {Consumer, Group} from '../../gen/tierq/v1/tierq_pb';
 import {tryFilter} from '../actions/filter';
 import {configureGroup, createGroup, deleteGroup, pauseGroup, resetGroup} from '../actions/group';
 import {limitsText} from '../actions/limits';
+import {releaseConsumer} from '../actions/message';
 import {api, of, type QueueRef} from '../api';
 import {filterLines} from '../filter';
 import {may, useFleet} from '../fleet';
@@ -119,6 +120,7 @@ export function Consumers({queue, groups}: {queue: QueueRef; groups: Group[]}) {
     }
     return rows.sort((a, b) => Number(b.consumer.inFlight - a.consumer.inFlight));
   });
+  const admin = may(useFleet(), 'admin');
   const waiting = groups.reduce((sum, g) => sum + g.waitingReceives, 0n);
   return <Section title="Consumers">
     <Loaded poll={poll}>{rows => <>
@@ -127,10 +129,13 @@ export function Consumers({queue, groups}: {queue: QueueRef; groups: Group[]}) {
           {title: 'Consumer', class: 'text', cell: ({consumer: c}) => <>
             {c.name ? <UserText text={c.name}/> : <Unit>without a name</Unit>}{c.active && <Unit>active</Unit>}
           </>},
-          {title: 'Group', class: 'text', cell: r => r.group},
+          {title: 'Group', class: 'text minor', cell: r => r.group},
           {title: 'Holds', class: 'n', cell: r => num(r.consumer.inFlight)},
           {title: 'Oldest held for', class: 'n', cell: r => <OldestLease consumer={r.consumer} of="heldMs"/>},
-          {title: 'Its lease ends in', class: 'n', cell: r => <OldestLease consumer={r.consumer} of="leftMs"/>},
+          {title: 'Its lease ends in', class: 'n minor', cell: r => <OldestLease consumer={r.consumer} of="leftMs"/>},
+          admin && {title: 'Actions', class: 'n', cell: ({group, consumer: c}) =>
+            (c.name ? c.inFlight : c.messages.length) > 0 &&
+              <Act kind="plain" action={() => releaseConsumer(queue, group, c)}>Release</Act>},
         ]}/>
       {busy[0] && (rows.length > shownConsumers || busy.length > askedGroups) && <>
         <Hint>These hold the most. This command lists all consumers of a group:</Hint>

@@ -20,6 +20,7 @@ import {Explain} from './explain';
 import {Consumers, Groups} from './groups';
 import {Partitions} from './partitions';
 import {Schedules} from './schedules';
+import {FindButton} from './searchform';
 
 function kindOf(info: QueueInfo): string {
   const {options, partitions, growingTo, partitionsChanging: left} = info;
@@ -65,6 +66,7 @@ function Actions({queue, info}: {queue: QueueRef; info: QueueInfo}) {
   const paused = info.options?.paused ?? false;
   return <div class="acts">
     {may(fleet, 'produce') && <Act kind="main" action={() => send(queue)}>Send a message</Act>}
+    {may(fleet, 'consume') && <FindButton/>}
     {may(fleet, 'admin') ? <>
       <Act action={() => pauseQueue(queue, !paused)}>{paused ? 'Resume deliveries' : 'Pause deliveries'}</Act>
       <Act action={() => configureQueue(queue, info)}>Configure</Act>
@@ -98,7 +100,8 @@ function Body({queue, report}: {queue: QueueRef; report: GetQueueStatsResponse})
     </div>}
     <Partitions queue={queue} report={report}/>
     <SQSAttributes attributes={report.sqsAttributes}/>
-    {reads && <Browse key={String(info.id)} queue={queue} partitions={partitions} stored={stats.load?.messages}/>}
+    {reads && <Browse key={String(info.id)} queue={queue} partitions={partitions} stored={stats.load?.messages}
+      groups={groups.map(g => g.name)}/>}
   </>;
 }
 
