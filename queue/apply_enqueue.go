@@ -16,7 +16,8 @@ import (
 // (contiguous producers), TooLarge, DelayTooLong, QueueFull, LimitReached (no address left).
 // A duplicate by (producer, seq) or dedup id answers the first address, and changes nothing but low.
 // A message whose visible-at lies above the shard's clock is parked and enters the delayed index.
-// A message with a priority gets its bit (priority.go). A schedule's publish has its own rules (apply_schedule.go).
+// A message with a priority gets its bit (priority.go). A schedule's publish has its own rules (apply_schedule.go),
+// and so has a publish for one group (apply_return.go).
 //
 // Version 1: as above.
 
@@ -59,7 +60,7 @@ func (t *tx) enqueue(c *Enqueue, r *Result) {
 		r.Code = code.QueueRetired
 		return
 	}
-	if t.r == t.b && !t.makeRoom(c) {
+	if t.r == t.b && t.s.needsRoom(c) && !t.makeRoom(c) {
 		t.meta.Counters.Refused += uint64(len(c.Publishes))
 		r.Code = code.Backpressure
 		return
@@ -84,6 +85,9 @@ func (t *tx) enqueue(c *Enqueue, r *Result) {
 func (e *enqueuer) publish(p *Publish) PublishResult {
 	if p.Producer.Kind == ProducerSchedule {
 		return e.fire(p)
+	}
+	if e.lacksGroup(p) {
+		return PublishResult{Code: code.UnknownGroup, Last: e.meta.Last}
 	}
 	pr := e.producerOf(p)
 	if pr != nil && e.stale(pr, p) {
@@ -179,7 +183,7 @@ func (e *enqueuer) classify(p *Publish, m *Message, v *producerValue) (first Add
 	if len(m.DedupID) == 0 {
 		return 0, false, code.OK
 	}
-	first, duplicate = e.dedup(hashDedup(m.DedupID))
+	first, duplicate = e.dedup(p.dedupOf(m))
 	return first, duplicate, code.OK
 }
 
@@ -250,7 +254,10 @@ func (e *enqueuer) append(p *Publish, m *Message) Address {
 	e.head = h.put(e.head[:0])
 	e.b.SetFunc(appendKey1(e.key[:0], kind, uint64(a)), len(e.head)+tailLen(m), func(dst []byte) { fillMessage(dst, e.head, m) })
 	if len(m.DedupID) > 0 {
-		e.remember(hashDedup(m.DedupID), a)
+		e.remember(p.dedupOf(m), a, e.dedupWindow(p))
+	}
+	if p.Only != "" {
+		e.keepFor(e.s.names[p.Only], a)
 	}
 	c.Messages++
 	c.Bytes += h.size
@@ -298,7 +305,7 @@ func (t *tx) storedDedup(h dedupHash) (dedupValue, bool) {
 	return v, ok
 }
 
-func (e *enqueuer) remember(h dedupHash, a Address) {
+func (e *enqueuer) remember(h dedupHash, a Address, window Stamp) {
 	if old, ok := e.lookUpDedup(h); ok { // run out or free, not yet forgotten
 		e.b.Delete(appendDedupAgeKey(e.key[:0], old.expiresAt, h))
 		e.dropUnseen(old.address)
@@ -307,7 +314,7 @@ func (e *enqueuer) remember(h dedupHash, a Address) {
 	}
 	e.lookup.valid = false
 	e.markUnseen(a)
-	v := dedupValue{address: a, expiresAt: e.now() + Stamp(e.meta.Options.DedupMs)}
+	v := dedupValue{address: a, expiresAt: e.now() + window}
 	e.b.Set(appendDedupKey(e.key[:0], h), v.encode(e.val[:0]))
 	e.b.Set(appendDedupAgeKey(e.key[:0], v.expiresAt, h), nil)
 	if e.dedups == nil {

@@ -20,7 +20,8 @@ import (
 //	             dead, nor held by a recorded lease that runs, nor in a life that a redrive began (life.go).
 //	DropTo       finishes everything at or below it for every group (Expired), also what is leased, delayed or dead,
 //	             and deletes it (Dropped). It stops before a message that was redriven within the retention age.
-//	PurgeTo      the same, counted as Purged.
+//	Remove       finishes single messages for every group in the same way, and deletes them, counted as Purged.
+//	PurgeTo      the same as DropTo, counted as Purged.
 //	Park         parks messages that a group has not finished, so that the line can pass them.
 //	Delayed      cancels or reschedules: Skipped when the message is no more delayed, or its visible-at is another
 //	             one or has come; UnknownMessage when it does not exist.
@@ -64,6 +65,7 @@ func (t *tx) retention(c *Retention, r *Result) {
 	t.reclaim(c.Reclaim)
 	t.collect(collectTo)
 	t.dropTo(t.spareRedriven(c.DropTo), false)
+	r.Acks = t.removeAll(c.Remove)
 	t.dropTo(c.PurgeTo, true)
 	t.parkAll(c.Park)
 	r.Delayed = t.changeDelayed(c.Delayed)
@@ -513,19 +515,24 @@ func (t *tx) changeOne(c DelayedChange, rewritten *uint64) code.Code {
 
 // cancel finishes a delayed message, which nobody has seen, for every group.
 func (t *tx) cancel(a Address, h *messageHead) {
+	t.finishForAll(a, func(c *GroupCounters) { c.Cancelled++ })
+	t.deleteMessage(a, true, h)
+	t.meta.Counters.Cancelled++
+	t.event.Delayed = true
+}
+
+// finishForAll finishes a message, dead or not, for every group that has not finished it, and counts it there.
+func (t *tx) finishForAll(a Address, count func(*GroupCounters)) {
 	for _, id := range t.liveGroups() {
 		g := t.group(id)
 		if !g.owns(a, t.meta.Last) || t.isFinished(g, a) {
 			continue
 		}
 		g = t.edit(id)
-		if t.isDead(id, a) { // rejected before its time
+		if t.isDead(id, a) {
 			t.dropDead(g, a)
 		}
 		t.finishFor(g, a)
-		g.c.Cancelled++
+		count(&g.c)
 	}
-	t.deleteMessage(a, true, h)
-	t.meta.Counters.Cancelled++
-	t.event.Delayed = true
 }

@@ -30,7 +30,8 @@ const (
 	flagContiguous = 1 << iota
 	flagAtomic
 	flagCheckLast
-	publishFlags = flagContiguous | flagAtomic | flagCheckLast
+	flagOnly     // the name of a group follows the flags
+	publishFlags = flagContiguous | flagAtomic | flagCheckLast | flagOnly
 )
 
 // Flags of a Retention. Part of the format; do not renumber.
@@ -41,7 +42,8 @@ const (
 	flagRecover    // a recovery ends the command
 	flagBinding    // versions up to level 4 do not decode it, and so stop their replica
 	flagSchedule   // a change of a schedule ends the command
-	retentionFlags = flagRetire | flagForget | flagImport | flagRecover | flagBinding | flagSchedule
+	flagRemove     // a list of addresses ends the command
+	retentionFlags = flagRetire | flagForget | flagImport | flagRecover | flagBinding | flagSchedule | flagRemove
 )
 
 // Bounds of the decoder where Validate's are not structural.
@@ -158,7 +160,9 @@ func (p *Publish) append(dst []byte) []byte {
 	dst = appendUint(dst, p.Producer.Sub)
 	dst = appendUint(dst, p.ProducerEpoch)
 	dst = appendUint(dst, p.Low)
-	dst = append(dst, flags)
+	if dst = append(dst, flags|flagIf(p.Only != "", flagOnly)); p.Only != "" {
+		dst = appendBytes(dst, p.Only)
+	}
 	dst = appendUint(dst, p.ExpectedLast)
 	dst = appendUint(dst, uint64(len(p.Messages)))
 	for i := range p.Messages {
@@ -175,6 +179,11 @@ func (d *decoder) publish(p *Publish, maxMessages, laterPublishes int) {
 	p.Low = Seq(d.uint64("low"))
 	flags := d.enum("publish flags", publishFlags)
 	p.Contiguous, p.Atomic, p.CheckLast = flags&flagContiguous != 0, flags&flagAtomic != 0, flags&flagCheckLast != 0
+	if flags&flagOnly != 0 {
+		if p.Only = d.string("only", MaxNameBytes); p.Only == "" {
+			d.failf("only: an empty name is left out")
+		}
+	}
 	p.ExpectedLast = d.address("expected last")
 	if n := d.count("messages", maxMessages, minMessage); n > 0 {
 		p.Messages = d.takeMessages(n, laterPublishes)
@@ -393,7 +402,7 @@ func (c *Retention) append(dst []byte) []byte {
 	if c.Recover != nil {
 		flags |= flagRecover
 	}
-	dst = append(dst, flags|flagIf(c.Schedule != nil, flagSchedule))
+	dst = append(dst, flags|flagIf(c.Schedule != nil, flagSchedule)|flagIf(len(c.Remove) > 0, flagRemove))
 	dst = appendUint(dst, c.FormatLevel)
 	dst = appendUint(dst, c.CheckpointID)
 	if len(c.Forget) > 0 {
@@ -411,6 +420,9 @@ func (c *Retention) append(dst []byte) []byte {
 	}
 	if c.Schedule != nil {
 		dst = c.Schedule.append(dst)
+	}
+	if len(c.Remove) > 0 {
+		dst = appendAddresses(dst, c.Remove)
 	}
 	return dst
 }
@@ -474,6 +486,11 @@ func (d *decoder) retention(s Stamp) *Retention {
 	}
 	if flags&flagSchedule != 0 {
 		c.Schedule = d.scheduleChange()
+	}
+	if flags&flagRemove != 0 {
+		if c.Remove = d.addresses("remove"); len(c.Remove) == 0 {
+			d.failf("remove: an empty list is left out")
+		}
 	}
 	return c
 }

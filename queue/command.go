@@ -26,6 +26,8 @@ type Publish struct {
 	CheckLast     bool // refuse (expected-last-address) unless the partition's last address is ExpectedLast
 	ExpectedLast  Address
 	Messages      []Message
+	// Only names the one group that gets the messages, which return from a dead-letter queue (apply_return.go).
+	Only string
 }
 
 // Message is what a producer gives. VisibleAt and ExpiresAt are absolute, computed by the proposer from
@@ -167,6 +169,7 @@ type Retention struct {
 	Import       *Import         // a chunk of a saved state, for a fresh shard; it stands alone
 	Recover      *Recovery       // a new life of the shard; it stands alone
 	Schedule     *ScheduleChange // puts or deletes a schedule; it stands alone, but for OperationID
+	Remove       []Address       // purged like PurgeTo, and before it; needs LevelLimits
 }
 
 func (c *Enqueue) CommandStamp() Stamp   { return c.Stamp }

@@ -58,7 +58,7 @@ func (c *GroupConfig) ValidateOrdering(o Ordering) error {
 func (p *Publish) Level() (level uint32) {
 	for i := range p.Messages {
 		switch m := &p.Messages[i]; {
-		case m.Priority != 0, p.Producer.Kind == ProducerSchedule:
+		case m.Priority != 0, p.Producer.Kind == ProducerSchedule, p.Only != "":
 			return LevelLimits
 		case m.Bytes()-len(m.Body)-len(m.Key) > MaxHeaderBytes:
 			level = LevelDispatch
@@ -83,7 +83,7 @@ func levelOf(c Command) (level uint32) {
 			}
 		}
 	case *Retention:
-		if c.Schedule != nil {
+		if c.Schedule != nil || len(c.Remove) > 0 {
 			level = LevelLimits
 		}
 	}

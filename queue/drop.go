@@ -226,6 +226,9 @@ func (t *tx) freshLoad(c *Enqueue) (messages, bytes uint64) {
 		if p.CheckLast && p.ExpectedLast < t.meta.Last {
 			continue // all duplicates, or refused
 		}
+		if e.lacksGroup(p) {
+			continue
+		}
 		for j := range p.Messages {
 			if m := &p.Messages[j]; e.mayStore(p, m) {
 				messages++
@@ -252,7 +255,7 @@ func (e *enqueuer) mayStore(p *Publish, m *Message) bool {
 		}
 	}
 	if len(m.DedupID) > 0 {
-		if _, known := e.dedup(hashDedup(m.DedupID)); known {
+		if _, known := e.dedup(p.dedupOf(m)); known {
 			return false
 		}
 	}

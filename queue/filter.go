@@ -242,7 +242,7 @@ func (s *QueueStateMachine) Filtered(id GroupID, a Address) (filtered bool, err 
 	defer l.close()
 	parked := !l.inline.has(a)
 	switch {
-	case parked && !l.parked.has(a):
+	case parked && !l.parked.has(a), l.retry.has(a), l.dead.has(a):
 		return false, nil
 	case a > v.group.sifted:
 		return l.refuses(a, parked), nil

@@ -162,6 +162,15 @@ func (g *generator) publish() queue.Publish {
 		}
 		p.Messages = append(p.Messages, m)
 	}
+	if g.n.level >= queue.LevelLimits && p.Producer.Kind == queue.ProducerNone && g.chance("return", 50) {
+		p.Only = "unknown"
+		if x := g.anyGroup(); x != nil && g.chance("known group", 90) {
+			p.Only = x.info.Name
+		}
+		for i := range p.Messages {
+			p.Messages[i].VisibleAt = 0
+		}
+	}
 	return p
 }
 
@@ -486,7 +495,11 @@ func (g *generator) retention(s queue.Stamp) queue.Command {
 	case 10:
 		c.DropTo = g.low(last)
 	case 11:
-		c.PurgeTo = g.low(last)
+		if g.n.level >= queue.LevelLimits && g.chance("remove", 60) {
+			c.Remove = []queue.Address{g.storedAddress(), g.storedAddress()}
+		} else {
+			c.PurgeTo = g.low(last)
+		}
 	case 12:
 		c.Options = g.queueOptions()
 	case 13:

@@ -192,6 +192,8 @@ func (n *naive) info(g *naiveGroup) queue.GroupInfo {
 			c.Purged++
 		case cancelled:
 			c.Cancelled++
+		case skipped:
+			c.Skipped++
 		default:
 			if g.dead[a] == nil {
 				c.Unfinished++
@@ -421,7 +423,7 @@ func checkSums(o observed) error {
 	}
 	for _, g := range o.Groups {
 		c := g.Info.Counters
-		if c.Assigned != c.Unfinished+c.Acked+c.Dead+c.Exported+c.Expired+c.Purged+c.Cancelled {
+		if c.Assigned != c.Unfinished+c.Acked+c.Dead+c.Exported+c.Expired+c.Purged+c.Cancelled+c.Skipped {
 			return fmt.Errorf("group %d: assigned is not unfinished + acked + dead + exported + expired + purged + cancelled: %+v", g.Info.ID, c)
 		}
 		if c.Unfinished != uint64(len(g.Deliverables)) || c.Dead != uint64(len(g.Dead)) {

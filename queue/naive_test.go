@@ -76,6 +76,7 @@ const (
 	expired
 	purged
 	cancelled
+	skipped
 )
 
 type naiveGroup struct {
@@ -256,7 +257,7 @@ func (n *naive) overflows(messages, size uint64) bool {
 
 // mayStore says no to what was answered before the command, and to what is refused however much room there is.
 func (n *naive) mayStore(p *queue.Publish, m *queue.Message) bool {
-	if p.CheckLast && p.ExpectedLast < n.last {
+	if p.CheckLast && p.ExpectedLast < n.last || n.lacksGroup(p) {
 		return false
 	}
 	if x := n.producers[p.Producer]; x != nil && x.epoch >= p.ProducerEpoch {
@@ -264,7 +265,7 @@ func (n *naive) mayStore(p *queue.Publish, m *queue.Message) bool {
 			return false
 		}
 	}
-	if d, ok := n.dedups[string(m.DedupID)]; ok && len(m.DedupID) > 0 && n.known(d) {
+	if d, ok := n.dedups[naiveID(p, m)]; ok && len(m.DedupID) > 0 && n.known(d) {
 		return false
 	}
 	c := n.admit(m, 0, 0)
@@ -323,6 +324,9 @@ func (n *naive) producer(p *queue.Publish) *naiveProducer {
 }
 
 func (n *naive) publish(p *queue.Publish) queue.PublishResult {
+	if n.lacksGroup(p) {
+		return queue.PublishResult{Code: code.UnknownGroup, Last: n.last}
+	}
 	x := n.producer(p)
 	if x != nil && p.ProducerEpoch < x.epoch {
 		return queue.PublishResult{Code: code.ProducerEpochStale, Last: n.last}
@@ -436,7 +440,7 @@ func (n *naive) classify(p *queue.Publish, m *queue.Message, x *naiveProducer) (
 		}
 	}
 	if len(m.DedupID) > 0 {
-		if d, ok := n.dedups[string(m.DedupID)]; ok && n.known(d) {
+		if d, ok := n.dedups[naiveID(p, m)]; ok && n.known(d) {
 			return d.address, true, code.OK
 		}
 	}
@@ -496,9 +500,12 @@ func (n *naive) append(p *queue.Publish, m *queue.Message) queue.Address {
 	n.messages[n.last] = s
 	for _, g := range n.groups {
 		g.assigned[n.last] = true
+		if p.Only != "" && p.Only != g.info.Name {
+			g.finish(n.last, skipped)
+		}
 	}
 	if len(m.DedupID) > 0 {
-		n.dedups[string(m.DedupID)] = naiveDedup{n.last, n.now() + queue.Stamp(n.options.DedupMs)}
+		n.dedups[naiveID(p, m)] = naiveDedup{n.last, n.now() + n.window(p)}
 	}
 	c := &n.counters
 	c.Published++
@@ -894,6 +901,9 @@ func (n *naive) retention(c *queue.Retention, r *queue.Result) {
 	}
 	n.collect(collectTo)
 	n.drop(n.spare(c.DropTo), false)
+	for _, a := range c.Remove {
+		r.Acks = append(r.Acks, n.remove(a))
+	}
 	n.drop(c.PurgeTo, true)
 	for _, a := range c.Park {
 		if m := n.messages[a]; m != nil && a > n.line && !n.finishedByAll(a) {

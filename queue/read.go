@@ -89,7 +89,7 @@ type GroupCounters struct {
 	DeadTotal  uint64
 	Retrying   uint64 // retry entries of unfinished messages now
 	Leased     uint64 // recorded leases now
-	Skipped    uint64 // by the group's filter
+	Skipped    uint64 // by the group's filter, or as a letter that has returned to another group
 }
 
 // StoredMessage is a message at rest.

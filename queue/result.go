@@ -13,7 +13,7 @@ type Result struct {
 	Clock Stamp // the shard's clock after this apply
 
 	Publishes []PublishResult // Enqueue: one per publish
-	Acks      []AckState      // Ack: one per address, ranges expanded in order
+	Acks      []AckState      // Ack: one per address, ranges expanded in order; Retention.Remove: one per address
 	Expires   []ExpireResult  // Expire: one per entry
 	Delayed   []code.Code     // Retention.Delayed: one per change
 	Group     GroupID         // Group create: the id

@@ -341,7 +341,7 @@ func (s *QueueStateMachine) newTx(w *workspace, index Index, c Command) *tx {
 	t := &w.tx
 	t.s, t.index, t.stamp, t.meta, t.tail, t.imp = s, index, c.CommandStamp(), s.meta, s.tail, s.imp
 	t.val, t.counts = s.scratch[:0], w.counts[:0]
-	if e, ok := c.(*Enqueue); ok && !s.needsRoom(e) {
+	if e, ok := c.(*Enqueue); ok && !s.needsRoom(e) && !e.returns() {
 		t.b = s.shard.NewBatch()
 		t.r = s.shard
 	} else {

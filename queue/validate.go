@@ -184,6 +184,9 @@ func (p *Publish) validate() *code.Error {
 	if err := firstRefusal(addressBound("ExpectedLast", p.ExpectedLast), p.validateProducer()); err != nil {
 		return err
 	}
+	if err := p.validateOnly(); err != nil {
+		return err
+	}
 	previous := Seq(0)
 	for i := range p.Messages {
 		m := &p.Messages[i]
@@ -378,12 +381,12 @@ func (c *Home) validate() *code.Error {
 }
 
 func (c *Retention) validate() *code.Error {
-	if n := len(c.Reclaim) + len(c.Park) + len(c.Delayed) + len(c.Forget); n > MaxHousekeeping {
-		return tooMany(uint64(n), "Reclaim, Park, Delayed and Forget")
+	if n := len(c.Reclaim) + len(c.Park) + len(c.Delayed) + len(c.Forget) + len(c.Remove); n > MaxHousekeeping {
+		return tooMany(uint64(n), "Reclaim, Park, Delayed, Forget and Remove")
 	}
 	err := firstRefusal(stampBound("Stamp", c.Stamp), addressBound("ReclaimLine", c.ReclaimLine),
 		addressBound("DropTo", c.DropTo), addressBound("PurgeTo", c.PurgeTo),
-		allReal("Reclaim", c.Reclaim), allReal("Park", c.Park))
+		allReal("Reclaim", c.Reclaim), allReal("Park", c.Park), allReal("Remove", c.Remove))
 	if err != nil {
 		return err
 	}
