@@ -304,7 +304,11 @@ func drawCommand(t *rapid.T) Command {
 	small := func(label string) uint64 { return rapid.Uint64Range(0, 5).Draw(t, label) }
 	name := rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "name")
 	tenant := rapid.SampledFrom([]string{"", "", "a"}).Draw(t, "tenant")
-	switch rapid.IntRange(0, 28).Draw(t, "command") {
+	switch rapid.IntRange(0, 30).Draw(t, "command") {
+	case 29:
+		return redriveOf(small("id"), small("task"))
+	case 30:
+		return redriveAt(small("id"), small("task"), TaskState(max(small("state"), 1)), small("moved"))
 	case 25:
 		return &SetLayout{small("id"), rapid.SampledFrom([]Layout{{3, 0}, {2, 1}, {5, 0}, {1, 0}}).Draw(t, "layout")}
 	case 26:
@@ -428,16 +432,19 @@ func golden() map[string][]byte {
 		"view-labels": EncodeView(goldenLabels(v)),
 		"create-signer": Encode(&CreateAccessToken{AccessToken{ID: 6, Tenant: "acme",
 			Roles: RoleProduce | MarkSQS}}),
-		"start-task":    Encode(&StartTask{goldenTask}),
-		"cancel-task":   Encode(&CancelTask{SourceID: 4, ID: 9}),
-		"report-tasks":  Encode(&ReportTasks{[]TaskProgress{goldenTask.TaskProgress, failedTask.TaskProgress}}),
-		"view-tasks":    EncodeView(goldenTasks(v)),
-		"set-layout":    Encode(&SetLayout{4, Layout{2, 1}}),
-		"cancel-layout": Encode(&CancelLayout{4}),
-		"set-repair":    Encode(&SetRepair{3, true, 8}),
-		"pause-repair":  Encode(&PauseRepair{3, 9}),
-		"view-layouts":  EncodeView(goldenLayouts(v)),
-		"avoiding":      Encode(&Avoiding{[]uint64{2, 5}, &GrowQueue{Name: "q", ExpectedID: 4, Partitions: 3}}),
+		"start-task":      Encode(&StartTask{goldenTask}),
+		"cancel-task":     Encode(&CancelTask{SourceID: 4, ID: 9}),
+		"report-tasks":    Encode(&ReportTasks{[]TaskProgress{goldenTask.TaskProgress, failedTask.TaskProgress}}),
+		"view-tasks":      EncodeView(goldenTasks(v)),
+		"set-layout":      Encode(&SetLayout{4, Layout{2, 1}}),
+		"cancel-layout":   Encode(&CancelLayout{4}),
+		"set-repair":      Encode(&SetRepair{3, true, 8}),
+		"pause-repair":    Encode(&PauseRepair{3, 9}),
+		"view-layouts":    EncodeView(goldenLayouts(v)),
+		"start-redrive":   Encode(&StartRedrive{goldenRedrive}),
+		"report-redrives": Encode(&ReportRedrives{[]RedriveProgress{goldenRedrive.RedriveProgress}}),
+		"view-redrives":   EncodeView(goldenRedrives(v)),
+		"avoiding":        Encode(&Avoiding{[]uint64{2, 5}, &GrowQueue{Name: "q", ExpectedID: 4, Partitions: 3}}),
 	}
 }
 
@@ -547,6 +554,7 @@ func FuzzDecodeView(f *testing.F) {
 	f.Add(golden()["view-sections"])
 	f.Add(golden()["view-labels"])
 	f.Add(golden()["view-tasks"])
+	f.Add(golden()["view-redrives"])
 	f.Add(golden()["view-layouts"])
 	f.Fuzz(func(t *testing.T, b []byte) {
 		v, err := DecodeView(b)

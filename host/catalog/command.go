@@ -9,7 +9,8 @@ import (
 // Command is one change of the catalog: *InitFleet, *RegisterHost, *CreateQueue, *ConfigureQueue, *DeleteQueue, *ReplicaReport,
 // *MoveQueue, *JoinHost, *CreateJoinToken, *DrainHost, *RemoveHost, *StartMove, *MoveReport, *Reseat, *PutTenant, *DeleteTenant,
 // *CreateAccessToken, *RevokeAccessToken, *GrowQueue, *GrowthReport, *RaiseLevel, *Replicate, *SetLabels,
-// *StartTask, *CancelTask, *ReportTasks, *Avoiding, *SetLayout, *CancelLayout, *SetRepair, *PauseRepair.
+// *StartTask, *CancelTask, *ReportTasks, *Avoiding, *SetLayout, *CancelLayout, *SetRepair, *PauseRepair,
+// *StartRedrive, *ReportRedrives.
 //
 // Encoded form: version byte, tag byte, fields. Decode never panics, allocates in proportion to its input, and refuses
 // trailing bytes and unknown versions and tags.
@@ -58,6 +59,9 @@ const (
 	tagCancelLayout = 46
 	tagSetRepair    = 47
 	tagPauseRepair  = 48
+
+	tagStartRedrive   = 49
+	tagReportRedrives = 50
 )
 
 // InitFleet gives the fleet its id, the key of its receipts, and the placement of the catalog itself. The first one wins; a
@@ -227,6 +231,10 @@ func (d *decoder) command(tag uint8) Command {
 		return &CancelTask{SourceID: d.u64(), ID: d.u64()}
 	case tagReportTasks:
 		return &ReportTasks{Reports: decodeEach(d, taskProgressBytes, d.taskProgress)}
+	case tagStartRedrive:
+		return &StartRedrive{Redrive: d.redrive()}
+	case tagReportRedrives:
+		return &ReportRedrives{Reports: decodeEach(d, redriveProgressBytes, d.redriveProgress)}
 	case tagSetLabels:
 		return &SetLabels{QueueID: d.u64(), Version: d.u64(), Labels: d.labels()}
 	case tagConfigureQueue:

@@ -85,6 +85,7 @@ func (s *State) drop(q Queue) {
 	s.deleteShards(s.d.growths.at(q.ID).Shards)
 	s.d.growths.Delete(q.ID)
 	s.d.tasks.Delete(q.ID)
+	s.d.redrives.Delete(q.ID)
 	s.d.dropQueue(q)
 	s.d.endRelayout(q.ID)
 }

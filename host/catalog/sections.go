@@ -25,6 +25,7 @@ const (
 	sectionNewLayout    = 34
 	sectionRelayouts    = 35
 	sectionRepairs      = 36
+	sectionRedrives     = 37
 )
 
 // section is one of them, encoded.
@@ -53,6 +54,7 @@ func (d *data) sections() []section {
 		{sectionNewLayout, d.encodedNewLayout()},
 		{sectionRelayouts, listTable(&d.relayouts, (*encoder).relayout)},
 		{sectionRepairs, list(d.repairs, (*encoder).repair)},
+		{sectionRedrives, listTable(&d.redrives, func(e *encoder, all []Redrive) { encodeEach(e, all, e.redrive) })},
 	}
 	return slices.DeleteFunc(all, func(s section) bool { return s.body == nil })
 }
@@ -138,6 +140,8 @@ func (d *decoder) section(tag uint16, out *data) {
 		d.relayouts(out)
 	case sectionRepairs:
 		unlist(d, repairBytes, out.repairs, d.repair)
+	case sectionRedrives:
+		unlistEach(d, 4+redriveBytes, func() uint64 { return d.redrivesOfQueue(out) })
 	case sectionLabels:
 		d.queueLabels(out)
 	case sectionTenantLimits:

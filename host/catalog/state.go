@@ -42,9 +42,10 @@ type data struct {
 	created      table[uint64, uint64] // creationKey of an operation id → queue id
 	tenants      table[uint64, Tenant]
 	accessTokens table[uint64, AccessToken]
-	growths      table[uint64, Growth]   // by queue id
-	tasks        table[uint64, []Task]   // by source queue id, newest first
-	relayouts    table[uint64, relayout] // by queue id
+	growths      table[uint64, Growth]    // by queue id
+	tasks        table[uint64, []Task]    // by source queue id, newest first
+	redrives     table[uint64, []Redrive] // by queue id, newest first
+	relayouts    table[uint64, relayout]  // by queue id
 
 	// These maps are small, and each view has its own copy.
 	hosts        map[uint64]Host
@@ -167,6 +168,10 @@ func (s *State) apply(c Command, r *Result) (changed bool, _ *refusal) {
 		return s.cancelTask(c)
 	case *ReportTasks:
 		return s.reportTasks(c)
+	case *StartRedrive:
+		return s.startRedrive(c)
+	case *ReportRedrives:
+		return s.reportRedrives(c)
 	case *SetLabels:
 		return s.setLabels(c)
 	case *Replicate:

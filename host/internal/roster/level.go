@@ -25,6 +25,8 @@ func (c *Client) raiseFor(ctx context.Context, command catalog.Command) error {
 		return c.requireLevel(ctx, catalog.LevelLayouts, "changes of layout")
 	case *catalog.PauseRepair:
 		return c.requireLevel(ctx, catalog.LevelLayouts, "repairs")
+	case *catalog.StartRedrive, *catalog.ReportRedrives:
+		return c.requireLevel(ctx, catalog.LevelRedrives, "redrives in the fleet")
 	case *catalog.PutTenant:
 		tenant, needed = command.Tenant.Name, command.Tenant.Limits != catalog.Limits{}
 	case *catalog.CreateQueue, *catalog.GrowQueue, *catalog.MoveQueue:
