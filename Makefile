@@ -208,8 +208,8 @@ fault-quick: ## kill -9 scenarios with fixed seeds and the drills of the runbook
 
 .PHONY: fault
 fault: ## every fault scenario, the drills and the measurements, with tables of their accounts; 40 minutes. SEED=… repeats one
-	@status=0; for args in 'fault -silent=200 -account-steps=400' 'drill -rare-drills -outages=0' sqs \
-		'measure -failover=20 -rolling=200 -idle=1000'; do \
+	@status=0; for args in 'fault -silent=200 -account-steps=400 -letters=10000' \
+		'drill -rare-drills -outages=0' sqs 'measure -failover=20 -rolling=200 -idle=1000'; do \
 		(set -x; $(GO) test -count=1 -timeout=3h -run 'Fault|SQSKill' -v ./test/$$args -rounds=20 -drills \
 			-seed=$(SEED)) || status=1; \
 	done; exit $$status
@@ -218,6 +218,10 @@ fault: ## every fault scenario, the drills and the measurements, with tables of 
 .PHONY: outages
 outages: ## every command and call in every state of trouble; ten minutes
 	$(GO) test -count=1 -timeout=3h -run TestFaultOutage -v ./test/drill -args -outages=0 $(if $(COLD),-cooling -seed=$(SEED))
+
+.PHONY: redrive
+redrive: ## a redrive of 10,000 letters while each host in turn is killed, and then frozen; a minute
+	$(GO) test -count=1 -run TestFaultRedrive -v ./test/fault -args -letters=10000
 
 .PHONY: rolling
 rolling: ## rolling restarts of 200 partitions, and under plain HTTP publishes; on a quiet machine (needs haproxy)

@@ -87,13 +87,22 @@ func (e exports) Publish(ctx context.Context, shard uint64, p queue.Publish) (qu
 	if older, _ := e.n.member.Behind(shard, queue.LevelLimits); older != 0 {
 		p = partition.WithoutPriorities(p)
 	}
-	res, err := e.n.publishExport(ctx, shard, p)
+	res, err := e.n.carry(ctx, shard, &queue.Enqueue{Stamp: 1, Publishes: []queue.Publish{p}})
+	if err != nil {
+		return queue.PublishResult{}, err
+	}
+	return res.Publishes[0], nil
+}
+
+// carry applies a command that carriedOf takes, at whichever host can. It is a movetask.Carrier.
+func (n *Node) carry(ctx context.Context, shard uint64, c queue.Command) (queue.Result, error) {
+	res, err := n.carryHere(ctx, shard, c)
 	for range exportHops {
 		host := hostOfRefusal(err)
-		if host == 0 || host == e.n.id {
+		if host == 0 || host == n.id {
 			break
 		}
-		res, err = e.n.publishExportAt(ctx, host, shard, p)
+		res, err = n.carryAt(ctx, host, shard, c)
 	}
 	return res, causeOf(err)
 }
@@ -115,32 +124,38 @@ func hostOfRefusal(err error) uint64 {
 	return e.LeaderHost
 }
 
-// publishExport publishes here, or says which host to ask.
-func (n *Node) publishExport(ctx context.Context, shard uint64, p queue.Publish) (queue.PublishResult, error) {
+// carryHere applies a carried command, or says which host to ask.
+func (n *Node) carryHere(ctx context.Context, shard uint64, c queue.Command) (res queue.Result, _ error) {
 	part, err := n.member.Wake(ctx, shard)
 	if err != nil {
-		return queue.PublishResult{}, asPassing(err, code.NotReplica)
+		return res, asPassing(err, code.NotReplica)
 	}
-	res, err := part.PublishExport(ctx, p)
+	switch c := c.(type) {
+	case *queue.Enqueue:
+		res = queue.Result{Code: code.OK, Publishes: make([]queue.PublishResult, 1)}
+		res.Publishes[0], err = part.PublishExport(ctx, c.Publishes[0])
+	case *queue.Retention:
+		res, err = part.RemoveLetters(ctx, c.Remove)
+	}
 	return res, asPassing(err, code.NotReplica)
 }
 
-// publishExportAt publishes at another host.
-func (n *Node) publishExportAt(ctx context.Context, host, shard uint64, p queue.Publish) (queue.PublishResult, error) {
-	raw, err := queue.EncodeCommand(nil, &queue.Enqueue{Stamp: 1, Publishes: []queue.Publish{p}})
+// carryAt applies a carried command at another host.
+func (n *Node) carryAt(ctx context.Context, host, shard uint64, command queue.Command) (queue.Result, error) {
+	raw, err := queue.EncodeCommand(nil, command)
 	if err != nil {
-		return queue.PublishResult{}, err
+		return queue.Result{}, err
 	}
 	c, base := n.raft.Peers().Client(host)
 	resp, err := peerv1connect.NewOutboxServiceClient(c, base).Publish(ctx, connect.NewRequest(&peerv1.OutboxPublishRequest{Shard: shard, Command: raw}))
 	if err != nil {
-		return queue.PublishResult{}, peer.FromConnect(err)
+		return queue.Result{}, peer.FromConnect(err)
 	}
 	res, err := queue.DecodeResult(resp.Msg.GetResult())
-	if err != nil || len(res.Publishes) != 1 {
-		return queue.PublishResult{}, code.Maybe(code.Internal, err, "the answer of host %d cannot be read", host)
+	if _, publishes := command.(*queue.Enqueue); err != nil || publishes && len(res.Publishes) != 1 {
+		return queue.Result{}, code.Maybe(code.Internal, err, "the answer of host %d cannot be read", host)
 	}
-	return res.Publishes[0], nil
+	return res, nil
 }
 
 // exportService takes what the outboxes of other hosts carry.
@@ -148,29 +163,35 @@ type exportService struct{ n *Node }
 
 // Publish implements peerv1connect.OutboxServiceHandler.
 func (s exportService) Publish(ctx context.Context, r *connect.Request[peerv1.OutboxPublishRequest]) (*connect.Response[peerv1.OutboxPublishResponse], error) {
-	p, err := exportOf(r.Msg.GetCommand())
+	c, err := carriedOf(r.Msg.GetCommand())
 	if err != nil {
 		return nil, peer.ToConnect(err)
 	}
-	res, err := s.n.publishExport(ctx, r.Msg.GetShard(), p)
+	res, err := s.n.carryHere(ctx, r.Msg.GetShard(), c)
 	if err != nil {
 		return nil, peer.ToConnect(causeOf(err))
 	}
-	out := queue.Result{Code: code.OK, Publishes: []queue.PublishResult{res}}
-	return connect.NewResponse(&peerv1.OutboxPublishResponse{Result: queue.EncodeResult(nil, &out)}), nil
+	return connect.NewResponse(&peerv1.OutboxPublishResponse{Result: queue.EncodeResult(nil, &res)}), nil
 }
 
-// exportOf reads the publish of an outbox.
-func exportOf(raw []byte) (queue.Publish, error) {
+// carriedOf reads the publish of an outbox, or the publish or the removal of a redrive.
+func carriedOf(raw []byte) (queue.Command, error) {
 	c, err := queue.DecodeCommand(raw)
 	if err != nil {
-		return queue.Publish{}, code.New(code.Malformed, "%v", err)
+		return nil, code.New(code.Malformed, "%v", err)
 	}
-	e, ok := c.(*queue.Enqueue)
-	if !ok || len(e.Publishes) != 1 || e.Publishes[0].Producer.Kind != queue.ProducerOutbox {
-		return queue.Publish{}, code.New(code.InvalidArgument, "command: it is to be one publish of a dead-letter outbox")
+	switch c := c.(type) {
+	case *queue.Enqueue:
+		if p := c.Publishes; len(p) == 1 && (p[0].Producer.Kind == queue.ProducerOutbox || p[0].Only != "") {
+			return c, nil
+		}
+	case *queue.Retention:
+		if len(c.Remove) > 0 {
+			return c, nil
+		}
 	}
-	return e.Publishes[0], nil
+	return nil, code.New(code.InvalidArgument,
+		"command: it is to be one publish of a dead-letter outbox, or a step of a redrive")
 }
 
 // mayNameDeadLetterQueue refuses a dead-letter queue that does not exist, or from which dead letters come back to the queue

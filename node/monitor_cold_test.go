@@ -70,7 +70,7 @@ func coldQueuesHaveFigures(f coldFleet) {
 	f.withoutWake(func() {
 		byBacklog := &tierqv1.ListQueueStatsRequest{Sort: "waiting", Descending: true, Limit: 2}
 		shows(v, v.ListQueueStats, byBacklog, func(t *assert.CollectT, l *tierqv1.ListQueueStatsResponse) {
-			require.Equal(t, []uint32{16, 1, 1, 0, 0, 0}, l.ViewCounts)
+			require.Equal(t, []uint32{16, 1, 1, 0, 0, 0, 0}, l.ViewCounts)
 			wide := l.Queues[0]
 			require.Equal(t, "wide", wide.Name)
 			require.True(t, wide.Cold)

@@ -282,6 +282,7 @@ func (n *Node) serve(ls Listeners) {
 		reflection.Mount(mux)
 		n.growing = n.growths.Drive(public)
 		n.moveTasks = n.openMoveTasks(public)
+		public.MountRedrives(mux, n.moveTasks.Service())
 		n.apiAddr = ls.API.Addr()
 		guard := func(h http.Handler) http.Handler { return n.access.Guard(n.quotas.SeatCalls(h, count), count) }
 		n.api = newServer(plainhttp.Split(withoutForeignPages(n, public.PlainHTTP(guard)), api.Relays(guard(mux))))

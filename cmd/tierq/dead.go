@@ -18,8 +18,11 @@ import (
 )
 
 func deadCommand(a *app) *cobra.Command {
-	return parent("dead", "list, redrive and purge dead letters", deadList(a), deadRedrive(a), deadPurge(a))
+	return parent("dead", "list, redrive and purge dead letters", deadList(a), deadRedrive(a), deadStatus(a),
+		deadCancel(a), deadPurge(a))
 }
+
+const movedUsage = "the letters in the group's dead-letter queue, in place of those in the group"
 
 func deadList(a *app) *cobra.Command {
 	var group string
@@ -28,6 +31,7 @@ func deadList(a *app) *cobra.Command {
 	var at cursor
 	var which deadFilter
 	var in partitionFlag
+	var moved bool
 	c := &cobra.Command{
 		Use:   "list QUEUE",
 		Short: "list a group's dead letters; with --json also their bodies",
@@ -39,19 +43,43 @@ func deadList(a *app) *cobra.Command {
 			if limit < 1 {
 				return usagef("--limit %d: it is at least 1", limit)
 			}
-			if err := cmp.Or(which.check(), at.check(in, false)); err != nil {
+			cursorIn := in
+			if moved = moved || which.dead.String() != ""; moved {
+				cursorIn = partitionFlag{} // The cursor is a place in the dead-letter queue.
+			}
+			if err := cmp.Or(which.check(), at.check(cursorIn, false)); err != nil {
 				return err
+			}
+			others := &tierqv1.ListMovedLettersRequest{
+				Queue: args[0], Group: group, Letters: which.letters(in, nil), FromPartition: at.partition,
+				FromAddress: at.address,
+			}
+			if moved && from > 0 {
+				return usagef("--moved excludes --from: go on with --cursor")
+			}
+			if moved {
+				others.Limit = limit
+				return a.failingFast(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+					return a.listMoved(ctx, c, others)
+				})
 			}
 			req := &tierqv1.ListDeadLettersRequest{
 				Queue: args[0], Partition: in.given, Group: group, ReasonPrefix: which.reason, OlderThanMs: which.ms(),
 				FromPartition: at.partition, FromAddress: cmp.Or(at.address, from),
 			}
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error { return a.listDead(ctx, c, req, limit) })
+			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				err := a.listDead(ctx, c, req, limit)
+				if err == nil && at.address == 0 {
+					a.noteMoved(ctx, c, &which, others)
+				}
+				return err
+			})
 		},
 	}
 	c.Flags().StringVar(&group, "group", "", "consumer group (default: the queue's default group)")
 	c.Flags().Uint64Var(&from, "from", 0, "from this address on")
 	c.Flags().Uint32Var(&limit, "limit", 100, "most dead letters")
+	c.Flags().BoolVar(&moved, "moved", false, movedUsage)
 	in.add(c, "all, one after the other")
 	which.add(c)
 	at.add(c)
@@ -62,11 +90,13 @@ func deadList(a *app) *cobra.Command {
 type deadFilter struct {
 	reason string
 	older  time.Duration
+	dead   givenName
 }
 
 func (f *deadFilter) add(c *cobra.Command) {
 	c.Flags().StringVar(&f.reason, "reason", "", "only those whose reason begins so")
 	c.Flags().DurationVar(&f.older, "older", 0, "only those that have been dead for so long")
+	c.Flags().Var(&f.dead, "dead-letter-queue", "look for moved letters in this queue; empty: in none (default: the group's)")
 }
 
 func (f *deadFilter) check() error {
@@ -79,11 +109,6 @@ func (f *deadFilter) check() error {
 func (f *deadFilter) ms() uint64 { return uint64(f.older.Milliseconds()) }
 
 func (a *app) listDead(ctx context.Context, c *client.Client, req *tierqv1.ListDeadLettersRequest, limit uint32) error {
-	t := newTable("ADDRESS", "ATTEMPTS", "REASON", "FIRST_FAILURE", "DEAD", "BYTES", "EXPORT", "EXPORT_NUMBER")
-	if a.json {
-		t.columns = append(t.columns, "BODY", "BODY_BASE64")
-	}
-	t.columns = append(t.columns, "PARTITION")
 	rows, next, err := readPages(limit, func(n uint32) ([]*tierqv1.DeadLetter, bool, error) {
 		req.Limit = n
 		res, err := c.FindDeadLetters(ctx, req)
@@ -93,6 +118,19 @@ func (a *app) listDead(ctx context.Context, c *client.Client, req *tierqv1.ListD
 	if err != nil {
 		return err
 	}
+	t := a.deadTable(rows)
+	if next != nil {
+		return a.printCut(t, cursor{partition: next.Partition, address: next.Address})
+	}
+	return a.print(t)
+}
+
+func (a *app) deadTable(rows []*tierqv1.DeadLetter) *table {
+	t := newTable("ADDRESS", "ATTEMPTS", "REASON", "FIRST_FAILURE", "DEAD", "BYTES", "EXPORT", "EXPORT_NUMBER")
+	if a.json {
+		t.columns = append(t.columns, "BODY", "BODY_BASE64")
+	}
+	t.columns = append(t.columns, "PARTITION")
 	for _, d := range rows {
 		t.rows = append(t.rows, append(deadRow(d, a.json), d.Partition))
 		if len(d.Key) > 0 && utf8.Valid(d.Key) {
@@ -102,10 +140,7 @@ func (a *app) listDead(ctx context.Context, c *client.Client, req *tierqv1.ListD
 		alsoHeaders(t, d.Headers)
 	}
 	addIfUsed(t, "PRIORITY", rows, (*tierqv1.DeadLetter).GetPriority)
-	if next != nil {
-		return a.printCut(t, cursor{partition: next.Partition, address: next.Address})
-	}
-	return a.print(t)
+	return t
 }
 
 func deadRow(d *tierqv1.DeadLetter, body bool) []any {
@@ -174,68 +209,24 @@ func (f *deadSelection) args(args []string) ([]uint64, error) {
 
 // rounds repeats a call about dead letters until it says that nothing is left, each with the time of a call of its own.
 // A round that fails names where to go on.
-func (a *app) rounds(ctx context.Context, f *deadSelection, round func(ctx context.Context, c *client.Client, from, limit uint64) (done, next uint64, err error)) error {
-	return a.failingFast(ctx, func(ctx context.Context, c *client.Client) error {
-		for from, left := f.from, f.limit; ; {
-			done, next, err := round(ctx, c, from, left)
-			switch {
-			case err != nil && from != f.from:
-				where := ""
-				if f.next > 0 {
-					where = " --partition " + strconv.FormatUint(uint64(f.next), 10) + ", and with the partitions behind it"
-				}
-				a.complain("not all is done: go on with --from " + strconv.FormatUint(from, 10) + where)
-				return err
-			case err != nil || next == 0 || f.limit > 0 && done >= left:
-				return err
+func (a *app) rounds(f *deadSelection, round func(from, limit uint64) (done, next uint64, err error)) error {
+	for from, left := f.from, f.limit; ; {
+		done, next, err := round(from, left)
+		switch {
+		case err != nil && from != f.from:
+			where := ""
+			if f.next > 0 {
+				where = " --partition " + strconv.FormatUint(uint64(f.next), 10) + ", and with the partitions behind it"
 			}
-			if from = next; f.limit > 0 {
-				left -= done
-			}
+			a.complain("not all is done: go on with --from " + strconv.FormatUint(from, 10) + where)
+			return err
+		case err != nil || next == 0 || f.limit > 0 && done >= left:
+			return err
 		}
-	})
-}
-
-func deadRedrive(a *app) *cobra.Command {
-	var f deadSelection
-	var rate uint32
-	c := &cobra.Command{
-		Use:   "redrive QUEUE [ADDRESS...]",
-		Short: "make dead letters deliverable again",
-		Args:  cobra.MinimumNArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			addresses, err := f.args(args)
-			if err != nil {
-				return err
-			}
-			var redriven, skipped, matched uint64
-			err = a.rounds(cmd.Context(), &f, func(ctx context.Context, c *client.Client, from, limit uint64) (uint64, uint64, error) {
-				res, err := c.RedriveSelected(ctx, &tierqv1.RedriveDeadLettersRequest{
-					Queue: args[0], Partition: f.in.given, FromPartition: f.next, Group: f.group, Addresses: rest(addresses, from), ReasonPrefix: f.reason, OlderThanMs: f.ms(), FromAddress: unless(addresses, from),
-					Limit: limit, RatePerSecond: rate, DryRun: f.dryRun,
-				})
-				if err != nil {
-					return 0, 0, err
-				}
-				f.next = res.NextPartition
-				redriven, skipped, matched = redriven+res.Redriven, skipped+res.Skipped, matched+res.Matched
-				return res.Redriven + res.Skipped + res.Matched, res.NextAddress, nil
-			})
-			t := newTable("REDRIVEN", "SKIPPED")
-			t.add(redriven, skipped)
-			if f.dryRun {
-				t = newTable("MATCHED")
-				t.add(matched)
-			}
-			if err != nil && redriven+skipped+matched == 0 {
-				return err
-			}
-			return errors.Join(a.printOne(t), err)
-		},
+		if from = next; f.limit > 0 {
+			left -= done
+		}
 	}
-	f.add(c)
-	c.Flags().Uint32Var(&rate, "rate", 0, "at most so many a second (default: no limit)")
-	return c
 }
 
 // rest is what is left of named addresses, in their order, from one on; 0 is all.
@@ -256,6 +247,7 @@ func unless(addresses []uint64, from uint64) uint64 {
 
 func deadPurge(a *app) *cobra.Command {
 	var f deadSelection
+	var moved bool
 	c := &cobra.Command{
 		Use:   "purge QUEUE [ADDRESS...]",
 		Short: "remove dead letters for good",
@@ -265,31 +257,51 @@ func deadPurge(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			var purged, matched uint64
-			err = a.rounds(cmd.Context(), &f, func(ctx context.Context, c *client.Client, from, limit uint64) (uint64, uint64, error) {
-				res, err := c.PurgeSelected(ctx, &tierqv1.PurgeDeadLettersRequest{
-					Queue: args[0], Partition: f.in.given, FromPartition: f.next, Group: f.group, Addresses: rest(addresses, from), ReasonPrefix: f.reason, OlderThanMs: f.ms(), FromAddress: unless(addresses, from),
-					Limit: limit, DryRun: f.dryRun,
-				})
-				if err != nil {
-					return 0, 0, err
+			if moved = moved || f.dead.String() != ""; moved && f.from > 0 {
+				return usagef("--moved excludes --from")
+			}
+			purge := func(ctx context.Context, c *client.Client) (uint64, error) {
+				return a.purgeInGroup(ctx, c, &f, args[0], addresses)
+			}
+			if moved {
+				purge = func(ctx context.Context, c *client.Client) (uint64, error) {
+					return f.purgeMoved(ctx, c, args[0], addresses)
 				}
-				f.next = res.NextPartition
-				purged, matched = purged+res.Purged, matched+res.Matched
-				return res.Purged + res.Matched, res.NextAddress, nil
+			}
+			var n uint64
+			err = a.failingFast(cmd.Context(), func(ctx context.Context, c *client.Client) (err error) {
+				n, err = purge(ctx, c)
+				return err
 			})
 			t := newTable("PURGED")
-			t.add(purged)
 			if f.dryRun {
 				t = newTable("MATCHED")
-				t.add(matched)
 			}
-			if err != nil && purged+matched == 0 {
+			if t.add(n); err != nil && n == 0 {
 				return err
 			}
 			return errors.Join(a.printOne(t), err)
 		},
 	}
 	f.add(c)
+	c.Flags().BoolVar(&moved, "moved", false, movedUsage)
 	return c
+}
+
+// purgeInGroup removes or counts the selected letters in the group itself. The number also holds after an error.
+func (a *app) purgeInGroup(ctx context.Context, c *client.Client, f *deadSelection, name string,
+	addresses []uint64) (n uint64, err error) {
+	err = a.rounds(f, func(from, limit uint64) (uint64, uint64, error) {
+		res, err := c.PurgeSelected(ctx, &tierqv1.PurgeDeadLettersRequest{
+			Queue: name, Partition: f.in.given, FromPartition: f.next, Group: f.group, Addresses: rest(addresses, from),
+			ReasonPrefix: f.reason, OlderThanMs: f.ms(), FromAddress: unless(addresses, from), Limit: limit,
+			DryRun: f.dryRun,
+		})
+		if err != nil {
+			return 0, 0, err
+		}
+		f.next, n = res.NextPartition, n+res.Purged+res.Matched
+		return res.Purged + res.Matched, res.NextAddress, nil
+	})
+	return n, err
 }

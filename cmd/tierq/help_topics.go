@@ -49,11 +49,17 @@ tierq message remove orders 2:17 --group billing --take-held`,
 tierq message bury orders --group billing --header v=1 --why "old format"`,
 	"dead list": `
 tierq dead list orders --group billing
-tierq dead list orders --group billing --reason timeout --older 1h`,
+tierq dead list orders --group billing --reason timeout --older 1h
+tierq dead list orders --group billing --moved   # in the dead-letter queue`,
 	"dead redrive": `
 tierq dead redrive orders --group billing --all --dry-run
 tierq dead redrive orders --group billing --all --rate 50
 tierq dead redrive orders 17 18 --group billing   # by address`,
+	"dead status": `
+tierq dead status orders
+tierq dead status orders --follow   # until the running redrives have ended`,
+	"dead cancel": `
+tierq dead cancel orders --group billing`,
 	"dead purge": `
 tierq dead purge orders --group billing --older 7d`,
 	"schedule put": `

@@ -76,6 +76,12 @@ var needed = map[string]Role{
 	tierqv1connect.ScheduleServiceResumeScheduleProcedure: RoleAdmin,
 	tierqv1connect.ScheduleServiceRunScheduleProcedure:    RoleAdmin,
 
+	tierqv1connect.RedriveServiceListRedrivesProcedure:      RoleConsume,
+	tierqv1connect.RedriveServiceListMovedLettersProcedure:  RoleConsume,
+	tierqv1connect.RedriveServiceStartRedriveProcedure:      RoleAdmin,
+	tierqv1connect.RedriveServiceCancelRedriveProcedure:     RoleAdmin,
+	tierqv1connect.RedriveServicePurgeMovedLettersProcedure: RoleAdmin,
+
 	tierqv1connect.QueueServiceCreateQueueProcedure:        RoleAdmin,
 	tierqv1connect.QueueServiceDeleteQueueProcedure:        RoleAdmin,
 	tierqv1connect.GroupServiceCreateGroupProcedure:        RoleAdmin,

@@ -175,13 +175,22 @@ func (s *Server) turn(ctx context.Context, queue string, n int) uint32 {
 	return s.router.Turn([2]string{TenantOf(ctx), queue}, n)
 }
 
-// Mount registers the services on mux.
-func (s *Server) Mount(mux Mux) {
-	mux = gatedMux{mux, s}
-	opts := []connect.HandlerOption{
+func (s *Server) handlerOptions() []connect.HandlerOption {
+	return []connect.HandlerOption{
 		connect.WithCompressMinBytes(math.MaxInt), // compressing answers costs more CPU than the network they save
 		connect.WithInterceptors(endWithCause{}, serverStreams{s}, connect.UnaryInterceptorFunc(s.intercept)),
 	}
+}
+
+// MountRedrives registers RedriveService, whose handler is built on Services.
+func (s *Server) MountRedrives(mux Mux, h tierqv1connect.RedriveServiceHandler) {
+	gatedMux{mux, s}.Handle(tierqv1connect.NewRedriveServiceHandler(h, s.handlerOptions()...))
+}
+
+// Mount registers the services on mux.
+func (s *Server) Mount(mux Mux) {
+	mux = gatedMux{mux, s}
+	opts := s.handlerOptions()
 	mux.Handle(tierqv1connect.NewQueueServiceHandler(queueService{s}, opts...))
 	mux.Handle(tierqv1connect.NewGroupServiceHandler(groupService{s}, opts...))
 	mux.Handle(tierqv1connect.NewAdminServiceHandler(adminService{s}, opts...))

@@ -56,7 +56,11 @@ func serve(t *testing.T, o Options) *httptest.Server {
 	}
 	o.Messages = struct{ Messages }{}
 	o.Monitor, o.Layouts, o.Schedules = struct{ Monitor }{}, struct{ Layouts }{}, struct{ Schedules }{}
-	NewServer(o).Mount(mux)
+	server := NewServer(o)
+	server.Mount(mux)
+	server.MountRedrives(mux, struct {
+		tierqv1connect.RedriveServiceHandler
+	}{})
 	s := httptest.NewUnstartedServer(mux)
 	p := new(http.Protocols)
 	p.SetHTTP1(true)

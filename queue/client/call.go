@@ -33,6 +33,7 @@ type apis struct {
 
 	replication func() tierqv1connect.ReplicationServiceClient
 	layout      func() tierqv1connect.LayoutServiceClient
+	redrive     func() tierqv1connect.RedriveServiceClient
 	schedule    func() tierqv1connect.ScheduleServiceClient
 	message     func() tierqv1connect.MessageServiceClient
 	monitor     func() tierqv1connect.MonitorServiceClient
@@ -57,6 +58,7 @@ func newAPIs(hc connect.HTTPClient, scheme, addr string) *apis {
 
 		replication: stubs(tierqv1connect.NewReplicationServiceClient, hc, base),
 		layout:      stubs(tierqv1connect.NewLayoutServiceClient, hc, base),
+		redrive:     stubs(tierqv1connect.NewRedriveServiceClient, hc, base),
 		schedule:    stubs(tierqv1connect.NewScheduleServiceClient, hc, base),
 		message:     stubs(tierqv1connect.NewMessageServiceClient, hc, base),
 		monitor:     stubs(tierqv1connect.NewMonitorServiceClient, hc, base),

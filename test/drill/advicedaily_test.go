@@ -207,6 +207,19 @@ func adviseOnHeldMessages(a *advising) {
 	a.take(a.own(), "orders", "workers", 1)
 	a.mends(a.do(explain), "inFlightAdvice: group configure", "$Q group workers config max_in_flight")
 	a.take(a.own(), "orders", "workers", 1)
+	adviseOnMovedLetters(a)
+}
+
+func adviseOnMovedLetters(a *advising) {
+	a.do("tierq queue create $Q-dead; tierq group create $Q mover --start latest --dead-letter-queue $Q-dead")
+	a.do("tierq send $Q m")
+	a.reject(a.own(), "orders", "mover", 1)
+	listed := a.until("tierq dead list $Q --group mover", "(?s)^ADDRESS[^\n]*\n[^\n]*1 more of")
+	require.Contains(a.t, a.looks(listed, "noteMoved: dead list"), "moved")
+	a.do("tierq queue configure $Q --max-messages 1")
+	waits := a.fails("tierq dead redrive $Q --group mover --all --timeout 1s")
+	require.Contains(a.t, a.do(a.advice(waits, "follow: dead cancel")), "cancelled")
+	require.Contains(a.t, a.fails(a.advice(waits, "follow: dead status")), "stopped before its end")
 }
 
 func adviseOnQuotas(a *advising) {
@@ -310,6 +323,7 @@ func adviseOnTyping(a *advising) {
 	for _, c := range [][2]string{
 		{"tierq lookup $Q x 1", "lookupCommand: browse"},
 		{"tierq dead redrive $Q x", "dead.go args: dead list"},
+		{"tierq dead status $Q x", "withRedrives: dead status"},
 		{"tierq delayed cancel $Q 1 --due x", "delayedArgs: delayed list"},
 		{"tierq group move $Q '$default' x", "groupMove: status"},
 		{"tierq host drain x", "hostID: host list"},

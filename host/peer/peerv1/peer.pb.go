@@ -28,6 +28,7 @@ type OutboxPublishRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Shard uint64                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
 	// An encoded Enqueue command (queue/FORMAT.md#commands) of one publish of a dead-letter outbox. Its stamp does not count.
+	// From catalog level 5 on also a publish for one group, or a Retention of which only the removals count.
 	Command       []byte `protobuf:"bytes,2,opt,name=command,proto3" json:"command,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -37,6 +37,7 @@ var views = [...]func(*tierqv1.QueueStats) bool{
 	tierqv1.QueueView_QUEUE_VIEW_NO_CONSUMER: func(s *tierqv1.QueueStats) bool {
 		return slices.Contains(s.Concerns, concernNoConsumer)
 	},
+	tierqv1.QueueView_QUEUE_VIEW_MOVED: func(s *tierqv1.QueueStats) bool { return s.Load.GetMoved() > 0 },
 }
 
 // figure reads the number by which a queue is sorted; false if it is absent.

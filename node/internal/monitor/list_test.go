@@ -58,7 +58,7 @@ func TestList(t *testing.T) {
 	}
 
 	out, _ := list(slices.Values(queues), all, &request{Search: "mail", View: tierqv1.QueueView_QUEUE_VIEW_DEAD})
-	require.Equal(t, []uint32{2, 1, 1, 1, 1, 0}, out.ViewCounts)
+	require.Equal(t, []uint32{2, 1, 1, 1, 1, 0, 0}, out.ViewCounts)
 	require.Equal(t, [3]uint64{1, 3, 0}, [3]uint64{uint64(out.Matched), out.Dead, out.Delayed})
 	require.Len(t, views, len(tierqv1.QueueView_name))
 }

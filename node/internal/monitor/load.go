@@ -60,7 +60,9 @@ func (q *queueFigures) load(parts []partitionFigures) *tierqv1.QueueLoad {
 		load.Bytes += p.stored.Bytes
 		load.Delayed += p.stored.Delayed
 		for _, g := range p.groups {
-			load.Dead += g.Dead
+			if load.Dead += g.Dead; g.Config.GetDeadLetterQueue() != "" {
+				load.Moved += g.Exported
+			}
 			unfinished[g.Name] += g.Unfinished
 			load.Waiting = max(load.Waiting, unfinished[g.Name])
 		}

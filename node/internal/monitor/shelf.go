@@ -32,6 +32,7 @@ type shelved struct {
 	// known says that all partitions have been read. The other figures need it.
 	known                  bool
 	waiting, dead, delayed uint64
+	moved                  uint64
 	oldest                 time.Time // since when the oldest message waits; zero: none does
 }
 

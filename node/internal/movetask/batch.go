@@ -92,7 +92,7 @@ func moved(letter *tierqv1.Message, shard uint64, to catalog.Queue) *tierqv1.Out
 		DedupId: fmt.Appendf(nil, "\x00move/%d/%d", shard, letter.GetAddress()),
 	}
 	for _, h := range letter.GetHeaders() {
-		if !strings.HasPrefix(h.GetName(), "tierq-dead-") && !strings.HasPrefix(h.GetName(), "tierq-first-") {
+		if isOwnHeader(h) {
 			out.Headers = append(out.Headers, h)
 		}
 	}
@@ -100,6 +100,11 @@ func moved(letter *tierqv1.Message, shard uint64, to catalog.Queue) *tierqv1.Out
 		out.DelayMs = seconds * 1000
 	}
 	return out
+}
+
+// isOwnHeader says whether a letter had a header before it died.
+func isOwnHeader(h *tierqv1.Header) bool {
+	return !strings.HasPrefix(h.GetName(), "tierq-dead-") && !strings.HasPrefix(h.GetName(), "tierq-first-")
 }
 
 // publish stores a batch whole. After an error that is no refusal, the batch may be stored.

@@ -15,9 +15,10 @@ const reportEvery = time.Second
 // driver keeps one run for each active task while this host leads the catalog. Without tasks it has no timer.
 type driver struct {
 	Options
-	runs    map[uint64]*run // by source queue
-	led     bool            // this host led the catalog at the last look
-	running sync.WaitGroup
+	runs     map[uint64]*run        // by source queue
+	redrives map[[2]uint64]*redrive // by queue and id
+	led      bool                   // this host led the catalog at the last look
+	running  sync.WaitGroup
 }
 
 func (d *driver) drive(ctx context.Context) {
@@ -25,7 +26,7 @@ func (d *driver) drive(ctx context.Context) {
 	var report <-chan time.Time
 	for ctx.Err() == nil {
 		changed := d.Member.Changed()
-		if d.follow(ctx); report == nil && len(d.runs) > 0 {
+		if d.follow(ctx); report == nil && len(d.runs)+len(d.redrives) > 0 {
 			report = time.After(reportEvery)
 		}
 		select {
@@ -33,6 +34,7 @@ func (d *driver) drive(ctx context.Context) {
 		case <-changed:
 		case <-report:
 			d.report(ctx)
+			d.reportRedrives(ctx)
 			report = nil
 		}
 	}
@@ -62,6 +64,7 @@ func (d *driver) follow(ctx context.Context) {
 		}
 	}
 	d.runs, d.led = wanted, leads
+	d.followRedrives(ctx, v)
 }
 
 // begin starts a run. A task that was there before this host led may have had another driver.
@@ -88,4 +91,51 @@ func (d *driver) report(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, reportEvery)
 	defer cancel()
 	_, _ = d.Member.Change(ctx, &catalog.ReportTasks{Reports: reports})
+}
+
+// followRedrives is follow for redrives.
+func (d *driver) followRedrives(ctx context.Context, v *catalog.View) {
+	var active []catalog.Redrive
+	if d.led {
+		active = v.ActiveRedrives()
+	}
+	wanted := make(map[[2]uint64]*redrive, len(active))
+	for _, record := range active {
+		key := [2]uint64{record.QueueID, record.ID}
+		r := d.redrives[key]
+		if r == nil {
+			source, _ := v.QueueByID(record.QueueID)
+			own, stop := context.WithCancel(fleet.AsOwner(ctx, v, source))
+			r = newRedrive(d.Options, source, record)
+			r.stop = stop
+			d.running.Go(func() { r.run(own) })
+		}
+		if wanted[key] = r; record.State == catalog.TaskCancelling {
+			r.cancel()
+		}
+	}
+	for key, r := range d.redrives {
+		if wanted[key] != r {
+			r.stop()
+		}
+	}
+	d.redrives = wanted
+}
+
+// reportRedrives is report for redrives.
+func (d *driver) reportRedrives(ctx context.Context) {
+	v := d.Member.View()
+	var reports []catalog.RedriveProgress
+	for _, r := range d.redrives {
+		p := *r.progress.Load()
+		if have, ok := v.Redrive(p.QueueID, p.ID); ok && have.RedriveProgress != p {
+			reports = append(reports, p)
+		}
+	}
+	if len(reports) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, reportEvery)
+	defer cancel()
+	_, _ = d.Member.Change(ctx, &catalog.ReportRedrives{Reports: reports})
 }

@@ -31,10 +31,10 @@ type sourceQueue struct {
 	queue catalog.Queue
 }
 
-// groups returns the default group in each partition that has it, after all changes so far.
-func (s sourceQueue) groups(ctx context.Context) ([]*tierqv1.Group, error) {
+// group returns a group in each partition that has it, after all changes so far.
+func (s sourceQueue) group(ctx context.Context, name string) ([]*tierqv1.Group, error) {
 	list, err := route.Call(ctx, s.Groups.ListGroups, &tierqv1.ListGroupsRequest{Queue: s.queue.Name})
-	g := defaultGroup(list.GetGroups())
+	g := named(list.GetGroups(), name)
 	switch {
 	case g == nil:
 		return nil, err
@@ -44,8 +44,8 @@ func (s sourceQueue) groups(ctx context.Context) ([]*tierqv1.Group, error) {
 	return []*tierqv1.Group{g}, nil
 }
 
-func defaultGroup(groups []*tierqv1.Group) *tierqv1.Group {
-	if i := slices.IndexFunc(groups, func(g *tierqv1.Group) bool { return g.GetName() == api.DefaultGroup }); i >= 0 {
+func named(groups []*tierqv1.Group, name string) *tierqv1.Group {
+	if i := slices.IndexFunc(groups, func(g *tierqv1.Group) bool { return g.GetName() == name }); i >= 0 {
 		return groups[i]
 	}
 	return nil
@@ -53,7 +53,8 @@ func defaultGroup(groups []*tierqv1.Group) *tierqv1.Group {
 
 // measure writes into a new task what the source holds now.
 func (s sourceQueue) measure(ctx context.Context, t *catalog.Task) error {
-	if _, err := s.groups(ctx); err != nil { // A partition without a quorum would describe an old state.
+	// A partition without a quorum would describe an old state.
+	if _, err := s.group(ctx, api.DefaultGroup); err != nil {
 		return err
 	}
 	for p := range uint32(len(s.queue.Shards)) {
@@ -64,7 +65,7 @@ func (s sourceQueue) measure(ctx context.Context, t *catalog.Task) error {
 		}
 		q := out.GetQueue()
 		t.Ends = append(t.Ends, q.GetLastAddress())
-		if g := defaultGroup(q.GetGroups()); g != nil {
+		if g := named(q.GetGroups(), api.DefaultGroup); g != nil {
 			t.ToMove, t.Acked = t.ToMove+g.GetUnfinished(), t.Acked+g.GetAcked()
 		} else {
 			t.ToMove += q.GetMessages()
@@ -75,7 +76,7 @@ func (s sourceQueue) measure(ctx context.Context, t *catalog.Task) error {
 
 // look returns the group's count of acks, and whether the group has finished every message up to ends.
 func (s sourceQueue) look(ctx context.Context, ends []uint64) (acked uint64, finished bool, err error) {
-	groups, err := s.groups(ctx)
+	groups, err := s.group(ctx, api.DefaultGroup)
 	open := slices.Clone(ends)
 	for _, g := range groups {
 		acked += g.GetAcked()

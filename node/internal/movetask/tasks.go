@@ -1,4 +1,5 @@
-// Package movetask moves the messages of a dead-letter queue to other queues, as SQS's move tasks do.
+// Package movetask moves the messages of a dead-letter queue to other queues, as SQS's move tasks do. It also runs
+// redrives: the tasks that give one group its dead letters again (service.go, redrive.go).
 //
 // A task is a record of the catalog. Any full host starts, cancels and lists tasks, and the host that leads the catalog
 // drives them (node/DESIGN.md#move-tasks). The package does not know which queues SQS allows as source or destination.
@@ -65,11 +66,16 @@ type Catalog interface {
 	ReadCatalog(ctx context.Context) (*catalog.View, error)
 }
 
+// Carrier applies, in a shard on any host, an Enqueue of one publish for one group or a Retention that only removes. It
+// sets the stamp. A result has the code OK, and that of an Enqueue has one publish.
+type Carrier func(ctx context.Context, shard uint64, c queue.Command) (queue.Result, error)
+
 // Options are what Tasks works with. All are required.
 type Options struct {
 	Member   *fleet.Member
 	Catalog  Catalog
 	Services api.Services
+	Carry    Carrier
 	// Now is the host's wall clock, which fails while the fleet refuses it.
 	Now func() (queue.Stamp, error)
 	// OnFailure hears of each error that delays a task.

@@ -42,6 +42,14 @@ func (p *Partition) PublishExport(ctx context.Context, pub queue.Publish) (queue
 	}
 }
 
+// RemoveLetters purges single messages of a dead-letter queue, on any replica.
+func (p *Partition) RemoveLetters(ctx context.Context, letters []queue.Address) (queue.Result, error) {
+	if err := p.needLevel(ctx, queue.LevelLimits, "removals of letters"); err != nil {
+		return queue.Result{}, err
+	}
+	return p.carried(ctx, &queue.Retention{Stamp: p.raft.Stamp(), Remove: letters})
+}
+
 func (p *Partition) takesPriorities(ctx context.Context) bool {
 	options, _ := p.fleet.Options(p.shard)
 	return options.Ordering != queue.OrderKey && p.needLevel(ctx, queue.LevelLimits, "priorities") == nil

@@ -92,6 +92,8 @@ const (
 	QueueView_QUEUE_VIEW_ONE_DISK QueueView = 4
 	// Queues with the concern no-consumer.
 	QueueView_QUEUE_VIEW_NO_CONSUMER QueueView = 5
+	// Queues whose load has moved letters.
+	QueueView_QUEUE_VIEW_MOVED QueueView = 6
 )
 
 // Enum value maps for QueueView.
@@ -103,6 +105,7 @@ var (
 		3: "QUEUE_VIEW_DELAYED",
 		4: "QUEUE_VIEW_ONE_DISK",
 		5: "QUEUE_VIEW_NO_CONSUMER",
+		6: "QUEUE_VIEW_MOVED",
 	}
 	QueueView_value = map[string]int32{
 		"QUEUE_VIEW_ALL":         0,
@@ -111,6 +114,7 @@ var (
 		"QUEUE_VIEW_DELAYED":     3,
 		"QUEUE_VIEW_ONE_DISK":    4,
 		"QUEUE_VIEW_NO_CONSUMER": 5,
+		"QUEUE_VIEW_MOVED":       6,
 	}
 )
 
@@ -1458,8 +1462,10 @@ type QueueLoad struct {
 	InPerSecond    *float64 `protobuf:"fixed64,10,opt,name=in_per_second,json=inPerSecond,proto3,oneof" json:"in_per_second,omitempty"`
 	OutPerSecond   *float64 `protobuf:"fixed64,11,opt,name=out_per_second,json=outPerSecond,proto3,oneof" json:"out_per_second,omitempty"`
 	AgainPerSecond *float64 `protobuf:"fixed64,12,opt,name=again_per_second,json=againPerSecond,proto3,oneof" json:"again_per_second,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The letters that the groups which name a dead-letter queue have ever moved. They may have left that queue since.
+	Moved         uint64 `protobuf:"varint,13,opt,name=moved,proto3" json:"moved,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *QueueLoad) Reset() {
@@ -1572,6 +1578,13 @@ func (x *QueueLoad) GetOutPerSecond() float64 {
 func (x *QueueLoad) GetAgainPerSecond() float64 {
 	if x != nil && x.AgainPerSecond != nil {
 		return *x.AgainPerSecond
+	}
+	return 0
+}
+
+func (x *QueueLoad) GetMoved() uint64 {
+	if x != nil {
+		return x.Moved
 	}
 	return 0
 }
@@ -2415,7 +2428,7 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\x0fwaiting_history\x18\b \x03(\x02R\x0ewaitingHistory\x126\n" +
 	"\x17groups_without_consumer\x18\t \x03(\tR\x15groupsWithoutConsumer\x12\x12\n" +
 	"\x04cold\x18\n" +
-	" \x01(\bR\x04cold\"\xf6\x03\n" +
+	" \x01(\bR\x04cold\"\x8c\x04\n" +
 	"\tQueueLoad\x12\x18\n" +
 	"\awaiting\x18\x01 \x01(\x04R\awaiting\x12\x1a\n" +
 	"\bmessages\x18\x02 \x01(\x04R\bmessages\x12\x14\n" +
@@ -2429,7 +2442,8 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\rin_per_second\x18\n" +
 	" \x01(\x01H\x03R\vinPerSecond\x88\x01\x01\x12)\n" +
 	"\x0eout_per_second\x18\v \x01(\x01H\x04R\foutPerSecond\x88\x01\x01\x12-\n" +
-	"\x10again_per_second\x18\f \x01(\x01H\x05R\x0eagainPerSecond\x88\x01\x01B\x10\n" +
+	"\x10again_per_second\x18\f \x01(\x01H\x05R\x0eagainPerSecond\x88\x01\x01\x12\x14\n" +
+	"\x05moved\x18\r \x01(\x04R\x05movedB\x10\n" +
 	"\x0e_oldest_age_msB\f\n" +
 	"\n" +
 	"_in_flightB\f\n" +
@@ -2508,14 +2522,15 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\x13QUEUE_STATE_HEALTHY\x10\x01\x12\x18\n" +
 	"\x14QUEUE_STATE_ONE_DISK\x10\x02\x12\x19\n" +
 	"\x15QUEUE_STATE_READ_ONLY\x10\x03\x12\x17\n" +
-	"\x13QUEUE_STATE_STOPPED\x10\x04*\x9a\x01\n" +
+	"\x13QUEUE_STATE_STOPPED\x10\x04*\xb0\x01\n" +
 	"\tQueueView\x12\x12\n" +
 	"\x0eQUEUE_VIEW_ALL\x10\x00\x12\x17\n" +
 	"\x13QUEUE_VIEW_CONCERNS\x10\x01\x12\x13\n" +
 	"\x0fQUEUE_VIEW_DEAD\x10\x02\x12\x16\n" +
 	"\x12QUEUE_VIEW_DELAYED\x10\x03\x12\x17\n" +
 	"\x13QUEUE_VIEW_ONE_DISK\x10\x04\x12\x1a\n" +
-	"\x16QUEUE_VIEW_NO_CONSUMER\x10\x052\xf3\x03\n" +
+	"\x16QUEUE_VIEW_NO_CONSUMER\x10\x05\x12\x14\n" +
+	"\x10QUEUE_VIEW_MOVED\x10\x062\xf3\x03\n" +
 	"\x0eMonitorService\x12A\n" +
 	"\bOverview\x12\x19.tierq.v1.OverviewRequest\x1a\x1a.tierq.v1.OverviewResponse\x12S\n" +
 	"\x0eListQueueStats\x12\x1f.tierq.v1.ListQueueStatsRequest\x1a .tierq.v1.ListQueueStatsResponse\x12P\n" +

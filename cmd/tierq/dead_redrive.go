@@ -1,0 +1,176 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+
+	"github.com/tierq/tierq/host/catalog"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// redriving is one run of `dead redrive`.
+type redriving struct {
+	*app
+	deadSelection
+	rate      uint32
+	detach    bool
+	queue     string
+	addresses []uint64
+}
+
+func deadRedrive(a *app) *cobra.Command {
+	r := &redriving{app: a}
+	c := &cobra.Command{
+		Use:   "redrive QUEUE [ADDRESS...]",
+		Short: "make dead letters deliverable again, also those in the group's dead-letter queue",
+		Args:  cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if r.addresses, err = r.args(args); err != nil {
+				return err
+			}
+			if r.queue = args[0]; r.detach && (r.dryRun || r.inGroupOnly()) {
+				return usagef("--detach excludes --dry-run, --from and more than %d addresses",
+					catalog.MaxRedriveAddresses)
+			}
+			return a.failingFast(cmd.Context(), r.run)
+		},
+	}
+	r.add(c)
+	c.Flags().Lookup("from").Usage = "from this address on, and only letters in the group itself"
+	c.Flags().Uint32Var(&r.rate, "rate", 0, "at most so many a second (default: no limit)")
+	c.Flags().BoolVar(&r.detach, "detach", false, "start the redrive, and do not wait for its end")
+	return c
+}
+
+// inGroupOnly says that the fleet has no redrive for what is asked.
+func (r *redriving) inGroupOnly() bool {
+	return r.from > 0 || len(r.addresses) > catalog.MaxRedriveAddresses
+}
+
+// lacksRedrives says whether a refusal comes from a fleet that is not wholly upgraded, or has no room for a redrive.
+func lacksRedrives(err error) bool {
+	e := code.Of(err)
+	return e != nil && (e.Code == code.LimitReached || connect.CodeOf(e.Cause) == connect.CodeUnimplemented)
+}
+
+func (r *redriving) run(ctx context.Context, c *client.Client) error {
+	if r.dryRun {
+		return r.count(ctx, c)
+	}
+	if len(r.addresses) > 0 && !r.detach && !r.inGroupOnly() {
+		found, err := r.inGroup(ctx, c, true)
+		if err != nil {
+			return err
+		}
+		if found.GetMatched() == uint64(len(r.addresses)) && r.rate == 0 { // One call does it.
+			return r.runHere(ctx, c, nil)
+		}
+	}
+	if r.inGroupOnly() {
+		return r.runHere(ctx, c, nil)
+	}
+	started, err := c.StartRedrive(ctx, &tierqv1.StartRedriveRequest{
+		Queue: r.queue, Group: r.group, Letters: r.letters(r.deadSelection.in, r.addresses), Limit: r.limit,
+		RatePerSecond: r.rate,
+	})
+	switch {
+	case lacksRedrives(err) && !r.detach:
+		return r.runHere(ctx, c, err)
+	case err != nil:
+		return err
+	case r.detach:
+		return r.printOne(redriveTable(started))
+	}
+	last, err := r.follow(ctx, c, r.queue, started)
+	if err = cmp.Or(err, outcomeOf(last)); err != nil && last.GetRedriven()+last.GetSkipped() == 0 {
+		return err
+	}
+	return errors.Join(r.printCounts(last.GetRedriven(), last.GetSkipped()), err)
+}
+
+func (r *redriving) printCounts(redriven, skipped uint64) error {
+	t := newTable("REDRIVEN", "SKIPPED")
+	t.add(redriven, skipped)
+	return r.printOne(t)
+}
+
+// runHere redrives the letters in the group by calls of this process. refusal is why the fleet does not do so.
+func (r *redriving) runHere(ctx context.Context, c *client.Client, refusal error) error {
+	sum, err := r.inGroup(ctx, c, false)
+	if err == nil {
+		err = r.leftOut(ctx, c, refusal, sum.GetRedriven())
+	}
+	if err != nil && sum.GetRedriven()+sum.GetSkipped() == 0 {
+		return err
+	}
+	return errors.Join(r.printCounts(sum.GetRedriven(), sum.GetSkipped()), err)
+}
+
+// leftOut tells of a refusal that has kept moved letters out. It is an error if no other letter was found.
+func (r *redriving) leftOut(ctx context.Context, c *client.Client, refusal error, found uint64) error {
+	if refusal == nil {
+		return nil
+	}
+	dead := r.deadLetterQueue(ctx, c, r.queue, r.group)
+	if dead == "" {
+		return nil
+	}
+	if q, err := c.DescribeQueue(ctx, dead); err == nil && q.GetMessages() == 0 || code.Is(err, code.UnknownQueue) {
+		return nil
+	}
+	if found == 0 {
+		return refusal
+	}
+	r.complain(fmt.Sprintf("the letters in the dead-letter queue %s are left out: %s", dead, code.Of(refusal).Text))
+	return nil
+}
+
+// inGroup redrives or counts the letters that lie in the group itself. The sum also holds after an error.
+func (r *redriving) inGroup(ctx context.Context, c *client.Client,
+	dryRun bool) (*tierqv1.RedriveDeadLettersResponse, error) {
+	sum, f := &tierqv1.RedriveDeadLettersResponse{}, r.deadSelection
+	err := r.rounds(&f, func(from, limit uint64) (uint64, uint64, error) {
+		res, err := c.RedriveSelected(ctx, &tierqv1.RedriveDeadLettersRequest{
+			Queue: r.queue, Partition: f.in.given, FromPartition: f.next, Group: f.group,
+			Addresses: rest(r.addresses, from), FromAddress: unless(r.addresses, from), ReasonPrefix: f.reason,
+			OlderThanMs: f.ms(), Limit: limit, RatePerSecond: r.rate, DryRun: dryRun,
+		})
+		if err != nil {
+			return 0, 0, err
+		}
+		f.next, sum.Matched = res.NextPartition, sum.Matched+res.Matched
+		sum.Redriven, sum.Skipped = sum.Redriven+res.Redriven, sum.Skipped+res.Skipped
+		return res.Redriven + res.Skipped + res.Matched, res.NextAddress, nil
+	})
+	return sum, err
+}
+
+// count is the dry run.
+func (r *redriving) count(ctx context.Context, c *client.Client) error {
+	sum, err := r.inGroup(ctx, c, true)
+	matched := sum.GetMatched()
+	if err == nil && !r.inGroupOnly() && (r.limit == 0 || matched < r.limit) {
+		var moved uint64
+		moved, err = r.countMoved(ctx, c, r.queue, r.addresses, r.limit-min(r.limit, matched))
+		if matched += moved; lacksRedrives(err) {
+			err = r.leftOut(ctx, c, err, matched)
+		}
+	}
+	if err != nil && matched == 0 {
+		return err
+	}
+	return errors.Join(r.printMatched(matched), err)
+}
+
+func (a *app) printMatched(n uint64) error {
+	t := newTable("MATCHED")
+	t.add(n)
+	return a.printOne(t)
+}
