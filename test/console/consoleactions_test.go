@@ -57,6 +57,7 @@ func TestConsoleActions(t *testing.T) {
 			a.listConsumers()
 			a.resetOnePartition()
 			a.findAndAct()
+			a.actOnLetters()
 			a.filterEvents()
 			a.manageAccess("tenant-" + way)
 			if a.byCommand {
@@ -333,7 +334,7 @@ func (a actor) redriveAndPurge() {
 	a.awaitDead(nil)
 }
 
-// redrive uses a rate at which the page needs several calls, and a call ends inside a partition.
+// redrive uses a rate at which the fleet needs several steps, and a step ends inside a partition.
 func (a actor) redrive(n int) {
 	a.Fill(".redrive", "At most", "0")
 	a.See(".redrive [role=alert]", "Rate")

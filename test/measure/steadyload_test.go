@@ -202,6 +202,12 @@ func (s *steady) startKeyed(c *client.Client) {
 		if len(purge) > 0 {
 			_, err = c.PurgeDeadLetters(s.running, l.name, steadyGroup, purge...)
 		}
+		if half := len(redrive) / 2; half > 0 && err == nil { // A redrive of the fleet takes the first half.
+			_, err = c.StartRedrive(s.running, &tierqv1.StartRedriveRequest{
+				Queue: l.name, Group: steadyGroup, Letters: &tierqv1.LetterSelection{Addresses: redrive[:half]},
+			})
+			redrive = redrive[half:]
+		}
 		if len(redrive) > 0 && err == nil {
 			_, _, err = c.RedriveDeadLetters(s.running, l.name, steadyGroup, redrive...)
 		}

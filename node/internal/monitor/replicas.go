@@ -119,6 +119,8 @@ func trimmed(g *tierqv1.Group, d depth) *tierqv1.Group {
 		Name: g.Name, Id: g.Id, Partition: g.Partition, HomeHost: g.HomeHost, Unfinished: g.Unfinished, Acked: g.Acked,
 		Dead: g.Dead, Retrying: g.Retrying, RetriesTotal: g.RetriesTotal, DeadTotal: g.DeadTotal, Exports: g.Exports,
 		Config: &tierqv1.GroupConfig{MaxInFlight: c.MaxInFlight, Paused: c.Paused, DeadLetterQueue: c.DeadLetterQueue},
+
+		Exported: g.Exported,
 	}
 }
 

@@ -7,6 +7,7 @@ import {FleetService} from '../gen/tierq/v1/fleet_pb';
 import {LayoutService} from '../gen/tierq/v1/layout_pb';
 import {MessageService} from '../gen/tierq/v1/message_pb';
 import {MonitorService} from '../gen/tierq/v1/monitor_pb';
+import {RedriveService} from '../gen/tierq/v1/redrive_pb';
 import {ScheduleService} from '../gen/tierq/v1/schedule_pb';
 import {AdminService, Effect, ErrorDetailSchema, GroupService, QueueService} from '../gen/tierq/v1/tierq_pb';
 import {token} from './settings';
@@ -31,6 +32,7 @@ export const api = {
   messages: createClient(MessageService, transport),
   monitor: createClient(MonitorService, transport),
   queues: createClient(QueueService, transport),
+  redrives: createClient(RedriveService, transport),
   schedules: createClient(ScheduleService, transport),
 };
 

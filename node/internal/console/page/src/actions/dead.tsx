@@ -3,13 +3,22 @@ import type {Cli} from '../cli';
 import {plural} from '../format';
 import {current, usePoll} from '../poll';
 import type {Action} from '../ui/dialog';
-import {UserText} from '../ui/parts';
+import {Command, UserText} from '../ui/parts';
+import {byPartition} from '../ui/select';
 
 /** The dead letters of a group whose reasons begin with `reason`. */
 export interface Selection {
   queue: QueueRef;
   group: string;
   reason: string;
+}
+
+/** Letters that the user has ticked. */
+export interface Ticked {
+  letters: {address: bigint; partition: number}[];
+  /** They lie in the dead-letter queue. */
+  moved: boolean;
+  done: () => void;
 }
 
 export function deadCli(verb: string, s: Selection, flags?: Cli['flags']): Cli {
@@ -19,89 +28,126 @@ export function deadCli(verb: string, s: Selection, flags?: Cli['flags']): Cli {
   };
 }
 
-interface Step {
-  queue: string;
-  group: string;
-  reasonPrefix: string;
+interface Place {
   fromAddress: bigint;
   fromPartition: number;
 }
 
-/** Repeats a call from where the last one has ended. The call returns nothing if it wants to stop. */
-async function walk(
-  s: Selection, call: (step: Step) => Promise<{nextAddress: bigint; nextPartition: number} | undefined>,
-): Promise<void> {
-  const step = {queue: s.queue.name, group: s.group, reasonPrefix: s.reason, fromAddress: 0n, fromPartition: 0};
-  for (let next = await call(step); next?.nextAddress; next = await call(step)) {
-    step.fromAddress = next.nextAddress;
-    step.fromPartition = next.nextPartition;
-  }
+/** Repeats a call from where the last one has ended, and adds up a count of its answers. */
+async function sum<A extends {nextAddress: bigint; nextPartition: number}>(
+  call: (at: Place) => Promise<A>, count: (answer: A) => bigint,
+): Promise<number> {
+  let n = 0, at = {fromAddress: 0n, fromPartition: 0};
+  do {
+    const answer = await call(at);
+    n += Number(count(answer));
+    at = {fromAddress: answer.nextAddress, fromPartition: answer.nextPartition};
+  } while (at.fromAddress > 0);
+  return n;
 }
 
-/** The dry run of a redrive. */
-export async function countDead(s: Selection): Promise<number> {
-  let matched = 0;
-  await walk(s, async step => {
-    const answer = await api.groups.redriveDeadLetters({...step, dryRun: true}, of(s.queue));
-    matched += Number(answer.matched);
-    return answer;
-  });
-  return matched;
+const inGroup = (s: Selection) => ({queue: s.queue.name, group: s.group, reasonPrefix: s.reason});
+export const inFleet = (s: Selection) => ({queue: s.queue.name, group: s.group, letters: {reasonPrefix: s.reason}});
+
+/** Counts the letters in the group, or those in its dead-letter queue. */
+export function countDead(s: Selection, moved: boolean): Promise<number> {
+  return moved
+    ? sum(at => api.redrives.listMovedLetters({...inFleet(s), ...at, count: true}, of(s.queue)), a => a.matched)
+    : sum(at => api.groups.redriveDeadLetters({...inGroup(s), ...at, dryRun: true}, of(s.queue)), a => a.matched);
 }
 
-export interface Progress {
-  total: number;
-  redriven: number;
-  skipped: number;
+function purge(s: Selection, moved: boolean, named?: {partition: number; addresses: bigint[]}): Promise<number> {
+  const letters = named ?? {reasonPrefix: s.reason};
+  const base = {queue: s.queue.name, group: s.group};
+  return moved
+    ? sum(at => api.redrives.purgeMovedLetters({...base, letters, ...at}, of(s.queue)), a => a.purged)
+    : sum(at => api.groups.purgeDeadLetters({...base, ...letters, ...at, limit: 10_000n}, of(s.queue)), a => a.purged);
 }
 
-/**
- * Redrives at most as many dead letters as a dry run finds, so that the work ends although more keep dying.
- * A stop waits for the running call, so that the count stays exact.
- */
-export async function redrive(s: Selection, rate: number, stop: AbortSignal, tell: (p: Progress) => void) {
-  const p = {total: await countDead(s), redriven: 0, skipped: 0};
-  tell({...p});
-  let notBefore = 0;
-  await walk(s, async step => {
-    const limit = Math.min(Math.ceil(rate / 2), 1000, p.total - p.redriven - p.skipped);
-    if (limit <= 0) return undefined;
-    await new Promise(resolve => setTimeout(resolve, notBefore - performance.now()));
-    if (stop.aborted) return undefined;
-    const began = performance.now();
-    const answer = await api.groups.redriveDeadLetters({...step, limit: BigInt(limit)}, of(s.queue));
-    notBefore = began + Number(answer.redriven) / rate * 1000;
-    p.redriven += Number(answer.redriven);
-    p.skipped += Number(answer.skipped);
-    tell({...p});
-    return answer;
-  });
-}
-
-function Matched({selection}: {selection: Selection}) {
-  const matched = current(usePoll(selection, () => countDead(selection), {version: 'one dry run is enough'}));
+function Matched({selection, moved}: {selection: Selection; moved: boolean}) {
+  const matched = current(usePoll(selection, () => countDead(selection, moved), {version: 'one dry run is enough'}));
   return matched === undefined ? null : <b>A dry run finds {plural(matched, 'dead letter')}.</b>;
 }
 
-export function purgeDead(s: Selection): Action {
+const removed = (n: number) => `${plural(n, 'dead letter was', 'dead letters were')} removed.`;
+
+/** `from` names the dead-letter queue, if the letters there are meant. */
+export function purgeDead(s: Selection, from?: string): Action {
+  const moved = from !== undefined;
   return {
     title: `Remove dead letters of ${s.queue.name} for good?`,
     text: <>
       This removes {s.reason ? <>the dead letters whose reason begins with “<UserText text={s.reason}/>”</>
-        : 'all dead letters'} from the group {s.group}. A backup is the only way back. <Matched selection={s}/>
+        : 'all dead letters'} {moved ? `that the group ${s.group} has in ${from}` : `from the group ${s.group}`}.
+      A backup is the only way back. <Matched selection={s} moved={moved}/>
     </>,
     button: 'Remove for good',
     plan: () => ({
-      cli: deadCli('purge', s),
-      confirm: s.queue.name,
+      cli: deadCli('purge', s, {moved}), confirm: s.queue.name, run: async () => removed(await purge(s, moved)),
+    }),
+  };
+}
+
+/** Addresses are of one partition, so each partition has its own command and call. */
+function onTicked(
+  s: Selection, t: Ticked, cli: Cli, call: (partition: number, addresses: bigint[]) => Promise<number>,
+) {
+  const parts = byPartition(t.letters);
+  const clis = parts.map(([partition, addresses]): Cli => ({
+    ...cli, args: [s.queue.name, ...addresses], flags: {...cli.flags, all: false, reason: undefined, partition},
+  }));
+  return {
+    others: clis.slice(0, -1).map(one => <Command cli={one}/>),
+    cli: clis.at(-1) ?? cli,
+    run: async () => {
+      let n = 0;
+      for (const [partition, addresses] of parts) n += await call(partition, addresses);
+      t.done();
+      return n;
+    },
+  };
+}
+
+export function purgeTicked(s: Selection, t: Ticked): Action {
+  const {others, cli, run} = onTicked(s, t, deadCli('purge', s, {moved: t.moved}),
+    (partition, addresses) => purge(s, t.moved, {partition, addresses}));
+  return {
+    title: `Remove ${plural(t.letters.length, 'dead letter')} of ${s.queue.name} for good?`,
+    text: <>A backup is the only way back.{others}</>,
+    button: 'Remove for good',
+    plan: () => ({cli, confirm: s.queue.name, run: async () => removed(await run())}),
+  };
+}
+
+export function redriveTicked(s: Selection, t: Ticked): Action {
+  const base = {queue: s.queue.name, group: s.group};
+  const {others, cli, run} = onTicked(s, t, deadCli('redrive', s), async (partition, addresses) => {
+    if (!t.moved) {
+      return Number((await api.groups.redriveDeadLetters({...base, partition, addresses}, of(s.queue))).redriven);
+    }
+    await api.redrives.startRedrive({...base, letters: {partition, addresses}}, of(s.queue));
+    return addresses.length;
+  });
+  const said = (n: number) => t.moved ? `A redrive has begun for ${plural(n, 'dead letter')}.`
+    : `${plural(n, 'dead letter was', 'dead letters were')} sent again.`;
+  return {
+    title: `Send ${plural(t.letters.length, 'dead letter')} of ${s.queue.name} again?`,
+    text: <>A letter goes back to the group {s.group} alone, and begins again at attempt 1.{others}</>,
+    button: 'Send again',
+    plan: () => ({cli, run: async () => said(await run())}),
+  };
+}
+
+export function cancelRedrive(queue: QueueRef, id: bigint): Action {
+  return {
+    title: 'Stop this redrive?',
+    text: 'The letters that were sent again stay so, and the others stay dead.',
+    button: 'Stop the redrive',
+    plan: () => ({
+      cli: {verb: 'dead cancel', args: [queue.name, id], tenant: queue.tenant},
       run: async () => {
-        let purged = 0n;
-        await walk(s, async step => {
-          const answer = await api.groups.purgeDeadLetters({...step, limit: 10_000n}, of(s.queue));
-          purged += answer.purged;
-          return answer;
-        });
-        return `${plural(purged, 'dead letter was', 'dead letters were')} removed.`;
+        await api.redrives.cancelRedrive({queue: queue.name, id}, of(queue));
+        return 'The redrive stops.';
       },
     }),
   };

@@ -2,94 +2,123 @@ import {useLayoutEffect, useState} from 'preact/hooks';
 
 import type {DeadReason} from '../../gen/tierq/v1/monitor_pb';
 import type {Group} from '../../gen/tierq/v1/tierq_pb';
-import type {Selection} from '../actions/dead';
 import {api, of, type QueueRef} from '../api';
-import {may, useFleet} from '../fleet';
 import {num, plural} from '../format';
 import {current, usePoll} from '../poll';
 import {changed, replace} from '../route';
-import {addressColumn, Bytes, MessageDetail, messageId} from '../ui/message';
-import {Hint, Loaded, QueueLink, Section, Time, Unit, UserText} from '../ui/parts';
-import {Pager, RowButton, Table, useCursors} from '../ui/table';
-import {messagesOnAPage, type Place, turn} from './browse';
+import {encode} from '../text';
+import {Hint, Loaded, ProblemText, QueueLink, Section, Time, Unit, UserText} from '../ui/parts';
+import {RowButton, Table} from '../ui/table';
+import {Letters, MovedLetters, movedPoll, Reason} from './letters';
 import {QueuePicker} from './picker';
 import {useQueueStats} from './queue';
-import {Redrive} from './redrive';
+import {Redrive, Redrives, useRedrives} from './redrive';
 
-const Reason = ({text}: {text: string}) => text ? <UserText text={text}/> : <Unit>without a reason</Unit>;
+const maxReasonBytes = 255;
 
-/** Changes whenever a dead letter comes or goes. */
-const versionOf = (g: Group) => `${g.dead} ${g.deadTotal}`;
+/** More reasons would push the actions, and the progress of a redrive, off the screen. */
+const firstReasons = 8;
 
-function Letters({selection, group}: {selection: Selection; group: Group}) {
-  const {queue, reason} = selection;
-  const cursors = useCursors<Place>();
-  const [openId, setOpen] = useState('');
-  const request = {queue: queue.name, group: group.name, reasonPrefix: reason, ...cursors.at, limit: messagesOnAPage};
-  const poll = usePoll(request, o => api.groups.listDeadLetters(request, of(queue, o)), {version: versionOf(group)});
-  return <Section title="The dead letters"><Loaded poll={poll}>{page => {
-    const open = page.deadLetters.find(m => messageId(m) === openId) ?? page.deadLetters[0];
-    return <div class="cols even">
-      <div>
-        <Table label="Dead letters" class="picks" rows={page.deadLetters} id={messageId} selected={open}
-          empty="None is on this page." columns={[
-            addressColumn(open, setOpen, group.partitions.length),
-            {title: 'Died', class: 'whole', cell: m => <Time at={m.deadUnixMs}/>},
-            {title: 'Body', class: 'clip body', cell: m => <Bytes data={m.body}/>},
-          ]}/>
-        <Pager back={cursors.back} next={turn(cursors.go, page)}/>
-      </div>
-      {open && <MessageDetail message={open} facts={[
-        ['Reason', <Reason text={open.reason}/>],
-        ['Attempts', num(open.attempts)],
-        ['First failure', open.firstFailureUnixMs > 0 && <Time at={open.firstFailureUnixMs}/>],
-        ['To the dead-letter queue', open.exportState],
-      ]}/>}
-    </div>;
-  }}</Loaded></Section>;
+/** How many letters a group has ever moved to the dead-letter queue that it names. */
+const movedBy = (g: Group) => g.config?.deadLetterQueue ? g.exported : 0n;
+
+/** Adds up the reasons of two lists, the most frequent first. */
+function merged(lists: DeadReason[][]): DeadReason[] {
+  const all = new Map<string, DeadReason>();
+  for (const r of lists.flat()) {
+    const o = all.get(r.reason);
+    all.set(r.reason, o ? {
+      ...r, count: r.count + o.count, maxAttempts: Math.max(r.maxAttempts, o.maxAttempts),
+      firstUnixMs: r.firstUnixMs < o.firstUnixMs ? r.firstUnixMs : o.firstUnixMs,
+      lastUnixMs: r.lastUnixMs > o.lastUnixMs ? r.lastUnixMs : o.lastUnixMs,
+    } : r);
+  }
+  return [...all.values()].toSorted((a, b) => Number(b.count - a.count));
 }
 
-function GroupDead({queue, group}: {queue: QueueRef; group: Group}) {
-  const admin = may(useFleet(), 'admin');
-  const [reason, setReason] = useState('');
-  const request = {queue: queue.name, group: group.name};
-  const poll = usePoll(request, o => api.monitor.listDeadReasons(request, of(queue, o)),
-    {version: versionOf(group), everyMs: group.dead > 10_000 ? 15_000 : 1000, timeoutMs: 15_000});
-  const selection = {queue, group: group.name, reason};
-  // The fleet selects by the start of a reason, so a reason also takes the reasons that begin with it.
-  const wider = reason ? current(poll)?.reasons.filter(r => r.reason !== reason && r.reason.startsWith(reason)) : [];
+function Reasons({rows, reason, choose}: {rows: DeadReason[]; reason: string; choose: (reason: string) => void}) {
+  const [all, setAll] = useState(false);
   const pick = (r: DeadReason) => r.reason
-    ? <RowButton pressed={r.reason === reason} onClick={() => setReason(r.reason === reason ? '' : r.reason)}>
+    ? <RowButton pressed={r.reason === reason} onClick={() => choose(r.reason === reason ? '' : r.reason)}>
       <Reason text={r.reason}/></RowButton>
     : <Reason text=""/>;
   return <>
+    <Table label="Reasons" class="picks reasons" rows={all ? rows : rows.slice(0, firstReasons)} id={r => r.reason}
+      selected={reason ? rows.find(r => r.reason === reason) : undefined} empty="The group has no dead letters."
+      columns={[
+        {title: 'Reason', class: 'text', cell: pick},
+        {title: 'Messages', class: 'n', cell: r => num(r.count)},
+        {title: 'Attempts', class: 'n minor', cell: r => num(r.maxAttempts)},
+        {title: 'First', class: 'whole minor', cell: r => <Time at={r.firstUnixMs}/>},
+        {title: 'Last', class: 'whole', cell: r => <Time at={r.lastUnixMs}/>},
+      ]}/>
+    {rows.length > firstReasons && <button type="button" class="plain" onClick={() => setAll(!all)}>
+      {all ? 'Show fewer reasons' : `Show all ${num(rows.length)} reasons`}
+    </button>}
+  </>;
+}
+
+function GroupDead({queue, group}: {queue: QueueRef; group: Group}) {
+  const [reason, setReason] = useState('');
+  const tasks = useRedrives(queue, group.name);
+  const version = `${group.dead} ${group.deadTotal}`;
+  const movedVersion = `${group.exported} ${tasks.map(t => `${t.id} ${t.state} ${t.redriven}`).join()}`;
+  const request = {queue: queue.name, group: group.name};
+  const poll = usePoll(request, o => api.monitor.listDeadReasons(request, of(queue, o)),
+    {version, everyMs: group.dead > 10_000 ? 15_000 : 1000, timeoutMs: 15_000});
+  const from = group.config?.deadLetterQueue;
+  const there = usePoll([request, from, from && movedVersion],
+    async o => from ? await api.redrives.listMovedLetters({...request, count: true}, of(queue, o)) : undefined,
+    movedPoll);
+  const moved = current(there);
+  const someMoved = moved !== undefined && (moved.matched > 0 || moved.nextAddress > 0);
+  const rows = merged([current(poll)?.reasons ?? [], moved?.reasons ?? []]);
+  const selection = {queue, group: group.name, reason};
+  // The fleet selects by the start of a reason, so a reason also takes the reasons that begin with it.
+  const wider = reason ? rows.filter(r => r.reason !== reason && r.reason.startsWith(reason)) : [];
+  const tooLong = encode(reason).length > maxReasonBytes;
+  return <>
     <Section title={<>Why they died in <QueueLink queue={queue}/><Unit>group {group.name}</Unit></>}>
-      <Loaded poll={poll}>{({reasons, other, counted, incomplete}) => <>
-        <Table label="Reasons" class="picks reasons" rows={reasons} id={r => r.reason}
-          selected={reason ? reasons.find(r => r.reason === reason) : undefined} empty="The group has no dead letters."
-          columns={[
-            {title: 'Reason', class: 'text', cell: pick},
-            {title: 'Messages', class: 'n', cell: r => num(r.count)},
-            {title: 'Attempts', class: 'n minor', cell: r => num(r.maxAttempts)},
-            {title: 'First', class: 'whole minor', cell: r => <Time at={r.firstUnixMs}/>},
-            {title: 'Last', class: 'whole', cell: r => <Time at={r.lastUnixMs}/>},
-          ]}/>
-        {other > 0 && <Hint>{plural(other, 'more has a rarer reason', 'more have rarer reasons')}.</Hint>}
-        {incomplete && <Hint>Only the first {num(counted)} of {num(group.dead)} dead letters are counted.</Hint>}
-      </>}</Loaded>
+      <Loaded poll={poll}>{({counted, incomplete}) => {
+        const other = rows.reduce((n, r) => n - r.count, counted + (moved?.matched ?? 0n));
+        return <>
+          {from && !moved && rows.length === 0 ? !there.problem && <p class="hint loading">Loading…</p>
+            : <Reasons rows={rows} reason={reason} choose={setReason}/>}
+          {other > 0 && <Hint>{plural(other, 'more has a rarer reason', 'more have rarer reasons')}.</Hint>}
+          {incomplete && <Hint>Only the first {num(counted)} of {num(group.dead)} dead letters are counted.</Hint>}
+        </>;
+      }}</Loaded>
+      {someMoved && <Hint>
+        {plural(moved.matched, 'of these lies', 'of these lie')} in the dead-letter queue {from}.
+        {moved.nextAddress > 0 && ' Only the first part of that queue is counted.'}
+      </Hint>}
+      {there.problem && <p class="problem" role="alert">
+        The dead-letter queue {from} cannot be read now: <ProblemText problem={there.problem}/>
+      </p>}
     </Section>
     <Section title={reason ? <>Reasons that begin with “<UserText text={reason}/>”</> : 'All reasons'}
       acts={reason && <button type="button" class="plain" onClick={() => setReason('')}>Take all reasons</button>}>
-      {wider?.length ? <Hint>This includes {plural(wider.length, 'longer reason')} of the list.</Hint> : null}
-      {admin ? <Redrive selection={selection}/> : <Hint>A redrive takes a token with the role admin.</Hint>}
+      <label class="field prefix">
+        <span>Reason begins with</span>
+        <input name="reason" value={reason} autocomplete="off" autocapitalize="off" spellcheck={false}
+          onInput={e => setReason(e.currentTarget.value)}/>
+      </label>
+      {wider.length > 0 && <Hint>This includes {plural(wider.length, 'longer reason')} of the list.</Hint>}
+      {tooLong ? <p class="problem" role="alert">Reason: use at most {maxReasonBytes} bytes.</p>
+        : <Redrive selection={selection} inGroup={group.dead > 0} moved={someMoved}/>}
+      <Redrives queue={queue} tasks={tasks}/>
     </Section>
-    {group.dead > 0 && <Letters key={reason} selection={selection} group={group}/>}
+    {!tooLong && <div key={reason}>
+      {group.dead > 0 && <Letters selection={selection} group={group} version={version}/>}
+      {someMoved && from && <MovedLetters selection={selection} group={group} version={movedVersion} from={from}/>}
+    </div>}
   </>;
 }
 
 function QueueDead({queue, name}: {queue: QueueRef; name: string}) {
   const poll = useQueueStats(queue);
-  const most = name ? undefined : poll.data?.groups.toSorted((a, b) => Number(b.dead - a.dead))[0]?.name;
+  const most = name ? undefined
+    : poll.data?.groups.toSorted((a, b) => Number(b.dead - a.dead || movedBy(b) - movedBy(a)))[0]?.name;
   useLayoutEffect(() => {
     if (most) replace(changed({group: most}));
   }, [most]);
@@ -98,7 +127,7 @@ function QueueDead({queue, name}: {queue: QueueRef; name: string}) {
     return <>
       {groups.length > 1 && <nav class="views" aria-label="Groups">{groups.map(g =>
         <a href={changed({group: g.name})} aria-current={g === group || undefined}>
-          {g.name}<Unit>{num(g.dead)}</Unit>
+          {g.name}<Unit>{movedBy(g) === 0n ? num(g.dead) : g.dead > 0 ? `${num(g.dead)} and moved` : 'moved'}</Unit>
         </a>)}
       </nav>}
       {group ? <GroupDead key={name} queue={queue} group={group}/>

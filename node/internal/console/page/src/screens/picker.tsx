@@ -22,8 +22,13 @@ interface Props {
   children: (queue: QueueRef) => ComponentChildren;
 }
 
-function headline(kind: Props['kind'], list: ListQueueStatsResponse, search: string, unknown: boolean): string {
+function headline(
+  kind: Props['kind'], list: ListQueueStatsResponse, search: string, unknown: boolean, moving: number,
+): string {
   const among = search ? ' among the queues that match' : unknown ? ' among the queues that report' : '';
+  if (list.matched === 0 && moving > 0) {
+    return `${plural(moving, 'queue has', 'queues have')} moved letters to a dead-letter queue.`;
+  }
   if (list.matched === 0) return `No ${kinds[kind].one}s${among}.`;
   const total = kind === 'dead' ? plural(list.dead, kinds.dead.one) : `${plural(list.delayed, 'message')} with a delay`;
   return `${total} in ${plural(list.matched, 'queue')}${among}.`;
@@ -36,34 +41,46 @@ export function QueuePicker({kind, queue, children}: Props) {
   const request = {allTenants: true, view: kinds[kind].view, sort: kind, descending: true, limit: listed, search};
   const poll = usePoll(request, o => api.monitor.listQueueStats(request, o), {keep: true});
   const list = current(poll);
-  const first = !queue && list?.queues[0] ? queueHref(list.queues[0], kind) : '';
+  const sources = current(usePoll([kind, search], async o => kind === 'dead'
+    ? await api.monitor.listQueueStats({...request, view: QueueView.MOVED, sort: 'name', descending: false}, o)
+    : undefined, {keep: true}));
+  const moving = sources?.matched ?? 0;
+  const top = list && (list.queues[0] ?? sources?.queues[0]);
+  const first = !queue && top ? queueHref(top, kind) : '';
+  const link = (q: QueueRef, count?: bigint) => <li key={`${q.tenant}/${q.name}`}>
+    <a href={queueHref(q, kind)} aria-current={q.name === queue?.name && q.tenant === queue.tenant || undefined}>
+      <span><QueueName queue={q}/></span> {count !== undefined && <span class="n">{num(count)}</span>}
+    </a>
+  </li>;
   // The address holds the queue, so that the queue stays open when the order of the list changes.
   useLayoutEffect(() => {
     if (first) replace(first);
   }, [first]);
   return <>
     <div class="say">
-      <h1>{list ? headline(kind, list, search, Boolean(fleet.queues?.unknown)) : kinds[kind].title}</h1>
+      <h1>{list ? headline(kind, list, search, Boolean(fleet.queues?.unknown), moving) : kinds[kind].title}</h1>
       {list?.matched === 0 && !queue && <p>{kind === 'dead'
         ? 'A message becomes a dead letter when a consumer rejects it, or when its attempts are used up.'
         : 'A message that is sent with a delay waits here until it is due.'}</p>}
+      {Boolean(list?.matched) && moving > 0 && <p>The numbers leave out the letters in dead-letter queues.</p>}
       {kind === 'delayed' && Boolean(list?.matched) &&
         <p>The numbers include stored messages that have become due. The list shows those that still wait.</p>}
     </div>
     <div class="cols side">
       <nav aria-label={`Queues with ${kinds[kind].one}s`}>
-        {(search || (list?.matched ?? 0) > listed) && <input id="find" type="search" aria-label="Filter queues"
-          placeholder="Part of a name" maxLength={255} value={search} onInput={e => setSearch(e.currentTarget.value)}/>}
+        {(search || Math.max(list?.matched ?? 0, moving) > listed) && <input id="find" type="search"
+          aria-label="Filter queues" placeholder="Part of a name" maxLength={255} value={search}
+          onInput={e => setSearch(e.currentTarget.value)}/>}
         <Loaded poll={poll}>{({queues, matched}) => <>
-          <ul>{queues.map(q => <li key={`${q.tenant}/${q.name}`}>
-            <a href={queueHref(q, kind)}
-              aria-current={q.name === queue?.name && q.tenant === queue.tenant || undefined}>
-              <span><QueueName queue={q}/></span> <span class="n">{num(q.load?.[kind] ?? 0)}</span>
-            </a>
-          </li>)}</ul>
+          <ul>{queues.map(q => link(q, q.load?.[kind] ?? 0n))}</ul>
           {matched > queues.length &&
             <Hint>{plural(matched - queues.length, 'more queue has', 'more queues have')} fewer.</Hint>}
         </>}</Loaded>
+        {sources && moving > 0 && <div class="sources">
+          <Hint>With a dead-letter queue</Hint>
+          <ul>{sources.queues.map(q => link(q))}</ul>
+          {moving > listed && <Hint>The filter finds {num(moving - listed)} more.</Hint>}
+        </div>}
       </nav>
       {queue && <div key={`${kind}/${queue.tenant}/${queue.name}`}>
         {may(fleet, 'consume') ? children(queue) : <Hint>Reading messages takes a token with the role consume.</Hint>}

@@ -1,13 +1,61 @@
-import {useLayoutEffect, useRef, useState} from 'preact/hooks';
+import {useState} from 'preact/hooks';
 
-import {countDead, deadCli, type Progress, purgeDead, redrive, type Selection} from '../actions/dead';
-import {type Problem, problemOf} from '../api';
+import {type Redrive as Task, RedriveState} from '../../gen/tierq/v1/redrive_pb';
+import {cancelRedrive, countDead, deadCli, inFleet, purgeDead, type Selection} from '../actions/dead';
+import {api, of, type Problem, problemOf, type QueueRef} from '../api';
+import {may, useFleet} from '../fleet';
 import {age, num, plural} from '../format';
-import {refreshAll} from '../poll';
+import {current, refreshAll, usePoll} from '../poll';
 import {Act, Failure} from '../ui/dialog';
-import {Command, Hint} from '../ui/parts';
+import {Command, Hint, Prose, Time, Unit, UserText} from '../ui/parts';
 
 const maxRate = 5000;
+
+/** For how long after its start an ended redrive is shown. */
+const shownMs = 3_600_000n;
+
+const isActive = (t: Task) => t.state < RedriveState.COMPLETED;
+
+/** The running redrives of a group, or else its last one if that is recent, whoever began them. */
+export function useRedrives(queue: QueueRef, group: string): Task[] {
+  const {nowUnixMs} = useFleet();
+  const [everyMs, setPause] = useState(2000);
+  const poll = usePoll([queue, group], async o => {
+    const {redrives} = await api.redrives.listRedrives({queue: queue.name}, of(queue, o));
+    setPause(redrives.some(isActive) ? 500 : 2000);
+    return redrives.filter(t => t.group === group);
+  }, {everyMs, lasting: problem => problem.unsupported});
+  const all = current(poll) ?? [];
+  return all.some(isActive) ? all.filter(isActive) : all.slice(0, 1).filter(t => t.startedUnixMs + shownMs > nowUnixMs);
+}
+
+const stateWords: Partial<Record<RedriveState, string>> = {
+  [RedriveState.RUNNING]: 'The redrive goes on if you leave this page.',
+  [RedriveState.CANCELLING]: 'Stopping…',
+  [RedriveState.CANCELLED]: 'Stopped.',
+};
+
+function TaskProgress({queue, task: t}: {queue: QueueRef; task: Task}) {
+  const admin = may(useFleet(), 'admin');
+  const reason = t.letters?.reasonPrefix;
+  const counts = t.total === undefined ? isActive(t) && 'Counting the letters.'
+    : `${num(t.redriven)} of ${num(t.total)} sent again.`;
+  return <div class="task">
+    <progress max={Math.max(1, Number(t.total ?? 0))} value={Number(t.redriven + t.skipped)} aria-label="Sent again"/>
+    <div class="acts">
+      <p>
+        {counts}
+        {t.skipped > 0 && ` ${num(t.skipped)} skipped: gone, too large, or on the way to the dead-letter queue.`}
+        {' '}{stateWords[t.state]}
+        <Unit>Begun <Time at={t.startedUnixMs}/>{reason && <> for “<UserText text={reason}/>”</>}.</Unit>
+      </p>
+      {admin && t.state === RedriveState.RUNNING && <Act action={() => cancelRedrive(queue, t.id)}>Stop</Act>}
+    </div>
+    {t.problem && <p class="problem">
+      {isActive(t) ? 'It waits' : 'It has failed'}: <Prose text={t.problem.text}/><Unit>({t.problem.name})</Unit>
+    </p>}
+  </div>;
+}
 
 interface Work {
   /** The reason that the work is for. */
@@ -15,68 +63,65 @@ interface Work {
   running?: boolean;
   /** What a dry run has found. */
   matched?: number;
-  progress?: Progress;
   problem?: Problem;
 }
 
-function progressText({total, redriven, skipped}: Progress, running?: boolean): string {
-  return `${num(redriven)} of ${num(total)} sent again.` +
-    (skipped > 0 ? ` ${num(skipped)} skipped: gone, or on the way to the dead-letter queue.` : '') +
-    (running ? ' The redrive stops if you leave this page.' : redriven + skipped < total ? ' Stopped.' : '');
+interface Props {
+  selection: Selection;
+  /** Where the group has letters. */
+  inGroup: boolean;
+  moved: boolean;
 }
 
-function Status({work: {matched, progress, problem, running}, rate}: {work: Work; rate: number}) {
-  return <div role="status" class="state">
-    {progress && <>
-      <progress max={Math.max(1, progress.total)} value={progress.redriven + progress.skipped} aria-label="Sent again"/>
-      <p>{progressText(progress, running)}</p>
-    </>}
-    {matched !== undefined && <p>
-      {plural(matched, 'dead letter')} would be sent again
-      {matched > rate && rate > 0 && `, in about ${age(matched / rate * 1000)}`}. Nothing was changed.
-    </p>}
-    {problem && <p class="problem"><Failure problem={problem}/></p>}
-  </div>;
-}
-
-export function Redrive({selection}: {selection: Selection}) {
+function Start({selection, inGroup, moved}: Props) {
   const [rateText, setRateText] = useState('50');
   const [work, setWork] = useState<Work>({});
-  const stop = useRef(new AbortController());
-  useLayoutEffect(() => () => stop.current.abort(), []);
   const rate = /^\d{1,4}$/.test(rateText) ? Number(rateText) : 0;
   const valid = rate >= 1 && rate <= maxRate;
-  const update = (change: Work) => setWork(old => ({...old, ...change}));
+  const {matched, problem} = work.reason === selection.reason ? work : {} as Work;
 
   const run = async (dry: boolean) => {
     if (work.running) return;
-    setWork({reason: selection.reason, running: true});
-    stop.current = new AbortController();
+    const done: Work = {reason: selection.reason};
+    setWork({...done, running: true});
     try {
-      if (dry) update({matched: await countDead(selection)});
-      else await redrive(selection, rate, stop.current.signal, progress => update({progress}));
+      if (dry) done.matched = await countDead(selection, false) + (moved ? await countDead(selection, true) : 0);
+      else await api.redrives.startRedrive({...inFleet(selection), ratePerSecond: rate}, of(selection.queue));
     } catch (error) {
-      const problem = problemOf(error);
-      update({problem: {...problem, maybe: problem.maybe && !dry}});
+      const failed = problemOf(error);
+      done.problem = {...failed, maybe: failed.maybe && !dry};
     }
-    update({running: false});
+    setWork(done);
     refreshAll();
   };
 
-  return <div class="redrive">
+  return <>
     <div class="acts">
-      <label>At most <input name="rate" type="number" min={1} max={maxRate} value={rateText} disabled={work.running}
+      <label>At most <input name="rate" type="number" min={1} max={maxRate} value={rateText}
         onInput={e => setRateText(e.currentTarget.value)}/> a second</label>
-      <button type="button" class="main" disabled={!valid}
-        onClick={() => work.running ? stop.current.abort() : void run(false)}>
-        {work.running && work.progress ? 'Stop' : 'Send again'}
-      </button>
+      <button type="button" class="main" disabled={!valid} aria-busy={work.running}
+        onClick={() => void run(false)}>Send again</button>
       <button type="button" disabled={!valid} onClick={() => void run(true)}>Dry run</button>
-      <Act kind="danger" action={() => purgeDead(selection)}>Remove for good</Act>
+      {(inGroup || !moved) && <Act kind="danger" action={() => purgeDead(selection)}>Remove for good</Act>}
     </div>
-    <Status work={work.running || work.reason === selection.reason ? work : {}} rate={rate}/>
+    <div role="status">
+      {matched !== undefined && <p>
+        {plural(matched, 'dead letter')} would be sent again
+        {matched > rate && rate > 0 && `, in about ${age(matched / rate * 1000)}`}. Nothing was changed.
+      </p>}
+      {problem && <p class="problem"><Failure problem={problem}/></p>}
+    </div>
     {valid ? <Command cli={deadCli('redrive', selection, {rate})}/>
       : <p class="problem" role="alert">Rate: use a whole number from 1 to {num(maxRate)}.</p>}
     <Hint>Messages that are sent again go back to this group alone, and begin again at attempt 1.</Hint>
-  </div>;
+  </>;
+}
+
+export function Redrive(props: Props) {
+  return may(useFleet(), 'admin') ? <div class="redrive"><Start {...props}/></div>
+    : <Hint>A redrive takes a token with the role admin.</Hint>;
+}
+
+export function Redrives({queue, tasks}: {queue: QueueRef; tasks: Task[]}) {
+  return <div role="status" class="redrive">{tasks.map(t => <TaskProgress key={t.id} queue={queue} task={t}/>)}</div>;
 }
