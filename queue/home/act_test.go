@@ -1,6 +1,7 @@
 package home
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -132,4 +133,52 @@ func TestADelayedMessageThatWasEndedIsNotCountedAsDelayed(t *testing.T) {
 	require.Len(t, d.all(), 5, "a redrive keeps the delay")
 	d.now += 2 * time.Hour
 	require.Equal(t, []queue.Address{2, 3}, addresses(d.all()))
+}
+
+// A poison message without a backoff is always held or being recorded as failed.
+func TestAnActCatchesAMessageThatKeepsFailing(t *testing.T) {
+	bubble(t, 1, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, k *Keeper) {
+		id := serving(t, r, queue.GroupConfig{UnlimitedAttempts: true}, 1)
+		failing, stopped := make(chan struct{}), make(chan struct{})
+		go func() {
+			defer close(stopped)
+			for n := 0; ; n++ {
+				ds, _ := k.Receive(within(time.Minute), "g", ReceiveRequest{Wait: time.Second})
+				if len(ds) == 0 {
+					return
+				}
+				if n == 3 {
+					close(failing)
+				}
+				_, _ = k.Nack(within(time.Minute), "g", []NackItem{{Receipt: ds[0].Receipt, HasDelay: true}})
+			}
+		}()
+		<-failing
+		require.Equal(t, []Acted{changed}, actOn(t, k, ActRequest{Act: ActRemove, TakeHeld: true}, 1))
+		<-stopped
+		done, _ := r.replicas[0].state.Finished(id, 1)
+		require.True(t, done)
+	})
+}
+
+// Only a burial makes a dead letter of a message that is not the first of its key.
+func TestARedrivenMessagePassesNoEarlierOneOfItsKey(t *testing.T) {
+	for name, read := range map[string]bool{"before the scan": false, "in a backlog": true} {
+		t.Run(name, func(t *testing.T) {
+			d := newDesk(t, queue.QueueOptions{Ordering: queue.OrderKey}, queue.GroupConfig{})
+			d.send(600, of("a"))
+			require.Equal(t, 1, d.act(ActBury, 500))
+			if read {
+				d.release(d.all(), ReleaseOptions{})
+			}
+			d.redriveAll()
+			var got []queue.Address
+			for ds := d.receive(1); len(ds) > 0; ds = d.receive(1) {
+				got = append(got, addresses(ds)...)
+				d.ack(ds)
+			}
+			require.Len(t, got, 600)
+			require.GreaterOrEqual(t, slices.Index(got, 500), 499)
+		})
+	}
 }

@@ -208,12 +208,16 @@ func (w *ledgerWorld) lapsed(n queue.LeaseName) bool {
 
 // checkOrder: of a key, the first unfinished, not dead message that does not go along in the same answer.
 func (w *ledgerWorld) checkOrder(d *Delivery, along ...Delivery) {
-	if !w.led.keyed || len(d.Message.Key) == 0 || w.redrove[string(d.Message.Key)] {
+	if !w.led.keyed || len(d.Message.Key) == 0 {
 		return
 	}
+	redrove := w.redrove[string(d.Message.Key)]
 	all, _, _ := w.state.Deliverables(worldGroup, 0, 1000, true)
 	for _, x := range all {
 		goes := slices.ContainsFunc(along, func(d Delivery) bool { return d.Message.Address == x.Address })
+		if redrove && (x.Retry.Round > 0 || x.Address > d.Message.Address) {
+			continue // A redriven message may come later, but not earlier.
+		}
 		if string(x.Key) == string(d.Message.Key) && !goes {
 			require.Equal(w.t, x.Address, d.Message.Address, "key %q: out of order", d.Message.Key)
 			return

@@ -344,6 +344,11 @@ func (l *Ledger) redriven(entries []*entry) error {
 	page, err := l.reader.Listed(l.id, addresses)
 	for _, e := range entries {
 		switch d := findIn(page, e.address); {
+		case d != nil && len(d.Key) > 0 && l.unscanned(d): // Earlier messages of its key may be unread.
+			if l.drop(e); d.Address < l.levels.at(0).scan {
+				l.backlogs.push(&l.chains[string(d.Key)].rest, d.Address)
+			}
+			continue
 		case d != nil:
 			e.flow, e.delayed = flowKeyOf(d.Key), d.Delayed()
 			if e.priority = l.levels.at(l.priorityOf(d.Priority)).priority; l.keyed && len(d.Key) > 0 {
