@@ -206,7 +206,9 @@ func adviseOnHeldMessages(a *advising) {
 	a.mends(a.do(explain), "resumeGroupAdvice: group resume", "$Q group workers config paused")
 	a.take(a.own(), "orders", "workers", 1)
 	a.mends(a.do(explain), "inFlightAdvice: group configure", "$Q group workers config max_in_flight")
-	a.take(a.own(), "orders", "workers", 1)
+	a.do("tierq settle nack --group workers --delay 6h -- $Q " + a.take(a.own(), "orders", "workers", 1)[0])
+	a.mends(a.do(explain+" 2"), "retryAdvice: message retry")
+	require.Regexp(a.t, `ready +1 `, a.do("tierq browse $Q --group workers --from 2 --limit 1"))
 	adviseOnMovedLetters(a)
 }
 

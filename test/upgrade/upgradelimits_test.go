@@ -14,8 +14,8 @@ import (
 	"github.com/tierq/tierq/test/internal/rig"
 )
 
-// TestUpgradeLimits: a fleet with a host of the release refuses limits, priorities, holds, filters and
-// schedules, and the Go client notices what that host ignores. Afterwards the release's command cannot erase a limit
+// TestUpgradeLimits: a fleet with a host of the release refuses limits, priorities, holds, filters, schedules
+// and removals, and the Go client notices what that host ignores. Afterwards the release's command cannot erase a limit
 // or a filter.
 func TestUpgradeLimits(t *testing.T) {
 	t.Parallel()
@@ -70,6 +70,16 @@ func TestUpgradeLimits(t *testing.T) {
 	})
 	_, err = old.ReleaseWith(t.Context(), "q", group, client.ReleaseOptions{Delay: time.Hour}, ds[0].Receipt)
 	require.ErrorContains(t, err, "finish the upgrade")
+	removal := &tierqv1.ActOnMessagesRequest{
+		Queue: "q", Act: tierqv1.Act_ACT_REMOVE, Addresses: []uint64{ds[0].Address}, TakeHeld: true,
+	}
+	for _, home := range []*rig.Host{older, upgraded} {
+		u.MoveLeaderAndHome(old, "q", older, home)
+		for _, c := range []*client.Client{old, atUpgraded} {
+			_, err = c.ActOnMessages(t.Context(), removal)
+			require.ErrorContains(t, err, "finish the upgrade")
+		}
+	}
 
 	u.swap(older, rig.Program(t))
 	rig.Eventually(t, rig.ReadyWithin, "the group is created", create)
@@ -81,6 +91,9 @@ func TestUpgradeLimits(t *testing.T) {
 	require.EqualValues(t, 2, g.Config.Limits.GetMaxInFlightPerKey())
 	require.NoError(t, choose())
 	require.NoError(t, schedule())
+	removed, err := atUpgraded.ActOnMessages(t.Context(), removal)
+	require.NoError(t, err)
+	require.EqualValues(t, 1, removed.Changed)
 	u.oldCommand("group", "configure", "q", "picky", "--max-attempts", "9")
 	g, err = u.Group("q", "picky")
 	require.NoError(t, err)

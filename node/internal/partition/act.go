@@ -22,7 +22,7 @@ var homeActs = map[tierqv1.Act]home.Act{
 func (g Group) Act(ctx context.Context, turns SearchTurns, r api.Act) (*tierqv1.ActOnMessagesResponse, error) {
 	p := g.p
 	if !r.DryRun && r.Act != tierqv1.Act_ACT_RETRY {
-		if err := p.needLevel(ctx, queue.LevelLimits, "removing and burying"); err != nil {
+		if err := p.needLevel(ctx, queue.LevelLimits, "removals and burials"); err != nil {
 			return nil, err
 		}
 	}

@@ -137,7 +137,8 @@ func (x *explainer) stored(m *queue.StoredMessage) error {
 			x.say("retrying", "it was released with a delay, and is due at %s", at(x.out.NotBefore))
 			break
 		}
-		x.say("retrying", "attempt %d failed, the next one is due at %s", retry.Attempts, at(x.out.NotBefore))
+		x.say("retrying", "attempt %d failed, the next one is due at %s: %s ends the wait", retry.Attempts,
+			at(x.out.NotBefore), x.p.retryAdvice(x.group.Name, m.Address))
 	default:
 		return x.ready(m, seen)
 	}

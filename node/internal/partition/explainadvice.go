@@ -29,6 +29,11 @@ func (p *Partition) redriveAdvice(group string, a queue.Address) string {
 	return advice.In(q.Tenant, "tierq dead redrive %s %d --group %s --partition %d", q.Name, uint64(a), group, n)
 }
 
+func (p *Partition) retryAdvice(group string, a queue.Address) string {
+	q, n := p.named()
+	return advice.In(q.Tenant, "tierq message retry %s %d --group %s --partition %d", q.Name, uint64(a), group, n)
+}
+
 func (p *Partition) resumeQueueAdvice() string {
 	q, _ := p.named()
 	return advice.In(q.Tenant, "tierq queue resume %s", q.Name)

@@ -66,9 +66,9 @@ func (s *story) acted(g *group, m *message, act pb.Act) {
 
 // findAgain searches for a message by its body, and judges the state that the group shows.
 func (s *story) findAgain(g *group, m *message) error {
-	answer, err := repeatable(&s.link, api.FindMessages, &pb.FindMessagesRequest{
-		Queue: s.queue, Group: g.adminName(), Query: &pb.MessageQuery{Text: m.body, Key: []byte(m.key)}, Limit: page,
-	})
+	query := &pb.MessageQuery{Text: m.body[:min(len(m.body), 100)], Key: []byte(m.key)}
+	answer, err := repeatable(&s.link, api.FindMessages,
+		&pb.FindMessagesRequest{Queue: s.queue, Group: g.adminName(), Query: query, Limit: page})
 	if err != nil || !g.awaits(m, s.during) {
 		return err
 	}

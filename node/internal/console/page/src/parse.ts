@@ -74,14 +74,13 @@ export function rateText(rate?: RateFields): string {
   return rate ? `${rate.count}/${durationText(rate.periodMs)}${rate.burst > 0 ? `:${rate.burst}` : ''}` : '0';
 }
 
-/** Reads a time with its zone, or how long ago that was, as Unix milliseconds. The empty text is 0. */
-export function parsePast(field: string, text: string, now: bigint): bigint {
-  const typed = text.trim();
-  if (!typed) return 0n;
-  const exact = /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/.test(typed) ? Date.parse(typed) : NaN;
-  if (Number.isNaN(exact) && !/^(\d{1,15}(ms|[dhms]) *)+$/.test(typed)) {
-    throw new Error(`${field}: use how long ago, such as 2h, or a time such as 2030-01-02T15:04:05Z`);
+/** Reads a time as parseTime does, or how long ago that was. The empty text is 0. */
+export function parsePast(field: string, text: string, now: bigint, local: boolean): bigint {
+  if (!text.trim()) return 0n;
+  if (text.includes('-')) return BigInt(parseTime(field, text, local));
+  if (!/^\s*(\d{1,15}(ms|[dhms])\s*)+$/.test(text)) {
+    throw new Error(`${field}: use how long ago, such as 2h, or a time such as 2030-01-02 15:04:05`);
   }
-  const at = Number.isNaN(exact) ? now - parseDuration(field, typed) : BigInt(exact);
+  const at = now - parseDuration(field, text.trim());
   return at > 0 ? at : 1n;
 }

@@ -6,6 +6,7 @@ import {type FoundMessage, type MessageQuery, MessageQuerySchema, MessageState} 
 import {api, of, type Problem, problemOf, type QueueRef} from './api';
 import type {Cli} from './cli';
 import {parsePast} from './parse';
+import {zone} from './settings';
 import {encode, shownBodyBytes} from './text';
 
 export const states = new Map([
@@ -30,7 +31,8 @@ export function searchOf(typed: Typed, now: bigint): Search {
   const [state, reason] = group ? [typed.state, typed.reason] : ['', ''];
   const [, name, value = ''] = /^([^=]+)=(.*)$/s.exec(header) ?? [];
   if (header && !name) throw new Error('Header: use a name and a value, such as type=order');
-  const [sinceUnixMs, untilUnixMs] = [parsePast('Since', typed.since, now), parsePast('Until', typed.until, now)];
+  const past = (field: string, given: string) => parsePast(field, given, now, Boolean(zone.value));
+  const [sinceUnixMs, untilUnixMs] = [past('Since', typed.since), past('Until', typed.until)];
   const time = (ms: bigint) => ms > 0 && new Date(Number(ms)).toISOString();
   return {
     group,
