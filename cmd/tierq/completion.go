@@ -43,6 +43,7 @@ var flagWords = withOptionWords(map[string][]string{
 	"hold":   {"key", "group"},
 	"missed": definitions.MissedWords,
 	"output": {"body", "json"},
+	"state":  {"ready", "in-flight", "retrying", "delayed", "blocked", "dead", "finished"},
 	"start":  {"earliest", "latest"},
 	"role":   {"produce", "consume", "admin", "operator"},
 	"log":    {"debug", "info", "warn", "error"},

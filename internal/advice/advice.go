@@ -75,7 +75,7 @@ func Named(tenant string) string {
 var (
 	plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 	// scoped matches the commands whose meaning depends on the tenant.
-	scoped = regexp.MustCompile("`tierq (?:queue|group|schedule|dead|delayed|leader|send|receive|browse|" +
+	scoped = regexp.MustCompile("`tierq (?:queue|group|schedule|dead|delayed|leader|send|receive|browse|message|" +
 		"shard (?:check|diff|digest|rebuild|release|verify|watch\\b [^`])|doctor (?:[^-`]|-- ))[^`]*`")
 )
 

@@ -100,7 +100,7 @@ func (m *message) lifeEnd(d *debt) span {
 	case m.life == 0:
 		return never
 	case d != nil && d.redriven != nil:
-		return d.redriven.add(m.life)
+		return d.redriven.orLater(m.due).add(m.life) // A buried message may not be due yet.
 	}
 	return m.due.add(m.life)
 }

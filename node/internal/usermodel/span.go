@@ -17,3 +17,14 @@ func (s span) add(d time.Duration) span { return span{s.from.Add(d), s.to.Add(d)
 
 // before says whether s is certainly before other. If the spans overlap, neither is before the other.
 func (s span) before(other span) bool { return s.to.Before(other.from) }
+
+// orLater holds the later of two events.
+func (s span) orLater(other span) span {
+	if other.from.After(s.from) {
+		s.from = other.from
+	}
+	if other.to.After(s.to) {
+		s.to = other.to
+	}
+	return s
+}
