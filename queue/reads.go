@@ -210,6 +210,10 @@ func (l *lister) close() {
 // maxListSteps bounds what a list call looks at beside what it returns.
 const maxListSteps = 16 << 10
 
+// lookupReach is how far a list of one message looks ahead for keys. A home asks so for each redriven message, and a
+// search without a bound would walk each time over the deleted keys of all the others.
+const lookupReach = 16
+
 // usualPage bounds the room that a list makes before it knows how much it will find.
 const usualPage = 256
 
@@ -228,6 +232,11 @@ func (s *QueueStateMachine) list(id GroupID, from Address, limit int, pick func(
 	}
 	l := v.lister()
 	defer l.close()
+	if limit == 1 {
+		for _, c := range l.cursors() {
+			c.reach = lookupReach
+		}
+	}
 	for steps, size := 0, 0; ; steps++ {
 		a, ok := l.walk.next(from)
 		if !ok {
@@ -249,7 +258,7 @@ func (s *QueueStateMachine) list(id GroupID, from Address, limit int, pick func(
 // deliverable describes an unfinished address unless it is dead, refused by the group's filter, or parked when those
 // are not wanted.
 func (l *lister) deliverable(a Address, withParked bool) (Deliverable, bool) {
-	parked := !l.inline.has(a)
+	parked := a <= l.meta.Line || !l.inline.has(a) // A search below the line would walk over all that was reclaimed.
 	if parked && !withParked || l.dead.has(a) || l.refuses(a, parked) {
 		return Deliverable{}, false
 	}
