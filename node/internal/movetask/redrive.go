@@ -38,6 +38,8 @@ type redrive struct {
 	window int   // the most letters of the next step; halved by a refusal, so that a batch is never the cause
 	// recount says that at may lack letters which were redriven, and doubt that letters may be in both queues.
 	recount, doubt bool
+	// underWay says that the home may still be redriving letters of the last step, and so would skip them.
+	underWay bool
 }
 
 func newRedrive(o Options, source catalog.Queue, record catalog.Redrive) *redrive {

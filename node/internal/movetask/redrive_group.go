@@ -39,13 +39,16 @@ func (r *redrive) redriveInGroup(ctx context.Context, most int) (next uint64, _ 
 	out, err := r.callGroup(ctx, place{r.at.Part, r.at.From}, most, false)
 	if err != nil {
 		r.recount = refusal.Of(err).Effect != code.EffectNone
+		r.underWay = r.underWay || r.recount
 		return 0, err
 	}
-	// An answer that is short may hide a command of unknown outcome.
-	r.recount = out.GetNextAddress() != 0 && out.GetRedriven() > 0 && out.GetRedriven()+out.GetSkipped() < uint64(most)
-	if r.at.Redriven += out.GetRedriven(); len(r.moved.Addresses) == 0 { // A named letter may be a moved one.
+	r.at.Redriven += out.GetRedriven()
+	if len(r.moved.Addresses) == 0 && !r.underWay { // A named letter may be a moved one.
 		r.at.Skipped += out.GetSkipped()
 	}
+	// An answer that is short may hide a command of unknown outcome.
+	short := out.GetNextAddress() != 0 && out.GetRedriven() > 0 && out.GetRedriven()+out.GetSkipped() < uint64(most)
+	r.recount, r.underWay = short || r.underWay && out.GetSkipped() > 0, short
 	return out.GetNextAddress(), nil
 }
 
