@@ -56,7 +56,8 @@ func returnTo(m *queuetest.Machine, at queue.Stamp, id queue.GroupID, letters ..
 
 func TestAReturnedLetterPassesTheFilterOfItsGroupAlone(t *testing.T) {
 	m := shardAt(t, queue.LevelLimits, queue.QueueOptions{})
-	origin, plain, matching := subscribe(t, m, t0, ofType("a")), subscribe(t, m, t0, ""), subscribe(t, m, t0, ofType("b"))
+	origin, plain := subscribe(t, m, t0, ofType("a")), subscribe(t, m, t0, "")
+	matching := subscribe(t, m, t0, ofType("b"))
 	returnTo(m, afterSetUp, origin, typed("bb")...)
 	put(m, afterSetUp, typed("b")...)
 	for range 2 { // before and after the sift

@@ -96,7 +96,8 @@ type deadFilter struct {
 func (f *deadFilter) add(c *cobra.Command) {
 	c.Flags().StringVar(&f.reason, "reason", "", "only those whose reason begins so")
 	c.Flags().DurationVar(&f.older, "older", 0, "only those that have been dead for so long")
-	c.Flags().Var(&f.dead, "dead-letter-queue", "look for moved letters in this queue; empty: in none (default: the group's)")
+	c.Flags().Var(&f.dead, "dead-letter-queue",
+		"look for moved letters in this queue; empty: in none (default: the group's)")
 }
 
 func (f *deadFilter) check() error {

@@ -99,7 +99,9 @@ func (a *app) noteMoved(ctx context.Context, c *client.Client, f *deadFilter, re
 // countMoved counts the selected letters in the dead-letter queue, up to a limit that is not 0.
 func (f *deadSelection) countMoved(ctx context.Context, c *client.Client, name string, addresses []uint64,
 	limit uint64) (n uint64, err error) {
-	req := &tierqv1.ListMovedLettersRequest{Queue: name, Group: f.group, Letters: f.letters(f.in, addresses), Count: true}
+	req := &tierqv1.ListMovedLettersRequest{
+		Queue: name, Group: f.group, Letters: f.letters(f.in, addresses), Count: true,
+	}
 	for more := true; more && (limit == 0 || n < limit); more = req.FromAddress != 0 {
 		var res *tierqv1.ListMovedLettersResponse
 		res, err = c.ListMovedLetters(ctx, req)

@@ -56,7 +56,9 @@ func deadCancel(a *app) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withRedrives(cmd.Context(), args, group,
 				func(ctx context.Context, c *client.Client, all []*tierqv1.Redrive) (err error) {
-					all = slices.DeleteFunc(all, func(r *tierqv1.Redrive) bool { return !isActive(r) && len(args) == 1 })
+					all = slices.DeleteFunc(all, func(r *tierqv1.Redrive) bool {
+						return !isActive(r) && len(args) == 1
+					})
 					for i, r := range all {
 						if all[i], err = c.CancelRedrive(ctx, args[0], r.GetId()); err != nil {
 							return err
@@ -83,7 +85,8 @@ func (a *app) withRedrives(ctx context.Context, args []string, group string,
 	if len(args) > 1 {
 		var err error
 		if id, err = strconv.ParseUint(args[1], 10, 64); err != nil || id == 0 {
-			return usagef("id %q: it is a number that %s shows", args[1], advice.Command("tierq dead status %s", args[0]))
+			return usagef("id %q: it is a number that %s shows", args[1],
+				advice.Command("tierq dead status %s", args[0]))
 		}
 	}
 	return a.failingFast(ctx, func(ctx context.Context, c *client.Client) error {
@@ -113,7 +116,8 @@ func redriveTable(all ...*tierqv1.Redrive) *table {
 			problem = errorLine(r.GetProblem().Err())
 		}
 		t.add(r.GetId(), r.GetGroup(), strings.ToLower(strings.TrimPrefix(r.GetState().String(), "REDRIVE_STATE_")),
-			r.GetRedriven(), r.GetSkipped(), total, stamp(r.GetStartedUnixMs()), r.GetLetters().GetReasonPrefix(), problem)
+			r.GetRedriven(), r.GetSkipped(), total, stamp(r.GetStartedUnixMs()),
+			r.GetLetters().GetReasonPrefix(), problem)
 	}
 	return t
 }
