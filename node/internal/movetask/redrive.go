@@ -40,6 +40,8 @@ type redrive struct {
 	recount, doubt bool
 	// underWay says that the home may still be redriving letters of the last step, and so would skip them.
 	underWay bool
+	// faulted says that a lost step may have taken effect after a count, so the end needs one more count.
+	faulted bool
 }
 
 func newRedrive(o Options, source catalog.Queue, record catalog.Redrive) *redrive {
@@ -204,6 +206,7 @@ func (r *redrive) step(ctx context.Context) error {
 	case err != nil:
 	case next == 0 || next > r.end(r.at.Part):
 		r.at.Part, r.at.From = r.at.Part+1, 0
+		r.recount = r.recount || r.faulted && r.at.Part == r.parts()
 	default:
 		r.at.From = next
 	}
@@ -227,7 +230,7 @@ func (r *redrive) count(ctx context.Context) error {
 		}
 		left += n
 	}
-	if !r.at.Counted {
+	if r.faulted = r.at.Counted; !r.at.Counted {
 		r.at.Counted, r.at.Matched = true, left
 		if err := r.report(ctx); err != nil { // The next driver needs the total of before the first step.
 			r.at.Counted = false
