@@ -45,6 +45,7 @@ func (s *QueueStateMachine) Search(q Search) (f Found, err error) {
 	defer recoverFault(&err)
 	k := s.everything()
 	defer k.close()
+	defer s.shard.Scan()()
 	x := searcher{Search: &q, filter: filter, stander: k.stander(q.In)}
 	defer x.stander.close()
 	w := k.wants()

@@ -52,6 +52,7 @@ var ErrSuperseded = errors.New("store: the batch belongs to an incarnation that 
 type Store struct {
 	db    *pebble.DB
 	cache *pebble.Cache
+	scans scans
 	dir   string
 	opts  Options
 	fresh bool // Open made it

@@ -65,14 +65,14 @@ func TestSearchBesidePublishes(t *testing.T) {
 	}
 	f.AwaitCalm()
 	for _, h := range f.Full() {
+		h.Stop()
 		h.Restart()
-		h.AwaitReady()
 	}
 	f.AwaitCalm()
 	defer f.consume("live", "g", 4, func(*client.Delivery) {})()
 	f.publishDuring(func() { <-time.After(30 * time.Second) }) // The heap grows to its usual size.
 	var quiet, searching []time.Duration
-	var before, during int64
+	var before, during [2]int64
 	for round := range rounds {
 		waits, resident := f.publishDuring(func() { <-time.After(10 * time.Second) })
 		if quiet = append(quiet, waits...); round == 0 {
@@ -81,18 +81,19 @@ func TestSearchBesidePublishes(t *testing.T) {
 		waits, resident = f.publishDuring(func() {
 			require.NotContains(t, f.timed("a search through 1 GiB", "browse big --text no-such-text"), "\n1")
 		})
-		searching, during = append(searching, waits...), max(during, resident)
+		searching = append(searching, waits...)
+		during = [2]int64{max(during[0], resident[0]), max(during[1], resident[1])}
 	}
 	p99 := func(waits []time.Duration) time.Duration { slices.Sort(waits); return waits[len(waits)*99/100] }
 	t.Logf("P99 of publishes: %v without a search, %v beside one: %.2f x (target: 2)", p99(quiet), p99(searching),
 		float64(p99(searching))/float64(p99(quiet)))
-	t.Logf("peak memory of the searching host: %d MiB before, %d MiB more beside searches (target: 64)", before>>20,
-		(during-before)>>20)
+	t.Logf("peak memory of the searching host: %d MiB before, then %d MiB more (target: 64); of the other: %d MiB more",
+		before[0]>>20, (during[0]-before[0])>>20, (during[1]-before[1])>>20)
 }
 
 // publishDuring publishes 1,000 messages a second while work runs. It returns each one's wait from its planned time,
-// and the first host's peak of resident memory.
-func (f dispatchFleet) publishDuring(work func()) (waits []time.Duration, resident int64) {
+// and each full host's peak of resident memory.
+func (f dispatchFleet) publishDuring(work func()) (waits []time.Duration, resident [2]int64) {
 	var mu sync.Mutex
 	var running sync.WaitGroup
 	done := make(chan struct{})
@@ -105,8 +106,8 @@ func (f dispatchFleet) publishDuring(work func()) (waits []time.Duration, reside
 				return
 			case <-time.After(time.Until(planned)):
 			}
-			if n%50 == 0 {
-				resident = max(resident, residentOf(f.Full()[0]))
+			if host := n % 50; host < len(resident) {
+				resident[host] = max(resident[host], residentOf(f.Full()[host]))
 			}
 			running.Go(func() {
 				if _, err := f.c.Publish(f.T.Context(), "live", message); err != nil {
