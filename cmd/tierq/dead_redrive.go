@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
@@ -60,6 +61,25 @@ func lacksRedrives(err error) bool {
 	return e != nil && (e.Code == code.LimitReached || connect.CodeOf(e.Cause) == connect.CodeUnimplemented)
 }
 
+// deadQueuePatience is how long a dead-letter queue gets to show that it has a quorum.
+const deadQueuePatience = 2 * time.Second
+
+// onlyInGroupAfter says whether a failure concerns only the moved letters. Letters gather in the group just when the
+// dead-letter queue has no quorum.
+func (r *redriving) onlyInGroupAfter(ctx context.Context, c *client.Client, err error) bool {
+	if e := code.Of(err); e == nil || lacksRedrives(err) || e.Code.Info().Class == code.ClassPermanent {
+		return lacksRedrives(err)
+	}
+	brief, cancel := context.WithTimeout(ctx, deadQueuePatience)
+	defer cancel()
+	dead := r.deadLetterQueue(brief, c, r.queue, r.group)
+	if dead == "" {
+		return false
+	}
+	_, err = c.ListGroups(brief, dead)
+	return err != nil && !code.Is(err, code.UnknownQueue) && ctx.Err() == nil
+}
+
 func (r *redriving) run(ctx context.Context, c *client.Client) error {
 	if r.dryRun {
 		return r.count(ctx, c)
@@ -81,7 +101,7 @@ func (r *redriving) run(ctx context.Context, c *client.Client) error {
 		RatePerSecond: r.rate,
 	})
 	switch {
-	case lacksRedrives(err) && !r.detach:
+	case !r.detach && r.onlyInGroupAfter(ctx, c, err):
 		return r.runHere(ctx, c, err)
 	case err != nil:
 		return err
@@ -122,7 +142,10 @@ func (r *redriving) leftOut(ctx context.Context, c *client.Client, refusal error
 	if dead == "" {
 		return nil
 	}
-	if q, err := c.DescribeQueue(ctx, dead); err == nil && q.GetMessages() == 0 || code.Is(err, code.UnknownQueue) {
+	ctx, cancel := context.WithTimeout(ctx, deadQueuePatience)
+	defer cancel()
+	if q, err := c.DescribeQueue(ctx, dead); err == nil && lacksRedrives(refusal) && q.GetMessages() == 0 ||
+		code.Is(err, code.UnknownQueue) {
 		return nil
 	}
 	if found == 0 {
@@ -159,7 +182,7 @@ func (r *redriving) count(ctx context.Context, c *client.Client) error {
 	if err == nil && !r.inGroupOnly() && (r.limit == 0 || matched < r.limit) {
 		var moved uint64
 		moved, err = r.countMoved(ctx, c, r.queue, r.addresses, r.limit-min(r.limit, matched))
-		if matched += moved; lacksRedrives(err) {
+		if matched += moved; r.onlyInGroupAfter(ctx, c, err) {
 			err = r.leftOut(ctx, c, err, matched)
 		}
 	}

@@ -44,7 +44,9 @@ func TestFindAndAct(t *testing.T) {
 	require.Empty(t, rows("body", "browse q --until 1h"))
 	require.Len(t, f.walk("browse q --filter kind=* --limit 4"+consume), 6)
 
-	require.Contains(t, f.refused("message remove q --group g --all --dry-run"+consume), "lacks the role")
+	for _, line := range []string{"message remove q --dry-run", "dead redrive q --detach", "dead purge q --moved"} {
+		require.Contains(t, f.refused(line+" --group g --all"+consume), "lacks the role")
+	}
 	c1 := strings.ReplaceAll(rows("partition address", "browse q --text c1")[0], " ", ":")
 	typeIn(
 		typed{line: "message remove q --group g --reason poison --dry-run", out: "WOULD_CHANGE.*" + sums("1 1 0")},

@@ -5,6 +5,7 @@ package fault
 import (
 	"flag"
 	"fmt"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -132,4 +133,43 @@ func settleAll(t *testing.T, c *client.Client, group string, n int, reason strin
 		require.NoError(t, err)
 	}
 	return bodies
+}
+
+// Letters gather in their group just when the dead-letter queue has no quorum, so a redrive must take them then.
+func TestFaultRedriveWithoutTheDeadLetterQueue(t *testing.T) {
+	rig.NeedsProcesses(t)
+	t.Parallel()
+	f := rig.NewFleet(t, 5, 0)
+	c := f.Client(client.Options{})
+	hosts := map[string][]uint64{}
+	for _, name := range []string{"q", "dead"} {
+		f.Command(f.Host(1), "queue", "create", name)
+		q, err := f.Describe(name)
+		require.NoError(t, err)
+		for _, r := range q.Partitions[0].Replicas {
+			hosts[name] = append(hosts[name], r.Host)
+		}
+	}
+	ofSource := func(host uint64) int { return slices.Index(hosts["q"], host) }
+	slices.SortFunc(hosts["dead"], func(a, b uint64) int { return ofSource(a) - ofSource(b) })
+	lost := hosts["dead"][:2]
+	require.Negative(t, ofSource(lost[0]), "the queues have the same hosts")
+	at := f.Host(hosts["q"][slices.IndexFunc(hosts["q"], func(h uint64) bool { return h != lost[1] })])
+	f.Command(at, "group", "create", "q", "w")
+	f.Command(at, "send", "q", "m")
+	settleAll(t, c, "w", 1, "no")
+	f.Command(at, "group", "configure", "q", "w", "--dead-letter-queue", "dead")
+	f.Host(lost[0]).Kill()
+	f.Host(lost[1]).Kill()
+	var r rig.Outcome
+	rig.Eventually(t, rig.ReadyWithin, "the letter is redriven", func() error {
+		r = rig.CLI(t, time.Minute, nil, "dead", "redrive", "q", "--group", "w", "--all", "--timeout", "3s",
+			"--addr", at.API)
+		if r.Exit != 0 {
+			return fmt.Errorf("exit %d: %s%s", r.Exit, r.Stdout, r.Stderr)
+		}
+		return nil
+	})
+	require.Contains(t, r.Stderr, "dead-letter queue dead are left out")
+	settleAll(t, c, "w", 1, "")
 }
