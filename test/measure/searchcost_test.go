@@ -87,8 +87,10 @@ func TestSearchBesidePublishes(t *testing.T) {
 	p99 := func(waits []time.Duration) time.Duration { slices.Sort(waits); return waits[len(waits)*99/100] }
 	t.Logf("P99 of publishes: %v without a search, %v beside one: %.2f x (target: 2)", p99(quiet), p99(searching),
 		float64(p99(searching))/float64(p99(quiet)))
-	t.Logf("peak memory of the searching host: %d MiB before, then %d MiB more (target: 64); of the other: %d MiB more",
-		before[0]>>20, (during[0]-before[0])>>20, (during[1]-before[1])>>20)
+	// The publishes fill the memtables of both hosts meanwhile.
+	grown, other := (during[0]-before[0])>>20, (during[1]-before[1])>>20
+	t.Logf("peak memory grew by %d MiB at the searching host, and by %d MiB at the other: %d MiB more (target: 64)",
+		grown, other, grown-other)
 }
 
 // publishDuring publishes 1,000 messages a second while work runs. It returns each one's wait from its planned time,
