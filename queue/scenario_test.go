@@ -240,8 +240,8 @@ func (s *scenario) groupCommand(name string, a args) queue.Command {
 func (s *scenario) expire(a args) queue.Command {
 	id, epoch := a.group()
 	c := &queue.Expire{Stamp: s.now, Group: id, Epoch: epoch}
-	kinds := map[string]queue.ExpireKind{"update": 1, "dead": 2, "lease": 3, "release": 4, "claim": 5, "redrive": 6, "export": 7,
-		"remove": 8}
+	kinds := map[string]queue.ExpireKind{"update": 1, "dead": 2, "lease": 3, "release": 4, "claim": 5, "redrive": 6,
+		"export": 7, "remove": 8}
 	for _, l := range a.lines() {
 		e := queue.ExpireEntry{Kind: kinds[l.text("")], Address: queue.Address(l.num("address")), Attempts: uint32(l.num("attempts")),
 			NotBefore: l.at("not-before"), Reason: l.text("reason"), Deadline: l.at("deadline"), Consumer: l.text("consumer"), Target: l.num("target")}

@@ -25,7 +25,8 @@ func searchAll(t require.TestingT, m *queue.QueueStateMachine, s queue.Search) (
 func compareStandings(t *rapid.T, m *queue.QueueStateMachine, id queue.GroupID, now queue.Stamp, want queue.Account) {
 	ready, err := m.Readiness(id, now, &queue.HomeView{LookAhead: 1 << 20})
 	require.NoError(t, err)
-	found, _ := searchAll(t, m, queue.Search{In: &queue.InGroup{ID: id, Now: now, States: queue.StatesAll, Ready: ready}})
+	in := &queue.InGroup{ID: id, Now: now, States: queue.StatesAll, Ready: ready}
+	found, _ := searchAll(t, m, queue.Search{In: in})
 	n := map[queue.States]uint64{}
 	for _, at := range found.Standings {
 		n[at.State]++

@@ -33,8 +33,8 @@ func browseCommand(a *app) *cobra.Command {
 		Long: "Show stored messages in address order: delayed, leased and dead ones too, and nothing changes. For people a body is cut to\n" +
 			"64 bytes; --json prints it whole, with the headers. TRACE_ID is shown if a message has the header\n" +
 			"traceparent, and PRIORITY if a message has one.\n\n" +
-			"A message is shown if it meets all conditions. With --group, or a condition about a group, each row has the\n" +
-			"message's state in that group.",
+			"A message is shown if it meets all conditions. With --group, or a condition about a group, each row\n" +
+			"has the message's state in that group.",
 		Args: queueArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 1 {

@@ -36,8 +36,9 @@ func actCommand(a *app, act tierqv1.Act, verb, short, more string) *cobra.Comman
 		Use:   verb + " QUEUE [ADDRESS...]",
 		Short: short,
 		Long: strings.ToUpper(short[:1]) + short[1:] + ". " + more + " The command is safe to repeat.\n\n" +
-			"Name addresses, each as ADDRESS or PARTITION:ADDRESS, or choose messages by the flags of `tierq browse`.\n" +
-			"Flags choose dead letters only with --state dead. A message that a consumer holds is named and left.",
+			"Name addresses, each as ADDRESS or PARTITION:ADDRESS, or choose messages by the flags of\n" +
+			"`tierq browse`. Flags choose dead letters only with --state dead.\n" +
+			"A message that a consumer holds is named and left.",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			req.Queue, req.Partition = args[0], in.given

@@ -103,7 +103,8 @@ func cutPage(size answerSize, answer any) {
 		}
 	case *tierqv1.FindMessagesResponse:
 		if taken, rest := fit(&size, page.Messages); len(rest) > 0 {
-			page.Messages, page.NextPartition, page.NextAddress = taken, rest[0].Message.Partition, rest[0].Message.Address
+			next := rest[0].Message
+			page.Messages, page.NextPartition, page.NextAddress = taken, next.Partition, next.Address
 		}
 	case *tierqv1.ListDeadLettersResponse:
 		if taken, rest := fit(&size, page.DeadLetters); len(rest) > 0 {
