@@ -116,6 +116,7 @@ var cancelRows = []cancelRow{
 	{"tenant configure t --max-bytes 1GB", "cancelled: tenant t is stored", 3},
 	{"tenant put t --max-bytes 2GB", "cancelled: tenant t is stored", 3},
 	{"tenant list", partial, 3},
+	{"tenant describe", noEffect, 3},
 	{"token create t --role produce", maybe, 3},
 	{"token list", partial, 3},
 	{"token revoke 1", maybe, 3},

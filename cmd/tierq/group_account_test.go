@@ -65,7 +65,7 @@ func TestMessagesThatFillTheLookAheadAreNamed(t *testing.T) {
 			`.*explain message 1,`, typed("group explain q w", ""))
 	}, time.Minute, 20*time.Millisecond)
 	require.Regexp(t, `\nbeyond-look-ahead +132001 `, typed("group explain q w 132001", ""))
-	await(`look-ahead +warn +q/w +nothing is ready, and 1 messages are blocked`, "doctor q")
+	await(`look-ahead +warn +q/w +nothing is ready, and 1 messages are blocked`, "doctor q --view rows")
 
 	typed("queue purge q --to 132000", "")
 	await(`\nw +1 +1 +0 +0 +0 +0 +0 `, "group lag q")
