@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/fleet"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -11,13 +12,13 @@ import (
 
 // finder implements api.Messages.
 type finder struct {
-	n     *Node
-	turns partition.SearchTurns
+	member *fleet.Member
+	turns  partition.SearchTurns
 }
 
 // search is the api.SearchFunc of the listeners.
 func (f finder) search(ctx context.Context, name string, p api.Partition, s queue.Search) (out queue.Found, err error) {
-	err = f.n.readFresh(ctx, name, p, func(part *partition.Partition) (err error) {
+	err = f.member.ReadFresh(ctx, name, p, func(part *partition.Partition) (err error) {
 		out, err = part.Search(ctx, f.turns, s)
 		return err
 	})
@@ -28,7 +29,7 @@ func (f finder) Find(ctx context.Context, r api.Find) (out queue.Found, err erro
 	if r.Group == "" {
 		return f.search(ctx, r.Queue, r.Partition, r.Search)
 	}
-	err = f.n.readGroup(ctx, r.Queue, r.Partition, r.Group, func(g partition.Group) (err error) {
+	err = f.member.ReadGroup(ctx, r.Queue, r.Partition, r.Group, func(g partition.Group) (err error) {
 		if err = g.AtHome(); err == nil {
 			out, err = g.Search(ctx, f.turns, r.Search)
 		}
@@ -38,7 +39,14 @@ func (f finder) Find(ctx context.Context, r api.Find) (out queue.Found, err erro
 }
 
 func (f finder) Act(ctx context.Context, r api.Act) (*tierqv1.ActOnMessagesResponse, error) {
-	g, err := f.n.atHome(ctx, r.Queue, r.Partition, r.Group)
+	_, part, err := f.member.PartitionOfGroups(ctx, r.Queue, r.Partition)
+	if err != nil {
+		return nil, err
+	}
+	g, err := part.Group(ctx, r.Queue, r.Group)
+	if err == nil {
+		err = g.AtHome()
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -69,23 +69,6 @@ func (n *Node) ListGroups(ctx context.Context, name string, p api.Partition) (gr
 	return groups, err
 }
 
-// readGroup is group for a call that only reads, and so leaves a cold partition cold.
-func (n *Node) readGroup(
-	ctx context.Context, name string, p api.Partition, group string, read func(partition.Group) error,
-) error {
-	_, shard, err := n.member.LocateGroups(ctx, name, p)
-	if err != nil {
-		return err
-	}
-	return n.member.Read(ctx, shard, func(part *partition.Partition) error {
-		g, err := part.Group(ctx, name, group)
-		if err != nil {
-			return err
-		}
-		return read(g)
-	})
-}
-
 // DeleteGroup implements api.Backend.
 func (n *Node) DeleteGroup(ctx context.Context, name string, p api.Partition, group string, id queue.GroupID) error {
 	g, err := n.group(ctx, name, p, group)
@@ -156,7 +139,7 @@ func (n *Node) PauseGroup(ctx context.Context, name string, p api.Partition, gro
 func (n *Node) Consumers(
 	ctx context.Context, name string, p api.Partition, group string, withMessages bool,
 ) (out api.Consumers, err error) {
-	err = n.readGroup(ctx, name, p, group, func(g partition.Group) (err error) {
+	err = n.member.ReadGroup(ctx, name, p, group, func(g partition.Group) (err error) {
 		if err = g.AtHome(); err == nil {
 			out, err = g.Consumers(withMessages)
 		}
@@ -185,7 +168,7 @@ func (n *Node) Explain(ctx context.Context, r api.Explain) (api.Explanation, err
 
 // ListDead implements api.Backend on any replica.
 func (n *Node) ListDead(ctx context.Context, r api.Dead) (list []queue.DeadLetter, next queue.Address, err error) {
-	err = n.readGroup(ctx, r.Queue, r.Partition, r.Group, func(g partition.Group) (err error) {
+	err = n.member.ReadGroup(ctx, r.Queue, r.Partition, r.Group, func(g partition.Group) (err error) {
 		list, next, err = g.ListDead(ctx, r)
 		return err
 	})

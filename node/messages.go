@@ -82,25 +82,9 @@ func (n *Node) fresh(ctx context.Context, name string, p api.Partition) (*partit
 	return part, part.Barrier(ctx)
 }
 
-// readFresh is fresh for a call that only reads, and so leaves a cold partition cold.
-func (n *Node) readFresh(
-	ctx context.Context, name string, p api.Partition, read func(*partition.Partition) error,
-) error {
-	_, shard, err := n.member.Locate(ctx, name, p)
-	if err != nil {
-		return err
-	}
-	return n.member.Read(ctx, shard, func(part *partition.Partition) error {
-		if err := part.Barrier(ctx); err != nil {
-			return err
-		}
-		return read(part)
-	})
-}
-
 // Browse implements api.Backend on any replica.
 func (n *Node) Browse(ctx context.Context, r api.Browse) (list []queue.StoredMessage, next queue.Address, err error) {
-	err = n.readFresh(ctx, r.Queue, r.Partition, func(part *partition.Partition) (err error) {
+	err = n.member.ReadFresh(ctx, r.Queue, r.Partition, func(part *partition.Partition) (err error) {
 		list, next, err = part.Browse(ctx, r)
 		return err
 	})
@@ -118,7 +102,7 @@ func (n *Node) LookupPublish(ctx context.Context, r api.LookupPublish) (queue.Pu
 
 // ListDelayed implements api.Backend on any replica.
 func (n *Node) ListDelayed(ctx context.Context, r api.ListDelayed) (page api.DelayedPage, err error) {
-	err = n.readFresh(ctx, r.Queue, r.Partition, func(part *partition.Partition) (err error) {
+	err = n.member.ReadFresh(ctx, r.Queue, r.Partition, func(part *partition.Partition) (err error) {
 		page, err = part.ListDelayed(r)
 		return err
 	})

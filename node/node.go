@@ -250,7 +250,7 @@ func (n *Node) serve(ls Listeners) {
 		failed := n.metrics.reporter(n.log, workGiveBack,
 			"leases were not given back: they run out, which costs each message an attempt")
 		publicGate, peerGate := n.openGates()
-		find := finder{n, partition.NewSearchTurns()}
+		find := finder{n.member, partition.NewSearchTurns()}
 		local := api.NewServer(api.Options{
 			Backend: withLimits{n}, Logger: n.log, OnRefusal: count, OnFailure: failed, Gate: peerGate,
 			Checks: checks{n}, Monitor: n.monitor, Pager: n, Schedules: schedules{n}, Search: find.search,

@@ -15,7 +15,7 @@ type schedules struct{ n *Node }
 
 func (s schedules) ListSchedules(ctx context.Context,
 	r *tierqv1.ListSchedulesRequest) (list []*tierqv1.Schedule, err error) {
-	err = s.n.readFresh(ctx, r.GetQueue(), r.Partition, func(part *partition.Partition) (err error) {
+	err = s.n.member.ReadFresh(ctx, r.GetQueue(), r.Partition, func(part *partition.Partition) (err error) {
 		list, err = part.ListSchedules(r)
 		return err
 	})
