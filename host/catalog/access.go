@@ -84,6 +84,10 @@ type AccessToken struct {
 	Tenant string
 	Roles  Roles
 	Name   string // what it is for, to its owner
+	// Grants limit Roles to some queues; "": no limit. The catalog keeps the text, and the API reads it.
+	Grants string
+	// ExpiresMs is the Unix time from which the token is refused; 0: never.
+	ExpiresMs uint64
 }
 
 // PutTenant makes a tenant, or changes its quotas. Tenant.Version is the version that the change was decided on, 0 for a new one;
@@ -127,7 +131,6 @@ func (d *decoder) putTenant() *PutTenant {
 }
 
 func (c *DeleteTenant) encode(e *encoder)      { e.str(c.Name) }
-func (c *CreateAccessToken) encode(e *encoder) { e.accessToken(c.Token) }
 func (c *RevokeAccessToken) encode(e *encoder) { e.u64(c.ID) }
 
 func (e *encoder) tenant(t Tenant) {
@@ -231,6 +234,8 @@ func (s *State) createAccessToken(c *CreateAccessToken) (bool, *refusal) {
 		return false, refuse(code.InvalidArgument, "a token needs an id, roles, and a name of at most %d bytes", MaxDomainBytes)
 	case t.Roles.checkMark() != nil:
 		return false, t.Roles.checkMark()
+	case s.d.checkTerms(t) != nil:
+		return false, s.d.checkTerms(t)
 	case !known || t.Tenant == StagingTenant:
 		return false, refuse(code.InvalidArgument, "%s", advice.NoTenant(clip(t.Tenant)))
 	case s.d.accessTokens.Len() >= MaxAccessTokens:

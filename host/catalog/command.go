@@ -260,7 +260,7 @@ func (d *decoder) command(tag uint8) Command {
 	case tagDeleteTenant:
 		return &DeleteTenant{Name: d.str()}
 	case tagCreateAccessToken:
-		return &CreateAccessToken{Token: d.accessToken()}
+		return d.createAccessToken()
 	case tagRevokeAccessToken:
 		return &RevokeAccessToken{ID: d.u64()}
 	case tagGrowQueue:

@@ -18,6 +18,7 @@ const (
 	sectionAccessTokens = 17
 	sectionTenantBytes  = 18
 	sectionTenantLimits = 19
+	sectionTokenTerms   = 20
 	sectionGrowths      = 24
 	sectionGrowthsBegun = 25
 	sectionLabels       = 32
@@ -47,6 +48,7 @@ func (d *data) sections() []section {
 		{sectionAccessTokens, listTable(&d.accessTokens, (*encoder).accessToken)},
 		{sectionTenantBytes, list(d.tenantBytes(), func(e *encoder, id, v uint64) { e.u64(id); e.u64(v) })},
 		{sectionTenantLimits, list(d.tenantLimits(), func(e *encoder, id uint64, l Limits) { e.u64(id); e.limits(l) })},
+		{sectionTokenTerms, d.encodedTerms()},
 		{sectionGrowths, listTable(&d.growths, (*encoder).growth)},
 		{sectionGrowthsBegun, list(d.growthsBegun(), func(e *encoder, id, v uint64) { e.u64(id); e.u64(v) })},
 		{sectionLabels, d.encodedLabels()},
@@ -146,6 +148,8 @@ func (d *decoder) section(tag uint16, out *data) {
 		d.queueLabels(out)
 	case sectionTenantLimits:
 		d.tenantLimits(out)
+	case sectionTokenTerms:
+		d.tokenTerms(out)
 	case sectionGrowths:
 		unlistEach(d, growthBytes, func() uint64 { g := d.growth(); out.growths.Set(g.QueueID, g); return g.QueueID })
 	case sectionGrowthsBegun:

@@ -75,6 +75,10 @@ type TokenInfo struct {
 	// SQS says that the token also signs SQS requests, under AccessKeyID. CreateToken ignores AccessKeyID.
 	SQS         bool
 	AccessKeyID string
+	// Grants stand in place of Roles.
+	Grants Grants
+	// ExpiresMs is a Unix time; 0: never.
+	ExpiresMs uint64
 }
 
 // accessService implements tierq.v1.AccessService.
@@ -134,6 +138,7 @@ func (s accessService) ListTokens(ctx context.Context, _ *connect.Request[tierqv
 	for _, t := range ts {
 		out.Tokens = append(out.Tokens, &tierqv1.Token{
 			Id: t.ID, Tenant: t.Tenant, Roles: t.Roles, Name: t.Name, Sqs: t.SQS, AccessKeyId: t.AccessKeyID,
+			Grants: t.Grants.List(), ExpiresUnixMs: t.ExpiresMs,
 		})
 	}
 	return connect.NewResponse(out), nil
@@ -141,10 +146,15 @@ func (s accessService) ListTokens(ctx context.Context, _ *connect.Request[tierqv
 
 func (s accessService) CreateToken(ctx context.Context, req *connect.Request[tierqv1.CreateTokenRequest]) (*connect.Response[tierqv1.CreateTokenResponse], error) {
 	t := req.Msg.GetToken()
+	grants, err := ParseGrants(t.GetGrants())
+	if err != nil {
+		return nil, code.New(code.InvalidArgument, "grants: %v", err)
+	}
 	id, text, err := s.backend.CreateToken(ctx, TokenInfo{
 		Tenant: t.GetTenant(), Roles: t.GetRoles(), Name: t.GetName(), SQS: t.GetSqs(),
+		Grants: grants, ExpiresMs: t.GetExpiresUnixMs(),
 	})
-	out := &tierqv1.CreateTokenResponse{Id: id, Token: text}
+	out := &tierqv1.CreateTokenResponse{Id: id, Token: text, Grants: t.GetGrants(), ExpiresUnixMs: t.GetExpiresUnixMs()}
 	if err == nil && s.credentials != nil {
 		out.AccessKeyId, out.SecretAccessKey = s.credentials(text)
 	}

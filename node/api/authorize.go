@@ -133,11 +133,17 @@ type Bearers func(token string) (Caller, bool)
 // Authorize lets pass to next what the bearer of the call's token may do, as a call of the bearer's tenant. An operator names another
 // tenant with the header Tierq-Tenant. Nothing of a request is read before that.
 func Authorize(bearers Bearers, onRefusal func(code.Code), next http.Handler) http.Handler {
+	return Door{Bearers: bearers, OnRefusal: onRefusal}.authorized(next)
+}
+
+func (d Door) authorized(next http.Handler) http.Handler {
 	errs := connect.NewErrorWriter()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		caller, refused := authorize(bearers, r)
+		caller, refused := d.authorize(r)
+		rights := caller.Rights(r)
+		ctx := WithTenant(WithRights(r.Context(), rights), caller.Tenant)
 		if refused != nil {
-			onRefusal(refused.Code)
+			d.OnRefusal(refused.Code)
 			if errs.IsSupported(r) || plainhttp.Owns(r) {
 				Refuse(w, r, refused)
 				return
@@ -149,8 +155,7 @@ func Authorize(bearers Bearers, onRefusal func(code.Code), next http.Handler) ht
 			http.Error(w, refused.Error(), status)
 			return
 		}
-		ctx := withRights(r.Context(), Rights{Roles: caller.Roles, ByToken: true, NamesTenant: namesTenant(r)})
-		next.ServeHTTP(w, r.WithContext(WithTenant(ctx, caller.Tenant)))
+		next.ServeHTTP(w, r.WithContext(ctx))
 	})
 }
 
@@ -159,15 +164,18 @@ func bearerToken(r *http.Request) (string, bool) {
 	return token, ok && strings.EqualFold(scheme, "Bearer")
 }
 
-func authorize(bearers Bearers, r *http.Request) (Caller, *code.Error) {
+// authorize returns as much of the caller as is known, also beside a refusal.
+func (d Door) authorize(r *http.Request) (Bearer, *code.Error) {
 	token, ok := bearerToken(r)
 	if !ok {
-		return Caller{}, code.New(code.NotAuthenticated, "this fleet wants a token: send it as `Authorization: Bearer TOKEN`, or give it to tierq with --token-file or TIERQ_TOKEN")
+		return Bearer{}, code.New(code.NotAuthenticated, "this fleet wants a token: send it as `Authorization: Bearer TOKEN`, or give it to tierq with --token-file or TIERQ_TOKEN")
 	}
-	caller, ok := bearers(token)
-	if !ok {
-		return Caller{}, code.New(code.AuthFailed, "the token is unknown or was revoked: an operator makes another "+
+	caller, refused := d.identify(r.Context(), token, func() *code.Error {
+		return code.New(code.AuthFailed, "the token is unknown or was revoked: an operator makes another "+
 			"one with %s", advice.NewToken("TENANT", roleFor(r)))
+	})
+	if refused != nil {
+		return caller, refused
 	}
 	role, name := neededBy(r.URL.Path)
 	if caller.Roles&RoleAdmin != 0 {
@@ -175,11 +183,11 @@ func authorize(bearers Bearers, r *http.Request) (Caller, *code.Error) {
 	}
 	operator := caller.Roles&RoleOperator != 0
 	if caller.Roles&role == 0 && !operator {
-		return Caller{}, code.New(code.NotPermitted, "the token lacks the role for this: %s", name)
+		return caller, code.New(code.NotPermitted, "the token lacks the role for this: %s", name)
 	}
 	if tenant := r.Header.Get(tenantHeader); tenant != "" && tenant != caller.Tenant {
 		if !operator {
-			return Caller{}, code.New(code.NotPermitted, "the token is for another tenant: only an operator's names one")
+			return caller, code.New(code.NotPermitted, "the token is for another tenant: only an operator's names one")
 		}
 		caller.Tenant = tenant
 	}

@@ -42,12 +42,16 @@ type Tenants interface {
 }
 
 // Door decides whose call a request is, before anything of the request is read. The door also ends a lasting call
-// with AUTH_FAILED once the call's token is revoked or its tenant is deleted.
+// with AUTH_FAILED once the call's token is revoked or its tenant is deleted, and with TOKEN_EXPIRED at the expiry.
 type Door struct {
-	// Bearers is nil if no tokens are wanted. Every caller is then an operator, and may name a tenant.
+	// Bearers and Tokens are nil if no tokens are wanted. Every caller is then an operator, and may name a tenant.
 	Bearers   Bearers
 	Tenants   Tenants
 	OnRefusal func(code.Code)
+	// Tokens stands in place of Bearers, and also tells the terms of a token.
+	Tokens func(token string) (Bearer, bool)
+	// Login is nil if no issuer is configured.
+	Login Login
 }
 
 // Guard returns next behind the door.
@@ -75,10 +79,10 @@ func (d Door) Guard(next http.Handler) http.Handler {
 		}
 		next.ServeHTTP(w, r.WithContext(ctx))
 	})
-	if d.Bearers == nil {
+	if !d.wantsTokens() {
 		return asOperator(NamedTenant(named))
 	}
-	return Authorize(d.Bearers, d.OnRefusal, named)
+	return d.authorized(named)
 }
 
 // worksWithoutTenant reports whether a client needs the call in order to create the tenant that it is set up for.
@@ -97,11 +101,13 @@ func (d Door) knownOrDefault(ctx context.Context) context.Context {
 
 // recheck returns why a call may not go on, or nil.
 func (d Door) recheck(token, role, tenant string, id uint64) (refusal *code.Error) {
-	if d.Bearers != nil {
-		if _, ok := d.Bearers(token); !ok {
-			refusal = code.New(code.AuthFailed, "the token was revoked: an operator makes another one with %s",
+	if d.wantsTokens() {
+		atOnce, cancel := context.WithCancel(context.Background())
+		cancel()
+		_, refusal = d.identify(atOnce, token, func() *code.Error {
+			return code.New(code.AuthFailed, "the token was revoked: an operator makes another one with %s",
 				advice.NewToken(tenant, role))
-		}
+		})
 	}
 	if !d.Tenants.Exists(tenant, id) {
 		refusal = TenantDeleted(tenant)

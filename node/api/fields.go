@@ -33,6 +33,7 @@ var listRules = map[protoreflect.Name]listRule{
 	"delays_ms": {queue.MaxDelays, 16, code.InvalidArgument},
 	"labels":    {maxLabels, 128, code.InvalidArgument},
 	"roles":     {maxRoles, 32, code.InvalidArgument},
+	"grants":    {MaxGrants, 32, code.InvalidArgument},
 	"states":    {maxQueryStates, 16, code.InvalidArgument},
 	"clauses":   {tierqv1.MaxFilterClauses, 128, code.InvalidArgument},
 	"text":      {tierqv1.MaxFilterClauses, 128, code.InvalidArgument},

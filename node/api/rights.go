@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"net/http"
+	"time"
 )
 
 // Rights are what the door has granted a call. The zero value grants nothing.
@@ -12,6 +13,12 @@ type Rights struct {
 	ByToken bool
 	// NamesTenant is true if the call has said for which tenant it is.
 	NamesTenant bool
+	// Grants, Expires and Identity are those of the Bearer.
+	Grants   Grants
+	Expires  time.Time
+	Identity Identity
+	// Remote is the address that the call came from.
+	Remote string
 }
 
 // Has reports whether the caller has a role, or a role that includes it.
@@ -21,7 +28,8 @@ func (r Rights) Has(role Role) bool {
 
 type rightsKey struct{}
 
-func withRights(ctx context.Context, r Rights) context.Context {
+// WithRights gives the calls of ctx rights, as the door does.
+func WithRights(ctx context.Context, r Rights) context.Context {
 	return context.WithValue(ctx, rightsKey{}, r)
 }
 
@@ -34,8 +42,8 @@ func RightsOf(ctx context.Context) Rights {
 // asOperator grants every call the rights of an operator.
 func asOperator(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		rights := Rights{Roles: RoleOperator, NamesTenant: namesTenant(r)}
-		next.ServeHTTP(w, r.WithContext(withRights(r.Context(), rights)))
+		rights := Rights{Roles: RoleOperator, NamesTenant: namesTenant(r), Remote: r.RemoteAddr}
+		next.ServeHTTP(w, r.WithContext(WithRights(r.Context(), rights)))
 	})
 }
 

@@ -64,7 +64,7 @@ func (e *Error) Status() Status {
 	case QueueFull, Backpressure, QuotaExceeded, RateLimited, StorageHighWatermark, LimitReached, ConsumerLimit,
 		MaxWaitingPulls:
 		return resourceExhausted
-	case NotAuthenticated, AuthFailed:
+	case NotAuthenticated, AuthFailed, TokenExpired:
 		return unauthenticated
 	case NotPermitted:
 		return permissionDenied

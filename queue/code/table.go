@@ -24,6 +24,7 @@ var table = []Info{
 	{WrongPartition, "WRONG_PARTITION", ClassRenegotiate, "the key belongs to another partition: ask for the queue's partitions again"},
 	{AtomicPartitions, "ATOMIC_PARTITIONS", ClassPermanent, "an atomic publish must fit one partition: give its messages one key, or name the partition; transactions over partitions are not offered"},
 	{NotPermitted, "NOT_PERMITTED", ClassFatal, "the token does not allow this: use one with the role that the details name"},
+	{TokenExpired, "TOKEN_EXPIRED", ClassTransient, "the token has expired: repeat the call with a new token"},
 	{StaleGeneration, "STALE_GENERATION", ClassRenegotiate, "the assignment has changed: ask again"},
 	{NotOwner, "NOT_OWNER", ClassRenegotiate,
 		"this host is not the group's home: go to the home that the details name, or set `forward: true`"},

@@ -16,6 +16,9 @@ const firstReportPoll = 10 * time.Millisecond
 // raiseFor raises the catalog's level ahead of a command whose rules depend on the level, if every host understands
 // that level. Until then the command goes by the old rules, or is refused if it has no old form.
 func (c *Client) raiseFor(ctx context.Context, command catalog.Command) error {
+	if create, ok := command.(*catalog.CreateAccessToken); ok && create.Token.HasTerms() {
+		return c.requireLevel(ctx, catalog.LevelGrants, "tokens with grants or an expiry")
+	}
 	if what := needsLabelsLevel(command); what != "" {
 		return c.requireLevel(ctx, catalog.LevelLabels, what)
 	}

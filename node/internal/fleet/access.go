@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"sync/atomic"
+	"time"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
@@ -14,6 +16,9 @@ import (
 // Access has the fleet's tenants and tokens, and knows who calls. It implements api.Access and api.Tenants.
 type Access struct {
 	*Member
+	// Login is nil without issuers. Set it before the first call of Guard.
+	Login api.Login
+
 	quotas   *Quotas
 	required bool
 	operator atomic.Pointer[[sha256.Size]byte]
@@ -75,19 +80,27 @@ func (a *Access) ListTokens(ctx context.Context) ([]api.TokenInfo, error) {
 	}
 	var out []api.TokenInfo
 	for _, t := range v.AccessTokens() {
-		out = append(out, api.TokenInfo{
-			ID: t.ID, Tenant: t.Tenant, Roles: t.Roles.Names(), Name: t.Name,
-			SQS: t.Signs(), AccessKeyID: t.AccessKeyID(),
-		})
+		info := api.TokenInfo{
+			ID: t.ID, Tenant: t.Tenant, Name: t.Name, SQS: t.Signs(), AccessKeyID: t.AccessKeyID(),
+			Grants: api.Grants(t.Grants), ExpiresMs: t.ExpiresMs,
+		}
+		if t.Grants == "" {
+			info.Roles = t.Roles.Names()
+		}
+		out = append(out, info)
 	}
 	return out, nil
 }
 
 // CreateToken implements api.Access.
 func (a *Access) CreateToken(ctx context.Context, t api.TokenInfo) (uint64, string, error) {
-	roles, err := catalog.ParseRoles(t.Roles)
+	roles, err := rolesOf(t)
 	if err != nil {
 		return 0, "", code.New(code.InvalidArgument, "roles: %v", err)
+	}
+	now := time.Now()
+	if err := checkExpiry(t.ExpiresMs, now); err != nil {
+		return 0, "", err
 	}
 	if t.SQS {
 		roles |= catalog.MarkSQS
@@ -96,8 +109,20 @@ func (a *Access) CreateToken(ctx context.Context, t api.TokenInfo) (uint64, stri
 		return 0, "", err
 	}
 	token, text := catalog.NewAccessToken(cmp.Or(t.Tenant, catalog.DefaultTenant), roles, t.Name)
+	token.Grants, token.ExpiresMs = string(t.Grants), t.ExpiresMs
+	a.revokeSpent(ctx, now)
 	_, err = a.Change(ctx, &catalog.CreateAccessToken{Token: token})
 	return token.ID, text, err
+}
+
+func rolesOf(t api.TokenInfo) (catalog.Roles, error) {
+	switch {
+	case t.Grants == "":
+		return catalog.ParseRoles(t.Roles)
+	case len(t.Roles) > 0:
+		return 0, errors.New("a token has either roles or grants: write a role for all queues as a grant like consume:*")
+	}
+	return catalog.Roles(t.Grants.Roles()), nil
 }
 
 // RevokeToken implements api.Access.

@@ -12,13 +12,16 @@ import (
 )
 
 // Bearer finds who bears a token. A token of the fleet is good as long as this host's copy of the catalog has it.
-func (a *Access) Bearer(text string) (api.Caller, bool) {
+func (a *Access) Bearer(text string) (api.Bearer, bool) {
 	hash, ok := catalog.HashAccessToken(text)
 	if !ok {
-		return api.Caller{}, false
+		return api.Bearer{}, false
 	}
 	if o := a.operator.Load(); o != nil && subtle.ConstantTimeCompare(hash[:], o[:]) == 1 {
-		return api.Caller{Tenant: catalog.DefaultTenant, Roles: api.RoleOperator}, true
+		return api.Bearer{
+			Caller:   api.Caller{Tenant: catalog.DefaultTenant, Roles: api.RoleOperator},
+			Identity: api.Identity{OperatorFile: true},
+		}, true
 	}
 	t, ok := a.View().TokenOf(hash)
 	return callerOf(t), ok
@@ -28,7 +31,7 @@ func (a *Access) Bearer(text string) (api.Caller, bool) {
 func (a *Access) Guard(next http.Handler, onRefusal func(code.Code)) http.Handler {
 	door := api.Door{Tenants: a, OnRefusal: onRefusal}
 	if a.required {
-		door.Bearers = a.Bearer
+		door.Tokens, door.Login = a.Bearer, a.Login
 	}
 	return door.Guard(next)
 }

@@ -1,17 +1,19 @@
 package fleet
 
 import (
+	"time"
+
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
 )
 
 // Signer finds the token behind an AWS signature in this host's copy of the catalog, without waiting. It returns false
 // for a token that is revoked, or was not made for SQS.
-func (a *Access) Signer(accessKeyID string) (secret string, caller api.Caller, ok bool) {
+func (a *Access) Signer(accessKeyID string) (secret string, caller api.Bearer, ok bool) {
 	v := a.raft.Catalog()
 	t, ok := v.Signer(accessKeyID)
 	if !ok {
-		return "", api.Caller{}, false
+		return "", api.Bearer{}, false
 	}
 	return v.SecretAccessKey(t), callerOf(t), true
 }
@@ -26,6 +28,13 @@ func (a *Access) Credentials(token string) (accessKeyID, secret string) {
 	return "", ""
 }
 
-func callerOf(t catalog.AccessToken) api.Caller {
-	return api.Caller{Tenant: t.Tenant, Roles: api.Role(t.Roles.Rights())}
+func callerOf(t catalog.AccessToken) api.Bearer {
+	c := api.Bearer{
+		Caller: api.Caller{Tenant: t.Tenant, Roles: api.Role(t.Roles.Rights())}, Grants: api.Grants(t.Grants),
+		Identity: api.Identity{TokenID: t.ID, TokenName: t.Name},
+	}
+	if t.ExpiresMs != 0 {
+		c.Expires = time.UnixMilli(int64(t.ExpiresMs))
+	}
+	return c
 }

@@ -52,7 +52,10 @@ func catalogLeader(status *tierqv1.FleetStatusResponse) uint64 {
 
 func callerOf(ctx context.Context) *tierqv1.Caller {
 	rights := api.RightsOf(ctx)
-	c := &tierqv1.Caller{Tenant: tenantOf(ctx), TokenRequired: rights.ByToken}
+	c := &tierqv1.Caller{
+		Tenant: tenantOf(ctx), TokenRequired: rights.ByToken, Grants: rights.Grants.List(),
+		ExpiresUnixMs: unixMs(rights.Expires), Name: cmp.Or(rights.Identity.TokenName, rights.Identity.Subject),
+	}
 	for i, name := range []string{"produce", "consume", "admin", "operator"} {
 		if rights.Has(api.RoleProduce << i) {
 			c.Roles = append(c.Roles, name)

@@ -18,7 +18,7 @@ var regionPattern = regexp.MustCompile(`^[a-zA-Z0-9_-]{1,32}$`)
 
 // caller is whose request a call is. Only verify proves that.
 type caller struct {
-	api.Caller
+	api.Bearer
 	tenantID  uint64
 	region    string
 	signature *sigv4.Signature // nil for an unsigned request
@@ -40,7 +40,7 @@ func (c *call) identify() error {
 	if sigv4.Present(c.http) {
 		who.signature = sigv4.Of(c.http)
 		if secret, caller, ok := c.Keys.Signer(who.signature.AccessKeyID); ok {
-			who.secret, who.Caller, known = secret, caller, true
+			who.secret, who.Bearer, known = secret, caller, true
 		}
 		if regionPattern.MatchString(who.signature.Region) {
 			who.region = who.signature.Region

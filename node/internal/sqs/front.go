@@ -51,7 +51,7 @@ type Catalog interface {
 
 // Keys finds whose an access key is.
 type Keys interface {
-	Signer(accessKeyID string) (secret string, caller api.Caller, ok bool)
+	Signer(accessKeyID string) (secret string, caller api.Bearer, ok bool)
 }
 
 // Options connect the front to its host. All fields but the first four are required.

@@ -482,14 +482,18 @@ type Token struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Id     uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Tenant string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// produce, consume, admin, operator.
+	// produce, consume, admin, operator: for all queues of the tenant. A token has either roles or grants.
 	Roles []string `protobuf:"bytes,3,rep,name=roles,proto3" json:"roles,omitempty"`
 	// What it is for.
 	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
 	// The token also signs SQS requests. An operator's token cannot.
 	Sqs bool `protobuf:"varint,5,opt,name=sqs,proto3" json:"sqs,omitempty"`
 	// The name of such a token in an AWS signature. Ignored by CreateToken.
-	AccessKeyId   string `protobuf:"bytes,6,opt,name=access_key_id,json=accessKeyId,proto3" json:"access_key_id,omitempty"`
+	AccessKeyId string `protobuf:"bytes,6,opt,name=access_key_id,json=accessKeyId,proto3" json:"access_key_id,omitempty"`
+	// Up to 32 of ROLE:QUEUE, such as produce:orders. A final * stands for any rest of a name.
+	Grants []string `protobuf:"bytes,7,rep,name=grants,proto3" json:"grants,omitempty"`
+	// From then on the token gets TOKEN_EXPIRED; 0: never. At most 3,660 days ahead.
+	ExpiresUnixMs uint64 `protobuf:"varint,8,opt,name=expires_unix_ms,json=expiresUnixMs,proto3" json:"expires_unix_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -564,6 +568,20 @@ func (x *Token) GetAccessKeyId() string {
 		return x.AccessKeyId
 	}
 	return ""
+}
+
+func (x *Token) GetGrants() []string {
+	if x != nil {
+		return x.Grants
+	}
+	return nil
+}
+
+func (x *Token) GetExpiresUnixMs() uint64 {
+	if x != nil {
+		return x.ExpiresUnixMs
+	}
+	return 0
 }
 
 type ListTokensRequest struct {
@@ -699,8 +717,11 @@ type CreateTokenResponse struct {
 	// The credentials for an AWS SDK, if the token was made with sqs. The secret is shown once.
 	AccessKeyId     string `protobuf:"bytes,3,opt,name=access_key_id,json=accessKeyId,proto3" json:"access_key_id,omitempty"`
 	SecretAccessKey string `protobuf:"bytes,4,opt,name=secret_access_key,json=secretAccessKey,proto3" json:"secret_access_key,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// As in the request. A host that leaves these out has ignored them: revoke its token.
+	Grants        []string `protobuf:"bytes,5,rep,name=grants,proto3" json:"grants,omitempty"`
+	ExpiresUnixMs uint64   `protobuf:"varint,6,opt,name=expires_unix_ms,json=expiresUnixMs,proto3" json:"expires_unix_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateTokenResponse) Reset() {
@@ -759,6 +780,20 @@ func (x *CreateTokenResponse) GetSecretAccessKey() string {
 		return x.SecretAccessKey
 	}
 	return ""
+}
+
+func (x *CreateTokenResponse) GetGrants() []string {
+	if x != nil {
+		return x.Grants
+	}
+	return nil
+}
+
+func (x *CreateTokenResponse) GetExpiresUnixMs() uint64 {
+	if x != nil {
+		return x.ExpiresUnixMs
+	}
+	return 0
 }
 
 type RevokeTokenRequest struct {
@@ -884,24 +919,28 @@ const file_tierq_v1_access_proto_rawDesc = "" +
 	"\x11PutTenantResponse\")\n" +
 	"\x13DeleteTenantRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x16\n" +
-	"\x14DeleteTenantResponse\"\x8f\x01\n" +
+	"\x14DeleteTenantResponse\"\xcf\x01\n" +
 	"\x05Token\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05roles\x18\x03 \x03(\tR\x05roles\x12\x12\n" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12\x10\n" +
 	"\x03sqs\x18\x05 \x01(\bR\x03sqs\x12\"\n" +
-	"\raccess_key_id\x18\x06 \x01(\tR\vaccessKeyId\"\x13\n" +
+	"\raccess_key_id\x18\x06 \x01(\tR\vaccessKeyId\x12\x16\n" +
+	"\x06grants\x18\a \x03(\tR\x06grants\x12&\n" +
+	"\x0fexpires_unix_ms\x18\b \x01(\x04R\rexpiresUnixMs\"\x13\n" +
 	"\x11ListTokensRequest\"=\n" +
 	"\x12ListTokensResponse\x12'\n" +
 	"\x06tokens\x18\x01 \x03(\v2\x0f.tierq.v1.TokenR\x06tokens\";\n" +
 	"\x12CreateTokenRequest\x12%\n" +
-	"\x05token\x18\x01 \x01(\v2\x0f.tierq.v1.TokenR\x05token\"\x8b\x01\n" +
+	"\x05token\x18\x01 \x01(\v2\x0f.tierq.v1.TokenR\x05token\"\xcb\x01\n" +
 	"\x13CreateTokenResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\"\n" +
 	"\raccess_key_id\x18\x03 \x01(\tR\vaccessKeyId\x12*\n" +
-	"\x11secret_access_key\x18\x04 \x01(\tR\x0fsecretAccessKey\"$\n" +
+	"\x11secret_access_key\x18\x04 \x01(\tR\x0fsecretAccessKey\x12\x16\n" +
+	"\x06grants\x18\x05 \x03(\tR\x06grants\x12&\n" +
+	"\x0fexpires_unix_ms\x18\x06 \x01(\x04R\rexpiresUnixMs\"$\n" +
 	"\x12RevokeTokenRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\"\x15\n" +
 	"\x13RevokeTokenResponse2\xd1\x03\n" +

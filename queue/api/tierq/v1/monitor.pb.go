@@ -229,7 +229,9 @@ type OverviewResponse struct {
 	// The findings by cause, with the hosts that give no report and the queues' gravest concerns. The worst come first.
 	Cards []*Card `protobuf:"bytes,18,rep,name=cards,proto3" json:"cards,omitempty"`
 	// The quotas of the caller's tenant and their use, as in ListTenants. Absent if the answer covers all tenants.
-	Tenant        *Tenant `protobuf:"bytes,19,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Tenant *Tenant `protobuf:"bytes,19,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// Absent if the host that answers keeps no trail, or the caller may not read the trail.
+	Trail         *Trail `protobuf:"bytes,20,opt,name=trail,proto3" json:"trail,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -397,6 +399,75 @@ func (x *OverviewResponse) GetTenant() *Tenant {
 	return nil
 }
 
+func (x *OverviewResponse) GetTrail() *Trail {
+	if x != nil {
+		return x.Trail
+	}
+	return nil
+}
+
+// The queue in whose first partition a host records admin acts.
+type Trail struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Queue  string                 `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
+	// An act is refused unless its intent is stored.
+	Required      bool `protobuf:"varint,3,opt,name=required,proto3" json:"required,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Trail) Reset() {
+	*x = Trail{}
+	mi := &file_tierq_v1_monitor_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Trail) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Trail) ProtoMessage() {}
+
+func (x *Trail) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_monitor_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Trail.ProtoReflect.Descriptor instead.
+func (*Trail) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Trail) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *Trail) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *Trail) GetRequired() bool {
+	if x != nil {
+		return x.Required
+	}
+	return false
+}
+
 // The bearer of the call's token.
 type Caller struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -406,13 +477,19 @@ type Caller struct {
 	Roles []string `protobuf:"bytes,2,rep,name=roles,proto3" json:"roles,omitempty"`
 	// False if the fleet wants no tokens. Every caller is then an operator.
 	TokenRequired bool `protobuf:"varint,3,opt,name=token_required,json=tokenRequired,proto3" json:"token_required,omitempty"`
+	// If there are grants, the roles hold only for the queues that the grants name.
+	Grants []string `protobuf:"bytes,4,rep,name=grants,proto3" json:"grants,omitempty"`
+	// 0: the token never expires.
+	ExpiresUnixMs uint64 `protobuf:"varint,5,opt,name=expires_unix_ms,json=expiresUnixMs,proto3" json:"expires_unix_ms,omitempty"`
+	// The token's name, or the subject of a JWT.
+	Name          string `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Caller) Reset() {
 	*x = Caller{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[2]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -424,7 +501,7 @@ func (x *Caller) String() string {
 func (*Caller) ProtoMessage() {}
 
 func (x *Caller) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[2]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -437,7 +514,7 @@ func (x *Caller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Caller.ProtoReflect.Descriptor instead.
 func (*Caller) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{2}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Caller) GetTenant() string {
@@ -461,6 +538,27 @@ func (x *Caller) GetTokenRequired() bool {
 	return false
 }
 
+func (x *Caller) GetGrants() []string {
+	if x != nil {
+		return x.Grants
+	}
+	return nil
+}
+
+func (x *Caller) GetExpiresUnixMs() uint64 {
+	if x != nil {
+		return x.ExpiresUnixMs
+	}
+	return 0
+}
+
+func (x *Caller) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 type HostStats struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Host  *Host                  `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
@@ -478,7 +576,7 @@ type HostStats struct {
 
 func (x *HostStats) Reset() {
 	*x = HostStats{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[3]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -490,7 +588,7 @@ func (x *HostStats) String() string {
 func (*HostStats) ProtoMessage() {}
 
 func (x *HostStats) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[3]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -503,7 +601,7 @@ func (x *HostStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostStats.ProtoReflect.Descriptor instead.
 func (*HostStats) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{3}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *HostStats) GetHost() *Host {
@@ -560,7 +658,7 @@ type HostReading struct {
 
 func (x *HostReading) Reset() {
 	*x = HostReading{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[4]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -572,7 +670,7 @@ func (x *HostReading) String() string {
 func (*HostReading) ProtoMessage() {}
 
 func (x *HostReading) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[4]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -585,7 +683,7 @@ func (x *HostReading) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostReading.ProtoReflect.Descriptor instead.
 func (*HostReading) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{4}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *HostReading) GetVersion() string {
@@ -649,7 +747,7 @@ type QuarantinedReplica struct {
 
 func (x *QuarantinedReplica) Reset() {
 	*x = QuarantinedReplica{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[5]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -661,7 +759,7 @@ func (x *QuarantinedReplica) String() string {
 func (*QuarantinedReplica) ProtoMessage() {}
 
 func (x *QuarantinedReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[5]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -674,7 +772,7 @@ func (x *QuarantinedReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuarantinedReplica.ProtoReflect.Descriptor instead.
 func (*QuarantinedReplica) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{5}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *QuarantinedReplica) GetTenant() string {
@@ -725,7 +823,7 @@ type QueueCounts struct {
 
 func (x *QueueCounts) Reset() {
 	*x = QueueCounts{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[6]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -737,7 +835,7 @@ func (x *QueueCounts) String() string {
 func (*QueueCounts) ProtoMessage() {}
 
 func (x *QueueCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[6]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -750,7 +848,7 @@ func (x *QueueCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueCounts.ProtoReflect.Descriptor instead.
 func (*QueueCounts) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{6}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *QueueCounts) GetTotal() uint32 {
@@ -830,7 +928,7 @@ type FindingGroup struct {
 
 func (x *FindingGroup) Reset() {
 	*x = FindingGroup{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[7]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -842,7 +940,7 @@ func (x *FindingGroup) String() string {
 func (*FindingGroup) ProtoMessage() {}
 
 func (x *FindingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[7]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -855,7 +953,7 @@ func (x *FindingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindingGroup.ProtoReflect.Descriptor instead.
 func (*FindingGroup) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{7}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *FindingGroup) GetCheck() string {
@@ -925,7 +1023,7 @@ type Card struct {
 
 func (x *Card) Reset() {
 	*x = Card{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[8]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -937,7 +1035,7 @@ func (x *Card) String() string {
 func (*Card) ProtoMessage() {}
 
 func (x *Card) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[8]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -950,7 +1048,7 @@ func (x *Card) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Card.ProtoReflect.Descriptor instead.
 func (*Card) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{8}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Card) GetLevel() string {
@@ -996,7 +1094,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[9]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1008,7 +1106,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[9]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1021,7 +1119,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{9}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Finding) GetSubject() string {
@@ -1073,7 +1171,7 @@ type NextLoss struct {
 
 func (x *NextLoss) Reset() {
 	*x = NextLoss{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[10]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1085,7 +1183,7 @@ func (x *NextLoss) String() string {
 func (*NextLoss) ProtoMessage() {}
 
 func (x *NextLoss) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[10]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1098,7 +1196,7 @@ func (x *NextLoss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NextLoss.ProtoReflect.Descriptor instead.
 func (*NextLoss) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{10}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *NextLoss) GetHost() uint64 {
@@ -1151,7 +1249,7 @@ type ListQueueStatsRequest struct {
 
 func (x *ListQueueStatsRequest) Reset() {
 	*x = ListQueueStatsRequest{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[11]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1163,7 +1261,7 @@ func (x *ListQueueStatsRequest) String() string {
 func (*ListQueueStatsRequest) ProtoMessage() {}
 
 func (x *ListQueueStatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[11]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1176,7 +1274,7 @@ func (x *ListQueueStatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueueStatsRequest.ProtoReflect.Descriptor instead.
 func (*ListQueueStatsRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{11}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListQueueStatsRequest) GetAllTenants() bool {
@@ -1245,7 +1343,7 @@ type ListQueueStatsResponse struct {
 
 func (x *ListQueueStatsResponse) Reset() {
 	*x = ListQueueStatsResponse{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[12]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1257,7 +1355,7 @@ func (x *ListQueueStatsResponse) String() string {
 func (*ListQueueStatsResponse) ProtoMessage() {}
 
 func (x *ListQueueStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[12]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1270,7 +1368,7 @@ func (x *ListQueueStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueueStatsResponse.ProtoReflect.Descriptor instead.
 func (*ListQueueStatsResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{12}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListQueueStatsResponse) GetQueues() []*QueueStats {
@@ -1341,7 +1439,7 @@ type QueueStats struct {
 
 func (x *QueueStats) Reset() {
 	*x = QueueStats{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[13]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1353,7 +1451,7 @@ func (x *QueueStats) String() string {
 func (*QueueStats) ProtoMessage() {}
 
 func (x *QueueStats) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[13]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1366,7 +1464,7 @@ func (x *QueueStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueStats.ProtoReflect.Descriptor instead.
 func (*QueueStats) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{13}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *QueueStats) GetTenant() string {
@@ -1470,7 +1568,7 @@ type QueueLoad struct {
 
 func (x *QueueLoad) Reset() {
 	*x = QueueLoad{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[14]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1482,7 +1580,7 @@ func (x *QueueLoad) String() string {
 func (*QueueLoad) ProtoMessage() {}
 
 func (x *QueueLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[14]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1495,7 +1593,7 @@ func (x *QueueLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueLoad.ProtoReflect.Descriptor instead.
 func (*QueueLoad) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{14}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *QueueLoad) GetWaiting() uint64 {
@@ -1598,7 +1696,7 @@ type GetQueueStatsRequest struct {
 
 func (x *GetQueueStatsRequest) Reset() {
 	*x = GetQueueStatsRequest{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[15]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1610,7 +1708,7 @@ func (x *GetQueueStatsRequest) String() string {
 func (*GetQueueStatsRequest) ProtoMessage() {}
 
 func (x *GetQueueStatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[15]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1623,7 +1721,7 @@ func (x *GetQueueStatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetQueueStatsRequest.ProtoReflect.Descriptor instead.
 func (*GetQueueStatsRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{15}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetQueueStatsRequest) GetQueue() string {
@@ -1659,7 +1757,7 @@ type GetQueueStatsResponse struct {
 
 func (x *GetQueueStatsResponse) Reset() {
 	*x = GetQueueStatsResponse{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[16]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1671,7 +1769,7 @@ func (x *GetQueueStatsResponse) String() string {
 func (*GetQueueStatsResponse) ProtoMessage() {}
 
 func (x *GetQueueStatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[16]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1684,7 +1782,7 @@ func (x *GetQueueStatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetQueueStatsResponse.ProtoReflect.Descriptor instead.
 func (*GetQueueStatsResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{16}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetQueueStatsResponse) GetStats() *QueueStats {
@@ -1757,7 +1855,7 @@ type PartitionStats struct {
 
 func (x *PartitionStats) Reset() {
 	*x = PartitionStats{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[17]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1769,7 +1867,7 @@ func (x *PartitionStats) String() string {
 func (*PartitionStats) ProtoMessage() {}
 
 func (x *PartitionStats) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[17]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1782,7 +1880,7 @@ func (x *PartitionStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartitionStats.ProtoReflect.Descriptor instead.
 func (*PartitionStats) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{17}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PartitionStats) GetNumber() uint32 {
@@ -1825,7 +1923,7 @@ type GetHistoryRequest struct {
 
 func (x *GetHistoryRequest) Reset() {
 	*x = GetHistoryRequest{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[18]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1837,7 +1935,7 @@ func (x *GetHistoryRequest) String() string {
 func (*GetHistoryRequest) ProtoMessage() {}
 
 func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[18]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1850,7 +1948,7 @@ func (x *GetHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryRequest.ProtoReflect.Descriptor instead.
 func (*GetHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{18}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetHistoryRequest) GetQueue() string {
@@ -1886,7 +1984,7 @@ type GetHistoryResponse struct {
 
 func (x *GetHistoryResponse) Reset() {
 	*x = GetHistoryResponse{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[19]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1898,7 +1996,7 @@ func (x *GetHistoryResponse) String() string {
 func (*GetHistoryResponse) ProtoMessage() {}
 
 func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[19]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1911,7 +2009,7 @@ func (x *GetHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistoryResponse.ProtoReflect.Descriptor instead.
 func (*GetHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{19}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetHistoryResponse) GetFirstUnixMs() uint64 {
@@ -1986,7 +2084,7 @@ type ListDeadReasonsRequest struct {
 
 func (x *ListDeadReasonsRequest) Reset() {
 	*x = ListDeadReasonsRequest{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[20]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1998,7 +2096,7 @@ func (x *ListDeadReasonsRequest) String() string {
 func (*ListDeadReasonsRequest) ProtoMessage() {}
 
 func (x *ListDeadReasonsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[20]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2011,7 +2109,7 @@ func (x *ListDeadReasonsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadReasonsRequest.ProtoReflect.Descriptor instead.
 func (*ListDeadReasonsRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{20}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListDeadReasonsRequest) GetQueue() string {
@@ -2057,7 +2155,7 @@ type ListDeadReasonsResponse struct {
 
 func (x *ListDeadReasonsResponse) Reset() {
 	*x = ListDeadReasonsResponse{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[21]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2069,7 +2167,7 @@ func (x *ListDeadReasonsResponse) String() string {
 func (*ListDeadReasonsResponse) ProtoMessage() {}
 
 func (x *ListDeadReasonsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[21]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2082,7 +2180,7 @@ func (x *ListDeadReasonsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadReasonsResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadReasonsResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{21}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListDeadReasonsResponse) GetReasons() []*DeadReason {
@@ -2127,7 +2225,7 @@ type DeadReason struct {
 
 func (x *DeadReason) Reset() {
 	*x = DeadReason{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[22]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2139,7 +2237,7 @@ func (x *DeadReason) String() string {
 func (*DeadReason) ProtoMessage() {}
 
 func (x *DeadReason) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[22]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2152,7 +2250,7 @@ func (x *DeadReason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadReason.ProtoReflect.Descriptor instead.
 func (*DeadReason) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{22}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DeadReason) GetReason() string {
@@ -2203,7 +2301,7 @@ type GetSQSMessageIDRequest struct {
 
 func (x *GetSQSMessageIDRequest) Reset() {
 	*x = GetSQSMessageIDRequest{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[23]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2215,7 +2313,7 @@ func (x *GetSQSMessageIDRequest) String() string {
 func (*GetSQSMessageIDRequest) ProtoMessage() {}
 
 func (x *GetSQSMessageIDRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[23]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2228,7 +2326,7 @@ func (x *GetSQSMessageIDRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSQSMessageIDRequest.ProtoReflect.Descriptor instead.
 func (*GetSQSMessageIDRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{23}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetSQSMessageIDRequest) GetQueue() string {
@@ -2269,7 +2367,7 @@ type GetSQSMessageIDResponse struct {
 
 func (x *GetSQSMessageIDResponse) Reset() {
 	*x = GetSQSMessageIDResponse{}
-	mi := &file_tierq_v1_monitor_proto_msgTypes[24]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2281,7 +2379,7 @@ func (x *GetSQSMessageIDResponse) String() string {
 func (*GetSQSMessageIDResponse) ProtoMessage() {}
 
 func (x *GetSQSMessageIDResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_monitor_proto_msgTypes[24]
+	mi := &file_tierq_v1_monitor_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2294,7 +2392,7 @@ func (x *GetSQSMessageIDResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSQSMessageIDResponse.ProtoReflect.Descriptor instead.
 func (*GetSQSMessageIDResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{24}
+	return file_tierq_v1_monitor_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetSQSMessageIDResponse) GetMessageId() string {
@@ -2312,7 +2410,7 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\x0fOverviewRequest\x12\x1f\n" +
 	"\vall_tenants\x18\x01 \x01(\bR\n" +
 	"allTenants\x12\x1b\n" +
-	"\tonly_cold\x18\x02 \x01(\bR\bonlyCold\"\x8c\x06\n" +
+	"\tonly_cold\x18\x02 \x01(\bR\bonlyCold\"\xb3\x06\n" +
 	"\x10OverviewResponse\x12\x19\n" +
 	"\bfleet_id\x18\x01 \x01(\tR\afleetId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\x04R\x04host\x12\x18\n" +
@@ -2333,11 +2431,19 @@ const file_tierq_v1_monitor_proto_rawDesc = "" +
 	"\rnew_witnesses\x18\x10 \x01(\rR\fnewWitnesses\x12/\n" +
 	"\x13partitions_changing\x18\x11 \x01(\rR\x12partitionsChanging\x12$\n" +
 	"\x05cards\x18\x12 \x03(\v2\x0e.tierq.v1.CardR\x05cards\x12(\n" +
-	"\x06tenant\x18\x13 \x01(\v2\x10.tierq.v1.TenantR\x06tenant\"]\n" +
+	"\x06tenant\x18\x13 \x01(\v2\x10.tierq.v1.TenantR\x06tenant\x12%\n" +
+	"\x05trail\x18\x14 \x01(\v2\x0f.tierq.v1.TrailR\x05trail\"Q\n" +
+	"\x05Trail\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +
+	"\brequired\x18\x03 \x01(\bR\brequired\"\xb1\x01\n" +
 	"\x06Caller\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05roles\x18\x02 \x03(\tR\x05roles\x12%\n" +
-	"\x0etoken_required\x18\x03 \x01(\bR\rtokenRequired\"\xc9\x01\n" +
+	"\x0etoken_required\x18\x03 \x01(\bR\rtokenRequired\x12\x16\n" +
+	"\x06grants\x18\x04 \x03(\tR\x06grants\x12&\n" +
+	"\x0fexpires_unix_ms\x18\x05 \x01(\x04R\rexpiresUnixMs\x12\x12\n" +
+	"\x04name\x18\x06 \x01(\tR\x04name\"\xc9\x01\n" +
 	"\tHostStats\x12\"\n" +
 	"\x04host\x18\x01 \x01(\v2\x0e.tierq.v1.HostR\x04host\x12+\n" +
 	"\x06member\x18\x02 \x01(\v2\x13.tierq.v1.FleetHostR\x06member\x12\x1a\n" +
@@ -2553,96 +2659,98 @@ func file_tierq_v1_monitor_proto_rawDescGZIP() []byte {
 }
 
 var file_tierq_v1_monitor_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tierq_v1_monitor_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_tierq_v1_monitor_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_tierq_v1_monitor_proto_goTypes = []any{
 	(QueueState)(0),                 // 0: tierq.v1.QueueState
 	(QueueView)(0),                  // 1: tierq.v1.QueueView
 	(*OverviewRequest)(nil),         // 2: tierq.v1.OverviewRequest
 	(*OverviewResponse)(nil),        // 3: tierq.v1.OverviewResponse
-	(*Caller)(nil),                  // 4: tierq.v1.Caller
-	(*HostStats)(nil),               // 5: tierq.v1.HostStats
-	(*HostReading)(nil),             // 6: tierq.v1.HostReading
-	(*QuarantinedReplica)(nil),      // 7: tierq.v1.QuarantinedReplica
-	(*QueueCounts)(nil),             // 8: tierq.v1.QueueCounts
-	(*FindingGroup)(nil),            // 9: tierq.v1.FindingGroup
-	(*Card)(nil),                    // 10: tierq.v1.Card
-	(*Finding)(nil),                 // 11: tierq.v1.Finding
-	(*NextLoss)(nil),                // 12: tierq.v1.NextLoss
-	(*ListQueueStatsRequest)(nil),   // 13: tierq.v1.ListQueueStatsRequest
-	(*ListQueueStatsResponse)(nil),  // 14: tierq.v1.ListQueueStatsResponse
-	(*QueueStats)(nil),              // 15: tierq.v1.QueueStats
-	(*QueueLoad)(nil),               // 16: tierq.v1.QueueLoad
-	(*GetQueueStatsRequest)(nil),    // 17: tierq.v1.GetQueueStatsRequest
-	(*GetQueueStatsResponse)(nil),   // 18: tierq.v1.GetQueueStatsResponse
-	(*PartitionStats)(nil),          // 19: tierq.v1.PartitionStats
-	(*GetHistoryRequest)(nil),       // 20: tierq.v1.GetHistoryRequest
-	(*GetHistoryResponse)(nil),      // 21: tierq.v1.GetHistoryResponse
-	(*ListDeadReasonsRequest)(nil),  // 22: tierq.v1.ListDeadReasonsRequest
-	(*ListDeadReasonsResponse)(nil), // 23: tierq.v1.ListDeadReasonsResponse
-	(*DeadReason)(nil),              // 24: tierq.v1.DeadReason
-	(*GetSQSMessageIDRequest)(nil),  // 25: tierq.v1.GetSQSMessageIDRequest
-	(*GetSQSMessageIDResponse)(nil), // 26: tierq.v1.GetSQSMessageIDResponse
-	nil,                             // 27: tierq.v1.GetQueueStatsResponse.SqsAttributesEntry
-	(*ReplicaMove)(nil),             // 28: tierq.v1.ReplicaMove
-	(*HostRepair)(nil),              // 29: tierq.v1.HostRepair
-	(*Tenant)(nil),                  // 30: tierq.v1.Tenant
-	(*Host)(nil),                    // 31: tierq.v1.Host
-	(*FleetHost)(nil),               // 32: tierq.v1.FleetHost
-	(*Queue)(nil),                   // 33: tierq.v1.Queue
-	(*Group)(nil),                   // 34: tierq.v1.Group
-	(*CheckStatusResponse)(nil),     // 35: tierq.v1.CheckStatusResponse
+	(*Trail)(nil),                   // 4: tierq.v1.Trail
+	(*Caller)(nil),                  // 5: tierq.v1.Caller
+	(*HostStats)(nil),               // 6: tierq.v1.HostStats
+	(*HostReading)(nil),             // 7: tierq.v1.HostReading
+	(*QuarantinedReplica)(nil),      // 8: tierq.v1.QuarantinedReplica
+	(*QueueCounts)(nil),             // 9: tierq.v1.QueueCounts
+	(*FindingGroup)(nil),            // 10: tierq.v1.FindingGroup
+	(*Card)(nil),                    // 11: tierq.v1.Card
+	(*Finding)(nil),                 // 12: tierq.v1.Finding
+	(*NextLoss)(nil),                // 13: tierq.v1.NextLoss
+	(*ListQueueStatsRequest)(nil),   // 14: tierq.v1.ListQueueStatsRequest
+	(*ListQueueStatsResponse)(nil),  // 15: tierq.v1.ListQueueStatsResponse
+	(*QueueStats)(nil),              // 16: tierq.v1.QueueStats
+	(*QueueLoad)(nil),               // 17: tierq.v1.QueueLoad
+	(*GetQueueStatsRequest)(nil),    // 18: tierq.v1.GetQueueStatsRequest
+	(*GetQueueStatsResponse)(nil),   // 19: tierq.v1.GetQueueStatsResponse
+	(*PartitionStats)(nil),          // 20: tierq.v1.PartitionStats
+	(*GetHistoryRequest)(nil),       // 21: tierq.v1.GetHistoryRequest
+	(*GetHistoryResponse)(nil),      // 22: tierq.v1.GetHistoryResponse
+	(*ListDeadReasonsRequest)(nil),  // 23: tierq.v1.ListDeadReasonsRequest
+	(*ListDeadReasonsResponse)(nil), // 24: tierq.v1.ListDeadReasonsResponse
+	(*DeadReason)(nil),              // 25: tierq.v1.DeadReason
+	(*GetSQSMessageIDRequest)(nil),  // 26: tierq.v1.GetSQSMessageIDRequest
+	(*GetSQSMessageIDResponse)(nil), // 27: tierq.v1.GetSQSMessageIDResponse
+	nil,                             // 28: tierq.v1.GetQueueStatsResponse.SqsAttributesEntry
+	(*ReplicaMove)(nil),             // 29: tierq.v1.ReplicaMove
+	(*HostRepair)(nil),              // 30: tierq.v1.HostRepair
+	(*Tenant)(nil),                  // 31: tierq.v1.Tenant
+	(*Host)(nil),                    // 32: tierq.v1.Host
+	(*FleetHost)(nil),               // 33: tierq.v1.FleetHost
+	(*Queue)(nil),                   // 34: tierq.v1.Queue
+	(*Group)(nil),                   // 35: tierq.v1.Group
+	(*CheckStatusResponse)(nil),     // 36: tierq.v1.CheckStatusResponse
 }
 var file_tierq_v1_monitor_proto_depIdxs = []int32{
-	4,  // 0: tierq.v1.OverviewResponse.caller:type_name -> tierq.v1.Caller
-	5,  // 1: tierq.v1.OverviewResponse.hosts:type_name -> tierq.v1.HostStats
-	8,  // 2: tierq.v1.OverviewResponse.queues:type_name -> tierq.v1.QueueCounts
-	9,  // 3: tierq.v1.OverviewResponse.findings:type_name -> tierq.v1.FindingGroup
-	12, // 4: tierq.v1.OverviewResponse.next_loss:type_name -> tierq.v1.NextLoss
-	28, // 5: tierq.v1.OverviewResponse.moves:type_name -> tierq.v1.ReplicaMove
-	29, // 6: tierq.v1.OverviewResponse.repairs:type_name -> tierq.v1.HostRepair
-	10, // 7: tierq.v1.OverviewResponse.cards:type_name -> tierq.v1.Card
-	30, // 8: tierq.v1.OverviewResponse.tenant:type_name -> tierq.v1.Tenant
-	31, // 9: tierq.v1.HostStats.host:type_name -> tierq.v1.Host
-	32, // 10: tierq.v1.HostStats.member:type_name -> tierq.v1.FleetHost
-	6,  // 11: tierq.v1.HostStats.reading:type_name -> tierq.v1.HostReading
-	7,  // 12: tierq.v1.HostReading.quarantined:type_name -> tierq.v1.QuarantinedReplica
-	11, // 13: tierq.v1.FindingGroup.examples:type_name -> tierq.v1.Finding
-	9,  // 14: tierq.v1.Card.cause:type_name -> tierq.v1.FindingGroup
-	9,  // 15: tierq.v1.Card.effects:type_name -> tierq.v1.FindingGroup
-	15, // 16: tierq.v1.Card.queue:type_name -> tierq.v1.QueueStats
-	11, // 17: tierq.v1.NextLoss.examples:type_name -> tierq.v1.Finding
-	1,  // 18: tierq.v1.ListQueueStatsRequest.view:type_name -> tierq.v1.QueueView
-	15, // 19: tierq.v1.ListQueueStatsResponse.queues:type_name -> tierq.v1.QueueStats
-	0,  // 20: tierq.v1.QueueStats.state:type_name -> tierq.v1.QueueState
-	16, // 21: tierq.v1.QueueStats.load:type_name -> tierq.v1.QueueLoad
-	15, // 22: tierq.v1.GetQueueStatsResponse.stats:type_name -> tierq.v1.QueueStats
-	33, // 23: tierq.v1.GetQueueStatsResponse.queue:type_name -> tierq.v1.Queue
-	34, // 24: tierq.v1.GetQueueStatsResponse.groups:type_name -> tierq.v1.Group
-	19, // 25: tierq.v1.GetQueueStatsResponse.partitions:type_name -> tierq.v1.PartitionStats
-	9,  // 26: tierq.v1.GetQueueStatsResponse.findings:type_name -> tierq.v1.FindingGroup
-	10, // 27: tierq.v1.GetQueueStatsResponse.cards:type_name -> tierq.v1.Card
-	27, // 28: tierq.v1.GetQueueStatsResponse.sqs_attributes:type_name -> tierq.v1.GetQueueStatsResponse.SqsAttributesEntry
-	0,  // 29: tierq.v1.PartitionStats.state:type_name -> tierq.v1.QueueState
-	16, // 30: tierq.v1.PartitionStats.load:type_name -> tierq.v1.QueueLoad
-	35, // 31: tierq.v1.PartitionStats.check:type_name -> tierq.v1.CheckStatusResponse
-	24, // 32: tierq.v1.ListDeadReasonsResponse.reasons:type_name -> tierq.v1.DeadReason
-	2,  // 33: tierq.v1.MonitorService.Overview:input_type -> tierq.v1.OverviewRequest
-	13, // 34: tierq.v1.MonitorService.ListQueueStats:input_type -> tierq.v1.ListQueueStatsRequest
-	17, // 35: tierq.v1.MonitorService.GetQueueStats:input_type -> tierq.v1.GetQueueStatsRequest
-	20, // 36: tierq.v1.MonitorService.GetHistory:input_type -> tierq.v1.GetHistoryRequest
-	22, // 37: tierq.v1.MonitorService.ListDeadReasons:input_type -> tierq.v1.ListDeadReasonsRequest
-	25, // 38: tierq.v1.MonitorService.GetSQSMessageID:input_type -> tierq.v1.GetSQSMessageIDRequest
-	3,  // 39: tierq.v1.MonitorService.Overview:output_type -> tierq.v1.OverviewResponse
-	14, // 40: tierq.v1.MonitorService.ListQueueStats:output_type -> tierq.v1.ListQueueStatsResponse
-	18, // 41: tierq.v1.MonitorService.GetQueueStats:output_type -> tierq.v1.GetQueueStatsResponse
-	21, // 42: tierq.v1.MonitorService.GetHistory:output_type -> tierq.v1.GetHistoryResponse
-	23, // 43: tierq.v1.MonitorService.ListDeadReasons:output_type -> tierq.v1.ListDeadReasonsResponse
-	26, // 44: tierq.v1.MonitorService.GetSQSMessageID:output_type -> tierq.v1.GetSQSMessageIDResponse
-	39, // [39:45] is the sub-list for method output_type
-	33, // [33:39] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	5,  // 0: tierq.v1.OverviewResponse.caller:type_name -> tierq.v1.Caller
+	6,  // 1: tierq.v1.OverviewResponse.hosts:type_name -> tierq.v1.HostStats
+	9,  // 2: tierq.v1.OverviewResponse.queues:type_name -> tierq.v1.QueueCounts
+	10, // 3: tierq.v1.OverviewResponse.findings:type_name -> tierq.v1.FindingGroup
+	13, // 4: tierq.v1.OverviewResponse.next_loss:type_name -> tierq.v1.NextLoss
+	29, // 5: tierq.v1.OverviewResponse.moves:type_name -> tierq.v1.ReplicaMove
+	30, // 6: tierq.v1.OverviewResponse.repairs:type_name -> tierq.v1.HostRepair
+	11, // 7: tierq.v1.OverviewResponse.cards:type_name -> tierq.v1.Card
+	31, // 8: tierq.v1.OverviewResponse.tenant:type_name -> tierq.v1.Tenant
+	4,  // 9: tierq.v1.OverviewResponse.trail:type_name -> tierq.v1.Trail
+	32, // 10: tierq.v1.HostStats.host:type_name -> tierq.v1.Host
+	33, // 11: tierq.v1.HostStats.member:type_name -> tierq.v1.FleetHost
+	7,  // 12: tierq.v1.HostStats.reading:type_name -> tierq.v1.HostReading
+	8,  // 13: tierq.v1.HostReading.quarantined:type_name -> tierq.v1.QuarantinedReplica
+	12, // 14: tierq.v1.FindingGroup.examples:type_name -> tierq.v1.Finding
+	10, // 15: tierq.v1.Card.cause:type_name -> tierq.v1.FindingGroup
+	10, // 16: tierq.v1.Card.effects:type_name -> tierq.v1.FindingGroup
+	16, // 17: tierq.v1.Card.queue:type_name -> tierq.v1.QueueStats
+	12, // 18: tierq.v1.NextLoss.examples:type_name -> tierq.v1.Finding
+	1,  // 19: tierq.v1.ListQueueStatsRequest.view:type_name -> tierq.v1.QueueView
+	16, // 20: tierq.v1.ListQueueStatsResponse.queues:type_name -> tierq.v1.QueueStats
+	0,  // 21: tierq.v1.QueueStats.state:type_name -> tierq.v1.QueueState
+	17, // 22: tierq.v1.QueueStats.load:type_name -> tierq.v1.QueueLoad
+	16, // 23: tierq.v1.GetQueueStatsResponse.stats:type_name -> tierq.v1.QueueStats
+	34, // 24: tierq.v1.GetQueueStatsResponse.queue:type_name -> tierq.v1.Queue
+	35, // 25: tierq.v1.GetQueueStatsResponse.groups:type_name -> tierq.v1.Group
+	20, // 26: tierq.v1.GetQueueStatsResponse.partitions:type_name -> tierq.v1.PartitionStats
+	10, // 27: tierq.v1.GetQueueStatsResponse.findings:type_name -> tierq.v1.FindingGroup
+	11, // 28: tierq.v1.GetQueueStatsResponse.cards:type_name -> tierq.v1.Card
+	28, // 29: tierq.v1.GetQueueStatsResponse.sqs_attributes:type_name -> tierq.v1.GetQueueStatsResponse.SqsAttributesEntry
+	0,  // 30: tierq.v1.PartitionStats.state:type_name -> tierq.v1.QueueState
+	17, // 31: tierq.v1.PartitionStats.load:type_name -> tierq.v1.QueueLoad
+	36, // 32: tierq.v1.PartitionStats.check:type_name -> tierq.v1.CheckStatusResponse
+	25, // 33: tierq.v1.ListDeadReasonsResponse.reasons:type_name -> tierq.v1.DeadReason
+	2,  // 34: tierq.v1.MonitorService.Overview:input_type -> tierq.v1.OverviewRequest
+	14, // 35: tierq.v1.MonitorService.ListQueueStats:input_type -> tierq.v1.ListQueueStatsRequest
+	18, // 36: tierq.v1.MonitorService.GetQueueStats:input_type -> tierq.v1.GetQueueStatsRequest
+	21, // 37: tierq.v1.MonitorService.GetHistory:input_type -> tierq.v1.GetHistoryRequest
+	23, // 38: tierq.v1.MonitorService.ListDeadReasons:input_type -> tierq.v1.ListDeadReasonsRequest
+	26, // 39: tierq.v1.MonitorService.GetSQSMessageID:input_type -> tierq.v1.GetSQSMessageIDRequest
+	3,  // 40: tierq.v1.MonitorService.Overview:output_type -> tierq.v1.OverviewResponse
+	15, // 41: tierq.v1.MonitorService.ListQueueStats:output_type -> tierq.v1.ListQueueStatsResponse
+	19, // 42: tierq.v1.MonitorService.GetQueueStats:output_type -> tierq.v1.GetQueueStatsResponse
+	22, // 43: tierq.v1.MonitorService.GetHistory:output_type -> tierq.v1.GetHistoryResponse
+	24, // 44: tierq.v1.MonitorService.ListDeadReasons:output_type -> tierq.v1.ListDeadReasonsResponse
+	27, // 45: tierq.v1.MonitorService.GetSQSMessageID:output_type -> tierq.v1.GetSQSMessageIDResponse
+	40, // [40:46] is the sub-list for method output_type
+	34, // [34:40] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_monitor_proto_init() }
@@ -2654,16 +2762,16 @@ func file_tierq_v1_monitor_proto_init() {
 	file_tierq_v1_check_proto_init()
 	file_tierq_v1_fleet_proto_init()
 	file_tierq_v1_tierq_proto_init()
-	file_tierq_v1_monitor_proto_msgTypes[4].OneofWrappers = []any{}
-	file_tierq_v1_monitor_proto_msgTypes[14].OneofWrappers = []any{}
-	file_tierq_v1_monitor_proto_msgTypes[20].OneofWrappers = []any{}
+	file_tierq_v1_monitor_proto_msgTypes[5].OneofWrappers = []any{}
+	file_tierq_v1_monitor_proto_msgTypes[15].OneofWrappers = []any{}
+	file_tierq_v1_monitor_proto_msgTypes[21].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tierq_v1_monitor_proto_rawDesc), len(file_tierq_v1_monitor_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   26,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
