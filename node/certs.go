@@ -30,12 +30,14 @@ func (n *Node) openCerts() (err error) {
 	return err
 }
 
-// watchCerts follows the files of the certificates and of the operator's token until close.
+// watchCerts follows the certificates, the operator's token and the issuers' keys until close.
 func (n *Node) watchCerts() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var tasks sync.WaitGroup
 	n.watching = func() { cancel(); tasks.Wait() }
 	tasks.Go(func() { n.watchOperatorToken(ctx) })
+	issuers := n.openLogin()
+	tasks.Go(func() { issuers.Run(ctx) })
 	for _, s := range []*certs.Store{n.peerCerts, n.apiCerts} {
 		if s != nil {
 			tasks.Go(func() { s.Watch(ctx) })

@@ -67,6 +67,8 @@ type AuthConfig struct {
 	Required bool `yaml:"required"`
 	// OperatorTokenFile holds the token of an operator, with which the first others are made; the file is followed.
 	OperatorTokenFile string `yaml:"operator_token_file"`
+	// Issuers are those whose JWTs count as tokens. The pointer keeps AuthConfig comparable.
+	Issuers *[]IssuerConfig `yaml:"issuers,omitempty"`
 }
 
 // Config is one host's YAML file. Per process: a change needs a restart. An unknown key is refused.
@@ -242,6 +244,8 @@ func (c *Config) problems() []error {
 	problems = append(problems, c.Stop.problems()...)
 	problems = append(problems, c.Cold.problems()...)
 	problems = append(problems, c.SQS.problems()...)
+	_, ofIssuers := c.Auth.checkedIssuers()
+	problems = append(problems, ofIssuers...)
 	if _, err := c.browserPolicy(); err != nil {
 		problems = append(problems, err)
 	}

@@ -28,6 +28,7 @@ func CheckConfig(path string) (*Config, []yamlfile.Finding, error) {
 		f.noteText(yamlfile.Ambiguous, warning)
 	}
 	f.checkData()
+	f.checkIssuerFiles()
 	f.noteInvalid((&Node{cfg: f.cfg, log: zap.NewNop()}).openCerts())
 	_, err = f.cfg.operatorToken()
 	f.noteInvalid(err)

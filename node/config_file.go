@@ -203,7 +203,7 @@ func (f *configFile) notePorts() {
 	}
 }
 
-var leadingKey = regexp.MustCompile(`^[a-z_]+(\[\d+\])?(\.[a-z_]+)?`)
+var leadingKey = regexp.MustCompile(`^[a-z_]+(\[\d+\])?(\.[a-z_]+(\[\d+\])?)*`)
 
 // noteInvalid adds the lines to the problems that err joins. Each problem begins with its key.
 func (f *configFile) noteInvalid(err error) {

@@ -31,6 +31,7 @@ func (f *configFile) readPaths() {
 	}
 	if f.cfg.Auth != nil {
 		f.readPath("auth.operator_token_file", &f.cfg.Auth.OperatorTokenFile, plainFile)
+		f.readIssuerPaths()
 	}
 }
 

@@ -69,7 +69,7 @@ func withField(problem error) error {
 }
 
 func fieldWithKey(typ reflect.Type, key string) (reflect.StructField, bool) {
-	if typ.Kind() == reflect.Pointer || typ.Kind() == reflect.Slice {
+	for typ.Kind() == reflect.Pointer || typ.Kind() == reflect.Slice {
 		typ = typ.Elem()
 	}
 	if typ.Kind() == reflect.Struct {

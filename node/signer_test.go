@@ -19,7 +19,8 @@ func TestEveryHostKnowsASigner(t *testing.T) {
 	derived, caller, ok := other.access.Signer(keyID)
 	require.True(t, ok)
 	require.Equal(t, secret, derived)
-	require.Equal(t, api.Caller{Tenant: "default", Roles: api.RoleConsume}, caller)
+	require.Equal(t, api.Caller{Tenant: "default", Roles: api.RoleConsume}, caller.Caller)
+	require.Equal(t, api.Bearer{Caller: caller.Caller, Identity: api.Identity{TokenID: id}}, caller)
 	bearer, _ := other.access.Bearer(text)
 	require.Equal(t, caller, bearer)
 

@@ -1,0 +1,215 @@
+// Package login finds who bears a JWT of a configured issuer. go-oidc checks the token. The keys are kept here, because
+// go-oidc's own key set fetches for every bad signature, and trusts a withdrawn key until then.
+package login
+
+import (
+	"context"
+	"crypto"
+	"crypto/sha256"
+	"errors"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/coreos/go-oidc/v3/oidc"
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-jose/go-jose/v4/jwt"
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/queue/code"
+)
+
+const (
+	maxTokenBytes   = 16 << 10
+	maxSubjectBytes = 512
+	maxCached       = 10_000
+)
+
+// asymmetric lists the algorithms that count. With a symmetric algorithm, anybody could sign with the public key.
+var asymmetric = []jose.SignatureAlgorithm{
+	jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512,
+	jose.ES256, jose.ES384, jose.ES512, jose.EdDSA,
+}
+
+// Issuer is a checked entry of auth.issuers.
+type Issuer struct {
+	Source
+	Audience string
+	Rules    []Rule
+}
+
+type issuer struct {
+	Issuer
+	ring *keyRing
+}
+
+// Verifier checks the JWTs of some issuers. It is a prometheus.Collector, and safe for concurrent use.
+type Verifier struct {
+	issuers []issuer
+
+	mu    sync.RWMutex
+	cache map[[sha256.Size]byte]verified
+}
+
+// verified holds for as long as its ring has the same keys.
+type verified struct {
+	bearer api.Bearer
+	ring   *keyRing
+	keys   *keySet
+}
+
+// New returns a Verifier that has no keys before Run.
+func New(issuers []Issuer, log *zap.Logger) *Verifier {
+	v := &Verifier{cache: map[[sha256.Size]byte]verified{}}
+	for _, i := range issuers {
+		ring := newKeyRing(i.read, i.refreshEvery(), log.With(zap.String("issuer", i.Name)))
+		v.issuers = append(v.issuers, issuer{i, ring})
+	}
+	return v
+}
+
+// Run keeps the keys fresh until ctx ends.
+func (v *Verifier) Run(ctx context.Context) {
+	var rings sync.WaitGroup
+	for _, i := range v.issuers {
+		rings.Go(func() { i.ring.follow(ctx) })
+	}
+	rings.Wait()
+}
+
+// Login implements api.Login.
+func (v *Verifier) Login(ctx context.Context, text string) (api.Bearer, *code.Error) {
+	if len(text) > maxTokenBytes {
+		return api.Bearer{}, refuse("has more than %d bytes: let the issuer leave claims out", maxTokenBytes)
+	}
+	hash := sha256.Sum256([]byte(text))
+	v.mu.RLock()
+	known, ok := v.cache[hash]
+	v.mu.RUnlock()
+	if ok && known.ring.keys.Load() == known.keys {
+		return known.bearer, known.bearer.Expired(time.Now())
+	}
+	known, refused := v.verify(ctx, text)
+	if refused == nil {
+		v.remember(hash, known)
+	}
+	return known.bearer, refused
+}
+
+// remember drops any one token from a full cache.
+func (v *Verifier) remember(hash [sha256.Size]byte, known verified) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for other := range v.cache {
+		if len(v.cache) < maxCached {
+			break
+		}
+		delete(v.cache, other)
+	}
+	v.cache[hash] = known
+}
+
+func refuse(format string, args ...any) *code.Error {
+	return code.New(code.AuthFailed, "the JWT "+format, args...)
+}
+
+// unproven is what a JWT says of itself. It only chooses the keys, and the words of a refusal.
+type unproven struct {
+	jwt.Claims
+	header jose.Header
+}
+
+func parse(text string) (u unproven, _ *code.Error) {
+	token, err := jwt.ParseSigned(text, asymmetric)
+	if _, other := errors.AsType[*jose.ErrUnexpectedSignatureAlgorithm](err); other {
+		return u, refuse("has an alg that is not accepted: let the issuer sign with one of %v", asymmetric)
+	}
+	if err != nil || token.UnsafeClaimsWithoutVerification(&u.Claims) != nil {
+		return u, refuse("cannot be read: send the token as the issuer gave it")
+	}
+	u.header = token.Headers[0]
+	switch {
+	case u.Expiry == nil || *u.Expiry <= 0:
+		return u, refuse("has no exp: use a token that expires")
+	case len(u.Subject) > maxSubjectBytes:
+		return u, refuse("has a sub of more than %d bytes: let the issuer shorten it", maxSubjectBytes)
+	}
+	return u, nil
+}
+
+func (v *Verifier) issuerOf(u unproven) (issuer, *code.Error) {
+	refused := refuse("has the iss %.200q, which is not in this host's auth.issuers", u.Issuer)
+	for _, i := range v.issuers {
+		switch {
+		case i.Name != u.Issuer:
+		case u.Audience.Contains(i.Audience):
+			return i, nil
+		default:
+			refused = refuse("has another aud: ask the issuer for a token with the audience %q", i.Audience)
+		}
+	}
+	return issuer{}, refused
+}
+
+func (v *Verifier) verify(ctx context.Context, text string) (verified, *code.Error) {
+	u, refused := parse(text)
+	if refused != nil {
+		return verified{}, refused
+	}
+	i, refused := v.issuerOf(u)
+	if refused != nil {
+		return verified{}, refused
+	}
+	keys := i.ring.keys.Load()
+	if !keys.knowsSigner(text, u.header) {
+		if expired := (api.Bearer{Expires: u.Expiry.Time()}).Expired(time.Now()); expired != nil {
+			return verified{}, expired
+		}
+		read := i.ring.refresh(ctx)
+		if keys = i.ring.keys.Load(); !keys.knowsSigner(text, u.header) {
+			return verified{}, unknownSigner(u, read)
+		}
+	}
+	bearer, refused := i.check(ctx, text, u, keys.candidates(u.header))
+	return verified{bearer, i.ring, keys}, refused
+}
+
+// issuerSkew is how far an issuer's clock may be behind before a token of a new key passes for an old token.
+const issuerSkew = 5 * time.Second
+
+// unknownSigner is final only if the keys were read after the token was issued.
+func unknownSigner(u unproven, keysRead time.Time) *code.Error {
+	if !keysRead.IsZero() && keysRead.After(u.IssuedAt.Time().Add(issuerSkew)) {
+		return refuse("is signed by a key that the issuer does not list: get a new token")
+	}
+	e := code.New(code.Unavailable, "this host has not got the JWT's key from %.200q: repeat after a pause, "+
+		"and see the host's log if this lasts", u.Issuer)
+	e.RetryAfterMs = 500
+	return e
+}
+
+func (i issuer) check(ctx context.Context, text string, u unproven, keys []crypto.PublicKey) (api.Bearer, *code.Error) {
+	config := &oidc.Config{ClientID: i.Audience, SupportedSigningAlgs: []string{u.header.Algorithm}}
+	token, err := oidc.NewVerifier(i.Name, &oidc.StaticKeySet{PublicKeys: keys}, config).Verify(ctx, text)
+	who := api.Identity{Issuer: i.Name, Subject: u.Subject}
+	if _, expired := errors.AsType[*oidc.TokenExpiredError](err); expired { // go-oidc checks the signature first.
+		b := api.Bearer{Identity: who, Expires: u.Expiry.Time()}
+		if refused := b.Expired(time.Now()); refused != nil {
+			return b, refused
+		}
+	}
+	var claims claimSet
+	if err == nil {
+		err = token.Claims(&claims)
+	}
+	if err != nil {
+		return api.Bearer{}, refuse("is not valid (%.200s): get a new token", strings.TrimPrefix(err.Error(), "oidc: "))
+	}
+	b := bearerBy(i.Rules, claims)
+	if b.Identity, b.Expires = who, token.Expiry; b.Roles == 0 {
+		return b, code.New(code.NotPermitted,
+			"no rule matches the JWT of %.200q: an operator adds a rule to auth.issuers", u.Subject)
+	}
+	return b, nil
+}
