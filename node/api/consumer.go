@@ -108,6 +108,10 @@ func (c *consumer) run(ctx context.Context) error {
 				closed = err == nil
 				c.breaks(err)
 			case <-ctx.Done():
+				if dismissed(ctx) { // The door has interrupted the reader, which answers the settles in flight.
+					err = <-read
+					closed = err == nil
+				}
 			}
 		}
 	case err = <-read: // the consumer closed its side, or broke off
@@ -399,6 +403,8 @@ func (c *consumer) finish() {
 
 // read takes settles until the consumer closes its side; those in flight are answered before it returns.
 func (c *consumer) read(ctx context.Context) error {
+	settling, stop := withGrace(ctx)
+	defer stop()
 	slots := make(chan struct{}, settlePipeline)
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -436,7 +442,7 @@ func (c *consumer) read(ctx context.Context) error {
 			wg.Add(1)
 			go func() {
 				defer func() { <-slots; wg.Done() }()
-				c.settle(ctx, in, hurry)
+				c.settle(settling, in, hurry)
 			}()
 		default:
 			return code.New(code.InvalidArgument, "request: a stream is started once; then send settle, window or drain")

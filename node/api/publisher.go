@@ -67,22 +67,24 @@ type streamPublish struct {
 // PublishStream serves one stream of publishes.
 func (s streamService) PublishStream(ctx context.Context, stream *publishBidi) error {
 	numbered := stream.RequestHeader().Get(tierqv1.AnswersHeader) == tierqv1.AnswersNumbered
+	serving, stop := withGrace(ctx)
+	defer stop()
 	p := &publisher{
-		Server: s.Server, ctx: ctx, answers: newAnswerQueue(numbered), workers: hands.New(),
+		Server: s.Server, ctx: serving, answers: newAnswerQueue(numbered), workers: hands.New(),
 		detours: map[detourKey][]*streamPublish{},
 	}
 	defer p.workers.Close()
 	sent := make(chan error, 1)
 	go func() { sent <- p.answers.write(intake.CallOf(ctx), stream) }()
-	err := p.read()
+	err := p.read(ctx)
 	p.answers.close()
 	return errors.Join(err, <-sent)
 }
 
-func (p *publisher) read() error {
+func (p *publisher) read(ctx context.Context) error {
 	for number := uint64(1); ; number++ {
 		p.answers.reserve() // before the read, so that a full pipeline holds no further request
-		req, err := readStreamed[tierqv1.PublishRequest](p.ctx, p.Server)
+		req, err := readStreamed[tierqv1.PublishRequest](ctx, p.Server)
 		if err != nil {
 			p.answers.unreserve()
 			if errors.Is(err, io.EOF) {
