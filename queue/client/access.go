@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
+	"strings"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -11,14 +13,15 @@ import (
 
 // tokenTransport sends a token, and for an operator the tenant, with every request.
 type tokenTransport struct {
-	next          http.RoundTripper
-	token, tenant string
+	next   http.RoundTripper
+	tokens *tokenCache
+	tenant string
 }
 
 func (t tokenTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
-	if t.token != "" {
-		r.Header.Set("Authorization", "Bearer "+t.token)
+	if token, _ := t.tokens.current(); token != "" {
+		r.Header.Set("Authorization", "Bearer "+token)
 	}
 	if t.tenant != "" {
 		r.Header.Set("Tierq-Tenant", t.tenant)
@@ -26,17 +29,18 @@ func (t tokenTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return t.next.RoundTrip(r)
 }
 
-// withToken is c, sending Token and Tenant.
-func (o *Options) withToken(c *http.Client) *http.Client {
-	if o.Token == "" && o.Tenant == "" {
-		return c
+// withToken is plain, sending the token and Tenant.
+func (c *Client) withToken(plain *http.Client) *http.Client {
+	o := &c.opts
+	if o.Token == "" && o.TokenSource == nil && o.Tenant == "" {
+		return plain
 	}
-	named := *c
-	next := c.Transport
+	named := *plain
+	next := plain.Transport
 	if next == nil {
 		next = http.DefaultTransport
 	}
-	named.Transport = tokenTransport{next, o.Token, o.Tenant}
+	named.Transport = tokenTransport{next, c.tokens, o.Tenant}
 	return &named
 }
 
@@ -76,19 +80,45 @@ func (c *Client) ListTokens(ctx context.Context) ([]*tierqv1.Token, error) {
 
 // CreateToken makes a token. It is not tried again when its outcome is unknown: a token that nobody knows may be left, which ListTokens
 // shows. With t.Sqs the answer also has the credentials for an AWS SDK.
+//
+// The error is LIMIT_REACHED if the host is too old for t's grants, expiry or Sqs. A token that such a host has made is
+// revoked.
 func (c *Client) CreateToken(ctx context.Context, t *tierqv1.Token) (*tierqv1.CreateTokenResponse, error) {
 	res, err := call(ctx, c, write(false),
 		func(a *apis) method[tierqv1.CreateTokenRequest, tierqv1.CreateTokenResponse] {
 			return a.access().CreateToken
 		},
 		&tierqv1.CreateTokenRequest{Token: t})
-	if err != nil || !t.GetSqs() || res.GetAccessKeyId() != "" {
-		return res, err
+	switch {
+	case len(t.GetGrants()) > 0 && code.Is(err, code.InvalidArgument) && strings.Contains(err.Error(), needsARole):
+		return nil, ignoredTerm(t, nil)
+	case err != nil:
+		return nil, err
 	}
-	// An older host has ignored the field, and made a plain token.
-	refusal := code.New(code.LimitReached,
-		"sqs: the host knows no tokens for SQS: finish the upgrade, and repeat the call")
-	return nil, errors.Join(refusal, c.RevokeToken(ctx, res.GetId()))
+	if refusal := ignoredTerm(t, res); refusal != nil {
+		// The token has more rights than were asked for, so it must go even if the caller's time is over.
+		return nil, errors.Join(refusal, c.RevokeToken(context.WithoutCancel(ctx), res.GetId()))
+	}
+	return res, nil
+}
+
+// needsARole is how a host that knows no grants refuses a token that has only grants.
+const needsARole = "a token needs a role"
+
+// ignoredTerm returns a refusal if the answer shows that an older host has ignored a field of t.
+func ignoredTerm(t *tierqv1.Token, res *tierqv1.CreateTokenResponse) error {
+	var unknown string
+	switch {
+	case !slices.Equal(t.GetGrants(), res.GetGrants()):
+		unknown = "grants: the host knows no tokens with grants"
+	case t.GetExpiresUnixMs() != res.GetExpiresUnixMs():
+		unknown = "expiry: the host knows no tokens that expire"
+	case t.GetSqs() && res.GetAccessKeyId() == "":
+		unknown = "sqs: the host knows no tokens for SQS"
+	default:
+		return nil
+	}
+	return code.New(code.LimitReached, "%s: finish the upgrade, and repeat the call", unknown)
 }
 
 // RevokeToken ends a token.

@@ -170,6 +170,9 @@ type tries struct {
 	refused int
 	avoid   string
 	direct  bool // the last try did not ask to be forwarded
+
+	token  tokenNumber // of the last try
+	denied int         // tries whose token was refused
 }
 
 // next waits for a host to try.
@@ -177,6 +180,9 @@ func (t *tries) next(ctx context.Context) (*link, error) {
 	for {
 		if ctx.Err() != nil {
 			return nil, t.outOfTime(ctx)
+		}
+		if err := t.awaitToken(ctx); err != nil {
+			return nil, err
 		}
 		l, wait, fatal := t.c.router.pick(t.h.to, t.avoid)
 		switch {
@@ -207,6 +213,11 @@ func (t *tries) after(ctx context.Context, l *link, e *code.Error) error {
 	}
 	if t.h.failed != nil {
 		t.h.failed(e)
+	}
+	if refusesToken(e) {
+		if atOnce, err := t.renewToken(ctx, e); atOnce || err != nil {
+			return err
+		}
 	}
 	switch judge(e, t.h.idempotent) {
 	case giveUp:
@@ -299,6 +310,7 @@ func try[Req, Res any](ctx context.Context, c *Client, h how, timeout time.Durat
 	res, err := f(c.apisOf(l.addr))(tctx, connect.NewRequest(req))
 	if err == nil {
 		l.answered()
+		c.tokens.accepted.Store(true)
 		return res.Msg, nil
 	}
 	return nil, c.blame(ctx, h, failedTry{link: l, began: began, sent: sent.Load(), err: err})
@@ -315,7 +327,7 @@ func (c *Client) blame(ctx context.Context, h how, t failedTry) *code.Error {
 			c.router.failed(l)
 			c.wantRefresh()
 		}
-	case e.Code == code.NotAuthenticated || e.Code == code.WrongFleet || e.Code == code.AuthFailed:
+	case c.losesLink(e):
 		l.refused(e)
 	default:
 		l.answered()

@@ -33,6 +33,7 @@ type Client struct {
 	randomProducer bool
 	scheme         string
 	router         *router
+	tokens         *tokenCache
 	log            *zap.Logger
 
 	base    context.Context // ends when the client is closed
@@ -74,7 +75,7 @@ func New(o Options) (*Client, error) {
 		placers: map[string]*placer{},
 		buffer:  newBuffer(o.MaxBufferedMessages, o.MaxBufferedBytes),
 	}
-	c.consumers = newConsumers()
+	c.consumers, c.tokens = newConsumers(), newTokenCache(c)
 	c.router = newRouter(o.Addrs, o.Clock, c.reconnectPause, func() time.Duration { return c.jitter(o.RetryCap, o.RetryCap, 0) })
 	c.router.forwarding.always = o.Forward
 	c.base, c.end = context.WithCancel(context.Background())
@@ -123,7 +124,7 @@ func (c *Client) apisOf(addr string) *apis {
 	defer c.mu.Unlock()
 	a := c.stubs[addr]
 	if a == nil {
-		a = newAPIs(wholeMessages{c.opts.withToken(c.opts.HTTPClient)}, c.scheme, addr)
+		a = newAPIs(wholeMessages{c.withToken(c.opts.HTTPClient)}, c.scheme, addr)
 		a.pipes = &hostPipes{c: c, addr: addr, http: c.streamClient(addr, leanPipes)}
 		consumers := wholeMessages{c.streamClient(addr, leanConsumers)}
 		a.stream = stubs(tierqv1connect.NewStreamServiceClient, consumers, c.scheme+"://"+addr)
@@ -165,6 +166,9 @@ func (c *Client) keepLearning() {
 func (c *Client) learnOnce() {
 	ctx, cancel := context.WithTimeout(c.base, c.opts.AttemptTimeout)
 	defer cancel()
+	if hasToken, _ := c.tokens.renew(ctx, 0); !hasToken {
+		return
+	}
 	l, _, _ := c.router.pick(route{}, "")
 	if l == nil {
 		return

@@ -335,7 +335,7 @@ func (l *consumer) drain(cancel context.CancelFunc) {
 
 // worthWaiting reports whether a receive may succeed later without anybody changing this program.
 func worthWaiting(e *code.Error) bool {
-	if errors.Is(e.Cause, errTokenRefused) {
+	if errors.Is(e.Cause, ErrTokenRefused) {
 		return false
 	}
 	switch e.Code.Info().Class {

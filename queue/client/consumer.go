@@ -81,6 +81,12 @@ func (c *Client) receiveAs(ctx context.Context, h how, ask receiveCall, partitio
 	}
 	var from string
 	h.idempotent, h.wait, h.from = true, max(o.Wait, 0), &from
+	waitEnds := time.Now().Add(h.wait)
+	h.failed = func(e *code.Error) {
+		if refusesToken(e) { // A wait that began anew with each token might never end.
+			req.WaitMs = proto.Uint32(uint32(wireMillis(time.Until(waitEnds))))
+		}
+	}
 	res, err := call(ctx, c, h, ask, req)
 	c.heardPartitions(to.queue, res.GetPartitions())
 	c.heardWarning(to.queue, res.GetWarning())

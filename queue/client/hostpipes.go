@@ -68,6 +68,7 @@ func (h *hostPipes) start(ctx context.Context, p *pipe) {
 		h.c.scheme+"://"+h.addr+tierqv1connect.StreamServicePublishStreamProcedure, stubOptions()...,
 	).CallBidiStream(ctx)
 	bidi.RequestHeader().Set(tierqv1.AnswersHeader, tierqv1.AnswersNumbered)
+	_, p.token = h.c.tokens.current()
 	h.c.wg.Go(func() {
 		_ = bidi.Send(nil) // Receive repeats an error.
 		// The transport does not look at the context while it waits for requests or for flow control.

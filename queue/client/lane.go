@@ -146,7 +146,9 @@ func (n *lane) once(ctx context.Context) (worked bool, err error) {
 	n.mu.Unlock()
 	e := s.err
 	worked = s.delivered.Load() || time.Since(began) >= longSession
-	if !s.answered {
+	if refusesToken(e) { // The home is where it was. The next stream's start deals with a token that is not renewed.
+		_, _ = n.l.c.tokens.renew(ctx, s.token)
+	} else if !s.answered {
 		n.l.c.router.failed(s.link)
 		n.l.c.wantRefresh()
 	} else if n.l.c.router.hint(n.route(), e.HomeAPI, s.link.addr) == "" {
@@ -251,6 +253,7 @@ func (n *lane) open(ctx context.Context, l *link) (*session, *code.Error) {
 	defer stop()
 	late := time.AfterFunc(c.opts.AttemptTimeout, func() { end(errNoStart) })
 	s := &session{n: n, link: l, end: end, pending: map[uint64]chan []*tierqv1.SettleResult{}, ended: make(chan struct{})}
+	_, s.token = c.tokens.current()
 	s.bidi = c.apisOf(l.addr).stream().Consume(sctx)
 	context.AfterFunc(sctx, s.cut)
 	start := &tierqv1.ConsumeStart{
@@ -278,7 +281,7 @@ func (n *lane) open(ctx context.Context, l *link) (*session, *code.Error) {
 		case !answered && ctx.Err() == nil:
 			c.router.failed(l)
 			c.wantRefresh()
-		case e.Code == code.NotAuthenticated || e.Code == code.WrongFleet || e.Code == code.AuthFailed:
+		case c.losesLink(e):
 			l.refused(e)
 		case answered:
 			l.answered()
@@ -540,7 +543,7 @@ func (n *lane) settle(ctx context.Context, how *settling, receipts []string) ([]
 			}
 			// The call's refusal does not undo what the stream may have done.
 			maybe = slices.ContainsFunc(out, func(r Settled) bool { return r.Err.Effect == code.EffectMaybe })
-		case sent && !how.repeats():
+		case sent && !how.repeats() && !s.dismissed():
 			e := code.Maybe(code.QuorumLost, nil, "the stream broke before the answer: the outcome is unknown")
 			return settleAll(receipts, e), e
 		default:

@@ -24,7 +24,7 @@ func (o *Options) dialer() *net.Dialer {
 func (c *Client) streamClient(addr string, conns int) *http.Client {
 	o := &c.opts
 	if o.NoUpgrade {
-		return o.withToken(o.HTTPClient)
+		return c.withToken(o.HTTPClient)
 	}
 	dial := func(ctx context.Context) (net.Conn, error) {
 		if o.TLS == nil {
@@ -32,7 +32,7 @@ func (c *Client) streamClient(addr string, conns int) *http.Client {
 		}
 		return o.TLS.Dial(ctx, o.dialer(), addr) // Without a named protocol, every server that can speaks HTTP/1.1.
 	}
-	return o.withToken(&http.Client{Transport: &lean.Transport{
+	return c.withToken(&http.Client{Transport: &lean.Transport{
 		Dial: dial, MaxConns: conns, Fallback: o.HTTPClient.Transport,
 		Pings: lean.Pings{After: o.PingAfter, Timeout: o.PingTimeout},
 	}})

@@ -93,11 +93,14 @@ type Options struct {
 	// Token is what the fleet asks for where it wants tokens. It goes to every address of Addrs and every host that one of them names:
 	// without TLS, in plain text.
 	Token string
+	// TokenSource renews the token, so that calls, publishes and consumers live through its expiry. Token, if set too,
+	// is the first token. Without a source, TOKEN_EXPIRED ends a call at once.
+	TokenSource TokenSource
 	// Tenant is the tenant for which an operator calls; any other token has its own.
 	Tenant string
 
 	// FailFast makes a call fail as soon as every known address has been found unreachable once, instead of trying
-	// until its deadline.
+	// until its deadline. Such a call also does not wait for a TokenSource that fails or has no new token.
 	FailFast bool
 
 	// TLS, if not nil, makes the client speak TLS 1.3: it trusts the store's roots, else the system's, and shows the store's

@@ -36,6 +36,8 @@ type pipe struct {
 	key  streamKey // zero: all partitions share the pipe
 	end  context.CancelCauseFunc
 
+	token tokenNumber // set before the stream starts
+
 	mu       sync.Mutex
 	more     sync.Cond // the writer waits for unsent requests or the end
 	socket   io.Writer // of a lean connection, or nil
@@ -285,6 +287,9 @@ var errNoStreams = errors.New("streams are not offered")
 // finish answers every request that is left with the reason of the end.
 func (p *pipe) finish(err error) {
 	why, _ := asError(err, p.host.addr, true, true)
+	if refusesToken(why) {
+		err = withCause(why, openedWith(p.token))
+	}
 	overQuota := why.Code == code.QuotaExceeded && why.Effect == code.EffectNone
 	p.mu.Lock()
 	if (noStreams(why) || overQuota) && p.answers == 0 {

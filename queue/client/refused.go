@@ -11,6 +11,9 @@ func (s *stream) tellRefused(e *code.Error) bool {
 	if tell == nil || e.Effect != code.EffectNone || e.Code.Info().Class != code.ClassTransient {
 		return false
 	}
+	if e.Code == code.TokenExpired { // An expiry is either routine or final.
+		return false
+	}
 	tell(s.key.queue, e)
 	return true
 }

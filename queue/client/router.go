@@ -1,7 +1,6 @@
 package client
 
 import (
-	"errors"
 	"net"
 	"strings"
 	"sync"
@@ -136,16 +135,12 @@ func takeIfUsable(l *link, now time.Time) bool {
 	return ok
 }
 
-// errTokenRefused is the cause of an AUTH_FAILED that no host is left to contradict. A single AUTH_FAILED may come from
-// a host that has not heard of a new token yet.
-var errTokenRefused = errors.New("no host takes the token")
-
 func (r *router) fatalLocked(addrs []string) *code.Error {
 	for _, a := range addrs {
 		if _, e := r.linkLocked(a).snapshot(); e != nil {
 			if e.Code == code.AuthFailed {
 				final := *e
-				final.Cause = errTokenRefused
+				final.Cause = ErrTokenRefused
 				return &final
 			}
 			return e

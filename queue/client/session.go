@@ -17,6 +17,7 @@ import (
 type session struct {
 	n         *lane
 	link      *link
+	token     tokenNumber
 	bidi      *connect.BidiStreamForClient[tierqv1.ConsumeRequest, tierqv1.ConsumeResponse]
 	end       context.CancelCauseFunc
 	delivered atomic.Bool
@@ -94,6 +95,17 @@ func (s *session) finish(err error) {
 	s.end(nil)
 	s.closeAll()
 	close(s.ended)
+}
+
+// dismissed reports whether the host has ended the stream because of its token. Such a host first answers the settles
+// that it has read, so any other settle may be repeated.
+func (s *session) dismissed() bool {
+	select {
+	case <-s.ended:
+		return refusedAtTheDoor(s.err)
+	default:
+		return false
+	}
 }
 
 // closeAll frees what the stream has of the connection.

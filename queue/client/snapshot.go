@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -83,6 +84,8 @@ func (c *Client) AbortRestore(ctx context.Context, req *tierqv1.AbortRestoreRequ
 
 // SaveShard writes a partition's state to w as one host streams it, and returns when the host has ended the stream. It makes one
 // attempt at one address; what w got after an error is of no use.
+//
+// The stream ends with TOKEN_EXPIRED if it outlasts its token. With a TokenSource, the next call has a new token.
 func (c *Client) SaveShard(ctx context.Context, addr, queue string, partition uint32, w io.Writer) error {
 	return c.streamShard(ctx, addr, &tierqv1.SaveShardRequest{Queue: queue, Partition: partition}, w)
 }
@@ -92,7 +95,43 @@ func (c *Client) ExamineShard(ctx context.Context, addr, queue string, partition
 	return c.streamShard(ctx, addr, &tierqv1.SaveShardRequest{Queue: queue, Partition: partition, Examine: true}, w)
 }
 
+// streamShard renews a refused token, and repeats the stream if w has got nothing yet.
 func (c *Client) streamShard(ctx context.Context, addr string, req *tierqv1.SaveShardRequest, w io.Writer) error {
+	starting, cancel := c.bound(ctx, how{})
+	defer cancel()
+	t, out := &tries{c: c}, &notingWriter{Writer: w}
+	for {
+		if err := t.awaitToken(starting); err != nil {
+			return err
+		}
+		err := c.streamShardOnce(ctx, addr, req, out)
+		e := code.Of(err)
+		if e == nil || !refusesToken(e) {
+			return err
+		}
+		atOnce, final := t.renewToken(ctx, e)
+		if final != nil || out.used || c.tokens.source == nil {
+			return cmp.Or(final, err)
+		}
+		if !atOnce && c.sleep(starting, c.retryPause(t.denied, e)) != nil {
+			return t.outOfTime(starting)
+		}
+	}
+}
+
+// notingWriter notes whether anything was written.
+type notingWriter struct {
+	io.Writer
+	used bool
+}
+
+// Write implements io.Writer.
+func (w *notingWriter) Write(p []byte) (int, error) {
+	w.used = true
+	return w.Writer.Write(p)
+}
+
+func (c *Client) streamShardOnce(ctx context.Context, addr string, req *tierqv1.SaveShardRequest, w io.Writer) error {
 	stream, err := c.apisOf(normalAddr(addr)).snapshot().SaveShard(ctx, connect.NewRequest(req))
 	if err != nil {
 		return saveFailed(ctx, err, addr)
