@@ -28,7 +28,7 @@ func (f *authFlags) register(fs *pflag.FlagSet) {
 	fs.StringVar(&f.tenant, "tenant", os.Getenv("TIERQ_TENANT"), "for operators: the tenant to act for (env TIERQ_TENANT)")
 }
 
-// readCredentials reads the token once: a command may make several clients, and the file may be a pipe.
+// readCredentials reads the first token once: a command may make several clients, and the file may be a pipe.
 func (a *app) readCredentials() error {
 	if a.auth.text != nil {
 		return nil
@@ -64,6 +64,15 @@ func (a *app) token() (string, error) {
 		return "", usagef("--token-file: %v", err)
 	}
 	return token, nil
+}
+
+// renewal reads the token file again. It is nil without a token, and for a pipe, which can be read only once.
+func (f *authFlags) renewal() client.TokenSource {
+	path := f.file
+	if info, err := os.Stat(path); *f.text == "" || err != nil || !info.Mode().IsRegular() {
+		return nil
+	}
+	return func(context.Context) (string, error) { return notation.ReadToken(path) }
 }
 
 // source is added to the refusal of a token.

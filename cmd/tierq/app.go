@@ -218,7 +218,7 @@ func (a *app) options() (client.Options, error) {
 	if err := a.readCredentials(); err != nil {
 		return o, err
 	}
-	o.Token, o.Tenant = *a.auth.text, a.auth.tenant
+	o.Token, o.TokenSource, o.Tenant = *a.auth.text, a.auth.renewal(), a.auth.tenant
 	o.EnsureDefaults()
 	if err = o.Validate(); err != nil {
 		return o, usagef("--addr: %v", err)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -212,6 +213,9 @@ func (a *app) awaitDrain(ctx context.Context, c *client.Client, id uint64) error
 	said := fmt.Sprintf("the drain of host %d has begun", id)
 	for {
 		l, err := c.ListHosts(ctx)
+		if errors.Is(err, client.ErrTokenRefused) {
+			return err
+		}
 		if err == nil {
 			text, left := drainProgress(l, id)
 			if text != said {

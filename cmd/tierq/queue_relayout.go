@@ -95,7 +95,7 @@ func (r relayout) await(ctx context.Context,
 			case <-time.After(drainPause):
 			}
 			switch now, err := r.call(ctx, c, nil); {
-			case code.Is(err, code.UnknownQueue, code.NotPermitted, code.AuthFailed):
+			case code.Is(err, code.UnknownQueue, code.NotPermitted, code.AuthFailed, code.TokenExpired):
 				return err
 			case err != nil:
 			case now.Replicas != first.Replicas && first.Queues > 0 && r.queue != "":

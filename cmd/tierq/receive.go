@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 	"unicode/utf8"
@@ -139,7 +140,7 @@ func (r *receiver) run(ctx context.Context) error {
 // mayPass reports whether following goes on after err: somebody is being elected or restarted.
 func mayPass(err error) bool {
 	e := code.Of(err)
-	if e == nil {
+	if e == nil || errors.Is(err, client.ErrTokenRefused) {
 		return false
 	}
 	switch e.Code.Info().Class {

@@ -30,7 +30,7 @@ func (a *app) reword(c *cobra.Command, refused code.Code, line string) string {
 		return withFittingAdvice(c, line)
 	case code.NotPermitted:
 		return line + asPartitionNote(c, a.auth.tenant)
-	case code.AuthFailed:
+	case code.AuthFailed, code.TokenExpired:
 		return line + a.auth.source()
 	}
 	return line

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -88,6 +89,9 @@ func (a *app) awaitRebuild(ctx context.Context, c *client.Client, shard, host ui
 	said := "the rebuild has begun"
 	for {
 		l, err := c.ListHosts(ctx)
+		if errors.Is(err, client.ErrTokenRefused) {
+			return err
+		}
 		if err == nil {
 			text := rebuildProgress(l.Moves, shard, host)
 			if text == "" || noWait {
