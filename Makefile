@@ -240,6 +240,10 @@ full-disk: ## hosts whose disks fill up and get their space back; as root, becau
 histories: ## a minute of a broken network with a fresh seed; publishes and acks are checked for linearizability
 	$(GO) test -count=1 -run TestHistories -v ./node -args -history=60s -history-seed=$(SEED)
 
+.PHONY: login
+login: ## workers and producers with tokens of 10 s, while their issuer rotates its keys; five minutes
+	$(GO) test -count=1 -run 'TestRenewalUnderLoad$$' -v ./node -args -renewal=5m
+
 ##@ Soaks
 
 .PHONY: soak
