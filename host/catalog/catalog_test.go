@@ -444,6 +444,9 @@ func golden() map[string][]byte {
 		"start-redrive":   Encode(&StartRedrive{goldenRedrive}),
 		"report-redrives": Encode(&ReportRedrives{[]RedriveProgress{goldenRedrive.RedriveProgress}}),
 		"view-redrives":   EncodeView(goldenRedrives(v)),
+		"create-limited":  Encode(&CreateAccessToken{limitedToken}),
+		"start-limited":   Encode(&StartTask{limitedTask()}),
+		"view-terms":      EncodeView(goldenTerms(v)),
 		"avoiding":        Encode(&Avoiding{[]uint64{2, 5}, &GrowQueue{Name: "q", ExpectedID: 4, Partitions: 3}}),
 	}
 }
@@ -556,6 +559,7 @@ func FuzzDecodeView(f *testing.F) {
 	f.Add(golden()["view-tasks"])
 	f.Add(golden()["view-redrives"])
 	f.Add(golden()["view-layouts"])
+	f.Add(golden()["view-terms"])
 	f.Fuzz(func(t *testing.T, b []byte) {
 		v, err := DecodeView(b)
 		if err != nil {

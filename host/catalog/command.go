@@ -226,7 +226,7 @@ func (d *decoder) command(tag uint8) Command {
 	case tagPauseRepair:
 		return &PauseRepair{HostID: d.u64(), UntilMs: d.u64()}
 	case tagStartTask:
-		return &StartTask{Task: d.task()}
+		return d.startTask()
 	case tagCancelTask:
 		return &CancelTask{SourceID: d.u64(), ID: d.u64()}
 	case tagReportTasks:

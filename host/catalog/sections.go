@@ -27,6 +27,7 @@ const (
 	sectionRelayouts    = 35
 	sectionRepairs      = 36
 	sectionRedrives     = 37
+	sectionTaskGrants   = 38
 )
 
 // section is one of them, encoded.
@@ -57,6 +58,7 @@ func (d *data) sections() []section {
 		{sectionRelayouts, listTable(&d.relayouts, (*encoder).relayout)},
 		{sectionRepairs, list(d.repairs, (*encoder).repair)},
 		{sectionRedrives, listTable(&d.redrives, func(e *encoder, all []Redrive) { encodeEach(e, all, e.redrive) })},
+		{sectionTaskGrants, d.encodedTaskGrants()},
 	}
 	return slices.DeleteFunc(all, func(s section) bool { return s.body == nil })
 }
@@ -134,6 +136,8 @@ func (d *decoder) section(tag uint16, out *data) {
 		out.wasSingle = out.level > LevelSingle && d.bool()
 	case sectionTasks:
 		unlistEach(d, 4+taskBytes, func() uint64 { id, all := d.tasksOfSource(); out.tasks.Set(id, all); return id })
+	case sectionTaskGrants:
+		d.taskGrants(out)
 	case sectionNewLayout:
 		if out.newLayout = d.layout(); !out.newLayout.Replicated() {
 			d.err = errMalformed

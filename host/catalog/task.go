@@ -52,6 +52,8 @@ type Task struct {
 	StartedMs   uint64
 	// Ends are the source's last addresses at the start, by partition. A task that has ended has none.
 	Ends []uint64
+	// Grants are those of the token that started the task, and need LevelGrants. A task that has ended has none.
+	Grants string
 }
 
 // StartTask records a task as running, and forgets the source's oldest task beyond KeptTasks. The same again is OK.
@@ -79,7 +81,8 @@ func (s *State) startTask(c *StartTask) (bool, *refusal) {
 	case len(have) > 0 && have[0].State.Active():
 		return false, refuse(code.MutationFenced, "queue %s has an active move task: wait, or cancel it", source.Name)
 	}
-	if refused := cmp.Or(t.checkNew(), s.d.taskRoom(source.Tenant)); refused != nil {
+	if refused := cmp.Or(t.checkNew(), s.d.checkTerms(AccessToken{Grants: t.Grants}),
+		s.d.taskRoom(source.Tenant)); refused != nil {
 		return false, refused
 	}
 	t.Ends = slices.Clone(t.Ends)
@@ -163,7 +166,7 @@ func (t Task) after(report TaskProgress) Task {
 	default:
 		t.State, t.Failure = report.State, clip(report.Failure)
 	}
-	t.Ends = nil
+	t.Ends, t.Grants = nil, ""
 	return t
 }
 

@@ -4,8 +4,23 @@ func (*StartTask) tag() uint8   { return tagStartTask }
 func (*CancelTask) tag() uint8  { return tagCancelTask }
 func (*ReportTasks) tag() uint8 { return tagReportTasks }
 
-func (c *StartTask) encode(e *encoder)   { e.task(c.Task) }
 func (c *ReportTasks) encode(e *encoder) { encodeEach(e, c.Reports, e.taskProgress) }
+
+func (c *StartTask) encode(e *encoder) {
+	if e.task(c.Task); c.Task.Grants != "" {
+		e.str(c.Task.Grants)
+	}
+}
+
+func (d *decoder) startTask() *StartTask {
+	c := &StartTask{Task: d.task()}
+	if d.err == nil && len(d.b) > 0 {
+		if c.Task.Grants = d.str(); c.Task.Grants == "" {
+			d.err = errMalformed
+		}
+	}
+	return c
+}
 
 func (c *CancelTask) encode(e *encoder) {
 	e.u64(c.SourceID)
@@ -61,6 +76,29 @@ func (d *decoder) tasksOfSource() (uint64, []Task) {
 		return 0, nil
 	}
 	return tasks[0].SourceID, tasks
+}
+
+// encodedTaskGrants is the section of the grants of active tasks, which are their sources' newest.
+func (d *data) encodedTaskGrants() []byte {
+	bySource := map[uint64]string{}
+	for id, tasks := range d.tasks.Scan {
+		if tasks[0].Grants != "" {
+			bySource[id] = tasks[0].Grants
+		}
+	}
+	return list(bySource, func(e *encoder, id uint64, grants string) { e.u64(id); e.str(grants) })
+}
+
+func (d *decoder) taskGrants(out *data) {
+	unlistEach(d, 8+4, func() uint64 {
+		id, grants := d.u64(), d.str()
+		if tasks := out.tasks.at(id); len(tasks) > 0 && grants != "" {
+			tasks[0].Grants = grants
+		} else {
+			d.err = errMalformed
+		}
+		return id
+	})
 }
 
 func encodeEach[T any](e *encoder, all []T, one func(T)) {
