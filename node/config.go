@@ -94,6 +94,8 @@ type Config struct {
 	APITLS *TLSFiles `yaml:"api_tls"`
 	// Auth says whether clients need tokens.
 	Auth *AuthConfig `yaml:"auth"`
+	// Trail names the queue that records admin acts.
+	Trail TrailConfig `yaml:"trail,omitempty"`
 	// Insecure names the listeners that may bind other than loopback without TLS: any of api, raft, peer, admin.
 	Insecure []string `yaml:"insecure"`
 	// BrowserAllow lists further host names and origins from which a browser may call the listeners without tokens.
@@ -245,7 +247,7 @@ func (c *Config) problems() []error {
 	problems = append(problems, c.Cold.problems()...)
 	problems = append(problems, c.SQS.problems()...)
 	_, ofIssuers := c.Auth.checkedIssuers()
-	problems = append(problems, ofIssuers...)
+	problems = slices.Concat(problems, ofIssuers, c.trailProblems())
 	if _, err := c.browserPolicy(); err != nil {
 		problems = append(problems, err)
 	}

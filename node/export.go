@@ -215,10 +215,10 @@ func (n *Node) mayNameDeadLetterQueue(ctx context.Context, shard uint64, name st
 		last := way[len(way)-1]
 		switch {
 		case last == source:
-			return loopRefused(source, way)
+			return loopRefused(source, shownWay(ctx, way))
 		case len(way) > outbox.MaxHops:
 			return code.New(code.InvalidArgument, "config.dead_letter_queue: %s leads through more than %d dead-letter queues: shorten the chain",
-				strings.Join(way, " -> "), outbox.MaxHops)
+				strings.Join(shownWay(ctx, way), " -> "), outbox.MaxHops)
 		case seen[last]:
 			continue
 		}
@@ -228,12 +228,15 @@ func (n *Node) mayNameDeadLetterQueue(ctx context.Context, shard uint64, name st
 			continue // it is missing: nothing comes through it
 		}
 		if code.Is(err, code.UnknownQueue) { // Another tenant's queue of that name is of no use.
-			return code.New(code.UnknownQueue, "%s", advice.NoQueue(api.TenantOf(ctx), last))
+			return code.New(code.UnknownQueue, "%s", advice.NoQueue(api.TenantOf(ctx), api.ReaderOf(ctx).Name(last)))
 		}
 		if err != nil {
 			return err
 		}
 		next, err := n.deadLetterQueuesOf(ctx, q)
+		if err != nil && !api.ReaderOf(ctx).Show(last) {
+			return code.New(code.Unavailable, "config.dead_letter_queue: a queue behind it cannot be read: repeat later")
+		}
 		if err != nil {
 			return fmt.Errorf("whether dead letters would come back cannot be told: %w", err)
 		}
@@ -242,6 +245,14 @@ func (n *Node) mayNameDeadLetterQueue(ctx context.Context, shard uint64, name st
 		}
 	}
 	return nil
+}
+
+// shownWay returns a chain of dead-letter queues as the caller may read it.
+func shownWay(ctx context.Context, way []string) (shown []string) {
+	for _, name := range way {
+		shown = append(shown, api.ReaderOf(ctx).Name(name))
+	}
+	return shown
 }
 
 func loopRefused(source string, way []string) error {

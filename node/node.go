@@ -88,6 +88,7 @@ type Node struct {
 	peerCerts, apiCerts *certs.Store // nil: plain text
 	watching            func()       // ends the watch of the files
 	growing             func()       // ends the driving of growths; nil on a witness host
+	recording           func()       // ends the writing of the trail; nil on a witness host
 
 	api, admin *http.Server
 	lean       *lean.Server // of api
@@ -263,11 +264,12 @@ func (n *Node) serve(ls Listeners) {
 		n.stops.Mount()
 		n.registry.MustRegister(n.quotas, totalsCollector{n.monitor, n.raft.Cold()})
 		backend := &withDefaultGroups{Backend: withLimits{n}, node: n}
+		acts := n.newTrail()
 		public := api.NewServer(api.Options{
 			Examine: n.ExamineShard, Now: n.raft.Clock().Wall, Replicate: n.member.Replicate, Pager: n,
 			Layouts: n.member, Schedules: schedules{n}, Search: find.search,
-			Messages: find,
-			Backend:  n.quotas.Enforce(backend), Logger: n.log, Admit: n.quotas.Admit, Begin: n.beginPublish,
+			Messages: find, Trail: acts,
+			Backend: n.quotas.Enforce(backend), Logger: n.log, Admit: n.quotas.Admit, Begin: n.beginPublish,
 			Forward:   api.ForwardTenant(n.stops.Client),
 			Level:     n.raft.Peers().FormatLevel,
 			OnForward: n.metrics.forwarded.Inc, Gate: publicGate, OnRefusal: count, OnFailure: failed,
@@ -277,6 +279,7 @@ func (n *Node) serve(ls Listeners) {
 		backend.failed = n.metrics.reporter(n.log, workDefaultGroup,
 			"a partition did not take the default group: a later receive tries again")
 		backend.ensure, n.quotas.HasGroup = public.EnsureDefaultGroup, public.HasGroup
+		n.access.Trail, n.recording = acts, acts.Start(publishBy(public))
 		mux := http.NewServeMux()
 		public.Mount(mux)
 		reflection.Mount(mux)
@@ -389,6 +392,7 @@ func (n *Node) close() error {
 	if n.growing != nil {
 		n.growing()
 		n.moveTasks.Close()
+		n.recording()
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), listenerGrace)
 	defer cancel()

@@ -9,6 +9,7 @@ import (
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/fleet"
 	"github.com/tierq/tierq/node/internal/partition"
+	"github.com/tierq/tierq/node/internal/sqs"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -28,6 +29,11 @@ func (n *Node) CreateQueue(ctx context.Context, r api.CreateQueue) (api.QueueInf
 	labels := labelSet(r.Labels)
 	if err := cmp.Or(labels.Check(), fleet.Outlived(ctx, n.raft.Catalog())); err != nil {
 		return api.QueueInfo{}, false, err
+	}
+	if r.Labels != nil {
+		if _, err := sqs.PermitLabels(ctx, nil, *r.Labels); err != nil {
+			return api.QueueInfo{}, false, err
+		}
 	}
 	tenant := api.TenantOf(ctx)
 	_, existed := n.member.View().Queue(tenant, r.Name)
@@ -75,11 +81,12 @@ func (n *Node) ListQueuePage(ctx context.Context, p api.QueuePage) (page []api.Q
 	if err := fleet.Outlived(ctx, n.raft.Catalog()); err != nil {
 		return nil, false, err
 	}
+	grants := api.RightsOf(ctx).Grants
 	for q := range v.QueuesFrom(api.TenantOf(ctx), max(p.Prefix, p.After)) {
 		switch {
 		case !strings.HasPrefix(q.Name, p.Prefix):
 			return page, false, nil
-		case q.Name == p.After || p.SkipCold && n.member.QueueRests(q):
+		case q.Name == p.After || !grants.Show(q.Name) || p.SkipCold && n.member.QueueRests(q):
 		case len(page) == p.Limit && p.Limit > 0:
 			return page, true, nil
 		default:

@@ -60,7 +60,7 @@ func sqsFront(n *Node, public *api.Server, gate *intake.Gate, count func(code.Co
 	return sqs.Front(sqs.Options{
 		URL: n.cfg.SQS.URL, Signed: n.cfg.needsTokens(), FIFOPartitions: n.cfg.SQS.FIFOPartitions,
 		Deletions: n.deletions, Services: public.Services(), Catalog: sqsCatalog{n.member, n.raft}, Keys: n.access,
-		Tasks: n.moveTasks, Gate: gate, Policies: n.monitor.Policies,
+		Tasks: n.moveTasks, Gate: gate, Policies: n.monitor.Policies, Trail: n.access.Trail,
 		Seat: n.quotas.SeatReceive, CheckBrowser: n.cfg.validBrowserPolicy().Check,
 		Now: n.raft.Clock().Wall, OnRefusal: count, Logger: n.log, Registerer: n.registry,
 	}, rest)

@@ -106,17 +106,14 @@ var needed = map[string]Role{
 	tierqv1connect.CheckServiceShardDiffProcedure:          RoleAdmin,
 }
 
+var roleNames = map[Role]string{
+	RoleProduce: "produce", RoleConsume: "consume", RoleProduce | RoleConsume: "produce or consume", RoleAdmin: "admin",
+}
+
 // neededBy returns the role that a call takes, and its name.
 func neededBy(procedure string) (Role, string) {
-	switch r := needed[procedure]; r {
-	case RoleProduce:
-		return r, "produce"
-	case RoleConsume:
-		return r, "consume"
-	case RoleProduce | RoleConsume:
-		return r, "produce or consume"
-	case RoleAdmin:
-		return r, "admin"
+	if r := needed[procedure]; r != 0 {
+		return r, roleNames[r]
 	}
 	return RoleOperator, "operator"
 }
@@ -140,10 +137,10 @@ func (d Door) authorized(next http.Handler) http.Handler {
 	errs := connect.NewErrorWriter()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		caller, refused := d.authorize(r)
-		rights := caller.Rights(r)
-		ctx := WithTenant(WithRights(r.Context(), rights), caller.Tenant)
+		ctx := WithTenant(WithRights(r.Context(), caller.Rights(r)), caller.Tenant)
 		if refused != nil {
 			d.OnRefusal(refused.Code)
+			recordRefusal(ctx, d.Trail, "", refused.Code)
 			if errs.IsSupported(r) || plainhttp.Owns(r) {
 				Refuse(w, r, refused)
 				return

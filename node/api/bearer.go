@@ -33,7 +33,7 @@ func (b Bearer) Expired(now time.Time) *code.Error {
 func (b Bearer) Rights(r *http.Request) Rights {
 	return Rights{
 		Roles: b.Roles, Grants: b.Grants, Expires: b.Expires, Identity: b.Identity,
-		ByToken: true, NamesTenant: namesTenant(r), Remote: r.RemoteAddr,
+		ByToken: true, NamesTenant: namesTenant(r), Remote: r.RemoteAddr, procedure: r.URL.Path,
 	}
 }
 

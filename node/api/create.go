@@ -60,7 +60,8 @@ func (s groupService) createOne(ctx context.Context,
 	m *tierqv1.CreateGroupRequest) (*tierqv1.CreateGroupResponse, error) {
 	g, err := s.createIn(ctx, m)
 	if err == nil {
-		differences := declare.Group(g.GetConfig(), m.GetConfig())
+		reader := ReaderOf(ctx)
+		differences := declare.Group(Hidden(reader, g.GetConfig()), Hidden(reader, m.GetConfig()))
 		err = inTenant(ctx, declare.GroupRefusal(m.GetQueue(), m.GetName(), differences))
 	}
 	return &tierqv1.CreateGroupResponse{Group: g}, err

@@ -52,6 +52,8 @@ type Door struct {
 	Tokens func(token string) (Bearer, bool)
 	// Login is nil if no issuer is configured.
 	Login Login
+	// Trail hears of refused callers; it may be nil.
+	Trail Trail
 }
 
 // Guard returns next behind the door.

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -210,7 +211,7 @@ type Growth struct {
 
 // ListGrowths tells how far growths are.
 func (s adminService) ListGrowths(ctx context.Context, req *connect.Request[tierqv1.ListGrowthsRequest]) (*connect.Response[tierqv1.ListGrowthsResponse], error) {
-	return route.One(ctx, s.router, req.Msg, func() (*tierqv1.ListGrowthsResponse, error) {
+	resp, err := route.One(ctx, s.router, req.Msg, func() (*tierqv1.ListGrowthsResponse, error) {
 		list, err := s.backend.Growths(ctx, req.Msg.GetQueue())
 		out := &tierqv1.ListGrowthsResponse{}
 		for _, g := range list {
@@ -218,6 +219,11 @@ func (s adminService) ListGrowths(ctx context.Context, req *connect.Request[tier
 		}
 		return out, err
 	})
+	if err == nil {
+		hidden := func(g *tierqv1.Growth) bool { return !RightsOf(ctx).Grants.Show(g.GetQueue()) }
+		resp.Msg.Growths = slices.DeleteFunc(resp.Msg.Growths, hidden)
+	}
+	return resp, err
 }
 
 // Proto returns the growth as ListGrowths does.

@@ -141,7 +141,9 @@ func (c serverStream) Receive(msg any) error {
 		return err
 	}
 	hold, err := intake.CallOf(c.ctx).Receive(c.ctx, msg.(proto.Message))
-	hold.Release()
+	if hold.Release(); err == nil {
+		err = c.s.permit(c.ctx, msg.(proto.Message))
+	}
 	return c.s.endStream(err)
 }
 

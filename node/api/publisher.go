@@ -105,6 +105,9 @@ func (p *publisher) read(ctx context.Context) error {
 }
 
 func (p *publisher) check(r *streamPublish) (err error) {
+	if err = p.permit(p.ctx, r.msg); err != nil {
+		return err
+	}
 	if r.checked, err = publish(r.msg); err != nil {
 		return err
 	}

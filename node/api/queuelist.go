@@ -21,7 +21,7 @@ type QueuePage struct {
 
 // QueuePager lists queues in pages.
 type QueuePager interface {
-	// ListQueuePage returns queues by name, and whether more follow.
+	// ListQueuePage returns queues by name, and whether more follow. It leaves out what the caller's grants hide.
 	ListQueuePage(ctx context.Context, p QueuePage) (queues []QueueInfo, more bool, err error)
 }
 

@@ -19,6 +19,8 @@ type Rights struct {
 	Identity Identity
 	// Remote is the address that the call came from.
 	Remote string
+
+	procedure string // by which the door has chosen the role
 }
 
 // Has reports whether the caller has a role, or a role that includes it.
@@ -42,7 +44,7 @@ func RightsOf(ctx context.Context) Rights {
 // asOperator grants every call the rights of an operator.
 func asOperator(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		rights := Rights{Roles: RoleOperator, NamesTenant: namesTenant(r), Remote: r.RemoteAddr}
+		rights := Rights{Roles: RoleOperator, NamesTenant: namesTenant(r), Remote: r.RemoteAddr, procedure: r.URL.Path}
 		next.ServeHTTP(w, r.WithContext(WithRights(r.Context(), rights)))
 	})
 }

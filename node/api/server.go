@@ -63,6 +63,7 @@ type Server struct {
 	schedules   Schedules
 	search      SearchFunc
 	messages    Messages
+	trail       Trail
 }
 
 // Forward returns the client and base URL of a host's peer API.
@@ -94,6 +95,8 @@ type Options struct {
 	Search SearchFunc
 	// Messages serves MessageService; nil leaves that service out.
 	Messages Messages
+	// Trail records the admin acts that come through a Door; nil records none.
+	Trail Trail
 	// Examine is Backend.SaveShard that also reads a replica that serves nothing; nil uses Backend.SaveShard.
 	Examine func(ctx context.Context, name string, partition uint32, w io.Writer) error
 	// Forward finds other hosts' peer APIs; nil refuses calls that belong elsewhere.
@@ -132,6 +135,7 @@ func NewServer(o Options) *Server {
 	s.replication, s.credentials, s.relabel = replicationService{o.Replicate}, o.Credentials, o.SetLabels
 	s.checks, s.monitor, s.examine, s.onFailure = o.Checks, o.Monitor, o.Examine, o.OnFailure
 	s.homes, s.warn, s.forwardConsumers, s.begin = o.Homes, o.Warn, o.ForwardConsumers, o.Begin
+	s.trail = o.Trail
 	if s.gate = o.Gate; s.gate == nil {
 		s.gate = intake.NewGate(intake.Options{})
 	}
@@ -222,8 +226,9 @@ func (s *Server) Mount(mux Mux) {
 // intercept gives every page its size, and every error its details.
 func (s *Server) intercept(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
-		resp, err := serveUnary(ctx, req, next)
+		resp, err := s.serveUnary(ctx, req, next)
 		if err == nil {
+			RightsOf(ctx).Grants.hideAnswer(resp.Any().(proto.Message))
 			cutPage(emptyAnswer(req.Header()), resp.Any())
 			return resp, nil
 		}
@@ -240,8 +245,9 @@ func (s *Server) intercept(next connect.UnaryFunc) connect.UnaryFunc {
 	}
 }
 
-// serveUnary reads a call's request, and serves it with a deadline.
-func serveUnary(ctx context.Context, req connect.AnyRequest, next connect.UnaryFunc) (connect.AnyResponse, error) {
+// serveUnary reads a call's request, holds the request to the caller's grants, and serves it with a deadline.
+func (s *Server) serveUnary(ctx context.Context, req connect.AnyRequest,
+	next connect.UnaryFunc) (connect.AnyResponse, error) {
 	msg := req.Any().(proto.Message)
 	hold, err := readUnary(ctx, msg)
 	if err != nil {
@@ -253,7 +259,10 @@ func serveUnary(ctx context.Context, req connect.AnyRequest, next connect.UnaryF
 		ctx, cancel = context.WithTimeout(ctx, deadlineOf(msg))
 		defer cancel()
 	}
-	return next(hold.Context(ctx), req)
+	if err := s.permit(ctx, msg); err != nil {
+		return nil, err
+	}
+	return s.serveRecorded(hold.Context(ctx), req, next)
 }
 
 func deadlineOf(req any) time.Duration {

@@ -42,6 +42,9 @@ func (s streamService) Consume(ctx context.Context, stream *connect.BidiStream[t
 	if first.GetStart() == nil {
 		return toConnect(code.New(code.InvalidArgument, "request: the first request of a stream must be start"))
 	}
+	if err := s.permit(ctx, first); err != nil {
+		return s.endStream(err)
+	}
 	c, err := newConsumer(s, stream, first.GetStart())
 	if err != nil {
 		return toConnect(err)

@@ -68,6 +68,10 @@ func (t tenantTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		r.Header.Set(tenantHeader, tenant)
 		r.Header.Set(tenantIDHeader, strconv.FormatUint(TenantIDOf(r.Context()), 10))
 	}
+	if grants := ReaderOf(r.Context()); grants != "" && wordsOtherQueues[r.URL.Path] {
+		r = r.Clone(r.Context())
+		r.Header.Set(grantsHeader, string(grants))
+	}
 	next := t.next
 	if next == nil {
 		next = http.DefaultTransport
@@ -83,7 +87,11 @@ type forwardedMux struct{ next Mux }
 func (m forwardedMux) Handle(pattern string, h http.Handler) {
 	m.next.Handle(pattern, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		id, _ := strconv.ParseUint(r.Header.Get(tenantIDHeader), 10, 64) // 0 if there is none
-		h.ServeHTTP(w, r.WithContext(WithTenantID(r.Context(), r.Header.Get(tenantHeader), id)))
+		ctx := WithTenantID(r.Context(), r.Header.Get(tenantHeader), id)
+		if grants := r.Header.Get(grantsHeader); grants != "" {
+			ctx = context.WithValue(ctx, readerKey{}, Grants(grants))
+		}
+		h.ServeHTTP(w, r.WithContext(ctx))
 	}))
 }
 

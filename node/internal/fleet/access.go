@@ -16,8 +16,9 @@ import (
 // Access has the fleet's tenants and tokens, and knows who calls. It implements api.Access and api.Tenants.
 type Access struct {
 	*Member
-	// Login is nil without issuers. Set it before the first call of Guard.
+	// Login and Trail are those of the door, and may be nil. Set them before the first call of Guard.
 	Login api.Login
+	Trail api.Trail
 
 	quotas   *Quotas
 	required bool

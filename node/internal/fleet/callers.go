@@ -29,7 +29,7 @@ func (a *Access) Bearer(text string) (api.Bearer, bool) {
 
 // Guard wraps the API's handler. Where no tokens are wanted every caller is an operator, and may name a tenant.
 func (a *Access) Guard(next http.Handler, onRefusal func(code.Code)) http.Handler {
-	door := api.Door{Tenants: a, OnRefusal: onRefusal}
+	door := api.Door{Tenants: a, OnRefusal: onRefusal, Trail: a.Trail}
 	if a.required {
 		door.Tokens, door.Login = a.Bearer, a.Login
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 	"go.uber.org/zap"
 
+	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -210,6 +211,10 @@ func (i issuer) check(ctx context.Context, text string, u unproven, keys []crypt
 	if b.Identity, b.Expires = who, token.Expiry; b.Roles == 0 {
 		return b, code.New(code.NotPermitted,
 			"no rule matches the JWT of %.200q: an operator adds a rule to auth.issuers", u.Subject)
+	}
+	if len(b.Grants) > catalog.MaxGrantsBytes {
+		return api.Bearer{Identity: who}, code.New(code.NotPermitted, "the rules for %.200q add up to more than %d "+
+			"bytes of grants: an operator covers several queues with a final *", u.Subject, catalog.MaxGrantsBytes)
 	}
 	return b, nil
 }

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
@@ -18,7 +19,7 @@ type digest struct {
 	findings []*tierqv1.FindingGroup
 	cards    []*tierqv1.Card
 	nextLoss []*tierqv1.NextLoss
-	tenant   *tierqv1.Tenant // nil in the scope of all tenants
+	tenant   *tierqv1.Tenant // nil in the scope of all tenants, and with grants
 }
 
 // digest runs the doctor's checks, once for each scope.
@@ -34,7 +35,7 @@ func (s *survey) examine(sc scope) *digest {
 	visit := func(q *queueFigures, times int) {
 		count(counts, q.stats, uint32(times))
 		e.Times(times, func() {
-			s.examineQueue(e, q)
+			s.examineQueue(e, q.seenWith(sc.grants))
 			e.Concerns(q.queue, q.stats)
 		})
 	}
@@ -49,7 +50,7 @@ func (s *survey) examine(sc scope) *digest {
 	s.examineShelved(sc, visit, forwards)
 	relays := forwards.relays()
 	for _, tenant := range slices.Sorted(maps.Keys(relays)) {
-		s.examineLoops(e, tenant, relays[tenant], nil)
+		s.examineLoops(e, tenant, relays[tenant], nil, sc.grants)
 	}
 	d := &digest{counts: counts, findings: e.Groups(), cards: e.Cards(), tenant: s.tenantIn(sc)}
 	d.nextLoss, counts.AtRisk = e.Losses()
@@ -110,7 +111,7 @@ func (s *survey) examineHosts(e *doctor.Examination, sc scope) {
 
 // tenantIn returns the tenant of a scope, or nil.
 func (s *survey) tenantIn(sc scope) *tierqv1.Tenant {
-	if id, _ := s.stamp.view.TenantID(sc.tenant); sc.allTenants() || id != sc.tenantID {
+	if id, _ := s.stamp.view.TenantID(sc.tenant); sc.allTenants() || id != sc.tenantID || sc.grants != "" {
 		return nil
 	}
 	return append(s.tenants(sc.tenant), nil)[0]
@@ -207,13 +208,14 @@ func (f forwarding) relays() map[string][]string {
 }
 
 // examineLoops follows the dead letters of some queues of a tenant. fresh may be nil, or a newer look at one queue.
-func (s *survey) examineLoops(e *doctor.Examination, tenant string, names []string, fresh *queueFigures) {
+func (s *survey) examineLoops(e *doctor.Examination, tenant string, names []string, fresh *queueFigures,
+	grants api.Grants) {
 	groups := map[string][]*tierqv1.Group{}
 	if fresh != nil {
 		groups[fresh.queue.Name] = fresh.groups
 	}
 	e.Loops(tenant, names, func(name string) []*tierqv1.Group {
-		if _, known := groups[name]; !known {
+		if _, known := groups[name]; !known && grants.Show(name) {
 			groups[name] = s.groupsNamed(tenant, name)
 		}
 		return groups[name]

@@ -31,6 +31,7 @@ type Host struct {
 	Quotas  *fleet.Quotas
 	Growths *fleet.Growths
 	News    *News
+	Trail   *tierqv1.Trail // nil: none
 	// Status returns what FleetStatus tells.
 	Status func() api.Fleet
 	// Checks returns a StatusFunc for one report or survey, and Troubled is swarm.Auditor.Troubled. Both are nil on a

@@ -27,6 +27,7 @@ func (m *Monitor) Overview(ctx context.Context, r *tierqv1.OverviewRequest) (*ti
 		FleetId: status.FleetId, Host: status.Host, Version: status.Version, NowUnixMs: unixMs(time.Now()),
 		Caller: callerOf(ctx), CatalogLeaderHost: catalogLeader(status), SurveyedUnixMs: unixMs(s.at),
 		Queues: d.counts, Findings: d.findings, NextLoss: d.nextLoss, Cards: d.cards, Tenant: d.tenant,
+		Trail: m.readableTrail(ctx),
 	}
 	for _, h := range status.Hosts {
 		out.Hosts = append(out.Hosts, s.hostStats(h, sc))

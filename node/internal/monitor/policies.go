@@ -9,12 +9,13 @@ import (
 
 // Policies returns the policy of the named group in each of the tenant's queues, by a recent survey. A queue without
 // such a group or a report is left out, and so is a cold queue without a dead-letter queue.
-// Nobody may change the policies.
+// Grants hide nothing here. Nobody may change the policies.
 func (m *Monitor) Policies(ctx context.Context, group string) (map[string]*tierqv1.GroupConfig, error) {
 	sc, s, err := m.surveyFor(ctx, false)
 	if err != nil {
 		return nil, err
 	}
+	sc.grants = ""
 	policies := map[string]*tierqv1.GroupConfig{}
 	queues := slices.Clone(s.queues)
 	for q, row := range s.shelvedIn(sc) {

@@ -27,7 +27,11 @@ func (m *Monitor) GetQueueStats(ctx context.Context,
 		return nil, fleet.UnknownQueue(ctx, m.host.Raft.Catalog(), named.Name)
 	}
 	q := s.queues[0]
-	e := s.examineOne(q, m.surveyor.last.Load())
+	rights, all := api.RightsOf(ctx), m.surveyor.last.Load()
+	if rights.Grants != "" {
+		all = nil // Overview has the loops among the caller's queues.
+	}
+	e := s.examineOne(q.seenWith(rights.Grants), all)
 	out := &tierqv1.GetQueueStatsResponse{
 		Stats: m.withHistory(q), Queue: q.queue, Groups: q.groups, UnreportedHosts: s.unreported(q),
 		Findings: ofQueues(e.Groups()), Cards: cardsOfQueues(e.Cards()),
@@ -35,7 +39,7 @@ func (m *Monitor) GetQueueStats(ctx context.Context,
 	}
 	for i, p := range q.parts {
 		stats := &tierqv1.PartitionStats{Number: p.Number, State: p.state, Load: q.load(q.parts[i : i+1])}
-		if api.RightsOf(ctx).Has(api.RoleAdmin) {
+		if rights.Has(api.RoleAdmin) && rights.Grants.Allow(api.RoleAdmin, named.Name) {
 			stats.Check = p.check
 		}
 		out.Partitions = append(out.Partitions, stats)
@@ -79,7 +83,7 @@ func (s *survey) examineOne(q *queueFigures, all *survey) *doctor.Examination {
 	forwards := inGroup(func(g groupFigures) bool { return g.Config.GetDeadLetterQueue() != "" })
 	if all != nil && forwards(q) {
 		if id, _ := all.stamp.view.TenantID(q.tenant); id == q.tenantID {
-			all.examineLoops(e, q.tenant, []string{q.queue.Name}, q)
+			all.examineLoops(e, q.tenant, []string{q.queue.Name}, q, "")
 		}
 	}
 	return e

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/history"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -146,6 +147,9 @@ func (m *Monitor) GetHistory(ctx context.Context, r *tierqv1.GetHistoryRequest) 
 		return out, nil
 	}
 	s := m.history.Read(key)
+	if key.Kind != history.Queue && api.RightsOf(ctx).Grants != "" {
+		s = m.grantedHistory(ctx)
+	}
 	if s.NoRoom {
 		out.NotKept = fmt.Sprintf("the host's %d MiB for history are used up by older queues", history.MaxBytes>>20)
 	}

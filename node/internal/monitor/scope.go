@@ -15,13 +15,15 @@ type scope struct {
 	tenant   string
 	tenantID uint64
 	operator bool
+	grants   api.Grants
 	// onlyCold leaves the hosts and the running queues out of a digest.
 	onlyCold bool
 }
 
 // scopeOf refuses a call whose tenant has been deleted.
 func (m *Monitor) scopeOf(ctx context.Context, allTenants bool) (scope, error) {
-	s := scope{operator: api.RightsOf(ctx).Has(api.RoleOperator)}
+	rights := api.RightsOf(ctx)
+	s := scope{operator: rights.Has(api.RoleOperator), grants: rights.Grants}
 	if !allTenants || !s.operator {
 		s.tenant, s.tenantID = tenantOf(ctx), api.TenantIDOf(ctx)
 	}
@@ -33,7 +35,11 @@ func tenantOf(ctx context.Context) string { return cmp.Or(api.TenantOf(ctx), cat
 func (s scope) allTenants() bool { return s.tenant == "" }
 
 func (s scope) covers(q *queueFigures) bool {
-	return s.allTenants() || q.tenant == s.tenant && q.tenantID == s.tenantID
+	return s.coversTenant(q.tenant, q.tenantID) && s.grants.Show(q.queue.GetName())
+}
+
+func (s scope) coversTenant(name string, id uint64) bool {
+	return s.allTenants() || name == s.tenant && id == s.tenantID
 }
 
 // surveyFor returns the caller's scope, and a recent survey of all queues.

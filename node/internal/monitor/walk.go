@@ -33,11 +33,11 @@ func (s *survey) inScope(sc scope) iter.Seq[catalog.Queue] {
 	return func(yield func(catalog.Queue) bool) {
 		v := s.stamp.view
 		for _, tenant := range v.Owners() {
-			if id, _ := v.TenantID(tenant); !sc.covers(&queueFigures{tenant: tenant, tenantID: id}) {
+			if id, _ := v.TenantID(tenant); !sc.coversTenant(tenant, id) {
 				continue
 			}
 			for q := range v.QueuesFrom(tenant, "") {
-				if !yield(q) {
+				if sc.grants.Show(q.Name) && !yield(q) {
 					return
 				}
 			}
@@ -116,7 +116,7 @@ func (s *survey) sketches(sc scope) iter.Seq[*queueFigures] {
 // draw makes q the sketch of a queue that is like a model. row may be nil.
 func (q *queueFigures) draw(of catalog.Queue, model *tierqv1.QueueStats, row *shelved, load *tierqv1.QueueLoad,
 	now time.Time) *queueFigures {
-	q.tenant, q.queue.Id, q.path = of.Tenant, of.ID, strings.ToLower(of.Tenant+"/"+of.Name)
+	q.tenant, q.queue.Id, q.queue.Name, q.path = of.Tenant, of.ID, of.Name, strings.ToLower(of.Tenant+"/"+of.Name)
 	q.stats.State, q.stats.DataCopies, q.stats.Concerns = model.State, model.DataCopies, model.Concerns
 	if q.stats.Load = nil; row != nil && row.known {
 		load.Waiting, load.Dead, load.Delayed, load.Moved = row.waiting, row.dead, row.delayed, row.moved

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/refusal"
 	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/node/outbox"
@@ -61,6 +62,9 @@ func (r *run) split(ctx context.Context, letters []*tierqv1.Message) (batches []
 func (r *run) destination(ctx context.Context, name string) (catalog.Queue, error) {
 	if !catalog.ValidName(name) {
 		return catalog.Queue{}, failure(FailureNoSource)
+	}
+	if !api.Grants(r.task.Grants).Allow(api.RoleProduce, name) {
+		return catalog.Queue{}, failure(FailureNotPermitted)
 	}
 	q, err := r.Member.Queue(ctx, name)
 	if code.Is(err, code.UnknownQueue) {

@@ -74,6 +74,9 @@ func (s service) selectLetters(ctx context.Context, name, group string,
 	if dead == "" {
 		return sel, nil
 	}
+	if err := api.Permit(ctx, "letters.dead_letter_queue", api.RoleConsume, dead); err != nil {
+		return sel, err
+	}
 	if sel.dead, err = s.Member.Queue(ctx, dead); m.DeadLetterQueue == nil && code.Is(err, code.UnknownQueue) {
 		return sel, nil
 	}

@@ -39,6 +39,7 @@ var statuses = map[catalog.TaskState]Status{
 const (
 	FailureNoDestination = "AWS.SimpleQueueService.NonExistentQueue"
 	FailureNoSource      = "CouldNotDetermineMessageSource"
+	FailureNotPermitted  = "AccessDenied"
 	FailureTimeLimit     = "TaskTimeLimitExceeded"
 )
 
@@ -59,6 +60,8 @@ type Task struct {
 	Moved, ToMove       uint64
 	Failure             string
 	StartedUnixMs       uint64
+
+	grants api.Grants
 }
 
 // Catalog is the part of a Raft host that tasks need beside a fleet.Member.
@@ -121,7 +124,7 @@ func (t *Tasks) Start(ctx context.Context, source catalog.Queue, destination str
 	source, _ = v.QueueByID(source.ID)
 	record := catalog.Task{
 		TaskProgress: catalog.TaskProgress{SourceID: source.ID, ID: rand.Uint64() | 1, State: catalog.TaskRunning},
-		Destination:  destination, Rate: rate, StartedMs: uint64(now),
+		Destination:  destination, Rate: rate, StartedMs: uint64(now), Grants: string(api.RightsOf(ctx).Grants),
 	}
 	if err := (sourceQueue{t.o.Services, source}).measure(fleet.AsOwner(ctx, v, source), &record); err != nil {
 		return Task{}, err
@@ -145,6 +148,11 @@ func (t *Tasks) Cancel(ctx context.Context, source catalog.Queue, id uint64) (Ta
 	}
 	if len(tasks) == 0 || tasks[0].ID != id || tasks[0].Status != Running {
 		return Task{}, ErrUnknownTask
+	}
+	if tasks[0].grants != api.RightsOf(ctx).Grants { // Only an admin of the source ends the task of somebody else.
+		if err := api.Permit(ctx, "source", api.RoleAdmin, source.Name); err != nil {
+			return Task{}, err
+		}
 	}
 	switch res, err := t.o.Member.Change(ctx, &catalog.CancelTask{SourceID: source.ID, ID: id}); {
 	case res.Code == code.Skipped:
@@ -184,6 +192,6 @@ func (t *Tasks) read(ctx context.Context, source catalog.Queue) (*catalog.View, 
 func describe(source catalog.Queue, t catalog.Task) Task {
 	return Task{
 		ID: t.ID, Source: source.Name, Destination: t.Destination, Rate: t.Rate, Status: statuses[t.State],
-		Moved: t.Moved, ToMove: t.ToMove, Failure: t.Failure, StartedUnixMs: t.StartedMs,
+		Moved: t.Moved, ToMove: t.ToMove, Failure: t.Failure, StartedUnixMs: t.StartedMs, grants: api.Grants(t.Grants),
 	}
 }

@@ -17,6 +17,7 @@ func (g Group) Explain(ctx context.Context, r api.Explain) (_ api.Explanation, e
 	p := g.p
 	at, _ := p.fleet.View().HostOf(p.shard, g.info.Home)
 	x := &explainer{p: p, meta: p.reader.Meta(), group: g.info, stats: p.HomeStats()[g.info.ID], now: p.raft.Stamp()}
+	x.grants = api.ReaderOf(ctx)
 	if x.account, err = p.Account(&g.info, Exact); err != nil {
 		return api.Explanation{}, err
 	}
@@ -50,6 +51,7 @@ type explainer struct {
 	out   api.Explanation
 
 	account queue.Account
+	grants  api.Grants // of the caller
 }
 
 func (x *explainer) say(verdict, format string, args ...any) {
@@ -148,8 +150,8 @@ func (x *explainer) stored(m *queue.StoredMessage) error {
 // dead explains a dead letter.
 func (x *explainer) dead(d *queue.DeadLetter) {
 	since := fmt.Sprintf("it has been a dead letter since %s after %d attempts: ", at(d.DeadAt), d.Attempts)
-	parked, redrive := x.p.ParkedExport(x.group.ID), x.p.redriveAdvice(x.group.Name, d.Address)
-	switch to := x.group.Config.DeadLetterQueue; {
+	parked, redrive := x.grants.Parked(x.p.ParkedExport(x.group.ID)), x.p.redriveAdvice(x.group.Name, d.Address)
+	switch to := x.grants.Name(x.group.Config.DeadLetterQueue); {
 	case d.ExportState == queue.ExportExporting && parked != nil:
 		x.say("dead", "%sit is being published to dead-letter queue %s, which does not take it (%s): it is tried again", since, parked.Queue, parked.Text)
 	case d.ExportState == queue.ExportExporting:
@@ -290,7 +292,7 @@ func (x *explainer) whole() error {
 	if x.obstacle() {
 		return nil
 	}
-	switch parked := x.p.ParkedExport(x.group.ID); {
+	switch parked := x.grants.Parked(x.p.ParkedExport(x.group.ID)); {
 	case c.Unfinished == 0 && parked != nil:
 		x.say("dead-letters-parked", "everything is finished but %d dead letters, which dead-letter queue %s does not take: %s", x.group.Exports, parked.Queue, parked.Text)
 	case c.Unfinished == 0:

@@ -23,6 +23,7 @@ type caller struct {
 	region    string
 	signature *sigv4.Signature // nil for an unsigned request
 	secret    string
+	proven    bool
 }
 
 // account is the caller's AWS account id.
@@ -48,7 +49,7 @@ func (c *call) identify() error {
 	}
 	switch {
 	case !c.Signed:
-		who.Roles = api.RoleAdmin
+		who.Bearer = api.Bearer{Caller: api.Caller{Tenant: who.Tenant, Roles: api.RoleAdmin}}
 		return nil
 	case who.signature == nil:
 		return c.deny(code.NotAuthenticated, wire.MissingToken,
@@ -75,10 +76,12 @@ func (c *call) verify(body []byte) error {
 	if !c.Signed {
 		return nil
 	}
-	return c.badSignature(c.caller.signature.Verify(c.caller.secret, body))
+	err := c.caller.signature.Verify(c.caller.secret, body)
+	c.caller.proven = err == nil
+	return c.badSignature(err)
 }
 
-// authorize returns the context of the caller's tenant.
+// authorize returns the context of the caller's tenant and rights.
 func (c *call) authorize(ctx context.Context, roles api.Role) (context.Context, error) {
 	who := &c.caller
 	if who.Roles&(roles|api.RoleAdmin) == 0 {
@@ -93,16 +96,19 @@ func (c *call) authorize(ctx context.Context, roles api.Role) (context.Context, 
 		return nil, c.unknownKey()
 	}
 	who.tenantID = id
-	return api.WithTenantID(ctx, who.Tenant, id), c.stillKnown()
+	return api.WithTenantID(api.WithRights(ctx, who.Rights(c.http)), who.Tenant, id), c.stillKnown()
 }
 
-// stillKnown refuses a call whose token was revoked while the call lasted.
+// stillKnown refuses a call whose token has expired, or was revoked while the call lasted.
 func (c *call) stillKnown() error {
 	if !c.Signed {
 		return nil
 	}
 	if secret, _, _ := c.Keys.Signer(c.caller.signature.AccessKeyID); secret != c.caller.secret {
 		return c.unknownKey()
+	}
+	if expired := c.caller.Expired(time.Now()); expired != nil {
+		return c.deny(code.TokenExpired, wire.ExpiredToken, expired.Text)
 	}
 	return nil
 }
@@ -123,5 +129,6 @@ func (c *call) badSignature(err error) error {
 // deny counts a refusal as the door of tierq.v1 does, so that the same alert sees both.
 func (c *call) deny(counted code.Code, kind wire.Kind, text string) error {
 	c.OnRefusal(counted)
+	c.denied = counted
 	return kind.With("%s", text)
 }

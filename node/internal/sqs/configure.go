@@ -5,9 +5,11 @@ import (
 	"context"
 	"maps"
 	"strconv"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/sqs/wire"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -59,6 +61,11 @@ func (c *call) checkRetained(ctx context.Context, q target, ch changes) error {
 func (c *call) checkChanges(ctx context.Context, q target) (changes, error) {
 	if len(c.Attributes) == 0 {
 		return nil, wire.Missing("Attribute.Name")
+	}
+	for name, value := range c.Attributes {
+		if c.caller.Grants != "" && strings.Contains(string(value), ":"+api.HiddenQueue) {
+			return nil, badAttribute(wire.Clip(name), "It names a queue that the token hides: leave the attribute out.")
+		}
 	}
 	ch, err := changesOf(c.Attributes, q.fifo())
 	if err != nil {

@@ -29,6 +29,9 @@ func (c *call) getAttributes(ctx context.Context) (any, error) {
 		names = slices.AppendSeq(slices.Clone(readOnly), maps.Keys(attributes))
 	}
 	values, err := c.valuesOf(ctx, q, names)
+	for name, value := range values {
+		values[name] = c.caller.Grants.Attribute(value)
+	}
 	return &wire.QueueAttributes{Attributes: values}, err
 }
 

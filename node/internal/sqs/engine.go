@@ -110,6 +110,8 @@ func (c *call) faultOf(err error) *wire.Fault {
 		kind = wire.UnsupportedOperation
 	case code.AuthFailed:
 		kind = wire.InvalidClientTokenID
+	case code.NotPermitted:
+		kind = wire.AccessDenied
 	case code.Internal:
 		kind = wire.InternalError
 		if c.http.Context().Err() == nil {

@@ -70,6 +70,7 @@ type Options struct {
 	Keys     Keys
 	Tasks    *movetask.Tasks
 	Gate     *intake.Gate
+	Trail    api.Trail
 	// Policies returns, by queue of the caller's tenant, the policy of one group as the hosts have lately reported it.
 	Policies func(ctx context.Context, group string) (map[string]*tierqv1.GroupConfig, error)
 	// Seat lets a receive count against its tenant's quota of waiting calls, until leave is called.
@@ -144,6 +145,8 @@ type call struct {
 	claim  claim
 	reply  wire.Reply
 	caller caller
+	// denied is why the caller is refused; 0 if the caller is not.
+	denied code.Code
 	// unsent undoes a receive whose answer has not reached the client.
 	unsent func()
 }
@@ -257,6 +260,9 @@ func (c *call) run(ctx context.Context, hold *intake.Hold) (any, error) {
 	if ctx, err = c.authorize(ctx, a.roles); err != nil {
 		return nil, err
 	}
+	if err := c.permitAction(ctx, a.roles); err != nil {
+		return nil, err
+	}
 	timeout := callTimeout
 	if a.polls { // A long poll holds nothing while it waits.
 		timeout += maxWaitSeconds * time.Second
@@ -267,10 +273,13 @@ func (c *call) run(ctx context.Context, hold *intake.Hold) (any, error) {
 	}
 	ctx, cancel := context.WithTimeout(hold.Context(ctx), timeout)
 	defer cancel()
-	return a.serve(c, ctx)
+	return c.serveRecorded(ctx, a)
 }
 
 func (c *call) refuse(w http.ResponseWriter, err error) {
+	if c.denied != 0 {
+		c.recordRefusal(c.denied)
+	}
 	if c.abandoned(err) {
 		c.count(clientGone)
 		// A client that has only closed its sending side still reads the fault.
@@ -290,10 +299,11 @@ func (c *call) abandoned(err error) bool {
 	return !own && cutShort && c.http.Context().Err() != nil
 }
 
-func (c *call) count(code string) {
-	action := c.Action
-	if _, known := actions[action]; !known {
-		action = "unknown"
+func (c *call) count(code string) { c.requests.WithLabelValues(c.knownAction(), code).Inc() }
+
+func (c *call) knownAction() string {
+	if _, known := actions[c.Action]; !known {
+		return "unknown"
 	}
-	c.requests.WithLabelValues(action, code).Inc()
+	return c.Action
 }

@@ -39,7 +39,9 @@ func (c *call) listQueues(ctx context.Context) (any, error) {
 		if len(names) > maxPage || !strings.HasPrefix(q.Name, c.QueueNamePrefix) {
 			break
 		}
-		names = append(names, q.Name)
+		if c.caller.Grants.Show(q.Name) {
+			names = append(names, q.Name)
+		}
 	}
 	page, err := c.pageOf(names)
 	return &page, err

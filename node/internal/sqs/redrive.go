@@ -127,6 +127,9 @@ func (c *call) checkRedrive(ctx context.Context, source string, fifo bool, ch ch
 		return nil
 	}
 	_, name, _, _ := parseRedrive(policy)
+	if err := api.Permit(ctx, redrivePolicy, produce, name); err != nil {
+		return err
+	}
 	dead, err := c.find(ctx, name)
 	var reason string
 	switch {
@@ -187,6 +190,6 @@ func (c *call) listSources(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	page, err := c.pageOf(names)
+	page, err := c.pageOf(slices.DeleteFunc(names, func(name string) bool { return !c.caller.Grants.Show(name) }))
 	return &wire.SourceList{URLs: append([]string{}, page.URLs...), NextToken: page.NextToken}, err
 }

@@ -82,11 +82,18 @@ func (c *call) endsOfTask(ctx context.Context) (source, destination target, err 
 	return source, destination, err
 }
 
-func (c *call) cancelTask(ctx context.Context) (any, error) {
-	var handle taskHandle
+func (c *call) taskHandle() (handle taskHandle, _ error) {
 	text, err := base64.StdEncoding.DecodeString(c.TaskHandle)
 	if err != nil || json.Unmarshal(text, &handle) != nil || handle.Source == "" {
-		return nil, wire.InvalidParameterValue.With("Value for parameter TaskHandle is invalid.")
+		return handle, wire.InvalidParameterValue.With("Value for parameter TaskHandle is invalid.")
+	}
+	return handle, nil
+}
+
+func (c *call) cancelTask(ctx context.Context) (any, error) {
+	handle, err := c.taskHandle()
+	if err != nil {
+		return nil, err
 	}
 	source, err := c.resource(ctx, "SourceArn", handle.Source)
 	if err != nil {
@@ -126,7 +133,7 @@ func (c *call) describeTask(t movetask.Task) wire.Task {
 		out.TaskHandle = c.handleOf(t)
 	}
 	if t.Destination != "" {
-		out.DestinationArn = c.arnOf(t.Destination)
+		out.DestinationArn = c.arnOf(c.caller.Grants.Name(t.Destination))
 	}
 	return out
 }

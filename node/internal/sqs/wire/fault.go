@@ -45,6 +45,7 @@ var (
 	RequestTooLarge          = plain("RequestEntityTooLarge", 413)
 	MissingToken             = plain("MissingAuthenticationToken", 403)
 	InvalidClientTokenID     = plain("InvalidClientTokenId", 403)
+	ExpiredToken             = plain("ExpiredToken", 403)
 	SignatureDoesNotMatch    = plain("SignatureDoesNotMatch", 403)
 	AccessDenied             = plain("AccessDenied", 403)
 	InternalError            = plain("InternalError", 500)

@@ -1,0 +1,192 @@
+// Package trail records the admin acts that reach one host: as events in the log, and as messages of an ordinary queue.
+// docs/operate/security.md has the rules that operators see.
+package trail
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+	"golang.org/x/time/rate"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/node/api"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
+)
+
+const (
+	// patience is how long an act waits for its intent. requiredPatience also outlasts a change of leader.
+	patience         = time.Second
+	requiredPatience = 3 * time.Second
+	// A host records refusalBurst refusals at once, and then one every refusalEvery.
+	refusalBurst = 10
+	refusalEvery = 10 * time.Second
+	// maxFieldsBytes bounds the request in a record, and maxNameBytes the name of a tenant or queue.
+	maxFieldsBytes = 16 << 10
+	maxNameBytes   = 255
+)
+
+// Options configure a Recorder.
+type Options struct {
+	Host uint64
+	// Tenant and Queue name the trail. Without a queue the records only go to the log.
+	Tenant, Queue string
+	// Required refuses an act whose intent is not stored, unless the token of the host's file asks for the act.
+	Required   bool
+	Logger     *zap.Logger
+	Registerer prometheus.Registerer
+}
+
+// Recorder implements api.Trail. It is safe for concurrent use.
+type Recorder struct {
+	o      Options
+	writer *writer // nil without a queue
+	// Callers with a valid token have a budget of their own, so that strangers cannot hide them.
+	strangers, known budget
+}
+
+type budget struct {
+	*rate.Limiter
+	skipped atomic.Uint64
+}
+
+// New returns a Recorder whose records wait until Start.
+func New(o Options) *Recorder {
+	r := &Recorder{o: o}
+	r.strangers.Limiter = rate.NewLimiter(rate.Every(refusalEvery), refusalBurst)
+	r.known.Limiter = rate.NewLimiter(rate.Every(refusalEvery), refusalBurst)
+	if o.Queue != "" {
+		r.writer = newWriter(o)
+	}
+	return r
+}
+
+// Start publishes records until stop, which waits a second for the last records.
+func (r *Recorder) Start(publish Publish) (stop func()) {
+	if r.writer == nil {
+		return func() {}
+	}
+	return r.writer.start(publish)
+}
+
+// Begin implements api.Trail.
+func (r *Recorder) Begin(ctx context.Context, call, queue string, request map[string]any) (func(api.Outcome), error) {
+	record := r.newRecord(ctx, api.TrailIntent, call, queue)
+	record.Request = encodeFields(request)
+	end := func(o api.Outcome) {
+		record.Kind, record.Time, record.Result = api.TrailOutcome, time.Now().UTC(), encodeFields(o.Result)
+		record.Code, record.Effect = o.Code, cmp.Or(effects[o.Effect], effects[code.EffectMaybe])
+		r.write(record, maxWaiting)
+	}
+	if !r.o.Required || record.Caller.OperatorFile {
+		if intent := r.write(record, maxWaiting); intent != nil && r.writer.overdue() == nil {
+			wait, cancel := context.WithTimeout(ctx, patience)
+			defer cancel()
+			intent.await(wait)
+		}
+		return end, nil
+	}
+	wait, cancel := context.WithTimeout(ctx, requiredPatience)
+	defer cancel()
+	// The repeats of refused acts must not take the room of the acts that mend the trail.
+	if old := r.writer.overdue(); old != nil && !old.await(wait) {
+		r.Refused(ctx, call, queue, code.Unavailable)
+		return nil, notStored()
+	}
+	if !r.write(record, maxWaiting).await(wait) {
+		end(api.OutcomeOf(notStored()))
+		return nil, notStored()
+	}
+	return end, nil
+}
+
+var effects = map[code.Effect]string{code.EffectNone: "none", code.EffectMaybe: "maybe", code.EffectDone: "done"}
+
+func notStored() error {
+	e := code.New(code.Unavailable, "the trail of admin acts cannot be written, and trail.required is set: repeat "+
+		"after a pause; an operator finds the cause in the event trail-stalled, and acts with auth.operator_token_file")
+	e.RetryAfterMs = 500
+	return e
+}
+
+// Refused implements api.Trail.
+func (r *Recorder) Refused(ctx context.Context, call, queue string, c code.Code) {
+	b, stranger := &r.known, api.RightsOf(ctx).Identity == api.Identity{}
+	if stranger {
+		b = &r.strangers
+	}
+	if !b.Allow() {
+		b.skipped.Add(1)
+		return
+	}
+	record := r.newRecord(ctx, api.TrailRefusal, call, queue)
+	record.Tenant = clip(api.TenantOf(ctx)) // A refused caller may have none.
+	record.Code, record.Effect, record.Skipped = c.String(), effects[code.EffectNone], b.skipped.Swap(0)
+	r.write(record, maxWaiting/2)
+}
+
+func (r *Recorder) newRecord(ctx context.Context, kind, call, queue string) api.TrailRecord {
+	rights := api.RightsOf(ctx)
+	return api.TrailRecord{
+		ID: uuid.NewString(), Kind: kind, Time: time.Now().UTC(), Host: r.o.Host, Remote: rights.Remote,
+		Caller: rights.Identity, Tenant: cmp.Or(api.TenantOf(ctx), catalog.DefaultTenant), Call: call, Queue: clip(queue),
+	}
+}
+
+func clip(name string) string { return name[:min(len(name), maxNameBytes)] }
+
+// write logs a record, and queues the record unless room records wait. It returns nil if there is no queue.
+func (r *Recorder) write(record api.TrailRecord, room int) *entry {
+	body, err := json.Marshal(record)
+	if err != nil {
+		panic("BUG: a record of the trail is no JSON: " + err.Error())
+	}
+	r.o.Logger.Info(record.Kind+" of "+record.Call, event.Is("admin-call"), zap.Reflect("record", rawRecord(body)))
+	if r.writer == nil {
+		return nil
+	}
+	m := &tierqv1.OutMessage{Body: body}
+	for _, h := range [][2]string{
+		{"kind", record.Kind}, {"call", record.Call}, {"tenant", record.Tenant}, {"queue", record.Queue},
+	} {
+		if h[1] != "" {
+			m.Headers = append(m.Headers, &tierqv1.Header{Name: h[0], Value: []byte(h[1])})
+		}
+	}
+	return r.writer.add(m, room)
+}
+
+// rawRecord is an object in the log, and text among an event's details.
+type rawRecord string
+
+func (r rawRecord) MarshalJSON() ([]byte, error) { return []byte(r), nil }
+
+// encodeFields leaves the largest fields out until the rest fits, so that padding cannot hide the other fields.
+func encodeFields(fields map[string]any) json.RawMessage {
+	if len(fields) == 0 {
+		return nil
+	}
+	encoded := map[string]json.RawMessage{}
+	for name, value := range fields {
+		encoded[name], _ = json.Marshal(value) // A value that JSON lacks becomes null.
+	}
+	out, _ := json.Marshal(encoded)
+	largestFirst := func(a, b string) int { return len(encoded[b]) - len(encoded[a]) }
+	for _, name := range slices.SortedFunc(maps.Keys(encoded), largestFirst) {
+		if len(out) <= maxFieldsBytes {
+			break
+		}
+		encoded[name] = json.RawMessage(`"(too large)"`)
+		out, _ = json.Marshal(encoded)
+	}
+	return out
+}

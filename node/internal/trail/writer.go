@@ -1,0 +1,219 @@
+package trail
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+	"golang.org/x/time/rate"
+
+	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/refusal"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
+)
+
+const (
+	maxWaiting = 1000
+	// maxBatch of the largest records fit one command.
+	maxBatch = 32
+	// attemptTimeout ends the wait for a proposal that a change of leader has dropped.
+	attemptTimeout = 2 * time.Second
+	// The pause after a failure begins at firstPause, and doubles up to longestPause.
+	firstPause   = 10 * time.Millisecond
+	longestPause = 500 * time.Millisecond
+)
+
+// Publish is QueueService.Publish of a server that forwards.
+type Publish func(context.Context, *tierqv1.PublishRequest) (*tierqv1.PublishResponse, error)
+
+// entry is a record on its way. The message keeps its seq, so a repeat stores nothing twice.
+type entry struct {
+	message *tierqv1.OutMessage
+	added   time.Time
+	ended   chan struct{}
+	stored  bool // set before ended is closed
+}
+
+// await reports whether the record is stored before ctx ends.
+func (e *entry) await(ctx context.Context) bool {
+	select {
+	case <-e.ended:
+		return e.stored
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// writer publishes records to partition 0, one batch at a time.
+type writer struct {
+	tenant, queue string
+	producer      uint64
+	log           *zap.Logger
+	lost          prometheus.Counter
+	tellOfLoss    rate.Sometimes
+	added         chan struct{}
+
+	mu      sync.Mutex
+	seq     uint64
+	waiting []*entry // by seq
+}
+
+func newWriter(o Options) *writer {
+	w := &writer{
+		tenant: o.Tenant, queue: o.Queue, producer: rand.Uint64() | 1, added: make(chan struct{}, 1),
+		log:        o.Logger.With(zap.String("tenant", o.Tenant), zap.String("queue", o.Queue)),
+		tellOfLoss: rate.Sometimes{Interval: time.Minute},
+	}
+	w.lost = prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "tierq_trail_lost_total", Help: "Records of the trail that are only in this host's log.",
+	})
+	o.Registerer.MustRegister(w.lost, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "tierq_trail_wait_seconds", Help: "How long this host's oldest record has waited for the trail's queue.",
+	}, func() float64 {
+		if oldest := w.first(1); len(oldest) > 0 {
+			return time.Since(oldest[0].added).Seconds()
+		}
+		return 0
+	}))
+	return w
+}
+
+func (w *writer) add(m *tierqv1.OutMessage, room int) *entry {
+	e := &entry{message: m, added: time.Now(), ended: make(chan struct{})}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.waiting) >= room {
+		w.lose("too many records wait")
+		close(e.ended)
+		return e
+	}
+	w.seq++
+	m.Seq, w.waiting = w.seq, append(w.waiting, e)
+	select {
+	case w.added <- struct{}{}:
+	default:
+	}
+	return e
+}
+
+func (w *writer) lose(why string) {
+	w.lost.Inc()
+	w.tellOfLoss.Do(func() {
+		w.log.Warn("records of the trail are only in this log", event.Is("trail-stalled"), zap.String("error", why))
+	})
+}
+
+func (w *writer) first(n int) []*entry {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Clone(w.waiting[:min(n, len(w.waiting))])
+}
+
+// overdue returns the oldest record if the record has waited longer than an act would, and otherwise nil.
+func (w *writer) overdue() *entry {
+	if oldest := w.first(1); len(oldest) > 0 && time.Since(oldest[0].added) >= patience {
+		return oldest[0]
+	}
+	return nil
+}
+
+func (w *writer) end(e *entry, stored bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.waiting = slices.DeleteFunc(w.waiting, func(other *entry) bool { return other == e })
+	e.stored = stored
+	close(e.ended)
+}
+
+func (w *writer) start(publish Publish) (stop func()) {
+	ctx, cancel := context.WithCancel(api.WithTenant(context.Background(), w.tenant))
+	var running sync.WaitGroup
+	running.Go(func() { w.run(ctx, publish) })
+	return func() {
+		last, giveUp := context.WithTimeout(ctx, patience)
+		defer giveUp()
+		for _, e := range w.first(maxWaiting) {
+			e.await(last)
+		}
+		cancel()
+		running.Wait()
+		for _, e := range w.first(maxWaiting) {
+			w.lose("the host stops")
+			w.end(e, false)
+		}
+	}
+}
+
+func (w *writer) run(ctx context.Context, publish Publish) {
+	size, pause, told := maxBatch, firstPause, code.Code(0)
+	for ctx.Err() == nil {
+		batch := w.first(size)
+		if len(batch) == 0 {
+			select {
+			case <-w.added:
+			case <-ctx.Done():
+			}
+			continue
+		}
+		failed := w.send(ctx, publish, batch)
+		if failed == nil {
+			if told != 0 {
+				w.log.Info("the trail is written again", event.Is("trail-resumed"))
+			}
+			size, pause, told = min(2*size, maxBatch), firstPause, 0
+			continue
+		}
+		if failed.Code != told && w.overdue() != nil && ctx.Err() == nil {
+			told = failed.Code
+			w.log.Warn("the trail cannot be written: records wait", event.Is("trail-stalled"), zap.Error(failed))
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+		}
+		size, pause = 1, min(2*pause, longestPause) // One record at a time, so that a batch is never the cause.
+	}
+}
+
+// send ends the entries that are stored or never can be, and returns why others stay.
+func (w *writer) send(ctx context.Context, publish Publish, batch []*entry) (failed *code.Error) {
+	m := &tierqv1.PublishRequest{
+		Queue: w.queue, Partition: new(uint32), ProducerId: w.producer, Low: batch[0].message.Seq,
+	}
+	for _, e := range batch {
+		m.Messages = append(m.Messages, e.message)
+	}
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	out, err := publish(ctx, m)
+	if err != nil {
+		if len(batch) > 1 {
+			return refusal.Of(err)
+		}
+		return w.judge(batch[0], refusal.Of(err))
+	}
+	for i, result := range out.GetResults() {
+		if result.GetCode() == 0 {
+			w.end(batch[i], true)
+		} else if e := w.judge(batch[i], code.New(code.Code(result.GetCode()), "%s", result.GetText())); e != nil {
+			failed = e
+		}
+	}
+	return failed
+}
+
+// judge gives up a record that no repeat can store, and returns any other refusal.
+func (w *writer) judge(e *entry, refused *code.Error) *code.Error {
+	if !code.Is(refused, code.TooLarge, code.SeqExpired) {
+		return refused
+	}
+	w.lose(refused.Error())
+	w.end(e, false)
+	return nil
+}

@@ -1,0 +1,63 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/internal/route"
+	"github.com/tierq/tierq/node/internal/trail"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/code"
+)
+
+// TrailConfig names the queue in which the host records admin acts (docs/operate/security.md). Without a queue the
+// acts are only logged. Per process, so give all full hosts the same.
+type TrailConfig struct {
+	Tenant string `yaml:"tenant"`
+	Queue  string `yaml:"queue"`
+	// Required refuses an act whose intent cannot be stored, except to the token of Auth.OperatorTokenFile.
+	Required bool `yaml:"required"`
+}
+
+func (c *Config) trailProblems() (problems []error) {
+	t := c.Trail
+	if t == (TrailConfig{}) {
+		return nil
+	}
+	if err := checkTenantKey(t.Tenant); err != nil {
+		problems = append(problems, fmt.Errorf("trail.%w", err))
+	}
+	if !catalog.ValidName(t.Queue) {
+		problems = append(problems,
+			fmt.Errorf("trail.queue: %.80q is not a queue's name: %s", t.Queue, code.InvalidName.Info().Text))
+	}
+	if t.Required && c.Self().Role == RoleFull && (!c.needsTokens() || c.Auth.OperatorTokenFile == "") {
+		problems = append(problems, errors.New("trail.required: set auth.required and auth.operator_token_file, "+
+			"or nobody could create or mend the trail's queue"))
+	}
+	return problems
+}
+
+// proto returns nil without a queue.
+func (t TrailConfig) proto() *tierqv1.Trail {
+	if t.Queue == "" {
+		return nil
+	}
+	return &tierqv1.Trail{Tenant: t.Tenant, Queue: t.Queue, Required: t.Required}
+}
+
+func (n *Node) newTrail() *trail.Recorder {
+	t := n.cfg.Trail
+	return trail.New(trail.Options{
+		Host: n.id, Tenant: t.Tenant, Queue: t.Queue, Required: t.Required, Logger: n.log, Registerer: n.registry,
+	})
+}
+
+func publishBy(public *api.Server) trail.Publish {
+	return func(ctx context.Context, m *tierqv1.PublishRequest) (*tierqv1.PublishResponse, error) {
+		return route.Call(ctx, public.Services().Queues.Publish, m)
+	}
+}
