@@ -30,13 +30,14 @@ type renewingUser struct {
 	published              int64
 	slowest                time.Duration // of the publishes
 
-	mu      sync.Mutex
-	handled map[int]bool
-	last    map[string]int // by key
+	mu        sync.Mutex
+	givenBack int
+	handled   map[int]string // the receipt, by number
+	last      map[string]int // by key
 }
 
 func (u *renewingUser) prepare(f *partitionFleet, plan renewalPlan) {
-	u.f, u.plan, u.handled, u.last = f, plan, map[int]bool{}, map[string]int{}
+	u.f, u.plan, u.handled, u.last = f, plan, map[int]string{}, map[string]int{}
 	options := &tierqv1.QueueOptions{}
 	if u.ordered {
 		options.Ordering = tierqv1.Ordering_ORDERING_KEY
@@ -134,14 +135,20 @@ func (u *renewingUser) noteHandled(d *client.Delivery, number int) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	assert.EqualValues(u.f, 1, d.Attempt, u.queue)
-	assert.False(u.f, u.handled[number], "%s: %d came twice", u.queue, number)
+	assert.Empty(u.f, u.handled[number], "%s: %d came twice", u.queue, number)
 	assert.False(u.f, u.ordered && number < u.last[string(d.Key)], "%s: %d was overtaken", u.queue, number)
-	u.handled[number], u.last[string(d.Key)] = true, number
+	u.handled[number], u.last[string(d.Key)] = d.Receipt, number
 }
 
 func (u *renewingUser) noteSettled(d *client.Delivery, s client.Settled) {
 	assert.Nil(u.f, s.Err, "%s: the settle of %s", u.queue, d.Body)
-	u.settled.Add(1)
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if number, _ := strconv.Atoi(string(d.Body)); u.handled[number] == d.Receipt {
+		u.settled.Add(1)
+	} else { // With key order, a message goes back if it overtakes the answer to a reject.
+		u.givenBack++
+	}
 }
 
 // check holds the fleet's own figures against those of the user.
@@ -156,6 +163,6 @@ func (u *renewingUser) check() {
 		assert.Zero(t, g.Unfinished)
 		assert.Zero(t, g.RetriesTotal)
 	}, time.Minute, 20*time.Millisecond, u.queue)
-	u.f.Logf("%s: %d messages, %d tokens, %d slow handlers, slowest publish %s",
-		u.queue, u.published, u.tokens.Load(), u.spans.Load(), u.slowest.Round(time.Millisecond))
+	u.f.Logf("%s: %d messages, %d given back, %d tokens, %d slow handlers, slowest publish %s",
+		u.queue, u.published, u.givenBack, u.tokens.Load(), u.spans.Load(), u.slowest.Round(time.Millisecond))
 }
