@@ -94,6 +94,7 @@ const tokenFileHelp = "write the token to this new file, which only you can read
 
 func tokenCreate(a *app) *cobra.Command {
 	t := &tierqv1.Token{}
+	var terms termFlags
 	var file string
 	c := &cobra.Command{
 		Use:   "create TENANT",
@@ -101,6 +102,9 @@ func tokenCreate(a *app) *cobra.Command {
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t.Tenant = args[0]
+			if err := terms.apply(cmd, t); err != nil {
+				return err
+			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				if t.Sqs {
 					return a.createSigningToken(ctx, c, t, file)
@@ -116,11 +120,12 @@ func tokenCreate(a *app) *cobra.Command {
 				}
 				out := newTable("TOKEN_ID", "TENANT", "ROLES", "TOKEN")
 				out.add(id, t.Tenant, strings.Join(t.Roles, ","), shown)
-				return a.print(out)
+				return a.print(withTerms(out, t))
 			})
 		},
 	}
 	c.Flags().StringSliceVar(&t.Roles, "role", nil, "what it may do: produce, consume, admin (all of its tenant), operator (everything)")
+	terms.add(c)
 	c.Flags().StringVar(&t.Name, "name", "", "what it is for")
 	c.Flags().BoolVar(&t.Sqs, "sqs", false, tokenSQSHelp)
 	c.Flags().StringVar(&file, "file", "", tokenFileHelp)
@@ -131,6 +136,7 @@ func tokenList(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
 		Short: "show the tokens; their secrets are kept nowhere",
+		Long:  "Show the tokens; their secrets are kept nowhere. An expired token stays in the list for a week.",
 		Args:  cobra.NoArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
 			if err := a.checkTenant(ctx, c); err != nil {
@@ -141,9 +147,12 @@ func tokenList(a *app) *cobra.Command {
 				return err
 			}
 			a.noteOldList(ctx, c)
-			out := newTable("TOKEN_ID", "TENANT", "ROLES", "NAME", "SQS", "ACCESS_KEY_ID")
+			out := newTable("TOKEN_ID", "TENANT", "ROLES", "NAME", "SQS", "ACCESS_KEY_ID",
+				"GRANTS", "EXPIRES", "EXPIRED")
 			for _, t := range ts {
-				out.add(t.Id, t.Tenant, strings.Join(t.Roles, ","), t.Name, t.Sqs, t.AccessKeyId)
+				grants, expires := termCells(t)
+				out.add(t.Id, t.Tenant, strings.Join(t.Roles, ","), t.Name, t.Sqs, t.AccessKeyId,
+					grants, expires, hasExpired(t))
 			}
 			return a.print(out)
 		}),

@@ -34,5 +34,5 @@ func (a *app) createSigningToken(ctx context.Context, c *client.Client, t *tierq
 	}
 	out := newTable("TOKEN_ID", "TENANT", "ROLES", "TOKEN", "ACCESS_KEY_ID", "SECRET_ACCESS_KEY")
 	out.add(made.GetId(), t.Tenant, strings.Join(t.Roles, ","), token, made.GetAccessKeyId(), secret)
-	return a.print(out)
+	return a.print(withTerms(out, t))
 }

@@ -1,0 +1,82 @@
+package main
+
+import (
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/notation"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+// maxTokenDays is the hosts' bound of an expiry.
+const maxTokenDays = 3660
+
+// termFlags limit a new token to some queues, and to a time.
+type termFlags struct {
+	allow   []string
+	expires string
+}
+
+func (f *termFlags) add(c *cobra.Command) {
+	c.Flags().StringSliceVar(&f.allow, "allow", nil,
+		"in place of --role: a role on some queues, such as produce:orders or 'consume:mail-*'; may be repeated")
+	c.Flags().StringVar(&f.expires, "expires", "",
+		"end the token after so long, or at a time: 90d, 2030-01-02T15:04:05Z (default: never)")
+}
+
+// apply refuses an empty flag too: an unset variable of a script would widen the token.
+func (f *termFlags) apply(c *cobra.Command, t *tierqv1.Token) error {
+	grants, err := api.ParseGrants(f.allow)
+	switch {
+	case err != nil:
+		return usagef("--allow: %v", err)
+	case c.Flags().Changed("allow") && len(t.Roles) > 0:
+		return usagef("--role and --allow exclude each other: write a role for all queues as --allow 'consume:*'")
+	case grants == "" && len(t.Roles) == 0:
+		return usagef("a token needs a role: give --role produce, consume, admin or operator, or --allow ROLE:QUEUE")
+	}
+	t.Grants = grants.List()
+	if c.Flags().Changed("expires") {
+		t.ExpiresUnixMs, err = parseExpiry(f.expires, time.Now())
+	}
+	return err
+}
+
+func parseExpiry(text string, now time.Time) (unixMs uint64, _ error) {
+	at, err := time.Parse(time.RFC3339, text)
+	if err != nil {
+		life, err := notation.ParseDuration(text)
+		if err != nil {
+			return 0, usagef("--expires %.80q: say how long, such as 90d, or a time such as 2030-01-02T15:04:05Z", text)
+		}
+		at = now.Add(life)
+	}
+	if life := at.Sub(now); life < time.Second || life > maxTokenDays*24*time.Hour {
+		return 0, usagef("--expires %.80q: choose 1s to %dd from now, or leave the flag out for a token without an end",
+			text, maxTokenDays)
+	}
+	return uint64(at.UnixMilli()), nil
+}
+
+// termCells returns the columns GRANTS and EXPIRES.
+func termCells(t *tierqv1.Token) (grants string, expires any) {
+	if t.ExpiresUnixMs != 0 {
+		expires = stamp(t.ExpiresUnixMs)
+	}
+	return strings.Join(t.Grants, ","), expires
+}
+
+func hasExpired(t *tierqv1.Token) bool {
+	return t.ExpiresUnixMs != 0 && !time.Now().Before(stamp(t.ExpiresUnixMs))
+}
+
+// withTerms adds the terms of a new token to its row. Without terms the secret stays the last word, for scripts.
+func withTerms(out *table, t *tierqv1.Token) *table {
+	if grants, expires := termCells(t); grants != "" || expires != nil {
+		out.columns, out.rows[0] = append(out.columns, "GRANTS", "EXPIRES"), append(out.rows[0], grants, expires)
+	}
+	return out
+}
