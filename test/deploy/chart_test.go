@@ -189,6 +189,9 @@ func TestChartRefusesWrongValues(t *testing.T) {
 		"full.storage.size=x":        "/full/storage/size",
 		"spread.domains.1=a b":       "/spread/domains/1",
 		"full.stop.pauseSeconds=601": "/full/stop/pauseSeconds",
+		"trail.queue=trail":          "trail: name both",
+		"config.trail.queue=a":       "config.trail: the chart sets this key",
+		"auth.issuers[0].issuer=a":   "/auth/issuers/0",
 		"config.stop.pause=1s":       "config.stop: the chart sets this key",
 	} {
 		out, err := helm("template tierq", values).CombinedOutput()

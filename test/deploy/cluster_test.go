@@ -102,6 +102,8 @@ func (c *cluster) volume(set manifest, pod, name string) string {
 		case v.Name != name:
 		case v.Secret.Name != "":
 			return c.project(c.secrets[v.Secret.Name], fs.FileMode(v.Secret.Mode), spec.Security.FSGroup)
+		case v.Projected.Sources != nil:
+			return c.project(c.filesOf(v.Projected), fs.FileMode(v.Projected.Mode), spec.Security.FSGroup)
 		default:
 			return c.project(c.release["ConfigMap/"+v.ConfigMap.Name].Data, 0o644, spec.Security.FSGroup)
 		}
@@ -114,6 +116,19 @@ func (c *cluster) volume(set manifest, pod, name string) string {
 		require.NoError(c.t, os.Chmod(c.claims[pod], 0o775|fs.ModeSetgid))
 	}
 	return c.claims[pod]
+}
+
+// filesOf returns a projected volume's files. Kubernetes puts the cluster's CA into every namespace.
+func (c *cluster) filesOf(p projection) map[string]string {
+	files := map[string]string{}
+	for _, source := range p.Sources {
+		if source.ConfigMap.Name == "kube-root-ca.crt" {
+			files["ca.crt"] = tlsSecret(c.t, "kubernetes")["ca.crt"]
+		} else {
+			files[source.Token.Path] = "the.pods.token"
+		}
+	}
+	return files
 }
 
 // project lays out a Secret or a ConfigMap as the kubelet does: root's files, behind links.

@@ -58,7 +58,16 @@ type podTemplate struct {
 				Name string `yaml:"secretName"`
 				Mode uint32 `yaml:"defaultMode"`
 			}
+			Projected projection
 		}
+	}
+}
+
+type projection struct {
+	Mode    uint32 `yaml:"defaultMode"`
+	Sources []struct {
+		Token     struct{ Path string } `yaml:"serviceAccountToken"`
+		ConfigMap struct{ Name string } `yaml:"configMap"`
 	}
 }
 
@@ -111,12 +120,16 @@ func (m manifest) selects(t *testing.T, pods podTemplate) bool {
 // release is the objects of the chart, by KIND/NAME.
 type release map[string]manifest
 
-// helm returns a command of Helm for the chart, with values like "full.replicas=3".
+// helm returns a command of Helm for the chart, with values like "full.replicas=3", or the paths of their files.
 func helm(command string, values ...string) *exec.Cmd {
 	args := append(strings.Fields(command), filepath.Join(repository, "docs/deploy/helm/tierq"),
 		"--namespace", "shop", "--set", "image.repository=tierq,image.tag=test")
 	for _, v := range values {
-		args = append(args, "--set", v)
+		if filepath.IsAbs(v) {
+			args = append(args, "--values", v)
+		} else {
+			args = append(args, "--set", v)
+		}
 	}
 	return exec.Command("helm", args...)
 }

@@ -60,8 +60,29 @@ secrets:
   apiTLS: ""
   # The key `token` holds an operator's token. Clients then need tokens.
   operatorToken: ""
+  # Files that auth.issuers name, such as a CA. The full hosts have each key as /etc/tierq/issuers/KEY.
+  issuers: ""
 
-# Only the fleet's pods reach the Raft and peer ports. The API port is open.
+# Login by JWT, which needs secrets.operatorToken.
+auth:
+  # Tokens of this cluster's service accounts count once there is a rule.
+  cluster:
+    # As `kubectl get --raw /.well-known/openid-configuration` shows it.
+    issuer: https://kubernetes.default.svc.cluster.local
+    audience: tierq
+    # Such as {claim: sub, value: "system:serviceaccount:shop:*", tenant: acme, allow: ["produce:orders"]}.
+    rules: []
+  # Further issuers, as in a host's file.
+  issuers: []
+
+# The queue in which the hosts record admin acts. Create the tenant and the queue after the install.
+trail:
+  tenant: ""
+  queue: ""
+  # Refuse an act whose intent cannot be stored.
+  required: false
+
+# Only the fleet's pods reach the Raft and peer ports. The API port is open, and so is egress, as to an issuer.
 networkPolicy:
   enabled: true
   # The peers of a NetworkPolicy that may reach the admin port, such as Prometheus.

@@ -25,8 +25,19 @@ tls: {cert: /etc/tierq/tls/tls.crt, key: /etc/tierq/tls/tls.key, ca: /etc/tierq/
 {{- if and $full $secrets.apiTLS }}
 api_tls: {cert: /etc/tierq/api-tls/tls.crt, key: /etc/tierq/api-tls/tls.key}
 {{- end }}
-{{- if $secrets.operatorToken }}
+{{- $issuers := include "tierq.issuers" $top | fromJsonArray }}
+{{- if and $full $issuers }}
+auth:
+  required: true
+  operator_token_file: /etc/tierq/operator/token
+  issuers: {{- toYaml $issuers | nindent 4 }}
+{{- else if $secrets.operatorToken }}
 auth: {required: true, operator_token_file: /etc/tierq/operator/token}
+{{- end }}
+{{- $trail := $top.Values.trail | default dict }}
+{{- if and $full (or $trail.tenant $trail.queue $trail.required) }}
+{{- if not (and $trail.tenant $trail.queue) }}{{ fail "trail: name both trail.tenant and trail.queue" }}{{ end }}
+trail: {{- toYaml $trail | nindent 2 }}
 {{- end }}
 hosts:
 {{- range $role := list "full" "witness" }}
@@ -47,7 +58,8 @@ hosts:
     {{- end }}
 {{- end }}
 {{- end }}
-{{- range $key := list "host" "hosts" "single" "data" "admin" "insecure" "listen" "forward_consumers" "tls" "api_tls" "auth" "stop" }}
+{{- range $key := list "host" "hosts" "single" "data" "admin" "insecure" "listen" "forward_consumers" "tls" "api_tls"
+  "auth" "stop" "trail" }}
 {{- if hasKey $top.Values.config $key }}{{ fail (printf "config.%s: the chart sets this key: remove it" $key) }}{{ end }}
 {{- end }}
 {{- with $top.Values.config }}

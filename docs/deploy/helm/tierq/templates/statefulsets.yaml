@@ -9,6 +9,8 @@
 {{- $full := eq $role "full" }}
 {{- $secrets := dict "tls" $.Values.secrets.tls "operator" $.Values.secrets.operatorToken }}
 {{- if $full }}{{ $_ := set $secrets "api-tls" $.Values.secrets.apiTLS }}{{ end }}
+{{- if $full }}{{ $_ := set $secrets "issuers" $.Values.secrets.issuers }}{{ end }}
+{{- $asksCluster := and $full (($.Values.auth).cluster).rules }}
 {{- if $set.replicas }}
 ---
 apiVersion: apps/v1
@@ -140,6 +142,9 @@ spec:
             {{- range $volume, $secret := $secrets }}{{ if $secret }}
             - {name: {{ $volume }}, mountPath: /etc/tierq/{{ $volume }}, readOnly: true}
             {{- end }}{{ end }}
+            {{- if $asksCluster }}
+            - {name: cluster, mountPath: /etc/tierq/cluster, readOnly: true}
+            {{- end }}
       volumes:
         - name: config
           configMap: {name: {{ $name }}}
@@ -147,6 +152,15 @@ spec:
         - name: {{ $volume }}
           secret: {secretName: {{ $secret | quote }}, defaultMode: 288} # 0440
         {{- end }}{{ end }}
+        {{- if $asksCluster }}
+        # The API server gives its keys to any service account.
+        - name: cluster
+          projected:
+            defaultMode: 288 # 0440
+            sources:
+              - serviceAccountToken: {path: token}
+              - configMap: {name: kube-root-ca.crt}
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
