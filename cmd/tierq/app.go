@@ -94,7 +94,7 @@ var commands = []func(*app) *cobra.Command{
 	scheduleCommand, applyCommand, exportCommand,
 	statusCommand, tenantCommand, tokenCommand, fleetHostCommand, rebalanceCommand, replicateCommand,
 	leaderCommand, shardCommand, snapshotCommand, doctorCommand, eventsCommand, benchCommand, walCommand, errorsCommand,
-	versionCommand,
+	trailCommand, versionCommand,
 }
 
 func versionText() string {

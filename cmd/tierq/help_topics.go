@@ -7,7 +7,7 @@ var headings = []heading{
 	{"Messages", "send receive settle browse message dead delayed schedule lookup"},
 	{"Queues and tenants", "queue group apply export tenant token"},
 	{"Run hosts", "dev serve witness config host rebalance replicate"},
-	{"Watch and repair", "status doctor events snapshot leader shard wal bench"},
+	{"Watch and repair", "status doctor events trail snapshot leader shard wal bench"},
 	{"About tierq", "help errors completion version"},
 }
 
@@ -116,7 +116,9 @@ tierq apply -f queues.yaml`,
 	"export": `
 tierq export --short > queues.yaml`,
 	"token create": `
-tierq token create default --role produce,consume --file app.token`,
+tierq token create default --role produce,consume --file app.token
+tierq token create acme --allow produce:orders --allow 'consume:mail-*'
+tierq token create acme --role admin --expires 90d`,
 
 	"dev": `
 tierq dev
@@ -129,6 +131,10 @@ tierq doctor
 tierq doctor orders`,
 	"events": `
 tierq events --queue orders --event quorum`,
+	"trail": `
+tierq trail
+tierq trail --queue acme/orders --call Purge   # who has purged this queue?
+tierq trail --caller deploy --since 7d --json`,
 	"snapshot save": `
 tierq snapshot save --all backup/monday
 tierq snapshot save --all --base backup/monday backup/tuesday`,

@@ -29,6 +29,10 @@ type tokenFleet struct {
 func openTokenFleet(t *testing.T) *tokenFleet { return openTokenFleetWith(t, node.ColdConfig{}) }
 
 func openTokenFleetWith(t *testing.T, cold node.ColdConfig, more ...node.Role) *tokenFleet {
+	return openTokenFleetAs(t, func(c *node.Config) { c.Cold = cold }, more...)
+}
+
+func openTokenFleetAs(t *testing.T, configure func(*node.Config), more ...node.Role) *tokenFleet {
 	if testing.Short() {
 		t.Skip("-short opens no fleet")
 	}
@@ -47,7 +51,8 @@ func openTokenFleetWith(t *testing.T, cold node.ColdConfig, more ...node.Role) *
 		hosts = append(hosts, node.HostConfig{ID: id, Role: role, Raft: free(), Peer: free(), API: free()})
 	}
 	for i, h := range hosts {
-		c := node.Config{Host: h.ID, Hosts: hosts, Admin: "off", Auth: auth, Cold: cold}
+		c := node.Config{Host: h.ID, Hosts: hosts, Admin: "off", Auth: auth}
+		configure(&c)
 		if i == 0 {
 			c.Admin = f.admin
 		}

@@ -132,6 +132,7 @@ var rules = map[string]rule{
 	"cmd/tierq": {ours: []string{"queue/certs", "node", "node/backup", "node/doctor", "node/notation",
 		"node/yamlfile", "cmd/tierq/internal/...", "queue", "queue/client", "queue/code", "queue/api/...", "wal",
 		"host/catalog", "node/api", "internal/timetable"}},
+	"cmd/tierq/internal/acts": {ours: []string{"node/api", "queue/api/..."}},
 	"cmd/tierq/internal/definitions": {ours: []string{"internal/sidebyside", "host/catalog", "node/api", "node/notation", "node/outbox",
 		"node/yamlfile", "queue", "queue/client", "queue/code", "queue/api/..."}},
 	"test/testseed":  {},

@@ -33,6 +33,7 @@ var brokenFleets = []situation{
 	{name: "cut ports", run: adviseOnCutPorts},
 	{name: "no place", run: adviseWithoutPlace},
 	{name: "lost reads", run: adviseOnLostReads},
+	{name: "missing trail", run: adviseOnAMissingTrail},
 }
 
 // start enters a new fleet that has the bystanders, and a queue orders with messages.
