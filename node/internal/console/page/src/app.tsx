@@ -17,6 +17,7 @@ import {Overview} from './screens/overview';
 import {Queue} from './screens/queue';
 import {Queues} from './screens/queues';
 import {SignIn} from './screens/signin';
+import {Trail} from './screens/trail';
 import {token, zone} from './settings';
 import {useStore} from './store';
 import {dialog, notice} from './ui/dialog';
@@ -33,6 +34,7 @@ function Screen({at}: {at: Route}) {
     case 'hosts': return <Hosts/>;
     case 'events': return <Events params={at.params}/>;
     case 'access': return <Access/>;
+    case 'trail': return <Trail params={at.params}/>;
     default: return <div class="say"><h1>The console has no such page.</h1><p><a href="#/">Overview</a></p></div>;
   }
 }
@@ -71,7 +73,9 @@ function Notice() {
   </div>}</div>;
 }
 
-const wantsToken = (problem?: Problem) => ['NOT_AUTHENTICATED', 'AUTH_FAILED'].includes(problem?.name ?? '');
+/** Every role may read the overview, so NOT_PERMITTED means a JWT that no rule matches. */
+const wantsToken = (problem?: Problem) =>
+  ['NOT_AUTHENTICATED', 'AUTH_FAILED', 'TOKEN_EXPIRED', 'NOT_PERMITTED'].includes(problem?.name ?? '');
 
 export function App() {
   useStore(zone);

@@ -31,7 +31,7 @@ function hostFlags(): Cli['flags'] {
 
 /** `ownTenant` is that of the user's token, which the command need not name. */
 export function commandLine({verb, args = [], flags, tenant}: Cli, ownTenant?: string): string {
-  const all = {...flags, tenant: tenant === ownTenant ? undefined : tenant, ...hostFlags()};
+  const all = {...flags, tenant: tenant === ownTenant || !tenant ? flags?.tenant : tenant, ...hostFlags()};
   const options = Object.entries<NonNullable<Cli['flags']>[string]>(all).flatMap(([name, value]) => {
     if (value === undefined || value === false) return [];
     return value === true ? [`--${name}`] : [value].flat().flatMap(v => [`--${name}`, quote(String(v))]);

@@ -3,6 +3,7 @@ import {useContext} from 'preact/hooks';
 
 import type {OverviewResponse} from '../gen/tierq/v1/monitor_pb';
 import {defaultTenant, type QueueRef} from './api';
+import {allows} from './grants';
 import type {Route} from './route';
 
 /** The newest overview. Every screen has one. */
@@ -16,9 +17,10 @@ export function useFleet(): OverviewResponse {
 
 export type Role = 'produce' | 'consume' | 'admin' | 'operator';
 
-/** The page only hides what a token may not do. The host decides. */
-export function may(fleet: OverviewResponse, role: Role): boolean {
-  return fleet.caller?.roles.includes(role) ?? false;
+/** The page only hides what a token may not do. The host decides. Without `queue`, the role on any queue counts. */
+export function may(fleet: OverviewResponse, role: Role, queue?: QueueRef): boolean {
+  const {caller} = fleet;
+  return caller?.roles.includes(role) === true && (!queue || allows(caller.grants, role, queue.name));
 }
 
 export function isSilent(fleet: OverviewResponse, id: bigint): boolean {

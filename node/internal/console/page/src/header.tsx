@@ -8,7 +8,7 @@ import {Unit} from './ui/parts';
 
 export const screenTitles = new Map([
   ['', 'Overview'], ['queues', 'Queues'], ['dead', 'Dead letters'], ['delayed', 'Delayed'], ['hosts', 'Hosts'],
-  ['events', 'Events'], ['access', 'Access'],
+  ['events', 'Events'], ['access', 'Access'], ['trail', 'Trail'],
 ]);
 
 function findQueue(form: HTMLFormElement): void {
@@ -17,12 +17,13 @@ function findQueue(form: HTMLFormElement): void {
 }
 
 export function Header({screen, fleet, signedIn}: {screen: string; fleet?: OverviewResponse; signedIn: boolean}) {
+  const screens = [...screenTitles].filter(([path]) => path !== 'trail' || fleet?.trail);
   return <header>
     <a class="logo" href="#/">
       <img src="icon.svg" alt="" width={18} height={18}/>TierQ
       {fleet && !may(fleet, 'operator') && <Unit>{fleet.caller?.tenant}</Unit>}
     </a>
-    <nav aria-label="Main">{[...screenTitles].map(([path, title]) =>
+    <nav aria-label="Main">{screens.map(([path, title]) =>
       <a href={href(path)} aria-current={path === screen ? 'page' : undefined}>{title}</a>)}
     </nav>
     <form role="search" onSubmit={e => {

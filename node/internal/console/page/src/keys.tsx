@@ -9,6 +9,7 @@ import {Facts} from './ui/parts';
 /** The screens by the key that follows g. */
 const places = new Map([
   ['o', ''], ['q', 'queues'], ['d', 'dead'], ['l', 'delayed'], ['h', 'hosts'], ['e', 'events'], ['a', 'access'],
+  ['t', 'trail'],
 ]);
 
 function Help() {

@@ -3,10 +3,12 @@ import assert from 'node:assert/strict';
 import {execFileSync} from 'node:child_process';
 import test from 'node:test';
 
+import {actOf} from '../src/act';
 import {commandLine} from '../src/cli';
 import {concernsOf} from '../src/concerns';
 import {filterLines} from '../src/filter';
 import {age, bytes, short, when} from '../src/format';
+import {allows, parseGrants} from '../src/grants';
 import {durationText, parseCount, parseDuration, parseRate, parseTime, rateText} from '../src/parse';
 import {summary} from '../src/summary';
 import {encode, preview, readable, shownBodyBytes, traceId} from '../src/text';
@@ -123,4 +125,20 @@ test('a time is read with its zone, or else in that of the page', () => {
   for (const typed of ['', '1042', 'yesterday', '2030-02-30', '2030-13-01', '2030-01-02 25:00', '1969-01-01']) {
     assert.throws(() => parseTime('Time', typed, false), /^Error: Time: use/, typed);
   }
+});
+
+test('a grant gives its role on the queues that it names', () => {
+  const grants = [...parseGrants('Q', ['consume'], ' mail-*, orders'), 'admin:own'];
+  const roles = queue => ['produce', 'consume', 'admin'].filter(role => allows(grants, role, queue)).join();
+  assert.deepEqual(['mail-', 'mail', 'orders', 'orders2', 'own'].map(roles),
+    ['consume', '', 'consume', '', 'produce,consume,admin']);
+  for (const text of [',', '*a', 'produce:a']) assert.throws(() => parseGrants('Q', ['admin'], text), /Q: use names/);
+  assert.throws(() => parseGrants('Q', ['operator'], 'a'), /all queues/);
+});
+
+test('only a record is an act, and its token keeps all digits', () => {
+  for (const body of ['', 'null', '[1]', '{"id":{},"kind":"intent"}']) assert.equal(actOf(encode(body)), undefined);
+  const act = actOf(encode(
+    '{"id":"a","kind":"intent","time":"2030-01-02T03:04:05Z","caller":{"token_id":9007199254740993},"call":{}}'));
+  assert.deepEqual([act.tokenId, act.outcome, act.call], ['9007199254740993', 'unknown', '']);
 });

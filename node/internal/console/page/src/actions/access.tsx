@@ -2,6 +2,8 @@ import {clone, create} from '@bufbuild/protobuf';
 
 import {type Tenant, TenantSchema, type Token} from '../../gen/tierq/v1/access_pb';
 import {api} from '../api';
+import {parseGrants} from '../grants';
+import {parseDuration} from '../parse';
 import {type Action, Keep} from '../ui/dialog';
 import {Copyable} from '../ui/parts';
 import {apply, fieldsOf, optionsOf} from './options';
@@ -57,6 +59,14 @@ export function deleteTenant({name}: Tenant): Action {
   };
 }
 
+function lifeOf(text: string): bigint {
+  const ms = parseDuration('Expires after', text);
+  if (text && (ms < 1000 || ms > 3660 * 86_400_000)) {
+    throw new Error('Expires after: use 1s to 3660d, or leave the field empty');
+  }
+  return ms;
+}
+
 export function createToken(tenants: Tenant[]): Action {
   return {
     title: 'Create a token',
@@ -66,13 +76,25 @@ export function createToken(tenants: Tenant[]): Action {
       {name: 'role', label: 'Roles', choices: ['produce', 'consume', 'produce,consume', 'admin', 'operator'],
         hint: 'Admin: all of the tenant. Operator: everything'},
       {name: 'name', label: 'Name', hint: 'What the token is for'},
+      {name: 'queues', label: 'Only the queues', hint: 'Such as orders, mail-*; empty: all', maxLength: 8192},
+      {name: 'expires', label: 'Expires after', hint: 'Such as 90d; empty: never'},
     ],
     plan: value => {
       const [tenant, role, name] = [value('tenant'), value('role'), value('name')];
+      const grants = parseGrants('Only the queues', role.split(','), value('queues'));
+      const roles = grants.length > 0 ? [] : role.split(',');
+      const expires = value('expires').replaceAll(' ', '');
+      const life = lifeOf(expires);
+      const flags = {role: roles.length > 0 && role, allow: grants, name: name !== '' && name};
       return {
-        cli: {verb: 'token create', args: [tenant], flags: {role, name: name !== '' && name}},
+        cli: {verb: 'token create', args: [tenant], flags: {...flags, expires: life > 0 && expires}},
         run: async () => {
-          const made = await api.access.createToken({token: {tenant, name, roles: role.split(',')}});
+          const expiresUnixMs = life && (await api.monitor.overview({})).nowUnixMs + life;
+          const made = await api.access.createToken({token: {tenant, name, roles, grants, expiresUnixMs}});
+          if (made.expiresUnixMs !== expiresUnixMs) { // A balancer has chosen an older host.
+            await api.access.revokeToken({id: made.id});
+            throw new Error('the host knows no expiry of tokens: finish the upgrade');
+          }
           return new Keep(<>
             <p>Copy the token now. The fleet keeps only its hash, and cannot show the token again.</p>
             <Copyable text={made.token} what="token"/>

@@ -11,6 +11,8 @@ export interface Selection {
   queue: QueueRef;
   group: string;
   reason: string;
+  /** The caller may not read the group's dead-letter queue. */
+  inGroupOnly: boolean;
 }
 
 /** Letters that the user has ticked. */
@@ -47,7 +49,10 @@ async function sum<A extends {nextAddress: bigint; nextPartition: number}>(
 }
 
 const inGroup = (s: Selection) => ({queue: s.queue.name, group: s.group, reasonPrefix: s.reason});
-export const inFleet = (s: Selection) => ({queue: s.queue.name, group: s.group, letters: {reasonPrefix: s.reason}});
+export const inFleet = (s: Selection) => ({
+  queue: s.queue.name, group: s.group,
+  letters: {reasonPrefix: s.reason, deadLetterQueue: s.inGroupOnly ? '' : undefined},
+});
 
 /** Counts the letters in the group, or those in its dead-letter queue. */
 export function countDead(s: Selection, moved: boolean): Promise<number> {

@@ -7,7 +7,7 @@ import {may, useFleet} from '../fleet';
 import {bytes, list, num} from '../format';
 import {current, usePoll} from '../poll';
 import {Act} from '../ui/dialog';
-import {Command, Hint, Loaded, Meter, Section, Unit, Unknown, UserText} from '../ui/parts';
+import {Bad, Command, Facts, Hint, joined, Loaded, Meter, Section, Time, Unit, Unknown, UserText} from '../ui/parts';
 import {type Column, Table} from '../ui/table';
 
 function Use(p: {what: string; used: number | bigint; limit: number | bigint; format?: typeof num}) {
@@ -62,6 +62,22 @@ function Tenants({all, shown}: {all: Tenant[]; shown: Tenant[]}) {
   ]}/>;
 }
 
+const grantList = (grants: string[]) => grants.length > 0 && joined(grants.map(grant => <code>{grant}</code>));
+
+function Expiry({at}: {at: bigint}) {
+  const now = useFleet().nowUnixMs;
+  return at ? <><Time at={at}/>{at <= now && <> <Bad>expired</Bad></>}</> : <Unit>never</Unit>;
+}
+
+function OwnTerms() {
+  const {name = '', grants = [], expiresUnixMs = 0n} = useFleet().caller ?? {};
+  return <Facts facts={[
+    ['Name', name && <UserText text={name}/>],
+    ['Grants', grantList(grants)],
+    ['Expires', expiresUnixMs > 0 && <Expiry at={expiresUnixMs}/>],
+  ]}/>;
+}
+
 const shownRows = 100;
 
 const More = ({of}: {of: unknown[]}) =>
@@ -87,13 +103,15 @@ function Everyone() {
     </Section>
     <Section title="Tokens" acts={all && <Act kind="plain" action={() => createToken(all)}>Create a token</Act>}>
       <Loaded poll={tokens}>{answer => {
-        const found = answer.tokens.filter(t => matches(t.name, t.tenant, String(t.id)));
+        const found = answer.tokens.filter(t => matches(t.name, t.tenant, String(t.id), ...t.grants));
         return <>
           <Table label="Tokens" rows={found.slice(0, shownRows)} id={t => t.id}
             empty={search ? 'No token matches.' : 'No token has been created.'} columns={[
               {title: 'Id', cell: t => <code>{t.id}</code>},
               {title: 'Tenant', class: 'text', cell: t => t.tenant},
-              {title: 'Roles', cell: t => t.roles.join(', ')},
+              {title: 'Roles', class: 'text',
+                cell: t => t.grants.length > 0 ? grantList(t.grants) : t.roles.join(', ')},
+              {title: 'Expires', cell: t => <Expiry at={t.expiresUnixMs}/>},
               {title: 'Name', class: 'text', cell: t => <UserText text={t.name}/>},
               {title: 'Actions', class: 'n actions',
                 cell: t => <Act kind="plain danger" action={() => revokeToken(t)}>Revoke</Act>},
@@ -107,15 +125,17 @@ function Everyone() {
 
 export function Access() {
   const fleet = useFleet();
-  const {tenant = '', roles = [], tokenRequired = false} = fleet.caller ?? {};
+  const {tenant = '', roles = [], grants = [], tokenRequired = false} = fleet.caller ?? {};
   if (!may(fleet, 'operator')) {
     return <>
       <div class="say">
         <h1>Your token acts for the tenant {tenant}.</h1>
         <p>
-          The token has the {roles.length > 1 ? 'roles' : 'role'} {list(roles)}.
+          The token {grants.length > 0 ? 'reaches only the queues of its grants'
+            : `has the ${roles.length > 1 ? 'roles' : 'role'} ${list(roles)}`}.
           Only an operator changes quotas and sees tokens.
         </p>
+        <OwnTerms/>
       </div>
       {fleet.tenant && <OwnQuotas tenant={fleet.tenant}/>}
     </>;
@@ -126,6 +146,7 @@ export function Access() {
       {!tokenRequired && <p>
         Everybody who reaches the API is an operator. Tokens count once the hosts have <code>auth.required</code>.
       </p>}
+      <OwnTerms/>
     </div>
     <Everyone/>
   </>;

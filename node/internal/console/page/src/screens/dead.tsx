@@ -3,6 +3,7 @@ import {useLayoutEffect, useState} from 'preact/hooks';
 import type {DeadReason} from '../../gen/tierq/v1/monitor_pb';
 import type {Group} from '../../gen/tierq/v1/tierq_pb';
 import {api, of, type QueueRef} from '../api';
+import {may, useFleet} from '../fleet';
 import {num, plural} from '../format';
 import {current, usePoll} from '../poll';
 import {changed, replace} from '../route';
@@ -66,14 +67,16 @@ function GroupDead({queue, group}: {queue: QueueRef; group: Group}) {
   const request = {queue: queue.name, group: group.name};
   const poll = usePoll(request, o => api.monitor.listDeadReasons(request, of(queue, o)),
     {version, everyMs: group.dead > 10_000 ? 15_000 : 1000, timeoutMs: 15_000});
-  const from = group.config?.deadLetterQueue;
+  const named = group.config?.deadLetterQueue ?? '';
+  const inGroupOnly = !may(useFleet(), 'consume', {...queue, name: named}) && named !== '';
+  const from = inGroupOnly ? '' : named;
   const there = usePoll([request, from, from && movedVersion],
     async o => from ? await api.redrives.listMovedLetters({...request, count: true}, of(queue, o)) : undefined,
     movedPoll);
   const moved = current(there);
   const someMoved = moved !== undefined && (moved.matched > 0 || moved.nextAddress > 0);
   const rows = merged([current(poll)?.reasons ?? [], moved?.reasons ?? []]);
-  const selection = {queue, group: group.name, reason};
+  const selection = {queue, group: group.name, reason, inGroupOnly};
   // The fleet selects by the start of a reason, so a reason also takes the reasons that begin with it.
   const wider = reason ? rows.filter(r => r.reason !== reason && r.reason.startsWith(reason)) : [];
   const tooLong = encode(reason).length > maxReasonBytes;
@@ -88,6 +91,7 @@ function GroupDead({queue, group}: {queue: QueueRef; group: Group}) {
           {incomplete && <Hint>Only the first {num(counted)} of {num(group.dead)} dead letters are counted.</Hint>}
         </>;
       }}</Loaded>
+      {inGroupOnly && <Hint>Letters in the dead-letter queue are left out: they take the role consume there.</Hint>}
       {someMoved && <Hint>
         {plural(moved.matched, 'of these lies', 'of these lie')} in the dead-letter queue {from}.
         {moved.nextAddress > 0 && ' Only the first part of that queue is counted.'}

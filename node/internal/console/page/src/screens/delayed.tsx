@@ -25,7 +25,7 @@ function Open({queue, message, partitions}: {queue: QueueRef; message: DelayedMe
       ? <MessageDetail message={found} facts={[['Published', <Time at={found.publishedUnixMs}/>]]}/>
       : <Hint>Message {address} is gone.</Hint>}
     </Loaded>
-    {may(fleet, 'admin') && message.visibleUnixMs > fleet.nowUnixMs && <div class="acts">
+    {may(fleet, 'admin', queue) && message.visibleUnixMs > fleet.nowUnixMs && <div class="acts">
       <Act action={() => rescheduleDelayed(queue, message, partitions)}>Reschedule</Act>
       <Act kind="danger" action={() => cancelDelayed(queue, message, partitions)}>Cancel the message</Act>
     </div>}

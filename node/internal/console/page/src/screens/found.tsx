@@ -32,7 +32,7 @@ const rowOf = ({message, ...standing}: FoundMessage) => message ? {...standing, 
 
 export function Found({queue, partitions, search}: {queue: QueueRef; partitions: number; search: Search}) {
   const {group, flags} = search;
-  const acts = may(useFleet(), 'admin') && group !== '';
+  const acts = may(useFleet(), 'admin', queue) && group !== '';
   const cursors = useCursors<Place>();
   const [version, setVersion] = useState(0);
   const [openId, setOpen] = useState('');

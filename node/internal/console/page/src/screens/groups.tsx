@@ -63,7 +63,7 @@ function GroupActions({queue, group, partitions}: {queue: QueueRef; group: Group
 
 export function Groups({queue, report}: {queue: QueueRef; report: GetQueueStatsResponse}) {
   const fleet = useFleet();
-  const [admin, unmatched] = [may(fleet, 'admin'), report.queue?.unmatched ?? 0n];
+  const [admin, unmatched] = [may(fleet, 'admin', queue), report.queue?.unmatched ?? 0n];
   // A sum that lacks a partition or a home is not the group's figure.
   const whole = report.stats?.load !== undefined;
   const atHome = (g: Group) => whole && partsOf(g).every(part => !report.unreportedHosts.includes(part.homeHost));
@@ -73,7 +73,7 @@ export function Groups({queue, report}: {queue: QueueRef; report: GetQueueStatsR
     return <>{n && g.account?.estimated ? 'about ' : ''}{count(n)}</>;
   };
   return <Section title="Groups" acts={<div class="acts">
-    {may(fleet, 'consume') && <Act kind="plain" action={() => tryFilter(queue)}>Try a filter</Act>}
+    {may(fleet, 'consume', queue) && <Act kind="plain" action={() => tryFilter(queue)}>Try a filter</Act>}
     {admin && <Act kind="plain" action={() => createGroup(queue)}>Create a group</Act>}
   </div>}>
     <Table label="Groups" rows={report.groups} id={g => g.name}
@@ -120,7 +120,7 @@ export function Consumers({queue, groups}: {queue: QueueRef; groups: Group[]}) {
     }
     return rows.sort((a, b) => Number(b.consumer.inFlight - a.consumer.inFlight));
   });
-  const admin = may(useFleet(), 'admin');
+  const admin = may(useFleet(), 'admin', queue);
   const waiting = groups.reduce((sum, g) => sum + g.waitingReceives, 0n);
   return <Section title="Consumers">
     <Loaded poll={poll}>{rows => <>

@@ -29,7 +29,7 @@ interface Props {
 function Page({selection, group, letters, moved, children}: Omit<Props, 'version'> & {
   letters: DeadLetter[]; moved: boolean; children: ComponentChildren;
 }) {
-  const admin = may(useFleet(), 'admin');
+  const admin = may(useFleet(), 'admin', selection.queue);
   const [openId, setOpen] = useState('');
   const rows = useSelection(letters);
   const open = letters.find(m => messageId(m) === openId) ?? letters[0];
@@ -80,7 +80,7 @@ export function MovedLetters({selection, group, version, from}: Props & {from: s
   const cursors = useCursors<Place>();
   const request = {...inFleet(selection), ...cursors.at, limit: messagesOnAPage};
   const poll = usePoll([request, version], o => api.redrives.listMovedLetters(request, of(queue, o)), movedPoll);
-  const acts = may(useFleet(), 'admin') &&
+  const acts = may(useFleet(), 'admin', queue) &&
     <Act kind="plain" action={() => purgeDead(selection, from)}>Remove from there</Act>;
   return <Section title={<>In the dead-letter queue <QueueLink queue={{...queue, name: from}}/></>} acts={acts}>
     <Loaded poll={poll}>{page => <Page selection={selection} group={group} letters={page.deadLetters} moved>

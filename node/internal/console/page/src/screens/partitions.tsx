@@ -57,7 +57,7 @@ export function Partitions({queue, report}: {queue: QueueRef; report: GetQueueSt
       {title: 'Replicas', class: 'whole',
         cell: p => joined(p.replicas.map(r => <Copy replica={r} check={statsOf(p)?.check}/>))},
       {title: 'Homes of groups', class: 'text', cell: p => <Homes groups={report.groups} partition={p.number}/>},
-      may(fleet, 'admin') &&
+      may(fleet, 'admin', queue) &&
         {title: 'Last comparison', class: 'whole', cell: p => <Comparison check={statsOf(p)?.check}/>},
       {title: 'Backlog', class: 'n', cell: p => waiting(p) === undefined ? <Unknown/> : num(waiting(p) ?? 0)},
     ]}/>

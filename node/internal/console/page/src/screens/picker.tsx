@@ -45,7 +45,8 @@ export function QueuePicker({kind, queue, children}: Props) {
     ? await api.monitor.listQueueStats({...request, view: QueueView.MOVED, sort: 'name', descending: false}, o)
     : undefined, {keep: true}));
   const moving = sources?.matched ?? 0;
-  const top = list && (list.queues[0] ?? sources?.queues[0]);
+  const all = list ? [...list.queues, ...sources?.queues ?? []] : [];
+  const top = all.find(q => may(fleet, 'consume', q)) ?? all[0];
   const first = !queue && top ? queueHref(top, kind) : '';
   const link = (q: QueueRef, count?: bigint) => <li key={`${q.tenant}/${q.name}`}>
     <a href={queueHref(q, kind)} aria-current={q.name === queue?.name && q.tenant === queue.tenant || undefined}>
@@ -83,7 +84,8 @@ export function QueuePicker({kind, queue, children}: Props) {
         </div>}
       </nav>
       {queue && <div key={`${kind}/${queue.tenant}/${queue.name}`}>
-        {may(fleet, 'consume') ? children(queue) : <Hint>Reading messages takes a token with the role consume.</Hint>}
+        {may(fleet, 'consume', queue) ? children(queue)
+          : <Hint>Reading messages takes a token with the role consume.</Hint>}
       </div>}
     </div>
   </>;

@@ -65,9 +65,9 @@ function Actions({queue, info}: {queue: QueueRef; info: QueueInfo}) {
   const fleet = useFleet();
   const paused = info.options?.paused ?? false;
   return <div class="acts">
-    {may(fleet, 'produce') && <Act kind="main" action={() => send(queue)}>Send a message</Act>}
-    {may(fleet, 'consume') && <FindButton/>}
-    {may(fleet, 'admin') ? <>
+    {may(fleet, 'produce', queue) && <Act kind="main" action={() => send(queue)}>Send a message</Act>}
+    {may(fleet, 'consume', queue) && <FindButton/>}
+    {may(fleet, 'admin', queue) ? <>
       <Act action={() => pauseQueue(queue, !paused)}>{paused ? 'Resume deliveries' : 'Pause deliveries'}</Act>
       <Act action={() => configureQueue(queue, info)}>Configure</Act>
       <Act action={() => putSchedule(queue)}>Create a schedule</Act>
@@ -80,7 +80,7 @@ function Actions({queue, info}: {queue: QueueRef; info: QueueInfo}) {
 }
 
 function Body({queue, report}: {queue: QueueRef; report: GetQueueStatsResponse}) {
-  const reads = may(useFleet(), 'consume');
+  const reads = may(useFleet(), 'consume', queue);
   const {stats, queue: info, groups, cards} = report;
   if (!stats || !info) return null;
   const partitions = info.partitions.length;

@@ -36,7 +36,7 @@ const stateWords: Partial<Record<RedriveState, string>> = {
 };
 
 function TaskProgress({queue, task: t}: {queue: QueueRef; task: Task}) {
-  const admin = may(useFleet(), 'admin');
+  const admin = may(useFleet(), 'admin', queue);
   const reason = t.letters?.reasonPrefix;
   const counts = t.total === undefined ? isActive(t) && 'Counting the letters.'
     : `${num(t.redriven)} of ${num(t.total)} sent again.`;
@@ -118,7 +118,7 @@ function Start({selection, inGroup, moved}: Props) {
 }
 
 export function Redrive(props: Props) {
-  return may(useFleet(), 'admin') ? <div class="redrive"><Start {...props}/></div>
+  return may(useFleet(), 'admin', props.selection.queue) ? <div class="redrive"><Start {...props}/></div>
     : <Hint>A redrive takes a token with the role admin.</Hint>;
 }
 

@@ -37,7 +37,7 @@ function Actions({queue, schedule}: {queue: QueueRef; schedule: Schedule}) {
 }
 
 export function Schedules({queue}: {queue: QueueRef}) {
-  const admin = may(useFleet(), 'admin');
+  const admin = may(useFleet(), 'admin', queue);
   const cursors = useCursors<string>();
   const request = {queue: queue.name, after: cursors.at, limit: schedulesOnAPage};
   const poll = usePoll(request, o => api.schedules.listSchedules(request, of(queue, o)));
