@@ -128,7 +128,7 @@ func (a *app) withDefinitions(ctx context.Context, f func(context.Context, defin
 		_, err := a.awaitGrowth(ctx, c, q, partitions)
 		return err
 	}
-	return f(ctx, definitions.Fleet{Client: open, Tenant: a.auth.tenant, AwaitGrowth: await})
+	return f(ctx, definitions.Fleet{Client: open, Tenant: a.auth.tenant, AwaitGrowth: await, Note: a.complain})
 }
 
 // applied is what `apply` prints. After a failure it has the changes that were made.

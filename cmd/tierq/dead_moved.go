@@ -10,6 +10,7 @@ import (
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/code"
 )
 
 // movedNoteTimeout bounds what a list spends on its note about moved letters.
@@ -84,6 +85,9 @@ func (a *app) noteMoved(ctx context.Context, c *client.Client, f *deadFilter, re
 	some := fmt.Sprintf("%d more of the group's letters lie", res.GetMatched())
 	switch {
 	case isCancelled(ctx), err == nil && res.GetMatched() == 0 && res.GetNextAddress() == 0:
+		return
+	case code.Is(err, code.NotPermitted):
+		a.complain("the letters in the dead-letter queue " + dead + " are left out: they take the role consume there")
 		return
 	case res.GetMatched() == 0:
 		some = "more of the group's letters may lie"

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/backup"
 	"github.com/tierq/tierq/node/doctor"
 	"github.com/tierq/tierq/queue/client"
@@ -17,6 +18,8 @@ import (
 
 // examination is one run of the doctor. It fetches what package doctor judges, and adds the checks of /stats.
 type examination struct {
+	// grants are those of the token. The doctor makes no call that they rule out.
+	grants api.Grants
 	doctor.Examination
 	prefix string // goes before each subject: the tenant whose queues are being examined
 	grace  grace

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/backup"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -79,7 +80,12 @@ func (a *app) examineQueues(
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.tryFor(queuePatience))
 	defer cancel()
-	d.Loops(a.auth.tenant, names, func(queue string) []*tierqv1.Group { return groups.of(ctx, c, queue) })
+	d.Loops(a.auth.tenant, names, func(queue string) []*tierqv1.Group {
+		if !d.grants.Allow(api.RoleConsume, queue) {
+			return nil
+		}
+		return groups.of(ctx, c, queue)
+	})
 	return found, unread
 }
 
@@ -126,6 +132,9 @@ func (a *app) readQueue(ctx context.Context, c *client.Client, d *examination, n
 		r.growths, err = c.Growths(bounded, name)
 		r.growthsKnown = err == nil // Hosts of an earlier version do not tell.
 	}
+	if !d.grants.Allow(api.RoleAdmin, name) {
+		return r
+	}
 	for _, p := range r.queue.Partitions {
 		r.partitions = append(r.partitions, readStanding(ctx, c, target{a.auth.tenant, name, p.Number}))
 	}
@@ -145,8 +154,10 @@ func (a *app) describeWhole(ctx context.Context, c *client.Client, d *examinatio
 	r.stalled = r.stalled || slices.ContainsFunc(q.Partitions, d.unconfirmed)
 	ctx, done := d.patience(ctx, r.stalled)
 	defer done()
-	if r.groups, err = c.ListGroups(ctx, q.Name); err != nil {
-		return err
+	if d.grants.Allow(api.RoleConsume, q.Name) {
+		if r.groups, err = c.ListGroups(ctx, q.Name); err != nil {
+			return err
+		}
 	}
 	a.askLeaders(ctx, q, d.mute)
 	return nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/tierq/tierq/cmd/tierq/internal/definitions"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -32,6 +33,10 @@ func (a *app) examineWhole(ctx context.Context, c *client.Client, d *examination
 	case code.Is(err, code.NotPermitted):
 		a.complain("only the token's tenant is examined: other tenants, quotas, clocks and moves of replicas " +
 			"are left out, because they take an operator's token")
+		if d.grants = definitions.GrantsOf(ctx, c); d.grants != "" {
+			a.complain("only the queues of the token's grants are examined: " +
+				"their groups take the role consume, and the comparison of their replicas takes admin")
+		}
 	case !allQueues:
 	case err != nil:
 		d.Stalled(func() {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/outbox"
 	"github.com/tierq/tierq/queue"
 )
@@ -23,7 +24,7 @@ func (t *tenantPlanner) deadLetterOrder(ctx context.Context) (order []*queueSpec
 		if _, seen := w[name]; seen {
 			return nil
 		}
-		if t.queues[name] != nil && t.groups[name] == nil {
+		if t.queues[name] != nil && t.groups[name] == nil && t.fleet.reads(name) {
 			if t.groups[name], err = groupsOf(ctx, t.client, name); err != nil {
 				return about("queue "+name, err)
 			}
@@ -72,10 +73,14 @@ func (t *tenantPlanner) deadLetterQueues(name string) []string {
 func (t *tenantPlanner) checkWay(w ways, q *queueSpec, g *groupSpec) {
 	to, _ := g.value("dead_letter_queue").(string)
 	key := g.key + ".dead_letter_queue"
-	if !queue.ValidName(to) || to == t.groups[q.Name][g.Name].GetConfig().GetDeadLetterQueue() {
+	has := t.groups[q.Name][g.Name].GetConfig().GetDeadLetterQueue()
+	// Only the host knows whether two hidden names are equal.
+	if !queue.ValidName(to) || t.fleet.grants.Name(to) == has {
 		return
 	}
 	switch way := w.wrongWay(q.Name, to); {
+	case !t.fleet.grants.Allow(api.RoleProduce, to):
+		t.refuse(key, "dead letters for queue %s take a token with the grant produce:%[1]s: use one", to)
 	case t.specs[to] == nil && t.queues[to] == nil:
 		t.refuse(key, "queue %q is neither in the file nor in the fleet: define it in the same tenant", to)
 	case way == nil:

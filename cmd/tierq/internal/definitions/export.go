@@ -66,6 +66,11 @@ func (e exporter) addQueues(ctx context.Context, to *yaml.Node, tenant string) e
 	if err != nil {
 		return err
 	}
+	listed := len(queues)
+	queues = slices.DeleteFunc(queues, func(q *tierqv1.Queue) bool { return !e.reads(q.Name) })
+	if n := listed - len(queues); n > 0 {
+		e.Note(fmt.Sprintf("the file leaves out %d of %d queues, because the token may only produce there", n, listed))
+	}
 	slices.SortFunc(queues, func(a, b *tierqv1.Queue) int { return cmp.Compare(a.Name, b.Name) })
 	list := sequence()
 	put(to, "queues", list)

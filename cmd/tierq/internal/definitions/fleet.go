@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -22,6 +23,8 @@ type Fleet struct {
 	Tenant string
 	// AwaitGrowth returns when q has that many partitions.
 	AwaitGrowth func(ctx context.Context, c *client.Client, q *tierqv1.Queue, partitions uint32) error
+	// Note hears what Export leaves out.
+	Note func(text string)
 }
 
 // survey is a fleet as the caller may see it.
@@ -31,6 +34,7 @@ type survey struct {
 	bearer   string         // the tenant of calls that name none
 	hosts    []*tierqv1.Host
 	operator bool
+	grants   api.Grants
 	tenants  []*tierqv1.Tenant // only for an operator
 }
 
@@ -47,6 +51,9 @@ func (f Fleet) survey(ctx context.Context) (*survey, error) {
 	s.tenants, err = root.ListTenants(ctx)
 	if s.operator = err == nil; err != nil && !code.Is(err, code.NotPermitted) {
 		return nil, err
+	}
+	if !s.operator {
+		s.grants = GrantsOf(ctx, root)
 	}
 	if _, listed := s.tenant(defaultTenant); s.operator && !listed {
 		s.tenants = append(s.tenants, &tierqv1.Tenant{Name: defaultTenant})

@@ -37,7 +37,16 @@ func (t *tenantPlanner) groupConfig(g *groupSpec, have *tierqv1.GroupConfig) *ti
 	if g.value("backoff_cap_ms") == nil && want.BackoffCapMs != 0 {
 		want.BackoffCapMs = max(want.BackoffCapMs, want.BackoffBaseMs)
 	}
+	keeps := want.DeadLetterQueue == api.HiddenQueue
+	if keeps {
+		want.DeadLetterQueue = ""
+	}
 	want, err := api.CompleteGroupConfig(want)
+	if keeps {
+		if want.DeadLetterQueue = have.GetDeadLetterQueue(); want.DeadLetterQueue == "" {
+			t.refuse(g.key+".dead_letter_queue", "the group has no dead-letter queue to keep: write a queue's name")
+		}
+	}
 	t.refuseOptions(g.key, want, err)
 	return want
 }

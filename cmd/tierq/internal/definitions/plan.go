@@ -134,6 +134,9 @@ func (p *planner) planTenant(ctx context.Context, t tenantSpec) error {
 		return err
 	}
 	in := newTenantPlanner(p, t, c)
+	if !in.checkGrants() {
+		return nil
+	}
 	if isNew := p.fleet.operator && !listed && t.key != ""; !isNew {
 		if err := in.listQueues(ctx); err != nil {
 			return err
