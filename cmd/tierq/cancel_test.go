@@ -95,6 +95,7 @@ var cancelRows = []cancelRow{
 	{"status", noEffect, 3},
 	{"host list", partial, 3},
 	{"events", noEffect, 3},
+	{"trail", noEffect, 3},
 	{"leader get q", noEffect, 3},
 	{"doctor", "cancelled: the examination is not complete", 3},
 	{"export", "cancelled: queue q: the last call had no effect", 3},

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -73,8 +74,8 @@ func (r *redriving) onlyInGroupAfter(ctx context.Context, c *client.Client, err 
 	brief, cancel := context.WithTimeout(ctx, deadQueuePatience)
 	defer cancel()
 	dead := r.deadLetterQueue(brief, c, r.queue, r.group)
-	if dead == "" {
-		return false
+	if dead == "" || dead == api.HiddenQueue {
+		return dead != ""
 	}
 	_, err = c.ListGroups(brief, dead)
 	return err != nil && !code.Is(err, code.UnknownQueue) && ctx.Err() == nil
@@ -144,9 +145,11 @@ func (r *redriving) leftOut(ctx context.Context, c *client.Client, refusal error
 	}
 	ctx, cancel := context.WithTimeout(ctx, deadQueuePatience)
 	defer cancel()
-	if q, err := c.DescribeQueue(ctx, dead); err == nil && lacksRedrives(refusal) && q.GetMessages() == 0 ||
-		code.Is(err, code.UnknownQueue) {
-		return nil
+	if dead != api.HiddenQueue {
+		q, err := c.DescribeQueue(ctx, dead)
+		if err == nil && lacksRedrives(refusal) && q.GetMessages() == 0 || code.Is(err, code.UnknownQueue) {
+			return nil
+		}
 	}
 	if found == 0 {
 		return refusal

@@ -25,6 +25,9 @@ func TestCommandsWithGrants(t *testing.T) {
 		out, notes := f.ok(line, token)
 		require.NotRegexp(t, "payroll|NOT_PERMITTED|--moved", out+notes, line)
 	}
+	require.Contains(t, f.refused("tenant describe", token), "without grants")
+	require.Contains(t, f.refused("dead redrive own --group g --all", token), "role consume")
+	f.ok("dead redrive own --group g --all --dead-letter-queue=", token)
 	out, notes, _ := f.run("doctor", token)
 	require.NotRegexp(t, "payroll|NOT_PERMITTED", out+notes)
 	require.Contains(t, notes, "the token's grants")
@@ -41,9 +44,7 @@ func TestCommandsWithGrants(t *testing.T) {
 		{"queue: orders", "queue: mail", "grant produce:mail"},
 		{"name: g", "name: new", "no dead-letter queue to keep"},
 	} {
-		_, refusal, exit := f.run("apply -f", file(wrong[0], wrong[1]), token)
-		require.Equal(t, exitUsage, exit)
-		require.Contains(t, refusal, wrong[2])
+		require.Contains(t, f.refused("apply -f", file(wrong[0], wrong[1]), token), wrong[2])
 	}
 	out, _ = f.ok("export --short", token)
 	require.Equal(t, exported, out)

@@ -106,8 +106,9 @@ func tenantDescribe(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "describe",
 		Short: "show the quotas of your own tenant, and their use",
-		Long: "Show the quotas of the token's tenant, and their use. Any token may ask, and an operator names\n" +
-			"another tenant with --tenant. The figures come from a host's survey, and can be some seconds old.",
+		Long: "Show the quotas of the token's tenant, and their use. Any token without grants may ask, and an\n" +
+			"operator names another tenant with --tenant. The figures come from a host's survey, and can be some\n" +
+			"seconds old.",
 		Args: cobra.NoArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
 			o, err := c.Overview(ctx, &tierqv1.OverviewRequest{})
@@ -116,6 +117,8 @@ func tenantDescribe(a *app) *cobra.Command {
 				return err
 			case o.Tenant != nil:
 				return a.printOptions(tenantTable([]*tierqv1.Tenant{o.Tenant}, true))
+			case len(o.Caller.GetGrants()) > 0:
+				return code.New(code.NotPermitted, "quotas cover all queues of the tenant: use a token without grants")
 			}
 			return cmp.Or(a.checkTenant(ctx, c), error(code.New(code.MutationFenced,
 				"host %d tells no quotas, as a host of an older version does: upgrade the host, then repeat", o.Host)))

@@ -94,7 +94,8 @@ func (a *app) findTrail(ctx context.Context) (trail *tierqv1.Trail, err error) {
 // trailEnd returns the last address of the trail's queue, or says how to make the queue.
 func trailEnd(ctx context.Context, c *client.Client, trail *tierqv1.Trail) (uint64, error) {
 	info, err := c.DescribeQueue(ctx, trail.Queue)
-	if !code.Is(err, code.UnknownQueue, code.InvalidArgument) {
+	// The overview has said that the caller may read, so NOT_PERMITTED means a missing tenant.
+	if !code.Is(err, code.UnknownQueue, code.NotPermitted) {
 		return info.GetLastAddress(), err
 	}
 	fix := advice.Command("tierq queue create %s --mode log --retain-age 365d --tenant %s", trail.Queue, trail.Tenant)
@@ -159,7 +160,7 @@ func actsTable(list []api.TrailRecord) *table {
 
 func actOutcome(r api.TrailRecord) string {
 	switch {
-	case r.Kind == api.TrailRefusal:
+	case r.Kind == api.TrailRefusal, r.Code == code.NotPermitted.String() && r.Effect == "none":
 		return "refused"
 	case r.Effect == "done":
 		return "done"

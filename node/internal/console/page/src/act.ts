@@ -32,11 +32,12 @@ export function actOf(body: Uint8Array): Act | undefined {
   const r = fieldsOf(parse(body));
   const [id, kind, who, ms] = [textOf(r.id), textOf(r.kind), fieldsOf(r.caller), Date.parse(textOf(r.time))];
   if (!id || !kind || Number.isNaN(ms)) return undefined;
+  const refused = kind === 'refusal' || r.code === 'NOT_PERMITTED' && r.effect === 'none';
   return {
     id, kind, body, unixMs: BigInt(ms), tokenId: textOf(who.token_id),
     caller: who.operator_file === true ? 'operator_file' : textOf(who.subject) || textOf(who.token_name),
     call: textOf(r.call), tenant: textOf(r.tenant), queue: textOf(r.queue), code: textOf(r.code),
-    outcome: kind === 'refusal' ? 'refused' : r.effect === 'done' ? 'done' : r.effect === 'none' ? 'failed' : 'unknown',
+    outcome: refused ? 'refused' : r.effect === 'done' ? 'done' : r.effect === 'none' ? 'failed' : 'unknown',
     skipped: typeof r.skipped === 'number' ? r.skipped : 0,
   };
 }
