@@ -57,7 +57,8 @@ func TestConsoleTokensWithGrants(t *testing.T) {
 
 	signIn(b, root)
 	makeLimitedToken(b)
-	trail.publish(client.Message{Body: []byte("null"), Headers: []client.Header{{Name: "kind", Value: []byte("intent")}}})
+	intent := []client.Header{{Name: "kind", Value: []byte("intent")}}
+	trail.publish(client.Message{Body: []byte("null"), Headers: intent})
 	findInTheTrail(b, root, axe)
 }
 

@@ -109,9 +109,8 @@ function Everyone() {
             empty={search ? 'No token matches.' : 'No token has been created.'} columns={[
               {title: 'Id', cell: t => <code>{t.id}</code>},
               {title: 'Tenant', class: 'text', cell: t => t.tenant},
-              {title: 'Roles', class: 'text',
-                cell: t => t.grants.length > 0 ? grantList(t.grants) : t.roles.join(', ')},
-              {title: 'Expires', cell: t => <Expiry at={t.expiresUnixMs}/>},
+              {title: 'Roles', cell: t => t.grants.length > 0 ? grantList(t.grants) : t.roles.join(', ')},
+              {title: 'Expires', class: 'whole', cell: t => <Expiry at={t.expiresUnixMs}/>},
               {title: 'Name', class: 'text', cell: t => <UserText text={t.name}/>},
               {title: 'Actions', class: 'n actions',
                 cell: t => <Act kind="plain danger" action={() => revokeToken(t)}>Revoke</Act>},
