@@ -3,7 +3,7 @@
 
 GO ?= go
 # The packages whose races would lose messages; their tests run under the race detector too.
-CORE := ./queue ./queue/store ./queue/replica ./queue/home ./queue/client ./internal/faketime ./internal/lean ./wal ./witness ./swarm ./host/catalog ./host/internal/... ./host/peer ./host/event ./host/faultnet ./host/raftnet ./node/api ./node/internal/route ./node/outbox ./node/internal/partition ./node/internal/fleet ./node/internal/beat ./node/internal/history ./node/internal/monitor
+CORE := ./queue ./queue/store ./queue/replica ./queue/home ./queue/client ./internal/faketime ./internal/lean ./wal ./witness ./swarm ./host/catalog ./host/internal/... ./host/peer ./host/event ./host/faultnet ./host/raftnet ./node/api ./node/internal/route ./node/outbox ./node/internal/partition ./node/internal/fleet ./node/internal/beat ./node/internal/history ./node/internal/monitor ./node/internal/login ./node/internal/trail
 
 # The build tags of files that `go test ./...` leaves out.
 TAGS := clients,deploy,examples,generate,promtool,record,upgrade
@@ -223,6 +223,10 @@ outages: ## every command and call in every state of trouble; ten minutes
 redrive: ## a redrive of 10,000 letters while each host in turn is killed, and then frozen; a minute
 	$(GO) test -count=1 -run TestFaultRedrive -v ./test/fault -args -letters=10000
 
+.PHONY: trail
+trail: ## 1,000 admin calls with a required trail, over 12 kills; a minute
+	$(GO) test -count=1 -run TestFaultTrail -v ./test/fault -args -acts=1000
+
 .PHONY: rolling
 rolling: ## rolling restarts of 200 partitions, and under plain HTTP publishes; on a quiet machine (needs haproxy)
 	$(GO) test -count=1 -timeout=1h -run TestFaultRollingHTTP -v ./test/fault -args -restarts=3
@@ -319,6 +323,10 @@ bench-dispatch: ## limits and priorities behind 1,000,000 messages; ten minutes,
 .PHONY: bench-filters
 bench-filters: ## filters behind 1,000,000 messages, and at 10,000 publishes a second; three minutes, on a quiet machine
 	$(GO) test -count=1 -timeout=20m -run TestFilters -v ./test/measure -args -dispatch=1000000
+
+.PHONY: bench-access
+bench-access: ## publishes with a limited token and a JWT, beside a plain token; five minutes, on a quiet machine
+	$(GO) test -count=1 -timeout=20m -run TestAccessCost -v ./test/measure -args -access-turns=200
 
 .PHONY: bench-search
 bench-search: ## finding and acting among 1,000,000 messages, and publishes beside a search through 1 GiB; five minutes, on a quiet machine
