@@ -38,7 +38,9 @@ type keyRing struct {
 }
 
 func newKeyRing(source func(context.Context) (string, error), every time.Duration, log *zap.Logger) *keyRing {
-	return &keyRing{source: source, every: every, log: log, wanted: make(chan struct{}, 1), pending: make(chan struct{})}
+	return &keyRing{
+		source: source, every: every, log: log, wanted: make(chan struct{}, 1), pending: make(chan struct{}),
+	}
 }
 
 // refresh asks for a fetch unless that is too soon, and waits a little. It returns when the keys were last read.
@@ -104,14 +106,19 @@ func (r *keyRing) fetch(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	text, err := r.source(ctx)
-	if old := r.keys.Load(); err != nil || old != nil && old.text == text {
+	old := r.keys.Load()
+	if err != nil || old != nil && old.text == text {
 		return err
 	}
 	keys, err := parseKeys(text)
-	if err == nil {
-		r.keys.Store(keys)
+	if err != nil {
+		return err
 	}
-	return err
+	if old != nil {
+		keys.former = old.keys
+	}
+	r.keys.Store(keys)
+	return nil
 }
 
 func (r *keyRing) endFetch(began time.Time, err error) {

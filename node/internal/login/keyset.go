@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/go-jose/go-jose/v4"
@@ -18,6 +19,8 @@ const maxKeys = 100
 type keySet struct {
 	text string
 	keys []jose.JSONWebKey
+	// former are the keys of the set before this one.
+	former []jose.JSONWebKey
 }
 
 // parseKeys skips the keys that it cannot use, as RFC 7517 asks.
@@ -60,4 +63,10 @@ func (s *keySet) knowsSigner(token string, h jose.Header) bool {
 	}
 	_, err := (&oidc.StaticKeySet{PublicKeys: keys}).VerifySignature(context.Background(), token)
 	return err == nil
+}
+
+// had reports whether the former set listed the key that a header names.
+func (s *keySet) had(h jose.Header) bool {
+	named := func(k jose.JSONWebKey) bool { return k.KeyID == h.KeyID }
+	return s != nil && h.KeyID != "" && slices.ContainsFunc(s.former, named)
 }

@@ -169,7 +169,7 @@ func (v *Verifier) verify(ctx context.Context, text string) (verified, *code.Err
 		}
 		read := i.ring.refresh(ctx)
 		if keys = i.ring.keys.Load(); !keys.knowsSigner(text, u.header) {
-			return verified{}, unknownSigner(u, read)
+			return verified{}, unknownSigner(u, keys, read)
 		}
 	}
 	bearer, refused := i.check(ctx, text, u, keys.candidates(u.header))
@@ -179,9 +179,9 @@ func (v *Verifier) verify(ctx context.Context, text string) (verified, *code.Err
 // issuerSkew is how far an issuer's clock may be behind before a token of a new key passes for an old token.
 const issuerSkew = 5 * time.Second
 
-// unknownSigner is final only if the keys were read after the token was issued.
-func unknownSigner(u unproven, keysRead time.Time) *code.Error {
-	if !keysRead.IsZero() && keysRead.After(u.IssuedAt.Time().Add(issuerSkew)) {
+// unknownSigner is final only if the key was withdrawn, or the keys were read after the token was issued.
+func unknownSigner(u unproven, keys *keySet, keysRead time.Time) *code.Error {
+	if keys.had(u.header) || !keysRead.IsZero() && keysRead.After(u.IssuedAt.Time().Add(issuerSkew)) {
 		return refuse("is signed by a key that the issuer does not list: get a new token")
 	}
 	e := code.New(code.Unavailable, "this host has not got the JWT's key from %.200q: repeat after a pause, "+

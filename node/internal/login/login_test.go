@@ -124,7 +124,8 @@ func TestRefusedTokens(t *testing.T) {
 		require.Equal(t, c.code, refused.Code, name)
 		require.Contains(t, refused.Text, c.text, name)
 		require.Zero(t, b.Roles, name)
-		require.Equal(t, c.code != code.AuthFailed, b.Identity.Subject != "", "%s: only a signature proves a name", name)
+		require.Equal(t, c.code != code.AuthFailed, b.Identity.Subject != "",
+			"%s: only a signature proves a name", name)
 	}
 }
 
@@ -163,6 +164,13 @@ func TestRotation(t *testing.T) {
 		pass(10 * time.Minute)
 		require.Equal(t, code.AuthFailed, codeOf(v, first), "the cache does not outlive the key")
 		require.Equal(t, code.OK, codeOf(v, third))
+
+		pass(fetchPause)
+		young := i.Token(time.Hour, nil)
+		i.Rotate()
+		i.Withdraw()
+		require.Equal(t, code.OK, codeOf(v, i.Token(time.Hour, nil)))
+		require.Equal(t, code.AuthFailed, codeOf(v, young), "its worker must renew at once")
 		pass(time.Hour)
 		require.Equal(t, code.TokenExpired, codeOf(v, third))
 		require.Equal(t, code.TokenExpired, codeOf(v, first))
