@@ -67,15 +67,17 @@ func (d Door) Guard(next http.Handler) http.Handler {
 		id, err := d.Tenants.Resolve(r.Context(), name)
 		if err != nil {
 			d.OnRefusal(refusal.Of(err).Code)
+			if code.Is(err, code.NotPermitted) && d.wantsTokens() {
+				recordRefusal(r.Context(), d.Trail, "", code.NotPermitted)
+			}
 			Refuse(w, r, refusal.Of(err))
 			return
 		}
 		ctx := WithTenantID(r.Context(), name, id)
 		if lasting[r.URL.Path] {
 			var stop func()
-			token, _ := bearerToken(r)
 			ctx, stop = watchCall(ctx, w, r.ProtoMajor, func() *code.Error {
-				return d.recheck(token, roleFor(r), name, id)
+				return d.recheck(r, name, id)
 			})
 			defer stop()
 		}
@@ -102,14 +104,20 @@ func (d Door) knownOrDefault(ctx context.Context) context.Context {
 }
 
 // recheck returns why a call may not go on, or nil.
-func (d Door) recheck(token, role, tenant string, id uint64) (refusal *code.Error) {
+func (d Door) recheck(r *http.Request, tenant string, id uint64) (refusal *code.Error) {
 	if d.wantsTokens() {
+		token, _ := bearerToken(r)
 		atOnce, cancel := context.WithCancel(context.Background())
 		cancel()
 		_, refusal = d.identify(atOnce, token, func() *code.Error {
 			return code.New(code.AuthFailed, "the token was revoked: an operator makes another one with %s",
-				advice.NewToken(tenant, role))
+				advice.NewToken(tenant, roleFor(r)))
 		})
+	}
+	// A backup reads the state of its start, and a large partition may take longer than any token lives.
+	saves := r.URL.Path == tierqv1connect.SnapshotServiceSaveShardProcedure
+	if saves && refusal != nil && refusal.Code == code.TokenExpired {
+		refusal = nil
 	}
 	if !d.Tenants.Exists(tenant, id) {
 		refusal = TenantDeleted(tenant)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"path"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -55,6 +56,26 @@ func TestEveryLastingCallEndsWithinFiveSeconds(t *testing.T) {
 				require.ErrorContains(t, orDismissal(r.Context(), nil), "AUTH_FAILED", procedure)
 			})).ServeHTTP(httptest.NewRecorder(), r)
 			require.True(t, revoked.Load())
+		})
+	}
+}
+
+func TestExpiryEndsEveryLastingCallButABackup(t *testing.T) {
+	for procedure := range lasting {
+		faketime.Test(t, func(t *testing.T) {
+			b := Bearer{Caller: Caller{Roles: RoleOperator}, Expires: time.Now().Add(time.Hour + time.Millisecond)}
+			door := Door{Tenants: everyTenant{}, OnRefusal: func(code.Code) {}}
+			door.Tokens = func(string) (Bearer, bool) { return b, true }
+			r := httptest.NewRequest(http.MethodPost, procedure, nil)
+			r.Header.Set("Authorization", "Bearer x")
+			door.Guard(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				<-time.After(time.Hour)
+				require.NoError(t, r.Context().Err())
+				<-time.After(2*time.Second - dismissalGrace)
+				ended := code.Is(context.Cause(r.Context()), code.TokenExpired)
+				require.Equal(t, path.Base(procedure) != "SaveShard", ended, procedure)
+			})).ServeHTTP(httptest.NewRecorder(), r)
+			require.NotNil(t, b.Expired(time.Now()), "the handler has run")
 		})
 	}
 }

@@ -84,8 +84,6 @@ func (c *Client) AbortRestore(ctx context.Context, req *tierqv1.AbortRestoreRequ
 
 // SaveShard writes a partition's state to w as one host streams it, and returns when the host has ended the stream. It makes one
 // attempt at one address; what w got after an error is of no use.
-//
-// The stream ends with TOKEN_EXPIRED if it outlasts its token. With a TokenSource, the next call has a new token.
 func (c *Client) SaveShard(ctx context.Context, addr, queue string, partition uint32, w io.Writer) error {
 	return c.streamShard(ctx, addr, &tierqv1.SaveShardRequest{Queue: queue, Partition: partition}, w)
 }
