@@ -36,6 +36,7 @@ import (
 	"github.com/tierq/tierq/node/internal/plainhttp"
 	"github.com/tierq/tierq/node/internal/reflection"
 	"github.com/tierq/tierq/node/internal/sqs"
+	"github.com/tierq/tierq/node/internal/trail"
 	"github.com/tierq/tierq/queue/certs"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/swarm"
@@ -117,6 +118,7 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 		return nil, err
 	}
 	n := &Node{id: cfg.Host, cfg: cfg, events: event.NewRing(keptEvents), registry: prometheus.NewRegistry()}
+	n.events.Cap(trail.Event.String, keptEvents/10)
 	n.log = n.events.Watch(log).With(zap.Uint64("host", cfg.Host))
 	n.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	n.metrics = newMetrics(n.registry)

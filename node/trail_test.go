@@ -49,7 +49,8 @@ func TestTrail(t *testing.T) {
 	operator.must("CreateQueue", members{"name": "trail", "partitions": 2, "options": options})
 	s.requireFault(admin.try("CreateQueue", members{"QueueName": "q"}), 503, "ServiceUnavailable")
 	require.Empty(t, admin.call("ListQueues", "", nil).QueueURLs)
-	operator.must("ConfigureQueue", members{"queue": "trail", "options": with(options, "max_messages", 999, "version", 1)})
+	operator.must("ConfigureQueue",
+		members{"queue": "trail", "options": with(options, "max_messages", 999, "version", 1)})
 
 	const body = "confidential"
 	admin.must("CreateQueue", members{"name": "q", "partitions": 3})
@@ -65,6 +66,7 @@ func TestTrail(t *testing.T) {
 	person.rpc("DeleteQueue", members{"name": "absent"})
 	admin.rpc("DeleteQueue", members{"name": "foreign"})
 	admin.rpc("ListTokens", nil)
+	admin.rpc("ListMovedLetters", members{"queue": "q", "letters": members{"dead_letter_queue": "foreign"}})
 	join := textField(operator.must("CreateJoinToken", nil), "token")
 	forger := admin
 	forger.secret, forger.token = "wrong", "wrong"
@@ -89,19 +91,21 @@ func TestTrail(t *testing.T) {
 			}
 		}
 		require.ElementsMatch(t, []string{
-			fmt.Sprint(maker, " default/ CreateToken OK"), "1 default/ CreateJoinToken OK",
+			fmt.Sprint(maker, " T/ CreateToken OK"), "1 default/ CreateJoinToken OK",
 			"1 default/trail CreateQueue OK", "1 default/trail ConfigureQueue OK",
 			"1 deploy T/q CreateQueue OK", "1 deploy T/q PutSchedule OK", "1 deploy T/q ActOnMessages OK",
-			"1 deploy T/q sqs:PurgeQueue OK", "2 worker T/q PurgeQueue OK", "2 worker T/absent DeleteQueue UNKNOWN_QUEUE",
+			"1 deploy T/q sqs:PurgeQueue OK", "2 worker T/q PurgeQueue OK",
+			"2 worker T/absent DeleteQueue UNKNOWN_QUEUE",
 			"1 deploy T/foreign DeleteQueue NOT_PERMITTED", "1 deploy T/ ListTokens NOT_PERMITTED",
-			"1 / sqs:DeleteQueue AUTH_FAILED", "1 / Publish AUTH_FAILED",
+			"1 / sqs:DeleteQueue AUTH_FAILED", "1 / Publish AUTH_FAILED", "1 deploy T/q ListMovedLetters NOT_PERMITTED",
 		}, got)
 	}, time.Minute, 50*time.Millisecond)
 	_, text := operator.trail()
 	require.Contains(t, text, fmt.Sprintf(`"result":{"id":%d}`, admin.id))
 	require.Contains(t, text, `"request":{"all":true,"queue":"q"}`)
 	for _, secret := range []string{
-		body, base64.StdEncoding.EncodeToString([]byte(body)), operatorToken, admin.token, admin.secret, person.token, join,
+		body, base64.StdEncoding.EncodeToString([]byte(body)),
+		operatorToken, admin.token, admin.secret, person.token, join,
 	} {
 		require.NotContains(t, text, secret)
 	}

@@ -6,6 +6,7 @@ package event
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -41,14 +42,17 @@ var skipped = map[string]bool{Key: true, shardKey: true, "host": true}
 // Ring keeps the newest events of a process, in memory only. It is safe for concurrent use.
 type Ring struct {
 	mu     sync.Mutex
-	events []Event // a ring once it is full: the oldest is at next
-	next   int
+	events []Event        // oldest first
+	room   map[string]int // how many more events of a capped name fit
 	limit  int
 	seq    uint64
 }
 
 // NewRing makes a ring of the newest limit events.
-func NewRing(limit int) *Ring { return &Ring{limit: max(limit, 1)} }
+func NewRing(limit int) *Ring { return &Ring{limit: max(limit, 1), room: map[string]int{}} }
+
+// Cap keeps at most limit events of a name, so that frequent events leave room for the others. Call it before Watch.
+func (r *Ring) Cap(name string, limit int) { r.room[name] = max(limit, 1) }
 
 // Watch returns log, which feeds the ring from now on whatever the level of log is.
 func (r *Ring) Watch(log *zap.Logger) *zap.Logger {
@@ -61,7 +65,7 @@ func (r *Ring) Since(seq uint64, limit int, pass func(*Event) bool) (events []Ev
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i := len(r.events) - 1; i >= 0 && len(events) < limit; i-- {
-		e := &r.events[(r.next+i)%len(r.events)]
+		e := &r.events[i]
 		if e.Seq <= seq {
 			break
 		}
@@ -80,12 +84,19 @@ func (r *Ring) add(e Event) {
 	defer r.mu.Unlock()
 	r.seq++
 	e.Seq = r.seq
-	if len(r.events) < r.limit {
-		r.events = append(r.events, e)
-		return
+	r.events = append(r.events, e)
+	if room, capped := r.room[e.Name]; capped && room == 0 {
+		oldest := slices.IndexFunc(r.events, func(other Event) bool { return other.Name == e.Name })
+		r.events = slices.Delete(r.events, oldest, oldest+1)
+	} else if capped {
+		r.room[e.Name]--
 	}
-	r.events[r.next] = e
-	r.next = (r.next + 1) % r.limit
+	if len(r.events) > r.limit {
+		if _, capped := r.room[r.events[0].Name]; capped {
+			r.room[r.events[0].Name]++
+		}
+		r.events[0], r.events = Event{}, r.events[1:]
+	}
 }
 
 // core is a zapcore.Core that keeps events and writes nothing.

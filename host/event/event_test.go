@@ -59,3 +59,20 @@ func TestRingIsBounded(t *testing.T) {
 	require.Empty(t, events)
 	require.EqualValues(t, 10, newest)
 }
+
+func TestCappedEventsLeaveRoom(t *testing.T) {
+	r := NewRing(4)
+	r.Cap("f", 2)
+	after := func(names string) (seqs []uint64) {
+		for _, name := range names {
+			r.add(Event{Name: string(name)})
+		}
+		kept, _ := r.Since(0, 10, func(*Event) bool { return true })
+		for _, e := range kept {
+			seqs = append(seqs, e.Seq)
+		}
+		return seqs
+	}
+	require.Equal(t, []uint64{1, 3, 6, 7}, after("afbffff"))
+	require.Equal(t, []uint64{10, 11, 13, 14}, after("cdegfff"))
+}

@@ -73,15 +73,32 @@ func onlyAsks(m proto.Message) bool {
 	return false
 }
 
+// inTenantOf files an operator's act under the tenant that its request names.
+func inTenantOf(ctx context.Context, m proto.Message) context.Context {
+	switch m := m.(type) {
+	case *tierqv1.PutTenantRequest:
+		return WithTenant(ctx, m.GetTenant().GetName())
+	case *tierqv1.DeleteTenantRequest:
+		return WithTenant(ctx, m.GetName())
+	case *tierqv1.CreateTokenRequest:
+		return WithTenant(ctx, m.GetToken().GetTenant())
+	}
+	return ctx
+}
+
 // serveRecorded serves a call, and an admin act between its two records.
 func (s *Server) serveRecorded(ctx context.Context, req connect.AnyRequest,
 	next connect.UnaryFunc) (connect.AnyResponse, error) {
 	m, procedure := req.Any().(proto.Message), RightsOf(ctx).procedure
-	if s.trail == nil || !isAct(procedure) || onlyAsks(m) {
-		return next(ctx, req)
-	}
 	name, _ := queueOf(m)
-	end, err := s.trail.Begin(ctx, path.Base(procedure), name, outline(m.ProtoReflect()))
+	if s.trail == nil || !isAct(procedure) || onlyAsks(m) {
+		resp, err := next(ctx, req)
+		if code.Is(err, code.NotPermitted) { // for a second queue, which the handler has looked up
+			recordRefusal(ctx, s.trail, name, code.NotPermitted)
+		}
+		return resp, err
+	}
+	end, err := s.trail.Begin(inTenantOf(ctx, m), path.Base(procedure), name, outline(m.ProtoReflect()))
 	if err != nil {
 		return nil, err
 	}

@@ -6,8 +6,10 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -22,6 +24,9 @@ import (
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
+
+// Event marks the records among a host's events.
+var Event = event.Is("admin-call")
 
 const (
 	// patience is how long an act waits for its intent. requiredPatience also outlasts a change of leader.
@@ -138,7 +143,8 @@ func (r *Recorder) newRecord(ctx context.Context, kind, call, queue string) api.
 	rights := api.RightsOf(ctx)
 	return api.TrailRecord{
 		ID: uuid.NewString(), Kind: kind, Time: time.Now().UTC(), Host: r.o.Host, Remote: rights.Remote,
-		Caller: rights.Identity, Tenant: cmp.Or(api.TenantOf(ctx), catalog.DefaultTenant), Call: call, Queue: clip(queue),
+		Caller: rights.Identity, Call: call,
+		Tenant: cmp.Or(api.TenantOf(ctx), catalog.DefaultTenant), Queue: clip(queue),
 	}
 }
 
@@ -150,7 +156,7 @@ func (r *Recorder) write(record api.TrailRecord, room int) *entry {
 	if err != nil {
 		panic("BUG: a record of the trail is no JSON: " + err.Error())
 	}
-	r.o.Logger.Info(record.Kind+" of "+record.Call, event.Is("admin-call"), zap.Reflect("record", rawRecord(body)))
+	r.o.Logger.Info(record.Kind+" of "+record.Call, Event, zap.Reflect("record", logged(record)))
 	if r.writer == nil {
 		return nil
 	}
@@ -165,10 +171,20 @@ func (r *Recorder) write(record api.TrailRecord, room int) *entry {
 	return r.writer.add(m, room)
 }
 
-// rawRecord is an object in the log, and text among an event's details.
-type rawRecord string
+// logged is the whole record in the log, and a few words in the table of events.
+type logged api.TrailRecord
 
-func (r rawRecord) MarshalJSON() ([]byte, error) { return []byte(r), nil }
+func (r logged) String() string {
+	who := cmp.Or(r.Caller.Subject, r.Caller.TokenName)
+	switch {
+	case r.Caller.OperatorFile:
+		who = "operator_file"
+	case who == "" && r.Caller.TokenID != 0:
+		who = fmt.Sprint("token ", r.Caller.TokenID)
+	}
+	where := strings.TrimSuffix(r.Tenant+"/"+r.Queue, "/")
+	return strings.TrimSpace(fmt.Sprintf("%.100s by %.80s %s", where, cmp.Or(who, r.Remote), r.Code))
+}
 
 // encodeFields leaves the largest fields out until the rest fits, so that padding cannot hide the other fields.
 func encodeFields(fields map[string]any) json.RawMessage {

@@ -37,7 +37,8 @@ func withRecorder(t *testing.T, required bool, test func(*fixture)) {
 	faketime.Test(t, func(t *testing.T) {
 		f := &fixture{T: t, metrics: prometheus.NewRegistry(), events: event.NewRing(5000), seqs: map[uint64]bool{}}
 		f.Recorder = New(Options{
-			Tenant: "ops", Queue: "trail", Required: required, Logger: f.events.Watch(zap.NewNop()), Registerer: f.metrics,
+			Tenant: "ops", Queue: "trail", Required: required,
+			Logger: f.events.Watch(zap.NewNop()), Registerer: f.metrics,
 		})
 		defer f.Start(f.publish)()
 		test(f)
@@ -119,7 +120,7 @@ func TestActsGoOnWithoutTheQueue(t *testing.T) {
 		require.Len(f, f.mended(), maxWaiting)
 		require.EqualValues(f, 200, f.metric("tierq_trail_lost_total"))
 		require.Len(f, f.logged("admin-call"), 1200)
-		require.Contains(f, f.logged("admin-call")[0].Details["record"], `"caller":{"token_id":7}`)
+		require.Equal(f, "default/q by token 7 OK", f.logged("admin-call")[1].Details["record"])
 		require.Len(f, f.logged("trail-stalled"), 2, "the cause, and the loss")
 		require.Len(f, f.logged("trail-resumed"), 1)
 	})
