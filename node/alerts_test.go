@@ -21,7 +21,7 @@ func testAlerts(f *adminFleet) {
 	f.group("alerts", "g", queue.GroupConfig{})
 	f.reject("alerts", "g", "m", 3)
 	known := map[string][]string{ // the labels of each series
-		// Only there when something is wrong, or with TLS.
+		// Only there when something is wrong, or with TLS, an issuer or a trail.
 		"tierq_outbox_parked_seconds":      {"queue", "partition", "group", "code"},
 		"tierq_queue_growing_seconds":      {"queue", "phase"},
 		"tierq_replica_quarantined":        {"queue", "partition"},
@@ -29,6 +29,9 @@ func testAlerts(f *adminFleet) {
 		"tierq_schedule_stuck":             {"queue", "partition"},
 		"tierq_refusals_total":             {"code"},
 		"tierq_certificate_expiry_seconds": {"use"},
+		"tierq_issuer_up":                  {"issuer", "audience"},
+		"tierq_trail_wait_seconds":         nil,
+		"tierq_trail_lost_total":           nil,
 	}
 	for _, n := range f.d.Nodes {
 		families, err := n.gatherer().Gather()

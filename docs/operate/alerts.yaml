@@ -242,3 +242,16 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is at or near its bound of {{ $labels.bound }}, which all tenants share."
           runbook_url: docs/operate/runbook.md#rb-15
+      - alert: TierQIssuerDown
+        expr: tierq_issuer_up == 0
+        for: 5m
+        labels: {severity: warn}
+        annotations:
+          summary: "{{ $labels.instance }} cannot read the keys of {{ $labels.issuer }}: JWTs of new keys are refused."
+          runbook_url: docs/operate/runbook.md#rb-15
+      - alert: TierQTrailStalled
+        expr: tierq_trail_wait_seconds > 60 or increase(tierq_trail_lost_total[10m]) > 0
+        labels: {severity: warn}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write the trail: admin acts are refused, or only in its log."
+          runbook_url: docs/operate/runbook.md#rb-22

@@ -83,6 +83,7 @@ var drills = []drill{
 	{"RB-19", []string{"plan", "take", "single", "over"}, drillOnlyLogDamaged, rare, "single"},
 	{"RB-20", []string{"look", "three", "back", "over"}, drillLayouts, long, ""},
 	{"RB-21", []string{"look", "pause", "resume", "start", "over"}, drillRepair, long, ""},
+	{"RB-22", []string{"look", "create", "over"}, drillTrail, long, ""},
 }
 
 // TestFaultDrill runs the runbook's own commands, as they are on the page, against the failures that its sections are

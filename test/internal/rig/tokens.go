@@ -12,15 +12,18 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
+// OperatorToken is the token in the file of StartWithTokens.
+var OperatorToken = fmt.Sprintf("tierq-%064x", 1)
+
 // StartWithTokens starts three hosts that require tokens, and returns a client with the token of their file. The lines
 // follow the keys of auth, so indented lines add to that section.
 func StartWithTokens(t *testing.T, full int, lines string) (f *Fleet, operator *client.Client) {
-	file, token := filepath.Join(t.TempDir(), "operator.token"), fmt.Sprintf("tierq-%064x", 1)
-	if err := os.WriteFile(file, []byte(token), 0o600); err != nil {
+	file := filepath.Join(t.TempDir(), "operator.token")
+	if err := os.WriteFile(file, []byte(OperatorToken), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	f = StartConfigured(t, full, "auth:\n  required: true\n  operator_token_file: "+file+"\n"+lines)
-	return f, f.Client(client.Options{Token: token})
+	return f, f.Client(client.Options{Token: OperatorToken})
 }
 
 // NewToken makes a token, and waits until every full host takes the token.
