@@ -235,7 +235,8 @@ func (n *Node) mayNameDeadLetterQueue(ctx context.Context, shard uint64, name st
 		}
 		next, err := n.deadLetterQueuesOf(ctx, q)
 		if err != nil && !api.ReaderOf(ctx).Show(last) {
-			return code.New(code.Unavailable, "config.dead_letter_queue: a queue behind it cannot be read: repeat later")
+			return code.New(code.Unavailable,
+				"config.dead_letter_queue: a queue behind it cannot be read: repeat later")
 		}
 		if err != nil {
 			return fmt.Errorf("whether dead letters would come back cannot be told: %w", err)

@@ -139,7 +139,23 @@ func TestGrants(t *testing.T) {
 	s.run("terms", testTermsOfTokens)
 }
 
-// requestFor makes a request that a token with enough rights gets past the checks of its fields.
+// The figures of cold queues take another way than those of the others.
+func TestGrantsHideColdQueues(t *testing.T) {
+	s := sqsFleet(t, wantTokens(t), func(c *Config) { c.Cold.Above, c.Cold.After = 1, time.Second })
+	s.ctx = inTenant(t, s.ctx, s.d.Nodes)
+	owner, b := s.granted("admin:*"), s.granted("consume:mine")
+	for _, name := range []string{"mine", "zebra", "zebra2"} {
+		owner.must("CreateQueue", members{"name": name})
+	}
+	require.Eventually(t, func() bool {
+		return regexp.MustCompile(`"cold": ?3`).MatchString(owner.must("Overview", nil))
+	}, time.Minute, 100*time.Millisecond)
+	answers := b.must("Overview", nil) + b.must("ListQueueStats", nil)
+	require.Regexp(t, `"total": ?1\b.*"name": ?"mine".*"matched": ?1\b`, answers)
+	require.NotContains(t, answers, "zebra")
+}
+
+// requestFor makes a request about a queue, with the fields that most calls demand.
 func requestFor(m protoreflect.MethodDescriptor, queue, receipt string) members {
 	name, fields := string(m.Name()), m.Input().Fields()
 	in := members{}
@@ -215,7 +231,8 @@ func testGrantsOnEveryCall(s sqsClient) {
 		described := regexp.MustCompile(`"(\w*[vV]ersion|lastAddress|messages|acked|dead|unfinished)": ?"\d+"`).
 			FindAllString(owner.must("DescribeQueue", members{"name": "zebra"}), -1)
 		return fmt.Sprint(described, owner.must("Browse", zebra), owner.must("ListSchedules", zebra),
-			owner.must("ListRedrives", zebra), owner.action("ListMessageMoveTasks", members{"SourceArn": arnOf("zebra")}))
+			owner.must("ListRedrives", zebra),
+			owner.action("ListMessageMoveTasks", members{"SourceArn": arnOf("zebra")}))
 	}
 	before, forwarded := state(), s.forwardedCalls()
 
@@ -280,7 +297,9 @@ func everyCall(t *testing.T, receipt, handle string) (calls []anyCall) {
 	routes := inSource(t, "internal/plainhttp/routes.go", `(?m)^\t"(\w+)": \{`)
 	require.Len(t, routes, 7)
 	for _, route := range routes {
-		query, ok := map[string]string{"messages": "", "receive": "wait=0s", "extend": "lease=1s&receipt=" + receipt}[route]
+		query, ok := map[string]string{
+			"messages": "", "receive": "wait=0s", "extend": "lease=1s&receipt=" + receipt,
+		}[route]
 		if !ok {
 			query = "receipt=" + receipt
 		}

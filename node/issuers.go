@@ -66,7 +66,8 @@ func (a *AuthConfig) checkedIssuers() (out []login.Issuer, problems []error) {
 	}
 	for i, c := range list {
 		issuer, wrong := login.Issuer{Source: c.source(), Audience: c.Audience}, c.problems()
-		if slices.ContainsFunc(out, func(o login.Issuer) bool { return o.Name == c.Issuer && o.Audience == c.Audience }) {
+		same := func(o login.Issuer) bool { return o.Name == c.Issuer && o.Audience == c.Audience }
+		if slices.ContainsFunc(out, same) {
 			wrong = append(wrong, errors.New("issuer: listed twice with this audience: join the rules"))
 		}
 		for j, r := range c.Rules {

@@ -18,7 +18,8 @@ func TestGrantsMatchNames(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, Grants("admin:own,consume:mail-*,produce:orders"), g)
 	for name, want := range map[string]Role{
-		"orders": RoleProduce, "mail-": RoleConsume, "mail-eu": RoleConsume, "own": RoleProduce | RoleConsume | RoleAdmin,
+		"orders": RoleProduce, "mail-": RoleConsume, "mail-eu": RoleConsume,
+		"own":     RoleProduce | RoleConsume | RoleAdmin,
 		"orders2": 0, "Orders": 0, "mail": 0, "": 0, "*": 0, "own,consume:mail-*": 0,
 	} {
 		for _, role := range []Role{RoleProduce, RoleConsume, RoleAdmin, RoleOperator} {
@@ -26,7 +27,9 @@ func TestGrantsMatchNames(t *testing.T) {
 		}
 	}
 	require.False(t, Grants("future:*").Show("q"))
-	for _, bad := range []string{"", "q", "admin:", "operator:q", "admin:*q", "admin:**", "admin:t/q", "admin:q,admin:*"} {
+	for _, bad := range []string{
+		"", "q", "admin:", "operator:q", "admin:*q", "admin:**", "admin:t/q", "admin:q,admin:*",
+	} {
 		_, err := ParseGrants([]string{bad})
 		require.Error(t, err, bad)
 	}
@@ -93,12 +96,14 @@ func TestEveryQueueInARequestIsChecked(t *testing.T) {
 
 // A new call of an admin or operator belongs here or in onlyReads.
 func TestEveryAdminCallReadsOrChanges(t *testing.T) {
-	changing := strings.Fields(`AbortRestore AcceptClock ActOnMessages BeginCheck BeginRestore BenchPropose CancelDelayed
-		CancelRedrive ChangeFleetLayout ChangeLayout ConfigureGroup ConfigureQueue CreateGroup CreateJoinToken CreateQueue
-		CreateToken DeleteGroup DeleteQueue DeleteSchedule DeleteTenant DrainHost FinishRestore GrowQueue ImportChunk
-		MoveGroup MoveLeader PauseGroup PauseQueue PauseRepair PauseSchedule PurgeDeadLetters PurgeMovedLetters PurgeQueue
-		PutSchedule PutTenant Rebalance RebuildReplica RecoverPartition RedriveDeadLetters ReleaseReplica RemoveHost
-		Replicate RescheduleDelayed ResetGroup ResumeGroup ResumeQueue ResumeSchedule RevokeToken RunSchedule StartRedrive`)
+	changing := strings.Fields(`
+		AbortRestore AcceptClock ActOnMessages BeginCheck BeginRestore BenchPropose CancelDelayed CancelRedrive
+		ChangeFleetLayout ChangeLayout ConfigureGroup ConfigureQueue CreateGroup CreateJoinToken CreateQueue
+		CreateToken DeleteGroup DeleteQueue DeleteSchedule DeleteTenant DrainHost FinishRestore GrowQueue
+		ImportChunk MoveGroup MoveLeader PauseGroup PauseQueue PauseRepair PauseSchedule PurgeDeadLetters
+		PurgeMovedLetters PurgeQueue PutSchedule PutTenant Rebalance RebuildReplica RecoverPartition
+		RedriveDeadLetters ReleaseReplica RemoveHost Replicate RescheduleDelayed ResetGroup ResumeGroup ResumeQueue
+		ResumeSchedule RevokeToken RunSchedule StartRedrive`)
 	var recorded []string
 	for procedure, m := range everyProcedure {
 		if !isAct(procedure) {

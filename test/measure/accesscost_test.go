@@ -46,7 +46,8 @@ func TestAccessCost(t *testing.T) {
 		issuertest.Claims{"padding": strings.Repeat("x", 550)})
 	names := []string{"plain", "plain again", "32 grants", fmt.Sprintf("JWT of %d bytes", len(jwt))}
 	tokens := []string{
-		f.NewToken(operator, plain), f.NewToken(operator, plain), f.NewToken(operator, &tierqv1.Token{Grants: grants}), jwt,
+		f.NewToken(operator, plain), f.NewToken(operator, plain),
+		f.NewToken(operator, &tierqv1.Token{Grants: grants}), jwt,
 	}
 	body := strings.Repeat("x", 256)
 	var streams, posts []func() error

@@ -121,7 +121,7 @@ func rolesOf(t api.TokenInfo) (catalog.Roles, error) {
 	case t.Grants == "":
 		return catalog.ParseRoles(t.Roles)
 	case len(t.Roles) > 0:
-		return 0, errors.New("a token has either roles or grants: write a role for all queues as a grant like consume:*")
+		return 0, errors.New("a token has either roles or grants: for all queues, write a grant like consume:*")
 	}
 	return catalog.Roles(t.Grants.Roles()), nil
 }
