@@ -149,6 +149,10 @@ func (f *testFleet) settled(shard uint64) {
 				if r.State != catalog.ReplicaStarted || r.Birth != catalog.BirthInitial && !r.Member {
 					return false
 				}
+				// The catalog says "started" before the host has the answer to its claim, and a repeat needs a quorum.
+				if _, runs := h.SelfReplica(shard); shard == catalog.ShardID && r.HostID == h.HostID() && !runs {
+					return false
+				}
 			}
 			return true
 		})
