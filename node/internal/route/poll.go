@@ -56,6 +56,9 @@ func (r *Router) pollStream(ctx, waiting context.Context, host uint64,
 	if err != nil {
 		return nil, failure(host, err)
 	}
+	// Closing before the stream's end would reset the stream. The home's Send could then fail although the answer is
+	// here, and the home would hand the same messages out again.
+	_, _ = stream.Receive()
 	return out, nil
 }
 
