@@ -17,6 +17,10 @@ const LevelCollect = 7
 // schedules.
 const LevelLimits = LevelCollect
 
+// LevelKeep is the format level from which on a work queue keeps the messages that no group matches, and a dead letter
+// returns whole.
+const LevelKeep = 8
+
 // MaxFormatLevel returns the highest format level that this version can apply.
 func MaxFormatLevel() uint32 { return maxFormatLevel }
 
