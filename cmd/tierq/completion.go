@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/tierq/tierq/cmd/tierq/internal/definitions"
+	"github.com/tierq/tierq/internal/definitions"
 	"github.com/tierq/tierq/queue/client"
 )
 

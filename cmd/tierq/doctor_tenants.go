@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/tierq/tierq/cmd/tierq/internal/definitions"
+	"github.com/tierq/tierq/internal/definitions"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"gopkg.in/yaml.v3"
 
-	"github.com/tierq/tierq/cmd/tierq/internal/definitions"
+	"github.com/tierq/tierq/internal/definitions"
 )
 
 func exportCommand(a *app) *cobra.Command {

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tierq/tierq/cmd/tierq/internal/definitions"
 	"github.com/tierq/tierq/internal/advice"
+	"github.com/tierq/tierq/internal/definitions"
 	"github.com/tierq/tierq/node/doctor"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"

@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tierq/tierq/cmd/tierq/internal/definitions"
+	"github.com/tierq/tierq/internal/definitions"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 

@@ -19,7 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/tierq/tierq/cmd/tierq/internal/definitions"
+	"github.com/tierq/tierq/internal/definitions"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/nodetest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"

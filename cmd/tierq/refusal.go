@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierq/tierq/cmd/tierq/internal/definitions"
 	"github.com/tierq/tierq/internal/advice"
+	"github.com/tierq/tierq/internal/definitions"
 	"github.com/tierq/tierq/node/notation"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/tierq/tierq/cmd/tierq/internal/definitions"
+	"github.com/tierq/tierq/internal/definitions"
 	"github.com/tierq/tierq/internal/timetable"
 	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"

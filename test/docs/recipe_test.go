@@ -21,7 +21,7 @@ func TestRecipeOfAnOption(t *testing.T) {
 	// The values are the places that give each option its effect.
 	for option, effects := range map[string][]string{
 		"record_?after":   {"queue/home/", "node/internal/partition/chores.go"},
-		"retain_?message": {"queue/retain.go", "cmd/tierq/internal/definitions/queue.go"},
+		"retain_?message": {"queue/retain.go", "internal/definitions/queue.go"},
 	} {
 		names := regexp.MustCompile("(?i)" + option)
 		var carriers []string

@@ -47,7 +47,7 @@ func TestTheFileHasEveryOptionOfTheProtocol(t *testing.T) {
 }
 
 func TestThePageListsEveryKey(t *testing.T) {
-	page, err := os.ReadFile("../../../../" + Format.Page)
+	page, err := os.ReadFile("../../" + Format.Page)
 	require.NoError(t, err)
 	for in, spec := range map[string]any{
 		"tenant": &tenantSpec{}, "queue": &queueSpec{}, "group": &groupSpec{}, "schedule": &scheduleSpec{},
