@@ -64,7 +64,7 @@ func newPeers(h *RaftHost, port net.Listener) *peer.Peers {
 		Cold:         h.cold.notes,
 		Interval:     h.cfg.ReportInterval,
 		Silence:      h.cfg.Silence,
-		CommandLevel: catalog.LevelForget,
+		CommandLevel: catalog.LevelKeep,
 		FormatLevel:  queue.MaxFormatLevel(),
 		Logger:       h.log,
 		Lineage:      h.storage.lineage,

@@ -16,7 +16,7 @@ func TestNewQueueTakesTheNewestLevelWithAHostDown(t *testing.T) {
 	t.Parallel()
 	f := openFaultFleet(t, layoutOf{full: 2, witnesses: 1}, 2*time.Minute)
 	f.eventually("the catalog has its level", func() bool {
-		return f.nodes[0].raft.Catalog().Reached(catalog.LevelForget)
+		return f.nodes[0].raft.Catalog().Reached(catalog.LevelKeep)
 	})
 	require.NoError(t, f.nodes[1].Close())
 	f.stop(1)
@@ -34,5 +34,5 @@ func TestNewQueueTakesTheNewestLevelWithAHostDown(t *testing.T) {
 	})
 	_, part, err := n.member.PartitionOfGroups(f.ctx, "new", nil)
 	require.NoError(t, err)
-	require.EqualValues(t, queue.LevelCollect, part.State().Meta().FormatLevel)
+	require.EqualValues(t, queue.MaxFormatLevel(), part.State().Meta().FormatLevel)
 }

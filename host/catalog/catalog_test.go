@@ -324,7 +324,7 @@ func drawCommand(t *rapid.T) Command {
 	case 24:
 		return reportOf(small("id"), small("task"), TaskState(max(small("state"), 1)), small("moved"))
 	case 20:
-		return &RaiseLevel{rapid.Uint32Range(LevelLabels, LevelForget).Draw(t, "level")}
+		return &RaiseLevel{rapid.Uint32Range(LevelLabels, LevelKeep).Draw(t, "level")}
 	case 21:
 		return &SetLabels{small("id"), small("version"), labelSet(name, tenant)}
 	case 17:

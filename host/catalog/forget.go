@@ -6,7 +6,7 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// LevelForget is the catalog's highest level, and includes LevelLabels. At this level the placement of a deleted shard
+// LevelForget is the level above LevelLabels, and includes that level. At this level the placement of a deleted shard
 // goes when no host of the fleet has anything of the shard left. Shard ids are never used again, so an id that was
 // given out and has no placement names a deleted shard.
 const LevelForget = 5

@@ -17,6 +17,10 @@ const LevelLimits = 2
 // includes LevelLimits, but the rules of LevelSingle hold only if that level was raised too.
 const LevelLabels = 4
 
+// LevelKeep is the catalog's highest level, and includes LevelForget. The level proves that every host applies
+// queue.LevelKeep, also a host that is down.
+const LevelKeep = 6
+
 // keptCreations is for how many of the fleet's newest queues the creation's operation id is remembered at LevelLimits.
 const keptCreations = 1 << 14
 
@@ -29,7 +33,7 @@ func (c *RaiseLevel) encode(e *encoder) { e.u32(c.Level) }
 // level reads a level that this version can apply.
 func (d *decoder) level() uint32 {
 	level := d.u32()
-	if level < LevelLimits || level > LevelForget {
+	if level < LevelLimits || level > LevelKeep {
 		d.err = errMalformed
 	}
 	return level
@@ -67,8 +71,8 @@ func needsLevel(what string) *refusal {
 
 func (s *State) raiseLevel(c *RaiseLevel) (bool, *refusal) {
 	switch own := s.d.placements.at(ShardID); {
-	case c.Level < LevelLimits || c.Level > LevelForget:
-		return false, refuse(code.InvalidArgument, "level: %d, this version has %d", c.Level, LevelForget)
+	case c.Level < LevelLimits || c.Level > LevelKeep:
+		return false, refuse(code.InvalidArgument, "level: %d, this version has %d", c.Level, LevelKeep)
 	case s.d.reached(c.Level):
 		return false, nil
 	case c.Level == LevelSingle && !own.BornSingle():

@@ -56,16 +56,18 @@ func (c *Client) raiseFor(ctx context.Context, command catalog.Command) error {
 	return nil
 }
 
-// RaiseToNewest raises the catalog to this version's level once every host has reported that level. The catalog's
+// RaiseToNewest raises the catalog to the newest level that every host has reported, from 5 on. The catalog's
 // leader does so unasked, because a host that restarts during an outage cannot learn the absent host's version.
 func (c *Client) RaiseToNewest(ctx context.Context) error {
-	if c.roster.Catalog().Reached(catalog.LevelForget) {
-		return nil
+	for _, level := range [...]uint32{catalog.LevelKeep, catalog.LevelForget} {
+		if c.roster.Catalog().Reached(level) {
+			break
+		}
+		if behind, _ := c.behindLevel(level); behind == 0 {
+			return c.raise(ctx, level)
+		}
 	}
-	if behind, _ := c.behindLevel(catalog.LevelForget); behind != 0 {
-		return nil
-	}
-	return c.raise(ctx, catalog.LevelForget)
+	return nil
 }
 
 // needsLabelsLevel names the feature of a command that needs catalog.LevelLabels; "" if there is none.

@@ -122,8 +122,9 @@ func (m *Member) ReplicaOn(shard, host uint64) (queue.ReplicaID, error) {
 func (m *Member) Behind(shard uint64, need uint32) (older, unheard uint64) {
 	v := m.raft.Catalog()
 	p, _ := v.Placement(shard)
-	// One version brought both levels, and no earlier version can read such a catalog.
-	proven := need <= queue.LevelCollect && v.Reached(catalog.LevelForget)
+	// One version brought each pair of levels, and no earlier version can read such a catalog.
+	proven := need <= queue.LevelCollect && v.Reached(catalog.LevelForget) ||
+		need <= queue.LevelKeep && v.Reached(catalog.LevelKeep)
 	for _, h := range v.Hosts() {
 		if h.ID == m.id || h.Role != catalog.HostFull {
 			continue
