@@ -148,7 +148,7 @@ func (f *finisher) forget(a Address) {
 
 // releaseParked deletes a parked message, unless a group still wants it or the queue keeps its messages for replay.
 func (t *tx) releaseParked(a Address, value []byte) {
-	if t.meta.Options.Mode == ModeLog || !t.finishedByAll(a) || a <= t.kept() {
+	if t.meta.Options.Mode == ModeLog || !t.finishedByAll(a) || a <= t.kept() || t.isUnmatched(a) {
 		return
 	}
 	h, err := readHead(value)
@@ -159,6 +159,7 @@ func (t *tx) releaseParked(a Address, value []byte) {
 
 // deleteMessage removes a message that every group has finished; the caller counts why.
 func (t *tx) deleteMessage(a Address, parked bool, h *messageHead) {
+	t.unindex(a)
 	c, count := &t.meta.Counters, t.count(a)
 	c.Messages--
 	c.Bytes -= h.size

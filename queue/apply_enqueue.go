@@ -16,6 +16,7 @@ import (
 // (contiguous producers), TooLarge, DelayTooLong, QueueFull, LimitReached (no address left).
 // A duplicate by (producer, seq) or dedup id answers the first address, and changes nothing but low.
 // A message whose visible-at lies above the shard's clock is parked and enters the delayed index.
+// A message that no group matches needs no room, from LevelKeep on (unmatched.go).
 // A message with a priority gets its bit (priority.go). A schedule's publish has its own rules (apply_schedule.go),
 // and so has a publish for one group (apply_return.go).
 //
@@ -60,6 +61,7 @@ func (t *tx) enqueue(c *Enqueue, r *Result) {
 		r.Code = code.QueueRetired
 		return
 	}
+	t.unmatched = t.findUnmatched(c)
 	if t.r == t.b && t.s.needsRoom(c) && !t.makeRoom(c) {
 		t.meta.Counters.Refused += uint64(len(c.Publishes))
 		r.Code = code.Backpressure
@@ -183,7 +185,7 @@ func (e *enqueuer) classify(p *Publish, m *Message, v *producerValue) (first Add
 	if len(m.DedupID) == 0 {
 		return 0, false, code.OK
 	}
-	first, duplicate = e.dedup(p.dedupOf(m))
+	first, duplicate = e.duplicate(p, m)
 	return first, duplicate, code.OK
 }
 
@@ -198,6 +200,8 @@ func (e *enqueuer) contiguous(p *Publish) bool {
 // admit checks what a new message needs; count is what is stored, and is counted up.
 func (e *enqueuer) admit(m *Message, count *Counters) code.Code {
 	o, size := &e.meta.Options, uint64(m.Bytes())
+	kept := &e.meta.UnmatchedKept
+	messages, bytes := count.Messages-min(count.Messages, kept.Messages), count.Bytes-min(count.Bytes, kept.Bytes)
 	switch {
 	case len(m.Body) > int(o.MaxBodyBytes):
 		return code.TooLarge
@@ -205,7 +209,9 @@ func (e *enqueuer) admit(m *Message, count *Counters) code.Code {
 		return code.DelayTooLong
 	case e.meta.Last >= MaxAddress:
 		return code.LimitReached
-	case count.Bytes+size > o.MaxBytes, o.MaxMessages > 0 && count.Messages+1 > o.MaxMessages:
+	case e.unmatched[m]:
+		return code.OK
+	case bytes+size > o.MaxBytes, o.MaxMessages > 0 && messages+1 > o.MaxMessages:
 		return code.QueueFull
 	}
 	if count != &e.meta.Counters {
@@ -215,18 +221,34 @@ func (e *enqueuer) admit(m *Message, count *Counters) code.Code {
 	return code.OK
 }
 
-// append stores a message under the next address.
+// append stores a message of a publish.
 func (e *enqueuer) append(p *Publish, m *Message) Address {
-	e.meta.Last++
-	a, clock := e.meta.Last, e.now()
-	h := messageHead{size: uint64(m.Bytes()), stamp: clock, expiresAt: m.ExpiresAt, producer: p.Producer, seq: m.Seq, key: m.Key}
+	h := messageHead{expiresAt: m.ExpiresAt, producer: p.Producer, seq: m.Seq, recipient: e.recipientOf(p)}
 	if h.expiresAt == 0 && e.meta.Options.TTLMs > 0 {
-		begin := clock
+		begin := e.now()
 		if e.meta.FormatLevel >= LevelLife {
-			begin = max(clock, m.VisibleAt)
+			begin = max(begin, m.VisibleAt)
 		}
 		h.expiresAt = begin + Stamp(e.meta.Options.TTLMs)
 	}
+	a := e.store(h, m)
+	if len(m.DedupID) > 0 {
+		e.remember(p.dedupOf(m), a, e.dedupWindow(p))
+	}
+	if p.Only != "" {
+		e.keepFor(e.s.names[p.Only], a)
+	}
+	if p.Producer.Kind == ProducerNone {
+		e.meta.Counters.NonIdempotent++
+	}
+	return a
+}
+
+// store writes a message under the next address. h has its end of life, producer, seq and recipient.
+func (e *enqueuer) store(h messageHead, m *Message) Address {
+	e.meta.Last++
+	a, clock := e.meta.Last, e.now()
+	h.size, h.stamp, h.key = uint64(m.Bytes()), clock, m.Key
 	h.priority = e.prioritize(a, m.Priority)
 	kind := byte(kindMessage)
 	count := e.count(a)
@@ -253,19 +275,13 @@ func (e *enqueuer) append(p *Publish, m *Message) Address {
 	}
 	e.head = h.put(e.head[:0])
 	e.b.SetFunc(appendKey1(e.key[:0], kind, uint64(a)), len(e.head)+tailLen(m), func(dst []byte) { fillMessage(dst, e.head, m) })
-	if len(m.DedupID) > 0 {
-		e.remember(p.dedupOf(m), a, e.dedupWindow(p))
-	}
-	if p.Only != "" {
-		e.keepFor(e.s.names[p.Only], a)
+	if _, unmatched := e.unmatched[m]; unmatched {
+		e.keepUnmatched(a, &h)
 	}
 	c.Messages++
 	c.Bytes += h.size
 	c.Published++
 	c.PublishedBytes += h.size
-	if p.Producer.Kind == ProducerNone {
-		c.NonIdempotent++
-	}
 	e.event.Appended = true
 	return a
 }
@@ -275,6 +291,12 @@ func (e *enqueuer) append(p *Publish, m *Message) Address {
 func hashDedup(id []byte) dedupHash {
 	sum := sha256.Sum256(id)
 	return dedupHash(sum[:dedupHashBytes])
+}
+
+// duplicate finds the message that has the dedup id of a new one.
+func (e *enqueuer) duplicate(p *Publish, m *Message) (Address, bool) {
+	first, known := e.dedup(p.dedupOf(m))
+	return first, known && (e.meta.UnmatchedKept.Total() == 0 || !e.replacesUnmatched(m, first))
 }
 
 // dedup finds the address that a dedup id stands for. Below LevelLife a clamped command knows every stored id.

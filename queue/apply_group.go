@@ -47,11 +47,15 @@ func (t *tx) groupCommand(c *Group, r *Result) {
 	t.event.Groups = append(t.event.Groups, c.ID)
 	switch c.Op {
 	case GroupDelete:
-		t.deleteGroup(g)
+		if t.deleteGroup(g); len(t.s.ids) == 1 { // All messages wait for a first group now.
+			t.unindexRange(1, t.meta.Last)
+		}
 		t.reviewAll()
 	case GroupReset:
 		g = t.edit(c.ID)
-		t.resetGroup(g, c.Start)
+		if t.resetGroup(g, c.Start); g.present != nil && g.start < t.meta.Last {
+			t.beginBacklog()
+		}
 		t.reviewAll()
 	case GroupConfigure:
 		if g = t.edit(c.ID); c.Config.Filter != g.config.Filter {
@@ -88,7 +92,7 @@ func (t *tx) createGroup(c *Group, r *Result) {
 	g.done = &rangeSet{id: g.id}
 	t.meta.nextGroup++
 	t.begins(g, t.startOf(c.Start))
-	if len(t.s.ids) == 0 && (g.sifts() || g.assigned(&t.meta) < t.meta.Counters.Messages) {
+	if len(t.s.ids) == 0 && (g.present != nil || g.assigned(&t.meta) < t.meta.Counters.Messages) {
 		t.keepSkipped(g)
 	}
 	t.edited = append(t.edited, g)

@@ -8,8 +8,8 @@ import (
 )
 
 // Retention is housekeeping of the shard. Its parts apply in the order of the command's fields, each as far as it is
-// still right, so a late or repeated copy is harmless; only Options and FormatLevel can refuse the command, and they
-// are looked at before anything else.
+// still right, so a late or repeated copy is harmless; only Options, FormatLevel and Unmatched can refuse the command,
+// and they are looked at before anything else.
 //
 //	ReclaimLine  the line moves up to it, but never past a message in place that a group has not finished; in log
 //	             mode and without groups only over addresses that hold nothing in place. One command deletes whole
@@ -32,10 +32,11 @@ import (
 //	Import       takes a chunk of a saved state into a fresh shard (import.go); alone in its command.
 //	Recover      begins a new life of the shard (recovery.go); alone in its command.
 //	Schedule     puts or deletes a schedule (apply_schedule.go); alone in its command.
+//	Unmatched    recovers or evicts messages that no group has matched (apply_unmatched.go).
 //	CheckpointID is stored, so that replicas can compare their state right after this entry.
 //
 // An empty command goes on removing entries of the delayed index that a purge left behind, mapping what is gone
-// (gone.go), sifting (sift.go) and collecting, like every other.
+// (gone.go), sifting (sift.go), evicting (unmatched_evict.go) and collecting, like every other.
 //
 // Version 1: as above.
 func (t *tx) retention(c *Retention, r *Result) {
@@ -61,6 +62,7 @@ func (t *tx) retention(c *Retention, r *Result) {
 		return
 	}
 	t.sift()
+	t.tendUnmatched(c.Unmatched, r)
 	collectTo := t.reclaimTo(c.ReclaimLine)
 	t.reclaim(c.Reclaim)
 	t.collect(collectTo)
@@ -83,7 +85,7 @@ func (t *tx) mayRetain(c *Retention) code.Code {
 	case c.FormatLevel > maxFormatLevel:
 		return code.LimitReached
 	}
-	return code.OK
+	return t.mayChangeUnmatched(c.Unmatched)
 }
 
 func (t *tx) setOptions(c *Retention) {
@@ -93,6 +95,7 @@ func (t *tx) setOptions(c *Retention) {
 		m.Options = *c.Options
 		m.Options.Version = was.Version + 1
 		if m.Options.Mode != was.Mode {
+			t.unindexRange(1, m.Last)
 			t.reviewAll()
 		}
 		t.changeRetention(was.TTLMs)
@@ -122,14 +125,14 @@ func (t *tx) reclaimTo(asked Address) Address {
 	return to
 }
 
-// belowKept is the greatest address that the line may reach while the messages up to another are kept.
+// belowKept is the greatest address that the line may reach while unmatched messages, and those up to another, are kept.
 func belowKept(r store.Reader, m *metaValue, kept Address) Address {
 	if kept > m.Line {
 		if first := firstOf(r, m, kindMessage, m.Line+1); first <= kept {
-			return first - 1
+			return min(first, firstUnmatched(r, m, m.Line+1)) - 1
 		}
 	}
-	return m.Last
+	return firstUnmatched(r, m, m.Line+1) - 1
 }
 
 // finishedLine is the greatest address up to which nothing in place is wanted; not much above to.
@@ -379,7 +382,7 @@ func (t *tx) reclaimOne(a Address, value []byte, parked bool, kept Address) {
 	if expired {
 		t.expireFor(a, &h)
 	}
-	keeps := !t.meta.reclaims(len(t.liveGroups())) || a <= kept
+	keeps := !t.meta.reclaims(len(t.liveGroups())) || a <= kept || t.isUnmatched(a)
 	if !expired && keeps || !t.finishedByAll(a) {
 		return
 	}

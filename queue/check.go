@@ -54,6 +54,7 @@ func (c *checker) run(groups []*group, gone *rangeSet) (err error) {
 	c.priorities()
 	c.counters()
 	c.schedules()
+	c.unmatched(groups)
 	for _, g := range groups {
 		err := c.groupOf(g)
 		if errors.Is(err, ErrCorrupt) {

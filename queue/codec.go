@@ -14,6 +14,8 @@ const (
 	resultVersion  = 1
 	configVersion  = 1
 	optionsVersion = 1
+	// optionsVersion2 ends with the bounds of unmatched messages, which are not both 0.
+	optionsVersion2 = 2
 )
 
 // Tags of the commands. Part of the format; do not renumber.
@@ -36,14 +38,20 @@ const (
 
 // Flags of a Retention. Part of the format; do not renumber.
 const (
-	flagRetire     = 1 << iota
-	flagForget     // a list of outboxes to forget follows the fields
-	flagImport     // a chunk of an import follows that
-	flagRecover    // a recovery ends the command
-	flagBinding    // versions up to level 4 do not decode it, and so stop their replica
-	flagSchedule   // a change of a schedule ends the command
-	flagRemove     // a list of addresses ends the command
-	retentionFlags = flagRetire | flagForget | flagImport | flagRecover | flagBinding | flagSchedule | flagRemove
+	flagRetire   = 1 << iota
+	flagForget   // a list of outboxes to forget follows the fields
+	flagImport   // a chunk of an import follows that
+	flagRecover  // a recovery ends the command
+	flagBinding  // versions up to level 4 do not decode it, and so stop their replica
+	flagSchedule // a change of a schedule ends the command
+	flagRemove   // a list of addresses ends the command
+	flagMore     // a second byte of flags follows the parts of the first, and is not 0
+)
+
+// Flags in the second byte of a Retention. Part of the format; do not renumber.
+const (
+	flagUnmatched      = 1 << iota // a change of unmatched messages follows
+	moreRetentionFlags = flagUnmatched
 )
 
 // Bounds of the decoder where Validate's are not structural.
@@ -402,6 +410,8 @@ func (c *Retention) append(dst []byte) []byte {
 	if c.Recover != nil {
 		flags |= flagRecover
 	}
+	more := flagIf(c.Unmatched != nil, flagUnmatched)
+	flags |= flagIf(more != 0, flagMore)
 	dst = append(dst, flags|flagIf(c.Schedule != nil, flagSchedule)|flagIf(len(c.Remove) > 0, flagRemove))
 	dst = appendUint(dst, c.FormatLevel)
 	dst = appendUint(dst, c.CheckpointID)
@@ -423,6 +433,12 @@ func (c *Retention) append(dst []byte) []byte {
 	}
 	if len(c.Remove) > 0 {
 		dst = appendAddresses(dst, c.Remove)
+	}
+	if more != 0 {
+		dst = append(dst, more)
+	}
+	if c.Unmatched != nil {
+		dst = c.Unmatched.append(dst)
 	}
 	return dst
 }
@@ -471,7 +487,7 @@ func (d *decoder) retention(s Stamp) *Retention {
 		o := nested(d, "queue options", DecodeQueueOptions)
 		c.Options = &o
 	}
-	flags := d.enum("retention flags", retentionFlags)
+	flags := d.byte()
 	c.Retire, c.Binding = flags&flagRetire != 0, flags&flagBinding != 0
 	c.FormatLevel = d.uint32("format level")
 	c.CheckpointID = d.uint64("checkpoint id")
@@ -491,6 +507,13 @@ func (d *decoder) retention(s Stamp) *Retention {
 		if c.Remove = d.addresses("remove"); len(c.Remove) == 0 {
 			d.failf("remove: an empty list is left out")
 		}
+	}
+	var more byte
+	if flags&flagMore != 0 {
+		more = d.enumFrom("more retention flags", 1, moreRetentionFlags)
+	}
+	if more&flagUnmatched != 0 {
+		c.Unmatched = d.unmatchedChange()
 	}
 	return c
 }
@@ -648,7 +671,11 @@ func DecodeGroupConfig(b []byte) (GroupConfig, error) {
 
 // AppendQueueOptions appends options: format byte, fields. It is the same inside commands and values.
 func AppendQueueOptions(dst []byte, o QueueOptions) []byte {
-	dst = append(dst, optionsVersion)
+	version := byte(optionsVersion)
+	if o.Level() != 0 {
+		version = optionsVersion2
+	}
+	dst = append(dst, version)
 	dst = appendUint(dst, o.Version)
 	dst = append(dst, byte(o.Ordering))
 	dst = appendBool(dst, o.StrictSequence)
@@ -664,14 +691,19 @@ func AppendQueueOptions(dst []byte, o QueueOptions) []byte {
 	dst = appendUint(dst, o.RetainMessages)
 	dst = appendUint(dst, o.DedupMs)
 	dst = appendUint(dst, o.Partition)
-	return appendUint(dst, o.Partitions)
+	if dst = appendUint(dst, o.Partitions); version == optionsVersion2 {
+		dst = appendUint(appendUint(dst, o.KeepUnmatchedMs), o.KeepUnmatchedBytes)
+	}
+	return dst
 }
 
 // DecodeQueueOptions reads options and nothing after them. It does not Validate them.
 func DecodeQueueOptions(b []byte) (QueueOptions, error) {
 	d := decoder{b: b}
-	if v := d.byte(); d.err == nil && v != optionsVersion {
-		return QueueOptions{}, formatErrorf("queue options version %d: this binary reads version %d", v, optionsVersion)
+	v := d.byte()
+	if d.err == nil && v != optionsVersion && v != optionsVersion2 {
+		return QueueOptions{}, formatErrorf("queue options version %d: this binary reads versions %d to %d",
+			v, optionsVersion, optionsVersion2)
 	}
 	o := QueueOptions{
 		Version:        d.uint64("version"),
@@ -692,6 +724,12 @@ func DecodeQueueOptions(b []byte) (QueueOptions, error) {
 		DedupMs:        d.uint64("dedup time"),
 		Partition:      d.uint32("partition"),
 		Partitions:     d.uint32("partitions"),
+	}
+	if v == optionsVersion2 {
+		o.KeepUnmatchedMs, o.KeepUnmatchedBytes = d.uint64("keep unmatched time"), d.uint64("keep unmatched bytes")
+		if o.Level() == 0 {
+			d.failf("queue options version %d has no bound of unmatched messages", v)
+		}
 	}
 	if err := d.finish(); err != nil {
 		return QueueOptions{}, err

@@ -47,12 +47,19 @@ func (t *tx) allGroups() []*group {
 	return groups
 }
 
-// keepSkipped keeps the messages that a queue's first group skips: those below its start, or with a filter all stored
-// ones, and those of the next moments.
+// keepSkipped keeps the messages that a queue's first group skips: those below its start, and those that its filter
+// refuses. Below LevelKeep a filter keeps all stored ones instead, and those of the next moments.
 func (t *tx) keepSkipped(first *group) {
 	switch m := &t.meta; {
 	case m.FormatLevel < LevelCollect || m.Options.Mode != ModeWork:
 		t.reviewAll()
+	case m.FormatLevel >= LevelKeep:
+		if first.present != nil {
+			t.beginBacklog()
+		}
+		if first.assigned(m) < m.Counters.Messages {
+			m.KeptTo, m.KeptUntil = first.start, t.now()+SetUpMs
+		}
 	case !first.sifts():
 		m.KeptTo, m.KeptUntil = first.start, t.now()+SetUpMs
 	case m.Counters.Messages > 0:
@@ -110,18 +117,20 @@ func (t *tx) collect(to Address) {
 	t.removeFinished(search.step(&m.checking))
 }
 
-// collectForRoom collects and sifts until more messages fit. It returns false if they do not fit and finished ones may
-// be left.
+// collectForRoom collects, sifts and evicts until more messages fit. It returns false if they do not fit, and finished
+// or unmatched ones may be left.
 func (t *tx) collectForRoom(messages, bytes uint64) bool {
 	m := &t.meta
 	for steps := 0; overflows(&m.Options, &m.Counters, messages, bytes); steps++ {
 		switch {
 		case steps == maxRoomSteps:
 			_, _, unsifted := siftSpan(t.allGroups(), m.Last)
-			return !m.uncollected() && !unsifted
+			wanted := m.WantedCounters()
+			return !overflows(&m.Options, &wanted, messages, bytes) ||
+				!m.uncollected() && !unsifted && m.UnmatchedKept.Messages == 0
 		case m.uncollected():
 			t.collect(m.Last)
-		case m.Options.Mode != ModeWork || !t.sift():
+		case m.Options.Mode != ModeWork || !t.sift() && !t.evictForRoom(messages, bytes):
 			return true
 		}
 	}

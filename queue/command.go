@@ -154,22 +154,23 @@ type DelayedChange struct {
 type Retention struct {
 	Stamp        Stamp
 	OperationID  uint64
-	ReclaimLine  Address         // reclaim everything at or below; never passes an unfinished message
-	Reclaim      []Address       // explicit addresses that every group has finished, or whose expires-at has come
-	DropTo       Address         // drop (policy says so): finished for every group, then reclaimed
-	PurgeTo      Address         // finished for every group, also leased, delayed and dead ones, then reclaimed
-	Park         []Address       // stragglers to park
-	Delayed      []DelayedChange // cancel or reschedule
-	Options      *QueueOptions   // Version names the version it was decided on
-	Retire       bool            // the queue is being deleted: publishes are refused from here
-	FormatLevel  uint32          // raise the format level
-	Binding      bool            // a replica whose version lacks FormatLevel stops, where it would refuse and differ
-	CheckpointID uint64          // marks an index for anti-entropy
-	Forget       []Producer      // outboxes (ProducerOutbox) whose source exists no more: what they have published is forgotten
-	Import       *Import         // a chunk of a saved state, for a fresh shard; it stands alone
-	Recover      *Recovery       // a new life of the shard; it stands alone
-	Schedule     *ScheduleChange // puts or deletes a schedule; it stands alone, but for OperationID
-	Remove       []Address       // purged like PurgeTo, and before it; needs LevelLimits
+	ReclaimLine  Address          // reclaim everything at or below; never passes an unfinished message
+	Reclaim      []Address        // explicit addresses that every group has finished, or whose expires-at has come
+	DropTo       Address          // drop (policy says so): finished for every group, then reclaimed
+	PurgeTo      Address          // finished for every group, also leased, delayed and dead ones, then reclaimed
+	Park         []Address        // stragglers to park
+	Delayed      []DelayedChange  // cancel or reschedule
+	Options      *QueueOptions    // Version names the version it was decided on
+	Retire       bool             // the queue is being deleted: publishes are refused from here
+	FormatLevel  uint32           // raise the format level
+	Binding      bool             // a replica whose version lacks FormatLevel stops, where it would refuse and differ
+	CheckpointID uint64           // marks an index for anti-entropy
+	Forget       []Producer       // outboxes (ProducerOutbox) whose source exists no more: what they have published is forgotten
+	Import       *Import          // a chunk of a saved state, for a fresh shard; it stands alone
+	Recover      *Recovery        // a new life of the shard; it stands alone
+	Schedule     *ScheduleChange  // puts or deletes a schedule; it stands alone, but for OperationID
+	Remove       []Address        // purged like PurgeTo, and before it; needs LevelLimits
+	Unmatched    *UnmatchedChange // recovers or evicts unmatched messages, before all other fields
 }
 
 func (c *Enqueue) CommandStamp() Stamp   { return c.Stamp }

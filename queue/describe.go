@@ -69,6 +69,8 @@ func DescribeKey(key []byte) string {
 		return fmt.Sprintf("export group=%d number=%d", first, last)
 	case kindImport:
 		return "import"
+	case kindUnmatched:
+		return fmt.Sprintf("unmatched @%d", last)
 	case kindUnseen:
 		return fmt.Sprintf("unseen @%d", last)
 	case kindPriority:
@@ -136,6 +138,8 @@ func describeRecord(kind byte, value []byte) string {
 		return fmt.Sprintf("priority=%d", value[0])
 	case kindPriority:
 		return "bits=" + describeRaw(value[1:])
+	case kindUnmatched:
+		return describeFields(decoded((*unmatchedEntry).decode, value))
 	case kindSchedule:
 		return describeFields(decoded((*Schedule).decode, value))
 	case kindImport:

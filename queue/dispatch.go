@@ -86,8 +86,20 @@ func levelOf(c Command) (level uint32) {
 		if c.Schedule != nil || len(c.Remove) > 0 {
 			level = LevelLimits
 		}
+		if c.Unmatched != nil || c.Options != nil && c.Options.Level() != 0 {
+			level = LevelKeep
+		}
 	}
 	return level
+}
+
+// pairNeedsKeep reports whether only a shard from LevelKeep on can have stored a pair.
+func pairNeedsKeep(key, value []byte) bool {
+	if key[0] == kindMessage || key[0] == kindParked {
+		h, err := readHead(value)
+		return err == nil && h.recipient.group != 0
+	}
+	return key[0] == kindUnmatched
 }
 
 // pairNeedsLimits reports whether only a shard from LevelLimits on can have stored a pair.

@@ -15,6 +15,7 @@ func (t *tx) dropTo(to Address, purge bool) {
 	for _, id := range t.liveGroups() {
 		t.dropFor(id, to, purge)
 	}
+	t.unindexRange(1, to)
 	n := t.takeInPlace(to) + t.takeParked(to)
 	c := &t.meta.Counters
 	if purge {
@@ -193,10 +194,14 @@ func (t *tx) sweep() {
 // needsRoom says whether an Enqueue could overflow a queue that then collects finished messages or drops the oldest.
 func (s *QueueStateMachine) needsRoom(c *Enqueue) bool {
 	m := &s.meta
+	if m.beyondBound() > evictionSlack {
+		return true
+	}
 	if n, size := c.load(); m.Retired || !overflows(&m.Options, &m.Counters, n, size) {
 		return false
 	}
-	return m.Options.Overflow == OverflowDropOldest || m.uncollected() || m.KeptTo != 0 || s.unsifted()
+	return m.Options.Overflow == OverflowDropOldest || m.uncollected() || m.KeptTo != 0 || s.unsifted() ||
+		m.UnmatchedKept.Messages > 0
 }
 
 func (c *Enqueue) load() (messages, bytes uint64) {
@@ -230,7 +235,7 @@ func (t *tx) freshLoad(c *Enqueue) (messages, bytes uint64) {
 			continue
 		}
 		for j := range p.Messages {
-			if m := &p.Messages[j]; e.mayStore(p, m) {
+			if m := &p.Messages[j]; !t.unmatched[m] && e.mayStore(p, m) {
 				messages++
 				bytes += uint64(m.Bytes())
 			}
@@ -255,7 +260,7 @@ func (e *enqueuer) mayStore(p *Publish, m *Message) bool {
 		}
 	}
 	if len(m.DedupID) > 0 {
-		if _, known := e.dedup(p.dedupOf(m)); known {
+		if _, known := e.duplicate(p, m); known {
 			return false
 		}
 	}
@@ -268,8 +273,12 @@ func (e *enqueuer) mayStore(p *Publish, m *Message) bool {
 // must. It returns false if finished messages may still be in the way.
 func (t *tx) makeRoom(c *Enqueue) bool {
 	o := &t.meta.Options
+	t.evictBehind()
 	n, size := t.freshLoad(c)
 	if n == 0 {
+		if t.meta.crowded() {
+			t.collectForRoom(0, 0)
+		}
 		return true
 	}
 	if !t.collectForRoom(n, size) {
@@ -287,7 +296,7 @@ func (t *tx) dropForRoom(n, size uint64) {
 	if size > o.MaxBytes || o.MaxMessages > 0 && n > o.MaxMessages {
 		n, size = min(n, max(o.MaxMessages, 1)), min(size, o.MaxBytes)
 	}
-	room := t.meta.Counters
+	room := t.meta.WantedCounters()
 	to, seen := Address(0), 0
 	step := func(a Address, h *messageHead) bool {
 		if !overflows(o, &room, n, size) || seen == maxDrop {

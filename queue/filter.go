@@ -107,6 +107,9 @@ func (c *candidate) read(value []byte) {
 	check(err)
 }
 
+// cost is what a judgement by a short filter counts.
+func (c *candidate) cost() int { return 1 + len(c.headers)/8 }
+
 func (cs FilterClauses) match(c *candidate) bool {
 	return len(cs) == 0 || slices.ContainsFunc(cs, func(clause []FilterTerm) bool { return holdAll(clause, c) })
 }
@@ -177,8 +180,8 @@ func (s *selection) filterAt(a Address) FilterClauses {
 
 // hasRefused says whether a message is known to have failed the group's filter in a sift. An earlier filter is not
 // remembered.
-func (s *selection) hasRefused(a Address, c *candidate) bool {
-	return s.changedAt < a && a <= s.sifted && !s.present.match(c)
+func (g *group) hasRefused(a Address, c *candidate) bool {
+	return g.changedAt < a && a <= g.sifted && !g.matches(g.present, c)
 }
 
 // advance notes that the messages up to an address are sifted.
@@ -222,7 +225,7 @@ func (l *lister) refuses(a Address, parked bool) bool {
 		return false
 	}
 	value := l.valueOf(a, parked)
-	if l.candidate.read(value); filter.match(&l.candidate) || l.retry.has(a) {
+	if l.candidate.read(value); l.group.matches(filter, &l.candidate) || l.retry.has(a) {
 		return false
 	}
 	l.refusedBytes += len(value)

@@ -154,8 +154,12 @@ func (f *finishedSearch) note(a Address, at *keyCursor) {
 	f.readBytes += h.size
 }
 
-// wanted returns the addresses of first..last that a group has not finished.
+// wanted returns the addresses of first..last that a group has not finished, or that are kept as unmatched.
 func (f *finishedSearch) wanted(first, last Address) (all bucketBits) {
+	for a := range unmatchedIn(f.r, f.meta, first, last) {
+		all[laneOf(a)] |= positions(a, a)
+		f.runs++
+	}
 	for _, g := range f.groups {
 		u := newUnfinished(f.r, g, f.gone, f.meta.Last)
 		for l := range lanes {

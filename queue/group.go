@@ -346,6 +346,10 @@ func (t *tx) begins(g *group, a Address) {
 	if g.selectAbove(a); a < t.meta.KeptTo {
 		t.meta.keptUnmatched = 0 // The group takes the kept messages, or its sift counts them anew.
 	}
+	if !g.sifts() { // Otherwise the sift finds the unmatched messages that the group takes.
+		t.unindexRange(a+1, t.meta.Last)
+		g.siftReturned(t.meta.returnedTo)
+	}
 }
 
 // finishedByAll says whether every group that owns a has finished it; also when no group owns it.

@@ -19,6 +19,8 @@ type Chores struct {
 	// Sift says that messages wait for the filter of a group. Any Retention takes a step, and the messages of a busy
 	// shard can wait for the housekeeper's next round.
 	Sift bool
+	// Evict says that unmatched messages are beyond their age or a bound. Any Retention takes a step.
+	Evict bool
 	// More says that a bound has cut the chores short: ask again as soon as they are applied.
 	More bool
 	// Next is where the next look for expired and unwanted messages goes on; 0: it came to the end.
@@ -30,7 +32,7 @@ type Chores struct {
 // Empty says whether there is nothing to propose. An idle shard writes nothing.
 func (c *Chores) Empty() bool {
 	return c.Line == 0 && c.Finished == 0 && len(c.Reclaim) == 0 && len(c.Park) == 0 && c.DropTo == 0 && !c.Sweep &&
-		!c.Sift
+		!c.Sift && !c.Evict
 }
 
 // Retention makes the command, to be stamped.
@@ -65,6 +67,11 @@ func (s *QueueStateMachine) Chores(now Stamp, from Address) (c Chores, err error
 	k.scan(&c, &s.expiry, from, version)
 	if c.Again = s.expiry.again(now); m.KeptTo != 0 {
 		c.Again = earlier(c.Again, m.KeptUntil)
+	}
+	if at := nextEviction(k.snap, m); at > now {
+		c.Again = earlier(c.Again, at)
+	} else if at != 0 {
+		c.Evict = true
 	}
 	if m.Options.Mode == ModeLog {
 		k.retained(&c)

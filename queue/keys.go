@@ -31,7 +31,8 @@ const (
 	kindUnseen      = 0x14 // address
 	kindPriority    = 0x15 // priority, bucket of bucketSize addresses
 	kindSchedule    = 0x16 // name
-	kindEnd         = 0x17 // above all keys
+	kindUnmatched   = 0x17 // address
+	kindEnd         = 0x18 // above all keys
 )
 
 // The store cuts its tables at message keys: this fails to compile unless both packages mean the same byte.

@@ -97,6 +97,9 @@ func (c *Import) Level() (level uint32) {
 		if pairNeedsLimits(key, value) {
 			level = max(level, LevelLimits)
 		}
+		if pairNeedsKeep(key, value) {
+			level = max(level, LevelKeep)
+		}
 		return nil
 	})
 	return level

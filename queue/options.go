@@ -43,12 +43,21 @@ func (o *QueueOptions) Validate() error {
 	p.between("TTLMs", o.TTLMs, 0, MaxTTLMs)
 	p.between("MaxDelayMs", o.MaxDelayMs, 1, MaxDelayMsHard)
 	p.between("RetainMs", o.RetainMs, 0, MaxTTLMs)
+	p.between("KeepUnmatchedMs", o.KeepUnmatchedMs, 0, MaxTTLMs)
 	p.between("DedupMs", o.DedupMs, 1, MaxDedupMs)
 	p.between("Partitions", uint64(o.Partitions), 1, MaxPartitions)
 	p.check(o.Partition < max(o.Partitions, 1), "Partition %d is not below Partitions %d", o.Partition, o.Partitions)
 	retains := o.RetainMs != 0 || o.RetainBytes != 0 || o.RetainMessages != 0
 	p.check(o.Mode == ModeLog || !retains, "RetainMs, RetainBytes and RetainMessages need Mode log")
 	return errors.Join(p...)
+}
+
+// Level returns the least format level of a shard that takes the options, or 0 if any will do.
+func (o *QueueOptions) Level() uint32 {
+	if o.KeepUnmatchedMs != 0 || o.KeepUnmatchedBytes != 0 {
+		return LevelKeep
+	}
+	return 0
 }
 
 // EnsureDefaults fills zero values.

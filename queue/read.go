@@ -28,6 +28,8 @@ type Meta struct {
 	Unmatched   uint64
 	UnmatchedAt Stamp
 	Schedules   uint64
+	// UnmatchedKept counts the stored messages that no group's filter matches, from LevelKeep on.
+	UnmatchedKept UnmatchedCounts
 }
 
 // Counters are exact, replicated sums of a shard.
@@ -105,6 +107,8 @@ type StoredMessage struct {
 	Key       []byte
 	Headers   []Header
 	Body      []byte
+	// Unmatched says that no group's filter matches the message. Only Search and Browse tell.
+	Unmatched bool
 
 	leastLife Stamp // see life.least
 }

@@ -34,6 +34,9 @@ func (t *tx) recover(c *Recovery, r *Result) {
 	}
 	m.RecoveryNumber++
 	r.Version = m.RecoveryNumber
+	if m.UnmatchedKept.Messages > 0 {
+		t.beginBacklog()
+	}
 	t.skipAddresses()
 	for _, id := range t.liveGroups() {
 		t.renewGroup(t.edit(id))

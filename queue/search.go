@@ -10,6 +10,8 @@ type Search struct {
 	Text     []byte // a part of the body
 	// The publish lies at or after Since, and before Until; 0: no bound.
 	Since, Until Stamp
+	// Unmatched asks only for the messages that are kept because no group's filter matches them.
+	Unmatched bool
 	// In may be nil.
 	In *InGroup
 	// Limit and MaxBytes bound the messages that are returned; the last one may exceed MaxBytes.
@@ -52,8 +54,13 @@ func (s *QueueStateMachine) Search(q Search) (f Found, err error) {
 	defer w.close()
 	all := k.meta.Options.Mode == ModeLog || len(k.groups) == 0
 	f.Span = k.span(&q)
-	steps, size := 0, 0
-	for a, at := range storedFrom(k.snap, &k.meta, max(q.From, f.Span.First)) {
+	unmatched := unmatchedCursor(k.snap, &k.meta)
+	defer unmatched.close()
+	steps, size, from := 0, 0, max(q.From, f.Span.First)
+	if q.Unmatched {
+		from = firstUnmatched(k.snap, &k.meta, from)
+	}
+	for a, at := range storedFrom(k.snap, &k.meta, from) {
 		if a > f.Span.Last {
 			break
 		}
@@ -64,7 +71,7 @@ func (s *QueueStateMachine) Search(q Search) (f Found, err error) {
 		}
 		value := at.value()
 		steps, f.Passed = steps+1, f.Passed+len(value)
-		if !all && a > k.kept && !w.any(a) {
+		if !unmatched.has(a) && (q.Unmatched || !all && a > k.kept && !w.any(a)) {
 			continue
 		}
 		f.Seen++
@@ -78,6 +85,7 @@ func (s *QueueStateMachine) Search(q Search) (f Found, err error) {
 		m, err := readMessage(a, at.prefix[0] == kindParked, value)
 		check(err)
 		k.meta.lengthen(&m)
+		m.Unmatched = unmatched.has(a)
 		f.Messages, f.Passed, size = append(f.Messages, m), f.Passed-len(value), size+m.Bytes()
 		if q.In != nil {
 			f.Standings = append(f.Standings, standing)

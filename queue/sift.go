@@ -9,7 +9,7 @@ const maxJudgements = 256 << 10
 var maxSifted = 4 << 10 // messages. Publishes wait behind a step, so a step is short. Tests lower the bound.
 
 // KeepsNewMs is for how long after the creation of a work queue's first group, if that has a filter, new messages that
-// no group matches are kept for further groups. Part of the format.
+// no group matches are kept for further groups, below LevelKeep. Part of the format.
 const KeepsNewMs = 10_000
 
 // unsifted says whether messages wait for the sift of some group.
@@ -84,12 +84,14 @@ type sifter struct {
 	judges     []*judge
 	from       Address
 	message    candidate
+	indexed    keyCursor // the unmatched index
 	judgements int
 }
 
 // siftAbove sifts, with one of so many shares of a step, for the groups that have sifted up to an address or further.
 func (t *tx) siftAbove(from Address, shares int) {
-	s := sifter{tx: t, groups: t.allGroups(), from: from}
+	s := sifter{tx: t, groups: t.allGroups(), from: from, indexed: unmatchedCursor(t.r, &t.meta)}
+	defer s.indexed.close()
 	for _, g := range s.groups {
 		if g.behind(t.meta.Last) && g.sifted >= from {
 			s.judges = append(s.judges, t.newJudge(g))
@@ -137,16 +139,20 @@ func (s *sifter) read(shares int) Address {
 }
 
 func (s *sifter) judge(a Address) {
-	matched, refused, cost := false, false, 1+len(s.message.headers)/8
+	matched, refused, cost := false, false, s.message.cost()
 	for _, j := range s.judges {
 		if a <= j.sifted {
 			continue
 		}
-		if s.judgements += cost * j.weight; j.filterAt(a).match(&s.message) {
+		if s.judgements += cost * j.weight; j.matches(j.filterAt(a), &s.message) {
 			matched = true
 		} else if j.refuse(a) {
 			refused = true
 		}
+	}
+	if s.meta.keepsUnmatched() {
+		s.index(a, matched, refused)
+		return
 	}
 	if !refused {
 		return
@@ -185,8 +191,8 @@ func (t *tx) skip(j *judge, to Address) {
 	g.advance(to)
 }
 
-// countUnmatched counts a message that no group matches. One that is kept for further groups counts when the set-up
-// ends.
+// countUnmatched counts a message that no group matches, below LevelKeep. One that is kept for further groups counts
+// when the set-up ends.
 func (m *metaValue) countUnmatched(a Address, published, now Stamp) {
 	if published < m.keepsNewUntil {
 		m.KeptTo = max(m.KeptTo, a)

@@ -120,7 +120,7 @@ func (s *stander) standing(a Address, m *candidate) Standing {
 		var err error
 		retry, err = readRetryState(s.retry.value())
 		check(err)
-	} else if !s.group.filterAt(a).match(m) {
+	} else if !s.group.matches(s.group.filterAt(a), m) {
 		return Standing{State: StateFinished}
 	}
 	at := Standing{State: StateReady, Attempts: retry.Attempts, Reason: retry.Reason}

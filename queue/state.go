@@ -57,7 +57,8 @@ type Options struct {
 // dedup, operation and producer records and their mirrors by age agree; (9) the index by export number holds each
 // group's numbered dead letters; (10) from the first stored message up to meta.mapped an address is either stored or
 // gone; (11) an unseen key belongs to a dedup record; (12) a stored message has the bit of its priority above 0, and no
-// other; (13) meta counts the schedules and their bytes; (14) a group's selection has its invariants.
+// other; (13) meta counts the schedules and their bytes; (14) a group's selection has its invariants; (15) meta counts
+// the entries of the unmatched index, and each has a stored message.
 type QueueStateMachine struct {
 	shard *store.Shard
 	opts  Options
@@ -322,6 +323,7 @@ type tx struct {
 
 	producers []*producer           // used by this command
 	dedups    map[dedupHash]Address // taken by this command
+	unmatched map[*Message]bool     // of this command; false for a dead letter, which needs room all the same
 	newDedups int64                 // stored less forgotten
 
 	goneCursor *rangeCursor

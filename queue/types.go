@@ -155,6 +155,12 @@ type QueueOptions struct {
 	DedupMs        uint64 // dedup ids are remembered so long by the shard's clock; default 5 min
 	Partition      uint32 // this shard's partition number, from 0
 	Partitions     uint32 // default 1
+
+	// The options below need LevelKeep. They bound the messages that no group's filter matches, in each partition of a
+	// work queue. 0 stands for the default, and EnsureDefaults leaves it.
+
+	KeepUnmatchedMs    uint64 // default 1 day
+	KeepUnmatchedBytes uint64 // default 64 MiB
 }
 
 // GroupConfig is a consumer group's policy as replicated data.

@@ -18,7 +18,12 @@ type Usage struct {
 	// Bytes is Counters.Bytes. OverheadBytes is the charge for the records around these bytes.
 	Bytes, OverheadBytes uint64
 	Groups               uint32
+	// UnmatchedBytes is the part of both that evictable messages take. It never leads to a refusal.
+	UnmatchedBytes uint64
 }
+
+// Charged returns the bytes that a quota refuses publishes for.
+func (u Usage) Charged() uint64 { return u.Bytes + u.OverheadBytes - u.UnmatchedBytes }
 
 // UsageOf returns the usage of a partition. Only a *QueueStateMachine knows its overhead.
 func UsageOf(r Reader) Usage {
@@ -45,7 +50,7 @@ func (s *QueueStateMachine) usageLocked() Usage {
 	}
 	return Usage{
 		Applied: s.meta.Applied, Bytes: c.Bytes, Groups: uint32(len(s.ids)),
-		OverheadBytes: s.meta.overheadBytes() + records*recordCharge,
+		OverheadBytes: s.meta.overheadBytes() + records*recordCharge, UnmatchedBytes: s.meta.UnmatchedKept.Charge(),
 	}
 }
 
@@ -118,6 +123,7 @@ func (u *Usage) AddPair(key, value []byte) error {
 		}
 		u.Applied, u.Bytes = m.Applied, u.Bytes+m.Counters.Bytes
 		u.OverheadBytes += m.overheadBytes()
+		u.UnmatchedBytes += m.UnmatchedKept.Charge()
 	case kindGroup:
 		u.Groups++
 	case kindDedup, kindRetry, kindLease, kindDead:

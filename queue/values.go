@@ -15,6 +15,7 @@ const (
 	metaFormat3    = 3 // from LevelCollect on
 	metaFormat4    = 4 // in its place, once a message had a priority
 	metaFormat5    = 5 // in place of both, once filters or schedules have left a trace
+	metaFormat6    = 6 // in place of those, from LevelKeep on
 	messageFormat  = 1
 	producerFormat = 1
 	// producerFormat2 is that of a producer that has registered since the shard's first recovery.
@@ -160,6 +161,9 @@ type metaValue struct {
 	keptUnmatched uint64
 	// The last version that a schedule got, and the sum of ScheduleSpec.Bytes.
 	scheduleVersion, scheduleBytes uint64
+	backlog                        unmatchedBacklog
+	evictedTo                      Address // above the backlog and up to here, the unmatched index has only letters
+	returnedTo                     Address // no message above has a recipient
 	// parkedFrom is not stored, and decides nothing: no parked message lies below. A search from the first address
 	// would walk over every parked message that was deleted since the last compaction.
 	parkedFrom Address
@@ -172,6 +176,8 @@ func (m *metaValue) format() byte {
 		return metaFormat
 	case m.FormatLevel < LevelCollect:
 		return metaFormat2
+	case m.FormatLevel >= LevelKeep:
+		return metaFormat6
 	case m.Unmatched != 0 || m.keepsNewUntil != 0 || m.keptUnmatched != 0 || m.scheduleVersion != 0:
 		return metaFormat5
 	case m.HasPriorities():
@@ -184,6 +190,13 @@ func (m *metaValue) format() byte {
 func (m *metaValue) format5() [7]*uint64 {
 	return [...]*uint64{&m.Unmatched, (*uint64)(&m.UnmatchedAt), &m.keptUnmatched, (*uint64)(&m.keepsNewUntil),
 		&m.Schedules, &m.scheduleBytes, &m.scheduleVersion}
+}
+
+// format6 does the same for metaFormat6.
+func (m *metaValue) format6() [9]*uint64 {
+	c, b := &m.UnmatchedKept, &m.backlog
+	return [...]*uint64{&c.Messages, &c.Bytes, &c.Letters, (*uint64)(&b.to), (*uint64)(&b.since), &b.charge,
+		(*uint64)(&b.evictedTo), (*uint64)(&m.evictedTo), (*uint64)(&m.returnedTo)}
 }
 
 func (m *metaValue) encode(dst []byte) []byte {
@@ -203,6 +216,11 @@ func (m *metaValue) encode(dst []byte) []byte {
 	}
 	if format >= metaFormat5 {
 		for _, n := range m.format5() {
+			dst = putUint(dst, *n)
+		}
+	}
+	if format >= metaFormat6 {
+		for _, n := range m.format6() {
 			dst = putUint(dst, *n)
 		}
 	}
@@ -226,7 +244,7 @@ func (m *metaValue) encode(dst []byte) []byte {
 }
 
 func (m *metaValue) decode(b []byte) error {
-	format := formatUpTo(b, metaFormat5)
+	format := formatUpTo(b, metaFormat6)
 	r, err := readValue("meta", format, b)
 	if err != nil {
 		return err
@@ -245,6 +263,11 @@ func (m *metaValue) decode(b []byte) error {
 	}
 	if format >= metaFormat5 {
 		for _, n := range m.format5() {
+			*n = r.uint()
+		}
+	}
+	if format >= metaFormat6 {
+		for _, n := range m.format6() {
 			*n = r.uint()
 		}
 	}
@@ -288,6 +311,7 @@ const (
 	messageDelayed   = 1 << 0 // it has an entry in the delayed index (parked ones only)
 	messageStraggler = 1 << 1 // parked because it held the reclaim line
 	messageDied      = 1 << 2 // parked because it became a dead letter
+	messageReturned  = 1 << 3 // a recipient follows the producer; never set in messageHead.flags
 )
 
 // messageHead is a message value without its headers and body.
@@ -300,12 +324,13 @@ type messageHead struct {
 	expiresAt Stamp
 	producer  Producer
 	seq       Seq
+	recipient recipient
 	key       []byte
 	ofSQS     bool // set by read, from the first header
 }
 
 func (h *messageHead) put(dst []byte) []byte {
-	dst = append(dst, messageFormat, h.flags, h.priority)
+	dst = append(dst, messageFormat, h.flags|flagIf(h.recipient.group != 0, messageReturned), h.priority)
 	dst = putUint(dst, h.size)
 	dst = putUint(dst, uint64(h.stamp))
 	dst = putUint(dst, uint64(h.visibleAt))
@@ -315,6 +340,9 @@ func (h *messageHead) put(dst []byte) []byte {
 		dst = be.AppendUint64(dst, h.producer.ID)
 		dst = putUint(dst, h.producer.Sub)
 		dst = putUint(dst, uint64(h.seq))
+	}
+	if h.recipient.group != 0 {
+		dst = putUint(putUint(dst, uint64(h.recipient.group)), uint64(h.recipient.othersBelow))
 	}
 	return putBytes(dst, h.key)
 }
@@ -339,6 +367,12 @@ func (h *messageHead) read(b []byte) (valueReader, error) {
 		h.producer.ID = be.Uint64(r.b)
 		r.b = r.b[8:]
 		h.producer.Sub, h.seq = r.uint(), Seq(r.uint())
+	}
+	if h.flags&messageReturned != 0 {
+		h.flags &^= messageReturned
+		if h.recipient = (recipient{GroupID(r.uint()), GroupID(r.uint())}); h.recipient.group == 0 {
+			r.fail()
+		}
 	}
 	h.key = r.bytes()
 	if r.bad {

@@ -37,7 +37,7 @@ var keyShapes = [256]struct{ least, most int }{
 	kindDedupAge: {9 + dedupHashBytes, 9 + dedupHashBytes}, kindGroup: {9, 9}, kindGroupName: {2, 1 + MaxNameBytes},
 	kindDone: {18, 18}, kindRetry: {17, 17}, kindLease: {17, 17}, kindDead: {17, 17}, kindOp: {9, 9}, kindOpAge: {17, 17},
 	kindCount: {9, 9}, kindExport: {17, 17}, kindImport: {1, 1}, kindUnseen: {9, 9}, kindPriority: {10, 10},
-	kindSchedule: {2, 1 + MaxNameBytes},
+	kindSchedule: {2, 1 + MaxNameBytes}, kindUnmatched: {9, 9},
 }
 
 func verifyValue(key, value []byte) error {
@@ -81,6 +81,8 @@ func verifyValue(key, value []byte) error {
 		return verifyDelayed(value)
 	case kindSchedule:
 		return new(Schedule).decode(value)
+	case kindUnmatched:
+		return new(unmatchedEntry).decode(value)
 	case kindPriority:
 		return verifyPriority(key, value)
 	}
