@@ -173,11 +173,13 @@ func (a *app) apply(ctx context.Context, fleet definitions.Fleet, file *definiti
 	if dryRun {
 		result.Changes = plan.Changes[:0] // Each change lands on itself, so a large plan is not held twice.
 		for _, c := range plan.Changes {
-			done(c)
+			if !c.Interim {
+				done(c)
+			}
 		}
 	} else if err = definitions.Apply(ctx, fleet, file, plan, done); err != nil && len(result.Changes) > 0 {
 		a.complain(fmt.Sprintf("%d of %d changes are made: the same command makes the rest",
-			len(result.Changes), len(plan.Changes)))
+			len(result.Changes), plan.Len()))
 	}
 	if a.json {
 		return cmp.Or(err, result.writeJSON(a.out))

@@ -64,8 +64,9 @@ var Format = yamlfile.Format{MaxBytes: 16 << 20, Page: "docs/use/create.md"}
 type File struct {
 	doc  document
 	text *yamlfile.File
-	// size is the number of tenants, queues, groups and schedules.
-	size int
+	// size is the usual number of steps that create all tenants, queues, groups and schedules.
+	size  int
+	notes []string
 }
 
 // Problems are all reasons for which a file is refused, by line. Nothing was changed for them.
@@ -95,6 +96,7 @@ func (f *File) refuse(key, format string, args ...any) {
 // Parse reads a file. Its error is Problems, which include whatever is ambiguous.
 func Parse(raw []byte) (*File, error) {
 	f := &File{}
+	f.noteSplitClauses(raw)
 	if f.text = Format.Decode(raw, &f.doc); len(f.text.Findings) > 0 {
 		return nil, f.problems()
 	}
@@ -129,6 +131,9 @@ func (f *File) checkSize() {
 		queues += len(list)
 		for i := range list {
 			groups += len(list[i].Groups) + len(list[i].Schedules)
+			if len(list[i].Groups) > 1 {
+				groups++ // to end their wait
+			}
 		}
 	}
 	count(f.doc.Queues)
@@ -185,7 +190,9 @@ func (f *File) checkGroups(q *queueSpec) {
 		g := &q.Groups[i]
 		g.key = fmt.Sprintf("%s.groups[%d]", q.key, i)
 		f.checkName(g.key, g.Name, g.Name == queue.DefaultGroup || queue.ValidName(g.Name), names)
-		f.overlay(g.key, g, &tierqv1.GroupConfig{})
+		named := &tierqv1.GroupConfig{}
+		f.overlay(g.key, g, named)
+		f.noteFilter(g, named.Filter)
 		if _, err := g.start(); err != nil {
 			f.refuse(g.key+".start", "%v", err)
 		}

@@ -1,7 +1,6 @@
 package definitions
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -14,17 +13,13 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-func (t *tenantPlanner) planGroup(q *queueSpec, g *groupSpec) {
-	have := t.groups[q.Name][g.Name]
-	want := t.groupConfig(g, have.GetConfig())
-	t.checkOrdering(q, g, want)
-	change := Change{Kind: "group", Tenant: t.spec.Name, Queue: q.Name, Group: g.Name}
+func (t *tenantPlanner) changeGroup(q *queueSpec, s groupStep) Change {
+	change := Change{Kind: "group", Tenant: t.spec.Name, Queue: q.Name, Group: s.spec.Name}
 	change.stage = stageGroups + t.hops[q.Name]
-	if have == nil {
-		t.add(t.createGroup(change, q, g, want))
-	} else {
-		t.add(t.updateGroup(change, g, have, want))
+	if s.have == nil {
+		return t.createGroup(change, q, s.spec, s.want)
 	}
+	return t.updateGroup(change, s.spec, s.have, s.want)
 }
 
 // groupConfig returns the whole policy that a group will have. have is nil for a new group.
@@ -86,15 +81,17 @@ func (t *tenantPlanner) createGroup(c Change, q *queueSpec, g *groupSpec, want *
 	}
 	defaults, _ := api.CompleteGroupConfig(nil)
 	c.Action, c.Options = Create, append(c.Options, differences(defaults, want)...)
-	c.do = func(ctx context.Context) error {
-		made, err := t.client.CreateGroup(ctx, &tierqv1.CreateGroupRequest{
-			Queue: q.Name, Name: g.Name, Config: want, Start: start, HomeHost: valueOf(g.Home)})
-		if err == nil && !proto.Equal(made.Config, want) {
-			return code.New(code.GroupExistsMismatch, "somebody else has just created the group: apply the file again")
-		}
-		return err
-	}
+	c.do = func(ctx context.Context) error { return t.create(ctx, q, g, want) }
 	return c
+}
+
+func (t *tenantPlanner) create(ctx context.Context, q *queueSpec, g *groupSpec, want *tierqv1.GroupConfig) error {
+	made, err := t.client.CreateGroup(ctx, &tierqv1.CreateGroupRequest{
+		Queue: q.Name, Name: g.Name, Config: want, Start: t.startOf(q, g), HomeHost: valueOf(g.Home)})
+	if err == nil && !proto.Equal(made.Config, want) {
+		return code.New(code.GroupExistsMismatch, "somebody else has just created the group: apply the file again")
+	}
+	return err
 }
 
 // updateGroup also mends a group that an earlier command has left uneven over the partitions.
@@ -120,11 +117,7 @@ func (t *tenantPlanner) updateGroup(c Change, g *groupSpec, have *tierqv1.Group,
 				&tierqv1.CreateGroupRequest{Queue: c.Queue, Name: g.Name, Config: have.Config})
 		}
 		if err == nil && configures {
-			whole := proto.CloneOf(want)
-			// Absent limits would be kept, and so would a filter.
-			whole.Limits = cmp.Or(whole.Limits, &tierqv1.Limits{})
-			whole.Filter = cmp.Or(whole.Filter, &tierqv1.Filter{})
-			_, err = t.client.ConfigureGroup(ctx, c.Queue, g.Name, whole, have.ConfigVersion)
+			err = t.configureGroup(ctx, c.Queue, have, want)
 		}
 		return err
 	}

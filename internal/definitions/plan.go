@@ -38,9 +38,12 @@ type Change struct {
 	Group    string       `json:"group,omitempty"`
 	Schedule string       `json:"schedule,omitempty"`
 	Options  []Difference `json:"options"`
+	// Interim marks a step that only prepares or completes other changes. It is neither shown nor counted.
+	Interim bool `json:"-"`
 
-	do    func(context.Context) error
-	stage int
+	othersWait bool // new groups of the queue are paused until this step is made
+	do         func(context.Context) error
+	stage      int
 }
 
 // Subject names what is changed, as in "group orders/billing of tenant acme".
@@ -56,11 +59,11 @@ func (c Change) Subject() string {
 
 // Plan is what a fleet lacks of a file.
 type Plan struct {
-	// Changes are in the order in which they can be made.
+	// Changes are in an order in which no state between two of them loses or releases a message.
 	Changes []Change
 	// Unchanged counts the definitions that the fleet has already.
 	Unchanged int
-	// Notes name what the file asks for in vain, without harm.
+	// Notes name what the file asks for in vain, or probably does not mean.
 	Notes []string
 }
 
@@ -78,6 +81,21 @@ func (p *Plan) add(c Change) {
 	p.Changes = append(p.Changes, c)
 }
 
+func (p *Plan) addInterim(c Change) {
+	c.Interim = true
+	p.Changes = append(p.Changes, c)
+}
+
+// Len counts the changes that are not interim.
+func (p *Plan) Len() (n int) {
+	for i := range p.Changes {
+		if !p.Changes[i].Interim {
+			n++
+		}
+	}
+	return n
+}
+
 // planner makes one Plan.
 type planner struct {
 	*File
@@ -92,6 +110,7 @@ func NewPlan(ctx context.Context, fleet Fleet, f *File) (Plan, error) {
 		return Plan{}, err
 	}
 	p := &planner{File: f, fleet: s}
+	p.Notes = slices.Clone(f.notes)
 	p.Changes = make([]Change, 0, f.size) // A list that grows is held twice for a moment.
 	for _, t := range p.tenants() {
 		if err := p.planTenant(ctx, t); err != nil {
@@ -183,7 +202,8 @@ type tenantPlanner struct {
 	groups map[string]map[string]*tierqv1.Group // that exist, of the queues that were looked at
 	hops   map[string]int                       // of the longest way that a queue's dead letters will have
 	// schedules are those that exist, of the queues for which the file has that key.
-	schedules map[string][]*tierqv1.Schedule
+	schedules   map[string][]*tierqv1.Schedule
+	tightenings []tightening
 }
 
 func newTenantPlanner(p *planner, t tenantSpec, c *client.Client) *tenantPlanner {
@@ -228,18 +248,22 @@ func (t *tenantPlanner) listQueues(ctx context.Context) error {
 	return err
 }
 
-// plan puts all queues before the groups, which may name them as dead-letter queues.
+// plan puts all queues before the groups, which may name them as dead-letter queues. Options that remove or
+// release messages come after the groups.
 func (t *tenantPlanner) plan(ctx context.Context) error {
 	for i := range t.spec.Queues {
 		t.planQueue(&t.spec.Queues[i])
 	}
+	beforeGroups := len(t.Changes)
 	order, err := t.deadLetterOrder(ctx)
 	for _, q := range order {
 		t.noteIdleLabels(q)
-		for _, g := range earliestFirst(q.Groups) {
-			t.planGroup(q, g)
+		t.planGroupsAndSchedules(q)
+	}
+	if len(t.Changes) > beforeGroups {
+		for _, q := range t.tightenings {
+			t.postpone(q)
 		}
-		t.planSchedules(q)
 	}
 	return err
 }
@@ -268,13 +292,16 @@ func (t *tenantPlanner) checkQuotas(quotas *tierqv1.Tenant) {
 	}
 }
 
-// maxRounds bounds how often Apply looks again because somebody else has changed the same thing.
+// maxRounds bounds how often Apply looks again because somebody else has changed the same thing. The count begins
+// anew with each plan that is the shortest so far.
 const maxRounds = 5
+
+var errOvertaken = code.New(code.MutationFenced, "somebody else has just changed it: apply the file again")
 
 // Apply makes the changes of a plan, and calls done after each. If another caller was first, Apply plans the rest anew.
 // After an error the earlier changes stay, and the same file can be applied again.
 func Apply(ctx context.Context, fleet Fleet, f *File, plan Plan, done func(Change)) error {
-	for round := 1; ; round++ {
+	for round, shortest := 1, len(plan.Changes); ; round++ {
 		err := plan.run(ctx, done)
 		overtaken := code.Is(err, code.MutationFenced, code.QueueExistsMismatch, code.GroupExistsMismatch)
 		if !overtaken || round == maxRounds {
@@ -282,6 +309,9 @@ func Apply(ctx context.Context, fleet Fleet, f *File, plan Plan, done func(Chang
 		}
 		if plan, err = NewPlan(ctx, fleet, f); err != nil {
 			return err
+		}
+		if len(plan.Changes) < shortest {
+			round, shortest = 0, len(plan.Changes)
 		}
 	}
 }

@@ -33,9 +33,12 @@ func (t *tenantPlanner) planQueue(q *queueSpec) {
 	change := Change{Kind: "queue", Tenant: t.spec.Name, Queue: q.Name, stage: stageQueues}
 	if have == nil {
 		t.add(t.createQueue(change, q, want))
-	} else {
-		t.add(t.updateQueue(change, q, have, want))
+		return
 	}
+	if !proto.Equal(lenient(have.Options, want.Options), want.Options) {
+		t.tightenings = append(t.tightenings, tightening{len(t.Changes), have, want})
+	}
+	t.add(t.updateQueue(change, q, have, want))
 }
 
 func isStrict(q *tierqv1.Queue) bool {
@@ -135,7 +138,7 @@ func (t *tenantPlanner) updateQueue(c Change, q *queueSpec, have *tierqv1.Queue,
 				return err
 			}
 		}
-		if len(configures) > 0 {
+		if len(differences(have.Options, want.Options)) > 0 {
 			if _, err := t.client.ConfigureQueue(ctx, q.Name, want.Options); err != nil {
 				return err
 			}

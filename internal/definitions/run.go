@@ -3,6 +3,7 @@ package definitions
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 
@@ -17,6 +18,7 @@ const (
 	stageGrowth // one queue at a time
 	// stageGroups is for queues without a dead-letter queue. Each further hop of dead letters adds one.
 	stageGroups
+	stageTighten = math.MaxInt
 )
 
 // sideBySideTries is how often a change of a long plan is tried. Such changes wait for each other on a busy fleet, and
@@ -33,6 +35,14 @@ func (c Change) try(ctx context.Context, tries int) error {
 	}
 }
 
+func (c Change) failure(err error) error {
+	subject := c.Action + " " + c.Subject()
+	if c.othersWait {
+		subject += " (the queue's new groups stay paused until an apply succeeds)"
+	}
+	return about(subject, err)
+}
+
 // run makes the changes, and calls done after each, one call at a time. A long plan runs side by side.
 func (p Plan) run(ctx context.Context, done func(Change)) error {
 	var mu sync.Mutex
@@ -40,7 +50,10 @@ func (p Plan) run(ctx context.Context, done func(Change)) error {
 	inOrder := func(changes []Change) error {
 		for _, c := range changes {
 			if err := c.try(ctx, tries); err != nil {
-				return about(c.Action+" "+c.Subject(), err)
+				return c.failure(err)
+			}
+			if c.Interim {
+				continue
 			}
 			mu.Lock()
 			done(c)
@@ -48,7 +61,7 @@ func (p Plan) run(ctx context.Context, done func(Change)) error {
 		}
 		return nil
 	}
-	if sidebyside.Workers(len(p.Changes)) == 1 {
+	if sidebyside.Workers(p.Len()) == 1 {
 		tries = 1
 		return inOrder(p.Changes)
 	}

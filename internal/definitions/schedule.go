@@ -87,6 +87,8 @@ func (f *File) checkSchedules(q *queueSpec) {
 			f.refuse(s.key, "%s: %s", key, why)
 		case key != "":
 			f.refuse(s.key+"."+key, "%s", why)
+		default:
+			f.note(f.text.Line(s.key+".zone"), ScheduleWarnings(s.want)...)
 		}
 	}
 }
