@@ -72,7 +72,7 @@ func testChangedFiltersHoldForLaterMessages(f *partitionFleet) {
 	f.queue("changing", 1, &tierqv1.QueueOptions{Ordering: tierqv1.Ordering_ORDERING_KEY})
 	types := []string{"a", "b", "c", "a"}
 	for i, name := range types {
-		f.ensure("changing", client.GroupSpec{Filter: []string{"type=" + name}})
+		f.ensure("changing", client.GroupSpec{Filter: []string{"type=" + name}, ReplaceFilter: true})
 		f.sent("changing", ofType("one key", "a", "b", "c")...)
 		_, err := f.c.MoveGroup(f.ctx, "changing", "g", uint64(1+i%2))
 		require.NoError(f, err)

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"slices"
 
+	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/internal/filters"
 	"github.com/tierq/tierq/queue/api/declare"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
@@ -59,11 +61,15 @@ func (c *Client) changeQueue(ctx context.Context, have *tierqv1.Queue, want *tie
 //
 // A named option takes effect: MaxAttempts or DeadAtReceive ends a group's UnlimitedAttempts, and Backoff,
 // BackoffFactor or BackoffCap ends its Delays, unless spec names those too. A group that exists keeps its position, its
-// home and a pause. After any error the call may be repeated.
+// home and a pause, and its filter is only widened unless spec.ReplaceFilter is set. After any error the call may be
+// repeated.
 func (c *Client) EnsureGroup(ctx context.Context, queue, name string, spec GroupSpec) error {
 	want, e := spec.request(queue, name)
 	if e != nil {
 		return e
+	}
+	for _, warning := range filters.Warnings(want.Config.Filter) {
+		c.warn(warning, zap.String("queue", queue), zap.String("group", want.Name))
 	}
 	return c.ensure(ctx, func(ctx context.Context) (again bool, err error) {
 		first, even, err := c.findGroup(ctx, want)
@@ -71,6 +77,12 @@ func (c *Client) EnsureGroup(ctx context.Context, queue, name string, spec Group
 			return false, err
 		}
 		if even {
+			want := want
+			if !spec.ReplaceFilter {
+				if want, err = c.widened(first, want); err != nil {
+					return false, err
+				}
+			}
 			err = c.changeGroup(ctx, first, want)
 			return overtaken(err) || code.Is(err, code.UnknownGroup), err
 		}

@@ -5,6 +5,8 @@ import (
 	"math"
 	"net/http"
 	"net/http/httptest"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -175,4 +177,26 @@ func stub[Req, Res any](mux *http.ServeMux, procedure string, answer func(*Req) 
 		func(_ context.Context, r *connect.Request[Req]) (*connect.Response[Res], error) {
 			return connect.NewResponse(answer(r.Msg)), nil
 		}))
+}
+
+func TestEnsureNarrowsAFilterOnlyIfAsked(t *testing.T) {
+	f := fleetWithQueue(t, 1)
+	c, ctx := open(t, quick(f.Addrs()...)), within(t, clienttest.Patience)
+	ensure := func(clause string, replace bool) []string {
+		spec := client.GroupSpec{Filter: []string{clause}, ReplaceFilter: replace}
+		require.NoError(t, c.EnsureGroup(ctx, "q", "g", spec))
+		groups, err := c.ListGroups(ctx, "q")
+		require.NoError(t, err)
+		at := slices.IndexFunc(groups, func(g *tierqv1.Group) bool { return g.Name == "g" })
+		return groups[at].Config.GetFilter().Lines()
+	}
+	require.Empty(t, ensure("kind=a", false), "the group takes everything")
+	require.Equal(t, []string{"kind=a"}, ensure("kind=a", true))
+	require.Equal(t, []string{"kind=a|b"}, ensure("kind=a|b", false))
+	require.Equal(t, []string{"kind=a|b|c"}, ensure("kind=b|c", false))
+	before := writes(f)
+	require.Equal(t, []string{"kind=a|b|c"}, ensure("kind=a", false), "an old worker starts")
+	long := client.GroupSpec{Filter: []string{"kind=" + strings.Repeat("x", tierqv1.MaxFilterBytes-6)}}
+	requireCode(t, c.EnsureGroup(ctx, "q", "g", long), code.GroupExistsMismatch, code.EffectNone)
+	require.Equal(t, before, writes(f))
 }

@@ -10,16 +10,20 @@ import (
 )
 
 // hasLogger reports whether the program has given a logger that writes anything.
-func (l *consumer) hasLogger() bool { return l.c.log.Core().Enabled(zap.ErrorLevel) }
+func (c *Client) hasLogger() bool { return c.log.Core().Enabled(zap.ErrorLevel) }
 
-// warn logs trouble with a message. Without a logger, the line goes to the standard log.
+// warn logs trouble with a message.
 func (l *consumer) warn(what string, j *job, more ...zap.Field) {
-	fields := append([]zap.Field{
+	l.c.warn(what, append([]zap.Field{
 		zap.String("queue", l.queue), zap.String("group", j.Group),
 		zap.Uint32("partition", j.Partition), zap.Uint64("address", j.Address),
-	}, more...)
-	if l.hasLogger() {
-		l.c.log.Warn(what, fields...)
+	}, more...)...)
+}
+
+// warn logs to the standard log if the program has given no logger.
+func (c *Client) warn(what string, fields ...zap.Field) {
+	if c.hasLogger() {
+		c.log.Warn(what, fields...)
 		return
 	}
 	var line strings.Builder

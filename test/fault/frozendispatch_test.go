@@ -24,7 +24,7 @@ func TestFaultFrozenWithFiltersAndSchedules(t *testing.T) {
 	c, ctx := f.Client(client.Options{}), t.Context()
 	f.CreateQueue(c, queue, &tierqv1.QueueOptions{Mode: tierqv1.QueueMode_QUEUE_MODE_LOG})
 	choose := func(filter ...string) {
-		require.NoError(t, c.EnsureGroup(ctx, queue, group, client.GroupSpec{Filter: filter}))
+		require.NoError(t, c.EnsureGroup(ctx, queue, group, client.GroupSpec{Filter: filter, ReplaceFilter: true}))
 	}
 	publish := func(body string) {
 		for _, key := range []string{"a", "b"} {

@@ -47,7 +47,8 @@ func (s *steady) startChosen(c *client.Client) {
 	})
 	s.repeat("change a filter", 1, s.lives, func(n uint64) error {
 		return s.steps(func(ctx context.Context) error {
-			return c.EnsureGroup(ctx, l.name, "idle", client.GroupSpec{Filter: []string{fmt.Sprint("type=", n)}})
+			return c.EnsureGroup(ctx, l.name, "idle",
+				client.GroupSpec{Filter: []string{fmt.Sprint("type=", n)}, ReplaceFilter: true})
 		})
 	})
 	s.startSchedules(c, l.name)
