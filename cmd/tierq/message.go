@@ -96,8 +96,12 @@ func actCalls(req *tierqv1.ActOnMessagesRequest, words []string) (calls []*tierq
 		byPartition[partition] = append(byPartition[partition], address)
 	}
 	for _, p := range slices.Sorted(maps.Keys(byPartition)) {
-		for part := range slices.Chunk(byPartition[p], maxPage) {
+		named := slices.Compact(slices.Sorted(slices.Values(byPartition[p])))
+		for part := range slices.Chunk(named, maxPage) {
 			one := proto.CloneOf(req)
+			if len(named) > maxPage {
+				one.ToAddress = named[len(named)-1] // keeps the keys closed between the calls
+			}
 			if one.Addresses = part; p != unnamed {
 				one.Partition = new(uint32(p))
 			}

@@ -27,6 +27,9 @@ type ActRequest struct {
 	// TakeHeld ends the leases of messages that consumers hold, but with a Consumer only that consumer's.
 	TakeHeld bool
 	Consumer string
+	// Series, unless 0, names an act in several pages. With key order, the keys of the changed messages get no hand-outs
+	// until EndPage ends the series, or no page has come for 30 s.
+	Series uint64
 }
 
 // Acted is the outcome for one message. Code OK is given after apply. Skipped says that nothing was to do, or that the
@@ -153,6 +156,10 @@ func (l *Ledger) act(a *acting, at moment) (open bool, _ error) {
 			l.admit(d, l.unscanned(d), at.now, at.stamp)
 		}
 	}
+	closes := a.Series != 0 && l.keyed
+	if closes {
+		l.series.set(a.Series, at.now+seriesPatience, at.now)
+	}
 	for i, address := range a.Addresses {
 		if !a.isOpen(i) {
 			continue
@@ -168,6 +175,9 @@ func (l *Ledger) act(a *acting, at moment) (open bool, _ error) {
 		case a.Act == ActRetry && !e.live && e.notBefore <= at.stamp:
 			by.resolve(plain(code.Skipped))
 		default:
+			if closes {
+				l.series.close(e.flow)
+			}
 			l.decide(e, a.entryFor(e), at.now).join(by)
 		}
 	}

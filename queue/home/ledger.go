@@ -90,6 +90,7 @@ type Ledger struct {
 	chainShare int // lookAheadKeyed; tests lower it
 	backlogs   backlogs
 	limits     limiter
+	series     actSeries
 	closed     entryHeap // heads of closed keys, by the time at which the key opens
 	leases     entryHeap // by deadline
 	ages       ages      // of leases: those without a record

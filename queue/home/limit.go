@@ -12,6 +12,9 @@ import (
 
 // keyRoom is how many messages a key may get now. c is its chain, and nil without key order.
 func (l *Ledger) keyRoom(key flowKey, c *chain, now time.Duration) int {
+	if l.series.closes(key, now) {
+		return 0
+	}
 	if key == 0 || !l.limits.byKey() || !l.keyed && l.flows == nil {
 		return unlimited
 	}
@@ -144,6 +147,8 @@ func (l *Ledger) throttle(key []byte, now time.Duration) Throttle {
 	switch {
 	case now < t.group.heldUntil:
 		return Throttle{Limit: LimitGroupHold, For: t.group.heldUntil - now}
+	case l.series.closes(flow, now):
+		return Throttle{Limit: LimitKeyHold, For: l.series.until - now}
 	case closed && now < b.heldUntil:
 		return Throttle{Limit: LimitKeyHold, For: b.heldUntil - now}
 	case closed && t.flightRoom(l.keyLeases(flow, c)) == 0:

@@ -50,6 +50,9 @@ func (l *Ledger) pickOpen(lv *level, now time.Duration, stamp queue.Stamp) (*ent
 			return e, err
 		}
 		e.deadline = l.limits.keyOpensAt(e.flow, e.chain.out)
+		if l.series.closes(e.flow, now) {
+			e.deadline = l.series.until
+		}
 		l.closed.push(e)
 	}
 }

@@ -32,6 +32,7 @@ func (g *group) trim() {
 	if shed {
 		l.shed()
 	}
+	l.series.trim(g.k.o.Boot())
 	if l.limits.trim(g.k.o.Boot()); l.peak > 4*max(l.weight(), shortPage) {
 		l.compact()
 	}

@@ -30,9 +30,13 @@ func (g Group) Act(ctx context.Context, turns SearchTurns, r api.Act) (*tierqv1.
 	if r.Search.In, err = g.standings(*r.Search.In, p.homeView(g.info.ID).Serving); err != nil {
 		return nil, err
 	}
+	if n := len(r.Addresses); n > 0 {
+		r.Search.To = max(r.Search.To, r.Addresses[n-1])
+	}
 	r.Search.To = cmp.Or(r.Search.To, max(p.reader.Meta().Last, 1))
 	r.Search.Limit, r.Search.MaxBytes = home.MaxSettle, maxAnswerBytes
 	t := actTask{Group: g, r: r, turns: turns, out: &tierqv1.ActOnMessagesResponse{}}
+	t.chooseOrder()
 	passed := 0
 	for end := time.Now().Add(api.SearchFor); ; {
 		page, err := t.page(ctx)
@@ -45,10 +49,7 @@ func (g Group) Act(ctx context.Context, turns SearchTurns, r api.Act) (*tierqv1.
 		case err != nil:
 			return t.out, nil
 		}
-		t.out.NextAddress, t.out.ToAddress = uint64(page.Next), uint64(r.Search.To)
-		t.out.Progress, t.r.Search.From = api.Progress(page.Span, page.Next), page.Next
-		if page.Next == 0 {
-			t.out.ToAddress = 0
+		if t.advance(&page); page.Next == 0 {
 			return t.out, nil
 		}
 		if passed += page.Passed; passed >= searchBytes || short(ctx) || time.Now().After(end) {
@@ -63,11 +64,35 @@ type actTask struct {
 	r     api.Act
 	turns SearchTurns
 	out   *tierqv1.ActOnMessagesResponse
+	// window is the number of addresses in the next page of an act that goes backward, and 0 in any other act.
+	window queue.Address
+	series uint64 // as in home.ActRequest
+}
+
+// advance takes a treated page out of the addresses that are left.
+func (t *actTask) advance(page *queue.Found) {
+	s, named := &t.r.Search, t.r.Addresses
+	if t.series != 0 {
+		t.p.keeper.EndPage(t.info.Name, t.series, page.Next == 0 && (len(named) == 0 || named[len(named)-1] == s.To))
+	}
+	switch {
+	case page.Next == 0:
+		s.From, s.To, t.out.Progress = 0, 0, 1
+	case t.window == 0:
+		s.From, t.out.Progress = page.Next, api.Progress(page.Span, page.Next)
+	default:
+		whole := queue.AddressRange{First: page.Span.First, Last: t.p.reader.Meta().Last}
+		s.From, s.To, t.out.Progress = max(s.From, 1), page.Next, 1-api.Progress(whole, page.Next+1)
+	}
+	t.out.NextAddress, t.out.ToAddress = uint64(s.From), uint64(s.To)
 }
 
 // page finds the next messages.
 func (t *actTask) page(ctx context.Context) (page queue.Found, err error) {
 	s, named := t.r.Search, t.r.Addresses
+	if t.window != 0 {
+		return t.lastPage(ctx)
+	}
 	if len(named) == 0 {
 		return t.p.Search(ctx, t.turns, s)
 	}
@@ -132,7 +157,7 @@ func (t *actTask) onLiving(ctx context.Context,
 	}
 	results, err := t.p.keeper.Act(ctx, t.info.Name, home.ActRequest{
 		Act: homeActs[t.r.Act], Addresses: addresses, Reason: t.r.Reason,
-		TakeHeld: t.r.TakeHeld, Consumer: t.r.Search.In.Consumer,
+		TakeHeld: t.r.TakeHeld, Consumer: t.r.Search.In.Consumer, Series: t.series,
 	})
 	for i, r := range results {
 		switch {
