@@ -49,8 +49,10 @@ func proceduresOf(path string) map[string]*intake.Procedure {
 	methods := service.(protoreflect.ServiceDescriptor).Methods()
 	for i := range methods.Len() {
 		m := methods.Get(i)
-		p := &intake.Procedure{Shape: shape.Of(m.Input(), limitOf), Stream: m.IsStreamingClient(), Refuse: refuseExcess}
-		p.RefuseBase64 = refuseBase64
+		p := &intake.Procedure{
+			Shape: shape.Of(m.Input(), limitOf).Guarded(guardOf(m)), Stream: m.IsStreamingClient(),
+			Refuse: refuseExcess, RefuseBase64: refuseBase64, RefuseDropped: refuseDropped,
+		}
 		switch m.Input().Name() {
 		case "PublishRequest":
 			p.Publish, p.Decode, p.Finish = true, decodeBatch, textToBodies

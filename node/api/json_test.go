@@ -163,6 +163,7 @@ func TestStreamGoesOnAfterANearMiss(t *testing.T) {
 	for _, step := range [][2]string{
 		{`{"queue":"q","messages":[{"bodyText":"one"}],"first":1}`, ""},
 		{`{"queue":"q","messages":[{"delay":1}]}`, "INVALID_ARGUMENT"},
+		{`{"queue":"q","messages":[{"notBefore":1}]}`, "INVALID_ARGUMENT"},
 		{`{"queue":"q","messages":[{"bodyText":"two"}],"later":1}`, ""},
 	} {
 		require.NoError(t, stream.Send(&tierqv1.PublishRequest{Queue: step[0]}))

@@ -24,6 +24,8 @@ type Procedure struct {
 	Refuse func(*shape.Excess) *code.Error
 	// RefuseBase64 words the refusal of a JSON field that is not base64.
 	RefuseBase64 func(*shape.NotBase64) *code.Error
+	// RefuseDropped words the refusal of a decoded message with an unknown name that the Shape's guard forbids.
+	RefuseDropped func(proto.Message, *shape.Dropped) *code.Error
 	// Decode, if set, replaces the decoder of the wire format. msg must not refer to data afterwards.
 	Decode func(o proto.UnmarshalOptions, data []byte, msg proto.Message) error
 	// Finish, if set, may change or refuse a decoded message.

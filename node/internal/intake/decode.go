@@ -81,6 +81,9 @@ func (c *Call) decode(ctx context.Context, h *Hold, data []byte, msg proto.Messa
 		return refusal
 	}
 	c.nameIgnored(size.Ignored)
+	if size.Dropped != nil {
+		return p.RefuseDropped(msg, size.Dropped)
+	}
 	if p.Finish != nil {
 		return p.Finish(msg)
 	}

@@ -7,7 +7,7 @@ import (
 
 // Binary measures a message in the wire format. The error is an *Excess or ErrMalformed.
 func (s *Shape) Binary(data []byte) (Size, error) {
-	t := tally{root: &s.root}
+	t := tally{root: &s.root, guard: s.guard}
 	err := t.message(t.root, data)
 	return t.Size, err
 }
@@ -28,13 +28,13 @@ func (t *tally) message(m *field, data []byte) error {
 		var err error
 		switch {
 		case f == nil:
-			t.Unknown += tag + n
+			t.unknownNumber(m, number, tag+n)
 		case wire == protowire.BytesType && (f.repeated || wireOf(f.kind) == wire):
 			err = t.delimited(f, data)
 		case wireOf(f.kind) == wire:
 			err = t.add(f, 1)
 		default: // The decoder keeps a field of the wrong wire type as an unknown one.
-			t.Unknown += tag + n
+			t.unknownNumber(m, number, tag+n)
 		}
 		if err != nil {
 			return err

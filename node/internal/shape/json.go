@@ -30,7 +30,7 @@ type scanner struct {
 
 // JSON measures a message in protobuf's JSON mapping. The error is an *Excess or ErrMalformed.
 func (s *Shape) JSON(data []byte) (Size, error) {
-	sc := scanner{tally: tally{root: &s.root}, rest: data}
+	sc := scanner{tally: tally{root: &s.root, guard: s.guard}, rest: data}
 	err := sc.value(sc.root, 0)
 	return sc.Size, err
 }

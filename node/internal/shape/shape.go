@@ -25,7 +25,8 @@ type Limit struct {
 
 // Shape holds the limits of one message type. Safe for concurrent use.
 type Shape struct {
-	root field
+	root  field
+	guard Guard
 }
 
 // maxCounters bounds the lists, maps and messages within one type, and so excludes recursive types.
@@ -84,6 +85,8 @@ type Size struct {
 	Ignored []string
 	// NearMiss is the first of those that resembles a known name, if any.
 	NearMiss *NearMiss
+	// Dropped is the first unknown field or value that the Guard forbids, if any.
+	Dropped *Dropped
 }
 
 // ErrMalformed means that the input is cut short or is not in the encoding. An excess before that point takes
@@ -108,6 +111,7 @@ func (e *Excess) Error() string {
 type tally struct {
 	Size
 	root   *field
+	guard  Guard
 	counts [maxCounters]int
 }
 

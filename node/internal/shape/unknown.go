@@ -87,8 +87,16 @@ func (s *scanner) unknownField(o *object, name []byte) {
 	}
 	s.skipSpace()
 	null := bytes.HasPrefix(s.rest, []byte("null"))
-	if record != nil && record.similar != nil && !null && !slices.Contains(o.suspects, record) {
+	if null {
+		return
+	}
+	suspect := record != nil && record.similar != nil
+	if suspect && !slices.Contains(o.suspects, record) {
 		o.suspects = append(o.suspects, record)
+	}
+	// A suspect is left to judge, unless no unknown name may pass.
+	if s.forbids(o.of.message, nil) || !suspect && s.forbids(o.of.message, name) {
+		s.dropField(o.of, name)
 	}
 }
 
@@ -112,6 +120,12 @@ func (s *scanner) enumValue(f *field, name []byte) {
 	if enum.Values().ByName(protoreflect.Name(name[:min(len(name), maxNameBytes)])) != nil {
 		return
 	}
+	if s.forbids(f.desc.ContainingMessage(), nil) {
+		meant := similarValue(enum, string(name[:min(len(name), maxNameBytes)]))
+		if meant == nil || meant.Number() != 0 || f.repeated {
+			s.dropValue(f, name)
+		}
+	}
 	record, isNew := s.meet(f, name)
 	if !isNew || s.NearMiss != nil {
 		return
@@ -123,10 +137,10 @@ func (s *scanner) enumValue(f *field, name []byte) {
 }
 
 // place returns the path of the value of f that is being scanned.
-func (s *scanner) place(f *field) string {
-	path := s.path(s.root, f)
+func (t *tally) place(f *field) string {
+	path := t.path(t.root, f)
 	if f.repeated {
-		return fmt.Sprintf("%s[%d]", path, max(s.counts[f.first]-1, 0))
+		return fmt.Sprintf("%s[%d]", path, max(t.counts[f.first]-1, 0))
 	}
 	return path
 }
