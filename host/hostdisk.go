@@ -16,6 +16,13 @@ func (h *RaftHost) SpaceIsLow() bool { return h.storage.disk.low.Load() }
 // adds to a shard must wait then, what takes away from it may go on (G9). A witness keeps no bodies and does not count.
 func (h *RaftHost) LowSpace(shard uint64) (hostID uint64) { return h.roster.LowSpace(shard) }
 
+// SpaceIsShort says whether a host's free space is less than half of LowSpaceBytes above the line at which it refuses
+// publishes. It is time then to remove what nobody wants.
+func (h *RaftHost) SpaceIsShort(hostID uint64) bool {
+	spare, told := h.roster.Spare(hostID)
+	return told && spare < h.storage.cfg.LowSpaceBytes/2
+}
+
 // DiskReading reads the state of this host's disk, on a full host or a witness. It costs one statfs, and takes no lock
 // that a write or a sync holds. Safe for concurrent use, also after Close.
 func (h *RaftHost) DiskReading() DiskReading {

@@ -342,7 +342,7 @@ func (r *runner) report(run *running) peer.ShardReport {
 	if reader, ok := run.state.get(); ok {
 		u := queue.UsageOf(reader)
 		report.Applied, report.StoredBytes = uint64(u.Applied), u.Bytes
-		report.OverheadBytes, report.Groups = u.OverheadBytes, u.Groups
+		report.OverheadBytes, report.UnmatchedBytes, report.Groups = u.OverheadBytes, u.UnmatchedBytes, u.Groups
 	}
 	report.LastIndex, report.LastTerm = run.last()
 	report.Rest = peer.Rest(run.idle.rest.Load())

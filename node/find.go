@@ -44,6 +44,9 @@ func (f finder) Act(ctx context.Context, r api.Act) (*tierqv1.ActOnMessagesRespo
 		return nil, err
 	}
 	g, err := part.Group(ctx, r.Queue, r.Group)
+	if err == nil && r.Act == tierqv1.Act_ACT_RECOVER {
+		return g.Recover(ctx, f.turns, r)
+	}
 	if err == nil {
 		err = g.AtHome()
 	}

@@ -5,32 +5,38 @@ import "github.com/tierq/tierq/queue/code"
 // UnmatchedChange is one bounded step on the messages that no group has matched. It needs LevelKeep, and a repeat is
 // harmless.
 //
-// With a Group, the step recovers the messages of From..To that the group's present filter matches. Each is stored
-// anew, in address order, with its due time and a new life of the same length. Another group gets the new message if
-// its filter matches too and its start covers the old one. Result.Publishes[0] has the new addresses, and in Last the
-// address to go on from, or 0 at the end. Refused: UnknownGroup, QueueRetired, and LimitReached without addresses.
+// With a Group, the step recovers those of the listed messages that are unmatched, and that the group's present filter
+// matches. Each is stored anew, with its due time and a new life of the same length. Another group gets the new message
+// if its filter matches too and its start covers the old one. Result.Acks has AckDone or AckAlready for each address,
+// and ends early after maxRewriteBytes or at a message that a group has yet to sift. Refused: UnknownGroup,
+// QueueRetired, and LimitReached if no address is left.
 //
 // Without a Group, the step evicts the oldest messages until their charge is at most KeepBytes.
 type UnmatchedChange struct {
 	Group     GroupID
-	From, To  Address
+	Recover   []Address // at most MaxHousekeeping
 	KeepBytes uint64
 }
 
 func (c *UnmatchedChange) append(dst []byte) []byte {
-	return appendUint(appendUint(appendUint(appendUint(dst, c.Group), c.From), c.To), c.KeepBytes)
+	return appendUint(appendAddresses(appendUint(dst, c.Group), c.Recover), c.KeepBytes)
 }
 
 func (d *decoder) unmatchedChange() *UnmatchedChange {
-	return &UnmatchedChange{Group: GroupID(d.uint64("group")), From: d.address("from"), To: d.address("to"),
+	return &UnmatchedChange{Group: GroupID(d.uint64("group")), Recover: d.addresses("recover"),
 		KeepBytes: d.uint64("keep bytes")}
 }
 
 func (c *UnmatchedChange) validate() *code.Error {
-	if c == nil {
+	switch {
+	case c == nil:
 		return nil
+	case len(c.Recover) > MaxHousekeeping:
+		return tooMany(uint64(len(c.Recover)), "Unmatched.Recover")
+	case c.Group == 0 && len(c.Recover) > 0:
+		return invalid("Unmatched.Recover needs a Group")
 	}
-	return firstRefusal(addressBound("Unmatched.From", c.From), addressBound("Unmatched.To", c.To))
+	return allReal("Unmatched.Recover", c.Recover)
 }
 
 func (t *tx) mayChangeUnmatched(c *UnmatchedChange) code.Code {
@@ -57,35 +63,32 @@ func (t *tx) tendUnmatched(c *UnmatchedChange, r *Result) {
 	case c.Group == 0:
 		t.evictWhile(func() bool { return t.meta.UnmatchedKept.Charge() > c.KeepBytes })
 	default:
-		r.Publishes = []PublishResult{t.recoverUnmatched(c)}
+		r.Acks = t.recoverUnmatched(c)
 	}
 }
 
-func (t *tx) recoverUnmatched(c *UnmatchedChange) PublishResult {
-	e, result := &enqueuer{tx: t}, PublishResult{Code: code.OK}
-	defer e.writeBits()
+func (t *tx) recoverUnmatched(c *UnmatchedChange) (states []AckState) {
+	e, read := &enqueuer{tx: t}, 0
 	sifted, _, _ := siftSpan(t.allGroups(), t.meta.Last)
 	var message candidate
-	var read, readBytes, written int
-	for a := range unmatchedIn(t.r, &t.meta, c.From, c.To) {
-		if a > sifted || read == MaxHousekeeping || readBytes >= maxReadBytes || written >= maxRewriteBytes {
-			result.Last = a
+	for i, a := range c.Recover {
+		if a > sifted || read >= maxRewriteBytes {
 			break
+		}
+		if states = append(states, AckAlready); !t.isUnmatched(a) || !t.finishedByAll(a) {
+			continue
 		}
 		value, parked, _ := t.stored(a)
 		old, err := readMessage(a, parked, value)
 		check(err)
 		message.read(value)
-		read, readBytes = read+1, readBytes+len(value)
-		if !t.group(c.Group).present.match(&message) || t.expired(&message.head) || !t.finishedByAll(a) {
-			continue
+		if read += old.Bytes(); t.group(c.Group).present.match(&message) && !t.expired(&message.head) {
+			e.skipFor(e.renew(&old, message.head), func(g *group) bool { return g.id != c.Group && a <= g.start })
+			states[i] = AckDone
 		}
-		renewed := e.renew(&old, message.head)
-		e.skipFor(renewed, func(g *group) bool { return g.id != c.Group && a <= g.start })
-		result.Messages = append(result.Messages, MessageResult{Code: code.OK, Address: renewed})
-		written += len(value)
 	}
-	return result
+	e.writeBits()
+	return states
 }
 
 // renew replaces a message that every group has finished by a copy under the next address.

@@ -66,7 +66,14 @@ func storedValues(t testing.TB) map[string][]byte {
 		LastAddress: 499, Fired: 12, Skipped: 1}
 	early := filtered
 	early.endedEarly = true
+	keeping := scheduling
+	keeping.FormatLevel, keeping.Options.KeepUnmatchedMs, keeping.Options.KeepUnmatchedBytes = LevelKeep, 20, 21
+	keeping.UnmatchedKept, keeping.backlog = UnmatchedCounts{8, 9, 10}, unmatchedBacklog{11, 12, 13, 14}
+	keeping.evictedTo, keeping.returnedTo = 15, 16
 	return map[string][]byte{
+		"meta6":         keeping.encode(nil),
+		"unmatched":     (&unmatchedEntry{letter: true, size: 300, published: 1_764_457_200_123}).encode(nil),
+		"message_only":  messageValue(t, fullMessage(), messageHead{stamp: 7, recipient: recipient{2, 5}}),
 		"meta5":         scheduling.encode(nil),
 		"group3":        filtered.encode(nil),
 		"group4":        early.encode(nil),
@@ -118,15 +125,19 @@ func decodeStored(kind string, b []byte) ([]byte, error) {
 		var v priorityBits
 		err := v.decode(b)
 		return v.encode(nil), err
+	case "unmatched":
+		var v unmatchedEntry
+		err := v.decode(b)
+		return v.encode(nil), err
 	case "schedule":
 		var v Schedule
 		err := v.decode(b)
 		return v.encode(nil), err
-	case "meta", "meta2", "meta3", "meta4", "meta5":
+	case "meta", "meta2", "meta3", "meta4", "meta5", "meta6":
 		var v metaValue
 		err := v.decode(b)
 		return v.encode(nil), err
-	case "message", "message_plain":
+	case "message", "message_plain", "message_only":
 		_, err := readMessage(1, false, b)
 		return b, err
 	case "import":
@@ -298,7 +309,7 @@ func keysInOrder() [][]byte {
 		appendPriorityKey(nil, 9, 2),
 		appendScheduleKey(nil, "a"),
 		appendScheduleKey(nil, "nightly"),
-		{kindEnd},
+		appendUnmatchedKey(nil, 5), {kindEnd},
 	}
 }
 

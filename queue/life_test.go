@@ -21,6 +21,9 @@ func raise(t *testing.T, m *queuetest.Machine) {
 func shardAt(t *testing.T, level uint32, o queue.QueueOptions) *queuetest.Machine {
 	m := queuetest.New(t)
 	o.EnsureDefaults()
+	if o.Level() != 0 {
+		m.Do(&queue.Retention{Stamp: t0, FormatLevel: level})
+	}
 	require.Equal(t, code.OK, m.Do(&queue.Retention{Stamp: t0, Options: &o, FormatLevel: level}).Code)
 	return m
 }

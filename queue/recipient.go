@@ -1,7 +1,5 @@
 package queue
 
-import "math"
-
 // recipient names the group to which a letter has returned from a dead-letter queue. From LevelKeep on it is stored in
 // the message, so that a reset does not give other groups the letter beside its original.
 type recipient struct {
@@ -22,7 +20,7 @@ func (e *enqueuer) recipientOf(p *Publish) recipient {
 	}
 	m.returnedTo = m.Last + 1
 	if m.Options.Mode == ModeLog {
-		return recipient{e.s.names[p.Only], math.MaxUint64}
+		return recipient{e.s.names[p.Only], ^GroupID(0)}
 	}
 	return recipient{e.s.names[p.Only], m.nextGroup}
 }

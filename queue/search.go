@@ -4,10 +4,11 @@ import "bytes"
 
 // Search asks for stored messages in address order. A message must meet every condition that is set.
 type Search struct {
-	From, To Address // To 0: up to the last
-	Filter   Filter
-	Terms    []FilterTerm
-	Text     []byte // a part of the body
+	From, To  Address // To 0: up to the last
+	Filter    Filter
+	AndFilter Filter // must match too
+	Terms     []FilterTerm
+	Text      []byte // a part of the body
 	// The publish lies at or after Since, and before Until; 0: no bound.
 	Since, Until Stamp
 	// Unmatched asks only for the messages that are kept because no group's filter matches them.
@@ -44,11 +45,15 @@ func (s *QueueStateMachine) Search(q Search) (f Found, err error) {
 	if err != nil {
 		return f, err
 	}
+	also, err := q.AndFilter.Clauses()
+	if err != nil {
+		return f, err
+	}
 	defer recoverFault(&err)
 	k := s.everything()
 	defer k.close()
 	defer s.shard.Scan()()
-	x := searcher{Search: &q, filter: filter, stander: k.stander(q.In)}
+	x := searcher{Search: &q, filter: filter, also: also, stander: k.stander(q.In)}
 	defer x.stander.close()
 	w := k.wants()
 	defer w.close()
@@ -116,16 +121,16 @@ func (v *view) span(q *Search) AddressRange {
 // searcher is one Search at work.
 type searcher struct {
 	*Search
-	filter  FilterClauses
-	stander *stander // nil without a group
-	message candidate
+	filter, also FilterClauses
+	stander      *stander // nil without a group
+	message      candidate
 }
 
 // judge says whether a message meets the conditions. Addresses must rise from call to call.
 func (x *searcher) judge(a Address, value []byte) (Standing, bool) {
 	m := &x.message
 	m.read(value)
-	if !x.filter.match(m) || !holdAll(x.Terms, m) || !bytes.Contains(m.body, x.Text) {
+	if !x.filter.match(m) || !x.also.match(m) || !holdAll(x.Terms, m) || !bytes.Contains(m.body, x.Text) {
 		return Standing{}, false
 	}
 	if x.stander == nil {

@@ -1,10 +1,6 @@
 package queue
 
-import (
-	"iter"
-
-	"github.com/tierq/tierq/queue/store"
-)
+import "github.com/tierq/tierq/queue/store"
 
 // From LevelKeep on, a work queue keeps the messages that no group's filter matches. Such a message stays where it is,
 // and gets an entry in the unmatched index. The line and collection pass over indexed messages, so a new or reset group
@@ -87,7 +83,7 @@ func (m *metaValue) unmatchedFrom() Address {
 }
 
 // unmatchedIn walks the entries of first..last, as they were when the walk began.
-func unmatchedIn(r store.Reader, m *metaValue, first, last Address) iter.Seq2[Address, unmatchedEntry] {
+func unmatchedIn(r store.Reader, m *metaValue, first, last Address) func(func(Address, unmatchedEntry) bool) {
 	return func(yield func(Address, unmatchedEntry) bool) {
 		from := max(first, m.unmatchedFrom())
 		if from > min(last, m.Last) {

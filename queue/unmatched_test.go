@@ -31,12 +31,20 @@ func unmatchedOf(t require.TestingT, m *queuetest.Machine) (list []queue.Address
 
 // recoverFor returns the new addresses.
 func recoverFor(m *queuetest.Machine, at queue.Stamp, id queue.GroupID) (list []queue.Address) {
-	for c := (queue.UnmatchedChange{Group: id, From: 1, To: m.Meta().Last}); c.From != 0; {
-		step := m.Do(&queue.Retention{Stamp: at, Unmatched: &c}).Publishes[0]
-		for _, message := range step.Messages {
-			list = append(list, message.Address)
+	for slices.ContainsFunc(m.Groups(), func(g queue.GroupInfo) bool { return g.Unsifted != 0 }) {
+		m.Do(&queue.Retention{Stamp: at})
+	}
+	last := m.Meta().Last
+	for first := queue.Address(1); first <= last; {
+		c := queue.UnmatchedChange{Group: id}
+		for ; first <= last && len(c.Recover) < queue.MaxHousekeeping; first++ {
+			c.Recover = append(c.Recover, first)
 		}
-		c.From = step.Last
+		for _, state := range m.Do(&queue.Retention{Stamp: at, Unmatched: &c}).Acks {
+			if state == queue.AckDone {
+				list = append(list, last+queue.Address(len(list))+1)
+			}
+		}
 	}
 	return list
 }

@@ -55,6 +55,7 @@ type ShardReport struct {
 	Term           uint64
 	StoredBytes    uint64 // of a full replica's partition, at Applied
 	OverheadBytes  uint64 // see queue.Usage
+	UnmatchedBytes uint64 // see queue.Usage
 	Groups         uint32
 	FirstIndex     uint64 // of the log, if the replica leads a disputed shard; else 0
 
@@ -72,7 +73,7 @@ func (s ShardReport) encode() *peerv1.ShardReport {
 		ShardId: s.Shard, ReplicaId: s.Replica, AppliedIndex: s.Applied,
 		LastIndex: s.LastIndex, LastTerm: s.LastTerm, LeaderId: s.Leader, Term: s.Term, StoredBytes: s.StoredBytes,
 		OverheadBytes: s.OverheadBytes, Groups: s.Groups, Hidden: s.Hidden, Gone: s.Hidden,
-		FirstIndex: s.FirstIndex, Rest: uint32(s.Rest), DueMs: s.DueMs,
+		FirstIndex: s.FirstIndex, Rest: uint32(s.Rest), DueMs: s.DueMs, UnmatchedBytes: s.UnmatchedBytes,
 	}
 }
 
@@ -81,7 +82,8 @@ func decodeShard(s *peerv1.ShardReport) ShardReport {
 		Shard: s.ShardId, Replica: s.ReplicaId, Applied: s.AppliedIndex,
 		LastIndex: s.LastIndex, LastTerm: s.LastTerm, Leader: s.LeaderId, Term: s.Term, StoredBytes: s.StoredBytes,
 		OverheadBytes: s.OverheadBytes, Groups: s.Groups, Hidden: s.Hidden, FirstIndex: s.FirstIndex,
-		Rest: Rest(s.Rest), DueMs: s.DueMs,
+		UnmatchedBytes: s.UnmatchedBytes,
+		Rest:           Rest(s.Rest), DueMs: s.DueMs,
 	}
 }
 

@@ -85,8 +85,11 @@ func actOf(m *tierqv1.ActOnMessagesRequest) (Act, error) {
 
 func checkAct(m *tierqv1.ActOnMessagesRequest) error {
 	switch named := m.GetAddresses(); {
-	case m.GetAct() < tierqv1.Act_ACT_RETRY || m.GetAct() > tierqv1.Act_ACT_BURY:
-		return code.New(code.InvalidArgument, "act: name ACT_RETRY, ACT_REMOVE or ACT_BURY")
+	case m.GetAct() < tierqv1.Act_ACT_RETRY || m.GetAct() > tierqv1.Act_ACT_RECOVER:
+		return code.New(code.InvalidArgument, "act: name ACT_RETRY, ACT_REMOVE, ACT_BURY or ACT_RECOVER")
+	case m.GetAct() == tierqv1.Act_ACT_RECOVER && m.GetQuery().IsAboutGroup():
+		return code.New(code.InvalidArgument, "query: an unmatched message has no state, reason or consumer: "+
+			"leave those conditions out")
 	case (len(named) > 0) == (m.GetQuery() != nil):
 		return code.New(code.InvalidArgument, "addresses, query: give one of them; the empty query matches all")
 	case len(named) > maxSettle:

@@ -79,6 +79,7 @@ func findOf(m *tierqv1.FindMessagesRequest) (Find, error) {
 	var err error
 	r.Search, err = searchOf(m.GetQuery(), r.Group != "", queue.StatesAll)
 	r.Search.From, r.Search.Limit, r.Search.MaxBytes = from, limit, browseBytes
+	r.Search.Unmatched = m.GetUnmatched()
 	return r, cmp.Or(badLimit, badFrom, err)
 }
 

@@ -37,6 +37,9 @@ func levelOfCall(m proto.Message) (level uint32, what string) {
 	case interface{ GetConfig() *tierqv1.GroupConfig }:
 		c := groupConfig(m.GetConfig())
 		return c.Level(), FieldsOfConfig(&c)
+	case interface{ GetOptions() *tierqv1.QueueOptions }:
+		o := queueOptions(m.GetOptions())
+		return o.Level(), "options: keep_unmatched_ms and keep_unmatched_bytes"
 	case *tierqv1.PublishRequest:
 		for _, one := range m.GetMessages() {
 			if one.GetPriority() != 0 {

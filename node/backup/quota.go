@@ -35,7 +35,7 @@ func (r *tenantRestore) excess(t *tierqv1.Tenant, fullHosts int) []demand {
 		if !j.taken {
 			queues++
 			partitions += uint64(len(j.q.Partitions))
-			bytes += j.usage.Bytes + j.usage.OverheadBytes
+			bytes += j.usage.Charged()
 			groups += uint64(j.usage.Groups) * min(hosts, uint64(cmp.Or(j.o.Replicas, j.q.Replicas)))
 		}
 	}

@@ -27,6 +27,8 @@ func SettingsOf(v *catalog.View, shard uint64) uint64 {
 const (
 	noteVersion = 1
 	noteBytes   = 1 + 10*8 + 4
+	// noteVersion2 ends with the bytes of unmatched messages, which are not 0.
+	noteVersion2 = 2
 )
 
 func (n *Note) words() []*uint64 {
@@ -42,13 +44,20 @@ func (n Note) Encode() []byte {
 	for _, word := range n.words() {
 		b = binary.BigEndian.AppendUint64(b, *word)
 	}
-	return binary.BigEndian.AppendUint32(b, n.Groups)
+	if b = binary.BigEndian.AppendUint32(b, n.Groups); n.UnmatchedBytes != 0 {
+		b[0] = noteVersion2
+		b = binary.BigEndian.AppendUint64(b, n.UnmatchedBytes)
+	}
+	return b
 }
 
 // Decode reads what Encode wrote for a shard.
 func Decode(shard uint64, b []byte) (n Note, _ error) {
-	if len(b) != noteBytes || b[0] != noteVersion {
-		return n, fmt.Errorf("the note of shard %d is not of version %d with %d bytes", shard, noteVersion, noteBytes)
+	if len(b) == noteBytes+8 && b[0] == noteVersion2 {
+		n.UnmatchedBytes = binary.BigEndian.Uint64(b[noteBytes:])
+	}
+	if n.UnmatchedBytes == 0 && (len(b) != noteBytes || b[0] != noteVersion) {
+		return n, fmt.Errorf("the note of shard %d has an unknown version, or a wrong length", shard)
 	}
 	n.Shard, n.Cold, n.Groups = shard, true, binary.BigEndian.Uint32(b[noteBytes-4:])
 	for i, word := range n.words() {

@@ -25,6 +25,14 @@ func TestGoldenNote(t *testing.T) {
 	got, err := Decode(99, golden)
 	require.NoError(t, err)
 	require.Equal(t, sampleNote, got)
+
+	keeping := sampleNote
+	keeping.UnmatchedBytes, golden[0] = 13, 2
+	golden = append(golden, 0, 0, 0, 0, 0, 0, 0, 13)
+	require.Equal(t, golden, keeping.Encode())
+	got, err = Decode(99, golden)
+	require.NoError(t, err)
+	require.Equal(t, keeping, got)
 }
 
 func TestDecodeRefuses(t *testing.T) {

@@ -1538,9 +1538,11 @@ type ShardReport struct {
 	// Of a running replica: 0 busy, 1 it could stop, 2 it would like to.
 	Rest uint32 `protobuf:"varint,14,opt,name=rest,proto3" json:"rest,omitempty"`
 	// Of a cold replica: when its partition has work again, unix ms; 0: never.
-	DueMs         uint64 `protobuf:"varint,15,opt,name=due_ms,json=dueMs,proto3" json:"due_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	DueMs uint64 `protobuf:"varint,15,opt,name=due_ms,json=dueMs,proto3" json:"due_ms,omitempty"`
+	// The part of stored_bytes and overhead_bytes that evictable unmatched messages take.
+	UnmatchedBytes uint64 `protobuf:"varint,16,opt,name=unmatched_bytes,json=unmatchedBytes,proto3" json:"unmatched_bytes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ShardReport) Reset() {
@@ -1674,6 +1676,13 @@ func (x *ShardReport) GetRest() uint32 {
 func (x *ShardReport) GetDueMs() uint64 {
 	if x != nil {
 		return x.DueMs
+	}
+	return 0
+}
+
+func (x *ShardReport) GetUnmatchedBytes() uint64 {
+	if x != nil {
+		return x.UnmatchedBytes
 	}
 	return 0
 }
@@ -2598,7 +2607,7 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\awall_ms\x18\x01 \x01(\x03R\x06wallMs\x12\x1b\n" +
 	"\tneed_full\x18\x02 \x01(\bR\bneedFull\x12(\n" +
 	"\x04seen\x18\x03 \x01(\v2\x14.tierq.peer.v1.PointR\x04seen\x12\x17\n" +
-	"\acold_to\x18\x04 \x01(\x04R\x06coldTo\"\xb3\x03\n" +
+	"\acold_to\x18\x04 \x01(\x04R\x06coldTo\"\xdc\x03\n" +
 	"\vShardReport\x12\x19\n" +
 	"\bshard_id\x18\x01 \x01(\x04R\ashardId\x12\x1d\n" +
 	"\n" +
@@ -2618,7 +2627,8 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\vfirst_index\x18\r \x01(\x04R\n" +
 	"firstIndex\x12\x12\n" +
 	"\x04rest\x18\x0e \x01(\rR\x04rest\x12\x15\n" +
-	"\x06due_ms\x18\x0f \x01(\x04R\x05dueMs\"&\n" +
+	"\x06due_ms\x18\x0f \x01(\x04R\x05dueMs\x12'\n" +
+	"\x0funmatched_bytes\x18\x10 \x01(\x04R\x0eunmatchedBytes\"&\n" +
 	"\vLostRequest\x12\x17\n" +
 	"\ahost_id\x18\x01 \x01(\x04R\x06hostId\"\"\n" +
 	"\fLostResponse\x12\x12\n" +

@@ -147,7 +147,7 @@ func (qs *Quotas) queueBytes(v *catalog.View, queues ...catalog.Queue) (stored, 
 	for _, q := range queues {
 		for _, shard := range q.Shards {
 			u := qs.shardUsage(v, shard)
-			stored, charged = stored+u.Bytes, charged+u.Bytes+u.OverheadBytes
+			stored, charged = stored+u.Bytes, charged+u.Charged()
 		}
 	}
 	return stored, charged
@@ -180,6 +180,7 @@ func (qs *Quotas) shardUsage(v *catalog.View, shard uint64) (u queue.Usage) {
 func usageOf(r peer.ShardReport) queue.Usage {
 	return queue.Usage{
 		Applied: queue.Index(r.Applied), Bytes: r.StoredBytes, OverheadBytes: r.OverheadBytes, Groups: r.Groups,
+		UnmatchedBytes: r.UnmatchedBytes,
 	}
 }
 

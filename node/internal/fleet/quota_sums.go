@@ -21,6 +21,8 @@ type sums struct {
 	shards  map[uint64]counted
 	tenants map[string]*tenantSum
 	groups  hostGroups // of all tenants
+	// unmatched has the shards with evictable messages.
+	unmatched map[uint64]struct{}
 
 	changedMu sync.Mutex // taken after mu
 	changed   map[uint64]struct{}
@@ -32,6 +34,7 @@ type counted struct {
 	replicas        []catalog.Replica
 	stored, charged uint64
 	groups          uint32
+	unmatched       uint64 // not a part of charged
 }
 
 // tenantSum is what the partitions of a tenant hold together.
@@ -40,6 +43,7 @@ type tenantSum struct {
 	stored, charged uint64
 	groups          hostGroups
 	shards          int
+	unmatched       uint64
 }
 
 // Recount says that the usage of some shards may be another one, although they do not run. It does not block.
@@ -96,6 +100,7 @@ func (qs *Quotas) lookLocked(v *catalog.View, running bool) {
 	}
 	if !known {
 		more, s.shards, s.tenants, s.groups = v.Shards(), map[uint64]counted{}, map[string]*tenantSum{}, hostGroups{}
+		s.unmatched = map[uint64]struct{}{}
 	}
 	if shards = append(shards, more...); running {
 		active := qs.Active(v)
@@ -126,17 +131,21 @@ func (qs *Quotas) count(v *catalog.View, shard uint64) (c counted) {
 	if groups == 0 && u.Bytes+u.OverheadBytes == 0 {
 		return c
 	}
-	return counted{q.Tenant, p.Replicas, u.Bytes, u.Bytes + u.OverheadBytes, groups}
+	return counted{q.Tenant, p.Replicas, u.Bytes, u.Charged(), groups, u.UnmatchedBytes}
 }
 
 func (s *sums) set(shard uint64, c counted) {
 	if was, ok := s.shards[shard]; ok {
 		s.add(was, -1)
 		delete(s.shards, shard)
+		delete(s.unmatched, shard)
 	}
 	if c.tenant != "" {
 		s.add(c, +1)
 		s.shards[shard] = c
+	}
+	if c.unmatched > 0 {
+		s.unmatched[shard] = struct{}{}
 	}
 }
 
@@ -147,6 +156,7 @@ func (s *sums) add(c counted, sign int) {
 		s.tenants[c.tenant] = t
 	}
 	t.stored, t.charged = t.stored+uint64(sign)*c.stored, t.charged+uint64(sign)*c.charged
+	t.unmatched += uint64(sign) * c.unmatched
 	for _, r := range c.replicas {
 		if holdsGroups(r) {
 			t.groups[r.HostID] += uint32(sign) * c.groups

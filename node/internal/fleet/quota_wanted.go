@@ -27,7 +27,7 @@ func (qs *Quotas) wantedHere(v *catalog.View, tenant string) map[uint64]*peerv1.
 			continue
 		}
 		if u, err := state.WantedUsage(); err == nil {
-			charges[shard] = &peerv1.ShardCharge{Applied: uint64(u.Applied), Bytes: u.Bytes + u.OverheadBytes}
+			charges[shard] = &peerv1.ShardCharge{Applied: uint64(u.Applied), Bytes: u.Charged()}
 		}
 	}
 	return charges
@@ -49,7 +49,7 @@ func (qs *Quotas) wantedBytes(ctx context.Context, v *catalog.View, tenant strin
 	charged = qs.chargedBeside(tenant, active)
 	for _, shard := range active {
 		u := qs.shardUsage(v, shard)
-		newest[shard] = &peerv1.ShardCharge{Applied: uint64(u.Applied), Bytes: u.Bytes + u.OverheadBytes}
+		newest[shard] = &peerv1.ShardCharge{Applied: uint64(u.Applied), Bytes: u.Charged()}
 	}
 	var here map[uint64]*peerv1.ShardCharge
 	var counted sync.WaitGroup

@@ -24,7 +24,7 @@ func (p *Partition) Figures() Figures {
 	for i, g := range groups {
 		f.Groups[i] = p.storedInfo("", g)
 	}
-	if FillRatio(meta.Options, meta.Counters) >= nearlyFull {
+	if FillRatio(meta.Options, meta.WantedCounters()) >= nearlyFull {
 		f.Full = explainFill(meta, groups) + p.fillAdvice(meta, groups)
 	}
 	return f

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -46,6 +47,14 @@ func (g Group) siftForChange(ctx context.Context) error {
 
 // filtered explains a message that the group's filter keeps out; false if it does not, or nobody can tell any more.
 func (x *explainer) filtered(a queue.Address) (bool, error) {
+	kept, err := x.p.reader.Search(queue.Search{From: a, To: a, Unmatched: true, Count: true})
+	if finished, _ := x.p.reader.Finished(x.group.ID, a); err == nil && kept.Matched > 0 && finished {
+		q, _ := x.p.named()
+		x.say("filtered", "%s", advice.Within(advice.Named(q.Tenant), "no group's filter has matched it, so it is kept "+
+			"as unmatched: once the group's filter matches it, "+
+			advice.Command("tierq message recover %s --group %s --all", q.Name, x.group.Name)+" delivers it"))
+		return true, nil
+	}
 	filtered, err := x.p.reader.Filtered(x.group.ID, a)
 	switch {
 	case !filtered:

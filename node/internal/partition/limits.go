@@ -13,6 +13,7 @@ import (
 // commands goes behind the text.
 func (p *Partition) Fill() (text, commands string, nearly bool) {
 	meta, groups := p.reader.ReadStats()
+	meta.Counters = meta.WantedCounters()
 	return explainFill(meta, groups), p.fillAdvice(meta, groups), FillRatio(meta.Options, meta.Counters) >= nearlyFull
 }
 

@@ -98,6 +98,9 @@ const (
 	Act_ACT_REMOVE Act = 2
 	// Makes a dead letter.
 	Act_ACT_BURY Act = 3
+	// Takes the messages that no group has matched, if the group's filter matches them now, and stores them anew under
+	// new addresses. The query has no condition about the group.
+	Act_ACT_RECOVER Act = 4
 )
 
 // Enum value maps for Act.
@@ -107,12 +110,14 @@ var (
 		1: "ACT_RETRY",
 		2: "ACT_REMOVE",
 		3: "ACT_BURY",
+		4: "ACT_RECOVER",
 	}
 	Act_value = map[string]int32{
 		"ACT_UNSPECIFIED": 0,
 		"ACT_RETRY":       1,
 		"ACT_REMOVE":      2,
 		"ACT_BURY":        3,
+		"ACT_RECOVER":     4,
 	}
 )
 
@@ -272,7 +277,9 @@ type FindMessagesRequest struct {
 	// 0 means 100; at most 1,000.
 	Limit uint32 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
 	// Bodies are cut to so many bytes; absent means whole.
-	MaxBodyBytes  *uint32 `protobuf:"varint,8,opt,name=max_body_bytes,json=maxBodyBytes,proto3,oneof" json:"max_body_bytes,omitempty"`
+	MaxBodyBytes *uint32 `protobuf:"varint,8,opt,name=max_body_bytes,json=maxBodyBytes,proto3,oneof" json:"max_body_bytes,omitempty"`
+	// Only the messages that are kept because no group's filter matches them.
+	Unmatched     bool `protobuf:"varint,9,opt,name=unmatched,proto3" json:"unmatched,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -361,6 +368,13 @@ func (x *FindMessagesRequest) GetMaxBodyBytes() uint32 {
 		return *x.MaxBodyBytes
 	}
 	return 0
+}
+
+func (x *FindMessagesRequest) GetUnmatched() bool {
+	if x != nil {
+		return x.Unmatched
+	}
+	return false
 }
 
 // FoundMessage is a message, and its standing in the group of the request.
@@ -851,7 +865,7 @@ const file_tierq_v1_message_proto_rawDesc = "" +
 	"\runtil_unix_ms\x18\x06 \x01(\x04R\vuntilUnixMs\x12.\n" +
 	"\x06states\x18\a \x03(\x0e2\x16.tierq.v1.MessageStateR\x06states\x12#\n" +
 	"\rreason_prefix\x18\b \x01(\tR\freasonPrefix\x12\x1a\n" +
-	"\bconsumer\x18\t \x01(\tR\bconsumer\"\xbe\x02\n" +
+	"\bconsumer\x18\t \x01(\tR\bconsumer\"\xdc\x02\n" +
 	"\x13FindMessagesRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12!\n" +
 	"\tpartition\x18\x02 \x01(\rH\x00R\tpartition\x88\x01\x01\x12\x14\n" +
@@ -860,7 +874,8 @@ const file_tierq_v1_message_proto_rawDesc = "" +
 	"\x0efrom_partition\x18\x05 \x01(\rR\rfromPartition\x12!\n" +
 	"\ffrom_address\x18\x06 \x01(\x04R\vfromAddress\x12\x14\n" +
 	"\x05limit\x18\a \x01(\rR\x05limit\x12)\n" +
-	"\x0emax_body_bytes\x18\b \x01(\rH\x01R\fmaxBodyBytes\x88\x01\x01B\f\n" +
+	"\x0emax_body_bytes\x18\b \x01(\rH\x01R\fmaxBodyBytes\x88\x01\x01\x12\x1c\n" +
+	"\tunmatched\x18\t \x01(\bR\tunmatchedB\f\n" +
 	"\n" +
 	"_partitionB\x11\n" +
 	"\x0f_max_body_bytes\"\xed\x01\n" +
@@ -916,13 +931,14 @@ const file_tierq_v1_message_proto_rawDesc = "" +
 	"\x15MESSAGE_STATE_DELAYED\x10\x04\x12\x19\n" +
 	"\x15MESSAGE_STATE_BLOCKED\x10\x05\x12\x16\n" +
 	"\x12MESSAGE_STATE_DEAD\x10\x06\x12\x1a\n" +
-	"\x16MESSAGE_STATE_FINISHED\x10\a*G\n" +
+	"\x16MESSAGE_STATE_FINISHED\x10\a*X\n" +
 	"\x03Act\x12\x13\n" +
 	"\x0fACT_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tACT_RETRY\x10\x01\x12\x0e\n" +
 	"\n" +
 	"ACT_REMOVE\x10\x02\x12\f\n" +
-	"\bACT_BURY\x10\x032\xb1\x01\n" +
+	"\bACT_BURY\x10\x03\x12\x0f\n" +
+	"\vACT_RECOVER\x10\x042\xb1\x01\n" +
 	"\x0eMessageService\x12M\n" +
 	"\fFindMessages\x12\x1d.tierq.v1.FindMessagesRequest\x1a\x1e.tierq.v1.FindMessagesResponse\x12P\n" +
 	"\rActOnMessages\x12\x1e.tierq.v1.ActOnMessagesRequest\x1a\x1f.tierq.v1.ActOnMessagesResponseB3Z1github.com/tierq/tierq/queue/api/tierq/v1;tierqv1b\x06proto3"

@@ -1,0 +1,90 @@
+package partition
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/queue"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+)
+
+// Recover is Act for ACT_RECOVER, on any replica: it gives the group the unmatched messages that its filter matches now.
+func (g Group) Recover(ctx context.Context, turns SearchTurns, r api.Act) (*tierqv1.ActOnMessagesResponse, error) {
+	p, s := g.p, r.Search
+	if err := p.needLevel(ctx, queue.LevelKeep, "unmatched messages"); err != nil {
+		return nil, err
+	}
+	if n := len(r.Addresses); n > 0 {
+		s.From, s.To = max(s.From, r.Addresses[0]), r.Addresses[n-1]
+	}
+	s.To = cmp.Or(s.To, max(p.reader.Meta().Last, 1))
+	s.Unmatched, s.AndFilter, s.In = true, g.info.Config.Filter, nil
+	s.Limit, s.MaxBytes = queue.MaxHousekeeping, queue.MaxCommandMessageBytes
+	out := &tierqv1.ActOnMessagesResponse{NextAddress: uint64(max(s.From, 1)), ToAddress: uint64(s.To)}
+	for end := time.Now().Add(api.SearchFor); ; {
+		s.From = queue.Address(out.NextAddress)
+		err := g.recoverPage(ctx, turns, r, s, out)
+		if err != nil && out.Matched == 0 { // A later error would deny what was done; the next call meets it.
+			return nil, err
+		}
+		if err != nil || out.NextAddress == 0 || short(ctx) || time.Now().After(end) {
+			return out, nil
+		}
+	}
+}
+
+// recoverPage takes one step and enters it in out. The sift comes first, because it may find more unmatched messages.
+func (g Group) recoverPage(ctx context.Context, turns SearchTurns, r api.Act, s queue.Search,
+	out *tierqv1.ActOnMessagesResponse) error {
+	p := g.p
+	if p.unsiftedUpTo(s.To) {
+		_, err := p.carried(ctx, &queue.Retention{Stamp: p.raft.Stamp()})
+		return notBegun(err)
+	}
+	page, err := p.searchOnce(ctx, turns, s)
+	if err != nil {
+		return err
+	}
+	var list []queue.Address
+	for i := range page.Messages {
+		a := page.Messages[i].Address
+		if _, named := slices.BinarySearch(r.Addresses, a); named || len(r.Addresses) == 0 {
+			list = append(list, a)
+		}
+	}
+	states := slices.Repeat([]queue.AckState{queue.AckDone}, len(list))
+	if len(list) > 0 && !r.DryRun {
+		change := &queue.UnmatchedChange{Group: g.info.ID, Recover: list}
+		res, err := p.carried(ctx, &queue.Retention{Stamp: p.raft.Stamp(), Unmatched: change})
+		if err != nil {
+			return err
+		}
+		if states = res.Acks; len(states) < len(list) {
+			page.Next = list[len(states)]
+		}
+	}
+	for _, state := range states {
+		if out.Matched++; state == queue.AckDone {
+			out.Changed++
+		}
+	}
+	out.NextAddress, out.Progress = uint64(page.Next), api.Progress(page.Span, page.Next)
+	return nil
+}
+
+// EvictUnmatched removes the oldest unmatched messages until they take at most so many bytes, or ctx ends.
+func (p *Partition) EvictUnmatched(ctx context.Context, keepBytes uint64) error {
+	for last := p.reader.Meta().UnmatchedKept.Charge(); last > keepBytes; {
+		change := &queue.UnmatchedChange{KeepBytes: keepBytes}
+		_, err := p.proposed(ctx, &queue.Retention{Stamp: p.raft.Stamp(), Unmatched: change})
+		left := p.reader.Meta().UnmatchedKept.Charge()
+		if err != nil || left >= last { // New ones wait for the next call.
+			return err
+		}
+		last = left
+	}
+	return nil
+}
