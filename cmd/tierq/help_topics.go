@@ -47,6 +47,8 @@ tierq message remove orders --group billing --key order-1042 --dry-run
 tierq message remove orders 2:17 --group billing --take-held`,
 	"message bury": `
 tierq message bury orders --group billing --header v=1 --why "old format"`,
+	"message recover": `
+tierq message recover orders --group billing --all --dry-run`,
 	"dead list": `
 tierq dead list orders --group billing
 tierq dead list orders --group billing --reason timeout --older 1h

@@ -18,13 +18,27 @@ import (
 )
 
 func messageCommand(a *app) *cobra.Command {
-	return parent("message", "retry, remove or bury chosen messages in one group",
+	return parent("message", "retry, remove, bury or recover chosen messages in one group",
 		actCommand(a, tierqv1.Act_ACT_RETRY, "retry", "end the backoff of messages, and count no attempt",
 			"A dead letter is redriven."),
 		actCommand(a, tierqv1.Act_ACT_REMOVE, "remove", "finish messages for one group, for good",
 			"Other groups keep the messages."),
 		actCommand(a, tierqv1.Act_ACT_BURY, "bury", "make dead letters of messages",
-			"A redrive brings them back."))
+			"A redrive brings them back."),
+		recoverCommand(a))
+}
+
+func recoverCommand(a *app) *cobra.Command {
+	c := actCommand(a, tierqv1.Act_ACT_RECOVER, "recover", "deliver messages that no group's filter has matched", "")
+	c.Long = "Deliver messages that no group's filter has matched, if the group's filter matches them now. They get\n" +
+		"new addresses, in their old order. Other groups whose filters match get them too. The command is safe\n" +
+		"to repeat.\n\n" +
+		"Say --all, name addresses, each as ADDRESS or PARTITION:ADDRESS, or choose messages by flags."
+	c.Flag("all").Usage = "all unmatched messages that the group's filter matches"
+	for _, name := range []string{"take-held", "state", "reason", "consumer"} {
+		c.Flag(name).Hidden = true
+	}
+	return c
 }
 
 func actCommand(a *app, act tierqv1.Act, verb, short, more string) *cobra.Command {

@@ -30,6 +30,8 @@ const changeable = [
   duration('retainMs', 'retain-age', 'A log keeps for', {rare, destroys, hint: 'Empty: no limit'}),
   uint64('retainBytes', 'retain-bytes', 'A log keeps bytes', {rare, destroys, hint: 'Empty: no limit'}),
   uint64('retainMessages', 'retain-messages', 'A log keeps messages', {rare, destroys, hint: 'Empty: no limit'}),
+  duration('keepUnmatchedMs', 'keep-unmatched', 'Keep unmatched messages for', {rare, destroys, hint: 'Empty: a day'}),
+  uint64('keepUnmatchedBytes', 'keep-unmatched-bytes', 'Keep unmatched bytes', {rare, destroys, hint: 'Empty: 64 MiB'}),
 ];
 const atCreation = [
   choice('ordering', 'ordering', 'Order', ['none', 'key'], {hint: 'Key: one message of a key at a time'}),
