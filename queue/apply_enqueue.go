@@ -18,7 +18,7 @@ import (
 // A message whose visible-at lies above the shard's clock is parked and enters the delayed index.
 // A message that no group matches needs no room, from LevelKeep on (unmatched.go).
 // A message with a priority gets its bit (priority.go). A schedule's publish has its own rules (apply_schedule.go),
-// and so has a publish for one group (apply_return.go).
+// and so has a publish for one group (apply_return.go) or of whole letters (apply_whole.go).
 //
 // Version 1: as above.
 
@@ -35,6 +35,7 @@ type enqueuer struct {
 	head    []byte
 	lookup  dedupLookup // the last one, until its id is written
 	bits    []*changedBits
+	free    reserve
 	// The schedules that this command has read.
 	schedules map[string]*Schedule
 }
@@ -62,12 +63,13 @@ func (t *tx) enqueue(c *Enqueue, r *Result) {
 		return
 	}
 	t.unmatched = t.findUnmatched(c)
-	if t.r == t.b && t.s.needsRoom(c) && !t.makeRoom(c) {
+	others, free := t.roomForLetters(c)
+	if t.r == t.b && t.s.needsRoom(c) && !t.makeRoom(others) {
 		t.meta.Counters.Refused += uint64(len(c.Publishes))
 		r.Code = code.Backpressure
 		return
 	}
-	e := &enqueuer{tx: t}
+	e := &enqueuer{tx: t, free: free}
 	n := 0
 	for i := range c.Publishes {
 		n += len(c.Publishes[i].Messages)
@@ -90,6 +92,9 @@ func (e *enqueuer) publish(p *Publish) PublishResult {
 	}
 	if e.lacksGroup(p) {
 		return PublishResult{Code: code.UnknownGroup, Last: e.meta.Last}
+	}
+	if p.Requeue {
+		return e.requeue(p)
 	}
 	pr := e.producerOf(p)
 	if pr != nil && e.stale(pr, p) {
@@ -121,7 +126,7 @@ func (e *enqueuer) precheck(p *Publish, pr *producer) code.Code {
 		_, duplicate, c := e.classify(p, m, trial)
 		if c == code.OK && !duplicate {
 			fresh = true
-			c = e.admit(m, &room)
+			c = e.admitOf(p, m, &room)
 		}
 		if c != code.OK && p.Atomic {
 			return c
@@ -155,7 +160,7 @@ func (e *enqueuer) message(p *Publish, m *Message, pr *producer) MessageResult {
 	}
 	first, duplicate, c := e.classify(p, m, v)
 	if c == code.OK && !duplicate {
-		c = e.admit(m, &e.meta.Counters)
+		c = e.admitOf(p, m, &e.meta.Counters)
 	}
 	if c != code.OK {
 		return MessageResult{Code: c}
@@ -224,7 +229,9 @@ func (e *enqueuer) admit(m *Message, count *Counters) code.Code {
 // append stores a message of a publish.
 func (e *enqueuer) append(p *Publish, m *Message) Address {
 	h := messageHead{expiresAt: m.ExpiresAt, producer: p.Producer, seq: m.Seq, recipient: e.recipientOf(p)}
-	if h.expiresAt == 0 && e.meta.Options.TTLMs > 0 {
+	if p.Whole && m.ExpiresAt != 0 {
+		h.expiresAt = endOfLetter(m, e.now())
+	} else if h.expiresAt == 0 && e.meta.Options.TTLMs > 0 {
 		begin := e.now()
 		if e.meta.FormatLevel >= LevelLife {
 			begin = max(begin, m.VisibleAt)

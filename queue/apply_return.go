@@ -19,18 +19,20 @@ const ReturnDedupMs = Day
 
 // returns says whether a command changes groups, and so must read its own writes.
 func (c *Enqueue) returns() bool {
-	return slices.ContainsFunc(c.Publishes, func(p Publish) bool { return p.Only != "" })
+	return slices.ContainsFunc(c.Publishes, func(p Publish) bool { return p.Only != "" || p.Whole })
 }
 
 func (p *Publish) validateOnly() *code.Error {
 	switch {
+	case p.Whole && p.Producer.Kind != ProducerNone:
+		return invalid("Whole excludes a Producer")
 	case p.Only == "":
 		return nil
 	case p.Only != DefaultGroup && !ValidName(p.Only):
 		return invalid("Only is no name of a group")
 	case p.Producer.Kind != ProducerNone:
 		return invalid("Only excludes a Producer")
-	case slices.ContainsFunc(p.Messages, func(m Message) bool { return m.VisibleAt != 0 }):
+	case !p.Whole && slices.ContainsFunc(p.Messages, func(m Message) bool { return m.VisibleAt != 0 }):
 		return invalid("Only excludes VisibleAt")
 	}
 	return nil
@@ -46,7 +48,7 @@ func (p *Publish) dedupOf(m *Message) dedupHash {
 }
 
 func (e *enqueuer) dedupWindow(p *Publish) Stamp {
-	if p.Only == "" {
+	if p.Only == "" && !p.Whole {
 		return Stamp(e.meta.Options.DedupMs)
 	}
 	return Stamp(max(e.meta.Options.DedupMs, ReturnDedupMs))

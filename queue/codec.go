@@ -32,8 +32,10 @@ const (
 	flagContiguous = 1 << iota
 	flagAtomic
 	flagCheckLast
-	flagOnly     // the name of a group follows the flags
-	publishFlags = flagContiguous | flagAtomic | flagCheckLast | flagOnly
+	flagOnly // the name of a group follows the flags
+	flagWhole
+	flagRequeue
+	publishFlags = flagContiguous | flagAtomic | flagCheckLast | flagOnly | flagWhole | flagRequeue
 )
 
 // Flags of a Retention. Part of the format; do not renumber.
@@ -153,7 +155,7 @@ func (d *decoder) enqueue(s Stamp) *Enqueue {
 }
 
 func (p *Publish) append(dst []byte) []byte {
-	flags := byte(0)
+	flags := flagIf(p.Whole, flagWhole) | flagIf(p.Requeue, flagRequeue)
 	if p.Contiguous {
 		flags |= flagContiguous
 	}
@@ -187,6 +189,7 @@ func (d *decoder) publish(p *Publish, maxMessages, laterPublishes int) {
 	p.Low = Seq(d.uint64("low"))
 	flags := d.enum("publish flags", publishFlags)
 	p.Contiguous, p.Atomic, p.CheckLast = flags&flagContiguous != 0, flags&flagAtomic != 0, flags&flagCheckLast != 0
+	p.Whole, p.Requeue = flags&flagWhole != 0, flags&flagRequeue != 0
 	if flags&flagOnly != 0 {
 		if p.Only = d.string("only", MaxNameBytes); p.Only == "" {
 			d.failf("only: an empty name is left out")

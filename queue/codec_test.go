@@ -121,6 +121,9 @@ func variants() map[string]Command {
 			ProducerEpoch: 5, Messages: []Message{{Seq: 1_700_000_000, Key: []byte("nightly")}}}}},
 		"enqueue_return": &Enqueue{Stamp: at, Publishes: []Publish{{Only: "billing", Atomic: true,
 			Messages: []Message{{DedupID: []byte("d"), Body: []byte("again")}}}}},
+		"enqueue_whole": &Enqueue{Stamp: at, Publishes: []Publish{
+			{Whole: true, Messages: []Message{{VisibleAt: at + 1, ExpiresAt: EndlessLife}}},
+			{Whole: true, Requeue: true, Only: "billing", Messages: []Message{{Seq: 7}}}}},
 		"retention_remove": &Retention{Stamp: at, Remove: []Address{7, 300}},
 		"stamp_max": &Home{Stamp: MaxStamp, Group: math.MaxUint64, ExpectedHome: math.MaxUint64,
 			ExpectedEpoch: math.MaxUint64, NewHome: math.MaxUint64},
@@ -221,7 +224,7 @@ func TestDecodeCommandRefuses(t *testing.T) {
 		{"more publishes than bytes", append(head, 100), "100 items cannot be in 0 bytes"},
 		{"too many publishes", append(head, 0xff, 0xff, 3), "65535 is above 10000"},
 		{"producer kind 4", append(head, 1, 4, 0, 0, 0, 0, 0, 0, 0, 0), "producer kind 4 is unknown"},
-		{"publish flag 16", append(head, 1, 0, 0, 0, 0, 0, 16, 0, 0), "publish flags 16 is unknown"},
+		{"publish flag 64", append(head, 1, 0, 0, 0, 0, 0, 64, 0, 0), "publish flags 64 is unknown"},
 		{"only without a name", append(head, 1, 0, 0, 0, 0, 0, 8, 0, 0, 0), "an empty name is left out"},
 		{"a boolean of 2", []byte{1, tagHome, 0, 1, 0, 0, 1, 2}, "2 is no boolean"},
 		{"expire kind 9", append([]byte{1, tagExpire, 0, 1, 0, 1, 9}, make([]byte, 11)...), "expire kind 9 is unknown"},

@@ -28,6 +28,9 @@ type Publish struct {
 	Messages      []Message
 	// Only names the one group that gets the messages, which return from a dead-letter queue (apply_return.go).
 	Only string
+	// Whole says that the messages are dead letters, which keep their times and drop nothing. With Requeue they are the
+	// letters in the group Only itself. Both need LevelKeep (apply_whole.go).
+	Whole, Requeue bool
 }
 
 // Message is what a producer gives. VisibleAt and ExpiresAt are absolute, computed by the proposer from

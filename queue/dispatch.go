@@ -56,6 +56,9 @@ func (c *GroupConfig) ValidateOrdering(o Ordering) error {
 
 // Level returns the least format level of a shard that takes the publish, or 0 if any will do.
 func (p *Publish) Level() (level uint32) {
+	if p.Whole {
+		return LevelKeep
+	}
 	for i := range p.Messages {
 		switch m := &p.Messages[i]; {
 		case m.Priority != 0, p.Producer.Kind == ProducerSchedule, p.Only != "":

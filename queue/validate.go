@@ -187,6 +187,9 @@ func (p *Publish) validate() *code.Error {
 	if err := p.validateOnly(); err != nil {
 		return err
 	}
+	if p.Requeue {
+		return p.validateRequeue()
+	}
 	previous := Seq(0)
 	for i := range p.Messages {
 		m := &p.Messages[i]
