@@ -73,6 +73,20 @@ func (e exports) Gone(_ context.Context, shard uint64) (bool, error) {
 	return ok && p.Deleted, nil
 }
 
+var _ outbox.Holds = exports{}
+
+// Held implements outbox.Holds.
+func (e exports) Held() error {
+	q, _ := e.n.member.View().QueueOfShard(e.shard)
+	return e.n.member.Held(q)
+}
+
+// MayLeave implements outbox.Holds.
+func (e exports) MayLeave(ctx context.Context) error {
+	q, _ := e.n.member.View().QueueOfShard(e.shard)
+	return e.n.member.MayLeave(ctx, q)
+}
+
 // exportHops bounds how many hosts are asked to take a publish: whoever holds a replica, the leader, and its successor.
 const exportHops = 3
 

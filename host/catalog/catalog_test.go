@@ -443,6 +443,9 @@ func golden() map[string][]byte {
 		"view-layouts":    EncodeView(goldenLayouts(v)),
 		"start-redrive":   Encode(&StartRedrive{goldenRedrive}),
 		"report-redrives": Encode(&ReportRedrives{[]RedriveProgress{goldenRedrive.RedriveProgress}}),
+		"put-hold":        Encode(&PutHold{goldenHold}),
+		"end-hold":        Encode(&EndHold{3, 7}),
+		"view-holds":      EncodeView(goldenHolds(v)),
 		"view-redrives":   EncodeView(goldenRedrives(v)),
 		"create-limited":  Encode(&CreateAccessToken{limitedToken}),
 		"start-limited":   Encode(&StartTask{limitedTask()}),
@@ -558,6 +561,7 @@ func FuzzDecodeView(f *testing.F) {
 	f.Add(golden()["view-labels"])
 	f.Add(golden()["view-tasks"])
 	f.Add(golden()["view-redrives"])
+	f.Add(golden()["view-holds"])
 	f.Add(golden()["view-layouts"])
 	f.Add(golden()["view-terms"])
 	f.Fuzz(func(t *testing.T, b []byte) {

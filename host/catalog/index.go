@@ -30,7 +30,7 @@ type owned struct{ partitions, labels int }
 func (d data) fork() data {
 	d.hosts, d.incarnations = maps.Clone(d.hosts), maps.Clone(d.incarnations)
 	d.hostStates, d.removed = maps.Clone(d.hostStates), maps.Clone(d.removed)
-	d.moves, d.joinTokens = maps.Clone(d.moves), maps.Clone(d.joinTokens)
+	d.moves, d.joinTokens, d.holds = maps.Clone(d.moves), maps.Clone(d.joinTokens), maps.Clone(d.holds)
 	d.load, d.holding = maps.Clone(d.load), maps.Clone(d.holding)
 
 	d.queues, d.placements, d.created = d.queues.fork(), d.placements.fork(), d.created.fork()

@@ -28,6 +28,7 @@ const (
 	sectionRepairs      = 36
 	sectionRedrives     = 37
 	sectionTaskGrants   = 38
+	sectionHolds        = 39
 )
 
 // section is one of them, encoded.
@@ -59,6 +60,7 @@ func (d *data) sections() []section {
 		{sectionRepairs, list(d.repairs, (*encoder).repair)},
 		{sectionRedrives, listTable(&d.redrives, func(e *encoder, all []Redrive) { encodeEach(e, all, e.redrive) })},
 		{sectionTaskGrants, d.encodedTaskGrants()},
+		{sectionHolds, list(d.holds, func(e *encoder, _ uint64, h Hold) { e.hold(h) })},
 	}
 	return slices.DeleteFunc(all, func(s section) bool { return s.body == nil })
 }
@@ -148,6 +150,8 @@ func (d *decoder) section(tag uint16, out *data) {
 		unlist(d, repairBytes, out.repairs, d.repair)
 	case sectionRedrives:
 		unlistEach(d, 4+redriveBytes, func() uint64 { return d.redrivesOfQueue(out) })
+	case sectionHolds:
+		unlist(d, holdBytes, out.holds, func() (uint64, Hold) { h := d.hold(); return h.ID, h })
 	case sectionLabels:
 		d.queueLabels(out)
 	case sectionTenantLimits:

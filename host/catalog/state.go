@@ -55,6 +55,7 @@ type data struct {
 	moves        map[uint64]Move      // by shard
 	joinTokens   map[uint64]JoinToken
 	repairs      map[uint64]Repair // by host
+	holds        map[uint64]Hold
 
 	index
 	history history
@@ -73,6 +74,7 @@ func NewState() *State {
 		moves:        make(map[uint64]Move),
 		joinTokens:   make(map[uint64]JoinToken),
 		repairs:      make(map[uint64]Repair),
+		holds:        make(map[uint64]Hold),
 		index:        index{load: make(map[uint64]int), holding: make(map[uint64]int)},
 	}}
 }
@@ -172,6 +174,10 @@ func (s *State) apply(c Command, r *Result) (changed bool, _ *refusal) {
 		return s.startRedrive(c)
 	case *ReportRedrives:
 		return s.reportRedrives(c)
+	case *PutHold:
+		return s.putHold(c)
+	case *EndHold:
+		return s.endHold(c)
 	case *SetLabels:
 		return s.setLabels(c)
 	case *Replicate:

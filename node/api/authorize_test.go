@@ -25,6 +25,7 @@ var operatorsOnly = map[string]bool{
 
 	"/tierq.v1.ReplicationService/Replicate":    true,
 	"/tierq.v1.LayoutService/ChangeFleetLayout": true,
+	"/tierq.v1.BackupService/HoldLetters":       true,
 	"/tierq.v1.LayoutService/PauseRepair":       true,
 }
 

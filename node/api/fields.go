@@ -40,6 +40,8 @@ var listRules = map[protoreflect.Name]listRule{
 	"terms":     {tierqv1.MaxFilterTerms, 128, code.InvalidArgument},
 	"values":    {tierqv1.MaxFilterBytes, 32, code.InvalidArgument},
 	"prefixes":  {tierqv1.MaxFilterBytes, 32, code.InvalidArgument},
+
+	"held_queues": {maxHeldQueues, 128, code.InvalidArgument},
 }
 
 // ruleOf also bounds the pieces of a singular message, and a list that lacks a rule.

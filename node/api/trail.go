@@ -44,6 +44,7 @@ func OutcomeOf(err error) Outcome {
 var onlyReads = map[string]bool{
 	tierqv1connect.AccessServiceListTenantsProcedure:     true,
 	tierqv1connect.AccessServiceListTokensProcedure:      true,
+	tierqv1connect.BackupServiceHoldLettersProcedure:     true, // part of a save
 	tierqv1connect.CheckServiceAwaitCheckProcedure:       true,
 	tierqv1connect.CheckServiceCheckStatusProcedure:      true,
 	tierqv1connect.CheckServiceListCatchUpsProcedure:     true,

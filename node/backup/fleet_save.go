@@ -41,7 +41,7 @@ func (f Fleet) SaveAll(ctx context.Context, dir string, progress Progress) (*Man
 	for _, name := range names {
 		saved = append(saved, Tenant{name, quotasOf(all[name])})
 	}
-	s, err := newSaving(dir, base, progress)
+	s, err := newSaving(dir, base, progress, f.Note)
 	if err != nil {
 		return nil, err
 	}
@@ -60,17 +60,21 @@ func (f Fleet) SaveAll(ctx context.Context, dir string, progress Progress) (*Man
 	return s.m, s.m.write(dir)
 }
 
+// saveTenant lists the queues under the hold, so that no letter has gone to a queue that the list lacks.
 func (f Fleet) saveTenant(ctx context.Context, c Client, s *saving, tenant string) error {
-	list, err := c.ListQueues(ctx, "")
-	if err != nil {
-		return err
-	}
-	names := make([]string, len(list))
-	for i, q := range list {
-		names[i] = q.Name
-	}
-	return s.queues(ctx, c, tenant, names, func(name string) {
-		f.notef("queue %s was deleted meanwhile, and is left out", FullName(tenant, name))
+	return s.holding(ctx, c, nil, func(ctx context.Context, h *hold) error {
+		list, err := c.ListQueues(ctx, "")
+		if err != nil {
+			return err
+		}
+		names := make([]string, len(list))
+		for i, q := range list {
+			names[i] = q.Name
+		}
+		h.cover(names)
+		return s.queues(ctx, c, h, tenant, names, func(name string) {
+			f.notef("queue %s was deleted meanwhile, and is left out", FullName(tenant, name))
+		})
 	})
 }
 
@@ -95,7 +99,7 @@ func (f Fleet) Save(ctx context.Context, queues []string, dir string, progress P
 	case tenant != "" && all[tenant] == nil:
 		return nil, noTenant(tenant)
 	}
-	s, err := newSaving(dir, base, progress)
+	s, err := newSaving(dir, base, progress, f.Note)
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +108,7 @@ func (f Fleet) Save(ctx context.Context, queues []string, dir string, progress P
 	} else if len(all) > 1 {
 		f.notef("the backup names no tenant, because the host is too old to tell the token's: say --tenant")
 	}
-	if err := f.As(ctx, f.Tenant, func(c Client) error { return s.queues(ctx, c, tenant, queues, nil) }); err != nil {
+	if err := f.As(ctx, f.Tenant, func(c Client) error { return s.named(ctx, c, tenant, queues) }); err != nil {
 		return nil, err
 	}
 	return s.m, s.m.write(dir)

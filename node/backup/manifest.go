@@ -58,6 +58,8 @@ type Manifest struct {
 	Queues  []Queue  `json:"queues"`
 	// Checksum is CRC-32C, 8 hexadecimal digits, of the encoding with it empty.
 	Checksum string `json:"checksum"`
+	// Doubt is set by a save that could not hold the letters between its queues, and says why. It is not stored.
+	Doubt string `json:"-"`
 }
 
 // Queue is one queue of a backup.

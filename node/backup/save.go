@@ -66,13 +66,15 @@ func pause(ctx context.Context, d time.Duration) {
 
 // Save writes a backup of queues to a directory, which it makes, or which a save that did not end has left. The manifest comes
 // last, when all else is durable: without it the directory is no backup. Each partition is whole, at one index of its own.
+// A letter that moves between the queues meanwhile is in at least one of them; if that is not sure, Manifest.Doubt and
+// the default logger say so.
 // The backup names no tenant; Fleet.Save writes one that does.
 func Save(ctx context.Context, from Source, queues []string, dir string, progress Progress) (*Manifest, error) {
-	s, err := newSaving(dir, nil, progress)
+	s, err := newSaving(dir, nil, progress, nil)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.queues(ctx, from, "", queues, nil); err != nil {
+	if err := s.named(ctx, from, "", queues); err != nil {
 		return nil, err
 	}
 	return s.m, s.m.write(dir)
@@ -84,19 +86,28 @@ type saving struct {
 	dir      string
 	base     *base // nil: none
 	progress Progress
+	note     func(text string) // may be nil
 }
 
-func newSaving(dir string, base *base, progress Progress) (*saving, error) {
+func newSaving(dir string, base *base, progress Progress, note func(string)) (*saving, error) {
 	m, err := newManifest()
 	if err != nil {
 		return nil, err
 	}
-	return &saving{m: m, dir: dir, base: base, progress: progress.inTurn()}, prepare(dir)
+	return &saving{m: m, dir: dir, base: base, progress: progress.inTurn(), note: note}, prepare(dir)
+}
+
+// named saves some queues of a tenant under a hold.
+func (s *saving) named(ctx context.Context, from Source, tenant string, names []string) error {
+	return s.holding(ctx, from, names, func(ctx context.Context, h *hold) error {
+		return s.queues(ctx, from, h, tenant, names, nil)
+	})
 }
 
 // queues saves some queues of a tenant, and adds them to the manifest in their order. If onDeleted is set, a queue that
 // does not exist is left out.
-func (s *saving) queues(ctx context.Context, from Source, tenant string, names []string, onDeleted func(string)) error {
+func (s *saving) queues(ctx context.Context, from Source, h *hold, tenant string, names []string,
+	onDeleted func(string)) error {
 	seen := map[string]bool{}
 	var list []Queue
 	for _, name := range names {
@@ -117,6 +128,7 @@ func (s *saving) queues(ctx context.Context, from Source, tenant string, names [
 		if err != nil {
 			return fmt.Errorf("queue %s: %w", q.Name, err)
 		}
+		h.saved(q.Name)
 		return nil
 	})
 	if err != nil {

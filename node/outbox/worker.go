@@ -60,6 +60,8 @@ func (w *worker) run() {
 		err := s.run()
 		w.learn(s)
 		switch {
+		case err == nil && s.held != nil && !s.more:
+			w.awaitBackup(s)
 		case err == nil && !s.more && s.stuck == nil:
 			w.park(nil)
 			if w.b.ends(w) {
@@ -142,6 +144,7 @@ type step struct {
 	w     *worker
 	group queue.GroupInfo
 	low   queue.Seq
+	first queue.Address // of the letter with the number low
 
 	entries  []queue.ExpireEntry
 	exported int
@@ -150,6 +153,7 @@ type step struct {
 	progress bool    // something moved
 	more     bool    // there may be more to do at once
 	stuck    *Parked // the first letter that does not go on, and why
+	held     error   // a backup keeps the letters here
 }
 
 func (s *step) run() error {
@@ -168,9 +172,14 @@ func (s *step) run() error {
 	if !ok {
 		return code.New(code.UnknownQueue, "the queue of shard %d is not known here now", o.Shard)
 	}
-	s.low = queue.Seq(list[0].ExportNumber)
+	if s.low, s.first = queue.Seq(list[0].ExportNumber), list[0].Address; s.isHeld() {
+		return s.giveBack(list)
+	}
 	from := Origin{Queue: name, Partition: partition, Group: s.group.Name, Shard: o.Shard}
 	s.publish(list, from)
+	if ok, err := s.mayMark(); !ok {
+		return err
+	}
 	s.choose(list, from)
 	if err := s.propose(); err != nil {
 		return err

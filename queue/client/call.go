@@ -32,6 +32,7 @@ type apis struct {
 	check    func() tierqv1connect.CheckServiceClient
 
 	replication func() tierqv1connect.ReplicationServiceClient
+	backup      func() tierqv1connect.BackupServiceClient
 	layout      func() tierqv1connect.LayoutServiceClient
 	redrive     func() tierqv1connect.RedriveServiceClient
 	schedule    func() tierqv1connect.ScheduleServiceClient
@@ -57,6 +58,7 @@ func newAPIs(hc connect.HTTPClient, scheme, addr string) *apis {
 		check:    stubs(tierqv1connect.NewCheckServiceClient, hc, base),
 
 		replication: stubs(tierqv1connect.NewReplicationServiceClient, hc, base),
+		backup:      stubs(tierqv1connect.NewBackupServiceClient, hc, base),
 		layout:      stubs(tierqv1connect.NewLayoutServiceClient, hc, base),
 		redrive:     stubs(tierqv1connect.NewRedriveServiceClient, hc, base),
 		schedule:    stubs(tierqv1connect.NewScheduleServiceClient, hc, base),

@@ -30,6 +30,8 @@ func (c *Client) raiseFor(ctx context.Context, command catalog.Command) error {
 		return c.requireLevel(ctx, catalog.LevelLayouts, "repairs")
 	case *catalog.StartRedrive, *catalog.ReportRedrives:
 		return c.requireLevel(ctx, catalog.LevelRedrives, "redrives in the fleet")
+	case *catalog.PutHold, *catalog.EndHold:
+		return c.requireLevel(ctx, catalog.LevelKeep, "holds for backups")
 	case *catalog.PutTenant:
 		tenant, needed = command.Tenant.Name, command.Tenant.Limits != catalog.Limits{}
 	case *catalog.CreateQueue, *catalog.GrowQueue, *catalog.MoveQueue:

@@ -12,12 +12,14 @@ import (
 // reportEvery is how often the progress of all tasks goes to the catalog, in one command.
 const reportEvery = time.Second
 
-// driver keeps one run for each active task while this host leads the catalog. Without tasks it has no timer.
+// driver keeps one run for each active task while this host leads the catalog. Without tasks and holds it has no
+// timer.
 type driver struct {
 	Options
 	runs     map[uint64]*run        // by source queue
 	redrives map[[2]uint64]*redrive // by queue and id
 	led      bool                   // this host led the catalog at the last look
+	renewals renewals
 	running  sync.WaitGroup
 }
 
@@ -26,7 +28,7 @@ func (d *driver) drive(ctx context.Context) {
 	var report <-chan time.Time
 	for ctx.Err() == nil {
 		changed := d.Member.Changed()
-		if d.follow(ctx); report == nil && len(d.runs)+len(d.redrives) > 0 {
+		if d.follow(ctx); report == nil && len(d.runs)+len(d.redrives)+len(d.renewals) > 0 {
 			report = time.After(reportEvery)
 		}
 		select {
@@ -35,6 +37,7 @@ func (d *driver) drive(ctx context.Context) {
 		case <-report:
 			d.report(ctx)
 			d.reportRedrives(ctx)
+			d.endLapsedHolds(ctx)
 			report = nil
 		}
 	}
@@ -44,9 +47,11 @@ func (d *driver) drive(ctx context.Context) {
 func (d *driver) follow(ctx context.Context) {
 	v, leads := d.Member.View(), d.Member.LeadsCatalog()
 	var active []catalog.Task
+	var holds map[uint64]catalog.Hold
 	if leads {
-		active = v.ActiveTasks()
+		active, holds = v.ActiveTasks(), v.Holds()
 	}
+	d.renewals = d.renewals.after(holds, time.Now())
 	wanted := make(map[uint64]*run, len(active))
 	for _, task := range active {
 		r := d.runs[task.SourceID]

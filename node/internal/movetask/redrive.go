@@ -140,6 +140,9 @@ func (r *redrive) lacksDeadLetterQueue() bool {
 
 // clearDoubt takes one more step, so that a cancel leaves no letter in both queues.
 func (r *redrive) clearDoubt(ctx context.Context) {
+	if dead, _ := r.Member.View().QueueByID(r.moved.DeadLetterQueueID); r.doubt {
+		r.outlastHold(ctx, dead)
+	}
 	ctx, cancel := context.WithTimeout(ctx, lastStepPatience)
 	defer cancel()
 	r.recount, r.pace = false, nil

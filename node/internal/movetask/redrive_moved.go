@@ -29,6 +29,9 @@ func (r *redrive) returnMoved(ctx context.Context, most int) (next uint64, _ err
 	if r.dead.ID == 0 {
 		return 0, code.New(code.UnknownQueue, "the dead-letter queue %s was deleted", r.moved.DeadLetterQueue)
 	}
+	if err := r.Member.Held(r.dead); err != nil {
+		return 0, err
+	}
 	letters, next, err := r.moved.page(ctx, place{r.at.Part - uint32(len(r.moved.Ends)), r.at.From}, most, true)
 	if err != nil {
 		return 0, err
@@ -36,6 +39,12 @@ func (r *redrive) returnMoved(ctx context.Context, most int) (next uint64, _ err
 	letters = upTo(letters, r.end(r.at.Part))
 	parcels, tooLarge := r.pack(letters)
 	stored, failed := r.send(ctx, parcels)
+	if len(stored) > 0 {
+		if err := r.Member.MayLeave(ctx, r.dead); err != nil {
+			r.doubt = true
+			return 0, err
+		}
+	}
 	removed, err := remove(ctx, r.Carry, r.dead, stored)
 	r.at.Redriven += removed
 	switch {

@@ -95,7 +95,7 @@ func (r *run) work(ctx context.Context) error {
 		if _, ends := errors.AsType[failure](err); ends || finished {
 			return err
 		}
-		if err != nil && ctx.Err() == nil {
+		if err != nil && ctx.Err() == nil && r.Member.Held(r.source.queue) == nil {
 			r.OnFailure(ctx, r.source.queue.Name, err)
 		}
 		if next = r.pace.next(); r.moved == before {
@@ -107,6 +107,9 @@ func (r *run) work(ctx context.Context) error {
 
 // clearDoubt moves the messages in doubt, so that a cancel or a failure leaves none in both queues.
 func (r *run) clearDoubt(ctx context.Context) {
+	if r.doubt.messages > 0 {
+		r.outlastHold(ctx, r.source.queue)
+	}
 	ctx, cancel := context.WithTimeout(ctx, doubtPatience)
 	defer cancel()
 	for pause := time.Duration(0); r.doubt.messages > 0; pause = idlePause {
@@ -128,6 +131,9 @@ func (r *run) step(ctx context.Context, most int) (finished bool, err error) {
 		if _, err := r.destination(ctx, r.task.Destination); err != nil {
 			return false, err
 		}
+	}
+	if r.Member.Held(r.source.queue) != nil {
+		return false, nil
 	}
 	began := time.Now()
 	letters, err := r.take(ctx, max(min(most, r.pace.allowed(began)), 1))
@@ -191,7 +197,7 @@ func (r *run) move(ctx context.Context, letters []*tierqv1.Message) error {
 			unsure = true
 		}
 	}
-	open, err := r.source.ack(ctx, stored)
+	open, err := r.ack(ctx, stored)
 	r.moved += uint64(len(stored) - len(open))
 	r.pace.spend(len(stored))
 	if unsure || len(open) > 0 {
@@ -202,6 +208,19 @@ func (r *run) move(ctx context.Context, letters []*tierqv1.Message) error {
 	r.source.release(ctx, append(rest, open...), false)
 	// A passing fault goes before a failure, so that the messages in front of the failing one are moved first.
 	return cmp.Or(err, cmp.Or(errs...), failed)
+}
+
+// ack finishes the letters that are stored, unless a backup holds them. It returns the others, with the reason.
+func (r *run) ack(ctx context.Context, stored []*tierqv1.Message) (open []*tierqv1.Message, _ error) {
+	if len(stored) == 0 {
+		return nil, nil
+	}
+	asking, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
+	defer cancel()
+	if err := r.Member.MayLeave(asking, r.source.queue); err != nil {
+		return stored, err
+	}
+	return r.source.ack(ctx, stored)
 }
 
 // count notes the progress, and says whether the source has nothing left to move. While messages are in doubt, each ack
