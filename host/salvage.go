@@ -45,8 +45,9 @@ type SalvageShard struct {
 	Last      uint64 // the last entry of its log
 	LastTerm  uint64
 	Standing  Standing
-	NoLog     bool // The log is gone, so the entries that the store had not flushed are lost.
-	Unborn    bool // The partition was never used, as far as this host knows. It has no state to stream.
+	NoLog     bool  // The log is gone, so the entries that the store had not flushed are lost.
+	Unborn    bool  // The partition was never used, as far as this host knows. It has no state to stream.
+	Damage    error // The stored state cannot be opened, so Replica is 0.
 }
 
 // OpenSalvage opens the data directory of a stopped host. A host that runs, or a directory that does not know its fleet's queues,
@@ -126,6 +127,12 @@ func (s *Salvage) HostID() uint64 { return s.id.HostID() }
 // Fleet returns the fleet's id.
 func (s *Salvage) Fleet() string { return s.id.Fleet() }
 
+// IsOtherFullHost says whether dir is the data directory of another full host of the same fleet.
+func (s *Salvage) IsOtherFullHost(dir string) bool {
+	id, err := datadir.ReadIdentity(dir)
+	return err == nil && id.Fleet() == s.Fleet() && id.HostID() != s.HostID() && id.Role() == catalog.HostFull.String()
+}
+
 // Shards lists the partitions of a tenant's queues, by name and number, as this host last knew them; tenant "" is the default one. A
 // partition of which it has no full replica has Replica 0.
 func (s *Salvage) Shards(tenant string) ([]SalvageShard, error) {
@@ -163,7 +170,10 @@ func (s *Salvage) shard(q catalog.Queue, number uint32, shard uint64) (SalvageSh
 		}
 	}
 	m, err := openState(s.store, shard)
-	if err != nil {
+	if IsDamagedState(err) {
+		out.Damage = err
+		return out, nil
+	} else if err != nil {
 		return out, err
 	}
 	out.Replica, out.Applied, out.Term, out.Commit = r.ID, m.Meta().Applied, rs.State.Term, rs.State.Commit
@@ -228,14 +238,17 @@ const tailBytes = 4 << 20
 // is among them, as far as it reached this host. save then gets the state.
 // A state that lacks no entry, like a cold replica's, is not copied. Calls may run side by side.
 func (s *Salvage) Stream(sh SalvageShard, work string, save func(*queue.Frozen) error) (err error) {
+	return s.rebuild(sh, work, func(m *queue.QueueStateMachine) error { return saveFrozen(m, save) })
+}
+
+func (s *Salvage) rebuild(sh SalvageShard, work string, use func(*queue.QueueStateMachine) error) (err error) {
 	errTail := errors.New("the log has further commands")
 	if sh.Applied > 0 && s.eachOfTail(sh, func(queue.Index, []byte) error { return errTail }) == nil {
 		m, err := openState(s.store, sh.Shard)
 		if err != nil {
 			return err
 		}
-		z := m.Freeze()
-		return errors.Join(save(z), z.Close())
+		return use(m)
 	}
 	st, err := store.Open(work, store.Options{})
 	if err != nil {
@@ -259,8 +272,7 @@ func (s *Salvage) Stream(sh SalvageShard, work string, save func(*queue.Frozen) 
 	if err := begin(sh, m); err != nil {
 		return err
 	}
-	z := m.Freeze()
-	return errors.Join(save(z), z.Close())
+	return use(m)
 }
 
 func openState(st *store.Store, shard uint64) (*queue.QueueStateMachine, error) {

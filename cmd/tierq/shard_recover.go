@@ -23,7 +23,8 @@ func shardRecover(a *app) *cobra.Command {
 		Long: "Take the queues of a stopped full host, with all that its Raft log has, into a backup, from which `tierq snapshot restore`\n" +
 			"makes new shards. It says what may be lost and asks for the number that it names, or takes it by --accept. It changes\n" +
 			"nothing in the data directory. --other names data directories, or copies of their wal directories, of other stopped hosts, as of the\n" +
-			"witness: their logs tell how far the shards had got.",
+			"witness: their logs tell how far the shards had got. A partition that this host lacks is taken\n" +
+			"from the data directory of another full host, or else recovered empty.",
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			p, err := openPlan(args[0], others, tenant, queues)
@@ -38,13 +39,13 @@ func shardRecover(a *app) *cobra.Command {
 				return ifCancelled(err, "nothing was done")
 			}
 			m, err := p.SaveContext(cmd.Context(), args[1], a.reporter("recovered"))
-			if err != nil {
+			if m == nil {
 				return ifCancelled(err, "%s has no backup yet: repeat the command", args[1])
 			}
 			fmt.Fprintf(a.err, "%d queues are in %s: restore them into a new fleet by %s, or each into this fleet "+
 				"with --queue and --replace\n", len(m.Queues), args[1],
 				advice.Command("tierq snapshot restore %s", args[1]))
-			return nil
+			return err
 		},
 	}
 	f := c.Flags()
@@ -85,8 +86,8 @@ func (a *app) confirm(ctx context.Context, p *backup.Plan, accept uint64, given 
 	n := p.Number()
 	fmt.Fprintf(a.err, "All up to LAST_INDEX is kept. What was written behind it, up to MAY_BE_LOST log entries with their messages and acks, is lost, and\n"+
 		"acked messages may come again. Receipts and producers of before are refused. The other copies must never be started again.\n")
-	if names := p.Missing(); len(names) > 0 {
-		fmt.Fprintf(a.err, "This host has not all of %s: that is left out.\n", strings.Join(names, ", "))
+	if names := p.LeftOut(); len(names) > 0 {
+		fmt.Fprintf(a.err, "This host has no partition of %s: that is left out.\n", strings.Join(names, ", "))
 	}
 	for i := range p.Shards {
 		if s := &p.Shards[i]; s.Warning() != "" {

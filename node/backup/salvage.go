@@ -24,6 +24,7 @@ import (
 type Plan struct {
 	Shards  []PlanShard
 	salvage *host.Salvage
+	others  []*host.Salvage // opened for the partitions that salvage lacks
 	tenants []Tenant
 }
 
@@ -33,14 +34,19 @@ type PlanShard struct {
 	// Known is the greatest index that any other log which was looked at has; 0: none was looked at that has the shard.
 	Known     uint64
 	KnownTerm uint64
+
+	from    *host.Salvage
+	leftOut bool
 }
 
-// NoCopy says that this host has no full replica of the partition.
+// NoCopy says that none of the data directories has a full replica of the partition.
 func (s *PlanShard) NoCopy() bool { return s.Replica == 0 }
 
 // Warning says why the replica's state may be wrong; "" if no check has found a fault.
 func (s *PlanShard) Warning() string {
 	switch {
+	case s.NoCopy() && s.from != nil && !s.leftOut:
+		return s.lostWarning()
 	case s.Standing.Quarantined:
 		return fmt.Sprintf("the replica is quarantined (%s), and the recovery keeps its faults: "+
 			"use another host's directory or a backup if you can", s.Standing.Reason)
@@ -84,7 +90,7 @@ func openPlan(dir string, others []string, tenant string, names []string) (*Plan
 	}
 	p := &Plan{salvage: s}
 	if err := p.fill(others, tenant, names); err != nil {
-		return nil, errors.Join(err, s.Close())
+		return nil, errors.Join(err, p.Close())
 	}
 	return p, nil
 }
@@ -139,7 +145,7 @@ func (p *Plan) fill(others []string, tenant string, names []string) error {
 		if s.Unborn && k.last > 0 { // This host has missed the birth.
 			s.Unborn, s.Replica = false, 0
 		}
-		p.Shards = append(p.Shards, PlanShard{SalvageShard: s, Known: k.last, KnownTerm: k.term})
+		p.Shards = append(p.Shards, PlanShard{SalvageShard: s, Known: k.last, KnownTerm: k.term, from: p.salvage})
 	}
 	for _, n := range names {
 		if !found[n] {
@@ -149,6 +155,10 @@ func (p *Plan) fill(others []string, tenant string, names []string) error {
 	if len(p.Shards) == 0 {
 		return errors.New("this host knows no queue to recover")
 	}
+	if err := p.borrow(others); err != nil {
+		return err
+	}
+	p.leaveOutOthersQueues()
 	return nil
 }
 
@@ -201,11 +211,20 @@ func (p *Plan) nameOf(s *PlanShard) string {
 	return s.Queue.Name
 }
 
-// Close ends the plan and releases the data directory.
-func (p *Plan) Close() error { return p.salvage.Close() }
+// Close ends the plan and releases the data directories.
+func (p *Plan) Close() error {
+	err := p.salvage.Close()
+	for _, other := range p.others {
+		err = errors.Join(err, other.Close())
+	}
+	return err
+}
 
-// Save writes what the plan keeps as a backup: of each queue of which this host has every partition, the state with all that the
-// log has. Restoring it is the other half of the recovery.
+// Save writes what the plan keeps as a backup: each partition's state with all that its log has. A partition without a
+// copy is saved empty. Restoring the backup is the other half of the recovery.
+//
+// A partition that proves damaged is saved empty too. Save then returns the manifest and an error that names the
+// partition.
 func (p *Plan) Save(dir string, progress Progress) (*Manifest, error) {
 	return p.SaveContext(context.Background(), dir, progress)
 }
@@ -221,10 +240,6 @@ func (p *Plan) SaveContext(ctx context.Context, dir string, progress Progress) (
 	if err := prepare(dir); err != nil {
 		return nil, err
 	}
-	missing := map[string]bool{}
-	for _, n := range p.Missing() {
-		missing[n] = true
-	}
 	type part struct {
 		*PlanShard
 		queue int // in m.Queues
@@ -232,7 +247,7 @@ func (p *Plan) SaveContext(ctx context.Context, dir string, progress Progress) (
 	var parts []part
 	for i := range p.Shards {
 		s := &p.Shards[i]
-		if missing[p.nameOf(s)] {
+		if s.leftOut {
 			continue
 		}
 		if s.Partition == 0 {
@@ -242,12 +257,21 @@ func (p *Plan) SaveContext(ctx context.Context, dir string, progress Progress) (
 			q.Labels, q.Partitions = s.Queue.Labels, make([]Partition, len(s.Queue.Shards))
 			m.Queues = append(m.Queues, q)
 		}
-		parts = append(parts, part{s, len(m.Queues) - 1})
+		if !s.NoCopy() {
+			parts = append(parts, part{s, len(m.Queues) - 1})
+		}
 	}
 	progress = progress.inTurn()
-	err = sidebyside.Do(len(parts), func(i int) (err error) {
+	damage := make([]error, len(parts))
+	err = sidebyside.Do(len(parts), func(i int) error {
 		s, q := parts[i].PlanShard, &m.Queues[parts[i].queue]
-		if q.Partitions[s.Partition], err = p.saveShard(ctx, s, dir, m.fileOf(q, int(s.Partition)), progress); err != nil {
+		switch saved, err := p.saveShard(ctx, s, dir, m.fileOf(q, int(s.Partition)), progress); {
+		case err == nil:
+			q.Partitions[s.Partition] = saved
+		case host.IsDamagedState(err):
+			damage[i] = fmt.Errorf("queue %s, partition %d is damaged, and EMPTY in the backup: %w",
+				p.nameOf(s), s.Partition, err)
+		default:
 			return fmt.Errorf("queue %s, partition %d: %w", p.nameOf(s), s.Partition, err)
 		}
 		return nil
@@ -256,31 +280,42 @@ func (p *Plan) SaveContext(ctx context.Context, dir string, progress Progress) (
 		return nil, err
 	}
 	if len(m.Queues) == 0 {
-		return nil, errors.New("this host has no queue whole: use another host")
+		return nil, errors.New("this host has no partition of these queues: use another host")
 	}
-	return m, m.write(dir)
+	for i, shards := range slices.DeleteFunc(p.byQueue(), func(q []PlanShard) bool { return q[0].leftOut }) {
+		if err := p.saveLost(ctx, dir, m, &m.Queues[i], shards); err != nil {
+			return nil, fmt.Errorf("queue %s: %w", p.nameOf(&shards[0]), err)
+		}
+	}
+	if err := m.write(dir); err != nil {
+		return nil, err
+	}
+	return m, errors.Join(damage...)
 }
 
-func (p *Plan) saveShard(ctx context.Context, s *PlanShard, dir, file string,
-	progress Progress) (out Partition, err error) {
+func (p *Plan) saveShard(ctx context.Context, s *PlanShard, dir, file string, progress Progress) (Partition, error) {
 	if s.Unborn {
 		return Partition{Shard: s.Shard, Unborn: true}, ctx.Err()
 	}
-	work := filepath.Join(dir, fmt.Sprint(workPrefix, s.Shard, tempSuffix))
-	if err := os.Mkdir(work, 0o700); err != nil { // fails if somebody has put a link there meanwhile
-		return out, err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(work)) }()
-	err = p.salvage.Stream(s.SalvageShard, filepath.Join(work, "state"), func(z *queue.Frozen) error {
-		var err error
-		out, err = writeStream(dir, file, meterOf(progress, p.nameOf(s), int(s.Partition), 0), func(w io.Writer) error {
+	out, err := p.saveStream(ctx, s, s.from.Stream, dir, file, progress)
+	out.Salvaged = &Salvaged{Host: s.from.HostID(), Replica: uint64(s.Replica), Term: s.Term,
+		AppliedIndex: uint64(s.Applied), CommitIndex: s.Commit, LastIndex: s.Last, LastEntryTerm: s.LastTerm}
+	return out, err
+}
+
+type streamFunc func(sh host.SalvageShard, work string, save func(*queue.Frozen) error) error
+
+func (p *Plan) saveStream(ctx context.Context, s *PlanShard, stream streamFunc, dir, file string,
+	progress Progress) (out Partition, err error) {
+	meter := meterOf(progress, p.nameOf(s), int(s.Partition), 0)
+	save := func(z *queue.Frozen) (err error) {
+		out, err = writeStream(dir, file, meter, func(w io.Writer) error {
 			w = untilDone{ctx, w}
 			return new(swarm.Installer).Save(w, s.Shard, uint64(z.Meta.Applied), z.Meta.FormatLevel, z.Each, nil)
 		})
 		return err
-	})
-	out.Salvaged = &Salvaged{Host: p.salvage.HostID(), Replica: uint64(s.Replica), Term: s.Term, AppliedIndex: uint64(s.Applied),
-		CommitIndex: s.Commit, LastIndex: s.Last, LastEntryTerm: s.LastTerm}
+	}
+	err = inWorkDir(dir, s.Shard, func(work string) error { return stream(s.SalvageShard, work, save) })
 	return out, err
 }
 
