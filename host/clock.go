@@ -20,9 +20,7 @@ const (
 	wallAgreement = 500 * time.Millisecond
 	// wallStep is the greatest step that a host takes up when no other host can be asked.
 	wallStep = time.Hour
-	// firstReads is how often the wall clock is read after the start, until another host was heard of, for wallInterval at most.
-	firstReads = 50 * time.Millisecond
-	// skewedReads is how often it is read while it is not taken up.
+	// skewedReads is how often it is read while it is refused or disputed.
 	skewedReads = time.Second
 )
 
@@ -47,14 +45,22 @@ type Clock struct {
 	accepted  int64         // unix ms that was last taken up
 	at        time.Duration // boot time of that
 	nextRead  time.Duration // boot time of the next reading
-	begun     time.Duration // boot time at which the clock was made
-	compared  bool          // the clock was compared with another host's since then
 	skewed    bool
 	tolerated time.Duration // the offset that an operator has accepted
-	peers     func() []time.Duration
+	standing  clockStanding
+	confirmed bool // accepted is a time that a majority or an operator has confirmed
+	insisted  bool // an operator has accepted it, and no majority has agreed since
+	// In a dispute, the right time may lie from earliest to latest after accepted.
+	earliest, latest time.Duration
+
+	peers          func() []time.Duration
+	confirmedPeers func() []time.Duration // the same for the hosts' confirmed times
+	single         func() bool            // no other host has a say
 
 	// onSkew, if set, hears whenever the wall clock is refused, or taken up again. It is called under mu.
 	onSkew func(refused bool)
+	// onDispute is the same for the beginning and the end of a dispute.
+	onDispute func(disputed bool)
 }
 
 // newClock takes up the wall clock as it is until the first other host can be asked. peers returns how far ahead of this host's wall
@@ -62,7 +68,8 @@ type Clock struct {
 func newClock(wall func() time.Time, boot func() time.Duration, peers func() []time.Duration) *Clock {
 	c := &Clock{wall: wall, boot: boot, peers: peers}
 	c.accepted, c.at = wall().UnixMilli(), boot()
-	c.begun, c.nextRead = c.at, c.at
+	c.nextRead = c.at
+	c.confirmedPeers, c.single = func() []time.Duration { return nil }, func() bool { return true }
 	return c
 }
 
@@ -77,8 +84,30 @@ func (c *Clock) LeaseClock() func() time.Duration {
 	return func() time.Duration { return c.boot() + c.ahead() }
 }
 
-// Wall returns the accepted wall time. It fails with CLOCK_SKEW while this host's clock differs from the fleet's.
+// Wall returns the accepted wall time, which in a dispute is the earliest that may be right. It fails with CLOCK_SKEW
+// while this host's clock differs from the fleet's.
 func (c *Clock) Wall() (queue.Stamp, error) {
+	t, err := c.now()
+	return t.earliest, err
+}
+
+// Compared is Wall for acts that cannot be undone. It also fails until the clock was compared with another host's.
+func (c *Clock) Compared() (queue.Stamp, error) {
+	t, err := c.now()
+	if t.uncompared {
+		return 0, code.New(code.ClockSkew, "this host has not compared its clock with another host's yet: "+
+			"repeat the call, or ask another host")
+	}
+	return t.earliest, err
+}
+
+// hostTime is the range in which the right time lies. An uncompared clock has only its own word for that.
+type hostTime struct {
+	earliest, latest queue.Stamp
+	uncompared       bool
+}
+
+func (c *Clock) now() (hostTime, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.boot()
@@ -86,46 +115,79 @@ func (c *Clock) Wall() (queue.Stamp, error) {
 		c.readLocked(now)
 	}
 	if c.skewed {
-		return 0, code.New(code.ClockSkew, "%s", code.ClockSkew.Info().Text)
+		return hostTime{}, code.New(code.ClockSkew, "%s", code.ClockSkew.Info().Text)
 	}
-	return c.goesByLocked(now), nil
+	earliest, doubt := c.goesByLocked(now), queue.Stamp((c.latest - c.earliest).Milliseconds())
+	return hostTime{earliest: earliest, latest: earliest + doubt, uncompared: c.standing == clockUncompared}, nil
+}
+
+// confirmedMs implements peer.Config.ConfirmedMs.
+func (c *Clock) confirmedMs() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.confirmed {
+		return 0
+	}
+	return c.accepted + (c.boot() - c.at).Milliseconds()
 }
 
 func (c *Clock) goesByLocked(now time.Duration) queue.Stamp {
 	if c.ahead != nil {
 		now += c.ahead()
 	}
-	return queue.Stamp(c.accepted + (now - c.at).Milliseconds())
+	return queue.Stamp(c.accepted + (now - c.at + c.earliest).Milliseconds())
 }
 
-// readLocked reads the wall clock and takes it up if the reachable hosts agree, or, when there are none, if it has made no great
-// step.
+// readLocked reads the wall clock, and decides which time the host goes by (DESIGN.md#clocks).
 func (c *Clock) readLocked(now time.Duration) {
 	wall, others := c.wall().UnixMilli(), c.peers()
-	c.compared = c.compared || len(others) > 0
-	c.nextRead = now + wallInterval
-	if !c.compared && now-c.begun < wallInterval {
-		c.nextRead = now + firstReads
-	}
-	step, was := c.stepLocked(wall, now), c.skewed
-	switch low, high := medians(append(others, 0)); {
+	step, wasSkewed, wasDisputed := c.stepLocked(wall, now), c.skewed, c.standing == clockDisputed
+	c.standing, c.earliest, c.latest = clockAgreed, 0, 0
+	confirms := false
+	switch low, high := medians(append(slices.Clone(others), 0)); {
 	case len(others) == 0:
-		c.skewed = step.Abs() > wallStep
-	case agrees(low, 0) && agrees(high, 0):
-		c.skewed, c.tolerated = false, 0
+		c.skewed, confirms = step.Abs() > wallStep, c.single()
+		if !confirms && !c.confirmed {
+			c.standing = clockUncompared
+		}
+	case hasMajority(others):
+		c.skewed, c.tolerated, c.insisted, confirms = false, 0, false, true
 	case agrees(low, 0) || agrees(high, 0): // as many say so as not: the one whose clock has stepped is wrong
-		c.skewed = step.Abs() > wallAgreement
+		c.skewed, c.standing = step.Abs() > wallAgreement, clockDisputed
 	default:
 		c.skewed = c.tolerated == 0 || !agrees(nearer(low, high), c.tolerated)
+		c.confirmed, c.insisted, confirms = false, !c.skewed, true
 	}
-	if c.onSkew != nil && c.skewed != was {
+	if !c.skewed && (confirms || !c.confirmed) {
+		c.accepted, c.at, c.confirmed, step = wall, now, confirms, 0
+	}
+	disputed := c.standing == clockDisputed
+	if disputed && !c.skewed && !c.insisted {
+		confirmed := c.confirmedPeers()
+		if c.confirmed {
+			confirmed = append(confirmed, -step)
+		}
+		earliest, latest := possibleTimes(others, confirmed)
+		c.earliest, c.latest = earliest+step, latest+step
+	}
+	c.nextRead = now + c.pauseLocked()
+	if c.onSkew != nil && c.skewed != wasSkewed {
 		c.onSkew(c.skewed)
 	}
-	if c.skewed {
-		c.nextRead = now + skewedReads
-	} else {
-		c.accepted, c.at = wall, now
+	if c.onDispute != nil && disputed != wasDisputed {
+		c.onDispute(disputed)
 	}
+}
+
+// pauseLocked is the time until the next reading.
+func (c *Clock) pauseLocked() time.Duration {
+	switch {
+	case c.standing == clockUncompared:
+		return 0
+	case c.skewed || c.standing == clockDisputed:
+		return skewedReads
+	}
+	return wallInterval
 }
 
 // logSkew tells that the wall clock is refused, or taken up again.
@@ -152,6 +214,8 @@ type ClockReading struct {
 	Offset  time.Duration // how far the median of the reachable hosts, this one included, is ahead of Wall
 	Asked   int           // other hosts that are reachable
 	Refused bool          // the wall clock is not taken up: calls are refused with CLOCK_SKEW
+	// Disputed says that the reachable hosts' clocks differ, and that no majority decides.
+	Disputed bool
 }
 
 // Reading reads the wall clock again and says what has become of it.
@@ -162,6 +226,7 @@ func (c *Clock) Reading() ClockReading {
 	c.readLocked(now)
 	return ClockReading{
 		Wall: queue.Stamp(c.wall().UnixMilli()), GoesBy: c.goesByLocked(now), Offset: nearer(medians(append(others, 0))), Asked: len(others), Refused: c.skewed,
+		Disputed: c.standing == clockDisputed,
 	}
 }
 
@@ -171,7 +236,8 @@ func (c *Clock) Accept() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.accepted, c.at, c.skewed = c.wall().UnixMilli(), c.boot(), false
-	c.tolerated = 0
+	c.tolerated, c.earliest, c.latest = 0, 0, 0
+	c.standing, c.confirmed, c.insisted = clockAgreed, true, true
 	if offset := nearer(medians(append(c.peers(), 0))); !agrees(offset, 0) {
 		c.tolerated = offset
 	}
@@ -197,30 +263,4 @@ func nearer(low, high time.Duration) time.Duration {
 		return low
 	}
 	return high
-}
-
-// shardClock remembers a shard's clock as this host last applied it, and when.
-type shardClock struct {
-	mu    sync.Mutex
-	clock queue.Stamp
-	at    time.Duration // boot time
-}
-
-// observe takes up a clock that was applied at a boot time.
-func (s *shardClock) observe(clock queue.Stamp, at time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if clock > s.clock {
-		s.clock, s.at = clock, at
-	}
-}
-
-// now returns the shard's clock, moved by the boot time since.
-func (s *shardClock) now(boot time.Duration) queue.Stamp {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.clock == 0 {
-		return 0
-	}
-	return s.clock + queue.Stamp((boot - s.at).Milliseconds())
 }

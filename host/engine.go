@@ -148,14 +148,21 @@ func (e *engine) logMarks(shard uint64) (LogMarks, bool) {
 
 // stamp implements RaftHost.Stamp.
 func (e *engine) stamp(shard uint64) (queue.Stamp, error) {
-	wall, err := e.clock.Wall()
+	t, err := e.timeOf(shard)
+	return t.Stamp, err
+}
+
+// timeOf implements RaftHost.Time.
+func (e *engine) timeOf(shard uint64) (ShardTime, error) {
+	t, err := e.clock.now()
 	if err != nil {
-		return 0, err
+		return ShardTime{}, err
 	}
+	var clock queue.Stamp
 	if r, ok := e.replicas.Load(shard); ok {
-		return max(wall, r.(*running).clock.now(e.clock.Boot())), nil
+		clock = r.(*running).clock.now(e.clock.Boot())
 	}
-	return wall, nil
+	return shardTime(t, clock), nil
 }
 
 // ownLeader returns the leader that this host's replica knows. The engine's event names a new leader before GetLeaderID

@@ -33,9 +33,11 @@ func (h *RaftHost) Propose(ctx context.Context, shard uint64, cmd []byte) (queue
 	return h.engine.propose(ctx, shard, cmd)
 }
 
-// Stamp returns the time for a shard's next command. That is the accepted wall clock, or the shard's last applied clock
-// plus the boot time since, whichever is greater. The error is CLOCK_SKEW while this host's clock differs from the
-// fleet's.
+// Time returns the present for a shard (DESIGN.md#clocks). The error is CLOCK_SKEW while this host's clock differs from
+// the fleet's.
+func (h *RaftHost) Time(shard uint64) (ShardTime, error) { return h.engine.timeOf(shard) }
+
+// Stamp returns the time for a shard's next command, which is the Stamp of Time.
 func (h *RaftHost) Stamp(shard uint64) (queue.Stamp, error) {
 	return h.engine.stamp(shard)
 }

@@ -82,7 +82,7 @@ func TestClock(t *testing.T) {
 	require.Zero(t, s.now(0))
 	s.observe(500, 10*time.Second)
 	s.observe(400, 11*time.Second)
-	require.EqualValues(t, 2500, s.now(12*time.Second), "the shard's clock goes on with boot time")
+	require.EqualValues(t, 2300, s.now(12*time.Second), "the shard's clock goes on with boot time, a tenth slower")
 }
 
 // testClockJumps: a clock that jumps is not taken up, whoever is reachable, until it is right again or an operator says so.
@@ -136,9 +136,9 @@ func testClockJumps(t *testing.T) {
 	c := &testClock{}
 	c.wall.Store(1_000_000_000)
 	clock := c.clock()
+	clock.single = func() bool { return false }
 	require.False(t, clock.Skewed())
 	c.offsets = []time.Duration{time.Hour, time.Hour}
-	c.advance(firstReads)
 	require.True(t, clock.Skewed())
 }
 

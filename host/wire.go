@@ -24,6 +24,9 @@ func wire(h *RaftHost, peerPort net.Listener) {
 	h.clock = newClock(h.cfg.WallClock, h.cfg.BootClock, h.peers.ClockOffsets)
 	h.clock.ahead = h.cfg.Ahead
 	h.clock.onSkew = func(refused bool) { logSkew(h.log, refused) }
+	h.clock.onDispute = func(disputed bool) { logDispute(h.log, disputed) }
+	h.clock.confirmedPeers = h.peers.ConfirmedClockOffsets
+	h.clock.single = func() bool { return h.Catalog().Single() }
 	wireFleet(h)
 	wireMessages(h)
 	wireReplicas(h)
@@ -59,6 +62,7 @@ func newPeers(h *RaftHost, port net.Listener) *peer.Peers {
 		Address:      h.storage.cache.Book().PeerAddress,
 		Wall:         h.cfg.WallClock,
 		Boot:         h.cfg.BootClock,
+		ConfirmedMs:  func() int64 { return h.clock.confirmedMs() },
 		Backend:      backend,
 		CatalogNews:  backend,
 		Cold:         h.cold.notes,
@@ -95,7 +99,7 @@ func wireFleet(h *RaftHost) {
 		Listed: h.cfg.listed(), FirstMembers: h.cfg.catalogMembers(), DataDir: h.cfg.DataDir,
 		Tick: h.cfg.RTT, ProposeTimeout: h.cfg.ProposeTimeout,
 		Log: h.log, Identity: h.storage.identity, Status: h.status, Roster: h.roster, Catalog: h.catalog,
-		Peers: h.peers, Wall: h.clock.Wall, Reconcile: h.reconcile,
+		Peers: h.peers, Wall: h.clock.Compared, Reconcile: h.reconcile,
 	}
 	h.standings = &standing.Table{Roster: h.roster, Local: h.engine, Peers: h.peers, MaxLag: h.cfg.farBehind()}
 }

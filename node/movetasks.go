@@ -8,7 +8,7 @@ import (
 // openMoveTasks begins to drive move tasks through the calls of a server that forwards.
 func (n *Node) openMoveTasks(public *api.Server) *movetask.Tasks {
 	return movetask.Open(movetask.Options{
-		Member: n.member, Catalog: n.raft, Services: public.Services(), Now: n.raft.Clock().Wall, Carry: n.carry,
+		Member: n.member, Catalog: n.raft, Services: public.Services(), Now: n.raft.Clock().Compared, Carry: n.carry,
 		OnFailure: n.metrics.reporter(n.log, workMoveTask, "a step of a move task failed: the task tries again"),
 	})
 }

@@ -295,6 +295,7 @@ func testFaultsRaiseAlerts(t *testing.T, quiet map[string]string) {
 		{alert: "TierQReplicaNotReplaced", series: `tierq_replica_moves.*blocked`, bad: 1},
 		{alert: "TierQDiskLow", series: `tierq_disk_low`, bad: 1},
 		{alert: "TierQSlowDisk", series: `tierq_wal_fsync_seconds_bucket.*Inf`, perMinute: 100},
+		{alert: "TierQClockDisputed", series: `tierq_clock_disputed`, bad: 1},
 		{alert: "TierQClockRefused", series: `tierq_clock_refused`, bad: 1},
 		{alert: "TierQStoreStalled", series: `tierq_store_stalled_seconds_total`, perMinute: 30},
 		{alert: "TierQStoreStalled", series: `tierq_store_flushing_seconds`, perMinute: 60},

@@ -275,6 +275,8 @@ var (
 	descClock   = prometheus.NewDesc("tierq_clock_offset_seconds", "How far the median of the reachable hosts' clocks is ahead of this host's.", nil, nil)
 	descRefused = prometheus.NewDesc("tierq_clock_refused",
 		"1 while this host distrusts its wall clock, and refuses calls with CLOCK_SKEW.", nil, nil)
+	descDisputed = prometheus.NewDesc("tierq_clock_disputed",
+		"1 while the clocks of the reachable hosts differ, and no majority decides.", nil, nil)
 	descLow = prometheus.NewDesc("tierq_disk_low",
 		"1 while this host's data disk is nearly full. Partitions with a full replica here then refuse "+
 			"publishes.", nil, nil)
@@ -311,7 +313,7 @@ func bit(b bool) float64 {
 
 // Describe implements prometheus.Collector.
 func (c collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descUptime, descReplicas, descCert, descClock, descRefused, descLow, descPeer, descQuorum, descCopies, descVoters, descTerm, descLast, descStored, descBytes, descLag, descFlight, descWaiting, descRetries, descDead, descExports, descParked, descGrowing} {
+	for _, d := range []*prometheus.Desc{descUptime, descReplicas, descCert, descClock, descRefused, descDisputed, descLow, descPeer, descQuorum, descCopies, descVoters, descTerm, descLast, descStored, descBytes, descLag, descFlight, descWaiting, descRetries, descDead, descExports, descParked, descGrowing} {
 		ch <- d
 	}
 	ch <- descReachable
@@ -341,6 +343,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	clock := n.raft.Clock().Reading()
 	gauge(descClock, clock.Offset.Seconds())
 	gauge(descRefused, bit(clock.Refused))
+	gauge(descDisputed, bit(clock.Disputed))
 	gauge(descLow, bit(n.raft.SpaceIsLow()))
 	for _, h := range n.member.View().Hosts() {
 		if h.ID != n.id {

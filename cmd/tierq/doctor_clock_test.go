@@ -31,3 +31,16 @@ func TestDoctorClocks(t *testing.T) {
 		"2     1970-01-01T01:00:00.000Z  1970-01-01T00:00:01.000Z  -3599000         2       yes      no\n", out)
 	require.Contains(t, s.ok("doctor", "--accept-clock", "2", "--yes", "--json"), `"accepted":true`)
 }
+
+func TestDoctorNamesBothClocksOfATie(t *testing.T) {
+	s := newShell(t, 1)
+	clienttest.Answer(s.fleet, func(*tierqv1.ListHostsRequest) (*tierqv1.ListHostsResponse, error) {
+		return &tierqv1.ListHostsResponse{Hosts: []*tierqv1.FleetHost{
+			{Id: 1, ClockKnown: true}, {Id: 2, ClockKnown: true, ClockOffsetMs: -28_799_999}, {Id: 3},
+		}}, nil
+	})
+	out, _, exit := s.run("doctor")
+	require.Equal(t, exitRefused, exit)
+	require.Regexp(t, `(?m)^clock +fail +host 1 +its clock is 8h0m0s ahead of that of host 2`, out)
+	require.Regexp(t, `(?m)^clock +fail +host 2 +its clock is 8h0m0s behind that of host 1`, out)
+}

@@ -208,6 +208,13 @@ groups:
         annotations:
           summary: "The clock of host {{ $labels.instance }} differs from the others': it publishes and delivers nothing."
           runbook_url: docs/operate/runbook.md#rb-17
+      - alert: TierQClockDisputed
+        expr: max by (instance) (tierq_clock_disputed) > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "The clock of host {{ $labels.instance }} differs from another's, and no majority decides."
+          runbook_url: docs/operate/runbook.md#rb-17
       - alert: TierQStoreStalled
         expr: rate(tierq_store_stalled_seconds_total[2m]) > 0.1 or tierq_store_flushing_seconds > 30
         for: 1m

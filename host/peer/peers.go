@@ -139,6 +139,9 @@ type Config struct {
 	Silence  time.Duration // without a report after which a host is not alive
 	// CommandLevel says which commands of the catalog this host understands.
 	CommandLevel uint32
+	// ConfirmedMs, if set, returns the Unix time that a majority has last confirmed, moved on by boot time; 0 if none
+	// has.
+	ConfirmedMs func() int64
 	// FormatLevel is the highest format level of shards that this host applies.
 	FormatLevel uint32
 	Wall        func() time.Time
@@ -566,6 +569,6 @@ func (s *service) Report(ctx context.Context, r *connect.Request[peerv1.ReportRe
 	}
 	return connect.NewResponse(&peerv1.ReportResponse{
 		WallMs: s.p.cfg.Wall().UnixMilli(), NeedFull: needFull, Seen: s.p.lineage().Seen(r.Msg.HostId),
-		ColdTo: coldTo,
+		ColdTo: coldTo, ConfirmedMs: s.p.ownConfirmedMs(),
 	}), nil
 }

@@ -49,6 +49,9 @@ type other struct {
 	// Its wall clock at boot time 0 of this host, as its last answer showed: a step of this host's own wall clock does not move it.
 	wallMs  int64
 	hasWall bool
+	// The same for its confirmed time.
+	confirmedMs  int64
+	hasConfirmed bool
 
 	// What it was told.
 	busy bool // a report is on its way
@@ -418,7 +421,7 @@ func (p *Peers) send(hostID uint64, r *peerv1.ReportRequest, shards []ShardRepor
 	defer cancel()
 	began, before := time.Now(), p.cfg.Boot()
 	resp, err := p.Service(hostID).Report(ctx, connect.NewRequest(r))
-	took, after := time.Since(began), p.cfg.Boot()
+	after := p.cfg.Boot()
 	switch e, answered := remote(err); {
 	case err == nil:
 		p.lineage().Answered(hostID, resp.Msg.Seen, began)
@@ -446,8 +449,10 @@ func (p *Peers) send(hostID uint64, r *peerv1.ReportRequest, shards []ShardRepor
 	o.heard, o.sure = time.Now(), later(o.sure, began)
 	o.ended = o.ended && o.lost()
 	o.answered = o.heard
-	if took <= clockTrip || !o.hasWall {
-		o.wallMs, o.hasWall = resp.Msg.WallMs-(before+(after-before)/2).Milliseconds(), true
+	if after-before <= clockTrip || !o.hasWall {
+		read := (before + (after-before)/2).Milliseconds()
+		o.wallMs, o.hasWall = resp.Msg.WallMs-read, true
+		o.confirmedMs, o.hasConfirmed = resp.Msg.ConfirmedMs-read, resp.Msg.ConfirmedMs != 0
 	}
 	p.noteLocked(hostID, o, nil)
 	if o.cold.told = resp.Msg.ColdTo; o.owed || r.Cold.GetMore() && o.cold.told == r.Cold.GetTo() {

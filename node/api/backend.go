@@ -133,6 +133,7 @@ type PartitionInfo struct {
 	Unmatched       uint64
 	UnmatchedLately bool
 	ScheduleFault   string
+	ClockAheadMs    uint64
 }
 
 // ReplicaInfo is one member of a shard.

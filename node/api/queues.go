@@ -335,6 +335,7 @@ func protoQueue(i QueueInfo) *tierqv1.Queue {
 			Number: p.Number, Shard: p.Shard, LeaderHost: p.LeaderHost, LeaderEpoch: p.Term, LeaderApi: p.LeaderAPI,
 			QuorumState: p.QuorumState, DataCopies: p.DataCopies, Full: p.Full, Stale: p.Stale, Cold: p.Cold,
 			Unmatched: p.Unmatched, UnmatchedLately: p.UnmatchedLately, ScheduleFault: p.ScheduleFault,
+			ClockAheadMs: p.ClockAheadMs,
 		}
 		for _, r := range p.Replicas {
 			pp.Replicas = append(pp.Replicas, &tierqv1.Replica{ReplicaId: uint64(r.Replica), Host: r.Host, Role: r.Role, Api: r.API})

@@ -83,13 +83,18 @@ func (e *Examination) Hosts(l *tierqv1.ListHostsResponse) {
 
 // clocks compares the clocks of the hosts that are heard of.
 func (e *Examination) clocks(hosts []*tierqv1.FleetHost) {
+	if e.clockTie(hosts) {
+		return
+	}
 	var offsets []int64
 	for _, h := range hosts {
-		if h.ClockKnown {
+		if h.ClockKnown && !h.ClockRefused {
 			offsets = append(offsets, h.ClockOffsetMs)
 		}
 	}
-	slices.Sort(offsets)
+	if slices.Sort(offsets); len(offsets) == 0 {
+		offsets = []int64{0}
+	}
 	for _, h := range hosts {
 		if !h.ClockKnown {
 			continue

@@ -11,6 +11,7 @@ type problem uint8
 const (
 	callersOwn problem = iota // noted by Examination.Check
 	clockRefused
+	clocksTied
 	noCatalogLeader
 	allQuarantined
 	replicasFlawed
@@ -33,6 +34,7 @@ const (
 	raftLinkCut
 	peerPortCut
 	clockOff
+	partitionAhead
 	hostUnreachable
 	apiUnspecified
 	connectionsScarce
@@ -91,6 +93,13 @@ var problems = [problemCount]description{
 		many: "the clocks of {n} hosts are refused",
 		remedy: "Such a host publishes and delivers nothing. Mend its time service, and compare with `tierq " +
 			"doctor --accept-clock HOST`; see RB-17 of the runbook.",
+	},
+	clocksTied: {
+		check: "clock", result: Fail,
+		one:  "the clock of {it} is disputed",
+		many: "the clocks of {n} hosts differ, and no majority decides",
+		remedy: "No message ends by a disputed clock, but delays, expiry and schedules may be late. Mend the time " +
+			"service of the wrong host (`timedatectl`), and start the hosts that are down; see RB-17 of the runbook.",
 	},
 	noCatalogLeader: {
 		check: "catalog", result: Fail,
@@ -249,6 +258,14 @@ var problems = [problemCount]description{
 		many: "the clocks of {n} hosts are off",
 		remedy: "Mend the host's time service (`timedatectl`) before the fleet refuses its clock. See RB-17 of " +
 			"the runbook.",
+	},
+	partitionAhead: {
+		check: "clock", result: Warn,
+		one:  "the clock of partition {it} is ahead",
+		many: "the clocks of {n} partitions are ahead",
+		remedy: "Check the hosts' time (`timedatectl`), and wait if it is right: new delays and due times hold, and " +
+			"messages show times that are ahead. If the lead is too long for that, publish to a new queue; see " +
+			"RB-17 of the runbook.",
 	},
 	hostUnreachable: {
 		check: "addresses", result: Warn,

@@ -1449,7 +1449,9 @@ type ReportResponse struct {
 	// How far the callee has seen the caller's data directory get.
 	Seen *Point `protobuf:"bytes,3,opt,name=seen,proto3" json:"seen,omitempty"`
 	// The callee has the changes of this process's cold replicas up to this number.
-	ColdTo        uint64 `protobuf:"varint,4,opt,name=cold_to,json=coldTo,proto3" json:"cold_to,omitempty"`
+	ColdTo uint64 `protobuf:"varint,4,opt,name=cold_to,json=coldTo,proto3" json:"cold_to,omitempty"`
+	// The callee's time as a majority has last confirmed it, moved on by boot time; unix ms. 0: none has.
+	ConfirmedMs   int64 `protobuf:"varint,5,opt,name=confirmed_ms,json=confirmedMs,proto3" json:"confirmed_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1508,6 +1510,13 @@ func (x *ReportResponse) GetSeen() *Point {
 func (x *ReportResponse) GetColdTo() uint64 {
 	if x != nil {
 		return x.ColdTo
+	}
+	return 0
+}
+
+func (x *ReportResponse) GetConfirmedMs() int64 {
+	if x != nil {
+		return x.ConfirmedMs
 	}
 	return 0
 }
@@ -2602,12 +2611,13 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\x0eDamagedReplica\x12\x19\n" +
 	"\bshard_id\x18\x01 \x01(\x04R\ashardId\x12\x1d\n" +
 	"\n" +
-	"replica_id\x18\x02 \x01(\x04R\treplicaId\"\x89\x01\n" +
+	"replica_id\x18\x02 \x01(\x04R\treplicaId\"\xac\x01\n" +
 	"\x0eReportResponse\x12\x17\n" +
 	"\awall_ms\x18\x01 \x01(\x03R\x06wallMs\x12\x1b\n" +
 	"\tneed_full\x18\x02 \x01(\bR\bneedFull\x12(\n" +
 	"\x04seen\x18\x03 \x01(\v2\x14.tierq.peer.v1.PointR\x04seen\x12\x17\n" +
-	"\acold_to\x18\x04 \x01(\x04R\x06coldTo\"\xdc\x03\n" +
+	"\acold_to\x18\x04 \x01(\x04R\x06coldTo\x12!\n" +
+	"\fconfirmed_ms\x18\x05 \x01(\x03R\vconfirmedMs\"\xdc\x03\n" +
 	"\vShardReport\x12\x19\n" +
 	"\bshard_id\x18\x01 \x01(\x04R\ashardId\x12\x1d\n" +
 	"\n" +

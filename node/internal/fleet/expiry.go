@@ -27,9 +27,11 @@ func checkExpiry(ms uint64, now time.Time) error {
 
 // revokeSpent makes room for a new token. The next creation repeats what fails.
 func (a *Access) revokeSpent(ctx context.Context, now time.Time) {
-	if _, err := a.raft.Clock().Wall(); err != nil { // A clock that the fleet refuses must not end tokens.
+	compared, err := a.raft.Clock().Compared()
+	if err != nil {
 		return
 	}
+	now = time.UnixMilli(min(now.UnixMilli(), int64(compared))) // A clock that a host disputes must not end tokens.
 	for _, id := range spentTokens(a.View().AccessTokens(), now) {
 		if a.RevokeToken(ctx, id) != nil {
 			return

@@ -177,6 +177,7 @@ func (t testimony) takeFigures(f *partitionFigures, queue string, host uint64) {
 func (f *partitionFigures) take(replica *surveyv1.Replica, queue string, at time.Time, fromHome func(*groupFigures)) {
 	f.stored, f.at, f.Full = replica.Stored, at, replica.Stored.Full
 	f.Unmatched, f.UnmatchedLately, f.ScheduleFault = f.stored.Unmatched, replica.UnmatchedLately, replica.ScheduleFault
+	f.ClockAheadMs = replica.ClockAheadMs
 	if len(f.stored.Groups) == 0 {
 		f.oldest = replica.Live[0].OldestAgeMs
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/node/internal/beat"
 	"github.com/tierq/tierq/node/internal/intake"
 	"github.com/tierq/tierq/queue"
@@ -42,7 +43,7 @@ type proposeFunc func(cmd []byte, timeout time.Duration, done func(res queue.Res
 // or one publish.
 type batcher struct {
 	propose proposeFunc
-	stamp   func() queue.Stamp
+	now     func() host.ShardTime
 	timeout time.Duration
 	metrics *Metrics
 
@@ -94,8 +95,8 @@ type publishOutcome struct {
 	err    error
 }
 
-func newBatcher(propose proposeFunc, stamp func() queue.Stamp, timeout time.Duration, m *Metrics) *batcher {
-	return &batcher{propose: propose, stamp: stamp, timeout: timeout, metrics: m}
+func newBatcher(propose proposeFunc, now func() host.ShardTime, timeout time.Duration, m *Metrics) *batcher {
+	return &batcher{propose: propose, now: now, timeout: timeout, metrics: m}
 }
 
 // follow makes the batcher keep a host's beat. It must be called before the first publish.
@@ -251,16 +252,16 @@ func (b *batcher) takeLocked() []*pendingPublish {
 }
 
 func (b *batcher) sendLocked(batch []*pendingPublish) {
-	stamp := b.stamp()
-	if stamp == 0 {
+	now := b.now()
+	if now.Stamp == 0 {
 		// This host's clock is refused: delays and times to live cannot be made absolute.
 		b.inFlight--
 		b.refuseLocked(&code.Error{Code: code.ClockSkew, Effect: code.EffectNone}, batch...)
 		return
 	}
-	cmd := &queue.Enqueue{Stamp: stamp, Publishes: make([]queue.Publish, len(batch))}
+	cmd := &queue.Enqueue{Stamp: now.Stamp, Publishes: make([]queue.Publish, len(batch))}
 	for i, pp := range batch {
-		pp.makeAbsolute(stamp)
+		pp.makeAbsolute(now)
 		cmd.Publishes[i] = pp.publish
 	}
 	raw, err := queue.EncodeCommand(b.bufferLocked(), cmd)
@@ -287,16 +288,16 @@ func (b *batcher) sendLocked(batch []*pendingPublish) {
 	})
 }
 
-func (pp *pendingPublish) makeAbsolute(now queue.Stamp) {
+func (pp *pendingPublish) makeAbsolute(now host.ShardTime) {
 	for i := range pp.publish.Messages {
 		m := &pp.publish.Messages[i]
 		if pp.delays != nil && pp.delays[i] > 0 {
-			m.VisibleAt = now + queue.Stamp(pp.delays[i].Milliseconds())
-		} else if m.VisibleAt <= now {
+			m.VisibleAt = now.After(pp.delays[i])
+		} else if m.VisibleAt = now.At(m.VisibleAt); m.VisibleAt <= now.Stamp {
 			m.VisibleAt = 0 // A due time that is past is due now, even if the shard's clock is behind.
 		}
 		if pp.ttls != nil && pp.ttls[i] > 0 {
-			m.ExpiresAt = max(now, m.VisibleAt) + queue.Stamp(pp.ttls[i].Milliseconds())
+			m.ExpiresAt = max(now.Latest, m.VisibleAt) + queue.Stamp(pp.ttls[i].Milliseconds())
 		}
 	}
 }

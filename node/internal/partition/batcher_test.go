@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -70,7 +71,8 @@ func publishOf(body string) queue.Publish {
 }
 
 func newTestBatcher(f *fakeLog) *batcher {
-	return newBatcher(f.propose, func() queue.Stamp { return 1000 }, time.Second, NewMetrics(prometheus.NewRegistry(), nil, nil, nil))
+	return newBatcher(f.propose, func() host.ShardTime { return rightTime(1000) },
+		time.Second, NewMetrics(prometheus.NewRegistry(), nil, nil, nil))
 }
 
 func TestBatcherFillsWhileInFlight(t *testing.T) {
@@ -161,7 +163,8 @@ func TestBatcherFailures(t *testing.T) {
 func TestBatcherRefusesWithoutAClock(t *testing.T) {
 	f := newFakeLog()
 	stamp := queue.Stamp(0)
-	b := newBatcher(f.propose, func() queue.Stamp { return stamp }, time.Second, NewMetrics(prometheus.NewRegistry(), nil, nil, nil))
+	b := newBatcher(f.propose, func() host.ShardTime { return rightTime(stamp) },
+		time.Second, NewMetrics(prometheus.NewRegistry(), nil, nil, nil))
 	out := b.Publish(context.Background(), publishOf("m"), nil, []time.Duration{time.Second}, nil)
 	require.Equal(t, code.ClockSkew, out.err.(*code.Error).Code)
 	require.Equal(t, code.EffectNone, out.err.(*code.Error).Effect)

@@ -83,7 +83,7 @@ func (p *Partition) MayCool(applied queue.Index, pressed bool) (due queue.Stamp,
 	if !p.keeper.Idle() || !p.batcher.empty() || p.held.Load() > 0 {
 		return 0, false
 	}
-	if !pressed && p.Pacing() {
+	if !pressed && (p.Pacing() || p.waitsAhead()) {
 		return 0, false
 	}
 	now, waiting := p.raft.Stamp(), p.keeper.Presences()

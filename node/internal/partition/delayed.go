@@ -60,7 +60,8 @@ func (p *Partition) delayed(k queue.DelayedKey, body bool) (m api.DelayedMessage
 // ChangeDelayed reschedules or cancels a message: apply decides whether the message is still what was seen.
 func (p *Partition) ChangeDelayed(ctx context.Context, r api.ChangeDelayed) (queue.Stamp, error) {
 	m, ok, err := p.reader.Message(r.Address)
-	now := p.raft.Stamp()
+	t := p.shardTime()
+	now := t.Stamp
 	switch {
 	case err != nil:
 		return 0, p.readFault(err)
@@ -77,7 +78,7 @@ func (p *Partition) ChangeDelayed(ctx context.Context, r api.ChangeDelayed) (que
 		if o, wait := p.reader.Meta().Options, uint64(r.Delay.Milliseconds()); wait > o.MaxDelayMs {
 			return 0, p.dueTooLate(&o, wait, fmt.Sprintf("delay_ms: %d (%s)", wait, span(wait)))
 		}
-		change.NewVisibleAt = now + queue.Stamp(r.Delay.Milliseconds())
+		change.NewVisibleAt = t.After(r.Delay)
 		if err := mayReschedule(p.reader.Meta(), &m, change.NewVisibleAt, p.orAllow); err != nil {
 			return 0, err
 		}
@@ -107,7 +108,7 @@ func mayReschedule(meta queue.Meta, m *queue.StoredMessage, due queue.Stamp,
 	if due <= m.VisibleAt {
 		return nil
 	}
-	wait := uint64(due - m.Stamp)
+	wait := uint64(due - min(due, m.Stamp))
 	if outlastsRetention(&meta.Options, wait) {
 		return code.New(code.DelayTooLong, "delay_ms: the message would be due %s after its publish, and the queue "+
 			"retains messages for %s: shorten the delay%s",

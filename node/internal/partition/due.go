@@ -25,7 +25,7 @@ func (p *Partition) checkDue(o *queue.QueueOptions, pub *queue.Publish, delays [
 			continue
 		}
 		if now == 0 {
-			if now = p.raft.Stamp(); now == 0 {
+			if now = p.raft.Time().Wall; now == 0 {
 				return code.New(code.ClockSkew, "")
 			}
 		}

@@ -22,6 +22,6 @@ func TestSpan(t *testing.T) {
 func TestDueTimeBecomesAbsolute(t *testing.T) {
 	pp := &pendingPublish{ttls: []time.Duration{time.Second, time.Second}}
 	pp.publish.Messages = []queue.Message{{VisibleAt: 900}, {VisibleAt: 5000}}
-	pp.makeAbsolute(1000)
+	pp.makeAbsolute(rightTime(1000))
 	require.Equal(t, []queue.Message{{ExpiresAt: 2000}, {VisibleAt: 5000, ExpiresAt: 6000}}, pp.publish.Messages)
 }

@@ -188,7 +188,7 @@ func Open(o Options) (*Partition, error) {
 		return nil, err
 	}
 	p.keeper, p.receipt = k, home.NewReceipts(key[:])
-	p.batcher = newBatcher(p.raft.ProposeAsync, p.raft.Stamp, proposeTimeout, o.Metrics)
+	p.batcher = newBatcher(p.raft.ProposeAsync, p.shardTime, proposeTimeout, o.Metrics)
 	p.batcher.follow(o.Beat)
 	p.outbox = outbox.New(outbox.Options{
 		Shard: o.Shard, Self: o.Self, State: o.State, Targets: o.Targets, Propose: p.proposeForHome,

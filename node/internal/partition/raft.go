@@ -24,8 +24,10 @@ type raft interface {
 	// Leader names the replica and host that lead now, as far as this host knows.
 	Leader() (replica queue.ReplicaID, host uint64, term uint64, ok bool)
 	Stamp() queue.Stamp
-	// Wall is the host's clock, or 0 while that is refused. Schedules go by it: a stamp stays ahead for good once a
-	// wrong clock has moved it.
+	// Time is zero while the host's clock is refused.
+	Time() host.ShardTime
+	// Wall is the host's clock, or 0 while that is refused or not compared. Schedules go by it, because a stamp can
+	// be ahead.
 	Wall() queue.Stamp
 	HandOver(ctx context.Context, to queue.ReplicaID) error
 	// Voter returns the last entry and the applied index that a full replica's host has reported of it last; false if
@@ -144,11 +146,16 @@ func (r hostRaft) ReadIndex(ctx context.Context) error {
 func (r hostRaft) Leader() (queue.ReplicaID, uint64, uint64, bool) { return r.h.Leader(r.shard) }
 
 func (r hostRaft) Wall() queue.Stamp {
-	wall, err := r.h.Clock().Wall()
+	wall, err := r.h.Clock().Compared()
 	if err != nil {
 		return 0
 	}
 	return wall
+}
+
+func (r hostRaft) Time() host.ShardTime {
+	t, _ := r.h.Time(r.shard)
+	return t
 }
 
 // Stamp is 0 while this host's clock is refused; Propose and ReadIndex then fail with CLOCK_SKEW, and a stamp of 0 moves

@@ -108,6 +108,9 @@ func (s Schedule) store(ctx context.Context, spec queue.ScheduleSpec, restart bo
 }
 
 func (s Schedule) propose(ctx context.Context, spec *queue.ScheduleSpec, restart bool) error {
+	if err := s.p.needsSureTime(); err != nil && restart {
+		return err
+	}
 	stamp := s.p.raft.Wall()
 	if stamp == 0 && spec != nil { // The schedule would count from 1970.
 		return code.New(code.ClockSkew, "")

@@ -2,8 +2,11 @@ package partition
 
 import (
 	"context"
+	"slices"
 
+	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/code"
 )
 
 // A shard's clock moves by at most an hour a command, so it lags after a long rest. Apply ends nothing by age until
@@ -26,4 +29,37 @@ func (p *Partition) catchUpClock(ctx context.Context) error {
 // would take the room of a publish.
 func (p *Partition) keepsTooLong(m queue.Meta) bool {
 	return m.KeptTo != 0 && m.KeptUntil <= p.raft.Stamp() && p.clockLags(m)
+}
+
+// shardTime is the present, as far as the shard's format level supports it.
+func (p *Partition) shardTime() host.ShardTime {
+	t := p.raft.Time()
+	t.OldLevel = (t.Lead() > 0 || t.InDoubt()) && p.reader.Meta().FormatLevel < queue.LevelKeep
+	return t
+}
+
+// ClockAheadMs returns how far the shard's clock is ahead of the hosts'; 0 if that is no more than usual.
+func (p *Partition) ClockAheadMs() uint64 {
+	t := p.raft.Time()
+	if t.Stamp == 0 {
+		return 0
+	}
+	t.Stamp = max(t.Stamp, p.reader.Meta().Clock) // The host does not follow the clock of a cold shard.
+	return uint64(t.Lead().Milliseconds())
+}
+
+// waitsAhead says whether messages wait for a clock that is ahead. That clock would stand while the shard is cold.
+func (p *Partition) waitsAhead() bool {
+	retries := func(g queue.GroupInfo) bool { return g.Counters.Retrying > 0 }
+	return p.raft.Time().Lead() > 0 &&
+		(p.reader.Meta().Counters.Delayed > 0 || slices.ContainsFunc(p.reader.Groups(), retries))
+}
+
+// needsSureTime refuses an act that counts from the present, if a corrected clock might put that present long ago.
+func (p *Partition) needsSureTime() error {
+	if p.raft.Time().InDoubt() {
+		return code.New(code.ClockSkew, "the hosts have not agreed on the time: start the hosts that are down or "+
+			"mend the wrong clock, and repeat the call; see RB-17 of the runbook")
+	}
+	return nil
 }

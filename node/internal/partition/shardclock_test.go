@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -49,3 +50,11 @@ func TestSkippedMessagesMakeRoomAfterALongRest(t *testing.T) {
 	proposal.done(queue.Result{}, 0, code.New(code.Unavailable, "the test is over"))
 	require.Error(t, <-outcome)
 }
+
+func rightTime(now queue.Stamp) host.ShardTime {
+	return host.ShardTime{Stamp: now, Wall: now, Latest: now}
+}
+
+func (r fakeRaft) Time() host.ShardTime  { return rightTime(r.Stamp()) }
+func (r raftAt) Time() host.ShardTime    { return rightTime(r.Stamp()) }
+func (r leadingAt) Time() host.ShardTime { return rightTime(r.Stamp()) }

@@ -303,6 +303,7 @@ type Replica struct {
 	// As in tierq.v1.Partition. They change with time, so they are not part of stored.
 	UnmatchedLately bool   `protobuf:"varint,8,opt,name=unmatched_lately,json=unmatchedLately,proto3" json:"unmatched_lately,omitempty"`
 	ScheduleFault   string `protobuf:"bytes,9,opt,name=schedule_fault,json=scheduleFault,proto3" json:"schedule_fault,omitempty"`
+	ClockAheadMs    uint64 `protobuf:"varint,10,opt,name=clock_ahead_ms,json=clockAheadMs,proto3" json:"clock_ahead_ms,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -398,6 +399,13 @@ func (x *Replica) GetScheduleFault() string {
 		return x.ScheduleFault
 	}
 	return ""
+}
+
+func (x *Replica) GetClockAheadMs() uint64 {
+	if x != nil {
+		return x.ClockAheadMs
+	}
+	return 0
 }
 
 type Lead struct {
@@ -696,7 +704,7 @@ const file_surveyv1_survey_proto_rawDesc = "" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\x04R\x05group\x12\x1a\n" +
 	"\breceives\x18\x03 \x01(\x04R\breceives\x12\x1c\n" +
-	"\tconsumers\x18\x04 \x03(\tR\tconsumers\"\xfc\x02\n" +
+	"\tconsumers\x18\x04 \x03(\tR\tconsumers\"\xa2\x03\n" +
 	"\aReplica\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12)\n" +
 	"\x04lead\x18\x02 \x01(\v2\x15.tierq.survey.v1.LeadR\x04lead\x12/\n" +
@@ -707,7 +715,9 @@ const file_surveyv1_survey_proto_rawDesc = "" +
 	"\n" +
 	"last_round\x18\a \x01(\v2\x14.tierq.v1.CheckRoundR\tlastRound\x12)\n" +
 	"\x10unmatched_lately\x18\b \x01(\bR\x0funmatchedLately\x12%\n" +
-	"\x0eschedule_fault\x18\t \x01(\tR\rscheduleFault\"^\n" +
+	"\x0eschedule_fault\x18\t \x01(\tR\rscheduleFault\x12$\n" +
+	"\x0eclock_ahead_ms\x18\n" +
+	" \x01(\x04R\fclockAheadMs\"^\n" +
 	"\x04Lead\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12!\n" +
 	"\fquorum_state\x18\x02 \x01(\rR\vquorumState\x12\x1f\n" +

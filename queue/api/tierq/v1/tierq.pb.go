@@ -807,6 +807,8 @@ type Partition struct {
 	UnmatchedLately bool   `protobuf:"varint,13,opt,name=unmatched_lately,json=unmatchedLately,proto3" json:"unmatched_lately,omitempty"`
 	// From DescribeQueue at the leader's host: why a schedule has not fired for a minute or more.
 	ScheduleFault string `protobuf:"bytes,14,opt,name=schedule_fault,json=scheduleFault,proto3" json:"schedule_fault,omitempty"`
+	// From DescribeQueue: how far a wrong clock has left the partition's clock ahead of the hosts'; 0 up to a second.
+	ClockAheadMs  uint64 `protobuf:"varint,15,opt,name=clock_ahead_ms,json=clockAheadMs,proto3" json:"clock_ahead_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -937,6 +939,13 @@ func (x *Partition) GetScheduleFault() string {
 		return x.ScheduleFault
 	}
 	return ""
+}
+
+func (x *Partition) GetClockAheadMs() uint64 {
+	if x != nil {
+		return x.ClockAheadMs
+	}
+	return 0
 }
 
 type Queue struct {
@@ -10263,7 +10272,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"replica_id\x18\x01 \x01(\x04R\treplicaId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\x04R\x04host\x12\x12\n" +
 	"\x04role\x18\x03 \x01(\tR\x04role\x12\x10\n" +
-	"\x03api\x18\x04 \x01(\tR\x03api\"\xbd\x03\n" +
+	"\x03api\x18\x04 \x01(\tR\x03api\"\xe3\x03\n" +
 	"\tPartition\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12-\n" +
@@ -10282,7 +10291,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x04cold\x18\v \x01(\bR\x04cold\x12\x1c\n" +
 	"\tunmatched\x18\f \x01(\x04R\tunmatched\x12)\n" +
 	"\x10unmatched_lately\x18\r \x01(\bR\x0funmatchedLately\x12%\n" +
-	"\x0eschedule_fault\x18\x0e \x01(\tR\rscheduleFault\"\x87\x05\n" +
+	"\x0eschedule_fault\x18\x0e \x01(\tR\rscheduleFault\x12$\n" +
+	"\x0eclock_ahead_ms\x18\x0f \x01(\x04R\fclockAheadMs\"\x87\x05\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x120\n" +

@@ -1,0 +1,48 @@
+package host
+
+import (
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/event"
+)
+
+// clockStanding is the outcome of a comparison of a host's wall clock with the other hosts'.
+type clockStanding uint8
+
+const (
+	clockUncompared clockStanding = iota // no other host has answered, and no majority has confirmed this clock
+	clockAgreed
+	clockDisputed // the clocks differ, and no majority decides
+)
+
+// hasMajority says whether most of the reachable hosts, this one included, agree with this host's wall clock.
+func hasMajority(others []time.Duration) bool {
+	votes := 1
+	for _, offset := range others {
+		if agrees(offset, 0) {
+			votes++
+		}
+	}
+	return 2*votes > len(others)+1
+}
+
+// possibleTimes returns the earliest and the latest time that may be right in a dispute. All values are offsets from
+// this host's wall clock. Times that a majority has confirmed earlier overrule wall clocks.
+func possibleTimes(others, confirmed []time.Duration) (earliest, latest time.Duration) {
+	if len(confirmed) == 0 {
+		return min(0, slices.Min(others)), max(0, slices.Max(others))
+	}
+	return slices.Min(confirmed), slices.Max(confirmed)
+}
+
+func logDispute(log *zap.Logger, disputed bool) {
+	if disputed {
+		log.Warn("the hosts' clocks differ, and no majority decides: see RB-17 of the runbook",
+			event.Is("clock"), zap.Bool("disputed", true))
+		return
+	}
+	log.Info("the dispute of the clocks has ended", event.Is("clock"), zap.Bool("disputed", false))
+}

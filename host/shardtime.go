@@ -1,0 +1,116 @@
+package host
+
+import (
+	"sync"
+	"time"
+
+	"github.com/tierq/tierq/queue"
+)
+
+const (
+	// clockSlew sets the pace at which a shard's clock that is ahead comes back: that clock loses one second in so
+	// many. A step back would hold up every stored delay and backoff by the whole lead.
+	clockSlew = 10
+	// usualLeadMs is the lead that the differences between agreeing hosts can give a shard's clock.
+	usualLeadMs = 1000
+	// commitSlackMs is how far a host's stamps may stay ahead of a clock that was just applied. Without the slack each
+	// commit would set the stamps back by its duration, and a busy shard's clock would nearly stop.
+	commitSlackMs = 250
+)
+
+func slewed(ms queue.Stamp) queue.Stamp { return ms - ms/clockSlew }
+
+// shardClock runs on from a shard's applied clock, by boot time and slowed by clockSlew.
+type shardClock struct {
+	mu      sync.Mutex
+	applied queue.Stamp
+	clock   queue.Stamp
+	at      time.Duration // boot time of clock
+}
+
+// observe takes up a clock that was applied at a boot time.
+func (s *shardClock) observe(applied queue.Stamp, at time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if applied <= s.applied {
+		return
+	}
+	s.applied = applied
+	if own := s.nowLocked(at); own < applied {
+		s.clock, s.at = applied, at
+	} else if own > applied+commitSlackMs {
+		s.clock, s.at = applied+commitSlackMs, at
+	}
+}
+
+// now returns 0 if the shard has applied no stamp.
+func (s *shardClock) now(boot time.Duration) queue.Stamp {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.nowLocked(boot)
+}
+
+func (s *shardClock) nowLocked(boot time.Duration) queue.Stamp {
+	if s.clock == 0 {
+		return 0
+	}
+	return s.clock + slewed(queue.Stamp(max(boot-s.at, 0).Milliseconds()))
+}
+
+// ShardTime is the present for one shard. The three times are equal while all clocks are right.
+type ShardTime struct {
+	// Stamp is the time for the shard's next command. Lives and delays end by it.
+	Stamp queue.Stamp
+	// Wall is the time of day, with which a user's due time is compared.
+	Wall queue.Stamp
+	// Latest is the latest time that may be right. New lives begin there, so a corrected clock shortens none.
+	Latest queue.Stamp
+	// OldLevel is for the caller to set below queue.LevelKeep. A host of an earlier version may then stamp commands,
+	// and such a host keeps up the lead of the shard's clock.
+	OldLevel bool
+}
+
+// shardTime combines a host's time with a shard's clock.
+func shardTime(t hostTime, shard queue.Stamp) ShardTime {
+	out := ShardTime{Stamp: max(t.earliest, shard), Latest: max(t.latest, shard)}
+	out.Wall = min(out.Stamp, t.latest)
+	if t.uncompared && shard != 0 {
+		out.Stamp = shard
+	}
+	return out
+}
+
+// Lead returns how far the shard's clock is ahead of the hosts', or 0 if that is no more than usual.
+func (t ShardTime) Lead() time.Duration {
+	if t.Stamp <= t.Wall+usualLeadMs {
+		return 0
+	}
+	return time.UnixMilli(int64(t.Stamp)).Sub(time.UnixMilli(int64(t.Wall)))
+}
+
+// InDoubt says whether the right time may be much later than Stamp.
+func (t ShardTime) InDoubt() bool { return t.Latest > t.Stamp+usualLeadMs }
+
+// After returns a stamp that the shard reaches when d has passed, and not sooner.
+func (t ShardTime) After(d time.Duration) queue.Stamp {
+	ms := queue.Stamp(d.Milliseconds())
+	if t.Lead() == 0 {
+		return max(t.Stamp, t.Wall) + ms
+	}
+	return t.At(t.Wall + ms)
+}
+
+// At returns a stamp that the shard reaches at a time of day, and not sooner; 0 if that time has passed.
+func (t ShardTime) At(wall queue.Stamp) queue.Stamp {
+	if wall < min(t.Stamp, t.Wall) {
+		return 0
+	}
+	wait := wall - min(wall, t.Wall)
+	switch {
+	case t.Lead() == 0:
+		return max(wall, t.Stamp+slewed(wait))
+	case t.OldLevel:
+		return t.Stamp + wait
+	}
+	return max(wall, t.Stamp+min(wait, slewed(wait)+commitSlackMs))
+}
