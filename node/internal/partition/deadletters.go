@@ -93,8 +93,10 @@ func short(ctx context.Context) bool {
 
 // RedriveDead gives dead letters back to the group, at the group's home.
 func (g Group) RedriveDead(ctx context.Context, r api.Dead) (api.DeadReply, error) {
-	if err := g.p.needsSureTime(); err != nil && !r.DryRun { // A redrive begins a life.
-		return api.DeadReply{}, err
+	if !r.DryRun {
+		if err := g.p.needsSureTime(); err != nil { // A redrive begins a life.
+			return api.DeadReply{}, err
+		}
 	}
 	return g.dead(ctx, r, (*home.Keeper).Redrive)
 }
