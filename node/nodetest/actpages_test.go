@@ -15,7 +15,7 @@ import (
 
 // stuckKey has n messages "old" of one key, the first in a long backoff, and then the message "new".
 func stuckKey(t *testing.T, n int, deadLetterQueue string) rig {
-	r := newRig(t, New, client.QueueSpec{KeyOrder: true}, client.GroupSpec{Delays: []time.Duration{day}})
+	r := newRig(t, New, client.QueueSpec{KeyOrder: true}, client.GroupSpec{})
 	require.NoError(t, r.Client.EnsureQueue(t.Context(), "dead", client.QueueSpec{}))
 	require.NoError(t, r.Client.EnsureGroup(t.Context(), "q", "g", client.GroupSpec{DeadLetterQueue: deadLetterQueue}))
 	messages := make([]client.Message, n)
@@ -27,7 +27,8 @@ func stuckKey(t *testing.T, n int, deadLetterQueue string) rig {
 		require.NoError(t, err)
 	}
 	r.publish(client.Message{Key: []byte("k"), Body: []byte("new")})
-	require.NoError(t, r.awaitMessage().Nack(t.Context(), "stuck"))
+	_, err := r.Client.Nack(t.Context(), "q", "g", 6*time.Hour, "stuck", r.awaitMessage().Receipt)
+	require.NoError(t, err)
 	return r
 }
 
@@ -89,7 +90,8 @@ func TestAKeyStaysClosedBetweenTheCallsOfAnAct(t *testing.T) {
 	r.publish(client.Message{Key: []byte("other"), Body: []byte("other")})
 	other := r.awaitMessage()
 	require.Equal(t, "other", string(other.Body))
-	require.NoError(t, other.Ack(t.Context()))
+	_, err := r.Client.Ack(t.Context(), "q", "g", other.Receipt)
+	require.NoError(t, err)
 	remove(2, 2)
 	explained, err := r.Client.ExplainGroup(t.Context(), &tierqv1.ExplainGroupRequest{Queue: "q", Group: "g", Address: 3})
 	require.NoError(t, err)
