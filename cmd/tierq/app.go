@@ -32,6 +32,7 @@ var version = ""
 
 // app is one run of the program.
 type app struct {
+	line     []string // the arguments, as they were typed
 	in       io.Reader
 	out, err io.Writer
 	// screen is stderr without the filter that err has, for the progress line.
@@ -59,8 +60,9 @@ func (a *app) rootCommand() *cobra.Command {
 		Args:          noUnknownCommand,
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		PersistentPreRun: func(*cobra.Command, []string) {
+		PersistentPreRunE: func(c *cobra.Command, _ []string) error {
 			a.began = true
+			return a.checkFlags(c, a.line)
 		},
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
 	}

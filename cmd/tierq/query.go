@@ -44,7 +44,7 @@ func (f *queryFlags) query(c *cobra.Command) (*tierqv1.MessageQuery, error) {
 	for _, name := range [...]string{"key", "text", "since", "until", "state", "reason", "consumer"} {
 		if flag := c.Flags().Lookup(name); flag.Changed && (flag.Value.String() == "" || name == "state" &&
 			len(f.states) == 0) {
-			return nil, usagef("--%s is empty: give a value, or leave the flag out", name)
+			return nil, emptyFlag(name)
 		}
 	}
 	q := &tierqv1.MessageQuery{Key: []byte(f.key), Text: f.text, ReasonPrefix: f.reason, Consumer: f.consumer}
@@ -139,6 +139,9 @@ func (a *app) find(ctx context.Context, req *tierqv1.FindMessagesRequest, limit 
 		more := next.address != 0 && uint32(len(found)) < limit
 		return more, res.Progress, fmt.Sprintf("%d searched, %d found", searched, len(found)), nil
 	})
+	if err == nil {
+		defer a.noteUnsearched(ctx, req)
+	}
 	t := a.foundTable(found, req.Group != "" || req.Query.IsAboutGroup())
 	switch {
 	case next.address == 0 && err != nil:

@@ -53,6 +53,9 @@ func schedulePut(a *app) *cobra.Command {
 			if err := f.check(); err != nil {
 				return err
 			}
+			for _, warning := range definitions.ScheduleWarnings(&f.spec) {
+				a.complain("warning: " + warning)
+			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				res, err := c.PutSchedule(ctx,
 					&tierqv1.PutScheduleRequest{Queue: args[0], Name: args[1], Spec: &f.spec})

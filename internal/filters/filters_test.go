@@ -1,8 +1,10 @@
 package filters
 
 import (
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"strings"
 	"testing"
 
@@ -50,13 +52,11 @@ func TestAUnionMatchesExactlyWhatEitherMatches(t *testing.T) {
 }
 
 func TestWarningsGiveOurSpelling(t *testing.T) {
-	for theirs, ours := range map[string]string{
-		"type=order.#": "type=order.*", "type=order.>": "type=order.*", "type=#": "type=*", "t=a.#|b.#": "t=a.*|b.*",
-		"topic=home/+/heat": "topic=home/*", "type=order%": "type=order*", "region=(eu|us)": "region=eu|us",
-		"region=(eu*|us)": "region=eu*|us", "region=[eu]": "region=eu", "t=o.(a|b)": "t=o.a|o.b", "t=^(a|b)$": "t=a|b",
-		"key=eu-*": "$key=eu-*", "key!=eu.#": "$key!=eu.*", "t=^order.*": "t=order*", "t=^a$": "t=a", "t=.*": "t=*",
-		"t=a OR b": "t=a|b", "NOT t=a": "t!=a", "t=!a": "t!=a", "attributes.t=a": "t=a", "(t=a)": "t=a",
-	} {
+	raw, err := os.ReadFile("testdata/spellings.json") // The console's tests read it too.
+	require.NoError(t, err)
+	var spellings map[string]string
+	require.NoError(t, json.Unmarshal(raw, &spellings))
+	for theirs, ours := range spellings {
 		if got := Warnings(parse(t, "x=1,"+theirs)); assert.Len(t, got, 1, theirs) {
 			assert.Contains(t, got[0], fmt.Sprintf("filter %q is", theirs))
 			assert.Contains(t, got[0], fmt.Sprintf("did you mean %q?", ours))

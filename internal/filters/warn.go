@@ -1,10 +1,13 @@
 package filters
 
 import (
+	_ "embed"
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 
@@ -13,26 +16,24 @@ import (
 
 // respelling turns a habit from another product into our spelling. It works on one term as Filter.Lines writes it.
 type respelling struct {
-	habit    *regexp.Regexp
-	ours     string
-	actually string
+	Habit, Ours, Actually string
+	pattern               *regexp.Regexp // Habit, in any case
 }
 
-var respellings = []respelling{
-	{regexp.MustCompile(`(?i)^not ([^=]*[^=!])=`), "$1!=", "NOT is part of the header's name"},
-	{regexp.MustCompile(`^(?:attributes|headers?)\.([^=!])`), "$1", "all before = is the header's name"},
-	{regexp.MustCompile(`(?i)^(?:routing[-_]?)?key(!?=)`), "$$key$1", "this tests a header, not the message's key"},
-	{regexp.MustCompile(`^([^=]*[^=!])=!(.)`), "$1!=$2", "! after = is plain text"},
-	{regexp.MustCompile(`([=|])\^([^|$]+)\$`), "$1$2", "a value is no regular expression"},
-	{regexp.MustCompile(`=\^(\(.*\))\$$`), "=$1", "a value is no regular expression"},
-	{regexp.MustCompile(`([=|])\^([^|*]+?)(?:\.?\*)?(\||$)`), "$1$2*$3", "a value is no regular expression"},
-	{regexp.MustCompile(`=\.[*+]$`), "=*", "a value is no regular expression"},
-	{regexp.MustCompile(`^\(([^=]+=.+)\)$`), "$1", "brackets are plain text"},
-	{regexp.MustCompile(`=[(\[{](.+)[)\]}]$`), "=$1", "brackets are plain text"},
-	{regexp.MustCompile(` +OR +`), "|", "OR is plain text"},
-	{regexp.MustCompile(`([=|./])[#>+](?:[./][^|=]*)?(\||$)`), "$1*$2", "the only wildcard is * at the end"},
-	{regexp.MustCompile(`([^\d ])%(\||$)`), "$1*$2", "the only wildcard is * at the end"},
-}
+// The console reads this table too, so its expressions must mean the same in JavaScript.
+//
+//go:embed respellings.json
+var table []byte
+
+var respellings = sync.OnceValue(func() (all []respelling) {
+	if err := json.Unmarshal(table, &all); err != nil {
+		panic("BUG: respellings.json: " + err.Error())
+	}
+	for i := range all {
+		all[i].pattern = regexp.MustCompile("(?i)" + all[i].Habit)
+	}
+	return all
+})
 
 // choiceInside is a term such as type=order.(paid|sent).
 var choiceInside = regexp.MustCompile(`^([^=]+=)([^|(]{1,80})\(([^()]+\|[^()]+)\)([^|]{0,80})$`)
@@ -51,9 +52,9 @@ func Warnings(f *tierqv1.Filter) (warnings []string) {
 }
 
 func respell(text string) (ours string, reasons []string) {
-	for _, r := range respellings {
-		if r.habit.MatchString(text) {
-			text, reasons = r.habit.ReplaceAllString(text, r.ours), append(reasons, r.actually)
+	for _, r := range respellings() {
+		if r.pattern.MatchString(text) {
+			text, reasons = r.pattern.ReplaceAllString(text, r.Ours), append(reasons, r.Actually)
 		}
 	}
 	if m := choiceInside.FindStringSubmatch(text); m != nil {

@@ -206,6 +206,9 @@ func validName(field, name string) error {
 }
 
 func startOf(s *tierqv1.Start) (queue.Start, error) {
+	if s.GetAt() == "" && (s.GetAddress() != 0 || s.GetUnixMs() != 0) {
+		return queue.Start{}, code.New(code.InvalidArgument, "start.at: it is missing: use address or time")
+	}
 	switch s.GetAt() {
 	case "", "earliest":
 		return queue.Start{Kind: queue.StartEarliest}, nil

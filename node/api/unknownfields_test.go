@@ -62,6 +62,7 @@ func TestAnUnknownNameThatMattersIsRefused(t *testing.T) {
 		{"AdminService/PurgeQueue", `"all":true,"group":"g"`, `unknown field "group"`},
 		{"GroupService/CreateGroup", `"config":{"maxRetries":9}`, `config: unknown field "maxRetries"`},
 		{"GroupService/CreateGroup", `"max_attempts":9`, `unknown field "max_attempts": use only .*config`},
+		{"GroupService/CreateGroup", `"name":"g","start":{"address":9}`, `start.at: it is missing`},
 		{"QueueService/CreateQueue", `"options":{"ordering":"fifo"}`, `options.ordering: unknown value "fifo"`},
 		{publish, `"messages":[{"deliverAt":1}]`, `messages\[0\]: unknown field "deliverAt": use only .*dueUnixMs`},
 		{publish, `"messages":[{}],"delayMs":1`, `unknown field "delayMs"`},

@@ -218,6 +218,12 @@ func adviseOnMovedLetters(a *advising) {
 	a.reject(a.own(), "orders", "mover", 1)
 	listed := a.until("tierq dead list $Q --group mover", "(?s)^ADDRESS[^\n]*\n[^\n]*1 more of")
 	require.Contains(a.t, a.looks(listed, "noteMoved: dead list"), "moved")
+	for act, advised := range map[string]string{"retry": "redrive", "remove": "purge"} {
+		missed := a.do("tierq message " + act + " $Q --group mover --state dead --dry-run")
+		require.Regexp(a.t, `MATCHED\s+1\s`, a.looks(missed, "movedAdvice: dead "+advised))
+	}
+	a.do("tierq send $Q acked; tierq receive $Q --group mover --wait 20s --ack")
+	require.Contains(a.t, a.looks(a.do("tierq group explain $Q mover 5"), "orMoved: dead list"), "moved")
 	a.do("tierq queue configure $Q --max-messages 1")
 	waits := a.fails("tierq dead redrive $Q --group mover --all --timeout 1s")
 	require.Contains(a.t, a.do(a.advice(waits, "follow: dead cancel")), "cancelled")

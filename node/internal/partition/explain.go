@@ -82,11 +82,12 @@ func (x *explainer) message(a queue.Address) error {
 		return x.p.readFault(err)
 	}
 	if finished && x.group.Counters.Skipped > 0 {
-		x.say("finished", "the group has finished it: it was filtered, acked, purged, cancelled, or expired")
+		x.say("finished", "the group has finished it: it was filtered, acked, purged, cancelled, or expired%s",
+			x.orMoved())
 		return nil
 	}
 	if finished {
-		x.say("finished", "the group has finished it: it was acked, purged, cancelled, or expired")
+		x.say("finished", "the group has finished it: it was acked, purged, cancelled, or expired%s", x.orMoved())
 		return nil
 	}
 	m, ok, err := x.p.reader.Message(a)

@@ -49,3 +49,18 @@ func (p *Partition) inFlightAdvice(group string, leased int) string {
 	return advice.In(q.Tenant, "tierq group configure %s %s --max-in-flight %d", q.Name, group, min(2*leased,
 		maxInFlight))
 }
+
+// orMoved completes the ways in which a message may have finished. A partition does not remember which letters it has
+// moved.
+func (x *explainer) orMoved() string {
+	to := x.group.Config.DeadLetterQueue
+	switch {
+	case x.group.Counters.Exported == 0:
+		return ""
+	case to == "":
+		return "; or it has died, and moved to the group's former dead-letter queue"
+	}
+	q, _ := x.p.named()
+	return fmt.Sprintf("; or it has died, and moved to the dead-letter queue %s: %s shows the letters there",
+		x.grants.Name(to), advice.In(q.Tenant, "tierq dead list %s --group %s --moved", q.Name, x.group.Name))
+}

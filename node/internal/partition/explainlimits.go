@@ -19,7 +19,7 @@ func (x *explainer) limited(t home.Throttle) bool {
 	case home.LimitGroupHold:
 		x.say("held", "a release holds the group in this partition until %s", until)
 	case home.LimitKeyHold:
-		x.say("held", "a release holds the key until %s", until)
+		x.say("held", "a release holds the key until %s, or a removal or burial that is under way does", until)
 	case home.LimitKeyLeases:
 		x.say("key-limit", "the key has %d messages in flight, which is its limit: the next goes when a lease ends",
 			limits.GetMaxInFlightPerKey())
