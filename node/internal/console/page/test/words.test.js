@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import {execFileSync} from 'node:child_process';
 import test from 'node:test';
 
+import spellings from '../../../../../internal/filters/testdata/spellings.json';
 import {actOf} from '../src/act';
 import {commandLine} from '../src/cli';
 import {concernsOf} from '../src/concerns';
@@ -12,6 +13,7 @@ import {allows, parseGrants} from '../src/grants';
 import {durationText, parseCount, parseDuration, parseRate, parseTime, rateText} from '../src/parse';
 import {summary} from '../src/summary';
 import {encode, preview, readable, shownBodyBytes, traceId} from '../src/text';
+import {filterWarnings, scheduleWarnings} from '../src/warnings';
 
 test('a group without a consumer is named, unless it is the only one', () => {
   const of = (groups, groupsWithoutConsumer) =>
@@ -141,4 +143,14 @@ test('only a record is an act, and its token keeps all digits', () => {
   const act = actOf(encode(
     '{"id":"a","kind":"intent","time":"2030-01-02T03:04:05Z","caller":{"token_id":9007199254740993},"call":{}}'));
   assert.deepEqual([act.tokenId, act.outcome, act.call], ['9007199254740993', 'unknown', '']);
+});
+
+test('a likely mistake gets the warning of the commands', () => {
+  for (const [theirs, ours] of Object.entries(spellings)) {
+    assert.deepEqual(filterWarnings(`a=1\nb=2, ${theirs}`).map(text => text.split('mean ')[1]), [`"${ours}"?`]);
+    assert.deepEqual(filterWarnings(ours), []);
+  }
+  assert.match(scheduleWarnings({zone: 'Asia/Tokyo', everyMs: 1000n})[0], /midnight UTC/);
+  assert.match(scheduleWarnings({zone: 'EST', everyMs: 0n})[0], /New_York/);
+  assert.deepEqual(scheduleWarnings({zone: 'Asia/Tokyo', everyMs: 0n}), []);
 });

@@ -5,6 +5,7 @@ import {api, of, type QueueRef} from '../api';
 import {filterLines} from '../filter';
 import {num, plural} from '../format';
 import {type Action, type Field, Keep} from '../ui/dialog';
+import {filterWarnings} from '../warnings';
 
 export function filterField(filter?: Filter): Field {
   return {
@@ -34,6 +35,7 @@ export function tryFilter(queue: QueueRef): Action {
       const text = linesOf(value('filter'));
       return {
         cli: {verb: 'browse', args: [queue.name], flags: {filter: text}, tenant: queue.tenant},
+        warnings: filterWarnings(value('filter')),
         run: async () => {
           const request = {queue: queue.name, filter: {text}, count: true, fromPartition: 0, fromAddress: 0n};
           let [compared, matched] = [0n, 0n];

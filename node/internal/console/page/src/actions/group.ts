@@ -7,6 +7,7 @@ import {zoneName} from '../format';
 import {parseCount, parseTime} from '../parse';
 import {zone} from '../settings';
 import type {Action} from '../ui/dialog';
+import {filterWarnings} from '../warnings';
 import {applyFilter, filterField} from './filter';
 import {checkKept, limitOptions} from './limits';
 import {apply, fieldsOf, optionsOf} from './options';
@@ -43,6 +44,7 @@ export function createGroup(queue: QueueRef): Action {
       const flags = {...apply(policy, config, value).flags, filter: applyFilter(config, value('filter'))};
       return {
         cli: groupCli('create', queue, name || 'NAME', {start: at !== 'earliest' && at, ...flags}),
+        warnings: filterWarnings(value('filter')),
         run: async () => {
           const made = await api.groups.createGroup({queue: queue.name, name, config, start: {at}}, of(queue));
           checkKept(config, made.group?.config);
@@ -71,6 +73,7 @@ export function configureGroup(queue: QueueRef, group: Group): Action {
       const flags = {...apply(options, config, value).flags, filter: applyFilter(config, value('filter'))};
       return {
         cli: groupCli('configure', queue, name, flags),
+        warnings: filterWarnings(value('filter')),
         run: async () => {
           const saved = await api.admin.configureGroup({queue: queue.name, name, config, expectedVersion}, of(queue));
           checkKept(config, saved.group?.config);

@@ -1,10 +1,11 @@
 import {create} from '@bufbuild/protobuf';
 
 import {type Schedule, type ScheduleSpec, ScheduleSpecSchema} from '../../gen/tierq/v1/schedule_pb';
-import {api, of, operationId, type QueueRef} from '../api';
+import {api, of, operationId, problemOf, type QueueRef} from '../api';
 import type {Cli} from '../cli';
 import {decode, encode} from '../text';
 import type {Action} from '../ui/dialog';
+import {scheduleWarnings} from '../warnings';
 import {apply, fieldsOf, type Option, optionsOf} from './options';
 import {parseHeader} from './send';
 
@@ -39,6 +40,17 @@ function scheduleCli(verb: string, queue: QueueRef, name: string, flags?: Cli['f
   return {verb: `schedule ${verb}`, args: [queue.name, name], flags, tenant: queue.tenant};
 }
 
+/** A put would replace the schedule that has the name. The table may not show that schedule, so this asks the host. */
+async function checkFree(queue: QueueRef, name: string): Promise<void> {
+  try {
+    await api.schedules.listSchedules({queue: queue.name, name}, of(queue));
+  } catch (error) {
+    if (problemOf(error).name === 'UNKNOWN_SCHEDULE') return;
+    throw error;
+  }
+  throw new Error(`The schedule ${name} exists: choose another name, or use Change in its row.`);
+}
+
 /** Creates a schedule, or replaces the given one. */
 export function putSchedule(queue: QueueRef, schedule?: Schedule): Action {
   const before = schedule?.spec ?? create(ScheduleSpecSchema);
@@ -61,7 +73,9 @@ export function putSchedule(queue: QueueRef, schedule?: Schedule): Action {
       const {flags} = apply(options, spec, value);
       return {
         cli: scheduleCli('put', queue, name || 'NAME', {...flags, header, 'skip-if-pending': skipIfPending}),
+        warnings: scheduleWarnings(spec),
         run: async () => {
+          if (!schedule && name) await checkFree(queue, name);
           const {created} = await api.schedules.putSchedule({queue: queue.name, name, spec}, of(queue));
           return `The schedule ${name} was ${created ? 'created' : 'replaced'}.`;
         },

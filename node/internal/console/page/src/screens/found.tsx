@@ -2,13 +2,15 @@ import {useState} from 'preact/hooks';
 
 import {type FoundMessage, MessageState} from '../../gen/tierq/v1/message_pb';
 import {actOnMessages, type Verb} from '../actions/message';
-import type {QueueRef} from '../api';
+import {api, of, type QueueRef} from '../api';
 import {may, useFleet} from '../fleet';
 import {num, plural} from '../format';
+import {current, usePoll} from '../poll';
+import {queueHref} from '../route';
 import {type Place, type Run, type Search, states, useSearch} from '../search';
 import {Act} from '../ui/dialog';
 import {addressColumn, Bytes, MessageDetail, messageId} from '../ui/message';
-import {Command, Hint, ProblemText, Time, UserText} from '../ui/parts';
+import {Command, Hint, ProblemText, QueueLink, Time, UserText} from '../ui/parts';
 import {selectColumn, useSelection} from '../ui/select';
 import {Pager, Table, useCursors} from '../ui/table';
 
@@ -24,6 +26,17 @@ function Status({run: {running, problem, progress, searched, next, found}, stop}
     </>}
     {problem && <p class="problem" role="alert">The search has failed: <ProblemText problem={problem}/></p>}
   </div>;
+}
+
+/** A search reads one queue, and so misses the letters that have moved to a dead-letter queue. */
+function MovedLetters({queue, group}: {queue: QueueRef; group: string}) {
+  const request = {queue: queue.name, group, limit: 1};
+  const moved = current(usePoll(request, o => api.redrives.listMovedLetters(request, of(queue, o)), {version: group}));
+  if (!moved || moved.deadLetters.length === 0 && moved.nextAddress === 0n) return null;
+  return <Hint>
+    The search leaves out the letters that have moved to <QueueLink queue={{...queue, name: moved.deadLetterQueue}}/>.
+    List, redrive or remove them under <a href={queueHref(queue, 'dead', {group})}>Dead letters of {group}</a>.
+  </Hint>;
 }
 
 const buttons: [Verb, string, string?][] = [['retry', 'Retry now'], ['bury', 'Bury'], ['remove', 'Remove', 'danger']];
@@ -51,6 +64,7 @@ export function Found({queue, partitions, search}: {queue: QueueRef; partitions:
   const next = run.running ? undefined : run.next;
   return <>
     <Status run={run} stop={stop}/>
+    {flags.state === 'dead' && <MovedLetters queue={queue} group={group}/>}
     <div class="cols messages">
       <div>
         <Table label="Messages" class="picks" rows={rows} id={messageId} selected={open}

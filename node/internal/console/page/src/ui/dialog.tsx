@@ -5,7 +5,7 @@ import {type Problem, problemOf} from '../api';
 import type {Cli} from '../cli';
 import {refreshAll} from '../poll';
 import {Store} from '../store';
-import {Command, ProblemText} from './parts';
+import {Command, ProblemText, UserText} from './parts';
 
 /** The open dialog. The dialog lives outside the screens, which hide while their figures cannot be read. */
 export const dialog = new Store<ComponentChildren>(undefined);
@@ -50,6 +50,8 @@ export interface Plan {
   cli: Cli;
   /** Set if the action destroys something: the name that the user must type. */
   confirm?: string;
+  /** What is valid, but probably not meant. */
+  warnings?: string[];
   /** Returns what has been done. A Keep stays in the dialog; anything else becomes the notice. */
   run: () => Promise<ComponentChildren | Keep>;
 }
@@ -150,6 +152,7 @@ function ActionDialog({action}: {action: Action}) {
       {action.text && <p>{action.text}</p>}
       {inputs(false)}
       {fields.some(f => f.rare) && <details><summary>More options</summary>{inputs(true)}</details>}
+      {plan?.warnings?.map(text => <p class="tone warn" role="status">Warning: <UserText text={text}/></p>)}
       {plan?.confirm !== undefined && <label class="field confirm">
         <span>Type <b class="mono">{plan.confirm}</b> to go on</span>
         <input name="confirm" value={typed} autocomplete="off" autocapitalize="off" spellcheck={false}
