@@ -127,7 +127,7 @@ func actCalls(req *tierqv1.ActOnMessagesRequest, words []string) (calls []*tierq
 
 // act makes the calls, each to its end, and prints the sums.
 func (a *app) act(ctx context.Context, calls []*tierqv1.ActOnMessagesRequest) error {
-	first, sum := calls[0], &tierqv1.ActOnMessagesResponse{}
+	all, first, sum := calls, calls[0], &tierqv1.ActOnMessagesResponse{}
 	err := a.inSteps(ctx, func(ctx context.Context, c *client.Client) (bool, float64, string, error) {
 		req := calls[0]
 		res, err := c.ActOnMessages(ctx, req)
@@ -144,6 +144,9 @@ func (a *app) act(ctx context.Context, calls []*tierqv1.ActOnMessagesRequest) er
 	})
 	if err != nil && sum.Matched == 0 {
 		return err
+	}
+	if err == nil {
+		defer a.noteUnreached(ctx, all, sum.Matched)
 	}
 	t := newTable("MATCHED", "CHANGED", "HELD")
 	if first.DryRun {
