@@ -34,6 +34,8 @@ func (a actor) steerFilter() {
 
 	a.Click("main", "Create a group")
 	a.Fill("dialog", "Name", "picky")
+	a.Fill("dialog", "Filter", "type=order.#")
+	a.See("dialog .warn", `did you mean "type=order.*"`)
 	a.Fill("dialog", "Filter", awkward+"\n\ntype=refund\n")
 	a.finish("Create the group")
 	has(awkward, "type=refund")
@@ -70,6 +72,15 @@ func (a actor) steerSchedule() {
 	a.finish("Save the schedule")
 	a.See(table, "30 2 29 feb *", "Europe/Berlin", "Next, in UTC", "-02-29 01:30:00", "active")
 	require.Contains(a.T, a.paste("section:has("+table+")"), "-02-29T02:30:00+01:00")
+
+	a.Click("main", "Create a schedule")
+	a.Fill("dialog", "Name", "leap")
+	a.Fill("dialog", "Cron", "@daily")
+	a.Fill("dialog", "Zone", "EST")
+	a.See("dialog .warn", "America/New_York")
+	a.Click("dialog", "Save the schedule")
+	a.See("dialog [role=alert]", "The schedule leap exists")
+	a.Click("dialog", "Cancel")
 
 	a.Click(table, "Change")
 	a.Fill("dialog", "Missed times", "none")
