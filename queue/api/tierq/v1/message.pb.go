@@ -562,7 +562,8 @@ type ActOnMessagesRequest struct {
 	TakeHeld bool `protobuf:"varint,8,opt,name=take_held,json=takeHeld,proto3" json:"take_held,omitempty"`
 	// Of the dead letters that ACT_BURY makes; at most 255 bytes. Empty means "buried by an operator".
 	Reason string `protobuf:"bytes,9,opt,name=reason,proto3" json:"reason,omitempty"`
-	// The next_partition, next_address and to_address of the answer before.
+	// The next_partition, next_address and to_address of the answer before. With addresses, a to_address above the last
+	// one says that more calls with the same to_address follow; the keys of removed or buried messages wait for them.
 	FromPartition uint32 `protobuf:"varint,10,opt,name=from_partition,json=fromPartition,proto3" json:"from_partition,omitempty"`
 	FromAddress   uint64 `protobuf:"varint,11,opt,name=from_address,json=fromAddress,proto3" json:"from_address,omitempty"`
 	ToAddress     uint64 `protobuf:"varint,12,opt,name=to_address,json=toAddress,proto3" json:"to_address,omitempty"`
@@ -757,7 +758,8 @@ type ActOnMessagesResponse struct {
 	NextPartition uint32            `protobuf:"varint,5,opt,name=next_partition,json=nextPartition,proto3" json:"next_partition,omitempty"`
 	// Go on from here; 0: the end.
 	NextAddress uint64 `protobuf:"varint,6,opt,name=next_address,json=nextAddress,proto3" json:"next_address,omitempty"`
-	// The partition's last address when the act came to it. Later messages are left alone, so that the act ends.
+	// The last address that is left to treat; send it back. It never rises, so that the act ends. It falls in an act that
+	// goes from the newest message to the oldest.
 	ToAddress uint64 `protobuf:"varint,7,opt,name=to_address,json=toAddress,proto3" json:"to_address,omitempty"`
 	// As in FindMessagesResponse.
 	Progress      float64 `protobuf:"fixed64,8,opt,name=progress,proto3" json:"progress,omitempty"`
