@@ -89,6 +89,7 @@ type Node struct {
 	peerCerts, apiCerts *certs.Store // nil: plain text
 	watching            func()       // ends the watch of the files
 	growing             func()       // ends the driving of growths; nil on a witness host
+	evicting            func()       // ends the eviction of unmatched messages; nil on a witness host
 	recording           func()       // ends the writing of the trail; nil on a witness host
 
 	api, admin *http.Server
@@ -285,7 +286,7 @@ func (n *Node) serve(ls Listeners) {
 		mux := http.NewServeMux()
 		public.Mount(mux)
 		reflection.Mount(mux)
-		n.growing = n.growths.Drive(public)
+		n.growing, n.evicting = n.growths.Drive(public), n.quotas.EvictUnmatched()
 		n.moveTasks = n.openMoveTasks(public)
 		public.MountRedrives(mux, n.moveTasks.Service())
 		n.apiAddr = ls.API.Addr()
@@ -393,6 +394,7 @@ func (n *Node) close() error {
 	}
 	if n.growing != nil {
 		n.growing()
+		n.evicting()
 		n.moveTasks.Close()
 		n.recording()
 	}

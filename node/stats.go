@@ -57,6 +57,7 @@ type PartitionStats struct {
 	Cold bool `json:"cold,omitempty"`
 	// Unmatched and Schedules are those of queue.Meta. ScheduleFault is known at the leader's host only.
 	Unmatched     uint64 `json:"unmatched,omitempty"`
+	UnmatchedKept uint64 `json:"unmatched_kept,omitempty"`
 	Schedules     uint64 `json:"schedules,omitempty"`
 	ScheduleFault string `json:"schedule_fault,omitempty"`
 }
@@ -163,7 +164,8 @@ func (n *Node) fillPartition(p *PartitionStats, part *partition.Partition) {
 	p.Here, p.Replica, p.Cold = true, uint64(part.Self()), part.IsCold()
 	p.Applied, p.Clock, p.Last, p.Line = uint64(meta.Applied), uint64(meta.Clock), uint64(meta.Last), uint64(meta.Line)
 	p.FormatLevel, p.Recovery, p.Counters = meta.FormatLevel, meta.RecoveryNumber, meta.Counters
-	p.FillRatio = partition.FillRatio(meta.Options, meta.Counters)
+	p.FillRatio = partition.FillRatio(meta.Options, meta.WantedCounters())
+	p.UnmatchedKept = meta.UnmatchedKept.Total()
 	p.Unmatched, p.Schedules, p.ScheduleFault = meta.Unmatched, meta.Schedules, part.ScheduleFault()
 	atHome := part.HomeStats()
 	for _, g := range groups {
@@ -324,6 +326,7 @@ func (c collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- descPrioritized
 	ch <- descSkipped
 	ch <- descUnmatched
+	ch <- descUnmatchedKept
 	ch <- descScheduleStuck
 	ch <- descQuarantined
 	ch <- descUndecided

@@ -124,6 +124,8 @@ func variants() map[string]Command {
 		"enqueue_whole": &Enqueue{Stamp: at, Publishes: []Publish{
 			{Whole: true, Messages: []Message{{VisibleAt: at + 1, ExpiresAt: EndlessLife}}},
 			{Whole: true, Requeue: true, Only: "billing", Messages: []Message{{Seq: 7}}}}},
+		"retention_unmatched": &Retention{Stamp: at,
+			Unmatched: &UnmatchedChange{Group: 2, Recover: []Address{7, 300}, KeepBytes: 9}},
 		"retention_remove": &Retention{Stamp: at, Remove: []Address{7, 300}},
 		"stamp_max": &Home{Stamp: MaxStamp, Group: math.MaxUint64, ExpectedHome: math.MaxUint64,
 			ExpectedEpoch: math.MaxUint64, NewHome: math.MaxUint64},

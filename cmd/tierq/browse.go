@@ -27,6 +27,7 @@ func browseCommand(a *app) *cobra.Command {
 	var in partitionFlag
 	var which queryFlags
 	var group string
+	var unmatched bool
 	c := &cobra.Command{
 		Use:   "browse QUEUE",
 		Short: "find and look at messages without taking them",
@@ -47,9 +48,9 @@ func browseCommand(a *app) *cobra.Command {
 			if err = cmp.Or(checkNames(args[0], group), err); err != nil {
 				return err
 			}
-			if query != nil || group != "" {
+			if query != nil || group != "" || unmatched {
 				return a.find(cmd.Context(), &tierqv1.FindMessagesRequest{
-					Queue: args[0], Partition: in.given, Group: group, Query: query,
+					Queue: args[0], Partition: in.given, Group: group, Query: query, Unmatched: unmatched,
 					FromPartition: at.partition, FromAddress: cmp.Or(at.address, from),
 				}, limit)
 			}
@@ -64,6 +65,7 @@ func browseCommand(a *app) *cobra.Command {
 	c.Flags().Uint64Var(&from, "from", 0, "from this address on")
 	c.Flags().Uint32Var(&limit, "limit", 100, "most messages")
 	c.Flags().StringVar(&group, "group", "", "show each message's state in this group")
+	c.Flags().BoolVar(&unmatched, "unmatched", false, "only messages that no group's filter has matched")
 	which.add(c)
 	at.add(c)
 	in.add(c, "all, one after the other")
@@ -115,6 +117,7 @@ func (a *app) browsedTable(rows []*tierqv1.BrowsedMessage) *table {
 	}
 	addTraceIDs(t, rows)
 	addIfUsed(t, "PRIORITY", rows, (*tierqv1.BrowsedMessage).GetPriority)
+	addIfUsed(t, "UNMATCHED", rows, (*tierqv1.BrowsedMessage).GetUnmatched)
 	return t
 }
 

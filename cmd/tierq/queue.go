@@ -165,6 +165,13 @@ func (a *app) printQueue(q *tierqv1.Queue, g *tierqv1.Growth) error {
 	if q.GetSchedules() != 0 {
 		head.columns, row = append(head.columns, "SCHEDULES"), append(row, q.GetSchedules())
 	}
+	var kept uint64
+	for _, p := range q.Partitions {
+		kept += p.UnmatchedKept
+	}
+	if kept != 0 {
+		head.columns, row = append(head.columns, "UNMATCHED_KEPT"), append(row, kept)
+	}
 	parts := newTable("PARTITION", "SHARD", "REPLICA", "HOST", "ROLE", "LEADER", "API")
 	if slices.ContainsFunc(q.Partitions, (*tierqv1.Partition).GetCold) {
 		parts.columns = append(parts.columns, "COLD")

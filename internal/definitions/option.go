@@ -84,6 +84,10 @@ var queueTable = []*Option{
 		Help: help("log mode: keep about so many bytes (default: no limit)")},
 	{Field: "retain_messages", Key: "retain_messages", Column: "RETAIN_MESSAGES", Place: 13,
 		Help: help("log mode: keep about so many messages (default: no limit)")},
+	{Field: "keep_unmatched_ms", Key: "keep_unmatched", Unit: Millis, Column: "KEEP_UNMATCHED_MS", Place: 16,
+		Help: helpAndZero("how long messages that no group's filter matches are kept", "24h")},
+	{Field: "keep_unmatched_bytes", Key: "keep_unmatched_bytes", Unit: Bytes, Column: "KEEP_UNMATCHED_BYTES", Place: 17,
+		Help: help("most bytes of unmatched messages in each partition; 0 is the default, 64 MiB")},
 	{Field: "paused", Key: "paused", Column: "PAUSED", Place: 1},
 }
 

@@ -1,10 +1,12 @@
 package definitions
 
 import (
+	"cmp"
 	"context"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
@@ -24,7 +26,17 @@ func lenient(have, want *tierqv1.QueueOptions) *tierqv1.QueueOptions {
 	o.TtlMs, o.RetainMs = looser(have.TtlMs, want.TtlMs), looser(have.RetainMs, want.RetainMs)
 	o.RetainBytes = looser(have.RetainBytes, want.RetainBytes)
 	o.RetainMessages = looser(have.RetainMessages, want.RetainMessages)
+	o.KeepUnmatchedMs = larger(have.KeepUnmatchedMs, want.KeepUnmatchedMs, queue.DefaultKeepUnmatchedMs)
+	o.KeepUnmatchedBytes = larger(have.KeepUnmatchedBytes, want.KeepUnmatchedBytes, queue.DefaultKeepUnmatchedBytes)
 	return o
+}
+
+// larger takes 0 for a default.
+func larger(have, want, byDefault uint64) uint64 {
+	if cmp.Or(have, byDefault) > cmp.Or(want, byDefault) {
+		return have
+	}
+	return want
 }
 
 // looser takes 0 for no limit.

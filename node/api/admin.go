@@ -492,7 +492,7 @@ func protoBrowsed(m *queue.StoredMessage, most *uint32) *tierqv1.BrowsedMessage 
 	out := &tierqv1.BrowsedMessage{
 		Address: uint64(m.Address), PublishedUnixMs: uint64(m.Stamp), VisibleUnixMs: uint64(m.VisibleAt), ExpiresUnixMs: uint64(m.ExpiresAt),
 		Key: m.Key, Headers: protoHeaders(m.Headers), Body: m.Body, BodyBytes: uint64(len(m.Body)), Seq: uint64(m.Seq),
-		Priority: uint32(m.Priority),
+		Priority: uint32(m.Priority), Unmatched: m.Unmatched,
 	}
 	if most != nil && len(out.Body) > int(*most) {
 		out.Body = out.Body[:*most]

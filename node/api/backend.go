@@ -132,6 +132,7 @@ type PartitionInfo struct {
 	// These are as in tierqv1.Partition. Only DescribeQueue sets them.
 	Unmatched       uint64
 	UnmatchedLately bool
+	UnmatchedKept   uint64
 	ScheduleFault   string
 	ClockAheadMs    uint64
 }

@@ -300,6 +300,7 @@ func queueOptions(o *tierqv1.QueueOptions) queue.QueueOptions {
 		TTLMs: o.GetTtlMs(), MaxDelayMs: o.GetMaxDelayMs(),
 		Mode: queue.Mode(clampEnum(int32(o.GetMode()))), Paused: o.GetPaused(), DedupMs: o.GetDedupMs(),
 		RetainMs: o.GetRetainMs(), RetainBytes: o.GetRetainBytes(), RetainMessages: o.GetRetainMessages(),
+		KeepUnmatchedMs: o.GetKeepUnmatchedMs(), KeepUnmatchedBytes: o.GetKeepUnmatchedBytes(),
 	}
 }
 
@@ -318,6 +319,7 @@ func protoOptions(o queue.QueueOptions) *tierqv1.QueueOptions {
 		MaxMessages: o.MaxMessages, TtlMs: o.TTLMs, MaxDelayMs: o.MaxDelayMs,
 		Mode: tierqv1.QueueMode(o.Mode), Paused: o.Paused, RetainMs: o.RetainMs, RetainBytes: o.RetainBytes, RetainMessages: o.RetainMessages,
 		DedupMs: o.DedupMs, Version: o.Version,
+		KeepUnmatchedMs: o.KeepUnmatchedMs, KeepUnmatchedBytes: o.KeepUnmatchedBytes,
 	}
 }
 
@@ -335,7 +337,8 @@ func protoQueue(i QueueInfo) *tierqv1.Queue {
 			Number: p.Number, Shard: p.Shard, LeaderHost: p.LeaderHost, LeaderEpoch: p.Term, LeaderApi: p.LeaderAPI,
 			QuorumState: p.QuorumState, DataCopies: p.DataCopies, Full: p.Full, Stale: p.Stale, Cold: p.Cold,
 			Unmatched: p.Unmatched, UnmatchedLately: p.UnmatchedLately, ScheduleFault: p.ScheduleFault,
-			ClockAheadMs: p.ClockAheadMs,
+			UnmatchedKept: p.UnmatchedKept,
+			ClockAheadMs:  p.ClockAheadMs,
 		}
 		for _, r := range p.Replicas {
 			pp.Replicas = append(pp.Replicas, &tierqv1.Replica{ReplicaId: uint64(r.Replica), Host: r.Host, Role: r.Role, Api: r.API})

@@ -468,8 +468,9 @@ var problems = [problemCount]description{
 		check: "unmatched", result: Warn,
 		one:  "no group matches some messages of queue {it}",
 		many: "no group matches some messages of {n} queues",
-		remedy: "Such messages are removed, so compare the publishers' headers with the filters that `tierq group " +
-			"list QUEUE` shows. The warning ends an hour after the last such message.",
+		remedy: "Compare the publishers' headers with the filters that `tierq group list QUEUE` shows, and correct " +
+			"the filter. `tierq message recover QUEUE --group GROUP --all` then delivers the messages, which are " +
+			"kept for a day by default. The warning ends when none is kept, and none was removed for an hour.",
 	},
 	deadLetterLoop: {
 		check: "dead-letter-loop", result: Warn,

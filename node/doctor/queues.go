@@ -50,16 +50,27 @@ func (e *Examination) Queue(tenant string, q *tierqv1.Queue, groups []*tierqv1.G
 	}
 }
 
-// unmatched reports a queue that has lately removed messages which no filter matches.
+// unmatched reports a queue that keeps messages which no filter matches, or has lately removed some.
 func (e *Examination) unmatched(tenant string, q *tierqv1.Queue) {
-	lately, total := false, uint64(0)
+	lately, total, kept := false, uint64(0), uint64(0)
 	for _, p := range q.Partitions {
-		lately, total = lately || p.UnmatchedLately, total+p.Unmatched
+		lately, total, kept = lately || p.UnmatchedLately, total+p.Unmatched, kept+p.UnmatchedKept
 	}
-	if !lately {
+	if !lately && kept == 0 {
 		return
 	}
-	if f := e.find(messagesUnmatched, ofQueue(tenant, q.Name)); f != nil {
+	switch f := e.find(messagesUnmatched, ofQueue(tenant, q.Name)); {
+	case f == nil:
+	case kept > 0:
+		group := "GROUP"
+		if len(q.Groups) == 1 {
+			group = q.Groups[0].Name
+		}
+		f.say("%d messages that no group's filter matches are kept, and %d were removed: %s lists them, and once a "+
+			"group's filter matches them, %s delivers them", kept, total,
+			advice.Command("tierq browse %s --unmatched", q.Name),
+			advice.Command("tierq message recover %s --group %s --all", q.Name, group))
+	default:
 		f.say("%d messages were removed because no group's filter matches them, the last within the hour: %s shows "+
 			"the filters", total, advice.Command("tierq group list %s", q.Name))
 	}

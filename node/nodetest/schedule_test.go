@@ -145,8 +145,9 @@ func TestTheDoctorWarnsOfUnmatchedMessages(t *testing.T) {
 	r := newRig(t, New, client.QueueSpec{}, client.GroupSpec{Filter: []string{"$key=a"}})
 	r.publish(client.Message{Key: []byte("A")})
 	r.WaitIdle("q", "g")
-	r.Advance(time.Second)
-	r.Advance(time.Minute)
+	r.Advance(23 * time.Hour)
+	r.awaitFinding("unmatched", "tierq message recover q --group g --all")
+	r.Advance(time.Hour + time.Minute)
 	r.awaitFinding("unmatched", "1 messages were removed")
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
 		q, err := r.Client.DescribeQueue(t.Context(), "q")

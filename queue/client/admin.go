@@ -21,7 +21,11 @@ func write(repeat bool) how { return how{mutates: true, idempotent: repeat} }
 // then). A zero operation id is replaced by a random one. EnsureQueue also changes a queue that differs.
 func (c *Client) CreateQueue(ctx context.Context, req *tierqv1.CreateQueueRequest) (*tierqv1.CreateQueueResponse, error) {
 	orOperation(&req.OperationId)
-	return call(ctx, c, write(true), createQueue, req)
+	res, err := call(ctx, c, write(true), createQueue, req)
+	if err != nil {
+		return nil, err
+	}
+	return res, keptOptions(res.Queue, req.Options)
 }
 
 // orOperation names an operation that its caller did not name.

@@ -36,3 +36,15 @@ func keptPriority(m *tierqv1.OutMessage, r *tierqv1.PublishResult) *code.Error {
 	return code.Maybe(code.LimitReached, nil, "the message is stored at address %d without its priority, which an "+
 		"older host ignores: finish the upgrade of the fleet", r.Address)
 }
+
+// keptOptions returns an error if a host has ignored the bounds of unmatched messages.
+func keptOptions(q *tierqv1.Queue, asked *tierqv1.QueueOptions) error {
+	bounds := func(o *tierqv1.QueueOptions) bool {
+		return o.GetKeepUnmatchedMs() != 0 || o.GetKeepUnmatchedBytes() != 0
+	}
+	if !bounds(asked) || bounds(q.GetOptions()) {
+		return nil
+	}
+	return code.Maybe(code.LimitReached, nil, "queue %q lacks keep_unmatched_ms and keep_unmatched_bytes, which an "+
+		"older host ignores: finish the upgrade of the fleet, then configure the queue", q.GetName())
+}

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"slices"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
@@ -16,6 +17,11 @@ func (c *Client) FindMessages(ctx context.Context,
 	h := read(route{})
 	h.wait = searchWait
 	res, err := call(ctx, c, h, stub, req)
+	if err == nil && req.GetUnmatched() { // An older host ignores the field, and keeps no such messages.
+		res.Messages = slices.DeleteFunc(res.Messages, func(m *tierqv1.FoundMessage) bool {
+			return !m.GetMessage().GetUnmatched()
+		})
+	}
 	return res, orOlderHost(err, "search")
 }
 

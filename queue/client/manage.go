@@ -50,7 +50,7 @@ func (c *Client) ConfigureQueue(ctx context.Context, queue string, options *tier
 	if err != nil {
 		return nil, err
 	}
-	return res.Queue, nil
+	return res.Queue, keptOptions(res.Queue, options)
 }
 
 // GrowQueue begins to give a queue without key order more partitions, so many in all. The fleet goes on by itself: they are open when

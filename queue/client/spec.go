@@ -37,6 +37,9 @@ type QueueSpec struct {
 	Log                         bool
 	RetainAge                   time.Duration
 	RetainBytes, RetainMessages uint64
+	// KeepUnmatched and KeepUnmatchedBytes bound the messages that no group's filter matches, in each partition.
+	KeepUnmatched      time.Duration
+	KeepUnmatchedBytes uint64
 }
 
 // GroupSpec is what a program needs of a consumer group. Zero values ask for nothing, as in QueueSpec.
@@ -114,6 +117,9 @@ func (s *QueueSpec) request(name string) (*tierqv1.CreateQueueRequest, *code.Err
 		RetainMs:       u.millis("RetainAge", s.RetainAge),
 		RetainBytes:    s.RetainBytes,
 		RetainMessages: s.RetainMessages,
+
+		KeepUnmatchedMs:    u.millis("KeepUnmatched", s.KeepUnmatched),
+		KeepUnmatchedBytes: s.KeepUnmatchedBytes,
 	}
 	if s.Witnesses != 0 && s.Replicas == 0 {
 		return nil, code.New(code.InvalidArgument, "Witnesses needs Replicas: use Replicas 2 with Witnesses 1")

@@ -3,6 +3,10 @@
 package drill
 
 import (
+	"fmt"
+
+	"github.com/stretchr/testify/require"
+
 	"github.com/tierq/tierq/node/api"
 )
 
@@ -21,4 +25,24 @@ func adviseOnSchedules(a *advising) {
 	a.mends(api.ScheduleAhead(a.tenant, "orders", "leap"), "ScheduleAhead: schedule resume", "$Q schedule leap")
 	a.mends(a.do("echo 'queues: [{name: orders, schedules: []}]' | tierq apply -f - --tenant $T"),
 		"planSchedules: schedule delete", "$Q schedule leap")
+	adviseOnUnmatched(a)
+}
+
+// adviseOnUnmatched corrects a filter for one message at a time, and follows each advice to recover it.
+func adviseOnUnmatched(a *advising) {
+	a.do("tierq group configure $Q workers --filter type=a")
+	a.do("for n in 0 1 2; do tierq send $Q lost$n --header type=t$n; done")
+	output := a.staged(func(r *examined) { r.p.UnmatchedKept = 3 })
+	require.Contains(a.t, a.looks(output, "queues.go unmatched: browse"), "lost2")
+	explain := asTenant("tierq group explain $Q workers 9")
+	a.until(explain, "unmatched")
+	for n, advice := range []string{
+		a.advice(output, "messagesUnmatched: message recover"),
+		a.advice(output, "queues.go unmatched: message recover"),
+		a.advice(a.do(explain), "filtered: message recover"),
+	} {
+		a.do(fmt.Sprint("tierq group configure $Q workers --filter type=t", n))
+		a.do(advice)
+		a.until("tierq receive $Q --group workers --max 10 --ack", fmt.Sprint("lost", n))
+	}
 }

@@ -21,7 +21,9 @@ import (
 )
 
 func TestOptionsPage(t *testing.T) {
-	queues := newOptions(t, "queue", &queue.QueueOptions{}, &tierqv1.QueueOptions{})
+	queues := newOptions(t, "queue", &queue.QueueOptions{ // EnsureDefaults leaves these to apply.
+		KeepUnmatchedMs: queue.DefaultKeepUnmatchedMs, KeepUnmatchedBytes: queue.DefaultKeepUnmatchedBytes,
+	}, &tierqv1.QueueOptions{})
 	groups := newOptions(t, "group", &queue.GroupConfig{}, &tierqv1.GroupConfig{})
 	var homes home.Options
 	homes.EnsureDefaults()

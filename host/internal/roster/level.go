@@ -7,6 +7,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -18,6 +19,9 @@ const firstReportPoll = 10 * time.Millisecond
 func (c *Client) raiseFor(ctx context.Context, command catalog.Command) error {
 	if create, ok := command.(*catalog.CreateAccessToken); ok && create.Token.HasTerms() {
 		return c.requireLevel(ctx, catalog.LevelGrants, "tokens with grants or an expiry")
+	}
+	if o := optionsOf(command); o.Level() != 0 {
+		return c.requireLevel(ctx, catalog.LevelKeep, "keep_unmatched_ms and keep_unmatched_bytes")
 	}
 	if what := needsLabelsLevel(command); what != "" {
 		return c.requireLevel(ctx, catalog.LevelLabels, what)
@@ -70,6 +74,17 @@ func (c *Client) RaiseToNewest(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// optionsOf returns the options of a queue that a command carries.
+func optionsOf(command catalog.Command) queue.QueueOptions {
+	switch command := command.(type) {
+	case *catalog.CreateQueue:
+		return command.Options
+	case *catalog.ConfigureQueue:
+		return command.Options
+	}
+	return queue.QueueOptions{}
 }
 
 // needsLabelsLevel names the feature of a command that needs catalog.LevelLabels; "" if there is none.

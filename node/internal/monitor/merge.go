@@ -176,6 +176,7 @@ func (t testimony) takeFigures(f *partitionFigures, queue string, host uint64) {
 // take reads a replica's report of some time. fromHome adds what only a group's home knows.
 func (f *partitionFigures) take(replica *surveyv1.Replica, queue string, at time.Time, fromHome func(*groupFigures)) {
 	f.stored, f.at, f.Full = replica.Stored, at, replica.Stored.Full
+	f.UnmatchedKept = f.stored.UnmatchedKept
 	f.Unmatched, f.UnmatchedLately, f.ScheduleFault = f.stored.Unmatched, replica.UnmatchedLately, replica.ScheduleFault
 	f.ClockAheadMs = replica.ClockAheadMs
 	if len(f.stored.Groups) == 0 {

@@ -102,6 +102,7 @@ func (c *replicaCache) refreshed(part *partition.Partition, v *catalog.View, d d
 	stored := &surveyv1.Stored{
 		Applied: uint64(f.Meta.Applied), Messages: sums.Messages, Bytes: sums.Bytes, Delayed: sums.Delayed,
 		Published: sums.Published, Full: f.Full, Unmatched: f.Meta.Unmatched, Schedules: f.Meta.Schedules,
+		UnmatchedKept: f.Meta.UnmatchedKept.Total(),
 	}
 	for _, g := range f.Groups {
 		stored.Groups = append(stored.Groups, trimmed(g.Proto(), d))

@@ -159,6 +159,7 @@ func (p *Partition) Describe(info api.QueueInfo) (api.QueueInfo, error) {
 	for i := range info.Partitions {
 		if own := &info.Partitions[i]; own.Shard == p.shard {
 			own.Unmatched, own.UnmatchedLately = meta.Unmatched, p.UnmatchedLately()
+			own.UnmatchedKept = meta.UnmatchedKept.Total()
 			own.ScheduleFault, own.ClockAheadMs = p.ScheduleFault(), p.ClockAheadMs()
 		}
 	}

@@ -394,6 +394,9 @@ func (p *Partition) configure(ctx context.Context) error {
 			want, ok = p.fleet.Options(p.shard)
 			continue
 		}
+		if err := p.needLevel(ctx, want.Level(), "the queue's options"); err != nil {
+			return err
+		}
 		next := want
 		next.Version = have.Version
 		_, err := p.proposed(ctx, &queue.Retention{Stamp: p.raft.Stamp(), Options: &next})

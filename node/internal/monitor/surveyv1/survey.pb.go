@@ -483,6 +483,7 @@ type Stored struct {
 	Groups        []*v1.Group `protobuf:"bytes,7,rep,name=groups,proto3" json:"groups,omitempty"`
 	Unmatched     uint64      `protobuf:"varint,8,opt,name=unmatched,proto3" json:"unmatched,omitempty"`
 	Schedules     uint64      `protobuf:"varint,9,opt,name=schedules,proto3" json:"schedules,omitempty"`
+	UnmatchedKept uint64      `protobuf:"varint,10,opt,name=unmatched_kept,json=unmatchedKept,proto3" json:"unmatched_kept,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -576,6 +577,13 @@ func (x *Stored) GetUnmatched() uint64 {
 func (x *Stored) GetSchedules() uint64 {
 	if x != nil {
 		return x.Schedules
+	}
+	return 0
+}
+
+func (x *Stored) GetUnmatchedKept() uint64 {
+	if x != nil {
+		return x.UnmatchedKept
 	}
 	return 0
 }
@@ -722,7 +730,7 @@ const file_surveyv1_survey_proto_rawDesc = "" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12!\n" +
 	"\fquorum_state\x18\x02 \x01(\rR\vquorumState\x12\x1f\n" +
 	"\vdata_copies\x18\x03 \x01(\rR\n" +
-	"dataCopies\"\x85\x02\n" +
+	"dataCopies\"\xac\x02\n" +
 	"\x06Stored\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x1a\n" +
 	"\bmessages\x18\x02 \x01(\x04R\bmessages\x12\x14\n" +
@@ -732,7 +740,9 @@ const file_surveyv1_survey_proto_rawDesc = "" +
 	"\x04full\x18\x06 \x01(\tR\x04full\x12'\n" +
 	"\x06groups\x18\a \x03(\v2\x0f.tierq.v1.GroupR\x06groups\x12\x1c\n" +
 	"\tunmatched\x18\b \x01(\x04R\tunmatched\x12\x1c\n" +
-	"\tschedules\x18\t \x01(\x04R\tschedules\"\xb0\x02\n" +
+	"\tschedules\x18\t \x01(\x04R\tschedules\x12%\n" +
+	"\x0eunmatched_kept\x18\n" +
+	" \x01(\x04R\runmatchedKept\"\xb0\x02\n" +
 	"\x04Live\x12'\n" +
 	"\roldest_age_ms\x18\x01 \x01(\x04H\x00R\voldestAgeMs\x88\x01\x01\x12%\n" +
 	"\x0eoldest_address\x18\x02 \x01(\x04R\roldestAddress\x12\x1b\n" +

@@ -418,9 +418,13 @@ type QueueOptions struct {
 	// How long dedup ids are remembered; 0 means the default: 5 minutes.
 	DedupMs uint64 `protobuf:"varint,15,opt,name=dedup_ms,json=dedupMs,proto3" json:"dedup_ms,omitempty"`
 	// +1 with every change. Ignored by CreateQueue.
-	Version       uint64 `protobuf:"varint,16,opt,name=version,proto3" json:"version,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Version uint64 `protobuf:"varint,16,opt,name=version,proto3" json:"version,omitempty"`
+	// Work mode: how long each partition keeps the messages that no group's filter matches, and how many bytes of them.
+	// 0 means the default: 1 day, and 64 MiB.
+	KeepUnmatchedMs    uint64 `protobuf:"varint,17,opt,name=keep_unmatched_ms,json=keepUnmatchedMs,proto3" json:"keep_unmatched_ms,omitempty"`
+	KeepUnmatchedBytes uint64 `protobuf:"varint,18,opt,name=keep_unmatched_bytes,json=keepUnmatchedBytes,proto3" json:"keep_unmatched_bytes,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *QueueOptions) Reset() {
@@ -561,6 +565,20 @@ func (x *QueueOptions) GetDedupMs() uint64 {
 func (x *QueueOptions) GetVersion() uint64 {
 	if x != nil {
 		return x.Version
+	}
+	return 0
+}
+
+func (x *QueueOptions) GetKeepUnmatchedMs() uint64 {
+	if x != nil {
+		return x.KeepUnmatchedMs
+	}
+	return 0
+}
+
+func (x *QueueOptions) GetKeepUnmatchedBytes() uint64 {
+	if x != nil {
+		return x.KeepUnmatchedBytes
 	}
 	return 0
 }
@@ -807,6 +825,8 @@ type Partition struct {
 	UnmatchedLately bool   `protobuf:"varint,13,opt,name=unmatched_lately,json=unmatchedLately,proto3" json:"unmatched_lately,omitempty"`
 	// From DescribeQueue at the leader's host: why a schedule has not fired for a minute or more.
 	ScheduleFault string `protobuf:"bytes,14,opt,name=schedule_fault,json=scheduleFault,proto3" json:"schedule_fault,omitempty"`
+	// From DescribeQueue: the stored messages that no group's filter matches.
+	UnmatchedKept uint64 `protobuf:"varint,20,opt,name=unmatched_kept,json=unmatchedKept,proto3" json:"unmatched_kept,omitempty"`
 	// From DescribeQueue: how far a wrong clock has left the partition's clock ahead of the hosts'; 0 up to a second.
 	ClockAheadMs  uint64 `protobuf:"varint,15,opt,name=clock_ahead_ms,json=clockAheadMs,proto3" json:"clock_ahead_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -939,6 +959,13 @@ func (x *Partition) GetScheduleFault() string {
 		return x.ScheduleFault
 	}
 	return ""
+}
+
+func (x *Partition) GetUnmatchedKept() uint64 {
+	if x != nil {
+		return x.UnmatchedKept
+	}
+	return 0
 }
 
 func (x *Partition) GetClockAheadMs() uint64 {
@@ -9807,11 +9834,13 @@ type BrowsedMessage struct {
 	Headers       []*Header `protobuf:"bytes,6,rep,name=headers,proto3" json:"headers,omitempty"`
 	Body          []byte    `protobuf:"bytes,7,opt,name=body,proto3" json:"body,omitempty"`
 	// Of the whole body.
-	BodyBytes     uint64 `protobuf:"varint,8,opt,name=body_bytes,json=bodyBytes,proto3" json:"body_bytes,omitempty"`
-	ProducerId    uint64 `protobuf:"varint,9,opt,name=producer_id,json=producerId,proto3" json:"producer_id,omitempty"`
-	Seq           uint64 `protobuf:"varint,10,opt,name=seq,proto3" json:"seq,omitempty"`
-	Partition     uint32 `protobuf:"varint,11,opt,name=partition,proto3" json:"partition,omitempty"`
-	Priority      uint32 `protobuf:"varint,12,opt,name=priority,proto3" json:"priority,omitempty"`
+	BodyBytes  uint64 `protobuf:"varint,8,opt,name=body_bytes,json=bodyBytes,proto3" json:"body_bytes,omitempty"`
+	ProducerId uint64 `protobuf:"varint,9,opt,name=producer_id,json=producerId,proto3" json:"producer_id,omitempty"`
+	Seq        uint64 `protobuf:"varint,10,opt,name=seq,proto3" json:"seq,omitempty"`
+	Partition  uint32 `protobuf:"varint,11,opt,name=partition,proto3" json:"partition,omitempty"`
+	Priority   uint32 `protobuf:"varint,12,opt,name=priority,proto3" json:"priority,omitempty"`
+	// No group's filter matches the message. ACT_RECOVER gives it to a group.
+	Unmatched     bool `protobuf:"varint,13,opt,name=unmatched,proto3" json:"unmatched,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9928,6 +9957,13 @@ func (x *BrowsedMessage) GetPriority() uint32 {
 		return x.Priority
 	}
 	return 0
+}
+
+func (x *BrowsedMessage) GetUnmatched() bool {
+	if x != nil {
+		return x.Unmatched
+	}
+	return false
 }
 
 type BrowseResponse struct {
@@ -10229,7 +10265,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\n" +
 	"leader_api\x18\t \x01(\tR\tleaderApi\x12$\n" +
 	"\x0eretry_after_ms\x18\n" +
-	" \x01(\rR\fretryAfterMs\"\xcb\x04\n" +
+	" \x01(\rR\fretryAfterMs\"\xa9\x05\n" +
 	"\fQueueOptions\x12.\n" +
 	"\bordering\x18\x01 \x01(\x0e2\x12.tierq.v1.OrderingR\bordering\x12'\n" +
 	"\x0fstrict_sequence\x18\x02 \x01(\bR\x0estrictSequence\x12.\n" +
@@ -10250,7 +10286,9 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\fretain_bytes\x18\r \x01(\x04R\vretainBytes\x12'\n" +
 	"\x0fretain_messages\x18\x0e \x01(\x04R\x0eretainMessages\x12\x19\n" +
 	"\bdedup_ms\x18\x0f \x01(\x04R\adedupMs\x12\x18\n" +
-	"\aversion\x18\x10 \x01(\x04R\aversion\"\xd4\x02\n" +
+	"\aversion\x18\x10 \x01(\x04R\aversion\x12*\n" +
+	"\x11keep_unmatched_ms\x18\x11 \x01(\x04R\x0fkeepUnmatchedMs\x120\n" +
+	"\x14keep_unmatched_bytes\x18\x12 \x01(\x04R\x12keepUnmatchedBytes\"\xd4\x02\n" +
 	"\x12CreateQueueRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x120\n" +
 	"\aoptions\x18\x02 \x01(\v2\x16.tierq.v1.QueueOptionsR\aoptions\x12\x1a\n" +
@@ -10272,7 +10310,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"replica_id\x18\x01 \x01(\x04R\treplicaId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\x04R\x04host\x12\x12\n" +
 	"\x04role\x18\x03 \x01(\tR\x04role\x12\x10\n" +
-	"\x03api\x18\x04 \x01(\tR\x03api\"\xe3\x03\n" +
+	"\x03api\x18\x04 \x01(\tR\x03api\"\x8a\x04\n" +
 	"\tPartition\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12-\n" +
@@ -10291,7 +10329,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x04cold\x18\v \x01(\bR\x04cold\x12\x1c\n" +
 	"\tunmatched\x18\f \x01(\x04R\tunmatched\x12)\n" +
 	"\x10unmatched_lately\x18\r \x01(\bR\x0funmatchedLately\x12%\n" +
-	"\x0eschedule_fault\x18\x0e \x01(\tR\rscheduleFault\x12$\n" +
+	"\x0eschedule_fault\x18\x0e \x01(\tR\rscheduleFault\x12%\n" +
+	"\x0eunmatched_kept\x18\x14 \x01(\x04R\runmatchedKept\x12$\n" +
 	"\x0eclock_ahead_ms\x18\x0f \x01(\x04R\fclockAheadMs\"\x87\x05\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
@@ -11116,7 +11155,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x05count\x18\b \x01(\bR\x05countB\f\n" +
 	"\n" +
 	"_partitionB\x11\n" +
-	"\x0f_max_body_bytes\"\x84\x03\n" +
+	"\x0f_max_body_bytes\"\xa2\x03\n" +
 	"\x0eBrowsedMessage\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\x04R\aaddress\x12*\n" +
 	"\x11published_unix_ms\x18\x02 \x01(\x04R\x0fpublishedUnixMs\x12&\n" +
@@ -11132,7 +11171,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x03seq\x18\n" +
 	" \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tpartition\x18\v \x01(\rR\tpartition\x12\x1a\n" +
-	"\bpriority\x18\f \x01(\rR\bpriority\"\xbd\x01\n" +
+	"\bpriority\x18\f \x01(\rR\bpriority\x12\x1c\n" +
+	"\tunmatched\x18\r \x01(\bR\tunmatched\"\xbd\x01\n" +
 	"\x0eBrowseResponse\x124\n" +
 	"\bmessages\x18\x01 \x03(\v2\x18.tierq.v1.BrowsedMessageR\bmessages\x12!\n" +
 	"\fnext_address\x18\x02 \x01(\x04R\vnextAddress\x12%\n" +

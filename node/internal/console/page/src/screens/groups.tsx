@@ -64,6 +64,7 @@ function GroupActions({queue, group, partitions}: {queue: QueueRef; group: Group
 export function Groups({queue, report}: {queue: QueueRef; report: GetQueueStatsResponse}) {
   const fleet = useFleet();
   const [admin, unmatched] = [may(fleet, 'admin', queue), report.queue?.unmatched ?? 0n];
+  const kept = (report.queue?.partitions ?? []).reduce((sum, partition) => sum + partition.unmatchedKept, 0n);
   // A sum that lacks a partition or a home is not the group's figure.
   const whole = report.stats?.load !== undefined;
   const atHome = (g: Group) => whole && partsOf(g).every(part => !report.unreportedHosts.includes(part.homeHost));
@@ -96,6 +97,7 @@ export function Groups({queue, report}: {queue: QueueRef; report: GetQueueStatsR
         admin && {title: 'Actions', class: 'n actions',
           cell: g => <GroupActions queue={queue} group={g} partitions={report.partitions.length}/>},
       ]}/>
+    {kept > 0 && <Hint>The queue keeps {plural(kept, 'message')} that no filter has matched.</Hint>}
     {unmatched > 0 && <Hint>The queue has removed {plural(unmatched, 'message')} that no filter matched.</Hint>}
   </Section>;
 }
