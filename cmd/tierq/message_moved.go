@@ -46,7 +46,8 @@ func (a *app) noteUnreached(ctx context.Context, calls []*tierqv1.ActOnMessagesR
 	for _, req := range calls {
 		named += len(req.Addresses)
 	}
-	if calls[0].Act == tierqv1.Act_ACT_BURY || !asksForDead(calls[0].Query) && matched >= uint64(named) {
+	takesLetters := calls[0].Act == tierqv1.Act_ACT_RETRY || calls[0].Act == tierqv1.Act_ACT_REMOVE
+	if !takesLetters || !asksForDead(calls[0].Query) && matched >= uint64(named) {
 		return
 	}
 	a.briefly(ctx, func(ctx context.Context, c *client.Client) {

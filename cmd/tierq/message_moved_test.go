@@ -18,6 +18,7 @@ func TestCommandsPointToMovedLetters(t *testing.T) {
 	require.NotContains(t, p.do("message retry q --group w --state dead"), "tierq")
 	p.bury("q", "w", 4, "slow", "")
 	p.bury("q", "w", 1, "wrong", "")
+	require.NotContains(t, p.do("message recover q 1 --group w"), "dead purge")
 	const list = "dead list q --group w --moved"
 	require.Equal(t, list, advised("browse q --group w --state dead"))
 	require.Equal(t, list, advised("message remove q --group w --state dead --text m0001"), "no purge has --text")
