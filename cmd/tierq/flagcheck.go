@@ -21,7 +21,8 @@ var (
 		"events", "export", "group consumers", "group explain", "group lag", "group list", "help", "host join",
 		"host list", "leader", "lookup", "queue describe", "queue list", "queue usage", "schedule list", "serve",
 		"shard check", "shard diff", "shard digest", "shard verify", "shard watch", "snapshot list", "snapshot verify",
-		"status", "tenant describe", "tenant list", "token generate", "token list", "trail", "version", "wal", "witness",
+		"status", "tenant describe", "tenant list", "token generate", "token list", "trail", "version", "wal",
+		"witness",
 	}
 	// harmlessFlags say how to connect, wait and print, or are remarks. An entry may begin with a command's first word.
 	harmlessFlags = []string{

@@ -62,7 +62,8 @@ func (a *app) noteUnreached(ctx context.Context, calls []*tierqv1.ActOnMessagesR
 func (a *app) noteUnreachedBy(ctx context.Context, c *client.Client, req *tierqv1.ActOnMessagesRequest) {
 	q := cmp.Or(req.Query, &tierqv1.MessageQuery{})
 	list := &tierqv1.ListMovedLettersRequest{Queue: req.Queue, Group: req.Group, Count: true,
-		Letters: &tierqv1.LetterSelection{Partition: req.Partition, Addresses: req.Addresses, ReasonPrefix: q.ReasonPrefix}}
+		Letters: &tierqv1.LetterSelection{
+			Partition: req.Partition, Addresses: req.Addresses, ReasonPrefix: q.ReasonPrefix}}
 	if proto.Equal(q, &tierqv1.MessageQuery{States: q.States, ReasonPrefix: q.ReasonPrefix}) {
 		res, err := c.ListMovedLetters(ctx, list)
 		if res.GetMatched() > 0 {

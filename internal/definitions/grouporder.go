@@ -42,7 +42,8 @@ func (t *tenantPlanner) newGroupStep(q *queueSpec, g *groupSpec) groupStep {
 	for _, part := range partsOf(s.have) {
 		has := part.Config.GetFilter()
 		s.union = filters.Union(has, s.union)
-		s.gains, s.loses = s.gains || !filters.Covers(has, s.want.Filter), s.loses || !filters.Covers(s.want.Filter, has)
+		s.gains = s.gains || !filters.Covers(has, s.want.Filter)
+		s.loses = s.loses || !filters.Covers(s.want.Filter, has)
 	}
 	return s
 }
@@ -98,8 +99,8 @@ func (t *tenantPlanner) widen(q *queueSpec, trading []groupStep) (narrowing []Ch
 			continue
 		}
 		if tooLarge(s) {
-			t.refuse(s.spec.key+".filter", "the old and the new filter do not fit into one (%d clauses, %d bytes), and "+
-				"the file also changes %s, so a message could miss every group: change fewer clauses in one apply",
+			t.refuse(s.spec.key+".filter", "the old and the new filter do not fit into one (%d clauses, %d bytes), "+
+				"and the file also changes %s, so a message could miss every group: change fewer clauses in one apply",
 				tierqv1.MaxFilterClauses, tierqv1.MaxFilterBytes, other)
 		}
 		wide := s

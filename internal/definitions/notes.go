@@ -45,7 +45,8 @@ func (f *File) noteSplitClauses(raw []byte) {
 			continue
 		}
 		terms := joined.Clauses[0].Terms
-		if slices.ContainsFunc(terms, func(t *tierqv1.FilterTerm) bool { return t.Not || t.Header != terms[0].Header }) {
+		narrows := func(t *tierqv1.FilterTerm) bool { return t.Not || t.Header != terms[0].Header }
+		if slices.ContainsFunc(terms, narrows) {
 			f.note(n, fmt.Sprintf("filter: a comma in brackets separates clauses, of which any may match: write "+
 				"[%.200q] if all must match, or else quote each clause", joined.Lines()[0]))
 		}

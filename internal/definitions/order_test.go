@@ -59,7 +59,8 @@ func (s stepper) takes(kind string) bool {
 }
 
 func takesXYZ(s stepper) {
-	require.Equal(s, []bool{true, true, true, false}, []bool{s.takes("x"), s.takes("y"), s.takes("z"), s.takes("other")})
+	require.Equal(s, []bool{true, true, true, false},
+		[]bool{s.takes("x"), s.takes("y"), s.takes("z"), s.takes("other")})
 }
 
 func filtered(filters ...string) string {
@@ -136,7 +137,8 @@ func TestNoStepOfAnApplyLosesOrReleasesAMessage(t *testing.T) {
 		s.run(s.plan("partitions: 2"), unchecked)
 		for p, filter := range []string{"t=x|y|z", "t=y"} {
 			_, err := c.CreateGroup(t.Context(), &tierqv1.CreateGroupRequest{Queue: s.queue, Name: "g1",
-				Partition: new(uint32(p)), Config: &tierqv1.GroupConfig{Filter: &tierqv1.Filter{Text: []string{filter}}}})
+				Partition: new(uint32(p)),
+				Config:    &tierqv1.GroupConfig{Filter: &tierqv1.Filter{Text: []string{filter}}}})
 			require.NoError(t, err)
 		}
 		s.run(s.plan(filtered("t=x|z")), takesXYZ)

@@ -54,10 +54,12 @@ func TestAnUnknownNameThatMattersIsRefused(t *testing.T) {
 		fmt.Fprintf(&many, `"unheard%d":null,`, i)
 	}
 	for _, tc := range [][3]string{
-		{act, `"act":"ACT_REMOVE","query":{"reason":"timeout"}`, `query: unknown field "reason": use only .*reasonPrefix`},
+		{act, `"act":"ACT_REMOVE","query":{"reason":"timeout"}`,
+			`query: unknown field "reason": use only .*reasonPrefix`},
 		{act, `"query":{` + many.String() + `"body":"x"}`, `query: unknown field "body"`},
 		{act, `"query":{"text":"a","txt":"b"}`, `query: unknown field "txt"`},
-		{act, `"query":{"states":["failed"]}`, `query.states\[0\]: unknown value "failed": use one of MESSAGE_STATE_READY`},
+		{act, `"query":{"states":["failed"]}`,
+			`query.states\[0\]: unknown value "failed": use one of MESSAGE_STATE_READY`},
 		{act, `"query":{"states":["unspecified"]}`, `unknown value "unspecified"`},
 		{"AdminService/PurgeQueue", `"all":true,"group":"g"`, `unknown field "group"`},
 		{"GroupService/CreateGroup", `"config":{"maxRetries":9}`, `config: unknown field "maxRetries"`},

@@ -93,7 +93,8 @@ func TestAKeyStaysClosedBetweenTheCallsOfAnAct(t *testing.T) {
 	_, err := r.Client.Ack(t.Context(), "q", "g", other.Receipt)
 	require.NoError(t, err)
 	remove(2, 2)
-	explained, err := r.Client.ExplainGroup(t.Context(), &tierqv1.ExplainGroupRequest{Queue: "q", Group: "g", Address: 3})
+	explained, err := r.Client.ExplainGroup(t.Context(),
+		&tierqv1.ExplainGroupRequest{Queue: "q", Group: "g", Address: 3})
 	require.NoError(t, err)
 	require.NotEqual(t, "held", explained.Verdict)
 	require.EqualValues(t, 3, r.awaitMessage().Address)

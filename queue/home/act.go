@@ -27,8 +27,8 @@ type ActRequest struct {
 	// TakeHeld ends the leases of messages that consumers hold, but with a Consumer only that consumer's.
 	TakeHeld bool
 	Consumer string
-	// Series, unless 0, names an act in several pages. With key order, the keys of the changed messages get no hand-outs
-	// until EndPage ends the series, or no page has come for 30 s.
+	// Series, unless 0, names an act in several pages. With key order, the keys of the changed messages get no
+	// hand-outs until EndPage ends the series, or no page has come for 30 s.
 	Series uint64
 }
 
