@@ -32,12 +32,13 @@ func (p program) ask(t *testing.T, line string) (rows []any) {
 	case "quietly":
 		p.ask(t, strings.Join(words[1:], " "))
 	case "until":
-		for end := time.Now().Add(time.Minute); ; <-time.After(50 * time.Millisecond) {
+		// The pauses grow, because a question can keep a partition from going cold.
+		for began := time.Now(); ; <-time.After(time.Since(began)) {
 			answer := fmt.Sprint(p.ask(t, strings.Join(words[2:], " ")))
 			if strings.Contains(answer, words[1]) {
 				break
 			}
-			require.True(t, time.Now().Before(end), "%s: %s", line, answer)
+			require.Less(t, time.Since(began), time.Minute, "%s: %s", line, answer)
 		}
 	case "sqs":
 		rows = decode(t, strings.ReplaceAll(p.sqs(t, words[1], words[2]), p.addr, "HOST"))

@@ -21,13 +21,16 @@ import (
 // second is the first release with single servers, backups on a base, and definitions files.
 const second release = "6165a98"
 
+// third is the first release with cold partitions.
+const third release = "e2d3365"
+
 // TestDataOfTheReleaseOpenWhole opens the directories of a fleet of the release that was killed. The older half of the
 // data is in the stores, the newer half in the Raft logs alone.
 func TestDataOfTheReleaseOpenWhole(t *testing.T) {
 	eachRelease(t, "", func(t *testing.T, p program) {
 		dir, written := unpack(t, p.release.path("data.zip"))
 		auth := p.demandTokens(t)
-		p.addr = open(t, fleetOf(dir, freeAddr(t), auth), written)
+		p.addr = open(t, p.release.cooling(t, fleetOf(dir, freeAddr(t), auth), time.Hour), written)
 		p.answersAsRecorded(t, "data.answers.txt")
 	})
 }
@@ -73,6 +76,9 @@ func (p program) answersAsRecorded(t *testing.T, name string) {
 	for _, exchange := range strings.Split("\n"+strings.Join(lines(t, p.release.path(name)), "\n"), "\n$ ")[1:] {
 		command, answer, _ := strings.Cut(exchange, "\n")
 		want, got := decode(t, answer), p.ask(t, command)
+		if p.restored && p.release.since(t, third) { // So many queues are restored side by side, in any order.
+			mask([]any{want, got}, []string{"shard"})
+		}
 		dropNewFields(got, want)
 		require.Equal(t, want, got, "tierq %s", command)
 	}
@@ -125,6 +131,16 @@ func fleetOf(dir string, free func() string, auth *node.AuthConfig) (configs []n
 	for _, h := range hosts {
 		data := filepath.Join(dir, fmt.Sprint("host-", h.ID))
 		configs = append(configs, node.Config{Host: h.ID, Hosts: hosts, Data: data, Admin: "off", Auth: auth})
+	}
+	return configs
+}
+
+// cooling lets the partitions of a fleet go cold after an idle time, if the release has cold partitions.
+func (r release) cooling(t *testing.T, configs []node.Config, after time.Duration) []node.Config {
+	if r.since(t, third) {
+		for i := range configs {
+			configs[i].Cold = node.ColdConfig{Above: 1, After: after}
+		}
 	}
 	return configs
 }

@@ -59,11 +59,11 @@ func TestRecord(t *testing.T) {
 func (p program) recordFleet(t *testing.T, sinceSecond bool) {
 	data, backup, base, based := t.TempDir(), t.TempDir(), t.TempDir(), t.TempDir()
 	auth := p.demandTokens(t)
-	stop := p.serve(t, fleetOf(data, recordedAddr(t), auth))
+	stop := p.serve(t, p.release.cooling(t, fleetOf(data, recordedAddr(t), auth), 5*time.Second))
 	p.play(t, "flushed.txt")
 	p.run(t, "snapshot", "save", "--all", base)
 	stop(syscall.SIGTERM)
-	stop = p.serve(t, fleetOf(data, recordedAddr(t), auth))
+	stop = p.serve(t, p.release.cooling(t, fleetOf(data, recordedAddr(t), auth), time.Hour))
 	tables := storeTables(t, data)
 	p.play(t, "unflushed.txt")
 	p.run(t, "snapshot", "save", "--all", backup)
@@ -78,7 +78,7 @@ func (p program) recordFleet(t *testing.T, sinceSecond bool) {
 	p.pack(t, data, "data.zip")
 	p.pack(t, backup, "backup.zip")
 
-	stop = p.serve(t, fleetOf(data, recordedAddr(t), auth))
+	stop = p.serve(t, p.release.cooling(t, fleetOf(data, recordedAddr(t), auth), time.Hour))
 	p.recordAnswers(t, "data.answers.txt", "data.questions.txt", "questions.txt")
 	stop(syscall.SIGKILL)
 	p.token = ""
@@ -115,6 +115,9 @@ func (p *program) serve(t *testing.T, configs []node.Config) (stop func(os.Signa
 		config := fmt.Appendf(nil, "host: %d\ndata: %s\nadmin: \"off\"\nlog: warn\n", c.Host, c.Data)
 		if c.Single {
 			config = append(config, "single: true\n"...)
+		}
+		if c.Cold.Above != 0 {
+			config = fmt.Appendf(config, "cold: {above: %d, after: %v}\n", c.Cold.Above, c.Cold.After)
 		}
 		if c.Auth != nil {
 			config = fmt.Appendf(config, "auth: {required: true, operator_token_file: %s}\n", c.Auth.OperatorTokenFile)

@@ -2,6 +2,7 @@ package compat
 
 import (
 	"path/filepath"
+	"slices"
 	"testing"
 )
 
@@ -14,6 +15,12 @@ func releases(t *testing.T) (all []release) {
 		all = append(all, release(commit[:7]))
 	}
 	return all
+}
+
+// since says whether r is that release or a later one.
+func (r release) since(t *testing.T, first release) bool {
+	all := releases(t)
+	return slices.Index(all, r) >= slices.Index(all, first)
 }
 
 // path names a file of the release's records.

@@ -218,7 +218,7 @@ func (u *upgrade) returnAfterTheCatalog(h *rig.Host) {
 		raw, err := os.ReadFile(filepath.Join(h.Dir, "catalog.copy"))
 		require.NoError(u.T, err)
 		view, err := catalog.DecodeView(raw)
-		if err == nil && !view.Reached(catalog.LevelForget) {
+		if err == nil && !view.Reached(catalog.LevelKeep) {
 			return rig.ErrNotYet
 		}
 		return err

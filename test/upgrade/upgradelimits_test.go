@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/test/internal/rig"
@@ -19,6 +20,7 @@ import (
 // or a filter.
 func TestUpgradeLimits(t *testing.T) {
 	t.Parallel()
+	onlyBelow(t, queue.LevelLimits)
 	const group = "$default"
 	u := startRelease(t, 2, 1)
 	upgraded, older := u.Full()[0], u.Full()[1]

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/test/internal/rig"
 )
@@ -18,6 +19,7 @@ import (
 // those in a dead-letter queue. Afterwards they return, and the release's command redrives as before.
 func TestUpgradeRedrive(t *testing.T) {
 	t.Parallel()
+	onlyBelow(t, queue.LevelLimits)
 	u := startRelease(t, 2, 1)
 	upgraded, older := u.Full()[0], u.Full()[1]
 	for _, line := range []string{

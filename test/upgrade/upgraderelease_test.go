@@ -23,6 +23,7 @@ type release struct {
 var releases = map[string]release{
 	"a5e6d50": {level: 4, first: true},
 	"6165a98": {level: 6},
+	"e2d3365": {level: 7},
 }
 
 // presentLevel is the format level of this commit.
@@ -41,5 +42,12 @@ func theRelease(t *testing.T) release {
 func onlyFromTheFirstRelease(t *testing.T) {
 	if !theRelease(t).first {
 		t.Skip("is about the first release: run `make compat`")
+	}
+}
+
+// onlyBelow skips a test of what came with a format level, if the release has that level.
+func onlyBelow(t *testing.T, level int) {
+	if theRelease(t).level >= level {
+		t.Skip("is about earlier releases: run `make compat`")
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/test/internal/rig"
@@ -19,6 +20,7 @@ import (
 // the release has stored. The test takes the minute of SQS's shortest retention.
 func TestUpgradeRetention(t *testing.T) {
 	t.Parallel()
+	onlyBelow(t, queue.LevelLimits)
 	if theRelease(t).first {
 		t.Skip("the first release has no SQS")
 	}

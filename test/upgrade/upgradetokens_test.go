@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/test/internal/rig"
@@ -16,6 +17,7 @@ import (
 // TestUpgradeTokens: no token with grants or an expiry exists while a host of the release could take it for a full one.
 func TestUpgradeTokens(t *testing.T) {
 	t.Parallel()
+	onlyBelow(t, queue.LevelLimits)
 	u := startRelease(t, 2, 1)
 	u.oldCommand("token", "create", "default", "--role", "admin")
 	withTerms := []*tierqv1.Token{
