@@ -78,8 +78,8 @@ func (e *entry) overdue(now time.Duration) bool {
 	return e.deadline <= now && (e.rec == nil || e.rec.deadline <= now)
 }
 
-// chain is the tracked messages of one ordering key, in address order; redriven ones are behind. Only the head may
-// be handed out.
+// chain is the tracked messages of one ordering key, in address order; a redriven one is behind those that were out
+// at its redrive. Only the head may be handed out.
 type chain struct {
 	key        string
 	head, tail *entry

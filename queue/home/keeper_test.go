@@ -428,14 +428,15 @@ func TestB11KeyOrder(t *testing.T) {
 		require.True(t, items[0].Dead)
 		two := get(t, k, ReceiveRequest{Max: 10})
 		require.Equal(t, []int{2}, bodies(two))
-		// A redriven one goes behind.
+		// A redriven one waits for the one that is out, and goes before the rest.
 		_, err = k.Redrive(within(time.Second), "g", nil, 10)
 		require.NoError(t, err)
+		require.Empty(t, get(t, k, ReceiveRequest{Max: 10}))
 		require.Equal(t, []code.Code{code.OK}, ack(t, k, two[0].Receipt))
-		three := get(t, k, ReceiveRequest{Max: 10})
-		require.Equal(t, []int{3}, bodies(three))
-		require.Equal(t, []code.Code{code.OK}, ack(t, k, three[0].Receipt))
-		require.Equal(t, []int{1}, bodies(get(t, k, ReceiveRequest{Max: 10})))
+		one := get(t, k, ReceiveRequest{Max: 10})
+		require.Equal(t, []int{1}, bodies(one))
+		require.Equal(t, []code.Code{code.OK}, ack(t, k, one[0].Receipt))
+		require.Equal(t, []int{3}, bodies(get(t, k, ReceiveRequest{Max: 10})))
 	})
 }
 

@@ -35,6 +35,28 @@ func (l *Ledger) enchain(e *entry, key []byte, unmet bool) {
 	}
 }
 
+// advance moves a redriven entry before the later messages of its key that only wait. near is the entry that was
+// advanced just before, or nil; it spares a walk through a long chain.
+func (l *Ledger) advance(e, near *entry) {
+	c, before := e.chain, e
+	if near != nil && near.address < e.address && c.unmet == nil {
+		for before = near.next; before != e && before.address < e.address; {
+			before = before.next
+		}
+	}
+	for p := before.prev; p != nil && p.address > e.address && !p.live && p.resolved() && !p.unmet; p = p.prev {
+		before = p
+	}
+	if before == e {
+		return
+	}
+	c.remove(e)
+	if c.insert(e, before); before.place != placeBlocked {
+		l.lift(before)
+		l.block(before)
+	}
+}
+
 // meet notes that the scan has come to an address.
 func (l *Ledger) meet(c *chain, upTo queue.Address) {
 	if c.unmet == nil {

@@ -332,7 +332,7 @@ func (l *Ledger) failed(o *op, now time.Duration) {
 	l.requeue(e, e.notBefore)
 }
 
-// redriven makes former dead letters deliverable again; with key order each goes behind what is tracked of its key.
+// redriven makes former dead letters deliverable again; with key order each takes its place in its key.
 func (l *Ledger) redriven(entries []*entry) error {
 	if len(entries) == 0 {
 		return nil
@@ -342,6 +342,7 @@ func (l *Ledger) redriven(entries []*entry) error {
 		addresses[i] = e.address
 	}
 	page, err := l.reader.Listed(l.id, addresses)
+	placed := map[*chain]*entry{}
 	for _, e := range entries {
 		switch d := findIn(page, e.address); {
 		case d != nil && len(d.Key) > 0 && l.unscanned(d): // Earlier messages of its key may be unread.
@@ -353,6 +354,8 @@ func (l *Ledger) redriven(entries []*entry) error {
 			e.flow, e.delayed = flowKeyOf(d.Key), d.Delayed()
 			if e.priority = l.levels.at(l.priorityOf(d.Priority)).priority; l.keyed && len(d.Key) > 0 {
 				l.enchain(e, d.Key, false)
+				l.advance(e, placed[e.chain])
+				placed[e.chain] = e
 			}
 		case err == nil || l.keyed: // After a failed read the scan of the next epoch meets it again.
 			l.drop(e)
