@@ -166,3 +166,15 @@ func messageBytes(m *StoredMessage) int {
 	}
 	return n
 }
+
+// DeadLetterQueueIn returns the dead-letter queue that a saved pair names; "" if the pair is no group, or names none.
+func DeadLetterQueueIn(key, value []byte) string {
+	if len(key) == 0 || key[0] != kindGroup {
+		return ""
+	}
+	var g group
+	if g.decode(value) != nil {
+		return ""
+	}
+	return g.config.DeadLetterQueue
+}

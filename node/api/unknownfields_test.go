@@ -23,7 +23,7 @@ func TestEveryCallHasARuleForUnknownFields(t *testing.T) {
 	strict := strings.Fields(`
 		AbortRestore AcceptClock ActOnMessages BeginRestore CancelDelayed CancelRedrive ChangeFleetLayout ChangeLayout
 		ConfigureGroup ConfigureQueue CreateJoinToken CreateToken DeleteGroup DeleteQueue DeleteSchedule DeleteTenant
-		DrainHost FinishRestore GrowQueue ImportChunk MoveGroup MoveLeader PauseRepair PurgeDeadLetters
+		DrainHost FinishRestore GrowQueue HoldLetters ImportChunk MoveGroup MoveLeader PauseRepair PurgeDeadLetters
 		PurgeMovedLetters PurgeQueue PutSchedule PutTenant Rebalance RebuildReplica RecoverPartition RedriveDeadLetters
 		ReleaseReplica RemoveHost Replicate RescheduleDelayed ResetGroup ResumeGroup ResumeQueue ResumeSchedule
 		RevokeToken RunSchedule StartRedrive`)

@@ -66,6 +66,9 @@ func (f Fleet) Restore(ctx context.Context, dir string, o RestoreOptions) ([]Res
 	if err != nil {
 		return nil, err
 	}
+	if o.Replace != 0 {
+		f.noteOrder(m, restores[0].jobs[0])
+	}
 	var done []Restored
 	for _, r := range restores {
 		err := f.withRoom(ctx, r, have[r.tenant], func(c Client) error {
@@ -81,6 +84,16 @@ func (f Fleet) Restore(ctx context.Context, dir string, o RestoreOptions) ([]Res
 		}
 	}
 	return done, nil
+}
+
+// noteOrder warns of replacing a dead-letter queue after its source, whose restored letters go there at once.
+func (f Fleet) noteOrder(m *Manifest, j *job) {
+	for _, q := range m.Queues {
+		if q.Tenant == j.q.Tenant && slices.Contains(j.deadTo, q.Name) {
+			f.notef("the restored dead letters of %s go to the live queue %s: if you replace that queue too, do so "+
+				"first, because a later replacement deletes them", j.id.Name, q.Name)
+		}
+	}
 }
 
 // prepare checks all restores, then makes their tenants, and returns the fleet's tenants as they are afterwards.

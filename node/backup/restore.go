@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/tierq/tierq/internal/sidebyside"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -201,6 +202,7 @@ type job struct {
 	id       *tierqv1.Restore
 	label    string      // the queue's name in reports of progress
 	usage    queue.Usage // of all partitions
+	deadTo   []string    // the dead-letter queues of its groups
 	taken    bool
 	finished bool
 	result   *Restored // nil until the queue has its name
@@ -209,6 +211,9 @@ type job struct {
 func (j *job) measure(key, value []byte) error {
 	if err := queue.VerifyPair(key, value); err != nil {
 		return err
+	}
+	if to := queue.DeadLetterQueueIn(key, value); to != "" && !slices.Contains(j.deadTo, to) {
+		j.deadTo = append(j.deadTo, to)
 	}
 	return j.usage.AddPair(key, value)
 }
