@@ -188,7 +188,7 @@ func (s exportService) Publish(ctx context.Context, r *connect.Request[peerv1.Ou
 	return connect.NewResponse(&peerv1.OutboxPublishResponse{Result: queue.EncodeResult(nil, &res)}), nil
 }
 
-// carriedOf reads the publish of an outbox, or the publish or the removal of a redrive.
+// carriedOf reads the publish of an outbox, or the publish or the removal of a redrive or move task.
 func carriedOf(raw []byte) (queue.Command, error) {
 	c, err := queue.DecodeCommand(raw)
 	if err != nil {
@@ -196,7 +196,7 @@ func carriedOf(raw []byte) (queue.Command, error) {
 	}
 	switch c := c.(type) {
 	case *queue.Enqueue:
-		if p := c.Publishes; len(p) == 1 && (p[0].Producer.Kind == queue.ProducerOutbox || p[0].Only != "") {
+		if p := c.Publishes; len(p) == 1 && (p[0].Producer.Kind == queue.ProducerOutbox || p[0].Only != "" || p[0].Whole) {
 			return c, nil
 		}
 	case *queue.Retention:

@@ -382,7 +382,9 @@ func testGrantsOnDeadLetterQueues(s sqsClient) {
 	for _, dead := range []string{"d-closed", "d-read"} {
 		labels := members{"sqs.CreatedTimestamp": "1", "sqs.RedrivePolicy": redriveTo(dead, 1)["RedrivePolicy"]}
 		posing := members{"headers": []members{{"name": "tierq-dead-queue", "value": []byte(dead)}}}
+		earlier := members{"headers": []members{{"name": "tierq-dead-replaced", "value": []byte("0=queue=" + dead)}}}
 		for _, answer := range []string{
+			b.rpc("Publish", members{"queue": "d-open", "messages": []members{earlier}}),
 			b.rpc("CreateGroup", with(policy("d-own", dead), "name", "g")),
 			b.rpc("CreateGroup", with(policy("d-own2", api.HiddenQueue), "name", "g")),
 			b.rpc("ConfigureGroup", with(policy("d-own", dead), "expected_version", 1)),

@@ -307,6 +307,7 @@ func replaceDrivers(t *testing.T, ctx context.Context, d *Dev, adjust func(*move
 		o := movetask.Options{
 			Member: n.member, Catalog: n.raft, Services: api.Services{Queues: m.queues, Groups: m.groups},
 			Now: n.raft.Clock().Wall, OnFailure: func(context.Context, string, error) {},
+			Carry: n.carry, Admit: n.quotas.Admit,
 		}
 		adjust(&o)
 		n.moveTasks = movetask.Open(o)

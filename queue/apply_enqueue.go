@@ -282,7 +282,8 @@ func (e *enqueuer) store(h messageHead, m *Message) Address {
 	}
 	e.head = h.put(e.head[:0])
 	e.b.SetFunc(appendKey1(e.key[:0], kind, uint64(a)), len(e.head)+tailLen(m), func(dst []byte) { fillMessage(dst, e.head, m) })
-	if _, unmatched := e.unmatched[m]; unmatched {
+	if mayGo, unmatched := e.unmatched[m]; unmatched {
+		h.flags |= flagIf(!mayGo, messageDied) // only for the index, which keeps a letter
 		e.keepUnmatched(a, &h)
 	}
 	c.Messages++

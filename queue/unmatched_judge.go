@@ -26,7 +26,7 @@ func (t *tx) findUnmatched(c *Enqueue) (unmatched map[*Message]bool) {
 			if unmatched == nil {
 				unmatched = make(map[*Message]bool, len(p.Messages))
 			}
-			unmatched[&p.Messages[j]] = p.Producer.Kind != ProducerOutbox
+			unmatched[&p.Messages[j]] = p.Producer.Kind != ProducerOutbox && !p.Whole
 		}
 	}
 	return unmatched

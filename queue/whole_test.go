@@ -91,3 +91,12 @@ func TestRequeueGivesALetterANewAddress(t *testing.T) {
 	require.Equal(t, []uint64{4, 2, 2, 0}, []uint64{m.Meta().Counters.Messages, countersOf(m, g.ID).Dead,
 		countersOf(m, g.ID).Unfinished, countersOf(m, other.ID).Unfinished})
 }
+
+func TestNoFilterEndsALetterOfAMoveTask(t *testing.T) {
+	m := shardAt(t, queue.LevelKeep, queue.QueueOptions{})
+	subscribe(t, m, t0, ofType("a"))
+	publishTogether(m, afterSetUp, wholeLetters(typed("bb")...))
+	settle(t, m, afterSetUp)
+	require.Equal(t, queue.UnmatchedCounts{Letters: 2}, m.Meta().UnmatchedKept)
+	m.RequireSame()
+}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -187,12 +188,41 @@ func (r *redriving) count(ctx context.Context, c *client.Client) error {
 		moved, err = r.countMoved(ctx, c, r.queue, r.addresses, r.limit-min(r.limit, matched))
 		if matched += moved; r.onlyInGroupAfter(ctx, c, err) {
 			err = r.leftOut(ctx, c, err, matched)
+		} else if err == nil && moved > 0 {
+			r.tellOfRoom(ctx, c, moved)
 		}
 	}
 	if err != nil && matched == 0 {
 		return err
 	}
 	return errors.Join(r.printMatched(matched), err)
+}
+
+// tellOfRoom says if moved letters would wait for room. Their size is taken to be the mean of the dead-letter queue.
+func (r *redriving) tellOfRoom(ctx context.Context, c *client.Client, moved uint64) {
+	q, err := c.DescribeQueue(ctx, r.queue)
+	if err != nil {
+		return // The count stands without the hint.
+	}
+	o := queue.QueueOptions{MaxMessages: q.GetOptions().GetMaxMessages(), MaxBytes: q.GetOptions().GetMaxBytes()}
+	if q.GetOptions().GetOverflow() == tierqv1.Overflow_OVERFLOW_DROP_OLDEST {
+		o.Overflow = queue.OverflowDropOldest
+	}
+	free := func(limit, used uint64) float64 {
+		return max(float64(limit)*float64(len(q.GetPartitions()))-float64(used), 0)
+	}
+	room := float64(moved)
+	messages, bytes := o.ReturnLimits()
+	if messages > 0 {
+		room = min(room, free(messages, q.GetMessages()))
+	}
+	if dead, err := c.DescribeQueue(ctx, r.deadLetterQueue(ctx, c, r.queue, r.group)); err == nil && dead.Bytes > 0 {
+		room = min(room, free(bytes, q.GetBytes())*float64(dead.Messages)/float64(dead.Bytes))
+	}
+	if room < float64(moved) {
+		r.complain(fmt.Sprintf("queue %s has room for about %d of the %d moved letters: the redrive will drop nothing, "+
+			"and wait until you consume from the queue or raise its limits", r.queue, uint64(room), moved))
+	}
 }
 
 func (a *app) printMatched(n uint64) error {

@@ -188,7 +188,7 @@ func TestARedriveWaitsForRoomAndCanBeCancelled(t *testing.T) {
 	p.await(id+` +w +running +20 `, "dead status q "+id)
 	p.prints(id+` +w +cancelled +20 +0 +30 `, "dead cancel q")
 	p.prints("was stopped before its end", "dead status q --follow "+id)
-	p.prints(`^MATCHED\n10\n$`, "dead redrive q --group w --all --dry-run")
+	p.prints(`^MATCHED\n10\ntierq: queue q has room for about 0 of .*\n$`, "dead redrive q --group w --all --dry-run")
 
 	id = p.start("--all")
 	require.Equal(t, numberedBodies(30), slices.Concat(bodies, p.take("q", "w", 20, "")))

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tierq/tierq/node/outbox"
+	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -91,13 +92,26 @@ func (s *Server) checkGrants(ctx context.Context, roles Role, m proto.Message) e
 }
 
 // permitOrigin refuses a message that poses as a dead letter of another queue. A redrive would carry it there.
+// The queues in which the letter claims to have died before count too.
 func permitOrigin(ctx context.Context, headers []*tierqv1.Header) error {
+	var m queue.Message
 	for _, h := range headers {
-		if h.GetName() != outbox.HeaderQueue {
-			continue
+		if h.GetName() == outbox.HeaderQueue || h.GetName() == outbox.HeaderReplaced {
+			m.Headers = append(m.Headers, queue.Header{Name: h.GetName(), Value: h.GetValue()})
 		}
-		if err := Permit(ctx, "header "+outbox.HeaderQueue, RoleProduce, string(h.GetValue())); err != nil {
-			return err
+	}
+	for hops := 0; len(m.Headers) > 0; hops, m = hops+1, outbox.Original(m) {
+		if hops > outbox.MaxHops {
+			return code.New(code.InvalidArgument, "header %s: it names more than %d queues: leave it out",
+				outbox.HeaderReplaced, outbox.MaxHops)
+		}
+		for _, h := range m.Headers {
+			if h.Name != outbox.HeaderQueue {
+				continue
+			}
+			if err := Permit(ctx, "header "+outbox.HeaderQueue, RoleProduce, string(h.Value)); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

@@ -71,10 +71,6 @@ func (f *fleet) SaveShard(_ context.Context, addr, _ string, _ uint32, w io.Writ
 	return err
 }
 
-func (f *fleet) HoldLetters(context.Context, *tierqv1.HoldLettersRequest) (*tierqv1.HoldLettersResponse, error) {
-	return &tierqv1.HoldLettersResponse{Since: 1}, nil
-}
-
 type cutter struct {
 	w    io.Writer
 	left int

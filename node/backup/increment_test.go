@@ -449,3 +449,7 @@ func TestQueueNamedTwiceIsSavedOnce(t *testing.T) {
 		require.Empty(t, n.notes)
 	}
 }
+
+func (*nightly) HoldLetters(context.Context, *tierqv1.HoldLettersRequest) (*tierqv1.HoldLettersResponse, error) {
+	return &tierqv1.HoldLettersResponse{Since: 1}, nil
+}

@@ -4,12 +4,11 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/tierq/tierq/queue"
 )
 
-// Headers of a copy, beside those of the message. Those of an earlier dead letter are replaced, but for the hops, which
+// Headers of a copy, beside those of the message. Those of an earlier dead letter go into HeaderReplaced, and the hops
 // count on.
 const (
 	headerPrefix = "tierq-dead-"
@@ -33,8 +32,8 @@ const (
 	HeaderFirstPublished = "tierq-first-published-unix-ms"
 )
 
-// addedHeaders is how many of the headers above a copy gets at most.
-const addedHeaders = 11
+// addedHeaders is how many headers a copy gets at most.
+const addedHeaders = 15
 
 // MaxHops is how many dead-letter queues a message may go through.
 const MaxHops = 8
@@ -62,8 +61,8 @@ type Origin struct {
 }
 
 // Copy makes the message for the dead-letter queue: body, key, priority and headers, and where it comes from. Its times
-// to live and delays are the target's own. why is not empty when there can be none: the letter is to stay where it
-// is.
+// to live and delays are the target's own; Original gives those of the letter back. why is not empty when there can be
+// none: the letter is to stay where it is.
 func Copy(d *queue.DeadLetter, from Origin) (m queue.Message, why string) {
 	hops := Hops(d.Message.Headers) + 1
 	if hops > MaxHops {
@@ -72,7 +71,7 @@ func Copy(d *queue.DeadLetter, from Origin) (m queue.Message, why string) {
 	m = queue.Message{Seq: queue.Seq(d.ExportNumber), Key: d.Message.Key, Body: d.Message.Body,
 		Priority: d.Message.Priority, Headers: make([]queue.Header, 0, len(d.Message.Headers)+addedHeaders)}
 	for _, h := range d.Message.Headers {
-		if !strings.HasPrefix(h.Name, headerPrefix) {
+		if !isOfLetter(h) {
 			m.Headers = append(m.Headers, h)
 		}
 	}
@@ -92,7 +91,24 @@ func Copy(d *queue.DeadLetter, from Origin) (m queue.Message, why string) {
 	number(HeaderFirstFailure, uint64(d.FirstFailure))
 	number(HeaderLastFailure, uint64(d.DeadAt))
 	number(HeaderHops, uint64(hops))
-	if len(m.Headers) > queue.MaxHeaders || headerBytes(m.Headers) > queue.MaxLargeHeaderBytes {
+	bare := len(m.Headers)
+	if d.Message.VisibleAt > d.DeadAt {
+		number(HeaderDue, uint64(d.Message.VisibleAt))
+	}
+	life := d.Message.LifeLength()
+	if life != queue.EndlessLife {
+		number(HeaderTTL, uint64(life))
+	}
+	if m.Priority != 0 {
+		number(HeaderPriority, uint64(m.Priority))
+	}
+	if replaced := packReplaced(d.Message.Headers); replaced != "" {
+		add(HeaderReplaced, replaced)
+	}
+	if !fits(m.Headers) && d.ExportState == queue.ExportExporting { // An older host has sent the letter on its way.
+		m.Headers = m.Headers[:bare]
+	}
+	if !fits(m.Headers) {
 		return m, "its own headers leave no room for those of a dead letter"
 	}
 	if hops == 1 && from.Shard != 0 {
@@ -101,7 +117,14 @@ func Copy(d *queue.DeadLetter, from Origin) (m queue.Message, why string) {
 	if n := attemptsBefore(d.Message.Headers); hops > 1 && n > 0 {
 		m.Headers = ifRoom(m.Headers, queue.Header{Name: HeaderEarlierAttempts, Value: strconv.AppendUint(nil, n, 10)})
 	}
+	if life == queue.EndlessLife {
+		m.Headers = ifRoom(m.Headers, queue.Header{Name: HeaderTTL, Value: append(values, '0')})
+	}
 	return m, ""
+}
+
+func fits(headers []queue.Header) bool {
+	return len(headers) <= queue.MaxHeaders && headerBytes(headers) <= queue.MaxLargeHeaderBytes
 }
 
 // attemptsBefore is how many attempts a message has had in the queues that it has come through.

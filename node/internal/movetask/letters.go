@@ -1,11 +1,14 @@
 package movetask
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	"google.golang.org/protobuf/proto"
 
@@ -51,6 +54,17 @@ func (l letter) number(name string, bits int) uint64 {
 	return 0
 }
 
+// place is where the letter lies in the dead-letter queue.
+func (l letter) place() place { return place{l.GetPartition(), l.GetAddress()} }
+
+// died is where the letter lay in its source.
+func (l letter) died() place {
+	return place{uint32(l.number(outbox.HeaderPartition, 32)), l.number(outbox.HeaderAddress, 48)}
+}
+
+// size is about the bytes of a letter that was read without its body.
+func (l letter) size() uint32 { return uint32(proto.Size(l.BrowsedMessage)) + uint32(l.GetBodyBytes()) }
+
 // asDead describes the letter as its group had it.
 func (l letter) asDead() *tierqv1.DeadLetter {
 	return &tierqv1.DeadLetter{
@@ -65,15 +79,8 @@ func (l letter) asDead() *tierqv1.DeadLetter {
 // returned makes the message for the letter's source, and chooses its partition. Neither depends on the task, on a
 // growth or on a restore, so the dedup id finds an earlier copy.
 func (l letter) returned(from string, to catalog.Queue) (_ queue.Message, partition uint32) {
-	m := queue.Message{
-		Body: l.GetBody(), Key: l.GetKey(), Priority: uint8(l.GetPriority()),
-		DedupID: fmt.Appendf(nil, "%s/%d/%d/%d", from, l.GetPartition(), l.GetAddress(), l.GetPublishedUnixMs()),
-	}
-	for _, h := range l.GetHeaders() {
-		if isOwnHeader(h) {
-			m.Headers = append(m.Headers, queue.Header{Name: h.GetName(), Value: h.GetValue()})
-		}
-	}
+	m := outbox.Original(messageOf(l))
+	m.DedupID = fmt.Appendf(nil, "%s/%d/%d/%d", from, l.GetPartition(), l.GetAddress(), l.GetPublishedUnixMs())
 	n := uint32(len(to.Shards))
 	if to.Options.Ordering == queue.OrderKey && len(m.Key) > 0 {
 		return m, tierqv1.PartitionOfKey(m.Key, n)
@@ -112,9 +119,12 @@ func (m movedLetters) filter() *tierqv1.Filter {
 
 // takes judges what the filter cannot.
 func (m movedLetters) takes(l letter) bool {
-	_, named := slices.BinarySearch(m.Addresses, l.number(outbox.HeaderAddress, 48))
-	return (named || len(m.Addresses) == 0) &&
-		(m.OlderMs == 0 || l.number(outbox.HeaderLastFailure, 48)+m.OlderMs <= m.StartedMs)
+	return m.takesDeath(l.died().address, l.number(outbox.HeaderLastFailure, 48))
+}
+
+func (m movedLetters) takesDeath(address, unixMs uint64) bool {
+	_, named := slices.BinarySearch(m.Addresses, address)
+	return (named || len(m.Addresses) == 0) && (m.OlderMs == 0 || unixMs+m.OlderMs <= m.StartedMs)
 }
 
 // page reads on in one partition for at most about a second. It returns up to most letters, and the next address or 0.
@@ -153,20 +163,28 @@ func (m movedLetters) page(ctx context.Context, from place, most int, bodies boo
 	return letters, out.GetNextAddress(), nil
 }
 
-// remove takes letters of one partition out of the dead-letter queue, and counts those that were still there.
-func remove(ctx context.Context, c Carrier, from catalog.Queue, letters []letter) (removed uint64, _ error) {
-	if len(letters) == 0 {
-		return 0, nil
-	}
-	command := &queue.Retention{Stamp: 1}
+// remove takes letters out of the dead-letter queue, and counts those that were still there.
+func remove(ctx context.Context, c Carrier, from catalog.Queue, letters []letter) (uint64, error) {
+	addresses, errs := make([][]queue.Address, len(from.Shards)), make([]error, len(from.Shards))
 	for _, l := range letters {
-		command.Remove = append(command.Remove, queue.Address(l.GetAddress()))
+		addresses[l.GetPartition()] = append(addresses[l.GetPartition()], queue.Address(l.GetAddress()))
 	}
-	res, err := c(ctx, from.Shards[letters[0].GetPartition()], command)
-	for _, state := range res.Acks {
-		if state == queue.AckDone {
-			removed++
+	var removed atomic.Uint64
+	var removals sync.WaitGroup
+	for p, list := range addresses {
+		if slices.Sort(list); len(list) == 0 {
+			continue
 		}
+		removals.Go(func() {
+			res, err := c(ctx, from.Shards[p], &queue.Retention{Stamp: 1, Remove: list})
+			errs[p] = err
+			for _, state := range res.Acks {
+				if state == queue.AckDone {
+					removed.Add(1)
+				}
+			}
+		})
 	}
-	return removed, err
+	removals.Wait()
+	return removed.Load(), cmp.Or(errs...)
 }

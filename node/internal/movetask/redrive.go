@@ -9,6 +9,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/internal/refusal"
+	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -42,6 +43,10 @@ type redrive struct {
 	underWay bool
 	// faulted says that a lost step may have taken effect after a count, so the end needs one more count.
 	faulted bool
+	// closing says that the redrive takes its last step, after a cancel.
+	closing bool
+	// ordered takes the place of at.Part and at.From; nil for most redrives.
+	ordered *ordered
 }
 
 func newRedrive(o Options, source catalog.Queue, record catalog.Redrive) *redrive {
@@ -53,7 +58,9 @@ func newRedrive(o Options, source catalog.Queue, record catalog.Redrive) *redriv
 	if r.at.State = catalog.TaskRunning; record.Rate > 0 && record.Rate <= fastestRate {
 		r.pace = new(newPace(record.Rate, time.Now()))
 	}
-	r.window = r.widest()
+	if r.window = r.widest(); r.mayNeedOrder() {
+		r.ordered = &ordered{}
+	}
 	r.progress.Store(new(r.at))
 	return r
 }
@@ -145,8 +152,8 @@ func (r *redrive) clearDoubt(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, lastStepPatience)
 	defer cancel()
-	r.recount, r.pace = false, nil
-	for r.doubt && !r.finished() && int(r.at.Part) >= len(r.moved.Ends) && ctx.Err() == nil {
+	r.recount, r.pace, r.closing = false, nil, true
+	for r.doubt && !r.finished() && (r.ordered != nil || int(r.at.Part) >= len(r.moved.Ends)) && ctx.Err() == nil {
 		width := r.window
 		switch err := r.step(ctx); {
 		case err == nil, r.window < width:
@@ -184,13 +191,19 @@ func (r *redrive) step(ctx context.Context) error {
 	if q, ok := v.QueueByID(r.source.ID); ok {
 		r.source = q
 	}
-	r.dead, _ = v.QueueByID(r.moved.DeadLetterQueueID)
+	if r.dead, _ = v.QueueByID(r.moved.DeadLetterQueueID); r.dead.ID == 0 {
+		r.ordered = nil
+	}
 	if r.recount {
 		return r.count(ctx)
 	}
 	most := min(r.window, r.left())
 	if r.pace != nil {
 		most = max(min(most, r.pace.allowed(time.Now())), 1)
+	}
+	if r.ordered != nil {
+		defer r.spend(r.at.Redriven)
+		return r.stepInOrder(ctx, most)
 	}
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
@@ -248,6 +261,9 @@ func (r *redrive) count(ctx context.Context) error {
 // countPart counts the letters from an address to the end of a part.
 func (r *redrive) countPart(ctx context.Context, from place) (n uint64, _ error) {
 	end := r.end(from.partition)
+	if r.ordered != nil && int(from.partition) >= len(r.moved.Ends) {
+		end = uint64(queue.MaxAddress)
+	}
 	if end == 0 {
 		return 0, nil
 	}
@@ -256,20 +272,26 @@ func (r *redrive) countPart(ctx context.Context, from place) (n uint64, _ error)
 	}
 	from.partition -= uint32(len(r.moved.Ends))
 	for more := r.dead.ID != 0; more; more = from.address != 0 && from.address <= end {
-		read, done := r.reading(ctx)
-		letters, next, err := r.moved.page(read, from, maxPage, false)
-		if done(); err != nil {
+		letters, next, err := r.headsFrom(ctx, from)
+		if err != nil {
 			return 0, err
 		}
-		n, from.address = n+uint64(len(upTo(letters, end))), next
+		n, from.address = n+uint64(len(r.own(letters))), next
 	}
 	return n, nil
+}
+
+// headsFrom reads a page of moved letters without their bodies.
+func (r *redrive) headsFrom(ctx context.Context, from place) (_ []letter, next uint64, _ error) {
+	ctx, done := r.reading(ctx)
+	defer done()
+	return r.moved.page(ctx, from, maxPage, false)
 }
 
 // reading returns the context for one read of a count. It has ended if the redrive is cancelled.
 func (r *redrive) reading(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
-	if r.isCancelled() {
+	if r.isCancelled() && !r.closing {
 		cancel()
 	}
 	return ctx, cancel

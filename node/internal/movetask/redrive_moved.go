@@ -1,7 +1,6 @@
 package movetask
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -23,8 +22,7 @@ func upTo(letters []letter, end uint64) []letter {
 	return slices.DeleteFunc(letters, func(l letter) bool { return l.GetAddress() > end })
 }
 
-// returnMoved takes one step in the dead-letter queue: it publishes letters for the group, and removes those that are
-// stored. It returns the next address or 0.
+// returnMoved takes one step in the dead-letter queue. It returns the next address or 0.
 func (r *redrive) returnMoved(ctx context.Context, most int) (next uint64, _ error) {
 	if r.dead.ID == 0 {
 		return 0, code.New(code.UnknownQueue, "the dead-letter queue %s was deleted", r.moved.DeadLetterQueue)
@@ -36,7 +34,13 @@ func (r *redrive) returnMoved(ctx context.Context, most int) (next uint64, _ err
 	if err != nil {
 		return 0, err
 	}
-	letters = upTo(letters, r.end(r.at.Part))
+	tooLarge, err := r.returnLetters(ctx, r.own(letters))
+	r.at.Skipped += tooLarge
+	return next, err
+}
+
+// returnLetters publishes letters for the group, and removes those that are stored.
+func (r *redrive) returnLetters(ctx context.Context, letters []letter) (tooLarge uint64, _ error) {
 	parcels, tooLarge := r.pack(letters)
 	stored, failed := r.send(ctx, parcels)
 	if len(stored) > 0 {
@@ -60,10 +64,10 @@ func (r *redrive) returnMoved(ctx context.Context, most int) (next uint64, _ err
 	case failed != nil:
 		return 0, failed
 	}
-	if r.at.Skipped += tooLarge; len(letters) > 0 {
+	if len(letters) > 0 {
 		r.window, r.doubt = min(2*len(letters), r.widest()), false
 	}
-	return next, nil
+	return tooLarge, nil
 }
 
 // pack sorts letters by the partition of their source, and counts those that the source cannot take any more.
@@ -102,30 +106,15 @@ func (r *redrive) send(ctx context.Context, parcels map[uint32]*parcel) (stored 
 			failed = p.err
 		}
 	}
-	slices.SortFunc(stored, func(a, b letter) int { return cmp.Compare(a.GetAddress(), b.GetAddress()) })
 	return stored, failed
 }
 
-func (r *redrive) publish(ctx context.Context, partition uint32, p queue.Publish) error {
-	res, err := r.Carry(ctx, r.source.Shards[partition], &queue.Enqueue{Stamp: 1, Publishes: []queue.Publish{p}})
-	if err != nil {
-		return err
+func (r *redrive) publish(ctx context.Context, partition uint32, p queue.Publish) (err error) {
+	if p.Whole = r.returnsWhole(); !p.Whole {
+		p.Messages, err = r.withoutTimes(p.Messages, r.source)
 	}
-	c := res.Publishes[0].Code
-	for _, m := range res.Publishes[0].Messages {
-		if m.Code != code.OK {
-			c = m.Code
-		}
+	if err == nil {
+		_, err = r.carryTo(ctx, r.source, partition, p)
 	}
-	switch c {
-	case code.OK:
-		return nil
-	case code.UnknownGroup:
-		return code.New(c, "partition %d of queue %s has no group %s: create the group, and redrive again",
-			partition, r.source.Name, p.Only)
-	case code.QueueFull:
-		return code.New(c, "partition %d of queue %s is full: consume from it, or raise its limits",
-			partition, r.source.Name)
-	}
-	return &code.Error{Code: c, Effect: code.EffectNone}
+	return err
 }

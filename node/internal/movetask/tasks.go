@@ -69,7 +69,7 @@ type Catalog interface {
 	ReadCatalog(ctx context.Context) (*catalog.View, error)
 }
 
-// Carrier applies, in a shard on any host, an Enqueue of one publish for one group or a Retention that only removes. It
+// Carrier applies, in a shard on any host, an Enqueue of one publish of letters or a Retention that only removes. It
 // sets the stamp. A result has the code OK, and that of an Enqueue has one publish.
 type Carrier func(ctx context.Context, shard uint64, c queue.Command) (queue.Result, error)
 
@@ -79,6 +79,8 @@ type Options struct {
 	Catalog  Catalog
 	Services api.Services
 	Carry    Carrier
+	// Admit holds the messages of a move task to the quotas of their tenant.
+	Admit func(ctx context.Context, messages int) error
 	// Now is the host's wall clock, which fails while the fleet refuses it.
 	Now func() (queue.Stamp, error)
 	// OnFailure hears of each error that delays a task.

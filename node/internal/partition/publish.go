@@ -177,6 +177,9 @@ func (p *Partition) hint(pub *queue.Publish, delays []time.Duration) error {
 			return code.New(code.TooLarge, "messages[%d].body: %d bytes, this queue allows %d: send less, or raise the queue's max body bytes", i, n, meta.Options.MaxBodyBytes)
 		}
 	}
+	if pub.Whole { // The letters have passed the check.
+		return nil
+	}
 	return p.checkDue(&meta.Options, pub, delays)
 }
 
