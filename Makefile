@@ -223,6 +223,10 @@ outages: ## every command and call in every state of trouble; ten minutes
 redrive: ## a redrive of 10,000 letters while each host in turn is killed, and then frozen; a minute
 	$(GO) test -count=1 -run TestFaultRedrive -v ./test/fault -args -letters=10000
 
+.PHONY: backups
+backups: ## 20 backups while dead letters, redrives and move tasks circle and hosts fail; each is restored and counted
+	$(GO) test -count=1 -timeout=30m -run 'TestFaultBackup(sOfMovingLetters|WithoutTheCatalog)' -v ./test/fault -args -backups=20
+
 .PHONY: trail
 trail: ## 1,000 admin calls with a required trail, over 12 kills; a minute
 	$(GO) test -count=1 -run TestFaultTrail -v ./test/fault -args -acts=1000

@@ -52,7 +52,7 @@ const (
 
 // RedriveServiceClient is a client for the tierq.v1.RedriveService service.
 type RedriveServiceClient interface {
-	// StartRedrive begins to give a group its present dead letters again: first those in the group, then the moved ones.
+	// StartRedrive begins to give a group its present dead letters again: those in the group, and the moved ones.
 	// If the same redrive is running, the answer is that one.
 	StartRedrive(context.Context, *connect.Request[v1.StartRedriveRequest]) (*connect.Response[v1.StartRedriveResponse], error)
 	// ListRedrives returns the running redrives of a queue and the last 32 that have ended, newest first.
@@ -145,7 +145,7 @@ func (c *redriveServiceClient) PurgeMovedLetters(ctx context.Context, req *conne
 
 // RedriveServiceHandler is an implementation of the tierq.v1.RedriveService service.
 type RedriveServiceHandler interface {
-	// StartRedrive begins to give a group its present dead letters again: first those in the group, then the moved ones.
+	// StartRedrive begins to give a group its present dead letters again: those in the group, and the moved ones.
 	// If the same redrive is running, the answer is that one.
 	StartRedrive(context.Context, *connect.Request[v1.StartRedriveRequest]) (*connect.Response[v1.StartRedriveResponse], error)
 	// ListRedrives returns the running redrives of a queue and the last 32 that have ended, newest first.
