@@ -67,7 +67,7 @@ func (t *tx) retention(c *Retention, r *Result) {
 	t.reclaim(c.Reclaim)
 	t.collect(collectTo)
 	t.dropTo(t.spareRedriven(c.DropTo), false)
-	r.Acks = t.removeAll(c.Remove)
+	r.Acks = append(r.Acks, t.removeAll(c.Remove)...)
 	t.dropTo(c.PurgeTo, true)
 	t.parkAll(c.Park)
 	r.Delayed = t.changeDelayed(c.Delayed)
