@@ -20,8 +20,8 @@ func TestRecipeOfAnOption(t *testing.T) {
 	listed := captures("`([^`]+)`", strings.Join(captures("(?m)^\\| (`[^|]+)", recipe), " "))
 	// The values are the places that give each option its effect.
 	for option, effects := range map[string][]string{
-		"record_?after":   {"queue/home/", "node/internal/partition/chores.go"},
-		"retain_?message": {"queue/retain.go", "internal/definitions/queue.go"},
+		"record_?after":   {"queue/home/", "node/internal/partition/chores.go", "internal/definitions/firstgroups.go"},
+		"retain_?message": {"queue/retain.go", "internal/definitions/queue.go", "internal/definitions/queueorder.go"},
 	} {
 		names := regexp.MustCompile("(?i)" + option)
 		var carriers []string
