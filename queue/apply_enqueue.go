@@ -36,6 +36,7 @@ type enqueuer struct {
 	lookup  dedupLookup // the last one, until its id is written
 	bits    []*changedBits
 	free    reserve
+	latest  Stamp // Publish.Latest of the publish under way
 	// The schedules that this command has read.
 	schedules map[string]*Schedule
 }
@@ -87,6 +88,7 @@ func (t *tx) enqueue(c *Enqueue, r *Result) {
 }
 
 func (e *enqueuer) publish(p *Publish) PublishResult {
+	e.latest = p.Latest
 	if p.Producer.Kind == ProducerSchedule {
 		return e.fire(p)
 	}
@@ -210,7 +212,7 @@ func (e *enqueuer) admit(m *Message, count *Counters) code.Code {
 	switch {
 	case len(m.Body) > int(o.MaxBodyBytes):
 		return code.TooLarge
-	case o.MaxDelayMs > 0 && m.VisibleAt > max(e.meta.Clock, e.stamp)+Stamp(o.MaxDelayMs):
+	case o.MaxDelayMs > 0 && m.VisibleAt > max(e.meta.Clock, e.stamp, e.latest)+Stamp(o.MaxDelayMs):
 		return code.DelayTooLong
 	case e.meta.Last >= MaxAddress:
 		return code.LimitReached
@@ -226,13 +228,16 @@ func (e *enqueuer) admit(m *Message, count *Counters) code.Code {
 	return code.OK
 }
 
+// published is the time from which a new message ages.
+func (e *enqueuer) published() Stamp { return max(e.now(), e.latest) }
+
 // append stores a message of a publish.
 func (e *enqueuer) append(p *Publish, m *Message) Address {
 	h := messageHead{expiresAt: m.ExpiresAt, producer: p.Producer, seq: m.Seq, recipient: e.recipientOf(p)}
 	if p.Whole && m.ExpiresAt != 0 {
-		h.expiresAt = endOfLetter(m, e.now())
+		h.expiresAt = endOfLetter(m, e.published())
 	} else if h.expiresAt == 0 && e.meta.Options.TTLMs > 0 {
-		begin := e.now()
+		begin := e.published()
 		if e.meta.FormatLevel >= LevelLife {
 			begin = max(begin, m.VisibleAt)
 		}
@@ -255,7 +260,7 @@ func (e *enqueuer) append(p *Publish, m *Message) Address {
 func (e *enqueuer) store(h messageHead, m *Message) Address {
 	e.meta.Last++
 	a, clock := e.meta.Last, e.now()
-	h.size, h.stamp, h.key = uint64(m.Bytes()), clock, m.Key
+	h.size, h.stamp, h.key = uint64(m.Bytes()), e.published(), m.Key
 	h.priority = e.prioritize(a, m.Priority)
 	kind := byte(kindMessage)
 	count := e.count(a)

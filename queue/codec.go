@@ -35,7 +35,8 @@ const (
 	flagOnly // the name of a group follows the flags
 	flagWhole
 	flagRequeue
-	publishFlags = flagContiguous | flagAtomic | flagCheckLast | flagOnly | flagWhole | flagRequeue
+	flagLatest   // a stamp follows the flags and the name
+	publishFlags = flagContiguous | flagAtomic | flagCheckLast | flagOnly | flagWhole | flagRequeue | flagLatest
 )
 
 // Flags of a Retention. Part of the format; do not renumber.
@@ -155,7 +156,7 @@ func (d *decoder) enqueue(s Stamp) *Enqueue {
 }
 
 func (p *Publish) append(dst []byte) []byte {
-	flags := flagIf(p.Whole, flagWhole) | flagIf(p.Requeue, flagRequeue)
+	flags := flagIf(p.Whole, flagWhole) | flagIf(p.Requeue, flagRequeue) | flagIf(p.Latest != 0, flagLatest)
 	if p.Contiguous {
 		flags |= flagContiguous
 	}
@@ -172,6 +173,9 @@ func (p *Publish) append(dst []byte) []byte {
 	dst = appendUint(dst, p.Low)
 	if dst = append(dst, flags|flagIf(p.Only != "", flagOnly)); p.Only != "" {
 		dst = appendBytes(dst, p.Only)
+	}
+	if p.Latest != 0 {
+		dst = appendUint(dst, p.Latest)
 	}
 	dst = appendUint(dst, p.ExpectedLast)
 	dst = appendUint(dst, uint64(len(p.Messages)))
@@ -193,6 +197,11 @@ func (d *decoder) publish(p *Publish, maxMessages, laterPublishes int) {
 	if flags&flagOnly != 0 {
 		if p.Only = d.string("only", MaxNameBytes); p.Only == "" {
 			d.failf("only: an empty name is left out")
+		}
+	}
+	if flags&flagLatest != 0 {
+		if p.Latest = d.stamp("latest"); p.Latest == 0 {
+			d.failf("latest: 0 is left out")
 		}
 	}
 	p.ExpectedLast = d.address("expected last")

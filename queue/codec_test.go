@@ -126,6 +126,7 @@ func variants() map[string]Command {
 			{Whole: true, Requeue: true, Only: "billing", Messages: []Message{{Seq: 7}}}}},
 		"retention_unmatched": &Retention{Stamp: at,
 			Unmatched: &UnmatchedChange{Group: 2, Recover: []Address{7, 300}, KeepBytes: 9}},
+		"enqueue_latest":   &Enqueue{Stamp: at, Publishes: []Publish{{Latest: at + Hour, Messages: []Message{{}}}}},
 		"retention_remove": &Retention{Stamp: at, Remove: []Address{7, 300}},
 		"stamp_max": &Home{Stamp: MaxStamp, Group: math.MaxUint64, ExpectedHome: math.MaxUint64,
 			ExpectedEpoch: math.MaxUint64, NewHome: math.MaxUint64},

@@ -31,6 +31,9 @@ type Publish struct {
 	// Whole says that the messages are dead letters, which keep their times and drop nothing. With Requeue they are the
 	// letters in the group Only itself. Both need LevelKeep (apply_whole.go).
 	Whole, Requeue bool
+	// Latest is set while the hosts' clocks differ. The messages count as published then, if that is after the
+	// command's stamp, and the shard's clock does not follow. It needs LevelKeep.
+	Latest Stamp
 }
 
 // Message is what a producer gives. VisibleAt and ExpiresAt are absolute, computed by the proposer from

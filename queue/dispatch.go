@@ -56,7 +56,7 @@ func (c *GroupConfig) ValidateOrdering(o Ordering) error {
 
 // Level returns the least format level of a shard that takes the publish, or 0 if any will do.
 func (p *Publish) Level() (level uint32) {
-	if p.Whole {
+	if p.Whole || p.Latest != 0 {
 		return LevelKeep
 	}
 	for i := range p.Messages {

@@ -184,7 +184,7 @@ func (p *Publish) validate() *code.Error {
 	if err := firstRefusal(addressBound("ExpectedLast", p.ExpectedLast), p.validateProducer()); err != nil {
 		return err
 	}
-	if err := p.validateOnly(); err != nil {
+	if err := firstRefusal(p.validateOnly(), stampBound("Latest", p.Latest)); err != nil {
 		return err
 	}
 	if p.Requeue {

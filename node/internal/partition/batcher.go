@@ -262,7 +262,9 @@ func (b *batcher) sendLocked(batch []*pendingPublish) {
 	cmd := &queue.Enqueue{Stamp: now.Stamp, Publishes: make([]queue.Publish, len(batch))}
 	for i, pp := range batch {
 		pp.makeAbsolute(now)
-		cmd.Publishes[i] = pp.publish
+		if cmd.Publishes[i] = pp.publish; now.InDoubt() && !now.OldLevel {
+			cmd.Publishes[i].Latest = now.Latest
+		}
 	}
 	raw, err := queue.EncodeCommand(b.bufferLocked(), cmd)
 	if err != nil {
@@ -293,7 +295,10 @@ func (pp *pendingPublish) makeAbsolute(now host.ShardTime) {
 		m := &pp.publish.Messages[i]
 		if pp.delays != nil && pp.delays[i] > 0 {
 			m.VisibleAt = now.After(pp.delays[i])
-		} else if m.VisibleAt = now.At(m.VisibleAt); m.VisibleAt <= now.Stamp {
+		} else if !pp.publish.Whole { // A letter's due time is a stamp already.
+			m.VisibleAt = now.At(m.VisibleAt)
+		}
+		if m.VisibleAt <= now.Stamp {
 			m.VisibleAt = 0 // A due time that is past is due now, even if the shard's clock is behind.
 		}
 		if pp.ttls != nil && pp.ttls[i] > 0 {
