@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/client"
@@ -198,7 +199,11 @@ func (u *upgrade) bringBack(h *rig.Host, program string) {
 func (u *upgrade) returnTooLate(h *rig.Host) {
 	u.takeOut(h)
 	h.Program = rig.Flags.Release
-	h.Restart()
+	if u.release.level < queue.LevelCollect {
+		h.Restart()
+	} else {
+		h.Start() // Later releases are not ready until their replicas have caught up.
+	}
 	rig.Eventually(u.T, rig.ReadyWithin, "the release stops its replicas", func() error {
 		if strings.Count(rig.Tail(h.Log, 1000), `"event":"replica-stuck"`) < len(u.queues) {
 			return rig.ErrNotYet
