@@ -22,6 +22,8 @@ const (
 	renewTimeout = 5 * time.Second
 	// holdTimeout bounds the first and the last renewal, and outlasts an election.
 	holdTimeout = 15 * time.Second
+	// freeAfter is when a save begins to free the queues that it has saved. Their letters may then be saved twice.
+	freeAfter = time.Minute
 	// endTimeout is short, because the fleet ends the hold anyway.
 	endTimeout = 2 * time.Second
 )
@@ -36,9 +38,11 @@ type Holder interface {
 type hold struct {
 	fleet     Holder
 	id, since uint64
+	began     time.Time
 
 	mu      sync.Mutex
 	unsaved map[string]bool // none: all queues
+	done    []string        // saved, and still in unsaved
 }
 
 // cover names the queues that are to be saved.
@@ -51,18 +55,19 @@ func (h *hold) cover(names []string) {
 	}
 }
 
-// saved frees a queue at the next renewal. The last queue stays, because no name means all.
 func (h *hold) saved(name string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if len(h.unsaved) > 1 {
-		delete(h.unsaved, name)
-	}
+	h.done = append(h.done, name)
 }
 
+// queues returns the queues to hold. The last one stays, because no name means all.
 func (h *hold) queues() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	for ; len(h.done) > 0 && len(h.unsaved) > 1 && time.Since(h.began) >= freeAfter; h.done = h.done[1:] {
+		delete(h.unsaved, h.done[0])
+	}
 	if len(h.unsaved) > catalog.MaxHeldQueues {
 		return nil
 	}
@@ -111,7 +116,7 @@ func (h *hold) during(ctx context.Context, save func(context.Context, *hold) err
 // early. A fleet that cannot hold is saved with a warning: it is in an upgrade or an outage, and needs a backup most.
 func (s *saving) holding(ctx context.Context, from Source, names []string,
 	save func(context.Context, *hold) error) error {
-	h := &hold{id: rand.Uint64() | 1}
+	h := &hold{id: rand.Uint64() | 1, began: time.Now()}
 	if h.cover(names); len(h.unsaved) == 1 {
 		return save(ctx, h)
 	}

@@ -32,7 +32,7 @@ func (h *holder) HoldLetters(_ context.Context,
 
 func TestASaveIsSureOrSaysSo(t *testing.T) {
 	ended, away := code.New(code.MutationFenced, ""), errors.New("no quorum")
-	all := []string{"0 [a z] false", "7 [z] false", "7 [z] false", "0 [] true"}
+	all := []string{"0 [a z] false", "7 [a z] false", "7 [z] false", "0 [] true"}
 	for name, c := range map[string]struct {
 		errs   []error
 		calls  []string
@@ -54,6 +54,9 @@ func TestASaveIsSureOrSaysSo(t *testing.T) {
 					h.saved("a")
 					pause(ctx, renewEvery+time.Second)
 					h.saved("z")
+					h.mu.Lock()
+					defer h.mu.Unlock()
+					h.began = h.began.Add(-freeAfter)
 					return ctx.Err()
 				})
 				require.Equal(t, []any{c.err, c.calls, c.warned, noted}, []any{err, fleet.calls, noted != "", s.m.Doubt})
