@@ -16,9 +16,12 @@ import (
 
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/definitions"
 	"github.com/tierq/tierq/node/api"
+	"github.com/tierq/tierq/node/backup"
 	"github.com/tierq/tierq/node/internal/usermodel"
 	"github.com/tierq/tierq/queue"
+	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/test/testseed"
 )
 
@@ -26,30 +29,33 @@ var modelFor = flag.Duration("model", 0, "how long TestUsersModel begins new epi
 
 // TestUsersModel holds a fleet to docs/message-life.md. An episode is named for its seed.
 func TestUsersModel(t *testing.T) {
-	runModel(t, func(t *testing.T, seed uint64) usermodel.Fleet { return openModelFleet(t, seed, nil) })
+	runModel(t, true, func(t *testing.T, seed uint64) usermodel.Fleet { return openModelFleet(t, seed, nil) })
 }
 
 // TestUsersModelCold is TestUsersModel on a fleet whose queues go cold after a second.
 func TestUsersModelCold(t *testing.T) {
-	runModel(t, func(t *testing.T, seed uint64) usermodel.Fleet {
+	runModel(t, false, func(t *testing.T, seed uint64) usermodel.Fleet {
 		f := &coolingModelFleet{modelFleet: openModelFleet(t, seed, coolsAtOnce)}
 		t.Cleanup(f.requireWakes)
 		return f
 	})
 }
 
-func runModel(t *testing.T, open func(*testing.T, uint64) usermodel.Fleet) {
+// runModel with allPairs adds episodes until every pair of features has met, because timing decides some steps.
+func runModel(t *testing.T, allPairs bool, open func(*testing.T, uint64) usermodel.Fleet) {
 	if testing.Short() {
 		t.Skip("-short opens no fleet")
 	}
 	t.Parallel()
 	first, began := testseed.Or(t, 1), time.Now()
 	var total usermodel.Counts
-	for seed := first; !t.Failed() && (seed == first || time.Since(began) < *modelFor); seed++ {
+	lacksPairs := func() bool { return allPairs && len(total.Unmet()) > 0 }
+	for seed := first; !t.Failed() && (seed == first || seed < first+5 && lacksPairs() ||
+		time.Since(began) < *modelFor); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			counts, err := usermodel.Episode(t.Context(), open(t, seed), seed)
 			total.Add(counts)
-			t.Log(counts)
+			t.Log(counts, counts.Unmet())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -61,6 +67,9 @@ func runModel(t *testing.T, open func(*testing.T, uint64) usermodel.Fleet) {
 	require.Positive(t, total.Filtered)
 	require.Positive(t, total.Fired)
 	require.Positive(t, total.Acted)
+	require.Positive(t, total.Returned)
+	require.Positive(t, total.Restored)
+	require.False(t, lacksPairs(), "no story has used: %q", total.Unmet())
 }
 
 // modelFleet is a fleet whose hosts share a clock that can be moved.
@@ -94,6 +103,51 @@ func (f modelFleet) Metered(tenant string, maxBytes int) func(http.RoundTripper)
 }
 
 func (f modelFleet) Namesake(queue string) { namesake(f.T, f.ctx, f.running, queue) }
+
+// withClient calls do with a Go client that makes its calls through another client.
+func (f modelFleet) withClient(through *http.Client, do func(*client.Client) error) error {
+	c, err := client.New(client.Options{
+		Addrs: f.Addrs(), HTTPClient: through, CallTimeout: 2 * time.Minute, AttemptTimeout: time.Minute})
+	if err != nil {
+		return err
+	}
+	defer c.Close(f.Context())
+	return do(c)
+}
+
+func (f modelFleet) Apply(through *http.Client, text string) error {
+	file, err := definitions.Parse([]byte(text))
+	if err != nil {
+		return err
+	}
+	return f.withClient(through, func(c *client.Client) error {
+		fleet := definitions.Fleet{Client: func(string) (*client.Client, error) { return c, nil }}
+		plan, err := definitions.NewPlan(f.Context(), fleet, file)
+		if err != nil {
+			return err
+		}
+		return definitions.Apply(f.Context(), fleet, file, plan, func(definitions.Change) {})
+	})
+}
+
+func (f modelFleet) Save(through *http.Client, queues []string) (string, error) {
+	dir := f.TempDir()
+	return dir, f.withClient(through, func(c *client.Client) error {
+		_, err := backup.Save(f.Context(), c, slices.Sorted(slices.Values(queues)), dir, nil)
+		return err
+	})
+}
+
+func (f modelFleet) Restore(through *http.Client, dir string) error {
+	return f.withClient(through, func(c *client.Client) error {
+		_, err := backup.Restore(f.Context(), c, dir, backup.RestoreOptions{})
+		return err
+	})
+}
+
+func (f modelFleet) Delete(through *http.Client, queue string) error {
+	return f.withClient(through, func(c *client.Client) error { return c.DeleteQueue(f.Context(), queue) })
+}
 
 func (f modelFleet) Addrs() (addrs []string) {
 	for _, c := range f.configs {
@@ -162,10 +216,11 @@ func (f *coolingModelFleet) Rest() {
 	f.cold = cold
 }
 
-// awaitCold waits until so many quarters of the used queues without a lease are cold, and returns the cold ones.
+// awaitCold waits until so many quarters of the used queues without a lease or parked letter are cold,
+// and returns the cold ones.
 func (f *coolingModelFleet) awaitCold(quarters int) map[uint64]uint64 {
 	n, cold := f.running()[0], map[uint64]uint64{}
-	leases := func(g queue.GroupInfo) bool { return g.Counters.Leased > 0 }
+	leases := func(g queue.GroupInfo) bool { return g.Counters.Leased+g.Exports > 0 }
 	require.EventuallyWithT(f, func(c *assert.CollectT) {
 		var idle []string
 		clear(cold)
@@ -173,7 +228,7 @@ func (f *coolingModelFleet) awaitCold(quarters int) map[uint64]uint64 {
 			shard := q.Shards[0]
 			if note, ok := n.raft.Cold().Note(shard); ok && note.Applied > 0 {
 				cold[shard] = note.Applied
-			} else if q.Name == "letters" {
+			} else if strings.HasSuffix(q.Name, usermodel.LettersSuffix) {
 				continue // A dead-letter queue runs for ten minutes after the deletion of a group that has sent to it.
 			} else if f.paces(shard) {
 				continue

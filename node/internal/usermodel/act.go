@@ -54,6 +54,7 @@ func (s *story) acted(g *group, m *message, act pb.Act) {
 	d := g.debts[m]
 	d.endLease()
 	s.acts++
+	s.use(acts)
 	switch act {
 	case pb.Act_ACT_RETRY:
 		d.retry = span{}

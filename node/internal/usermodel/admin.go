@@ -59,14 +59,14 @@ func (s *story) addGroup(start *pb.Start) error {
 		MaxInFlight:          pick[uint32](s.random, 0, 0, 0, 3),
 		RecordAfterMs:        pick[uint64](s.random, 0, 100),
 		SingleActiveConsumer: s.oneIn(5),
-		DeadLetterQueue:      pick(s.random, "", "", "", deadLetterQueue),
+		DeadLetterQueue:      pick(s.random, "", s.letterQueue, s.letterQueue),
 	}}
 	if g.config.Fair = s.options.Ordering == pb.Ordering_ORDERING_NONE && s.oneIn(4); s.oneIn(2) {
 		g.config.Limits = s.randomLimits()
 	}
 	g.choice = s.randomChoice()
-	if g.config.Filter = g.choice.filter(); s.quota > 0 { // The dead-letter queue is another tenant's.
-		g.config.DeadLetterQueue = ""
+	if g.config.Filter = g.choice.filter(); s.broad && len(s.groups) < 2 { // one group of each kind
+		g.config.DeadLetterQueue = []string{s.letterQueue, ""}[len(s.groups)]
 	}
 	s.note("create %q {%v} start {%v}", g.name, g.config, start)
 	request := &pb.CreateGroupRequest{Queue: s.queue, Name: g.name, Config: g.config, Start: start}
@@ -74,7 +74,7 @@ func (s *story) addGroup(start *pb.Start) error {
 		return err
 	}
 	s.groups = append(s.groups, g)
-	if s.start(g, start); len(s.groups) == 1 {
+	if s.start(g, start, s.during); len(s.groups) == 1 {
 		s.keepSkipped(g, s.during)
 	}
 	return s.audit()
@@ -82,7 +82,8 @@ func (s *story) addGroup(start *pb.Start) error {
 
 // useDefaultGroup creates the default group by a first receive.
 func (s *story) useDefaultGroup() error {
-	if s.options.Paused || slices.ContainsFunc(s.groups, func(g *group) bool { return g.name == defaultGroup }) {
+	if s.broad || s.options.Paused ||
+		slices.ContainsFunc(s.groups, func(g *group) bool { return g.name == defaultGroup }) {
 		return nil
 	}
 	g := &group{name: defaultGroup, config: &pb.GroupConfig{MaxAttempts: 5}}
@@ -92,7 +93,7 @@ func (s *story) useDefaultGroup() error {
 		return err
 	}
 	s.groups = append(s.groups, g)
-	s.start(g, &pb.Start{At: "earliest"})
+	s.start(g, &pb.Start{At: "earliest"}, s.during)
 	return s.work(g, answer, g.verbs())
 }
 
@@ -111,7 +112,8 @@ func (s *story) resetGroup() error {
 		return err
 	}
 	g.epoch = answer.Group.Epoch
-	s.start(g, start)
+	s.start(g, start, s.during)
+	s.use(resets)
 	return s.audit()
 }
 
@@ -125,6 +127,11 @@ func (s *story) deleteGroup() error {
 		return err
 	}
 	s.groups = slices.DeleteFunc(s.groups, func(other *group) bool { return other == g })
+	for _, m := range s.messages {
+		if len(s.groups) == 0 { // All wait for a first group.
+			m.unmatched = nil
+		}
+	}
 	return s.audit()
 }
 
@@ -146,6 +153,7 @@ func (s *story) setPaused(g *group, paused bool) (err error) {
 	}
 	s.note("%q paused=%v", g.name, paused)
 	g.config.Paused = paused
+	s.use(pauses)
 	return err
 }
 
@@ -195,6 +203,7 @@ func (s *story) purgeTo(address uint64) error {
 	}
 	for _, m := range s.stored(func(m *message) bool { return m.address <= address }) {
 		m.remove(byPurge, s.during)
+		s.use(purges)
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	pb "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -63,10 +62,12 @@ func (s *story) compareStored(browsed []*pb.BrowsedMessage) error {
 	for _, b := range browsed {
 		m, at := s.find(b.Address), time.UnixMilli(int64(b.PublishedUnixMs))
 		switch {
-		case m == nil || m.body != string(b.Body) || m.priority != b.Priority:
+		case !m.is(b):
 			return fmt.Errorf("browse shows a message that nobody published: %v", b)
 		case m.gone:
 			return fmt.Errorf("%v was removed and is there", m)
+		case !m.hasTimesOf(b):
+			return fmt.Errorf("%v has another due time or life than it was given: %v", m, b)
 		case at.Before(m.published.from) || at.After(m.published.to):
 			return fmt.Errorf("%v is said to be published at %v", m, at.Sub(s.began))
 		}
@@ -86,6 +87,16 @@ func (s *story) compareStored(browsed []*pb.BrowsedMessage) error {
 		}
 	}
 	return nil
+}
+
+// hasTimesOf says whether a listed message is due and expires when m may.
+func (m *message) hasTimesOf(b *pb.BrowsedMessage) bool {
+	within := func(unixMs uint64, s span) bool {
+		at := time.UnixMilli(int64(unixMs))
+		return !at.Before(s.from) && !at.After(s.to)
+	}
+	return within(max(b.PublishedUnixMs, b.VisibleUnixMs), m.due) &&
+		(m.life == 0 && b.ExpiresUnixMs == 0 || within(b.ExpiresUnixMs, m.lifeEnd(nil)))
 }
 
 // seen notes that no rule has removed m so far. A message that was once beyond the retained size may go at any time.
@@ -125,52 +136,6 @@ func (s *story) died(g *group, m *message, body []byte) error {
 	}
 	d.dead = true
 	d.endLease()
-	return nil
-}
-
-// readLetters enters the copies that have arrived in the dead-letter queue.
-func (s *story) readLetters() error {
-	more := slices.ContainsFunc(s.groups, func(g *group) bool { return g.config.DeadLetterQueue != "" })
-	for more {
-		list, err := repeatable(&s.link, api.Browse,
-			&pb.BrowseRequest{Queue: deadLetterQueue, FromAddress: s.nextLetter})
-		if err != nil {
-			return err
-		}
-		for _, letter := range list.Messages {
-			s.nextLetter = letter.Address + 1
-			if err := s.arrived(letter); err != nil {
-				return err
-			}
-		}
-		more = list.NextAddress != 0
-	}
-	return nil
-}
-
-func (s *story) arrived(letter *pb.BrowsedMessage) error {
-	from := map[string]string{}
-	for _, h := range letter.Headers {
-		from[h.Name] = string(h.Value)
-	}
-	i := slices.IndexFunc(s.groups, func(g *group) bool { return g.name == from["tierq-dead-group"] })
-	if from["tierq-dead-queue"] != s.queue || i < 0 {
-		return nil
-	}
-	address, err := strconv.ParseUint(from["tierq-dead-address"], 10, 64)
-	if err != nil {
-		return err
-	}
-	g, m := s.groups[i], s.find(address)
-	s.note("%q has sent %v to the dead-letter queue", g.name, m)
-	if err := s.died(g, m, letter.Body); err != nil {
-		return err
-	}
-	if letter.Priority != m.priority {
-		return fmt.Errorf("the copy of %v has priority %d, not %d", m, letter.Priority, m.priority)
-	}
-	delete(g.debts, m)
-	g.copied[m] = true
 	return nil
 }
 

@@ -129,6 +129,7 @@ func (s *story) work(g *group, answer *pb.ReceiveResponse, verbs []verb) error {
 		d.receipt, d.leaseEnd, d.recorded = got.Receipt, s.during.add(lease), false
 		d.mayBeDead = got.Attempt >= g.config.MaxAttempts
 		g.spend(m, epoch, s.during)
+		s.useIf(rateLimits, !g.config.Limits.IsEmpty())
 		taken = append(taken, m)
 	}
 	for _, m := range taken {

@@ -21,6 +21,10 @@ type Counts struct {
 	Filtered int // kept from a group by its filter, whatever else became of them
 	Fired    int // times of schedules
 	Acted    int // acts of an operator that have changed a message
+	Returned int // letters that a redrive has stored anew
+	Restored int // unfinished messages that were found in a restored backup
+
+	met map[pair]bool
 }
 
 // Add adds other to c.
@@ -33,9 +37,12 @@ func (c *Counts) Add(other Counts) {
 	c.Filtered += other.Filtered
 	c.Fired += other.Fired
 	c.Acted += other.Acted
+	c.Returned += other.Returned
+	c.Restored += other.Restored
 	if c.Ended == nil {
-		c.Ended = map[string]int{}
+		c.Ended, c.met = map[string]int{}, map[pair]bool{}
 	}
+	maps.Copy(c.met, other.met)
 	for name, n := range other.Ended {
 		c.Ended[name] += n
 	}
@@ -49,12 +56,17 @@ func (c Counts) String() string {
 		each = append(each, fmt.Sprintf("%s %d", name, c.Ended[name]))
 	}
 	return fmt.Sprintf("stories=%d undecided=%d delivered=%d listed=%d ended-by-rule=%d (%s) filtered=%d fired=%d "+
-		"acted=%d lost=%d", c.Stories, c.Undecided, c.Delivered, c.Listed, ended, strings.Join(each, ", "), c.Filtered,
-		c.Fired, c.Acted, c.Lost)
+		"acted=%d returned=%d restored=%d pairs=%d/%d lost=%d", c.Stories, c.Undecided, c.Delivered, c.Listed, ended,
+		strings.Join(each, ", "), c.Filtered, c.Fired, c.Acted, c.Returned, c.Restored,
+		len(c.met), len(c.met)+len(c.Unmet()), c.Lost)
 }
 
 func (s *story) counts() Counts {
-	c := Counts{Ended: map[string]int{}, Acted: s.acts}
+	c := Counts{Ended: map[string]int{}, Acted: s.acts, Returned: s.returns, Restored: s.restored, Lost: s.unsaved,
+		met: map[pair]bool{}}
+	for _, p := range pairsOf(func(f feature) bool { return s.used[f] }) {
+		c.met[p] = true
+	}
 	switch {
 	case s.err == nil:
 		c.Stories++

@@ -3,7 +3,6 @@ package usermodel
 import (
 	"slices"
 	"strings"
-	"time"
 
 	pb "github.com/tierq/tierq/queue/api/tierq/v1"
 )
@@ -11,10 +10,6 @@ import (
 // The rules of docs/use/filters.md.
 
 const typeHeader = "type"
-
-// keepsNewFor is how long after the creation of a first group with a filter new messages may be kept for further
-// groups.
-const keepsNewFor = 10 * time.Second
 
 // choice is a filter, with its meaning written out. The zero value takes every message.
 type choice struct {
@@ -37,11 +32,14 @@ func (c choice) filter() *pb.Filter {
 	return f
 }
 
-func (g *group) takes(m *message) bool { return g.choice.takes == nil || g.choice.takes(m) }
+func (c choice) matches(m *message) bool { return c.takes == nil || c.takes(m) }
 
-// randomChoice gives a tenant with a quota no filter: that quota counts a message until the filter has judged it.
+func (g *group) takes(m *message) bool {
+	return m.only == g || g.choice.matches(m) || g.next != nil && g.next.matches(m)
+}
+
 func (s *story) randomChoice() choice {
-	if !s.filters || s.quota > 0 || s.oneIn(4) {
+	if !s.filters || !s.broad && s.oneIn(4) {
 		return choice{}
 	}
 	return pick(s.random, choices...)
@@ -55,8 +53,8 @@ func (s *story) randomHeaders() []*pb.Header {
 	return []*pb.Header{{Name: typeHeader, Value: []byte(kind)}}
 }
 
-func kindOf(headers []*pb.Header) string {
-	if at := slices.IndexFunc(headers, func(h *pb.Header) bool { return h.Name == typeHeader }); at >= 0 {
+func headerOf(headers []*pb.Header, name string) string {
+	if at := slices.IndexFunc(headers, func(h *pb.Header) bool { return h.Name == name }); at >= 0 {
 		return string(headers[at].Value)
 	}
 	return ""
@@ -68,14 +66,22 @@ func (s *story) changeFilter() error {
 	if g == nil || g.name == defaultGroup || !s.filters {
 		return nil
 	}
+	return s.setFilter(g, next)
+}
+
+func (s *story) setFilter(g *group, next choice) error {
 	s.note("filter of %q: %q", g.name, next.clause)
 	if _, err := s.configureGroup(g, func(c *pb.GroupConfig) { c.Filter = next.filter() }); err != nil {
 		return err
 	}
+	s.noteFilter(g, next)
+	return nil
+}
+
+func (s *story) noteFilter(g *group, next choice) {
 	if g.choice = next; next.takes == nil { // The queue waits for no further group now.
 		for _, m := range s.messages {
 			m.owned = true
 		}
 	}
-	return nil
 }

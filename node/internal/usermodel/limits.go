@@ -3,28 +3,22 @@ package usermodel
 import (
 	"slices"
 	"time"
-
-	pb "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
 // The charges of docs/operate/quotas.md, and the share of its quota down to which a tenant may stay refused.
 const (
 	messageCharge = 48
 	recordCharge  = 64
+	letterCharge  = 640 // with the headers of a copy, and its outbox
 	opensPercent  = 95
 )
 
 // setUpTime is how long a work queue keeps the messages that its first group skips.
 const setUpTime = 5 * time.Minute
 
-// keepSkipped notes the messages that a queue's first group, created at a time, does not get. A filter has all
-// messages kept.
+// keepSkipped notes the messages that the start of a queue's first group, created at a time, leaves out.
 func (b *books) keepSkipped(first *group, at span) {
-	filtered := first.choice.takes != nil
-	if filtered {
-		b.filteredSince = at
-	}
-	for _, m := range b.stored(func(m *message) bool { return filtered || first.debts[m] == nil }) {
+	for _, m := range b.stored(func(m *message) bool { return !first.covers[m] }) {
 		m.keptUntil, m.owned = at.add(setUpTime), false
 	}
 }
@@ -32,11 +26,15 @@ func (b *books) keepSkipped(first *group, at span) {
 // kept says whether m certainly waits for a group that starts earlier.
 func (m *message) kept(now span) bool { return !m.owned && now.before(m.keptUntil) }
 
-// mayCount is false for a message that every group of a work queue has certainly finished. A message that no filter
-// matches needs room while it is published.
+// mayCount is false for a message that every group of a work queue has certainly finished or refused. A former dead
+// letter counts even if it is unmatched.
 func (b *books) mayCount(m *message, now span) bool {
-	if b.options.Mode != pb.QueueMode_QUEUE_MODE_WORK || len(b.groups) == 0 || !m.keptUntil.before(now) ||
-		!m.published.before(now) {
+	switch {
+	case !b.reclaims():
+		return true
+	case m.unlisted:
+		return false
+	case !m.keptUntil.before(now), m.refiltered && (m.handedOut || m.buried):
 		return true
 	}
 	return slices.ContainsFunc(b.groups, func(g *group) bool { return g.debts[m] != nil || g.copied[m] })
@@ -48,12 +46,25 @@ func (b *books) overfull(from uint64, more int, now span) bool {
 	return b.options.MaxMessages > 0 && uint64(len(counted)+more) > b.options.MaxMessages
 }
 
-// mayBeOverQuota says whether the queue, which is its tenant's only one, may be charged enough for a refusal.
-func (b *books) mayBeOverQuota(dedupIDs int, now span) bool {
-	charge := dedupIDs * recordCharge
-	for _, m := range b.stored(func(m *message) bool { return b.mayCount(m, now) }) {
+// mayBeOverQuota says whether the story's queues, which are all of their tenant's, may be charged enough for a refusal.
+func (b *books) mayBeOverQuota(now span) bool {
+	return b.quota > 0 && b.charge(now, false)*100 >= b.quota*opensPercent
+}
+
+// charge is the most that the quota may count.
+func (b *books) charge(now span, withUnmatched bool) int {
+	charge := (len(b.dedupIDs) + b.returns) * recordCharge
+	for _, m := range b.stored(func(m *message) bool { return b.mayCount(m, now) || withUnmatched && m.mayBeUnmatched() }) {
 		// A delay, and in each group a retry state and a lease.
 		charge += m.size() + messageCharge + (1+2*len(b.groups))*recordCharge
+		for _, g := range b.groups {
+			if d := g.debts[m]; d != nil && g.config.DeadLetterQueue != "" && (d.dead || d.mayBeDead) {
+				charge += m.size() + letterCharge
+			}
+		}
 	}
-	return b.quota > 0 && charge*100 >= b.quota*opensPercent
+	for l := range b.letters {
+		charge += l.size() + letterCharge
+	}
+	return charge
 }

@@ -28,6 +28,7 @@ type api struct {
 	tierqv1connect.AdminServiceClient
 	tierqv1connect.ScheduleServiceClient
 	tierqv1connect.MessageServiceClient
+	tierqv1connect.RedriveServiceClient
 }
 
 type method[Q, A any] func(api, context.Context, *connect.Request[Q]) (*connect.Response[A], error)
@@ -37,6 +38,8 @@ type link struct {
 	ctx    context.Context
 	clock  func() time.Time
 	hangUp func()
+	fleet  Fleet
+	client *http.Client
 	hosts  []api
 	turn   int  // selects the host
 	during span // the last call
@@ -49,7 +52,7 @@ func dial(ctx context.Context, fleet Fleet, clientOf func(http.RoundTripper) *ht
 	transport := &http.Transport{MaxIdleConnsPerHost: stories}
 	client := clientOf(transport)
 	client.Timeout = patience
-	l := &link{ctx: ctx, clock: fleet.Now, hangUp: transport.CloseIdleConnections}
+	l := &link{ctx: ctx, fleet: fleet, client: client, clock: fleet.Now, hangUp: transport.CloseIdleConnections}
 	for _, addr := range fleet.Addrs() {
 		l.hosts = append(l.hosts, api{
 			tierqv1connect.NewQueueServiceClient(client, "http://"+addr),
@@ -57,6 +60,7 @@ func dial(ctx context.Context, fleet Fleet, clientOf func(http.RoundTripper) *ht
 			tierqv1connect.NewAdminServiceClient(client, "http://"+addr),
 			tierqv1connect.NewScheduleServiceClient(client, "http://"+addr),
 			tierqv1connect.NewMessageServiceClient(client, "http://"+addr),
+			tierqv1connect.NewRedriveServiceClient(client, "http://"+addr),
 		})
 	}
 	return l

@@ -19,7 +19,7 @@ func (s *story) randomMessage() *pb.OutMessage {
 	s.serial++
 	out := &pb.OutMessage{Body: fmt.Append(nil, "body ", s.serial), Key: []byte(pick(s.random, "", "a", "a", "b", "c"))}
 	if out.Headers = s.randomHeaders(); s.quota > 0 { // Bodies decide, and not the records around them.
-		out.Body = append(out.Body, bytes.Repeat([]byte{'.'}, s.quota/8)...)
+		out.Body = append(out.Body, bytes.Repeat([]byte{'.'}, quotaBytes/8)...)
 	}
 	if s.oneIn(3) {
 		out.DelayMs = ms(s.randomDelay())
@@ -43,7 +43,11 @@ func (s *story) publish() error {
 			batch = append(batch, s.randomMessage())
 		}
 	}
-	s.overQuota = s.mayBeOverQuota(len(s.dedupIDs), s.now())
+	return s.publishBatch(batch...)
+}
+
+func (s *story) publishBatch(batch ...*pb.OutMessage) error {
+	s.overQuota = s.mayBeOverQuota(s.now())
 	answer, err := change(s, api.Publish, &pb.PublishRequest{Queue: s.queue, Messages: batch})
 	if err != nil {
 		if s.mayRefuse(codeOf(err), batch...) {
@@ -78,19 +82,19 @@ func (s *story) mayRefuse(c code.Code, batch ...*pb.OutMessage) bool {
 // published judges the result of one message and enters it.
 func (s *story) published(out *pb.OutMessage, result *pb.PublishResult) error {
 	id := string(out.DedupId)
-	s.note("publish key=%s type=%s delay=%v ttl=%v id=%s: #%d %s duplicate=%v", out.Key, kindOf(out.Headers),
+	s.note("publish key=%s type=%s delay=%v ttl=%v id=%s: #%d %s duplicate=%v", out.Key, headerOf(out.Headers, typeHeader),
 		duration(out.DelayMs), duration(out.TtlMs), id, result.Address, result.Name, result.Duplicate)
 	first := s.dedupIDs[id]
 	known, free := s.dedup(first, s.during)
 	m := &message{
 		address: result.Address, body: string(out.Body), key: string(out.Key), priority: out.Priority,
 		published: s.during, due: s.during.add(duration(out.DelayMs)), delayed: out.DelayMs > 0,
-		life: duration(cmp.Or(out.TtlMs, s.options.TtlMs)), kind: kindOf(out.Headers),
-	}
-	if !s.filteredSince.add(keepsNewFor).before(s.during) { // It may be kept, and need not.
-		m.keptUntil, m.owned = s.filteredSince.add(setUpTime), true
+		life: duration(cmp.Or(out.TtlMs, s.options.TtlMs)), kind: headerOf(out.Headers, typeHeader),
 	}
 	switch {
+	case code.Code(result.Code) == code.QueueFull && s.reclaims() &&
+		!slices.ContainsFunc(s.groups, func(g *group) bool { return g.takes(m) }):
+		return fmt.Errorf("a message that no group matches needs room: %v", result)
 	case result.Code != 0 && s.mayRefuse(code.Code(result.Code), out):
 		return nil
 	case result.Code != 0:
@@ -105,14 +109,23 @@ func (s *story) published(out *pb.OutMessage, result *pb.PublishResult) error {
 	case m.address <= s.last:
 		return fmt.Errorf("the address of %v was given before", m)
 	}
-	s.last, s.messages = m.address, append(s.messages, m)
-	if id != "" {
+	if s.enter(m); id != "" {
 		s.dedupIDs[id] = m
+		s.use(dedupIDs)
 	}
+	return nil
+}
+
+// enter takes a new message of a producer or a schedule into the books.
+func (s *story) enter(m *message) {
+	s.last, s.messages = m.address, append(s.messages, m)
 	for _, g := range s.groups {
 		g.offer(m)
 	}
-	return nil
+	if s.noteUnmatched(m, m.published); m.unmatched == nil {
+		s.noteDrops(m.published)
+	}
+	s.useFor(m)
 }
 
 // skipAddresses uses up n addresses of a new queue.

@@ -8,19 +8,6 @@ import (
 	pb "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
-// rule is a row of the docs' table "What ends a message".
-type rule string
-
-const (
-	byWorkMode rule = "work-mode"
-	byLife     rule = "ttl"
-	byAge      rule = "retain-age"
-	bySize     rule = "retain-size"
-	byOverflow rule = "drop-oldest"
-	byCancel   rule = "cancel"
-	byPurge    rule = "purge"
-)
-
 // retentionBlock is the number of addresses that retention by count or bytes removes at a time.
 const retentionBlock = 4096
 
@@ -31,8 +18,11 @@ type books struct {
 	groups   []*group
 	last     uint64 // address
 	quota    int    // of the tenant, in bytes; 0: none
-	// filteredSince is when the first group was created, if it had a filter.
-	filteredSince span
+	// quotaFull is when the quota may last have been full, if unmatched messages count too.
+	quotaFull span
+	letters   map[letter]bool     // in the dead-letter queue
+	returns   int                 // of letters, as new messages
+	dedupIDs  map[string]*message // the message that last took each id
 }
 
 // message is an acknowledged message.
@@ -49,6 +39,13 @@ type message struct {
 	keptUntil span // for a group that starts before the first one
 	owned     bool // by a group without a filter, since keptUntil was set
 	filtered  bool
+	scheduled bool
+
+	unmatched  *span    // since when no group matches it; nil: some group has, or none has judged it
+	refiltered bool     // a filter has refused it after its publish
+	crowded    bool     // as an unmatched message, it was beyond a limit or the quota
+	only       *group   // to which it has returned from the dead-letter queue
+	others     []*group // the groups at that time
 
 	handedOut bool
 	buried    bool // by an operator, which keeps its dedup id as a failure does
@@ -64,9 +61,12 @@ type group struct {
 	name   string
 	config *pb.GroupConfig
 	choice choice
-	epoch  uint64 // of the last reset
+	next   *choice // of the file that is being applied
+	epoch  uint64  // of the last reset
 	debts  map[*message]*debt
 	copied map[*message]bool // to the dead-letter queue
+	// The messages that the group's start covers, and those of them that its filter has matched.
+	covers, matched map[*message]bool
 
 	limitsSince span // the last change of its limits
 	closures    []closure
@@ -86,10 +86,20 @@ type debt struct {
 func (m *message) String() string { return fmt.Sprint("#", m.address) }
 
 func (m *message) size() int {
-	if m.kind == "" {
-		return len(m.body) + len(m.key)
+	n := len(m.body) + len(m.key)
+	if m.kind != "" {
+		n += len(typeHeader) + len(m.kind)
 	}
-	return len(m.body) + len(m.key) + len(typeHeader) + len(m.kind)
+	if m.scheduled {
+		n += scheduleHeaderBytes
+	}
+	return n
+}
+
+// is says whether a listed message has the fields of m, which may be nil.
+func (m *message) is(b *pb.BrowsedMessage) bool {
+	return m != nil && m.body == string(b.Body) && m.key == string(b.Key) && m.priority == b.Priority &&
+		m.kind == headerOf(b.Headers, typeHeader)
 }
 
 func (m *message) remove(by rule, at span) { m.gone, m.goneAt, m.endedBy = true, at, by }
@@ -151,68 +161,44 @@ func (b *books) find(address uint64) *message {
 }
 
 // start gives a new or reset group its stored messages.
-func (b *books) start(g *group, at *pb.Start) {
+func (b *books) start(g *group, at *pb.Start, now span) {
+	before, first := g.debts, g.debts == nil && len(b.groups) == 1
 	g.debts, g.copied = map[*message]*debt{}, map[*message]bool{}
+	g.covers, g.matched = map[*message]bool{}, map[*message]bool{}
 	for _, m := range b.stored() {
-		if at.At != "latest" && m.address >= at.Address && m.stamp >= at.UnixMs {
+		if at.At == "latest" || m.address < at.Address || m.stamp < at.UnixMs {
+			continue
+		}
+		m.unlisted, m.owned = false, m.owned || g.choice.takes == nil
+		if m.only == nil || m.only == g || b.reclaims() && !slices.Contains(m.others, g) {
 			g.offer(m)
-			m.owned = m.owned || g.choice.takes == nil
+		}
+		if g.covers[m] = true; !g.matched[m] {
+			if m.refiltered = true; first || before[m] != nil {
+				b.noteUnmatched(m, now)
+			}
 		}
 	}
 }
 
 // offer makes m a debt of the group, if its present filter matches.
 func (g *group) offer(m *message) {
-	if g.takes(m) {
-		g.debts[m] = &debt{}
+	if g.covers[m] = true; g.takes(m) {
+		g.debts[m], g.matched[m], m.unmatched = &debt{}, true, nil
 	} else {
 		m.filtered = true
 	}
 }
 
-// noteEnds notes for each message whether a rule allows its removal by now.
-func (b *books) noteEnds(now span) {
-	for _, m := range b.stored() {
-		switch {
-		case m.endedBy == bySize || b.beyondSize(m):
-			m.endedBy = bySize
-		case b.beyondAge(m, now):
-			m.endedBy = byAge
-		case b.options.Overflow == pb.Overflow_OVERFLOW_DROP_OLDEST && b.overfull(m.address, 0, now):
-			m.endedBy = byOverflow
-		case m.endedBy == "":
-			m.endedBy = b.unwanted(m, now)
-		}
-	}
-}
-
-// unwanted returns the rule that may remove m because no group wants it, or "".
-func (b *books) unwanted(m *message, now span) rule {
-	wanted := slices.ContainsFunc(b.groups, func(g *group) bool {
-		if g.config.DeadLetterQueue != "" { // a dead letter may have been copied; unsent checks that later
-			return g.awaits(m, now)
-		}
-		return g.wants(m, now)
-	})
-	switch {
-	case !wanted && !now.before(m.lifeEnd(nil)):
-		return byLife
-	case !wanted && b.options.Mode == pb.QueueMode_QUEUE_MODE_WORK && len(b.groups) > 0 && !m.kept(now):
-		return byWorkMode
-	}
-	return ""
-}
-
 // mayLinger says whether m may be stored though browse does not show it. Browse leaves out a message that all groups
 // of a work queue have finished, but a group that comes before the removal still gets the message.
 func (b *books) mayLinger(m *message, now span) bool {
-	return b.options.Mode == pb.QueueMode_QUEUE_MODE_WORK && len(b.groups) > 0 &&
-		!slices.ContainsFunc(b.groups, func(g *group) bool { return g.wants(m, now) })
+	return b.reclaims() && !slices.ContainsFunc(b.groups, func(g *group) bool { return g.wants(m, now) })
 }
 
 // unsent says whether m is a dead letter that has not reached its dead-letter queue, and that no rule ends.
 func (b *books) unsent(m *message) bool {
-	return (m.endedBy == byLife || m.endedBy == byWorkMode) && slices.ContainsFunc(b.groups, func(g *group) bool {
+	return (m.endedBy == byLife || m.endedBy == byFinish) && slices.ContainsFunc(b.groups, func(g *group) bool {
 		return g.debts[m] != nil && g.debts[m].dead
 	})
 }
@@ -303,8 +289,9 @@ func (b *books) dedup(first *message, now span) (known, free bool) {
 		return false, true
 	}
 	windowEnd, lifeEnd := first.published.add(duration(b.options.DedupMs)), first.lifeEnd(nil)
-	known = now.before(windowEnd) && (first.got || first.endedBy == "" && now.before(lifeEnd))
-	free = windowEnd.before(now) || !first.handedOut && !first.buried && (first.gone || lifeEnd.before(now))
+	known = now.before(windowEnd) && (first.got || first.endedBy == "" && !first.mayBeUnmatched() && now.before(lifeEnd))
+	free = windowEnd.before(now) || !first.got && !first.handedOut &&
+		!first.buried && (first.gone || lifeEnd.before(now))
 	return known, free
 }
 

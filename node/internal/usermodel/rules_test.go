@@ -20,7 +20,7 @@ func example() (b *books, g *group, first, second *message) {
 	g = &group{config: &pb.GroupConfig{}}
 	options := &pb.QueueOptions{Ordering: pb.Ordering_ORDERING_KEY, DedupMs: ms(time.Hour)}
 	b = &books{options: options, messages: []*message{first, second}, groups: []*group{g}}
-	b.start(g, &pb.Start{})
+	b.start(g, &pb.Start{}, minute(0))
 	return b, g, first, second
 }
 
@@ -36,7 +36,7 @@ func TestOnlyARuleEndsAMessage(t *testing.T) {
 		"alive":                  {debt: &debt{}, at: 14},
 		"expired":                {debt: &debt{}, at: 15, want: byLife},
 		"before the first group": {noGroup: true, at: 14},
-		"finished":               {at: 14, want: byWorkMode},
+		"finished":               {at: 14, want: byFinish},
 		"finished in a log":      {options: log, at: 14},
 		"leased":                 {debt: &debt{recorded: true, leaseEnd: minute(30)}, at: 29},
 		"redriven":               {debt: &debt{redriven: new(minute(50))}, options: log, at: 54},
@@ -61,7 +61,7 @@ func TestMissingMessageIsLost(t *testing.T) {
 	s := &story{books: *b, link: link{clock: func() time.Time { return minute(20).from }}}
 	s.err = s.compareStored(nil)
 	require.ErrorContains(t, s.err, "lost: #2")
-	require.Equal(t, Counts{Ended: map[string]int{"ttl": 1}, Lost: 1}, s.counts())
+	require.Equal(t, Counts{Ended: map[string]int{"ttl": 1}, Lost: 1, met: map[pair]bool{}}, s.counts())
 }
 
 func TestExpiredHeadFreesItsKey(t *testing.T) {
@@ -91,17 +91,36 @@ func TestFinishedMessageExcusesNoDrop(t *testing.T) {
 	b.options.MaxMessages, b.options.Overflow = 1, pb.Overflow_OVERFLOW_DROP_OLDEST
 	second.body, b.quota = strings.Repeat("x", 1000), 1000
 	require.True(t, b.overfull(first.address, 0, minute(1)))
-	require.True(t, b.mayBeOverQuota(0, minute(1)))
+	require.True(t, b.mayBeOverQuota(minute(1)))
 	delete(g.debts, second)
-	b.noteEnds(minute(1))
+	b.noteDrops(minute(1))
 	require.Empty(t, first.endedBy)
-	require.False(t, b.mayBeOverQuota(0, minute(1)))
+	require.False(t, b.mayBeOverQuota(minute(1)))
 }
 
 func TestSkippedMessageIsKeptForTheSetUp(t *testing.T) {
 	b, g, _, second := example()
-	b.start(g, &pb.Start{At: "latest"})
+	b.start(g, &pb.Start{At: "latest"}, minute(1))
 	b.keepSkipped(g, minute(1))
 	require.Empty(t, b.unwanted(second, minute(5)))
-	require.Equal(t, byWorkMode, b.unwanted(second, minute(6)))
+	require.Equal(t, byFinish, b.unwanted(second, minute(6)))
+}
+
+func TestAFilterIsNoExcuse(t *testing.T) {
+	b, g, _, second := example()
+	g.choice = choices[0]
+	b.start(g, &pb.Start{}, minute(1))
+	require.Empty(t, b.unwanted(second, minute(24*60)))
+	require.Equal(t, byUnmatchedAge, b.unwanted(second, minute(24*60+1)))
+	b.options.MaxMessages = 1
+	require.False(t, b.overfull(0, 1, minute(1)), "unmatched messages excuse no refusal")
+}
+
+func TestOnlyAPublishExcusesADrop(t *testing.T) {
+	b, _, first, _ := example()
+	b.options.MaxMessages, b.options.Overflow = 1, pb.Overflow_OVERFLOW_DROP_OLDEST
+	b.noteEnds(minute(1))
+	require.Empty(t, first.endedBy)
+	b.noteDrops(minute(1))
+	require.Equal(t, byOverflow, first.endedBy)
 }

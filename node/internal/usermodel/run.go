@@ -1,6 +1,6 @@
 // Package usermodel checks a fleet against docs/message-life.md, through the public API alone. Its one rule:
-// an acknowledged message is delivered to every group that should have it, or is still listed, or was ended by a rule
-// that the docs name, at a time that they allow.
+// an acknowledged message is delivered to every group that should have it, or is still listed, or was ended by an ack,
+// by a removal that named it, or by a limit or time that the user set and that this message really passed (ends.go).
 //
 // The model is written from the docs and the .proto file, and must not borrow from the state machine: a belief that
 // both share is a fault that neither finds.
@@ -22,8 +22,6 @@ import (
 	"net/http"
 	"sync"
 	"time"
-
-	pb "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
 // Fleet is the fleet under test. Advance and Restart are called while no call is under way, and return when
@@ -43,6 +41,11 @@ type Fleet interface {
 	Advance(time.Duration)
 	// Restart stops some or all hosts and starts them again.
 	Restart(*rand.Rand)
+	// Apply, Save, Restore and Delete do what the commands do, by the calls of a client.
+	Apply(c *http.Client, definitions string) error
+	Save(c *http.Client, queues []string) (dir string, err error)
+	Restore(c *http.Client, dir string) error
+	Delete(c *http.Client, queue string) error
 	// Logf writes to the log of the test.
 	Logf(format string, args ...any)
 }
@@ -59,39 +62,52 @@ const (
 	// roundTime is the least real time of a round. The fleet's housekeeping gets the chance to do harm in that time;
 	// no verdict relies on it.
 	roundTime = 400 * time.Millisecond
-	// deadLetterQueue takes the dead letters of all stories.
-	deadLetterQueue = "letters"
 )
 
 // Episode runs one episode on an empty fleet. The error joins the first fault of each story.
 func Episode(ctx context.Context, fleet Fleet, seed uint64) (Counts, error) {
 	link := dial(ctx, fleet, fleet.Client)
 	defer link.hangUp()
-	if _, err := repeatable(link, api.CreateQueue, &pb.CreateQueueRequest{Name: deadLetterQueue}); err != nil {
-		return Counts{}, err
-	}
-	fleet.Namesake(deadLetterQueue)
 	all := make([]*story, stories)
 	for i := range all {
-		all[i] = newStory(*link, fmt.Sprint("story-", i), rand.New(rand.NewPCG(seed, uint64(i)+1)))
+		all[i] = newStory(*link, fmt.Sprint("story-", i), rand.New(rand.NewPCG(seed, uint64(i)+1)), false)
 		fleet.Namesake(all[i].queue)
 	}
 	for i := range uint64(tightStories) {
 		name := fmt.Sprint("tight-", i)
-		limited := newStory(*link, name, rand.New(rand.NewPCG(seed, 100+i)))
+		limited := newStory(*link, name, rand.New(rand.NewPCG(seed, 100+i)), false)
 		limited.options = tightOptions(limited.random, 6+limited.random.Uint64N(6))
 		metered := newStory(*dial(ctx, fleet, fleet.Metered(name, quotaBytes)), name+"-quota",
-			rand.New(rand.NewPCG(seed, 200+i)))
+			rand.New(rand.NewPCG(seed, 200+i)), false)
 		metered.options, metered.quota = tightOptions(metered.random, 0), quotaBytes
 		defer metered.hangUp()
 		all = append(all, limited, metered)
 	}
 	for i := range uint64(scheduleStories) {
-		all = append(all, newStory(*link, fmt.Sprint("timed-", i), rand.New(rand.NewPCG(seed, 300+i))).withAlmanac())
+		all = append(all, newStory(*link, fmt.Sprint("timed-", i), rand.New(rand.NewPCG(seed, 300+i)), false).withAlmanac())
+	}
+	for i, b := range broadStories {
+		s := newStory(*link, fmt.Sprint("broad-", i), rand.New(rand.NewPCG(seed, 400+uint64(i))), true)
+		if s.options = broadOptions(s.random, b.log, b.keyOrder, b.drops); b.quota {
+			s.quota = 4 * quotaBytes
+			s.link = *dial(ctx, fleet, fleet.Metered(s.queue, s.quota))
+			defer s.hangUp()
+		}
+		all = append(all, s)
+	}
+	restores := dial(ctx, fleet, fleet.Metered("restores", 0))
+	defer restores.hangUp()
+	for _, s := range all {
+		s.restores = *restores
 	}
 	random := rand.New(rand.NewPCG(seed, 0))
 	restartAt, idleAt := random.IntN(rounds), rounds/2+random.IntN(rounds/2)
 	together(all, (*story).begin)
+	for _, s := range all[:stories] {
+		if s.letterQueue != "" {
+			fleet.Namesake(s.letterQueue)
+		}
+	}
 	for round := range rounds {
 		least := time.After(roundTime)
 		if cooling, ok := fleet.(Cooling); ok && (round == restartAt || round == idleAt || random.IntN(4) == 0) {
@@ -109,6 +125,7 @@ func Episode(ctx context.Context, fleet Fleet, seed uint64) (Counts, error) {
 			for _, s := range all {
 				s.hangUp()
 			}
+			restores.hangUp()
 			fleet.Restart(random)
 			together(all, func(s *story) error { s.note("hosts have restarted"); return s.audit() })
 		}

@@ -1,6 +1,7 @@
 package usermodel
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -17,6 +18,8 @@ const (
 	scheduleName = "timer"
 	missedAfter  = time.Minute
 	mostMissed   = 1000
+	// scheduleHeaderBytes is at least the size of the headers that a schedule adds.
+	scheduleHeaderBytes = 64
 )
 
 // timing is a way to fire at each multiple of a period.
@@ -182,4 +185,35 @@ func (a *almanac) owed(now span) time.Time {
 		}
 	}
 	return time.Time{}
+}
+
+// fireSchedule lets a schedule publish into an ordinary story's queue, once a story.
+func (s *story) fireSchedule() error {
+	if s.used[schedules] || s.mayBeOverQuota(s.now()) ||
+		s.options.Overflow == pb.Overflow_OVERFLOW_REJECT && s.overfull(0, 1, s.now()) {
+		return nil
+	}
+	out, began := s.randomMessage(), s.clock()
+	spec := &pb.ScheduleSpec{EveryMs: 1000, Body: fmt.Append(nil, "body ", s.serial), Headers: out.Headers,
+		Priority: out.Priority, TtlMs: out.TtlMs}
+	_, err := change(s, api.PutSchedule, &pb.PutScheduleRequest{Queue: s.queue, Name: scheduleName, Spec: spec})
+	for fired := false; err == nil && !fired; time.Sleep(4 * pollEvery) {
+		var list *pb.ListSchedulesResponse
+		list, err = repeatable(&s.link, api.ListSchedules, &pb.ListSchedulesRequest{Queue: s.queue, Name: scheduleName})
+		if fired = err == nil && list.Schedules[0].Fired > 0; s.clock().Sub(began) > patience {
+			err = fmt.Errorf("a schedule does not fire: {%v}", list)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	paused, err := change(s, api.PauseSchedule, &pb.PauseScheduleRequest{Queue: s.queue, Name: scheduleName})
+	s.note("schedule {%v}", paused)
+	for at := between(began, s.clock()); s.last < paused.GetSchedule().GetLastAddress(); {
+		s.enter(&message{address: s.last + 1, body: string(spec.Body), key: scheduleName, priority: spec.Priority,
+			kind: headerOf(spec.Headers, typeHeader), life: duration(cmp.Or(spec.TtlMs, s.options.TtlMs)),
+			published: at, due: at, scheduled: true})
+	}
+	s.noteEnds(s.during)
+	return err
 }

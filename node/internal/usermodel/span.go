@@ -28,3 +28,11 @@ func (s span) orLater(other span) span {
 	}
 	return s
 }
+
+// orEarlier returns the event that may come first.
+func (s span) orEarlier(other span) span {
+	if other.from.Before(s.from) {
+		return other
+	}
+	return s
+}

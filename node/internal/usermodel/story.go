@@ -20,13 +20,19 @@ type story struct {
 	// filters says that groups may have filters. A story with an almanac is only about a schedule.
 	filters bool
 	almanac *almanac
+	// broad says that the story has all steps, and seeks to use every feature.
+	broad bool
+	used  map[feature]bool
 
-	acts       int                 // that have changed a message
-	serial     int                 // of bodies and group names
-	dedupIDs   map[string]*message // the message that last took each id
-	nextLetter uint64              // the first unread address of the dead-letter queue
-	trace      []string
-	err        error // has stopped the story
+	letterQueue       string  // "": none
+	backup            *backup // that is under way
+	restores          link    // to the tenant into which backups are restored
+	restored, unsaved int     // claims that backups have held, and lacked
+
+	acts   int // that have changed a message
+	serial int // of bodies and group names
+	trace  []string
+	err    error // has stopped the story
 }
 
 // repertoire lists what a user does, and how often. Each story leaves out some optional steps, so that no step always
@@ -35,32 +41,39 @@ var repertoire = []struct {
 	step     func(*story) error
 	weight   int
 	optional bool
+	feature  feature // that the step leads to
 }{
-	{(*story).publish, 12, false},
-	{(*story).consumeSome, 5, true},
-	{(*story).consumeAll, 5, false},
-	{(*story).settleHeld, 2, true},
-	{(*story).createGroup, 2, false},
-	{(*story).useDefaultGroup, 1, true},
-	{(*story).resetGroup, 1, true},
-	{(*story).deleteGroup, 1, true},
-	{(*story).pauseGroup, 1, true},
-	{(*story).redrive, 3, false},
-	{(*story).purgeDead, 1, true},
-	{(*story).purge, 1, true},
-	{(*story).cancel, 1, true},
-	{(*story).reschedule, 2, true},
-	{(*story).configure, 1, true},
-	{(*story).changeLimits, 1, true},
-	{(*story).changeFilter, 2, true},
-	{(*story).act, 4, true},
+	{(*story).publish, 12, false, recovery},
+	{(*story).consumeSome, 5, true, ""},
+	{(*story).consumeAll, 5, false, deadLetterQueues},
+	{(*story).settleHeld, 2, true, ""},
+	{(*story).createGroup, 2, false, applies},
+	{(*story).useDefaultGroup, 1, true, ""},
+	{(*story).resetGroup, 1, true, resets},
+	{(*story).deleteGroup, 1, true, ""},
+	{(*story).pauseGroup, 1, true, ""},
+	{(*story).redrive, 3, false, ""},
+	{(*story).purgeDead, 1, true, ""},
+	{(*story).purge, 1, true, purges},
+	{(*story).cancel, 1, true, ""},
+	{(*story).reschedule, 2, true, ""},
+	{(*story).configure, 1, true, ""},
+	{(*story).changeLimits, 1, true, rateLimits},
+	{(*story).changeFilter, 2, true, recovery},
+	{(*story).act, 4, true, acts},
+	{(*story).recoverUnmatched, 3, false, recovery},
+	{(*story).redriveAll, 2, true, redrives},
+	{(*story).apply, 1, true, applies},
+	{(*story).beginBackup, 1, true, backups},
+	{(*story).fireSchedule, 0, true, schedules},
 }
 
-func newStory(l link, queue string, random *rand.Rand) *story {
-	s := &story{link: l, queue: queue, random: random, began: l.clock(), dedupIDs: map[string]*message{}}
-	s.options, s.filters = randomOptions(random), s.oneIn(2)
+func newStory(l link, queue string, random *rand.Rand, broad bool) *story {
+	s := &story{link: l, queue: queue, random: random, began: l.clock(), broad: broad, used: map[feature]bool{}}
+	s.dedupIDs, s.letters = map[string]*message{}, map[letter]bool{}
+	s.options, s.filters = randomOptions(random), s.oneIn(2) || broad
 	for _, r := range repertoire {
-		if !r.optional || s.oneIn(2) {
+		if !r.optional || broad || s.oneIn(2) {
 			for range r.weight {
 				s.steps = append(s.steps, r.step)
 			}
@@ -76,6 +89,7 @@ func randomOptions(r *rand.Rand) *pb.QueueOptions {
 		TtlMs:    randomQueueLife(r),
 		DedupMs:  ms(pick(r, minutes(5, 60, 10_000)...)),
 	}
+	o.KeepUnmatchedMs = ms(pick(r, minutes(0, 0, 30)...))
 	if r.IntN(4) == 0 {
 		o.MaxMessages = 5 + r.Uint64N(20)
 		o.Overflow = pick(r, pb.Overflow_OVERFLOW_REJECT, pb.Overflow_OVERFLOW_DROP_OLDEST)
@@ -114,7 +128,12 @@ func (s *story) begin() error {
 			return err
 		}
 	}
-	if s.oneIn(2) {
+	if s.broad || s.oneIn(3) {
+		if err := s.openLetters(); err != nil {
+			return err
+		}
+	}
+	if s.broad || s.oneIn(2) {
 		return s.createGroup()
 	}
 	return nil
@@ -127,11 +146,24 @@ func (s *story) roundWithPause(before int) error {
 	if s.oneIn(8) {
 		return nil // the queue is idle
 	}
-	for step := range stepsPerRound {
-		if step == before {
+	var steps []func(*story) error
+	for range stepsPerRound {
+		steps = append(steps, pick(s.random, s.steps...))
+	}
+	defer func() { // A fault leaves no save behind.
+		if s.backup != nil {
+			<-s.backup.done
+		}
+	}()
+	steps = append(steps, s.unusedSteps()...)
+	for i, step := range steps {
+		if i == before {
 			s.pause()
 		}
-		if err := pick(s.random, s.steps...)(s); err != nil {
+		if err := step(s); err != nil {
+			return err
+		}
+		if err := s.followBackup(i == len(steps)-1); err != nil {
 			return err
 		}
 	}
