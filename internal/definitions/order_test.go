@@ -167,7 +167,7 @@ func TestEveryQueueOptionIsHarmlessOrPostponed(t *testing.T) {
 	}
 	tight := &tierqv1.QueueOptions{
 		Overflow: tierqv1.Overflow_OVERFLOW_DROP_OLDEST, MaxBytes: 1, MaxMessages: 1, TtlMs: 1, RetainMs: 1,
-		RetainBytes: 1, RetainMessages: 1,
+		RetainBytes: 1, RetainMessages: 1, KeepUnmatchedMs: 1, KeepUnmatchedBytes: 1,
 	}
 	require.True(t, proto.Equal(loose, lenient(loose, tight)) && proto.Equal(loose, lenient(tight, loose)))
 	for _, o := range OptionsOf(loose) {
