@@ -27,12 +27,13 @@ func (d *decoder) unmatchedChange() *UnmatchedChange {
 		KeepBytes: d.uint64("keep bytes")}
 }
 
-func (c *UnmatchedChange) validate() *code.Error {
+// validate takes the length of Retention.Remove, whose answers share Result.Acks.
+func (c *UnmatchedChange) validate(removals int) *code.Error {
 	switch {
 	case c == nil:
 		return nil
-	case len(c.Recover) > MaxHousekeeping:
-		return tooMany(uint64(len(c.Recover)), "Unmatched.Recover")
+	case len(c.Recover)+removals > MaxHousekeeping:
+		return tooMany(uint64(len(c.Recover)+removals), "Unmatched.Recover and Remove")
 	case c.Group == 0 && len(c.Recover) > 0:
 		return invalid("Unmatched.Recover needs a Group")
 	}

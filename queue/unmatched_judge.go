@@ -48,7 +48,7 @@ func (t *tx) replacesUnmatched(m *Message, first Address) bool {
 		return false
 	}
 	sifted, _, _ := siftSpan(t.allGroups(), t.meta.Last)
-	return t.isUnmatched(first) && (first <= sifted || !t.anyMatches(first))
+	return t.isUnmatched(first) && t.has(t.unseenKey(first)) && (first <= sifted || !t.anyMatches(first))
 }
 
 // anyMatches says whether a group that has yet to sift a stored message wants it.
@@ -82,10 +82,10 @@ func (s *sifter) noGroupMatches(a Address) bool {
 		switch s.judgements += s.message.cost() * g.judgementWeight(); {
 		case a <= g.start:
 			return false
+		case a <= min(g.sifted, g.changedAt), !g.sifts() && g.c.Skipped > 0:
+			return a > s.meta.backlog.to || !s.isFinished(g, a)
 		case a > g.sifted:
 			return g.matches(g.filterAt(a), &s.message)
-		case a <= g.changedAt:
-			return a > s.meta.backlog.to || !s.isFinished(g, a)
 		}
 		return g.matches(g.present, &s.message)
 	})

@@ -389,7 +389,8 @@ func (c *Retention) validate() *code.Error {
 	}
 	err := firstRefusal(stampBound("Stamp", c.Stamp), addressBound("ReclaimLine", c.ReclaimLine),
 		addressBound("DropTo", c.DropTo), addressBound("PurgeTo", c.PurgeTo),
-		allReal("Reclaim", c.Reclaim), allReal("Park", c.Park), allReal("Remove", c.Remove), c.Unmatched.validate())
+		allReal("Reclaim", c.Reclaim), allReal("Park", c.Park), allReal("Remove", c.Remove),
+		c.Unmatched.validate(len(c.Remove)))
 	if err != nil {
 		return err
 	}
