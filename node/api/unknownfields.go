@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/tierq/tierq/node/internal/shape"
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -68,7 +69,14 @@ func innerNames(request protoreflect.MessageDescriptor) map[string]bool {
 
 // refuseDropped keeps the code that a request without a queue has anyway.
 func refuseDropped(msg proto.Message, d *shape.Dropped) *code.Error {
-	if m, ok := msg.(interface{ GetQueue() string }); ok && m.GetQueue() == "" {
+	lacksQueue := false
+	switch m := msg.(type) {
+	case interface{ GetQueue() string }:
+		lacksQueue = m.GetQueue() == ""
+	case *tierqv1.DeleteQueueRequest:
+		lacksQueue = m.GetName() == ""
+	}
+	if lacksQueue {
 		return code.New(code.UnknownQueue, "queue: say which; %v", d)
 	}
 	return code.New(code.InvalidArgument, "%v", d)
