@@ -23,8 +23,9 @@ const parkedPatience = 7 * time.Second
 // passEnd is behind every letter.
 var passEnd = place{math.MaxUint32, math.MaxUint64}
 
-// ordered is the state of a redrive into a queue with key order whose letters may lie in two places. Every letter
-// returns under a new address, beyond the redrive's ends. A new driver therefore needs no stored place.
+// ordered is the state of a redrive whose letters are on their way to the dead-letter queue, or with key order lie in
+// two places. Every letter returns under a new address, beyond the redrive's ends. A new driver therefore needs no
+// stored place.
 type ordered struct {
 	keyOrder
 	read     []uint64 // by partition of the dead-letter queue: the last address that was read
@@ -36,8 +37,19 @@ type ordered struct {
 
 // mayNeedOrder says whether a redrive begins as an ordered one.
 func (r *redrive) mayNeedOrder() bool {
-	return r.source.Options.Ordering == queue.OrderKey && len(r.moved.MovedEnds) > 0 && r.at.Part == 0 &&
-		r.at.From == 0 && r.returnsWhole()
+	inGroup := slices.ContainsFunc(r.moved.Ends, func(end uint64) bool { return end != 0 })
+	return (inGroup || r.hasKeyOrder()) && len(r.moved.MovedEnds) > 0 && r.at.Part == 0 && r.at.From == 0 &&
+		r.returnsWhole()
+}
+
+func (r *redrive) hasKeyOrder() bool { return r.source.Options.Ordering == queue.OrderKey }
+
+// keyOf returns spot.key. Without key order no letter waits for another.
+func (r *redrive) keyOf(key []byte) uint64 {
+	if !r.hasKeyOrder() {
+		key = nil
+	}
+	return hashKey(key)
 }
 
 // endIn is the last address of a partition in a list; 0 if the list lacks the partition.
@@ -88,6 +100,7 @@ func (r *redrive) stepInOrder(ctx context.Context, most int) error {
 }
 
 // beginOrder turns to a plain redrive if all letters lie in the group and stay there: they then keep their addresses.
+// Without key order it is enough that no letter has moved since the start, or is about to.
 func (r *redrive) beginOrder(ctx context.Context) error {
 	exports, err := r.anyGroup(ctx, func(g *tierqv1.Group) bool { return g.GetExports() > 0 })
 	if err == nil {
@@ -97,7 +110,9 @@ func (r *redrive) beginOrder(ctx context.Context) error {
 		return err
 	}
 	r.ordered.begun, r.ordered.returned = true, time.Now()
-	if !exports && len(r.ordered.moved) == 0 && r.at.Redriven == 0 {
+	late := func(s spot) bool { return s.moved.address > endIn(r.moved.MovedEnds, s.moved.partition) }
+	plain := len(r.ordered.moved) == 0 && r.at.Redriven == 0
+	if !exports && (plain || !r.hasKeyOrder() && !slices.ContainsFunc(r.ordered.moved, late)) {
 		r.ordered = nil
 	}
 	return nil
@@ -155,7 +170,7 @@ func (r *redrive) listInGroup(ctx context.Context, most int) (found []spot, end 
 	})
 	for _, d := range out.GetDeadLetters() {
 		if d.GetAddress() <= last && r.moved.takesDeath(d.GetAddress(), d.GetDeadUnixMs()) {
-			found = append(found, spot{died: place{at.partition, d.GetAddress()}, key: hashKey(d.GetKey()),
+			found = append(found, spot{died: place{at.partition, d.GetAddress()}, key: r.keyOf(d.GetKey()),
 				size: uint32(proto.Size(d)), exporting: d.GetExportState() == "exporting"})
 		}
 	}
@@ -191,7 +206,7 @@ func (r *redrive) readMoved(ctx context.Context) error {
 				return err
 			}
 			for _, l := range r.own(upTo(letters, end)) {
-				found = append(found, spot{died: l.died(), moved: l.place(), key: hashKey(l.GetKey()), size: l.size()})
+				found = append(found, spot{died: l.died(), moved: l.place(), key: r.keyOf(l.GetKey()), size: l.size()})
 			}
 			o.read[p] = min(cmp.Or(next, end+1)-1, end)
 		}

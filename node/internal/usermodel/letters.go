@@ -26,7 +26,8 @@ type letter struct {
 // parks letters, and a group whose filter matches no letter must remove none.
 func (s *story) openLetters() error {
 	s.letterQueue = pick(s.random, "a-", "z-") + s.queue + LettersSuffix
-	options := &pb.QueueOptions{MaxMessages: pick[uint64](s.random, 0, 0, 2)}
+	s.letterLimit = pick(s.random, 0, 0, 2)
+	options := &pb.QueueOptions{MaxMessages: uint64(s.letterLimit)}
 	s.note("create queue %s {%v}", s.letterQueue, options)
 	_, err := repeatable(&s.link, api.CreateQueue, &pb.CreateQueueRequest{Name: s.letterQueue, Options: options})
 	if err == nil && s.oneIn(2) {
@@ -131,11 +132,20 @@ func (s *story) runRedrive(g *group, dead []*message) (*pb.Redrive, error) {
 			return r, nil
 		case r.State == pb.RedriveState_REDRIVE_STATE_FAILED, s.clock().Sub(began) > patience:
 			return r, fmt.Errorf("a redrive does not get through: {%v}", r)
-		case code.Code(r.Problem.GetCode()) == code.QueueFull && s.options.MaxMessages > 0:
+		case code.Code(r.Problem.GetCode()) == code.QueueFull && s.options.MaxMessages > 0,
+			r.Problem != nil && s.isFullOfOthers(g, dead):
 			_, err = repeatable(&s.link, api.CancelRedrive, &pb.CancelRedriveRequest{Queue: s.queue, Id: r.Id})
 		}
 	}
 	return nil, err
+}
+
+// isFullOfOthers says whether the dead-letter queue is at its limit with letters that a redrive is not for. A parked
+// letter then stays dead, and the redrive must say so.
+func (s *story) isFullOfOthers(g *group, dead []*message) bool {
+	letters, _ := s.browseLetters(&s.link) // The next audit meets an error again.
+	return s.letterLimit > 0 && len(letters) >= s.letterLimit &&
+		!slices.ContainsFunc(dead, func(m *message) bool { return letters[letter{g.name, m}] != nil })
 }
 
 // redriven finds each letter after a redrive: as a new message, alive at its address, or still dead.
@@ -165,7 +175,7 @@ func (s *story) redriven(g *group, dead []*message, r *pb.Redrive, during span) 
 		l := letter{g.name, m}
 		stays := moved[l] != nil ||
 			slices.ContainsFunc(inGroup.DeadLetters, func(d *pb.DeadLetter) bool { return d.Address == m.address })
-		if stays && r.State == pb.RedriveState_REDRIVE_STATE_COMPLETED {
+		if stays && r.State == pb.RedriveState_REDRIVE_STATE_COMPLETED && (r.Skipped == 0 || !s.isFullOfOthers(g, dead)) {
 			return fmt.Errorf("a complete redrive has left %v behind", m)
 		}
 		if !stays && !s.letters[l] {

@@ -24,7 +24,8 @@ type story struct {
 	broad bool
 	used  map[feature]bool
 
-	letterQueue       string  // "": none
+	letterQueue       string // "": none
+	letterLimit       int
 	backup            *backup // that is under way
 	restores          link    // to the tenant into which backups are restored
 	restored, unsaved int     // claims that backups have held, and lacked
