@@ -58,6 +58,7 @@ var cancelRows = []cancelRow{
 	{"message retry q --all", maybe, 3},
 	{"message remove q 7", maybe, 3},
 	{"message bury q --key k", maybe, 3},
+	{"message recover q --all", maybe, 3},
 	{"lookup q 1 1 --partition 0", noEffect, 3},
 	{"receive q --group g --wait 0", "cancelled: 0 messages were received, and 0 acked", 3},
 	{"settle extend q R --group g --lease 1m", maybe, 3},

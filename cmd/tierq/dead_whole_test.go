@@ -187,6 +187,15 @@ func TestNoLetterPassesAParkedOneOfItsKey(t *testing.T) {
 	require.Equal(t, []string{"free"}, p.take("q", "w", 1, ""))
 }
 
+func TestARedriveTakesParkedLettersWithoutKeyOrder(t *testing.T) {
+	p := newPostOffice(t, "", "--max-messages 2")
+	p.typed("send q --lines", strings.Join(numberedBodies(5), "\n")+"\n")
+	p.do("message bury q --group w --all")
+	p.await("dead-letters-parked", "group explain q w")
+	p.prints(redriven(5, 0), "dead redrive q --group w --all --timeout 1m")
+	require.ElementsMatch(t, numberedBodies(5), p.take("q", "w", 5, ""))
+}
+
 func TestRestoredLettersReachTheirDeadLetterQueue(t *testing.T) {
 	p, dir := newPostOffice(t, "", "--max-messages 2"), t.TempDir()+"/backup"
 	p.typed("send q --lines", strings.Join(numberedBodies(5), "\n")+"\n")
