@@ -37,7 +37,8 @@ func TestWholeLettersKeepTheirTimes(t *testing.T) {
 	letters := wholeLetters(queue.Message{}, queue.Message{ExpiresAt: queue.EndlessLife},
 		queue.Message{VisibleAt: t0 + queue.Day, ExpiresAt: 7}, queue.Message{VisibleAt: t0 - 1, ExpiresAt: 7})
 	older := shardAt(t, queue.LevelLimits, queue.QueueOptions{})
-	require.Equal(t, code.InvalidArgument, older.Do(&queue.Enqueue{Stamp: t0, Publishes: []queue.Publish{letters}}).Code)
+	require.Equal(t, code.InvalidArgument,
+		older.Do(&queue.Enqueue{Stamp: t0, Publishes: []queue.Publish{letters}}).Code)
 
 	m := shardAt(t, queue.LevelKeep, queue.QueueOptions{TTLMs: 3000, MaxDelayMs: 1000})
 	require.Equal(t, code.OK, publishTogether(m, t0, letters)[0].Code)

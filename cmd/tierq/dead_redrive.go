@@ -220,8 +220,8 @@ func (r *redriving) tellOfRoom(ctx context.Context, c *client.Client, moved uint
 		room = min(room, free(bytes, q.GetBytes())*float64(dead.Messages)/float64(dead.Bytes))
 	}
 	if room < float64(moved) {
-		r.complain(fmt.Sprintf("queue %s has room for about %d of the %d moved letters: the redrive will drop nothing, "+
-			"and wait until you consume from the queue or raise its limits", r.queue, uint64(room), moved))
+		r.complain(fmt.Sprintf("queue %s has room for about %d of the %d moved letters: the redrive will drop "+
+			"nothing, and wait until you consume from the queue or raise its limits", r.queue, uint64(room), moved))
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 
 func (p postOffice) sqs(action, request string) {
 	p.Helper()
-	r, err := http.NewRequestWithContext(p.Context(), http.MethodPost, "http://"+p.f.Addrs[0], strings.NewReader(request))
+	r, err := http.NewRequestWithContext(p.Context(), http.MethodPost, "http://"+p.f.Addr, strings.NewReader(request))
 	require.NoError(p, err)
 	r.Header = http.Header{"Content-Type": {"application/x-amz-json-1.0"}, "X-Amz-Target": {"AmazonSQS." + action}}
 	answer, err := http.DefaultClient.Do(r)
@@ -104,8 +104,9 @@ func TestALetterComesBackAsItWas(t *testing.T) {
 				},
 			}
 			requireEveryField(t, m, "body_text", "due_unix_ms", "delay_is_fallback") // other spellings
-			_, err := tierqv1connect.NewQueueServiceClient(http.DefaultClient, "http://"+p.f.Addrs[0]).Publish(t.Context(),
-				connect.NewRequest(&tierqv1.PublishRequest{Queue: "q", ProducerId: 5, Messages: []*tierqv1.OutMessage{m}}))
+			queues := tierqv1connect.NewQueueServiceClient(http.DefaultClient, "http://"+p.f.Addr)
+			_, err := queues.Publish(t.Context(), connect.NewRequest(
+				&tierqv1.PublishRequest{Queue: "q", ProducerId: 5, Messages: []*tierqv1.OutMessage{m}}))
 			require.NoError(t, err)
 			want := p.only("q")
 			requireEveryField(t, want, "partition", "unmatched")

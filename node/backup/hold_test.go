@@ -59,7 +59,8 @@ func TestASaveIsSureOrSaysSo(t *testing.T) {
 					h.began = h.began.Add(-freeAfter)
 					return ctx.Err()
 				})
-				require.Equal(t, []any{c.err, c.calls, c.warned, noted}, []any{err, fleet.calls, noted != "", s.m.Doubt})
+				require.Equal(t, []any{c.err, c.calls, c.warned, noted},
+					[]any{err, fleet.calls, noted != "", s.m.Doubt})
 			})
 		})
 	}

@@ -50,7 +50,7 @@ func packReplaced(headers []queue.Header) string {
 	return strings.Join(entries, "&")
 }
 
-// withReplaced puts replaced headers back. Any producer can write the value, so it ends at what packReplaced never gives.
+// withReplaced puts replaced headers back. Any producer can write the value, so it stops at a malformed entry.
 func withReplaced(headers []queue.Header, packed string) []queue.Header {
 	size := headerBytes(headers)
 	for entry := range strings.SplitSeq(packed, "&") {

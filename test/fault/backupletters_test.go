@@ -260,8 +260,8 @@ func TestFaultBackupThatDies(t *testing.T) {
 		})
 	}
 	for _, tenant := range []string{f.Tenant, "default"} {
-		for _, line := range []string{"queue create q", "queue create dead", "group create q w --dead-letter-queue dead",
-			"send q first", "send q second", "message bury q 1 --group w"} {
+		for _, line := range []string{"queue create q", "queue create dead",
+			"group create q w --dead-letter-queue dead", "send q first", "send q second", "message bury q 1 --group w"} {
 			in(tenant, line)
 		}
 		await(tenant, "browse dead", "first")

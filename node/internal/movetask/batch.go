@@ -44,7 +44,8 @@ func (r *run) split(ctx context.Context, letters []*tierqv1.Message) (batches []
 		}
 		m = moved(m, to)
 		// The zero byte keeps the id apart from those that SQS allows.
-		m.DedupID = fmt.Appendf(nil, "\x00move/%d/%d", r.source.queue.Shards[letter.GetPartition()], letter.GetAddress())
+		m.DedupID = fmt.Appendf(nil, "\x00move/%d/%d",
+			r.source.queue.Shards[letter.GetPartition()], letter.GetAddress())
 		p, _ := (&tierqv1.OutMessage{Key: m.Key, DedupId: m.DedupID}).PartitionOf(uint32(len(to.Shards)))
 		i := slices.IndexFunc(batches, func(b *batch) bool { return b.to.ID == to.ID && b.partition == p })
 		if i < 0 {

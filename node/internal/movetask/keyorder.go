@@ -38,7 +38,7 @@ func hashKey(key []byte) uint64 {
 }
 
 // keyOrder puts a group's letters in the order of the addresses at which they died, wherever they lie. It goes through
-// them in passes. A pass leaves out a letter that is on its way to the dead-letter queue, and the later ones of its key.
+// them in passes. A pass leaves out a letter that is on its way to the dead-letter queue, and later ones of its key.
 type keyOrder struct {
 	moved []spot // by death
 	// partial says that the dead-letter queue has more letters than moved.
