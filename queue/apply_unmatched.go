@@ -56,7 +56,7 @@ func (t *tx) mayChangeUnmatched(c *UnmatchedChange) code.Code {
 // tendUnmatched evicts what is due, and applies a change, which may be nil.
 func (t *tx) tendUnmatched(c *UnmatchedChange, r *Result) {
 	if t.meta.crowded() {
-		t.collectForRoom(0, 0)
+		t.collectForRoom(0, 0, false)
 	}
 	switch {
 	case c == nil:

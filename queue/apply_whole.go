@@ -56,12 +56,12 @@ func (t *tx) roomForLetters(c *Enqueue) (others *Enqueue, free reserve) {
 	others = &Enqueue{Stamp: c.Stamp, Publishes: slices.DeleteFunc(slices.Clone(c.Publishes), isWhole)}
 	if o := &t.meta.Options; o.Overflow == OverflowDropOldest {
 		free.messages, free.bytes = others.load()
-		if messages, bytes := o.ReturnLimits(); t.meta.Counters.Messages > 0 || !c.hasOneMessage() {
+		if messages, bytes := o.ReturnLimits(); t.meta.WantedCounters().Messages > 0 || !c.hasOneMessage() {
 			free.messages, free.bytes = free.messages+o.MaxMessages-messages, free.bytes+o.MaxBytes-bytes
 		}
 	}
 	n, size := c.load()
-	t.collectForRoom(n+free.messages, size+free.bytes+t.requeuedBytes(c)) // If that is not enough, the letters wait.
+	t.collectForRoom(n+free.messages, size+free.bytes+t.requeuedBytes(c), false) // Without room the letters wait.
 	return others, free
 }
 
@@ -98,7 +98,8 @@ func (e *enqueuer) admitOf(p *Publish, m *Message, count *Counters) code.Code {
 }
 
 func (e *enqueuer) lacksRoom(letter *Message, count *Counters) bool {
-	return overflows(&e.meta.Options, count, 1+e.free.messages, uint64(letter.Bytes())+e.free.bytes)
+	wanted := e.meta.UnmatchedKept.takenFrom(*count)
+	return overflows(&e.meta.Options, &wanted, 1+e.free.messages, uint64(letter.Bytes())+e.free.bytes)
 }
 
 // endOfLetter returns the expires-at of a message whose ExpiresAt is the length of its life.

@@ -119,7 +119,14 @@ func (t *tx) collect(to Address) {
 
 // collectForRoom collects, sifts and evicts until more messages fit. It returns false if they do not fit, and finished
 // or unmatched ones may be left.
-func (t *tx) collectForRoom(messages, bytes uint64) bool {
+//
+// Only a command that may drop evicts for its own messages. Any other may yet be refused, so the next command evicts
+// for what was stored.
+func (t *tx) collectForRoom(messages, bytes uint64, drops bool) bool {
+	var coming reserve
+	if drops {
+		coming = reserve{messages, bytes}
+	}
 	m := &t.meta
 	for steps := 0; overflows(&m.Options, &m.Counters, messages, bytes); steps++ {
 		switch {
@@ -130,7 +137,7 @@ func (t *tx) collectForRoom(messages, bytes uint64) bool {
 				!m.uncollected() && !unsifted && m.UnmatchedKept.Messages == 0
 		case m.uncollected():
 			t.collect(m.Last)
-		case m.Options.Mode != ModeWork || !t.sift() && !t.evictForRoom(messages, bytes):
+		case m.Options.Mode != ModeWork || !t.sift() && !t.evictForRoom(coming.messages, coming.bytes):
 			return true
 		}
 	}

@@ -277,11 +277,11 @@ func (t *tx) makeRoom(c *Enqueue) bool {
 	n, size := t.freshLoad(c)
 	if n == 0 {
 		if t.meta.crowded() {
-			t.collectForRoom(0, 0)
+			t.collectForRoom(0, 0, false)
 		}
 		return true
 	}
-	if !t.collectForRoom(n, size) {
+	if !t.collectForRoom(n, size, o.Overflow == OverflowDropOldest) {
 		return false
 	}
 	if o.Overflow == OverflowDropOldest {

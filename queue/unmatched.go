@@ -23,10 +23,11 @@ func (c UnmatchedCounts) Total() uint64 { return c.Messages + c.Letters }
 func (c UnmatchedCounts) Charge() uint64 { return c.Bytes + c.Messages*messageCharge }
 
 // WantedCounters returns the counters without the evictable messages. A queue's limits go by these.
-func (m *Meta) WantedCounters() Counters {
-	c := m.Counters
-	c.Messages, c.Bytes = c.Messages-m.UnmatchedKept.Messages, c.Bytes-m.UnmatchedKept.Bytes
-	return c
+func (m *Meta) WantedCounters() Counters { return m.UnmatchedKept.takenFrom(m.Counters) }
+
+func (c UnmatchedCounts) takenFrom(all Counters) Counters {
+	all.Messages, all.Bytes = all.Messages-c.Messages, all.Bytes-c.Bytes
+	return all
 }
 
 // unmatchedBacklog is the part of the index that was stored before a filter judged it: at the creation of a first

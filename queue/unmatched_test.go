@@ -132,6 +132,21 @@ func TestUnmatchedMessagesGiveWayToALimit(t *testing.T) {
 	}
 }
 
+func TestOnlyStoredMessagesEvict(t *testing.T) {
+	for overflow, whole := range map[queue.Overflow]bool{queue.OverflowReject: false, queue.OverflowDropOldest: true} {
+		m := shardAt(t, queue.LevelKeep, queue.QueueOptions{MaxMessages: 21, Overflow: overflow})
+		subscribe(t, m, t0, ofType("a"))
+		put(m, t0, typed(strings.Repeat("b", 21))...)
+		for n, want := range map[int]code.Code{22: code.QueueFull, 1: code.OK} {
+			p := queue.Publish{Whole: whole, Atomic: true, Messages: typed(strings.Repeat("a", n))}
+			require.Equal(t, want, publishTogether(m, t0, p)[0].Code)
+		}
+		settle(t, m, t0)
+		require.Len(t, unmatchedOf(t, m), 20)
+		m.RequireSame()
+	}
+}
+
 func TestNoFilterEndsADeadLetter(t *testing.T) {
 	m := shardAt(t, queue.LevelKeep, queue.QueueOptions{MaxMessages: 2, KeepUnmatchedBytes: 1})
 	subscribe(t, m, t0, ofType("a"))
