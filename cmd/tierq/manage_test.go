@@ -96,8 +96,8 @@ func TestGoldenAdminTables(t *testing.T) {
 		{"queue purge q --to 9 --json", `{"queue":"q","purged":7,"purged_to":9}` + "\n"},
 		{"queue pause q", "QUEUE  PAUSED  VERSION\nq      yes     2\n"},
 		{"queue resume q --json", `{"queue":"q","paused":false,"version":2}` + "\n"},
-		{"queue configure q --ttl 2s --mode log --retain-age 1h", "QUEUE  VERSION  PAUSED  MODE  ORDERING  OVERFLOW  DURABILITY  MAX_BODY_BYTES  MAX_BYTES    MAX_MESSAGES  TTL_MS  MAX_DELAY_MS  RETAIN_MS  RETAIN_BYTES  RETAIN_MESSAGES  DEDUP_MS  STRICT_SEQUENCE\n" +
-			"q      1        no      log   none      reject    available   9               17179869184  0             2000    0             3600000    0             0                0         no\n"},
+		{"queue configure q --ttl 2s --mode log --retain-age 1h", "QUEUE  VERSION  PAUSED  MODE  ORDERING  OVERFLOW  DURABILITY  MAX_BODY_BYTES  MAX_BYTES    MAX_MESSAGES  TTL_MS  MAX_DELAY_MS  RETAIN_MS  RETAIN_BYTES  RETAIN_MESSAGES  DEDUP_MS  STRICT_SEQUENCE  KEEP_UNMATCHED_MS  KEEP_UNMATCHED_BYTES\n" +
+			"q      1        no      log   none      reject    available   9               17179869184  0             2000    0             3600000    0             0                0         no               0                  0\n"},
 		{"group configure q g --max-attempts 3 --delays 1s,2s --backoff-factor 1.5 --record-after 2s", "GROUP  CONFIG_VERSION  PAUSED  LEASE_MS  MAX_ATTEMPTS  BACKOFF_MS  BACKOFF_FACTOR  BACKOFF_CAP_MS  JITTER_PERMILLE  DELAYS_MS  MAX_IN_FLIGHT  MAX_IN_FLIGHT_PER_CONSUMER  SINGLE_ACTIVE_CONSUMER  RECORD_AFTER_MS  DEAD_LETTER_QUEUE  KEY_BATCHES  UNLIMITED_ATTEMPTS  DEAD_AT_RECEIVE  FAIR  RATE  RATE_PER_KEY  MAX_IN_FLIGHT_PER_KEY  FILTER\n"},
 		{"group pause q g", "GROUP  PAUSED  CONFIG_VERSION\ng      yes     2\n"},
 		{"group resume q g --json", `{"group":"g","paused":false,"config_version":3}` + "\n"},

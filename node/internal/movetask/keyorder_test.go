@@ -6,6 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	_ "github.com/tierq/tierq/test/testseed" // fixes rapid's seed
 )
 
 // Letters lie anywhere, and move to the dead-letter queue in any order while they are redriven.
