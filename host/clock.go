@@ -53,6 +53,8 @@ type Clock struct {
 	// In a dispute, the right time may lie from earliest to latest after accepted.
 	earliest, latest time.Duration
 
+	waitUntil time.Time // of AwaitCompared
+
 	peers          func() []time.Duration
 	confirmedPeers func() []time.Duration // the same for the hosts' confirmed times
 	single         func() bool            // no other host has a say

@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/queue"
 )
 
 // clockStanding is the outcome of a comparison of a host's wall clock with the other hosts'.
@@ -17,6 +18,33 @@ const (
 	clockAgreed
 	clockDisputed // the clocks differ, and no majority decides
 )
+
+// The first comparison comes with the first report after a start. Calls wait compareWait for it, once in
+// compareWaitEvery, so a host that is alone does not delay every call.
+const (
+	compareWait      = 3 * time.Second
+	compareWaitEvery = time.Minute
+	comparePoll      = 10 * time.Millisecond
+)
+
+// AwaitCompared is Compared for a user's call, which may come a moment after the host's start.
+func (c *Clock) AwaitCompared() (queue.Stamp, error) {
+	for {
+		if t, _ := c.now(); !t.uncompared || !c.mayWait(time.Now()) {
+			return c.Compared()
+		}
+		time.Sleep(comparePoll)
+	}
+}
+
+func (c *Clock) mayWait(now time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now.After(c.waitUntil.Add(compareWaitEvery)) {
+		c.waitUntil = now.Add(compareWait)
+	}
+	return now.Before(c.waitUntil)
+}
 
 // hasMajority says whether most of the reachable hosts, this one included, agree with this host's wall clock.
 func hasMajority(others []time.Duration) bool {

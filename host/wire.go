@@ -99,7 +99,7 @@ func wireFleet(h *RaftHost) {
 		Listed: h.cfg.listed(), FirstMembers: h.cfg.catalogMembers(), DataDir: h.cfg.DataDir,
 		Tick: h.cfg.RTT, ProposeTimeout: h.cfg.ProposeTimeout,
 		Log: h.log, Identity: h.storage.identity, Status: h.status, Roster: h.roster, Catalog: h.catalog,
-		Peers: h.peers, Wall: h.clock.Compared, Reconcile: h.reconcile,
+		Peers: h.peers, Wall: h.clock.AwaitCompared, Reconcile: h.reconcile,
 	}
 	h.standings = &standing.Table{Roster: h.roster, Local: h.engine, Peers: h.peers, MaxLag: h.cfg.farBehind()}
 }

@@ -62,7 +62,7 @@ func sqsFront(n *Node, public *api.Server, gate *intake.Gate, count func(code.Co
 		Deletions: n.deletions, Services: public.Services(), Catalog: sqsCatalog{n.member, n.raft}, Keys: n.access,
 		Tasks: n.moveTasks, Gate: gate, Policies: n.monitor.Policies, Trail: n.access.Trail,
 		Seat: n.quotas.SeatReceive, CheckBrowser: n.cfg.validBrowserPolicy().Check,
-		Now: n.raft.Clock().Compared, OnRefusal: count, Logger: n.log, Registerer: n.registry,
+		Now: n.raft.Clock().AwaitCompared, OnRefusal: count, Logger: n.log, Registerer: n.registry,
 	}, rest)
 }
 

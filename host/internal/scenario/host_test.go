@@ -61,7 +61,7 @@ func newHost(w *world, id uint64) *host {
 	}
 	h.planner = &moves.Planner{
 		Log: log, Roster: h.roster, Standings: h.standings, Catalog: w, CatalogPatience: 5 * time.Minute,
-		CommandLevel: func(uint64) uint32 { return catalog.LevelForget },
+		CommandLevel: func(uint64) uint32 { return catalog.LevelKeep },
 		HealsInPlace: func(uint64, queue.ReplicaID) bool { return false },
 		StateBytes:   func(shard uint64) uint64 { return w.shards[shard].bytes },
 		Watch:        &moves.Watch{Roster: h.roster, After: func() time.Duration { return w.repairAfter }},

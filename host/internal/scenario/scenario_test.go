@@ -147,7 +147,7 @@ func (w *world) begin(full, witnesses uint64, domains []string) {
 	for i := range full + witnesses {
 		w.register(i < full, domains[i])
 	}
-	w.mustApply(&catalog.RaiseLevel{Level: catalog.LevelForget})
+	w.mustApply(&catalog.RaiseLevel{Level: catalog.LevelKeep})
 	w.bear(catalog.ShardID)
 }
 

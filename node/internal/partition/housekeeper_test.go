@@ -130,8 +130,9 @@ func (r fakeRaft) Leader() (queue.ReplicaID, uint64, uint64, bool) {
 	return r.leader, uint64(r.leader), 1, r.leader != 0
 }
 
-func (r fakeRaft) Stamp() queue.Stamp { return 1 }
-func (r fakeRaft) Wall() queue.Stamp  { return 1 }
+func (r fakeRaft) Stamp() queue.Stamp     { return 1 }
+func (r fakeRaft) Wall() queue.Stamp      { return 1 }
+func (r fakeRaft) AwaitWall() queue.Stamp { return r.Wall() }
 func (r fakeRaft) Propose(_ context.Context, cmd []byte) (queue.Result, error) {
 	return r.m.Raw(cmd), nil
 }

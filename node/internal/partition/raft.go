@@ -29,6 +29,8 @@ type raft interface {
 	// Wall is the host's clock, or 0 while that is refused or not compared. Schedules go by it, because a stamp can
 	// be ahead.
 	Wall() queue.Stamp
+	// AwaitWall is Wall after the first comparison of clocks, for which it waits briefly.
+	AwaitWall() queue.Stamp
 	HandOver(ctx context.Context, to queue.ReplicaID) error
 	// Voter returns the last entry and the applied index that a full replica's host has reported of it last; false if
 	// it has not started, has no vote, or was not reported.
@@ -150,6 +152,11 @@ func (r hostRaft) Wall() queue.Stamp {
 	if err != nil {
 		return 0
 	}
+	return wall
+}
+
+func (r hostRaft) AwaitWall() queue.Stamp {
+	wall, _ := r.h.Clock().AwaitCompared() // 0 with an error
 	return wall
 }
 

@@ -111,7 +111,7 @@ func (s Schedule) propose(ctx context.Context, spec *queue.ScheduleSpec, restart
 	if err := s.p.needsSureTime(); err != nil && restart {
 		return err
 	}
-	stamp := s.p.raft.Wall()
+	stamp := s.p.raft.AwaitWall()
 	if stamp == 0 && spec != nil { // The schedule would count from 1970.
 		return code.New(code.ClockSkew, "")
 	}

@@ -11,7 +11,7 @@ import (
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
-// Recover is Act for ACT_RECOVER, on any replica: it gives the group the unmatched messages that its filter matches now.
+// Recover is Act for ACT_RECOVER, on any replica: it gives the group the unmatched messages that its filter matches.
 func (g Group) Recover(ctx context.Context, turns SearchTurns, r api.Act) (*tierqv1.ActOnMessagesResponse, error) {
 	p, s := g.p, r.Search
 	if err := p.needLevel(ctx, queue.LevelKeep, "unmatched messages"); err != nil {
