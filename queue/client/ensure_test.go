@@ -190,7 +190,7 @@ func TestEnsureNarrowsAFilterOnlyIfAsked(t *testing.T) {
 		at := slices.IndexFunc(groups, func(g *tierqv1.Group) bool { return g.Name == "g" })
 		return groups[at].Config.GetFilter().Lines()
 	}
-	require.Empty(t, ensure("kind=a", false), "the group takes everything")
+	require.Equal(t, []string{"kind=z"}, ensure("kind=z", false), "the first filter")
 	require.Equal(t, []string{"kind=a"}, ensure("kind=a", true))
 	require.Equal(t, []string{"kind=a|b"}, ensure("kind=a|b", false))
 	require.Equal(t, []string{"kind=a|b|c"}, ensure("kind=b|c", false))

@@ -12,10 +12,11 @@ import (
 )
 
 // widened returns want with a filter that also matches all that the group's filter matches. An old program that starts
-// during a deploy must not take a new kind of message out of the group.
+// during a deploy must not take a new kind of message out of the group. A first filter is taken as it is, because no
+// EnsureGroup can have removed one.
 func (c *Client) widened(have *tierqv1.Group, want *tierqv1.CreateGroupRequest) (*tierqv1.CreateGroupRequest, error) {
 	has, asked := have.Config.GetFilter(), want.Config.Filter
-	if filters.Covers(asked, has) {
+	if has.IsEmpty() || filters.Covers(asked, has) {
 		return want, nil
 	}
 	union := filters.Union(has, asked)

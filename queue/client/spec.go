@@ -84,10 +84,10 @@ type GroupSpec struct {
 	// makes the group fair.
 	MaxInFlightPerKey uint32
 	// Filter chooses the group's messages: those that any clause matches, such as "type=order.*,region=eu|us".
-	// docs/use/filters.md has the rules. A changed filter holds for later messages. EnsureGroup only adds to the
-	// messages that a group gets, unless ReplaceFilter is set.
+	// docs/use/filters.md has the rules. A changed filter holds for later messages. EnsureGroup only adds to a
+	// filter that a group has, unless ReplaceFilter is set.
 	Filter []string
-	// ReplaceFilter lets Filter take messages away from a group that exists. An old version of the program then does
+	// ReplaceFilter lets Filter narrow the filter of a group that exists. An old version of the program then does
 	// so too whenever it starts.
 	ReplaceFilter bool
 }
