@@ -26,7 +26,8 @@ func AppendTraits(b []byte, q *tierqv1.Queue, groups []*tierqv1.Group) []byte {
 	o := q.GetOptions()
 	b = append(b, byte(o.GetMode()), byte(o.GetDurability()), bits(o.GetPaused(), q.Replicas == 1))
 	for _, p := range q.Partitions {
-		b = append(b, byte(len(p.Replicas)), bits(p.Full != "", p.UnmatchedLately, p.UnmatchedKept > 0, p.ClockAheadMs != 0))
+		b = append(b, byte(len(p.Replicas)),
+			bits(p.Full != "", p.UnmatchedLately, p.UnmatchedKept > 0, p.ClockAheadMs != 0))
 		for _, r := range p.Replicas {
 			b = append(binary.AppendUvarint(b, r.Host), r.Role...)
 		}

@@ -470,7 +470,7 @@ var problems = [problemCount]description{
 		many: "no group matches some messages of {n} queues",
 		remedy: "Compare the publishers' headers with the filters that `tierq group list QUEUE` shows, and correct " +
 			"the filter. `tierq message recover QUEUE --group GROUP --all` then delivers the messages, which are " +
-			"kept for a day by default. The warning ends when none is kept, and none was removed for an hour.",
+			"kept for a day by default.",
 	},
 	deadLetterLoop: {
 		check: "dead-letter-loop", result: Warn,

@@ -30,7 +30,7 @@ func (e *Examination) Queue(tenant string, q *tierqv1.Queue, groups []*tierqv1.G
 			e.copies(s, p)
 		}
 	}
-	e.unmatched(tenant, q)
+	e.unmatched(tenant, q, groups)
 	worked := slices.ContainsFunc(groups, hasSettled)
 	for _, g := range groups {
 		s := subject{Partition: Partition{Tenant: tenant, Queue: q.Name}, form: aGroup, name: g.Name}
@@ -51,7 +51,7 @@ func (e *Examination) Queue(tenant string, q *tierqv1.Queue, groups []*tierqv1.G
 }
 
 // unmatched reports a queue that keeps messages which no filter matches, or has lately removed some.
-func (e *Examination) unmatched(tenant string, q *tierqv1.Queue) {
+func (e *Examination) unmatched(tenant string, q *tierqv1.Queue, groups []*tierqv1.Group) {
 	lately, total, kept := false, uint64(0), uint64(0)
 	for _, p := range q.Partitions {
 		lately, total, kept = lately || p.UnmatchedLately, total+p.Unmatched, kept+p.UnmatchedKept
@@ -59,18 +59,19 @@ func (e *Examination) unmatched(tenant string, q *tierqv1.Queue) {
 	if !lately && kept == 0 {
 		return
 	}
-	switch f := e.find(messagesUnmatched, ofQueue(tenant, q.Name)); {
-	case f == nil:
-	case kept > 0:
-		group := "GROUP"
-		if len(q.Groups) == 1 {
-			group = q.Groups[0].Name
-		}
+	f := e.find(messagesUnmatched, ofQueue(tenant, q.Name))
+	if f == nil {
+		return
+	}
+	if f.names.name = "GROUP"; len(groups) == 1 { // Only the operator knows which of several groups should get them.
+		f.names.name = groups[0].Name
+	}
+	if kept > 0 {
 		f.say("%d messages that no group's filter matches are kept, and %d were removed: %s lists them, and once a "+
 			"group's filter matches them, %s delivers them", kept, total,
 			advice.Command("tierq browse %s --unmatched", q.Name),
-			advice.Command("tierq message recover %s --group %s --all", q.Name, group))
-	default:
+			advice.Command("tierq message recover %s --group %s --all", q.Name, f.names.name))
+	} else {
 		f.say("%d messages were removed because no group's filter matches them, the last within the hour: %s shows "+
 			"the filters", total, advice.Command("tierq group list %s", q.Name))
 	}

@@ -30,7 +30,6 @@ func adviseOnSchedules(a *advising) {
 
 // adviseOnUnmatched corrects a filter for one message at a time, and follows each advice to recover it.
 func adviseOnUnmatched(a *advising) {
-	a.set("GROUP", "workers")
 	a.do("tierq group configure $Q workers --filter type=a")
 	a.do("for n in 0 1 2; do tierq send $Q lost$n --header type=t$n; done")
 	output := a.staged(func(r *examined) { r.p.UnmatchedKept = 3 })
