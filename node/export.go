@@ -196,7 +196,8 @@ func carriedOf(raw []byte) (queue.Command, error) {
 	}
 	switch c := c.(type) {
 	case *queue.Enqueue:
-		if p := c.Publishes; len(p) == 1 && (p[0].Producer.Kind == queue.ProducerOutbox || p[0].Only != "" || p[0].Whole) {
+		if p := c.Publishes; len(p) == 1 &&
+			(p[0].Producer.Kind == queue.ProducerOutbox || p[0].Only != "" || p[0].Whole) {
 			return c, nil
 		}
 	case *queue.Retention:

@@ -85,7 +85,8 @@ func TestUnmatchedMessages(t *testing.T) {
 		require.Zero(f, u.recoverAll(false))
 		require.EqualValues(f, 400, u.kept())
 		bodies := map[string][]string{}
-		for r := (&pb.FindMessagesRequest{Queue: "events", Group: "g", FromAddress: 1, Limit: 1000}); r.FromAddress != 0; {
+		r := &pb.FindMessagesRequest{Queue: "events", Group: "g", FromAddress: 1, Limit: 1000}
+		for r.FromAddress != 0 {
 			res, err := u.c.FindMessages(f.ctx, r)
 			require.NoError(f, err)
 			for _, m := range res.Messages {

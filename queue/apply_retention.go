@@ -125,7 +125,8 @@ func (t *tx) reclaimTo(asked Address) Address {
 	return to
 }
 
-// belowKept is the greatest address that the line may reach while unmatched messages, and those up to another, are kept.
+// belowKept is the greatest address that the line may reach while unmatched messages, and those up to another, are
+// kept.
 func belowKept(r store.Reader, m *metaValue, kept Address) Address {
 	if kept > m.Line {
 		if first := firstOf(r, m, kindMessage, m.Line+1); first <= kept {

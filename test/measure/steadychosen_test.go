@@ -22,8 +22,8 @@ import (
 func (s *steady) startChosen(c *client.Client) {
 	ctx, group := s.T.Context(), s.tireless()
 	l := s.lane(c, newTally("chosen", s.seed, 50, 500, 5000),
-		client.QueueSpec{Partitions: 2, MaxMessages: 20_000}, group)
-	group.Filter = []string{"type=wanted"} // As a change, so that the queue waits for no further group.
+		client.QueueSpec{Partitions: 2, MaxMessages: 20_000, KeepUnmatched: 2 * time.Second}, group)
+	group.Filter = []string{"type=wanted"}
 	require.NoError(s.T, c.EnsureGroup(ctx, l.name, steadyGroup, *group))
 	wanted := func(id uint64) bool { return l.draw(id, 'w', 2) == 0 }
 	s.repeat("publish to "+l.name, 4, s.messages/100, func(uint64) error {

@@ -31,7 +31,8 @@ func TestFiltersUnmatchedFlood(t *testing.T) {
 	fleet.StartAll()
 	fleet.AwaitReady()
 	var refused, next atomic.Int64
-	f := dispatchFleet{fleet, fleet.Client(client.Options{OnPublishRefused: func(string, *code.Error) { refused.Add(1) }})}
+	count := func(string, *code.Error) { refused.Add(1) }
+	f := dispatchFleet{fleet, fleet.Client(client.Options{OnPublishRefused: count})}
 	f.create("q", client.QueueSpec{}, wanting("rare"))
 	_, err := f.c.Publish(t.Context(), "q", ofType("rare"))
 	require.NoError(t, err)

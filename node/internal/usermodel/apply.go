@@ -30,7 +30,7 @@ func (a *afterChanges) RoundTrip(r *http.Request) (*http.Response, error) {
 // apply goes to a file in which the groups have passed their filters on, and publishes between any two of its steps.
 func (s *story) apply() error {
 	named := slices.DeleteFunc(slices.Clone(s.groups), func(g *group) bool { return g.name == defaultGroup })
-	if !s.filters || !slices.ContainsFunc(named, func(g *group) bool { return g.choice.clause != named[0].choice.clause }) {
+	if !slices.ContainsFunc(named, func(g *group) bool { return g.choice.clause != named[0].choice.clause }) {
 		return nil
 	}
 	file := fmt.Sprintf("queues:\n  - name: %s\n    groups:\n", s.queue)

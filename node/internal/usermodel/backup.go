@@ -117,7 +117,8 @@ func (s *story) countRestored(claims map[claim]span) error {
 	}
 	missing := maps.Clone(claims)
 	for _, g := range append(list.Groups, &pb.Group{}) {
-		for request := (&pb.FindMessagesRequest{Queue: s.queue, Group: g.Name, FromAddress: 1}); request.FromAddress != 0; {
+		request := &pb.FindMessagesRequest{Queue: s.queue, Group: g.Name, FromAddress: 1}
+		for request.FromAddress != 0 {
 			found, err := repeatable(&s.restores, api.FindMessages, request)
 			if err != nil {
 				return err

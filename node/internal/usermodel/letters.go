@@ -96,7 +96,7 @@ func (s *story) redriveAll() error {
 		var dead []*message
 		for _, m := range s.messages {
 			inGroup := !m.gone && g.debts[m] != nil && g.debts[m].dead
-			if (inGroup || s.letters[letter{g.name, m}]) && !bodies[m.body] { // The body tells which letter has returned.
+			if (inGroup || s.letters[letter{g.name, m}]) && !bodies[m.body] { // A body must name one letter.
 				dead, bodies[m.body] = append(dead, m), true
 			}
 		}
@@ -123,7 +123,8 @@ func (s *story) runRedrive(g *group, dead []*message) (*pb.Redrive, error) {
 	_, err := repeatable(&s.link, api.StartRedrive, request)
 	for began := s.clock(); err == nil; time.Sleep(pollEvery) {
 		var list *pb.ListRedrivesResponse
-		list, err = repeatable(&s.link, api.ListRedrives, &pb.ListRedrivesRequest{Queue: s.queue, Id: request.OperationId})
+		list, err = repeatable(&s.link, api.ListRedrives,
+			&pb.ListRedrivesRequest{Queue: s.queue, Id: request.OperationId})
 		if err != nil {
 			break
 		}
@@ -154,7 +155,8 @@ func (s *story) redriven(g *group, dead []*message, r *pb.Redrive, during span) 
 	inGroup, badList := repeatable(&s.link, api.ListDeadLetters,
 		&pb.ListDeadLettersRequest{Queue: s.queue, Group: g.name, Limit: page})
 	moved, badLetters := s.browseLetters(&s.link)
-	fresh, err := repeatable(&s.link, api.Browse, &pb.BrowseRequest{Queue: s.queue, FromAddress: s.last + 1, Limit: page})
+	fresh, err := repeatable(&s.link, api.Browse,
+		&pb.BrowseRequest{Queue: s.queue, FromAddress: s.last + 1, Limit: page})
 	if err = cmp.Or(badList, badLetters, err); err != nil {
 		return err
 	}
@@ -175,7 +177,8 @@ func (s *story) redriven(g *group, dead []*message, r *pb.Redrive, during span) 
 		l := letter{g.name, m}
 		stays := moved[l] != nil ||
 			slices.ContainsFunc(inGroup.DeadLetters, func(d *pb.DeadLetter) bool { return d.Address == m.address })
-		if stays && r.State == pb.RedriveState_REDRIVE_STATE_COMPLETED && (r.Skipped == 0 || !s.isFullOfOthers(g, dead)) {
+		if stays && r.State == pb.RedriveState_REDRIVE_STATE_COMPLETED &&
+			(r.Skipped == 0 || !s.isFullOfOthers(g, dead)) {
 			return fmt.Errorf("a complete redrive has left %v behind", m)
 		}
 		if !stays && !s.letters[l] {

@@ -54,7 +54,8 @@ func (b *books) mayBeOverQuota(now span) bool {
 // charge is the most that the quota may count.
 func (b *books) charge(now span, withUnmatched bool) int {
 	charge := (len(b.dedupIDs) + b.returns) * recordCharge
-	for _, m := range b.stored(func(m *message) bool { return b.mayCount(m, now) || withUnmatched && m.mayBeUnmatched() }) {
+	counts := func(m *message) bool { return b.mayCount(m, now) || withUnmatched && m.mayBeUnmatched() }
+	for _, m := range b.stored(counts) {
 		// A delay, and in each group a retry state and a lease.
 		charge += m.size() + messageCharge + (1+2*len(b.groups))*recordCharge
 		for _, g := range b.groups {

@@ -82,7 +82,8 @@ func (s *story) mayRefuse(c code.Code, batch ...*pb.OutMessage) bool {
 // published judges the result of one message and enters it.
 func (s *story) published(out *pb.OutMessage, result *pb.PublishResult) error {
 	id := string(out.DedupId)
-	s.note("publish key=%s type=%s delay=%v ttl=%v id=%s: #%d %s duplicate=%v", out.Key, headerOf(out.Headers, typeHeader),
+	s.note("publish key=%s type=%s delay=%v ttl=%v id=%s: #%d %s duplicate=%v",
+		out.Key, headerOf(out.Headers, typeHeader),
 		duration(out.DelayMs), duration(out.TtlMs), id, result.Address, result.Name, result.Duplicate)
 	first := s.dedupIDs[id]
 	known, free := s.dedup(first, s.during)

@@ -84,7 +84,8 @@ func Episode(ctx context.Context, fleet Fleet, seed uint64) (Counts, error) {
 		all = append(all, limited, metered)
 	}
 	for i := range uint64(scheduleStories) {
-		all = append(all, newStory(*link, fmt.Sprint("timed-", i), rand.New(rand.NewPCG(seed, 300+i)), false).withAlmanac())
+		s := newStory(*link, fmt.Sprint("timed-", i), rand.New(rand.NewPCG(seed, 300+i)), false)
+		all = append(all, s.withAlmanac())
 	}
 	for i, b := range broadStories {
 		s := newStory(*link, fmt.Sprint("broad-", i), rand.New(rand.NewPCG(seed, 400+uint64(i))), true)

@@ -14,7 +14,8 @@ func (m *message) mayBeUnmatched() bool { return !m.unlisted && (m.unmatched != 
 
 // noteUnmatched follows the filters' judgement of a message that somebody was waiting for.
 func (b *books) noteUnmatched(m *message, since span) {
-	if b.reclaims() && m.unmatched == nil && !slices.ContainsFunc(b.groups, func(g *group) bool { return g.matched[m] }) {
+	if b.reclaims() && m.unmatched == nil &&
+		!slices.ContainsFunc(b.groups, func(g *group) bool { return g.matched[m] }) {
 		m.unmatched = &since
 	}
 }
