@@ -92,6 +92,9 @@ func (t *tx) createGroup(c *Group, r *Result) {
 	g.done = &rangeSet{id: g.id}
 	t.meta.nextGroup++
 	t.begins(g, t.startOf(c.Start))
+	if g.present != nil && (len(t.s.ids) == 0 || g.start < t.kept()) {
+		t.beginBacklog()
+	}
 	if len(t.s.ids) == 0 && (g.present != nil || g.assigned(&t.meta) < t.meta.Counters.Messages) {
 		t.keepSkipped(g)
 	}

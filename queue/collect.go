@@ -21,11 +21,11 @@ func (m *metaValue) reclaims(groups int) bool { return m.Options.Mode == ModeWor
 func (m *metaValue) uncollected() bool { return !m.unchecked.empty() || !m.checking.empty() }
 
 // kept is the address up to which messages wait for a group that starts earlier than these, or has another filter; 0
-// for none.
+// for none. From LevelKeep on the unmatched index keeps what a filter refuses, unless the set-up began before.
 func (m *metaValue) kept(groups []*group) Address {
-	to := m.KeptTo
+	to, indexed := m.KeptTo, m.FormatLevel >= LevelKeep && m.keepsNewUntil == 0 && m.keptUnmatched == 0
 	for _, g := range groups {
-		if !g.sifts() {
+		if indexed || !g.sifts() {
 			to = min(to, g.start)
 		}
 	}
@@ -54,9 +54,6 @@ func (t *tx) keepSkipped(first *group) {
 	case m.FormatLevel < LevelCollect || m.Options.Mode != ModeWork:
 		t.reviewAll()
 	case m.FormatLevel >= LevelKeep:
-		if first.present != nil {
-			t.beginBacklog()
-		}
 		if first.assigned(m) < m.Counters.Messages {
 			m.KeptTo, m.KeptUntil = first.start, t.now()+SetUpMs
 		}

@@ -132,6 +132,19 @@ func TestUnmatchedMessagesGiveWayToALimit(t *testing.T) {
 	}
 }
 
+func TestSkippedMessagesBecomeUnmatchedOnes(t *testing.T) {
+	m := shardAt(t, queue.LevelKeep, queue.QueueOptions{MaxMessages: 3, KeepUnmatchedBytes: 1})
+	put(m, t0, typed("bbb")...)
+	create(t, m, "latest", queue.Start{Kind: queue.StartLatest})
+	subscribe(t, m, t0, ofType("a"))
+	for range 2 {
+		require.Equal(t, code.OK, put(m, t0, typed("a")...).Code)
+	}
+	settle(t, m, afterSetUp)
+	require.Equal(t, []queue.Address{3}, unmatchedOf(t, m))
+	m.RequireSame()
+}
+
 func TestOnlyStoredMessagesEvict(t *testing.T) {
 	for overflow, whole := range map[queue.Overflow]bool{queue.OverflowReject: false, queue.OverflowDropOldest: true} {
 		m := shardAt(t, queue.LevelKeep, queue.QueueOptions{MaxMessages: 21, Overflow: overflow})

@@ -49,8 +49,7 @@ func (s *story) apply() error {
 		return cmp.Or(fault, err)
 	}
 	for _, g := range named {
-		s.noteFilter(g, *g.next)
-		g.next = nil
+		g.choice, g.next = *g.next, nil
 	}
 	s.use(applies)
 	return s.audit()

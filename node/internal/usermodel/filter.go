@@ -74,14 +74,6 @@ func (s *story) setFilter(g *group, next choice) error {
 	if _, err := s.configureGroup(g, func(c *pb.GroupConfig) { c.Filter = next.filter() }); err != nil {
 		return err
 	}
-	s.noteFilter(g, next)
+	g.choice = next
 	return nil
-}
-
-func (s *story) noteFilter(g *group, next choice) {
-	if g.choice = next; next.takes == nil { // The queue waits for no further group now.
-		for _, m := range s.messages {
-			m.owned = true
-		}
-	}
 }

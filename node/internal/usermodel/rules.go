@@ -37,7 +37,7 @@ type message struct {
 	life           time.Duration // 0: no end
 
 	keptUntil span // for a group that starts before the first one
-	owned     bool // by a group without a filter, since keptUntil was set
+	owned     bool // by a group, since keptUntil was set
 	filtered  bool
 	scheduled bool
 
@@ -169,12 +169,13 @@ func (b *books) start(g *group, at *pb.Start, now span) {
 		if at.At == "latest" || m.address < at.Address || m.stamp < at.UnixMs {
 			continue
 		}
-		m.unlisted, m.owned = false, m.owned || g.choice.takes == nil
+		awaited := first || before[m] != nil || m.kept(now)
+		m.unlisted, m.owned = false, true
 		if m.only == nil || m.only == g || b.reclaims() && !slices.Contains(m.others, g) {
 			g.offer(m)
 		}
 		if g.covers[m] = true; !g.matched[m] {
-			if m.refiltered = true; first || before[m] != nil {
+			if m.refiltered = true; awaited {
 				b.noteUnmatched(m, now)
 			}
 		}
