@@ -325,7 +325,7 @@ bench-dispatch: ## limits and priorities behind 1,000,000 messages; ten minutes,
 	$(GO) test -count=1 -run TestSlowKeyMemory -v ./queue/home -args -fair=1000000
 
 .PHONY: bench-filters
-bench-filters: ## filters behind 1,000,000 messages, and at 10,000 publishes a second; three minutes, on a quiet machine
+bench-filters: ## filters behind 1,000,000 messages, and at 10,000 publishes a second, also unmatched; five minutes, on a quiet machine
 	$(GO) test -count=1 -timeout=20m -run TestFilters -v ./test/measure -args -dispatch=1000000
 
 .PHONY: bench-access
