@@ -167,7 +167,11 @@ func (s *story) cancel() error {
 
 func (s *story) reschedule() error {
 	m, delay := s.pending(), s.randomDelay()
-	if m == nil {
+	// A copy in the dead-letter queue keeps the due time that it died with, and nothing tells when the copy was made.
+	copied := func(g *group) bool {
+		return g.config.DeadLetterQueue != "" && (g.copied[m] || g.debts[m] != nil && g.debts[m].dead)
+	}
+	if m == nil || slices.ContainsFunc(s.groups, copied) {
 		return nil
 	}
 	_, err := change(s, api.RescheduleDelayed,
