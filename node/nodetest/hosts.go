@@ -133,6 +133,17 @@ func (f *Fleet) start(ids ...uint64) error {
 			return fmt.Errorf("host %d is not ready after %v: %w", id, patience, err)
 		}
 	}
+	return f.await(f.clocksCompared)
+}
+
+// clocksCompared is the condition for Advance to take effect: nothing comes due by a clock that was not compared yet.
+func (f *Fleet) clocksCompared(context.Context) error {
+	for id, h := range f.running() {
+		if _, err := h.Raft.Clock().Compared(); err != nil {
+			h.Raft.Peers().ReportSoon()
+			return fmt.Errorf("host %d: %w", id, err)
+		}
+	}
 	return nil
 }
 
