@@ -34,7 +34,8 @@ func (h *history) add(version uint64, c Command) {
 	h.changes.Set(version, latest)
 	h.bytes += latest.bytes()
 	for h.changes.Len() > historyChanges || h.bytes > historyBytes {
-		_, oldest, _ := h.changes.PopMin()
+		first, oldest, _ := h.changes.Min()
+		h.changes.Delete(first)
 		h.bytes -= oldest.bytes()
 	}
 }
