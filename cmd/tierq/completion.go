@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -92,8 +93,11 @@ func (a *app) addCompletions(c *cobra.Command) {
 			_ = c.RegisterFlagCompletionFunc(f.Name, a.completeNames(f.Name))
 		}
 	}
-	c.Flags().VisitAll(add)
-	c.PersistentFlags().VisitAll(add)
+	// Cobra keeps the completions of flags, and with them all commands, for as long as the process runs.
+	if slices.Contains(a.line, cobra.ShellCompRequestCmd) || slices.Contains(a.line, cobra.ShellCompNoDescRequestCmd) {
+		c.Flags().VisitAll(add)
+		c.PersistentFlags().VisitAll(add)
+	}
 	if c.HasSubCommands() || c.ValidArgsFunction != nil || c.ValidArgs != nil {
 		return
 	}
