@@ -147,9 +147,9 @@ func (r *run) step(ctx context.Context, most int) (finished bool, err error) {
 	r.window = min(2*r.window, r.pace.burst())
 	switch finished, err = r.count(ctx); {
 	case err != nil:
-	case finished, began.After(r.doubt.back) && len(letters) == 0:
+	case finished, !began.Before(r.doubt.back) && len(letters) == 0:
 		r.doubt = doubt{}
-	case began.After(r.doubt.back):
+	case !began.Before(r.doubt.back):
 		r.doubt.messages = max(r.doubt.messages-len(letters), 0)
 	}
 	return finished, err
