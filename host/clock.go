@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-	"golang.org/x/sys/unix"
 
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/queue"
@@ -23,15 +22,6 @@ const (
 	// skewedReads is how often it is read while it is refused or disputed.
 	skewedReads = time.Second
 )
-
-// bootTime reads the clock that counts from boot, also while the machine is suspended.
-func bootTime() time.Duration {
-	var t unix.Timespec
-	if err := readClock(bootClockID, &t); err != nil {
-		panic("BUG: read the boot clock: " + err.Error())
-	}
-	return time.Duration(t.Nano())
-}
 
 // Clock is a host's time: boot time for what is measured, and wall time that moves with boot time and is compared
 // with the other hosts' before a step of it is taken up.

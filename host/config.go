@@ -12,14 +12,14 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/tierq/tierq/host/internal/datadir"
-
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/host/internal/room"
+	"github.com/tierq/tierq/internal/bootclock"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/certs"
 	"github.com/tierq/tierq/queue/replica"
@@ -279,7 +279,7 @@ func (c *Config) EnsureDefaults() {
 		c.WallClock = time.Now
 	}
 	if c.BootClock == nil {
-		c.BootClock = bootTime
+		c.BootClock = bootclock.Now
 	}
 }
 

@@ -12,14 +12,14 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/tierq/tierq/host/internal/roster"
-	"github.com/tierq/tierq/host/internal/standing"
-
 	"github.com/lni/dragonboat/v4/raftpb"
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/standing"
 	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -171,7 +171,7 @@ func (e *endings) refusesAll(ctx context.Context, hostID uint64) bool {
 // refusesConnections says whether the operating system at an address is there, and nothing listens. That nothing answers is not a refusal.
 func refusesConnections(ctx context.Context, address string) bool {
 	d := net.Dialer{Timeout: endedDial}
-	c, err := d.DialContext(ctx, "tcp", address)
+	c, err := network.DialWith(ctx, &d, address)
 	if err == nil {
 		_ = c.Close()
 	}

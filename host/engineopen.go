@@ -2,7 +2,6 @@ package host
 
 import (
 	"fmt"
-	"net"
 	"path/filepath"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/host/internal/flow"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/wal"
 	"github.com/tierq/tierq/witness"
 )
@@ -129,7 +129,7 @@ func newNodeHost(nhc config.NodeHostConfig) (nh *dragonboat.NodeHost, err error)
 
 // checkListen binds an address for a moment, because the engine panics if it cannot bind the address.
 func checkListen(address string) error {
-	l, err := net.Listen("tcp", address)
+	l, err := network.Listen(address)
 	if err != nil {
 		return inUse("Raft", address, err)
 	}

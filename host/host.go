@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net"
 	"sync"
 
 	"go.uber.org/zap"
@@ -15,6 +14,7 @@ import (
 	"github.com/tierq/tierq/host/internal/standing"
 	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/internal/network"
 )
 
 // RaftHost runs the replicas of one host: many shards on one NodeHost. Its methods may be called from any goroutine,
@@ -121,7 +121,7 @@ func (h *RaftHost) openParts() error {
 	if listener == nil {
 		self, _ := h.cfg.self()
 		address := cmp.Or(h.cfg.PeerListen, self.PeerAddr)
-		if listener, err = net.Listen("tcp", address); err != nil {
+		if listener, err = network.Listen(address); err != nil {
 			return inUse("peer", address, err)
 		}
 	}

@@ -4,11 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
-
-	"github.com/tierq/tierq/host/internal/roster"
-	"github.com/tierq/tierq/host/internal/standing"
 
 	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/config"
@@ -18,7 +14,10 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/standing"
 	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/internal/waitlock"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/witness"
 )
@@ -50,8 +49,8 @@ type runner struct {
 	revisit   func(shard uint64) // the reconciler's
 
 	// Lock order: startMu, then one of shardMu.
-	startMu sync.RWMutex   // held for writing by a start that must be alone
-	shardMu [64]sync.Mutex // serialize starts and stops of a shard
+	startMu waitlock.RWMutex   // held for writing by a start that must be alone
+	shardMu [64]waitlock.Mutex // serialize starts and stops of a shard
 }
 
 // start starts this host's replica of p in the role of its birth. The caller has recorded that it may.
@@ -151,7 +150,7 @@ func (r *runner) beginStart(alone bool) (end func()) {
 }
 
 // shardLock serializes the starts and stops of one shard.
-func (r *runner) shardLock(shard uint64) *sync.Mutex {
+func (r *runner) shardLock(shard uint64) *waitlock.Mutex {
 	return &r.shardMu[shard%uint64(len(r.shardMu))]
 }
 

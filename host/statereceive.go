@@ -6,9 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierq/tierq/host/internal/roster"
-	"github.com/tierq/tierq/host/peer"
-
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
 	"go.uber.org/zap"
@@ -16,7 +13,10 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/roster"
 	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/internal/waitlock"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -38,8 +38,8 @@ type stateReceiver struct {
 
 // inboundState is the newest stream of one shard.
 type inboundState struct {
-	mu            sync.Mutex // held while the engine writes a chunk
-	id            streamID   // zero: no stream is open
+	mu            waitlock.Mutex // held while the engine writes a chunk, or starts the replica
+	id            streamID       // zero: no stream is open
 	size, written uint64
 	chunkAt       time.Time
 	forgotten     bool // it is no longer in stateReceiver.streams

@@ -7,17 +7,17 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierq/tierq/host/internal/datadir"
-	"github.com/tierq/tierq/host/internal/roster"
-	"github.com/tierq/tierq/host/peer"
-
 	"github.com/lni/dragonboat/v4/config"
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/roster"
 	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/host/raftnet"
+	"github.com/tierq/tierq/internal/waitlock"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -126,7 +126,7 @@ type holdingConn struct {
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
 
-	sendMu sync.Mutex // held while something is sent
+	sendMu waitlock.Mutex // held while something is sent
 	conn   raftio.IConnection
 	closed bool
 

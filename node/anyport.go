@@ -9,6 +9,7 @@ import (
 
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/network"
 )
 
 // anyLoopbackPort lets the host choose a free port.
@@ -109,7 +110,7 @@ func choosePort(told, listen *string, last string) error {
 }
 
 func canBind(addr string) bool {
-	l, err := net.Listen("tcp", addr)
+	l, err := network.Listen(addr)
 	return err == nil && l.Close() == nil
 }
 

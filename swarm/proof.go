@@ -5,9 +5,10 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/tierq/tierq/internal/waitlock"
 )
 
 // proof is one replica's state at one checkpoint, and what reading that state has shown.
@@ -24,7 +25,7 @@ type proof struct {
 	round uint64
 	asked time.Time
 
-	snapshotMu sync.RWMutex // held for writing by the close
+	snapshotMu waitlock.RWMutex // held for writing by the close
 	snapshot   Snapshot
 
 	digest, inspection stage

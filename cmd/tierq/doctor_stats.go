@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/tierq/tierq/internal/network"
 )
 
 // What /stats answers, as far as the checks need it.
@@ -73,15 +75,17 @@ type adminListener struct {
 // done ends the calls and the connections.
 func greetAdmins(ctx context.Context, addrs []string) (all []adminListener, done func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	hc := &http.Client{Transport: &http.Transport{}}
+	hc := &http.Client{Transport: &http.Transport{DialContext: network.DialHTTP}}
 	var calls sync.WaitGroup
 	for _, addr := range addrs {
 		l := adminListener{addr: addr, client: hc}
-		l.silent = sync.OnceValue(func() error {
-			_, _, err := l.get(ctx, "/stats?queue=.") // No queue has that name, and any answer will do.
-			return err
+		var err error
+		greeted := make(chan struct{})
+		l.silent = func() error { <-greeted; return err }
+		calls.Go(func() {
+			defer close(greeted)
+			_, _, err = l.get(ctx, "/stats?queue=.") // No queue has that name, and any answer will do.
 		})
-		calls.Go(func() { _ = l.silent() })
 		all = append(all, l)
 	}
 	return all, func() {

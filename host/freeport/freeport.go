@@ -8,12 +8,13 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierq/tierq/internal/network"
 )
 
 var ports struct {
@@ -50,7 +51,7 @@ func Get() (int, error) {
 
 // isFree listens on a port for a moment. The port must be reserved, or its owner might fail to listen just then.
 func isFree(port int) bool {
-	l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+	l, err := network.Listen(fmt.Sprintf("127.0.0.1:%d", port))
 	return err == nil && l.Close() == nil
 }
 
@@ -69,11 +70,14 @@ func Put(port int) {
 // openLocks opens the file on which the processes of a machine reserve ports: byte N stands for port N. It stays empty, and is never
 // closed, since that would drop what is reserved.
 func openLocks() *os.File {
-	f, err := os.OpenFile(filepath.Join(os.TempDir(), "tierq-ports"), os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW, 0o666)
-	if err != nil {
-		return nil // another user's: what is left is that few processes pick one of so many ports at once
+	// The first file may be another user's. The second keeps at least this user's processes apart.
+	for _, name := range []string{"tierq-ports", fmt.Sprint("tierq-ports-", os.Getuid())} {
+		f, err := os.OpenFile(filepath.Join(os.TempDir(), name), os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW, 0o666)
+		if err == nil {
+			return f
+		}
 	}
-	return f
+	return nil // What is left is that few processes pick one of so many ports at once.
 }
 
 // reserve says whether a port is this process's until it ends.

@@ -7,10 +7,13 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 const asChild = "TIERQ_FREEPORT_CHILD"
@@ -101,4 +104,12 @@ func TestAPortThatIsPutBackCanComeAgain(t *testing.T) {
 	if Put(p); ports.taken[p] {
 		t.Fatalf("port %d is still taken", p)
 	}
+}
+
+func TestLocksWithoutTheSharedFile(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	require.NoError(t, os.Mkdir(filepath.Join(os.TempDir(), "tierq-ports"), 0o700)) // Not even root can write to it.
+	locks := openLocks()
+	require.NotNil(t, locks)
+	require.NoError(t, locks.Close())
 }

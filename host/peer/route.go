@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/queue/certs"
 )
 
@@ -29,8 +30,8 @@ func newRoute(store *certs.Store, dialTimeout time.Duration) *route {
 	h2.SetUnencryptedHTTP2(store == nil)
 	r.transport = &http.Transport{
 		Protocols: h2,
-		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
-			c, err := dialer.DialContext(ctx, network, address)
+		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
+			c, err := network.DialWith(ctx, dialer, address)
 			if err != nil {
 				return nil, err
 			}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/internal/network"
 )
 
 // acceptor is the side of a transport that takes what other hosts send: it accepts their connections, bounds how many there are, and ends them.
@@ -38,7 +40,7 @@ func newAcceptor(listen string, log *zap.Logger) *acceptor {
 // start binds and accepts.
 func (a *acceptor) start() error {
 	lc := net.ListenConfig{KeepAliveConfig: keepAlive}
-	l, err := lc.Listen(a.ctx, "tcp", a.listen)
+	l, err := network.ListenWith(a.ctx, &lc, a.listen)
 	if err != nil {
 		return fmt.Errorf("the Raft address %s cannot be bound: %w", a.listen, err)
 	}

@@ -17,6 +17,8 @@ import (
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
 	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/internal/network"
 )
 
 // What travels over plain TCP is the format of the engine's own transport, so that hosts with either understand each other:
@@ -227,7 +229,7 @@ func (t *Plain) GetSnapshotConnection(ctx context.Context, target string) (rafti
 
 func (t *Plain) dial(ctx context.Context, target string) (*plainConn, error) {
 	d := &net.Dialer{Timeout: dialTimeout, KeepAliveConfig: keepAlive}
-	c, err := d.DialContext(ctx, "tcp", target)
+	c, err := network.DialWith(ctx, d, target)
 	if err != nil {
 		return nil, err
 	}

@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"maps"
 	"net/http"
-	"net/http/httptest"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -16,6 +15,8 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
+
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // Audience is the aud of the tokens.
@@ -39,10 +40,9 @@ type Issuer struct {
 // Start runs an issuer until the test ends.
 func Start(t testing.TB) *Issuer {
 	i := New("")
-	server := httptest.NewUnstartedServer(i)
+	server := fleettest.NewServer(t, i)
 	i.URL = "http://" + server.Listener.Addr().String()
 	server.Start()
-	t.Cleanup(server.Close)
 	return i
 }
 

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/tierq/tierq/internal/waitlock"
 )
 
 // lingerTime is how long a client may take to read the end of its response. An earlier close could destroy that end.
@@ -139,9 +141,9 @@ type requestBody struct {
 	c      *conn
 	cancel context.CancelFunc
 
-	ended atomic.Bool // the body is read
-	over  atomic.Bool // the handler has returned, which its reader may outlive
-	mu    sync.Mutex  // held by whoever reads the connection
+	ended atomic.Bool    // the body is read
+	over  atomic.Bool    // the handler has returned, which its reader may outlive
+	mu    waitlock.Mutex // held by whoever reads the connection
 }
 
 // Read implements io.Reader.

@@ -13,6 +13,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/internal/waitlock"
 	"github.com/tierq/tierq/node/internal/intake"
 	"github.com/tierq/tierq/node/internal/refusal"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -28,7 +29,7 @@ type consumer struct {
 	acks     ackBatcher // of a forwarded stream
 	window   int
 	windowB  int
-	sendMu   sync.Mutex
+	sendMu   waitlock.Mutex
 	handlers int        // messages that the consumer works on at once; 0: it did not say
 	finished bool       // the handler is about to return: nothing may be sent any more. Guarded by sendMu
 	mu       sync.Mutex // guards the window too

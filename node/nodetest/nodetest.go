@@ -27,6 +27,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/tierq/tierq/internal/waitlock"
 	"github.com/tierq/tierq/node"
 	"github.com/tierq/tierq/node/internal/testseam"
 	"github.com/tierq/tierq/queue/client"
@@ -50,7 +51,7 @@ type Fleet struct {
 	workers  workers
 	patience time.Duration
 
-	changing sync.Mutex // held while a host starts or stops, and while the clock moves
+	changing waitlock.Mutex // held while a host starts or stops, and while the clock moves
 	closed   bool
 
 	mu    sync.Mutex

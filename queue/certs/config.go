@@ -7,6 +7,8 @@ import (
 	"errors"
 	"net"
 	"time"
+
+	"github.com/tierq/tierq/internal/network"
 )
 
 // HandshakeTimeout bounds a TLS handshake.
@@ -60,7 +62,7 @@ func (s *Store) Dial(ctx context.Context, d *net.Dialer, address string, protoco
 	if err != nil {
 		return nil, err
 	}
-	raw, err := d.DialContext(ctx, "tcp", address)
+	raw, err := network.DialWith(ctx, d, address)
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/internal/lean"
+	"github.com/tierq/tierq/internal/network"
 )
 
 // The streams to one host that get connections of their own. Further streams share the connection of HTTP/2, so a
@@ -28,7 +29,7 @@ func (c *Client) streamClient(addr string, conns int) *http.Client {
 	}
 	dial := func(ctx context.Context) (net.Conn, error) {
 		if o.TLS == nil {
-			return o.dialer().DialContext(ctx, "tcp", addr)
+			return network.DialWith(ctx, o.dialer(), addr)
 		}
 		return o.TLS.Dial(ctx, o.dialer(), addr) // Without a named protocol, every server that can speaks HTTP/1.1.
 	}

@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/queue/certs"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -247,8 +248,10 @@ func newHTTPClient(o *Options) *http.Client {
 	protocols := new(http.Protocols)
 	dialer := o.dialer()
 	t := &http.Transport{
-		Protocols:          protocols,
-		DialContext:        dialer.DialContext,
+		Protocols: protocols,
+		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
+			return network.DialWith(ctx, dialer, address)
+		},
 		DisableCompression: true,
 		IdleConnTimeout:    5 * time.Minute,
 		HTTP2: &http.HTTP2Config{

@@ -30,7 +30,13 @@ var rules = map[string]rule{
 	"node/internal/browser":             {},
 	"internal/filters":                  {ours: []string{"queue/api/tierq/v1"}},
 	"internal/faketime":                 {},
-	"internal/issuertest":               {},
+	"internal/issuertest":               {ours: []string{"internal/fleettest"}},
+	"internal/fleettest":                {ours: []string{"internal/..."}},
+	"internal/bootclock":                {},
+	"internal/memnet":                   {},
+	"internal/network":                  {},
+	"internal/testtier":                 {},
+	"internal/waitlock":                 {},
 	"internal/lean":                     {},
 	"internal/jsonfault":                {},
 	"internal/sidebyside":               {},
@@ -71,7 +77,7 @@ var rules = map[string]rule{
 	"wal":                               {dragonboat: true},
 	"witness":                           {dragonboat: true},
 	"swarm":                             {},
-	"host":                              {ours: []string{"queue/certs", "wal", "witness", "swarm", "queue", "queue/code", "queue/store", "queue/replica", "host/catalog", "host/event", "host/peer", "host/peer/...", "host/raftnet", "host/internal/..."}, dragonboat: true},
+	"host":                              {ours: []string{"internal/bootclock", "queue/certs", "wal", "witness", "swarm", "queue", "queue/code", "queue/store", "queue/replica", "host/catalog", "host/event", "host/peer", "host/peer/...", "host/raftnet", "host/internal/..."}, dragonboat: true},
 	"host/internal/cold":                {ours: []string{"host/catalog", "host/peer"}},
 	"host/internal/hold":                {},
 	"host/internal/flow":                {dragonboat: true},
@@ -149,13 +155,14 @@ var rules = map[string]rule{
 	"test/drill":     {},
 	"test/measure":   {},
 	"test/console":   {},
+	"test/smoke":     {},
 	"test/sqs":       {},
 	"test/upgrade":   {},
 	"test/examples":  {},
 	"test/bench":     {ours: []string{"*"}, dragonboat: true},
 
 	"test/internal/rig": {ours: []string{"host/freeport", "queue/api/...", "queue/certs", "queue/certs/certstest",
-		"queue/client", "queue/code", "test/internal/program"}},
+		"queue/client", "queue/code", "test/internal/program", "internal/testtier"}},
 	"test/internal/account": {ours: []string{"queue/client", "queue/code", "test/internal/rig"}},
 	"test/internal/advised": {ours: []string{"test/internal/runbook"}},
 	"test/internal/browser": {ours: []string{"test/internal/rig"}},
@@ -197,6 +204,7 @@ func check(t *testing.T, name string, r rule, imp string) {
 		t.Errorf("%s imports pebble v1 (%s): it breaks the Raft engine's build, use pebble/v2", name, imp)
 	case imp == module+"/queue/stdlog" && r.dragonboat: // It goes with the engine.
 	case imp == module+"/internal/advice": // Any package may advise a command.
+	case imp == module+"/internal/network", imp == module+"/internal/waitlock": // They stand in for net and sync.
 	case strings.HasPrefix(imp, module+"/"):
 		if target := strings.TrimPrefix(imp, module+"/"); !allowed(r.ours, target) {
 			t.Errorf("%s -> %s is not an arrow of the table", name, target)

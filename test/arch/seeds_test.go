@@ -53,9 +53,13 @@ func TestUnseededIsFound(t *testing.T) {
 
 // eachTestFile parses the test files of the whole checkout.
 func eachTestFile(t *testing.T, visit func(files *token.FileSet, path string, file *ast.File)) {
+	eachFile(t, "_test.go", visit)
+}
+
+func eachFile(t *testing.T, suffix string, visit func(files *token.FileSet, path string, file *ast.File)) {
 	files := token.NewFileSet()
 	require.NoError(t, filepath.WalkDir("../..", func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, "_test.go") {
+		if err != nil || !strings.HasSuffix(path, suffix) {
 			return err
 		}
 		file, err := parser.ParseFile(files, path, nil, parser.SkipObjectResolution)

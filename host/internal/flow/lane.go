@@ -7,6 +7,8 @@ import (
 
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
+
+	"github.com/tierq/tierq/internal/waitlock"
 )
 
 const (
@@ -52,7 +54,7 @@ type lane struct {
 	cancel  context.CancelFunc
 	task    sync.WaitGroup
 
-	writer sync.Mutex         // above Sender.mu
+	writer waitlock.Mutex     // above Sender.mu
 	data   raftio.IConnection // nil before the goroutine has connected, and after its end
 	batch  []raftpb.Message   // reused
 

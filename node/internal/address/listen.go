@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"sync"
 	"syscall"
+
+	"github.com/tierq/tierq/internal/network"
 )
 
 // Listen binds addr. The name localhost gets both 127.0.0.1 and ::1, because some clients try only the first address
@@ -13,16 +15,16 @@ import (
 func Listen(addr string) (net.Listener, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil || host != "localhost" {
-		return net.Listen("tcp", addr)
+		return network.Listen(addr)
 	}
-	four, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", port))
+	four, err := network.Listen(net.JoinHostPort("127.0.0.1", port))
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return nil, err
 	}
 	if err != nil {
-		return net.Listen("tcp", addr)
+		return network.Listen(addr)
 	}
-	six, err := net.Listen("tcp", net.JoinHostPort("::1", strconv.Itoa(four.Addr().(*net.TCPAddr).Port)))
+	six, err := network.Listen(net.JoinHostPort("::1", strconv.Itoa(four.Addr().(*net.TCPAddr).Port)))
 	if err != nil {
 		return four, nil
 	}

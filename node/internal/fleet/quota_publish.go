@@ -14,6 +14,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/internal/advice"
+	"github.com/tierq/tierq/internal/waitlock"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -82,7 +83,7 @@ func (qs *Quotas) AdmitFiring(ctx context.Context, shard uint64, messages int) e
 
 // byteQuota is what one tenant stores, as this host last added it up.
 type byteQuota struct {
-	mu       sync.Mutex
+	mu       waitlock.Mutex
 	looked   time.Time
 	max      uint64
 	stored   uint64

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/node/internal/address"
 	"github.com/tierq/tierq/node/notation"
 )
@@ -92,7 +93,9 @@ type client struct {
 }
 
 func (s Source) client() (c client, err error) {
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment}
+	transport := &http.Transport{
+		Proxy: http.ProxyFromEnvironment, DialContext: network.DialHTTP, ForceAttemptHTTP2: s.CA == "",
+	}
 	if s.CA != "" {
 		pem, err := readFile(s.CA)
 		if err != nil {

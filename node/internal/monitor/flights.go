@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
+	"github.com/tierq/tierq/internal/waitlock"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -20,7 +21,7 @@ const allQueues = 0
 type flights[T any] struct {
 	ctx   context.Context // no work begins after its end
 	group singleflight.Group
-	busy  sync.RWMutex // read-locked during work
+	busy  waitlock.RWMutex // read-locked during work
 
 	mu   sync.Mutex
 	next map[uint64]time.Time // the earliest begin of the next work, by queue id

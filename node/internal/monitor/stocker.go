@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/waitlock"
 	"github.com/tierq/tierq/node/doctor"
 	"github.com/tierq/tierq/node/internal/fleet"
 	"github.com/tierq/tierq/node/internal/monitor/surveyv1"
@@ -34,7 +35,7 @@ type stocker struct {
 
 	working sync.WaitGroup
 
-	mu     sync.Mutex // held during a batch
+	mu     waitlock.Mutex // held during a batch
 	view   *catalog.View
 	silent string // as in stamp
 	warm   []uint64

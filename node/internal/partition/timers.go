@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tierq/tierq/internal/timetable"
+	"github.com/tierq/tierq/internal/waitlock"
 	"github.com/tierq/tierq/node/internal/refusal"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -50,8 +51,8 @@ func (t *timer) goOn(after uint64) {
 // timers are a leader's hints of when its schedules are due. The stored records decide what fires, so a hint that is
 // too early does no harm. The zero value has no timers, and is stale. Safe for concurrent use.
 type timers struct {
-	current atomic.Bool // no schedule has changed since the last load
-	firing  sync.Mutex  // held from due to put, so that no round undoes a later one
+	current atomic.Bool    // no schedule has changed since the last load
+	firing  waitlock.Mutex // held from due to put, so that no round undoes a later one
 
 	mu        sync.Mutex
 	byName    map[string]timer

@@ -6,15 +6,15 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 
+	"github.com/tierq/tierq/internal/waitlock"
 	pb "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
 // afterChanges calls do after each call that changes a group, one at a time.
 type afterChanges struct {
 	next http.RoundTripper
-	mu   sync.Mutex
+	mu   waitlock.Mutex
 	do   func()
 }
 

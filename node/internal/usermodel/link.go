@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/internal/network"
 	pb "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
@@ -49,7 +50,7 @@ type link struct {
 }
 
 func dial(ctx context.Context, fleet Fleet, clientOf func(http.RoundTripper) *http.Client) *link {
-	transport := &http.Transport{MaxIdleConnsPerHost: stories}
+	transport := &http.Transport{DialContext: network.DialHTTP, MaxIdleConnsPerHost: stories}
 	client := clientOf(transport)
 	client.Timeout = patience
 	l := &link{ctx: ctx, fleet: fleet, client: client, clock: fleet.Now, hangUp: transport.CloseIdleConnections}

@@ -17,7 +17,6 @@ package clienttest
 
 import (
 	"context"
-	"net"
 	"net/http"
 	"reflect"
 	"strings"
@@ -27,6 +26,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/internal/network"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
@@ -110,7 +110,7 @@ func New(t testing.TB, n int) *Fleet {
 }
 
 func (h *Host) start(t testing.TB, addr string) {
-	ln, err := net.Listen("tcp", addr)
+	ln, err := network.Listen(addr)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,114 @@
+package memnet
+
+import (
+	"bytes"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"syscall"
+	"time"
+)
+
+// conn is one end of a connection.
+type conn struct {
+	net           *Net
+	in, out       *pipe
+	local, remote netip.AddrPort
+
+	readDeadline, writeDeadline time.Time
+}
+
+func (c *conn) LocalAddr() net.Addr  { return net.TCPAddrFromAddrPort(c.local) }
+func (c *conn) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.remote) }
+
+func (c *conn) Read(p []byte) (int, error) {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	for {
+		now := time.Now()
+		switch {
+		case c.in.readerClosed:
+			return 0, opError("read", c.remote, net.ErrClosed)
+		case reached(c.readDeadline, now):
+			return 0, opError("read", c.remote, os.ErrDeadlineExceeded)
+		}
+		if n := c.in.take(p, now); n > 0 || len(p) == 0 {
+			return n, nil
+		}
+		if len(c.in.segments) == 0 && reached(c.in.endsAt, now) {
+			return 0, io.EOF
+		}
+		c.in.wakeAt(c.readDeadline)
+		c.in.wakeAt(c.in.nextArrival())
+		c.in.changed.Wait()
+	}
+}
+
+func (c *conn) Write(p []byte) (int, error) {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	switch now := time.Now(); {
+	case c.in.readerClosed:
+		return 0, opError("write", c.remote, net.ErrClosed)
+	case reached(c.writeDeadline, now):
+		return 0, opError("write", c.remote, os.ErrDeadlineExceeded)
+	case c.out.writerClosed, c.out.readerClosed && reached(c.in.endsAt, now):
+		return 0, opError("write", c.remote, os.NewSyscallError("write", syscall.EPIPE))
+	}
+	c.net.writes++
+	if len(p) > 0 && !c.out.readerClosed {
+		c.out.held = append(c.out.held, bytes.Clone(p))
+		c.out.transmit(&c.net.rules)
+	}
+	return len(p), nil
+}
+
+// CloseWrite lets the other end read io.EOF after the data. net/http uses it.
+func (c *conn) CloseWrite() error {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	c.out.writerClosed = true
+	c.out.transmit(&c.net.rules)
+	return nil
+}
+
+func (c *conn) Close() error {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	if c.in.readerClosed {
+		return opError("close", c.remote, net.ErrClosed)
+	}
+	c.closeLocked()
+	return nil
+}
+
+func (c *conn) closeLocked() {
+	delete(c.net.conns, c)
+	c.in.readerClosed, c.out.writerClosed = true, true
+	c.in.changed.Broadcast()
+	c.out.transmit(&c.net.rules)
+}
+
+func (c *conn) SetDeadline(t time.Time) error {
+	_ = c.SetWriteDeadline(t)
+	return c.SetReadDeadline(t)
+}
+
+func (c *conn) SetReadDeadline(t time.Time) error {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	c.readDeadline = t
+	c.in.changed.Broadcast()
+	return nil
+}
+
+func (c *conn) SetWriteDeadline(t time.Time) error {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	c.writeDeadline = t
+	return nil
+}
+
+// reached reports whether t is set and not after now.
+func reached(t, now time.Time) bool { return !t.IsZero() && !t.After(now) }

@@ -1,0 +1,83 @@
+package memnet
+
+import (
+	"sync"
+	"time"
+)
+
+// pipe is one direction of a connection. All methods need the network's mutex.
+type pipe struct {
+	link Link
+
+	held     [][]byte  // written, and waiting for the end of a cut
+	segments []segment // on their way, or not read yet
+	endsAt   time.Time // when the writer's close arrives; zero if it is not on its way
+
+	readerClosed, writerClosed bool
+
+	changed sync.Cond // readers wait for it
+	timer   *time.Timer
+	timerAt time.Time // zero if the timer does not run
+}
+
+type segment struct {
+	data    []byte
+	arrives time.Time
+}
+
+func newPipe(link Link, mu *sync.Mutex) *pipe { return &pipe{link: link, changed: sync.Cond{L: mu}} }
+
+// transmit sends the held data and the writer's close, unless the link is cut.
+func (p *pipe) transmit(r *rules) {
+	if r.cut(p.link) {
+		return
+	}
+	arrives := time.Now().Add(r.delay(p.link))
+	for _, data := range p.held {
+		p.segments = append(p.segments, segment{data, arrives})
+	}
+	p.held = nil
+	if p.writerClosed && p.endsAt.IsZero() {
+		p.endsAt = arrives
+	}
+	p.wakeAt(arrives)
+}
+
+// take moves data that has arrived into to, in the order of the writes.
+func (p *pipe) take(to []byte, now time.Time) (n int) {
+	for n < len(to) && len(p.segments) > 0 && reached(p.segments[0].arrives, now) {
+		first := &p.segments[0]
+		copied := copy(to[n:], first.data)
+		n += copied
+		if first.data = first.data[copied:]; len(first.data) == 0 {
+			*first, p.segments = segment{}, p.segments[1:]
+		}
+	}
+	return n
+}
+
+// nextArrival is zero if nothing is on its way.
+func (p *pipe) nextArrival() time.Time {
+	if len(p.segments) > 0 {
+		return p.segments[0].arrives
+	}
+	return p.endsAt
+}
+
+// wakeAt wakes the readers at t or earlier. It ignores the zero time.
+func (p *pipe) wakeAt(t time.Time) {
+	if t.IsZero() || reached(p.timerAt, t) {
+		return
+	}
+	p.timerAt = t
+	if p.timer != nil {
+		p.timer.Reset(time.Until(t))
+		return
+	}
+	p.timer = time.AfterFunc(time.Until(t), func() {
+		p.changed.L.Lock()
+		defer p.changed.L.Unlock()
+		p.timerAt = time.Time{}
+		p.changed.Broadcast()
+	})
+}

@@ -1,0 +1,53 @@
+// Package network is the one place where TierQ listens and dials, so that tests can replace TCP with a network in
+// memory.
+package network
+
+import (
+	"context"
+	"net"
+	"sync/atomic"
+)
+
+// Fake stands in for TCP.
+type Fake interface {
+	Listen(address string) (net.Listener, error)
+	Dial(ctx context.Context, d *net.Dialer, address string) (net.Conn, error)
+}
+
+var fake atomic.Pointer[Fake]
+
+// Replace sends all calls to f until restore is called. It applies to the whole process, and only package fleettest
+// may call it.
+func Replace(f Fake) (restore func()) {
+	fake.Store(&f)
+	return func() { fake.Store(nil) }
+}
+
+// Listen binds a TCP address.
+func Listen(address string) (net.Listener, error) {
+	return ListenWith(context.Background(), &net.ListenConfig{}, address)
+}
+
+// ListenWith is Listen with socket options.
+func ListenWith(ctx context.Context, c *net.ListenConfig, address string) (net.Listener, error) {
+	if f := fake.Load(); f != nil {
+		return (*f).Listen(address)
+	}
+	return c.Listen(ctx, "tcp", address)
+}
+
+// Dial connects to a TCP address.
+func Dial(ctx context.Context, address string) (net.Conn, error) {
+	return DialWith(ctx, &net.Dialer{}, address)
+}
+
+// DialWith is Dial with a timeout or socket options.
+func DialWith(ctx context.Context, d *net.Dialer, address string) (net.Conn, error) {
+	if f := fake.Load(); f != nil {
+		return (*f).Dial(ctx, d, address)
+	}
+	return d.DialContext(ctx, "tcp", address)
+}
+
+// DialHTTP is Dial for the field DialContext of an http.Transport.
+func DialHTTP(ctx context.Context, _, address string) (net.Conn, error) { return Dial(ctx, address) }
