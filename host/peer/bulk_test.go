@@ -5,9 +5,15 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 func TestBulkCallsShareAConnectionOfTheirOwn(t *testing.T) {
+	fleettest.Run(t, testBulkCallsShareAConnectionOfTheirOwn)
+}
+
+func testBulkCallsShareAConnectionOfTheirOwn(t *testing.T) {
 	a, b := newPair(t)
 	b.Handle("/from", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("From", r.RemoteAddr)

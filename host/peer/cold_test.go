@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -99,7 +100,9 @@ func TestColdPagesSurviveLossesAndRestarts(t *testing.T) {
 	require.False(t, receiver.more)
 }
 
-func TestColdReports(t *testing.T) {
+func TestColdReports(t *testing.T) { fleettest.Run(t, testColdReports) }
+
+func testColdReports(t *testing.T) {
 	lists := map[uint64]*coldList{1: coldShards(coldPage + 10), 2: coldShards(0)}
 	a, b := newPairWith(t, func(c *Config) { c.Cold = lists[c.HostID] })
 	a.Start()

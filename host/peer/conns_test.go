@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/peer/peerv1"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue/certs"
 	"github.com/tierq/tierq/queue/certs/certstest"
 	"github.com/tierq/tierq/queue/code"
@@ -17,10 +18,9 @@ import (
 // TestLostConnections: the end of a host's connections is noticed, with and without TLS, and not taken for the host's end.
 func TestLostConnections(t *testing.T) {
 	for _, mode := range []string{"plain", "tls"} {
-		t.Run(mode, func(t *testing.T) {
+		fleettest.Case(t, mode, func(t *testing.T) {
 			ca := certstest.NewCA(t, "a")
 			a, b := newPairWith(t, func(c *Config) {
-				c.Silence = 10 * time.Second // far beyond what the test waits for
 				if mode == "tls" {
 					cert, key, roots := ca.Files(t.TempDir(), time.Hour, "127.0.0.1")
 					store, err := certs.Open(certs.Options{Files: certs.Files{Cert: cert, Key: key, CA: roots}, Mutual: true})
@@ -65,7 +65,9 @@ func TestLostConnections(t *testing.T) {
 }
 
 // TestLostIsAnswered: a host answers what it has lost.
-func TestLostIsAnswered(t *testing.T) {
+func TestLostIsAnswered(t *testing.T) { fleettest.Run(t, testLostIsAnswered) }
+
+func testLostIsAnswered(t *testing.T) {
 	a, b := newPair(t)
 	b.Start()
 	ctx := context.Background()
@@ -104,6 +106,10 @@ func TestUnheard(t *testing.T) {
 }
 
 func TestACallAfterAWrongAnswerGetsANewConnection(t *testing.T) {
+	fleettest.Run(t, testACallAfterAWrongAnswerGetsANewConnection)
+}
+
+func testACallAfterAWrongAnswerGetsANewConnection(t *testing.T) {
 	a, b := newPair(t)
 	b.Start()
 	a.fleet.Store("g")

@@ -190,6 +190,7 @@ type Peers struct {
 	mux       *http.ServeMux
 	server    *http.Server
 	soon      chan struct{} // a report is due now
+	repay     chan struct{} // a host that is owed a report has answered
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -221,7 +222,7 @@ func New(cfg Config) *Peers {
 		streams:   make(map[uint64]uint64),
 		conns:     make(map[uint64]int),
 	}
-	p.soon = make(chan struct{}, 1)
+	p.soon, p.repay = make(chan struct{}, 1), make(chan struct{}, 1)
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	var both http.Protocols
 	both.SetHTTP1(true)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -18,6 +17,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/peer/peerv1"
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -108,7 +109,7 @@ func newPairWith(t *testing.T, adjust func(*Config)) (a, b *testHost) {
 	t.Helper()
 	hosts, began := make(map[uint64]*testHost), time.Now()
 	for _, id := range []uint64{1, 2} {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
+		l, err := network.Listen("127.0.0.1:0")
 		require.NoError(t, err)
 		h := &testHost{id: id, others: []uint64{3 - id}, view: []byte("view")}
 		h.fleet.Store("f")
@@ -122,7 +123,7 @@ func newPairWith(t *testing.T, adjust func(*Config)) (a, b *testHost) {
 				}
 				return other.Addr().String(), true
 			},
-			Interval: 10 * time.Millisecond, Silence: 300 * time.Millisecond, CommandLevel: 7,
+			Interval: 300 * time.Millisecond, Silence: time.Second, CommandLevel: 7,
 			Boot: func() time.Duration { return time.Since(began) },
 			Wall: func() time.Time { return time.Now().Add(time.Duration(h.wall.Load()) * time.Millisecond) },
 		}
@@ -151,7 +152,9 @@ func codeOf(t *testing.T, err error) *code.Error {
 	return e
 }
 
-func TestCatalogService(t *testing.T) {
+func TestCatalogService(t *testing.T) { fleettest.Run(t, testCatalogService) }
+
+func testCatalogService(t *testing.T) {
 	a, b := newPair(t)
 	b.Start()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -186,7 +189,9 @@ func TestCatalogService(t *testing.T) {
 	require.NotContains(t, err.Error(), "secret")
 }
 
-func TestStrangersAreRefused(t *testing.T) {
+func TestStrangersAreRefused(t *testing.T) { fleettest.Run(t, testStrangersAreRefused) }
+
+func testStrangersAreRefused(t *testing.T) {
 	a, b := newPair(t)
 	b.Handle("/other/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { w.WriteHeader(http.StatusNoContent) }))
 	b.Start()
@@ -228,7 +233,9 @@ func TestStrangersAreRefused(t *testing.T) {
 	http.DefaultClient.CloseIdleConnections()
 }
 
-func TestReports(t *testing.T) {
+func TestReports(t *testing.T) { fleettest.Run(t, testReports) }
+
+func testReports(t *testing.T) {
 	a, b := newPair(t)
 	alive, _ := a.Alive(2)
 	require.False(t, alive, "never heard of")
@@ -283,7 +290,9 @@ func TestReports(t *testing.T) {
 }
 
 // TestCloseEndsHandlers: Close waits for handlers, which see their context end.
-func TestCloseEndsHandlers(t *testing.T) {
+func TestCloseEndsHandlers(t *testing.T) { fleettest.Run(t, testCloseEndsHandlers) }
+
+func testCloseEndsHandlers(t *testing.T) {
 	a, b := newPair(t)
 	b.Start()
 	entered := make(chan struct{})
@@ -309,7 +318,9 @@ func TestCloseEndsHandlers(t *testing.T) {
 }
 
 // TestTwins: of two processes that report as one host the one that came later is refused, whoever reports when; a host that is started again is not.
-func TestTwins(t *testing.T) {
+func TestTwins(t *testing.T) { fleettest.Run(t, testTwins) }
+
+func testTwins(t *testing.T) {
 	a, b := newPair(t)
 	a.Start()
 	b.Start()

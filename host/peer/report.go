@@ -324,11 +324,22 @@ func (p *Peers) takeReport(r *peerv1.ReportRequest, from string, at time.Time) (
 	return false, nil
 }
 
+// round says which hosts get a report. None gets one while it has yet to answer the last.
+type round int
+
+const (
+	timedRound round = iota // all hosts
+	earlyRound              // all hosts; a busy host is owed its report
+	// owedRound goes only to the hosts that are owed a report. It must make no new debts, or hosts that answer at
+	// different times would keep each other's reports going.
+	owedRound
+)
+
 // reportLoop reports to every other host each interval. A host that is slow to answer is not told again before it has.
 func (p *Peers) reportLoop() {
 	ticker := time.NewTicker(p.cfg.Interval)
 	defer ticker.Stop()
-	for soon := false; ; {
+	for kind := timedRound; ; {
 		// An older version would take the reports of an outdated process for a reason to refuse its successor.
 		if p.cfg.Fleet() != "" && p.lineage().Outdated() == "" {
 			shards, version := p.cfg.Backend.Reports()
@@ -347,32 +358,32 @@ func (p *Peers) reportLoop() {
 				about.Damaged = append(about.Damaged, &peerv1.DamagedReplica{ShardId: d.Shard, ReplicaId: d.Replica})
 			}
 			for _, hostID := range p.cfg.Backend.Hosts() {
-				p.report(hostID, shards, about, soon)
+				p.report(hostID, shards, about, kind)
 			}
 		}
 		select {
 		case <-p.ctx.Done():
 			return
 		case <-ticker.C:
-			soon = false
+			kind = timedRound
 		case <-p.soon:
-			soon = true
+			kind = earlyRound
+		case <-p.repay:
+			kind = owedRound
 		}
 	}
 }
 
 // report sends one report, in a goroutine of its own. about is what it says of the host itself; it is not changed.
-func (p *Peers) report(hostID uint64, shards []ShardReport, about *peerv1.ReportRequest, soon bool) {
+func (p *Peers) report(hostID uint64, shards []ShardReport, about *peerv1.ReportRequest, kind round) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	o := p.otherLocked(hostID)
-	if o.owed = o.busy && (o.owed || soon); o.busy {
+	o.owed = o.owed || kind == earlyRound
+	if o.busy || p.closed || kind == owedRound && !o.owed {
 		return
 	}
-	if p.closed {
-		return
-	}
-	o.busy = true
+	o.busy, o.owed = true, false
 	o.sent++
 	r := proto.CloneOf(about)
 	r.Sequence, r.Full, r.Shards = o.sent, o.told == nil, changes(o.told, shards)
@@ -456,7 +467,8 @@ func (p *Peers) send(hostID uint64, r *peerv1.ReportRequest, shards []ShardRepor
 	}
 	p.noteLocked(hostID, o, nil)
 	if o.cold.told = resp.Msg.ColdTo; o.owed || r.Cold.GetMore() && o.cold.told == r.Cold.GetTo() {
-		p.ReportSoon()
+		o.owed = true
+		notify(p.repay)
 	}
 	if !resp.Msg.NeedFull && !r.Full && len(r.Shards) == 0 {
 		return // An idle host has told nothing new.

@@ -36,9 +36,11 @@ func (p *Peers) IgnoresStandings(hostID uint64) bool {
 }
 
 // ReportSoon sends the next reports without waiting for the interval. It does not block.
-func (p *Peers) ReportSoon() {
+func (p *Peers) ReportSoon() { notify(p.soon) }
+
+func notify(c chan<- struct{}) {
 	select {
-	case p.soon <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
