@@ -10,11 +10,14 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/faultnet"
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // TestCatalogAfterBothFullHosts: both full hosts of a fleet with one witness are lost at the same moment, while the catalog changes. Whichever
 // returns, the witness and it have the catalog: the witness is told of entries only when the other full host has them.
-func TestCatalogAfterBothFullHosts(t *testing.T) {
+func TestCatalogAfterBothFullHosts(t *testing.T) { fleettest.Run(t, testCatalogAfterBothFullHosts) }
+
+func testCatalogAfterBothFullHosts(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	net := faultnet.New(1)
 	f.tune = func(c *Config) { c.Faults = net }

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/test/testseed"
 )
@@ -17,7 +18,9 @@ import (
 // every shard's membership is what the catalog says, and nothing that was acknowledged is lost or stored twice.
 //
 // TIERQ_TEST_SEED repeats a run's choices.
-func TestMembershipChurn(t *testing.T) {
+func TestMembershipChurn(t *testing.T) { fleettest.Run(t, testMembershipChurn) }
+
+func testMembershipChurn(t *testing.T) {
 	f := newTestFleet(t, 4, 2)
 	seed := testseed.Or(t, 1)
 	random := rand.New(rand.NewPCG(seed, 1))

@@ -2,11 +2,15 @@ package host
 
 import (
 	"testing"
+
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // TestIdleShardIsWholeAgain: a replica that comes back to a shard in which nothing is written has on disk what it had, and its leader
 // hears so. Else a strict queue would refuse the publish that would tell it.
-func TestIdleShardIsWholeAgain(t *testing.T) {
+func TestIdleShardIsWholeAgain(t *testing.T) { fleettest.Run(t, testIdleShardIsWholeAgain) }
+
+func testIdleShardIsWholeAgain(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	f.startAll()
 	shard := f.create(3, "q", 2, 1).Shards[0]

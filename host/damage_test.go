@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -55,7 +56,9 @@ func (f *testFleet) fill(shard uint64, text string) {
 // TestDamagedStore: one shard's messages are damaged on a host's disk. The host starts and serves its other shard; the damaged replica is
 // found when its state is read, stopped, and made anew on the same host. A store that does not open at all costs the host its
 // replicas, and nobody a message.
-func TestDamagedStore(t *testing.T) {
+func TestDamagedStore(t *testing.T) { fleettest.Run(t, testDamagedStore) }
+
+func testDamagedStore(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	f.startAll()
 	a, b := f.create(1, "a", 2, 1).Shards[0], f.create(2, "b", 2, 1).Shards[0]

@@ -16,6 +16,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/faultnet"
 	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // hangingPort makes the calls of one host's peer port hang.
@@ -50,6 +51,10 @@ func (f roundTripFunc) RoundTrip(r *http.Request) (*http.Response, error) { retu
 
 // TestLeaderBehindACutPeerPortIsRelieved: the other full host takes the lead, and the cut host sends its calls there.
 func TestLeaderBehindACutPeerPortIsRelieved(t *testing.T) {
+	fleettest.Run(t, testLeaderBehindACutPeerPortIsRelieved)
+}
+
+func testLeaderBehindACutPeerPortIsRelieved(t *testing.T) {
 	f, port := newTestFleet(t, 2, 1), &hangingPort{}
 	f.tune = func(c *Config) { c.Faults = port }
 	f.startAll()
@@ -74,6 +79,10 @@ func TestLeaderBehindACutPeerPortIsRelieved(t *testing.T) {
 
 // TestHostBehindACutRaftPortUsesAnotherCatalog: its own replica of the catalog hears nothing.
 func TestHostBehindACutRaftPortUsesAnotherCatalog(t *testing.T) {
+	fleettest.Run(t, testHostBehindACutRaftPortUsesAnotherCatalog)
+}
+
+func testHostBehindACutRaftPortUsesAnotherCatalog(t *testing.T) {
 	f, net := newTestFleet(t, 3, 1), faultnet.New(1)
 	f.tune = func(c *Config) { c.Faults = net }
 	f.startAll()
@@ -94,6 +103,10 @@ func TestHostBehindACutRaftPortUsesAnotherCatalog(t *testing.T) {
 
 // TestHostsOutsideTheCatalogWatchItsHolders: two witnesses never wait for each other, nor for a holder that hangs.
 func TestHostsOutsideTheCatalogWatchItsHolders(t *testing.T) {
+	fleettest.Run(t, testHostsOutsideTheCatalogWatchItsHolders)
+}
+
+func testHostsOutsideTheCatalogWatchItsHolders(t *testing.T) {
 	f, port := newTestFleet(t, 3, 2), &hangingPort{}
 	f.tune = func(c *Config) { c.Faults = port }
 	f.startAll()
@@ -124,6 +137,10 @@ func TestHostsOutsideTheCatalogWatchItsHolders(t *testing.T) {
 
 // TestShardRunsOnWhileItsFollowerCannotHearOfAStop: that follower would campaign after each stop.
 func TestShardRunsOnWhileItsFollowerCannotHearOfAStop(t *testing.T) {
+	fleettest.Run(t, testShardRunsOnWhileItsFollowerCannotHearOfAStop)
+}
+
+func testShardRunsOnWhileItsFollowerCannotHearOfAStop(t *testing.T) {
 	f, port := newTestFleet(t, 2, 1), &hangingPort{}
 	f.tune = func(c *Config) { c.Faults, c.ColdAbove, c.ColdAfter = port, 1, time.Second }
 	f.startAll()

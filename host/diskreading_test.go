@@ -7,9 +7,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/internal/room"
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 func TestDiskReadingOfFullHostsAndWitness(t *testing.T) {
+	fleettest.Real(t, "the real time of an fsync")
 	f := newTestFleet(t, 2, 1)
 	f.startAll()
 	for id, h := range f.hosts {

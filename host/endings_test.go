@@ -2,7 +2,6 @@ package host
 
 import (
 	"context"
-	"net"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -11,6 +10,8 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -87,7 +88,7 @@ func TestRefusesConnections(t *testing.T) {
 	ctx := within(t, patience)
 	address := freeport.For(t)
 	require.True(t, refusesConnections(ctx, address))
-	l, err := net.Listen("tcp", address)
+	l, err := network.Listen(address)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, l.Close()) }()
 	require.False(t, refusesConnections(ctx, address))
@@ -132,9 +133,10 @@ func (m *mistaken) AskLost(ctx context.Context, id, lost uint64) bool {
 
 // TestEndedLeader: a leader whose host has ended is replaced without the wait for an election timeout; connections that come and go,
 // and a host that alone has lost the leader, change nothing; and a mistake of all costs one change of leaders.
-func TestEndedLeader(t *testing.T) {
+func TestEndedLeader(t *testing.T) { fleettest.Run(t, testEndedLeader) }
+
+func testEndedLeader(t *testing.T) {
 	f := newTestFleet(t, 3, 0)
-	f.tune = func(c *Config) { c.ElectionTicks = 100 } // 1 s to 2 s
 	views := map[uint64]*mistaken{}
 	f.beforeStart = func(h *RaftHost) {
 		m := &mistaken{losses: h.endings.losses}

@@ -6,15 +6,18 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // TestWitnessCatchesUpWithoutATempDir runs alone, because it changes the environment.
 func TestWitnessCatchesUpWithoutATempDir(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts several hosts")
-	}
+	fleettest.Run(t, testWitnessCatchesUpWithoutATempDir)
+}
+
+func testWitnessCatchesUpWithoutATempDir(t *testing.T) {
 	const witnessHost = 3
-	f := layTestFleet(t, 2, 1)
+	f := newTestFleet(t, 2, 1)
 	f.tune = func(c *Config) { c.MaxLogBytes = LeastLogBytes }
 	t.Setenv("TMPDIR", filepath.Join(os.DevNull, "tmp"))
 	l := startLagging(f, 2)

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
-	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // engineSeries returns the engine's series of one replica of the catalog.
@@ -30,16 +30,13 @@ func engineSeries(t *testing.T, replica uint64) map[string]float64 {
 	return series
 }
 
-// TestEngineSeriesFollowTheReplica is not parallel: all fleets of a process share the engine's series.
+// All fleets of a process share the engine's series.
 func TestEngineSeriesFollowTheReplica(t *testing.T) {
-	f := &testFleet{t: t, dir: t.TempDir(), hosts: map[uint64]*RaftHost{}}
-	for id := range uint64(2) {
-		f.specs = append(f.specs, HostSpec{
-			ID: id + 1, Role: catalog.HostFull,
-			RaftAddr: freeport.For(t), PeerAddr: freeport.For(t), ClientAddr: "client:1",
-		})
-	}
-	defer f.stopAll()
+	fleettest.Run(t, testEngineSeriesFollowTheReplica)
+}
+
+func testEngineSeriesFollowTheReplica(t *testing.T) {
+	f := newTestFleet(t, 2, 0)
 	for range 2 { // the second start needs an election, so its term is higher
 		f.startAll()
 		var replica uint64

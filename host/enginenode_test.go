@@ -10,9 +10,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 func TestStoppedReplicaHoldsNoRequests(t *testing.T) {
+	fleettest.Run(t, testStoppedReplicaHoldsNoRequests)
+}
+
+func testStoppedReplicaHoldsNoRequests(t *testing.T) {
 	f, shard := newMistakeFleet(t)
 	h := f.leader(shard)
 	slots := readSlotsOf(h.engine.nodeHost, shard)
@@ -25,6 +30,10 @@ func TestStoppedReplicaHoldsNoRequests(t *testing.T) {
 }
 
 func TestStoppedReplicaLeavesNoMarks(t *testing.T) {
+	fleettest.Run(t, testStoppedReplicaLeavesNoMarks)
+}
+
+func testStoppedReplicaLeavesNoMarks(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	f.startAll()
 	h := f.hosts[1]
@@ -39,8 +48,12 @@ func TestStoppedReplicaLeavesNoMarks(t *testing.T) {
 }
 
 func TestWokenReplicaCountsDeadlinesFromNow(t *testing.T) {
+	fleettest.Run(t, testWokenReplicaCountsDeadlinesFromNow)
+}
+
+func testWokenReplicaCountsDeadlinesFromNow(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
-	f.tune = func(c *Config) { c.RTT, c.ElectionTicks, c.HeartbeatTicks, c.ColdAbove = 0, 0, 0, 1 }
+	f.tune = func(c *Config) { c.ColdAbove = 1 }
 	f.startAll()
 	h := f.hosts[1]
 	create := func(name string) uint64 {

@@ -12,11 +12,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // TestFirstLog: the first two entries are the engine's own, as a host of a release writes them, and the third never
 // changes.
-func TestFirstLog(t *testing.T) {
+func TestFirstLog(t *testing.T) { fleettest.Run(t, testFirstLog) }
+
+func testFirstLog(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	f.startAll()
 	own, _, err := f.hosts[1].engine.raftLog.Load().IterateEntries(nil, 0, catalog.ShardID, 1, 1, 3, 1<<20)
@@ -126,9 +129,7 @@ func bornInAnOutage(t *testing.T) *outageBirths {
 func (b *outageBirths) write(at, shard uint64) {
 	b.messages[shard]++
 	seq := b.messages[shard]
-	for !publishOne(b.hosts[at], shard, seq) {
-		b.leader(shard)
-	}
+	eventually(b.t, "a publish", func() bool { return publishOne(b.hosts[at], shard, seq) })
 }
 
 // whole checks that both full replicas of each shard have all its messages.
@@ -147,9 +148,8 @@ func (b *outageBirths) whole(other uint64) {
 // TestAbsentHostReturnsAtEachStepOfABirth: host 2 starts its replicas while it cannot reach the only full replica that
 // has data. It leads no shard that had a leader, with the first log of this version or that of a release.
 func TestAbsentHostReturnsAtEachStepOfABirth(t *testing.T) {
-	t.Parallel()
 	for _, entries := range []int{2, 3} {
-		t.Run(fmt.Sprint(entries, " entries"), func(t *testing.T) {
+		fleettest.Case(t, fmt.Sprint(entries, " entries"), func(t *testing.T) {
 			b := bornInAnOutage(t)
 			w := b.watch
 			w.loses(func(from, to uint64, _ *raftpb.Message) bool { return from == 1 || to == 1 })
@@ -182,6 +182,10 @@ func TestAbsentHostReturnsAtEachStepOfABirth(t *testing.T) {
 
 // TestAbsentHostIsReplacedAfterABirth: the replicas that never started are replaced, and the host leaves the fleet.
 func TestAbsentHostIsReplacedAfterABirth(t *testing.T) {
+	fleettest.Run(t, testAbsentHostIsReplacedAfterABirth)
+}
+
+func testAbsentHostIsReplacedAfterABirth(t *testing.T) {
 	b := bornInAnOutage(t)
 	b.watch.loses(nil)
 	b.join(4, catalog.HostFull)

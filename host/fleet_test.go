@@ -2,11 +2,9 @@ package host
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"sync"
 	"testing"
 	"time"
@@ -17,12 +15,13 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // patience bounds every wait for something that must happen.
 const patience = 90 * time.Second
 
-// testFleet is several hosts in this process, on loopback.
+// testFleet is several hosts in this process, with the default timeouts.
 type testFleet struct {
 	t           *testing.T
 	dir         string
@@ -34,18 +33,11 @@ type testFleet struct {
 	beforeStart func(*RaftHost) // called before a host starts; may be nil
 }
 
-// newTestFleet lists full hosts first and witness hosts behind them, and starts none.
+// newTestFleet lists full hosts first and witness hosts behind them, and starts none. The test runs in fleettest.Run.
 func newTestFleet(t *testing.T, full, witnesses int) *testFleet {
-	t.Helper()
 	if testing.Short() {
-		t.Skip("starts several hosts")
+		t.Skip("-short opens no fleet")
 	}
-	t.Parallel()
-	return layTestFleet(t, full, witnesses)
-}
-
-// layTestFleet is newTestFleet for a test that has its turn already.
-func layTestFleet(t *testing.T, full, witnesses int) *testFleet {
 	f := &testFleet{t: t, dir: t.TempDir(), hosts: make(map[uint64]*RaftHost)}
 	for i := range full + witnesses {
 		spec := HostSpec{
@@ -74,8 +66,6 @@ func (f *testFleet) config(id uint64) Config {
 	}
 	c := Config{
 		HostID: id, Hosts: f.specs, DataDir: filepath.Join(f.dir, fmt.Sprintf("host-%d", id)), Logger: logger,
-		RTT: 10 * time.Millisecond, ElectionTicks: 20, HeartbeatTicks: 2,
-		ReconcileInterval: 200 * time.Millisecond, ReportInterval: 50 * time.Millisecond, Silence: 500 * time.Millisecond,
 		Installer: wholeStates{},
 	}
 	if f.tune != nil {
@@ -97,13 +87,18 @@ func (f *testFleet) start(ids ...uint64) {
 	}
 }
 
-// startAll starts every host and waits until all are registered.
+// startAll starts every host and waits until all are registered, and have reported to each other.
 func (f *testFleet) startAll() {
 	f.t.Helper()
 	for _, spec := range f.specs {
 		f.start(spec.ID)
 	}
 	f.ready()
+	for id, h := range f.hosts {
+		for other := range f.hosts {
+			eventually(f.t, "a report of each host", func() bool { return id == other || h.peers.Process(other) != 0 })
+		}
+	}
 }
 
 func (f *testFleet) ready() {
@@ -133,7 +128,7 @@ func (f *testFleet) stopAll() {
 // eventually waits for a state.
 func eventually(t *testing.T, what string, condition func() bool) {
 	t.Helper()
-	require.Eventually(t, condition, patience, 5*time.Millisecond, what)
+	fleettest.Await(t, condition, what)
 }
 
 // members waits until every replica of a shard is started and, if it is not initial, a member.
@@ -159,16 +154,11 @@ func (f *testFleet) settled(shard uint64) {
 	}
 }
 
-// TestMain runs more fleets at once than there are cores, because fleets mostly wait. A -parallel flag overrides that.
-func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "5")
-	debug.SetGCPercent(200)
-	goleak.VerifyTestMain(m)
-}
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestFleetForms(t *testing.T) {
 	for _, layout := range []struct{ full, witnesses, members int }{{2, 1, 3}, {3, 0, 3}, {3, 2, 3}, {2, 0, 2}} {
-		t.Run(fmt.Sprintf("%d+%d", layout.full, layout.witnesses), func(t *testing.T) {
+		fleettest.Case(t, fmt.Sprintf("%d+%d", layout.full, layout.witnesses), func(t *testing.T) {
 			f := newTestFleet(t, layout.full, layout.witnesses)
 			f.startAll()
 			f.settled(catalog.ShardID)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // traces lists what a host has of shards other than the catalog.
@@ -39,7 +40,9 @@ func traces(h *RaftHost) (found []string) {
 }
 
 // TestDeletedQueuesLeaveNothing deletes queues while a host is down, and later gives that host an outdated catalog.
-func TestDeletedQueuesLeaveNothing(t *testing.T) {
+func TestDeletedQueuesLeaveNothing(t *testing.T) { fleettest.Run(t, testDeletedQueuesLeaveNothing) }
+
+func testDeletedQueuesLeaveNothing(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	f.startAll()
 	f.settled(catalog.ShardID)

@@ -11,6 +11,8 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 )
 
 // staleName is an address that leads elsewhere for a while. As with a name, a connection stays where it has led.
@@ -22,7 +24,7 @@ type staleName struct {
 func newStaleName(t *testing.T, address, to string) *staleName {
 	n := &staleName{}
 	n.to.Store(to)
-	l, err := net.Listen("tcp", address)
+	l, err := network.Listen(address)
 	require.NoError(t, err)
 	var tasks sync.WaitGroup
 	t.Cleanup(func() {
@@ -36,7 +38,7 @@ func newStaleName(t *testing.T, address, to string) *staleName {
 				return
 			}
 			n.dialled.Add(1)
-			out, err := net.Dial("tcp", n.to.Load().(string))
+			out, err := network.Dial(t.Context(), n.to.Load().(string))
 			if err != nil {
 				_ = in.Close()
 				continue
@@ -54,13 +56,12 @@ func newStaleName(t *testing.T, address, to string) *staleName {
 
 // Host 2 restarts while its addresses lead to a wrong host. Once they are right, the fleet becomes whole by itself.
 func TestAddressLeadsElsewhereForAWhile(t *testing.T) {
-	t.Parallel()
 	for _, wrong := range []string{"host", "host at the Raft port only", "fleet"} {
-		t.Run("another "+wrong, func(t *testing.T) {
+		fleettest.Case(t, "another "+wrong, func(t *testing.T) {
 			f := newTestFleet(t, 2, 1)
 			raftAt, peerAt, elsewhere := freeport.For(t), freeport.For(t), f.specs[2]
 			if wrong == "fleet" {
-				other := layTestFleet(t, 2, 0)
+				other := newTestFleet(t, 2, 0)
 				other.startAll()
 				elsewhere = other.specs[1] // It has the id 2, too.
 			}

@@ -12,14 +12,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // TestAdoptHostname moves a real NodeHost's data, with a snapshot, from another hostname to this machine's
 // and opens them.
 func TestAdoptHostname(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts NodeHosts")
-	}
+	fleettest.Real(t, "the engine's own TCP transport")
 	const shardID = 3
 	h := &engineHost{hostID: 5, replicaID: 1, dir: t.TempDir(), registry: NewRegistry(), address: freeport.For(t)}
 	former, err := AdoptHostname(h.dir)

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // wholeStates is an installer without checksums: index, then lengths, keys and values.
@@ -66,6 +67,10 @@ func readPart(b *bufio.Reader) ([]byte, error) {
 }
 
 func TestHostsWithoutAnInstallerSendWholeStates(t *testing.T) {
+	fleettest.Run(t, testHostsWithoutAnInstallerSendWholeStates)
+}
+
+func testHostsWithoutAnInstallerSendWholeStates(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	var installed atomic.Bool
 	f.tune = func(c *Config) {

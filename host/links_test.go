@@ -7,6 +7,7 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 
 	"github.com/tierq/tierq/host/faultnet"
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // awaitCut waits until every host knows these cut links and no others.
@@ -19,6 +20,10 @@ func (f *testFleet) awaitCut(want ...Link) {
 
 // One direction of one Raft link is cut. Hosts that never sleep send pulses too, or they would look cut.
 func TestEveryHostKnowsACutRaftLink(t *testing.T) {
+	fleettest.Run(t, testEveryHostKnowsACutRaftLink)
+}
+
+func testEveryHostKnowsACutRaftLink(t *testing.T) {
 	f, network := newTestFleet(t, 2, 1), faultnet.New(1)
 	f.tune = func(c *Config) { c.Faults, c.NoSleep = network, c.HostID == 2 }
 	f.startAll()

@@ -14,6 +14,7 @@ import (
 	"github.com/tierq/tierq/host/internal/hold"
 	"github.com/tierq/tierq/host/internal/room"
 	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 func TestLogBoundFollowsTheDisk(t *testing.T) {
@@ -93,7 +94,9 @@ func awaitLogBelow(t *testing.T, h *RaftHost, bytes int64) {
 }
 
 // TestLogIsCutByBytes writes far fewer entries than SnapshotEntries.
-func TestLogIsCutByBytes(t *testing.T) {
+func TestLogIsCutByBytes(t *testing.T) { fleettest.Run(t, testLogIsCutByBytes) }
+
+func testLogIsCutByBytes(t *testing.T) {
 	const bound = 16 << 20
 	f := newTestFleet(t, 2, 1)
 	events := event.NewRing(1000)
@@ -123,7 +126,9 @@ func TestLogIsCutByBytes(t *testing.T) {
 }
 
 // TestLowDiskCutsASleepingLog cuts the tail that an earlier cut has kept, after a restart and without any traffic.
-func TestLowDiskCutsASleepingLog(t *testing.T) {
+func TestLowDiskCutsASleepingLog(t *testing.T) { fleettest.Run(t, testLowDiskCutsASleepingLog) }
+
+func testLowDiskCutsASleepingLog(t *testing.T) {
 	const bound = 64 << 20
 	f := newTestFleet(t, 2, 1)
 	line := uint64(1)
@@ -149,6 +154,10 @@ func TestLowDiskCutsASleepingLog(t *testing.T) {
 
 // TestDisputedSideBehindACutByBytes lacks only a few entries. It must not serve, or no leader would send it a state.
 func TestDisputedSideBehindACutByBytes(t *testing.T) {
+	fleettest.Run(t, testDisputedSideBehindACutByBytes)
+}
+
+func testDisputedSideBehindACutByBytes(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	f.tune = func(c *Config) { c.MaxLogBytes = LeastLogBytes }
 	l := startLagging(f, 2)
@@ -167,6 +176,10 @@ func TestDisputedSideBehindACutByBytes(t *testing.T) {
 
 // TestFetchHoldsOnlyAShareOfTheLog reports a fetch that always gets on, and never ends.
 func TestFetchHoldsOnlyAShareOfTheLog(t *testing.T) {
+	fleettest.Run(t, testFetchHoldsOnlyAShareOfTheLog)
+}
+
+func testFetchHoldsOnlyAShareOfTheLog(t *testing.T) {
 	const bound = 16 << 20
 	f := newTestFleet(t, 2, 1)
 	f.tune = func(c *Config) { c.MaxLogBytes = bound }
@@ -188,7 +201,9 @@ func TestFetchHoldsOnlyAShareOfTheLog(t *testing.T) {
 	awaitLogBelow(t, l.writer, bound/4)
 }
 
-func TestCatalogLogIsCutByBytes(t *testing.T) {
+func TestCatalogLogIsCutByBytes(t *testing.T) { fleettest.Run(t, testCatalogLogIsCutByBytes) }
+
+func testCatalogLogIsCutByBytes(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	f.tune = func(c *Config) { c.MaxLogBytes = LeastLogBytes }
 	l := startLagging(f, 2)

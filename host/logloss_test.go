@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/wal"
@@ -28,7 +29,9 @@ func (image diskImage) withDamagedLog(t *testing.T) diskImage {
 }
 
 // A full host and then the witness find their logs damaged. Both hold the catalog too.
-func TestDamagedLogIsSetAside(t *testing.T) {
+func TestDamagedLogIsSetAside(t *testing.T) { fleettest.Run(t, testDamagedLogIsSetAside) }
+
+func testDamagedLogIsSetAside(t *testing.T) {
 	f, shard := newMistakeFleet(t)
 	f.equal(shard, 1, 2)
 	for _, id := range []uint64{2, 3} {
@@ -64,6 +67,10 @@ func TestDamagedLogIsSetAside(t *testing.T) {
 
 // The only full host that runs may have the only copy of the newest messages, so it keeps its replicas.
 func TestLogIsNotGivenUpWhileTheOtherCopyIsDown(t *testing.T) {
+	fleettest.Run(t, testLogIsNotGivenUpWhileTheOtherCopyIsDown)
+}
+
+func testLogIsNotGivenUpWhileTheOtherCopyIsDown(t *testing.T) {
 	f, shard := newMistakeFleet(t)
 	f.equal(shard, 1, 2)
 	f.stop(2)
@@ -109,7 +116,9 @@ func TestDamageOfRunningLogIsFoundAtNextStart(t *testing.T) {
 }
 
 // A single server gives nothing up, whatever is wrong with its log.
-func TestOnlyLogIsNotGivenUp(t *testing.T) {
+func TestOnlyLogIsNotGivenUp(t *testing.T) { fleettest.Run(t, testOnlyLogIsNotGivenUp) }
+
+func testOnlyLogIsNotGivenUp(t *testing.T) {
 	f, shard := singleFleet(t, nil)
 	f.enqueue(f.leader(shard), shard)
 	f.stop(1)
@@ -147,7 +156,9 @@ func TestOnlyLogIsNotGivenUp(t *testing.T) {
 }
 
 // A single server whose store is moved, or is an empty mount point, has its queues again once the store is back.
-func TestOnlyStoreIsNotGivenUp(t *testing.T) {
+func TestOnlyStoreIsNotGivenUp(t *testing.T) { fleettest.Run(t, testOnlyStoreIsNotGivenUp) }
+
+func testOnlyStoreIsNotGivenUp(t *testing.T) {
 	f, shard := singleFleet(t, nil)
 	f.enqueue(f.leader(shard), shard)
 	f.stop(1)
@@ -164,6 +175,10 @@ func TestOnlyStoreIsNotGivenUp(t *testing.T) {
 
 // The last full replica of a fleet is given up only together with the log.
 func TestLastStoreIsGivenUpWithTheLog(t *testing.T) {
+	fleettest.Run(t, testLastStoreIsGivenUpWithTheLog)
+}
+
+func testLastStoreIsGivenUpWithTheLog(t *testing.T) {
 	f, shard := newMistakeFleet(t)
 	f.stop(3) // so that nothing is rebuilt
 	f.lose(2, datadir.StoreDir)

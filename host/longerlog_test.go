@@ -6,6 +6,8 @@ import (
 
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 func TestOnlyAShorterLogIsOutrun(t *testing.T) {
@@ -39,11 +41,12 @@ func TestOnlyAShorterLogIsOutrun(t *testing.T) {
 }
 
 // No timeout and no turn begins an election here: only the shorter log's campaign does.
-func TestLongerLogCampaignsAtOnce(t *testing.T) {
+func TestLongerLogCampaignsAtOnce(t *testing.T) { fleettest.Run(t, testLongerLogCampaignsAtOnce) }
+
+func testLongerLogCampaignsAtOnce(t *testing.T) {
 	f := newTestFleet(t, 3, 0)
 	var behind, asked atomic.Uint64 // the spare's host, and the term of its first campaign
 	f.tune = func(c *Config) {
-		c.ElectionTicks = 100
 		c.Faults = tap{message: func(from, to uint64, m *raftpb.Message) {
 			switch spare := behind.Load(); {
 			case m.Type == raftpb.Replicate && to == spare && asked.Load() == 0:

@@ -15,6 +15,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/freeport"
 	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -127,7 +128,7 @@ func (f *testFleet) publishAt(shard uint64, at func(turn int) *RaftHost) *testPu
 			select {
 			case <-p.stop:
 				return
-			default:
+			case <-time.After(10 * time.Millisecond):
 			}
 			h := at(turn)
 			if h == nil {
@@ -233,7 +234,9 @@ func (f *testFleet) refusedBy(cfg Config) {
 
 // TestHostsJoinAndLeave: in a fleet of two full hosts and a witness a full host joins, the leader's host is drained under a running
 // publisher and removed, and the witness's host is lost and replaced. The catalog moves with them.
-func TestHostsJoinAndLeave(t *testing.T) {
+func TestHostsJoinAndLeave(t *testing.T) { fleettest.Run(t, testHostsJoinAndLeave) }
+
+func testHostsJoinAndLeave(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	f.startAll()
 	shard := f.create(1, "q", 2, 1).Shards[0]
@@ -297,7 +300,9 @@ func TestHostsJoinAndLeave(t *testing.T) {
 }
 
 // TestWipedHostIsReplaced: a host that comes back without its data is refused, declared lost, and replaced, also in the catalog.
-func TestWipedHostIsReplaced(t *testing.T) {
+func TestWipedHostIsReplaced(t *testing.T) { fleettest.Run(t, testWipedHostIsReplaced) }
+
+func testWipedHostIsReplaced(t *testing.T) {
 	f := newTestFleet(t, 3, 0)
 	f.startAll()
 	f.settled(catalog.ShardID)
@@ -325,7 +330,9 @@ func TestWipedHostIsReplaced(t *testing.T) {
 
 // TestMoveSurvivesCrashes: whoever reports a step of a move stops before the catalog hears of it, at every step, and the move goes on when
 // that host is back.
-func TestMoveSurvivesCrashes(t *testing.T) {
+func TestMoveSurvivesCrashes(t *testing.T) { fleettest.Run(t, testMoveSurvivesCrashes) }
+
+func testMoveSurvivesCrashes(t *testing.T) {
 	f := newTestFleet(t, 3, 0)
 	var mu sync.Mutex
 	crashed := map[catalog.MoveEvent]bool{}

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -31,9 +31,10 @@ func TestFirstLeader(t *testing.T) {
 }
 
 // TestNewbornIsLedAtOnce: the replica whose turn it is begins a new shard's first election, and no other one does.
-func TestNewbornIsLedAtOnce(t *testing.T) {
+func TestNewbornIsLedAtOnce(t *testing.T) { fleettest.Run(t, testNewbornIsLedAtOnce) }
+
+func testNewbornIsLedAtOnce(t *testing.T) {
 	f := newTestFleet(t, 3, 0)
-	f.tune = func(c *Config) { c.Silence = 5 * time.Second } // A silent host would lose its turn.
 	f.startAll()
 	f.ready()
 	var mu sync.Mutex

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -80,6 +81,10 @@ func (f *testFleet) outdate(id, shard uint64) (older, newest diskImage) {
 // A snapshot of the leader's host comes back. The refusal gives nothing up, so the newest directory still serves. The
 // runbook's step then rebuilds every replica, also one that the snapshot has never heard of.
 func TestOlderCopyIsRefusedAndRebuilt(t *testing.T) {
+	fleettest.Run(t, testOlderCopyIsRefusedAndRebuilt)
+}
+
+func testOlderCopyIsRefusedAndRebuilt(t *testing.T) {
 	f, shard := newMistakeFleet(t)
 	id := f.leader(shard).HostID()
 	other, dir := 3-id, f.config(id).DataDir
@@ -112,7 +117,9 @@ func TestOlderCopyIsRefusedAndRebuilt(t *testing.T) {
 
 // The witness's snapshot starts while no other host runs. The first host that starts has remembered the witness over
 // its own restart, and ends it before any election. The verdict then needs no other host.
-func TestOlderCopyThatStartsAlone(t *testing.T) {
+func TestOlderCopyThatStartsAlone(t *testing.T) { fleettest.Run(t, testOlderCopyThatStartsAlone) }
+
+func testOlderCopyThatStartsAlone(t *testing.T) {
 	f, shard := newMistakeFleet(t)
 	older, _ := f.outdate(3, shard)
 	f.stopAll()
@@ -127,7 +134,9 @@ func TestOlderCopyThatStartsAlone(t *testing.T) {
 
 // Hosts of an older version remember nothing. The leader's heartbeat is then the evidence, and never reaches the
 // engine.
-func TestHeartbeatBeyondTheLog(t *testing.T) {
+func TestHeartbeatBeyondTheLog(t *testing.T) { fleettest.Run(t, testHeartbeatBeyondTheLog) }
+
+func testHeartbeatBeyondTheLog(t *testing.T) {
 	f, shard := newMistakeFleet(t)
 	leader := f.leader(shard).HostID()
 	id := 3 - leader
@@ -149,7 +158,9 @@ func TestHeartbeatBeyondTheLog(t *testing.T) {
 }
 
 // An empty disk under a known id is refused by the catalog, and must not harm the right directory.
-func TestEmptyDiskOutdatesNothing(t *testing.T) {
+func TestEmptyDiskOutdatesNothing(t *testing.T) { fleettest.Run(t, testEmptyDiskOutdatesNothing) }
+
+func testEmptyDiskOutdatesNothing(t *testing.T) {
 	f, shard := newMistakeFleet(t)
 	f.awaitSeen(2)
 	f.stop(2)

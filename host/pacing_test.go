@@ -11,6 +11,8 @@ import (
 
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/internal/faketime"
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -37,12 +39,12 @@ func awaitMore(t *testing.T, what string, count *atomic.Int64, more int64) {
 
 // TestStalledFollowerDoesNotStopPublishes writes more than the engine's memory limit past a stalled follower.
 func TestStalledFollowerDoesNotStopPublishes(t *testing.T) {
-	t.Parallel()
+	testtier.Integration(t, "a large input")
 	for name, c := range map[string]struct {
 		full     int
 		installs bool
 	}{"three full": {3, false}, "with a witness": {2, false}, "during an install": {2, true}} {
-		t.Run(name, func(t *testing.T) {
+		fleettest.Case(t, name, func(t *testing.T) {
 			f := newTestFleet(t, c.full, 3-c.full)
 			var slow atomic.Uint64
 			var stalled atomic.Bool
@@ -93,6 +95,10 @@ func TestStalledFollowerDoesNotStopPublishes(t *testing.T) {
 // TestFollowerOverItsLimitDoesNotStopPublishes plays a follower of an older version, which takes all that it is sent
 // and reports what it has not applied.
 func TestFollowerOverItsLimitDoesNotStopPublishes(t *testing.T) {
+	fleettest.Run(t, testFollowerOverItsLimitDoesNotStopPublishes)
+}
+
+func testFollowerOverItsLimitDoesNotStopPublishes(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	var over atomic.Bool
 	var reports atomic.Int64
@@ -117,6 +123,10 @@ func TestFollowerOverItsLimitDoesNotStopPublishes(t *testing.T) {
 // TestSlowLinkCarriesEntriesOnce catches up over a link that carries 256 KiB of entries per heartbeat. If heartbeats
 // waited behind entries, the link would carry nothing.
 func TestSlowLinkCarriesEntriesOnce(t *testing.T) {
+	fleettest.Run(t, testSlowLinkCarriesEntriesOnce)
+}
+
+func testSlowLinkCarriesEntriesOnce(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	var slow, sent atomic.Uint64
 	beats := make(chan struct{}, 1)
@@ -152,7 +162,9 @@ func TestSlowLinkCarriesEntriesOnce(t *testing.T) {
 }
 
 // TestWholeStateIsSentOnce writes several logs' worth of entries while a whole state is on its way.
-func TestWholeStateIsSentOnce(t *testing.T) {
+func TestWholeStateIsSentOnce(t *testing.T) { fleettest.Run(t, testWholeStateIsSentOnce) }
+
+func testWholeStateIsSentOnce(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	var states atomic.Uint64
 	wait, release := barrier(t)

@@ -7,13 +7,13 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/tierq/tierq/host/internal/standing"
-
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/standing"
 	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -59,6 +59,10 @@ func (l *lagging) awaitBlocked(why string) {
 }
 
 func TestQuarantineLastsUntilTheHeal(t *testing.T) {
+	fleettest.Run(t, testQuarantineLastsUntilTheHeal)
+}
+
+func testQuarantineLastsUntilTheHeal(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	var disks fakeDisks
 	f.tune = disks.tune
@@ -129,7 +133,9 @@ func TestQuarantineLastsUntilTheHeal(t *testing.T) {
 	})
 }
 
-func TestTwoQuarantinedOfThreeHeal(t *testing.T) {
+func TestTwoQuarantinedOfThreeHeal(t *testing.T) { fleettest.Run(t, testTwoQuarantinedOfThreeHeal) }
+
+func testTwoQuarantinedOfThreeHeal(t *testing.T) {
 	f := newTestFleet(t, 3, 0)
 	l := startLagging(f, 3)
 	copies := func() int {
@@ -153,6 +159,10 @@ func TestTwoQuarantinedOfThreeHeal(t *testing.T) {
 }
 
 func TestQuarantinedLeaderSendsNoState(t *testing.T) {
+	fleettest.Run(t, testQuarantinedLeaderSendsNoState)
+}
+
+func testQuarantinedLeaderSendsNoState(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	var installs atomic.Int64
 	f.tune = func(c *Config) {
@@ -177,6 +187,10 @@ func TestQuarantinedLeaderSendsNoState(t *testing.T) {
 }
 
 func TestDisputeWaitsForTheOperator(t *testing.T) {
+	fleettest.Run(t, testDisputeWaitsForTheOperator)
+}
+
+func testDisputeWaitsForTheOperator(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	var installs atomic.Int64
 	f.tune = func(c *Config) { c.OnInstalled = func(uint64) { installs.Add(1) } }
@@ -218,6 +232,10 @@ func TestDisputeWaitsForTheOperator(t *testing.T) {
 }
 
 func TestDisputedSideBehindTheLogCatchesUp(t *testing.T) {
+	fleettest.Run(t, testDisputedSideBehindTheLogCatchesUp)
+}
+
+func testDisputedSideBehindTheLogCatchesUp(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	f.tune = func(c *Config) { c.SnapshotEntries = 20 }
 	l := startLagging(f, 2)

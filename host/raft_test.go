@@ -3,7 +3,6 @@ package host
 import (
 	"context"
 	"errors"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,6 +16,8 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/freeport"
 	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/store"
@@ -111,7 +112,9 @@ func (f *testFleet) enqueue(h *RaftHost, shard uint64) queue.Result {
 }
 
 // TestQueueLife creates queues of both layouts, proposes on leader and follower, restarts everything, and deletes them.
-func TestQueueLife(t *testing.T) {
+func TestQueueLife(t *testing.T) { fleettest.Run(t, testQueueLife) }
+
+func testQueueLife(t *testing.T) {
 	f := newTestFleet(t, 3, 1)
 	f.startAll()
 	shards := []uint64{f.create(1, "three", 3, 0).Shards[0], f.create(4, "two", 2, 1).Shards[0]}
@@ -165,7 +168,9 @@ func TestQueueLife(t *testing.T) {
 }
 
 // TestOneFullHostLost kills one of two full hosts: the other goes on with the witness.
-func TestOneFullHostLost(t *testing.T) {
+func TestOneFullHostLost(t *testing.T) { fleettest.Run(t, testOneFullHostLost) }
+
+func testOneFullHostLost(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	f.startAll()
 	shard := f.create(3, "q", 2, 1).Shards[0]
@@ -195,7 +200,9 @@ func TestOneFullHostLost(t *testing.T) {
 	})
 }
 
-func TestProposeOutcomes(t *testing.T) {
+func TestProposeOutcomes(t *testing.T) { fleettest.Run(t, testProposeOutcomes) }
+
+func testProposeOutcomes(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	f.startAll()
 	shard := f.create(1, "q", 2, 1).Shards[0]
@@ -265,6 +272,10 @@ func TestProposeOutcomes(t *testing.T) {
 }
 
 func TestTransferLeaderAndMembership(t *testing.T) {
+	fleettest.Run(t, testTransferLeaderAndMembership)
+}
+
+func testTransferLeaderAndMembership(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	f.startAll()
 	shard := f.create(1, "q", 2, 1).Shards[0]
@@ -286,7 +297,9 @@ func TestTransferLeaderAndMembership(t *testing.T) {
 }
 
 // TestDrain hands the leadership of everything over; then a stop of the host interrupts nothing.
-func TestDrain(t *testing.T) {
+func TestDrain(t *testing.T) { fleettest.Run(t, testDrain) }
+
+func testDrain(t *testing.T) {
 	f := newTestFleet(t, 3, 0)
 	f.startAll()
 	var shards []uint64
@@ -301,7 +314,9 @@ func TestDrain(t *testing.T) {
 }
 
 // TestHostMoves: a host that starts at other addresses tells the catalog, and the others find it there.
-func TestHostMoves(t *testing.T) {
+func TestHostMoves(t *testing.T) { fleettest.Run(t, testHostMoves) }
+
+func testHostMoves(t *testing.T) {
 	f := newTestFleet(t, 3, 0)
 	f.startAll()
 	shard := f.create(1, "q", 3, 0).Shards[0]
@@ -329,7 +344,9 @@ func TestHostMoves(t *testing.T) {
 }
 
 // TestPoisonedReplicaStopsAlone: a committed entry that a replica cannot apply stops that shard, and nothing else.
-func TestPoisonedReplicaStopsAlone(t *testing.T) {
+func TestPoisonedReplicaStopsAlone(t *testing.T) { fleettest.Run(t, testPoisonedReplicaStopsAlone) }
+
+func testPoisonedReplicaStopsAlone(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	var poisoned atomic.Uint64
 	f.tune = func(c *Config) { c.OnPoisoned = func(shard uint64, err error) { poisoned.Add(shard) } }
@@ -351,7 +368,9 @@ func TestPoisonedReplicaStopsAlone(t *testing.T) {
 }
 
 // TestInstall: a replica that was away longer than its leader's log reaches back gets the whole state.
-func TestInstall(t *testing.T) {
+func TestInstall(t *testing.T) { fleettest.Run(t, testInstall) }
+
+func testInstall(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	var installs atomic.Int64
 	f.tune = func(c *Config) {
@@ -400,7 +419,9 @@ func digest(h *RaftHost, shard uint64) ([32]byte, error) {
 }
 
 // TestDamagedState: a state that does not open stops its shard alone, is tried again, and does not hold up Close.
-func TestDamagedState(t *testing.T) {
+func TestDamagedState(t *testing.T) { fleettest.Run(t, testDamagedState) }
+
+func testDamagedState(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	f.startAll()
 	bad := f.create(1, "bad", 2, 1).Shards[0]
@@ -436,7 +457,9 @@ func TestDamagedState(t *testing.T) {
 }
 
 // TestCreateWhileTheFleetBegins: a creation may be asked for before the hosts have formed the fleet.
-func TestCreateWhileTheFleetBegins(t *testing.T) {
+func TestCreateWhileTheFleetBegins(t *testing.T) { fleettest.Run(t, testCreateWhileTheFleetBegins) }
+
+func testCreateWhileTheFleetBegins(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	f.start(1, 2, 3)
 	q, err := f.hosts[1].CreateQueue(within(t, patience), catalog.CreateQueue{OperationID: 1, Name: "q", Replicas: 2, Witnesses: 1})
@@ -444,7 +467,9 @@ func TestCreateWhileTheFleetBegins(t *testing.T) {
 	f.serves(q.Shards[0])
 }
 
-func TestRefusals(t *testing.T) {
+func TestRefusals(t *testing.T) { fleettest.Run(t, testRefusals) }
+
+func testRefusals(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	f.startAll()
 	f.create(1, "q", 2, 1)
@@ -465,7 +490,9 @@ func TestRefusals(t *testing.T) {
 }
 
 // TestOpenRefusals: each is one line that names what to do, and leaves nothing open.
-func TestOpenRefusals(t *testing.T) {
+func TestOpenRefusals(t *testing.T) { fleettest.Run(t, testOpenRefusals) }
+
+func testOpenRefusals(t *testing.T) {
 	f := newTestFleet(t, 3, 0)
 	h, err := Open(f.config(1))
 	require.NoError(t, err)
@@ -481,12 +508,12 @@ func TestOpenRefusals(t *testing.T) {
 	_, err = Open(wrong)
 	require.ErrorContains(t, err, "belongs to host 1, but this is host 2")
 
-	busy, err := net.Listen("tcp", f.specs[0].RaftAddr)
+	busy, err := network.Listen(f.specs[0].RaftAddr)
 	require.NoError(t, err)
 	_, err = Open(f.config(1))
 	require.ErrorContains(t, err, "the Raft address "+f.specs[0].RaftAddr+" cannot be bound")
 	require.NoError(t, busy.Close())
-	busy, err = net.Listen("tcp", f.specs[0].PeerAddr)
+	busy, err = network.Listen(f.specs[0].PeerAddr)
 	require.NoError(t, err)
 	_, err = Open(f.config(1))
 	require.ErrorContains(t, err, "the peer address "+f.specs[0].PeerAddr+" cannot be bound")
@@ -502,9 +529,10 @@ func TestOpenRefusals(t *testing.T) {
 }
 
 // TestCopiedDirectory: a copy of the data directory of a host that runs is refused before it has voted; alone, it may go on elsewhere.
-func TestCopiedDirectory(t *testing.T) {
+func TestCopiedDirectory(t *testing.T) { fleettest.Run(t, testCopiedDirectory) }
+
+func testCopiedDirectory(t *testing.T) {
 	f := newTestFleet(t, 2, 0)
-	f.tune = func(c *Config) { c.Silence = 3 * time.Second } // A busy machine must not silence the original.
 	f.startAll()
 	f.stop(2)
 	cfg := f.config(2)
@@ -528,7 +556,9 @@ func TestCopiedDirectory(t *testing.T) {
 }
 
 // TestWrongFleet: a host with the data of one fleet, started with the addresses of another, is refused by it.
-func TestWrongFleet(t *testing.T) {
+func TestWrongFleet(t *testing.T) { fleettest.Run(t, testWrongFleet) }
+
+func testWrongFleet(t *testing.T) {
 	a := newTestFleet(t, 2, 0)
 	b := &testFleet{t: t, dir: t.TempDir(), hosts: make(map[uint64]*RaftHost), specs: slices.Clone(a.specs)}
 	for i := range b.specs {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -54,7 +55,9 @@ func (f *testFleet) equal(shard, a, b uint64) {
 // TestLostReplicaIsRebuilt: a host of two full ones and a witness loses its store, then its log, and the witness its log. Each replica is made
 // again where it was, without anybody's doing, while the others go on; whoever reports a step stops before the catalog hears of it, at
 // every step.
-func TestLostReplicaIsRebuilt(t *testing.T) {
+func TestLostReplicaIsRebuilt(t *testing.T) { fleettest.Run(t, testLostReplicaIsRebuilt) }
+
+func testLostReplicaIsRebuilt(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	var mu sync.Mutex
 	crashed, armed := map[any]bool{}, true
@@ -132,7 +135,9 @@ func TestLostReplicaIsRebuilt(t *testing.T) {
 }
 
 // TestRebuildOnDemand: an operator has a replica that runs made again, under publishers; not while the others could not go on.
-func TestRebuildOnDemand(t *testing.T) {
+func TestRebuildOnDemand(t *testing.T) { fleettest.Run(t, testRebuildOnDemand) }
+
+func testRebuildOnDemand(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	f.startAll()
 	shard := f.create(1, "q", 2, 1).Shards[0]

@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 func TestTargetRoundTrip(t *testing.T) {
@@ -112,9 +113,7 @@ func TestRegistryRefusesAForeignNodeHostID(t *testing.T) {
 // TestRegistryFollowsAHostToAnotherPort: three real hosts; one comes back on another port, and the shard
 // commits through it alone, with nothing but SetHost on the others.
 func TestRegistryFollowsAHostToAnotherPort(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts three NodeHosts")
-	}
+	fleettest.Real(t, "the engine's own TCP transport")
 	const shardID = 7
 	// Host ids are not replica ids, so that a mix-up fails.
 	members := map[uint64]string{1: Target(11), 2: Target(12), 3: Target(13)}

@@ -17,6 +17,7 @@ import (
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/internal/datadir"
 	"github.com/tierq/tierq/host/internal/room"
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // fakeDisks gives every host of a fleet a disk with 1 TiB free, but for one that has what the test says.
@@ -42,6 +43,10 @@ func (d *fakeDisks) awaitNoRoom(l *lagging) {
 }
 
 func TestDiskFillsWhileStateArrives(t *testing.T) {
+	fleettest.Run(t, testDiskFillsWhileStateArrives)
+}
+
+func testDiskFillsWhileStateArrives(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	var disks fakeDisks
 	wait, release := barrier(t)
@@ -74,7 +79,9 @@ func TestDiskFillsWhileStateArrives(t *testing.T) {
 }
 
 // TestReceivedStateWaitsForRoom fills the disk during an install, and restarts the host with the state lying there.
-func TestReceivedStateWaitsForRoom(t *testing.T) {
+func TestReceivedStateWaitsForRoom(t *testing.T) { fleettest.Run(t, testReceivedStateWaitsForRoom) }
+
+func testReceivedStateWaitsForRoom(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	var disks fakeDisks
 	var filled atomic.Bool
@@ -109,7 +116,9 @@ func TestReceivedStateWaitsForRoom(t *testing.T) {
 	l.awaitCaughtUp()
 }
 
-func TestMissedEntriesWaitForRoom(t *testing.T) {
+func TestMissedEntriesWaitForRoom(t *testing.T) { fleettest.Run(t, testMissedEntriesWaitForRoom) }
+
+func testMissedEntriesWaitForRoom(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	var disks fakeDisks
 	f.tune = disks.tune
@@ -129,6 +138,10 @@ func TestMissedEntriesWaitForRoom(t *testing.T) {
 }
 
 func TestStartOnFullDiskFreesTheReserve(t *testing.T) {
+	fleettest.Run(t, testStartOnFullDiskFreesTheReserve)
+}
+
+func testStartOnFullDiskFreesTheReserve(t *testing.T) {
 	f := newTestFleet(t, 2, 0)
 	var disks fakeDisks
 	f.tune = disks.tune

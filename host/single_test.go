@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -37,6 +38,10 @@ func (f *testFleet) joinSingle(third catalog.HostRole) {
 
 // A join asks again when the fleet misses its first greeting.
 func TestJoinOutlastsAMissedGreeting(t *testing.T) {
+	fleettest.Run(t, testJoinOutlastsAMissedGreeting)
+}
+
+func testJoinOutlastsAMissedGreeting(t *testing.T) {
 	f, _ := singleFleet(t, nil)
 	cfg, token := f.invite(2, catalog.HostFull)
 	core, logs := observer.New(zap.DebugLevel)
@@ -53,11 +58,10 @@ func TestJoinOutlastsAMissedGreeting(t *testing.T) {
 }
 
 func TestSingleServerGrows(t *testing.T) {
-	t.Parallel()
 	for third, layout := range map[catalog.HostRole]catalog.Replicate{
 		catalog.HostWitness: {Replicas: 2, Witnesses: 1}, catalog.HostFull: {Replicas: 3},
 	} {
-		t.Run(third.String(), func(t *testing.T) {
+		fleettest.Case(t, third.String(), func(t *testing.T) {
 			f, shard := singleFleet(t, nil)
 			f.restart(1)
 			f.ready()
@@ -130,6 +134,10 @@ func (c watchedConn) SendMessageBatch(b raftpb.MessageBatch) error {
 // TestSecondReplicaWaitsWithoutAVote: while the witness is away, the second replica follows and gets no vote, so its
 // loss stops nothing. It is never told of a commit that a power loss of the only voter could take back.
 func TestSecondReplicaWaitsWithoutAVote(t *testing.T) {
+	fleettest.Run(t, testSecondReplicaWaitsWithoutAVote)
+}
+
+func testSecondReplicaWaitsWithoutAVote(t *testing.T) {
 	w := &commitWatch{}
 	f, shard := singleFleet(t, w)
 	first := f.hosts[1]

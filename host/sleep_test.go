@@ -3,7 +3,6 @@ package host
 import (
 	"io"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -14,25 +13,12 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/faultnet"
 	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 )
 
-// TestSleep runs its fleets side by side, whatever -parallel says: they spend their time idle.
 func TestSleep(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts several hosts")
-	}
-	t.Parallel()
-	var fleets sync.WaitGroup
-	defer fleets.Wait()
-	slots := make(chan struct{}, 5) // More fleets would starve each other on a busy machine.
-	run := func(name string, test func(*testing.T)) {
-		slots <- struct{}{}
-		fleets.Go(func() {
-			defer func() { <-slots }()
-			t.Run(name, test)
-		})
-	}
+	run := func(name string, test func(*testing.T)) { fleettest.Case(t, name, test) }
 	run("returning follower", followerReturnsToSleepingShards)
 	run("leader of three", func(t *testing.T) { sleepingShardReplacesItsLeader(t, 3) })
 	run("leader and witness", func(t *testing.T) { sleepingShardReplacesItsLeader(t, 2) })
@@ -41,20 +27,18 @@ func TestSleep(t *testing.T) {
 	run("hung disk", sleepingLeaderOnAHungDisk)
 	run("single server", singleServerSleepsAndGrows)
 	run("host without sleep", func(t *testing.T) { shardStaysAwakeForOneHost(t, func(c *Config) { c.NoSleep = true }) })
-	run("another tick", func(t *testing.T) { shardStaysAwakeForOneHost(t, func(c *Config) { c.RTT += c.RTT / 4 }) })
+	run("another tick", func(t *testing.T) {
+		shardStaysAwakeForOneHost(t, func(c *Config) {
+			c.EnsureDefaults()
+			c.RTT -= c.RTT / 5
+		})
+	})
 }
 
-// sleepyFleet is a fleet whose shards sleep after eight seconds. With a shorter election timeout, a busy machine causes
-// elections that keep the shards awake. more may be nil.
+// sleepyFleet starts a fleet, whose shards sleep after ten seconds. more may be nil.
 func sleepyFleet(t *testing.T, full, witnesses int, more func(*Config)) *testFleet {
-	f := layTestFleet(t, full, witnesses)
-	f.tune = func(c *Config) {
-		c.RTT, c.ElectionTicks, c.HeartbeatTicks = 40*time.Millisecond, 10, 1
-		c.ReportInterval, c.Silence, c.ReconcileInterval = 200*time.Millisecond, time.Second, time.Second
-		if more != nil {
-			more(c)
-		}
-	}
+	f := newTestFleet(t, full, witnesses)
+	f.tune = more
 	f.startAll()
 	f.settled(catalog.ShardID)
 	return f

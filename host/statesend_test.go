@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 func hasEvent(ring *event.Ring, name string, shard uint64) bool {
@@ -17,14 +18,16 @@ func hasEvent(ring *event.Ring, name string, shard uint64) bool {
 }
 
 // TestStateIsNotSentWithoutRoom restarts a follower with a low-space line above its whole disk.
-func TestStateIsNotSentWithoutRoom(t *testing.T) {
+func TestStateIsNotSentWithoutRoom(t *testing.T) { fleettest.Run(t, testStateIsNotSentWithoutRoom) }
+
+func testStateIsNotSentWithoutRoom(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	var chunks atomic.Int64
 	var returning atomic.Uint64
 	ring, line := event.NewRing(1000), uint64(1<<20)
 	wait, release := barrier(t)
 	f.tune = func(c *Config) {
-		c.SnapshotEntries, c.LowSpaceBytes, c.Logger, c.Silence = 20, line, ring.Watch(zap.NewNop()), patience
+		c.SnapshotEntries, c.LowSpaceBytes, c.Logger = 20, line, ring.Watch(zap.NewNop())
 		c.Faults = tap{chunk: func(*raftpb.Chunk) { chunks.Add(1) }, message: func(from, _ uint64, _ *raftpb.Message) {
 			if from == returning.Load() {
 				wait()

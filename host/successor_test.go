@@ -6,11 +6,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/faultnet"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 )
 
 // TestSuccessorIsNotDeaf: leadership is never handed to a host that is heard of and hears nothing, nor to a witness.
-func TestSuccessorIsNotDeaf(t *testing.T) {
+func TestSuccessorIsNotDeaf(t *testing.T) { fleettest.Run(t, testSuccessorIsNotDeaf) }
+
+func testSuccessorIsNotDeaf(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	net := faultnet.New(1)
 	f.tune = func(c *Config) { c.Faults = net }

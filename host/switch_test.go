@@ -16,6 +16,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/room"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/store"
@@ -224,9 +225,8 @@ func (f switchFleet) renew(shard uint64) {
 // The switched replica's record has no file. The replica leads with that record, serves a witness and a full follower
 // that the log does not reach, and replaces the record by a cut.
 func TestSwitchedReplicaServesOthers(t *testing.T) {
-	t.Parallel()
 	for name, full := range map[string]int{"witness": 2, "full follower": 3} {
-		t.Run(name, func(t *testing.T) {
+		fleettest.Case(t, name, func(t *testing.T) {
 			f := startSwitchFleet(t, full, 3-full)
 			shard := f.newShards(1, uint32(full), uint32(3-full))[0]
 			f.stop(3)
@@ -254,6 +254,10 @@ func TestSwitchedReplicaServesOthers(t *testing.T) {
 }
 
 func TestSwitchOfAMemberBornNonVoting(t *testing.T) {
+	fleettest.Run(t, testSwitchOfAMemberBornNonVoting)
+}
+
+func testSwitchOfAMemberBornNonVoting(t *testing.T) {
 	f := startSwitchFleet(t, 2, 1)
 	shard := f.newShards(1, 2, 1)[0]
 	f.cut(shard, 1)
@@ -299,6 +303,10 @@ func TestSwitchOfAMemberBornNonVoting(t *testing.T) {
 }
 
 func TestRefusedSwitchChangesNothing(t *testing.T) {
+	fleettest.Run(t, testRefusedSwitchChangesNothing)
+}
+
+func testRefusedSwitchChangesNothing(t *testing.T) {
 	f := startSwitchFleet(t, 2, 1)
 	shard, h := f.newShards(1, 2, 1)[0], f.hosts[2]
 	forge := func(change func(*stateSwitch, *anchor)) func(*stateSwitch) {
@@ -332,10 +340,12 @@ func TestRefusedSwitchChangesNothing(t *testing.T) {
 		s := f.fetch(shard, false)
 		s.placed = func() { t.Errorf("%s: the state was placed", c.says) }
 		c.change(&s)
-		stopped, err := h.runner.switchState(t.Context(), s)
+		ran, _ := h.Reader(shard)
+		_, err := h.runner.switchState(t.Context(), s)
+		runs, _ := h.Reader(shard)
 		require.ErrorContains(t, err, c.says)
 		require.Equal(t, c.stale, errors.Is(err, errStaleFetch), c.says)
-		require.Equal(t, c.stops, stopped > 0, c.says)
+		require.Equal(t, c.stops, runs != ran, c.says)
 		f.awaitEqual(shard, 2)
 	}
 	s := f.fetch(shard, false)
@@ -346,6 +356,10 @@ func TestRefusedSwitchChangesNothing(t *testing.T) {
 }
 
 func TestSwitchBesideTheHostsOtherWork(t *testing.T) {
+	fleettest.Run(t, testSwitchBesideTheHostsOtherWork)
+}
+
+func testSwitchBesideTheHostsOtherWork(t *testing.T) {
 	f := startSwitchFleet(t, 2, 1)
 	shards, h := f.newShards(2, 2, 1), f.hosts[2]
 	shard := shards[0]
@@ -407,12 +421,14 @@ func TestSwitchBesideTheHostsOtherWork(t *testing.T) {
 	// The host closes.
 	f.spoil(shards[1])
 	s = f.fetch(shards[1], true)
+	closed := make(chan error, 1)
 	s.after = at(switchHasTerm, func() {
-		go h.Close()
+		go func() { closed <- h.Close() }()
 		<-h.tasks.Context().Done()
 	})
 	_, err = h.runner.switchState(context.Background(), s)
 	require.Equal(t, code.ShuttingDown, f.refusedCode(err))
+	require.NoError(t, <-closed)
 	f.stop(2)
 	f.start(2)
 	f.awaitEqual(shards[1], 2)

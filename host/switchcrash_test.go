@@ -9,6 +9,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/store"
 )
@@ -144,7 +145,9 @@ func (c *switchCrashes) salvage() {
 	}
 }
 
-func TestSwitchSurvivesCrashes(t *testing.T) {
+func TestSwitchSurvivesCrashes(t *testing.T) { fleettest.Run(t, testSwitchSurvivesCrashes) }
+
+func testSwitchSurvivesCrashes(t *testing.T) {
 	c := recordSwitches(t)
 	committed, synced, recorded := c.at[switchCommitted], c.at[switchSynced], c.at[switchRecorded]
 	for _, crash := range []struct {

@@ -10,12 +10,17 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 )
 
 // TestLoneVoterSendsNothingOfAnUnsavedTerm: the voter restarts, and wins its election in a step that also has a
 // proposal. The disk is slow with that step's save.
 func TestLoneVoterSendsNothingOfAnUnsavedTerm(t *testing.T) {
+	fleettest.Run(t, testLoneVoterSendsNothingOfAnUnsavedTerm)
+}
+
+func testLoneVoterSendsNothingOfAnUnsavedTerm(t *testing.T) {
 	const slowSave = 300 * time.Millisecond
 	var oldTerm, early, proposed atomic.Uint64
 	var saved atomic.Bool
@@ -55,6 +60,7 @@ func TestLoneVoterSendsNothingOfAnUnsavedTerm(t *testing.T) {
 					return
 				}
 			}
+			task.Pause(h.tasks.Context(), time.Millisecond)      // Each proposal brings a step at once.
 			if run, err := h.engine.running(shard); err == nil { // for the next step
 				_, _ = h.engine.nodeHost.Propose(run.session, command, time.Second)
 			}

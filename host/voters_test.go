@@ -11,11 +11,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // TestCatalogVotersFollowTheFleet: with the fifth full host the catalog gets five voters, one that is silent for long is replaced, and with the
 // third that leaves it has three again. Whoever reports a step stops before the catalog hears of it, at every step.
 func TestCatalogVotersFollowTheFleet(t *testing.T) {
+	fleettest.Run(t, testCatalogVotersFollowTheFleet)
+}
+
+func testCatalogVotersFollowTheFleet(t *testing.T) {
 	f := newTestFleet(t, 3, 0)
 	f.tune = func(c *Config) { c.CatalogPatience = 4 * time.Second }
 	var mu sync.Mutex

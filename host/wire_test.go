@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/moves"
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // closedHost has all parts of a host, but no files, no ports and no Raft engine.
@@ -51,7 +52,9 @@ func (c hookedCatalog) Change(ctx context.Context, command catalog.Command) (cat
 }
 
 // A field that wire forgets is nil, and would panic only when a rare path uses it.
-func TestEveryPartIsWired(t *testing.T) {
+func TestEveryPartIsWired(t *testing.T) { fleettest.Run(t, testEveryPartIsWired) }
+
+func testEveryPartIsWired(t *testing.T) {
 	f := newTestFleet(t, 2, 1)
 	h, err := Open(f.config(1))
 	require.NoError(t, err)

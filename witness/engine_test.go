@@ -20,6 +20,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/host/raftnet"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/test/testseed"
 )
 
@@ -28,8 +30,9 @@ import (
 // Replay.
 //
 // TIERQ_TEST_SEED repeats a run.
-func TestApplyAgreesWithTheEngine(t *testing.T) {
-	t.Parallel()
+func TestApplyAgreesWithTheEngine(t *testing.T) { fleettest.Run(t, testApplyAgreesWithTheEngine) }
+
+func testApplyAgreesWithTheEngine(t *testing.T) {
 	seed := testseed.Or(t, 1)
 	shards, changes := uint64(16), 40
 	if testing.Short() {
@@ -304,6 +307,16 @@ func newFleet(t *testing.T, n int) *fleet {
 	return f
 }
 
+// plainTransport replaces the engine's transport, which cannot use the network in memory.
+type plainTransport struct{}
+
+func (plainTransport) Validate(string) bool { return true }
+
+func (plainTransport) Create(c config.NodeHostConfig, messages raftio.MessageHandler,
+	chunks raftio.ChunkHandler) raftio.ITransport {
+	return raftnet.NewPlain(c.RaftAddress, nil, messages, chunks)
+}
+
 // startHost returns a NodeHost in dir, on the given log or, if nil, the engine's default. The caller closes it.
 func (f *fleet) startHost(t *testing.T, i int, dir string, log config.LogDBFactory) *dragonboat.NodeHost {
 	t.Helper()
@@ -314,6 +327,7 @@ func (f *fleet) startHost(t *testing.T, i int, dir string, log config.LogDBFacto
 		NodeHostID: id, NodeHostDir: dir, RaftAddress: f.addresses[id], RTTMillisecond: 20,
 		Expert: config.ExpertConfig{
 			NodeRegistryFactory: addressBook{f.addresses},
+			TransportFactory:    plainTransport{},
 			LogDBFactory:        log,
 			LogDB:               logDB,
 			Engine:              config.EngineConfig{ExecShards: 1, CommitShards: 1, ApplyShards: 1, SnapshotShards: 2, CloseShards: 1},

@@ -13,13 +13,16 @@ import (
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // TestWitnessOfARealShard runs a witness on the stub state machine beside two full replicas, restarts it from
 // a snapshot made of nothing but its own log and Replay, and lets it carry the shard when a full replica is
 // gone.
-func TestWitnessOfARealShard(t *testing.T) {
-	t.Parallel()
+func TestWitnessOfARealShard(t *testing.T) { fleettest.Run(t, testWitnessOfARealShard) }
+
+func testWitnessOfARealShard(t *testing.T) {
 	const shardID = 1
 	f := newFleet(t, 3)
 	initial := map[uint64]string{1: target(1), 2: target(2)}

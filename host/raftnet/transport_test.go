@@ -21,6 +21,7 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/queue/certs"
 	"github.com/tierq/tierq/queue/certs/certstest"
 )
@@ -178,9 +179,7 @@ func TestLossIsSeen(t *testing.T) {
 
 // TestBackPressure: a receiver that does not take what arrives makes its sender wait, and fail by its deadline.
 func TestBackPressure(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short waits for no deadline")
-	}
+	testtier.Integration(t, "TCP's back-pressure")
 	t.Parallel()
 	ca := certstest.NewCA(t, "a")
 	a, b := newSide(t, ca), newSide(t, ca)
