@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -17,13 +18,6 @@ import (
 )
 
 const operatorToken = "tierq-00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff"
-
-// openGuarded is a fleet that wants tokens.
-func openGuarded(t *testing.T) *Dev {
-	t.Helper()
-	want := wantTokens(t)
-	return openDevWith(t, t.TempDir(), func(_ HostConfig, c *Config) { want(c) })
-}
 
 // wantTokens makes a host require tokens, with operatorToken as the operator's.
 func wantTokens(t *testing.T) func(*Config) {
@@ -33,12 +27,10 @@ func wantTokens(t *testing.T) func(*Config) {
 }
 
 // A fleet that wants tokens: what each may do, over every host, and that tenants neither see nor disturb each other (G10).
-func TestTokensAndTenants(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	t.Parallel()
-	d := openGuarded(t)
+func TestTokensAndTenants(t *testing.T) { fleettest.Run(t, testTokensAndTenants) }
+
+func testTokensAndTenants(t *testing.T) {
+	d, _ := devFleet(t, wantTokens(t))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	at := func(token string, nodes ...*Node) *client.Client {
@@ -185,11 +177,11 @@ func testStoredBytes(ctx context.Context, t *testing.T, d *Dev, op, z *client.Cl
 	over := func(want bool) {
 		t.Helper()
 		for _, n := range d.Nodes[:2] {
-			require.Eventually(t, func() bool {
+			fleettest.Await(t, func() bool {
 				err := n.quotas.Admit(api.WithTenant(ctx, "zeta"), 0)
 				var e *code.Error
 				return want == (errors.As(err, &e) && e.Code == code.QuotaExceeded && e.Effect == code.EffectNone)
-			}, 90*time.Second, 5*time.Millisecond, "host %d", n.id)
+			}, "host %d", n.id)
 			require.NoError(t, n.quotas.Admit(api.WithTenant(ctx, "acme"), 0))
 		}
 	}

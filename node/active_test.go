@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -23,7 +24,7 @@ func testPartitionsActive(f *partitionFleet) {
 	}
 	gets := func(p uint32, consumer string) {
 		f.Helper()
-		require.Eventually(f, func() bool { return receive(p, consumer) == 1 }, time.Minute, time.Millisecond, "%s in partition %d", consumer, p)
+		fleettest.Await(f, func() bool { return receive(p, consumer) == 1 }, "%s in partition %d", consumer, p)
 	}
 	for p := range uint32(2) {
 		_, err := f.c.PublishWith(f.ctx, "active", client.PublishOptions{Partition: &p}, make([]client.Message, 9)...)

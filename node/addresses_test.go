@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -52,7 +53,11 @@ func TestListenAddresses(t *testing.T) {
 }
 
 func TestHostsBindTheirListenAddresses(t *testing.T) {
-	d, ctx := steadyFleet(t, func(c *Config) {
+	fleettest.Run(t, testHostsBindTheirListenAddresses)
+}
+
+func testHostsBindTheirListenAddresses(t *testing.T) {
+	d, ctx := devFleet(t, func(c *Config) {
 		self := c.Self()
 		c.Listen = Listen{API: self.API, Raft: self.Raft, Peer: self.Peer}
 		c.Hosts = append([]HostConfig(nil), c.Hosts...)
@@ -84,8 +89,8 @@ func TestHostsWithoutAnAddressForClients(t *testing.T) {
 			c.Listen.API, c.Hosts = c.Self().API, dev.hostConfig(c.Self(), c.Hosts).Hosts
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			d, ctx := steadyFleet(t, adjust)
+		fleettest.Case(t, name, func(t *testing.T) {
+			d, ctx := devFleet(t, adjust)
 			f := &partitionFleet{T: t, d: d, ctx: inTenant(t, ctx, d.Nodes)}
 			f.c = f.onlyHostOne(false)
 			for _, partitions := range []uint32{1, 3} {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
@@ -140,7 +141,7 @@ func (f *adminFleet) explain(queueName, group string, a queue.Address, key strin
 // onOneFleet runs tests one after the other on one fleet.
 func onOneFleet(t *testing.T, each time.Duration, tests map[string]func(*adminFleet)) {
 	t.Helper()
-	d, _ := devFleet(t, time.Duration(len(tests))*each)
+	d, _ := devFleet(t)
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), each)
@@ -150,7 +151,9 @@ func onOneFleet(t *testing.T, each time.Duration, tests map[string]func(*adminFl
 	}
 }
 
-func TestAdmin(t *testing.T) {
+func TestAdmin(t *testing.T) { fleettest.Run(t, testAdmin) }
+
+func testAdmin(t *testing.T) {
 	onOneFleet(t, time.Minute, map[string]func(*adminFleet){
 		"purge": testPurge, "options": testOptions, "group": testGroupPolicy, "delayed": testDelayed, "browse": testBrowse,
 		"lookup": testLookup, "consumers": testConsumers, "explain": testExplain, "dead": testDead, "claim": testClaim, "alerts": testAlerts,

@@ -12,6 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	rpc "github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
@@ -29,13 +32,18 @@ type sizedQueue struct {
 }
 
 func TestAnswersStayBelowFourMiB(t *testing.T) {
-	d, ctx := sharedFleet(t)
+	testtier.Integration(t, "a large input")
+	fleettest.Run(t, testAnswersStayBelowFourMiB)
+}
+
+func testAnswersStayBelowFourMiB(t *testing.T) {
+	d, ctx := devFleet(t)
 	repeat := func(n, body int, headers ...client.Header) []client.Message {
 		return slices.Repeat([]client.Message{{Body: make([]byte, body), Headers: headers}}, n)
 	}
 	small := slices.Repeat([]client.Header{{Name: "h", Value: make([]byte, 64)}}, 64)
 	escaped := client.Header{Name: string(make([]byte, 60<<10))} // six times as long in JSON
-	transport := &http.Transport{Protocols: new(http.Protocols)}
+	transport := &http.Transport{DialContext: network.DialHTTP, Protocols: new(http.Protocols)}
 	transport.Protocols.SetUnencryptedHTTP2(true)
 	defer transport.CloseIdleConnections()
 	for _, q := range []*sizedQueue{
@@ -46,7 +54,7 @@ func TestAnswersStayBelowFourMiB(t *testing.T) {
 	} {
 		q.partitionFleet = partitionFleet{T: t, d: d, ctx: ctx}
 		q.http = &http.Client{Transport: withHeader{transport, "Tierq-Tenant", api.TenantOf(ctx)}}
-		q.c = q.client(patientClient)
+		q.c = q.client(client.Options{})
 		q.queue(q.name, 2, &tierqv1.QueueOptions{Mode: tierqv1.QueueMode_QUEUE_MODE_LOG, MaxBodyBytes: 3 << 20})
 		q.fill(0)
 		run := func(name string, test func()) {
@@ -256,9 +264,13 @@ func (q *sizedQueue) testDelayed() {
 }
 
 func TestMessageAboveFourMiBComesAlone(t *testing.T) {
-	d, ctx := sharedFleet(t)
+	fleettest.Run(t, testMessageAboveFourMiBComesAlone)
+}
+
+func testMessageAboveFourMiBComesAlone(t *testing.T) {
+	d, ctx := devFleet(t)
 	f := &partitionFleet{T: t, d: d, ctx: ctx}
-	f.c = f.client(patientClient)
+	f.c = f.client(client.Options{})
 	f.queue("q", 1, &tierqv1.QueueOptions{MaxBodyBytes: 5 << 20})
 	messages := []client.Message{{}, {Body: make([]byte, 5<<20)}, {}}
 	_, err := f.c.Publish(ctx, "q", messages...)

@@ -2,12 +2,13 @@ package node
 
 import (
 	"context"
-	"net"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/node/api"
 )
 
@@ -36,15 +37,16 @@ func requireTold(t *testing.T, n *Node) {
 	}
 	for _, addr := range []string{told.ClientAddr, told.RaftAddr, told.PeerAddr, cfg.Admin} {
 		if addr != "" {
-			conn, err := net.Dial("tcp", addr)
+			conn, err := network.Dial(t.Context(), addr)
 			require.NoError(t, err)
 			require.NoError(t, conn.Close())
 		}
 	}
 }
 
-func TestPortZeroOfASingleServer(t *testing.T) {
-	t.Parallel()
+func TestPortZeroOfASingleServer(t *testing.T) { fleettest.Run(t, testPortZeroOfASingleServer) }
+
+func testPortZeroOfASingleServer(t *testing.T) {
 	cfg := Config{Single: true, Data: t.TempDir(), Hosts: []HostConfig{{API: anyLoopbackPort}}}
 	n := openReady(t, cfg)
 	require.Equal(t, HostConfig{API: anyLoopbackPort}, cfg.Hosts[0], "the caller's list is left alone")
@@ -55,7 +57,7 @@ func TestPortZeroOfASingleServer(t *testing.T) {
 
 	// Another program has taken the API port and the Raft port. The peer port is still free.
 	for _, addr := range []string{first.API, first.Raft} {
-		if l, err := net.Listen("tcp", addr); err == nil {
+		if l, err := network.Listen(addr); err == nil {
 			defer l.Close()
 		}
 	}
@@ -67,8 +69,9 @@ func TestPortZeroOfASingleServer(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestPortZeroInOptions(t *testing.T) {
-	t.Parallel()
+func TestPortZeroInOptions(t *testing.T) { fleettest.Run(t, testPortZeroInOptions) }
+
+func testPortZeroInOptions(t *testing.T) {
 	cfg, err := SingleOptions{Data: t.TempDir(), API: anyLoopbackPort}.Config()
 	require.NoError(t, err)
 	require.NotEqual(t, singleAdmin, openReady(t, cfg).AdminAddr().String())
@@ -76,7 +79,10 @@ func TestPortZeroInOptions(t *testing.T) {
 }
 
 func TestPortZeroOfADevelopmentFleet(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testPortZeroOfADevelopmentFleet)
+}
+
+func testPortZeroOfADevelopmentFleet(t *testing.T) {
 	cfg := DevConfig{Dir: t.TempDir(), API: anyLoopbackPort}
 	for range 2 {
 		d, err := OpenDev(cfg, nil)
@@ -99,7 +105,9 @@ func TestPortZeroIsRefusedIfNobodyCouldFindIt(t *testing.T) {
 	}
 }
 
-func TestOptionsAreRefusedByField(t *testing.T) {
+func TestOptionsAreRefusedByField(t *testing.T) { fleettest.Run(t, testOptionsAreRefusedByField) }
+
+func testOptionsAreRefusedByField(t *testing.T) {
 	_, err := SingleOptions{Data: t.TempDir(), API: "7188"}.Config()
 	require.ErrorContains(t, err, `SingleOptions.API: "7188" is not HOST:PORT`)
 	require.ErrorContains(t, WithFlags(err), `--api: "7188" is not HOST:PORT`)

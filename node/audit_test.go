@@ -17,33 +17,22 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/swarm"
 )
 
-// pairFleet is a fleet under load whose first messages a test may alter. Group "late" has not read those yet.
-type pairFleet struct {
-	*faultFleet
-	load *traffic
-}
-
-func openPairFleet(t *testing.T, l layoutOf) pairFleet {
-	t.Parallel()
-	adjust := l.adjust
-	l.witnesses, l.adjust = 3-l.full, func(c *host.Config) {
-		if c.Silence = 10 * time.Second; adjust != nil { // a starved host must not count as absent
-			adjust(c)
-		}
-	}
-	f := pairFleet{faultFleet: openFaultFleet(t, l, 4*time.Minute)}
+// openPairFleet opens a fleet under load whose first messages a test may alter. Group "late" has not read those yet.
+func openPairFleet(t *testing.T, l layoutOf) *faultFleet {
+	f := openComparedFleet(t, l)
 	f.group("g", f.awaitLeader(nil))
 	home := f.follower()
 	f.eventually("group late", func() bool {
 		_, err := home.CreateGroup(f.ctx, api.CreateGroup{Queue: "q", Name: "late", HomeHost: home.id, OperationID: 2})
 		return err == nil
 	})
-	f.load = startTraffic(f.faultFleet, "g")
+	f.load = startTraffic(f, "g")
 	f.eventually("the first messages are acked everywhere", func() bool {
 		return !slices.ContainsFunc(f.full(), func(n *Node) bool {
 			m, ok := auditHost{n}.machine(f.shard)
@@ -73,7 +62,7 @@ func forgePair(value []byte) []byte {
 	return binary.BigEndian.AppendUint32(record, crc32.Checksum(record, crc32.MakeTable(crc32.Castagnoli)))
 }
 
-func (f pairFleet) alter(n *Node, address uint64, edit pairEdit) (key []byte) {
+func (f *faultFleet) alter(n *Node, address uint64, edit pairEdit) (key []byte) {
 	m, ok := auditHost{n}.machine(f.shard)
 	require.True(f, ok)
 	key = binary.BigEndian.AppendUint64([]byte{2}, address)
@@ -88,11 +77,11 @@ func (f pairFleet) alter(n *Node, address uint64, edit pairEdit) (key []byte) {
 	}
 	require.NoError(f, m.Shard().Commit(b))
 	m.Shard().Sync()
-	f.Logf("host %d: message %d is altered, after %d acknowledged publishes", n.id, address, f.load.published())
+	f.Logf("host %d: message %d is altered", n.id, address)
 	return key
 }
 
-func (f pairFleet) compare() swarm.Report {
+func (f *faultFleet) compare() swarm.Report {
 	n := f.awaitLeader(nil)
 	r, known := n.audit.Await(f.ctx, f.shard, n.audit.Check(f.shard).Round)
 	require.True(f, known)
@@ -103,20 +92,14 @@ func (f pairFleet) compare() swarm.Report {
 	return r
 }
 
-func (f pairFleet) replicaOn(n *Node) queue.ReplicaID {
-	p, _ := n.raft.Catalog().Placement(f.shard)
-	r, _ := p.OnHost(n.id)
-	return r.ID
-}
-
-func (f pairFleet) awaitRebuilt(n *Node, old queue.ReplicaID) {
+func (f *faultFleet) awaitRebuilt(n *Node, old queue.ReplicaID) {
 	f.eventually("the rebuild has ended", func() bool {
-		return f.replicaOn(n) != old && len(n.raft.Catalog().Moves()) == 0
+		return f.replicaID(n) != old && len(n.raft.Catalog().Moves()) == 0
 	})
-	f.Logf("host %d: replica %d has replaced replica %d", n.id, f.replicaOn(n), old)
+	f.Logf("host %d: replica %d has replaced replica %d", n.id, f.replicaID(n), old)
 }
 
-func (f pairFleet) differingKeys() (keys [][]byte) {
+func (f *faultFleet) differingKeys() (keys [][]byte) {
 	e, found, err := f.full()[0].audit.Evidence(f.ctx, f.shard)
 	require.NoError(f, err)
 	require.True(f, found)
@@ -128,7 +111,7 @@ func (f pairFleet) differingKeys() (keys [][]byte) {
 }
 
 // readLate has group "late" read the first messages, at whichever host hands them out. None may be altered.
-func (f pairFleet) readLate() {
+func (f *faultFleet) readLate() {
 	seen := map[queue.Address]bool{}
 	lease := time.Second
 	f.eventually("group late gets the first messages", func() bool {
@@ -157,14 +140,14 @@ func TestAlteredPairIsFoundIsolatedAndHealed(t *testing.T) {
 		"missing on the leader of two":   {full: 2, leader: dropPair},
 		"two of three":                   {full: 3, leader: garblePair, follower: dropPair},
 	} {
-		t.Run(name, func(t *testing.T) {
+		fleettest.Case(t, name, func(t *testing.T) {
 			f := openPairFleet(t, layoutOf{full: c.full})
 			wrong, leader := map[*Node]queue.ReplicaID{}, f.awaitLeader(nil)
 			follower := slices.DeleteFunc(f.full(), func(n *Node) bool { return n == leader })[0]
 			var keys [][]byte
 			for n, edit := range map[*Node]pairEdit{leader: c.leader, follower: c.follower} {
 				if edit != nil {
-					wrong[n], keys = f.replicaOn(n), append(keys, f.alter(n, uint64(len(keys)+1), edit))
+					wrong[n], keys = f.replicaID(n), append(keys, f.alter(n, uint64(len(keys)+1), edit))
 				}
 			}
 			r := f.compare()
@@ -198,21 +181,25 @@ func TestAlteredPairIsFoundIsolatedAndHealed(t *testing.T) {
 }
 
 func TestSoundReplicasThatDifferWaitForTheOperator(t *testing.T) {
+	fleettest.Run(t, testSoundReplicasThatDifferWaitForTheOperator)
+}
+
+func testSoundReplicasThatDifferWaitForTheOperator(t *testing.T) {
 	f := openPairFleet(t, layoutOf{full: 2})
 	wrong := f.awaitLeader(nil)
-	old, key := f.replicaOn(wrong), f.alter(wrong, 1, forgePair)
+	old, key := f.replicaID(wrong), f.alter(wrong, 1, forgePair)
 	for range 2 {
 		require.Equal(t, swarm.VerdictUndecided, f.compare().Verdict)
 		f.load.goesOn()
 		require.Empty(t, wrong.raft.Planned())
-		require.Equal(t, old, f.replicaOn(wrong))
+		require.Equal(t, old, f.replicaID(wrong))
 	}
 	require.Equal(t, [][]byte{key}, f.differingKeys())
 	f.eventually("the rebuild is accepted", func() bool { return wrong.RebuildReplica(f.ctx, f.shard, wrong.id) == nil })
 	f.awaitRebuilt(wrong, old)
 	require.Equal(t, swarm.VerdictEqual, f.compare().Verdict)
 	for _, n := range f.full() {
-		require.Zero(t, n.raft.Standing(f.shard, f.replicaOn(n)))
+		require.Zero(t, n.raft.Standing(f.shard, f.replicaID(n)))
 	}
 	f.readLate()
 	f.load.end()
@@ -220,10 +207,14 @@ func TestSoundReplicasThatDifferWaitForTheOperator(t *testing.T) {
 
 // A replay of the log would bring back the side that the operator has discarded.
 func TestRebuildCopiesTheSideThatWasKept(t *testing.T) {
+	fleettest.Run(t, testRebuildCopiesTheSideThatWasKept)
+}
+
+func testRebuildCopiesTheSideThatWasKept(t *testing.T) {
 	f := openPairFleet(t, layoutOf{full: 2})
 	f.load.end()
 	discarded := f.awaitLeader(nil)
-	old := f.replicaOn(discarded)
+	old := f.replicaID(discarded)
 	f.alter(f.nodes[2-discarded.id], 1, forgePair)
 	require.Equal(t, swarm.VerdictUndecided, f.compare().Verdict)
 	f.eventually("the rebuild is accepted", func() bool {
@@ -277,13 +268,13 @@ func (c trappedCalls) RoundTrip(r *http.Request) (*http.Response, error) {
 func TestInterruptedRoundIsRepeated(t *testing.T) {
 	for _, op := range []string{"digest", "inspect", "page", "save_evidence"} {
 		for _, who := range []string{"leader", "suspect"} {
-			t.Run(fmt.Sprintf("%s restarts at %s", who, op), func(t *testing.T) {
+			fleettest.Case(t, fmt.Sprintf("%s restarts at %s", who, op), func(t *testing.T) {
 				trap := &roundTrap{text: `"op":"` + op, reached: make(chan struct{}), release: make(chan struct{})}
 				f := openPairFleet(t, layoutOf{full: 3,
 					config: func(c *Config) { c.AntiEntropy.Interval = time.Second },
 					adjust: func(c *host.Config) { c.Faults = trappedFaults{c.Faults, trap} }})
 				wrong := f.follower()
-				old := f.replicaOn(wrong)
+				old := f.replicaID(wrong)
 				trap.armed.Store(true)
 				f.alter(wrong, 1, forgePair)
 				// If the suspect has become the leader, its own evidence takes no call.
@@ -319,7 +310,9 @@ func isDone(c <-chan struct{}) bool {
 	}
 }
 
-func TestRoundOnALowDisk(t *testing.T) {
+func TestRoundOnALowDisk(t *testing.T) { fleettest.Run(t, testRoundOnALowDisk) }
+
+func testRoundOnALowDisk(t *testing.T) {
 	f := openPairFleet(t, layoutOf{full: 3})
 	f.load.end()
 	restart := func(lowSpaceBytes uint64) *Node {
@@ -328,7 +321,7 @@ func TestRoundOnALowDisk(t *testing.T) {
 		f.start(2)
 		return f.nodes[2]
 	}
-	old, key := f.replicaOn(f.nodes[2]), f.alter(f.nodes[2], 1, forgePair)
+	old, key := f.replicaID(f.nodes[2]), f.alter(f.nodes[2], 1, forgePair)
 	wrong := restart(1 << 62)
 	f.eventually("all hosts know of the low disk", func() bool {
 		return !slices.ContainsFunc(f.full(), func(n *Node) bool {

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/backup"
 	"github.com/tierq/tierq/queue"
@@ -141,8 +142,10 @@ func fill(ctx context.Context, t *testing.T, d *Dev, c *client.Client, name stri
 }
 
 // TestBackup saves a queue, publishes more, restores it under another name with a break in between, and finds what was saved.
-func TestBackup(t *testing.T) {
-	d, ctx := devFleet(t, time.Minute)
+func TestBackup(t *testing.T) { fleettest.Run(t, testBackup) }
+
+func testBackup(t *testing.T) {
+	d, ctx := devFleet(t)
 	c := newClient(t, d, client.Options{})
 	receipt := fill(ctx, t, d, c, "orders")
 	var want contents
@@ -249,15 +252,13 @@ func copyDir(t *testing.T, from string) string {
 
 // TestForcedRecovery: the host with the newest copy of everything, the catalog's too, is gone for good. What the other full host has is
 // taken to a new fleet, within what was told to be lost.
-func TestForcedRecovery(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	t.Parallel()
+func TestForcedRecovery(t *testing.T) { fleettest.Run(t, testForcedRecovery) }
+
+func testForcedRecovery(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 	defer cancel()
 	dir := t.TempDir()
-	d := openDev(t, dir)
+	d, _ := devFleet(t, inDir(dir))
 	c := newClient(t, d, client.Options{})
 	receipt := fill(ctx, t, d, c, "orders")
 	producer := queue.Producer{Kind: queue.ProducerClient, ID: 9}
@@ -316,7 +317,7 @@ func TestForcedRecovery(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, s.Last, m.Queues[0].Partitions[0].Salvaged.LastIndex)
 
-	fresh := openDev(t, t.TempDir())
+	fresh, _ := devFleet(t)
 	defer func() { require.NoError(t, fresh.Close()) }()
 	nc := newClient(t, fresh, client.Options{})
 	_, err = backup.Restore(ctx, nc, out, backup.RestoreOptions{})
@@ -338,22 +339,20 @@ func TestForcedRecovery(t *testing.T) {
 
 // TestForcedRecoveryInPlace: the catalog still has its quorum, and a queue has lost the host with its newest copy. What the other full host
 // has takes the queue's place, on hosts that are left.
-func TestForcedRecoveryInPlace(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	t.Parallel()
+func TestForcedRecoveryInPlace(t *testing.T) { fleettest.Run(t, testForcedRecoveryInPlace) }
+
+func testForcedRecoveryInPlace(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 	defer cancel()
-	f := openHosts(ctx, t, RoleFull, RoleFull, RoleFull, RoleWitness)
+	f := openFleet(t, layoutOf{full: 3, witnesses: 1}, time.Minute)
 	publish := func(body string) uint64 { // by a client of its own: a host waits for open streams when it stops
-		c := newClient(t, &Dev{Nodes: f.running()}, client.Options{})
+		c := newClient(t, f.dev(), client.Options{})
 		reply, err := c.Publish(ctx, "orders", client.Message{Body: []byte(body)})
 		require.NoError(t, err)
 		require.NoError(t, c.Close(ctx))
 		return reply[0].Address
 	}
-	c := newClient(t, &Dev{Nodes: f.running()}, client.Options{})
+	c := newClient(t, f.dev(), client.Options{})
 	_, err := c.CreateQueue(ctx, &tierqv1.CreateQueueRequest{Name: "orders", Replicas: 2, Witnesses: 1})
 	require.NoError(t, err)
 	kept := publish("kept")
@@ -367,9 +366,9 @@ func TestForcedRecoveryInPlace(t *testing.T) {
 	}
 	require.Len(t, full, 2)
 	survivor, gone := full[0], full[1]
-	f.stop(survivor)
+	f.stop(f.indexOf(survivor))
 	publish("lost")
-	f.stop(gone)
+	f.stop(f.indexOf(gone))
 	require.NoError(t, os.RemoveAll(f.configs[gone-1].Data))
 
 	p, err := backup.OpenPlan(f.configs[survivor-1].Data, nil, "", []string{"orders"})
@@ -378,9 +377,9 @@ func TestForcedRecoveryInPlace(t *testing.T) {
 	_, err = p.Save(out, nil)
 	require.NoError(t, err)
 	require.NoError(t, p.Close())
-	f.start(survivor)
-	require.NoError(t, f.nodes[survivor].AwaitReady(ctx))
-	_, err = f.nodes[survivor].RemoveHost(ctx, gone, true)
+	f.start(f.indexOf(survivor))
+	require.NoError(t, f.nodes[survivor-1].AwaitReady(ctx))
+	_, err = f.nodes[survivor-1].RemoveHost(ctx, gone, true)
 	require.NoError(t, err)
 	before, err := c.SnapshotQueue(ctx, "orders")
 	require.NoError(t, err)
@@ -392,58 +391,4 @@ func TestForcedRecoveryInPlace(t *testing.T) {
 	require.Len(t, got, 2)
 	require.Equal(t, "kept", string(got[0].Body))
 	require.Equal(t, "after", string(got[1].Body))
-}
-
-// hosts is a fleet whose hosts stop and start one by one.
-type hosts struct {
-	t       *testing.T
-	configs []Config
-	nodes   map[uint64]*Node
-}
-
-func openHosts(ctx context.Context, t *testing.T, roles ...Role) *hosts {
-	t.Helper()
-	f := &hosts{t: t, nodes: map[uint64]*Node{}}
-	ports, err := FreePorts(3 * len(roles))
-	require.NoError(t, err)
-	var list []HostConfig
-	for i, role := range roles {
-		h := HostConfig{ID: uint64(i + 1), Role: role, Raft: addr(ports[3*i]), Peer: addr(ports[3*i+1]), Domain: string(rune('a' + i))}
-		if role == RoleFull {
-			h.API = addr(ports[3*i+2])
-		}
-		list = append(list, h)
-	}
-	dir := t.TempDir()
-	for _, h := range list {
-		f.configs = append(f.configs, Config{Host: h.ID, Data: filepath.Join(dir, itoa(h.ID)), Hosts: list, Admin: "off"})
-		f.start(h.ID)
-	}
-	t.Cleanup(func() { _ = (&Dev{Nodes: f.running()}).Close() })
-	for _, n := range f.running() {
-		require.NoError(t, n.AwaitReady(ctx))
-	}
-	return f
-}
-
-func (f *hosts) running() (list []*Node) {
-	for _, c := range f.configs {
-		if n := f.nodes[c.Host]; n != nil {
-			list = append(list, n)
-		}
-	}
-	return list
-}
-
-func (f *hosts) start(id uint64) {
-	f.t.Helper()
-	n, err := Open(f.configs[id-1], Listeners{}, testLog(f.t, zapLevel))
-	require.NoError(f.t, err)
-	f.nodes[id] = n
-}
-
-func (f *hosts) stop(id uint64) {
-	f.t.Helper()
-	require.NoError(f.t, f.nodes[id].stop())
-	delete(f.nodes, id)
 }

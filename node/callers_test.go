@@ -16,6 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
@@ -30,7 +32,7 @@ type (
 
 // rawHTTP2 returns a client of the first host that sends a header with each call.
 func (f *partitionFleet) rawHTTP2(header, value string) (*http.Client, string) {
-	transport := &http.Transport{Protocols: new(http.Protocols)}
+	transport := &http.Transport{DialContext: network.DialHTTP, Protocols: new(http.Protocols)}
 	transport.Protocols.SetUnencryptedHTTP2(true)
 	f.Cleanup(transport.CloseIdleConnections)
 	return &http.Client{Transport: withHeader{transport, header, value}}, "http://" + f.d.Nodes[0].APIAddr().String()
@@ -82,7 +84,7 @@ func (f *partitionFleet) comeAgain(name string, n int) {
 // excused waits until the first host has marked n leases as seen by no handler: their end costs no attempt.
 func (f *partitionFleet) excused(n float64) {
 	marked := func() bool { return f.counted("tierq_messages_settled_total", api.SettleUnseen.String()) == n }
-	require.Eventually(f, marked, time.Minute, 10*time.Millisecond)
+	fleettest.Await(f, marked)
 }
 
 // counted returns a counter of the first host by the value of its only label; -1 if there is no such series.
@@ -98,13 +100,15 @@ func (f *partitionFleet) counted(name, label string) float64 {
 	return -1
 }
 
-func TestLeasesGoBackInEveryTenant(t *testing.T) {
-	d, ctx := steadyFleet(t)
+func TestLeasesGoBackInEveryTenant(t *testing.T) { fleettest.Run(t, testLeasesGoBackInEveryTenant) }
+
+func testLeasesGoBackInEveryTenant(t *testing.T) {
+	d, ctx := devFleet(t)
 	ctx = inTenant(t, ctx, d.Nodes)
 	run := func(name string, partitions uint32, test func(*partitionFleet, tierqv1connect.StreamServiceClient)) {
 		t.Run(name, func(t *testing.T) {
 			f := &partitionFleet{T: t, d: d, ctx: ctx}
-			f.c = f.client(patientClient)
+			f.c = f.client(client.Options{})
 			f.oneAttempt(name, partitions)
 			f.publishEmpty(name, 10)
 			test(f, tierqv1connect.NewStreamServiceClient(f.rawHTTP2("Tierq-Tenant", testTenant)))
@@ -132,7 +136,7 @@ func TestLeasesGoBackInEveryTenant(t *testing.T) {
 		consumer.Go(func() { _ = f.c.Consume(ctx, "windows", "g", handle, client.ConsumeOptions{MaxInFlight: 16}) })
 		for sent := int64(60); sent <= 1010; sent += 50 { // Each batch makes the client move its window.
 			f.publishEmpty("windows", 50)
-			require.Eventually(f, func() bool { return handled.Load() == sent }, time.Minute, time.Millisecond)
+			fleettest.Await(f, func() bool { return handled.Load() == sent })
 		}
 	})
 }
@@ -153,15 +157,16 @@ func publishOnStream(stream *publishStream, name string) error {
 // publishing opens a stream that has published a message.
 func (f *partitionFleet) publishing(streams tierqv1connect.StreamServiceClient, name string) *publishStream {
 	stream := streams.PublishStream(f.ctx)
-	require.Eventually(f, func() bool { return publishOnStream(stream, name) == nil }, time.Minute, 10*time.Millisecond)
+	fleettest.Await(f, func() bool { return publishOnStream(stream, name) == nil })
 	return stream
 }
 
-func TestRevokedTokenEndsItsCalls(t *testing.T) {
-	d, ctx := steadyFleet(t, wantTokens(t))
+func TestRevokedTokenEndsItsCalls(t *testing.T) { fleettest.Run(t, testRevokedTokenEndsItsCalls) }
+
+func testRevokedTokenEndsItsCalls(t *testing.T) {
+	d, ctx := devFleet(t, wantTokens(t))
 	f := &partitionFleet{T: t, d: d, ctx: inTenant(t, ctx, d.Nodes)}
-	o := patientClient
-	o.Token = operatorToken
+	o := client.Options{Token: operatorToken}
 	f.c = f.client(o)
 	f.oneAttempt("held", 1)
 	f.oneAttempt("idle", 1)
@@ -171,7 +176,7 @@ func TestRevokedTokenEndsItsCalls(t *testing.T) {
 		made, err := f.c.CreateToken(ctx, &tierqv1.Token{Tenant: testTenant, Roles: []string{"admin"}})
 		require.NoError(t, err)
 		for _, n := range d.Nodes[:2] {
-			require.Eventually(t, func() bool { _, ok := n.access.Bearer(made.Token); return ok }, time.Minute, time.Millisecond)
+			fleettest.Await(t, func() bool { _, ok := n.access.Bearer(made.Token); return ok })
 		}
 		return made
 	}
@@ -186,7 +191,8 @@ func TestRevokedTokenEndsItsCalls(t *testing.T) {
 			connect.NewRequest(&tierqv1.ReceiveRequest{Queue: "idle", Group: "g", WaitMs: proto.Uint32(20_000)}))
 		return err
 	}
-	http1 := &http.Client{Transport: withHeader{&http.Transport{}, "Authorization", "Bearer " + revoked.Token}}
+	plain := &http.Transport{DialContext: network.DialHTTP}
+	http1 := &http.Client{Transport: withHeader{plain, "Authorization", "Bearer " + revoked.Token}}
 	worker := f.client(client.Options{Token: revoked.Token})
 	calls := map[string]func() error{
 		"publish stream":     func() error { _, err := publisher.Receive(); return err },
@@ -202,21 +208,23 @@ func TestRevokedTokenEndsItsCalls(t *testing.T) {
 	for name, call := range calls {
 		go func() { ends <- fmt.Errorf("%s: %w", name, call()) }()
 	}
-	require.Eventually(t, func() bool {
+	fleettest.Await(t, func() bool {
 		groups, err := d.Nodes[0].ListGroups(f.ctx, "idle", nil)
 		return err == nil && groups[0].Waiting == 3
-	}, time.Minute, 5*time.Millisecond)
+	})
 
 	require.NoError(t, f.c.RevokeToken(ctx, revoked.Id))
 	for range calls {
 		require.ErrorContains(t, <-ends, "AUTH_FAILED")
 	}
 	f.excused(9)
-	require.Eventually(t, func() bool { return publishOnStream(kept, "written") == nil }, time.Minute, time.Millisecond)
+	fleettest.Await(t, func() bool { return publishOnStream(kept, "written") == nil })
 }
 
-func TestTenantsAreToldApart(t *testing.T) {
-	d, ctx := steadyFleet(t)
+func TestTenantsAreToldApart(t *testing.T) { fleettest.Run(t, testTenantsAreToldApart) }
+
+func testTenantsAreToldApart(t *testing.T) {
+	d, ctx := devFleet(t)
 	as := func(t *testing.T, tenant string) *partitionFleet {
 		f := &partitionFleet{T: t, d: d, ctx: ctx}
 		f.c = f.client(client.Options{Tenant: tenant})

@@ -15,6 +15,7 @@ import (
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/swarm"
@@ -25,9 +26,9 @@ const (
 	fleetBacklog = 6 << 20
 )
 
-// catchUpFleet has a short log, and a backlog that group "unread" keeps.
-type catchUpFleet struct {
-	comparedFleet
+// catchUpCase has a short log, and a backlog that group "unread" keeps.
+type catchUpCase struct {
+	*faultFleet
 	producer uint64
 	noise    *rand.ChaCha8
 	// A fetch of host pausing stops before its switch, and sets paused. A fetch of host failing fails.
@@ -38,7 +39,7 @@ type catchUpFleet struct {
 
 type steeredFetcher struct {
 	host.Fetcher
-	f  *catchUpFleet
+	f  *catchUpCase
 	id uint64
 }
 
@@ -55,10 +56,10 @@ func (s steeredFetcher) Fetch(ctx context.Context, o host.FetchOrder) (host.Fetc
 	return got, err
 }
 
-func openCatchUpFleet(t *testing.T, full int, adjust func(*host.Config)) *catchUpFleet {
-	f := &catchUpFleet{producer: 100, noise: rand.NewChaCha8([32]byte{}),
+func openCatchUpCase(t *testing.T, full int, adjust func(*host.Config)) *catchUpCase {
+	f := &catchUpCase{producer: 100, noise: rand.NewChaCha8([32]byte{}),
 		proofs: &roundTrap{text: `"op":"conclude`, reached: make(chan struct{}), release: make(chan struct{})}}
-	f.comparedFleet = openComparedFleet(t, layoutOf{full: full, adjust: func(c *host.Config) {
+	f.faultFleet = openComparedFleet(t, layoutOf{full: full, adjust: func(c *host.Config) {
 		c.SnapshotEntries, c.MinFetchBytes, c.Faults = shortLog, 1<<20, trappedFaults{c.Faults, f.proofs}
 		if c.Fetcher = (steeredFetcher{c.Fetcher, f, c.HostID}); adjust != nil {
 			adjust(c)
@@ -74,7 +75,7 @@ func openCatchUpFleet(t *testing.T, full int, adjust func(*host.Config)) *catchU
 }
 
 // fill publishes a backlog with keys, dedup ids, delays and times to live.
-func (f *catchUpFleet) fill() {
+func (f *catchUpCase) fill() {
 	random, later := rand.New(f.noise), queue.Stamp(time.Now().Add(time.Hour).UnixMilli())
 	for range fleetBacklog >> 19 {
 		batch := make([]queue.Message, 128)
@@ -99,7 +100,7 @@ func (f *catchUpFleet) fill() {
 }
 
 // startLoad publishes and consumes behind the backlog.
-func (f *catchUpFleet) startLoad() *traffic {
+func (f *catchUpCase) startLoad() *traffic {
 	f.atSomeHost("group g", func(ctx context.Context, n *Node) error {
 		_, err := n.CreateGroup(ctx,
 			api.CreateGroup{Queue: "q", Name: "g", Start: queue.Start{Kind: queue.StartLatest}, OperationID: 1})
@@ -109,7 +110,7 @@ func (f *catchUpFleet) startLoad() *traffic {
 }
 
 // pass commits entries that need no second data copy.
-func (f *catchUpFleet) pass(entries int) {
+func (f *catchUpCase) pass(entries int) {
 	for range entries {
 		f.atSomeHost("an entry", func(ctx context.Context, _ *Node) error {
 			_, err := auditHost{f.awaitLeader(nil)}.Propose(ctx, f.shard, 0)
@@ -118,7 +119,7 @@ func (f *catchUpFleet) pass(entries int) {
 	}
 }
 
-func (f *catchUpFleet) holders() []*Node {
+func (f *catchUpCase) holders() []*Node {
 	return slices.DeleteFunc(f.full(), func(n *Node) bool {
 		p, _ := n.member.View().Placement(f.shard)
 		r, ok := p.OnHost(n.id)
@@ -126,18 +127,18 @@ func (f *catchUpFleet) holders() []*Node {
 	})
 }
 
-func (f *catchUpFleet) marks(n *Node) host.LogMarks {
+func (f *catchUpCase) marks(n *Node) host.LogMarks {
 	marks, _ := n.raft.LogMarks(f.shard)
 	return marks
 }
 
-func (f *catchUpFleet) someFollower() *Node {
+func (f *catchUpCase) someFollower() *Node {
 	leader := f.awaitLeader(nil)
 	return slices.DeleteFunc(f.holders(), func(n *Node) bool { return n == leader })[0]
 }
 
 // leaveBehind stops a host until no log reaches its replica, and returns the host's id.
-func (f *catchUpFleet) leaveBehind(n *Node) uint64 {
+func (f *catchUpCase) leaveBehind(n *Node) uint64 {
 	f.stop(int(n.id - 1))
 	f.pass(1)
 	last := f.marks(f.awaitLeader(nil)).Last
@@ -149,13 +150,13 @@ func (f *catchUpFleet) leaveBehind(n *Node) uint64 {
 	return n.id
 }
 
-func (f *catchUpFleet) bringBack(id uint64) *Node {
+func (f *catchUpCase) bringBack(id uint64) *Node {
 	f.start(int(id - 1))
 	return f.nodes[id-1]
 }
 
 // settle waits until every replica has what was committed before, and serves.
-func (f *catchUpFleet) settle() {
+func (f *catchUpCase) settle() {
 	f.Helper()
 	f.pass(1)
 	applied := f.stateOn(f.awaitLeader(nil)).Meta().Applied
@@ -167,18 +168,18 @@ func (f *catchUpFleet) settle() {
 	})
 }
 
-func (f *catchUpFleet) streamed() (bytes uint64) {
+func (f *catchUpCase) streamed() (bytes uint64) {
 	for _, n := range f.full() {
 		bytes += n.raft.CatchUpStats().StreamedBytes
 	}
 	return bytes
 }
 
-func (f *catchUpFleet) lead(n *Node) {
+func (f *catchUpCase) lead(n *Node) {
 	f.atSomeHost("another leader", func(ctx context.Context, at *Node) error { return at.MoveLeader(ctx, f.shard, n.id) })
 }
 
-func (f *catchUpFleet) requireFetched(n *Node) {
+func (f *catchUpCase) requireFetched(n *Node) {
 	f.Helper()
 	f.settle()
 	require.Positive(f, n.raft.CatchUpStats().Fetched)
@@ -197,7 +198,7 @@ func (f *faultFleet) awaitEvent(n *Node, name string) map[string]string {
 	return found[0].Details
 }
 
-func (f *catchUpFleet) requireFetchedLittle(n *Node) {
+func (f *catchUpCase) requireFetchedLittle(n *Node) {
 	var fetched int
 	_, err := fmt.Sscan(f.awaitEvent(n, "catch-up-switched")["fetched_bytes"], &fetched)
 	require.NoError(f, err)
@@ -222,10 +223,9 @@ func (f *faultFleet) awaitHealed(n *Node, id queue.ReplicaID) {
 }
 
 func TestVoterFetchesWhatItLacks(t *testing.T) {
-	t.Parallel()
 	for _, full := range []int{2, 3} {
-		t.Run(fmt.Sprint(full, " full hosts"), func(t *testing.T) {
-			f := openCatchUpFleet(t, full, nil)
+		fleettest.Case(t, fmt.Sprint(full, " full hosts"), func(t *testing.T) {
+			f := openCatchUpCase(t, full, nil)
 			load := f.startLoad()
 			n := f.bringBack(f.leaveBehind(f.someFollower()))
 			f.requireFetched(n)
@@ -237,15 +237,21 @@ func TestVoterFetchesWhatItLacks(t *testing.T) {
 	}
 }
 
-func TestFetchNeedsNoQuorum(t *testing.T) {
-	f := openCatchUpFleet(t, 2, nil)
+func TestFetchNeedsNoQuorum(t *testing.T) { fleettest.Run(t, testFetchNeedsNoQuorum) }
+
+func testFetchNeedsNoQuorum(t *testing.T) {
+	f := openCatchUpCase(t, 2, nil)
 	away := f.leaveBehind(f.someFollower())
 	f.stop(2)
 	f.requireFetched(f.bringBack(away))
 }
 
 func TestNewMemberFetchesThoughTheLogIsWhole(t *testing.T) {
-	f := openCatchUpFleet(t, 3, func(c *host.Config) { c.SnapshotEntries = 1e6 })
+	fleettest.Run(t, testNewMemberFetchesThoughTheLogIsWhole)
+}
+
+func testNewMemberFetchesThoughTheLogIsWhole(t *testing.T) {
+	f := openCatchUpCase(t, 3, func(c *host.Config) { c.SnapshotEntries = 1e6 })
 	load := f.startLoad()
 	n := f.rebuildFollower()
 	f.requireFetched(n)
@@ -255,7 +261,11 @@ func TestNewMemberFetchesThoughTheLogIsWhole(t *testing.T) {
 }
 
 func TestHoldOutlivesManyCutsAndTheLeader(t *testing.T) {
-	f := openCatchUpFleet(t, 3, nil)
+	fleettest.Run(t, testHoldOutlivesManyCutsAndTheLeader)
+}
+
+func testHoldOutlivesManyCutsAndTheLeader(t *testing.T) {
+	f := openCatchUpCase(t, 3, nil)
 	load := f.startLoad()
 	f.pausing.Store(f.leaveBehind(f.someFollower()))
 	next := f.someFollower()
@@ -275,7 +285,11 @@ func TestHoldOutlivesManyCutsAndTheLeader(t *testing.T) {
 }
 
 func TestMembershipChangesDuringAFetch(t *testing.T) {
-	f := openCatchUpFleet(t, 4, nil)
+	fleettest.Run(t, testMembershipChangesDuringAFetch)
+}
+
+func testMembershipChangesDuringAFetch(t *testing.T) {
+	f := openCatchUpCase(t, 4, nil)
 	require.Len(t, f.holders(), 3)
 	f.pausing.Store(f.leaveBehind(f.someFollower()))
 	leaving := f.someFollower()
@@ -292,7 +306,11 @@ func TestMembershipChangesDuringAFetch(t *testing.T) {
 }
 
 func TestMoveKeepsTheOldReplicaUntilTheProof(t *testing.T) {
-	f := openCatchUpFleet(t, 4, nil)
+	fleettest.Run(t, testMoveKeepsTheOldReplicaUntilTheProof)
+}
+
+func testMoveKeepsTheOldReplicaUntilTheProof(t *testing.T) {
+	f := openCatchUpCase(t, 4, nil)
 	leaving := f.someFollower()
 	f.proofs.armed.Store(true)
 	f.atSomeHost("a drain", func(ctx context.Context, at *Node) error { return at.DrainHost(ctx, leaving.id, false) })
@@ -307,7 +325,11 @@ func TestMoveKeepsTheOldReplicaUntilTheProof(t *testing.T) {
 }
 
 func TestUnprovenReplicaServesOnlyAlone(t *testing.T) {
-	f := openCatchUpFleet(t, 2, nil)
+	fleettest.Run(t, testUnprovenReplicaServesOnlyAlone)
+}
+
+func testUnprovenReplicaServesOnlyAlone(t *testing.T) {
+	f := openCatchUpCase(t, 2, nil)
 	f.proofs.text = `"op":"digest`
 	f.proofs.armed.Store(true)
 	n := f.bringBack(f.leaveBehind(f.someFollower()))
@@ -332,9 +354,13 @@ func TestUnprovenReplicaServesOnlyAlone(t *testing.T) {
 }
 
 func TestProofFindsAWrongRecordThatWasReused(t *testing.T) {
-	f := openCatchUpFleet(t, 3, nil)
+	fleettest.Run(t, testProofFindsAWrongRecordThatWasReused)
+}
+
+func testProofFindsAWrongRecordThatWasReused(t *testing.T) {
+	f := openCatchUpCase(t, 3, nil)
 	load, n := f.startLoad(), f.someFollower()
-	pairFleet{f.faultFleet, load}.alter(n, f.inPlace(n), forgePair)
+	f.alter(n, f.inPlace(n), forgePair)
 	n = f.bringBack(f.leaveBehind(n))
 	f.awaitHealed(n, f.replicaID(n))
 	f.requireEqual()
@@ -342,7 +368,7 @@ func TestProofFindsAWrongRecordThatWasReused(t *testing.T) {
 }
 
 // inPlace returns the address of a message that is not parked.
-func (f *catchUpFleet) inPlace(n *Node) uint64 {
+func (f *catchUpCase) inPlace(n *Node) uint64 {
 	for a := uint64(1); ; a++ {
 		_, found, err := f.stateOn(n).Shard().Get([]byte{2, 0, 0, 0, 0, 0, 0, 0, byte(a)})
 		if require.NoError(f, err); found {
@@ -351,10 +377,12 @@ func (f *catchUpFleet) inPlace(n *Node) uint64 {
 	}
 }
 
-func TestHealMovesOnlyWhatDiffers(t *testing.T) {
-	f := openCatchUpFleet(t, 3, nil)
+func TestHealMovesOnlyWhatDiffers(t *testing.T) { fleettest.Run(t, testHealMovesOnlyWhatDiffers) }
+
+func testHealMovesOnlyWhatDiffers(t *testing.T) {
+	f := openCatchUpCase(t, 3, nil)
 	load, n := f.startLoad(), f.someFollower()
-	pairFleet{f.faultFleet, load}.alter(n, f.inPlace(n), forgePair)
+	f.alter(n, f.inPlace(n), forgePair)
 	require.Equal(t, swarm.VerdictDivergent, f.verdict().Verdict)
 	f.awaitHealed(n, f.replicaID(n))
 	f.requireFetchedLittle(n)
@@ -363,11 +391,15 @@ func TestHealMovesOnlyWhatDiffers(t *testing.T) {
 }
 
 func TestFailedHealFallsBackToARebuildAndAStream(t *testing.T) {
-	f := openCatchUpFleet(t, 2, nil)
+	fleettest.Run(t, testFailedHealFallsBackToARebuildAndAStream)
+}
+
+func testFailedHealFallsBackToARebuildAndAStream(t *testing.T) {
+	f := openCatchUpCase(t, 2, nil)
 	load, n := f.startLoad(), f.someFollower()
 	old := f.replicaID(n)
 	f.failing.Store(n.id)
-	pairFleet{f.faultFleet, load}.alter(n, f.inPlace(n), garblePair)
+	f.alter(n, f.inPlace(n), garblePair)
 	require.Equal(t, swarm.VerdictDivergent, f.verdict().Verdict)
 	f.awaitSuccessor(n, old)
 	f.settle()
@@ -377,10 +409,12 @@ func TestFailedHealFallsBackToARebuildAndAStream(t *testing.T) {
 	load.end()
 }
 
-func TestStreamEndsAFetch(t *testing.T) {
-	f := openCatchUpFleet(t, 3, func(c *host.Config) {
+func TestStreamEndsAFetch(t *testing.T) { fleettest.Run(t, testStreamEndsAFetch) }
+
+func testStreamEndsAFetch(t *testing.T) {
+	f := openCatchUpCase(t, 3, func(c *host.Config) {
 		if c.HostID == 1 {
-			c.Fetcher, c.ElectionTicks = nil, 200 // the host leads only when it is asked to
+			c.Fetcher = nil
 		}
 	})
 	f.lead(f.nodes[1])
@@ -397,8 +431,10 @@ func TestStreamEndsAFetch(t *testing.T) {
 	f.requireEqual()
 }
 
-func TestFetchWaitsForRoom(t *testing.T) {
-	f := openCatchUpFleet(t, 3, nil)
+func TestFetchWaitsForRoom(t *testing.T) { fleettest.Run(t, testFetchWaitsForRoom) }
+
+func testFetchWaitsForRoom(t *testing.T) {
+	f := openCatchUpCase(t, 3, nil)
 	away := f.leaveBehind(f.someFollower())
 	f.fill()
 	f.configs[away-1].LowSpaceBytes = 1 << 62
@@ -415,14 +451,16 @@ func TestFetchWaitsForRoom(t *testing.T) {
 	f.requireFetched(f.bringBack(away))
 }
 
-func TestHealWaitsForRoom(t *testing.T) {
-	f := openCatchUpFleet(t, 3, nil)
+func TestHealWaitsForRoom(t *testing.T) { fleettest.Run(t, testHealWaitsForRoom) }
+
+func testHealWaitsForRoom(t *testing.T) {
+	f := openCatchUpCase(t, 3, nil)
 	f.stop(2)
 	f.configs[2].LowSpaceBytes = 1 << 62
 	n := f.bringBack(3)
 	f.settle()
 	id := f.replicaID(n)
-	pairFleet{f.faultFleet, &traffic{}}.alter(n, f.inPlace(n), forgePair)
+	f.alter(n, f.inPlace(n), forgePair)
 	require.Equal(t, swarm.VerdictDivergent, f.verdict().Verdict)
 	f.awaitEvent(n, "catch-up-given-up")
 	f.pass(shortLog / 8)
@@ -434,8 +472,10 @@ func TestHealWaitsForRoom(t *testing.T) {
 	f.requireEqual()
 }
 
-func TestDeletedQueueEndsItsFetch(t *testing.T) {
-	f := openCatchUpFleet(t, 2, nil)
+func TestDeletedQueueEndsItsFetch(t *testing.T) { fleettest.Run(t, testDeletedQueueEndsItsFetch) }
+
+func testDeletedQueueEndsItsFetch(t *testing.T) {
+	f := openCatchUpCase(t, 2, nil)
 	f.pausing.Store(f.leaveBehind(f.someFollower()))
 	n := f.bringBack(f.pausing.Load())
 	f.eventually("the fetch waits for its switch", f.paused.Load)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -16,15 +17,13 @@ import (
 
 // TestClockJumps: the clock of a group's home jumps far ahead, then far back. The host stops to serve, another one becomes home, and nothing
 // comes early: no delayed message, and none that a consumer holds. When an operator accepts it, or it is right again, the host is back.
-func TestClockJumps(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	t.Parallel()
+func TestClockJumps(t *testing.T) { fleettest.Run(t, testClockJumps) }
+
+func testClockJumps(t *testing.T) {
 	ahead := make(map[uint64]*atomic.Int64)
-	d := openDevWith(t, t.TempDir(), func(h HostConfig, c *Config) {
+	d, _ := devFleet(t, func(c *Config) {
 		by := new(atomic.Int64)
-		ahead[h.ID] = by
+		ahead[c.Host] = by
 		c.wall = func() time.Time { return time.Now().Add(time.Duration(by.Load())) }
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
@@ -120,10 +119,10 @@ func TestClockJumps(t *testing.T) {
 	}, 30*time.Second, 10*time.Millisecond)
 	ahead[leads.id].Store(int64(3 * time.Hour))
 	shard := must(f, func(n *Node) (api.QueueInfo, error) { return n.LocateQueue(ctx, "q") }).Partitions[0].Shard
-	require.Eventually(t, func() bool {
+	fleettest.Await(t, func() bool {
 		_, at, _, ok := leads.raft.Leader(shard)
 		return ok && at != leads.id
-	}, 60*time.Second, 20*time.Millisecond, "leadership leaves the host whose clock is refused")
+	}, "leadership leaves the host whose clock is refused")
 	require.Eventually(t, func() bool {
 		_, err := publishAnywhere(ctx, d, api.Publish{Queue: "q", Publish: queue.Publish{Messages: []queue.Message{{Body: []byte("after")}}}})
 		return err == nil

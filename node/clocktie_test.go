@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 )
@@ -15,7 +16,6 @@ import (
 // A host starts with a wrong clock while the witness is down, and leads a log. No message ends, neither during the
 // dispute nor once the clock is mended.
 func TestWrongClockInATieEndsNothing(t *testing.T) {
-	t.Parallel()
 	for name, c := range map[string]struct {
 		off  time.Duration
 		both bool // The other host restarts too, so no host has a confirmed time.
@@ -24,10 +24,9 @@ func TestWrongClockInATieEndsNothing(t *testing.T) {
 		"ahead, both start":  {off: 8 * time.Hour, both: true},
 		"behind, both start": {off: -8 * time.Hour, both: true},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		fleettest.Case(t, name, func(t *testing.T) {
 			var off, passed atomic.Int64
-			f := coldFleet{comparedFleet{openFaultFleet(t, layoutOf{full: 2, witnesses: 1, config: func(c *Config) {
+			f := openFaultFleet(t, layoutOf{full: 2, witnesses: 1, config: func(c *Config) {
 				first := c.Host == 1
 				c.SetWallClock(func() time.Time {
 					if first {
@@ -35,7 +34,7 @@ func TestWrongClockInATieEndsNothing(t *testing.T) {
 					}
 					return time.Now().Add(time.Duration(passed.Load()))
 				})
-			}}, 2*time.Minute)}}
+			}}, 2*time.Minute)
 			options := queue.QueueOptions{Mode: queue.ModeLog, RetainMs: 2 * queue.Hour, TTLMs: 2 * queue.Hour}
 			shard := f.createQueue("log", options).Partitions[0].Shard
 			var want uint64
@@ -95,12 +94,15 @@ func TestWrongClockInATieEndsNothing(t *testing.T) {
 
 // A queue was used under a clock that was two hours ahead.
 func TestDueTimesFollowTheWallWhileAShardIsAhead(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testDueTimesFollowTheWallWhileAShardIsAhead)
+}
+
+func testDueTimesFollowTheWallWhileAShardIsAhead(t *testing.T) {
 	var ahead atomic.Int64
 	ahead.Store(int64(2 * time.Hour))
-	f := coldFleet{comparedFleet{openFaultFleet(t, layoutOf{full: 2, witnesses: 1, config: func(c *Config) {
+	f := openFaultFleet(t, layoutOf{full: 2, witnesses: 1, config: func(c *Config) {
 		c.SetWallClock(func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) })
-	}}, 2*time.Minute)}}
+	}}, 2*time.Minute)
 	f.createGroup("q")
 	f.close()
 	ahead.Store(0)

@@ -3,10 +3,10 @@ package node
 import (
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -14,18 +14,20 @@ import (
 
 // TestWhyAHomeCloses: each reason has its own answer, and a stream that was between two receives when its queue was
 // deleted gets nothing of the next queue of that name.
-func TestWhyAHomeCloses(t *testing.T) {
-	d, ctx := devFleet(t, time.Minute)
+func TestWhyAHomeCloses(t *testing.T) { fleettest.Run(t, testWhyAHomeCloses) }
+
+func testWhyAHomeCloses(t *testing.T) {
+	d, ctx := devFleet(t)
 	ctx = inTenant(t, ctx, d.Nodes)
 	f := &adminFleet{t: t, d: d, ctx: ctx}
 	create := func() (shard uint64) {
 		f.create("q", queue.QueueOptions{})
 		q := must(f, func(n *Node) (api.QueueInfo, error) { return n.LocateQueue(ctx, "q") })
 		for _, n := range d.Nodes {
-			require.Eventually(t, func() bool {
+			fleettest.Await(t, func() bool {
 				_, ok := n.member.View().Placement(q.Partitions[0].Shard)
 				return ok
-			}, time.Minute, 5*time.Millisecond)
+			})
 		}
 		return q.Partitions[0].Shard
 	}

@@ -26,7 +26,7 @@ func checking(full int, interval, scrubInterval time.Duration) layoutOf {
 }
 
 // checkedAgain waits until the running hosts have compared and scrubbed their replicas of some shards once more.
-func (f coldFleet) checkedAgain(shards ...uint64) {
+func (f *faultFleet) checkedAgain(shards ...uint64) {
 	since := time.Now()
 	for _, n := range f.full() {
 		for _, shard := range shards {
@@ -38,7 +38,7 @@ func (f coldFleet) checkedAgain(shards ...uint64) {
 	}
 }
 
-func (f coldFleet) keysOn(n *Node) (keys *store.Shard) {
+func (f *faultFleet) keysOn(n *Node) (keys *store.Shard) {
 	f.eventually("the replica has a state", func() (ok bool) {
 		keys, ok = auditHost{n}.stored(f.shard)
 		return ok
@@ -47,13 +47,13 @@ func (f coldFleet) keysOn(n *Node) (keys *store.Shard) {
 }
 
 // storedMessage returns the record of the first message of q, or nil.
-func (f coldFleet) storedMessage(n *Node) []byte {
+func (f *faultFleet) storedMessage(n *Node) []byte {
 	value, _, _ := f.keysOn(n).Get(firstMessageKey)
 	return value
 }
 
 // forgeMessage gives the first message of q another record with a valid checksum, and returns the right record.
-func (f coldFleet) forgeMessage(n *Node) (right []byte) {
+func (f *faultFleet) forgeMessage(n *Node) (right []byte) {
 	keys, right := f.keysOn(n), f.storedMessage(n)
 	b := keys.NewBatch()
 	b.Set(firstMessageKey, forgePair(slices.Clone(right)))
@@ -64,11 +64,9 @@ func (f coldFleet) forgeMessage(n *Node) (right []byte) {
 var firstMessageKey = binary.BigEndian.AppendUint64([]byte{2}, 1)
 
 func TestColdReplicasAreChecked(t *testing.T) {
-	t.Parallel()
-	run, wait := coldCases(t)
-	defer wait()
+	run := coldCases(t)
 
-	run("without a wake or a file, also with a host down", checking(3, time.Second, time.Second), func(f coldFleet) {
+	run("without a wake or a file, also with a host down", checking(3, time.Second, time.Second), func(f *faultFleet) {
 		shards := []uint64{f.shard}
 		for _, p := range f.createQueue("wide", queue.QueueOptions{Partitions: 3}).Partitions {
 			shards = append(shards, p.Shard)
@@ -92,7 +90,7 @@ func TestColdReplicasAreChecked(t *testing.T) {
 		require.True(f, p.Unborn())
 	})
 
-	run("a forged record is outvoted and healed", checking(3, time.Second, time.Hour), func(f coldFleet) {
+	run("a forged record is outvoted and healed", checking(3, time.Second, time.Hour), func(f *faultFleet) {
 		f.send("q", 1, queue.Message{})
 		f.cools()
 		n := f.full()[1]
@@ -102,7 +100,7 @@ func TestColdReplicasAreChecked(t *testing.T) {
 		require.Equal(f, "message 1", f.take("q"))
 	})
 
-	run("a dispute waits for the operator", checking(2, time.Second, time.Hour), func(f coldFleet) {
+	run("a dispute waits for the operator", checking(2, time.Second, time.Hour), func(f *faultFleet) {
 		f.send("q", 1, queue.Message{})
 		f.cools()
 		n := f.full()[1]
@@ -120,7 +118,7 @@ func TestColdReplicasAreChecked(t *testing.T) {
 		require.Equal(f, "message 1", f.take("q"))
 	})
 
-	run("an operator releases what was quarantined while cold", checking(2, time.Hour, time.Hour), func(f coldFleet) {
+	run("an operator releases what was quarantined while cold", checking(2, time.Hour, time.Hour), func(f *faultFleet) {
 		f.send("q", 1, queue.Message{})
 		operator, first, second := f.clientOf(testTenant), f.full()[0], f.full()[1]
 		release := func(n *Node) {
@@ -144,7 +142,7 @@ func TestColdReplicasAreChecked(t *testing.T) {
 		f.requireEqual()
 	})
 
-	run("a flipped bit is found and healed", checking(2, time.Hour, time.Second), func(f coldFleet) {
+	run("a flipped bit is found and healed", checking(2, time.Hour, time.Second), func(f *faultFleet) {
 		body := make([]byte, 8000)
 		_, _ = rand.NewChaCha8([32]byte{}).Read(body)
 		f.send("q", 1, queue.Message{Body: body})
@@ -158,7 +156,7 @@ func TestColdReplicasAreChecked(t *testing.T) {
 		require.Equal(f, string(body), f.take("q"))
 	})
 
-	run("an operator checks and rebuilds", checking(2, time.Hour, time.Hour), func(f coldFleet) {
+	run("an operator checks and rebuilds", checking(2, time.Hour, time.Hour), func(f *faultFleet) {
 		f.send("q", 1, queue.Message{})
 		f.cools()
 		var round swarm.Report

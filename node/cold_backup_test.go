@@ -19,25 +19,25 @@ import (
 	"github.com/tierq/tierq/queue/client"
 )
 
-func (f coldFleet) clientOf(tenant string) *client.Client {
+func (f *faultFleet) clientOf(tenant string) *client.Client {
 	return newClient(f.T, &Dev{Nodes: f.running()}, client.Options{Tenant: tenant})
 }
 
-func (f coldFleet) backups(base string) backup.Fleet {
+func (f *faultFleet) backups(base string) backup.Fleet {
 	return backup.Fleet{Base: base, As: func(_ context.Context, tenant string, do func(backup.Client) error) error {
 		return do(f.clientOf(tenant))
 	}}
 }
 
 // saveAll returns the directory of a verified backup, and its partitions by TENANT/QUEUE.
-func (f coldFleet) saveAll(base string) (dir string, saved map[string][]backup.Partition) {
+func (f *faultFleet) saveAll(base string) (dir string, saved map[string][]backup.Partition) {
 	dir = filepath.Join(f.TempDir(), "backup")
 	_, err := f.backups(base).SaveAll(f.ctx, dir, nil)
 	require.NoError(f, err)
 	return dir, f.verified(dir)
 }
 
-func (f coldFleet) verified(dir string) map[string][]backup.Partition {
+func (f *faultFleet) verified(dir string) map[string][]backup.Partition {
 	m, err := backup.Verify(dir, nil)
 	require.NoError(f, err)
 	saved := map[string][]backup.Partition{}
@@ -47,7 +47,7 @@ func (f coldFleet) verified(dir string) map[string][]backup.Partition {
 	return saved
 }
 
-func (f coldFleet) restoreAs(dir, queueName, as string) {
+func (f *faultFleet) restoreAs(dir, queueName, as string) {
 	fleet := f.backups("")
 	fleet.Tenant = testTenant
 	_, err := fleet.Restore(f.ctx, dir, backup.RestoreOptions{FromTenant: fleet.Tenant, Queue: queueName, As: as})
@@ -55,11 +55,9 @@ func (f coldFleet) restoreAs(dir, queueName, as string) {
 }
 
 func TestColdQueuesAreBackedUp(t *testing.T) {
-	t.Parallel()
-	run, wait := coldCases(t)
-	defer wait()
+	run := coldCases(t)
 
-	run("without a wake or a birth", layoutOf{full: 2, witnesses: 1}, func(f coldFleet) {
+	run("without a wake or a birth", layoutOf{full: 2, witnesses: 1}, func(f *faultFleet) {
 		f.send("q", 1, queue.Message{})
 		f.createQueue("unborn", queue.QueueOptions{Partitions: 3})
 		f.createQueue("late", queue.QueueOptions{})
@@ -101,14 +99,14 @@ func TestColdQueuesAreBackedUp(t *testing.T) {
 		}
 	})
 
-	run("by a client that knows no unborn partition", layoutOf{full: 2, witnesses: 1}, func(f coldFleet) {
+	run("by a client that knows no unborn partition", layoutOf{full: 2, witnesses: 1}, func(f *faultFleet) {
 		f.createQueue("unborn", queue.QueueOptions{})
 		f.atSomeHost("a stream", func(ctx context.Context, n *Node) error {
 			return n.SaveShard(ctx, "unborn", 0, io.Discard)
 		})
 	})
 
-	run("from a stopped host", layoutOf{full: 2, witnesses: 1}, func(f coldFleet) {
+	run("from a stopped host", layoutOf{full: 2, witnesses: 1}, func(f *faultFleet) {
 		f.send("q", 1, queue.Message{})
 		f.createQueue("unborn", queue.QueueOptions{Partitions: 2})
 		f.cools()
@@ -128,7 +126,7 @@ func TestColdQueuesAreBackedUp(t *testing.T) {
 
 	const queues, bound = 36, 16
 	narrow := layoutOf{full: 2, witnesses: 1, config: func(c *Config) { c.Cold.MaxRunning = bound }}
-	run("and restored within the bound of a host", narrow, func(f coldFleet) {
+	run("and restored within the bound of a host", narrow, func(f *faultFleet) {
 		from := f.clientOf(testTenant)
 		require.NoError(f, sidebyside.Do(queues, func(i int) error {
 			name := fmt.Sprint("many-", i)

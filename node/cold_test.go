@@ -16,6 +16,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/faultnet"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
@@ -29,9 +30,7 @@ var (
 )
 
 func TestColdPartitionServes(t *testing.T) {
-	t.Parallel()
-	run, wait := coldCases(t)
-	defer wait()
+	run := coldCases(t)
 	run("wake with a witness", withWitness, coldWakesForCalls)
 	run("wake of three", threeFull, coldWakesForCalls)
 	run("waiting consumer", withWitness, coldConsumerWaits)
@@ -41,9 +40,7 @@ func TestColdPartitionServes(t *testing.T) {
 }
 
 func TestColdPartitionInTrouble(t *testing.T) {
-	t.Parallel()
-	run, wait := coldCases(t)
-	defer wait()
+	run := coldCases(t)
 	run("follower away", withWitness, coldWithoutAFollower)
 	run("follower cut off", threeFull, coldFollowerMissesAWake)
 	run("home down", withWitness, coldHomeIsReplaced)
@@ -56,17 +53,15 @@ func TestColdPartitionInTrouble(t *testing.T) {
 }
 
 func TestColdLimits(t *testing.T) {
-	t.Parallel()
-	run, wait := coldCases(t)
-	defer wait()
+	run := coldCases(t)
 	run("birth", withWitness, coldBirthAtFirstUse)
-	run("birth without the witness", withWitness, func(f coldFleet) { coldBirthWithout(f, 2) })
-	run("birth without a full host", withWitness, func(f coldFleet) { coldBirthWithout(f, 1) })
+	run("birth without the witness", withWitness, func(f *faultFleet) { coldBirthWithout(f, 2) })
+	run("birth without a full host", withWitness, func(f *faultFleet) { coldBirthWithout(f, 1) })
 	run("long log", withWitness, coldCutsItsLog)
 	run("storm", layoutOf{full: 2, witnesses: 1, config: func(c *Config) { c.Cold.MaxRunning = 8 }}, coldStorm)
 }
 
-func coldWakesForCalls(f coldFleet) {
+func coldWakesForCalls(f *faultFleet) {
 	f.send("q", 1, queue.Message{})
 	f.withoutWake(func() {
 		for _, n := range f.full() {
@@ -102,12 +97,12 @@ func coldWakesForCalls(f coldFleet) {
 }
 
 // waitsCold returns once a receive waits at the cold partition, and is counted there.
-func (f coldFleet) waitsCold() {
+func (f *faultFleet) waitsCold() {
 	f.Helper()
 	f.eventually("a receive waits at the cold home", f.hasColdWaiter)
 }
 
-func (f coldFleet) hasColdWaiter() bool {
+func (f *faultFleet) hasColdWaiter() bool {
 	return slices.ContainsFunc(f.full(), func(n *Node) bool {
 		if !n.raft.Cold().Is(f.shard) {
 			return false
@@ -117,7 +112,7 @@ func (f coldFleet) hasColdWaiter() bool {
 	})
 }
 
-func coldConsumerWaits(f coldFleet) {
+func coldConsumerWaits(f *faultFleet) {
 	got := make(chan string)
 	for seq := range queue.Seq(2) { // The second receive begins at a running partition.
 		go func() { got <- f.take("q") }()
@@ -143,7 +138,7 @@ func coldConsumerWaits(f coldFleet) {
 // dueCold is a time that ends when the partition is cold.
 const dueCold = 8 * time.Second
 
-func coldKeepsTime(f coldFleet) {
+func coldKeepsTime(f *faultFleet) {
 	f.createQueue("brief", queue.QueueOptions{TTLMs: uint64(dueCold.Milliseconds())})
 	f.send("brief", 1, queue.Message{})
 	// A slow fleet may reach the due time before it is cold. The next message then has a longer delay.
@@ -164,7 +159,7 @@ func coldKeepsTime(f coldFleet) {
 	})
 }
 
-func coldTakesOptions(f coldFleet) {
+func coldTakesOptions(f *faultFleet) {
 	f.send("q", 1, queue.Message{})
 	f.cools()
 	setPaused := func(paused bool) {
@@ -187,7 +182,7 @@ func coldTakesOptions(f coldFleet) {
 	require.Equal(f, "message 1", f.take("q"))
 }
 
-func coldWaitsForLeases(f coldFleet) {
+func coldWaitsForLeases(f *faultFleet) {
 	f.send("q", 1, queue.Message{})
 	require.Equal(f, "message 1", f.awaitMessage(dueCold/2))
 	f.cools()
@@ -196,7 +191,7 @@ func coldWaitsForLeases(f coldFleet) {
 	require.Equal(f, "message 1", f.take("q"))
 }
 
-func coldWithoutAFollower(f coldFleet) {
+func coldWithoutAFollower(f *faultFleet) {
 	f.cools()
 	f.stop(1)
 	f.send("q", 1, queue.Message{})
@@ -212,7 +207,7 @@ func coldWithoutAFollower(f coldFleet) {
 	require.Equal(f, "message 1", f.take("q"))
 }
 
-func coldFollowerMissesAWake(f coldFleet) {
+func coldFollowerMissesAWake(f *faultFleet) {
 	f.cools()
 	f.deaf(3, faultnet.Rule{Cut: true})
 	f.mute(3, faultnet.Rule{Cut: true})
@@ -229,14 +224,14 @@ func coldFollowerMissesAWake(f coldFleet) {
 	})
 }
 
-func coldHomeIsReplaced(f coldFleet) {
+func coldHomeIsReplaced(f *faultFleet) {
 	f.send("q", 1, queue.Message{})
 	f.cools()
 	f.stop(f.indexOf(f.describeAt(f.nodes[0], "q").Groups[0].HomeHost))
 	require.Equal(f, "message 1", f.take("q"))
 }
 
-func coldConsumerOutlivesItsHome(f coldFleet) {
+func coldConsumerOutlivesItsHome(f *faultFleet) {
 	u := f.user(testTenant)
 	next := u.consume("q")
 	f.waitCold(1)
@@ -248,7 +243,7 @@ func coldConsumerOutlivesItsHome(f coldFleet) {
 	require.Equal(f, "after the loss", next())
 }
 
-func coldForwardsWithoutAHome(f coldFleet) {
+func coldForwardsWithoutAHome(f *faultFleet) {
 	u := f.user(testTenant)
 	u.ensure("two", client.QueueSpec{Partitions: 2}, client.GroupSpec{})
 	_, err := u.c.MoveGroup(f.ctx, "two", "g", 2)
@@ -261,7 +256,7 @@ func coldForwardsWithoutAHome(f coldFleet) {
 	}
 	f.cools()
 	f.stop(1)
-	transport := &http.Transport{}
+	transport := &http.Transport{DialContext: network.DialHTTP}
 	defer transport.CloseIdleConnections()
 	for range 2 { // One long poll must do for each message.
 		url := fmt.Sprintf("http://%s/v1/queues/two/receive?group=g&wait=20s", f.nodes[0].APIAddr())
@@ -273,7 +268,7 @@ func coldForwardsWithoutAHome(f coldFleet) {
 	}
 }
 
-func coldIsDrained(f coldFleet) {
+func coldIsDrained(f *faultFleet) {
 	f.createQueue("unborn", queue.QueueOptions{})
 	f.send("q", 1, queue.Message{})
 	f.cools()
@@ -289,7 +284,7 @@ func coldIsDrained(f coldFleet) {
 	u.publish("unborn", "", "first")
 }
 
-func coldOverARestart(f coldFleet) {
+func coldOverARestart(f *faultFleet) {
 	f.createQueue("brief", queue.QueueOptions{TTLMs: uint64(3 * dueCold.Milliseconds())})
 	f.send("brief", 1, queue.Message{})
 	f.send("q", 1, queue.Message{})
@@ -311,7 +306,7 @@ func coldOverARestart(f coldFleet) {
 	f.eventually("a due time outlasts the restart", func() bool { return f.describeAt(f.nodes[0], "brief").Messages == 0 })
 }
 
-func coldWithoutAQuorum(f coldFleet) {
+func coldWithoutAQuorum(f *faultFleet) {
 	f.send("q", 1, queue.Message{})
 	f.cools()
 	f.stop(1)
@@ -332,7 +327,7 @@ func coldWithoutAQuorum(f coldFleet) {
 }
 
 // coldOutlivesAHost loses a host with cold and unborn replicas. The new replicas must then be able to serve.
-func coldOutlivesAHost(f coldFleet) {
+func coldOutlivesAHost(f *faultFleet) {
 	const queues = 4
 	for i := range queues {
 		f.createQueue(fmt.Sprint("unborn", i), queue.QueueOptions{})
@@ -355,7 +350,7 @@ func coldOutlivesAHost(f coldFleet) {
 	}
 }
 
-func coldBirthAtFirstUse(f coldFleet) {
+func coldBirthAtFirstUse(f *faultFleet) {
 	f.withoutWake(func() {
 		before := f.nodes[0].member.FreshView(f.ctx).Version()
 		info := f.createQueue("later", queue.QueueOptions{Partitions: 4})
@@ -373,7 +368,7 @@ func coldBirthAtFirstUse(f coldFleet) {
 
 // coldBirthWithout lets a queue be created and born while a host is down. That host's replica must then be able to
 // take the place of another one.
-func coldBirthWithout(f coldFleet, away int) {
+func coldBirthWithout(f *faultFleet, away int) {
 	f.stop(away)
 	shard := f.createQueue("later", queue.QueueOptions{}).Partitions[0].Shard
 	f.createGroup("later")
@@ -389,7 +384,7 @@ func coldBirthWithout(f coldFleet, away int) {
 	require.Equal(f, "message 1", f.take("later"))
 }
 
-func coldCutsItsLog(f coldFleet) {
+func coldCutsItsLog(f *faultFleet) {
 	const messages = 1500
 	for seq := range queue.Seq(messages) {
 		f.send("q", seq+1, queue.Message{Body: bytes.Repeat([]byte{'x'}, 2<<10)})
@@ -410,7 +405,7 @@ func coldCutsItsLog(f coldFleet) {
 	require.EqualValues(f, messages+3, f.describeAt(f.nodes[0], "q").Messages)
 }
 
-func coldStorm(f coldFleet) {
+func coldStorm(f *faultFleet) {
 	const queues = 24
 	for i := range queues {
 		f.createQueue(fmt.Sprint("storm", i), queue.QueueOptions{})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -21,9 +22,7 @@ import (
 
 // TestColdForClients holds the features above a single partition's calls to cold queues.
 func TestColdForClients(t *testing.T) {
-	t.Parallel()
-	run, wait := coldCases(t)
-	defer wait()
+	run := coldCases(t)
 	run("streams", withWitness, coldStreamsWait)
 	run("HTTP", withWitness, coldLongPolls)
 	run("dead letters", withWitness, coldDeadLetters)
@@ -36,13 +35,12 @@ func TestColdForClients(t *testing.T) {
 
 // coldClient is a user of a cold fleet. Its queues have a group g.
 type coldClient struct {
-	coldFleet
+	*faultFleet
 	c *client.Client
 }
 
-func (f coldFleet) user(tenant string) coldClient {
-	o := patientClient
-	o.Addrs, o.Tenant = modelFleet{faultFleet: f.faultFleet}.Addrs(), tenant
+func (f *faultFleet) user(tenant string) coldClient {
+	o := client.Options{Addrs: modelAdapter{faultFleet: f}.Addrs(), Tenant: tenant}
 	c, err := client.New(o)
 	require.NoError(f, err)
 	f.Cleanup(func() { _ = c.Close(context.Background()) })
@@ -92,7 +90,7 @@ func (u coldClient) consume(name string) (next func() string) {
 }
 
 // waitCold returns once receives wait at so many partitions, and all partitions are cold.
-func (f coldFleet) waitCold(partitions int) {
+func (f *faultFleet) waitCold(partitions int) {
 	f.Helper()
 	f.eventually("receives wait at cold partitions", func() bool {
 		var shards []uint64
@@ -105,7 +103,7 @@ func (f coldFleet) waitCold(partitions int) {
 	f.cools()
 }
 
-func coldStreamsWait(f coldFleet) {
+func coldStreamsWait(f *faultFleet) {
 	u := f.user(testTenant)
 	u.ensure("keyed", client.QueueSpec{Partitions: 3, KeyOrder: true}, client.GroupSpec{})
 	next := u.consume("keyed")
@@ -129,9 +127,9 @@ func coldStreamsWait(f coldFleet) {
 	require.Equal(f, "after the move", next())
 }
 
-func coldLongPolls(f coldFleet) {
+func coldLongPolls(f *faultFleet) {
 	u := f.user(testTenant)
-	transport := &http.Transport{}
+	transport := &http.Transport{DialContext: network.DialHTTP}
 	defer transport.CloseIdleConnections()
 	for i, n := range f.full() { // One of the hosts forwards.
 		name := fmt.Sprint("polled", i)
@@ -159,7 +157,7 @@ func coldLongPolls(f coldFleet) {
 }
 
 // coldDeadLetters sends letters to a queue that is unborn, and then cold.
-func coldDeadLetters(f coldFleet) {
+func coldDeadLetters(f *faultFleet) {
 	u := f.user(testTenant)
 	require.NoError(f, u.c.EnsureQueue(f.ctx, "letters", client.QueueSpec{Partitions: 2}))
 	u.ensure("work", client.QueueSpec{}, client.GroupSpec{DeadLetterQueue: "letters"})
@@ -181,7 +179,7 @@ func coldDeadLetters(f coldFleet) {
 }
 
 // coldParksLetters has a letter wait for room in a cold dead-letter queue.
-func coldParksLetters(f coldFleet) {
+func coldParksLetters(f *faultFleet) {
 	u := f.user(testTenant)
 	f.createQueue("letters", queue.QueueOptions{MaxMessages: 1})
 	u.publish("letters", "", "fills the queue")
@@ -202,7 +200,7 @@ func coldParksLetters(f coldFleet) {
 	require.Zero(f, f.describeAt(f.nodes[0], "work").Groups[0].Counters.Dead)
 }
 
-func coldGrows(f coldFleet) {
+func coldGrows(f *faultFleet) {
 	u := f.user(testTenant)
 	require.NoError(f, u.c.EnsureQueue(f.ctx, "unborn", client.QueueSpec{}))
 	u.publish("q", "", "before")
@@ -227,7 +225,7 @@ func coldGrows(f coldFleet) {
 }
 
 // coldRemembers checks that a dedup id, a retry's delay and the one active consumer outlast a cold time.
-func coldRemembers(f coldFleet) {
+func coldRemembers(f *faultFleet) {
 	u := f.user(testTenant)
 	u.ensure("single", client.QueueSpec{DedupWindow: time.Hour}, client.GroupSpec{SingleActiveConsumer: true})
 	receive := func(consumer string, wait time.Duration) []*client.Delivery {
@@ -261,7 +259,7 @@ func coldRemembers(f coldFleet) {
 	require.False(f, came.Before(due))
 }
 
-func coldCountsForQuotas(f coldFleet) {
+func coldCountsForQuotas(f *faultFleet) {
 	f.atSomeHost("a tenant", func(ctx context.Context, n *Node) error {
 		return n.PutTenant(api.WithTenant(ctx, ""), api.TenantInfo{Name: "small", MaxBytes: 64 << 10})
 	})
@@ -298,7 +296,7 @@ func coldCountsForQuotas(f coldFleet) {
 	})
 }
 
-func coldOverARollingRestart(f coldFleet) {
+func coldOverARollingRestart(f *faultFleet) {
 	u := f.user(testTenant)
 	next := u.consume("q")
 	for i := range f.nodes {

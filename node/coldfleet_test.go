@@ -4,24 +4,21 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/host"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 )
 
-// coldFleet is a fleet whose partitions go cold after a second, and whose new queues wait for their first use.
-type coldFleet struct{ comparedFleet }
-
 func coolsAtOnce(c *Config) { c.Cold.Above, c.Cold.After = 1, time.Second }
 
-// openColdFleet returns a fleet with a queue q that has a group g.
-func openColdFleet(t *testing.T, l layoutOf) coldFleet {
+// openColdFleet returns a fleet whose partitions go cold after a second, and whose new queues wait for their first
+// use. Its queue q has a group g.
+func openColdFleet(t *testing.T, l layoutOf) *faultFleet {
 	t.Helper()
 	more := l.config
 	l.config = func(c *Config) {
@@ -29,9 +26,7 @@ func openColdFleet(t *testing.T, l layoutOf) coldFleet {
 			more(c)
 		}
 	}
-	// A busy machine does not reach these timeouts, so only a host that the test stops or cuts off is taken for lost.
-	l.adjust = func(c *host.Config) { c.RTT, c.Silence = 200*time.Millisecond, 5*time.Second }
-	f := coldFleet{comparedFleet{openFaultFleet(t, l, 4*time.Minute)}}
+	f := openFaultFleet(t, l, 4*time.Minute)
 	f.eventually("the fleet lets shards go cold", func() bool {
 		return !slices.ContainsFunc(f.running(), func(n *Node) bool { return !n.raft.Cold().On() })
 	})
@@ -39,15 +34,14 @@ func openColdFleet(t *testing.T, l layoutOf) coldFleet {
 	return f
 }
 
-// coldCases runs fleets side by side, whatever -parallel says: they spend their time idle.
-func coldCases(t *testing.T) (run func(name string, l layoutOf, test func(coldFleet)), wait func()) {
-	var fleets sync.WaitGroup
-	return func(name string, l layoutOf, test func(coldFleet)) {
-		fleets.Go(func() { t.Run(name, func(t *testing.T) { test(openColdFleet(t, l)) }) })
-	}, fleets.Wait
+// coldCases returns a function that runs a subtest on a cold fleet of its own.
+func coldCases(t *testing.T) func(name string, l layoutOf, test func(*faultFleet)) {
+	return func(name string, l layoutOf, test func(*faultFleet)) {
+		fleettest.Case(t, name, func(t *testing.T) { test(openColdFleet(t, l)) })
+	}
 }
 
-func (f coldFleet) createQueue(name string, o queue.QueueOptions) (info api.QueueInfo) {
+func (f *faultFleet) createQueue(name string, o queue.QueueOptions) (info api.QueueInfo) {
 	f.Helper()
 	f.atSomeHost("queue "+name, func(ctx context.Context, n *Node) (err error) {
 		info, _, err = n.CreateQueue(ctx, api.CreateQueue{Name: name, Options: o, Partitions: o.Partitions})
@@ -56,7 +50,7 @@ func (f coldFleet) createQueue(name string, o queue.QueueOptions) (info api.Queu
 	return info
 }
 
-func (f coldFleet) createGroup(queueName string) {
+func (f *faultFleet) createGroup(queueName string) {
 	f.Helper()
 	f.atSomeHost("a group of "+queueName, func(ctx context.Context, n *Node) error {
 		_, err := n.CreateGroup(ctx, api.CreateGroup{Queue: queueName, Name: "g", OperationID: 1})
@@ -65,7 +59,7 @@ func (f coldFleet) createGroup(queueName string) {
 }
 
 // send stores one message once. The body names it.
-func (f coldFleet) send(queueName string, seq queue.Seq, m queue.Message) {
+func (f *faultFleet) send(queueName string, seq queue.Seq, m queue.Message) {
 	f.Helper()
 	if m.Seq = seq; m.Body == nil {
 		m.Body = fmt.Append(nil, "message ", seq)
@@ -79,7 +73,7 @@ func (f coldFleet) send(queueName string, seq queue.Seq, m queue.Message) {
 }
 
 // take receives and acks the next message of group g.
-func (f coldFleet) take(queueName string) (body string) {
+func (f *faultFleet) take(queueName string) (body string) {
 	f.Helper()
 	f.eventually("a delivery of "+queueName, func() bool {
 		for _, n := range f.full() {
@@ -99,7 +93,7 @@ func (f coldFleet) take(queueName string) (body string) {
 }
 
 // cools waits until the hosts that run have only the catalog running, and know that of each other.
-func (f coldFleet) cools() {
+func (f *faultFleet) cools() {
 	f.Helper()
 	f.eventually("all partitions are cold", func() bool {
 		return !slices.ContainsFunc(f.running(), func(n *Node) bool {
@@ -110,7 +104,7 @@ func (f coldFleet) cools() {
 }
 
 // wakes counts the starts of cold and new replicas on the hosts that run.
-func (f coldFleet) wakes() (n uint64) {
+func (f *faultFleet) wakes() (n uint64) {
 	for _, each := range f.running() {
 		n += each.raft.Cold().Stats().Woken
 	}
@@ -118,7 +112,7 @@ func (f coldFleet) wakes() (n uint64) {
 }
 
 // withoutWake requires that do starts no replica of a cold fleet.
-func (f coldFleet) withoutWake(do func()) {
+func (f *faultFleet) withoutWake(do func()) {
 	f.Helper()
 	f.cools()
 	before := f.wakes()
@@ -127,7 +121,7 @@ func (f coldFleet) withoutWake(do func()) {
 }
 
 // describeAt describes a queue of one partition at a host.
-func (f coldFleet) describeAt(n *Node, name string) (info api.QueueInfo) {
+func (f *faultFleet) describeAt(n *Node, name string) (info api.QueueInfo) {
 	f.Helper()
 	f.eventually("a description of "+name, func() bool {
 		var err error
@@ -137,4 +131,4 @@ func (f coldFleet) describeAt(n *Node, name string) (info api.QueueInfo) {
 	return info
 }
 
-func (f coldFleet) indexOf(host uint64) int { return int(host) - 1 }
+func (f *faultFleet) indexOf(host uint64) int { return int(host) - 1 }

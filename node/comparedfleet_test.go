@@ -7,28 +7,19 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/swarm"
 )
 
-// comparedFleet is a fleet of three hosts without load, whose replicas a test compares.
-type comparedFleet struct{ *faultFleet }
-
-func openComparedFleet(t *testing.T, l layoutOf) comparedFleet {
-	t.Parallel()
-	adjust := l.adjust
-	l.witnesses, l.adjust = max(0, 3-l.full), func(c *host.Config) {
-		if c.Silence = 10 * time.Second; adjust != nil { // a starved host must not count as absent
-			adjust(c)
-		}
-	}
-	return comparedFleet{openFaultFleet(t, l, 4*time.Minute)}
+// openComparedFleet adds witnesses until the fleet has three hosts.
+func openComparedFleet(t *testing.T, l layoutOf) *faultFleet {
+	l.witnesses = max(0, 3-l.full)
+	return openFaultFleet(t, l, 4*time.Minute)
 }
 
 // atSomeHost makes a call that may be repeated at one full host after the other, until a host takes the call.
-func (f comparedFleet) atSomeHost(what string, call func(context.Context, *Node) error) {
+func (f *faultFleet) atSomeHost(what string, call func(context.Context, *Node) error) {
 	turn := 0
 	f.eventually(what, func() bool {
 		ctx, cancel := context.WithTimeout(f.ctx, 10*time.Second)
@@ -43,7 +34,7 @@ func (f comparedFleet) atSomeHost(what string, call func(context.Context, *Node)
 }
 
 // publishBatch publishes the one batch of a producer.
-func (f comparedFleet) publishBatch(producer uint64, messages []queue.Message) {
+func (f *faultFleet) publishBatch(producer uint64, messages []queue.Message) {
 	for i := range messages {
 		messages[i].Seq = queue.Seq(i + 1)
 	}
@@ -55,7 +46,7 @@ func (f comparedFleet) publishBatch(producer uint64, messages []queue.Message) {
 	})
 }
 
-func (f comparedFleet) stateOn(n *Node) (m *queue.QueueStateMachine) {
+func (f *faultFleet) stateOn(n *Node) (m *queue.QueueStateMachine) {
 	f.eventually("the replica runs", func() (runs bool) {
 		m, runs = auditHost{n}.machine(f.shard)
 		return runs
@@ -63,20 +54,20 @@ func (f comparedFleet) stateOn(n *Node) (m *queue.QueueStateMachine) {
 	return m
 }
 
-func (f comparedFleet) replicaID(n *Node) queue.ReplicaID {
+func (f *faultFleet) replicaID(n *Node) queue.ReplicaID {
 	p, _ := n.raft.Catalog().Placement(f.shard)
 	r, _ := p.OnHost(n.id)
 	return r.ID
 }
 
-func (f comparedFleet) awaitSuccessor(n *Node, old queue.ReplicaID) {
+func (f *faultFleet) awaitSuccessor(n *Node, old queue.ReplicaID) {
 	f.eventually("the rebuild has ended", func() bool {
 		return f.replicaID(n) != old && len(n.raft.Catalog().Moves()) == 0
 	})
 }
 
 // verdict returns the first round that alarms or compares all replicas.
-func (f comparedFleet) verdict() (r swarm.Report) {
+func (f *faultFleet) verdict() (r swarm.Report) {
 	f.eventually("a round with a verdict", func() bool {
 		n := f.awaitLeader(nil)
 		begun, err := n.beginCheck(f.shard)
@@ -90,7 +81,7 @@ func (f comparedFleet) verdict() (r swarm.Report) {
 }
 
 // requireEqual also checks the invariants, which a round with equal roots leaves out.
-func (f comparedFleet) requireEqual() swarm.Report {
+func (f *faultFleet) requireEqual() swarm.Report {
 	f.Helper()
 	r := f.verdict()
 	require.Equal(f, swarm.VerdictEqual, r.Verdict, "%+v", r)

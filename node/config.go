@@ -144,8 +144,6 @@ type Config struct {
 
 	// growthAt, if not nil, is called by a test's host that drives a growth, at each of its steps.
 	growthAt fleet.GrowthHook
-	// leaderHold, if not nil, is for how long a test's host holds publishes that find no leader.
-	leaderHold func() time.Duration
 }
 
 const defaultData = "tierq-data"

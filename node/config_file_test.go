@@ -20,6 +20,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/tierq/tierq/host"
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // configWith returns goodConfig with texts replaced in pairs. Its first host is in line 5.
@@ -211,15 +212,19 @@ func TestLiteralPathsOfTheFirstReleaseAreStillUsed(t *testing.T) {
 }
 
 func TestALiteralDomainOfTheFirstReleaseStillStarts(t *testing.T) {
-	d, _ := steadyFleet(t, func(c *Config) {
+	fleettest.Run(t, testALiteralDomainOfTheFirstReleaseStillStarts)
+}
+
+func testALiteralDomainOfTheFirstReleaseStillStarts(t *testing.T) {
+	d, _ := devFleet(t, func(c *Config) {
 		c.Hosts = slices.Clone(c.Hosts)
 		c.Hosts[0].Domain = "${TIERQ_ZONE_A}"
 	})
 	dir := d.Nodes[0].cfg.Data
-	require.Eventually(t, func() bool {
+	fleettest.Await(t, func() bool {
 		owner, _ := host.OwnerOf(dir)
 		return owner == host.Owner{HostID: 1, Domain: "${TIERQ_ZONE_A}"}
-	}, time.Minute, 10*time.Millisecond)
+	})
 
 	c, err := ParseConfig([]byte(configWith("./d", dir, "domain: a", "domain: '${TIERQ_ZONE_A}'",
 		":6}", ":6, domain: '${TIERQ_ZONE_B}'}")))

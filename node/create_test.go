@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	pb "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
@@ -19,8 +20,10 @@ import (
 )
 
 // A program says at each start what it needs, whatever operators and other instances do.
-func TestProgramsDeclare(t *testing.T) {
-	d, ctx := devFleet(t, 4*time.Minute)
+func TestProgramsDeclare(t *testing.T) { fleettest.Run(t, testProgramsDeclare) }
+
+func testProgramsDeclare(t *testing.T) {
+	d, ctx := devFleet(t)
 	ctx = inTenant(t, ctx, d.Nodes)
 	for _, test := range []struct {
 		name string
@@ -34,7 +37,7 @@ func TestProgramsDeclare(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			f := &partitionFleet{T: t, d: d, ctx: ctx}
-			f.c = f.client(client.Options{AttemptTimeout: time.Minute})
+			f.c = f.client(client.Options{})
 			test.run(f)
 		})
 	}
@@ -178,9 +181,9 @@ func testEnsureAtTheQuotas(f *partitionFleet) {
 	tenant := api.TenantInfo{Name: "small", MaxQueues: 1, Groups: api.Quota{Max: 1, HasMax: true}}
 	require.NoError(f, f.d.Nodes[0].PutTenant(f.ctx, tenant))
 	c := f.client(client.Options{Tenant: "small"})
-	require.Eventually(f, func() bool {
+	fleettest.Await(f, func() bool {
 		return c.EnsureQueue(f.ctx, "operated", client.QueueSpec{}) == nil // Another tenant has this name too.
-	}, time.Minute, 10*time.Millisecond)
+	})
 	for _, n := range []uint32{3, 4} {
 		require.NoError(f, c.EnsureQueue(f.ctx, "operated", client.QueueSpec{MaxBodyBytes: n}))
 		require.NoError(f, c.EnsureGroup(f.ctx, "operated", "g", client.GroupSpec{MaxAttempts: n}))

@@ -7,11 +7,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 )
 
 // TestCreatedIsServed: who has created a queue, at a host that has a replica, is told of its replicas and its leader.
-func TestCreatedIsServed(t *testing.T) {
+func TestCreatedIsServed(t *testing.T) { fleettest.Run(t, testCreatedIsServed) }
+
+func testCreatedIsServed(t *testing.T) {
 	onOneFleet(t, 90*time.Second, map[string]func(*adminFleet){"created": func(f *adminFleet) {
 		for i := range 5 {
 			for _, n := range f.d.Nodes[:2] {

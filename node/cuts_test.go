@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/faultnet"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
@@ -20,8 +21,9 @@ import (
 
 // TestCutsInOneDirection breaks one direction after the other of a fleet of three full hosts, under traffic: a leader that hears
 // nobody, a home that hears nobody, a home that nobody hears, and entries that nobody acknowledges in time.
-func TestCutsInOneDirection(t *testing.T) {
-	t.Parallel()
+func TestCutsInOneDirection(t *testing.T) { fleettest.Run(t, testCutsInOneDirection) }
+
+func testCutsInOneDirection(t *testing.T) {
 	f := openFaultFleet(t, layoutOf{full: 3}, 90*time.Second)
 	f.awaitHealthy()
 	f.group("g", f.nodes[0])
@@ -170,8 +172,9 @@ func (f *faultFleet) hungCommits(w *traffic) {
 
 // TestCutsBesideAWitness runs two full hosts and a witness over TLS: the full hosts do not hear each other and both hear the
 // witness; then one misses so much that it needs the whole state, gets it over a bad network, and starts again there.
-func TestCutsBesideAWitness(t *testing.T) {
-	t.Parallel()
+func TestCutsBesideAWitness(t *testing.T) { fleettest.Run(t, testCutsBesideAWitness) }
+
+func testCutsBesideAWitness(t *testing.T) {
 	var installed atomic.Int32
 	f := openFaultFleet(t, layoutOf{full: 2, witnesses: 1, tls: true, adjust: func(c *host.Config) {
 		c.SnapshotEntries = 100

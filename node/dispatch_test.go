@@ -14,14 +14,17 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
 
 // Limits, holds and priorities through the fronts, in a tenant.
-func TestDispatch(t *testing.T) {
-	d, ctx := steadyFleet(t, func(*Config) {})
+func TestDispatch(t *testing.T) { fleettest.Run(t, testDispatch) }
+
+func testDispatch(t *testing.T) {
+	d, ctx := devFleet(t)
 	ctx = inTenant(t, ctx, d.Nodes)
 	for name, run := range map[string]func(*partitionFleet){
 		"only a call that names limits changes them": testLimitsOutliveOlderPrograms,
@@ -33,7 +36,7 @@ func TestDispatch(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := &partitionFleet{T: t, d: d, ctx: ctx}
-			f.c = f.client(patientClient)
+			f.c = f.client(client.Options{})
 			run(f)
 		})
 	}

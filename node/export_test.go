@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/outbox"
 	"github.com/tierq/tierq/queue"
@@ -17,7 +18,9 @@ import (
 )
 
 // TestExports: dead letters go to the queue that their group names, in a fleet of two full hosts and a witness.
-func TestExports(t *testing.T) {
+func TestExports(t *testing.T) { fleettest.Run(t, testExports) }
+
+func testExports(t *testing.T) {
 	onOneFleet(t, 90*time.Second, map[string]func(*adminFleet){
 		"moves": testExportsOverMoves, "loops": testExportLoops, "full": testExportsToAFullQueue, "deleted": testExportsToADeletedQueue, "B16 ring": testB16Ring,
 	})
@@ -60,10 +63,10 @@ func (f *adminFleet) reject(queueName, group, prefix string, n int) (bodies []st
 
 func (f *adminFleet) exported(queueName, group string, n int) {
 	f.t.Helper()
-	require.Eventually(f.t, func() bool {
+	fleettest.Await(f.t, func() bool {
 		g := f.info(queueName, group)
 		return g.Exports == 0 && g.Counters.Exported == uint64(n)
-	}, 60*time.Second, 20*time.Millisecond)
+	})
 }
 
 // testExportsOverMoves moves the home and the leaders of both queues while dead letters flow: one copy of each arrives.
@@ -130,11 +133,11 @@ func (f *adminFleet) moveLeader(name string) {
 
 func (f *adminFleet) sameDigests(name string) {
 	f.t.Helper()
-	require.Eventually(f.t, func() bool {
+	fleettest.Await(f.t, func() bool {
 		one, err1 := f.d.Nodes[0].Digest(f.ctx, name, 0)
 		two, err2 := f.d.Nodes[1].Digest(f.ctx, name, 0)
 		return err1 == nil && err2 == nil && one.Applied == two.Applied && one.Digest == two.Digest
-	}, 90*time.Second, 50*time.Millisecond)
+	})
 }
 
 func testExportLoops(f *adminFleet) {
@@ -342,13 +345,11 @@ func (f *adminFleet) waitingExports(room uint64, n int) (bodies []string) {
 }
 
 // TestExportsOverARestart stops the fleet while dead letters are parked on their way; the fleet that comes back goes on.
-func TestExportsOverARestart(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	t.Parallel()
+func TestExportsOverARestart(t *testing.T) { fleettest.Run(t, testExportsOverARestart) }
+
+func testExportsOverARestart(t *testing.T) {
 	dir := t.TempDir()
-	d := openDev(t, dir)
+	d, _ := devFleet(t, inDir(dir))
 	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
 	defer cancel()
 	ctx = inTenant(t, ctx, d.Nodes)
@@ -356,7 +357,7 @@ func TestExportsOverARestart(t *testing.T) {
 	want := f.waitingExports(5, 30)
 	require.NoError(t, d.Close())
 
-	d = openDev(t, dir)
+	d, _ = devFleet(t, inDir(dir))
 	defer func() { require.NoError(t, d.Close()) }()
 	f.d = d
 	require.Eventually(t, func() bool { return f.atHomeParked("shop", "g") != nil }, 40*time.Second, 20*time.Millisecond)
@@ -375,12 +376,10 @@ func TestExportsOverARestart(t *testing.T) {
 
 // TestExportsOverALostHost: the home's host, which leads both queues, stops without handing anything over while dead letters
 // flow. The other one goes on, with one copy of each.
-func TestExportsOverALostHost(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	t.Parallel()
-	d := openDev(t, t.TempDir())
+func TestExportsOverALostHost(t *testing.T) { fleettest.Run(t, testExportsOverALostHost) }
+
+func testExportsOverALostHost(t *testing.T) {
+	d, _ := devFleet(t)
 	defer func() { _ = d.Close() }()
 	ctx, cancel := context.WithTimeout(t.Context(), 120*time.Second)
 	defer cancel()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/queuetest"
@@ -20,7 +21,6 @@ import (
 )
 
 func TestFetchedStateFollowsRandomHistories(t *testing.T) {
-	t.Parallel()
 	ways := map[bool]int{}
 	for seed := range byte(3) {
 		l := newQueueLife(t, queuetest.New(t), seed).begin()
@@ -59,7 +59,6 @@ func TestFetchedStateFollowsARestore(t *testing.T) {
 }
 
 func TestFetchedStateMovesLittleAfterOnePercent(t *testing.T) {
-	t.Parallel()
 	for name, trait := range map[string]func(*queueLife, *queue.Message){
 		"keys": (*queueLife).keyed, "times to live": (*queueLife).expiring, "dedup ids": (*queueLife).unique,
 		"delays": (*queueLife).delayed, "mixed": (*queueLife).mixed,
@@ -81,7 +80,6 @@ func TestFetchedStateMovesLittleAfterOnePercent(t *testing.T) {
 }
 
 func TestFetchedStateHealsADamagedBlock(t *testing.T) {
-	t.Parallel()
 	l, dir := newQueueLife(t, queuetest.New(t), 1).begin(), t.TempDir()
 	l.publish(6000, 1024) // The damaged block of 32 KiB is 0.5 % of this.
 	st, err := store.Open(dir, store.Options{})
@@ -158,7 +156,7 @@ func TestCatchUpConfigNamesABadKey(t *testing.T) {
 }
 
 // fetchAside lets host 1 fetch the shard into another store, and checks the result.
-func (f rotFleet) fetchAside(t *testing.T, sources ...uint64) *stagedFetch {
+func (f *faultFleet) fetchAside(t *testing.T, sources ...uint64) *stagedFetch {
 	member := queuetest.New(t)
 	stage, err := member.Shard().Stage()
 	require.NoError(t, err)
@@ -172,7 +170,7 @@ func (f rotFleet) fetchAside(t *testing.T, sources ...uint64) *stagedFetch {
 	require.NoError(t, err)
 	require.NoError(t, member.ReloadAfter(stage.Adopt))
 	require.NoError(t, member.Check())
-	require.EqualValues(t, len(f.messages), member.Meta().Counters.Messages)
+	require.EqualValues(t, len(rotMessages()), member.Meta().Counters.Messages)
 	return got
 }
 
@@ -183,7 +181,9 @@ func counterValue(t *testing.T, c prometheus.Counter) float64 {
 }
 
 // A witness host lacks the service, as an older version does.
-func TestFetchedStateComesOverTLS(t *testing.T) {
+func TestFetchedStateComesOverTLS(t *testing.T) { fleettest.Run(t, testFetchedStateComesOverTLS) }
+
+func testFetchedStateComesOverTLS(t *testing.T) {
 	f := openRotFleet(t, layoutOf{full: 2, tls: true})
 	got := f.fetchAside(t, 3, 2)
 	require.Equal(t, []string{"older_version", ""}, got.leftOut())
@@ -193,6 +193,10 @@ func TestFetchedStateComesOverTLS(t *testing.T) {
 }
 
 func TestFetchedStateNamesARottenSource(t *testing.T) {
+	fleettest.Run(t, testFetchedStateNamesARottenSource)
+}
+
+func testFetchedStateNamesARottenSource(t *testing.T) {
 	f := openRotFleet(t, layoutOf{full: 3})
 	shard, key := f.stateOn(f.nodes[1]).Shard(), binary.BigEndian.AppendUint64([]byte{2}, 50)
 	value, _, err := shard.Get(key)

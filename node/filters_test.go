@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -132,8 +133,10 @@ func testDryRunOfAFilter(f *partitionFleet) {
 }
 
 // Filters and schedules through the API, in a tenant.
-func TestFiltersAndSchedules(t *testing.T) {
-	d, ctx := steadyFleet(t, func(*Config) {})
+func TestFiltersAndSchedules(t *testing.T) { fleettest.Run(t, testFiltersAndSchedules) }
+
+func testFiltersAndSchedules(t *testing.T) {
+	d, ctx := devFleet(t)
 	ctx = inTenant(t, ctx, d.Nodes)
 	for name, run := range map[string]func(*partitionFleet){
 		"only a call that names a filter changes it": testFilterOutlivesOlderPrograms,
@@ -145,7 +148,7 @@ func TestFiltersAndSchedules(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := &partitionFleet{T: t, d: d, ctx: ctx}
-			f.c = f.client(patientClient)
+			f.c = f.client(client.Options{})
 			run(f)
 		})
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -19,13 +20,13 @@ func testPartitionsDispatchOptions(f *partitionFleet) {
 	f.refused(f.c.EnsureGroup(f.ctx, "options", "g", client.GroupSpec{KeyBatches: true}), code.InvalidArgument)
 	require.NoError(f, f.c.EnsureQueue(f.ctx, "options", client.QueueSpec{Partitions: 2}))
 	var g *tierqv1.Group
-	require.Eventually(f, func() bool {
+	fleettest.Await(f, func() bool {
 		groups, err := f.c.ListGroups(f.ctx, "options")
 		if err == nil {
 			g = groups[0]
 		}
 		return len(g.GetPartitions()) == 2
-	}, time.Minute, 10*time.Millisecond)
+	})
 	for _, p := range g.Partitions {
 		require.True(f, p.Config.Fair && p.Config.UnlimitedAttempts && !p.Config.KeyBatches, "%v", p.Config)
 	}

@@ -13,6 +13,8 @@ import (
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
@@ -21,8 +23,10 @@ import (
 )
 
 // Consumers of a tenant that know only host 1. Host 2 forwards without being asked.
-func TestForwardedConsumers(t *testing.T) {
-	d, ctx := steadyFleet(t, func(c *Config) { c.ForwardConsumers = c.Host == 2 })
+func TestForwardedConsumers(t *testing.T) { fleettest.Run(t, testForwardedConsumers) }
+
+func testForwardedConsumers(t *testing.T) {
+	d, ctx := devFleet(t, func(c *Config) { c.ForwardConsumers = c.Host == 2 })
 	ctx = inTenant(t, ctx, d.Nodes)
 	for name, run := range map[string]func(*partitionFleet){
 		"each host serves all partitions":     testForwardedServesAll,
@@ -34,26 +38,25 @@ func TestForwardedConsumers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := &partitionFleet{T: t, d: d, ctx: ctx}
-			f.c = f.client(patientClient)
+			f.c = f.client(client.Options{})
 			run(f)
 		})
 	}
 }
 
 // dialHostOne refuses every address but that of host 1.
-func (f *partitionFleet) dialHostOne(ctx context.Context, network, addr string) (net.Conn, error) {
+func (f *partitionFleet) dialHostOne(ctx context.Context, _, addr string) (net.Conn, error) {
 	if addr != f.d.Nodes[0].APIAddr().String() {
 		return nil, &net.OpError{Op: "dial", Err: errors.New("no route")}
 	}
-	return new(net.Dialer).DialContext(ctx, network, addr)
+	return network.Dial(ctx, addr)
 }
 
 // onlyHostOne returns a client whose network refuses every address but that of host 1.
 func (f *partitionFleet) onlyHostOne(forward bool) *client.Client {
 	one, protocols := f.d.Nodes[0].APIAddr().String(), new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)
-	o := patientClient
-	o.Addrs, o.Tenant, o.Forward = []string{one}, api.TenantOf(f.ctx), forward
+	o := client.Options{Addrs: []string{one}, Tenant: api.TenantOf(f.ctx), Forward: forward}
 	o.HTTPClient = &http.Client{Transport: &http.Transport{Protocols: protocols, DialContext: f.dialHostOne}}
 	c, err := client.New(o)
 	require.NoError(f, err)
@@ -76,7 +79,7 @@ func (f *partitionFleet) publishToEach(queue string, n uint32) {
 			batch = append(batch, client.Message{Key: k})
 		}
 	}
-	_, err := f.client(patientClient).Publish(f.ctx, queue, batch...)
+	_, err := f.client(client.Options{}).Publish(f.ctx, queue, batch...)
 	require.NoError(f, err)
 }
 
@@ -144,10 +147,10 @@ func testForwardedLongPolls(f *partitionFleet) {
 				}
 			}
 		})
-		require.Eventually(f, func() bool {
+		fleettest.Await(f, func() bool {
 			consumers, err := f.c.ListConsumers(f.ctx, "polls", "g", false)
 			return err == nil && consumers.WaitingReceives >= partitions
-		}, time.Minute, time.Millisecond)
+		})
 		f.publishToEach("polls", partitions)
 		worker.Wait() // A lost lease would last an hour.
 		require.NoError(f, failed)
@@ -161,7 +164,7 @@ func testForwardedLongPolls(f *partitionFleet) {
 func (f *partitionFleet) forwardedStream(queue string) *consumeStream {
 	protocols := new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)
-	transport := &http.Transport{Protocols: protocols}
+	transport := &http.Transport{DialContext: network.DialHTTP, Protocols: protocols}
 	stream := tierqv1connect.NewStreamServiceClient(tenantHTTP(transport),
 		"http://"+f.d.Nodes[0].APIAddr().String()).Consume(f.ctx)
 	f.Cleanup(func() {
@@ -206,11 +209,11 @@ func testForwardedStream(f *partitionFleet) {
 	_, err := f.c.GrowQueue(f.ctx, "stream", 3)
 	require.NoError(f, err)
 	<-resized
-	require.Eventually(f, func() bool {
+	fleettest.Await(f, func() bool {
 		one, _ := f.d.Nodes[0].PartitionCount(f.ctx, "stream")
 		two, _ := f.d.Nodes[1].PartitionCount(f.ctx, "stream")
 		return one == 3 && two == 3
-	}, time.Minute, time.Millisecond)
+	})
 	f.publishToEach("stream", 3)
 	f.take(stream, 3)
 

@@ -12,15 +12,18 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue/certs"
 	"github.com/tierq/tierq/queue/certs/certstest"
 	"github.com/tierq/tierq/queue/client"
 )
 
 // Every port has TLS, and hosts and clients have a CA each. The callers use host 1, and the homes are at host 2.
-func TestForwardingOverTLS(t *testing.T) {
+func TestForwardingOverTLS(t *testing.T) { fleettest.Run(t, testForwardingOverTLS) }
+
+func testForwardingOverTLS(t *testing.T) {
 	hosts, clients := certstest.NewCA(t, "hosts"), certstest.NewCA(t, "clients")
-	d, ctx := steadyFleet(t, func(c *Config) {
+	d, ctx := devFleet(t, func(c *Config) {
 		c.TLS, c.TLSRequireHostIDs = &TLSFiles{}, true
 		c.TLS.Cert, c.TLS.Key, c.TLS.CA = hosts.Files(t.TempDir(), time.Hour, "127.0.0.1", "tierq:///"+itoa(c.Host))
 		if c.Self().Role == RoleFull {
@@ -38,16 +41,15 @@ func TestForwardingOverTLS(t *testing.T) {
 		"stream": testForwardedStreamOverTLS,
 	} {
 		t.Run(name, func(t *testing.T) {
-			f, o := &partitionFleet{T: t, d: d, ctx: ctx}, patientClient
-			o.TLS = store
+			f, o := &partitionFleet{T: t, d: d, ctx: ctx}, client.Options{TLS: store}
 			f.c = f.client(o)
 			f.queue(name, 1, nil)
 			f.groupAt(name, 2)
 			run(f, name, store)
-			require.Eventually(t, func() bool {
+			fleettest.Await(t, func() bool {
 				groups, err := f.c.ListGroups(ctx, name)
 				return err == nil && groups[0].GetAcked() == 1
-			}, time.Minute, 10*time.Millisecond)
+			})
 		})
 	}
 }
@@ -84,8 +86,7 @@ func testPlainHTTPOverTLS(f *partitionFleet, queue string, store *certs.Store) {
 
 func testForwardedStreamOverTLS(f *partitionFleet, queue string, store *certs.Store) {
 	f.publishEmpty(queue, 1)
-	o := patientClient
-	o.Addrs, o.TLS, o.Forward = []string{f.d.Nodes[0].APIAddr().String()}, store, true
+	o := client.Options{Addrs: []string{f.d.Nodes[0].APIAddr().String()}, TLS: store, Forward: true}
 	o.HTTPClient = f.httpsOfHostOne(store.Client("127.0.0.1"))
 	c, err := client.New(o)
 	require.NoError(f, err)

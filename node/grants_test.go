@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
@@ -36,7 +37,7 @@ func (s sqsClient) bearer(t *tierqv1.Token) bearer {
 	require.NoError(s, err)
 	for _, n := range s.d.Nodes[:2] {
 		known := func() bool { _, ok := n.access.Bearer(made.Token); return ok }
-		require.Eventually(s, known, time.Minute, time.Millisecond)
+		fleettest.Await(s, known)
 	}
 	s.key, s.secret = made.AccessKeyId, made.SecretAccessKey
 	s.http, _ = s.rawHTTP2("X-Test", "1")
@@ -57,12 +58,12 @@ func (b bearer) text(r *http.Request) string {
 
 // post waits out an election, as a client does.
 func (b bearer) post(path, contentType string, body []byte) (answer string) {
-	require.Eventually(b, func() bool {
+	fleettest.Await(b, func() bool {
 		r, _ := http.NewRequestWithContext(b.ctx, http.MethodPost, b.base()+path, bytes.NewReader(body))
 		r.Header = http.Header{"Authorization": {"Bearer " + b.token}, "Content-Type": {contentType}}
 		answer = b.text(r)
 		return !passingRefusal.MatchString(answer)
-	}, time.Minute, 20*time.Millisecond, path)
+	}, path)
 	return answer
 }
 
@@ -106,7 +107,7 @@ func (b bearer) must(name string, in members) string {
 func (b bearer) await(name string, in members, want string) (answer string) {
 	b.Helper()
 	has := func() bool { answer = b.rpc(name, in); return strings.Contains(answer, want) }
-	require.Eventually(b, has, time.Minute, 50*time.Millisecond, "%s has %s", name, want)
+	fleettest.Await(b, has, "%s has %s", name, want)
 	return answer
 }
 
@@ -129,7 +130,9 @@ var oneMessage = []members{{"body_text": "confidential"}}
 
 func arnOf(queue string) string { return "arn:aws:sqs:eu-west-1:123456789012:" + queue }
 
-func TestGrants(t *testing.T) {
+func TestGrants(t *testing.T) { fleettest.Run(t, testGrants) }
+
+func testGrants(t *testing.T) {
 	s := sqsFleet(t, wantTokens(t))
 	s.ctx = inTenant(t, s.ctx, s.d.Nodes)
 	s.run("every call", testGrantsOnEveryCall)
@@ -140,16 +143,18 @@ func TestGrants(t *testing.T) {
 }
 
 // The figures of cold queues take another way than those of the others.
-func TestGrantsHideColdQueues(t *testing.T) {
+func TestGrantsHideColdQueues(t *testing.T) { fleettest.Run(t, testGrantsHideColdQueues) }
+
+func testGrantsHideColdQueues(t *testing.T) {
 	s := sqsFleet(t, wantTokens(t), func(c *Config) { c.Cold.Above, c.Cold.After = 1, time.Second })
 	s.ctx = inTenant(t, s.ctx, s.d.Nodes)
 	owner, b := s.granted("admin:*"), s.granted("consume:mine")
 	for _, name := range []string{"mine", "zebra", "zebra2"} {
 		owner.must("CreateQueue", members{"name": name})
 	}
-	require.Eventually(t, func() bool {
+	fleettest.Await(t, func() bool {
 		return regexp.MustCompile(`"cold": ?3`).MatchString(owner.must("Overview", nil))
-	}, time.Minute, 100*time.Millisecond)
+	})
 	answers := b.must("Overview", nil) + b.must("ListQueueStats", nil)
 	require.Regexp(t, `"total": ?1\b.*"name": ?"mine".*"matched": ?1\b`, answers)
 	require.NotContains(t, answers, "zebra")
@@ -351,11 +356,11 @@ func testGrantsGiveOneRole(s sqsClient) {
 	require.Regexp(s, `"total": ?3`, maker.must("Overview", nil))
 	require.Regexp(s, `"total": ?2`, b.must("Overview", nil), "the findings of one token are not another's")
 	at := time.Now()
-	require.Eventually(s, func() bool {
+	fleettest.Await(s, func() bool {
 		at = at.Add(time.Minute)
 		s.d.Nodes[0].monitor.Sample(at)
 		return regexp.MustCompile(`"waiting": ?\[[^\]]*\b2\]`).MatchString(b.must("GetHistory", nil))
-	}, time.Minute, 100*time.Millisecond, "the history is that of the two queues")
+	}, "the history is that of the two queues")
 
 	for queue, may := range map[string]string{"r-in": "Publish SendMessage", "r-out1": "Browse ReceiveMessage"} {
 		for _, name := range []string{"Publish", "Browse", "PauseQueue"} {
@@ -418,10 +423,10 @@ func testGrantsOnDeadLetterQueues(s sqsClient) {
 }
 
 func (b bearer) awaitTask(source, status string) (answer string) {
-	require.Eventually(b, func() bool {
+	fleettest.Await(b, func() bool {
 		answer = b.action("ListMessageMoveTasks", members{"SourceArn": arnOf(source)})
 		return strings.Contains(answer, status)
-	}, time.Minute, 20*time.Millisecond, status)
+	}, status)
 	return answer
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -18,8 +19,10 @@ import (
 
 // A queue of one partition grows to four while it is published into and groups are made and deleted: every message is in every group,
 // once. Drivers that stop are in TestGrowWhileDriversStop, and in the model of node/api (TestGroupsWhileGrowing).
-func TestGrow(t *testing.T) {
-	d, ctx := steadyFleet(t)
+func TestGrow(t *testing.T) { fleettest.Run(t, testGrow) }
+
+func testGrow(t *testing.T) {
+	d, ctx := devFleet(t)
 	ctx = inTenant(t, ctx, d.Nodes)
 	f := &partitionFleet{T: t, d: d, ctx: ctx}
 	f.c = f.client(client.Options{})
@@ -59,7 +62,7 @@ func testGrowRefusals(f *partitionFleet) {
 // grown waits until a queue has its partitions and nothing is left to do.
 func (f *partitionFleet) grown(name string, partitions int) {
 	f.Helper()
-	require.Eventually(f, func() bool {
+	fleettest.Await(f, func() bool {
 		for _, n := range f.d.Nodes[:2] {
 			q, ok := n.member.View().Queue(testTenant, name)
 			if !ok || len(q.Shards) != partitions || len(n.member.View().Growths()) > 0 {
@@ -67,7 +70,7 @@ func (f *partitionFleet) grown(name string, partitions int) {
 			}
 		}
 		return true
-	}, time.Minute, 20*time.Millisecond)
+	})
 }
 
 func testGrowUnderLoad(f *partitionFleet) {
@@ -96,7 +99,7 @@ func testGrowUnderLoad(f *partitionFleet) {
 			}
 		})
 	}
-	require.Eventually(f, func() bool { return published.Load() > 50 }, time.Minute, time.Millisecond)
+	fleettest.Await(f, func() bool { return published.Load() > 50 })
 	before, err := f.d.Nodes[0].member.Queue(f.ctx, "grows")
 	require.NoError(f, err)
 	q, err := f.c.GrowQueue(f.ctx, "grows", 4)
@@ -200,5 +203,5 @@ func testGrowCancel(f *partitionFleet) {
 	_, err = f.c.GrowQueue(f.ctx, "cancelled", 5)
 	require.NoError(f, err)
 	require.NoError(f, f.c.DeleteQueue(f.ctx, "cancelled"))
-	require.Eventually(f, func() bool { return len(f.d.Nodes[0].member.View().Growths()) == 0 }, time.Minute, 10*time.Millisecond)
+	fleettest.Await(f, func() bool { return len(f.d.Nodes[0].member.View().Growths()) == 0 })
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/internal/fleet"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -19,10 +20,12 @@ import (
 // A queue grows again and again while it is published into, consumed from, and given groups, and each time the host that drives the growth
 // stops somewhere on the way, or all hosts do: the others go on where it was, or they do when they are back. No message is lost, every
 // group is in every partition, and the clients come to use them all.
-func TestGrowWhileDriversStop(t *testing.T) {
-	t.Parallel()
+func TestGrowWhileDriversStop(t *testing.T) { fleettest.Run(t, testGrowWhileDriversStop) }
+
+func testGrowWhileDriversStop(t *testing.T) {
 	b := &growthBreaker{}
-	f := &growFleet{faultFleet: openFaultFleet(t, layoutOf{full: 3, config: func(c *Config) { c.growthAt = b.at }}, 2*time.Minute), b: b, partitions: 1}
+	layout := layoutOf{full: 3, config: func(c *Config) { c.growthAt = b.at }}
+	f := &growthLoad{faultFleet: openFaultFleet(t, layout, 2*time.Minute), b: b, partitions: 1}
 	f.open()
 	for _, r := range []struct {
 		name string
@@ -77,8 +80,8 @@ func (b *growthBreaker) at(ctx context.Context, host uint64, s fleet.GrowthStep,
 	}
 }
 
-// growFleet is a fleet whose queue q grows, with clients that go on all the time.
-type growFleet struct {
+// growthLoad is the clients that go on all the time while queue q grows.
+type growthLoad struct {
 	*faultFleet
 	b          *growthBreaker
 	c          *client.Client
@@ -97,7 +100,7 @@ type growFleet struct {
 	faults    []string
 }
 
-func (f *growFleet) open() {
+func (f *growthLoad) open() {
 	f.published, f.delivered, f.acked, f.from = map[string]uint32{}, map[string]int{}, map[string]bool{}, map[uint32]bool{}
 	f.c = f.client()
 	for _, g := range []string{"all", "idle"} {
@@ -118,7 +121,7 @@ func (f *growFleet) open() {
 	go func() { f.consumed <- f.consume(consuming, c) }()
 }
 
-func (f *growFleet) client() *client.Client {
+func (f *growthLoad) client() *client.Client {
 	f.Helper()
 	o := client.Options{Tenant: testTenant}
 	for _, n := range f.full() {
@@ -131,7 +134,7 @@ func (f *growFleet) client() *client.Client {
 }
 
 // group makes a group by a client, as people do: it is repeated until it is answered.
-func (f *growFleet) group(name string) {
+func (f *growthLoad) group(name string) {
 	f.Helper()
 	_, err := f.c.CreateGroup(f.ctx, &tierqv1.CreateGroupRequest{Queue: "q", Name: name})
 	require.NoError(f, err)
@@ -139,7 +142,7 @@ func (f *growFleet) group(name string) {
 }
 
 // publish sends one message after the other, each until it is acknowledged.
-func (f *growFleet) publish(c *client.Client, who int) {
+func (f *growthLoad) publish(c *client.Client, who int) {
 	for i := 0; f.publishing.Err() == nil; i++ {
 		body := fmt.Sprintf("%d/%d", who, i)
 		rs, err := c.Publish(f.ctx, "q", client.Message{Body: []byte(body)})
@@ -154,7 +157,7 @@ func (f *growFleet) publish(c *client.Client, who int) {
 	}
 }
 
-func (f *growFleet) consume(ctx context.Context, c *client.Client) error {
+func (f *growthLoad) consume(ctx context.Context, c *client.Client) error {
 	return c.Consume(ctx, "q", "all", func(_ context.Context, d *client.Delivery) error {
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -174,7 +177,7 @@ func (f *growFleet) consume(ctx context.Context, c *client.Client) error {
 }
 
 // grow lets the queue grow, stops the driver on the way, or all hosts, and waits until the growth is over and its partitions are used.
-func (f *growFleet) grow(name string, s growthStop, more int, all bool) {
+func (f *growthLoad) grow(name string, s growthStop, more int, all bool) {
 	f.Helper()
 	held := f.b.arm(s, f.leaders)
 	f.partitions += more
@@ -210,16 +213,16 @@ func (f *growFleet) grow(name string, s growthStop, more int, all bool) {
 }
 
 // told: whoever asks, by any host, hears of the growth that a host drives, which has the metric; others do not.
-func (f *growFleet) told(driver uint64, more int, open bool) {
+func (f *growthLoad) told(driver uint64, more int, open bool) {
 	f.Helper()
 	for i, n := range f.nodes {
 		c, err := client.New(client.Options{Addrs: []string{n.APIAddr().String()}, RefreshEvery: -1, Tenant: testTenant})
 		require.NoError(f, err)
 		var gs []*tierqv1.Growth
-		require.Eventually(f, func() bool {
+		fleettest.Await(f, func() bool {
 			gs, err = c.Growths(f.ctx, "q")
 			return err == nil && len(gs) == 1 && gs[0].Host == driver
-		}, time.Minute, 20*time.Millisecond, "host %d", i+1)
+		}, "host %d", i+1)
 		require.EqualValues(f, f.partitions-more, gs[0].From)
 		require.EqualValues(f, f.partitions, gs[0].To)
 		require.Contains(f, []string{"shards", "groups", "last-look"}, gs[0].Phase)
@@ -227,10 +230,10 @@ func (f *growFleet) told(driver uint64, more int, open bool) {
 		if open {
 			has, growingTo = f.partitions, 0
 		}
-		require.Eventually(f, func() bool {
+		fleettest.Await(f, func() bool {
 			q, err := c.DescribeQueue(f.ctx, "q")
 			return err == nil && len(q.Partitions) == has && int(q.GrowingTo) == growingTo
-		}, time.Minute, 20*time.Millisecond, "host %d", i+1)
+		}, "host %d", i+1)
 		require.NoError(f, c.Close(f.ctx))
 	}
 	series := 0
@@ -241,14 +244,14 @@ func (f *growFleet) told(driver uint64, more int, open bool) {
 }
 
 // crash stops a host as clients see a crash: their streams break.
-func (f *growFleet) crash(i int) {
+func (f *growthLoad) crash(i int) {
 	f.Helper()
 	_ = f.nodes[i].api.Close()
 	f.stop(i)
 }
 
 // leaders is how many of a growth's shards have a leader, as any host knows.
-func (f *growFleet) leaders(g catalog.Growth) int {
+func (f *growthLoad) leaders(g catalog.Growth) int {
 	known := map[uint64]bool{}
 	for _, n := range f.running() {
 		for _, s := range g.Shards {
@@ -261,7 +264,7 @@ func (f *growFleet) leaders(g catalog.Growth) int {
 }
 
 // grown waits until every host that runs knows of all partitions and of no growth.
-func (f *growFleet) grown() {
+func (f *growthLoad) grown() {
 	f.Helper()
 	f.eventually(fmt.Sprintf("%d partitions", f.partitions), func() bool {
 		return !slices.ContainsFunc(f.running(), func(n *Node) bool {
@@ -272,7 +275,7 @@ func (f *growFleet) grown() {
 }
 
 // used waits until messages have been published into every partition and consumed from each.
-func (f *growFleet) used() {
+func (f *growthLoad) used() {
 	f.Helper()
 	f.eventually("all partitions are used", func() bool {
 		f.mu.Lock()
@@ -286,7 +289,7 @@ func (f *growFleet) used() {
 }
 
 // finish stops the publishers, lets the consumer finish, and closes the account.
-func (f *growFleet) finish() {
+func (f *growthLoad) finish() {
 	f.Helper()
 	for _, stop := range f.stopAll {
 		stop()

@@ -11,17 +11,21 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
 
 // The only worker of a consumer survives every way in which a handler or OnSettled can fail to return.
 func TestHandlerThatPanicsFailsOnlyItsMessage(t *testing.T) {
-	d, ctx := sharedFleet(t)
+	fleettest.Run(t, testHandlerThatPanicsFailsOnlyItsMessage)
+}
+
+func testHandlerThatPanicsFailsOnlyItsMessage(t *testing.T) {
+	d, ctx := devFleet(t)
 	core, logs := observer.New(zap.ErrorLevel)
 	f := &partitionFleet{T: t, d: d, ctx: ctx}
-	options := patientClient
-	options.Logger = zap.New(core)
+	options := client.Options{Logger: zap.New(core)}
 	f.c = f.client(options)
 	f.queue("q", 1, nil)
 	_, err := f.c.CreateGroup(ctx, &tierqv1.CreateGroupRequest{
@@ -73,5 +77,5 @@ func TestHandlerThatPanicsFailsOnlyItsMessage(t *testing.T) {
 	groups, err := f.c.ListGroups(ctx, "q")
 	require.NoError(t, err)
 	require.EqualValues(t, len(cases), groups[0].Acked)
-	require.Contains(t, logs.All()[0].ContextMap()["stack"], t.Name())
+	require.Contains(t, logs.All()[0].ContextMap()["stack"], "testHandlerThatPanicsFailsOnlyItsMessage")
 }

@@ -3,7 +3,6 @@ package node
 import (
 	"bufio"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -17,12 +16,15 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
 )
 
 // rawStatus sends the bytes of a request to a host's API port, and returns the status of the answer.
 func rawStatus(t *testing.T, n *Node, request string) int {
-	conn, err := net.Dial("tcp", n.APIAddr().String())
+	conn, err := network.Dial(t.Context(), n.APIAddr().String())
 	require.NoError(t, err)
 	defer conn.Close()
 	_, err = io.WriteString(conn, request)
@@ -45,16 +47,20 @@ func grpcHealth(t *testing.T, n *Node, service string) (grpchealth.Status, error
 
 func awaitHealth(t *testing.T, n *Node, plain int, grpc grpchealth.Status) {
 	t.Helper()
-	require.Eventually(t, func() bool {
+	fleettest.Await(t, func() bool {
 		got, err := grpcHealth(t, n, "")
 		return err == nil && got == grpc && rawStatus(t, n, "GET /health HTTP/1.0\r\n\r\n") == plain
-	}, 2*time.Minute, 10*time.Millisecond)
+	})
 }
 
 func TestHealthNeedsNoTokenAndFollowsTheHost(t *testing.T) {
+	fleettest.Run(t, testHealthNeedsNoTokenAndFollowsTheHost)
+}
+
+func testHealthNeedsNoTokenAndFollowsTheHost(t *testing.T) {
 	var ahead atomic.Int64
 	tokens := wantTokens(t)
-	d, _ := steadyFleet(t, func(c *Config) {
+	d, _ := devFleet(t, func(c *Config) {
 		if tokens(c); c.Host == 1 {
 			c.wall = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
 		}
@@ -101,14 +107,17 @@ func (v onlyVersion) Do(r *http.Request) (*http.Response, error) {
 }
 
 func TestReflectionDescribesEveryServiceToAnyToken(t *testing.T) {
-	d, ctx := steadyFleet(t, wantTokens(t))
+	fleettest.Run(t, testReflectionDescribesEveryServiceToAnyToken)
+}
+
+func testReflectionDescribesEveryServiceToAnyToken(t *testing.T) {
+	d, ctx := devFleet(t, wantTokens(t))
 	f := &partitionFleet{T: t, d: d, ctx: inTenant(t, ctx, d.Nodes)}
-	o := patientClient
-	o.Token = operatorToken
+	o := client.Options{Token: operatorToken}
 	made, err := f.client(o).CreateToken(ctx, &tierqv1.Token{Tenant: testTenant, Roles: []string{"produce"}})
 	require.NoError(t, err)
 	known := func() bool { _, ok := d.Nodes[0].access.Bearer(made.Token); return ok }
-	require.Eventually(t, known, time.Minute, time.Millisecond)
+	fleettest.Await(t, known)
 	open := func(token, version string) *grpcreflect.ClientStream {
 		conn, base := f.rawHTTP2("Authorization", "Bearer "+token)
 		stream := grpcreflect.NewClient(onlyVersion{conn, version}, base, connect.WithGRPC()).NewStream(ctx)

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/faultnet"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -175,8 +176,9 @@ func TestHistoryModels(t *testing.T) {
 
 // TestHistories publishes, repeats, looks up, receives and acks at all hosts at once, while cuts, delays and losses come and go, and
 // checks that what was answered has an order in which it is right, and that the account is whole.
-func TestHistories(t *testing.T) {
-	t.Parallel()
+func TestHistories(t *testing.T) { fleettest.Run(t, testHistories) }
+
+func testHistories(t *testing.T) {
 	seed := *historySeed
 	if seed == 0 {
 		seed = testseed.Or(t, 20261130)

@@ -2,13 +2,12 @@ package node
 
 import (
 	"context"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/host"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
@@ -17,14 +16,10 @@ import (
 
 // TestPublishIsHeldForALeader: a publish that finds the leader's host gone is held, by the host that takes it, until there is another leader; where
 // none can be, it is answered NO_LEADER before its time is over.
-func TestPublishIsHeldForALeader(t *testing.T) {
-	t.Parallel()
-	var hold atomic.Int64
-	hold.Store(int64(time.Minute)) // an election takes as long as it takes
-	f := openFaultFleet(t, layoutOf{
-		full: 2, witnesses: 1, adjust: func(c *host.Config) { c.ElectionTicks = 40 },
-		config: func(c *Config) { c.leaderHold = func() time.Duration { return time.Duration(hold.Load()) } },
-	}, 90*time.Second)
+func TestPublishIsHeldForALeader(t *testing.T) { fleettest.Run(t, testPublishIsHeldForALeader) }
+
+func testPublishIsHeldForALeader(t *testing.T) {
+	f := openFaultFleet(t, withWitness, 90*time.Second)
 	f.awaitHealthy()
 	leader := f.awaitLeader(nil)
 	other := f.follower()
@@ -37,7 +32,6 @@ func TestPublishIsHeldForALeader(t *testing.T) {
 	f.stop(int(leader.id) - 1)
 	f.eventually("its end is noticed", func() bool { return !other.Alive(leader.id) })
 	require.NoError(t, publish(60*time.Second))
-	hold.Store(int64(partition.LeaderHold))
 
 	f.stop(2) // the witness
 	f.eventually("nobody leads", func() bool { _, _, _, ok := other.raft.Leader(f.shard); return !ok })

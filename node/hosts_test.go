@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -17,13 +18,11 @@ import (
 
 // TestHostDrainsUnderLoad: while clients publish and consume, a host joins a fleet of two full hosts and a witness, and the host with the leader
 // and the home is drained, removed and stopped. Every acknowledged message arrives, once.
-func TestHostDrainsUnderLoad(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	t.Parallel()
+func TestHostDrainsUnderLoad(t *testing.T) { fleettest.Run(t, testHostDrainsUnderLoad) }
+
+func testHostDrainsUnderLoad(t *testing.T) {
 	dir := t.TempDir()
-	d := openDev(t, dir)
+	d, _ := devFleet(t, inDir(dir))
 	f := &partitionFleet{T: t, d: d}
 	defer func() { require.NoError(t, d.Close()) }()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -82,11 +81,11 @@ func TestHostDrainsUnderLoad(t *testing.T) {
 	require.NoError(t, gone.Close())
 	stopPublishing()
 	publisher.Wait()
-	require.Eventually(t, func() bool {
+	fleettest.Await(t, func() bool {
 		mu.Lock()
 		defer mu.Unlock()
 		return len(seen) >= acked
-	}, 90*time.Second, 20*time.Millisecond, "everything arrives")
+	}, "everything arrives")
 	stopConsuming()
 	work.Wait()
 	require.Greater(t, acked, 10)
@@ -118,7 +117,11 @@ func joinDev(t *testing.T, ctx context.Context, d *Dev, dir string, id uint64) *
 	log := testLog(t, zapLevel)
 	token, _, err := d.Nodes[0].CreateJoinToken(ctx, time.Minute)
 	require.NoError(t, err)
-	require.Error(t, Join(ctx, cfg, token[:len(token)-2]+"00", log))
+	wrong := token[:len(token)-2] + "00"
+	if wrong == token {
+		wrong = token[:len(token)-2] + "11"
+	}
+	require.Error(t, Join(ctx, cfg, wrong, log))
 	require.NoError(t, Join(ctx, cfg, token, log))
 	n, err := Open(cfg, Listeners{}, log)
 	require.NoError(t, err)

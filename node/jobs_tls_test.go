@@ -7,15 +7,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/jobs"
 )
 
-func TestJobsOverTLS(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	t.Parallel()
+func TestJobsOverTLS(t *testing.T) { fleettest.Run(t, testJobsOverTLS) }
+
+func testJobsOverTLS(t *testing.T) {
 	f := openTLS(t)
 	c := f.client(f.apiC, client.Options{})
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)

@@ -11,14 +11,13 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // TestJoinWithTLS: a new host uses its certificate for the join too.
-func TestJoinWithTLS(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	t.Parallel()
+func TestJoinWithTLS(t *testing.T) { fleettest.Run(t, testJoinWithTLS) }
+
+func testJoinWithTLS(t *testing.T) {
 	f := openTLS(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -4,20 +4,22 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
 )
 
-func TestLabels(t *testing.T) {
-	d, ctx := steadyFleet(t)
+func TestLabels(t *testing.T) { fleettest.Run(t, testLabels) }
+
+func testLabels(t *testing.T) {
+	d, ctx := devFleet(t)
 	n := d.Nodes[0]
 	queues := tierqv1connect.NewQueueServiceClient(http.DefaultClient, "http://"+n.APIAddr().String())
 	create := func(name string, labels map[string]string) (*tierqv1.Queue, error) {
@@ -56,7 +58,11 @@ func TestLabels(t *testing.T) {
 }
 
 func TestAHostWithoutTheCatalogFetchesOnlyANewerView(t *testing.T) {
-	d, ctx := steadyFleet(t)
+	fleettest.Run(t, testAHostWithoutTheCatalogFetchesOnlyANewerView)
+}
+
+func testAHostWithoutTheCatalogFetchesOnlyANewerView(t *testing.T) {
+	d, ctx := devFleet(t)
 	witness := d.Nodes[2].raft
 	for _, name := range []string{"a", "b"} {
 		require.NoError(t, d.Nodes[0].PutTenant(ctx, api.TenantInfo{Name: name}))
@@ -65,9 +71,9 @@ func TestAHostWithoutTheCatalogFetchesOnlyANewerView(t *testing.T) {
 		_, known := v.Tenant(name)
 		require.True(t, known)
 	}
-	require.Eventually(t, func() bool {
+	fleettest.Await(t, func() bool {
 		have := witness.Catalog()
 		read, err := witness.ReadCatalog(ctx)
 		return err == nil && read == have
-	}, time.Minute, time.Millisecond)
+	})
 }

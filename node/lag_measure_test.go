@@ -17,6 +17,7 @@ import (
 
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 )
@@ -66,10 +67,10 @@ func (l *lagLoad) endPause() {
 	l.longestPause, l.lastOK = max(l.longestPause, time.Since(l.lastOK)), time.Now()
 }
 
-// openLagFleet opens a healthy fleet with the product's own ticks.
+// openLagFleet opens a healthy fleet with the product's own transport.
 func openLagFleet(t *testing.T, full int, tls bool, adjust func(*host.Config)) *faultFleet {
 	f := openFaultFleet(t, layoutOf{full: full, witnesses: 3 - full, tls: tls, adjust: func(c *host.Config) {
-		c.RTT, c.Faults = 0, nil
+		c.Faults = nil
 		adjust(c)
 	}}, 3*time.Minute)
 	f.awaitHealthy()
@@ -129,7 +130,7 @@ const linkPacketBytes = 16 << 10
 
 // open listens until the test ends. A connection ends with either of its hosts.
 func (l *slowLink) open(t *testing.T, listen, target string) {
-	listener, err := net.Listen("tcp", listen)
+	listener, err := network.Listen(listen)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = listener.Close() })
 	go func() {
@@ -145,7 +146,7 @@ func (l *slowLink) open(t *testing.T, listen, target string) {
 
 func (l *slowLink) forward(ctx context.Context, in *net.TCPConn, target string) {
 	defer in.Close()
-	out, err := net.Dial("tcp", target)
+	out, err := network.Dial(ctx, target)
 	if err != nil {
 		return
 	}

@@ -11,13 +11,14 @@ import (
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/faultnet"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
 // changeLayout gives all queues a layout, and waits until they have it.
-func (f coldFleet) changeLayout(replicas, witnesses uint32) {
+func (f *faultFleet) changeLayout(replicas, witnesses uint32) {
 	f.Helper()
 	f.atSomeHost("a change of layout", func(ctx context.Context, n *Node) error {
 		_, err := n.member.ChangeLayout(ctx, "", &tierqv1.LayoutChange{Replicas: replicas, Witnesses: witnesses})
@@ -53,9 +54,10 @@ func replicasEver(n *Node) (count int) {
 func repairsSoon(c *Config) { c.RepairAfter = host.LeastRepairAfter }
 
 // A shard of full replicas takes two copies for granted. Its running replicas must count them once it has a witness.
-func TestLateWitnessCountsCopies(t *testing.T) {
-	t.Parallel()
-	f := coldFleet{comparedFleet{openFaultFleet(t, layoutOf{full: 3, witnesses: 1}, 3*time.Minute)}}
+func TestLateWitnessCountsCopies(t *testing.T) { fleettest.Run(t, testLateWitnessCountsCopies) }
+
+func testLateWitnessCountsCopies(t *testing.T) {
+	f := openFaultFleet(t, layoutOf{full: 3, witnesses: 1}, 3*time.Minute)
 	f.changeLayout(3, 0)
 	f.send("q", 1, queue.Message{})
 	f.changeLayout(2, 1)
@@ -84,10 +86,11 @@ func TestLateWitnessCountsCopies(t *testing.T) {
 }
 
 // A cut that splits the fleet moves nothing, however long it lasts. A host that is cut off alone is repaired once.
-func TestRepairAndASplitFleet(t *testing.T) {
-	t.Parallel()
+func TestRepairAndASplitFleet(t *testing.T) { fleettest.Run(t, testRepairAndASplitFleet) }
+
+func testRepairAndASplitFleet(t *testing.T) {
 	spare := layoutOf{full: 4, witnesses: 2, config: repairsSoon}
-	f := coldFleet{comparedFleet{openFaultFleet(t, spare, 2*time.Minute)}}
+	f := openFaultFleet(t, spare, 2*time.Minute)
 	f.createGroup("q")
 	f.send("q", 1, queue.Message{})
 	first, before := f.nodes[0], replicasEver(f.nodes[0])
@@ -139,8 +142,9 @@ func TestRepairAndASplitFleet(t *testing.T) {
 }
 
 // Cold partitions, and those that were never used, change their layout and are repaired.
-func TestColdLayoutsAndRepair(t *testing.T) {
-	t.Parallel()
+func TestColdLayoutsAndRepair(t *testing.T) { fleettest.Run(t, testColdLayoutsAndRepair) }
+
+func testColdLayoutsAndRepair(t *testing.T) {
 	f := openColdFleet(t, layoutOf{full: 5, witnesses: 1, config: repairsSoon})
 	f.send("q", 1, queue.Message{})
 	f.changeLayout(5, 0)

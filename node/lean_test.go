@@ -7,15 +7,16 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue/client"
 )
 
 // The tests of tokens, quotas and limits reach the lean path by the Go client, and HTTP/2 by the generated stubs.
 func TestStreamsTakeLeanConnections(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	t.Parallel()
+	fleettest.Run(t, testStreamsTakeLeanConnections)
+}
+
+func testStreamsTakeLeanConnections(t *testing.T) {
 	f := openTLS(t)
 	open := func() (n int) {
 		for _, host := range f.Nodes {
@@ -40,12 +41,10 @@ func TestStreamsTakeLeanConnections(t *testing.T) {
 			return nil
 		}, client.ConsumeOptions{Concurrency: 1}))
 		require.NoError(t, c.Close(ctx))
-		require.Eventually(t, func() bool { return open() == 0 }, time.Minute, 10*time.Millisecond)
+		fleettest.Await(t, func() bool { return open() == 0 })
 		return n
 	}
 	require.Zero(t, mostOpen(client.Options{NoUpgrade: true}))
 	require.Zero(t, mostOpen(client.Options{PingAfter: 900 * time.Millisecond}), "a host does not ping so often")
-	for mostOpen(client.Options{}) < 2 { // On a starved machine an upgrade may be late.
-		require.NoError(t, ctx.Err())
-	}
+	require.GreaterOrEqual(t, mostOpen(client.Options{}), 2)
 }

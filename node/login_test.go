@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/internal/issuertest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -15,25 +16,25 @@ import (
 )
 
 // trustIssuer makes a host require tokens, and take the JWTs of an issuer.
-func trustIssuer(t *testing.T, issuer *issuertest.Issuer, rules ...IssuerRule) func(HostConfig, *Config) {
+func trustIssuer(t *testing.T, issuer *issuertest.Issuer, rules ...IssuerRule) func(*Config) {
 	want := wantTokens(t)
-	return func(_ HostConfig, c *Config) {
+	return func(c *Config) {
 		want(c)
 		c.Auth.Issuers = &[]IssuerConfig{{Issuer: issuer.URL, Audience: issuertest.Audience, Rules: rules}}
 	}
 }
 
 func TestFleetStartsWhileItsIssuerIsDown(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	t.Parallel()
+	fleettest.Run(t, testFleetStartsWhileItsIssuerIsDown)
+}
+
+func testFleetStartsWhileItsIssuerIsDown(t *testing.T) {
 	down, up := issuertest.Start(t), issuertest.Start(t)
 	down.Down.Store(true)
 	rules := []IssuerRule{{Claim: "sub", Value: "worker", Tenant: "acme", Allow: []string{"admin:orders"}}}
 	trust := trustIssuer(t, down, rules...)
-	d := openDevWith(t, t.TempDir(), func(h HostConfig, c *Config) {
-		trust(h, c)
+	d, _ := devFleet(t, func(c *Config) {
+		trust(c)
 		*c.Auth.Issuers = append(*c.Auth.Issuers, IssuerConfig{Issuer: up.URL, Audience: "tierq", Rules: rules})
 	})
 	as := func(token string) *client.Client {

@@ -9,28 +9,27 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
 
-// lifeFleet is one queue on a fleet whose clocks can be moved. All times in its tests are hours, so the speed of the
+// lifeQueue is one queue on a fleet whose clocks can be moved. All times in its tests are hours, so the speed of the
 // machine decides nothing.
-type lifeFleet struct {
+type lifeQueue struct {
 	*adminFleet
 	q     string
 	ahead *atomic.Int64
 }
 
 // TestMessageLife types the cases of docs/message-life.md in a user's order.
-func TestMessageLife(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	t.Parallel()
+func TestMessageLife(t *testing.T) { fleettest.Run(t, testMessageLife) }
+
+func testMessageLife(t *testing.T) {
 	ahead := new(atomic.Int64)
-	d := openDevWith(t, t.TempDir(), func(_ HostConfig, c *Config) {
+	d, _ := devFleet(t, func(c *Config) {
 		c.wall = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
 	})
 	log := queue.QueueOptions{Mode: queue.ModeLog, RetainMs: 168 * queue.Hour}
@@ -38,21 +37,21 @@ func TestMessageLife(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		options queue.QueueOptions
-		run     func(lifeFleet)
+		run     func(lifeQueue)
 	}{
-		{"late-groups", queue.QueueOptions{}, lifeFleet.lateGroups},
-		{"retention", log, lifeFleet.retention},
-		{"delay-beyond-retention", log, lifeFleet.delayBeyondRetention},
-		{"life-begins-when-due", mortal, lifeFleet.lifeBeginsWhenDue},
-		{"redrive", mortal, lifeFleet.redrive},
-		{"idle-queue", mortal, lifeFleet.idleQueue},
-		{"dedup", queue.QueueOptions{DedupMs: queue.Day}, lifeFleet.dedup},
-		{"deleted-queue", queue.QueueOptions{}, lifeFleet.deletedQueue},
+		{"late-groups", queue.QueueOptions{}, lifeQueue.lateGroups},
+		{"retention", log, lifeQueue.retention},
+		{"delay-beyond-retention", log, lifeQueue.delayBeyondRetention},
+		{"life-begins-when-due", mortal, lifeQueue.lifeBeginsWhenDue},
+		{"redrive", mortal, lifeQueue.redrive},
+		{"idle-queue", mortal, lifeQueue.idleQueue},
+		{"dedup", queue.QueueOptions{DedupMs: queue.Day}, lifeQueue.dedup},
+		{"deleted-queue", queue.QueueOptions{}, lifeQueue.deletedQueue},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			f := lifeFleet{&adminFleet{t: t, d: d, ctx: inTenant(t, ctx, d.Nodes)}, c.name, ahead}
+			f := lifeQueue{&adminFleet{t: t, d: d, ctx: inTenant(t, ctx, d.Nodes)}, c.name, ahead}
 			f.pass(0)
 			f.create(f.q, c.options)
 			c.run(f)
@@ -61,43 +60,43 @@ func TestMessageLife(t *testing.T) {
 }
 
 // await waits until ok holds for a full host.
-func (f lifeFleet) await(what string, ok func(*partition.Partition) bool) {
+func (f lifeQueue) await(what string, ok func(*partition.Partition) bool) {
 	f.t.Helper()
-	require.Eventually(f.t, func() bool {
+	fleettest.Await(f.t, func() bool {
 		return slices.ContainsFunc(f.d.Nodes[:2], func(n *Node) bool {
 			_, d, err := n.member.PartitionOf(f.ctx, f.q, nil)
 			return err == nil && ok(d)
 		})
-	}, time.Minute, 5*time.Millisecond, what)
+	}, what)
 }
 
 // pass moves all clocks and waits until the hosts have reported to one another.
-func (f lifeFleet) pass(d time.Duration) {
+func (f lifeQueue) pass(d time.Duration) {
 	f.ahead.Add(int64(d))
 	for _, n := range f.d.Nodes {
 		n.raft.Clock().Accept()
 	}
 	for _, n := range f.d.Nodes {
 		for _, other := range f.d.Nodes {
-			require.Eventually(f.t, func() bool {
+			fleettest.Await(f.t, func() bool {
 				offset, refused, known := n.member.ClockOf(other.id)
 				return n == other || known && !refused && offset.Abs() < time.Second &&
 					n.raft.Peers().Process(other.id) != 0
-			}, time.Minute, 5*time.Millisecond)
+			})
 		}
 	}
 }
 
-func (f lifeFleet) put(body string, delay time.Duration) {
+func (f lifeQueue) put(body string, delay time.Duration) {
 	f.send(f.q, queue.Publish{Messages: []queue.Message{{Body: []byte(body)}}}, delay)
 }
 
-func (f lifeFleet) once(id string) queue.Address {
+func (f lifeQueue) once(id string) queue.Address {
 	return f.send(f.q, queue.Publish{Messages: []queue.Message{{Body: []byte(id), DedupID: []byte(id)}}})[0]
 }
 
 // gets receives the bodies, in that order.
-func (f lifeFleet) gets(group string, want ...string) (all []api.Delivery) {
+func (f lifeQueue) gets(group string, want ...string) (all []api.Delivery) {
 	f.t.Helper()
 	var got []string
 	for polls := 0; polls < 6 && len(got) < len(want); polls++ {
@@ -109,18 +108,18 @@ func (f lifeFleet) gets(group string, want ...string) (all []api.Delivery) {
 	return all
 }
 
-func (f lifeFleet) awaitLine(line queue.Address) {
+func (f lifeQueue) awaitLine(line queue.Address) {
 	f.await("housekeeping", func(d *partition.Partition) bool { return d.State().Meta().Line >= line })
 }
 
-func (f lifeFleet) reschedule(a queue.Address, delay time.Duration) error {
+func (f lifeQueue) reschedule(a queue.Address, delay time.Duration) error {
 	_, err := try(f.adminFleet, func(n *Node) (queue.Stamp, error) {
 		return n.ChangeDelayed(f.ctx, api.ChangeDelayed{Queue: f.q, Address: a, Delay: delay})
 	})
 	return err
 }
 
-func (f lifeFleet) lateGroups() {
+func (f lifeQueue) lateGroups() {
 	f.put("call back", time.Hour)
 	f.awaitLine(1)
 	starts := []queue.Start{{}, {Kind: queue.StartAddress, At: 1}, {Kind: queue.StartTime, At: 1}}
@@ -136,7 +135,7 @@ func (f lifeFleet) lateGroups() {
 	}
 }
 
-func (f lifeFleet) retention() {
+func (f lifeQueue) retention() {
 	f.group(f.q, "billing", queue.GroupConfig{})
 	f.put("monday", time.Hour)
 	f.put("one", 0)
@@ -150,7 +149,7 @@ func (f lifeFleet) retention() {
 	f.gets("audit", "monday")
 }
 
-func (f lifeFleet) delayBeyondRetention() {
+func (f lifeQueue) delayBeyondRetention() {
 	_, err := try(f.adminFleet, func(n *Node) (api.PublishReply, error) {
 		return n.Publish(f.ctx, api.Publish{Queue: f.q, Delays: []time.Duration{200 * time.Hour},
 			Publish: queue.Publish{Messages: []queue.Message{{}}}})
@@ -162,7 +161,7 @@ func (f lifeFleet) delayBeyondRetention() {
 	require.NoError(f.t, f.reschedule(1, 100*time.Hour))
 }
 
-func (f lifeFleet) lifeBeginsWhenDue() {
+func (f lifeQueue) lifeBeginsWhenDue() {
 	f.group(f.q, "w", queue.GroupConfig{})
 	f.put("delayed", 2*time.Hour)
 	f.put("moved", time.Hour/2)
@@ -173,7 +172,7 @@ func (f lifeFleet) lifeBeginsWhenDue() {
 	f.await("expiry", func(d *partition.Partition) bool { return d.State().Meta().Counters.Expired == 1 })
 }
 
-func (f lifeFleet) redrive() {
+func (f lifeQueue) redrive() {
 	f.group(f.q, "w", queue.GroupConfig{})
 	f.put("again", 0)
 	f.settle(api.SettleReject, f.q, "w", "bad", f.gets("w", "again")...)
@@ -185,7 +184,7 @@ func (f lifeFleet) redrive() {
 	f.gets("w", "again")
 }
 
-func (f lifeFleet) idleQueue() {
+func (f lifeQueue) idleQueue() {
 	require.EqualValues(f.t, 1, f.once("nightly"))
 	f.settle(api.SettleAck, f.q, api.DefaultGroup, "", f.gets(api.DefaultGroup, "nightly")...)
 	f.pass(24 * time.Hour)
@@ -193,7 +192,7 @@ func (f lifeFleet) idleQueue() {
 	f.gets(api.DefaultGroup, "nightly")
 }
 
-func (f lifeFleet) dedup() {
+func (f lifeQueue) dedup() {
 	f.once("paid")
 	f.settle(api.SettleAck, f.q, api.DefaultGroup, "", f.gets(api.DefaultGroup, "paid")...)
 	f.once("purged")
@@ -204,7 +203,7 @@ func (f lifeFleet) dedup() {
 	f.gets(api.DefaultGroup, "purged")
 }
 
-func (f lifeFleet) deletedQueue() {
+func (f lifeQueue) deletedQueue() {
 	g := f.group(f.q, "w", queue.GroupConfig{})
 	answer := make(chan error, 1)
 	go func() {

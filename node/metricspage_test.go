@@ -10,12 +10,15 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 )
 
 // TestMetricsAreDocumented checks the type, labels and help of each metric of a fleet against the reference page, which
 // is generated from the source.
-func TestMetricsAreDocumented(t *testing.T) {
+func TestMetricsAreDocumented(t *testing.T) { fleettest.Run(t, testMetricsAreDocumented) }
+
+func testMetricsAreDocumented(t *testing.T) {
 	onOneFleet(t, 90*time.Second, map[string]func(*adminFleet){"scrapes": testScrapesAreDocumented})
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/faultnet"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -21,9 +22,7 @@ import (
 )
 
 func TestMonitorOfColdQueues(t *testing.T) {
-	t.Parallel()
-	run, wait := coldCases(t)
-	defer wait()
+	run := coldCases(t)
 	run("figures", withWitness, coldQueuesHaveFigures)
 	run("lost hosts", withWitness, coldQueuesShowLostHosts)
 	run("pages", withWitness, coldQueuesComeInPages)
@@ -34,7 +33,7 @@ func TestMonitorOfColdQueues(t *testing.T) {
 }
 
 // createUnborn makes more queues than a finding has examples.
-func (f coldFleet) createUnborn() (names []string) {
+func (f *faultFleet) createUnborn() (names []string) {
 	for i := range 14 {
 		names = append(names, fmt.Sprintf("idle-%02d", i))
 		f.createQueue(names[i], queue.QueueOptions{})
@@ -43,7 +42,7 @@ func (f coldFleet) createUnborn() (names []string) {
 }
 
 // gauge returns a series that has one label at most; -1 if it is absent.
-func (f coldFleet) gauge(n *Node, name, label string) float64 {
+func (f *faultFleet) gauge(n *Node, name, label string) float64 {
 	families, err := n.gatherer().Gather()
 	require.NoError(f, err)
 	for _, family := range families {
@@ -56,7 +55,7 @@ func (f coldFleet) gauge(n *Node, name, label string) float64 {
 	return -1
 }
 
-func coldQueuesHaveFigures(f coldFleet) {
+func coldQueuesHaveFigures(f *faultFleet) {
 	v := f.viewer(f.nodes[0])
 	f.createUnborn()
 	v.create(&tierqv1.CreateQueueRequest{Name: "wide", Partitions: 2}, "g")
@@ -114,7 +113,7 @@ func coldQueuesHaveFigures(f coldFleet) {
 	f.eventually("the totals follow", func() bool { return f.gauge(f.nodes[0], "tierq_tenant_backlog", testTenant) == 7 })
 }
 
-func coldQueuesShowLostHosts(f coldFleet) {
+func coldQueuesShowLostHosts(f *faultFleet) {
 	v := f.viewer(f.nodes[0])
 	f.createUnborn()
 	f.send("q", 1, queue.Message{})
@@ -136,7 +135,7 @@ func coldQueuesShowLostHosts(f coldFleet) {
 	require.Equal(f, before, f.nodes[0].raft.Cold().Stats().Woken)
 }
 
-func coldQueuesComeInPages(f coldFleet) {
+func coldQueuesComeInPages(f *faultFleet) {
 	n, v := f.nodes[0], f.viewer(f.nodes[0])
 	idle := f.createUnborn()
 	names := func(r *tierqv1.ListQueuesRequest) (names []string) {
@@ -173,8 +172,8 @@ func coldQueuesComeInPages(f coldFleet) {
 	require.Equal(f, []string{"q"}, names(&tierqv1.ListQueuesRequest{SkipCold: true}))
 }
 
-func coldQueuesHaveSQSCounts(f coldFleet) {
-	calls := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+func coldQueuesHaveSQSCounts(f *faultFleet) {
+	calls := &http.Client{Transport: &http.Transport{DialContext: network.DialHTTP, DisableKeepAlives: true}}
 	sqs := func(query string) string {
 		form, err := url.ParseQuery(query)
 		require.NoError(f, err)
@@ -208,7 +207,7 @@ func coldQueuesHaveSQSCounts(f coldFleet) {
 	})
 }
 
-func coldQueuesAreReadAtOtherHosts(f coldFleet) {
+func coldQueuesAreReadAtOtherHosts(f *faultFleet) {
 	f.send("q", 1, queue.Message{})
 	f.withoutWake(func() {
 		for _, n := range f.full() { // One of the four has no replica.
@@ -218,7 +217,7 @@ func coldQueuesAreReadAtOtherHosts(f coldFleet) {
 	})
 }
 
-func coldSeriesAreBounded(f coldFleet) {
+func coldSeriesAreBounded(f *faultFleet) {
 	n := f.nodes[0]
 	withSeries := func() (queues []string) {
 		families, err := n.gatherer().Gather()
@@ -244,7 +243,7 @@ func coldSeriesAreBounded(f coldFleet) {
 }
 
 // coldReturnShows lets a host return that cannot catch up yet, and has room for four replicas.
-func coldReturnShows(f coldFleet) {
+func coldReturnShows(f *faultFleet) {
 	const queues = 10
 	for i := range queues {
 		f.createQueue(fmt.Sprint("missed", i), queue.QueueOptions{})

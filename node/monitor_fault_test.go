@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/faultnet"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/node/internal/route"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -19,8 +19,9 @@ import (
 
 func (f *faultFleet) viewer(n *Node) viewer { return newViewer(f.T, f.ctx, n, "", testTenant) }
 
-func TestMonitorShowsLostHosts(t *testing.T) {
-	t.Parallel()
+func TestMonitorShowsLostHosts(t *testing.T) { fleettest.Run(t, testMonitorShowsLostHosts) }
+
+func testMonitorShowsLostHosts(t *testing.T) {
 	noConsole := func(c *Config) { c.NoConsole = true }
 	f := openFaultFleet(t, layoutOf{full: 2, witnesses: 1, config: noConsole}, 5*time.Minute)
 	v := f.viewer(f.nodes[0])
@@ -39,7 +40,7 @@ func TestMonitorShowsLostHosts(t *testing.T) {
 		require.Equal(t, [2]uint32{1, 0}, [2]uint32{o.NextLoss[1].ReadOnly, o.NextLoss[2].ReadOnly})
 	})
 
-	f.eventually("host 1 has all", func() bool { return comparedFleet{f}.stateOn(f.nodes[0]).Meta().Last == 3 })
+	f.eventually("host 1 has all", func() bool { return f.stateOn(f.nodes[0]).Meta().Last == 3 })
 	f.stop(1)
 	o := v.showsOverview(func(t *assert.CollectT, o *tierqv1.OverviewResponse) {
 		require.False(t, o.Hosts[1].Host.Alive)
@@ -63,11 +64,13 @@ func TestMonitorShowsLostHosts(t *testing.T) {
 	require.Equal(t, []string{"q", "strict"}, v.names(&tierqv1.ListQueueStatsRequest{}))
 }
 
-// A frozen host counts as alive until the silence is over, which takes a minute here.
+// A host that hears nothing counts as alive, because its own reports still arrive.
 func TestMonitorLeavesOutAHostThatHangs(t *testing.T) {
-	t.Parallel()
-	patient := func(c *host.Config) { c.Silence = time.Minute }
-	f := openFaultFleet(t, layoutOf{full: 2, witnesses: 1, adjust: patient}, 5*time.Minute)
+	fleettest.Run(t, testMonitorLeavesOutAHostThatHangs)
+}
+
+func testMonitorLeavesOutAHostThatHangs(t *testing.T) {
+	f := openFaultFleet(t, layoutOf{full: 2, witnesses: 1}, 5*time.Minute)
 	v := f.viewer(f.nodes[0])
 	v.showsOverview(func(t *assert.CollectT, o *tierqv1.OverviewResponse) { require.True(t, o.Hosts[2].Reported) })
 	f.deaf(3, faultnet.Rule{Cut: true})
@@ -79,7 +82,10 @@ func TestMonitorLeavesOutAHostThatHangs(t *testing.T) {
 }
 
 func TestMonitorAtAHostWithoutAReplica(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testMonitorAtAHostWithoutAReplica)
+}
+
+func testMonitorAtAHostWithoutAReplica(t *testing.T) {
 	f := openFaultFleet(t, layoutOf{full: 4}, 5*time.Minute)
 	var outside int
 	f.eventually("one host has no replica", func() bool {
@@ -120,14 +126,14 @@ func TestMonitorAtAHostWithoutAReplica(t *testing.T) {
 	})
 }
 
-func TestMonitorWakesNoReplica(t *testing.T) {
-	t.Parallel()
-	f := comparedFleet{openFaultFleet(t, layoutOf{full: 2, witnesses: 1}, 5*time.Minute)}
+func TestMonitorWakesNoReplica(t *testing.T) { fleettest.Run(t, testMonitorWakesNoReplica) }
+
+func testMonitorWakesNoReplica(t *testing.T) {
+	f := openFaultFleet(t, layoutOf{full: 2, witnesses: 1}, 5*time.Minute)
 	v := f.viewer(f.nodes[0])
 	_, err := v.c.CreateGroup(f.ctx, &tierqv1.CreateGroupRequest{Queue: "q", Name: "g"})
 	require.NoError(t, err)
 	v.send("q", 0, 3)
-	f.restartSleepy()
 	viewers := []viewer{f.viewer(f.nodes[0]), f.viewer(f.nodes[1])}
 	poll := func() (surveyed uint64) {
 		var polls sync.WaitGroup
@@ -144,13 +150,14 @@ func TestMonitorWakesNoReplica(t *testing.T) {
 		polls.Wait()
 		return surveyed
 	}
-	// A busy machine can wake a replica too, so the count of surveys begins again after a wake.
 	surveys := map[uint64]bool{}
 	f.eventually("the partition falls asleep, and sleeps through three surveys", func() bool {
-		surveys[poll()] = true
+		surveyed := poll()
 		if slices.ContainsFunc(f.running(), func(n *Node) bool { return !n.raft.Asleep(f.shard) }) {
-			clear(surveys)
+			require.Empty(t, surveys, "a replica has woken")
+			return false
 		}
+		surveys[surveyed] = true
 		return len(surveys) == 3
 	})
 	require.EqualValues(t, 3, viewers[0].showsState("q", stateHealthy).Stats.Load.Waiting)

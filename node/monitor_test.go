@@ -13,6 +13,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	kept "github.com/tierq/tierq/node/internal/history"
 	"github.com/tierq/tierq/node/internal/refusal"
 	"github.com/tierq/tierq/node/internal/route"
@@ -31,13 +33,12 @@ type viewer struct {
 }
 
 func newViewer(t testing.TB, ctx context.Context, n *Node, token, tenant string) viewer {
-	transport := &http.Transport{}
+	transport := &http.Transport{DialContext: network.DialHTTP}
 	t.Cleanup(transport.CloseIdleConnections)
 	calls := &http.Client{
 		Transport: withHeader{withHeader{transport, "Authorization", "Bearer " + token}, "Tierq-Tenant", tenant},
 	}
-	o := patientClient
-	o.Addrs, o.Token, o.Tenant = []string{n.APIAddr().String()}, token, tenant
+	o := client.Options{Addrs: []string{n.APIAddr().String()}, Token: token, Tenant: tenant}
 	c, err := client.New(o)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = c.Close(ctx) })
@@ -160,8 +161,10 @@ const (
 	stateStopped = tierqv1.QueueState_QUEUE_STATE_STOPPED
 )
 
-func TestMonitorOfASteadyFleet(t *testing.T) {
-	d, ctx := steadyFleet(t)
+func TestMonitorOfASteadyFleet(t *testing.T) { fleettest.Run(t, testMonitorOfASteadyFleet) }
+
+func testMonitorOfASteadyFleet(t *testing.T) {
+	d, ctx := devFleet(t)
 	for name, test := range map[string]func(viewer, *Node){
 		"hosts": monitorShowsHosts, "figures": monitorShowsFigures, "groupless": monitorShowsGroupless,
 		"reasons": monitorCountsReasons, "anew": monitorFollowsTheCatalog, "refusals": monitorRefuses,
@@ -339,8 +342,10 @@ func monitorRefuses(v viewer, _ *Node) {
 		code.UnknownPartition, "partition: 1")
 }
 
-func TestMonitorKeepsTenantsApart(t *testing.T) {
-	d, ctx := steadyFleet(t, wantTokens(t))
+func TestMonitorKeepsTenantsApart(t *testing.T) { fleettest.Run(t, testMonitorKeepsTenantsApart) }
+
+func testMonitorKeepsTenantsApart(t *testing.T) {
+	d, ctx := devFleet(t, wantTokens(t))
 	n := d.Nodes[0]
 	operator := newViewer(t, ctx, n, operatorToken, "")
 	join := func(tenant string, roles ...string) viewer {
@@ -349,7 +354,7 @@ func TestMonitorKeepsTenantsApart(t *testing.T) {
 		require.NoError(t, err)
 		for _, n := range d.Nodes[:2] {
 			known := func() bool { _, ok := n.access.Bearer(made.Token); return ok }
-			require.Eventually(t, known, time.Minute, time.Millisecond)
+			fleettest.Await(t, known)
 		}
 		return newViewer(t, ctx, n, made.Token, "")
 	}
@@ -414,7 +419,9 @@ func TestMonitorKeepsTenantsApart(t *testing.T) {
 	refuses(owner, owner.Overview, whole, code.AuthFailed, "token")
 }
 
-func TestMonitorOfASingleServer(t *testing.T) {
+func TestMonitorOfASingleServer(t *testing.T) { fleettest.Run(t, testMonitorOfASingleServer) }
+
+func testMonitorOfASingleServer(t *testing.T) {
 	g := newGrowing(t)
 	v := newViewer(t, g.ctx, g.first, "", "")
 	v.create(&tierqv1.CreateQueueRequest{Name: "q"})

@@ -8,16 +8,24 @@ import (
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/faultnet"
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
 )
 
 // The new home hears of a move later than the witness that commits it, and must not send a consumer back meanwhile.
 func TestNewHomeKnowsOfAMoveThatWasAnswered(t *testing.T) {
+	fleettest.Run(t, testNewHomeKnowsOfAMoveThatWasAnswered)
+}
+
+func testNewHomeKnowsOfAMoveThatWasAnswered(t *testing.T) {
 	net := faultnet.New(1)
-	d, ctx := steadyFleetOn(t, net)
+	hosts := openFleet(t, layoutOf{full: 2, witnesses: 1, adjust: func(c *host.Config) { c.Faults = net }}, time.Minute)
+	d, ctx := hosts.dev(), hosts.ctx
 	f := &partitionFleet{T: t, d: d, ctx: inTenant(t, ctx, d.Nodes)}
-	f.c = f.client(patientClient)
+	f.c = f.client(client.Options{})
 	for partitions := range uint32(2) {
 		name := fmt.Sprint("q", partitions)
 		net.Heal()

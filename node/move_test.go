@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -27,10 +28,11 @@ type moving struct {
 // TestPlannedMovesRedeliverNothing moves a group back and forth under consumers that hold messages over many moves:
 // each is delivered once, and its receipt is good wherever the group is.
 func TestPlannedMovesRedeliverNothing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	d := openDev(t, t.TempDir())
+	fleettest.Run(t, testPlannedMovesRedeliverNothing)
+}
+
+func testPlannedMovesRedeliverNothing(t *testing.T) {
+	d, _ := devFleet(t)
 	defer func() { require.NoError(t, d.Close()) }()
 	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
 	defer cancel()
@@ -55,10 +57,10 @@ func TestPlannedMovesRedeliverNothing(t *testing.T) {
 		_, err := publishAnywhere(ctx, d, api.Publish{Queue: "moved", Publish: p})
 		require.NoError(t, err)
 		from, to := d.Nodes[i%2], d.Nodes[1-i%2]
-		require.Eventually(t, func() bool { // its replica may not have applied the last move yet
+		fleettest.Await(t, func() bool { // its replica may not have applied the last move yet
 			_, err := from.MoveGroup(ctx, "moved", nil, "g", to.id)
 			return err == nil
-		}, 90*time.Second, 10*time.Millisecond)
+		})
 	}
 	working.Wait()
 	require.Equal(t, messages, m.acked)
@@ -81,6 +83,7 @@ func (m *moving) consume(ctx context.Context, n, messages int) {
 		ds, _, err := m.d.Nodes[at].Receive(ctx, api.Receive{Queue: "moved", Group: "g", Max: 8, MaxBytes: 1 << 20, Wait: 200 * time.Millisecond})
 		if err != nil {
 			at = 1 - at
+			pause(ctx, time.Millisecond)
 			continue
 		}
 		m.mu.Lock()
@@ -103,6 +106,7 @@ func (m *moving) ack(ctx context.Context, at int, ds []api.Delivery) int {
 		results, err := m.d.Nodes[at].Settle(ctx, api.Settle{Kind: api.SettleAck, Queue: "moved", Group: "g", Receipts: receipts})
 		if err != nil {
 			at = 1 - at
+			pause(ctx, time.Millisecond)
 			continue
 		}
 		var rest []api.Delivery
@@ -119,7 +123,9 @@ func (m *moving) ack(ctx context.Context, at int, ds []api.Delivery) int {
 				m.t.Errorf("%s: %v", ds[i].Message.Address, r.Err)
 			}
 		}
-		ds = rest
+		if ds = rest; len(ds) > 0 {
+			pause(ctx, time.Millisecond)
+		}
 	}
 	return at
 }

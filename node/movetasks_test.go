@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/movetask"
 	"github.com/tierq/tierq/node/internal/route"
@@ -163,14 +164,15 @@ func (m mover) ends(source catalog.Queue, status movetask.Status, failure string
 	return task
 }
 
-func TestMoveTasks(t *testing.T) {
-	d, ctx := sharedFleet(t)
+func TestMoveTasks(t *testing.T) { fleettest.Run(t, testMoveTasks) }
+
+func testMoveTasks(t *testing.T) {
+	d, ctx := devFleet(t)
 	for name, test := range map[string]func(mover){
 		"own source": testMoveToOwnSource, "newer messages": testMoveLeavesNewerMessages, "cancel": testMoveCancel,
 		"failures": testMoveFailures, "full destination": testMoveToFullDestination,
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			test(moverAt(t, ctx, d.Nodes[len(name)%2]))
 		})
 	}
@@ -315,7 +317,11 @@ func replaceDrivers(t *testing.T, ctx context.Context, d *Dev, adjust func(*move
 }
 
 func TestMoveTaskWhoseDriverDiesBeforeItsAck(t *testing.T) {
-	d, ctx := steadyFleet(t)
+	fleettest.Run(t, testMoveTaskWhoseDriverDiesBeforeItsAck)
+}
+
+func testMoveTaskWhoseDriverDiesBeforeItsAck(t *testing.T) {
+	d, ctx := devFleet(t)
 	m := moverAt(t, ctx, d.Nodes[0])
 	var sources []catalog.Queue
 	for _, name := range []string{"goes-on", "cancelled"} {
@@ -350,8 +356,10 @@ func TestMoveTaskWhoseDriverDiesBeforeItsAck(t *testing.T) {
 	m.requireLeft(sources[1], 29)
 }
 
-func TestMoveTaskEndsAfter36Hours(t *testing.T) {
-	d, ctx := steadyFleet(t)
+func TestMoveTaskEndsAfter36Hours(t *testing.T) { fleettest.Run(t, testMoveTaskEndsAfter36Hours) }
+
+func testMoveTaskEndsAfter36Hours(t *testing.T) {
+	d, ctx := devFleet(t)
 	var now atomic.Uint64
 	replaceDrivers(t, ctx, d, func(o *movetask.Options) {
 		o.Now = func() (queue.Stamp, error) { return queue.Stamp(now.Load()), nil }
@@ -365,7 +373,10 @@ func TestMoveTaskEndsAfter36Hours(t *testing.T) {
 }
 
 func TestMoveTaskOutlivesTheCatalogsLeader(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testMoveTaskOutlivesTheCatalogsLeader)
+}
+
+func testMoveTaskOutlivesTheCatalogsLeader(t *testing.T) {
 	f := openFaultFleet(t, layoutOf{full: 3}, 3*time.Minute)
 	m := moverAt(t, f.ctx, f.nodes[0])
 	source := m.ordered("dead", 2)

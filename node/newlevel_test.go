@@ -7,13 +7,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 )
 
 // A host that has restarted during another's outage has no report of that host's version.
 func TestNewQueueTakesTheNewestLevelWithAHostDown(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testNewQueueTakesTheNewestLevelWithAHostDown)
+}
+
+func testNewQueueTakesTheNewestLevelWithAHostDown(t *testing.T) {
 	f := openFaultFleet(t, layoutOf{full: 2, witnesses: 1}, 2*time.Minute)
 	f.eventually("the catalog has its level", func() bool {
 		return f.nodes[0].raft.Catalog().Reached(catalog.LevelKeep)

@@ -22,7 +22,7 @@ func (n *Node) onStarted(shard uint64, replica queue.ReplicaID, r queue.Reader) 
 func (n *Node) openPartition(shard uint64, replica queue.ReplicaID, r queue.Reader) {
 	part, err := partition.Open(partition.Options{
 		Shard: shard, Host: n.id, Self: replica, State: r.(partition.State), Raft: n.raft, Fleet: n.member,
-		Quotas: n.quotas, Targets: exports{n, shard}, LeaderFor: n.leaders.LeaderFor, Hold: n.cfg.leaderHold,
+		Quotas: n.quotas, Targets: exports{n, shard}, LeaderFor: n.leaders.LeaderFor,
 		ManyShards: n.cfg.Profile == ProfileManyShards, Metrics: n.metrics.partitions, Logger: n.log,
 		Beat: n.beat, Pace: n.pace, Stops: n.stops.Stops,
 	})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -58,8 +59,10 @@ func (f *partitionFleet) refused(err error, want code.Code) {
 
 // Queues of four partitions on a fleet of two full hosts and a witness: placing, sums over partitions, one consumer for all,
 // order by key over home moves.
-func TestPartitions(t *testing.T) {
-	d, ctx := steadyFleet(t)
+func TestPartitions(t *testing.T) { fleettest.Run(t, testPartitions) }
+
+func testPartitions(t *testing.T) {
+	d, ctx := devFleet(t)
 	ctx = inTenant(t, ctx, d.Nodes)
 	for _, test := range []struct {
 		name string
@@ -77,7 +80,7 @@ func TestPartitions(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			f := &partitionFleet{T: t, d: d, ctx: ctx}
-			f.c = f.client(client.Options{AttemptTimeout: time.Minute}) // a repeated purge or redrive counts less
+			f.c = f.client(client.Options{})
 			test.run(f)
 		})
 	}
@@ -157,10 +160,10 @@ func testPartitionsPublish(f *partitionFleet) {
 	require.NoError(f, err)
 	require.EqualValues(f, 16+40+1+2+40, q.Messages)
 	// What only leaders know comes from each of them, but for the moment of a hand-over.
-	require.Eventually(f, func() bool {
+	fleettest.Await(f, func() bool {
 		q, err := f.c.DescribeQueue(f.ctx, "publish")
 		return err == nil && !slices.ContainsFunc(q.Partitions, func(p *tierqv1.Partition) bool { return p.LeaderHost == 0 || p.DataCopies != 2 })
-	}, 90*time.Second, 50*time.Millisecond)
+	})
 }
 
 // A group is one thing in all partitions.
@@ -496,10 +499,10 @@ func testPartitionsKeyOrder(f *partitionFleet) {
 		}
 	}
 	<-moving.Done()
-	require.Eventually(f, func() bool { // An ack of unknown outcome was applied, or its message comes again.
+	fleettest.Await(f, func() bool { // An ack of unknown outcome was applied, or its message comes again.
 		g, err := f.c.ListGroups(f.ctx, "keyed")
 		return err == nil && g[0].Unfinished == 0
-	}, 2*time.Minute, 10*time.Millisecond)
+	})
 	stop()
 	require.NoError(f, <-done)
 	require.Len(f, answered, keys*each)

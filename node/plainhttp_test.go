@@ -12,8 +12,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
 )
 
 // plainAnswer has the fields of all answers of plain HTTP that these tests read.
@@ -67,17 +69,20 @@ func (a plainAnswer) require(t *testing.T, status int, name string) plainAnswer 
 }
 
 func TestPlainHTTPHasTheTokensOfTheAPI(t *testing.T) {
-	d, ctx := steadyFleet(t, wantTokens(t))
+	fleettest.Run(t, testPlainHTTPHasTheTokensOfTheAPI)
+}
+
+func testPlainHTTPHasTheTokensOfTheAPI(t *testing.T) {
+	d, ctx := devFleet(t, wantTokens(t))
 	f := &partitionFleet{T: t, d: d, ctx: inTenant(t, ctx, d.Nodes)}
-	o := patientClient
-	o.Token = operatorToken
+	o := client.Options{Token: operatorToken}
 	f.c = f.client(o)
 	f.oneAttempt("q", 1)
 	token := func(role string) (uint64, []string) {
 		made, err := f.c.CreateToken(ctx, &tierqv1.Token{Tenant: testTenant, Roles: []string{role}})
 		require.NoError(t, err)
 		known := func() bool { _, ok := d.Nodes[0].access.Bearer(made.Token); return ok }
-		require.Eventually(t, known, time.Minute, time.Millisecond)
+		fleettest.Await(t, known)
 		return made.GetId(), []string{"Authorization", "Bearer " + made.Token}
 	}
 	_, producer := token("produce")
@@ -109,16 +114,20 @@ func TestPlainHTTPHasTheTokensOfTheAPI(t *testing.T) {
 		a, _ := plainCall(ctx, d.Nodes[0], "q/receive?group=g&wait=20s", "", consumer...)
 		polled <- a
 	}()
-	require.Eventually(t, func() bool {
+	fleettest.Await(t, func() bool {
 		groups, err := f.c.ListGroups(f.ctx, "q")
 		return err == nil && groups[0].GetWaitingReceives() == 1
-	}, time.Minute, 10*time.Millisecond)
+	})
 	require.NoError(t, f.c.RevokeToken(ctx, consumerID))
 	(<-polled).require(t, http.StatusUnauthorized, "AUTH_FAILED")
 }
 
 func TestPlainHTTPHasTheQuotasOfTheAPI(t *testing.T) {
-	d, ctx := steadyFleet(t)
+	fleettest.Run(t, testPlainHTTPHasTheQuotasOfTheAPI)
+}
+
+func testPlainHTTPHasTheQuotasOfTheAPI(t *testing.T) {
+	d, ctx := devFleet(t)
 	tenant, named := newQuotaTenant(t, d, "plain"), []string{"Tierq-Tenant", "plain"}
 	f := &partitionFleet{T: t, d: d, ctx: ctx}
 	tenant.put(&tierqv1.Tenant{MaxStreams: new(uint32(1)), PublishRate: 1})
@@ -157,9 +166,13 @@ func TestPlainHTTPHasTheQuotasOfTheAPI(t *testing.T) {
 
 // A balancer sends each call to another host. The queue's homes are on both.
 func TestPlainHTTPServesAllPartitionsAtAnyHost(t *testing.T) {
-	d, ctx := sharedFleet(t)
+	fleettest.Run(t, testPlainHTTPServesAllPartitionsAtAnyHost)
+}
+
+func testPlainHTTPServesAllPartitionsAtAnyHost(t *testing.T) {
+	d, ctx := devFleet(t)
 	f := &partitionFleet{T: t, d: d, ctx: ctx}
-	f.c = f.client(patientClient)
+	f.c = f.client(client.Options{})
 	post := func(node int, path, body string) plainAnswer {
 		return f.plain(node, path, body, "Tierq-Tenant", api.TenantOf(ctx)).require(t, http.StatusOK, "")
 	}
@@ -194,9 +207,9 @@ func TestPlainHTTPServesAllPartitionsAtAnyHost(t *testing.T) {
 			}
 		}
 		require.Len(t, seen, int(partitions))
-		require.Eventually(t, func() bool {
+		fleettest.Await(t, func() bool {
 			groups, err := f.c.ListGroups(ctx, name)
 			return err == nil && groups[0].GetAcked() == 20
-		}, time.Minute, 10*time.Millisecond)
+		})
 	}
 }

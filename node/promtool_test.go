@@ -137,9 +137,9 @@ func panelQueries(t *testing.T) map[string][]string {
 
 // TestRulesOnARealFleet evaluates the alert rules and the dashboard with promtool: `make alerts`.
 func TestRulesOnARealFleet(t *testing.T) {
-	d, ctx := steadyFleet(t)
+	d, ctx := devFleet(t)
 	r := &recording{partitionFleet: &partitionFleet{T: t, d: d, ctx: ctx}}
-	r.c = r.client(patientClient)
+	r.c = r.client(client.Options{})
 	r.queue("q", 2, nil)
 	_, err := r.c.CreateGroup(ctx, &tierqv1.CreateGroupRequest{Queue: "q", Name: "g"})
 	require.NoError(t, err)

@@ -6,24 +6,26 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
 
 // Limits and tokens hold for the publishes of a stream that all partitions share.
-func TestSharedStreamKeepsTheRules(t *testing.T) {
-	d, ctx := steadyFleet(t, wantTokens(t))
+func TestSharedStreamKeepsTheRules(t *testing.T) { fleettest.Run(t, testSharedStreamKeepsTheRules) }
+
+func testSharedStreamKeepsTheRules(t *testing.T) {
+	d, ctx := devFleet(t, wantTokens(t))
 	admin := &partitionFleet{T: t, d: d, ctx: inTenant(t, ctx, d.Nodes)}
-	o := patientClient
-	o.Token = operatorToken
+	o := client.Options{Token: operatorToken}
 	admin.c = admin.client(o)
 	admin.queue("q", 4, &tierqv1.QueueOptions{MaxBodyBytes: 100, MaxMessages: 3})
 	made, err := admin.c.CreateToken(ctx, &tierqv1.Token{Tenant: testTenant, Roles: []string{"produce"}})
 	require.NoError(t, err)
 	for _, n := range d.Nodes[:2] {
 		known := func() bool { _, ok := n.access.Bearer(made.Token); return ok }
-		require.Eventually(t, known, time.Minute, time.Millisecond)
+		fleettest.Await(t, known)
 	}
 	full := make(chan *code.Error, 1)
 	o.Token, o.RetryCap = made.Token, 50*time.Millisecond

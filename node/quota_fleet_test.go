@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
@@ -15,7 +14,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/host"
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/client"
@@ -34,10 +34,10 @@ type quotaTenant struct {
 
 func newQuotaTenant(t *testing.T, d *Dev, name string) *quotaTenant {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	f := &quotaTenant{T: t, ctx: ctx, d: d, name: name, transport: &http.Transport{Protocols: new(http.Protocols)}}
+	f := &quotaTenant{T: t, ctx: ctx, d: d, name: name}
+	f.transport = &http.Transport{DialContext: network.DialHTTP, Protocols: new(http.Protocols)}
 	f.transport.Protocols.SetUnencryptedHTTP2(true)
-	options := patientClient
-	options.Addrs, options.Tenant = []string{d.Nodes[0].APIAddr().String()}, name
+	options := client.Options{Addrs: []string{d.Nodes[0].APIAddr().String()}, Tenant: name}
 	var err error
 	f.c, err = client.New(options)
 	require.NoError(t, err)
@@ -187,12 +187,10 @@ func (f *quotaTenant) awaitUse(quota string, want int) {
 	})
 }
 
-func TestQuotas(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	t.Parallel()
-	d := openQuotaFleet(t, t.TempDir(), Bounds{})
+func TestQuotas(t *testing.T) { fleettest.Run(t, testQuotas) }
+
+func testQuotas(t *testing.T) {
+	d, _ := devFleet(t)
 	for _, c := range []struct {
 		name string
 		test func(*quotaTenant)
@@ -409,12 +407,13 @@ func testRestoreQuota(f *quotaTenant) {
 }
 
 func TestStoredStateAboveHostBoundsStaysUsable(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	t.Parallel()
+	fleettest.Run(t, testStoredStateAboveHostBoundsStaysUsable)
+}
+
+func testStoredStateAboveHostBoundsStaysUsable(t *testing.T) {
 	dir := t.TempDir()
-	f := newQuotaTenant(t, openQuotaFleet(t, dir, Bounds{}), "default")
+	d, _ := devFleet(t, inDir(dir))
+	f := newQuotaTenant(t, d, "default")
 	f.create(1, nil, "g", "h", "i")
 	require.NoError(t, f.publish("q", 20))
 	held := f.hold("g", 10)
@@ -422,7 +421,8 @@ func TestStoredStateAboveHostBoundsStaysUsable(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, f.d.Close())
 
-	f = newQuotaTenant(t, openQuotaFleet(t, dir, Bounds{MaxGroups: 1, MaxLeases: 4, MaxStreams: 2}), "default")
+	d, _ = devFleet(t, inDir(dir), func(c *Config) { c.Bounds = Bounds{MaxGroups: 1, MaxLeases: 4, MaxStreams: 2} })
+	f = newQuotaTenant(t, d, "default")
 	f.ack("g", held)
 	requireOverQuota(t, f.group("more"), code.LimitReached, "bounds.max_groups")
 	_, err = f.c.MoveGroup(f.ctx, "q", "h", 1)
@@ -436,27 +436,4 @@ func TestStoredStateAboveHostBoundsStaysUsable(t *testing.T) {
 	}
 	_, err = f.consume("h")
 	requireOverQuota(t, err, code.QuotaExceeded, "bounds.max_streams")
-}
-
-// openQuotaFleet opens, or opens again, a fleet that keeps its homes and its arbiter on a busy machine.
-func openQuotaFleet(t *testing.T, dir string, b Bounds) *Dev {
-	ports, err := FreePorts(1)
-	require.NoError(t, err)
-	hosts, err := devHosts(DevConfig{Dir: dir, API: addr(ports[0])})
-	require.NoError(t, err)
-	d := &Dev{}
-	t.Cleanup(func() { require.NoError(t, d.Close()) })
-	for _, h := range hosts {
-		cfg := Config{Host: h.ID, Data: filepath.Join(dir, itoa(h.ID)), Hosts: hosts, Admin: "off", Bounds: b}
-		n, err := open(cfg, Listeners{}, testLog(t, zapLevel),
-			func(c *host.Config) { c.Silence, c.ElectionTicks = time.Minute, 30 })
-		require.NoError(t, err)
-		d.Nodes = append(d.Nodes, n)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	for _, n := range d.Nodes {
-		require.NoError(t, n.AwaitReady(ctx))
-	}
-	return d
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/internal/issuertest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -38,12 +39,14 @@ func newRenewalPlan() renewalPlan {
 
 // Producers and workers go on while their tokens expire, and while their issuer replaces and withdraws its key. Each
 // group allows one attempt, so a counted attempt would show as a dead letter.
-func TestRenewalUnderLoad(t *testing.T) {
+func TestRenewalUnderLoad(t *testing.T) { fleettest.Run(t, testRenewalUnderLoad) }
+
+func testRenewalUnderLoad(t *testing.T) {
 	plan, issuer := newRenewalPlan(), issuertest.Start(t)
 	trust := trustIssuer(t, issuer,
 		IssuerRule{Claim: "sub", Value: "worker", Tenant: testTenant, Allow: []string{"produce:*", "consume:*"}},
 		IssuerRule{Claim: "sub", Value: "backup", Role: "operator"})
-	d, ctx := steadyFleet(t, func(c *Config) { trust(HostConfig{}, c) })
+	d, ctx := devFleet(t, trust)
 	f := &partitionFleet{T: t, d: d, ctx: inTenant(t, ctx, d.Nodes)}
 	f.c = f.renewing(client.Options{Token: operatorToken})
 	jwts := func(life time.Duration, claims issuertest.Claims) client.TokenSource {
@@ -82,7 +85,7 @@ func TestRenewalUnderLoad(t *testing.T) {
 		assert.NoError(t, err, "a poll that outlasts every token")
 	})
 	for _, u := range users {
-		require.Eventually(t, u.spanning.Load, time.Minute, 10*time.Millisecond, u.queue)
+		fleettest.Await(t, u.spanning.Load, u.queue)
 	}
 	rotate := time.Tick(plan.rotateEvery)
 	for range plan.rotations {
@@ -91,7 +94,7 @@ func TestRenewalUnderLoad(t *testing.T) {
 		issuer.Withdraw()
 	}
 	for _, u := range users {
-		require.Eventually(t, func() bool { return u.spans.Load() > 0 }, time.Minute, 10*time.Millisecond, u.queue)
+		fleettest.Await(t, func() bool { return u.spans.Load() > 0 }, u.queue)
 	}
 	<-polled // By now the door has ended the first streams of every user.
 	endLoad()
@@ -106,8 +109,6 @@ func TestRenewalUnderLoad(t *testing.T) {
 	require.NoError(t, saver.SaveShard(ctx, d.Nodes[0].APIAddr().String(), "idle", 0, io.Discard))
 }
 
-// renewing returns a client that is as patient as patientClient.
 func (f *partitionFleet) renewing(o client.Options) *client.Client {
-	o.AttemptTimeout, o.PingTimeout = patientClient.AttemptTimeout, patientClient.PingTimeout
 	return f.client(o)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -55,18 +56,17 @@ func repairLastBlock(t *testing.T, shard *store.Shard) {
 	require.NoError(t, shard.Scrub(nil))
 }
 
-func (f rotFleet) sawEvent(n *Node, name string) bool {
+func (f *faultFleet) sawEvent(n *Node, name string) bool {
 	found, _ := n.events.Since(0, 1, func(e *event.Event) bool { return e.Name == name && e.Shard == f.shard })
 	return len(found) > 0
 }
 
 func TestRepairedBlockIsCompared(t *testing.T) {
-	t.Parallel()
 	for name, change := range map[string][]byte{"right": oneBit, "false": passesForOne} {
-		t.Run(name, func(t *testing.T) {
+		fleettest.Case(t, name, func(t *testing.T) {
 			f := openRotFleet(t, layoutOf{full: 2})
 			n := f.awaitLeader(nil)
-			spoil(t, n, f.messages[len(f.messages)-1].Body, change)
+			spoil(t, n, rotMessages()[len(rotMessages())-1].Body, change)
 			repairLastBlock(t, f.stateOn(n).Shard())
 			f.awaitEvent(n, "replica-repaired")
 			if name == "false" {
@@ -92,10 +92,14 @@ func TestRepairedBlockIsCompared(t *testing.T) {
 }
 
 func TestRepairedReplicaWaitsForTheOtherCopy(t *testing.T) {
+	fleettest.Run(t, testRepairedReplicaWaitsForTheOtherCopy)
+}
+
+func testRepairedReplicaWaitsForTheOtherCopy(t *testing.T) {
 	f := openRotFleet(t, layoutOf{full: 2})
 	id := f.replicaID(f.nodes[0])
 	f.stop(1)
-	spoil(t, f.nodes[0], f.messages[len(f.messages)-1].Body, oneBit)
+	spoil(t, f.nodes[0], rotMessages()[len(rotMessages())-1].Body, oneBit)
 	repairLastBlock(t, f.stateOn(f.nodes[0]).Shard())
 
 	f.stop(0)
@@ -126,6 +130,10 @@ func (g *growing) shard(id uint64) *store.Shard {
 }
 
 func TestRepairOnASingleServerWaitsForTheOperator(t *testing.T) {
+	fleettest.Run(t, testRepairOnASingleServerWaitsForTheOperator)
+}
+
+func testRepairOnASingleServerWaitsForTheOperator(t *testing.T) {
 	g := newGrowing(t)
 	body, kept := g.storeBody("kept", 1000)
 	_, deleted := g.storeBody("deleted", 1000)
@@ -133,8 +141,7 @@ func TestRepairOnASingleServerWaitsForTheOperator(t *testing.T) {
 	spoil(t, g.first, body, oneBit)
 	require.True(t, store.IsDamaged(g.shard(deleted).Scrub(nil)))
 	require.NoError(t, g.c.DeleteQueue(g.ctx, "deleted"))
-	require.Eventually(t, func() bool { return len(g.first.raft.Unproven()) > 0 && g.shard(kept).Scrub(nil) == nil },
-		time.Minute, 10*time.Millisecond)
+	fleettest.Await(t, func() bool { return len(g.first.raft.Unproven()) > 0 && g.shard(kept).Scrub(nil) == nil })
 
 	got, err := g.c.Receive(g.ctx, "kept", "", client.ReceiveOptions{Wait: 20 * time.Second})
 	require.NoError(t, err)
@@ -149,13 +156,17 @@ func TestRepairOnASingleServerWaitsForTheOperator(t *testing.T) {
 }
 
 func TestDamagedLargeMessageIsNotAnEmptyQueue(t *testing.T) {
+	fleettest.Run(t, testDamagedLargeMessageIsNotAnEmptyQueue)
+}
+
+func testDamagedLargeMessageIsNotAnEmptyQueue(t *testing.T) {
 	g := newGrowing(t)
 	body, shard := g.storeBody("q", 1<<20)
 	_, err := g.c.CreateGroup(g.ctx, &tierqv1.CreateGroupRequest{Queue: "q", Name: "g"})
 	require.NoError(t, err)
 	require.NoError(t, g.first.stop())
 	spoil(t, g.first, body, oneBit)
-	g.first = g.open(g.first.cfg)
+	g.first = g.add(g.first.cfg)
 
 	for _, wait := range []time.Duration{3 * time.Second, client.NoWait} {
 		_, err = g.c.Receive(g.ctx, "q", "g", client.ReceiveOptions{Wait: wait})

@@ -3,28 +3,28 @@ package node
 import (
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
 
 // Four clients, two at each host, offer three times the tenant's share at once.
 func TestClientsAboveTheRequestBudgetLoseNeitherMessagesNorOrder(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	t.Parallel()
-	d := openDevWith(t, t.TempDir(), func(_ HostConfig, c *Config) { c.RequestBudgetBytes = minRequestBudget })
+	fleettest.Run(t, testClientsAboveTheRequestBudgetLoseNeitherMessagesNorOrder)
+}
+
+func testClientsAboveTheRequestBudgetLoseNeitherMessagesNorOrder(t *testing.T) {
+	d, _ := devFleet(t, func(c *Config) { c.RequestBudgetBytes = minRequestBudget })
 	body := make([]byte, 768<<10)
 	var clients sync.WaitGroup
 	defer clients.Wait()
 	for i := range 4 {
 		c, err := client.New(client.Options{
-			Addrs: []string{d.Nodes[i%2].APIAddr().String()}, PublishTimeout: 5 * time.Minute, CallTimeout: 5 * time.Minute,
+			Addrs: []string{d.Nodes[i%2].APIAddr().String()},
 		})
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = c.Close(t.Context()) })

@@ -8,24 +8,25 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/swarm"
 )
 
-// rotFleet has its messages in table files, and also in the caches, which hide what happens to the files.
-type rotFleet struct {
-	comparedFleet
-	messages []queue.Message
+// rotMessages returns the messages of openRotFleet, whose bodies do not compress.
+func rotMessages() []queue.Message {
+	messages, noise := make([]queue.Message, 100), rand.NewChaCha8([32]byte{})
+	for i := range messages {
+		messages[i].Body = make([]byte, 1000)
+		_, _ = noise.Read(messages[i].Body)
+	}
+	return messages
 }
 
-func openRotFleet(t *testing.T, l layoutOf) rotFleet {
-	f := rotFleet{openComparedFleet(t, l), make([]queue.Message, 100)}
-	noise := rand.NewChaCha8([32]byte{})
-	for i := range f.messages {
-		f.messages[i].Body = make([]byte, 1000)
-		_, _ = noise.Read(f.messages[i].Body)
-	}
-	f.publishBatch(1, f.messages)
+// openRotFleet has its messages in table files, and also in the caches, which hide what happens to the files.
+func openRotFleet(t *testing.T, l layoutOf) *faultFleet {
+	f := openComparedFleet(t, l)
+	f.publishBatch(1, rotMessages())
 	f.requireEqual()
 	for _, n := range f.full() {
 		f.stateOn(n).Shard().Sync()
@@ -34,9 +35,9 @@ func openRotFleet(t *testing.T, l layoutOf) rotFleet {
 	return f
 }
 
-func (f rotFleet) requireMessages() {
+func (f *faultFleet) requireMessages() {
 	for _, n := range f.full() {
-		for i, want := range f.messages {
+		for i, want := range rotMessages() {
 			got, _, err := f.stateOn(n).Message(queue.Address(i + 1))
 			require.NoError(f, err)
 			require.Equal(f, want.Body, got.Body, "message %d on host %d", i+1, n.id)
@@ -45,14 +46,13 @@ func (f rotFleet) requireMessages() {
 }
 
 // flip changes one bit of a message in a host's table file, and returns the replica that it hits.
-func (f rotFleet) flip(n *Node, message int) queue.ReplicaID {
+func (f *faultFleet) flip(n *Node, message int) queue.ReplicaID {
 	hit := f.replicaID(n)
-	spoil(f.T, n, f.messages[message].Body, oneBit)
+	spoil(f.T, n, rotMessages()[message].Body, oneBit)
 	return hit
 }
 
 func TestRoundFindsAFlippedBit(t *testing.T) {
-	t.Parallel()
 	for name, c := range map[string]struct {
 		full             int
 		leader, follower bool
@@ -62,7 +62,7 @@ func TestRoundFindsAFlippedBit(t *testing.T) {
 		"the leader of two": {full: 2, leader: true},
 		"two of three":      {full: 3, leader: true, follower: true},
 	} {
-		t.Run(name, func(t *testing.T) {
+		fleettest.Case(t, name, func(t *testing.T) {
 			f := openRotFleet(t, layoutOf{full: c.full})
 			hit, leader := map[*Node]queue.ReplicaID{}, f.awaitLeader(nil)
 			if c.leader {
@@ -90,6 +90,10 @@ func TestRoundFindsAFlippedBit(t *testing.T) {
 }
 
 func TestScrubFindsAFlippedBitInAnIdleQueue(t *testing.T) {
+	fleettest.Run(t, testScrubFindsAFlippedBitInAnIdleQueue)
+}
+
+func testScrubFindsAFlippedBitInAnIdleQueue(t *testing.T) {
 	f := openRotFleet(t, layoutOf{full: 2, config: func(c *Config) { c.AntiEntropy.ScrubInterval = time.Second }})
 	victim, sound := f.full()[0], f.stateOn(f.full()[1])
 	f.eventually("the last entry of housekeeping", func() bool { return sound.Meta().FormatLevel >= queue.LevelLife })
@@ -102,10 +106,14 @@ func TestScrubFindsAFlippedBitInAnIdleQueue(t *testing.T) {
 }
 
 func TestReplicaThatDoesNotOpenIsHealedOnceAndThenRebuilt(t *testing.T) {
+	fleettest.Run(t, testReplicaThatDoesNotOpenIsHealedOnceAndThenRebuilt)
+}
+
+func testReplicaThatDoesNotOpenIsHealedOnceAndThenRebuilt(t *testing.T) {
 	f := openRotFleet(t, layoutOf{full: 2})
 	n := f.nodes[1]
 	f.stop(1)
-	id := f.flip(n, len(f.messages)-1) // the block also holds keys that a start reads
+	id := f.flip(n, len(rotMessages())-1) // the block also holds keys that a start reads
 	f.start(1)
 	n = f.nodes[1]
 	f.awaitEvent(n, "replica-stuck")

@@ -3,7 +3,6 @@ package node
 import (
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -16,6 +15,8 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/queue/certs/certstest"
 )
 
@@ -46,7 +47,7 @@ func askAs(t *testing.T, method, target string, headers ...string) (status int, 
 		r.Header.Set(headers[i], headers[i+1])
 	}
 	r.Host = r.Header.Get("Host")
-	res, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(r)
+	res, err := (&http.Transport{DialContext: network.DialHTTP, DisableKeepAlives: true}).RoundTrip(r)
 	require.NoError(t, err)
 	defer res.Body.Close()
 	b, err := io.ReadAll(res.Body)
@@ -57,6 +58,10 @@ func askAs(t *testing.T, method, target string, headers ...string) (status int, 
 const statusPath = "/tierq.v1.StatusService/FleetStatus"
 
 func TestListenersRefuseForeignPages(t *testing.T) {
+	fleettest.Run(t, testListenersRefuseForeignPages)
+}
+
+func testListenersRefuseForeignPages(t *testing.T) {
 	c := loneConfig(t)
 	c.BrowserAllow = []string{"queues.example"}
 	openLone(t, c)
@@ -89,7 +94,9 @@ func TestListenersRefuseForeignPages(t *testing.T) {
 	require.ErrorContains(t, c.Validate(), `browser_allow: "*"`)
 }
 
-func TestPageWithATokenIsServed(t *testing.T) {
+func TestPageWithATokenIsServed(t *testing.T) { fleettest.Run(t, testPageWithATokenIsServed) }
+
+func testPageWithATokenIsServed(t *testing.T) {
 	c, token := loneConfig(t), NewOperatorToken()
 	c.Auth = &AuthConfig{Required: true, OperatorTokenFile: filepath.Join(t.TempDir(), "token")}
 	require.NoError(t, os.WriteFile(c.Auth.OperatorTokenFile, []byte(token), 0o600))
@@ -110,11 +117,13 @@ func loneTLSConfig(t *testing.T) Config {
 	return c
 }
 
-func TestFailedHandshakeIsInTheLog(t *testing.T) {
+func TestFailedHandshakeIsInTheLog(t *testing.T) { fleettest.Run(t, testFailedHandshakeIsInTheLog) }
+
+func testFailedHandshakeIsInTheLog(t *testing.T) {
 	c := loneTLSConfig(t)
 	_, logs := openLone(t, c)
 	for listener, addr := range map[string]string{"api": c.Self().API, "peer": c.Self().Peer} {
-		conn, err := net.Dial("tcp", addr)
+		conn, err := network.Dial(t.Context(), addr)
 		require.NoError(t, err)
 		_, err = io.WriteString(conn, "this is not TLS")
 		require.NoError(t, err)
@@ -126,6 +135,10 @@ func TestFailedHandshakeIsInTheLog(t *testing.T) {
 }
 
 func TestHostWarnsOfReadableSecrets(t *testing.T) {
+	fleettest.Run(t, testHostWarnsOfReadableSecrets)
+}
+
+func testHostWarnsOfReadableSecrets(t *testing.T) {
 	c := loneTLSConfig(t)
 	c.Auth = &AuthConfig{OperatorTokenFile: filepath.Join(t.TempDir(), "token")}
 	require.NoError(t, os.WriteFile(c.Auth.OperatorTokenFile, []byte(NewOperatorToken()), 0o600))
@@ -139,7 +152,9 @@ func TestHostWarnsOfReadableSecrets(t *testing.T) {
 	require.Equal(t, []any{"auth.operator_token_file", "api_tls.key"}, keys)
 }
 
-func TestDataArePrivate(t *testing.T) {
+func TestDataArePrivate(t *testing.T) { fleettest.Run(t, testDataArePrivate) }
+
+func testDataArePrivate(t *testing.T) {
 	c := loneConfig(t)
 	others := func(name string) os.FileMode {
 		info, err := os.Stat(filepath.Join(c.Data, name))
@@ -172,7 +187,9 @@ func TestDataArePrivate(t *testing.T) {
 	require.EqualValues(t, 0o055, others("notes"), "the directory is not the host's")
 }
 
-func TestHostWritesThroughNoLink(t *testing.T) {
+func TestHostWritesThroughNoLink(t *testing.T) { fleettest.Run(t, testHostWritesThroughNoLink) }
+
+func testHostWritesThroughNoLink(t *testing.T) {
 	c := loneConfig(t)
 	n, _ := openLone(t, c)
 	require.NoError(t, n.stop())

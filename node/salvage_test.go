@@ -17,7 +17,7 @@ import (
 )
 
 // publishTo stores one message in a partition, through whichever host leads.
-func (f coldFleet) publishTo(name string, partition uint32, seq queue.Seq, m queue.Message) {
+func (f *faultFleet) publishTo(name string, partition uint32, seq queue.Seq, m queue.Message) {
 	m.Seq = seq
 	f.atSomeHost("a publish", func(ctx context.Context, n *Node) error {
 		_, err := n.Publish(ctx, api.Publish{Queue: name, Partition: &partition, Publish: queue.Publish{
@@ -28,7 +28,7 @@ func (f coldFleet) publishTo(name string, partition uint32, seq queue.Seq, m que
 }
 
 // salvage recovers from the first host.
-func (f coldFleet) salvage(others ...string) (dir, warnings string, _ error) {
+func (f *faultFleet) salvage(others ...string) (dir, warnings string, _ error) {
 	plan, err := backup.OpenPlan(f.configs[0].Data, others, testTenant, nil)
 	require.NoError(f, err)
 	defer func() { require.NoError(f, plan.Close()) }()
@@ -40,7 +40,7 @@ func (f coldFleet) salvage(others ...string) (dir, warnings string, _ error) {
 	return dir, warnings, err
 }
 
-func (f coldFleet) restored(dir, name, as string) *tierqv1.Queue {
+func (f *faultFleet) restored(dir, name, as string) *tierqv1.Queue {
 	f.restoreAs(dir, name, as)
 	q, err := f.clientOf(testTenant).DescribeQueue(f.ctx, as)
 	require.NoError(f, err)
@@ -48,11 +48,9 @@ func (f coldFleet) restored(dir, name, as string) *tierqv1.Queue {
 }
 
 func TestForcedRecoverySavesEveryPartitionThatItCan(t *testing.T) {
-	t.Parallel()
-	run, wait := coldCases(t)
-	defer wait()
+	run := coldCases(t)
 
-	run("born during the outage", withWitness, func(f coldFleet) {
+	run("born during the outage", withWitness, func(f *faultFleet) {
 		f.createQueue("two", queue.QueueOptions{Partitions: 2})
 		f.createQueue("unused", queue.QueueOptions{TTLMs: queue.Day})
 		for seq := range queue.Seq(5) {
@@ -80,7 +78,7 @@ func TestForcedRecoverySavesEveryPartitionThatItCan(t *testing.T) {
 		require.EqualValues(f, 6, f.restored(both, "two", "c").Messages)
 	})
 
-	run("damaged", withWitness, func(f coldFleet) {
+	run("damaged", withWitness, func(f *faultFleet) {
 		f.createQueue("two", queue.QueueOptions{Partitions: 2})
 		_, err := f.clientOf(testTenant).CreateGroup(f.ctx, &tierqv1.CreateGroupRequest{
 			Queue: "two", Name: "g", Config: &tierqv1.GroupConfig{Fair: true},

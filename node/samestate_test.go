@@ -9,12 +9,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 )
 
 // rebuildFollower wipes a follower's replica and waits for the next one.
-func (f comparedFleet) rebuildFollower() *Node {
+func (f *faultFleet) rebuildFollower() *Node {
 	n := f.follower()
 	old := f.replicaID(n)
 	f.eventually("the rebuild begins", func() bool {
@@ -27,13 +28,17 @@ func (f comparedFleet) rebuildFollower() *Node {
 // A snapshot that is streamed while entries are applied must hold the state of exactly its index. Otherwise the
 // replica that installs the snapshot applies an entry twice, or never.
 func TestReplicaInstalledUnderLoadIsEqual(t *testing.T) {
+	fleettest.Run(t, testReplicaInstalledUnderLoadIsEqual)
+}
+
+func testReplicaInstalledUnderLoadIsEqual(t *testing.T) {
 	f := openComparedFleet(t, layoutOf{full: 3, adjust: func(c *host.Config) { c.SnapshotEntries = 100 }})
 	f.group("g", f.awaitLeader(nil))
 	f.atSomeHost("a group that keeps every message in the state", func(ctx context.Context, n *Node) error {
 		_, err := n.CreateGroup(ctx, api.CreateGroup{Queue: "q", Name: "unread", OperationID: 2})
 		return err
 	})
-	load := startTraffic(f.faultFleet, "g")
+	load := startTraffic(f, "g")
 	for _, n := range f.full() {
 		f.eventually("the log is cut", func() bool { return f.stateOn(n).Meta().Applied > 300 })
 	}
@@ -53,7 +58,9 @@ func TestReplicaInstalledUnderLoadIsEqual(t *testing.T) {
 
 // Ties are where a map's order or a host's own clock would show: many messages become due, expire, lose their lease
 // and die at one time, on hosts whose clocks differ. At the end a new replica computes everything again from the log.
-func TestReplicasBreakTiesAlike(t *testing.T) {
+func TestReplicasBreakTiesAlike(t *testing.T) { fleettest.Run(t, testReplicasBreakTiesAlike) }
+
+func testReplicasBreakTiesAlike(t *testing.T) {
 	f := openComparedFleet(t, layoutOf{full: 3, adjust: func(c *host.Config) {
 		ahead, zone := time.Duration(c.HostID)*200*time.Millisecond, time.FixedZone("", int(c.HostID)*3600)
 		c.WallClock = func() time.Time { return time.Now().Add(ahead).In(zone).Round(0) }

@@ -93,9 +93,7 @@ func testRefusedSchedules(f *partitionFleet) {
 }
 
 func TestColdSchedules(t *testing.T) {
-	t.Parallel()
-	run, wait := coldCases(t)
-	defer wait()
+	run := coldCases(t)
 	run("a cold partition fires", withWitness, coldFires)
 	run("restore and quota", withWitness, coldRestoresSchedules)
 }
@@ -112,7 +110,7 @@ func (u coldClient) firedIn(name string) (times []string) {
 }
 
 // Nobody calls the partition, and the host that has led it is down at last.
-func coldFires(f coldFleet) {
+func coldFires(f *faultFleet) {
 	u := f.user(testTenant)
 	require.NoError(f, u.c.EnsureSchedule(f.ctx, "q", "s", client.ScheduleSpec{Every: 6 * time.Second}))
 	lastAddress := func() (last queue.Address) {
@@ -132,7 +130,7 @@ func coldFires(f coldFleet) {
 	require.GreaterOrEqual(f, len(u.firedIn("q")), 2)
 }
 
-func coldRestoresSchedules(f coldFleet) {
+func coldRestoresSchedules(f *faultFleet) {
 	u := f.user(testTenant)
 	u.ensure("saved", client.QueueSpec{}, client.GroupSpec{Filter: []string{"$key=s"}})
 	require.NoError(f, u.c.EnsureSchedule(f.ctx, "saved", "s",

@@ -5,11 +5,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 )
 
-func TestEveryHostKnowsASigner(t *testing.T) {
-	d, ctx := steadyFleet(t)
+func TestEveryHostKnowsASigner(t *testing.T) { fleettest.Run(t, testEveryHostKnowsASigner) }
+
+func testEveryHostKnowsASigner(t *testing.T) {
+	d, ctx := devFleet(t)
 	one, other := d.Nodes[0], d.Nodes[1]
 	id, text, err := one.CreateToken(ctx, api.TokenInfo{Roles: []string{"consume"}, SQS: true})
 	require.NoError(t, err)

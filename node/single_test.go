@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,8 +11,8 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/backup"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -73,38 +72,24 @@ func TestTildeInAFlag(t *testing.T) {
 
 // growing is a single server, and the hosts that join it.
 type growing struct {
-	*testing.T
-	ctx     context.Context
+	*faultFleet
 	options SingleOptions
 	first   *Node
 	c       *client.Client
 }
 
 func newGrowing(t *testing.T) *growing {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	t.Parallel()
-	g := &growing{T: t, options: SingleOptions{Data: t.TempDir(), API: freeport.For(t), Admin: "off"}}
-	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
-	t.Cleanup(cancel)
+	g := &growing{faultFleet: newFleet(t, layoutOf{}, 8*time.Minute)}
+	g.options = SingleOptions{Data: t.TempDir(), API: freeport.For(t), Admin: "off"}
 	cfg, err := g.options.Config()
 	require.NoError(t, err)
-	g.ctx, g.first = ctx, g.open(cfg)
+	g.first = g.add(cfg)
 	g.c = g.client("")
 	return g
 }
 
-func (g *growing) open(cfg Config) *Node {
-	n, err := open(cfg, Listeners{}, testLog(g.T, zapLevel), func(c *host.Config) { c.Silence = time.Minute })
-	require.NoError(g, err)
-	g.Cleanup(func() { require.NoError(g, n.stop()) })
-	return n
-}
-
 func (g *growing) client(tenant string) *client.Client {
-	o := patientClient
-	o.Addrs, o.Tenant = []string{g.options.API}, tenant
+	o := client.Options{Addrs: []string{g.options.API}, Tenant: tenant}
 	c, err := client.New(o)
 	require.NoError(g, err)
 	g.Cleanup(func() { require.NoError(g, c.Close(g.ctx)) })
@@ -122,9 +107,9 @@ func (g *growing) join() {
 		token, err := g.c.CreateJoinToken(g.ctx, 0)
 		require.NoError(g, err)
 		require.NoError(g, Join(g.ctx, cfg, token.Token, testLog(g.T, zapLevel)))
-		require.NoError(g, g.open(cfg).AwaitReady(g.ctx))
+		require.NoError(g, g.add(cfg).AwaitReady(g.ctx))
 	}
-	require.Eventually(g, func() bool { return !g.first.raft.Catalog().Single() }, time.Minute, 10*time.Millisecond)
+	fleettest.Await(g, func() bool { return !g.first.raft.Catalog().Single() })
 }
 
 func (g *growing) layoutOf(name string) string {
@@ -133,7 +118,9 @@ func (g *growing) layoutOf(name string) string {
 	return fmt.Sprintf("%d+%d", q.Replicas, q.Witnesses)
 }
 
-func TestSingleServerLacksNothing(t *testing.T) {
+func TestSingleServerLacksNothing(t *testing.T) { fleettest.Run(t, testSingleServerLacksNothing) }
+
+func testSingleServerLacksNothing(t *testing.T) {
 	g := newGrowing(t)
 	_, err := g.c.CreateQueue(g.ctx, &tierqv1.CreateQueueRequest{Name: "q"})
 	require.NoError(t, err)
@@ -161,6 +148,10 @@ func TestSingleServerLacksNothing(t *testing.T) {
 }
 
 func TestReplicateBesideOtherFeatures(t *testing.T) {
+	fleettest.Run(t, testReplicateBesideOtherFeatures)
+}
+
+func testReplicateBesideOtherFeatures(t *testing.T) {
 	g := newGrowing(t)
 	err := g.c.PutTenant(g.ctx, &tierqv1.Tenant{Name: "acme"})
 	require.NoError(t, err)
@@ -190,10 +181,10 @@ func TestReplicateBesideOtherFeatures(t *testing.T) {
 	require.NoError(t, err)
 	_, err = g.c.GrowQueue(g.ctx, "q", 6)
 	require.NoError(t, err)
-	require.Eventually(t, func() bool {
+	fleettest.Await(t, func() bool {
 		left, err := g.c.Replicate(g.ctx, true)
 		return err == nil && left.PartitionsLeft == 0
-	}, 4*time.Minute, 20*time.Millisecond)
+	})
 	for _, c := range []*client.Client{g.c, acme} {
 		q, err := c.DescribeQueue(g.ctx, "q")
 		require.NoError(t, err)

@@ -3,39 +3,22 @@ package node
 import (
 	"context"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
 	dto "github.com/prometheus/client_model/go"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/faultnet"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
 
-// sleepAfter is the idle time of sleepy fleets.
-const sleepAfter = 4 * time.Second
-
-// restartSleepy restarts all hosts with short timeouts. On a busy machine those would fail a fleet's first calls.
-func (f *faultFleet) restartSleepy() {
-	before := f.adjust
-	f.adjust = func(c *host.Config) {
-		before(c)
-		c.RTT, c.ElectionTicks, c.HeartbeatTicks, c.Silence = sleepAfter/100, 5, 1, time.Second
-	}
-	for i := range f.nodes {
-		f.stop(i)
-	}
-	for i := range f.nodes {
-		f.start(i)
-	}
-	f.awaitHealthy()
-}
+// sleepAfter is the idle time after which a shard sleeps.
+const sleepAfter = 10 * time.Second
 
 // sleeps waits until the partition sleeps on all hosts that run.
 func (f *faultFleet) sleeps() {
@@ -62,22 +45,15 @@ func (f *faultFleet) awaitMessage(lease time.Duration) (body string) {
 
 func stampIn(d time.Duration) queue.Stamp { return queue.Stamp(time.Now().Add(d).UnixMilli()) }
 
-// TestSleepingPartition runs its fleets side by side, whatever -parallel says: they spend their time idle.
 func TestSleepingPartition(t *testing.T) {
-	t.Parallel()
-	var fleets sync.WaitGroup
-	defer fleets.Wait()
-	run := func(name string, l layoutOf, test func(*testing.T, comparedFleet)) {
-		fleets.Go(func() {
-			t.Run(name, func(t *testing.T) {
-				f := comparedFleet{openFaultFleet(t, l, 4*time.Minute)}
-				f.atSomeHost("group g", func(ctx context.Context, n *Node) error {
-					_, err := n.CreateGroup(ctx, api.CreateGroup{Queue: "q", Name: "g", OperationID: 1})
-					return err
-				})
-				f.restartSleepy()
-				test(t, f)
+	run := func(name string, l layoutOf, test func(*testing.T, *faultFleet)) {
+		fleettest.Case(t, name, func(t *testing.T) {
+			f := openFaultFleet(t, l, 4*time.Minute)
+			f.atSomeHost("group g", func(ctx context.Context, n *Node) error {
+				_, err := n.CreateGroup(ctx, api.CreateGroup{Queue: "q", Name: "g", OperationID: 1})
+				return err
 			})
+			test(t, f)
 		})
 	}
 	run("delay and lease", layoutOf{full: 2, witnesses: 1, tls: true}, delayAndLeaseEndAsleep)
@@ -88,20 +64,20 @@ func TestSleepingPartition(t *testing.T) {
 // dueAsleep is a time that ends when the partition sleeps.
 const dueAsleep = sleepAfter * 3 / 2
 
-func delayAndLeaseEndAsleep(t *testing.T, f comparedFleet) {
+func delayAndLeaseEndAsleep(t *testing.T, f *faultFleet) {
 	f.publishBatch(1, []queue.Message{{Body: []byte("late"), VisibleAt: stampIn(dueAsleep)}})
 	f.sleeps()
 	require.Equal(t, "late", f.awaitMessage(dueAsleep+time.Second)) // The lease is recorded after a second.
 	require.Equal(t, "late", f.awaitMessage(time.Hour))
 }
 
-func messageExpiresAsleep(_ *testing.T, f comparedFleet) {
+func messageExpiresAsleep(_ *testing.T, f *faultFleet) {
 	f.publishBatch(1, []queue.Message{{Body: []byte("brief"), ExpiresAt: stampIn(dueAsleep)}})
 	f.sleeps()
 	f.eventually("the message has expired", func() bool { return f.stateOn(f.nodes[0]).Meta().Counters.Expired == 1 })
 }
 
-func consumerWaitsAsleep(t *testing.T, f comparedFleet) {
+func consumerWaitsAsleep(t *testing.T, f *faultFleet) {
 	f.publishBatch(1, []queue.Message{{Body: []byte("first")}})
 	require.Equal(t, "first", f.awaitMessage(time.Hour))
 
@@ -139,8 +115,11 @@ func consumerWaitsAsleep(t *testing.T, f comparedFleet) {
 }
 
 func TestSleepingPartitionIsFetchedAndCompared(t *testing.T) {
-	f := openCatchUpFleet(t, 3, nil)
-	f.restartSleepy()
+	fleettest.Run(t, testSleepingPartitionIsFetchedAndCompared)
+}
+
+func testSleepingPartitionIsFetchedAndCompared(t *testing.T) {
+	f := openCatchUpCase(t, 3, nil)
 	id := f.leaveBehind(f.someFollower())
 	f.sleeps()
 	n := f.bringBack(id)

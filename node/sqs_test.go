@@ -12,13 +12,16 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
 
 const receiveCount = "ApproximateReceiveCount"
 
-func TestSQS(t *testing.T) {
+func TestSQS(t *testing.T) { fleettest.Run(t, testSQS) }
+
+func testSQS(t *testing.T) {
 	s := sqsFleet(t, func(c *Config) { c.SQS.FIFOPartitions = 3 })
 	s.run("one connection", testSQSSharesAConnection)
 	s.run("B01 a stale handle touches no other lease", testSQSStaleHandles)
@@ -382,12 +385,14 @@ func testSQSQueues(s sqsClient) {
 }
 
 // The fleet's clock is moved, so the cases run one after the other.
-func TestSQSOverTime(t *testing.T) {
+func TestSQSOverTime(t *testing.T) { fleettest.Run(t, testSQSOverTime) }
+
+func testSQSOverTime(t *testing.T) {
 	var ahead atomic.Int64
 	s := sqsFleet(t,
 		func(c *Config) { c.SQS.FIFOPartitions = 3 },
 		func(c *Config) { c.wall = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) } })
-	clocks := lifeFleet{adminFleet: &adminFleet{t: t, d: s.d, ctx: s.ctx}, ahead: &ahead}
+	clocks := lifeQueue{adminFleet: &adminFleet{t: t, d: s.d, ctx: s.ctx}, ahead: &ahead}
 	pass := func(seconds int) { clocks.pass(time.Duration(seconds) * time.Second) }
 	testSQSDedupAndPurge(s, pass)
 	testSQSRetention(s, pass)
@@ -475,10 +480,10 @@ func testSQSMoveTasks(s sqsClient) {
 	s.create("tasks", redriveTo("tasks-dead", 1))
 	source := members{"SourceArn": arn + "tasks-dead"}
 	awaitStatus := func(status string) {
-		require.Eventually(s, func() bool {
+		fleettest.Await(s, func() bool {
 			a, _ := s.do(s.request(s.ctx, "ListMessageMoveTasks", s.encode("ListMessageMoveTasks", source)))
 			return len(a.Results) == 1 && a.Results[0].Status == status
-		}, time.Minute, 10*time.Millisecond)
+		})
 	}
 	sent := s.send("tasks", "m", "MessageAttributes", members{"n": members{"DataType": "Number", "StringValue": "1"}})
 	m := s.receive("tasks", 1)[0]

@@ -11,8 +11,10 @@ import (
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
+	"github.com/tierq/tierq/queue/client"
 )
 
 // signer returns a client with a new SQS token, and the token's id.
@@ -21,13 +23,17 @@ func (s sqsClient) signer(tenant, role string) (sqsClient, uint64) {
 	require.NoError(s, err)
 	for _, n := range s.d.Nodes[:2] {
 		known := func() bool { _, _, ok := n.access.Signer(made.AccessKeyId); return ok }
-		require.Eventually(s, known, time.Minute, time.Millisecond)
+		fleettest.Await(s, known)
 	}
 	s.key, s.secret = made.AccessKeyId, made.SecretAccessKey
 	return s, made.Id
 }
 
 func TestSQSSignaturesRolesAndTenants(t *testing.T) {
+	fleettest.Run(t, testSQSSignaturesRolesAndTenants)
+}
+
+func testSQSSignaturesRolesAndTenants(t *testing.T) {
 	s := sqsFleet(t, wantTokens(t), func(c *Config) { c.SQS.URL = "https://sqs.example/" })
 	s.ctx = inTenant(t, s.ctx, s.d.Nodes)
 	admin, _ := s.signer(testTenant, "admin")
@@ -81,13 +87,12 @@ func TestSQSSignaturesRolesAndTenants(t *testing.T) {
 	consumer.other().remove(url, consumer.receive(url, 1)...)
 
 	// A poll whose token is revoked gets no message, and costs the message nothing.
-	o := patientClient
-	o.Token = operatorToken
+	o := client.Options{Token: operatorToken}
 	s.c = s.client(o)
 	polled := consumer.pollLater(s.ctx, "q")
 	require.NoError(t, s.c.RevokeToken(s.ctx, consumerID))
 	gone := func() bool { _, _, ok := s.d.Nodes[0].access.Signer(consumer.key); return !ok }
-	require.Eventually(t, gone, time.Minute, time.Millisecond)
+	fleettest.Await(t, gone)
 	producer.send(url, "two")
 	s.requireFault(<-polled, http.StatusForbidden, "InvalidClientTokenId")
 	require.Equal(t, "1", admin.receive(url, 1)[0].Attributes["ApproximateReceiveCount"])

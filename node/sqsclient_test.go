@@ -20,6 +20,10 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
+	"github.com/tierq/tierq/queue/client"
 )
 
 // members is the input of an SQS action, or a part of it, in JSON's spelling.
@@ -38,20 +42,18 @@ type sqsClient struct {
 }
 
 func sqsFleet(t *testing.T, more ...func(*Config)) sqsClient {
-	d, ctx := steadyFleet(t, more...)
+	d, ctx := devFleet(t, more...)
 	f := &partitionFleet{T: t, d: d, ctx: ctx}
-	o := patientClient
-	o.Token = operatorToken
+	o := client.Options{Token: operatorToken}
 	f.c = f.client(o)
-	transport := &http.Transport{MaxIdleConnsPerHost: 16}
+	transport := &http.Transport{DialContext: network.DialHTTP, MaxIdleConnsPerHost: 16}
 	t.Cleanup(transport.CloseIdleConnections)
 	return sqsClient{partitionFleet: f, http: &http.Client{Transport: transport}}
 }
 
-// run runs a case in parallel with the others, on the same fleet.
+// run runs a case on the same fleet.
 func (s sqsClient) run(name string, test func(sqsClient)) {
 	s.Run(name, func(t *testing.T) {
-		t.Parallel()
 		f := *s.partitionFleet
 		f.T, s.partitionFleet = t, &f
 		test(s)
@@ -339,10 +341,10 @@ func (s sqsClient) counts(queue string, visible, hidden, delayed int) {
 // waiting waits until so many receives wait at the home of a queue.
 func (s sqsClient) waiting(name string, n uint64) {
 	s.Helper()
-	require.Eventually(s, func() bool {
+	fleettest.Await(s, func() bool {
 		q, err := s.c.DescribeQueue(s.ctx, name)
 		return err == nil && q.GetGroups()[0].GetWaitingReceives() == n
-	}, time.Minute, 5*time.Millisecond)
+	})
 }
 
 // pollLater starts a long poll, and returns where its answer arrives.

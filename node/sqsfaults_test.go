@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
@@ -189,7 +190,9 @@ func (s sqsClient) prepareFaults() []sqsFault {
 }
 
 // Each error of SQS, in both protocols and at both hosts. None changes anything.
-func TestSQSFaults(t *testing.T) {
+func TestSQSFaults(t *testing.T) { fleettest.Run(t, testSQSFaults) }
+
+func testSQSFaults(t *testing.T) {
 	s := sqsFleet(t, func(c *Config) { c.SQS.WaitAfterDelete = true })
 	faults := append(append(s.prepareFaults(), sqsQueueFaults()...), sqsMessageFaults()...)
 	all := members{"AttributeNames": []string{"All"}}

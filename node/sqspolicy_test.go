@@ -6,10 +6,10 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
@@ -61,11 +61,11 @@ func testSQSPolicyGoesAway(s sqsClient) {
 	for q, removePolicy := range ways {
 		s.send(q, "order")
 		s.fail(q)
-		require.Eventually(s, func() bool {
+		fleettest.Await(s, func() bool {
 			s.poll(q)
 			groups, err := s.c.ListGroups(s.ctx, q)
 			return err == nil && groups[0].GetDead() == 1
-		}, time.Minute, time.Millisecond)
+		})
 		s.counts(q, 0, 1, 0)
 		removePolicy(q)
 		require.Empty(s, s.attribute(q, "RedrivePolicy"))
@@ -82,9 +82,9 @@ func testSQSAttributesFollowTheEngine(s sqsClient) {
 	const q = "follows"
 	sources := func(of string, want int) {
 		s.Helper()
-		require.Eventually(s, func() bool {
+		fleettest.Await(s, func() bool {
 			return len(s.call("ListDeadLetterSourceQueues", of, nil).QueueURLs) == want
-		}, time.Minute, 20*time.Millisecond)
+		})
 	}
 	differs := func(attributes members) {
 		s.Helper()
@@ -172,6 +172,10 @@ func (s sqsClient) counted(name string) map[string]float64 {
 }
 
 func TestSQSPollThatItsClientLeavesIsNoOutage(t *testing.T) {
+	fleettest.Run(t, testSQSPollThatItsClientLeavesIsNoOutage)
+}
+
+func testSQSPollThatItsClientLeavesIsNoOutage(t *testing.T) {
 	s := sqsFleet(t)
 	s.create("left", nil)
 	for _, s := range []sqsClient{s, s.other()} {
@@ -191,8 +195,7 @@ func TestSQSPollThatItsClientLeavesIsNoOutage(t *testing.T) {
 		require.ErrorIs(t, <-ended, context.Canceled)
 		s.waiting("left", 0)
 	}
-	require.Eventually(t, func() bool { return s.counted("tierq_sqs_requests_total")["ClientGone"] == 2 },
-		time.Minute, 10*time.Millisecond)
+	fleettest.Await(t, func() bool { return s.counted("tierq_sqs_requests_total")["ClientGone"] == 2 })
 	require.Zero(t, s.counted("tierq_sqs_requests_total")["ServiceUnavailable"])
 	refusals := s.counted("tierq_refusals_total")
 	require.Zero(t, refusals["DEADLINE_EXCEEDED"]+refusals["QUORUM_LOST"], "%v", refusals)

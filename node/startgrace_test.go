@@ -5,10 +5,16 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // A host that has just started takes the others for alive. That must not keep the homes at a host that it saw end.
 func TestJustStartedHostKnowsThatAnotherHasEnded(t *testing.T) {
+	fleettest.Run(t, testJustStartedHostKnowsThatAnotherHasEnded)
+}
+
+func testJustStartedHostKnowsThatAnotherHasEnded(t *testing.T) {
 	f := openFaultFleet(t, layoutOf{full: 2, witnesses: 1}, time.Minute)
 	f.stop(0)
 	f.start(0)

@@ -15,7 +15,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/host"
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/refusal"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -86,13 +87,14 @@ func (c *crossing) goesOn() {
 }
 
 func TestPublishesCrossHandOversAndAStop(t *testing.T) {
-	t.Parallel()
-	f := openFaultFleet(t, layoutOf{full: 2, witnesses: 1, adjust: func(c *host.Config) {
-		c.ElectionTicks, c.Silence = 100, time.Minute // Only the test changes the leader.
-	}}, 2*time.Minute)
+	fleettest.Run(t, testPublishesCrossHandOversAndAStop)
+}
+
+func testPublishesCrossHandOversAndAStop(t *testing.T) {
+	f := openFaultFleet(t, withWitness, 2*time.Minute)
 	f.awaitHealthy()
 	f.group("unread", f.nodes[0])
-	transport := &http.Transport{Protocols: new(http.Protocols)}
+	transport := &http.Transport{DialContext: network.DialHTTP, Protocols: new(http.Protocols)}
 	transport.Protocols.SetUnencryptedHTTP2(true)
 	defer transport.CloseIdleConnections()
 	c := &crossing{faultFleet: f, stored: map[string][]string{},
@@ -149,12 +151,14 @@ func TestWaitsHaveLimits(t *testing.T) {
 	require.Equal(t, StopConfig{WaitForCopy: time.Minute}, c.Stop)
 }
 
-func TestOperatorTokenIsReloaded(t *testing.T) {
-	d, _ := steadyFleet(t, wantTokens(t))
+func TestOperatorTokenIsReloaded(t *testing.T) { fleettest.Run(t, testOperatorTokenIsReloaded) }
+
+func testOperatorTokenIsReloaded(t *testing.T) {
+	d, _ := devFleet(t, wantTokens(t))
 	n := d.Nodes[0]
 	next := NewOperatorToken()
 	require.NoError(t, os.WriteFile(n.cfg.Auth.OperatorTokenFile, []byte(next), 0o600))
-	require.Eventually(t, func() bool { _, ok := n.access.Bearer(next); return ok }, time.Minute, 10*time.Millisecond)
+	fleettest.Await(t, func() bool { _, ok := n.access.Bearer(next); return ok })
 	_, ok := n.access.Bearer(operatorToken)
 	require.False(t, ok)
 }

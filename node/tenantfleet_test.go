@@ -3,12 +3,11 @@ package node
 import (
 	"context"
 	"net/http"
-	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -20,17 +19,12 @@ const testTenant = "team"
 // inTenant creates testTenant and returns a context for its calls.
 func inTenant(t *testing.T, ctx context.Context, nodes []*Node) context.Context {
 	t.Helper()
-	return inNewTenant(t, ctx, nodes, testTenant)
-}
-
-func inNewTenant(t *testing.T, ctx context.Context, nodes []*Node, name string) context.Context {
-	t.Helper()
-	whenLed(t, func() error { return nodes[0].PutTenant(ctx, api.TenantInfo{Name: name}) })
+	whenLed(t, func() error { return nodes[0].PutTenant(ctx, api.TenantInfo{Name: testTenant}) })
 	for _, n := range nodes {
-		known := func() bool { _, ok := n.member.View().Tenant(name); return ok }
-		require.Eventually(t, known, time.Minute, time.Millisecond)
+		known := func() bool { _, ok := n.member.View().Tenant(testTenant); return ok }
+		fleettest.Await(t, known)
 	}
-	return api.WithTenant(ctx, name)
+	return api.WithTenant(ctx, testTenant)
 }
 
 // whenLed makes a call of a test's set-up, and waits out an election as a client does.
@@ -38,7 +32,7 @@ func whenLed(t *testing.T, call func() error) {
 	t.Helper()
 	var err error
 	led := func() bool { err = call(); return !code.Is(err, code.NoLeader) }
-	require.Eventually(t, led, 2*time.Minute, 10*time.Millisecond, "a leader")
+	fleettest.Await(t, led, "a leader")
 	require.NoError(t, err)
 }
 
@@ -55,7 +49,7 @@ func createWhenLed(t *testing.T, ctx context.Context, n *Node, name string) (q a
 // message or a group has reached that queue in the end.
 func namesake(t *testing.T, ctx context.Context, nodes func() []*Node, name string) {
 	t.Helper()
-	if !strings.HasPrefix(api.TenantOf(ctx), testTenant) {
+	if api.TenantOf(ctx) != testTenant {
 		return
 	}
 	q := createWhenLed(t, api.WithTenant(ctx, ""), nodes()[0], name)

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/certs"
 	"github.com/tierq/tierq/queue/certs/certstest"
@@ -22,20 +23,21 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// tlsFleet is a fleet whose hosts have certificates of one CA between them, and of another one for clients, who must show one too.
-type tlsFleet struct {
+// fleetCerts are the CAs of a fleet: one between its hosts, and one for clients, who must show a certificate too.
+type fleetCerts struct {
 	*Dev
 	t          *testing.T
 	dir        string
 	peer, apiC *certstest.CA
 }
 
-func (f *tlsFleet) hostDir(id uint64) string { return filepath.Join(f.dir, "certs-"+itoa(id)) }
+func (f *fleetCerts) hostDir(id uint64) string { return filepath.Join(f.dir, "certs-"+itoa(id)) }
 
-func openTLS(t *testing.T) *tlsFleet {
+func openTLS(t *testing.T) *fleetCerts {
 	t.Helper()
-	f := &tlsFleet{t: t, dir: t.TempDir(), peer: certstest.NewCA(t, "hosts"), apiC: certstest.NewCA(t, "clients")}
-	f.Dev = openDevWith(t, f.dir, func(h HostConfig, c *Config) {
+	f := &fleetCerts{t: t, dir: t.TempDir(), peer: certstest.NewCA(t, "hosts"), apiC: certstest.NewCA(t, "clients")}
+	f.Dev, _ = devFleet(t, func(c *Config) {
+		h := c.Self()
 		c.TLS, c.TLSRequireHostIDs = &TLSFiles{}, true
 		c.TLS.Cert, c.TLS.Key, c.TLS.CA = f.peer.Files(f.hostDir(h.ID), time.Hour, "127.0.0.1", "tierq:///"+itoa(h.ID))
 		if h.Role == RoleFull {
@@ -47,7 +49,7 @@ func openTLS(t *testing.T) *tlsFleet {
 }
 
 // client calls the fleet with a certificate of a CA, trusting the fleet's; nil: with none.
-func (f *tlsFleet) client(ca *certstest.CA, o client.Options) *client.Client {
+func (f *fleetCerts) client(ca *certstest.CA, o client.Options) *client.Client {
 	f.t.Helper()
 	files := certs.Files{}
 	dir := f.t.TempDir()
@@ -70,11 +72,9 @@ func (f *tlsFleet) client(ca *certstest.CA, o client.Options) *client.Client {
 
 // TestTLSFleet: a fleet with TLS on every port publishes and consumes, also by forwarding; changes its certificates and its CA
 // under load without a lost message; and refuses whoever has no certificate of the right CA.
-func TestTLSFleet(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	t.Parallel()
+func TestTLSFleet(t *testing.T) { fleettest.Run(t, testTLSFleet) }
+
+func testTLSFleet(t *testing.T) {
 	f := openTLS(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 	defer cancel()
@@ -86,7 +86,7 @@ func TestTLSFleet(t *testing.T) {
 	t.Run("rotation under load", func(t *testing.T) { testTLSRotation(ctx, t, f, c) })
 }
 
-func testTLSStrangers(ctx context.Context, t *testing.T, f *tlsFleet) {
+func testTLSStrangers(ctx context.Context, t *testing.T, f *fleetCerts) {
 	for name, ca := range map[string]*certstest.CA{"no certificate": nil, "the hosts' CA": f.peer} {
 		c := f.client(ca, client.Options{FailFast: true, RefreshEvery: -1})
 		_, err := c.Publish(ctx, "orders", client.Message{Body: []byte("x")})
@@ -115,7 +115,7 @@ func testTLSStrangers(ctx context.Context, t *testing.T, f *tlsFleet) {
 }
 
 // testOtherHostsCert calls host 1 with the certificate of host 2, as host 2, as host 3, and with one that names nobody.
-func testOtherHostsCert(ctx context.Context, t *testing.T, f *tlsFleet, address string) {
+func testOtherHostsCert(ctx context.Context, t *testing.T, f *fleetCerts, address string) {
 	call := func(dir, as string) (*http.Response, error) {
 		files := certs.Files{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem"), CA: filepath.Join(dir, "ca.pem")}
 		s, err := certs.Open(certs.Options{Files: files})
@@ -148,7 +148,7 @@ func testOtherHostsCert(ctx context.Context, t *testing.T, f *tlsFleet, address 
 
 // testTLSRotation replaces every file of every host while messages go through: new certificates, then a new CA by way of a
 // bundle of both.
-func testTLSRotation(ctx context.Context, t *testing.T, f *tlsFleet, c *client.Client) {
+func testTLSRotation(ctx context.Context, t *testing.T, f *fleetCerts, c *client.Client) {
 	published := make(chan int, 1)
 	stop := make(chan struct{})
 	go func() {
@@ -237,7 +237,9 @@ func requireRefused(ctx context.Context, t *testing.T, address string, own, trus
 }
 
 // TestTLSBadFiles: nothing starts, and the error names the key.
-func TestTLSBadFiles(t *testing.T) {
+func TestTLSBadFiles(t *testing.T) { fleettest.Run(t, testTLSBadFiles) }
+
+func testTLSBadFiles(t *testing.T) {
 	dir := t.TempDir()
 	hosts, err := devHosts(DevConfig{Dir: dir, API: "127.0.0.1:1"})
 	require.NoError(t, err)

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/internal/issuertest"
 	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -30,11 +31,13 @@ func (b bearer) trail() (records []api.TrailRecord, text string) {
 	return records, text
 }
 
-func TestTrail(t *testing.T) {
+func TestTrail(t *testing.T) { fleettest.Run(t, testTrail) }
+
+func testTrail(t *testing.T) {
 	issuer := issuertest.Start(t)
 	trust := trustIssuer(t, issuer, IssuerRule{Claim: "sub", Value: "*", Tenant: testTenant, Role: "admin"})
 	s := sqsFleet(t, func(c *Config) {
-		trust(HostConfig{}, c)
+		trust(c)
 		c.Trail = TrailConfig{Tenant: "default", Queue: "trail", Required: true}
 	})
 	s.ctx = inTenant(t, s.ctx, s.d.Nodes)

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -55,11 +56,9 @@ func (e embedded) showsEngineSeries(t *testing.T) bool {
 }
 
 // The test is not parallel, because it must know all fleets of the process.
-func TestTwoFleetsShareAProcess(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	require.NoError(t, closeSharedFleet(false), "with -count, the round before leaves that fleet open")
+func TestTwoFleetsShareAProcess(t *testing.T) { fleettest.Run(t, testTwoFleetsShareAProcess) }
+
+func testTwoFleetsShareAProcess(t *testing.T) {
 	a := openEmbedded(t)
 	require.True(t, a.showsEngineSeries(t))
 	b := openEmbedded(t)

@@ -8,10 +8,14 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
-func TestEmptyQueueNameAsksWhich(t *testing.T) {
-	d, _ := sharedFleet(t)
+func TestEmptyQueueNameAsksWhich(t *testing.T) { fleettest.Run(t, testEmptyQueueNameAsksWhich) }
+
+func testEmptyQueueNameAsksWhich(t *testing.T) {
+	d, _ := devFleet(t)
 	for _, call := range [][2]string{
 		{"QueueService/Publish", `,"messages":[{}]`}, {"QueueService/DescribeQueue", ""},
 		{"QueueService/DeleteQueue", ""}, {"GroupService/Receive", ""}, {"GroupService/Ack", `,"receipts":["r"]`},

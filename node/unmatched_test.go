@@ -14,12 +14,12 @@ import (
 
 // unmatchedUser has the queue events, whose group g wants only the key "wanted".
 type unmatchedUser struct {
-	coldFleet
+	*faultFleet
 	c      *client.Client
 	tenant string
 }
 
-func newUnmatchedUser(f coldFleet, tenant string) unmatchedUser {
+func newUnmatchedUser(f *faultFleet, tenant string) unmatchedUser {
 	u := unmatchedUser{f, f.clientOf(tenant), tenant}
 	require.NoError(f, u.c.EnsureQueue(f.ctx, "events", client.QueueSpec{Partitions: 2, KeepUnmatchedBytes: 1 << 30}))
 	u.want("$key=wanted")
@@ -70,11 +70,10 @@ func (u unmatchedUser) recoverAll(dryRun bool) (changed uint64) {
 }
 
 func TestUnmatchedMessages(t *testing.T) {
-	run, wait := coldCases(t)
-	defer wait()
+	run := coldCases(t)
 	layout := layoutOf{full: 2, witnesses: 1}
 
-	run("are recovered in order with a host down", layout, func(f coldFleet) {
+	run("are recovered in order with a host down", layout, func(f *faultFleet) {
 		u := newUnmatchedUser(f, testTenant)
 		u.put("events", 3200)
 		u.rests()
@@ -103,7 +102,7 @@ func TestUnmatchedMessages(t *testing.T) {
 		}
 	})
 
-	run("of a cold queue give way to a quota", layout, func(f coldFleet) {
+	run("of a cold queue give way to a quota", layout, func(f *faultFleet) {
 		require.NoError(f, f.running()[0].PutTenant(api.WithTenant(f.ctx, ""),
 			api.TenantInfo{Name: "metered", MaxBytes: 100_000}))
 		u := newUnmatchedUser(f, "metered")
@@ -116,7 +115,7 @@ func TestUnmatchedMessages(t *testing.T) {
 		require.Greater(f, u.kept(), uint64(10))
 	})
 
-	run("of a cold queue give way to a filling disk", layout, func(f coldFleet) {
+	run("of a cold queue give way to a filling disk", layout, func(f *faultFleet) {
 		u := newUnmatchedUser(f, testTenant)
 		u.put("events", 90)
 		u.rests()

@@ -17,6 +17,8 @@ import (
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/internal/definitions"
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/backup"
 	"github.com/tierq/tierq/node/internal/usermodel"
@@ -35,7 +37,7 @@ func TestUsersModel(t *testing.T) {
 // TestUsersModelCold is TestUsersModel on a fleet whose queues go cold after a second.
 func TestUsersModelCold(t *testing.T) {
 	runModel(t, false, func(t *testing.T, seed uint64) usermodel.Fleet {
-		f := &coolingModelFleet{modelFleet: openModelFleet(t, seed, coolsAtOnce)}
+		f := &coolingModelAdapter{modelAdapter: openModelFleet(t, seed, coolsAtOnce)}
 		t.Cleanup(f.requireWakes)
 		return f
 	})
@@ -43,16 +45,13 @@ func TestUsersModelCold(t *testing.T) {
 
 // runModel with allPairs adds episodes until every pair of features has met, because timing decides some steps.
 func runModel(t *testing.T, allPairs bool, open func(*testing.T, uint64) usermodel.Fleet) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	t.Parallel()
+	testtier.Integration(t, "a quarter of a minute of CPU for each episode")
 	first, began := testseed.Or(t, 1), time.Now()
 	var total usermodel.Counts
 	lacksPairs := func() bool { return allPairs && len(total.Unmet()) > 0 }
 	for seed := first; !t.Failed() && (seed == first || seed < first+5 && lacksPairs() ||
 		time.Since(began) < *modelFor); seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+		fleettest.Case(t, fmt.Sprint(seed), func(t *testing.T) {
 			counts, err := usermodel.Episode(t.Context(), open(t, seed), seed)
 			total.Add(counts)
 			t.Log(counts, counts.Unmet())
@@ -72,42 +71,39 @@ func runModel(t *testing.T, allPairs bool, open func(*testing.T, uint64) usermod
 	require.False(t, lacksPairs(), "no story has used: %q", total.Unmet())
 }
 
-// modelFleet is a fleet whose hosts share a clock that can be moved.
-type modelFleet struct {
+// modelAdapter implements usermodel.Fleet. The hosts share a clock that can be moved.
+type modelAdapter struct {
 	*faultFleet
 	*movableClock
 }
 
 // openModelFleet opens two full hosts and a witness for an odd seed, else three full hosts.
-func openModelFleet(t *testing.T, seed uint64, config func(*Config)) modelFleet {
+func openModelFleet(t *testing.T, seed uint64, config func(*Config)) modelAdapter {
 	clock, witnesses := &movableClock{booted: time.Now().Add(-time.Hour)}, int(seed%2)
 	layout := layoutOf{full: 3 - witnesses, witnesses: witnesses, config: config, adjust: func(c *host.Config) {
 		c.WallClock, c.BootClock = clock.Now, clock.boot
-		c.RTT = 0 // the default
 	}}
-	return modelFleet{openFaultFleet(t, layout, time.Hour), clock}
+	return modelAdapter{openFaultFleet(t, layout, time.Hour), clock}
 }
 
-func (f modelFleet) Client(next http.RoundTripper) *http.Client { return tenantHTTP(next) }
+func (f modelAdapter) Client(next http.RoundTripper) *http.Client { return tenantHTTP(next) }
 
-func (f modelFleet) Metered(tenant string, maxBytes int) func(http.RoundTripper) *http.Client {
+func (f modelAdapter) Metered(tenant string, maxBytes int) func(http.RoundTripper) *http.Client {
 	ctx := api.WithTenant(f.ctx, "")
 	require.NoError(f, f.running()[0].PutTenant(ctx, api.TenantInfo{Name: tenant, MaxBytes: uint64(maxBytes)}))
 	for _, n := range f.running() {
-		require.Eventually(f, func() bool { _, ok := n.member.View().Tenant(tenant); return ok },
-			time.Minute, time.Millisecond)
+		fleettest.Await(f, func() bool { _, ok := n.member.View().Tenant(tenant); return ok })
 	}
 	return func(next http.RoundTripper) *http.Client {
 		return &http.Client{Transport: withHeader{next, "Tierq-Tenant", tenant}}
 	}
 }
 
-func (f modelFleet) Namesake(queue string) { namesake(f.T, f.ctx, f.running, queue) }
+func (f modelAdapter) Namesake(queue string) { namesake(f.T, f.ctx, f.running, queue) }
 
 // withClient calls do with a Go client that makes its calls through another client.
-func (f modelFleet) withClient(through *http.Client, do func(*client.Client) error) error {
-	c, err := client.New(client.Options{
-		Addrs: f.Addrs(), HTTPClient: through, CallTimeout: 2 * time.Minute, AttemptTimeout: time.Minute})
+func (f modelAdapter) withClient(through *http.Client, do func(*client.Client) error) error {
+	c, err := client.New(client.Options{Addrs: f.Addrs(), HTTPClient: through})
 	if err != nil {
 		return err
 	}
@@ -115,7 +111,7 @@ func (f modelFleet) withClient(through *http.Client, do func(*client.Client) err
 	return do(c)
 }
 
-func (f modelFleet) Apply(through *http.Client, text string) error {
+func (f modelAdapter) Apply(through *http.Client, text string) error {
 	file, err := definitions.Parse([]byte(text))
 	if err != nil {
 		return err
@@ -130,7 +126,7 @@ func (f modelFleet) Apply(through *http.Client, text string) error {
 	})
 }
 
-func (f modelFleet) Save(through *http.Client, queues []string) (string, error) {
+func (f modelAdapter) Save(through *http.Client, queues []string) (string, error) {
 	dir := f.TempDir()
 	return dir, f.withClient(through, func(c *client.Client) error {
 		_, err := backup.Save(f.Context(), c, slices.Sorted(slices.Values(queues)), dir, nil)
@@ -138,18 +134,18 @@ func (f modelFleet) Save(through *http.Client, queues []string) (string, error) 
 	})
 }
 
-func (f modelFleet) Restore(through *http.Client, dir string) error {
+func (f modelAdapter) Restore(through *http.Client, dir string) error {
 	return f.withClient(through, func(c *client.Client) error {
 		_, err := backup.Restore(f.Context(), c, dir, backup.RestoreOptions{})
 		return err
 	})
 }
 
-func (f modelFleet) Delete(through *http.Client, queue string) error {
+func (f modelAdapter) Delete(through *http.Client, queue string) error {
 	return f.withClient(through, func(c *client.Client) error { return c.DeleteQueue(f.Context(), queue) })
 }
 
-func (f modelFleet) Addrs() (addrs []string) {
+func (f modelAdapter) Addrs() (addrs []string) {
 	for _, c := range f.configs {
 		if c.Self().Role == RoleFull {
 			addrs = append(addrs, c.Self().API)
@@ -159,7 +155,7 @@ func (f modelFleet) Addrs() (addrs []string) {
 }
 
 // Advance moves wall time and boot time, as if all machines had slept.
-func (f modelFleet) Advance(by time.Duration) {
+func (f modelAdapter) Advance(by time.Duration) {
 	f.awaitReplicas()
 	for _, n := range f.running() {
 		n.raft.Clock().Reading() // puts off the next reading, which must not see one clock moved and the other not
@@ -168,7 +164,7 @@ func (f modelFleet) Advance(by time.Duration) {
 }
 
 // Restart restarts the whole fleet, or one host with or without handing over.
-func (f modelFleet) Restart(random *rand.Rand) {
+func (f modelAdapter) Restart(random *rand.Rand) {
 	if random.IntN(2) == 0 {
 		f.close()
 		for i := range f.configs {
@@ -188,9 +184,9 @@ func (f modelFleet) Restart(random *rand.Rand) {
 	f.awaitReplicas()
 }
 
-func (f modelFleet) awaitReplicas() {
+func (f modelAdapter) awaitReplicas() {
 	for _, n := range f.running()[:len(f.Addrs())] {
-		require.Eventually(f, func() bool {
+		fleettest.Await(f, func() bool {
 			v, err := n.raft.ReadCatalog(f.ctx)
 			if err != nil || !n.raft.Cold().On() {
 				return err == nil && len(n.member.InService()) == len(v.AllQueues())
@@ -198,19 +194,19 @@ func (f modelFleet) awaitReplicas() {
 			return !slices.ContainsFunc(v.AllQueues(), func(q catalog.Queue) bool {
 				return n.member.Local(q.Shards[0]) == nil && !n.raft.Cold().Is(q.Shards[0])
 			})
-		}, time.Minute, 5*time.Millisecond, "host %d runs all replicas", n.id)
+		}, "host %d runs all replicas", n.id)
 	}
 }
 
-// coolingModelFleet implements usermodel.Cooling.
-type coolingModelFleet struct {
-	modelFleet
+// coolingModelAdapter implements usermodel.Cooling.
+type coolingModelAdapter struct {
+	modelAdapter
 	woken int               // the queues that were cold at the end of a rest, and have run since
 	cold  map[uint64]uint64 // the shards that were cold then, with their applied indexes
 }
 
 // Rest waits until three quarters of the idle queues are cold. The others have woken early, and so wait longer.
-func (f *coolingModelFleet) Rest() {
+func (f *coolingModelAdapter) Rest() {
 	cold := f.awaitCold(3)
 	f.countWakes()
 	f.cold = cold
@@ -218,7 +214,7 @@ func (f *coolingModelFleet) Rest() {
 
 // awaitCold waits until so many quarters of the used queues without a lease or parked letter are cold,
 // and returns the cold ones.
-func (f *coolingModelFleet) awaitCold(quarters int) map[uint64]uint64 {
+func (f *coolingModelAdapter) awaitCold(quarters int) map[uint64]uint64 {
 	n, cold := f.running()[0], map[uint64]uint64{}
 	leases := func(g queue.GroupInfo) bool { return g.Counters.Leased+g.Exports > 0 }
 	require.EventuallyWithT(f, func(c *assert.CollectT) {
@@ -242,7 +238,7 @@ func (f *coolingModelFleet) awaitCold(quarters int) map[uint64]uint64 {
 }
 
 // paces says whether a spent rate or a hold keeps a shard running.
-func (f *coolingModelFleet) paces(shard uint64) bool {
+func (f *coolingModelAdapter) paces(shard uint64) bool {
 	return slices.ContainsFunc(f.running(), func(n *Node) bool {
 		part := n.member.Local(shard)
 		return part != nil && part.Pacing()
@@ -250,7 +246,7 @@ func (f *coolingModelFleet) paces(shard uint64) bool {
 }
 
 // rests describes the replicas of a shard that runs.
-func (f *coolingModelFleet) rests(shard uint64) (text string) {
+func (f *coolingModelAdapter) rests(shard uint64) (text string) {
 	for i, n := range f.running() {
 		r, _ := f.running()[(i+1)%len(f.configs)].raft.Peers().Reported(n.id, shard)
 		_, may := n.mayCool(shard, queue.Index(r.Applied), false)
@@ -260,7 +256,7 @@ func (f *coolingModelFleet) rests(shard uint64) (text string) {
 	return text
 }
 
-func (f *coolingModelFleet) countWakes() {
+func (f *coolingModelAdapter) countWakes() {
 	for shard, applied := range f.cold {
 		if note, _ := f.running()[0].raft.Cold().Note(shard); note.Applied != applied {
 			f.woken++
@@ -269,7 +265,7 @@ func (f *coolingModelFleet) countWakes() {
 }
 
 // requireWakes ends an episode: queues have gone cold and woken, and nothing keeps an idle queue running.
-func (f *coolingModelFleet) requireWakes() {
+func (f *coolingModelAdapter) requireWakes() {
 	if !f.Failed() {
 		f.countWakes()
 		f.Logf("%d times a queue was seen cold and has run again", f.woken)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -13,6 +14,10 @@ import (
 )
 
 func TestStrictQueueWaitsForTheHeal(t *testing.T) {
+	fleettest.Run(t, testStrictQueueWaitsForTheHeal)
+}
+
+func testStrictQueueWaitsForTheHeal(t *testing.T) {
 	f, sound, wrong := openVerdictFleet(t)
 	f.quarantine(wrong, false)
 	f.eventually("the queue is strict", func() bool {
@@ -32,8 +37,12 @@ func TestStrictQueueWaitsForTheHeal(t *testing.T) {
 
 // The quarantined host is the home of the group that sends the letter, and takes every call.
 func TestDeadLettersAndGrowthPassAQuarantinedReplica(t *testing.T) {
+	fleettest.Run(t, testDeadLettersAndGrowthPassAQuarantinedReplica)
+}
+
+func testDeadLettersAndGrowthPassAQuarantinedReplica(t *testing.T) {
 	f, wrong, _ := openVerdictFleet(t)
-	c := f.client(wrong)
+	c := f.clientAt(wrong)
 	f.quarantine(wrong, false)
 	succeeds := func(what string, call func() (any, error)) {
 		f.eventually(what, func() bool { _, err := call(); return err == nil })

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/backup"
 	"github.com/tierq/tierq/node/internal/partition"
@@ -24,12 +25,8 @@ import (
 	"github.com/tierq/tierq/queue/code"
 )
 
-// verdictFleet is two full hosts and a witness, on which a test passes the verdicts.
-type verdictFleet struct{ *faultFleet }
-
-func openVerdictFleet(t *testing.T) (f verdictFleet, leader, follower *Node) {
-	t.Parallel()
-	f = verdictFleet{openFaultFleet(t, layoutOf{full: 2, witnesses: 1}, 3*time.Minute)}
+func openVerdictFleet(t *testing.T) (f *faultFleet, leader, follower *Node) {
+	f = openFaultFleet(t, layoutOf{full: 2, witnesses: 1}, 3*time.Minute)
 	for _, n := range f.full() {
 		n.audit.Close() // a round would find the replicas equal, and end the dispute
 	}
@@ -39,25 +36,25 @@ func openVerdictFleet(t *testing.T) (f verdictFleet, leader, follower *Node) {
 	return f, leader, f.nodes[2-leader.id]
 }
 
-func (f verdictFleet) replica(n *Node) queue.ReplicaID {
+func (f *faultFleet) replica(n *Node) queue.ReplicaID {
 	p, _ := n.member.View().Placement(f.shard)
 	r, _ := p.OnHost(n.id)
 	return r.ID
 }
 
-func (f verdictFleet) quarantine(n *Node, heal bool) {
+func (f *faultFleet) quarantine(n *Node, heal bool) {
 	require.NoError(f, n.raft.Quarantine(f.shard, f.replica(n), 1, "outvoted", heal))
 }
 
-func (f verdictFleet) client(n *Node) *client.Client {
+func (f *faultFleet) clientAt(n *Node) *client.Client {
 	c, err := client.New(client.Options{Addrs: []string{n.APIAddr().String()}, Tenant: testTenant})
 	require.NoError(f, err)
 	f.Cleanup(func() { _ = c.Close(f.ctx) })
 	return c
 }
 
-// gauge returns a host's series for the queue; -1 if there is none.
-func (f verdictFleet) gauge(n *Node, name string) float64 {
+// shardGauge returns a host's series for the queue; -1 if there is none.
+func (f *faultFleet) shardGauge(n *Node, name string) float64 {
 	families, err := n.registry.Gather()
 	require.NoError(f, err)
 	for _, family := range families {
@@ -70,12 +67,12 @@ func (f verdictFleet) gauge(n *Node, name string) float64 {
 	return -1
 }
 
-func (f verdictFleet) awaitGathered(at *Node) {
+func (f *faultFleet) awaitGathered(at *Node) {
 	f.eventually("one host has lead and home", func() bool { return f.leader() == at && f.home(at, "g") == at.id })
 }
 
 // requireRefusals asks a host for each kind of work on the partition.
-func (f verdictFleet) requireRefusals(n *Node) {
+func (f *faultFleet) requireRefusals(n *Node) {
 	errs, ctx := map[string]error{}, f.ctx
 	_, errs["publish"] = n.Publish(ctx, api.Publish{Queue: "q", Publish: queue.Publish{Messages: []queue.Message{{}}}})
 	_, _, errs["receive"] = n.Receive(ctx, api.Receive{Queue: "q", Group: "g", Max: 1})
@@ -94,7 +91,7 @@ func (f verdictFleet) requireRefusals(n *Node) {
 		require.True(f, ok && e.Code == code.Divergent && e.Effect == code.EffectNone, "%s: %v", call, err)
 	}
 	require.False(f, n.quotas.HoldsGroup(f.shard, "g"))
-	require.EqualValues(f, -1, f.gauge(n, "tierq_partition_messages"))
+	require.EqualValues(f, -1, f.shardGauge(n, "tierq_partition_messages"))
 }
 
 // onWrite calls a function at each write.
@@ -103,8 +100,12 @@ type onWrite func()
 func (w onWrite) Write(b []byte) (int, error) { w(); return len(b), nil }
 
 func TestQuarantinedReplicaServesNothing(t *testing.T) {
+	fleettest.Run(t, testQuarantinedReplicaServesNothing)
+}
+
+func testQuarantinedReplicaServesNothing(t *testing.T) {
 	f, wrong, sound := openVerdictFleet(t)
-	c := f.client(wrong)
+	c := f.clientAt(wrong)
 	var got sync.Map
 	ctx, stop := context.WithCancel(f.ctx)
 	defer stop()
@@ -145,7 +146,7 @@ func TestQuarantinedReplicaServesNothing(t *testing.T) {
 	f.awaitGathered(sound)
 	require.EqualValues(t, 1, pass("after").DataCopies)
 	f.eventually("the state is soft", func() bool { return f.level(sound) == partition.QuorumSoft })
-	page, err := f.client(wrong).Browse(f.ctx, &tierqv1.BrowseRequest{Queue: "q"})
+	page, err := f.clientAt(wrong).Browse(f.ctx, &tierqv1.BrowseRequest{Queue: "q"})
 	require.NoError(t, err, "%v", page)
 	require.ErrorContains(t, sound.MoveLeader(f.ctx, f.shard, wrong.id), "quarantined")
 	_, err = sound.member.ReplicaOn(f.shard, wrong.id)
@@ -159,22 +160,26 @@ func TestQuarantinedReplicaServesNothing(t *testing.T) {
 	saved, err := sound.SnapshotQueue(f.ctx, "q")
 	require.NoError(t, err)
 	require.Equal(t, []string{sound.cfg.Self().API}, saved.Partitions[0].APIs)
-	require.EqualValues(t, 1, f.gauge(wrong, "tierq_replica_quarantined"))
-	require.EqualValues(t, -1, f.gauge(sound, "tierq_replica_quarantined"))
+	require.EqualValues(t, 1, f.shardGauge(wrong, "tierq_replica_quarantined"))
+	require.EqualValues(t, -1, f.shardGauge(sound, "tierq_replica_quarantined"))
 
 	f.quarantine(wrong, true)
 	f.awaitEvent(wrong, "catch-up-switched")
 	require.NoError(t, wrong.raft.Proven(f.shard, f.replica(wrong), math.MaxUint64))
 	f.eventually("the healed replica serves", func() bool { return f.home(wrong, "g") != 0 })
 	f.eventually("two copies", func() bool { return pass("healed").DataCopies == 2 })
-	require.EqualValues(t, -1, f.gauge(wrong, "tierq_replica_quarantined"))
+	require.EqualValues(t, -1, f.shardGauge(wrong, "tierq_replica_quarantined"))
 	stop()
 	require.NoError(t, <-consumed)
 }
 
 func TestPartitionHaltsWithoutSoundReplica(t *testing.T) {
+	fleettest.Run(t, testPartitionHaltsWithoutSoundReplica)
+}
+
+func testPartitionHaltsWithoutSoundReplica(t *testing.T) {
 	f, wrong, sound := openVerdictFleet(t)
-	w := startTraffic(f.faultFleet, "g")
+	w := startTraffic(f, "g")
 	w.goesOn()
 	f.quarantine(sound, false)
 	f.quarantine(wrong, false)
@@ -195,11 +200,13 @@ func TestPartitionHaltsWithoutSoundReplica(t *testing.T) {
 	f.requireRefusals(wrong)
 
 	for _, n := range f.full() {
-		f.eventually("the partition halts", func() bool { return f.gauge(n, "tierq_quorum_state") == partition.QuorumHalted })
+		f.eventually("the partition halts", func() bool {
+			return f.shardGauge(n, "tierq_quorum_state") == partition.QuorumHalted
+		})
 		f.requireRefusals(n)
 		_, err := n.member.Partition(f.shard)
 		require.ErrorContains(t, err, "tierq shard release")
-		q, err := f.client(n).DescribeQueue(f.ctx, "q")
+		q, err := f.clientAt(n).DescribeQueue(f.ctx, "q")
 		require.NoError(t, err)
 		require.EqualValues(t, partition.QuorumHalted, q.Partitions[0].QuorumState)
 	}
@@ -212,12 +219,16 @@ func TestPartitionHaltsWithoutSoundReplica(t *testing.T) {
 }
 
 func TestDisputeGathersAtOneReplica(t *testing.T) {
+	fleettest.Run(t, testDisputeGathersAtOneReplica)
+}
+
+func testDisputeGathersAtOneReplica(t *testing.T) {
 	f, other, serving := openVerdictFleet(t)
-	w := startTraffic(f.faultFleet, "g")
+	w := startTraffic(f, "g")
 	w.goesOn()
 	for _, n := range f.full() {
 		require.NoError(t, n.raft.Dispute(f.shard, f.replica(n), 1, f.replica(serving)))
-		require.EqualValues(t, 1, f.gauge(n, "tierq_divergent_undecided"))
+		require.EqualValues(t, 1, f.shardGauge(n, "tierq_divergent_undecided"))
 	}
 	f.awaitGathered(serving)
 	f.eventually("the other side sends readers on", func() bool {
@@ -233,6 +244,6 @@ func TestDisputeGathersAtOneReplica(t *testing.T) {
 	f.awaitGathered(other)
 	w.goesOn()
 	require.NoError(t, other.raft.EndDispute(f.shard))
-	require.EqualValues(t, -1, f.gauge(other, "tierq_divergent_undecided"))
+	require.EqualValues(t, -1, f.shardGauge(other, "tierq_divergent_undecided"))
 	w.end()
 }

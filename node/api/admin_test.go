@@ -9,6 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -57,7 +59,9 @@ func (b *adminBackend) Browse(context.Context, Browse) ([]queue.StoredMessage, q
 	return []queue.StoredMessage{{Address: 4, Body: []byte("hello"), Producer: queue.Producer{Kind: queue.ProducerClient, ID: 6}, Seq: 2}}, 5, b.err
 }
 
-func TestAdminRefusesBadInput(t *testing.T) {
+func TestAdminRefusesBadInput(t *testing.T) { fleettest.Run(t, testAdminRefusesBadInput) }
+
+func testAdminRefusesBadInput(t *testing.T) {
 	s := serve(t, Options{Backend: &fakeBackend{}}) // whatever came through would panic
 	for name, tc := range map[string]struct{ call, body, want string }{
 		"purge of nothing":         {"AdminService/PurgeQueue", `{"queue":"q"}`, "exactly one"},
@@ -88,7 +92,9 @@ func TestAdminRefusesBadInput(t *testing.T) {
 	}
 }
 
-func TestAdminPassesRequestsOn(t *testing.T) {
+func TestAdminPassesRequestsOn(t *testing.T) { fleettest.Run(t, testAdminPassesRequestsOn) }
+
+func testAdminPassesRequestsOn(t *testing.T) {
 	b := &adminBackend{}
 	s := serve(t, Options{Backend: b})
 	_, out := post(t, s, "GroupService/RedriveDeadLetters", `{"queue":"q","reasonPrefix":"time","olderThanMs":"1500","fromAddress":"5","limit":"100","ratePerSecond":20,"dryRun":true}`)
@@ -139,14 +145,16 @@ func TestLookupOutcomes(t *testing.T) {
 }
 
 // A call that another host must answer is forwarded once; where nothing forwards, the refusal names the host.
-func TestAdminForwards(t *testing.T) {
+func TestAdminForwards(t *testing.T) { fleettest.Run(t, testAdminForwards) }
+
+func testAdminForwards(t *testing.T) {
 	there := serve(t, Options{Backend: &adminBackend{}})
 	away := &adminBackend{err: &ElsewhereError{Host: 2, Cause: &code.Error{Code: code.NotOwner, Effect: code.EffectNone, LeaderAPI: "there:1"}}}
 	forward := func(host uint64) (*http.Client, string) {
 		require.Equal(t, uint64(2), host)
 		p := new(http.Protocols)
 		p.SetUnencryptedHTTP2(true)
-		tr := &http.Transport{Protocols: p}
+		tr := &http.Transport{DialContext: network.DialHTTP, Protocols: p}
 		t.Cleanup(tr.CloseIdleConnections)
 		return &http.Client{Transport: tr}, there.URL
 	}
@@ -174,11 +182,13 @@ func (l *lister) ListGroups(_ context.Context, name string, _ Partition) ([]Grou
 }
 
 // A list of groups has what their homes know; a home that does not answer leaves its groups' part out.
-func TestListGroupsAsksHomes(t *testing.T) {
+func TestListGroupsAsksHomes(t *testing.T) { fleettest.Run(t, testListGroupsAsksHomes) }
+
+func testListGroupsAsksHomes(t *testing.T) {
 	two := serve(t, Options{Backend: &lister{self: 2}})
 	p := new(http.Protocols)
 	p.SetUnencryptedHTTP2(true)
-	tr := &http.Transport{Protocols: p}
+	tr := &http.Transport{DialContext: network.DialHTTP, Protocols: p}
 	t.Cleanup(tr.CloseIdleConnections)
 	forward := func(host uint64) (*http.Client, string) {
 		if host == 2 {

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -33,7 +34,9 @@ var operatorsOnly = map[string]bool{
 var operatorServices = map[protoreflect.FullName]bool{"tierq.v1.FleetService": true, "tierq.v1.SnapshotService": true, "tierq.v1.AccessService": true}
 
 // Every call has a role, and each role lets through what it should, of every call there is.
-func TestEveryCallHasARole(t *testing.T) {
+func TestEveryCallHasARole(t *testing.T) { fleettest.Run(t, testEveryCallHasARole) }
+
+func testEveryCallHasARole(t *testing.T) {
 	_ = tierqv1.File_tierq_v1_access_proto
 	roles := map[string]Caller{
 		"produce": {"acme", RoleProduce}, "consume": {"acme", RoleConsume}, "admin": {"acme", RoleAdmin}, "operator": {"default", RoleOperator},

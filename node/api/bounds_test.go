@@ -8,12 +8,17 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
 // A settle of a stream has the bounds of the unary calls: 2^64 / 10^6 ms and a bit is no delay of less than a millisecond.
 func TestConsumeSettleRefusesBadDurations(t *testing.T) {
+	fleettest.Run(t, testConsumeSettleRefusesBadDurations)
+}
+
+func testConsumeSettleRefusesBadDurations(t *testing.T) {
 	stream := consume(t, newShelf(0), 8)
 	const wraps = 18_446_744_073_710
 	for i, settle := range []*tierqv1.ConsumeSettle{
@@ -47,7 +52,9 @@ func (a *asked) Receive(ctx context.Context, r Receive) ([]Delivery, queue.Epoch
 }
 
 // A push is no larger than a client takes in one message, however large its window is.
-func TestConsumePushesBoundedBytes(t *testing.T) {
+func TestConsumePushesBoundedBytes(t *testing.T) { fleettest.Run(t, testConsumePushesBoundedBytes) }
+
+func testConsumePushesBoundedBytes(t *testing.T) {
 	a := &asked{shelf: newShelf(0), bytes: make(chan int, 1)}
 	stream := streamClient(t, Options{Backend: a}).Consume(t.Context())
 	require.NoError(t, stream.Send(&tierqv1.ConsumeRequest{Request: &tierqv1.ConsumeRequest_Start{Start: &tierqv1.ConsumeStart{Queue: "q", WindowBytes: maxWindowBytes}}}))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -60,7 +61,9 @@ func serveChecks(t *testing.T) *httptest.Server {
 	}})
 }
 
-func TestCheckStatusAsksEachHost(t *testing.T) {
+func TestCheckStatusAsksEachHost(t *testing.T) { fleettest.Run(t, testCheckStatusAsksEachHost) }
+
+func testCheckStatusAsksEachHost(t *testing.T) {
 	_, out := post(t, serveChecks(t), "CheckService/CheckStatus", `{}`)
 	got, err := json.Marshal(out)
 	require.NoError(t, err)
@@ -71,6 +74,10 @@ func TestCheckStatusAsksEachHost(t *testing.T) {
 }
 
 func TestReleaseGoesToTheReplicasHost(t *testing.T) {
+	fleettest.Run(t, testReleaseGoesToTheReplicasHost)
+}
+
+func testReleaseGoesToTheReplicasHost(t *testing.T) {
 	s := serveChecks(t)
 	status, _ := post(t, s, "CheckService/ReleaseReplica", `{"host":2}`)
 	require.Equal(t, http.StatusOK, status)
@@ -78,7 +85,9 @@ func TestReleaseGoesToTheReplicasHost(t *testing.T) {
 	require.Contains(t, out["message"], "host 3 runs an older version")
 }
 
-func TestShardDiffIsBounded(t *testing.T) {
+func TestShardDiffIsBounded(t *testing.T) { fleettest.Run(t, testShardDiffIsBounded) }
+
+func testShardDiffIsBounded(t *testing.T) {
 	s := serveChecks(t)
 	_, out := post(t, s, "CheckService/ShardDiff", `{}`)
 	require.Len(t, out["differences"], defaultDiffKeys)
@@ -89,7 +98,9 @@ func TestShardDiffIsBounded(t *testing.T) {
 	require.Less(t, len(encoded), 4<<20)
 }
 
-func TestCheckCallsRefuseBadInput(t *testing.T) {
+func TestCheckCallsRefuseBadInput(t *testing.T) { fleettest.Run(t, testCheckCallsRefuseBadInput) }
+
+func testCheckCallsRefuseBadInput(t *testing.T) {
 	s := serve(t, Options{Backend: &fakeBackend{}})
 	for _, c := range []struct{ call, body, want string }{
 		{"AwaitCheck", `{"roundId":1}`, "host: missing"},
@@ -105,6 +116,10 @@ func TestCheckCallsRefuseBadInput(t *testing.T) {
 }
 
 func TestANeverHeardHostIsSilentSinceTheStart(t *testing.T) {
+	fleettest.Run(t, testANeverHeardHostIsSilentSinceTheStart)
+}
+
+func testANeverHeardHostIsSilentSinceTheStart(t *testing.T) {
 	_, out := post(t, serveChecks(t), "StatusService/FleetStatus", `{}`)
 	require.Equal(t, []any{map[string]any{"id": "3", "silentMs": "60000"}}, out["hosts"])
 }

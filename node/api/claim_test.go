@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -39,7 +40,9 @@ func (b *claimBackend) CreateGroup(_ context.Context, r CreateGroup) (GroupInfo,
 	return GroupInfo{GroupInfo: queue.GroupInfo{Config: r.Config}}, nil
 }
 
-func TestClaimIdle(t *testing.T) {
+func TestClaimIdle(t *testing.T) { fleettest.Run(t, testClaimIdle) }
+
+func testClaimIdle(t *testing.T) {
 	b := &claimBackend{}
 	s := serve(t, Options{Backend: b})
 	status, out := post(t, s, "GroupService/ClaimIdle", `{"queue":"q","consumer":"me","minIdleMs":"60000","maxMessages":7,"maxBytes":100,"leaseMs":"5000"}`)
@@ -74,7 +77,9 @@ func TestClaimIdle(t *testing.T) {
 	}
 }
 
-func TestRecordAfterIsPassedOn(t *testing.T) {
+func TestRecordAfterIsPassedOn(t *testing.T) { fleettest.Run(t, testRecordAfterIsPassedOn) }
+
+func testRecordAfterIsPassedOn(t *testing.T) {
 	b := &claimBackend{}
 	s := serve(t, Options{Backend: b})
 	_, out := post(t, s, "GroupService/CreateGroup", `{"queue":"q","name":"g","config":{"recordAfterMs":"250"}}`)

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // describer is a lister whose queue has two partitions, both led by host 2.
@@ -28,6 +30,10 @@ func (d *describer) DescribeQueue(ctx context.Context, name string, p Partition)
 }
 
 func TestDescribeQueueHasTheLeasesOfTheHostThatWasAsked(t *testing.T) {
+	fleettest.Run(t, testDescribeQueueHasTheLeasesOfTheHostThatWasAsked)
+}
+
+func testDescribeQueueHasTheLeasesOfTheHostThatWasAsked(t *testing.T) {
 	leader := serve(t, Options{Backend: &describer{lister{self: 2}}})
 	c := h2Client(t)
 	forward := func(uint64) (*http.Client, string) { return c, leader.URL }

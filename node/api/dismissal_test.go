@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"net/http"
-	"net/http/httptest"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/internal/faketime"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/internal/refusal"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
@@ -61,15 +61,17 @@ func expiringStreams(t *testing.T) tierqv1connect.StreamServiceClient {
 		}
 		return b, true
 	}}
-	server := httptest.NewUnstartedServer(door.Guard(mux))
+	server := fleettest.NewServer(t, door.Guard(mux))
 	server.EnableHTTP2 = true
-	server.StartTLS()
-	t.Cleanup(server.Close)
+	fleettest.Start(server)
 	return tierqv1connect.NewStreamServiceClient(server.Client(), server.URL)
 }
 
 func TestSettleInFlightIsAnsweredAtTheExpiry(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testSettleInFlightIsAnsweredAtTheExpiry)
+}
+
+func testSettleInFlightIsAnsweredAtTheExpiry(t *testing.T) {
 	stream := expiringStreams(t).Consume(t.Context())
 	stream.RequestHeader().Set("Authorization", "Bearer x")
 	start, nack := &tierqv1.ConsumeStart{Queue: "q"}, &tierqv1.ConsumeSettle{Kind: "nack", Receipts: []string{"r"}}
@@ -86,7 +88,10 @@ func TestSettleInFlightIsAnsweredAtTheExpiry(t *testing.T) {
 }
 
 func TestPublishInFlightIsAnsweredAtTheExpiry(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testPublishInFlightIsAnsweredAtTheExpiry)
+}
+
+func testPublishInFlightIsAnsweredAtTheExpiry(t *testing.T) {
 	stream := expiringStreams(t).PublishStream(t.Context())
 	stream.RequestHeader().Set("Authorization", "Bearer x")
 	require.NoError(t, stream.Send(&tierqv1.PublishRequest{Queue: "q", Messages: []*tierqv1.OutMessage{{}}}))

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/tierq/tierq/internal/faketime"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/internal/refusal"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -80,12 +81,14 @@ func TestExpiryEndsEveryLastingCallButABackup(t *testing.T) {
 	}
 }
 
-func TestTenantIDIsForwarded(t *testing.T) {
+func TestTenantIDIsForwarded(t *testing.T) { fleettest.Run(t, testTenantIDIsForwarded) }
+
+func testTenantIDIsForwarded(t *testing.T) {
 	mux := http.NewServeMux()
 	Forwarded(mux).Handle("/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Seen", fmt.Sprint(TenantOf(r.Context()), TenantIDOf(r.Context())))
 	}))
-	peer := httptest.NewServer(mux)
+	peer := fleettest.Start(fleettest.NewServer(t, mux))
 	defer peer.Close()
 	c, base := ForwardTenant(func(uint64) (*http.Client, string) { return peer.Client(), peer.URL })(2)
 	r, err := http.NewRequestWithContext(WithTenantID(t.Context(), "acme", 7), http.MethodGet, base, nil)

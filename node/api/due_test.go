@@ -3,12 +3,13 @@ package api
 import (
 	"context"
 	"net/http"
-	"net/http/httptest"
 	"testing"
 
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/node/internal/refusal"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -31,7 +32,9 @@ func TestDueTimeIsChecked(t *testing.T) {
 }
 
 // A misspelt due time must not deliver at once.
-func TestNearMissesOfTheDueTime(t *testing.T) {
+func TestNearMissesOfTheDueTime(t *testing.T) { fleettest.Run(t, testNearMissesOfTheDueTime) }
+
+func testNearMissesOfTheDueTime(t *testing.T) {
 	s := serve(t, Options{Backend: &fakeBackend{}})
 	for _, name := range []string{"due", "dueAt", "due_time", "dueMs", "dueUnix"} {
 		status, out := post(t, s, "QueueService/Publish", `{"queue":"q","messages":[{"`+name+`":5}]}`)
@@ -42,8 +45,12 @@ func TestNearMissesOfTheDueTime(t *testing.T) {
 
 // A leader of the first release reads only delay_ms, so a forwarded message must carry the time that is left.
 func TestForwardedDueTimeCarriesADelay(t *testing.T) {
+	fleettest.Run(t, testForwardedDueTimeCarriesADelay)
+}
+
+func testForwardedDueTimeCarriesADelay(t *testing.T) {
 	delays := make(chan []uint64, 1)
-	leader := httptest.NewUnstartedServer(connect.NewUnaryHandler(tierqv1connect.QueueServicePublishProcedure,
+	leader := fleettest.NewServer(t, connect.NewUnaryHandler(tierqv1connect.QueueServicePublishProcedure,
 		func(_ context.Context,
 			r *connect.Request[tierqv1.PublishRequest]) (*connect.Response[tierqv1.PublishResponse], error) {
 			var got []uint64
@@ -54,10 +61,10 @@ func TestForwardedDueTimeCarriesADelay(t *testing.T) {
 			return connect.NewResponse(&tierqv1.PublishResponse{}), nil
 		}))
 	leader.EnableHTTP2 = true
-	leader.StartTLS()
+	fleettest.Start(leader)
 	defer leader.Close()
 	front := func(now func() (queue.Stamp, error)) (*http.Client, string) {
-		h2 := &http.Transport{Protocols: new(http.Protocols)}
+		h2 := &http.Transport{DialContext: network.DialHTTP, Protocols: new(http.Protocols)}
 		h2.Protocols.SetUnencryptedHTTP2(true)
 		t.Cleanup(h2.CloseIdleConnections)
 		return &http.Client{Transport: h2}, serve(t, Options{

@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -24,7 +25,10 @@ func refusingWith(t *testing.T, e *code.Error) (connect.Code, int) {
 
 // The manual's table is made from Error.Status.
 func TestClientsGetTheStatusesOfTheManual(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testClientsGetTheStatusesOfTheManual)
+}
+
+func testClientsGetTheStatusesOfTheManual(t *testing.T) {
 	for _, info := range code.All() {
 		for _, e := range []*code.Error{code.New(info.Code, ""), code.Maybe(info.Code, nil, "")} {
 			grpc, status := refusingWith(t, e)
@@ -38,7 +42,9 @@ func TestClientsGetTheStatusesOfTheManual(t *testing.T) {
 }
 
 // The manual names these statuses as misleading. Released programs may depend on them all the same.
-func TestReleasedStatusesStay(t *testing.T) {
+func TestReleasedStatusesStay(t *testing.T) { fleettest.Run(t, testReleasedStatusesStay) }
+
+func testReleasedStatusesStay(t *testing.T) {
 	for want, codes := range map[connect.Code][]code.Code{
 		connect.CodeUnavailable:        {code.NoLeader, code.ShuttingDown},
 		connect.CodeFailedPrecondition: {code.NotOwner, code.MutationFenced, code.StaleLeader, code.ClockSkew},

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/dynamicpb"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/internal/shape"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
@@ -103,6 +104,10 @@ func (f requestField) send(t *testing.T, c *http.Client, url string, d dialect, 
 
 // The server has no backend: none of these requests may reach one.
 func TestEveryListAndStringOfEveryCallIsBounded(t *testing.T) {
+	fleettest.Run(t, testEveryListAndStringOfEveryCallIsBounded)
+}
+
+func testEveryListAndStringOfEveryCallIsBounded(t *testing.T) {
 	s, c, checked := serve(t, Options{}), h2Client(t), 0
 	for _, f := range requestFields() {
 		limit, want := limitOf(f).Bytes, longStringCode(f)

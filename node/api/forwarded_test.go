@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,6 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
@@ -69,16 +70,15 @@ func newForwardingPair() *forwardingPair {
 func (f *forwardingPair) start(t *testing.T) *forwardingPair {
 	protocols := new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)
-	client := &http.Client{Transport: &http.Transport{Protocols: protocols}}
+	client := &http.Client{Transport: &http.Transport{DialContext: network.DialHTTP, Protocols: protocols}}
 	t.Cleanup(client.CloseIdleConnections)
 	mux, server := http.NewServeMux(), NewServer(Options{Backend: f.two})
 	if server.Mount(mux); !f.old {
 		server.MountPolls(mux)
 	}
-	peer := httptest.NewUnstartedServer(mux)
+	peer := fleettest.NewServer(t, mux)
 	peer.Config.Protocols = protocols
-	peer.Start()
-	t.Cleanup(peer.Close)
+	fleettest.Start(peer)
 	url := peer.URL
 	if f.dead {
 		url = "http://" + freeport.For(t)
@@ -105,6 +105,10 @@ func (f *forwardingPair) receive(t *testing.T, most, waitMs uint32, p Partition)
 }
 
 func TestForwardedReceiveServesAllPartitions(t *testing.T) {
+	fleettest.Run(t, testForwardedReceiveServesAllPartitions)
+}
+
+func testForwardedReceiveServesAllPartitions(t *testing.T) {
 	for _, always := range []bool{false, true} {
 		f := newForwardingPair()
 		f.always = always
@@ -130,6 +134,10 @@ func TestForwardedReceiveServesAllPartitions(t *testing.T) {
 }
 
 func TestForwardedReceiveStarvesNoPartition(t *testing.T) {
+	fleettest.Run(t, testForwardedReceiveStarvesNoPartition)
+}
+
+func testForwardedReceiveStarvesNoPartition(t *testing.T) {
 	f := newForwardingPair()
 	f.one.ready, f.two.ready = map[uint32]int{0: 1e6, 1: 1e6}, map[uint32]int{2: 1e6, 3: 1e6}
 	f.start(t)
@@ -142,6 +150,10 @@ func TestForwardedReceiveStarvesNoPartition(t *testing.T) {
 }
 
 func TestForwardedLongPollWaitsAtTheOtherHome(t *testing.T) {
+	fleettest.Run(t, testForwardedLongPollWaitsAtTheOtherHome)
+}
+
+func testForwardedLongPollWaitsAtTheOtherHome(t *testing.T) {
 	for _, old := range []bool{false, true} {
 		f := newForwardingPair()
 		f.old = old
@@ -161,6 +173,10 @@ func TestForwardedLongPollWaitsAtTheOtherHome(t *testing.T) {
 
 // A home hands out a message in the moment in which its poll is ended. Cancelling the poll would lose the lease.
 func TestForwardedLongPollGivesBackWhatComesTooLate(t *testing.T) {
+	fleettest.Run(t, testForwardedLongPollGivesBackWhatComesTooLate)
+}
+
+func testForwardedLongPollGivesBackWhatComesTooLate(t *testing.T) {
 	f, waiting := newForwardingPair(), make(chan struct{})
 	waits := sync.OnceFunc(func() { close(waiting) })
 	f.two.receive = func(ctx context.Context, r Receive) ([]Delivery, error) {
@@ -193,6 +209,10 @@ func TestForwardedLongPollGivesBackWhatComesTooLate(t *testing.T) {
 }
 
 func TestForwardedLongPollFollowsAHomeThatMoves(t *testing.T) {
+	fleettest.Run(t, testForwardedLongPollFollowsAHomeThatMoves)
+}
+
+func testForwardedLongPollFollowsAHomeThatMoves(t *testing.T) {
 	f := newForwardingPair()
 	var moved atomic.Bool
 	f.two.receive = func(_ context.Context, r Receive) ([]Delivery, error) {
@@ -214,7 +234,10 @@ func TestForwardedLongPollFollowsAHomeThatMoves(t *testing.T) {
 }
 
 func TestForwardedCallsWithADeadHome(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testForwardedCallsWithADeadHome)
+}
+
+func testForwardedCallsWithADeadHome(t *testing.T) {
 	f := newForwardingPair()
 	f.dead, f.one.ready[1] = true, 1
 	f.start(t)
@@ -237,6 +260,10 @@ func requireUnreached(t *testing.T, err error) {
 }
 
 func TestForwardedReceivePassesRefusalsOn(t *testing.T) {
+	fleettest.Run(t, testForwardedReceivePassesRefusalsOn)
+}
+
+func testForwardedReceivePassesRefusalsOn(t *testing.T) {
 	quota := &code.Error{Code: code.ConsumerLimit, Effect: code.EffectNone, RetryAfterMs: 100}
 	for _, c := range []struct {
 		refusal *code.Error
@@ -250,6 +277,10 @@ func TestForwardedReceivePassesRefusalsOn(t *testing.T) {
 }
 
 func TestForwardedSettleWaitsForTheNextHome(t *testing.T) {
+	fleettest.Run(t, testForwardedSettleWaitsForTheNextHome)
+}
+
+func testForwardedSettleWaitsForTheNextHome(t *testing.T) {
 	f := newForwardingPair()
 	var tries atomic.Int32
 	f.two.settle = func(Settle) error {
@@ -269,7 +300,9 @@ func TestForwardedSettleWaitsForTheNextHome(t *testing.T) {
 }
 
 // A forwarded stream needs no partition. Its settles, and the news of its break, reach the home as a direct stream's.
-func TestForwardedStream(t *testing.T) {
+func TestForwardedStream(t *testing.T) { fleettest.Run(t, testForwardedStream) }
+
+func testForwardedStream(t *testing.T) {
 	f, settles := newForwardingPair(), make(chan Settle, 10)
 	f.two.ready[3] = 3
 	f.two.settle = func(r Settle) error { settles <- r; return nil }
@@ -299,7 +332,10 @@ func TestForwardedStream(t *testing.T) {
 
 // One partition of four cannot read, at the front or behind it. The others are empty, and then have a message.
 func TestUnreadablePartitionIsNotAnEmptyOne(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testUnreadablePartitionIsNotAnEmptyOne)
+}
+
+func testUnreadablePartitionIsNotAnEmptyOne(t *testing.T) {
 	for _, waitMs := range []uint32{0, 300} {
 		for _, partition := range []uint32{0, 2} {
 			f := newForwardingPair()
@@ -322,6 +358,10 @@ func TestUnreadablePartitionIsNotAnEmptyOne(t *testing.T) {
 
 // A released client gives up at INTERNAL, and goes on after UNAVAILABLE.
 func TestStreamOfAnUnreadablePartitionEndsAsUnavailable(t *testing.T) {
+	fleettest.Run(t, testStreamOfAnUnreadablePartitionEndsAsUnavailable)
+}
+
+func testStreamOfAnUnreadablePartitionEndsAsUnavailable(t *testing.T) {
 	f := newForwardingPair()
 	f.one.refuse[0] = code.Unreadable(nil)
 	streams, _ := breakableClient(t, f.start(t).options)

@@ -9,11 +9,14 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/code"
 )
 
-func TestGrantsMatchNames(t *testing.T) {
+func TestGrantsMatchNames(t *testing.T) { fleettest.Run(t, testGrantsMatchNames) }
+
+func testGrantsMatchNames(t *testing.T) {
 	g, err := ParseGrants([]string{"produce:orders", " consume:mail-* ", "admin:own", "produce:orders"})
 	require.NoError(t, err)
 	require.Equal(t, Grants("admin:own,consume:mail-*,produce:orders"), g)

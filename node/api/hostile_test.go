@@ -17,6 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
@@ -39,7 +41,7 @@ var dialects = []dialect{
 }
 
 func h2Client(t testing.TB) *http.Client {
-	tr := &http.Transport{Protocols: new(http.Protocols)}
+	tr := &http.Transport{DialContext: network.DialHTTP, Protocols: new(http.Protocols)}
 	tr.Protocols.SetUnencryptedHTTP2(true)
 	t.Cleanup(tr.CloseIdleConnections)
 	return &http.Client{Transport: tr}
@@ -123,6 +125,10 @@ func allocatedBy(f func()) int {
 }
 
 func TestMillionsOfEmptyMessagesAreNeitherBuiltNorInflated(t *testing.T) {
+	fleettest.Run(t, testMillionsOfEmptyMessagesAreNeitherBuiltNorInflated)
+}
+
+func testMillionsOfEmptyMessagesAreNeitherBuiltNorInflated(t *testing.T) {
 	s, c := serve(t, Options{}), h2Client(t)
 	bombs := map[bool][]byte{
 		false: gzipped(bytes.Repeat([]byte{0x12, 0}, 6_000_000)),
@@ -137,7 +143,10 @@ func TestMillionsOfEmptyMessagesAreNeitherBuiltNorInflated(t *testing.T) {
 }
 
 func TestRequestAboveTheLimitIsTooLarge(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testRequestAboveTheLimitIsTooLarge)
+}
+
+func testRequestAboveTheLimitIsTooLarge(t *testing.T) {
 	s, c := serve(t, Options{Backend: storingAll()}), h2Client(t)
 	huge, one := make([]byte, 24<<20+1), publishOf("q", 1)
 	packed := gzipped(huge)
@@ -167,7 +176,10 @@ func TestRequestAboveTheLimitIsTooLarge(t *testing.T) {
 }
 
 func TestMessagesArriveWholeInEveryDialect(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testMessagesArriveWholeInEveryDialect)
+}
+
+func testMessagesArriveWholeInEveryDialect(t *testing.T) {
 	got := make(chan []byte, 1)
 	s := serve(t, Options{Backend: &slowBackend{publish: func(p Publish) (PublishReply, error) {
 		got <- p.Publish.Messages[0].Body
@@ -195,6 +207,10 @@ func TestMessagesArriveWholeInEveryDialect(t *testing.T) {
 }
 
 func TestRefusedSettleHasAShortAnswer(t *testing.T) {
+	fleettest.Run(t, testRefusedSettleHasAShortAnswer)
+}
+
+func testRefusedSettleHasAShortAnswer(t *testing.T) {
 	s := serve(t, Options{Backend: newShelf(0)})
 	for _, d := range dialects[:3] {
 		stream := tierqv1connect.NewStreamServiceClient(h2Client(t), s.URL, d).Consume(t.Context())
@@ -224,6 +240,10 @@ func TestRefusedSettleHasAShortAnswer(t *testing.T) {
 }
 
 func TestUndecodableRequestIsNotRepeated(t *testing.T) {
+	fleettest.Run(t, testUndecodableRequestIsNotRepeated)
+}
+
+func testUndecodableRequestIsNotRepeated(t *testing.T) {
 	s, c, one := serve(t, Options{}), h2Client(t), publishOf("q", 1)
 	mark := strings.Repeat("MARK", 1000)
 	for _, d := range dialects {
@@ -256,6 +276,10 @@ func TestUndecodableRequestIsNotRepeated(t *testing.T) {
 }
 
 func TestRefusalIsOneShortPrintableLine(t *testing.T) {
+	fleettest.Run(t, testRefusalIsOneShortPrintableLine)
+}
+
+func testRefusalIsOneShortPrintableLine(t *testing.T) {
 	text := "field: " + strings.Repeat("ä\n\x1b\u009b\u202e", 10_000) + ": the fix"
 	s := serve(t, Options{Backend: &slowBackend{publish: func(Publish) (PublishReply, error) {
 		return PublishReply{}, code.New(code.UnknownQueue, "%s", text)

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/internal/shape"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -75,6 +76,10 @@ func keepingBodies(t *testing.T) (*httptest.Server, chan string) {
 
 // The server has no backend: none of these requests may reach one.
 func TestNearMissIsRefusedWithTheRightName(t *testing.T) {
+	fleettest.Run(t, testNearMissIsRefusedWithTheRightName)
+}
+
+func testNearMissIsRefusedWithTheRightName(t *testing.T) {
 	s := serve(t, Options{})
 	const publish, group, create = "QueueService/Publish", "GroupService/CreateGroup", "QueueService/CreateQueue"
 	for _, tc := range [][3]string{
@@ -117,6 +122,10 @@ func TestNoFieldIsANearMissOfAnother(t *testing.T) {
 }
 
 func TestOtherUnknownFieldsAreNamedInAHeader(t *testing.T) {
+	fleettest.Run(t, testOtherUnknownFieldsAreNamedInAHeader)
+}
+
+func testOtherUnknownFieldsAreNamedInAHeader(t *testing.T) {
 	s, bodies := keepingBodies(t)
 	for messages, want := range map[string]string{
 		`{"body":"aGk="}`: "",
@@ -156,6 +165,10 @@ func (rawJSON) Unmarshal(data []byte, m any) error {
 }
 
 func TestStreamGoesOnAfterANearMiss(t *testing.T) {
+	fleettest.Run(t, testStreamGoesOnAfterANearMiss)
+}
+
+func testStreamGoesOnAfterANearMiss(t *testing.T) {
 	s, bodies := keepingBodies(t)
 	client := tierqv1connect.NewStreamServiceClient(h2Client(t), s.URL, connect.WithCodec(rawJSON{}))
 	stream := client.PublishStream(t.Context())
@@ -176,6 +189,10 @@ func TestStreamGoesOnAfterANearMiss(t *testing.T) {
 }
 
 func TestBadBase64IsRefusedWithItsCause(t *testing.T) {
+	fleettest.Run(t, testBadBase64IsRefusedWithItsCause)
+}
+
+func testBadBase64IsRefusedWithItsCause(t *testing.T) {
 	s, bodies := keepingBodies(t)
 	const encode, orText = "encode it with `base64 -w0`", ", or send text as bodyText"
 	wrapped := base64.StdEncoding.EncodeToString(make([]byte, 100))
@@ -204,7 +221,9 @@ func TestBadBase64IsRefusedWithItsCause(t *testing.T) {
 	}
 }
 
-func TestBodyText(t *testing.T) {
+func TestBodyText(t *testing.T) { fleettest.Run(t, testBodyText) }
+
+func testBodyText(t *testing.T) {
 	leader, bodies := keepingBodies(t)
 	forwarded := make(chan []byte, 1)
 	client := &http.Client{Transport: spyOnBodies{h2Client(t).Transport, forwarded}}
@@ -244,6 +263,10 @@ func (s spyOnBodies) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestWrongContentTypeGetsASentence(t *testing.T) {
+	fleettest.Run(t, testWrongContentTypeGetsASentence)
+}
+
+func testWrongContentTypeGetsASentence(t *testing.T) {
 	s := serve(t, Options{})
 	for contentType, want := range map[string]string{
 		"": "missing", "application/x-www-form-urlencoded": "`curl -d`", "text/MARK": "does not take that type",
@@ -259,7 +282,9 @@ func TestWrongContentTypeGetsASentence(t *testing.T) {
 	require.Contains(t, got.Message, "use POST")
 }
 
-func TestBrokenJSONGetsAPosition(t *testing.T) {
+func TestBrokenJSONGetsAPosition(t *testing.T) { fleettest.Run(t, testBrokenJSONGetsAPosition) }
+
+func testBrokenJSONGetsAPosition(t *testing.T) {
 	s, _ := keepingBodies(t)
 	for body, want := range map[string]string{
 		`{"queue":"MARK",}`:                 "line 1, column 17: a comma stands before the closing bracket",

@@ -14,6 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -189,7 +191,7 @@ func twoHosts(t *testing.T) (one, two *parted, q tierqv1connect.QueueServiceClie
 	one, two = newParted(1, 2, 0, 1), newParted(2, 1, 2, 3)
 	p := new(http.Protocols)
 	p.SetUnencryptedHTTP2(true)
-	tr := &http.Transport{Protocols: p}
+	tr := &http.Transport{DialContext: network.DialHTTP, Protocols: p}
 	t.Cleanup(tr.CloseIdleConnections)
 	peer := serve(t, Options{Backend: two})
 	front := serve(t, Options{Backend: one, Forward: func(uint64) (*http.Client, string) { return &http.Client{Transport: tr}, peer.URL }})
@@ -213,7 +215,9 @@ func publishOn(t *testing.T, c tierqv1connect.QueueServiceClient, m *tierqv1.Pub
 }
 
 // A batch is split by key, forwarded where its parts belong, and answered in its order; without keys it stays whole.
-func TestPublishIsSplit(t *testing.T) {
+func TestPublishIsSplit(t *testing.T) { fleettest.Run(t, testPublishIsSplit) }
+
+func testPublishIsSplit(t *testing.T) {
 	one, two, c, _ := twoHosts(t)
 	keys := []string{"a", "b", "customer-1", "a", "customer-2", "b"} // of partitions 3 0 2 3 3 0
 	resp := publishOn(t, c, batch(keys...))
@@ -236,6 +240,10 @@ func TestPublishIsSplit(t *testing.T) {
 }
 
 func TestPublishOverPartitionsRefused(t *testing.T) {
+	fleettest.Run(t, testPublishOverPartitionsRefused)
+}
+
+func testPublishOverPartitionsRefused(t *testing.T) {
 	one, two, c, _ := twoHosts(t)
 	refused := func(m *tierqv1.PublishRequest, want code.Code) {
 		t.Helper()
@@ -268,7 +276,9 @@ func TestPublishOverPartitionsRefused(t *testing.T) {
 }
 
 // A receive serves what is at home here and names the other homes; what waits is answered by whichever comes first.
-func TestReceiveFromAny(t *testing.T) {
+func TestReceiveFromAny(t *testing.T) { fleettest.Run(t, testReceiveFromAny) }
+
+func testReceiveFromAny(t *testing.T) {
 	one, _, _, c := twoHosts(t)
 	receive := func(m *tierqv1.ReceiveRequest) *tierqv1.ReceiveResponse {
 		t.Helper()
@@ -314,7 +324,9 @@ func TestReceiveFromAny(t *testing.T) {
 const never = 1000
 
 // Partitions whose homes wait for a quorum hold up nobody that has something, and each other no longer than one of them takes.
-func TestLateLooksSideBySide(t *testing.T) {
+func TestLateLooksSideBySide(t *testing.T) { fleettest.Run(t, testLateLooksSideBySide) }
+
+func testLateLooksSideBySide(t *testing.T) {
 	one, _, _, c := twoHosts(t)
 	one.here = map[uint32]bool{0: true, 1: true, 2: true, 3: true}
 	one.late = map[uint32]int{0: never, 1: never, 3: never}
@@ -352,6 +364,10 @@ func TestLateLooksSideBySide(t *testing.T) {
 }
 
 func TestLateMessagesDoNotWaitForOtherLooks(t *testing.T) {
+	fleettest.Run(t, testLateMessagesDoNotWaitForOtherLooks)
+}
+
+func testLateMessagesDoNotWaitForOtherLooks(t *testing.T) {
 	one, _, _, c := twoHosts(t)
 	one.here = map[uint32]bool{0: true, 1: true, 2: true, 3: true}
 	one.late = map[uint32]int{0: never, 1: never, 3: never}
@@ -367,6 +383,10 @@ func TestLateMessagesDoNotWaitForOtherLooks(t *testing.T) {
 
 // A wait that ends without a leader is told: of all that is served here as the refusal, of some of it as partitions elsewhere.
 func TestReceiveFromAnyWithoutLeader(t *testing.T) {
+	fleettest.Run(t, testReceiveFromAnyWithoutLeader)
+}
+
+func testReceiveFromAnyWithoutLeader(t *testing.T) {
 	one, _, _, c := twoHosts(t)
 	one.leaderless = map[uint32]bool{0: true, 1: true}
 	m := &tierqv1.ReceiveRequest{Queue: "q", Group: "g", WaitMs: proto.Uint32(1)}
@@ -381,7 +401,9 @@ func TestReceiveFromAnyWithoutLeader(t *testing.T) {
 }
 
 // Receipts find their partitions, and the homes of those.
-func TestSettleByReceipt(t *testing.T) {
+func TestSettleByReceipt(t *testing.T) { fleettest.Run(t, testSettleByReceipt) }
+
+func testSettleByReceipt(t *testing.T) {
 	one, two, _, c := twoHosts(t)
 	receipts := []string{receiptOf(3, 1), receiptOf(0, 1), "nonsense", receiptOf(1, 1), receiptOf(3, 2), receiptOf(0, 2)[:11] + "AAAAAAAAA"}
 	resp, err := c.Ack(t.Context(), connect.NewRequest(&tierqv1.AckRequest{Queue: "q", Group: "g", Receipts: receipts}))
@@ -403,10 +425,12 @@ func TestSettleByReceipt(t *testing.T) {
 }
 
 // A host without a replica takes another one for the home, which says who is: what it may not repeat goes on there, and no further.
-func TestForwardedOnceMore(t *testing.T) {
+func TestForwardedOnceMore(t *testing.T) { fleettest.Run(t, testForwardedOnceMore) }
+
+func testForwardedOnceMore(t *testing.T) {
 	p := new(http.Protocols)
 	p.SetUnencryptedHTTP2(true)
-	tr := &http.Transport{Protocols: p}
+	tr := &http.Transport{DialContext: network.DialHTTP, Protocols: p}
 	t.Cleanup(tr.CloseIdleConnections)
 	hosts, urls := map[uint64]*parted{1: newParted(1, 2), 2: newParted(2, 3), 3: newParted(3, 4, 0, 1, 2), 4: newParted(4, 1, 3)}, map[uint64]string{}
 	for id := range uint64(3) {
@@ -436,7 +460,9 @@ func TestForwardedOnceMore(t *testing.T) {
 }
 
 // A group that a call before has deleted from some partitions is deleted from the others.
-func TestDeleteEverywhere(t *testing.T) {
+func TestDeleteEverywhere(t *testing.T) { fleettest.Run(t, testDeleteEverywhere) }
+
+func testDeleteEverywhere(t *testing.T) {
 	one, two, _, c := twoHosts(t)
 	del := func() error {
 		_, err := c.DeleteGroup(t.Context(), connect.NewRequest(&tierqv1.DeleteGroupRequest{Queue: "q", Name: "g"}))
@@ -477,7 +503,9 @@ func (d *delayedShelf) ListDelayed(_ context.Context, r ListDelayed) (DelayedPag
 }
 
 // Delayed messages of all partitions come in one order, page by page, also where many are due at one time.
-func TestDelayedOfAllPartitions(t *testing.T) {
+func TestDelayedOfAllPartitions(t *testing.T) { fleettest.Run(t, testDelayedOfAllPartitions) }
+
+func testDelayedOfAllPartitions(t *testing.T) {
 	d := &delayedShelf{}
 	var want []string
 	for due := uint64(100); due < 110; due++ {

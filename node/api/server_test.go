@@ -13,6 +13,8 @@ import (
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
@@ -61,13 +63,12 @@ func serve(t *testing.T, o Options) *httptest.Server {
 	server.MountRedrives(mux, struct {
 		tierqv1connect.RedriveServiceHandler
 	}{})
-	s := httptest.NewUnstartedServer(mux)
+	s := fleettest.NewServer(t, mux)
 	p := new(http.Protocols)
 	p.SetHTTP1(true)
 	p.SetUnencryptedHTTP2(true)
 	s.Config.Protocols = p
-	s.Start()
-	t.Cleanup(s.Close)
+	fleettest.Start(s)
 	return s
 }
 
@@ -84,7 +85,9 @@ func post(t *testing.T, s *httptest.Server, procedure, body string) (int, map[st
 	return resp.StatusCode, out
 }
 
-func TestPublishRefusesBadInput(t *testing.T) {
+func TestPublishRefusesBadInput(t *testing.T) { fleettest.Run(t, testPublishRefusesBadInput) }
+
+func testPublishRefusesBadInput(t *testing.T) {
 	f := &fakeBackend{}
 	s := serve(t, Options{Backend: f})
 	many := strings.Repeat(`{"body":"YQ=="},`, queue.MaxBatchMessages) + `{"body":"YQ=="}`
@@ -113,7 +116,9 @@ func TestPublishRefusesBadInput(t *testing.T) {
 	require.Zero(t, f.calls, "bad input must not reach the fleet")
 }
 
-func TestNotOwnerIsReadableJSON(t *testing.T) {
+func TestNotOwnerIsReadableJSON(t *testing.T) { fleettest.Run(t, testNotOwnerIsReadableJSON) }
+
+func testNotOwnerIsReadableJSON(t *testing.T) {
 	f := &fakeBackend{receive: func(Receive) ([]Delivery, queue.Epoch, error) {
 		return nil, 0, &code.Error{Code: code.NotOwner, Effect: code.EffectNone, HomeHost: 2, HomeAPI: "127.0.0.1:7288", Epoch: 5, Text: "host 2 at 127.0.0.1:7288 is the home: go there"}
 	}}
@@ -127,7 +132,9 @@ func TestNotOwnerIsReadableJSON(t *testing.T) {
 	require.Equal(t, "NOT_OWNER", detail["debug"].(map[string]any)["name"])
 }
 
-func TestReceiveDefaults(t *testing.T) {
+func TestReceiveDefaults(t *testing.T) { fleettest.Run(t, testReceiveDefaults) }
+
+func testReceiveDefaults(t *testing.T) {
 	var got Receive
 	f := &fakeBackend{receive: func(r Receive) ([]Delivery, queue.Epoch, error) { got = r; return nil, 3, nil }}
 	s := serve(t, Options{Backend: f})
@@ -148,7 +155,9 @@ func TestReceiveDefaults(t *testing.T) {
 	}
 }
 
-func TestSettleAnswersEachReceipt(t *testing.T) {
+func TestSettleAnswersEachReceipt(t *testing.T) { fleettest.Run(t, testSettleAnswersEachReceipt) }
+
+func testSettleAnswersEachReceipt(t *testing.T) {
 	f := &fakeBackend{settle: func(r Settle) ([]SettleResult, error) {
 		return []SettleResult{{Address: 4}, {Err: &code.Error{Code: code.StaleOwner, Effect: code.EffectNone}}}, nil
 	}}
@@ -163,8 +172,9 @@ func TestSettleAnswersEachReceipt(t *testing.T) {
 }
 
 // TestForwardOnce sends a publish to a host that must forward it, and to one that may not.
-func TestForwardOnce(t *testing.T) {
-	t.Parallel()
+func TestForwardOnce(t *testing.T) { fleettest.Run(t, testForwardOnce) }
+
+func testForwardOnce(t *testing.T) {
 	leader := &fakeBackend{publish: func(p Publish) (PublishReply, error) {
 		if bytes.Equal(p.Publish.Messages[0].Body, []byte("full")) {
 			return PublishReply{}, &code.Error{Code: code.QueueFull, Effect: code.EffectNone}
@@ -179,7 +189,7 @@ func TestForwardOnce(t *testing.T) {
 	h2.SetUnencryptedHTTP2(true)
 	forward := func(host uint64) (*http.Client, string) {
 		require.Equal(t, uint64(2), host)
-		return &http.Client{Transport: &http.Transport{Protocols: h2}}, peer.URL
+		return &http.Client{Transport: &http.Transport{DialContext: network.DialHTTP, Protocols: h2}}, peer.URL
 	}
 	client := func(o Options) tierqv1connect.QueueServiceClient {
 		return tierqv1connect.NewQueueServiceClient(http.DefaultClient, serve(t, o).URL)

@@ -15,6 +15,8 @@ import (
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
@@ -33,8 +35,8 @@ func breakableClient(t *testing.T, o Options) (c tierqv1connect.StreamServiceCli
 	p := new(http.Protocols)
 	p.SetUnencryptedHTTP2(true)
 	conns := make(chan net.Conn, 1)
-	tr := &http.Transport{Protocols: p, DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
-		c, err := new(net.Dialer).DialContext(ctx, network, addr)
+	tr := &http.Transport{Protocols: p, DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
+		c, err := network.Dial(ctx, addr)
 		if err == nil {
 			conns <- c
 		}
@@ -45,7 +47,9 @@ func breakableClient(t *testing.T, o Options) (c tierqv1connect.StreamServiceCli
 }
 
 // TestPublishStreamKeepsOrder answers publishes in reverse and expects the stream's answers in order.
-func TestPublishStreamKeepsOrder(t *testing.T) {
+func TestPublishStreamKeepsOrder(t *testing.T) { fleettest.Run(t, testPublishStreamKeepsOrder) }
+
+func testPublishStreamKeepsOrder(t *testing.T) {
 	const n = 20
 	var mu sync.Mutex
 	var arrived []string
@@ -188,7 +192,9 @@ func (s *shelf) Settle(_ context.Context, r Settle) ([]SettleResult, error) {
 }
 
 // TestConsumeWindow acks some, then leaves: what is out never exceeds the window, and what is left is released.
-func TestConsumeWindow(t *testing.T) {
+func TestConsumeWindow(t *testing.T) { fleettest.Run(t, testConsumeWindow) }
+
+func testConsumeWindow(t *testing.T) {
 	s := newShelf(100)
 	stream := streamClient(t, Options{Backend: s}).Consume(t.Context())
 	require.NoError(t, stream.Send(&tierqv1.ConsumeRequest{Request: &tierqv1.ConsumeRequest_Start{Start: &tierqv1.ConsumeStart{Queue: "q", WindowMessages: 8}}}))
@@ -225,7 +231,9 @@ func TestConsumeWindow(t *testing.T) {
 }
 
 // TestConsumeTellsGrowth: a stream begins with how many partitions the queue has, and tells of more, once.
-func TestConsumeTellsGrowth(t *testing.T) {
+func TestConsumeTellsGrowth(t *testing.T) { fleettest.Run(t, testConsumeTellsGrowth) }
+
+func testConsumeTellsGrowth(t *testing.T) {
 	s := newShelf(0)
 	stream := streamClient(t, Options{Backend: s}).Consume(t.Context())
 	require.NoError(t, stream.Send(&tierqv1.ConsumeRequest{Request: &tierqv1.ConsumeRequest_Start{Start: &tierqv1.ConsumeStart{Queue: "q"}}}))
@@ -245,7 +253,9 @@ func TestConsumeTellsGrowth(t *testing.T) {
 }
 
 // TestConsumeMoved ends the stream with the new home's address.
-func TestConsumeMoved(t *testing.T) {
+func TestConsumeMoved(t *testing.T) { fleettest.Run(t, testConsumeMoved) }
+
+func testConsumeMoved(t *testing.T) {
 	s := newShelf(0)
 	stream := streamClient(t, Options{Backend: s}).Consume(t.Context())
 	require.NoError(t, stream.Send(&tierqv1.ConsumeRequest{Request: &tierqv1.ConsumeRequest_Start{Start: &tierqv1.ConsumeStart{Queue: "q"}}}))
@@ -260,7 +270,9 @@ func TestConsumeMoved(t *testing.T) {
 	require.NoError(t, errors.Join(stream.CloseRequest(), stream.CloseResponse()))
 }
 
-func TestConsumeRefusesBadStart(t *testing.T) {
+func TestConsumeRefusesBadStart(t *testing.T) { fleettest.Run(t, testConsumeRefusesBadStart) }
+
+func testConsumeRefusesBadStart(t *testing.T) {
 	c := streamClient(t, Options{Backend: newShelf(0)})
 	for name, req := range map[string]*tierqv1.ConsumeRequest{
 		"not start":  {Request: &tierqv1.ConsumeRequest_Drain{Drain: true}},
@@ -310,7 +322,9 @@ func (h *heldSettle) Settle(ctx context.Context, r Settle) ([]SettleResult, erro
 }
 
 // TestConsumePatience: a patient settle is one at the backend too, but no more of a stream than leave room for what comes behind them.
-func TestConsumePatience(t *testing.T) {
+func TestConsumePatience(t *testing.T) { fleettest.Run(t, testConsumePatience) }
+
+func testConsumePatience(t *testing.T) {
 	h := &heldSettle{newShelf(settlePipeline), make(chan bool, settlePipeline), make(chan struct{})}
 	stream := streamClient(t, Options{Backend: h}).Consume(t.Context())
 	require.NoError(t, stream.Send(&tierqv1.ConsumeRequest{Request: &tierqv1.ConsumeRequest_Start{Start: &tierqv1.ConsumeStart{Queue: "q", WindowMessages: settlePipeline}}}))
@@ -337,7 +351,9 @@ func TestConsumePatience(t *testing.T) {
 }
 
 // TestConsumeEndsBesideSettles ends streams while their settles are in flight: those find the stream finished.
-func TestConsumeEndsBesideSettles(t *testing.T) {
+func TestConsumeEndsBesideSettles(t *testing.T) { fleettest.Run(t, testConsumeEndsBesideSettles) }
+
+func testConsumeEndsBesideSettles(t *testing.T) {
 	for range 50 {
 		s := &lateSettle{newShelf(8), make(chan struct{})}
 		stream := streamClient(t, Options{Backend: s}).Consume(t.Context())
@@ -361,7 +377,9 @@ func TestConsumeEndsBesideSettles(t *testing.T) {
 }
 
 // TestConsumeResized pauses a stream, and opens its window again.
-func TestConsumeResized(t *testing.T) {
+func TestConsumeResized(t *testing.T) { fleettest.Run(t, testConsumeResized) }
+
+func testConsumeResized(t *testing.T) {
 	s := newShelf(100)
 	stream := streamClient(t, Options{Backend: s}).Consume(t.Context())
 	send := func(r *tierqv1.ConsumeRequest) { require.NoError(t, stream.Send(r)) }
@@ -412,7 +430,9 @@ func consume(t *testing.T, b Backend, window uint32) *connect.BidiStreamForClien
 }
 
 // TestConsumeOutlastsPauses: a paused group, or one that is out of credit, ends no stream; a lost leader does.
-func TestConsumeOutlastsPauses(t *testing.T) {
+func TestConsumeOutlastsPauses(t *testing.T) { fleettest.Run(t, testConsumeOutlastsPauses) }
+
+func testConsumeOutlastsPauses(t *testing.T) {
 	s := newShelf(1)
 	s.refusals = []*code.Error{code.New(code.GroupPaused, ""), code.New(code.ConsumerLimit, "")}
 	stream := consume(t, s, 8)
@@ -451,7 +471,9 @@ func (p *parked) Receive(ctx context.Context, r Receive) ([]Delivery, queue.Epoc
 }
 
 // TestConsumeDrains: a drained stream hands out nothing more, gives back what came meanwhile, and still takes settles.
-func TestConsumeDrains(t *testing.T) {
+func TestConsumeDrains(t *testing.T) { fleettest.Run(t, testConsumeDrains) }
+
+func testConsumeDrains(t *testing.T) {
 	s := &parked{newShelf(2), make(chan struct{})}
 	stream := consume(t, s, 8)
 	resp, err := stream.Receive()
@@ -479,7 +501,9 @@ func TestConsumeDrains(t *testing.T) {
 }
 
 // A smaller window is in force when it is confirmed: what was handed out before is on its way, and nothing comes after it.
-func TestConsumeWindowIsConfirmed(t *testing.T) {
+func TestConsumeWindowIsConfirmed(t *testing.T) { fleettest.Run(t, testConsumeWindowIsConfirmed) }
+
+func testConsumeWindowIsConfirmed(t *testing.T) {
 	s := newShelf(100)
 	stream := streamClient(t, Options{Backend: s}).Consume(t.Context())
 	require.NoError(t, stream.Send(&tierqv1.ConsumeRequest{Request: &tierqv1.ConsumeRequest_Start{Start: &tierqv1.ConsumeStart{Queue: "q", WindowMessages: 8}}}))
@@ -539,7 +563,9 @@ func TestConsumeSurplusIsGivenBack(t *testing.T) {
 }
 
 // A consumer that breaks off may have had as many messages as it has handlers, the oldest; a clean close gives all back.
-func TestConsumeBreakOff(t *testing.T) {
+func TestConsumeBreakOff(t *testing.T) { fleettest.Run(t, testConsumeBreakOff) }
+
+func testConsumeBreakOff(t *testing.T) {
 	for handlers, want := range map[uint32][]string{0: nil, 2: {"r3", "r4", "r5"}, 9: nil} {
 		s := newShelf(6)
 		c, breakOff := breakableClient(t, Options{Backend: s})

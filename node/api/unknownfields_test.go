@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/internal/shape"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
@@ -47,6 +48,10 @@ func TestEveryCallHasARuleForUnknownFields(t *testing.T) {
 
 // The server has no backend: none of these requests may reach one.
 func TestAnUnknownNameThatMattersIsRefused(t *testing.T) {
+	fleettest.Run(t, testAnUnknownNameThatMattersIsRefused)
+}
+
+func testAnUnknownNameThatMattersIsRefused(t *testing.T) {
 	s := serve(t, Options{Messages: struct{ Messages }{}})
 	const act, publish = "MessageService/ActOnMessages", "QueueService/Publish"
 	var many strings.Builder

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -50,12 +51,11 @@ func (r rig) act(req *tierqv1.ActOnMessagesRequest) (changed int) {
 }
 
 func TestAnActInPagesReleasesNoneOfItsMessages(t *testing.T) {
-	t.Parallel()
 	for _, tc := range []struct {
 		act  tierqv1.Act
 		dead string
 	}{{tierqv1.Act_ACT_REMOVE, ""}, {tierqv1.Act_ACT_BURY, ""}, {tierqv1.Act_ACT_BURY, "dead"}} {
-		t.Run(fmt.Sprint(tc), func(t *testing.T) {
+		fleettest.Case(t, fmt.Sprint(tc), func(t *testing.T) {
 			const n = 3500
 			r, got := stuckKey(t, n, tc.dead), make(chan string, n+1)
 			defer r.consume(func(_ context.Context, d *client.Delivery) error {
@@ -81,6 +81,10 @@ func TestAnActInPagesReleasesNoneOfItsMessages(t *testing.T) {
 }
 
 func TestAKeyStaysClosedBetweenTheCallsOfAnAct(t *testing.T) {
+	fleettest.Run(t, testAKeyStaysClosedBetweenTheCallsOfAnAct)
+}
+
+func testAKeyStaysClosedBetweenTheCallsOfAnAct(t *testing.T) {
 	r := stuckKey(t, 5, "")
 	remove := func(address, to uint64) {
 		require.Equal(t, 1, r.act(&tierqv1.ActOnMessagesRequest{

@@ -9,11 +9,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
 
-func TestDelay(t *testing.T) {
+func TestDelay(t *testing.T) { fleettest.Run(t, testDelay) }
+
+func testDelay(t *testing.T) {
 	r := newRig(t, New, client.QueueSpec{MaxDelay: 31 * day, StrictSequence: true}, client.GroupSpec{})
 	for _, m := range []client.Message{{Delay: time.Hour}, {Delay: 30 * day}, {}} {
 		wait := m.Delay
@@ -31,7 +34,9 @@ func TestDelay(t *testing.T) {
 	}
 }
 
-func TestLongPollIsServed(t *testing.T) {
+func TestLongPollIsServed(t *testing.T) { fleettest.Run(t, testLongPollIsServed) }
+
+func testLongPollIsServed(t *testing.T) {
 	r := newRig(t, New, client.QueueSpec{}, client.GroupSpec{})
 	r.publish(client.Message{Delay: time.Hour})
 	got := make(chan []*client.Delivery, 1)
@@ -47,7 +52,9 @@ func TestLongPollIsServed(t *testing.T) {
 	require.EqualValues(t, 1, ds[0].Attempt, "the lease begins at the end of the step")
 }
 
-func TestLeaseAndItsBackoff(t *testing.T) {
+func TestLeaseAndItsBackoff(t *testing.T) { fleettest.Run(t, testLeaseAndItsBackoff) }
+
+func testLeaseAndItsBackoff(t *testing.T) {
 	r := newRig(t, New, client.QueueSpec{},
 		client.GroupSpec{Lease: time.Hour, Delays: []time.Duration{time.Hour}, MaxAttempts: 3})
 	r.publish(client.Message{})
@@ -66,6 +73,10 @@ func TestLeaseAndItsBackoff(t *testing.T) {
 }
 
 func TestRunningHandlerLosesItsLease(t *testing.T) {
+	fleettest.Run(t, testRunningHandlerLosesItsLease)
+}
+
+func testRunningHandlerLosesItsLease(t *testing.T) {
 	r := newRig(t, New, client.QueueSpec{}, client.GroupSpec{Lease: time.Hour, MaxAttempts: 1})
 	runs, finish := make(chan struct{}), make(chan struct{})
 	stop := r.consume(func(context.Context, *client.Delivery) error {
@@ -85,6 +96,10 @@ func TestRunningHandlerLosesItsLease(t *testing.T) {
 }
 
 func TestRetriesUpToTheDeadLetterQueue(t *testing.T) {
+	fleettest.Run(t, testRetriesUpToTheDeadLetterQueue)
+}
+
+func testRetriesUpToTheDeadLetterQueue(t *testing.T) {
 	r := newRig(t, New, client.QueueSpec{Partitions: 3}, client.GroupSpec{MaxAttempts: 3, Backoff: time.Hour})
 	require.NoError(t, r.Client.EnsureQueue(t.Context(), "dead", client.QueueSpec{}))
 	require.NoError(t, r.Client.EnsureGroup(t.Context(), "q", "g", client.GroupSpec{DeadLetterQueue: "dead"}))
@@ -105,6 +120,10 @@ func TestRetriesUpToTheDeadLetterQueue(t *testing.T) {
 }
 
 func TestWaitIdleCoversRedrivesAndFollowUps(t *testing.T) {
+	fleettest.Run(t, testWaitIdleCoversRedrivesAndFollowUps)
+}
+
+func testWaitIdleCoversRedrivesAndFollowUps(t *testing.T) {
 	r := newRig(t, New, client.QueueSpec{Partitions: 2}, client.GroupSpec{})
 	var runs atomic.Int64
 	r.consume(func(ctx context.Context, d *client.Delivery) error {
@@ -129,7 +148,9 @@ func TestWaitIdleCoversRedrivesAndFollowUps(t *testing.T) {
 	require.EqualValues(t, 10, runs.Load())
 }
 
-func TestTimeToLiveAndDedupWindow(t *testing.T) {
+func TestTimeToLiveAndDedupWindow(t *testing.T) { fleettest.Run(t, testTimeToLiveAndDedupWindow) }
+
+func testTimeToLiveAndDedupWindow(t *testing.T) {
 	r := newRig(t, New, client.QueueSpec{DedupWindow: 5 * time.Hour, MaxMessages: 1}, client.GroupSpec{})
 	m := client.Message{DedupID: []byte("a"), TTL: 3 * day}
 	require.False(t, r.publish(m).Duplicate)
@@ -142,7 +163,9 @@ func TestTimeToLiveAndDedupWindow(t *testing.T) {
 	require.False(t, r.publish(m).Duplicate, "the id is forgotten, and the queue has room again")
 }
 
-func TestSecondTenant(t *testing.T) {
+func TestSecondTenant(t *testing.T) { fleettest.Run(t, testSecondTenant) }
+
+func testSecondTenant(t *testing.T) {
 	r := newRig(t, New, client.QueueSpec{}, client.GroupSpec{})
 	require.NoError(t, r.Client.PutTenant(t.Context(), &tierqv1.Tenant{Name: "other"}))
 	c, err := client.New(client.Options{Addrs: r.Addrs, Tenant: "other"})
@@ -158,7 +181,9 @@ func TestSecondTenant(t *testing.T) {
 	require.EqualValues(t, 1, groups[0].Expired)
 }
 
-func TestClockOutlivesARestart(t *testing.T) {
+func TestClockOutlivesARestart(t *testing.T) { fleettest.Run(t, testClockOutlivesARestart) }
+
+func testClockOutlivesARestart(t *testing.T) {
 	r := newRig(t, New, client.QueueSpec{}, client.GroupSpec{Lease: time.Hour})
 	r.Advance(30 * day)
 	r.publish(client.Message{Body: []byte("held")})
@@ -179,7 +204,9 @@ func TestClockOutlivesARestart(t *testing.T) {
 	require.Equal(t, "delayed", string(r.receive(1)[0].Body))
 }
 
-func TestClockOfAFleet(t *testing.T) {
+func TestClockOfAFleet(t *testing.T) { fleettest.Run(t, testClockOfAFleet) }
+
+func testClockOfAFleet(t *testing.T) {
 	const partitions = 4
 	r := newRig(t, NewFleet, client.QueueSpec{Partitions: partitions}, client.GroupSpec{})
 	var runs atomic.Int64

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/nodetest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -19,6 +20,10 @@ import (
 
 // Each way to receive warns of a default group that it creates beside a named group, wherever the home is.
 func TestAReceiveWarnsOfTheDefaultGroup(t *testing.T) {
+	fleettest.Run(t, testAReceiveWarnsOfTheDefaultGroup)
+}
+
+func testAReceiveWarnsOfTheDefaultGroup(t *testing.T) {
 	f, ctx := nodetest.NewFleet(t), t.Context()
 	const warning = "beside group workers.*`tierq group delete %s '\\$default'`$"
 	queues := 0

@@ -3,16 +3,19 @@ package nodetest
 import (
 	"context"
 	"errors"
-	"net"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/queue/client"
 )
 
-func TestCloseLeavesNothing(t *testing.T) {
+func TestCloseLeavesNothing(t *testing.T) { fleettest.Run(t, testCloseLeavesNothing) }
+
+func testCloseLeavesNothing(t *testing.T) {
 	r := newRig(t, New, client.QueueSpec{}, client.GroupSpec{})
 	var atTheEnd error
 	r.Go(func(ctx context.Context) error {
@@ -24,20 +27,18 @@ func TestCloseLeavesNothing(t *testing.T) {
 	require.NoError(t, atTheEnd, "a worker ends before the host")
 	require.NoDirExists(t, r.dir)
 	for _, addr := range []string{r.Addr, r.specs[0].Raft, r.specs[0].Peer} {
-		l, err := net.Listen("tcp", addr)
+		l, err := network.Listen(addr)
 		require.NoError(t, err)
 		require.NoError(t, l.Close())
 	}
 }
 
 func TestMistakesAreNamed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
 	withMessage := func(h *Fleet) {
-		_ = h.Client.EnsureQueue(t.Context(), "q", client.QueueSpec{})
-		_ = h.Client.EnsureGroup(t.Context(), "q", "g", client.GroupSpec{})
-		_, _ = h.Client.Publish(t.Context(), "q", client.Message{})
+		ctx := h.t.Context()
+		_ = h.Client.EnsureQueue(ctx, "q", client.QueueSpec{})
+		_ = h.Client.EnsureGroup(ctx, "q", "g", client.GroupSpec{})
+		_, _ = h.Client.Publish(ctx, "q", client.Message{})
 		h.patience = time.Second
 	}
 	for want, mistake := range map[string]func(*Fleet){
@@ -53,18 +54,17 @@ func TestMistakesAreNamed(t *testing.T) {
 			h.WaitIdle("q", "")
 		},
 	} {
-		t.Run(want, func(t *testing.T) {
-			t.Parallel()
+		fleettest.Case(t, want, func(t *testing.T) {
 			require.Contains(t, runDoomed(t, func(t testing.TB) { mistake(New(t)) }), want)
 		})
 	}
 }
 
 func TestOnlyAFailedTestShowsTheLog(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	t.Parallel()
+	fleettest.Run(t, testOnlyAFailedTestShowsTheLog)
+}
+
+func testOnlyAFailedTestShowsTheLog(t *testing.T) {
 	require.Empty(t, runDoomed(t, func(t testing.TB) { New(t).log.Warn("look") }))
 	said := runDoomed(t, func(t testing.TB) {
 		log := New(t).log

@@ -26,10 +26,6 @@ type rig struct {
 
 func newRig(t *testing.T, open func(testing.TB) *Fleet, q client.QueueSpec, g client.GroupSpec) rig {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	t.Parallel()
 	r := rig{open(t), t}
 	require.NoError(t, r.Client.EnsureQueue(t.Context(), "q", q))
 	require.NoError(t, r.Client.EnsureGroup(t.Context(), "q", "g", g))

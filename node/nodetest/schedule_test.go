@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/jobs"
@@ -48,6 +49,10 @@ func (r rig) awaitFinding(check, want string) {
 }
 
 func TestMissedTimesFollowTheirPolicy(t *testing.T) {
+	fleettest.Run(t, testMissedTimesFollowTheirPolicy)
+}
+
+func testMissedTimesFollowTheirPolicy(t *testing.T) {
 	r := newRig(t, New, client.QueueSpec{}, client.GroupSpec{})
 	r.toHalfPast()
 	specs := map[string]client.ScheduleSpec{
@@ -79,6 +84,10 @@ func TestMissedTimesFollowTheirPolicy(t *testing.T) {
 }
 
 func TestScheduledJobsSurviveEachHost(t *testing.T) {
+	fleettest.Run(t, testScheduledJobsSurviveEachHost)
+}
+
+func testScheduledJobsSurviveEachHost(t *testing.T) {
 	const report jobs.Kind[string] = "report"
 	r := newRig(t, NewFleet, client.QueueSpec{}, client.GroupSpec{Filter: jobs.Filter(string(report))})
 	r.toHalfPast()
@@ -106,6 +115,10 @@ func TestScheduledJobsSurviveEachHost(t *testing.T) {
 }
 
 func TestAFullQueueHoldsAScheduleUp(t *testing.T) {
+	fleettest.Run(t, testAFullQueueHoldsAScheduleUp)
+}
+
+func testAFullQueueHoldsAScheduleUp(t *testing.T) {
 	r := newRig(t, New, client.QueueSpec{MaxMessages: 1}, client.GroupSpec{})
 	r.toHalfPast()
 	r.publish(client.Message{})
@@ -122,7 +135,9 @@ func TestAFullQueueHoldsAScheduleUp(t *testing.T) {
 	require.True(t, s.Fired == 1 && s.Refusal.Name == "QUEUE_FULL" && s.Refusal.SinceUnixMs == 0, "%v", s)
 }
 
-func TestAResumeMendsAWrongClock(t *testing.T) {
+func TestAResumeMendsAWrongClock(t *testing.T) { fleettest.Run(t, testAResumeMendsAWrongClock) }
+
+func testAResumeMendsAWrongClock(t *testing.T) {
 	r := newRig(t, New, client.QueueSpec{}, client.GroupSpec{})
 	r.toHalfPast()
 	require.NoError(t, r.Client.EnsureSchedule(t.Context(), "q", "s", client.ScheduleSpec{Cron: "@hourly"}))
@@ -142,6 +157,10 @@ func TestAResumeMendsAWrongClock(t *testing.T) {
 }
 
 func TestTheDoctorWarnsOfUnmatchedMessages(t *testing.T) {
+	fleettest.Run(t, testTheDoctorWarnsOfUnmatchedMessages)
+}
+
+func testTheDoctorWarnsOfUnmatchedMessages(t *testing.T) {
 	r := newRig(t, New, client.QueueSpec{}, client.GroupSpec{Filter: []string{"$key=a"}})
 	r.publish(client.Message{Key: []byte("A")})
 	r.WaitIdle("q", "g")

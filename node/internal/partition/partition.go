@@ -106,7 +106,6 @@ type Partition struct {
 
 	asleep     func(shard uint64) bool
 	leaderFor  func(shard uint64) queue.ReplicaID
-	hold       func() time.Duration
 	stops      func(host uint64) bool
 	uncounted  firstInTerm  // when a strict publish first found too few copies
 	held       atomic.Int64 // bytes of publishes that wait for a leader
@@ -132,7 +131,7 @@ type Partition struct {
 	done       sync.WaitGroup
 }
 
-// Options are what a partition is opened with. Only ManyShards, Hold, Stops and Beat may be left out.
+// Options are what a partition is opened with. Only ManyShards, Stops and Beat may be left out.
 type Options struct {
 	Shard, Host uint64
 	Self        queue.ReplicaID
@@ -144,7 +143,6 @@ type Options struct {
 	// LeaderFor returns the replica that should lead a queue of one partition; 0: whoever does.
 	LeaderFor  func(shard uint64) queue.ReplicaID
 	ManyShards bool                   // the housekeeper looks less often
-	Hold       func() time.Duration   // replaces LeaderHold in tests
 	Stops      func(host uint64) bool // says whether another host has announced its stop
 	Beat       *beat.Beat
 	Pace       *Pace
@@ -157,7 +155,7 @@ func Open(o Options) (*Partition, error) {
 	p := &Partition{
 		shard: o.Shard, self: o.Self, host: o.Host, reader: o.State, fleet: o.Fleet, quotas: o.Quotas,
 		pace:      o.Pace,
-		leaderFor: o.LeaderFor, hold: o.Hold, boot: o.Raft.Clock().Boot, tick: housekeepTick, metrics: o.Metrics,
+		leaderFor: o.LeaderFor, boot: o.Raft.Clock().Boot, tick: housekeepTick, metrics: o.Metrics,
 		log: o.Logger.With(zap.Uint64("shard", o.Shard)), wake: make(chan struct{}, 1), purging: make(chan struct{}, 1),
 	}
 	if o.ManyShards {

@@ -226,16 +226,13 @@ func (p *Partition) awaitLeader(ctx context.Context, size int) (leader queue.Rep
 
 // mayHold is how much longer publishes are held that find no leader, as this one does.
 func (p *Partition) mayHold() time.Duration {
-	now, hold := int64(p.boot()), LeaderHold
-	if p.hold != nil {
-		hold = p.hold()
-	}
+	now := int64(p.boot())
 	since := p.leaderless.Load()
 	if since == 0 || time.Duration(now-since) > leaderlessAgain {
 		p.leaderless.CompareAndSwap(since, max(now, 1))
-		return hold
+		return LeaderHold
 	}
-	return hold - time.Duration(now-since)
+	return LeaderHold - time.Duration(now-since)
 }
 
 func (p *Partition) heardOfLeader() {
