@@ -139,7 +139,8 @@ func (n *Node) LocateQueue(ctx context.Context, name string) (api.QueueInfo, err
 
 // DeleteQueue implements api.Backend.
 func (n *Node) DeleteQueue(ctx context.Context, name string) error {
-	q, err := n.member.Queue(ctx, name)
+	// The catalog confirms the deletion of a queue that is gone, so an old view would leave its successor in place.
+	q, err := n.member.FreshQueue(ctx, name)
 	if err != nil {
 		return err
 	}

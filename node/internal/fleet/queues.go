@@ -24,6 +24,18 @@ func (m *Member) Queue(ctx context.Context, name string) (catalog.Queue, error) 
 	if err != nil {
 		return catalog.Queue{}, err
 	}
+	return queueOrRefusal(ctx, v, name)
+}
+
+// FreshQueue is Queue, but asks the catalog first if the catalog has a quorum.
+func (m *Member) FreshQueue(ctx context.Context, name string) (catalog.Queue, error) {
+	if v, fresh := m.TryFreshView(ctx); fresh {
+		return queueOrRefusal(ctx, v, name)
+	}
+	return m.Queue(ctx, name)
+}
+
+func queueOrRefusal(ctx context.Context, v *catalog.View, name string) (catalog.Queue, error) {
 	if q, ok := QueueIn(ctx, v, name); ok {
 		return q, nil
 	}
