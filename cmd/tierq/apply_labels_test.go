@@ -14,6 +14,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/node"
 )
 
@@ -38,7 +40,7 @@ func (f *tokenFleet) sqs(action, queue string, parameters ...string) string {
 		name, value, _ := strings.Cut(p, "=")
 		form.Set(name, value)
 	}
-	transport := &http.Transport{DisableKeepAlives: true}
+	transport := &http.Transport{DialContext: network.DialHTTP, DisableKeepAlives: true}
 	resp, err := (&http.Client{Transport: transport}).PostForm("http://"+f.api, form)
 	require.NoError(f.t, err)
 	defer resp.Body.Close()
@@ -64,8 +66,9 @@ func (f *tokenFleet) sqsDefinition(queue string) string {
 	return passing.ReplaceAllString(all, "")
 }
 
-func TestExportAndApplyCarryLabels(t *testing.T) {
-	t.Parallel()
+func TestExportAndApplyCarryLabels(t *testing.T) { fleettest.Run(t, testExportAndApplyCarryLabels) }
+
+func testExportAndApplyCarryLabels(t *testing.T) {
 	one, two := openSingle(t), openSingle(t)
 	const q = "jobs.fifo"
 	one.sqs("CreateQueue", "dead.fifo", sqsAttributes("FifoQueue=true")...)
@@ -107,7 +110,10 @@ func TestExportAndApplyCarryLabels(t *testing.T) {
 
 // One list of queues has room for 2 MiB of labels.
 func TestExportReadsLabelsThatAListLeavesOut(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testExportReadsLabelsThatAListLeavesOut)
+}
+
+func testExportReadsLabelsThatAListLeavesOut(t *testing.T) {
 	f, file := openSingle(t), "queues:\n"
 	for q := range 25 {
 		file += fmt.Sprintf("  - name: q%02d\n    labels:\n", q)

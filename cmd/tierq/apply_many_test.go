@@ -8,12 +8,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node"
 )
 
 // The file has more partitions than a tenant may have below catalog.LevelCold, and more groups than a host may run.
-func TestApplyOfManyQueues(t *testing.T) {
-	t.Parallel()
+func TestApplyOfManyQueues(t *testing.T) { fleettest.Run(t, testApplyOfManyQueues) }
+
+func testApplyOfManyQueues(t *testing.T) {
 	f := openTokenFleetWith(t, node.ColdConfig{Above: 1, MaxRunning: 16})
 	f.ok("tenant put acme")
 	require.Eventually(t, func() bool {

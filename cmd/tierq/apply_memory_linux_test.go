@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node/nodetest"
 )
 
@@ -89,9 +90,7 @@ var peakLine = regexp.MustCompile(`VmHWM:\s+(\d+) kB`)
 
 func TestApplyStaysBelow256MiB(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("-short starts no process")
-	}
+	testtier.Integration(t, "processes")
 	info, _ := debug.ReadBuildInfo()
 	raced := slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) // It multiplies memory.
 	host, path := nodetest.New(t), filepath.Join(t.TempDir(), "large.yaml")

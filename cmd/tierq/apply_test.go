@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -20,7 +21,7 @@ import (
 
 // applying gives `apply` a file on standard input, and returns all that it prints.
 func (f *tokenFleet) applying(file string, flags ...string) (string, int) {
-	args := []string{"--addr", f.api, "--timeout", "2m", "--token-file", f.path("operator"), "apply", "-f", "-"}
+	args := []string{"--addr", f.api, "--token-file", f.path("operator"), "apply", "-f", "-"}
 	var out, errs bytes.Buffer
 	exit := run(f.t.Context(), append(args, flags...), strings.NewReader(file), &out, &errs)
 	return out.String() + errs.String(), exit
@@ -51,8 +52,9 @@ func (f *tokenFleet) refusesFile(want, file string, flags ...string) {
 	require.Equal(f.t, before, f.export())
 }
 
-func TestExportAndApplyAreInverse(t *testing.T) {
-	t.Parallel()
+func TestExportAndApplyAreInverse(t *testing.T) { fleettest.Run(t, testExportAndApplyAreInverse) }
+
+func testExportAndApplyAreInverse(t *testing.T) {
 	raw, err := os.ReadFile("testdata/definitions.yaml")
 	require.NoError(t, err)
 	file, one, two := string(raw), openTokenFleet(t), openTokenFleet(t)
@@ -79,8 +81,9 @@ func TestExportAndApplyAreInverse(t *testing.T) {
 		"0 created, 1 changed, 7 unchanged\n", two.apply(exported), "an export undoes changes, but no pause")
 }
 
-func TestApply(t *testing.T) {
-	t.Parallel()
+func TestApply(t *testing.T) { fleettest.Run(t, testApply) }
+
+func testApply(t *testing.T) {
 	fleet := openTokenFleet(t)
 	for name, test := range map[string]func(*tokenFleet){
 		"changes": testApplyChanges, "refusals": testApplyRefusals, "tokens": testApplyWithTokens,
@@ -209,7 +212,10 @@ func testApplyAtOnce(f *tokenFleet) {
 }
 
 func TestDefinitionsOfASingleServerPinNoLayout(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testDefinitionsOfASingleServerPinNoLayout)
+}
+
+func testDefinitionsOfASingleServerPinNoLayout(t *testing.T) {
 	fleet := openTokenFleet(t)
 	single := fleet.in(t)
 	single.api = freeport.For(t)

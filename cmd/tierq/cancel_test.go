@@ -7,7 +7,6 @@ import (
 	"io"
 	"log"
 	"net/http"
-	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
 	"os"
@@ -23,6 +22,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/internal/faketime"
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/node/nodetest"
 	"github.com/tierq/tierq/queue/client/clienttest"
 )
@@ -161,12 +162,12 @@ func cancelAt(t *testing.T, host, line string, call int64) (stdout, stderr strin
 	defer cancel(nil)
 	protocols := new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)
-	transport := &http.Transport{Protocols: protocols}
+	transport := &http.Transport{DialContext: network.DialHTTP, Protocols: protocols}
 	defer transport.CloseIdleConnections()
 	toHost := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: host})
 	toHost.Transport, toHost.FlushInterval, toHost.ErrorLog = transport, -1, log.New(io.Discard, "", 0)
 	var calls atomic.Int64
-	proxy := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	proxy := fleettest.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if calls.Add(1) == call {
 			cancel(errInterrupt)
 			<-r.Context().Done()
@@ -180,16 +181,14 @@ func cancelAt(t *testing.T, host, line string, call int64) (stdout, stderr strin
 	defer proxy.CloseClientConnections()
 
 	var out, errs bytes.Buffer
-	args := strings.Fields("--timeout 1m --addr " + proxy.Listener.Addr().String() + " " + line)
+	args := strings.Fields("--addr " + proxy.Listener.Addr().String() + " " + line)
 	exit = run(ctx, args, strings.NewReader("a\nb\n"), &out, &errs)
 	return out.String(), errs.String(), exit, ctx.Err() != nil
 }
 
-func TestACancelledCommandSaysSo(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	t.Parallel()
+func TestACancelledCommandSaysSo(t *testing.T) { fleettest.Run(t, testACancelledCommandSaysSo) }
+
+func testACancelledCommandSaysSo(t *testing.T) {
 	fleet, dir := nodetest.NewFleet(t), t.TempDir()
 	file := "queues:\n  - name: a\n    groups: [{name: g}]\n  - name: b\n"
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "file.yaml"), []byte(file), 0o600))
@@ -230,6 +229,10 @@ func (in *interruptedInput) Read(p []byte) (int, error) {
 }
 
 func TestACancelEndsTheWaitForInput(t *testing.T) {
+	fleettest.Run(t, testACancelEndsTheWaitForInput)
+}
+
+func testACancelEndsTheWaitForInput(t *testing.T) {
 	s := newShell(t, 1)
 	s.ok("queue", "create", "q")
 	for _, row := range []cancelRow{
@@ -249,6 +252,10 @@ func TestACancelEndsTheWaitForInput(t *testing.T) {
 }
 
 func TestACancelledCommandThatHasFinishedSucceeds(t *testing.T) {
+	fleettest.Run(t, testACancelledCommandThatHasFinishedSucceeds)
+}
+
+func testACancelledCommandThatHasFinishedSucceeds(t *testing.T) {
 	s := newShell(t, 1)
 	s.ok("queue", "create", "q")
 	s.ok("send", "q", "m")

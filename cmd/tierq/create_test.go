@@ -8,13 +8,15 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
 
 // A tenant's deploy script and its worker start again after an operator's changes.
-func TestCreateAtEveryStart(t *testing.T) {
-	t.Parallel()
+func TestCreateAtEveryStart(t *testing.T) { fleettest.Run(t, testCreateAtEveryStart) }
+
+func testCreateAtEveryStart(t *testing.T) {
 	f := openTokenFleet(t)
 	f.ok("tenant put shop")
 	admin := f.token("shop", "admin")
@@ -46,7 +48,10 @@ func TestCreateAtEveryStart(t *testing.T) {
 }
 
 func TestANamedOptionEndsWhatOverridesIt(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testANamedOptionEndsWhatOverridesIt)
+}
+
+func testANamedOptionEndsWhatOverridesIt(t *testing.T) {
 	f := openTokenFleet(t)
 	f.ok("queue create q --partitions 2")
 	f.ok("group create q g")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/nodetest"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -23,7 +24,6 @@ type postOffice struct {
 }
 
 func newPostOffice(t *testing.T, queueFlags, deadFlags string) postOffice {
-	t.Parallel()
 	p := postOffice{T: t, f: nodetest.New(t)}
 	p.typed, p.await = onATerminal(t, p.f)
 	p.do("queue create q " + queueFlags)
@@ -91,7 +91,9 @@ func (p postOffice) start(flags string) (id string) {
 
 func redriven(n, skipped int) string { return fmt.Sprintf(`^REDRIVEN +SKIPPED\n%d +%d\n$`, n, skipped) }
 
-func TestOneOfSixLettersComesBack(t *testing.T) {
+func TestOneOfSixLettersComesBack(t *testing.T) { fleettest.Run(t, testOneOfSixLettersComesBack) }
+
+func testOneOfSixLettersComesBack(t *testing.T) {
 	p := newPostOffice(t, "", "")
 	p.do("group create q audit")
 	p.do("group create q keeps")
@@ -131,6 +133,10 @@ func TestOneOfSixLettersComesBack(t *testing.T) {
 }
 
 func TestARedriveLeavesTheLettersOfOthers(t *testing.T) {
+	fleettest.Run(t, testARedriveLeavesTheLettersOfOthers)
+}
+
+func testARedriveLeavesTheLettersOfOthers(t *testing.T) {
 	p := newPostOffice(t, "--partitions 3 --ordering key --dedup-window 1ms", "--partitions 2")
 	p.do("queue create other")
 	p.do("group create other w --dead-letter-queue dead")
@@ -163,6 +169,10 @@ func TestARedriveLeavesTheLettersOfOthers(t *testing.T) {
 }
 
 func TestARedriveEndsAlthoughLettersKeepDying(t *testing.T) {
+	fleettest.Run(t, testARedriveEndsAlthoughLettersKeepDying)
+}
+
+func testARedriveEndsAlthoughLettersKeepDying(t *testing.T) {
 	p := newPostOffice(t, "", "--mode log")
 	p.do("group create q keeps")
 	p.bury("q", "w", 30, "no", "")
@@ -176,6 +186,10 @@ func TestARedriveEndsAlthoughLettersKeepDying(t *testing.T) {
 }
 
 func TestARedriveWaitsForRoomAndCanBeCancelled(t *testing.T) {
+	fleettest.Run(t, testARedriveWaitsForRoomAndCanBeCancelled)
+}
+
+func testARedriveWaitsForRoomAndCanBeCancelled(t *testing.T) {
 	p := newPostOffice(t, "", "")
 	p.bury("q", "w", 30, "no", "")
 	p.do("queue configure q --max-messages 10")
@@ -195,7 +209,9 @@ func TestARedriveWaitsForRoomAndCanBeCancelled(t *testing.T) {
 	p.prints(id+` +w +completed +10 `, "dead status q --follow "+id)
 }
 
-func TestARedriveWhoseQueuesChange(t *testing.T) {
+func TestARedriveWhoseQueuesChange(t *testing.T) { fleettest.Run(t, testARedriveWhoseQueuesChange) }
+
+func testARedriveWhoseQueuesChange(t *testing.T) {
 	p := newPostOffice(t, "", "")
 	p.bury("q", "w", 40, "no", "")
 	p.do("queue configure q --max-body-bytes 4")
@@ -232,7 +248,9 @@ func TestARedriveWhoseQueuesChange(t *testing.T) {
 }
 
 // The dead-letter queue is saved before the redrive and the source after it, so each letter is in both backups.
-func TestARedriveAfterARestore(t *testing.T) {
+func TestARedriveAfterARestore(t *testing.T) { fleettest.Run(t, testARedriveAfterARestore) }
+
+func testARedriveAfterARestore(t *testing.T) {
 	p := newPostOffice(t, "", "")
 	p.do("group create q audit")
 	p.bury("q", "w", 10, "no", "")

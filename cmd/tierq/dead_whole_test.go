@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 )
@@ -94,7 +95,7 @@ func TestALetterComesBackAsItWas(t *testing.T) {
 			p.startMove("dead")
 		}},
 	} {
-		t.Run(name, func(t *testing.T) {
+		fleettest.Case(t, name, func(t *testing.T) {
 			p := newPostOffice(t, "--ttl 3s", route.deadFlags)
 			m := &tierqv1.OutMessage{
 				Body: []byte("b"), Key: []byte("k"), DelayMs: 86_400_000, TtlMs: 7_200_000, DedupId: []byte("id"),
@@ -125,7 +126,7 @@ func TestALetterComesBackAsItWas(t *testing.T) {
 
 func TestReturningLettersDropNothing(t *testing.T) {
 	for _, byMove := range []bool{false, true} {
-		t.Run(fmt.Sprint("move task ", byMove), func(t *testing.T) {
+		fleettest.Case(t, fmt.Sprint("move task ", byMove), func(t *testing.T) {
 			p := newPostOffice(t, "", "")
 			p.bury("q", "w", 25, "no", "")
 			p.do("queue configure q --max-messages 10 --overflow drop-oldest")
@@ -165,7 +166,7 @@ func TestLettersReturnInTheOrderOfTheirKey(t *testing.T) {
 			p.buryAll("q", "w")
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		fleettest.Case(t, name, func(t *testing.T) {
 			p := newPostOffice(t, "--ordering key", "")
 			p.typed("send q --lines --key k", strings.Join(numberedBodies(20), "\n")+"\n")
 			scatter(p)
@@ -179,6 +180,10 @@ func TestLettersReturnInTheOrderOfTheirKey(t *testing.T) {
 }
 
 func TestNoLetterPassesAParkedOneOfItsKey(t *testing.T) {
+	fleettest.Run(t, testNoLetterPassesAParkedOneOfItsKey)
+}
+
+func testNoLetterPassesAParkedOneOfItsKey(t *testing.T) {
 	p := newPostOffice(t, "--ordering key", "--max-messages 1")
 	p.do("send dead foreign")
 	p.typed("send q --lines --key k", strings.Join(numberedBodies(20), "\n")+"\n")
@@ -189,6 +194,10 @@ func TestNoLetterPassesAParkedOneOfItsKey(t *testing.T) {
 }
 
 func TestARedriveTakesParkedLettersWithoutKeyOrder(t *testing.T) {
+	fleettest.Run(t, testARedriveTakesParkedLettersWithoutKeyOrder)
+}
+
+func testARedriveTakesParkedLettersWithoutKeyOrder(t *testing.T) {
 	p := newPostOffice(t, "", "--max-messages 2")
 	p.typed("send q --lines", strings.Join(numberedBodies(5), "\n")+"\n")
 	p.do("message bury q --group w --all")
@@ -198,6 +207,10 @@ func TestARedriveTakesParkedLettersWithoutKeyOrder(t *testing.T) {
 }
 
 func TestRestoredLettersReachTheirDeadLetterQueue(t *testing.T) {
+	fleettest.Run(t, testRestoredLettersReachTheirDeadLetterQueue)
+}
+
+func testRestoredLettersReachTheirDeadLetterQueue(t *testing.T) {
 	p, dir := newPostOffice(t, "", "--max-messages 2"), t.TempDir()+"/backup"
 	p.typed("send q --lines", strings.Join(numberedBodies(5), "\n")+"\n")
 	p.do("message bury q --group w --all")

@@ -9,11 +9,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/nodetest"
 )
 
-func TestLimitsOnTheCommandLine(t *testing.T) {
-	t.Parallel()
+func TestLimitsOnTheCommandLine(t *testing.T) { fleettest.Run(t, testLimitsOnTheCommandLine) }
+
+func testLimitsOnTheCommandLine(t *testing.T) {
 	f := nodetest.New(t)
 	typed, await := onATerminal(t, f)
 	typed("queue create q --partitions 2", "")
@@ -56,7 +58,10 @@ func TestLimitsOnTheCommandLine(t *testing.T) {
 }
 
 func TestPrioritiesOnTheCommandLine(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testPrioritiesOnTheCommandLine)
+}
+
+func testPrioritiesOnTheCommandLine(t *testing.T) {
 	f := nodetest.New(t)
 	typed, await := onATerminal(t, f)
 	typed("queue create q", "")

@@ -6,11 +6,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/nodetest"
 )
 
-func TestDoctorPrintsEachCauseOnce(t *testing.T) {
-	t.Parallel()
+func TestDoctorPrintsEachCauseOnce(t *testing.T) { fleettest.Run(t, testDoctorPrintsEachCauseOnce) }
+
+func testDoctorPrintsEachCauseOnce(t *testing.T) {
 	f := nodetest.NewFleet(t)
 	typed, await := onATerminal(t, f)
 	typed("queue create small --max-messages 1", "")

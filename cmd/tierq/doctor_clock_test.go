@@ -5,11 +5,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client/clienttest"
 )
 
-func TestDoctorClocks(t *testing.T) {
+func TestDoctorClocks(t *testing.T) { fleettest.Run(t, testDoctorClocks) }
+
+func testDoctorClocks(t *testing.T) {
 	s := newShell(t, 1)
 	l := &tierqv1.ListHostsResponse{Hosts: []*tierqv1.FleetHost{
 		{Id: 1, ClockKnown: true}, {Id: 2, ClockKnown: true, ClockOffsetMs: 100}, {Id: 3, ClockKnown: true, ClockOffsetMs: -900}, {Id: 4}}}
@@ -33,6 +36,10 @@ func TestDoctorClocks(t *testing.T) {
 }
 
 func TestDoctorNamesBothClocksOfATie(t *testing.T) {
+	fleettest.Run(t, testDoctorNamesBothClocksOfATie)
+}
+
+func testDoctorNamesBothClocksOfATie(t *testing.T) {
 	s := newShell(t, 1)
 	clienttest.Answer(s.fleet, func(*tierqv1.ListHostsRequest) (*tierqv1.ListHostsResponse, error) {
 		return &tierqv1.ListHostsResponse{Hosts: []*tierqv1.FleetHost{

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node"
 )
 
@@ -23,7 +24,10 @@ func (f *tokenFleet) fromAdmin(path string) string {
 }
 
 func TestCommandsLeaveColdQueuesCold(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testCommandsLeaveColdQueuesCold)
+}
+
+func testCommandsLeaveColdQueuesCold(t *testing.T) {
 	f := openTokenFleetWith(t, node.ColdConfig{Above: 1, After: time.Second})
 	f.ok("tenant put acme")
 	f.ok("queue create small --max-messages 1 --tenant acme")

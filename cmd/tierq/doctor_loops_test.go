@@ -4,10 +4,16 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // A way of dead letters that comes back is told, also when only one of its queues is asked about.
 func TestDoctorFindsDeadLetterLoops(t *testing.T) {
+	fleettest.Run(t, testDoctorFindsDeadLetterLoops)
+}
+
+func testDoctorFindsDeadLetterLoops(t *testing.T) {
 	s := newShell(t, 2)
 	for _, q := range []string{"a", "b", "c", "plain", "chain"} {
 		s.ok("queue", "create", q)

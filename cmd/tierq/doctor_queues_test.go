@@ -5,11 +5,16 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue/client/clienttest"
 	"github.com/tierq/tierq/queue/code"
 )
 
 func TestDoctorKeepsItsFindingsAfterAnError(t *testing.T) {
+	fleettest.Run(t, testDoctorKeepsItsFindingsAfterAnError)
+}
+
+func testDoctorKeepsItsFindingsAfterAnError(t *testing.T) {
 	s := newShell(t, 2)
 	for _, name := range []string{"a", "b"} {
 		s.ok("queue", "create", name)

@@ -9,12 +9,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/internal/faketime"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue/client/clienttest"
 )
 
 func TestDoctorWaitsForAnElection(t *testing.T) {
 	for procedure, row := range map[string]string{"FleetStatus": `catalog +ok`, "DescribeQueue": `leader +ok`} {
-		t.Run(procedure, func(t *testing.T) {
+		fleettest.Case(t, procedure, func(t *testing.T) {
 			s := newShell(t, 2)
 			s.ok("queue", "create", "q")
 			before := s.fleet.Calls(procedure)
@@ -34,6 +35,10 @@ func TestDoctorWaitsForAnElection(t *testing.T) {
 }
 
 func TestDoctorNamesAnElectionThatLasts(t *testing.T) {
+	fleettest.Run(t, testDoctorNamesAnElectionThatLasts)
+}
+
+func testDoctorNamesAnElectionThatLasts(t *testing.T) {
 	s := newShell(t, 2)
 	s.fleet.SetLeader(0)
 	out, _, exit := s.run("doctor", "--timeout", "2s")

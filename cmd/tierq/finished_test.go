@@ -7,11 +7,16 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // TestFinishedMessagesAndBacklogs types, without a pause, what must not cost a message or a refusal.
 func TestFinishedMessagesAndBacklogs(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testFinishedMessagesAndBacklogs)
+}
+
+func testFinishedMessagesAndBacklogs(t *testing.T) {
 	fleet := openTokenFleet(t)
 	for name, test := range map[string]func(*tokenFleet){
 		"limits": testLimitsCountWhatIsWanted, "quota": testQuotaCountsWhatIsWanted, "set-up": testBacklogOutlastsSetUp,

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/tierq/tierq/internal/definitions"
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
@@ -70,6 +71,10 @@ func TestASlipWidensNoCommand(t *testing.T) {
 }
 
 func TestCommandsWarnOfLikelyMistakes(t *testing.T) {
+	fleettest.Run(t, testCommandsWarnOfLikelyMistakes)
+}
+
+func testCommandsWarnOfLikelyMistakes(t *testing.T) {
 	p := newPostOffice(t, "", "")
 	for _, line := range []string{"group create q g", "group configure q w", "browse q", "message remove q --group g"} {
 		p.prints(`warning: filter "type=order\.#" .* did you mean "type=order\.\*"`, line+" --filter type=order.#")

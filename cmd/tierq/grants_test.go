@@ -6,11 +6,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // TestCommandsWithGrants has another role on each queue, and dead-letter queues that the token may not read.
-func TestCommandsWithGrants(t *testing.T) {
-	t.Parallel()
+func TestCommandsWithGrants(t *testing.T) { fleettest.Run(t, testCommandsWithGrants) }
+
+func testCommandsWithGrants(t *testing.T) {
 	f := openTokenFleet(t)
 	for _, queue := range []string{"own", "mail", "orders", "payroll"} {
 		f.ok("queue create", queue)

@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node/nodetest"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -30,8 +32,9 @@ func onATerminal(t *testing.T, f *nodetest.Fleet) (typed func(line, stdin string
 }
 
 // A count reads about 16,400 messages. Counts of that size are kept between calls, and must still follow.
-func TestAStuckKeyHoldsUpNoOther(t *testing.T) {
-	t.Parallel()
+func TestAStuckKeyHoldsUpNoOther(t *testing.T) { fleettest.Run(t, testAStuckKeyHoldsUpNoOther) }
+
+func testAStuckKeyHoldsUpNoOther(t *testing.T) {
 	f := nodetest.New(t)
 	typed, await := onATerminal(t, f)
 	typed("queue create q --ordering key", "")
@@ -52,7 +55,11 @@ func TestAStuckKeyHoldsUpNoOther(t *testing.T) {
 }
 
 func TestMessagesThatFillTheLookAheadAreNamed(t *testing.T) {
-	t.Parallel()
+	testtier.Integration(t, "a large input")
+	fleettest.Run(t, testMessagesThatFillTheLookAheadAreNamed)
+}
+
+func testMessagesThatFillTheLookAheadAreNamed(t *testing.T) {
 	f := nodetest.New(t)
 	typed, await := onATerminal(t, f)
 	typed("queue create q --ordering key", "")

@@ -9,18 +9,23 @@ import (
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 )
 
 func TestRepeatMendsAConfigureThatFailedHalfWay(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testRepeatMendsAConfigureThatFailedHalfWay)
+}
+
+func testRepeatMendsAConfigureThatFailedHalfWay(t *testing.T) {
 	f := openTokenFleet(t)
 	f.ok("queue create q --partitions 2")
 	f.ok("group create q g")
 	token, err := os.ReadFile(f.path("operator"))
 	require.NoError(t, err)
-	web := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	web := &http.Client{Transport: &http.Transport{DialContext: network.DialHTTP, DisableKeepAlives: true}}
 	admin := tierqv1connect.NewAdminServiceClient(web, "http://"+f.api)
 	configure := func(partition *uint32, attempts uint32, version uint64) (*tierqv1.Group, error) {
 		req := connect.NewRequest(&tierqv1.ConfigureGroupRequest{Queue: "q", Name: "g", Partition: partition,

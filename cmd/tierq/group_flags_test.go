@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
@@ -41,6 +42,10 @@ func TestPolicyFlagsSetOnlyWhatIsTyped(t *testing.T) {
 }
 
 func TestGroupCreateHasTheFlagsOfConfigure(t *testing.T) {
+	fleettest.Run(t, testGroupCreateHasTheFlagsOfConfigure)
+}
+
+func testGroupCreateHasTheFlagsOfConfigure(t *testing.T) {
 	s := newShell(t, 1)
 	s.ok("queue", "create", "q")
 	s.ok("group", "create", "q", "g", "--delays", "1s,3s", "--jitter", "20", "--backoff-factor", "3", "--backoff-cap", "1m")

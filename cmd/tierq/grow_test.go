@@ -5,12 +5,15 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client/clienttest"
 )
 
 // Whoever looks at a queue that grows is told how far it is and what it waits for; the doctor warns when it stands still.
-func TestGrowthIsTold(t *testing.T) {
+func TestGrowthIsTold(t *testing.T) { fleettest.Run(t, testGrowthIsTold) }
+
+func testGrowthIsTold(t *testing.T) {
 	s := newShell(t, 2)
 	s.ok("queue", "create", "q")
 	s.ok("group", "create", "q", "g")

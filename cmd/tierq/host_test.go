@@ -9,12 +9,15 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client/clienttest"
 	"github.com/tierq/tierq/queue/code"
 )
 
-func TestHostCommands(t *testing.T) {
+func TestHostCommands(t *testing.T) { fleettest.Run(t, testHostCommands) }
+
+func testHostCommands(t *testing.T) {
 	s := newShell(t, 1)
 	list := &tierqv1.ListHostsResponse{
 		Hosts: []*tierqv1.FleetHost{
@@ -70,7 +73,9 @@ func TestHostCommands(t *testing.T) {
 }
 
 // A drain says what is left whenever that changes, and goes on in the fleet when the command ends.
-func TestHostDrain(t *testing.T) {
+func TestHostDrain(t *testing.T) { fleettest.Run(t, testHostDrain) }
+
+func testHostDrain(t *testing.T) {
 	s := newShell(t, 1)
 	host := &tierqv1.FleetHost{Id: 1, Role: "full", State: "active", Replicas: 2, Leaders: 1}
 	clienttest.Answer(s.fleet, func(r *tierqv1.DrainHostRequest) (*tierqv1.DrainHostResponse, error) {
@@ -104,7 +109,9 @@ func TestHostDrain(t *testing.T) {
 	require.Contains(t, errs, "1 have nowhere to go: let another full host join: it goes on; run `tierq host drain 1` again")
 }
 
-func TestRebalance(t *testing.T) {
+func TestRebalance(t *testing.T) { fleettest.Run(t, testRebalance) }
+
+func testRebalance(t *testing.T) {
 	s := newShell(t, 1)
 	var calls []bool
 	clienttest.Answer(s.fleet, func(r *tierqv1.RebalanceRequest) (*tierqv1.RebalanceResponse, error) {
@@ -135,6 +142,10 @@ func TestRebalance(t *testing.T) {
 }
 
 func TestRebalanceOutOfTimeDuringACall(t *testing.T) {
+	fleettest.Run(t, testRebalanceOutOfTimeDuringACall)
+}
+
+func testRebalanceOutOfTimeDuringACall(t *testing.T) {
 	s := newShell(t, 1)
 	var calls atomic.Int32
 	ended := make(chan struct{})
@@ -150,7 +161,9 @@ func TestRebalanceOutOfTimeDuringACall(t *testing.T) {
 	require.Contains(t, stderr, "run `tierq rebalance` again to go on")
 }
 
-func TestHostUsage(t *testing.T) {
+func TestHostUsage(t *testing.T) { fleettest.Run(t, testHostUsage) }
+
+func testHostUsage(t *testing.T) {
 	s := newShell(t, 1)
 	file := filepath.Join(t.TempDir(), "host.yaml")
 	require.NoError(t, os.WriteFile(file, []byte("host: 1\n"), 0o600))

@@ -6,11 +6,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 )
 
-func TestBackupsKeepLabels(t *testing.T) {
-	t.Parallel()
+func TestBackupsKeepLabels(t *testing.T) { fleettest.Run(t, testBackupsKeepLabels) }
+
+func testBackupsKeepLabels(t *testing.T) {
 	f, fresh := openTokenFleet(t), openTokenFleet(t)
 	labels := api.Labels{"sqs.Policy": `{"a": "<b>"}`, "é": "line\nend\x1b"}
 	requireLabels := func(f *tokenFleet, line string) {

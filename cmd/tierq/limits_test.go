@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/testtier"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -49,9 +50,7 @@ type devProcess struct {
 }
 
 func startDev(t *testing.T, openFiles int) *devProcess {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
+	testtier.Integration(t, "processes")
 	t.Parallel()
 	d := &devProcess{T: t, api: freeport.For(t), admin: freeport.For(t), logFile: filepath.Join(t.TempDir(), "log")}
 	log, err := os.Create(d.logFile)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client/clienttest"
 	"github.com/tierq/tierq/queue/code"
@@ -85,8 +86,9 @@ func answers(f *clienttest.Fleet) {
 }
 
 // The columns are frozen: scripts count them. A new one goes to the end.
-func TestGoldenAdminTables(t *testing.T) {
-	t.Parallel()
+func TestGoldenAdminTables(t *testing.T) { fleettest.Run(t, testGoldenAdminTables) }
+
+func testGoldenAdminTables(t *testing.T) {
 	s := newShell(t, 2)
 	answers(s.fleet)
 	s.ok("queue", "create", "q", "--max-body-bytes", "9")
@@ -130,7 +132,9 @@ func TestGoldenAdminTables(t *testing.T) {
 	}
 }
 
-func TestAdminUsage(t *testing.T) {
+func TestAdminUsage(t *testing.T) { fleettest.Run(t, testAdminUsage) }
+
+func testAdminUsage(t *testing.T) {
 	s := newShell(t, 1)
 	answers(s.fleet)
 	s.ok("queue", "create", "q")
@@ -177,7 +181,9 @@ func TestAdminUsage(t *testing.T) {
 }
 
 // A receipt from receive --json settles its message.
-func TestSettle(t *testing.T) {
+func TestSettle(t *testing.T) { fleettest.Run(t, testSettle) }
+
+func testSettle(t *testing.T) {
 	s := newShell(t, 1)
 	s.ok("queue", "create", "q")
 	s.stdin = strings.NewReader("a\nb\nc\n")
@@ -204,7 +210,9 @@ func TestSettle(t *testing.T) {
 }
 
 // A selection is treated in as many calls as it takes; one that fails says where to go on.
-func TestDeadSelection(t *testing.T) {
+func TestDeadSelection(t *testing.T) { fleettest.Run(t, testDeadSelection) }
+
+func testDeadSelection(t *testing.T) {
 	s := newShell(t, 1)
 	s.ok("queue", "create", "q")
 	s.ok("group", "create", "q", "g")
@@ -236,7 +244,9 @@ func TestDeadSelection(t *testing.T) {
 }
 
 // Idle messages change hands, and with --release are anybody's.
-func TestGroupClaim(t *testing.T) {
+func TestGroupClaim(t *testing.T) { fleettest.Run(t, testGroupClaim) }
+
+func testGroupClaim(t *testing.T) {
 	s := newShell(t, 1)
 	s.ok("queue", "create", "q")
 	s.ok("group", "create", "q", "g", "--record-after", "500ms")

@@ -5,9 +5,15 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 func TestCommandsPointToMovedLetters(t *testing.T) {
+	fleettest.Run(t, testCommandsPointToMovedLetters)
+}
+
+func testCommandsPointToMovedLetters(t *testing.T) {
 	p := newPostOffice(t, "", "")
 	advised := func(line string) string {
 		out := p.do(line)

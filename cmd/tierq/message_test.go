@@ -6,11 +6,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // Each key of a second tenant's queue has two messages. The first of a and of b are in a backoff, and c's is held.
-func TestFindAndAct(t *testing.T) {
-	t.Parallel()
+func TestFindAndAct(t *testing.T) { fleettest.Run(t, testFindAndAct) }
+
+func testFindAndAct(t *testing.T) {
 	f := openTokenFleet(t)
 	f.ok("queue create q")
 	f.ok("send q a1 --key a")

@@ -13,12 +13,14 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 )
 
-func TestOverviewAgreesWithDoctor(t *testing.T) {
-	t.Parallel()
+func TestOverviewAgreesWithDoctor(t *testing.T) { fleettest.Run(t, testOverviewAgreesWithDoctor) }
+
+func testOverviewAgreesWithDoctor(t *testing.T) {
 	f := openTokenFleet(t)
 	f.ok("tenant put acme --max-partitions 2")
 	f.ok("queue create wide --partitions 2 --tenant acme")

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/tierq/tierq/internal/definitions"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/nodetest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -178,7 +179,7 @@ func commandsAt(t *testing.T, addr string) func(args ...string) string {
 	return func(args ...string) string {
 		t.Helper()
 		var out, errs bytes.Buffer
-		all := append([]string{"--addr", addr, "--timeout", "1m"}, args...)
+		all := append([]string{"--addr", addr}, args...)
 		require.Equal(t, exitOK, run(t.Context(), all, strings.NewReader(""), &out, &errs), "%v: %s", args, &errs)
 		return out.String()
 	}
@@ -210,7 +211,9 @@ func assertConverted[M proto.Message](t *testing.T, complete func(M) (M, error))
 	}
 }
 
-func TestEveryOptionStaysInTheFake(t *testing.T) {
+func TestEveryOptionStaysInTheFake(t *testing.T) { fleettest.Run(t, testEveryOptionStaysInTheFake) }
+
+func testEveryOptionStaysInTheFake(t *testing.T) {
 	c, _ := openFake(t)
 	q, g := everyQueueOption(t), everyGroupOption(t)
 	createWithGroup(t, c, "created", q, g)
@@ -221,10 +224,10 @@ func TestEveryOptionStaysInTheFake(t *testing.T) {
 }
 
 func TestEveryOptionStaysInAHostItsExportAndItsBackup(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no host")
-	}
-	t.Parallel()
+	fleettest.Run(t, testEveryOptionStaysInAHostItsExportAndItsBackup)
+}
+
+func testEveryOptionStaysInAHostItsExportAndItsBackup(t *testing.T) {
 	host := nodetest.New(t)
 	c, tierq := host.Client, commandsAt(t, host.Addr)
 	// A single host refuses strict durability. Two options of a group depend on the queue's order.
@@ -294,7 +297,9 @@ func setAll(v reflect.Value) {
 	}
 }
 
-func TestEveryOptionCanBeEnsured(t *testing.T) {
+func TestEveryOptionCanBeEnsured(t *testing.T) { fleettest.Run(t, testEveryOptionCanBeEnsured) }
+
+func testEveryOptionCanBeEnsured(t *testing.T) {
 	c, _ := openFake(t)
 	ensure := func(name string, q client.QueueSpec, g client.GroupSpec) {
 		require.NoError(t, c.EnsureQueue(t.Context(), name, q))
@@ -332,6 +337,10 @@ var advisedConfigure = regexp.MustCompile("`tierq (\\w+ configure [^`]+)`")
 
 // The flags come from the refusal of a create. Package declare spells them without the table of options.
 func TestEveryOptionHasAFlagAndAColumn(t *testing.T) {
+	fleettest.Run(t, testEveryOptionHasAFlagAndAColumn)
+}
+
+func testEveryOptionHasAFlagAndAColumn(t *testing.T) {
 	c, addr := openFake(t)
 	tierq := commandsAt(t, addr)
 	// No create compares a pause.

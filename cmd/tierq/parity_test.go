@@ -25,6 +25,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/nodetest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -61,10 +62,10 @@ type twinAnswer struct {
 }
 
 func TestSeveralPartitionsAnswerAsOneDoes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts a fleet: not under -short")
-	}
-	t.Parallel()
+	fleettest.Run(t, testSeveralPartitionsAnswerAsOneDoes)
+}
+
+func testSeveralPartitionsAnswerAsOneDoes(t *testing.T) {
 	f := nodetest.NewFleet(t)
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	twins := [2]*twin{{t, f, "twina", 1, map[string]string{}}, {t, f, "twinb", 3, map[string]string{}}}

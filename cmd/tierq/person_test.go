@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue/client/clienttest"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -23,7 +24,9 @@ func (s *shell) atTerminal(ctx context.Context, in io.Reader, line string) (stdo
 }
 
 // A script that somebody starts by hand has a terminal too, and must not meet a question.
-func TestNothingIsAskedAtATerminal(t *testing.T) {
+func TestNothingIsAskedAtATerminal(t *testing.T) { fleettest.Run(t, testNothingIsAskedAtATerminal) }
+
+func testNothingIsAskedAtATerminal(t *testing.T) {
 	s := newShell(t, 1)
 	s.ok("queue", "create", "q")
 	s.ok("group", "create", "q", "g")
@@ -41,7 +44,9 @@ func TestTheNullDeviceIsNoTerminal(t *testing.T) {
 	require.False(t, isTerminal(null))
 }
 
-func TestTablesForAPerson(t *testing.T) {
+func TestTablesForAPerson(t *testing.T) { fleettest.Run(t, testTablesForAPerson) }
+
+func testTablesForAPerson(t *testing.T) {
 	s := newShell(t, 2)
 	s.ok("queue", "create", "q", "--ttl", "7d", "--max-bytes", "1GiB")
 	s.ok("group", "create", "q", "g", "--lease", "90s")
@@ -68,6 +73,10 @@ func TestTablesForAPerson(t *testing.T) {
 }
 
 func TestAShortLineIsSentWhileThePipeIsOpen(t *testing.T) {
+	fleettest.Run(t, testAShortLineIsSentWhileThePipeIsOpen)
+}
+
+func testAShortLineIsSentWhileThePipeIsOpen(t *testing.T) {
 	s := newShell(t, 1)
 	s.ok("queue", "create", "q")
 	r, w := io.Pipe()
@@ -84,7 +93,9 @@ func TestAShortLineIsSentWhileThePipeIsOpen(t *testing.T) {
 	require.Equal(t, exitOK, <-done)
 }
 
-func TestQueueListWithoutLeader(t *testing.T) {
+func TestQueueListWithoutLeader(t *testing.T) { fleettest.Run(t, testQueueListWithoutLeader) }
+
+func testQueueListWithoutLeader(t *testing.T) {
 	s := newShell(t, 2)
 	s.ok("queue", "create", "q")
 	s.fleet.SetLeader(0)
@@ -96,7 +107,10 @@ func TestQueueListWithoutLeader(t *testing.T) {
 }
 
 func TestQueueListGoesOnWithoutTheCountsOfAQueue(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testQueueListGoesOnWithoutTheCountsOfAQueue)
+}
+
+func testQueueListGoesOnWithoutTheCountsOfAQueue(t *testing.T) {
 	never := make(chan struct{})
 	for _, fate := range []clienttest.Fate{{Err: code.New(code.NotPermitted, "")}, {Hold: never}} {
 		s := newShell(t, 1)

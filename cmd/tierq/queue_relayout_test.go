@@ -6,10 +6,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node"
 )
 
-func TestLayoutFlagsAreChecked(t *testing.T) {
+func TestLayoutFlagsAreChecked(t *testing.T) { fleettest.Run(t, testLayoutFlagsAreChecked) }
+
+func testLayoutFlagsAreChecked(t *testing.T) {
 	s := newShell(t, 1)
 	s.ok("queue", "create", "q")
 	for line, want := range map[string]string{
@@ -32,8 +35,9 @@ func TestLayoutFlagsAreChecked(t *testing.T) {
 	}
 }
 
-func TestChangeOfLayout(t *testing.T) {
-	t.Parallel()
+func TestChangeOfLayout(t *testing.T) { fleettest.Run(t, testChangeOfLayout) }
+
+func testChangeOfLayout(t *testing.T) {
 	f := openTokenFleetWith(t, node.ColdConfig{}, node.RoleFull)
 	f.ok("tenant create shop")
 	f.ok("token create shop --role admin --file", f.path("admin"))

@@ -9,10 +9,13 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
-func TestQueueUsage(t *testing.T) {
-	t.Parallel()
+func TestQueueUsage(t *testing.T) { fleettest.Run(t, testQueueUsage) }
+
+func testQueueUsage(t *testing.T) {
 	f := openTokenFleet(t)
 	f.ok("tenant put acme")
 	f.ok("queue create small")

@@ -13,12 +13,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
 
-func TestTokenFileIsReadAgain(t *testing.T) {
-	t.Parallel()
+func TestTokenFileIsReadAgain(t *testing.T) { fleettest.Run(t, testTokenFileIsReadAgain) }
+
+func testTokenFileIsReadAgain(t *testing.T) {
 	f := openTokenFleet(t)
 	f.ok("queue create q")
 	f.ok("send q before")

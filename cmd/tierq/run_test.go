@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -19,6 +18,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client/clienttest"
 	"github.com/tierq/tierq/queue/code"
@@ -70,7 +71,9 @@ func (s *shell) ok(args ...string) string {
 }
 
 // The columns are frozen: scripts count them. A new one goes to the end.
-func TestGoldenTables(t *testing.T) {
+func TestGoldenTables(t *testing.T) { fleettest.Run(t, testGoldenTables) }
+
+func testGoldenTables(t *testing.T) {
 	s := newShell(t, 3)
 	for _, c := range []struct{ args, want string }{
 		{"queue create orders", "QUEUE   RESULT   ID  SHARD  LEADER  PARTITIONS\norders  created  2   2      1       1\n"},
@@ -115,7 +118,9 @@ func TestGoldenTables(t *testing.T) {
 	}
 }
 
-func TestErrorsTable(t *testing.T) {
+func TestErrorsTable(t *testing.T) { fleettest.Run(t, testErrorsTable) }
+
+func testErrorsTable(t *testing.T) {
 	s := newShell(t, 1)
 	out := s.ok("errors")
 	require.Equal(t, len(code.All())+1, strings.Count(out, "\n"))
@@ -125,7 +130,9 @@ func TestErrorsTable(t *testing.T) {
 
 // Every error is one line that says what to do, and the exit code says of what kind it is; nothing is sent to a fleet
 // for a command line that cannot be meant.
-func TestExitCodes(t *testing.T) {
+func TestExitCodes(t *testing.T) { fleettest.Run(t, testExitCodes) }
+
+func testExitCodes(t *testing.T) {
 	s := newShell(t, 1)
 	s.ok("queue", "create", "q")
 	for _, c := range []struct {
@@ -178,7 +185,7 @@ func TestExitCodes(t *testing.T) {
 }
 
 func TestUnreachable(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := network.Listen("127.0.0.1:0")
 	require.NoError(t, err)
 	dead := ln.Addr().String()
 	require.NoError(t, ln.Close())
@@ -202,7 +209,9 @@ func TestUnreachable(t *testing.T) {
 }
 
 // Every line arrives byte for byte, whatever is lost on the way; repeats are counted, nothing is stored twice.
-func TestSendLines(t *testing.T) {
+func TestSendLines(t *testing.T) { fleettest.Run(t, testSendLines) }
+
+func testSendLines(t *testing.T) {
 	s := newShell(t, 2)
 	s.ok("queue", "create", "q")
 	n := 0
@@ -249,7 +258,9 @@ func TestSendLines(t *testing.T) {
 }
 
 // A line that is refused ends the send: the summary says how far it came.
-func TestSendLinesRefused(t *testing.T) {
+func TestSendLinesRefused(t *testing.T) { fleettest.Run(t, testSendLinesRefused) }
+
+func testSendLinesRefused(t *testing.T) {
 	s := newShell(t, 1)
 	s.ok("queue", "create", "q", "--max-body-bytes", "4")
 	s.stdin = strings.NewReader("a\nb\nmuch too long\n")
@@ -260,7 +271,9 @@ func TestSendLinesRefused(t *testing.T) {
 	require.Equal(t, []string{"a", "b"}, s.fleet.Bodies("q"))
 }
 
-func TestReceive(t *testing.T) {
+func TestReceive(t *testing.T) { fleettest.Run(t, testReceive) }
+
+func testReceive(t *testing.T) {
 	s := newShell(t, 2)
 	s.fleet.SetHome(2)
 	s.ok("queue", "create", "q")
@@ -289,7 +302,9 @@ func TestReceive(t *testing.T) {
 }
 
 // Following goes on over a move of the home, and ends well when it is stopped or has enough.
-func TestReceiveFollow(t *testing.T) {
+func TestReceiveFollow(t *testing.T) { fleettest.Run(t, testReceiveFollow) }
+
+func testReceiveFollow(t *testing.T) {
 	s := newShell(t, 2)
 	s.ok("queue", "create", "q")
 	s.stdin = strings.NewReader("1\n2\n3\n")
@@ -316,7 +331,9 @@ func TestReceiveFollow(t *testing.T) {
 	require.Equal(t, exitOK, <-done)
 }
 
-func TestDeadLetters(t *testing.T) {
+func TestDeadLetters(t *testing.T) { fleettest.Run(t, testDeadLetters) }
+
+func testDeadLetters(t *testing.T) {
 	s := newShell(t, 1)
 	s.ok("queue", "create", "q")
 	s.ok("group", "create", "q", "g")
@@ -332,7 +349,9 @@ func TestDeadLetters(t *testing.T) {
 	require.Equal(t, "a\n", s.ok("receive", "q", "--group", "g"))
 }
 
-func TestDigestExit(t *testing.T) {
+func TestDigestExit(t *testing.T) { fleettest.Run(t, testDigestExit) }
+
+func testDigestExit(t *testing.T) {
 	s := newShell(t, 2)
 	s.ok("queue", "create", "q")
 	s.fleet.SetDigests([]*tierqv1.ReplicaDigest{{ReplicaId: 1, Host: 1, AppliedIndex: 9, Digest: "aa"}, {ReplicaId: 2, Host: 2, AppliedIndex: 9, Digest: "bb"}})
@@ -353,7 +372,9 @@ func TestDigestExit(t *testing.T) {
 	require.NotEqual(t, exitOK, exit, errs)
 }
 
-func TestLeaderGetWithoutLeader(t *testing.T) {
+func TestLeaderGetWithoutLeader(t *testing.T) { fleettest.Run(t, testLeaderGetWithoutLeader) }
+
+func testLeaderGetWithoutLeader(t *testing.T) {
 	s := newShell(t, 2)
 	s.ok("queue", "create", "q")
 	s.fleet.SetLeader(0)
@@ -364,7 +385,9 @@ func TestLeaderGetWithoutLeader(t *testing.T) {
 }
 
 // doctor passes on a sound fleet, and names what does not add up.
-func TestDoctor(t *testing.T) {
+func TestDoctor(t *testing.T) { fleettest.Run(t, testDoctor) }
+
+func testDoctor(t *testing.T) {
 	s := newShell(t, 2)
 	s.ok("queue", "create", "q")
 	s.ok("group", "create", "q", "g")
@@ -372,14 +395,14 @@ func TestDoctor(t *testing.T) {
 	stats := `{"queue":"q","host":%d,"partitions":[{"partition":0,"here":true,"applied":9,"log_commit":9,"log_last":9,"log_snapshot":5,"last_address":1,"line":0,"groups":[
 		{"name":"g","id":1,"home_replica":%d,"epoch":1,"start":1,"floor":0,"max_in_flight":1,"max_in_flight_per_consumer":1,"counters":{"Assigned":1,"Unfinished":1},"at_home":%s}]}]}`
 	admin := func(body string) string {
-		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		srv := fleettest.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.RawQuery == "queue=." { // The doctor tries whether the listener answers.
 				return
 			}
 			require.Equal(t, "/stats?queue=q", r.URL.String())
 			_, _ = io.WriteString(w, body)
 		}))
-		t.Cleanup(srv.Close)
+		srv.Start()
 		return srv.Listener.Addr().String()
 	}
 	home := `{"Epoch":1,"Leased":1,"Retrying":0,"State":0,"Consumers":[{"Name":"c","Leased":1}]}`
@@ -405,7 +428,9 @@ func TestDoctor(t *testing.T) {
 	require.Regexp(t, `(?m)^stats +warn`, out)
 }
 
-func TestBench(t *testing.T) {
+func TestBench(t *testing.T) { fleettest.Run(t, testBench) }
+
+func testBench(t *testing.T) {
 	s := newShell(t, 1)
 	out := s.ok("bench", "--dir", t.TempDir(), "--duration", "50ms", "--size", "16", "--in-flight", "1,64", "--queues", "3")
 	lines := strings.Split(strings.TrimSpace(out), "\n")
@@ -460,7 +485,9 @@ func TestHostsThatCannotRun(t *testing.T) {
 }
 
 // The number of partitions is for ever; whoever wants another one is told what to do.
-func TestPartitionsCannotChange(t *testing.T) {
+func TestPartitionsCannotChange(t *testing.T) { fleettest.Run(t, testPartitionsCannotChange) }
+
+func testPartitionsCannotChange(t *testing.T) {
 	s := newShell(t, 1)
 	s.ok("queue", "create", "q", "--partitions", "3")
 	s.ok("queue", "configure", "q", "--partitions", "3")

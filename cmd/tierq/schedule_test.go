@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/nodetest"
 )
 
@@ -22,8 +23,9 @@ func requireApplied(t *testing.T, typed func(line, stdin string) string, files .
 	}
 }
 
-func TestFiltersOnTheCommandLine(t *testing.T) {
-	t.Parallel()
+func TestFiltersOnTheCommandLine(t *testing.T) { fleettest.Run(t, testFiltersOnTheCommandLine) }
+
+func testFiltersOnTheCommandLine(t *testing.T) {
 	typed, await := onATerminal(t, nodetest.New(t))
 	typed("queue create q --partitions 2", "")
 	typed("group create q all", "")
@@ -49,8 +51,9 @@ func TestFiltersOnTheCommandLine(t *testing.T) {
 	requireApplied(t, typed, with, without, with)
 }
 
-func TestSchedulesOnTheCommandLine(t *testing.T) {
-	t.Parallel()
+func TestSchedulesOnTheCommandLine(t *testing.T) { fleettest.Run(t, testSchedulesOnTheCommandLine) }
+
+func testSchedulesOnTheCommandLine(t *testing.T) {
 	f := nodetest.New(t)
 	typed, _ := onATerminal(t, f)
 	typed("queue create q", "")

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 func requirePrivateFile(t *testing.T, path string) {
@@ -17,7 +19,9 @@ func requirePrivateFile(t *testing.T, path string) {
 	require.NotZero(t, info.Size())
 }
 
-func TestTokenFilesArePrivate(t *testing.T) {
+func TestTokenFilesArePrivate(t *testing.T) { fleettest.Run(t, testTokenFilesArePrivate) }
+
+func testTokenFilesArePrivate(t *testing.T) {
 	s, dir := newShell(t, 1), t.TempDir()
 	file, link, target := filepath.Join(dir, "token"), filepath.Join(dir, "link"), filepath.Join(dir, "target")
 	require.Empty(t, s.ok("token", "generate", "--file", file))

@@ -6,9 +6,15 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 func TestServeSingleRefusesWrongFlags(t *testing.T) {
+	fleettest.Run(t, testServeSingleRefusesWrongFlags)
+}
+
+func testServeSingleRefusesWrongFlags(t *testing.T) {
 	s, dir := newShell(t, 1), filepath.Join(t.TempDir(), "data")
 	for flags, want := range map[string]string{
 		"":                                        "--single --data DIR",

@@ -4,11 +4,16 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // Both hosts are asked, so one of them forwards each call.
 func TestShardCheckKeepsTenantsApart(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testShardCheckKeepsTenantsApart)
+}
+
+func testShardCheckKeepsTenantsApart(t *testing.T) {
 	f := openTokenFleet(t)
 	f.ok("tenant put acme")
 	f.ok("queue create orders --partitions 2 --tenant acme")

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"net/http"
-	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
 	"strings"
@@ -13,6 +12,8 @@ import (
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/client/clienttest"
@@ -43,14 +44,13 @@ func (s *checkShell) start(t *testing.T, partitions string) *checkShell {
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.fleet.Addr(1)})
 	h2c := new(http.Protocols)
 	h2c.SetUnencryptedHTTP2(true)
-	proxy.Transport = &http.Transport{Protocols: h2c}
+	proxy.Transport = &http.Transport{DialContext: network.DialHTTP, Protocols: h2c}
 	mux := http.NewServeMux()
 	mux.Handle("/", proxy)
 	mux.Handle(tierqv1connect.NewCheckServiceHandler(s))
-	front := httptest.NewUnstartedServer(mux)
+	front := fleettest.NewServer(t, mux)
 	front.Config.Protocols = h2c
 	front.Start()
-	t.Cleanup(front.Close)
 	s.addr = front.Listener.Addr().String()
 	return s
 }
@@ -124,6 +124,10 @@ func statusOf(last *tierqv1.CheckRound, standings ...string) *tierqv1.CheckStatu
 }
 
 func TestShardCheckNamesTheNextStep(t *testing.T) {
+	fleettest.Run(t, testShardCheckNamesTheNextStep)
+}
+
+func testShardCheckNamesTheNextStep(t *testing.T) {
 	healed := doneRound("divergent", "equal", "wrong")
 	healed.Replicas[1].Heal = true
 	for want, round := range map[string]*tierqv1.CheckRound{
@@ -142,7 +146,9 @@ func TestShardCheckNamesTheNextStep(t *testing.T) {
 	}
 }
 
-func TestShardCheckBeginsAgain(t *testing.T) {
+func TestShardCheckBeginsAgain(t *testing.T) { fleettest.Run(t, testShardCheckBeginsAgain) }
+
+func testShardCheckBeginsAgain(t *testing.T) {
 	reading := &tierqv1.CheckRound{Id: 1, Index: 5, Phase: "digest",
 		Replicas: []*tierqv1.CheckedReplica{{Host: 1, ReadBytes: 1 << 20, SizeBytes: 4 << 20}}}
 	s := (&checkShell{rounds: []*tierqv1.CheckRound{reading, nil, doneRound("equal", "equal")}}).start(t, "2")
@@ -158,6 +164,10 @@ func TestShardCheckBeginsAgain(t *testing.T) {
 }
 
 func TestShardCheckPassesOverOlderHosts(t *testing.T) {
+	fleettest.Run(t, testShardCheckPassesOverOlderHosts)
+}
+
+func testShardCheckPassesOverOlderHosts(t *testing.T) {
 	s := (&checkShell{rounds: []*tierqv1.CheckRound{equalRound()}}).start(t, "1")
 	for _, line := range []string{"shard check q", "shard diff q", "shard release q --host 1 --yes"} {
 		_, errs, exit := s.run(strings.Fields(line)...)
@@ -168,7 +178,9 @@ func TestShardCheckPassesOverOlderHosts(t *testing.T) {
 }
 
 // A host of the first release demands an operator for every call that it does not know.
-func TestAnAdminAtAnOlderHost(t *testing.T) {
+func TestAnAdminAtAnOlderHost(t *testing.T) { fleettest.Run(t, testAnAdminAtAnOlderHost) }
+
+func testAnAdminAtAnOlderHost(t *testing.T) {
 	refusal := code.New(code.NotPermitted, "the token lacks the role for this: operator")
 	s := (&checkShell{statusErr: clienttest.Refusal(refusal)}).start(t, "1")
 	s.exits(exitOK, "shard digest q")
@@ -176,7 +188,9 @@ func TestAnAdminAtAnOlderHost(t *testing.T) {
 	require.NotContains(t, out, "standing")
 }
 
-func TestShardCommandsRefuseBadUse(t *testing.T) {
+func TestShardCommandsRefuseBadUse(t *testing.T) { fleettest.Run(t, testShardCommandsRefuseBadUse) }
+
+func testShardCommandsRefuseBadUse(t *testing.T) {
 	s := (&checkShell{status: statusOf(nil, "ok", "ok")}).start(t, "2")
 	for line, want := range map[string]string{
 		"shard check acme/q/x":           "use a number from 0",
@@ -193,7 +207,9 @@ func TestShardCommandsRefuseBadUse(t *testing.T) {
 	}
 }
 
-func TestShardDiffShowsAllSides(t *testing.T) {
+func TestShardDiffShowsAllSides(t *testing.T) { fleettest.Run(t, testShardDiffShowsAllSides) }
+
+func testShardDiffShowsAllSides(t *testing.T) {
 	s := (&checkShell{status: statusOf(equalRound()), diff: &tierqv1.ShardDiffResponse{
 		Round: doneRound("divergent", "equal", "wrong"), Omitted: 4,
 		Differences: []*tierqv1.KeyDifference{{Key: []byte{2, 9}, Name: "message 9", Sides: []*tierqv1.KeySide{
@@ -214,7 +230,9 @@ PARTITION  KEY        HOST  OUTCOME  BYTES  HASH  VALUE
 	require.Contains(t, out, `"missing":true,"replica":2,"key_hex":"0209"}]}]`)
 }
 
-func TestShardReleaseNeedsYes(t *testing.T) {
+func TestShardReleaseNeedsYes(t *testing.T) { fleettest.Run(t, testShardReleaseNeedsYes) }
+
+func testShardReleaseNeedsYes(t *testing.T) {
 	s := (&checkShell{status: statusOf(nil, "ok", "quarantined", "disputed", "disputed")}).start(t, "1")
 	_, errs := s.exits(exitRefused, "shard release q --host 2")
 	require.Regexp(t, "nothing was changed.*--yes.*prefer `tierq shard rebuild q/0 --host 2`", errs)
@@ -229,6 +247,10 @@ func TestShardReleaseNeedsYes(t *testing.T) {
 
 // The replicas answer at different indexes, so only the rounds can tell.
 func TestDoctorAndDigestOnABusyQueue(t *testing.T) {
+	fleettest.Run(t, testDoctorAndDigestOnABusyQueue)
+}
+
+func testDoctorAndDigestOnABusyQueue(t *testing.T) {
 	overdue := statusOf(equalRound(), "ok", "ok")
 	overdue.Replicas[1].Overdue = true
 	undecided := doneRound("divergent_undecided", "different", "different")
@@ -261,7 +283,10 @@ func TestDoctorAndDigestOnABusyQueue(t *testing.T) {
 }
 
 func TestDoctorGoesOnBehindLeaderlessQueues(t *testing.T) {
-	t.Parallel() // The doctor waits for an election once.
+	fleettest.Run(t, testDoctorGoesOnBehindLeaderlessQueues)
+}
+
+func testDoctorGoesOnBehindLeaderlessQueues(t *testing.T) {
 	s := newShell(t, 2)
 	for _, name := range []string{"a", "b", "c"} {
 		s.ok("queue", "create", name)

@@ -5,13 +5,15 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client/clienttest"
 	"github.com/tierq/tierq/queue/code"
 )
 
-func TestShardRebuild(t *testing.T) {
-	t.Parallel()
+func TestShardRebuild(t *testing.T) { fleettest.Run(t, testShardRebuild) }
+
+func testShardRebuild(t *testing.T) {
 	s := newShell(t, 1)
 	steps := []string{"yield", "clear", "clear", "wipe", "add", "catch-up"}
 	asked := 0

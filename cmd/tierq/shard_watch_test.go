@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
@@ -22,8 +23,9 @@ func (s *checkShell) ListCatchUps(context.Context,
 	return connect.NewResponse(res), nil
 }
 
-func TestShardWatch(t *testing.T) {
-	t.Parallel()
+func TestShardWatch(t *testing.T) { fleettest.Run(t, testShardWatch) }
+
+func testShardWatch(t *testing.T) {
 	copying := &tierqv1.CatchUp{
 		Queue: "q", Partition: 1, Host: 3, Phase: "copying",
 		FetchedBytes: 3 << 20, MissingBytes: 10 << 20, ReusedBytes: 90 << 20, BytesPerSecond: 2 << 20,

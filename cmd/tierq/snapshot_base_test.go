@@ -8,11 +8,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // TestSnapshotOnBase chains saves of a queue, the fleet and a tenant, and restores without their bases.
-func TestSnapshotOnBase(t *testing.T) {
-	t.Parallel()
+func TestSnapshotOnBase(t *testing.T) { fleettest.Run(t, testSnapshotOnBase) }
+
+func testSnapshotOnBase(t *testing.T) {
 	f := openTokenFleet(t)
 	send := func(tenant string, count int) {
 		for i := range count {
@@ -54,7 +57,9 @@ func TestSnapshotOnBase(t *testing.T) {
 		f.rows("bytes", "snapshot list", f.path("acme")))
 }
 
-func TestSnapshotRefusesBase(t *testing.T) {
+func TestSnapshotRefusesBase(t *testing.T) { fleettest.Run(t, testSnapshotRefusesBase) }
+
+func testSnapshotRefusesBase(t *testing.T) {
 	s := newShell(t, 1)
 	unfinished, damaged, dir := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "new")
 	manifest := filepath.Join(damaged, "manifest.json")

@@ -7,10 +7,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // TestSnapshotOffline: what needs no fleet, and how it is refused.
-func TestSnapshotOffline(t *testing.T) {
+func TestSnapshotOffline(t *testing.T) { fleettest.Run(t, testSnapshotOffline) }
+
+func testSnapshotOffline(t *testing.T) {
 	s := newShell(t, 1)
 	manifest, err := os.ReadFile("../../node/backup/testdata/manifest.v1.json")
 	require.NoError(t, err)

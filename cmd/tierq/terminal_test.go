@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 const steering = "\x1b\a\r\x7f\u0085\u009b\u061c\u200e\u200f\u2028\u2029\u202a\u202e\u2066\u2069"
@@ -18,6 +20,10 @@ func requirePlain(t *testing.T, text string) {
 }
 
 func TestNoSteeringCharacterIsPrinted(t *testing.T) {
+	fleettest.Run(t, testNoSteeringCharacterIsPrinted)
+}
+
+func testNoSteeringCharacterIsPrinted(t *testing.T) {
 	const text = "a" + steering + "ü日本"
 	table := newTable("TEXT")
 	table.add(text)
@@ -48,7 +54,9 @@ func TestNoSteeringCharacterIsPrinted(t *testing.T) {
 	requirePlain(t, line)
 }
 
-func TestBodiesArePlainOnATerminal(t *testing.T) {
+func TestBodiesArePlainOnATerminal(t *testing.T) { fleettest.Run(t, testBodiesArePlainOnATerminal) }
+
+func testBodiesArePlainOnATerminal(t *testing.T) {
 	s := newShell(t, 1)
 	s.ok("queue", "create", "q")
 	s.ok("send", "q", "a\n\tb"+steering)

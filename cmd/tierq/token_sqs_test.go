@@ -6,10 +6,13 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
-func TestTokenForSQS(t *testing.T) {
-	t.Parallel()
+func TestTokenForSQS(t *testing.T) { fleettest.Run(t, testTokenForSQS) }
+
+func testTokenForSQS(t *testing.T) {
 	f := openTokenFleet(t)
 	made := f.rows("access_key_id secret_access_key token", "token create default --role produce --sqs")[0]
 	require.Regexp(t, `^[A-Z0-9]{20} [A-Z0-9]{40} tierq-`, made)

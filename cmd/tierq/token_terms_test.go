@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // requireUsage runs a line that must be refused before any host is asked.
@@ -41,8 +42,9 @@ func TestWrongTermsOfAToken(t *testing.T) {
 	}
 }
 
-func TestTermsOfAToken(t *testing.T) {
-	t.Parallel()
+func TestTermsOfAToken(t *testing.T) { fleettest.Run(t, testTermsOfAToken) }
+
+func testTermsOfAToken(t *testing.T) {
 	f := openTokenFleet(t)
 	end := time.Now().Add(time.Hour).UTC().Format(time.RFC3339)
 	terms := "consume:mail-*,produce:orders " + end

@@ -79,7 +79,7 @@ func (f tokenFleet) in(t *testing.T) *tokenFleet {
 
 // run runs the words of line, followed by args.
 func (f *tokenFleet) run(line string, args ...string) (stdout, stderr string, exit int) {
-	all := append([]string{"--addr", f.api, "--timeout", "1m", "--token-file", f.path("operator")},
+	all := append([]string{"--addr", f.api, "--token-file", f.path("operator")},
 		strings.Fields(line)...)
 	var out, errs bytes.Buffer
 	exit = run(f.t.Context(), append(all, args...), strings.NewReader(""), &out, &errs)

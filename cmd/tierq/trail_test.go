@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node"
 )
 
@@ -26,8 +27,9 @@ func (f *tokenFleet) limitedToken(tenant, name, grants string) string {
 	return f.path(name)
 }
 
-func TestTrail(t *testing.T) {
-	t.Parallel()
+func TestTrail(t *testing.T) { fleettest.Run(t, testTrail) }
+
+func testTrail(t *testing.T) {
 	f := openTokenFleetAs(t, func(c *node.Config) { c.Trail = node.TrailConfig{Tenant: "ops", Queue: "trail"} })
 	require.Contains(t, f.refused("trail"), "with `tierq tenant create ops` and `tierq queue create trail --mode log")
 	f.ok("tenant create ops")

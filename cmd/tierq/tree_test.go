@@ -1,7 +1,6 @@
 package main
 
 import (
-	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +10,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -94,8 +95,11 @@ func TestEveryLimitOfAnOptionNamesItsFlag(t *testing.T) {
 }
 
 func TestCompletionGivesUpOnASilentHost(t *testing.T) {
-	t.Parallel()
-	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	fleettest.Run(t, testCompletionGivesUpOnASilentHost)
+}
+
+func testCompletionGivesUpOnASilentHost(t *testing.T) {
+	silent, err := network.Listen("127.0.0.1:0")
 	require.NoError(t, err)
 	defer silent.Close()
 	var out, errs strings.Builder

@@ -11,6 +11,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/text/encoding/unicode"
+
+	"github.com/tierq/tierq/internal/fleettest"
 )
 
 // typed is a command line and what it must answer.
@@ -25,7 +27,7 @@ type typed struct {
 func (f *tokenFleet) typeIn(lines ...typed) {
 	f.t.Helper()
 	for _, c := range lines {
-		args := append([]string{"--addr", f.api, "--timeout", "1m", "--token-file", f.path("operator")},
+		args := append([]string{"--addr", f.api, "--token-file", f.path("operator")},
 			strings.Fields(c.line)...)
 		var out, errs bytes.Buffer
 		exit := run(f.t.Context(), args, strings.NewReader(c.stdin), &out, &errs)
@@ -50,8 +52,9 @@ func asUTF16(t *testing.T, text string) string {
 }
 
 // What people type from habit, and files as they save them, give the right result or a message that names the cause.
-func TestDailyTyping(t *testing.T) {
-	t.Parallel()
+func TestDailyTyping(t *testing.T) { fleettest.Run(t, testDailyTyping) }
+
+func testDailyTyping(t *testing.T) {
 	f := openTokenFleet(t)
 	for _, part := range []struct {
 		name string
@@ -236,7 +239,9 @@ func typeTokenFiles(f *tokenFleet) {
 }
 
 // TestTokenVariable stands apart from TestDailyTyping, because a test that sets a variable must run alone.
-func TestTokenVariable(t *testing.T) {
+func TestTokenVariable(t *testing.T) { fleettest.Run(t, testTokenVariable) }
+
+func testTokenVariable(t *testing.T) {
 	f := openTokenFleet(t)
 	raw, err := os.ReadFile(f.path("operator"))
 	require.NoError(t, err)

@@ -16,6 +16,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/node/backup"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/swarm"
@@ -50,7 +52,7 @@ func (f *tokenFleet) digests(dir string) map[string]string {
 }
 
 func (f *tokenFleet) stats(queue string) (status int, body string) {
-	c := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	c := http.Client{Transport: &http.Transport{DialContext: network.DialHTTP, DisableKeepAlives: true}}
 	res, err := c.Get("http://" + f.admin + "/stats?queue=" + queue)
 	require.NoError(f.t, err)
 	defer res.Body.Close()
@@ -69,8 +71,9 @@ func (f *tokenFleet) restoreUnchecked(tenant, queue, dir string) error {
 }
 
 // TestWholeFleet has three tenants with a queue of one name, and a tenant without queues.
-func TestWholeFleet(t *testing.T) {
-	t.Parallel()
+func TestWholeFleet(t *testing.T) { fleettest.Run(t, testWholeFleet) }
+
+func testWholeFleet(t *testing.T) {
 	f := openTokenFleet(t)
 	tenants := []string{"a", "b", "default"}
 	f.ok("tenant put a --publish-rate 5000")
@@ -203,8 +206,9 @@ func TestWholeFleet(t *testing.T) {
 
 // TestDeadLettersAfterARestore: in the new fleet a new queue gets the shard that the saved source had. Its first dead
 // letter must not be taken for a repeat of the saved source's.
-func TestDeadLettersAfterARestore(t *testing.T) {
-	t.Parallel()
+func TestDeadLettersAfterARestore(t *testing.T) { fleettest.Run(t, testDeadLettersAfterARestore) }
+
+func testDeadLettersAfterARestore(t *testing.T) {
 	old, fresh, dir := openTokenFleet(t), openTokenFleet(t), t.TempDir()
 	bury := func(f *tokenFleet, body string) {
 		f.ok("queue create orders --tenant a")

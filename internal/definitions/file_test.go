@@ -14,6 +14,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
@@ -154,6 +155,7 @@ queues: {<<: *d, name: Orders, groups: [{name: g, start: LATEST}, {name: h, star
 }
 
 func TestALargeFleetFitsOneFile(t *testing.T) {
+	testtier.Integration(t, "a large input")
 	var text strings.Builder
 	text.WriteString("queues:\n")
 	for i := range maxQueues {

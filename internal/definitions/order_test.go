@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/nodetest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -112,9 +113,10 @@ var changesInSteps = map[string]struct {
 }
 
 func TestNoStepOfAnApplyLosesOrReleasesAMessage(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
+	fleettest.Run(t, testNoStepOfAnApplyLosesOrReleasesAMessage)
+}
+
+func testNoStepOfAnApplyLosesOrReleasesAMessage(t *testing.T) {
 	c, unchecked := nodetest.New(t).Client, func(stepper) {}
 	for name, change := range changesInSteps {
 		t.Run(name, func(t *testing.T) {

@@ -4,12 +4,13 @@ import (
 	"context"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/node/nodetest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -25,7 +26,10 @@ func requireCancelled(t *testing.T, err error, c code.Code, e code.Effect) {
 }
 
 func TestACallThatIsCancelledAtOnceHasNoEffect(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testACallThatIsCancelledAtOnceHasNoEffect)
+}
+
+func testACallThatIsCancelledAtOnceHasNoEffect(t *testing.T) {
 	h := nodetest.New(t)
 	declare(t, h, "q", client.QueueSpec{Partitions: 2}, client.GroupSpec{})
 	requireUntouched(t, h, "q", 0) // The client now knows the partitions.
@@ -47,7 +51,7 @@ func TestACallThatIsCancelledAtOnceHasNoEffect(t *testing.T) {
 
 // cancellingHost calls cancel at the first bytes of each request's body, and never answers.
 func cancellingHost(t *testing.T, cancel func()) string {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := network.Listen("127.0.0.1:0")
 	require.NoError(t, err)
 	protocols := new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)

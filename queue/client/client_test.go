@@ -2,9 +2,7 @@ package client_test
 
 import (
 	"context"
-	"flag"
 	"fmt"
-	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,23 +12,21 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/clienttest"
 	"github.com/tierq/tierq/queue/code"
 )
 
-func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "8") // Most parallel tests wait more than they compute.
-	goleak.VerifyTestMain(m)
-}
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // quick has pauses of a few milliseconds, so that tests of retries are fast.
 func quick(addrs ...string) client.Options {
 	return client.Options{
 		Addrs: addrs, ReconnectBase: 2 * time.Millisecond, ReconnectCap: 20 * time.Millisecond,
 		RetryBase: time.Millisecond, RetryCap: 10 * time.Millisecond, RefreshEvery: -1,
-		PublishTimeout: clienttest.Patience, CallTimeout: clienttest.Patience,
 	}
 }
 
@@ -78,7 +74,9 @@ func requireCode(t *testing.T, err error, c code.Code, e code.Effect) {
 }
 
 // A publish to a host that does not lead goes to the leader that the host names, and the next one goes there at once.
-func TestPublishFollowsLeaderHint(t *testing.T) {
+func TestPublishFollowsLeaderHint(t *testing.T) { fleettest.Run(t, testPublishFollowsLeaderHint) }
+
+func testPublishFollowsLeaderHint(t *testing.T) {
 	f := fleetWithQueue(t, 3)
 	f.SetLeader(3)
 	c := open(t, quick(f.Addr(1)))
@@ -99,7 +97,9 @@ func TestPublishFollowsLeaderHint(t *testing.T) {
 }
 
 // A receive at the wrong host is sent home by NOT_OWNER, and so is an ack after the home has moved.
-func TestReceiveFollowsHome(t *testing.T) {
+func TestReceiveFollowsHome(t *testing.T) { fleettest.Run(t, testReceiveFollowsHome) }
+
+func testReceiveFollowsHome(t *testing.T) {
 	f := fleetWithQueue(t, 3)
 	f.SetHome(3)
 	c := open(t, quick(f.Addr(1)))
@@ -124,6 +124,10 @@ func TestReceiveFollowsHome(t *testing.T) {
 
 // G2: a publish whose answer is lost is sent again with the same seq and gets the first address.
 func TestUnknownOutcomeIsRetriedWithTheSameSeq(t *testing.T) {
+	fleettest.Run(t, testUnknownOutcomeIsRetriedWithTheSameSeq)
+}
+
+func testUnknownOutcomeIsRetriedWithTheSameSeq(t *testing.T) {
 	for _, fate := range []clienttest.Fate{{LoseAnswer: true}, {LoseRequest: true}, {Err: code.Maybe(code.QuorumLost, nil, "")}} {
 		f := fleetWithQueue(t, 1)
 		var mu sync.Mutex
@@ -151,7 +155,9 @@ func TestUnknownOutcomeIsRetriedWithTheSameSeq(t *testing.T) {
 }
 
 // 8,192 in flight, batches lost before and after they took effect in the middle: every message is stored once.
-func TestBatchDroppedInTheMiddle(t *testing.T) {
+func TestBatchDroppedInTheMiddle(t *testing.T) { fleettest.Run(t, testBatchDroppedInTheMiddle) }
+
+func testBatchDroppedInTheMiddle(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	var n atomic.Int64
 	f.SetHook(func(c clienttest.Call) clienttest.Fate {
@@ -195,7 +201,9 @@ func requireAllOnce(t *testing.T, got []string, n int) {
 }
 
 // The order is kept whatever is lost; a queue that demands contiguous seqs gets it of an unordered client too.
-func TestOrderSurvivesLosses(t *testing.T) {
+func TestOrderSurvivesLosses(t *testing.T) { fleettest.Run(t, testOrderSurvivesLosses) }
+
+func testOrderSurvivesLosses(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		f := fleetWithQueue(t, 2)
 		f.SetStrictSequence(strict)
@@ -231,7 +239,9 @@ func TestOrderSurvivesLosses(t *testing.T) {
 }
 
 // A message that is refused for good leaves its seq to the next one where seqs must be contiguous.
-func TestRefusedMessageLeavesNoGap(t *testing.T) {
+func TestRefusedMessageLeavesNoGap(t *testing.T) { fleettest.Run(t, testRefusedMessageLeavesNoGap) }
+
+func testRefusedMessageLeavesNoGap(t *testing.T) {
 	f := clienttest.New(t, 1)
 	f.SetStrictSequence(true)
 	c := open(t, quick(f.Addrs()...))
@@ -249,7 +259,9 @@ func TestRefusedMessageLeavesNoGap(t *testing.T) {
 }
 
 // After a forced recovery the fleet asks producers to register again: a new epoch, and nothing stored twice.
-func TestProducerRegistersAgain(t *testing.T) {
+func TestProducerRegistersAgain(t *testing.T) { fleettest.Run(t, testProducerRegistersAgain) }
+
+func testProducerRegistersAgain(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	var epochs []uint64
 	f.SetHook(func(c clienttest.Call) clienttest.Fate {
@@ -276,7 +288,9 @@ func TestProducerRegistersAgain(t *testing.T) {
 }
 
 // A host that comes back on another port is found again through the hosts that know it; one at the same port by its seed.
-func TestReconnectAfterRestart(t *testing.T) {
+func TestReconnectAfterRestart(t *testing.T) { fleettest.Run(t, testReconnectAfterRestart) }
+
+func testReconnectAfterRestart(t *testing.T) {
 	f := fleetWithQueue(t, 2)
 	c := open(t, quick(f.Addrs()...))
 	ctx := within(t, clienttest.Patience)
@@ -302,7 +316,9 @@ func TestReconnectAfterRestart(t *testing.T) {
 }
 
 // The addresses of the fleet's hosts are learned from any of them.
-func TestLearnsTheFleet(t *testing.T) {
+func TestLearnsTheFleet(t *testing.T) { fleettest.Run(t, testLearnsTheFleet) }
+
+func testLearnsTheFleet(t *testing.T) {
 	f := fleetWithQueue(t, 3)
 	o := quick(f.Addr(2))
 	o.RefreshEvery = time.Hour
@@ -314,9 +330,11 @@ func TestLearnsTheFleet(t *testing.T) {
 }
 
 // One bad address among good ones costs nothing; none good is told apart from a refusal, and nothing outlives its deadline.
-func TestDeadlines(t *testing.T) {
+func TestDeadlines(t *testing.T) { fleettest.Run(t, testDeadlines) }
+
+func testDeadlines(t *testing.T) {
 	f := fleetWithQueue(t, 1)
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := network.Listen("127.0.0.1:0")
 	require.NoError(t, err)
 	dead := ln.Addr().String()
 	require.NoError(t, ln.Close())
@@ -365,7 +383,9 @@ func TestDeadlines(t *testing.T) {
 }
 
 // A settle whose answer is lost is an unknown outcome; an ack is repeated and found done.
-func TestSettleOutcomes(t *testing.T) {
+func TestSettleOutcomes(t *testing.T) { fleettest.Run(t, testSettleOutcomes) }
+
+func testSettleOutcomes(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	c := open(t, quick(f.Addrs()...))
 	ctx := within(t, clienttest.Patience)
@@ -407,7 +427,9 @@ func TestSettleOutcomes(t *testing.T) {
 }
 
 // A full buffer refuses or blocks, as asked, and has room again when answers come.
-func TestBufferIsBounded(t *testing.T) {
+func TestBufferIsBounded(t *testing.T) { fleettest.Run(t, testBufferIsBounded) }
+
+func testBufferIsBounded(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	gate := make(chan struct{})
 	f.SetHook(func(c clienttest.Call) clienttest.Fate {
@@ -446,7 +468,9 @@ func TestBufferIsBounded(t *testing.T) {
 }
 
 // Close answers what it can, says so about the rest, and leaves nothing running (goleak).
-func TestClose(t *testing.T) {
+func TestClose(t *testing.T) { fleettest.Run(t, testClose) }
+
+func testClose(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	c := open(t, quick(f.Addrs()...))
 	for _, m := range bodies(500) {
@@ -483,11 +507,9 @@ func TestOptionsAreChecked(t *testing.T) {
 }
 
 // A host that takes a publish and never answers holds it up for the first, short try only.
-func TestFrozenHostIsLeftSoon(t *testing.T) {
-	t.Parallel()
-	if testing.Short() {
-		t.Skip("waits for a try to time out")
-	}
+func TestFrozenHostIsLeftSoon(t *testing.T) { fleettest.Run(t, testFrozenHostIsLeftSoon) }
+
+func testFrozenHostIsLeftSoon(t *testing.T) {
 	f := fleetWithQueue(t, 2)
 	o := quick(f.Addrs()...)
 	o.PublishTimeout, o.AttemptTimeout = 2*time.Hour, time.Hour // any but the short try is one of an hour
@@ -506,7 +528,9 @@ func TestFrozenHostIsLeftSoon(t *testing.T) {
 }
 
 // A home that moves while it settles leaves receipts that are good at the next one: they are taken there.
-func TestSettleFollowsAMovedHome(t *testing.T) {
+func TestSettleFollowsAMovedHome(t *testing.T) { fleettest.Run(t, testSettleFollowsAMovedHome) }
+
+func testSettleFollowsAMovedHome(t *testing.T) {
 	f := fleetWithQueue(t, 2)
 	c := open(t, quick(f.Addrs()...))
 	_, err := c.Publish(within(t, clienttest.Patience), "q", bodies(5)...)
@@ -537,7 +561,9 @@ func TestSettleFollowsAMovedHome(t *testing.T) {
 }
 
 // Publishes that never left are not of unknown outcome: the fleet goes away after it was found, before the first publish.
-func TestUnsentIsNotUnknown(t *testing.T) {
+func TestUnsentIsNotUnknown(t *testing.T) { fleettest.Run(t, testUnsentIsNotUnknown) }
+
+func testUnsentIsNotUnknown(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	c := open(t, quick(f.Addrs()...))
 	_, err := c.Publish(within(t, clienttest.Patience), "q", bodies(1)...)
@@ -552,6 +578,10 @@ func TestUnsentIsNotUnknown(t *testing.T) {
 // A producer id of the caller's stays in the epoch that the caller gave: the next one is the next process's, whose messages
 // would be taken for repeats of these.
 func TestFixedProducerKeepsItsEpoch(t *testing.T) {
+	fleettest.Run(t, testFixedProducerKeepsItsEpoch)
+}
+
+func testFixedProducerKeepsItsEpoch(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	o := quick(f.Addrs()...)
 	o.ProducerID, o.ProducerEpoch = 7, 5

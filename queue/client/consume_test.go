@@ -10,13 +10,16 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/clienttest"
 	"github.com/tierq/tierq/queue/code"
 )
 
 // Two consumers work a queue off while the home moves and answers get lost: every message is handled, all are acked.
-func TestConsumeFollowsTheHome(t *testing.T) {
+func TestConsumeFollowsTheHome(t *testing.T) { fleettest.Run(t, testConsumeFollowsTheHome) }
+
+func testConsumeFollowsTheHome(t *testing.T) {
 	f := fleetWithQueue(t, 3)
 	c := open(t, quick(f.Addrs()...))
 	ctx, stop := context.WithCancel(within(t, clienttest.Patience))
@@ -58,7 +61,9 @@ func TestConsumeFollowsTheHome(t *testing.T) {
 }
 
 // What a handler returns decides what becomes of the message.
-func TestHandlerOutcomes(t *testing.T) {
+func TestHandlerOutcomes(t *testing.T) { fleettest.Run(t, testHandlerOutcomes) }
+
+func testHandlerOutcomes(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	c := open(t, quick(f.Addrs()...))
 	ctx, stop := context.WithCancel(within(t, clienttest.Patience))
@@ -107,7 +112,9 @@ func TestHandlerOutcomes(t *testing.T) {
 }
 
 // Stopping lets the running handler finish and be acked, and gives back what no handler has seen.
-func TestConsumeStopsClean(t *testing.T) {
+func TestConsumeStopsClean(t *testing.T) { fleettest.Run(t, testConsumeStopsClean) }
+
+func testConsumeStopsClean(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	c := open(t, quick(f.Addrs()...))
 	ctx, stop := context.WithCancel(within(t, clienttest.Patience))
@@ -135,7 +142,9 @@ func TestConsumeStopsClean(t *testing.T) {
 }
 
 // A lease is lengthened under a slow handler; when it is lost all the same, the handler's context ends.
-func TestLeaseUnderHandler(t *testing.T) {
+func TestLeaseUnderHandler(t *testing.T) { fleettest.Run(t, testLeaseUnderHandler) }
+
+func testLeaseUnderHandler(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	o := quick(f.Addrs()...)
 	clock := newSteppedClock()
@@ -164,7 +173,9 @@ func TestLeaseUnderHandler(t *testing.T) {
 }
 
 // Consume ends with the reason when there is nothing to go on with, and at its client's close.
-func TestConsumeEnds(t *testing.T) {
+func TestConsumeEnds(t *testing.T) { fleettest.Run(t, testConsumeEnds) }
+
+func testConsumeEnds(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	c := open(t, quick(f.Addrs()...))
 	h := func(context.Context, *client.Delivery) error { return nil }
@@ -199,7 +210,9 @@ func (c *steppedClock) After(d time.Duration) <-chan time.Time {
 func (c *steppedClock) fire() { c.steps <- time.Now() }
 
 // A settle that the stream answered with an unknown outcome stays unknown when the call that follows is refused.
-func TestUnknownSettleStaysUnknown(t *testing.T) {
+func TestUnknownSettleStaysUnknown(t *testing.T) { fleettest.Run(t, testUnknownSettleStaysUnknown) }
+
+func testUnknownSettleStaysUnknown(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	c := open(t, quick(f.Addrs()...))
 	ctx, stop := context.WithCancel(within(t, clienttest.Patience))
@@ -224,7 +237,9 @@ func TestUnknownSettleStaysUnknown(t *testing.T) {
 }
 
 // A home that refuses and knows no other is not the one to ask next: it may be cut off from those that know.
-func TestRefusingHomeIsLeft(t *testing.T) {
+func TestRefusingHomeIsLeft(t *testing.T) { fleettest.Run(t, testRefusingHomeIsLeft) }
+
+func testRefusingHomeIsLeft(t *testing.T) {
 	f := fleetWithQueue(t, 2)
 	c := open(t, quick(f.Addrs()...))
 	ctx, stop := context.WithCancel(within(t, clienttest.Patience))
@@ -264,7 +279,9 @@ func TestRefusingHomeIsLeft(t *testing.T) {
 }
 
 // A stop does not wait long for a fleet that takes no release: all that is queued shares one DrainTimeout.
-func TestConsumeStopsWithoutFleet(t *testing.T) {
+func TestConsumeStopsWithoutFleet(t *testing.T) { fleettest.Run(t, testConsumeStopsWithoutFleet) }
+
+func testConsumeStopsWithoutFleet(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	c := open(t, quick(f.Addrs()...))
 	ctx, stop := context.WithCancel(within(t, clienttest.Patience))
@@ -291,6 +308,10 @@ func TestConsumeStopsWithoutFleet(t *testing.T) {
 
 // An extend that is not answered does not hold up those of other homes.
 func TestExtendsDoNotWaitForEachOther(t *testing.T) {
+	fleettest.Run(t, testExtendsDoNotWaitForEachOther)
+}
+
+func testExtendsDoNotWaitForEachOther(t *testing.T) {
 	f := partitioned(t, 2)
 	o := quick(f.Addrs()...)
 	clock := newSteppedClock()
@@ -329,7 +350,10 @@ func TestExtendsDoNotWaitForEachOther(t *testing.T) {
 }
 
 func TestConsumeOutlastsAHomeThatCannotRead(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testConsumeOutlastsAHomeThatCannotRead)
+}
+
+func testConsumeOutlastsAHomeThatCannotRead(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	c := open(t, quick(f.Addrs()...))
 	ctx, stop := context.WithCancel(within(t, clienttest.Patience))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/client"
@@ -31,7 +31,9 @@ func writes(f *clienttest.Fleet) (n int) {
 	return n
 }
 
-func TestEnsureSendsEveryField(t *testing.T) {
+func TestEnsureSendsEveryField(t *testing.T) { fleettest.Run(t, testEnsureSendsEveryField) }
+
+func testEnsureSendsEveryField(t *testing.T) {
 	f := clienttest.New(t, 1)
 	c, ctx := open(t, quick(f.Addrs()...)), within(t, clienttest.Patience)
 	const ms = time.Millisecond
@@ -61,6 +63,10 @@ func TestEnsureSendsEveryField(t *testing.T) {
 }
 
 func TestEnsureChangesOnceAndOnlyWhatIsNamed(t *testing.T) {
+	fleettest.Run(t, testEnsureChangesOnceAndOnlyWhatIsNamed)
+}
+
+func testEnsureChangesOnceAndOnlyWhatIsNamed(t *testing.T) {
 	f := clienttest.New(t, 2)
 	c, ctx := open(t, quick(f.Addrs()...)), within(t, clienttest.Patience)
 	require.NoError(t, c.EnsureQueue(ctx, "q2", client.QueueSpec{KeyOrder: true}), "q is a prefix of this name")
@@ -93,6 +99,10 @@ func TestEnsureChangesOnceAndOnlyWhatIsNamed(t *testing.T) {
 }
 
 func TestEnsureLooksAgainAfterALostAnswer(t *testing.T) {
+	fleettest.Run(t, testEnsureLooksAgainAfterALostAnswer)
+}
+
+func testEnsureLooksAgainAfterALostAnswer(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	c, ctx := open(t, quick(f.Addrs()...)), within(t, clienttest.Patience)
 	f.SetHook(func(call clienttest.Call) clienttest.Fate {
@@ -105,7 +115,9 @@ func TestEnsureLooksAgainAfterALostAnswer(t *testing.T) {
 	require.Equal(t, 2, f.Calls("ConfigureGroup"))
 }
 
-func TestEnsureRefusals(t *testing.T) {
+func TestEnsureRefusals(t *testing.T) { fleettest.Run(t, testEnsureRefusals) }
+
+func testEnsureRefusals(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	c, ctx := open(t, quick(f.Addrs()...)), within(t, clienttest.Patience)
 	refused := func(err error, want code.Code, text string) {
@@ -161,11 +173,10 @@ func TestEnsureComparesTheGroupThatACreateAnswers(t *testing.T) {
 			changed.Store(r.Config)
 			return &tierqv1.ConfigureGroupResponse{Group: &tierqv1.Group{Name: "g", Config: r.Config}}
 		})
-	host := httptest.NewUnstartedServer(mux)
+	host := fleettest.NewServer(t, mux)
 	host.Config.Protocols = new(http.Protocols)
 	host.Config.Protocols.SetUnencryptedHTTP2(true)
 	host.Start()
-	t.Cleanup(host.Close)
 
 	c := open(t, quick(host.Listener.Addr().String()))
 	require.NoError(t, c.EnsureGroup(within(t, clienttest.Patience), "q", "g", client.GroupSpec{MaxAttempts: 2}))
@@ -180,6 +191,10 @@ func stub[Req, Res any](mux *http.ServeMux, procedure string, answer func(*Req) 
 }
 
 func TestEnsureNarrowsAFilterOnlyIfAsked(t *testing.T) {
+	fleettest.Run(t, testEnsureNarrowsAFilterOnlyIfAsked)
+}
+
+func testEnsureNarrowsAFilterOnlyIfAsked(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	c, ctx := open(t, quick(f.Addrs()...)), within(t, clienttest.Patience)
 	ensure := func(clause string, replace bool) []string {

@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"testing"
 	"time"
 
@@ -14,6 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 )
@@ -109,11 +110,11 @@ func BenchmarkWholeMessages(b *testing.B) {
 	p.SetUnencryptedHTTP2(true)
 	mux := http.NewServeMux()
 	mux.Handle(tierqv1connect.NewStreamServiceHandler(quickHost{}))
-	srv := httptest.NewUnstartedServer(mux)
+	srv := fleettest.NewServer(b, mux)
 	srv.Config.Protocols = p
 	srv.Start()
 	defer srv.Close()
-	tr := &http.Transport{Protocols: p}
+	tr := &http.Transport{DialContext: network.DialHTTP, Protocols: p}
 	defer tr.CloseIdleConnections()
 	hc := &http.Client{Transport: tr}
 	for _, way := range []struct {

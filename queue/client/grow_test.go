@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/clienttest"
 )
@@ -22,7 +23,6 @@ func (hastyClock) After(d time.Duration) <-chan time.Time { return time.After(d 
 // A consumer and a producer that run while their queue grows come to use the new partitions, and never hold more than they may: at once
 // if hosts tell of them in their answers, with the next look half a minute later if not.
 func TestQueueGrowsUnderConsumer(t *testing.T) {
-	t.Parallel()
 	for name, c := range map[string]struct {
 		clock          client.Clock // nil: it takes half a minute
 		hints, streams bool
@@ -31,8 +31,7 @@ func TestQueueGrowsUnderConsumer(t *testing.T) {
 		"told by calls":   {nil, true, false},
 		"not told":        {hastyClock{}, false, true},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		fleettest.Case(t, name, func(t *testing.T) {
 			f := partitioned(t, 1)
 			f.SetGrowthHints(c.hints)
 			f.SetStreams(c.streams)
@@ -42,7 +41,9 @@ func TestQueueGrowsUnderConsumer(t *testing.T) {
 }
 
 // A consumer hears of new partitions without a message.
-func TestIdleConsumerHearsOfGrowth(t *testing.T) {
+func TestIdleConsumerHearsOfGrowth(t *testing.T) { fleettest.Run(t, testIdleConsumerHearsOfGrowth) }
+
+func testIdleConsumerHearsOfGrowth(t *testing.T) {
 	f := partitioned(t, 1)
 	f.SetStreams(true)
 	c := open(t, quick(f.Addrs()...))
@@ -81,6 +82,10 @@ func (c lookClock) After(d time.Duration) <-chan time.Time {
 }
 
 func TestConsumerAsksForGrowthOnlyIfNoStreamTells(t *testing.T) {
+	fleettest.Run(t, testConsumerAsksForGrowthOnlyIfNoStreamTells)
+}
+
+func testConsumerAsksForGrowthOnlyIfNoStreamTells(t *testing.T) {
 	for _, tells := range []bool{true, false} {
 		f := partitioned(t, 1)
 		f.SetStreams(true)

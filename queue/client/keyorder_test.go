@@ -17,6 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/node/nodetest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -27,7 +29,7 @@ import (
 func proxied(t *testing.T, h *nodetest.Fleet, edit func(*http.Request) *http.Response) client.Options {
 	protocols := new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)
-	direct := &http.Transport{Protocols: protocols}
+	direct := &http.Transport{DialContext: network.DialHTTP, Protocols: protocols}
 	t.Cleanup(direct.CloseIdleConnections)
 	o := quick(h.Addrs...)
 	o.HTTPClient = &http.Client{Transport: roundTripper(func(r *http.Request) (*http.Response, error) {
@@ -114,7 +116,10 @@ func next[T any](t *testing.T, values <-chan T) (v T) {
 }
 
 func TestKeyBatchesReachHandlersInOrder(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testKeyBatchesReachHandlersInOrder)
+}
+
+func testKeyBatchesReachHandlersInOrder(t *testing.T) {
 	h := nodetest.New(t)
 	hosts := map[string]func(*http.Request) *http.Response{
 		"streams": unchanged, "older": asOlderHost, "polls": withoutStreams,
@@ -162,8 +167,9 @@ func TestKeyBatchesReachHandlersInOrder(t *testing.T) {
 
 // Key order must not cost concurrency: a long key leaves the other handlers to other keys, and without key order a key
 // means nothing to the client.
-func TestKeysLeaveNoHandlerIdle(t *testing.T) {
-	t.Parallel()
+func TestKeysLeaveNoHandlerIdle(t *testing.T) { fleettest.Run(t, testKeysLeaveNoHandlerIdle) }
+
+func testKeysLeaveNoHandlerIdle(t *testing.T) {
 	h := nodetest.New(t)
 	declare(t, h, "ordered", client.QueueSpec{KeyOrder: true}, client.GroupSpec{KeyBatches: true})
 	sendKeyed(t, h, "ordered", 20, "a", "b", "c", "d")

@@ -13,6 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/network"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/clienttest"
@@ -46,7 +48,9 @@ func keyed(n int) []client.Message {
 }
 
 // Keys decide, dedup ids where there is no key, and what has neither takes turns whole.
-func TestPlacing(t *testing.T) {
+func TestPlacing(t *testing.T) { fleettest.Run(t, testPlacing) }
+
+func testPlacing(t *testing.T) {
 	f := partitioned(t, 4)
 	c := open(t, quick(f.Addrs()...))
 	ctx := within(t, clienttest.Patience)
@@ -119,12 +123,10 @@ func onlyAllIfShort(t *testing.T, name string) {
 // Connections break at every point of a publish stream, leaders move, and every message is stored once, those of a key in
 // order, whether the queue demands contiguous seqs or the producer alone.
 func TestPublishStreamBreaks(t *testing.T) {
-	t.Parallel()
 	for _, strict := range []bool{false, true} {
 		for name, kinds := range map[string][]string{"streams": {"PublishStream"}, "publishes": {"Publish"}, "all": {"PublishStream", "Publish", "LocateQueue"}} {
-			t.Run(fmt.Sprintf("%s strict=%v", name, strict), func(t *testing.T) {
+			fleettest.Case(t, fmt.Sprintf("%s strict=%v", name, strict), func(t *testing.T) {
 				onlyAllIfShort(t, name)
-				t.Parallel()
 				f := partitioned(t, 4)
 				f.SetStrictSequence(strict)
 				o := quick(f.Addrs()...)
@@ -160,7 +162,9 @@ func TestPublishStreamBreaks(t *testing.T) {
 }
 
 // Several requests of one producer are in flight, in order.
-func TestPublishPipeline(t *testing.T) {
+func TestPublishPipeline(t *testing.T) { fleettest.Run(t, testPublishPipeline) }
+
+func testPublishPipeline(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	o := quick(f.Addrs()...)
 	o.MaxBatchMessages = 1
@@ -185,12 +189,12 @@ func TestPublishPipeline(t *testing.T) {
 }
 
 // TestKeylessSpreadWhileFilling: messages without a key fill the requests of all partitions side by side, not those of the slowest.
-func TestKeylessSpreadWhileFilling(t *testing.T) {
+func TestKeylessSpreadWhileFilling(t *testing.T) { fleettest.Run(t, testKeylessSpreadWhileFilling) }
+
+func testKeylessSpreadWhileFilling(t *testing.T) {
 	f := partitioned(t, 3)
 	f.SetServed(time.Hour) // near
-	o := quick(f.Addrs()...)
-	o.AttemptTimeout = clienttest.Patience
-	c := open(t, o)
+	c := open(t, quick(f.Addrs()...))
 	ctx := within(t, clienttest.Patience)
 	for range 9 {
 		_, err := c.Publish(ctx, "q", client.Message{Body: []byte("known")})
@@ -218,12 +222,12 @@ func TestWithoutStreams(t *testing.T) {
 	for name, set := range map[string]func(*clienttest.Fleet, *client.Options){
 		"not offered": func(f *clienttest.Fleet, _ *client.Options) { f.SetStreams(false) },
 		"HTTP/1.1": func(_ *clienttest.Fleet, o *client.Options) {
-			tr := &http.Transport{}
+			tr := &http.Transport{DialContext: network.DialHTTP}
 			t.Cleanup(tr.CloseIdleConnections)
 			o.HTTPClient = &http.Client{Transport: tr}
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		fleettest.Case(t, name, func(t *testing.T) {
 			f := partitioned(t, 4)
 			o := quick(f.Addrs()...)
 			set(f, &o)
@@ -260,7 +264,7 @@ func TestConsumeStreamBreaks(t *testing.T) {
 	for name, kinds := range map[string][]string{
 		"connects": {"Consume"}, "pushes": {"Push"}, "acks": {"Ack"}, "all": {"Consume", "Push", "Ack", "Nack", "Extend"},
 	} {
-		t.Run(name, func(t *testing.T) {
+		fleettest.Case(t, name, func(t *testing.T) {
 			onlyAllIfShort(t, name)
 			f := partitioned(t, 4)
 			c := open(t, quick(f.Addrs()...))
@@ -343,6 +347,10 @@ func TestConsumeStreamBreaks(t *testing.T) {
 
 // A reconnect does not hand out what the window holds already, and the window opens again as that is done with.
 func TestConsumeCreditOverReconnect(t *testing.T) {
+	fleettest.Run(t, testConsumeCreditOverReconnect)
+}
+
+func testConsumeCreditOverReconnect(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	c := open(t, quick(f.Addrs()...))
 	ctx, stop := context.WithCancel(within(t, clienttest.Patience))
@@ -377,7 +385,9 @@ func TestConsumeCreditOverReconnect(t *testing.T) {
 }
 
 // A receive that names no partition goes from home to home.
-func TestReceiveGoesAround(t *testing.T) {
+func TestReceiveGoesAround(t *testing.T) { fleettest.Run(t, testReceiveGoesAround) }
+
+func testReceiveGoesAround(t *testing.T) {
 	f := partitioned(t, 4)
 	c := open(t, quick(f.Addrs()...))
 	ctx := within(t, clienttest.Patience)
@@ -398,12 +408,9 @@ func TestReceiveGoesAround(t *testing.T) {
 // returned.
 func TestReceiveAroundKeepsLateAnswers(t *testing.T) {
 	for name, wait := range map[string]time.Duration{"waiting": time.Hour, "returned": client.NoWait} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		fleettest.Case(t, name, func(t *testing.T) {
 			f := partitioned(t, 2)
-			o := quick(f.Addrs()...)
-			o.AttemptTimeout = clienttest.Patience
-			c, ctx := open(t, o), within(t, clienttest.Patience)
+			c, ctx := open(t, quick(f.Addrs()...)), within(t, clienttest.Patience)
 			_, err := c.Publish(ctx, "q", client.Message{Body: []byte("x")})
 			require.NoError(t, err)
 			slow := uint64(slices.IndexFunc(f.PartitionBodies("q"), func(in []string) bool { return len(in) > 0 })) + 2
@@ -436,7 +443,9 @@ func TestReceiveAroundKeepsLateAnswers(t *testing.T) {
 }
 
 // Homes that refuse a receive at once are asked again after a pause, not at full speed.
-func TestReceiveAroundPauses(t *testing.T) {
+func TestReceiveAroundPauses(t *testing.T) { fleettest.Run(t, testReceiveAroundPauses) }
+
+func testReceiveAroundPauses(t *testing.T) {
 	f := partitioned(t, 2)
 	o := quick(f.Addrs()...)
 	o.RetryBase, o.RetryCap, o.Rand = 100*time.Millisecond, 100*time.Millisecond, func() float64 { return 0.9 }
@@ -455,10 +464,8 @@ func TestReceiveAroundPauses(t *testing.T) {
 // What may be in flight goes where the messages are, and is never exceeded in the sum: also with all messages in one partition,
 // and with fewer in flight than partitions.
 func TestInFlightGoesWhereTheMessagesAre(t *testing.T) {
-	t.Parallel()
 	for name, c := range map[string]struct{ inFlight, most int }{"more than partitions": {16, 13}, "fewer": {2, 2}, "one": {1, 1}} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		fleettest.Case(t, name, func(t *testing.T) {
 			f := partitioned(t, 4)
 			cl := open(t, quick(f.Addrs()...))
 			ctx := within(t, clienttest.Patience)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client/clienttest"
 )
@@ -88,7 +89,7 @@ func TestSmallRequestsFill(t *testing.T) {
 		"far":                 {time.Microsecond, 0, 20, 7},
 		"does not say":        {0, 0, 20, 7},
 	} {
-		t.Run(name, func(t *testing.T) {
+		fleettest.Case(t, name, func(t *testing.T) {
 			f := clienttest.New(t, 1)
 			f.SetServed(row.served)
 			c, ctx := publisher(t, f, Options{MaxBatchMessages: row.batch})
@@ -125,11 +126,13 @@ func TestSmallRequestsFill(t *testing.T) {
 
 // TestFirstOfASequence: the first request of a producer is lost on its way, time after time, while more is published. What follows it is not
 // stored before it: whoever does not know the producer would take any seq for its first.
-func TestFirstOfASequence(t *testing.T) {
+func TestFirstOfASequence(t *testing.T) { fleettest.Run(t, testFirstOfASequence) }
+
+func testFirstOfASequence(t *testing.T) {
 	for range 5 {
 		f := clienttest.New(t, 1)
 		c, err := New(Options{
-			Addrs: f.Addrs(), RefreshEvery: -1, AttemptTimeout: clienttest.Patience, PublishTimeout: clienttest.Patience,
+			Addrs: f.Addrs(), RefreshEvery: -1,
 			RetryBase: time.Millisecond, RetryCap: 10 * time.Millisecond, ReconnectBase: time.Millisecond, ReconnectCap: 10 * time.Millisecond,
 		})
 		require.NoError(t, err)
@@ -153,7 +156,9 @@ func TestFirstOfASequence(t *testing.T) {
 }
 
 // TestForgottenProducer: a partition that may have forgotten the producer gets one request, as one that never knew it.
-func TestForgottenProducer(t *testing.T) {
+func TestForgottenProducer(t *testing.T) { fleettest.Run(t, testForgottenProducer) }
+
+func testForgottenProducer(t *testing.T) {
 	f := clienttest.New(t, 1)
 	c, _ := publisher(t, f, Options{})
 	s := c.knownStream(streamKey{queue: "q"})
@@ -172,7 +177,7 @@ func TestForgottenProducer(t *testing.T) {
 // publisher is a client that has published one message to the new queue q.
 func publisher(t *testing.T, f *clienttest.Fleet, o Options) (*Client, context.Context) {
 	t.Helper()
-	o.Addrs, o.RefreshEvery, o.AttemptTimeout, o.PublishTimeout = f.Addrs(), -1, clienttest.Patience, clienttest.Patience
+	o.Addrs, o.RefreshEvery = f.Addrs(), -1
 	c, err := New(o)
 	require.NoError(t, err)
 	ctx, cancel := context.WithTimeout(context.Background(), clienttest.Patience)
@@ -188,7 +193,9 @@ func publisher(t *testing.T, f *clienttest.Fleet, o Options) (*Client, context.C
 }
 
 // TestNothingWaitsForWhatHangs: a request that takes much longer than those before it holds the next ones back no more.
-func TestNothingWaitsForWhatHangs(t *testing.T) {
+func TestNothingWaitsForWhatHangs(t *testing.T) { fleettest.Run(t, testNothingWaitsForWhatHangs) }
+
+func testNothingWaitsForWhatHangs(t *testing.T) {
 	f := clienttest.New(t, 1)
 	c, ctx := publisher(t, f, Options{})
 	s := c.knownStream(streamKey{queue: "q"})

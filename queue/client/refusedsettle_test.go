@@ -12,13 +12,15 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/nodetest"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
 )
 
-func TestLongNackAfter(t *testing.T) {
-	t.Parallel()
+func TestLongNackAfter(t *testing.T) { fleettest.Run(t, testLongNackAfter) }
+
+func testLongNackAfter(t *testing.T) {
 	const day = 24 * time.Hour
 	h := nodetest.New(t)
 	for name, c := range map[string]struct{ limit, asked, want time.Duration }{
@@ -68,6 +70,10 @@ func (l lines) Write(p []byte) (int, error) {
 }
 
 func TestARefusedSettleReachesTheStandardLog(t *testing.T) {
+	fleettest.Run(t, testARefusedSettleReachesTheStandardLog)
+}
+
+func testARefusedSettleReachesTheStandardLog(t *testing.T) {
 	h := nodetest.New(t)
 	declare(t, h, "q", client.QueueSpec{}, client.GroupSpec{MaxAttempts: 1})
 	sendKeyed(t, h, "q", 1, "")

@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/clienttest"
@@ -62,6 +63,10 @@ func consumeOneMessage(t *testing.T, c *client.Client) error {
 }
 
 func TestFixedTokenThatHasExpiredIsFinal(t *testing.T) {
+	fleettest.Run(t, testFixedTokenThatHasExpiredIsFinal)
+}
+
+func testFixedTokenThatHasExpiredIsFinal(t *testing.T) {
 	door, o := behindDoor(t, code.TokenExpired)
 	c := open(t, o)
 	_, listing := c.ListQueues(t.Context(), "")
@@ -74,7 +79,10 @@ func TestFixedTokenThatHasExpiredIsFinal(t *testing.T) {
 }
 
 func TestCallsOutlastATokenSourceThatIsDown(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testCallsOutlastATokenSourceThatIsDown)
+}
+
+func testCallsOutlastATokenSourceThatIsDown(t *testing.T) {
 	for _, refusal := range []code.Code{code.TokenExpired, code.AuthFailed} {
 		door, o := behindDoor(t, refusal)
 		core, logged := observer.New(zap.DebugLevel)
@@ -99,6 +107,10 @@ func TestCallsOutlastATokenSourceThatIsDown(t *testing.T) {
 }
 
 func TestTokenSourceThatNoHostKnowsIsFinal(t *testing.T) {
+	fleettest.Run(t, testTokenSourceThatNoHostKnowsIsFinal)
+}
+
+func testTokenSourceThatNoHostKnowsIsFinal(t *testing.T) {
 	_, o := behindDoor(t, code.AuthFailed)
 	o.TokenSource = func(context.Context) (string, error) { return "wrong", nil }
 	err := consumeOneMessage(t, open(t, o))
@@ -106,8 +118,9 @@ func TestTokenSourceThatNoHostKnowsIsFinal(t *testing.T) {
 	require.ErrorIs(t, err, client.ErrTokenRefused)
 }
 
-func TestTokenFile(t *testing.T) {
-	t.Parallel()
+func TestTokenFile(t *testing.T) { fleettest.Run(t, testTokenFile) }
+
+func testTokenFile(t *testing.T) {
 	door, o := behindDoor(t, code.TokenExpired)
 	path := filepath.Join(t.TempDir(), "token")
 	o.Token, o.TokenSource, o.FailFast = "", client.TokenFile(path), true
@@ -131,6 +144,10 @@ func TestTokenFile(t *testing.T) {
 }
 
 func TestNotPermittedFailsOnlyItsQueue(t *testing.T) {
+	fleettest.Run(t, testNotPermittedFailsOnlyItsQueue)
+}
+
+func testNotPermittedFailsOnlyItsQueue(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	c := open(t, quick(f.Addrs()...))
 	_, err := c.CreateQueue(t.Context(), &tierqv1.CreateQueueRequest{Name: "foreign"})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/clienttest"
@@ -18,7 +19,7 @@ import (
 // A partition that hangs holds up no other one. A host that answers in order needs a stream for each to that end.
 func TestPartitionsShareAStream(t *testing.T) {
 	for inOrder, streams := range map[bool]int{false: 1, true: 4} {
-		t.Run(fmt.Sprint("in order: ", inOrder), func(t *testing.T) {
+		fleettest.Case(t, fmt.Sprint("in order: ", inOrder), func(t *testing.T) {
 			f := clienttest.New(t, 1)
 			f.SetAnswersInOrder(inOrder)
 			c, ctx := open(t, quick(f.Addrs()...)), within(t, clienttest.Patience)
@@ -47,24 +48,24 @@ func TestPartitionsShareAStream(t *testing.T) {
 			_, err := hanging.Wait(ctx)
 			require.NoError(t, err)
 			require.Equal(t, []string{"a", "held"}, f.Bodies("a"))
-			if f.Calls("Publish") == 6 { // On a starved machine a try may run out, and its repeat opens another stream.
-				require.Equal(t, streams, f.Calls("PublishStream"))
-			}
+			require.Equal(t, 6, f.Calls("Publish"))
+			require.Equal(t, streams, f.Calls("PublishStream"))
 		})
 	}
 }
 
 // Whatever ends a direct try, the repeat has the same seq, and the caller learns the right effect.
 func TestDirectTryGoesOn(t *testing.T) {
-	t.Parallel()
 	for name, fate := range map[string]clienttest.Fate{
 		"refused":      {Err: &code.Error{Code: code.NoLeader, Effect: code.EffectNone}},
 		"request lost": {LoseRequest: true},
 		"answer lost":  {LoseAnswer: true},
-		"no answer":    {Hold: make(chan struct{}), LoseRequest: true},
+		"no answer":    {LoseRequest: true},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		fleettest.Case(t, name, func(t *testing.T) {
+			if name == "no answer" {
+				fate.Hold = make(chan struct{}) // A channel from outside would stop the fake clock.
+			}
 			f := fleetWithQueue(t, 1)
 			c, ctx := open(t, quick(f.Addrs()...)), within(t, clienttest.Patience)
 			_, err := c.Publish(ctx, "q", client.Message{Body: []byte("first")})
@@ -86,6 +87,10 @@ func TestDirectTryGoesOn(t *testing.T) {
 }
 
 func TestDirectTryThatIsGivenUpIsUnknown(t *testing.T) {
+	fleettest.Run(t, testDirectTryThatIsGivenUpIsUnknown)
+}
+
+func testDirectTryThatIsGivenUpIsUnknown(t *testing.T) {
 	for _, by := range []string{"the caller", "Close"} {
 		f := fleetWithQueue(t, 1)
 		c := open(t, quick(f.Addrs()...))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/nodetest"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/code"
@@ -32,7 +33,10 @@ func requireUntouched(t *testing.T, h *nodetest.Fleet, queue string, n int) {
 var oneAttempt = client.GroupSpec{MaxAttempts: 1, Lease: time.Hour}
 
 func TestAnInterruptedHandlerCostsNoAttempt(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testAnInterruptedHandlerCostsNoAttempt)
+}
+
+func testAnInterruptedHandlerCostsNoAttempt(t *testing.T) {
 	h := nodetest.New(t)
 	untilInterrupted := func(ctx, _ context.Context) error { <-ctx.Done(); return ctx.Err() }
 	untilStopped := func(_, ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
@@ -98,7 +102,10 @@ func (a heldAnswer) Read(p []byte) (int, error) {
 }
 
 func TestMessagesOnTheirWayAtAStopCostNoAttempt(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testMessagesOnTheirWayAtAStopCostNoAttempt)
+}
+
+func testMessagesOnTheirWayAtAStopCostNoAttempt(t *testing.T) {
 	h := nodetest.New(t)
 	for call, edit := range map[string]func(*http.Request) *http.Response{
 		"Consume": unchanged, "Receive": withoutStreams,
@@ -126,7 +133,10 @@ func TestMessagesOnTheirWayAtAStopCostNoAttempt(t *testing.T) {
 }
 
 func TestAStopFreesThePlaceOfTheActiveConsumer(t *testing.T) {
-	t.Parallel()
+	fleettest.Run(t, testAStopFreesThePlaceOfTheActiveConsumer)
+}
+
+func testAStopFreesThePlaceOfTheActiveConsumer(t *testing.T) {
 	h := nodetest.NewFleet(t)
 	forwarded := quick(h.Addr)
 	forwarded.Forward = true

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client/clienttest"
 	"github.com/tierq/tierq/queue/code"
@@ -14,6 +15,10 @@ import (
 
 // An atomic publish that was lost with its stream, and whose repeat comes before that of the publish ahead of it, goes again.
 func TestLostAtomicPublishGoesAgainAfterGap(t *testing.T) {
+	fleettest.Run(t, testLostAtomicPublishGoesAgainAfterGap)
+}
+
+func testLostAtomicPublishGoesAgainAfterGap(t *testing.T) {
 	f := clienttest.New(t, 1)
 	c, err := New(Options{Addrs: f.Addrs(), RefreshEvery: -1, ReconnectBase: time.Millisecond, RetryBase: time.Millisecond, RetryCap: 5 * time.Millisecond})
 	require.NoError(t, err)

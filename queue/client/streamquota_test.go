@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"net/http/httptest"
 	"sync/atomic"
 	"testing"
 
 	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/queue/code"
@@ -37,7 +37,7 @@ func TestPublishGoesByCallsAtTheQuotaOfStreams(t *testing.T) {
 		func(context.Context, *tierqv1.LocateQueueRequest) (*tierqv1.LocateQueueResponse, error) {
 			return &tierqv1.LocateQueueResponse{Id: 1, Partitions: []*tierqv1.Partition{{}}}, nil
 		}))
-	s := httptest.NewUnstartedServer(mux)
+	s := fleettest.NewServer(t, mux)
 	s.Config.Protocols = new(http.Protocols)
 	s.Config.Protocols.SetUnencryptedHTTP2(true)
 	s.Start()

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"net"
 	"net/http"
 	"net/http/httptrace"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/network"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client/clienttest"
 	"github.com/tierq/tierq/queue/code"
@@ -19,7 +19,7 @@ import (
 // deafHost accepts every stream and reads nothing of it, so that flow control holds its senders up.
 func deafHost(t *testing.T) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := network.Listen("127.0.0.1:0")
 	require.NoError(t, err)
 	p := new(http.Protocols)
 	p.SetUnencryptedHTTP2(true)

@@ -9,13 +9,16 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/clienttest"
 	"github.com/tierq/tierq/queue/code"
 )
 
 // A handler's error may be any bytes and of any length; what it asks for happens all the same.
-func TestReasonsOfHandlers(t *testing.T) {
+func TestReasonsOfHandlers(t *testing.T) { fleettest.Run(t, testReasonsOfHandlers) }
+
+func testReasonsOfHandlers(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	c := open(t, quick(f.Addrs()...))
 	ctx, stop := context.WithCancel(within(t, clienttest.Patience))
@@ -58,7 +61,9 @@ func TestReasonsOfHandlers(t *testing.T) {
 }
 
 // What cannot be sent is refused at once, and holds up nothing else.
-func TestNamesThatAreNoText(t *testing.T) {
+func TestNamesThatAreNoText(t *testing.T) { fleettest.Run(t, testNamesThatAreNoText) }
+
+func testNamesThatAreNoText(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	c := open(t, quick(f.Addrs()...))
 	ctx := within(t, clienttest.Patience)

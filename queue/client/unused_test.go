@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client/clienttest"
 )
@@ -19,7 +20,9 @@ type leapingClock struct{ ahead atomic.Int64 }
 func (c *leapingClock) Now() time.Time                         { return time.Now().Add(time.Duration(c.ahead.Load())) }
 func (c *leapingClock) After(d time.Duration) <-chan time.Time { return time.After(d) }
 
-func TestUnusedQueuesAreForgotten(t *testing.T) {
+func TestUnusedQueuesAreForgotten(t *testing.T) { fleettest.Run(t, testUnusedQueuesAreForgotten) }
+
+func testUnusedQueuesAreForgotten(t *testing.T) {
 	for producer, streams := range map[uint64]int{0: 3, 7: 5} {
 		f, clock := clienttest.New(t, 1), &leapingClock{}
 		c, ctx := publisher(t, f, Options{Clock: clock, ProducerID: producer})

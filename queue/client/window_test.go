@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/clienttest"
 )
@@ -26,7 +27,9 @@ func consumeInto(ctx context.Context, t *testing.T, c *client.Client, o client.C
 
 // By default a quick handler has up to 256 messages fetched for it. When it gets stuck they are given back, uncounted, and
 // another consumer has them at once.
-func TestDefaultWindow(t *testing.T) {
+func TestDefaultWindow(t *testing.T) { fleettest.Run(t, testDefaultWindow) }
+
+func testDefaultWindow(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	c, other := open(t, quick(f.Addrs()...)), open(t, quick(f.Addrs()...))
 	ctx := within(t, clienttest.Patience)
@@ -63,7 +66,9 @@ func TestDefaultWindow(t *testing.T) {
 }
 
 // A consumer that knows nothing of its handlers yet takes one message for each, so that the first of two does not take all.
-func TestWindowBeginsSmall(t *testing.T) {
+func TestWindowBeginsSmall(t *testing.T) { fleettest.Run(t, testWindowBeginsSmall) }
+
+func testWindowBeginsSmall(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	ctx := within(t, clienttest.Patience)
 	c := open(t, quick(f.Addrs()...))
@@ -91,7 +96,9 @@ func TestWindowBeginsSmall(t *testing.T) {
 }
 
 // A stop gives what was fetched ahead back at once, in one call, and does not wait for the handler.
-func TestDefaultWindowStopsClean(t *testing.T) {
+func TestDefaultWindowStopsClean(t *testing.T) { fleettest.Run(t, testDefaultWindowStopsClean) }
+
+func testDefaultWindowStopsClean(t *testing.T) {
 	f := fleetWithQueue(t, 1)
 	c := open(t, quick(f.Addrs()...))
 	ctx := within(t, clienttest.Patience)

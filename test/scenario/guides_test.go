@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/test/internal/program"
 )
 
@@ -21,9 +22,7 @@ import (
 // Go programs after a build. The program is built, and the fleet is a development fleet. Everything must succeed, and
 // print the output that the page shows.
 func TestGuides(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds the program and opens a fleet: not under -short")
-	}
+	testtier.Integration(t, "processes")
 	t.Parallel()
 	bash, err := exec.LookPath("bash")
 	if err != nil {

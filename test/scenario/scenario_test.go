@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -25,11 +26,9 @@ import (
 const callTime = 20 * time.Second
 
 // TestScenarios runs every script, in the order of names, against one fleet.
-func TestScenarios(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes half a minute: not under -short")
-	}
-	t.Parallel()
+func TestScenarios(t *testing.T) { fleettest.Run(t, testScenarios) }
+
+func testScenarios(t *testing.T) {
 	c, other := openFleet(t)
 	scripts, err := filepath.Glob("testdata/script/*.txt")
 	require.NoError(t, err)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/nodetest"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -48,10 +49,10 @@ func (l *ledger) steps(key string) []int {
 
 // A worker of a second tenant keeps each key in order in three partitions, while homes move and a host is down.
 func TestJobsThroughChangesOfTheFleet(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short opens no fleet")
-	}
-	t.Parallel()
+	fleettest.Run(t, testJobsThroughChangesOfTheFleet)
+}
+
+func testJobsThroughChangesOfTheFleet(t *testing.T) {
 	f, ctx := nodetest.NewFleet(t), t.Context()
 	require.NoError(t, f.Client.PutTenant(ctx, &tierqv1.Tenant{Name: "acme"}))
 	c, err := client.New(client.Options{Addrs: f.Addrs, Tenant: "acme"})

@@ -11,11 +11,14 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/jobs"
 )
 
-func TestOnlyFailuresAreLogged(t *testing.T) {
+func TestOnlyFailuresAreLogged(t *testing.T) { fleettest.Run(t, testOnlyFailuresAreLogged) }
+
+func testOnlyFailuresAreLogged(t *testing.T) {
 	r := newRig(t, client.QueueSpec{}, client.GroupSpec{MaxAttempts: 1})
 	r.enqueue(task, "secret", "fine", "fails", "forgiven")
 	r.enqueue("date", "", strings.Repeat("x", 100_000)) // The error of a time quotes its input.
@@ -59,7 +62,7 @@ func TestOnlyFailuresAreLogged(t *testing.T) {
 
 func TestAWorkerWithoutAHostSaysSo(t *testing.T) {
 	for name, servedBefore := range map[string]bool{"at the start": false, "later": true} {
-		t.Run(name, func(t *testing.T) {
+		fleettest.Case(t, name, func(t *testing.T) {
 			r := newRig(t, client.QueueSpec{Partitions: 2}, client.GroupSpec{})
 			r.enqueue(task, "", "x")
 			c, err := client.New(client.Options{

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/jobs"
 )
@@ -29,6 +30,10 @@ func hanging(t *testing.T) (_ jobs.Worker, began <-chan jobs.Job[string], free f
 }
 
 func TestAStuckHandlerHoldsUpNoOtherJob(t *testing.T) {
+	fleettest.Run(t, testAStuckHandlerHoldsUpNoOtherJob)
+}
+
+func testAStuckHandlerHoldsUpNoOtherJob(t *testing.T) {
 	r := newRig(t, client.QueueSpec{}, client.GroupSpec{MaxAttempts: 3, Backoff: time.Millisecond})
 	r.enqueue(task, "k", "hang", "other") // Without key order, a key keeps no jobs apart.
 	w, began, free := hanging(t)
@@ -42,7 +47,9 @@ func TestAStuckHandlerHoldsUpNoOtherJob(t *testing.T) {
 	r.awaitLog("a stuck handler has returned")
 }
 
-func TestAStuckHandlerKeepsItsKey(t *testing.T) {
+func TestAStuckHandlerKeepsItsKey(t *testing.T) { fleettest.Run(t, testAStuckHandlerKeepsItsKey) }
+
+func testAStuckHandlerKeepsItsKey(t *testing.T) {
 	r := newRig(t, client.QueueSpec{KeyOrder: true}, client.GroupSpec{MaxAttempts: 1, KeyBatches: true})
 	r.enqueue(task, "k", "hang", "second")
 	w, began, free := hanging(t)
@@ -70,6 +77,10 @@ func TestAStuckHandlerKeepsItsKey(t *testing.T) {
 }
 
 func TestTooManyStuckHandlersEndTheRun(t *testing.T) {
+	fleettest.Run(t, testTooManyStuckHandlersEndTheRun)
+}
+
+func testTooManyStuckHandlersEndTheRun(t *testing.T) {
 	r := newRig(t, client.QueueSpec{}, client.GroupSpec{MaxAttempts: 1})
 	r.enqueue(task, "", "hang", "hang")
 	w, _, _ := hanging(t)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/nodetest"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/jobs"
@@ -32,7 +33,6 @@ type rig struct {
 }
 
 func newRig(t *testing.T, queue client.QueueSpec, group client.GroupSpec) *rig {
-	t.Parallel()
 	r := &rig{Fleet: nodetest.New(t), t: t}
 	require.NoError(t, r.Client.EnsureQueue(t.Context(), "q", queue))
 	require.NoError(t, r.Client.EnsureGroup(t.Context(), "q", "", group))
@@ -105,6 +105,7 @@ func next[T any](t *testing.T, from <-chan T) T {
 func nothing(context.Context, jobs.Job[string]) error { return nil }
 
 func TestBadWorkersAreRefusedAtOnce(t *testing.T) {
+	fleettest.Real(t, "signals, which a fake clock cannot take")
 	err := jobs.Worker{
 		Routes:     []jobs.Route{task.Handle(nothing), task.Handle(nil), jobs.Kind[string]("").Handle(nothing)},
 		Middleware: []jobs.Middleware{nil}, MaxStuck: -1, Consume: client.ConsumeOptions{Concurrency: -1},
@@ -121,7 +122,9 @@ func TestBadWorkersAreRefusedAtOnce(t *testing.T) {
 	assert.ErrorContains(t, good.Run(t.Context(), nil), "the client is nil")
 }
 
-func TestReasonsOfDeadLetters(t *testing.T) {
+func TestReasonsOfDeadLetters(t *testing.T) { fleettest.Run(t, testReasonsOfDeadLetters) }
+
+func testReasonsOfDeadLetters(t *testing.T) {
 	r := newRig(t, client.QueueSpec{Partitions: 2}, client.GroupSpec{MaxAttempts: 1})
 	r.enqueue(task, "", "fine", "fails", "panics", "exits")
 	r.enqueue("slow", "", "slow")
@@ -156,6 +159,10 @@ func TestReasonsOfDeadLetters(t *testing.T) {
 }
 
 func TestAnUnknownKindOutlastsADeploy(t *testing.T) {
+	fleettest.Run(t, testAnUnknownKindOutlastsADeploy)
+}
+
+func testAnUnknownKindOutlastsADeploy(t *testing.T) {
 	r := newRig(t, client.QueueSpec{}, client.GroupSpec{})
 	r.enqueue("new", "", "x")
 	_, err := r.Client.Publish(t.Context(), "q",
@@ -182,7 +189,9 @@ func TestAnUnknownKindOutlastsADeploy(t *testing.T) {
 	assert.Equal(t, `again after 1m0s: unknown kind "new"`, job.LastFailure)
 }
 
-func TestMiddlewareRunsInOrder(t *testing.T) {
+func TestMiddlewareRunsInOrder(t *testing.T) { fleettest.Run(t, testMiddlewareRunsInOrder) }
+
+func testMiddlewareRunsInOrder(t *testing.T) {
 	r := newRig(t, client.QueueSpec{}, client.GroupSpec{})
 	type path struct{}
 	named := func(name string) jobs.Middleware {
@@ -204,7 +213,9 @@ func TestMiddlewareRunsInOrder(t *testing.T) {
 	assert.WithinDuration(t, time.Now().Add(time.Minute), deadline, 30*time.Second, "the default time limit")
 }
 
-func TestAStopCostsNoAttempt(t *testing.T) {
+func TestAStopCostsNoAttempt(t *testing.T) { fleettest.Run(t, testAStopCostsNoAttempt) }
+
+func testAStopCostsNoAttempt(t *testing.T) {
 	r := newRig(t, client.QueueSpec{}, client.GroupSpec{MaxAttempts: 1})
 	r.enqueue(task, "", "x")
 	attempts := make(chan uint32, 1)

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel/codes"
 
+	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/node/nodetest"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/jobs"
@@ -21,6 +22,10 @@ import (
 const welcome jobs.Kind[string] = "welcome"
 
 func TestEveryAttemptLinksToThePublish(t *testing.T) {
+	fleettest.Run(t, testEveryAttemptLinksToThePublish)
+}
+
+func testEveryAttemptLinksToThePublish(t *testing.T) {
 	h := nodetest.New(t)
 	for name, publish := range map[string]func(t *testing.T, queue string){
 		"go": func(t *testing.T, queue string) {
