@@ -3,10 +3,13 @@
 
 GO ?= go
 # The packages whose races would lose messages; their tests run under the race detector too.
-CORE := ./queue ./queue/store ./queue/replica ./queue/home ./queue/client ./internal/faketime ./internal/lean ./wal ./witness ./swarm ./host/catalog ./host/internal/... ./host/peer ./host/event ./host/faultnet ./host/raftnet ./node/api ./node/internal/route ./node/outbox ./node/internal/partition ./node/internal/fleet ./node/internal/beat ./node/internal/history ./node/internal/monitor ./node/internal/login ./node/internal/trail
+CORE := ./queue ./queue/store ./queue/replica ./queue/home ./queue/client ./internal/faketime ./internal/fleettest ./internal/lean ./internal/memnet ./wal ./witness ./swarm ./host/catalog ./host/internal/... ./host/peer ./host/event ./host/faultnet ./host/raftnet ./node/api ./node/internal/route ./node/outbox ./node/internal/partition ./node/internal/fleet ./node/internal/beat ./node/internal/history ./node/internal/monitor ./node/internal/login ./node/internal/trail
 
 # The build tags of files that `go test ./...` leaves out.
-TAGS := clients,deploy,examples,generate,promtool,record,upgrade
+TAGS := clients,deploy,examples,generate,integration,promtool,record,upgrade
+
+# go test with both tiers. Without the tag, the tests of the integration tier skip.
+TEST_ALL = $(GO) test -tags integration
 
 # The packages of the tests with "Fault" or "SQSKill" in their names. They run one at a time, because some measure.
 FAULTS := -p=1 ./test/fault ./test/drill ./test/measure ./test/sqs
@@ -27,8 +30,8 @@ help: ## list the targets
 		$(MAKEFILE_LIST)
 
 .PHONY: build
-build: ## build ./tierq
-	$(GO) build -o tierq ./cmd/tierq
+build: ## build ./tierq, without cgo like the release
+	CGO_ENABLED=0 $(GO) build -o tierq ./cmd/tierq
 
 .PHONY: release
 release: ## write archives, .deb packages and checksums to dist/; publishes nothing (needs docs/deploy/environment.yml)
@@ -44,7 +47,7 @@ docs: ## write the generated pages in docs/reference anew
 
 .PHONY: cross
 cross: windows ## vet all packages and tests for macOS; make release builds the program for it
-	CGO_ENABLED=0 GOOS=darwin GOARCH=arm64 $(GO) vet -trimpath ./...
+	CGO_ENABLED=0 GOOS=darwin GOARCH=arm64 $(GO) vet -trimpath -tags integration ./...
 
 .PHONY: windows
 windows: ## compile the client for Windows
@@ -53,12 +56,19 @@ windows: ## compile the client for Windows
 ##@ Test and lint
 
 .PHONY: test
-test: ## all tests, as CI runs them
+test: ## the quick tier, which needs only Go
 	$(GO) test ./...
 
+.PHONY: test-all
+test-all: ## the quick tier and the integration tier: host processes, Chromium if on PATH, and large inputs
+	$(TEST_ALL) -timeout=25m ./...
+
+.PHONY: real-clock
+real-clock: ## the quick tier with its fleets on the real clock and TCP; on a quiet machine
+	TIERQ_TEST_CLOCK=real $(GO) test -count=1 -timeout=2h ./...
+
 .PHONY: check
-check: lint arch race ## what must hold for every commit (tests included)
-	$(GO) test -short ./...
+check: lint test race ## what must hold for every commit (tests included)
 
 .PHONY: lint
 lint: fmt vet staticcheck generated tidy ## the checks that run no test
@@ -70,12 +80,18 @@ fmt: ## fail on files that gofmt would change
 .PHONY: vet
 vet: ## go vet
 	$(GO) vet -tags $(TAGS) ./...
+	$(GO) list -deps -test ./... >/dev/null # The quick tier imports no package that needs a tag.
 	$(GO) -C test/compat/apicheck vet .
+
+# Go compiles each test program again for each set of tags, so the further tags go only to the packages that have them.
+comma := ,
+tagged = $(addprefix ./,$(sort $(dir $(shell git grep --untracked -l $(1:%=-e '^//go:build.*%') -- '*.go'))))
 
 .PHONY: staticcheck
 staticcheck: ## staticcheck, at the version of go.mod
-	$(GO) tool staticcheck ./...
-	$(GO) tool staticcheck -tags $(TAGS) ./...
+	$(GO) tool staticcheck -tags integration ./...
+	$(GO) tool staticcheck -tags $(TAGS) $(call tagged,$(filter-out integration,$(subst $(comma), ,$(TAGS))))
+	$(GO) tool staticcheck ./internal/testtier
 	tool=$$($(GO) tool -n staticcheck) && cd test/compat/apicheck && $$tool .
 
 .PHONY: generated
@@ -130,7 +146,7 @@ RELEASE := $(lastword $(RELEASES))
 
 .PHONY: compat
 compat: compat-api ## what worked with each release still works: API, commands, data, a rolling upgrade
-	$(GO) test ./test/compat
+	$(TEST_ALL) ./test/compat
 	for r in $(RELEASES); do $(MAKE) compat-upgrade RELEASE=$$r || exit 1; done
 
 .PHONY: compat-api
@@ -138,9 +154,9 @@ compat-api: ## apidiff against the record of each release
 	$(GO) -C test/compat/apicheck test .
 	for r in $(RELEASES); do $(GO) -C test/compat/apicheck run . check ../../.. ../testdata/$$r/api.txt || exit 1; done
 
-# Builds RELEASE in $$release, for the rest of a recipe's line.
+# Builds RELEASE in $$release, for the rest of a recipe's line. RELEASE_ENV adds variables for that build.
 WITH_RELEASE = release=$$(mktemp -d) && trap 'rm -rf "$$release"' EXIT && \
-	GO=$(GO) test/compat/build-release $(RELEASE) "$$release"
+	GO=$(GO) $(RELEASE_ENV) test/compat/build-release $(RELEASE) "$$release"
 
 .PHONY: compat-upgrade
 compat-upgrade: ## upgrade a fleet of RELEASE, by default the last, host by host while it is used (needs git history)
@@ -199,50 +215,50 @@ deploy-test: release ## lint, install and run the release and docs/deploy; as ro
 ##@ Faults and drills
 
 .PHONY: drills
-drills: ## what fault-quick adds to go test ./...: most drills of the runbook, and kills under mutual TLS
-	$(GO) test -count=1 -run 'TestFaultDrills|TestFaultKillLoop/mutual' ./test/drill ./test/fault -args -drills
+drills: ## what fault-quick adds to test-all: most drills of the runbook, and kills under mutual TLS
+	$(TEST_ALL) -count=1 -run 'TestFaultDrills|TestFaultKillLoop/mutual' ./test/drill ./test/fault -args -drills
 
 .PHONY: fault-quick
 fault-quick: ## kill -9 scenarios with fixed seeds and the drills of the runbook, on real processes
-	$(GO) test -count=1 -run Fault $(FAULTS) -args -rounds=2 -drills
+	$(TEST_ALL) -count=1 -run Fault $(FAULTS) -args -rounds=2 -drills
 
 .PHONY: fault
 fault: ## every fault scenario, the drills and the measurements, with tables of their accounts; 40 minutes. SEED=… repeats one
 	@status=0; for args in 'fault -silent=200 -account-steps=400 -letters=10000' \
 		'drill -rare-drills -outages=0' sqs 'measure -failover=20 -rolling=200 -idle=1000'; do \
-		(set -x; $(GO) test -count=1 -timeout=3h -run 'Fault|SQSKill' -v ./test/$$args -rounds=20 -drills \
+		(set -x; $(TEST_ALL) -count=1 -timeout=3h -run 'Fault|SQSKill' -v ./test/$$args -rounds=20 -drills \
 			-seed=$(SEED)) || status=1; \
 	done; exit $$status
 	$(MAKE) histories SEED=$(SEED)
 
 .PHONY: outages
 outages: ## every command and call in every state of trouble; ten minutes
-	$(GO) test -count=1 -timeout=3h -run TestFaultOutage -v ./test/drill -args -outages=0 $(if $(COLD),-cooling -seed=$(SEED))
+	$(TEST_ALL) -count=1 -timeout=3h -run TestFaultOutage -v ./test/drill -args -outages=0 $(if $(COLD),-cooling -seed=$(SEED))
 
 .PHONY: redrive
 redrive: ## a redrive of 10,000 letters while each host in turn is killed, and then frozen; a minute
-	$(GO) test -count=1 -run TestFaultRedrive -v ./test/fault -args -letters=10000
+	$(TEST_ALL) -count=1 -run TestFaultRedrive -v ./test/fault -args -letters=10000
 
 .PHONY: backups
 backups: ## 20 backups while dead letters, redrives and move tasks circle and hosts fail; each is restored and counted
-	$(GO) test -count=1 -timeout=30m -run 'TestFaultBackup(sOfMovingLetters|WithoutTheCatalog)' -v ./test/fault -args -backups=20
+	$(TEST_ALL) -count=1 -timeout=30m -run 'TestFaultBackup(sOfMovingLetters|WithoutTheCatalog)' -v ./test/fault -args -backups=20
 
 .PHONY: trail
 trail: ## 1,000 admin calls with a required trail, over 12 kills; a minute
-	$(GO) test -count=1 -run TestFaultTrail -v ./test/fault -args -acts=1000
+	$(TEST_ALL) -count=1 -run TestFaultTrail -v ./test/fault -args -acts=1000
 
 .PHONY: rolling
 rolling: ## rolling restarts of 200 partitions, and under plain HTTP publishes; on a quiet machine (needs haproxy)
-	$(GO) test -count=1 -timeout=1h -run TestFaultRollingHTTP -v ./test/fault -args -restarts=3
-	$(GO) test -count=1 -timeout=1h -run TestFaultRollingMany -v ./test/measure -args -rolling=200
+	$(TEST_ALL) -count=1 -timeout=1h -run TestFaultRollingHTTP -v ./test/fault -args -restarts=3
+	$(TEST_ALL) -count=1 -timeout=1h -run TestFaultRollingMany -v ./test/measure -args -rolling=200
 
 .PHONY: layouts
 layouts: ## 100 queues through all layouts under load and kills, and the repair of dead hosts; on a quiet machine
-	$(GO) test -count=1 -timeout=1h -run 'TestFaultLayouts|TestFaultRepair' -v ./test/fault -args -crowd=100
+	$(TEST_ALL) -count=1 -timeout=1h -run 'TestFaultLayouts|TestFaultRepair' -v ./test/fault -args -crowd=100
 
 .PHONY: full-disk
 full-disk: ## hosts whose disks fill up and get their space back; as root, because it mounts small file systems
-	$(GO) test -count=1 -timeout=40m -run TestSmallDisk -v ./test/fault -args -small-disks
+	$(TEST_ALL) -count=1 -timeout=40m -run TestSmallDisk -v ./test/fault -args -small-disks
 
 .PHONY: histories
 histories: ## a minute of a broken network with a fresh seed; publishes and acks are checked for linearizability
@@ -256,8 +272,8 @@ login: ## workers and producers with tokens of 10 s, while their issuer rotates 
 
 .PHONY: soak
 soak: ## all random tests and long fault runs with a fresh seed; hours. SEED=… repeats one
-	TIERQ_TEST_SEED=$(SEED) RAPID_CHECKS=1000 $(GO) test -count=1 -timeout=2h ./...
-	$(GO) test -count=1 -timeout=4h -run 'Fault|SQSKill' $(FAULTS) -args -rounds=100 -seed=$(SEED)
+	TIERQ_TEST_SEED=$(SEED) RAPID_CHECKS=1000 $(TEST_ALL) -count=1 -timeout=2h ./...
+	$(TEST_ALL) -count=1 -timeout=4h -run 'Fault|SQSKill' $(FAULTS) -args -rounds=100 -seed=$(SEED)
 	$(MAKE) soak-model SEED=$(SEED)
 	$(MAKE) soak-model SEED=$(SEED) COLD=1
 
@@ -265,19 +281,19 @@ DURATION ?= 2h
 
 .PHONY: soak-model
 soak-model: ## the users' model with a fresh seed, for DURATION (2h); prints the seed and what became of the messages
-	TIERQ_TEST_SEED=$(SEED) $(GO) test -count=1 -timeout=0 -run 'TestUsersModel$(if $(COLD),Cold)$$' -v ./node -args -model=$(DURATION)
+	TIERQ_TEST_SEED=$(SEED) $(TEST_ALL) -count=1 -timeout=0 -run 'TestUsersModel$(if $(COLD),Cold)$$' -v ./node -args -model=$(DURATION)
 
 STEADY ?= 30m
 
 .PHONY: steady
 steady: ## a fleet on disks of 3 GiB under an even load for STEADY (30m); fails if a figure keeps growing; as root, on a quiet machine
-	$(GO) test -count=1 -timeout=0 -run 'TestSteady$$' -v ./test/measure -args -steady=$(STEADY) -seed=$(SEED) $(if $(COLD),-cooling)
+	$(TEST_ALL) -count=1 -timeout=0 -run 'TestSteady$$' -v ./test/measure -args -steady=$(STEADY) -seed=$(SEED) $(if $(COLD),-cooling)
 
 # The programs that tests build and start are built so too; one in which a race is found ends, and its test with it.
 .PHONY: race-all
 race-all: ## all tests, the fault scenarios and drills among them, under the race detector; half an hour
-	GOFLAGS=-race GORACE=halt_on_error=1 $(GO) test -count=1 -timeout=1h ./...
-	GOFLAGS=-race GORACE=halt_on_error=1 $(GO) test -count=1 -timeout=1h -run Fault $(FAULTS) -args -rounds=2 -drills
+	GOFLAGS=-race GORACE=halt_on_error=1 $(TEST_ALL) -count=1 -timeout=1h ./...
+	GOFLAGS=-race GORACE=halt_on_error=1 $(TEST_ALL) -count=1 -timeout=1h -run Fault $(FAULTS) -args -rounds=2 -drills
 
 .PHONY: fuzz
 fuzz: ## every decoder for 20 s each
@@ -287,8 +303,8 @@ fuzz: ## every decoder for 20 s each
 ROUNDS ?= 2
 
 .PHONY: flake
-flake: ## all tests beside a busy CPU, then with GOMAXPROCS=1, ROUNDS times; never in CI
-	GO=$(GO) .ci/flake $(ROUNDS) ./...
+flake: ## both tiers beside a busy CPU, then with GOMAXPROCS=1, ROUNDS times; TIERQ_TEST_CLOCK=real starves the fleets too
+	GO=$(GO) .ci/flake $(ROUNDS) -tags integration ./...
 
 ##@ Measurements
 
@@ -309,11 +325,11 @@ bench-check: ## lint and test the module test/bench, which the other targets do 
 
 .PHONY: bench-forward
 bench-forward: ## forwarded consumers beside direct ones, in one run; on a quiet machine
-	$(GO) test -count=1 -run TestForwardingCost -v ./test/measure -args -forwarding
+	$(TEST_ALL) -count=1 -run TestForwardingCost -v ./test/measure -args -forwarding
 
 .PHONY: bench-sqs
 bench-sqs: ## SQS beside tierq.v1, and moto if on PATH; on a quiet machine. PROFILE=dir keeps CPU profiles of the host
-	$(GO) test -count=1 -timeout=30m -run TestSQSCost -v ./test/measure -args -sqs=9 -sqs-profile=$(abspath $(PROFILE))
+	$(TEST_ALL) -count=1 -timeout=30m -run TestSQSCost -v ./test/measure -args -sqs=9 -sqs-profile=$(abspath $(PROFILE))
 
 .PHONY: bench-fair
 bench-fair: ## the wait of quiet keys behind 1,000,000 messages of a noisy one, and the home's memory; on a quiet machine
@@ -321,46 +337,46 @@ bench-fair: ## the wait of quiet keys behind 1,000,000 messages of a noisy one, 
 
 .PHONY: bench-dispatch
 bench-dispatch: ## limits and priorities behind 1,000,000 messages; ten minutes, on a quiet machine
-	$(GO) test -count=1 -timeout=40m -run TestDispatch -v ./test/measure -args -dispatch=1000000
+	$(TEST_ALL) -count=1 -timeout=40m -run TestDispatch -v ./test/measure -args -dispatch=1000000
 	$(GO) test -count=1 -run TestSlowKeyMemory -v ./queue/home -args -fair=1000000
 
 .PHONY: bench-filters
 bench-filters: ## filters behind 1,000,000 messages, and at 10,000 publishes a second, also unmatched; five minutes, on a quiet machine
-	$(GO) test -count=1 -timeout=20m -run TestFilters -v ./test/measure -args -dispatch=1000000
+	$(TEST_ALL) -count=1 -timeout=20m -run TestFilters -v ./test/measure -args -dispatch=1000000
 
 .PHONY: bench-access
 bench-access: ## publishes with a limited token and a JWT, beside a plain token; five minutes, on a quiet machine
-	$(GO) test -count=1 -timeout=20m -run TestAccessCost -v ./test/measure -args -access-turns=200
+	$(TEST_ALL) -count=1 -timeout=20m -run TestAccessCost -v ./test/measure -args -access-turns=200
 
 .PHONY: bench-search
 bench-search: ## finding and acting among 1,000,000 messages, and publishes beside a search through 1 GiB; five minutes, on a quiet machine
-	$(GO) test -count=1 -timeout=20m -run TestSearch -v ./test/measure -args -dispatch=1000000
-	$(GO) test -count=1 -timeout=20m -run TestConsoleSearchOfMany -v ./test/console -args -orders=1000000
+	$(TEST_ALL) -count=1 -timeout=20m -run TestSearch -v ./test/measure -args -dispatch=1000000
+	$(TEST_ALL) -count=1 -timeout=20m -run TestConsoleSearchOfMany -v ./test/console -args -orders=1000000
 
 .PHONY: bench-schedules
 bench-schedules: ## schedules over 20 kills of the leader, in a sleeping partition, and in every zone; 15 minutes
-	$(GO) test -count=1 -timeout=40m -run TestSchedules -v ./test/measure -args -dispatch=1
-	$(GO) test -count=1 -run TestDailyTimesInEveryZone -v ./internal/timetable
+	$(TEST_ALL) -count=1 -timeout=40m -run TestSchedules -v ./test/measure -args -dispatch=1
+	$(TEST_ALL) -count=1 -run TestDailyTimesInEveryZone -v ./internal/timetable
 
 .PHONY: bench-console
 bench-console: ## what an open console costs with 1,000 queues (needs Chromium); on a quiet machine
-	$(GO) test -count=1 -timeout=30m -run TestConsoleCost -v ./test/console -args -console=1000
+	$(TEST_ALL) -count=1 -timeout=30m -run TestConsoleCost -v ./test/console -args -console=1000
 
 .PHONY: bench-catchup
 bench-catchup: ## what a host's return and a heal cost at 1 GiB, beside Raft's stream; on a quiet machine
-	$(GO) test -count=1 -timeout=60m -run TestCatchUpCost -v ./test/measure -args -catchup=1024
+	$(TEST_ALL) -count=1 -timeout=60m -run TestCatchUpCost -v ./test/measure -args -catchup=1024
 
 .PHONY: checkpoints
 checkpoints: ## what a round over 1 GiB costs, and what 1,000 idle shards write; on a quiet machine
-	$(GO) test -count=1 -timeout=40m -run TestCheckpointCost -v ./test/measure -args -checkpoints
+	$(TEST_ALL) -count=1 -timeout=40m -run TestCheckpointCost -v ./test/measure -args -checkpoints
 
 .PHONY: failover
 failover: ## what 20 kills and planned moves cost a publisher and a consumer
-	$(GO) test -count=1 -timeout=1h -run TestFaultFailover -v ./test/measure -args -failover=20
+	$(TEST_ALL) -count=1 -timeout=1h -run TestFaultFailover -v ./test/measure -args -failover=20
 
 .PHONY: idle
 idle: ## CPU, memory and failover of a thousand idle queues, beside the last release (needs git history); on a quiet machine
-	$(WITH_RELEASE) && $(GO) test -count=1 -timeout=1h -run TestFaultIdleShards -v ./test/measure -args -idle=1000 \
+	$(WITH_RELEASE) && $(TEST_ALL) -count=1 -timeout=1h -run TestFaultIdleShards -v ./test/measure -args -idle=1000 \
 		-release="$$release/tierq"
 
 QUEUES ?= 100000
@@ -368,7 +384,7 @@ WAITING ?= 2000
 
 .PHONY: cold
 cold: ## what QUEUES (100000) idle queues, WAITING (2000) with a consumer, cost two full hosts and a witness; up to two hours, on a quiet machine
-	$(GO) test -count=1 -timeout=4h -run TestColdQueues -v ./test/measure -args -cold=$(QUEUES) -cold-waiting=$(WAITING)
+	$(TEST_ALL) -count=1 -timeout=4h -run TestColdQueues -v ./test/measure -args -cold=$(QUEUES) -cold-waiting=$(WAITING)
 
 .PHONY: measure-lag
 measure-lag: ## publishes beside a follower whose apply is held, and beside a slow link; on a quiet machine
@@ -378,12 +394,12 @@ ACTS ?= .
 
 .PHONY: neighbours
 neighbours: ## a quiet tenant beside one that goes over every limit; on a quiet machine. ACTS=leases picks acts
-	$(GO) test -count=1 -timeout=20m -run 'TestNeighbours$$' -v ./test/measure -args -neighbours='$(ACTS)'
+	$(TEST_ALL) -count=1 -timeout=20m -run 'TestNeighbours$$' -v ./test/measure -args -neighbours='$(ACTS)'
 
 .PHONY: pace
 pace: ## each kind of housekeeping under 20,000 publishes a second; six minutes, on a quiet machine
-	$(GO) test -count=1 -timeout=30m -run TestRemoversKeepPace -v ./test/measure -args -pace=45s
+	$(TEST_ALL) -count=1 -timeout=30m -run TestRemoversKeepPace -v ./test/measure -args -pace=45s
 
 .PHONY: scale
 scale: ## ten million messages of backlog, a thousand groups, a thousand consumers; minutes, on a quiet machine
-	$(GO) test -count=1 -timeout=1h -run Scale -v ./test/measure -args -scale=10000000
+	$(TEST_ALL) -count=1 -timeout=1h -run Scale -v ./test/measure -args -scale=10000000

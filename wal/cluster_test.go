@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/testtier"
 )
 
 func init() {
@@ -175,9 +176,7 @@ func (c *cluster) load(shards []uint64, at int, inFlight int, total int64) {
 
 func TestClusterOnOwnLog(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts NodeHosts")
-	}
+	testtier.Integration(t, "the engine's own TCP transport")
 	var reports atomic.Int64
 	c := newCluster(t, t.TempDir(), 3, func(int) Options {
 		return Options{Kind: KindOwn, SegmentBytes: 1 << 20, OnLastEntry: func(_, _, _, _ uint64) { reports.Add(1) }}

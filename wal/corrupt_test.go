@@ -12,6 +12,8 @@ import (
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/testtier"
 )
 
 // sample builds a log with every type of record, several sealed segments and one that is not.
@@ -120,7 +122,7 @@ func TestFlippedBitIsFoundAndNamed(t *testing.T) {
 			continue
 		}
 		for kind, at := range places(t, fs, name, name == active) {
-			if testing.Short() && kinds[kind] {
+			if testtier.Quick() && kinds[kind] {
 				continue
 			}
 			kinds[kind] = true

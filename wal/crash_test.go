@@ -14,6 +14,7 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/test/testseed"
 )
 
@@ -46,7 +47,7 @@ func crashSeeds(t *testing.T) []int64 {
 		n, err := strconv.ParseInt(s, 10, 64)
 		require.NoError(t, err)
 		seeds = []int64{n}
-	} else if !testing.Short() {
+	} else if !testtier.Quick() {
 		for s := first + 2; s < first+20; s++ {
 			seeds = append(seeds, s)
 		}
@@ -57,7 +58,7 @@ func crashSeeds(t *testing.T) []int64 {
 func powerLoss(t *testing.T, seed int64) {
 	total := schedule(t, seed, 0, nil)
 	step := max(1, total/30)
-	if seed == 1 && !testing.Short() {
+	if seed == 1 && !testtier.Quick() {
 		step = 1 // every call, once
 	}
 	for at := 1 + int(seed)%step; at <= total; at += step {
@@ -141,10 +142,10 @@ func TestPowerLossAfterKill(t *testing.T) {
 			t.Parallel()
 			total := schedule(t, seed, 0, nil)
 			step := max(1, total/12)
-			if !testing.Short() {
+			if !testtier.Quick() {
 				step = max(1, total/40)
 			}
-			if seed == 1 && !testing.Short() {
+			if seed == 1 && !testtier.Quick() {
 				step = 1
 			}
 			for at := 1 + int(seed)%step; at <= total; at += step {
@@ -252,7 +253,7 @@ func shortened(l *Log, shard, saves uint64) bool {
 func TestPowerLossWhileRecordsAreJoined(t *testing.T) {
 	t.Parallel()
 	step := 3
-	if testing.Short() {
+	if testtier.Quick() {
 		step = 29
 	}
 	body := func(shard, index uint64) []byte { return bytes.Repeat([]byte{byte(shard<<7 | index)}, 4000) }

@@ -10,6 +10,8 @@ import (
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"github.com/tierq/tierq/internal/testtier"
 )
 
 // drawn makes a rand.Source of rapid's draws, so that a failing schedule shrinks.
@@ -34,9 +36,7 @@ func openStock(dir string) (raftio.ILogDB, error) {
 // then, and compares everything that dragonboat can learn from them.
 func TestSameAsStockLog(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("the stock log is slow to open")
-	}
+	testtier.Integration(t, "the engine's own log, which is slow to open")
 	n := 0
 	rapid.Check(t, func(rt *rapid.T) {
 		n++

@@ -25,6 +25,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/test/testseed"
 )
 
@@ -289,9 +290,7 @@ func (f *fleet) kill(i int) {
 // WAL_KILL_ROUNDS sets the number of rounds.
 func TestKillFleet(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	testtier.Integration(t, "processes")
 	rounds := 12
 	if s := os.Getenv("WAL_KILL_ROUNDS"); s != "" {
 		n, err := strconv.Atoi(s)

@@ -16,6 +16,7 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/test/testseed"
 )
 
@@ -98,9 +99,7 @@ func killBody(shard, index uint64) []byte {
 // TestKill kills a process that writes a log, again and again: every save that it said had returned is there.
 func TestKill(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	testtier.Integration(t, "processes")
 	rounds := 25
 	if s := os.Getenv("WAL_KILL_ROUNDS"); s != "" {
 		n, err := strconv.Atoi(s)

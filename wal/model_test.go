@@ -11,6 +11,7 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/test/testseed"
 )
 
@@ -312,7 +313,7 @@ func testOptions(segmentBytes int64) Options {
 func TestModelWithRestarts(t *testing.T) {
 	t.Parallel()
 	seeds := int64(30)
-	if testing.Short() {
+	if testtier.Quick() {
 		seeds = 6
 	}
 	first := int64(testseed.Or(t, 1))

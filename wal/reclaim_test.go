@@ -16,6 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/internal/testtier"
 )
 
 func save(t testing.TB, l *Log, shard, first, n uint64, bytes int) {
@@ -43,7 +45,7 @@ func settled(t testing.TB, l *Log, n int) {
 // bookkeeping.
 func TestCompactionsDoNotLeak(t *testing.T) {
 	rounds := uint64(20_000) // × 50 shards: a million shard compactions
-	if testing.Short() {
+	if testtier.Quick() {
 		rounds = 400
 	}
 	fs := newCrashFS()
@@ -463,9 +465,7 @@ func TestConcurrentSavesShareSyncs(t *testing.T) {
 
 // Ten thousand replicas open, and how long it takes is printed.
 func TestOpensManyReplicas(t *testing.T) {
-	if testing.Short() {
-		t.Skip("writes a large log")
-	}
+	testtier.Integration(t, "a large input")
 	dir := t.TempDir()
 	l, err := Open(Options{Dir: dir, CacheBytes: 1})
 	require.NoError(t, err)

@@ -10,6 +10,8 @@ import (
 
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/testtier"
 )
 
 // addAll is a membership rule for tests: every config change is accepted.
@@ -234,9 +236,7 @@ func TestWitnessSnapshotIsKept(t *testing.T) {
 // A witness that was killed comes back from its runs and elects with the one full replica that is left.
 func TestWitnessElectsAfterRestart(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts NodeHosts")
-	}
+	testtier.Integration(t, "the engine's own TCP transport")
 	c := newCluster(t, t.TempDir(), 3, func(int) Options {
 		return Options{Kind: KindOwn, SegmentBytes: 1 << 20, WitnessMembership: addAll}
 	})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/internal/timetable"
 )
 
@@ -117,7 +118,7 @@ func TestDailyTimesInEveryZone(t *testing.T) {
 	names, tried := zones(t), 0
 	require.Greater(t, len(names), 400)
 	for i, name := range names {
-		if testing.Short() && i%20 != 0 { // The race detector has nothing to find here.
+		if testtier.Quick() && i%20 != 0 {
 			continue
 		}
 		zone, err := timetable.LoadZone(name)

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/testtier"
 )
 
 func TestAnUnbornPartitionHasOnlyItsShard(t *testing.T) {
@@ -29,9 +31,7 @@ func TestAnUnbornPartitionHasOnlyItsShard(t *testing.T) {
 }
 
 func TestAManifestHoldsALargeFleet(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the manifest has about 100 MB")
-	}
+	testtier.Integration(t, "a large input")
 	t.Parallel()
 	m, dir := labelledManifest(), t.TempDir()
 	model := m.Queues[0]

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -88,6 +89,7 @@ func TestDueMessagesOfAClosedKeyStopNoOther(t *testing.T) {
 }
 
 func TestRedrivenMessagesOfAClosedKeyStopNoOther(t *testing.T) {
+	testtier.Integration(t, "a large input")
 	d := newDesk(t, queue.QueueOptions{}, queue.GroupConfig{MaxInFlight: 2 * lookAhead})
 	d.send(lookAhead+10, of("slow"))
 	d.reject(d.all())

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/freeport"
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/replica"
@@ -81,9 +82,7 @@ func (h *host) propose(t *testing.T, cmd []byte) sm.Result {
 // TestOnTheEngine runs the adapter below a real NodeHost: proposals, a snapshot streamed to a new replica whose log
 // is gone at the leader, and a poison entry that stops the shard and not the host.
 func TestOnTheEngine(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts two hosts")
-	}
+	testtier.Integration(t, "the engine's own TCP transport")
 	a, b := newHost(t), newHost(t)
 	a.start(t, 1, map[uint64]string{1: a.address}, false)
 	for i := range 20 {
@@ -124,9 +123,7 @@ func TestOnTheEngine(t *testing.T) {
 // TestNoSnapshotOfAPoisonedReplica: dragonboat asks for a local snapshot while a replica is on a poison entry. It records
 // none, the host goes on, and the shard starts again.
 func TestNoSnapshotOfAPoisonedReplica(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts a host")
-	}
+	testtier.Integration(t, "the engine's own TCP transport")
 	a := newHost(t)
 	a.start(t, 1, map[uint64]string{1: a.address}, false)
 	for i := range 5 {

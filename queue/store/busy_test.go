@@ -8,6 +8,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/testtier"
 )
 
 // publisher writes as a queue does: a meta record below the messages, and a count above them.
@@ -63,6 +65,7 @@ func tablesMadeBy(s *Store, write func()) int {
 
 // The sizes are those of a host, because Pebble lets a compaction of level 0 take up to 200 MiB of neighbours along.
 func TestCompactionsDoNotRewriteABusyShardsMessages(t *testing.T) {
+	testtier.Integration(t, "a large input")
 	t.Parallel()
 	s, p := openGrown(t, vfs.Default, t.TempDir(), 64<<20), newPublisher()
 	for range 6 { // So many tables above each other start a compaction.

@@ -110,6 +110,9 @@ func TestScrubBlamesTheOwnersOfABlock(t *testing.T) {
 }
 
 func TestScrubFindsAFlipInEveryByte(t *testing.T) {
+	if testing.Short() {
+		t.Skip("one goroutine and many cases: nothing for the race detector")
+	}
 	t.Parallel()
 	s := openRoomy(t, vfs.NewMem(), "state")
 	b := shard(t, s, 1).NewBatch()

@@ -15,6 +15,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/testtier"
 )
 
 // public lists the packages that a program can import.
@@ -85,9 +87,7 @@ func buildImporter(t *testing.T) (program string) {
 }
 
 func TestImportsLeaveTheProgramAlone(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds a program")
-	}
+	testtier.Integration(t, "the compiler")
 	program := buildImporter(t)
 	run := func(setter string, args ...string) (stdout, stderr string) {
 		var out, said bytes.Buffer

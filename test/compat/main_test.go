@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node"
 	built "github.com/tierq/tierq/test/internal/program"
 )
@@ -32,9 +33,7 @@ type program struct {
 
 // present returns the program of this commit.
 func present(t *testing.T, r release) program {
-	if testing.Short() {
-		t.Skip("starts processes: not under -short")
-	}
+	testtier.Integration(t, "processes")
 	t.Parallel()
 	path, err := built.Path()
 	require.NoError(t, err)

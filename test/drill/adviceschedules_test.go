@@ -13,6 +13,7 @@ import (
 // adviseOnSchedules takes the texts of rare troubles from their sources: a wrong clock, and 1,000 schedules.
 func adviseOnSchedules(a *advising) {
 	a.do("tierq queue create $Q; tierq group create $Q workers; seq 6 | tierq send $Q --lines --header type=a")
+	a.until("tierq group list $Q", `workers( +\d+){4} +6 `) // The home may count them later than the leader.
 	a.looks(a.do(asTenant("tierq group create $Q more --filter 'type=a|b' --dry-run")), "tryFilter: browse")
 	a.looksAtStaged(
 		stagedLook{"messagesUnmatched: group list, queues.go unmatched: group list",

@@ -19,6 +19,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node/nodetest"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/queue/client/jobs"
@@ -52,9 +53,7 @@ func TestWorkerIsShort(t *testing.T) {
 }
 
 func TestWorkerInAnotherModule(t *testing.T) {
-	if testing.Short() {
-		t.Skip("compiles a host: not under -short")
-	}
+	testtier.Integration(t, "the compiler")
 	files := pageFiles(t)
 	files["limit_test.go"] = read(t, "testdata/limit_test.go")
 	dir := newModule(t, files)

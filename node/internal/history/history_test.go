@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/tierq/tierq/internal/testtier"
 	_ "github.com/tierq/tierq/test/testseed"
 )
 
@@ -185,9 +186,7 @@ func heapBytes() int {
 }
 
 func TestMemoryBound(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short fills no store")
-	}
+	testtier.Integration(t, "a large input")
 	const noise = 64 << 10 // what the runtime and the test allocate meanwhile
 	samples := fill(map[Key]Sample{}, Queue, 50_000, all(0))
 	before := heapBytes()

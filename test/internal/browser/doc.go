@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package browser drives the console in Chromium as a user does, and fails the test on each error that the page
 // reports.
 package browser

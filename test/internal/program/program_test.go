@@ -7,13 +7,13 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/testtier"
 )
 
 // TestProgramFollowsSourcesAndFlags builds a small stand-in, because a link of the real program takes seconds.
 func TestProgramFollowsSourcesAndFlags(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes: not under -short")
-	}
+	testtier.Integration(t, "the compiler")
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.MkdirAll("cmd/tierq", 0o755))
 	write := func(name, text string) { require.NoError(t, os.WriteFile(name, []byte(text), 0o644)) }

@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"testing"
+
+	"github.com/tierq/tierq/internal/testtier"
 )
 
 // Flags holds the flags that all test packages with fleets share. [Run] parses them.
@@ -38,12 +40,10 @@ func Run(m *testing.M, parallel int) {
 	m.Run()
 }
 
-// NeedsProcesses skips the test under -short.
+// NeedsProcesses puts the test into the integration tier.
 func NeedsProcesses(t *testing.T) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts processes: not under -short")
-	}
+	testtier.Integration(t, "processes")
 }
 
 // NewRand returns the test's own random numbers, and prints how to repeat them.
