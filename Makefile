@@ -64,8 +64,8 @@ test-all: ## the quick tier and the integration tier: host processes, Chromium i
 	$(TEST_ALL) -timeout=25m ./...
 
 .PHONY: real-clock
-real-clock: ## the quick tier with its fleets on the real clock and TCP; on a quiet machine
-	TIERQ_TEST_CLOCK=real $(GO) test -count=1 -timeout=2h ./...
+real-clock: ## both tiers, with all fleets on the real clock and TCP; on a quiet machine
+	TIERQ_TEST_CLOCK=real $(TEST_ALL) -count=1 -timeout=2h ./...
 
 .PHONY: check
 check: lint test race ## what must hold for every commit (tests included)
@@ -266,7 +266,7 @@ histories: ## a minute of a broken network with a fresh seed; publishes and acks
 
 .PHONY: login
 login: ## workers and producers with tokens of 10 s, while their issuer rotates its keys; five minutes
-	$(GO) test -count=1 -run 'TestRenewalUnderLoad$$' -v ./node -args -renewal=5m
+	$(TEST_ALL) -count=1 -run 'TestRenewalUnderLoad$$' -v ./node -args -renewal=5m
 
 ##@ Soaks
 

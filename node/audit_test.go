@@ -18,6 +18,7 @@ import (
 
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/swarm"
@@ -266,6 +267,7 @@ func (c trappedCalls) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // Nobody asks for a round here. swarm's TestRoundSurvivesMishaps has every mishap at every call.
 func TestInterruptedRoundIsRepeated(t *testing.T) {
+	testtier.Integration(t, "a second or more of CPU")
 	for _, op := range []string{"digest", "inspect", "page", "save_evidence"} {
 		for _, who := range []string{"leader", "suspect"} {
 			fleettest.Case(t, fmt.Sprintf("%s restarts at %s", who, op), func(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/swarm"
@@ -391,6 +392,7 @@ func testHealMovesOnlyWhatDiffers(t *testing.T) {
 }
 
 func TestFailedHealFallsBackToARebuildAndAStream(t *testing.T) {
+	testtier.Integration(t, "a second or more of CPU")
 	fleettest.Run(t, testFailedHealFallsBackToARebuildAndAStream)
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -64,6 +65,7 @@ func (f *faultFleet) forgeMessage(n *Node) (right []byte) {
 var firstMessageKey = binary.BigEndian.AppendUint64([]byte{2}, 1)
 
 func TestColdReplicasAreChecked(t *testing.T) {
+	testtier.Integration(t, "a second or more of CPU")
 	run := coldCases(t)
 
 	run("without a wake or a file, also with a host down", checking(3, time.Second, time.Second), func(f *faultFleet) {

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/internal/sidebyside"
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node/backup"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -55,6 +56,7 @@ func (f *faultFleet) restoreAs(dir, queueName, as string) {
 }
 
 func TestColdQueuesAreBackedUp(t *testing.T) {
+	testtier.Integration(t, "a second or more of CPU")
 	run := coldCases(t)
 
 	run("without a wake or a birth", layoutOf{full: 2, witnesses: 1}, func(f *faultFleet) {

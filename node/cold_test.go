@@ -17,6 +17,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/faultnet"
 	"github.com/tierq/tierq/internal/network"
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
@@ -40,6 +41,7 @@ func TestColdPartitionServes(t *testing.T) {
 }
 
 func TestColdPartitionInTrouble(t *testing.T) {
+	testtier.Integration(t, "a second or more of CPU")
 	run := coldCases(t)
 	run("follower away", withWitness, coldWithoutAFollower)
 	run("follower cut off", threeFull, coldFollowerMissesAWake)
@@ -53,6 +55,7 @@ func TestColdPartitionInTrouble(t *testing.T) {
 }
 
 func TestColdLimits(t *testing.T) {
+	testtier.Integration(t, "a second or more of CPU")
 	run := coldCases(t)
 	run("birth", withWitness, coldBirthAtFirstUse)
 	run("birth without the witness", withWitness, func(f *faultFleet) { coldBirthWithout(f, 2) })

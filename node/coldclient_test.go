@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/internal/network"
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -22,6 +23,7 @@ import (
 
 // TestColdForClients holds the features above a single partition's calls to cold queues.
 func TestColdForClients(t *testing.T) {
+	testtier.Integration(t, "a second or more of CPU")
 	run := coldCases(t)
 	run("streams", withWitness, coldStreamsWait)
 	run("HTTP", withWitness, coldLongPolls)

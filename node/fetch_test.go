@@ -14,6 +14,7 @@ import (
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/queuetest"
@@ -21,6 +22,7 @@ import (
 )
 
 func TestFetchedStateFollowsRandomHistories(t *testing.T) {
+	testtier.Integration(t, "a second or more of CPU")
 	ways := map[bool]int{}
 	for seed := range byte(3) {
 		l := newQueueLife(t, queuetest.New(t), seed).begin()
@@ -59,6 +61,7 @@ func TestFetchedStateFollowsARestore(t *testing.T) {
 }
 
 func TestFetchedStateMovesLittleAfterOnePercent(t *testing.T) {
+	testtier.Integration(t, "a second or more of CPU")
 	for name, trait := range map[string]func(*queueLife, *queue.Message){
 		"keys": (*queueLife).keyed, "times to live": (*queueLife).expiring, "dedup ids": (*queueLife).unique,
 		"delays": (*queueLife).delayed, "mixed": (*queueLife).mixed,

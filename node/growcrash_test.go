@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node/internal/fleet"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
@@ -20,7 +21,10 @@ import (
 // A queue grows again and again while it is published into, consumed from, and given groups, and each time the host that drives the growth
 // stops somewhere on the way, or all hosts do: the others go on where it was, or they do when they are back. No message is lost, every
 // group is in every partition, and the clients come to use them all.
-func TestGrowWhileDriversStop(t *testing.T) { fleettest.Run(t, testGrowWhileDriversStop) }
+func TestGrowWhileDriversStop(t *testing.T) {
+	testtier.Integration(t, "a second or more of CPU")
+	fleettest.Run(t, testGrowWhileDriversStop)
+}
 
 func testGrowWhileDriversStop(t *testing.T) {
 	b := &growthBreaker{}

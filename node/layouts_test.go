@@ -12,6 +12,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/faultnet"
 	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -142,7 +143,10 @@ func testRepairAndASplitFleet(t *testing.T) {
 }
 
 // Cold partitions, and those that were never used, change their layout and are repaired.
-func TestColdLayoutsAndRepair(t *testing.T) { fleettest.Run(t, testColdLayoutsAndRepair) }
+func TestColdLayoutsAndRepair(t *testing.T) {
+	testtier.Integration(t, "a second or more of CPU")
+	fleettest.Run(t, testColdLayoutsAndRepair)
+}
 
 func testColdLayoutsAndRepair(t *testing.T) {
 	f := openColdFleet(t, layoutOf{full: 5, witnesses: 1, config: repairsSoon})

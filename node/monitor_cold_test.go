@@ -15,6 +15,7 @@ import (
 
 	"github.com/tierq/tierq/host/faultnet"
 	"github.com/tierq/tierq/internal/network"
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -22,6 +23,7 @@ import (
 )
 
 func TestMonitorOfColdQueues(t *testing.T) {
+	testtier.Integration(t, "a second or more of CPU")
 	run := coldCases(t)
 	run("figures", withWitness, coldQueuesHaveFigures)
 	run("lost hosts", withWitness, coldQueuesShowLostHosts)

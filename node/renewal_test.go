@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/internal/issuertest"
+	"github.com/tierq/tierq/internal/testtier"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 )
@@ -39,7 +40,10 @@ func newRenewalPlan() renewalPlan {
 
 // Producers and workers go on while their tokens expire, and while their issuer replaces and withdraws its key. Each
 // group allows one attempt, so a counted attempt would show as a dead letter.
-func TestRenewalUnderLoad(t *testing.T) { fleettest.Run(t, testRenewalUnderLoad) }
+func TestRenewalUnderLoad(t *testing.T) {
+	testtier.Integration(t, "a second or more of CPU")
+	fleettest.Run(t, testRenewalUnderLoad)
+}
 
 func testRenewalUnderLoad(t *testing.T) {
 	plan, issuer := newRenewalPlan(), issuertest.Start(t)

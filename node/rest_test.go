@@ -11,11 +11,13 @@ import (
 	"github.com/tierq/tierq/host/faultnet"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/internal/memnet"
+	"github.com/tierq/tierq/internal/testtier"
 	"github.com/tierq/tierq/queue"
 )
 
 // Background work that feeds itself shows as traffic that stays high after the trouble that began it.
 func TestIdleTrafficReturnsToItsLevel(t *testing.T) {
+	testtier.Integration(t, "a second or more of CPU")
 	for name, l := range map[string]layoutOf{
 		"five hosts":  {full: 5},
 		"cold queues": {full: 3, witnesses: 1, config: coolsAtOnce},
