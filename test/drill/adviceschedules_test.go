@@ -13,7 +13,6 @@ import (
 // adviseOnSchedules takes the texts of rare troubles from their sources: a wrong clock, and 1,000 schedules.
 func adviseOnSchedules(a *advising) {
 	a.do("tierq queue create $Q; tierq group create $Q workers; seq 6 | tierq send $Q --lines --header type=a")
-	a.until("tierq group list $Q", `workers( +\d+){4} +6 `) // The home may count them later than the leader.
 	a.looks(a.do(asTenant("tierq group create $Q more --filter 'type=a|b' --dry-run")), "tryFilter: browse")
 	a.looksAtStaged(
 		stagedLook{"messagesUnmatched: group list, queues.go unmatched: group list",
@@ -33,10 +32,11 @@ func adviseOnSchedules(a *advising) {
 func adviseOnUnmatched(a *advising) {
 	a.do("tierq group configure $Q workers --filter type=a")
 	a.do("for n in 0 1 2; do tierq send $Q lost$n --header type=t$n; done")
-	output := a.staged(func(r *examined) { r.p.UnmatchedKept = 3 })
-	require.Contains(a.t, a.looks(output, "queues.go unmatched: browse"), "lost2")
 	explain := asTenant("tierq group explain $Q workers 9")
 	a.until(explain, "unmatched")
+	a.until("tierq group list $Q", `workers( +\d+){4} +6 `) // The group skips the three in the background.
+	output := a.staged(func(r *examined) { r.p.UnmatchedKept = 3 })
+	require.Contains(a.t, a.looks(output, "queues.go unmatched: browse"), "lost2")
 	for n, advice := range []string{
 		a.advice(output, "messagesUnmatched: message recover"),
 		a.advice(output, "queues.go unmatched: message recover"),
