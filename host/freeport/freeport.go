@@ -25,6 +25,9 @@ var ports struct {
 
 const first = 10_000
 
+// lockDir is read at the start, because a test may later give the process a temporary directory of its own.
+var lockDir = os.TempDir()
+
 // Get returns a loopback port that nobody listened on a moment ago. No other call in this process returns it again, nor
 // does one in another process of this machine before this process ends: a host that is stopped and started finds its
 // port free. Put ends that promise. Get may be called by many goroutines at once.
@@ -33,7 +36,7 @@ func Get() (int, error) {
 	defer ports.mu.Unlock()
 	if ports.taken == nil {
 		ports.taken = map[int]bool{}
-		ports.locks = openLocks()
+		ports.locks = openLocks(lockDir)
 	}
 	limit := firstEphemeral()
 	for range 1000 {
@@ -69,10 +72,10 @@ func Put(port int) {
 
 // openLocks opens the file on which the processes of a machine reserve ports: byte N stands for port N. It stays empty, and is never
 // closed, since that would drop what is reserved.
-func openLocks() *os.File {
+func openLocks(dir string) *os.File {
 	// The first file may be another user's. The second keeps at least this user's processes apart.
 	for _, name := range []string{"tierq-ports", fmt.Sprint("tierq-ports-", os.Getuid())} {
-		f, err := os.OpenFile(filepath.Join(os.TempDir(), name), os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW, 0o666)
+		f, err := os.OpenFile(filepath.Join(dir, name), os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW, 0o666)
 		if err == nil {
 			return f
 		}

@@ -36,6 +36,7 @@ func TestMain(m *testing.M) {
 
 // Two processes never hold the same port.
 func TestDistinctOverProcesses(t *testing.T) {
+	t.Cleanup(putAll)
 	if testing.Short() {
 		t.Skip("starts a process")
 	}
@@ -74,6 +75,7 @@ func TestDistinctOverProcesses(t *testing.T) {
 
 // A thousand callers get a thousand ports, each of which can be listened on.
 func TestDistinct(t *testing.T) {
+	t.Cleanup(putAll)
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	seen := map[string]bool{}
@@ -107,9 +109,16 @@ func TestAPortThatIsPutBackCanComeAgain(t *testing.T) {
 }
 
 func TestLocksWithoutTheSharedFile(t *testing.T) {
-	t.Setenv("TMPDIR", t.TempDir())
-	require.NoError(t, os.Mkdir(filepath.Join(os.TempDir(), "tierq-ports"), 0o700)) // Not even root can write to it.
-	locks := openLocks()
+	dir := t.TempDir()
+	require.NoError(t, os.Mkdir(filepath.Join(dir, "tierq-ports"), 0o700)) // Not even root can write to it.
+	locks := openLocks(dir)
 	require.NotNil(t, locks)
 	require.NoError(t, locks.Close())
+}
+
+// putAll lets the tests run many times in one process.
+func putAll() {
+	for port := range ports.taken {
+		Put(port)
+	}
 }
