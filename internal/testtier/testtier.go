@@ -5,7 +5,7 @@ package testtier
 import "testing"
 
 // Integration skips a test in the quick tier and under -short. needs names what keeps the test out, such as "the real
-// clock". A package that has only such tests gives its files the build tag instead, which saves the linking.
+// clock". A package that has only such tests may give its files the build tag instead, which saves the linking.
 func Integration(t testing.TB, needs string) {
 	t.Helper()
 	if Quick() {
