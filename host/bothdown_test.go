@@ -42,20 +42,15 @@ func testCatalogAfterBothFullHosts(t *testing.T) {
 		})
 		require.Eventually(t, func() bool { return one.Catalog().Version() > uint64(20*(round+1)) }, patience, 5*time.Millisecond)
 		version := max(one.Catalog().Version(), two.Catalog().Version())
-		eventually(t, "both have the catalog, and are lost at that moment", func() bool {
-			if f.leader(catalog.ShardID).InSync(catalog.ShardID) < 2 { // a busy machine
-				return false
-			}
-			net.Change(func(set func(from, to uint64, r faultnet.Rule)) {
-				for from := uint64(1); from <= 3; from++ {
-					for to := uint64(1); to <= 3; to++ {
-						if from != to {
-							set(from, to, faultnet.Rule{Cut: true})
-						}
+		require.Equal(t, 2, f.leader(catalog.ShardID).InSync(catalog.ShardID), "both still have the catalog")
+		net.Change(func(set func(from, to uint64, r faultnet.Rule)) {
+			for from := uint64(1); from <= 3; from++ {
+				for to := uint64(1); to <= 3; to++ {
+					if from != to {
+						set(from, to, faultnet.Rule{Cut: true})
 					}
 				}
-			})
-			return true
+			}
 		})
 		var closing sync.WaitGroup
 		for _, h := range []*RaftHost{one, two} {

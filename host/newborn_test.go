@@ -1,7 +1,6 @@
 package host
 
 import (
-	"fmt"
 	"sync"
 	"testing"
 
@@ -50,25 +49,24 @@ func testNewbornIsLedAtOnce(t *testing.T) {
 		}
 		h.engine.deliver.Store(&deliver)
 	}
-	for i := 0; ; i++ { // a busy machine may get to it later than to the election timeout
-		q := f.create(1, fmt.Sprintf("q%d", i), 3, 0)
-		f.serves(q.Shards[0])
-		p, ok := f.any().roster.Placement(q.Shards[0])
-		require.True(t, ok)
-		first, _ := firstLeader(p.Turns(1, isInitial))
-		mu.Lock()
-		got := begun
-		mu.Unlock()
-		for _, m := range got {
-			if m.ShardID != p.Shard || m.Type == raftpb.LocalTick { // Each started replica gets a tick.
-				continue
-			}
-			r, _ := p.Replica(first)
-			require.Equal(t, raftpb.TimeoutNow, m.Type)
-			require.Equal(t, []uint64{uint64(first), r.HostID, bootstrapTerm}, []uint64{m.To, m.From, m.Term})
-			leader, _, term, _ := f.any().Leader(p.Shard)
-			t.Logf("shard %d: replica %d leads in term %d", p.Shard, leader, term)
-			return
+	q := f.create(1, "q", 3, 0)
+	f.serves(q.Shards[0])
+	p, ok := f.any().roster.Placement(q.Shards[0])
+	require.True(t, ok)
+	first, _ := firstLeader(p.Turns(1, isInitial))
+	mu.Lock()
+	got := begun
+	mu.Unlock()
+	for _, m := range got {
+		if m.ShardID != p.Shard || m.Type == raftpb.LocalTick { // Each started replica gets a tick.
+			continue
 		}
+		r, _ := p.Replica(first)
+		require.Equal(t, raftpb.TimeoutNow, m.Type)
+		require.Equal(t, []uint64{uint64(first), r.HostID, bootstrapTerm}, []uint64{m.To, m.From, m.Term})
+		leader, _, term, _ := f.any().Leader(p.Shard)
+		t.Logf("shard %d: replica %d leads in term %d", p.Shard, leader, term)
+		return
 	}
+	t.Fatal("the shard waited for its election timeout")
 }
