@@ -8,6 +8,8 @@ import (
 	"sort"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierq/tierq/internal/fsync"
 )
 
 // fileSystem is all that the log asks of a disk. It is a seam for tests that lose power or fail
@@ -102,7 +104,7 @@ func (osFS) SyncDir(dir string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(d.Sync(), d.Close())
+	return errors.Join(fsync.File(d), d.Close())
 }
 
 func (osFS) FreeBytes(dir string) (uint64, error) {

@@ -5,12 +5,14 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierq/tierq/internal/fsync"
 )
 
 func (osFS) OpenDirect(string) (file, error) { return nil, errors.ErrUnsupported }
 
 // Sync is F_FULLFSYNC, which os.File issues on macOS. A plain fsync leaves the data in the drive's cache.
-func (f osFile) Sync() error { return f.File.Sync() }
+func (f osFile) Sync() error { return fsync.File(f.File) }
 
 // Allocate takes two calls, because F_PREALLOCATE reserves blocks behind the file's end and leaves its size alone.
 func (f osFile) Allocate(size int64) error {

@@ -5,6 +5,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierq/tierq/internal/fsync"
 )
 
 func (osFS) OpenDirect(name string) (file, error) {
@@ -16,6 +18,9 @@ func (osFS) OpenDirect(name string) (file, error) {
 }
 
 func (f osFile) Sync() error {
+	if fsync.Skipped() {
+		return nil
+	}
 	for {
 		err := unix.Fdatasync(int(f.Fd()))
 		if err != unix.EINTR {

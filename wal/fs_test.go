@@ -31,3 +31,11 @@ func TestAllocate(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, want, have)
 }
+
+// Only the fleet tests skip fsyncs. An fsync that is really made fails on a closed file.
+func TestSyncIsNotSkipped(t *testing.T) {
+	f, err := osFS{}.Create(filepath.Join(t.TempDir(), "segment"))
+	require.NoError(t, err)
+	require.NoError(t, f.Close())
+	require.Error(t, f.Sync())
+}

@@ -1,7 +1,8 @@
 // Package fleettest runs a test with whole hosts on a fake clock and a network in memory.
 //
 // The clock is that of testing/synctest, which moves only when all goroutines of the test wait. A slow CPU or disk
-// therefore starts no election and ends no lease, and tests can use the default timeouts. Files are real.
+// therefore starts no election and ends no lease, and tests can use the default timeouts. Files are real, but most
+// fsyncs are skipped.
 package fleettest
 
 import (
@@ -32,7 +33,7 @@ var start = time.Date(2040, time.March, 1, 12, 0, 0, 0, time.UTC)
 // Run runs test on the fake clock, as the subtest "fake". The network replaces TCP for the whole process, so neither t
 // nor a subtest may call Parallel. Everything that the test starts must end with it.
 //
-// With TIERQ_TEST_CLOCK=real, Run uses the real clock and TCP.
+// With TIERQ_TEST_CLOCK=real, Run uses the real clock, TCP and fsyncs.
 func Run(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	switch clock := os.Getenv("TIERQ_TEST_CLOCK"); clock {
@@ -53,7 +54,7 @@ func RunOnNet(t *testing.T, test func(*testing.T, *memnet.Net)) {
 	t.Setenv("GOMAXPROCS", "1")
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
-	useMemoryForFiles(t)
+	defer skipFsyncs()()
 	emptyPools()
 	defer emptyPools()
 	w := startWatchdog(t.Name())

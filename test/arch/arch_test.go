@@ -33,6 +33,7 @@ var rules = map[string]rule{
 	"internal/issuertest":               {ours: []string{"internal/fleettest"}},
 	"internal/fleettest":                {ours: []string{"internal/..."}},
 	"internal/bootclock":                {},
+	"internal/fsync":                    {},
 	"internal/memnet":                   {},
 	"internal/network":                  {},
 	"internal/testtier":                 {},
@@ -205,6 +206,7 @@ func check(t *testing.T, name string, r rule, imp string) {
 	case imp == module+"/queue/stdlog" && r.dragonboat: // It goes with the engine.
 	case imp == module+"/internal/advice": // Any package may advise a command.
 	case imp == module+"/internal/network", imp == module+"/internal/waitlock": // They stand in for net and sync.
+	case imp == module+"/internal/fsync": // It stands in for os.File.Sync.
 	case strings.HasPrefix(imp, module+"/"):
 		if target := strings.TrimPrefix(imp, module+"/"); !allowed(r.ours, target) {
 			t.Errorf("%s -> %s is not an arrow of the table", name, target)

@@ -23,7 +23,7 @@ func TestProductListensAndDialsInOnePlace(t *testing.T) {
 				t.Errorf("%s would leave a test's network: use internal/network", files.Position(at))
 			}
 		}
-		for _, seam := range []string{"network", "bootclock", "waitlock"} {
+		for _, seam := range []string{"network", "bootclock", "waitlock", "fsync"} {
 			name := importedAs(file, seam, module+"/internal/"+seam)
 			for n := range ast.Preorder(file) {
 				if called(n, name) == "Replace" && !strings.Contains(path, "/internal/fleettest/") {

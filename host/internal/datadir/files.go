@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+
+	"github.com/tierq/tierq/internal/fsync"
 )
 
 // makeDirectory is os.MkdirAll, but the names survive a power loss: it calls sync for the parent of each new
@@ -56,7 +58,7 @@ func WriteSynced(path string, data []byte) error {
 	}
 	_, err = f.Write(data)
 	if err == nil {
-		err = f.Sync()
+		err = fsync.File(f)
 	}
 	return errors.Join(err, f.Close())
 }
@@ -67,7 +69,7 @@ func SyncDirectory(dir string) error {
 	if err != nil {
 		return fmt.Errorf("sync directory: %w", err)
 	}
-	if err := errors.Join(d.Sync(), d.Close()); err != nil {
+	if err := errors.Join(fsync.File(d), d.Close()); err != nil {
 		return fmt.Errorf("sync directory %s: %w", dir, err)
 	}
 	return nil

@@ -14,6 +14,8 @@ import (
 	"slices"
 	"sync"
 	"syscall"
+
+	"github.com/tierq/tierq/internal/fsync"
 )
 
 // Step is an event in the life of a replica on this host. Part of the format; do not renumber.
@@ -272,7 +274,7 @@ func (j *Journal) syncTo(end int64) {
 	j.mu.Lock()
 	size := j.size
 	j.mu.Unlock()
-	if err := j.f.Sync(); err != nil {
+	if err := fsync.File(j.f); err != nil {
 		// The file's content is unknown from here on.
 		panic(fmt.Sprintf("FATAL: sync the journal of replicas: %v", err))
 	}
@@ -353,7 +355,7 @@ func (j *Journal) Shorten() error {
 	if err := os.Rename(next, j.path); err != nil {
 		return errors.Join(err, f.Close())
 	}
-	if err := dir.Sync(); err != nil {
+	if err := fsync.File(dir); err != nil {
 		panic(fmt.Sprintf("FATAL: sync the directory of the journal of replicas: %v", err))
 	}
 	old := j.f
