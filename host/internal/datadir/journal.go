@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/tierq/tierq/internal/fsync"
@@ -55,8 +56,12 @@ type ReplicaRecord struct {
 	Lost     bool
 }
 
-// A record in the file, big-endian: kind u8, shard u64, replica u64, nonce u64, CRC-32C of these u32.
+// A record in the file, big-endian: kind u8, shard u64, replica u64, value u64, CRC-32C of these u32. The value is
+// the nonce in StepBorn, and attests a durable size in every other step.
 const journalRecordBytes = 1 + 8 + 8 + 8 + 4
+
+// sectorBytes is the smallest unit that a disk writes whole or not at all.
+const sectorBytes = 512
 
 var journalMagic = []byte("TQREPL\x00\x01")
 
@@ -68,7 +73,7 @@ type Journal struct {
 	// Lock order: recording, syncMu, mu.
 	recording sync.RWMutex // held for reading from a record's write to its effect, and for writing by Shorten
 	syncMu    sync.Mutex
-	synced    int64 // the size that is durable
+	synced    atomic.Int64 // the size that is durable; read without syncMu
 
 	mu       sync.Mutex
 	f        appendFile
@@ -84,8 +89,9 @@ type appendFile interface {
 	Truncate(size int64) error
 }
 
-// OpenJournal reads the journal of a data directory, cuts a torn tail, and rewrites it in its shortest form. A start
-// that was under way when the last process ended counts against its replica only if that process panicked.
+// OpenJournal reads the journal of a data directory, drops what a crash has left unwritten, and rewrites it in its
+// shortest form. A start that was under way when the last process ended counts against its replica only if that process
+// panicked.
 func OpenJournal(dir string, panicked bool) (*Journal, error) {
 	path := filepath.Join(dir, journalFile)
 	b, err := os.ReadFile(path)
@@ -106,11 +112,12 @@ func OpenJournal(dir string, panicked bool) (*Journal, error) {
 		return nil, fmt.Errorf("open the journal of replicas: %w", err)
 	}
 	j.f, j.size = f, int64(len(whole))
+	j.synced.Store(j.size)
 	return j, nil
 }
 
-// load applies the records of b. Bytes behind the last whole record are a write that a crash cut short. A bad record
-// before a whole record is corruption.
+// load applies the valid records of b. It skips the bad records that a crash can leave: the last one, and those that
+// look unwritten and are not known to have been durable. Any other bad record is corruption.
 func (j *Journal) load(path string, b []byte) error {
 	if len(b) == 0 {
 		return nil
@@ -118,18 +125,49 @@ func (j *Journal) load(path string, b []byte) error {
 	if !bytes.HasPrefix(b, journalMagic) {
 		return fmt.Errorf("%s is not a journal that this binary knows", path)
 	}
+	var bad []int
+	var durable uint64
 	for at := len(journalMagic); at+journalRecordBytes <= len(b); at += journalRecordBytes {
 		r := b[at : at+journalRecordBytes]
-		if crc32.Checksum(r[:25], crcTable) != binary.BigEndian.Uint32(r[25:]) {
-			if at+2*journalRecordBytes <= len(b) {
-				return fmt.Errorf("%s: the record at offset %d does not match its checksum: restore the file, or "+
-					"replace this host with a fresh one", path, at)
-			}
-			return nil
+		if crc32.Checksum(r[:25], crcTable) == binary.BigEndian.Uint32(r[25:]) {
+			j.apply(r)
+			durable = max(durable, attestedSize(r, at))
+		} else if at+2*journalRecordBytes <= len(b) {
+			bad = append(bad, at)
 		}
-		j.apply(r)
+	}
+	for _, at := range bad {
+		if uint64(at) < durable || !looksUnwritten(b, at) {
+			return fmt.Errorf("%s: the record at offset %d does not match its checksum: restore the file, or "+
+				"replace this host with a fresh one", path, at)
+		}
 	}
 	return nil
+}
+
+// attestedSize returns how much of the file was durable according to the valid record r at an offset.
+func attestedSize(r []byte, at int) uint64 {
+	value := binary.BigEndian.Uint64(r[17:])
+	switch {
+	case Step(r[0]) == StepBorn:
+		return 0
+	case value&1 == 1: // An older version repeats the nonce here, and only in a rewritten file.
+		return uint64(at + journalRecordBytes)
+	}
+	return value >> 1
+}
+
+// looksUnwritten says whether a sector has only zeros from its part of the record at an offset to its end, or to the
+// end of the file. A power loss leaves that if the file's size has reached the disk before its data.
+func looksUnwritten(b []byte, at int) bool {
+	for from := at; from < at+journalRecordBytes; {
+		to := from - from%sectorBytes + sectorBytes
+		if len(bytes.TrimLeft(b[from:min(to, len(b))], "\x00")) == 0 {
+			return true
+		}
+		from = to
+	}
+	return false
 }
 
 func (j *Journal) apply(r []byte) {
@@ -172,11 +210,16 @@ func (j *Journal) judgeStarts(panicked bool) {
 	}
 }
 
-// encode returns the shortest journal with the same meaning.
+// encode returns the shortest journal with the same meaning. Its records attest its whole size, because the file is
+// synced before it gets its name.
 func (j *Journal) encode() []byte {
-	b := bytes.Clone(journalMagic)
+	type keyedStep struct {
+		key  ReplicaKey
+		step Step
+	}
+	var steps []keyedStep
 	for key, r := range j.replicas {
-		add := func(s Step) { b = appendJournalRecord(b, key, s, r.Nonce) }
+		add := func(s Step) { steps = append(steps, keyedStep{key, s}) }
 		if r.Nonce != 0 {
 			add(StepBorn)
 		}
@@ -199,15 +242,27 @@ func (j *Journal) encode() []byte {
 			add(StepLost)
 		}
 	}
+	b, size := bytes.Clone(journalMagic), int64(len(journalMagic)+len(steps)*journalRecordBytes)
+	for _, s := range steps {
+		b = appendJournalRecord(b, s.key, s.step, valueOf(s.step, j.replicas[s.key].Nonce, size))
+	}
 	return b
 }
 
-func appendJournalRecord(b []byte, key ReplicaKey, s Step, nonce uint64) []byte {
+// valueOf returns the value of a record. A durable size is doubled, so that it differs from every nonce, which is odd.
+func valueOf(s Step, nonce uint64, durable int64) uint64 {
+	if s == StepBorn {
+		return nonce
+	}
+	return uint64(durable) << 1
+}
+
+func appendJournalRecord(b []byte, key ReplicaKey, s Step, value uint64) []byte {
 	at := len(b)
 	b = append(b, byte(s))
 	b = binary.BigEndian.AppendUint64(b, key.Shard)
 	b = binary.BigEndian.AppendUint64(b, key.Replica)
-	b = binary.BigEndian.AppendUint64(b, nonce)
+	b = binary.BigEndian.AppendUint64(b, value)
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b[at:], crcTable))
 }
 
@@ -229,7 +284,8 @@ func (j *Journal) append(record []byte) error {
 	return err
 }
 
-// Record writes a step. Every step but StepStarting and StepUp is durable when Record returns.
+// Record writes a step. Only StepBorn uses the nonce. Every step but StepStarting and StepUp is durable when Record
+// returns.
 func (j *Journal) Record(key ReplicaKey, s Step, nonce uint64) error {
 	return j.record([]ReplicaKey{key}, s, func() uint64 { return nonce })
 }
@@ -241,12 +297,12 @@ func (j *Journal) Lose(keys []ReplicaKey) error {
 
 // record holds no lock during its sync that a start of another replica would wait for. Callers share their syncs.
 func (j *Journal) record(keys []ReplicaKey, s Step, nonce func() uint64) error {
+	j.recording.RLock() // first, because a durable size holds for one file only
+	defer j.recording.RUnlock()
 	var records []byte
 	for _, key := range keys {
-		records = appendJournalRecord(records, key, s, nonce())
+		records = appendJournalRecord(records, key, s, valueOf(s, nonce(), j.synced.Load()))
 	}
-	j.recording.RLock()
-	defer j.recording.RUnlock()
 	j.mu.Lock()
 	err := j.append(records)
 	end := j.size
@@ -268,7 +324,7 @@ func (j *Journal) record(keys []ReplicaKey, s Step, nonce func() uint64) error {
 func (j *Journal) syncTo(end int64) {
 	j.syncMu.Lock()
 	defer j.syncMu.Unlock()
-	if j.synced >= end {
+	if j.synced.Load() >= end {
 		return
 	}
 	j.mu.Lock()
@@ -278,7 +334,7 @@ func (j *Journal) syncTo(end int64) {
 		// The file's content is unknown from here on.
 		panic(fmt.Sprintf("FATAL: sync the journal of replicas: %v", err))
 	}
-	j.synced = size
+	j.synced.Store(size)
 }
 
 // Where returns the replicas that pass a test, in no order. The test must not call the journal.
@@ -359,7 +415,8 @@ func (j *Journal) Shorten() error {
 		panic(fmt.Sprintf("FATAL: sync the directory of the journal of replicas: %v", err))
 	}
 	old := j.f
-	j.f, j.size, j.torn, j.synced = f, int64(len(whole)), nil, 0
+	j.f, j.size, j.torn = f, int64(len(whole)), nil
+	j.synced.Store(j.size)
 	return old.Close()
 }
 
