@@ -1,7 +1,6 @@
 package host
 
 import (
-	"bytes"
 	"crypto/md5"
 	"errors"
 	"fmt"
@@ -115,12 +114,9 @@ func sameEntry(a, b string) bool {
 
 func readStatus(path string) (raftpb.RaftDataStatus, error) {
 	var status raftpb.RaftDataStatus
-	data, err := os.ReadFile(path)
+	data, err := readFlagFile(path)
 	if err != nil {
 		return status, fmt.Errorf("adopt hostname: %w", err)
-	}
-	if len(data) < statusHashBytes || !bytes.Equal(data[:statusHashBytes], statusHash(data[statusHashBytes:])) {
-		return status, fmt.Errorf("adopt hostname: %s does not match its checksum: if this host has never served, remove its data directory and start again, else restore the file", path)
 	}
 	if err := status.Unmarshal(data[statusHashBytes:]); err != nil {
 		return status, fmt.Errorf("adopt hostname: decode %s: %w", path, err)

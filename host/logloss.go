@@ -47,6 +47,9 @@ type logRecovery struct {
 
 // openEngine opens the engine on a log that is sound, or on an empty log.
 func (r *logRecovery) openEngine(hooks engineHooks) error {
+	if err := r.checkFlagFiles(); err != nil {
+		return err
+	}
 	if cmp.Or(r.cfg.LogKind, wal.KindOwn) != wal.KindOwn {
 		return r.engine.open(hooks)
 	}

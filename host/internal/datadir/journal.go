@@ -349,6 +349,13 @@ func (j *Journal) Where(test func(ReplicaKey, ReplicaRecord) bool) (keys []Repli
 	return keys
 }
 
+// Empty says whether the journal knows no replica.
+func (j *Journal) Empty() bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return len(j.replicas) == 0
+}
+
 // Begun returns the replicas that were started here, and are neither lost nor removed.
 func (j *Journal) Begun() []ReplicaKey {
 	return j.Where(func(_ ReplicaKey, r ReplicaRecord) bool { return r.Begun && !r.Lost && !r.Removing })
