@@ -119,8 +119,12 @@ func (c *Cache) Set(v *catalog.View) {
 
 func (c *Cache) path() string { return filepath.Join(c.o.DataDir, datadir.CatalogFile) }
 
-// Load reads the view of the last run. A damaged file is ignored, because the fleet has the original.
+// Load reads the view of the last run. A damaged file is ignored, because the fleet has the original. A host that
+// knows no fleet ignores the file too: a crash while the fleet was formed has left it, and the forming goes on.
 func (c *Cache) Load() error {
+	if c.FleetName() == "" {
+		return nil
+	}
 	b, err := os.ReadFile(c.path())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
