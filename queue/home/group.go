@@ -364,7 +364,22 @@ func (g *group) handTo(w *waiter) (served bool, again time.Duration) {
 		}
 		return false, never
 	}
+	if g.orderIsOutdated() {
+		g.endLedger(code.StaleOwner, false) // No delivery has left it.
+		w.why = reading
+		return false, now
+	}
 	return g.start(w, ds)
+}
+
+// orderIsOutdated says whether the ledger was built before the shard had its options, and so lacks key order. The
+// options precede the first message, so one look at the first hand-out is enough.
+func (g *group) orderIsOutdated() bool {
+	if g.led.orderChecked {
+		return false
+	}
+	g.led.orderChecked = true
+	return g.led.keyed != (g.k.o.Reader.Meta().Options.Ordering == queue.OrderKey)
 }
 
 // start is the moment at which a delivery starts.

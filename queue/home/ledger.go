@@ -76,7 +76,9 @@ type Ledger struct {
 	start queue.Address
 	cfg   queue.GroupConfig
 	keyed bool
-	gone  bool // its epoch has ended
+	// orderChecked says that keyed was compared with the options that the first message was stored under.
+	orderChecked bool
+	gone         bool // its epoch has ended
 
 	// doubtful: an ack that was refused for a dead letter may be applied yet, and would finish the message if it were redriven before.
 	// So no redrive begins under this epoch.

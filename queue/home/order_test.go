@@ -27,3 +27,15 @@ func TestRedrivenMessagesTakeTheirPlaceInTheirKey(t *testing.T) {
 		require.True(t, slices.IsSorted(got), "%v", got)
 	}
 }
+
+// A consumer may reach a new partition before the queue's options do.
+func TestKeyOrderHoldsForAConsumerThatCameBeforeTheOptions(t *testing.T) {
+	bubble(t, 1, queue.QueueOptions{}, func(t *testing.T, r *fakeRaft, k *Keeper) {
+		r.create("g", r.replicas[0], queue.GroupConfig{})
+		require.Empty(t, get(t, k, ReceiveRequest{}))
+		r.must(&queue.Retention{Options: &queue.QueueOptions{Ordering: queue.OrderKey}})
+		r.send(3, func(m *queue.Message) { m.Key = []byte("a") })
+		require.Len(t, get(t, k, ReceiveRequest{Max: 3}), 1)
+		require.Empty(t, get(t, k, ReceiveRequest{Max: 3}))
+	})
+}
