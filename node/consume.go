@@ -69,7 +69,8 @@ func (n *Node) receiveAtWoken(
 	early, cancel := context.WithDeadline(ctx, deadline.Add(-min(deadline.Sub(began)/3, time.Second)))
 	defer cancel()
 	out, epoch, err := n.receiveAt(early, q, part, r)
-	if code.Is(err, code.DeadlineExceeded) && early.Err() != nil && ctx.Err() == nil {
+	seen := r.MinIndex <= part.State().Meta().Applied
+	if code.Is(err, code.DeadlineExceeded) && early.Err() != nil && ctx.Err() == nil && seen {
 		err = nil
 	}
 	return out, epoch, err

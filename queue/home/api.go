@@ -99,6 +99,9 @@ type ReceiveRequest struct {
 	KeepTurn bool
 	// OnePerKey takes one message of each key, even in a group with key batches.
 	OnePerKey bool
+	// Conclusive makes an empty answer mean that nothing is ready. Without a Wait the receive waits out a new home's
+	// start, and it is refused with Unavailable if it ends before the home could hand out what it has.
+	Conclusive bool
 }
 
 // Delivery is one message under one lease.

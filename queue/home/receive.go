@@ -1,6 +1,7 @@
 package home
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -16,6 +17,7 @@ type waiter struct {
 	leaseSet   bool
 	short      bool // does not wait for messages, only for the home lease
 	patient    bool // waits for the lease quota too
+	conclusive bool // see ReceiveRequest
 	why        hindrance
 	finished   bool
 	ch         chan struct{} // closed when finished; nil: nobody is parked on it
@@ -105,6 +107,7 @@ func (l *waiters) failAll(err error) {
 //	GroupPaused       the wait ended with the group or queue paused
 //	ReadOnlyDegraded, NoLeader …  the wait ended without the home lease: the shard has no quorum
 //	Internal          the wait ended while the state could not be read: code.Unreadable
+//	Unavailable       the wait of a Conclusive receive ended before the home lease or a read
 //	DeadlineExceeded  ctx ended
 func (k *Keeper) Receive(ctx context.Context, group string, req ReceiveRequest) ([]Delivery, error) {
 	if err := req.check(); err != nil {
@@ -118,7 +121,7 @@ func (k *Keeper) Receive(ctx context.Context, group string, req ReceiveRequest) 
 		return nil, err
 	}
 	w := &waiter{
-		ctx: ctx, leaseSet: req.HasLease, short: req.Wait == 0, patient: req.Patient,
+		ctx: ctx, leaseSet: req.HasLease, short: req.Wait == 0, patient: req.Patient, conclusive: req.Conclusive,
 		take: take{
 			max: max(req.Max, 1), maxBytes: req.MaxBytes, lease: req.Lease, consumer: req.Consumer,
 			keepTurn: req.KeepTurn, onePerKey: req.OnePerKey,
@@ -179,6 +182,9 @@ func (g *group) join(w *waiter) error {
 func (g *group) park(w *waiter, wait time.Duration) {
 	if w.short {
 		wait = 2 * g.k.o.HomeLease / 3 // for the home lease; dismissShort ends it earlier
+		if w.conclusive {
+			wait = 2 * g.k.o.HomeLease // A new home first waits out the lease of the old one.
+		}
 	}
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
@@ -205,7 +211,7 @@ func (g *group) park(w *waiter, wait time.Duration) {
 // dismiss answers a waiter that gets nothing.
 func (g *group) dismiss(w *waiter) {
 	g.waiters.remove(w)
-	w.finish(nil, g.reason(w))
+	w.finish(nil, cmp.Or(g.reason(w), g.inconclusive(w)))
 	g.note()
 }
 
@@ -216,7 +222,7 @@ func (g *group) dismissShort() {
 	}
 	for w := g.waiters.first; w != nil; {
 		next := w.next
-		if w.short {
+		if w.short && !g.tooEarlyFor(w) {
 			g.dismiss(w)
 		}
 		w = next
@@ -244,6 +250,21 @@ func (g *group) reason(w *waiter) error {
 		return code.Unreadable(g.faults.last)
 	}
 	return nil
+}
+
+// tooEarlyFor says whether a conclusive receive may have a message that the home cannot hand out yet.
+func (g *group) tooEarlyFor(w *waiter) bool {
+	why := cmp.Or(w.why, g.why)
+	return w.conclusive && (why == gated || why == reading || g.k.gate(&g.term, g.k.o.Boot()) == GateWaiting)
+}
+
+// inconclusive refuses a receive to which "nothing" would say too much.
+func (g *group) inconclusive(w *waiter) error {
+	if !g.tooEarlyFor(w) {
+		return nil
+	}
+	return &code.Error{Code: code.Unavailable, Effect: code.EffectNone, RetryAfterMs: 200,
+		Text: "the home of group " + g.info.Name + " cannot hand out its messages yet: repeat after a pause"}
 }
 
 // gateReason says why the home may not hand out, if that is a failure.
@@ -274,6 +295,9 @@ func (g *group) hand(w *waiter) ([]Delivery, error) {
 				g.pump()
 			}
 			g.mu.Unlock()
+		}
+		if w.conclusive && w.err != nil {
+			return nil, w.err // The caller may take the end of its own deadline for "nothing".
 		}
 		return nil, ended(w.ctx)
 	}

@@ -14,7 +14,7 @@ import (
 // patient sets home.ReceiveRequest.Patient.
 func (p *Partition) Receive(ctx context.Context, r api.Receive, patient bool) ([]api.Delivery, error) {
 	req := home.ReceiveRequest{Max: r.Max, MaxBytes: r.MaxBytes, Wait: r.Wait, Consumer: r.Consumer, Patient: patient}
-	req.KeepTurn, req.OnePerKey = r.KeepTurn, r.OnePerKey
+	req.KeepTurn, req.OnePerKey, req.Conclusive = r.KeepTurn, r.OnePerKey, r.MinIndex != 0
 	if r.Lease != nil {
 		req.Lease, req.HasLease = *r.Lease, true
 	}
