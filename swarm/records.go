@@ -111,7 +111,10 @@ func loadRecords(dir string, onError func(error)) *records {
 			err = json.Unmarshal(raw, &r)
 		}
 		if err != nil {
-			onError(fmt.Errorf("read %s: %w", rs.path(shard), err))
+			// A power loss leaves a record that was not synced empty, or with zeros. No verdict depends on that record.
+			if _, malformed := errors.AsType[*json.SyntaxError](err); !malformed || len(raw) > 0 && !slices.Contains(raw, 0) {
+				onError(fmt.Errorf("read %s: %w", rs.path(shard), err))
+			}
 			r = record{}
 		}
 		rs.byShard[shard] = r
@@ -272,7 +275,7 @@ func (rs *records) write(shard uint64, r record) error {
 	if err := syncPath(next); err != nil {
 		return err
 	}
-	return errors.Join(os.Rename(next, rs.path(shard)), syncPath(rs.dir))
+	return errors.Join(os.Rename(next, rs.path(shard)), syncPath(rs.dir), syncPath(filepath.Dir(rs.dir)))
 }
 
 func syncPath(path string) error {
