@@ -17,6 +17,9 @@ type conn struct {
 	local, remote netip.AddrPort
 
 	readDeadline, writeDeadline time.Time
+
+	maxSilence time.Duration // until keepalive gives up
+	breaksAt   time.Time     // zero while the other end can answer
 }
 
 func (c *conn) LocalAddr() net.Addr  { return net.TCPAddrFromAddrPort(c.local) }
@@ -33,13 +36,21 @@ func (c *conn) Read(p []byte) (int, error) {
 		case reached(c.readDeadline, now):
 			return 0, opError("read", c.remote, os.ErrDeadlineExceeded)
 		}
+		full := c.net.full(c.in)
 		if n := c.in.take(p, now); n > 0 || len(p) == 0 {
+			if full {
+				c.in.changed.Broadcast()
+			}
 			return n, nil
 		}
 		if len(c.in.segments) == 0 && reached(c.in.endsAt, now) {
 			return 0, io.EOF
 		}
+		if reached(c.breaksAt, now) {
+			return 0, opError("read", c.remote, os.NewSyscallError("read", syscall.ECONNRESET))
+		}
 		c.in.wakeAt(c.readDeadline)
+		c.in.wakeAt(c.breaksAt)
 		c.in.wakeAt(c.in.nextArrival())
 		c.in.changed.Wait()
 	}
@@ -48,28 +59,48 @@ func (c *conn) Read(p []byte) (int, error) {
 func (c *conn) Write(p []byte) (int, error) {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	switch now := time.Now(); {
-	case c.in.readerClosed:
-		return 0, opError("write", c.remote, net.ErrClosed)
-	case reached(c.writeDeadline, now):
-		return 0, opError("write", c.remote, os.ErrDeadlineExceeded)
-	case c.out.writerClosed, c.out.readerClosed && reached(c.in.endsAt, now):
-		return 0, opError("write", c.remote, os.NewSyscallError("write", syscall.EPIPE))
+	for {
+		if err := c.writeErrorLocked(); err != nil {
+			return 0, opError("write", c.remote, err)
+		}
+		if c.out.readerClosed || !c.net.full(c.out) {
+			break
+		}
+		c.out.wakeAt(c.writeDeadline)
+		c.out.wakeAt(c.breaksAt)
+		c.out.changed.Wait()
 	}
 	c.net.writes++
+	if c.in.vanished && !c.net.rules.cutEitherWay(c.out.link) { // The rebooted machine answers with a reset.
+		c.breakLocked(c.net.tripLocked(c.out.link) + c.net.tripLocked(c.in.link))
+	}
 	if len(p) > 0 && !c.out.readerClosed {
-		c.out.held = append(c.out.held, bytes.Clone(p))
-		c.out.transmit(&c.net.rules)
+		c.out.held, c.out.unread = append(c.out.held, bytes.Clone(p)), c.out.unread+len(p)
+		c.out.transmit(c.net)
 	}
 	return len(p), nil
 }
+
+func (c *conn) writeErrorLocked() error {
+	switch now := time.Now(); {
+	case c.in.readerClosed:
+		return net.ErrClosed
+	case reached(c.writeDeadline, now):
+		return os.ErrDeadlineExceeded
+	case c.out.writerClosed, c.out.readerClosed && reached(c.in.endsAt, now), reached(c.breaksAt, now):
+		return os.NewSyscallError("write", syscall.EPIPE)
+	}
+	return nil
+}
+
+func (n *Net) full(p *pipe) bool { return n.Window > 0 && p.unread >= n.Window }
 
 // CloseWrite lets the other end read io.EOF after the data. net/http uses it.
 func (c *conn) CloseWrite() error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	c.out.writerClosed = true
-	c.out.transmit(&c.net.rules)
+	c.out.transmit(c.net)
 	return nil
 }
 
@@ -87,7 +118,8 @@ func (c *conn) closeLocked() {
 	delete(c.net.conns, c)
 	c.in.readerClosed, c.out.writerClosed = true, true
 	c.in.changed.Broadcast()
-	c.out.transmit(&c.net.rules)
+	c.out.changed.Broadcast()
+	c.out.transmit(c.net)
 }
 
 func (c *conn) SetDeadline(t time.Time) error {
@@ -106,7 +138,9 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 func (c *conn) SetWriteDeadline(t time.Time) error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	c.writeDeadline = t
+	if c.writeDeadline = t; c.net.full(c.out) {
+		c.out.changed.Broadcast()
+	}
 	return nil
 }
 

@@ -25,8 +25,31 @@ func (l Link) covers(other Link) bool {
 func (n *Net) SetDelay(l Link, d time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.rules.delays = slices.DeleteFunc(n.rules.delays, func(old delay) bool { return l.covers(old.link) })
-	n.rules.delays = append(n.rules.delays, delay{l, d})
+	n.rules.delays.set(l, d)
+}
+
+// SetLoss sets the share of packets that a link loses, below 1. TCP sends a lost packet again, so a loss is a delay.
+func (n *Net) SetLoss(l Link, share float64) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.rules.losses.set(l, share)
+}
+
+// retransmit is the first pause before a lost packet is sent again. Each further loss doubles it.
+const retransmit = 200 * time.Millisecond
+
+// tripLocked returns how long the next packet takes.
+func (n *Net) tripLocked(l Link) time.Duration {
+	d := n.rules.delays.get(l)
+	if n.Rand == nil {
+		return d
+	}
+	d = d/2 + time.Duration(n.Rand.Int64N(int64(d)+1))
+	share := n.rules.losses.get(l)
+	for pause := retransmit; share > 0 && n.Rand.Float64() < share; pause = min(2*pause, time.Minute) {
+		d += pause
+	}
+	return d
 }
 
 // Cut holds back what is written from now on. Neither end gets an error.
@@ -34,6 +57,7 @@ func (n *Net) Cut(l Link) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.rules.cuts = append(n.rules.cuts, l)
+	n.rulesChangedLocked()
 }
 
 // Heal ends the cuts that lie within l, so the zero Link ends all. Data that was held back then arrives, as after a
@@ -42,30 +66,48 @@ func (n *Net) Heal(l Link) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.rules.cuts = slices.DeleteFunc(n.rules.cuts, l.covers)
+	n.rulesChangedLocked()
+}
+
+func (n *Net) rulesChangedLocked() {
 	for c := range n.conns {
-		c.in.transmit(&n.rules)
+		c.probeLocked()
+		c.in.transmit(n)
 	}
 }
 
 type rules struct {
-	delays []delay
+	delays settings[time.Duration]
+	losses settings[float64]
 	cuts   []Link
+	off    []netip.Addr // the machines without power
 }
 
-type delay struct {
-	link Link
-	by   time.Duration
+// settings holds a value for each link. If two links overlap, the later counts.
+type settings[T any] []setting[T]
+
+type setting[T any] struct {
+	link  Link
+	value T
 }
 
-func (r *rules) delay(l Link) time.Duration {
-	for _, d := range slices.Backward(r.delays) {
-		if d.link.covers(l) {
-			return d.by
+func (s *settings[T]) set(l Link, value T) {
+	*s = slices.DeleteFunc(*s, func(old setting[T]) bool { return l.covers(old.link) })
+	*s = append(*s, setting[T]{l, value})
+}
+
+func (s settings[T]) get(l Link) (zero T) {
+	for _, one := range slices.Backward(s) {
+		if one.link.covers(l) {
+			return one.value
 		}
 	}
-	return 0
+	return zero
 }
 
 func (r *rules) cut(l Link) bool {
-	return slices.ContainsFunc(r.cuts, func(cut Link) bool { return cut.covers(l) })
+	return slices.Contains(r.off, l.From) || slices.Contains(r.off, l.To) ||
+		slices.ContainsFunc(r.cuts, func(cut Link) bool { return cut.covers(l) })
 }
+
+func (r *rules) cutEitherWay(l Link) bool { return r.cut(l) || r.cut(l.Reverse()) }

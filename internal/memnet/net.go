@@ -1,12 +1,12 @@
-// Package memnet is TCP in memory, for tests on a fake clock. Each link has a delay, and can be cut in one direction.
+// Package memnet is TCP in memory, for tests on a fake clock. Each link has a delay, and can lose packets or be cut in
+// one direction. A machine can lose its process or its power.
 //
 // Addresses are IP addresses or localhost. A connection comes from the dialer's LocalAddr, or else from 127.0.0.1.
-// Unlike TCP, a write never blocks: HTTP/2 writes under a mutex, and a wait for a mutex stops a fake clock. There are
-// no keepalives either, so a connection outlasts any cut.
 package memnet
 
 import (
 	"context"
+	"math/rand/v2"
 	"net"
 	"net/netip"
 	"os"
@@ -25,8 +25,17 @@ const (
 
 var loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 
-// Net is a network. The zero value has no delay and no cuts. Safe for concurrent use.
+// Net is a network. The zero value has no delay and no cuts. Safe for concurrent use once its fields are set.
 type Net struct {
+	// Window is the number of unread bytes from which a write blocks. With 0 no write blocks: HTTP/2 writes under a
+	// mutex, and a wait for a mutex stops the clock of testing/synctest.
+	Window int
+	// KeepAlive breaks a connection that has been cut for longer than its dialer's keepalive probes allow. Without it,
+	// a connection outlasts any cut.
+	KeepAlive bool
+	// Rand varies each delay between a half and one and a half times its value. SetLoss needs it.
+	Rand *rand.Rand
+
 	mu        sync.Mutex // also guards the listeners and pipes
 	listeners []*listener
 	conns     map[*conn]bool // those that are open
@@ -57,7 +66,7 @@ func (n *Net) Listen(address string) (net.Listener, error) {
 }
 
 // Dial connects within one round trip, or fails with ECONNREFUSED after it. It waits while either direction is cut.
-// Only the dialer's Timeout and LocalAddr count.
+// Only the dialer's Timeout, LocalAddr and keepalive settings count.
 func (n *Net) Dial(ctx context.Context, d *net.Dialer, address string) (net.Conn, error) {
 	to, err := resolve(address)
 	if err != nil {
@@ -83,7 +92,7 @@ func (n *Net) Dial(ctx context.Context, d *net.Dialer, address string) (net.Conn
 		case <-time.After(wait):
 		}
 		if through {
-			return n.connect(link)
+			return n.connect(link, silenceLimit(d))
 		}
 	}
 }
@@ -91,13 +100,13 @@ func (n *Net) Dial(ctx context.Context, d *net.Dialer, address string) (net.Conn
 func (n *Net) roundTrip(l Link) (wait time.Duration, through bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.closed && (n.rules.cut(l) || n.rules.cut(l.Reverse())) {
+	if !n.closed && n.rules.cutEitherWay(l) {
 		return redial, false
 	}
-	return n.rules.delay(l) + n.rules.delay(l.Reverse()), true
+	return n.tripLocked(l) + n.tripLocked(l.Reverse()), true
 }
 
-func (n *Net) connect(link Link) (net.Conn, error) {
+func (n *Net) connect(link Link, maxSilence time.Duration) (net.Conn, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	to := netip.AddrPortFrom(link.To, link.Port)
@@ -106,8 +115,8 @@ func (n *Net) connect(link Link) (net.Conn, error) {
 		return nil, opError("dial", to, os.NewSyscallError("connect", syscall.ECONNREFUSED))
 	}
 	from, up, down := n.freePortLocked(link.From), newPipe(link, &n.mu), newPipe(link.Reverse(), &n.mu)
-	client := &conn{net: n, in: down, out: up, local: from, remote: to}
-	server := &conn{net: n, in: up, out: down, local: to, remote: from}
+	client := &conn{net: n, in: down, out: up, local: from, remote: to, maxSilence: maxSilence}
+	server := &conn{net: n, in: up, out: down, local: to, remote: from, maxSilence: maxSilence}
 	if n.conns == nil {
 		n.conns = map[*conn]bool{}
 	}

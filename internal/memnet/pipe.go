@@ -11,11 +11,13 @@ type pipe struct {
 
 	held     [][]byte  // written, and waiting for the end of a cut
 	segments []segment // on their way, or not read yet
+	unread   int       // the bytes of both
 	endsAt   time.Time // when the writer's close arrives; zero if it is not on its way
 
 	readerClosed, writerClosed bool
+	vanished                   bool // the writer's machine has lost power, and the connection with it
 
-	changed sync.Cond // readers wait for it
+	changed sync.Cond // readers and blocked writers wait for it
 	timer   *time.Timer
 	timerAt time.Time // zero if the timer does not run
 }
@@ -28,16 +30,17 @@ type segment struct {
 func newPipe(link Link, mu *sync.Mutex) *pipe { return &pipe{link: link, changed: sync.Cond{L: mu}} }
 
 // transmit sends the held data and the writer's close, unless the link is cut.
-func (p *pipe) transmit(r *rules) {
-	if r.cut(p.link) {
+func (p *pipe) transmit(n *Net) {
+	ends := p.writerClosed && p.endsAt.IsZero()
+	if len(p.held) == 0 && !ends || p.vanished || n.rules.cut(p.link) {
 		return
 	}
-	arrives := time.Now().Add(r.delay(p.link))
+	arrives := time.Now().Add(n.tripLocked(p.link))
 	for _, data := range p.held {
 		p.segments = append(p.segments, segment{data, arrives})
 	}
 	p.held = nil
-	if p.writerClosed && p.endsAt.IsZero() {
+	if ends {
 		p.endsAt = arrives
 	}
 	p.wakeAt(arrives)
@@ -53,6 +56,7 @@ func (p *pipe) take(to []byte, now time.Time) (n int) {
 			*first, p.segments = segment{}, p.segments[1:]
 		}
 	}
+	p.unread -= n
 	return n
 }
 
@@ -64,7 +68,7 @@ func (p *pipe) nextArrival() time.Time {
 	return p.endsAt
 }
 
-// wakeAt wakes the readers at t or earlier. It ignores the zero time.
+// wakeAt wakes the waiters at t or earlier. It ignores the zero time.
 func (p *pipe) wakeAt(t time.Time) {
 	if t.IsZero() || reached(p.timerAt, t) {
 		return
