@@ -35,7 +35,8 @@ type running struct {
 	marked     atomic.Uint64 // the replica whose messages say that it reads marks (marks.go), as leader
 
 	lastMu              sync.Mutex
-	lastIndex, lastTerm uint64 // of the last durable entry
+	lastIndex, lastTerm uint64        // of the last durable entry
+	onSave              chan struct{} // closed at the next save; nil if nobody waits
 }
 
 // quiet says whether what is in the log has been applied.
@@ -48,7 +49,25 @@ func (r *running) quiet() bool {
 func (r *running) saved(index, term uint64) {
 	r.lastMu.Lock()
 	r.lastIndex, r.lastTerm = index, term
+	if r.onSave != nil {
+		close(r.onSave)
+		r.onSave = nil
+	}
 	r.lastMu.Unlock()
+}
+
+// nextSave returns nil if the replica has saved an index that it has appended as the leader of a term. Otherwise it
+// returns a channel that the next save closes.
+func (r *running) nextSave(index, term uint64) <-chan struct{} {
+	r.lastMu.Lock()
+	defer r.lastMu.Unlock()
+	if r.lastIndex >= index || r.lastTerm > term { // A later leader may have shortened the log since.
+		return nil
+	}
+	if r.onSave == nil {
+		r.onSave = make(chan struct{})
+	}
+	return r.onSave
 }
 
 // liveState is the state of a full replica while it runs.

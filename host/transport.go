@@ -200,12 +200,13 @@ func (t *transports) toWitness(m *raftpb.Message) bool {
 // lastOf is the index of a message's last entry.
 func lastOf(m *raftpb.Message) uint64 { return m.LogIndex + uint64(len(m.Entries)) }
 
-// keep holds a message unless nothing waits before it and no other full replica that is in sync lacks its entries.
+// keep holds a message unless nothing waits before it, this host's disk has its entries, and no other full replica that
+// is in sync lacks them.
 func (c *holdingConn) keep(m *raftpb.Message, batch raftpb.MessageBatch) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	queued, waits := c.held[m.ShardID]
-	free := !waits && c.t.copies.mayTell(m.ShardID, m.Term, lastOf(m))
+	free := !waits && c.t.mayTell(m)
 	// A host that stops ends its reports, so that the full replicas seem out of sync, and sends those no more entries.
 	stops := c.t.tasks.Stopped()
 	if free && !stops {
@@ -240,6 +241,7 @@ func (c *holdingConn) release(ctx context.Context, shard uint64) {
 		}
 		first := queued[0]
 		c.mu.Unlock()
+		c.t.awaitSaved(ctx, &first)
 		c.t.copies.await(ctx, shard, first.Term, lastOf(&first), true)
 		c.pause(ctx, &first)
 		err := ctx.Err() // at the end of the host nothing is let go that still had to wait
@@ -293,7 +295,7 @@ func (c *holdingConn) take(shard uint64) raftpb.MessageBatch {
 	queued := c.held[shard]
 	c.t.copies.tell(shard, queued[0].Term, lastOf(&queued[0]))
 	n := 1
-	for n < len(queued) && c.t.copies.mayTell(shard, queued[n].Term, lastOf(&queued[n])) {
+	for n < len(queued) && c.t.mayTell(&queued[n]) {
 		n++
 	}
 	batch := c.like

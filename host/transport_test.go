@@ -64,6 +64,7 @@ func witnessed(t *testing.T) *RaftHost {
 	h.roster.Set(s.Seal())
 	leader := &running{shard: catalog.FirstQueueShard, id: 1}
 	leader.savedTerm.Store(1)
+	leader.saved(100, 1)
 	h.engine.replicas.Store(leader.shard, leader)
 	return h
 }
@@ -109,6 +110,27 @@ func TestWitnessWaitsForTheOtherFullReplica(t *testing.T) {
 	require.Len(t, conn.lasts(), 5, "but the witness waits for it again")
 	report(16)
 	require.Equal(t, 1, h.copies.inSync(shard))
+}
+
+// A witness that got an entry before the leader's disk would refuse its vote to that leader after a power loss.
+func TestWitnessWaitsForTheLeadersDisk(t *testing.T) {
+	h := witnessed(t)
+	shard, conn := catalog.FirstQueueShard, &recorder{}
+	run, err := h.engine.running(shard)
+	require.NoError(t, err)
+	run.saved(10, 1)
+	c := newHoldingConn(h.transports, conn)
+	defer c.Close()
+	require.NoError(t, c.SendMessageBatch(raftpb.MessageBatch{
+		Requests: []raftpb.Message{replicate(shard, 3, 9, 1), replicate(shard, 3, 10, 1), replicate(shard, 3, 11, 1)},
+	}))
+	require.Equal(t, []uint64{10}, conn.lasts())
+	run.saved(11, 1)
+	require.Eventually(t, func() bool { return len(conn.lasts()) > 1 }, patience, time.Millisecond)
+	require.Equal(t, []uint64{10, 11}, conn.lasts())
+	run.saved(11, 2)
+	require.Eventually(t, func() bool { return len(conn.lasts()) > 2 }, patience, time.Millisecond,
+		"a log that a later leader has cut holds nothing up")
 }
 
 // A witness that got a stopping leader's last entry alone would refuse its vote to the other full replica.

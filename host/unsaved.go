@@ -1,13 +1,16 @@
 package host
 
 import (
+	"context"
 	"slices"
+	"time"
 
 	"github.com/lni/dragonboat/v4/raftpb"
 )
 
 // The engine sends entries before it saves them, and a shard's only voter also wins and commits without a message. A
-// power loss could then take back what a follower was told. This file keeps such a voter's messages behind its disk.
+// power loss could then take back what a follower was told. This file keeps such a voter's messages behind its disk,
+// and every leader's entries for a witness.
 
 // withoutUnsaved returns the messages that may leave. A Replicate of a term that is not on disk is dropped, and Raft
 // sends it again: after a power loss the voter would use that term for other entries, which the follower could not
@@ -30,6 +33,30 @@ func (t *transports) withoutUnsaved(messages []raftpb.Message) []raftpb.Message 
 		}
 	}
 	return messages
+}
+
+// mayTell says whether a Replicate may go to a witness now. A witness that is ahead of the leader's disk would refuse
+// the leader its vote after a power loss, and no other replica may have the entries.
+func (t *transports) mayTell(m *raftpb.Message) bool {
+	return t.nextSave(m) == nil && t.copies.mayTell(m.ShardID, m.Term, lastOf(m))
+}
+
+// nextSave returns nil once this host has saved a message's entries, and else a channel that its next save closes.
+func (t *transports) nextSave(m *raftpb.Message) <-chan struct{} {
+	if v, ok := t.engine.replicas.Load(m.ShardID); ok {
+		return v.(*running).nextSave(lastOf(m), m.Term)
+	}
+	return nil
+}
+
+func (t *transports) awaitSaved(ctx context.Context, m *raftpb.Message) {
+	for saved := t.nextSave(m); saved != nil && ctx.Err() == nil; saved = t.nextSave(m) {
+		select {
+		case <-saved:
+		case <-time.After(copyTimeout): // The replica may have stopped.
+		case <-ctx.Done():
+		}
+	}
 }
 
 // termsSaved takes the updates that the log has made durable.
