@@ -16,14 +16,12 @@ import (
 
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/catalog"
-	"github.com/tierq/tierq/internal/definitions"
 	"github.com/tierq/tierq/internal/fleettest"
 	"github.com/tierq/tierq/internal/testtier"
+	"github.com/tierq/tierq/internal/usermodel"
+	"github.com/tierq/tierq/internal/usermodel/commands"
 	"github.com/tierq/tierq/node/api"
-	"github.com/tierq/tierq/node/backup"
-	"github.com/tierq/tierq/node/internal/usermodel"
 	"github.com/tierq/tierq/queue"
-	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/test/testseed"
 )
 
@@ -75,6 +73,7 @@ func runModel(t *testing.T, allPairs bool, open func(*testing.T, uint64) usermod
 type modelAdapter struct {
 	*faultFleet
 	*movableClock
+	commands.Commands
 }
 
 // openModelFleet opens two full hosts and a witness for an odd seed, else three full hosts.
@@ -83,7 +82,11 @@ func openModelFleet(t *testing.T, seed uint64, config func(*Config)) modelAdapte
 	layout := layoutOf{full: 3 - witnesses, witnesses: witnesses, config: config, adjust: func(c *host.Config) {
 		c.WallClock, c.BootClock = clock.Now, clock.boot
 	}}
-	return modelAdapter{openFaultFleet(t, layout, time.Hour), clock}
+	f, run := openFaultFleet(t, layout, time.Hour), commands.Commands{NewDir: t.TempDir}
+	for _, c := range f.configs[:layout.full] {
+		run.APIs = append(run.APIs, c.Self().API)
+	}
+	return modelAdapter{f, clock, run}
 }
 
 func (f modelAdapter) Client(next http.RoundTripper) *http.Client { return tenantHTTP(next) }
@@ -100,59 +103,6 @@ func (f modelAdapter) Metered(tenant string, maxBytes int) func(http.RoundTrippe
 }
 
 func (f modelAdapter) Namesake(queue string) { namesake(f.T, f.ctx, f.running, queue) }
-
-// withClient calls do with a Go client that makes its calls through another client.
-func (f modelAdapter) withClient(through *http.Client, do func(*client.Client) error) error {
-	c, err := client.New(client.Options{Addrs: f.Addrs(), HTTPClient: through})
-	if err != nil {
-		return err
-	}
-	defer c.Close(f.Context())
-	return do(c)
-}
-
-func (f modelAdapter) Apply(through *http.Client, text string) error {
-	file, err := definitions.Parse([]byte(text))
-	if err != nil {
-		return err
-	}
-	return f.withClient(through, func(c *client.Client) error {
-		fleet := definitions.Fleet{Client: func(string) (*client.Client, error) { return c, nil }}
-		plan, err := definitions.NewPlan(f.Context(), fleet, file)
-		if err != nil {
-			return err
-		}
-		return definitions.Apply(f.Context(), fleet, file, plan, func(definitions.Change) {})
-	})
-}
-
-func (f modelAdapter) Save(through *http.Client, queues []string) (string, error) {
-	dir := f.TempDir()
-	return dir, f.withClient(through, func(c *client.Client) error {
-		_, err := backup.Save(f.Context(), c, slices.Sorted(slices.Values(queues)), dir, nil)
-		return err
-	})
-}
-
-func (f modelAdapter) Restore(through *http.Client, dir string) error {
-	return f.withClient(through, func(c *client.Client) error {
-		_, err := backup.Restore(f.Context(), c, dir, backup.RestoreOptions{})
-		return err
-	})
-}
-
-func (f modelAdapter) Delete(through *http.Client, queue string) error {
-	return f.withClient(through, func(c *client.Client) error { return c.DeleteQueue(f.Context(), queue) })
-}
-
-func (f modelAdapter) Addrs() (addrs []string) {
-	for _, c := range f.configs {
-		if c.Self().Role == RoleFull {
-			addrs = append(addrs, c.Self().API)
-		}
-	}
-	return addrs
-}
 
 // Advance moves wall time and boot time, as if all machines had slept.
 func (f modelAdapter) Advance(by time.Duration) {

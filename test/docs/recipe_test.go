@@ -37,7 +37,7 @@ func TestRecipeOfAnOption(t *testing.T) {
 	}
 }
 
-var testOrGenerated = regexp.MustCompile(`^(test|docs|node/internal/usermodel)/|_test\.go$|\.pb\.go$`)
+var testOrGenerated = regexp.MustCompile(`^(test|docs|internal/usermodel)/|_test\.go$|\.pb\.go$`)
 
 func isProductSource(name string) bool {
 	return (strings.HasSuffix(name, ".go") || strings.HasSuffix(name, ".proto")) && !testOrGenerated.MatchString(name)
