@@ -65,16 +65,20 @@ const (
 type Delivery struct {
 	attempt  uint32
 	epoch    uint64    // of its lease; 0 if not known
-	until    time.Time // when its lease ends at the latest
+	lease    uint64    // the number of its lease under that epoch; 0 if not known
+	round    uint32    // its redrives
+	until    time.Time // until when its lease counts as running
 	asked    bool      // somebody has begun to settle it
 	end      Ending
 	needless bool // it came although the ack of the one before it had been answered OK
 }
 
 // overtakenBy says whether a consumer that looks at d now has had it since before the other delivery was made: it is of
-// an older epoch, whose home was lost with the lease. Its ack must be refused, which settled checks.
+// an older epoch, whose home was lost with the lease, or its lease has run out on the way. An ack of an older epoch
+// must be refused, which Settled checks.
 func (d Delivery) overtakenBy(other Delivery) bool {
-	return d.epoch != 0 && d.epoch < other.epoch
+	return d.epoch != 0 && d.epoch < other.epoch ||
+		d.epoch == other.epoch && d.lease < other.lease && time.Now().After(d.until)
 }
 
 // Ending says how the settling of a delivery has ended.
@@ -125,7 +129,7 @@ func (a *Account) Answered(id uint64, p client.Published) {
 		e.outcome = acknowledged
 		a.acknowledged++
 		if p.Address != 0 {
-			a.sameAddressLocked(id, e, p.Address)
+			a.sameAddressLocked(id, e, place(p.Partition, p.Address))
 		}
 		a.lastAnswer = lengthen(&a.LongestGap, a.lastAnswer)
 	case p.Err.Effect == code.EffectNone:
@@ -183,11 +187,14 @@ type Turn struct {
 	nth int
 }
 
-// received notes a delivery, before anything is done about it.
-func (a *Account) received(d *client.Delivery) Turn {
-	return a.Got(d.Body, d.Address,
-		Delivery{attempt: d.Attempt, epoch: rig.EpochOf(d.Receipt), until: time.Now().Add(d.Lease)})
+// Received notes a delivery, before anything is done about it. The lease counts from leasedAt.
+func (a *Account) Received(d *client.Delivery, leasedAt time.Time) Turn {
+	return a.Got(d.Body, place(d.Partition, d.Address), Delivery{attempt: d.Attempt, epoch: rig.EpochOf(d.Receipt),
+		lease: rig.LeaseOf(d.Receipt), round: d.Round, until: leasedAt.Add(d.Lease)})
 }
+
+// place makes an address unique among the partitions of a queue.
+func place(partition uint32, address uint64) uint64 { return uint64(partition)<<48 | address }
 
 // Got notes a delivery by its body and address. The address is 0 if it is not known.
 func (a *Account) Got(body []byte, address uint64, now Delivery) Turn {
@@ -214,7 +221,7 @@ func (a *Account) Got(body []byte, address uint64, now Delivery) Turn {
 	}
 	least := uint32(1)
 	for _, before := range e.delivered {
-		if now.overtakenBy(before) {
+		if now.overtakenBy(before) || before.round < now.round && before.end != Acked {
 			continue
 		}
 		if before.epoch != 0 && before.epoch == now.epoch && !before.asked && time.Now().Before(before.until) {

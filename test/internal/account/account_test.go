@@ -63,6 +63,22 @@ func TestAccountFindsBreaches(t *testing.T) {
 			a.Settled(deliver(a, 7, 2), Nacked, nil)
 			deliver(a, 7, 2)
 		}, "as attempt 2 after at least 2"},
+		"good when its lease ran out on the way": {func(a *Account) {
+			a.Settled(a.Got(body, 7, Delivery{attempt: 2, epoch: 3, lease: 2}), Acked, nil)
+			a.Got(body, 7, Delivery{attempt: 1, epoch: 3, lease: 1})
+		}, ""},
+		"overtaken within its lease": {func(a *Account) {
+			a.Settled(a.Got(body, 7, Delivery{attempt: 2, epoch: 3, lease: 2}), Acked, nil)
+			a.Got(body, 7, Delivery{attempt: 1, epoch: 3, lease: 1, until: time.Now().Add(time.Hour)})
+		}, "after its ack was answered OK"},
+		"good after a redrive": {func(a *Account) {
+			a.Settled(deliver(a, 7, 2), Rejected, nil)
+			a.Got(body, 7, Delivery{attempt: 1, round: 1})
+		}, ""},
+		"redriven after its ack": {func(a *Account) {
+			a.Settled(deliver(a, 7, 1), Acked, nil)
+			a.Got(body, 7, Delivery{attempt: 1, round: 1})
+		}, "after its ack was answered OK"},
 		"two leases": {func(a *Account) { under(a, 3); under(a, 3) }, "handed out twice under epoch 3"},
 		"good under another epoch": {func(a *Account) {
 			under(a, 3)

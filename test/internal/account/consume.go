@@ -95,7 +95,7 @@ type settling struct {
 }
 
 func (l *loop) handle(_ context.Context, d *client.Delivery) error {
-	n := l.a.received(d)
+	n := l.a.Received(d, time.Now())
 	var err error
 	want := Acked
 	if l.decide != nil {

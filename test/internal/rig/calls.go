@@ -84,12 +84,17 @@ const CallTime = 20 * time.Second
 
 // EpochOf returns the epoch of a receipt's lease, which is the fourth number after the version byte
 // (queue/FORMAT.md#receipt).
-func EpochOf(receipt string) uint64 {
+func EpochOf(receipt string) uint64 { return numberOf(receipt, 3) }
+
+// LeaseOf returns the number of a receipt's lease under its epoch.
+func LeaseOf(receipt string) uint64 { return numberOf(receipt, 5) }
+
+func numberOf(receipt string, nth int) uint64 {
 	raw, err := base64.RawURLEncoding.DecodeString(receipt)
 	if err != nil || len(raw) < 1+6*8 {
 		return 0
 	}
-	return binary.BigEndian.Uint64(raw[1+3*8:])
+	return binary.BigEndian.Uint64(raw[1+nth*8:])
 }
 
 // Receive waits some seconds for one message at this host. A lease of 0 keeps the group's lease.
