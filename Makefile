@@ -6,7 +6,7 @@ GO ?= go
 CORE := ./queue ./queue/store ./queue/replica ./queue/home ./queue/client ./internal/faketime ./internal/fleettest ./internal/lean ./internal/memnet ./wal ./witness ./swarm ./host/catalog ./host/internal/... ./host/peer ./host/event ./host/faultnet ./host/raftnet ./node/api ./node/internal/route ./node/outbox ./node/internal/partition ./node/internal/fleet ./node/internal/beat ./node/internal/history ./node/internal/monitor ./node/internal/login ./node/internal/trail
 
 # The build tags of files that `go test ./...` leaves out.
-TAGS := clients,deploy,examples,generate,integration,promtool,record,upgrade
+TAGS := clients,deploy,examples,generate,integration,promtool,record,sim,upgrade
 
 # go test with both tiers. Without the tag, the tests of the integration tier skip.
 TEST_ALL = $(GO) test -tags integration
@@ -267,6 +267,25 @@ histories: ## a minute of a broken network with a fresh seed; publishes and acks
 .PHONY: login
 login: ## workers and producers with tokens of 10 s, while their issuer rotates its keys; five minutes
 	$(TEST_ALL) -count=1 -run 'TestRenewalUnderLoad$$' -v ./node -args -renewal=5m
+
+##@ Simulation
+
+.PHONY: sim
+sim: ## whole fleets on virtual time: the stories, fixed seeds and a part of each sweep (needs Linux on amd64)
+	$(GO) run ./test/sim
+
+SEEDS ?= 2000
+
+.PHONY: sim-soak
+sim-soak: ## SEEDS (2000) fresh seeds, the users' model, and every fsync of each sweep; two hours of CPU
+	$(GO) run ./test/sim -scenario chaos -seed $(SEED) -seeds $(SEEDS) -cover
+	$(GO) run ./test/sim -scenario sweep -seed $(SEED) -seeds 2
+	$(GO) run ./test/sim -scenario model -seed $(SEED) -seeds 4
+
+.PHONY: sim-check
+sim-check: ## test the simulation itself: it must find each planted fault, and repeat 50 seeds exactly
+	$(GO) run ./test/sim -plants -seed $(SEED) -seeds 200
+	$(GO) run ./test/sim -scenario chaos -seed $(SEED) -seeds 50 -repeat 3
 
 ##@ Soaks
 

@@ -18,7 +18,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        tier: [short, fleet, outside]
+        tier: [short, fleet, outside, sim]
     runs-on: ubuntu-latest
     timeout-minutes: 45
     # The tests mount file systems and make network namespaces, as root on Debian.

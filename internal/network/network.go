@@ -17,7 +17,7 @@ type Fake interface {
 var fake atomic.Pointer[Fake]
 
 // Replace sends all calls to f until restore is called. It applies to the whole process, and only package fleettest
-// may call it.
+// and the simulation may call it.
 func Replace(f Fake) (restore func()) {
 	fake.Store(&f)
 	return func() { fake.Store(nil) }

@@ -26,7 +26,8 @@ func TestProductListensAndDialsInOnePlace(t *testing.T) {
 		for _, seam := range []string{"network", "bootclock", "waitlock", "fsync"} {
 			name := importedAs(file, seam, module+"/internal/"+seam)
 			for n := range ast.Preorder(file) {
-				if called(n, name) == "Replace" && !strings.Contains(path, "/internal/fleettest/") {
+				simulated := seam == "network" && strings.Contains(path, "/test/sim/")
+				if called(n, name) == "Replace" && !strings.Contains(path, "/internal/fleettest/") && !simulated {
 					t.Errorf("%s: only package fleettest may call %s.Replace", files.Position(n.Pos()), seam)
 				}
 			}

@@ -1,0 +1,20 @@
+// Package outcome is what the program of one simulation tells its runner.
+package outcome
+
+import "time"
+
+// Prefix begins the last line of the program's output. An Outcome in JSON follows.
+const Prefix = "outcome: "
+
+// Outcome is the result of one run.
+type Outcome struct {
+	// Failure names the check that has failed, and is empty if all have passed.
+	Failure string
+	// Trace is equal for equal runs.
+	Trace     uint64
+	Simulated time.Duration
+	// SweptSyncs is the number of fsyncs in the operation of a sweep.
+	SweptSyncs int
+	// Counts holds the run's totals, faults, operations and logged events by name.
+	Counts map[string]int
+}

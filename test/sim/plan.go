@@ -1,0 +1,80 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+)
+
+// job is one run of a scenario.
+type job struct {
+	scenario string
+	seed     uint64
+	at       int
+	plant    string
+}
+
+// flags returns the flags of this command that repeat the job.
+func (j job) flags() string {
+	text := fmt.Sprintf("-scenario %s -seed %d", j.scenario, j.seed)
+	if j.at > 0 {
+		text += fmt.Sprint(" -at ", j.at)
+	}
+	if j.plant != "" {
+		text += " -plant " + j.plant
+	}
+	return text
+}
+
+// The fixed set of CI: so many seeds of chaos and of each story, and every so many fsyncs of each sweep.
+const fixedChaosSeeds, fixedStorySeeds, fixedSweepStride = 24, 1, 40
+
+// plan returns the jobs that the options ask for.
+func plan(ctx context.Context, p *program, o options) ([]job, error) {
+	out, err := exec.CommandContext(ctx, p.path).Output()
+	if err != nil {
+		return nil, fmt.Errorf("list the scenarios: %w", err)
+	}
+	all := strings.Fields(string(out))
+	jobsOf := func(scenario string, seeds int) (jobs []job) {
+		for _, name := range all {
+			for i := 0; i < seeds && strings.HasPrefix(name+"/", scenario+"/"); i++ {
+				jobs = append(jobs, job{name, o.seed + uint64(i), o.at, o.plant})
+			}
+		}
+		return jobs
+	}
+	if o.scenario == "" {
+		return slices.Concat(jobsOf("story", fixedStorySeeds), jobsOf("chaos", fixedChaosSeeds),
+			p.sweep(ctx, jobsOf("sweep", 1), fixedSweepStride)), nil
+	}
+	jobs := jobsOf(o.scenario, o.seeds)
+	switch sweeps := strings.HasPrefix(o.scenario, "sweep"); {
+	case len(jobs) == 0:
+		return nil, fmt.Errorf("there is no scenario %q: use one of %s", o.scenario, strings.Join(all, ", "))
+	case sweeps && o.at == 0:
+		return p.sweep(ctx, jobs, 1), nil
+	case !sweeps && o.at > 0:
+		return nil, fmt.Errorf("-at is for sweeps, and %s is none: leave the flag out", o.scenario)
+	}
+	return jobs, nil
+}
+
+// sweep runs each job without a power loss, and returns a job for every stride-th fsync that its operation has made. A
+// job that fails even so is returned as it is.
+func (p *program) sweep(ctx context.Context, uncut []job, stride int) (jobs []job) {
+	p.runAll(ctx, uncut, func(r result) bool {
+		if r.Failure != "" {
+			jobs = append(jobs, r.job)
+			return true
+		}
+		fmt.Printf("%s has %d fsyncs\n", r.flags(), r.SweptSyncs)
+		for r.at = min(1+stride/2, r.SweptSyncs); 0 < r.at && r.at <= r.SweptSyncs; r.at += stride {
+			jobs = append(jobs, r.job)
+		}
+		return true
+	})
+	return jobs
+}

@@ -1,0 +1,108 @@
+//go:build sim && linux && amd64
+
+package main
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/sim/internal/disk"
+)
+
+// A seed takes another course after any change of the code. So each fault that a seed has found is kept as a story,
+// which brings the fault's situation about on purpose.
+var stories = map[string]func(*run){
+	// The journal ends in records that were never synced, and the file's size is ahead of them.
+	"torn-journal": func(r *run) {
+		u, _ := withMessages(r, plainSettings("F", disk.Torn))
+		for range 12 {
+			u.powerOff(u.hosts...)
+			u.open()
+		}
+		u.verify()
+	},
+
+	// The engine writes two files in place at its first start.
+	"torn-engine-files": func(r *run) {
+		u := newUsers(newFleet(r, plainSettings("FFW", disk.Torn)))
+		for _, file := range []string{"dragonboat.ds", "NODEHOST.ID"} {
+			for _, h := range slices.Repeat(u.hosts, 4) {
+				u.start(h)
+				u.inSync(h, file, 0, 2*sec, func() { u.powerOff(h) })
+			}
+		}
+		u.addQueue(u.plainWorkload())
+		u.verify()
+	},
+
+	// A host saves its copy of the catalog before its identity has the fleet's id.
+	"killed-while-forming": func(r *run) {
+		u := newUsers(newFleet(r, plainSettings("FFW", disk.Ordered)))
+		for _, h := range u.fullHosts() {
+			h.OnSync = func(path string) {
+				if h.Drive.SyncTime = ms; strings.Contains(path, "identity") {
+					h.Drive.SyncTime = 400 * ms
+				} else if strings.Contains(path, "catalog.copy") {
+					h.OnSync = nil
+					time.AfterFunc(20*ms, func() { u.kill(h) })
+				}
+			}
+		}
+		u.start(u.hosts...)
+		time.Sleep(5 * sec)
+		u.addQueue(u.plainWorkload())
+		u.verify()
+	},
+
+	// The follower is away, and the leader loses power while the witness could have an entry that the leader lacks.
+	"witness-ahead-of-leader": func(r *run) {
+		u, q := withMessages(r, plainSettings("FFW", disk.Strict))
+		leader, follower := u.hosts[0], u.hosts[1]
+		u.powerOff(follower)
+		u.send(q, 3)
+		leader.Drive.SyncTime = 200 * ms
+		u.working.Go(func() { u.send(q, 1) })
+		time.Sleep(50 * ms)
+		u.powerOff(leader)
+		u.mendDisk(leader)
+		u.start(leader)
+		u.send(q, 1)
+		u.verify()
+	},
+
+	// A leader with a wrong clock cannot give a new partition its options, so the consumer comes before the key order.
+	"consumer-before-options": func(r *run) {
+		u := newUsers(newFleet(r, plainSettings("FFF", disk.Ordered)))
+		u.open()
+		u.clocksMoved = true
+		u.hosts[0].SetClock(2 * sec)
+		for range 6 {
+			w := workload{pause: sec, consumer: polling, spec: client.QueueSpec{Partitions: 1, KeyOrder: true}}
+			u.awaitQueue(w)
+		}
+		time.Sleep(4 * sec)
+		u.hosts[0].SetClock(0)
+		u.verify()
+	},
+
+	// A new home waits out the lease of the old home, and a receive with min_index comes meanwhile.
+	"min-index-at-a-new-home": func(r *run) {
+		u := newUsers(newFleet(r, plainSettings("F", disk.Ordered)))
+		u.open()
+		q := u.awaitQueue(workload{consumer: reading, spec: client.QueueSpec{Partitions: 1}})
+		u.burst(q)
+		u.kill(u.hosts...)
+		u.open()
+		u.burst(q)
+		time.Sleep(2 * sec)
+		u.burst(q)
+		u.verify()
+	},
+}
+
+// plainSettings are the defaults of the product.
+func plainSettings(shape string, model disk.Model) settings {
+	return settings{shape: shape, model: model, syncTime: ms, latency: ms / 2}
+}
