@@ -342,7 +342,8 @@ func worthWaiting(e *code.Error) bool {
 	case code.ClassTransient, code.ClassRenegotiate:
 		return e.Code != code.ShuttingDown || e.Cause != nil // else: this client was closed
 	}
-	return e.Code == code.Divergent || e.IsUnreadable() // a sound replica may come back
+	// A sound replica may come back, and a host with a wrong clock gives its groups away.
+	return e.Code == code.Divergent || e.Code == code.ClockSkew || e.IsUnreadable()
 }
 
 func (l *consumer) worker(ctx context.Context, i int) {
