@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"os"
 	"path/filepath"
 	"sort"
@@ -388,8 +389,10 @@ func loadSegment(fs fileSystem, dir string, seq, hostID uint64) (*recovered, err
 		return errors.Join(&CorruptionError{Path: path, Offset: off, Reason: why}, f.Close())
 	}
 	page := make([]byte, pageBytes)
-	if _, err := f.ReadAt(page, 0); err != nil {
+	if _, err := f.ReadAt(page, 0); errors.Is(err, io.EOF) {
 		return nil, bad(0, "segment header: "+err.Error())
+	} else if err != nil { // The disk may answer at the next start, so this is no reason to give the log up.
+		return nil, errors.Join(fmt.Errorf("wal: read %s: %w", path, err), f.Close())
 	}
 	foreign := func(why string) error {
 		return errors.Join(&CorruptionError{Path: path, Reason: why, Foreign: true}, f.Close())
