@@ -48,8 +48,10 @@ type engine struct {
 	// Set by open.
 	nodeHost *dragonboat.NodeHost
 	sender   *flow.Sender
-	raftLog  atomic.Pointer[wal.Log]              // nil with a stock log
-	deliver  atomic.Pointer[func(raftpb.Message)] // hands a message to the engine
+	raftLog  atomic.Pointer[wal.Log] // nil with a stock log
+	// diskHasFailed says that the last process has ended by an error of the disk. Set before the engine opens.
+	diskHasFailed bool
+	deliver       atomic.Pointer[func(raftpb.Message)] // hands a message to the engine
 
 	conflictAt atomic.Int64 // unix seconds of the last report
 }

@@ -53,6 +53,7 @@ func (r *logRecovery) openEngine(hooks engineHooks) error {
 	if cmp.Or(r.cfg.LogKind, wal.KindOwn) != wal.KindOwn {
 		return r.engine.open(hooks)
 	}
+	r.engine.diskHasFailed = r.crash.DiskFailed
 	err := r.checkLog()
 	if err == nil {
 		err = r.engine.open(hooks)

@@ -131,7 +131,7 @@ func (c *reconciler) admitReplica(ctx context.Context, p catalog.Placement, r ca
 	case rec.Begun && !c.engine.nodeHost.HasNodeInfo(key.Shard, key.Replica):
 		return c.reportLost(ctx, key)
 	case rec.Begun:
-		return nil
+		return c.engine.checkReadable(key)
 	}
 	return c.claim(ctx, key, rec)
 }

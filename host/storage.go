@@ -62,7 +62,8 @@ func (s *storage) open(guard repairGuard) (err error) {
 	if s.crash, panicked, err = datadir.OpenCrashFile(dir, s.log); err != nil {
 		return err
 	}
-	if s.journal, err = datadir.OpenJournal(dir, panicked); err != nil {
+	// A disk that fails for a while must not cost a replica for good.
+	if s.journal, err = datadir.OpenJournal(dir, panicked && !s.crash.DiskFailed); err != nil {
 		return err
 	}
 	if s.lineage, err = openAncestry(s.service, s.identity.Incarnation(), s.status); err != nil {

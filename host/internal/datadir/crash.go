@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 
@@ -24,6 +25,9 @@ var (
 
 // CrashFile receives the runtime's output if the process panics, so that the next start knows of the panic.
 type CrashFile struct {
+	// DiskFailed says that the last process has panicked over an I/O error or a full disk.
+	DiskFailed bool
+
 	f   *os.File
 	log *zap.Logger
 }
@@ -36,7 +40,14 @@ func OpenCrashFile(dir string, log *zap.Logger) (c *CrashFile, panicked bool, er
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, false, fmt.Errorf("look for the last crash: %w", err)
 	}
+	diskFailed := false
 	if panicked = err == nil && info.Size() > 0; panicked {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return nil, true, fmt.Errorf("read the last crash: %w", err)
+		}
+		reason, _, _ := strings.Cut(string(text), "\ngoroutine ")
+		diskFailed = SaysDiskFull(reason) || strings.Contains(reason, syscall.EIO.Error())
 		last := filepath.Join(dir, lastCrashFile)
 		if err := os.Rename(path, last); err != nil {
 			return nil, true, fmt.Errorf("keep the last crash: %w", err)
@@ -53,7 +64,7 @@ func OpenCrashFile(dir string, log *zap.Logger) (c *CrashFile, panicked bool, er
 		return nil, panicked, errors.Join(fmt.Errorf("open the crash file: %w", err), f.Close())
 	}
 	crashFiles = append(crashFiles, f)
-	return &CrashFile{f, log}, panicked, nil
+	return &CrashFile{diskFailed, f, log}, panicked, nil
 }
 
 // Close passes the crash output on to the newest host that stays open.

@@ -77,6 +77,22 @@ func TestCrashFile(t *testing.T) {
 	c.Close()
 }
 
+func TestCrashFileTellsAFailedDiskFromABug(t *testing.T) {
+	for text, byDisk := range map[string]bool{
+		"panic: wal: read 1.seg: input/output error\n\ngoroutine 7 [running]:":    true,
+		"panic: write 2.sst: no space left on device\n\ngoroutine 7 [running]:":   true,
+		"panic: index out of range\n\ngoroutine 7 [running]:\ninput/output error": false,
+	} {
+		dir := t.TempDir()
+		require.NoError(t, os.WriteFile(filepath.Join(dir, crashFile), []byte(text), 0o600))
+		c, panicked, err := OpenCrashFile(dir, zap.NewNop())
+		require.NoError(t, err)
+		c.Close()
+		require.True(t, panicked)
+		require.Equal(t, byDisk, c.DiskFailed, text)
+	}
+}
+
 // The test runs itself as a process that opens two hosts' crash files, closes the newer one, and panics.
 func TestCrashFilePassesToAHostThatStays(t *testing.T) {
 	if dir := os.Getenv("TIERQ_TEST_CRASH"); dir != "" {
