@@ -16,7 +16,7 @@ const (
 	// searchedBytes bounds the blocks whose wrong checksum Pebble gets to see. Pebble answers with a search for the
 	// flipped bit that cannot be cancelled: up to 327,680 checksums of the whole block.
 	searchedBytes = 2 << 10
-	// retryPause follows a compaction's read of a damaged block, because Pebble repeats the compaction at once.
+	// retryPause follows an I/O error, and a compaction's read of a damaged block: Pebble repeats a compaction at once.
 	retryPause = 100 * time.Millisecond
 )
 
@@ -73,6 +73,7 @@ func (f *checkedFile) ReadAt(p []byte, offset int64) (int, error) {
 		if f.store.damage.add(f.path); f.store.damage.mayLog() {
 			f.store.backgroundError(fmt.Errorf("read %s at offset %d: %w", f.path, offset, err))
 		}
+		time.Sleep(retryPause)
 	}
 	return n, err
 }

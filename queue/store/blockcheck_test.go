@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
@@ -90,8 +91,10 @@ func TestAnIOErrorLeadsToItsShard(t *testing.T) {
 	x := shareTable(t, openRoomy(t, errorfs.Wrap(vfs.NewMem(), failing), "state"), 20)
 	h := shard(t, x.Store, 1)
 	failing.On()
+	began := time.Now()
 	_, _, err := h.Get([]byte("00000019"))
 	require.ErrorIs(t, err, syscall.EIO)
+	require.GreaterOrEqual(t, time.Since(began), retryPause, "or a compaction of the table would spin")
 	require.Equal(t, []uint64{1}, x.damagedShards(t))
 	failing.Off()
 	require.NoError(t, h.Scrub(nil), "the fault has passed")
