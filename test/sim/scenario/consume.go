@@ -94,7 +94,7 @@ func (u *users) decide(q *queue, d *delivery) {
 	case u.oneIn(20) && !u.quiet && q.consumer != reading:
 		d.want = account.Nacked
 	default:
-		d.want = account.Acked
+		d.want, d.ackEpoch = account.Acked, max(d.ackEpoch, rig.EpochOf(d.receipt))
 	}
 	if q.account.Settling(d.turn); d.want != account.Nacked {
 		q.partition(d.partition).order.Finishing(d.id)
@@ -107,7 +107,12 @@ func (u *users) settled(q *queue, d *delivery, s client.Settled) {
 	if d.want == account.Acked && (s.Err == nil || s.Err.Effect == code.EffectMaybe) {
 		d.acked = true
 	}
-	q.account.Settled(d.turn, d.want, s.Err)
+	ending := d.want
+	if d.want == account.Acked && rig.EpochOf(d.receipt) < d.ackEpoch {
+		// An ack of a finished message is OK, so the answer does not say whether this receipt was fenced.
+		ending = account.AckUnknown
+	}
+	q.account.Settled(d.turn, ending, s.Err)
 	u.checkAccount(q)
 }
 

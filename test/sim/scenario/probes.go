@@ -4,26 +4,21 @@ package main
 
 import (
 	"context"
-	"net/http"
 	"time"
 
 	"connectrpc.com/connect"
 
-	"github.com/tierq/tierq/internal/network"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
-	"github.com/tierq/tierq/test/internal/rig"
 )
 
 // The Go client hides which host answers, and repeats calls. These consumers call one host at a time.
-
-var plainHTTP = &http.Client{Transport: &http.Transport{DialContext: network.DialHTTP}}
 
 // receiveAt makes one receive without a wait.
 func (u *users) receiveAt(h *host, q *queue, most uint32, minIndex uint64) (got []*delivery, epoch uint64, err error) {
 	asked := time.Now()
 	err = attempt(2*sec, func(ctx context.Context) error {
-		answer, err := rig.NewStubs(plainHTTP, "http://"+h.address(apiPort)).Group.Receive(ctx,
+		answer, err := h.stubs.Group.Receive(ctx,
 			connect.NewRequest(&tierqv1.ReceiveRequest{Queue: q.name, Group: group, MaxMessages: most,
 				WaitMs: new(uint32), Partition: new(uint32), MinIndex: minIndex}))
 		if err != nil {
@@ -45,6 +40,7 @@ func (u *users) compete(q *queue, h *host) {
 	for ; !u.quiet; time.Sleep(200*ms + u.upTo(400*ms)) {
 		got, _, _ := u.receiveAt(h, q, 1, 0)
 		for _, d := range got {
+			u.home = h
 			time.AfterFunc(u.upTo(pick(u.run, 100*ms, 3*sec, 6*sec)), func() { u.settle(q, d) })
 		}
 	}

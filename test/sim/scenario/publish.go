@@ -25,6 +25,8 @@ type message struct {
 	acknowledged, delivered bool
 	// acked says that an ack was answered OK, or has an unknown outcome.
 	acked bool
+	// ackEpoch is the latest epoch whose receipt a consumer has begun to ack.
+	ackEpoch uint64
 	// missedIn is the epoch in which a receive with the message's min_index has lacked it, or 0.
 	missedIn uint64
 }

@@ -87,6 +87,37 @@ var stories = map[string]func(*run){
 		u.verify()
 	},
 
+	// A home's clock is refused while a consumer waits there.
+	"consumer-at-a-wrong-clock": func(r *run) {
+		u, q := withMessages(r, plainSettings("FFF", disk.Ordered))
+		u.clocksMoved = true
+		for _, h := range u.hosts {
+			u.kill(h) // A restarted home needs a command for its next epoch.
+			h.SetClock(-time.Minute)
+			u.start(h)
+			u.send(q, 1)
+			time.Sleep(7 * sec)
+			h.SetClock(0)
+			time.Sleep(2 * sec)
+		}
+		u.verify()
+	},
+
+	// Reads of the log fail for a while, so several starts in a row end by a panic.
+	"reads-fail-in-a-start": func(r *run) {
+		u, _ := withMessages(r, plainSettings("F", disk.Ordered))
+		h := u.hosts[0]
+		u.kill(h)
+		h.Drive.ReadErrors = 0.1
+		for range 40 {
+			u.start(h)
+			time.Sleep(200 * ms)
+			u.kill(h)
+		}
+		u.mendDisk(h)
+		u.verify()
+	},
+
 	// A new home waits out the lease of the old home, and a receive with min_index comes meanwhile.
 	"min-index-at-a-new-home": func(r *run) {
 		u := newUsers(newFleet(r, plainSettings("F", disk.Ordered)))

@@ -40,7 +40,7 @@ var sweeps = map[string]func(*run) (u *users, operation func()){
 		}
 	},
 	"move": func(r *run) (*users, func()) {
-		u, q := withMessages(r, r.anySettings("FFWF", "FFFF"))
+		u, q := withMessages(r, r.anySettings("FFFF", "FFWFF"))
 		from := u.holder(q)
 		return u, func() {
 			u.within(recoveryTime, "recovery: a host is not drained", func(ctx context.Context) error {

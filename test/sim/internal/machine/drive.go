@@ -36,8 +36,13 @@ func (p *process) wait(begun func() time.Duration) {
 	}
 }
 
+// fails decides whether an operation fails. A failure takes time, or a loop of retries would stop the clock.
 func (p *process) fails(share float64) bool {
-	return share > 0 && !p.offline && p.world.rand.Float64() < share
+	if share == 0 || p.offline || p.world.rand.Float64() >= share {
+		return false
+	}
+	p.wait(func() time.Duration { return 100 * time.Microsecond })
+	return true
 }
 
 func (p *process) read(f *file, b []byte, off int64) (int, syscall.Errno) {
@@ -52,11 +57,11 @@ func (p *process) write(f *file, b []byte, off int64) (n int, end int64, errno s
 	if p.Drive.Hung {
 		p.wait(func() time.Duration { return 0 })
 	}
-	if f.appends {
-		off = f.Size()
-	}
 	if p.fails(p.Drive.WriteErrors) {
 		return 0, off, syscall.EIO
+	}
+	if f.appends {
+		off = f.Size()
 	}
 	p.world.trace(b[:min(len(b), 64<<10)])
 	n, errno = f.WriteAt(b, off)
