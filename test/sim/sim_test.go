@@ -29,7 +29,8 @@ func TestAFailureNamesTheCommandThatRepeatsIt(t *testing.T) {
 	report.add(result{job: job{scenario: "chaos", seed: 6}, timeline: []byte("passed")})
 	report.add(result{job: job{scenario: "sweep/wake", seed: 7, at: 3}, timeline: []byte("h1 starts"),
 		Outcome: outcome.Outcome{Failure: "G1: lost\nstack"}})
-	require.Equal(t, "h1 starts\nFAIL G1: lost\n     repeat with: go run ./test/sim -scenario sweep/wake -seed 7 -at 3\n",
+	require.Equal(t, "h1 starts\nFAIL G1: lost\n"+
+		"     repeat with: go run ./test/sim -scenario sweep/wake -seed 7 -at 3\n",
 		out.String())
 	require.EqualError(t, report.finish(), "1 of 2 runs have failed")
 }

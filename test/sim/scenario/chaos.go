@@ -25,7 +25,8 @@ func chaos(r *run) {
 		first.spec.Replicas = 5
 	}
 	u.addQueue(first)
-	u.addQueue(workload{pause: 2 * sec, consumer: competing, spec: client.QueueSpec{Partitions: 1, KeyOrder: u.oneIn(4)}})
+	u.addQueue(workload{pause: 2 * sec, consumer: competing,
+		spec: client.QueueSpec{Partitions: 1, KeyOrder: u.oneIn(4)}})
 	u.addQueue(workload{pause: 8 * sec, consumer: reading, spec: client.QueueSpec{Partitions: 1}})
 	u.operating.Go(u.operate)
 	for range 4 {

@@ -26,8 +26,9 @@ func (u *users) receiveAt(h *host, q *queue, most uint32, minIndex uint64) (got 
 		}
 		epoch = answer.Msg.Epoch
 		for _, m := range answer.Msg.Messages {
-			got = append(got, u.delivered(q, &client.Delivery{Address: m.Address, Receipt: m.Receipt, Body: m.Body,
-				Attempt: m.Attempt, Lease: time.Duration(m.LeaseMs) * ms, Producer: m.ProducerId, Round: m.Round}, asked))
+			d := &client.Delivery{Address: m.Address, Receipt: m.Receipt, Body: m.Body, Attempt: m.Attempt,
+				Lease: time.Duration(m.LeaseMs) * ms, Producer: m.ProducerId, Round: m.Round}
+			got = append(got, u.delivered(q, d, asked))
 		}
 		return nil
 	})

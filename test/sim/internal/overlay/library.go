@@ -24,7 +24,8 @@ var (
 // sentence if the edits do not fit that Go.
 func Library(goroot, version, target string) (Overlay, error) {
 	if !strings.HasPrefix(version+".", goRelease+".") || target != platform {
-		return nil, fmt.Errorf("the simulation needs %s on %s, and this is %s on %s", goRelease, platform, version, target)
+		return nil, fmt.Errorf("the simulation needs %s on %s, and this is %s on %s",
+			goRelease, platform, version, target)
 	}
 	src := filepath.Join(goroot, "src")
 	o := Overlay{
