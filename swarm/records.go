@@ -111,8 +111,9 @@ func loadRecords(dir string, onError func(error)) *records {
 			err = json.Unmarshal(raw, &r)
 		}
 		if err != nil {
-			// A power loss leaves a record that was not synced empty, or with zeros. No verdict depends on that record.
-			if _, malformed := errors.AsType[*json.SyntaxError](err); !malformed || len(raw) > 0 && !slices.Contains(raw, 0) {
+			// A power loss leaves an unsynced record empty, or with zeros. No verdict depends on such a record.
+			_, malformed := errors.AsType[*json.SyntaxError](err)
+			if unwritten := len(raw) == 0 || slices.Contains(raw, 0); !malformed || !unwritten {
 				onError(fmt.Errorf("read %s: %w", rs.path(shard), err))
 			}
 			r = record{}

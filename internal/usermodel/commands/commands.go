@@ -67,5 +67,7 @@ func (c Commands) Restore(through *http.Client, dir string) error {
 
 // Delete is `tierq queue delete`.
 func (c Commands) Delete(through *http.Client, queue string) error {
-	return c.withClient(through, func(ctx context.Context, cl *client.Client) error { return cl.DeleteQueue(ctx, queue) })
+	return c.withClient(through, func(ctx context.Context, cl *client.Client) error {
+		return cl.DeleteQueue(ctx, queue)
+	})
 }
