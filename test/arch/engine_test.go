@@ -26,6 +26,9 @@ func TestUpgradeRecipeNamesEachPrivatePartOfTheEngine(t *testing.T) {
 		if importedAs(file, "unsafe", "unsafe") == "" || strings.HasSuffix(path, "_test.go") {
 			return
 		}
+		if strings.Contains(path, "/test/sim/internal/machine/") {
+			return // It links to the simulation's own additions to the runtime.
+		}
 		source, err := os.ReadFile(path)
 		require.NoError(t, err)
 		path = strings.TrimPrefix(path, "../../")

@@ -118,6 +118,25 @@ var stories = map[string]func(*run){
 		u.verify()
 	},
 
+	// An fsync of the log fails. Linux keeps the batch in the page cache, where the next process finds it, and no later
+	// fsync saves it.
+	"power-loss-after-a-failed-fsync": func(r *run) {
+		u := newUsers(newFleet(r, plainSettings("F", disk.Strict)))
+		u.open()
+		w, h := u.plainWorkload(), u.hosts[0]
+		w.padding = 20 << 10
+		q := u.awaitQueue(w)
+		for range 6 {
+			time.Sleep(2 * sec)
+			h.Drive.SyncErrors = 1
+			time.AfterFunc(100*ms, func() { u.mendDisk(h) })
+			_, _ = u.publish(q.ctx, q, 8)
+			u.powerOff(h)
+			u.open()
+		}
+		u.verify()
+	},
+
 	// A new home waits out the lease of the old home, and a receive with min_index comes meanwhile.
 	"min-index-at-a-new-home": func(r *run) {
 		u := newUsers(newFleet(r, plainSettings("F", disk.Ordered)))
