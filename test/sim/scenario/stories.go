@@ -42,11 +42,15 @@ var stories = map[string]func(*run){
 		u := newUsers(newFleet(r, plainSettings("FFW", disk.Ordered)))
 		for _, h := range u.fullHosts() {
 			h.OnSync = func(path string) {
-				if h.Drive.SyncTime = ms; strings.Contains(path, "identity") {
-					h.Drive.SyncTime = 400 * ms
+				h.Drive.SyncErrors = 0
+				if strings.Contains(path, "identity") && u.outcome.Counts["total: leaders"] > 0 {
+					h.Drive.SyncErrors = 1 // The identity then stays as it is until the kill.
+					time.AfterFunc(2*ms, func() { u.mendDisk(h) })
 				} else if strings.Contains(path, "catalog.copy") {
-					h.OnSync = nil
-					time.AfterFunc(20*ms, func() { u.kill(h) })
+					time.AfterFunc(20*ms, func() {
+						h.OnSync = nil
+						u.kill(h)
+					})
 				}
 			}
 		}
@@ -77,29 +81,30 @@ var stories = map[string]func(*run){
 		u := newUsers(newFleet(r, plainSettings("FFF", disk.Ordered)))
 		u.open()
 		u.clocksMoved = true
-		u.hosts[0].SetClock(2 * sec)
-		for range 6 {
-			w := workload{pause: sec, consumer: polling, spec: client.QueueSpec{Partitions: 1, KeyOrder: true}}
-			u.awaitQueue(w)
+		w := workload{pause: sec, consumer: polling, spec: client.QueueSpec{Partitions: 1, KeyOrder: true}}
+		for _, h := range u.hosts {
+			h.SetClock(2 * sec) // The other hosts do not know yet, so the host still gets the lead of new queues.
+			for range 3 {
+				u.addQueue(w)
+			}
+			time.Sleep(3 * sec)
+			h.SetClock(0)
+			time.Sleep(2 * sec)
 		}
-		time.Sleep(4 * sec)
-		u.hosts[0].SetClock(0)
 		u.verify()
 	},
 
 	// A home's clock is refused while a consumer waits there.
 	"consumer-at-a-wrong-clock": func(r *run) {
-		u, q := withMessages(r, plainSettings("FFF", disk.Ordered))
+		u, _ := withMessages(r, plainSettings("F", disk.Ordered))
+		h := u.hosts[0]
+		u.kill(h) // A restarted home needs a command for its next epoch.
+		u.start(h)
+		time.Sleep(200 * ms)
 		u.clocksMoved = true
-		for _, h := range u.hosts {
-			u.kill(h) // A restarted home needs a command for its next epoch.
-			h.SetClock(-time.Minute)
-			u.start(h)
-			u.send(q, 1)
-			time.Sleep(7 * sec)
-			h.SetClock(0)
-			time.Sleep(2 * sec)
-		}
+		h.SetClock(2 * time.Hour)
+		time.Sleep(30 * sec)
+		h.SetClock(0)
 		u.verify()
 	},
 
@@ -107,14 +112,13 @@ var stories = map[string]func(*run){
 	"reads-fail-in-a-start": func(r *run) {
 		u, _ := withMessages(r, plainSettings("F", disk.Ordered))
 		h := u.hosts[0]
-		u.kill(h)
-		h.Drive.ReadErrors = 0.1
-		for range 40 {
-			u.start(h)
-			time.Sleep(200 * ms)
+		for range 30 {
 			u.kill(h)
+			u.start(h)
+			u.inSync(h, "lineage", 0, sec, func() { h.Drive.ReadErrors = 0.3 }) // The replicas start next.
+			time.Sleep(100 * ms)
+			u.mendDisk(h)
 		}
-		u.mendDisk(h)
 		u.verify()
 	},
 
@@ -142,12 +146,15 @@ var stories = map[string]func(*run){
 		u := newUsers(newFleet(r, plainSettings("F", disk.Ordered)))
 		u.open()
 		q := u.awaitQueue(workload{consumer: reading, spec: client.QueueSpec{Partitions: 1}})
-		u.burst(q)
 		u.kill(u.hosts...)
 		u.open()
-		u.burst(q)
-		time.Sleep(2 * sec)
-		u.burst(q)
+		answers, err := u.publish(q.ctx, q, 1)
+		u.must(err, "publish")
+		got, _, err := u.receiveAt(u.hosts[0], q, 1, answers[0].Index)
+		if u.must(err, "receive"); len(got) == 0 {
+			u.fail("G3: a receive with min_index is empty")
+		}
+		u.settle(q, got[0])
 		u.verify()
 	},
 }
