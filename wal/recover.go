@@ -250,7 +250,10 @@ func (r *recovered) items(fs fileSystem) ([]footerItem, error) {
 		}
 		defer r.release()
 		sl, whole, why, err := r.readSeal(f)
-		if err == nil && whole {
+		if err != nil {
+			return nil, err
+		}
+		if whole {
 			items, err = decodeFooter(sl.footer)
 		}
 		if err != nil || !whole {
@@ -410,7 +413,9 @@ func loadSegment(fs fileSystem, dir string, seq, hostID uint64) (*recovered, err
 	if h.hostID != hostID && hostID != anyHost {
 		return nil, foreign(fmt.Sprintf("the segment is of host %d, this is host %d", h.hostID, hostID))
 	}
-	if size, err := f.Size(); err != nil || size < int64(h.size) {
+	if size, err := f.Size(); err != nil {
+		return nil, errors.Join(fmt.Errorf("wal: size of %s: %w", path, err), f.Close())
+	} else if size < int64(h.size) {
 		return nil, bad(0, fmt.Sprintf("the file has %d bytes, its header says %d", size, h.size))
 	}
 	r := &recovered{segment: newSegment(h, dir)}
