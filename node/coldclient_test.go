@@ -42,7 +42,7 @@ type coldClient struct {
 }
 
 func (f *faultFleet) user(tenant string) coldClient {
-	o := client.Options{Addrs: modelAdapter{faultFleet: f}.Addrs(), Tenant: tenant}
+	o := client.Options{Addrs: f.apiAddrs(), Tenant: tenant}
 	c, err := client.New(o)
 	require.NoError(f, err)
 	f.Cleanup(func() { _ = c.Close(context.Background()) })

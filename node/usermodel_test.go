@@ -82,11 +82,17 @@ func openModelFleet(t *testing.T, seed uint64, config func(*Config)) modelAdapte
 	layout := layoutOf{full: 3 - witnesses, witnesses: witnesses, config: config, adjust: func(c *host.Config) {
 		c.WallClock, c.BootClock = clock.Now, clock.boot
 	}}
-	f, run := openFaultFleet(t, layout, time.Hour), commands.Commands{NewDir: t.TempDir}
-	for _, c := range f.configs[:layout.full] {
-		run.APIs = append(run.APIs, c.Self().API)
+	f := openFaultFleet(t, layout, time.Hour)
+	return modelAdapter{f, clock, commands.Commands{APIs: f.apiAddrs(), NewDir: t.TempDir}}
+}
+
+func (f *faultFleet) apiAddrs() (addrs []string) {
+	for _, c := range f.configs {
+		if c.Self().Role == RoleFull {
+			addrs = append(addrs, c.Self().API)
+		}
 	}
-	return modelAdapter{f, clock, run}
+	return addrs
 }
 
 func (f modelAdapter) Client(next http.RoundTripper) *http.Client { return tenantHTTP(next) }
