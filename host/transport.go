@@ -147,7 +147,7 @@ func (c *holdingConn) Close() {
 
 // SendMessageBatch implements raftio.IConnection.
 func (c *holdingConn) SendMessageBatch(batch raftpb.MessageBatch) error {
-	if batch.Requests = c.t.withoutUnsaved(batch.Requests); len(batch.Requests) == 0 {
+	if batch.Requests = c.t.withoutEarlyRemovals(c.t.withoutUnsaved(batch.Requests)); len(batch.Requests) == 0 {
 		return nil
 	}
 	c.t.sleep.sent(batch)
