@@ -111,9 +111,9 @@ func loadRecords(dir string, onError func(error)) *records {
 			err = json.Unmarshal(raw, &r)
 		}
 		if err != nil {
-			// A power loss leaves an unsynced record empty, or with zeros. No verdict depends on such a record.
-			_, malformed := errors.AsType[*json.SyntaxError](err)
-			if unwritten := len(raw) == 0 || slices.Contains(raw, 0); !malformed || !unwritten {
+			// A power loss leaves an unsynced record cut short, or with zeros. No verdict depends on such a record.
+			syntax, malformed := errors.AsType[*json.SyntaxError](err)
+			if torn := malformed && (syntax.Offset == int64(len(raw)) || slices.Contains(raw, 0)); !torn {
 				onError(fmt.Errorf("read %s: %w", rs.path(shard), err))
 			}
 			r = record{}

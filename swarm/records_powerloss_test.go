@@ -9,7 +9,9 @@ import (
 )
 
 func TestRecordThatWasNeverSyncedIsNoError(t *testing.T) {
-	for text, reported := range map[string]bool{"": false, "\x00\x00\x00": false, `{"replica":x}`: true} {
+	for text, reported := range map[string]bool{
+		"": false, "\x00\x00\x00": false, `{"repl`: false, `{"replica":x}`: true,
+	} {
 		dir, errors := t.TempDir(), 0
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "2.json"), []byte(text), 0o600))
 		rs := loadRecords(dir, func(error) { errors++ })
