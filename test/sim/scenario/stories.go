@@ -76,6 +76,27 @@ var stories = map[string]func(*run){
 		u.verify()
 	},
 
+	// The leader loses power while it removes the follower for a rebuild, so the follower comes to lead.
+	"rebuilt-replica-leads": func(r *run) {
+		u, q := withMessages(r, plainSettings("FFW", disk.Strict))
+		for _, skip := range slices.Repeat([]int{0, 1, 2, 3}, 3) {
+			leader, follower := u.leaderOf(q), u.hosts[0]
+			if follower == leader {
+				follower = u.hosts[1]
+			}
+			leader.Drive.SyncTime = 100 * ms
+			u.rebuild(q, follower)
+			u.inSync(leader, "wal", skip, 2*sec, func() {})
+			time.Sleep(10 * ms) // The follower saves what the leader is saving.
+			u.powerOff(leader)
+			u.mendDisk(leader)
+			time.Sleep(3 * sec)
+			u.open()
+			u.awaitMoves()
+		}
+		u.verify()
+	},
+
 	// A leader with a wrong clock cannot give a new partition its options, so the consumer comes before the key order.
 	"consumer-before-options": func(r *run) {
 		u := newUsers(newFleet(r, plainSettings("FFF", disk.Ordered)))
@@ -118,6 +139,64 @@ var stories = map[string]func(*run){
 			u.inSync(h, "lineage", 0, sec, func() { h.Drive.ReadErrors = 0.3 }) // The replicas start next.
 			time.Sleep(100 * ms)
 			u.mendDisk(h)
+		}
+		u.verify()
+	},
+
+	// Each read of a start fails in turn, until the start has opened a log of several segments.
+	"one-read-fails-in-a-start": func(r *run) {
+		s := plainSettings("FFW", disk.Ordered)
+		s.config.MaxLogBytes = 16 << 20
+		u, q := withMessages(r, s)
+		q.padding = 100 << 10
+		u.send(q, 30)
+		h, opened := u.hosts[0], false
+		for read := 1; !opened; read++ {
+			u.kill(h)
+			h.Drive.FailingRead = read
+			h.OnSync = func(path string) {
+				opened = opened || h.Drive.FailingRead > 0 && strings.Contains(path, "lineage")
+			}
+			u.start(h)
+			if time.Sleep(30 * ms); h.Running() {
+				time.Sleep(2 * sec) // A host takes a while to give its log up.
+			}
+		}
+		h.OnSync = nil
+		u.mendDisk(h)
+		u.verify()
+	},
+
+	// No read succeeds while the store compacts its tables.
+	"reads-fail-in-a-compaction": func(r *run) {
+		s := plainSettings("F", disk.Ordered)
+		s.config.MaxLogBytes = 4 << 20
+		u, q := withMessages(r, s)
+		q.padding = 500 << 10
+		h := u.hosts[0]
+		h.OnSync = func(path string) {
+			if strings.HasSuffix(path, ".sst") { // A compaction begins after a flush.
+				h.Drive.ReadErrors = 1
+				time.AfterFunc(500*ms, func() { u.mendDisk(h) })
+			}
+		}
+		for range 10 {
+			u.send(q, 30)
+			time.Sleep(sec)
+		}
+		h.OnSync = nil
+		u.verify()
+	},
+
+	// The result of a comparison of replicas is not synced. A power loss that empties it is no cause for a warning.
+	"power-loss-after-a-comparison": func(r *run) {
+		u, q := withMessages(r, plainSettings("FFF", disk.Torn))
+		u.forbiddenWarning = "/checks/"
+		for range 8 {
+			u.compareReplicas(q)
+			time.Sleep(2 * sec)
+			u.powerOff(u.hosts...)
+			u.open()
 		}
 		u.verify()
 	},

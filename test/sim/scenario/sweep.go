@@ -49,6 +49,14 @@ var sweeps = map[string]func(*run) (u *users, operation func()){
 			u.awaitMoves()
 		}
 	},
+	"rebuild": func(r *run) (*users, func()) {
+		u, q := withMessages(r, r.anySettings("FFW", "FFW", "FFF"))
+		h := u.holder(q)
+		return u, func() {
+			u.rebuild(q, h)
+			u.awaitMoves()
+		}
+	},
 	"catch-up": func(r *run) (*users, func()) {
 		s := r.anySettings("FFW", "FFF")
 		s.config.CatchUp.LogEntries, s.config.Cold = 16, node.ColdConfig{}
@@ -144,6 +152,26 @@ func (u *users) holder(q *queue) *host {
 			return h
 		}
 	}
+}
+
+// leaderOf returns the host that leads the first partition of q.
+func (u *users) leaderOf(q *queue) (h *host) {
+	u.within(recoveryTime, "recovery: a partition has no leader", func(ctx context.Context) error {
+		at, err := u.client.LocateQueue(ctx, q.name)
+		if err != nil || at.Partitions[0].LeaderHost == 0 {
+			return errors.Join(errors.New(q.name), err)
+		}
+		h = u.hosts[at.Partitions[0].LeaderHost-1]
+		return nil
+	})
+	return h
+}
+
+// rebuild begins to rebuild a replica of q, which has one partition.
+func (u *users) rebuild(q *queue, h *host) {
+	u.within(recoveryTime, "recovery: a rebuild is refused", func(ctx context.Context) error {
+		return u.onShard(ctx, q, func(shard uint64) error { return u.client.RebuildReplica(ctx, shard, h.id) })
+	})
 }
 
 func (u *users) awaitCold(q *queue) {

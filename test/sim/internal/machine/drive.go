@@ -15,6 +15,8 @@ type Drive struct {
 	Hung bool
 	// The shares of the reads, writes and fsyncs that fail with EIO.
 	ReadErrors, WriteErrors, SyncErrors float64
+	// FailingRead makes one read fail with EIO: 1 is the next. It counts down with each read.
+	FailingRead int
 }
 
 // wait calls begun outside the process. It lets the disk take the time that begun returns, and longer while it hangs.
@@ -46,7 +48,13 @@ func (p *process) fails(share float64) bool {
 }
 
 func (p *process) read(f *file, b []byte, off int64) (int, syscall.Errno) {
-	if p.fails(p.Drive.ReadErrors) {
+	share := p.Drive.ReadErrors
+	if p.Drive.FailingRead > 0 && !p.offline {
+		if p.Drive.FailingRead--; p.Drive.FailingRead == 0 {
+			share = 1
+		}
+	}
+	if p.fails(share) {
 		return 0, syscall.EIO
 	}
 	return f.ReadAt(b, off), 0
