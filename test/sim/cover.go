@@ -31,7 +31,8 @@ func (p *program) coverDir() (dir string, collect func(), err error) {
 			if len(parts) == 4 {
 				parts[2] = filepath.Base(dir) // It has only digits.
 			}
-			if err := os.Rename(filepath.Join(dir, f.Name()), filepath.Join(all, strings.Join(parts, "."))); err != nil {
+			to := filepath.Join(all, strings.Join(parts, "."))
+			if err := os.Rename(filepath.Join(dir, f.Name()), to); err != nil {
 				fmt.Fprintln(os.Stderr, "sim: the coverage lacks a run:", err)
 			}
 		}

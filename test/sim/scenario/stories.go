@@ -220,6 +220,19 @@ var stories = map[string]func(*run){
 		u.verify()
 	},
 
+	// Consumers still reach a home that the other hosts replace. Few seeds give that home a message to deliver.
+	"isolated-home": func(r *run) {
+		u := newUsers(newFleet(r, plainSettings("FFW", disk.Ordered)))
+		u.open()
+		u.addQueue(workload{pause: 300 * ms, consumer: competing, spec: client.QueueSpec{Partitions: 1}})
+		for range 6 {
+			if time.Sleep(3 * sec); u.home != nil {
+				u.isolate(u.home, 6*sec)
+			}
+		}
+		u.verify()
+	},
+
 	// A new home waits out the lease of the old home, and a receive with min_index comes meanwhile.
 	"min-index-at-a-new-home": func(r *run) {
 		u := newUsers(newFleet(r, plainSettings("F", disk.Ordered)))
