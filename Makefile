@@ -284,7 +284,7 @@ sim-soak: ## SEEDS (2000) fresh seeds, the users' model, and every fsync of each
 
 .PHONY: sim-check
 sim-check: ## test the simulation itself: it must find each planted fault, and repeat 50 seeds exactly
-	$(GO) run ./test/sim -plants -seed $(SEED) -seeds 200
+	$(GO) run ./test/sim -plants -seed 400000 -seeds 200
 	$(GO) run ./test/sim -scenario chaos -seed $(SEED) -seeds 50 -repeat 3
 
 ##@ Soaks

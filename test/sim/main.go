@@ -34,7 +34,7 @@ func main() {
 	flag.IntVar(&o.jobs, "jobs", runtime.NumCPU(), "the number of runs at a time; each may take 1 GB")
 	flag.BoolVar(&o.verbose, "v", false, "add the hosts' logs, each message and the stacks to the timeline")
 	flag.BoolVar(&o.cover, "cover", false, "list the functions of the core packages that no run has reached")
-	flag.BoolVar(&o.plants, "plants", false, "plant each known fault in turn, and fail unless a seed or story finds it")
+	flag.BoolVar(&o.plants, "plants", false, "plant each known fault in turn, and fail unless -seeds seeds find it")
 	flag.StringVar(&o.plant, "plant", "", "run with one planted fault")
 	flag.StringVar(&o.dir, "dir", "", "keep the program and the timelines of failed runs in this directory")
 	flag.Parse()

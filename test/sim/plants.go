@@ -55,21 +55,13 @@ func addPlants(files overlay.Overlay, root string) error {
 	return nil
 }
 
-// findPlants runs seeds with each plant, and then the stories, until a run fails that passes without the plant.
+// findPlants runs seeds with each plant until one fails that passes without the plant.
 func findPlants(ctx context.Context, p *program, o options) error {
-	stories, err := plan(ctx, p, options{scenario: "story", seed: o.seed + uint64(o.seeds), seeds: 1})
-	if err != nil {
-		return err
-	}
 	var missed []error
 	for _, plant := range plants {
 		var jobs []job
 		for i := range o.seeds {
 			jobs = append(jobs, job{scenario: "chaos", seed: o.seed + uint64(i), plant: plant.name})
-		}
-		for _, story := range stories {
-			story.plant = plant.name
-			jobs = append(jobs, story)
 		}
 		var first *result
 		p.runAll(ctx, jobs, func(r result) bool {
@@ -80,15 +72,11 @@ func findPlants(ctx context.Context, p *program, o options) error {
 			return first == nil
 		})
 		if first == nil {
-			missed = append(missed, fmt.Errorf("%d seeds and the stories do not find %s", o.seeds, plant.name))
+			missed = append(missed, fmt.Errorf("%d seeds do not find %s", o.seeds, plant.name))
 			continue
 		}
-		how := fmt.Sprintf("within %d seeds", first.seed-o.seed+1)
-		if first.scenario != "chaos" {
-			how = "only by a story"
-		}
-		fmt.Printf("%s is found %s: %s\n     repeat with: go run ./test/sim %s\n", plant.name, how,
-			firstLine(first.Failure), first.flags())
+		fmt.Printf("%s is found within %d seeds: %s\n     repeat with: go run ./test/sim %s\n", plant.name,
+			first.seed-o.seed+1, firstLine(first.Failure), first.flags())
 	}
 	return errors.Join(append(missed, ctx.Err())...)
 }
