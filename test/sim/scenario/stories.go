@@ -226,9 +226,10 @@ var stories = map[string]func(*run){
 		u.open()
 		u.addQueue(workload{pause: 300 * ms, consumer: competing, spec: client.QueueSpec{Partitions: 1}})
 		for range 6 {
-			if time.Sleep(3 * sec); u.home != nil {
-				u.isolate(u.home, 6*sec)
+			if time.Sleep(3 * sec); u.home == nil {
+				u.fail("recovery: no home delivers")
 			}
+			u.isolate(u.home, 6*sec)
 		}
 		u.verify()
 	},
