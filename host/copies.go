@@ -2,6 +2,7 @@ package host
 
 import (
 	"context"
+	"maps"
 	"sync"
 	"time"
 
@@ -34,6 +35,7 @@ type copies struct {
 	shards map[uint64]*shardCopies
 	barred map[uint64]standing.Shard // a quarantined replica is no copy, but the witness still waits for it
 	silent map[uint64]bool           // hosts; in an idle shard no waiting entry puts their replicas out of sync
+	slow   map[uint64]bool           // hosts; only strict queues and the catalog wait for them
 }
 
 // newborn is how long after the start of a new shard here its other full replicas are expected to tell of themselves for the first time.
@@ -224,6 +226,31 @@ func (c *copies) silence(hosts map[uint64]bool) {
 	c.silent = hosts
 }
 
+// slowHosts takes the hosts that are slow.
+func (c *copies) slowHosts(hosts map[uint64]bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if maps.Equal(hosts, c.slow) {
+		return
+	}
+	c.slow = hosts
+	for _, s := range c.shards {
+		s.signalLocked()
+	}
+}
+
+// skippedLocked returns the hosts for whose copies a shard does not wait. A slow follower would otherwise cost each
+// publish more than a dead one does.
+func (c *copies) skippedLocked(shard uint64) map[uint64]bool {
+	if len(c.slow) == 0 {
+		return nil
+	}
+	if options, ok := c.roster.Catalog().OptionsOf(shard); !ok || options.Durability == queue.DurabilityStrict {
+		return nil
+	}
+	return c.slow
+}
+
 // covers says whether a report counts for an index under the leader's term.
 func covers(r peer.CopyReport, term, index uint64) bool {
 	return r.Term == term && r.Durable >= index || r.Applied >= index
@@ -239,20 +266,20 @@ func (c *copies) look(shard, term, index uint64, synced bool) (have, may int, ch
 	if !synced {
 		barred = c.barred[shard]
 	}
-	have, may = s.countLocked(term, index, barred)
+	have, may = s.countLocked(term, index, barred, c.skippedLocked(shard))
 	if !synced && time.Now().Before(s.until) {
 		may = max(may, s.expected-have)
 	}
 	return have, may, s.waitLocked()
 }
 
-func (s *shardCopies) countLocked(term, index uint64, barred standing.Shard) (have, may int) {
+func (s *shardCopies) countLocked(term, index uint64, barred standing.Shard, skipped map[uint64]bool) (have, may int) {
 	for id, st := range s.replicas {
 		switch {
 		case barred.Of(queue.ReplicaID(id)).Quarantined:
 		case st.present && covers(st.report, term, index):
 			have++
-		case st.inSync:
+		case st.inSync && !skipped[st.host]:
 			may++
 		}
 	}
@@ -306,7 +333,7 @@ func (c *copies) mayTell(shard, term, index uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.shardLocked(shard)
-	if _, may := s.countLocked(term, index, nil); may > 0 {
+	if _, may := s.countLocked(term, index, nil, c.skippedLocked(shard)); may > 0 {
 		return false
 	}
 	s.tellLocked(term, index)

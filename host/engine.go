@@ -35,6 +35,7 @@ type engine struct {
 	gate     *gate
 	holds    holds
 	steps    *steps
+	stall    *stall
 	replicas sync.Map     // shard → *running
 	size     atomic.Int64 // of replicas
 
@@ -59,7 +60,7 @@ type engine struct {
 func newEngine(s service) *engine {
 	e := &engine{
 		service: s, registry: NewRegistry(), leaders: newLeaderBoard(), gate: newGate(),
-		steps: newSteps(s.cfg.ExecWorkers), catalogApplied: task.NewBell(),
+		steps: newSteps(s.cfg.ExecWorkers, s.tasks.Uptime), stall: newStall(), catalogApplied: task.NewBell(),
 	}
 	e.catalogMachine = &catalog.Machine{OnChange: e.catalogApplied.Ring}
 	e.registry.OnConflict = e.conflict
@@ -89,6 +90,12 @@ func (e *engine) using(shard uint64) (*running, error) {
 	}
 	e.use(run)
 	return run, nil
+}
+
+// counted takes the start (1) or the stop (-1) of a shard's replica.
+func (e *engine) counted(shard uint64, change int64) {
+	e.size.Add(change)
+	e.steps.count(shard, change)
 }
 
 // count returns how many replicas run.

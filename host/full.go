@@ -21,6 +21,7 @@ func (r *runner) machineOptions(run *running) replica.Options {
 		Installer:   fittingInstaller{r.cfg.Installer, key, r.log, r.disk, r.states.store, r.outbound},
 		EvidenceDir: filepath.Join(r.cfg.DataDir, datadir.EvidenceDir),
 		OnOpen:      func(_, _ uint64, m *queue.QueueStateMachine) { r.opened(run, m) },
+		OnUpdate:    r.engine.steps.update,
 		OnApplied:   func(_, _ uint64, a queue.Applied) { r.appliedUpdate(run, a) },
 		OnInstalled: func(_, _ uint64, _ queue.Index) { r.installed(run) },
 		OnCheckpoint: func(_, _, _ uint64, index queue.Index, snapshot *store.Snapshot) {

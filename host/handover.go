@@ -154,7 +154,7 @@ func (o *handover) successor(run *running) (to queue.ReplicaID) {
 // relieveLeaders takes the lead from hosts whose peer port this host cannot reach. Such a leader gets no forwarded
 // call and no report of a copy. It cannot hand over by itself, because it does not hear who could lead.
 func (o *handover) relieveLeaders() {
-	if len(o.roster.CutLinks()) == 0 {
+	if len(o.roster.Verdict().Cut) == 0 {
 		return
 	}
 	o.engine.replicas.Range(func(_, v any) bool {

@@ -42,6 +42,7 @@ type RaftHost struct {
 	standings  *standing.Table
 	copies     *copies
 	sleep      *sleep
+	monitor    *monitor
 	endings    *endings
 	handover   *handover
 	transports *transports
@@ -156,6 +157,7 @@ func (h *RaftHost) startTasks() {
 	h.tasks.Go(h.storage.freeDamagedLogs)
 	h.tasks.Go(h.isolation.run)
 	h.tasks.Go(h.catchUp.run)
+	h.tasks.Go(h.monitor.run)
 	h.tasks.Go(h.sleep.watch)
 	h.tasks.Go(h.sleep.pulses.run)
 	h.tasks.Go(h.cold.cooler.run)

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
-	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/health"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -16,8 +16,8 @@ type Port string
 
 // The ports between hosts.
 const (
-	RaftPort Port = roster.RaftPort
-	PeerPort Port = roster.PeerPort
+	RaftPort Port = health.RaftPort
+	PeerPort Port = health.PeerPort
 )
 
 // Link is the way from one host to a port of another host.
@@ -81,12 +81,12 @@ func (h *RaftHost) Alive(hostID uint64) (alive bool, since time.Duration) {
 	return h.roster.Alive(hostID)
 }
 
-// Reachable says whether a host is alive, and Raft messages between it and this host arrive in both directions. This
-// host is reachable. A host of an older version is reachable while it is alive.
+// Reachable says whether a host is alive and not stalled, and Raft messages between it and this host arrive in both
+// directions. A host of an older version is reachable while it is alive.
 func (h *RaftHost) Reachable(hostID uint64) bool { return h.roster.Reachable(hostID) }
 
-// DownHosts returns the fleet's hosts that are silent, or cut off from most other hosts, by id. This host may be among
-// them. A host that has just started has had no time to hear the others, and takes them to be up.
+// DownHosts returns the fleet's hosts that are silent, stalled or cut off from most other hosts, by id. This host may
+// be among them. A host that has just started has had no time to hear the others, and takes them to be up.
 func (h *RaftHost) DownHosts() (ids []uint64) { return h.roster.DownHosts() }
 
 // Ended counts the hosts that were found to have ended, and the elections that were begun for their shards.
@@ -94,21 +94,15 @@ func (h *RaftHost) Ended() (hosts, elections uint64) {
 	return h.endings.ended.Load(), h.endings.hastened.Load()
 }
 
-// CutLinks returns the links of the whole fleet by which nothing arrives although both hosts are alive, by receiver
-// and sender. A cut shows after three times Config.Silence. The caller must not change the slice.
-func (h *RaftHost) CutLinks() []Link {
-	var cut []Link
-	for _, l := range h.roster.CutLinks() {
-		cut = append(cut, Link{From: l.From, To: l.To, Port: Port(l.Port)})
-	}
-	return cut
-}
+// CutLinks returns the links of the whole fleet by which nothing arrives although both hosts run, by receiver and
+// sender. A cut shows within three times Config.Silence. A cut peer link stays in the list while a Relay replaces it.
+func (h *RaftHost) CutLinks() []Link { return exported(h.roster.Verdict().Cut) }
 
-// Follows says whether Raft links a host with the leader of a shard, as far as this host knows.
+// Follows says whether a host is not stalled, and Raft links it with the leader of a shard, as far as this host knows.
 func (h *RaftHost) Follows(hostID, shard uint64) bool { return h.roster.Follows(hostID, shard) }
 
-// Detour returns the host that leads a shard, if that host takes this host's calls although a link between the two is
-// cut. This host's replica cannot serve then, and its calls should go to the leader.
+// Detour returns the host that leads a shard, if that host takes this host's calls, and this host's replica cannot
+// serve: this host is stalled, or a link between the two is cut. The calls should then go to the leader.
 func (h *RaftHost) Detour(shard uint64) (leaderHost uint64, ok bool) {
 	return h.roster.Detour(shard)
 }

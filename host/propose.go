@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +23,7 @@ type Pending struct {
 	shard    uint64
 	request  *dragonboat.RequestState
 	deadline time.Time
+	stalled  <-chan struct{}
 }
 
 // deadlineGrace is how long after its deadline a proposal may still be answered: the engine looks at deadlines every few ticks,
@@ -31,7 +33,7 @@ const deadlineGrace = time.Second
 // proposeAsync implements RaftHost.ProposeAsync.
 func (e *engine) proposeAsync(shard uint64, cmd []byte, timeout time.Duration) (*Pending, error) {
 	r, err := e.using(shard)
-	if err != nil {
+	if err = cmp.Or(err, e.stall.refusal()); err != nil {
 		return nil, err
 	}
 	if timeout < e.shortest() {
@@ -48,7 +50,8 @@ func (e *engine) proposeAsync(shard uint64, cmd []byte, timeout time.Duration) (
 	if err != nil {
 		return nil, notProposed(shard, err)
 	}
-	return &Pending{shard: shard, request: request, deadline: time.Now().Add(timeout + deadlineGrace)}, nil
+	deadline := time.Now().Add(timeout + deadlineGrace)
+	return &Pending{shard: shard, request: request, deadline: deadline, stalled: e.stall.done()}, nil
 }
 
 // Wait returns the command's outcome:
@@ -58,7 +61,7 @@ func (e *engine) proposeAsync(shard uint64, cmd []byte, timeout time.Duration) (
 //   - a *code.Error with EffectMaybe if that cannot be told: the time ran out, ctx ended, the replica stopped, or
 //     the entry was skipped because an install had covered it.
 //
-// It returns within a second of the proposal's deadline, and at once when ctx ends.
+// It returns within a second of the proposal's deadline, and at once when ctx ends or the host stalls.
 func (p *Pending) Wait(ctx context.Context) (queue.Result, error) {
 	raw, err := p.wait(ctx)
 	if err != nil {
@@ -90,6 +93,8 @@ func (p *Pending) wait(ctx context.Context) (statemachine.Result, error) {
 		return p.done(r)
 	case <-ctx.Done():
 		return statemachine.Result{}, maybe(p.shard, ctx.Err())
+	case <-p.stalled:
+		return statemachine.Result{}, maybe(p.shard, errStalled)
 	case <-timer.C:
 		return statemachine.Result{}, maybe(p.shard, dragonboat.ErrTimeout)
 	}
@@ -134,7 +139,8 @@ const (
 
 // readIndex implements RaftHost.ReadIndex.
 func (e *engine) readIndex(ctx context.Context, shard uint64) error {
-	if _, err := e.using(shard); err != nil {
+	_, err := e.using(shard)
+	if err = cmp.Or(err, e.stall.refusal()); err != nil {
 		return err
 	}
 	timeout, err := e.timeout(ctx)
@@ -173,6 +179,9 @@ func (e *engine) readIndex(ctx context.Context, shard uint64) error {
 		case <-ctx.Done():
 			timer.Stop()
 			return noLeader(shard, ctx.Err())
+		case <-e.stall.done():
+			timer.Stop()
+			return stalledRefusal()
 		case <-timer.C:
 			go passOn(request, late, over)
 		}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierq/tierq/host/internal/health"
 	"github.com/tierq/tierq/host/internal/roster"
 	"github.com/tierq/tierq/host/peer"
 
@@ -20,11 +21,10 @@ import (
 // replicas sleep. A host of an older version may send none, and may drop them.
 type pulses struct {
 	service
-	engine *engine
 	peers  *peer.Peers
 	roster *roster.Roster
 
-	election, after time.Duration // those of sleep
+	after time.Duration // that of sleep
 
 	// Set before the host starts.
 	transport  raftio.ITransport
@@ -36,7 +36,9 @@ type pulses struct {
 
 type pulse struct {
 	at    time.Time
-	alike bool // it named this host's idle time
+	alike bool          // it named this host's idle time
+	sent  uint64        // the sender's uptime in ms; 0 from an older version
+	trip  time.Duration // the round trip that it has ended
 }
 
 func isPulse(m *raftpb.Message) bool { return m.Type == raftpb.Ping && m.ShardID == 0 }
@@ -54,11 +56,45 @@ func (p *pulses) take(source string, m *raftpb.Message) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if known {
-		p.last[from] = pulse{at: time.Now(), alike: m.Hint == uint64(p.after.Milliseconds())}
+		got := pulse{at: time.Now(), alike: m.Hint == uint64(p.after.Milliseconds()), sent: m.LogIndex}
+		if now := p.stamp(); m.LogTerm != 0 && m.LogTerm <= now { // A greater one is the echo of an earlier process.
+			got.trip = time.Duration(now-m.LogTerm) * time.Millisecond
+		}
+		p.last[from] = got
 	} else {
 		delete(p.last, from)
 	}
 	return true
+}
+
+// stamp is this host's uptime in ms, and never 0.
+func (p *pulses) stamp() uint64 { return uint64(p.tasks.Uptime().Milliseconds()) + 1 }
+
+// echo returns the stamp of a host's last pulse, moved on by the time since its arrival; 0 without a current pulse.
+func (p *pulses) echo(to uint64) uint64 {
+	last, ok := p.current(to)
+	if !ok || last.sent == 0 {
+		return 0
+	}
+	return last.sent + uint64(time.Since(last.at).Milliseconds())
+}
+
+// longTrips returns the round trips that are worth a report. An overdue pulse counts, as on a link that loses packets.
+func (p *pulses) longTrips() (trips map[uint64]time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for id, last := range p.last {
+		since := time.Since(last.at)
+		trip := max(last.trip, since-p.cfg.ReportInterval)
+		if last.sent == 0 || since >= p.cfg.Silence || trip < health.SlowRoundTrip/4 {
+			continue
+		}
+		if trips == nil {
+			trips = map[uint64]time.Duration{}
+		}
+		trips[id] = trip
+	}
+	return trips
 }
 
 // current returns a host's last pulse, and whether that is younger than the silence.
@@ -125,9 +161,9 @@ func (p *pulses) address(hostID uint64) (string, bool) {
 }
 
 // hint is this host's idle time in ms, or 0 if the receiver's replicas must stay awake: this host does not sleep, its
-// reports do not arrive, or its engine stands still, so that its leaders could not send heartbeats.
+// reports do not arrive, or it is stalled, so that its leaders could not send heartbeats.
 func (p *pulses) hint(to uint64) uint64 {
-	if p.cfg.NoSleep || !p.peers.Answers(to) || p.engine.stalled(max(p.cfg.Silence, p.election)) {
+	if p.cfg.NoSleep || !p.peers.Answers(to) || !p.roster.Condition(p.cfg.HostID).Works() {
 		return 0
 	}
 	return uint64(p.after.Milliseconds())
@@ -136,7 +172,9 @@ func (p *pulses) hint(to uint64) uint64 {
 func (p *pulses) batch(to uint64) raftpb.MessageBatch {
 	return raftpb.MessageBatch{
 		DeploymentId: p.deployment, BinVer: raftio.TransportBinVersion, SourceAddress: Target(p.cfg.HostID),
-		Requests: []raftpb.Message{{Type: raftpb.Ping, To: to, Hint: p.hint(to)}},
+		Requests: []raftpb.Message{
+			{Type: raftpb.Ping, To: to, Hint: p.hint(to), LogIndex: p.stamp(), LogTerm: p.echo(to)},
+		},
 	}
 }
 

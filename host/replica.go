@@ -103,11 +103,11 @@ func (r *runner) startLocked(p catalog.Placement, own catalog.Replica) error {
 		return errors.Join(err, r.journal.Record(key, datadir.StepUp, 0))
 	}
 	r.engine.replicas.Store(p.Shard, run)
-	r.engine.size.Add(1)
+	r.engine.counted(run.shard, 1)
 	err := r.callEngine(p, own, run)
 	if err != nil {
 		r.engine.replicas.Delete(p.Shard)
-		r.engine.size.Add(-1)
+		r.engine.counted(run.shard, -1)
 		dropReplicaSeries(run)
 		return errors.Join(err, r.journal.Record(key, datadir.StepUp, 0))
 	}
@@ -252,7 +252,7 @@ func (r *runner) cool(run *running, commit func() bool) bool {
 func (r *runner) endLocked(run *running, cools bool) {
 	shard := run.shard
 	r.engine.replicas.Delete(shard)
-	r.engine.size.Add(-1)
+	r.engine.counted(run.shard, -1)
 	err := r.engine.nodeHost.StopReplica(shard, uint64(run.id))
 	if err != nil && !errors.Is(err, dragonboat.ErrShardNotFound) {
 		r.log.Warn("replica not stopped", zap.Uint64("shard", shard), zap.Error(err))

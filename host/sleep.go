@@ -53,9 +53,7 @@ func newSleep(s service, e *engine, p *peer.Peers, r *roster.Roster, t *standing
 	after := sleepElections * election
 	return &sleep{
 		service: s, engine: e, peers: p, roster: r, standings: t, copies: c, election: election, after: after,
-		pulses: &pulses{
-			service: s, engine: e, peers: p, roster: r, election: election, after: after, last: map[uint64]pulse{},
-		},
+		pulses: &pulses{service: s, peers: p, roster: r, after: after, last: map[uint64]pulse{}},
 	}
 }
 
@@ -136,9 +134,9 @@ func (s *sleep) trusts(shard uint64, leader queue.ReplicaID, term uint64) bool {
 	if leader == 0 || !ok {
 		return false
 	}
-	alive, since := s.roster.Alive(hostID)
+	_, since := s.roster.Alive(hostID)
 	r, ok := s.peers.Reported(hostID, shard)
-	return alive && since < s.cfg.Silence/2 &&
+	return s.roster.Reachable(hostID) && since < s.cfg.Silence/2 &&
 		ok && !r.Cold && r.Replica == uint64(leader) && r.Leader == r.Replica && r.Term == term
 }
 

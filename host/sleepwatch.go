@@ -25,7 +25,7 @@ type sleepWatch struct {
 
 // contact is how this host hears another one.
 type contact struct {
-	alive, silent bool // neither: never heard
+	alive, silent bool // neither: never heard; a stalled host is silent
 	pulsing       bool
 	cut           bool // alive, but Raft does not reach it both ways
 	process       uint64
@@ -50,12 +50,11 @@ func (s *sleep) watch(ctx context.Context) {
 
 // lookAtHosts reports whether the contact to any host has changed.
 func (w *sleepWatch) lookAtHosts() bool {
-	w.roster.UpdateLinks(time.Now())
 	hosts, silent := map[uint64]contact{}, map[uint64]bool{}
 	for _, id := range w.roster.Others() {
 		c := contact{pulsing: w.pulses.heard(id), process: w.peers.Process(id)}
-		c.alive, _ = w.roster.Alive(id)
-		c.cut = w.roster.RaftCut(id)
+		judged := w.roster.Condition(id)
+		c.alive, c.cut = judged.Works(), !judged.Linked
 		if c.silent = !c.alive && c.process != 0; c.silent || c.cut {
 			silent[id] = true
 		}
@@ -138,7 +137,7 @@ func (s *sleep) calm(run *running) bool {
 		if r.State.Gone() {
 			continue
 		}
-		alive, _ := s.roster.Alive(r.HostID)
+		alive := s.roster.Condition(r.HostID).Works()
 		if alive && r.ID != run.id && !s.level(own, r) {
 			return false
 		}
@@ -157,7 +156,7 @@ func (s *sleep) calm(run *running) bool {
 func (s *sleep) level(own peer.ShardReport, r catalog.Replica) bool {
 	got, ok := s.peers.Reported(r.HostID, own.Shard)
 	switch {
-	case !ok || got.Cold || !s.pulses.heard(r.HostID) || s.roster.RaftCut(r.HostID):
+	case !ok || got.Cold || !s.pulses.heard(r.HostID) || !s.roster.Reachable(r.HostID):
 		return false
 	case got.Replica != uint64(r.ID) || got.Leader != own.Leader || got.Term != own.Term:
 		return false

@@ -81,6 +81,7 @@ func newPeers(h *RaftHost, port net.Listener) *peer.Peers {
 		CatchUp:      func() peer.CatchUp { return h.catchUp.report() },
 		OnCatchUp:    func() { h.catchUp.poke() },
 		Pulsing:      func(hostID uint64) bool { return h.sleep.pulses.arrive(hostID) },
+		Progress:     func() peer.Progress { return h.monitor.report() },
 		Through:      through,
 	})
 }
@@ -89,7 +90,8 @@ func newPeers(h *RaftHost, port net.Listener) *peer.Peers {
 func wireFleet(h *RaftHost) {
 	h.roster = roster.New(h.storage.cache, roster.Options{
 		Peers: h.peers, Local: h.engine, Disk: h.storage.disk, Silence: h.cfg.Silence, Uptime: h.tasks.Uptime,
-		Cold: h.cold.notes.forRoster,
+		Cold:  h.cold.notes.forRoster,
+		Stall: max(h.cfg.Silence, time.Duration(h.cfg.ElectionTicks)*h.cfg.RTT),
 	})
 	h.catalog = roster.NewClient(h.roster, roster.ClientOptions{
 		Peers: h.peers, Replica: catalogReplica{h.engine}, Applied: h.engine.catalogApplied, Listed: h.cfg.listed(),
@@ -111,6 +113,9 @@ func wireMessages(h *RaftHost) {
 		service: s, engine: h.engine, peers: h.peers, roster: h.roster, standings: h.standings,
 	}
 	h.sleep = newSleep(s, h.engine, h.peers, h.roster, h.standings, h.copies)
+	h.monitor = &monitor{
+		service: s, engine: h.engine, peers: h.peers, roster: h.roster, copies: h.copies, pulses: h.sleep.pulses,
+	}
 	h.endings = newEndings(s, h.engine, h.roster, h.standings, h.copies, h.peers)
 	h.handover = &handover{service: s, engine: h.engine, peers: h.peers, roster: h.roster, standings: h.standings}
 	logHolds, wakeCatchUp := &hold.Table{Lapse: 3*time.Second + probeTicks*h.cfg.RTT}, task.NewBell()

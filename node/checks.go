@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/api"
@@ -72,7 +71,7 @@ func (c checks) status(shard uint64, catchUps []*tierqv1.CatchUp, withHistory bo
 			}
 		} else if !c.n.Alive(r.Host) {
 			row.Error = fmt.Sprintf("host %d is silent", r.Host)
-		} else if slices.Contains(c.n.raft.CutLinks(), host.Link{From: c.n.id, To: r.Host, Port: host.PeerPort}) {
+		} else if c.n.raft.PeerCut(r.Host) {
 			row.Error = fmt.Sprintf("the peer port of host %d is cut", r.Host)
 		}
 		out.Replicas = append(out.Replicas, row)

@@ -14,7 +14,8 @@ func (p *Peers) NewBulk() *Bulk { return &Bulk{p: p} }
 
 func (b *Bulk) pool(hostID uint64) *pool {
 	return b.p.poolOf(poolKey{b, hostID}, func() *pool {
-		return &pool{store: b.p.cfg.TLS, dialTimeout: 5 * time.Second, tune: func(t *http.Transport) {
+		relay := b.p.relayTo(hostID)
+		return &pool{store: b.p.cfg.TLS, dialTimeout: 5 * time.Second, relay: relay, tune: func(t *http.Transport) {
 			t.DisableCompression, t.MaxConnsPerHost, t.IdleConnTimeout = true, 1, 10*time.Second
 			// A ping's answer may wait behind much data on a slow link.
 			t.HTTP2 = &http.HTTP2Config{SendPingTimeout: 5 * time.Second, PingTimeout: 10 * time.Second}

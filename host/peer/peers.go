@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -165,6 +166,10 @@ type Config struct {
 	// Pulsing, if not nil, says whether a host's pulses arrive at this host's Raft port.
 	Pulsing func(hostID uint64) bool
 
+	// Progress, if not nil, returns how this host's disk, engine and Raft links get on. The host then also relays calls
+	// for other hosts, and has its own calls relayed while a link is cut.
+	Progress func() Progress
+
 	// Standings, if not nil, returns this host's quarantined and disputed replicas.
 	Standings func() []StandingReport
 	// OnStandings, if not nil, is called when another host's standings change. It must not block or call Peers.
@@ -204,8 +209,9 @@ type Peers struct {
 	conns   map[uint64]int    // connections that each host has made to this one
 	closed  bool
 
-	inbound sync.Map // net.Conn → *inbound
-	pools   sync.Map // poolKey → *pool
+	inbound sync.Map     // net.Conn → *inbound
+	pools   sync.Map     // poolKey → *pool
+	tunnels atomic.Int64 // that this host carries for other hosts
 }
 
 // New returns the peer side of a host. It serves nothing before Start.
@@ -237,6 +243,9 @@ func New(cfg Config) *Peers {
 	}
 	p.watchConns(p.server)
 	p.Handle(peerv1connect.NewPeerServiceHandler(&service{p: p}, connect.WithCompressMinBytes(compressFrom)))
+	if cfg.Progress != nil {
+		p.Handle(tunnelPath, http.HandlerFunc(p.serveTunnel))
+	}
 	if cfg.Cold != nil {
 		p.Handle(peerv1connect.NewColdServiceHandler(coldService{cfg.Cold}, connect.WithCompressMinBytes(compressFrom)))
 	}

@@ -1,11 +1,14 @@
 package peer
 
 import (
+	"context"
+	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/queue/certs"
 )
 
@@ -15,12 +18,19 @@ type pool struct {
 	store       *certs.Store // nil: plain text
 	dialTimeout time.Duration
 	tune        func(*http.Transport) // optional
+	// relay, if not nil, returns the third host that carries the calls now, or 0, and how to dial through that host.
+	relay func() (via uint64, dial dialFunc)
 
 	mu     sync.Mutex
-	routes map[string]*route // by address
+	routes map[routeKey]*route
 
 	astray  atomic.Bool   // the last answer came from another host or fleet
 	detours atomic.Uint64 // how often that has ended
+}
+
+type routeKey struct {
+	address string
+	via     uint64 // 0: direct
 }
 
 // RoundTrip sends a request by the route to its address.
@@ -29,20 +39,31 @@ func (p *pool) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func (p *pool) route(address string) *route {
+	key, dial := routeKey{address: address}, dialFunc(nil)
+	if p.relay != nil {
+		key.via, dial = p.relay()
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	r, ok := p.routes[address]
+	r, ok := p.routes[key]
 	if !ok {
-		r = newRoute(p.store, p.dialTimeout)
+		if key.via == 0 {
+			dial = p.dial
+		}
+		r = newRoute(p.store, dial)
 		if p.tune != nil {
 			p.tune(r.transport)
 		}
 		if p.routes == nil {
-			p.routes = make(map[string]*route)
+			p.routes = make(map[routeKey]*route)
 		}
-		p.routes[address] = r
+		p.routes[key] = r
 	}
 	return r
+}
+
+func (p *pool) dial(ctx context.Context, address string) (net.Conn, error) {
+	return network.DialWith(ctx, &net.Dialer{Timeout: p.dialTimeout}, address)
 }
 
 // misled closes the connections to an address at which another host or fleet has answered. A name is resolved only
@@ -50,11 +71,20 @@ func (p *pool) route(address string) *route {
 // transport may hand out a connection for a moment after that connection was closed.
 func (p *pool) misled(address string) {
 	p.astray.Store(true)
+	p.closeRoutes(func(key routeKey) bool { return key.address == address })
+}
+
+func (p *pool) closeRoutes(which func(routeKey) bool) {
+	var routes []*route
 	p.mu.Lock()
-	r := p.routes[address]
-	delete(p.routes, address)
+	for key, r := range p.routes {
+		if which(key) {
+			routes = append(routes, r)
+			delete(p.routes, key)
+		}
+	}
 	p.mu.Unlock()
-	if r != nil {
+	for _, r := range routes {
 		r.close()
 	}
 }
@@ -67,15 +97,7 @@ func (p *pool) arrived() {
 }
 
 // close ends the connections, so that the other host notices the end of this one.
-func (p *pool) close() {
-	p.mu.Lock()
-	routes := p.routes
-	p.routes = nil
-	p.mu.Unlock()
-	for _, r := range routes {
-		r.close()
-	}
-}
+func (p *pool) close() { p.closeRoutes(func(routeKey) bool { return true }) }
 
 type poolKey struct {
 	bulk   *Bulk // nil for ordinary calls
@@ -92,7 +114,9 @@ func (p *Peers) poolOf(key poolKey, create func() *pool) *pool {
 
 // pool returns the pool for ordinary calls to a host.
 func (p *Peers) pool(hostID uint64) *pool {
-	return p.poolOf(poolKey{hostID: hostID}, func() *pool { return &pool{store: p.cfg.TLS, dialTimeout: time.Second} })
+	return p.poolOf(poolKey{hostID: hostID}, func() *pool {
+		return &pool{store: p.cfg.TLS, dialTimeout: time.Second, relay: p.relayTo(hostID)}
+	})
 }
 
 // Detours counts how often a host has answered again at an address that had led to another host or fleet. Other

@@ -43,6 +43,7 @@ type other struct {
 	ignoresStandings bool
 	catchUp          CatchUp
 	hearing          *peerv1.Hearing
+	progress         *peerv1.Progress
 	repairAfter      time.Duration
 	cold             coldExchange
 
@@ -59,6 +60,8 @@ type other struct {
 	sent uint64
 	told map[uint64]ShardReport // nil: the next report must be full
 	down bool                   // its silence was logged
+
+	relay relay
 
 	toldWrong time.Time // when it was last said that the two do not belong together
 }
@@ -300,7 +303,7 @@ func (p *Peers) takeReport(r *peerv1.ReportRequest, from string, at time.Time) (
 	o.reported, o.from, o.sure = o.heard, from, later(o.sure, at)
 	o.ended = o.ended && o.lost()
 	o.level, o.format, o.damaged = r.CommandLevel, r.FormatLevel, nil
-	o.spare, o.hearing = r.SpareBytes, r.Hearing
+	o.spare, o.hearing, o.progress = r.SpareBytes, r.Hearing, r.Progress
 	o.repairAfter = time.Duration(min(r.RepairAfterMs, 1<<40)) * time.Millisecond
 	p.takeStandingsLocked(o, r)
 	p.takeCatchUpLocked(o, r)
@@ -346,7 +349,7 @@ func (p *Peers) reportLoop() {
 			about := &peerv1.ReportRequest{
 				HostId: p.cfg.HostID, ProcessId: p.processID, CatalogVersion: version, LowSpace: p.cfg.Backend.LowSpace(),
 				ClockRefused: p.cfg.Backend.ClockRefused(), CommandLevel: p.cfg.CommandLevel,
-				FormatLevel: p.cfg.FormatLevel, Hearing: p.ownHearing(),
+				FormatLevel: p.cfg.FormatLevel, Hearing: p.ownHearing(), Progress: p.ownProgress(),
 				RepairAfterMs: uint64(p.cfg.RepairAfter.Milliseconds()),
 			}
 			p.addStandings(about)
@@ -451,6 +454,7 @@ func (p *Peers) send(hostID uint64, r *peerv1.ReportRequest, shards []ShardRepor
 		e, answered := remote(err)
 		if !answered {
 			p.noteLocked(hostID, o, unheard(err))
+			p.tryOtherWayLocked(hostID, o)
 		}
 		if e = refusal(e, err); e != nil {
 			p.tellLocked(o, "a host refuses this one, or is not the one that is looked for", hostID, e)
@@ -460,6 +464,7 @@ func (p *Peers) send(hostID uint64, r *peerv1.ReportRequest, shards []ShardRepor
 	o.heard, o.sure = time.Now(), later(o.sure, began)
 	o.ended = o.ended && o.lost()
 	o.answered = o.heard
+	p.keepWayLocked(hostID, o)
 	if after-before <= clockTrip || !o.hasWall {
 		read := (before + (after-before)/2).Milliseconds()
 		o.wallMs, o.hasWall = resp.Msg.WallMs-read, true

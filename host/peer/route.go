@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tierq/tierq/internal/network"
 	"github.com/tierq/tierq/queue/certs"
 )
 
@@ -23,15 +22,18 @@ type route struct {
 // routeConns is how many connections a route remembers. One of them is in use.
 const routeConns = 4
 
+// dialFunc makes a connection to an address.
+type dialFunc func(ctx context.Context, address string) (net.Conn, error)
+
 // newRoute speaks plain text if store is nil.
-func newRoute(store *certs.Store, dialTimeout time.Duration) *route {
-	r, h2, dialer := &route{}, new(http.Protocols), &net.Dialer{Timeout: dialTimeout}
+func newRoute(store *certs.Store, dial dialFunc) *route {
+	r, h2 := &route{}, new(http.Protocols)
 	h2.SetHTTP2(store != nil)
 	h2.SetUnencryptedHTTP2(store == nil)
 	r.transport = &http.Transport{
 		Protocols: h2,
 		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
-			c, err := network.DialWith(ctx, dialer, address)
+			c, err := dial(ctx, address)
 			if err != nil {
 				return nil, err
 			}
@@ -42,7 +44,11 @@ func newRoute(store *certs.Store, dialTimeout time.Duration) *route {
 	}
 	if store != nil {
 		r.transport.DialTLSContext = func(ctx context.Context, _, address string) (net.Conn, error) {
-			c, err := store.Dial(ctx, dialer, address, "h2")
+			raw, err := dial(ctx, address)
+			if err != nil {
+				return nil, err
+			}
+			c, err := store.Handshake(ctx, raw, address, "h2")
 			if err != nil {
 				return nil, err
 			}

@@ -58,12 +58,18 @@ func (s *Store) Client(host string, protocols ...string) *tls.Config {
 
 // Dial connects by TCP and TLS; ctx bounds both, and HandshakeTimeout the latter.
 func (s *Store) Dial(ctx context.Context, d *net.Dialer, address string, protocols ...string) (*tls.Conn, error) {
-	host, _, err := net.SplitHostPort(address)
+	raw, err := network.DialWith(ctx, d, address)
 	if err != nil {
 		return nil, err
 	}
-	raw, err := network.DialWith(ctx, d, address)
+	return s.Handshake(ctx, raw, address, protocols...)
+}
+
+// Handshake is Dial for a connection that leads to the address already. It closes the connection if it fails.
+func (s *Store) Handshake(ctx context.Context, raw net.Conn, address string, protocols ...string) (*tls.Conn, error) {
+	host, _, err := net.SplitHostPort(address)
 	if err != nil {
+		_ = raw.Close()
 		return nil, err
 	}
 	conn := tls.Client(raw, s.Client(host, protocols...))

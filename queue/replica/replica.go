@@ -52,6 +52,8 @@ type Options struct {
 	EvidenceDir string
 	// OnOpen gives the live state machine, for reads, before the first entry is applied.
 	OnOpen func(shard, replica uint64, reader *queue.QueueStateMachine)
+	// OnUpdate is called with true when an Update begins, and with false when it ends.
+	OnUpdate func(shard uint64, begins bool)
 	// OnApplied tells what one Update changed, after it is visible.
 	OnApplied func(shard, replica uint64, applied queue.Applied)
 	// OnInstalled tells that a snapshot was installed and is durable.
@@ -143,20 +145,31 @@ func (r *Replica) Update(entries []sm.Entry) ([]sm.Entry, error) {
 		<-r.stopc
 		return entries, nil
 	}
-	var applied queue.Applied
-	for i := range entries {
-		e := &entries[i]
-		result, err := r.apply(e)
-		if err != nil {
-			return entries, r.failed(err)
-		}
-		e.Result = sm.Result{Value: uint64(result.Code), Data: queue.EncodeResult(nil, &result)}
-		merge(&applied, r.machine.Load().LastApplied())
+	applied, err := r.applyAll(entries)
+	if err != nil {
+		return entries, r.failed(err)
 	}
 	if applied.Index != 0 && r.opts.OnApplied != nil {
 		r.opts.OnApplied(r.shard, r.replica, applied)
 	}
 	return entries, nil
+}
+
+func (r *Replica) applyAll(entries []sm.Entry) (applied queue.Applied, _ error) {
+	if r.opts.OnUpdate != nil {
+		r.opts.OnUpdate(r.shard, true)
+		defer r.opts.OnUpdate(r.shard, false)
+	}
+	for i := range entries {
+		e := &entries[i]
+		result, err := r.apply(e)
+		if err != nil {
+			return applied, err
+		}
+		e.Result = sm.Result{Value: uint64(result.Code), Data: queue.EncodeResult(nil, &result)}
+		merge(&applied, r.machine.Load().LastApplied())
+	}
+	return applied, nil
 }
 
 func (r *Replica) apply(e *sm.Entry) (queue.Result, error) {

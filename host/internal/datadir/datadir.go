@@ -24,6 +24,7 @@ const (
 	LockFile     = "LOCK"          // held while a process uses the directory
 
 	journalFile   = "replicas.journal"
+	probeFile     = "probe"          // is written to time an idle disk
 	placeFile     = "place"          // where the directory was at the last start
 	crashFile     = "crash.log"      // the runtime's output if the process panics
 	lastCrashFile = "crash.last.log" // the crashFile of the last process that panicked

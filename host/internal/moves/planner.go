@@ -145,10 +145,9 @@ func (pl *Planner) Startable(v *catalog.View, plan []catalog.Planned) (begin []c
 	return begin
 }
 
-// silentFor says whether this host has listened for longer than d, and has not heard a host in that time.
+// silentFor says whether this host has listened for longer than d, and a host has done no work in that time.
 func (pl *Planner) silentFor(hostID uint64, d time.Duration) bool {
-	alive, since := pl.Roster.Alive(hostID)
-	return !alive && since > d && pl.Roster.Uptime() > d
+	return pl.Roster.Absent(hostID) > d && pl.Roster.Uptime() > d
 }
 
 // Planned returns the moves that are due and not under way, the most urgent first: the catalog's own, then those of

@@ -41,7 +41,7 @@ func (w *Watch) Look() {
 	heard := make(map[uint64]time.Duration, len(others))
 	for _, id := range others {
 		last, known := w.heard[id]
-		if heard[id] = max(last, now-w.silence(id)); deaf || !known {
+		if heard[id] = max(last, now-w.Roster.Absent(id)); deaf || !known {
 			heard[id] = now
 		}
 		if known && heard[id]-last >= max(after/2, settle) {
@@ -51,18 +51,9 @@ func (w *Watch) Look() {
 	w.heard, w.looked = heard, now
 }
 
-// silence is the time since this host heard a host; 0 while any host hears it.
-func (w *Watch) silence(hostID uint64) time.Duration {
-	alive, since := w.Roster.Alive(hostID)
-	if alive || w.Roster.HeardByOthers(hostID) {
-		return 0
-	}
-	return since
-}
-
-// Silent says whether no host hears a host, and for how long.
+// Silent says whether no host hears a host or the host is stalled, and for how long.
 func (w *Watch) Silent(hostID uint64) (silent bool, since time.Duration) {
-	if since = w.silence(hostID); since == 0 {
+	if since = w.Roster.Absent(hostID); since == 0 {
 		return false, 0
 	}
 	now := w.Roster.Uptime()
@@ -90,7 +81,7 @@ func (w *Watch) Hold(v *catalog.View) string {
 	load, domains := v.Load(), map[string]string{}
 	for _, h := range v.Hosts() {
 		emptied := load[h.ID] == 0 && (v.Repair(h.ID).Due || v.HostState(h.ID) == catalog.HostDraining)
-		if w.silence(h.ID) > 0 && !emptied && v.HostState(h.ID) != catalog.HostLost {
+		if w.Roster.Absent(h.ID) > 0 && !emptied && v.HostState(h.ID) != catalog.HostLost {
 			name := fmt.Sprint("host ", h.ID)
 			if h.Domain == "" {
 				h.Domain = "\x00" + name

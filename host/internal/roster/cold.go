@@ -8,9 +8,6 @@ import (
 	"github.com/tierq/tierq/queue"
 )
 
-// Up says whether Raft may reach a host. A host that has just started takes the hosts that it has not heard to be up.
-func (r *Roster) Up(hostID uint64) bool { return !r.silent(hostID) && !r.RaftCut(hostID) }
-
 // MayElect says whether a majority of a shard's voters is up.
 func (r *Roster) MayElect(p catalog.Placement) bool {
 	return p.Majority(func(v catalog.Replica) bool { return r.Up(v.HostID) })

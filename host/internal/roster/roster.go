@@ -5,9 +5,11 @@ package roster
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/health"
 	"github.com/tierq/tierq/host/internal/room"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
@@ -18,8 +20,8 @@ type Peers interface {
 	Alive(hostID uint64) (bool, time.Duration)
 	Answers(hostID uint64) bool
 	Reported(hostID, shard uint64) (peer.ShardReport, bool)
-	Hearing(hostID uint64) peer.Hearing
-	Pulses(hostID uint64) bool
+	Relayed(hostID uint64) bool
+	Signals(hostID uint64) health.Signals
 	LowSpace(hostID uint64) bool
 	SpareBytes(hostID uint64) (spare uint64, told bool)
 }
@@ -49,6 +51,8 @@ type Options struct {
 	Cold func(shard uint64) (own peer.ShardReport, on bool)
 	// Silence is the time without a report after which a host counts as dead.
 	Silence time.Duration
+	// Stall is health.Judge.Stall.
+	Stall time.Duration
 	// Uptime is the time since this host was opened.
 	Uptime func() time.Duration
 }
@@ -57,12 +61,17 @@ type Options struct {
 // late by a report. Safe for concurrent use.
 type Roster struct {
 	*Cache
-	o     Options
-	links links
+	o       Options
+	judge   health.Judge
+	verdict atomic.Pointer[health.Verdict]
 }
 
-// New returns a roster without cut links.
-func New(cache *Cache, o Options) *Roster { return &Roster{Cache: cache, o: o} }
+// New returns a roster in which all hosts are healthy.
+func New(cache *Cache, o Options) *Roster {
+	r := &Roster{Cache: cache, o: o, judge: health.Judge{Self: cache.Self(), Silence: o.Silence, Stall: o.Stall}}
+	r.verdict.Store(&health.Verdict{})
+	return r
+}
 
 // Uptime is the time since this host was opened.
 func (r *Roster) Uptime() time.Duration { return r.o.Uptime() }
@@ -70,7 +79,8 @@ func (r *Roster) Uptime() time.Duration { return r.o.Uptime() }
 // Silence is the time without a report after which a host counts as dead.
 func (r *Roster) Silence() time.Duration { return r.o.Silence }
 
-// Alive says whether a host has reported or answered within the silence, and how long ago. This host is alive.
+// Alive says whether a host has reported or answered within the silence, and how long ago. This host is alive. That
+// says only whether its reports are current: Condition says whether the host works.
 func (r *Roster) Alive(hostID uint64) (alive bool, since time.Duration) {
 	if hostID == r.Self() {
 		return true, 0
@@ -89,6 +99,10 @@ func (r *Roster) Leader(shard uint64) (replica queue.ReplicaID, hostID, term uin
 	replica, term = r.o.Local.OwnLeader(shard)
 	if replica == 0 {
 		replica, term = r.reportedLeader(shard)
+	} else if r.stalled() { // The engine takes no news.
+		if reported, later := r.reportedLeader(shard); later > term {
+			replica, term = reported, later
+		}
 	}
 	if replica == 0 {
 		replica, term = r.coldLeader(shard, term)
@@ -131,26 +145,8 @@ func (r *Roster) Runs(shard uint64, id queue.ReplicaID, hostID uint64) bool {
 		return ok && own == id
 	}
 	report, ok := r.Reported(hostID, shard)
-	return ok && r.Reachable(hostID) && r.o.Peers.Answers(hostID) && report.Replica == uint64(id)
-}
-
-// DownHosts returns the hosts that are silent, or cut off from most other hosts, by id. A host that has just started
-// takes the hosts that it has not heard yet to be up.
-func (r *Roster) DownHosts() (ids []uint64) {
-	hosts := r.Catalog().Hosts()
-	for _, each := range hosts {
-		if r.silent(each.ID) || 2*r.links.cutFrom(each.ID) >= len(hosts) {
-			ids = append(ids, each.ID)
-		}
-	}
-	return ids
-}
-
-// silent says whether a host is not alive, although this host has had the time to hear it.
-func (r *Roster) silent(hostID uint64) bool {
-	alive, since := r.Alive(hostID)
-	age := r.Uptime()
-	return !alive && (since < age || age > 2*r.o.Silence)
+	c := r.Condition(hostID)
+	return ok && c.Reachable() && c.Answers && report.Replica == uint64(id)
 }
 
 // FindHosts looks for the hosts that do not answer at their other addresses, until ctx ends. It calls afterRound once
@@ -162,7 +158,8 @@ func (r *Roster) FindHosts(ctx context.Context, afterRound func()) {
 	defer ticker.Stop()
 	for {
 		for _, hostID := range r.Others() {
-			if !r.o.Peers.Answers(hostID) && time.Since(flipped[hostID]) >= 3*r.o.Silence {
+			direct := r.o.Peers.Answers(hostID) && !r.o.Peers.Relayed(hostID)
+			if !direct && time.Since(flipped[hostID]) >= 3*r.o.Silence {
 				flipped[hostID] = time.Now()
 				r.Book().flip(hostID)
 			}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/health"
 	"github.com/tierq/tierq/host/internal/moves"
 	"github.com/tierq/tierq/host/internal/roster"
 	"github.com/tierq/tierq/host/internal/standing"
@@ -28,6 +29,8 @@ type host struct {
 
 	down       bool
 	downAt     time.Duration
+	hangs      bool // its disk does
+	hangsAt    time.Duration
 	spare      uint64
 	low        bool
 	keepsHomes bool // its hand-overs of homes do not end
@@ -209,7 +212,7 @@ func (r reports) Alive(id uint64) (bool, time.Duration) {
 
 func (r reports) Answers(id uint64) bool {
 	w := r.self.w
-	return !w.host(id).down && !slices.Contains(w.cut, roster.Link{From: r.self.id, To: id, Port: roster.PeerPort})
+	return !w.host(id).down && !slices.Contains(w.cut, health.Link{From: r.self.id, To: id, Port: health.PeerPort})
 }
 
 func (r reports) Reported(id, shard uint64) (peer.ShardReport, bool) {
@@ -227,9 +230,16 @@ func (r reports) Reported(id, shard uint64) (peer.ShardReport, bool) {
 	}, true
 }
 
-func (r reports) Hearing(id uint64) (h peer.Hearing) {
+func (r reports) Signals(id uint64) (h health.Signals) {
+	h.Pulses = true
+	if h.Reported, _ = r.Alive(id); !h.Reported {
+		return h
+	}
+	if other := r.self.w.host(id); other.hangs {
+		h.DiskWait = r.self.w.now - other.hangsAt
+	}
 	for _, l := range r.self.w.cut {
-		if l.To == id && l.Port == roster.RaftPort {
+		if l.To == id && l.Port == health.RaftPort {
 			h.NoPulse = append(h.NoPulse, l.From)
 		} else if l.To == id {
 			h.NoReport = append(h.NoReport, l.From)
@@ -243,7 +253,7 @@ func (r reports) Hearing(id uint64) (h peer.Hearing) {
 	return h
 }
 
-func (r reports) Pulses(uint64) bool                  { return true }
+func (r reports) Relayed(uint64) bool                 { return false }
 func (r reports) LowSpace(id uint64) bool             { return r.self.w.host(id).low }
 func (r reports) SpareBytes(id uint64) (uint64, bool) { return r.self.w.host(id).spare, true }
 func (r reports) Standings() []peer.StandingReport    { return r.self.w.standings }

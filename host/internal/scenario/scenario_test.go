@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
-	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/health"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
 )
@@ -87,8 +87,11 @@ var directives = map[string]func(*world, args){
 	// What happens to the fleet.
 	"down": func(w *world, a args) { w.host(a.host()).down, w.host(a.host()).downAt = true, w.now }, // host=N
 	"up":   func(w *world, a args) { w.host(a.host()).down = false },                                // host=N
+	"hang": func(w *world, a args) { // host=N [end]
+		w.host(a.host()).hangs, w.host(a.host()).hangsAt = !a.HasArg("end"), w.now
+	},
 	"cut": func(w *world, a args) { // from=N to=N port=raft|peer
-		w.cut = append(w.cut, roster.Link{From: a.number("from", 0), To: a.number("to", 0), Port: a.text("port")})
+		w.cut = append(w.cut, health.Link{From: a.number("from", 0), To: a.number("to", 0), Port: a.text("port")})
 	},
 	"deaf": func(w *world, a args) { w.unheard[[2]uint64{a.host(), a.number("to", 0)}] = w.now }, // host=N to=N
 	"mend": func(w *world, _ args) { w.cut = nil; clear(w.unheard) },

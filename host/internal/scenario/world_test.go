@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/host/internal/health"
 	"github.com/tierq/tierq/host/internal/moves"
-	"github.com/tierq/tierq/host/internal/roster"
 	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/queue"
 )
@@ -40,7 +40,7 @@ type world struct {
 	repairAfter time.Duration
 	onChange    func(shard uint64, c moves.Change, r catalog.Replica) // of a membership
 
-	cut       []roster.Link
+	cut       []health.Link
 	unheard   map[[2]uint64]time.Duration // since when a host does not hear another one that runs
 	standings []peer.StandingReport
 	damaged   []peer.DamagedReplica
@@ -180,7 +180,7 @@ func (w *world) settle() {
 		}
 	}
 	for _, h := range w.hosts {
-		h.roster.UpdateLinks(time.Unix(1, 0).Add(w.now))
+		h.roster.Judge()
 		own := slices.DeleteFunc(slices.Clone(w.standings), func(s peer.StandingReport) bool {
 			return w.replica(s.Shard, queue.ReplicaID(s.Replica)).HostID != h.id
 		})
@@ -193,6 +193,9 @@ func (w *world) wait(d time.Duration) {
 	for end := w.now + d; w.now < end; {
 		w.now += silence
 		for _, h := range w.hosts {
+			if slices.ContainsFunc(w.hosts, func(h *host) bool { return h.hangs }) {
+				h.roster.Judge()
+			}
 			if !h.down && w.repairAfter > 0 {
 				h.planner.Watch.Look()
 			}

@@ -647,6 +647,8 @@ type ReportRequest struct {
 	Cold *ColdPage `protobuf:"bytes,21,opt,name=cold,proto3" json:"cold,omitempty"`
 	// The host's repair_after; 0: it has none.
 	RepairAfterMs uint64 `protobuf:"varint,22,opt,name=repair_after_ms,json=repairAfterMs,proto3" json:"repair_after_ms,omitempty"`
+	// Older versions do not say, and relay nothing.
+	Progress      *Progress `protobuf:"bytes,23,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -828,6 +830,104 @@ func (x *ReportRequest) GetRepairAfterMs() uint64 {
 	return 0
 }
 
+func (x *ReportRequest) GetProgress() *Progress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
+// Progress is how the reporting host's disk, engine and links get on.
+type Progress struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The age of the oldest write that has not ended.
+	DiskWaitMs uint32 `protobuf:"varint,1,opt,name=disk_wait_ms,json=diskWaitMs,proto3" json:"disk_wait_ms,omitempty"`
+	// How long the Raft engine has stood still.
+	EngineWaitMs uint32 `protobuf:"varint,2,opt,name=engine_wait_ms,json=engineWaitMs,proto3" json:"engine_wait_ms,omitempty"`
+	// How long the latest durable writes took.
+	WriteMs uint32 `protobuf:"varint,3,opt,name=write_ms,json=writeMs,proto3" json:"write_ms,omitempty"`
+	// The long round trips to Raft ports, by host.
+	RoundTripMs map[uint64]uint32 `protobuf:"bytes,4,rep,name=round_trip_ms,json=roundTripMs,proto3" json:"round_trip_ms,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The hosts whose peer port does not answer the reporting host directly.
+	NoAnswer []uint64 `protobuf:"varint,5,rep,packed,name=no_answer,json=noAnswer,proto3" json:"no_answer,omitempty"`
+	// Those of them that answer through a third host, each with that host.
+	Relays        map[uint64]uint64 `protobuf:"bytes,6,rep,name=relays,proto3" json:"relays,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Progress) Reset() {
+	*x = Progress{}
+	mi := &file_peerv1_peer_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Progress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Progress) ProtoMessage() {}
+
+func (x *Progress) ProtoReflect() protoreflect.Message {
+	mi := &file_peerv1_peer_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Progress.ProtoReflect.Descriptor instead.
+func (*Progress) Descriptor() ([]byte, []int) {
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Progress) GetDiskWaitMs() uint32 {
+	if x != nil {
+		return x.DiskWaitMs
+	}
+	return 0
+}
+
+func (x *Progress) GetEngineWaitMs() uint32 {
+	if x != nil {
+		return x.EngineWaitMs
+	}
+	return 0
+}
+
+func (x *Progress) GetWriteMs() uint32 {
+	if x != nil {
+		return x.WriteMs
+	}
+	return 0
+}
+
+func (x *Progress) GetRoundTripMs() map[uint64]uint32 {
+	if x != nil {
+		return x.RoundTripMs
+	}
+	return nil
+}
+
+func (x *Progress) GetNoAnswer() []uint64 {
+	if x != nil {
+		return x.NoAnswer
+	}
+	return nil
+}
+
+func (x *Progress) GetRelays() map[uint64]uint64 {
+	if x != nil {
+		return x.Relays
+	}
+	return nil
+}
+
 // ColdPage has the changes of the host's cold replicas, which the process numbers from 1. It is taken only by a callee
 // that has all changes up to `after`.
 type ColdPage struct {
@@ -846,7 +946,7 @@ type ColdPage struct {
 
 func (x *ColdPage) Reset() {
 	*x = ColdPage{}
-	mi := &file_peerv1_peer_proto_msgTypes[11]
+	mi := &file_peerv1_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -858,7 +958,7 @@ func (x *ColdPage) String() string {
 func (*ColdPage) ProtoMessage() {}
 
 func (x *ColdPage) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[11]
+	mi := &file_peerv1_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -871,7 +971,7 @@ func (x *ColdPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ColdPage.ProtoReflect.Descriptor instead.
 func (*ColdPage) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{11}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ColdPage) GetAfter() uint64 {
@@ -919,7 +1019,7 @@ type LastEntryRequest struct {
 
 func (x *LastEntryRequest) Reset() {
 	*x = LastEntryRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[12]
+	mi := &file_peerv1_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -931,7 +1031,7 @@ func (x *LastEntryRequest) String() string {
 func (*LastEntryRequest) ProtoMessage() {}
 
 func (x *LastEntryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[12]
+	mi := &file_peerv1_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -944,7 +1044,7 @@ func (x *LastEntryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LastEntryRequest.ProtoReflect.Descriptor instead.
 func (*LastEntryRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{12}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *LastEntryRequest) GetShardId() uint64 {
@@ -972,7 +1072,7 @@ type LastEntryResponse struct {
 
 func (x *LastEntryResponse) Reset() {
 	*x = LastEntryResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[13]
+	mi := &file_peerv1_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -984,7 +1084,7 @@ func (x *LastEntryResponse) String() string {
 func (*LastEntryResponse) ProtoMessage() {}
 
 func (x *LastEntryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[13]
+	mi := &file_peerv1_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -997,7 +1097,7 @@ func (x *LastEntryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LastEntryResponse.ProtoReflect.Descriptor instead.
 func (*LastEntryResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{13}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LastEntryResponse) GetIndex() uint64 {
@@ -1027,7 +1127,7 @@ type Hearing struct {
 
 func (x *Hearing) Reset() {
 	*x = Hearing{}
-	mi := &file_peerv1_peer_proto_msgTypes[14]
+	mi := &file_peerv1_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1039,7 +1139,7 @@ func (x *Hearing) String() string {
 func (*Hearing) ProtoMessage() {}
 
 func (x *Hearing) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[14]
+	mi := &file_peerv1_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1052,7 +1152,7 @@ func (x *Hearing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hearing.ProtoReflect.Descriptor instead.
 func (*Hearing) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{14}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Hearing) GetNoPulse() []uint64 {
@@ -1091,7 +1191,7 @@ type ReplicaFetch struct {
 
 func (x *ReplicaFetch) Reset() {
 	*x = ReplicaFetch{}
-	mi := &file_peerv1_peer_proto_msgTypes[15]
+	mi := &file_peerv1_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1103,7 +1203,7 @@ func (x *ReplicaFetch) String() string {
 func (*ReplicaFetch) ProtoMessage() {}
 
 func (x *ReplicaFetch) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[15]
+	mi := &file_peerv1_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1116,7 +1216,7 @@ func (x *ReplicaFetch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaFetch.ProtoReflect.Descriptor instead.
 func (*ReplicaFetch) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{15}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReplicaFetch) GetShardId() uint64 {
@@ -1211,7 +1311,7 @@ type Invitation struct {
 
 func (x *Invitation) Reset() {
 	*x = Invitation{}
-	mi := &file_peerv1_peer_proto_msgTypes[16]
+	mi := &file_peerv1_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1223,7 +1323,7 @@ func (x *Invitation) String() string {
 func (*Invitation) ProtoMessage() {}
 
 func (x *Invitation) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[16]
+	mi := &file_peerv1_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1236,7 +1336,7 @@ func (x *Invitation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Invitation.ProtoReflect.Descriptor instead.
 func (*Invitation) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{16}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Invitation) GetShardId() uint64 {
@@ -1290,7 +1390,7 @@ type ReplicaStanding struct {
 
 func (x *ReplicaStanding) Reset() {
 	*x = ReplicaStanding{}
-	mi := &file_peerv1_peer_proto_msgTypes[17]
+	mi := &file_peerv1_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1302,7 +1402,7 @@ func (x *ReplicaStanding) String() string {
 func (*ReplicaStanding) ProtoMessage() {}
 
 func (x *ReplicaStanding) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[17]
+	mi := &file_peerv1_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1315,7 +1415,7 @@ func (x *ReplicaStanding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStanding.ProtoReflect.Descriptor instead.
 func (*ReplicaStanding) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{17}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReplicaStanding) GetShardId() uint64 {
@@ -1398,7 +1498,7 @@ type DamagedReplica struct {
 
 func (x *DamagedReplica) Reset() {
 	*x = DamagedReplica{}
-	mi := &file_peerv1_peer_proto_msgTypes[18]
+	mi := &file_peerv1_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1410,7 +1510,7 @@ func (x *DamagedReplica) String() string {
 func (*DamagedReplica) ProtoMessage() {}
 
 func (x *DamagedReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[18]
+	mi := &file_peerv1_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1423,7 +1523,7 @@ func (x *DamagedReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DamagedReplica.ProtoReflect.Descriptor instead.
 func (*DamagedReplica) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{18}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DamagedReplica) GetShardId() uint64 {
@@ -1458,7 +1558,7 @@ type ReportResponse struct {
 
 func (x *ReportResponse) Reset() {
 	*x = ReportResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[19]
+	mi := &file_peerv1_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1470,7 +1570,7 @@ func (x *ReportResponse) String() string {
 func (*ReportResponse) ProtoMessage() {}
 
 func (x *ReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[19]
+	mi := &file_peerv1_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1483,7 +1583,7 @@ func (x *ReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportResponse.ProtoReflect.Descriptor instead.
 func (*ReportResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{19}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReportResponse) GetWallMs() int64 {
@@ -1556,7 +1656,7 @@ type ShardReport struct {
 
 func (x *ShardReport) Reset() {
 	*x = ShardReport{}
-	mi := &file_peerv1_peer_proto_msgTypes[20]
+	mi := &file_peerv1_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1568,7 +1668,7 @@ func (x *ShardReport) String() string {
 func (*ShardReport) ProtoMessage() {}
 
 func (x *ShardReport) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[20]
+	mi := &file_peerv1_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1581,7 +1681,7 @@ func (x *ShardReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardReport.ProtoReflect.Descriptor instead.
 func (*ShardReport) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{20}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ShardReport) GetShardId() uint64 {
@@ -1705,7 +1805,7 @@ type LostRequest struct {
 
 func (x *LostRequest) Reset() {
 	*x = LostRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[21]
+	mi := &file_peerv1_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1717,7 +1817,7 @@ func (x *LostRequest) String() string {
 func (*LostRequest) ProtoMessage() {}
 
 func (x *LostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[21]
+	mi := &file_peerv1_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1730,7 +1830,7 @@ func (x *LostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostRequest.ProtoReflect.Descriptor instead.
 func (*LostRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{21}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *LostRequest) GetHostId() uint64 {
@@ -1749,7 +1849,7 @@ type LostResponse struct {
 
 func (x *LostResponse) Reset() {
 	*x = LostResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[22]
+	mi := &file_peerv1_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1761,7 +1861,7 @@ func (x *LostResponse) String() string {
 func (*LostResponse) ProtoMessage() {}
 
 func (x *LostResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[22]
+	mi := &file_peerv1_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1774,7 +1874,7 @@ func (x *LostResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostResponse.ProtoReflect.Descriptor instead.
 func (*LostResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{22}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LostResponse) GetLost() bool {
@@ -1793,7 +1893,7 @@ type CopiesRequest struct {
 
 func (x *CopiesRequest) Reset() {
 	*x = CopiesRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[23]
+	mi := &file_peerv1_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1805,7 +1905,7 @@ func (x *CopiesRequest) String() string {
 func (*CopiesRequest) ProtoMessage() {}
 
 func (x *CopiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[23]
+	mi := &file_peerv1_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1818,7 +1918,7 @@ func (x *CopiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesRequest.ProtoReflect.Descriptor instead.
 func (*CopiesRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{23}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CopiesRequest) GetReports() []*CopyReport {
@@ -1842,7 +1942,7 @@ type CopyReport struct {
 
 func (x *CopyReport) Reset() {
 	*x = CopyReport{}
-	mi := &file_peerv1_peer_proto_msgTypes[24]
+	mi := &file_peerv1_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1854,7 +1954,7 @@ func (x *CopyReport) String() string {
 func (*CopyReport) ProtoMessage() {}
 
 func (x *CopyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[24]
+	mi := &file_peerv1_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1867,7 +1967,7 @@ func (x *CopyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyReport.ProtoReflect.Descriptor instead.
 func (*CopyReport) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{24}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CopyReport) GetShardId() uint64 {
@@ -1913,7 +2013,7 @@ type CopiesResponse struct {
 
 func (x *CopiesResponse) Reset() {
 	*x = CopiesResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[25]
+	mi := &file_peerv1_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1925,7 +2025,7 @@ func (x *CopiesResponse) String() string {
 func (*CopiesResponse) ProtoMessage() {}
 
 func (x *CopiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[25]
+	mi := &file_peerv1_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1938,7 +2038,7 @@ func (x *CopiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesResponse.ProtoReflect.Descriptor instead.
 func (*CopiesResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{25}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{26}
 }
 
 // ErrorDetail is a failure or a refusal with its registry code (queue/code), as a detail of a connect error.
@@ -1959,7 +2059,7 @@ type ErrorDetail struct {
 
 func (x *ErrorDetail) Reset() {
 	*x = ErrorDetail{}
-	mi := &file_peerv1_peer_proto_msgTypes[26]
+	mi := &file_peerv1_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1971,7 +2071,7 @@ func (x *ErrorDetail) String() string {
 func (*ErrorDetail) ProtoMessage() {}
 
 func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[26]
+	mi := &file_peerv1_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1984,7 +2084,7 @@ func (x *ErrorDetail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErrorDetail.ProtoReflect.Descriptor instead.
 func (*ErrorDetail) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{26}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ErrorDetail) GetCode() uint32 {
@@ -2066,7 +2166,7 @@ type ReserveGroupsRequest struct {
 
 func (x *ReserveGroupsRequest) Reset() {
 	*x = ReserveGroupsRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[27]
+	mi := &file_peerv1_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2078,7 +2178,7 @@ func (x *ReserveGroupsRequest) String() string {
 func (*ReserveGroupsRequest) ProtoMessage() {}
 
 func (x *ReserveGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[27]
+	mi := &file_peerv1_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2091,7 +2191,7 @@ func (x *ReserveGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveGroupsRequest.ProtoReflect.Descriptor instead.
 func (*ReserveGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{27}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReserveGroupsRequest) GetId() uint64 {
@@ -2137,7 +2237,7 @@ type ReserveGroupsResponse struct {
 
 func (x *ReserveGroupsResponse) Reset() {
 	*x = ReserveGroupsResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[28]
+	mi := &file_peerv1_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2149,7 +2249,7 @@ func (x *ReserveGroupsResponse) String() string {
 func (*ReserveGroupsResponse) ProtoMessage() {}
 
 func (x *ReserveGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[28]
+	mi := &file_peerv1_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2162,7 +2262,7 @@ func (x *ReserveGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveGroupsResponse.ProtoReflect.Descriptor instead.
 func (*ReserveGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{28}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{29}
 }
 
 type SettleGroupsRequest struct {
@@ -2178,7 +2278,7 @@ type SettleGroupsRequest struct {
 
 func (x *SettleGroupsRequest) Reset() {
 	*x = SettleGroupsRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[29]
+	mi := &file_peerv1_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2190,7 +2290,7 @@ func (x *SettleGroupsRequest) String() string {
 func (*SettleGroupsRequest) ProtoMessage() {}
 
 func (x *SettleGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[29]
+	mi := &file_peerv1_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2203,7 +2303,7 @@ func (x *SettleGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleGroupsRequest.ProtoReflect.Descriptor instead.
 func (*SettleGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{29}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SettleGroupsRequest) GetId() uint64 {
@@ -2235,7 +2335,7 @@ type SettleGroupsResponse struct {
 
 func (x *SettleGroupsResponse) Reset() {
 	*x = SettleGroupsResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[30]
+	mi := &file_peerv1_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2247,7 +2347,7 @@ func (x *SettleGroupsResponse) String() string {
 func (*SettleGroupsResponse) ProtoMessage() {}
 
 func (x *SettleGroupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[30]
+	mi := &file_peerv1_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2260,7 +2360,7 @@ func (x *SettleGroupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleGroupsResponse.ProtoReflect.Descriptor instead.
 func (*SettleGroupsResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{30}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{31}
 }
 
 type TenantUseRequest struct {
@@ -2273,7 +2373,7 @@ type TenantUseRequest struct {
 
 func (x *TenantUseRequest) Reset() {
 	*x = TenantUseRequest{}
-	mi := &file_peerv1_peer_proto_msgTypes[31]
+	mi := &file_peerv1_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2285,7 +2385,7 @@ func (x *TenantUseRequest) String() string {
 func (*TenantUseRequest) ProtoMessage() {}
 
 func (x *TenantUseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[31]
+	mi := &file_peerv1_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2298,7 +2398,7 @@ func (x *TenantUseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantUseRequest.ProtoReflect.Descriptor instead.
 func (*TenantUseRequest) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{31}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *TenantUseRequest) GetChargesOf() string {
@@ -2321,7 +2421,7 @@ type TenantUseResponse struct {
 
 func (x *TenantUseResponse) Reset() {
 	*x = TenantUseResponse{}
-	mi := &file_peerv1_peer_proto_msgTypes[32]
+	mi := &file_peerv1_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2333,7 +2433,7 @@ func (x *TenantUseResponse) String() string {
 func (*TenantUseResponse) ProtoMessage() {}
 
 func (x *TenantUseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[32]
+	mi := &file_peerv1_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2346,7 +2446,7 @@ func (x *TenantUseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantUseResponse.ProtoReflect.Descriptor instead.
 func (*TenantUseResponse) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{32}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *TenantUseResponse) GetLeases() map[string]uint32 {
@@ -2381,7 +2481,7 @@ type ShardCharge struct {
 
 func (x *ShardCharge) Reset() {
 	*x = ShardCharge{}
-	mi := &file_peerv1_peer_proto_msgTypes[33]
+	mi := &file_peerv1_peer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2393,7 +2493,7 @@ func (x *ShardCharge) String() string {
 func (*ShardCharge) ProtoMessage() {}
 
 func (x *ShardCharge) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[33]
+	mi := &file_peerv1_peer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2406,7 +2506,7 @@ func (x *ShardCharge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardCharge.ProtoReflect.Descriptor instead.
 func (*ShardCharge) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{33}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ShardCharge) GetApplied() uint64 {
@@ -2434,7 +2534,7 @@ type ReplicaFetch_Source struct {
 
 func (x *ReplicaFetch_Source) Reset() {
 	*x = ReplicaFetch_Source{}
-	mi := &file_peerv1_peer_proto_msgTypes[34]
+	mi := &file_peerv1_peer_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2446,7 +2546,7 @@ func (x *ReplicaFetch_Source) String() string {
 func (*ReplicaFetch_Source) ProtoMessage() {}
 
 func (x *ReplicaFetch_Source) ProtoReflect() protoreflect.Message {
-	mi := &file_peerv1_peer_proto_msgTypes[34]
+	mi := &file_peerv1_peer_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2459,7 +2559,7 @@ func (x *ReplicaFetch_Source) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaFetch_Source.ProtoReflect.Descriptor instead.
 func (*ReplicaFetch_Source) Descriptor() ([]byte, []int) {
-	return file_peerv1_peer_proto_rawDescGZIP(), []int{15, 0}
+	return file_peerv1_peer_proto_rawDescGZIP(), []int{16, 0}
 }
 
 func (x *ReplicaFetch_Source) GetHostId() uint64 {
@@ -2525,7 +2625,7 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\x15ProposeCatalogRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\fR\acommand\"0\n" +
 	"\x16ProposeCatalogResponse\x12\x16\n" +
-	"\x06result\x18\x01 \x01(\fR\x06result\"\x88\a\n" +
+	"\x06result\x18\x01 \x01(\fR\x06result\"\xbd\a\n" +
 	"\rReportRequest\x12\x17\n" +
 	"\ahost_id\x18\x01 \x01(\x04R\x06hostId\x12\x1d\n" +
 	"\n" +
@@ -2550,8 +2650,23 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\vinvitations\x18\x11 \x03(\v2\x19.tierq.peer.v1.InvitationR\vinvitations\x120\n" +
 	"\ahearing\x18\x14 \x01(\v2\x16.tierq.peer.v1.HearingR\ahearing\x12+\n" +
 	"\x04cold\x18\x15 \x01(\v2\x17.tierq.peer.v1.ColdPageR\x04cold\x12&\n" +
-	"\x0frepair_after_ms\x18\x16 \x01(\x04R\rrepairAfterMsB\x0e\n" +
-	"\f_spare_bytes\"\x90\x01\n" +
+	"\x0frepair_after_ms\x18\x16 \x01(\x04R\rrepairAfterMs\x123\n" +
+	"\bprogress\x18\x17 \x01(\v2\x17.tierq.peer.v1.ProgressR\bprogressB\x0e\n" +
+	"\f_spare_bytes\"\x90\x03\n" +
+	"\bProgress\x12 \n" +
+	"\fdisk_wait_ms\x18\x01 \x01(\rR\n" +
+	"diskWaitMs\x12$\n" +
+	"\x0eengine_wait_ms\x18\x02 \x01(\rR\fengineWaitMs\x12\x19\n" +
+	"\bwrite_ms\x18\x03 \x01(\rR\awriteMs\x12L\n" +
+	"\rround_trip_ms\x18\x04 \x03(\v2(.tierq.peer.v1.Progress.RoundTripMsEntryR\vroundTripMs\x12\x1b\n" +
+	"\tno_answer\x18\x05 \x03(\x04R\bnoAnswer\x12;\n" +
+	"\x06relays\x18\x06 \x03(\v2#.tierq.peer.v1.Progress.RelaysEntryR\x06relays\x1a>\n" +
+	"\x10RoundTripMsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\x1a9\n" +
+	"\vRelaysEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x90\x01\n" +
 	"\bColdPage\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\x04R\x02to\x122\n" +
@@ -2729,7 +2844,7 @@ func file_peerv1_peer_proto_rawDescGZIP() []byte {
 	return file_peerv1_peer_proto_rawDescData
 }
 
-var file_peerv1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_peerv1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_peerv1_peer_proto_goTypes = []any{
 	(*OutboxPublishRequest)(nil),   // 0: tierq.peer.v1.OutboxPublishRequest
 	(*OutboxPublishResponse)(nil),  // 1: tierq.peer.v1.OutboxPublishResponse
@@ -2742,88 +2857,94 @@ var file_peerv1_peer_proto_goTypes = []any{
 	(*ProposeCatalogRequest)(nil),  // 8: tierq.peer.v1.ProposeCatalogRequest
 	(*ProposeCatalogResponse)(nil), // 9: tierq.peer.v1.ProposeCatalogResponse
 	(*ReportRequest)(nil),          // 10: tierq.peer.v1.ReportRequest
-	(*ColdPage)(nil),               // 11: tierq.peer.v1.ColdPage
-	(*LastEntryRequest)(nil),       // 12: tierq.peer.v1.LastEntryRequest
-	(*LastEntryResponse)(nil),      // 13: tierq.peer.v1.LastEntryResponse
-	(*Hearing)(nil),                // 14: tierq.peer.v1.Hearing
-	(*ReplicaFetch)(nil),           // 15: tierq.peer.v1.ReplicaFetch
-	(*Invitation)(nil),             // 16: tierq.peer.v1.Invitation
-	(*ReplicaStanding)(nil),        // 17: tierq.peer.v1.ReplicaStanding
-	(*DamagedReplica)(nil),         // 18: tierq.peer.v1.DamagedReplica
-	(*ReportResponse)(nil),         // 19: tierq.peer.v1.ReportResponse
-	(*ShardReport)(nil),            // 20: tierq.peer.v1.ShardReport
-	(*LostRequest)(nil),            // 21: tierq.peer.v1.LostRequest
-	(*LostResponse)(nil),           // 22: tierq.peer.v1.LostResponse
-	(*CopiesRequest)(nil),          // 23: tierq.peer.v1.CopiesRequest
-	(*CopyReport)(nil),             // 24: tierq.peer.v1.CopyReport
-	(*CopiesResponse)(nil),         // 25: tierq.peer.v1.CopiesResponse
-	(*ErrorDetail)(nil),            // 26: tierq.peer.v1.ErrorDetail
-	(*ReserveGroupsRequest)(nil),   // 27: tierq.peer.v1.ReserveGroupsRequest
-	(*ReserveGroupsResponse)(nil),  // 28: tierq.peer.v1.ReserveGroupsResponse
-	(*SettleGroupsRequest)(nil),    // 29: tierq.peer.v1.SettleGroupsRequest
-	(*SettleGroupsResponse)(nil),   // 30: tierq.peer.v1.SettleGroupsResponse
-	(*TenantUseRequest)(nil),       // 31: tierq.peer.v1.TenantUseRequest
-	(*TenantUseResponse)(nil),      // 32: tierq.peer.v1.TenantUseResponse
-	(*ShardCharge)(nil),            // 33: tierq.peer.v1.ShardCharge
-	(*ReplicaFetch_Source)(nil),    // 34: tierq.peer.v1.ReplicaFetch.Source
-	nil,                            // 35: tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
-	nil,                            // 36: tierq.peer.v1.TenantUseResponse.LeasesEntry
-	nil,                            // 37: tierq.peer.v1.TenantUseResponse.StreamsEntry
-	nil,                            // 38: tierq.peer.v1.TenantUseResponse.ChargesEntry
-	(*Point)(nil),                  // 39: tierq.peer.v1.Point
-	(*Lineage)(nil),                // 40: tierq.peer.v1.Lineage
+	(*Progress)(nil),               // 11: tierq.peer.v1.Progress
+	(*ColdPage)(nil),               // 12: tierq.peer.v1.ColdPage
+	(*LastEntryRequest)(nil),       // 13: tierq.peer.v1.LastEntryRequest
+	(*LastEntryResponse)(nil),      // 14: tierq.peer.v1.LastEntryResponse
+	(*Hearing)(nil),                // 15: tierq.peer.v1.Hearing
+	(*ReplicaFetch)(nil),           // 16: tierq.peer.v1.ReplicaFetch
+	(*Invitation)(nil),             // 17: tierq.peer.v1.Invitation
+	(*ReplicaStanding)(nil),        // 18: tierq.peer.v1.ReplicaStanding
+	(*DamagedReplica)(nil),         // 19: tierq.peer.v1.DamagedReplica
+	(*ReportResponse)(nil),         // 20: tierq.peer.v1.ReportResponse
+	(*ShardReport)(nil),            // 21: tierq.peer.v1.ShardReport
+	(*LostRequest)(nil),            // 22: tierq.peer.v1.LostRequest
+	(*LostResponse)(nil),           // 23: tierq.peer.v1.LostResponse
+	(*CopiesRequest)(nil),          // 24: tierq.peer.v1.CopiesRequest
+	(*CopyReport)(nil),             // 25: tierq.peer.v1.CopyReport
+	(*CopiesResponse)(nil),         // 26: tierq.peer.v1.CopiesResponse
+	(*ErrorDetail)(nil),            // 27: tierq.peer.v1.ErrorDetail
+	(*ReserveGroupsRequest)(nil),   // 28: tierq.peer.v1.ReserveGroupsRequest
+	(*ReserveGroupsResponse)(nil),  // 29: tierq.peer.v1.ReserveGroupsResponse
+	(*SettleGroupsRequest)(nil),    // 30: tierq.peer.v1.SettleGroupsRequest
+	(*SettleGroupsResponse)(nil),   // 31: tierq.peer.v1.SettleGroupsResponse
+	(*TenantUseRequest)(nil),       // 32: tierq.peer.v1.TenantUseRequest
+	(*TenantUseResponse)(nil),      // 33: tierq.peer.v1.TenantUseResponse
+	(*ShardCharge)(nil),            // 34: tierq.peer.v1.ShardCharge
+	nil,                            // 35: tierq.peer.v1.Progress.RoundTripMsEntry
+	nil,                            // 36: tierq.peer.v1.Progress.RelaysEntry
+	(*ReplicaFetch_Source)(nil),    // 37: tierq.peer.v1.ReplicaFetch.Source
+	nil,                            // 38: tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
+	nil,                            // 39: tierq.peer.v1.TenantUseResponse.LeasesEntry
+	nil,                            // 40: tierq.peer.v1.TenantUseResponse.StreamsEntry
+	nil,                            // 41: tierq.peer.v1.TenantUseResponse.ChargesEntry
+	(*Point)(nil),                  // 42: tierq.peer.v1.Point
+	(*Lineage)(nil),                // 43: tierq.peer.v1.Lineage
 }
 var file_peerv1_peer_proto_depIdxs = []int32{
-	39, // 0: tierq.peer.v1.HelloRequest.seen:type_name -> tierq.peer.v1.Point
+	42, // 0: tierq.peer.v1.HelloRequest.seen:type_name -> tierq.peer.v1.Point
 	4,  // 1: tierq.peer.v1.HelloResponse.members:type_name -> tierq.peer.v1.CatalogMember
-	39, // 2: tierq.peer.v1.HelloResponse.seen:type_name -> tierq.peer.v1.Point
-	40, // 3: tierq.peer.v1.ReportRequest.lineage:type_name -> tierq.peer.v1.Lineage
-	20, // 4: tierq.peer.v1.ReportRequest.shards:type_name -> tierq.peer.v1.ShardReport
-	18, // 5: tierq.peer.v1.ReportRequest.damaged:type_name -> tierq.peer.v1.DamagedReplica
-	17, // 6: tierq.peer.v1.ReportRequest.standings:type_name -> tierq.peer.v1.ReplicaStanding
-	15, // 7: tierq.peer.v1.ReportRequest.fetches:type_name -> tierq.peer.v1.ReplicaFetch
-	16, // 8: tierq.peer.v1.ReportRequest.invitations:type_name -> tierq.peer.v1.Invitation
-	14, // 9: tierq.peer.v1.ReportRequest.hearing:type_name -> tierq.peer.v1.Hearing
-	11, // 10: tierq.peer.v1.ReportRequest.cold:type_name -> tierq.peer.v1.ColdPage
-	20, // 11: tierq.peer.v1.ColdPage.shards:type_name -> tierq.peer.v1.ShardReport
-	34, // 12: tierq.peer.v1.ReplicaFetch.sources:type_name -> tierq.peer.v1.ReplicaFetch.Source
-	39, // 13: tierq.peer.v1.ReportResponse.seen:type_name -> tierq.peer.v1.Point
-	24, // 14: tierq.peer.v1.CopiesRequest.reports:type_name -> tierq.peer.v1.CopyReport
-	35, // 15: tierq.peer.v1.ReserveGroupsRequest.groups:type_name -> tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
-	20, // 16: tierq.peer.v1.SettleGroupsRequest.changed:type_name -> tierq.peer.v1.ShardReport
-	36, // 17: tierq.peer.v1.TenantUseResponse.leases:type_name -> tierq.peer.v1.TenantUseResponse.LeasesEntry
-	37, // 18: tierq.peer.v1.TenantUseResponse.streams:type_name -> tierq.peer.v1.TenantUseResponse.StreamsEntry
-	38, // 19: tierq.peer.v1.TenantUseResponse.charges:type_name -> tierq.peer.v1.TenantUseResponse.ChargesEntry
-	33, // 20: tierq.peer.v1.TenantUseResponse.ChargesEntry.value:type_name -> tierq.peer.v1.ShardCharge
-	2,  // 21: tierq.peer.v1.PeerService.Hello:input_type -> tierq.peer.v1.HelloRequest
-	5,  // 22: tierq.peer.v1.PeerService.WatchCatalog:input_type -> tierq.peer.v1.WatchCatalogRequest
-	7,  // 23: tierq.peer.v1.PeerService.ReadCatalog:input_type -> tierq.peer.v1.ReadCatalogRequest
-	8,  // 24: tierq.peer.v1.PeerService.ProposeCatalog:input_type -> tierq.peer.v1.ProposeCatalogRequest
-	10, // 25: tierq.peer.v1.PeerService.Report:input_type -> tierq.peer.v1.ReportRequest
-	23, // 26: tierq.peer.v1.PeerService.Copies:input_type -> tierq.peer.v1.CopiesRequest
-	21, // 27: tierq.peer.v1.PeerService.Lost:input_type -> tierq.peer.v1.LostRequest
-	12, // 28: tierq.peer.v1.ColdService.LastEntry:input_type -> tierq.peer.v1.LastEntryRequest
-	0,  // 29: tierq.peer.v1.OutboxService.Publish:input_type -> tierq.peer.v1.OutboxPublishRequest
-	27, // 30: tierq.peer.v1.QuotaService.ReserveGroups:input_type -> tierq.peer.v1.ReserveGroupsRequest
-	29, // 31: tierq.peer.v1.QuotaService.SettleGroups:input_type -> tierq.peer.v1.SettleGroupsRequest
-	31, // 32: tierq.peer.v1.QuotaService.TenantUse:input_type -> tierq.peer.v1.TenantUseRequest
-	3,  // 33: tierq.peer.v1.PeerService.Hello:output_type -> tierq.peer.v1.HelloResponse
-	6,  // 34: tierq.peer.v1.PeerService.WatchCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
-	6,  // 35: tierq.peer.v1.PeerService.ReadCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
-	9,  // 36: tierq.peer.v1.PeerService.ProposeCatalog:output_type -> tierq.peer.v1.ProposeCatalogResponse
-	19, // 37: tierq.peer.v1.PeerService.Report:output_type -> tierq.peer.v1.ReportResponse
-	25, // 38: tierq.peer.v1.PeerService.Copies:output_type -> tierq.peer.v1.CopiesResponse
-	22, // 39: tierq.peer.v1.PeerService.Lost:output_type -> tierq.peer.v1.LostResponse
-	13, // 40: tierq.peer.v1.ColdService.LastEntry:output_type -> tierq.peer.v1.LastEntryResponse
-	1,  // 41: tierq.peer.v1.OutboxService.Publish:output_type -> tierq.peer.v1.OutboxPublishResponse
-	28, // 42: tierq.peer.v1.QuotaService.ReserveGroups:output_type -> tierq.peer.v1.ReserveGroupsResponse
-	30, // 43: tierq.peer.v1.QuotaService.SettleGroups:output_type -> tierq.peer.v1.SettleGroupsResponse
-	32, // 44: tierq.peer.v1.QuotaService.TenantUse:output_type -> tierq.peer.v1.TenantUseResponse
-	33, // [33:45] is the sub-list for method output_type
-	21, // [21:33] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	42, // 2: tierq.peer.v1.HelloResponse.seen:type_name -> tierq.peer.v1.Point
+	43, // 3: tierq.peer.v1.ReportRequest.lineage:type_name -> tierq.peer.v1.Lineage
+	21, // 4: tierq.peer.v1.ReportRequest.shards:type_name -> tierq.peer.v1.ShardReport
+	19, // 5: tierq.peer.v1.ReportRequest.damaged:type_name -> tierq.peer.v1.DamagedReplica
+	18, // 6: tierq.peer.v1.ReportRequest.standings:type_name -> tierq.peer.v1.ReplicaStanding
+	16, // 7: tierq.peer.v1.ReportRequest.fetches:type_name -> tierq.peer.v1.ReplicaFetch
+	17, // 8: tierq.peer.v1.ReportRequest.invitations:type_name -> tierq.peer.v1.Invitation
+	15, // 9: tierq.peer.v1.ReportRequest.hearing:type_name -> tierq.peer.v1.Hearing
+	12, // 10: tierq.peer.v1.ReportRequest.cold:type_name -> tierq.peer.v1.ColdPage
+	11, // 11: tierq.peer.v1.ReportRequest.progress:type_name -> tierq.peer.v1.Progress
+	35, // 12: tierq.peer.v1.Progress.round_trip_ms:type_name -> tierq.peer.v1.Progress.RoundTripMsEntry
+	36, // 13: tierq.peer.v1.Progress.relays:type_name -> tierq.peer.v1.Progress.RelaysEntry
+	21, // 14: tierq.peer.v1.ColdPage.shards:type_name -> tierq.peer.v1.ShardReport
+	37, // 15: tierq.peer.v1.ReplicaFetch.sources:type_name -> tierq.peer.v1.ReplicaFetch.Source
+	42, // 16: tierq.peer.v1.ReportResponse.seen:type_name -> tierq.peer.v1.Point
+	25, // 17: tierq.peer.v1.CopiesRequest.reports:type_name -> tierq.peer.v1.CopyReport
+	38, // 18: tierq.peer.v1.ReserveGroupsRequest.groups:type_name -> tierq.peer.v1.ReserveGroupsRequest.GroupsEntry
+	21, // 19: tierq.peer.v1.SettleGroupsRequest.changed:type_name -> tierq.peer.v1.ShardReport
+	39, // 20: tierq.peer.v1.TenantUseResponse.leases:type_name -> tierq.peer.v1.TenantUseResponse.LeasesEntry
+	40, // 21: tierq.peer.v1.TenantUseResponse.streams:type_name -> tierq.peer.v1.TenantUseResponse.StreamsEntry
+	41, // 22: tierq.peer.v1.TenantUseResponse.charges:type_name -> tierq.peer.v1.TenantUseResponse.ChargesEntry
+	34, // 23: tierq.peer.v1.TenantUseResponse.ChargesEntry.value:type_name -> tierq.peer.v1.ShardCharge
+	2,  // 24: tierq.peer.v1.PeerService.Hello:input_type -> tierq.peer.v1.HelloRequest
+	5,  // 25: tierq.peer.v1.PeerService.WatchCatalog:input_type -> tierq.peer.v1.WatchCatalogRequest
+	7,  // 26: tierq.peer.v1.PeerService.ReadCatalog:input_type -> tierq.peer.v1.ReadCatalogRequest
+	8,  // 27: tierq.peer.v1.PeerService.ProposeCatalog:input_type -> tierq.peer.v1.ProposeCatalogRequest
+	10, // 28: tierq.peer.v1.PeerService.Report:input_type -> tierq.peer.v1.ReportRequest
+	24, // 29: tierq.peer.v1.PeerService.Copies:input_type -> tierq.peer.v1.CopiesRequest
+	22, // 30: tierq.peer.v1.PeerService.Lost:input_type -> tierq.peer.v1.LostRequest
+	13, // 31: tierq.peer.v1.ColdService.LastEntry:input_type -> tierq.peer.v1.LastEntryRequest
+	0,  // 32: tierq.peer.v1.OutboxService.Publish:input_type -> tierq.peer.v1.OutboxPublishRequest
+	28, // 33: tierq.peer.v1.QuotaService.ReserveGroups:input_type -> tierq.peer.v1.ReserveGroupsRequest
+	30, // 34: tierq.peer.v1.QuotaService.SettleGroups:input_type -> tierq.peer.v1.SettleGroupsRequest
+	32, // 35: tierq.peer.v1.QuotaService.TenantUse:input_type -> tierq.peer.v1.TenantUseRequest
+	3,  // 36: tierq.peer.v1.PeerService.Hello:output_type -> tierq.peer.v1.HelloResponse
+	6,  // 37: tierq.peer.v1.PeerService.WatchCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
+	6,  // 38: tierq.peer.v1.PeerService.ReadCatalog:output_type -> tierq.peer.v1.WatchCatalogResponse
+	9,  // 39: tierq.peer.v1.PeerService.ProposeCatalog:output_type -> tierq.peer.v1.ProposeCatalogResponse
+	20, // 40: tierq.peer.v1.PeerService.Report:output_type -> tierq.peer.v1.ReportResponse
+	26, // 41: tierq.peer.v1.PeerService.Copies:output_type -> tierq.peer.v1.CopiesResponse
+	23, // 42: tierq.peer.v1.PeerService.Lost:output_type -> tierq.peer.v1.LostResponse
+	14, // 43: tierq.peer.v1.ColdService.LastEntry:output_type -> tierq.peer.v1.LastEntryResponse
+	1,  // 44: tierq.peer.v1.OutboxService.Publish:output_type -> tierq.peer.v1.OutboxPublishResponse
+	29, // 45: tierq.peer.v1.QuotaService.ReserveGroups:output_type -> tierq.peer.v1.ReserveGroupsResponse
+	31, // 46: tierq.peer.v1.QuotaService.SettleGroups:output_type -> tierq.peer.v1.SettleGroupsResponse
+	33, // 47: tierq.peer.v1.QuotaService.TenantUse:output_type -> tierq.peer.v1.TenantUseResponse
+	36, // [36:48] is the sub-list for method output_type
+	24, // [24:36] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_peerv1_peer_proto_init() }
@@ -2839,7 +2960,7 @@ func file_peerv1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peerv1_peer_proto_rawDesc), len(file_peerv1_peer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   39,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

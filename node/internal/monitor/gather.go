@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
 	"connectrpc.com/connect"
 
-	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/node/internal/monitor/surveyv1"
 	"github.com/tierq/tierq/node/internal/monitor/surveyv1/surveyv1connect"
 )
@@ -48,7 +46,7 @@ func (s *surveyor) gather(hosts []uint64, queue uint64) map[uint64]report {
 	answers := make([]report, len(hosts))
 	var asking sync.WaitGroup
 	for i, id := range hosts {
-		if slices.Contains(s.host.Raft.CutLinks(), host.Link{From: s.host.ID, To: id, Port: host.PeerPort}) {
+		if s.host.Raft.PeerCut(id) {
 			answers[i].missing = "the host cannot be reached at its peer port"
 		} else if s.host.Member.Alive(id) {
 			asking.Go(func() { answers[i] = s.ask(ctx, id, queue) })

@@ -1,0 +1,179 @@
+package health
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// LeastStall is the shortest wait that is a stall. A failover takes about as long.
+	LeastStall = 1500 * time.Millisecond
+	// sureStall is the wait that is a stall although the other hosts wait too, or there is no other host.
+	sureStall = 5 * time.Second
+	// SlowWrite is the shortest write that is slow.
+	SlowWrite = 100 * time.Millisecond
+	// slowerBy is how many times slower than the other hosts a sick host is.
+	slowerBy = 4
+	// slowDiskFor is how long a disk must be slow, and then how long it must be quick again.
+	slowDiskFor = 3 * time.Second
+
+	// A host is recovering for firstRecovery. That time doubles, up to lastRecovery, if the host falls sick again
+	// within lastRecovery.
+	firstRecovery = 30 * time.Second
+	lastRecovery  = 10 * time.Minute
+)
+
+// Judge turns the signals of a fleet into verdicts. Set its fields before the first call. Not safe for concurrent use.
+type Judge struct {
+	Self uint64
+	// Silence is the time without a report or a pulse after which a host is missed.
+	Silence time.Duration
+	// Stall is the wait from which a host is stalled; at least LeastStall counts.
+	Stall time.Duration
+
+	last    time.Duration
+	records map[uint64]*record
+	links   links
+}
+
+// record is what a Judge remembers of a host.
+type record struct {
+	running   bool
+	since     time.Duration // of running
+	stalled   Cause         // "": the host is not stalled
+	stalledAt time.Duration
+	slowDisk  filter
+
+	sick     bool
+	healedAt time.Duration
+	recovery time.Duration // 0: the host has never been sick
+}
+
+// Update returns the verdict at a time. fleet has all hosts, the judging host among them. Call it many times in each
+// silence.
+func (j *Judge) Update(now time.Duration, fleet []Signals) *Verdict {
+	// A judge that was frozen has seen nothing in that time.
+	step := min(now-j.last, j.Silence)
+	records := make(map[uint64]*record, len(fleet))
+	for i := range fleet {
+		s := &fleet[i]
+		r := j.records[s.Host]
+		if r == nil {
+			r = &record{}
+		}
+		if running := s.Heard || heardByOthers(j.Self, s.Host, fleet); running != r.running {
+			r.running, r.since = running, now
+		}
+		records[s.Host] = r
+	}
+	j.last, j.records = now, records
+
+	v := &Verdict{hosts: make(map[uint64]Condition, len(fleet))}
+	j.judgeLinks(v, now, step, fleet)
+	far := farHosts(v, fleet)
+	for i := range fleet {
+		s, r := &fleet[i], records[fleet[i].Host]
+		j.judgeWork(r, s, now, step, usualDelay(s.Host, fleet))
+		c := r.condition(s, now)
+		switch delay, isFar := far[s.Host]; {
+		case c.State == Gone || c.State == Stalled:
+		case 2*cutFrom(v, s.Host) >= len(fleet):
+			c = Condition{State: CutOff, Cause: Links}
+		case c.State == Healthy && isFar:
+			c = Condition{State: Slow, Cause: Links, Delay: delay}
+		}
+		c.Recovering = r.recovering(c.Sick(), now) && c.State == Healthy
+		v.hosts[s.Host] = c
+	}
+	return v
+}
+
+// heardByOthers says whether a third host has just reported that it hears a host.
+func heardByOthers(self, host uint64, fleet []Signals) bool {
+	return slices.ContainsFunc(fleet, func(s Signals) bool {
+		return s.Host != self && s.Host != host && s.Reported && s.Pulses && !slices.Contains(s.NoReport, host)
+	})
+}
+
+// usualDelay is the median delay of the other full hosts, the greater of two; -1 if no other full host reports. Only a
+// minority of the full hosts can be much slower than that.
+func usualDelay(host uint64, fleet []Signals) time.Duration {
+	var delays []time.Duration
+	for _, s := range fleet {
+		if s.Host != host && s.Reported && !s.Witness {
+			delays = append(delays, max(s.wait(), s.WriteTime))
+		}
+	}
+	if len(delays) == 0 {
+		return -1
+	}
+	slices.Sort(delays)
+	return delays[len(delays)/2]
+}
+
+// judgeWork takes up a host's disk and engine. A host without a current report keeps its states while it runs.
+func (j *Judge) judgeWork(r *record, s *Signals, now, step, usual time.Duration) {
+	if !r.running {
+		r.stalled, r.slowDisk = "", filter{}
+	}
+	if !s.Reported {
+		return
+	}
+	limit, wait := max(j.Stall, LeastStall), s.wait()
+	switch {
+	case r.stalled == "" && wait >= limit && (usual >= 0 && wait >= slowerBy*usual || wait >= sureStall):
+		r.stalled, r.stalledAt = Engine, now-wait
+	case max(wait, s.WriteTime) < limit: // One write must end in time: the start of the next write shows nothing.
+		r.stalled = ""
+	}
+	if r.stalled != "" && s.DiskWait >= limit/2 {
+		r.stalled = Disk
+	}
+	if r.stalled == "" {
+		r.slowDisk.take(usual >= 0 && s.diskTime() >= max(SlowWrite, slowerBy*usual), step, slowDiskFor)
+	}
+}
+
+// condition is the judgement of a host apart from its links.
+func (r *record) condition(s *Signals, now time.Duration) Condition {
+	switch {
+	case !r.running:
+		return Condition{State: Gone}
+	case r.stalled != "":
+		return Condition{State: Stalled, Cause: r.stalled, Delay: now - r.stalledAt}
+	case r.slowDisk.on:
+		return Condition{State: Slow, Cause: Disk, Delay: s.diskTime()}
+	}
+	return Condition{}
+}
+
+// recovering notes whether a host is sick now, and says whether it was sick a short time ago.
+func (r *record) recovering(sick bool, now time.Duration) bool {
+	switch rested := now - r.healedAt; {
+	case !sick && r.sick:
+		r.healedAt = now
+	case !sick || r.sick:
+	case r.recovery == 0 || rested >= r.recovery+lastRecovery:
+		r.recovery = firstRecovery
+	case rested >= r.recovery: // Work may have returned, and must leave again.
+		r.recovery = min(2*r.recovery, lastRecovery)
+	}
+	r.sick = sick
+	return !sick && now-r.healedAt < r.recovery
+}
+
+// filter turns samples into a state that does not flap. The state begins once bad samples have outweighed good samples
+// by a time, and ends once good samples have done the same.
+type filter struct {
+	level time.Duration
+	on    bool
+}
+
+// take counts a sample for the time step.
+func (f *filter) take(bad bool, step, by time.Duration) {
+	if !bad {
+		step = -step
+	}
+	f.level = min(max(f.level+step, 0), by)
+	f.on = f.level == by || f.on && f.level > 0
+}

@@ -1,0 +1,58 @@
+package health
+
+import (
+	"maps"
+	"slices"
+)
+
+// The ports between hosts, as the configuration names them.
+const (
+	RaftPort = "raft"
+	PeerPort = "peer"
+)
+
+// Link is the way from one host to a port of another host.
+type Link struct {
+	From, To uint64
+	Port     string
+}
+
+// Verdict is one judgement of a whole fleet. It never changes, and callers must not change its slices. The zero value
+// has only healthy hosts.
+type Verdict struct {
+	// Cut has the links between running hosts by which nothing arrives, by receiver and sender.
+	Cut []Link
+	// Slow has the Raft links whose round trip is too long for a commit. From is the lower id.
+	Slow []Link
+
+	hosts  map[uint64]Condition // without the contact
+	relays map[Link]uint64
+}
+
+// Of returns a host's condition, without the fields of the contact.
+func (v *Verdict) Of(host uint64) Condition { return v.hosts[host] }
+
+// Relay returns the host that carries the calls from one host to another; 0 if there is none.
+func (v *Verdict) Relay(from, to uint64) uint64 { return v.relays[Link{from, to, PeerPort}] }
+
+// PeerCut says whether the calls of one host do not reach the peer port of another, not even through a third host.
+func (v *Verdict) PeerCut(from, to uint64) bool {
+	return slices.Contains(v.Cut, Link{from, to, PeerPort}) && v.Relay(from, to) == 0
+}
+
+// RaftCut says whether Raft messages between two hosts are lost in either direction.
+func (v *Verdict) RaftCut(a, b uint64) bool {
+	return slices.Contains(v.Cut, Link{a, b, RaftPort}) || slices.Contains(v.Cut, Link{b, a, RaftPort})
+}
+
+// RaftSlow says whether the Raft link between two hosts is slow.
+func (v *Verdict) RaftSlow(a, b uint64) bool { return slices.Contains(v.Slow, between(a, b)) }
+
+func between(a, b uint64) Link { return Link{min(a, b), max(a, b), RaftPort} }
+
+// Same says whether two verdicts differ in their figures at most.
+func (v *Verdict) Same(o *Verdict) bool {
+	same := func(a, b Condition) bool { a.Delay, b.Delay = 0, 0; return a == b }
+	return slices.Equal(v.Cut, o.Cut) && slices.Equal(v.Slow, o.Slow) && maps.Equal(v.relays, o.relays) &&
+		maps.EqualFunc(v.hosts, o.hosts, same)
+}

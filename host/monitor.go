@@ -1,0 +1,118 @@
+package host
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/host/internal/datadir"
+	"github.com/tierq/tierq/host/internal/health"
+	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/task"
+	"github.com/tierq/tierq/host/peer"
+)
+
+const (
+	// monitorEvery is how often the monitor measures and judges.
+	monitorEvery = 100 * time.Millisecond
+	// frozenAfter is the gap between two rounds that shows a frozen process. Its disk is not to blame for that time.
+	frozenAfter = 700 * time.Millisecond
+	// An idle disk gets a write after probeAfter, or after probeSlowAfter if its last writes were slow.
+	probeAfter     = 2 * time.Second
+	probeSlowAfter = 300 * time.Millisecond
+)
+
+// monitor measures this host's progress, has the roster judge the fleet, and passes changes on (DESIGN.md#health).
+type monitor struct {
+	service
+	engine *engine
+	peers  *peer.Peers
+	roster *roster.Roster
+	copies *copies
+	pulses *pulses
+
+	progress atomic.Pointer[peer.Progress]
+	probing  atomic.Int64 // the uptime at which the probe under way began; 0: none is
+}
+
+// report returns the last measurements.
+func (m *monitor) report() peer.Progress {
+	if p := m.progress.Load(); p != nil {
+		return *p
+	}
+	return peer.Progress{}
+}
+
+// run measures and judges until ctx ends.
+func (m *monitor) run(ctx context.Context) {
+	last := m.tasks.Uptime()
+	for awake := last; ctx.Err() == nil; task.Pause(ctx, min(monitorEvery, m.cfg.Silence/4)) {
+		now := m.tasks.Uptime()
+		if now-last > frozenAfter {
+			awake = now
+		}
+		last = now
+		m.measure(now, awake)
+		if was, is := m.roster.Judge(); !is.Same(was) {
+			m.changed(was, is)
+		}
+	}
+}
+
+// measure takes this host's measurements. No wait counts from before awake.
+func (m *monitor) measure(now, awake time.Duration) {
+	var w health.Work
+	var idle time.Duration
+	w.DiskWait, w.EngineWait = m.engine.steps.waits(awake)
+	w.WriteTime, idle = m.engine.steps.writes.Read(now)
+	if began := time.Duration(m.probing.Load()); began != 0 {
+		w.DiskWait = max(w.DiskWait, now-max(began, awake))
+	} else if idle >= probeAfter || idle >= probeSlowAfter && w.WriteTime >= health.SlowWrite {
+		m.probing.Store(int64(now))
+		m.tasks.Go(func(context.Context) { m.probe(now) })
+	}
+	m.progress.Store(&peer.Progress{Work: w, RoundTrips: m.pulses.longTrips()})
+}
+
+// probe times a write on an idle disk. A write that fails is left to the log and the store, which meet the same fault.
+func (m *monitor) probe(began time.Duration) {
+	if err := datadir.Probe(m.cfg.DataDir); err != nil {
+		m.log.Debug("the probe of the disk has failed", zap.Error(err))
+	}
+	m.engine.steps.writes.Wrote(began, m.tasks.Uptime(), 0)
+	m.probing.Store(0)
+}
+
+// changed acts on a new verdict.
+func (m *monitor) changed(was, is *health.Verdict) {
+	self := m.cfg.HostID
+	m.engine.stall.set(is.Of(self).State == health.Stalled)
+	slow := map[uint64]bool{}
+	for _, id := range append(m.roster.Others(), self) {
+		if is.Of(id).State == health.Slow {
+			slow[id] = true
+		}
+		m.logChange(id, was.Of(id), is.Of(id))
+	}
+	m.copies.slowHosts(slow)
+	if was.Of(self).State != is.Of(self).State {
+		m.peers.ReportSoon()
+	}
+	if m.cfg.OnHealth != nil {
+		m.cfg.OnHealth()
+	}
+}
+
+func (m *monitor) logChange(hostID uint64, was, is health.Condition) {
+	switch {
+	case is.Sick() && (is.State != was.State || is.Cause != was.Cause):
+		m.log.Warn("a host is sick: its leaders and homes move to healthy hosts", event.Is("host-sick"),
+			zap.Uint64("of", hostID), zap.Stringer("state", is.State), zap.String("cause", string(is.Cause)),
+			zap.Duration("delay", is.Delay.Round(time.Millisecond)))
+	case was.Sick() && is.State == health.Healthy:
+		m.log.Info("a host is healthy again", event.Is("host-healthy"), zap.Uint64("of", hostID))
+	}
+}
