@@ -211,7 +211,8 @@ type Config struct {
 	OnLeader func(shard uint64, leader queue.ReplicaID, term uint64)
 	// OnEnded is called when a host is found to have ended: it is silent from now on.
 	OnEnded func(hostID uint64)
-	// OnHealth is called when the Condition of a host has another state, or a link is found cut, slow or mended.
+	// OnHealth is called when the Condition of a host has another state, when a link is found cut, slow or mended,
+	// and when this host's clock is refused or taken up again.
 	OnHealth func()
 	// OnWake is called when a sleeping full replica wakes, and also when another host falls silent or comes back while
 	// the replica sleeps on.

@@ -50,6 +50,15 @@ func (h *RaftHost) Linked(a, b uint64, port Port) bool {
 // PeerCut says whether this host's calls do not reach the peer port of another host, not even by a relay.
 func (h *RaftHost) PeerCut(hostID uint64) bool { return h.roster.PeerCut(hostID) }
 
+// OwnLeader returns the host of the leader that this host's replica of a shard follows. Unlike Leader, it does not go
+// by reports.
+func (h *RaftHost) OwnLeader(shard uint64) (hostID uint64, ok bool) {
+	if leader, _ := h.engine.ownLeader(shard); leader != 0 {
+		return h.roster.HostOf(shard, leader)
+	}
+	return 0, false
+}
+
 func exported(links []health.Link) (out []Link) {
 	for _, l := range links {
 		out = append(out, Link{From: l.From, To: l.To, Port: Port(l.Port)})

@@ -20,9 +20,10 @@ const (
 	monitorEvery = 100 * time.Millisecond
 	// frozenAfter is the gap between two rounds that shows a frozen process. Its disk is not to blame for that time.
 	frozenAfter = 700 * time.Millisecond
-	// An idle disk gets a write after probeAfter, or after probeSlowAfter if its last writes were slow.
-	probeAfter     = 2 * time.Second
-	probeSlowAfter = 300 * time.Millisecond
+	// An idle disk gets a write after probeAfter. While the writes of some host are slow, it gets one after probeSoon:
+	// that host must be compared with current figures, and must be seen to recover.
+	probeAfter = 4 * time.Second
+	probeSoon  = 500 * time.Millisecond
 )
 
 // monitor measures this host's progress, has the roster judge the fleet, and passes changes on (DESIGN.md#health).
@@ -48,7 +49,7 @@ func (m *monitor) report() peer.Progress {
 
 // run measures and judges until ctx ends.
 func (m *monitor) run(ctx context.Context) {
-	last := m.tasks.Uptime()
+	last, skewed := m.tasks.Uptime(), false
 	for awake := last; ctx.Err() == nil; task.Pause(ctx, min(monitorEvery, m.cfg.Silence/4)) {
 		now := m.tasks.Uptime()
 		if now-last > frozenAfter {
@@ -56,7 +57,12 @@ func (m *monitor) run(ctx context.Context) {
 		}
 		last = now
 		m.measure(now, awake)
-		if was, is := m.roster.Judge(); !is.Same(was) {
+		was, is := m.roster.Judge()
+		wasSkewed := skewed
+		if skewed = m.engine.clock.Skewed(); skewed != wasSkewed {
+			m.peers.ReportSoon()
+		}
+		if !is.Same(was) || skewed != wasSkewed {
 			m.changed(was, is)
 		}
 	}
@@ -70,7 +76,7 @@ func (m *monitor) measure(now, awake time.Duration) {
 	w.WriteTime, idle = m.engine.steps.writes.Read(now)
 	if began := time.Duration(m.probing.Load()); began != 0 {
 		w.DiskWait = max(w.DiskWait, now-max(began, awake))
-	} else if idle >= probeAfter || idle >= probeSlowAfter && w.WriteTime >= health.SlowWrite {
+	} else if idle >= probeAfter || idle >= probeSoon && m.roster.Verdict().SlowWrites {
 		m.probing.Store(int64(now))
 		m.tasks.Go(func(context.Context) { m.probe(now) })
 	}
@@ -86,7 +92,7 @@ func (m *monitor) probe(began time.Duration) {
 	m.probing.Store(0)
 }
 
-// changed acts on a new verdict.
+// changed acts on a new verdict, or on the beginning or end of the refusal of this host's clock.
 func (m *monitor) changed(was, is *health.Verdict) {
 	self := m.cfg.HostID
 	m.engine.stall.set(is.Of(self).State == health.Stalled)

@@ -93,7 +93,7 @@ func (n *Node) receiveAt(
 	}
 	out, err := part.Receive(ctx, r, fleet.InStream(ctx))
 	if err != nil {
-		return nil, 0, n.unlessDeleted(q, err)
+		return nil, 0, n.unlessDeleted(q, toClient(err))
 	}
 	return out, g.Epoch, nil
 }
@@ -108,7 +108,8 @@ func (n *Node) Settle(ctx context.Context, r api.Settle) ([]api.SettleResult, er
 	if err != nil {
 		return nil, toClient(err)
 	}
-	return part.Settle(ctx, r)
+	out, err := part.Settle(ctx, r)
+	return out, toClient(err)
 }
 
 // homes implements api.HomesFunc.
@@ -136,7 +137,7 @@ func toClient(err error) error {
 	if c := code.Of(e.Cause); c != nil {
 		out := *c
 		out.HomeHost, out.HomeAPI = out.LeaderHost, out.LeaderAPI
-		if out.Code == code.NotReplica {
+		if out.Code == code.NotReplica && out.Text == "" {
 			out.Text = "this host does not hold the partition: go to " + cmp.Or(out.HomeAPI, "another host") +
 				", or set `forward: true` in the call"
 		}

@@ -16,6 +16,9 @@ func canServe(n *Node) bool {
 	if n.healthy() != nil || n.raft.AwaitReady(ctx) != nil || n.raft.Clock().Skewed() || len(n.arrival.Behind()) > 0 {
 		return false
 	}
+	if !n.member.Works(n.id) {
+		return false
+	}
 	select {
 	case <-n.raft.Refused():
 		return false

@@ -217,6 +217,7 @@ func (n *Node) hostConfig(ls Listeners) host.Config {
 		OnRepair:         func(shards []uint64) func() { return n.audit.Repairing(shards) },
 		OnWithheld:       n.onWithheld,
 		OnLeader:         n.member.OnLeader,
+		OnHealth:         n.member.OnHealth,
 		OnEnded:          n.member.OnEnded,
 		OnWake:           n.onWake,
 		OnCatalog:        n.onCatalog,

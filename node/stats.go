@@ -213,9 +213,12 @@ func (n *Node) ready() error {
 	if err := n.raft.AwaitReady(ctx); err != nil {
 		return err
 	}
+	if c := n.raft.Condition(n.id); c.State == host.Stalled {
+		return fmt.Errorf("the host's %s is stalled for %v", c.Cause, c.Delay.Round(time.Second))
+	}
 	var errs []error
 	for shard := range n.member.InService() {
-		if _, host, _, ok := n.raft.Leader(shard); !ok || !n.Alive(host) {
+		if _, host, _, ok := n.raft.Leader(shard); !ok || !n.member.Works(host) {
 			errs = append(errs, fmt.Errorf("shard %d has no leader", shard))
 		}
 	}

@@ -28,8 +28,8 @@ func (j job) flags() string {
 	return text
 }
 
-// The fixed set of CI: so many seeds of chaos and of each story, and every so many fsyncs of each sweep.
-const fixedChaosSeeds, fixedStorySeeds, fixedSweepStride = 24, 1, 40
+// The fixed set of CI: so many seeds of chaos, of progress and of each story, and every so many fsyncs of each sweep.
+const fixedChaosSeeds, fixedProgressSeeds, fixedStorySeeds, fixedSweepStride = 24, 8, 1, 40
 
 // plan returns the jobs that the options ask for.
 func plan(ctx context.Context, p *program, o options) ([]job, error) {
@@ -48,7 +48,7 @@ func plan(ctx context.Context, p *program, o options) ([]job, error) {
 	}
 	if o.scenario == "" {
 		return slices.Concat(jobsOf("story", fixedStorySeeds), jobsOf("chaos", fixedChaosSeeds),
-			p.sweep(ctx, jobsOf("sweep", 1), fixedSweepStride)), nil
+			jobsOf("progress", fixedProgressSeeds), p.sweep(ctx, jobsOf("sweep", 1), fixedSweepStride)), nil
 	}
 	jobs := jobsOf(o.scenario, o.seeds)
 	switch sweeps := strings.HasPrefix(o.scenario, "sweep"); {

@@ -6,12 +6,12 @@ import (
 )
 
 const (
-	// LeastStall is the shortest wait that is a stall. A failover takes about as long.
-	LeastStall = 1500 * time.Millisecond
+	// leastStall is the shortest wait that is a stall. A failover takes about as long.
+	leastStall = 1500 * time.Millisecond
 	// sureStall is the wait that is a stall although the other hosts wait too, or there is no other host.
 	sureStall = 5 * time.Second
-	// SlowWrite is the shortest write that is slow.
-	SlowWrite = 100 * time.Millisecond
+	// slowWrite is the shortest write that is slow.
+	slowWrite = 100 * time.Millisecond
 	// slowerBy is how many times slower than the other hosts a sick host is.
 	slowerBy = 4
 	// slowDiskFor is how long a disk must be slow, and then how long it must be quick again.
@@ -28,7 +28,7 @@ type Judge struct {
 	Self uint64
 	// Silence is the time without a report or a pulse after which a host is missed.
 	Silence time.Duration
-	// Stall is the wait from which a host is stalled; at least LeastStall counts.
+	// Stall is the wait from which a host is stalled; at least leastStall counts.
 	Stall time.Duration
 
 	last    time.Duration
@@ -74,6 +74,7 @@ func (j *Judge) Update(now time.Duration, fleet []Signals) *Verdict {
 	for i := range fleet {
 		s, r := &fleet[i], records[fleet[i].Host]
 		j.judgeWork(r, s, now, step, usualDelay(s.Host, fleet))
+		v.SlowWrites = v.SlowWrites || s.diskTime() >= slowWrite
 		c := r.condition(s, now)
 		switch delay, isFar := far[s.Host]; {
 		case c.State == Gone || c.State == Stalled:
@@ -119,7 +120,7 @@ func (j *Judge) judgeWork(r *record, s *Signals, now, step, usual time.Duration)
 	if !s.Reported {
 		return
 	}
-	limit, wait := max(j.Stall, LeastStall), s.wait()
+	limit, wait := max(j.Stall, leastStall), s.wait()
 	switch {
 	case r.stalled == "" && wait >= limit && (usual >= 0 && wait >= slowerBy*usual || wait >= sureStall):
 		r.stalled, r.stalledAt = Engine, now-wait
@@ -130,7 +131,7 @@ func (j *Judge) judgeWork(r *record, s *Signals, now, step, usual time.Duration)
 		r.stalled = Disk
 	}
 	if r.stalled == "" {
-		r.slowDisk.take(usual >= 0 && s.diskTime() >= max(SlowWrite, slowerBy*usual), step, slowDiskFor)
+		r.slowDisk.take(usual >= 0 && s.diskTime() >= max(slowWrite, slowerBy*usual), step, slowDiskFor)
 	}
 }
 

@@ -24,6 +24,8 @@ type Verdict struct {
 	Cut []Link
 	// Slow has the Raft links whose round trip is too long for a commit. From is the lower id.
 	Slow []Link
+	// SlowWrites says that the writes of some host are slow just now, whatever the state of that host.
+	SlowWrites bool
 
 	hosts  map[uint64]Condition // without the contact
 	relays map[Link]uint64

@@ -19,8 +19,8 @@ func CompareLogs(a, b peer.ShardReport) int {
 }
 
 // coldLeader returns the replica that would lead a cold shard after a wake, and the shard's last term. That is the
-// last leader, unless its host is down or takes no calls. The replica is 0 if the shard runs, or if no replica could
-// win.
+// last leader, unless its host is down, sick or takes no calls. The replica is 0 if the shard runs, or if no replica
+// could win.
 func (r *Roster) coldLeader(shard, knownTerm uint64) (leader queue.ReplicaID, term uint64) {
 	if r.o.Cold == nil {
 		return 0, knownTerm
@@ -42,7 +42,7 @@ func (r *Roster) coldLeader(shard, knownTerm uint64) (leader queue.ReplicaID, te
 	var bestIsCut bool
 	for _, v := range r.Catalog().Turns(shard, mayLead) {
 		note := noteOf(v)
-		order, cut := CompareLogs(note, best), r.PeerCut(v.HostID)
+		order, cut := CompareLogs(note, best), r.PeerCut(v.HostID) || r.Verdict().Of(v.HostID).Sick()
 		preferred := !cut && (bestIsCut || note.Leader == uint64(v.ID))
 		if leader == 0 || order > 0 || order == 0 && preferred {
 			leader, best, bestIsCut = v.ID, note, cut

@@ -92,6 +92,9 @@ func (m *Member) ForReceive(
 	guest := m.lobby.Enter(shard, r.Consumer)
 	defer m.lobby.Leave(guest)
 	for due := false; ; {
+		if err := m.detour(shard); err != nil {
+			return nil, queue.GroupInfo{}, err
+		}
 		var v *partition.Vigil
 		if !due {
 			var err error
@@ -110,9 +113,12 @@ func (m *Member) ForReceive(
 				return nil, v.Group, nil
 			}
 		}
+		if !m.hasQuorum(shard, m.id) { // This host may be cut off from another home.
+			return nil, v.Group, m.whyCold(shard, noQuorum())
+		}
 		if !time.Now().Before(end) {
-			if _, _, _, ok := m.raft.Leader(shard); !ok && r.Wait > 0 { // This host may be cut off from another home.
-				v.Refusal = &code.Error{Code: code.NoLeader, Effect: code.EffectNone, RetryAfterMs: 200}
+			if _, _, _, ok := m.raft.Leader(shard); !ok && r.Wait > 0 {
+				v.Refusal = noQuorum()
 			}
 			return nil, v.Group, v.Refusal
 		}

@@ -158,7 +158,7 @@ func (hs *Hosts) Rebalance(ctx context.Context, dryRun bool) (api.Rebalanced, er
 		return api.Rebalanced{}, err
 	}
 	out := api.Rebalanced{UnderWay: len(v.Moves())}
-	plan := slices.DeleteFunc(v.Rebalance(hs.Alive), func(m catalog.Planned) bool { return !hs.raft.Vet(m).Possible() })
+	plan := slices.DeleteFunc(v.Rebalance(hs.Works), func(m catalog.Planned) bool { return !hs.raft.Vet(m).Possible() })
 	for _, planned := range plan {
 		out.Moves = append(out.Moves, plannedMove(v, planned))
 	}

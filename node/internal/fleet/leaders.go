@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/internal/assign"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -85,7 +86,8 @@ func (l *Leaders) leaderPlan(v *catalog.View) []leaderMove {
 		p, _ := v.Placement(shard)
 		var hosts []uint64
 		for _, r := range p.Replicas {
-			if r.Birth != catalog.BirthWitness && r.State == catalog.ReplicaStarted && r.Votes() && v.HostState(r.HostID) == catalog.HostActive && l.Serves(r.HostID, shard) {
+			if r.Birth != catalog.BirthWitness && r.State == catalog.ReplicaStarted && r.Votes() &&
+				v.HostState(r.HostID) == catalog.HostActive && l.Fitness(r.HostID, shard) == assign.Fit {
 				hosts = append(hosts, r.HostID)
 			}
 		}

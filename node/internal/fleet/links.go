@@ -2,17 +2,15 @@ package fleet
 
 import (
 	"context"
-	"slices"
 
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/queue/code"
 )
 
-// Linked says whether two hosts are alive, and reach each other's port.
+// Linked says whether two hosts work, and reach each other's port.
 func (m *Member) Linked(a, b uint64, port host.Port) bool {
-	return m.Alive(a) && m.Alive(b) && !slices.ContainsFunc(m.raft.CutLinks(), func(l host.Link) bool {
-		return l.Port == port && (l.From == a && l.To == b || l.From == b && l.To == a)
-	})
+	return m.Works(a) && m.Works(b) && m.raft.Linked(a, b, port)
 }
 
 // hasQuorum says whether Raft links a leader's host with a majority of its shard's voters. A leader that sleeps, and
@@ -40,6 +38,43 @@ func (m *Member) CutOff(shard uint64) bool {
 		return !m.Linked(m.id, leader, host.RaftPort)
 	}
 	return !m.hasQuorum(shard, m.id)
+}
+
+// detour returns where the calls for a shard go if this host's replica cannot serve them; nil if it can.
+func (m *Member) detour(shard uint64) error {
+	leader, ok := m.raft.Detour(shard)
+	if !ok {
+		return nil
+	}
+	why := "a link between this host and the partition's leader is cut"
+	if !m.Works(m.id) {
+		why = "this host is stalled"
+	}
+	return m.Elsewhere(leader, &code.Error{Code: code.NotReplica, Effect: code.EffectNone,
+		Text: why + ": go to the leader's host"})
+}
+
+// Unconfirmed returns nil if this host's running replica of a shard is in contact with a quorum, as far as that can be
+// told without a read. Otherwise the fleet may have chosen other homes, and the result is the refusal of a receive.
+func (m *Member) Unconfirmed(shard uint64) error {
+	if err := m.detour(shard); err != nil {
+		return err
+	}
+	if m.raft.Clock().Skewed() {
+		if _, err := m.raft.Stamp(shard); err != nil {
+			return err
+		}
+	}
+	if leader, ok := m.raft.OwnLeader(shard); !ok || !m.Linked(m.id, leader, host.RaftPort) || !m.hasQuorum(shard, leader) {
+		return noQuorum()
+	}
+	return nil
+}
+
+func noQuorum() error {
+	return &code.Error{Code: code.NoLeader, Effect: code.EffectNone, RetryAfterMs: 200,
+		Text: "this host reaches no leader of the partition, so it may not know the group's home: " +
+			"repeat after a pause, at any host"}
 }
 
 // viewToList is the catalog as it is now, or as this host last saw it if this host is cut off. Unlike FreshView, it

@@ -143,6 +143,14 @@ func (m *Member) Alive(id uint64) bool {
 	return alive
 }
 
+// Works says whether a host is alive, and not stalled.
+func (m *Member) Works(id uint64) bool {
+	return m.Alive(id) && m.raft.Condition(id).State != host.Stalled
+}
+
+// Ended says whether another host's connections have ended, as they do with its process.
+func (m *Member) Ended(id uint64) bool { return m.raft.Peers().Lost(id) }
+
 // heard is host.Alive, but a host gets the time to report for the first time after this one started. A host
 // that has reported and then lost its connections gets no such time.
 func (m *Member) heard(id uint64) (bool, time.Duration) {

@@ -36,9 +36,8 @@ func (m *Member) Partition(shard uint64) (*partition.Partition, error) {
 	if m.raft.Halted(shard) || part == nil && m.Withholds(m.id, shard) {
 		return nil, m.divert(shard)
 	}
-	if host, cut := m.raft.Detour(shard); cut {
-		return nil, m.Elsewhere(host, &code.Error{Code: code.NotReplica, Effect: code.EffectNone,
-			Text: "a link between this host and the partition's leader is cut: go to the leader's host"})
+	if err := m.detour(shard); err != nil {
+		return nil, err
 	}
 	if part != nil {
 		return part, nil
@@ -159,7 +158,7 @@ func (m *Member) quorumAt(shard, leaderHost uint64) uint32 {
 		return partition.QuorumHalted
 	case leaderHost == 0 || m.HandsOn(leaderHost, shard):
 		return partition.QuorumElecting
-	case !m.Alive(leaderHost) || !m.hasQuorum(shard, leaderHost):
+	case !m.Works(leaderHost) || !m.hasQuorum(shard, leaderHost):
 		return partition.QuorumElecting
 	}
 	return partition.QuorumHealthy
@@ -243,6 +242,17 @@ func (m *Member) OnEnded(uint64) {
 	for _, part := range m.parts {
 		part.Nudge()
 	}
+	m.signalLocked()
+}
+
+// OnHealth has every partition and every waiting receive look at the hosts again.
+func (m *Member) OnHealth() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, part := range m.parts {
+		part.Wake()
+	}
+	m.lobby.Tell(m.lobby.Shards()...)
 	m.signalLocked()
 }
 

@@ -31,7 +31,7 @@ func (m *Member) progressOf(v *catalog.View, shard uint64) (own progress, others
 		}
 		one := progress{leads: r.HostID == leader, votes: r.Votes(), unproven: m.raft.Standing(shard, r.ID).Unproven}
 		one.barred = !one.unproven && m.Withholds(r.HostID, shard)
-		one.alive, _ = m.raft.Alive(r.HostID)
+		one.alive = m.raft.Condition(r.HostID).Works()
 		if r.HostID == m.id {
 			one.applied = m.applied(shard, witness)
 			own, ok = one, true

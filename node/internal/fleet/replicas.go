@@ -4,11 +4,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
+	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/internal/advice"
 	"github.com/tierq/tierq/node/internal/address"
+	"github.com/tierq/tierq/node/internal/assign"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -53,38 +54,51 @@ func (m *Member) complete(shard uint64) bool {
 	})
 }
 
-// SilentHosts are those of a shard's hosts of which this one does not hear, with or without witnesses.
+// SilentHosts are those of a shard's hosts that are stalled or not heard, with or without witnesses.
 func (m *Member) SilentHosts(shard uint64, witnesses bool) string {
 	var silent []string
 	for _, r := range m.Placement(shard).Replicas {
-		if r.State <= catalog.ReplicaStarted && (witnesses || r.Birth != catalog.BirthWitness) && !m.Alive(r.HostID) {
+		if r.State <= catalog.ReplicaStarted && (witnesses || r.Birth != catalog.BirthWitness) && !m.Works(r.HostID) {
 			silent = append(silent, strconv.FormatUint(r.HostID, 10))
 		}
 	}
 	return strings.Join(silent, ", ")
 }
 
-// Follows says whether a host is alive, and Raft links it with a shard's leader.
+// Follows says whether a host works, and Raft links it with a shard's leader.
 func (m *Member) Follows(id, shard uint64) bool { return m.Alive(id) && m.raft.Follows(id, shard) }
 
-// Serves says whether a host is alive and runs a replica of a shard. An alive host whose replica was stopped, or never
-// came up, or whose clock is refused, serves nobody. Nor does one that is heard of and does not answer: it does not
-// hear this host, so it would know nothing of what it is given to do.
-func (m *Member) Serves(id, shard uint64) bool {
-	if m.Withholds(id, shard) || !m.raft.Follows(id, shard) {
-		return false
+// Fitness says how well a host's replica of a shard can lead or be a home.
+func (m *Member) Fitness(id, shard uint64) assign.Fitness {
+	c := m.raft.Condition(id)
+	if _, refused, _ := m.ClockOf(id); refused || m.Withholds(id, shard) || !m.Follows(id, shard) {
+		return assign.Lost
 	}
-	_, refused, _ := m.ClockOf(id)
+	_, leader, _, _ := m.raft.Leader(shard)
+	switch {
+	case !m.runs(id, shard, c):
+		return assign.Missing
+	case c.Sick() || m.raft.SlowLink(id, leader) && !m.raft.Condition(leader).Sick():
+		return assign.Sick
+	case c.Recovering:
+		return assign.Recovering
+	}
+	return assign.Fit
+}
+
+// runs says whether a host has its replica of a shard, running or cold. A host that is heard and does not answer does
+// not count: it does not hear this host, so it would know nothing of what it is given to do.
+func (m *Member) runs(id, shard uint64, c host.Condition) bool {
 	if id == m.id {
 		_, ok := m.raft.SelfReplica(shard)
-		return (ok || m.raft.Cold().Is(shard)) && !refused
-	}
-	if refused || !m.Alive(id) {
-		return false
+		return ok || m.raft.Cold().Is(shard)
 	}
 	_, ok := m.raft.Peers().Reported(id, shard)
-	return ok && m.raft.Peers().Answers(id) || time.Since(m.started) < startGrace
+	return ok && c.Answers || m.Uptime() < startGrace
 }
+
+// Serves says whether a host's replica of a shard can serve, however slowly.
+func (m *Member) Serves(id, shard uint64) bool { return m.Fitness(id, shard).Serves() }
 
 // Settled says whether a replica votes, stays and may serve: only such a one is given homes and leadership.
 func (m *Member) Settled(shard uint64, id queue.ReplicaID) bool {
@@ -136,7 +150,7 @@ func (m *Member) Behind(shard uint64, need uint32) (older, unheard uint64) {
 		case level >= need:
 		case reported && (holds || v.HostState(h.ID) == catalog.HostActive):
 			older = h.ID
-		case !reported && !proven && (holds || time.Since(m.started) < startGrace):
+		case !reported && !proven && (holds || m.Uptime() < startGrace):
 			unheard = h.ID
 		}
 	}

@@ -43,7 +43,7 @@ const (
 
 // noteRest follows a leader's round.
 func (k *housekeeper) noteRest() {
-	if k.hasChores() || k.clean.applied == 0 || !k.configured.Load() || k.balance.result != nil || len(k.missing) > 0 ||
+	if k.hasChores() || k.clean.applied == 0 || !k.configured.Load() || k.balancer.busy() ||
 		!k.timers.current.Load() {
 		k.resting.Store(nil)
 		return

@@ -3,7 +3,6 @@ package partition
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/queue/code"
@@ -18,24 +17,39 @@ func (p *Partition) Receive(ctx context.Context, r api.Receive, patient bool) ([
 	if r.Lease != nil {
 		req.Lease, req.HasLease = *r.Lease, true
 	}
-	got, err := p.keeper.Receive(ctx, r.Group, req)
-	if err := p.fence.or(p.emptyHanded(len(got), r.Wait, err)); err != nil {
+	waiting, done, err := p.doubt.guard(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	got, err := p.keeper.Receive(waiting, r.Group, req)
+	if len(got) == 0 {
+		err = cmp.Or(refusalOf(waiting), p.emptyHanded(waiting, r.Group, err))
+	}
+	if err := p.fence.or(err); err != nil {
 		return nil, p.withHome(r.Group, err)
 	}
 	return p.deliver(got), nil
 }
 
-// emptyHanded is what a receive is told that ended with err or nothing. At the end of a long poll that is NO_LEADER where none is
-// known: this host may be cut off from a fleet that has made another host the home, and "nothing", or "paused", would keep the
-// consumer here for ever.
-func (p *Partition) emptyHanded(got int, wait time.Duration, err error) error {
-	if got > 0 || wait == 0 || err != nil && !code.Is(err, code.ConsumerLimit, code.GroupPaused) {
+// emptyHanded is the answer to a receive that ended with err or nothing. This host may be cut off from a fleet that has
+// chosen another home, and "nothing" or "paused" would keep the consumer here.
+func (p *Partition) emptyHanded(ctx context.Context, group string, err error) error {
+	if err != nil && !code.Is(err, code.ConsumerLimit, code.GroupPaused) {
 		return err
 	}
-	if _, _, _, ok := p.raft.Leader(); ok {
-		return err
+	if refusal := p.fleet.Unconfirmed(p.shard); refusal != nil || !p.doubt.behind.Load() {
+		return cmp.Or(refusal, err)
 	}
-	return &code.Error{Code: code.NoLeader, Effect: code.EffectNone, RetryAfterMs: 200}
+	ctx, cancel := Briefly(ctx)
+	defer cancel()
+	if refusal := p.raft.ReadIndex(ctx); refusal != nil {
+		return refusal
+	}
+	if g, ok := p.reader.GroupByName(group); ok && g.Home != p.self {
+		return code.New(code.NotOwner, "")
+	}
+	return err
 }
 
 // ClaimIdle takes over idle leases, at the group's home.
@@ -85,6 +99,12 @@ func (p *Partition) Settle(ctx context.Context, r api.Settle) ([]api.SettleResul
 		if err := p.mayCommit(); err != nil {
 			return nil, err
 		}
+		guarded, done, err := p.doubt.guard(ctx)
+		if err != nil {
+			return nil, err
+		}
+		defer done()
+		ctx = guarded
 	}
 	items, err := settle(ctx, p.keeper, r)
 	if err != nil {

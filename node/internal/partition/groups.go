@@ -54,7 +54,7 @@ func (g Group) Shard() uint64 { return g.p.shard }
 // CreateGroup makes a group whose home is first; 0 chooses one of the alive full replicas by a hash of shard and name.
 func (p *Partition) CreateGroup(ctx context.Context, r api.CreateGroup, first queue.ReplicaID) (api.GroupInfo, error) {
 	if first == 0 {
-		first = p.spread(r.Name)
+		first = p.candidates.home(r.Name)
 	}
 	r.Config.EnsureDefaults()
 	if err := r.Config.Validate(); err != nil {

@@ -130,10 +130,10 @@ func (p *Partition) AwaitStrict(ctx context.Context) {
 
 func (p *Partition) hostStops(host uint64) bool { return p.stops != nil && p.stops(host) }
 
-// copyStays says whether another full replica is on a host that is alive, and has not said that it stops.
+// copyStays says whether another full replica is on a host that works, and has not said that it stops.
 func (p *Partition) copyStays() bool {
 	return slices.ContainsFunc(p.fleet.FullReplicas(p.shard), func(r Replica) bool {
-		return r.Host != p.host && p.fleet.Alive(r.Host) && !p.hostStops(r.Host)
+		return r.Host != p.host && p.fleet.Works(r.Host) && !p.hostStops(r.Host)
 	})
 }
 

@@ -3,13 +3,12 @@ package partition
 import (
 	"context"
 	"fmt"
-	"hash/fnv"
-	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/address"
+	"github.com/tierq/tierq/node/internal/assign"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/home"
@@ -79,8 +78,8 @@ func (p *Partition) withHome(group string, err error) error {
 	return &out
 }
 
-// Move makes a replica on toHost the group's home. The home hands over, released, so that nothing waits. A home whose
-// host is silent is replaced as a dead one is.
+// Move makes a replica on toHost the group's home. The home hands over, released, so that nothing waits. A home that
+// is not healthy is not asked: it is replaced as a dead one is.
 func (g Group) Move(ctx context.Context, to queue.ReplicaID, toHost uint64) (_ api.GroupInfo, err error) {
 	p, from := g.p, g.info.Home
 	switch host, ok := p.hostOf(from); {
@@ -90,7 +89,7 @@ func (g Group) Move(ctx context.Context, to queue.ReplicaID, toHost uint64) (_ a
 		if err = p.quotas.AdmitMove(ctx, leases, toHost); err == nil {
 			err = p.keeper.Move(ctx, g.info.Name, to)
 		}
-	case ok && p.fleet.Serves(host, p.shard):
+	case ok && p.fleet.Fitness(host, p.shard) >= assign.Recovering:
 		err = p.fleet.Elsewhere(host, &code.Error{Code: code.NotOwner, Effect: code.EffectNone})
 	default:
 		_, err = p.proposed(ctx, &queue.Home{
@@ -102,7 +101,7 @@ func (g Group) Move(ctx context.Context, to queue.ReplicaID, toHost uint64) (_ a
 
 // ReleaseHomes hands every home to another alive full replica before a stop, so that nobody has to wait for a lease.
 func (p *Partition) ReleaseHomes(ctx context.Context) {
-	other := p.otherReplica()
+	other := p.candidates.now().Other()
 	if other == 0 {
 		return
 	}
@@ -113,7 +112,7 @@ func (p *Partition) ReleaseHomes(ctx context.Context) {
 
 // Leave hands the homes of a replica that leaves its shard over.
 func (p *Partition) Leave(ctx context.Context) error {
-	if err := p.keeper.ReleaseAll(ctx, p.spread); err != nil {
+	if err := p.keeper.ReleaseAll(ctx, p.candidates.home); err != nil {
 		return err
 	}
 	left := 0
@@ -135,36 +134,4 @@ func (p *Partition) hostOf(r queue.ReplicaID) (uint64, bool) {
 		}
 	}
 	return 0, false
-}
-
-// spread chooses the home of a group by name: one of the alive full replicas, by hash; 0 when none is alive.
-func (p *Partition) spread(name string) queue.ReplicaID {
-	var alive []queue.ReplicaID
-	for _, f := range p.fleet.FullReplicas(p.shard) {
-		if (p.fleet.Serves(f.Host, p.shard) || p.expects(f.Host)) && p.fleet.Settled(p.shard, f.Replica) {
-			alive = append(alive, f.Replica)
-		}
-	}
-	if len(alive) == 0 {
-		return 0
-	}
-	h := fnv.New32a()
-	_, _ = h.Write([]byte(name))
-	return alive[(uint64(h.Sum32())+p.shard)%uint64(len(alive))]
-}
-
-// expects says whether a host's replica is taken to start, although it is not reported yet: a call has just given
-// birth to the shard.
-func (p *Partition) expects(host uint64) bool {
-	return p.born && time.Since(p.opened) < 2*reportsAge && p.fleet.Follows(host, p.shard)
-}
-
-// otherReplica is an alive full replica on another host, 0 if there is none.
-func (p *Partition) otherReplica() queue.ReplicaID {
-	for _, f := range p.fleet.FullReplicas(p.shard) {
-		if f.Host != p.host && p.fleet.Serves(f.Host, p.shard) && p.fleet.Settled(p.shard, f.Replica) {
-			return f.Replica
-		}
-	}
-	return 0
 }

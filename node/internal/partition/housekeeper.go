@@ -2,12 +2,11 @@ package partition
 
 import (
 	"context"
-	"maps"
 	"time"
 
 	"go.uber.org/zap"
 
-	"github.com/tierq/tierq/host/event"
+	"github.com/tierq/tierq/node/internal/assign"
 	"github.com/tierq/tierq/queue"
 )
 
@@ -20,21 +19,19 @@ const (
 	housekeepAsleep = 10 * time.Second
 	// followTicks is how many of them pass between two looks at a shard that another host leads; news of a leader wakes it.
 	followTicks = 4
-	// replaceEvery bounds how often one group's home is proposed to be replaced.
-	replaceEvery = time.Second
-	// missingFor is how long an alive host may be without the home's replica: reports come every 300 ms, and a
-	// replica that starts again takes a moment.
-	missingFor = 3 * time.Second
 )
 
-// housekeep runs while the replica runs and acts only while this host leads the shard: it brings the shard's options to
-// the catalog's, replaces homes whose host is silent, fires schedules, and proposes the state's chores. An idle shard
-// writes nothing.
+// housekeep runs while the replica runs. On every host it looks after the replica's own homes. While this host leads
+// the shard, it also brings the shard's options to the catalog's, replaces homes, fires schedules, and proposes the
+// state's chores. An idle shard writes nothing.
 func (p *Partition) housekeep(ctx context.Context) {
 	tick := p.tick
 	timer := time.NewTimer(tick)
 	defer timer.Stop()
-	k := &housekeeper{Partition: p, replaced: map[queue.GroupID]time.Time{}, missing: map[queue.GroupID]time.Time{}}
+	k := &housekeeper{Partition: p, balancer: &balancer{
+		candidates: p.candidates, log: p.log, metrics: p.metrics, propose: p.propose, release: p.keeper.ReleaseAll,
+	}}
+	defer k.balancer.tasks.Wait()
 	counts := &upkeep{Partition: p}
 	for {
 		select {
@@ -45,9 +42,10 @@ func (p *Partition) housekeep(ctx context.Context) {
 			p.configured.Store(false)
 		}
 		counts.look(ctx, time.Now())
+		replicas := k.lookAtHomes(ctx, time.Now())
 		if p.leads() {
 			p.QuorumState()
-			k.round(ctx)
+			k.round(ctx, replicas)
 			k.noteRest()
 			timer.Reset(k.untilFiring(k.pause(time.Now())))
 		} else {
@@ -55,10 +53,12 @@ func (p *Partition) housekeep(ctx context.Context) {
 			if p.level.isReadOnly(p.boot()) {
 				p.probe()
 				next = tick
+			} else if p.doubt.open() {
+				next = tick
 			} else if p.asleep(p.shard) {
 				next = housekeepAsleep
 			}
-			k.follow(time.Now())
+			k.balancer.follow(time.Now())
 			p.resting.Store(nil)
 			p.timers.forget()
 			k.sqsDelay = sqsDelay{} // Another leader may see other delays meanwhile.
@@ -70,18 +70,16 @@ func (p *Partition) housekeep(ctx context.Context) {
 type housekeeper struct {
 	*Partition
 	known      []queue.GroupInfo
-	replaced   map[queue.GroupID]time.Time
-	missing    map[queue.GroupID]time.Time // since when the home's replica is not there
-	from       queue.Address               // where the look for expired messages goes on; 0: from the beginning
-	again      queue.Stamp                 // see queue.Chores.Again
-	hurried    bool                        // work is left, and goes on at nextChores
-	clean      resting                     // the last look that found no chore
+	from       queue.Address // where the look for expired messages goes on; 0: from the beginning
+	again      queue.Stamp   // see queue.Chores.Again
+	hurried    bool          // work is left, and goes on at nextChores
+	clean      resting       // the last look that found no chore
 	patience   patience
 	nextChores time.Time
 	nextRest   time.Time
 	nextForget time.Time
 	gone       map[queue.Producer]bool // outboxes whose source was gone at the last look
-	balance    balance
+	balancer   *balancer
 	sqsDelay   sqsDelay
 }
 
@@ -90,11 +88,11 @@ func (k *housekeeper) pause(now time.Time) time.Duration {
 	if k.hurried {
 		return min(k.nextChores.Sub(now), k.tick)
 	}
-	busy := k.hasChores() || !k.configured.Load() || k.balance.result != nil || k.sqsDelay.open()
+	busy := k.hasChores() || !k.configured.Load() || k.balancer.busy() || k.doubt.open() || k.sqsDelay.open()
 	if busy || k.quorum.Load() != QuorumHealthy || !k.asleep(k.shard) {
 		return k.tick
 	}
-	wait := min(housekeepAsleep, k.nextRest.Sub(now), k.balance.next.Sub(now))
+	wait := min(housekeepAsleep, k.nextRest.Sub(now), k.balancer.lead.NextLook().Sub(now))
 	if k.again != 0 {
 		ms := k.again - min(k.again, k.expiryTime())
 		wait = min(wait, time.Duration(min(ms, queue.Stamp(housekeepAsleep.Milliseconds())))*time.Millisecond)
@@ -114,8 +112,24 @@ func (k *housekeeper) untilFiring(pause time.Duration) time.Duration {
 	}
 }
 
-func (k *housekeeper) round(ctx context.Context) {
-	k.handOver(ctx, time.Now())
+// lookAtHomes does what a leader and a follower do alike, and returns the replicas as it has found them.
+func (k *housekeeper) lookAtHomes(ctx context.Context, now time.Time) assign.Shard {
+	replicas := k.candidates.now()
+	leader, host, _, _ := k.raft.Leader()
+	k.doubt.look(now, k.fleet.Unconfirmed(k.shard), replicas, Replica{leader, host}, k.fleet)
+	k.readGroups()
+	k.balancer.releaseHomes(ctx, now, replicas, k.known)
+	return replicas
+}
+
+func (k *housekeeper) readGroups() {
+	if k.groups.Swap(false) || k.known == nil {
+		k.known = k.reader.Groups()
+	}
+}
+
+func (k *housekeeper) round(ctx context.Context, replicas assign.Shard) {
+	k.balancer.passLead(ctx, time.Now(), replicas)
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
 	// The next round finds again whatever a change of leader has dropped.
@@ -126,11 +140,10 @@ func (k *housekeeper) round(ctx context.Context) {
 			k.log.Debug("options not brought to the catalog's yet", zap.Error(err))
 		}
 	}
-	if k.groups.Swap(false) || k.known == nil {
-		k.known = k.reader.Groups()
-		maps.DeleteFunc(k.missing, func(id queue.GroupID, _ time.Time) bool { _, ok := k.reader.Group(id); return !ok })
+	k.readGroups()
+	if k.balancer.replaceHomes(ctx, time.Now(), replicas, k.known) {
+		k.groups.Store(true)
 	}
-	k.replaceHomes(ctx)
 	if err := k.raiseLevel(ctx); err != nil {
 		k.log.Debug("format level not raised yet", zap.Error(err))
 	}
@@ -140,51 +153,4 @@ func (k *housekeeper) round(ctx context.Context) {
 	k.fire(ctx)
 	k.chores(ctx)
 	k.forget(ctx)
-}
-
-// replaceHomes proposes a new home for every group whose home's host is silent or gone.
-func (k *housekeeper) replaceHomes(ctx context.Context) {
-	now := time.Now()
-	for _, g := range k.known {
-		if !k.absent(g, now) || now.Sub(k.replaced[g.ID]) < replaceEvery {
-			continue
-		}
-		next := k.spread(g.Name)
-		if next == 0 || next == g.Home {
-			continue
-		}
-		k.replaced[g.ID] = time.Now()
-		k.metrics.homesReplaced.Inc()
-		k.log.Info("home is silent: proposing another one", event.Is("home-silent"), zap.String("group", g.Name), zap.Uint64("home", uint64(g.Home)),
-			zap.Uint64("next", uint64(next)), zap.Uint64("epoch", uint64(g.Epoch)))
-		res, err := k.propose(ctx, &queue.Home{
-			Stamp: k.raft.Stamp(), Group: g.ID, ExpectedHome: g.Home, ExpectedEpoch: g.Epoch, NewHome: next,
-		})
-		if err == nil {
-			err = Refusal(res)
-		}
-		if err != nil {
-			k.log.Info("home not replaced", zap.String("group", g.Name), zap.Error(err))
-		}
-		k.groups.Store(true)
-	}
-}
-
-// absent says whether a group's home cannot serve: at once when its host is silent or gone from the shard, and after
-// missingFor when the host is there but its replica is not (stopped, or it does not open).
-func (k *housekeeper) absent(g queue.GroupInfo, now time.Time) bool {
-	host, ok := k.hostOf(g.Home)
-	if !ok || !k.fleet.Alive(host) || k.fleet.Withholds(host, k.shard) {
-		return true
-	}
-	if k.fleet.Serves(host, k.shard) {
-		delete(k.missing, g.ID)
-		return false
-	}
-	since, ok := k.missing[g.ID]
-	if !ok {
-		k.missing[g.ID] = now
-		return false
-	}
-	return now.Sub(since) >= missingFor
 }

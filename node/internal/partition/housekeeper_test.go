@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/internal/faketime"
+	"github.com/tierq/tierq/node/internal/assign"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/queuetest"
@@ -20,7 +21,8 @@ type fakeFleet struct {
 	Fleet
 	older, unheard uint64
 	olderKnows     uint32 // format level
-	dead, down     map[uint64]bool
+	dead           map[uint64]bool
+	unconfirmed    error
 	gone           map[queue.Producer]bool
 }
 
@@ -55,34 +57,12 @@ func (f *fakeFleet) Gone(_ context.Context, shard uint64, groups []queue.GroupID
 	}
 	return gone
 }
-func (f *fakeFleet) Alive(host uint64) bool     { return !f.dead[host] }
-func (f *fakeFleet) Serves(host, _ uint64) bool { return !f.dead[host] && !f.down[host] }
-func newFakeFleet() *fakeFleet                  { return &fakeFleet{dead: map[uint64]bool{}, down: map[uint64]bool{}} }
-func homeOn(replica queue.ReplicaID) queue.GroupInfo {
-	return queue.GroupInfo{ID: 1, Name: "g", Home: replica}
-}
+func (f *fakeFleet) Alive(host uint64) bool   { return !f.dead[host] }
+func (f *fakeFleet) Works(host uint64) bool   { return f.Alive(host) }
+func (f *fakeFleet) Unconfirmed(uint64) error { return f.unconfirmed }
+func newFakeFleet() *fakeFleet                { return &fakeFleet{dead: map[uint64]bool{}} }
 func keeperOf(f Fleet) *housekeeper {
-	return &housekeeper{Partition: &Partition{shard: 4, host: 1, self: 1, fleet: f}, missing: map[queue.GroupID]time.Time{}}
-}
-
-func TestAbsentHomes(t *testing.T) {
-	f := newFakeFleet()
-	k := keeperOf(f)
-	now := time.Now()
-	require.False(t, k.absent(homeOn(2), now))
-	require.True(t, k.absent(homeOn(9), now), "a replica that is in no placement")
-	f.dead[2] = true
-	require.True(t, k.absent(homeOn(2), now), "a silent host is replaced at once: silence was waited for")
-	f.dead[2] = false
-
-	f.down[2] = true
-	require.False(t, k.absent(homeOn(2), now), "its replica may be starting")
-	require.False(t, k.absent(homeOn(2), now.Add(missingFor-time.Millisecond)))
-	require.True(t, k.absent(homeOn(2), now.Add(missingFor)), "the host is alive and serves nobody")
-	f.down[2] = false
-	require.False(t, k.absent(homeOn(2), now.Add(missingFor)))
-	f.down[2] = true
-	require.False(t, k.absent(homeOn(2), now.Add(missingFor)), "the time counts from anew")
+	return &housekeeper{Partition: &Partition{shard: 4, host: 1, self: 1, fleet: f}, balancer: &balancer{}}
 }
 
 func TestSleepingShardIsLookedAtWhenAChoreIsDue(t *testing.T) {
@@ -90,7 +70,7 @@ func TestSleepingShardIsLookedAtWhenAChoreIsDue(t *testing.T) {
 	k := keeperOf(newFakeFleet())
 	k.tick, k.asleep = housekeepTick, func(uint64) bool { return asleep }
 	k.configured.Store(true)
-	k.nextRest, k.balance.next = now.Add(choreRest), now.Add(balanceEvery)
+	k.nextRest, k.balancer = now.Add(choreRest), calmBalancer(now)
 	require.Equal(t, housekeepAsleep, k.pause(now))
 	require.Equal(t, time.Second, k.pause(k.nextRest.Add(-time.Second)), "retention by age")
 	require.Equal(t, housekeepTick, k.pause(k.nextRest))
@@ -102,21 +82,13 @@ func TestSleepingShardIsLookedAtWhenAChoreIsDue(t *testing.T) {
 	require.Equal(t, housekeepTick, k.pause(now))
 }
 
-func TestSpreadLeavesOutWhoServesNobody(t *testing.T) {
-	f := newFakeFleet()
-	k := keeperOf(f)
-	seen := map[queue.ReplicaID]bool{}
-	for _, name := range []string{"a", "b", "c", "d", "e", "f", "g", "h"} {
-		seen[k.spread(name)] = true
-		require.Equal(t, k.spread(name), k.spread(name))
+// calmBalancer has just found that no other replica has its turn.
+func calmBalancer(now time.Time) *balancer {
+	b, s := &balancer{}, assign.Shard{Self: 1, Replicas: []assign.Replica{{ID: 1, Fitness: assign.Fit}}}
+	for _, at := range []time.Time{now.Add(-time.Minute), now} {
+		b.lead.Next(at, s, func() queue.ReplicaID { return 0 })
 	}
-	require.Len(t, seen, 3, "homes are spread over the full replicas")
-	f.dead[1], f.down[2] = true, true
-	for _, name := range []string{"a", "b", "c"} {
-		require.Equal(t, queue.ReplicaID(3), k.spread(name))
-	}
-	f.dead[3] = true
-	require.Zero(t, k.spread("a"))
+	return b
 }
 
 // fakeRaft applies to a state in memory.
@@ -191,20 +163,4 @@ func TestFreshenLeavesTimeForTheAnswer(t *testing.T) {
 			require.Equal(t, want, time.Until(r.until))
 		})
 	}
-}
-
-// TestEmptyLongPollWithoutLeader: a home that may be cut off sends its consumers elsewhere.
-func TestEmptyLongPollWithoutLeader(t *testing.T) {
-	p := &Partition{raft: fakeRaft{}}
-	paused, gone := code.New(code.GroupPaused, ""), code.New(code.UnknownGroup, "")
-	err := p.emptyHanded(0, time.Second, nil)
-	require.True(t, code.Is(err, code.NoLeader))
-	require.Equal(t, code.EffectNone, err.(*code.Error).Effect)
-	require.True(t, code.Is(p.emptyHanded(0, time.Second, paused), code.NoLeader))
-	require.Equal(t, gone, p.emptyHanded(0, time.Second, gone))
-	require.NoError(t, p.emptyHanded(1, time.Second, nil))
-	require.NoError(t, p.emptyHanded(0, 0, nil), "it has only looked")
-	p.raft = fakeRaft{leader: 2}
-	require.NoError(t, p.emptyHanded(0, time.Second, nil))
-	require.Equal(t, paused, p.emptyHanded(0, time.Second, paused))
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/node/internal/assign"
 	"github.com/tierq/tierq/node/outbox"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -91,7 +92,7 @@ func TestARoundEndsWithItsLeader(t *testing.T) {
 			p.leadership.elected(told)
 			time.AfterFunc(time.Second, func() { p.leadership.elected(told + 1) })
 			began := time.Now()
-			(&housekeeper{Partition: p}).round(t.Context())
+			(&housekeeper{Partition: p, balancer: &balancer{}}).round(t.Context(), assign.Shard{})
 			require.NotZero(t, r.waits)
 			require.Equal(t, want, time.Since(began))
 		})

@@ -18,6 +18,7 @@ import (
 
 	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/catalog"
+	"github.com/tierq/tierq/node/internal/assign"
 	"github.com/tierq/tierq/node/internal/beat"
 	"github.com/tierq/tierq/node/outbox"
 	"github.com/tierq/tierq/queue"
@@ -61,7 +62,11 @@ type Fleet interface {
 	Turns(shard uint64, mayLead func(catalog.Replica) bool) []catalog.Replica
 	FullReplicas(shard uint64) []Replica
 	Alive(host uint64) bool
+	Works(host uint64) bool
+	Ended(host uint64) bool
 	Follows(host, shard uint64) bool
+	Fitness(host, shard uint64) assign.Fitness
+	Unconfirmed(shard uint64) error
 	SilentHosts(shard uint64, witnesses bool) string
 	Serves(host, shard uint64) bool
 	Settled(shard uint64, id queue.ReplicaID) bool
@@ -105,7 +110,8 @@ type Partition struct {
 	log     *zap.Logger
 
 	asleep     func(shard uint64) bool
-	leaderFor  func(shard uint64) queue.ReplicaID
+	candidates *candidates
+	doubt      doubt
 	stops      func(host uint64) bool
 	uncounted  firstInTerm  // when a strict publish first found too few copies
 	held       atomic.Int64 // bytes of publishes that wait for a leader
@@ -120,8 +126,6 @@ type Partition struct {
 	resting    atomic.Pointer[resting]
 	woken      atomic.Bool // cold shards stop, and the replica has had no leader yet
 	unjudged   atomic.Bool // or no quorum state
-	born       bool        // and the replica is new
-	opened     time.Time
 	wake       chan struct{}
 	groups     atomic.Bool   // groups changed since the housekeeper looked
 	moved      atomic.Bool   // something was applied since the housekeeper looked
@@ -154,15 +158,13 @@ type Options struct {
 func Open(o Options) (*Partition, error) {
 	p := &Partition{
 		shard: o.Shard, self: o.Self, host: o.Host, reader: o.State, fleet: o.Fleet, quotas: o.Quotas,
-		pace:      o.Pace,
-		leaderFor: o.LeaderFor, boot: o.Raft.Clock().Boot, tick: housekeepTick, metrics: o.Metrics,
+		pace: o.Pace, boot: o.Raft.Clock().Boot, tick: housekeepTick, metrics: o.Metrics,
 		log: o.Logger.With(zap.Uint64("shard", o.Shard)), wake: make(chan struct{}, 1), purging: make(chan struct{}, 1),
 	}
 	if o.ManyShards {
 		p.tick = housekeepTickMany
 	}
 	p.asleep, p.stops = o.Raft.Asleep, o.Stops
-	p.opened, p.born = time.Now(), o.Raft.Cold().On() && o.State.Meta().Applied == 0
 	p.woken.Store(o.Raft.Cold().On())
 	p.unjudged.Store(p.woken.Load())
 	p.fence.refusal = func() *code.Error {
@@ -173,6 +175,13 @@ func Open(o Options) (*Partition, error) {
 	}
 	p.level = watchLevel(o.Raft, o.Shard, o.State)
 	p.raft = hostRaft{o.Raft, o.Shard, p.level, &p.fence}
+	p.candidates = &candidates{
+		shard: o.Shard, self: o.Self, fleet: o.Fleet, raft: p.raft, reader: o.State, stops: o.Stops,
+		leaderFor: o.LeaderFor,
+	}
+	if o.Raft.Cold().On() && o.State.Meta().Applied == 0 {
+		p.candidates.expectUntil = time.Now().Add(2 * reportsAge)
+	}
 	key := o.Raft.Catalog().MACKey()
 	k, err := home.NewKeeper(home.Options{
 		Shard: o.Shard, Self: o.Self, Reader: o.State, Propose: p.proposeForHome, ReadIndex: p.raft.ReadIndex,

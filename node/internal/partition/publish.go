@@ -198,7 +198,7 @@ func (p *Partition) awaitLeader(ctx context.Context, size int) (leader queue.Rep
 	for first := true; ; first = false {
 		changed := p.fleet.Changed()
 		leader, host, _, ok := p.raft.Leader()
-		if ok && (leader == p.self || p.fleet.Alive(host) && !p.fleet.HandsOn(host, p.shard)) {
+		if ok && (leader == p.self || p.fleet.Works(host) && !p.fleet.HandsOn(host, p.shard)) {
 			p.heardOfLeader()
 			return leader, host, nil
 		}

@@ -20,9 +20,10 @@ const (
 
 const (
 	// QuorumAckTimeout is how long a proposal may be without its commit before the shard is read-only. Waiting for a
-	// second data copy does not count. A barrier write that commits in half of it ends that.
+	// second data copy does not count. A barrier write that commits in that time ends that: the way out must not be
+	// stricter than the way in, or a partition with a far quorum would stay read-only.
 	QuorumAckTimeout = 500 * time.Millisecond
-	barrierWithin    = QuorumAckTimeout / 2
+	barrierWithin    = QuorumAckTimeout
 	// slowProposal is the age of a proposal from which on it is asked whether it waits for its apply only.
 	slowProposal = QuorumAckTimeout / 5
 	// softHold is how long nothing may lag before a soft shard is healthy again.

@@ -91,7 +91,7 @@ func (u *users) decide(q *queue, d *delivery) {
 	switch {
 	case d.poison && !d.redriven && !u.quiet:
 		d.want = account.Rejected
-	case u.oneIn(20) && !u.quiet && q.consumer != reading:
+	case u.oneIn(20) && !u.quiet && q.consumer != reading && !q.steady:
 		d.want = account.Nacked
 	default:
 		d.want, d.ackEpoch = account.Acked, max(d.ackEpoch, rig.EpochOf(d.receipt))
@@ -106,6 +106,9 @@ func (u *users) settled(q *queue, d *delivery, s client.Settled) {
 		rig.EpochOf(d.receipt), d.want, s.Already, s.Err)
 	if d.want == account.Acked && (s.Err == nil || s.Err.Effect == code.EffectMaybe) {
 		d.acked = true
+	}
+	if d.want == account.Acked && s.Err == nil {
+		q.partition(d.partition).acked = time.Now()
 	}
 	ending := d.want
 	if d.want == account.Acked && rig.EpochOf(d.receipt) < d.ackEpoch {

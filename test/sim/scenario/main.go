@@ -16,7 +16,7 @@ import (
 
 // scenarios returns all scenarios by name. A scenario runs on the users' machine, and has passed if it returns.
 func scenarios() map[string]func(*run) {
-	all := map[string]func(*run){"chaos": chaos, "model": model}
+	all := map[string]func(*run){"chaos": chaos, "progress": progress, "model": model}
 	for name, prepare := range sweeps {
 		all["sweep/"+name] = func(r *run) { sweep(r, prepare) }
 	}

@@ -23,6 +23,9 @@ type message struct {
 	body   *check.Body
 
 	acknowledged, delivered bool
+	// partition and answered are those of the acknowledgement.
+	partition uint32
+	answered  time.Time
 	// acked says that an ack was answered OK, or has an unknown outcome.
 	acked bool
 	// ackEpoch is the latest epoch whose receipt a consumer has begun to ack.
@@ -45,7 +48,7 @@ func (u *users) newMessage(q *queue) (*message, client.Message) {
 		m.key = string(rune('a' + u.rand.IntN(4)))
 		out.Key = []byte(m.key)
 	}
-	if ordinary := q.consumer == streaming || q.consumer == polling; ordinary && !u.quiet {
+	if ordinary := q.consumer == streaming || q.consumer == polling; ordinary && !u.quiet && !q.steady {
 		if m.poison = u.oneIn(25); !q.spec.KeyOrder && u.oneIn(12) {
 			out.Delay = sec + u.upTo(6*sec).Round(ms)
 		}
@@ -99,6 +102,7 @@ func (u *users) answered(q *queue, m *message, p client.Published) {
 	promised := 0
 	if m.acknowledged = p.Err == nil; m.acknowledged {
 		u.count("total: acknowledged publishes")
+		m.partition, m.answered = p.Partition, time.Now()
 		if promised = max(1, int(p.DataCopies)); q.spec.StrictDurability {
 			promised = max(2, promised)
 		}

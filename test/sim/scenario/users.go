@@ -78,14 +78,17 @@ type queue struct {
 	end            func()
 	ready, deleted bool
 
-	account    *account.Account
-	messages   []*message // by id, from 1
+	account  *account.Account
+	messages []*message // by id, from 1
+	// steady makes the consumer ack every message at once.
+	steady     bool
 	partitions map[uint32]*partition
 }
 
 type partition struct {
 	homes check.Homes
 	order check.Order
+	acked time.Time // when an ack was last answered OK
 }
 
 func (q *queue) partition(number uint32) *partition {
