@@ -277,8 +277,9 @@ sim: ## whole fleets on virtual time: the stories, fixed seeds and a part of eac
 SEEDS ?= 2000
 
 .PHONY: sim-soak
-sim-soak: ## SEEDS (2000) fresh seeds, the users' model, and every fsync of each sweep; two hours of CPU
+sim-soak: ## SEEDS (2000) fresh seeds, half as many of progress, the users' model, and every fsync of each sweep; 3 CPU hours
 	$(GO) run ./test/sim -scenario chaos -seed $(SEED) -seeds $(SEEDS) -cover
+	$(GO) run ./test/sim -scenario progress -seed $(SEED) -seeds $$(($(SEEDS) / 2))
 	$(GO) run ./test/sim -scenario sweep -seed $(SEED) -seeds 2
 	$(GO) run ./test/sim -scenario model -seed $(SEED) -seeds 4
 
