@@ -51,6 +51,7 @@ type cooler struct {
 	runner    *runner
 	waker     *waker
 	peers     *peer.Peers
+	notices   *stopNotices
 	settled   func(catalog.Placement) bool // the reconciler's
 
 	woken    uint64 // the waker's count at the last tick
@@ -267,7 +268,7 @@ func (c *cooler) hasShortLog(run *running, rest peer.Rest) bool {
 }
 
 // allAgree says whether every other full replica that is up is willing to stop where the leader is, and whether some
-// replica wants to. A replica behind a cut peer link would not hear of the stop, and would campaign.
+// replica wants to. A replica that could not hear of the stop would campaign.
 func (c *cooler) allAgree(p catalog.Placement, own peer.ShardReport) bool {
 	wanted := own.Rest == peer.RestWanted
 	for _, r := range p.Replicas {
@@ -276,7 +277,8 @@ func (c *cooler) allAgree(p catalog.Placement, own peer.ShardReport) bool {
 		}
 		got, _ := c.roster.Reported(r.HostID, p.Shard)
 		level := got.Replica == uint64(r.ID) && got.Term == own.Term && got.LastIndex == own.LastIndex
-		if r.Birth != catalog.BirthWitness && (!level || got.Rest == peer.RestBusy || c.roster.PeerCut(r.HostID)) {
+		deaf := c.roster.PeerCut(r.HostID) && !c.peers.ReadsStops(r.HostID)
+		if r.Birth != catalog.BirthWitness && (!level || got.Rest == peer.RestBusy || deaf) {
 			return false
 		}
 		wanted = wanted || got.Rest == peer.RestWanted
@@ -314,6 +316,13 @@ func (c *cooler) cool(run *running, own peer.ShardReport, touched int64, early t
 		return false
 	}
 	c.cooled.Add(1)
+	if p, _ := c.roster.Placement(run.shard); own.Leader == own.Replica {
+		for _, r := range p.Replicas {
+			if c.roster.PeerCut(r.HostID) {
+				c.notices.add(r.HostID, own)
+			}
+		}
+	}
 	if !run.witness {
 		c.unsynced.Add(1)
 		if err := c.notes.states.store.SetNote(run.shard, note.Encode()); err != nil {

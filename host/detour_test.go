@@ -15,7 +15,6 @@ import (
 
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/faultnet"
-	"github.com/tierq/tierq/host/peer"
 	"github.com/tierq/tierq/internal/fleettest"
 )
 
@@ -135,12 +134,12 @@ func testHostsOutsideTheCatalogWatchItsHolders(t *testing.T) {
 	}
 }
 
-// TestShardRunsOnWhileItsFollowerCannotHearOfAStop: that follower would campaign after each stop.
-func TestShardRunsOnWhileItsFollowerCannotHearOfAStop(t *testing.T) {
-	fleettest.Run(t, testShardRunsOnWhileItsFollowerCannotHearOfAStop)
+// TestShardCoolsBesideACutPeerPort: the follower hears of the stop by a pulse, and does not campaign.
+func TestShardCoolsBesideACutPeerPort(t *testing.T) {
+	fleettest.Run(t, testShardCoolsBesideACutPeerPort)
 }
 
-func testShardRunsOnWhileItsFollowerCannotHearOfAStop(t *testing.T) {
+func testShardCoolsBesideACutPeerPort(t *testing.T) {
 	f, port := newTestFleet(t, 2, 1), &hangingPort{}
 	f.tune = func(c *Config) { c.Faults, c.ColdAbove, c.ColdAfter = port, 1, time.Second }
 	f.startAll()
@@ -157,20 +156,13 @@ func testShardRunsOnWhileItsFollowerCannotHearOfAStop(t *testing.T) {
 	cools()
 	port.host.Store(1)
 	eventually(t, "the cut is known", func() bool { return h.roster.PeerCut(1) })
-	p, _ := h.roster.Placement(shard)
-	var own peer.ShardReport
-	eventually(t, "the follower wants to stop where its leader is", func() bool {
-		_ = h.Cold().Wake(t.Context(), shard)
-		run, runs := h.engine.replicas.Load(shard)
-		if !runs {
-			return false
-		}
-		own = h.cold.cooler.runner.report(run.(*running))
-		got, _ := h.roster.Reported(1, shard)
-		return own.Leader == own.Replica && got.Rest == peer.RestWanted &&
-			got.Term == own.Term && got.LastIndex == own.LastIndex
-	})
-	require.False(t, h.cold.cooler.allAgree(p, own))
-	port.host.Store(0)
-	cools()
+	for range 3 {
+		require.NoError(t, h.Cold().Wake(within(t, patience), shard))
+		eventually(t, "the follower runs", func() bool { return !f.hosts[1].Cold().Is(shard) })
+		require.NoError(t, h.AwaitLeader(within(t, patience), shard))
+		_, _, term, _ := h.Leader(shard)
+		cools()
+		note, _ := f.hosts[1].Cold().Note(shard)
+		require.Equal(t, term, note.Term)
+	}
 }

@@ -30,6 +30,10 @@ type pulses struct {
 	transport  raftio.ITransport
 	deployment uint64
 
+	// onStops takes the leaders whose stop a pulse tells.
+	onStops func(from uint64, stopped []peer.ShardReport)
+	stops   *stopNotices
+
 	mu   sync.Mutex
 	last map[uint64]pulse // by host
 }
@@ -53,6 +57,9 @@ func (p *pulses) take(source string, m *raftpb.Message) bool {
 		return true
 	}
 	_, _, known := p.roster.Book().Addresses(from)
+	if known && len(m.Entries) > 0 {
+		p.onStops(from, decodeStops(m.Entries))
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if known {
@@ -189,9 +196,17 @@ func (p *pulses) sendAt(ctx context.Context, to uint64, address string) {
 		if now, ok := p.address(to); !ok || now != address {
 			return
 		}
-		if conn.SendMessageBatch(p.batch(to)) != nil {
+		batch, more := p.batch(to), p.stops.added.Next()
+		batch.Requests[0].Entries = p.stops.take(to)
+		if conn.SendMessageBatch(batch) != nil {
 			return
 		}
-		task.Pause(ctx, p.cfg.ReportInterval)
+		timer := time.NewTimer(p.cfg.ReportInterval)
+		select {
+		case <-more:
+		case <-timer.C:
+		case <-ctx.Done():
+		}
+		timer.Stop()
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tierq/tierq/host/internal/roster"
 	"github.com/tierq/tierq/host/internal/standing"
+	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/host/peer"
 
 	"github.com/lni/dragonboat/v4/raftio"
@@ -53,7 +54,10 @@ func newSleep(s service, e *engine, p *peer.Peers, r *roster.Roster, t *standing
 	after := sleepElections * election
 	return &sleep{
 		service: s, engine: e, peers: p, roster: r, standings: t, copies: c, election: election, after: after,
-		pulses: &pulses{service: s, peers: p, roster: r, after: after, last: map[uint64]pulse{}},
+		pulses: &pulses{
+			service: s, peers: p, roster: r, after: after, last: map[uint64]pulse{},
+			onStops: p.TakeStops, stops: &stopNotices{added: task.NewBroadcast()},
+		},
 	}
 }
 

@@ -186,6 +186,7 @@ func wireReplicas(h *RaftHost) {
 	}
 	h.cold.cooler = &cooler{
 		service: s, engine: h.engine, notes: h.cold.notes, roster: h.roster, standings: h.standings, cutter: h.cutter,
-		runner: h.runner, waker: h.cold.waker, peers: h.peers, settled: h.reconciler.settled,
+		runner: h.runner, waker: h.cold.waker, peers: h.peers, notices: h.sleep.pulses.stops,
+		settled: h.reconciler.settled,
 	}
 }

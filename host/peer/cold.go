@@ -106,6 +106,32 @@ func (p *Peers) takeCold(r *peerv1.ReportRequest) (to uint64, changed []uint64) 
 	return o.cold.to, changed
 }
 
+// TakeStops takes the cold leaders of a host that has told them another way, because its reports do not arrive.
+func (p *Peers) TakeStops(hostID uint64, stopped []ShardReport) {
+	var changed []uint64
+	p.mu.Lock()
+	o := p.otherLocked(hostID)
+	for _, s := range stopped {
+		if o.cold.shards == nil {
+			o.cold.shards = map[uint64]ShardReport{}
+		}
+		if known, ok := o.cold.shards[s.Shard]; ok && known.Term > s.Term || o.shards[s.Shard].Term > s.Term {
+			continue
+		}
+		delete(o.shards, s.Shard)
+		o.cold.shards[s.Shard], changed = s, append(changed, s.Shard)
+	}
+	if p.mu.Unlock(); len(changed) > 0 && p.cfg.Cold != nil {
+		p.cfg.Cold.Changed(changed)
+	}
+}
+
+// ReadsStops says whether a host's version takes a leader's stop from a pulse.
+func (p *Peers) ReadsStops(hostID uint64) bool {
+	told, _ := p.toldProgress(hostID)
+	return told != nil
+}
+
 // ColdBehind returns how many cold replicas of a host wait for their turn to catch up, as the host last reported.
 // whole says whether the host has told of all its cold replicas.
 func (p *Peers) ColdBehind(hostID uint64) (behind int, whole bool) {

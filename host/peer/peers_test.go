@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -107,11 +108,18 @@ func newPair(t *testing.T) (a, b *testHost) {
 
 func newPairWith(t *testing.T, adjust func(*Config)) (a, b *testHost) {
 	t.Helper()
+	hosts := newHostsWith(t, []uint64{1, 2}, adjust)
+	return hosts[1], hosts[2]
+}
+
+func newHostsWith(t *testing.T, ids []uint64, adjust func(*Config)) map[uint64]*testHost {
+	t.Helper()
 	hosts, began := make(map[uint64]*testHost), time.Now()
-	for _, id := range []uint64{1, 2} {
+	for _, id := range ids {
 		l, err := network.Listen("127.0.0.1:0")
 		require.NoError(t, err)
-		h := &testHost{id: id, others: []uint64{3 - id}, view: []byte("view")}
+		others := slices.DeleteFunc(slices.Clone(ids), func(other uint64) bool { return other == id })
+		h := &testHost{id: id, others: others, view: []byte("view")}
 		h.fleet.Store("f")
 		cfg := Config{
 			HostID: id, Listener: l, Backend: h, Logger: zap.NewNop(),
@@ -137,7 +145,7 @@ func newPairWith(t *testing.T, adjust func(*Config)) (a, b *testHost) {
 			require.NoError(t, h.Close(), "twice")
 		}
 	})
-	return hosts[1], hosts[2]
+	return hosts
 }
 
 func eventually(t *testing.T, what string, condition func() bool) {
