@@ -106,6 +106,7 @@ func RunDev(ctx context.Context, c DevConfig) error {
 		problem := fmt.Sprintf("%q is not a level: use debug, info, warn or error", c.Log)
 		return &optionError{"DevConfig.Log: " + problem, "log: " + problem}
 	}
+	defer func() { _ = log.Sync() }()
 	d, err := OpenDev(c, log)
 	if err != nil {
 		return err

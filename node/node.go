@@ -108,7 +108,8 @@ type Listeners struct {
 }
 
 // Open takes the data directory and the ports and starts the host. Its errors are one line each, say what to do, and
-// leave nothing open. The returned Node serves until Close. A nil log logs nothing.
+// leave nothing open. The returned Node serves until Close. A nil log logs nothing. The host calls log in the
+// midst of its work, so log must not block; a logger of NewLogger does not.
 func Open(cfg Config, ls Listeners, log *zap.Logger) (*Node, error) { return open(cfg, ls, log, nil) }
 
 // open is Open for a host whose Raft side adjust, if not nil, sets up otherwise than a configuration can.
@@ -122,6 +123,7 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 	n.events.Cap(trail.Event.String, keptEvents/10)
 	n.log = n.events.Watch(log).With(zap.Uint64("host", cfg.Host))
 	n.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	n.registry.MustRegister(logCollector(log))
 	n.metrics = newMetrics(n.registry)
 	n.beat, n.pace, n.deletions = newBeat(n.registry), partition.NewPace(), cfg.SQS.deletions()
 	cfg.warn(n.log)

@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 
 	"go.uber.org/zap"
-	"go.uber.org/zap/zapcore"
 
 	"github.com/tierq/tierq/host/event"
 )
@@ -66,18 +65,4 @@ func RunUntil(ctx, patience context.Context, cfg Config, log *zap.Logger) error 
 	}
 	n.log.Info("host stops: homes are handed over first", event.Is("host-stops"))
 	return n.Shutdown(patience)
-}
-
-// NewLogger logs as JSON lines to stderr from a level on.
-func NewLogger(level string) (*zap.Logger, error) {
-	l, err := zapcore.ParseLevel(level)
-	if err != nil {
-		return nil, err
-	}
-	c := zap.NewProductionConfig()
-	c.Level = zap.NewAtomicLevelAt(l)
-	c.Sampling = nil
-	c.EncoderConfig.EncodeTime = zapcore.RFC3339NanoTimeEncoder
-	c.DisableStacktrace = true
-	return c.Build()
 }

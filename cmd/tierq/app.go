@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,6 +40,8 @@ type app struct {
 	screen io.Writer
 	// outIsTerminal says that a person reads stdout. A pipe or a file gets the bodies of messages as they are.
 	outIsTerminal bool
+	// hostOutput is nil unless the command runs hosts.
+	hostOutput *hostOutput
 
 	addr    string
 	ordered []string // the addresses of addr, beginning with one that answers
@@ -62,6 +65,9 @@ func (a *app) rootCommand() *cobra.Command {
 		SilenceUsage:  true,
 		PersistentPreRunE: func(c *cobra.Command, _ []string) error {
 			a.began = true
+			if c.Parent() == c.Root() && slices.Contains(hostCommands, c.Name()) {
+				a.hostOutput = a.bufferOutput()
+			}
 			return a.checkFlags(c, a.line)
 		},
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() },

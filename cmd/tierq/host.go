@@ -147,6 +147,7 @@ func hostJoin(a *app) *cobra.Command {
 			if err != nil {
 				return usagef("%s: log: %q is not a level: use debug, info, warn or error", path, cfg.Log)
 			}
+			defer func() { _ = log.Sync() }()
 			ctx, cancel := context.WithTimeout(cmd.Context(), a.tryFor(30*time.Second))
 			defer cancel()
 			if err := hostError(node.Join(ctx, cfg, token, log)); err != nil {

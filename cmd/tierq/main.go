@@ -44,6 +44,7 @@ func (a *app) execute(ctx context.Context, args []string) int {
 	root.SetIn(a.in)
 	root.SetErr(a.err)
 	c, err := root.ExecuteContextC(ctx)
+	defer a.hostOutput.close()
 	if isCancelled(ctx) {
 		return a.exitCancelled(c, err)
 	}

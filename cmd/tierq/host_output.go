@@ -1,0 +1,44 @@
+package main
+
+import (
+	"io"
+	"log"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/tierq/tierq/internal/logbuffer"
+)
+
+// hostOutput is stdout and stderr of a command that runs hosts. A reader that is stuck or gone neither blocks nor ends
+// such a command. The hosts' log has a buffer of its own.
+type hostOutput struct {
+	out, err *logbuffer.Buffer
+	restore  func()
+}
+
+// bufferOutput puts buffers before the app's outputs, and before the standard logger, which libraries use.
+func (a *app) bufferOutput() *hostOutput {
+	o := &hostOutput{restore: func() {}}
+	var stderr io.Writer = a.screen
+	if ownsProcess {
+		signal.Ignore(syscall.SIGPIPE) // Go ends a program that writes to a stdout or stderr without a reader.
+		o.restore = unblockCrashOutput()
+		stderr = os.Stderr
+	}
+	o.out, o.err = logbuffer.New(a.out), logbuffer.New(stderr)
+	a.out, a.err = o.out, filtered{o.err, plainLines}
+	if ownsProcess {
+		log.SetOutput(o.err)
+	}
+	return o
+}
+
+// close waits for the last lines, for a bounded time. It does nothing for nil.
+func (o *hostOutput) close() {
+	if o == nil {
+		return
+	}
+	_, _ = o.out.Sync(), o.err.Sync() // A blocked output cannot be told of the failure.
+	o.restore()
+}
