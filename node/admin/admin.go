@@ -46,7 +46,7 @@ func Handler(o Options) http.Handler {
 	mux.HandleFunc("GET /readyz", state(o.Ready))
 	mux.HandleFunc("GET /stats", func(w http.ResponseWriter, r *http.Request) { stats(w, r, o) })
 	mountProfiles(mux)
-	return mux
+	return cutStuckReaders(mux)
 }
 
 func state(check func() error) http.HandlerFunc {
