@@ -43,8 +43,9 @@ func (n *Node) openAudit() {
 		ReadBytesPerSecond: c.ReadBytesPerSecond, OnRound: news.round, OnScrub: news.scrub,
 		OnError: func(err error) { n.log.Warn("a record of the checks of replicas is missing", zap.Error(err)) },
 	})
-	n.registry.MustRegister(news.rounds, news.scrubs, auditCollector{n.audit},
-		prometheus.CollectorFunc(n.collectCatchUps))
+	n.registry.MustRegister(news.rounds, news.scrubs)
+	n.probes.collector.Add("checks", auditCollector{n.audit})
+	n.probes.collector.Add("catch_ups", prometheus.CollectorFunc(n.collectCatchUps))
 	n.raft.Peers().Handle(peerv1connect.NewAuditServiceHandler(auditService{n.audit},
 		connect.WithReadMaxBytes(swarm.MaxCallBytes)))
 	n.audit.Start()

@@ -161,7 +161,7 @@ var (
 )
 
 // storeCollector exposes the health of a full host's store.
-func storeCollector(read func() (store.Health, bool), liveBytes func() uint64) prometheus.CollectorFunc {
+func storeCollector(read func() (store.Health, bool)) prometheus.CollectorFunc {
 	return func(ch chan<- prometheus.Metric) {
 		h, ok := read()
 		if !ok {
@@ -173,6 +173,14 @@ func storeCollector(read func() (store.Health, bool), liveBytes func() uint64) p
 		ch <- prometheus.MustNewConstMetric(descSublevels, prometheus.GaugeValue, float64(h.L0Sublevels))
 		ch <- prometheus.MustNewConstMetric(descDebt, prometheus.GaugeValue, float64(h.CompactionDebtBytes))
 		ch <- prometheus.MustNewConstMetric(descStoreDisk, prometheus.GaugeValue, float64(h.DiskBytes))
-		ch <- prometheus.MustNewConstMetric(descStoreLive, prometheus.GaugeValue, float64(liveBytes()))
+	}
+}
+
+// liveBytesCollector is apart from storeCollector, because it reads each replica and so waits while the store stalls.
+func liveBytesCollector(role Role, liveBytes func() uint64) prometheus.CollectorFunc {
+	return func(ch chan<- prometheus.Metric) {
+		if role == RoleFull {
+			ch <- prometheus.MustNewConstMetric(descStoreLive, prometheus.GaugeValue, float64(liveBytes()))
+		}
 	}
 }

@@ -66,6 +66,7 @@ type Node struct {
 	raft     *host.RaftHost
 	metrics  *metrics
 	registry *prometheus.Registry
+	probes   *probes
 	events   *event.Ring
 
 	member  *fleet.Member
@@ -166,9 +167,15 @@ func open(cfg Config, ls Listeners, log *zap.Logger, adjust func(*host.Config)) 
 	}
 	n.member.Attach(n.raft)
 	warnOfSingle(&cfg, n.raft.Catalog(), n.log)
-	n.registry.MustRegister(collector{n}, buildInfo(cfg.Version), storeCollector(n.raft.StoreHealth, n.raft.LiveBytes))
-	n.registry.MustRegister(prometheus.CollectorFunc(n.collectMoves), prometheus.CollectorFunc(n.collectEnded))
-	n.registry.MustRegister(prometheus.CollectorFunc(n.collectSleeping), prometheus.CollectorFunc(n.collectCold))
+	n.probes = newProbes(n.raft)
+	n.probes.collector.Add("host", collector{n})
+	n.probes.collector.Add("partitions", partitionCollector{collector{n}})
+	n.probes.collector.Add("live_bytes", liveBytesCollector(cfg.Self().Role, n.raft.LiveBytes))
+	n.probes.collector.Add("moves", prometheus.CollectorFunc(n.collectMoves))
+	n.probes.collector.Add("sleeping", prometheus.CollectorFunc(n.collectSleeping))
+	n.probes.collector.Add("cold", prometheus.CollectorFunc(n.collectCold))
+	n.registry.MustRegister(buildInfo(cfg.Version), storeCollector(n.raft.StoreHealth))
+	n.registry.MustRegister(prometheus.CollectorFunc(n.collectEnded))
 	n.watchCerts()
 	n.openAudit()
 	n.fetch.serve()
@@ -268,7 +275,8 @@ func (n *Node) serve(ls Listeners) {
 		n.raft.Peers().Handle(peerv1connect.NewOutboxServiceHandler(exportService{n}))
 		n.raft.Peers().Handle(peerv1connect.NewQuotaServiceHandler(n.quotas.Service()))
 		n.stops.Mount()
-		n.registry.MustRegister(n.quotas, totalsCollector{n.monitor, n.raft.Cold()})
+		n.probes.collector.Add("quotas", n.quotas)
+		n.probes.collector.Add("tenants", totalsCollector{n.monitor, n.raft.Cold()})
 		backend := &withDefaultGroups{Backend: withLimits{n}, node: n}
 		acts := n.newTrail()
 		public := api.NewServer(api.Options{
@@ -306,16 +314,17 @@ func (n *Node) serve(ls Listeners) {
 			n.api.Handler = console.Front(n.api.Handler)
 		}
 		n.api.Handler = sqsFront(n, public, publicGate, count, n.api.Handler)
-		n.api.Handler = n.health.Front(func() bool { return canServe(n) }, n.api.Handler)
+		n.api.Handler = n.health.Front(n.probes.serving(func() bool { return canServe(n) }), n.api.Handler)
 		n.lean = offerLean(n.api)
 		limitConns(n.api, openfiles.Clients, n.log, refused)
 		go n.run("API", n.api, ls.API)
 	}
+	n.registry.MustRegister(n.probes.collector)
 	if ls.Admin != nil {
 		n.adminAddr = ls.Admin.Addr()
 		n.admin = newServer(admin.Handler(admin.Options{
-			Gatherer: n.gatherer(), Healthy: n.healthy, Ready: n.arrived, Stats: n.stats, AllStats: n.allStats,
-			StatsPage: n.statsPage,
+			Gatherer: n.gatherer(), Healthy: n.healthy, Ready: n.probes.Check(n.arrived), Stats: n.stats,
+			AllStats: n.allStats, StatsPage: n.statsPage,
 		}))
 		n.admin.ErrorLog = newServerLog(n.log, "admin")
 		n.refuseForeignPages(n.admin)
@@ -389,6 +398,7 @@ func (n *Node) stop() error {
 
 func (n *Node) close() error {
 	defer processFiles.Cancel(n)
+	defer n.probes.Close()
 	n.watching()
 	n.monitor.Close()
 	n.fetch.source.Close()

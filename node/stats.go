@@ -342,7 +342,6 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
 	gauge(descUptime, n.member.Uptime().Seconds())
-	replicas := len(n.member.InService())
 	for use, ends := range n.certEnds() {
 		gauge(descCert, time.Until(ends).Seconds(), use)
 	}
@@ -364,6 +363,14 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 			gauge(descGrowing, g.For.Seconds(), g.Queue, g.Phase)
 		}
 	}
+}
+
+func (c collector) collectPartitions(ch chan<- prometheus.Metric) {
+	n := c.n
+	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
+		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
+	}
+	replicas := len(n.member.InService())
 	v := n.member.View()
 	for _, shard := range n.withSeries(v) {
 		q, _ := v.QueueOfShard(shard)

@@ -25,6 +25,8 @@ type Health struct {
 	CompactionDebtBytes uint64
 	// DiskBytes is the size of the store's files.
 	DiskBytes uint64
+	// LevelsWait is for how long the read of those three numbers has waited for Pebble, 0 if they are fresh.
+	LevelsWait time.Duration
 }
 
 // Health returns within a second even if the disk hangs; the numbers of the levels are then the last known ones. It may
@@ -32,6 +34,7 @@ type Health struct {
 func (s *Store) Health() Health {
 	var h Health
 	h.L0Sublevels, h.CompactionDebtBytes, h.DiskBytes = s.health.levels.read(s)
+	h.LevelsWait = s.health.levels.waited()
 	h.Stalled, _, h.StalledTotal = s.health.stall.read()
 	_, h.Flushing, _ = s.health.flush.read()
 	return h
@@ -95,6 +98,7 @@ type levelsReader struct {
 
 	mu        sync.Mutex
 	busy      bool
+	began     time.Time // of the newest read
 	closed    bool
 	sublevels int
 	debt      uint64
@@ -113,6 +117,15 @@ func (r *levelsReader) read(s *Store) (sublevels int, debt, disk uint64) {
 	return r.sublevels, r.debt, r.disk
 }
 
+func (r *levelsReader) waited() time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.busy {
+		return 0
+	}
+	return time.Since(r.began)
+}
+
 // refresh begins a read. It returns nil if a read is under way or the store is closed.
 func (r *levelsReader) refresh(s *Store) <-chan struct{} {
 	r.mu.Lock()
@@ -120,7 +133,7 @@ func (r *levelsReader) refresh(s *Store) <-chan struct{} {
 	if r.busy || r.closed {
 		return nil
 	}
-	r.busy = true
+	r.busy, r.began = true, time.Now()
 	done := make(chan struct{})
 	r.reads.Go(func() {
 		defer close(done)

@@ -22,3 +22,12 @@ func TestHealthAnswersWhileTheDiskHangs(t *testing.T) {
 	require.NoError(t, s.Close())
 	require.Greater(t, s.Health().StalledTotal, during)
 }
+
+func TestHealthSaysHowLongTheLevelsWait(t *testing.T) {
+	t.Parallel()
+	s, _, resume := stalledStore(t)
+	waits := func() bool { return s.Health().LevelsWait >= levelsPatience }
+	require.Eventually(t, waits, time.Minute, 10*time.Millisecond)
+	resume()
+	require.Eventually(t, func() bool { return s.Health().LevelsWait == 0 }, time.Minute, 10*time.Millisecond)
+}

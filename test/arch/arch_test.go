@@ -44,6 +44,7 @@ var rules = map[string]rule{
 	"internal/jsonfault":                {},
 	"internal/sidebyside":               {},
 	"internal/timetable":                {},
+	"node/internal/bounded":             {},
 	"node/internal/budget":              {},
 	"node/internal/console":             {},
 	"node/internal/health":              {},
