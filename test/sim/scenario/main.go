@@ -23,6 +23,9 @@ func scenarios() map[string]func(*run) {
 	for name, story := range stories {
 		all["story/"+name] = story
 	}
+	for name, story := range grayStories {
+		all["story/"+name] = story
+	}
 	return all
 }
 

@@ -60,11 +60,11 @@ func (u *users) awaitCurrent() {
 	})
 }
 
-// waited fails the run if a user has waited too long, and notes long waits.
+// waited fails the run if a user has waited too long.
 func (u *users) waited(who string, since time.Time, format string, args ...any) {
-	if time.Since(since) > progressWithin && !u.quiet {
+	if time.Since(since) > u.patience && !u.quiet {
 		u.sayStats()
-		u.fail("progress: %s: nothing for %v: %s", who, progressWithin, fmt.Sprintf(format, args...))
+		u.fail("progress: %s: nothing for %v: %s", who, u.patience, fmt.Sprintf(format, args...))
 	}
 }
 
@@ -98,7 +98,7 @@ func (u *users) watchQueue(spec client.QueueSpec, how consumer, pause time.Durat
 // publishInTime publishes until a message is acknowledged.
 func (u *users) publishInTime(q *queue) {
 	for began := time.Now(); !u.quiet; time.Sleep(100 * ms) {
-		ctx, cancel := context.WithDeadline(q.ctx, began.Add(progressWithin+100*ms))
+		ctx, cancel := context.WithDeadline(q.ctx, began.Add(u.patience+100*ms))
 		_, err := u.publish(ctx, q, 1)
 		if cancel(); excused(err) {
 			began = time.Now()

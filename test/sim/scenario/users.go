@@ -26,10 +26,12 @@ type users struct {
 	working   sync.WaitGroup // the producers
 	operating sync.WaitGroup // the operator
 	backup    *savedBackup   // the last backup that has succeeded
+	// patience is the longest wait that the check of progress allows.
+	patience time.Duration
 }
 
 func newUsers(f *fleet) *users {
-	u := &users{fleet: f}
+	u := &users{fleet: f, patience: progressWithin}
 	var err error
 	u.client, err = client.New(client.Options{Addrs: f.apiAddresses(), ReconnectCap: 2 * sec, Logger: f.logger()})
 	f.must(err, "make a client")

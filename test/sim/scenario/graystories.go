@@ -1,0 +1,123 @@
+//go:build sim && linux && amd64
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/tierq/tierq/internal/memnet"
+	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/test/sim/internal/disk"
+)
+
+// grayStories are stories of hosts that answer and do no work. Their users have less patience than those of progress.
+var grayStories = map[string]func(*run){
+	// The disk of a leader and home hangs. Its work leaves, and returns after the recovery.
+	"hung-home": func(r *run) {
+		u := watched(r, "FFW")
+		q := u.queues[0]
+		h := u.leaderOf(q)
+		u.moveHome(q, h)
+		h.Drive.Hung = true
+		time.Sleep(12 * sec)
+		if _, err := h.getAt(context.Background(), apiPort, "/health"); err == nil {
+			u.fail("progress: a host with a hung disk passes its health check")
+		}
+		u.mendDisk(h)
+		u.within(70*sec, "recovery: work does not return", func(ctx context.Context) error {
+			if home, leader := u.homeOf(ctx, q), u.leaderOf(q); home != h || leader != h {
+				return fmt.Errorf("the home is %v, and %v leads", home, leader)
+			}
+			return nil
+		})
+		u.verify()
+	},
+
+	// The full hosts do not reach each other. Each leads a partition, and a home is on the far side of its leader.
+	"cut-between-full-hosts": func(r *run) {
+		u := watched(r, "FFW")
+		q, a, b := u.queues[0], u.hosts[0], u.hosts[1]
+		u.moveHome(q, u.others(u.leaderOf(q))[0])
+		link := memnet.Link{From: a.IP, To: b.IP}
+		u.cut([]memnet.Link{link, link.Reverse()}, 12*sec)
+		u.verify()
+	},
+
+	// Each write of a leader's disk takes 300 ms, and a publish is soon as quick as before.
+	"slow-leader": func(r *run) {
+		u := watched(r, pick(r, "FFW", "FFF"))
+		u.patience = progressWithin
+		q := u.queues[0]
+		h := u.leaderOf(q)
+		u.moveHome(q, h)
+		h.Drive.SyncTime = 300 * ms
+		time.Sleep(10 * sec)
+		began := time.Now()
+		if u.send(q, 20); time.Since(began) > sec {
+			u.fail("progress: 20 publishes take %v beside a slow disk", time.Since(began))
+		}
+		u.mendDisk(h)
+		u.verify()
+	},
+
+	// The witness is 300 ms away, a full host is down, and a pause of the witness makes the partition read-only.
+	"far-witness": func(r *run) {
+		u, q := withMessages(r, plainSettings("FFW", disk.Ordered))
+		witness := u.hosts[2]
+		u.world.Net.SetDelay(memnet.Link{From: witness.IP}, 150*ms)
+		u.world.Net.SetDelay(memnet.Link{To: witness.IP}, 150*ms)
+		u.kill(u.hosts[0])
+		u.send(q, 2)
+		witness.Freeze()
+		time.AfterFunc(600*ms, witness.Thaw)
+		u.send(q, 1)
+		began := time.Now()
+		if u.send(q, 16); time.Since(began) > 8*sec {
+			u.fail("progress: 16 publishes take %v beside a far witness", time.Since(began))
+		}
+		u.verify()
+	},
+
+	// A leader's clock jumps by 8 h, and the leader hands over as soon as that clock is refused.
+	"leader-with-a-refused-clock": func(r *run) {
+		u := watched(r, "FFW")
+		h := u.leaderOf(u.queues[0])
+		u.moveHome(u.queues[0], h)
+		u.clocksMoved = true
+		h.SetClock(8 * time.Hour)
+		time.Sleep(25 * sec)
+		h.SetClock(0)
+		u.verify()
+	},
+}
+
+// watched returns a fleet whose users wait for 5 s at most, at the Go client and at each host.
+func watched(r *run, shape string) *users {
+	u := newUsers(newFleet(r, plainSettings(shape, disk.Ordered)))
+	u.patience = 5 * sec
+	u.open()
+	u.watchQueue(client.QueueSpec{Partitions: 2}, streaming, 500*ms)
+	u.watchHosts()
+	time.Sleep(8 * sec)
+	return u
+}
+
+// moveHome makes h the group's home in the first partition.
+func (u *users) moveHome(q *queue, h *host) {
+	u.within(recoveryTime, "recovery: a group does not move", func(ctx context.Context) error {
+		_, err := u.client.MoveGroup(ctx, q.name, group, h.id, 0)
+		return err
+	})
+	time.Sleep(2 * sec)
+}
+
+// homeOf returns the group's home in the first partition; nil if that is not known now.
+func (u *users) homeOf(ctx context.Context, q *queue) *host {
+	groups, _ := u.client.ListGroups(ctx, q.name)
+	if len(groups) == 0 || groups[0].HomeHost == 0 {
+		return nil
+	}
+	return u.hosts[groups[0].HomeHost-1]
+}
