@@ -29,6 +29,9 @@ const (
 // Condition returns the judgement of a host, which may be this one.
 func (h *RaftHost) Condition(hostID uint64) Condition { return h.roster.Condition(hostID) }
 
+// HostState is the State of the last judgement of a host. It costs less than Condition.
+func (h *RaftHost) HostState(hostID uint64) HostState { return h.roster.Verdict().Of(hostID).State }
+
 // SlowLinks returns the fleet's Raft links whose round trip is too long for a commit. From is the lower id.
 func (h *RaftHost) SlowLinks() []Link { return exported(h.roster.Verdict().Slow) }
 

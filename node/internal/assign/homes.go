@@ -2,7 +2,6 @@ package assign
 
 import (
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/tierq/tierq/queue"
@@ -81,8 +80,7 @@ func patience(f Fitness) time.Duration {
 func (h *Homes) withLags(now time.Time, s Shard) Shard {
 	var lags map[queue.ReplicaID]*Lag
 	leader := s.Of(s.Self).Applied
-	s.Replicas = slices.Clone(s.Replicas)
-	for i, r := range s.Replicas {
+	for _, r := range s.Replicas {
 		if !r.Known || r.Applied >= leader {
 			continue
 		}
@@ -91,7 +89,7 @@ func (h *Homes) withLags(now time.Time, s Shard) Shard {
 			lag = &Lag{}
 		}
 		if lags = with(lags, r.ID, lag); lag.Take(now, leader, r.Applied) >= LagFor {
-			s.Replicas[i].Fitness = min(r.Fitness, Lagging)
+			s = s.AtMost(r.ID, Lagging)
 		}
 	}
 	h.lags = lags

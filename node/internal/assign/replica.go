@@ -5,6 +5,7 @@ package assign
 
 import (
 	"hash/fnv"
+	"slices"
 	"time"
 
 	"github.com/tierq/tierq/queue"
@@ -64,6 +65,17 @@ func (s Shard) Of(id queue.ReplicaID) Replica {
 		}
 	}
 	return Replica{ID: id}
+}
+
+// AtMost returns the shard with a limit on the fitness of one replica.
+func (s Shard) AtMost(id queue.ReplicaID, limit Fitness) Shard {
+	s.Replicas = slices.Clone(s.Replicas)
+	for i, r := range s.Replicas {
+		if r.ID == id {
+			s.Replicas[i].Fitness = min(r.Fitness, limit)
+		}
+	}
+	return s
 }
 
 // best returns the fittest of the settled replicas that serve and pass.

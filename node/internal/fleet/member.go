@@ -144,9 +144,10 @@ func (m *Member) Alive(id uint64) bool {
 }
 
 // Works says whether a host is alive, and not stalled.
-func (m *Member) Works(id uint64) bool {
-	return m.Alive(id) && m.raft.Condition(id).State != host.Stalled
-}
+func (m *Member) Works(id uint64) bool { return m.Alive(id) && m.raft.HostState(id) != host.Stalled }
+
+// Slow says whether a host is slow.
+func (m *Member) Slow(id uint64) bool { return m.raft.HostState(id) == host.Slow }
 
 // Ended says whether another host's connections have ended, as they do with its process.
 func (m *Member) Ended(id uint64) bool { return m.raft.Peers().Lost(id) }

@@ -84,7 +84,8 @@ func (p *Partition) deliver(got []home.Delivery) []api.Delivery {
 
 // Settle ends or extends leases, at the group's home.
 func (p *Partition) Settle(ctx context.Context, r api.Settle) ([]api.SettleResult, error) {
-	if _, err := p.FindGroup(ctx, r.Group); err != nil {
+	g, err := p.FindGroup(ctx, r.Group)
+	if err != nil {
 		return nil, err
 	}
 	if r.Kind == api.SettleLeave {
@@ -96,8 +97,10 @@ func (p *Partition) Settle(ctx context.Context, r api.Settle) ([]api.SettleResul
 	}
 	// The others need a command only if their leases are recorded.
 	if delayed || r.Kind != api.SettleRelease && r.Kind != api.SettleUnseen {
-		if err := p.mayCommit(); err != nil {
-			return nil, err
+		if g.Home == p.self { // Any other replica only names the home, however slow its own way to the quorum is.
+			if err := p.mayCommit(); err != nil {
+				return nil, err
+			}
 		}
 		guarded, done, err := p.doubt.guard(ctx)
 		if err != nil {

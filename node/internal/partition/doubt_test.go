@@ -97,3 +97,23 @@ func TestDoubtEndsWaitingCalls(t *testing.T) {
 	look(0, detour, 950, 950)
 	require.Equal(t, detour, ended(waiting), "another host can serve at once")
 }
+
+func TestHomeIsStarvedBySeveralLateReads(t *testing.T) {
+	var w leaseWatch
+	now := time.Now()
+	read := func(pause, took time.Duration, ok bool) bool {
+		began := now.Add(pause)
+		now = began.Add(took)
+		w.took(began, now, ok)
+		return w.starved(now)
+	}
+	require.False(t, read(0, time.Second, false))
+	require.False(t, read(time.Minute, time.Second, false), "one late read now and then")
+	require.False(t, read(0, time.Millisecond, true))
+	require.False(t, read(0, time.Second, true), "a lease in between")
+	require.False(t, read(0, time.Millisecond, false))
+	require.True(t, read(0, time.Second, false))
+	require.False(t, w.starved(now.Add(starvedAfter)), "nobody asks any more")
+	w.reset()
+	require.False(t, w.starved(now))
+}

@@ -58,6 +58,7 @@ func (f *fakeFleet) Gone(_ context.Context, shard uint64, groups []queue.GroupID
 	return gone
 }
 func (f *fakeFleet) Alive(host uint64) bool   { return !f.dead[host] }
+func (f *fakeFleet) Slow(uint64) bool         { return false }
 func (f *fakeFleet) Works(host uint64) bool   { return f.Alive(host) }
 func (f *fakeFleet) Unconfirmed(uint64) error { return f.unconfirmed }
 func newFakeFleet() *fakeFleet                { return &fakeFleet{dead: map[uint64]bool{}} }

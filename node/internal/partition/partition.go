@@ -63,6 +63,7 @@ type Fleet interface {
 	FullReplicas(shard uint64) []Replica
 	Alive(host uint64) bool
 	Works(host uint64) bool
+	Slow(host uint64) bool
 	Ended(host uint64) bool
 	Follows(host, shard uint64) bool
 	Fitness(host, shard uint64) assign.Fitness
@@ -112,6 +113,7 @@ type Partition struct {
 	asleep     func(shard uint64) bool
 	candidates *candidates
 	doubt      doubt
+	leases     leaseWatch
 	stops      func(host uint64) bool
 	uncounted  firstInTerm  // when a strict publish first found too few copies
 	held       atomic.Int64 // bytes of publishes that wait for a leader
@@ -184,8 +186,9 @@ func Open(o Options) (*Partition, error) {
 	}
 	key := o.Raft.Catalog().MACKey()
 	k, err := home.NewKeeper(home.Options{
-		Shard: o.Shard, Self: o.Self, Reader: o.State, Propose: p.proposeForHome, ReadIndex: p.raft.ReadIndex,
-		Stamp: p.raft.Stamp, Boot: o.Raft.Clock().LeaseClock(), Rested: o.Raft.Cold().Rested(o.Shard),
+		Shard: o.Shard, Self: o.Self, Reader: o.State, Propose: p.proposeForHome,
+		ReadIndex: p.leases.timed(p.raft.ReadIndex),
+		Stamp:     p.raft.Stamp, Boot: o.Raft.Clock().LeaseClock(), Rested: o.Raft.Cold().Rested(o.Shard),
 		ReceiptKey: key[:], ProposeTimeout: proposeTimeout, Logger: p.log,
 		Account: func() *home.Account { return o.Quotas.Leases(o.Shard) }, UntilBeat: o.Beat.UntilBar,
 		OnEvicted:    o.Metrics.evicted.Inc,

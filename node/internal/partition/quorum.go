@@ -70,10 +70,10 @@ func (p *Partition) lacksCopy(copies int) bool {
 	return !placement.Alone()
 }
 
-// lags says whether another full replica is silent, quarantined or behind the soft gap.
+// lags says whether another full replica is silent, slow, quarantined or behind the soft gap.
 func (p *Partition) lags() bool {
 	return slices.ContainsFunc(p.fleet.FullReplicas(p.shard), func(r Replica) bool {
-		return r.Host != p.host && (!p.fleet.Follows(r.Host, p.shard) || p.raft.Lags(r))
+		return r.Host != p.host && (!p.fleet.Follows(r.Host, p.shard) || p.fleet.Slow(r.Host) || p.raft.Lags(r))
 	})
 }
 
