@@ -59,7 +59,9 @@ func (h *Host) MountDisk() *Disk {
 	require.NoError(t, err)
 	d := &Disk{host: h, root: root}
 	d.removeAtEnd()
-	require.NoError(t, os.Remove(filepath.Join(h.Dir, "lost+found"))) // A host wants an empty directory.
+	require.NoError(t, os.Remove(image)) // The loop device keeps the file until the unmount.
+	// A host wants an empty directory.
+	require.NoError(t, os.Remove(filepath.Join(h.Dir, "lost+found")))
 	h.Configure("low_space_bytes: 33554432\n")
 	return d
 }
