@@ -8,19 +8,15 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"os/exec"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tierq/tierq/host/freeport"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/test/internal/rig"
@@ -53,26 +49,10 @@ func TestFaultRollingHTTP(t *testing.T) {
 	})
 	t.Run("behind HAProxy", func(t *testing.T) {
 		f := rig.StartConfigured(t, 2, "stop: {pause: 5s}\n")
-		transport := &http.Transport{Protocols: new(http.Protocols)}
-		transport.Protocols.SetUnencryptedHTTP2(true)
-		addr := startBalancer(f, transport)
+		transport := newHTTP2Transport()
+		addr := startBalancer(f, "haproxy.cfg", transport)
 		rollUnderPlainLoad(f, nil, transport, func(*rig.Host) string { return addr })
 	})
-}
-
-// startBalancer runs the manual's HAProxy in front of a fleet, and returns its address.
-func startBalancer(f *rig.Fleet, transport http.RoundTripper) string {
-	t, addr := f.T, freeport.For(f.T)
-	cmd := exec.CommandContext(t.Context(), "haproxy", "-db", "-f", "../../docs/examples/haproxy.cfg")
-	cmd.Env = append(os.Environ(), "TIERQ_BALANCER="+addr, "TIERQ_HOST_1="+f.Hosts[0].API,
-		"TIERQ_HOST_2="+f.Hosts[1].API)
-	cmd.Stderr, cmd.SysProcAttr = t.Output(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	require.NoError(t, cmd.Start())
-	t.Cleanup(func() { _ = cmd.Wait() }) // The test's context has killed it.
-	rig.Eventually(t, rig.ReadyWithin, "the balancer serves", func() error {
-		return post(transport, "http://"+addr+"/health", "")
-	})
-	return addr
 }
 
 // post makes one request, and returns an error unless the answer is 200.
