@@ -21,6 +21,9 @@ import (
 type LAN struct {
 	t      *testing.T
 	number int // unique on this machine while the LAN exists; part of its names and addresses
+
+	// stopDelays end with the LAN, not before: a failed fleet still asks its hosts for their stacks.
+	stopDelays []func()
 }
 
 const (
@@ -82,6 +85,13 @@ func (l *LAN) join(host uint64) {
 	l.ip("link", "add", l.cable(host), "type", "veth", "peer", "name", "eth0", "netns", ns)
 	l.ip("link", "set", l.cable(host), "master", l.bridge(), "up")
 	l.ip("-n", ns, "link", "set", "lo", "up")
+	l.raiseInterface(host)
+}
+
+// raiseInterface gives the host's end of its cable its addresses, and turns it on.
+func (l *LAN) raiseInterface(host uint64) {
+	l.t.Helper()
+	ns := l.namespace(host)
 	l.ip("-n", ns, "link", "set", "eth0", "address", hardwareAddress(host))
 	l.ip("-n", ns, "addr", "add", l.address(host)+"/24", "dev", "eth0")
 	l.ip("-n", ns, "link", "set", "eth0", "up")
@@ -89,6 +99,9 @@ func (l *LAN) join(host uint64) {
 
 // remove removes the parts of the LAN that exist.
 func (l *LAN) remove() {
+	for _, stop := range l.stopDelays {
+		stop()
+	}
 	for host := uint64(1); host <= lanHosts; host++ {
 		_ = runTool("ip", "link", "del", l.cable(host))
 		_ = runTool("ip", "netns", "del", l.namespace(host))
