@@ -215,8 +215,9 @@ deploy-test: release ## lint, install and run the release and docs/deploy; as ro
 ##@ Faults and drills
 
 .PHONY: drills
-drills: ## what fault-quick adds to test-all: most drills of the runbook, and kills under mutual TLS
-	$(TEST_ALL) -count=1 -run 'TestFaultDrills|TestFaultKillLoop/mutual' ./test/drill ./test/fault -args -drills
+drills: ## what fault-quick adds to test-all: most drills of the runbook, gray failures, and kills under mutual TLS
+	$(TEST_ALL) -count=1 -run 'TestFaultDrills|TestFaultGray|TestFaultKillLoop/mutual' ./test/drill ./test/fault \
+		-args -drills
 
 .PHONY: fault-quick
 fault-quick: ## kill -9 scenarios with fixed seeds and the drills of the runbook, on real processes
@@ -393,6 +394,19 @@ checkpoints: ## what a round over 1 GiB costs, and what 1,000 idle shards write;
 .PHONY: failover
 failover: ## what 20 kills and planned moves cost a publisher and a consumer
 	$(TEST_ALL) -count=1 -timeout=1h -run TestFaultFailover -v ./test/measure -args -failover=20
+
+ROW ?=
+FAULT_FOR ?= 20s
+SLOW_FOR ?= 30s
+ROUND_TRIP ?= 300ms
+HEALTHY_FOR ?= 10m
+
+.PHONY: gray
+gray: ## sick hosts; 35 minutes, as root (needs haproxy). ROW=Resume, SlowDisk, FarWitness or HealthyFleet picks one
+	@status=0; for args in 'fault -drills -gray-fault=$(FAULT_FOR)' \
+		'measure -gray-slow=$(SLOW_FOR) -gray-round-trip=$(ROUND_TRIP) -gray-healthy=$(HEALTHY_FOR)'; do \
+		(set -x; $(TEST_ALL) -count=1 -timeout=0 -parallel=1 -run 'Gray$(ROW)' -v ./test/$$args) || status=1; \
+	done; exit $$status
 
 .PHONY: idle
 idle: ## CPU, memory and failover of a thousand idle queues, beside the last release (needs git history); on a quiet machine
