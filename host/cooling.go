@@ -303,7 +303,7 @@ func (c *cooler) cool(run *running, own peer.ShardReport, touched int64, early t
 	if run.witness && !c.leaderIsCold(own) {
 		own.Term = 0 // The leader may only be cut off, so each of its messages wakes the witness.
 	}
-	own.Cold, own.Rest = true, peer.RestBusy
+	own.Cold, own.Rest, own.Starved = true, peer.RestBusy, false
 	note := cold.Note{ShardReport: own, Settings: cold.SettingsOf(c.roster.Catalog(), run.shard)}
 	stopped := c.runner.cool(run, func() bool {
 		if !run.idle.touched.CompareAndSwap(touched, stopping) {

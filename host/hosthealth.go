@@ -62,6 +62,13 @@ func (h *RaftHost) OwnLeader(shard uint64) (hostID uint64, ok bool) {
 	return 0, false
 }
 
+// SetStarved has the reports say whether the homes of this host's replica of a shard get no lease.
+func (h *RaftHost) SetStarved(shard uint64, starved bool) {
+	if run, err := h.engine.running(shard); err == nil {
+		run.starved.Store(starved)
+	}
+}
+
 func exported(links []health.Link) (out []Link) {
 	for _, l := range links {
 		out = append(out, Link{From: l.From, To: l.To, Port: Port(l.Port)})

@@ -339,12 +339,12 @@ func (r *runner) report(run *running) peer.ShardReport {
 		report.FirstIndex = r.standings.FirstInDispute(run.shard)
 	}
 	if reader, ok := run.state.get(); ok {
-		u := queue.UsageOf(reader)
+		u := run.usage.of(reader)
 		report.Applied, report.StoredBytes = uint64(u.Applied), u.Bytes
 		report.OverheadBytes, report.UnmatchedBytes, report.Groups = u.OverheadBytes, u.UnmatchedBytes, u.Groups
 	}
 	report.LastIndex, report.LastTerm = run.last()
-	report.Rest = peer.Rest(run.idle.rest.Load())
+	report.Rest, report.Starved = peer.Rest(run.idle.rest.Load()), run.starved.Load()
 	return report
 }
 

@@ -19,6 +19,7 @@ type running struct {
 	reads   readSlots // guarded by the shard's lock
 	clock   shardClock
 	state   liveState // full replicas of queues
+	usage   lastUsage
 	intake  intake
 	cut     logCut
 
@@ -27,6 +28,7 @@ type running struct {
 	idle      idleness
 	ballot    ballot
 
+	starved    atomic.Bool   // see peer.ShardReport
 	hasWitness atomic.Bool   // the shard has had one since the start: copies are reported (G1)
 	savedTerm  atomic.Uint64 // the last term on disk
 	applied    atomic.Uint64 // as the state machine last told

@@ -52,6 +52,9 @@ const (
 	byHost                 // the catalog, a due time or the backlog
 )
 
+// startWithin is how long calls wait for one replica's start. A start that takes longer has met a sick disk.
+const startWithin = 3 * time.Second
+
 // waker starts this host's replicas, one start of a shard at a time. It begins the election of a cold shard, and holds
 // Raft's messages for a replica that starts.
 type waker struct {
@@ -85,6 +88,7 @@ type wake struct {
 	cause   cause
 	tenant  string
 	needed  task.Bell     // a message has come, so the wake must not wait in line
+	overdue chan struct{} // the start has taken startWithin
 	started chan struct{} // err is valid
 	err     error
 	done    chan struct{} // the shard has a leader, or the wait for one is over
@@ -142,15 +146,19 @@ func (w *waker) await(ctx context.Context, shard uint64) error {
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
 		defer cancel()
 	}
-	if err = w.tasks.Await(ctx, k.done); !code.Is(err, code.DeadlineExceeded) {
-		return err
-	}
 	select {
-	case <-k.started:
-		return nil
-	default:
-		return w.refuse("the partition is cold, and has not started in time")
+	case <-k.done:
+	case <-k.overdue: // The caller finds no replica here, and turns to another host.
+	case <-w.tasks.Context().Done():
+		return task.ShuttingDown()
+	case <-ctx.Done():
+		select {
+		case <-k.started:
+		default:
+			return w.refuse("the partition is cold, and has not started in time")
+		}
 	}
+	return nil
 }
 
 // startNow starts a replica for the reconciler, and does not wait for a leader.
@@ -187,7 +195,8 @@ func (w *waker) begin(shard uint64, why cause) (*wake, error) {
 		w.tenants[q.Tenant]++
 	}
 	k := &wake{
-		cause: why, tenant: q.Tenant, needed: task.NewBell(), started: make(chan struct{}), done: make(chan struct{}),
+		cause: why, tenant: q.Tenant, needed: task.NewBell(),
+		overdue: make(chan struct{}), started: make(chan struct{}), done: make(chan struct{}),
 	}
 	w.starting++
 	w.wakes.Store(shard, k)
@@ -238,7 +247,9 @@ func (w *waker) run(shard uint64, k *wake) {
 	if cools {
 		note, _ = w.notes.of(shard, r)
 	}
+	overdue := time.AfterFunc(startWithin, func() { close(k.overdue) })
 	k.err = w.startReplica(ctx, p, r, note)
+	overdue.Stop()
 	close(k.started)
 	v, runs := w.engine.replicas.Load(shard)
 	switch {

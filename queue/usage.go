@@ -41,6 +41,15 @@ func (s *QueueStateMachine) Usage() Usage {
 	return s.usageLocked()
 }
 
+// TryUsage is Usage, and returns false in place of a wait for an apply or an install.
+func (s *QueueStateMachine) TryUsage() (Usage, bool) {
+	if !s.mu.TryRLock() {
+		return Usage{}, false
+	}
+	defer s.mu.RUnlock()
+	return s.usageLocked(), true
+}
+
 func (s *QueueStateMachine) usageLocked() Usage {
 	c := &s.meta.Counters
 	records := uint64(max(s.dedups.n, 0))

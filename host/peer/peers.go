@@ -67,6 +67,9 @@ type ShardReport struct {
 	Cold  bool
 	DueMs uint64 // of a cold replica: when its partition has work again, in Unix time; 0: never
 	Rest  Rest   // of a running replica
+
+	// Starved says that the replica's homes get no lease, and should be replaced.
+	Starved bool
 }
 
 func (s ShardReport) encode() *peerv1.ShardReport {
@@ -75,6 +78,7 @@ func (s ShardReport) encode() *peerv1.ShardReport {
 		LastIndex: s.LastIndex, LastTerm: s.LastTerm, LeaderId: s.Leader, Term: s.Term, StoredBytes: s.StoredBytes,
 		OverheadBytes: s.OverheadBytes, Groups: s.Groups, Hidden: s.Hidden, Gone: s.Hidden,
 		FirstIndex: s.FirstIndex, Rest: uint32(s.Rest), DueMs: s.DueMs, UnmatchedBytes: s.UnmatchedBytes,
+		Starved: s.Starved,
 	}
 }
 
@@ -84,7 +88,7 @@ func decodeShard(s *peerv1.ShardReport) ShardReport {
 		LastIndex: s.LastIndex, LastTerm: s.LastTerm, Leader: s.LeaderId, Term: s.Term, StoredBytes: s.StoredBytes,
 		OverheadBytes: s.OverheadBytes, Groups: s.Groups, Hidden: s.Hidden, FirstIndex: s.FirstIndex,
 		UnmatchedBytes: s.UnmatchedBytes,
-		Rest:           Rest(s.Rest), DueMs: s.DueMs,
+		Rest:           Rest(s.Rest), DueMs: s.DueMs, Starved: s.Starved,
 	}
 }
 

@@ -1650,8 +1650,10 @@ type ShardReport struct {
 	DueMs uint64 `protobuf:"varint,15,opt,name=due_ms,json=dueMs,proto3" json:"due_ms,omitempty"`
 	// The part of stored_bytes and overhead_bytes that evictable unmatched messages take.
 	UnmatchedBytes uint64 `protobuf:"varint,16,opt,name=unmatched_bytes,json=unmatchedBytes,proto3" json:"unmatched_bytes,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The replica's homes get no lease, and should be replaced.
+	Starved       bool `protobuf:"varint,17,opt,name=starved,proto3" json:"starved,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ShardReport) Reset() {
@@ -1794,6 +1796,13 @@ func (x *ShardReport) GetUnmatchedBytes() uint64 {
 		return x.UnmatchedBytes
 	}
 	return 0
+}
+
+func (x *ShardReport) GetStarved() bool {
+	if x != nil {
+		return x.Starved
+	}
+	return false
 }
 
 type LostRequest struct {
@@ -2732,7 +2741,7 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\tneed_full\x18\x02 \x01(\bR\bneedFull\x12(\n" +
 	"\x04seen\x18\x03 \x01(\v2\x14.tierq.peer.v1.PointR\x04seen\x12\x17\n" +
 	"\acold_to\x18\x04 \x01(\x04R\x06coldTo\x12!\n" +
-	"\fconfirmed_ms\x18\x05 \x01(\x03R\vconfirmedMs\"\xdc\x03\n" +
+	"\fconfirmed_ms\x18\x05 \x01(\x03R\vconfirmedMs\"\xf6\x03\n" +
 	"\vShardReport\x12\x19\n" +
 	"\bshard_id\x18\x01 \x01(\x04R\ashardId\x12\x1d\n" +
 	"\n" +
@@ -2753,7 +2762,8 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"firstIndex\x12\x12\n" +
 	"\x04rest\x18\x0e \x01(\rR\x04rest\x12\x15\n" +
 	"\x06due_ms\x18\x0f \x01(\x04R\x05dueMs\x12'\n" +
-	"\x0funmatched_bytes\x18\x10 \x01(\x04R\x0eunmatchedBytes\"&\n" +
+	"\x0funmatched_bytes\x18\x10 \x01(\x04R\x0eunmatchedBytes\x12\x18\n" +
+	"\astarved\x18\x11 \x01(\bR\astarved\"&\n" +
 	"\vLostRequest\x12\x17\n" +
 	"\ahost_id\x18\x01 \x01(\x04R\x06hostId\"\"\n" +
 	"\fLostResponse\x12\x12\n" +

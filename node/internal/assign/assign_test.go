@@ -17,7 +17,7 @@ import (
 // A scenario file describes a partition, line by line, and `run` lets time pass and prints each decision:
 //
 //	shard replicas=N [homes=(N,...)] [turn=N]    replica 1 leads; the groups are g0, g1, ...
-//	replica id=N [is=FITNESS] [behind=ENTRIES] [stuck] [unsettled] [unknown] [ends]
+//	replica id=N [is=FITNESS] [behind=ENTRIES] [stuck] [unsettled] [unknown] [ends] [starved]
 //	                                             the whole description of a replica; stuck stops its applied index
 //	fail [handovers] [releases]                  these attempts fail from now on
 //	move group=N to=N                            the operator's command
@@ -92,6 +92,7 @@ func (w *world) describe(t *testing.T, d *datadriven.TestData) {
 		m.Fitness++
 	}
 	m.Settled, m.Known, m.Ends = !d.HasArg("unsettled"), !d.HasArg("unknown"), d.HasArg("ends")
+	m.Starved = d.HasArg("starved")
 	m.behind, m.stuck = queue.Index(arg[int](t, d, "behind")), d.HasArg("stuck")
 }
 

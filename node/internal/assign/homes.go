@@ -2,6 +2,7 @@ package assign
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/tierq/tierq/queue"
@@ -11,6 +12,8 @@ const (
 	// missingFor is how long a working host may be without the home's replica: reports come every 300 ms, and a
 	// replica that starts again takes a moment.
 	missingFor = 3 * time.Second
+	// laggingFor is how long a lagging home gets to recover. All homes are starved just after a time without a leader.
+	laggingFor = time.Second
 	// ReleaseFor is how long a sick home has to hand its groups over by itself, which repeats no delivery.
 	ReleaseFor = 3 * time.Second
 	// replaceEvery bounds how often one group's home is proposed to be replaced.
@@ -70,6 +73,8 @@ func patience(f Fitness) time.Duration {
 	switch f {
 	case Missing:
 		return missingFor
+	case Lagging:
+		return laggingFor
 	case Sick:
 		return ReleaseFor
 	}
@@ -80,7 +85,11 @@ func patience(f Fitness) time.Duration {
 func (h *Homes) withLags(now time.Time, s Shard) Shard {
 	var lags map[queue.ReplicaID]*Lag
 	leader := s.Of(s.Self).Applied
-	for _, r := range s.Replicas {
+	s.Replicas = slices.Clone(s.Replicas)
+	for i, r := range s.Replicas {
+		if r.Starved {
+			s.Replicas[i].Fitness = min(r.Fitness, Lagging)
+		}
 		if !r.Known || r.Applied >= leader {
 			continue
 		}
@@ -89,7 +98,7 @@ func (h *Homes) withLags(now time.Time, s Shard) Shard {
 			lag = &Lag{}
 		}
 		if lags = with(lags, r.ID, lag); lag.Take(now, leader, r.Applied) >= LagFor {
-			s = s.AtMost(r.ID, Lagging)
+			s.Replicas[i].Fitness = min(r.Fitness, Lagging)
 		}
 	}
 	h.lags = lags

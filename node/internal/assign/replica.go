@@ -5,7 +5,6 @@ package assign
 
 import (
 	"hash/fnv"
-	"slices"
 	"time"
 
 	"github.com/tierq/tierq/queue"
@@ -20,7 +19,7 @@ const (
 	Lost Fitness = iota
 	// Missing: the host works, but does not run the replica, or takes no calls. The replica may be starting.
 	Missing
-	// Lagging: the replica runs, but is seconds behind the leader. Only Homes finds that.
+	// Lagging: the replica runs, but is seconds behind the leader, or is starved. Only Homes finds that.
 	Lagging
 	// Sick: the replica serves, but its host is slow or cut off, or its link with the leader is slow.
 	Sick
@@ -45,6 +44,8 @@ type Replica struct {
 	Settled bool
 	// Ends says that the process of its host has ended, or has announced its stop.
 	Ends bool
+	// Starved says that the replica has reported that its homes get no lease.
+	Starved bool
 	// Known says that Last and Applied are known.
 	Known         bool
 	Last, Applied queue.Index
@@ -65,17 +66,6 @@ func (s Shard) Of(id queue.ReplicaID) Replica {
 		}
 	}
 	return Replica{ID: id}
-}
-
-// AtMost returns the shard with a limit on the fitness of one replica.
-func (s Shard) AtMost(id queue.ReplicaID, limit Fitness) Shard {
-	s.Replicas = slices.Clone(s.Replicas)
-	for i, r := range s.Replicas {
-		if r.ID == id {
-			s.Replicas[i].Fitness = min(r.Fitness, limit)
-		}
-	}
-	return s
 }
 
 // best returns the fittest of the settled replicas that serve and pass.

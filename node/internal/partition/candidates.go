@@ -38,6 +38,7 @@ func (c *candidates) now() assign.Shard {
 			r.Last, r.Known = r.Applied, true
 		} else {
 			r.Last, r.Applied, r.Known = c.raft.Voter(r.ID)
+			r.Starved = c.raft.Starved(f)
 			r.Ends = c.fleet.Ended(f.Host) || c.stops != nil && c.stops(f.Host)
 		}
 		s.Replicas = append(s.Replicas, r)

@@ -98,7 +98,7 @@ func TestDoubtEndsWaitingCalls(t *testing.T) {
 	require.Equal(t, detour, ended(waiting), "another host can serve at once")
 }
 
-func TestHomeIsStarvedBySeveralLateReads(t *testing.T) {
+func TestHomeIsStarvedByReadsThatGiveNoLease(t *testing.T) {
 	var w leaseWatch
 	now := time.Now()
 	read := func(pause, took time.Duration, ok bool) bool {
@@ -111,9 +111,7 @@ func TestHomeIsStarvedBySeveralLateReads(t *testing.T) {
 	require.False(t, read(time.Minute, time.Second, false), "one late read now and then")
 	require.False(t, read(0, time.Millisecond, true))
 	require.False(t, read(0, time.Second, true), "a lease in between")
-	require.False(t, read(0, time.Millisecond, false))
-	require.True(t, read(0, time.Second, false))
-	require.False(t, w.starved(now.Add(starvedAfter)), "nobody asks any more")
-	w.reset()
-	require.False(t, w.starved(now))
+	require.True(t, read(time.Second, time.Millisecond, false))
+	require.False(t, w.starved(now.Add(starvedFor)), "nobody asks any more")
+	require.False(t, read(0, time.Millisecond, true))
 }

@@ -53,7 +53,7 @@ func (p *Partition) housekeep(ctx context.Context) {
 			if p.level.isReadOnly(p.boot()) {
 				p.probe()
 				next = tick
-			} else if p.doubt.open() {
+			} else if p.doubt.open() || p.leases.starved(time.Now()) {
 				next = tick
 			} else if p.asleep(p.shard) {
 				next = housekeepAsleep
@@ -116,16 +116,9 @@ func (k *housekeeper) untilFiring(pause time.Duration) time.Duration {
 func (k *housekeeper) lookAtHomes(ctx context.Context, now time.Time) assign.Shard {
 	replicas := k.candidates.now()
 	leader, host, _, _ := k.raft.Leader()
-	refusal := k.fleet.Unconfirmed(k.shard)
-	k.doubt.look(now, refusal, replicas, Replica{leader, host}, k.fleet)
+	k.doubt.look(now, k.fleet.Unconfirmed(k.shard), replicas, Replica{leader, host}, k.fleet)
+	k.raft.SetStarved(k.leases.starved(now))
 	k.readGroups()
-	// No other home would do better without a quorum, or in place of the leader.
-	if refusal != nil || leader == k.self {
-		k.leases.reset()
-	}
-	if k.leases.starved(now) {
-		replicas = replicas.AtMost(k.self, assign.Sick)
-	}
 	k.balancer.releaseHomes(ctx, now, replicas, k.known)
 	return replicas
 }

@@ -35,6 +35,9 @@ type raft interface {
 	// Voter returns the last entry and the applied index that a full replica's host has reported of it last; false if
 	// it has not started, has no vote, or was not reported.
 	Voter(to queue.ReplicaID) (last, applied queue.Index, ok bool)
+	// SetStarved tells the leader whether the homes here get no lease, and Starved is what another replica has told.
+	SetStarved(starved bool)
+	Starved(r Replica) bool
 	// Lags says whether another full replica is quarantined or behind the soft gap.
 	Lags(r Replica) bool
 }
@@ -117,6 +120,13 @@ func (r hostRaft) Voter(to queue.ReplicaID) (last, applied queue.Index, ok bool)
 	}
 	report, ok := r.h.Peers().Reported(c.HostID, r.shard)
 	return queue.Index(report.LastIndex), queue.Index(report.Applied), ok && report.Replica == uint64(to)
+}
+
+func (r hostRaft) SetStarved(starved bool) { r.h.SetStarved(r.shard, starved) }
+
+func (r hostRaft) Starved(f Replica) bool {
+	report, _ := r.h.Peers().Reported(f.Host, r.shard)
+	return report.Starved
 }
 
 // reportsAge is how old what a host has told of its log may be: the interval of the reports, and their way.
