@@ -101,7 +101,15 @@ func (n *Node) Fleet() api.Fleet {
 		f.Hosts = append(f.Hosts, n.member.HostInfo(h))
 	}
 	for _, l := range n.raft.CutLinks() {
-		f.CutLinks = append(f.CutLinks, api.CutLink{From: l.From, To: l.To, Raft: l.Port == host.RaftPort})
+		cut := api.CutLink{From: l.From, To: l.To, Raft: l.Port == host.RaftPort}
+		if !cut.Raft {
+			cut.Relay = n.raft.Relay(l.From, l.To)
+		}
+		f.CutLinks = append(f.CutLinks, cut)
 	}
+	for _, l := range n.raft.SlowLinks() {
+		f.SlowLinks = append(f.SlowLinks, api.SlowLink{A: l.From, B: l.To})
+	}
+	f.Unjoined = v.Unjoined()
 	return f
 }

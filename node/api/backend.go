@@ -318,6 +318,9 @@ type Fleet struct {
 	Hosts          []HostInfo
 	CutLinks       []CutLink
 	OpenFiles      OpenFiles
+	SlowLinks      []SlowLink
+	// Unjoined are the hosts with which the fleet was formed, and which are not in Hosts yet.
+	Unjoined []uint64
 }
 
 // OpenFiles is a host's limit of open files and its use; see tierqv1.OpenFiles.
@@ -342,12 +345,15 @@ type HostInfo struct {
 	// ColdBehind counts the host's cold replicas that wait to catch up. The number may rise while ColdComparing is set.
 	ColdBehind    int
 	ColdComparing bool
+	Health        Health
 }
 
 // CutLink says that nothing of one host arrives at a port of another one, although both are alive.
 type CutLink struct {
 	From, To uint64
 	Raft     bool // else the peer port
+	// Relay is the third host that carries the calls to the peer port; 0 if there is none.
+	Relay uint64
 }
 
 // ReplicaDigest is a full replica's digest at an applied index.

@@ -77,6 +77,8 @@ type HostDetail struct {
 	// Clock is ahead of the answering host's, if ClockKnown; with ClockRefused the host itself does not take it up.
 	Clock                    time.Duration
 	ClockKnown, ClockRefused bool
+	// Retired counts those of Replicas that no partition uses any more, and whose data the host has yet to remove.
+	Retired int
 }
 
 // ReplicaMove is a replica that is being replaced, is to be, or cannot be. Queue is empty for the catalog.
@@ -135,6 +137,7 @@ func (l HostList) Proto() *tierqv1.ListHostsResponse {
 			Domain: h.Domain, Api: h.API, Peer: h.Peer, Raft: h.Raft,
 			ClockOffsetMs: h.Clock.Milliseconds(), ClockKnown: h.ClockKnown, ClockRefused: h.ClockRefused,
 			ColdBehind: uint32(h.ColdBehind), ColdComparing: h.ColdComparing,
+			Health: h.Health.State, HealthCause: h.Health.Cause, RetiredReplicas: uint32(h.Retired),
 		})
 	}
 	return out

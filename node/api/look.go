@@ -29,13 +29,16 @@ const lookRetry = 200
 // may only be slow, and a refusal would cost more than the wait.
 func (f Fleet) mayLook(host uint64) error {
 	i := slices.IndexFunc(f.Hosts, func(h HostInfo) bool { return h.ID == host })
+	if i < 0 {
+		return nil
+	}
+	state := f.Hosts[i].Health.State
+	heardByOthers := state != "" && state != tierqv1.HealthGone
 	var e *code.Error
 	switch {
-	case i < 0:
-		return nil
-	case !f.Hosts[i].Alive:
+	case !f.Hosts[i].Alive && !heardByOthers:
 		e = code.New(code.Unavailable, "host %d is silent: start it, or see its log", host)
-	case slices.Contains(f.CutLinks, CutLink{From: f.Self, To: host}):
+	case !f.Hosts[i].Alive || slices.Contains(f.CutLinks, CutLink{From: f.Self, To: host, Relay: 0}):
 		e = code.New(code.Unavailable, "host %d does not reach the peer port of host %d: ask host %[2]d itself, "+
 			"and run `tierq doctor`", f.Self, host)
 		e.LeaderHost, e.LeaderAPI, e.HomeHost, e.HomeAPI = host, f.Hosts[i].API, host, f.Hosts[i].API

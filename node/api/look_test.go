@@ -19,6 +19,12 @@ func TestLooksAskNoSilentHost(t *testing.T) {
 	require.ErrorContains(t, f.mayLook(3), "peer port of host 3")
 	require.Equal(t, "c:1", code.Of(f.mayLook(3)).HomeAPI, "the client can go there itself")
 	require.NoError(t, f.mayLook(4), "the way to its peer port is open")
+	f.CutLinks[0].Relay = 4
+	require.NoError(t, f.mayLook(3), "host 4 relays the call")
+	f.Hosts[0].Health.State = tierqv1.HealthGone
+	require.ErrorContains(t, f.mayLook(2), "host 2 is silent")
+	f.Hosts[0].Health.State = tierqv1.HealthHealthy
+	require.ErrorContains(t, f.mayLook(2), "peer port of host 2", "another host hears it")
 	require.True(t, isLook(&tierqv1.ShardDigestRequest{}))
 	require.False(t, isLook(&tierqv1.PublishRequest{}))
 }

@@ -28,7 +28,7 @@ func (s statusService) FleetStatus(ctx context.Context, _ *connect.Request[tierq
 func (f Fleet) Proto() *tierqv1.FleetStatusResponse {
 	out := &tierqv1.FleetStatusResponse{
 		FleetId: f.ID, Host: f.Self, Version: f.Version, UptimeMs: uint64(f.Uptime.Milliseconds()), CatalogVersion: f.CatalogVersion,
-		CatalogLeaderHost: f.CatalogLeader, CatalogLeaderEpoch: f.CatalogTerm,
+		CatalogLeaderHost: f.CatalogLeader, CatalogLeaderEpoch: f.CatalogTerm, UnjoinedHosts: f.Unjoined,
 		OpenFiles: &tierqv1.OpenFiles{
 			Limit: uint64(f.OpenFiles.Limit), Advised: uint64(f.OpenFiles.Advised),
 			Connections: uint64(f.OpenFiles.Connections), MaxConnections: uint64(f.OpenFiles.MaxConnections),
@@ -43,6 +43,7 @@ func (f Fleet) Proto() *tierqv1.FleetStatusResponse {
 			SilentMs:   uint64(min(h.Silent, f.Uptime).Milliseconds()),
 			ColdBehind: uint32(h.ColdBehind), ColdComparing: h.ColdComparing,
 		})
+		f.addHealth(out.Hosts[len(out.Hosts)-1], h.Health)
 	}
 	return out
 }

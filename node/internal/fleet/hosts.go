@@ -35,10 +35,11 @@ func (hs *Hosts) HostsIn(v *catalog.View) api.HostList {
 		RepairAfter: hs.raft.RepairAfter(), PartitionsChanging: uint32(v.CountNeeding(catalog.NeedLayout)),
 	}
 	out.NewReplicas, out.NewWitnesses = Layout(v, hs.raft.DownHosts())
+	inUse := v.Load()
 	for _, h := range v.Hosts() {
 		offset, refused, known := hs.ClockOf(h.ID)
 		out.Hosts = append(out.Hosts, api.HostDetail{
-			Clock: offset, ClockKnown: known, ClockRefused: refused,
+			Clock: offset, ClockKnown: known, ClockRefused: refused, Retired: v.Left(h.ID) - inUse[h.ID],
 			HostInfo: hs.HostInfo(h),
 			State:    v.HostState(h.ID).String(), Raft: h.RaftAddr, Replicas: v.Left(h.ID), Leaders: leads[h.ID],
 		})

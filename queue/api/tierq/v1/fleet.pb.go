@@ -257,8 +257,12 @@ type FleetHost struct {
 	// As in Host.
 	ColdBehind    uint32 `protobuf:"varint,14,opt,name=cold_behind,json=coldBehind,proto3" json:"cold_behind,omitempty"`
 	ColdComparing bool   `protobuf:"varint,15,opt,name=cold_comparing,json=coldComparing,proto3" json:"cold_comparing,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Health        string `protobuf:"bytes,16,opt,name=health,proto3" json:"health,omitempty"`
+	HealthCause   string `protobuf:"bytes,17,opt,name=health_cause,json=healthCause,proto3" json:"health_cause,omitempty"`
+	// Those of replicas that no partition uses any more. The host removes their data when it runs.
+	RetiredReplicas uint32 `protobuf:"varint,18,opt,name=retired_replicas,json=retiredReplicas,proto3" json:"retired_replicas,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *FleetHost) Reset() {
@@ -394,6 +398,27 @@ func (x *FleetHost) GetColdComparing() bool {
 		return x.ColdComparing
 	}
 	return false
+}
+
+func (x *FleetHost) GetHealth() string {
+	if x != nil {
+		return x.Health
+	}
+	return ""
+}
+
+func (x *FleetHost) GetHealthCause() string {
+	if x != nil {
+		return x.HealthCause
+	}
+	return ""
+}
+
+func (x *FleetHost) GetRetiredReplicas() uint32 {
+	if x != nil {
+		return x.RetiredReplicas
+	}
+	return 0
 }
 
 // ReplicaMove is a replica that is being replaced by another one, is to be, or cannot be.
@@ -1609,7 +1634,7 @@ const file_tierq_v1_fleet_proto_rawDesc = "" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x13\n" +
 	"\x05in_ms\x18\x03 \x01(\x04R\x04inMs\x12\x1a\n" +
 	"\breplicas\x18\x04 \x01(\rR\breplicas\x12\x16\n" +
-	"\x06reason\x18\x05 \x01(\tR\x06reason\"\x99\x03\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\"\xff\x03\n" +
 	"\tFleetHost\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x14\n" +
@@ -1628,7 +1653,10 @@ const file_tierq_v1_fleet_proto_rawDesc = "" +
 	"\rclock_refused\x18\r \x01(\bR\fclockRefused\x12\x1f\n" +
 	"\vcold_behind\x18\x0e \x01(\rR\n" +
 	"coldBehind\x12%\n" +
-	"\x0ecold_comparing\x18\x0f \x01(\bR\rcoldComparing\"\xfd\x01\n" +
+	"\x0ecold_comparing\x18\x0f \x01(\bR\rcoldComparing\x12\x16\n" +
+	"\x06health\x18\x10 \x01(\tR\x06health\x12!\n" +
+	"\fhealth_cause\x18\x11 \x01(\tR\vhealthCause\x12)\n" +
+	"\x10retired_replicas\x18\x12 \x01(\rR\x0fretiredReplicas\"\xfd\x01\n" +
 	"\vReplicaMove\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1c\n" +

@@ -6715,6 +6715,19 @@ type Host struct {
 	ColdBehind uint32 `protobuf:"varint,12,opt,name=cold_behind,json=coldBehind,proto3" json:"cold_behind,omitempty"`
 	// The host is alive, and still compares its cold replicas with the others, so cold_behind may rise.
 	ColdComparing bool `protobuf:"varint,13,opt,name=cold_comparing,json=coldComparing,proto3" json:"cold_comparing,omitempty"`
+	// What the fleet holds of the host, from the reports of all hosts: healthy, slow, stalled, cut-off or gone. A host
+	// that only other hosts hear is not alive, and not gone. Empty if the host that answers has an older version.
+	Health string `protobuf:"bytes,14,opt,name=health,proto3" json:"health,omitempty"`
+	// The part that makes the host slow, stalled or cut off: disk, engine or links.
+	HealthCause string `protobuf:"bytes,15,opt,name=health_cause,json=healthCause,proto3" json:"health_cause,omitempty"`
+	// How long a stalled host has stood still, or how long a write or a round trip of a slow host takes.
+	HealthDelayMs uint64 `protobuf:"varint,16,opt,name=health_delay_ms,json=healthDelayMs,proto3" json:"health_delay_ms,omitempty"`
+	// The host is healthy, but was sick a short time ago. Its leaders and homes have not returned yet.
+	Recovering bool `protobuf:"varint,17,opt,name=recovering,proto3" json:"recovering,omitempty"`
+	// The hosts whose calls reach this host's peer port through a third host. They are in peer_cut_from too.
+	PeerRelays []*PeerRelay `protobuf:"bytes,18,rep,name=peer_relays,json=peerRelays,proto3" json:"peer_relays,omitempty"`
+	// The hosts whose Raft link with this host has a round trip that is too long for a commit.
+	RaftSlowWith  []uint64 `protobuf:"varint,19,rep,packed,name=raft_slow_with,json=raftSlowWith,proto3" json:"raft_slow_with,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6840,6 +6853,101 @@ func (x *Host) GetColdComparing() bool {
 	return false
 }
 
+func (x *Host) GetHealth() string {
+	if x != nil {
+		return x.Health
+	}
+	return ""
+}
+
+func (x *Host) GetHealthCause() string {
+	if x != nil {
+		return x.HealthCause
+	}
+	return ""
+}
+
+func (x *Host) GetHealthDelayMs() uint64 {
+	if x != nil {
+		return x.HealthDelayMs
+	}
+	return 0
+}
+
+func (x *Host) GetRecovering() bool {
+	if x != nil {
+		return x.Recovering
+	}
+	return false
+}
+
+func (x *Host) GetPeerRelays() []*PeerRelay {
+	if x != nil {
+		return x.PeerRelays
+	}
+	return nil
+}
+
+func (x *Host) GetRaftSlowWith() []uint64 {
+	if x != nil {
+		return x.RaftSlowWith
+	}
+	return nil
+}
+
+// A third host carries the calls of one host to the peer port of another. It carries no Raft messages.
+type PeerRelay struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	FromHost      uint64                 `protobuf:"varint,1,opt,name=from_host,json=fromHost,proto3" json:"from_host,omitempty"`
+	ViaHost       uint64                 `protobuf:"varint,2,opt,name=via_host,json=viaHost,proto3" json:"via_host,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PeerRelay) Reset() {
+	*x = PeerRelay{}
+	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PeerRelay) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PeerRelay) ProtoMessage() {}
+
+func (x *PeerRelay) ProtoReflect() protoreflect.Message {
+	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PeerRelay.ProtoReflect.Descriptor instead.
+func (*PeerRelay) Descriptor() ([]byte, []int) {
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{72}
+}
+
+func (x *PeerRelay) GetFromHost() uint64 {
+	if x != nil {
+		return x.FromHost
+	}
+	return 0
+}
+
+func (x *PeerRelay) GetViaHost() uint64 {
+	if x != nil {
+		return x.ViaHost
+	}
+	return 0
+}
+
 type FleetStatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -6848,7 +6956,7 @@ type FleetStatusRequest struct {
 
 func (x *FleetStatusRequest) Reset() {
 	*x = FleetStatusRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6860,7 +6968,7 @@ func (x *FleetStatusRequest) String() string {
 func (*FleetStatusRequest) ProtoMessage() {}
 
 func (x *FleetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[72]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6873,7 +6981,7 @@ func (x *FleetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetStatusRequest.ProtoReflect.Descriptor instead.
 func (*FleetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{72}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{73}
 }
 
 type FleetStatusResponse struct {
@@ -6889,14 +6997,17 @@ type FleetStatusResponse struct {
 	// Of the host that answers.
 	OpenFiles *OpenFiles `protobuf:"bytes,9,opt,name=open_files,json=openFiles,proto3" json:"open_files,omitempty"`
 	// The tenant that the call was made for; "default" if the call named an unknown one.
-	Tenant        string `protobuf:"bytes,10,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Tenant string `protobuf:"bytes,10,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The hosts with which the fleet was formed, and which have not joined it yet. They have no vote, and hosts lacks
+	// them.
+	UnjoinedHosts []uint64 `protobuf:"varint,11,rep,packed,name=unjoined_hosts,json=unjoinedHosts,proto3" json:"unjoined_hosts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FleetStatusResponse) Reset() {
 	*x = FleetStatusResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6908,7 +7019,7 @@ func (x *FleetStatusResponse) String() string {
 func (*FleetStatusResponse) ProtoMessage() {}
 
 func (x *FleetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[73]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6921,7 +7032,7 @@ func (x *FleetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FleetStatusResponse.ProtoReflect.Descriptor instead.
 func (*FleetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{73}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *FleetStatusResponse) GetFleetId() string {
@@ -6994,6 +7105,13 @@ func (x *FleetStatusResponse) GetTenant() string {
 	return ""
 }
 
+func (x *FleetStatusResponse) GetUnjoinedHosts() []uint64 {
+	if x != nil {
+		return x.UnjoinedHosts
+	}
+	return nil
+}
+
 type OpenFiles struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The process's limit of open files, and the least that is advised for it.
@@ -7008,7 +7126,7 @@ type OpenFiles struct {
 
 func (x *OpenFiles) Reset() {
 	*x = OpenFiles{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7020,7 +7138,7 @@ func (x *OpenFiles) String() string {
 func (*OpenFiles) ProtoMessage() {}
 
 func (x *OpenFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[74]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7033,7 +7151,7 @@ func (x *OpenFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenFiles.ProtoReflect.Descriptor instead.
 func (*OpenFiles) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{74}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *OpenFiles) GetLimit() uint64 {
@@ -7074,7 +7192,7 @@ type ShardDigestRequest struct {
 
 func (x *ShardDigestRequest) Reset() {
 	*x = ShardDigestRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7086,7 +7204,7 @@ func (x *ShardDigestRequest) String() string {
 func (*ShardDigestRequest) ProtoMessage() {}
 
 func (x *ShardDigestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[75]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7099,7 +7217,7 @@ func (x *ShardDigestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardDigestRequest.ProtoReflect.Descriptor instead.
 func (*ShardDigestRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{75}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ShardDigestRequest) GetQueue() string {
@@ -7130,7 +7248,7 @@ type ReplicaDigest struct {
 
 func (x *ReplicaDigest) Reset() {
 	*x = ReplicaDigest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7142,7 +7260,7 @@ func (x *ReplicaDigest) String() string {
 func (*ReplicaDigest) ProtoMessage() {}
 
 func (x *ReplicaDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[76]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7155,7 +7273,7 @@ func (x *ReplicaDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaDigest.ProtoReflect.Descriptor instead.
 func (*ReplicaDigest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{76}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ReplicaDigest) GetReplicaId() uint64 {
@@ -7203,7 +7321,7 @@ type ShardDigestResponse struct {
 
 func (x *ShardDigestResponse) Reset() {
 	*x = ShardDigestResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7215,7 +7333,7 @@ func (x *ShardDigestResponse) String() string {
 func (*ShardDigestResponse) ProtoMessage() {}
 
 func (x *ShardDigestResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[77]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7228,7 +7346,7 @@ func (x *ShardDigestResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardDigestResponse.ProtoReflect.Descriptor instead.
 func (*ShardDigestResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{77}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ShardDigestResponse) GetShard() uint64 {
@@ -7259,7 +7377,7 @@ type BenchProposeRequest struct {
 
 func (x *BenchProposeRequest) Reset() {
 	*x = BenchProposeRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7271,7 +7389,7 @@ func (x *BenchProposeRequest) String() string {
 func (*BenchProposeRequest) ProtoMessage() {}
 
 func (x *BenchProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[78]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7284,7 +7402,7 @@ func (x *BenchProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BenchProposeRequest.ProtoReflect.Descriptor instead.
 func (*BenchProposeRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{78}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *BenchProposeRequest) GetQueue() string {
@@ -7335,7 +7453,7 @@ type BenchProposeResponse struct {
 
 func (x *BenchProposeResponse) Reset() {
 	*x = BenchProposeResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7347,7 +7465,7 @@ func (x *BenchProposeResponse) String() string {
 func (*BenchProposeResponse) ProtoMessage() {}
 
 func (x *BenchProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[79]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7360,7 +7478,7 @@ func (x *BenchProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BenchProposeResponse.ProtoReflect.Descriptor instead.
 func (*BenchProposeResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{79}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *BenchProposeResponse) GetCommands() uint64 {
@@ -7415,7 +7533,7 @@ type PurgeQueueRequest struct {
 
 func (x *PurgeQueueRequest) Reset() {
 	*x = PurgeQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7427,7 +7545,7 @@ func (x *PurgeQueueRequest) String() string {
 func (*PurgeQueueRequest) ProtoMessage() {}
 
 func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[80]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7440,7 +7558,7 @@ func (x *PurgeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueRequest.ProtoReflect.Descriptor instead.
 func (*PurgeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{80}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *PurgeQueueRequest) GetQueue() string {
@@ -7492,7 +7610,7 @@ type PurgeQueueResponse struct {
 
 func (x *PurgeQueueResponse) Reset() {
 	*x = PurgeQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7504,7 +7622,7 @@ func (x *PurgeQueueResponse) String() string {
 func (*PurgeQueueResponse) ProtoMessage() {}
 
 func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[81]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7517,7 +7635,7 @@ func (x *PurgeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueueResponse.ProtoReflect.Descriptor instead.
 func (*PurgeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{81}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *PurgeQueueResponse) GetPurged() uint64 {
@@ -7555,7 +7673,7 @@ type ConfigureQueueRequest struct {
 
 func (x *ConfigureQueueRequest) Reset() {
 	*x = ConfigureQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7567,7 +7685,7 @@ func (x *ConfigureQueueRequest) String() string {
 func (*ConfigureQueueRequest) ProtoMessage() {}
 
 func (x *ConfigureQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[82]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7580,7 +7698,7 @@ func (x *ConfigureQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureQueueRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{82}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ConfigureQueueRequest) GetQueue() string {
@@ -7615,7 +7733,7 @@ type QueueLabels struct {
 
 func (x *QueueLabels) Reset() {
 	*x = QueueLabels{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7627,7 +7745,7 @@ func (x *QueueLabels) String() string {
 func (*QueueLabels) ProtoMessage() {}
 
 func (x *QueueLabels) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[83]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7640,7 +7758,7 @@ func (x *QueueLabels) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueLabels.ProtoReflect.Descriptor instead.
 func (*QueueLabels) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{83}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *QueueLabels) GetLabels() map[string]string {
@@ -7666,7 +7784,7 @@ type ConfigureQueueResponse struct {
 
 func (x *ConfigureQueueResponse) Reset() {
 	*x = ConfigureQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7678,7 +7796,7 @@ func (x *ConfigureQueueResponse) String() string {
 func (*ConfigureQueueResponse) ProtoMessage() {}
 
 func (x *ConfigureQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[84]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7691,7 +7809,7 @@ func (x *ConfigureQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureQueueResponse.ProtoReflect.Descriptor instead.
 func (*ConfigureQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{84}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ConfigureQueueResponse) GetQueue() *Queue {
@@ -7714,7 +7832,7 @@ type GrowQueueRequest struct {
 
 func (x *GrowQueueRequest) Reset() {
 	*x = GrowQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7726,7 +7844,7 @@ func (x *GrowQueueRequest) String() string {
 func (*GrowQueueRequest) ProtoMessage() {}
 
 func (x *GrowQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[85]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7739,7 +7857,7 @@ func (x *GrowQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrowQueueRequest.ProtoReflect.Descriptor instead.
 func (*GrowQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{85}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *GrowQueueRequest) GetQueue() string {
@@ -7772,7 +7890,7 @@ type GrowQueueResponse struct {
 
 func (x *GrowQueueResponse) Reset() {
 	*x = GrowQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7784,7 +7902,7 @@ func (x *GrowQueueResponse) String() string {
 func (*GrowQueueResponse) ProtoMessage() {}
 
 func (x *GrowQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[86]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7797,7 +7915,7 @@ func (x *GrowQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrowQueueResponse.ProtoReflect.Descriptor instead.
 func (*GrowQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{86}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *GrowQueueResponse) GetQueue() *Queue {
@@ -7817,7 +7935,7 @@ type ListGrowthsRequest struct {
 
 func (x *ListGrowthsRequest) Reset() {
 	*x = ListGrowthsRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7829,7 +7947,7 @@ func (x *ListGrowthsRequest) String() string {
 func (*ListGrowthsRequest) ProtoMessage() {}
 
 func (x *ListGrowthsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[87]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7842,7 +7960,7 @@ func (x *ListGrowthsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGrowthsRequest.ProtoReflect.Descriptor instead.
 func (*ListGrowthsRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{87}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ListGrowthsRequest) GetQueue() string {
@@ -7861,7 +7979,7 @@ type ListGrowthsResponse struct {
 
 func (x *ListGrowthsResponse) Reset() {
 	*x = ListGrowthsResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7873,7 +7991,7 @@ func (x *ListGrowthsResponse) String() string {
 func (*ListGrowthsResponse) ProtoMessage() {}
 
 func (x *ListGrowthsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[88]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7886,7 +8004,7 @@ func (x *ListGrowthsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListGrowthsResponse.ProtoReflect.Descriptor instead.
 func (*ListGrowthsResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{88}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ListGrowthsResponse) GetGrowths() []*Growth {
@@ -7921,7 +8039,7 @@ type Growth struct {
 
 func (x *Growth) Reset() {
 	*x = Growth{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7933,7 +8051,7 @@ func (x *Growth) String() string {
 func (*Growth) ProtoMessage() {}
 
 func (x *Growth) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[89]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7946,7 +8064,7 @@ func (x *Growth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Growth.ProtoReflect.Descriptor instead.
 func (*Growth) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{89}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Growth) GetQueue() string {
@@ -8028,7 +8146,7 @@ type PauseQueueRequest struct {
 
 func (x *PauseQueueRequest) Reset() {
 	*x = PauseQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8040,7 +8158,7 @@ func (x *PauseQueueRequest) String() string {
 func (*PauseQueueRequest) ProtoMessage() {}
 
 func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[90]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8053,7 +8171,7 @@ func (x *PauseQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueRequest.ProtoReflect.Descriptor instead.
 func (*PauseQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{90}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *PauseQueueRequest) GetQueue() string {
@@ -8072,7 +8190,7 @@ type PauseQueueResponse struct {
 
 func (x *PauseQueueResponse) Reset() {
 	*x = PauseQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8084,7 +8202,7 @@ func (x *PauseQueueResponse) String() string {
 func (*PauseQueueResponse) ProtoMessage() {}
 
 func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[91]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8097,7 +8215,7 @@ func (x *PauseQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueueResponse.ProtoReflect.Descriptor instead.
 func (*PauseQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{91}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *PauseQueueResponse) GetQueue() *Queue {
@@ -8116,7 +8234,7 @@ type ResumeQueueRequest struct {
 
 func (x *ResumeQueueRequest) Reset() {
 	*x = ResumeQueueRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8128,7 +8246,7 @@ func (x *ResumeQueueRequest) String() string {
 func (*ResumeQueueRequest) ProtoMessage() {}
 
 func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[92]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8141,7 +8259,7 @@ func (x *ResumeQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueRequest.ProtoReflect.Descriptor instead.
 func (*ResumeQueueRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{92}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ResumeQueueRequest) GetQueue() string {
@@ -8160,7 +8278,7 @@ type ResumeQueueResponse struct {
 
 func (x *ResumeQueueResponse) Reset() {
 	*x = ResumeQueueResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8172,7 +8290,7 @@ func (x *ResumeQueueResponse) String() string {
 func (*ResumeQueueResponse) ProtoMessage() {}
 
 func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[93]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8185,7 +8303,7 @@ func (x *ResumeQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueueResponse.ProtoReflect.Descriptor instead.
 func (*ResumeQueueResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{93}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ResumeQueueResponse) GetQueue() *Queue {
@@ -8212,7 +8330,7 @@ type ConfigureGroupRequest struct {
 
 func (x *ConfigureGroupRequest) Reset() {
 	*x = ConfigureGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8224,7 +8342,7 @@ func (x *ConfigureGroupRequest) String() string {
 func (*ConfigureGroupRequest) ProtoMessage() {}
 
 func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[94]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8237,7 +8355,7 @@ func (x *ConfigureGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{94}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ConfigureGroupRequest) GetQueue() string {
@@ -8284,7 +8402,7 @@ type ConfigureGroupResponse struct {
 
 func (x *ConfigureGroupResponse) Reset() {
 	*x = ConfigureGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8296,7 +8414,7 @@ func (x *ConfigureGroupResponse) String() string {
 func (*ConfigureGroupResponse) ProtoMessage() {}
 
 func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[95]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8309,7 +8427,7 @@ func (x *ConfigureGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureGroupResponse.ProtoReflect.Descriptor instead.
 func (*ConfigureGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{95}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ConfigureGroupResponse) GetGroup() *Group {
@@ -8331,7 +8449,7 @@ type PauseGroupRequest struct {
 
 func (x *PauseGroupRequest) Reset() {
 	*x = PauseGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8343,7 +8461,7 @@ func (x *PauseGroupRequest) String() string {
 func (*PauseGroupRequest) ProtoMessage() {}
 
 func (x *PauseGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[96]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8356,7 +8474,7 @@ func (x *PauseGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseGroupRequest.ProtoReflect.Descriptor instead.
 func (*PauseGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{96}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *PauseGroupRequest) GetQueue() string {
@@ -8389,7 +8507,7 @@ type PauseGroupResponse struct {
 
 func (x *PauseGroupResponse) Reset() {
 	*x = PauseGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8401,7 +8519,7 @@ func (x *PauseGroupResponse) String() string {
 func (*PauseGroupResponse) ProtoMessage() {}
 
 func (x *PauseGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[97]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8414,7 +8532,7 @@ func (x *PauseGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseGroupResponse.ProtoReflect.Descriptor instead.
 func (*PauseGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{97}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *PauseGroupResponse) GetGroup() *Group {
@@ -8436,7 +8554,7 @@ type ResumeGroupRequest struct {
 
 func (x *ResumeGroupRequest) Reset() {
 	*x = ResumeGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8448,7 +8566,7 @@ func (x *ResumeGroupRequest) String() string {
 func (*ResumeGroupRequest) ProtoMessage() {}
 
 func (x *ResumeGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[98]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8461,7 +8579,7 @@ func (x *ResumeGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeGroupRequest.ProtoReflect.Descriptor instead.
 func (*ResumeGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{98}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ResumeGroupRequest) GetQueue() string {
@@ -8494,7 +8612,7 @@ type ResumeGroupResponse struct {
 
 func (x *ResumeGroupResponse) Reset() {
 	*x = ResumeGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8506,7 +8624,7 @@ func (x *ResumeGroupResponse) String() string {
 func (*ResumeGroupResponse) ProtoMessage() {}
 
 func (x *ResumeGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[99]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8519,7 +8637,7 @@ func (x *ResumeGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeGroupResponse.ProtoReflect.Descriptor instead.
 func (*ResumeGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{99}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ResumeGroupResponse) GetGroup() *Group {
@@ -8543,7 +8661,7 @@ type ListConsumersRequest struct {
 
 func (x *ListConsumersRequest) Reset() {
 	*x = ListConsumersRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8555,7 +8673,7 @@ func (x *ListConsumersRequest) String() string {
 func (*ListConsumersRequest) ProtoMessage() {}
 
 func (x *ListConsumersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[100]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8568,7 +8686,7 @@ func (x *ListConsumersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConsumersRequest.ProtoReflect.Descriptor instead.
 func (*ListConsumersRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{100}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ListConsumersRequest) GetQueue() string {
@@ -8613,7 +8731,7 @@ type HeldMessage struct {
 
 func (x *HeldMessage) Reset() {
 	*x = HeldMessage{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8625,7 +8743,7 @@ func (x *HeldMessage) String() string {
 func (*HeldMessage) ProtoMessage() {}
 
 func (x *HeldMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[101]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8638,7 +8756,7 @@ func (x *HeldMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldMessage.ProtoReflect.Descriptor instead.
 func (*HeldMessage) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{101}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *HeldMessage) GetAddress() uint64 {
@@ -8690,7 +8808,7 @@ type Consumer struct {
 
 func (x *Consumer) Reset() {
 	*x = Consumer{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8702,7 +8820,7 @@ func (x *Consumer) String() string {
 func (*Consumer) ProtoMessage() {}
 
 func (x *Consumer) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[102]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8715,7 +8833,7 @@ func (x *Consumer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consumer.ProtoReflect.Descriptor instead.
 func (*Consumer) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{102}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Consumer) GetName() string {
@@ -8761,7 +8879,7 @@ type ListConsumersResponse struct {
 
 func (x *ListConsumersResponse) Reset() {
 	*x = ListConsumersResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8773,7 +8891,7 @@ func (x *ListConsumersResponse) String() string {
 func (*ListConsumersResponse) ProtoMessage() {}
 
 func (x *ListConsumersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[103]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8786,7 +8904,7 @@ func (x *ListConsumersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListConsumersResponse.ProtoReflect.Descriptor instead.
 func (*ListConsumersResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{103}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ListConsumersResponse) GetConsumers() []*Consumer {
@@ -8853,7 +8971,7 @@ type ExplainGroupRequest struct {
 
 func (x *ExplainGroupRequest) Reset() {
 	*x = ExplainGroupRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8865,7 +8983,7 @@ func (x *ExplainGroupRequest) String() string {
 func (*ExplainGroupRequest) ProtoMessage() {}
 
 func (x *ExplainGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[104]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8878,7 +8996,7 @@ func (x *ExplainGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainGroupRequest.ProtoReflect.Descriptor instead.
 func (*ExplainGroupRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{104}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ExplainGroupRequest) GetQueue() string {
@@ -8967,7 +9085,7 @@ type ExplainGroupResponse struct {
 
 func (x *ExplainGroupResponse) Reset() {
 	*x = ExplainGroupResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8979,7 +9097,7 @@ func (x *ExplainGroupResponse) String() string {
 func (*ExplainGroupResponse) ProtoMessage() {}
 
 func (x *ExplainGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[105]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8992,7 +9110,7 @@ func (x *ExplainGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainGroupResponse.ProtoReflect.Descriptor instead.
 func (*ExplainGroupResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{105}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ExplainGroupResponse) GetVerdict() string {
@@ -9196,7 +9314,7 @@ type DelayedPosition struct {
 
 func (x *DelayedPosition) Reset() {
 	*x = DelayedPosition{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9208,7 +9326,7 @@ func (x *DelayedPosition) String() string {
 func (*DelayedPosition) ProtoMessage() {}
 
 func (x *DelayedPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[106]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9221,7 +9339,7 @@ func (x *DelayedPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DelayedPosition.ProtoReflect.Descriptor instead.
 func (*DelayedPosition) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{106}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *DelayedPosition) GetVisibleUnixMs() uint64 {
@@ -9264,7 +9382,7 @@ type DelayedMessage struct {
 
 func (x *DelayedMessage) Reset() {
 	*x = DelayedMessage{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9276,7 +9394,7 @@ func (x *DelayedMessage) String() string {
 func (*DelayedMessage) ProtoMessage() {}
 
 func (x *DelayedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[107]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9289,7 +9407,7 @@ func (x *DelayedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DelayedMessage.ProtoReflect.Descriptor instead.
 func (*DelayedMessage) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{107}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *DelayedMessage) GetAddress() uint64 {
@@ -9373,7 +9491,7 @@ type ListDelayedRequest struct {
 
 func (x *ListDelayedRequest) Reset() {
 	*x = ListDelayedRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9385,7 +9503,7 @@ func (x *ListDelayedRequest) String() string {
 func (*ListDelayedRequest) ProtoMessage() {}
 
 func (x *ListDelayedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[108]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9398,7 +9516,7 @@ func (x *ListDelayedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDelayedRequest.ProtoReflect.Descriptor instead.
 func (*ListDelayedRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{108}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ListDelayedRequest) GetQueue() string {
@@ -9458,7 +9576,7 @@ type ListDelayedResponse struct {
 
 func (x *ListDelayedResponse) Reset() {
 	*x = ListDelayedResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9470,7 +9588,7 @@ func (x *ListDelayedResponse) String() string {
 func (*ListDelayedResponse) ProtoMessage() {}
 
 func (x *ListDelayedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[109]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9483,7 +9601,7 @@ func (x *ListDelayedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDelayedResponse.ProtoReflect.Descriptor instead.
 func (*ListDelayedResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{109}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ListDelayedResponse) GetMessages() []*DelayedMessage {
@@ -9528,7 +9646,7 @@ type CancelDelayedRequest struct {
 
 func (x *CancelDelayedRequest) Reset() {
 	*x = CancelDelayedRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9540,7 +9658,7 @@ func (x *CancelDelayedRequest) String() string {
 func (*CancelDelayedRequest) ProtoMessage() {}
 
 func (x *CancelDelayedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[110]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9553,7 +9671,7 @@ func (x *CancelDelayedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelDelayedRequest.ProtoReflect.Descriptor instead.
 func (*CancelDelayedRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{110}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *CancelDelayedRequest) GetQueue() string {
@@ -9599,7 +9717,7 @@ type RescheduleDelayedRequest struct {
 
 func (x *RescheduleDelayedRequest) Reset() {
 	*x = RescheduleDelayedRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9611,7 +9729,7 @@ func (x *RescheduleDelayedRequest) String() string {
 func (*RescheduleDelayedRequest) ProtoMessage() {}
 
 func (x *RescheduleDelayedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[111]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9624,7 +9742,7 @@ func (x *RescheduleDelayedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RescheduleDelayedRequest.ProtoReflect.Descriptor instead.
 func (*RescheduleDelayedRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{111}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *RescheduleDelayedRequest) GetQueue() string {
@@ -9673,7 +9791,7 @@ type ChangeDelayedResponse struct {
 
 func (x *ChangeDelayedResponse) Reset() {
 	*x = ChangeDelayedResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[112]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9685,7 +9803,7 @@ func (x *ChangeDelayedResponse) String() string {
 func (*ChangeDelayedResponse) ProtoMessage() {}
 
 func (x *ChangeDelayedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[112]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9698,7 +9816,7 @@ func (x *ChangeDelayedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDelayedResponse.ProtoReflect.Descriptor instead.
 func (*ChangeDelayedResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{112}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ChangeDelayedResponse) GetAddress() uint64 {
@@ -9738,7 +9856,7 @@ type BrowseRequest struct {
 
 func (x *BrowseRequest) Reset() {
 	*x = BrowseRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[113]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9750,7 +9868,7 @@ func (x *BrowseRequest) String() string {
 func (*BrowseRequest) ProtoMessage() {}
 
 func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[113]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9763,7 +9881,7 @@ func (x *BrowseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseRequest.ProtoReflect.Descriptor instead.
 func (*BrowseRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{113}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *BrowseRequest) GetQueue() string {
@@ -9847,7 +9965,7 @@ type BrowsedMessage struct {
 
 func (x *BrowsedMessage) Reset() {
 	*x = BrowsedMessage{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[114]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9859,7 +9977,7 @@ func (x *BrowsedMessage) String() string {
 func (*BrowsedMessage) ProtoMessage() {}
 
 func (x *BrowsedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[114]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9872,7 +9990,7 @@ func (x *BrowsedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowsedMessage.ProtoReflect.Descriptor instead.
 func (*BrowsedMessage) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{114}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *BrowsedMessage) GetAddress() uint64 {
@@ -9981,7 +10099,7 @@ type BrowseResponse struct {
 
 func (x *BrowseResponse) Reset() {
 	*x = BrowseResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[115]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9993,7 +10111,7 @@ func (x *BrowseResponse) String() string {
 func (*BrowseResponse) ProtoMessage() {}
 
 func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[115]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10006,7 +10124,7 @@ func (x *BrowseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrowseResponse.ProtoReflect.Descriptor instead.
 func (*BrowseResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{115}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *BrowseResponse) GetMessages() []*BrowsedMessage {
@@ -10048,7 +10166,7 @@ type FilterCount struct {
 
 func (x *FilterCount) Reset() {
 	*x = FilterCount{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[116]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10060,7 +10178,7 @@ func (x *FilterCount) String() string {
 func (*FilterCount) ProtoMessage() {}
 
 func (x *FilterCount) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[116]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10073,7 +10191,7 @@ func (x *FilterCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilterCount.ProtoReflect.Descriptor instead.
 func (*FilterCount) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{116}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *FilterCount) GetCompared() uint64 {
@@ -10103,7 +10221,7 @@ type LookupPublishRequest struct {
 
 func (x *LookupPublishRequest) Reset() {
 	*x = LookupPublishRequest{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[117]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10115,7 +10233,7 @@ func (x *LookupPublishRequest) String() string {
 func (*LookupPublishRequest) ProtoMessage() {}
 
 func (x *LookupPublishRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[117]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10128,7 +10246,7 @@ func (x *LookupPublishRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookupPublishRequest.ProtoReflect.Descriptor instead.
 func (*LookupPublishRequest) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{117}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *LookupPublishRequest) GetQueue() string {
@@ -10177,7 +10295,7 @@ type LookupPublishResponse struct {
 
 func (x *LookupPublishResponse) Reset() {
 	*x = LookupPublishResponse{}
-	mi := &file_tierq_v1_tierq_proto_msgTypes[118]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10189,7 +10307,7 @@ func (x *LookupPublishResponse) String() string {
 func (*LookupPublishResponse) ProtoMessage() {}
 
 func (x *LookupPublishResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tierq_v1_tierq_proto_msgTypes[118]
+	mi := &file_tierq_v1_tierq_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10202,7 +10320,7 @@ func (x *LookupPublishResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookupPublishResponse.ProtoReflect.Descriptor instead.
 func (*LookupPublishResponse) Descriptor() ([]byte, []int) {
-	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{118}
+	return file_tierq_v1_tierq_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *LookupPublishResponse) GetOutcome() string {
@@ -10879,7 +10997,7 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\x06purged\x18\x01 \x01(\x04R\x06purged\x12!\n" +
 	"\fnext_address\x18\x02 \x01(\x04R\vnextAddress\x12\x18\n" +
 	"\amatched\x18\x03 \x01(\x04R\amatched\x12%\n" +
-	"\x0enext_partition\x18\x04 \x01(\rR\rnextPartition\"\xee\x02\n" +
+	"\x0enext_partition\x18\x04 \x01(\rR\rnextPartition\"\xcd\x04\n" +
 	"\x04Host\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x10\n" +
@@ -10895,8 +11013,20 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\arefused\x18\v \x01(\bR\arefused\x12\x1f\n" +
 	"\vcold_behind\x18\f \x01(\rR\n" +
 	"coldBehind\x12%\n" +
-	"\x0ecold_comparing\x18\r \x01(\bR\rcoldComparing\"\x14\n" +
-	"\x12FleetStatusRequest\"\xf8\x02\n" +
+	"\x0ecold_comparing\x18\r \x01(\bR\rcoldComparing\x12\x16\n" +
+	"\x06health\x18\x0e \x01(\tR\x06health\x12!\n" +
+	"\fhealth_cause\x18\x0f \x01(\tR\vhealthCause\x12&\n" +
+	"\x0fhealth_delay_ms\x18\x10 \x01(\x04R\rhealthDelayMs\x12\x1e\n" +
+	"\n" +
+	"recovering\x18\x11 \x01(\bR\n" +
+	"recovering\x124\n" +
+	"\vpeer_relays\x18\x12 \x03(\v2\x13.tierq.v1.PeerRelayR\n" +
+	"peerRelays\x12$\n" +
+	"\x0eraft_slow_with\x18\x13 \x03(\x04R\fraftSlowWith\"C\n" +
+	"\tPeerRelay\x12\x1b\n" +
+	"\tfrom_host\x18\x01 \x01(\x04R\bfromHost\x12\x19\n" +
+	"\bvia_host\x18\x02 \x01(\x04R\aviaHost\"\x14\n" +
+	"\x12FleetStatusRequest\"\x9f\x03\n" +
 	"\x13FleetStatusResponse\x12\x19\n" +
 	"\bfleet_id\x18\x01 \x01(\tR\afleetId\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\x04R\x04host\x12\x18\n" +
@@ -10909,7 +11039,8 @@ const file_tierq_v1_tierq_proto_rawDesc = "" +
 	"\n" +
 	"open_files\x18\t \x01(\v2\x13.tierq.v1.OpenFilesR\topenFiles\x12\x16\n" +
 	"\x06tenant\x18\n" +
-	" \x01(\tR\x06tenant\"\x86\x01\n" +
+	" \x01(\tR\x06tenant\x12%\n" +
+	"\x0eunjoined_hosts\x18\v \x03(\x04R\runjoinedHosts\"\x86\x01\n" +
 	"\tOpenFiles\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\x04R\x05limit\x12\x18\n" +
 	"\aadvised\x18\x02 \x01(\x04R\aadvised\x12 \n" +
@@ -11281,7 +11412,7 @@ func file_tierq_v1_tierq_proto_rawDescGZIP() []byte {
 }
 
 var file_tierq_v1_tierq_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_tierq_v1_tierq_proto_msgTypes = make([]protoimpl.MessageInfo, 123)
+var file_tierq_v1_tierq_proto_msgTypes = make([]protoimpl.MessageInfo, 124)
 var file_tierq_v1_tierq_proto_goTypes = []any{
 	(Effect)(0),                        // 0: tierq.v1.Effect
 	(Ordering)(0),                      // 1: tierq.v1.Ordering
@@ -11360,57 +11491,58 @@ var file_tierq_v1_tierq_proto_goTypes = []any{
 	(*PurgeDeadLettersRequest)(nil),    // 74: tierq.v1.PurgeDeadLettersRequest
 	(*PurgeDeadLettersResponse)(nil),   // 75: tierq.v1.PurgeDeadLettersResponse
 	(*Host)(nil),                       // 76: tierq.v1.Host
-	(*FleetStatusRequest)(nil),         // 77: tierq.v1.FleetStatusRequest
-	(*FleetStatusResponse)(nil),        // 78: tierq.v1.FleetStatusResponse
-	(*OpenFiles)(nil),                  // 79: tierq.v1.OpenFiles
-	(*ShardDigestRequest)(nil),         // 80: tierq.v1.ShardDigestRequest
-	(*ReplicaDigest)(nil),              // 81: tierq.v1.ReplicaDigest
-	(*ShardDigestResponse)(nil),        // 82: tierq.v1.ShardDigestResponse
-	(*BenchProposeRequest)(nil),        // 83: tierq.v1.BenchProposeRequest
-	(*BenchProposeResponse)(nil),       // 84: tierq.v1.BenchProposeResponse
-	(*PurgeQueueRequest)(nil),          // 85: tierq.v1.PurgeQueueRequest
-	(*PurgeQueueResponse)(nil),         // 86: tierq.v1.PurgeQueueResponse
-	(*ConfigureQueueRequest)(nil),      // 87: tierq.v1.ConfigureQueueRequest
-	(*QueueLabels)(nil),                // 88: tierq.v1.QueueLabels
-	(*ConfigureQueueResponse)(nil),     // 89: tierq.v1.ConfigureQueueResponse
-	(*GrowQueueRequest)(nil),           // 90: tierq.v1.GrowQueueRequest
-	(*GrowQueueResponse)(nil),          // 91: tierq.v1.GrowQueueResponse
-	(*ListGrowthsRequest)(nil),         // 92: tierq.v1.ListGrowthsRequest
-	(*ListGrowthsResponse)(nil),        // 93: tierq.v1.ListGrowthsResponse
-	(*Growth)(nil),                     // 94: tierq.v1.Growth
-	(*PauseQueueRequest)(nil),          // 95: tierq.v1.PauseQueueRequest
-	(*PauseQueueResponse)(nil),         // 96: tierq.v1.PauseQueueResponse
-	(*ResumeQueueRequest)(nil),         // 97: tierq.v1.ResumeQueueRequest
-	(*ResumeQueueResponse)(nil),        // 98: tierq.v1.ResumeQueueResponse
-	(*ConfigureGroupRequest)(nil),      // 99: tierq.v1.ConfigureGroupRequest
-	(*ConfigureGroupResponse)(nil),     // 100: tierq.v1.ConfigureGroupResponse
-	(*PauseGroupRequest)(nil),          // 101: tierq.v1.PauseGroupRequest
-	(*PauseGroupResponse)(nil),         // 102: tierq.v1.PauseGroupResponse
-	(*ResumeGroupRequest)(nil),         // 103: tierq.v1.ResumeGroupRequest
-	(*ResumeGroupResponse)(nil),        // 104: tierq.v1.ResumeGroupResponse
-	(*ListConsumersRequest)(nil),       // 105: tierq.v1.ListConsumersRequest
-	(*HeldMessage)(nil),                // 106: tierq.v1.HeldMessage
-	(*Consumer)(nil),                   // 107: tierq.v1.Consumer
-	(*ListConsumersResponse)(nil),      // 108: tierq.v1.ListConsumersResponse
-	(*ExplainGroupRequest)(nil),        // 109: tierq.v1.ExplainGroupRequest
-	(*ExplainGroupResponse)(nil),       // 110: tierq.v1.ExplainGroupResponse
-	(*DelayedPosition)(nil),            // 111: tierq.v1.DelayedPosition
-	(*DelayedMessage)(nil),             // 112: tierq.v1.DelayedMessage
-	(*ListDelayedRequest)(nil),         // 113: tierq.v1.ListDelayedRequest
-	(*ListDelayedResponse)(nil),        // 114: tierq.v1.ListDelayedResponse
-	(*CancelDelayedRequest)(nil),       // 115: tierq.v1.CancelDelayedRequest
-	(*RescheduleDelayedRequest)(nil),   // 116: tierq.v1.RescheduleDelayedRequest
-	(*ChangeDelayedResponse)(nil),      // 117: tierq.v1.ChangeDelayedResponse
-	(*BrowseRequest)(nil),              // 118: tierq.v1.BrowseRequest
-	(*BrowsedMessage)(nil),             // 119: tierq.v1.BrowsedMessage
-	(*BrowseResponse)(nil),             // 120: tierq.v1.BrowseResponse
-	(*FilterCount)(nil),                // 121: tierq.v1.FilterCount
-	(*LookupPublishRequest)(nil),       // 122: tierq.v1.LookupPublishRequest
-	(*LookupPublishResponse)(nil),      // 123: tierq.v1.LookupPublishResponse
-	nil,                                // 124: tierq.v1.CreateQueueRequest.LabelsEntry
-	nil,                                // 125: tierq.v1.Queue.LabelsEntry
-	nil,                                // 126: tierq.v1.GroupAccount.ByPriorityEntry
-	nil,                                // 127: tierq.v1.QueueLabels.LabelsEntry
+	(*PeerRelay)(nil),                  // 77: tierq.v1.PeerRelay
+	(*FleetStatusRequest)(nil),         // 78: tierq.v1.FleetStatusRequest
+	(*FleetStatusResponse)(nil),        // 79: tierq.v1.FleetStatusResponse
+	(*OpenFiles)(nil),                  // 80: tierq.v1.OpenFiles
+	(*ShardDigestRequest)(nil),         // 81: tierq.v1.ShardDigestRequest
+	(*ReplicaDigest)(nil),              // 82: tierq.v1.ReplicaDigest
+	(*ShardDigestResponse)(nil),        // 83: tierq.v1.ShardDigestResponse
+	(*BenchProposeRequest)(nil),        // 84: tierq.v1.BenchProposeRequest
+	(*BenchProposeResponse)(nil),       // 85: tierq.v1.BenchProposeResponse
+	(*PurgeQueueRequest)(nil),          // 86: tierq.v1.PurgeQueueRequest
+	(*PurgeQueueResponse)(nil),         // 87: tierq.v1.PurgeQueueResponse
+	(*ConfigureQueueRequest)(nil),      // 88: tierq.v1.ConfigureQueueRequest
+	(*QueueLabels)(nil),                // 89: tierq.v1.QueueLabels
+	(*ConfigureQueueResponse)(nil),     // 90: tierq.v1.ConfigureQueueResponse
+	(*GrowQueueRequest)(nil),           // 91: tierq.v1.GrowQueueRequest
+	(*GrowQueueResponse)(nil),          // 92: tierq.v1.GrowQueueResponse
+	(*ListGrowthsRequest)(nil),         // 93: tierq.v1.ListGrowthsRequest
+	(*ListGrowthsResponse)(nil),        // 94: tierq.v1.ListGrowthsResponse
+	(*Growth)(nil),                     // 95: tierq.v1.Growth
+	(*PauseQueueRequest)(nil),          // 96: tierq.v1.PauseQueueRequest
+	(*PauseQueueResponse)(nil),         // 97: tierq.v1.PauseQueueResponse
+	(*ResumeQueueRequest)(nil),         // 98: tierq.v1.ResumeQueueRequest
+	(*ResumeQueueResponse)(nil),        // 99: tierq.v1.ResumeQueueResponse
+	(*ConfigureGroupRequest)(nil),      // 100: tierq.v1.ConfigureGroupRequest
+	(*ConfigureGroupResponse)(nil),     // 101: tierq.v1.ConfigureGroupResponse
+	(*PauseGroupRequest)(nil),          // 102: tierq.v1.PauseGroupRequest
+	(*PauseGroupResponse)(nil),         // 103: tierq.v1.PauseGroupResponse
+	(*ResumeGroupRequest)(nil),         // 104: tierq.v1.ResumeGroupRequest
+	(*ResumeGroupResponse)(nil),        // 105: tierq.v1.ResumeGroupResponse
+	(*ListConsumersRequest)(nil),       // 106: tierq.v1.ListConsumersRequest
+	(*HeldMessage)(nil),                // 107: tierq.v1.HeldMessage
+	(*Consumer)(nil),                   // 108: tierq.v1.Consumer
+	(*ListConsumersResponse)(nil),      // 109: tierq.v1.ListConsumersResponse
+	(*ExplainGroupRequest)(nil),        // 110: tierq.v1.ExplainGroupRequest
+	(*ExplainGroupResponse)(nil),       // 111: tierq.v1.ExplainGroupResponse
+	(*DelayedPosition)(nil),            // 112: tierq.v1.DelayedPosition
+	(*DelayedMessage)(nil),             // 113: tierq.v1.DelayedMessage
+	(*ListDelayedRequest)(nil),         // 114: tierq.v1.ListDelayedRequest
+	(*ListDelayedResponse)(nil),        // 115: tierq.v1.ListDelayedResponse
+	(*CancelDelayedRequest)(nil),       // 116: tierq.v1.CancelDelayedRequest
+	(*RescheduleDelayedRequest)(nil),   // 117: tierq.v1.RescheduleDelayedRequest
+	(*ChangeDelayedResponse)(nil),      // 118: tierq.v1.ChangeDelayedResponse
+	(*BrowseRequest)(nil),              // 119: tierq.v1.BrowseRequest
+	(*BrowsedMessage)(nil),             // 120: tierq.v1.BrowsedMessage
+	(*BrowseResponse)(nil),             // 121: tierq.v1.BrowseResponse
+	(*FilterCount)(nil),                // 122: tierq.v1.FilterCount
+	(*LookupPublishRequest)(nil),       // 123: tierq.v1.LookupPublishRequest
+	(*LookupPublishResponse)(nil),      // 124: tierq.v1.LookupPublishResponse
+	nil,                                // 125: tierq.v1.CreateQueueRequest.LabelsEntry
+	nil,                                // 126: tierq.v1.Queue.LabelsEntry
+	nil,                                // 127: tierq.v1.GroupAccount.ByPriorityEntry
+	nil,                                // 128: tierq.v1.QueueLabels.LabelsEntry
 }
 var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	0,   // 0: tierq.v1.ErrorDetail.effect:type_name -> tierq.v1.Effect
@@ -11419,13 +11551,13 @@ var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	3,   // 3: tierq.v1.QueueOptions.durability:type_name -> tierq.v1.Durability
 	4,   // 4: tierq.v1.QueueOptions.mode:type_name -> tierq.v1.QueueMode
 	6,   // 5: tierq.v1.CreateQueueRequest.options:type_name -> tierq.v1.QueueOptions
-	124, // 6: tierq.v1.CreateQueueRequest.labels:type_name -> tierq.v1.CreateQueueRequest.LabelsEntry
+	125, // 6: tierq.v1.CreateQueueRequest.labels:type_name -> tierq.v1.CreateQueueRequest.LabelsEntry
 	11,  // 7: tierq.v1.CreateQueueResponse.queue:type_name -> tierq.v1.Queue
 	9,   // 8: tierq.v1.Partition.replicas:type_name -> tierq.v1.Replica
 	6,   // 9: tierq.v1.Queue.options:type_name -> tierq.v1.QueueOptions
 	10,  // 10: tierq.v1.Queue.partitions:type_name -> tierq.v1.Partition
 	32,  // 11: tierq.v1.Queue.groups:type_name -> tierq.v1.Group
-	125, // 12: tierq.v1.Queue.labels:type_name -> tierq.v1.Queue.LabelsEntry
+	126, // 12: tierq.v1.Queue.labels:type_name -> tierq.v1.Queue.LabelsEntry
 	11,  // 13: tierq.v1.ListQueuesResponse.queues:type_name -> tierq.v1.Queue
 	11,  // 14: tierq.v1.DescribeQueueResponse.queue:type_name -> tierq.v1.Queue
 	1,   // 15: tierq.v1.LocateQueueResponse.ordering:type_name -> tierq.v1.Ordering
@@ -11444,7 +11576,7 @@ var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	32,  // 28: tierq.v1.Group.partitions:type_name -> tierq.v1.Group
 	34,  // 29: tierq.v1.Group.parked:type_name -> tierq.v1.ParkedExport
 	33,  // 30: tierq.v1.Group.account:type_name -> tierq.v1.GroupAccount
-	126, // 31: tierq.v1.GroupAccount.by_priority:type_name -> tierq.v1.GroupAccount.ByPriorityEntry
+	127, // 31: tierq.v1.GroupAccount.by_priority:type_name -> tierq.v1.GroupAccount.ByPriorityEntry
 	26,  // 32: tierq.v1.CreateGroupRequest.config:type_name -> tierq.v1.GroupConfig
 	35,  // 33: tierq.v1.CreateGroupRequest.start:type_name -> tierq.v1.Start
 	32,  // 34: tierq.v1.CreateGroupResponse.group:type_name -> tierq.v1.Group
@@ -11472,122 +11604,123 @@ var file_tierq_v1_tierq_proto_depIdxs = []int32{
 	67,  // 56: tierq.v1.ConsumeResponse.windowed:type_name -> tierq.v1.ConsumeWindowed
 	20,  // 57: tierq.v1.DeadLetter.headers:type_name -> tierq.v1.Header
 	69,  // 58: tierq.v1.ListDeadLettersResponse.dead_letters:type_name -> tierq.v1.DeadLetter
-	76,  // 59: tierq.v1.FleetStatusResponse.hosts:type_name -> tierq.v1.Host
-	79,  // 60: tierq.v1.FleetStatusResponse.open_files:type_name -> tierq.v1.OpenFiles
-	81,  // 61: tierq.v1.ShardDigestResponse.replicas:type_name -> tierq.v1.ReplicaDigest
-	6,   // 62: tierq.v1.ConfigureQueueRequest.options:type_name -> tierq.v1.QueueOptions
-	88,  // 63: tierq.v1.ConfigureQueueRequest.new_labels:type_name -> tierq.v1.QueueLabels
-	127, // 64: tierq.v1.QueueLabels.labels:type_name -> tierq.v1.QueueLabels.LabelsEntry
-	11,  // 65: tierq.v1.ConfigureQueueResponse.queue:type_name -> tierq.v1.Queue
-	11,  // 66: tierq.v1.GrowQueueResponse.queue:type_name -> tierq.v1.Queue
-	94,  // 67: tierq.v1.ListGrowthsResponse.growths:type_name -> tierq.v1.Growth
-	11,  // 68: tierq.v1.PauseQueueResponse.queue:type_name -> tierq.v1.Queue
-	11,  // 69: tierq.v1.ResumeQueueResponse.queue:type_name -> tierq.v1.Queue
-	26,  // 70: tierq.v1.ConfigureGroupRequest.config:type_name -> tierq.v1.GroupConfig
-	32,  // 71: tierq.v1.ConfigureGroupResponse.group:type_name -> tierq.v1.Group
-	32,  // 72: tierq.v1.PauseGroupResponse.group:type_name -> tierq.v1.Group
-	32,  // 73: tierq.v1.ResumeGroupResponse.group:type_name -> tierq.v1.Group
-	106, // 74: tierq.v1.Consumer.messages:type_name -> tierq.v1.HeldMessage
-	107, // 75: tierq.v1.ListConsumersResponse.consumers:type_name -> tierq.v1.Consumer
-	110, // 76: tierq.v1.ExplainGroupResponse.partitions:type_name -> tierq.v1.ExplainGroupResponse
-	33,  // 77: tierq.v1.ExplainGroupResponse.account:type_name -> tierq.v1.GroupAccount
-	20,  // 78: tierq.v1.DelayedMessage.headers:type_name -> tierq.v1.Header
-	111, // 79: tierq.v1.ListDelayedRequest.after:type_name -> tierq.v1.DelayedPosition
-	112, // 80: tierq.v1.ListDelayedResponse.messages:type_name -> tierq.v1.DelayedMessage
-	111, // 81: tierq.v1.ListDelayedResponse.next:type_name -> tierq.v1.DelayedPosition
-	27,  // 82: tierq.v1.BrowseRequest.filter:type_name -> tierq.v1.Filter
-	20,  // 83: tierq.v1.BrowsedMessage.headers:type_name -> tierq.v1.Header
-	119, // 84: tierq.v1.BrowseResponse.messages:type_name -> tierq.v1.BrowsedMessage
-	121, // 85: tierq.v1.BrowseResponse.count:type_name -> tierq.v1.FilterCount
-	7,   // 86: tierq.v1.QueueService.CreateQueue:input_type -> tierq.v1.CreateQueueRequest
-	12,  // 87: tierq.v1.QueueService.ListQueues:input_type -> tierq.v1.ListQueuesRequest
-	14,  // 88: tierq.v1.QueueService.DescribeQueue:input_type -> tierq.v1.DescribeQueueRequest
-	18,  // 89: tierq.v1.QueueService.DeleteQueue:input_type -> tierq.v1.DeleteQueueRequest
-	16,  // 90: tierq.v1.QueueService.LocateQueue:input_type -> tierq.v1.LocateQueueRequest
-	22,  // 91: tierq.v1.QueueService.Publish:input_type -> tierq.v1.PublishRequest
-	36,  // 92: tierq.v1.GroupService.CreateGroup:input_type -> tierq.v1.CreateGroupRequest
-	38,  // 93: tierq.v1.GroupService.ListGroups:input_type -> tierq.v1.ListGroupsRequest
-	40,  // 94: tierq.v1.GroupService.DeleteGroup:input_type -> tierq.v1.DeleteGroupRequest
-	42,  // 95: tierq.v1.GroupService.ResetGroup:input_type -> tierq.v1.ResetGroupRequest
-	44,  // 96: tierq.v1.GroupService.MoveGroup:input_type -> tierq.v1.MoveGroupRequest
-	46,  // 97: tierq.v1.GroupService.Receive:input_type -> tierq.v1.ReceiveRequest
-	52,  // 98: tierq.v1.GroupService.Ack:input_type -> tierq.v1.AckRequest
-	53,  // 99: tierq.v1.GroupService.Nack:input_type -> tierq.v1.NackRequest
-	54,  // 100: tierq.v1.GroupService.Release:input_type -> tierq.v1.ReleaseRequest
-	55,  // 101: tierq.v1.GroupService.Reject:input_type -> tierq.v1.RejectRequest
-	56,  // 102: tierq.v1.GroupService.Extend:input_type -> tierq.v1.ExtendRequest
-	50,  // 103: tierq.v1.GroupService.ClaimIdle:input_type -> tierq.v1.ClaimIdleRequest
-	70,  // 104: tierq.v1.GroupService.ListDeadLetters:input_type -> tierq.v1.ListDeadLettersRequest
-	72,  // 105: tierq.v1.GroupService.RedriveDeadLetters:input_type -> tierq.v1.RedriveDeadLettersRequest
-	74,  // 106: tierq.v1.GroupService.PurgeDeadLetters:input_type -> tierq.v1.PurgeDeadLettersRequest
-	22,  // 107: tierq.v1.StreamService.PublishStream:input_type -> tierq.v1.PublishRequest
-	63,  // 108: tierq.v1.StreamService.Consume:input_type -> tierq.v1.ConsumeRequest
-	77,  // 109: tierq.v1.StatusService.FleetStatus:input_type -> tierq.v1.FleetStatusRequest
-	80,  // 110: tierq.v1.StatusService.ShardDigest:input_type -> tierq.v1.ShardDigestRequest
-	83,  // 111: tierq.v1.StatusService.BenchPropose:input_type -> tierq.v1.BenchProposeRequest
-	85,  // 112: tierq.v1.AdminService.PurgeQueue:input_type -> tierq.v1.PurgeQueueRequest
-	87,  // 113: tierq.v1.AdminService.ConfigureQueue:input_type -> tierq.v1.ConfigureQueueRequest
-	90,  // 114: tierq.v1.AdminService.GrowQueue:input_type -> tierq.v1.GrowQueueRequest
-	92,  // 115: tierq.v1.AdminService.ListGrowths:input_type -> tierq.v1.ListGrowthsRequest
-	95,  // 116: tierq.v1.AdminService.PauseQueue:input_type -> tierq.v1.PauseQueueRequest
-	97,  // 117: tierq.v1.AdminService.ResumeQueue:input_type -> tierq.v1.ResumeQueueRequest
-	99,  // 118: tierq.v1.AdminService.ConfigureGroup:input_type -> tierq.v1.ConfigureGroupRequest
-	101, // 119: tierq.v1.AdminService.PauseGroup:input_type -> tierq.v1.PauseGroupRequest
-	103, // 120: tierq.v1.AdminService.ResumeGroup:input_type -> tierq.v1.ResumeGroupRequest
-	105, // 121: tierq.v1.AdminService.ListConsumers:input_type -> tierq.v1.ListConsumersRequest
-	109, // 122: tierq.v1.AdminService.ExplainGroup:input_type -> tierq.v1.ExplainGroupRequest
-	113, // 123: tierq.v1.AdminService.ListDelayed:input_type -> tierq.v1.ListDelayedRequest
-	115, // 124: tierq.v1.AdminService.CancelDelayed:input_type -> tierq.v1.CancelDelayedRequest
-	116, // 125: tierq.v1.AdminService.RescheduleDelayed:input_type -> tierq.v1.RescheduleDelayedRequest
-	118, // 126: tierq.v1.AdminService.Browse:input_type -> tierq.v1.BrowseRequest
-	122, // 127: tierq.v1.AdminService.LookupPublish:input_type -> tierq.v1.LookupPublishRequest
-	8,   // 128: tierq.v1.QueueService.CreateQueue:output_type -> tierq.v1.CreateQueueResponse
-	13,  // 129: tierq.v1.QueueService.ListQueues:output_type -> tierq.v1.ListQueuesResponse
-	15,  // 130: tierq.v1.QueueService.DescribeQueue:output_type -> tierq.v1.DescribeQueueResponse
-	19,  // 131: tierq.v1.QueueService.DeleteQueue:output_type -> tierq.v1.DeleteQueueResponse
-	17,  // 132: tierq.v1.QueueService.LocateQueue:output_type -> tierq.v1.LocateQueueResponse
-	25,  // 133: tierq.v1.QueueService.Publish:output_type -> tierq.v1.PublishResponse
-	37,  // 134: tierq.v1.GroupService.CreateGroup:output_type -> tierq.v1.CreateGroupResponse
-	39,  // 135: tierq.v1.GroupService.ListGroups:output_type -> tierq.v1.ListGroupsResponse
-	41,  // 136: tierq.v1.GroupService.DeleteGroup:output_type -> tierq.v1.DeleteGroupResponse
-	43,  // 137: tierq.v1.GroupService.ResetGroup:output_type -> tierq.v1.ResetGroupResponse
-	45,  // 138: tierq.v1.GroupService.MoveGroup:output_type -> tierq.v1.MoveGroupResponse
-	49,  // 139: tierq.v1.GroupService.Receive:output_type -> tierq.v1.ReceiveResponse
-	58,  // 140: tierq.v1.GroupService.Ack:output_type -> tierq.v1.SettleResponse
-	58,  // 141: tierq.v1.GroupService.Nack:output_type -> tierq.v1.SettleResponse
-	58,  // 142: tierq.v1.GroupService.Release:output_type -> tierq.v1.SettleResponse
-	58,  // 143: tierq.v1.GroupService.Reject:output_type -> tierq.v1.SettleResponse
-	58,  // 144: tierq.v1.GroupService.Extend:output_type -> tierq.v1.SettleResponse
-	51,  // 145: tierq.v1.GroupService.ClaimIdle:output_type -> tierq.v1.ClaimIdleResponse
-	71,  // 146: tierq.v1.GroupService.ListDeadLetters:output_type -> tierq.v1.ListDeadLettersResponse
-	73,  // 147: tierq.v1.GroupService.RedriveDeadLetters:output_type -> tierq.v1.RedriveDeadLettersResponse
-	75,  // 148: tierq.v1.GroupService.PurgeDeadLetters:output_type -> tierq.v1.PurgeDeadLettersResponse
-	59,  // 149: tierq.v1.StreamService.PublishStream:output_type -> tierq.v1.PublishStreamResponse
-	68,  // 150: tierq.v1.StreamService.Consume:output_type -> tierq.v1.ConsumeResponse
-	78,  // 151: tierq.v1.StatusService.FleetStatus:output_type -> tierq.v1.FleetStatusResponse
-	82,  // 152: tierq.v1.StatusService.ShardDigest:output_type -> tierq.v1.ShardDigestResponse
-	84,  // 153: tierq.v1.StatusService.BenchPropose:output_type -> tierq.v1.BenchProposeResponse
-	86,  // 154: tierq.v1.AdminService.PurgeQueue:output_type -> tierq.v1.PurgeQueueResponse
-	89,  // 155: tierq.v1.AdminService.ConfigureQueue:output_type -> tierq.v1.ConfigureQueueResponse
-	91,  // 156: tierq.v1.AdminService.GrowQueue:output_type -> tierq.v1.GrowQueueResponse
-	93,  // 157: tierq.v1.AdminService.ListGrowths:output_type -> tierq.v1.ListGrowthsResponse
-	96,  // 158: tierq.v1.AdminService.PauseQueue:output_type -> tierq.v1.PauseQueueResponse
-	98,  // 159: tierq.v1.AdminService.ResumeQueue:output_type -> tierq.v1.ResumeQueueResponse
-	100, // 160: tierq.v1.AdminService.ConfigureGroup:output_type -> tierq.v1.ConfigureGroupResponse
-	102, // 161: tierq.v1.AdminService.PauseGroup:output_type -> tierq.v1.PauseGroupResponse
-	104, // 162: tierq.v1.AdminService.ResumeGroup:output_type -> tierq.v1.ResumeGroupResponse
-	108, // 163: tierq.v1.AdminService.ListConsumers:output_type -> tierq.v1.ListConsumersResponse
-	110, // 164: tierq.v1.AdminService.ExplainGroup:output_type -> tierq.v1.ExplainGroupResponse
-	114, // 165: tierq.v1.AdminService.ListDelayed:output_type -> tierq.v1.ListDelayedResponse
-	117, // 166: tierq.v1.AdminService.CancelDelayed:output_type -> tierq.v1.ChangeDelayedResponse
-	117, // 167: tierq.v1.AdminService.RescheduleDelayed:output_type -> tierq.v1.ChangeDelayedResponse
-	120, // 168: tierq.v1.AdminService.Browse:output_type -> tierq.v1.BrowseResponse
-	123, // 169: tierq.v1.AdminService.LookupPublish:output_type -> tierq.v1.LookupPublishResponse
-	128, // [128:170] is the sub-list for method output_type
-	86,  // [86:128] is the sub-list for method input_type
-	86,  // [86:86] is the sub-list for extension type_name
-	86,  // [86:86] is the sub-list for extension extendee
-	0,   // [0:86] is the sub-list for field type_name
+	77,  // 59: tierq.v1.Host.peer_relays:type_name -> tierq.v1.PeerRelay
+	76,  // 60: tierq.v1.FleetStatusResponse.hosts:type_name -> tierq.v1.Host
+	80,  // 61: tierq.v1.FleetStatusResponse.open_files:type_name -> tierq.v1.OpenFiles
+	82,  // 62: tierq.v1.ShardDigestResponse.replicas:type_name -> tierq.v1.ReplicaDigest
+	6,   // 63: tierq.v1.ConfigureQueueRequest.options:type_name -> tierq.v1.QueueOptions
+	89,  // 64: tierq.v1.ConfigureQueueRequest.new_labels:type_name -> tierq.v1.QueueLabels
+	128, // 65: tierq.v1.QueueLabels.labels:type_name -> tierq.v1.QueueLabels.LabelsEntry
+	11,  // 66: tierq.v1.ConfigureQueueResponse.queue:type_name -> tierq.v1.Queue
+	11,  // 67: tierq.v1.GrowQueueResponse.queue:type_name -> tierq.v1.Queue
+	95,  // 68: tierq.v1.ListGrowthsResponse.growths:type_name -> tierq.v1.Growth
+	11,  // 69: tierq.v1.PauseQueueResponse.queue:type_name -> tierq.v1.Queue
+	11,  // 70: tierq.v1.ResumeQueueResponse.queue:type_name -> tierq.v1.Queue
+	26,  // 71: tierq.v1.ConfigureGroupRequest.config:type_name -> tierq.v1.GroupConfig
+	32,  // 72: tierq.v1.ConfigureGroupResponse.group:type_name -> tierq.v1.Group
+	32,  // 73: tierq.v1.PauseGroupResponse.group:type_name -> tierq.v1.Group
+	32,  // 74: tierq.v1.ResumeGroupResponse.group:type_name -> tierq.v1.Group
+	107, // 75: tierq.v1.Consumer.messages:type_name -> tierq.v1.HeldMessage
+	108, // 76: tierq.v1.ListConsumersResponse.consumers:type_name -> tierq.v1.Consumer
+	111, // 77: tierq.v1.ExplainGroupResponse.partitions:type_name -> tierq.v1.ExplainGroupResponse
+	33,  // 78: tierq.v1.ExplainGroupResponse.account:type_name -> tierq.v1.GroupAccount
+	20,  // 79: tierq.v1.DelayedMessage.headers:type_name -> tierq.v1.Header
+	112, // 80: tierq.v1.ListDelayedRequest.after:type_name -> tierq.v1.DelayedPosition
+	113, // 81: tierq.v1.ListDelayedResponse.messages:type_name -> tierq.v1.DelayedMessage
+	112, // 82: tierq.v1.ListDelayedResponse.next:type_name -> tierq.v1.DelayedPosition
+	27,  // 83: tierq.v1.BrowseRequest.filter:type_name -> tierq.v1.Filter
+	20,  // 84: tierq.v1.BrowsedMessage.headers:type_name -> tierq.v1.Header
+	120, // 85: tierq.v1.BrowseResponse.messages:type_name -> tierq.v1.BrowsedMessage
+	122, // 86: tierq.v1.BrowseResponse.count:type_name -> tierq.v1.FilterCount
+	7,   // 87: tierq.v1.QueueService.CreateQueue:input_type -> tierq.v1.CreateQueueRequest
+	12,  // 88: tierq.v1.QueueService.ListQueues:input_type -> tierq.v1.ListQueuesRequest
+	14,  // 89: tierq.v1.QueueService.DescribeQueue:input_type -> tierq.v1.DescribeQueueRequest
+	18,  // 90: tierq.v1.QueueService.DeleteQueue:input_type -> tierq.v1.DeleteQueueRequest
+	16,  // 91: tierq.v1.QueueService.LocateQueue:input_type -> tierq.v1.LocateQueueRequest
+	22,  // 92: tierq.v1.QueueService.Publish:input_type -> tierq.v1.PublishRequest
+	36,  // 93: tierq.v1.GroupService.CreateGroup:input_type -> tierq.v1.CreateGroupRequest
+	38,  // 94: tierq.v1.GroupService.ListGroups:input_type -> tierq.v1.ListGroupsRequest
+	40,  // 95: tierq.v1.GroupService.DeleteGroup:input_type -> tierq.v1.DeleteGroupRequest
+	42,  // 96: tierq.v1.GroupService.ResetGroup:input_type -> tierq.v1.ResetGroupRequest
+	44,  // 97: tierq.v1.GroupService.MoveGroup:input_type -> tierq.v1.MoveGroupRequest
+	46,  // 98: tierq.v1.GroupService.Receive:input_type -> tierq.v1.ReceiveRequest
+	52,  // 99: tierq.v1.GroupService.Ack:input_type -> tierq.v1.AckRequest
+	53,  // 100: tierq.v1.GroupService.Nack:input_type -> tierq.v1.NackRequest
+	54,  // 101: tierq.v1.GroupService.Release:input_type -> tierq.v1.ReleaseRequest
+	55,  // 102: tierq.v1.GroupService.Reject:input_type -> tierq.v1.RejectRequest
+	56,  // 103: tierq.v1.GroupService.Extend:input_type -> tierq.v1.ExtendRequest
+	50,  // 104: tierq.v1.GroupService.ClaimIdle:input_type -> tierq.v1.ClaimIdleRequest
+	70,  // 105: tierq.v1.GroupService.ListDeadLetters:input_type -> tierq.v1.ListDeadLettersRequest
+	72,  // 106: tierq.v1.GroupService.RedriveDeadLetters:input_type -> tierq.v1.RedriveDeadLettersRequest
+	74,  // 107: tierq.v1.GroupService.PurgeDeadLetters:input_type -> tierq.v1.PurgeDeadLettersRequest
+	22,  // 108: tierq.v1.StreamService.PublishStream:input_type -> tierq.v1.PublishRequest
+	63,  // 109: tierq.v1.StreamService.Consume:input_type -> tierq.v1.ConsumeRequest
+	78,  // 110: tierq.v1.StatusService.FleetStatus:input_type -> tierq.v1.FleetStatusRequest
+	81,  // 111: tierq.v1.StatusService.ShardDigest:input_type -> tierq.v1.ShardDigestRequest
+	84,  // 112: tierq.v1.StatusService.BenchPropose:input_type -> tierq.v1.BenchProposeRequest
+	86,  // 113: tierq.v1.AdminService.PurgeQueue:input_type -> tierq.v1.PurgeQueueRequest
+	88,  // 114: tierq.v1.AdminService.ConfigureQueue:input_type -> tierq.v1.ConfigureQueueRequest
+	91,  // 115: tierq.v1.AdminService.GrowQueue:input_type -> tierq.v1.GrowQueueRequest
+	93,  // 116: tierq.v1.AdminService.ListGrowths:input_type -> tierq.v1.ListGrowthsRequest
+	96,  // 117: tierq.v1.AdminService.PauseQueue:input_type -> tierq.v1.PauseQueueRequest
+	98,  // 118: tierq.v1.AdminService.ResumeQueue:input_type -> tierq.v1.ResumeQueueRequest
+	100, // 119: tierq.v1.AdminService.ConfigureGroup:input_type -> tierq.v1.ConfigureGroupRequest
+	102, // 120: tierq.v1.AdminService.PauseGroup:input_type -> tierq.v1.PauseGroupRequest
+	104, // 121: tierq.v1.AdminService.ResumeGroup:input_type -> tierq.v1.ResumeGroupRequest
+	106, // 122: tierq.v1.AdminService.ListConsumers:input_type -> tierq.v1.ListConsumersRequest
+	110, // 123: tierq.v1.AdminService.ExplainGroup:input_type -> tierq.v1.ExplainGroupRequest
+	114, // 124: tierq.v1.AdminService.ListDelayed:input_type -> tierq.v1.ListDelayedRequest
+	116, // 125: tierq.v1.AdminService.CancelDelayed:input_type -> tierq.v1.CancelDelayedRequest
+	117, // 126: tierq.v1.AdminService.RescheduleDelayed:input_type -> tierq.v1.RescheduleDelayedRequest
+	119, // 127: tierq.v1.AdminService.Browse:input_type -> tierq.v1.BrowseRequest
+	123, // 128: tierq.v1.AdminService.LookupPublish:input_type -> tierq.v1.LookupPublishRequest
+	8,   // 129: tierq.v1.QueueService.CreateQueue:output_type -> tierq.v1.CreateQueueResponse
+	13,  // 130: tierq.v1.QueueService.ListQueues:output_type -> tierq.v1.ListQueuesResponse
+	15,  // 131: tierq.v1.QueueService.DescribeQueue:output_type -> tierq.v1.DescribeQueueResponse
+	19,  // 132: tierq.v1.QueueService.DeleteQueue:output_type -> tierq.v1.DeleteQueueResponse
+	17,  // 133: tierq.v1.QueueService.LocateQueue:output_type -> tierq.v1.LocateQueueResponse
+	25,  // 134: tierq.v1.QueueService.Publish:output_type -> tierq.v1.PublishResponse
+	37,  // 135: tierq.v1.GroupService.CreateGroup:output_type -> tierq.v1.CreateGroupResponse
+	39,  // 136: tierq.v1.GroupService.ListGroups:output_type -> tierq.v1.ListGroupsResponse
+	41,  // 137: tierq.v1.GroupService.DeleteGroup:output_type -> tierq.v1.DeleteGroupResponse
+	43,  // 138: tierq.v1.GroupService.ResetGroup:output_type -> tierq.v1.ResetGroupResponse
+	45,  // 139: tierq.v1.GroupService.MoveGroup:output_type -> tierq.v1.MoveGroupResponse
+	49,  // 140: tierq.v1.GroupService.Receive:output_type -> tierq.v1.ReceiveResponse
+	58,  // 141: tierq.v1.GroupService.Ack:output_type -> tierq.v1.SettleResponse
+	58,  // 142: tierq.v1.GroupService.Nack:output_type -> tierq.v1.SettleResponse
+	58,  // 143: tierq.v1.GroupService.Release:output_type -> tierq.v1.SettleResponse
+	58,  // 144: tierq.v1.GroupService.Reject:output_type -> tierq.v1.SettleResponse
+	58,  // 145: tierq.v1.GroupService.Extend:output_type -> tierq.v1.SettleResponse
+	51,  // 146: tierq.v1.GroupService.ClaimIdle:output_type -> tierq.v1.ClaimIdleResponse
+	71,  // 147: tierq.v1.GroupService.ListDeadLetters:output_type -> tierq.v1.ListDeadLettersResponse
+	73,  // 148: tierq.v1.GroupService.RedriveDeadLetters:output_type -> tierq.v1.RedriveDeadLettersResponse
+	75,  // 149: tierq.v1.GroupService.PurgeDeadLetters:output_type -> tierq.v1.PurgeDeadLettersResponse
+	59,  // 150: tierq.v1.StreamService.PublishStream:output_type -> tierq.v1.PublishStreamResponse
+	68,  // 151: tierq.v1.StreamService.Consume:output_type -> tierq.v1.ConsumeResponse
+	79,  // 152: tierq.v1.StatusService.FleetStatus:output_type -> tierq.v1.FleetStatusResponse
+	83,  // 153: tierq.v1.StatusService.ShardDigest:output_type -> tierq.v1.ShardDigestResponse
+	85,  // 154: tierq.v1.StatusService.BenchPropose:output_type -> tierq.v1.BenchProposeResponse
+	87,  // 155: tierq.v1.AdminService.PurgeQueue:output_type -> tierq.v1.PurgeQueueResponse
+	90,  // 156: tierq.v1.AdminService.ConfigureQueue:output_type -> tierq.v1.ConfigureQueueResponse
+	92,  // 157: tierq.v1.AdminService.GrowQueue:output_type -> tierq.v1.GrowQueueResponse
+	94,  // 158: tierq.v1.AdminService.ListGrowths:output_type -> tierq.v1.ListGrowthsResponse
+	97,  // 159: tierq.v1.AdminService.PauseQueue:output_type -> tierq.v1.PauseQueueResponse
+	99,  // 160: tierq.v1.AdminService.ResumeQueue:output_type -> tierq.v1.ResumeQueueResponse
+	101, // 161: tierq.v1.AdminService.ConfigureGroup:output_type -> tierq.v1.ConfigureGroupResponse
+	103, // 162: tierq.v1.AdminService.PauseGroup:output_type -> tierq.v1.PauseGroupResponse
+	105, // 163: tierq.v1.AdminService.ResumeGroup:output_type -> tierq.v1.ResumeGroupResponse
+	109, // 164: tierq.v1.AdminService.ListConsumers:output_type -> tierq.v1.ListConsumersResponse
+	111, // 165: tierq.v1.AdminService.ExplainGroup:output_type -> tierq.v1.ExplainGroupResponse
+	115, // 166: tierq.v1.AdminService.ListDelayed:output_type -> tierq.v1.ListDelayedResponse
+	118, // 167: tierq.v1.AdminService.CancelDelayed:output_type -> tierq.v1.ChangeDelayedResponse
+	118, // 168: tierq.v1.AdminService.RescheduleDelayed:output_type -> tierq.v1.ChangeDelayedResponse
+	121, // 169: tierq.v1.AdminService.Browse:output_type -> tierq.v1.BrowseResponse
+	124, // 170: tierq.v1.AdminService.LookupPublish:output_type -> tierq.v1.LookupPublishResponse
+	129, // [129:171] is the sub-list for method output_type
+	87,  // [87:129] is the sub-list for method input_type
+	87,  // [87:87] is the sub-list for extension type_name
+	87,  // [87:87] is the sub-list for extension extendee
+	0,   // [0:87] is the sub-list for field type_name
 }
 
 func init() { file_tierq_v1_tierq_proto_init() }
@@ -11631,24 +11764,24 @@ func file_tierq_v1_tierq_proto_init() {
 	file_tierq_v1_tierq_proto_msgTypes[65].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[67].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[69].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[80].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[94].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[96].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[98].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[100].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[104].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[108].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[110].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[81].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[95].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[97].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[99].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[101].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[105].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[109].OneofWrappers = []any{}
 	file_tierq_v1_tierq_proto_msgTypes[111].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[113].OneofWrappers = []any{}
-	file_tierq_v1_tierq_proto_msgTypes[117].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[112].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[114].OneofWrappers = []any{}
+	file_tierq_v1_tierq_proto_msgTypes[118].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tierq_v1_tierq_proto_rawDesc), len(file_tierq_v1_tierq_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   123,
+			NumMessages:   124,
 			NumExtensions: 0,
 			NumServices:   5,
 		},
