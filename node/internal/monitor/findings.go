@@ -99,7 +99,7 @@ func (s *survey) examineHosts(e *doctor.Examination, sc scope) {
 	for _, h := range status.Hosts {
 		r := s.reports[h.Id]
 		e.OpenFiles(h.Id, r.GetOpenFiles())
-		if h.Alive && r.Report == nil && r.missing != "" {
+		if h.Alive && !h.Stalled() && r.Report == nil && r.missing != "" {
 			e.Mute(h.Id, r.missing)
 		}
 	}

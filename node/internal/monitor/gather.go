@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/node/internal/monitor/surveyv1"
 	"github.com/tierq/tierq/node/internal/monitor/surveyv1/surveyv1connect"
 )
@@ -39,14 +40,21 @@ func newReport(r *surveyv1.Report, at time.Time) report {
 	return report{Report: r, at: at, byShard: byShard}
 }
 
-// gather asks those of the hosts that are alive, side by side.
+// stalledHost is why a stalled host is not asked. Its replicas still claim to lead, and its report may hang.
+const stalledHost = "the host is stalled, so its figures are old"
+
+func (h *Host) stalled(id uint64) bool { return h.Raft.Condition(id).State == host.Stalled }
+
+// gather asks those of the hosts that are alive and not stalled, side by side.
 func (s *surveyor) gather(hosts []uint64, queue uint64) map[uint64]report {
 	ctx, cancel := context.WithTimeout(s.flights.ctx, reportTimeout)
 	defer cancel()
 	answers := make([]report, len(hosts))
 	var asking sync.WaitGroup
 	for i, id := range hosts {
-		if s.host.Raft.PeerCut(id) {
+		if s.host.stalled(id) {
+			answers[i].missing = stalledHost
+		} else if s.host.Raft.PeerCut(id) {
 			answers[i].missing = "the host cannot be reached at its peer port"
 		} else if s.host.Member.Alive(id) {
 			asking.Go(func() { answers[i] = s.ask(ctx, id, queue) })

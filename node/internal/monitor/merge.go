@@ -74,12 +74,18 @@ type testimony struct {
 	cold    *coldSide // nil unless partitions go cold
 }
 
-// newTestimony drops the reports of hosts that have fallen silent since.
+// newTestimony drops the reports of hosts that have fallen silent or stalled since. A stalled host does not count as
+// alive, and a host that only other hosts hear does.
 func newTestimony(hosts []*tierqv1.Host, reports map[uint64]report) testimony {
 	t := testimony{alive: map[uint64]bool{}, cuts: doctor.CutsOf(hosts), reports: map[uint64]report{}}
 	for _, h := range hosts {
-		if h.Alive {
+		switch {
+		case h.Stalled():
+			t.reports[h.Id] = report{missing: stalledHost}
+		case h.Alive:
 			t.alive[h.Id], t.reports[h.Id] = true, reports[h.Id]
+		case h.Runs():
+			t.alive[h.Id] = true
 		}
 	}
 	return t

@@ -22,6 +22,7 @@ var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 type scene struct {
 	queue   *tierqv1.Queue
 	silent  map[uint64]bool
+	health  map[uint64]string
 	reports map[uint64]*surveyv1.Report
 }
 
@@ -65,7 +66,7 @@ func (s *scene) survey(m *meter, after time.Duration) (*survey, *queueFigures) {
 	out := &survey{at: epoch.Add(after), status: &tierqv1.FleetStatusResponse{Host: 1, CatalogLeaderHost: 1}}
 	reports := map[uint64]report{}
 	for id := uint64(1); id <= 3; id++ {
-		out.status.Hosts = append(out.status.Hosts, &tierqv1.Host{Id: id, Alive: !s.silent[id]})
+		out.status.Hosts = append(out.status.Hosts, &tierqv1.Host{Id: id, Alive: !s.silent[id], Health: s.health[id]})
 		reports[id] = newReport(s.reports[id], out.at)
 	}
 	out.testimony = newTestimony(out.status.Hosts, reports)
@@ -236,4 +237,15 @@ func TestNoConsumer(t *testing.T) {
 	require.True(t, lacks(time.Hour))
 	s.queue.Options.Mode = tierqv1.QueueMode_QUEUE_MODE_LOG
 	require.False(t, lacks(time.Hour), "a log needs no group")
+}
+
+func TestAStalledHostIsNotBelieved(t *testing.T) {
+	s := newScene(1)
+	s.health = map[uint64]string{1: tierqv1.HealthStalled}
+	_, q := s.survey(&meter{}, 0)
+	require.Equal(t, stopped, q.parts[0].state, "host 1 still claims to lead with two copies")
+
+	s.at(2, 0).Lead = &surveyv1.Lead{Term: 6, DataCopies: 1}
+	_, q = s.survey(&meter{}, 0)
+	require.Equal(t, oneDisk, q.parts[0].state)
 }

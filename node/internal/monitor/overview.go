@@ -42,9 +42,9 @@ func (m *Monitor) Overview(ctx context.Context, r *tierqv1.OverviewRequest) (*ti
 
 func unixMs(t time.Time) uint64 { return uint64(max(0, t.UnixMilli())) }
 
-// catalogLeader does not name a leader whose host is silent.
+// catalogLeader does not name a leader whose host is silent or stalled.
 func catalogLeader(status *tierqv1.FleetStatusResponse) uint64 {
-	leads := func(h *tierqv1.Host) bool { return h.Id == status.CatalogLeaderHost && h.Alive }
+	leads := func(h *tierqv1.Host) bool { return h.Id == status.CatalogLeaderHost && h.Works() }
 	if slices.ContainsFunc(status.Hosts, leads) {
 		return status.CatalogLeaderHost
 	}
@@ -81,7 +81,7 @@ func (s *survey) hostStats(h *tierqv1.Host, sc scope) *tierqv1.HostStats {
 	for _, member := range s.members().Hosts {
 		if member.Id == h.Id {
 			out.Member = proto.CloneOf(member)
-			out.Member.Alive = h.Alive
+			out.Member.Alive, out.Member.Health, out.Member.HealthCause = h.Alive, h.Health, h.HealthCause
 		}
 	}
 	return out

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/catalog"
 )
 
@@ -19,6 +20,8 @@ type stamp struct {
 	silent string
 	// cut names the cut links.
 	cut string
+	// sick names the hosts that are not healthy, the relays and the slow links.
+	sick string
 	// farLeaders is a hash of the leaders that no replica here tells of; only in the stamp of a survey.
 	farLeaders uint64
 }
@@ -33,7 +36,24 @@ func (h *Host) stamp() stamp {
 	if cut := h.Raft.CutLinks(); len(cut) > 0 {
 		s.cut = fmt.Sprint(cut)
 	}
+	s.sick = h.sickness(s.view)
 	return s
+}
+
+// sickness leaves the delays out, because they change all the time.
+func (h *Host) sickness(v *catalog.View) (text string) {
+	for _, other := range v.Hosts() {
+		if c := h.Raft.Condition(other.ID); c.State != host.Healthy {
+			text += fmt.Sprintln(other.ID, c.State, c.Cause)
+		}
+	}
+	for _, l := range h.Raft.CutLinks() {
+		text += fmt.Sprintln(h.Raft.Relay(l.From, l.To))
+	}
+	if slow := h.Raft.SlowLinks(); len(slow) > 0 {
+		text += fmt.Sprint(slow)
+	}
+	return text
 }
 
 const (

@@ -166,7 +166,7 @@ func (s *stocker) readAt(shard uint64, have shelvedPart) (host uint64, ok bool) 
 		return 0, false
 	}
 	hosts, applied := s.host.Raft.Cold().Holders(shard)
-	hosts = slices.DeleteFunc(hosts, func(id uint64) bool { return !s.host.Member.Alive(id) })
+	hosts = slices.DeleteFunc(hosts, func(id uint64) bool { return !s.host.Member.Alive(id) || s.host.stalled(id) })
 	switch {
 	case len(hosts) == 0 || have.applied == applied && applied > 0 && !have.doubtful:
 		return 0, false
