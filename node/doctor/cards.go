@@ -35,8 +35,8 @@ type entry struct {
 	group *tierqv1.FindingGroup
 }
 
-// Cards returns a card for each silent host and full queue, with the findings that belong to it. Each other kind of
-// finding gets a card of its own, and so do mute hosts and concerns. The worst cards come first.
+// Cards returns a card for each silent or sick host, bad link and full queue, with the findings that belong to it. Each
+// other kind of finding gets a card of its own, and so do mute hosts and concerns. The worst cards come first.
 func (e *Examination) Cards() (cards []*tierqv1.Card) {
 	root := e.roots()
 	entries := slices.Concat(e.knownEntries(root), e.ownEntries(), e.surveyed)
@@ -52,7 +52,7 @@ func (e *Examination) Cards() (cards []*tierqv1.Card) {
 			byCause[c] = &tierqv1.Card{Level: n.level}
 			cards = append(cards, byCause[c])
 		}
-		if card := byCause[c]; n.heads {
+		if card := byCause[c]; n.heads && card.Cause == nil {
 			card.Cause = n.group
 		} else {
 			card.Effects = append(card.Effects, n.group)
@@ -98,8 +98,9 @@ func (e *Examination) knownEntries(root func(cause) cause) (entries []entry) {
 			Check: d.check, Result: d.result, Count: uint32(t.findings), Examples: examples(first[k]),
 		}
 		t.describe(g, first[k][0], e.AllTenants)
-		heads := k.problem == hostSilent || k.problem == partitionFull
-		if heads && k.cause != (cause{}) {
+		titled := k.problem == hostSilent || k.problem == partitionFull
+		heads := titled || k.problem == diskStalled || k.problem == engineStalled || k.problem == k.fault.problem
+		if titled && k.cause != (cause{}) {
 			g.Title = cmp.Or(e.titleOf(k.cause, first[k], t.subjects), g.Title)
 		}
 		entries = append(entries, entry{k.cause, cmp.Or(d.level, d.result), heads, g})

@@ -80,9 +80,9 @@ func TestFindingsFoldUnderSilentHosts(t *testing.T) {
 			examineAll(fleetOf(2), queueOf("q", inState(on(1, 2, 4), stateReadOnly, 2))), []string{
 				"urgent: Partition q/0 refuses publishes", "warn: Host 2 is silent +next-loss"}},
 		"a cut link takes the majority": {examineAll(cut, leaderless()), []string{
+			"fail: Hosts 1 and 3 do not reach each other +ports",
 			"fail: Partition q/0 has no leader",
 			"warn: Host 2 is silent +next-loss",
-			"warn: Some hosts do not reach the Raft port of host 3",
 			"warn: Partition q/0 is electing a leader"}},
 		"a full queue beside a silent host": {examineAll(fleetOf(2), queueOf("q", filled(degraded(1, 2, 3)))), []string{
 			"urgent: Queue q is full or nearly full", "warn: Host 2 is silent +quorum +copies +next-loss"}},

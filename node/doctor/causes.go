@@ -1,17 +1,20 @@
 package doctor
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
 
-// cause is what a finding follows from: some silent hosts, or a full queue. The zero value stands for no known cause.
-// A finding gets a cause only if the cause suffices for it, so that a second fault keeps a card of its own.
+// cause is what a finding follows from: some silent or stalled hosts, a fault, or a full queue. The zero value stands
+// for no known cause. A finding gets a cause only if the cause suffices for it, so that a second fault keeps a card of
+// its own.
 type cause struct {
 	hosts         uint64 // has a bit for each host, by its place in Examination.silent
 	tenant, queue string
+	fault         fault
 }
 
 const (
@@ -34,7 +37,8 @@ func (e *Examination) Stalled(check func(), partitions ...*tierqv1.Partition) {
 	}
 	for _, p := range partitions {
 		if p.Stale || !e.leads(p) {
-			e.stall.hosts |= e.standstill(p).hosts
+			c := e.standstill(p)
+			e.stall.hosts, e.stall.fault = e.stall.hosts|c.hosts, cmp.Or(e.stall.fault, c.fault)
 		}
 	}
 	check()
@@ -73,18 +77,20 @@ func (e *Examination) outageOf(p *tierqv1.Partition) (o outage) {
 	return o
 }
 
-// lastCopy returns the silent hosts if they leave a partition fewer than two full replicas.
+// lastCopy returns the silent hosts if they leave a partition fewer than two full replicas, or else the fault that
+// keeps a full replica behind.
 func (e *Examination) lastCopy(p *tierqv1.Partition) cause {
-	if o := e.outageOf(p); o.fullLeft < 2 {
+	if o := e.outageOf(p); o.fullLeft < 2 && o.full.hosts != 0 {
 		return o.full
 	}
-	return cause{}
+	return e.faults.behindLeader(p)
 }
 
 // standstill returns the silent hosts that keep a partition from having a leader, as whyNoLeader tells.
 func (e *Examination) standstill(p *tierqv1.Partition) cause {
 	switch o := e.outageOf(p); {
 	case o.voters.hosts == 0:
+		return e.faults.cutAmong(p)
 	case !Cuts(nil).HasQuorum(p, e.alive):
 		return o.voters
 	case e.cuts.HasQuorum(p, e.alive):
@@ -107,7 +113,7 @@ func (e *Examination) catalogStandstill(hosts []*tierqv1.Host) (c cause) {
 func (e *Examination) quorumCause(q *tierqv1.Queue, p *tierqv1.Partition) cause {
 	switch p.QuorumState {
 	case stateSoft:
-		return e.outageOf(p).full
+		return cmp.Or(e.outageOf(p).full, e.faults.behindLeader(p))
 	case stateElecting:
 		return e.standstill(p)
 	case stateReadOnly:
@@ -117,16 +123,23 @@ func (e *Examination) quorumCause(q *tierqv1.Queue, p *tierqv1.Partition) cause 
 		if q.GetOptions().GetDurability() == tierqv1.Durability_DURABILITY_STRICT {
 			return e.lastCopy(p)
 		}
+		return e.faults.behindLeader(p)
 	}
 	return cause{}
 }
 
-// lossCause returns the silent hosts if the next loss would cost less with them.
+// lossCause returns the silent hosts if the next loss would cost less with them, or else the fault that adds to the
+// cost.
 func (e *Examination) lossCause(q *tierqv1.Queue, p *tierqv1.Partition, c cost) cause {
-	if len(e.silent) == 0 || e.costAmong(e.everyone, q, p, c.host).harm >= c.harm {
-		return cause{}
+	switch {
+	case len(e.silent) > 0 && e.costAmong(e.everyone, q, p, c.host).harm < c.harm:
+		return e.outageOf(p).voters
+	case c.harm == onlyCopyGone:
+		return e.lastCopy(p)
+	case c.harm.stops() && len(e.cuts) > 0 && Cuts(nil).best(p, e.alive, c.host).quorum():
+		return e.faults.cutAmong(p)
 	}
-	return e.outageOf(p).voters
+	return cause{}
 }
 
 // moveCause returns the silent host whose silence has made a replica move.
@@ -210,7 +223,7 @@ func (e *Examination) roots() func(cause) cause {
 		if i := slices.IndexFunc(sets, func(set uint64) bool { return set&c.hosts != 0 }); i >= 0 {
 			return cause{hosts: sets[i]}
 		}
-		if c.queue != "" && e.piles[pile{c, partitionFull}] != nil {
+		if c.fault != (fault{}) || c.queue != "" && e.piles[pile{c, partitionFull}] != nil {
 			return c
 		}
 		return cause{}

@@ -7,6 +7,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"slices"
@@ -36,7 +37,7 @@ type Examination struct {
 	// Groups and Cards return the same either way.
 	Brief bool
 
-	alive    map[uint64]bool // has an entry for each host of the fleet
+	alive    map[uint64]bool // says for each host of the fleet whether it works
 	cuts     Cuts
 	checks   []*check // in the order of their first use
 	tallies  [problemCount]tally
@@ -47,7 +48,10 @@ type Examination struct {
 	// more is how many further queues the queue at hand stands for.
 	more int
 
+	// silent has the hosts that do no work: no host hears them, or they are stalled.
 	silent   []uint64
+	stalled  map[uint64]bool
+	faults   faults
 	everyone map[uint64]bool // alive as it would be if no host were silent
 	full     []cause         // the queues that are a cause
 	piles    map[pile]*tally
@@ -70,11 +74,16 @@ type Finding struct {
 	names   names
 	// surveyed says that a survey's card has the finding.
 	surveyed bool
+	// causeRemedy replaces the problem's remedy, if the finding follows from hosts that run.
+	causeRemedy string
 }
+
+// remedy returns the remedy, with its placeholders.
+func (f *Finding) remedy() string { return cmp.Or(f.causeRemedy, problems[f.problem].remedy) }
 
 // Runbook returns the entries of the runbook that the finding's remedy names, such as RB-15.
 func (f *Finding) Runbook() []string {
-	return runbookEntry.FindAllString(problems[f.problem].remedy, -1)
+	return runbookEntry.FindAllString(f.remedy(), -1)
 }
 
 // say sets the detail. Its commands get the finding's tenant.
@@ -183,6 +192,7 @@ func (e *Examination) find(p problem, s subject) *Finding {
 	e.findings = append(e.findings, Finding{
 		Check: problems[p].check, Result: problems[p].result, Subject: s.text(e.AllTenants),
 		Tenant: s.Tenant, Queue: s.Queue, Host: s.host, problem: p, names: e.namesOf(s),
+		causeRemedy: e.causeRemedy(p, s.cause),
 	})
 	return &e.findings[len(e.findings)-1]
 }

@@ -16,15 +16,26 @@ const clockAgreement = 500 * time.Millisecond
 func (e *Examination) Fleet(st *tierqv1.FleetStatusResponse) {
 	e.takeHosts(st.Hosts)
 	for _, h := range st.Hosts {
-		if f := e.unless(h.Alive, hostSilent, ofHost(h.Id).because(e.silence(h.Id))); f != nil && h.Refused {
+		if !h.Alive && h.Runs() {
+			e.unheard(h, st.Host)
+		} else if f := e.unless(h.Alive, hostSilent, ofHost(h.Id).because(e.silence(h.Id))); f != nil && h.Refused {
 			f.say("%s host refuses to run: `tierq events --event host-refused` has the reason and the fix", h.Role)
 		} else if f != nil {
 			f.say("%s host silent for %d ms: start it, or see its log", h.Role, h.SilentMs)
 		}
 	}
+	for _, id := range st.UnjoinedHosts {
+		if f := e.find(hostUnjoined, ofHost(id)); f != nil {
+			f.say("it has not joined the fleet yet, so it has no vote: start it, or see its log if it runs")
+		}
+	}
+	for _, h := range st.Hosts {
+		e.health(h)
+	}
+	e.links(st.Hosts)
 	e.ports(st.Hosts)
 	fleet := subject{name: "fleet " + st.FleetId}
-	if len(st.Hosts) == 1 {
+	if len(st.Hosts)+len(st.UnjoinedHosts) == 1 {
 		if f := e.find(singleServer, fleet); f != nil {
 			f.say("data_copies=1: a single server keeps every message on one disk: take backups, " +
 				"or let a second full host and a witness join and run `tierq replicate`")
@@ -37,9 +48,10 @@ func (e *Examination) Fleet(st *tierqv1.FleetStatusResponse) {
 func (e *Examination) takeHosts(hosts []*tierqv1.Host) {
 	e.alive, e.cuts, e.risks = make(map[uint64]bool, len(hosts)), CutsOf(hosts), newRisks(hosts)
 	e.everyone, e.silent = make(map[uint64]bool, len(hosts)), nil
+	e.stalled, e.faults = map[uint64]bool{}, faultsOf(hosts, e.cuts)
 	for _, h := range hosts {
-		if e.alive[h.Id], e.everyone[h.Id] = h.Alive, true; !h.Alive {
-			e.silent = append(e.silent, h.Id)
+		if e.alive[h.Id], e.everyone[h.Id] = h.Works(), true; !h.Works() {
+			e.silent, e.stalled[h.Id] = append(e.silent, h.Id), h.Stalled()
 		}
 	}
 }

@@ -58,9 +58,9 @@ func (e *Examination) whyNoLeader(p *tierqv1.Partition) string {
 	}
 	switch running := e.cuts.around(p, e.alive, 0, 0); {
 	case running.left <= running.voters/2:
-		return ": bring back a majority of its hosts" + silentNote(silent)
+		return ": bring back a majority of its hosts" + e.idleNote(silent)
 	case running.full == 0:
-		return ": bring back a full host" + silentNote(silentFull)
+		return ": bring back a full host" + e.idleNote(silentFull)
 	case !e.cuts.HasQuorum(p, e.alive):
 		return ", because Raft does not link a majority of its hosts: see the rows of the check `ports`"
 	case len(silentFull) > 0:
@@ -91,8 +91,11 @@ func (e *Examination) catalogLeader(s subject, st *tierqv1.FleetStatusResponse) 
 	e.catalogStall = f.names.cause
 	silent := e.silent
 	switch f.Detail = "the catalog has no leader"; {
+	case len(st.UnjoinedHosts) > 0 && len(silent) > 0:
+		f.Detail += fmt.Sprintf(": bring back %s. A host that has not joined yet (%s) has no vote, even if it runs",
+			HostNames(silent), HostNames(st.UnjoinedHosts))
 	case 2*len(silent) >= len(st.Hosts):
-		f.Detail += ": bring back a majority of its hosts" + silentNote(silent)
+		f.Detail += ": bring back a majority of its hosts" + e.idleNote(silent)
 	case len(e.cuts) > 0:
 		f.Detail += ": see the rows of the check `ports`"
 	case len(silent) > 0:
@@ -104,6 +107,6 @@ func (e *Examination) catalogLeader(s subject, st *tierqv1.FleetStatusResponse) 
 
 // CatalogLed says whether the host that a status names as the catalog's leader is alive, and not cut off.
 func (e *Examination) CatalogLed(st *tierqv1.FleetStatusResponse) bool {
-	silent := func(h *tierqv1.Host) bool { return h.Id == st.CatalogLeaderHost && !h.Alive }
+	silent := func(h *tierqv1.Host) bool { return h.Id == st.CatalogLeaderHost && !h.Works() }
 	return st.CatalogLeaderHost != 0 && !slices.ContainsFunc(st.Hosts, silent) && !e.isolated(st.CatalogLeaderHost)
 }

@@ -10,6 +10,10 @@ type problem uint8
 // Failures come first. Within a result, a cause comes before its effects; within a check, the gravest comes first.
 const (
 	callersOwn problem = iota // noted by Examination.Check
+	diskStalled
+	engineStalled
+	hostCutOff
+	hostsCutApart
 	clockRefused
 	clocksTied
 	noCatalogLeader
@@ -26,6 +30,11 @@ const (
 	inFlightOverLimit
 	retryingMiscounted
 	hostSilent
+	hostUnheard
+	hostUnjoined
+	diskSlow
+	hostFar
+	linkSlow
 	repairBlocked
 	repairDue
 	repairDone
@@ -33,6 +42,7 @@ const (
 	hostWithoutVote
 	raftLinkCut
 	peerPortCut
+	peerPortRelayed
 	clockOff
 	partitionAhead
 	hostUnreachable
@@ -54,6 +64,7 @@ const (
 	oneReplica
 	singleServer
 	homeSilent
+	homeStalled
 	nextLossBelowQuorum
 	nextLossStops
 	nextLossReadOnly
@@ -87,6 +98,87 @@ type description struct {
 }
 
 var problems = [problemCount]description{
+	diskStalled: {
+		check: "health", result: Fail,
+		one:  "the disk of {it} is stalled",
+		many: "the disks of {n} hosts are stalled",
+		remedy: "Such a host runs, but its writes do not end, so healthy hosts take over its leaders and homes. On " +
+			"its machine, look for a frozen file system, a lost volume or a failing device, until `tierq " +
+			"status` calls it healthy; see RB-23 of the runbook.",
+	},
+	engineStalled: {
+		check: "health", result: Fail,
+		one:  "the Raft engine of {it} is stalled",
+		many: "the Raft engines of {n} hosts are stalled",
+		remedy: "Such a host runs, but applies nothing, so healthy hosts take over its leaders and homes. Check its " +
+			"CPU, its memory and its log, and restart it if `tierq status` still calls it stalled; see RB-23 of " +
+			"the runbook.",
+	},
+	hostCutOff: {
+		check: "links", result: Fail,
+		one:  "{it} is cut off from the other hosts",
+		many: "{n} hosts are cut off from the other hosts",
+		remedy: "Such a host runs, but has no vote and gets no copies. Check its network, its firewall, and that " +
+			"its `listen.raft` fits the address that `tierq host list` shows; see RB-24 of the runbook.",
+	},
+	hostsCutApart: {
+		check: "links", result: Fail,
+		one:  "{it} do not reach each other",
+		many: "{n} pairs of hosts do not reach each other",
+		remedy: "Both hosts run, but neither gets copies from the other, so stop or replace no host. Mend the route " +
+			"or the firewall between the raft and peer addresses that `tierq host list` shows; see RB-24 of the " +
+			"runbook.",
+	},
+	hostUnheard: {
+		check: "hosts", result: Warn,
+		one:  "only some hosts hear {it}",
+		many: "only some hosts hear {n} hosts",
+		remedy: "Such a host runs, so do not replace it. Mend the route or the firewall between the peer addresses " +
+			"that `tierq host list` shows; see RB-24 of the runbook.",
+	},
+	hostUnjoined: {
+		check: "hosts", result: Warn,
+		one:  "{it} has not joined the fleet yet",
+		many: "{n} hosts have not joined the fleet yet",
+		remedy: "The fleet lacks the vote of such a host, which can join only while the catalog has a leader. Start " +
+			"the host, or see its log if it runs, until `tierq status` lists it.",
+	},
+	diskSlow: {
+		check: "health", result: Warn,
+		one:  "the disk of {it} is slow",
+		many: "the disks of {n} hosts are slow",
+		remedy: "Healthy hosts take over the leaders and homes of such a host. On its machine, look for other " +
+			"writers, a throttled volume or a failing device, until `tierq status` calls it healthy; see RB-23 " +
+			"of the runbook.",
+	},
+	hostFar: {
+		check: "links", result: Warn,
+		one:  "the links of {it} are slow",
+		many: "the links of {n} hosts are slow",
+		remedy: "Healthy hosts take over the leaders and homes of such a host. Look for lost packets or a full line " +
+			"at its machine, until `tierq status` calls it healthy; see RB-24 of the runbook.",
+	},
+	linkSlow: {
+		check: "links", result: Warn,
+		one:  "the link between {it} is slow",
+		many: "{n} links between hosts are slow",
+		remedy: "A publish that needs such a link waits for it, or is refused. Look for lost packets or a full line " +
+			"between the raft addresses that `tierq host list` shows; see RB-24 of the runbook.",
+	},
+	peerPortRelayed: {
+		check: "ports", result: Warn,
+		one:  "some hosts reach the peer port of {it} only through a third host",
+		many: "some hosts reach the peer ports of {n} hosts only through a third host",
+		remedy: "Calls go on, and depend on the third host. Mend the route or the firewall between the peer " +
+			"addresses that `tierq host list` shows; see RB-24 of the runbook.",
+	},
+	homeStalled: {
+		check: "home-alive", result: Warn,
+		one:  "group {it} has its home on a stalled host",
+		many: "{n} groups have their home on a stalled host",
+		remedy: "Another host takes over within seconds if the partition has a leader. If none does, see `tierq " +
+			"leader get QUEUE` and RB-23 of the runbook.",
+	},
 	clockRefused: {
 		check: "clock", result: Fail,
 		one:  "the clock of {it} is refused",
@@ -237,14 +329,15 @@ var problems = [problemCount]description{
 		one:  "some hosts do not reach the Raft port of {it}",
 		many: "some hosts do not reach the Raft ports of {n} hosts",
 		remedy: "Two such hosts cannot vote for each other. Open the Raft ports that `tierq host list` shows between " +
-			"all hosts; see RB-6 of the runbook.",
+			"all hosts; see RB-24 of the runbook.",
 	},
 	peerPortCut: {
 		check: "ports", result: Warn,
 		one:  "some hosts do not reach the peer port of {it}",
 		many: "some hosts do not reach the peer ports of {n} hosts",
-		remedy: "No call is forwarded to such a host, and the partitions that it leads count one copy. Make its " +
-			"`listen.peer` fit the address that `tierq host list` shows, and open that port; see RB-6 of the runbook.",
+		remedy: "No third host relays these calls, so none is forwarded to such a host, and the partitions that it " +
+			"leads count one copy. Make its `listen.peer` fit the address that `tierq host list` shows, and open " +
+			"that port; see RB-24 of the runbook.",
 	},
 	leaderUnconfirmed: {
 		check: "leader", result: Warn,

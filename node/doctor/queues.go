@@ -182,7 +182,11 @@ func (e *Examination) home(s subject, p *tierqv1.Partition) {
 			}
 		}
 	}
-	if f := e.unless(e.alive[s.host], homeSilent, s.because(e.silence(s.host))); f != nil {
-		f.say("its home, host %d, is silent: another one takes over within seconds", s.host)
+	idle := homeSilent
+	if e.stalled[s.host] {
+		idle = homeStalled
+	}
+	if f := e.unless(e.alive[s.host], idle, s.because(e.silence(s.host))); f != nil {
+		f.say("its home, host %d, is %s: another one takes over within seconds", s.host, e.idleWord(s.host))
 	}
 }

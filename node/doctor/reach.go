@@ -69,7 +69,7 @@ func (c Cuts) HasQuorum(p *tierqv1.Partition, alive map[uint64]bool) bool {
 // isolated says whether Raft links a host that is alive with none of the others that are, of which there is one.
 func (e *Examination) isolated(host uint64) (cut bool) {
 	for other, alive := range e.alive {
-		if other == host || !alive {
+		if other == host || !alive && !e.stalled[other] {
 			continue
 		}
 		if cut = e.cuts[[2]uint64{host, other}]; !cut {
@@ -85,20 +85,32 @@ const portFix = "check that its listen.%[1]s fits the %[1]s address that `tierq 
 // directions gets the blame, and not the hosts that miss it.
 func (e *Examination) ports(hosts []*tierqv1.Host) {
 	for _, h := range hosts {
-		if !h.Alive {
+		if !h.Runs() {
 			continue
 		}
 		before := len(e.findings)
 		e.raftPort(h, hosts)
-		if len(h.PeerCutFrom) > 0 {
-			if f := e.find(peerPortCut, ofHost(h.Id)); f != nil {
-				f.say("calls of %s do not arrive at its peer port: %s",
-					HostNames(h.PeerCutFrom), fmt.Sprintf(portFix, "peer"))
-			}
-		}
+		e.peerPort(h)
 		if len(e.findings) == before && len(h.RaftCutFrom) == 0 {
 			e.pass(hostWithoutVote)
 		}
+	}
+}
+
+func (e *Examination) peerPort(h *tierqv1.Host) {
+	from := slices.Clone(h.PeerCutFrom)
+	for _, r := range h.PeerRelays {
+		from = slices.DeleteFunc(from, func(id uint64) bool { return id == r.FromHost })
+		if f := e.find(peerPortRelayed, ofHost(h.Id).because(e.faults.cutBetween(h.Id, r.FromHost))); f != nil {
+			f.say("calls of host %d do not arrive at its peer port, and host %d relays them: check the route and "+
+				"the firewall", r.FromHost, r.ViaHost)
+		}
+	}
+	if len(from) == 0 {
+		return
+	}
+	if f := e.find(peerPortCut, ofHost(h.Id).because(e.faults.cutBetween(h.Id, from[0]))); f != nil {
+		f.say("calls of %s do not arrive at its peer port: %s", HostNames(from), fmt.Sprintf(portFix, "peer"))
 	}
 }
 
@@ -106,8 +118,8 @@ func (e *Examination) raftPort(h *tierqv1.Host, hosts []*tierqv1.Host) {
 	const deaf = "Raft messages of %s do not arrive at its raft port: %s"
 	if !e.isolated(h.Id) {
 		if from := slices.DeleteFunc(slices.Clone(h.RaftCutFrom), e.isolated); len(from) > 0 {
-			if f := e.find(raftLinkCut, ofHost(h.Id)); f != nil {
-				f.say(deaf, HostNames(from), fmt.Sprintf(portFix, "raft"))
+			if f := e.find(raftLinkCut, ofHost(h.Id).because(e.faults.cutBetween(h.Id, from[0]))); f != nil {
+				f.say(deaf, HostNames(from), "check the route and the firewall")
 			}
 		}
 		return
@@ -118,10 +130,11 @@ func (e *Examination) raftPort(h *tierqv1.Host, hosts []*tierqv1.Host) {
 			missing = append(missing, other.Id)
 		}
 	}
-	if len(h.RaftCutFrom)+len(missing) == 0 {
+	apart := slices.Concat(h.RaftCutFrom, missing)
+	if len(apart) == 0 {
 		return // The row about the only other host says all.
 	}
-	switch f := e.find(hostWithoutVote, ofHost(h.Id)); {
+	switch f := e.find(hostWithoutVote, ofHost(h.Id).because(e.faults.cutBetween(h.Id, apart[0]))); {
 	case f == nil:
 	case len(h.RaftCutFrom) > 0:
 		f.say("%s host has no vote, because "+deaf, h.Role, HostNames(h.RaftCutFrom), fmt.Sprintf(portFix, "raft"))

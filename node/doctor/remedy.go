@@ -3,6 +3,7 @@ package doctor
 import (
 	"cmp"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/tierq/tierq/internal/advice"
@@ -47,9 +48,31 @@ func (n names) fill(text string) string {
 	})
 }
 
+// bringBack has the problems whose remedy is to start a host, or to wait for one.
+var bringBack = [problemCount]bool{
+	noCatalogLeader: true, noLeader: true, repairBlocked: true, repairDone: true, quorumElecting: true,
+	quorumReadOnly: true, quorumSoft: true, oneDisk: true, nextLossBelowQuorum: true, nextLossStops: true,
+}
+
+// causeRemedy returns the remedy of a finding that follows from hosts that run, and else "". Nobody must be told to
+// start such a host.
+func (e *Examination) causeRemedy(p problem, c cause) string {
+	const first = "The hosts run. Stop no healthy host now, because it may have the only copy, and first mend "
+	gone := func(host uint64) bool { return !e.stalled[host] && e.silence(host).hosts&c.hosts != 0 }
+	switch {
+	case !bringBack[p] || slices.ContainsFunc(e.silent, gone):
+		return ""
+	case c.hosts != 0 || c.fault.problem == diskSlow:
+		return first + "the host that the check `health` names; see RB-23 of the runbook."
+	case c.fault != fault{}:
+		return first + "the network that the check `links` names; see RB-24 of the runbook."
+	}
+	return ""
+}
+
 // remedy returns the remedy of a problem with the names of its first finding.
 func (t *tally) remedy(first Finding) string {
-	general := problems[first.problem].remedy
+	general := first.remedy()
 	filled := first.names.fill(general)
 	if filled != general && t.subjects > 1 {
 		filled += " These commands are for " + first.Subject + ", the first of them."

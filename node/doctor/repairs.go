@@ -11,6 +11,9 @@ import (
 func (e *Examination) repairs(l *tierqv1.ListHostsResponse) {
 	for _, r := range l.Repairs {
 		p, text := repairFinding(r)
+		if p == repairDone {
+			text = "it is " + e.idleWord(r.Host) + ", and has no replica left" + retiredNote(l.Hosts, r.Host)
+		}
 		if r.Reason != "" {
 			p, text = repairBlocked, text+"; some cannot be made anew: "+r.Reason
 		}
@@ -23,6 +26,17 @@ func (e *Examination) repairs(l *tierqv1.ListHostsResponse) {
 	}
 }
 
+// retiredNote explains why `host list` still counts replicas on a repaired host.
+func retiredNote(hosts []*tierqv1.FleetHost, host uint64) string {
+	for _, h := range hosts {
+		if h.Id == host && h.Replicas > 0 {
+			return fmt.Sprintf(" in use: its %d replicas are retired, and it removes their data when it is back",
+				h.Replicas)
+		}
+	}
+	return ""
+}
+
 func repairFinding(r *tierqv1.HostRepair) (problem, string) {
 	in := (time.Duration(r.InMs) * time.Millisecond).Round(time.Second)
 	switch r.State {
@@ -32,7 +46,7 @@ func repairFinding(r *tierqv1.HostRepair) (problem, string) {
 		return repairPaused, fmt.Sprintf("its %d replicas stay in place for another %v, even if it is silent",
 			r.Replicas, in)
 	case "done":
-		return repairDone, "it is silent, and has no replica left"
+		return repairDone, ""
 	}
 	return repairDue, fmt.Sprintf("its repair is due, and %d replicas are left on it", r.Replicas)
 }

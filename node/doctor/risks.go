@@ -42,7 +42,7 @@ type harmedQueues struct {
 
 func newRisks(hosts []*tierqv1.Host) (r risks) {
 	for _, h := range hosts {
-		if h.Alive {
+		if h.Works() {
 			r.hosts = append(r.hosts, hostRisk{id: h.Id})
 		}
 	}

@@ -94,9 +94,17 @@ func (e *Examination) Cold(o *tierqv1.OverviewResponse) {
 // takeCold puts a survey's findings under this examination's own card of the same hosts.
 func (e *Examination) takeCold(card *tierqv1.Card) {
 	var c cause
-	if card.GetCause().GetCheck() == problems[hostSilent].check {
+	switch check := card.GetCause().GetCheck(); check {
+	case problems[hostSilent].check, problems[diskStalled].check, problems[hostsCutApart].check:
 		for _, f := range card.Cause.Examples {
-			c.hosts |= e.silence(f.Host).hosts
+			if check != problems[hostsCutApart].check {
+				c.hosts |= e.silence(f.Host).hosts
+			}
+			for _, own := range e.findings {
+				if own.Check == check && own.Subject == f.Subject {
+					c.fault = own.names.cause.fault
+				}
+			}
 		}
 	}
 	for _, g := range append([]*tierqv1.FindingGroup{card.Cause}, card.Effects...) {
