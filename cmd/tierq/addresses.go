@@ -70,7 +70,7 @@ func (a *app) orderAddresses(o client.Options) []string {
 		a.ordered = fittestFirst(o.Addrs, patience, func(ctx context.Context, addr string) fitness {
 			st, err := statusAt(ctx, o, addr)
 			switch e := code.Of(err); {
-			case err == nil && isCutOff(st):
+			case err == nil && (isCutOff(st) || isStalled(st)):
 				return cutOff
 			case err == nil || e != nil && exitOf(e) != exitUnreachable: // A refusal of the token is an answer.
 				return fit
@@ -93,7 +93,7 @@ func statusAt(ctx context.Context, o client.Options, addr string) (st *tierqv1.F
 func isCutOff(st *tierqv1.FleetStatusResponse) bool {
 	cuts, linked := doctor.CutsOf(st.Hosts), 0
 	for _, h := range st.Hosts {
-		if h.Alive && !cuts[[2]uint64{st.Host, h.Id}] {
+		if h.Runs() && !cuts[[2]uint64{st.Host, h.Id}] {
 			linked++
 		}
 	}

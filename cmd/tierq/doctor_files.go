@@ -33,7 +33,7 @@ func (a *app) examineHosts(
 	answers := a.askOpenFiles(ctx, st)
 	d.mute = map[string]bool{}
 	for _, h := range st.Hosts {
-		if h.Api != "" && (!h.Alive || answers[h.Id].err != nil) {
+		if h.Api != "" && (!h.Alive || h.Stalled() || answers[h.Id].err != nil) {
 			d.mute[h.Api] = true
 		}
 	}
@@ -42,7 +42,9 @@ func (a *app) examineHosts(
 			st = now
 		}
 	}
-	st = afterElection(ctx, d, st, doctor.CatalogElects, c.FleetStatus)
+	st = afterElection(ctx, d, st, func(st *tierqv1.FleetStatusResponse) bool {
+		return doctor.CatalogElects(st) || doctor.Unsettled(st)
+	}, c.FleetStatus)
 	d.Fleet(st)
 	for _, h := range st.Hosts {
 		switch answer := answers[h.Id]; {

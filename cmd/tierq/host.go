@@ -43,6 +43,7 @@ func hostList(a *app) *cobra.Command {
 				return a.print(movesTable(l.Moves))
 			}
 			st := a.noteOldList(ctx, c)
+			a.noteHealth(st)
 			a.notePorts(st)
 			a.noteReturns(st)
 			t := newTable("HOST", "ROLE", "STATE", "ALIVE", "REPLICAS", "LEADERS", "MOVING", "DOMAIN", "API", "PEER", "RAFT")
@@ -51,6 +52,7 @@ func hostList(a *app) *cobra.Command {
 			}
 			addColdBehind(t, l.Hosts)
 			addRepairs(t, l)
+			addHealth(t, l.Hosts)
 			return a.print(t)
 		}),
 	}

@@ -55,12 +55,12 @@ func hostPauseRepair(a *app) *cobra.Command {
 	return c
 }
 
-// addRepairs adds two columns while some host has a repair or a pause.
+// addRepairs adds three columns while some host has a repair or a pause.
 func addRepairs(t *table, l *tierqv1.ListHostsResponse) {
 	if len(l.Repairs) == 0 {
 		return
 	}
-	t.columns = append(t.columns, "REPAIR", "REPAIR_IN")
+	t.columns = append(t.columns, "REPAIR", "REPAIR_IN", "RETIRED")
 	for i, h := range l.Hosts {
 		state, in := "", ""
 		if at := slices.IndexFunc(l.Repairs, func(r *tierqv1.HostRepair) bool { return r.Host == h.Id }); at >= 0 {
@@ -68,6 +68,6 @@ func addRepairs(t *table, l *tierqv1.ListHostsResponse) {
 				in = (time.Duration(l.Repairs[at].InMs) * time.Millisecond).Round(time.Second).String()
 			}
 		}
-		t.rows[i] = append(t.rows[i], state, in)
+		t.rows[i] = append(t.rows[i], state, in, h.RetiredReplicas)
 	}
 }

@@ -15,8 +15,10 @@ func statusCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
 		Short: "show the fleet and its hosts",
-		Long: "Show the fleet as one host sees it. ALIVE is the health of each host. ANSWERS only marks the host\n" +
-			"that this command asked, so `no` is not a fault. A terminal shows that column as ASKED.\n" +
+		Long: "Show the fleet as one host sees it. ALIVE says whether that host hears a host. ANSWERS only marks the\n" +
+			"host that this command asked, so `no` is not a fault. A terminal shows that column as ASKED.\n" +
+			"HEALTH is the same at every host: healthy, slow, stalled, cut-off, or gone if no host hears the host.\n" +
+			"CAUSE is disk, engine or links, and stderr has the details.\n" +
 			"A host that is alive and cannot be reached at its raft or peer port is named on stderr, and so is a\n" +
 			"host whose cold replicas still catch up.",
 		Args: cobra.NoArgs,
@@ -30,6 +32,7 @@ func statusCommand(a *app) *cobra.Command {
 			}
 			defer a.noteReturns(st)
 			defer a.notePorts(st)
+			defer a.noteHealth(st)
 			return a.printStatus(st)
 		}),
 	}
@@ -54,6 +57,7 @@ func (a *app) printStatus(st *tierqv1.FleetStatusResponse) error {
 		}
 		hosts.add(h.Id, h.Role, h.Alive, asked, h.Api, h.Domain, silent)
 	}
+	addHealth(hosts, st.Hosts)
 	if a.json {
 		hosts.columns[6] = "SILENT_MS"
 		hj, err := hosts.array()

@@ -24,7 +24,7 @@ func (e *troubledError) Unwrap() error { return e.error }
 // troublePatience is how long a command that has failed asks for the hosts in trouble, also after its --timeout.
 const troublePatience = 500 * time.Millisecond
 
-// withTrouble adds the hosts that are silent or cut off to an error that says only that a quorum or a host is missing.
+// withTrouble adds the hosts that are in trouble to an error that says only that a quorum or a host is missing.
 func withTrouble(ctx context.Context, o client.Options, err error) error {
 	switch e := code.Of(err); {
 	case e == nil || errors.Is(ctx.Err(), context.Canceled):
@@ -35,15 +35,23 @@ func withTrouble(ctx context.Context, o client.Options, err error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), troublePatience)
 	defer cancel()
 	st, _ := statusAt(ctx, o, o.Addrs[0]) // The error is of use without the hosts.
-	var silent []uint64
+	var silent, stalled []uint64
 	var parts []string
 	for _, h := range st.GetHosts() {
-		if !h.Alive {
+		if !h.Runs() {
 			silent = append(silent, h.Id)
+		} else if h.Stalled() {
+			stalled = append(stalled, h.Id)
 		}
 	}
 	if len(silent) > 0 {
 		parts = append(parts, "silent: "+doctor.HostNames(silent))
+	}
+	if len(stalled) > 0 {
+		parts = append(parts, "stalled: "+doctor.HostNames(stalled))
+	}
+	if ids := st.GetUnjoinedHosts(); len(ids) > 0 {
+		parts = append(parts, "not joined yet: "+doctor.HostNames(ids))
 	}
 	if len(doctor.CutsOf(st.GetHosts())) > 0 {
 		parts = append(parts, "Raft links are cut: run `tierq doctor`")
