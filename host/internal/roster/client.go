@@ -173,8 +173,21 @@ func (c *Client) proposeUntilAnswered(ctx context.Context, command catalog.Comma
 			continue
 		}
 		e.Effect = effect
-		return catalog.Result{}, e
+		return catalog.Result{}, c.explainDeadline(e)
 	}
+}
+
+// explainDeadline names the missing leader of the catalog in place of a deadline that has passed. A caller repeats
+// until its time is up, so it sees only the refusal of its last and shortest attempt.
+func (c *Client) explainDeadline(err error) error {
+	e := code.Of(err)
+	if e == nil || e.Code != code.DeadlineExceeded || e.Effect != code.EffectNone {
+		return err
+	}
+	if _, leader, _, ok := c.roster.Leader(catalog.ShardID); ok && c.roster.Up(leader) {
+		return err
+	}
+	return code.New(code.NoLeader, "the catalog has no leader: repeat, and bring back its hosts if this lasts")
 }
 
 // WorthRepeating says whether another attempt at a proposal may succeed. A host that starts answers NOT_REPLICA.
@@ -230,7 +243,7 @@ func (c *Client) Read(ctx context.Context) (*catalog.View, error) {
 	defer cancel()
 	if c.Holds() {
 		if err := c.o.Replica.ReadIndex(ctx); err != nil {
-			return nil, err
+			return nil, c.explainDeadline(err)
 		}
 		v := c.o.Replica.View()
 		c.roster.Set(v)
@@ -254,20 +267,37 @@ func (c *Client) Read(ctx context.Context) (*catalog.View, error) {
 }
 
 // CreateQueue fills in the defaults of the options, and creates the queue. If the registered hosts cannot take the
-// layout, it waits a few seconds for the other listed hosts.
+// layout, it waits a few seconds for the other listed hosts, and then names them in its refusal.
 func (c *Client) CreateQueue(ctx context.Context, create catalog.CreateQueue) (catalog.Queue, error) {
 	create.Options.EnsureDefaults()
 	if err := create.Options.Validate(); err != nil {
 		return catalog.Queue{}, code.New(code.InvalidArgument, "%v", err)
 	}
+	wait := registrationWait
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)*4/5) // The refusal must still reach the caller.
+	}
 	for begin := time.Now(); ; {
 		changed := c.roster.Changed()
-		mayWait := c.lacksListed() && time.Since(begin) < registrationWait
+		mayWait := c.lacksListed() && time.Since(begin) < wait
 		r, err := c.Change(ctx, &create)
-		if r.Code != code.NoPlacement || !mayWait || !c.closedWithin(ctx, changed, registrationWait-time.Since(begin)) {
+		if r.Code != code.NoPlacement {
 			return r.Queue, err
 		}
+		if !mayWait || !c.closedWithin(ctx, changed, wait-time.Since(begin)) {
+			return r.Queue, c.namingUnregistered(err)
+		}
 	}
+}
+
+// namingUnregistered adds the first listed host that has not registered to a refusal.
+func (c *Client) namingUnregistered(refusal error) error {
+	h, lacks := c.unregistered()
+	e := code.Of(refusal)
+	if !lacks || e == nil {
+		return refusal
+	}
+	return code.New(e.Code, "%s host %d has not joined the fleet yet: start it, or see its log; %s", h.Role, h.ID, e.Text)
 }
 
 // AwaitListed waits a few seconds for the listed hosts that have not registered yet.
@@ -288,9 +318,17 @@ func (c *Client) closedWithin(ctx context.Context, signal <-chan struct{}, d tim
 
 // lacksListed says whether a listed host is neither in the catalog nor removed.
 func (c *Client) lacksListed() bool {
+	_, lacks := c.unregistered()
+	return lacks
+}
+
+// unregistered returns the first such host.
+func (c *Client) unregistered() (catalog.Host, bool) {
 	v := c.roster.Catalog()
-	return slices.ContainsFunc(c.o.Listed, func(h catalog.Host) bool {
-		_, ok := v.Host(h.ID)
-		return !ok && !v.RemovedHost(h.ID)
-	})
+	for _, h := range c.o.Listed {
+		if _, ok := v.Host(h.ID); !ok && !v.RemovedHost(h.ID) {
+			return h, true
+		}
+	}
+	return catalog.Host{}, false
 }
