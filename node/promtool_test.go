@@ -292,6 +292,13 @@ func testFaultsRaiseAlerts(t *testing.T, quiet map[string]string) {
 		{alert: "TierQWitnessSilent", series: `tierq_host_heard.host="3"`, good: 1},
 		{alert: "TierQHostWithoutVote", series: `tierq_host_reachable.host="3".*"raft"`, good: 1},
 		{alert: "TierQLinkCut", series: `tierq_host_reachable.host="2".*"peer"`, good: 1},
+		{alert: "TierQHostStalled", series: `tierq_host_state.cause="disk".*host="2".*"stalled"`, bad: 1},
+		// The stalled host answers no scrape, and one other host tells.
+		{alert: "TierQHostStalled", series: `tierq_host_state.cause="engine".*instance="3".*"stalled"`, bad: 1},
+		{alert: "TierQHostSlow", series: `tierq_host_state.cause="disk".*host="2".*"slow"`, bad: 1, patience: 1},
+		{alert: "TierQHostSlow", series: `tierq_host_state.cause="links".*host="3".*"slow"`, bad: 1, patience: 1},
+		{alert: "TierQHostsCutApart", series: `tierq_link_state{state="cut"}`, bad: 1, absent: true},
+		{alert: "TierQLinkSlow", series: `tierq_link_state{state="slow"}`, bad: 1, patience: 1, absent: true},
 		{alert: "TierQReplicaNotReplaced", series: `tierq_replica_moves.*blocked`, bad: 1},
 		{alert: "TierQDiskLow", series: `tierq_disk_low`, bad: 1},
 		{alert: "TierQSlowDisk", series: `tierq_wal_fsync_seconds_bucket.*Inf`, perMinute: 100},

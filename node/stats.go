@@ -322,6 +322,9 @@ func (c collector) Describe(ch chan<- *prometheus.Desc) {
 		ch <- d
 	}
 	ch <- descReachable
+	ch <- descHostState
+	ch <- descHostDelay
+	ch <- descLinkState
 	ch <- descDeadTotal
 	ch <- descFill
 	ch <- descAccount
@@ -358,6 +361,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 			}
 		}
 	}
+	collectHealth(ch, n.Fleet())
 	if n.member.LeadsCatalog() {
 		for _, g := range n.growths.In(n.member.View(), "", "") {
 			gauge(descGrowing, g.For.Seconds(), g.Queue, g.Phase)

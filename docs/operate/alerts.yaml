@@ -124,7 +124,36 @@ groups:
         labels: {severity: warn}
         annotations:
           summary: "A {{ $labels.port }} link of host {{ $labels.host }} is cut: tierq doctor names the port."
-          runbook_url: docs/operate/runbook.md#rb-6
+          runbook_url: docs/operate/runbook.md#rb-24
+      - alert: TierQHostsCutApart
+        expr: max by (host, other) (tierq_link_state{state="cut"}) == 1
+        for: 30s
+        labels: {severity: warn}
+        annotations:
+          summary: "Hosts {{ $labels.host }} and {{ $labels.other }} run, but do not reach each other."
+          runbook_url: docs/operate/runbook.md#rb-24
+      - alert: TierQLinkSlow
+        expr: max by (host, other) (tierq_link_state{state="slow"}) == 1
+        for: 2m
+        labels: {severity: warn}
+        annotations:
+          summary: "The link between hosts {{ $labels.host }} and {{ $labels.other }} is too slow for a commit."
+          runbook_url: docs/operate/runbook.md#rb-24
+      # The other hosts have this series too, so the rule also fires if the stalled host answers no scrape.
+      - alert: TierQHostStalled
+        expr: max by (host, cause) (tierq_host_state{state="stalled"}) == 1
+        for: 15s
+        labels: {severity: page}
+        annotations:
+          summary: "The {{ $labels.cause }} of host {{ $labels.host }} is stalled: the host answers, and does no work."
+          runbook_url: docs/operate/runbook.md#rb-23
+      - alert: TierQHostSlow
+        expr: max by (host, cause) (tierq_host_state{state="slow"}) == 1
+        for: 2m
+        labels: {severity: warn}
+        annotations:
+          summary: "Host {{ $labels.host }} is much slower than the other hosts, because of its {{ $labels.cause }}."
+          runbook_url: docs/operate/runbook.md#rb-23
       - alert: TierQReplicaNotReplaced
         expr: max(tierq_replica_moves{state="blocked"}) > 0
         for: 5m
@@ -144,6 +173,7 @@ groups:
         annotations:
           summary: "The data disk of {{ $labels.instance }} is nearly full: publishes are refused."
           runbook_url: docs/operate/runbook.md#rb-5
+      # This rule sees only writes that have ended. TierQHostStalled sees a write that hangs.
       - alert: TierQSlowDisk
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(tierq_wal_fsync_seconds_bucket[5m]))) > 0.1 or histogram_quantile(0.99, sum by (instance, le) (rate(tierq_wal_write_seconds_bucket[5m]))) > 0.1
         for: 5m
