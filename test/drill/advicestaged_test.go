@@ -157,6 +157,7 @@ func adviseOnRareFindingsOfHosts(a *advising) {
 	} {
 		a.looksAtStaged(l)
 	}
+	a.looksAtSickHosts()
 	allWrong := a.staged(standingOf(&standing{Host: 1, Standing: "quarantined"}, &standing{Host: 2,
 		Standing: "quarantined"}))
 	a.looks(strings.ReplaceAll(allWrong, "HOST", "1"), // The release of a sound replica changes nothing.

@@ -84,6 +84,8 @@ var drills = []drill{
 	{"RB-20", []string{"look", "three", "back", "over"}, drillLayouts, long, ""},
 	{"RB-21", []string{"look", "pause", "resume", "start", "over"}, drillRepair, long, ""},
 	{"RB-22", []string{"look", "create", "over"}, drillTrail, long, ""},
+	{"RB-23", []string{"look", "thaw", "over"}, drillHangingDisk, long, ""},
+	{"RB-24", []string{"look", "route", "over"}, drillCutLink, long, ""},
 }
 
 // TestFaultDrill runs the runbook's own commands, as they are on the page, against the failures that its sections are
@@ -132,6 +134,7 @@ type drilling struct {
 	vars    map[string]string
 	bin     string // directory in which the program's name is tierq
 	text    strings.Builder
+	within  []string // goes before each line's shell, to run it on one host's network
 	began   time.Time
 }
 
@@ -265,7 +268,8 @@ func (d *drilling) shell(line string) rig.Outcome {
 	d.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 3*rig.ReadyWithin)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "sh", "-euc", line)
+	words := slices.Concat(d.within, []string{"sh", "-euc", line})
+	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
 	cmd.Env = append(os.Environ(), "PATH="+d.bin+string(os.PathListSeparator)+os.Getenv("PATH"))
 	for name, value := range d.vars {
 		cmd.Env = append(cmd.Env, name+"="+value)
