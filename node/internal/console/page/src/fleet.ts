@@ -4,6 +4,7 @@ import {useContext} from 'preact/hooks';
 import type {OverviewResponse} from '../gen/tierq/v1/monitor_pb';
 import {defaultTenant, type QueueRef} from './api';
 import {allows} from './grants';
+import {runs} from './health';
 import type {Route} from './route';
 
 /** The newest overview. Every screen has one. */
@@ -24,7 +25,7 @@ export function may(fleet: OverviewResponse, role: Role, queue?: QueueRef): bool
 }
 
 export function isSilent(fleet: OverviewResponse, id: bigint): boolean {
-  return fleet.hosts.some(({host}) => host?.id === id && !host.alive);
+  return fleet.hosts.some(({host}) => host?.id === id && !runs(host));
 }
 
 /** The queue that an address names. */

@@ -1,6 +1,7 @@
 import type {NextLoss, OverviewResponse} from '../gen/tierq/v1/monitor_pb';
 import type {Host} from '../gen/tierq/v1/tierq_pb';
 import {list, num} from './format';
+import {aboutHealth, cutLinks, runs} from './health';
 
 export const harms = (loss: NextLoss): boolean => loss.stopped + loss.readOnly > 0;
 
@@ -8,16 +9,19 @@ export const harms = (loss: NextLoss): boolean => loss.stopped + loss.readOnly >
 export const cutPorts = (host: Host): {port: string; from: bigint[]}[] =>
   [{port: 'raft', from: host.raftCutFrom}, {port: 'peer', from: host.peerCutFrom}].filter(p => p.from.length > 0);
 
-/** Names the hosts that are alive and have such a port; empty if there are none. */
+/** Names the hosts that are alive and have such a port, unless a cut link explains it; empty if there are none. */
 export function aboutPorts(fleet: OverviewResponse): string {
-  const cut = fleet.hosts.flatMap(({host}) => host?.alive && cutPorts(host).length > 0 ? String(host.id) : []);
+  const links = cutLinks(fleet);
+  const unexplained = (host: Host) => cutPorts(host).some(({from}) =>
+    from.some(id => !links.some(pair => pair.includes(id) && pair.includes(host.id))));
+  const cut = fleet.hosts.flatMap(({host}) => host && runs(host) && unexplained(host) ? String(host.id) : []);
   if (cut.length > 3) return `Ports of ${cut.length} hosts are cut. `;
   if (cut.length > 1) return `Ports of hosts ${list(cut)} are cut. `;
   return cut.length > 0 ? `A port of host ${list(cut)} is cut. ` : '';
 }
 
 function aboutHosts(fleet: OverviewResponse): string {
-  const silent = fleet.hosts.flatMap(({host}) => host && !host.alive ? String(host.id) : []);
+  const silent = fleet.hosts.flatMap(({host}) => host && !runs(host) ? String(host.id) : []);
   if (silent.length > 3) return `${silent.length} hosts are silent. `;
   if (silent.length > 1) return `Hosts ${list(silent)} are silent. `;
   return silent.length > 0 ? `Host ${list(silent)} is silent. ` : '';
@@ -34,7 +38,8 @@ function aboutQueues({queues: q, hosts, findings, nextLoss}: OverviewResponse): 
   const work = some(q.total, 'works', 'work');
   if (hosts.length === 1) return `${work}, on a single server with one disk.`;
   // A strict queue with two full replicas is read-only without one of them. Its owner has chosen that.
-  const chosen = hosts.every(({host}) => host?.alive) && nextLoss.every(loss => loss.stopped === 0);
+  const chosen = hosts.every(({host}) => runs(host) && host?.health !== 'stalled')
+    && nextLoss.every(loss => loss.stopped === 0);
   if (q.atRisk > 0 && !chosen) {
     const which = q.atRisk === q.total ? '' : `${num(q.atRisk)} of them `;
     const ids = nextLoss.filter(harms).map(loss => String(loss.host));
@@ -48,4 +53,4 @@ function aboutQueues({queues: q, hosts, findings, nextLoss}: OverviewResponse): 
 
 /** Says whether all is well, and what the next failure would cost. */
 export const summary = (fleet: OverviewResponse): string =>
-  aboutHosts(fleet) + aboutPorts(fleet) + aboutQueues(fleet);
+  aboutHosts(fleet) + aboutHealth(fleet) + aboutPorts(fleet) + aboutQueues(fleet);

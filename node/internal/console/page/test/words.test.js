@@ -42,6 +42,21 @@ test('the summary names the gravest state, and the cost of the next failure', ()
   assert.equal(of({total: 3}, undefined, [{result: 'fail'}]), 'All 3 queues work, but a check fails.');
 });
 
+test('the summary names a sick host and a bad link', () => {
+  const sound = {alive: true, health: 'healthy', healthCause: '', raftCutFrom: [], peerCutFrom: [], raftSlowWith: []};
+  const of = (...hosts) => summary({queues: {total: 0}, hosts: [1, 2, 3].map(id =>
+    ({host: {id, ...sound, ...hosts[id - 1]}}))}).replace('There is no queue yet.', '');
+  const cutFrom = id => ({raftCutFrom: [id], peerCutFrom: [id]});
+  assert.equal(of(), '');
+  assert.equal(of({health: 'stalled', healthCause: 'disk'}), 'The disk of host 1 is stalled. ');
+  assert.equal(of(cutFrom(2), cutFrom(1)), 'Hosts 1 and 2 do not reach each other. ');
+  assert.equal(of(cutFrom(2), {...cutFrom(1), alive: false}), 'Hosts 1 and 2 do not reach each other. ');
+  assert.equal(of({}, {alive: false, health: 'gone'}), 'Host 2 is silent. ');
+  assert.equal(of({raftSlowWith: [3]}, {}, {raftSlowWith: [1]}), 'The link between hosts 1 and 3 is slow. ');
+  assert.equal(of({raftSlowWith: [3]}, {raftSlowWith: [3]}, {health: 'slow', healthCause: 'links'}),
+    'The links of host 3 are slow. ');
+});
+
 test('bash reads a command as the words that the page meant', () => {
   globalThis.location = new URL('http://127.0.0.1:7188/console/');
   const words = ['', 'a b', "it's", '$(exit 1)', '`x`', '$default', '~', '*', 'a\nb', '\x1b[2J!\\', 'é\u202e1', '=x'];

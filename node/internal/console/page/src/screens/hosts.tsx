@@ -4,6 +4,7 @@ import type {HostReading, HostStats} from '../../gen/tierq/v1/monitor_pb';
 import type {Host} from '../../gen/tierq/v1/tierq_pb';
 import {may, useFleet} from '../fleet';
 import {age, bytes, list, num, plural, short} from '../format';
+import {aboutHealth, runs, sickness} from '../health';
 import {aboutPorts, cutPorts} from '../summary';
 import {Bad, Hint, Prose, QueueLink, Section, Unit, Unknown, Warn} from '../ui/parts';
 import {Table} from '../ui/table';
@@ -16,10 +17,29 @@ const neverMs = 100 * 365 * 86_400_000;
 function HostState({stats: {host, member, reported, unreported}, why}: {stats: HostStats; why: boolean}) {
   const state = member && member.state !== 'active' && <>, <Warn>{member.state}</Warn></>;
   const since = host && host.silentMs < neverMs && ` for ${age(host.silentMs)}`;
-  if (!host?.alive) return <><Bad>silent{since}</Bad>{state}</>;
-  return <>up{state}{cutPorts(host).map(({port, from}) => <span key={port}>
+  if (!host || !runs(host)) return <><Bad>silent{since}</Bad>{state}</>;
+  const mute = !reported && host.health !== 'stalled';
+  return <>up{state}<Health host={host} why={why}/>{cutPorts(host).map(({port, from}) => <span key={port}>
     , <Bad>{port} port cut</Bad>{why && <Unit>(from host {list(from.map(String))})</Unit>}
-  </span>)}{!reported && <>, <Warn>no report</Warn>{why && <Unit>({unreported})</Unit>}</>}<Return host={host}/></>;
+  </span>)}<Links host={host} why={why}/>
+  {mute && <>, <Warn>no report</Warn>{why && <Unit>({unreported})</Unit>}</>}<Return host={host}/></>;
+}
+
+function Health({host, why}: {host: Host; why: boolean}) {
+  const text = sickness(host);
+  if (!text) return host.recovering ? <>, recovering</> : null;
+  const ms = Number(host.healthDelayMs);
+  return host.health === 'slow' ? <>, <Warn>{text}</Warn>{why && <Unit>({num(ms)} ms)</Unit>}</>
+    : <>, <Bad>{text}</Bad>{why && ms > 0 && <Unit>(for {age(ms)})</Unit>}</>;
+}
+
+function Links({host: {peerRelays, raftSlowWith}, why}: {host: Host; why: boolean}) {
+  const via = [...new Set(peerRelays.map(r => String(r.viaHost)))];
+  return <>
+    {via.length > 0 && <>, calls relayed{why && <Unit>(by host {list(via)})</Unit>}</>}
+    {raftSlowWith.length > 0 &&
+      <>, <Warn>slow link</Warn>{why && <Unit>(with host {list(raftSlowWith.map(String))})</Unit>}</>}
+  </>;
 }
 
 function Return({host: {coldBehind, coldComparing}}: {host: Host}) {
@@ -56,7 +76,8 @@ export function HostTable({brief}: {brief?: boolean}) {
     {title: 'State', class: 'text', cell: h => <HostState stats={h} why={!brief}/>},
     !brief && {title: 'Domain', class: 'text minor', cell: h => h.host?.domain},
     !brief && {title: 'API', class: 'whole minor', cell: h => h.host?.api},
-    full && {title: 'Replicas', class: 'n minor', cell: h => h.member && num(h.member.replicas)},
+    full && {title: 'Replicas', class: 'n minor', cell: ({member: m}) =>
+      m && <>{num(m.replicas)}{m.retiredReplicas > 0 && <Unit>({num(m.retiredReplicas)} retired)</Unit>}</>},
     operator && {title: 'Leads', class: 'n minor', cell: ({host, member}) =>
       host?.role === 'witness' ? '' : host?.alive && member ? num(member.leaders) : <Unknown/>},
     operator && {title: 'Disk free', class: 'n', cell: read(disk)},
@@ -86,12 +107,13 @@ function Quarantine() {
 export function Hosts() {
   const fleet = useFleet();
   const all = fleet.hosts.length;
-  const silent = fleet.hosts.filter(({host}) => !host?.alive).length;
+  const silent = fleet.hosts.filter(({host}) => !runs(host)).length;
   const operator = may(fleet, 'operator');
   return <>
     <div class="say">
       <h1>{silent > 0 ? `${silent} of ${all} hosts ${silent > 1 ? 'are' : 'is'} silent.`
-        : aboutPorts(fleet).trim() || (all > 1 ? `All ${plural(all, 'host')} answer.` : 'The only host answers.')}</h1>
+        : (aboutHealth(fleet) + aboutPorts(fleet)).trim()
+        || (all > 1 ? `All ${plural(all, 'host')} answer.` : 'The only host answers.')}</h1>
       <p>{fleet.catalogLeaderHost ? `Host ${fleet.catalogLeaderHost} leads the catalog of queues, tenants and hosts.`
         : 'The catalog has no leader, so no queue, tenant or token can be created or changed.'}</p>
     </div>

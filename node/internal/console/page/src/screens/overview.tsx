@@ -2,6 +2,7 @@ import type {NextLoss} from '../../gen/tierq/v1/monitor_pb';
 import {createQueue} from '../actions/queue';
 import {may, useFleet} from '../fleet';
 import {list, num, plural} from '../format';
+import {runs} from '../health';
 import {href} from '../route';
 import {harms, summary} from '../summary';
 import {Act} from '../ui/dialog';
@@ -44,7 +45,7 @@ function Loss({loss}: {loss: NextLoss}) {
 function NextLosses() {
   const {nextLoss, hosts} = useFleet();
   const needed = nextLoss.filter(harms).map(l => String(l.host));
-  const whole = hosts.every(({host}) => host?.alive);
+  const whole = hosts.every(({host}) => runs(host) && host?.health !== 'stalled');
   return <Section title={whole ? 'If a host stops now' : 'If one more host stops now'}>
     <Table label="The loss of each host" class="loss" rows={nextLoss} id={l => l.host} columns={[
       {title: 'Host', cell: l => <>
