@@ -156,12 +156,18 @@ type replicaAnswer interface {
 	GetError() string
 }
 
-// unanswered returns the hosts of the replicas that gave no answer, if all of these hosts are silent.
+// unanswered returns the hosts of the replicas that gave no answer, if all of these hosts are silent. If all
+// replicas have answered, it returns a cut between them.
 func unanswered[R replicaAnswer](e *Examination, replicas []R) (c cause) {
 	for _, r := range replicas {
 		silent := e.silence(r.GetHost()).hosts
 		if c.hosts |= silent; r.GetError() != "" && silent == 0 {
 			return cause{}
+		}
+	}
+	for i, a := range replicas {
+		for _, b := range replicas[:i] {
+			c = cmp.Or(c, e.faults.cutBetween(a.GetHost(), b.GetHost()))
 		}
 	}
 	return c

@@ -94,6 +94,13 @@ func TestAStalledHostIsNoLeaderAndNoHome(t *testing.T) {
 	assert.Equal(t, []string{"fail: The disk of host 1 is stalled +leader +hosts +home-alive"}, folded(e))
 }
 
+func TestAMissingComparisonFollowsFromACut(t *testing.T) {
+	e := examineAll(judged(func(h map[uint64]*tierqv1.Host) { cutApart(h[1], h[2], 3) }))
+	e.Digests(Partition{Queue: "q"}, []*tierqv1.ReplicaDigest{
+		{Host: 1, AppliedIndex: 5, Digest: "a"}, {Host: 2, AppliedIndex: 9, Digest: "b"}}, nil)
+	assert.Equal(t, []string{"fail: Hosts 1 and 2 do not reach each other +ports +ports +digests"}, folded(e))
+}
+
 func TestWaitsUntilTheHostsAgree(t *testing.T) {
 	type hosts = map[uint64]*tierqv1.Host
 	assert.False(t, Unsettled(judged(func(hosts) {})))
