@@ -357,7 +357,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		if h.ID != n.id {
 			gauge(descPeer, bit(n.Alive(h.ID)), itoa(h.ID), h.Role.String())
 			for _, port := range []host.Port{host.RaftPort, host.PeerPort} {
-				gauge(descReachable, bit(n.member.Linked(n.id, h.ID, port)), itoa(h.ID), h.Role.String(), string(port))
+				gauge(descReachable, bit(n.reaches(h.ID, port)), itoa(h.ID), h.Role.String(), string(port))
 			}
 		}
 	}

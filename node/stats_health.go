@@ -2,9 +2,11 @@ package node
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/node/api"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 )
@@ -30,6 +32,14 @@ var hostStates = []struct{ state, cause string }{
 	{tierqv1.HealthStalled, tierqv1.CauseDisk}, {tierqv1.HealthStalled, tierqv1.CauseEngine},
 	{tierqv1.HealthCutOff, tierqv1.CauseLinks},
 	{tierqv1.HealthGone, ""},
+}
+
+// reaches says whether a host is alive, and no cut lies between its port and this host's. Neither a stall nor a relay
+// changes that, so the alerts on cut links fire for cut links alone.
+func (n *Node) reaches(other uint64, port host.Port) bool {
+	cut := n.raft.CutLinks()
+	return n.Alive(other) && !slices.Contains(cut, host.Link{From: n.id, To: other, Port: port}) &&
+		!slices.Contains(cut, host.Link{From: other, To: n.id, Port: port})
 }
 
 // collectHealth sends the series of the fleet's hosts and links.

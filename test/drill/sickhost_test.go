@@ -3,17 +3,22 @@
 package drill
 
 import (
+	"fmt"
 	"net"
+	"net/http"
 	"strings"
 	"time"
 
+	"connectrpc.com/connect"
 	"github.com/stretchr/testify/require"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/api/tierq/v1/tierqv1connect"
 	"github.com/tierq/tierq/test/internal/rig"
 )
 
-// namedEverywhere demands that the doctor fails and names a cause, at each full host and with all addresses.
+// namedEverywhere demands that the doctor fails and names a cause, at each full host and with all addresses. The
+// console must name it too.
 func (d *drilling) namedEverywhere(cause string) {
 	d.t.Helper()
 	for _, addr := range append(d.f.Addrs(), strings.Join(d.f.Addrs(), ",")) {
@@ -23,6 +28,12 @@ func (d *drilling) namedEverywhere(cause string) {
 		require.Equal(d.t, rig.ExitRefused, r.Exit, r.Stderr)
 		require.Contains(d.t, r.Stdout, cause)
 		require.NotRegexp(d.t, `(?i)\bsilent|\bstart (it|the|a)\b`, r.Stdout, "every host runs")
+	}
+	for _, h := range d.f.Full() {
+		monitor := tierqv1connect.NewMonitorServiceClient(http.DefaultClient, "http://"+h.API)
+		o, err := monitor.Overview(d.t.Context(), connect.NewRequest(&tierqv1.OverviewRequest{}))
+		require.NoError(d.t, err)
+		require.Contains(d.t, fmt.Sprint(o.Msg.Cards), cause, "the console at host %d", h.ID)
 	}
 }
 
@@ -41,6 +52,7 @@ func drillHangingDisk(d *drilling) {
 	for _, h := range f.Hosts {
 		d.awaitMetric(h, `tierq_host_state{cause="disk",host="1",role="full",state="stalled"} 1`)
 	}
+	d.awaitMetric(f.Host(2), `tierq_host_reachable{host="1",port="raft",role="full"} 1`) // No link is to blame.
 	d.do("look")
 	d.namedEverywhere("disk of host 1")
 	l.goesOn()
@@ -68,6 +80,7 @@ func drillCutLink(d *drilling) {
 	for _, h := range f.Hosts {
 		d.awaitMetric(h, `tierq_link_state{host="1",other="2",state="cut"} 1`)
 	}
+	d.awaitMetric(f.Host(2), `tierq_host_reachable{host="1",port="peer",role="full"} 0`) // A relay hides no cut.
 	d.do("look")
 	d.namedEverywhere("hosts 1 and 2 do not reach each other; host 3 hears both")
 	l.goesOn()
