@@ -31,6 +31,7 @@ var brokenFleets = []situation{
 	{name: "unfinished moves", run: adviseOnUnfinishedMoves},
 	{name: "coming replica", run: adviseOnAComingReplica},
 	{name: "cut ports", run: adviseOnCutPorts},
+	{name: "stalled server", run: adviseOnAStalledServer},
 	{name: "no place", run: adviseWithoutPlace},
 	{name: "lost reads", run: adviseOnLostReads},
 	{name: "missing trail", run: adviseOnAMissingTrail},

@@ -106,10 +106,27 @@ func (a *advising) looksAtSickHosts() {
 		{"hostUnheard: host list", first(func(h *tierqv1.Host) { h.Alive = false })},
 		{"linkSlow: host list", first(func(h *tierqv1.Host) { h.RaftSlowWith = []uint64{2} })},
 		{"hostCutOff: host list", first(func(h *tierqv1.Host) { h.RaftCutFrom = []uint64{2, 3} })},
-		{"hostsCutApart: host list, peerPortRelayed: host list", first(func(h *tierqv1.Host) {
-			h.RaftCutFrom, h.PeerRelays = []uint64{2}, []*tierqv1.PeerRelay{{FromHost: 2, ViaHost: 3}}
+		{"hostsCutApart: host list", first(func(h *tierqv1.Host) { h.RaftCutFrom = []uint64{2} })},
+		{"peerPortRelayed: host list", first(func(h *tierqv1.Host) {
+			h.PeerRelays = []*tierqv1.PeerRelay{{FromHost: 2, ViaHost: 3}}
 		})},
 	} {
 		a.looksAtStaged(l)
 	}
+}
+
+// adviseOnAStalledServer hangs the disk of a single server, which can forward no call.
+func adviseOnAStalledServer(a *advising) {
+	f := rig.LayFleet(a.t, 1, 0)
+	h := f.Host(1)
+	disk := h.MountDisk()
+	h.Flags = []string{"--single", "--data", h.Dir, "--api", h.API, "--admin", h.Admin}
+	h.Restart()
+	a.start(f)
+	a.blind = true
+	disk.Hang()
+	refusal := a.until("tierq group create $Q late --timeout 2s", "disk or engine is stalled")
+	require.Contains(a.t, a.looks(refusal, "stalledRefusal: doctor"), "disk of host 1")
+	disk.Thaw()
+	a.cured("health")
 }
