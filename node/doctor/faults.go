@@ -48,7 +48,8 @@ func faultsOf(hosts []*tierqv1.Host, cuts Cuts) (all faults) {
 	}
 	cut := func(a, b *tierqv1.Host) bool { return cuts[[2]uint64{a.Id, b.Id}] }
 	ofHosts(hostCutOff, func(h *tierqv1.Host) bool {
-		return len(running) > 2 && !slices.ContainsFunc(running, func(o *tierqv1.Host) bool { return o != h && !cut(h, o) })
+		linked := func(o *tierqv1.Host) bool { return o != h && !cut(h, o) }
+		return len(running) > 2 && !slices.ContainsFunc(running, linked)
 	})
 	ofLinks(hostsCutApart, hostCutOff, cut)
 	ofHosts(diskSlow, hasSlowDisk)

@@ -297,7 +297,8 @@ func (c *Client) namingUnregistered(refusal error) error {
 	if !lacks || e == nil {
 		return refusal
 	}
-	return code.New(e.Code, "%s host %d has not joined the fleet yet: start it, or see its log; %s", h.Role, h.ID, e.Text)
+	return code.New(e.Code, "%s host %d has not joined the fleet yet: start it, or see its log; %s",
+		h.Role, h.ID, e.Text)
 }
 
 // AwaitListed waits a few seconds for the listed hosts that have not registered yet.

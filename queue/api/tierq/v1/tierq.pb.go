@@ -6716,7 +6716,7 @@ type Host struct {
 	// The host is alive, and still compares its cold replicas with the others, so cold_behind may rise.
 	ColdComparing bool `protobuf:"varint,13,opt,name=cold_comparing,json=coldComparing,proto3" json:"cold_comparing,omitempty"`
 	// What the fleet holds of the host, from the reports of all hosts: healthy, slow, stalled, cut-off or gone. A host
-	// that only other hosts hear is not alive, and not gone. Empty if the host that answers has an older version.
+	// that only other hosts hear is not alive, and not gone.
 	Health string `protobuf:"bytes,14,opt,name=health,proto3" json:"health,omitempty"`
 	// The part that makes the host slow, stalled or cut off: disk, engine or links.
 	HealthCause string `protobuf:"bytes,15,opt,name=health_cause,json=healthCause,proto3" json:"health_cause,omitempty"`
