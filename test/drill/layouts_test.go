@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
+	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/test/internal/advised"
 	"github.com/tierq/tierq/test/internal/rig"
 )
@@ -58,6 +59,11 @@ func drillRepair(d *drilling) {
 	d.do("pause")
 	l.goesOn()
 	d.do("resume")
+	listed, err := d.f.Client(client.Options{}).ListHosts(d.t.Context())
+	require.NoError(d.t, err)
+	repaired := listed.Hosts[dead.ID-1]
+	require.Equal(d.t, repaired.Replicas, repaired.RetiredReplicas, "a repaired host has only retired replicas")
+	require.Contains(d.t, d.shell("tierq doctor").Stdout, fmt.Sprintf("its %d replicas are retired", repaired.Replicas))
 	l.goesOn()
 	d.do("start")
 	d.do("over")
