@@ -154,14 +154,16 @@ func (o *handover) successor(run *running) (to queue.ReplicaID) {
 // relieveLeaders takes the lead from hosts whose peer port this host cannot reach. Such a leader gets no forwarded
 // call and no report of a copy. It cannot hand over by itself, because it does not hear who could lead.
 func (o *handover) relieveLeaders() {
-	if len(o.roster.Verdict().Cut) == 0 {
+	if v := o.roster.Verdict(); len(v.Cut) == 0 || v.Of(o.cfg.HostID).State == CutOff {
 		return
 	}
 	o.engine.replicas.Range(func(_, v any) bool {
 		run := v.(*running)
 		leader, _ := o.engine.ownLeader(run.shard)
 		leaderHost, _ := o.roster.HostOf(run.shard, leader)
-		if o.roster.PeerCut(leaderHost) && o.mayRelieve(run, leaderHost) {
+		// If neither host hears the other one and neither is to blame, they would take the lead from each other.
+		c := o.roster.Condition(leaderHost)
+		if o.roster.PeerCut(leaderHost) && (c.Heard || c.State == CutOff) && o.mayRelieve(run, leaderHost) {
 			if err := o.engine.requestTransfer(run.shard, run.id); err != nil {
 				o.log.Debug("the lead is not asked for", zap.Uint64("shard", run.shard), zap.Error(err))
 			}

@@ -50,6 +50,7 @@ func (p *Peers) ownProgress() *peerv1.Progress {
 func (p *Peers) Signals(hostID uint64) health.Signals {
 	hearing := p.Hearing(hostID)
 	s := health.Signals{Pulses: p.Pulses(hostID), NoPulse: hearing.NoPulse, NoReport: hearing.NoReport}
+	s.Process = p.Process(hostID)
 	var told *peerv1.Progress
 	if told, s.Reported = p.toldProgress(hostID); !s.Reported {
 		return s

@@ -13,7 +13,7 @@ const (
 	forwardFor = time.Minute
 	// homePatience is how long a home that has answered before may be unreachable and still be named. The fleet
 	// replaces a dead home sooner, so a longer time points to the network between this client and the home.
-	homePatience = 5 * time.Second
+	homePatience = 2 * time.Second
 )
 
 // forwarding says whether receives, consume streams and settles ask a host to forward them.

@@ -46,6 +46,8 @@ type Condition struct {
 	Delay time.Duration
 	// Recovering says that the host is healthy, but was sick a short time ago.
 	Recovering bool
+	// Silent says that no host gets the host's reports. Such a host is gone, or cut off if its pulses still arrive.
+	Silent bool
 
 	// The other fields are the contact of the judging host with this host. A host is in contact with itself.
 

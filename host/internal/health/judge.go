@@ -39,7 +39,9 @@ type Judge struct {
 // record is what a Judge remembers of a host.
 type record struct {
 	running   bool
-	since     time.Duration // of running
+	silent    bool
+	process   uint64
+	since     time.Duration // of running, or of the process
 	stalled   Cause         // "": the host is not stalled
 	stalledAt time.Duration
 	slowDisk  filter
@@ -61,8 +63,9 @@ func (j *Judge) Update(now time.Duration, fleet []Signals) *Verdict {
 		if r == nil {
 			r = &record{}
 		}
-		if running := s.Heard || heardByOthers(j.Self, s.Host, fleet); running != r.running {
-			r.running, r.since = running, now
+		r.silent = !s.Heard && !heardByOthers(j.Self, s.Host, fleet)
+		if running := !r.silent || pulsing(j.Self, s, fleet); running != r.running || s.Process != r.process {
+			r.running, r.process, r.since = running, s.Process, now
 		}
 		records[s.Host] = r
 	}
@@ -83,7 +86,7 @@ func (j *Judge) Update(now time.Duration, fleet []Signals) *Verdict {
 		case c.State == Healthy && isFar:
 			c = Condition{State: Slow, Cause: Links, Delay: delay}
 		}
-		c.Recovering = r.recovering(c.Sick(), now) && c.State == Healthy
+		c.Recovering, c.Silent = r.recovering(c.Sick(), now) && c.State == Healthy, r.silent
 		v.hosts[s.Host] = c
 	}
 	return v
@@ -93,6 +96,13 @@ func (j *Judge) Update(now time.Duration, fleet []Signals) *Verdict {
 func heardByOthers(self, host uint64, fleet []Signals) bool {
 	return slices.ContainsFunc(fleet, func(s Signals) bool {
 		return s.Host != self && s.Host != host && s.Reported && s.Pulses && !slices.Contains(s.NoReport, host)
+	})
+}
+
+// pulsing says whether a host's pulses arrive at the judging host. It may then lead, although nobody can call it.
+func pulsing(self uint64, host *Signals, fleet []Signals) bool {
+	return host.Pulses && slices.ContainsFunc(fleet, func(s Signals) bool {
+		return s.Host == self && s.Pulses && !slices.Contains(s.NoPulse, host.Host)
 	})
 }
 

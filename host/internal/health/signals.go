@@ -9,6 +9,8 @@ type Signals struct {
 	Witness bool
 	// Heard and Answers are those of Condition.
 	Heard, Answers bool
+	// Process names the host's process. Another process has another number.
+	Process uint64
 	// Pulses says that the host's version sends pulses, and reports whom it misses.
 	Pulses bool
 	// Reported says that the host's last report is current.

@@ -35,6 +35,7 @@ func (r *Roster) Condition(hostID uint64) health.Condition {
 	if c.Heard, since = r.Alive(hostID); c.Heard && c.State == health.Gone {
 		c.State = health.Healthy
 	}
+	c.Silent = c.Silent && !c.Heard
 	age := r.Uptime()
 	c.Awaited = !c.Heard && since >= age && age <= 2*r.o.Silence
 	c.Answers = hostID == self || r.o.Peers.Answers(hostID)
@@ -61,12 +62,12 @@ func (r *Roster) DownHosts() (ids []uint64) {
 // Absent returns for how long a host has done no work, as far as any host knows; 0 if the host works. A stall counts
 // as silence does.
 func (r *Roster) Absent(hostID uint64) time.Duration {
-	switch c := r.Condition(hostID); c.State {
-	case health.Stalled:
-		return c.Delay
-	case health.Gone:
+	switch c := r.Condition(hostID); {
+	case c.Silent:
 		_, since := r.Alive(hostID)
 		return since
+	case c.State == health.Stalled:
+		return c.Delay
 	}
 	return 0
 }

@@ -247,7 +247,7 @@ func (r reports) Signals(id uint64) (h health.Signals) {
 	}
 	for _, other := range r.self.w.hosts {
 		if alive, _ := (reports{r.self.w.host(id)}).Alive(other.id); !alive {
-			h.NoReport = append(h.NoReport, other.id)
+			h.NoReport, h.NoPulse = append(h.NoReport, other.id), append(h.NoPulse, other.id)
 		}
 	}
 	return h

@@ -45,6 +45,25 @@ var grayStories = map[string]func(*run){
 		u.verify()
 	},
 
+	// A leader's peer port is cut both ways. Raft still works, so no election takes its lead.
+	"leader-without-peer-port": func(r *run) {
+		u := watched(r, "FFF")
+		u.patience = progressWithin
+		link := memnet.Link{From: u.leaderOf(u.queues[0]).IP, Port: peerPort}
+		u.cut([]memnet.Link{link, link.Reverse()}, 14*sec)
+		u.verify()
+	},
+
+	// The Go client does not reach a home that the fleet finds healthy.
+	"home-without-api-port": func(r *run) {
+		u := watched(r, "FFF")
+		u.patience = progressWithin
+		u.moveHome(u.queues[0], u.hosts[0])
+		link := memnet.Link{From: u.hosts[0].IP, Port: apiPort}
+		u.cut([]memnet.Link{link, link.Reverse()}, 14*sec)
+		u.verify()
+	},
+
 	// Each write of a leader's disk takes 300 ms, and a publish is soon as quick as before.
 	"slow-leader": func(r *run) {
 		u := watched(r, pick(r, "FFW", "FFF"))
