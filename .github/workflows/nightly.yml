@@ -27,7 +27,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: apt-get update -qq && apt-get install -y -qq iproute2 e2fsprogs
+      - run: apt-get update -qq && apt-get install -y -qq iproute2 e2fsprogs haproxy
       # The users' model gets half an hour, so that the soak fits into a job's six hours.
       - run: make ${{ matrix.target }} DURATION=30m
         env:

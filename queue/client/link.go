@@ -172,7 +172,8 @@ func (l *link) failed(now time.Time, pause func(n int) time.Duration) (news bool
 func (l *link) unreachable(now time.Time, patience time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.state == Backoff && (!l.known || now.Sub(l.failing) > patience)
+	fails := l.state == Backoff || l.state == Connecting && l.failures > 0 // Some call is nearly always trying again.
+	return fails && (!l.known || now.Sub(l.failing) > patience)
 }
 
 // renew takes a pause for the first of its row: the host may be back since it began.

@@ -25,6 +25,11 @@ const (
 	shortPoll = 200 * time.Millisecond
 	// lateAnswer is how long after its wait a receive still expects answers.
 	lateAnswer = 2 * time.Second
+	// homelessFor is how long a receive waits while no home serves it. A failover takes less, so this host is probably
+	// cut off, and the caller should ask another one.
+	homelessFor = 4 * time.Second
+	// servedWithin is how lately a home must have served a receive that ends empty.
+	servedWithin = time.Second
 )
 
 // Homes is this host's part in a forwarded receive.
@@ -38,8 +43,8 @@ type Homes struct {
 }
 
 // Gather serves a receive from the homes of all its partitions. It first looks at each host in turn, and then waits at
-// all hosts at once. A home that moves or fails is looked up again until the wait ends, so the error is never a
-// redirect. MaxMessages, MaxBytes and WaitMs of m must be set.
+// all hosts at once. A home that moves or fails is looked up again until the wait ends, or no home has served
+// for homelessFor. The error is never a redirect. MaxMessages, MaxBytes and WaitMs of m must be set.
 func Gather(ctx context.Context, r *Router, m *tierqv1.ReceiveRequest, homes Homes) (*tierqv1.ReceiveResponse, error) {
 	g := &gathering{
 		router: r, homes: homes, request: m, out: &tierqv1.ReceiveResponse{},
@@ -73,7 +78,8 @@ type gathering struct {
 	out     *tierqv1.ReceiveResponse
 	bytes   int // the payload of out
 	surplus []*tierqv1.Message
-	served  bool // some home has answered
+	served  bool      // some home has answered
+	lost    time.Time // since when no home serves; zero: one does, or none has failed yet
 }
 
 // source is a host that is asked for messages.
@@ -112,6 +118,8 @@ func (g *gathering) run(ctx context.Context) error {
 			return err
 		}
 		switch left := time.Until(g.end); {
+		case g.homeless(homelessFor):
+			return g.refusedAtEnd()
 		case left >= time.Millisecond:
 			g.poll(ctx, left)
 			g.await(ctx, g.pause(left))
@@ -238,6 +246,11 @@ func (g *gathering) take(a answer) {
 	}
 	s.err, s.serves = a.err, a.err == nil || code.Is(refusal.Of(a.err), code.GroupPaused, code.ConsumerLimit)
 	g.served, s.heldUp = g.served || s.serves, a.resp.GetHeldUp()
+	if slices.ContainsFunc(g.sources, func(s *source) bool { return s.serves }) {
+		g.lost = time.Time{}
+	} else if g.lost.IsZero() {
+		g.lost = time.Now()
+	}
 	switch {
 	case !s.serves:
 		s.next = time.Now().Add(shortPoll)
@@ -281,6 +294,11 @@ func (g *gathering) busy() bool {
 	return slices.ContainsFunc(g.sources, func(s *source) bool { return s.stop != nil })
 }
 
+// homeless reports whether no home has served for a time.
+func (g *gathering) homeless(d time.Duration) bool {
+	return !g.lost.IsZero() && time.Since(g.lost) >= d
+}
+
 // covered reports whether each partition has a home that serves.
 func (g *gathering) covered() bool {
 	for p := range max(g.out.Partitions, 1) {
@@ -316,7 +334,7 @@ func (g *gathering) refusedNow() (err error) {
 	return err
 }
 
-// refusedAtEnd returns the error of a receive that has got nothing. A receive that a home has served at some time is
+// refusedAtEnd returns the error of a receive that has got nothing. A receive that a home has just served is
 // only empty, unless the group is paused or at a limit, or a home cannot read its messages.
 func (g *gathering) refusedAtEnd() error {
 	var failed error
@@ -326,7 +344,7 @@ func (g *gathering) refusedAtEnd() error {
 		}
 		failed = cmp.Or(failed, s.err)
 	}
-	if g.served {
+	if g.served && !g.homeless(servedWithin) {
 		return g.heldUpEverywhere()
 	}
 	return Unreached(failed)
