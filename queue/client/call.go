@@ -327,6 +327,7 @@ func (c *Client) blame(ctx context.Context, h how, t failedTry) *code.Error {
 		// A caller that went away says nothing about the host; one whose time ran out does, if it waited long enough.
 		if ctx.Err() == nil || (errors.Is(context.Cause(ctx), context.DeadlineExceeded) && time.Since(began) >= patience+h.wait) {
 			c.router.failed(l)
+			l.silentSince(c.opts.Clock.Now().Add(h.wait - time.Since(began)))
 			c.wantRefresh()
 		}
 	case c.losesLink(e):

@@ -168,6 +168,15 @@ func (l *link) failed(now time.Time, pause func(n int) time.Duration) (news bool
 	return news
 }
 
+// silentSince follows failed. The failures count from the time at which the answer was due.
+func (l *link) silentSince(due time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if due.Before(l.failing) {
+		l.failing = due
+	}
+}
+
 // unreachable reports whether the host fails, and has either never answered or has failed for longer than patience.
 func (l *link) unreachable(now time.Time, patience time.Duration) bool {
 	l.mu.Lock()
