@@ -6,6 +6,7 @@ import (
 	"io"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -21,6 +22,7 @@ type session struct {
 	bidi      *connect.BidiStreamForClient[tierqv1.ConsumeRequest, tierqv1.ConsumeResponse]
 	end       context.CancelCauseFunc
 	delivered atomic.Bool
+	answers   atomic.Uint64 // to settles
 	// partitions is the queue's number as the host has last told it; 0: the host does not tell.
 	partitions atomic.Uint32
 
@@ -72,7 +74,22 @@ func (s *session) hear(partitions uint32) {
 	s.n.l.c.heardPartitions(s.n.l.queue, partitions)
 }
 
+// watchAnswers ends the stream unless the host answers some settle within AttemptTimeout. The host's pings prove only
+// one direction of the connection.
+func (s *session) watchAnswers() (stop func() bool) {
+	c, answers := s.n.l.c, s.answers.Load()
+	sent := c.opts.Clock.Now()
+	return time.AfterFunc(c.opts.AttemptTimeout, func() {
+		if s.answers.Load() == answers {
+			c.router.failed(s.link)
+			s.link.silentSince(sent)
+			s.end(context.DeadlineExceeded)
+		}
+	}).Stop
+}
+
 func (s *session) settled(m *tierqv1.ConsumeSettled) {
+	s.answers.Add(1)
 	s.mu.Lock()
 	one := s.pending[m.GetId()]
 	delete(s.pending, m.GetId())
@@ -170,6 +187,7 @@ func (s *session) settle(ctx context.Context, how *settling, receipts []string) 
 	if !s.send(ctx, &tierqv1.ConsumeRequest{Request: &tierqv1.ConsumeRequest_Settle{Settle: m}}) {
 		return nil, false
 	}
+	defer s.watchAnswers()()
 	select {
 	case results := <-answer:
 		return results, true

@@ -56,12 +56,12 @@ var grayStories = map[string]func(*run){
 
 	// The Go client does not reach a home that the fleet finds healthy.
 	"home-without-api-port": func(r *run) {
-		u := watched(r, "FFF")
-		u.patience = progressWithin
-		u.moveHome(u.queues[0], u.hosts[0])
-		link := memnet.Link{From: u.hosts[0].IP, Port: apiPort}
-		u.cut([]memnet.Link{link, link.Reverse()}, 14*sec)
-		u.verify()
+		cutAPIPort(r, func(in memnet.Link) []memnet.Link { return []memnet.Link{in, in.Reverse()} })
+	},
+
+	// The same, but the pings of that home still arrive.
+	"home-that-hears-no-client": func(r *run) {
+		cutAPIPort(r, func(in memnet.Link) []memnet.Link { return []memnet.Link{in} })
 	},
 
 	// Each write of a leader's disk takes 300 ms, and a publish is soon as quick as before.
@@ -121,6 +121,15 @@ func watched(r *run, shape string) *users {
 	u.watchHosts()
 	time.Sleep(8 * sec)
 	return u
+}
+
+// cutAPIPort cuts links of a home's API port. links gets the way in.
+func cutAPIPort(r *run, links func(in memnet.Link) []memnet.Link) {
+	u := watched(r, "FFF")
+	u.patience = progressWithin
+	u.moveHome(u.queues[0], u.hosts[0])
+	u.cut(links(memnet.Link{To: u.hosts[0].IP, Port: apiPort}), 14*sec)
+	u.verify()
 }
 
 // moveHome makes h the group's home in the first partition.
