@@ -100,7 +100,7 @@ func (c catalogReplica) FullID() (queue.ReplicaID, bool) {
 func (c catalogReplica) View() *catalog.View { return c.engine.catalogMachine.View() }
 
 func (c catalogReplica) Propose(ctx context.Context, command []byte) ([]byte, error) {
-	timeout, err := c.engine.timeout(ctx)
+	timeout, err := c.engine.timeout(ctx, catalog.ShardID)
 	if err != nil {
 		return nil, err
 	}

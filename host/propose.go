@@ -119,7 +119,7 @@ func (p *Pending) done(r dragonboat.RequestResult) (statemachine.Result, error) 
 
 // propose implements RaftHost.Propose.
 func (e *engine) propose(ctx context.Context, shard uint64, cmd []byte) (queue.Result, error) {
-	timeout, err := e.timeout(ctx)
+	timeout, err := e.timeout(ctx, shard)
 	if err != nil {
 		return queue.Result{}, err
 	}
@@ -143,7 +143,7 @@ func (e *engine) readIndex(ctx context.Context, shard uint64) error {
 	if err = cmp.Or(err, e.stall.refusal()); err != nil {
 		return err
 	}
-	timeout, err := e.timeout(ctx)
+	timeout, err := e.timeout(ctx, shard)
 	if err != nil {
 		return err
 	}
@@ -226,7 +226,7 @@ func readOutcome(shard uint64, r dragonboat.RequestResult) error {
 }
 
 // timeout returns the time left until ctx's deadline, or the default.
-func (e *engine) timeout(ctx context.Context) (time.Duration, error) {
+func (e *engine) timeout(ctx context.Context, shard uint64) (time.Duration, error) {
 	if err := ctx.Err(); err != nil {
 		return 0, &code.Error{Code: code.DeadlineExceeded, Effect: code.EffectNone, Cause: err}
 	}
@@ -236,6 +236,9 @@ func (e *engine) timeout(ctx context.Context) (time.Duration, error) {
 	}
 	left := time.Until(deadline)
 	if left < e.shortest() {
+		if leader, _ := e.ownLeader(shard); leader == 0 { // The earlier attempts have used the time up.
+			return 0, noLeader(shard, nil)
+		}
 		return 0, code.New(code.DeadlineExceeded, "%v are too short to ask the shard's replicas", left.Round(time.Millisecond))
 	}
 	return left, nil

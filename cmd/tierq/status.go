@@ -15,8 +15,8 @@ func statusCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
 		Short: "show the fleet and its hosts",
-		Long: "Show the fleet as one host sees it. ALIVE says whether that host hears a host. ANSWERS only marks the\n" +
-			"host that this command asked, so `no` is not a fault. A terminal shows that column as ASKED.\n" +
+		Long: "Show the fleet as one host sees it. ALIVE says whether that host hears a host. ANSWERS only marks " +
+			"the\nhost that this command asked, so `no` is not a fault. A terminal shows that column as ASKED.\n" +
 			"HEALTH is the same at every host: healthy, slow, stalled, cut-off, or gone if no host hears the host.\n" +
 			"CAUSE is disk, engine or links, and stderr has the details.\n" +
 			"A host that is alive and cannot be reached at its raft or peer port is named on stderr, and so is a\n" +

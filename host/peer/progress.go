@@ -59,7 +59,7 @@ func (p *Peers) Signals(hostID uint64) health.Signals {
 		DiskWait: fromMs(told.GetDiskWaitMs()), EngineWait: fromMs(told.GetEngineWaitMs()),
 		WriteTime: fromMs(told.GetWriteMs()),
 	}
-	s.Relays = told.GetRelays()
+	s.Measured, s.Relays = told != nil, told.GetRelays()
 	for id, ms := range told.GetRoundTripMs() {
 		if s.RoundTrips == nil {
 			s.RoundTrips = map[uint64]time.Duration{}

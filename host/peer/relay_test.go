@@ -68,7 +68,7 @@ func TestThirdHostRelaysCalls(t *testing.T) {
 				resp, err := caller.Service(2).ProposeCatalog(t.Context(), command)
 				require.NoError(t, err)
 				require.Len(t, resp.Msg.Result, 1<<20)
-				eventually(t, "the far host knows of the relay", func() bool { return f.hosts[2].Signals(1).Relays[2] == 3 })
+				eventually(t, "the far host knows", func() bool { return f.hosts[2].Signals(1).Relays[2] == 3 })
 
 				f.cut.Store(false)
 				eventually(t, "the relay ends", func() bool { return !caller.Relayed(2) && third.tunnels.Load() == 0 })

@@ -126,7 +126,8 @@ func (p *Peers) serveTunnel(w http.ResponseWriter, r *http.Request) {
 	end := func() { _, _ = near.Close(), far.Close() }
 	defer end()
 	defer context.AfterFunc(p.ctx, end)()
-	const accepted = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: " + tunnelProtocol + "\r\n\r\n"
+	const accepted = "HTTP/1.1 101 Switching Protocols\r\n" +
+		"Connection: Upgrade\r\nUpgrade: " + tunnelProtocol + "\r\n\r\n"
 	if _, err := io.WriteString(near, accepted); err != nil {
 		return
 	}

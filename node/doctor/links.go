@@ -30,7 +30,8 @@ func (e *Examination) links(hosts []*tierqv1.Host) {
 func (e *Examination) linkText(f fault, hosts []*tierqv1.Host) string {
 	switch f.problem {
 	case hostCutOff:
-		return fmt.Sprintf("host %d runs, but Raft links it with no other host: check its network and its firewall", f.a)
+		return fmt.Sprintf("host %d runs, but Raft links it with no other host: check its network and its firewall",
+			f.a)
 	case hostsCutApart:
 		return fmt.Sprintf("hosts %d and %d do not reach each other%s: check the route and the firewall between them",
 			f.a, f.b, e.thirdHosts(f, hosts))

@@ -19,9 +19,9 @@ func TestHungDiskLeavesProbesAnswering(t *testing.T) {
 	rig.NeedsProcesses(t)
 	t.Parallel()
 	f := rig.LayFleet(t, 2, 1)
+	disks := map[*rig.Host]*rig.Disk{}
 	for _, h := range f.Full() {
-		mountDisk(t, h.Dir, 256<<20)
-		h.Configure("low_space_bytes: 1048576\n")
+		disks[h] = h.MountDisk()
 	}
 	f.StartAll()
 	c := f.Client(client.Options{})
@@ -35,7 +35,8 @@ func TestHungDiskLeavesProbesAnswering(t *testing.T) {
 	rig.Eventually(t, rig.ReadyWithin, "a publish", publish)
 	h := f.LeaderHost("q")
 
-	defer stall(t, h.Dir, 15*time.Second, time.Millisecond)()
+	disks[h].Hang()
+	defer disks[h].Thaw()
 	rig.Eventually(t, rig.ReadyWithin, "the disk hangs", func() error {
 		if publish() == nil && f.LeaderHost("q") == h {
 			return rig.ErrNotYet

@@ -4,13 +4,8 @@ package drill
 
 import (
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
-	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -18,56 +13,6 @@ import (
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/test/internal/rig"
 )
-
-// mountDisk makes dir a file system of its own, in a file, that stall can freeze, until the test ends.
-func mountDisk(t *testing.T, dir string, size int64) {
-	t.Helper()
-	for _, tool := range []string{"mkfs.ext4", "mount", "fsfreeze"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("needs a file system that can be frozen: %v: install e2fsprogs and util-linux", err)
-		}
-	}
-	image := filepath.Join(t.TempDir(), "disk")
-	require.NoError(t, os.WriteFile(image, nil, 0o600))
-	require.NoError(t, os.Truncate(image, size))
-	require.NoError(t, os.MkdirAll(dir, 0o700))
-	if out, err := exec.Command("mkfs.ext4", "-q", "-F", image).CombinedOutput(); err != nil {
-		t.Fatalf("mkfs.ext4: %v: %s", err, out)
-	}
-	if out, err := exec.Command("mount", "-o", "loop", image, dir).CombinedOutput(); err != nil {
-		t.Skipf("needs the right to mount a small file system, and a loop device: %v: %s", err, strings.TrimSpace(string(out)))
-	}
-	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
-	require.NoError(t, os.RemoveAll(filepath.Join(dir, "lost+found"))) // a host wants an empty directory, or its own
-}
-
-// freezer freezes a file system and thaws it, again and again. It is a process of its own that ends with the test's, however that ends: what
-// waits for a frozen file system cannot be killed.
-const freezer = `
-trap 'fsfreeze -u "$2" 2>/dev/null; exit 0' TERM
-while kill -0 "$1" 2>/dev/null; do
-	fsfreeze -f "$2" && sleep "$3"
-	fsfreeze -u "$2"
-	sleep "$4"
-done`
-
-// stall makes the disk under dir, of mountDisk, stand still for so long, again and again with pauses in between, until the returned function is called.
-func stall(t *testing.T, dir string, still, between time.Duration) (end func()) {
-	t.Helper()
-	seconds := func(d time.Duration) string { return strconv.FormatFloat(d.Seconds(), 'f', 3, 64) }
-	cmd := exec.Command("sh", "-c", freezer, "sh", strconv.Itoa(os.Getpid()), dir, seconds(still), seconds(between))
-	require.NoError(t, cmd.Start())
-	ended := false
-	end = func() {
-		if !ended {
-			ended = true
-			_ = cmd.Process.Signal(syscall.SIGTERM)
-			_ = cmd.Wait()
-		}
-	}
-	t.Cleanup(end)
-	return end
-}
 
 // slowSyncs counts the writes and the fsyncs of a host's Raft log that took more than 100 ms: what TierQSlowDisk is about. A disk that stands still holds
 // up the one or the other.
@@ -109,16 +54,16 @@ func (d *drilling) awaitSlowDisk(h *rig.Host) {
 // drillSlowDisk is RB-12: the disk of the leader's host stands still for 150 ms, again and again.
 func drillSlowDisk(d *drilling) {
 	f := rig.LayFleet(d.t, 2, 1)
+	disks := map[*rig.Host]*rig.Disk{}
 	for _, h := range f.Full() {
-		mountDisk(d.t, h.Dir, 256<<20)
-		h.Configure("low_space_bytes: 1048576\n")
+		disks[h] = h.MountDisk()
 	}
 	f.StartAll()
 	d.use(f)
 	l := d.load("rb-12", nil)
 	slow := f.LeaderHost("rb-12")
 	d.at(slow)
-	end := stall(d.t, slow.Dir, 150*time.Millisecond, 20*time.Millisecond)
+	end := disks[slow].Slow(150*time.Millisecond, 20*time.Millisecond)
 	d.awaitSlowDisk(slow)
 	d.do("look")
 	l.goesOn()

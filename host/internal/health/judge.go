@@ -106,12 +106,12 @@ func pulsing(self uint64, host *Signals, fleet []Signals) bool {
 	})
 }
 
-// usualDelay is the median delay of the other full hosts, the greater of two; -1 if no other full host reports. Only a
+// usualDelay is the median delay of the other full hosts, the greater of two; -1 if none of them has measured. Only a
 // minority of the full hosts can be much slower than that.
 func usualDelay(host uint64, fleet []Signals) time.Duration {
 	var delays []time.Duration
 	for _, s := range fleet {
-		if s.Host != host && s.Reported && !s.Witness {
+		if s.Host != host && s.Measured && !s.Witness {
 			delays = append(delays, max(s.wait(), s.WriteTime))
 		}
 	}

@@ -132,7 +132,7 @@ func (f *fleet) signals(at, of *host) Signals {
 	if s.Heard = s.Reported || s.Answers; !s.Reported {
 		return s
 	}
-	s.DiskWait = max(f.now-of.writeBegan, 0)
+	s.Measured, s.DiskWait = true, max(f.now-of.writeBegan, 0)
 	if s.WriteTime, _ = of.meter.Read(f.now); of.engineHung != 0 {
 		s.EngineWait = f.now - of.engineHung
 	}

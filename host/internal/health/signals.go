@@ -2,7 +2,7 @@ package health
 
 import "time"
 
-// Signals are what a Judge knows of one host. The fields after Reported are the host's own measurements, and are zero
+// Signals are what a Judge knows of one host. The fields after Measured are the host's own measurements, and are zero
 // if its report is not current, or if its version does not send them.
 type Signals struct {
 	Host    uint64
@@ -15,6 +15,8 @@ type Signals struct {
 	Pulses bool
 	// Reported says that the host's last report is current.
 	Reported bool
+	// Measured says that this report has the host's Work.
+	Measured bool
 
 	Work
 	// NoPulse and NoReport name the hosts of which nothing arrives at the host's Raft port and its peer port.

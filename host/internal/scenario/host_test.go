@@ -231,7 +231,7 @@ func (r reports) Reported(id, shard uint64) (peer.ShardReport, bool) {
 }
 
 func (r reports) Signals(id uint64) (h health.Signals) {
-	h.Pulses = true
+	h.Pulses, h.Measured = true, true
 	if h.Reported, _ = r.Alive(id); !h.Reported {
 		return h
 	}

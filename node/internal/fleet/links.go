@@ -65,7 +65,8 @@ func (m *Member) Unconfirmed(shard uint64) error {
 			return err
 		}
 	}
-	if leader, ok := m.raft.OwnLeader(shard); !ok || !m.Linked(m.id, leader, host.RaftPort) || !m.hasQuorum(shard, leader) {
+	leader, ok := m.raft.OwnLeader(shard)
+	if !ok || !m.Linked(m.id, leader, host.RaftPort) || !m.hasQuorum(shard, leader) {
 		return noQuorum()
 	}
 	return nil

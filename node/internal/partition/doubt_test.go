@@ -60,7 +60,8 @@ func TestDoubtEndsWaitingCalls(t *testing.T) {
 	now := time.Now()
 	look := func(after time.Duration, refusal error, own, leader queue.Index) {
 		now = now.Add(after)
-		s := assign.Shard{Self: 1, Replicas: []assign.Replica{{ID: 1, Applied: own}, {ID: 2, Known: true, Applied: leader}}}
+		s := assign.Shard{Self: 1}
+		s.Replicas = []assign.Replica{{ID: 1, Applied: own}, {ID: 2, Known: true, Applied: leader}}
 		d.look(now, refusal, s, Replica{2, 2}, redirectingFleet{})
 	}
 	wait := func() context.Context {

@@ -19,16 +19,16 @@ func TestReceiveWithoutAHomeIsRefused(t *testing.T) {
 		wait, lostAt, lostFor, ends time.Duration
 		refused                     bool
 	}{
-		"a failover within the wait":      {wait: 20 * s, lostAt: 5 * s, lostFor: 3 * s, ends: 20 * s},
-		"a home that moves at the end":    {wait: 5500 * time.Millisecond, lostAt: 5 * s, lostFor: s, ends: 5 * s},
-		"a home that is lost at the end":  {wait: 7 * s, lostAt: 5 * s, lostFor: time.Hour, ends: 7 * s, refused: true},
-		"this host is cut off for a time": {wait: 20 * s, lostAt: 5 * s, lostFor: time.Hour, ends: 9 * s, refused: true},
+		"a failover within the wait": {wait: 20 * s, lostAt: 5 * s, lostFor: 3 * s, ends: 20 * s},
+		"a home moves at the end":    {wait: 5500 * time.Millisecond, lostAt: 5 * s, lostFor: s, ends: 5 * s},
+		"a home is lost at the end":  {wait: 7 * s, lostAt: 5 * s, lostFor: time.Hour, ends: 7 * s, refused: true},
+		"this host is cut off":       {wait: 20 * s, lostAt: 5 * s, lostFor: time.Hour, ends: 9 * s, refused: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			faketime.Test(t, func(t *testing.T) {
 				began := time.Now()
 				local := func(_ context.Context, m *tierqv1.ReceiveRequest) (*tierqv1.ReceiveResponse, error) {
-					lost := func() bool { return time.Since(began) >= c.lostAt && time.Since(began) < c.lostAt+c.lostFor }
+					lost := func() bool { d := time.Since(began) - c.lostAt; return d >= 0 && d < c.lostFor }
 					if !lost() {
 						<-time.After(time.Duration(m.GetWaitMs()) * time.Millisecond)
 					}

@@ -88,7 +88,8 @@ func (u *users) watchQueue(spec client.QueueSpec, how consumer, pause time.Durat
 			for _, m := range q.messages {
 				if m.acknowledged && !m.acked {
 					since := slices.MaxFunc([]time.Time{m.answered, q.partition(m.partition).acked}, time.Time.Compare)
-					u.waited("a consumer", since, "%s/%d message %d, delivered %v", q.name, m.partition, m.id, m.delivered)
+					u.waited("a consumer", since, "%s/%d message %d, delivered %v", q.name, m.partition, m.id,
+						m.delivered)
 				}
 			}
 		}
