@@ -27,6 +27,7 @@ func testAlerts(f *adminFleet) {
 		"tierq_replica_quarantined":        {"queue", "partition"},
 		"tierq_divergent_undecided":        {"queue", "partition"},
 		"tierq_schedule_stuck":             {"queue", "partition"},
+		"tierq_link_state":                 {"host", "other", "state"},
 		"tierq_refusals_total":             {"code"},
 		"tierq_certificate_expiry_seconds": {"use"},
 		"tierq_issuer_up":                  {"issuer", "audience"},

@@ -104,7 +104,9 @@ func adviseOnRareFindings(a *advising) {
 		stagedLook{"inFlightOverLimit: group consumers", func(r *examined) { r.g.InFlight, r.g.Unfinished = 1e6, 1e6 }},
 		stagedLook{"leaderUnconfirmed: doctor", func(r *examined) { r.p.Stale = true }},
 		stagedLook{"quorumUnknown: leader get", func(r *examined) { r.p.QuorumState = 99 }},
-		stagedLook{"homeSilent: leader get", func(r *examined) { r.status.Hosts[0].Alive = false }},
+		stagedLook{"homeSilent: leader get", func(r *examined) {
+			r.status.Hosts[0].Alive, r.status.Hosts[0].Health = false, tierqv1.HealthGone
+		}},
 		stagedLook{"catalogLeader: events", func(r *examined) { r.status.CatalogLeaderHost = 0 }},
 		stagedLook{"whyNoLeader: events", func(r *examined) { r.p.LeaderHost = 0 }},
 		stagedLook{"quorumElecting: status", func(r *examined) { r.p.QuorumState = 3 }},
@@ -113,6 +115,7 @@ func adviseOnRareFindings(a *advising) {
 		}},
 		stagedLook{"hosts.go Fleet: events", func(r *examined) {
 			r.status.Hosts[1].Alive, r.status.Hosts[1].Refused = false, true
+			r.status.Hosts[1].Health = tierqv1.HealthGone
 		}},
 		stagedLook{"groupUnread: group explain", func(r *examined) {
 			r.g.Unfinished, r.g.OldestAgeMs = 1000, uint64(time.Hour.Milliseconds())
