@@ -8,7 +8,7 @@ import (
 )
 
 // replacedStderr keeps the first os.Stderr reachable: its finalizer would close descriptor 2.
-var replacedStderr *os.File
+var replacedStderr []*os.File
 
 // unblockCrashOutput lets a panic end the process although stderr is a full pipe or socket. The runtime writes a
 // panic's text straight to descriptor 2 with all goroutines stopped, and only then to crash.log. So that descriptor
@@ -37,6 +37,7 @@ func unblockCrashOutput() (restore func()) {
 		restore = func() { _ = unix.SetNonblock(syscall.Stderr, false) }
 	}
 	// NewFile sees the mode, and waits for room in Go's poller.
-	replacedStderr, os.Stderr = os.Stderr, os.NewFile(uintptr(second), os.Stderr.Name())
+	replacedStderr = append(replacedStderr, os.Stderr)
+	os.Stderr = os.NewFile(uintptr(second), os.Stderr.Name())
 	return restore
 }
