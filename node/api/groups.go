@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/tierq/tierq/node/internal/refusal"
 	"github.com/tierq/tierq/node/internal/route"
 	"github.com/tierq/tierq/queue"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
@@ -149,10 +150,38 @@ func (s groupService) MoveGroup(ctx context.Context, req *connect.Request[tierqv
 		return nil, code.New(code.InvalidArgument, "to_host: name the host that the group shall move to")
 	}
 	out, err := s.move(ctx, req)
+	if err != nil && s.router.Peer != nil && refusal.Of(err).Code == code.QuorumLost {
+		out, err = s.moveAgain(ctx, req, err)
+	}
 	if err == nil {
 		s.awaitNewHome(ctx, req.Msg)
 	}
 	return out, err
+}
+
+// A move whose outcome is unknown is repeated every moveAgainEvery for moveAgainFor, or half of the caller's time.
+const moveAgainEvery, moveAgainFor = 200 * time.Millisecond, 5 * time.Second
+
+// moveAgain repeats a move that has got no answer, because the old home may have been lost during the call. A move to
+// the present home changes nothing. If no repeat succeeds, the outcome stays unknown.
+func (s groupService) moveAgain(ctx context.Context, req *connect.Request[tierqv1.MoveGroupRequest],
+	unknown error) (*connect.Response[tierqv1.MoveGroupResponse], error) {
+	wait := moveAgainFor
+	if end, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(end)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil, unknown
+		case <-time.After(moveAgainEvery):
+		}
+		if out, err := s.move(ctx, req); err == nil {
+			return out, nil
+		}
+	}
 }
 
 // awaitNewHome has the new home read through a quorum. Until that host has applied the move, it sends consumers back to
