@@ -10,6 +10,7 @@ import (
 	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/statemachine"
 
+	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/host/internal/task"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
@@ -273,9 +274,13 @@ func notProposed(shard uint64, err error) *code.Error {
 }
 
 func noLeader(shard uint64, cause error) *code.Error {
+	name := fmt.Sprint("shard ", shard)
+	if shard == catalog.ShardID {
+		name = "the catalog"
+	}
 	return &code.Error{
 		Code: code.NoLeader, Effect: code.EffectNone, RetryAfterMs: 100, Cause: cause,
-		Text: fmt.Sprintf("shard %d has no leader that this host can reach: repeat after a pause", shard),
+		Text: name + " has no leader that this host can reach: repeat after a pause",
 	}
 }
 
