@@ -80,10 +80,21 @@ func (p program) answersAsRecorded(t *testing.T, name string) {
 			mask([]any{want, got}, []string{"shard"})
 		}
 		dropNewFields(got, want)
+		maskRetries(got, want)
 		require.Equal(t, want, got, "tierq %s", command)
 	}
 	for _, row := range p.ask(t, "queue list") {
 		p.run(t, "shard", "digest", "--wait", row.(map[string]any)["queue"].(string))
+	}
+}
+
+// maskRetries accepts "duplicate" where the record has a new message: a send that the client had to repeat says so too.
+// A dedup id that was wrongly kept still shows, since it answers with the address of the earlier message.
+func maskRetries(got, want []any) {
+	for i := range min(len(got), len(want)) {
+		if row, _ := want[i].(map[string]any); row["duplicate"] == false && row["address"] != nil {
+			mask([]any{got[i], row}, []string{"duplicate"})
+		}
 	}
 }
 
