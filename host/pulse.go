@@ -135,6 +135,7 @@ func (p *pulses) run(ctx context.Context) {
 			if !slices.Contains(others, id) {
 				stop()
 				delete(stops, id)
+				p.stops.take(id)
 			}
 		}
 		for _, id := range others {
