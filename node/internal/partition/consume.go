@@ -17,7 +17,7 @@ func (p *Partition) Receive(ctx context.Context, r api.Receive, patient bool) ([
 	if r.Lease != nil {
 		req.Lease, req.HasLease = *r.Lease, true
 	}
-	waiting, done, err := p.doubt.guard(ctx)
+	waiting, done, err := p.gate.guard(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +38,7 @@ func (p *Partition) emptyHanded(ctx context.Context, group string, err error) er
 	if err != nil && !code.Is(err, code.ConsumerLimit, code.GroupPaused) {
 		return err
 	}
-	if refusal := p.fleet.Unconfirmed(p.shard); refusal != nil || !p.doubt.behind.Load() {
+	if refusal := p.fleet.Unconfirmed(p.shard); refusal != nil || !p.gate.behind.Load() {
 		return cmp.Or(refusal, err)
 	}
 	ctx, cancel := Briefly(ctx)
@@ -102,7 +102,7 @@ func (p *Partition) Settle(ctx context.Context, r api.Settle) ([]api.SettleResul
 				return nil, err
 			}
 		}
-		guarded, done, err := p.doubt.guard(ctx)
+		guarded, done, err := p.gate.guard(ctx)
 		if err != nil {
 			return nil, err
 		}

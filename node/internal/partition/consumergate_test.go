@@ -41,7 +41,7 @@ func TestEmptyAnswerNeedsAConfirmedState(t *testing.T) {
 	require.Zero(t, r.reads, "a sleeping shard is not woken")
 
 	f.unconfirmed = nil
-	p.doubt.behind.Store(true)
+	p.gate.behind.Store(true)
 	require.NoError(t, p.emptyHanded(t.Context(), "g", nil))
 	require.Equal(t, 1, r.reads)
 	require.True(t, code.Is(p.emptyHanded(t.Context(), "moved", nil), code.NotOwner))
@@ -55,8 +55,8 @@ func (redirectingFleet) Elsewhere(host uint64, e *code.Error) error {
 	return &api.ElsewhereError{Host: host, Cause: e}
 }
 
-func TestDoubtEndsWaitingCalls(t *testing.T) {
-	var d doubt
+func TestConsumerGateEndsWaitingCalls(t *testing.T) {
+	var d consumerGate
 	now := time.Now()
 	look := func(after time.Duration, refusal error, own, leader queue.Index) {
 		now = now.Add(after)
@@ -89,11 +89,13 @@ func TestDoubtEndsWaitingCalls(t *testing.T) {
 	look(time.Second, nil, 5, 900)
 	waiting = wait()
 	require.True(t, d.behind.Load(), "the leader is back, and the replica has not caught up")
+	look(time.Millisecond, nil, 6, 900)
+	require.True(t, d.behind.Load(), "it still lacks what it missed")
 	look(assign.LagFor, nil, 6, 950)
 	require.Equal(t, uint64(2), ended(waiting).(*api.ElsewhereError).Host)
 
 	look(time.Second, nil, 950, 950)
-	require.False(t, d.open())
+	require.False(t, d.unsettled())
 	waiting, detour := wait(), redirectingFleet{}.Elsewhere(2, code.New(code.NotReplica, ""))
 	look(0, detour, 950, 950)
 	require.Equal(t, detour, ended(waiting), "another host can serve at once")

@@ -53,7 +53,7 @@ func (p *Partition) housekeep(ctx context.Context) {
 			if p.level.isReadOnly(p.boot()) {
 				p.probe()
 				next = tick
-			} else if p.doubt.open() || p.leases.starved(time.Now()) {
+			} else if p.gate.unsettled() || p.leases.starved(time.Now()) {
 				next = tick
 			} else if p.asleep(p.shard) {
 				next = housekeepAsleep
@@ -88,7 +88,7 @@ func (k *housekeeper) pause(now time.Time) time.Duration {
 	if k.hurried {
 		return min(k.nextChores.Sub(now), k.tick)
 	}
-	busy := k.hasChores() || !k.configured.Load() || k.balancer.busy() || k.doubt.open() || k.sqsDelay.open()
+	busy := k.hasChores() || !k.configured.Load() || k.balancer.busy() || k.gate.unsettled() || k.sqsDelay.open()
 	if busy || k.quorum.Load() != QuorumHealthy || !k.asleep(k.shard) {
 		return k.tick
 	}
@@ -116,7 +116,7 @@ func (k *housekeeper) untilFiring(pause time.Duration) time.Duration {
 func (k *housekeeper) lookAtHomes(ctx context.Context, now time.Time) assign.Shard {
 	replicas := k.candidates.now()
 	leader, host, _, _ := k.raft.Leader()
-	k.doubt.look(now, k.fleet.Unconfirmed(k.shard), replicas, Replica{leader, host}, k.fleet)
+	k.gate.look(now, k.fleet.Unconfirmed(k.shard), replicas, Replica{leader, host}, k.fleet)
 	k.raft.SetStarved(k.leases.starved(now))
 	k.readGroups()
 	k.balancer.releaseHomes(ctx, now, replicas, k.known)

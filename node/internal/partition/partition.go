@@ -112,7 +112,7 @@ type Partition struct {
 
 	asleep     func(shard uint64) bool
 	candidates *candidates
-	doubt      doubt
+	gate       consumerGate
 	leases     leaseWatch
 	stops      func(host uint64) bool
 	uncounted  firstInTerm  // when a strict publish first found too few copies
