@@ -99,6 +99,28 @@ var grayStories = map[string]func(*run){
 		u.verify()
 	},
 
+	// A second tenant takes a backup while the host that led its queue is sick.
+	"backup-beside-a-sick-host": func(r *run) {
+		u := newUsers(newFleet(r, plainSettings(pick(r, "FFW", "FFF"), disk.Ordered)))
+		u.open()
+		u.inTenant("second")
+		u.watchQueue(client.QueueSpec{Partitions: 2, Log: true, RetainAge: time.Hour}, streaming, 500*ms)
+		time.Sleep(8 * sec)
+		q := u.queues[0]
+		h := u.leaderOf(q)
+		u.moveHome(q, h)
+		u.operating.Go(func() {
+			time.Sleep(u.upTo(8 * sec))
+			u.within(2*progressWithin, "progress: no backup beside a sick host", func(ctx context.Context) error {
+				return u.save(ctx, q)
+			})
+		})
+		u.anyOf(grayFaults).do(u.fleet, h, 30*sec)
+		u.start(u.hosts...)
+		u.awaitCurrent()
+		u.verify()
+	},
+
 	// A leader's clock jumps by 8 h, and the leader hands over as soon as that clock is refused.
 	"leader-with-a-refused-clock": func(r *run) {
 		u := watched(r, "FFW")

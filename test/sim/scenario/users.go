@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
 	"github.com/tierq/tierq/test/internal/account"
 	"github.com/tierq/tierq/test/sim/internal/check"
@@ -32,10 +33,24 @@ type users struct {
 
 func newUsers(f *fleet) *users {
 	u := &users{fleet: f, patience: progressWithin}
-	var err error
-	u.client, err = client.New(client.Options{Addrs: f.apiAddresses(), ReconnectCap: 2 * sec, Logger: f.logger()})
-	f.must(err, "make a client")
+	u.client = f.newClient("")
 	return u
+}
+
+func (f *fleet) newClient(tenant string) *client.Client {
+	o := client.Options{Addrs: f.apiAddresses(), ReconnectCap: 2 * sec, Logger: f.logger(), Tenant: tenant}
+	c, err := client.New(o)
+	f.must(err, "make a client")
+	return c
+}
+
+// inTenant creates a tenant, and makes it that of the users.
+func (u *users) inTenant(name string) {
+	u.within(createTime, "recovery: no tenant can be created", func(ctx context.Context) error {
+		return u.client.PutTenant(ctx, &tierqv1.Tenant{Name: name})
+	})
+	u.must(u.client.Close(context.Background()), "close a client")
+	u.client = u.newClient(name)
 }
 
 func (f *fleet) apiAddresses() (addresses []string) {
