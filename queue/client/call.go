@@ -261,7 +261,9 @@ func (t *tries) redirected(l *link, e *code.Error) bool {
 	}
 	if t.direct && t.hops < maxHops && e.Code == code.NotOwner && t.c.forwards() {
 		t.hops++
-		return true // The host that has answered can forward the call.
+		t.avoid = ""
+		t.c.router.hint(t.h.to, l.addr, l.addr) // The host that has answered can forward the call.
+		return true
 	}
 	if addr == l.addr || t.hops >= maxHops || !t.c.router.usable(addr) {
 		t.hops = 0
@@ -393,7 +395,7 @@ const electionPause = 300 * time.Millisecond
 func (c *Client) retryPause(n int, e *code.Error) time.Duration {
 	limit := c.opts.RetryCap
 	switch e.Code {
-	case code.NotOwner, code.NoLeader, code.StaleLeader:
+	case code.NotOwner, code.NotReplica, code.NoLeader, code.StaleLeader:
 		limit = min(limit, electionPause)
 	}
 	d := c.jitter(c.opts.RetryBase, limit, n)

@@ -33,10 +33,14 @@ func (f *forwarding) on(now time.Time) bool {
 // homeNamed begins to forward if a host names a home that this client cannot reach.
 func (f *forwarding) homeNamed(home *link, now time.Time) {
 	if home.unreachable(now, homePatience) {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		f.until = now.Add(forwardFor)
+		f.begin(now)
 	}
+}
+
+func (f *forwarding) begin(now time.Time) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.until = now.Add(forwardFor)
 }
 
 func (c *Client) forwards() bool { return c.router.forwarding.on(c.opts.Clock.Now()) }

@@ -100,6 +100,8 @@ func (l *lateAnswers) offer(ctx context.Context, req *tierqv1.ReceiveRequest, re
 		return
 	case <-l.over:
 	}
+	// While other homes have messages, every receive would return before this home's answer.
+	l.c.router.forwarding.begin(l.c.opts.Clock.Now())
 	receipts := map[uint32][]string{}
 	for _, m := range res.Messages {
 		receipts[m.Partition] = append(receipts[m.Partition], m.Receipt)

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/queue/code"
 )
 
 func TestHomeIsUnreachableOnceItsAnswerIsLongOverdue(t *testing.T) {
@@ -20,4 +22,19 @@ func TestHomeIsUnreachableOnceItsAnswerIsLongOverdue(t *testing.T) {
 	require.True(t, l.unreachable(now, homePatience), "another call tries again")
 	l.answered()
 	require.False(t, l.unreachable(now, homePatience))
+}
+
+func TestCallIsForwardedByTheHostThatNamesAnUnreachableHome(t *testing.T) {
+	c := &Client{opts: Options{Clock: newFakeClock()}}
+	none := func() time.Duration { return 0 }
+	c.router = newRouter([]string{"home:1", "other:1"}, c.opts.Clock, func(int) time.Duration { return 0 }, none)
+	home, _, _ := c.router.pick(route{}, "")
+	c.router.failed(home)
+	other, _, _ := c.router.pick(route{}, "")
+
+	call := &tries{c: c, h: how{to: homeOf("q", "g")}, direct: true}
+	require.True(t, call.redirected(other, &code.Error{Code: code.NotOwner, HomeAPI: home.addr}))
+	require.True(t, c.forwards())
+	next, _, _ := c.router.pick(call.h.to, call.avoid)
+	require.Equal(t, other.addr, next.addr, "a dial to the home would only run out of time")
 }
