@@ -27,6 +27,7 @@ type consumer struct {
 	receive  Receive
 	forward  bool
 	acks     ackBatcher // of a forwarded stream
+	answers  answerWatch
 	window   int
 	windowB  int
 	sendMu   waitlock.Mutex
@@ -174,6 +175,7 @@ func (c *consumer) end() {
 func (c *consumer) push(ctx context.Context) error {
 	empty := emptyAnswer(c.stream.RequestHeader())
 	for {
+		wait := c.answers.nextWait(ctx, pushWait)
 		if c.batches() {
 			c.awaitHalfWindow()
 		}
@@ -183,7 +185,9 @@ func (c *consumer) push(ctx context.Context) error {
 			return nil
 		}
 		r := c.receive
-		r.Wait = onGrid(pushWait)
+		if r.Wait = wait; wait == pushWait {
+			r.Wait = onGrid(pushWait)
+		}
 		c.mu.Lock()
 		r.Held = len(c.held)
 		c.mu.Unlock()
@@ -209,6 +213,7 @@ func (c *consumer) push(ctx context.Context) error {
 		if len(ds) == 0 {
 			continue
 		}
+		c.answers.sent(time.Duration(ds[0].LeaseMs) * time.Millisecond)
 		ds, surplus := c.hold(ds)
 		c.release(ctx, surplus)
 		for rest := ds; len(rest) > 0; {
@@ -417,6 +422,7 @@ func (c *consumer) read(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		c.answers.heard()
 		req := in.msg
 		if req.GetSettle() == nil {
 			in.hold.Release()

@@ -64,6 +64,38 @@ var grayStories = map[string]func(*run){
 		cutAPIPort(r, func(in memnet.Link) []memnet.Link { return []memnet.Link{in} })
 	},
 
+	// The home does not know yet that a stream is cut. Its one message must not go to that stream again and again.
+	"stream-that-has-vanished": func(r *run) {
+		u := newUsers(newFleet(r, plainSettings("FFW", disk.Ordered)))
+		u.open()
+		u.watchQueue(client.QueueSpec{Partitions: 1}, streaming, time.Hour)
+		q := u.queues[0]
+		u.moveHome(q, u.hosts[0])
+		u.working.Go(func() {
+			time.Sleep(3 * sec)
+			u.publishInTime(q)
+		})
+		link := memnet.Link{To: u.hosts[0].IP, Port: apiPort}
+		u.cut([]memnet.Link{link, link.Reverse()}, 18*sec)
+		u.verify()
+	},
+
+	// One home's answers take longer than a poll stays at a home, and the other home always has messages.
+	"far-home-beside-a-busy-one": func(r *run) {
+		u := newUsers(newFleet(r, plainSettings("FFF", disk.Ordered)))
+		u.open()
+		u.watchQueue(client.QueueSpec{Partitions: 2}, polling, 300*ms)
+		q := u.queues[0]
+		u.moveHome(q, u.hosts[0])
+		_, err := u.client.MoveGroup(context.Background(), q.name, group, u.hosts[1].id, 1)
+		u.must(err, "move a group")
+		link := memnet.Link{To: u.hosts[0].IP, Port: apiPort}
+		u.world.Net.SetDelay(link, 700*ms)
+		u.world.Net.SetDelay(link.Reverse(), 700*ms)
+		time.Sleep(15 * sec)
+		u.verify()
+	},
+
 	// Each write of a leader's disk takes 300 ms, and a publish is soon as quick as before.
 	"slow-leader": func(r *run) {
 		u := watched(r, pick(r, "FFW", "FFF"))
