@@ -295,12 +295,24 @@ func passes(e *code.Error) bool {
 	return worthWaiting(e)
 }
 
+// firstHome returns the partition at which a receive begins, so that one home's backlog starves no other home. Steps of
+// the golden ratio spread the receives of each group evenly, also if several groups take turns.
+func (c *Client) firstHome(queue string, n uint32) uint32 {
+	l := c.placerOf(queue)
+	if l == nil {
+		return 0
+	}
+	const goldenRatio = 0x9e3779b9 // of 1<<32
+	return uint32(uint64((l.receives.Add(1)-1)*goldenRatio) * uint64(n) >> 32)
+}
+
 // receiveAround goes from home to home of n partitions until something comes or the wait is over. It fails only when no home
 // has answered, if a home cannot read its messages, or if every partition is paused or at a limit.
 func (c *Client) receiveAround(ctx context.Context, queue, group string, o ReceiveOptions, n uint32) ([]*Delivery, error) {
 	began, wait := time.Now(), max(o.Wait, 0)
 	late := c.newLateAnswers()
 	defer late.close()
+	first := c.firstHome(queue, n)
 	for round := 0; ; round++ {
 		served := make([]bool, n)
 		answered, failed, unreadable := false, error(nil), error(nil)
@@ -312,7 +324,7 @@ func (c *Client) receiveAround(ctx context.Context, queue, group string, o Recei
 					return deliveriesOf(queue, group, res), err
 				}
 			}
-			p := (i + uint32(round)) % n
+			p := (first + i + uint32(round)) % n
 			if served[p] {
 				continue
 			}

@@ -404,6 +404,21 @@ func testReceiveGoesAround(t *testing.T) {
 	require.NoError(t, err)
 }
 
+func TestReceiveStarvesNoHome(t *testing.T) { fleettest.Run(t, testReceiveStarvesNoHome) }
+
+func testReceiveStarvesNoHome(t *testing.T) {
+	c, ctx := open(t, quick(partitioned(t, 3).Addrs()...)), within(t, clienttest.Patience)
+	_, err := c.Publish(ctx, "q", keyed(300)...)
+	require.NoError(t, err)
+	served := map[uint32]bool{}
+	for range 12 {
+		ds, err := c.Receive(ctx, "q", "g", client.ReceiveOptions{})
+		require.NoError(t, err)
+		served[ds[0].Partition] = true
+	}
+	require.Len(t, served, 3, "the first home has a backlog")
+}
+
 // The messages of a home that answers after its turn are not lost. The receive takes them, or releases them if it has
 // returned.
 func TestReceiveAroundKeepsLateAnswers(t *testing.T) {

@@ -178,6 +178,7 @@ type placer struct {
 
 	partitions atomic.Uint32 // 0: not known
 	hearing    atomic.Bool   // what was heard in passing is being asked for
+	receives   atomic.Uint32 // that have gone from home to home
 
 	knownMu sync.Mutex    // below mu
 	queueID uint64        // that has them
