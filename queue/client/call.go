@@ -239,11 +239,24 @@ func (t *tries) after(ctx context.Context, l *link, e *code.Error) error {
 	if e.Cause != nil && !answeredError(e) {
 		return nil // the link pauses; with another address at hand this call does not
 	}
-	if err := t.c.sleep(ctx, t.c.retryPause(t.refused, e)); err != nil {
+	if t.c.sleep(ctx, t.c.retryPause(t.refused, e)) != nil || t.h.mutates && !t.maybe && endsSoon(ctx) {
 		return t.outOfTime(ctx)
 	}
 	t.refused++
 	return nil
+}
+
+// leastTry is the time that must be left for the repeat of a refused change. If the deadline cut that try short, the
+// caller would get an unknown outcome in place of the refusal.
+const leastTry = 100 * time.Millisecond
+
+// endsSoon waits for the end of ctx and returns true, if less than leastTry is left.
+func endsSoon(ctx context.Context) bool {
+	if deadline, ok := ctx.Deadline(); !ok || time.Until(deadline) >= leastTry {
+		return false
+	}
+	<-ctx.Done()
+	return true
 }
 
 // redirected follows the hint of e, unless it leads back, to a host in backoff, or too often.

@@ -447,7 +447,7 @@ func (s *stream) take(b *batch, sent []*item, res *tierqv1.PublishResponse, err 
 
 // rest pauses before b's next request, or finishes b and returns false.
 func (s *stream) rest(b *batch, pause time.Duration) bool {
-	if s.c.sleep(b.ctx, pause) != nil || !s.again(b) {
+	if s.c.sleep(b.ctx, pause) != nil || pause > time.Millisecond && endsSoon(b.ctx) || !s.again(b) {
 		s.finish(b)
 		return false
 	}

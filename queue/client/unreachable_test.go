@@ -1,7 +1,9 @@
 package client
 
 import (
+	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -37,4 +39,21 @@ func TestCallIsForwardedByTheHostThatNamesAnUnreachableHome(t *testing.T) {
 	require.True(t, c.forwards())
 	next, _, _ := c.router.pick(call.h.to, call.avoid)
 	require.Equal(t, other.addr, next.addr, "a dial to the home would only run out of time")
+}
+
+func TestRefusedChangeIsNotRepeatedJustBeforeItsDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &Client{}
+		c.opts.EnsureDefaults()
+		c.router = newRouter([]string{"host:1"}, c.opts.Clock, c.reconnectPause, nil)
+		refusal := &code.Error{Code: code.StorageHighWatermark, Effect: code.EffectNone, RetryAfterMs: 1}
+		after := func(left time.Duration) error {
+			ctx, cancel := context.WithTimeout(t.Context(), left)
+			defer cancel()
+			call := &tries{c: c, h: how{mutates: true, idempotent: true}}
+			return call.after(ctx, newLink("host"), refusal)
+		}
+		require.NoError(t, after(2*leastTry))
+		require.True(t, code.Is(after(leastTry), code.StorageHighWatermark))
+	})
 }
