@@ -10,6 +10,7 @@ import (
 	"github.com/tierq/tierq/host/event"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
+	"github.com/tierq/tierq/queue/home"
 )
 
 // quorumNames are the states in the log's words.
@@ -92,12 +93,14 @@ func (p *Partition) probe() {
 	}
 	go func() {
 		defer p.probing.Store(false)
-		ctx, cancel := context.WithTimeout(p.leadership.current(), QuorumAckTimeout)
+		term := p.leadership.current()
+		ctx, cancel := context.WithTimeout(term, QuorumAckTimeout)
 		defer cancel()
 		var read sync.WaitGroup
 		defer read.Wait()
 		read.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, barrierWithin)
+			// A home whose reads still give it a lease is not replaced, so it must go on with its settles.
+			ctx, cancel := context.WithTimeout(term, home.DefaultHomeLease)
 			defer cancel()
 			p.level.read(p.raft.ReadIndex(ctx) == nil)
 		})

@@ -113,6 +113,19 @@ var grayStories = map[string]func(*run){
 		u.verify()
 	},
 
+	// A leader is 300 ms from its followers, which is not slow. A commit from a home on a follower takes twice that.
+	"home-beside-a-far-leader": func(r *run) {
+		u := watched(r, "FFF")
+		u.patience = progressWithin
+		leader := u.leaderOf(u.queues[0])
+		u.moveHome(u.queues[0], u.others(leader)[0])
+		link := memnet.Link{To: leader.IP, Port: raftPort}
+		u.world.Net.SetDelay(link, 150*ms)
+		u.world.Net.SetDelay(link.Reverse(), 150*ms)
+		time.Sleep(30 * sec)
+		u.verify()
+	},
+
 	// The witness is 300 ms away, a full host is down, and a pause of the witness makes the partition read-only.
 	"far-witness": func(r *run) {
 		u, q := withMessages(r, plainSettings("FFW", disk.Ordered))
