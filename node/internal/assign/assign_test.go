@@ -21,6 +21,7 @@ import (
 //	                                             the whole description of a replica; stuck stops its applied index
 //	fail [handovers] [releases]                  these attempts fail from now on
 //	move group=N to=N                            the operator's command
+//	reelect                                      the leader wins the next term
 //	run for=D
 //
 // The leader applies an entry in each tick. Run with -rewrite after a change of the rules, and read the diff.
@@ -37,6 +38,9 @@ func TestScenarios(t *testing.T) {
 				w.handOversFail, w.releasesFail = d.HasArg("handovers"), d.HasArg("releases")
 			case "move":
 				w.groups[arg[int](t, d, "group")].Home = queue.ReplicaID(arg[int](t, d, "to"))
+			case "reelect":
+				w.term++
+				w.members[w.leader-1].lead.Follow()
 			case "run":
 				return cmp.Or(w.run(arg[time.Duration](t, d, "for")), "no change")
 			default:
@@ -57,6 +61,7 @@ const tick = 250 * time.Millisecond
 type world struct {
 	now          time.Time
 	applied      queue.Index
+	term         uint64
 	leader, turn queue.ReplicaID
 	members      []*member
 	groups       []queue.GroupInfo
@@ -74,7 +79,7 @@ type member struct {
 }
 
 func newWorld(replicas int, homes []int, turn int) *world {
-	w := &world{now: time.Unix(1000, 0), applied: 10_000, leader: 1, turn: queue.ReplicaID(turn)}
+	w := &world{now: time.Unix(1000, 0), applied: 10_000, term: 2, leader: 1, turn: queue.ReplicaID(turn)}
 	for i := range replicas {
 		r := Replica{ID: queue.ReplicaID(i + 1), Fitness: Fit, Settled: true, Known: true}
 		w.members = append(w.members, &member{Replica: r})
@@ -100,7 +105,7 @@ func (w *world) run(d time.Duration) string {
 	var out strings.Builder
 	for began := w.now; w.now.Before(began.Add(d)); {
 		w.now, w.applied = w.now.Add(tick), w.applied+1
-		s := Shard{ID: 4}
+		s := Shard{ID: 4, Term: w.term}
 		for _, m := range w.members {
 			if !m.stuck {
 				m.Last, m.Applied = w.applied-m.behind, w.applied-m.behind
@@ -143,7 +148,7 @@ func (w *world) look(m *member, s Shard, say func(string, ...any)) {
 		return
 	}
 	say("leader %d %s, and %d leads", m.ID, why, attempt.To)
-	w.leader = attempt.To
+	w.leader, w.term = attempt.To, w.term+1
 }
 
 func TestHomesAreSpreadOverTheFittest(t *testing.T) {

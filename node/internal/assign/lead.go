@@ -23,6 +23,8 @@ const (
 	levelFor   = 3 * time.Second
 	levelLook  = time.Second
 	balanceLag = 1024
+	// unsteadyFor is the time within which two re-elections make a leader count as sick.
+	unsteadyFor = 15 * time.Second
 )
 
 // level says whether a replica could take work at once: it stays, and has nearly all up to an applied index.
@@ -46,6 +48,26 @@ type Lead struct {
 	evict   backoff
 	level   time.Time // since when target is seen to be level; zero: it is not
 	target  queue.ReplicaID
+	terms   terms
+}
+
+// terms notices a leader that keeps losing its quorum and winning the next election, as behind a link that loses
+// packets. Its longer log wins those elections, and its host may look healthy.
+type terms struct {
+	last      uint64       // in which this replica has led
+	reelected [2]time.Time // the last two times with no other leader in between, the later one first
+}
+
+func (t *terms) unsteady(now time.Time, term uint64) bool {
+	switch {
+	case term == t.last:
+	case term == t.last+1 && t.last != 0:
+		t.reelected = [2]time.Time{now, t.reelected[0]}
+	default:
+		t.reelected = [2]time.Time{}
+	}
+	t.last = term
+	return now.Sub(t.reelected[1]) < unsteadyFor
 }
 
 type backoff struct {
@@ -69,8 +91,13 @@ func (l *Lead) Next(now time.Time, s Shard, turn func() queue.ReplicaID) HandOve
 		return HandOver{}
 	}
 	self := s.Of(s.Self)
+	if l.terms.unsteady(now, s.Term) {
+		self.Fitness = min(self.Fitness, Sick)
+	}
 	if self.Fitness < Recovering {
-		to := s.best(func(r Replica) bool { return r.Fitness > self.Fitness && r.level(self.Applied) })
+		to := s.best(func(r Replica) bool {
+			return r.ID != s.Self && r.Fitness > self.Fitness && r.level(self.Applied)
+		})
 		if len(to) > 0 && !now.Before(l.evict.next) {
 			l.attempt = HandOver{To: to[s.ID%uint64(len(to))].ID, Evicts: true}
 		}
@@ -118,5 +145,5 @@ func (l *Lead) Ended(now time.Time, ok bool) (attempt HandOver, pause time.Durat
 
 // Follow forgets what is only true of a leader.
 func (l *Lead) Follow() {
-	*l = Lead{attempt: l.attempt, balance: backoff{pause: l.balance.pause}}
+	*l = Lead{attempt: l.attempt, balance: backoff{pause: l.balance.pause}, terms: l.terms}
 }

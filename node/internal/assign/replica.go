@@ -55,6 +55,7 @@ type Replica struct {
 type Shard struct {
 	ID       uint64
 	Self     queue.ReplicaID
+	Term     uint64 // Raft's
 	Replicas []Replica
 }
 

@@ -25,7 +25,8 @@ type candidates struct {
 
 // now returns the replicas as they are now.
 func (c *candidates) now() assign.Shard {
-	s := assign.Shard{ID: c.shard, Self: c.self}
+	_, _, term, _ := c.raft.Leader()
+	s := assign.Shard{ID: c.shard, Self: c.self, Term: term}
 	for _, f := range c.fleet.FullReplicas(c.shard) {
 		r := assign.Replica{
 			ID: f.Replica, Fitness: c.fleet.Fitness(f.Host, c.shard), Settled: c.fleet.Settled(c.shard, f.Replica),
