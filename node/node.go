@@ -433,6 +433,7 @@ func (n *Node) close() error {
 			n.log.Info("a replica's calls did not end in time", zap.Uint64("shard", shard), zap.Error(err))
 		}
 	}
+	n.member.AwaitColdReads()
 	return n.raft.Close()
 }
 

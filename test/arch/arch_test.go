@@ -128,7 +128,7 @@ var rules = map[string]rule{
 		"internal/timetable", "node/internal/refusal", "queue/api/tierq/v1"}},
 	"node/internal/fleet": {ours: []string{"node/internal/address", "queue", "queue/code", "queue/home",
 		"queue/api/...", "host", "host/catalog", "host/event", "host/peer", "host/peer/...", "node/api",
-		"node/internal/assign", "node/internal/partition"}},
+		"node/internal/assign", "node/internal/bounded", "node/internal/partition"}},
 	"node/internal/login": {ours: []string{"queue/code", "host/catalog", "host/event", "node/api", "node/notation",
 		"node/internal/address"}},
 	"node/internal/trail": {ours: []string{"queue/code", "queue/api/...", "host/catalog", "host/event", "node/api",

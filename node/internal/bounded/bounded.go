@@ -1,5 +1,5 @@
-// Package bounded lets health checks and scrapes answer while what they read is blocked. A replica's state is locked
-// during a write to the store, and that write waits for as long as the disk hangs.
+// Package bounded lets health checks, scrapes and receives answer while what they read is blocked. A replica's state is
+// locked during a write to the store, and that write waits for as long as the disk hangs.
 //
 // The read runs in a goroutine, which the caller abandons if need be. No further read of the same thing begins until
 // the abandoned reads have ended, so that goroutines do not pile up.
@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 )
 
-// Group owns the goroutines of checks and collectors. The zero value is ready. It is safe for concurrent use.
+// Group owns the goroutines of the reads. The zero value is ready. It is safe for concurrent use.
 type Group struct {
 	mu      sync.Mutex
 	closed  bool

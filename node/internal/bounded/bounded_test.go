@@ -27,6 +27,27 @@ func TestBlockedCheckFailsInTime(t *testing.T) {
 	})
 }
 
+func TestBlockedReadIsGivenUp(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		var g Group
+		defer g.Close()
+		disk, began, reads := make(chan struct{}), time.Now(), 0
+		defer close(disk)
+		stalled := func() error {
+			if time.Since(began) < time.Second {
+				return nil
+			}
+			return io.EOF
+		}
+		require.NoError(t, g.Read(func() { reads++ }, stalled))
+		require.PanicsWithValue(t, "damage", func() { _ = g.Read(func() { panic("damage") }, stalled) })
+		require.ErrorIs(t, g.Read(func() { <-disk }, stalled), io.EOF)
+		require.Equal(t, time.Second, time.Since(began))
+		require.ErrorIs(t, g.Read(func() { reads++ }, stalled), io.EOF)
+		require.Equal(t, 1, reads, "no read begins on a stalled host")
+	})
+}
+
 var descStep = prometheus.NewDesc("step", "A step.", []string{"name"}, nil)
 
 // steps sends a series, calls between, and sends another series.

@@ -145,13 +145,29 @@ func (m *Member) vigil(guest *partition.Guest, shard uint64, r api.Receive) (v *
 	if v = m.lobby.Kept(shard, r.Group, now); v != nil && r.MinIndex == 0 {
 		return v, nil
 	}
-	v = nil
-	m.readCold(shard, nil, func(p *partition.Partition) { v, err = p.Vigil(r) })
-	if v != nil && r.Wait > 0 && !v.Group.Config.SingleActiveConsumer {
-		m.lobby.Keep(guest, *v, now)
+	// The read may wait for as long as the disk hangs, and the consumer must turn to another host meanwhile.
+	var found *partition.Vigil
+	var failure error
+	read := func() { m.readCold(shard, nil, func(p *partition.Partition) { found, failure = p.Vigil(r) }) }
+	if err := m.coldReads.Read(read, func() error { return m.refuseStalled(shard) }); err != nil {
+		return nil, err
 	}
-	return v, err
+	if found != nil && r.Wait > 0 && !found.Group.Config.SingleActiveConsumer {
+		m.lobby.Keep(guest, *found, now)
+	}
+	return found, failure
 }
+
+// refuseStalled returns nil unless this host is stalled.
+func (m *Member) refuseStalled(shard uint64) error {
+	if m.Works(m.id) {
+		return nil
+	}
+	return cmp.Or(m.detour(shard), noQuorum())
+}
+
+// AwaitColdReads waits for the reads that receives have given up. Call it before the store closes.
+func (m *Member) AwaitColdReads() { m.coldReads.Close() }
 
 // coldHome is Partition.HomeHost for this host's cold replica; 0 without one.
 func (m *Member) coldHome(shard uint64, group string) (host uint64) {

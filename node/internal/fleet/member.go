@@ -18,6 +18,7 @@ import (
 	"github.com/tierq/tierq/host/catalog"
 	"github.com/tierq/tierq/node/api"
 	"github.com/tierq/tierq/node/internal/address"
+	"github.com/tierq/tierq/node/internal/bounded"
 	"github.com/tierq/tierq/node/internal/partition"
 	"github.com/tierq/tierq/queue/code"
 )
@@ -32,6 +33,7 @@ type Member struct {
 
 	addressing atomic.Pointer[addressing]
 	lobby      partition.Lobby
+	coldReads  bounded.Group // of receives
 
 	mu      sync.RWMutex
 	parts   map[uint64]*partition.Partition // in service, by shard
