@@ -2,14 +2,15 @@ package api
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tierq/tierq/internal/faketime"
 )
 
 func TestStreamOfASilentConsumerPolls(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		var w answerWatch
 		next := func() (pause, wait time.Duration) {
 			began := time.Now()

@@ -3,11 +3,11 @@ package client
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/queue/code"
 )
 
@@ -42,7 +42,7 @@ func TestCallIsForwardedByTheHostThatNamesAnUnreachableHome(t *testing.T) {
 }
 
 func TestRefusedChangeIsNotRepeatedJustBeforeItsDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		c := &Client{}
 		c.opts.EnsureDefaults()
 		c.router = newRouter([]string{"host:1"}, c.opts.Clock, c.reconnectPause, nil)

@@ -3,11 +3,11 @@ package partition
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tierq/tierq/internal/faketime"
 	"github.com/tierq/tierq/queue"
 	"github.com/tierq/tierq/queue/code"
 	"github.com/tierq/tierq/queue/home"
@@ -39,7 +39,7 @@ type heardFleet struct{ Fleet }
 func (heardFleet) SilentHosts(uint64, bool) string { return "" }
 
 func TestHomeSettlesWhileItsReadsGiveALease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
 		mayCommit := func(takes time.Duration) error {
 			began := time.Now()
 			p := &Partition{fleet: heardFleet{}, raft: farRaft{takes: takes}, level: newQuorumLevel()}
