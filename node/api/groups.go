@@ -150,7 +150,8 @@ func (s groupService) MoveGroup(ctx context.Context, req *connect.Request[tierqv
 		return nil, code.New(code.InvalidArgument, "to_host: name the host that the group shall move to")
 	}
 	out, err := s.move(ctx, req)
-	if err != nil && s.router.Peer != nil && refusal.Of(err).Code == code.QuorumLost {
+	if err != nil && (code.Is(refusal.Of(err), code.MutationFenced) ||
+		s.router.Peer != nil && code.Is(refusal.Of(err), code.QuorumLost)) {
 		out, err = s.moveAgain(ctx, req, err)
 	}
 	if err == nil {
@@ -159,13 +160,13 @@ func (s groupService) MoveGroup(ctx context.Context, req *connect.Request[tierqv
 	return out, err
 }
 
-// A move whose outcome is unknown is repeated every moveAgainEvery for moveAgainFor, or half of the caller's time.
+// A move that has met a lost home is repeated every moveAgainEvery for moveAgainFor, or half of the caller's time.
 const moveAgainEvery, moveAgainFor = 200 * time.Millisecond, 5 * time.Second
 
-// moveAgain repeats a move that has got no answer, because the old home may have been lost during the call. A move to
-// the present home changes nothing. If no repeat succeeds, the outcome stays unknown.
+// moveAgain repeats a move whose old home was lost during the call: it has got no answer, or the leader has replaced
+// that home first. A move to the present home changes nothing. If no repeat succeeds, the first error stands.
 func (s groupService) moveAgain(ctx context.Context, req *connect.Request[tierqv1.MoveGroupRequest],
-	unknown error) (*connect.Response[tierqv1.MoveGroupResponse], error) {
+	first error) (*connect.Response[tierqv1.MoveGroupResponse], error) {
 	wait := moveAgainFor
 	if end, ok := ctx.Deadline(); ok {
 		wait = min(wait, time.Until(end)/2)
@@ -175,7 +176,7 @@ func (s groupService) moveAgain(ctx context.Context, req *connect.Request[tierqv
 	for {
 		select {
 		case <-ctx.Done():
-			return nil, unknown
+			return nil, first
 		case <-time.After(moveAgainEvery):
 		}
 		if out, err := s.move(ctx, req); err == nil {
