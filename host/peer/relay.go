@@ -18,8 +18,10 @@ import (
 // (host/DESIGN.md#relays). This file chooses the way, and tunnel.go makes the connections.
 
 const (
-	// directAnswers is how many calls in a row must pass the direct link before the relay ends.
-	directAnswers = 2
+	// directAnswers is how many calls in a row must pass the direct link before the relay ends. If the relay is needed
+	// again within its linger, as on a link that loses packets, relapseAnswers must.
+	directAnswers  = 2
+	relapseAnswers = 50
 	// relayLinger is how many silences the calls under way at the end of a relay get to finish.
 	relayLinger = 10
 )
@@ -122,7 +124,7 @@ func (p *Peers) watchDirect(hostID uint64) {
 	defer direct.close()
 	ticker := time.NewTicker(p.cfg.Interval)
 	defer ticker.Stop()
-	for answers, relayedAt := 0, time.Now(); ; {
+	for answers, need, relayedAt := 0, directAnswers, time.Now(); ; {
 		select {
 		case <-p.ctx.Done():
 			return
@@ -137,7 +139,8 @@ func (p *Peers) watchDirect(hostID uint64) {
 		if relayedAt, answers = time.Now(), answers+1; !p.answersAt(direct, hostID) {
 			answers = 0
 			direct.close() // TCP would wait ever longer before it sends again.
-		} else if answers >= directAnswers {
+		} else if answers >= need {
+			answers, need = 0, relapseAnswers
 			p.endRelay(hostID)
 		}
 	}

@@ -80,6 +80,26 @@ func TestThirdHostRelaysCalls(t *testing.T) {
 	}
 }
 
+func TestRelayThatIsNeededAgainStaysLonger(t *testing.T) { fleettest.Run(t, testRelayStaysLonger) }
+
+func testRelayStaysLonger(t *testing.T) {
+	f := newTrio(t, func(*Config) {})
+	caller := f.hosts[1]
+	outlastsCut := func() time.Duration {
+		f.cut.Store(true)
+		eventually(t, "the relay works", func() bool { return caller.Relayed(2) })
+		f.cut.Store(false)
+		mended := time.Now()
+		require.Eventually(t, func() bool { return !caller.Relayed(2) }, time.Minute, time.Millisecond)
+		return time.Since(mended)
+	}
+	long := (relapseAnswers - 1) * caller.cfg.Interval
+	require.Less(t, outlastsCut(), long)
+	require.GreaterOrEqual(t, outlastsCut(), long)
+	eventually(t, "the tunnels close", func() bool { return f.hosts[3].tunnels.Load() == 0 })
+	require.Less(t, outlastsCut(), long, "the link has worked for a while")
+}
+
 func TestOlderHostIsNotAskedToRelay(t *testing.T) {
 	fleettest.Run(t, func(t *testing.T) {
 		f := newTrio(t, func(c *Config) {
