@@ -28,6 +28,9 @@ type consumerGate struct {
 
 	since time.Time // of the present refusal; zero: there is none
 	lag   assign.Lag
+	// unsteady says that the replica keeps losing its leader, by watch.
+	unsteady bool
+	watch    leaderWatch
 	// missed is the leader's applied index when the last refusal ended. Up to it, the replica may lack a change of home.
 	missed queue.Index
 }
@@ -86,9 +89,14 @@ func (g *consumerGate) look(now time.Time, refusal error, s assign.Shard, leader
 		g.missed = led.Applied
 	}
 	g.behind.Store(refusal != nil || lag >= behindFrom || own.Applied < g.missed || refused && !led.Known)
-	if refusal == nil && lag >= assign.LagFor {
-		refusal = fleet.Elsewhere(leader.Host, &code.Error{Code: code.NotReplica, Effect: code.EffectNone,
-			RetryAfterMs: 200, Text: "this host's replica is seconds behind its leader: go to the leader's host"})
+	otherLeads := led.Known && led.ID != s.Self && led.Fitness.Serves()
+	lost := code.Is(refusal, code.NoLeader)
+	g.unsteady = g.watch.unsteady(now, s.Term, lost && otherLeads) && otherLeads
+	switch {
+	case refusal == nil && lag >= assign.LagFor:
+		refusal = toLeader(fleet, leader, "is seconds behind its leader")
+	case (refusal == nil || lost) && g.unsteady:
+		refusal = toLeader(fleet, leader, "keeps losing contact with its leader")
 	}
 	p := g.current()
 	if refusal == nil {
@@ -107,4 +115,10 @@ func (g *consumerGate) look(now time.Time, refusal error, s assign.Shard, leader
 		g.period.Store(next)
 		p.end(refusal)
 	}
+}
+
+// toLeader sends a caller to the leader's host. why says what is wrong with this host's replica.
+func toLeader(fleet Fleet, leader Replica, why string) error {
+	return fleet.Elsewhere(leader.Host, &code.Error{Code: code.NotReplica, Effect: code.EffectNone, RetryAfterMs: 200,
+		Text: "this host's replica " + why + ": go to the leader's host"})
 }

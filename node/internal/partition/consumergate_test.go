@@ -2,6 +2,7 @@ package partition
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -99,6 +100,55 @@ func TestConsumerGateEndsWaitingCalls(t *testing.T) {
 	waiting, detour := wait(), redirectingFleet{}.Elsewhere(2, code.New(code.NotReplica, ""))
 	look(0, detour, 950, 950)
 	require.Equal(t, detour, ended(waiting), "another host can serve at once")
+}
+
+func TestFollowerThatKeepsLosingItsLeaderSendsConsumersThere(t *testing.T) {
+	type step struct {
+		after    time.Duration
+		term     uint64
+		lost     bool
+		unsteady bool
+	}
+	const sec = time.Second
+	for name, c := range map[string]struct {
+		leader assign.Fitness
+		steps  []step
+	}{
+		"one long loss": {assign.Fit, []step{
+			{0, 2, true, false}, {leaderlessFor - 1, 2, true, false}, {1, 2, true, true}, {sec, 2, false, false},
+		}},
+		"two short losses": {assign.Fit, []step{
+			{0, 2, true, false}, {sec, 2, false, false}, {sec, 2, true, true}, {sec, 2, false, true},
+			{unsteadyFor - sec, 2, false, false},
+		}},
+		"rare losses":   {assign.Fit, []step{{0, 2, true, false}, {sec, 2, false, false}, {unsteadyFor, 2, true, false}}},
+		"two elections": {assign.Fit, []step{{0, 2, true, false}, {sec, 3, false, false}, {sec, 3, true, false}}},
+		"a new leader": {assign.Fit, []step{
+			{0, 2, true, false}, {sec, 2, false, false}, {sec, 2, true, true}, {sec, 3, false, false},
+		}},
+		"a dead leader": {assign.Lost, []step{{0, 2, true, false}, {unsteadyFor, 2, true, false}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var g consumerGate
+			now := time.Now()
+			for i, at := range c.steps {
+				var refusal error
+				if now = now.Add(at.after); at.lost {
+					refusal = noLeaderYet()
+				}
+				replicas := []assign.Replica{{ID: 1}, {ID: 2, Known: true, Fitness: c.leader}}
+				s := assign.Shard{Self: 1, Term: at.term, Replicas: replicas}
+				g.look(now, refusal, s, Replica{2, 2}, redirectingFleet{})
+				_, done, err := g.guard(t.Context())
+				if err == nil {
+					done()
+				}
+				_, redirected := errors.AsType[*api.ElsewhereError](err)
+				require.Equal(t, at.unsteady, redirected, "step %d: %v", i, err)
+				require.Equal(t, at.unsteady, g.unsteady, "step %d: its homes must be replaced", i)
+			}
+		})
+	}
 }
 
 func TestHomeIsStarvedByReadsThatGiveNoLease(t *testing.T) {

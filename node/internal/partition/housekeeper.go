@@ -117,7 +117,7 @@ func (k *housekeeper) lookAtHomes(ctx context.Context, now time.Time) assign.Sha
 	replicas := k.candidates.now()
 	leader, host, _, _ := k.raft.Leader()
 	k.gate.look(now, k.fleet.Unconfirmed(k.shard), replicas, Replica{leader, host}, k.fleet)
-	k.raft.SetStarved(k.leases.starved(now))
+	k.raft.SetStarved(k.leases.starved(now) || k.gate.unsteady)
 	k.readGroups()
 	k.balancer.releaseHomes(ctx, now, replicas, k.known)
 	return replicas

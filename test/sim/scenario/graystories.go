@@ -126,6 +126,22 @@ var grayStories = map[string]func(*run){
 		u.verify()
 	},
 
+	// A link between two full hosts loses packets. Its connections stall for seconds, each at its own time.
+	"lossy-link": func(r *run) {
+		u := watched(r, pick(r, "FFW", "FFF"))
+		u.patience = progressWithin
+		u.watchQueue(client.QueueSpec{Partitions: 1}, pick(r, streaming, polling), 12*sec)
+		time.Sleep(u.upTo(8 * sec))
+		from := pick(r, u.hosts[:2]...)
+		link := memnet.Link{From: from.IP, To: u.others(from)[0].IP, Port: pick[uint16](r, 0, 0, raftPort)}
+		for _, l := range pick(r, []memnet.Link{link}, []memnet.Link{link, link.Reverse()}) {
+			u.world.Net.SetLoss(l, 0.3)
+			time.AfterFunc(25*sec, func() { u.world.Net.SetLoss(l, 0) })
+		}
+		time.Sleep(25 * sec)
+		u.verify()
+	},
+
 	// The witness is 300 ms away, a full host is down, and a pause of the witness makes the partition read-only.
 	"far-witness": func(r *run) {
 		u, q := withMessages(r, plainSettings("FFW", disk.Ordered))
