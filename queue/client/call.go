@@ -385,8 +385,10 @@ func (t *tries) within(left time.Duration) time.Duration {
 // a quorum may be cut off: the others know where the group is by now.
 func hostBound(to route, c code.Code) bool {
 	switch c {
-	case code.QuorumLost, code.ReadOnlyDegraded:
+	case code.QuorumLost:
 		return to.kind == toHome
+	case code.ReadOnlyDegraded: // The host may be stalled, and know nothing of the new leader.
+		return true
 	case code.NotOwner, code.NotReplica, code.StaleLeader, code.LeaseExpired, code.StaleGeneration, code.NoLeader,
 		code.ShuttingDown, code.ClockSkew, code.Divergent, code.Unavailable, code.DeadlineExceeded, code.AuthFailed:
 		return true

@@ -57,3 +57,16 @@ func TestRefusedChangeIsNotRepeatedJustBeforeItsDeadline(t *testing.T) {
 		require.True(t, code.Is(after(leastTry), code.StorageHighWatermark))
 	})
 }
+
+func TestPublishLeavesAHostThatIsReadOnly(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		c := &Client{}
+		c.opts.EnsureDefaults()
+		c.router = newRouter([]string{"stalled:1", "other:1"}, c.opts.Clock, c.reconnectPause, nil)
+		call := &tries{c: c, h: how{to: route{kind: toLeader, queue: "q"}, mutates: true, idempotent: true}}
+		stalled, _, _ := c.router.pick(call.h.to, "")
+		require.NoError(t, call.after(t.Context(), stalled, code.New(code.ReadOnlyDegraded, "")))
+		next, _, _ := c.router.pick(call.h.to, call.avoid)
+		require.Equal(t, "other:1", next.addr)
+	})
+}

@@ -114,12 +114,15 @@ func (r *Roster) Leader(shard uint64) (replica queue.ReplicaID, hostID, term uin
 	return replica, hostID, term, ok
 }
 
-// reportedLeader returns the leader of the greatest term among the reports of the shard's live hosts.
+// reportedLeader returns the leader of the greatest term among the reports of the shard's live hosts. A stalled host
+// also takes the last leader of cold replicas, because the shard may have gone cold without its replica.
 func (r *Roster) reportedLeader(shard uint64) (leader queue.ReplicaID, term uint64) {
 	p, _ := r.Placement(shard)
+	_, runs := r.o.Local.SelfReplica(shard)
+	withCold := runs && r.stalled()
 	for _, replica := range p.Replicas {
 		report, ok := r.Reported(replica.HostID, shard)
-		if alive, _ := r.Alive(replica.HostID); !ok || !alive || report.Leader == 0 || report.Cold ||
+		if alive, _ := r.Alive(replica.HostID); !ok || !alive || report.Leader == 0 || report.Cold && !withCold ||
 			report.Term < term {
 			continue
 		}
