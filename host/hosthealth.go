@@ -32,7 +32,8 @@ func (h *RaftHost) Condition(hostID uint64) Condition { return h.roster.Conditio
 // HostState is the State of the last judgement of a host. It costs less than Condition.
 func (h *RaftHost) HostState(hostID uint64) HostState { return h.roster.Verdict().Of(hostID).State }
 
-// SlowLinks returns the fleet's Raft links whose round trip is too long for a commit. From is the lower id.
+// SlowLinks returns the fleet's Raft links whose round trip is too long for a commit, or that lose packets. From is the
+// lower id.
 func (h *RaftHost) SlowLinks() []Link { return exported(h.roster.Verdict().Slow) }
 
 // SlowLink says whether SlowLinks has the link between two hosts.

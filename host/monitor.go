@@ -80,7 +80,7 @@ func (m *monitor) measure(now, awake time.Duration) {
 		m.probing.Store(int64(now))
 		m.tasks.Go(func(context.Context) { m.probe(now) })
 	}
-	m.progress.Store(&peer.Progress{Work: w, RoundTrips: m.pulses.longTrips()})
+	m.progress.Store(&peer.Progress{Work: w, RoundTrips: m.pulses.longTrips(), Lossy: m.pulses.lossyLinks()})
 }
 
 // probe times a write on an idle disk. A write that fails is left to the log and the store, which meet the same fault.

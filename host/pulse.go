@@ -2,19 +2,26 @@ package host
 
 import (
 	"context"
+	"maps"
+	"net"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/tierq/tierq/host/internal/health"
 	"github.com/tierq/tierq/host/internal/roster"
+	"github.com/tierq/tierq/host/internal/tcpinfo"
 	"github.com/tierq/tierq/host/peer"
+	"github.com/tierq/tierq/internal/network"
 
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
 
 	"github.com/tierq/tierq/host/internal/task"
 )
+
+// quickPulse is the pause between two pulses while a link may be losing packets.
+const quickPulse = 30 * time.Millisecond
 
 // pulses stand in for the heartbeats of all sleeping shards: one message to each other host's Raft port in each report
 // interval (host/FORMAT.md#pulse). A pulse shows that the Raft link works, and says after which idle time the sender's
@@ -34,8 +41,9 @@ type pulses struct {
 	onStops func(from uint64, stopped []peer.ShardReport)
 	stops   *stopNotices
 
-	mu   sync.Mutex
-	last map[uint64]pulse // by host
+	mu    sync.Mutex
+	last  map[uint64]pulse // by host
+	lossy map[uint64]bool  // the hosts to which many pulses are lost
 }
 
 type pulse struct {
@@ -102,6 +110,21 @@ func (p *pulses) longTrips() (trips map[uint64]time.Duration) {
 		trips[id] = trip
 	}
 	return trips
+}
+
+func (p *pulses) setLossy(to uint64, lossy bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if delete(p.lossy, to); lossy {
+		p.lossy[to] = true
+	}
+}
+
+// lossyLinks returns the hosts to which many pulses are lost.
+func (p *pulses) lossyLinks() []uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Sorted(maps.Keys(p.lossy))
 }
 
 // current returns a host's last pulse, and whether that is younger than the silence.
@@ -188,21 +211,30 @@ func (p *pulses) batch(to uint64) raftpb.MessageBatch {
 
 // sendAt sends pulses on one connection. A failure needs no report: the other host misses the pulses, and says so.
 func (p *pulses) sendAt(ctx context.Context, to uint64, address string) {
-	conn, err := p.transport.GetConnection(ctx, address)
+	var socket net.Conn
+	var loss health.LossMeter
+	conn, err := p.transport.GetConnection(network.WithDialHook(ctx, func(c net.Conn) { socket = c }), address)
 	if err != nil {
 		return
 	}
 	defer conn.Close()
+	defer p.setLossy(to, false)
 	for ctx.Err() == nil {
 		if now, ok := p.address(to); !ok || now != address {
 			return
 		}
+		loss.Take(tcpinfo.Retransmits(socket))
+		p.setLossy(to, loss.Lossy())
 		batch, more := p.batch(to), p.stops.added.Next()
 		batch.Requests[0].Entries = p.stops.take(to)
 		if conn.SendMessageBatch(batch) != nil {
 			return
 		}
-		timer := time.NewTimer(p.cfg.ReportInterval)
+		pause := p.cfg.ReportInterval
+		if loss.Unsure() {
+			pause = min(pause, quickPulse)
+		}
+		timer := time.NewTimer(pause)
 		select {
 		case <-more:
 		case <-timer.C:

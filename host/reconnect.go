@@ -3,9 +3,12 @@ package host
 import (
 	"context"
 	"errors"
+	"net"
 
 	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
+
+	"github.com/tierq/tierq/internal/network"
 )
 
 // reconnecting makes connections for messages that are made anew when the other host's process is no longer the one that they
@@ -19,7 +22,7 @@ type reconnecting struct {
 
 // GetConnection implements raftio.ITransport.
 func (t *reconnecting) GetConnection(ctx context.Context, target string) (raftio.IConnection, error) {
-	c := &reconnectingConn{t: t, target: target}
+	c := &reconnectingConn{t: t, target: target, hook: network.DialHook(ctx)}
 	if err := c.connect(ctx); err != nil {
 		return nil, err
 	}
@@ -32,6 +35,7 @@ type reconnectingConn struct {
 	target  string
 	under   raftio.IConnection // nil: there is none
 	process uint64
+	hook    func(net.Conn) // of the first dial
 }
 
 func (c *reconnectingConn) connect(ctx context.Context) (err error) {
@@ -58,7 +62,7 @@ func (c *reconnectingConn) SendMessageBatch(batch raftpb.MessageBatch) error {
 		}
 	}
 	c.Close()
-	if err := c.connect(c.t.ctx); err != nil {
+	if err := c.connect(network.WithDialHook(c.t.ctx, c.hook)); err != nil {
 		return errors.Join(failed, err)
 	}
 	return c.under.SendMessageBatch(batch)

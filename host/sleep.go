@@ -55,7 +55,7 @@ func newSleep(s service, e *engine, p *peer.Peers, r *roster.Roster, t *standing
 	return &sleep{
 		service: s, engine: e, peers: p, roster: r, standings: t, copies: c, election: election, after: after,
 		pulses: &pulses{
-			service: s, peers: p, roster: r, after: after, last: map[uint64]pulse{},
+			service: s, peers: p, roster: r, after: after, last: map[uint64]pulse{}, lossy: map[uint64]bool{},
 			onStops: p.TakeStops, stops: &stopNotices{added: task.NewBroadcast()},
 		},
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tierq/tierq/host"
 	"github.com/tierq/tierq/host/catalog"
 )
 
@@ -16,7 +17,7 @@ func canServe(n *Node) bool {
 	if n.healthy() != nil || n.raft.AwaitReady(ctx) != nil || n.raft.Clock().Skewed() || len(n.arrival.Behind()) > 0 {
 		return false
 	}
-	if !n.member.Works(n.id) {
+	if !n.member.Works(n.id) || hasSlowLinks(n) {
 		return false
 	}
 	select {
@@ -30,6 +31,17 @@ func canServe(n *Node) bool {
 	// Any other host that hears nobody is in no quorum.
 	heard := func(h catalog.Host) bool { return h.ID != n.id && n.member.Alive(h.ID) }
 	return slices.ContainsFunc(n.member.View().Hosts(), heard)
+}
+
+// hasSlowLinks says whether this host's links are slow while another full host is healthy. Each call would then be
+// better off there.
+func hasSlowLinks(n *Node) bool {
+	if c := n.raft.Condition(n.id); c.State != host.Slow || c.Cause != host.CauseLinks {
+		return false
+	}
+	return slices.ContainsFunc(n.member.View().Hosts(), func(h catalog.Host) bool {
+		return h.Role == catalog.HostFull && n.raft.HostState(h.ID) == host.Healthy
+	})
 }
 
 // arrived is ready for a host that has caught up once since its start.

@@ -137,7 +137,7 @@ groups:
         for: 2m
         labels: {severity: warn}
         annotations:
-          summary: "The link between hosts {{ $labels.host }} and {{ $labels.other }} is too slow for a commit."
+          summary: "The link between hosts {{ $labels.host }} and {{ $labels.other }} is slow, or loses packets."
           runbook_url: docs/operate/runbook.md#rb-24
       # The other hosts have this series too, so the rule also fires if the stalled host answers no scrape.
       - alert: TierQHostStalled

@@ -13,6 +13,8 @@ type Progress struct {
 	Work health.Work
 	// RoundTrips has the round trips to the other hosts' Raft ports. Short ones may be left out.
 	RoundTrips map[uint64]time.Duration
+	// Lossy names the hosts to whose Raft port many packets are lost.
+	Lossy []uint64
 }
 
 func toMs(d time.Duration) uint32    { return uint32(min(max(d.Milliseconds(), 0), math.MaxUint32)) }
@@ -26,7 +28,7 @@ func (p *Peers) ownProgress() *peerv1.Progress {
 	own, hosts := p.cfg.Progress(), p.cfg.Backend.Hosts()
 	out := &peerv1.Progress{
 		DiskWaitMs: toMs(own.Work.DiskWait), EngineWaitMs: toMs(own.Work.EngineWait), WriteMs: toMs(own.Work.WriteTime),
-		RoundTripMs: map[uint64]uint32{}, Relays: map[uint64]uint64{},
+		RoundTripMs: map[uint64]uint32{}, Relays: map[uint64]uint64{}, Lossy: own.Lossy,
 	}
 	for id, trip := range own.RoundTrips {
 		out.RoundTripMs[id] = toMs(trip)
@@ -59,7 +61,7 @@ func (p *Peers) Signals(hostID uint64) health.Signals {
 		DiskWait: fromMs(told.GetDiskWaitMs()), EngineWait: fromMs(told.GetEngineWaitMs()),
 		WriteTime: fromMs(told.GetWriteMs()),
 	}
-	s.Measured, s.Relays = told != nil, told.GetRelays()
+	s.Measured, s.Relays, s.Lossy = told != nil, told.GetRelays(), told.GetLossy()
 	for id, ms := range told.GetRoundTripMs() {
 		if s.RoundTrips == nil {
 			s.RoundTrips = map[uint64]time.Duration{}

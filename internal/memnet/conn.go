@@ -95,6 +95,18 @@ func (c *conn) writeErrorLocked() error {
 
 func (n *Net) full(p *pipe) bool { return n.Window > 0 && p.unread >= n.Window }
 
+// Retransmits returns how often this end has sent a lost packet again.
+func (c *conn) Retransmits() (n uint32) {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	for _, at := range c.out.resends {
+		if reached(at, time.Now()) {
+			n++
+		}
+	}
+	return n
+}
+
 // CloseWrite lets the other end read io.EOF after the data. net/http uses it.
 func (c *conn) CloseWrite() error {
 	c.net.mu.Lock()

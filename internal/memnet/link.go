@@ -39,17 +39,22 @@ func (n *Net) SetLoss(l Link, share float64) {
 const retransmit = 200 * time.Millisecond
 
 // tripLocked returns how long the next packet takes.
-func (n *Net) tripLocked(l Link) time.Duration {
+func (n *Net) tripLocked(l Link) time.Duration { return n.sendLocked(l, func(time.Duration) {}) }
+
+// sendLocked is tripLocked, and tells after which times the packet is sent again.
+func (n *Net) sendLocked(l Link, again func(after time.Duration)) time.Duration {
 	d := n.rules.delays.get(l)
 	if n.Rand == nil {
 		return d
 	}
 	d = d/2 + time.Duration(n.Rand.Int64N(int64(d)+1))
+	var waited time.Duration
 	share := n.rules.losses.get(l)
 	for pause := retransmit; share > 0 && n.Rand.Float64() < share; pause = min(2*pause, time.Minute) {
-		d += pause
+		waited += pause
+		again(waited)
 	}
-	return d
+	return d + waited
 }
 
 // Cut holds back what is written from now on. Neither end gets an error.

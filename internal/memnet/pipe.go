@@ -14,6 +14,8 @@ type pipe struct {
 	unread   int       // the bytes of both
 	endsAt   time.Time // when the writer's close arrives; zero if it is not on its way
 
+	resends []time.Time // when lost packets have been sent again, or will be
+
 	readerClosed, writerClosed bool
 	vanished                   bool // the writer's machine has lost power, and the connection with it
 
@@ -35,7 +37,8 @@ func (p *pipe) transmit(n *Net) {
 	if len(p.held) == 0 && !ends || p.vanished || n.rules.cut(p.link) {
 		return
 	}
-	arrives := time.Now().Add(n.tripLocked(p.link))
+	now := time.Now()
+	arrives := now.Add(n.sendLocked(p.link, func(after time.Duration) { p.resends = append(p.resends, now.Add(after)) }))
 	for _, data := range p.held {
 		p.segments = append(p.segments, segment{data, arrives})
 	}

@@ -42,11 +42,30 @@ func Dial(ctx context.Context, address string) (net.Conn, error) {
 }
 
 // DialWith is Dial with a timeout or socket options.
-func DialWith(ctx context.Context, d *net.Dialer, address string) (net.Conn, error) {
+func DialWith(ctx context.Context, d *net.Dialer, address string) (c net.Conn, err error) {
 	if f := fake.Load(); f != nil {
-		return (*f).Dial(ctx, d, address)
+		c, err = (*f).Dial(ctx, d, address)
+	} else {
+		c, err = d.DialContext(ctx, "tcp", address)
 	}
-	return d.DialContext(ctx, "tcp", address)
+	if hook := DialHook(ctx); hook != nil && err == nil {
+		hook(c)
+	}
+	return c, err
+}
+
+type hookKey struct{}
+
+// WithDialHook returns a context whose dials call hook with their connection, in the goroutine that dials. A caller
+// thus gets at the socket below layers of wrappers. hook may be nil.
+func WithDialHook(ctx context.Context, hook func(net.Conn)) context.Context {
+	return context.WithValue(ctx, hookKey{}, hook)
+}
+
+// DialHook returns the hook of a context, or nil.
+func DialHook(ctx context.Context) func(net.Conn) {
+	hook, _ := ctx.Value(hookKey{}).(func(net.Conn))
+	return hook
 }
 
 // DialHTTP is Dial for the field DialContext of an http.Transport.

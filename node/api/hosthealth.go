@@ -13,7 +13,7 @@ type Health struct {
 	Recovering   bool
 }
 
-// SlowLink says that a round trip between the Raft ports of two hosts is too long for a commit.
+// SlowLink says that the Raft link between two hosts loses packets, or that its round trip is too long for a commit.
 type SlowLink struct{ A, B uint64 }
 
 // addHealth gives a host of the status its health, its relays and its slow links.

@@ -87,6 +87,7 @@ var rules = map[string]rule{
 	"host/internal/flow":                {dragonboat: true},
 	"host/internal/health":              {},
 	"host/internal/room":                {},
+	"host/internal/tcpinfo":             {},
 	"host/internal/task":                {ours: []string{"queue/code"}},
 	"host/internal/datadir":             {ours: []string{"queue", "host/catalog", "host/event"}},
 	"host/internal/lineage":             {ours: []string{"host/peer/peerv1"}},

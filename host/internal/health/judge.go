@@ -45,6 +45,7 @@ type record struct {
 	stalled   Cause         // "": the host is not stalled
 	stalledAt time.Duration
 	slowDisk  filter
+	lossy     []uint64 // of the last report, which such a link may hold up
 
 	sick     bool
 	healedAt time.Duration
@@ -66,6 +67,9 @@ func (j *Judge) Update(now time.Duration, fleet []Signals) *Verdict {
 		r.silent = !s.Heard && !heardByOthers(j.Self, s.Host, fleet)
 		if running := !r.silent || pulsing(j.Self, s, fleet); running != r.running || s.Process != r.process {
 			r.running, r.process, r.since = running, s.Process, now
+		}
+		if s.Reported || !r.running {
+			r.lossy = s.Lossy
 		}
 		records[s.Host] = r
 	}

@@ -21,6 +21,7 @@ import (
 //	down host=N, up host=N
 //	cut a=N b=N [port=P] [one-way] [relay=N]
 //	delay a=N b=N trip=D
+//	loss from=N to=N
 //	mend                                all links
 //	run for=D
 //
@@ -56,6 +57,7 @@ type fleet struct {
 	cut   map[Link]time.Duration // since when
 	relay map[Link]uint64
 	trips map[Link]time.Duration
+	lossy map[uint64][]uint64
 }
 
 type host struct {
@@ -75,6 +77,7 @@ type host struct {
 
 func newFleet(shape string) *fleet {
 	f := &fleet{cut: map[Link]time.Duration{}, relay: map[Link]uint64{}, trips: map[Link]time.Duration{}}
+	f.lossy = map[uint64][]uint64{}
 	for i, role := range shape {
 		id := uint64(i + 1)
 		f.hosts = append(f.hosts, &host{id: id, witness: role == 'W', judge: Judge{Self: id, Silence: silence}})
@@ -109,7 +112,11 @@ func (f *fleet) change(t *testing.T, d *datadriven.TestData) {
 		}
 	case "delay":
 		f.trips[between(a, b)] = arg[time.Duration](t, d, "trip")
+	case "loss":
+		from := arg[uint64](t, d, "from")
+		f.lossy[from] = append(f.lossy[from], arg[uint64](t, d, "to"))
 	case "mend":
+		clear(f.lossy)
 		clear(f.cut)
 		clear(f.relay)
 		clear(f.trips)
@@ -132,7 +139,7 @@ func (f *fleet) signals(at, of *host) Signals {
 	if s.Heard = s.Reported || s.Answers; !s.Reported {
 		return s
 	}
-	s.Measured, s.DiskWait = true, max(f.now-of.writeBegan, 0)
+	s.Measured, s.DiskWait, s.Lossy = true, max(f.now-of.writeBegan, 0), f.lossy[of.id]
 	if s.WriteTime, _ = of.meter.Read(f.now); of.engineHung != 0 {
 		s.EngineWait = f.now - of.engineHung
 	}

@@ -100,13 +100,15 @@ func (j *Judge) judgeRoundTrips(v *Verdict, step time.Duration, fleet []Signals)
 			if f.level > 0 {
 				slow[link] = f
 			}
-			if f.on {
+			if f.on || j.loses(a.Host, b.Host) || j.loses(b.Host, a.Host) {
 				v.Slow = append(v.Slow, link)
 			}
 		}
 	}
 	j.links.slow = slow
 }
+
+func (j *Judge) loses(from, to uint64) bool { return slices.Contains(j.records[from].lossy, to) }
 
 func roundTrip(a, b *Signals) time.Duration { return max(a.RoundTrips[b.Host], b.RoundTrips[a.Host]) }
 
@@ -126,7 +128,7 @@ func cutFrom(v *Verdict, host uint64) int {
 }
 
 // farHosts returns the hosts whose Raft links with at least half of the fleet are slow or cut, each with its longest
-// round trip. It returns none if they are no minority, because the whole network is slow then.
+// slow round trip. It returns none if they are no minority, because the whole network is slow then.
 func farHosts(v *Verdict, fleet []Signals) map[uint64]time.Duration {
 	if len(v.Slow) == 0 {
 		return nil
@@ -138,6 +140,9 @@ func farHosts(v *Verdict, fleet []Signals) map[uint64]time.Duration {
 			if v.RaftSlow(a.Host, b.Host) || v.RaftCut(a.Host, b.Host) {
 				bad, longest = bad+1, max(longest, roundTrip(&a, &b))
 			}
+		}
+		if longest < SlowRoundTrip {
+			longest = 0 // The links lose packets.
 		}
 		if 2*bad >= len(fleet) {
 			far[a.Host] = longest

@@ -25,6 +25,8 @@ type Signals struct {
 	Relays map[uint64]uint64
 	// RoundTrips has the round trips to the other hosts' Raft ports.
 	RoundTrips map[uint64]time.Duration
+	// Lossy names the hosts to whose Raft port many of the host's packets are lost, by a LossMeter.
+	Lossy []uint64
 }
 
 // Work is how a host's disk and engine get on.

@@ -22,7 +22,7 @@ type Link struct {
 type Verdict struct {
 	// Cut has the links between running hosts by which nothing arrives, by receiver and sender.
 	Cut []Link
-	// Slow has the Raft links whose round trip is too long for a commit. From is the lower id.
+	// Slow has the Raft links whose round trip is too long for a commit, or that lose packets. From is the lower id.
 	Slow []Link
 	// SlowWrites says that the writes of some host are slow just now, whatever the state of that host.
 	SlowWrites bool

@@ -851,7 +851,9 @@ type Progress struct {
 	// The hosts whose peer port does not answer the reporting host directly.
 	NoAnswer []uint64 `protobuf:"varint,5,rep,packed,name=no_answer,json=noAnswer,proto3" json:"no_answer,omitempty"`
 	// Those of them that answer through a third host, each with that host.
-	Relays        map[uint64]uint64 `protobuf:"bytes,6,rep,name=relays,proto3" json:"relays,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Relays map[uint64]uint64 `protobuf:"bytes,6,rep,name=relays,proto3" json:"relays,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The hosts to whose Raft port the reporting host must retransmit many packets.
+	Lossy         []uint64 `protobuf:"varint,7,rep,packed,name=lossy,proto3" json:"lossy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -924,6 +926,13 @@ func (x *Progress) GetNoAnswer() []uint64 {
 func (x *Progress) GetRelays() map[uint64]uint64 {
 	if x != nil {
 		return x.Relays
+	}
+	return nil
+}
+
+func (x *Progress) GetLossy() []uint64 {
+	if x != nil {
+		return x.Lossy
 	}
 	return nil
 }
@@ -2661,7 +2670,7 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\x04cold\x18\x15 \x01(\v2\x17.tierq.peer.v1.ColdPageR\x04cold\x12&\n" +
 	"\x0frepair_after_ms\x18\x16 \x01(\x04R\rrepairAfterMs\x123\n" +
 	"\bprogress\x18\x17 \x01(\v2\x17.tierq.peer.v1.ProgressR\bprogressB\x0e\n" +
-	"\f_spare_bytes\"\x90\x03\n" +
+	"\f_spare_bytes\"\xa6\x03\n" +
 	"\bProgress\x12 \n" +
 	"\fdisk_wait_ms\x18\x01 \x01(\rR\n" +
 	"diskWaitMs\x12$\n" +
@@ -2669,7 +2678,8 @@ const file_peerv1_peer_proto_rawDesc = "" +
 	"\bwrite_ms\x18\x03 \x01(\rR\awriteMs\x12L\n" +
 	"\rround_trip_ms\x18\x04 \x03(\v2(.tierq.peer.v1.Progress.RoundTripMsEntryR\vroundTripMs\x12\x1b\n" +
 	"\tno_answer\x18\x05 \x03(\x04R\bnoAnswer\x12;\n" +
-	"\x06relays\x18\x06 \x03(\v2#.tierq.peer.v1.Progress.RelaysEntryR\x06relays\x1a>\n" +
+	"\x06relays\x18\x06 \x03(\v2#.tierq.peer.v1.Progress.RelaysEntryR\x06relays\x12\x14\n" +
+	"\x05lossy\x18\a \x03(\x04R\x05lossy\x1a>\n" +
 	"\x10RoundTripMsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\x1a9\n" +

@@ -121,7 +121,9 @@ func TestFollowerThatKeepsLosingItsLeaderSendsConsumersThere(t *testing.T) {
 			{0, 2, true, false}, {sec, 2, false, false}, {sec, 2, true, true}, {sec, 2, false, true},
 			{unsteadyFor - sec, 2, false, false},
 		}},
-		"rare losses":   {assign.Fit, []step{{0, 2, true, false}, {sec, 2, false, false}, {unsteadyFor, 2, true, false}}},
+		"rare losses": {assign.Fit, []step{
+			{0, 2, true, false}, {sec, 2, false, false}, {unsteadyFor, 2, true, false},
+		}},
 		"two elections": {assign.Fit, []step{{0, 2, true, false}, {sec, 3, false, false}, {sec, 3, true, false}}},
 		"a new leader": {assign.Fit, []step{
 			{0, 2, true, false}, {sec, 2, false, false}, {sec, 2, true, true}, {sec, 3, false, false},

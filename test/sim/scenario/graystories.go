@@ -142,6 +142,47 @@ var grayStories = map[string]func(*run){
 		u.verify()
 	},
 
+	// All links of a host lose packets, those with its clients too. A balancer turns away from it.
+	"lossy-host": func(r *run) {
+		u := watched(r, "FFF")
+		u.patience = progressWithin
+		u.watchQueue(client.QueueSpec{Partitions: 1}, pick(r, streaming, polling), 6*sec)
+		time.Sleep(u.upTo(4 * sec))
+		h := pick(r, u.hosts...)
+		link := memnet.Link{From: h.IP}
+		for _, l := range []memnet.Link{link, link.Reverse()} {
+			u.world.Net.SetLoss(l, 0.3)
+			time.AfterFunc(16*sec, func() { u.world.Net.SetLoss(l, 0) })
+		}
+		time.Sleep(17 * sec)
+		if _, err := h.getAt(context.Background(), apiPort, "/health"); err == nil {
+			u.fail("progress: a host that has just lost many packets passes its health check")
+		}
+		u.verify()
+	},
+
+	// A leader's disk hangs, and its shard goes cold under the next leader. The stalled host still forwards its callers.
+	"shard-cools-beside-a-hung-leader": func(r *run) {
+		s := plainSettings("FFF", disk.Ordered)
+		s.config.Cold = coolsAtOnce
+		u, _ := withMessages(r, s)
+		u.must(u.client.EnsureQueue(context.Background(), balancedQueue, client.QueueSpec{Partitions: 1}), "create")
+		publishAt := func(h *host) {
+			u.within(5*sec, "progress: a host takes no publish", func(ctx context.Context) error {
+				return (&balancedUser{users: u, host: h}).publishAt(ctx, 0)
+			})
+		}
+		publishAt(u.hosts[0])
+		h := u.leaderOf(&queue{name: balancedQueue})
+		publishAt(h)
+		h.Drive.Hung = true
+		publishAt(u.others(h)[0])
+		time.Sleep(10 * sec)
+		publishAt(h)
+		u.mendDisk(h)
+		u.verify()
+	},
+
 	// The witness is 300 ms away, a full host is down, and a pause of the witness makes the partition read-only.
 	"far-witness": func(r *run) {
 		u, q := withMessages(r, plainSettings("FFW", disk.Ordered))

@@ -6726,7 +6726,7 @@ type Host struct {
 	Recovering bool `protobuf:"varint,17,opt,name=recovering,proto3" json:"recovering,omitempty"`
 	// The hosts whose calls reach this host's peer port through a third host. They are in peer_cut_from too.
 	PeerRelays []*PeerRelay `protobuf:"bytes,18,rep,name=peer_relays,json=peerRelays,proto3" json:"peer_relays,omitempty"`
-	// The hosts whose Raft link with this host has a round trip that is too long for a commit.
+	// The hosts whose Raft link with this host loses packets, or has a round trip that is too long for a commit.
 	RaftSlowWith  []uint64 `protobuf:"varint,19,rep,packed,name=raft_slow_with,json=raftSlowWith,proto3" json:"raft_slow_with,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

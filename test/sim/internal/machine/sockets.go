@@ -92,3 +92,6 @@ func monotonic(t time.Time) time.Time {
 	}
 	return time.Now().Add(time.Until(t))
 }
+
+// Retransmits stands in for the kernel's count.
+func (c *conn) Retransmits() uint32 { return c.Conn.(interface{ Retransmits() uint32 }).Retransmits() }

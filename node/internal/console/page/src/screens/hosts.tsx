@@ -29,7 +29,7 @@ function Health({host, why}: {host: Host; why: boolean}) {
   const text = sickness(host);
   if (!text) return host.recovering ? <>, recovering</> : null;
   const ms = Number(host.healthDelayMs);
-  return host.health === 'slow' ? <>, <Warn>{text}</Warn>{why && <Unit>({num(ms)} ms)</Unit>}</>
+  return host.health === 'slow' ? <>, <Warn>{text}</Warn>{why && ms > 0 && <Unit>({num(ms)} ms)</Unit>}</>
     : <>, <Bad>{text}</Bad>{why && ms > 0 && <Unit>(for {age(ms)})</Unit>}</>;
 }
 
