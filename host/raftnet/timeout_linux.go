@@ -2,6 +2,7 @@ package raftnet
 
 import (
 	"net"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -9,6 +10,9 @@ import (
 // setUserTimeout ends a connection whose data are not acknowledged for frameTimeout. Where it cannot be set, writes still have
 // a deadline.
 func setUserTimeout(c net.Conn) {
+	if simulated, ok := c.(interface{ SetUserTimeout(time.Duration) }); ok {
+		simulated.SetUserTimeout(frameTimeout)
+	}
 	tc, ok := c.(*net.TCPConn)
 	if !ok {
 		return

@@ -20,6 +20,9 @@ type conn struct {
 
 	maxSilence time.Duration // until keepalive gives up
 	breaksAt   time.Time     // zero while the other end can answer
+
+	userTimeout time.Duration // 0: a lost packet is sent again for ever
+	timesOutAt  time.Time     // when a packet will have been lost for that long; zero: none will
 }
 
 func (c *conn) LocalAddr() net.Addr  { return net.TCPAddrFromAddrPort(c.local) }
@@ -77,8 +80,25 @@ func (c *conn) Write(p []byte) (int, error) {
 	if len(p) > 0 && !c.out.readerClosed {
 		c.out.held, c.out.unread = append(c.out.held, bytes.Clone(p)), c.out.unread+len(p)
 		c.out.transmit(c.net)
+		c.timeOutLocked()
 	}
 	return len(p), nil
+}
+
+// SetUserTimeout breaks the connection once a packet has been lost for d, like TCP_USER_TIMEOUT.
+func (c *conn) SetUserTimeout(d time.Duration) {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	c.userTimeout = d
+}
+
+// timeOutLocked lets the connection break if the packet that was just sent gets through too late.
+func (c *conn) timeOutLocked() {
+	resends, limit := c.out.resends, time.Now().Add(c.userTimeout)
+	if c.userTimeout > 0 && c.timesOutAt.IsZero() && len(resends) > 0 && resends[len(resends)-1].After(limit) {
+		c.timesOutAt = limit
+		c.breakLocked(c.userTimeout)
+	}
 }
 
 func (c *conn) writeErrorLocked() error {

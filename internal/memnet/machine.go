@@ -69,7 +69,7 @@ func (c *conn) probeLocked() {
 	case c.net.KeepAlive && (c.in.vanished || c.net.rules.cutEitherWay(c.out.link)):
 		c.breakLocked(c.maxSilence)
 	case !c.in.vanished:
-		c.breaksAt = time.Time{}
+		c.breaksAt = c.timesOutAt
 	}
 }
 

@@ -104,3 +104,19 @@ func TestLossDelaysPacketsAndDropsNone(t *testing.T) {
 		require.InDelta(t, 50, late, 20)
 	})
 }
+
+func TestUserTimeoutBreaksAConnectionWhosePacketStaysLost(t *testing.T) {
+	onNet(t, func(t *testing.T, n *Net) {
+		ab, _ := connect(t, n, a, "10.0.0.2:1")
+		n.Rand = rand.New(rand.NewPCG(1, 1))
+		n.SetLoss(Link{From: a}, 0.999)
+		ab.(*conn).SetUserTimeout(5 * time.Second)
+		began := time.Now()
+		_, err := ab.Write([]byte{1})
+		require.NoError(t, err)
+		n.SetLoss(Link{From: a}, 0)
+		require.ErrorIs(t, readError(ab), syscall.ECONNRESET)
+		require.Equal(t, 5*time.Second, time.Since(began))
+		require.EqualValues(t, 4, ab.(*conn).Retransmits(), "after 0.2, 0.6, 1.4 and 3 s")
+	})
+}

@@ -93,5 +93,11 @@ func monotonic(t time.Time) time.Time {
 	return time.Now().Add(time.Until(t))
 }
 
-// Retransmits stands in for the kernel's count.
-func (c *conn) Retransmits() uint32 { return c.Conn.(interface{ Retransmits() uint32 }).Retransmits() }
+// tcp is what a connection of memnet offers in place of socket options.
+type tcp interface {
+	Retransmits() uint32
+	SetUserTimeout(time.Duration)
+}
+
+func (c *conn) Retransmits() uint32            { return c.Conn.(tcp).Retransmits() }
+func (c *conn) SetUserTimeout(d time.Duration) { c.Conn.(tcp).SetUserTimeout(d) }
