@@ -32,6 +32,7 @@ type relay struct {
 	works   bool   // a report has passed via
 	watched bool   // watchDirect runs
 	failed  uint64 // the last third host through which a report has failed
+	direct  int    // how many calls in a row have passed the direct link during the relay
 }
 
 // answersDirectly says whether a host has answered a report within the silence, and without a relay.
@@ -65,9 +66,9 @@ func (p *Peers) relayTo(hostID uint64) func() (uint64, dialFunc) {
 func (p *Peers) tryOtherWayLocked(hostID uint64, o *other) {
 	r := &o.relay
 	switch silent := time.Since(later(o.answered, p.begun)) >= p.cfg.Silence; {
+	case r.via != 0 && (silent || r.direct >= directAnswers):
+		r.via, r.works, r.failed, r.direct = 0, false, r.via, 0
 	case !silent || p.cfg.Progress == nil:
-	case r.via != 0:
-		r.via, r.works, r.failed = 0, false, r.via
 	default:
 		if r.via = p.thirdHostLocked(hostID, r.failed); r.via != 0 {
 			o.owed = true
@@ -124,24 +125,26 @@ func (p *Peers) watchDirect(hostID uint64) {
 	defer direct.close()
 	ticker := time.NewTicker(p.cfg.Interval)
 	defer ticker.Stop()
-	for answers, need, relayedAt := 0, directAnswers, time.Now(); ; {
+	for need, relayedAt := directAnswers, time.Now(); ; {
 		select {
 		case <-p.ctx.Done():
 			return
 		case <-ticker.C:
 		}
 		if !p.Relayed(hostID) {
-			if answers = 0; time.Since(relayedAt) >= relayLinger*p.cfg.Silence && p.endWatch(hostID) {
+			if time.Since(relayedAt) >= relayLinger*p.cfg.Silence && p.endWatch(hostID) {
 				return
 			}
 			continue
 		}
-		if relayedAt, answers = time.Now(), answers+1; !p.answersAt(direct, hostID) {
-			answers = 0
+		relayedAt = time.Now()
+		answered := p.answersAt(direct, hostID)
+		if !answered {
 			direct.close() // TCP would wait ever longer before it sends again.
-		} else if answers >= need {
-			answers, need = 0, relapseAnswers
-			p.endRelay(hostID)
+		}
+		if p.endRelay(hostID, answered, need) {
+			p.log.Info("calls to a host are direct again", zap.Uint64("peer", hostID))
+			need = relapseAnswers
 		}
 	}
 }
@@ -156,12 +159,19 @@ func (p *Peers) answersAt(conns *pool, hostID uint64) bool {
 	return err == nil && resp.Msg.FleetId == p.cfg.Fleet()
 }
 
-func (p *Peers) endRelay(hostID uint64) {
-	p.log.Info("calls to a host are direct again", zap.Uint64("peer", hostID))
+// endRelay takes the outcome of a direct call. After need answers in a row it ends the relay, and returns true.
+func (p *Peers) endRelay(hostID uint64, answered bool, need int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r := &p.others[hostID].relay
-	r.via, r.works = 0, false
+	if r.direct++; !answered || !r.works {
+		r.direct = 0
+	}
+	if r.direct < need {
+		return false
+	}
+	r.via, r.works, r.direct = 0, false, 0
+	return true
 }
 
 // endWatch closes a host's tunnels, and returns false if the host is relayed again.

@@ -98,6 +98,20 @@ func testRelayStaysLonger(t *testing.T) {
 	require.GreaterOrEqual(t, outlastsCut(), long)
 	eventually(t, "the tunnels close", func() bool { return f.hosts[3].tunnels.Load() == 0 })
 	require.Less(t, outlastsCut(), long, "the link has worked for a while")
+
+	f.cut.Store(true)
+	eventually(t, "the relay works", func() bool { return caller.Relayed(2) })
+	f.cut.Store(false)
+	eventually(t, "the direct link answers", func() bool {
+		p := caller.Peers
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return p.others[2].relay.direct >= directAnswers
+	})
+	ended := time.Now()
+	require.NoError(t, f.hosts[3].Close())
+	eventually(t, "the relay ends with the third host", func() bool { return !caller.Relayed(2) })
+	require.LessOrEqual(t, time.Since(ended), 2*caller.cfg.Interval, "before the far host counts as silent")
 }
 
 func TestOlderHostIsNotAskedToRelay(t *testing.T) {
