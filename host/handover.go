@@ -176,8 +176,8 @@ func (o *handover) relieveLeaders() {
 func (o *handover) mayRelieve(run *running, leaderHost uint64) bool {
 	p, _ := o.roster.Placement(run.shard)
 	r, _ := p.Replica(run.id)
-	report, ok := o.peers.Reported(leaderHost, run.shard)
-	return ok && r.Birth != catalog.BirthWitness && r.Votes() && o.standings.Stays(run.shard, run.id) &&
+	report, _ := o.peers.Reported(leaderHost, run.shard) // There is none if either replica has started since the cut.
+	return r.Birth != catalog.BirthWitness && r.Votes() && o.standings.Stays(run.shard, run.id) &&
 		!o.standings.Withholds(run.shard, run.id) && o.engine.durable(run.shard)+moves.MaxLag >= report.LastIndex
 }
 

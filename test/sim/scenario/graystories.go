@@ -54,6 +54,16 @@ var grayStories = map[string]func(*run){
 		u.verify()
 	},
 
+	// The same, before the leader has reported its new shard.
+	"new-leader-without-peer-port": func(r *run) {
+		u := newUsers(newFleet(r, plainSettings("FFF", disk.Ordered)))
+		u.open()
+		u.watchHosts()
+		leader := u.leaderOf(&queue{name: balancedQueue})
+		u.cut([]memnet.Link{{From: leader.IP, Port: peerPort}}, 14*sec)
+		u.verify()
+	},
+
 	// The Go client does not reach a home that the fleet finds healthy.
 	"home-without-api-port": func(r *run) {
 		cutAPIPort(r, func(in memnet.Link) []memnet.Link { return []memnet.Link{in, in.Reverse()} })
