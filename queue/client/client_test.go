@@ -528,6 +528,35 @@ func testFrozenHostIsLeftSoon(t *testing.T) {
 }
 
 // A home that moves while it settles leaves receipts that are good at the next one: they are taken there.
+func TestAckThatTheHomeCallsUnknownIsRepeated(t *testing.T) {
+	fleettest.Run(t, testUnknownAckIsRepeated)
+}
+
+func testUnknownAckIsRepeated(t *testing.T) {
+	f := fleetWithQueue(t, 1)
+	c := open(t, quick(f.Addrs()...))
+	ctx := within(t, clienttest.Patience)
+	_, err := c.Publish(ctx, "q", bodies(4)...)
+	require.NoError(t, err)
+	ds, err := c.Receive(ctx, "q", "g", client.ReceiveOptions{Max: 4})
+	require.NoError(t, err)
+	f.SetHook(func(c clienttest.Call) clienttest.Fate {
+		if c.Procedure == "Nack" || c.Procedure == "Ack" && c.N != 3 {
+			return clienttest.Fate{Unknown: 1}
+		}
+		return clienttest.Fate{}
+	})
+	rs, err := c.Ack(ctx, "q", "g", ds[0].Receipt, ds[1].Receipt)
+	require.NoError(t, err)
+	require.Equal(t, []bool{true, false}, []bool{rs[0].Already, rs[1].Already}, "only the unknown one is repeated")
+
+	_, err = c.Nack(ctx, "q", "g", 0, "no", ds[2].Receipt)
+	requireCode(t, err, code.QuorumLost, code.EffectMaybe)
+	require.Equal(t, 1, f.Calls("Nack"))
+	_, err = c.Ack(within(t, time.Second), "q", "g", ds[3].Receipt)
+	requireCode(t, err, code.QuorumLost, code.EffectMaybe)
+}
+
 func TestSettleFollowsAMovedHome(t *testing.T) { fleettest.Run(t, testSettleFollowsAMovedHome) }
 
 func testSettleFollowsAMovedHome(t *testing.T) {

@@ -196,7 +196,7 @@ func (c *Client) settle(ctx context.Context, to route, partition *uint32, s *set
 	if e := checkText("a reason", s.reason); e != nil {
 		return settleAll(receipts, e), e
 	}
-	out, err := c.settleOnce(ctx, to, partition, s, receipts)
+	out, err := c.settleUntilKnown(ctx, to, partition, s, receipts)
 	var moved []string
 	for _, r := range out {
 		if r.Err != nil && r.Err.Code == code.NotOwner && r.Err.Effect == code.EffectNone {
@@ -206,7 +206,7 @@ func (c *Client) settle(ctx context.Context, to route, partition *uint32, s *set
 	if len(moved) == 0 || len(moved) == len(out) { // all of them: the call was refused, after it had looked for the home
 		return out, err
 	}
-	again, _ := c.settleOnce(ctx, to, partition, s, moved)
+	again, _ := c.settleUntilKnown(ctx, to, partition, s, moved)
 	err = nil
 	for i := range out {
 		if len(again) > 0 && out[i].Receipt == again[0].Receipt && out[i].Err != nil && out[i].Err.Code == code.NotOwner {

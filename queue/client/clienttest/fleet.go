@@ -41,6 +41,8 @@ type Fate struct {
 	LoseAnswer  bool
 	// Moved says NOT_OWNER of the first so many receipts of a settle, which changes nothing about them.
 	Moved int
+	// Unknown says QUORUM_LOST of the first so many receipts of a settle, although they are settled.
+	Unknown int
 	// Hold keeps the answer back until the channel is closed or the caller is gone.
 	Hold <-chan struct{}
 }
@@ -383,6 +385,9 @@ func (i *interceptor) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 		res, err := next(ctx, req)
 		if fate.Moved > 0 && err == nil {
 			tellMoved(res, fate.Moved)
+		}
+		if fate.Unknown > 0 && err == nil {
+			tellUnknown(res, fate.Unknown)
 		}
 		if fate.Hold != nil {
 			select {

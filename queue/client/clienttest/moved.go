@@ -27,3 +27,11 @@ func tellMoved(res connect.AnyResponse, n int) {
 	}
 	m.Results = append(moved, m.Results...)
 }
+
+// tellUnknown replaces the first n results of a settle: the home does not know their outcome.
+func tellUnknown(res connect.AnyResponse, n int) {
+	results := res.Any().(*tierqv1.SettleResponse).Results
+	for i := range min(n, len(results)) {
+		results[i] = &tierqv1.SettleResult{Code: uint32(code.QuorumLost), Effect: tierqv1.Effect_EFFECT_MAYBE}
+	}
+}
