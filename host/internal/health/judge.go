@@ -77,7 +77,7 @@ func (j *Judge) Update(now time.Duration, fleet []Signals) *Verdict {
 
 	v := &Verdict{hosts: make(map[uint64]Condition, len(fleet))}
 	j.judgeLinks(v, now, step, fleet)
-	far := farHosts(v, fleet)
+	far := j.farHosts(v, fleet)
 	for i := range fleet {
 		s, r := &fleet[i], records[fleet[i].Host]
 		j.judgeWork(r, s, now, step, usualDelay(s.Host, fleet))

@@ -128,8 +128,9 @@ func cutFrom(v *Verdict, host uint64) int {
 }
 
 // farHosts returns the hosts whose Raft links with at least half of the fleet are slow or cut, each with its longest
-// slow round trip. It returns none if they are no minority, because the whole network is slow then.
-func farHosts(v *Verdict, fleet []Signals) map[uint64]time.Duration {
+// slow round trip, or 0 if its links only lose packets. It returns none if they are no minority, because the whole
+// network is slow then.
+func (j *Judge) farHosts(v *Verdict, fleet []Signals) map[uint64]time.Duration {
 	if len(v.Slow) == 0 {
 		return nil
 	}
@@ -138,11 +139,11 @@ func farHosts(v *Verdict, fleet []Signals) map[uint64]time.Duration {
 		bad, longest := 0, time.Duration(0)
 		for _, b := range fleet {
 			if v.RaftSlow(a.Host, b.Host) || v.RaftCut(a.Host, b.Host) {
-				bad, longest = bad+1, max(longest, roundTrip(&a, &b))
+				bad++
 			}
-		}
-		if longest < SlowRoundTrip {
-			longest = 0 // The links lose packets.
+			if j.links.slow[between(a.Host, b.Host)].on {
+				longest = max(longest, roundTrip(&a, &b), SlowRoundTrip)
+			}
 		}
 		if 2*bad >= len(fleet) {
 			far[a.Host] = longest
