@@ -527,7 +527,6 @@ func testFrozenHostIsLeftSoon(t *testing.T) {
 	})
 }
 
-// A home that moves while it settles leaves receipts that are good at the next one: they are taken there.
 func TestAckThatTheHomeCallsUnknownIsRepeated(t *testing.T) {
 	fleettest.Run(t, testUnknownAckIsRepeated)
 }
@@ -557,6 +556,7 @@ func testUnknownAckIsRepeated(t *testing.T) {
 	requireCode(t, err, code.QuorumLost, code.EffectMaybe)
 }
 
+// A home that moves while it settles leaves receipts that are good at the next one: they are taken there.
 func TestSettleFollowsAMovedHome(t *testing.T) { fleettest.Run(t, testSettleFollowsAMovedHome) }
 
 func testSettleFollowsAMovedHome(t *testing.T) {
