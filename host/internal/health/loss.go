@@ -9,8 +9,9 @@ const (
 )
 
 // LossMeter finds out whether a link loses packets, from how often TCP retransmits on a connection that carries a small
-// packet now and then. Unlike a delay, a retransmission is never the work of a busy CPU. A cut link does not count,
-// because TCP doubles its pause each time. The zero value is ready to use. Not safe for concurrent use.
+// packet now and then. A busy CPU delays packets but loses none, so the count must leave out the retransmissions that
+// were not needed. A cut link does not count, because TCP doubles its pause each time. The zero value is ready to use.
+// Not safe for concurrent use.
 type LossMeter struct {
 	retransmits uint32
 	level       int
