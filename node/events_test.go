@@ -29,7 +29,7 @@ func TestEventsPage(t *testing.T) {
 			return err
 		}))
 	}
-	page, err := os.ReadFile("../docs/operate/monitor.md")
+	page, err := os.ReadFile("../docs/reference/events.md")
 	require.NoError(t, err)
 	told := map[string]bool{}
 	name := regexp.MustCompile("`([a-z-]+)`")

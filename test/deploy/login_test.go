@@ -15,7 +15,7 @@ import (
 // TestChartWithLogin checks the manual's values in each role's pod. No host starts, so no issuer is called.
 func TestChartWithLogin(t *testing.T) {
 	t.Parallel()
-	_, section, _ := strings.Cut(readFile(t, repository, "docs/deploy/README.md"), "### Login and the trail")
+	_, section, _ := strings.Cut(readFile(t, repository, "docs/deploy/README.md"), "### Login and audit log")
 	values := filepath.Join(t.TempDir(), "values.yaml")
 	writeFile(t, values, strings.TrimPrefix(strings.Split(section, "```")[1], "yaml"))
 	c := newCluster(t, values, "secrets.issuers=company,auth.issuers[0].ca=/etc/tierq/issuers/ca.crt")

@@ -120,16 +120,16 @@ func TestDeadLinksAreFound(t *testing.T) {
 	}
 }
 
-// TestEveryPageIsListed checks that the README links each page of the manual, and ARCHITECTURE each page beside code.
+// TestEveryPageIsListed checks that the manual's index links each of its pages, and ARCHITECTURE each page beside code.
 func TestEveryPageIsListed(t *testing.T) {
 	tr := readTree(t, repository)
 	for name := range tr.pages {
-		if path.Dir(name) == "." {
+		if path.Dir(name) == "." || name == "docs/README.md" {
 			continue
 		}
 		index := "ARCHITECTURE.md"
 		if strings.HasPrefix(name, "docs/") {
-			index = "README.md"
+			index = "docs/README.md"
 		}
 		listed := slices.ContainsFunc(tr.pages[index].links, func(link string) bool {
 			file, _ := resolve(index, link)

@@ -26,7 +26,7 @@ type matrixRow struct{ queue, down, publish, copies, state, deliver string }
 // matrixRows reads the table of the page.
 func matrixRows(t *testing.T) []matrixRow {
 	t.Helper()
-	raw, err := os.ReadFile("../../docs/availability.md")
+	raw, err := os.ReadFile("../../docs/reference/failures.md")
 	require.NoError(t, err)
 	var rows []matrixRow
 	for line := range strings.Lines(string(raw)) {
@@ -45,7 +45,7 @@ func matrixRows(t *testing.T) []matrixRow {
 	return rows
 }
 
-// TestFaultMatrix takes the hosts of two full replicas and a witness down as each row of docs/availability.md says, and sees
+// TestFaultMatrix takes the hosts of two full replicas and a witness down as each row of docs/reference/failures.md says, and sees
 // exactly what the row promises.
 func TestFaultMatrix(t *testing.T) {
 	rig.NeedsProcesses(t)
