@@ -61,9 +61,12 @@ func TestOlderVersionsAreFound(t *testing.T) {
 	}
 }
 
-func TestChangelogIsShortAndNamesEachRelease(t *testing.T) {
+func TestChangelogSaysWhatIsNewInEachRelease(t *testing.T) {
 	text, err := fs.ReadFile(repository, "CHANGELOG.md")
 	require.NoError(t, err)
-	assert.Less(t, len(strings.Fields(string(text))), 1200, "keep only what an upgrader must know or do")
+	for _, section := range strings.Split(string(text), "\n## ")[1:] {
+		title, _, _ := strings.Cut(section, "\n")
+		assert.True(t, strings.Contains(section, "\n### New\n\n- "), "%s has no list of what is new", title)
+	}
 	assert.ElementsMatch(t, releases(t), captures(`(?m)^## .*\(([0-9a-f]{7})\)$`, string(text)))
 }
