@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierq/tierq/internal/visible"
 	"github.com/tierq/tierq/node"
 	"github.com/tierq/tierq/node/yamlfile"
 )
@@ -82,7 +83,7 @@ func (a *app) printConfig(settings, problems *table) error {
 		if err != nil {
 			return err
 		}
-		return json.NewEncoder(filtered{a.out, plainLines}).Encode(
+		return json.NewEncoder(filtered{a.out, visible.JSON}).Encode(
 			map[string]any{"ok": len(problems.rows) == 0, "settings": values, "problems": list})
 	}
 	gap := ""

@@ -1,9 +1,7 @@
 package main
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 
 	"github.com/spf13/cobra"
 	"gopkg.in/yaml.v3"
@@ -35,14 +33,13 @@ func exportCommand(a *app) *cobra.Command {
 
 // printDefinitions prints YAML, or JSON with the same keys, which `apply` reads too.
 func (a *app) printDefinitions(file *yaml.Node) error {
+	encode := definitions.EncodeYAML
 	if a.json {
-		var values any
-		if err := file.Decode(&values); err != nil {
-			return err
-		}
-		return json.NewEncoder(a.out).Encode(values)
+		encode = definitions.EncodeJSON
 	}
-	out := yaml.NewEncoder(a.out)
-	out.SetIndent(2)
-	return cmp.Or(out.Encode(file), out.Close())
+	text, err := encode(file)
+	if err == nil {
+		_, err = a.out.Write(text)
+	}
+	return err
 }

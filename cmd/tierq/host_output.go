@@ -29,7 +29,7 @@ func (a *app) bufferOutput() *hostOutput {
 	o.out, o.err = logbuffer.New(a.out), logbuffer.New(stderr)
 	a.out, a.err = o.out, filtered{o.err, plainLines}
 	if ownsProcess {
-		log.SetOutput(o.err)
+		log.SetOutput(a.err)
 	}
 	return o
 }

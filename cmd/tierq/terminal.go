@@ -2,16 +2,15 @@ package main
 
 import (
 	"bytes"
-	"fmt"
 	"io"
 	"unicode"
-	"unicode/utf8"
+
+	"github.com/tierq/tierq/internal/visible"
 )
 
-// steers says whether a character can command a terminal, break a line, or change the order in which a line is shown.
-func steers(r rune) bool {
-	return unicode.IsControl(r) || r >= utf8.RuneSelf && unicode.In(r, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
-}
+// steers says whether a character can command a terminal, break a line, hide, or change the order in which a line is
+// shown. The two joiners stay, because some scripts and emoji are spelled with them.
+func steers(r rune) bool { return visible.Hidden(r) && !unicode.Is(unicode.Join_Control, r) }
 
 // printable is for strings.Map, which also replaces bytes that are not UTF-8.
 func printable(r rune) rune {
@@ -31,24 +30,7 @@ func plainLines(text []byte) []byte {
 	}, text)
 }
 
-// plainJSON escapes the steering characters that encoding/json leaves in strings. The value stays the same.
-func plainJSON(text []byte) []byte {
-	left := func(r rune) bool { return r >= 0x7f && steers(r) }
-	if !bytes.ContainsFunc(text, left) {
-		return text
-	}
-	var out []byte
-	for _, r := range string(text) {
-		if left(r) {
-			out = fmt.Appendf(out, `\u%04x`, r)
-		} else {
-			out = utf8.AppendRune(out, r)
-		}
-	}
-	return out
-}
-
-// filtered passes each write through plainLines or plainJSON. A write must not end within a character.
+// filtered passes each write through plainLines or visible.JSON. A write must not end within a character.
 type filtered struct {
 	w      io.Writer
 	filter func([]byte) []byte

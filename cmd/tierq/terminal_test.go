@@ -3,14 +3,17 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tierq/tierq/internal/fleettest"
+	"github.com/tierq/tierq/node/nodetest"
 )
 
-const steering = "\x1b\a\r\x7f\u0085\u009b\u061c\u200e\u200f\u2028\u2029\u202a\u202e\u2066\u2069"
+const steering = "\x1b\a\r\x7f\u0085\u009b\u061c\u200e\u200f\u2028\u2029\u202a\u202e\u2066\u2069" +
+	"\u00ad\u200b\u2060\u3164\ufeff\U000e0041"
 
 func requirePlain(t *testing.T, text string) {
 	t.Helper()
@@ -65,4 +68,24 @@ func testBodiesArePlainOnATerminal(t *testing.T) {
 	root.SetArgs([]string{"--addr", s.fleet.Addrs()[0], "receive", "q"})
 	require.NoError(t, root.ExecuteContext(t.Context()))
 	require.Regexp(t, "^a\n\tb +\n$", out.String())
+}
+
+func TestExportEscapesHiddenCharacters(t *testing.T) {
+	fleettest.Run(t, testExportEscapesHiddenCharacters)
+}
+
+func testExportEscapesHiddenCharacters(t *testing.T) {
+	typed, _ := onATerminal(t, nodetest.New(t))
+	text := strconv.QuoteToASCII(`ü日本😀 \udb40\udc41\` + steering + "\u200d\nsecond line")
+	require.Contains(t, typed("apply -f -", `queues: [{name: q, labels: [{name: "l\u202e", value: `+text+`}],
+  groups: [{name: g, filter: ["type=a\u202eb"]}],
+  schedules: [{name: s, every: 1h, body: `+text+`, headers: [{name: h, value: `+text+`}]}]}]`), "3 created")
+	for _, line := range []string{"export", "export --json"} {
+		file := typed(line, "")
+		requirePlain(t, file)
+		require.NotContains(t, file, "\u200d", line)
+		require.Contains(t, file, "ü日本", line)
+		require.Contains(t, file, `a\u202eb`, line)
+		require.Equal(t, "0 created, 0 changed, 3 unchanged\n", typed("apply -f -", file), file)
+	}
 }

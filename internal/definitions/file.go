@@ -97,7 +97,7 @@ func (f *File) refuse(key, format string, args ...any) {
 func Parse(raw []byte) (*File, error) {
 	f := &File{}
 	f.noteSplitClauses(raw)
-	if f.text = Format.Decode(raw, &f.doc); len(f.text.Findings) > 0 {
+	if f.text = Format.Decode(joinSurrogates(raw), &f.doc); len(f.text.Findings) > 0 {
 		return nil, f.problems()
 	}
 	f.text.KeepOnlyLines()

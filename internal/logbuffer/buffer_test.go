@@ -199,3 +199,18 @@ func TestSyncWaitsForASlowOutput(t *testing.T) {
 		require.Len(t, out.taken(), 10)
 	})
 }
+
+func TestHiddenCharactersAreEscaped(t *testing.T) {
+	const text = "ü\x7f\u009b\u200b\u200d\u2028\u202e\u2066\u3164\ufeff\U000e0041"
+	var out strings.Builder
+	log := NewLogger(&out, zap.InfoLevel, trail)
+	log.With(zap.String("parent", text)).Info(text, zap.String("field", text), zap.Any("map", map[string]int{text: 1}))
+	require.NoError(t, log.Sync())
+	require.Regexp(t, "^[ -~ü]+\n$", out.String())
+	var line struct {
+		Msg, Parent, Field string
+		Map                map[string]int
+	}
+	require.NoError(t, json.Unmarshal([]byte(out.String()), &line))
+	require.Equal(t, []any{text, text, text, 1}, []any{line.Msg, line.Parent, line.Field, line.Map[text]})
+}

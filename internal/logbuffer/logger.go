@@ -8,10 +8,13 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
+
+	"github.com/tierq/tierq/internal/visible"
 )
 
 // NewLogger returns a logger that writes JSON lines to out through a Buffer. Lines with the field trail, a string
 // field, are of the kind Trail. After a loss, the output gets a line with the counts, whatever the level is.
+// Hidden characters, such as U+202E, are written as escapes.
 func NewLogger(out io.Writer, level zapcore.Level, trail zap.Field) *zap.Logger {
 	config := zap.NewProductionEncoderConfig()
 	config.EncodeTime = zapcore.RFC3339NanoTimeEncoder
@@ -78,7 +81,7 @@ func (c *core) Write(e zapcore.Entry, fields []zapcore.Field) error {
 		return fmt.Errorf("encode a log line: %w", err)
 	}
 	defer text.Free()
-	c.buffer.put(c.kindOf(e, fields), text.Bytes())
+	c.buffer.put(c.kindOf(e, fields), visible.JSON(text.Bytes()))
 	if e.Level > zap.ErrorLevel {
 		_ = c.buffer.Sync() // The process may end next. A blocked output cannot be told of the failure.
 	}
