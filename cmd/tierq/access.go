@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -87,7 +89,8 @@ func (f *authFlags) source() string {
 }
 
 func tokenCommand(a *app) *cobra.Command {
-	return parent("token", "keep the tokens with which clients call", tokenCreate(a), tokenList(a), tokenRevoke(a), tokenGenerate(a))
+	return parent("token", "keep the tokens with which clients call",
+		tokenCreate(a), tokenList(a), tokenDescribe(a), tokenRevoke(a), tokenGenerate(a))
 }
 
 const tokenFileHelp = "write the token to this new file, which only you can read, and do not show it"
@@ -99,7 +102,6 @@ func tokenCreate(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "create TENANT",
 		Short: "make a token for a tenant, and show it this once",
-		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t.Tenant = args[0]
 			if err := terms.apply(cmd, t); err != nil {
@@ -137,25 +139,62 @@ func tokenList(a *app) *cobra.Command {
 		Use:   "list",
 		Short: "show the tokens; their secrets are kept nowhere",
 		Long:  "Show the tokens; their secrets are kept nowhere. An expired token stays in the list for a week.",
-		Args:  cobra.NoArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
-			if err := a.checkTenant(ctx, c); err != nil {
-				return err
-			}
-			ts, err := c.ListTokens(ctx)
+			ts, err := a.listTokens(ctx, c)
 			if err != nil {
 				return err
 			}
-			a.noteOldList(ctx, c)
-			out := newTable("TOKEN_ID", "TENANT", "ROLES", "NAME", "SQS", "ACCESS_KEY_ID",
-				"GRANTS", "EXPIRES", "EXPIRED")
-			for _, t := range ts {
-				grants, expires := termCells(t)
-				out.add(t.Id, t.Tenant, strings.Join(t.Roles, ","), t.Name, t.Sqs, t.AccessKeyId,
-					grants, expires, hasExpired(t))
-			}
-			return a.print(out)
+			return a.print(tokenTable(ts))
 		}),
+	}
+}
+
+func (a *app) listTokens(ctx context.Context, c *client.Client) ([]*tierqv1.Token, error) {
+	if err := a.checkTenant(ctx, c); err != nil {
+		return nil, err
+	}
+	ts, err := c.ListTokens(ctx)
+	if err == nil {
+		a.noteOldList(ctx, c)
+	}
+	return ts, err
+}
+
+func tokenTable(ts []*tierqv1.Token) *table {
+	out := newTable("TOKEN_ID", "TENANT", "ROLES", "NAME", "SQS", "ACCESS_KEY_ID", "GRANTS", "EXPIRES", "EXPIRED")
+	for _, t := range ts {
+		grants, expires := termCells(t)
+		out.add(t.Id, t.Tenant, strings.Join(t.Roles, ","), t.Name, t.Sqs, t.AccessKeyId,
+			grants, expires, hasExpired(t))
+	}
+	return out
+}
+
+func tokenID(text string) (uint64, error) {
+	id, err := strconv.ParseUint(text, 10, 64)
+	if err != nil || id == 0 {
+		return 0, usagef("token %.80q: use the token's id, a number that `tierq token list` shows", text)
+	}
+	return id, nil
+}
+
+func tokenDescribe(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "describe TOKEN_ID",
+		Short: "show a token's tenant, roles and expiry",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			id, err := tokenID(args[0])
+			if err != nil {
+				return err
+			}
+			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				ts, err := a.listTokens(ctx, c)
+				if ts = slices.DeleteFunc(ts, func(t *tierqv1.Token) bool { return t.Id != id }); len(ts) == 0 {
+					return cmp.Or(err, error(&checkError{fmt.Sprintf("there is no token %d: check the id", id)}))
+				}
+				return a.printOptions(tokenTable(ts))
+			})
+		},
 	}
 }
 
@@ -163,11 +202,10 @@ func tokenRevoke(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "revoke TOKEN_ID",
 		Short: "end a token",
-		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, err := strconv.ParseUint(args[0], 10, 64)
-			if err != nil || id == 0 {
-				return usagef("token %q: it is a number, as `tierq token list` shows", args[0])
+			id, err := tokenID(args[0])
+			if err != nil {
+				return err
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error { return c.RevokeToken(ctx, id) })
 		},
@@ -180,7 +218,6 @@ func tokenGenerate(a *app) *cobra.Command {
 		Use:   "generate",
 		Short: "print a random token for a host's auth.operator_token_file",
 		Long:  "Print a random token. It means nothing to a fleet until a host's configuration names a file that holds it: its bearer is an\noperator then, and makes the other tokens.",
-		Args:  cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			shown, err := a.keepToken(file, func() (string, error) { return node.NewOperatorToken(), nil })
 			if err == nil && file == "" {

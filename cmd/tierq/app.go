@@ -284,15 +284,11 @@ func withOptions(ctx context.Context, o client.Options, f func(context.Context, 
 	return f(ctx, c)
 }
 
-// queueArgs checks the count of a command's arguments, and that the first names a queue.
-func queueArgs(count cobra.PositionalArgs) cobra.PositionalArgs {
-	return cobra.MatchAll(count, func(_ *cobra.Command, args []string) error { return checkName("queue", args[0]) })
-}
+// queueArgs checks that a command's first argument names a queue.
+func queueArgs(_ *cobra.Command, args []string) error { return checkName("queue", args[0]) }
 
 // groupArgs is queueArgs for a command whose second argument names a group.
-func groupArgs(count cobra.PositionalArgs) cobra.PositionalArgs {
-	return cobra.MatchAll(queueArgs(count), func(_ *cobra.Command, args []string) error { return checkGroup(args[1]) })
-}
+func groupArgs(_ *cobra.Command, args []string) error { return checkNames(args[0], args[1]) }
 
 // checkName refuses what no fleet would take, before asking one.
 func checkName(what, name string) error {

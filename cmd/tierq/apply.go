@@ -30,7 +30,6 @@ func applyCommand(a *app) *cobra.Command {
 		Long: "Create or change the tenants, queues and groups that a YAML file defines (docs/use/create.md).\n" +
 			"An option that the file leaves out stays as it is. The whole file is checked before the first\n" +
 			"change, and nothing is ever deleted. `tierq export` writes such a file.",
-		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			collectEarly()
 			file, err := a.readDefinitions(cmd.Context(), path)

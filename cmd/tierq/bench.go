@@ -38,7 +38,6 @@ func benchCommand(a *app) *cobra.Command {
 			"(run it on a host's disk), and a loop at the leader that only proposes. X_SYNC is P50 over that fdatasync; OF_PROPOSE\n" +
 			"is the rate over the loop's. With --queues the messages go to as many scratch queues in turn; the loop is that of one.\n" +
 			"The scratch queues are deleted at the end.",
-		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := f.check(); err != nil {
 				return err

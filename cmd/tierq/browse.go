@@ -29,14 +29,14 @@ func browseCommand(a *app) *cobra.Command {
 	var group string
 	var unmatched bool
 	c := &cobra.Command{
-		Use:   "browse QUEUE",
+		Use:   "browse QUEUE [GROUP]",
 		Short: "find and look at messages without taking them",
 		Long: "Show stored messages in address order: delayed, leased and dead ones too, and nothing changes. For people a body is cut to\n" +
 			"64 bytes; --json prints it whole, with the headers. TRACE_ID is shown if a message has the header\n" +
 			"traceparent, and PRIORITY if a message has one.\n\n" +
 			"A message is shown if it meets all conditions. With --group, or a condition about a group, each row\n" +
 			"has the message's state in that group.",
-		Args: queueArgs(cobra.ExactArgs(1)),
+		Args: queueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 1 {
 				return usagef("--limit %d: it is at least 1", limit)
@@ -194,7 +194,7 @@ func lookupCommand(a *app) *cobra.Command {
 			"what the producer has declared answered), or unknown-producer.\n\n" +
 			"A script takes PRODUCER from producer_string of `tierq browse --json`: " +
 			"jq and JavaScript round the number.",
-		Args: queueArgs(cobra.ExactArgs(3)),
+		Args: queueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			producer, err := strconv.ParseUint(args[1], 10, 64)
 			if err != nil || producer == 0 {

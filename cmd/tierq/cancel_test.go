@@ -68,6 +68,7 @@ var cancelRows = []cancelRow{
 	{"settle reject q R --group g", maybe, 3},
 	{"settle ack q R --group g", maybe, 3},
 	{"group list q", partial, 3},
+	{"group describe q g", partial, 3},
 	{"group lag q", partial, 3},
 	{"group consumers q g", noEffect, 3},
 	{"group explain q g", partial, 3},
@@ -88,6 +89,8 @@ var cancelRows = []cancelRow{
 	{"delayed list q", noEffect, 3},
 	{"delayed reschedule q 1 --partition 0 --delay 2h", maybe, 3},
 	{"delayed cancel q 1 --partition 0", maybe, 3},
+	{"schedule create q s --cron @yearly", maybe, 3},
+	{"schedule describe q s", noEffect, 3},
 	{"schedule put q s --cron @yearly", maybe, 3},
 	{"schedule list q", noEffect, 3},
 	{"schedule pause q s", maybe, 3},
@@ -96,6 +99,7 @@ var cancelRows = []cancelRow{
 	{"schedule delete q s", maybe, 3},
 	{"status", noEffect, 3},
 	{"host list", partial, 3},
+	{"host describe 1", partial, 3},
 	{"events", noEffect, 3},
 	{"trail", noEffect, 3},
 	{"leader get q", noEffect, 3},
@@ -122,6 +126,7 @@ var cancelRows = []cancelRow{
 	{"tenant describe", noEffect, 3},
 	{"token create t --role produce", maybe, 3},
 	{"token list", partial, 3},
+	{"token describe 1", noEffect, 3},
 	{"token revoke 1", maybe, 3},
 	{"tenant delete t", maybe, 3},
 	{"host token", maybe, 3},
@@ -140,8 +145,8 @@ var slowCancelRows = []cancelRow{
 
 // withoutCalls are the commands that call no host's API.
 var withoutCalls = []string{
-	"completion", "config", "dev", "errors", "help", "host join", "serve", "shard recover", "snapshot list",
-	"snapshot verify", "token generate", "version", "wal", "witness",
+	"completion", "config", "dev", "errors", "help", "host join", "serve", "shard recover", "snapshot describe",
+	"snapshot list", "snapshot verify", "token generate", "version", "wal", "witness",
 }
 
 func TestEveryCommandHasACancelRow(t *testing.T) {

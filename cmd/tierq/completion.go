@@ -102,6 +102,9 @@ func (a *app) addCompletions(c *cobra.Command) {
 		return
 	}
 	c.ValidArgsFunction = func(c *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+		if placed, err := placeGroup(c, args); err == nil {
+			args = placed
+		}
 		what := placeholder(c, len(args))
 		if strings.HasSuffix(what, "dir") || what == "path" || what == "file" {
 			return nil, cobra.ShellCompDirectiveDefault
@@ -110,7 +113,7 @@ func (a *app) addCompletions(c *cobra.Command) {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		names, directive := a.completeNames(what)(c, args, typed)
-		if strings.HasSuffix(c.Use, "... DIR") { // The word may also be the directory.
+		if strings.HasSuffix(c.Use, "...] DIR") { // The word may also be the directory.
 			directive = cobra.ShellCompDirectiveDefault
 		}
 		return names, directive
@@ -119,8 +122,7 @@ func (a *app) addCompletions(c *cobra.Command) {
 
 // placeholder returns what argument i of c is: "queue" for QUEUE[/PARTITION], and for the NAME of `queue delete`.
 func placeholder(c *cobra.Command, i int) string {
-	use, _, _ := strings.Cut(c.Use, " --")
-	for at, word := range strings.Fields(use)[1:] {
+	for at, word := range argumentsOf(c) {
 		if at < i && !strings.Contains(word, "...") {
 			continue
 		}

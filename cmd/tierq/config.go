@@ -24,7 +24,6 @@ func configCheck(a *app) *cobra.Command {
 			"Nothing is started or changed. An error stops the host. With a warning the host starts, but\n" +
 			"probably not as meant.\n\n" +
 			"Run the check as the host's user, in its working directory and with its environment.",
-		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			cfg, findings, err := node.CheckConfig(args[0])
 			if err != nil {

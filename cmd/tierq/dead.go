@@ -33,9 +33,8 @@ func deadList(a *app) *cobra.Command {
 	var in partitionFlag
 	var moved bool
 	c := &cobra.Command{
-		Use:   "list QUEUE",
+		Use:   "list QUEUE [GROUP]",
 		Short: "list a group's dead letters; with --json also their bodies",
-		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkNames(args[0], group); err != nil {
 				return err
@@ -252,7 +251,6 @@ func deadPurge(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "purge QUEUE [ADDRESS...]",
 		Short: "remove dead letters for good",
-		Args:  cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			addresses, err := f.args(args)
 			if err != nil {

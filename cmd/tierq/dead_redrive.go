@@ -33,7 +33,6 @@ func deadRedrive(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "redrive QUEUE [ADDRESS...]",
 		Short: "make dead letters deliverable again, also those in the group's dead-letter queue",
-		Args:  cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if r.addresses, err = r.args(args); err != nil {
 				return err

@@ -28,7 +28,7 @@ func deadStatus(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status QUEUE [ID]",
 		Short: "show the running and the last redrives of a queue",
-		Args:  queueArgs(cobra.RangeArgs(1, 2)),
+		Args:  queueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withRedrives(cmd.Context(), args, group,
 				func(ctx context.Context, c *client.Client, all []*tierqv1.Redrive) (err error) {
@@ -52,7 +52,7 @@ func deadCancel(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cancel QUEUE [ID]",
 		Short: "stop a redrive, or all running ones of a queue; redriven letters stay redriven",
-		Args:  queueArgs(cobra.RangeArgs(1, 2)),
+		Args:  queueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withRedrives(cmd.Context(), args, group,
 				func(ctx context.Context, c *client.Client, all []*tierqv1.Redrive) (err error) {

@@ -22,7 +22,7 @@ func delayedList(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list QUEUE",
 		Short: "list delayed messages in the order in which they become due",
-		Args:  queueArgs(cobra.ExactArgs(1)),
+		Args:  queueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 1 {
 				return usagef("--limit %d: it is at least 1", limit)
@@ -94,7 +94,6 @@ func delayedCancel(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cancel QUEUE ADDRESS",
 		Short: "remove a delayed message that is not due yet",
-		Args:  cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			address, expected, err := delayedArgs(args, due)
 			if err != nil {
@@ -122,7 +121,6 @@ func delayedReschedule(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "reschedule QUEUE ADDRESS --delay D",
 		Short: "make a delayed message due at another time",
-		Args:  cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			address, expected, err := delayedArgs(args, due)
 			if err != nil {

@@ -19,7 +19,6 @@ func devCommand(a *app) *cobra.Command {
 		Long: "Run two full hosts and a witness in this process, on real loopback TCP and with real disk writes. The first host has\n" +
 			"the default ports, so that the other commands find it. Stop it with Ctrl-C; the data stay in --dir.\n\n" +
 			"In a container, use --api 0.0.0.0:7188 --insecure. Clients then need only that port, under any number.",
-		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Out, cfg.Version = filtered{a.out, plainLines}, versionText()
 			cfg.Program, cfg.ProgramAddr = programName(os.Args[0]), cmd.Flag("addr").DefValue

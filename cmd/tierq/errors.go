@@ -17,7 +17,6 @@ func errorsCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "errors",
 		Short: "list every result code, what a client does about it, and what it means",
-		Args:  cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			t := newTable("CODE", "NAME", "CLASS", "TEXT")
 			for _, i := range code.All() {

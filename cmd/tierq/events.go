@@ -28,7 +28,6 @@ func eventsCommand(a *app) *cobra.Command {
 		Long: "Show what has happened on the full hosts lately, oldest first. Each host keeps its newest 2,000 events in memory, from its\n" +
 			"start on; its log has them all, as lines with the field \"event\". A host that does not answer is named on stderr.\n" +
 			"--tenant leaves out the events of other tenants' queues.",
-		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if r.Limit == 0 || r.Limit > maxEvents {
 				return usagef("--limit is 1 to %d", maxEvents)

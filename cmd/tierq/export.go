@@ -16,7 +16,6 @@ func exportCommand(a *app) *cobra.Command {
 		Short: "print the tenants, queues and groups as a file for tierq apply",
 		Long: "Print the definitions of tenants, queues and groups, without messages and tokens. An operator\n" +
 			"gets all tenants, or the one that --tenant names. A tenant's token gets that tenant's queues.",
-		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withDefinitions(cmd.Context(), func(ctx context.Context, fleet definitions.Fleet) error {
 				file, err := definitions.Export(ctx, fleet, short)

@@ -18,11 +18,11 @@ var (
 	// harmlessCommands change nothing that a fleet holds. A name also stands for the commands below it.
 	harmlessCommands = []string{
 		"bench", "browse", "completion", "config", "dead list", "dead status", "delayed list", "dev", "errors",
-		"events", "export", "group consumers", "group explain", "group lag", "group list", "help", "host join",
-		"host list", "leader", "lookup", "queue describe", "queue list", "queue usage", "schedule list", "serve",
-		"shard check", "shard diff", "shard digest", "shard verify", "shard watch", "snapshot list", "snapshot verify",
-		"status", "tenant describe", "tenant list", "token generate", "token list", "trail", "version", "wal",
-		"witness",
+		"events", "export", "group consumers", "group describe", "group explain", "group lag", "group list", "help",
+		"host describe", "host join", "host list", "leader", "lookup", "queue describe", "queue list", "queue usage",
+		"schedule describe", "schedule list", "serve", "shard check", "shard diff", "shard digest", "shard verify",
+		"shard watch", "snapshot describe", "snapshot list", "snapshot verify", "status", "tenant describe",
+		"tenant list", "token describe", "token generate", "token list", "trail", "version", "wal", "witness",
 	}
 	// harmlessFlags say how to connect, wait and print, or are remarks. An entry may begin with a command's first word.
 	harmlessFlags = []string{

@@ -21,7 +21,7 @@ func TestEveryFlagHasARuleForEmptyAndRepeatedValues(t *testing.T) {
 		apply dead-cancel dead-purge dead-redrive delayed-cancel delayed-reschedule doctor group-claim group-configure
 		group-create group-delete group-move group-pause group-reset group-resume host-drain
 		host-pause-repair host-remove host-token message-bury message-recover message-remove message-retry
-		queue-configure queue-create
+		queue-configure queue-create schedule-create
 		queue-delete queue-grow queue-pause queue-purge queue-resume rebalance receive replicate schedule-delete
 		schedule-pause schedule-put schedule-resume schedule-run send settle-ack settle-extend settle-nack settle-reject
 		settle-release shard-rebuild shard-recover shard-release snapshot-restore snapshot-save tenant-configure

@@ -8,30 +8,16 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// acceptFullNames lets c take a queue as TENANT/QUEUE, which is how the doctor, the console and the metrics print it.
-// The tenant moves to --tenant before the command sees its arguments.
-func acceptFullNames(c *cobra.Command) {
-	if c.HasSubCommands() {
-		return
-	}
-	check := c.Args
-	c.Args = func(c *cobra.Command, args []string) error {
-		if err := moveTenants(c, args); err != nil || check == nil {
-			return err
-		}
-		return check(c, args)
-	}
-}
-
 // flagsOfQueues take the name of a queue, or the beginning of a name.
 var flagsOfQueues = []string{"queue", "as", "dead-letter-queue", "prefix"}
 
-// moveTenants takes the tenants out of args, in place, and out of the flags.
+// moveTenants lets c take a queue as TENANT/QUEUE, which is how the doctor, the console and the metrics print it. It
+// moves the tenants out of args, in place, and out of the flags, to --tenant.
 func moveTenants(c *cobra.Command, args []string) error {
 	own := fullNames{cmd: c, flag: c.Flags().Lookup("tenant")}
 	saved := fullNames{cmd: c, flag: c.Flags().Lookup("from-tenant")}
 	for i, word := range args {
-		isDir := i == len(args)-1 && strings.HasSuffix(c.Use, "... DIR")
+		isDir := i == len(args)-1 && strings.HasSuffix(c.Use, "...] DIR")
 		if placeholder(c, i) == "queue" && !isDir {
 			args[i] = own.take(word)
 		}

@@ -13,7 +13,8 @@ import (
 
 func groupCommand(a *app) *cobra.Command {
 	return parent("group", "create, list, explain, configure, pause, move, reset and delete consumer groups",
-		groupCreate(a), groupList(a), groupLag(a), groupConsumers(a), groupExplain(a), groupConfigure(a), groupPause(a), groupResume(a),
+		groupCreate(a), groupList(a), groupDescribe(a), groupLag(a), groupConsumers(a), groupExplain(a),
+		groupConfigure(a), groupPause(a), groupResume(a),
 		groupClaim(a), groupMove(a), groupReset(a), groupDelete(a))
 }
 
@@ -71,7 +72,7 @@ func groupCreate(a *app) *cobra.Command {
 		Long: "Create a consumer group in every partition that lacks it. If the group exists, only the given\n" +
 			"flags are compared, and 0 or false asks for nothing. A difference is refused with both values:\n" +
 			"`tierq group configure` changes the group. --start, --home and --paused hold only for a new group.",
-		Args: groupArgs(cobra.ExactArgs(2)),
+		Args: groupArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s, err := parseStart(start)
 			if err != nil {
@@ -121,7 +122,7 @@ func groupList(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list QUEUE",
 		Short: "list a queue's groups",
-		Args:  queueArgs(cobra.ExactArgs(1)),
+		Args:  queueArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
 			gs, err := c.ListGroups(ctx, args[0])
 			if err != nil {
@@ -142,7 +143,7 @@ func groupMove(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "move QUEUE GROUP HOST",
 		Short: "hand a group to another host",
-		Args:  groupArgs(cobra.ExactArgs(3)),
+		Args:  groupArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			host, err := strconv.ParseUint(args[2], 10, 64)
 			if err != nil || host == 0 {
@@ -167,7 +168,7 @@ func groupReset(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "reset QUEUE GROUP --start WHERE",
 		Short: "move a group's start: what lies after it is delivered again",
-		Args:  groupArgs(cobra.ExactArgs(2)),
+		Args:  groupArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if start == "" {
 				return usagef("say --start: earliest, latest, address:N, or time:RFC3339")
@@ -194,7 +195,7 @@ func groupDelete(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "delete QUEUE GROUP",
 		Short: "delete a group and what it knows; the messages stay",
-		Args:  groupArgs(cobra.ExactArgs(2)),
+		Args:  groupArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
 			if err := c.DeleteGroup(ctx, args[0], args[1]); err != nil {
 				return err

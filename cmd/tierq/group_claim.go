@@ -25,7 +25,7 @@ func groupClaim(a *app) *cobra.Command {
 			"idle longest, and print them as `tierq receive` does. Each counts an attempt; one without an attempt left becomes a\n" +
 			"dead letter. The receipts of their former holders are refused from then on. With --release they are then given back,\n" +
 			"so that any consumer gets them at once.",
-		Args: groupArgs(cobra.ExactArgs(2)),
+		Args: groupArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case !cmd.Flags().Changed("min-idle"):

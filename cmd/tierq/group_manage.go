@@ -24,7 +24,7 @@ func groupConsumers(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "consumers QUEUE GROUP",
 		Short: "show who holds what",
-		Args:  groupArgs(cobra.ExactArgs(2)),
+		Args:  groupArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
 			res, err := c.ListConsumers(ctx, args[0], args[1], messages, in.list()...)
 			if err != nil {
@@ -60,6 +60,7 @@ func (a *app) printHeld(res *tierqv1.ListConsumersResponse, queue, group string)
 
 func heldTable(res *tierqv1.ListConsumersResponse) *table {
 	t := newTable("CONSUMER", "ADDRESS", "ATTEMPT", "HELD_MS", "LEFT_MS", "PARTITION")
+	t.terminal = &terminalView{headers: map[string]string{"HELD_MS": "LEASED_MS"}}
 	for _, x := range res.Consumers {
 		for _, m := range x.Messages {
 			t.add(x.Name, m.Address, m.Attempt, m.HeldMs, m.LeftMs, m.Partition)
@@ -74,7 +75,7 @@ func groupExplain(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "explain QUEUE GROUP [ADDRESS]",
 		Short: "tell why a message, a key, or the whole group is not delivered",
-		Args:  groupArgs(cobra.RangeArgs(2, 3)),
+		Args:  groupArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := &tierqv1.ExplainGroupRequest{Queue: args[0], Group: args[1], Partition: in.given}
 			if key != "" {
@@ -139,7 +140,7 @@ func groupSwitch(a *app, use, short string, do func(*client.Client, context.Cont
 	return &cobra.Command{
 		Use:   use + " QUEUE GROUP",
 		Short: short,
-		Args:  groupArgs(cobra.ExactArgs(2)),
+		Args:  groupArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
 			g, err := do(c, ctx, args[0], args[1])
 			if err != nil {
@@ -159,7 +160,7 @@ func groupLag(a *app) *cobra.Command {
 		Short: "show how far behind each group is",
 		Long: "Show what each group has not finished, and how long the oldest message that could have been " +
 			"finished has waited.\n\n" + accountHelp,
-		Args: queueArgs(cobra.ExactArgs(1)),
+		Args: queueArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
 			gs, err := c.ListGroups(ctx, args[0])
 			if err != nil {
@@ -191,7 +192,7 @@ func groupConfigure(a *app) *cobra.Command {
 			"change is refused when somebody else has made one meanwhile.\n\n" +
 			"--max-attempts or --dead-at-receive ends --unlimited-attempts, and --backoff, --backoff-factor or\n" +
 			"--backoff-cap ends --delays, unless you give that flag too.",
-		Args: groupArgs(cobra.ExactArgs(2)),
+		Args: groupArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := cmp.Or(refusePlacement(cmd, args[0], args[1]), policy.check()); err != nil {
 				return err
@@ -228,9 +229,7 @@ func groupConfigure(a *app) *cobra.Command {
 							definitions.Find(d.Option).Flag(), definitions.Find(d.Overrides).Flag()))
 					}
 				}
-				t := newTable("GROUP", "CONFIG_VERSION")
-				t.add(g.Name, g.ConfigVersion)
-				return a.printOptions(withOptionColumns(t, g.Config))
+				return a.printOptions(groupOptions(g))
 			})
 		},
 	}

@@ -72,11 +72,11 @@ func (h heading) commandsOf(root *cobra.Command) (found []*cobra.Command) {
 func listCommands(parent *cobra.Command, some []*cobra.Command) (list string) {
 	width := 0
 	for _, c := range parent.Commands() {
-		width = max(width, len(c.Name()))
+		width = max(width, len(listedName(c)))
 	}
 	for _, c := range some {
 		if !c.Hidden {
-			list += wrap(fmt.Sprintf("  %-*s  ", width, c.Name()), c.Short)
+			list += wrap(fmt.Sprintf("  %-*s  ", width, listedName(c)), c.Short)
 		}
 	}
 	return list

@@ -59,7 +59,7 @@ func TestHelpHasAFirstStepAndEachCommandUnderOneHeading(t *testing.T) {
 		_, list, _ := strings.Cut(help, "\n"+h.title+":\n")
 		list, _, _ = strings.Cut(list, "\n\n")
 		for name := range strings.FieldsSeq(h.commands) {
-			assert.Regexp(t, `(?m)^  `+name+`  `, list, h.title)
+			assert.Regexp(t, `(?m)^  `+name+`( \(\w+\))?  `, list, h.title)
 			listed = append(listed, name)
 		}
 	}

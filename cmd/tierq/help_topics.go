@@ -64,6 +64,8 @@ tierq dead status orders --follow   # until the running redrives have ended`,
 tierq dead cancel orders --group billing`,
 	"dead purge": `
 tierq dead purge orders --group billing --older 7d`,
+	"schedule create": `
+tierq schedule create orders nightly --cron '30 2 * * *' --zone Europe/Berlin`,
 	"schedule put": `
 tierq schedule put orders nightly --cron '30 2 * * *' --zone Europe/Berlin
 tierq schedule put orders poll --every 5m --skip-if-pending`,

@@ -13,11 +13,12 @@ import (
 	"github.com/tierq/tierq/node"
 	tierqv1 "github.com/tierq/tierq/queue/api/tierq/v1"
 	"github.com/tierq/tierq/queue/client"
+	"github.com/tierq/tierq/queue/code"
 )
 
 func fleetHostCommand(a *app) *cobra.Command {
-	return parent("host", "let hosts join the fleet and leave it", hostList(a), hostToken(a), hostJoin(a), hostDrain(a),
-		hostRemove(a), hostPauseRepair(a))
+	return parent("host", "let hosts join the fleet and leave it", hostList(a), hostDescribe(a), hostToken(a),
+		hostJoin(a), hostDrain(a), hostRemove(a), hostPauseRepair(a))
 }
 
 func hostID(text string) (uint64, error) {
@@ -33,7 +34,6 @@ func hostList(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list",
 		Short: "show the hosts and what each has; with --moves the replicas that are being replaced",
-		Args:  cobra.NoArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.ListHosts(ctx)
 			if err != nil {
@@ -42,22 +42,57 @@ func hostList(a *app) *cobra.Command {
 			if moves {
 				return a.print(movesTable(l.Moves))
 			}
-			st := a.noteOldList(ctx, c)
-			a.noteHealth(st)
-			a.notePorts(st)
-			a.noteReturns(st)
-			t := newTable("HOST", "ROLE", "STATE", "ALIVE", "REPLICAS", "LEADERS", "MOVING", "DOMAIN", "API", "PEER", "RAFT")
-			for _, h := range l.Hosts {
-				t.add(h.Id, h.Role, h.State, h.Alive, h.Replicas, h.Leaders, movingFrom(l.Moves, h.Id), h.Domain, h.Api, h.Peer, h.Raft)
-			}
-			addColdBehind(t, l.Hosts)
-			addRepairs(t, l)
-			addHealth(t, l.Hosts)
-			return a.print(t)
+			a.noteHosts(ctx, c)
+			return a.print(hostTable(l))
 		}),
 	}
 	c.Flags().BoolVar(&moves, "moves", false, "show the replicas that are, or should be, on their way, and what each waits for")
 	return c
+}
+
+func hostDescribe(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "describe HOST",
+		Short: "show one host's role, state, replicas and addresses",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			id, err := hostID(args[0])
+			if err != nil {
+				return err
+			}
+			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				l, err := c.ListHosts(ctx)
+				if err != nil {
+					return err
+				}
+				l.Hosts = slices.DeleteFunc(l.Hosts, func(h *tierqv1.FleetHost) bool { return h.Id != id })
+				if len(l.Hosts) == 0 {
+					return code.New(code.UnknownHost, "")
+				}
+				a.noteHosts(ctx, c)
+				return a.printOptions(hostTable(l))
+			})
+		},
+	}
+}
+
+// noteHosts says on stderr which hosts are in trouble.
+func (a *app) noteHosts(ctx context.Context, c *client.Client) {
+	st := a.noteOldList(ctx, c)
+	a.noteHealth(st)
+	a.notePorts(st)
+	a.noteReturns(st)
+}
+
+func hostTable(l *tierqv1.ListHostsResponse) *table {
+	t := newTable("HOST", "ROLE", "STATE", "ALIVE", "REPLICAS", "LEADERS", "MOVING", "DOMAIN", "API", "PEER", "RAFT")
+	for _, h := range l.Hosts {
+		t.add(h.Id, h.Role, h.State, h.Alive, h.Replicas, h.Leaders, movingFrom(l.Moves, h.Id), h.Domain,
+			h.Api, h.Peer, h.Raft)
+	}
+	addColdBehind(t, l.Hosts)
+	addRepairs(t, l)
+	addHealth(t, l.Hosts)
+	return t
 }
 
 // addColdBehind adds a column while cold replicas of some host catch up.
@@ -98,7 +133,6 @@ func hostToken(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "token",
 		Short: "make a token with which one new host can join, once; it is shown once, or written to --file",
-		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if ttl <= 0 || ttl > 7*24*time.Hour {
 				return usagef("--ttl %v: use up to 168h", ttl)
@@ -131,7 +165,6 @@ func hostJoin(a *app) *cobra.Command {
 		Short: "take a new host into a running fleet; then start it with `tierq serve` or `tierq witness`",
 		Long: "Take the host that a file describes into the fleet of the other hosts in the file's list. Its data directory must be empty. The\n" +
 			"files of the other hosts need no change.",
-		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if path == "" {
 				return usagef("say --config: the YAML file of the new host")
@@ -187,7 +220,6 @@ func hostDrain(a *app) *cobra.Command {
 		Short: "move every replica, leader and home away from a host, and wait for it",
 		Long: "Move every replica, leader and home away from a host. It goes on in the fleet when this command ends: run it again to see how far\n" +
 			"it is. Exit 4 when --timeout ends before the host is empty.",
-		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := hostID(args[0])
 			if err != nil {
@@ -279,7 +311,6 @@ func hostRemove(a *app) *cobra.Command {
 		Long: "Remove a host that has no replicas any more. With --lost its replicas are replaced on other hosts without it, and it goes when that is\n" +
 			"done: say it only of a host that never comes back, as it is not taken back. A queue of two full replicas and a witness whose other full\n" +
 			"replica is behind loses what only the lost host had: `tierq leader get QUEUE` shows DATA_COPIES.",
-		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := hostID(args[0])
 			if err != nil {
@@ -311,7 +342,6 @@ func rebalanceCommand(a *app) *cobra.Command {
 		Short: "even out replicas and leaders among the hosts, and wait for it; --dry-run shows what would move",
 		Long: "Move replicas from the hosts that have the most to those that have the least, in distinct failure domains, and then leaders. A few moves go\n" +
 			"on at once; this command begins the next ones as they end. What is begun goes on without it: run it again to go on.",
-		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withClientFor(cmd.Context(), time.Hour, func(ctx context.Context, c *client.Client) error {
 				plan, err := c.Rebalance(ctx, true)

@@ -21,7 +21,6 @@ func hostPauseRepair(a *app) *cobra.Command {
 		Long: "With repair_after in the hosts' files, the fleet makes the replicas of a silent host anew on other\n" +
 			"hosts. A pause puts that off for one host. Moves that have begun go on. A later pause replaces an\n" +
 			"earlier one.",
-		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := hostID(args[0])
 			switch {

@@ -168,7 +168,7 @@ func testHostUsage(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "host.yaml")
 	require.NoError(t, os.WriteFile(file, []byte("host: 1\n"), 0o600))
 	for _, c := range []struct{ args, text string }{
-		{"host", "list, token, join, drain, remove"},
+		{"host", "list, describe, token, join, drain, remove"},
 		{"host drain one", "tierq host list"},
 		{"host remove 0", "a number from 1"},
 		{"host token --ttl 200h", "up to 168h"},

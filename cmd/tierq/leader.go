@@ -20,7 +20,7 @@ func leaderGet(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "get QUEUE",
 		Short: "show the leader's host and term (leader_epoch), and how healthy the quorum is; exit 4 without a leader",
-		Args:  queueArgs(cobra.ExactArgs(1)),
+		Args:  queueArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
 			q, err := c.DescribeQueue(ctx, args[0])
 			if err != nil {

@@ -23,7 +23,6 @@ func manualsCommand(*app) *cobra.Command {
 		Use:    "write-manuals DIR",
 		Short:  "write the man pages and the shells' completions of a release",
 		Hidden: true,
-		Args:   cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			completions, man := filepath.Join(args[0], "completions"), filepath.Join(args[0], "man")
 			if err := errors.Join(os.MkdirAll(completions, 0o755), os.MkdirAll(man, 0o755)); err != nil {

@@ -53,7 +53,6 @@ func actCommand(a *app, act tierqv1.Act, verb, short, more string) *cobra.Comman
 			"Name addresses, each as ADDRESS or PARTITION:ADDRESS, or choose messages by the flags of\n" +
 			"`tierq browse`. Flags choose dead letters only with --state dead.\n" +
 			"A message that a consumer holds is named and left.",
-		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			req.Queue, req.Partition = args[0], in.given
 			req.Query, err = which.query(cmd)
@@ -149,6 +148,7 @@ func (a *app) act(ctx context.Context, calls []*tierqv1.ActOnMessagesRequest) er
 		defer a.noteUnreached(ctx, all, sum.Matched)
 	}
 	t := newTable("MATCHED", "CHANGED", "HELD")
+	t.terminal = &terminalView{headers: map[string]string{"HELD": "LEASED"}}
 	if first.DryRun {
 		t.columns[1] = "WOULD_CHANGE"
 	}

@@ -32,7 +32,7 @@ func queueCreate(a *app) *cobra.Command {
 		Long: "Create a queue. If the queue exists, only the given flags are compared. The values 0, false,\n" +
 			"none, reject, available and work ask for nothing. A difference is refused with both values:\n" +
 			"`tierq queue configure` changes the queue.",
-		Args: queueArgs(cobra.ExactArgs(1)),
+		Args: queueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := options.check(); err != nil {
 				return err
@@ -83,7 +83,6 @@ func queueList(a *app) *cobra.Command {
 		Use:   "list",
 		Short: "list queues with their messages by state",
 		Long:  queueListHelp,
-		Args:  cobra.NoArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
 			qs, err := a.listQueues(ctx, c, &selected, limit)
 			if err != nil {
@@ -134,7 +133,7 @@ func queueDescribe(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "describe NAME",
 		Short: "show a queue with its partitions and groups",
-		Args:  queueArgs(cobra.ExactArgs(1)),
+		Args:  queueArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
 			q, err := c.DescribeQueue(ctx, args[0])
 			if err != nil {
@@ -234,7 +233,7 @@ func queueDelete(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "delete NAME",
 		Short: "delete a queue with all its messages and groups",
-		Args:  queueArgs(cobra.ExactArgs(1)),
+		Args:  queueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				if err := c.DeleteQueue(ctx, args[0]); err != nil {

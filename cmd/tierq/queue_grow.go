@@ -24,7 +24,7 @@ func queueGrow(a *app) *cobra.Command {
 		Long: "Give a queue more partitions while it is used. They are made, with every group in each, and then opened all at once; nothing is\n" +
 			"moved. It goes on when this command ends, or the host that does it: the same again waits for it. What is not open yet is taken\n" +
 			"back by --cancel. Dedup ids hold on either side of a growth, not over it.",
-		Args: queueArgs(cobra.ExactArgs(1)),
+		Args: queueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cancel == cmd.Flags().Changed("partitions") {
 				return usagef("say --partitions N, or --cancel")

@@ -62,7 +62,10 @@ func (l *layoutFlags) checkArgs(c *cobra.Command, args []string) (err error) {
 	if err != nil || l.all {
 		return err
 	}
-	return queueArgs(cobra.ExactArgs(1))(c, args)
+	if len(args) == 0 {
+		return wrongArguments(c, "missing QUEUE, or --all")
+	}
+	return queueArgs(c, args)
 }
 
 // change returns what the flags ask for. has is the queue's layout; zero with --all. One of the two numbers is enough.

@@ -20,7 +20,7 @@ func queuePurge(a *app) *cobra.Command {
 		Short: "remove all messages, or those up to an address, for every group",
 		Long: "Remove messages whatever groups do with them: leased, delayed and dead ones too. A consumer that holds one finds its\n" +
 			"ack without effect. Messages that are published meanwhile stay.",
-		Args: queueArgs(cobra.ExactArgs(1)),
+		Args: queueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if req.All == (req.ToAddress > 0) {
 				return usagef("say --all, or --to ADDRESS")
@@ -55,7 +55,7 @@ func queueSwitch(a *app, use, short string, do func(*client.Client, context.Cont
 	return &cobra.Command{
 		Use:   use + " QUEUE",
 		Short: short,
-		Args:  queueArgs(cobra.ExactArgs(1)),
+		Args:  queueArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
 			q, err := do(c, ctx, args[0])
 			if err != nil {
@@ -72,7 +72,7 @@ func queueConfigure(a *app) *cobra.Command {
 	var options optionFlags[*tierqv1.QueueOptions]
 	var layout layoutFlags
 	c := &cobra.Command{
-		Use:   "configure QUEUE",
+		Use:   "configure [QUEUE]",
 		Short: "change options or the layout of a queue; without flags, show the options",
 		Long: "Change the options whose flags are given, and show all. The change is refused when somebody else has\n" +
 			"made one meanwhile.\n\n" +

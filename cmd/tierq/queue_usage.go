@@ -26,7 +26,6 @@ func queueUsage(a *app) *cobra.Command {
 		Use:   "usage",
 		Short: "show which queues of all tenants hold the bytes, the largest first",
 		Long:  queueUsageHelp,
-		Args:  cobra.NoArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
 			var queues []*tierqv1.QueueStats
 			req := &tierqv1.ListQueueStatsRequest{AllTenants: a.auth.tenant == "", Sort: "name", Limit: usagePage}

@@ -31,14 +31,13 @@ type receiveFlags struct {
 func receiveCommand(a *app) *cobra.Command {
 	var f receiveFlags
 	c := &cobra.Command{
-		Use:   "receive QUEUE",
+		Use:   "receive QUEUE [GROUP]",
 		Short: "take messages and print them",
 		Long: "Take up to --max messages of a group and print them: bodies byte for byte, each followed by a line feed, or JSON, one\n" +
 			"object a line. With --ack a message is acked after it was written; without, its lease ends by itself and it comes\n" +
 			"again. With --follow it goes on until it is stopped (Ctrl-C) or --max messages have come.\n\n" +
 			"--ack acks what was written, not what was read: `--max 100 --ack | head -3` shows 3 messages\n" +
 			"and acks up to 100. Say --max 3.",
-		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkNames(args[0], f.group); err != nil {
 				return err

@@ -25,9 +25,10 @@ func TestReference(t *testing.T) {
 	t.Setenv("TIERQ_ADDR", "")
 	var b strings.Builder
 	b.WriteString("# Command line\n\nGenerated from the commands' help by `make docs`; do not edit.\n\n" +
-		"Exit codes: 0 done, 1 a fault of this machine (a file, a pipe), 2 wrong use, 3 nobody answered, 4 refused,\n" +
-		"or a check that did not hold. A [cancelled command](../use/command-line.md#ctrl-c) says so, and exits\n" +
-		"with 3, 4 or 1. The flags of [tierq](#tierq) hold for every command.\n")
+		"The exit code is 0 for success, 1 for a local error (a file, a pipe), 2 for a wrong command line, 3 if no\n" +
+		"host answered, and 4 for a refused call or a failed check.\n" +
+		"A [cancelled command](../use/command-line.md#ctrl-c) says so, and exits with 3, 4 or 1.\n" +
+		"The flags of [tierq](#tierq) apply to every command. A name in parentheses is an alias.\n")
 	root := (&app{}).rootCommand()
 	writeIndex(&b, root)
 	describe(&b, root)
@@ -45,7 +46,7 @@ func writeIndex(b *strings.Builder, root *cobra.Command) {
 		if !c.Runnable() {
 			return c.Name()
 		}
-		return fmt.Sprintf("[%s](#%s)", c.Name(), strings.ReplaceAll(c.CommandPath(), " ", "-"))
+		return fmt.Sprintf("[%s](#%s)", listedName(c), strings.ReplaceAll(c.CommandPath(), " ", "-"))
 	}
 	b.WriteString("\n| command | purpose | subcommands |\n|---|---|---|\n")
 	for _, c := range root.Commands() {
@@ -72,6 +73,9 @@ func describe(b *strings.Builder, c *cobra.Command) {
 			text = c.Short
 		}
 		fmt.Fprintf(b, "%s\n\n    %s\n", strings.TrimSpace(text), c.UseLine())
+		if len(c.Aliases) > 0 {
+			fmt.Fprintf(b, "\nAliases: `%s`\n", strings.Join(c.Aliases, "`, `"))
+		}
 		if c.Example != "" {
 			fmt.Fprintf(b, "\nExamples:\n\n  %s\n", strings.ReplaceAll(c.Example, "\n", "\n  "))
 		}

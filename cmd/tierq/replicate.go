@@ -19,7 +19,6 @@ func replicateCommand(a *app) *cobra.Command {
 		Long: "Give every queue of one replica, of all tenants, two full replicas and a witness; with three full\n" +
 			"hosts, three full replicas. The other hosts must have joined. The queues stay in use. The fleet\n" +
 			"goes on when this command ends: run it again to watch. Exit 4 when --timeout (default 1h) ends first.",
-		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withClientFor(cmd.Context(), time.Hour, func(ctx context.Context, c *client.Client) error {
 				res, err := c.Replicate(ctx, dryRun)

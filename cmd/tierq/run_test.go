@@ -143,7 +143,7 @@ func testExitCodes(t *testing.T) {
 		{"bogus", exitUsage, `unknown command "bogus"`},
 		{"queue", exitUsage, "create, list, describe, delete"},
 		{"queue bogus", exitUsage, `no command "bogus"`},
-		{"queue create", exitUsage, "accepts 1 arg"},
+		{"queue create", exitUsage, "missing NAME (usage: tierq queue create NAME)"},
 		{"queue create .bad", exitUsage, "names are 1 to 80"},
 		{"queue create a --ordering sideways", exitUsage, "none or key"},
 		{"queue create a --durability maybe", exitUsage, "available or strict"},
@@ -472,8 +472,8 @@ func TestHostsThatCannotRun(t *testing.T) {
 		{[]string{"serve", "--config", write("host: 1\ncolour: red\n" + data + hosts)}, `"colour"`},
 		{[]string{"serve", "--config", write("host: 3\n" + data + hosts)}, "tierq witness"},
 		{[]string{"witness", "--config", write("host: 1\n" + data + hosts)}, "tierq serve"},
-		{[]string{"serve", "extra"}, "unknown command"},
-		{[]string{"dev", "extra"}, "unknown command"},
+		{[]string{"serve", "extra"}, `unexpected argument "extra"`},
+		{[]string{"dev", "extra"}, `unexpected argument "extra"`},
 	} {
 		var out, errs bytes.Buffer
 		exit := run(context.Background(), c.args, strings.NewReader(""), &out, &errs)

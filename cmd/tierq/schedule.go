@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -17,7 +19,7 @@ import (
 
 func scheduleCommand(a *app) *cobra.Command {
 	return parent("schedule", "put, list, pause, run and delete schedules, which publish at set times",
-		schedulePut(a), scheduleList(a),
+		scheduleCreate(a), schedulePut(a), scheduleList(a), scheduleDescribe(a),
 		scheduleSwitch(a, "pause", "stop a schedule; the times of the pause never fire",
 			(*client.Client).PauseSchedule),
 		scheduleSwitch(a, "resume", "let a paused schedule count from now", (*client.Client).ResumeSchedule),
@@ -26,7 +28,7 @@ func scheduleCommand(a *app) *cobra.Command {
 
 // scheduleArgs checks QUEUE SCHEDULE.
 func scheduleArgs(c *cobra.Command, args []string) error {
-	if err := queueArgs(cobra.ExactArgs(2))(c, args); err != nil {
+	if err := queueArgs(c, args); err != nil {
 		return err
 	}
 	return checkName("schedule", args[1])
@@ -39,35 +41,74 @@ type scheduleFlags struct {
 	headers    []string
 }
 
+const scheduleHelp = `A schedule publishes one message at each scheduled run of --cron or --every. The message's key
+is the schedule's name. The message also gets the headers tierq-schedule and tierq-scheduled-unix-ms.`
+
+func scheduleCreate(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "create QUEUE SCHEDULE",
+		Short: "create a schedule; an existing schedule stays as it is",
+		Long: "Create a schedule. If the same schedule exists already, the command succeeds and changes nothing.\n" +
+			"If a different schedule has this name, the command refuses; `tierq schedule put` replaces it.\n\n" +
+			scheduleHelp,
+	}
+	return withScheduleFlags(a, c, createSchedule)
+}
+
 func schedulePut(a *app) *cobra.Command {
-	var f scheduleFlags
 	c := &cobra.Command{
 		Use:   "put QUEUE SCHEDULE",
-		Short: "make a schedule, or replace it",
-		Long: "Publish one message at each time of --cron or --every. A put replaces the whole schedule, but\n" +
-			"keeps a pause. A new schedule, expression, interval or zone counts from now.\n\n" +
-			"The message's key is the schedule's name, and the message gets the headers tierq-schedule and\n" +
-			"tierq-scheduled-unix-ms.",
-		Args: scheduleArgs,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := f.check(); err != nil {
+		Short: "create a schedule, or replace it",
+		Long: "Create a schedule, or replace the whole schedule of this name. A paused schedule stays paused.\n" +
+			"After a change of --cron, --every or --zone, the next run is computed from now.\n\n" + scheduleHelp,
+	}
+	return withScheduleFlags(a, c, (*client.Client).PutSchedule)
+}
+
+// createSchedule puts a schedule unless its name is taken. The API has no conditional put, so it looks first.
+func createSchedule(c *client.Client, ctx context.Context,
+	req *tierqv1.PutScheduleRequest) (*tierqv1.PutScheduleResponse, error) {
+	have, err := c.LookUpSchedule(ctx, req.Queue, req.Name)
+	if err != nil {
+		return nil, err
+	}
+	if have == nil {
+		return c.PutSchedule(ctx, req)
+	}
+	if keys := definitions.DifferingScheduleKeys(have.Spec, req.Spec); len(keys) > 0 {
+		flags := strings.NewReplacer("_", "-", "headers", "header").Replace(strings.Join(keys, ", --"))
+		return nil, &checkError{fmt.Sprintf("schedule %q exists with a different --%s: "+
+			"to replace the schedule, use put instead of create", req.Name, flags)}
+	}
+	return &tierqv1.PutScheduleResponse{Schedule: have}, nil
+}
+
+// scheduleWriter stores a schedule.
+type scheduleWriter func(*client.Client, context.Context,
+	*tierqv1.PutScheduleRequest) (*tierqv1.PutScheduleResponse, error)
+
+// withScheduleFlags completes a command that stores the schedule of its flags.
+func withScheduleFlags(a *app, c *cobra.Command, write scheduleWriter) *cobra.Command {
+	var f scheduleFlags
+	c.Args = scheduleArgs
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := f.check(); err != nil {
+			return err
+		}
+		for _, warning := range definitions.ScheduleWarnings(&f.spec) {
+			a.complain("warning: " + warning)
+		}
+		return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			res, err := write(c, ctx,
+				&tierqv1.PutScheduleRequest{Queue: args[0], Name: args[1], Spec: f.spec.Canonical()})
+			if err != nil {
 				return err
 			}
-			for _, warning := range definitions.ScheduleWarnings(&f.spec) {
-				a.complain("warning: " + warning)
-			}
-			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				res, err := c.PutSchedule(ctx,
-					&tierqv1.PutScheduleRequest{Queue: args[0], Name: args[1], Spec: &f.spec})
-				if err != nil {
-					return err
-				}
-				t := scheduleTable([]*tierqv1.Schedule{res.Schedule})
-				t.also("created", res.Created)
-				t.also("changed", res.Changed)
-				return a.printOne(t)
-			})
-		},
+			t := scheduleTable([]*tierqv1.Schedule{res.Schedule})
+			t.also("created", res.Created)
+			t.also("changed", res.Changed)
+			return a.printOne(t)
+		})
 	}
 	fs := c.Flags()
 	fs.StringVar(&f.spec.Cron, "cron", "",
@@ -119,7 +160,7 @@ func scheduleList(a *app) *cobra.Command {
 		Long: "Show each schedule with its last and next times, in its own zone. STATE is active, paused, refused\n" +
 			"(the leader tries a time again each second), or ahead (a wrong clock has fired a time of the future).\n" +
 			"REFUSAL is the last one that the present leader has met. --json adds the message and the options.",
-		Args: queueArgs(cobra.ExactArgs(1)),
+		Args: queueArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
 			list, err := c.ListSchedules(ctx, args[0])
 			if err != nil {
@@ -129,6 +170,31 @@ func scheduleList(a *app) *cobra.Command {
 				a.complain(api.ScheduleAhead(a.auth.tenant, args[0], list[i].Name))
 			}
 			return a.print(scheduleTable(list))
+		}),
+	}
+}
+
+func scheduleDescribe(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "describe QUEUE SCHEDULE",
+		Short: "show a schedule with its next runs, options and message",
+		Args:  scheduleArgs,
+		RunE: a.calling(func(ctx context.Context, c *client.Client, args []string) error {
+			s, err := c.LookUpSchedule(ctx, args[0], args[1])
+			if s == nil {
+				return cmp.Or(err, api.UnknownSchedule(a.auth.tenant, args[0], args[1]))
+			}
+			t, spec := scheduleTable([]*tierqv1.Schedule{s}), s.Spec.Canonical()
+			if !a.json { // JSON has these as fields already.
+				var headers []string
+				for _, h := range spec.Headers {
+					headers = append(headers, h.Name+"="+string(h.Value))
+				}
+				t.columns = append(t.columns, "MISSED", "SKIP_IF_PENDING", "PRIORITY", "TTL_MS", "HEADERS", "BODY")
+				t.rows[0] = append(t.rows[0], definitions.MissedWord(spec.Missed), spec.SkipIfPending, spec.Priority,
+					spec.TtlMs, strings.Join(headers, ","), string(spec.Body))
+			}
+			return a.printOptions(t)
 		}),
 	}
 }

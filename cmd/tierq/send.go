@@ -51,7 +51,7 @@ func sendCommand(a *app) *cobra.Command {
 		Use:   "send QUEUE [MESSAGE]",
 		Short: "publish a message, a file, or every line of a file or stdin",
 		Long:  sendHelp,
-		Args:  queueArgs(cobra.RangeArgs(1, 2)),
+		Args:  queueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m, err := f.message()
 			switch {

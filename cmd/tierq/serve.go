@@ -32,7 +32,6 @@ func hostCommand(use, short string, role node.Role) *cobra.Command {
 	c := &cobra.Command{
 		Use:   use + " --config FILE",
 		Short: short,
-		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if path == "" {
 				return usagef("say --config: the YAML file of this host")

@@ -16,6 +16,9 @@ func settleCommand(a *app) *cobra.Command {
 		settleAck(a), settleNack(a), settleRelease(a), settleReject(a), settleExtend(a))
 }
 
+// maxReceipts bounds the receipts of one command.
+const maxReceipts = 1000
+
 // settling is one of the five calls.
 type settling func(ctx context.Context, c *client.Client, queue, group string, receipts []string) ([]client.Settled, error)
 
@@ -25,8 +28,10 @@ func settleOne(a *app, use, short string, check func() error, do settling) *cobr
 	c := &cobra.Command{
 		Use:   use + " QUEUE RECEIPT...",
 		Short: short,
-		Args:  cobra.RangeArgs(2, 1001),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if n := len(args) - 1; n > maxReceipts {
+				return usagef("%d receipts are too many: give at most %d", n, maxReceipts)
+			}
 			if err := checkNames(args[0], group); err != nil {
 				return err
 			}

@@ -31,7 +31,6 @@ func shardDigest(a *app) *cobra.Command {
 		Long: "Show each full replica's digest at its own applied index, its standing, and its outcome at the last\n" +
 			"checkpoint. Exit 4 if digests differ at one index, or a replica is quarantined, disputed or flawed.\n" +
 			"The replicas of a busy queue answer at different indexes: use tierq shard check.",
-		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			targets, err := a.targets(cmd.Context(), args[0], in)
 			if err != nil {

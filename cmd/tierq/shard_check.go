@@ -22,7 +22,6 @@ func shardCheck(a *app) *cobra.Command {
 			"its disk. The verdict takes effect, so a wrong replica is quarantined. Progress goes to stderr.\n" +
 			"The command takes an operator, and has no time limit but --timeout.\n\n" +
 			"Exit 0 if all replicas are equal, else 4. The verdict not_compared is no alarm: a replica was left out.",
-		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			targets, err := a.targets(cmd.Context(), args[0], in)
 			if err != nil {

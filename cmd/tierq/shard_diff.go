@@ -22,7 +22,6 @@ func shardDiff(a *app) *cobra.Command {
 		Long: "Show the evidence of the newest round that found a difference. The command compares nothing itself,\n" +
 			"and exits with 0. Evidence outlives a rebuild: LAST_VERDICT is the verdict of the newest round of all.\n" +
 			"VALUE is decoded and shortened, and can show a message's body. HASH covers the whole value.",
-		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if limit < 1 || limit > maxDiffKeys {
 				return usagef("--limit %d: use 1 to %d", limit, maxDiffKeys)

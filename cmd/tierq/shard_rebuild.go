@@ -22,12 +22,11 @@ func shardRebuild(a *app) *cobra.Command {
 	var host uint64
 	var noWait, ofCatalog bool
 	c := &cobra.Command{
-		Use:   "rebuild QUEUE[/PARTITION] --host HOST",
+		Use:   "rebuild [QUEUE[/PARTITION]] --host HOST",
 		Short: "make the replica of one host anew, from the others, on the same host, and wait for it",
 		Long: "Make a replica that is wrong anew on its own host: it leaves its shard, its data are removed, and a new one is filled from the others. It is\n" +
 			"refused with REPLICA_NEEDED if the others could not go on meanwhile. Until it has ended the queue has one copy less. A lost replica is\n" +
 			"rebuilt without this. It goes on in the fleet when this command ends. Exit 4 when --timeout ends before it has.",
-		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case host == 0:

@@ -25,7 +25,6 @@ func shardRecover(a *app) *cobra.Command {
 			"nothing in the data directory. --other names data directories, or copies of their wal directories, of other stopped hosts, as of the\n" +
 			"witness: their logs tell how far the shards had got. A partition that this host lacks is taken\n" +
 			"from the data directory of another full host, or else recovered empty.",
-		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			p, err := openPlan(args[0], others, tenant, queues)
 			if err != nil {

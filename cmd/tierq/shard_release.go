@@ -21,7 +21,6 @@ func shardRelease(a *app) *cobra.Command {
 			"to other replicas. If a sound replica exists, use tierq shard rebuild instead. The command takes an\n" +
 			"operator. Without --yes it shows the replica, changes nothing, and exits with 4.\n" +
 			"The command also lets a replica serve that has caught up and waits for its proof.",
-		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if host == 0 {
 				return usagef("say --host: the host of the quarantined replica, as `tierq doctor` shows")

@@ -20,7 +20,7 @@ func shardVerify(a *app) *cobra.Command {
 		Short: "read every full replica whole and check each record by itself; exit 4 when one is damaged or not read",
 		Long: "Read every full replica of a queue whole, while it goes on, and check each record by itself. When tierq shard digest says that two\n" +
 			"replicas differ, this says which of them has a record with a wrong checksum. It moves all of the queue's bytes over the network.",
-		Args: queueArgs(cobra.ExactArgs(1)),
+		Args: queueArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withPatience(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 				q, err := c.DescribeQueue(ctx, args[0])

@@ -37,7 +37,6 @@ func shardWatch(a *app) *cobra.Command {
 			"something has changed, at most once a second, and ends when no replica has fetched for 3 s. A replica\n" +
 			"that catches up from the log, or takes a small state through Raft, is not listed.\n" +
 			"The command takes an operator. Exit 4 if --timeout or a signal ends it while a replica is listed.",
-		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if w.once && w.follow {
 				return usagef("say --once or --follow, not both")

@@ -15,7 +15,8 @@ import (
 )
 
 func snapshotCommand(a *app) *cobra.Command {
-	return parent("snapshot", "back queues up to a directory, and restore them", snapshotSave(a), snapshotList(a), snapshotVerify(a), snapshotRestore(a))
+	return parent("snapshot", "back queues up to a directory, and restore them",
+		snapshotSave(a), snapshotList(a), snapshotDescribe(a), snapshotVerify(a), snapshotRestore(a))
 }
 
 // withPatience runs f with a client for as long as it takes, or --timeout: backups are as large as queues are. An interrupt ends it.
@@ -57,14 +58,13 @@ func snapshotSave(a *app) *cobra.Command {
 	var all bool
 	var base string
 	c := &cobra.Command{
-		Use:   "save QUEUE... DIR",
+		Use:   "save [QUEUE...] DIR",
 		Short: "save queues whole to a new directory, while they go on",
 		Long: "Save queues, with messages, groups, attempts, dead letters and delayed messages, to a new directory. Each partition is saved\n" +
 			"at one index, streamed from one of its replicas. The directory is a backup once it has a " +
 			backup.ManifestFile + ".\n\n" +
 			"With --base, only new records are written, and the rest is shared with the base by hard links.\n" +
 			"The new directory is complete by itself, so the base can be deleted.",
-		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			dir, queues := args[len(args)-1], args[:len(args)-1]
 			if all == (len(queues) > 0) {
@@ -154,7 +154,6 @@ func snapshotList(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list DIR",
 		Short: "list the backups in a directory, or the backup that it is",
-		Args:  cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			list, err := backup.List(args[0])
 			if err != nil {
@@ -190,11 +189,24 @@ func snapshotList(a *app) *cobra.Command {
 	}
 }
 
+func snapshotDescribe(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "describe DIR",
+		Short: "show the queues and partitions of a backup, without verifying their data",
+		RunE: func(_ *cobra.Command, args []string) error {
+			m, err := backup.Open(args[0])
+			if err != nil {
+				return backupError(err)
+			}
+			return a.printBackup(m)
+		},
+	}
+}
+
 func snapshotVerify(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "verify DIR",
 		Short: "check every checksum and record of a backup, without a fleet; exit 4 when something is wrong",
-		Args:  cobra.ExactArgs(1),
 		RunE: readingFiles(func(args []string) error {
 			m, err := backup.Verify(args[0], a.reporter("verified"))
 			if err != nil {
@@ -230,7 +242,6 @@ func snapshotRestore(a *app) *cobra.Command {
 			"Each queue goes into the tenant that it was saved from. " +
 			"A missing tenant is made with its saved quotas, but\n" +
 			"without tokens. --tenant restores into that tenant only.",
-		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			for _, n := range [...]string{o.As, o.Queue} {
 				if n != "" {

@@ -10,25 +10,15 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// aliases are the other names of the commands, at every level.
-var aliases = map[string][]string{
-	"send": {"publish", "pub"}, "receive": {"consume", "sub"},
-	"queue": {"queues"}, "group": {"groups"}, "tenant": {"tenants"}, "snapshot": {"snapshots"},
-	"list": {"ls"}, "delete": {"rm"}, "remove": {"rm"}, "describe": {"show", "info"},
-}
-
-// easeTyping gives c and every command below it its aliases, units, completions and full names of queues, so no
+// easeTyping gives c and every command below it its aliases, units, completions and checks of arguments, so no
 // command can lack them.
 func (a *app) easeTyping(c *cobra.Command) {
-	c.Aliases = append(c.Aliases, aliases[c.Name()]...)
-	if c.HasSubCommands() && c.HasParent() && (c.Name() == "host" || c.Name() == "token") {
-		c.Aliases = append(c.Aliases, c.Name()+"s") // but not `host token`, which makes one token
-	}
+	addAliases(c)
 	c.Flags().VisitAll(acceptAnyCase)
 	c.Flags().VisitAll(acceptUnits)
 	c.PersistentFlags().VisitAll(acceptUnits)
 	a.addCompletions(c)
-	acceptFullNames(c)
+	followUsage(c)
 	for _, sub := range c.Commands() {
 		a.easeTyping(sub)
 	}
@@ -55,7 +45,7 @@ func commandNames(c *cobra.Command) string {
 }
 
 // similarCommands returns the commands below c that word may mean. A verb without its noun, as in `tierq create`,
-// finds the commands of the next level.
+// finds the commands of the next level. A command of the first level is also found below a noun.
 func similarCommands(c *cobra.Command, word string) []string {
 	paths, deeper := map[string]string{}, []string(nil)
 	var names []string
@@ -64,7 +54,11 @@ func similarCommands(c *cobra.Command, word string) []string {
 			continue
 		}
 		for _, name := range append([]string{sub.Name()}, sub.Aliases...) {
-			names, paths[name] = append(names, name), "`"+sub.CommandPath()+"`"
+			shown := sub.Name()
+			if usual := usualNames[commandWords(sub)]; usual != "" && strings.HasPrefix(name, usual) {
+				shown = usual
+			}
+			names, paths[name] = append(names, name), "`"+c.CommandPath()+" "+shown+"`"
 		}
 		if verb, _, _ := sub.Find([]string{word}); verb != sub {
 			deeper = append(deeper, "`"+verb.CommandPath()+"`")
@@ -73,10 +67,14 @@ func similarCommands(c *cobra.Command, word string) []string {
 	if len(deeper) > 0 {
 		return deeper
 	}
+	if top, _, _ := c.Root().Find([]string{word}); top.HasParent() && !top.HasSubCommands() {
+		return []string{"`" + c.Root().Name() + " " + word + "`"}
+	}
 	found := similar(word, names)
 	for i, name := range found {
 		found[i] = paths[name]
 	}
+	slices.Sort(found)
 	return slices.Compact(found)
 }
 

@@ -21,7 +21,6 @@ func statusCommand(a *app) *cobra.Command {
 			"CAUSE is disk, engine or links, and stderr has the details.\n" +
 			"A host that is alive and cannot be reached at its raft or peer port is named on stderr, and so is a\n" +
 			"host whose cold replicas still catch up.",
-		Args: cobra.NoArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
 			if err := a.checkTenant(ctx, c); err != nil {
 				return err

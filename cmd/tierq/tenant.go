@@ -90,7 +90,6 @@ func tenantList(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
 		Short: "show the tenants with their quotas",
-		Args:  cobra.NoArgs,
 		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
 			ts, err := c.ListTenants(ctx)
 			if err != nil {
@@ -104,12 +103,22 @@ func tenantList(a *app) *cobra.Command {
 
 func tenantDescribe(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use:   "describe",
+		Use:   "describe [NAME]",
 		Short: "show the quotas of your own tenant, and their use",
 		Long: "Show the quotas of the token's tenant, and their use. Any token without grants may ask, and an\n" +
 			"operator names another tenant with --tenant. The figures come from a host's survey, and can be some\n" +
 			"seconds old.",
-		Args: cobra.NoArgs,
+		Args: func(c *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return nil
+			}
+			if c.Flags().Changed("tenant") && a.auth.tenant != args[0] {
+				return usagef("the argument %.80q and --tenant %.80q name different tenants: give only one",
+					args[0], a.auth.tenant)
+			}
+			a.auth.tenant = args[0]
+			return checkName("tenant", args[0])
+		},
 		RunE: a.calling(func(ctx context.Context, c *client.Client, _ []string) error {
 			o, err := c.Overview(ctx, &tierqv1.OverviewRequest{})
 			switch {
@@ -164,7 +173,6 @@ func tenantDelete(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "delete NAME",
 		Short: "remove a tenant that has no queues, and its tokens",
-		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *client.Client) error { return c.DeleteTenant(ctx, args[0]) })
 		},

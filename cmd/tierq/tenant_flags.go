@@ -88,7 +88,6 @@ func (a *app) quotaCommand(c *cobra.Command, show func(*table) error,
 	plan func(q *quotaFlags, name string, have *tierqv1.Tenant) (*tierqv1.Tenant, error)) *cobra.Command {
 	var quotas quotaFlags
 	quotas.add(c)
-	c.Args = cobra.ExactArgs(1)
 	c.RunE = a.calling(func(ctx context.Context, cl *client.Client, args []string) error {
 		have, err := listedTenant(ctx, cl, args[0])
 		if err != nil {

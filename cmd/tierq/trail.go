@@ -32,7 +32,6 @@ func trailCommand(a *app) *cobra.Command {
 			"OUTCOME is done, failed (nothing has changed), refused (the caller lacked a token or a right), or\n" +
 			"unknown (the act still runs, or may have taken effect). SKIPPED counts earlier refusals that have no\n" +
 			"record. --json adds each act's request and result.",
-		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			q.Tenant = a.auth.tenant
 			q.SinceUnixMs, err = parsePast("since", since)

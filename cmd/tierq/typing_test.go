@@ -64,7 +64,7 @@ func testDailyTyping(t *testing.T) {
 		{"files", typeFiles}, {"token files", typeTokenFiles}, {"json", typeJSON}, {"cut lists", typeCutLists},
 		{"counts", typeCounts}, {"full queue", typeFullQueue}, {"full names", typeFullNames},
 		{"completion", typeCompletion},
-		{"choices", typeChoices},
+		{"choices", typeChoices}, {"usual names", typeUsualNames},
 	} {
 		t.Run(part.name, func(t *testing.T) { part.run(f.in(t)) })
 	}
@@ -75,7 +75,7 @@ func typeCommands(f *tokenFleet) {
 		typed{line: "qeue list", exit: exitUsage, errs: "did you mean `tierq queue`\\?"},
 		typed{line: "qeue create a --ttl 1d", exit: exitUsage, errs: "did you mean `tierq queue`\\?"},
 		typed{line: "queue lsit", exit: exitUsage, errs: "did you mean `tierq queue list`\\?"},
-		typed{line: "pubish a b", exit: exitUsage, errs: "did you mean `tierq send`\\?"},
+		typed{line: "pubish a b", exit: exitUsage, errs: "did you mean `tierq publish`\\?"},
 		typed{line: "redrive a", exit: exitUsage, errs: "did you mean `tierq dead redrive`\\?"},
 		typed{line: "completion bsh", exit: exitUsage, errs: "`tierq completion bash`"},
 		typed{line: "send a b --dealy 1s", exit: exitUsage, errs: `did you mean --delay\?`},

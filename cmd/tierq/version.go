@@ -10,7 +10,6 @@ func versionCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
 		Short: "print the version of this program; `tierq status` shows that of a host",
-		Args:  cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			if a.json {
 				t := newTable("VERSION")

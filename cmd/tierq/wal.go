@@ -21,7 +21,6 @@ func walDump(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "dump PATH",
 		Short: "print every record of a log's directory or of one segment file, a line each",
-		Args:  cobra.ExactArgs(1),
 		RunE: readingFiles(func(args []string) error {
 			out := bufio.NewWriterSize(a.out, 256<<10)
 			err := wal.Dump(filtered{out, plainLines}, args[0])
@@ -34,7 +33,6 @@ func walVerify(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "verify PATH",
 		Short: "check every byte of a log's directory; exit 4 when something is wrong",
-		Args:  cobra.ExactArgs(1),
 		RunE: readingFiles(func(args []string) error {
 			r, err := wal.Verify(args[0])
 			if err != nil {
@@ -55,7 +53,6 @@ func walStats(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "stats PATH",
 		Short: "show how much of each segment is live, and every replica's state",
-		Args:  cobra.ExactArgs(1),
 		RunE: readingFiles(func(args []string) error {
 			r, err := wal.Stats(args[0])
 			if err != nil {

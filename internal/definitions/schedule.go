@@ -170,6 +170,17 @@ func (t *tenantPlanner) changeSchedule(queue string, s *scheduleSpec, have *tier
 	return c
 }
 
+// DifferingScheduleKeys returns the keys of a file in which two schedules differ. A pause is no difference.
+func DifferingScheduleKeys(a, b *tierqv1.ScheduleSpec) (keys []string) {
+	others := scheduleTexts(b.Canonical())
+	for i, part := range scheduleTexts(a.Canonical()) {
+		if part != others[i] && part.key != "paused" {
+			keys = append(keys, part.key)
+		}
+	}
+	return keys
+}
+
 type keyText struct{ key, text string }
 
 // scheduleTexts writes each part of a schedule for a plan. Different values have different texts.

@@ -276,7 +276,7 @@ func adviseOnAccess(a *advising) {
 	}
 	a.refusal("tierq tenant create c --max-queues 4", "compare: tenant configure", "tenant c max_queues")
 	a.looks(a.fails("tierq snapshot save --all --tenant d backup"), "backup/fleet.go noTenant: tenant list")
-	a.looks(a.fails("tierq token revoke x"), "tokenRevoke: token list")
+	a.looks(a.fails("tierq token revoke x"), "tokenID: token list")
 	err := a.own().RevokeToken(a.ctx(), 0)
 	a.looks(fmt.Sprint(err), "RevokeToken: token list")
 
